@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
 )
 
@@ -82,7 +83,7 @@ func (b *bubble) start(bn *bubbleNode) {
 		Monotonic: func() time.Duration { return time.Duration(float64(time.Since(b.began)) * bn.rate) },
 		Wall:      func() time.Time { return time.Now().Add(bn.wall) },
 	}
-	n := assemble(cfg, identity{ID: bn.name}, nil)
+	n := assemble(cfg, storage.Identity{ID: bn.name}, nil)
 	_, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(bn.name), time.Second)
 	power := make(power)
 	r := rand.New(rand.NewPCG(b.seed, uint64(time.Since(b.began))+uint64(bn.name[1])))

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/storage"
 )
 
 // care looks after the membership of a node that belongs to a cluster: once a second or so.
@@ -224,7 +226,7 @@ func (m *membership) confirm(ctx context.Context) {
 }
 
 func (m *membership) countIn() {
-	m.try("cannot write the identity", m.papers.change(func(id *identity) error {
+	m.try("cannot write the identity", m.papers.change(func(id *storage.Identity) error {
 		id.Member = true
 		return nil
 	}))
@@ -232,14 +234,14 @@ func (m *membership) countIn() {
 
 // leave stops the node, for ever: the cluster has removed it, and counts without it. Its clients are told.
 func (m *membership) leave() {
-	err := m.papers.change(func(id *identity) error {
+	err := m.papers.change(func(id *storage.Identity) error {
 		id.Removed = true
 		return nil
 	})
 	if err != nil {
 		m.say(slog.LevelError, "cannot note that this node was removed", "error", err)
 	}
-	m.stop(errRemoved, m.left)
+	m.stop(storage.ErrRemoved, m.left)
 }
 
 // promote gives a vote to one node that has caught up: twice in a row it had applied, by now, what was

@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/internal/trial"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -73,7 +74,7 @@ func TestNodeThatNeverKnewThatItWasAddedStaysRemoved(t *testing.T) {
 			}
 			trial.Until(t, "arrived", func() bool { return hears == (c.raft.LastIndex() > 0) })
 			f.stop("c")
-			forget := func(id *identity) error { id.Member = false; return nil }
+			forget := func(id *storage.Identity) error { id.Member = false; return nil }
 			if err := c.id.change(forget); err != nil {
 				t.Fatal(err)
 			}
@@ -94,8 +95,8 @@ func TestNodeThatNeverKnewThatItWasAddedStaysRemoved(t *testing.T) {
 			f.wantFatal("c", "removed from the cluster by SEM.NODE REMOVE")
 			f.wantShapeOf("ab", "a", "b")
 			f.stop("c")
-			if err := f.open("c"); !errors.Is(err, errRemoved) {
-				t.Errorf("opened again: %v, want %v", err, errRemoved)
+			if err := f.open("c"); !errors.Is(err, storage.ErrRemoved) {
+				t.Errorf("opened again: %v, want %v", err, storage.ErrRemoved)
 			}
 		})
 	}

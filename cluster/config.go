@@ -7,6 +7,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -118,8 +119,8 @@ func (c *Config) examine() (err error) {
 	case c.Restore != "":
 		c.backup, err = readBackup(c.Restore)
 	case c.RecoverSingle:
-		var id identity
-		if id, err = peekIdentity(c.DataDir); err == nil && id.ID == "" {
+		var id storage.Identity
+		if id, err = storage.ReadIdentity(c.DataDir); err == nil && id.ID == "" {
 			err = nothingToRecover(c.DataDir)
 		}
 	}

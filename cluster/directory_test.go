@@ -13,6 +13,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -107,8 +108,8 @@ func TestDirectoryOfAnotherNodeIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	id.ID = randomID()
-	if err := id.save(path); err != nil {
+	id.ID = storage.NewID()
+	if err := storage.WriteIdentity(filepath.Dir(path), id); err != nil {
 		t.Fatal(err)
 	}
 	wantRefusal(t, cfg, "a cluster without this node")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/internal/trial"
 	"github.com/semserver/semserver/semaphore"
@@ -251,7 +252,7 @@ func TestWhatIsNotTakenEarlyIsStoredBehindAllThatWas(t *testing.T) {
 
 // Raft takes for applied what the state machine was given, and would name the snapshot after it.
 func TestNodeThatIsClosedOverItsLogTakesNoSnapshot(t *testing.T) {
-	m := assemble(testConfig(""), identity{ID: "n"}, nil).machine
+	m := assemble(testConfig(""), storage.Identity{ID: "n"}, nil).machine
 	m.flushed = func(index uint64) bool { return index < 2 }
 	open := func(index uint64) *raft.Log {
 		return &raft.Log{Index: index, Term: index, Type: raft.LogCommand, Data: fsm.EncodeOpen(fsm.Open{Term: index, Incarnation: 7})}

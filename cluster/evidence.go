@@ -9,6 +9,8 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/storage"
 )
 
 // installedFile is there while the log has legitimately nothing behind its latest snapshot: one that
@@ -66,7 +68,7 @@ func (s *stores) begun() (bool, error) {
 }
 
 // checkWhole refuses a directory that has lost part of what it held, as far as that can be told.
-func (s *stores) checkWhole(dir string, id identity, log *slog.Logger) error {
+func (s *stores) checkWhole(dir string, id storage.Identity, log *slog.Logger) error {
 	end, snapshot, err := s.ends()
 	if err != nil {
 		return err

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/storage"
 )
 
 // A cluster is formed once, by one of n empty nodes that have found each other: the one with the
@@ -94,8 +96,8 @@ func (m *membership) release(seen []sighting) {
 
 // desertion says why the cluster that this node is reserved for will not be formed, or not with this
 // node; empty: it may.
-func (m *membership) desertion(id identity, seen []sighting) string {
-	founder := place{}
+func (m *membership) desertion(id storage.Identity, seen []sighting) string {
+	founder := storage.NodeAddr{}
 	if id.Founder != nil {
 		founder = *id.Founder
 	}
@@ -175,8 +177,8 @@ func distinct(nodes []card) error {
 // found forms a cluster of these nodes, of which this one is the first. When it fails, its id is
 // forgotten, and who was reserved for it finds out by asking.
 func (m *membership) found(ctx context.Context, founders []card) error {
-	cluster := randomID()
-	own := place{Node: m.papers.ID, Address: m.network.Address()}
+	cluster := storage.NewID()
+	own := storage.NodeAddr{Node: m.papers.ID, Address: m.network.Address()}
 	if err := m.engage(cluster, own); err != nil {
 		return err
 	}
@@ -193,11 +195,11 @@ func (m *membership) found(ctx context.Context, founders []card) error {
 }
 
 // engage ties this node, empty and free, to a cluster that is being formed.
-func (m *membership) engage(cluster string, founder place) error {
-	return m.papers.change(func(id *identity) error {
+func (m *membership) engage(cluster string, founder storage.NodeAddr) error {
+	return m.papers.change(func(id *storage.Identity) error {
 		switch {
 		case id.Removed:
-			return errRemoved
+			return storage.ErrRemoved
 		case id.Cluster == cluster:
 			return nil
 		case m.bound():
@@ -212,7 +214,7 @@ func (m *membership) engage(cluster string, founder place) error {
 
 // disengage undoes engage, as long as nobody has spoken for that cluster.
 func (m *membership) disengage(cluster string) error {
-	return m.papers.change(func(id *identity) error {
+	return m.papers.change(func(id *storage.Identity) error {
 		if id.Cluster == cluster && !m.bound() {
 			id.Cluster, id.Founder = "", nil
 		}
@@ -220,7 +222,7 @@ func (m *membership) disengage(cluster string) error {
 	})
 }
 
-func (m *membership) reserveAll(ctx context.Context, cluster string, own place, nodes []card) error {
+func (m *membership) reserveAll(ctx context.Context, cluster string, own storage.NodeAddr, nodes []card) error {
 	for _, node := range nodes {
 		q := query{Ask: askReserve, Cluster: cluster, Expect: m.cfg.BootstrapExpect, Founder: own}
 		if err := m.reserveAt(ctx, node.Address, node.Node, q); err != nil {

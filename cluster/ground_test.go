@@ -6,6 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
 )
 
@@ -19,7 +20,7 @@ type follower struct {
 func follow(t *testing.T, log raft.LogStore) *follower {
 	cfg := testConfig("")
 	cfg.PeerListen = "in memory"
-	n := assemble(cfg, identity{ID: "f"}, nil)
+	n := assemble(cfg, storage.Identity{ID: "f"}, nil)
 	_, own := raft.NewInmemTransport("f")
 	_, wire := raft.NewInmemTransport("l")
 	wire.Connect("f", own)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
 )
 
@@ -21,7 +22,7 @@ func (m *membership) join(ctx context.Context, existing sighting) (why string) {
 	switch {
 	case err == nil:
 		m.log.Debug("joined, waiting for the log", "cluster", existing.Cluster)
-	case errors.As(err, &no) && errors.Is(told(no), errRemoved):
+	case errors.As(err, &no) && errors.Is(told(no), storage.ErrRemoved):
 		m.leave()
 	case errors.As(err, &no) && !slices.Contains(passing(), told(no)):
 		m.say(slog.LevelError, "the cluster does not take this node", "cluster", existing.Cluster, "reason", no.Reason)
@@ -40,7 +41,7 @@ func (m *membership) tryJoin(ctx context.Context, existing sighting) error {
 	if leader == "" {
 		return errors.New("it has no leader now")
 	}
-	err := m.papers.change(func(id *identity) error {
+	err := m.papers.change(func(id *storage.Identity) error {
 		if id.Cluster != "" && id.Cluster != existing.Cluster {
 			return fmt.Errorf("reserved for cluster %s", id.Cluster)
 		}
@@ -81,7 +82,7 @@ func (m *membership) admitNow(ctx context.Context, a acquaintance) error {
 	case member:
 		return m.readdress(ctx, s, c.Address)
 	case c.Counted || m.removed(c.Node):
-		return errRemoved
+		return storage.ErrRemoved
 	}
 	if err := m.understands(c); err != nil {
 		return err
@@ -177,7 +178,7 @@ func (m *membership) reserveFor(ctx context.Context, address string) (card, erro
 	defer cancel()
 	q := query{
 		Ask: askReserve, Cluster: m.papers.read().Cluster,
-		Founder: place{Node: m.papers.ID, Address: m.network.Address()},
+		Founder: storage.NodeAddr{Node: m.papers.ID, Address: m.network.Address()},
 	}
 	var c card
 	_, err := m.ask(ctx, address, q, &c)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -53,7 +54,7 @@ func inBubble(t *testing.T, test func(*testing.T, *manual)) {
 
 // start begins a life of the node's process, which has the log and nothing else.
 func (c *manual) start() {
-	n := assemble(c.cfg, identity{ID: "a"}, nil)
+	n := assemble(c.cfg, storage.Identity{ID: "a"}, nil)
 	n.proposer.raft = c
 	for _, e := range c.log {
 		n.machine.apply(e.data, e.term)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
@@ -101,23 +102,23 @@ func undamaged(dir string, open func() error) (err error) {
 
 // openDirectory opens what a data directory holds. The stable store comes first: its lock keeps
 // other processes out while the identity is read, or made.
-func openDirectory(cfg Config) (identity, *stores, error) {
+func openDirectory(cfg Config) (storage.Identity, *stores, error) {
 	if err := refuseForeign(cfg.DataDir); err != nil {
-		return identity{}, nil, err
+		return storage.Identity{}, nil, err
 	}
 	stores, err := openStable(cfg.DataDir)
 	if err != nil {
-		return identity{}, nil, err
+		return storage.Identity{}, nil, err
 	}
 	id, err := stores.load(cfg)
 	if err != nil {
-		return identity{}, nil, errors.Join(err, stores.close())
+		return storage.Identity{}, nil, errors.Join(err, stores.close())
 	}
 	return id, stores, nil
 }
 
 // assemble connects the parts of a node; nothing runs yet.
-func assemble(cfg Config, id identity, stores *stores) *Node {
+func assemble(cfg Config, id storage.Identity, stores *stores) *Node {
 	n := &Node{cfg: cfg, id: newPapers(cfg.DataDir, id), stores: stores, begun: make(chan struct{})}
 	n.idle.New = func() any { return emptyRun() }
 	n.queue = newQueue(newIncarnation(), cfg.Limits)

@@ -7,6 +7,8 @@ import (
 	"sync/atomic"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/storage"
 )
 
 // evidence keeps beside the log what is needed to tell, at the next start, whether it is whole.
@@ -28,7 +30,7 @@ func (e *evidence) noteLog() error {
 	if e.noted.Load() {
 		return nil
 	}
-	err := e.papers.change(func(id *identity) error {
+	err := e.papers.change(func(id *storage.Identity) error {
 		id.Formed, id.Founder = true, nil
 		return nil
 	})
@@ -42,7 +44,7 @@ func (e *evidence) noteLog() error {
 // noteInstalled notes that the log will begin behind a snapshot.
 func (e *evidence) noteInstalled() error {
 	e.noted.Store(false)
-	return writeDurably(filepath.Join(e.dir, installedFile), nil)
+	return storage.WriteFileAtomic(filepath.Join(e.dir, installedFile), nil)
 }
 
 // notedLog is the log store with its evidence.

@@ -8,17 +8,18 @@ import (
 	"net"
 	"time"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
 )
 
 // query is what one node asks another. Which fields count depends on what is asked.
 type query struct {
-	Ask     string `json:"ask"`
-	Card    *card  `json:"card,omitempty"`    // who asks
-	Cluster string `json:"cluster,omitempty"` // that the question is about
-	Expect  int    `json:"expect,omitempty"`
-	Founder place  `json:"founder,omitzero"`
-	Node    string `json:"node,omitempty"` // an id, a label or an address
+	Ask     string           `json:"ask"`
+	Card    *card            `json:"card,omitempty"`    // who asks
+	Cluster string           `json:"cluster,omitempty"` // that the question is about
+	Expect  int              `json:"expect,omitempty"`
+	Founder storage.NodeAddr `json:"founder,omitzero"`
+	Node    string           `json:"node,omitempty"` // an id, a label or an address
 	// Patience is how long the asker will wait, in milliseconds; 0: it does not say. What is not begun by
 	// then is not to be done.
 	Patience int64 `json:"patience,omitempty"`

@@ -5,6 +5,8 @@ import (
 
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/semserver/semserver/cluster/storage"
 )
 
 func nothingToRecover(dir string) error {
@@ -24,8 +26,8 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 		n.cfg.Logger.Info("nothing to recover: this node is a cluster of one already")
 		return n.named()
 	}
-	err = n.id.change(func(id *identity) error {
-		id.Cluster, id.Founder, id.Member, id.Recovering = randomID(), nil, false, true
+	err = n.id.change(func(id *storage.Identity) error {
+		id.Cluster, id.Founder, id.Member, id.Recovering = storage.NewID(), nil, false, true
 		return nil
 	})
 	if err != nil {
@@ -36,7 +38,7 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 	}
 	n.cfg.Logger.Warn("recovered as a cluster of one: what only the other nodes had is lost, and they must not come back but on empty directories",
 		"cluster", n.clusterID(), "members_before", len(members.Servers))
-	return n.id.change(func(id *identity) error {
+	return n.id.change(func(id *storage.Identity) error {
 		id.Recovering = false
 		return nil
 	})

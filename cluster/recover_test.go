@@ -4,6 +4,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/semserver/semserver/cluster/storage"
 )
 
 // recovered is what is left of three nodes: a, which was made a cluster of one. The others are stopped.
@@ -62,12 +64,12 @@ func TestRecoveryThatWasKilledMustBeRepeated(t *testing.T) {
 	token := f.take("h")
 	f.wantApplied("a")
 	f.stop("a", "b", "c")
-	id, err := peekIdentity(f.cfg["a"].DataDir)
+	id, err := storage.ReadIdentity(f.cfg["a"].DataDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	id.Cluster, id.Recovering = randomID(), true
-	if err := id.save(filepath.Join(f.cfg["a"].DataDir, identityFile)); err != nil {
+	id.Cluster, id.Recovering = storage.NewID(), true
+	if err := storage.WriteIdentity(f.cfg["a"].DataDir, id); err != nil {
 		t.Fatal(err)
 	}
 	f.refuses("a", "start with --recover-single again")
@@ -99,12 +101,12 @@ func TestRecoveryThatWasKilledBeforeTheLogWasRemovedIsRepeated(t *testing.T) {
 		func() error { return os.CopyFS(filepath.Join(cfg.DataDir, "wal"), os.DirFS(log)) },
 		func() error { return removeDurably(filepath.Join(cfg.DataDir, stoppedFile)) },
 	)
-	id, err := peekIdentity(cfg.DataDir)
+	id, err := storage.ReadIdentity(cfg.DataDir)
 	if err != nil {
 		t.Fatal(err)
 	}
 	id.Recovering = true
-	if err := id.save(filepath.Join(cfg.DataDir, identityFile)); err != nil {
+	if err := storage.WriteIdentity(cfg.DataDir, id); err != nil {
 		t.Fatal(err)
 	}
 	f.start("a")

@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/semserver/semserver/cluster/storage"
 )
 
 // restart stops a node and starts it again.
@@ -27,7 +29,7 @@ func (f *fleet) wantCluster(name, want string) {
 }
 
 func reserveFor(cluster string, founder *Node) query {
-	return query{Ask: askReserve, Cluster: cluster, Expect: 3, Founder: place{Node: founder.id.ID, Address: founder.network.Address()}}
+	return query{Ask: askReserve, Cluster: cluster, Expect: 3, Founder: storage.NodeAddr{Node: founder.id.ID, Address: founder.network.Address()}}
 }
 
 // A node is reserved for one founder at a time, and remembers it over a restart.
@@ -35,7 +37,7 @@ func TestReservationIsExclusiveAndKept(t *testing.T) {
 	f := newFleet(t, 2, 3)
 	f.start("a", "b")
 	a, b := f.nodes["a"], f.nodes["b"]
-	if err := b.membership.engage("1111111111111111", place{Node: b.id.ID, Address: b.network.Address()}); err != nil {
+	if err := b.membership.engage("1111111111111111", storage.NodeAddr{Node: b.id.ID, Address: b.network.Address()}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := a.membership.reserve(reserveFor("1111111111111111", b)); err != nil {
@@ -59,7 +61,7 @@ func TestFounderThatComesBackFreesWhoWasReserved(t *testing.T) {
 	f := newFleet(t, 2, 3)
 	f.start("a", "b")
 	a, b := f.nodes["a"], f.nodes["b"]
-	if err := b.membership.engage("1111111111111111", place{Node: b.id.ID, Address: b.network.Address()}); err != nil {
+	if err := b.membership.engage("1111111111111111", storage.NodeAddr{Node: b.id.ID, Address: b.network.Address()}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := a.membership.reserve(reserveFor("1111111111111111", b)); err != nil {
@@ -121,18 +123,18 @@ func TestFounderThatIsKilledAfterItBeganTheLogGoesOn(t *testing.T) {
 			continue
 		}
 		// As it was when it had been reserved, and no more.
-		id, err := peekIdentity(f.cfg[name].DataDir)
+		id, err := storage.ReadIdentity(f.cfg[name].DataDir)
 		if err != nil {
 			t.Fatal(err)
 		}
-		was, err := peekIdentity(f.cfg[founder].DataDir)
+		was, err := storage.ReadIdentity(f.cfg[founder].DataDir)
 		if err != nil {
 			t.Fatal(err)
 		}
 		f.wipe(name)
 		id.Formed, id.Member = false, false
-		id.Founder = &place{Node: was.ID, Address: f.cfg[founder].PeerListen}
-		if err := id.save(f.cfg[name].DataDir + "/" + identityFile); err != nil {
+		id.Founder = &storage.NodeAddr{Node: was.ID, Address: f.cfg[founder].PeerListen}
+		if err := storage.WriteIdentity(f.cfg[name].DataDir, id); err != nil {
 			t.Fatal(err)
 		}
 		f.start(name)
@@ -160,7 +162,7 @@ func TestCompetingFoundersFormOneCluster(t *testing.T) {
 func TestNodeThatBelongsToAClusterIsNotReserved(t *testing.T) {
 	f := formed(t, "a")
 	a := f.nodes["a"]
-	_, err := a.membership.reserve(query{Ask: askReserve, Cluster: "1111111111111111", Expect: 1, Founder: place{Node: "x", Address: "x:1"}})
+	_, err := a.membership.reserve(query{Ask: askReserve, Cluster: "1111111111111111", Expect: 1, Founder: storage.NodeAddr{Node: "x", Address: "x:1"}})
 	if err == nil || !strings.Contains(err.Error(), "belongs to cluster") {
 		t.Errorf("got %v, want that it belongs to a cluster", err)
 	}
@@ -179,7 +181,7 @@ func TestNodeDoesNotLeaveAClusterThatHasSpoken(t *testing.T) {
 		t.Error("somebody may speak for cluster 1 to a node that belongs to none")
 	}
 	to := func(cluster string) error {
-		return p.change(func(id *identity) error { id.Cluster = cluster; return nil })
+		return p.change(func(id *storage.Identity) error { id.Cluster = cluster; return nil })
 	}
 	if err := errors.Join(to("1"), to("2"), p.speak("2")); err != nil {
 		t.Fatal(err)
@@ -190,7 +192,7 @@ func TestNodeDoesNotLeaveAClusterThatHasSpoken(t *testing.T) {
 	if err := to("3"); err == nil {
 		t.Error("it left a cluster that has spoken to it")
 	}
-	if got, err := peekIdentity(dir); err != nil || got.Cluster != "2" {
+	if got, err := storage.ReadIdentity(dir); err != nil || got.Cluster != "2" {
 		t.Errorf("on disk: cluster %q, %v, want 2", got.Cluster, err)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
 )
 
@@ -65,10 +66,10 @@ func readBackup(path string) (*backup, error) {
 // and must, be repeated.
 func (n *Node) restore(trans raft.Transport) error {
 	from := n.cfg.backup
-	err := n.id.change(func(id *identity) error {
+	err := n.id.change(func(id *storage.Identity) error {
 		id.Cluster, id.Founder, id.Restoring = "", nil, true
 		if n.network != nil {
-			id.Cluster = randomID()
+			id.Cluster = storage.NewID()
 		}
 		return nil
 	})
@@ -83,7 +84,7 @@ func (n *Node) restore(trans raft.Transport) error {
 	}
 	from.text = nil // it may be large, and the configuration lives on
 	n.cfg.Logger.Info("state restored", "file", n.cfg.Restore, "semaphores", from.size.Semaphores, "holders", from.size.Holders)
-	return n.id.change(func(id *identity) error {
+	return n.id.change(func(id *storage.Identity) error {
 		id.Restoring = false
 		return nil
 	})

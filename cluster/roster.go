@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/storage"
 )
 
 // freshFor is how long a member counts as reachable after it was heard last.
@@ -31,10 +33,10 @@ type card struct {
 
 	Callers []string `json:"callers,omitempty"` // addresses of empty nodes that have asked this one, also empty
 
-	Leaving bool   `json:"leaving,omitempty"` // it stops
-	Role    string `json:"role"`
-	Applied uint64 `json:"applied"`
-	Leader  place  `json:"leader"` // as far as it knows
+	Leaving bool             `json:"leaving,omitempty"` // it stops
+	Role    string           `json:"role"`
+	Applied uint64           `json:"applied"`
+	Leader  storage.NodeAddr `json:"leader"` // as far as it knows
 }
 
 // roleStarting is that of a node that opens its directory. It says who it is, and takes part in nothing.
@@ -58,7 +60,7 @@ func (m *membership) card() card {
 	if m.started() {
 		address, leader := m.raft.LeaderWithID()
 		c.Role, c.Applied = strings.ToLower(m.raft.State().String()), m.raft.AppliedIndex()
-		c.Leader = place{Node: string(leader), Address: string(address)}
+		c.Leader = storage.NodeAddr{Node: string(leader), Address: string(address)}
 	}
 	if !c.Bound {
 		c.Callers = m.callers.recent()

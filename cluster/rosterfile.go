@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+
+	"github.com/semserver/semserver/cluster/storage"
 )
 
 // rosterFile keeps what is known of the members, so that a dead one is known by its name also to a leader that
@@ -64,7 +66,7 @@ func (m *membership) loadRoster() {
 func (m *membership) saveRoster() {
 	text, err := json.MarshalIndent(m.roster.names(), "", "  ")
 	if err == nil && !bytes.Equal(text, m.named) {
-		err = writeDurably(filepath.Join(m.cfg.DataDir, rosterFile), text)
+		err = storage.WriteFileAtomic(filepath.Join(m.cfg.DataDir, rosterFile), text)
 	}
 	if err != nil {
 		m.try("cannot write the roster", err)

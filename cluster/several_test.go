@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/internal/trial"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/semaphore/semtest"
@@ -31,7 +32,7 @@ func severalBy(t *testing.T, count int, open func(Config) (*Node, error)) []*Nod
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { n.Close() })
-		err = n.id.change(func(id *identity) error { id.Cluster = "the cluster of the test"; return nil })
+		err = n.id.change(func(id *storage.Identity) error { id.Cluster = "the cluster of the test"; return nil })
 		if err != nil {
 			t.Fatal(err)
 		}

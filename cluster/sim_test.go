@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"pgregory.net/rapid"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -117,7 +118,7 @@ func (n *simNode) clock() Clock {
 func (n *simNode) start() {
 	cfg := DefaultConfig()
 	cfg.Clock, cfg.Logger, cfg.Metrics = n.clock(), slog.New(slog.NewTextHandler(io.Discard, nil)), NewMetrics(prometheus.NewRegistry())
-	node := assemble(cfg, identity{ID: fmt.Sprint(n.name)}, nil)
+	node := assemble(cfg, storage.Identity{ID: fmt.Sprint(n.name)}, nil)
 	node.proposer.raft = n
 	n.m, n.p, n.applied = node.machine, node.proposer, 0
 }

@@ -9,12 +9,13 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
 )
 
 // load reads the directory's identity, or gives it one, and opens the log and the snapshots. What it
 // cannot trust it refuses. On an error the caller still closes.
-func (s *stores) load(cfg Config) (identity, error) {
+func (s *stores) load(cfg Config) (storage.Identity, error) {
 	id, err := loadIdentity(cfg)
 	if err != nil {
 		return id, err
@@ -47,7 +48,7 @@ func (s *stores) enter(dir string) error {
 }
 
 // checkPlan refuses to open a directory for what it cannot be.
-func (s *stores) checkPlan(cfg Config, id identity) error {
+func (s *stores) checkPlan(cfg Config, id storage.Identity) error {
 	begun, err := s.begun()
 	switch {
 	case err != nil:
@@ -137,9 +138,9 @@ func (n *Node) prepare(cfg *raft.Config, trans raft.Transport) error {
 
 // named gives a cluster an id that was one without peers so far.
 func (n *Node) named() error {
-	return n.id.change(func(id *identity) error {
+	return n.id.change(func(id *storage.Identity) error {
 		if id.Cluster == "" {
-			id.Cluster = randomID()
+			id.Cluster = storage.NewID()
 		}
 		return nil
 	})
@@ -148,7 +149,7 @@ func (n *Node) named() error {
 // formAlone begins the log of a cluster of one. It has nothing to do with a cluster that an attempt to
 // form one may have reserved the node for.
 func (n *Node) formAlone(cfg *raft.Config, trans raft.Transport) error {
-	err := n.id.change(func(id *identity) error {
+	err := n.id.change(func(id *storage.Identity) error {
 		id.Cluster, id.Founder = "", nil
 		return nil
 	})

@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"github.com/semserver/semserver/cluster/storage"
 )
 
 // stoppedFile says where the log ended when the node last stopped in an orderly way. After a crash
@@ -21,11 +23,11 @@ func (s *stores) noteStop(dir string) error {
 	if err != nil {
 		return err
 	}
-	return writeDurably(filepath.Join(dir, stoppedFile), []byte(strconv.FormatUint(last, 10)+"\n"))
+	return storage.WriteFileAtomic(filepath.Join(dir, stoppedFile), []byte(strconv.FormatUint(last, 10)+"\n"))
 }
 
 // checkStop compares the log with what the last orderly stop has noted.
-func (s *stores) checkStop(dir string, id identity) error {
+func (s *stores) checkStop(dir string, id storage.Identity) error {
 	path := filepath.Join(dir, stoppedFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {

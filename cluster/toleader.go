@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -101,7 +102,7 @@ func (m *membership) once(ctx context.Context, q query, answer any) error {
 
 // told is the error that another node has answered.
 func told(no *transport.Rejected) error {
-	for _, known := range append(passing(), errRemoved) {
+	for _, known := range append(passing(), storage.ErrRemoved) {
 		if no.Reason == known.Error() {
 			return known
 		}

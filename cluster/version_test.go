@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -53,7 +54,7 @@ func TestLeadershipDoesNotGoRoundWithoutACommonVersion(t *testing.T) {
 		"one of the two stops":                 {card{Reads: next, Leaving: true}, card{Reads: next}, "c"},
 		"both of them stop":                    {card{Reads: next, Leaving: true}, card{Reads: next, Leaving: true}, ""},
 	} {
-		m := &membership{papers: newPapers("", identity{ID: "a"}), roster: newRoster(), running: make(chan struct{})}
+		m := &membership{papers: newPapers("", storage.Identity{ID: "a"}), roster: newRoster(), running: make(chan struct{})}
 		c.b.Node, c.c.Node = "b", "c"
 		for _, one := range []card{{Node: "a"}, c.b, c.c} {
 			m.onDisk.Servers = append(m.onDisk.Servers, raft.Server{ID: raft.ServerID(one.Node)})

@@ -1,0 +1,128 @@
+package storage
+
+import (
+	"crypto/rand"
+	"encoding/hex"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+)
+
+const (
+	identityFile = "node.json"
+	// formatVersion covers the layout of the directory and the encoding of log entries.
+	formatVersion = 1
+)
+
+// ErrRemoved is the reason why a removed node stops and refuses to start again.
+var ErrRemoved = errors.New("this node was removed from the cluster by SEM.NODE REMOVE; start it on an empty directory to join again")
+
+// Identity is the content of node.json: who the node is and which cluster it belongs to.
+type Identity struct {
+	Format int `json:"format"`
+	// ID is the Raft server ID. It is random and never changes.
+	ID       string `json:"id"`
+	LogStore string `json:"log_store"`
+	Formed   bool   `json:"formed"`
+	// Cluster is the cluster ID. Until the node has Raft state, it is only a reservation. It is empty
+	// for a node that has never had peers.
+	Cluster string `json:"cluster,omitempty"`
+	// Founder is the node that made the reservation. It has no meaning once the node has Raft state.
+	Founder *NodeAddr `json:"founder,omitempty"`
+	// Member is set once the node has seen itself in a committed configuration.
+	Member bool `json:"member,omitempty"`
+	// Removed is set when an operator has removed the node. The directory cannot be opened again.
+	Removed bool `json:"removed,omitempty"`
+	// Recovering and Restoring are set while that operation runs. If it is interrupted, the
+	// directory can only be opened to repeat it.
+	Recovering bool `json:"recovering,omitempty"`
+	Restoring  bool `json:"restoring,omitempty"`
+}
+
+// NodeAddr is a node's ID and peer address.
+type NodeAddr struct {
+	Node    string `json:"node"`
+	Address string `json:"address"`
+}
+
+// NewID returns a random node or cluster ID.
+func NewID() string {
+	var b [8]byte
+	rand.Read(b[:])
+	return hex.EncodeToString(b[:])
+}
+
+// ReadIdentity reads the identity in dir without locking the directory. It returns the zero Identity
+// if there is none.
+func ReadIdentity(dir string) (Identity, error) {
+	path := filepath.Join(dir, identityFile)
+	data, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Identity{}, nil
+	}
+	if err != nil {
+		return Identity{}, fmt.Errorf("read the identity in the data directory: %w", err)
+	}
+	var id Identity
+	if err := json.Unmarshal(data, &id); err != nil {
+		return Identity{}, fmt.Errorf("read identity %s: %w", path, err)
+	}
+	switch {
+	case id.Format != formatVersion:
+		return Identity{}, fmt.Errorf("%s: data format %d; this version reads format %d", path, id.Format, formatVersion)
+	case id.ID == "":
+		return Identity{}, fmt.Errorf("%s: no id", path)
+	}
+	return id, nil
+}
+
+// WriteIdentity replaces the identity in dir. A running node uses [IdentityStore.Update] instead.
+func WriteIdentity(dir string, id Identity) error {
+	id.Format = formatVersion
+	data, err := json.MarshalIndent(id, "", "  ")
+	if err != nil {
+		return fmt.Errorf("encode identity: %w", err)
+	}
+	if err := WriteFileAtomic(filepath.Join(dir, identityFile), append(data, '\n')); err != nil {
+		return fmt.Errorf("write identity: %w", err)
+	}
+	return nil
+}
+
+// IdentityStore holds the identity of a running node. It is safe for concurrent use.
+type IdentityStore struct {
+	dir     string
+	mu      sync.Mutex // serializes Update
+	current atomic.Pointer[Identity]
+}
+
+// NewIdentityStore returns a store that starts with id and writes updates to dir.
+func NewIdentityStore(dir string, id Identity) *IdentityStore {
+	s := &IdentityStore{dir: dir}
+	s.current.Store(&id)
+	return s
+}
+
+// Get returns the identity that was last written. It never waits for the disk.
+func (s *IdentityStore) Get() Identity { return *s.current.Load() }
+
+// Update calls change on a copy of the identity and flushes the result to disk. It writes nothing if
+// change fails or changes nothing. Calls are serialized. To modify Founder, replace the pointer.
+func (s *IdentityStore) Update(change func(*Identity) error) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id := s.Get()
+	if err := change(&id); err != nil || id == s.Get() {
+		return err
+	}
+	if err := WriteIdentity(s.dir, id); err != nil {
+		return err
+	}
+	s.current.Store(&id)
+	return nil
+}
