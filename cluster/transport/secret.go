@@ -16,7 +16,7 @@ import (
 )
 
 // keyPurpose keeps keys that are derived from the same secret for anything else apart from ours.
-const keyPurpose = "semserver cluster/transport ed25519 v1"
+const keyPurpose = "semserver cluster/peer ed25519 v1"
 
 var errOtherSecret = errors.New("peer does not know our cluster secret")
 
