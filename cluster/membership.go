@@ -3,7 +3,9 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
+	"net"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -214,4 +216,26 @@ func settled(ctx context.Context, future raft.Future) error {
 	case <-ctx.Done():
 		return ctx.Err()
 	}
+}
+
+// dialRaft connects to a member, and fails if another node answers.
+func (m *membership) dialRaft(ctx context.Context, id, address string) (net.Conn, error) {
+	if !m.cleared.Load() {
+		return nil, errStarting
+	}
+	address = m.roster.locate(id, address)
+	c, peer, err := m.network.Dial(ctx, address, transport.Raft)
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s at %s: %w", id, address, err)
+	}
+	switch own := m.papers.read().Cluster; {
+	case peer.Cluster != own:
+		err = fmt.Errorf("a node of cluster %q answers, ours is %q", peer.Cluster, own)
+	case peer.Node != id:
+		err = fmt.Errorf("another node (%s) answers", peer.Node)
+	default:
+		return c, nil
+	}
+	c.Close()
+	return nil, fmt.Errorf("connect to %s at %s: %w", id, address, err)
 }

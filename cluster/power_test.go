@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/transport"
 )
 
 // power is what a node in a bubble runs on. When it fails, the node's disk loses what was not flushed, and
@@ -87,7 +89,9 @@ func (t *mortalTransport) Consumer() <-chan raft.RPC { return t.calls }
 
 // AppendEntries implements raft.Transport.
 func (t *mortalTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	return t.InmemTransport.AppendEntries(id, at, telling(args, t.told), resp)
+	limited := *args
+	limited.LeaderCommitIndex = t.told(args.LeaderCommitIndex)
+	return t.InmemTransport.AppendEntries(id, at, &limited, resp)
 }
 
 // AppendEntriesPipeline implements raft.Transport.
@@ -96,5 +100,5 @@ func (t *mortalTransport) AppendEntriesPipeline(id raft.ServerID, at raft.Server
 	if err != nil {
 		return nil, err
 	}
-	return newPipeline(p, t.told), nil
+	return transport.WrapPipeline(p, t.told), nil
 }

@@ -203,17 +203,20 @@ func (n *Node) connect(cfg *raft.Config) (raft.Transport, error) {
 	n.membership = newMembership(n)
 	n.membership.network = n.network
 	n.membership.begun = begun
-	layer := newStreamLayer(n.membership)
+	trans := transport.NewRaft(transport.RaftConfig{
+		Address: n.network.Address(), Dial: n.membership.dialRaft, Observe: n.membership.absent.note,
+		LimitCommit: n.stores.early.told, Logger: cfg.Logger,
+	})
 	n.network.Serve(transport.Handler{
 		Introduce: n.introduce,
 		Admit:     n.admit,
 		Handle: map[transport.Purpose]func(net.Conn, transport.Peer){
-			transport.Raft:    layer.handle,
+			transport.Raft:    trans.Handle,
 			transport.Forward: n.host,
 			transport.RPC:     n.membership.receive,
 		},
 	})
-	return newTransport(layer, n.membership.absent, n.stores.early.told, cfg), nil
+	return trans, nil
 }
 
 // shut closes a transport of which Raft has not become the owner.

@@ -26,7 +26,7 @@ var arrows = map[string][]string{
 	"fsm":               {"/semaphore", "github.com/tidwall/btree"},
 	"cluster":           {"/cluster/storage", "/cluster/transport", "/fsm", "/semaphore", "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/prometheus/client_golang"},
 	"cluster/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt"},
-	"cluster/transport": {"/internal/certificate", "golang.org/x/sys"},
+	"cluster/transport": {"/internal/certificate", "github.com/hashicorp", "golang.org/x/sys"},
 	"redisbackend": {
 		"/redisbackend/link", "/redisbackend/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/tidwall/btree",
 	},

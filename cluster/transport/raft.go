@@ -1,0 +1,156 @@
+package transport
+
+import (
+	"context"
+	"errors"
+	"io"
+	"net"
+	"strings"
+	"sync"
+	"syscall"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+)
+
+const (
+	// raftTimeout limits one Raft RPC. A snapshot gets this much time per 256 KiB.
+	raftTimeout = 2 * time.Second
+	// raftPoolSize is the number of idle connections that are kept per peer.
+	raftPoolSize = 3
+)
+
+// RaftConfig connects a RaftTransport with its node. The functions are called concurrently.
+type RaftConfig struct {
+	// Address is this node's advertised address.
+	Address string
+	// Dial opens a connection with the purpose Raft. It must fail unless the node with this ID answers.
+	Dial func(ctx context.Context, id, address string) (net.Conn, error)
+	// Observe receives the outcome of each RPC, and returns the error that Raft gets.
+	Observe func(id raft.ServerID, address raft.ServerAddress, err error) error
+	// LimitCommit returns the commit index to send to followers in place of Raft's. The parallel log write
+	// uses it to hide entries that the leader has not flushed.
+	LimitCommit func(index uint64) uint64
+	Logger      hclog.Logger
+}
+
+// RaftTransport is raft.NetworkTransport on the connections of a Network.
+//
+// hashicorp/raft dials by address alone. If a member's disk is wiped, a new node answers at that address and
+// would vote under the old member's ID. RaftTransport therefore dials an ID at an address.
+type RaftTransport struct {
+	*raft.NetworkTransport
+	cfg    RaftConfig
+	stream *streamLayer
+}
+
+// NewRaft returns a transport. The caller closes it, unless Raft does when it shuts down.
+func NewRaft(cfg RaftConfig) *RaftTransport {
+	stream := &streamLayer{cfg: cfg, accepted: make(chan net.Conn), closed: make(chan struct{})}
+	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
+		Stream: stream, MaxPool: raftPoolSize, Timeout: raftTimeout, Logger: cfg.Logger,
+	})
+	return &RaftTransport{NetworkTransport: inner, cfg: cfg, stream: stream}
+}
+
+// Handle takes over an accepted connection with the purpose Raft.
+func (t *RaftTransport) Handle(c net.Conn, _ Peer) {
+	select {
+	case t.stream.accepted <- eofConn{c}:
+	case <-t.stream.closed:
+		c.Close()
+	}
+}
+
+// SetHeartbeatHandler implements raft.Transport. It disables the fast path for heartbeats, because a
+// heartbeat that overtakes entries can make logs diverge (hashicorp/raft#695). The price is that a follower
+// answers no heartbeats while it installs a snapshot.
+func (*RaftTransport) SetHeartbeatHandler(func(raft.RPC)) {}
+
+// AppendEntriesPipeline implements raft.Transport.
+func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (raft.AppendPipeline, error) {
+	p, err := t.NetworkTransport.AppendEntriesPipeline(id, withID(id, at))
+	if err = t.cfg.Observe(id, at, err); err != nil {
+		return nil, err
+	}
+	return WrapPipeline(p, t.cfg.LimitCommit), nil
+}
+
+// AppendEntries implements raft.Transport.
+func (t *RaftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	return t.cfg.Observe(id, at, t.NetworkTransport.AppendEntries(id, withID(id, at), withCommitLimit(args, t.cfg.LimitCommit), resp))
+}
+
+// RequestVote implements raft.Transport.
+func (t *RaftTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
+	return t.cfg.Observe(id, at, t.NetworkTransport.RequestVote(id, withID(id, at), args, resp))
+}
+
+// RequestPreVote implements raft.WithPreVote.
+func (t *RaftTransport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
+	return t.cfg.Observe(id, at, t.NetworkTransport.RequestPreVote(id, withID(id, at), args, resp))
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t *RaftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	return t.cfg.Observe(id, at, t.NetworkTransport.InstallSnapshot(id, withID(id, at), args, resp, data))
+}
+
+// TimeoutNow implements raft.Transport.
+func (t *RaftTransport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
+	return t.NetworkTransport.TimeoutNow(id, withID(id, at), args, resp)
+}
+
+// withID passes a node ID through raft.NetworkTransport to streamLayer.Dial.
+func withID(id raft.ServerID, address raft.ServerAddress) raft.ServerAddress {
+	return raft.ServerAddress(id) + "@" + address
+}
+
+// streamLayer implements raft.StreamLayer.
+type streamLayer struct {
+	cfg       RaftConfig
+	accepted  chan net.Conn
+	closed    chan struct{}
+	closeOnce sync.Once
+}
+
+func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), timeout)
+	defer cancel()
+	id, address, _ := strings.Cut(string(target), "@")
+	return s.cfg.Dial(ctx, id, address)
+}
+
+func (s *streamLayer) Accept() (net.Conn, error) {
+	select {
+	case c := <-s.accepted:
+		return c, nil
+	case <-s.closed:
+		return nil, net.ErrClosed
+	}
+}
+
+func (s *streamLayer) Close() error {
+	s.closeOnce.Do(func() { close(s.closed) })
+	return nil
+}
+
+func (s *streamLayer) Addr() net.Addr { return hostAddr(s.cfg.Address) }
+
+// hostAddr is a net.Addr whose host may be a name.
+type hostAddr string
+
+func (hostAddr) Network() string  { return "tcp" }
+func (a hostAddr) String() string { return string(a) }
+
+// eofConn reports a closed or reset connection as io.EOF, which Raft does not log as an error.
+type eofConn struct{ net.Conn }
+
+func (c eofConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) {
+		err = io.EOF
+	}
+	return n, err
+}

@@ -1,0 +1,70 @@
+package transport
+
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
+
+// pipeline wraps Raft's pipelined AppendEntries to limit the commit index and to avoid a deadlock.
+//
+// Raft stops reading responses after a rejection, but may send once more before it closes the pipeline.
+// hashicorp/raft's pipeline would block that send forever: the follower would get only heartbeats, and the
+// leader could not shut down.
+type pipeline struct {
+	raft.AppendPipeline
+	limitCommit func(index uint64) uint64
+	responses   chan raft.AppendFuture
+	closed      chan struct{}
+	wg          sync.WaitGroup
+}
+
+// WrapPipeline returns the pipeline that RaftTransport makes of inner. Simulations use it with Raft's
+// in-memory transport. For limitCommit, see RaftConfig.
+func WrapPipeline(inner raft.AppendPipeline, limitCommit func(index uint64) uint64) raft.AppendPipeline {
+	p := &pipeline{AppendPipeline: inner, limitCommit: limitCommit, responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
+	p.wg.Go(p.relay)
+	return p
+}
+
+// AppendEntries implements raft.AppendPipeline.
+func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
+	return p.AppendPipeline.AppendEntries(withCommitLimit(args, p.limitCommit), resp)
+}
+
+// Consumer implements raft.AppendPipeline.
+func (p *pipeline) Consumer() <-chan raft.AppendFuture { return p.responses }
+
+// Close implements raft.AppendPipeline. It is called once.
+func (p *pipeline) Close() error {
+	close(p.closed)
+	defer p.wg.Wait()
+	return p.AppendPipeline.Close()
+}
+
+// relay passes responses on up to the first rejection, and discards the rest.
+func (p *pipeline) relay() {
+	for rejected := false; ; {
+		select {
+		case <-p.closed:
+			return
+		case response := <-p.AppendPipeline.Consumer():
+			if rejected {
+				continue
+			}
+			rejected = !response.Response().Success
+			select {
+			case <-p.closed:
+				return
+			case p.responses <- response:
+			}
+		}
+	}
+}
+
+// withCommitLimit returns a copy of the request with a limited commit index. Raft owns the original.
+func withCommitLimit(args *raft.AppendEntriesRequest, limitCommit func(index uint64) uint64) *raft.AppendEntriesRequest {
+	limited := *args
+	limited.LeaderCommitIndex = limitCommit(args.LeaderCommitIndex)
+	return &limited
+}
