@@ -59,7 +59,7 @@
 // Entries and snapshots are documented in entry.go, request.go and snapshot.go. Both carry a version
 // and a checksum; what cannot be decoded is an error, after which the state must not be used.
 //
-// To add a command, edit request.go (its kind and encoding), decode.go (decoding), apply.go (the
-// dispatch) and the file of its subject, and give it to the gambler in random_test.go and to the model
+// To add a command, edit request.go (its kind and encoding), encoding.go (decoding), apply.go (the
+// dispatch) and the file of its subject, and give it to the gambler in generator_test.go and to the model
 // beside it. To add something to the state, edit snapshot.go, restore.go and check.go as well.
 package fsm
