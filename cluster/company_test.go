@@ -45,7 +45,7 @@ func TestEntryWaitsForThoseWhomTheLastOneAnswered(t *testing.T) {
 func TestEntryWaitsForClientsOfOtherNodes(t *testing.T) {
 	q, now := queueOf(t), time.Second
 	f := q.take(1, now, false, 8)
-	f.guests = []guestSection{{Part: fsm.Part{Requests: 8}}}
+	f.guests = []guestSection{{BatchHeader: fsm.BatchHeader{Requests: 8}}}
 	q.landed(f, now)
 	for others, want := range []bool{6: false, 7: true} {
 		if got := q.take(1, now, false, others) != nil; got != want {

@@ -255,7 +255,7 @@ func TestNodeThatIsClosedOverItsLogTakesNoSnapshot(t *testing.T) {
 	m := assemble(testConfig(""), storage.Identity{ID: "n"}, nil).machine
 	m.flushed = func(index uint64) bool { return index < 2 }
 	open := func(index uint64) *raft.Log {
-		return &raft.Log{Index: index, Term: index, Type: raft.LogCommand, Data: fsm.EncodeOpen(fsm.Open{Term: index, Incarnation: 7})}
+		return &raft.Log{Index: index, Term: index, Type: raft.LogCommand, Data: fsm.EncodeTermStart(fsm.TermStart{Term: index, Process: 7})}
 	}
 	m.ApplyBatch([]*raft.Log{open(1)})
 	if _, err := m.Snapshot(); err != nil {

@@ -33,7 +33,7 @@ const (
 type forwarder struct {
 	self     string // server id
 	queue    *queue
-	replied  func(fsm.Section) error
+	replied  func(fsm.BatchResult) error
 	ended    func([]fsm.Event)
 	leader   func() (raft.ServerAddress, raft.ServerID)
 	parting  func() bool // goodbye is to be said

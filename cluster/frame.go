@@ -62,7 +62,7 @@ func appendNumber(dst []byte, kind frameKind, n uint64) []byte {
 	return appendFrame(dst, kind, binary.LittleEndian.AppendUint64(nil, n))
 }
 
-func appendAnswer(dst []byte, s fsm.Section) []byte {
+func appendAnswer(dst []byte, s fsm.BatchResult) []byte {
 	from := len(dst)
 	dst = beginFrame(dst, frameAnswer)
 	dst = binary.LittleEndian.AppendUint64(dst, s.First)
@@ -126,11 +126,11 @@ func readNumber(body []byte) (uint64, error) {
 	return binary.LittleEndian.Uint64(body), nil
 }
 
-func readAnswer(body []byte, incarnation uint64) (fsm.Section, error) {
+func readAnswer(body []byte, incarnation uint64) (fsm.BatchResult, error) {
 	if len(body) < 12 {
-		return fsm.Section{}, errMalformed
+		return fsm.BatchResult{}, errMalformed
 	}
 	first, count := binary.LittleEndian.Uint64(body), binary.LittleEndian.Uint32(body[8:])
 	replies, err := fsm.DecodeReplies(body[12:], int(count))
-	return fsm.Section{Incarnation: incarnation, First: first, Replies: replies}, err
+	return fsm.BatchResult{Process: incarnation, First: first, Replies: replies}, err
 }

@@ -29,7 +29,7 @@ type guest struct {
 
 // guestSection is a section of a guest's, which CheckSection has found sound.
 type guestSection struct {
-	fsm.Part
+	fsm.BatchHeader
 	data []byte
 }
 
@@ -281,7 +281,7 @@ func (gs *guests) again(f *flight) {
 	}
 	gs.gone = append(gs.gone, f.lost...)
 	for _, s := range f.guests {
-		g := gs.all[s.Incarnation]
+		g := gs.all[s.Process]
 		if g.lost {
 			g.dropped[s.First] = struct{}{}
 			continue
@@ -292,13 +292,13 @@ func (gs *guests) again(f *flight) {
 }
 
 // tell passes on what an entry brought about for guests.
-func (gs *guests) tell(out fsm.Outcome, own uint64) {
+func (gs *guests) tell(out fsm.Result, own uint64) {
 	streams := *gs.streams.Load()
 	if len(streams) == 0 {
 		return
 	}
-	for _, s := range out.Sections {
-		if stream := streams[s.Incarnation]; stream != nil && s.Incarnation != own {
+	for _, s := range out.Batches {
+		if stream := streams[s.Process]; stream != nil && s.Process != own {
 			stream.answer(s)
 		}
 	}

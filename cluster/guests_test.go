@@ -35,9 +35,9 @@ func leadingGuests() *guests {
 }
 
 func sectionOf(incarnation, first uint64) guestSection {
-	p := fsm.Part{Incarnation: incarnation, First: first, Requests: 1}
+	p := fsm.BatchHeader{Process: incarnation, First: first, Requests: 1}
 	q := fsm.AppendRequest(nil, semaphore.Inspect{Key: "k"})
-	return guestSection{p, append(fsm.AppendSection(nil, p, semaphore.DefaultLimits(), len(q)), q...)}
+	return guestSection{p, append(fsm.AppendBatch(nil, p, semaphore.DefaultLimits(), len(q)), q...)}
 }
 
 // firsts takes one entry's sections.
@@ -205,7 +205,7 @@ func TestBacklogOverItsLimitEndsTheStream(t *testing.T) {
 	s := guestOf(t, gs, "a", 1)
 	page := &semaphore.KeyPage{Keys: []string{string(bytes.Repeat([]byte("k"), 1<<15))}}
 	for range maxBacklog>>15 + 1 {
-		gs.tell(fsm.Outcome{Sections: []fsm.Section{{Incarnation: 1, First: 1, Replies: []semaphore.Reply{{Value: page}}}}}, 0)
+		gs.tell(fsm.Result{Batches: []fsm.BatchResult{{Process: 1, First: 1, Replies: []semaphore.Reply{{Value: page}}}}}, 0)
 	}
 	select {
 	case <-s.done:
@@ -217,7 +217,7 @@ func TestBacklogOverItsLimitEndsTheStream(t *testing.T) {
 func FuzzFrame(f *testing.F) {
 	f.Add(appendNumber(nil, frameHello, 7))
 	f.Add(appendFrame(nil, frameSection, sectionOf(1, 1).data))
-	f.Add(appendAnswer(nil, fsm.Section{First: 3, Replies: []semaphore.Reply{{Value: semaphore.Number(1)}}}))
+	f.Add(appendAnswer(nil, fsm.BatchResult{First: 3, Replies: []semaphore.Reply{{Value: semaphore.Number(1)}}}))
 	f.Add(appendEvent(nil, fsm.Event{Ticket: semaphore.Ticket{Process: 1, Number: 2}}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		r := bufio.NewReader(bytes.NewReader(data))

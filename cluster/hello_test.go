@@ -94,9 +94,9 @@ func (g *guestEnd) ended() {
 
 // sectionWith is a section of one request.
 func sectionWith(incarnation, first uint64, r semaphore.Request) []byte {
-	part := fsm.Part{Incarnation: incarnation, First: first, Requests: 1}
+	part := fsm.BatchHeader{Process: incarnation, First: first, Requests: 1}
 	request := fsm.AppendRequest(nil, r)
-	return append(fsm.AppendSection(nil, part, semaphore.DefaultLimits(), len(request)), request...)
+	return append(fsm.AppendBatch(nil, part, semaphore.DefaultLimits(), len(request)), request...)
 }
 
 func TestLeaderProposesNothingOfASectionThatIsNotWhole(t *testing.T) {

@@ -163,8 +163,8 @@ func (n *Node) serveGuest(s *hostStream, in *bufio.Reader) error {
 			n.guests.leave(s)
 			n.proposer.nudge()
 		case frameSection:
-			part, err := fsm.CheckSection(body)
-			if err != nil || part.Incarnation != s.incarnation {
+			part, err := fsm.CheckBatch(body)
+			if err != nil || part.Process != s.incarnation {
 				return errors.Join(errMalformed, err)
 			}
 			n.guests.add(s, guestSection{part, body})
@@ -214,7 +214,7 @@ func (s *hostStream) append(add func(out []byte) []byte) {
 	}
 }
 
-func (s *hostStream) answer(section fsm.Section) {
+func (s *hostStream) answer(section fsm.BatchResult) {
 	s.append(func(out []byte) []byte {
 		if longer := appendAnswer(out, section); len(longer)-len(out) <= maxAnswer {
 			return longer

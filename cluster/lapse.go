@@ -84,8 +84,8 @@ func (ws *waits) lapseAgain(l lapse) {
 // withdrawal gives up whatever came of a request: its place in line, or its grant.
 func withdrawal(a semaphore.Acquire, t semaphore.Ticket) []semaphore.Request {
 	return []semaphore.Request{
-		fsm.Leave{Key: a.Key, Holder: a.Holder, Ticket: t},
-		fsm.GiveBack{Key: a.Key, Holder: a.Holder, Ticket: t},
+		fsm.CancelWait{Key: a.Key, Holder: a.Holder, Ticket: t},
+		fsm.Revoke{Key: a.Key, Holder: a.Holder, Ticket: t},
 	}
 }
 

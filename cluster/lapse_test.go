@@ -116,7 +116,7 @@ func TestGrantUnderASnapshotThatTheLeaderTellsOfStays(t *testing.T) {
 		c.install()
 		time.Sleep(time.Second)
 		grant := &semaphore.Grant{Holder: "h", Token: 1, Ticket: ticket}
-		if err := c.node.machine.replied(fsm.Section{Incarnation: ticket.Process, First: ticket.Number, Replies: []semaphore.Reply{{Value: grant}}}); err != nil {
+		if err := c.node.machine.replied(fsm.BatchResult{Process: ticket.Process, First: ticket.Number, Replies: []semaphore.Reply{{Value: grant}}}); err != nil {
 			t.Fatal(err)
 		}
 		c.granted((<-told)[0])

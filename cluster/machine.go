@@ -103,17 +103,17 @@ func (m *machine) apply(data []byte, term uint64) verdict {
 	m.logged.Add(int64(len(data)))
 	m.entries.Add(1)
 	switch {
-	case out.Void:
+	case out.Stale:
 		m.metrics.voids.Inc()
-	case out.Open != nil:
-		m.open(*out.Open, before, now)
+	case out.TermStart != nil:
+		m.open(*out.TermStart, before, now)
 	default:
 		m.last = reading{clock: m.state.Now(), seen: now}
 	}
 	m.publish()
 	m.deliver(out, now)
 	m.progress()
-	return verdict{void: out.Void}
+	return verdict{void: out.Stale}
 }
 
 // configure tells the state which nodes there are.
@@ -133,9 +133,9 @@ func (m *machine) wanted(incarnation uint64) bool {
 func (m *machine) own(incarnation uint64) bool { return incarnation == m.incarnation }
 
 // open starts this node's leadership, or ends it when the Open is another node's.
-func (m *machine) open(o fsm.Open, before reading, now time.Duration) {
+func (m *machine) open(o fsm.TermStart, before reading, now time.Duration) {
 	m.queue.opened(o.Term, now)
-	if o.Incarnation != m.incarnation {
+	if o.Process != m.incarnation {
 		m.deposed(o.Term)
 		return
 	}
@@ -145,13 +145,13 @@ func (m *machine) open(o fsm.Open, before reading, now time.Duration) {
 
 // deliver tells this node's clients, and the guests, what became of their requests. An entry's outcome is
 // what the log says, whatever Raft's future says.
-func (m *machine) deliver(out fsm.Outcome, now time.Duration) {
+func (m *machine) deliver(out fsm.Result, now time.Duration) {
 	m.telling.Lock()
-	if slices.ContainsFunc(out.Lost, m.own) {
+	if slices.ContainsFunc(out.Disconnected, m.own) {
 		m.waits.givenUp(m.shown)
 	}
-	for _, s := range out.Sections {
-		if m.own(s.Incarnation) {
+	for _, s := range out.Batches {
+		if m.own(s.Process) {
 			m.shown = max(m.shown, s.First+uint64(len(s.Replies))-1)
 			m.replies(s, now)
 		}
@@ -166,7 +166,7 @@ func (m *machine) deliver(out fsm.Outcome, now time.Duration) {
 }
 
 // replied is told by the leader what became of a section, most often before the log tells.
-func (m *machine) replied(s fsm.Section) error {
+func (m *machine) replied(s fsm.BatchResult) error {
 	m.telling.Lock()
 	defer m.telling.Unlock()
 	if !m.queue.expects(s.First, len(s.Replies)) {
@@ -185,7 +185,7 @@ func (m *machine) ended(events []fsm.Event) {
 	}
 }
 
-func (m *machine) replies(s fsm.Section, now time.Duration) {
+func (m *machine) replies(s fsm.BatchResult, now time.Duration) {
 	f := m.queue.applied(s.First, now)
 	if f == nil {
 		return // told before, or proposed before this process began
@@ -217,7 +217,7 @@ func (m *machine) answer(f *flight, replies []semaphore.Reply) {
 // join makes the last request of a run wait, if it stands in line. first is the run's first ticket.
 func (m *machine) join(r *run, first semaphore.Ticket) {
 	last := len(r.replies) - 1
-	if _, inLine := r.replies[last].Value.(fsm.InLine); !inLine {
+	if _, inLine := r.replies[last].Value.(fsm.Queued); !inLine {
 		return
 	}
 	first.Number += uint64(last)
@@ -237,7 +237,7 @@ func (m *machine) cleanUp(r *run, ticket semaphore.Ticket) {
 			if !v.Replayed {
 				m.waits.later(giveBack(r.kept[i].Semaphore(), v))
 			}
-		case fsm.InLine:
+		case fsm.Queued:
 			m.waits.joinDeaf(ticket, r.kept[i].(semaphore.Acquire))
 		}
 		ticket.Number++

@@ -67,7 +67,7 @@ func (m *Metrics) watch(n *Node) {
 	state("semserver_permits_in_use", "Permits in live grants.", func(s fsm.Stats) int64 { return s.InUse })
 	state("semserver_waiters", "Requests that stand in line.", func(s fsm.Stats) int64 { return s.Waiters })
 	state("semserver_permits_quarantined", "Permits out of circulation after their lease expired.", func(s fsm.Stats) int64 { return s.Quarantined })
-	state("semserver_orphans", "Waiters whose node was lost.", func(s fsm.Stats) int64 { return s.Orphans })
+	state("semserver_orphans", "Waiters whose node was lost.", func(s fsm.Stats) int64 { return s.Disconnected })
 	counter("semserver_state_grants_total", "Grants that this state machine has made.", func(s fsm.Stats) int64 { return s.Granted })
 	counter("semserver_state_releases_total", "Grants that were released.", func(s fsm.Stats) int64 { return s.Released })
 	counter("semserver_state_wait_timeouts_total", "Waits that ended without a grant.", func(s fsm.Stats) int64 { return s.TimedOut })

@@ -235,7 +235,7 @@ func (n *Node) submit(requests ...semaphore.Request) {
 }
 
 // again makes a run of the request of a wait that is adrift.
-func (n *Node) again(w *wait, q fsm.Rejoin) *run {
+func (n *Node) again(w *wait, q fsm.Resume) *run {
 	r := newRun([]semaphore.Request{q}, n.cfg.Clock.Monotonic())
 	r.again = w
 	r.state.Store(internal)

@@ -26,7 +26,7 @@ func orphaned(t *testing.T, test func(*testing.T, *manual)) {
 
 func TestWaitersOfAProcessThatIsGoneKeepTheirPlacesForTheGrace(t *testing.T) {
 	orphaned(t, func(t *testing.T, c *manual) {
-		if got := c.node.machine.published.Load().stats.Orphans; got != 2 {
+		if got := c.node.machine.published.Load().stats.Disconnected; got != 2 {
 			t.Fatalf("%d orphans before anybody asks for anything, want 2", got)
 		}
 		time.Sleep(justBefore)

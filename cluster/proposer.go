@@ -117,7 +117,7 @@ func (p *proposer) open() {
 	if busy {
 		return
 	}
-	future := p.raft.Apply(fsm.EncodeOpen(fsm.Open{Term: term, Incarnation: p.queue.incarnation}), p.enqueue)
+	future := p.raft.Apply(fsm.EncodeTermStart(fsm.TermStart{Term: term, Process: p.queue.incarnation}), p.enqueue)
 	p.await(func() {
 		if err := future.Error(); err == nil && !future.Response().(verdict).void {
 			return
@@ -159,16 +159,16 @@ func (p *proposer) batch(lead *leadership) bool {
 	if f == nil {
 		return false
 	}
-	b := fsm.NewBuilder(lead.term)
+	b := fsm.NewEntry(lead.term)
 	f.guests, f.lost = p.guests.take(lead.term)
 	p.metrics.lostNodes.Add(float64(len(f.lost)))
 	for _, incarnation := range f.lost {
-		b.Lost(incarnation, p.grace)
+		b.Disconnect(incarnation, p.grace)
 	}
 	b.Grow(len(f.section) + size(f.guests))
-	b.Attach(f.section)
+	b.Add(f.section)
 	for _, s := range f.guests {
-		b.Attach(s.data)
+		b.Add(s.data)
 	}
 	// The stamp is read after the batch is closed: no request in it is younger than its stamp.
 	stamp := lead.base.at(p.clock.Monotonic())

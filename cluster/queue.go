@@ -135,8 +135,8 @@ func (q *queue) encode(f *flight) {
 	if len(f.runs) == 0 {
 		return
 	}
-	part := fsm.Part{Incarnation: q.incarnation, First: f.first, Requests: f.requests}
-	f.section = fsm.AppendSection(make([]byte, 0, sectionHeader+f.bytes), part, q.limits, f.bytes)
+	part := fsm.BatchHeader{Process: q.incarnation, First: f.first, Requests: f.requests}
+	f.section = fsm.AppendBatch(make([]byte, 0, sectionHeader+f.bytes), part, q.limits, f.bytes)
 	for _, r := range f.runs {
 		f.section = append(f.section, r.encoded...)
 	}

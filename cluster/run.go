@@ -79,7 +79,7 @@ func waitedFor(request semaphore.Request, waited time.Duration) semaphore.Reques
 	case semaphore.Acquire:
 		r.Wait = max(0, r.Wait-waited)
 		return r
-	case fsm.Rejoin:
+	case fsm.Resume:
 		r.Wait = max(0, r.Wait-waited)
 		return r
 	}

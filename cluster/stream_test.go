@@ -20,8 +20,8 @@ func TestLeaderEndsAStreamThatMakesNoSense(t *testing.T) {
 	hello := appendNumber(nil, frameHello, life)
 	foreign := fsm.AppendRequest(nil, semaphore.Release{Key: "k", Holder: "a"})
 	section := func(incarnation uint64, requests []byte) []byte {
-		p := fsm.Part{Incarnation: incarnation, First: 1, Requests: 1}
-		return appendFrame(nil, frameSection, append(fsm.AppendSection(nil, p, semaphore.DefaultLimits(), len(requests)), requests...))
+		p := fsm.BatchHeader{Process: incarnation, First: 1, Requests: 1}
+		return appendFrame(nil, frameSection, append(fsm.AppendBatch(nil, p, semaphore.DefaultLimits(), len(requests)), requests...))
 	}
 	for name, said := range map[string][]byte{
 		"no hello":                    appendFrame(nil, framePing, nil),
@@ -31,7 +31,7 @@ func TestLeaderEndsAStreamThatMakesNoSense(t *testing.T) {
 		"a kind that nobody knows":    append(hello[:len(hello):len(hello)], appendFrame(nil, 99, nil)...),
 		"requests of another node":    append(hello[:len(hello):len(hello)], section(life+1, foreign)...),
 		"requests that nobody can do": append(hello[:len(hello):len(hello)], section(life, []byte{200, 1, 2})...),
-		"an answer":                   append(hello[:len(hello):len(hello)], appendAnswer(nil, fsm.Section{First: 1})...),
+		"an answer":                   append(hello[:len(hello):len(hello)], appendAnswer(nil, fsm.BatchResult{First: 1})...),
 	} {
 		t.Run(name, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), fleetPatience)

@@ -48,7 +48,7 @@ const (
 // nothing.
 type waits struct {
 	submit  func(...semaphore.Request)       // hands requests of the node's own to the queue, as one run
-	again   func(w *wait, q fsm.Rejoin) *run // makes a run of it, for a wait that is adrift
+	again   func(w *wait, q fsm.Resume) *run // makes a run of it, for a wait that is adrift
 	rejoin  func(*run)                       // hands that run to the queue
 	part    func()                           // asks the leader to give this life of the node up; nil: whoever waits leaves the line
 	now     func() time.Duration             // on the monotonic clock
@@ -63,7 +63,7 @@ type waits struct {
 	late   map[*time.Timer]struct{} // clean-ups that are due later
 }
 
-func newWaits(submit func(...semaphore.Request), again func(*wait, fsm.Rejoin) *run, rejoin func(*run), now func() time.Duration, grace time.Duration, metrics *Metrics) *waits {
+func newWaits(submit func(...semaphore.Request), again func(*wait, fsm.Resume) *run, rejoin func(*run), now func() time.Duration, grace time.Duration, metrics *Metrics) *waits {
 	return &waits{
 		submit: submit, again: again, rejoin: rejoin, now: now, grace: grace, metrics: metrics,
 		all: make(map[uint64]*wait), adrift: make(map[*wait]struct{}), late: make(map[*time.Timer]struct{}),
@@ -126,7 +126,7 @@ func (ws *waits) leave(w *wait) {
 
 // departure is the request that gives up the place.
 func (w *wait) departure() semaphore.Request {
-	return fsm.Leave{Key: w.acquire.Key, Holder: w.acquire.Holder, Ticket: w.ticket}
+	return fsm.CancelWait{Key: w.acquire.Key, Holder: w.acquire.Holder, Ticket: w.ticket}
 }
 
 // waiting reports whether the wait has not ended. Must be called under the lock.
@@ -221,7 +221,7 @@ func (ws *waits) drift(lost []*wait) {
 		if w.deaf {
 			continue
 		}
-		q := fsm.Rejoin{Acquire: w.acquire, Old: w.ticket}
+		q := fsm.Resume{Acquire: w.acquire, Ticket: w.ticket}
 		q.Wait = max(0, w.ends-ws.now())
 		w.ticket, w.was = semaphore.Ticket{}, cmp.Or(w.ticket, w.was)
 		w.asks = ws.again(w, q)
@@ -245,7 +245,7 @@ func (ws *waits) arrive(r *run, t semaphore.Ticket, reply semaphore.Reply) {
 	}
 	delete(ws.adrift, w)
 	w.asks = nil
-	_, inLine := reply.Value.(fsm.InLine)
+	_, inLine := reply.Value.(fsm.Queued)
 	if !inLine {
 		ws.mu.Unlock()
 		ws.deliver(w, reply)
@@ -317,5 +317,5 @@ func (ws *waits) length() int {
 }
 
 func giveBack(key string, g *semaphore.Grant) semaphore.Request {
-	return fsm.GiveBack{Key: key, Holder: g.Holder, Token: g.Token, Ticket: g.Ticket}
+	return fsm.Revoke{Key: key, Holder: g.Holder, Token: g.Token, Ticket: g.Ticket}
 }

@@ -34,7 +34,7 @@ func (s submissions) want(t *testing.T, want semaphore.Request) {
 	}
 }
 
-func (s submissions) again(w *wait, q fsm.Rejoin) *run {
+func (s submissions) again(w *wait, q fsm.Resume) *run {
 	r := newRun([]semaphore.Request{q}, 0)
 	r.again = w
 	return r
@@ -58,9 +58,9 @@ func testWaits(s submissions) *waits {
 var (
 	theTicket = semaphore.Ticket{Process: 7, Number: 1}
 	theWaiter = semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: time.Second}
-	theLeave  = fsm.Leave{Key: "k", Holder: "h", Ticket: theTicket}
+	theLeave  = fsm.CancelWait{Key: "k", Holder: "h", Ticket: theTicket}
 	theGrant  = &semaphore.Grant{Holder: "h", Token: 5, Ticket: theTicket}
-	theReturn = fsm.GiveBack{Key: "k", Holder: "h", Token: 5, Ticket: theTicket}
+	theReturn = fsm.Revoke{Key: "k", Holder: "h", Token: 5, Ticket: theTicket}
 )
 
 func TestWaitEndsAsTheLogSays(t *testing.T) {

@@ -5,41 +5,41 @@ import (
 )
 
 func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
-	if err := wellFormed(a); err != nil {
-		return refuse(err)
+	if err := checkAcquire(a); err != nil {
+		return reject(err)
 	}
-	m := s.current(a.Key)
+	m := s.lookup(a.Key)
 	if m == nil {
 		return s.acquireNew(a)
 	}
 	if g := m.live(a.Holder, s.now); g != nil {
-		return s.repeat(m, g, a)
+		return s.reacquire(m, g, a)
 	}
 	if w := m.waiter(a.Holder); w != nil {
-		if w.due() > s.now {
-			return s.takeOver(m, w, a)
+		if w.deadline() > s.now {
+			return s.supersede(m, w, a)
 		}
 		s.tooLate(m, w)
 	}
-	if err := m.rec.admits(a.Lease); err != nil {
-		return refuse(err)
+	if err := m.rec.checkLease(a.Lease); err != nil {
+		return reject(err)
 	}
-	if m.tooMany(a.Permits) {
-		return refuse(m.excessive(a.Permits))
+	if m.tooLarge(a.Permits) {
+		return reject(m.excessive(a.Permits))
 	}
 	if m.waiters == nil && s.clear(m, a) {
 		return s.grantNow(m, a)
 	}
 	if a.Wait > 0 {
-		return s.join(m, a)
+		return s.wait(m, a)
 	}
-	s.write(m).counters.refused++
+	s.mutable(m).counters.refused++
 	s.stats.Refused++
 	return semaphore.Reply{}
 }
 
-// wellFormed guards against what no server sends: numbers that the books cannot carry.
-func wellFormed(a *semaphore.Acquire) *semaphore.Error {
+// checkAcquire guards against what no server sends: numbers that the books cannot carry.
+func checkAcquire(a *semaphore.Acquire) *semaphore.Error {
 	if a.Permits < 1 || a.Permits > semaphore.MaxCapacity {
 		return semaphore.Errorf(semaphore.CodeInvalid, "PERMITS must be 1 to %d, not %d", int64(semaphore.MaxCapacity), a.Permits)
 	}
@@ -47,18 +47,18 @@ func wellFormed(a *semaphore.Acquire) *semaphore.Error {
 		return semaphore.Errorf(semaphore.CodeInvalid, "LEASE must not be negative")
 	}
 	if a.Create {
-		return capacityError(a.Capacity)
+		return checkCapacity(a.Capacity)
 	}
 	return nil
 }
 
-// current returns a semaphore with what is overdue processed, as far as the budget goes, or nil.
-func (s *State) current(key string) *sem {
+// lookup returns a semaphore with what is overdue processed, as far as the budget goes, or nil.
+func (s *State) lookup(key string) *sem {
 	m := s.byName[key]
 	if m == nil || m.next > s.now {
 		return m
 	}
-	if s.settle(m); m.gone() {
+	if s.settle(m); m.removed() {
 		return nil
 	}
 	return m
@@ -70,14 +70,14 @@ func (s *State) clear(m *sem, a *semaphore.Acquire) bool {
 	if m.fits(a.Permits) || m.next > s.now {
 		return m.fits(a.Permits)
 	}
-	if a.Wait > 0 && s.full(m) == nil {
+	if a.Wait > 0 && s.checkQueueLimits(m) == nil {
 		return false
 	}
 	if over := s.overdue(m); a.Permits > m.usage(over).Available {
 		return false
 	}
 	for !m.fits(a.Permits) {
-		s.step(m)
+		s.expireNext(m)
 	}
 	return true
 }
@@ -85,94 +85,94 @@ func (s *State) clear(m *sem, a *semaphore.Acquire) bool {
 // acquireNew makes the semaphore that the request names, if it may.
 func (s *State) acquireNew(a *semaphore.Acquire) semaphore.Reply {
 	if !a.Create {
-		return refuse(semaphore.ErrNoSemaphore)
+		return reject(semaphore.ErrNoSemaphore)
 	}
 	if a.Capacity > 0 && a.Permits > a.Capacity {
-		return refuse(excess(a.Permits, a.Capacity))
+		return reject(tooMany(a.Permits, a.Capacity))
 	}
-	if err := s.roomForSemaphore(); err != nil {
-		return refuse(err)
+	if err := s.checkSemaphoreLimit(); err != nil {
+		return reject(err)
 	}
-	m := s.make(a.Key, a.Capacity, settings{idle: max(0, micros(s.limits.DefaultIdle))})
-	m.rec.born = true
+	m := s.add(a.Key, a.Capacity, settings{idle: max(0, micros(s.limits.DefaultIdle))})
+	m.rec.implicit = true
 	return s.acquire(a)
 }
 
 func (s *State) grantNow(m *sem, a *semaphore.Acquire) semaphore.Reply {
 	g := newGrant(a.Holder, a.Label)
 	g.ticket = s.ticket
-	s.issue(m, g, a.Permits, m.rec.lease(asked(a.Lease), micros(s.limits.DefaultLease)))
-	s.write(m).counters.grantsImmediate++
+	s.issue(m, g, a.Permits, m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease)))
+	s.mutable(m).counters.grantsImmediate++
 	s.schedule(m)
-	return s.granted(g, false)
+	return s.grantReply(g, false)
 }
 
 // issue makes a grant: token, slots and lease, from now.
 func (s *State) issue(m *sem, g *grant, permits, length int64) {
-	g.occupy(m.slots.take(permits, g.one[:0]))
-	s.date(m, g, length)
-	s.hold(m, g)
+	g.setSlots(m.slots.take(permits, g.one[:0]))
+	s.startLease(m, g, length)
+	s.addGrant(m, g)
 	s.stats.Granted++
 }
 
-// date gives a grant a new token and a lease from now.
-func (s *State) date(m *sem, g *grant, length int64) {
-	s.last = max(s.last+1, s.wall)
-	s.write(m).last = s.last
-	g.token, g.granted, g.length = s.last, s.now, length
+// startLease gives a grant a new token and a lease from now.
+func (s *State) startLease(m *sem, g *grant, length int64) {
+	s.lastToken = max(s.lastToken+1, s.wall)
+	s.mutable(m).lastToken = s.lastToken
+	g.token, g.granted, g.length = s.lastToken, s.now, length
 	g.end = m.rec.leaseEnd(s.now, s.now, length)
 }
 
-// granted is the reply that tells the asker of a grant.
-func (s *State) granted(g *grant, replayed bool) semaphore.Reply {
+// grantReply is the reply that tells the asker of a grant.
+func (s *State) grantReply(g *grant, replayed bool) semaphore.Reply {
 	if !s.replies {
 		return semaphore.Reply{}
 	}
-	return semaphore.Reply{Value: s.told(g, s.ticket, replayed)}
+	return semaphore.Reply{Value: s.describe(g, s.ticket, replayed)}
 }
 
-// repeat answers a holder that holds already: with what it holds or, if it asked for that, with the
+// reacquire answers a holder that holds already: with what it holds or, if it asked for that, with the
 // same permits under a new token and a new lease. Whichever: the grant has been told now.
-func (s *State) repeat(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
+func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
 	if held := g.permits(); held != a.Permits {
-		return refuse(semaphore.Errorf(semaphore.CodeConflict,
+		return reject(semaphore.Errorf(semaphore.CodeConflict,
 			"this holder has %d permits under token %d; it cannot ask for %d beside them", held, g.token, a.Permits))
 	}
 	if !a.NewToken {
-		if g.ticket != (semaphore.Ticket{}) || g.undo != 0 {
-			s.edit(m, g, adopt)
+		if g.ticket != (semaphore.Ticket{}) || g.revokeAt != 0 {
+			s.updateGrant(m, g, markDelivered)
 			s.schedule(m)
 		}
-		return s.granted(m.grants.find(a.Holder), true)
+		return s.grantReply(m.grants.find(a.Holder), true)
 	}
-	if err := m.rec.admits(a.Lease); err != nil {
-		return refuse(err)
+	if err := m.rec.checkLease(a.Lease); err != nil {
+		return reject(err)
 	}
-	return s.refresh(m, g, a)
+	return s.reissue(m, g, a)
 }
 
-// adopt notes that somebody has been told of the grant: it is not given back as undelivered.
-func adopt(g *grant) { g.ticket, g.undo = semaphore.Ticket{}, 0 }
+// markDelivered notes that somebody has been told of the grant: it is not given back as undelivered.
+func markDelivered(g *grant) { g.ticket, g.revokeAt = semaphore.Ticket{}, 0 }
 
-// refresh puts a new grant in the place of one, with its permits and slots.
-func (s *State) refresh(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
-	s.drop(m, g)
+// reissue puts a new grant in the place of one, with its permits and slots.
+func (s *State) reissue(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
+	s.removeGrant(m, g)
 	fresh := newGrant(a.Holder, a.Label)
 	fresh.one, fresh.more = g.one, g.more
-	fresh.ticket, fresh.undo = s.ticket, never
-	s.date(m, fresh, m.rec.lease(asked(a.Lease), micros(s.limits.DefaultLease)))
-	s.hold(m, fresh)
-	rec := s.write(m)
+	fresh.ticket, fresh.revokeAt = s.ticket, never
+	s.startLease(m, fresh, m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease)))
+	s.addGrant(m, fresh)
+	rec := s.mutable(m)
 	rec.counters.renewals++
-	rec.counters.heldTotal += s.now.since(g.granted)
+	rec.counters.heldTotal += s.now.sub(g.granted)
 	s.stats.Renewed++
 	s.schedule(m)
-	return s.granted(fresh, false)
+	return s.grantReply(fresh, false)
 }
 
-// full says why nobody more can stand in line, or nil.
-func (s *State) full(m *sem) *semaphore.Error {
-	if m.waiters != nil && m.rec.line.Len() >= s.limits.MaxWaiters || s.limits.MaxWaiters < 1 {
+// checkQueueLimits says why nobody more can stand in line, or nil.
+func (s *State) checkQueueLimits(m *sem) *semaphore.Error {
+	if m.waiters != nil && m.rec.queue.Len() >= s.limits.MaxWaiters || s.limits.MaxWaiters < 1 {
 		return semaphore.Errorf(semaphore.CodeQueueFull, "this line is as long as --max-waiters allows: %d", s.limits.MaxWaiters)
 	}
 	if s.stats.Waiters >= int64(s.limits.MaxWaitersAll) {
@@ -181,54 +181,54 @@ func (s *State) full(m *sem) *semaphore.Error {
 	return nil
 }
 
-// join puts a request at the end of the line.
-func (s *State) join(m *sem, a *semaphore.Acquire) semaphore.Reply {
-	if err := s.full(m); err != nil {
-		return refuse(err)
+// wait puts a request at the end of the line.
+func (s *State) wait(m *sem, a *semaphore.Acquire) semaphore.Reply {
+	if err := s.checkQueueLimits(m); err != nil {
+		return reject(err)
 	}
-	rec := s.write(m)
-	rec.joins++
+	rec := s.mutable(m)
+	rec.enqueued++
 	w := &waiter{
-		text: joined(a.Holder, a.Label), idSize: uint16(len(a.Holder)),
-		seq: rec.joins, permits: a.Permits, joined: s.now,
+		text: concat(a.Holder, a.Label), holderSize: uint16(len(a.Holder)),
+		position: rec.enqueued, permits: a.Permits, enqueued: s.now,
 	}
-	s.ask(w, a)
-	s.stand(m, w)
+	s.setRequest(w, a)
+	s.enqueue(m, w)
 	s.schedule(m)
-	return semaphore.Reply{Value: InLine{}}
+	return semaphore.Reply{Value: Queued{}}
 }
 
-// ask gives a place in line what the request that stands there wants.
-func (s *State) ask(w *waiter, a *semaphore.Acquire) {
-	w.lease, w.fallback = asked(a.Lease), micros(s.limits.DefaultLease)
-	w.end, w.grace = s.now.plus(micros(a.Wait)), 0
-	w.ticket, w.made = s.ticket, a.GeneratedHolder
+// setRequest gives a place in line what the request that stands there wants.
+func (s *State) setRequest(w *waiter, a *semaphore.Acquire) {
+	w.lease, w.defaultLease = leaseMicros(a.Lease), micros(s.limits.DefaultLease)
+	w.end, w.graceEnd = s.now.add(micros(a.Wait)), 0
+	w.ticket, w.generated = s.ticket, a.GeneratedHolder
 }
 
-// takeOver lets a newer request of the same holder stand in the place of an older one.
-func (s *State) takeOver(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Reply {
+// supersede lets a newer request of the same holder stand in the place of an older one.
+func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Reply {
 	if w.permits != a.Permits {
-		return refuse(semaphore.Errorf(semaphore.CodeConflict,
+		return reject(semaphore.Errorf(semaphore.CodeConflict,
 			"this holder stands in line for %d permits; it cannot ask for %d beside them", w.permits, a.Permits))
 	}
 	if a.Wait <= 0 {
 		return semaphore.Reply{}
 	}
-	if err := m.rec.admits(a.Lease); err != nil {
-		return refuse(err)
+	if err := m.rec.checkLease(a.Lease); err != nil {
+		return reject(err)
 	}
-	s.tell(w, semaphore.Reply{Err: semaphore.ErrSuperseded})
-	s.amend(m, w, func(w *waiter) {
-		w.text = joined(a.Holder, a.Label)
-		s.ask(w, a)
+	s.notify(w, semaphore.Reply{Err: semaphore.ErrSuperseded})
+	s.updateWaiter(m, w, func(w *waiter) {
+		w.text = concat(a.Holder, a.Label)
+		s.setRequest(w, a)
 	})
 	s.schedule(m)
-	return semaphore.Reply{Value: InLine{}}
+	return semaphore.Reply{Value: Queued{}}
 }
 
 // excessive is the refusal of more permits than the capacity.
-func (m *sem) excessive(permits int64) *semaphore.Error { return excess(permits, m.rec.capacity) }
+func (m *sem) excessive(permits int64) *semaphore.Error { return tooMany(permits, m.rec.capacity) }
 
-func excess(permits, capacity int64) *semaphore.Error {
+func tooMany(permits, capacity int64) *semaphore.Error {
 	return semaphore.Errorf(semaphore.CodeTooMany, "%d permits asked for, and the capacity is %d", permits, capacity)
 }

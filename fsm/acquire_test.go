@@ -35,15 +35,15 @@ func wantCode(t *testing.T, replies []semaphore.Reply, want semaphore.Code) {
 	}
 }
 
-func wantInLine(t *testing.T, replies []semaphore.Reply) {
+func wantQueued(t *testing.T, replies []semaphore.Reply) {
 	t.Helper()
-	if len(replies) != 1 || replies[0].Value != (InLine{}) {
+	if len(replies) != 1 || replies[0].Value != (Queued{}) {
 		t.Fatalf("got %+v, want a place in line", replies)
 	}
 }
 
-// grantees returns the holders granted by events, and fails on any other event.
-func (n *node) grantees() (holders []string) {
+// granted returns the holders granted by events, and fails on any other event.
+func (n *node) granted() (holders []string) {
 	n.t.Helper()
 	for _, e := range n.events {
 		g, ok := e.Reply.Value.(*semaphore.Grant)
@@ -82,10 +82,10 @@ func TestOneReleaseWakesOneOfManyWaiters(t *testing.T) {
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.grant(n.at(0, acquire("a", 1, 0, 0)))
 	for i := range 500 {
-		wantInLine(t, n.at(1, acquire(string(rune('A'+i/26))+string(rune('a'+i%26)), 1, 0, time.Minute)))
+		wantQueued(t, n.at(1, acquire(string(rune('A'+i/26))+string(rune('a'+i%26)), 1, 0, time.Minute)))
 	}
 	n.at(2, release("a"))
-	if got := n.grantees(); len(got) != 1 || got[0] != "Aa" {
+	if got := n.granted(); len(got) != 1 || got[0] != "Aa" {
 		t.Errorf("got grants to %v, want Aa alone", got)
 	}
 }
@@ -94,7 +94,7 @@ func TestLeaseEndsByItselfAndServesTheLine(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	first := n.grant(n.at(0, acquire("a", 1, ms(50), 0)))
-	wantInLine(t, n.at(10, acquire("b", 1, ms(50), ms(500))))
+	wantQueued(t, n.at(10, acquire("b", 1, ms(50), ms(500))))
 	if next, ok := n.s.Next(); !ok || next != 50_000 {
 		t.Errorf("got next %v %v, want 50000", next, ok)
 	}
@@ -103,7 +103,7 @@ func TestLeaseEndsByItselfAndServesTheLine(t *testing.T) {
 		t.Fatalf("got %+v before the lease ended", n.events)
 	}
 	n.at(50)
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Fatalf("got grants to %v, want b", got)
 	}
 	if g := n.events[0].Reply.Value.(*semaphore.Grant); g.Token <= first.Token || g.Lease != ms(50) || g.Slot() != 0 {
@@ -122,7 +122,7 @@ func TestWaiterWhoGaveUpDoesNotEatTheNextPermit(t *testing.T) {
 		t.Fatalf("got %+v, want nil for b", n.events)
 	}
 	n.at(60, release("a"))
-	if got := n.grantees(); len(got) != 1 || got[0] != "c" {
+	if got := n.granted(); len(got) != 1 || got[0] != "c" {
 		t.Errorf("got grants to %v, want c", got)
 	}
 }
@@ -133,7 +133,7 @@ func TestLeaseEndComesBeforeWaitEndAtATie(t *testing.T) {
 	n.grant(n.at(0, acquire("a", 1, ms(50), 0)))
 	n.at(0, acquire("b", 1, 0, ms(50)))
 	n.at(70)
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Errorf("got grants to %v, want b", got)
 	}
 }
@@ -153,7 +153,7 @@ func TestSmallRequestDoesNotOvertakeLargeOne(t *testing.T) {
 	}
 	wantNil(t, n.at(1, acquire("now", 1, 0, 0)))
 	n.at(1, release("z"))
-	if got := n.grantees(); len(got) != 1 || got[0] != "large" {
+	if got := n.granted(); len(got) != 1 || got[0] != "large" {
 		t.Errorf("got grants to %v, want large", got)
 	}
 }
@@ -235,10 +235,10 @@ func TestGrowingServesTheOldestInOrder(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 0})
 	for _, holder := range []string{"a", "b", "c"} {
-		wantInLine(t, n.at(0, acquire(holder, 1, 0, time.Minute)))
+		wantQueued(t, n.at(0, acquire(holder, 1, 0, time.Minute)))
 	}
 	n.at(1, semaphore.Resize{Key: "k", Capacity: 2})
-	if got := n.grantees(); len(got) != 2 || got[0] != "a" || got[1] != "b" {
+	if got := n.granted(); len(got) != 2 || got[0] != "a" || got[1] != "b" {
 		t.Errorf("got grants to %v, want a and b", got)
 	}
 }
@@ -288,12 +288,12 @@ func TestTakeOverSupersedesTheOlderRequest(t *testing.T) {
 	old := n.ticket - 2
 	wantCode(t, n.at(50, acquire("b", 2, 0, ms(100))), semaphore.CodeConflict)
 	wantNil(t, n.at(50, acquire("b", 1, 0, 0)))
-	wantInLine(t, n.at(50, acquire("b", 1, ms(700), ms(100))))
+	wantQueued(t, n.at(50, acquire("b", 1, ms(700), ms(100))))
 	if len(n.events) != 1 || n.events[0].Ticket.Number != old || !errors.Is(n.events[0].Reply.Err, semaphore.ErrSuperseded) {
 		t.Fatalf("got %+v, want SUPERSEDED for ticket %d", n.events, old)
 	}
 	n.at(140, release("a"))
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" || n.events[0].Reply.Value.(*semaphore.Grant).Lease != ms(700) {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" || n.events[0].Reply.Value.(*semaphore.Grant).Lease != ms(700) {
 		t.Errorf("got %+v, want b granted in its old place with the newer lease", n.events)
 	}
 }

@@ -5,58 +5,58 @@ import "github.com/semserver/semserver/semaphore"
 // create makes a semaphore, or confirms one: then nothing that it was asked for differs from what is
 // stored, except that one made by an Acquire becomes permanent.
 func (s *State) create(q *semaphore.Create) semaphore.Reply {
-	if err := capacityError(q.Capacity); err != nil {
-		return refuse(err)
+	if err := checkCapacity(q.Capacity); err != nil {
+		return reject(err)
 	}
 	if q.MinToken < 0 || q.MinToken > semaphore.MaxMinToken {
-		return refuse(semaphore.Errorf(semaphore.CodeInvalid, "MINTOKEN must be 0 to %d, not %d", int64(semaphore.MaxMinToken), q.MinToken))
+		return reject(semaphore.Errorf(semaphore.CodeInvalid, "MINTOKEN must be 0 to %d, not %d", int64(semaphore.MaxMinToken), q.MinToken))
 	}
-	given, err := settings{}.changed(q.Settings)
+	given, err := settings{}.merge(q.Settings)
 	if err != nil {
-		return refuse(err)
+		return reject(err)
 	}
-	m := s.current(q.Key)
+	m := s.lookup(q.Key)
 	if m == nil {
-		if err := s.roomForSemaphore(); err != nil {
-			return refuse(err)
+		if err := s.checkSemaphoreLimit(); err != nil {
+			return reject(err)
 		}
-		s.make(q.Key, q.Capacity, given)
-		s.last = max(s.last, q.MinToken)
+		s.add(q.Key, q.Capacity, given)
+		s.lastToken = max(s.lastToken, q.MinToken)
 		return semaphore.Reply{}
 	}
-	if !q.IfAbsent && !m.rec.agrees(q) {
-		return refuse(m.rec.conflict(q))
+	if !q.IfAbsent && !m.rec.matches(q) {
+		return reject(m.rec.conflict(q))
 	}
-	s.last = max(s.last, q.MinToken)
-	if m.rec.born {
-		rec := s.write(m)
-		rec.born, rec.settings.idle, rec.unused = false, given.idle, s.now
+	s.lastToken = max(s.lastToken, q.MinToken)
+	if m.rec.implicit {
+		rec := s.mutable(m)
+		rec.implicit, rec.settings.idle, rec.unusedSince = false, given.idle, s.now
 		s.schedule(m)
 	}
 	return semaphore.Reply{}
 }
 
-// agrees says that what a Create gives is what is stored. The IDLE of a semaphore that an Acquire
+// matches says that what a Create gives is what is stored. The IDLE of a semaphore that an Acquire
 // made was nobody's wish, and contradicts nobody.
-func (r *record) agrees(q *semaphore.Create) bool {
+func (r *record) matches(q *semaphore.Create) bool {
 	given := q.Settings
-	if r.born {
+	if r.implicit {
 		given.Idle = semaphore.OptionalDuration{}
 	}
-	same, err := r.settings.changed(given)
+	same, err := r.settings.merge(given)
 	return err == nil && same == r.settings && q.Capacity == r.capacity
 }
 
 // conflict says where a Create does not agree.
 func (r *record) conflict(q *semaphore.Create) *semaphore.Error {
-	stored := r.settings.vocabulary()
-	if r.born {
+	stored := r.settings.public()
+	if r.implicit {
 		stored.Idle = q.Settings.Idle
 	}
 	return q.Conflict(r.capacity, stored)
 }
 
-func (s *State) roomForSemaphore() *semaphore.Error {
+func (s *State) checkSemaphoreLimit() *semaphore.Error {
 	if len(s.byName) < s.limits.MaxSemaphores {
 		return nil
 	}
@@ -66,31 +66,31 @@ func (s *State) roomForSemaphore() *semaphore.Error {
 // resize changes the capacity and the settings that are given, and serves the line. It takes nothing
 // from anybody who holds.
 func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
-	if err := capacityError(q.Capacity); err != nil {
-		return refuse(err)
+	if err := checkCapacity(q.Capacity); err != nil {
+		return reject(err)
 	}
-	m := s.current(q.Key)
+	m := s.lookup(q.Key)
 	if m == nil {
-		return refuse(semaphore.ErrNoSemaphore)
+		return reject(semaphore.ErrNoSemaphore)
 	}
-	changed, err := m.rec.settings.changed(q.Settings)
+	changed, err := m.rec.settings.merge(q.Settings)
 	if err != nil {
-		return refuse(err)
+		return reject(err)
 	}
 	if changed.quarantine != m.rec.settings.quarantine {
 		// A lease that has ended is quarantined as was set when it ended. This one case knows no
 		// portion; it takes an operator's command in the midst of a backlog.
-		if s.catchUp(m); m.gone() {
-			return refuse(semaphore.ErrNoSemaphore)
+		if s.expireDue(m); m.removed() {
+			return reject(semaphore.ErrNoSemaphore)
 		}
 	}
-	rec := s.write(m)
+	rec := s.mutable(m)
 	before := rec.capacity
 	rec.capacity, rec.settings = q.Capacity, changed
 	s.moves++
 	if q.Settings.Idle.Set {
 		// A new IDLE counts from here: the semaphore must not vanish under who has just set it.
-		rec.unused = s.now
+		rec.unusedSince = s.now
 	}
 	switch {
 	case m.waiters == nil || q.Capacity == 0:
@@ -107,17 +107,17 @@ func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
 
 // delete removes a semaphore and sends its waiters away.
 func (s *State) delete(q *semaphore.Delete) semaphore.Reply {
-	m := s.current(q.Key)
+	m := s.lookup(q.Key)
 	if m == nil {
 		return no()
 	}
 	if !q.Force && int64(m.grants.len()) > s.overdue(m).grants {
-		return refuse(semaphore.ErrInUse)
+		return reject(semaphore.ErrInUse)
 	}
 	for m.waiters != nil {
-		_, w, _ := m.rec.line.Min()
-		s.leave(m, w, s.now)
-		s.tell(w, semaphore.Reply{Err: semaphore.ErrNoSemaphore})
+		_, w, _ := m.rec.queue.Min()
+		s.dequeue(m, w, s.now)
+		s.notify(w, semaphore.Reply{Err: semaphore.ErrNoSemaphore})
 	}
 	s.remove(m)
 	return yes()

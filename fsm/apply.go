@@ -6,23 +6,23 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Outcome is what an entry brought about, for those who were wanted.
-type Outcome struct {
-	Void     bool      // the entry belongs to another leadership: nothing was changed
-	Open     *Open     // this entry was an Open, and took effect
-	Lost     []uint64  // the incarnations whose waiters this entry made orphans, which comes before what follows
-	Sections []Section // the wanted sections, in order
-	Events   []Event   // for those who stand in line, from earlier entries or from this one
+// Result is what an entry brought about, for those who were wanted.
+type Result struct {
+	Stale        bool          // the entry belongs to another leadership: nothing was changed
+	TermStart    *TermStart    // this entry was an Open, and took effect
+	Disconnected []uint64      // the incarnations whose waiters this entry made orphans, which comes before what follows
+	Batches      []BatchResult // the wanted sections, in order
+	Events       []Event       // for those who stand in line, from earlier entries or from this one
 }
 
-// Section is the replies to one section of a batch: Replies[i] answers ticket First+i.
-type Section struct {
-	Incarnation, First uint64
-	Replies            []semaphore.Reply
+// BatchResult is the replies to one section of a batch: Replies[i] answers ticket First+i.
+type BatchResult struct {
+	Process, First uint64
+	Replies        []semaphore.Reply
 }
 
-// InLine is the value of the reply to an Acquire that joined the line; its end comes as an Event.
-type InLine struct{}
+// Queued is the value of the reply to an Acquire that joined the line; its end comes as an Event.
+type Queued struct{}
 
 // Event is the answer to a request that stood in line.
 type Event struct {
@@ -39,35 +39,35 @@ const maxWall = 1 << 52
 // to be produced (nil: nobody's); it has no influence on the state. The data is not to be changed
 // meanwhile; nothing refers to it afterwards. After an error, which means that the entry is damaged or
 // of another version, the state is not to be used any more.
-func (s *State) Apply(data []byte, term uint64, wanted func(incarnation uint64) bool) (Outcome, error) {
+func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool) (Result, error) {
 	head, body, err := openEntry(data)
 	if err != nil {
-		return Outcome{}, fmt.Errorf("fsm: entry: %w", err)
+		return Result{}, fmt.Errorf("fsm: entry: %w", err)
 	}
 	if head.term != term {
-		return Outcome{Void: true}, nil
+		return Result{Stale: true}, nil
 	}
 	s.wanted, s.events = wanted, nil
-	var out Outcome
+	var out Result
 	switch head.kind {
-	case entryOpen:
-		out.Open = &Open{Term: head.term, Incarnation: body.u64()}
+	case entryTermStart:
+		out.TermStart = &TermStart{Term: head.term, Process: body.u64()}
 		err = body.end()
 	case entryBatch:
-		err = s.batch(body, &out)
+		err = s.applyEntry(body, &out)
 	default:
 		err = fmt.Errorf("unknown kind %d", head.kind)
 	}
 	if err != nil {
-		return Outcome{}, fmt.Errorf("fsm: entry: %w", err)
+		return Result{}, fmt.Errorf("fsm: entry: %w", err)
 	}
 	out.Events, s.events, s.wanted = s.events, nil, nil
 	return out, nil
 }
 
-// batch moves the clock, then processes what was lost and what is due, then the requests.
-func (s *State) batch(body *reader, out *Outcome) error {
-	b, err := body.batch()
+// applyEntry moves the clock, then processes what was lost and what is due, then the requests.
+func (s *State) applyEntry(body *reader, out *Result) error {
+	b, err := body.entryBody()
 	if err != nil {
 		return err
 	}
@@ -77,32 +77,32 @@ func (s *State) batch(body *reader, out *Outcome) error {
 		s.wall = 0
 	}
 	for len(b.losses.rest) > 0 {
-		incarnation, grace := b.losses.u64(), b.losses.svar()
+		process, grace := b.losses.u64(), b.losses.svar()
 		if b.losses.err != nil {
 			return fmt.Errorf("loss: %w", b.losses.err)
 		}
-		s.lose(incarnation, grace)
-		out.Lost = append(out.Lost, incarnation)
+		s.disconnect(process, grace)
+		out.Disconnected = append(out.Disconnected, process)
 	}
-	s.expire()
+	s.sweep()
 	for len(b.sections.rest) > 0 {
-		part := b.sections.section()
+		part := b.sections.batch()
 		if b.sections.err != nil {
 			return fmt.Errorf("section: %w", b.sections.err)
 		}
-		replies, err := s.section(&part)
+		replies, err := s.applyBatch(&part)
 		if err != nil {
 			return fmt.Errorf("request: %w", err)
 		}
 		if s.replies {
-			out.Sections = append(out.Sections, Section{part.incarnation, part.first, replies})
+			out.Batches = append(out.Batches, BatchResult{part.process, part.first, replies})
 		}
 	}
 	return nil
 }
 
-func (s *State) section(part *section) ([]semaphore.Reply, error) {
-	s.replies = s.wants(part.incarnation)
+func (s *State) applyBatch(part *batch) ([]semaphore.Reply, error) {
+	s.replies = s.wants(part.process)
 	s.limits = part.limits
 	var replies []semaphore.Reply
 	if s.replies {
@@ -110,9 +110,9 @@ func (s *State) section(part *section) ([]semaphore.Reply, error) {
 	}
 	requests := &part.requests
 	for i := range part.count {
-		s.ticket = semaphore.Ticket{Process: part.incarnation, Number: part.first + uint64(i)}
+		s.ticket = semaphore.Ticket{Process: part.process, Number: part.first + uint64(i)}
 		s.budget = max(s.budget, s.allowance)
-		reply := s.request(requests)
+		reply := s.applyRequest(requests)
 		if requests.err != nil {
 			return nil, requests.err
 		}
@@ -123,8 +123,8 @@ func (s *State) section(part *section) ([]semaphore.Reply, error) {
 	return replies, requests.end()
 }
 
-// request decodes and executes one request. The frequent kinds are decoded in place.
-func (s *State) request(r *reader) semaphore.Reply {
+// applyRequest decodes and executes one request. The frequent kinds are decoded in place.
+func (s *State) applyRequest(r *reader) semaphore.Reply {
 	switch kind := r.byte(); kind {
 	case kindAcquire:
 		if a := r.acquire(); r.err == nil {
@@ -150,12 +150,12 @@ func (s *State) execute(q semaphore.Request) semaphore.Reply {
 	switch q := q.(type) {
 	case semaphore.Cancel:
 		return s.cancel(q.Key, q.Holder, nil)
-	case Leave:
+	case CancelWait:
 		return s.cancel(q.Key, q.Holder, &q.Ticket)
-	case GiveBack:
-		return s.giveBack(&q)
-	case Rejoin:
-		return s.rejoin(&q)
+	case Revoke:
+		return s.revoke(&q)
+	case Resume:
+		return s.resume(&q)
 	case semaphore.Create:
 		return s.create(&q)
 	case semaphore.Resize:
@@ -172,12 +172,12 @@ func (s *State) execute(q semaphore.Request) semaphore.Reply {
 }
 
 // wants says whether replies and events of an incarnation are to be produced.
-func (s *State) wants(incarnation uint64) bool { return s.wanted != nil && s.wanted(incarnation) }
+func (s *State) wants(process uint64) bool { return s.wanted != nil && s.wanted(process) }
 
-// tell answers a request that stood in line. An orphan is not told anything: its node learns first
+// notify answers a request that stood in line. An orphan is not told anything: its node learns first
 // that it was given up, and asks again (Rejoin).
-func (s *State) tell(w *waiter, reply semaphore.Reply) {
-	if !w.orphan() && s.wants(w.ticket.Process) {
+func (s *State) notify(w *waiter, reply semaphore.Reply) {
+	if !w.disconnected() && s.wants(w.ticket.Process) {
 		s.events = append(s.events, Event{w.ticket, reply})
 	}
 }
@@ -186,5 +186,5 @@ func (s *State) tell(w *waiter, reply semaphore.Reply) {
 func yes() semaphore.Reply { return semaphore.Reply{Value: semaphore.Number(1)} }
 func no() semaphore.Reply  { return semaphore.Reply{Value: semaphore.Number(0)} }
 
-// refuse is the reply that says what was wrong, and that nothing was changed.
-func refuse(err *semaphore.Error) semaphore.Reply { return semaphore.Reply{Err: err} }
+// reject is the reply that says what was wrong, and that nothing was changed.
+func reject(err *semaphore.Error) semaphore.Reply { return semaphore.Reply{Err: err} }

@@ -15,9 +15,9 @@ func late(t *testing.T) (n *node, b semaphore.Ticket) {
 	n = newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.grant(n.at(0, acquire("a", 1, 0, 0)))
-	b = semaphore.Ticket{Process: n.from, Number: n.ticket}
-	wantInLine(t, n.at(0, acquire("b", 1, 0, ms(50))))
-	wantInLine(t, n.at(0, acquire("c", 1, 0, time.Minute)))
+	b = semaphore.Ticket{Process: n.process, Number: n.ticket}
+	wantQueued(t, n.at(0, acquire("b", 1, 0, ms(50))))
+	wantQueued(t, n.at(0, acquire("c", 1, 0, time.Minute)))
 	small(n.s, 0, 0)
 	return n, b
 }
@@ -32,7 +32,7 @@ func (n *node) wantTimedOut(ticket semaphore.Ticket) {
 
 func TestRepeatAfterTheWaitHasEndedJoinsAtTheEnd(t *testing.T) {
 	n, b := late(t)
-	wantInLine(t, n.at(60, acquire("b", 1, 0, time.Minute)))
+	wantQueued(t, n.at(60, acquire("b", 1, 0, time.Minute)))
 	n.wantTimedOut(b)
 	info := n.info(60, "k")
 	if info.Waiters != 2 || info.Counters.WaitTimeouts != 1 || info.Counters.WaitTotal != ms(50) {
@@ -43,7 +43,7 @@ func TestRepeatAfterTheWaitHasEndedJoinsAtTheEnd(t *testing.T) {
 	}
 	small(n.s, portion, allowance)
 	n.at(61, release("a"))
-	if got := n.grantees(); len(got) != 1 || got[0] != "c" {
+	if got := n.granted(); len(got) != 1 || got[0] != "c" {
 		t.Errorf("got grants to %v, want c", got)
 	}
 }
@@ -62,13 +62,13 @@ func TestRepeatAfterTheWaitHasEndedMayAskForOtherwise(t *testing.T) {
 
 func TestRepeatBeforeTheWaitHasEndedKeepsItsPlaceInABacklog(t *testing.T) {
 	n, b := late(t)
-	wantInLine(t, n.at(49, acquire("b", 1, 0, time.Minute)))
+	wantQueued(t, n.at(49, acquire("b", 1, 0, time.Minute)))
 	if len(n.events) != 1 || n.events[0].Ticket != b || !errors.Is(n.events[0].Reply.Err, semaphore.ErrSuperseded) {
 		t.Fatalf("got %+v, want SUPERSEDED for %+v", n.events, b)
 	}
 	small(n.s, portion, allowance)
 	n.at(61, release("a"))
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Errorf("got grants to %v, want b", got)
 	}
 }
@@ -78,28 +78,28 @@ func TestLineGoesOnBehindAWaiterThatLeftToAskAnew(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 2})
 	n.grant(n.at(0, acquire("a", 1, 0, 0)))
-	wantInLine(t, n.at(0, acquire("large", 2, 0, ms(50))))
-	wantInLine(t, n.at(0, acquire("c", 1, 0, time.Minute)))
+	wantQueued(t, n.at(0, acquire("large", 2, 0, ms(50))))
+	wantQueued(t, n.at(0, acquire("c", 1, 0, time.Minute)))
 	small(n.s, 0, 0)
-	wantInLine(t, n.at(60, acquire("large", 2, 0, time.Minute)))
+	wantQueued(t, n.at(60, acquire("large", 2, 0, time.Minute)))
 	if next, ok := n.s.Next(); !ok || next > n.s.Now() {
 		t.Fatalf("got next %v, want the line to go on at once", next)
 	}
 	small(n.s, portion, allowance)
 	n.at(60)
-	if got := n.grantees(); len(got) != 1 || got[0] != "c" {
+	if got := n.granted(); len(got) != 1 || got[0] != "c" {
 		t.Errorf("got grants to %v, want c", got)
 	}
 }
 
 func TestOrphanWhoseGraceHasEndedIsNotAdopted(t *testing.T) {
 	n, _ := late(t)
-	n.from = 2
-	n.lose(0, 1, ms(30))
-	wantInLine(t, n.at(40, acquire("b", 1, 0, time.Minute)))
+	n.process = 2
+	n.disconnect(0, 1, ms(30))
+	wantQueued(t, n.at(40, acquire("b", 1, 0, time.Minute)))
 	small(n.s, portion, allowance)
 	n.at(41, release("a"))
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Errorf("got grants to %v, want the new b", got)
 	}
 	if got := n.info(41, "k").Counters.WaitTimeouts; got != 2 {
@@ -117,7 +117,7 @@ func TestWaitIsNotRefusedWhereEndedLeasesMakeRoom(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			n := newNode(t)
 			n.at(0, semaphore.Create{Key: "other", Capacity: 0}, semaphore.Create{Key: "k", Capacity: 3})
-			wantInLine(t, n.at(0, semaphore.Acquire{Key: "other", Holder: "w", Permits: 1, Wait: time.Minute}))
+			wantQueued(t, n.at(0, semaphore.Acquire{Key: "other", Holder: "w", Permits: 1, Wait: time.Minute}))
 			n.grant(n.at(0, acquire("a", 1, ms(50), 0)))
 			n.grant(n.at(0, acquire("b", 2, ms(50), 0)))
 			limit(&n.limits)
@@ -135,10 +135,10 @@ func TestWaitInABacklogJoinsTheLine(t *testing.T) {
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.grant(n.at(0, acquire("a", 1, ms(50), 0)))
 	small(n.s, 0, 0)
-	wantInLine(t, n.at(60, acquire("c", 1, 0, time.Minute)))
+	wantQueued(t, n.at(60, acquire("c", 1, 0, time.Minute)))
 	small(n.s, portion, allowance)
 	n.at(60)
-	if got := n.grantees(); len(got) != 1 || got[0] != "c" {
+	if got := n.granted(); len(got) != 1 || got[0] != "c" {
 		t.Errorf("got grants to %v, want c", got)
 	}
 }

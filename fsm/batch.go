@@ -8,18 +8,18 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Part says what a section of an entry is about. A section travels from the node through which its
+// BatchHeader says what a section of an entry is about. A section travels from the node through which its
 // requests came to the leader, who makes it a part of an entry.
-type Part struct {
-	Incarnation uint64 // of the node
-	First       uint64 // ticket of the first request; the i-th has First+i
-	Requests    int
+type BatchHeader struct {
+	Process  uint64 // of the node
+	First    uint64 // ticket of the first request; the i-th has First+i
+	Requests int
 }
 
-// AppendSection appends the header of a section whose requests, encoded by AppendRequest, take length
+// AppendBatch appends the header of a section whose requests, encoded by AppendRequest, take length
 // bytes; the caller appends them.
-func AppendSection(dst []byte, p Part, limits semaphore.Limits, length int) []byte {
-	dst = binary.LittleEndian.AppendUint64(dst, p.Incarnation)
+func AppendBatch(dst []byte, p BatchHeader, limits semaphore.Limits, length int) []byte {
+	dst = binary.LittleEndian.AppendUint64(dst, p.Process)
 	dst = binary.LittleEndian.AppendUint64(dst, p.First)
 	dst = binary.AppendVarint(dst, int64(limits.DefaultLease))
 	dst = binary.AppendVarint(dst, int64(limits.DefaultIdle))
@@ -30,28 +30,28 @@ func AppendSection(dst []byte, p Part, limits semaphore.Limits, length int) []by
 	return binary.LittleEndian.AppendUint32(dst, uint32(p.Requests))
 }
 
-// CheckSection decodes a section without executing it. A leader checks what others send before it
+// CheckBatch decodes a section without executing it. A leader checks what others send before it
 // stands in the log, where nobody could go past it.
-func CheckSection(data []byte) (Part, error) {
+func CheckBatch(data []byte) (BatchHeader, error) {
 	if len(data) == 0 {
-		return Part{}, fmt.Errorf("fsm: section: %w", errTruncated)
+		return BatchHeader{}, fmt.Errorf("fsm: section: %w", errTruncated)
 	}
 	r := &reader{rest: unsafe.String(&data[0], len(data))}
-	s := r.section()
+	s := r.batch()
 	if err := r.end(); err != nil {
-		return Part{}, fmt.Errorf("fsm: section: %w", err)
+		return BatchHeader{}, fmt.Errorf("fsm: section: %w", err)
 	}
 	for range s.count {
-		s.requests.skip()
+		s.requests.skipRequest()
 	}
 	if err := s.requests.end(); err != nil {
-		return Part{}, fmt.Errorf("fsm: request: %w", err)
+		return BatchHeader{}, fmt.Errorf("fsm: request: %w", err)
 	}
-	return Part{Incarnation: s.incarnation, First: s.first, Requests: s.count}, nil
+	return BatchHeader{Process: s.process, First: s.first, Requests: s.count}, nil
 }
 
-// skip reads over a request. The frequent kinds are not boxed.
-func (r *reader) skip() {
+// skipRequest reads over a request. The frequent kinds are not boxed.
+func (r *reader) skipRequest() {
 	switch kind := r.byte(); kind {
 	case kindAcquire:
 		r.acquire()

@@ -11,8 +11,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// crowded returns a state whose semaphore "k" has that many holders with a long lease.
-func crowded(t testing.TB, holders int, lease time.Duration) *State {
+// withHolders returns a state whose semaphore "k" has that many holders with a long lease.
+func withHolders(t testing.TB, holders int, lease time.Duration) *State {
 	t.Helper()
 	s := New()
 	applyAll(t, s, 0, semaphore.Create{Key: "k", Capacity: semaphore.MaxCapacity})
@@ -25,33 +25,33 @@ func crowded(t testing.TB, holders int, lease time.Duration) *State {
 }
 
 // applyAll applies requests in entries of 512.
-func applyAll(t testing.TB, s *State, stamp Time, all ...semaphore.Request) {
+func applyAll(t testing.TB, s *State, clock Time, all ...semaphore.Request) {
 	t.Helper()
 	for len(all) > 0 {
 		n := min(len(all), 512)
-		if _, err := s.Apply(entryOf(stamp, all[:n]...), testTerm, nil); err != nil {
+		if _, err := s.Apply(entryOf(clock, all[:n]...), testTerm, nil); err != nil {
 			t.Fatal(err)
 		}
 		all = all[n:]
 	}
 }
 
-func entryOf(stamp Time, all ...semaphore.Request) []byte {
-	b := newBatch(testTerm)
-	b.Section(1, 1, semaphore.DefaultLimits())
+func entryOf(clock Time, all ...semaphore.Request) []byte {
+	b := newEntry(testTerm)
+	b.beginBatch(1, 1, semaphore.DefaultLimits())
 	var buf []byte
 	for _, q := range all {
 		buf = AppendRequest(buf, q)
 	}
-	b.Add(buf, len(all))
-	return b.Seal(stamp, 0)
+	b.addRequests(buf, len(all))
+	return b.Seal(clock, 0)
 }
 
 // BenchmarkAcquireAndRelease measures one request of a batch of 512 (half of them acquires, half
 // releases in another order) on a semaphore with 100,000 holders.
 func BenchmarkAcquireAndRelease(b *testing.B) {
 	const batch = 256
-	s := crowded(b, 100_000, time.Hour)
+	s := withHolders(b, 100_000, time.Hour)
 	entries := make([][]byte, 64)
 	for i := range entries {
 		var all []semaphore.Request
@@ -68,16 +68,16 @@ func BenchmarkAcquireAndRelease(b *testing.B) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := 0; b.Loop(); i++ {
-		if _, err := s.Apply(entries[i%len(entries)], testTerm, everybody); err != nil {
+		if _, err := s.Apply(entries[i%len(entries)], testTerm, wantAll); err != nil {
 			b.Fatal(err)
 		}
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/(2*batch), "ns/request")
 }
 
-// BenchmarkCrowdGrows measures one acquire of an entry of 400, on a semaphore that grows from nobody to
+// BenchmarkManyHolders measures one acquire of an entry of 400, on a semaphore that grows from nobody to
 // 300,000 holders.
-func BenchmarkCrowdGrows(b *testing.B) {
+func BenchmarkManyHolders(b *testing.B) {
 	const batch, holders = 400, 300_000
 	random := rand.New(rand.NewPCG(1, 2))
 	var entries [][]byte
@@ -96,7 +96,7 @@ func BenchmarkCrowdGrows(b *testing.B) {
 		s := New()
 		applyAll(b, s, 0, semaphore.Create{Key: "bench", Capacity: semaphore.MaxCapacity})
 		for _, entry := range entries {
-			if _, err := s.Apply(entry, testTerm, everybody); err != nil {
+			if _, err := s.Apply(entry, testTerm, wantAll); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -138,7 +138,7 @@ func BenchmarkExpiry(b *testing.B) {
 // BenchmarkSnapshot measures how long the state stands still for a snapshot of a million grants, and
 // how long the first changes behind it take.
 func BenchmarkSnapshot(b *testing.B) {
-	s := crowded(b, 1_000_000, time.Hour)
+	s := withHolders(b, 1_000_000, time.Hour)
 	entry := entryOf(1, semaphore.Renew{Key: "k", Holder: "holder-000500000"})
 	for b.Loop() {
 		s.Snapshot().Release()
@@ -150,7 +150,7 @@ func BenchmarkSnapshot(b *testing.B) {
 
 // BenchmarkSnapshotWrite measures writing and restoring a million grants.
 func BenchmarkSnapshotWrite(b *testing.B) {
-	s := crowded(b, 1_000_000, time.Hour)
+	s := withHolders(b, 1_000_000, time.Hour)
 	data := snapshotOf(b, s)
 	b.Run("write", func(b *testing.B) {
 		b.SetBytes(int64(len(data)))
@@ -200,7 +200,7 @@ func BenchmarkHandOver(b *testing.B) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := 0; b.Loop(); i++ {
-		if _, err := s.Apply(entries[i%len(entries)], testTerm, everybody); err != nil {
+		if _, err := s.Apply(entries[i%len(entries)], testTerm, wantAll); err != nil {
 			b.Fatal(err)
 		}
 	}

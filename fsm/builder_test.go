@@ -7,21 +7,21 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Section begins a section, to which Add appends requests one by one.
-func (b *Builder) Section(incarnation, first uint64, limits semaphore.Limits) {
-	b.Attach(AppendSection(nil, Part{Incarnation: incarnation, First: first}, limits, 0))
+// beginBatch begins a section, to which Add appends requests one by one.
+func (b *Entry) beginBatch(process, first uint64, limits semaphore.Limits) {
+	b.Add(AppendBatch(nil, BatchHeader{Process: process, First: first}, limits, 0))
 }
 
-// Add appends count encoded requests to the last section.
-func (b *Builder) Add(requests []byte, count int) {
+// addRequests appends count encoded requests to the last section.
+func (b *Entry) addRequests(requests []byte, count int) {
 	r := reader{rest: unsafe.String(&b.data[batchHeader], len(b.data)-batchHeader)}
-	last := r.section()
+	last := r.batch()
 	for len(r.rest) > 0 {
-		last = r.section()
+		last = r.batch()
 	}
 	counts := b.data[len(b.data)-len(last.requests.rest)-sectionCounts:]
 	length, number := binary.LittleEndian.Uint32(counts), binary.LittleEndian.Uint32(counts[4:])
 	binary.LittleEndian.PutUint32(counts, length+uint32(len(requests)))
 	binary.LittleEndian.PutUint32(counts[4:], number+uint32(count))
-	b.Attach(requests)
+	b.Add(requests)
 }

@@ -16,7 +16,7 @@ func (s *State) Check() error {
 	var err error
 	s.records.Scan(func(id uint64, rec *record) bool {
 		m := s.byName[rec.name]
-		if m == nil || m.rec != rec || rec.id != id || id > s.ids {
+		if m == nil || m.rec != rec || rec.id != id || id > s.lastID {
 			err = fmt.Errorf("semaphore %q (%d) is not found by its name", rec.name, id)
 			return false
 		}
@@ -37,9 +37,9 @@ func (s *State) Check() error {
 		return s.nodes.check()
 	case len(s.byName) != s.records.Len():
 		return fmt.Errorf("%d names for %d semaphores", len(s.byName), s.records.Len())
-	case lines != s.lines.Len() || works != s.work.Len() || due != len(s.due):
+	case lines != s.queues.Len() || works != s.work.Len() || due != len(s.due):
 		return fmt.Errorf("%d lines, %d works, %d due in the indexes, want %d, %d, %d",
-			s.lines.Len(), s.work.Len(), len(s.due), lines, works, due)
+			s.queues.Len(), s.work.Len(), len(s.due), lines, works, due)
 	case !sameCounts(waiting, s.waiting):
 		return fmt.Errorf("waiters by node: %v, want %v", s.waiting, waiting)
 	}
@@ -70,10 +70,10 @@ func (t *Stats) add(m *sem, waiting map[uint64]int) {
 	if m.waiters == nil {
 		return
 	}
-	m.rec.line.Scan(func(_ uint64, w *waiter) bool {
+	m.rec.queue.Scan(func(_ uint64, w *waiter) bool {
 		t.Waiters++
-		if w.orphan() {
-			t.Orphans++
+		if w.disconnected() {
+			t.Disconnected++
 			return true
 		}
 		waiting[w.ticket.Process]++
@@ -84,7 +84,7 @@ func (t *Stats) add(m *sem, waiting map[uint64]int) {
 func (s *State) checkStats(sum Stats) error {
 	have := Stats{
 		Semaphores: s.stats.Semaphores, Holders: s.stats.Holders, InUse: s.stats.InUse,
-		Quarantined: s.stats.Quarantined, Waiters: s.stats.Waiters, Orphans: s.stats.Orphans,
+		Quarantined: s.stats.Quarantined, Waiters: s.stats.Waiters, Disconnected: s.stats.Disconnected,
 	}
 	if have != sum {
 		return fmt.Errorf("totals %+v, want %+v", have, sum)
@@ -99,13 +99,13 @@ func (s *State) checkSem(m *sem) error {
 	if err := m.checkSlots(); err != nil {
 		return err
 	}
-	if err := s.checkLine(m); err != nil {
+	if err := s.checkQueue(m); err != nil {
 		return err
 	}
-	if _, next := m.upcoming(); m.next != next {
+	if _, next := m.nextDeadline(); m.next != next {
 		return fmt.Errorf("due at %d, want %d", m.next, next)
 	}
-	if m.next != never && (m.at < 0 || int(m.at) >= len(s.due) || s.due[m.at] != m) {
+	if m.next != never && (m.index < 0 || int(m.index) >= len(s.due) || s.due[m.index] != m) {
 		return fmt.Errorf("not where it should be among what is due")
 	}
 	if other, ok := s.work.Get(m.rec.work); m.rec.work != 0 && (!ok || other != m) {
@@ -132,8 +132,8 @@ func (s *State) checkGrants(m *sem) error {
 		switch {
 		case stored != g:
 			return fmt.Errorf("grant %d is not the one stored", g.token)
-		case g.token < 1 || g.token > s.last || g.token > m.rec.last:
-			return fmt.Errorf("token %d is above the latest, %d and %d", g.token, m.rec.last, s.last)
+		case g.token < 1 || g.token > s.lastToken || g.token > m.rec.lastToken:
+			return fmt.Errorf("token %d is above the latest, %d and %d", g.token, m.rec.lastToken, s.lastToken)
 		case g.permits() < 1:
 			return fmt.Errorf("grant %d has no permits", g.token)
 		case g.live(s.now) && live[g.holder()]:
@@ -152,7 +152,7 @@ func (s *State) checkGrants(m *sem) error {
 // checkSlots verifies that every slot is taken at most once and that the rest is free.
 func (m *sem) checkSlots() error {
 	var taken []semaphore.Range
-	quarantined := int64(0)
+	permits := int64(0)
 	for _, g := range m.grants.heap {
 		taken = append(taken, g.slots()...)
 	}
@@ -160,14 +160,14 @@ func (m *sem) checkSlots() error {
 		if m.rec.quarantine.Len() == 0 {
 			return fmt.Errorf("an empty quarantine is kept")
 		}
-		m.rec.quarantine.Scan(func(p parole) bool {
+		m.rec.quarantine.Scan(func(p quarantined) bool {
 			taken = append(taken, p.slots...)
-			quarantined += width(p.slots)
+			permits += width(p.slots)
 			return true
 		})
 	}
-	if quarantined != m.quarantined {
-		return fmt.Errorf("%d permits in quarantine, want %d", m.quarantined, quarantined)
+	if permits != m.quarantined {
+		return fmt.Errorf("%d permits in quarantine, want %d", m.quarantined, permits)
 	}
 	want := slots{}
 	if !want.occupy(taken) {
@@ -192,9 +192,9 @@ func (s *slots) list() []semaphore.Range {
 	return append(free, semaphore.Range{First: s.top, Last: s.top})
 }
 
-func (s *State) checkLine(m *sem) error {
+func (s *State) checkQueue(m *sem) error {
 	if m.waiters == nil {
-		if m.rec.line != nil || m.rec.sweep != 0 {
+		if m.rec.queue != nil || m.rec.sweep != 0 {
 			return fmt.Errorf("a line without waiters")
 		}
 		return nil
@@ -202,27 +202,27 @@ func (s *State) checkLine(m *sem) error {
 	if err := m.waiters.check(); err != nil {
 		return fmt.Errorf("waiters: %w", err)
 	}
-	n := m.rec.line.Len()
+	n := m.rec.queue.Len()
 	if n == 0 || n != m.waiters.len() {
 		return fmt.Errorf("%d in line, %d found", n, m.waiters.len())
 	}
-	orphans := 0
+	disconnected := 0
 	for _, w := range m.waiters.heap {
-		stored, _ := m.rec.line.Get(w.seq)
-		orphans += truth(w.orphan())
+		stored, _ := m.rec.queue.Get(w.position)
+		disconnected += truth(w.disconnected())
 		switch {
 		case stored != w || m.waiter(w.holder()) != w:
 			return fmt.Errorf("waiter %q is not the one stored", w.holder())
-		case w.seq > m.rec.joins:
-			return fmt.Errorf("place %d was never given out", w.seq)
+		case w.position > m.rec.enqueued:
+			return fmt.Errorf("place %d was never given out", w.position)
 		case m.live(w.holder(), s.now) != nil:
 			return fmt.Errorf("%q both waits and holds", w.holder())
 		}
 	}
-	if orphans != m.waiters.orphans {
-		return fmt.Errorf("%d orphans, want %d", m.waiters.orphans, orphans)
+	if disconnected != m.waiters.disconnected {
+		return fmt.Errorf("%d orphans, want %d", m.waiters.disconnected, disconnected)
 	}
-	_, head, _ := m.rec.line.Min()
+	_, head, _ := m.rec.queue.Min()
 	if m.fits(head.permits) && m.rec.work == 0 && m.next > s.now {
 		return fmt.Errorf("the head of the line waits though it fits")
 	}
@@ -230,15 +230,15 @@ func (s *State) checkLine(m *sem) error {
 }
 
 // check verifies places, order and index.
-func (c *crowd[T]) check() error {
+func (c *holderSet[T]) check() error {
 	if c.byHolder != nil {
 		if err := c.byHolder.check(c.heap); err != nil {
 			return err
 		}
 	}
 	for i, x := range c.heap {
-		if int(*x.place()) != i {
-			return fmt.Errorf("element %d believes to be at %d", i, *x.place())
+		if int(*x.heapIndex()) != i {
+			return fmt.Errorf("element %d believes to be at %d", i, *x.heapIndex())
 		}
 		if i > 0 && x.before(c.heap[(i-1)/2]) {
 			return fmt.Errorf("element %d comes before the one above it", i)
@@ -248,7 +248,7 @@ func (c *crowd[T]) check() error {
 }
 
 // check verifies that all members stand where they are found, and in a heap.
-func (x *index[T]) check(h heap[T]) error {
+func (x *holderIndex[T]) check(h heap[T]) error {
 	if len(x.tables) != 1<<x.bits {
 		return fmt.Errorf("%d tables for %d bits", len(x.tables), x.bits)
 	}
@@ -260,10 +260,10 @@ func (x *index[T]) check(h heap[T]) error {
 			}
 			n++
 			m := t.members[at]
-			if x.hash(m.holder()) != hash || x.table(hash) != t || t.seek(hash, m.holder()) != at {
+			if x.hash(m.holder()) != hash || x.table(hash) != t || t.search(hash, m.holder()) != at {
 				return fmt.Errorf("holder %q does not stand where it is searched", m.holder())
 			}
-			if place := int(*m.place()); place < 0 || place >= len(h) || h[place] != m {
+			if place := int(*m.heapIndex()); place < 0 || place >= len(h) || h[place] != m {
 				return fmt.Errorf("holder %q leads to who is gone", m.holder())
 			}
 		}

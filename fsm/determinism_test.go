@@ -12,31 +12,31 @@ import (
 )
 
 // play builds one random entry, applies it to s and remembers the tickets of its replies.
-func (g *gambler) play(s *State, stamp, number *int64) []byte {
-	*stamp += int64(g.n("pause", 0, 40)) * 1000
-	b := newBatch(testTerm)
+func (g *generator) play(s *State, clock, number *int64) []byte {
+	*clock += int64(g.n("pause", 0, 40)) * 1000
+	b := newEntry(testTerm)
 	if g.chance("loss", 5) {
-		b.Lost(uint64(g.n("lost", 1, 2)), ms(30))
+		b.Disconnect(uint64(g.n("lost", 1, 2)), ms(30))
 	}
 	var requests []semaphore.Request
 	from, first := uint64(g.n("from", 1, 2)), uint64(*number)
 	if !g.chance("tick", 20) {
-		b.Section(from, first, g.limits())
+		b.beginBatch(from, first, g.limits())
 		for range g.n("requests", 1, 5) {
 			q := g.request()
-			b.Add(AppendRequest(nil, q), 1)
+			b.addRequests(AppendRequest(nil, q), 1)
 			requests = append(requests, q)
 		}
 		*number += int64(len(requests))
 	}
-	entry := b.Seal(Time(*stamp), int64(g.n("wall", 0, 50)))
-	out, err := s.Apply(entry, testTerm, everybody)
+	entry := b.Seal(Time(*clock), int64(g.n("wall", 0, 50)))
+	out, err := s.Apply(entry, testTerm, wantAll)
 	if err != nil {
 		g.Fatalf("apply: %v", err)
 	}
 	g.out = out
 	for i, q := range requests {
-		g.note(semaphore.Ticket{Process: from, Number: first + uint64(i)}, q, out.Sections[0].Replies[i])
+		g.note(semaphore.Ticket{Process: from, Number: first + uint64(i)}, q, out.Batches[0].Replies[i])
 	}
 	return entry
 }
@@ -52,15 +52,15 @@ func small(s *State, portion, allowance int) *State {
 func TestSameLogGivesTheSameBytes(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		portion, allowance := rapid.SampledFrom([]int{1, 2, 3, 4096}).Draw(rt, "portion"), rapid.IntRange(0, 16).Draw(rt, "allowance")
-		g := &gambler{T: rt, waits: true}
+		g := &generator{T: rt, waits: true}
 		first, second, third := small(New(), portion, allowance), small(New(), portion, allowance), small(New(), portion, allowance)
-		stamp, number := int64(0), int64(1)
+		clock, number := int64(0), int64(1)
 		var open *Snapshot
 		var openBytes []byte
 		for range g.n("entries", 1, 50) {
-			entry := g.play(first, &stamp, &number)
+			entry := g.play(first, &clock, &number)
 			mustApply(rt, second, entry, nil)
-			mustApply(rt, third, entry, func(incarnation uint64) bool { return incarnation == 2 })
+			mustApply(rt, third, entry, func(process uint64) bool { return process == 2 })
 			if g.chance("nodes", 20) {
 				ids := rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"a", "b", "c", "d"}), 1, 3, rapid.ID).Draw(rt, "ids")
 				for _, s := range []*State{first, second, third} {
@@ -116,18 +116,18 @@ func mustRestore(rt *rapid.T, data []byte) *State {
 // semaphores is left out: it may come an entry later where its turn has not come.)
 func TestCutWorkChangesNoAnswer(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		g := &gambler{T: rt, stays: true}
+		g := &generator{T: rt, stays: true}
 		lazy, eager := small(New(), g.n("portion", 0, 2), g.n("allowance", 0, 1)), New()
-		stamp, number := int64(0), int64(1)
+		clock, number := int64(0), int64(1)
 		for range g.n("entries", 1, 50) {
-			entry := g.play(eager, &stamp, &number)
-			out, err := lazy.Apply(entry, testTerm, everybody)
+			entry := g.play(eager, &clock, &number)
+			out, err := lazy.Apply(entry, testTerm, wantAll)
 			if err != nil {
 				rt.Fatalf("apply: %v", err)
 			}
-			for i := range out.Sections {
-				for j, r := range out.Sections[i].Replies {
-					if got, want := withoutSlots(r), withoutSlots(g.out.Sections[i].Replies[j]); !sameReply(got, want) {
+			for i := range out.Batches {
+				for j, r := range out.Batches[i].Replies {
+					if got, want := withoutSlots(r), withoutSlots(g.out.Batches[i].Replies[j]); !sameReply(got, want) {
 						rt.Fatalf("reply %d: got %v, want %v", j, show(got), show(want))
 					}
 				}
@@ -170,11 +170,11 @@ func withoutSlots(r semaphore.Reply) semaphore.Reply {
 // is done in the end.
 func TestTicksDrainWhatWasCut(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		g := &gambler{T: rt, waits: true}
+		g := &generator{T: rt, waits: true}
 		s := small(New(), 1, 0)
-		stamp, number := int64(0), int64(1)
+		clock, number := int64(0), int64(1)
 		for range g.n("entries", 1, 50) {
-			g.play(s, &stamp, &number)
+			g.play(s, &clock, &number)
 		}
 		for i := 0; ; i++ {
 			next, ok := s.Next()
@@ -184,7 +184,7 @@ func TestTicksDrainWhatWasCut(t *testing.T) {
 			if i > 1000 {
 				rt.Fatalf("still work to do after 1000 ticks")
 			}
-			mustApply(rt, s, newBatch(testTerm).Seal(Time(stamp), 0), nil)
+			mustApply(rt, s, newEntry(testTerm).Seal(Time(clock), 0), nil)
 			if err := s.Check(); err != nil {
 				rt.Fatalf("check: %v", err)
 			}
@@ -194,9 +194,9 @@ func TestTicksDrainWhatWasCut(t *testing.T) {
 
 // TestSnapshotIsWrittenBesideApply is for the race detector, and for the bytes.
 func TestSnapshotIsWrittenBesideApply(t *testing.T) {
-	s := crowded(t, 2_000, time.Hour)
+	s := withHolders(t, 2_000, time.Hour)
 	applyAll(t, s, 1, semaphore.Create{Key: "k2", Capacity: 1, Settings: semaphore.Settings{Quarantine: semaphore.Some(ms(5))}})
-	stamp := Time(1)
+	clock := Time(1)
 	for range 20 {
 		want := snapshotOf(t, s)
 		var got bytes.Buffer
@@ -208,8 +208,8 @@ func TestSnapshotIsWrittenBesideApply(t *testing.T) {
 			}
 		})
 		for range 20 {
-			stamp += 1000
-			applyAll(t, s, stamp, busy(int(stamp/1000))...)
+			clock += 1000
+			applyAll(t, s, clock, mixedRequests(int(clock/1000))...)
 		}
 		writing.Wait()
 		sn.Release()
@@ -222,8 +222,8 @@ func TestSnapshotIsWrittenBesideApply(t *testing.T) {
 	}
 }
 
-// busy returns requests that change a bit of everything.
-func busy(i int) []semaphore.Request {
+// mixedRequests returns requests that change a bit of everything.
+func mixedRequests(i int) []semaphore.Request {
 	name := func(n int) string {
 		return "holder-00000" + string([]byte{'0' + byte(n/1000%10), '0' + byte(n/100%10), '0' + byte(n/10%10), '0' + byte(n%10)})
 	}

@@ -9,20 +9,20 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// orphaned returns a node where "a" holds the only permit until 100 ms and "b", who came through the
+// withDisconnectedWaiter returns a node where "a" holds the only permit until 100 ms and "b", who came through the
 // lost node 2, waits as an orphan with a grace until 50 ms.
-func orphaned(t *testing.T) *node {
+func withDisconnectedWaiter(t *testing.T) *node {
 	t.Helper()
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.grant(n.at(0, acquire("a", 1, ms(100), 0)))
-	n.from = 2
-	wantInLine(t, n.at(0, acquire("b", 1, ms(500), time.Minute)))
-	n.from = 1
+	n.process = 2
+	wantQueued(t, n.at(0, acquire("b", 1, ms(500), time.Minute)))
+	n.process = 1
 	if got := n.s.Waiting(); !slices.Equal(got, []uint64{2}) {
 		t.Fatalf("got waiting nodes %v, want 2", got)
 	}
-	n.lose(0, 2, ms(50))
+	n.disconnect(0, 2, ms(50))
 	if got := n.s.Waiting(); len(got) != 0 {
 		t.Fatalf("got waiting nodes %v, want none", got)
 	}
@@ -33,7 +33,7 @@ func orphaned(t *testing.T) *node {
 }
 
 func TestOrphanKeepsItsPlaceForTheGrace(t *testing.T) {
-	n := orphaned(t)
+	n := withDisconnectedWaiter(t)
 	n.at(10, acquire("c", 1, 0, time.Minute))
 	n.at(49)
 	if info := n.info(49, "k"); info.Waiters != 2 {
@@ -46,15 +46,15 @@ func TestOrphanKeepsItsPlaceForTheGrace(t *testing.T) {
 }
 
 func TestRepeatAdoptsAnOrphanInItsPlace(t *testing.T) {
-	n := orphaned(t)
+	n := withDisconnectedWaiter(t)
 	n.at(10, acquire("c", 1, 0, time.Minute))
-	wantInLine(t, n.at(40, acquire("b", 1, ms(500), time.Minute)))
+	wantQueued(t, n.at(40, acquire("b", 1, ms(500), time.Minute)))
 	n.at(60)
 	if info := n.info(60, "k"); info.Waiters != 2 || info.Disconnected != 0 {
 		t.Fatalf("got %d waiters and %d orphans, want 2 and 0", info.Waiters, info.Disconnected)
 	}
 	n.at(100)
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Fatalf("got grants to %v, want b", got)
 	}
 	n.at(200)
@@ -64,7 +64,7 @@ func TestRepeatAdoptsAnOrphanInItsPlace(t *testing.T) {
 }
 
 func TestGrantToAnOrphanIsGivenBackAfterTheGrace(t *testing.T) {
-	n := orphaned(t)
+	n := withDisconnectedWaiter(t)
 	n.at(10, release("a"))
 	if info := n.info(10, "k"); info.Holders != 1 || info.Counters.GrantsWaited != 1 {
 		t.Fatalf("got %+v, want the orphan granted", info)
@@ -83,7 +83,7 @@ func TestGrantToAnOrphanStaysOnceSomebodyIsToldOfIt(t *testing.T) {
 		"fresh":  semaphore.Acquire{Key: "k", Holder: "b", Permits: 1, NewToken: true},
 	} {
 		t.Run(name, func(t *testing.T) {
-			n := orphaned(t)
+			n := withDisconnectedWaiter(t)
 			n.at(10, release("a"))
 			n.at(20, adopt)
 			n.at(400)
@@ -97,9 +97,9 @@ func TestGrantToAnOrphanStaysOnceSomebodyIsToldOfIt(t *testing.T) {
 func TestGrantDecidedBeforeTheLossStays(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
-	n.from = 2
+	n.process = 2
 	n.grant(n.at(0, acquire("b", 1, ms(500), 0)))
-	n.lose(1, 2, ms(50))
+	n.disconnect(1, 2, ms(50))
 	n.at(499)
 	if info := n.info(499, "k"); info.Holders != 1 {
 		t.Errorf("got %d holders, want 1", info.Holders)
@@ -110,13 +110,13 @@ func TestWaiterWithAMadeIdLeavesWithItsNode(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 2})
 	n.grant(n.at(0, acquire("a", 1, ms(500), 0)))
-	n.from = 2
+	n.process = 2
 	large := acquire("made", 2, 0, time.Minute)
 	large.GeneratedHolder = true
 	n.at(0, large)
-	n.from = 1
+	n.process = 1
 	n.at(0, acquire("c", 1, 0, time.Minute))
-	n.lose(1, 2, ms(50))
+	n.disconnect(1, 2, ms(50))
 	if info := n.info(1, "k"); info.Waiters != 0 || info.Holders != 2 {
 		t.Errorf("got %d waiters and %d holders, want c granted behind who left", info.Waiters, info.Holders)
 	}
@@ -125,9 +125,9 @@ func TestWaiterWithAMadeIdLeavesWithItsNode(t *testing.T) {
 func TestOrphansWaitEndsEvenBeforeTheGrace(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 0})
-	n.from = 2
+	n.process = 2
 	n.at(0, acquire("b", 1, 0, ms(20)))
-	n.lose(0, 2, ms(50))
+	n.disconnect(0, 2, ms(50))
 	n.at(20)
 	if info := n.info(20, "k"); info.Waiters != 0 || len(n.events) != 0 {
 		t.Errorf("got %d waiters and %+v, want b gone and nobody told", info.Waiters, n.events)
@@ -139,13 +139,13 @@ func TestGiveBackUndoesAGrantThatNobodyWasToldOf(t *testing.T) {
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	g := n.grant(n.at(0, acquire("a", 1, 0, 0)))
 	n.at(0, acquire("b", 1, 0, time.Minute))
-	back := GiveBack{Key: "k", Holder: "a", Token: g.Token, Ticket: g.Ticket}
+	back := Revoke{Key: "k", Holder: "a", Token: g.Token, Ticket: g.Ticket}
 	wrong := back
 	wrong.Ticket.Number++
 	wantNumber(t, n.at(1, wrong), 0)
-	wantNumber(t, n.at(1, GiveBack{Key: "k", Holder: "a", Token: g.Token}), 0)
+	wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "a", Token: g.Token}), 0)
 	wantNumber(t, n.at(1, back), 1)
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Errorf("got grants to %v, want b", got)
 	}
 	info := n.info(1, "k")
@@ -159,9 +159,9 @@ func TestGrantIsGivenBackByItsTicketAlone(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	g := n.grant(n.at(0, acquire("a", 1, 0, 0)))
-	wantNumber(t, n.at(1, GiveBack{Key: "k", Holder: "a"}), 0)
-	wantNumber(t, n.at(1, GiveBack{Key: "k", Holder: "b", Ticket: g.Ticket}), 0)
-	wantNumber(t, n.at(1, GiveBack{Key: "k", Holder: "a", Ticket: g.Ticket}), 1)
+	wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "a"}), 0)
+	wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "b", Ticket: g.Ticket}), 0)
+	wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "a", Ticket: g.Ticket}), 1)
 	if info := n.info(1, "k"); info.Holders != 0 {
 		t.Errorf("got %d holders, want none", info.Holders)
 	}
@@ -177,8 +177,8 @@ func TestGiveBackDoesNothingOnceTheGrantWasToldAgain(t *testing.T) {
 			n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 			g := n.grant(n.at(0, acquire("a", 1, 0, 0)))
 			n.at(0, told)
-			wantNumber(t, n.at(1, GiveBack{Key: "k", Holder: "a", Token: g.Token, Ticket: g.Ticket}), 0)
-			wantNumber(t, n.at(1, GiveBack{Key: "k", Holder: "a", Ticket: g.Ticket}), 0)
+			wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "a", Token: g.Token, Ticket: g.Ticket}), 0)
+			wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "a", Ticket: g.Ticket}), 0)
 			if info := n.info(1, "k"); info.Holders != 1 {
 				t.Errorf("got %d holders, want 1", info.Holders)
 			}
@@ -192,9 +192,9 @@ func TestLeaveGoesByTicket(t *testing.T) {
 	n.at(0, acquire("a", 1, 0, time.Minute))
 	mine := semaphore.Ticket{Process: 1, Number: n.ticket - 1}
 	n.at(0, acquire("a", 1, 0, time.Minute))
-	wantNumber(t, n.at(1, Leave{Key: "k", Holder: "a", Ticket: mine}), 0)
+	wantNumber(t, n.at(1, CancelWait{Key: "k", Holder: "a", Ticket: mine}), 0)
 	mine.Number++
-	wantNumber(t, n.at(1, Leave{Key: "k", Holder: "a", Ticket: mine}), 1)
+	wantNumber(t, n.at(1, CancelWait{Key: "k", Holder: "a", Ticket: mine}), 1)
 	if len(n.events) != 1 || n.events[0].Ticket != mine || n.events[0].Reply != (semaphore.Reply{}) {
 		t.Errorf("got %+v, want nil for %v", n.events, mine)
 	}
@@ -203,20 +203,20 @@ func TestLeaveGoesByTicket(t *testing.T) {
 func TestEntryOfAnotherLeadershipIsVoid(t *testing.T) {
 	n := newNode(t)
 	before := snapshotOf(t, n.s)
-	b := newBatch(testTerm - 1)
-	b.Section(1, 1, n.limits)
-	b.Add(AppendRequest(nil, semaphore.Create{Key: "k", Capacity: 1}), 1)
-	for _, entry := range [][]byte{b.Seal(99, 99), EncodeOpen(Open{Term: testTerm - 1, Incarnation: 4})} {
-		out, err := n.s.Apply(entry, testTerm, everybody)
-		if err != nil || !out.Void || out.Open != nil || len(out.Sections) > 0 {
+	b := newEntry(testTerm - 1)
+	b.beginBatch(1, 1, n.limits)
+	b.addRequests(AppendRequest(nil, semaphore.Create{Key: "k", Capacity: 1}), 1)
+	for _, entry := range [][]byte{b.Seal(99, 99), EncodeTermStart(TermStart{Term: testTerm - 1, Process: 4})} {
+		out, err := n.s.Apply(entry, testTerm, wantAll)
+		if err != nil || !out.Stale || out.TermStart != nil || len(out.Batches) > 0 {
 			t.Errorf("got %+v, %v, want a void outcome", out, err)
 		}
 	}
 	if string(before) != string(snapshotOf(t, n.s)) {
 		t.Error("a void entry changed the state")
 	}
-	out, err := n.s.Apply(EncodeOpen(Open{Term: testTerm, Incarnation: 4}), testTerm, nil)
-	if err != nil || out.Open == nil || *out.Open != (Open{testTerm, 4}) || out.Void {
+	out, err := n.s.Apply(EncodeTermStart(TermStart{Term: testTerm, Process: 4}), testTerm, nil)
+	if err != nil || out.TermStart == nil || *out.TermStart != (TermStart{testTerm, 4}) || out.Stale {
 		t.Errorf("got %+v, %v, want the Open", out, err)
 	}
 }
@@ -236,7 +236,7 @@ func TestNobodyIsToldWhatTheyDidNotWant(t *testing.T) {
 	n.at(0, acquire("a", 1, 0, 0))
 	n.at(0, acquire("b", 1, 0, time.Minute))
 	out, err := n.s.Apply(entryOf(0, release("a"), semaphore.Inspect{Key: "k"}), testTerm, func(i uint64) bool { return i == 99 })
-	if err != nil || len(out.Sections) != 0 || len(out.Events) != 0 {
+	if err != nil || len(out.Batches) != 0 || len(out.Events) != 0 {
 		t.Errorf("got %+v, %v, want nothing", out, err)
 	}
 	if info := n.info(0, "k"); info.Counters.GrantsWaited != 1 {
@@ -248,15 +248,15 @@ func TestLineIsBounded(t *testing.T) {
 	n := newNode(t)
 	n.limits.MaxWaiters, n.limits.MaxWaitersAll = 2, 3
 	n.at(0, semaphore.Create{Key: "k", Capacity: 0}, semaphore.Create{Key: "k2", Capacity: 0})
-	wantInLine(t, n.at(0, acquire("a", 1, 0, time.Minute)))
-	wantInLine(t, n.at(0, acquire("b", 1, 0, time.Minute)))
+	wantQueued(t, n.at(0, acquire("a", 1, 0, time.Minute)))
+	wantQueued(t, n.at(0, acquire("b", 1, 0, time.Minute)))
 	wantCode(t, n.at(0, acquire("c", 1, 0, time.Minute)), semaphore.CodeQueueFull)
 	elsewhere := func(holder string) semaphore.Acquire {
 		return semaphore.Acquire{Key: "k2", Holder: holder, Permits: 1, Wait: time.Minute}
 	}
-	wantInLine(t, n.at(0, elsewhere("a")))
+	wantQueued(t, n.at(0, elsewhere("a")))
 	wantCode(t, n.at(0, elsewhere("b")), semaphore.CodeQueueFull)
-	wantInLine(t, n.at(0, acquire("b", 1, 0, time.Minute)))
+	wantQueued(t, n.at(0, acquire("b", 1, 0, time.Minute)))
 }
 
 func TestUnusedSemaphoreOfAnAcquireIsRemoved(t *testing.T) {
@@ -331,35 +331,35 @@ func TestPersistentGrantStays(t *testing.T) {
 	wantNumber(t, n.at(1<<40, release("a")), 1)
 }
 
-// alive is orphaned, but the node that was given up lives and asks again for b.
-func alive(t *testing.T) (*node, Rejoin) {
+// declaredLost is orphaned, but the node that was given up lives and asks again for b.
+func declaredLost(t *testing.T) (*node, Resume) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.at(0, acquire("a", 1, 0, 0))
 	b := acquire("b", 1, 0, ms(500))
-	n.from = 2
-	wantInLine(t, n.at(0, b))
+	n.process = 2
+	wantQueued(t, n.at(0, b))
 	old := semaphore.Ticket{Process: 2, Number: n.ticket - 1}
-	n.from = 1
-	n.lose(0, 2, ms(50))
-	wantInLine(t, n.at(0, acquire("c", 1, 0, time.Minute)))
-	n.from = 2
-	return n, Rejoin{b, old}
+	n.process = 1
+	n.disconnect(0, 2, ms(50))
+	wantQueued(t, n.at(0, acquire("c", 1, 0, time.Minute)))
+	n.process = 2
+	return n, Resume{b, old}
 }
 
 func TestRejoinTakesTheOldPlace(t *testing.T) {
-	n, b := alive(t)
-	wantInLine(t, n.at(10, b))
+	n, b := declaredLost(t)
+	wantQueued(t, n.at(10, b))
 	n.at(20, release("a"))
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Errorf("got grants to %v, want b", got)
 	}
 }
 
 func TestRejoinGetsTheGrantThatWasMadeMeanwhile(t *testing.T) {
-	n, b := alive(t)
+	n, b := declaredLost(t)
 	n.at(10, release("a"))
-	if got := n.grantees(); len(got) != 0 {
+	if got := n.granted(); len(got) != 0 {
 		t.Fatalf("got grants to %v, want nobody told for an orphan", got)
 	}
 	if g := n.grant(n.at(20, b)); g.Replayed {
@@ -372,34 +372,34 @@ func TestRejoinGetsTheGrantThatWasMadeMeanwhile(t *testing.T) {
 }
 
 func TestRejoinIsSupersededWhereTheHolderStandsInLineOtherwise(t *testing.T) {
-	n, b := alive(t)
-	n.from = 3
-	wantInLine(t, n.at(10, acquire("b", 1, 0, ms(500))))
-	n.from = 2
+	n, b := declaredLost(t)
+	n.process = 3
+	wantQueued(t, n.at(10, acquire("b", 1, 0, ms(500))))
+	n.process = 2
 	wantCode(t, n.at(20, b), semaphore.CodeSuperseded)
 }
 
 func TestRejoinAfterTheGraceSaysThatTheOutcomeIsNotKnown(t *testing.T) {
-	n, b := alive(t)
+	n, b := declaredLost(t)
 	wantCode(t, n.at(60, b), semaphore.CodeUncertain)
 	n.at(70, release("a"))
-	if got := n.grantees(); len(got) != 1 || got[0] != "c" {
+	if got := n.granted(); len(got) != 1 || got[0] != "c" {
 		t.Errorf("got grants to %v, want c", got)
 	}
 }
 
 func TestRejoinOfAMadeIDJoinsAtTheEnd(t *testing.T) {
-	n, b := alive(t)
+	n, b := declaredLost(t)
 	b.GeneratedHolder = true
-	wantInLine(t, n.at(60, b))
+	wantQueued(t, n.at(60, b))
 	n.at(70, release("a"))
-	if got := n.grantees(); len(got) != 1 || got[0] != "c" {
+	if got := n.granted(); len(got) != 1 || got[0] != "c" {
 		t.Errorf("got grants to %v, want c", got)
 	}
 }
 
 func TestCancelledOrphanDoesNotComeBack(t *testing.T) {
-	n, b := alive(t)
+	n, b := declaredLost(t)
 	n.at(10, semaphore.Cancel{Key: "k", Holder: "b"})
 	wantCode(t, n.at(20, b), semaphore.CodeUncertain)
 	if info := n.info(20, "k"); info.Waiters != 1 {
@@ -408,26 +408,26 @@ func TestCancelledOrphanDoesNotComeBack(t *testing.T) {
 }
 
 func TestRejoinDoesNotMakeADeletedSemaphoreAgain(t *testing.T) {
-	n, b := alive(t)
+	n, b := declaredLost(t)
 	b.Create, b.Capacity = true, 1
 	n.at(10, semaphore.Delete{Key: "k", Force: true})
 	wantCode(t, n.at(20, b), semaphore.CodeNoSem)
 }
 
 func TestRejoinIsSupersededByTheGrantOfAnother(t *testing.T) {
-	n, b := alive(t)
-	n.from = 3
-	wantInLine(t, n.at(10, acquire("b", 1, 0, ms(500))))
+	n, b := declaredLost(t)
+	n.process = 3
+	wantQueued(t, n.at(10, acquire("b", 1, 0, ms(500))))
 	n.at(12, release("a"))
-	n.from = 2
+	n.process = 2
 	wantCode(t, n.at(20, b), semaphore.CodeSuperseded)
 }
 
 func TestRejoinWithoutATicketIsForWhateverItsNodeAskedFor(t *testing.T) {
-	n, b := alive(t)
-	wantInLine(t, n.at(10, b)) // its answer was lost
+	n, b := declaredLost(t)
+	wantQueued(t, n.at(10, b)) // its answer was lost
 	n.at(12, release("a"))
-	b.Old, b.Wait = semaphore.Ticket{}, 0
+	b.Ticket, b.Wait = semaphore.Ticket{}, 0
 	if g := n.grant(n.at(20, b)); g.Replayed {
 		t.Errorf("got %+v, want the grant of which nobody has been told", g)
 	}

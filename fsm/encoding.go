@@ -60,7 +60,7 @@ func (r *reader) byte() byte {
 	return b
 }
 
-func (r *reader) truth() bool {
+func (r *reader) bool() bool {
 	b := r.byte()
 	if b > 1 {
 		r.fail("truth is neither 0 nor 1")
@@ -107,7 +107,7 @@ func (r *reader) svar() int64 {
 	return int64(n>>1) ^ -int64(n&1)
 }
 
-func (r *reader) count() int { return int(r.svar()) }
+func (r *reader) int() int { return int(r.svar()) }
 
 func (r *reader) text() string {
 	n := r.uvar()
@@ -126,9 +126,9 @@ func (r *reader) limits() semaphore.Limits {
 	return semaphore.Limits{
 		DefaultLease:  time.Duration(r.svar()),
 		DefaultIdle:   time.Duration(r.svar()),
-		MaxWaiters:    r.count(),
-		MaxWaitersAll: r.count(),
-		MaxSemaphores: r.count(),
+		MaxWaiters:    r.int(),
+		MaxWaitersAll: r.int(),
+		MaxSemaphores: r.int(),
 	}
 }
 
@@ -155,31 +155,31 @@ func openEntry(data []byte) (header, *reader, error) {
 	return header{kind: data[1], term: r.u64()}, r, nil
 }
 
-// batch is the body of a batch entry, taken apart as far as its sections.
-type batch struct {
+// entryBody is the body of a batch entry, taken apart as far as its sections.
+type entryBody struct {
 	stamp    Time
 	wall     int64
 	sections reader
 	losses   reader
 }
 
-func (r *reader) batch() (batch, error) {
-	b := batch{stamp: Time(r.u64()), wall: int64(r.u64())}
+func (r *reader) entryBody() (entryBody, error) {
+	b := entryBody{stamp: Time(r.u64()), wall: int64(r.u64())}
 	b.sections.rest = r.take(int(r.u32()))
 	b.losses.rest = r.rest
 	return b, r.err
 }
 
-// section is the header of a section, and its requests.
-type section struct {
-	incarnation, first uint64
-	limits             semaphore.Limits
-	count              int
-	requests           reader
+// batch is the header of a section, and its requests.
+type batch struct {
+	process, first uint64
+	limits         semaphore.Limits
+	count          int
+	requests       reader
 }
 
-func (r *reader) section() section {
-	s := section{incarnation: r.u64(), first: r.u64(), limits: r.limits()}
+func (r *reader) batch() batch {
+	s := batch{process: r.u64(), first: r.u64(), limits: r.limits()}
 	length, count := r.u32(), r.u32()
 	s.requests.rest = r.take(int(length))
 	if uint64(count) > uint64(len(s.requests.rest)) {
@@ -191,7 +191,7 @@ func (r *reader) section() section {
 
 func (r *reader) settings() (s semaphore.Settings) {
 	flags := r.byte()
-	if flags >= givenIdle<<1 {
+	if flags >= hasIdle<<1 {
 		r.fail("unknown setting")
 	}
 	for _, one := range settingFlags(&s) {
@@ -205,12 +205,12 @@ func (r *reader) settings() (s semaphore.Settings) {
 func (r *reader) acquire() (a semaphore.Acquire) {
 	a.Key, a.Holder, a.Label = r.text(), r.text(), r.text()
 	flags := r.byte()
-	if flags > flagMade|flagCreate|flagFresh {
+	if flags > flagGeneratedHolder|flagCreate|flagNewToken {
 		r.fail("unknown flag")
 	}
-	a.GeneratedHolder = flags&flagMade != 0
+	a.GeneratedHolder = flags&flagGeneratedHolder != 0
 	a.Create = flags&flagCreate != 0
-	a.NewToken = flags&flagFresh != 0
+	a.NewToken = flags&flagNewToken != 0
 	a.Permits = r.svar()
 	a.Lease = time.Duration(r.svar())
 	a.Wait = time.Duration(r.svar())
@@ -239,36 +239,36 @@ func (r *reader) request(kind byte) semaphore.Request {
 		return semaphore.Cancel{Key: r.text(), Holder: r.text()}
 	case kindCheck:
 		return semaphore.Check{Key: r.text(), Holder: r.text(), Token: r.svar()}
-	case kindLeave:
-		return Leave{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
-	case kindGiveBack:
-		return GiveBack{Key: r.text(), Holder: r.text(), Token: r.svar(), Ticket: r.ticket()}
-	case kindRejoin:
-		return Rejoin{Acquire: r.acquire(), Old: r.ticket()}
+	case kindCancelWait:
+		return CancelWait{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
+	case kindRevoke:
+		return Revoke{Key: r.text(), Holder: r.text(), Token: r.svar(), Ticket: r.ticket()}
+	case kindResume:
+		return Resume{Acquire: r.acquire(), Ticket: r.ticket()}
 	default:
-		return r.care(kind)
+		return r.adminRequest(kind)
 	}
 }
 
-// care reads the requests of operators.
-func (r *reader) care(kind byte) semaphore.Request {
+// adminRequest reads the requests of operators.
+func (r *reader) adminRequest(kind byte) semaphore.Request {
 	switch kind {
 	case kindCreate:
-		return semaphore.Create{Key: r.text(), Capacity: r.svar(), Settings: r.settings(), MinToken: r.svar(), IfAbsent: r.truth()}
+		return semaphore.Create{Key: r.text(), Capacity: r.svar(), Settings: r.settings(), MinToken: r.svar(), IfAbsent: r.bool()}
 	case kindResize:
 		return semaphore.Resize{Key: r.text(), Capacity: r.svar(), Settings: r.settings()}
 	case kindReconcile:
-		return semaphore.Reconcile{Key: r.text(), Adopt: r.truth(), Capacity: r.svar()}
+		return semaphore.Reconcile{Key: r.text(), Adopt: r.bool(), Capacity: r.svar()}
 	case kindDelete:
-		return semaphore.Delete{Key: r.text(), Force: r.truth()}
+		return semaphore.Delete{Key: r.text(), Force: r.bool()}
 	case kindInspect:
 		return semaphore.Inspect{Key: r.text()}
 	case kindHolders:
-		return semaphore.Holders{Key: r.text(), Cursor: r.uvar(), Count: r.count()}
+		return semaphore.Holders{Key: r.text(), Cursor: r.uvar(), Count: r.int()}
 	case kindWaiters:
-		return semaphore.Waiters{Key: r.text(), Cursor: r.uvar(), Count: r.count()}
+		return semaphore.Waiters{Key: r.text(), Cursor: r.uvar(), Count: r.int()}
 	case kindScan:
-		return semaphore.Scan{Cursor: r.uvar(), Count: r.count()}
+		return semaphore.Scan{Cursor: r.uvar(), Count: r.int()}
 	}
 	r.fail("unknown kind of request")
 	return nil

@@ -22,8 +22,8 @@ import (
 const (
 	entryVersion = 1
 
-	entryOpen  = 1
-	entryBatch = 2
+	entryTermStart = 1
+	entryBatch     = 2
 
 	termOffset     = 2
 	stampOffset    = 10
@@ -34,53 +34,53 @@ const (
 	checksumSize   = 4
 )
 
-// Open is the first entry of a leadership. Every later entry of that leadership carries its term.
-type Open struct {
-	Term        uint64 // the raft term under which this entry is proposed
-	Incarnation uint64 // of the leading node
+// TermStart is the first entry of a leadership. Every later entry of that leadership carries its term.
+type TermStart struct {
+	Term    uint64 // the raft term under which this entry is proposed
+	Process uint64 // of the leading node
 }
 
-// EncodeOpen returns the entry.
-func EncodeOpen(o Open) []byte {
+// EncodeTermStart returns the entry.
+func EncodeTermStart(o TermStart) []byte {
 	data := make([]byte, 0, termOffset+16+checksumSize)
-	data = append(data, entryVersion, entryOpen)
+	data = append(data, entryVersion, entryTermStart)
 	data = binary.LittleEndian.AppendUint64(data, o.Term)
-	data = binary.LittleEndian.AppendUint64(data, o.Incarnation)
+	data = binary.LittleEndian.AppendUint64(data, o.Process)
 	return appendChecksum(data)
 }
 
-// Builder builds a batch entry. It is used by one goroutine.
-type Builder struct {
+// Entry builds a batch entry. It is used by one goroutine.
+type Entry struct {
 	data   []byte
 	losses []byte
 }
 
-// NewBuilder begins a batch under the term of the Open of this leadership.
-func NewBuilder(term uint64) *Builder {
+// NewEntry begins a batch under the term of the Open of this leadership.
+func NewEntry(term uint64) *Entry {
 	data := make([]byte, batchHeader, batchHeader+checksumSize)
 	data[0], data[1] = entryVersion, entryBatch
 	binary.LittleEndian.PutUint64(data[termOffset:], term)
-	return &Builder{data: data}
+	return &Entry{data: data}
 }
 
 // Grow makes room for sections of that many bytes.
-func (b *Builder) Grow(size int) { b.data = slices.Grow(b.data, size+checksumSize) }
+func (b *Entry) Grow(size int) { b.data = slices.Grow(b.data, size+checksumSize) }
 
-// Lost says that a node's incarnation is gone: its waiters keep their place for the grace. It takes
+// Disconnect says that a node's incarnation is gone: its waiters keep their place for the grace. It takes
 // effect before anything else in the entry.
-func (b *Builder) Lost(incarnation uint64, grace time.Duration) {
-	b.losses = binary.LittleEndian.AppendUint64(b.losses, incarnation)
+func (b *Entry) Disconnect(process uint64, grace time.Duration) {
+	b.losses = binary.LittleEndian.AppendUint64(b.losses, process)
 	b.losses = binary.AppendVarint(b.losses, int64(grace))
 }
 
-// Attach appends a whole section: what AppendSection begins and the requests behind it. One that another
+// Add appends a whole section: what AppendSection begins and the requests behind it. One that another
 // node has made is attached only when CheckSection has found it sound.
-func (b *Builder) Attach(section []byte) { b.data = append(b.data, section...) }
+func (b *Entry) Add(section []byte) { b.data = append(b.data, section...) }
 
 // Seal sets the stamp of the leader's clock and the wall clock (microseconds since 1970) and returns
 // the entry. A batch without a section only moves the clock. The builder is not used again.
-func (b *Builder) Seal(stamp Time, wall int64) []byte {
-	binary.LittleEndian.PutUint64(b.data[stampOffset:], uint64(stamp))
+func (b *Entry) Seal(clock Time, wall int64) []byte {
+	binary.LittleEndian.PutUint64(b.data[stampOffset:], uint64(clock))
 	binary.LittleEndian.PutUint64(b.data[wallOffset:], uint64(wall))
 	binary.LittleEndian.PutUint32(b.data[sectionsOffset:], uint32(len(b.data)-batchHeader))
 	return appendChecksum(append(b.data, b.losses...))

@@ -19,14 +19,14 @@ const (
 // before a wait for them ends.
 const (
 	dueNothing = iota
-	dueParole
+	dueQuarantine
 	dueGrant
 	dueWait
 	dueRemoval
 )
 
-// upcoming returns what falls due next of m, and when.
-func (m *sem) upcoming() (what int, when Time) {
+// nextDeadline returns what falls due next of m, and when.
+func (m *sem) nextDeadline() (what int, when Time) {
 	when = never
 	consider := func(kind int, t Time) {
 		if t < when {
@@ -35,23 +35,23 @@ func (m *sem) upcoming() (what int, when Time) {
 	}
 	if m.rec.quarantine != nil {
 		p, _ := m.rec.quarantine.Min()
-		consider(dueParole, p.until)
+		consider(dueQuarantine, p.until)
 	}
 	if m.grants.len() > 0 {
-		consider(dueGrant, m.grants.first().due())
+		consider(dueGrant, m.grants.first().deadline())
 	}
 	if m.waiters != nil {
-		consider(dueWait, m.waiters.first().due())
+		consider(dueWait, m.waiters.first().deadline())
 	}
 	if m.rec.settings.idle > 0 && m.unused() && m.quarantined == 0 {
-		consider(dueRemoval, m.rec.unused.plus(m.rec.settings.idle))
+		consider(dueRemoval, m.rec.unusedSince.add(m.rec.settings.idle))
 	}
 	return what, when
 }
 
 // schedule notes when something of m falls due next. Whoever changed m calls it at the end.
 func (s *State) schedule(m *sem) {
-	_, next := m.upcoming()
+	_, next := m.nextDeadline()
 	if next == m.next {
 		return
 	}
@@ -69,18 +69,18 @@ func (s *State) schedule(m *sem) {
 	}
 }
 
-// gone says that the semaphore has been removed.
-func (m *sem) gone() bool { return m.next == removed }
+// removed says that the semaphore has been removed.
+func (m *sem) removed() bool { return m.next == removed }
 
 // removed is the next deadline of a semaphore that is no more.
 const removed Time = -1
 
-// expire processes what has fallen due, in the order of the deadlines, as far as a portion goes; then
+// sweep processes what has fallen due, in the order of the deadlines, as far as a portion goes; then
 // lines that are not served as far as they could be.
-func (s *State) expire() {
+func (s *State) sweep() {
 	s.budget = s.portion
 	for s.budget > 0 && len(s.due) > 0 && s.due[0].next <= s.now {
-		s.step(s.due[0])
+		s.expireNext(s.due[0])
 	}
 	s.budget = max(s.budget, (s.portion+3)/4)
 	for s.budget > 0 && s.work.Len() > 0 {
@@ -92,26 +92,26 @@ func (s *State) expire() {
 // settle processes what has fallen due of m, in order, as far as the budget goes. Afterwards m may be
 // gone.
 func (s *State) settle(m *sem) {
-	for s.budget > 0 && !m.gone() && m.next <= s.now {
-		s.step(m)
+	for s.budget > 0 && !m.removed() && m.next <= s.now {
+		s.expireNext(m)
 	}
 }
 
-// catchUp processes all that has fallen due of m, whatever the budget. Afterwards m may be gone.
-func (s *State) catchUp(m *sem) {
-	for !m.gone() && m.next <= s.now {
-		s.step(m)
+// expireDue processes all that has fallen due of m, whatever the budget. Afterwards m may be gone.
+func (s *State) expireDue(m *sem) {
+	for !m.removed() && m.next <= s.now {
+		s.expireNext(m)
 	}
 }
 
-// step processes the one thing of m that has been due for longest, and serves the line.
-func (s *State) step(m *sem) {
+// expireNext processes the one thing of m that has been due for longest, and serves the line.
+func (s *State) expireNext(m *sem) {
 	s.budget--
-	what, when := m.upcoming()
+	what, when := m.nextDeadline()
 	s.at = when
 	switch what {
-	case dueParole:
-		s.parole(m)
+	case dueQuarantine:
+		s.endQuarantine(m)
 	case dueGrant:
 		s.endGrant(m, m.grants.first())
 	case dueWait:
@@ -121,7 +121,7 @@ func (s *State) step(m *sem) {
 		s.remove(m)
 	}
 	s.at = s.now
-	if m.gone() {
+	if m.removed() {
 		return
 	}
 	s.serve(m)
@@ -131,16 +131,16 @@ func (s *State) step(m *sem) {
 // tooLate lets a waiter leave whose wait has ended, ahead of what else is overdue of m: its holder asks
 // anew, and must not find the old place.
 func (s *State) tooLate(m *sem, w *waiter) {
-	s.at = w.due()
+	s.at = w.deadline()
 	s.endWait(m, w)
 	s.at = s.now
 	s.serve(m)
 	s.schedule(m)
 }
 
-// parole puts the permits that have been in quarantine for longest back into circulation.
-func (s *State) parole(m *sem) {
-	rec := s.write(m)
+// endQuarantine puts the permits that have been in quarantine for longest back into circulation.
+func (s *State) endQuarantine(m *sem) {
+	rec := s.mutable(m)
 	p, _ := rec.quarantine.PopMin()
 	if rec.quarantine.Len() == 0 {
 		rec.quarantine = nil
@@ -156,15 +156,15 @@ func (s *State) parole(m *sem) {
 // endGrant takes out a grant whose time has come: its lease has ended, or nobody can have been told
 // of it.
 func (s *State) endGrant(m *sem, g *grant) {
-	if g.due() < g.end {
-		s.undo(m, g)
+	if g.deadline() < g.end {
+		s.undoGrant(m, g)
 		s.freed += g.permits()
 		return
 	}
-	s.drop(m, g)
-	rec := s.write(m)
+	s.removeGrant(m, g)
+	rec := s.mutable(m)
 	rec.counters.expirations++
-	rec.counters.heldTotal += g.end.since(g.granted)
+	rec.counters.heldTotal += g.end.sub(g.granted)
 	s.stats.Expired++
 	if rec.settings.quarantine == 0 {
 		m.slots.put(g.slots())
@@ -174,19 +174,19 @@ func (s *State) endGrant(m *sem, g *grant) {
 	if rec.quarantine == nil {
 		rec.quarantine = newQuarantine()
 	}
-	rec.quarantine.Set(parole{g.end.plus(rec.settings.quarantine), g.token, slices.Clone(g.slots())})
+	rec.quarantine.Set(quarantined{g.end.add(rec.settings.quarantine), g.token, slices.Clone(g.slots())})
 	m.quarantined += g.permits()
 	s.stats.Quarantined += g.permits()
 	s.moves++
 }
 
-// undo takes back a grant as if it had not been made. Where it had renewed another with FRESH, that one
+// undoGrant takes back a grant as if it had not been made. Where it had renewed another with FRESH, that one
 // stays counted, until it was fenced off: it was held.
-func (s *State) undo(m *sem, g *grant) {
-	s.drop(m, g)
+func (s *State) undoGrant(m *sem, g *grant) {
+	s.removeGrant(m, g)
 	m.slots.put(g.slots())
-	s.stats.GivenBack++
-	switch counters := &s.write(m).counters; {
+	s.stats.Revoked++
+	switch counters := &s.mutable(m).counters; {
 	case g.renewal():
 		counters.renewals--
 	case g.waited:
@@ -198,8 +198,8 @@ func (s *State) undo(m *sem, g *grant) {
 
 // endWait lets a waiter leave whose wait, or whose grace, has ended.
 func (s *State) endWait(m *sem, w *waiter) {
-	s.leave(m, w, w.due())
-	s.write(m).counters.waitTimeouts++
+	s.dequeue(m, w, w.deadline())
+	s.mutable(m).counters.waitTimeouts++
 	s.stats.TimedOut++
-	s.tell(w, semaphore.Reply{})
+	s.notify(w, semaphore.Reply{})
 }

@@ -32,11 +32,11 @@ func TestLeasesThatEndTogetherAreProcessedInPortions(t *testing.T) {
 					semaphore.Acquire{Key: "other", Holder: "a", Permits: 1},
 					semaphore.Release{Key: "other", Holder: "a"},
 					semaphore.Inspect{Key: "key-0"},
-				), testTerm, everybody)
+				), testTerm, wantAll)
 				if err != nil {
 					t.Fatal(err)
 				}
-				replies := out.Sections[0].Replies
+				replies := out.Batches[0].Replies
 				if _, ok := replies[0].Value.(*semaphore.Grant); !ok {
 					t.Fatalf("got %+v from another semaphore, want a grant", replies[0])
 				}
@@ -66,17 +66,17 @@ func TestLeasesThatEndTogetherAreProcessedInPortions(t *testing.T) {
 // permits of many leases.
 func TestEndedLeasesCountAsFreeBeforeTheyAreProcessed(t *testing.T) {
 	const leases = 3 * portion
-	s := crowded(t, leases, time.Second)
+	s := withHolders(t, leases, time.Second)
 	applyAll(t, s, 0, semaphore.Resize{Key: "k", Capacity: leases})
 	out, err := s.Apply(entryOf(2_000_000,
 		semaphore.Release{Key: "k", Holder: fmt.Sprintf("holder-%09d", leases-1)},
 		semaphore.Renew{Key: "k", Holder: fmt.Sprintf("holder-%09d", leases-1)},
 		semaphore.Acquire{Key: "k", Holder: fmt.Sprintf("holder-%09d", leases-1), Permits: leases},
-	), testTerm, everybody)
+	), testTerm, wantAll)
 	if err != nil {
 		t.Fatal(err)
 	}
-	replies := out.Sections[0].Replies
+	replies := out.Batches[0].Replies
 	wantNumber(t, replies[:1], 0)
 	wantNumber(t, replies[1:2], 0)
 	if g, ok := replies[2].Value.(*semaphore.Grant); !ok || g.Slots[0] != (semaphore.Range{First: 0, Last: leases - 1}) {
@@ -160,7 +160,7 @@ func TestLargeShrinkSendsWaitersAwayInPortions(t *testing.T) {
 // none is free: one look at what is overdue must do for all of them.
 func TestRefusalsInABacklogDoNotLookAgainAndAgain(t *testing.T) {
 	const leases = 100
-	s := crowded(t, leases, time.Second)
+	s := withHolders(t, leases, time.Second)
 	applyAll(t, s, 0, semaphore.Resize{Key: "k", Capacity: leases, Settings: semaphore.Settings{Quarantine: semaphore.Some(time.Hour)}})
 	small(s, 0, 0)
 	refused := semaphore.Acquire{Key: "k", Holder: "late", Permits: 1}
@@ -182,17 +182,17 @@ func TestRefusalsInABacklogDoNotLookAgainAndAgain(t *testing.T) {
 // TestHoldersOfEndedLeasesReturnBeforeTheyAreProcessed lets many holders ask again in the entry in
 // which their leases end, when nothing overdue has been processed: each gets one live grant.
 func TestHoldersOfEndedLeasesReturnBeforeTheyAreProcessed(t *testing.T) {
-	const holders = 3 * few
-	s := small(crowded(t, holders, time.Second), 0, 0)
+	const holders = 3 * maxLinear
+	s := small(withHolders(t, holders, time.Second), 0, 0)
 	var all []semaphore.Request
 	for i := range holders {
 		all = append(all, semaphore.Acquire{Key: "k", Holder: fmt.Sprintf("holder-%09d", i), Permits: 2})
 	}
-	out, err := s.Apply(entryOf(2_000_000, all...), testTerm, everybody)
+	out, err := s.Apply(entryOf(2_000_000, all...), testTerm, wantAll)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for i, r := range out.Sections[0].Replies {
+	for i, r := range out.Batches[0].Replies {
 		if g, ok := r.Value.(*semaphore.Grant); !ok || g.Replayed {
 			t.Fatalf("holder %d: got %+v, want a new grant", i, r)
 		}

@@ -90,7 +90,7 @@ func (r *resource) violation() string {
 // fencing is one history: holders that write, pause past the end of their lease and go on, and an
 // operator who resizes.
 type fencing struct {
-	dice     func(n int) int // 0 … n-1
+	intN     func(n int) int // 0 … n-1
 	s        *State
 	now      int64
 	number   int
@@ -104,8 +104,8 @@ type heldGrant struct {
 	write
 }
 
-func (f *fencing) ask(q semaphore.Request) semaphore.Reply {
-	out, err := f.s.Apply(entryOf(Time(f.now*1000), q), testTerm, everybody)
+func (f *fencing) do(q semaphore.Request) semaphore.Reply {
+	out, err := f.s.Apply(entryOf(Time(f.now*1000), q), testTerm, wantAll)
 	if err != nil {
 		panic(err)
 	}
@@ -114,7 +114,7 @@ func (f *fencing) ask(q semaphore.Request) semaphore.Reply {
 			f.hold(g)
 		}
 	}
-	return out.Sections[0].Replies[0]
+	return out.Batches[0].Replies[0]
 }
 
 func (f *fencing) hold(g *semaphore.Grant) {
@@ -130,10 +130,10 @@ func (f *fencing) hold(g *semaphore.Grant) {
 // run plays the history and returns what was broken.
 func (f *fencing) run(steps int) string {
 	f.capacity = 3
-	f.ask(semaphore.Create{Key: "k", Capacity: f.capacity})
+	f.do(semaphore.Create{Key: "k", Capacity: f.capacity})
 	f.rows.resize(f.capacity, 0)
 	for range steps {
-		f.now += int64(f.dice(8))
+		f.now += int64(f.intN(8))
 		if broken := f.step(); broken != "" {
 			return broken
 		}
@@ -142,34 +142,34 @@ func (f *fencing) run(steps int) string {
 }
 
 func (f *fencing) step() string {
-	d := f.dice(100)
+	d := f.intN(100)
 	switch {
 	case d < 30:
 		f.number++
-		q := semaphore.Acquire{Key: "k", Holder: fmt.Sprint(f.number), Permits: int64(1 + f.dice(3)), Lease: ms(int64(5 + f.dice(30))), Wait: ms(int64(f.dice(40)))}
-		if g, ok := f.ask(q).Value.(*semaphore.Grant); ok {
+		q := semaphore.Acquire{Key: "k", Holder: fmt.Sprint(f.number), Permits: int64(1 + f.intN(3)), Lease: ms(int64(5 + f.intN(30))), Wait: ms(int64(f.intN(40)))}
+		if g, ok := f.do(q).Value.(*semaphore.Grant); ok {
 			f.hold(g)
 		}
 	case d < 36:
-		f.resize(int64(1 + f.dice(5)))
+		f.resize(int64(1 + f.intN(5)))
 	case d < 40:
 		f.trim()
 	case len(f.grants) == 0:
 	case d < 90:
-		return f.write(f.grants[f.dice(len(f.grants))])
+		return f.write(f.grants[f.intN(len(f.grants))])
 	case d < 95:
-		g := f.grants[f.dice(len(f.grants))]
-		f.ask(semaphore.Renew{Key: "k", Holder: g.holder, Token: g.token})
+		g := f.grants[f.intN(len(f.grants))]
+		f.do(semaphore.Renew{Key: "k", Holder: g.holder, Token: g.token})
 	default:
 		// It believes to have written its last; another thread of it may not.
-		g := f.grants[f.dice(len(f.grants))]
-		f.ask(semaphore.Release{Key: "k", Holder: g.holder, Token: g.token})
+		g := f.grants[f.intN(len(f.grants))]
+		f.do(semaphore.Release{Key: "k", Holder: g.holder, Token: g.token})
 	}
 	return ""
 }
 
 func (f *fencing) write(g heldGrant) string {
-	live := f.ask(semaphore.Check{Key: "k", Holder: g.holder, Token: g.token}).Value == semaphore.Number(1)
+	live := f.do(semaphore.Check{Key: "k", Holder: g.holder, Token: g.token}).Value == semaphore.Number(1)
 	if !f.rows.write(g.write) && live {
 		return fmt.Sprintf("liveness: token %d with slots %v was refused; rows %v", g.token, g.slots, f.rows.rows)
 	}
@@ -182,7 +182,7 @@ func (f *fencing) resize(capacity int64) {
 	if capacity > int64(len(f.rows.rows)) {
 		f.rows.resize(capacity, f.info().LastToken)
 	}
-	f.ask(semaphore.Resize{Key: "k", Capacity: capacity})
+	f.do(semaphore.Resize{Key: "k", Capacity: capacity})
 }
 
 // trim deletes the rows that are not needed any more.
@@ -193,13 +193,13 @@ func (f *fencing) trim() {
 }
 
 func (f *fencing) info() *semaphore.Info {
-	return f.ask(semaphore.Inspect{Key: "k"}).Value.(*semaphore.Info)
+	return f.do(semaphore.Inspect{Key: "k"}).Value.(*semaphore.Info)
 }
 
 func TestFencingKeepsOrderExclusionAndLiveness(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		f := &fencing{s: New(), rows: &resource{}}
-		f.dice = func(n int) int { return rapid.IntRange(0, n-1).Draw(rt, "dice") }
+		f.intN = func(n int) int { return rapid.IntRange(0, n-1).Draw(rt, "dice") }
 		if broken := f.run(rapid.IntRange(1, 150).Draw(rt, "steps")); broken != "" {
 			rt.Fatal(broken)
 		}
@@ -209,8 +209,8 @@ func TestFencingKeepsOrderExclusionAndLiveness(t *testing.T) {
 	})
 }
 
-// loaded returns dice that fall the same way every time.
-func loaded(seed uint64) func(n int) int {
+// seededIntN returns dice that fall the same way every time.
+func seededIntN(seed uint64) func(n int) int {
 	return func(n int) int {
 		seed = seed*6364136223846793005 + 1442695040888963407
 		return int(seed >> 33 % uint64(n))
@@ -222,7 +222,7 @@ func loaded(seed uint64) func(n int) int {
 func TestFencingByAWeakerRuleFails(t *testing.T) {
 	caught := func(kind resource) (n int, example string) {
 		for seed := range uint64(200) {
-			f := &fencing{s: New(), rows: &kind, dice: loaded(seed)}
+			f := &fencing{s: New(), rows: &kind, intN: seededIntN(seed)}
 			*f.rows = resource{weak: kind.weak, zero: kind.zero}
 			if broken := f.run(300); broken != "" {
 				n, example = n+1, broken

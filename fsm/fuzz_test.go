@@ -33,9 +33,9 @@ func everyRequest() []semaphore.Request {
 		semaphore.Waiters{Key: "k", Cursor: 3, Count: 11},
 		semaphore.Scan{Cursor: 4, Count: 12},
 		semaphore.Delete{Key: "k", Force: true},
-		Leave{Key: "k", Holder: "h", Ticket: ticket},
-		GiveBack{Key: "k", Holder: "h", Token: 5, Ticket: ticket},
-		Rejoin{acquire("h", 1, 0, time.Minute), semaphore.Ticket{Process: 1, Number: 2}},
+		CancelWait{Key: "k", Holder: "h", Ticket: ticket},
+		Revoke{Key: "k", Holder: "h", Token: 5, Ticket: ticket},
+		Resume{acquire("h", 1, 0, time.Minute), semaphore.Ticket{Process: 1, Number: 2}},
 	}
 }
 
@@ -71,7 +71,7 @@ func TestDamagedEntryIsAnErrorAndChangesNothing(t *testing.T) {
 		s := New()
 		damaged := bytes.Clone(entry)
 		damaged[i] ^= 0x40
-		if _, err := s.Apply(damaged, testTerm, everybody); err == nil {
+		if _, err := s.Apply(damaged, testTerm, wantAll); err == nil {
 			t.Errorf("byte %d changed, and the entry was accepted", i)
 		}
 		if s.Now() != 0 || s.Stats().Semaphores != 0 {
@@ -103,20 +103,20 @@ func allocated(f func()) uint64 {
 // FuzzApply feeds entries that are sound as far as the checksum goes: whatever the rest is, the answer
 // is an error or a state that keeps its invariants, in memory that follows from the entry's size.
 func FuzzApply(f *testing.F) {
-	f.Add(EncodeOpen(Open{Term: testTerm, Incarnation: 1}))
+	f.Add(EncodeTermStart(TermStart{Term: testTerm, Process: 1}))
 	f.Add(entryOf(5, everyRequest()...))
-	b := newBatch(testTerm)
-	b.Lost(1, time.Second)
-	b.Section(1, 1, semaphore.DefaultLimits())
-	b.Section(2, 1<<63, semaphore.Limits{})
+	b := newEntry(testTerm)
+	b.Disconnect(1, time.Second)
+	b.beginBatch(1, 1, semaphore.DefaultLimits())
+	b.beginBatch(2, 1<<63, semaphore.Limits{})
 	f.Add(b.Seal(1<<62, 1<<60))
 	f.Add([]byte{entryVersion, entryBatch})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s := New()
-		applyAll(t, s, 1, fuzzGround()...)
+		applyAll(t, s, 1, sampleRequests()...)
 		data = resealed(data)
 		var err error
-		if n := allocated(func() { _, err = s.Apply(data, testTerm, everybody) }); n > 1<<16+uint64(len(data))*1024 {
+		if n := allocated(func() { _, err = s.Apply(data, testTerm, wantAll) }); n > 1<<16+uint64(len(data))*1024 {
 			t.Errorf("got %d bytes allocated for an entry of %d", n, len(data))
 		}
 		if err != nil {
@@ -131,8 +131,8 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// fuzzGround are requests that make a state with a bit of everything.
-func fuzzGround() []semaphore.Request {
+// sampleRequests are requests that make a state with a bit of everything.
+func sampleRequests() []semaphore.Request {
 	return []semaphore.Request{
 		semaphore.Create{Key: "k", Capacity: 5, Settings: semaphore.Settings{Quarantine: semaphore.Some(time.Second)}},
 		acquire("h", 3, time.Second, 0),
@@ -158,14 +158,14 @@ func FuzzRequest(f *testing.F) {
 	})
 }
 
-// seasoned returns a state that has everything a snapshot can hold.
-func seasoned(t testing.TB) *State {
+// sampleState returns a state that has everything a snapshot can hold.
+func sampleState(t testing.TB) *State {
 	t.Helper()
 	s := New()
-	applyAll(t, s, 1, fuzzGround()...)
+	applyAll(t, s, 1, sampleRequests()...)
 	applyAll(t, s, 1_500_000, acquire("late", 1, 0, time.Hour), acquire("last", 2, 0, time.Hour))
-	b := newBatch(testTerm)
-	b.Lost(1, time.Minute)
+	b := newEntry(testTerm)
+	b.Disconnect(1, time.Minute)
 	if _, err := s.Apply(b.Seal(1_600_000, 0), testTerm, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -174,7 +174,7 @@ func seasoned(t testing.TB) *State {
 
 // FuzzRestore feeds snapshots that are sound as far as the checksum goes.
 func FuzzRestore(f *testing.F) {
-	whole := snapshotOf(f, seasoned(f))
+	whole := snapshotOf(f, sampleState(f))
 	f.Add(whole)
 	f.Add(snapshotOf(f, New()))
 	for n := len(snapshotMagic); n < len(whole); n += 7 {
@@ -198,12 +198,12 @@ func FuzzRestore(f *testing.F) {
 		if again := snapshotOf(t, s); !bytes.Equal(again, data) {
 			t.Errorf("got %x, want the bytes restored from, %x", again, data)
 		}
-		applyAll(t, s, s.Now().plus(1_000_000), everyRequest()...)
+		applyAll(t, s, s.Now().add(1_000_000), everyRequest()...)
 	})
 }
 
 func TestDamagedSnapshotIsAnError(t *testing.T) {
-	whole := snapshotOf(t, seasoned(t))
+	whole := snapshotOf(t, sampleState(t))
 	restored(t, whole)
 	for n := range whole {
 		if _, err := Restore(bytes.NewReader(whole[:n])); err == nil {

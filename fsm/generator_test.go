@@ -13,27 +13,29 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// gambler draws random requests that have a fair chance to meet each other.
-type gambler struct {
+// generator draws random requests that have a fair chance to meet each other.
+type generator struct {
 	*rapid.T
-	out     Outcome    // of the latest entry played
-	grants  []GiveBack // to be given back, perhaps
-	places  []Leave    // to be left, perhaps
-	repeats []Rejoin   // to be asked for again, perhaps
-	waits   bool       // draw requests that wait
-	stays   bool       // draw no IDLE, and no Reconcile: how much is overdue is its answer
+	out     Result       // of the latest entry played
+	revokes []Revoke     // to be given back, perhaps
+	cancels []CancelWait // to be left, perhaps
+	resumes []Resume     // to be asked for again, perhaps
+	waits   bool         // draw requests that wait
+	stays   bool         // draw no IDLE, and no Reconcile: how much is overdue is its answer
 }
 
-func (g *gambler) n(what string, low, high int) int     { return rapid.IntRange(low, high).Draw(g.T, what) }
-func (g *gambler) chance(what string, percent int) bool { return g.n(what, 1, 100) <= percent }
-func (g *gambler) key() string                          { return fmt.Sprintf("k%d", g.n("key", 1, 3)) }
-func (g *gambler) holder() string                       { return fmt.Sprintf("h%d", g.n("holder", 1, 5)) }
+func (g *generator) n(what string, low, high int) int {
+	return rapid.IntRange(low, high).Draw(g.T, what)
+}
+func (g *generator) chance(what string, percent int) bool { return g.n(what, 1, 100) <= percent }
+func (g *generator) key() string                          { return fmt.Sprintf("k%d", g.n("key", 1, 3)) }
+func (g *generator) holder() string                       { return fmt.Sprintf("h%d", g.n("holder", 1, 5)) }
 
-func (g *gambler) lease() time.Duration {
+func (g *generator) lease() time.Duration {
 	return rapid.SampledFrom([]time.Duration{0, ms(10), ms(25), ms(60), ms(200), semaphore.Persist}).Draw(g.T, "lease")
 }
 
-func (g *gambler) settings() (s semaphore.Settings) {
+func (g *generator) settings() (s semaphore.Settings) {
 	draw := func(what string, setting *semaphore.OptionalDuration, values ...time.Duration) {
 		if g.chance(what, 25) {
 			*setting = semaphore.Some(rapid.SampledFrom(values).Draw(g.T, what))
@@ -49,7 +51,7 @@ func (g *gambler) settings() (s semaphore.Settings) {
 	return s
 }
 
-func (g *gambler) acquire() semaphore.Acquire {
+func (g *generator) acquire() semaphore.Acquire {
 	q := semaphore.Acquire{
 		Key: g.key(), Holder: g.holder(), Permits: int64(g.n("permits", 1, 3)), Lease: g.lease(),
 		Label:           fmt.Sprintf("client %d", g.n("label", 1, 9)),
@@ -64,23 +66,23 @@ func (g *gambler) acquire() semaphore.Acquire {
 	return q
 }
 
-func (g *gambler) request() semaphore.Request {
+func (g *generator) request() semaphore.Request {
 	token := int64(g.n("token", 0, 1)) * int64(g.n("which", 1, 40))
 	switch d := g.n("request", 1, 100); {
 	case d <= 36:
 		return g.acquire()
-	case d <= 40 && len(g.repeats) > 0:
-		return rapid.SampledFrom(g.repeats).Draw(g.T, "repeat")
+	case d <= 40 && len(g.resumes) > 0:
+		return rapid.SampledFrom(g.resumes).Draw(g.T, "repeat")
 	case d <= 56:
 		return semaphore.Release{Key: g.key(), Holder: g.holder(), Token: token}
 	case d <= 66:
 		return semaphore.Renew{Key: g.key(), Holder: g.holder(), Lease: g.lease(), Token: token}
 	case d <= 70:
 		return semaphore.Cancel{Key: g.key(), Holder: g.holder()}
-	case d <= 74 && len(g.places) > 0:
-		return rapid.SampledFrom(g.places).Draw(g.T, "place")
-	case d <= 79 && len(g.grants) > 0:
-		return rapid.SampledFrom(g.grants).Draw(g.T, "grant")
+	case d <= 74 && len(g.cancels) > 0:
+		return rapid.SampledFrom(g.cancels).Draw(g.T, "place")
+	case d <= 79 && len(g.revokes) > 0:
+		return rapid.SampledFrom(g.revokes).Draw(g.T, "grant")
 	case d <= 82:
 		return semaphore.Check{Key: g.key(), Holder: g.holder(), Token: token}
 	case d <= 90:
@@ -93,7 +95,7 @@ func (g *gambler) request() semaphore.Request {
 	return semaphore.Delete{Key: g.key(), Force: g.chance("force", 50)}
 }
 
-func (g *gambler) limits() semaphore.Limits {
+func (g *generator) limits() semaphore.Limits {
 	limits := smallLimits()
 	if g.stays {
 		limits.DefaultIdle = time.Hour
@@ -102,20 +104,20 @@ func (g *gambler) limits() semaphore.Limits {
 }
 
 // note remembers tickets for later.
-func (g *gambler) note(t semaphore.Ticket, q semaphore.Request, r semaphore.Reply) {
+func (g *generator) note(t semaphore.Ticket, q semaphore.Request, r semaphore.Reply) {
 	a, ok := q.(semaphore.Acquire)
-	if r, again := q.(Rejoin); again {
+	if r, again := q.(Resume); again {
 		a, ok = r.Acquire, true
 	}
 	if !ok {
 		return
 	}
 	if grant, ok := r.Value.(*semaphore.Grant); ok {
-		g.grants = append(g.grants, GiveBack{a.Key, grant.Holder, grant.Token, t}, GiveBack{a.Key, grant.Holder, 0, t})
+		g.revokes = append(g.revokes, Revoke{a.Key, grant.Holder, grant.Token, t}, Revoke{a.Key, grant.Holder, 0, t})
 	}
-	if (r.Value == InLine{}) {
-		g.places = append(g.places, Leave{a.Key, a.Holder, t})
-		g.repeats = append(g.repeats, Rejoin{a, t}, Rejoin{Acquire: a}, over(a, t))
+	if (r.Value == Queued{}) {
+		g.cancels = append(g.cancels, CancelWait{a.Key, a.Holder, t})
+		g.resumes = append(g.resumes, Resume{a, t}, Resume{Acquire: a}, over(a, t))
 	}
 }
 
@@ -157,62 +159,62 @@ func sameEvents(a, b []Event) bool {
 // and all that can be seen.
 func TestStateAgreesWithTheModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		g := &gambler{T: rt, waits: true}
+		g := &generator{T: rt, waits: true}
 		s, m := New(), &model{limits: smallLimits()}
-		number, stamp := uint64(1), int64(0)
+		number, clock := uint64(1), int64(0)
 		for range g.n("entries", 1, 60) {
-			stamp += int64(g.n("pause", 0, 40)) * 1000
+			clock += int64(g.n("pause", 0, 40)) * 1000
 			m.wall = int64(g.n("wall", 0, 50))
-			b := newBatch(testTerm)
+			b := newEntry(testTerm)
 			m.events = nil
-			m.now = max(m.now, stamp)
+			m.now = max(m.now, clock)
 			if g.chance("loss", 5) {
 				lost := uint64(g.n("lost", 1, 2))
-				b.Lost(lost, ms(30))
-				m.lose(lost, ms(30))
+				b.Disconnect(lost, ms(30))
+				m.disconnect(lost, ms(30))
 			}
-			m.advance(stamp)
+			m.advance(clock)
 			for _, sem := range m.sems {
 				m.serve(sem)
 			}
 			var want []semaphore.Reply
 			from := uint64(g.n("from", 1, 2))
-			b.Section(from, number, m.limits)
+			b.beginBatch(from, number, m.limits)
 			for range g.n("requests", 1, 4) {
 				q, ticket := g.request(), semaphore.Ticket{Process: from, Number: number}
 				r := m.do(ticket, q)
 				g.note(ticket, q, r)
-				b.Add(AppendRequest(nil, q), 1)
+				b.addRequests(AppendRequest(nil, q), 1)
 				want = append(want, r)
 				number++
-				rt.Logf("%d ms, node %d: %+v -> %+v", stamp/1000, from, q, r)
+				rt.Logf("%d ms, node %d: %+v -> %+v", clock/1000, from, q, r)
 			}
-			compare(rt, s, b.Seal(Time(stamp), m.wall), want, m)
+			compare(rt, s, b.Seal(Time(clock), m.wall), want, m)
 		}
 	})
 }
 
 func compare(rt *rapid.T, s *State, entry []byte, want []semaphore.Reply, m *model) {
-	out, err := s.Apply(entry, testTerm, everybody)
+	out, err := s.Apply(entry, testTerm, wantAll)
 	if err != nil {
 		rt.Fatalf("apply: %v", err)
 	}
 	if err := s.Check(); err != nil {
 		rt.Fatalf("check: %v", err)
 	}
-	for i, r := range out.Sections[0].Replies {
+	for i, r := range out.Batches[0].Replies {
 		if !sameReply(r, want[i]) {
 			rt.Fatalf("reply %d: got %+v, want %+v", i, r, want[i])
 		}
 	}
-	wantSameElsewhere(rt, out)
+	wantRoundTrip(rt, out)
 	if !sameEvents(out.Events, m.events) {
 		rt.Fatalf("got events %+v, want %+v", out.Events, m.events)
 	}
 	before := snapshotBytes(rt, s)
 	for _, q := range reads() {
 		got := readThrough(rt, s, q)
-		wantSameElsewhere(rt, Outcome{Sections: []Section{{Replies: []semaphore.Reply{got}}}})
+		wantRoundTrip(rt, Result{Batches: []BatchResult{{Replies: []semaphore.Reply{got}}}})
 		if want := m.do(semaphore.Ticket{}, q); !sameReply(got, want) {
 			rt.Fatalf("%T%+v: got %+v, want %+v", q, q, show(got), show(want))
 		}
@@ -233,11 +235,11 @@ func show(r semaphore.Reply) string {
 }
 
 func readThrough(rt *rapid.T, s *State, q semaphore.Request) semaphore.Reply {
-	out, err := s.Apply(entryOf(0, q), testTerm, everybody)
+	out, err := s.Apply(entryOf(0, q), testTerm, wantAll)
 	if err != nil {
 		rt.Fatalf("apply: %v", err)
 	}
-	return out.Sections[0].Replies[0]
+	return out.Batches[0].Replies[0]
 }
 
 func snapshotBytes(rt *rapid.T, s *State) []byte {
@@ -251,7 +253,7 @@ func snapshotBytes(rt *rapid.T, s *State) []byte {
 }
 
 // over is a request that is repeated when its wait has passed.
-func over(a semaphore.Acquire, t semaphore.Ticket) Rejoin {
+func over(a semaphore.Acquire, t semaphore.Ticket) Resume {
 	a.Wait = 0
-	return Rejoin{a, t}
+	return Resume{a, t}
 }

@@ -10,19 +10,19 @@ import (
 // grant is one holder's permits. Snapshots read it while later entries are applied: one of an older
 // epoch is copied before it is changed (sem.edit). Only place is not for snapshots.
 type grant struct {
-	text    string // the holder's id, then the label; it belongs to this grant alone
-	token   int64
-	granted Time
-	end     Time               // of the lease; never: it does not end
-	length  int64              // of the lease as last given, before MAXHOLD cut it; persist: for ever
-	undo    Time               // 0, or when it is given back because its node was lost before it was made; see renewal
-	ticket  semaphore.Ticket   // of the request that it answers; none once it was replayed or renewed
-	one     [1]semaphore.Range // its slots, in the common case that they are one range
-	more    *[]semaphore.Range // its slots otherwise
-	at      int32              // in sem.grants
-	epoch   uint32
-	idSize  uint16
-	waited  bool // it was made to a waiter
+	text       string // the holder's id, then the label; it belongs to this grant alone
+	token      int64
+	granted    Time
+	end        Time               // of the lease; never: it does not end
+	length     int64              // of the lease as last given, before MAXHOLD cut it; persist: for ever
+	revokeAt   Time               // 0, or when it is given back because its node was lost before it was made; see renewal
+	ticket     semaphore.Ticket   // of the request that it answers; none once it was replayed or renewed
+	one        [1]semaphore.Range // its slots, in the common case that they are one range
+	more       *[]semaphore.Range // its slots otherwise
+	index      int32              // in sem.grants
+	epoch      uint32
+	holderSize uint16
+	waited     bool // it was made to a waiter
 }
 
 // shortText is how long a text may be to stand in the allocation of its grant.
@@ -33,7 +33,7 @@ const shortText = 32
 func newGrant(holder, label string) *grant {
 	size := len(holder) + len(label)
 	if size == 0 || size > shortText {
-		return &grant{text: joined(holder, label), idSize: uint16(len(holder))}
+		return &grant{text: concat(holder, label), holderSize: uint16(len(holder))}
 	}
 	g := new(struct {
 		grant
@@ -41,17 +41,17 @@ func newGrant(holder, label string) *grant {
 	})
 	copy(g.bytes[copy(g.bytes[:], holder):], label)
 	// From here on nobody changes these bytes, and whoever has the string keeps all of g.
-	g.text, g.idSize = unsafe.String(&g.bytes[0], size), uint16(len(holder))
+	g.text, g.holderSize = unsafe.String(&g.bytes[0], size), uint16(len(holder))
 	return &g.grant
 }
 
-func (g *grant) holder() string { return g.text[:g.idSize] }
-func (g *grant) label() string  { return g.text[g.idSize:] }
+func (g *grant) holder() string { return g.text[:g.holderSize] }
+func (g *grant) label() string  { return g.text[g.holderSize:] }
 
-// due is when the grant ends by itself.
-func (g *grant) due() Time {
-	if g.undo != 0 && g.undo < g.end {
-		return g.undo
+// deadline is when the grant ends by itself.
+func (g *grant) deadline() Time {
+	if g.revokeAt != 0 && g.revokeAt < g.end {
+		return g.revokeAt
 	}
 	return g.end
 }
@@ -59,12 +59,12 @@ func (g *grant) due() Time {
 // renewal says that the grant took the place of another with FRESH, and was counted as a renewal. It is
 // known until somebody has been told, for until then it may be given back: as an undo that never comes,
 // which snapshots have room for.
-func (g *grant) renewal() bool { return g.undo == never }
+func (g *grant) renewal() bool { return g.revokeAt == never }
 
-func (g *grant) live(now Time) bool { return g.due() > now }
+func (g *grant) live(now Time) bool { return g.deadline() > now }
 
 func (g *grant) before(other *grant) bool {
-	mine, its := g.due(), other.due()
+	mine, its := g.deadline(), other.deadline()
 	if mine != its {
 		return mine < its
 	}
@@ -73,7 +73,7 @@ func (g *grant) before(other *grant) bool {
 
 func (g *grant) latest(other *grant) bool { return g.token > other.token }
 
-func (g *grant) place() *int32 { return &g.at }
+func (g *grant) heapIndex() *int32 { return &g.index }
 
 func (g *grant) permits() int64 { return width(g.slots()) }
 
@@ -85,8 +85,8 @@ func (g *grant) slots() []semaphore.Range {
 	return g.one[:]
 }
 
-// occupy sets the slots.
-func (g *grant) occupy(slots []semaphore.Range) {
+// setSlots sets the slots.
+func (g *grant) setSlots(slots []semaphore.Range) {
 	if len(slots) == 1 {
 		g.one[0] = slots[0]
 		return
@@ -103,7 +103,7 @@ func width(ranges []semaphore.Range) (n int64) {
 	return n
 }
 
-func (g *grant) copied(epoch uint32) *grant {
+func (g *grant) clone(epoch uint32) *grant {
 	c := newGrant(g.holder(), g.label())
 	text := c.text
 	*c = *g
@@ -111,21 +111,21 @@ func (g *grant) copied(epoch uint32) *grant {
 	return c
 }
 
-// together is how many replies share an allocation: many, since there is one for each grant, and few,
+// grantSlabSize is how many replies share an allocation: many, since there is one for each grant, and few,
 // since one that is kept keeps all of them.
-const together = 32
+const grantSlabSize = 32
 
-// told is a grant as its holder is told of it.
-func (s *State) told(g *grant, ticket semaphore.Ticket, replayed bool) *semaphore.Grant {
+// describe is a grant as its holder is told of it.
+func (s *State) describe(g *grant, ticket semaphore.Ticket, replayed bool) *semaphore.Grant {
 	lease := semaphore.Persist
 	if g.end != never {
-		lease = duration(g.end.since(s.now))
+		lease = duration(g.end.sub(s.now))
 	}
-	if len(s.room) == 0 {
-		s.room = make([]semaphore.Grant, together)
+	if len(s.grantSlab) == 0 {
+		s.grantSlab = make([]semaphore.Grant, grantSlabSize)
 	}
-	told := &s.room[0]
-	s.room = s.room[1:]
+	told := &s.grantSlab[0]
+	s.grantSlab = s.grantSlab[1:]
 	*told = semaphore.Grant{
 		Holder: g.holder(), Token: g.token, Slots: g.slots(),
 		Lease: lease, Replayed: replayed, Ticket: ticket,
@@ -133,8 +133,8 @@ func (s *State) told(g *grant, ticket semaphore.Ticket, replayed bool) *semaphor
 	return told
 }
 
-// joined stores two texts in one allocation of their own.
-func joined(holder, label string) string {
+// concat stores two texts in one allocation of their own.
+func concat(holder, label string) string {
 	var b strings.Builder
 	b.Grow(len(holder) + len(label))
 	b.WriteString(holder)
@@ -150,9 +150,9 @@ func (m *sem) live(holder string, now Time) *grant {
 	return nil
 }
 
-// hold takes in a grant whose slots are taken.
-func (s *State) hold(m *sem, g *grant) {
-	rec := s.write(m)
+// addGrant takes in a grant whose slots are taken.
+func (s *State) addGrant(m *sem, g *grant) {
+	rec := s.mutable(m)
 	g.epoch = s.epoch
 	rec.grants.Load(g.token, g) // a Set that is quick at the end of the tree, where the latest token goes
 	m.grants.add(g)
@@ -163,9 +163,9 @@ func (s *State) hold(m *sem, g *grant) {
 	s.moves++
 }
 
-// drop takes a grant out. What becomes of its slots is up to the caller.
-func (s *State) drop(m *sem, g *grant) {
-	rec := s.write(m)
+// removeGrant takes a grant out. What becomes of its slots is up to the caller.
+func (s *State) removeGrant(m *sem, g *grant) {
+	rec := s.mutable(m)
 	rec.grants.Delete(g.token)
 	m.grants.remove(g)
 	n := g.permits()
@@ -174,15 +174,15 @@ func (s *State) drop(m *sem, g *grant) {
 	s.stats.Holders--
 	s.moves++
 	if m.unused() {
-		rec.unused = s.at
+		rec.unusedSince = s.at
 	}
 }
 
-// edit changes a grant: its fields, but not its token.
-func (s *State) edit(m *sem, g *grant, change func(g *grant)) {
-	rec := s.write(m)
+// updateGrant changes a grant: its fields, but not its token.
+func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
+	rec := s.mutable(m)
 	if g.epoch != s.epoch {
-		c := g.copied(s.epoch)
+		c := g.clone(s.epoch)
 		m.grants.replace(g, c)
 		rec.grants.Set(c.token, c)
 		g = c

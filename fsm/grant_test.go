@@ -11,7 +11,7 @@ func TestGrantKeepsTextsOfItsOwnWhateverTheirLengths(t *testing.T) {
 		for holder := range size + 1 {
 			text := strings.Repeat("h", holder) + strings.Repeat("l", size-holder)
 			g := newGrant(text[:holder], text[holder:])
-			c := g.copied(1)
+			c := g.clone(1)
 			for _, got := range []*grant{g, c} {
 				if got.holder() != text[:holder] || got.label() != text[holder:] {
 					t.Errorf("got %q and %q, want %q and %q", got.holder(), got.label(), text[:holder], text[holder:])

@@ -12,33 +12,33 @@ const testTerm = 7
 
 // node is a state under test, the log that it has applied, and the number of the next ticket.
 type node struct {
-	t      testing.TB
-	s      *State
-	limits semaphore.Limits
-	wall   int64
-	ticket uint64
-	from   uint64 // the incarnation that requests come through
-	log    [][]byte
-	events []Event // of the latest entry
+	t       testing.TB
+	s       *State
+	limits  semaphore.Limits
+	wall    int64
+	ticket  uint64
+	process uint64 // the incarnation that requests come through
+	log     [][]byte
+	events  []Event // of the latest entry
 }
 
 func newNode(t testing.TB) *node {
 	t.Helper()
-	return &node{t: t, s: New(), limits: semaphore.DefaultLimits(), from: 1, ticket: 1}
+	return &node{t: t, s: New(), limits: semaphore.DefaultLimits(), process: 1, ticket: 1}
 }
 
-// newBatch begins a batch entry.
-func newBatch(term uint64) *Builder { return NewBuilder(term) }
+// newEntry begins a batch entry.
+func newEntry(term uint64) *Entry { return NewEntry(term) }
 
-func everybody(uint64) bool { return true }
+func wantAll(uint64) bool { return true }
 
 // apply applies an entry and verifies the invariants. It spoils the bytes that it had applied:
 // neither the state nor the outcome may refer to them.
-func (n *node) apply(data []byte) Outcome {
+func (n *node) apply(data []byte) Result {
 	n.t.Helper()
 	n.log = append(n.log, data)
 	read := bytes.Clone(data)
-	out, err := n.s.Apply(read, testTerm, everybody)
+	out, err := n.s.Apply(read, testTerm, wantAll)
 	for i := range read {
 		read[i] ^= 0xff
 	}
@@ -55,29 +55,29 @@ func (n *node) apply(data []byte) Outcome {
 // at applies one entry stamped with a time in milliseconds and returns the replies.
 func (n *node) at(ms int64, requests ...semaphore.Request) []semaphore.Reply {
 	n.t.Helper()
-	b := newBatch(testTerm)
+	b := newEntry(testTerm)
 	if len(requests) > 0 {
-		b.Section(n.from, n.ticket, n.limits)
+		b.beginBatch(n.process, n.ticket, n.limits)
 		n.ticket += uint64(len(requests))
 	}
 	for _, q := range requests {
-		b.Add(AppendRequest(nil, q), 1)
+		b.addRequests(AppendRequest(nil, q), 1)
 	}
 	out := n.apply(b.Seal(Time(ms*1000), n.wall))
 	if len(requests) == 0 {
 		return nil
 	}
-	if len(out.Sections) != 1 || len(out.Sections[0].Replies) != len(requests) {
-		n.t.Fatalf("got sections %+v, want one of %d replies", out.Sections, len(requests))
+	if len(out.Batches) != 1 || len(out.Batches[0].Replies) != len(requests) {
+		n.t.Fatalf("got sections %+v, want one of %d replies", out.Batches, len(requests))
 	}
-	return out.Sections[0].Replies
+	return out.Batches[0].Replies
 }
 
-// lose applies a loss.
-func (n *node) lose(ms int64, incarnation uint64, grace time.Duration) {
+// disconnect applies a loss.
+func (n *node) disconnect(ms int64, process uint64, grace time.Duration) {
 	n.t.Helper()
-	b := newBatch(testTerm)
-	b.Lost(incarnation, grace)
+	b := newEntry(testTerm)
+	b.Disconnect(process, grace)
 	n.apply(b.Seal(Time(ms*1000), n.wall))
 }
 

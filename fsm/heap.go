@@ -1,32 +1,32 @@
 package fsm
 
-// ranked is what a heap can hold: it knows its rank, and remembers where in the heap it stands.
-type ranked[T any] interface {
+// heapItem is what a heap can hold: it knows its rank, and remembers where in the heap it stands.
+type heapItem[T any] interface {
 	comparable
 	before(other T) bool
-	place() *int32
+	heapIndex() *int32
 }
 
-// outside is the place of what stands in no heap.
-const outside = -1
+// notInHeap is the place of what stands in no heap.
+const notInHeap = -1
 
 // heap is a binary heap with the first of all at index 0. Ranks are total orders, so that which
 // element comes first does not depend on how the heap was built.
-type heap[T ranked[T]] []T
+type heap[T heapItem[T]] []T
 
 func (h *heap[T]) push(x T) {
-	*x.place() = int32(len(*h))
+	*x.heapIndex() = int32(len(*h))
 	*h = append(*h, x)
 	h.up(len(*h) - 1)
 }
 
 func (h *heap[T]) remove(x T) {
-	at, end := int(*x.place()), len(*h)-1
+	at, end := int(*x.heapIndex()), len(*h)-1
 	moved := (*h)[end]
 	var none T
 	(*h)[end] = none
 	*h = (*h)[:end]
-	*x.place() = outside
+	*x.heapIndex() = notInHeap
 	if at < end {
 		h.set(at, moved)
 		h.fix(moved)
@@ -39,14 +39,14 @@ func (h *heap[T]) remove(x T) {
 
 // fix restores the order after x has changed its rank.
 func (h *heap[T]) fix(x T) {
-	at := int(*x.place())
+	at := int(*x.heapIndex())
 	h.up(at)
-	h.down(int(*x.place()))
+	h.down(int(*x.heapIndex()))
 }
 
 func (h *heap[T]) set(at int, x T) {
 	(*h)[at] = x
-	*x.place() = int32(at)
+	*x.heapIndex() = int32(at)
 }
 
 func (h *heap[T]) up(at int) {

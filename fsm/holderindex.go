@@ -5,16 +5,16 @@ import "hash/maphash"
 // Sizes of an index. A table splits before a search in it takes long, and is small enough that
 // splitting it takes microseconds.
 const (
-	smallestTable = 32
-	largestTable  = 1024 // a power of two, as all sizes are
+	minTable = 32
+	maxTable = 1024 // a power of two, as all sizes are
 )
 
-// index finds members by holder. It is a hash table in parts: the leading bits of a hash lead through
+// holderIndex finds members by holder. It is a hash table in parts: the leading bits of a hash lead through
 // a directory to a small table, and a full table is split in two. So it never has to be moved as a
 // whole, which would take long. Each member's hash stands beside it, so that a search looks at the
 // member that it finds and at no other, and a split at none: with many members every look is a wait
 // for memory. The seed is random, lest holders choose ids that collide; no answer depends on it.
-type index[T member[T]] struct {
+type holderIndex[T member[T]] struct {
 	seed   maphash.Seed
 	bits   int
 	tables []*table[T] // by the leading bits; next to each other, a table can stand several times
@@ -29,8 +29,8 @@ type table[T member[T]] struct {
 	members []T
 }
 
-func newIndex[T member[T]]() *index[T] {
-	return &index[T]{seed: maphash.MakeSeed(), tables: []*table[T]{newTable[T](smallestTable, 0)}}
+func newHolderIndex[T member[T]]() *holderIndex[T] {
+	return &holderIndex[T]{seed: maphash.MakeSeed(), tables: []*table[T]{newTable[T](minTable, 0)}}
 }
 
 func newTable[T member[T]](size, bits int) *table[T] {
@@ -38,17 +38,17 @@ func newTable[T member[T]](size, bits int) *table[T] {
 }
 
 // find returns the member of a holder, or nil.
-func (x *index[T]) find(holder string) T {
+func (x *holderIndex[T]) find(holder string) T {
 	hash := x.hash(holder)
 	t := x.table(hash)
-	return t.members[t.seek(hash, holder)]
+	return t.members[t.search(hash, holder)]
 }
 
 // put adds a member, in the place of another one of the same holder.
-func (x *index[T]) put(m T) {
+func (x *holderIndex[T]) put(m T) {
 	hash := x.hash(m.holder())
 	t := x.table(hash)
-	at := t.seek(hash, m.holder())
+	at := t.search(hash, m.holder())
 	if t.hashes[at] != 0 {
 		t.members[at] = m
 		return
@@ -62,33 +62,33 @@ func (x *index[T]) put(m T) {
 }
 
 // remove takes out m, unless another member of its holder has its place.
-func (x *index[T]) remove(m T) {
+func (x *holderIndex[T]) remove(m T) {
 	hash := x.hash(m.holder())
 	t := x.table(hash)
-	if at := t.seek(hash, m.holder()); t.members[at] == m {
-		t.free(at)
+	if at := t.search(hash, m.holder()); t.members[at] == m {
+		t.delete(at)
 	}
 }
 
 // replace puts a copy of m in its place, unless another member of its holder has it.
-func (x *index[T]) replace(m, copied T) {
+func (x *holderIndex[T]) replace(m, copied T) {
 	hash := x.hash(m.holder())
 	t := x.table(hash)
-	if at := t.seek(hash, m.holder()); t.members[at] == m {
+	if at := t.search(hash, m.holder()); t.members[at] == m {
 		t.members[at] = copied
 	}
 }
 
 // hash is never 0.
-func (x *index[T]) hash(holder string) uint32 {
+func (x *holderIndex[T]) hash(holder string) uint32 {
 	return max(1, uint32(maphash.String(x.seed, holder)))
 }
 
-func (x *index[T]) table(hash uint32) *table[T] { return x.tables[hash>>(32-x.bits)] }
+func (x *holderIndex[T]) table(hash uint32) *table[T] { return x.tables[hash>>(32-x.bits)] }
 
 // grow makes room in the table of a hash.
-func (x *index[T]) grow(t *table[T], hash uint32) {
-	if size := len(t.hashes); size < largestTable {
+func (x *holderIndex[T]) grow(t *table[T], hash uint32) {
+	if size := len(t.hashes); size < maxTable {
 		larger := newTable[T](2*size, t.bits)
 		t.move(func(uint32) *table[T] { return larger })
 		*t = *larger
@@ -111,9 +111,9 @@ func (x *index[T]) grow(t *table[T], hash uint32) {
 	}
 }
 
-// seek returns the place of a holder, or the free one where it would stand.
-func (t *table[T]) seek(hash uint32, holder string) int {
-	for at := t.home(hash); ; at = t.behind(at) {
+// search returns the place of a holder, or the free one where it would stand.
+func (t *table[T]) search(hash uint32, holder string) int {
+	for at := t.home(hash); ; at = t.next(at) {
 		if t.hashes[at] == 0 || t.hashes[at] == hash && t.members[at].holder() == holder {
 			return at
 		}
@@ -121,7 +121,7 @@ func (t *table[T]) seek(hash uint32, holder string) int {
 }
 
 func (t *table[T]) home(hash uint32) int { return int(hash) & (len(t.hashes) - 1) }
-func (t *table[T]) behind(at int) int    { return (at + 1) & (len(t.hashes) - 1) }
+func (t *table[T]) next(at int) int      { return (at + 1) & (len(t.hashes) - 1) }
 
 // distance is how far behind a place another one is.
 func (t *table[T]) distance(from, to int) int { return (to - from) & (len(t.hashes) - 1) }
@@ -131,10 +131,10 @@ func (t *table[T]) set(at int, hash uint32, m T) {
 	t.n++
 }
 
-// free takes out a member and closes up: whoever is behind it moves up, if the place is not before
+// delete takes out a member and closes up: whoever is behind it moves up, if the place is not before
 // its home.
-func (t *table[T]) free(at int) {
-	for next := t.behind(at); t.hashes[next] != 0; next = t.behind(next) {
+func (t *table[T]) delete(at int) {
+	for next := t.next(at); t.hashes[next] != 0; next = t.next(next) {
 		if t.distance(t.home(t.hashes[next]), next) >= t.distance(at, next) {
 			t.hashes[at], t.members[at] = t.hashes[next], t.members[next]
 			at = next
@@ -154,7 +154,7 @@ func (t *table[T]) move(to func(hash uint32) *table[T]) {
 		other := to(hash)
 		at := other.home(hash)
 		for other.hashes[at] != 0 {
-			at = other.behind(at)
+			at = other.next(at)
 		}
 		other.set(at, hash, t.members[i])
 	}

@@ -11,13 +11,13 @@ import (
 func TestCrowdFindsEveryHolderWhateverComesAndGoes(t *testing.T) {
 	const holders, steps = 10_000, 60_000
 	random := rand.New(rand.NewPCG(3, 4))
-	var c crowd[*grant]
+	var c holderSet[*grant]
 	want := make(map[string]*grant)
 	for token := range int64(steps) {
 		id := fmt.Sprintf("holder-%d", random.IntN(holders))
 		old := want[id]
 		growing := token < steps/2
-		switch g := (&grant{text: id, idSize: uint16(len(id)), token: token, end: Time(random.IntN(1000))}); {
+		switch g := (&grant{text: id, holderSize: uint16(len(id)), token: token, end: Time(random.IntN(1000))}); {
 		case old == nil && growing:
 			want[id] = g
 			c.add(g)
@@ -27,7 +27,7 @@ func TestCrowdFindsEveryHolderWhateverComesAndGoes(t *testing.T) {
 			c.add(g)
 			c.remove(old)
 		case random.IntN(4) == 0:
-			want[id] = old.copied(1)
+			want[id] = old.clone(1)
 			c.replace(old, want[id])
 		case !growing || random.IntN(2) == 0:
 			delete(want, id)
@@ -37,7 +37,7 @@ func TestCrowdFindsEveryHolderWhateverComesAndGoes(t *testing.T) {
 			t.Fatalf("step %d: got %v for %s, want %v", token, got, id, want[id])
 		}
 		if token%1000 == 0 {
-			compareCrowd(t, &c, want, holders)
+			compareSet(t, &c, want, holders)
 		}
 		if token == steps/2 && len(c.byHolder.tables) < 8 {
 			t.Errorf("got %d tables, want more", len(c.byHolder.tables))
@@ -46,13 +46,13 @@ func TestCrowdFindsEveryHolderWhateverComesAndGoes(t *testing.T) {
 	for _, g := range want {
 		c.remove(g)
 	}
-	compareCrowd(t, &c, nil, holders)
+	compareSet(t, &c, nil, holders)
 	if c.byHolder != nil {
 		t.Errorf("got an index of nobody")
 	}
 }
 
-func compareCrowd(t *testing.T, c *crowd[*grant], want map[string]*grant, holders int) {
+func compareSet(t *testing.T, c *holderSet[*grant], want map[string]*grant, holders int) {
 	t.Helper()
 	if err := c.check(); err != nil {
 		t.Fatal(err)

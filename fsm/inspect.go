@@ -36,7 +36,7 @@ func (s *State) overdue(m *sem) *overlay {
 		m.waiters.heap.prefix(o.wait)
 	}
 	if m.rec.quarantine != nil {
-		m.rec.quarantine.Scan(func(p parole) bool {
+		m.rec.quarantine.Scan(func(p quarantined) bool {
 			if p.until > s.now {
 				return false
 			}
@@ -50,30 +50,30 @@ func (s *State) overdue(m *sem) *overlay {
 
 func (o *overlay) grant(g *grant, quarantine int64) bool {
 	if g.live(o.now) {
-		o.nextEnd = min(o.nextEnd, g.due())
+		o.nextEnd = min(o.nextEnd, g.deadline())
 		return false
 	}
 	n := g.permits()
 	o.grants++
 	o.permits += n
-	if g.due() < g.end {
+	if g.deadline() < g.end {
 		return true
 	}
 	o.expirations++
-	o.heldTotal += g.end.since(g.granted)
-	if quarantine > 0 && g.end.plus(quarantine) > o.now {
+	o.heldTotal += g.end.sub(g.granted)
+	if quarantine > 0 && g.end.add(quarantine) > o.now {
 		o.quarantined += n
 	}
 	return true
 }
 
 func (o *overlay) wait(w *waiter) bool {
-	if w.due() > o.now {
+	if w.deadline() > o.now {
 		return false
 	}
 	o.waits++
-	o.waitTotal += w.due().since(w.joined)
-	if w.orphan() {
+	o.waitTotal += w.deadline().sub(w.enqueued)
+	if w.disconnected() {
 		o.orphans++
 	}
 	return true
@@ -102,21 +102,21 @@ func (s *State) read(q semaphore.Request) semaphore.Reply {
 		return s.check(m, check)
 	}
 	if m == nil {
-		return refuse(semaphore.ErrNoSemaphore)
+		return reject(semaphore.ErrNoSemaphore)
 	}
 	switch q := q.(type) {
 	case semaphore.Inspect:
-		return semaphore.Reply{Value: s.inspect(m)}
+		return semaphore.Reply{Value: s.info(m)}
 	case semaphore.Holders:
-		return semaphore.Reply{Value: s.holders(m, q)}
+		return semaphore.Reply{Value: s.listHolders(m, q)}
 	default:
-		return semaphore.Reply{Value: s.line(m, q.(semaphore.Waiters))}
+		return semaphore.Reply{Value: s.listWaiters(m, q.(semaphore.Waiters))}
 	}
 }
 
 // lapsed says that the semaphore is overdue to be removed.
 func (s *State) lapsed(m *sem) bool {
-	what, when := m.upcoming()
+	what, when := m.nextDeadline()
 	return what == dueRemoval && when <= s.now
 }
 
@@ -130,7 +130,7 @@ func (s *State) check(m *sem, q semaphore.Check) semaphore.Reply {
 	return yes()
 }
 
-func (s *State) inspect(m *sem) *semaphore.Info {
+func (s *State) info(m *sem) *semaphore.Info {
 	o, rec := s.overdue(m), m.rec
 	info := &semaphore.Info{
 		Name:        rec.name,
@@ -138,35 +138,35 @@ func (s *State) inspect(m *sem) *semaphore.Info {
 		Quarantined: m.quarantined + o.quarantined,
 		Rows:        max(rec.capacity, m.slots.top),
 		Holders:     int64(m.grants.len()) - o.grants,
-		LastToken:   rec.last,
-		Settings:    rec.settings.vocabulary(),
+		LastToken:   rec.lastToken,
+		Settings:    rec.settings.public(),
 	}
 	counters := rec.counters
 	counters.expirations += o.expirations
 	counters.heldTotal += o.heldTotal
 	counters.waitTimeouts += o.waits
 	counters.waitTotal += o.waitTotal
-	info.Counters = counters.vocabulary()
+	info.Counters = counters.public()
 	info.Excess = max(0, info.InUse-info.Capacity)
 	if o.nextEnd != never {
-		info.NextExpiry = semaphore.Some(duration(o.nextEnd.since(s.now)))
+		info.NextExpiry = semaphore.Some(duration(o.nextEnd.sub(s.now)))
 	}
 	if m.waiters == nil {
 		return info
 	}
-	info.Waiters = int64(rec.line.Len()) - o.waits
-	info.Disconnected = int64(m.waiters.orphans) - o.orphans
-	rec.line.Scan(func(_ uint64, w *waiter) bool {
-		if w.due() <= s.now {
+	info.Waiters = int64(rec.queue.Len()) - o.waits
+	info.Disconnected = int64(m.waiters.disconnected) - o.orphans
+	rec.queue.Scan(func(_ uint64, w *waiter) bool {
+		if w.deadline() <= s.now {
 			return true
 		}
-		info.OldestWait = duration(s.now.since(w.joined))
+		info.OldestWait = duration(s.now.sub(w.enqueued))
 		return false
 	})
 	return info
 }
 
-func (c counters) vocabulary() semaphore.Counters {
+func (c counters) public() semaphore.Counters {
 	return semaphore.Counters{
 		GrantsImmediate: c.grantsImmediate,
 		GrantsWaited:    c.grantsWaited,
@@ -184,8 +184,8 @@ func (c counters) vocabulary() semaphore.Counters {
 // page returns how many rows a listing may have.
 func page(count int) int { return min(max(count, 1), semaphore.MaxCount) }
 
-// holders lists live grants by token, which is their order of being made.
-func (s *State) holders(m *sem, q semaphore.Holders) *semaphore.HolderPage {
+// listHolders lists live grants by token, which is their order of being made.
+func (s *State) listHolders(m *sem, q semaphore.Holders) *semaphore.HolderPage {
 	page, count := &semaphore.HolderPage{}, page(q.Count)
 	m.rec.grants.Ascend(int64(min(q.Cursor, semaphore.MaxCapacity))+1, func(_ int64, g *grant) bool {
 		if !g.live(s.now) {
@@ -197,7 +197,7 @@ func (s *State) holders(m *sem, q semaphore.Holders) *semaphore.HolderPage {
 		}
 		page.Rows = append(page.Rows, semaphore.HolderRow{
 			Holder: g.holder(), Token: g.token, Slot: g.slots()[0].First, Permits: g.permits(),
-			Remaining: remaining(g.end, s.now), Held: duration(s.now.since(g.granted)), Client: g.label(),
+			Remaining: remaining(g.end, s.now), Held: duration(s.now.sub(g.granted)), Client: g.label(),
 		})
 		return true
 	})
@@ -208,18 +208,18 @@ func remaining(end, now Time) time.Duration {
 	if end == never {
 		return semaphore.Persist
 	}
-	return duration(end.since(now))
+	return duration(end.sub(now))
 }
 
-// line lists who waits, the head first.
-func (s *State) line(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
+// listWaiters lists who waits, the head first.
+func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 	page, count := &semaphore.WaiterPage{}, page(q.Count)
 	if m.waiters == nil {
 		return page
 	}
 	var last uint64
-	m.rec.line.Ascend(q.Cursor, func(seq uint64, w *waiter) bool {
-		if seq == q.Cursor || w.due() <= s.now {
+	m.rec.queue.Ascend(q.Cursor, func(seq uint64, w *waiter) bool {
+		if seq == q.Cursor || w.deadline() <= s.now {
 			return true
 		}
 		if len(page.Rows) == count {
@@ -228,8 +228,8 @@ func (s *State) line(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 		}
 		last = seq
 		page.Rows = append(page.Rows, semaphore.WaiterRow{
-			Holder: w.holder(), Permits: w.permits, Waited: duration(s.now.since(w.joined)),
-			Remaining: duration(w.due().since(s.now)), Client: w.label(),
+			Holder: w.holder(), Permits: w.permits, Waited: duration(s.now.sub(w.enqueued)),
+			Remaining: duration(w.deadline().sub(s.now)), Client: w.label(),
 		})
 		return true
 	})

@@ -51,7 +51,7 @@ func TestHolderTakesLittleMemory(t *testing.T) {
 func TestStateKeepsNothingOfAnEntry(t *testing.T) {
 	const entries = 200
 	ballast := semaphore.Cancel{Key: strings.Repeat("x", maxText), Holder: "h"}
-	s := crowded(t, 1, time.Hour)
+	s := withHolders(t, 1, time.Hour)
 	before := heapInUse()
 	for i := range entries {
 		applyAll(t, s, 0, ballast,
@@ -70,7 +70,7 @@ func TestStateKeepsNothingOfAnEntry(t *testing.T) {
 func TestSnapshotCostsTheSameHoweverLargeTheStateIs(t *testing.T) {
 	const limit = 64 << 10
 	for _, holders := range []int{100, 100_000} {
-		s := crowded(t, holders, time.Hour)
+		s := withHolders(t, holders, time.Hour)
 		entry := entryOf(1, semaphore.Renew{Key: "k", Holder: "holder-000000050"})
 		got := allocated(func() {
 			defer s.Snapshot().Release()

@@ -34,34 +34,34 @@ func (m *model) list(s *modelSem, q semaphore.Request) semaphore.Reply {
 			default:
 				page.Rows = append(page.Rows, semaphore.HolderRow{
 					Holder: g.holder, Token: g.token, Slot: g.slots[0], Permits: int64(len(g.slots)), Client: g.label,
-					Remaining: m.left(g.end), Held: time.Duration(m.now-g.granted) * time.Microsecond,
+					Remaining: m.remaining(g.end), Held: time.Duration(m.now-g.granted) * time.Microsecond,
 				})
 			}
 		}
 		return semaphore.Reply{Value: page}
 	case semaphore.Waiters:
-		return semaphore.Reply{Value: m.listLine(s, q)}
+		return semaphore.Reply{Value: m.listWaiters(s, q)}
 	}
 	return semaphore.Reply{Value: m.info(s)}
 }
 
-func (m *model) listLine(s *modelSem, q semaphore.Waiters) *semaphore.WaiterPage {
+func (m *model) listWaiters(s *modelSem, q semaphore.Waiters) *semaphore.WaiterPage {
 	page := &semaphore.WaiterPage{}
 	last := uint64(0)
-	for _, w := range s.line {
+	for _, w := range s.queue {
 		end := w.end
-		if w.grace != 0 {
-			end = min(end, w.grace)
+		if w.graceEnd != 0 {
+			end = min(end, w.graceEnd)
 		}
 		switch {
-		case w.seq <= q.Cursor:
+		case w.position <= q.Cursor:
 		case len(page.Rows) == q.Count:
 			page.Next = last
 		default:
-			last = w.seq
+			last = w.position
 			page.Rows = append(page.Rows, semaphore.WaiterRow{
-				Holder: w.holder, Permits: w.permits, Client: w.label, Remaining: m.left(end),
-				Waited: time.Duration(m.now-w.joined) * time.Microsecond,
+				Holder: w.holder, Permits: w.permits, Client: w.label, Remaining: m.remaining(end),
+				Waited: time.Duration(m.now-w.enqueued) * time.Microsecond,
 			})
 		}
 	}
@@ -70,8 +70,8 @@ func (m *model) listLine(s *modelSem, q semaphore.Waiters) *semaphore.WaiterPage
 
 func (m *model) info(s *modelSem) *semaphore.Info {
 	info := &semaphore.Info{
-		Name: s.name, Usage: s.usage(), Holders: int64(len(s.grants)), Waiters: int64(len(s.line)),
-		LastToken: s.last, Settings: s.set, Counters: s.counters, Rows: s.capacity,
+		Name: s.name, Usage: s.usage(), Holders: int64(len(s.grants)), Waiters: int64(len(s.queue)),
+		LastToken: s.lastToken, Settings: s.set, Counters: s.counters, Rows: s.capacity,
 	}
 	info.Excess = max(0, info.InUse-info.Capacity)
 	info.Quarantined = int64(len(s.taken())) - info.InUse
@@ -81,21 +81,21 @@ func (m *model) info(s *modelSem) *semaphore.Info {
 	next := int64(-1)
 	for _, g := range s.grants {
 		end := g.end
-		if g.undo != 0 && (end < 0 || g.undo < end) {
-			end = g.undo
+		if g.revokeAt != 0 && (end < 0 || g.revokeAt < end) {
+			end = g.revokeAt
 		}
 		if end >= 0 && (next < 0 || end < next) {
 			next = end
 		}
 	}
 	if next >= 0 {
-		info.NextExpiry = semaphore.Some(m.left(next))
+		info.NextExpiry = semaphore.Some(m.remaining(next))
 	}
-	for i, w := range s.line {
+	for i, w := range s.queue {
 		if i == 0 {
-			info.OldestWait = time.Duration(m.now-w.joined) * time.Microsecond
+			info.OldestWait = time.Duration(m.now-w.enqueued) * time.Microsecond
 		}
-		if w.grace != 0 {
+		if w.graceEnd != 0 {
 			info.Disconnected++
 		}
 	}

@@ -18,13 +18,13 @@ func (m *model) do(t semaphore.Ticket, q semaphore.Request) semaphore.Reply {
 	switch q := q.(type) {
 	case semaphore.Acquire:
 		return m.acquire(t, s, q)
-	case Rejoin:
-		return m.rejoin(t, s, q)
+	case Resume:
+		return m.resume(t, s, q)
 	case semaphore.Create:
 		return m.create(s, q)
 	case semaphore.Scan:
 		return m.scan(q)
-	case semaphore.Release, semaphore.Renew, semaphore.Cancel, semaphore.Check, semaphore.Delete, Leave, GiveBack:
+	case semaphore.Release, semaphore.Renew, semaphore.Cancel, semaphore.Check, semaphore.Delete, CancelWait, Revoke:
 		if s == nil {
 			return number(0)
 		}
@@ -48,7 +48,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		s.counters.HeldTotal += time.Duration(m.now-g.granted) * time.Microsecond
 		m.serve(s)
 		return number(1)
-	case GiveBack:
+	case Revoke:
 		g := s.grant(q.Holder)
 		if g == nil || q.Token != 0 && g.token != q.Token || g.ticket != q.Ticket || g.ticket.Process == 0 {
 			return number(0)
@@ -59,13 +59,13 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 	case semaphore.Renew:
 		return m.renew(s, q)
 	case semaphore.Cancel:
-		return m.leave(s, s.waiter(q.Holder))
-	case Leave:
+		return m.cancel(s, s.waiter(q.Holder))
+	case CancelWait:
 		w := s.waiter(q.Holder)
 		if w != nil && w.ticket != q.Ticket {
 			w = nil
 		}
-		return m.leave(s, w)
+		return m.cancel(s, w)
 	case semaphore.Check:
 		if g := s.grant(q.Holder); g != nil && g.token == q.Token {
 			return number(1)
@@ -81,12 +81,12 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 	return m.list(s, q)
 }
 
-func (m *model) leave(s *modelSem, w *modelWaiter) semaphore.Reply {
+func (m *model) cancel(s *modelSem, w *modelWaiter) semaphore.Reply {
 	if w == nil {
 		return number(0)
 	}
 	m.dropWaiter(s, w, m.now, m.now)
-	m.tell(w, semaphore.Reply{})
+	m.notify(w, semaphore.Reply{})
 	m.serve(s)
 	return number(1)
 }
@@ -99,15 +99,15 @@ func (s *modelSem) forbidden(lease time.Duration) bool {
 	return s.set.MaxLease.Set && lease > s.set.MaxLease.Value
 }
 
-func (m *model) rejoin(t semaphore.Ticket, s *modelSem, q Rejoin) semaphore.Reply {
+func (m *model) resume(t semaphore.Ticket, s *modelSem, q Resume) semaphore.Reply {
 	if s == nil {
 		return code(semaphore.CodeNoSem)
 	}
 	owns := func(other semaphore.Ticket) bool {
-		if q.Old.Process == 0 {
+		if q.Ticket.Process == 0 {
 			return other.Process == t.Process
 		}
-		return other == q.Old
+		return other == q.Ticket
 	}
 	over := q.Wait == 0
 	g, w := s.grant(q.Holder), s.waiter(q.Holder)
@@ -115,13 +115,13 @@ func (m *model) rejoin(t semaphore.Ticket, s *modelSem, q Rejoin) semaphore.Repl
 	case g != nil && !owns(g.ticket), g == nil && w != nil && !owns(w.ticket):
 		return code(semaphore.CodeSuperseded)
 	case g != nil:
-		g.ticket, g.undo = t, 0
-		return semaphore.Reply{Value: m.told(g, t, false)}
+		g.ticket, g.revokeAt = t, 0
+		return semaphore.Reply{Value: m.describe(g, t, false)}
 	case w != nil && over:
-		m.leave(s, w)
+		m.cancel(s, w)
 		return semaphore.Reply{}
 	case w != nil:
-		return m.takeOver(t, s, w, q.Acquire)
+		return m.supersede(t, s, w, q.Acquire)
 	case over:
 		return semaphore.Reply{}
 	case q.GeneratedHolder:
@@ -141,56 +141,56 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 			return code(semaphore.CodeInvalid)
 		}
 		s = m.add(q.Key, q.Capacity, semaphore.Settings{Idle: semaphore.Some(m.limits.DefaultIdle)})
-		s.born = true
+		s.implicit = true
 	}
 	if g := s.grant(q.Holder); g != nil {
-		return m.repeat(t, s, g, q)
+		return m.reacquire(t, s, g, q)
 	}
 	if w := s.waiter(q.Holder); w != nil {
-		return m.takeOver(t, s, w, q)
+		return m.supersede(t, s, w, q)
 	}
 	switch {
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
 	case s.capacity > 0 && q.Permits > s.capacity:
 		return code(semaphore.CodeTooMany)
-	case len(s.line) == 0 && s.fits(q.Permits):
+	case len(s.queue) == 0 && s.fits(q.Permits):
 		g := &modelGrant{holder: q.Holder, label: q.Label, ticket: t}
 		m.issue(s, g, q.Permits, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
 		s.counters.GrantsImmediate++
-		return semaphore.Reply{Value: m.told(g, t, false)}
+		return semaphore.Reply{Value: m.describe(g, t, false)}
 	case q.Wait == 0:
 		s.counters.Refused++
 		return semaphore.Reply{}
-	case len(s.line) >= m.limits.MaxWaiters || m.waiters() >= m.limits.MaxWaitersAll:
+	case len(s.queue) >= m.limits.MaxWaiters || m.waiters() >= m.limits.MaxWaitersAll:
 		return code(semaphore.CodeQueueFull)
 	}
-	s.joins++
-	w := &modelWaiter{holder: q.Holder, permits: q.Permits, joined: m.now, seq: s.joins}
-	m.ask(w, t, q)
-	s.line = append(s.line, w)
-	return semaphore.Reply{Value: InLine{}}
+	s.enqueued++
+	w := &modelWaiter{holder: q.Holder, permits: q.Permits, enqueued: m.now, position: s.enqueued}
+	m.setRequest(w, t, q)
+	s.queue = append(s.queue, w)
+	return semaphore.Reply{Value: Queued{}}
 }
 
-func (m *model) ask(w *modelWaiter, t semaphore.Ticket, q semaphore.Acquire) {
-	w.label, w.lease, w.fallback = q.Label, askedLease(q.Lease), us(m.limits.DefaultLease)
-	w.end, w.grace, w.ticket, w.made = m.now+us(q.Wait), 0, t, q.GeneratedHolder
+func (m *model) setRequest(w *modelWaiter, t semaphore.Ticket, q semaphore.Acquire) {
+	w.label, w.lease, w.defaultLease = q.Label, askedLease(q.Lease), us(m.limits.DefaultLease)
+	w.end, w.graceEnd, w.ticket, w.generated = m.now+us(q.Wait), 0, t, q.GeneratedHolder
 }
 
 func (m *model) waiters() (n int) {
 	for _, s := range m.sems {
-		n += len(s.line)
+		n += len(s.queue)
 	}
 	return n
 }
 
-func (m *model) repeat(t semaphore.Ticket, s *modelSem, g *modelGrant, q semaphore.Acquire) semaphore.Reply {
+func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q semaphore.Acquire) semaphore.Reply {
 	if int64(len(g.slots)) != q.Permits {
 		return code(semaphore.CodeConflict)
 	}
 	if !q.NewToken {
-		g.ticket, g.undo = semaphore.Ticket{}, 0
-		return semaphore.Reply{Value: m.told(g, t, true)}
+		g.ticket, g.revokeAt = semaphore.Ticket{}, 0
+		return semaphore.Reply{Value: m.describe(g, t, true)}
 	}
 	if s.forbidden(q.Lease) {
 		return code(semaphore.CodeInvalid)
@@ -198,12 +198,12 @@ func (m *model) repeat(t semaphore.Ticket, s *modelSem, g *modelGrant, q semapho
 	s.counters.Renewals++
 	s.counters.HeldTotal += time.Duration(m.now-g.granted) * time.Microsecond
 	s.grants = append(without(s.grants, g), g)
-	g.label, g.ticket, g.undo, g.fresh = q.Label, t, 0, true
-	m.date(s, g, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
-	return semaphore.Reply{Value: m.told(g, t, false)}
+	g.label, g.ticket, g.revokeAt, g.fresh = q.Label, t, 0, true
+	m.startLease(s, g, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
+	return semaphore.Reply{Value: m.describe(g, t, false)}
 }
 
-func (m *model) takeOver(t semaphore.Ticket, s *modelSem, w *modelWaiter, q semaphore.Acquire) semaphore.Reply {
+func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q semaphore.Acquire) semaphore.Reply {
 	switch {
 	case w.permits != q.Permits:
 		return code(semaphore.CodeConflict)
@@ -212,9 +212,9 @@ func (m *model) takeOver(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sema
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
 	}
-	m.tell(w, code(semaphore.CodeSuperseded))
-	m.ask(w, t, q)
-	return semaphore.Reply{Value: InLine{}}
+	m.notify(w, code(semaphore.CodeSuperseded))
+	m.setRequest(w, t, q)
+	return semaphore.Reply{Value: Queued{}}
 }
 
 func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
@@ -236,7 +236,7 @@ func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 		length = g.length
 	}
 	m.setLease(s, g, s.leaseOf(length, 0))
-	g.ticket, g.undo = semaphore.Ticket{}, 0
+	g.ticket, g.revokeAt = semaphore.Ticket{}, 0
 	s.counters.Renewals++
 	if g.end < 0 {
 		return number(-1)
@@ -245,8 +245,8 @@ func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 }
 
 func (m *model) add(key string, capacity int64, set semaphore.Settings) *modelSem {
-	m.made++
-	s := &modelSem{id: m.made, name: key, capacity: capacity, set: set, unused: m.now}
+	m.lastID++
+	s := &modelSem{id: m.lastID, name: key, capacity: capacity, set: set, unusedSince: m.now}
 	m.sems = append(m.sems, s)
 	return s
 }
@@ -280,19 +280,19 @@ func (m *model) create(s *modelSem, q semaphore.Create) semaphore.Reply {
 			return code(semaphore.CodeInvalid)
 		}
 		m.add(q.Key, q.Capacity, q.Settings)
-		m.last = max(m.last, q.MinToken)
+		m.lastToken = max(m.lastToken, q.MinToken)
 		return semaphore.Reply{}
 	}
 	want := merge(s.set, q.Settings)
-	if s.born {
+	if s.implicit {
 		want.Idle = s.set.Idle
 	}
 	if !q.IfAbsent && (want != s.set || q.Capacity != s.capacity) {
 		return code(semaphore.CodeConflict)
 	}
-	m.last = max(m.last, q.MinToken)
-	if s.born {
-		s.born, s.set.Idle, s.unused = false, q.Settings.Idle, m.now
+	m.lastToken = max(m.lastToken, q.MinToken)
+	if s.implicit {
+		s.implicit, s.set.Idle, s.unusedSince = false, q.Settings.Idle, m.now
 	}
 	return semaphore.Reply{}
 }
@@ -304,12 +304,12 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 	}
 	s.set, s.capacity = set, q.Capacity
 	if q.Settings.Idle.Set {
-		s.unused = m.now
+		s.unusedSince = m.now
 	}
-	for _, w := range s.line {
+	for _, w := range s.queue {
 		if s.capacity > 0 && w.permits > s.capacity {
 			m.dropWaiter(s, w, m.now, m.now)
-			m.tell(w, code(semaphore.CodeTooMany))
+			m.notify(w, code(semaphore.CodeTooMany))
 		}
 	}
 	m.serve(s)
@@ -324,23 +324,23 @@ func (m *model) delete(s *modelSem, q semaphore.Delete) semaphore.Reply {
 	if len(s.grants) > 0 && !q.Force {
 		return code(semaphore.CodeInUse)
 	}
-	for _, w := range s.line {
-		m.tell(w, code(semaphore.CodeNoSem))
+	for _, w := range s.queue {
+		m.notify(w, code(semaphore.CodeNoSem))
 	}
 	m.sems = without(m.sems, s)
 	return number(1)
 }
 
-// lose marks the waiters of a lost node.
-func (m *model) lose(incarnation uint64, grace time.Duration) {
+// disconnect marks the waiters of a lost node.
+func (m *model) disconnect(process uint64, grace time.Duration) {
 	for _, s := range m.sems {
-		for _, w := range s.line {
+		for _, w := range s.queue {
 			switch {
-			case w.ticket.Process != incarnation || w.grace != 0:
-			case w.made:
+			case w.ticket.Process != process || w.graceEnd != 0:
+			case w.generated:
 				m.dropWaiter(s, w, m.now, m.now)
 			default:
-				w.grace = m.now + us(grace)
+				w.graceEnd = m.now + us(grace)
 			}
 		}
 	}

@@ -10,26 +10,26 @@ import (
 // model is what a State is meant to do, written as plainly as possible: lists that are searched from
 // end to end, one slot at a time, no portions. It shares no code with State. Times are microseconds.
 type model struct {
-	now, last, wall int64
-	made            int
-	sems            []*modelSem // in the order of creation
-	limits          semaphore.Limits
-	events          []Event
+	now, lastToken, wall int64
+	lastID               int
+	sems                 []*modelSem // in the order of creation
+	limits               semaphore.Limits
+	events               []Event
 }
 
 type modelSem struct {
-	id       int
-	name     string
-	capacity int64
-	set      semaphore.Settings
-	born     bool
-	unused   int64
-	last     int64
-	joins    uint64
-	grants   []*modelGrant // by token
-	line     []*modelWaiter
-	paroles  []modelParole
-	counters semaphore.Counters
+	id          int
+	name        string
+	capacity    int64
+	set         semaphore.Settings
+	implicit    bool
+	unusedSince int64
+	lastToken   int64
+	enqueued    uint64
+	grants      []*modelGrant // by token
+	queue       []*modelWaiter
+	quarantine  []modelQuarantined
+	counters    semaphore.Counters
 }
 
 type modelGrant struct {
@@ -38,22 +38,22 @@ type modelGrant struct {
 	slots         []int64
 	granted, end  int64 // end -1: does not end
 	length        int64 // -1: for ever
-	undo          int64 // 0: not
+	revokeAt      int64 // 0: not
 	ticket        semaphore.Ticket
 	waited, fresh bool
 }
 
 type modelWaiter struct {
-	holder, label      string
-	permits            int64
-	lease, fallback    int64
-	joined, end, grace int64
-	seq                uint64
-	made               bool
-	ticket             semaphore.Ticket
+	holder, label           string
+	permits                 int64
+	lease, defaultLease     int64
+	enqueued, end, graceEnd int64
+	position                uint64
+	generated               bool
+	ticket                  semaphore.Ticket
 }
 
-type modelParole struct {
+type modelQuarantined struct {
 	until, token int64
 	slots        []int64
 }
@@ -69,9 +69,9 @@ func (m *model) sem(key string) *modelSem {
 	return nil
 }
 
-// tell answers a waiter, unless its node was lost.
-func (m *model) tell(w *modelWaiter, r semaphore.Reply) {
-	if w.grace == 0 {
+// notify answers a waiter, unless its node was lost.
+func (m *model) notify(w *modelWaiter, r semaphore.Reply) {
+	if w.graceEnd == 0 {
 		m.events = append(m.events, Event{w.ticket, r})
 	}
 }
@@ -80,7 +80,7 @@ func (s *modelSem) taken() (slots []int64) {
 	for _, g := range s.grants {
 		slots = append(slots, g.slots...)
 	}
-	for _, p := range s.paroles {
+	for _, p := range s.quarantine {
 		slots = append(slots, p.slots...)
 	}
 	return slots
@@ -105,7 +105,7 @@ func (s *modelSem) grant(holder string) *modelGrant {
 }
 
 func (s *modelSem) waiter(holder string) *modelWaiter {
-	for _, w := range s.line {
+	for _, w := range s.queue {
 		if w.holder == holder {
 			return w
 		}
@@ -119,16 +119,16 @@ func without[T comparable](list []T, x T) []T {
 
 func (m *model) dropGrant(s *modelSem, g *modelGrant, at int64) {
 	s.grants = without(s.grants, g)
-	if len(s.grants)+len(s.line) == 0 {
-		s.unused = at
+	if len(s.grants)+len(s.queue) == 0 {
+		s.unusedSince = at
 	}
 }
 
 func (m *model) dropWaiter(s *modelSem, w *modelWaiter, left, at int64) {
-	s.line = without(s.line, w)
-	s.counters.WaitTotal += time.Duration(left-w.joined) * time.Microsecond
-	if len(s.grants)+len(s.line) == 0 {
-		s.unused = at
+	s.queue = without(s.queue, w)
+	s.counters.WaitTotal += time.Duration(left-w.enqueued) * time.Microsecond
+	if len(s.grants)+len(s.queue) == 0 {
+		s.unusedSince = at
 	}
 }
 
@@ -159,31 +159,31 @@ func (m *model) due(s *modelSem) (when int64, what func()) {
 			when, what = t, f
 		}
 	}
-	slices.SortStableFunc(s.paroles, func(a, b modelParole) int { return int(a.until - b.until) })
-	if len(s.paroles) > 0 {
-		take(s.paroles[0].until, func() { s.paroles = s.paroles[1:]; m.serve(s) })
+	slices.SortStableFunc(s.quarantine, func(a, b modelQuarantined) int { return int(a.until - b.until) })
+	if len(s.quarantine) > 0 {
+		take(s.quarantine[0].until, func() { s.quarantine = s.quarantine[1:]; m.serve(s) })
 	}
 	for _, g := range s.grants {
-		if g.undo != 0 && (g.end < 0 || g.undo < g.end) {
-			take(g.undo, func() { m.undo(s, g, g.undo); m.serve(s) })
+		if g.revokeAt != 0 && (g.end < 0 || g.revokeAt < g.end) {
+			take(g.revokeAt, func() { m.undo(s, g, g.revokeAt); m.serve(s) })
 		} else if g.end >= 0 {
 			take(g.end, func() { m.expire(s, g); m.serve(s) })
 		}
 	}
-	for _, w := range s.line {
+	for _, w := range s.queue {
 		end := w.end
-		if w.grace != 0 {
-			end = min(end, w.grace)
+		if w.graceEnd != 0 {
+			end = min(end, w.graceEnd)
 		}
 		take(end, func() {
 			m.dropWaiter(s, w, end, end)
 			s.counters.WaitTimeouts++
-			m.tell(w, semaphore.Reply{})
+			m.notify(w, semaphore.Reply{})
 			m.serve(s)
 		})
 	}
-	if s.set.Idle.Set && len(s.grants)+len(s.line)+len(s.paroles) == 0 {
-		take(s.unused+us(s.set.Idle.Value), func() { m.sems = without(m.sems, s) })
+	if s.set.Idle.Set && len(s.grants)+len(s.queue)+len(s.quarantine) == 0 {
+		take(s.unusedSince+us(s.set.Idle.Value), func() { m.sems = without(m.sems, s) })
 	}
 	return when, what
 }
@@ -205,21 +205,21 @@ func (m *model) expire(s *modelSem, g *modelGrant) {
 	s.counters.Expirations++
 	s.counters.HeldTotal += time.Duration(g.end-g.granted) * time.Microsecond
 	if s.set.Quarantine.Set {
-		s.paroles = append(s.paroles, modelParole{g.end + us(s.set.Quarantine.Value), g.token, g.slots})
+		s.quarantine = append(s.quarantine, modelQuarantined{g.end + us(s.set.Quarantine.Value), g.token, g.slots})
 	}
 }
 
 func (m *model) serve(s *modelSem) {
-	for len(s.line) > 0 {
-		w := s.line[0]
+	for len(s.queue) > 0 {
+		w := s.queue[0]
 		if !s.fits(w.permits) {
 			return
 		}
 		m.dropWaiter(s, w, m.now, m.now)
-		g := &modelGrant{holder: w.holder, label: w.label, ticket: w.ticket, undo: w.grace, waited: true}
-		m.issue(s, g, w.permits, s.leaseOf(w.lease, w.fallback))
+		g := &modelGrant{holder: w.holder, label: w.label, ticket: w.ticket, revokeAt: w.graceEnd, waited: true}
+		m.issue(s, g, w.permits, s.leaseOf(w.lease, w.defaultLease))
 		s.counters.GrantsWaited++
-		m.tell(w, semaphore.Reply{Value: m.told(g, w.ticket, false)})
+		m.notify(w, semaphore.Reply{Value: m.describe(g, w.ticket, false)})
 	}
 }
 
@@ -230,17 +230,17 @@ func (m *model) issue(s *modelSem, g *modelGrant, permits, length int64) {
 			g.slots = append(g.slots, slot)
 		}
 	}
-	m.date(s, g, length)
+	m.startLease(s, g, length)
 	s.grants = append(s.grants, g)
 }
 
-func (m *model) date(s *modelSem, g *modelGrant, length int64) {
-	m.last++
-	if m.wall <= 1<<52 && m.wall > m.last {
-		m.last = m.wall
+func (m *model) startLease(s *modelSem, g *modelGrant, length int64) {
+	m.lastToken++
+	if m.wall <= 1<<52 && m.wall > m.lastToken {
+		m.lastToken = m.wall
 	}
-	s.last = m.last
-	g.token, g.granted = m.last, m.now
+	s.lastToken = m.lastToken
+	g.token, g.granted = m.lastToken, m.now
 	m.setLease(s, g, length)
 }
 
@@ -258,17 +258,17 @@ func (m *model) setLease(s *modelSem, g *modelGrant, length int64) {
 }
 
 // leaseOf is the length of a lease asked for (0: not named, -1: for ever).
-func (s *modelSem) leaseOf(asked, fallback int64) int64 {
-	if asked == 0 && s.set.Lease.Set {
-		asked = us(s.set.Lease.Value)
+func (s *modelSem) leaseOf(requested, defaultLease int64) int64 {
+	if requested == 0 && s.set.Lease.Set {
+		requested = us(s.set.Lease.Value)
 	}
-	if asked == 0 {
-		asked = fallback
+	if requested == 0 {
+		requested = defaultLease
 	}
-	if limit := us(s.set.MaxLease.Value); s.set.MaxLease.Set && (asked < 0 || asked > limit) {
+	if limit := us(s.set.MaxLease.Value); s.set.MaxLease.Set && (requested < 0 || requested > limit) {
 		return limit
 	}
-	return asked
+	return requested
 }
 
 func askedLease(d time.Duration) int64 {
@@ -278,11 +278,11 @@ func askedLease(d time.Duration) int64 {
 	return us(d)
 }
 
-func (m *model) told(g *modelGrant, t semaphore.Ticket, replayed bool) *semaphore.Grant {
-	return &semaphore.Grant{Holder: g.holder, Token: g.token, Slots: asRanges(g.slots), Lease: m.left(g.end), Replayed: replayed, Ticket: t}
+func (m *model) describe(g *modelGrant, t semaphore.Ticket, replayed bool) *semaphore.Grant {
+	return &semaphore.Grant{Holder: g.holder, Token: g.token, Slots: asRanges(g.slots), Lease: m.remaining(g.end), Replayed: replayed, Ticket: t}
 }
 
-func (m *model) left(end int64) time.Duration {
+func (m *model) remaining(end int64) time.Duration {
 	if end < 0 {
 		return semaphore.Persist
 	}

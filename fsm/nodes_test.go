@@ -45,7 +45,7 @@ func TestOldestRemovedNodesAreForgotten(t *testing.T) {
 
 // A snapshot that knows nothing of nodes is read like one that has seen none.
 func TestSnapshotOfTheFirstVersionIsRestored(t *testing.T) {
-	s := seasoned(t)
+	s := sampleState(t)
 	body := snapshotOf(t, s)
 	s.SetNodes([]string{"a"})
 	at := 0 // where the nodes stand: two empty lists

@@ -11,24 +11,24 @@ func (s *State) release(q *semaphore.Release) semaphore.Reply {
 	if g == nil {
 		return no()
 	}
-	s.drop(m, g)
+	s.removeGrant(m, g)
 	m.slots.put(g.slots())
-	rec := s.write(m)
+	rec := s.mutable(m)
 	rec.counters.releases++
-	rec.counters.heldTotal += s.now.since(g.granted)
+	rec.counters.heldTotal += s.now.sub(g.granted)
 	s.stats.Released++
 	s.finish(m)
 	return yes()
 }
 
-// giveBack takes back a grant that was never told to its client, or whose client was told that the outcome
+// revoke takes back a grant that was never told to its client, or whose client was told that the outcome
 // is not known.
-func (s *State) giveBack(q *GiveBack) semaphore.Reply {
+func (s *State) revoke(q *Revoke) semaphore.Reply {
 	m, g := s.held(q.Key, q.Holder, q.Token)
 	if g == nil || g.ticket != q.Ticket || q.Ticket == (semaphore.Ticket{}) {
 		return no()
 	}
-	s.undo(m, g)
+	s.undoGrant(m, g)
 	s.finish(m)
 	return yes()
 }
@@ -40,50 +40,50 @@ func (s *State) renew(q *semaphore.Renew) semaphore.Reply {
 	if m == nil {
 		return no()
 	}
-	if err := m.rec.admits(q.Lease); err != nil {
-		return refuse(err)
+	if err := m.rec.checkLease(q.Lease); err != nil {
+		return reject(err)
 	}
 	if g == nil {
 		return no()
 	}
 	length := g.length
 	if q.Lease != 0 {
-		length = asked(q.Lease)
+		length = leaseMicros(q.Lease)
 	}
-	length = m.rec.cut(length)
+	length = m.rec.capLease(length)
 	end := m.rec.leaseEnd(g.granted, s.now, length)
 	if end <= s.now {
-		s.edit(m, g, func(g *grant) { g.end = s.now })
+		s.updateGrant(m, g, func(g *grant) { g.end = s.now })
 		s.schedule(m)
 		s.finish(m)
 		return no()
 	}
-	s.edit(m, g, func(g *grant) {
-		adopt(g)
+	s.updateGrant(m, g, func(g *grant) {
+		markDelivered(g)
 		g.length, g.end = length, end
 	})
-	s.write(m).counters.renewals++
+	s.mutable(m).counters.renewals++
 	s.stats.Renewed++
 	s.schedule(m)
 	if !s.replies {
 		return semaphore.Reply{}
 	}
-	return semaphore.Reply{Value: inForce(end, s.now)}
+	return semaphore.Reply{Value: remainingMillis(end, s.now)}
 }
 
-// inForce is what is left of a lease in milliseconds, -1 where it does not end. A live lease
+// remainingMillis is what is left of a lease in milliseconds, -1 where it does not end. A live lease
 // is never 0, which would mean that nothing is held.
-func inForce(end, now Time) semaphore.Number {
+func remainingMillis(end, now Time) semaphore.Number {
 	if end == never {
 		return -1
 	}
-	return max(1, semaphore.Number(end.since(now)/int64(time.Millisecond/time.Microsecond)))
+	return max(1, semaphore.Number(end.sub(now)/int64(time.Millisecond/time.Microsecond)))
 }
 
 // held returns the semaphore, or nil, and the live grant of a holder under that token (0: whichever),
 // or nil.
 func (s *State) held(key, holder string, token int64) (*sem, *grant) {
-	m := s.current(key)
+	m := s.lookup(key)
 	if m == nil {
 		return nil, nil
 	}
@@ -97,7 +97,7 @@ func (s *State) held(key, holder string, token int64) (*sem, *grant) {
 // cancel lets a holder's request leave the line, if ticket is nil or names that request. It is
 // answered with no permit.
 func (s *State) cancel(key, holder string, ticket *semaphore.Ticket) semaphore.Reply {
-	m := s.current(key)
+	m := s.lookup(key)
 	if m == nil {
 		return no()
 	}
@@ -105,8 +105,8 @@ func (s *State) cancel(key, holder string, ticket *semaphore.Ticket) semaphore.R
 	if w == nil || ticket != nil && w.ticket != *ticket {
 		return no()
 	}
-	s.leave(m, w, s.now)
-	s.tell(w, semaphore.Reply{})
+	s.dequeue(m, w, s.now)
+	s.notify(w, semaphore.Reply{})
 	s.finish(m)
 	return yes()
 }
@@ -116,13 +116,13 @@ func (s *State) cancel(key, holder string, ticket *semaphore.Ticket) semaphore.R
 // computed.
 func (s *State) reconcile(key string) semaphore.Reply {
 	s.freed = 0
-	m := s.current(key)
+	m := s.lookup(key)
 	if m == nil {
-		return refuse(semaphore.ErrNoSemaphore)
+		return reject(semaphore.ErrNoSemaphore)
 	}
 	s.finish(m)
 	if s.freed > 0 {
-		s.write(m).counters.reconciled += s.freed
+		s.mutable(m).counters.reconciled += s.freed
 		s.stats.Reconciled += s.freed
 	}
 	return semaphore.Reply{Value: semaphore.Number(s.freed)}

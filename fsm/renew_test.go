@@ -9,21 +9,21 @@ import (
 
 func renew(holder string) semaphore.Renew { return semaphore.Renew{Key: "k", Holder: holder} }
 
-// aged returns a node on which a has held the only permit for 100 ms, for ever, b waits for it, and
+// pastMaxHold returns a node on which a has held the only permit for 100 ms, for ever, b waits for it, and
 // MAXHOLD has come down to 100 ms since.
-func aged(t *testing.T, settings semaphore.Settings) (n *node, token int64) {
+func pastMaxHold(t *testing.T, settings semaphore.Settings) (n *node, token int64) {
 	t.Helper()
 	n = newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	g := n.grant(n.at(0, acquire("a", 1, semaphore.Persist, 0)))
-	wantInLine(t, n.at(0, acquire("b", 1, 0, time.Minute)))
+	wantQueued(t, n.at(0, acquire("b", 1, 0, time.Minute)))
 	settings.MaxHold = semaphore.Some(ms(100))
 	n.at(100, semaphore.Resize{Key: "k", Capacity: 1, Settings: settings})
 	return n, g.Token
 }
 
 func TestLowerMaxHoldAloneLeavesLeasesAsTheyAre(t *testing.T) {
-	n, token := aged(t, semaphore.Settings{})
+	n, token := pastMaxHold(t, semaphore.Settings{})
 	wantNumber(t, n.at(5000, semaphore.Check{Key: "k", Holder: "a", Token: token}), 1)
 	if info := n.info(5000, "k"); info.Holders != 1 || info.Waiters != 1 || info.Counters.Expirations != 0 {
 		t.Errorf("got %+v, want a holding and b waiting", info)
@@ -31,9 +31,9 @@ func TestLowerMaxHoldAloneLeavesLeasesAsTheyAre(t *testing.T) {
 }
 
 func TestRenewThatMaxHoldMakesImpossibleEndsTheLease(t *testing.T) {
-	n, token := aged(t, semaphore.Settings{})
+	n, token := pastMaxHold(t, semaphore.Settings{})
 	wantNumber(t, n.at(250, renew("a")), 0)
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Errorf("got grants to %v, want b", got)
 	}
 	wantNumber(t, n.at(250, semaphore.Check{Key: "k", Holder: "a", Token: token}), 0)
@@ -49,20 +49,20 @@ func TestRenewThatMaxHoldMakesImpossibleEndsTheLease(t *testing.T) {
 }
 
 func TestLeaseThatARenewEndsIsQuarantined(t *testing.T) {
-	n, _ := aged(t, semaphore.Settings{Quarantine: semaphore.Some(ms(50))})
+	n, _ := pastMaxHold(t, semaphore.Settings{Quarantine: semaphore.Some(ms(50))})
 	wantNumber(t, n.at(250, renew("a")), 0)
 	if info := n.info(299, "k"); info.Quarantined != 1 || info.InUse != 0 || info.Waiters != 1 {
 		t.Errorf("got %+v, want the permit in quarantine", info)
 	}
 	n.at(300)
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Errorf("got grants to %v, want b", got)
 	}
 }
 
 // TestLeaseThatARenewEndsIsOverInABacklog has nothing processed in the entry of the renewal.
 func TestLeaseThatARenewEndsIsOverInABacklog(t *testing.T) {
-	n, token := aged(t, semaphore.Settings{})
+	n, token := pastMaxHold(t, semaphore.Settings{})
 	small(n.s, 0, 0)
 	wantNumber(t, n.at(250, renew("a")), 0)
 	wantNumber(t, n.at(250, semaphore.Check{Key: "k", Holder: "a", Token: token}), 0)
@@ -74,7 +74,7 @@ func TestLeaseThatARenewEndsIsOverInABacklog(t *testing.T) {
 	}
 	small(n.s, portion, allowance)
 	n.at(250)
-	if got := n.grantees(); len(got) != 1 || got[0] != "b" {
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
 		t.Errorf("got grants to %v, want b", got)
 	}
 }
@@ -88,7 +88,7 @@ func TestGiveBackOfAFreshGrantUndoesARenewal(t *testing.T) {
 			n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 			n.grant(n.at(0, acquire("a", 1, 0, 0)))
 			if holder == "b" {
-				wantInLine(t, n.at(0, acquire("b", 1, 0, time.Minute)))
+				wantQueued(t, n.at(0, acquire("b", 1, 0, time.Minute)))
 				wantNumber(t, n.at(0, release("a")), 1)
 			}
 			before := n.info(0, "k").Counters
@@ -96,13 +96,13 @@ func TestGiveBackOfAFreshGrantUndoesARenewal(t *testing.T) {
 			again.NewToken = true
 			g := n.grant(n.at(40, again))
 			n.s = restored(t, snapshotOf(t, n.s))
-			wantNumber(t, n.at(41, GiveBack{Key: "k", Holder: holder, Token: g.Token, Ticket: g.Ticket}), 1)
+			wantNumber(t, n.at(41, Revoke{Key: "k", Holder: holder, Token: g.Token, Ticket: g.Ticket}), 1)
 			info, want := n.info(41, "k"), before
 			want.HeldTotal += ms(40)
 			if info.Counters != want || info.Holders != 0 {
 				t.Errorf("got %+v, want %+v and nobody holding", info, want)
 			}
-			if s := n.s.Stats(); s.GivenBack != 1 || s.Holders != 0 {
+			if s := n.s.Stats(); s.Revoked != 1 || s.Holders != 0 {
 				t.Errorf("got %+v, want one given back", s)
 			}
 		})
@@ -117,7 +117,7 @@ func TestRenewalOfAFreshGrantKeepsItFromBeingGivenBack(t *testing.T) {
 	again.NewToken = true
 	g := n.grant(n.at(0, again))
 	n.at(1, renew("a"))
-	wantNumber(t, n.at(1, GiveBack{Key: "k", Holder: "a", Token: g.Token, Ticket: g.Ticket}), 0)
+	wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "a", Token: g.Token, Ticket: g.Ticket}), 0)
 	if c := n.info(1, "k").Counters; c.Renewals != 2 || c.GrantsImmediate != 1 {
 		t.Errorf("got %+v, want two renewals of one grant", c)
 	}

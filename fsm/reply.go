@@ -12,16 +12,16 @@ import (
 
 // The kinds of values of a reply, as encoded. A kind is never given another meaning.
 const (
-	valueError   = 0
-	valueNone    = 1
-	valueInLine  = 2
-	valueNumber  = 3
-	valueGrant   = 4
-	valueUsage   = 5
-	valueInfo    = 6
-	valueHolders = 7
-	valueWaiters = 8
-	valueKeys    = 9
+	replyError   = 0
+	replyNil     = 1
+	replyQueued  = 2
+	replyNumber  = 3
+	replyGrant   = 4
+	replyUsage   = 5
+	replyInfo    = 6
+	replyHolders = 7
+	replyWaiters = 8
+	replyKeys    = 9
 )
 
 // AppendReply appends the encoding of a reply: its kind (u8), and its fields in the order in which
@@ -33,17 +33,17 @@ func AppendReply(dst []byte, r semaphore.Reply) []byte {
 	}
 	switch v := r.Value.(type) {
 	case nil:
-		return append(dst, valueNone)
-	case InLine:
-		return append(dst, valueInLine)
+		return append(dst, replyNil)
+	case Queued:
+		return append(dst, replyQueued)
 	case semaphore.Number:
-		return binary.AppendVarint(append(dst, valueNumber), int64(v))
+		return binary.AppendVarint(append(dst, replyNumber), int64(v))
 	case *semaphore.Grant:
-		return appendGrant(append(dst, valueGrant), v)
+		return appendGrant(append(dst, replyGrant), v)
 	case semaphore.Usage:
-		return appendNumbers(append(dst, valueUsage), v.Capacity, v.InUse, v.Available)
+		return appendNumbers(append(dst, replyUsage), v.Capacity, v.InUse, v.Available)
 	case *semaphore.Info:
-		return appendInfo(append(dst, valueInfo), v)
+		return appendInfo(append(dst, replyInfo), v)
 	case *semaphore.HolderPage, *semaphore.WaiterPage, *semaphore.KeyPage:
 		return appendListing(dst, v)
 	}
@@ -55,7 +55,7 @@ func appendError(dst []byte, err error) []byte {
 	if !errors.As(err, &e) {
 		panic(fmt.Sprintf("fsm: error of unknown type %T", err))
 	}
-	return appendText(appendText(append(dst, valueError), string(e.Code)), e.Message)
+	return appendText(appendText(append(dst, replyError), string(e.Code)), e.Message)
 }
 
 func appendNumbers(dst []byte, numbers ...int64) []byte {
@@ -72,7 +72,7 @@ func appendGrant(dst []byte, g *semaphore.Grant) []byte {
 		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(r.First)), uint64(r.Last-r.First))
 	}
 	dst = binary.AppendVarint(dst, int64(g.Lease))
-	return appendTicket(appendTruth(dst, g.Replayed), g.Ticket)
+	return appendTicket(appendBool(dst, g.Replayed), g.Ticket)
 }
 
 func appendInfo(dst []byte, i *semaphore.Info) []byte {
@@ -81,7 +81,7 @@ func appendInfo(dst []byte, i *semaphore.Info) []byte {
 		dst = binary.AppendVarint(dst, *n)
 	}
 	dst = appendSettings(dst, i.Settings)
-	dst = appendTruth(dst, i.NextExpiry.Set)
+	dst = appendBool(dst, i.NextExpiry.Set)
 	return binary.AppendVarint(dst, int64(i.NextExpiry.Value))
 }
 
@@ -99,19 +99,19 @@ func infoNumbers(i *semaphore.Info) []*int64 {
 func appendListing(dst []byte, page any) []byte {
 	switch p := page.(type) {
 	case *semaphore.HolderPage:
-		dst = appendPage(append(dst, valueHolders), p.Next, len(p.Rows))
+		dst = appendPage(append(dst, replyHolders), p.Next, len(p.Rows))
 		for _, r := range p.Rows {
 			dst = appendNumbers(appendText(dst, r.Holder), r.Token, r.Slot, r.Permits, int64(r.Remaining), int64(r.Held))
 			dst = appendText(dst, r.Client)
 		}
 	case *semaphore.WaiterPage:
-		dst = appendPage(append(dst, valueWaiters), p.Next, len(p.Rows))
+		dst = appendPage(append(dst, replyWaiters), p.Next, len(p.Rows))
 		for _, r := range p.Rows {
 			dst = appendNumbers(appendText(dst, r.Holder), r.Permits, int64(r.Waited), int64(r.Remaining))
 			dst = appendText(dst, r.Client)
 		}
 	case *semaphore.KeyPage:
-		dst = appendPage(append(dst, valueKeys), p.Next, len(p.Keys))
+		dst = appendPage(append(dst, replyKeys), p.Next, len(p.Keys))
 		for _, key := range p.Keys {
 			dst = appendText(dst, key)
 		}
@@ -125,11 +125,11 @@ func AppendEvent(dst []byte, e Event) []byte {
 }
 
 // DecodeEvents decodes events, which must be all of data, of one incarnation. They do not refer to data.
-func DecodeEvents(data []byte, incarnation uint64) ([]Event, error) {
+func DecodeEvents(data []byte, process uint64) ([]Event, error) {
 	var events []Event
 	r := &reader{rest: string(data)}
 	for len(r.rest) > 0 {
-		ticket := semaphore.Ticket{Process: incarnation, Number: r.uvar()}
+		ticket := semaphore.Ticket{Process: process, Number: r.uvar()}
 		events = append(events, Event{ticket, r.reply()})
 	}
 	if r.err != nil {
@@ -156,25 +156,25 @@ func DecodeReplies(data []byte, count int) ([]semaphore.Reply, error) {
 
 func (r *reader) reply() semaphore.Reply {
 	switch kind := r.byte(); kind {
-	case valueError:
+	case replyError:
 		return semaphore.Reply{Err: &semaphore.Error{Code: semaphore.Code(r.text()), Message: r.text()}}
-	case valueNone:
+	case replyNil:
 		return semaphore.Reply{}
-	case valueInLine:
-		return semaphore.Reply{Value: InLine{}}
-	case valueNumber:
+	case replyQueued:
+		return semaphore.Reply{Value: Queued{}}
+	case replyNumber:
 		return semaphore.Reply{Value: semaphore.Number(r.svar())}
-	case valueGrant:
+	case replyGrant:
 		return semaphore.Reply{Value: r.grantReply()}
-	case valueUsage:
+	case replyUsage:
 		return semaphore.Reply{Value: semaphore.Usage{Capacity: r.svar(), InUse: r.svar(), Available: r.svar()}}
-	case valueInfo:
-		return semaphore.Reply{Value: r.infoReply()}
-	case valueHolders:
+	case replyInfo:
+		return semaphore.Reply{Value: r.info()}
+	case replyHolders:
 		return semaphore.Reply{Value: r.holderPage()}
-	case valueWaiters:
+	case replyWaiters:
 		return semaphore.Reply{Value: r.waiterPage()}
-	case valueKeys:
+	case replyKeys:
 		return semaphore.Reply{Value: r.keyPage()}
 	}
 	r.fail("unknown kind of reply")
@@ -189,7 +189,7 @@ func (r *reader) grantReply() *semaphore.Grant {
 		first := int64(r.uvar())
 		g.Slots = append(g.Slots, semaphore.Range{First: first, Last: first + int64(r.uvar())})
 	}
-	g.Lease, g.Replayed, g.Ticket = time.Duration(r.svar()), r.truth(), r.ticket()
+	g.Lease, g.Replayed, g.Ticket = time.Duration(r.svar()), r.bool(), r.ticket()
 	return g
 }
 
@@ -203,13 +203,13 @@ func (r *reader) length() int {
 	return int(n)
 }
 
-func (r *reader) infoReply() *semaphore.Info {
+func (r *reader) info() *semaphore.Info {
 	i := &semaphore.Info{Name: r.text()}
 	for _, n := range infoNumbers(i) {
 		*n = r.svar()
 	}
 	i.Settings = r.settings()
-	i.NextExpiry = semaphore.OptionalDuration{Set: r.truth(), Value: time.Duration(r.svar())}
+	i.NextExpiry = semaphore.OptionalDuration{Set: r.bool(), Value: time.Duration(r.svar())}
 	return i
 }
 
@@ -225,7 +225,7 @@ func (r *reader) page() (next uint64, rows int) {
 
 func (r *reader) holderPage() *semaphore.HolderPage {
 	next, n := r.page()
-	p := &semaphore.HolderPage{Next: next, Rows: sized[semaphore.HolderRow](n)}
+	p := &semaphore.HolderPage{Next: next, Rows: rows[semaphore.HolderRow](n)}
 	for i := range p.Rows {
 		p.Rows[i] = semaphore.HolderRow{
 			Holder: r.text(), Token: r.svar(), Slot: r.svar(), Permits: r.svar(),
@@ -237,7 +237,7 @@ func (r *reader) holderPage() *semaphore.HolderPage {
 
 func (r *reader) waiterPage() *semaphore.WaiterPage {
 	next, n := r.page()
-	p := &semaphore.WaiterPage{Next: next, Rows: sized[semaphore.WaiterRow](n)}
+	p := &semaphore.WaiterPage{Next: next, Rows: rows[semaphore.WaiterRow](n)}
 	for i := range p.Rows {
 		p.Rows[i] = semaphore.WaiterRow{
 			Holder: r.text(), Permits: r.svar(), Waited: time.Duration(r.svar()),
@@ -249,15 +249,15 @@ func (r *reader) waiterPage() *semaphore.WaiterPage {
 
 func (r *reader) keyPage() *semaphore.KeyPage {
 	next, n := r.page()
-	p := &semaphore.KeyPage{Next: next, Keys: sized[string](n)}
+	p := &semaphore.KeyPage{Next: next, Keys: rows[string](n)}
 	for i := range p.Keys {
 		p.Keys[i] = r.text()
 	}
 	return p
 }
 
-// sized makes a slice of n items, and none for 0.
-func sized[T any](n int) []T {
+// rows makes a slice of n items, and none for 0.
+func rows[T any](n int) []T {
 	if n == 0 {
 		return nil
 	}

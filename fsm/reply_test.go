@@ -8,11 +8,11 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// wantSameElsewhere fails unless another node is told the same.
-func wantSameElsewhere(rt *rapid.T, out Outcome) {
+// wantRoundTrip fails unless another node is told the same.
+func wantRoundTrip(rt *rapid.T, out Result) {
 	var data []byte
 	count := 0
-	for _, s := range out.Sections {
+	for _, s := range out.Batches {
 		for _, r := range s.Replies {
 			data = AppendReply(data, r)
 			count++
@@ -22,7 +22,7 @@ func wantSameElsewhere(rt *rapid.T, out Outcome) {
 	if err != nil {
 		rt.Fatalf("decode replies: %v", err)
 	}
-	for _, s := range out.Sections {
+	for _, s := range out.Batches {
 		for _, want := range s.Replies {
 			if !sameReply(got[0], want) {
 				rt.Fatalf("got %s elsewhere, want %s", show(got[0]), show(want))
@@ -39,17 +39,17 @@ func wantSameElsewhere(rt *rapid.T, out Outcome) {
 }
 
 func FuzzReplies(f *testing.F) {
-	s := seasoned(f)
-	b := newBatch(testTerm)
-	b.Section(1, 1, semaphore.DefaultLimits())
+	s := sampleState(f)
+	b := newEntry(testTerm)
+	b.beginBatch(1, 1, semaphore.DefaultLimits())
 	for _, q := range everyRequest() {
-		b.Add(AppendRequest(nil, q), 1)
+		b.addRequests(AppendRequest(nil, q), 1)
 	}
-	out, err := s.Apply(b.Seal(1_600_000, 0), testTerm, everybody)
+	out, err := s.Apply(b.Seal(1_600_000, 0), testTerm, wantAll)
 	if err != nil {
 		f.Fatal(err)
 	}
-	for _, r := range out.Sections[0].Replies {
+	for _, r := range out.Batches[0].Replies {
 		f.Add(AppendReply(nil, r))
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
@@ -67,27 +67,27 @@ func FuzzReplies(f *testing.F) {
 	})
 }
 
-func FuzzSection(f *testing.F) {
-	b := newBatch(testTerm)
-	b.Section(1, 1, semaphore.DefaultLimits())
+func FuzzBatch(f *testing.F) {
+	b := newEntry(testTerm)
+	b.beginBatch(1, 1, semaphore.DefaultLimits())
 	for _, q := range everyRequest() {
-		b.Add(AppendRequest(nil, q), 1)
+		b.addRequests(AppendRequest(nil, q), 1)
 	}
 	f.Add(b.data[batchHeader:])
 	f.Fuzz(func(t *testing.T, data []byte) {
-		p, err := CheckSection(data)
+		p, err := CheckBatch(data)
 		if err != nil {
 			return
 		}
 		s := New()
-		b := newBatch(testTerm)
-		b.Attach(data)
-		out, err := s.Apply(b.Seal(1_000_000, 0), testTerm, everybody)
+		b := newEntry(testTerm)
+		b.Add(data)
+		out, err := s.Apply(b.Seal(1_000_000, 0), testTerm, wantAll)
 		if err != nil {
 			t.Fatalf("got %v for a section that was found sound", err)
 		}
-		if got := out.Sections[0]; got.Incarnation != p.Incarnation || got.First != p.First || len(got.Replies) != p.Requests {
-			t.Errorf("got section %d from %d with %d replies, want %+v", got.Incarnation, got.First, len(got.Replies), p)
+		if got := out.Batches[0]; got.Process != p.Process || got.First != p.First || len(got.Replies) != p.Requests {
+			t.Errorf("got section %d from %d with %d replies, want %+v", got.Process, got.First, len(got.Replies), p)
 		}
 	})
 }

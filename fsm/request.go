@@ -7,67 +7,67 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Leave makes one request leave the line; its waiter is answered with no permit. A node sends it for
+// CancelWait makes one request leave the line; its waiter is answered with no permit. A node sends it for
 // a client that is gone. It is answered 1, or 0 where that ticket does not stand there.
-type Leave struct {
+type CancelWait struct {
 	Key, Holder string
 	Ticket      semaphore.Ticket
 }
 
-// GiveBack undoes a grant that was never told to its client. It is answered 1, or 0 where that grant
+// Revoke undoes a grant that was never told to its client. It is answered 1, or 0 where that grant
 // is not live or was replayed or renewed meanwhile.
-type GiveBack struct {
+type Revoke struct {
 	Key, Holder string
 	Token       int64 // 0: it is not known; the ticket alone names the grant
 	Ticket      semaphore.Ticket
 }
 
-// Rejoin is an Acquire that a node repeats for a client that waits, because its waiters were made
+// Resume is an Acquire that a node repeats for a client that waits, because its waiters were made
 // orphans, or because it cannot tell how the wait ended. The client gets back its place, or the grant
 // that came of it; it is told that it was superseded where another request stands in its place, and that
 // the outcome is not known where there is neither.
-type Rejoin struct {
+type Resume struct {
 	semaphore.Acquire
-	Old semaphore.Ticket // of the request that it repeats; zero: any of the same node
+	Ticket semaphore.Ticket // of the request that it repeats; zero: any of the same node
 }
 
 // Semaphore returns the key.
-func (r Leave) Semaphore() string { return r.Key }
+func (r CancelWait) Semaphore() string { return r.Key }
 
 // Semaphore returns the key.
-func (r GiveBack) Semaphore() string { return r.Key }
+func (r Revoke) Semaphore() string { return r.Key }
 
 // The kinds of requests, as encoded. A kind is never given another meaning.
 const (
-	kindCreate    = 1
-	kindAcquire   = 2
-	kindRelease   = 3
-	kindRenew     = 4
-	kindCancel    = 5
-	kindCheck     = 6
-	kindReconcile = 7
-	kindResize    = 8
-	kindInspect   = 9
-	kindHolders   = 10
-	kindWaiters   = 11
-	kindScan      = 12
-	kindDelete    = 13
-	kindLeave     = 14
-	kindGiveBack  = 15
-	kindRejoin    = 16
+	kindCreate     = 1
+	kindAcquire    = 2
+	kindRelease    = 3
+	kindRenew      = 4
+	kindCancel     = 5
+	kindCheck      = 6
+	kindReconcile  = 7
+	kindResize     = 8
+	kindInspect    = 9
+	kindHolders    = 10
+	kindWaiters    = 11
+	kindScan       = 12
+	kindDelete     = 13
+	kindCancelWait = 14
+	kindRevoke     = 15
+	kindResume     = 16
 )
 
 // The flags of a request, and the settings that are given.
 const (
-	flagMade   = 1
-	flagCreate = 2
-	flagFresh  = 4
+	flagGeneratedHolder = 1
+	flagCreate          = 2
+	flagNewToken        = 4
 
-	givenLease      = 1
-	givenMaxLease   = 2
-	givenMaxHold    = 4
-	givenQuarantine = 8
-	givenIdle       = 16
+	hasLease      = 1
+	hasMaxLease   = 2
+	hasMaxHold    = 4
+	hasQuarantine = 8
+	hasIdle       = 16
 )
 
 // AppendRequest appends the encoding of one request: its kind (u8) and its fields in the order in
@@ -88,33 +88,33 @@ func AppendRequest(dst []byte, r semaphore.Request) []byte {
 	case semaphore.Check:
 		dst = appendText(appendText(append(dst, kindCheck), r.Key), r.Holder)
 		return binary.AppendVarint(dst, r.Token)
-	case Leave:
-		dst = appendText(appendText(append(dst, kindLeave), r.Key), r.Holder)
+	case CancelWait:
+		dst = appendText(appendText(append(dst, kindCancelWait), r.Key), r.Holder)
 		return appendTicket(dst, r.Ticket)
-	case GiveBack:
-		dst = appendText(appendText(append(dst, kindGiveBack), r.Key), r.Holder)
+	case Revoke:
+		dst = appendText(appendText(append(dst, kindRevoke), r.Key), r.Holder)
 		return appendTicket(binary.AppendVarint(dst, r.Token), r.Ticket)
-	case Rejoin:
-		return appendTicket(appendAcquire(append(dst, kindRejoin), &r.Acquire), r.Old)
+	case Resume:
+		return appendTicket(appendAcquire(append(dst, kindResume), &r.Acquire), r.Ticket)
 	}
-	return appendCare(dst, r)
+	return appendAdminRequest(dst, r)
 }
 
-// appendCare appends the requests of operators: what makes, changes, lists and removes semaphores.
-func appendCare(dst []byte, r semaphore.Request) []byte {
+// appendAdminRequest appends the requests of operators: what makes, changes, lists and removes semaphores.
+func appendAdminRequest(dst []byte, r semaphore.Request) []byte {
 	switch r := r.(type) {
 	case semaphore.Create:
 		dst = binary.AppendVarint(appendText(append(dst, kindCreate), r.Key), r.Capacity)
 		dst = appendSettings(dst, r.Settings)
-		return appendTruth(binary.AppendVarint(dst, r.MinToken), r.IfAbsent)
+		return appendBool(binary.AppendVarint(dst, r.MinToken), r.IfAbsent)
 	case semaphore.Resize:
 		dst = binary.AppendVarint(appendText(append(dst, kindResize), r.Key), r.Capacity)
 		return appendSettings(dst, r.Settings)
 	case semaphore.Reconcile:
-		dst = appendTruth(appendText(append(dst, kindReconcile), r.Key), r.Adopt)
+		dst = appendBool(appendText(append(dst, kindReconcile), r.Key), r.Adopt)
 		return binary.AppendVarint(dst, r.Capacity)
 	case semaphore.Delete:
-		return appendTruth(appendText(append(dst, kindDelete), r.Key), r.Force)
+		return appendBool(appendText(append(dst, kindDelete), r.Key), r.Force)
 	case semaphore.Inspect:
 		return appendText(append(dst, kindInspect), r.Key)
 	case semaphore.Holders:
@@ -132,13 +132,13 @@ func appendAcquire(dst []byte, r *semaphore.Acquire) []byte {
 	dst = appendText(dst, r.Label)
 	var flags byte
 	if r.GeneratedHolder {
-		flags |= flagMade
+		flags |= flagGeneratedHolder
 	}
 	if r.Create {
 		flags |= flagCreate
 	}
 	if r.NewToken {
-		flags |= flagFresh
+		flags |= flagNewToken
 	}
 	dst = append(dst, flags)
 	dst = binary.AppendVarint(dst, r.Permits)
@@ -151,7 +151,7 @@ func appendText(dst []byte, s string) []byte {
 	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
 }
 
-func appendTruth(dst []byte, b bool) []byte {
+func appendBool(dst []byte, b bool) []byte {
 	if b {
 		return append(dst, 1)
 	}
@@ -175,11 +175,11 @@ func settingFlags(s *semaphore.Settings) [5]struct {
 		setting *semaphore.OptionalDuration
 		flag    byte
 	}{
-		{&s.Lease, givenLease},
-		{&s.MaxLease, givenMaxLease},
-		{&s.MaxHold, givenMaxHold},
-		{&s.Quarantine, givenQuarantine},
-		{&s.Idle, givenIdle},
+		{&s.Lease, hasLease},
+		{&s.MaxLease, hasMaxLease},
+		{&s.MaxHold, hasMaxHold},
+		{&s.Quarantine, hasQuarantine},
+		{&s.Idle, hasIdle},
 	}
 }
 

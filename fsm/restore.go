@@ -61,11 +61,11 @@ func checksum(text string) (sum uint32) {
 	return sum
 }
 
-// moment reads a time, which is never negative.
-func (r *reader) moment() Time { return Time(r.natural()) }
+// time reads a time, which is never negative.
+func (r *reader) time() Time { return Time(r.nonNegative()) }
 
-// natural reads a number that is stored signed and is never negative.
-func (r *reader) natural() int64 {
+// nonNegative reads a number that is stored signed and is never negative.
+func (r *reader) nonNegative() int64 {
 	n := r.svar()
 	if n < 0 {
 		r.fail("negative number")
@@ -74,11 +74,11 @@ func (r *reader) natural() int64 {
 }
 
 func (s *State) restore(version byte, r *reader) error {
-	s.now, s.last = r.moment(), r.natural()
+	s.now, s.lastToken = r.time(), r.nonNegative()
 	s.at = s.now
-	s.ids, s.works = r.uvar(), r.uvar()
+	s.lastID, s.works = r.uvar(), r.uvar()
 	for _, total := range s.stats.totals() {
-		*total = r.natural()
+		*total = r.nonNegative()
 	}
 	if version > 1 {
 		s.nodes = Nodes{Present: r.names(), Removed: r.names()}
@@ -89,7 +89,7 @@ func (s *State) restore(version byte, r *reader) error {
 	before := uint64(0)
 	for n := r.uvar(); n > 0 && r.err == nil; n-- {
 		rec := r.record()
-		if rec.id <= before || rec.id > s.ids || s.byName[rec.name] != nil {
+		if rec.id <= before || rec.id > s.lastID || s.byName[rec.name] != nil {
 			r.fail("semaphores out of order")
 		}
 		before = rec.id
@@ -101,11 +101,11 @@ func (s *State) restore(version byte, r *reader) error {
 func (r *reader) record() *record {
 	rec := &record{id: r.uvar(), name: strings.Clone(r.text())}
 	for _, n := range rec.numbers() {
-		*n = r.natural()
+		*n = r.nonNegative()
 	}
-	rec.unused = r.moment()
-	rec.joins, rec.work, rec.sweep = r.uvar(), r.uvar(), r.uvar()
-	rec.born = r.truth()
+	rec.unusedSince = r.time()
+	rec.enqueued, rec.work, rec.sweep = r.uvar(), r.uvar(), r.uvar()
+	rec.implicit = r.bool()
 	if rec.capacity > semaphore.MaxCapacity {
 		r.fail("capacity out of range")
 	}
@@ -117,11 +117,11 @@ func (r *reader) record() *record {
 
 // restoreSem reads what belongs to a record, and computes what stands beside it.
 func (s *State) restoreSem(r *reader, rec *record) {
-	m := &sem{rec: rec, next: never, at: outside}
-	s.enter(m)
+	m := &sem{rec: rec, next: never, index: notInHeap}
+	s.insert(m)
 	taken := s.restoreQuarantine(r, m)
 	taken = s.restoreGrants(r, m, taken)
-	s.restoreLine(r, m)
+	s.restoreQueue(r, m)
 	if r.err != nil {
 		return
 	}
@@ -144,7 +144,7 @@ func (s *State) restoreSem(r *reader, rec *record) {
 
 func (s *State) restoreQuarantine(r *reader, m *sem) (taken []semaphore.Range) {
 	for n := r.uvar(); n > 0 && r.err == nil; n-- {
-		p := parole{until: r.moment(), token: r.natural(), slots: r.ranges(nil)}
+		p := quarantined{until: r.time(), token: r.nonNegative(), slots: r.ranges(nil)}
 		if m.rec.quarantine == nil {
 			m.rec.quarantine = newQuarantine()
 		}
@@ -166,7 +166,7 @@ func (s *State) restoreGrants(r *reader, m *sem, taken []semaphore.Range) []sema
 		if r.err != nil {
 			break
 		}
-		if g.token <= before || g.token > m.rec.last || m.rec.last > s.last || g.granted > s.now {
+		if g.token <= before || g.token > m.rec.lastToken || m.rec.lastToken > s.lastToken || g.granted > s.now {
 			r.fail("grants out of order")
 			break
 		}
@@ -175,7 +175,7 @@ func (s *State) restoreGrants(r *reader, m *sem, taken []semaphore.Range) []sema
 			break
 		}
 		before = g.token
-		s.hold(m, g)
+		s.addGrant(m, g)
 		taken = append(taken, g.slots()...)
 	}
 	return taken
@@ -183,10 +183,10 @@ func (s *State) restoreGrants(r *reader, m *sem, taken []semaphore.Range) []sema
 
 func (r *reader) grant() *grant {
 	g := newGrant(r.holderAndLabel())
-	g.token, g.granted, g.end = r.natural(), r.moment(), r.moment()
-	g.length, g.undo = r.natural(), r.moment()
-	g.ticket, g.waited = r.ticket(), r.truth()
-	g.occupy(r.ranges(nil))
+	g.token, g.granted, g.end = r.nonNegative(), r.time(), r.time()
+	g.length, g.revokeAt = r.nonNegative(), r.time()
+	g.ticket, g.waited = r.ticket(), r.bool()
+	g.setSlots(r.ranges(nil))
 	return g
 }
 
@@ -218,14 +218,14 @@ func (r *reader) ranges(dst []semaphore.Range) []semaphore.Range {
 	return dst
 }
 
-func (s *State) restoreLine(r *reader, m *sem) {
+func (s *State) restoreQueue(r *reader, m *sem) {
 	before := uint64(0)
 	for n := r.uvar(); n > 0 && r.err == nil; n-- {
 		w := r.waiter()
 		if r.err != nil {
 			break
 		}
-		if w.seq <= before || w.seq > m.rec.joins || w.joined > s.now || m.waiter(w.holder()) != nil {
+		if w.position <= before || w.position > m.rec.enqueued || w.enqueued > s.now || m.waiter(w.holder()) != nil {
 			r.fail("line out of order")
 			break
 		}
@@ -233,19 +233,19 @@ func (s *State) restoreLine(r *reader, m *sem) {
 			r.fail("a holder that both waits and holds")
 			break
 		}
-		before = w.seq
-		s.stand(m, w)
+		before = w.position
+		s.enqueue(m, w)
 	}
 }
 
 func (r *reader) waiter() *waiter {
 	w := &waiter{}
 	holder, label := r.holderAndLabel()
-	w.text, w.idSize = joined(holder, label), uint16(len(holder))
-	w.seq = r.uvar()
-	w.permits, w.lease, w.fallback = r.natural(), r.natural(), r.svar()
-	w.joined, w.end, w.grace = r.moment(), r.moment(), r.moment()
-	w.ticket, w.made = r.ticket(), r.truth()
+	w.text, w.holderSize = concat(holder, label), uint16(len(holder))
+	w.position = r.uvar()
+	w.permits, w.lease, w.defaultLease = r.nonNegative(), r.nonNegative(), r.svar()
+	w.enqueued, w.end, w.graceEnd = r.time(), r.time(), r.time()
+	w.ticket, w.generated = r.ticket(), r.bool()
 	if w.permits < 1 || w.permits > semaphore.MaxCapacity {
 		r.fail("permits out of range")
 	}

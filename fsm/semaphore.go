@@ -11,21 +11,21 @@ import (
 // record is what a snapshot holds of a semaphore. It is never changed once a snapshot has seen it:
 // State.write copies one of an older epoch first, its trees lazily.
 type record struct {
-	id         uint64 // in the order of creation
-	name       string
-	capacity   int64
-	settings   settings
-	counters   counters
-	unused     Time   // since when nobody holds or waits; meaningless while somebody does
-	last       int64  // the latest token; 0: none yet
-	joins      uint64 // places in line given out
-	work       uint64 // its place among the semaphores with unfinished work; 0: none
-	sweep      uint64 // the line is yet to be searched, from this place on, for who wants too much; 0: no
-	epoch      uint32
-	born       bool // made by an Acquire, and no Create has confirmed it
-	grants     btree.Map[int64, *grant]
-	line       *btree.Map[uint64, *waiter] // nil while nobody waits
-	quarantine *btree.BTreeG[parole]       // nil while empty
+	id          uint64 // in the order of creation
+	name        string
+	capacity    int64
+	settings    settings
+	counters    counters
+	unusedSince Time   // since when nobody holds or waits; meaningless while somebody does
+	lastToken   int64  // the latest token; 0: none yet
+	enqueued    uint64 // places in line given out
+	work        uint64 // its place among the semaphores with unfinished work; 0: none
+	sweep       uint64 // the line is yet to be searched, from this place on, for who wants too much; 0: no
+	epoch       uint32
+	implicit    bool // made by an Acquire, and no Create has confirmed it
+	grants      btree.Map[int64, *grant]
+	queue       *btree.Map[uint64, *waiter] // nil while nobody waits
+	quarantine  *btree.BTreeG[quarantined]  // nil while empty
 }
 
 // counters count since the semaphore was made. Times are in microseconds.
@@ -34,15 +34,15 @@ type counters struct {
 	releases, renewals, expirations, reconciled, heldTotal          int64
 }
 
-// parole is an expired grant's slots, out of circulation for a while.
-type parole struct {
+// quarantined is an expired grant's slots, out of circulation for a while.
+type quarantined struct {
 	until Time
 	token int64
 	slots []semaphore.Range
 }
 
-func newQuarantine() *btree.BTreeG[parole] {
-	return btree.NewBTreeGOptions(func(a, b parole) bool {
+func newQuarantine() *btree.BTreeG[quarantined] {
+	return btree.NewBTreeGOptions(func(a, b quarantined) bool {
 		if a.until != b.until {
 			return a.until < b.until
 		}
@@ -50,15 +50,15 @@ func newQuarantine() *btree.BTreeG[parole] {
 	}, btree.Options{NoLocks: true})
 }
 
-func (r *record) copied(epoch uint32) *record {
+func (r *record) clone(epoch uint32) *record {
 	c := *r
 	c.epoch = epoch
 	// Copy renews the identity of both sides; the tree that a snapshot reads must not be touched, so
 	// it is the copy that is copied.
 	c.grants = *c.grants.Copy()
-	if r.line != nil {
-		line := *r.line
-		c.line = line.Copy()
+	if r.queue != nil {
+		line := *r.queue
+		c.queue = line.Copy()
 	}
 	if r.quarantine != nil {
 		quarantine := *r.quarantine
@@ -70,13 +70,13 @@ func (r *record) copied(epoch uint32) *record {
 // sem is one semaphore: its record, and beside it what can be computed from the record.
 type sem struct {
 	rec         *record
-	grants      crowd[*grant]
+	grants      holderSet[*grant]
 	waiters     *waiters // nil while nobody waits
 	slots       slots
 	inUse       int64
 	quarantined int64 // permits
 	next        Time  // when something falls due; never: nothing does
-	at          int32 // in State.due
+	index       int32 // in State.due
 }
 
 func (m *sem) before(other *sem) bool {
@@ -86,7 +86,7 @@ func (m *sem) before(other *sem) bool {
 	return m.rec.id < other.rec.id
 }
 
-func (m *sem) place() *int32 { return &m.at }
+func (m *sem) heapIndex() *int32 { return &m.index }
 
 // unused says that nobody holds or waits.
 func (m *sem) unused() bool { return m.grants.len() == 0 && m.waiters == nil }
@@ -94,29 +94,29 @@ func (m *sem) unused() bool { return m.grants.len() == 0 && m.waiters == nil }
 // fits says that n permits are free.
 func (m *sem) fits(n int64) bool { return n <= m.rec.capacity-m.inUse-m.quarantined }
 
-// write returns the record of m, to be changed.
-func (s *State) write(m *sem) *record {
+// mutable returns the record of m, to be changed.
+func (s *State) mutable(m *sem) *record {
 	if m.rec.epoch != s.epoch {
-		m.rec = m.rec.copied(s.epoch)
+		m.rec = m.rec.clone(s.epoch)
 		s.records.Set(m.rec.id, m.rec)
 	}
 	return m.rec
 }
 
-// make makes a semaphore that nobody uses.
-func (s *State) make(name string, capacity int64, set settings) *sem {
-	s.ids++
+// add makes a semaphore that nobody uses.
+func (s *State) add(name string, capacity int64, set settings) *sem {
+	s.lastID++
 	rec := &record{
-		id: s.ids, name: strings.Clone(name), capacity: capacity, settings: set,
-		unused: s.now, epoch: s.epoch,
+		id: s.lastID, name: strings.Clone(name), capacity: capacity, settings: set,
+		unusedSince: s.now, epoch: s.epoch,
 	}
-	m := &sem{rec: rec, next: never, at: outside}
-	s.enter(m)
+	m := &sem{rec: rec, next: never, index: notInHeap}
+	s.insert(m)
 	s.schedule(m)
 	return m
 }
 
-func (s *State) enter(m *sem) {
+func (s *State) insert(m *sem) {
 	s.byName[m.rec.name] = m
 	s.records.Set(m.rec.id, m.rec)
 	s.stats.Semaphores++
@@ -125,7 +125,7 @@ func (s *State) enter(m *sem) {
 // remove forgets a semaphore. Nobody waits any more.
 func (s *State) remove(m *sem) {
 	s.finished(m)
-	if m.at != outside {
+	if m.index != notInHeap {
 		s.due.remove(m)
 	}
 	m.next = removed
@@ -144,7 +144,7 @@ func (s *State) unfinished(m *sem) {
 		return
 	}
 	s.works++
-	s.write(m).work = s.works
+	s.mutable(m).work = s.works
 	s.work.Set(s.works, m)
 }
 
@@ -153,5 +153,5 @@ func (s *State) finished(m *sem) {
 		return
 	}
 	s.work.Delete(m.rec.work)
-	s.write(m).work = 0
+	s.mutable(m).work = 0
 }

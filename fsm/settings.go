@@ -16,19 +16,19 @@ type settings struct {
 // persist, as the length of a lease, is for ever.
 const persist = int64(never)
 
-// shortest is the shortest lease.
-const shortest = int64(time.Millisecond / time.Microsecond)
+// minLease is the shortest lease.
+const minLease = int64(time.Millisecond / time.Microsecond)
 
-// asked converts a lease as asked for: 0 stays "not named".
-func asked(lease time.Duration) int64 {
+// leaseMicros converts a lease as asked for: 0 stays "not named".
+func leaseMicros(lease time.Duration) int64 {
 	if lease == semaphore.Persist {
 		return persist
 	}
 	return micros(lease)
 }
 
-// admits refuses a lease that was asked for by name and is longer than this semaphore allows.
-func (r *record) admits(lease time.Duration) *semaphore.Error {
+// checkLease refuses a lease that was asked for by name and is longer than this semaphore allows.
+func (r *record) checkLease(lease time.Duration) *semaphore.Error {
 	limit := r.settings.maxLease
 	switch {
 	case lease < 0 && lease != semaphore.Persist:
@@ -43,19 +43,19 @@ func (r *record) admits(lease time.Duration) *semaphore.Error {
 	return nil
 }
 
-// lease is the length of a lease: as asked for, else the semaphore's own, else the fallback. MAXLEASE
+// leaseLength is the length of a lease: as asked for, else the semaphore's own, else the fallback. MAXLEASE
 // cuts it.
-func (r *record) lease(asked, fallback int64) int64 {
+func (r *record) leaseLength(requested, defaultLease int64) int64 {
 	switch {
-	case asked > 0:
-		return r.cut(asked)
+	case requested > 0:
+		return r.capLease(requested)
 	case r.settings.lease > 0:
-		return r.cut(r.settings.lease)
+		return r.capLease(r.settings.lease)
 	}
-	return r.cut(max(fallback, shortest))
+	return r.capLease(max(defaultLease, minLease))
 }
 
-func (r *record) cut(length int64) int64 {
+func (r *record) capLease(length int64) int64 {
 	if limit := r.settings.maxLease; limit > 0 {
 		return min(length, limit)
 	}
@@ -64,15 +64,15 @@ func (r *record) cut(length int64) int64 {
 
 // leaseEnd is when a lease ends that is set now. MAXHOLD counts from the grant.
 func (r *record) leaseEnd(granted, now Time, length int64) Time {
-	end := now.plus(length)
+	end := now.add(length)
 	if limit := r.settings.maxHold; limit > 0 {
-		return min(end, granted.plus(limit))
+		return min(end, granted.add(limit))
 	}
 	return end
 }
 
-// changed returns the settings with those given in their place, or why they contradict each other.
-func (t settings) changed(given semaphore.Settings) (settings, *semaphore.Error) {
+// merge returns the settings with those given in their place, or why they contradict each other.
+func (t settings) merge(given semaphore.Settings) (settings, *semaphore.Error) {
 	for _, one := range []struct {
 		name    string
 		setting semaphore.OptionalDuration
@@ -98,8 +98,8 @@ func (t settings) changed(given semaphore.Settings) (settings, *semaphore.Error)
 	return t, nil
 }
 
-// vocabulary returns the settings in the terms of package semaphore.
-func (t settings) vocabulary() semaphore.Settings {
+// public returns the settings in the terms of package semaphore.
+func (t settings) public() semaphore.Settings {
 	one := func(us int64) semaphore.OptionalDuration {
 		if us == 0 {
 			return semaphore.OptionalDuration{}
@@ -120,7 +120,7 @@ func millis(us int64) string {
 	return strings.TrimRight(fmt.Sprintf("%d.%03d", us/1000, us%1000), "0")
 }
 
-func capacityError(capacity int64) *semaphore.Error {
+func checkCapacity(capacity int64) *semaphore.Error {
 	if capacity < 0 || capacity > semaphore.MaxCapacity {
 		return semaphore.Errorf(semaphore.CodeInvalid, "the capacity must be 0 to %d, not %d", int64(semaphore.MaxCapacity), capacity)
 	}

@@ -26,19 +26,19 @@ const (
 
 // Snapshot is the state as it was at one moment. It may be written while the state goes on.
 type Snapshot struct {
-	now        Time
-	last       int64
-	ids, works uint64
-	stats      Stats
-	nodes      Nodes
-	records    *btree.Map[uint64, *record]
+	now           Time
+	lastToken     int64
+	lastID, works uint64
+	stats         Stats
+	nodes         Nodes
+	records       *btree.Map[uint64, *record]
 }
 
 // Snapshot returns the state as it is now. It takes the same short time however large the state is.
 func (s *State) Snapshot() *Snapshot {
 	s.epoch++
 	return &Snapshot{
-		now: s.now, last: s.last, ids: s.ids, works: s.works,
+		now: s.now, lastToken: s.lastToken, lastID: s.lastID, works: s.works,
 		stats: s.stats, nodes: s.nodes, records: s.records.Copy(),
 	}
 }
@@ -52,8 +52,8 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	}
 	e := &encoder{w: w}
 	e.buf = append(append(e.buf, snapshotMagic...), snapshotVersion)
-	e.svar(int64(sn.now), sn.last)
-	e.uvar(sn.ids, sn.works)
+	e.svar(int64(sn.now), sn.lastToken)
+	e.uvar(sn.lastID, sn.works)
 	for _, total := range sn.stats.totals() {
 		e.svar(*total)
 	}
@@ -79,7 +79,7 @@ func (sn *Snapshot) Release() { sn.records = nil }
 // totals are the figures that count since the state began; the others are computed.
 func (t *Stats) totals() [9]*int64 {
 	return [...]*int64{
-		&t.Granted, &t.GivenBack, &t.Released, &t.Renewed, &t.Expired,
+		&t.Granted, &t.Revoked, &t.Released, &t.Renewed, &t.Expired,
 		&t.Refused, &t.TimedOut, &t.Reconciled, &t.Removed,
 	}
 }
@@ -88,7 +88,7 @@ func (t *Stats) totals() [9]*int64 {
 func (r *record) numbers() [17]*int64 {
 	t, c := &r.settings, &r.counters
 	return [...]*int64{
-		&r.capacity, &r.last, &t.lease, &t.maxLease, &t.maxHold, &t.quarantine, &t.idle,
+		&r.capacity, &r.lastToken, &t.lease, &t.maxLease, &t.maxHold, &t.quarantine, &t.idle,
 		&c.grantsImmediate, &c.grantsWaited, &c.refused, &c.waitTimeouts, &c.waitTotal,
 		&c.releases, &c.renewals, &c.expirations, &c.reconciled, &c.heldTotal,
 	}
@@ -132,35 +132,35 @@ func (e *encoder) ranges(all []semaphore.Range) {
 	}
 }
 
-// room flushes a full buffer; it is called once for each thing that is written.
-func (e *encoder) room() {
+// flushIfFull flushes a full buffer; it is called once for each thing that is written.
+func (e *encoder) flushIfFull() {
 	if len(e.buf) >= flushSize {
 		e.flush()
 	}
 }
 
 func (e *encoder) record(r *record) {
-	e.room()
+	e.flushIfFull()
 	e.uvar(r.id)
 	e.buf = appendText(e.buf, r.name)
 	for _, n := range r.numbers() {
 		e.svar(*n)
 	}
-	e.svar(int64(r.unused))
-	e.uvar(r.joins, r.work, r.sweep)
-	e.buf = appendTruth(e.buf, r.born)
+	e.svar(int64(r.unusedSince))
+	e.uvar(r.enqueued, r.work, r.sweep)
+	e.buf = appendBool(e.buf, r.implicit)
 	e.quarantine(r)
 	e.uvar(uint64(r.grants.Len()))
 	r.grants.Scan(func(_ int64, g *grant) bool {
 		e.grant(g)
 		return e.err == nil
 	})
-	if r.line == nil {
+	if r.queue == nil {
 		e.uvar(0)
 		return
 	}
-	e.uvar(uint64(r.line.Len()))
-	r.line.Scan(func(_ uint64, w *waiter) bool {
+	e.uvar(uint64(r.queue.Len()))
+	r.queue.Scan(func(_ uint64, w *waiter) bool {
 		e.waiter(w)
 		return e.err == nil
 	})
@@ -172,8 +172,8 @@ func (e *encoder) quarantine(r *record) {
 		return
 	}
 	e.uvar(uint64(r.quarantine.Len()))
-	r.quarantine.Scan(func(p parole) bool {
-		e.room()
+	r.quarantine.Scan(func(p quarantined) bool {
+		e.flushIfFull()
 		e.svar(int64(p.until), p.token)
 		e.ranges(p.slots)
 		return e.err == nil
@@ -181,21 +181,21 @@ func (e *encoder) quarantine(r *record) {
 }
 
 func (e *encoder) grant(g *grant) {
-	e.room()
-	e.uvar(uint64(g.idSize))
+	e.flushIfFull()
+	e.uvar(uint64(g.holderSize))
 	e.buf = appendText(e.buf, g.text)
-	e.svar(g.token, int64(g.granted), int64(g.end), g.length, int64(g.undo))
+	e.svar(g.token, int64(g.granted), int64(g.end), g.length, int64(g.revokeAt))
 	e.buf = appendTicket(e.buf, g.ticket)
-	e.buf = appendTruth(e.buf, g.waited)
+	e.buf = appendBool(e.buf, g.waited)
 	e.ranges(g.slots())
 }
 
 func (e *encoder) waiter(w *waiter) {
-	e.room()
-	e.uvar(uint64(w.idSize))
+	e.flushIfFull()
+	e.uvar(uint64(w.holderSize))
 	e.buf = appendText(e.buf, w.text)
-	e.uvar(w.seq)
-	e.svar(w.permits, w.lease, w.fallback, int64(w.joined), int64(w.end), int64(w.grace))
+	e.uvar(w.position)
+	e.svar(w.permits, w.lease, w.defaultLease, int64(w.enqueued), int64(w.end), int64(w.graceEnd))
 	e.buf = appendTicket(e.buf, w.ticket)
-	e.buf = appendTruth(e.buf, w.made)
+	e.buf = appendBool(e.buf, w.generated)
 }

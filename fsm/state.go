@@ -11,19 +11,19 @@ import (
 // State is all semaphores. It is used by one goroutine at a time; only a Snapshot may be written
 // meanwhile.
 type State struct {
-	now     Time
-	last    int64  // the latest token, of any semaphore, or a floor set by hand
-	ids     uint64 // semaphores made
-	works   uint64 // places given out among the semaphores with unfinished work
-	records btree.Map[uint64, *record]
-	epoch   uint32 // of snapshots: a record, grant or waiter of an older one may be read by one
-	stats   Stats
-	nodes   Nodes
+	now       Time
+	lastToken int64  // the latest token, of any semaphore, or a floor set by hand
+	lastID    uint64 // semaphores made
+	works     uint64 // places given out among the semaphores with unfinished work
+	records   btree.Map[uint64, *record]
+	epoch     uint32 // of snapshots: a record, grant or waiter of an older one may be read by one
+	stats     Stats
+	nodes     Nodes
 
 	byName  map[string]*sem
 	due     heap[*sem]
 	work    btree.Map[uint64, *sem] // with unfinished work, by record.work
-	lines   btree.Map[uint64, *sem] // with a line, by id
+	queues  btree.Map[uint64, *sem] // with a line, by id
 	waiting map[uint64]int          // incarnation -> its waiters that are not orphans
 
 	portion, allowance int // the constants of these names; tests lower them
@@ -31,7 +31,7 @@ type State struct {
 	moves   uint64   // changes of grants, quarantine and lines: what an overlay depends on
 	overlay *overlay // the latest one computed
 
-	room []semaphore.Grant // for the next replies
+	grantSlab []semaphore.Grant // for the next replies
 
 	// Of the entry that is being applied.
 	wall    int64
@@ -41,23 +41,23 @@ type State struct {
 	ticket  semaphore.Ticket
 	limits  semaphore.Limits
 	replies bool // the section's replies are wanted
-	wanted  func(incarnation uint64) bool
+	wanted  func(process uint64) bool
 	events  []Event
 }
 
 // Stats are totals over all semaphores. The second part counts since the state began; it is kept in
 // snapshots.
 type Stats struct {
-	Semaphores  int64
-	Holders     int64 // grants, those included that have ended and are yet to be processed
-	InUse       int64 // permits
-	Quarantined int64 // permits
-	Waiters     int64
-	Orphans     int64
-	Unfinished  int64 // semaphores whose line is not served as far as it could be
+	Semaphores   int64
+	Holders      int64 // grants, those included that have ended and are yet to be processed
+	InUse        int64 // permits
+	Quarantined  int64 // permits
+	Waiters      int64
+	Disconnected int64
+	Unfinished   int64 // semaphores whose line is not served as far as it could be
 
 	Granted    int64 // grants made
-	GivenBack  int64 // grants undone, because nobody was told of them
+	Revoked    int64 // grants undone, because nobody was told of them
 	Released   int64
 	Renewed    int64
 	Expired    int64 // leases that ended while held
@@ -94,8 +94,8 @@ func (s *State) Next() (Time, bool) {
 // Waiting returns the incarnations that have waiters which are not orphans, in growing order.
 func (s *State) Waiting() []uint64 {
 	all := make([]uint64, 0, len(s.waiting))
-	for incarnation := range s.waiting {
-		all = append(all, incarnation)
+	for process := range s.waiting {
+		all = append(all, process)
 	}
 	slices.Sort(all)
 	return all

@@ -12,8 +12,8 @@ type Time int64
 // never is later than every moment: the end of a lease that does not end.
 const never Time = math.MaxInt64
 
-// plus returns the moment d microseconds later, or never where that cannot be counted.
-func (t Time) plus(d int64) Time {
+// add returns the moment d microseconds later, or never where that cannot be counted.
+func (t Time) add(d int64) Time {
 	if d > 0 && int64(t) > math.MaxInt64-d {
 		return never
 	}
@@ -37,5 +37,5 @@ func duration(us int64) time.Duration {
 	return time.Duration(us) * time.Microsecond
 }
 
-// since returns the microseconds from earlier to t.
-func (t Time) since(earlier Time) int64 { return int64(t) - int64(earlier) }
+// sub returns the microseconds from earlier to t.
+func (t Time) sub(earlier Time) int64 { return int64(t) - int64(earlier) }

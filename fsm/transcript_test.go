@@ -58,7 +58,7 @@ func play(t *testing.T, script string) string {
 		if i > 0 {
 			out.WriteString("\n")
 		}
-		b, head := newBatch(testTerm), (options)(nil)
+		b, head := newEntry(testTerm), (options)(nil)
 		var requests []semaphore.Request
 		for line := range strings.Lines(block + "\n") {
 			if strings.ContainsAny(line[:1], "=!:") {
@@ -72,7 +72,7 @@ func play(t *testing.T, script string) string {
 				head = parseOptions(t, fields)
 			case fields[0] == "lost":
 				lost := parseOptions(t, fields)
-				b.Lost(uint64(lost.number("lost")), ms(lost.number("grace")))
+				b.Disconnect(uint64(lost.number("lost")), ms(lost.number("grace")))
 			default:
 				requests = append(requests, parseRequest(t, fields))
 			}
@@ -82,7 +82,7 @@ func play(t *testing.T, script string) string {
 		}
 		entry(b, head, requests, ticket)
 		ticket += uint64(len(requests))
-		outcome, err := s.Apply(b.Seal(Time(head.number("at")*1000), head.number("wall")), testTerm, everybody)
+		outcome, err := s.Apply(b.Seal(Time(head.number("at")*1000), head.number("wall")), testTerm, wantAll)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -95,13 +95,13 @@ func play(t *testing.T, script string) string {
 	return out.String()
 }
 
-func entry(b *Builder, head options, requests []semaphore.Request, ticket uint64) {
+func entry(b *Entry, head options, requests []semaphore.Request, ticket uint64) {
 	if len(requests) == 0 {
 		return
 	}
-	b.Section(uint64(max(1, head.number("from"))), ticket, semaphore.DefaultLimits())
+	b.beginBatch(uint64(max(1, head.number("from"))), ticket, semaphore.DefaultLimits())
 	for _, q := range requests {
-		b.Add(AppendRequest(nil, q), 1)
+		b.addRequests(AppendRequest(nil, q), 1)
 	}
 }
 
@@ -184,22 +184,22 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 	case "check":
 		return semaphore.Check{Key: key, Holder: holder, Token: o.number("token")}
 	case "leave":
-		return Leave{Key: key, Holder: holder, Ticket: ticket}
+		return CancelWait{Key: key, Holder: holder, Ticket: ticket}
 	case "giveback":
-		return GiveBack{Key: key, Holder: holder, Token: o.number("token"), Ticket: ticket}
+		return Revoke{Key: key, Holder: holder, Token: o.number("token"), Ticket: ticket}
 	}
 	t.Fatalf("unknown request %q", verb)
 	return nil
 }
 
-func describe(out *strings.Builder, s *State, o Outcome) {
-	for _, section := range o.Sections {
+func describe(out *strings.Builder, s *State, o Result) {
+	for _, section := range o.Batches {
 		for _, r := range section.Replies {
-			fmt.Fprintf(out, "= %s\n", text(r))
+			fmt.Fprintf(out, "= %s\n", formatReply(r))
 		}
 	}
 	for _, e := range o.Events {
-		fmt.Fprintf(out, "! %d/%d %s\n", e.Ticket.Process, e.Ticket.Number, text(e.Reply))
+		fmt.Fprintf(out, "! %d/%d %s\n", e.Ticket.Process, e.Ticket.Number, formatReply(e.Reply))
 	}
 	s.records.Scan(func(_ uint64, rec *record) bool {
 		m := s.byName[rec.name]
@@ -209,12 +209,12 @@ func describe(out *strings.Builder, s *State, o Outcome) {
 		}
 		fmt.Fprintf(out, "%s\n", rec.settings)
 		rec.grants.Scan(func(_ int64, g *grant) bool {
-			fmt.Fprintf(out, ":   %s holds %s under %d until %s\n", g.holder(), places(g.slots()), g.token, moment(g.due()))
+			fmt.Fprintf(out, ":   %s holds %s under %d until %s\n", g.holder(), formatSlots(g.slots()), g.token, formatTime(g.deadline()))
 			return true
 		})
-		if rec.line != nil {
-			rec.line.Scan(func(_ uint64, w *waiter) bool {
-				fmt.Fprintf(out, ":   %s waits for %d until %s\n", w.holder(), w.permits, moment(w.due()))
+		if rec.queue != nil {
+			rec.queue.Scan(func(_ uint64, w *waiter) bool {
+				fmt.Fprintf(out, ":   %s waits for %d until %s\n", w.holder(), w.permits, formatTime(w.deadline()))
 				return true
 			})
 		}
@@ -222,14 +222,14 @@ func describe(out *strings.Builder, s *State, o Outcome) {
 	})
 }
 
-func moment(t Time) string {
+func formatTime(t Time) string {
 	if t == never {
 		return "released"
 	}
 	return millis(int64(t))
 }
 
-func places(slots []semaphore.Range) string {
+func formatSlots(slots []semaphore.Range) string {
 	var all []string
 	for _, r := range slots {
 		if r.First == r.Last {
@@ -241,18 +241,18 @@ func places(slots []semaphore.Range) string {
 	return strings.Join(all, ",")
 }
 
-func text(r semaphore.Reply) string {
+func formatReply(r semaphore.Reply) string {
 	if r.Err != nil {
 		return r.Err.Error()
 	}
 	switch v := r.Value.(type) {
 	case nil:
 		return "nil"
-	case InLine:
+	case Queued:
 		return "in line"
 	case *semaphore.Grant:
 		var b bytes.Buffer
-		fmt.Fprintf(&b, "grant %s %d slots %s lease ", v.Holder, v.Token, places(v.Slots))
+		fmt.Fprintf(&b, "grant %s %d slots %s lease ", v.Holder, v.Token, formatSlots(v.Slots))
 		if v.Lease == semaphore.Persist {
 			b.WriteString("persist")
 		} else {
