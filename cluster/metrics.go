@@ -73,7 +73,7 @@ func (m *Metrics) watch(n *Node) {
 	counter("semserver_state_wait_timeouts_total", "Waits that ended without a grant.", func(s fsm.Stats) int64 { return s.TimedOut })
 	counter("semserver_semaphores_removed_total", "Semaphores removed because nobody used them.", func(s fsm.Stats) int64 { return s.Removed })
 	counter("semserver_expirations_total", "Leases that ended while held.", func(s fsm.Stats) int64 { return s.Expired })
-	counter("semserver_reconciled_total", "Permits put back by SEM.RECONCILE.", func(s fsm.Stats) int64 { return s.Reconciled })
+	counter("semserver_reconciled_total", "Permits put back by SEM.RECONCILE.", func(fsm.Stats) int64 { return 0 })
 	gauge("semserver_proposals_queued", "Requests that wait to be proposed.", func() float64 { queued, _ := n.queue.lengths(); return float64(queued) })
 	truth := func(name, help string, read func() bool) {
 		gauge(name, help, func() float64 {

@@ -1,8 +1,6 @@
 package fsm
 
-import (
-	"github.com/semserver/semserver/semaphore"
-)
+import "github.com/semserver/semserver/semaphore"
 
 func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
 	if err := checkAcquire(a); err != nil {
@@ -12,22 +10,19 @@ func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
 	if m == nil {
 		return s.acquireNew(a)
 	}
-	if g := m.live(a.Holder, s.now); g != nil {
+	if g := m.grants.find(a.Holder); g != nil {
 		return s.reacquire(m, g, a)
 	}
 	if w := m.waiter(a.Holder); w != nil {
-		if w.deadline() > s.now {
-			return s.supersede(m, w, a)
-		}
-		s.tooLate(m, w)
+		return s.supersede(m, w, a)
 	}
 	if err := m.rec.checkLease(a.Lease); err != nil {
 		return reject(err)
 	}
 	if m.tooLarge(a.Permits) {
-		return reject(m.excessive(a.Permits))
+		return reject(tooMany(a.Permits, m.rec.capacity))
 	}
-	if m.waiters == nil && s.clear(m, a) {
+	if m.waiters == nil && m.fits(a.Permits) {
 		return s.grantNow(m, a)
 	}
 	if a.Wait > 0 {
@@ -50,36 +45,6 @@ func checkAcquire(a *semaphore.Acquire) *semaphore.Error {
 		return checkCapacity(a.Capacity)
 	}
 	return nil
-}
-
-// lookup returns a semaphore with what is overdue processed, as far as the budget goes, or nil.
-func (s *State) lookup(key string) *sem {
-	m := s.byName[key]
-	if m == nil || m.next > s.now {
-		return m
-	}
-	if s.settle(m); m.removed() {
-		return nil
-	}
-	return m
-}
-
-// clear says whether the permits asked for are free. Where the budget was too small for all that is
-// overdue, and the request cannot wait for the rest, it processes what its answer needs.
-func (s *State) clear(m *sem, a *semaphore.Acquire) bool {
-	if m.fits(a.Permits) || m.next > s.now {
-		return m.fits(a.Permits)
-	}
-	if a.Wait > 0 && s.checkQueueLimits(m) == nil {
-		return false
-	}
-	if over := s.overdue(m); a.Permits > m.usage(over).Available {
-		return false
-	}
-	for !m.fits(a.Permits) {
-		s.expireNext(m)
-	}
-	return true
 }
 
 // acquireNew makes the semaphore that the request names, if it may.
@@ -225,9 +190,6 @@ func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Rep
 	s.schedule(m)
 	return semaphore.Reply{Value: Queued{}}
 }
-
-// excessive is the refusal of more permits than the capacity.
-func (m *sem) excessive(permits int64) *semaphore.Error { return tooMany(permits, m.rec.capacity) }
 
 func tooMany(permits, capacity int64) *semaphore.Error {
 	return semaphore.Errorf(semaphore.CodeTooMany, "%d permits asked for, and the capacity is %d", permits, capacity)

@@ -77,32 +77,18 @@ func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
 	if err != nil {
 		return reject(err)
 	}
-	if changed.quarantine != m.rec.settings.quarantine {
-		// A lease that has ended is quarantined as was set when it ended. This one case knows no
-		// portion; it takes an operator's command in the midst of a backlog.
-		if s.expireDue(m); m.removed() {
-			return reject(semaphore.ErrNoSemaphore)
-		}
-	}
 	rec := s.mutable(m)
 	before := rec.capacity
 	rec.capacity, rec.settings = q.Capacity, changed
-	s.moves++
 	if q.Settings.Idle.Set {
 		// A new IDLE counts from here: the semaphore must not vanish under who has just set it.
 		rec.unusedSince = s.now
 	}
-	switch {
-	case m.waiters == nil || q.Capacity == 0:
-		rec.sweep = 0
-	case q.Capacity < before || before == 0:
-		rec.sweep = 1
+	if q.Capacity < before || before == 0 {
+		s.rejectTooLarge(m)
 	}
-	s.finish(m)
-	if !s.replies {
-		return semaphore.Reply{}
-	}
-	return semaphore.Reply{Value: m.usage(s.overdue(m))}
+	s.serve(m)
+	return semaphore.Reply{Value: m.usage()}
 }
 
 // delete removes a semaphore and sends its waiters away.
@@ -111,11 +97,10 @@ func (s *State) delete(q *semaphore.Delete) semaphore.Reply {
 	if m == nil {
 		return no()
 	}
-	if !q.Force && int64(m.grants.len()) > s.overdue(m).grants {
+	if !q.Force && m.grants.len() > 0 {
 		return reject(semaphore.ErrInUse)
 	}
-	for m.waiters != nil {
-		_, w, _ := m.rec.queue.Min()
+	for _, w := range m.queued() {
 		s.dequeue(m, w, s.now)
 		s.notify(w, semaphore.Reply{Err: semaphore.ErrNoSemaphore})
 	}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
@@ -71,8 +72,7 @@ func (s *State) applyEntry(body *reader, out *Result) error {
 	if err != nil {
 		return err
 	}
-	s.now = max(s.now, b.stamp)
-	s.at = s.now
+	s.now = max(s.now, min(b.stamp, never-1))
 	if s.wall = b.wall; s.wall > maxWall {
 		s.wall = 0
 	}
@@ -81,7 +81,7 @@ func (s *State) applyEntry(body *reader, out *Result) error {
 		if b.losses.err != nil {
 			return fmt.Errorf("loss: %w", b.losses.err)
 		}
-		s.disconnect(process, grace)
+		s.disconnect(process, time.Duration(grace))
 		out.Disconnected = append(out.Disconnected, process)
 	}
 	s.sweep()
@@ -111,7 +111,6 @@ func (s *State) applyBatch(part *batch) ([]semaphore.Reply, error) {
 	requests := &part.requests
 	for i := range part.count {
 		s.ticket = semaphore.Ticket{Process: part.process, Number: part.first + uint64(i)}
-		s.budget = max(s.budget, s.allowance)
 		reply := s.applyRequest(requests)
 		if requests.err != nil {
 			return nil, requests.err
@@ -160,13 +159,12 @@ func (s *State) execute(q semaphore.Request) semaphore.Reply {
 		return s.create(&q)
 	case semaphore.Resize:
 		return s.resize(&q)
-	case semaphore.Reconcile:
-		return s.reconcile(q.Key)
+	case semaphore.Check:
+		return s.checkToken(&q)
+	case semaphore.Scan:
+		return s.scan(q)
 	case semaphore.Delete:
 		return s.delete(&q)
-	}
-	if !s.replies {
-		return semaphore.Reply{}
 	}
 	return s.read(q)
 }

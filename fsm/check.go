@@ -12,7 +12,7 @@ import (
 func (s *State) Check() error {
 	sum := Stats{}
 	waiting := make(map[uint64]int)
-	lines, works, due := 0, 0, 0
+	lines, due := 0, 0
 	var err error
 	s.records.Scan(func(id uint64, rec *record) bool {
 		m := s.byName[rec.name]
@@ -26,7 +26,6 @@ func (s *State) Check() error {
 		}
 		sum.add(m, waiting)
 		lines += truth(m.waiters != nil)
-		works += truth(rec.work != 0)
 		due += truth(m.next != never)
 		return true
 	})
@@ -37,9 +36,9 @@ func (s *State) Check() error {
 		return s.nodes.check()
 	case len(s.byName) != s.records.Len():
 		return fmt.Errorf("%d names for %d semaphores", len(s.byName), s.records.Len())
-	case lines != s.queues.Len() || works != s.work.Len() || due != len(s.due):
-		return fmt.Errorf("%d lines, %d works, %d due in the indexes, want %d, %d, %d",
-			s.queues.Len(), s.work.Len(), len(s.due), lines, works, due)
+	case lines != s.queues.Len() || due != len(s.due):
+		return fmt.Errorf("%d lines, %d due in the indexes, want %d, %d",
+			s.queues.Len(), len(s.due), lines, due)
 	case !sameCounts(waiting, s.waiting):
 		return fmt.Errorf("waiters by node: %v, want %v", s.waiting, waiting)
 	}
@@ -108,9 +107,6 @@ func (s *State) checkSem(m *sem) error {
 	if m.next != never && (m.index < 0 || int(m.index) >= len(s.due) || s.due[m.index] != m) {
 		return fmt.Errorf("not where it should be among what is due")
 	}
-	if other, ok := s.work.Get(m.rec.work); m.rec.work != 0 && (!ok || other != m) {
-		return fmt.Errorf("its unfinished work is not known")
-	}
 	if t := m.rec.settings; t.maxLease > 0 && t.lease > t.maxLease {
 		return fmt.Errorf("LEASE is above MAXLEASE: %+v", t)
 	}
@@ -125,7 +121,6 @@ func (s *State) checkGrants(m *sem) error {
 		return fmt.Errorf("%d grants stored, %d found", m.rec.grants.Len(), m.grants.len())
 	}
 	inUse := int64(0)
-	live := make(map[string]bool)
 	for _, g := range m.grants.heap {
 		inUse += g.permits()
 		stored, _ := m.rec.grants.Get(g.token)
@@ -136,12 +131,9 @@ func (s *State) checkGrants(m *sem) error {
 			return fmt.Errorf("token %d is above the latest, %d and %d", g.token, m.rec.lastToken, s.lastToken)
 		case g.permits() < 1:
 			return fmt.Errorf("grant %d has no permits", g.token)
-		case g.live(s.now) && live[g.holder()]:
-			return fmt.Errorf("holder %q has two live grants", g.holder())
-		case g.live(s.now) && m.grants.find(g.holder()) != g:
+		case m.grants.find(g.holder()) != g:
 			return fmt.Errorf("the live grant of %q is not found", g.holder())
 		}
-		live[g.holder()] = live[g.holder()] || g.live(s.now)
 	}
 	if inUse != m.inUse {
 		return fmt.Errorf("%d permits in use, want %d", m.inUse, inUse)
@@ -194,7 +186,7 @@ func (s *slots) list() []semaphore.Range {
 
 func (s *State) checkQueue(m *sem) error {
 	if m.waiters == nil {
-		if m.rec.queue != nil || m.rec.sweep != 0 {
+		if m.rec.queue != nil {
 			return fmt.Errorf("a line without waiters")
 		}
 		return nil
@@ -215,7 +207,7 @@ func (s *State) checkQueue(m *sem) error {
 			return fmt.Errorf("waiter %q is not the one stored", w.holder())
 		case w.position > m.rec.enqueued:
 			return fmt.Errorf("place %d was never given out", w.position)
-		case m.live(w.holder(), s.now) != nil:
+		case m.grants.find(w.holder()) != nil:
 			return fmt.Errorf("%q both waits and holds", w.holder())
 		}
 	}
@@ -223,7 +215,7 @@ func (s *State) checkQueue(m *sem) error {
 		return fmt.Errorf("%d orphans, want %d", m.waiters.disconnected, disconnected)
 	}
 	_, head, _ := m.rec.queue.Min()
-	if m.fits(head.permits) && m.rec.work == 0 && m.next > s.now {
+	if m.fits(head.permits) {
 		return fmt.Errorf("the head of the line waits though it fits")
 	}
 	return nil

@@ -21,7 +21,7 @@ func (g *generator) play(s *State, clock, number *int64) []byte {
 	var requests []semaphore.Request
 	from, first := uint64(g.n("from", 1, 2)), uint64(*number)
 	if !g.chance("tick", 20) {
-		b.beginBatch(from, first, g.limits())
+		b.beginBatch(from, first, smallLimits())
 		for range g.n("requests", 1, 5) {
 			q := g.request()
 			b.addRequests(AppendRequest(nil, q), 1)
@@ -34,26 +34,19 @@ func (g *generator) play(s *State, clock, number *int64) []byte {
 	if err != nil {
 		g.Fatalf("apply: %v", err)
 	}
-	g.out = out
 	for i, q := range requests {
 		g.note(semaphore.Ticket{Process: from, Number: first + uint64(i)}, q, out.Batches[0].Replies[i])
 	}
 	return entry
 }
 
-// small returns a state that does so little at a time that work is left undone all the while.
-func small(s *State, portion, allowance int) *State {
-	s.portion, s.allowance = portion, allowance
-	return s
-}
-
 // TestSameLogGivesTheSameBytes applies one log to three states. The second goes through snapshot and
 // restore at random points, and nobody listens to it; the third is snapshotted and goes on.
 func TestSameLogGivesTheSameBytes(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		portion, allowance := rapid.SampledFrom([]int{1, 2, 3, 4096}).Draw(rt, "portion"), rapid.IntRange(0, 16).Draw(rt, "allowance")
-		g := &generator{T: rt, waits: true}
-		first, second, third := small(New(), portion, allowance), small(New(), portion, allowance), small(New(), portion, allowance)
+		limit := rapid.SampledFrom([]int{0, 1, 2, sweepLimit}).Draw(rt, "sweep limit")
+		g := &generator{T: rt}
+		first, second, third := withSweepLimit(New(), limit), withSweepLimit(New(), limit), withSweepLimit(New(), limit)
 		clock, number := int64(0), int64(1)
 		var open *Snapshot
 		var openBytes []byte
@@ -68,7 +61,7 @@ func TestSameLogGivesTheSameBytes(t *testing.T) {
 				}
 			}
 			if g.chance("restore", 25) {
-				second = small(mustRestore(rt, snapshotBytes(rt, second)), portion, allowance)
+				second = withSweepLimit(mustRestore(rt, snapshotBytes(rt, second)), limit)
 			}
 			if open == nil && g.chance("snapshot", 30) {
 				openBytes = snapshotBytes(rt, third)
@@ -109,87 +102,6 @@ func mustRestore(rt *rapid.T, data []byte) *State {
 		rt.Fatalf("restore: %v", err)
 	}
 	return s
-}
-
-// TestCutWorkChangesNoAnswer compares a state that never processes more than it must with one that
-// processes everything at once. Which slots are taken may differ, and nothing else. (Removal of unused
-// semaphores is left out: it may come an entry later where its turn has not come.)
-func TestCutWorkChangesNoAnswer(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		g := &generator{T: rt, stays: true}
-		lazy, eager := small(New(), g.n("portion", 0, 2), g.n("allowance", 0, 1)), New()
-		clock, number := int64(0), int64(1)
-		for range g.n("entries", 1, 50) {
-			entry := g.play(eager, &clock, &number)
-			out, err := lazy.Apply(entry, testTerm, wantAll)
-			if err != nil {
-				rt.Fatalf("apply: %v", err)
-			}
-			for i := range out.Batches {
-				for j, r := range out.Batches[i].Replies {
-					if got, want := withoutSlots(r), withoutSlots(g.out.Batches[i].Replies[j]); !sameReply(got, want) {
-						rt.Fatalf("reply %d: got %v, want %v", j, show(got), show(want))
-					}
-				}
-			}
-			if err := lazy.Check(); err != nil {
-				rt.Fatalf("check: %v", err)
-			}
-			for _, q := range reads() {
-				got, want := withoutSlots(readThrough(rt, lazy, q)), withoutSlots(readThrough(rt, eager, q))
-				if !sameReply(got, want) {
-					rt.Fatalf("%T%+v: got %v, want %v", q, q, show(got), show(want))
-				}
-			}
-		}
-	})
-}
-
-func withoutSlots(r semaphore.Reply) semaphore.Reply {
-	switch v := r.Value.(type) {
-	case *semaphore.Grant:
-		grant := *v
-		grant.Slots = nil
-		return semaphore.Reply{Value: &grant}
-	case *semaphore.Info:
-		info := *v
-		info.Rows = 0
-		return semaphore.Reply{Value: &info}
-	case *semaphore.HolderPage:
-		page := semaphore.HolderPage{Next: v.Next}
-		for _, row := range v.Rows {
-			row.Slot = 0
-			page.Rows = append(page.Rows, row)
-		}
-		return semaphore.Reply{Value: &page}
-	}
-	return r
-}
-
-// TestTicksDrainWhatWasCut proposes ticks as Next asks for them, and expects that everything overdue
-// is done in the end.
-func TestTicksDrainWhatWasCut(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		g := &generator{T: rt, waits: true}
-		s := small(New(), 1, 0)
-		clock, number := int64(0), int64(1)
-		for range g.n("entries", 1, 50) {
-			g.play(s, &clock, &number)
-		}
-		for i := 0; ; i++ {
-			next, ok := s.Next()
-			if !ok || next > s.Now() {
-				break
-			}
-			if i > 1000 {
-				rt.Fatalf("still work to do after 1000 ticks")
-			}
-			mustApply(rt, s, newEntry(testTerm).Seal(Time(clock), 0), nil)
-			if err := s.Check(); err != nil {
-				rt.Fatalf("check: %v", err)
-			}
-		}
-	})
 }
 
 // TestSnapshotIsWrittenBesideApply is for the race detector, and for the bytes.

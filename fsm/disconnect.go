@@ -6,47 +6,25 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// disconnect marks the waiters that came through a lost node. They keep their place until the grace (in
-// nanoseconds) is over; those whose id was made by the server leave at once, for no client can ask again
-// under it.
-func (s *State) disconnect(process uint64, grace int64) {
-	if s.waiting[process] == 0 {
-		return
-	}
-	until := s.now.add(max(1, micros(time.Duration(grace))))
-	var lines []*sem
-	s.queues.Scan(func(_ uint64, m *sem) bool {
-		lines = append(lines, m)
-		return true
-	})
-	for _, m := range lines {
-		s.disconnectIn(m, process, until)
-	}
-}
-
-func (s *State) disconnectIn(m *sem, process uint64, until Time) {
-	var lost []*waiter
-	m.rec.queue.Scan(func(_ uint64, w *waiter) bool {
-		if w.ticket.Process == process && !w.disconnected() {
-			lost = append(lost, w)
+// disconnect marks the waiters of a process as disconnected. They keep their positions for the grace period,
+// in which the process can send a Resume or the client can repeat its Acquire on another node. A waiter with a
+// generated holder ID gets no grace period, because its client does not know the ID.
+//
+// disconnect only sets deadlines. Expiry removes the waiters.
+func (s *State) disconnect(process uint64, grace time.Duration) {
+	for _, m := range s.queues.Values() {
+		for _, w := range m.queued() {
+			if w.ticket.Process != process || w.disconnected() {
+				continue
+			}
+			end := s.now
+			if !w.generated {
+				end = end.add(max(0, micros(grace)))
+			}
+			s.updateWaiter(m, w, func(w *waiter) { w.graceEnd = max(1, end) }) // 0 means connected
 		}
-		return true
-	})
-	if len(lost) == 0 {
-		return
+		s.schedule(m)
 	}
-	for _, w := range lost {
-		if w.generated {
-			s.dequeue(m, w, s.now)
-			continue
-		}
-		s.updateWaiter(m, w, func(w *waiter) { w.graceEnd = until })
-	}
-	// Those behind who left are served after what is overdue, which may serve them already.
-	if m.waiters != nil {
-		s.unfinished(m)
-	}
-	s.schedule(m)
 }
 
 // resume asks again for what a lost node's client waited for. The node itself does so when it was given
@@ -57,11 +35,11 @@ func (s *State) resume(q *Resume) semaphore.Reply {
 	if m == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	if g := m.live(q.Holder, s.now); g != nil {
+	if g := m.grants.find(q.Holder); g != nil {
 		return s.reclaim(m, g, q)
 	}
 	w := m.waiter(q.Holder)
-	gone := w == nil || w.deadline() <= s.now
+	gone := w == nil
 	switch {
 	case gone && q.Wait <= 0:
 		return semaphore.Reply{}

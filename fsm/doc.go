@@ -10,25 +10,18 @@
 //
 // Apply first compares terms: an entry that was proposed under a leadership that has ended is void,
 // and changes nothing. Then, in this order, it moves the clock, which never goes back; marks the
-// waiters of lost nodes; processes what has fallen due, in the order of the deadlines; goes on with
-// lines that an earlier entry left unfinished; and executes the requests one by one.
+// waiters of lost nodes; processes what has fallen due, in the order of the deadlines;
+// and executes the requests one by one.
 //
 // What falls due of one semaphore is processed in its order: the end of a quarantine, of a lease, of
 // a wait, and removal for being unused. At a tie permits become free before a wait for them ends.
 // Whenever permits become free the line is served from its head, strictly first come, first served,
 // so that a release and the grants that it makes possible are one step.
 //
-// # Bounded work
+// # Expiry
 //
-// A hundred thousand leases may end in one instant. An entry processes a portion, State.Next says
-// that there is more, and the leader proposes the next entry at once: other semaphores wait for
-// milliseconds. So a lease can be over and still be in the books. Three rules keep that invisible:
-// a grant counts as live only by its end; a request first processes what is overdue of its own
-// semaphore, in order, as far as the budget goes; and answers that show figures take what is overdue
-// as over (overlay). Where nobody stands in line, a request is never refused because of the budget:
-// it processes as many ended leases as its permits need. Three things are not cut: a change of
-// QUARANTINE in the midst of a backlog, a deletion that sends a long line away, and the marking of a
-// lost node's waiters. Removal of an unused semaphore may come an entry late.
+// Each entry sweeps a limited number of deadlines. Before any request, reads included, every node processes
+// all that is due in that request's semaphore.
 //
 // # Parts
 //

@@ -6,15 +6,6 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// portion is how many leases, waits, grants and removals one entry processes: an entry takes a few
-// milliseconds, and the leader proposes the next one at once. What has fallen due comes first; then
-// unfinished lines, for which a quarter is kept; then what requests bring about, each of which may do
-// the allowance for its own semaphore even when the portion is used up.
-const (
-	portion   = 4096
-	allowance = 16
-)
-
 // What can fall due of a semaphore. At a tie the earlier one here comes first: permits become free
 // before a wait for them ends.
 const (
@@ -69,47 +60,32 @@ func (s *State) schedule(m *sem) {
 	}
 }
 
-// removed says that the semaphore has been removed.
-func (m *sem) removed() bool { return m.next == removed }
-
-// removed is the next deadline of a semaphore that is no more.
-const removed Time = -1
-
-// sweep processes what has fallen due, in the order of the deadlines, as far as a portion goes; then
-// lines that are not served as far as they could be.
+// sweep processes the deadlines that have passed, earliest first, up to the limit.
 func (s *State) sweep() {
-	s.budget = s.portion
-	for s.budget > 0 && len(s.due) > 0 && s.due[0].next <= s.now {
+	s.swept = 0
+	for s.swept < s.sweepLimit && len(s.due) > 0 && s.due[0].next <= s.now {
 		s.expireNext(s.due[0])
 	}
-	s.budget = max(s.budget, (s.portion+3)/4)
-	for s.budget > 0 && s.work.Len() > 0 {
-		_, m, _ := s.work.Min()
-		s.finish(m)
-	}
 }
 
-// settle processes what has fallen due of m, in order, as far as the budget goes. Afterwards m may be
-// gone.
-func (s *State) settle(m *sem) {
-	for s.budget > 0 && !m.removed() && m.next <= s.now {
-		s.expireNext(m)
+// lookup returns the semaphore for a request, or nil. It first processes all of the semaphore's deadlines
+// that have passed, so a request never sees an expired lease or wait. That changes the state: every node must
+// call lookup for every request, including reads whose reply it does not need.
+func (s *State) lookup(key string) *sem {
+	m := s.byName[key]
+	for m != nil && m.next <= s.now {
+		if removed := s.expireNext(m); removed {
+			return nil
+		}
 	}
+	return m
 }
 
-// expireDue processes all that has fallen due of m, whatever the budget. Afterwards m may be gone.
-func (s *State) expireDue(m *sem) {
-	for !m.removed() && m.next <= s.now {
-		s.expireNext(m)
-	}
-}
-
-// expireNext processes the one thing of m that has been due for longest, and serves the line.
-func (s *State) expireNext(m *sem) {
-	s.budget--
-	what, when := m.nextDeadline()
-	s.at = when
-	switch what {
+// expireNext processes the earliest deadline of m and serves the queue. Taking deadlines one at a time keeps
+// their order: a waiter that timed out before a permit became free does not get it.
+func (s *State) expireNext(m *sem) (removed bool) {
+	s.swept++
+	switch kind, _ := m.nextDeadline(); kind {
 	case dueQuarantine:
 		s.endQuarantine(m)
 	case dueGrant:
@@ -119,23 +95,10 @@ func (s *State) expireNext(m *sem) {
 	case dueRemoval:
 		s.stats.Removed++
 		s.remove(m)
-	}
-	s.at = s.now
-	if m.removed() {
-		return
+		return true
 	}
 	s.serve(m)
-	s.schedule(m)
-}
-
-// tooLate lets a waiter leave whose wait has ended, ahead of what else is overdue of m: its holder asks
-// anew, and must not find the old place.
-func (s *State) tooLate(m *sem, w *waiter) {
-	s.at = w.deadline()
-	s.endWait(m, w)
-	s.at = s.now
-	s.serve(m)
-	s.schedule(m)
+	return false
 }
 
 // endQuarantine puts the permits that have been in quarantine for longest back into circulation.
@@ -149,8 +112,6 @@ func (s *State) endQuarantine(m *sem) {
 	m.slots.put(p.slots)
 	m.quarantined -= n
 	s.stats.Quarantined -= n
-	s.freed += n
-	s.moves++
 }
 
 // endGrant takes out a grant whose time has come: its lease has ended, or nobody can have been told
@@ -158,7 +119,6 @@ func (s *State) endQuarantine(m *sem) {
 func (s *State) endGrant(m *sem, g *grant) {
 	if g.deadline() < g.end {
 		s.undoGrant(m, g)
-		s.freed += g.permits()
 		return
 	}
 	s.removeGrant(m, g)
@@ -168,7 +128,6 @@ func (s *State) endGrant(m *sem, g *grant) {
 	s.stats.Expired++
 	if rec.settings.quarantine == 0 {
 		m.slots.put(g.slots())
-		s.freed += g.permits()
 		return
 	}
 	if rec.quarantine == nil {
@@ -177,7 +136,6 @@ func (s *State) endGrant(m *sem, g *grant) {
 	rec.quarantine.Set(quarantined{g.end.add(rec.settings.quarantine), g.token, slices.Clone(g.slots())})
 	m.quarantined += g.permits()
 	s.stats.Quarantined += g.permits()
-	s.moves++
 }
 
 // undoGrant takes back a grant as if it had not been made. Where it had renewed another with FRESH, that one
@@ -196,9 +154,12 @@ func (s *State) undoGrant(m *sem, g *grant) {
 	}
 }
 
-// endWait lets a waiter leave whose wait, or whose grace, has ended.
+// endWait removes a waiter whose WAIT or grace period is over.
 func (s *State) endWait(m *sem, w *waiter) {
 	s.dequeue(m, w, w.deadline())
+	if w.generated && w.disconnected() {
+		return // dropped with its node, not timed out
+	}
 	s.mutable(m).counters.waitTimeouts++
 	s.stats.TimedOut++
 	s.notify(w, semaphore.Reply{})

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 	"time"
@@ -8,203 +9,88 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// TestLeasesThatEndTogetherAreProcessedInPortions ends many leases in one instant and watches, entry
-// by entry, that no more than a portion is processed, that another semaphore is served meanwhile, and
-// that no answer tells of a lease that is over.
-func TestLeasesThatEndTogetherAreProcessedInPortions(t *testing.T) {
-	const leases = 5*portion + 100
-	for _, semaphores := range []int{1, leases} {
-		t.Run(fmt.Sprintf("semaphores=%d", semaphores), func(t *testing.T) {
-			s := New()
-			applyAll(t, s, 0, semaphore.Create{Key: "other", Capacity: 1})
-			var all []semaphore.Request
-			for i := range leases {
-				all = append(all, semaphore.Acquire{
-					Key: fmt.Sprintf("key-%d", i%semaphores), Holder: fmt.Sprint(i), Permits: 1,
-					Lease: time.Second, Create: true, Capacity: leases,
-				})
-			}
-			applyAll(t, s, 0, all...)
-			entries, before := 0, s.Stats().Holders
-			for before > 0 {
-				entries++
-				out, err := s.Apply(entryOf(2_000_000,
-					semaphore.Acquire{Key: "other", Holder: "a", Permits: 1},
-					semaphore.Release{Key: "other", Holder: "a"},
-					semaphore.Inspect{Key: "key-0"},
-				), testTerm, wantAll)
-				if err != nil {
-					t.Fatal(err)
-				}
-				replies := out.Batches[0].Replies
-				if _, ok := replies[0].Value.(*semaphore.Grant); !ok {
-					t.Fatalf("got %+v from another semaphore, want a grant", replies[0])
-				}
-				if info := replies[2].Value.(*semaphore.Info); info.InUse != 0 || info.Holders != 0 || info.Available != leases {
-					t.Fatalf("got %+v, want every permit available", info)
-				}
-				after := s.Stats().Holders
-				if before-after > portion {
-					t.Fatalf("got %d leases processed by one entry, want at most %d", before-after, portion)
-				}
-				if next, ok := s.Next(); after > 0 && (!ok || next > s.Now()) {
-					t.Fatalf("got next %v at %v, want work to go on at once", next, s.Now())
-				}
-				before = after
-			}
-			if entries != 6 {
-				t.Errorf("got %d entries, want 6", entries)
-			}
-			if err := s.Check(); err != nil {
-				t.Error(err)
-			}
+// withLeases returns a node with leases that all expire at 1 s, spread over semaphores named "0", "1", ….
+func withLeases(t testing.TB, leases, semaphores int) *node {
+	t.Helper()
+	n := newNode(t)
+	var all []semaphore.Request
+	for i := range leases {
+		all = append(all, semaphore.Acquire{
+			Key: fmt.Sprint(i % semaphores), Holder: fmt.Sprint(i), Permits: 1,
+			Lease: time.Second, Create: true, Capacity: int64(leases / semaphores),
 		})
 	}
-}
-
-// TestEndedLeasesCountAsFreeBeforeTheyAreProcessed asks, in the entry in which they end, for all the
-// permits of many leases.
-func TestEndedLeasesCountAsFreeBeforeTheyAreProcessed(t *testing.T) {
-	const leases = 3 * portion
-	s := withHolders(t, leases, time.Second)
-	applyAll(t, s, 0, semaphore.Resize{Key: "k", Capacity: leases})
-	out, err := s.Apply(entryOf(2_000_000,
-		semaphore.Release{Key: "k", Holder: fmt.Sprintf("holder-%09d", leases-1)},
-		semaphore.Renew{Key: "k", Holder: fmt.Sprintf("holder-%09d", leases-1)},
-		semaphore.Acquire{Key: "k", Holder: fmt.Sprintf("holder-%09d", leases-1), Permits: leases},
-	), testTerm, wantAll)
-	if err != nil {
-		t.Fatal(err)
-	}
-	replies := out.Batches[0].Replies
-	wantNumber(t, replies[:1], 0)
-	wantNumber(t, replies[1:2], 0)
-	if g, ok := replies[2].Value.(*semaphore.Grant); !ok || g.Slots[0] != (semaphore.Range{First: 0, Last: leases - 1}) {
-		t.Errorf("got %+v, want all permits granted", replies[2])
-	}
-	if err := s.Check(); err != nil {
-		t.Error(err)
-	}
-}
-
-// TestLargeResizeServesTheLineInPortions grows a semaphore by more than a portion, with another one
-// served meanwhile and the order of the line kept.
-func TestLargeResizeServesTheLineInPortions(t *testing.T) {
-	const line = 3*portion + 5
-	n := newNode(t)
-	n.limits.MaxWaiters = line
-	n.at(0, semaphore.Create{Key: "k", Capacity: 0}, semaphore.Create{Key: "other", Capacity: 1})
-	var all []semaphore.Request
-	for i := range line {
-		all = append(all, acquire(fmt.Sprint(i), 1, 0, time.Hour))
-	}
 	n.at(0, all...)
-	n.at(1, semaphore.Resize{Key: "k", Capacity: semaphore.MaxCapacity})
-	served := 0
-	for entries := 1; ; entries++ {
-		for _, e := range n.events {
-			if g, ok := e.Reply.Value.(*semaphore.Grant); !ok || g.Holder != fmt.Sprint(served) {
-				t.Fatalf("got %+v, want holder %d granted", e.Reply, served)
+	return n
+}
+
+func TestSweepIsSplitOverEntries(t *testing.T) {
+	const leases = 2*sweepLimit + 100
+	for _, semaphores := range []int{1, leases} {
+		n := withLeases(t, leases, semaphores)
+		for _, want := range []int64{sweepLimit + 100, 100, 0} {
+			n.at(2000)
+			next, _ := n.s.Next()
+			if got := n.s.Stats().Holders; got != want || (next <= n.s.Now()) != (want > 0) {
+				t.Fatalf("%d semaphores: got %d holders and next deadline %d, want %d holders", semaphores, got, next, want)
 			}
-			served++
-		}
-		if len(n.events) > portion+3*allowance {
-			t.Fatalf("got %d grants by one entry", len(n.events))
-		}
-		if served == line {
-			break
-		}
-		if next, ok := n.s.Next(); !ok || next > n.s.Now() || entries > 10 {
-			t.Fatalf("got next %v, %d served of %d, want the work to go on", next, served, line)
-		}
-		replies := n.at(1, acquire("late", 1, 0, 0), semaphore.Acquire{Key: "other", Holder: "a", Permits: 1}, semaphore.Release{Key: "other", Holder: "a"})
-		if served+len(n.events) < line && replies[0].Value != nil {
-			t.Fatalf("got %+v, want nobody to overtake the line", replies[0])
-		}
-		if _, ok := replies[1].Value.(*semaphore.Grant); !ok {
-			t.Fatalf("got %+v from another semaphore, want a grant", replies[1])
 		}
 	}
 }
 
-// TestLargeShrinkSendsWaitersAwayInPortions lowers the capacity below what many waiters ask for.
-func TestLargeShrinkSendsWaitersAwayInPortions(t *testing.T) {
-	const line = 2*portion + 5
+func TestRequestExpiresAllThatIsDueInItsSemaphore(t *testing.T) {
+	const leases = 3 * sweepLimit
+	n := withLeases(t, leases, 1)
+	g := n.grant(n.at(2000, semaphore.Acquire{Key: "0", Holder: fmt.Sprint(leases - 1), Permits: leases}))
+	if g.Replayed || g.Slots[0] != (semaphore.Range{First: 0, Last: leases - 1}) {
+		t.Errorf("got %+v, want a new grant of all permits", g)
+	}
+}
+
+func TestReadsDuringASweepExpireTheSameWithAndWithoutReplies(t *testing.T) {
+	for _, read := range []semaphore.Request{
+		semaphore.Inspect{Key: "9"}, semaphore.Holders{Key: "9"}, semaphore.Waiters{Key: "9"},
+		semaphore.Check{Key: "9", Holder: "9", Token: 10}, semaphore.Reconcile{Key: "9"},
+	} {
+		n := withLeases(t, 100, 10)
+		n.s.sweepLimit = 5
+		n.at(2000, read)
+		if got := n.s.Stats().Expired; got != 15 {
+			t.Errorf("%T: got %d leases expired, want 5 by the sweep and 10 by the read", read, got)
+		}
+		follower := withSweepLimit(New(), 5)
+		for _, entry := range n.log {
+			if _, err := follower.Apply(entry, testTerm, nil); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if !bytes.Equal(snapshotOf(t, follower), snapshotOf(t, n.s)) {
+			t.Errorf("%T: the snapshots differ", read)
+		}
+	}
+}
+
+func TestLateExpiryKeepsTheOrderOfTime(t *testing.T) {
+	for _, limit := range []int{0, sweepLimit} {
+		n := newNode(t)
+		n.s.sweepLimit = limit
+		n.at(0, semaphore.Create{Key: "k", Capacity: 1}, acquire("a", 1, ms(50), 0))
+		n.at(0, acquire("timed out", 1, 0, ms(49)), acquire("in time", 1, 0, ms(51)))
+		rows := n.one(n.at(100, semaphore.Holders{Key: "k", Count: 10})).(*semaphore.HolderPage).Rows
+		if len(rows) != 1 || rows[0].Holder != "in time" {
+			t.Errorf("sweep limit %d: got holders %+v, want the waiter that was still queued at 50 ms", limit, rows)
+		}
+	}
+}
+
+func TestRepeatAfterATimeoutJoinsTheEndOfTheQueue(t *testing.T) {
 	n := newNode(t)
-	n.limits.MaxWaiters = line
-	n.at(0, semaphore.Create{Key: "k", Capacity: 3})
-	n.grant(n.at(0, acquire("a", 3, 0, 0)))
-	var all []semaphore.Request
-	for i := range line {
-		all = append(all, acquire(fmt.Sprint(i), int64(2+i%2), 0, time.Hour))
-	}
-	n.at(0, all...)
-	n.at(1, semaphore.Resize{Key: "k", Capacity: 2})
-	refused := len(n.events)
-	for range 10 {
-		if next, ok := n.s.Next(); !ok || next > n.s.Now() {
-			break
-		}
-		n.at(1)
-		refused += len(n.events)
-	}
-	if want := line / 2; refused != want {
-		t.Errorf("got %d waiters refused, want %d", refused, want)
-	}
-	if info := n.info(1, "k"); info.Waiters != int64(line-refused) {
-		t.Errorf("got %d waiters, want %d", info.Waiters, line-refused)
-	}
-}
-
-// TestRefusalsInABacklogDoNotLookAgainAndAgain asks many times for a permit while many are overdue and
-// none is free: one look at what is overdue must do for all of them.
-func TestRefusalsInABacklogDoNotLookAgainAndAgain(t *testing.T) {
-	const leases = 100
-	s := withHolders(t, leases, time.Second)
-	applyAll(t, s, 0, semaphore.Resize{Key: "k", Capacity: leases, Settings: semaphore.Settings{Quarantine: semaphore.Some(time.Hour)}})
-	small(s, 0, 0)
-	refused := semaphore.Acquire{Key: "k", Holder: "late", Permits: 1}
-	applyAll(t, s, 2_000_000, refused)
-	looked := s.overlay
-	applyAll(t, s, 2_000_000, refused, refused)
-	if looked == nil || s.overlay != looked {
-		t.Error("looked through what is overdue again")
-	}
-	if got := s.Stats().Refused; got != 3 {
-		t.Errorf("got %d refused, want 3", got)
-	}
-	applyAll(t, s, 2_000_001, refused)
-	if s.overlay == looked {
-		t.Error("went by an old look after the clock had moved")
-	}
-}
-
-// TestHoldersOfEndedLeasesReturnBeforeTheyAreProcessed lets many holders ask again in the entry in
-// which their leases end, when nothing overdue has been processed: each gets one live grant.
-func TestHoldersOfEndedLeasesReturnBeforeTheyAreProcessed(t *testing.T) {
-	const holders = 3 * maxLinear
-	s := small(withHolders(t, holders, time.Second), 0, 0)
-	var all []semaphore.Request
-	for i := range holders {
-		all = append(all, semaphore.Acquire{Key: "k", Holder: fmt.Sprintf("holder-%09d", i), Permits: 2})
-	}
-	out, err := s.Apply(entryOf(2_000_000, all...), testTerm, wantAll)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for i, r := range out.Batches[0].Replies {
-		if g, ok := r.Value.(*semaphore.Grant); !ok || g.Replayed {
-			t.Fatalf("holder %d: got %+v, want a new grant", i, r)
-		}
-	}
-	if err := s.Check(); err != nil {
-		t.Fatal(err)
-	}
-	applyAll(t, small(s, portion, allowance), 2_000_000, semaphore.Renew{Key: "k", Holder: "holder-000000007", Lease: semaphore.Persist})
-	if err := s.Check(); err != nil {
-		t.Error(err)
-	}
-	if got := s.Stats(); got.Holders != holders || got.Expired != holders || got.InUse != 2*holders {
-		t.Errorf("got %+v, want %d holders with 2 permits each", got, holders)
+	n.s.sweepLimit = 0
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1}, acquire("a", 1, 0, 0))
+	n.at(0, acquire("b", 1, 0, ms(50)), acquire("c", 1, 0, time.Minute))
+	wantQueued(t, n.at(60, acquire("b", 1, 0, time.Minute)))
+	n.at(61, release("a"))
+	if got := n.granted(); len(got) != 1 || got[0] != "c" {
+		t.Errorf("got grants to %v, want c", got)
 	}
 }

@@ -16,12 +16,9 @@ import (
 // generator draws random requests that have a fair chance to meet each other.
 type generator struct {
 	*rapid.T
-	out     Result       // of the latest entry played
 	revokes []Revoke     // to be given back, perhaps
 	cancels []CancelWait // to be left, perhaps
 	resumes []Resume     // to be asked for again, perhaps
-	waits   bool         // draw requests that wait
-	stays   bool         // draw no IDLE, and no Reconcile: how much is overdue is its answer
 }
 
 func (g *generator) n(what string, low, high int) int {
@@ -45,9 +42,7 @@ func (g *generator) settings() (s semaphore.Settings) {
 	draw("MAXLEASE", &s.MaxLease, ms(30), ms(80))
 	draw("MAXHOLD", &s.MaxHold, ms(70), ms(150))
 	draw("QUARANTINE", &s.Quarantine, ms(15), ms(40))
-	if !g.stays {
-		draw("IDLE", &s.Idle, ms(30), ms(300))
-	}
+	draw("IDLE", &s.Idle, ms(30), ms(300))
 	return s
 }
 
@@ -57,7 +52,7 @@ func (g *generator) acquire() semaphore.Acquire {
 		Label:           fmt.Sprintf("client %d", g.n("label", 1, 9)),
 		GeneratedHolder: g.chance("made", 20), NewToken: g.chance("fresh", 15),
 	}
-	if g.waits && g.chance("waits", 70) {
+	if g.chance("waits", 70) {
 		q.Wait = ms(int64(g.n("wait", 1, 150)))
 	}
 	if g.chance("creates", 30) {
@@ -89,18 +84,10 @@ func (g *generator) request() semaphore.Request {
 		return semaphore.Create{Key: g.key(), Capacity: int64(g.n("capacity", 0, 4)), Settings: g.settings(), MinToken: token, IfAbsent: g.chance("ifabsent", 30)}
 	case d <= 97:
 		return semaphore.Resize{Key: g.key(), Capacity: int64(g.n("capacity", 0, 5)), Settings: g.settings()}
-	case d <= 98 && !g.stays:
+	case d <= 98:
 		return semaphore.Reconcile{Key: g.key()}
 	}
 	return semaphore.Delete{Key: g.key(), Force: g.chance("force", 50)}
-}
-
-func (g *generator) limits() semaphore.Limits {
-	limits := smallLimits()
-	if g.stays {
-		limits.DefaultIdle = time.Hour
-	}
-	return limits
 }
 
 // note remembers tickets for later.
@@ -159,7 +146,7 @@ func sameEvents(a, b []Event) bool {
 // and all that can be seen.
 func TestStateAgreesWithTheModel(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		g := &generator{T: rt, waits: true}
+		g := &generator{T: rt}
 		s, m := New(), &model{limits: smallLimits()}
 		number, clock := uint64(1), int64(0)
 		for range g.n("entries", 1, 60) {
@@ -174,9 +161,6 @@ func TestStateAgreesWithTheModel(t *testing.T) {
 				m.disconnect(lost, ms(30))
 			}
 			m.advance(clock)
-			for _, sem := range m.sems {
-				m.serve(sem)
-			}
 			var want []semaphore.Reply
 			from := uint64(g.n("from", 1, 2))
 			b.beginBatch(from, number, m.limits)

@@ -61,8 +61,6 @@ func (g *grant) deadline() Time {
 // which snapshots have room for.
 func (g *grant) renewal() bool { return g.revokeAt == never }
 
-func (g *grant) live(now Time) bool { return g.deadline() > now }
-
 func (g *grant) before(other *grant) bool {
 	mine, its := g.deadline(), other.deadline()
 	if mine != its {
@@ -70,8 +68,6 @@ func (g *grant) before(other *grant) bool {
 	}
 	return g.token < other.token
 }
-
-func (g *grant) latest(other *grant) bool { return g.token > other.token }
 
 func (g *grant) heapIndex() *int32 { return &g.index }
 
@@ -142,14 +138,6 @@ func concat(holder, label string) string {
 	return b.String()
 }
 
-// live returns the live grant of a holder, or nil.
-func (m *sem) live(holder string, now Time) *grant {
-	if g := m.grants.find(holder); g != nil && g.live(now) {
-		return g
-	}
-	return nil
-}
-
 // addGrant takes in a grant whose slots are taken.
 func (s *State) addGrant(m *sem, g *grant) {
 	rec := s.mutable(m)
@@ -160,7 +148,6 @@ func (s *State) addGrant(m *sem, g *grant) {
 	m.inUse += n
 	s.stats.InUse += n
 	s.stats.Holders++
-	s.moves++
 }
 
 // removeGrant takes a grant out. What becomes of its slots is up to the caller.
@@ -172,9 +159,8 @@ func (s *State) removeGrant(m *sem, g *grant) {
 	m.inUse -= n
 	s.stats.InUse -= n
 	s.stats.Holders--
-	s.moves++
 	if m.unused() {
-		rec.unusedSince = s.at
+		rec.unusedSince = min(s.now, g.deadline())
 	}
 }
 
@@ -189,5 +175,4 @@ func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
 	}
 	change(g)
 	m.grants.heap.fix(g)
-	s.moves++
 }

@@ -130,3 +130,8 @@ func restored(t testing.TB, data []byte) *State {
 }
 
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
+
+func withSweepLimit(s *State, limit int) *State {
+	s.sweepLimit = limit
+	return s
+}

@@ -77,16 +77,3 @@ func (h *heap[T]) down(at int) {
 	}
 	h.set(at, x)
 }
-
-// prefix calls visit for elements from the root down. Where visit returns false it does not go on to
-// those below, none of which comes before the one visited.
-func (h heap[T]) prefix(visit func(x T) bool) {
-	stack := []int{0}
-	for len(stack) > 0 {
-		at := stack[len(stack)-1]
-		stack = stack[:len(stack)-1]
-		if at < len(h) && visit(h[at]) {
-			stack = append(stack, 2*at+1, 2*at+2)
-		}
-	}
-}

@@ -61,21 +61,11 @@ func (x *holderIndex[T]) put(m T) {
 	x.put(m)
 }
 
-// remove takes out m, unless another member of its holder has its place.
-func (x *holderIndex[T]) remove(m T) {
-	hash := x.hash(m.holder())
+func (x *holderIndex[T]) remove(holder string) {
+	hash := x.hash(holder)
 	t := x.table(hash)
-	if at := t.search(hash, m.holder()); t.members[at] == m {
-		t.delete(at)
-	}
-}
-
-// replace puts a copy of m in its place, unless another member of its holder has it.
-func (x *holderIndex[T]) replace(m, copied T) {
-	hash := x.hash(m.holder())
-	t := x.table(hash)
-	if at := t.search(hash, m.holder()); t.members[at] == m {
-		t.members[at] = copied
+	if i := t.search(hash, holder); t.hashes[i] != 0 {
+		t.delete(i)
 	}
 }
 

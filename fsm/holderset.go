@@ -1,17 +1,17 @@
 package fsm
 
-// maxLinear is up to how many members of a crowd are searched one by one; beyond, there is an index.
+// maxLinear is the size up to which a holderSet is searched element by element. Most semaphores have few
+// holders, and need no index.
 const maxLinear = 16
 
-// member is what a crowd can hold: somebody's grant or place in line.
+// member is an element of a holderSet.
 type member[T any] interface {
 	heapItem[T]
 	holder() string
-	latest(other T) bool
 }
 
-// holderSet is those who hold, or those who wait, on one semaphore: found by what falls due first, and by
-// holder.
+// holderSet holds the grants, or the waiters, of a semaphore: at most one of each holder. It finds them by
+// holder, and the one with the earliest deadline.
 type holderSet[T member[T]] struct {
 	heap     heap[T]
 	byHolder *holderIndex[T] // nil while there are few
@@ -19,21 +19,20 @@ type holderSet[T member[T]] struct {
 
 func (c *holderSet[T]) len() int { return len(c.heap) }
 
-// first returns who falls due first. There must be somebody.
+// first returns the member with the earliest deadline. The set must not be empty.
 func (c *holderSet[T]) first() T { return c.heap[0] }
 
-// find returns the latest member under a holder's id, or nil.
-func (c *holderSet[T]) find(holder string) (found T) {
+// find returns the member of a holder, or nil.
+func (c *holderSet[T]) find(holder string) (none T) {
 	if c.byHolder != nil {
 		return c.byHolder.find(holder)
 	}
-	var none T
 	for _, x := range c.heap {
-		if x.holder() == holder && (found == none || x.latest(found)) {
-			found = x
+		if x.holder() == holder {
+			return x
 		}
 	}
-	return found
+	return none
 }
 
 func (c *holderSet[T]) add(x T) {
@@ -42,14 +41,9 @@ func (c *holderSet[T]) add(x T) {
 		c.byHolder.put(x)
 		return
 	}
-	if len(c.heap) <= maxLinear {
-		return
-	}
-	c.byHolder = newHolderIndex[T]()
-	var none T
-	for _, x := range c.heap {
-		// A holder can have an ended grant, not yet taken out, beside its live one.
-		if other := c.byHolder.find(x.holder()); other == none || x.latest(other) {
+	if len(c.heap) > maxLinear {
+		c.byHolder = newHolderIndex[T]()
+		for _, x := range c.heap {
 			c.byHolder.put(x)
 		}
 	}
@@ -57,12 +51,12 @@ func (c *holderSet[T]) add(x T) {
 
 func (c *holderSet[T]) remove(x T) {
 	c.heap.remove(x)
-	if c.byHolder == nil {
-		return
-	}
-	c.byHolder.remove(x)
-	if len(c.heap) <= maxLinear/2 {
+	switch {
+	case c.byHolder == nil:
+	case len(c.heap) <= maxLinear/2:
 		c.byHolder = nil
+	default:
+		c.byHolder.remove(x.holder())
 	}
 }
 
@@ -70,6 +64,6 @@ func (c *holderSet[T]) remove(x T) {
 func (c *holderSet[T]) replace(x, copied T) {
 	c.heap.set(int(*x.heapIndex()), copied)
 	if c.byHolder != nil {
-		c.byHolder.replace(x, copied)
+		c.byHolder.put(copied)
 	}
 }

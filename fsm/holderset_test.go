@@ -22,10 +22,6 @@ func TestCrowdFindsEveryHolderWhateverComesAndGoes(t *testing.T) {
 			want[id] = g
 			c.add(g)
 		case old == nil:
-		case random.IntN(4) == 0: // a second one, until the first, which has ended, is taken out
-			want[id] = g
-			c.add(g)
-			c.remove(old)
 		case random.IntN(4) == 0:
 			want[id] = old.clone(1)
 			c.replace(old, want[id])

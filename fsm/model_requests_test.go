@@ -338,7 +338,7 @@ func (m *model) disconnect(process uint64, grace time.Duration) {
 			switch {
 			case w.ticket.Process != process || w.graceEnd != 0:
 			case w.generated:
-				m.dropWaiter(s, w, m.now, m.now)
+				w.graceEnd = max(1, m.now)
 			default:
 				w.graceEnd = m.now + us(grace)
 			}

@@ -177,7 +177,9 @@ func (m *model) due(s *modelSem) (when int64, what func()) {
 		}
 		take(end, func() {
 			m.dropWaiter(s, w, end, end)
-			s.counters.WaitTimeouts++
+			if !w.generated || w.graceEnd == 0 {
+				s.counters.WaitTimeouts++
+			}
 			m.notify(w, semaphore.Reply{})
 			m.serve(s)
 		})

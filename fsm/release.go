@@ -17,7 +17,7 @@ func (s *State) release(q *semaphore.Release) semaphore.Reply {
 	rec.counters.releases++
 	rec.counters.heldTotal += s.now.sub(g.granted)
 	s.stats.Released++
-	s.finish(m)
+	s.serve(m)
 	return yes()
 }
 
@@ -29,7 +29,7 @@ func (s *State) revoke(q *Revoke) semaphore.Reply {
 		return no()
 	}
 	s.undoGrant(m, g)
-	s.finish(m)
+	s.serve(m)
 	return yes()
 }
 
@@ -54,8 +54,7 @@ func (s *State) renew(q *semaphore.Renew) semaphore.Reply {
 	end := m.rec.leaseEnd(g.granted, s.now, length)
 	if end <= s.now {
 		s.updateGrant(m, g, func(g *grant) { g.end = s.now })
-		s.schedule(m)
-		s.finish(m)
+		s.expireNext(m)
 		return no()
 	}
 	s.updateGrant(m, g, func(g *grant) {
@@ -87,7 +86,7 @@ func (s *State) held(key, holder string, token int64) (*sem, *grant) {
 	if m == nil {
 		return nil, nil
 	}
-	g := m.live(holder, s.now)
+	g := m.grants.find(holder)
 	if g != nil && token != 0 && g.token != token {
 		return m, nil
 	}
@@ -107,23 +106,6 @@ func (s *State) cancel(key, holder string, ticket *semaphore.Ticket) semaphore.R
 	}
 	s.dequeue(m, w, s.now)
 	s.notify(w, semaphore.Reply{})
-	s.finish(m)
+	s.serve(m)
 	return yes()
-}
-
-// reconcile processes what is overdue of a semaphore, as far as a portion goes, and answers how many
-// permits that put back. Nothing else can be out of balance here: free permits are not stored but
-// computed.
-func (s *State) reconcile(key string) semaphore.Reply {
-	s.freed = 0
-	m := s.lookup(key)
-	if m == nil {
-		return reject(semaphore.ErrNoSemaphore)
-	}
-	s.finish(m)
-	if s.freed > 0 {
-		s.mutable(m).counters.reconciled += s.freed
-		s.stats.Reconciled += s.freed
-	}
-	return semaphore.Reply{Value: semaphore.Number(s.freed)}
 }

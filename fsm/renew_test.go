@@ -60,25 +60,6 @@ func TestLeaseThatARenewEndsIsQuarantined(t *testing.T) {
 	}
 }
 
-// TestLeaseThatARenewEndsIsOverInABacklog has nothing processed in the entry of the renewal.
-func TestLeaseThatARenewEndsIsOverInABacklog(t *testing.T) {
-	n, token := pastMaxHold(t, semaphore.Settings{})
-	small(n.s, 0, 0)
-	wantNumber(t, n.at(250, renew("a")), 0)
-	wantNumber(t, n.at(250, semaphore.Check{Key: "k", Holder: "a", Token: token}), 0)
-	if info := n.info(250, "k"); info.Holders != 0 || info.Counters.Expirations != 1 {
-		t.Errorf("got %+v, want nobody holding", info)
-	}
-	if next, ok := n.s.Next(); !ok || next > n.s.Now() {
-		t.Errorf("got next %v, want the work to go on at once", next)
-	}
-	small(n.s, portion, allowance)
-	n.at(250)
-	if got := n.granted(); len(got) != 1 || got[0] != "b" {
-		t.Errorf("got grants to %v, want b", got)
-	}
-}
-
 // TestGiveBackOfAFreshGrantUndoesARenewal takes back what FRESH made of a grant, be it one made at once
 // or to a waiter, also after a snapshot.
 func TestGiveBackOfAFreshGrantUndoesARenewal(t *testing.T) {

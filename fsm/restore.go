@@ -75,8 +75,7 @@ func (r *reader) nonNegative() int64 {
 
 func (s *State) restore(version byte, r *reader) error {
 	s.now, s.lastToken = r.time(), r.nonNegative()
-	s.at = s.now
-	s.lastID, s.works = r.uvar(), r.uvar()
+	s.lastID, _ = r.uvar(), r.uvar()
 	for _, total := range s.stats.totals() {
 		*total = r.nonNegative()
 	}
@@ -104,7 +103,7 @@ func (r *reader) record() *record {
 		*n = r.nonNegative()
 	}
 	rec.unusedSince = r.time()
-	rec.enqueued, rec.work, rec.sweep = r.uvar(), r.uvar(), r.uvar()
+	rec.enqueued, _, _ = r.uvar(), r.uvar(), r.uvar()
 	rec.implicit = r.bool()
 	if rec.capacity > semaphore.MaxCapacity {
 		r.fail("capacity out of range")
@@ -127,16 +126,6 @@ func (s *State) restoreSem(r *reader, rec *record) {
 	}
 	if !m.slots.occupy(taken) {
 		r.fail("slots taken twice")
-		return
-	}
-	if rec.work != 0 {
-		if _, twice := s.work.Set(rec.work, m); twice || rec.work > s.works {
-			r.fail("unfinished work out of order")
-			return
-		}
-	}
-	if rec.sweep != 0 && (m.waiters == nil || rec.work == 0) {
-		r.fail("a search of the line without work or line")
 		return
 	}
 	s.schedule(m)
@@ -170,7 +159,7 @@ func (s *State) restoreGrants(r *reader, m *sem, taken []semaphore.Range) []sema
 			r.fail("grants out of order")
 			break
 		}
-		if g.live(s.now) && m.live(g.holder(), s.now) != nil {
+		if m.grants.find(g.holder()) != nil {
 			r.fail("two live grants of one holder")
 			break
 		}
@@ -229,7 +218,7 @@ func (s *State) restoreQueue(r *reader, m *sem) {
 			r.fail("line out of order")
 			break
 		}
-		if m.live(w.holder(), s.now) != nil {
+		if m.grants.find(w.holder()) != nil {
 			r.fail("a holder that both waits and holds")
 			break
 		}

@@ -19,8 +19,6 @@ type record struct {
 	unusedSince Time   // since when nobody holds or waits; meaningless while somebody does
 	lastToken   int64  // the latest token; 0: none yet
 	enqueued    uint64 // places in line given out
-	work        uint64 // its place among the semaphores with unfinished work; 0: none
-	sweep       uint64 // the line is yet to be searched, from this place on, for who wants too much; 0: no
 	epoch       uint32
 	implicit    bool // made by an Acquire, and no Create has confirmed it
 	grants      btree.Map[int64, *grant]
@@ -31,7 +29,7 @@ type record struct {
 // counters count since the semaphore was made. Times are in microseconds.
 type counters struct {
 	grantsImmediate, grantsWaited, refused, waitTimeouts, waitTotal int64
-	releases, renewals, expirations, reconciled, heldTotal          int64
+	releases, renewals, expirations, heldTotal                      int64
 }
 
 // quarantined is an expired grant's slots, out of circulation for a while.
@@ -124,34 +122,19 @@ func (s *State) insert(m *sem) {
 
 // remove forgets a semaphore. Nobody waits any more.
 func (s *State) remove(m *sem) {
-	s.finished(m)
 	if m.index != notInHeap {
 		s.due.remove(m)
 	}
-	m.next = removed
 	delete(s.byName, m.rec.name)
 	s.records.Delete(m.rec.id)
 	s.stats.Semaphores--
 	s.stats.Holders -= int64(m.grants.len())
 	s.stats.InUse -= m.inUse
 	s.stats.Quarantined -= m.quarantined
-	s.moves++
 }
 
-// unfinished notes that m's line is not served as far as it could be.
-func (s *State) unfinished(m *sem) {
-	if m.rec.work != 0 {
-		return
+func (m *sem) usage() semaphore.Usage {
+	return semaphore.Usage{
+		Capacity: m.rec.capacity, InUse: m.inUse, Available: max(0, m.rec.capacity-m.inUse-m.quarantined),
 	}
-	s.works++
-	s.mutable(m).work = s.works
-	s.work.Set(s.works, m)
-}
-
-func (s *State) finished(m *sem) {
-	if m.rec.work == 0 {
-		return
-	}
-	s.work.Delete(m.rec.work)
-	s.mutable(m).work = 0
 }

@@ -26,19 +26,19 @@ const (
 
 // Snapshot is the state as it was at one moment. It may be written while the state goes on.
 type Snapshot struct {
-	now           Time
-	lastToken     int64
-	lastID, works uint64
-	stats         Stats
-	nodes         Nodes
-	records       *btree.Map[uint64, *record]
+	now       Time
+	lastToken int64
+	lastID    uint64
+	stats     Stats
+	nodes     Nodes
+	records   *btree.Map[uint64, *record]
 }
 
 // Snapshot returns the state as it is now. It takes the same short time however large the state is.
 func (s *State) Snapshot() *Snapshot {
 	s.epoch++
 	return &Snapshot{
-		now: s.now, lastToken: s.lastToken, lastID: s.lastID, works: s.works,
+		now: s.now, lastToken: s.lastToken, lastID: s.lastID,
 		stats: s.stats, nodes: s.nodes, records: s.records.Copy(),
 	}
 }
@@ -53,7 +53,7 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	e := &encoder{w: w}
 	e.buf = append(append(e.buf, snapshotMagic...), snapshotVersion)
 	e.svar(int64(sn.now), sn.lastToken)
-	e.uvar(sn.lastID, sn.works)
+	e.uvar(sn.lastID, 0)
 	for _, total := range sn.stats.totals() {
 		e.svar(*total)
 	}
@@ -80,7 +80,7 @@ func (sn *Snapshot) Release() { sn.records = nil }
 func (t *Stats) totals() [9]*int64 {
 	return [...]*int64{
 		&t.Granted, &t.Revoked, &t.Released, &t.Renewed, &t.Expired,
-		&t.Refused, &t.TimedOut, &t.Reconciled, &t.Removed,
+		&t.Refused, &t.TimedOut, new(int64), &t.Removed,
 	}
 }
 
@@ -90,7 +90,7 @@ func (r *record) numbers() [17]*int64 {
 	return [...]*int64{
 		&r.capacity, &r.lastToken, &t.lease, &t.maxLease, &t.maxHold, &t.quarantine, &t.idle,
 		&c.grantsImmediate, &c.grantsWaited, &c.refused, &c.waitTimeouts, &c.waitTotal,
-		&c.releases, &c.renewals, &c.expirations, &c.reconciled, &c.heldTotal,
+		&c.releases, &c.renewals, &c.expirations, new(int64), &c.heldTotal,
 	}
 }
 
@@ -147,7 +147,7 @@ func (e *encoder) record(r *record) {
 		e.svar(*n)
 	}
 	e.svar(int64(r.unusedSince))
-	e.uvar(r.enqueued, r.work, r.sweep)
+	e.uvar(r.enqueued, 0, 0)
 	e.buf = appendBool(e.buf, r.implicit)
 	e.quarantine(r)
 	e.uvar(uint64(r.grants.Len()))

@@ -203,7 +203,7 @@ func describe(out *strings.Builder, s *State, o Result) {
 	}
 	s.records.Scan(func(_ uint64, rec *record) bool {
 		m := s.byName[rec.name]
-		fmt.Fprintf(out, ": %s %d of %d, %d available", rec.name, m.inUse, rec.capacity, m.usage(s.overdue(m)).Available)
+		fmt.Fprintf(out, ": %s %d of %d, %d available", rec.name, m.inUse, rec.capacity, m.usage().Available)
 		if m.quarantined > 0 {
 			fmt.Fprintf(out, ", %d in quarantine", m.quarantined)
 		}

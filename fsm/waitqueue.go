@@ -43,8 +43,6 @@ func (w *waiter) before(other *waiter) bool {
 	return w.position < other.position
 }
 
-func (w *waiter) latest(other *waiter) bool { return w.position > other.position }
-
 func (w *waiter) heapIndex() *int32 { return &w.index }
 
 // waiters finds those who wait. Their order is record.line.
@@ -74,7 +72,6 @@ func (s *State) enqueue(m *sem, w *waiter) {
 	m.waiters.add(w)
 	s.stats.Waiters++
 	s.count(m, w, 1)
-	s.moves++
 }
 
 // dequeue takes a waiter out of the line, however its wait ended. It is up to the caller to answer it,
@@ -86,14 +83,13 @@ func (s *State) dequeue(m *sem, w *waiter, left Time) {
 	m.waiters.remove(w)
 	s.stats.Waiters--
 	s.count(m, w, -1)
-	s.moves++
 	if rec.queue.Len() > 0 {
 		return
 	}
-	m.waiters, rec.queue, rec.sweep = nil, nil, 0
+	m.waiters, rec.queue = nil, nil
 	s.queues.Delete(rec.id)
 	if m.unused() {
-		rec.unusedSince = s.at
+		rec.unusedSince = left
 	}
 }
 
@@ -123,43 +119,38 @@ func (s *State) updateWaiter(m *sem, w *waiter, change func(w *waiter)) *waiter 
 	change(w)
 	s.count(m, w, 1)
 	m.waiters.heap.fix(w)
-	s.moves++
 	return w
 }
 
-// serve grants to the line from its head and stops at the first waiter that does not fit: letting
-// smaller requests pass would starve large ones. What the budget does not allow stays unfinished.
+// serve grants permits from the head of the queue, and reschedules m. It stops at the first waiter that does
+// not fit, because letting smaller requests pass would starve large ones.
 func (s *State) serve(m *sem) {
-	for m.waiters != nil {
-		_, w, _ := m.rec.queue.Min()
-		excessive := m.tooLarge(w.permits)
-		if !excessive && !m.fits(w.permits) {
-			break
-		}
-		if s.budget <= 0 {
-			s.unfinished(m)
-			return
-		}
-		s.budget--
-		if excessive {
-			s.dismiss(m, w)
-			continue
-		}
+	for w := m.head(); w != nil && m.fits(w.permits); w = m.head() {
+		s.swept++
 		s.grantWaiter(m, w)
 	}
-	if m.rec.sweep == 0 {
-		s.finished(m)
+	s.schedule(m)
+}
+
+// head returns the first waiter, or nil.
+func (m *sem) head() *waiter {
+	if m.waiters == nil {
+		return nil
 	}
+	_, w, _ := m.rec.queue.Min()
+	return w
+}
+
+// queued returns a copy of the queue.
+func (m *sem) queued() []*waiter {
+	if m.waiters == nil {
+		return nil
+	}
+	return m.rec.queue.Values()
 }
 
 // tooLarge says that n permits are more than there will be. Capacity 0 is a pause.
 func (m *sem) tooLarge(n int64) bool { return m.rec.capacity > 0 && n > m.rec.capacity }
-
-// dismiss answers a waiter that asks for more than the capacity, since a Resize.
-func (s *State) dismiss(m *sem, w *waiter) {
-	s.dequeue(m, w, s.at)
-	s.notify(w, semaphore.Reply{Err: m.excessive(w.permits)})
-}
 
 // grantWaiter grants to a waiter. One whose node was lost cannot be told: unless it is adopted, the grant
 // is given back at the end of the grace.
@@ -174,49 +165,12 @@ func (s *State) grantWaiter(m *sem, w *waiter) {
 	}
 }
 
-// rejectTooLarge answers the waiters that a Resize left asking for more than the capacity.
+// rejectTooLarge rejects the waiters that want more permits than the capacity.
 func (s *State) rejectTooLarge(m *sem) {
-	if m.rec.sweep == 0 {
-		return
-	}
-	var excessive []*waiter
-	from, done := m.rec.sweep, true
-	m.rec.queue.Ascend(from, func(seq uint64, w *waiter) bool {
-		if s.budget <= 0 {
-			from, done = seq, false
-			return false
-		}
-		s.budget--
+	for _, w := range m.queued() {
 		if m.tooLarge(w.permits) {
-			excessive = append(excessive, w)
+			s.dequeue(m, w, s.now)
+			s.notify(w, reject(tooMany(w.permits, m.rec.capacity)))
 		}
-		return true
-	})
-	if done {
-		from = 0
 	}
-	s.mutable(m).sweep = from
-	for _, w := range excessive {
-		s.dismiss(m, w)
-	}
-	if m.rec.sweep != 0 {
-		s.unfinished(m)
-	}
-}
-
-// finish does what is left to do for m: what has fallen due, who wants too much, the line.
-func (s *State) finish(m *sem) {
-	if m.next <= s.now {
-		s.schedule(m) // what was due may just have been taken away
-	}
-	if s.settle(m); m.removed() {
-		return
-	}
-	s.rejectTooLarge(m)
-	if s.schedule(m); m.next <= s.now && m.waiters != nil {
-		s.unfinished(m) // those for whom it is too late leave first
-		return
-	}
-	s.serve(m)
-	s.schedule(m)
 }
