@@ -4,115 +4,128 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"time"
 )
 
 const (
-	// Accept pauses between these bounds when it fails, so that a process out of file descriptors
-	// does not spin.
+	// The accept loop backs off after an error, so that a process without file descriptors does not spin.
 	minAcceptPause = 5 * time.Millisecond
 	maxAcceptPause = time.Second
+	// A rejected connection is drained within these limits.
+	drainTimeout = time.Second
+	drainBytes   = 16 << 10
 )
 
-func (n *Network) accept() {
+var errEvicted = errors.New("too many unauthenticated connections")
+
+// Serve accepts connections in the background until Close. Call it once, before the first Dial.
+func (n *Network) Serve(h Handler) {
+	n.handler = h
+	n.wg.Go(n.acceptLoop)
+	if m, ok := n.creds.(*mutualTLS); ok {
+		n.wg.Go(func() { m.Watch(n.ctx) })
+	}
+}
+
+func (n *Network) acceptLoop() {
 	pause := minAcceptPause
-	for {
+	for n.ctx.Err() == nil {
 		socket, err := n.listener.Accept()
-		if err == nil {
-			pause = minAcceptPause
-			n.greet(socket)
+		if errors.Is(err, net.ErrClosed) {
+			return
+		}
+		if err != nil {
+			n.warn("accept failed", n.listener.Addr().String(), err)
+			select {
+			case <-time.After(pause):
+			case <-n.ctx.Done():
+			}
+			pause = min(2*pause, maxAcceptPause)
 			continue
 		}
-		if n.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
-			return
+		pause = minAcceptPause
+		c := n.conns.wrap(socket)
+		if evicted := n.conns.addHandshake(c); evicted != nil {
+			n.logRejection(evicted, errEvicted)
+			_ = evicted.Close()
 		}
-		n.complain("accept failed", n.listener.Addr().String(), err)
-		select {
-		case <-time.After(pause):
-		case <-n.ctx.Done():
-			return
-		}
-		pause = min(2*pause, maxAcceptPause)
+		n.wg.Go(func() { n.handleConn(c) })
 	}
 }
 
-// greet begins the handshake of an accepted connection, if there is room for one more.
-func (n *Network) greet(socket net.Conn) {
-	c, err := n.enter(socket)
+func (n *Network) handleConn(c *conn) {
+	setKeepalive(c.socket)
+	c.SetDeadline(time.Now().Add(n.timeout))
+	purpose, peer, err := n.serverHandshake(c)
 	if err != nil {
-		socket.Close()
-		n.turnedAway(socket, err)
-		return
-	}
-	tune(socket)
-	n.work.Go(func() { n.receive(c) })
-}
-
-func (n *Network) receive(c *connection) {
-	c.SetDeadline(time.Now().Add(n.patience))
-	handle, who, err := n.welcome(c)
-	if err != nil {
-		n.turnedAway(c.socket, err)
-		c.dismiss()
+		n.logRejection(c, err)
+		drain(c.socket)
+		_ = c.Close()
 		return
 	}
 	c.SetDeadline(time.Time{})
-	handle(c, who)
+	n.handler.Handle[purpose](c, peer)
 }
 
-// welcome goes through the handshake as the end that was dialed.
-func (n *Network) welcome(c *connection) (func(net.Conn, Peer), Peer, error) {
-	if n.secure != nil {
+func (n *Network) serverHandshake(c *conn) (Purpose, Peer, error) {
+	if n.creds != nil {
 		if err := n.acceptTLS(c); err != nil {
-			return nil, Peer{}, err
+			return 0, Peer{}, err
 		}
 	}
-	purpose, who, err := readHello(c)
+	purpose, peer, err := readHello(c)
 	switch {
 	case err == nil:
-		err = n.judge(c, purpose, who)
-	case quiet(err):
-		return nil, Peer{}, err
+		err = n.admit(c, purpose, peer)
+	case isDisconnect(err):
+		return 0, Peer{}, err
 	default:
-		err = explain(err, n.secure)
+		err = explain(err, n.creds)
 	}
 	if err != nil {
-		_ = writeRefusal(c, err.Error()) // it is closed either way
-		return nil, Peer{}, err
+		_ = writeReject(c, err.Error()) // best effort
+		return 0, Peer{}, err
 	}
-	return n.host.Handle[purpose], who, writeWelcome(c, n.host.Introduce())
+	return purpose, peer, writeAccept(c, n.handler.Introduce())
 }
 
-// judge says why a peer that has introduced itself is not welcome.
-func (n *Network) judge(c *connection, p Purpose, who Peer) error {
-	if n.host.Handle[p] == nil {
-		return fmt.Errorf("unknown purpose %q", p)
-	}
-	if err := n.host.Admit(p, who); err != nil {
-		return err
-	}
-	return n.settle(c)
-}
-
-func (n *Network) acceptTLS(c *connection) error {
-	over := tls.Server(c.socket, n.secure.accepting())
-	err := over.HandshakeContext(n.ctx)
+func (n *Network) acceptTLS(c *conn) error {
+	tlsConn := tls.Server(c.socket, n.creds.serverConfig())
+	err := tlsConn.HandshakeContext(n.ctx)
 	if err == nil {
-		c.Conn = over
+		c.Conn = tlsConn
 		return nil
 	}
-	err = explain(err, n.secure)
+	err = explain(err, n.creds)
 	if errors.Is(err, errPlain) {
-		_ = writeRefusal(c.socket, "peers of this node speak TLS")
+		_ = writeReject(c.socket, "this node requires TLS")
 	}
 	return err
 }
 
-// turnedAway logs why a connection was not accepted, if somebody could do something about it.
-func (n *Network) turnedAway(socket net.Conn, why error) {
-	if n.ctx.Err() != nil || quiet(why) {
-		return
+func (n *Network) admit(c *conn, p Purpose, peer Peer) error {
+	if n.handler.Handle[p] == nil {
+		return fmt.Errorf("unknown purpose %q", p)
 	}
-	n.complain("peer turned away", addressOf(socket.RemoteAddr()).String(), why)
+	if err := n.handler.Admit(p, peer); err != nil {
+		return err
+	}
+	return n.conns.establish(c)
+}
+
+// drain lets the peer read the reason for a rejection. Closing a socket with unread data resets the
+// connection, which discards what was written.
+func drain(socket net.Conn) {
+	if tcp, ok := socket.(*net.TCPConn); ok && tcp.CloseWrite() == nil {
+		socket.SetReadDeadline(time.Now().Add(drainTimeout))
+		_, _ = io.CopyN(io.Discard, socket, drainBytes)
+	}
+}
+
+func (n *Network) logRejection(c *conn, err error) {
+	if n.ctx.Err() == nil && !isDisconnect(err) {
+		n.warn("rejected a connection", ipOf(c.socket.RemoteAddr()).String(), err)
+	}
 }

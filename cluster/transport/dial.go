@@ -12,34 +12,34 @@ import (
 	"time"
 )
 
-// nameSign stands between a name and one of its addresses.
-const nameSign = "/"
+// nameSeparator joins a host name and one of its IP addresses.
+const nameSeparator = "/"
 
-// Dial opens a connection for a purpose, and returns who answered. A *Refused says that the other side
-// does not want it, net.ErrClosed that the Network is closed. Names are resolved each time, and the
-// addresses of a name are tried until one accepts. The caller owns the connection and closes it.
+// Dial opens a connection and returns the identity of the node that answered. The error is a *Rejected if the
+// peer rejects the connection, and net.ErrClosed after Close. Names are resolved on every call. The caller
+// closes the connection.
 func (n *Network) Dial(ctx context.Context, address string, p Purpose) (net.Conn, Peer, error) {
-	c, who, err := n.dial(ctx, address, p)
+	c, peer, err := n.dial(ctx, address, p)
 	switch {
 	case err == nil:
-		return c, who, nil
+		return c, peer, nil
 	case n.ctx.Err() != nil:
 		return nil, Peer{}, net.ErrClosed
 	case ctx.Err() != nil:
 		return nil, Peer{}, fmt.Errorf("%w: %w", ctx.Err(), err)
 	}
-	n.failed(address, err)
+	n.logDialError(address, err)
 	return nil, Peer{}, err
 }
 
-// Resolve returns all addresses behind host:port, each in a form that Dial and Ask take. Under mutual TLS
-// the certificate of each is still expected to be for the name.
+// Resolve returns one address for each IP address of host:port, for use with Dial and Call. The addresses keep
+// the host name, because mutual TLS verifies certificates against it.
 func Resolve(ctx context.Context, address string) ([]string, error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, fmt.Errorf("resolve peer: %w", err)
 	}
-	if _, err := netip.ParseAddr(host); err == nil || strings.Contains(host, nameSign) {
+	if _, err := netip.ParseAddr(host); err == nil || strings.Contains(host, nameSeparator) {
 		return []string{address}, nil
 	}
 	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
@@ -48,97 +48,81 @@ func Resolve(ctx context.Context, address string) ([]string, error) {
 	}
 	all := make([]string, len(ips))
 	for i, ip := range ips {
-		all[i] = net.JoinHostPort(host+nameSign+ip.Unmap().String(), port)
+		all[i] = net.JoinHostPort(host+nameSeparator+ip.Unmap().String(), port)
 	}
 	return all, nil
 }
 
-// split returns what to connect to and which host a certificate must be for.
+// split returns the address to connect to, and the host that the peer's certificate must name.
 func split(address string) (target, host string, err error) {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return "", "", fmt.Errorf("dial peer: %w", err)
 	}
-	name, ip, both := strings.Cut(host, nameSign)
+	name, ip, both := strings.Cut(host, nameSeparator)
 	if !both {
 		return address, host, nil
 	}
 	return net.JoinHostPort(ip, port), name, nil
 }
 
-func (n *Network) dial(ctx context.Context, address string, p Purpose) (*connection, Peer, error) {
+func (n *Network) dial(ctx context.Context, address string, p Purpose) (*conn, Peer, error) {
 	target, host, err := split(address)
 	if err != nil {
 		return nil, Peer{}, err
 	}
-	if err := n.reserve(); err != nil {
-		return nil, Peer{}, err
-	}
-	defer n.work.Done()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	stop := context.AfterFunc(n.ctx, cancel)
-	defer stop()
-	c, err := n.connect(ctx, target)
+	defer context.AfterFunc(n.ctx, cancel)()
+	dialer := net.Dialer{Timeout: n.timeout, ControlContext: n.control}
+	socket, err := dialer.DialContext(ctx, "tcp", target)
 	if err != nil {
-		n.free()
 		return nil, Peer{}, err
 	}
-	who, err := n.introduce(ctx, c, host, p)
-	if err != nil {
-		_ = c.Close()
-		return nil, Peer{}, explain(err, n.secure)
+	setKeepalive(socket)
+	c := n.conns.wrap(socket)
+	peer, err := n.clientHandshake(ctx, c, host, p)
+	if err == nil {
+		err = n.conns.establish(c)
 	}
-	return c, who, nil
-}
-
-// connect opens the socket, in the place that is reserved for it.
-func (n *Network) connect(ctx context.Context, target string) (*connection, error) {
-	d := net.Dialer{Timeout: n.patience, ControlContext: n.prepare}
-	socket, err := d.DialContext(ctx, "tcp", target)
-	if err != nil {
-		return nil, err
-	}
-	tune(socket)
-	c, err := n.keep(socket)
 	if err != nil {
 		socket.Close()
+		return nil, Peer{}, explain(err, n.creds)
 	}
-	return c, err
+	return c, peer, nil
 }
 
-// prepare sees each socket before it connects: it gets its source, and plain ones stay on loopback.
-func (n *Network) prepare(_ context.Context, _, address string, socket syscall.RawConn) error {
+// control runs before a socket connects. It sets the source address and keeps plain connections on loopback.
+func (n *Network) control(_ context.Context, _, address string, socket syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return err
 	}
 	target := to.Addr().Unmap()
-	if n.secure == nil && !n.cfg.Security.Plain && !target.IsLoopback() {
-		return beyondLoopback(address)
+	if n.creds == nil && !n.cfg.Security.Plain && !target.IsLoopback() {
+		return needsAuth(address)
 	}
-	if !suits(n.source, target) {
+	if !canBind(n.source, target) {
 		return nil
 	}
 	return socket.Control(func(fd uintptr) { bindSource(fd, n.source) })
 }
 
-// introduce goes through the handshake as the end that dials.
-func (n *Network) introduce(ctx context.Context, c *connection, host string, p Purpose) (Peer, error) {
-	c.SetDeadline(time.Now().Add(n.patience))
+func (n *Network) clientHandshake(ctx context.Context, c *conn, host string, p Purpose) (Peer, error) {
+	c.SetDeadline(time.Now().Add(n.timeout))
 	stop := context.AfterFunc(ctx, func() { c.socket.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	if n.secure != nil {
-		over := tls.Client(c.socket, n.secure.dialing(host))
-		if err := over.HandshakeContext(ctx); err != nil {
+	if n.creds != nil {
+		tlsConn := tls.Client(c.socket, n.creds.clientConfig(host))
+		if err := tlsConn.HandshakeContext(ctx); err != nil {
 			return Peer{}, err
 		}
-		c.Conn = over
+		c.Conn = tlsConn
 	}
-	if err := writeHello(c, p, n.host.Introduce()); err != nil {
+	if err := writeHello(c, p, n.handler.Introduce()); err != nil {
 		return Peer{}, fmt.Errorf("write hello: %w", err)
 	}
-	who, err := readAnswer(c)
+	peer, err := readHelloReply(c)
 	if err != nil {
 		return Peer{}, err
 	}
@@ -146,20 +130,20 @@ func (n *Network) introduce(ctx context.Context, c *connection, host string, p P
 		return Peer{}, ctx.Err()
 	}
 	c.SetDeadline(time.Time{})
-	return who, nil
+	return peer, nil
 }
 
-// failed logs why a dial failed, if it is not for want of a peer.
-func (n *Network) failed(address string, why error) {
-	var network *net.OpError
-	var refused *Rejected
+// logDialError warns of errors that suggest a wrong configuration. The caller reports unreachable peers.
+func (n *Network) logDialError(address string, err error) {
+	var netErr *net.OpError
+	var rejected *Rejected
 	switch {
-	case errors.As(why, &refused):
-		n.complain("peer refuses this node", address, why)
-	case errors.Is(why, errFull), errors.Is(why, errUnauthenticated):
-		n.complain("connection to peer not opened", address, why)
-	case errors.As(why, &network), quiet(why):
+	case errors.As(err, &rejected):
+		n.warn("peer rejected this node", address, err)
+	case errors.Is(err, errFull), errors.Is(err, errUnauthenticated):
+		n.warn("cannot connect to peer", address, err)
+	case errors.As(err, &netErr), isDisconnect(err):
 	default:
-		n.complain("peer does not fit this node", address, why)
+		n.warn("handshake with peer failed", address, err)
 	}
 }

@@ -18,26 +18,26 @@ func TestPlainDoesNotLeaveLoopback(t *testing.T) {
 			t.Errorf("got %v, want %v", err, errUnauthenticated)
 		}
 	}
-	if got := a.log.Count(`msg="connection to peer not opened" address=198.51.100.1:7361`); got != 1 {
+	if got := a.log.Count(`msg="cannot connect to peer" address=198.51.100.1:7361`); got != 1 {
 		t.Errorf("got %d lines, want one:\n%s", got, a.log)
 	}
-	empty(t, a)
+	awaitNoConns(t, a)
 }
 
-func TestADialThatFindsNobodyIsNotLogged(t *testing.T) {
+func TestUnreachablePeerIsNotLogged(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	l.Close()
 	a := start(t, "a", Config{})
-	fails(t, a, l.Addr().String(), "connection refused")
-	fails(t, a, "nobody.invalid:7361", "nobody.invalid")
-	fails(t, a, "127.0.0.1", "missing port")
+	wantDialError(t, a, l.Addr().String(), "connection refused")
+	wantDialError(t, a, "nobody.invalid:7361", "nobody.invalid")
+	wantDialError(t, a, "127.0.0.1", "missing port")
 	if got := a.log.String(); strings.Contains(got, l.Addr().String()) || strings.Contains(got, "nobody") {
 		t.Errorf("got %q, want nothing about peers that are not there", got)
 	}
-	empty(t, a)
+	awaitNoConns(t, a)
 }
 
 func TestADialEndsWithItsContext(t *testing.T) {
@@ -69,7 +69,7 @@ func TestADialEndsWithItsContext(t *testing.T) {
 			if _, _, err := a.Dial(ctx, silent.Addr().String(), Forward); !errors.Is(err, context.DeadlineExceeded) {
 				t.Errorf("got %v, want %v", err, context.DeadlineExceeded)
 			}
-			empty(t, a)
+			awaitNoConns(t, a)
 		})
 	}
 }
@@ -85,14 +85,14 @@ func TestAConnectionOutlivesTheContextOfItsDial(t *testing.T) {
 			}
 			defer c.Close()
 			cancel()
-			talks(t, c)
+			wantEcho(t, c)
 		})
 	}
 }
 
-func TestAPeerThatClosesWithoutAnAnswerIsSaidTo(t *testing.T) {
+func TestDialReportsEarlyClose(t *testing.T) {
 	a := start(t, "a", Config{})
-	fails(t, a, speak(t, ""), "peer closed the connection without an answer")
+	wantDialError(t, a, speak(t, ""), "peer closed the connection without an answer")
 }
 
 func TestNamesResolveToAllTheirAddresses(t *testing.T) {
@@ -108,7 +108,7 @@ func TestNamesResolveToAllTheirAddresses(t *testing.T) {
 	if err != nil || !slices.Contains(got, want) {
 		t.Fatalf("got %v, %v, want %s among them", got, err, want)
 	}
-	connects(t, a, want)
+	wantConnect(t, a, want)
 	for _, address := range []string{"10.0.0.7:7361", "[::1]:7361", want} {
 		if got, err := Resolve(t.Context(), address); err != nil || !slices.Equal(got, []string{address}) {
 			t.Errorf("got %v, %v, want %s as it is", got, err, address)
@@ -123,7 +123,7 @@ func TestNamesResolveToAllTheirAddresses(t *testing.T) {
 
 // Each address of this machine as the place to listen, and each as the one to dial: of one family or
 // not, on one side of loopback or not.
-func TestWhereANodeListensDoesNotLimitWhomItDials(t *testing.T) {
+func TestDialWorksFromAnyListenAddress(t *testing.T) {
 	own, err := net.InterfaceAddrs()
 	if err != nil {
 		t.Fatal(err)
@@ -136,7 +136,7 @@ func TestWhereANodeListensDoesNotLimitWhomItDials(t *testing.T) {
 	}
 	for _, a := range nodes {
 		for _, b := range nodes {
-			connects(t, a, b.Address())
+			wantConnect(t, a, b.Address())
 		}
 	}
 	if len(nodes) == 0 {
@@ -144,7 +144,7 @@ func TestWhereANodeListensDoesNotLimitWhomItDials(t *testing.T) {
 	}
 }
 
-func TestWhichConnectionsComeFromTheAddressOfTheListener(t *testing.T) {
+func TestCanBind(t *testing.T) {
 	for _, c := range []struct {
 		source, target string
 		want           bool
@@ -161,11 +161,11 @@ func TestWhichConnectionsComeFromTheAddressOfTheListener(t *testing.T) {
 		{"::", "2001:db8::2", false},
 		{"fe80::1%eth0", "fe80::2%eth0", false},
 	} {
-		if got := suits(netip.MustParseAddr(c.source), netip.MustParseAddr(c.target)); got != c.want {
+		if got := canBind(netip.MustParseAddr(c.source), netip.MustParseAddr(c.target)); got != c.want {
 			t.Errorf("from %s to %s: got %v, want %v", c.source, c.target, got, c.want)
 		}
 	}
-	if suits(netip.Addr{}, netip.MustParseAddr("10.0.0.2")) {
+	if canBind(netip.Addr{}, netip.MustParseAddr("10.0.0.2")) {
 		t.Error("without a source: got true, want false")
 	}
 }

@@ -3,6 +3,7 @@ package transport
 import (
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -13,38 +14,43 @@ type Purpose byte
 
 // The purposes.
 const (
-	Raft    Purpose = 'r' // what Raft says to its peers
-	Forward Purpose = 'f' // requests for the leader, and their answers
-	RPC     Purpose = 'a' // one question and one answer
+	Raft    Purpose = 'r' // Raft's RPCs
+	Forward Purpose = 'f' // batches for the leader, and their replies
+	RPC     Purpose = 'a' // one Call
 )
 
-// Peer is how a node introduces itself.
+// Peer is the identity that a node sends in the handshake.
 type Peer struct {
-	Cluster string `json:"cluster"` // the cluster that it belongs to; empty: none yet
-	Node    string `json:"node"`    // its server id
-	Address string `json:"address"` // where it is reached
+	Cluster string `json:"cluster"` // cluster ID; empty before the node has joined one
+	Node    string `json:"node"`    // Raft server ID
+	Address string `json:"address"` // advertised address
 }
 
-// A connection begins with a hello: magic, version, purpose, and the length and the JSON of a
-// Greeting. It is answered by a verdict, and the Greeting of the other side or the text of a refusal.
+// The dialing node sends a hello: magic, version, purpose and its Peer. The reply is replyAccept and a Peer, or
+// replyReject and a reason. Peers and reasons are JSON with a 16-bit length prefix.
 const (
 	magic       = "semp"
 	version     = 1
-	welcome     = 'y'
-	refusal     = 'n'
-	maxGreeting = 4 << 10
-	// maxReason bounds a refusal, in bytes: however it is escaped, it fits where a greeting does.
-	maxReason = maxGreeting / 8
+	replyAccept = 'y'
+	replyReject = 'n'
+	maxHello    = 4 << 10
+	// maxReason limits a reason, in bytes, so that it fits into maxHello after JSON escaping.
+	maxReason = maxHello / 8
 )
 
-// With these bytes TLS would begin.
+var (
+	errTLS      = errors.New("the peer uses TLS, this node does not")
+	errProtocol = errors.New("not a peer: it speaks another protocol")
+)
+
+// The first byte of a TLS record.
 const (
 	tlsHandshake = 0x16
 	tlsAlert     = 0x15
 )
 
-func writeHello(w io.Writer, p Purpose, g Peer) error {
-	return writeText(w, append([]byte(magic), version, byte(p)), g)
+func writeHello(w io.Writer, p Purpose, peer Peer) error {
+	return writeJSON(w, append([]byte(magic), version, byte(p)), peer)
 }
 
 func readHello(r io.Reader) (Purpose, Peer, error) {
@@ -62,84 +68,84 @@ func readHello(r io.Reader) (Purpose, Peer, error) {
 	if v := head[len(magic)]; v != version {
 		return 0, Peer{}, fmt.Errorf("peer speaks version %d of the protocol, this node version %d", v, version)
 	}
-	g, err := readGreeting(r)
-	return Purpose(head[len(magic)+1]), g, err
+	peer, err := readPeer(r)
+	return Purpose(head[len(magic)+1]), peer, err
 }
 
-func writeText(w io.Writer, head []byte, v any) error {
+func writeJSON(w io.Writer, head []byte, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
-		return fmt.Errorf("encode greeting: %w", err)
+		return fmt.Errorf("encode hello: %w", err)
 	}
-	if len(text) > maxGreeting {
-		return fmt.Errorf("greeting of %d bytes: at most %d", len(text), maxGreeting)
+	if len(text) > maxHello {
+		return fmt.Errorf("hello of %d bytes: at most %d", len(text), maxHello)
 	}
 	head = binary.BigEndian.AppendUint16(head, uint16(len(text)))
 	_, err = w.Write(append(head, text...))
 	return err
 }
 
-func readText(r io.Reader, v any) error {
+func readJSON(r io.Reader, v any) error {
 	var size [2]byte
 	if _, err := io.ReadFull(r, size[:]); err != nil {
-		return fmt.Errorf("read greeting: %w", err)
+		return fmt.Errorf("read hello: %w", err)
 	}
 	n := binary.BigEndian.Uint16(size[:])
-	if n > maxGreeting {
-		return fmt.Errorf("greeting of %d bytes: at most %d", n, maxGreeting)
+	if n > maxHello {
+		return fmt.Errorf("hello of %d bytes: at most %d", n, maxHello)
 	}
 	text := make([]byte, n)
 	if _, err := io.ReadFull(r, text); err != nil {
-		return fmt.Errorf("read greeting: %w", err)
+		return fmt.Errorf("read hello: %w", err)
 	}
 	if err := json.Unmarshal(text, v); err != nil {
-		return fmt.Errorf("decode greeting: %w", err)
+		return fmt.Errorf("decode hello: %w", err)
 	}
 	return nil
 }
 
-func readGreeting(r io.Reader) (Peer, error) {
-	var g Peer
-	err := readText(r, &g)
-	return g, err
+func readPeer(r io.Reader) (Peer, error) {
+	var peer Peer
+	err := readJSON(r, &peer)
+	return peer, err
 }
 
-// Rejected is why the other side does not want a connection.
+// Rejected is an error that the peer returned for a connection or a call.
 type Rejected struct{ Reason string }
 
-func (r *Rejected) Error() string { return "refused by peer: " + r.Reason }
+func (r *Rejected) Error() string { return "rejected by peer: " + r.Reason }
 
-func writeWelcome(w io.Writer, g Peer) error { return writeText(w, []byte{welcome}, g) }
+func writeAccept(w io.Writer, peer Peer) error { return writeJSON(w, []byte{replyAccept}, peer) }
 
-func writeRefusal(w io.Writer, reason string) error {
-	return writeText(w, []byte{refusal}, Rejected{shorten(reason, maxReason)})
+func writeReject(w io.Writer, reason string) error {
+	return writeJSON(w, []byte{replyReject}, Rejected{truncate(reason, maxReason)})
 }
 
-// shorten cuts a text to a number of bytes, between characters.
-func shorten(text string, limit int) string {
+// truncate cuts text to at most limit bytes of valid UTF-8.
+func truncate(text string, limit int) string {
 	if len(text) > limit {
 		text = text[:limit]
 	}
 	return strings.ToValidUTF8(text, "")
 }
 
-func readAnswer(r io.Reader) (Peer, error) {
-	var verdict [1]byte
-	if _, err := io.ReadFull(r, verdict[:]); err != nil {
+func readHelloReply(r io.Reader) (Peer, error) {
+	var kind [1]byte
+	if _, err := io.ReadFull(r, kind[:]); err != nil {
 		return Peer{}, fmt.Errorf("read answer to hello: %w", err)
 	}
-	switch verdict[0] {
-	case welcome:
-		return readGreeting(r)
-	case refusal:
+	switch kind[0] {
+	case replyAccept:
+		return readPeer(r)
+	case replyReject:
 	case tlsAlert, tlsHandshake:
 		return Peer{}, errTLS
 	default:
 		return Peer{}, errProtocol
 	}
-	why := &Rejected{}
-	if err := readText(r, why); err != nil {
+	rejected := &Rejected{}
+	if err := readJSON(r, rejected); err != nil {
 		return Peer{}, err
 	}
-	return Peer{}, why
+	return Peer{}, rejected
 }

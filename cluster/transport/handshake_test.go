@@ -9,19 +9,19 @@ import (
 	"unicode/utf8"
 )
 
-func TestHellosThatAreNone(t *testing.T) {
+func TestMalformedHellos(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"nothing":       {"", "EOF"},
 		"short":         {"sem", "unexpected EOF"},
 		"http":          {"GET / HTTP/1.1", "another protocol"},
-		"TLS":           {"\x16\x03\x01\x02\x00\x01", "peer speaks with TLS"},
+		"TLS":           {"\x16\x03\x01\x02\x00\x01", "the peer uses TLS"},
 		"other version": {"semp\x02f", "peer speaks version 2"},
 		"no length":     {"semp\x01f", "EOF"},
-		"too long":      {"semp\x01f\xff\xff", "greeting of 65535 bytes: at most 4096"},
+		"too long":      {"semp\x01f\xff\xff", "hello of 65535 bytes: at most 4096"},
 		"cut":           {"semp\x01f\x00\x09{}", "unexpected EOF"},
-		"no JSON":       {"semp\x01f\x00\x02xx", "decode greeting"},
-		"another JSON":  {"semp\x01f\x00\x02[]", "decode greeting"},
-		"no text":       {"semp\x01f\x00\x00", "decode greeting"},
+		"no JSON":       {"semp\x01f\x00\x02xx", "decode hello"},
+		"another JSON":  {"semp\x01f\x00\x02[]", "decode hello"},
+		"no text":       {"semp\x01f\x00\x00", "decode hello"},
 	} {
 		if _, _, err := readHello(strings.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
@@ -29,23 +29,23 @@ func TestHellosThatAreNone(t *testing.T) {
 	}
 }
 
-func TestAnswersThatAreNone(t *testing.T) {
+func TestMalformedHelloReplies(t *testing.T) {
 	for name, c := range map[string]struct{ text, want string }{
 		"nothing":  {"", "EOF"},
 		"redis":    {"-ERR unknown command", "another protocol"},
-		"TLS":      {"\x15\x03\x03\x00\x02\x02\x28", "peer speaks with TLS"},
-		"too long": {"n\xff\xff", "greeting of 65535 bytes"},
+		"TLS":      {"\x15\x03\x03\x00\x02\x02\x28", "the peer uses TLS"},
+		"too long": {"n\xff\xff", "hello of 65535 bytes"},
 		"cut":      {"y\x00\x09{}", "unexpected EOF"},
 	} {
-		if _, err := readAnswer(strings.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
+		if _, err := readHelloReply(strings.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)
 		}
 	}
 }
 
-func TestAGreetingThatIsTooLongIsNotSent(t *testing.T) {
+func TestOversizedHelloIsNotSent(t *testing.T) {
 	var sent bytes.Buffer
-	err := writeHello(&sent, Forward, Peer{Node: strings.Repeat("n", maxGreeting)})
+	err := writeHello(&sent, Forward, Peer{Node: strings.Repeat("n", maxHello)})
 	if err == nil || sent.Len() != 0 {
 		t.Errorf("got %v and %d bytes, want an error and none", err, sent.Len())
 	}
@@ -56,23 +56,23 @@ func TestEveryReasonFits(t *testing.T) {
 	for _, text := range []string{"x", "\x00", "<", "ü", "\xff", "\u2028"} {
 		var sent bytes.Buffer
 		reason := strings.Repeat(text, 70000)
-		if err := writeRefusal(&sent, reason); err != nil {
+		if err := writeReject(&sent, reason); err != nil {
 			t.Errorf("%q: %v", text, err)
 		}
-		_, err := readAnswer(&sent)
-		var refused *Rejected
-		if !errors.As(err, &refused) || !strings.HasPrefix(reason, refused.Reason) || !utf8.ValidString(refused.Reason) {
+		_, err := readHelloReply(&sent)
+		var rejected *Rejected
+		if !errors.As(err, &rejected) || !strings.HasPrefix(reason, rejected.Reason) || !utf8.ValidString(rejected.Reason) {
 			t.Errorf("%q: got %v, want its beginning", text, err)
 		}
 	}
 }
 
-// Whatever comes, nothing of it makes a reader panic, take more than it may, or change on its way.
+// No input may cause a panic or an oversized read, and valid input must survive a round trip.
 func FuzzWhatPeersSend(f *testing.F) {
 	for _, write := range []func(*bytes.Buffer) error{
 		func(b *bytes.Buffer) error { return writeHello(b, Forward, Peer{"c", "n", "a:1"}) },
-		func(b *bytes.Buffer) error { return writeWelcome(b, Peer{"c", "n", "a:1"}) },
-		func(b *bytes.Buffer) error { return writeRefusal(b, "no") },
+		func(b *bytes.Buffer) error { return writeAccept(b, Peer{"c", "n", "a:1"}) },
+		func(b *bytes.Buffer) error { return writeReject(b, "no") },
 		func(b *bytes.Buffer) error {
 			return writeMessage(b, message{Error: "no", Body: json.RawMessage(`{"a":[1]}`)})
 		},
@@ -85,17 +85,17 @@ func FuzzWhatPeersSend(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, sent []byte) {
 		r := bytes.NewReader(sent)
-		if p, g, err := readHello(r); err == nil {
-			checkHello(t, p, g)
+		if p, peer, err := readHello(r); err == nil {
+			checkHello(t, p, peer)
 		}
-		if got := len(sent) - r.Len(); got > len(magic)+4+maxGreeting {
+		if got := len(sent) - r.Len(); got > len(magic)+4+maxHello {
 			t.Errorf("hello: got %d bytes read", got)
 		}
 		r.Reset(sent)
-		if g, err := readAnswer(r); err == nil {
-			checkHello(t, Forward, g)
+		if peer, err := readHelloReply(r); err == nil {
+			checkHello(t, Forward, peer)
 		}
-		if got := len(sent) - r.Len(); got > 3+maxGreeting {
+		if got := len(sent) - r.Len(); got > 3+maxHello {
 			t.Errorf("answer: got %d bytes read", got)
 		}
 		r.Reset(sent)
@@ -105,14 +105,14 @@ func FuzzWhatPeersSend(f *testing.F) {
 	})
 }
 
-// checkHello sends a greeting on, which may be too long once it is escaped.
-func checkHello(t *testing.T, p Purpose, g Peer) {
+// checkHello sends a hello on, which may be too long once it is escaped.
+func checkHello(t *testing.T, p Purpose, peer Peer) {
 	t.Helper()
 	var b bytes.Buffer
-	if writeHello(&b, p, g) != nil {
+	if writeHello(&b, p, peer) != nil {
 		return
 	}
-	if p2, g2, err := readHello(&b); err != nil || p2 != p || g2 != g {
-		t.Errorf("got %v %v, %v, want %v %v", p2, g2, err, p, g)
+	if p2, g2, err := readHello(&b); err != nil || p2 != p || g2 != peer {
+		t.Errorf("got %v %v, %v, want %v %v", p2, g2, err, p, peer)
 	}
 }

@@ -17,21 +17,21 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// patience is how long a test waits for what must happen; it is not waited for when it does.
-const patience = 30 * time.Second
+// timeout limits the wait for something that must happen.
+const timeout = 30 * time.Second
 
 var (
 	ourSecret   = []byte("0123456789abcdef0123456789abcdef")
 	otherSecret = []byte("0123456789abcdef0123456789abcdeg")
 )
 
-// journal is a log that a test can read.
-type journal struct{ trial.Journal }
+// logBuffer is a log that a test can read.
+type logBuffer struct{ trial.Journal }
 
-func logTo(j *journal) *slog.Logger { return slog.New(slog.NewTextHandler(j, nil)) }
+func logTo(j *logBuffer) *slog.Logger { return slog.New(slog.NewTextHandler(j, nil)) }
 
-// wants waits until the log says something.
-func (j *journal) wants(t *testing.T, text string) {
+// await waits until the log says something.
+func (j *logBuffer) await(t *testing.T, text string) {
 	t.Helper()
 	eventually(t, func() bool { return j.Count(text) > 0 }, func() any { return j.String() }, text)
 }
@@ -46,38 +46,37 @@ func eventually(t testing.TB, done func() bool, got func() any, want any) {
 	})
 }
 
-// node is a Network and what it has been told.
+// node is a Network with an echo handler and a readable log.
 type node struct {
 	*Network
-	is      Handler
-	log     *journal
-	greeted chan Peer // of connections that have been accepted
+	callbacks Handler
+	log       *logBuffer
+	accepted  chan Peer // of connections that have been accepted
 }
 
-// echo sends back what comes.
-func (n *node) echo(c net.Conn, g Peer) {
+func (n *node) echo(c net.Conn, peer Peer) {
 	defer c.Close()
 	select {
-	case n.greeted <- g:
+	case n.accepted <- peer:
 	default:
 	}
 	_, _ = io.Copy(c, c)
 }
 
-var errStranger = errors.New("no stranger is welcome")
+var errUnknownNode = errors.New("no stranger is welcome")
 
-func (n *node) hosting(name string) Handler {
+func (n *node) newHandler(name string) Handler {
 	return Handler{
 		Introduce: func() Peer { return Peer{Cluster: "c", Node: name, Address: n.Address()} },
-		Admit: func(_ Purpose, g Peer) error {
-			if g.Node == "stranger" {
-				return errStranger
+		Admit: func(_ Purpose, peer Peer) error {
+			if peer.Node == "stranger" {
+				return errUnknownNode
 			}
 			return nil
 		},
 		Handle: map[Purpose]func(net.Conn, Peer){
 			Forward: n.echo,
-			RPC:     func(c net.Conn, g Peer) { ServeCall(c, patience, answer) },
+			RPC:     func(c net.Conn, peer Peer) { ServeCall(c, timeout, answer) },
 		},
 	}
 }
@@ -88,19 +87,19 @@ func open(t testing.TB, name string, cfg Config) *node {
 	if cfg.Listen == "" {
 		cfg.Listen = "127.0.0.1:0"
 	}
-	n := &node{log: &journal{}, greeted: make(chan Peer, 100)}
+	n := &node{log: &logBuffer{}, accepted: make(chan Peer, 100)}
 	cfg.Logger = logTo(n.log)
 	var err error
 	if n.Network, err = Listen(cfg); err != nil {
 		t.Fatal(err)
 	}
-	n.is = n.hosting(name)
+	n.callbacks = n.newHandler(name)
 	return n
 }
 
 // serve serves until the test ends.
 func (n *node) serve(t testing.TB) {
-	n.Serve(n.is)
+	n.Serve(n.callbacks)
 	t.Cleanup(func() { n.Close() })
 }
 
@@ -112,10 +111,10 @@ func start(t testing.TB, name string, cfg Config) *node {
 	return n
 }
 
-// talks says whether a connection carries something there and back.
-func talks(t *testing.T, c net.Conn) {
+// wantEcho checks that data makes a round trip.
+func wantEcho(t *testing.T, c net.Conn) {
 	t.Helper()
-	c.SetDeadline(time.Now().Add(patience))
+	c.SetDeadline(time.Now().Add(timeout))
 	if _, err := c.Write([]byte("hello")); err != nil {
 		t.Fatal(err)
 	}
@@ -125,8 +124,8 @@ func talks(t *testing.T, c net.Conn) {
 	}
 }
 
-// connectsAtLast waits until a can talk to b.
-func connectsAtLast(t *testing.T, a *node, address string) {
+// awaitConnect waits until a can talk to b.
+func awaitConnect(t *testing.T, a *node, address string) {
 	t.Helper()
 	var c net.Conn
 	var err error
@@ -134,23 +133,23 @@ func connectsAtLast(t *testing.T, a *node, address string) {
 		c, _, err = a.Dial(t.Context(), address, Forward)
 		return err == nil
 	}, func() any { return err }, "a connection")
-	talks(t, c)
+	wantEcho(t, c)
 	c.Close()
 }
 
-// connects fails the test unless a can talk to b.
-func connects(t *testing.T, a *node, address string) {
+// wantConnect fails the test unless a can talk to b.
+func wantConnect(t *testing.T, a *node, address string) {
 	t.Helper()
 	c, _, err := a.Dial(t.Context(), address, Forward)
 	if err != nil {
 		t.Fatal(err)
 	}
-	talks(t, c)
+	wantEcho(t, c)
 	c.Close()
 }
 
-// fails fails the test unless dialing fails, for a reason with such words.
-func fails(t *testing.T, a *node, address, reason string) {
+// wantDialError fails the test unless dialing fails, for a reason with such words.
+func wantDialError(t *testing.T, a *node, address, reason string) {
 	t.Helper()
 	c, _, err := a.Dial(t.Context(), address, Forward)
 	if err == nil {
@@ -161,19 +160,19 @@ func fails(t *testing.T, a *node, address, reason string) {
 	}
 }
 
-// empty waits until no connection is counted any more.
-func empty(t *testing.T, n *node) {
-	t.Helper()
-	counts := func() [4]int {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		return [4]int{len(n.conns), n.established, n.handshakes, len(n.handshakesFrom)}
-	}
-	eventually(t, func() bool { return counts() == [4]int{} }, func() any { return counts() }, [4]int{})
+func (n *node) connCount() int {
+	n.conns.mu.Lock()
+	defer n.conns.mu.Unlock()
+	return len(n.conns.handshakes) + len(n.conns.established)
 }
 
-// raw connects without a word.
-func raw(t *testing.T, n *node) net.Conn {
+func awaitNoConns(t *testing.T, n *node) {
+	t.Helper()
+	eventually(t, func() bool { return n.connCount() == 0 }, func() any { return n.connCount() }, "no connections")
+}
+
+// dialSilent connects and sends nothing.
+func dialSilent(t *testing.T, n *node) net.Conn {
 	t.Helper()
 	c, err := net.Dial("tcp", n.listener.Addr().String())
 	if err != nil {
@@ -183,13 +182,13 @@ func raw(t *testing.T, n *node) net.Conn {
 	return c
 }
 
-// ended waits until the other end has closed, and returns what it said before.
-func ended(t *testing.T, c net.Conn) string {
+// awaitClose waits until the other end has closed, and returns what it said before.
+func awaitClose(t *testing.T, c net.Conn) string {
 	t.Helper()
-	c.SetReadDeadline(time.Now().Add(patience))
+	c.SetReadDeadline(time.Now().Add(timeout))
 	said, err := io.ReadAll(c)
-	var timeout net.Error
-	if errors.As(err, &timeout) && timeout.Timeout() {
+	var netErr net.Error
+	if errors.As(err, &netErr) && netErr.Timeout() {
 		t.Fatalf("got %v after %q, want it closed", err, said)
 	}
 	return string(said)

@@ -7,60 +7,48 @@ import (
 	"time"
 )
 
-const (
-	// complainEvery is how often the same is said of the same address.
-	complainEvery = 10 * time.Second
-	// maxComplaints is how many are remembered: strangers cannot make the log or the memory grow by
-	// coming from many addresses.
-	maxComplaints = 1024
-)
+// maxLogKeys limits the messages per interval, so that many addresses can flood neither the log nor memory.
+const maxLogKeys = 1024
 
-// LogLimiter are what the log is told of what is tried again and again: not a line for each attempt. They
-// may be used by many goroutines at once.
+// LogLimiter rate-limits repeated log messages. It is safe for concurrent use.
 type LogLimiter struct {
-	log   *slog.Logger
-	every time.Duration
+	log      *slog.Logger
+	interval time.Duration
 
 	mu   sync.Mutex
-	last map[complaint]time.Time
+	last map[logKey]time.Time
 }
 
-type complaint struct{ about, what string }
+type logKey struct{ key, message string }
 
-// NewLogLimiter returns complaints that repeat themselves once in a while.
-func NewLogLimiter(log *slog.Logger, every time.Duration) *LogLimiter {
-	return &LogLimiter{log: log, every: every, last: make(map[complaint]time.Time)}
+// NewLogLimiter returns a limiter that logs each message at most once per interval.
+func NewLogLimiter(log *slog.Logger, interval time.Duration) *LogLimiter {
+	return &LogLimiter{log: log, interval: interval, last: make(map[logKey]time.Time)}
 }
 
-// Log logs what is wrong, unless it was said of the same a moment ago: of an address, or, where about is
-// empty, at all.
-func (c *LogLimiter) Log(level slog.Level, what, about string, args ...any) {
-	if c.fresh(complaint{about, what}, time.Now()) {
-		c.log.Log(context.Background(), level, what, args...)
+// Log logs a message unless it was logged with the same key, such as an address, within the interval.
+func (l *LogLimiter) Log(level slog.Level, message, key string, args ...any) {
+	if l.allow(logKey{key, message}, time.Now()) {
+		l.log.Log(context.Background(), level, message, args...)
 	}
 }
 
-// complain logs what is wrong with an address and why.
-func (n *Network) complain(what, address string, why error) {
-	n.complaints.Log(slog.LevelWarn, what, address, "address", address, "error", why)
-}
-
-func (c *LogLimiter) fresh(about complaint, now time.Time) bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if last, said := c.last[about]; said && now.Sub(last) < c.every {
+func (l *LogLimiter) allow(key logKey, now time.Time) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if last, ok := l.last[key]; ok && now.Sub(last) < l.interval {
 		return false
 	}
-	if len(c.last) >= maxComplaints {
-		for old, last := range c.last {
-			if now.Sub(last) >= c.every {
-				delete(c.last, old)
+	if len(l.last) >= maxLogKeys {
+		for old, last := range l.last {
+			if now.Sub(last) >= l.interval {
+				delete(l.last, old)
 			}
 		}
 	}
-	if len(c.last) >= maxComplaints {
+	if len(l.last) >= maxLogKeys {
 		return false
 	}
-	c.last[about] = now
+	l.last[key] = now
 	return true
 }

@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-func TestTheSameIsNotSaidAtEachAttempt(t *testing.T) {
+func TestRepeatedMessagesAreLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &journal{}
-		c := NewLogLimiter(logTo(log), complainEvery)
+		log := &logBuffer{}
+		c := NewLogLimiter(logTo(log), warnInterval)
 		said := func(what, address string) int {
 			before := log.Count("\n")
 			c.Log(slog.LevelWarn, what, address)
@@ -25,7 +25,7 @@ func TestTheSameIsNotSaidAtEachAttempt(t *testing.T) {
 				t.Errorf("%s about %s: got %d lines, want %d", step.what, step.address, got, step.want)
 			}
 		}
-		time.Sleep(complainEvery)
+		time.Sleep(warnInterval)
 		if got := said("x", "a"); got != 1 {
 			t.Errorf("later: got %d lines, want one", got)
 		}
@@ -34,17 +34,17 @@ func TestTheSameIsNotSaidAtEachAttempt(t *testing.T) {
 
 func TestManyAddressesFloodNeitherLogNorMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := &journal{}
-		c := NewLogLimiter(logTo(log), complainEvery)
+		log := &logBuffer{}
+		c := NewLogLimiter(logTo(log), warnInterval)
 		for range 3 {
 			before := log.Count("\n")
-			for i := range 2 * maxComplaints {
+			for i := range 2 * maxLogKeys {
 				c.Log(slog.LevelWarn, "x", fmt.Sprint(i))
 			}
-			if got := log.Count("\n") - before; got != maxComplaints || len(c.last) != maxComplaints {
-				t.Errorf("got %d lines and %d remembered, want %d", got, len(c.last), maxComplaints)
+			if got := log.Count("\n") - before; got != maxLogKeys || len(c.last) != maxLogKeys {
+				t.Errorf("got %d lines and %d remembered, want %d", got, len(c.last), maxLogKeys)
 			}
-			time.Sleep(complainEvery)
+			time.Sleep(warnInterval)
 		}
 	})
 }

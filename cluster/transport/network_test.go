@@ -23,22 +23,22 @@ func kinds(t testing.TB) map[string]Security {
 	}
 }
 
-func TestBothEndsLearnWhoTheOtherIs(t *testing.T) {
+func TestHandshakeExchangesIdentities(t *testing.T) {
 	for kind, security := range kinds(t) {
 		t.Run(kind, func(t *testing.T) {
 			a, b := start(t, "a", Config{Security: security}), start(t, "b", Config{Security: security})
 
-			c, who, err := a.Dial(t.Context(), b.Address(), Forward)
+			c, peer, err := a.Dial(t.Context(), b.Address(), Forward)
 			if err != nil {
 				t.Fatal(err)
 			}
 			defer c.Close()
-			talks(t, c)
+			wantEcho(t, c)
 
-			if want := (Peer{"c", "b", b.Address()}); who != want {
-				t.Errorf("dialed: got %v, want %v", who, want)
+			if want := (Peer{"c", "b", b.Address()}); peer != want {
+				t.Errorf("dialed: got %v, want %v", peer, want)
 			}
-			if got, want := <-b.greeted, (Peer{"c", "a", a.Address()}); got != want {
+			if got, want := <-b.accepted, (Peer{"c", "a", a.Address()}); got != want {
 				t.Errorf("accepted: got %v, want %v", got, want)
 			}
 		})
@@ -51,32 +51,32 @@ func TestConnectionsAreForgottenWhenTheyClose(t *testing.T) {
 			a, b := start(t, "a", Config{Security: security}), start(t, "b", Config{Security: security})
 			stranger := start(t, "stranger", Config{Security: security})
 			for range 3 {
-				connects(t, a, b.Address())
-				fails(t, a, b.Address()+"0", "port") // no such port
-				fails(t, stranger, b.Address(), "no stranger is welcome")
+				wantConnect(t, a, b.Address())
+				wantDialError(t, a, b.Address()+"0", "port") // no such port
+				wantDialError(t, stranger, b.Address(), "no stranger is welcome")
 			}
-			raw(t, b).Close()
+			dialSilent(t, b).Close()
 
-			empty(t, a)
-			empty(t, b)
-			empty(t, stranger)
+			awaitNoConns(t, a)
+			awaitNoConns(t, b)
+			awaitNoConns(t, stranger)
 		})
 	}
 }
 
-func TestARefusalSaysWhy(t *testing.T) {
+func TestRejectionCarriesReason(t *testing.T) {
 	for kind, security := range kinds(t) {
 		t.Run(kind, func(t *testing.T) {
 			a, b := start(t, "stranger", Config{Security: security}), start(t, "b", Config{Security: security})
 			for range 5 {
 				_, _, err := a.Dial(t.Context(), b.Address(), Forward)
-				var refused *Rejected
-				if !errors.As(err, &refused) || refused.Reason != errStranger.Error() {
-					t.Fatalf("got %v, want refused: %v", err, errStranger)
+				var rejected *Rejected
+				if !errors.As(err, &rejected) || rejected.Reason != errUnknownNode.Error() {
+					t.Fatalf("got %v, want rejected: %v", err, errUnknownNode)
 				}
 			}
-			b.log.wants(t, `msg="peer turned away" address=127.0.0.1 error="no stranger is welcome"`)
-			a.log.wants(t, `msg="peer refuses this node" address=`+b.Address())
+			b.log.await(t, `msg="rejected a connection" address=127.0.0.1 error="no stranger is welcome"`)
+			a.log.await(t, `msg="peer rejected this node" address=`+b.Address())
 			if got := b.log.Count("\n") + a.log.Count("\n"); got != 2 {
 				t.Errorf("got %d lines, want one at each end:\n%s%s", got, a.log, b.log)
 			}
@@ -84,28 +84,28 @@ func TestARefusalSaysWhy(t *testing.T) {
 	}
 }
 
-// As a host may that is closing, or has itself lost a connection.
-func TestEveryReasonOfTheHostIsTold(t *testing.T) {
+// Admit may return an error that looks like a disconnect.
+func TestAnyAdmitErrorReachesPeer(t *testing.T) {
 	a, b := start(t, "a", Config{}), open(t, "b", Config{})
-	b.is.Admit = func(Purpose, Peer) error { return fmt.Errorf("ask the leader: %w", net.ErrClosed) }
+	b.callbacks.Admit = func(Purpose, Peer) error { return fmt.Errorf("ask the leader: %w", net.ErrClosed) }
 	b.serve(t)
-	fails(t, a, b.Address(), "refused by peer: ask the leader: use of closed network connection")
+	wantDialError(t, a, b.Address(), "rejected by peer: ask the leader: use of closed network connection")
 }
 
 func TestAnUnknownPurposeIsRefused(t *testing.T) {
 	a, b := start(t, "a", Config{}), start(t, "b", Config{})
 	_, _, err := a.Dial(t.Context(), b.Address(), Raft)
-	if want := `refused by peer: unknown purpose 'r'`; err == nil || err.Error() != want {
+	if want := `rejected by peer: unknown purpose 'r'`; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
 
-func TestAnotherVersionOfTheProtocolIsToldSo(t *testing.T) {
+func TestOtherProtocolVersionIsRejected(t *testing.T) {
 	b := start(t, "b", Config{})
-	c := raw(t, b)
+	c := dialSilent(t, b)
 	fmt.Fprintf(c, "%s\x02f", magic)
 
-	_, err := readAnswer(strings.NewReader(ended(t, c)))
+	_, err := readHelloReply(strings.NewReader(awaitClose(t, c)))
 
 	if want := "peer speaks version 2 of the protocol, this node version 1"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %s", err, want)
@@ -131,7 +131,7 @@ func TestCloseEndsHandshakesDialsAndHandlers(t *testing.T) {
 	for kind, security := range kinds(t) {
 		t.Run(kind, func(t *testing.T) {
 			a, b := open(t, "a", Config{Security: security}), open(t, "b", Config{Security: security})
-			a.patience, b.patience = time.Hour, time.Hour
+			a.timeout, b.timeout = time.Hour, time.Hour
 			a.serve(t)
 			b.serve(t)
 			silent, err := net.Listen("tcp", "127.0.0.1:0") // it accepts and says nothing
@@ -153,8 +153,8 @@ func TestCloseEndsHandshakesDialsAndHandlers(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			stranger := raw(t, b)
-			eventually(t, func() bool { b.mu.Lock(); defer b.mu.Unlock(); return b.handshakes == 1 }, func() any { return 0 }, "a handshake")
+			stranger := dialSilent(t, b)
+			eventually(t, func() bool { b.conns.mu.Lock(); defer b.conns.mu.Unlock(); return len(b.conns.handshakes) == 1 }, func() any { return 0 }, "a handshake")
 
 			if err := b.Close(); err != nil {
 				t.Fatal(err)
@@ -166,12 +166,12 @@ func TestCloseEndsHandshakesDialsAndHandlers(t *testing.T) {
 			if err := <-failed; !errors.Is(err, net.ErrClosed) {
 				t.Errorf("dial: got %v, want %v", err, net.ErrClosed)
 			}
-			ended(t, stranger)
+			awaitClose(t, stranger)
 			if _, err := c.Write([]byte("x")); !errors.Is(err, net.ErrClosed) {
 				t.Errorf("write: got %v, want %v", err, net.ErrClosed)
 			}
-			empty(t, a)
-			empty(t, b)
+			awaitNoConns(t, a)
+			awaitNoConns(t, b)
 			if got := a.log.String() + b.log.String(); got != "" {
 				t.Errorf("got %q, want nothing logged", got)
 			}
@@ -191,16 +191,15 @@ func TestAClosedNetworkOpensNothing(t *testing.T) {
 	}
 }
 
-// briefHandshake is the time for a handshake where a test has to outlast it. The deadlines of real sockets
-// come in real time.
-const briefHandshake = 300 * time.Millisecond
+// shortTimeout is the time for a handshake where a test has to outlast it. The deadlines of real sockets
+// pass in real time.
+const shortTimeout = 300 * time.Millisecond
 
-// What bounds the handshake must not end the connection.
 func TestAConnectionOutlivesTheTimeOfAHandshake(t *testing.T) {
 	for kind, security := range kinds(t) {
 		t.Run(kind, func(t *testing.T) {
 			a, b := open(t, "a", Config{Security: security}), open(t, "b", Config{Security: security})
-			a.patience, b.patience = briefHandshake, briefHandshake
+			a.timeout, b.timeout = shortTimeout, shortTimeout
 			a.serve(t)
 			b.serve(t)
 			var c net.Conn
@@ -210,9 +209,9 @@ func TestAConnectionOutlivesTheTimeOfAHandshake(t *testing.T) {
 				return err == nil
 			}, func() any { return err }, "a connection")
 			defer c.Close()
-			talks(t, c)
-			time.Sleep(2 * briefHandshake)
-			talks(t, c)
+			wantEcho(t, c)
+			time.Sleep(2 * shortTimeout)
+			wantEcho(t, c)
 		})
 	}
 }
@@ -221,16 +220,16 @@ func TestClosingDoesNotWaitForAPeerThatDoesNotRead(t *testing.T) {
 	for kind, security := range map[string]Security{"plain": {Plain: true}, "secret": {Secret: ourSecret}} {
 		t.Run(kind, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				d := newDoorway()
+				d := newPipeListener()
 				n := d.serve(t, Config{Security: security})
-				c := d.visit("10.0.0.1")
-				if n.secure != nil {
-					c = tls.Client(c, n.secure.dialing("n"))
+				c := d.connect("10.0.0.1")
+				if n.creds != nil {
+					c = tls.Client(c, n.creds.clientConfig("n"))
 				}
 				if err := writeHello(c, Forward, Peer{Node: "a"}); err != nil {
 					t.Fatal(err)
 				}
-				if _, err := readAnswer(c); err != nil {
+				if _, err := readHelloReply(c); err != nil {
 					t.Fatal(err)
 				}
 				synctest.Wait()
@@ -264,13 +263,13 @@ func TestClosingWhileManyConnectLeavesNothing(t *testing.T) {
 					}
 				})
 			}
-			<-b.greeted
+			<-b.accepted
 			work.Go(func() { b.Close() })
 			b.Close()
 			a.Close()
 			work.Wait()
-			empty(t, a)
-			empty(t, b)
+			awaitNoConns(t, a)
+			awaitNoConns(t, b)
 		})
 	}
 }

@@ -13,23 +13,28 @@ import (
 	"fmt"
 	"math/big"
 	"time"
+	"unicode/utf8"
 )
 
-// keyPurpose keeps keys that are derived from the same secret for anything else apart from ours.
-const keyPurpose = "semserver cluster/peer ed25519 v1"
+// minSecret is the minimum length of a cluster secret, in characters.
+const minSecret = 32
 
-var errOtherSecret = errors.New("peer does not know our cluster secret")
+// keyLabel is the HKDF context. Nodes with different labels cannot connect.
+const keyLabel = "semserver cluster/peer ed25519 v1"
 
-// sharedKey is the key that all who know the cluster secret have in common.
+var errWrongSecret = errors.New("peer does not know our cluster secret")
+
+// sharedKey authenticates peers by the cluster secret. All nodes derive the same Ed25519 key from it and accept
+// only that key in TLS 1.3. The secret is never sent, and connections have forward secrecy. Anyone who can
+// connect sees the public key and can guess secrets offline, so the secret must be long and random.
 type sharedKey struct{ config *tls.Config }
 
-// deriveKey makes the key and a certificate that carries it. Nothing but the key is ever looked at in
-// such a certificate.
+// deriveKey derives the key and wraps it in a certificate, whose other fields are never checked.
 func deriveKey(secret []byte) (*sharedKey, error) {
-	if err := checkSecret(secret); err != nil {
-		return nil, err
+	if n := utf8.RuneCount(secret); n < minSecret {
+		return nil, fmt.Errorf("the cluster secret has %d characters: it needs at least %d, so that it cannot be guessed", n, minSecret)
 	}
-	seed, err := hkdf.Key(sha256.New, secret, nil, keyPurpose, ed25519.SeedSize)
+	seed, err := hkdf.Key(sha256.New, secret, nil, keyLabel, ed25519.SeedSize)
 	if err != nil {
 		return nil, fmt.Errorf("derive key from cluster secret: %w", err)
 	}
@@ -49,23 +54,23 @@ func deriveKey(secret []byte) (*sharedKey, error) {
 		Certificates:           []tls.Certificate{{Certificate: [][]byte{der}, PrivateKey: key}},
 		ClientAuth:             tls.RequireAnyClientCert,
 		InsecureSkipVerify:     true, // VerifyConnection takes its place
-		VerifyConnection:       func(state tls.ConnectionState) error { return sameKey(state, public) },
+		VerifyConnection:       func(state tls.ConnectionState) error { return verifyKey(state, public) },
 		SessionTicketsDisabled: true,
 	}}, nil
 }
 
-// sameKey accepts exactly one key. That the other end has its private half TLS has seen to.
-func sameKey(state tls.ConnectionState, public ed25519.PublicKey) error {
+// verifyKey accepts exactly one public key. TLS verifies that the peer has the private key.
+func verifyKey(state tls.ConnectionState, public ed25519.PublicKey) error {
 	if len(state.PeerCertificates) == 0 {
-		return errOtherSecret
+		return errWrongSecret
 	}
 	theirs, ok := state.PeerCertificates[0].PublicKey.(ed25519.PublicKey)
 	if !ok || subtle.ConstantTimeCompare(theirs, public) != 1 {
-		return errOtherSecret
+		return errWrongSecret
 	}
 	return nil
 }
 
-func (k *sharedKey) accepting() *tls.Config     { return k.config }
-func (k *sharedKey) dialing(string) *tls.Config { return k.config }
-func (k *sharedKey) name() string               { return "cluster secret" }
+func (k *sharedKey) serverConfig() *tls.Config       { return k.config }
+func (k *sharedKey) clientConfig(string) *tls.Config { return k.config }
+func (k *sharedKey) name() string                    { return "cluster secret" }

@@ -20,29 +20,29 @@ func TestASecretAlwaysGivesTheSameKey(t *testing.T) {
 	}
 }
 
-func TestWhoDoesNotKnowTheSecretIsNoPeer(t *testing.T) {
+func TestWrongSecretIsRejected(t *testing.T) {
 	ours, theirs := Security{Secret: ourSecret}, Security{Secret: otherSecret}
 	a, b := start(t, "a", Config{Security: ours}), start(t, "b", Config{Security: theirs})
 	for range 3 {
-		fails(t, a, b.Address(), "peer does not know our cluster secret")
-		fails(t, b, a.Address(), "peer does not know our cluster secret")
+		wantDialError(t, a, b.Address(), "peer does not know our cluster secret")
+		wantDialError(t, b, a.Address(), "peer does not know our cluster secret")
 	}
 	for _, n := range []*node{a, b} {
-		n.log.wants(t, `msg="peer does not fit this node"`)
-		n.log.wants(t, `msg="peer turned away" address=127.0.0.1 error="peer does not accept our cluster secret`)
+		n.log.await(t, `msg="handshake with peer failed"`)
+		n.log.await(t, `msg="rejected a connection" address=127.0.0.1 error="peer does not accept our cluster secret`)
 		if got := n.log.Count("\n"); got != 2 {
 			t.Errorf("got %d lines, want one for each direction:\n%s", got, n.log)
 		}
 	}
-	if len(a.greeted)+len(b.greeted) != 0 {
+	if len(a.accepted)+len(b.accepted) != 0 {
 		t.Error("got a connection, want none to reach its handler")
 	}
-	empty(t, a)
-	empty(t, b)
+	awaitNoConns(t, a)
+	awaitNoConns(t, b)
 }
 
-// A client that does not care who answers, as an attacker would not.
-func TestTheAcceptingEndAsksForTheSecretItself(t *testing.T) {
+// The client does not verify the server, like an attacker.
+func TestServerVerifiesSecret(t *testing.T) {
 	n := start(t, "n", Config{Security: Security{Secret: ourSecret}})
 	other, err := deriveKey(otherSecret)
 	if err != nil {
@@ -53,21 +53,21 @@ func TestTheAcceptingEndAsksForTheSecretItself(t *testing.T) {
 		"certificate": loadPair(t, newAuthority(t).issue(t, "127.0.0.1")),
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := tls.Client(raw(t, n), &tls.Config{InsecureSkipVerify: true, Certificates: certificates})
+			c := tls.Client(dialSilent(t, n), &tls.Config{InsecureSkipVerify: true, Certificates: certificates})
 			_ = writeHello(c, Forward, Peer{Node: "eve"}) // the error comes with it or behind it
-			if _, err := readAnswer(c); err == nil {
+			if _, err := readHelloReply(c); err == nil {
 				t.Error("got an answer, want none")
 			}
 		})
 	}
-	n.log.wants(t, "peer turned away")
-	if len(n.greeted) != 0 {
+	n.log.await(t, "rejected a connection")
+	if len(n.accepted) != 0 {
 		t.Error("got a connection, want none to reach its handler")
 	}
 }
 
 // The key in a certificate proves nothing without the private half.
-func TestACertificateThatWasSeenIsOfNoUse(t *testing.T) {
+func TestCopiedCertificateIsRejected(t *testing.T) {
 	n := start(t, "n", Config{Security: Security{Secret: ourSecret}})
 	look, err := tls.Dial("tcp", n.Address(), &tls.Config{InsecureSkipVerify: true})
 	if err != nil {
@@ -79,69 +79,69 @@ func TestACertificateThatWasSeenIsOfNoUse(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := tls.Client(raw(t, n), &tls.Config{
+	c := tls.Client(dialSilent(t, n), &tls.Config{
 		InsecureSkipVerify: true,
 		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 			return &tls.Certificate{Certificate: [][]byte{seen}, PrivateKey: mine}, nil
 		},
 	})
 	_ = writeHello(c, Forward, Peer{Node: "eve"})
-	if _, err := readAnswer(c); err == nil || len(n.greeted) != 0 {
-		t.Errorf("got %v and %d connections, want an error and none", err, len(n.greeted))
+	if _, err := readHelloReply(c); err == nil || len(n.accepted) != 0 {
+		t.Errorf("got %v and %d connections, want an error and none", err, len(n.accepted))
 	}
 }
 
-func TestOlderTLSIsNotSpoken(t *testing.T) {
+func TestOldTLSVersionIsRejected(t *testing.T) {
 	for _, security := range []Security{{Secret: ourSecret}, newAuthority(t).issue(t, "127.0.0.1")} {
 		n := start(t, "n", Config{Security: security})
-		c := tls.Client(raw(t, n), &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12})
+		c := tls.Client(dialSilent(t, n), &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12})
 		if err := c.Handshake(); err == nil {
 			t.Errorf("%v: got TLS %x, want an error", security, c.ConnectionState().Version)
 		}
-		n.log.wants(t, "unsupported versions")
+		n.log.await(t, "unsupported versions")
 	}
 }
 
-func TestPlainAndTLSDoNotFit(t *testing.T) {
+func TestPlainAndTLSMismatch(t *testing.T) {
 	for kind, security := range kinds(t) {
 		if kind == "plain" {
 			continue
 		}
 		t.Run(kind, func(t *testing.T) {
 			over, plain := start(t, "over", Config{Security: security}), start(t, "plain", Config{})
-			fails(t, plain, over.Address(), "refused by peer: peers of this node speak TLS")
-			fails(t, over, plain.Address(), "not a peer: it speaks another protocol, or is a peer without TLS")
-			over.log.wants(t, `msg="peer turned away" address=127.0.0.1 error="peer speaks without TLS, this node with TLS"`)
-			plain.log.wants(t, `msg="peer turned away" address=127.0.0.1 error="peer speaks with TLS, this node without TLS"`)
-			over.log.wants(t, `msg="peer does not fit this node" address=`+plain.Address())
-			empty(t, over)
-			empty(t, plain)
+			wantDialError(t, plain, over.Address(), "rejected by peer: this node requires TLS")
+			wantDialError(t, over, plain.Address(), "not a peer: it speaks another protocol, or is a peer without TLS")
+			over.log.await(t, `msg="rejected a connection" address=127.0.0.1 error="this node uses TLS, the peer does not"`)
+			plain.log.await(t, `msg="rejected a connection" address=127.0.0.1 error="the peer uses TLS, this node does not"`)
+			over.log.await(t, `msg="handshake with peer failed" address=`+plain.Address())
+			awaitNoConns(t, over)
+			awaitNoConns(t, plain)
 		})
 	}
 }
 
-func TestOtherProtocolsAreTurnedAway(t *testing.T) {
+func TestOtherProtocolsAreRejected(t *testing.T) {
 	for kind, security := range kinds(t) {
 		for protocol, words := range map[string]string{"http": "GET / HTTP/1.1\r\n\r\n", "redis": "*1\r\n$4\r\nPING\r\n"} {
 			t.Run(kind+"/"+protocol, func(t *testing.T) {
 				n := start(t, "n", Config{Security: security})
-				c := raw(t, n)
+				c := dialSilent(t, n)
 				if _, err := c.Write([]byte(words)); err != nil {
 					t.Fatal(err)
 				}
-				ended(t, c)
-				n.log.wants(t, "not a peer: it speaks another protocol")
+				awaitClose(t, c)
+				n.log.await(t, "not a peer: it speaks another protocol")
 			})
 		}
 		t.Run(kind+"/dialed", func(t *testing.T) {
 			n, address := start(t, "n", Config{Security: security}), speak(t, "-ERR unknown command\r\n")
-			fails(t, n, address, "not a peer: it speaks another protocol")
-			n.log.wants(t, `msg="peer does not fit this node" address=`+address)
+			wantDialError(t, n, address, "not a peer: it speaks another protocol")
+			n.log.await(t, `msg="handshake with peer failed" address=`+address)
 		})
 	}
 }
 
-// speak serves what says the same to everybody, once they have spoken.
+// speak starts a server that sends a fixed reply to every client.
 func speak(t *testing.T, words string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -7,45 +7,38 @@ import (
 	"log/slog"
 	"net"
 	"net/netip"
-	"unicode/utf8"
 )
 
-// minSecret is how long a cluster secret is at least, in characters.
-const minSecret = 32
-
-// Security is how the nodes of a cluster know each other: by certificates, by a secret, or (the zero
-// value) not at all, which is for one machine only. At most one kind may be set.
+// Security selects how nodes authenticate each other. At most one kind may be set. The zero value means no
+// authentication, on loopback only.
 type Security struct {
-	// CertFile, KeyFile and CAFile are PEM files of mutual TLS: the certificate of this node with its
-	// key, and the authorities whose certificates are those of peers. They are read again when they change.
+	// CertFile, KeyFile and CAFile are the PEM files for mutual TLS.
 	CertFile, KeyFile, CAFile string
-	// Secret is what every node of the cluster knows and nobody else, at least 32 characters; nil: none.
-	// It is taken as it is, with white space and line ends.
+	// Secret is the cluster secret, at least 32 characters. White space is significant.
 	Secret []byte
 	// Plain allows plain, unauthenticated connections beyond loopback.
 	Plain bool
 }
 
-// credentials make the TLS configuration of each handshake.
+// credentials provide the TLS configuration for each handshake.
 type credentials interface {
-	accepting() *tls.Config
-	dialing(host string) *tls.Config
-	// name is what this node shows to be trusted, as people call it.
+	serverConfig() *tls.Config
+	clientConfig(host string) *tls.Config
+	// name describes the credentials in error messages.
 	name() string
 }
 
-// Check says why a node must not listen for peers at an address (host:port) and advertise another (empty:
-// the same): settings that contradict each other, a short secret, files that cannot serve, or addresses
-// beyond loopback without authentication. Names are not resolved: of them, only localhost is loopback.
+// Check validates the settings for a node with these addresses (host:port; advertise may be empty). It does not
+// resolve names, so localhost is the only name that counts as loopback.
 func (s Security) Check(listen, advertise string) error {
 	_, err := s.open(listen, advertise, slog.New(slog.DiscardHandler))
 	return err
 }
 
-// String names the kind, and nothing that is secret.
+// String returns the kind of authentication. It never includes the secret.
 func (s Security) String() string {
 	switch {
-	case s.files():
+	case s.hasFiles():
 		return "mutual TLS"
 	case s.Secret != nil:
 		return "cluster secret"
@@ -53,33 +46,33 @@ func (s Security) String() string {
 	return "plain"
 }
 
-func (s Security) files() bool { return s.CertFile != "" || s.KeyFile != "" || s.CAFile != "" }
+func (s Security) hasFiles() bool { return s.CertFile != "" || s.KeyFile != "" || s.CAFile != "" }
 
-// open checks, and returns the credentials; nil: plain.
+// open validates the settings and returns the credentials, or nil for plain connections.
 func (s Security) open(listen, advertise string, log *slog.Logger) (credentials, error) {
-	host, err := reachable(listen, advertise)
+	host, err := advertisedHost(listen, advertise)
 	switch {
 	case err != nil:
 		return nil, err
-	case s.files() && s.Secret != nil, s.files() && s.Plain, s.Secret != nil && s.Plain:
+	case s.hasFiles() && s.Secret != nil, s.hasFiles() && s.Plain, s.Secret != nil && s.Plain:
 		return nil, errors.New("peers: choose one of certificates, cluster secret and plain")
-	case s.files():
-		return openFiles(s, host, log)
+	case s.hasFiles():
+		return openMutualTLS(s, host, log)
 	case s.Secret != nil:
 		return deriveKey(s.Secret)
 	case s.Plain:
 		return nil, nil
 	}
 	for _, address := range []string{listen, advertise} {
-		if address != "" && !onLoopback(address) {
-			return nil, beyondLoopback(address)
+		if address != "" && !isLoopback(address) {
+			return nil, needsAuth(address)
 		}
 	}
 	return nil, nil
 }
 
-// reachable returns the host under which peers know a node.
-func reachable(listen, advertise string) (string, error) {
+// advertisedHost returns the host at which peers reach this node.
+func advertisedHost(listen, advertise string) (string, error) {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
 		return "", fmt.Errorf("address to listen for peers at: %w", err)
@@ -95,7 +88,7 @@ func reachable(listen, advertise string) (string, error) {
 	return host, nil
 }
 
-func onLoopback(address string) bool {
+func isLoopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return false
@@ -106,14 +99,7 @@ func onLoopback(address string) bool {
 
 var errUnauthenticated = errors.New("peers beyond loopback must authenticate")
 
-func beyondLoopback(address string) error {
-	return fmt.Errorf("%w, and %s is beyond: give --cluster-secret-file, or --peer-cert, --peer-key and --peer-ca, "+
-		"or allow it by name with --plain-peers", errUnauthenticated, address)
-}
-
-func checkSecret(secret []byte) error {
-	if n := utf8.RuneCount(secret); n < minSecret {
-		return fmt.Errorf("the cluster secret has %d characters: it needs at least %d, so that it cannot be guessed", n, minSecret)
-	}
-	return nil
+func needsAuth(address string) error {
+	return fmt.Errorf("%w, and %s is not a loopback address: give --cluster-secret-file, or --peer-cert, --peer-key and --peer-ca, "+
+		"or turn authentication off with --plain-peers", errUnauthenticated, address)
 }

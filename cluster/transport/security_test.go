@@ -13,7 +13,7 @@ import (
 )
 
 func TestWhereANodeMayListenForPeers(t *testing.T) {
-	const beyond = "give --cluster-secret-file, or --peer-cert, --peer-key and --peer-ca, or allow it by name with --plain-peers"
+	const beyond = "give --cluster-secret-file, or --peer-cert, --peer-key and --peer-ca, or turn authentication off with --plain-peers"
 	secret := Security{Secret: ourSecret}
 	for _, c := range []struct {
 		security          Security
@@ -55,7 +55,6 @@ func TestListenRefusesWhatCheckRefuses(t *testing.T) {
 		{Listen: "0.0.0.0:0", Advertise: "127.0.0.1:7361"},
 		{Listen: "127.0.0.1:0", Security: Security{Secret: []byte("short")}},
 		{Listen: "127.0.0.1:0", MaxConns: -1},
-		{Listen: "127.0.0.1:0", MaxHandshakes: -1},
 		{Listen: "127.0.0.1:99999"},
 	} {
 		if n, err := Listen(cfg); err == nil {
@@ -65,7 +64,7 @@ func TestListenRefusesWhatCheckRefuses(t *testing.T) {
 	}
 }
 
-func TestSettingsOfSecurityThatCannotServe(t *testing.T) {
+func TestInvalidSecuritySettings(t *testing.T) {
 	ca, other := newAuthority(t), newAuthority(t)
 	good := ca.issue(t, "127.0.0.1", "node1")
 	with := func(change func(*Security)) Security {

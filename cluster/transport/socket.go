@@ -6,30 +6,29 @@ import (
 	"time"
 )
 
-// Keepalive notices a peer whose machine lost power: it is probed after 10 s of silence, and given up two
-// unanswered probes later.
+// TCP keepalive detects within 20 seconds that a peer has lost power.
 const (
 	keepaliveIdle     = 10 * time.Second
 	keepaliveInterval = 5 * time.Second
 	keepaliveCount    = 2
-	// userTimeout is the same for bytes that we have sent and nobody acknowledges.
+	// userTimeout is the same limit for data that was sent and not acknowledged.
 	userTimeout = keepaliveIdle + keepaliveCount*keepaliveInterval
 )
 
-// tune sets the options by which dead peers are noticed. A socket that refuses them serves as well.
-func tune(c net.Conn) {
+// setKeepalive enables dead peer detection. It ignores errors, because the connection works without it.
+func setKeepalive(c net.Conn) {
 	tcp, ok := c.(*net.TCPConn)
 	if !ok {
 		return
 	}
 	tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepaliveIdle, Interval: keepaliveInterval, Count: keepaliveCount})
 	if raw, err := tcp.SyscallConn(); err == nil {
-		raw.Control(setUserTimeout)
+		raw.Control(func(fd uintptr) { setUserTimeout(fd, userTimeout) })
 	}
 }
 
-// addressOf returns the IP address of one end; the zero Addr where there is none.
-func addressOf(end net.Addr) netip.Addr {
+// ipOf returns the IP address of a TCP endpoint, or the zero Addr.
+func ipOf(end net.Addr) netip.Addr {
 	tcp, ok := end.(*net.TCPAddr)
 	if !ok {
 		return netip.Addr{}
@@ -37,9 +36,9 @@ func addressOf(end net.Addr) netip.Addr {
 	return tcp.AddrPort().Addr().Unmap()
 }
 
-// suits says whether a connection to an address may come from another: of the same family, and on the
-// same side of loopback. A link-local source is left to the system, which knows the interface.
-func suits(source, target netip.Addr) bool {
+// canBind reports whether source can be the local address of a connection to target. A link-local source is
+// left to the system, which knows the interface.
+func canBind(source, target netip.Addr) bool {
 	return source.IsValid() && !source.IsUnspecified() && source.Zone() == "" &&
 		source.Is4() == target.Is4() && source.IsLoopback() == target.IsLoopback()
 }

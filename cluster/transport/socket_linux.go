@@ -2,18 +2,18 @@ package transport
 
 import (
 	"net/netip"
+	"time"
 
 	"golang.org/x/sys/unix"
 )
 
-func setUserTimeout(fd uintptr) {
-	unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(userTimeout.Milliseconds()))
+func setUserTimeout(fd uintptr, timeout time.Duration) {
+	unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_USER_TIMEOUT, int(timeout.Milliseconds()))
 }
 
-// bindSource makes a connection come from an address, so that peers see the one that they know. Where the
-// system does not want that, it chooses.
+// bindSource sets the source address, so that peers see the address they know. If that fails, the system chooses.
 func bindSource(fd uintptr, source netip.Addr) {
-	// The port is chosen when connecting: one port then serves connections to many addresses.
+	// Defer the choice of a port to connect, which can share one port between destinations.
 	unix.SetsockoptInt(int(fd), unix.IPPROTO_IP, unix.IP_BIND_ADDRESS_NO_PORT, 1)
 	var address unix.Sockaddr = &unix.SockaddrInet6{Addr: source.As16()}
 	if source.Is4() {

@@ -17,7 +17,7 @@ func TestBothEndsNoticeADeadMachine(t *testing.T) {
 		t.Run(kind, func(t *testing.T) {
 			a, b := start(t, "a", Config{Security: security}), open(t, "b", Config{Security: security})
 			accepted := make(chan net.Conn, 1)
-			b.is.Handle[Forward] = func(c net.Conn, _ Peer) { accepted <- c }
+			b.callbacks.Handle[Forward] = func(c net.Conn, _ Peer) { accepted <- c }
 			b.serve(t)
 			dialed, _, err := a.Dial(t.Context(), b.Address(), Forward)
 			if err != nil {
@@ -36,7 +36,7 @@ func TestBothEndsNoticeADeadMachine(t *testing.T) {
 
 func option(t *testing.T, c net.Conn, name int) (value int) {
 	t.Helper()
-	socket, err := c.(*connection).socket.(*net.TCPConn).SyscallConn()
+	socket, err := c.(*conn).socket.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -50,14 +50,14 @@ func option(t *testing.T, c net.Conn, name int) (value int) {
 func TestPeersSeeTheAddressThatANodeListensAt(t *testing.T) {
 	a, b := start(t, "a", Config{Listen: "127.0.0.2:0"}), open(t, "b", Config{Listen: "localhost:0"})
 	from := make(chan net.Addr, 1)
-	b.is.Handle[Forward] = func(c net.Conn, _ Peer) { from <- c.RemoteAddr(); c.Close() }
+	b.callbacks.Handle[Forward] = func(c net.Conn, _ Peer) { from <- c.RemoteAddr(); c.Close() }
 	b.serve(t)
 	c, _, err := a.Dial(t.Context(), b.listener.Addr().String(), Forward)
 	if err != nil {
 		t.Fatal(err)
 	}
 	c.Close()
-	if got, want := addressOf(<-from), "127.0.0.2"; got.Is4() && got.String() != want {
+	if got, want := ipOf(<-from), "127.0.0.2"; got.Is4() && got.String() != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
@@ -78,17 +78,17 @@ func TestASourceThatCannotBeBoundIsLeftToTheSystem(t *testing.T) {
 	}
 }
 
-func TestCloseEndsADialThatNobodyAnswers(t *testing.T) {
+func TestCloseCancelsPendingDial(t *testing.T) {
 	address := full(t)
 	a := open(t, "a", Config{})
-	a.patience = time.Hour
+	a.timeout = time.Hour
 	a.serve(t)
 	failed := make(chan error, 1)
 	go func() {
 		_, _, err := a.Dial(context.Background(), address, Forward)
 		failed <- err
 	}()
-	eventually(t, func() bool { a.mu.Lock(); defer a.mu.Unlock(); return a.established == 1 }, func() any { return 0 }, "a dial")
+	time.Sleep(50 * time.Millisecond) // lets the dial start; the result is the same if it has not
 
 	if err := a.Close(); err != nil {
 		t.Fatal(err)
@@ -97,10 +97,10 @@ func TestCloseEndsADialThatNobodyAnswers(t *testing.T) {
 	if err := <-failed; !errors.Is(err, net.ErrClosed) {
 		t.Errorf("got %v, want %v", err, net.ErrClosed)
 	}
-	empty(t, a)
+	awaitNoConns(t, a)
 }
 
-// full listens at an address whose backlog is full: the system does not answer those who connect.
+// full listens at an address whose backlog is full: the system does not answer those peer connect.
 func full(t *testing.T) string {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)

@@ -2,9 +2,11 @@
 
 package transport
 
-import "net/netip"
+import (
+	"net/netip"
+	"time"
+)
 
-func setUserTimeout(uintptr) {}
+func setUserTimeout(uintptr, time.Duration) {}
 
-// bindSource would make a connection come from an address; here the system chooses.
 func bindSource(uintptr, netip.Addr) {}

@@ -16,47 +16,47 @@ func TestCertificatesOfAnotherAuthorityAreNotTrusted(t *testing.T) {
 	a := start(t, "a", Config{Security: ours.issue(t, "127.0.0.1")})
 	b := start(t, "b", Config{Security: theirs.issue(t, "127.0.0.1")})
 
-	fails(t, a, b.Address(), "peer has a certificate that is not to be trusted")
-	fails(t, b, a.Address(), "peer has a certificate that is not to be trusted")
+	wantDialError(t, a, b.Address(), "peer has an untrusted certificate")
+	wantDialError(t, b, a.Address(), "peer has an untrusted certificate")
 
-	a.log.wants(t, `msg="peer turned away" address=127.0.0.1 error="peer does not accept our certificate`)
-	if len(a.greeted)+len(b.greeted) != 0 {
+	a.log.await(t, `msg="rejected a connection" address=127.0.0.1 error="peer does not accept our certificate`)
+	if len(a.accepted)+len(b.accepted) != 0 {
 		t.Error("got a connection, want none to reach its handler")
 	}
 }
 
 // The end that dials trusts both authorities, so that the one that accepts has to decide.
-func TestTheAcceptingEndAsksForACertificateItself(t *testing.T) {
+func TestServerVerifiesClientCertificate(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
 	n := start(t, "n", Config{Security: ours.issue(t, "127.0.0.1")})
 	guest := theirs.issue(t, "127.0.0.1")
 	trust(t, guest, ours)
 	a := start(t, "a", Config{Security: guest})
 
-	fails(t, a, n.Address(), "peer does not accept our certificate")
-	n.log.wants(t, `msg="peer turned away" address=127.0.0.1 error="peer has a certificate that is not to be trusted`)
+	wantDialError(t, a, n.Address(), "peer does not accept our certificate")
+	n.log.await(t, `msg="rejected a connection" address=127.0.0.1 error="peer has an untrusted certificate`)
 
-	c := tls.Client(raw(t, n), &tls.Config{InsecureSkipVerify: true})
+	c := tls.Client(dialSilent(t, n), &tls.Config{InsecureSkipVerify: true})
 	_ = writeHello(c, Forward, Peer{Node: "eve"})
-	if _, err := readAnswer(c); err == nil || len(n.greeted) != 0 {
-		t.Errorf("without a certificate: got %v and %d connections, want an error and none", err, len(n.greeted))
+	if _, err := readHelloReply(c); err == nil || len(n.accepted) != 0 {
+		t.Errorf("without a certificate: got %v and %d connections, want an error and none", err, len(n.accepted))
 	}
 }
 
-// outdated are files whose certificate has ended while the node runs, and was not replaced.
-type outdated struct {
-	*files
+// expiredCert presents a certificate that expired while the node was running.
+type expiredCert struct {
+	*mutualTLS
 	pair tls.Certificate
 }
 
-func (o outdated) accepting() *tls.Config {
-	c := o.files.accepting()
+func (o expiredCert) serverConfig() *tls.Config {
+	c := o.mutualTLS.serverConfig()
 	c.Certificates = []tls.Certificate{o.pair}
 	return c
 }
 
-func (o outdated) dialing(host string) *tls.Config {
-	c := o.files.dialing(host)
+func (o expiredCert) clientConfig(host string) *tls.Config {
+	c := o.mutualTLS.clientConfig(host)
 	c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &o.pair, nil }
 	return c
 }
@@ -64,13 +64,13 @@ func (o outdated) dialing(host string) *tls.Config {
 func TestAnExpiredCertificateIsNotTrusted(t *testing.T) {
 	ca := newAuthority(t)
 	a, b := open(t, "a", Config{Security: ca.issue(t, "127.0.0.1")}), start(t, "b", Config{Security: ca.issue(t, "127.0.0.1")})
-	a.secure = outdated{a.secure.(*files), loadPair(t, ca.issueAs(t, t.TempDir(), trial.Expired, "127.0.0.1"))[0]}
+	a.creds = expiredCert{a.creds.(*mutualTLS), loadPair(t, ca.issueAs(t, t.TempDir(), trial.Expired, "127.0.0.1"))[0]}
 	a.serve(t)
 
-	fails(t, a, b.Address(), "peer does not accept our certificate")
-	fails(t, b, a.Address(), "expired")
+	wantDialError(t, a, b.Address(), "peer does not accept our certificate")
+	wantDialError(t, b, a.Address(), "expired")
 
-	b.log.wants(t, "expired")
+	b.log.await(t, "expired")
 }
 
 func TestACertificateIsForTheHostThatWasDialed(t *testing.T) {
@@ -82,32 +82,32 @@ func TestACertificateIsForTheHostThatWasDialed(t *testing.T) {
 		return strings.Replace(n.listener.Addr().String(), "127.0.0.1", host, 1)
 	}
 
-	connects(t, a, at("127.0.0.1", b))
-	fails(t, a, at("localhost", b), "peer has a certificate for another host")
-	connects(t, a, at("localhost", c))
-	fails(t, a, at("127.0.0.1", c), "peer has a certificate for another host")
-	connects(t, a, at("node1/127.0.0.1", b)) // an address that a name was resolved to
-	fails(t, a, at("node2/127.0.0.1", b), "peer has a certificate for another host")
+	wantConnect(t, a, at("127.0.0.1", b))
+	wantDialError(t, a, at("localhost", b), "peer has a certificate for another host")
+	wantConnect(t, a, at("localhost", c))
+	wantDialError(t, a, at("127.0.0.1", c), "peer has a certificate for another host")
+	wantConnect(t, a, at("node1/127.0.0.1", b)) // an address that a name was resolved to
+	wantDialError(t, a, at("node2/127.0.0.1", b), "peer has a certificate for another host")
 }
 
-// settle has the files looked at until they are taken up.
-func (n *node) settle() {
-	n.secure.(*files).Look()
-	n.secure.(*files).Look()
+// reload polls the files until a change takes effect.
+func (n *node) reload() {
+	n.creds.(*mutualTLS).Look()
+	n.creds.(*mutualTLS).Look()
 }
 
-func TestChangedFilesAreTakenUp(t *testing.T) {
+func TestCertificatesAreReloaded(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
 	mine := ours.issue(t, "127.0.0.1")
 	a, b := start(t, "a", Config{Security: mine}), start(t, "b", Config{Security: theirs.issue(t, "127.0.0.1")})
-	fails(t, a, b.Address(), "not to be trusted")
+	wantDialError(t, a, b.Address(), "untrusted")
 
 	theirs.issueAs(t, filepath.Dir(mine.CertFile), func(*x509.Certificate) {}, "127.0.0.1")
-	a.settle()
+	a.reload()
 
-	connects(t, a, b.Address())
-	connects(t, b, a.Address())
-	a.log.wants(t, `msg="certificate for peers reloaded"`)
+	wantConnect(t, a, b.Address())
+	wantConnect(t, b, a.Address())
+	a.log.await(t, `msg="certificate for peers reloaded"`)
 }
 
 func TestOpenConnectionsOutliveACertificate(t *testing.T) {
@@ -121,13 +121,13 @@ func TestOpenConnectionsOutliveACertificate(t *testing.T) {
 	defer c.Close()
 
 	theirs.issueAs(t, filepath.Dir(mine.CertFile), func(*x509.Certificate) {}, "127.0.0.1")
-	a.settle()
+	a.reload()
 
-	fails(t, a, b.Address(), "not to be trusted")
-	talks(t, c)
+	wantDialError(t, a, b.Address(), "untrusted")
+	wantEcho(t, c)
 }
 
-func TestFilesThatPeersWouldNotAcceptAreNotTakenUp(t *testing.T) {
+func TestInvalidCertificatesAreNotReloaded(t *testing.T) {
 	ca := newAuthority(t)
 	for name, spoil := range map[string]func(Security){
 		"expired":      func(s Security) { ca.issueAs(t, filepath.Dir(s.CertFile), trial.Expired, "127.0.0.1") },
@@ -139,11 +139,11 @@ func TestFilesThatPeersWouldNotAcceptAreNotTakenUp(t *testing.T) {
 			a, b := start(t, "a", Config{Security: mine}), start(t, "b", Config{Security: ca.issue(t, "127.0.0.1")})
 
 			spoil(mine)
-			a.settle()
+			a.reload()
 
-			connects(t, a, b.Address())
-			connects(t, b, a.Address())
-			a.log.wants(t, `msg="certificate for peers not reloaded: the former one stays in use"`)
+			wantConnect(t, a, b.Address())
+			wantConnect(t, b, a.Address())
+			a.log.await(t, `msg="certificate for peers not reloaded: the former one stays in use"`)
 		})
 	}
 }

@@ -12,60 +12,58 @@ import (
 	"time"
 )
 
-// maxMessage bounds a question and its answer as they travel, in bytes.
+// maxMessage limits an encoded request or response, in bytes.
 const maxMessage = 64 << 10
 
 var errTooLong = errors.New("message is too long")
 
-// Call puts a question to the node at an address and decodes its answer: both are JSON. It returns who
-// answered. An error that the other side gives as its answer is a *Refused, an Unasked says that it has
-// never got the question. The context bounds how long the other side may think.
-func (n *Network) Call(ctx context.Context, address string, question, answer any) (Peer, error) {
-	c, who, err := n.Dial(ctx, address, RPC)
+// Call sends a request to the node at address and decodes the response, both as JSON. It returns the identity
+// of that node. The error is a *Rejected if the peer's handler failed, and a NotSent if the peer never got
+// the request. After any other error the outcome is unknown.
+func (n *Network) Call(ctx context.Context, address string, request, response any) (Peer, error) {
+	c, peer, err := n.Dial(ctx, address, RPC)
 	if err != nil {
 		return Peer{}, NotSent{err}
 	}
 	defer c.Close()
 	stop := context.AfterFunc(ctx, func() { c.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	m, err := exchange(c, question)
+	m, err := exchange(c, request)
 	switch {
 	case err != nil && ctx.Err() != nil:
-		return who, fmt.Errorf("ask %s: %w: %w", address, ctx.Err(), err)
+		return peer, fmt.Errorf("call %s: %w: %w", address, ctx.Err(), err)
 	case err != nil:
-		return who, fmt.Errorf("ask %s: %w", address, err)
+		return peer, fmt.Errorf("call %s: %w", address, err)
 	case m.Error != "":
-		return who, &Rejected{m.Error}
+		return peer, &Rejected{m.Error}
 	}
-	if err := json.Unmarshal(m.Body, answer); err != nil {
-		return who, fmt.Errorf("ask %s: decode answer: %w", address, err)
+	if err := json.Unmarshal(m.Body, response); err != nil {
+		return peer, fmt.Errorf("call %s: decode response: %w", address, err)
 	}
-	return who, nil
+	return peer, nil
 }
 
-// NotSent is why a question was not put to anybody.
+// NotSent is the error of a call that did not reach the peer, and so is safe to retry.
 type NotSent struct{ Why error }
 
-// Error returns what went wrong on the way.
 func (u NotSent) Error() string { return u.Why.Error() }
 
-// Unwrap returns the same as an error.
 func (u NotSent) Unwrap() error { return u.Why }
 
-func exchange(c net.Conn, question any) (message, error) {
-	if err := writeMessage(c, message{Body: encode(question)}); err != nil {
+func exchange(c net.Conn, request any) (message, error) {
+	if err := writeMessage(c, message{Body: encode(request)}); err != nil {
 		return message{}, err
 	}
 	return readMessage(c)
 }
 
-// ServeCall reads the question of a connection whose purpose is Ask, answers it, and closes it. The context
-// of answer ends when the asker has hung up.
-func ServeCall(c net.Conn, patience time.Duration, answer func(ctx context.Context, question json.RawMessage) (any, error)) {
+// ServeCall serves one call on a connection with the purpose RPC, and closes it. The timeout limits reading the
+// request and writing the response. The context of handle is canceled when the caller disconnects.
+func ServeCall(c net.Conn, timeout time.Duration, handle func(ctx context.Context, request json.RawMessage) (any, error)) {
 	var watch sync.WaitGroup
 	defer watch.Wait()
 	defer c.Close()
-	c.SetReadDeadline(time.Now().Add(patience))
+	c.SetReadDeadline(time.Now().Add(timeout))
 	m, err := readMessage(c)
 	if err != nil {
 		return
@@ -75,19 +73,17 @@ func ServeCall(c net.Conn, patience time.Duration, answer func(ctx context.Conte
 	defer cancel()
 	watch.Go(func() {
 		defer cancel()
-		_, _ = c.Read(make([]byte, 1)) // there is nothing more to come
+		_, _ = c.Read(make([]byte, 1)) // returns when the connection ends
 	})
-	reply, err := answer(ctx, m.Body)
+	reply, err := handle(ctx, m.Body)
 	m = message{Body: encode(reply)}
 	if err != nil {
 		m = message{Error: err.Error()}
 	}
-	c.SetWriteDeadline(time.Now().Add(patience))
-	err = writeMessage(c, m)
-	if errors.Is(err, errTooLong) {
-		err = writeMessage(c, message{Error: shorten(err.Error(), maxReason)})
+	c.SetWriteDeadline(time.Now().Add(timeout))
+	if err := writeMessage(c, m); errors.Is(err, errTooLong) {
+		_ = writeMessage(c, message{Error: truncate(err.Error(), maxReason)})
 	}
-	_ = err // who does not read it asks again
 }
 
 type message struct {
@@ -98,7 +94,7 @@ type message struct {
 func encode(v any) json.RawMessage {
 	text, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // our own types
+		panic(err) // only types that can be encoded are sent
 	}
 	return text
 }

@@ -10,14 +10,14 @@ import (
 	"testing"
 )
 
-// question is what the tests ask; answer is what a node answers.
-type question struct {
+// request tells the test handler, answer, how to respond.
+type request struct {
 	Text string
 	Size int
 }
 
 func answer(ctx context.Context, asked json.RawMessage) (any, error) {
-	var q question
+	var q request
 	if err := json.Unmarshal(asked, &q); err != nil {
 		return nil, err
 	}
@@ -31,37 +31,37 @@ func answer(ctx context.Context, asked json.RawMessage) (any, error) {
 	return strings.Repeat(q.Text, q.Size), nil
 }
 
-func TestAQuestionIsAnswered(t *testing.T) {
+func TestCall(t *testing.T) {
 	for kind, security := range kinds(t) {
 		t.Run(kind, func(t *testing.T) {
 			a, b := start(t, "a", Config{Security: security}), start(t, "b", Config{Security: security})
 			var got string
-			who, err := a.Call(t.Context(), b.Address(), question{"ab", 2}, &got)
-			if err != nil || got != "abab" || who.Node != "b" {
-				t.Errorf("got %q by %v, %v, want abab by b", got, who, err)
+			peer, err := a.Call(t.Context(), b.Address(), request{"ab", 2}, &got)
+			if err != nil || got != "abab" || peer.Node != "b" {
+				t.Errorf("got %q by %v, %v, want abab by b", got, peer, err)
 			}
-			empty(t, a)
-			empty(t, b)
+			awaitNoConns(t, a)
+			awaitNoConns(t, b)
 		})
 	}
 }
 
-func TestAnErrorIsAnAnswer(t *testing.T) {
+func TestCallReturnsHandlerError(t *testing.T) {
 	a, b := start(t, "a", Config{}), start(t, "b", Config{})
 	var got string
-	who, err := a.Call(t.Context(), b.Address(), question{"fail", 3}, &got)
-	var refused *Rejected
-	if !errors.As(err, &refused) || refused.Reason != "xxx" || who.Node != "b" {
-		t.Errorf("got %v by %v, want refused: xxx by b", err, who)
+	peer, err := a.Call(t.Context(), b.Address(), request{"fail", 3}, &got)
+	var rejected *Rejected
+	if !errors.As(err, &rejected) || rejected.Reason != "xxx" || peer.Node != "b" {
+		t.Errorf("got %v by %v, want rejected: xxx by b", err, peer)
 	}
 }
 
-func TestWhatIsTooLongToSayIsSaidToBe(t *testing.T) {
+func TestCallRejectsOversizedMessages(t *testing.T) {
 	a, b := start(t, "a", Config{}), start(t, "b", Config{})
-	for name, q := range map[string]question{
-		"question": {strings.Repeat("q", maxMessage), 1},
-		"answer":   {"a", maxMessage},
-		"error":    {"fail", maxMessage},
+	for name, q := range map[string]request{
+		"request": {strings.Repeat("q", maxMessage), 1},
+		"answer":  {"a", maxMessage},
+		"error":   {"fail", maxMessage},
 	} {
 		var got string
 		_, err := a.Call(t.Context(), b.Address(), q, &got)
@@ -71,10 +71,10 @@ func TestWhatIsTooLongToSayIsSaidToBe(t *testing.T) {
 	}
 }
 
-func TestAQuestionEndsWithItsContext(t *testing.T) {
+func TestCallHonorsContext(t *testing.T) {
 	a, b := start(t, "a", Config{}), open(t, "b", Config{})
 	thinking := make(chan struct{})
-	b.is.Handle[RPC] = func(c net.Conn, _ Peer) {
+	b.callbacks.Handle[RPC] = func(c net.Conn, _ Peer) {
 		defer c.Close()
 		close(thinking)
 		<-b.ctx.Done()
@@ -82,19 +82,18 @@ func TestAQuestionEndsWithItsContext(t *testing.T) {
 	b.serve(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	go func() { <-thinking; cancel() }()
-	if _, err := a.Call(ctx, b.Address(), question{}, new(string)); !errors.Is(err, context.Canceled) {
+	if _, err := a.Call(ctx, b.Address(), request{}, new(string)); !errors.Is(err, context.Canceled) {
 		t.Errorf("got %v, want %v", err, context.Canceled)
 	}
 }
 
-// Whoever answers learns that nobody waits for it any more.
-func TestAnAnswerEndsWhenTheAskerHasHungUp(t *testing.T) {
+func TestHandlerIsCanceledOnDisconnect(t *testing.T) {
 	for kind, security := range kinds(t) {
 		t.Run(kind, func(t *testing.T) {
 			a, b := start(t, "a", Config{Security: security}), open(t, "b", Config{Security: security})
 			asked, ended := make(chan struct{}), make(chan error, 1)
-			b.is.Handle[RPC] = func(c net.Conn, _ Peer) {
-				ServeCall(c, patience, func(ctx context.Context, text json.RawMessage) (any, error) {
+			b.callbacks.Handle[RPC] = func(c net.Conn, _ Peer) {
+				ServeCall(c, timeout, func(ctx context.Context, text json.RawMessage) (any, error) {
 					close(asked)
 					_, err := answer(ctx, text)
 					ended <- err
@@ -104,7 +103,7 @@ func TestAnAnswerEndsWhenTheAskerHasHungUp(t *testing.T) {
 			b.serve(t)
 			ctx, cancel := context.WithCancel(t.Context())
 			go func() { <-asked; cancel() }()
-			_, _ = a.Call(ctx, b.Address(), question{"wait", 1}, new(string))
+			_, _ = a.Call(ctx, b.Address(), request{"wait", 1}, new(string))
 			if err := <-ended; !errors.Is(err, context.Canceled) {
 				t.Errorf("got %v, want %v", err, context.Canceled)
 			}
@@ -112,28 +111,27 @@ func TestAnAnswerEndsWhenTheAskerHasHungUp(t *testing.T) {
 	}
 }
 
-// A question that was put to nobody can be put to somebody else.
-func TestAQuestionThatReachedNobodyIsToldFromOneThatDid(t *testing.T) {
+func TestCallReportsNotSent(t *testing.T) {
 	a, b := start(t, "a", Config{}), start(t, "b", Config{})
 	var unasked NotSent
 	silent := b.Address()
-	if _, err := a.Call(t.Context(), silent, question{"fail", 1}, new(string)); errors.As(err, &unasked) {
+	if _, err := a.Call(t.Context(), silent, request{"fail", 1}, new(string)); errors.As(err, &unasked) {
 		t.Errorf("got %v of a node that was asked", err)
 	}
 	b.Close()
-	if _, err := a.Call(t.Context(), silent, question{"a", 1}, new(string)); !errors.As(err, &unasked) {
+	if _, err := a.Call(t.Context(), silent, request{"a", 1}, new(string)); !errors.As(err, &unasked) {
 		t.Errorf("got %v, want that nobody was asked", err)
 	}
 }
 
-func TestAnAnswerOfAnotherKindIsAnError(t *testing.T) {
+func TestCallRejectsWrongResponseType(t *testing.T) {
 	a, b := start(t, "a", Config{}), start(t, "b", Config{})
-	if _, err := a.Call(t.Context(), b.Address(), question{"a", 1}, new(int)); err == nil || !strings.Contains(err.Error(), "decode answer") {
+	if _, err := a.Call(t.Context(), b.Address(), request{"a", 1}, new(int)); err == nil || !strings.Contains(err.Error(), "decode response") {
 		t.Errorf("got %v, want that it does not decode", err)
 	}
 }
 
-func TestMessagesThatAreNone(t *testing.T) {
+func TestMalformedMessages(t *testing.T) {
 	for name, text := range map[string]string{
 		"nothing": "", "half a length": "\x00\x00", "cut": "\x00\x00\x00\x09{}", "no JSON": "\x00\x00\x00\x02xx",
 		"forged length": "\xff\xff\xff\xff{}",

@@ -1,0 +1,92 @@
+package transport
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/semserver/semserver/internal/certificate"
+)
+
+// mutualTLS authenticates peers by certificate. The files are reloaded when they change. To rotate the CA, put
+// both the old and the new one into the CA file for a while.
+type mutualTLS struct {
+	*certificate.Kept
+	files Security
+	host  string // advertised host, which the certificate must name
+}
+
+func openMutualTLS(s Security, host string, log *slog.Logger) (*mutualTLS, error) {
+	if s.CertFile == "" || s.KeyFile == "" || s.CAFile == "" {
+		return nil, fmt.Errorf("peers: certificate, key and CA go together: one of the three files is not given")
+	}
+	m := &mutualTLS{files: s, host: withoutZone(host)}
+	var err error
+	m.Kept, err = certificate.Open(certificate.Files{Certificate: s.CertFile, Key: s.KeyFile, Authorities: s.CAFile},
+		certificate.Use{Whom: "peers", Check: m.check, Log: log})
+	if err != nil {
+		return nil, err
+	}
+	return m, m.check(m.Current())
+}
+
+// check returns an error if peers with the same CA would reject this node's certificate.
+func (m *mutualTLS) check(id *certificate.Identity) error {
+	if err := verify(id, m.host); err != nil {
+		return fmt.Errorf("peers would not accept the certificate %s: %w", m.files.CertFile, err)
+	}
+	return nil
+}
+
+// verify verifies the certificate as peers will, both as a server and as a client certificate.
+func verify(id *certificate.Identity, host string) error {
+	intermediates := x509.NewCertPool()
+	for _, der := range id.Certificate.Certificate[1:] {
+		c, err := x509.ParseCertificate(der)
+		if err != nil {
+			return err
+		}
+		intermediates.AddCert(c)
+	}
+	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
+		_, err := id.Certificate.Leaf.Verify(x509.VerifyOptions{
+			Roots: id.Authorities, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage},
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return id.Certificate.Leaf.VerifyHostname(host)
+}
+
+func (m *mutualTLS) serverConfig() *tls.Config {
+	id := m.Current()
+	return &tls.Config{
+		MinVersion:             tls.VersionTLS13,
+		Certificates:           []tls.Certificate{id.Certificate},
+		ClientAuth:             tls.RequireAndVerifyClientCert,
+		ClientCAs:              id.Authorities,
+		SessionTicketsDisabled: true,
+	}
+}
+
+func (m *mutualTLS) clientConfig(host string) *tls.Config {
+	id := m.Current()
+	return &tls.Config{
+		MinVersion: tls.VersionTLS13,
+		// Send the certificate even if the peer will reject it, so that the peer's log names the real problem.
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &id.Certificate, nil },
+		RootCAs:              id.Authorities,
+		ServerName:           withoutZone(host),
+	}
+}
+
+func (m *mutualTLS) name() string { return "certificate" }
+
+// withoutZone removes the zone of an IPv6 address, which certificates do not contain.
+func withoutZone(host string) string {
+	address, _, _ := strings.Cut(host, "%")
+	return address
+}
