@@ -43,6 +43,7 @@ func open(cfg config, log *slog.Logger) (*app, error) {
 	if a.listeners, err = listen(cfg.Addresses); err != nil {
 		return nil, err
 	}
+	resumeClients := a.listeners.suspendClients(cfg.Addresses)
 	registry := admin.NewRegistry(version.Name())
 	a.admin = admin.New(&a.engine, registry, cfg.Wire.MaxHTTPClients, log)
 	if a.listeners.http != nil {
@@ -55,7 +56,11 @@ func open(cfg config, log *slog.Logger) (*app, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open engine: %w", err), a.close())
 	}
-	a.engine.opened.Store(o)
+	err = resumeClients()
+	a.engine.opened.Store(o) // only now may /readyz succeed
+	if err != nil {
+		return nil, errors.Join(err, a.close())
+	}
 
 	s := cfg.serverConfig(server.NewMetrics(registry), log)
 	s.Report, s.Members, s.Care, s.Ready = o.report, o.members, o.care, a.engine.Ready

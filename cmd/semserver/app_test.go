@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/semserver/semserver/admin"
@@ -34,6 +35,33 @@ func TestOpenedAppClosesWithoutHavingRun(t *testing.T) {
 
 	if err := a.close(); err != nil {
 		t.Errorf("got %v, want nil", err)
+	}
+}
+
+func TestClientsAreRefusedWhileTheEngineOpens(t *testing.T) {
+	redis, err := net.Listen("tcp", "127.0.0.1:0") // never answers, so the engine stays in Open
+	if err != nil {
+		t.Fatal(err)
+	}
+	socket := filepath.Join(t.TempDir(), "s")
+	cfg := mustParse(t, nil, "--redis", "redis://"+redis.Addr().String(), "--listen=", "--http=", "--unix", socket)
+	var opening sync.WaitGroup
+	defer opening.Wait()
+	defer redis.Close()
+	opening.Go(func() {
+		if a, err := open(cfg, slog.New(slog.DiscardHandler)); err == nil {
+			a.close()
+		}
+	})
+	fromEngine, err := redis.Accept()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer fromEngine.Close()
+
+	if c, err := net.Dial("unix", socket); err == nil {
+		c.Close()
+		t.Error("got a connection, want it refused")
 	}
 }
 

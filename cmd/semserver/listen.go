@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
 	"os"
+	"strings"
 )
 
 // socketMode lets the owner and the group of the unix socket connect.
@@ -52,6 +54,25 @@ func (l listeners) clients() []net.Listener {
 		}
 	}
 	return all
+}
+
+// suspendClients closes the client sockets and returns a function that binds them again. The kernel completes
+// connections to a listening socket even while the process accepts none, so clients would wait for a slow
+// start instead of trying another node. A port that the system chose stays open, since no client knows it yet.
+func (l *listeners) suspendClients(f addressFlags) (resume func() error) {
+	suspend := func(bound net.Listener, addr string) string {
+		if bound == nil || strings.HasSuffix(addr, ":0") {
+			return ""
+		}
+		_ = bound.Close()
+		return addr
+	}
+	closed := addressFlags{Listen: suspend(l.tcp, f.Listen), TLSListen: suspend(l.tls, f.TLSListen), Unix: suspend(l.unix, f.Unix)}
+	return func() error {
+		again, err := listen(closed)
+		l.tcp, l.tls, l.unix = cmp.Or(again.tcp, l.tcp), cmp.Or(again.tls, l.tls), cmp.Or(again.unix, l.unix)
+		return err
+	}
 }
 
 // close closes what nobody serves.
