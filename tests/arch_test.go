@@ -27,6 +27,9 @@ var arrows = map[string][]string{
 	"cluster":           {"/cluster/storage", "/cluster/transport", "/fsm", "/semaphore", "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/prometheus/client_golang"},
 	"cluster/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt"},
 	"cluster/transport": {"/internal/certificate", "github.com/hashicorp", "golang.org/x/sys"},
+	"cluster/membership": {
+		"/cluster/storage", "/cluster/transport", "/semaphore", "github.com/hashicorp/raft",
+	},
 	"redisbackend": {
 		"/redisbackend/link", "/redisbackend/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/tidwall/btree",
 	},

@@ -1,0 +1,175 @@
+package membership
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/cluster/storage"
+)
+
+func TestBootstrapWaitsForExpectedNodes(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNodes(3, 3)
+		s.start(n[:2]...)
+		settle()
+		s.wantError(n[0].Ready(false), "this node is in no cluster yet: 2 of 3 nodes found to form one")
+		s.start(n[2])
+		time.Sleep(400 * time.Millisecond)
+		equal(s, "clusters formed", n[0].log.Count("cluster formed"), 1)
+		s.waitCluster(n...)
+	})
+}
+
+func TestBootstrapRequiresSameExpect(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNodes(3, 3)
+		n[2].cfg.BootstrapExpect = 2
+		s.start(n...)
+		settle()
+		for _, n := range n {
+			s.wantError(n.Ready(false), "in no cluster yet: nodes disagree on --bootstrap-expect")
+		}
+		n[2].cfg.BootstrapExpect = 3
+		s.restart(n[2])
+		s.waitCluster(n...)
+	})
+}
+
+func TestBootstrapRejectsDuplicateLabels(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNodes(2, 2)
+		for _, n := range n {
+			n.cfg.Label, n.cfg.UniqueLabel = "same", true
+		}
+		s.start(n...)
+		settle()
+		for _, n := range n {
+			s.wantError(n.Ready(false), `are both called "same"`)
+		}
+	})
+}
+
+func TestFounderReportsUnreachableAddress(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNodes(2, 2)
+		n[1].advertise = s.newAddress()
+		s.start(n...)
+		settle()
+		s.wantError(n[0].Ready(false), "reserve the node at "+n[1].advertise)
+	})
+}
+
+func TestBootstrapIgnoresBadAddresses(t *testing.T) {
+	simulate(t, func(s *sim) {
+		silent := s.newAddress()
+		s.net.blackhole(silent)
+		s.newCluster(3, func(c *Config) { c.Join = append(c.Join, silent, s.newAddress(), "nonsense") })
+	})
+}
+
+func TestBootstrapThroughOneSharedAddress(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNodes(4, 4)
+		for i := range n {
+			n[i].cfg.Join = addresses(n[3]) // not the founder
+		}
+		s.start(n...)
+		s.waitCluster(n...)
+	})
+}
+
+func TestCompetingFoundersFormOneCluster(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNodes(4, 3)
+		n[0].cfg.Join, n[1].cfg.Join = addresses(n[2:]...), addresses(n[2:]...)
+		s.start(n[3], n[2], n[1], n[0])
+		s.waitCluster(n...)
+	})
+}
+
+func TestBootstrapSurvivesRestarts(t *testing.T) {
+	for seed := range uint64(10) {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			simulate(t, func(s *sim) {
+				rng := rand.New(rand.NewPCG(seed, 0))
+				n := s.newNodes(4, 3)
+				s.start(n...)
+				for range 8 {
+					time.Sleep(time.Duration(rng.IntN(400)) * time.Millisecond)
+					s.restart(n[rng.IntN(len(n))])
+				}
+				s.waitCluster(n...)
+			})
+		})
+	}
+}
+
+// reserveFor reserves nodes for cluster "x", as founder would.
+func (s *sim) reserveFor(founder *node, nodes ...*node) {
+	s.Helper()
+	for _, n := range nodes {
+		s.must(n.self.reserve("x", &storage.NodeAddr{Node: founder.id(), Address: founder.listen}))
+	}
+}
+
+func TestReservationIsExclusiveUntilItExpires(t *testing.T) {
+	simulate(t, func(s *sim) {
+		founder, n := s.newNode(), s.newNode()
+		s.start(n)
+		s.reserveFor(founder, n, n)
+		s.restart(n)
+		settle()
+		s.wantError(n.self.reserve("y", nil), "reserved for another cluster")
+		time.Sleep(discoveryTimeout)
+		equal(s, "reservation", n.cluster(), "")
+	})
+}
+
+func TestFounderRestartReleasesReservations(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNodes(2, 3)
+		s.start(n...)
+		s.reserveFor(n[0], n...)
+		s.restart(n[0])
+		settle()
+		equal(s, "reservations", n[0].cluster()+n[1].cluster(), "")
+	})
+}
+
+func TestWipedFounderReleasesReservations(t *testing.T) {
+	simulate(t, func(s *sim) {
+		founder, n := s.newNode(), s.newNode()
+		s.start(n)
+		s.reserveFor(founder, n)
+		s.wipe(founder)
+		s.start(founder)
+		settle()
+		equal(s, "reservation", n.cluster(), "")
+	})
+}
+
+func TestFounderResumesAfterWritingFirstEntry(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNodes(3, 3)
+		s.start(n[0])
+		n[0].endpoint.blockRaft()
+		s.start(n[1:]...)
+		s.waitLog(n[0], "cluster formed")
+		s.stop(n[0])
+		time.Sleep(2 * discoveryTimeout) // the others release their reservations
+		s.start(n[0])
+		s.waitCluster(n...)
+	})
+}
+
+func TestEmptyNodeDoesNotChooseBetweenClusters(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNode(s.newCluster(1)[0], s.newCluster(1)[0])
+		s.start(n)
+		settle()
+		s.wantError(n.Ready(false), "the join addresses belong to different clusters")
+		equal(s, "reservation", n.cluster(), "")
+	})
+}

@@ -1,0 +1,119 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// changer changes the Raft configuration and transfers leadership. It runs on the leader and is safe
+// for concurrent use. Its methods need a context with a deadline.
+//
+// Each change that affects the quorum polls the members first. The member list is not enough, because a
+// member that answered a second ago may be dead, and a configuration without a live quorum cannot be undone.
+type changer struct {
+	self   *localNode
+	client client
+	list   *memberList
+
+	lock    chan struct{} // a mutex that supports cancellation; held from a change's checks to its commit
+	pending <-chan error  // result of the last change submitted to Raft; guarded by lock
+}
+
+// locked runs f with the lock held, once Raft has completed the previous change, so f sees a committed
+// configuration. It does not run f after ctx has ended.
+func (c *changer) locked(ctx context.Context, f func() error) error {
+	select {
+	case c.lock <- struct{}{}:
+		defer func() { <-c.lock }()
+	case <-ctx.Done():
+		return errBusy
+	}
+	if c.pending != nil {
+		select {
+		case <-c.pending:
+		case <-ctx.Done():
+		}
+	}
+	switch {
+	case ctx.Err() != nil:
+		return errBusy
+	case !c.self.IsLeader():
+		return errNoLeader
+	}
+	return f()
+}
+
+// commit submits a configuration change and waits for its result. The lock must be held.
+func (c *changer) commit(ctx context.Context, submit func(timeout time.Duration) raft.IndexFuture) error {
+	if ctx.Err() != nil {
+		return errTimeout
+	}
+	deadline, _ := ctx.Deadline()
+	c.pending = resultOf(submit(max(time.Millisecond, time.Until(deadline))))
+	var err error
+	select {
+	case err = <-c.pending:
+	case <-ctx.Done():
+		return errUncertain
+	}
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, raft.ErrEnqueueTimeout):
+		return errBusy
+	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
+		return errNoLeader
+	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown), c.self.raft.State() != raft.Leader:
+		return errUncertain // the entry may be in the log
+	}
+	return err
+}
+
+// lookup returns the ID of the member with the given ID or label, or "" if there is none.
+func (c *changer) lookup(name string) (string, error) {
+	var ids []string
+	for _, s := range c.self.servers() {
+		if string(s.ID) == name {
+			return name, nil
+		}
+		if r := c.list.get(string(s.ID)); r.ID != "" && r.Label == name {
+			ids = append(ids, r.ID)
+		}
+	}
+	switch len(ids) {
+	case 0:
+		return "", nil
+	case 1:
+		return ids[0], nil
+	}
+	return "", fmt.Errorf("several nodes are called %q: %s", name, strings.Join(ids, ", "))
+}
+
+// resolve is like lookup, but first polls the members if a label is missing, as it can be on a new leader.
+func (c *changer) resolve(ctx context.Context, name string) (string, error) {
+	if len(c.list.report()) < len(c.self.servers()) {
+		if _, err := c.list.poll(ctx); err != nil {
+			return "", err
+		}
+	}
+	return c.lookup(name)
+}
+
+// checkQuorum returns an error unless a majority of voters is running according to a poll.
+func checkQuorum(voters []string, live map[string]nodeInfo) error {
+	running := 0
+	for _, id := range voters {
+		if live[id].running() {
+			running++
+		}
+	}
+	if running <= len(voters)/2 {
+		return fmt.Errorf("only %d of %d voters would be reachable, which is not a quorum", running, len(voters))
+	}
+	return nil
+}

@@ -1,0 +1,77 @@
+package membership
+
+import (
+	"context"
+	"log/slog"
+	"net"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/transport"
+)
+
+const (
+	probeTimeout     = time.Second      // for a node to report its info
+	changeTimeout    = 10 * time.Second // for one membership change
+	discoveryTimeout = 10 * time.Second // for finding the cluster that the node's identity names
+	unreachableAfter = 3 * time.Second  // without contact to a member
+	logInterval      = 30 * time.Second // between repeats of a log message
+)
+
+// IdentityStore holds the node's identity. Update must be durable when it returns.
+type IdentityStore interface {
+	Get() storage.Identity
+	Update(func(*storage.Identity) error) error
+}
+
+// Network connects the node to its peers. See [transport.Network].
+type Network interface {
+	Address() string
+	Dial(ctx context.Context, address string, p transport.Purpose) (net.Conn, transport.Peer, error)
+	Call(ctx context.Context, address string, request, response any) (transport.Peer, error)
+}
+
+// Config configures a Manager. The callbacks must be safe for concurrent use. Except for Stop, they
+// must not block.
+type Config struct {
+	Identity IdentityStore
+	Network  Network // nil for a standalone node, which has no peers
+	Dir      string  // data directory, for the cached member list
+	Logger   *slog.Logger
+
+	// HasState reports whether Dir holds Raft state, and Stored is the configuration in it. Both apply
+	// only until Raft starts. Stored is needed only if Join is set.
+	HasState bool
+	Stored   []raft.Server
+
+	Label string // the node's name for operators
+	// UniqueLabel is set if the operator chose Label. No two live members can share such a label, and a
+	// new node replaces an unreachable member that has it.
+	UniqueLabel   bool
+	ClientAddress string
+	Versions      VersionRange // the entry versions that this binary supports
+
+	Join            []string // peer addresses for discovery; may include this node's
+	BootstrapExpect int      // number of empty nodes that form a cluster; 0 means join only
+	ElectionTimeout time.Duration
+	Hold            time.Duration // how long Add, Remove and Transfer wait for a leader
+
+	// IsLeader reports whether this node leads and has applied all entries of earlier terms.
+	IsLeader func() bool
+	// WasRemoved reports whether an applied configuration change removed the node. It must be up to
+	// date by the time Raft completes the future of that change.
+	WasRemoved func(id string) bool
+	// Checksum returns this node's latest state checksum. It may be nil.
+	Checksum func() Checksum
+	// Stop is called at most once, when the node must stop serving. The reason is
+	// [storage.ErrRemoved] or a problem that only the operator can fix.
+	Stop func(reason error)
+}
+
+// interval is the average time between two rounds of background work.
+func (c *Config) interval() time.Duration { return min(time.Second, c.ElectionTimeout*3/2) }
+
+// retryInterval is the pause between attempts while waiting for an election.
+func (c *Config) retryInterval() time.Duration { return c.interval() / 16 }

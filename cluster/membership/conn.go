@@ -1,0 +1,64 @@
+package membership
+
+import (
+	"context"
+	"fmt"
+	"net"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/transport"
+)
+
+// Introduce returns this node's side of the handshake. See [transport.Handler].
+func (m *Manager) Introduce() transport.Peer {
+	return transport.Peer{Cluster: m.self.cluster(), Node: m.self.id, Address: m.self.address}
+}
+
+// Admit decides whether to accept a connection. RPCs are open to every authenticated peer, because
+// discovery needs them. All other purposes require this node's cluster ID.
+func (m *Manager) Admit(purpose transport.Purpose, peer transport.Peer) error {
+	switch {
+	case purpose == transport.RPC:
+		return nil
+	case peer.Node == m.self.id:
+		return errDuplicate
+	case !m.verified.Load():
+		return errStarting
+	}
+	return m.self.pin(peer.Cluster)
+}
+
+// DialRaft connects to the member that Raft knows at address, or to its new address if it has moved. It
+// fails while this node is starting, and if the node that answers has another cluster ID or node ID.
+func (m *Manager) DialRaft(ctx context.Context, id, address string) (net.Conn, error) {
+	return m.dial(ctx, transport.Raft, id, address)
+}
+
+// DialForward is like DialRaft, but opens a connection for forwarding requests.
+func (m *Manager) DialForward(ctx context.Context, id, address string) (net.Conn, error) {
+	return m.dial(ctx, transport.Forward, id, address)
+}
+
+func (m *Manager) dial(ctx context.Context, purpose transport.Purpose, id, address string) (net.Conn, error) {
+	if !m.verified.Load() {
+		return nil, errStarting
+	}
+	address = m.list.address(id, address)
+	conn, peer, err := m.self.Network.Dial(ctx, address, purpose)
+	if err != nil {
+		return nil, fmt.Errorf("connect to %s at %s: %w", id, address, err)
+	}
+	if cluster := m.self.cluster(); peer.Node != id || peer.Cluster != cluster {
+		conn.Close()
+		return nil, fmt.Errorf("connect to %s of cluster %s at %s: reached node %s of cluster %q", id, cluster, address, peer.Node, peer.Cluster)
+	}
+	return conn, nil
+}
+
+// Observe records the result of a Raft RPC to a member and returns err. It logs when the member becomes
+// unreachable and when it recovers.
+func (m *Manager) Observe(id raft.ServerID, address raft.ServerAddress, err error) error {
+	m.health.observe(string(id), string(address), err)
+	return err
+}

@@ -1,0 +1,50 @@
+package membership
+
+import (
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/cluster/transport"
+)
+
+func TestAdmitPinsReservation(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNode()
+		admit := func(cluster string) error {
+			return n.Admit(transport.Raft, transport.Peer{Cluster: cluster, Node: "peer"})
+		}
+		startRaft := s.listen(n)
+		equal(s, "Admit before Start", admit("x"), errStarting)
+		startRaft()
+		settle()
+		equal(s, "Admit without a cluster", admit(""), errNoCluster)
+		s.must(n.self.reserve("x", nil))
+		s.wantError(admit("y"), "belongs to cluster x")
+		s.must(admit("x"))
+		time.Sleep(2 * discoveryTimeout)
+		equal(s, "reservation", n.cluster(), "x")
+	})
+}
+
+func TestDialChecksNodeID(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		s.must(errOf(n[0].DialForward(s.Context(), n[1].id(), n[1].listen)))
+		s.wantError(errOf(n[0].DialForward(s.Context(), n[1].id(), n[2].listen)), "reached node "+n[2].id())
+	})
+}
+
+func TestWipedNodeDoesNotVoteUnderOldID(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		s.stop(n[1:]...)
+		s.wipe(n[2])
+		s.start(n[2])
+		settle()
+		equal(s, "leads with one vote of three", n[0].self.IsLeader(), false)
+		equal(s, "term of the wiped node", n[2].raft.CurrentTerm(), 0)
+		equal(s, "its reservation", n[2].cluster(), "")
+		s.start(n[1])
+		s.waitCluster(n...)
+	})
+}

@@ -1,0 +1,25 @@
+// Package membership forms a Raft cluster and manages its members.
+//
+// hashicorp/raft can add or remove one server at a time (Raft thesis, chapter 4). This package decides
+// when to do so, much like Consul's bootstrap-expect and autopilot. [Manager] is a facade over four
+// parts, each of which uses only the ones listed before it:
+//
+//   - memberList (memberlist.go) caches what each member reports about itself. The leader polls the
+//     members, and followers copy the leader's list.
+//   - changer (change.go, join.go, promote.go, remove.go, transfer.go) runs on the leader. It changes
+//     the Raft configuration and transfers leadership.
+//   - bootstrapper (bootstrap.go) runs on an empty node until the node has formed or joined a cluster.
+//   - reconciler (reconcile.go) runs from then on. It promotes nodes that have caught up, updates
+//     addresses, and stops a node that was removed.
+//
+// They share localNode (local.go), this node's own state, and call other nodes through client
+// (rpc.go, discovery.go).
+//
+// Addresses never identify a node. Every data directory has a random node ID, every cluster has a
+// random cluster ID, and both are checked on each Raft connection (conn.go). A node that loses its disk
+// therefore returns as a new node and cannot vote in place of the old one. Two clusters never exchange
+// log entries, whatever addresses they are given.
+//
+// To add a value that every node should know about every member, add a field to nodeInfo and set it in
+// localNode.info. To add an RPC, add an op in rpc.go and a case in rpcserver.go.
+package membership

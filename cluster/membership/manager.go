@@ -1,0 +1,118 @@
+package membership
+
+import (
+	"context"
+	"log/slog"
+	"path/filepath"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+// Manager manages the cluster membership of one node. It is safe for concurrent use.
+//
+// Call [New], serve the network, call [Manager.Preflight], start Raft, and call [Manager.Start]. Before
+// Start, the methods that involve the leader must not be called: Leader, Members, Add, Remove, Transfer
+// and HandOver.
+type Manager struct {
+	self         *localNode
+	client       client
+	list         *memberList
+	health       *peerHealth
+	changer      *changer
+	bootstrapper *bootstrapper
+
+	verified atomic.Bool // the check for a duplicate of this node has passed
+
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+}
+
+// New returns a Manager that answers probes but does no work until Start. The caller must call Close.
+func New(cfg Config) *Manager {
+	self := newLocalNode(cfg)
+	client := client{self}
+	list := &memberList{self: self, client: client, records: make(map[string]record)}
+	list.synced.Store(cfg.Network == nil)
+	m := &Manager{
+		self: self, client: client, list: list,
+		health:       &peerHealth{self: self, list: list, outages: make(map[string]outage)},
+		changer:      &changer{self: self, client: client, list: list, lock: make(chan struct{}, 1)},
+		bootstrapper: &bootstrapper{self: self, client: client, seen: make(map[string]time.Time)},
+	}
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	return m
+}
+
+// Preflight returns an error if this node is a cluster of one and its join addresses lead to another
+// cluster or to a copy of itself. Such a node would elect itself and grant permits at once. A member of a
+// larger cluster needs votes first, so its checks can run in the background. Preflight writes nothing,
+// ignores addresses that do not answer, and takes at most a second.
+func (m *Manager) Preflight() error {
+	if !m.self.HasState || len(m.self.Stored) != 1 || string(m.self.Stored[0].ID) != m.self.id {
+		return nil
+	}
+	for _, node := range m.client.probeAll(m.ctx, m.self.Join) {
+		if err := checkClusterID(m.self, node); err != nil {
+			return err
+		}
+	}
+	return m.self.stopped()
+}
+
+// Start starts the background work. It must be called at most once.
+func (m *Manager) Start(r *raft.Raft) {
+	m.self.raft = r
+	m.self.started.Store(true)
+	if m.self.Network == nil {
+		return
+	}
+	file := &memberFile{path: filepath.Join(m.self.Dir, memberFileName)}
+	m.self.logError(slog.LevelWarn, "cannot read the cached member list", file.load(m.list))
+	// Two goroutines, so that the member list stays current during a slow change.
+	m.wg.Go(m.reconcileLoop)
+	m.wg.Go(func() { m.refreshLoop(file) })
+}
+
+// Close stops the background work, waits for it, and cancels changes in progress. Call it before
+// shutting Raft down. It may be called more than once.
+func (m *Manager) Close() {
+	m.cancel()
+	m.wg.Wait()
+}
+
+func (m *Manager) reconcileLoop() {
+	r := &reconciler{self: m.self, client: m.client, list: m.list, changer: m.changer, started: time.Now()}
+	// Only a node that is not at its configured address can be a copy; see duplicateFound.
+	if m.self.hasState() && !m.self.listedAt(m.self.id, m.self.address) {
+		m.client.discover(m.ctx)
+	}
+	m.verified.Store(m.self.stopped() == nil && m.ctx.Err() == nil)
+	for m.self.stopped() == nil {
+		step := m.bootstrapper.step
+		if m.self.hasState() {
+			step = r.step
+		}
+		if !sleep(m.ctx, step(m.ctx)) {
+			return
+		}
+	}
+}
+
+func (m *Manager) refreshLoop(file *memberFile) {
+	for m.self.stopped() == nil {
+		m.list.refresh(m.ctx)
+		m.health.sweep()
+		m.self.logError(slog.LevelWarn, "cannot write the cached member list", file.save(m.list))
+		pause := m.self.interval()
+		if !m.list.synced.Load() {
+			pause = m.self.retryInterval() // readiness is waiting for the list
+		}
+		if !sleep(m.ctx, pause) {
+			return
+		}
+	}
+}

@@ -1,0 +1,59 @@
+package membership
+
+import (
+	"testing"
+	"time"
+)
+
+func TestPreflightRejectsAnotherCluster(t *testing.T) {
+	simulate(t, func(s *sim) {
+		a, other := s.newCluster(1)[0], s.newCluster(1)[0]
+		s.stop(a, other)
+		a.cfg.Join = addresses(other)
+		s.listen(other) // counts even while it is starting
+		s.listen(a)
+		s.wantError(a.Preflight(), "--join leads to cluster "+other.cluster())
+	})
+}
+
+func TestPreflightRejectsDuplicate(t *testing.T) {
+	simulate(t, func(s *sim) {
+		duplicate := s.clone(s.newCluster(1)[0])
+		s.listen(duplicate)
+		equal(s, "Preflight", codeOf(duplicate.Preflight()), errDuplicate)
+	})
+}
+
+func TestPreflightIgnoresEmptyAndSilentNodes(t *testing.T) {
+	simulate(t, func(s *sim) {
+		a := s.newCluster(1)[0]
+		empty, silent := s.newNode(a), s.newNode()
+		s.net.blackhole(silent.listen)
+		a.cfg.Join = addresses(a, empty, silent)
+		s.stop(a)
+		s.start(empty, a)
+		s.waitCluster(a, empty)
+	})
+}
+
+func TestDuplicateStopsBeforeItConnects(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		duplicate := s.clone(n[2])
+		s.start(duplicate)
+		equal(s, "stop reason", codeOf(s.waitStop(duplicate)), errDuplicate)
+		equal(s, "DialRaft", errOf(duplicate.DialRaft(s.Context(), n[0].id(), n[0].listen)), errStarting)
+		s.waitCluster(n...)
+	})
+}
+
+func TestSlowChangeDoesNotStallMemberList(t *testing.T) {
+	simulate(t, func(s *sim) {
+		a, j := s.newCluster(1)[0], s.newNode()
+		s.start(j)
+		s.must(errOf(a.Add(s.Context(), j.listen)))
+		a.changer.lock <- struct{}{} // blocks the promotion
+		time.Sleep(changeTimeout)
+		equal(s, "role", a.describe(j).Role, "follower")
+	})
+}

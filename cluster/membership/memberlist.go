@@ -1,0 +1,199 @@
+package membership
+
+import (
+	"context"
+	"maps"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// memberList caches the latest info of the other members. The Raft configuration alone decides who is
+// a member. A memberList is safe for concurrent use.
+type memberList struct {
+	self   *localNode
+	client client
+	synced atomic.Bool // a refresh has succeeded since the start
+
+	mu      sync.Mutex
+	records map[string]record // by node ID
+}
+
+type record struct {
+	nodeInfo // zero if unknown; only the metadata if loaded from disk
+	// updated is the time of the last contact. Until there is one, it is when the record was created.
+	updated time.Time
+	// A member that is configured at movedFrom was found at movedTo. Changing the configuration takes a
+	// leader, so without this override a cluster whose addresses all changed could never elect one.
+	movedFrom, movedTo string
+}
+
+// role returns the member's Raft role, RoleUnknown or RoleUnreachable.
+func (r record) role() string {
+	switch {
+	case !r.updated.IsZero() && time.Since(r.updated) >= unreachableAfter:
+		return RoleUnreachable
+	case !r.running():
+		return RoleUnknown
+	}
+	return r.Role
+}
+
+// get returns the record of a member. This node's own record is always current.
+func (l *memberList) get(id string) record {
+	if id == l.self.id {
+		return record{nodeInfo: l.self.info(), updated: time.Now()}
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.records[id]
+}
+
+// update stores info that was current at the given time, unless the list has newer info. Bare metadata
+// only fills a gap.
+func (l *memberList) update(info nodeInfo, at time.Time) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r := l.records[info.ID]; r.ID == "" || info.running() && (!r.running() || !at.Before(r.updated)) {
+		r.nodeInfo, r.updated = info, at
+		l.records[info.ID] = r
+	}
+}
+
+// observe stores a probe result. It reports whether the node is a member.
+func (l *memberList) observe(node probeResult) bool {
+	s, member := l.self.server(node.ID)
+	if !member || node.Cluster != l.self.cluster() {
+		return false
+	}
+	if node.running() {
+		l.update(node.nodeInfo, time.Now())
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.records[node.ID]
+	r.movedFrom, r.movedTo = "", ""
+	if node.dialed != string(s.Address) {
+		r.movedFrom, r.movedTo = string(s.Address), node.Address
+	}
+	l.records[node.ID] = r
+	return true
+}
+
+// address returns the current address of a member that Raft knows at the configured address.
+func (l *memberList) address(id, configured string) string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if r := l.records[id]; r.movedFrom == configured {
+		return r.movedTo
+	}
+	return configured
+}
+
+// prune aligns the records with the configuration. It keeps recent records of non-members, because the
+// info of a new member arrives before the configuration change does.
+func (l *memberList) prune() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	maps.DeleteFunc(l.records, func(id string, r record) bool {
+		_, member := l.self.server(id)
+		return !member && time.Since(r.updated) > changeTimeout
+	})
+	for _, s := range l.self.servers() {
+		r := l.records[string(s.ID)]
+		if r.updated.IsZero() {
+			r.updated = time.Now()
+		}
+		if r.movedFrom != string(s.Address) {
+			r.movedFrom, r.movedTo = "", ""
+		}
+		l.records[string(s.ID)] = r
+	}
+}
+
+// poll probes all members and returns the info of those that answered, including this node, by ID. If
+// ctx ends first it returns errTimeout, because a missing answer then says nothing about the member.
+func (l *memberList) poll(ctx context.Context) (map[string]nodeInfo, error) {
+	var addresses []string
+	for _, s := range l.self.servers() {
+		if id, configured := string(s.ID), string(s.Address); id != l.self.id {
+			addresses = append(addresses, configured, l.address(id, configured))
+		}
+	}
+	live := map[string]nodeInfo{l.self.id: l.self.info()}
+	for _, node := range l.client.probeAll(ctx, addresses) {
+		if l.observe(node) {
+			live[node.ID] = node.nodeInfo
+		}
+	}
+	if ctx.Err() != nil {
+		return nil, errTimeout
+	}
+	return live, nil
+}
+
+// refresh polls the members on the leader, and copies the leader's list on a follower.
+func (l *memberList) refresh(ctx context.Context) {
+	l.prune()
+	var err error
+	switch id, address := l.self.leader(); {
+	case l.self.IsLeader():
+		_, err = l.poll(ctx)
+	case id == "" || id == l.self.id:
+		return
+	default:
+		var resp response
+		resp, err = l.client.call(ctx, l.address(id, address), request{Op: opMembers}, probeTimeout)
+		for _, m := range resp.Members {
+			l.update(m.Info, time.Now().Add(-m.Age))
+		}
+	}
+	// A new node hears from the leader before it receives the configuration.
+	if _, member := l.self.server(l.self.id); member && err == nil {
+		l.synced.Store(true)
+	}
+}
+
+// report returns the known members in configuration order.
+func (l *memberList) report() []memberReport {
+	var members []memberReport
+	for _, s := range l.self.servers() {
+		if r := l.get(string(s.ID)); r.ID != "" {
+			members = append(members, memberReport{r.nodeInfo, time.Since(r.updated)})
+		}
+	}
+	return members
+}
+
+// findLeader returns the leader's address, or "" if there is none or it is this node. If Raft knows of no
+// leader, findLeader runs discovery: a node that has moved or was removed receives no heartbeats.
+func (l *memberList) findLeader(ctx context.Context) string {
+	switch id, address := l.self.leader(); {
+	case id == l.self.id:
+		return ""
+	case id != "":
+		return l.address(id, address)
+	}
+	nodes := l.client.discover(ctx)
+	for _, node := range nodes {
+		l.observe(node)
+	}
+	return l.client.leaderAmong(nodes, l.self.cluster())
+}
+
+// commonVersions returns the entry versions that all known members support, and whether every member
+// is known.
+func (l *memberList) commonVersions() (common VersionRange, complete bool) {
+	common, complete = l.self.Versions, true
+	for _, s := range l.self.servers() {
+		if string(s.ID) == l.self.id {
+			continue
+		}
+		if r := l.get(string(s.ID)); r.ID != "" {
+			common = common.intersect(r.Versions)
+		} else {
+			complete = false
+		}
+	}
+	return common, complete
+}

@@ -1,0 +1,52 @@
+package membership
+
+import "github.com/semserver/semserver/cluster/storage"
+
+// Roles of a [Member], in addition to Raft's "follower" and "candidate".
+const (
+	RoleLeader      = "leader"
+	RoleUnreachable = "unreachable" // no contact for three seconds
+	RoleUnknown     = "unknown"     // no contact yet, but too early to call it unreachable
+
+	roleStarting = "starting" // answers probes, but Raft is not running yet
+)
+
+// Checksum is the checksum of a node's state machine after it applied the entry at Index.
+type Checksum struct {
+	Index uint64 `json:"index"`
+	Sum   uint64 `json:"sum"`
+}
+
+// metadata is the part of nodeInfo that changes only when a node restarts.
+type metadata struct {
+	ID            string       `json:"id"`
+	Label         string       `json:"label"`
+	UniqueLabel   bool         `json:"unique_label"`
+	Address       string       `json:"address"` // advertised peer address
+	ClientAddress string       `json:"client_address"`
+	Versions      VersionRange `json:"versions"`
+}
+
+// sameLabel reports whether two nodes claim the same unique label.
+func sameLabel(a, b metadata) bool { return a.UniqueLabel && b.UniqueLabel && a.Label == b.Label }
+
+// nodeInfo is what a node reports about itself when it is probed.
+type nodeInfo struct {
+	metadata
+	Process  string `json:"process"`   // random for each start; exposes a copied data directory
+	Cluster  string `json:"cluster"`   // only a reservation unless HasState is set
+	HasState bool   `json:"has_state"` // has voted or stored an entry
+
+	Expect      int      `json:"expect"`                 // its BootstrapExpect
+	Peers       []string `json:"peers,omitempty"`        // addresses that recently contacted this empty node
+	ListsCaller bool     `json:"lists_caller,omitempty"` // its configuration includes the probing node
+
+	Role     string           `json:"role"`
+	Leader   storage.NodeAddr `json:"leader"`
+	Stopping bool             `json:"stopping,omitempty"` // must not be handed leadership
+	Applied  uint64           `json:"applied"`
+	Checksum Checksum         `json:"checksum,omitzero"`
+}
+
+// running reports whether the node runs Raft. It is false for the zero nodeInfo.
+func (i nodeInfo) running() bool { return i.Role != "" && i.Role != roleStarting }

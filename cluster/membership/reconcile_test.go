@@ -1,0 +1,98 @@
+package membership
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+func TestMovedMemberRejoins(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		s.stop(n[2])
+		s.net.blackhole(n[2].listen) // like the IP address of a deleted pod
+		n[2].listen = s.newAddress()
+		s.start(n[2])
+		s.waitCluster(n...)
+	})
+}
+
+func TestWholeClusterMoves(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		s.stop(n...)
+		for i := range n {
+			n[i].listen = s.newAddress()
+		}
+		for i := range n {
+			n[i].cfg.Join = addresses(n...)
+		}
+		s.start(n...)
+		leader := s.waitCluster(n...)
+
+		// The addresses that discovery found must not hide a later move.
+		follower := n[(slices.Index(n, leader)+1)%len(n)]
+		follower.listen = s.newAddress()
+		s.restart(follower)
+		s.waitCluster(n...)
+	})
+}
+
+func TestNodeRejoinsIfItsEntryIsLost(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n, j := s.newCluster(3), s.newNode()
+		s.start(j)
+		s.stop(n[1:]...)
+		s.wantCode(errOf(n[0].Add(s.Context(), j.listen)), semaphore.CodeUncertain)
+		equal(s, "has the uncommitted entry", j.IsMember(j.id()), true)
+		s.stop(n[0])
+		s.start(n[1:]...)
+		s.waitCluster(append(n, j)...)
+	})
+}
+
+func TestMemberStopsIfItFindsOnlyAnotherCluster(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n, other := s.newCluster(2), s.newCluster(1)
+		s.stop(n...)
+		n[0].cfg.Join = addresses(other...)
+		s.start(n[0])
+		s.wantError(s.waitStop(n[0]), "correct --join, or start on an empty directory")
+	})
+}
+
+func TestMemberToleratesWrongJoinAddress(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n, other := s.newCluster(2), s.newCluster(1)
+		n[1].cfg.Join = addresses(other...)
+		s.restart(n[1])
+		s.waitLog(n[1], "a join address belongs to another cluster")
+		time.Sleep(2 * discoveryTimeout)
+		s.waitCluster(n...)
+	})
+}
+
+func TestLeadershipMovesToMostCompatibleNode(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		term := n[0].raft.CurrentTerm()
+		upgrade := func(n *node, version int) {
+			n.cfg.Versions = VersionRange{version, version}
+			s.restart(n)
+			settle()
+		}
+		upgrade(n[1], 2)
+		upgrade(n[2], 3)
+		s.waitLog(n[0], "no entry version in common")
+		equal(s, "term while no node is better", n[0].raft.CurrentTerm(), term)
+		upgrade(n[2], 2)
+		equal(s, "old leader's state", n[0].raft.State(), raft.Follower)
+		term = n[0].raft.CurrentTerm()
+		settle()
+		equal(s, "term after the transfer", n[0].raft.CurrentTerm(), term)
+	})
+}

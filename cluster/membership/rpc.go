@@ -1,0 +1,103 @@
+package membership
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/semserver/semserver/cluster/transport"
+)
+
+// op names an RPC. The caller's cluster ID, node ID and address come from the connection's handshake.
+type op string
+
+const (
+	// Served by every node.
+	opInfo    op = "info"    // returns Info
+	opReserve op = "reserve" // reserves the empty node with ID Target for the caller's cluster
+
+	// Served by the leader of the caller's cluster.
+	opMembers  op = "members"  // returns Members
+	opJoin     op = "join"     // makes the caller a member at its current address
+	opAdd      op = "add"      // adds the empty node at address Target; returns ID
+	opRemove   op = "remove"   // removes the member Target; returns ID if there was one
+	opTransfer op = "transfer" // transfers leadership to the member Target, or to any voter
+)
+
+type request struct {
+	Op     op     `json:"op"`
+	Target string `json:"target,omitempty"`
+	Expect int    `json:"expect,omitempty"` // for opReserve during bootstrap: the caller's BootstrapExpect
+	// Timeout is how long the caller will wait. The server starts no change after that.
+	Timeout time.Duration `json:"timeout"`
+}
+
+type response struct {
+	Code    code           `json:"code,omitempty"`
+	ID      string         `json:"id,omitempty"`
+	Info    nodeInfo       `json:"info,omitzero"`
+	Members []memberReport `json:"members,omitempty"`
+}
+
+// memberReport is an entry of the leader's member list. It carries an age because clocks differ.
+type memberReport struct {
+	Info nodeInfo      `json:"info"`
+	Age  time.Duration `json:"age"`
+}
+
+// client calls other nodes. It is safe for concurrent use.
+type client struct{ self *localNode }
+
+// call sends req and waits up to timeout for the response. It returns a transport.NotSent if the request
+// was not delivered, and errUncertain if the response was lost. Any other error comes from the server.
+func (c client) call(ctx context.Context, address string, req request, timeout time.Duration) (response, error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	deadline, _ := ctx.Deadline()
+	req.Timeout = time.Until(deadline) * 9 / 10 // leave time for the response
+	var resp response
+	var rejected *transport.Rejected
+	switch _, err := c.self.Network.Call(ctx, address, req, &resp); {
+	case err == nil && resp.Code != "":
+		return resp, resp.Code
+	case err == nil, errors.As(err, new(transport.NotSent)):
+		return resp, err
+	case errors.As(err, &rejected):
+		return resp, errors.New(rejected.Reason)
+	default:
+		return resp, fmt.Errorf("%w: %w", errUncertain, err)
+	}
+}
+
+// callLeader is like call, but returns errNoLeader if address is empty or cannot be reached.
+func (c client) callLeader(ctx context.Context, address string, req request, timeout time.Duration) (response, error) {
+	if address == "" {
+		return response{}, errNoLeader
+	}
+	resp, err := c.call(ctx, address, req, timeout)
+	if errors.As(err, new(transport.NotSent)) {
+		err = fmt.Errorf("%w: %w", errNoLeader, err)
+	}
+	return resp, err
+}
+
+// reserve reserves an empty node for this node's cluster. Calling the advertised address also proves
+// that the address works.
+func (c client) reserve(ctx context.Context, node nodeInfo, expect int) error {
+	if _, err := c.call(ctx, node.Address, request{Op: opReserve, Target: node.ID, Expect: expect}, probeTimeout); err != nil {
+		return fmt.Errorf("reserve the node at %s: %w", node.Address, err)
+	}
+	return nil
+}
+
+// join asks the leader to list this node at its current address. It stops the node if the leader
+// answers that it was removed or is a duplicate.
+func (c client) join(ctx context.Context, leader string, timeout time.Duration) error {
+	_, err := c.callLeader(ctx, leader, request{Op: opJoin}, timeout)
+	if errors.Is(err, errRemoved) || errors.Is(err, errDuplicate) {
+		c.self.stop(err)
+		return nil
+	}
+	return err
+}

@@ -1,0 +1,116 @@
+package membership
+
+import (
+	"context"
+	"encoding/json"
+	"net"
+	"sync"
+	"syscall"
+
+	"github.com/semserver/semserver/cluster/transport"
+)
+
+// simNetwork connects nodes in memory, so that tests can run on synctest's clock.
+type simNetwork struct {
+	mu        sync.Mutex
+	endpoints map[string]*endpoint // by listen address
+	silent    map[string]bool      // addresses that drop all packets
+}
+
+// blackhole makes new connections to address hang.
+func (s *simNetwork) blackhole(address string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.silent[address] = true
+}
+
+// endpoint implements Network for one process.
+type endpoint struct {
+	net               *simNetwork
+	listen, advertise string
+	manager           *Manager
+	raft              *transport.RaftTransport
+
+	// Guarded by net.mu.
+	conns       []net.Conn
+	raftBlocked bool
+}
+
+func (e *endpoint) open() {
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	e.net.endpoints[e.listen] = e
+}
+
+func (e *endpoint) close() {
+	e.blockRaft()
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	delete(e.net.endpoints, e.listen)
+}
+
+// blockRaft cuts all Raft connections. The node still answers RPCs.
+func (e *endpoint) blockRaft() {
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	e.raftBlocked = true
+	for _, c := range e.conns {
+		c.Close()
+	}
+}
+
+func (e *endpoint) Address() string { return e.advertise }
+
+func (e *endpoint) handshake(ctx context.Context, address string, p transport.Purpose) (*endpoint, error) {
+	e.net.mu.Lock()
+	remote, silent := e.net.endpoints[address], e.net.silent[address]
+	e.net.mu.Unlock()
+	if silent {
+		<-ctx.Done()
+	}
+	if ctx.Err() != nil {
+		return nil, ctx.Err()
+	}
+	if remote == nil {
+		return nil, syscall.ECONNREFUSED
+	}
+	if err := remote.manager.Admit(p, e.manager.Introduce()); err != nil {
+		return nil, &transport.Rejected{Reason: err.Error()}
+	}
+	return remote, nil
+}
+
+func (e *endpoint) Dial(ctx context.Context, address string, p transport.Purpose) (net.Conn, transport.Peer, error) {
+	remote, err := e.handshake(ctx, address, p)
+	if err != nil {
+		return nil, transport.Peer{}, err
+	}
+	e.net.mu.Lock()
+	defer e.net.mu.Unlock()
+	if e.raftBlocked || remote.raftBlocked {
+		return nil, transport.Peer{}, syscall.ECONNREFUSED
+	}
+	near, far := net.Pipe()
+	e.conns, remote.conns = append(e.conns, near), append(remote.conns, far)
+	go remote.raft.Handle(far, e.manager.Introduce())
+	return near, remote.manager.Introduce(), nil
+}
+
+func (e *endpoint) Call(ctx context.Context, address string, req, resp any) (transport.Peer, error) {
+	remote, err := e.handshake(ctx, address, transport.RPC)
+	if err != nil {
+		return transport.Peer{}, transport.NotSent{Why: err}
+	}
+	body, _ := json.Marshal(req)
+	result, err := remote.manager.serve(ctx, e.manager.Introduce(), body)
+	switch {
+	case ctx.Err() != nil:
+		err = ctx.Err()
+	case err != nil:
+		err = &transport.Rejected{Reason: err.Error()}
+	default:
+		body, _ = json.Marshal(result)
+		err = json.Unmarshal(body, resp)
+	}
+	return remote.manager.Introduce(), err
+}

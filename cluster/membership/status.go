@@ -1,0 +1,114 @@
+package membership
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/hashicorp/raft"
+)
+
+// Member describes one node of the cluster.
+type Member struct {
+	ID, Label     string
+	Address       string // peer address; empty for a standalone node
+	Role          string // RoleLeader, "follower", "candidate", RoleUnreachable or RoleUnknown
+	Voter         bool
+	Self          bool
+	ClientAddress string // empty if unknown
+	Applied       int64  // last applied log index; -1 if unknown
+}
+
+// Members returns the members sorted by ID. Details of other members are a second or two old.
+func (m *Manager) Members() []Member {
+	leader, _ := m.self.leader()
+	var members []Member
+	for _, s := range m.self.servers() {
+		id := string(s.ID)
+		r := m.list.get(id)
+		member := Member{
+			ID: id, Label: r.Label, ClientAddress: r.ClientAddress, Role: r.role(),
+			Voter: s.Suffrage == raft.Voter, Self: id == m.self.id, Applied: -1,
+		}
+		if m.self.Network != nil {
+			member.Address = string(s.Address)
+		}
+		if r.Applied > 0 || member.Self {
+			member.Applied = int64(r.Applied)
+		}
+		// Raft learns of a new leader before the list does. Never show two.
+		if id == leader && member.Role != RoleUnreachable {
+			member.Role = RoleLeader
+		} else if leader != "" && member.Role == RoleLeader {
+			member.Role = "follower"
+		}
+		members = append(members, member)
+	}
+	slices.SortFunc(members, func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
+	return members
+}
+
+// IsMember reports whether the node is a voter or non-voter in the latest configuration.
+func (m *Manager) IsMember(id string) bool {
+	_, ok := m.self.server(id)
+	return ok
+}
+
+// Leader returns the leader's ID and current peer address. Both are empty if no leader is known.
+func (m *Manager) Leader() (id, address string) {
+	id, address = m.self.leader()
+	return id, m.list.address(id, address)
+}
+
+// EntryVersion returns the newest entry version that all members support, so a rolling upgrade takes
+// effect with its last node. While a member's versions are unknown, it returns the oldest version that the
+// others support. The result can therefore decrease, but it is always within Config.Versions.
+// EntryVersion does no I/O and can be called for every entry.
+func (m *Manager) EntryVersion() int {
+	own := m.self.Versions
+	if own.Oldest == own.Newest {
+		return own.Newest
+	}
+	common, complete := m.list.commonVersions()
+	version := common.Newest
+	if !complete {
+		version = min(version, common.Oldest)
+	}
+	return max(version, own.Oldest)
+}
+
+// Checksums returns the latest known checksum of every voter by ID, or the zero Checksum if none is known.
+// This node's checksum is current. The others are from the last contact, normally a second or two ago.
+func (m *Manager) Checksums() map[string]Checksum {
+	sums := make(map[string]Checksum)
+	for _, id := range m.self.voters() {
+		sums[id] = m.list.get(id).Checksum
+	}
+	return sums
+}
+
+// Ready returns nil if the node can serve requests, and otherwise the reason. The caller sets hasLeader if
+// this node leads or can forward requests to the leader.
+func (m *Manager) Ready(hasLeader bool) error {
+	switch err := m.self.stopped(); {
+	case err != nil:
+		return err
+	case hasLeader && m.list.synced.Load():
+		return nil
+	case hasLeader:
+		return errors.New("waiting for the member list")
+	case m.self.Network != nil && !m.self.hasState():
+		return m.bootstrapper.status()
+	}
+	voters, found := m.self.voters(), 0
+	for _, id := range voters {
+		if m.list.get(id).role() != RoleUnreachable {
+			found++
+		}
+	}
+	if quorum := len(voters)/2 + 1; len(voters) > 0 && found < quorum {
+		return fmt.Errorf("%w: %d of %d voting nodes found, %d needed", errNoLeader, found, len(voters), quorum)
+	}
+	return errNoLeader
+}

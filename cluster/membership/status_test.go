@@ -1,0 +1,85 @@
+package membership
+
+import (
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"testing"
+)
+
+func TestReadyNodeDescribesAllMembers(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		for _, viewer := range n {
+			for i, m := range n {
+				got := viewer.describe(m)
+				equal(s, "member", got, Member{
+					ID: m.id(), Label: m.cfg.Label, Address: m.listen, ClientAddress: m.cfg.ClientAddress,
+					Role: []string{"leader", "follower", "follower"}[i], Voter: true, Self: m == viewer, Applied: got.Applied,
+				})
+			}
+		}
+		settle()
+		equal(s, "Applied", n[1].describe(n[2]).Applied, int64(n[2].raft.AppliedIndex()))
+	})
+}
+
+func TestReadyReportsMissingQuorum(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n, nonVoter := s.newCluster(3), s.newNode()
+		s.start(nonVoter)
+		s.must(errOf(n[0].Add(s.Context(), nonVoter.listen)))
+		s.stop(n...)
+		s.start(n[0])
+		equal(s, "Ready before the others had time to answer", n[0].Ready(false), error(errNoLeader))
+		s.wantError(n[0].Ready(true), "waiting for the member list")
+		settle()
+		s.wantError(n[0].Ready(false), "no leader can be reached: 1 of 3 voting nodes found, 2 needed")
+	})
+}
+
+func TestEntryVersionRisesWithLastUpgrade(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		for i, want := range []int{1, 1, 2} {
+			n[i].cfg.Versions.Newest = 2 + i
+			s.restart(n[i])
+			settle()
+			equal(s, "EntryVersion", s.waitCluster(n...).EntryVersion(), want)
+		}
+	})
+}
+
+func TestEntryVersionWithUnknownMember(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(2, func(c *Config) { c.Versions = VersionRange{1, 2} })
+		s.stop(n...)
+		s.start(n[0])
+		equal(s, "EntryVersion with the cached list", n[0].EntryVersion(), 2)
+		s.stop(n[0])
+		s.must(os.WriteFile(filepath.Join(n[0].cfg.Dir, memberFileName), []byte("corrupt"), 0o600))
+		s.start(n[0])
+		equal(s, "EntryVersion without it", n[0].EntryVersion(), 1)
+	})
+}
+
+func TestChecksumsReachEveryNode(t *testing.T) {
+	simulate(t, func(s *sim) {
+		want := map[string]Checksum{}
+		n := s.newCluster(3, func(c *Config) {
+			sum := Checksum{Index: 7, Sum: math.MaxUint64 - uint64(len(want))}
+			want[c.Identity.Get().ID], c.Checksum = sum, func() Checksum { return sum }
+		})
+		nonVoter := s.newNode()
+		s.start(nonVoter)
+		s.must(errOf(n[0].Add(s.Context(), nonVoter.listen)))
+		for _, n := range n {
+			equal(s, "Checksums", fmt.Sprint(n.Checksums()), fmt.Sprint(want))
+		}
+		s.stop(n...)
+		s.start(n[0])
+		want[n[1].id()], want[n[2].id()] = Checksum{}, Checksum{}
+		equal(s, "Checksums after a restart", fmt.Sprint(n[0].Checksums()), fmt.Sprint(want))
+	})
+}
