@@ -45,7 +45,6 @@ func TestBadConfigurationIsRefusedByName(t *testing.T) {
 		{"--listen=", "--listen and --unix are both empty"},
 		{"--http=x", "--http"},
 		{"--data-dir=", "--data-dir is empty"},
-		{"--log-store=tape", "--log-store"},
 		{"--log-format=xml", "--log-format"},
 		{"--log-level=loud", "--log-level"},
 		{"--protected-mode=maybe", "--protected-mode"},

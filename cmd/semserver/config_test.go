@@ -79,7 +79,7 @@ func TestDefaultsAreThoseOfThePackagesThatKeepTheLimits(t *testing.T) {
 		t.Errorf("server: got %+v, want %+v", got, want)
 	}
 	node, engine := c.nodeConfig(nil, nil), cluster.DefaultConfig()
-	if node.LogStore != engine.LogStore || node.Hold != engine.Hold || node.WaiterGrace != engine.WaiterGrace ||
+	if node.Hold != engine.Hold || node.WaiterGrace != engine.WaiterGrace ||
 		node.SnapshotBytes != engine.SnapshotBytes || node.ElectionTimeout != engine.ElectionTimeout || node.PeerListen != "" {
 		t.Errorf("engine: got %+v, want %+v", node, engine)
 	}
@@ -99,7 +99,6 @@ unix: /run/s.sock
 http: ""
 data-dir: /data
 node-id: n1
-log-store: boltdb
 hold: 1s
 waiter-grace: 2s
 snapshot-bytes: 1048576
@@ -171,7 +170,7 @@ func TestEverySettingReachesThePackageThatItIsFor(t *testing.T) {
 	n := c.nodeConfig(nil, nil)
 	n.Clock, n.Fatal = cluster.Clock{}, nil
 	diff(t, "engine", n, cluster.Config{
-		DataDir: "/data", NodeID: "n1", LogStore: "boltdb", Limits: wantServer.Limits,
+		DataDir: "/data", NodeID: "n1", LogStore: "wal", Limits: wantServer.Limits,
 		Hold: time.Second, WaiterGrace: 2 * time.Second, SnapshotBytes: 1 << 20,
 		PeerListen: "127.0.0.1:2", PeerAdvertise: "localhost:2", BootstrapExpect: 3,
 		Join:            []string{"n1.example:2", "n2.example:2", "n3.example:2"},

@@ -110,7 +110,6 @@ func (c config) nodeConfig(metrics *cluster.Metrics, log *slog.Logger) cluster.C
 	n := cluster.DefaultConfig()
 	n.DataDir = c.Engine.DataDir
 	n.NodeID = c.Engine.NodeID
-	n.LogStore = c.Engine.LogStore
 	n.Limits = c.limits()
 	n.Hold = c.Engine.Hold
 	n.WaiterGrace = c.Engine.WaiterGrace

@@ -40,7 +40,6 @@ type addressFlags struct {
 type engineFlags struct {
 	DataDir         string        `mode:"cluster" default:"semserver-data" placeholder:"DIR" help:"Directory of the log and the snapshots; made if there is none (default: ${default})."`
 	NodeID          string        `mode:"cluster" placeholder:"LABEL" help:"Label that this node shows in SEM.NODE LIST and INFO (default: the host's name)."`
-	LogStore        string        `mode:"cluster" default:"${log_store}" enum:"wal,boltdb" placeholder:"NAME" help:"Store of the log: ${enum} (default: ${default}). A data directory keeps the store it was made with."`
 	Hold            time.Duration `default:"${hold}" placeholder:"TIME" help:"How long a request is held while there is no leader, or Redis cannot be reached, before it is answered CLUSTERDOWN (default: ${default})."`
 	WaiterGrace     time.Duration `mode:"cluster" default:"${waiter_grace}" placeholder:"TIME" help:"How long waiters keep their place after their node was lost (default: ${default})."`
 	SnapshotBytes   int64         `mode:"cluster" default:"${snapshot_bytes}" placeholder:"BYTES" help:"Bytes of log after which a snapshot is taken and the log is cut (default: ${default})."`

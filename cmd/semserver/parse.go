@@ -125,7 +125,6 @@ func variables() kong.Vars {
 		"max_read_ahead":          strconv.Itoa(d.Wire.ReadAhead),
 		"max_subscriptions":       strconv.Itoa(d.Wire.Subscribing),
 
-		"log_store":      e.LogStore,
 		"hold":           short(e.Hold),
 		"waiter_grace":   short(e.WaiterGrace),
 		"snapshot_bytes": strconv.FormatInt(e.SnapshotBytes, 10),

@@ -10,7 +10,7 @@ import (
 
 // handoverThree measures hand-overs between clients of the same node of three and of different ones.
 func handoverThree(ctx context.Context, b *bench) error {
-	c, err := b.several(3, b.stores[0])
+	c, err := b.several(3)
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ const (
 // expiry measures what clients of other semaphores notice when very many leases end at once: those of
 // one semaphore, and one each of as many semaphores.
 func expiry(ctx context.Context, b *bench) error {
-	s, err := b.semserver(b.stores[0])
+	s, err := b.semserver()
 	if err != nil {
 		return err
 	}

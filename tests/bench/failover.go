@@ -15,7 +15,7 @@ const failovers = 20
 
 // failover measures how long after the death of the leader a client gets its next permit at a survivor.
 func failover(ctx context.Context, b *bench) error {
-	c, err := b.several(3, b.stores[0])
+	c, err := b.several(3)
 	if err != nil {
 		return err
 	}

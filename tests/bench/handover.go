@@ -13,7 +13,7 @@ const handoverSamples = 500
 
 // handover compares the time from a release to the next waiter's grant with a plain acquire's.
 func handover(ctx context.Context, b *bench) error {
-	s, err := b.semserver(b.stores[0])
+	s, err := b.semserver()
 	if err != nil {
 		return err
 	}

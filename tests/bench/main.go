@@ -21,7 +21,6 @@ type settings struct {
 	binary   string
 	semctl   string
 	folder   string
-	stores   []string
 	requests map[int]int // by pipeline depth
 	waiters  int
 	leases   int
@@ -45,7 +44,6 @@ func parse(args []string) (settings, error) {
 	flags.StringVar(&s.binary, "binary", "", "`path` of a semserver; without it one is built")
 	flags.StringVar(&s.semctl, "semctl", "", "`path` of a semctl; without it one is built")
 	flags.StringVar(&s.folder, "dir", "", "`folder` for data, on the disk to be measured (default: the system's temporary folder)")
-	stores := flags.String("stores", "wal,boltdb", "log stores to compare; the first one is measured in full")
 	single := flags.Int("requests", 50_000, "requests of one throughput run without pipelining")
 	deep := flags.Int("requests16", 200_000, "requests of one throughput run with 16 in a pipeline")
 	flags.IntVar(&s.waiters, "waiters", 10_000, "connections that wait while memory is measured")
@@ -54,7 +52,6 @@ func parse(args []string) (settings, error) {
 	if err := flags.Parse(args); err != nil {
 		return s, err
 	}
-	s.stores = strings.Split(*stores, ",")
 	s.requests[1], s.requests[16] = *single, *deep
 	if least := slices.Min([]int{s.rounds, *single, *deep, s.waiters, s.leases}); least < 1 {
 		return s, fmt.Errorf("a count of %d measures nothing", least)

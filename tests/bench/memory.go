@@ -33,7 +33,7 @@ func memory(ctx context.Context, b *bench) error {
 
 // waiterBytes starts a node, lets clients wait, and returns by how much it has grown for each.
 func (b *bench) waiterBytes() (int64, error) {
-	s, err := b.semserver(b.stores[0])
+	s, err := b.semserver()
 	if err != nil {
 		return 0, err
 	}

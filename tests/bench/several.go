@@ -16,13 +16,12 @@ import (
 type several struct {
 	nodes []*node.Node
 	peers []string
-	store string
 	data  []string
 	b     *bench
 }
 
-func (b *bench) several(count int, store string) (*several, error) {
-	c := &several{store: store, b: b, nodes: make([]*node.Node, count)}
+func (b *bench) several(count int) (*several, error) {
+	c := &several{b: b, nodes: make([]*node.Node, count)}
 	for range count {
 		addr, err := node.FreeAddr()
 		if err != nil {
@@ -49,7 +48,7 @@ func (b *bench) several(count int, store string) (*several, error) {
 
 // start starts a node, which forms the cluster with the others, or comes back to it.
 func (c *several) start(i int) error {
-	n, err := node.Start(c.b.binary, "127.0.0.1:0", c.data[i], "--log-store", c.store, "--peer-listen", c.peers[i],
+	n, err := node.Start(c.b.binary, "127.0.0.1:0", c.data[i], "--peer-listen", c.peers[i],
 		"--bootstrap-expect", fmt.Sprint(len(c.nodes)), "--join", strings.Join(c.peers, ","))
 	c.nodes[i] = n
 	return err

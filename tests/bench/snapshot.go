@@ -22,7 +22,7 @@ const (
 // snapshot measures what clients of all nodes notice while a node, or all of them, writes a snapshot of
 // a million leases. Only acquires that were under way meanwhile count.
 func snapshot(ctx context.Context, b *bench) error {
-	c, err := b.several(3, b.stores[0])
+	c, err := b.several(3)
 	if err != nil {
 		return err
 	}

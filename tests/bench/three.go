@@ -7,7 +7,7 @@ import (
 )
 
 // three measures three nodes: pairs of acquire and release against locks of an etcd, deep pipelines
-// against a Redis that keeps nothing. The first log store is measured with clients at every place.
+// against a Redis that keeps nothing.
 func three(ctx context.Context, b *bench) error {
 	redis, err := b.startRedis("--appendonly", "no")
 	if err != nil {
@@ -21,35 +21,26 @@ func three(ctx context.Context, b *bench) error {
 		}
 		defer locks.stop()
 	}
-	for i, store := range b.stores {
-		places := []place{atLeader, atFollower, atAll}
-		if i > 0 {
-			places = places[:1]
-		}
-		if err := b.threeNodes(ctx, store, places, redis, locks); err != nil {
-			return err
-		}
-	}
-	return nil
+	return b.threeNodes(ctx, redis, locks)
 }
 
-// threeNodes measures one log store. Without an etcd the pairs are compared with nothing.
-func (b *bench) threeNodes(ctx context.Context, store string, places []place, redis side, locks *etcdCluster) error {
-	c, err := b.several(3, store)
+// threeNodes measures with clients at every place. Without an etcd the pairs are compared with nothing.
+func (b *bench) threeNodes(ctx context.Context, redis side, locks *etcdCluster) error {
+	c, err := b.several(3)
 	if err != nil {
 		return err
 	}
 	defer c.stop()
-	for _, p := range places {
+	for _, p := range []place{atLeader, atFollower, atAll} {
 		var pairs, deep duel
 		for round := range b.rounds {
 			if err := errors.Join(pairs.pairs(ctx, c, p, locks), deep.deep(ctx, c, p, redis)); err != nil {
 				return err
 			}
-			b.progress("three nodes, %s, clients at %s, round %d: %s, %s", store, p, round+1, pairs.latest("pairs"), deep.latest("acquires"))
+			b.progress("three nodes, clients at %s, round %d: %s, %s", p, round+1, pairs.latest("pairs"), deep.latest("acquires"))
 		}
-		what := fmt.Sprintf("three nodes, %s, clients at %s: ", store, p)
-		counts := store == b.stores[0] && p == atLeader
+		what := fmt.Sprintf("three nodes, clients at %s: ", p)
+		counts := p == atLeader
 		b.rows = append(b.rows, pairs.rows(what+"acquire + release, P=1", "etcd lock + unlock", 8, counts)...)
 		b.rows = append(b.rows, deep.rows(what+"acquire, P=16", "redis memory", 1.5, counts)...)
 	}

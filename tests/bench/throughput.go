@@ -34,8 +34,8 @@ type semserver struct {
 	conn *resp.Conn
 }
 
-func (b *bench) semserver(store string) (*semserver, error) {
-	n, err := b.start("--log-store", store)
+func (b *bench) semserver() (*semserver, error) {
+	n, err := b.start()
 	if err != nil {
 		return nil, err
 	}
@@ -94,13 +94,11 @@ func throughput(ctx context.Context, b *bench) error {
 		}
 		sides[name] = r
 	}
-	for _, store := range b.stores {
-		s, err := b.semserver(store)
-		if err != nil {
-			return err
-		}
-		sides[store] = s
+	s, err := b.semserver()
+	if err != nil {
+		return err
 	}
+	sides["semserver"] = s
 	for _, c := range []struct {
 		depth   int
 		against string
@@ -119,11 +117,11 @@ type figures struct {
 	costs []float64 // processor time of the server for each request, in microseconds
 }
 
-// compare measures all log stores and the Redis in turn.
+// compare measures semserver and the Redis in turn.
 func (b *bench) compare(ctx context.Context, sides map[string]side, depth int, against string, target float64) error {
 	found := map[string]*figures{}
 	for round := range b.rounds {
-		for _, name := range append([]string{against}, b.stores...) {
+		for _, name := range []string{against, "semserver"} {
 			rate, cost, err := b.load(ctx, sides[name], depth, b.requests[depth])
 			if err != nil {
 				return fmt.Errorf("%s, P=%d: %w", name, depth, err)
@@ -138,25 +136,22 @@ func (b *bench) compare(ctx context.Context, sides map[string]side, depth int, a
 		}
 	}
 	theirs := found[against]
-	for i, store := range b.stores {
-		ours := found[store]
-		ratio := medianRatio(ours.rates, theirs.rates)
-		r := row{
-			what:    fmt.Sprintf("acquire, %d connections, P=%d, %s", connections, depth, store),
-			figure:  fmt.Sprintf("%.0f req/s", median(ours.rates)),
-			against: fmt.Sprintf("redis %s %.0f req/s", against, median(theirs.rates)),
-			ratio:   fmt.Sprintf("%.2f", ratio),
-		}
-		if i == 0 {
-			r.target, r.passed = fmt.Sprintf(">= %.1f", target), ratio >= target
-		}
-		b.rows = append(b.rows, r, row{
-			what:    "  processor time of the server for each",
-			figure:  fmt.Sprintf("%.1f µs", median(ours.costs)),
-			against: fmt.Sprintf("redis %s %.1f µs", against, median(theirs.costs)),
-			ratio:   fmt.Sprintf("%.2f", medianRatio(ours.costs, theirs.costs)),
-		})
+	ours := found["semserver"]
+	ratio := medianRatio(ours.rates, theirs.rates)
+	r := row{
+		what:    fmt.Sprintf("acquire, %d connections, P=%d", connections, depth),
+		figure:  fmt.Sprintf("%.0f req/s", median(ours.rates)),
+		against: fmt.Sprintf("redis %s %.0f req/s", against, median(theirs.rates)),
+		ratio:   fmt.Sprintf("%.2f", ratio),
+		target:  fmt.Sprintf(">= %.1f", target),
+		passed:  ratio >= target,
 	}
+	b.rows = append(b.rows, r, row{
+		what:    "  processor time of the server for each",
+		figure:  fmt.Sprintf("%.1f µs", median(ours.costs)),
+		against: fmt.Sprintf("redis %s %.1f µs", against, median(theirs.costs)),
+		ratio:   fmt.Sprintf("%.2f", medianRatio(ours.costs, theirs.costs)),
+	})
 	return nil
 }
 

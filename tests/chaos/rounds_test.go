@@ -62,7 +62,7 @@ func TestPromisesHoldInACluster(t *testing.T) {
 		faults []fault
 		flags  []string
 	}{
-		{"nodes that end", 3, []fault{killLeader, killFollower, killAll, stopGracefully}, []string{"--log-store", "boltdb"}},
+		{"nodes that end", 3, []fault{killLeader, killFollower, killAll, stopGracefully}, nil},
 		{"nodes that stop, and disks that fail", 3, []fault{pauseLeader, pauseFollower, breakDisk}, nil},
 		{"partitions", 3, []fault{isolateLeader, cutLeader, breakOneLink, transfer}, nil},
 		{"one-way partitions", 3, []fault{muteLeader, deafenLeader, deafenFollower}, nil},
