@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"net"
@@ -35,13 +36,13 @@ type bubbleNode struct {
 	store     *raft.InmemStore
 	snapshots *raft.InmemSnapshotStore
 
-	mu     sync.Mutex
-	node   *Node // nil while it is down
-	trans  *raft.InmemTransport
-	power  power
-	early  *earlyLog
-	cancel context.CancelFunc
-	cut    map[string]bool // names of the nodes that it does not reach
+	mu      sync.Mutex
+	node    *Node // nil while it is down
+	trans   *raft.InmemTransport
+	power   power
+	storage *storage.Store
+	cancel  context.CancelFunc
+	cut     map[string]bool // names of the nodes that it does not reach
 }
 
 type bubblePipe struct {
@@ -87,18 +88,15 @@ func (b *bubble) start(bn *bubbleNode) {
 	_, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(bn.name), time.Second)
 	power := make(power)
 	r := rand.New(rand.NewPCG(b.seed, uint64(time.Since(b.began))+uint64(bn.name[1])))
-	early := newEarlyLog(lateDisk{bn.store, power, r})
-	log, err := raft.NewLogCache(cachedEntries, early)
+	store := storage.New(lateDisk{bn.store, power, r}, bn.store, bn.snapshots, storage.Options{})
+	n.machine.flushed = store.BeforeApply
+	var err error
+	n.raft, err = raft.NewRaft(n.raftConfig(), n.machine, store.Log, store.Stable, store.Snapshots,
+		newMortalTransport(trans, power, store.LimitCommit))
 	if err != nil {
 		b.t.Fatal(err)
 	}
-	n.machine.flushed = early.await
-	n.raft, err = raft.NewRaft(n.raftConfig(), n.machine, groundedLog{log, bn.snapshots}, settledTerm{bn.store, early}, bn.snapshots,
-		newMortalTransport(trans, power, early.told))
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	early.raft.Store(n.raft)
+	store.StartParallelWrites(n.raft)
 	n.proposer.raft = n.raft
 	n.forward.leader = n.raft.LeaderWithID
 	n.forward.dial = func(ctx context.Context, address string) (net.Conn, transport.Peer, error) {
@@ -111,7 +109,7 @@ func (b *bubble) start(bn *bubbleNode) {
 	n.wg.Go(func() { n.lookAfterGuests(ctx) })
 	close(n.begun)
 	bn.mu.Lock()
-	bn.node, bn.trans, bn.power, bn.early, bn.cancel = n, trans, power, early, cancel
+	bn.node, bn.trans, bn.power, bn.storage, bn.cancel = n, trans, power, store, cancel
 	bn.mu.Unlock()
 	b.wire()
 }
@@ -131,8 +129,8 @@ func (b *bubble) kill(bn *bubbleNode) {
 	b.breakPipes(func(p *bubblePipe) bool { return p.from == bn.name || p.to == bn.name })
 	n.Halt()
 	stopping := n.raft.Shutdown() // which waits for calls to peers
-	bn.early.close()
-	if err := stopping.Error(); err != nil {
+	bn.storage.StopParallelWrites()
+	if err := errors.Join(stopping.Error(), bn.storage.Close()); err != nil {
 		b.t.Error(err)
 	}
 	n.wg.Wait()

@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -23,7 +23,6 @@ type Config struct {
 	// NodeIDGiven: the operator has chosen NodeID. Then no two live nodes of a cluster may have it, and
 	// a new node with it replaces a member that had it and cannot be reached.
 	NodeIDGiven bool
-	LogStore    string // LogStoreWAL or LogStoreBoltDB; fixed once DataDir is in use
 
 	// PeerListen is where the node listens for its peers, host:port; empty: it is a cluster of one, and
 	// does not listen.
@@ -67,8 +66,9 @@ type Config struct {
 	// return. Without it, the node calls Fatal.
 	Removed func(error)
 
-	patience time.Duration // searchPatience
-	backup   *backup       // what Restore holds
+	patience time.Duration                     // searchPatience
+	backup   *backup                           // what Restore holds
+	wrapLog  func(raft.LogStore) raft.LogStore // injects disk faults in tests
 
 	Clock   Clock
 	Logger  *slog.Logger
@@ -79,7 +79,6 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		NodeID:          "semserver",
-		LogStore:        LogStoreWAL,
 		MaxPeers:        transport.DefaultMaxConns,
 		ElectionTimeout: 300 * time.Millisecond,
 		Limits:          semaphore.DefaultLimits(),
@@ -113,27 +112,11 @@ func (c Config) complete() Config {
 	return c
 }
 
-// examine looks at what the configuration names, before anything is made.
-func (c *Config) examine() (err error) {
-	switch {
-	case c.Restore != "":
-		c.backup, err = readBackup(c.Restore)
-	case c.RecoverSingle:
-		var id storage.Identity
-		if id, err = storage.ReadIdentity(c.DataDir); err == nil && id.ID == "" {
-			err = nothingToRecover(c.DataDir)
-		}
-	}
-	return err
-}
-
 // Validate refuses a configuration that cannot be, whatever the data directory holds. Open does so, too.
 func (c Config) Validate() error {
 	switch {
 	case c.DataDir == "":
 		return fmt.Errorf("no data directory")
-	case c.LogStore != LogStoreWAL && c.LogStore != LogStoreBoltDB:
-		return fmt.Errorf("unknown log store %q: %s or %s", c.LogStore, LogStoreWAL, LogStoreBoltDB)
 	case c.PeerListen != "" && c.ElectionTimeout < MinElectionTimeout:
 		return fmt.Errorf("election timeout must be at least %v", MinElectionTimeout)
 	case c.BootstrapExpect < 0:

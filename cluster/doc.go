@@ -5,7 +5,7 @@
 //
 //	Do          encodes its requests and queues them as one run          (node.go, run.go, queue.go)
 //	proposer    closes a batch of runs, stamps it, hands it to Raft      (proposer.go)
-//	Raft        replicates and flushes it                                (hashicorp/raft, stores.go)
+//	Raft        replicates and flushes it                                (hashicorp/raft, storage/)
 //	machine     applies it, and answers the runs of this node            (machine.go)
 //	waits       keeps the requests that stand in line until they end     (waits.go)
 //
@@ -13,7 +13,7 @@
 // a flush is shared by all connections. At most two entries are in flight. The next one waits a moment for
 // clients whom the last one answered, if they are wont to come back (company.go).
 //
-// Flushes. A leader flushes an entry while the others get it and do the same (earlylog.go); nobody learns of
+// Flushes. A leader flushes an entry while the others get it and do the same (storage/parallellog.go); nobody learns of
 // it before it is on the disks of a majority, this node's among them.
 //
 // Answers come from the log. Raft's future can say that an entry was certainly not applied (then its

@@ -19,7 +19,7 @@ func (n *Node) refuseForeigners() (err error) {
 	if m == nil || len(n.cfg.Join) == 0 || !m.begun {
 		return nil
 	}
-	if m.onDisk, err = n.stores.configuration(); err != nil || others(m.onDisk, n.id.ID) > 0 {
+	if m.onDisk, err = n.store.Configuration(); err != nil || len(m.onDisk.Servers) > 1 {
 		return err
 	}
 	own := n.clusterID()

@@ -65,16 +65,16 @@ func TestClusterOfOneIsAForeignerWhileItStarts(t *testing.T) {
 // startingNode is a node that has got as far as answering who it is.
 func startingNode(t *testing.T, cfg Config) (*Node, func()) {
 	t.Helper()
-	id, stores, err := openDirectory(cfg)
+	store, err := openStorage(&cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := assemble(cfg, id, stores)
+	n := assemble(cfg, store.Identity.Get(), store)
 	trans, err := n.connect(n.raftConfig())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return n, func() { steps(t, func() error { return shut(trans) }, n.disconnect, stores.close) }
+	return n, func() { steps(t, func() error { return shut(trans) }, n.disconnect, store.Close) }
 }
 
 // Where nobody can be reached, also where somebody listens and does not answer, a node of its own starts.

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"runtime/debug"
 	"sync"
 	"time"
 
@@ -37,7 +35,7 @@ const (
 type Node struct {
 	cfg        Config
 	id         *papers
-	stores     *stores
+	store      *storage.Store
 	network    *transport.Network // nil: a cluster of one that does not listen
 	membership *membership        // likewise
 	raft       *raft.Raft
@@ -63,63 +61,24 @@ func Open(cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
 	cfg = cfg.complete()
-	if err := cfg.examine(); err != nil {
-		return nil, err
-	}
-	if err := os.MkdirAll(cfg.DataDir, 0o700); err != nil {
-		return nil, fmt.Errorf("make data directory (--data-dir): %w", err)
-	}
-	var n *Node
-	err := undamaged(cfg.DataDir, func() error {
-		id, stores, err := openDirectory(cfg)
-		if err != nil {
-			return err
-		}
-		n = assemble(cfg, id, stores)
-		if err := n.startRaft(); err != nil {
-			return errors.Join(err, stores.close())
-		}
-		return nil
-	})
+	store, err := openStorage(&cfg)
 	if err != nil {
 		return nil, err
+	}
+	n := assemble(cfg, store.Identity.Get(), store)
+	if err := n.startRaft(); err != nil {
+		return nil, errors.Join(err, store.Close())
 	}
 	n.start()
 	return n, nil
 }
 
-// undamaged turns the panics of the stores, and faults in files that they map, into an error: what
-// they cannot read is the operator's to mend.
-func undamaged(dir string, open func() error) (err error) {
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
-	defer func() {
-		if p := recover(); p != nil {
-			err = fmt.Errorf("files in %s are damaged or missing: %v", dir, p)
-		}
-	}()
-	return open()
-}
-
-// openDirectory opens what a data directory holds. The stable store comes first: its lock keeps
-// other processes out while the identity is read, or made.
-func openDirectory(cfg Config) (storage.Identity, *stores, error) {
-	if err := refuseForeign(cfg.DataDir); err != nil {
-		return storage.Identity{}, nil, err
-	}
-	stores, err := openStable(cfg.DataDir)
-	if err != nil {
-		return storage.Identity{}, nil, err
-	}
-	id, err := stores.load(cfg)
-	if err != nil {
-		return storage.Identity{}, nil, errors.Join(err, stores.close())
-	}
-	return id, stores, nil
-}
-
 // assemble connects the parts of a node; nothing runs yet.
-func assemble(cfg Config, id storage.Identity, stores *stores) *Node {
-	n := &Node{cfg: cfg, id: newPapers(cfg.DataDir, id), stores: stores, begun: make(chan struct{})}
+func assemble(cfg Config, id storage.Identity, store *storage.Store) *Node {
+	n := &Node{cfg: cfg, id: newPapers(cfg.DataDir, id), store: store, begun: make(chan struct{})}
+	if store != nil {
+		n.id.store = store.Identity
+	}
 	n.idle.New = func() any { return emptyRun() }
 	n.queue = newQueue(newIncarnation(), cfg.Limits)
 	n.waits = newWaits(n.submit, n.again, func(r *run) { n.queued(r) }, cfg.Clock.Monotonic, cfg.WaiterGrace, cfg.Metrics)
@@ -293,13 +252,10 @@ func (n *Node) Close() error {
 	// Raft's calls to its peers end with the network: one that sends a large snapshot would be waited for.
 	stopping := n.raft.Shutdown()
 	err := n.disconnect()
-	n.stores.early.close()
+	n.store.StopParallelWrites()
 	err = errors.Join(err, stopping.Error())
 	n.patiently(n.proposer.answered)
-	if err == nil {
-		err = n.stores.noteStop(n.cfg.DataDir)
-	}
-	return errors.Join(err, n.stores.close())
+	return errors.Join(err, n.store.Close())
 }
 
 // Halt answers everybody who waits for a decision as far as it is known, and refuses further requests.

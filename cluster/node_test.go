@@ -4,9 +4,6 @@ import (
 	"errors"
 	"io"
 	"log/slog"
-	"os"
-	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -65,40 +62,35 @@ func acquire(t *testing.T, n *Node, a semaphore.Acquire) *semaphore.Grant {
 }
 
 func TestRestartKeepsGrantsTokensAndLeases(t *testing.T) {
-	for _, store := range []string{LogStoreWAL, LogStoreBoltDB} {
-		t.Run(store, func(t *testing.T) {
-			cfg := testConfig(t.TempDir())
-			cfg.LogStore = store
-			n := openNode(t, cfg)
-			do(t, n, semaphore.Create{Key: "k", Capacity: 2})
-			first := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Lease: time.Hour})
-			if err := n.Snapshot(t.Context()); err != nil {
-				t.Fatal(err)
-			}
-			second := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "b", Permits: 1, Lease: time.Hour})
-			closeNode(t, n)
+	cfg := testConfig(t.TempDir())
+	n := openNode(t, cfg)
+	do(t, n, semaphore.Create{Key: "k", Capacity: 2})
+	first := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Lease: time.Hour})
+	if err := n.Snapshot(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	second := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "b", Permits: 1, Lease: time.Hour})
+	closeNode(t, n)
 
-			cfg.Metrics = NewMetrics(prometheus.NewRegistry())
-			n = openNode(t, cfg)
-			defer closeNode(t, n)
-			for _, want := range []*semaphore.Grant{first, second} {
-				got := acquire(t, n, semaphore.Acquire{Key: "k", Holder: want.Holder, Permits: 1})
-				if !got.Replayed || got.Token != want.Token || got.Slot() != want.Slot() {
-					t.Errorf("after the restart %+v, want the grant %+v", got, want)
-				}
-				if got.Lease > time.Hour || got.Lease < time.Hour-time.Minute {
-					t.Errorf("%v of the lease are left, want nearly an hour", got.Lease)
-				}
-			}
-			if v := do(t, n, semaphore.Acquire{Key: "k", Holder: "c", Permits: 1}); v != nil {
-				t.Errorf("a third grant of two permits: %v", v)
-			}
-			do(t, n, semaphore.Release{Key: "k", Holder: "a"})
-			third := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "c", Permits: 1})
-			if third.Token <= second.Token {
-				t.Errorf("token %d after %d", third.Token, second.Token)
-			}
-		})
+	cfg.Metrics = NewMetrics(prometheus.NewRegistry())
+	n = openNode(t, cfg)
+	defer closeNode(t, n)
+	for _, want := range []*semaphore.Grant{first, second} {
+		got := acquire(t, n, semaphore.Acquire{Key: "k", Holder: want.Holder, Permits: 1})
+		if !got.Replayed || got.Token != want.Token || got.Slot() != want.Slot() {
+			t.Errorf("after the restart %+v, want the grant %+v", got, want)
+		}
+		if got.Lease > time.Hour || got.Lease < time.Hour-time.Minute {
+			t.Errorf("%v of the lease are left, want nearly an hour", got.Lease)
+		}
+	}
+	if v := do(t, n, semaphore.Acquire{Key: "k", Holder: "c", Permits: 1}); v != nil {
+		t.Errorf("a third grant of two permits: %v", v)
+	}
+	do(t, n, semaphore.Release{Key: "k", Holder: "a"})
+	third := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "c", Permits: 1})
+	if third.Token <= second.Token {
+		t.Errorf("token %d after %d", third.Token, second.Token)
 	}
 }
 
@@ -129,57 +121,12 @@ func TestRestartKeepsTheLineForTheGrace(t *testing.T) {
 	}
 }
 
-func TestDataDirectoryIsGuarded(t *testing.T) {
-	dir := t.TempDir()
-	n := openNode(t, testConfig(dir))
-	refused := func(want string, cfg Config) {
-		t.Helper()
-		if other, err := Open(cfg); err == nil {
-			closeNode(t, other)
-			t.Errorf("opened, want an error that says %q", want)
-		} else if !strings.Contains(err.Error(), want) {
-			t.Errorf("error %q, want one that says %q", err, want)
-		}
-	}
-	refused("a second node needs one of its own (--data-dir)", testConfig(dir))
-	closeNode(t, n)
-
-	other := testConfig(dir)
-	other.LogStore = LogStoreBoltDB
-	refused("made with --log-store wal", other)
-
-	foreign := t.TempDir()
-	if err := os.WriteFile(filepath.Join(foreign, "precious.txt"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	refused("not ours", testConfig(foreign))
-
-	if err := os.WriteFile(filepath.Join(dir, identityFile), []byte(`{"format": 2, "id": "x", "log_store": "wal"}`), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	refused("reads format 1", testConfig(dir))
-}
-
 func TestLoggerAndMetricsMayBeLeftOut(t *testing.T) {
 	cfg := DefaultConfig()
 	cfg.DataDir = t.TempDir()
 	n := openNode(t, cfg)
 	do(t, n, semaphore.Create{Key: "k", Capacity: 1})
 	closeNode(t, n)
-}
-
-func TestUnfinishedSnapshotIsRemoved(t *testing.T) {
-	cfg := testConfig(t.TempDir())
-	closeNode(t, openNode(t, cfg))
-	leftover := filepath.Join(cfg.DataDir, "snapshots", "2-1234-1796071914680.tmp")
-	if err := os.MkdirAll(leftover, 0o700); err != nil {
-		t.Fatal(err)
-	}
-	cfg.Metrics = NewMetrics(prometheus.NewRegistry())
-	closeNode(t, openNode(t, cfg))
-	if _, err := os.Stat(leftover); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("stat: %v, want that it does not exist", err)
-	}
 }
 
 func TestClosedNodeAnswers(t *testing.T) {
@@ -212,18 +159,9 @@ func (s *failingStore) StoreLogs(logs []*raft.Log) error {
 
 func nodeOnFailingDisk(t *testing.T, cfg Config) (*Node, *failingStore) {
 	t.Helper()
-	id, stores, err := openDirectory(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	disk := &failingStore{LogStore: stores.log}
-	stores.log = disk
-	n := assemble(cfg, id, stores)
-	if err := n.startRaft(); err != nil {
-		t.Fatal(err)
-	}
-	n.start()
-	return n, disk
+	disk := &failingStore{}
+	cfg.wrapLog = func(log raft.LogStore) raft.LogStore { disk.LogStore = log; return disk }
+	return openNode(t, cfg), disk
 }
 
 // While the disk refuses to write, requests are held; when it recovers they are decided, once.

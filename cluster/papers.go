@@ -11,13 +11,12 @@ import (
 // cluster ID is fixed until the process ends.
 type papers struct {
 	ID     string
-	dir    string
 	store  *storage.IdentityStore
 	spoken bool // accessed only within store.Update
 }
 
 func newPapers(dir string, id storage.Identity) *papers {
-	return &papers{ID: id.ID, dir: dir, store: storage.NewIdentityStore(dir, id)}
+	return &papers{ID: id.ID, store: storage.NewIdentityStore(dir, id)}
 }
 
 func (p *papers) read() storage.Identity { return p.store.Get() }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
 )
 
@@ -215,7 +216,7 @@ func (p *proposer) follow(f *flight, future raft.ApplyFuture) {
 // refusedForCertain reports whether an error of Raft's means that an entry will never be applied.
 func refusedForCertain(err error) bool {
 	return errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) ||
-		errors.Is(err, raft.ErrLeadershipTransferInProgress) || errors.Is(err, errNoRoom)
+		errors.Is(err, raft.ErrLeadershipTransferInProgress) || errors.Is(err, storage.ErrNoSpace)
 }
 
 // tickDue reports whether an entry is due although nobody asks for anything.

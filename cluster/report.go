@@ -25,7 +25,7 @@ func (n *Node) Report() []Figure {
 		{"raft_applied_index", strconv.FormatUint(n.raft.AppliedIndex(), 10)},
 		{"raft_last_index", strconv.FormatUint(n.raft.LastIndex(), 10)},
 		{"raft_peers", strconv.Itoa(n.peers())},
-		{"raft_log_store", n.cfg.LogStore},
+		{"raft_log_store", "wal"},
 		{"raft_entries_in_flight", strconv.Itoa(flying)},
 		{"raft_requests_queued", strconv.Itoa(queued)},
 		{"raft_semaphores", strconv.FormatInt(stats.Semaphores, 10)},

@@ -132,7 +132,12 @@ func TestFounderThatIsKilledAfterItBeganTheLogGoesOn(t *testing.T) {
 			t.Fatal(err)
 		}
 		f.wipe(name)
-		id.Formed, id.Member = false, false
+		store, err := storage.Open(storage.Options{Dir: f.cfg[name].DataDir})
+		if err != nil {
+			t.Fatal(err)
+		}
+		steps(t, store.Close)
+		id.Member = false
 		id.Founder = &storage.NodeAddr{Node: was.ID, Address: f.cfg[founder].PeerListen}
 		if err := storage.WriteIdentity(f.cfg[name].DataDir, id); err != nil {
 			t.Fatal(err)
@@ -172,10 +177,7 @@ func TestNodeThatBelongsToAClusterIsNotReserved(t *testing.T) {
 // does not leave that cluster while it runs.
 func TestNodeDoesNotLeaveAClusterThatHasSpoken(t *testing.T) {
 	dir := t.TempDir()
-	id, err := loadIdentity(testConfig(dir))
-	if err != nil {
-		t.Fatal(err)
-	}
+	id := storage.Identity{ID: "a"}
 	p := newPapers(dir, id)
 	if err := p.speak("1"); err == nil {
 		t.Error("somebody may speak for cluster 1 to a node that belongs to none")
@@ -194,25 +196,5 @@ func TestNodeDoesNotLeaveAClusterThatHasSpoken(t *testing.T) {
 	}
 	if got, err := storage.ReadIdentity(dir); err != nil || got.Cluster != "2" {
 		t.Errorf("on disk: cluster %q, %v, want 2", got.Cluster, err)
-	}
-}
-
-// A bootstrap that was cut short between its two writes has said nothing to anybody.
-func TestBootstrapThatWasCutShortIsUndone(t *testing.T) {
-	for _, store := range []string{LogStoreWAL, LogStoreBoltDB} {
-		cfg := testConfig(t.TempDir())
-		cfg.LogStore = store
-		_, s, err := openDirectory(cfg)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(s.stable.SetUint64([]byte(currentTerm), 1), s.close()); err != nil {
-			t.Fatal(err)
-		}
-		n := openNode(t, cfg)
-		if got := members(n); len(got) != 1 {
-			t.Errorf("%s: members %+v, want itself", store, got)
-		}
-		closeNode(t, n)
 	}
 }

@@ -3,108 +3,78 @@ package cluster
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 
 	"github.com/hashicorp/raft"
+	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
 )
 
-// stateFile is the state itself within a snapshot, as hashicorp/raft names it.
-const stateFile = "state.bin"
-
-// SnapshotFile writes a snapshot of this node's state and returns the path of its file: what Restore
-// takes. The node keeps its last two snapshots; who wants to keep the file copies it. It
-// waits as Snapshot does; a *semaphore.Error (CodeDown) says that nothing was written because the members or the
-// leader change.
+// SnapshotFile takes a snapshot and returns the path of a file that Config.Restore accepts. The node
+// keeps only its last two snapshots, so copy the file to keep it. If a membership or leader change
+// prevents the snapshot, the error is a *semaphore.Error with CodeDown.
 func (n *Node) SnapshotFile(ctx context.Context) (string, error) {
 	if err := n.Snapshot(ctx); err != nil {
 		return "", worded(err)
 	}
-	all, err := n.stores.snapshots.List()
-	if err != nil {
-		return "", fmt.Errorf("list snapshots: %w", err)
-	}
-	if len(all) == 0 {
-		return "", errors.New("there is nothing to write yet")
-	}
-	path, err := filepath.Abs(filepath.Join(n.cfg.DataDir, snapshotsDir, all[0].ID, stateFile))
-	if err != nil {
-		return "", fmt.Errorf("name the snapshot: %w", err)
-	}
-	return path, nil
+	return n.store.SnapshotFile()
 }
 
-// backup is a state that was read from a file.
+// backup is a validated snapshot file.
 type backup struct {
-	text []byte
-	size fsm.Stats
+	data  []byte
+	stats fsm.Stats
 }
 
-// readBackup reads a file of state and checks all of it.
 func readBackup(path string) (*backup, error) {
-	text, err := os.ReadFile(path)
+	data, err := os.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
-	state, err := fsm.Restore(bytes.NewReader(text))
+	state, err := fsm.Restore(bytes.NewReader(data))
 	if err == nil {
 		err = state.Check()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("restore %s: %w", path, err)
 	}
-	return &backup{text, state.Stats()}, nil
+	return &backup{data, state.Stats()}, nil
 }
 
-// restore begins a new cluster, of this node alone, whose first snapshot is the state of a backup. The
-// snapshot appears as a whole, and last: until then the directory counts as empty, and the restoring can,
-// and must, be repeated.
+// restore implements Config.Restore.
 func (n *Node) restore(trans raft.Transport) error {
-	from := n.cfg.backup
-	err := n.id.change(func(id *storage.Identity) error {
-		id.Cluster, id.Founder, id.Restoring = "", nil, true
-		if n.network != nil {
-			id.Cluster = storage.NewID()
-		}
-		return nil
-	})
+	b := n.cfg.backup
+	if err := n.store.Restore(bytes.NewReader(b.data), trans); err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
+	b.data = nil // the configuration would keep it alive
+	n.cfg.Logger.Info("state restored", "file", n.cfg.Restore, "semaphores", b.stats.Semaphores, "holders", b.stats.Holders)
+	return nil
+}
+
+// recoverSingle implements Config.RecoverSingle.
+func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
+	members, err := n.store.Configuration()
 	if err != nil {
 		return err
 	}
-	if err := n.stores.stable.SetUint64([]byte(currentTerm), 1); err != nil {
-		return fmt.Errorf("restore: write term: %w", err)
-	}
-	if err := n.firstSnapshot(from.text, trans); err != nil {
-		return fmt.Errorf("restore: write snapshot: %w", err)
-	}
-	from.text = nil // it may be large, and the configuration lives on
-	n.cfg.Logger.Info("state restored", "file", n.cfg.Restore, "semaphores", from.size.Semaphores, "holders", from.size.Holders)
-	return n.id.change(func(id *storage.Identity) error {
-		id.Restoring = false
+	id := n.store.Identity.Get()
+	if onlyMember(members, cfg.LocalID) && !id.Recovering {
+		n.cfg.Logger.Info("nothing to recover: this node is already the only member")
 		return nil
-	})
+	}
+	scratch := n.cfg
+	scratch.Metrics = NewMetrics(prometheus.NewRegistry())
+	if err := n.store.Recover(cfg, assemble(scratch, id, nil).machine, trans); err != nil {
+		return fmt.Errorf("--recover-single: %w", err)
+	}
+	n.cfg.Logger.Warn("recovered as a cluster of one; entries that only the other nodes had are lost, and those nodes need empty directories to rejoin",
+		"cluster", n.store.Identity.Get().Cluster, "members_before", len(members.Servers))
+	return nil
 }
 
-// firstSnapshot writes a snapshot that stands for the whole log so far: for two entries, since groundedLog does not
-// tell of the first.
-func (n *Node) firstSnapshot(text []byte, trans raft.Transport) error {
-	_, snapshots := n.stores.noted(n.id)
-	sink, err := snapshots.Create(raft.SnapshotVersionMax, 2, 1, n.alone(trans), 1, trans)
-	if err != nil {
-		return err
-	}
-	if _, err := sink.Write(text); err != nil {
-		return errors.Join(err, sink.Cancel())
-	}
-	return sink.Close()
-}
-
-// alone is the configuration of a cluster of this node.
-func (n *Node) alone(trans raft.Transport) raft.Configuration {
-	return raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(n.id.ID), Address: trans.LocalAddr()}}}
+func onlyMember(members raft.Configuration, id raft.ServerID) bool {
+	return len(members.Servers) == 1 && members.Servers[0].ID == id
 }

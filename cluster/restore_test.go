@@ -1,16 +1,19 @@
 package cluster
 
 import (
+	"net"
 	"os"
 	"path/filepath"
 	"testing"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+
 	"github.com/semserver/semserver/semaphore"
 )
 
-// saved is the file of a state with one holder, "h", and its token.
-func saved(t *testing.T) (path string, token int64) {
+// makeBackup returns a backup with one holder, "h", and that holder's token.
+func makeBackup(t *testing.T) (path string, token int64) {
 	t.Helper()
 	n := openNode(t, testConfig(t.TempDir()))
 	defer closeNode(t, n)
@@ -40,9 +43,9 @@ func wantRestored(t *testing.T, cfg Config, token int64) {
 	}
 }
 
-// The state of a file becomes a new cluster, which others join, and whose tokens go on growing.
-func TestRestoredStateBeginsANewCluster(t *testing.T) {
-	path, token := saved(t)
+func TestRestoredClusterKeepsTokensAndAcceptsMembers(t *testing.T) {
+	t.Parallel()
+	path, token := makeBackup(t)
 	f := newFleet(t, 1, 0)
 	f.edit("a", func(c *Config) { c.Restore, c.Join = path, nil })
 	f.start("a")
@@ -63,16 +66,9 @@ func TestRestoredStateBeginsANewCluster(t *testing.T) {
 	}
 }
 
-func TestStateIsRestoredIntoANodeWithoutPeers(t *testing.T) {
-	path, token := saved(t)
-	cfg := testConfig(t.TempDir())
-	cfg.Restore = path
-	wantRestored(t, cfg, token)
-}
-
-// What is no whole state is refused before anything is written: the right file can be restored then.
-func TestDamagedFileRestoresNothing(t *testing.T) {
-	path, token := saved(t)
+func TestInvalidBackupLeavesDirectoryUntouched(t *testing.T) {
+	t.Parallel()
+	path, token := makeBackup(t)
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -89,42 +85,29 @@ func TestDamagedFileRestoresNothing(t *testing.T) {
 	}
 	cfg.Restore = filepath.Join(t.TempDir(), "none")
 	wantRefusal(t, cfg, "no such file")
+	if files, err := os.ReadDir(cfg.DataDir); len(files) > 0 || err != nil {
+		t.Errorf("data directory contains %v (%v), want nothing", files, err)
+	}
 	cfg.Restore = path
 	wantRestored(t, cfg, token)
 }
 
-func TestStateIsNotRestoredOverAnother(t *testing.T) {
-	path, _ := saved(t)
-	cfg := usedDirectory(t, LogStoreWAL)
+func TestRestoreDoesNotOverwriteState(t *testing.T) {
+	t.Parallel()
+	path, _ := makeBackup(t)
+	cfg := usedDirectory(t)
 	cfg.Restore = path
 	wantRefusal(t, cfg, "restore needs an empty data directory")
 	cfg.Restore = ""
 	n := openNode(t, cfg)
 	defer closeNode(t, n)
 	if g := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "a", Permits: 1}); !g.Replayed {
-		t.Error("the state that was there is not there any more")
+		t.Error("the existing grant is gone")
 	}
 }
 
-// A restoring that was killed before its snapshot was whole is repeated.
-func TestRestoringThatWasKilledIsRepeated(t *testing.T) {
-	path, token := saved(t)
-	cfg := testConfig(t.TempDir())
-	id, s, err := openDirectory(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, snapshots := s.noted(newPapers(cfg.DataDir, id))
-	steps(t,
-		func() error { return s.stable.SetUint64([]byte(currentTerm), 1) },
-		func() error { return copySnapshotHalf(snapshots) },
-		s.close,
-	)
-	cfg.Restore = path
-	wantRestored(t, cfg, token)
-}
-
-func TestSnapshotFileIsNamedOnAnyNode(t *testing.T) {
+func TestSnapshotFileOnFollower(t *testing.T) {
+	t.Parallel()
 	f := formed(t, "a", "b", "c")
 	f.take("h")
 	name := f.letter(f.other().id.ID)
@@ -140,6 +123,99 @@ func TestSnapshotFileIsNamedOnAnyNode(t *testing.T) {
 	for _, p := range []string{path, again} {
 		if _, err := os.Stat(p); err != nil || !filepath.IsAbs(p) {
 			t.Errorf("file %q: %v, want an absolute path to a file", p, err)
+		}
+	}
+}
+
+func TestFailedRestoreMustBeRepeated(t *testing.T) {
+	t.Parallel()
+	path, token := makeBackup(t)
+	taken, err := net.Listen("tcp", freeAddress(t))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer taken.Close()
+	cfg := testConfig(t.TempDir())
+	cfg.Restore, cfg.PeerListen = path, taken.Addr().String()
+	wantRefusal(t, cfg, "listen for peers")
+	cfg.Restore, cfg.PeerListen = "", ""
+	wantRefusal(t, cfg, "start with --restore again")
+	cfg.Restore, cfg.Metrics = path, NewMetrics(prometheus.NewRegistry())
+	n := openNode(t, cfg)
+	if g := acquire(t, n, semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: time.Hour}); g.Token != token {
+		t.Errorf("token %d, want %d", g.Token, token)
+	}
+	closeNode(t, n)
+	cfg.Restore, cfg.Metrics = "", NewMetrics(prometheus.NewRegistry())
+	closeNode(t, openNode(t, cfg))
+}
+
+// recovered stops a cluster of three and restarts node a with RecoverSingle.
+func recovered(t *testing.T) (f *fleet, token int64) {
+	t.Helper()
+	f = formed(t, "a", "b", "c")
+	token = f.take("h")
+	f.wantApplied("a")
+	f.stop("a", "b", "c")
+	f.edit("a", func(c *Config) { c.RecoverSingle, c.Join, c.BootstrapExpect = true, nil, 0 })
+	f.start("a")
+	f.wantShapeOf("a", "a")
+	return f, token
+}
+
+func TestRecoverSingleKeepsGrants(t *testing.T) {
+	t.Parallel()
+	f, token := recovered(t)
+	if got := f.take("h"); got != token {
+		t.Errorf("token %d, want that of the old grant, %d", got, token)
+	}
+	f.wantSaid("a", "recovered as a cluster of one")
+	cluster := f.nodes["a"].clusterID()
+	f.stop("a")
+	f.start("a") // with --recover-single still given
+	if got := f.take("h"); got != token {
+		t.Errorf("token %d, want %d", got, token)
+	}
+	if got := f.nodes["a"].clusterID(); got != cluster {
+		t.Errorf("cluster %s after a second recovery, want %s", got, cluster)
+	}
+}
+
+func TestRecoveredClusterRejectsFormerMembers(t *testing.T) {
+	t.Parallel()
+	f, _ := recovered(t)
+	last := f.take("x")
+	for _, name := range []string{"b", "c"} {
+		f.edit(name, func(c *Config) { c.Join = []string{f.cfg["a"].PeerListen} })
+	}
+	f.start("b", "c")
+	f.wantSaid("b", "an address to join belongs to another cluster")
+	f.wantSaid("c", "an address to join belongs to another cluster")
+	f.wantShapeOf("a", "a")
+	if got := f.take("y"); got <= last {
+		t.Errorf("token %d after %d", got, last)
+	}
+	f.stop("b", "c")
+	f.wipe("b")
+	f.wipe("c")
+	f.start("b", "c")
+	f.wantShape("abc")
+}
+
+func TestConflictingOptionsAreRejected(t *testing.T) {
+	t.Parallel()
+	for want, by := range map[string]func(*Config){
+		"give one of them":     func(c *Config) { c.Restore, c.RecoverSingle = "x", true },
+		"leave out --join":     func(c *Config) { c.RecoverSingle, c.PeerListen, c.Join = true, "127.0.0.1:0", []string{"a:1"} },
+		"it joins none":        func(c *Config) { c.Restore, c.PeerListen, c.Join = "x", "127.0.0.1:0", []string{"a:1"} },
+		"cannot join or form":  func(c *Config) { c.Join = []string{"a:1"} },
+		"must not be negative": func(c *Config) { c.BootstrapExpect = -1 },
+	} {
+		cfg := testConfig(filepath.Join(t.TempDir(), "none"))
+		by(&cfg)
+		wantRefusal(t, cfg, want)
+		if _, err := os.Stat(cfg.DataDir); err == nil {
+			t.Errorf("%s: the directory was created", want)
 		}
 	}
 }

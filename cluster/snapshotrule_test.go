@@ -96,7 +96,7 @@ func TestHalfOfTheLogStaysBehindASnapshot(t *testing.T) {
 		if err := n.Snapshot(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		first, err := n.stores.log.FirstIndex()
+		first, err := n.store.Log.FirstIndex()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -25,7 +25,7 @@ var arrows = map[string][]string{
 	"semaphore":         {},
 	"fsm":               {"/semaphore", "github.com/tidwall/btree"},
 	"cluster":           {"/cluster/storage", "/cluster/transport", "/fsm", "/semaphore", "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/prometheus/client_golang"},
-	"cluster/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt"},
+	"cluster/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt", "golang.org/x/sys"},
 	"cluster/transport": {"/internal/certificate", "github.com/hashicorp", "golang.org/x/sys"},
 	"cluster/membership": {
 		"/cluster/storage", "/cluster/transport", "/semaphore", "github.com/hashicorp/raft",

@@ -1,4 +1,23 @@
-// Package storage manages a node's data directory.
+// Package storage manages a node's data directory and provides the three stores that hashicorp/raft
+// needs. [Open] checks the directory and returns a [Store].
 //
-// To add a fact that must survive a restart, add a field to [Identity].
+//	node.json    identity: format version, node ID, cluster ID
+//	raft.db      stable store (raft-boltdb): term, vote, lower bound of the log; locks the directory
+//	wal/         write-ahead log (raft-wal): segments, their list, and one spare segment
+//	snapshots/   the last two snapshots
+//
+// The log is raft-wal because it flushes once per write, where raft-boltdb flushes twice. Raft reaches
+// it through these layers:
+//
+//	logStore       rejects writes on a full disk, keeps the lower bound valid
+//	boundaryLog    answers for the last entry of a snapshot
+//	raft.LogCache  serves recent entries from memory
+//	parallelLog    lets a leader replicate entries while it flushes them
+//	wal            raft-wal on preallocated segment files
+//
+// Raft assumes that a node never forgets what it has flushed. Open therefore repairs what a crash or a
+// power cut can leave behind, and refuses everything else. integrity.go explains the difference.
+//
+// To add a fact that must survive a restart, add a field to [Identity]. If older versions cannot
+// safely ignore a change, increment formatVersion.
 package storage

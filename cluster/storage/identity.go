@@ -16,7 +16,7 @@ import (
 const (
 	identityFile = "node.json"
 	// formatVersion covers the layout of the directory and the encoding of log entries.
-	formatVersion = 1
+	formatVersion = 2
 )
 
 // ErrRemoved is the reason why a removed node stops and refuses to start again.
@@ -26,9 +26,9 @@ var ErrRemoved = errors.New("this node was removed from the cluster by SEM.NODE 
 type Identity struct {
 	Format int `json:"format"`
 	// ID is the Raft server ID. It is random and never changes.
-	ID       string `json:"id"`
-	LogStore string `json:"log_store"`
-	Formed   bool   `json:"formed"`
+	ID string `json:"id"`
+	// LogSalt marks the start of each write in the log. It is random and must not be disclosed.
+	LogSalt string `json:"log_salt"`
 	// Cluster is the cluster ID. Until the node has Raft state, it is only a reservation. It is empty
 	// for a node that has never had peers.
 	Cluster string `json:"cluster,omitempty"`
@@ -66,7 +66,7 @@ func ReadIdentity(dir string) (Identity, error) {
 		return Identity{}, nil
 	}
 	if err != nil {
-		return Identity{}, fmt.Errorf("read the identity in the data directory: %w", err)
+		return Identity{}, fmt.Errorf("read data directory (--data-dir): %w", err)
 	}
 	var id Identity
 	if err := json.Unmarshal(data, &id); err != nil {
@@ -74,7 +74,8 @@ func ReadIdentity(dir string) (Identity, error) {
 	}
 	switch {
 	case id.Format != formatVersion:
-		return Identity{}, fmt.Errorf("%s: data format %d; this version reads format %d", path, id.Format, formatVersion)
+		return Identity{}, fmt.Errorf("data directory %s has format %d, but this version reads only format %d; "+
+			"run the version that wrote it, or start on an empty directory (with --restore to load a snapshot)", dir, id.Format, formatVersion)
 	case id.ID == "":
 		return Identity{}, fmt.Errorf("%s: no id", path)
 	}
@@ -125,4 +126,26 @@ func (s *IdentityStore) Update(change func(*Identity) error) error {
 	}
 	s.current.Store(&id)
 	return nil
+}
+
+// set is Update for a change that cannot fail.
+func (s *IdentityStore) set(change func(*Identity)) error {
+	return s.Update(func(id *Identity) error { change(id); return nil })
+}
+
+// loadIdentity reads the identity in dir, or creates one. The caller holds the directory's lock.
+func loadIdentity(dir string, restoring bool) (*IdentityStore, error) {
+	id, err := ReadIdentity(dir)
+	switch {
+	case err != nil:
+		return nil, err
+	case id.Removed:
+		return nil, fmt.Errorf("%s: %w", dir, ErrRemoved)
+	case id.ID == "":
+		id = Identity{Format: formatVersion, ID: NewID(), LogSalt: NewID(), Restoring: restoring}
+		if err := WriteIdentity(dir, id); err != nil {
+			return nil, err
+		}
+	}
+	return NewIdentityStore(dir, id), nil
 }

@@ -170,7 +170,7 @@ func TestEverySettingReachesThePackageThatItIsFor(t *testing.T) {
 	n := c.nodeConfig(nil, nil)
 	n.Clock, n.Fatal = cluster.Clock{}, nil
 	diff(t, "engine", n, cluster.Config{
-		DataDir: "/data", NodeID: "n1", LogStore: "wal", Limits: wantServer.Limits,
+		DataDir: "/data", NodeID: "n1", Limits: wantServer.Limits,
 		Hold: time.Second, WaiterGrace: 2 * time.Second, SnapshotBytes: 1 << 20,
 		PeerListen: "127.0.0.1:2", PeerAdvertise: "localhost:2", BootstrapExpect: 3,
 		Join:            []string{"n1.example:2", "n2.example:2", "n3.example:2"},

@@ -1,4 +1,4 @@
-package cluster
+package storage
 
 import (
 	"bytes"
@@ -8,9 +8,8 @@ import (
 	"testing"
 )
 
-// What is written ahead of the log neither touches the log nor makes its file larger.
-func TestZerosAheadOfTheLogLeaveItAsItIs(t *testing.T) {
-	const size = 3*aheadBytes + 1000
+func TestZeroingAheadKeepsDataAndFileSize(t *testing.T) {
+	const size = 3*zeroAheadBytes + 1000
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, "segment"), make([]byte, size), 0o600); err != nil {
 		t.Fatal(err)
@@ -19,7 +18,7 @@ func TestZerosAheadOfTheLogLeaveItAsItIs(t *testing.T) {
 	sizes := rand.New(random)
 	want := make([]byte, size)
 	for at := 0; at < size; {
-		f, err := openSegment(dir, "segment") // as after a restart, again and again
+		f, err := openSegment(dir, "segment") // as after a restart
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -42,7 +41,7 @@ func TestZerosAheadOfTheLogLeaveItAsItIs(t *testing.T) {
 			t.Fatal(err)
 		}
 		if !bytes.Equal(got, want) {
-			t.Fatalf("the file differs from what was written up to %d, or has %d bytes in place of %d", at, len(got), size)
+			t.Fatalf("the file differs from what was written up to %d, or has %d bytes instead of %d", at, len(got), size)
 		}
 	}
 }

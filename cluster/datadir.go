@@ -1,0 +1,64 @@
+package cluster
+
+import (
+	"cmp"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/storage"
+)
+
+// openStorage opens the data directory. It reads the backup first, so that a bad file leaves the
+// directory untouched.
+func openStorage(cfg *Config) (_ *storage.Store, err error) {
+	if cfg.Restore != "" {
+		if cfg.backup, err = readBackup(cfg.Restore); err != nil {
+			return nil, err
+		}
+	}
+	return storage.Open(storage.Options{
+		Dir: cfg.DataDir, Restore: cfg.Restore != "", Recover: cfg.RecoverSingle,
+		LibraryLogger: raftLogger(cfg.Logger), WrapLog: cfg.wrapLog,
+	})
+}
+
+// prepareStorage restores, recovers or bootstraps the directory as configured, before Raft starts.
+func (n *Node) prepareStorage(cfg *raft.Config, trans raft.Transport) error {
+	hasPeers := n.cfg.PeerListen != ""
+	hasState, err := n.store.HasState()
+	switch {
+	case err != nil:
+	case n.cfg.Restore != "":
+		err = n.restore(trans)
+	case n.cfg.RecoverSingle:
+		err = n.recoverSingle(cfg, trans)
+	case !hasState && hasPeers:
+		return nil // the node will bootstrap with its peers or join them
+	case !hasState:
+		err = n.store.Bootstrap(cfg, trans)
+	case !hasPeers:
+		err = n.checkOnlyMember(cfg.LocalID)
+	}
+	if err != nil || !hasPeers {
+		return err
+	}
+	// A cluster gets its ID when it first listens for peers.
+	return n.store.Identity.Update(func(id *storage.Identity) error {
+		id.Cluster, id.Founder = cmp.Or(id.Cluster, storage.NewID()), nil
+		return nil
+	})
+}
+
+// checkOnlyMember verifies that a node without peers can elect itself.
+func (n *Node) checkOnlyMember(self raft.ServerID) error {
+	switch members, err := n.store.Configuration(); {
+	case err != nil:
+		return err
+	case len(members.Servers) > 1:
+		return fmt.Errorf("%s belongs to a cluster of %d nodes; start it with --peer-listen, or with --recover-single if the others are permanently lost", n.cfg.DataDir, len(members.Servers))
+	case !onlyMember(members, self):
+		return fmt.Errorf("the log in %s belongs to a cluster without this node (%s)", n.cfg.DataDir, self)
+	}
+	return nil
+}

@@ -1,0 +1,122 @@
+package cluster
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// usedDirectory returns the configuration of a stopped node that has a grant in its log.
+func usedDirectory(t *testing.T) Config {
+	t.Helper()
+	cfg := testConfig(t.TempDir())
+	n := openNode(t, cfg)
+	acquire(t, n, semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Lease: time.Hour, Create: true, Capacity: 1})
+	closeNode(t, n)
+	cfg.Metrics = NewMetrics(prometheus.NewRegistry())
+	return cfg
+}
+
+func wantRefusal(t *testing.T, cfg Config, want string) {
+	t.Helper()
+	n, err := Open(cfg)
+	if err == nil {
+		closeNode(t, n)
+		t.Fatalf("opened, want an error that says %q", want)
+	}
+	if !strings.Contains(err.Error(), want) {
+		t.Errorf("error %q, want one that says %q", err, want)
+	}
+}
+
+// refuses opens a node's directory and wants an error.
+func (f *fleet) refuses(name, want string) {
+	f.t.Helper()
+	if err := f.open(name); err == nil || !strings.Contains(err.Error(), want) {
+		f.t.Fatalf("open %s: %v, want an error that says %q", name, err, want)
+	}
+}
+
+// wantApplied waits until a node has applied what the leader has.
+func (f *fleet) wantApplied(name string) {
+	f.t.Helper()
+	f.eventually(func() string {
+		if f.nodes[name].raft.AppliedIndex() < f.leading().raft.CommitIndex() {
+			return name + " is behind"
+		}
+		return ""
+	})
+}
+
+func steps(t *testing.T, all ...func() error) {
+	t.Helper()
+	for i, step := range all {
+		if err := step(); err != nil {
+			t.Fatalf("step %d: %v", i, err)
+		}
+	}
+}
+
+func TestOpenRefusesLogOfAnotherNode(t *testing.T) {
+	t.Parallel()
+	cfg := usedDirectory(t)
+	if err := storage.WriteIdentity(cfg.DataDir, storage.Identity{ID: "other"}); err != nil {
+		t.Fatal(err)
+	}
+	wantRefusal(t, cfg, "a cluster without this node")
+}
+
+func TestMemberRefusesToStartWithoutPeers(t *testing.T) {
+	t.Parallel()
+	f := formed(t, "a", "b")
+	f.stop("a", "b")
+	cfg := f.cfg["a"]
+	cfg.PeerListen, cfg.Join, cfg.BootstrapExpect = "", nil, 0
+	wantRefusal(t, cfg, "start it with --peer-listen")
+	f.start("a", "b")
+	f.wantShape("ab")
+}
+
+// The request was certainly not applied, so the answer must not be UNCERTAIN.
+func TestFullDiskAnswersClusterDown(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		cfg := testConfig(t.TempDir())
+		store, err := openStorage(&cfg)
+		if err != nil {
+			t.Fatal(err)
+		}
+		disk := &faultyDisk{LogStore: store.Log}
+		store.Log = disk
+		n := assemble(cfg, store.Identity.Get(), store)
+		steps(t, n.startRaft)
+		n.start()
+		defer closeNode(t, n)
+		do(t, n, semaphore.Create{Key: "k", Capacity: 1})
+		disk.setFull(true)
+		if r := <-doAsync(n, semaphore.Delete{Key: "k"}); !errors.Is(r.Err, semaphore.ErrDown) {
+			t.Errorf("got %v, want CLUSTERDOWN", r)
+		}
+		disk.setFull(false)
+		do(t, n, semaphore.Inspect{Key: "k"})
+	})
+}
+
+// contents returns the identity in dir and the names of its files.
+func contents(t *testing.T, dir string) []string {
+	t.Helper()
+	id, idErr := os.ReadFile(filepath.Join(dir, "node.json"))
+	names, err := filepath.Glob(filepath.Join(dir, "*"))
+	if err := errors.Join(idErr, err); err != nil {
+		t.Fatal(err)
+	}
+	return append(names, string(id))
+}

@@ -1,0 +1,56 @@
+package storage
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+const (
+	lowerBoundKey      = "LogLowerBound"
+	lowerBoundInterval = 10 * time.Second
+)
+
+// lowerBound records in the stable store an index that the log or a snapshot is known to reach. It
+// reveals a log that has lost its end. The index must be flushed on this node, and it must be committed,
+// because followers legitimately delete uncommitted entries.
+type lowerBound struct {
+	write func(index uint64) error
+	index atomic.Uint64
+
+	mu    sync.Mutex // serializes save
+	saved uint64
+}
+
+// raise moves the bound up in memory and returns its previous value.
+func (b *lowerBound) raise(index uint64) uint64 {
+	for {
+		if old := b.index.Load(); old >= index || b.index.CompareAndSwap(old, index) {
+			return old
+		}
+	}
+}
+
+// lower moves the bound down and saves it.
+func (b *lowerBound) lower(index uint64) error {
+	b.index.Store(min(index, b.index.Load()))
+	return b.save()
+}
+
+// save writes the bound if it has changed.
+func (b *lowerBound) save() error {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	index := b.index.Load()
+	if index == b.saved {
+		return nil
+	}
+	if err := b.write(index); err != nil {
+		return err
+	}
+	b.saved = index
+	return nil
+}
+
+// trySave saves a raised bound. A failure is harmless: the old bound still holds.
+func (b *lowerBound) trySave() { _ = b.save() }

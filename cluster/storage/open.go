@@ -1,0 +1,186 @@
+package storage
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"syscall"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	"github.com/hashicorp/raft-wal/metadb"
+)
+
+// ErrDamaged reports that a data directory has lost data that the node may have acknowledged.
+var ErrDamaged = errors.New("damaged")
+
+// Open locks the data directory, checks its integrity and cleans up after a crash. It leaves the data in
+// a damaged directory unchanged and returns ErrDamaged. The caller must call Close.
+func Open(opts Options) (_ *Store, err error) {
+	opts.LibraryLogger = cmp.Or(opts.LibraryLogger, hclog.NewNullLogger())
+	s := &Store{dir: opts.Dir}
+	// bbolt panics on corrupt pages and faults on a truncated file.
+	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+	defer func() {
+		if p := recover(); p != nil {
+			err = damaged(opts.Dir, fmt.Errorf("unreadable database file: %v", p))
+		}
+		if err != nil {
+			err = errors.Join(err, s.Close())
+		}
+	}()
+	if err := prepareDir(opts); err != nil {
+		return nil, err
+	}
+	stable, err := openStable(opts.Dir)
+	if err != nil {
+		return nil, damaged(opts.Dir, err)
+	}
+	s.files = append(s.files, stable)
+	if s.Identity, err = loadIdentity(opts.Dir, opts.Restore); err != nil {
+		return nil, err
+	}
+	if err := s.openLog(stable, opts); err != nil {
+		return nil, err
+	}
+	if err := s.checkRestoreOptions(opts); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// damaged adds advice to an error from reading the directory. Errors that say nothing about the data,
+// such as a missing permission, are returned unchanged.
+func damaged(dir string, err error) error {
+	if _, system := errors.AsType[syscall.Errno](err); system && !errors.Is(err, fs.ErrNotExist) || errors.Is(err, errLocked) {
+		return err
+	}
+	return fmt.Errorf("data directory %s is %w: %w; acknowledged grants may be lost. Move the directory aside. "+
+		"If the cluster has other nodes, start on an empty directory to rejoin; otherwise start with --restore and a backup, "+
+		"or on an empty directory once all leases have expired", dir, ErrDamaged, err)
+}
+
+// prepareDir runs the checks that must precede the creation of any file, and creates the directory.
+func prepareDir(opts Options) error {
+	switch id, err := ReadIdentity(opts.Dir); {
+	case err != nil:
+		return err
+	case id.ID != "": // the stable store is created before the identity
+		if err := requireFile(filepath.Join(opts.Dir, stableFile)); err != nil {
+			return damaged(opts.Dir, err)
+		}
+		return nil
+	case opts.Recover:
+		return errNothingToRecover(opts.Dir)
+	}
+	if err := os.MkdirAll(opts.Dir, 0o700); err != nil {
+		return fmt.Errorf("create data directory (--data-dir): %w", err)
+	}
+	entries, err := os.ReadDir(opts.Dir)
+	for _, e := range entries {
+		switch e.Name() {
+		case identityFile: // another process has just created it
+			return nil
+		case stableFile, identityFile + tempSuffix, "lost+found":
+		default:
+			err = fmt.Errorf("data directory %s contains %q but no %s; choose an empty directory (--data-dir)", opts.Dir, e.Name(), identityFile)
+		}
+	}
+	return err
+}
+
+// requireFile keeps bbolt from silently initializing a database that is missing or empty.
+func requireFile(path string) error {
+	stat, err := os.Stat(path)
+	if err == nil && stat.Size() == 0 {
+		return fmt.Errorf("%s is empty", path)
+	}
+	return err
+}
+
+// openLog checks, repairs and opens the log and the snapshots.
+func (s *Store) openLog(stable raft.StableStore, opts Options) error {
+	snapshots, err := raft.NewFileSnapshotStoreWithLogger(s.dir, retainedSnapshots, opts.LibraryLogger)
+	if err != nil {
+		return fmt.Errorf("open snapshot store: %w", err)
+	}
+	s.Snapshots = snapshotStore{snapshots, s.dir, func(index uint64) {
+		s.bound.raise(index)
+		s.bound.trySave()
+	}}
+	snapshot, err := usableSnapshot(snapshots)
+	if err != nil {
+		return damaged(s.dir, err)
+	}
+	files := &segmentFS{dir: filepath.Join(s.dir, walDir), segmentBytes: cmp.Or(opts.SegmentBytes, defaultSegmentBytes)}
+	list := &segmentList{files: files}
+	s.files, s.reserve = append(s.files, list), files.reserve
+	scan, err := s.verify(stable, list, snapshot)
+	if err != nil {
+		return damaged(s.dir, err)
+	}
+	log, err := openWAL(list, scan, []byte(s.Identity.Get().LogSalt), opts.LibraryLogger)
+	if err != nil {
+		return fmt.Errorf("open log: %w", err)
+	}
+	s.files = append(s.files, log)
+	s.start(log, stable, opts)
+	if err := errors.Join(s.finishInterrupted(scan, snapshot), removePartialSnapshots(s.dir), syncDir(files.dir), syncDir(s.dir)); err != nil {
+		return fmt.Errorf("clean up data directory: %w", err)
+	}
+	return nil
+}
+
+// verify loads the lower bound and runs the integrity check.
+func (s *Store) verify(stable raft.StableStore, list *segmentList, snapshot raft.SnapshotMeta) (logScan, error) {
+	term, termErr := getUint64(stable, termKey)
+	bound, err := getUint64(stable, lowerBoundKey)
+	if err := errors.Join(termErr, err); err != nil {
+		return logScan{}, err
+	}
+	s.bound.saved = bound
+	s.bound.raise(bound)
+	dir := list.files.dir
+	if term == 0 { // Raft has not used the directory yet
+		err = os.MkdirAll(dir, 0o700)
+	} else {
+		err = requireFile(filepath.Join(dir, metadb.FileName))
+	}
+	if err != nil {
+		return logScan{}, err
+	}
+	state, err := list.Load(dir)
+	if err != nil {
+		return logScan{}, err
+	}
+	scan, err := scanLog(dir, state, []byte(s.Identity.Get().LogSalt))
+	if err != nil {
+		return logScan{}, err
+	}
+	return scan, scan.checkAgainst(snapshot, term, bound)
+}
+
+// finishInterrupted handles a crash between the two writes of a bootstrap or of a snapshot install.
+func (s *Store) finishInterrupted(scan logScan, snapshot raft.SnapshotMeta) error {
+	switch {
+	case scan.last == 0 && snapshot.Index == 0:
+		// Bootstrap and Restore write term 1 first. It is safe to undo, because elections start at term 2.
+		if term, err := getUint64(s.Stable, termKey); err != nil || term != 1 {
+			return err
+		}
+		return s.Stable.SetUint64([]byte(termKey), 0)
+	case scan.last == 0 || scan.first > snapshot.Index:
+		return nil
+	case scan.last >= snapshot.Index:
+		var entry raft.Log
+		if err := s.Log.GetLog(snapshot.Index, &entry); err != nil || entry.Term == snapshot.Term {
+			return err
+		}
+	}
+	// The log ends before the snapshot or conflicts with it (Raft paper, figure 13, step 7).
+	return s.Log.DeleteRange(scan.first, scan.last)
+}

@@ -1,0 +1,189 @@
+package storage
+
+// Parallel log write (Raft thesis 10.2.1): the leader flushes an entry while it replicates it, which
+// halves the median latency. hashicorp/raft flushes first and sends afterwards, so parallelLog returns
+// from the leader's StoreLogs at once and flushes in the background.
+//
+// Unlike in the thesis, Raft then counts the leader towards the quorum before the flush, and its commit
+// index can run ahead of what a majority has on disk. Four rules make that safe:
+//
+//  1. A commit is not visible before the leader's flush. The state machine waits for the flush
+//     (Store.BeforeApply), and the commit index sent to followers stops short of the first pending
+//     entry (Store.LimitCommit). Every applied entry is therefore on a majority of disks.
+//  2. The term changes only when nothing is pending (stableStore). A leader neither votes for another
+//     node nor acknowledges entries in its own term, so it does both only with a flushed log.
+//  3. Only commands are flushed in the background. Configurations, no-ops and barriers are flushed
+//     synchronously, after all pending entries.
+//  4. After a failed flush, the log rejects new entries and the leader steps down. Pending entries are
+//     retried until they are flushed, because Raft believes that it has them.
+//
+// A leader that crashes before its flush restarts without the entry. No client or follower saw the
+// entry committed, so the next leader may keep or discard it. A crash after the flush is plain Raft.
+//
+// The argument relies on these details of hashicorp/raft 1.7.3. Check them before an upgrade;
+// TestReviewedVersions fails on any other version.
+//
+//   - Only the main goroutine calls StoreLogs and, except for Shutdown, changes the state. So State is
+//     Leader in the call from dispatchLogs and never in the call from appendEntries. This requires a
+//     transport that ignores SetHeartbeatHandler.
+//   - The commit index leaves the leader only through the FSM (processLogs) and through
+//     LeaderCommitIndex (setupAppendEntries). The FSM goroutine completes a command's future after
+//     applying it. Raft.CommitIndex and Raft.AppliedIndex do run ahead and prove nothing.
+//   - requestVote, appendEntries, installSnapshot and electSelf write a new term with
+//     StableStore.SetUint64 (setCurrentTerm) before they act in it. requestPreVote does not, but a
+//     pre-vote promises nothing.
+//   - A snapshot ends at the last entry that the FSM goroutine has processed (runFSM).
+//   - A leader steps down when StoreLogs fails (dispatchLogs), and Barrier calls StoreLogs.
+//   - Raft does not modify an entry after passing it to StoreLogs.
+
+import (
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+const flushRetryInterval = 100 * time.Millisecond
+
+// Raft is the part of *raft.Raft that the parallel log write uses.
+type Raft interface {
+	State() raft.RaftState
+	Barrier(timeout time.Duration) raft.Future
+}
+
+// parallelLog is a raft.LogStore that flushes a leader's commands in the background. Reading a
+// pending entry waits for its flush, so replication relies on a cache above.
+type parallelLog struct {
+	raft.LogStore
+
+	mu        sync.Mutex
+	changed   sync.Cond
+	raft      Raft        // nil: all writes are synchronous
+	pending   []*raft.Log // accepted but not flushed; flushLoop runs while there are any
+	flushErr  error       // result of the last attempt to flush pending
+	firstLost uint64      // first entry that stop had to discard, or 0
+}
+
+func newParallelLog(disk raft.LogStore) *parallelLog {
+	l := &parallelLog{LogStore: disk}
+	l.changed.L = &l.mu
+	return l
+}
+
+func (l *parallelLog) setRaft(r Raft) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.raft = r
+}
+
+// stop waits for pending entries. If their flush fails, it discards them.
+func (l *parallelLog) stop() {
+	l.setRaft(nil)
+	l.drain()
+}
+
+// StoreLog implements raft.LogStore.
+func (l *parallelLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs implements raft.LogStore.
+func (l *parallelLog) StoreLogs(entries []*raft.Log) error {
+	if queued, err := l.enqueue(entries); queued || err != nil {
+		return err
+	}
+	return l.LogStore.StoreLogs(entries)
+}
+
+// enqueue queues a leader's commands. For other entries, it waits until nothing is pending.
+func (l *parallelLog) enqueue(entries []*raft.Log) (queued bool, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	background := l.raft != nil && l.raft.State() == raft.Leader &&
+		!slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand })
+	for !background && len(l.pending) > 0 && l.flushErr == nil {
+		l.changed.Wait()
+	}
+	if !background || l.flushErr != nil {
+		return false, l.flushErr
+	}
+	if len(l.pending) == 0 {
+		go l.flushLoop(l.raft)
+	}
+	l.pending = append(l.pending, entries...)
+	return true, nil
+}
+
+func (l *parallelLog) flushLoop(r Raft) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(l.pending) > 0 {
+		batch := slices.Clone(l.pending)
+		l.mu.Unlock()
+		err := l.LogStore.StoreLogs(batch)
+		l.mu.Lock()
+		l.flushErr = err
+		l.changed.Broadcast()
+		switch {
+		case err == nil:
+			l.pending = slices.Delete(l.pending, 0, len(batch))
+		case l.raft == nil: // stopped
+			l.firstLost, l.pending = l.pending[0].Index, nil
+		default:
+			l.mu.Unlock()
+			r.Barrier(flushRetryInterval) // enqueue rejects the barrier, so a leader steps down
+			time.Sleep(flushRetryInterval)
+			l.mu.Lock()
+		}
+	}
+}
+
+// waitFlushed waits until no entry up to index is pending. It returns false if stop discarded one.
+func (l *parallelLog) waitFlushed(index uint64) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for len(l.pending) > 0 && l.pending[0].Index <= index {
+		l.changed.Wait()
+	}
+	return l.firstLost == 0 || index < l.firstLost
+}
+
+// drain waits for the entries that are pending now. On a busy leader the queue is never empty.
+func (l *parallelLog) drain() {
+	var last uint64
+	l.mu.Lock()
+	if n := len(l.pending); n > 0 {
+		last = l.pending[n-1].Index
+	}
+	l.mu.Unlock()
+	l.waitFlushed(last)
+}
+
+func (l *parallelLog) limitCommit(index uint64) uint64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	switch {
+	case len(l.pending) > 0:
+		return min(index, l.pending[0].Index-1)
+	case l.firstLost > 0:
+		return min(index, l.firstLost-1)
+	}
+	return index
+}
+
+// GetLog implements raft.LogStore.
+func (l *parallelLog) GetLog(index uint64, entry *raft.Log) error {
+	l.waitFlushed(index)
+	return l.LogStore.GetLog(index, entry)
+}
+
+// LastIndex implements raft.LogStore.
+func (l *parallelLog) LastIndex() (uint64, error) {
+	l.drain()
+	return l.LogStore.LastIndex()
+}
+
+// DeleteRange implements raft.LogStore.
+func (l *parallelLog) DeleteRange(from, to uint64) error {
+	l.waitFlushed(to)
+	return l.LogStore.DeleteRange(from, to)
+}

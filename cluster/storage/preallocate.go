@@ -1,0 +1,87 @@
+package storage
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"sync"
+
+	walfs "github.com/hashicorp/raft-wal/fs"
+	"github.com/hashicorp/raft-wal/types"
+)
+
+const (
+	defaultSegmentBytes = 64 << 20
+	spareFile           = "spare"
+)
+
+// allocatedSize is the file size of a segment. It includes space for the write that crosses the size
+// limit and for the index that seals the segment.
+func allocatedSize(limit uint32) int64 { return int64(limit + limit/8) }
+
+// segmentFS is raft-wal's file system. It keeps one preallocated spare segment, like etcd's file
+// pipeline. If raft-wal fails to seal a segment or to create the next one, it rejects all writes even
+// after space has been freed. So the space is reserved before raft-wal sees a write.
+type segmentFS struct {
+	walfs.FS
+	dir          string
+	segmentBytes uint32
+
+	mu        sync.Mutex
+	haveSpare bool
+}
+
+// reserve ensures that the spare exists. One is enough, because a write never fills a whole segment.
+func (f *segmentFS) reserve() error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.reserveLocked()
+}
+
+func (f *segmentFS) reserveLocked() error {
+	if f.haveSpare {
+		return nil
+	}
+	path := filepath.Join(f.dir, spareFile)
+	// A spare from an earlier process may be only partly allocated.
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	file, err := f.FS.Create(f.dir, spareFile, uint64(allocatedSize(f.segmentBytes)))
+	if err != nil {
+		_ = os.Remove(path) // frees a partial allocation, if there is one
+		return err
+	}
+	err = errors.Join(file.Sync(), file.Close())
+	f.haveSpare = err == nil
+	return err
+}
+
+// ensure durably turns the spare into the named segment, unless that segment exists.
+func (f *segmentFS) ensure(name string) error {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	path := filepath.Join(f.dir, name)
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := f.reserveLocked(); err != nil {
+		return err
+	}
+	f.haveSpare = false
+	if err := os.Rename(filepath.Join(f.dir, spareFile), path); err != nil {
+		return err
+	}
+	return syncDir(f.dir)
+}
+
+// Create implements types.VFS. The file already exists; see segmentList.
+func (f *segmentFS) Create(dir, name string, _ uint64) (types.WritableFile, error) {
+	return openSegment(dir, name)
+}
+
+// OpenWriter implements types.VFS.
+func (f *segmentFS) OpenWriter(dir, name string) (types.WritableFile, error) {
+	return openSegment(dir, name)
+}

@@ -1,0 +1,63 @@
+package storage
+
+import (
+	"errors"
+	"strings"
+	"syscall"
+	"testing"
+	"testing/iotest"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+)
+
+func raftConfig(s *Store) *raft.Config {
+	cfg := raft.DefaultConfig()
+	cfg.LocalID, cfg.Logger = raft.ServerID(s.Identity.Get().ID), hclog.NewNullLogger()
+	return cfg
+}
+
+func TestInterruptedRestoreMustBeRepeated(t *testing.T) {
+	t.Parallel()
+	_, trans := raft.NewInmemTransport("")
+	s := open(t, t.TempDir())
+	if err := s.Restore(iotest.ErrReader(syscall.EIO), trans); !errors.Is(err, syscall.EIO) {
+		t.Fatalf("got %v, want EIO", err)
+	}
+	must(t, s.Close())
+	wantRefusal(t, Options{Dir: s.dir}, "start with --restore again")
+
+	s = openWith(t, Options{Dir: s.dir, Restore: true})
+	must(t, s.Restore(strings.NewReader("backup"), trans), s.Close())
+	wantRefusal(t, Options{Dir: s.dir, Restore: true}, "needs an empty data directory")
+	path, err := open(t, s.dir).SnapshotFile()
+	must(t, err)
+	if got := string(readFile(t, path)); got != "backup" {
+		t.Errorf("snapshot contains %q, want the backup", got)
+	}
+}
+
+type undeletableLog struct{ raft.LogStore }
+
+func (undeletableLog) DeleteRange(_, _ uint64) error { return syscall.EIO }
+
+func TestInterruptedRecoveryMustBeRepeated(t *testing.T) {
+	t.Parallel()
+	_, trans := raft.NewInmemTransport("")
+	s := newStore(t)
+	write(t, s, 2, 1, 10)
+	s.Log = undeletableLog{s.Log}
+	if err := s.Recover(raftConfig(s), &raft.MockFSM{}, trans); err == nil {
+		t.Fatal("Recover succeeded without deleting the log")
+	}
+	must(t, s.Close())
+	wantRefusal(t, Options{Dir: s.dir}, "start with --recover-single again")
+
+	s = openWith(t, Options{Dir: s.dir, Recover: true})
+	var state raft.MockFSM
+	must(t, s.Recover(raftConfig(s), &state, trans), s.Close())
+	members, err := open(t, s.dir).Configuration()
+	if len(members.Servers) != 1 || len(state.Logs()) != 10 {
+		t.Errorf("recovered %d entries with members %v (%v), want 10 with one member", len(state.Logs()), members, err)
+	}
+}

@@ -1,0 +1,42 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/hashicorp/raft"
+)
+
+// boundaryLog is a raft.LogStore that also knows the last entry of the snapshot that precedes the log.
+//
+// The AppendEntries consistency check needs that entry's term (Raft thesis 5.1), but once the log has
+// entries, hashicorp/raft looks for it only there. If the leader resends the first entries after an
+// installed snapshot, the follower would reject them and receive the snapshot again, endlessly.
+type boundaryLog struct {
+	raft.LogStore
+	snapshots raft.SnapshotStore
+}
+
+// GetLog implements raft.LogStore. The boundary entry has only an index and a term, so it must never be
+// replicated. A leader first reads the preceding entry, fails, and sends the snapshot instead. Entry 1
+// has no predecessor and is therefore excluded.
+func (l boundaryLog) GetLog(index uint64, entry *raft.Log) error {
+	missing := l.LogStore.GetLog(index, entry)
+	if !errors.Is(missing, raft.ErrLogNotFound) || index == 1 {
+		return missing
+	}
+	if first, err := l.FirstIndex(); err != nil || index+1 != first {
+		return missing
+	}
+	snapshots, err := l.snapshots.List()
+	if err != nil {
+		return fmt.Errorf("find the snapshot before entry %d: %w", index+1, err)
+	}
+	for _, s := range snapshots {
+		if s.Index == index {
+			*entry = raft.Log{Index: s.Index, Term: s.Term}
+			return nil
+		}
+	}
+	return missing
+}

@@ -1,0 +1,40 @@
+package storage
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/raft"
+)
+
+func TestFollowerAcceptsResentEntriesAfterSnapshot(t *testing.T) {
+	t.Parallel()
+	s := open(t, t.TempDir())
+	_, follower := raft.NewInmemTransport("follower")
+	_, leader := raft.NewInmemTransportWithTimeout("leader", time.Minute)
+	leader.Connect("follower", follower)
+	r, err := raft.NewRaft(raftConfig(s), &raft.MockFSM{}, s.Log, s.Stable, s.Snapshots, follower)
+	must(t, err)
+	defer func() { must(t, r.Shutdown().Error()) }()
+
+	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte("leader")}
+	const emptyState = "\x90" // an empty MessagePack array
+	must(t, leader.InstallSnapshot("", "follower", &raft.InstallSnapshotRequest{
+		RPCHeader: header, SnapshotVersion: raft.SnapshotVersionMax, Term: 2, LastLogIndex: 10, LastLogTerm: 2,
+		Configuration: raft.EncodeConfiguration(raft.Configuration{}), Size: int64(len(emptyState)),
+	}, new(raft.InstallSnapshotResponse), strings.NewReader(emptyState)))
+
+	// The first entries, a resend after a lost response, and different entries from the next leader.
+	for _, sent := range [][]*raft.Log{entries(2, 11, 12), entries(2, 11, 13), entries(3, 11, 11)} {
+		must(t, leader.AppendEntries("", "follower", &raft.AppendEntriesRequest{
+			RPCHeader: header, Term: sent[0].Term, PrevLogEntry: 10, PrevLogTerm: 2, Entries: sent,
+		}, new(raft.AppendEntriesResponse)))
+		wantLog(t, s, sent)
+	}
+	for index, want := range map[uint64]error{9: raft.ErrLogNotFound, 10: nil, 12: raft.ErrLogNotFound} {
+		if err := s.Log.GetLog(index, new(raft.Log)); err != want { //nolint:errorlint // as Raft compares it
+			t.Errorf("entry %d: got %v, want %v", index, err, want)
+		}
+	}
+}

@@ -1,0 +1,115 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/hashicorp/raft"
+)
+
+// Names that raft.FileSnapshotStore uses.
+const (
+	snapshotsDir  = "snapshots"
+	stateFile     = "state.bin"
+	partialSuffix = ".tmp"
+)
+
+const (
+	retainedSnapshots = 2
+	// snapshotFlushBytes is how much of a snapshot is written between flushes, like RocksDB's
+	// bytes_per_sync. One large flush at the end would stall the log, which shares the disk.
+	snapshotFlushBytes = 1 << 20
+)
+
+// snapshotStore is a raft.FileSnapshotStore that flushes incrementally and reports finished snapshots.
+type snapshotStore struct {
+	raft.SnapshotStore
+	dataDir  string
+	finished func(index uint64)
+}
+
+// Create implements raft.SnapshotStore.
+func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+	sink, err := s.SnapshotStore.Create(v, index, term, members, membersIndex, t)
+	if err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(filepath.Join(s.dataDir, snapshotsDir, sink.ID()+partialSuffix, stateFile), os.O_WRONLY, 0)
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("open snapshot for flushing: %w", err), sink.Cancel())
+	}
+	return &snapshotSink{SnapshotSink: sink, file: f, finished: func() { s.finished(index) }}, nil
+}
+
+type snapshotSink struct {
+	raft.SnapshotSink
+	file      *os.File // second handle to the sink's file, only for flushing
+	unflushed int
+	finished  func()
+}
+
+// Write implements raft.SnapshotSink.
+func (s *snapshotSink) Write(p []byte) (int, error) {
+	n, err := s.SnapshotSink.Write(p)
+	if s.unflushed += n; err != nil || s.unflushed < snapshotFlushBytes {
+		return n, err
+	}
+	s.unflushed = 0
+	return n, s.file.Sync()
+}
+
+// Close implements raft.SnapshotSink.
+func (s *snapshotSink) Close() error {
+	if errors.Is(s.file.Close(), os.ErrClosed) {
+		return nil // Raft also closes a sink that the FSM has closed or canceled
+	}
+	if err := s.SnapshotSink.Close(); err != nil {
+		return err
+	}
+	s.finished()
+	return nil
+}
+
+// Cancel implements raft.SnapshotSink.
+func (s *snapshotSink) Cancel() error {
+	_ = s.file.Close() // the file is about to be deleted
+	return s.SnapshotSink.Cancel()
+}
+
+// usableSnapshot returns the snapshot that Raft will start from: the newest with a valid checksum. Its
+// index is 0 if there are no snapshots.
+func usableSnapshot(store raft.SnapshotStore) (raft.SnapshotMeta, error) {
+	all, err := store.List()
+	for _, meta := range all {
+		_, r, openErr := store.Open(meta.ID)
+		if openErr == nil {
+			return *meta, r.Close()
+		}
+		err = fmt.Errorf("snapshot %s: %w", meta.ID, openErr)
+	}
+	return raft.SnapshotMeta{}, err
+}
+
+// removePartialSnapshots deletes snapshots that a crash interrupted. Raft only warns about them.
+func removePartialSnapshots(dataDir string) error {
+	dir := filepath.Join(dataDir, snapshotsDir)
+	entries, err := os.ReadDir(dir)
+	for _, e := range entries {
+		if strings.HasSuffix(e.Name(), partialSuffix) {
+			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+		}
+	}
+	return err
+}
+
+// latestSnapshot returns the newest snapshot without reading its state. Its index is 0 if there is none.
+func latestSnapshot(store raft.SnapshotStore) (raft.SnapshotMeta, error) {
+	all, err := store.List()
+	if err != nil || len(all) == 0 {
+		return raft.SnapshotMeta{}, err
+	}
+	return *all[0], nil
+}

@@ -1,0 +1,159 @@
+package storage
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+)
+
+const cachedEntries = 64
+
+// Options configure a Store. Open requires only Dir.
+type Options struct {
+	// Dir is the data directory. Open creates it if necessary.
+	Dir string
+	// Restore and Recover announce a call of the Store method of that name. Open refuses a
+	// directory that is unsuitable for it.
+	Restore, Recover bool
+	// LibraryLogger receives the messages of raft-wal and the snapshot store.
+	LibraryLogger hclog.Logger
+	// WrapLog lets tests inject disk faults below the parallel log write.
+	WrapLog func(raft.LogStore) raft.LogStore
+	// SegmentBytes lets tests use small log segments. The default is 64 MiB.
+	SegmentBytes uint32
+}
+
+// Store is an open data directory. Its methods are safe for concurrent use unless noted otherwise.
+type Store struct {
+	Identity *IdentityStore
+
+	// The stores to pass to raft.NewRaft.
+	Log       raft.LogStore
+	Stable    raft.StableStore
+	Snapshots raft.SnapshotStore
+
+	dir      string
+	parallel *parallelLog
+	reserve  func() error
+	bound    lowerBound
+	files    []io.Closer // in the order of opening
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
+}
+
+// New returns a Store without an identity on top of the given stores. Simulations use it instead of
+// [Open]. The caller must call Close.
+func New(log raft.LogStore, stable raft.StableStore, snapshots raft.SnapshotStore, opts Options) *Store {
+	s := &Store{Snapshots: snapshots, reserve: func() error { return nil }}
+	s.start(log, stable, opts)
+	return s
+}
+
+// start stacks the layers on log and stable, and starts the background work.
+func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) {
+	if opts.WrapLog != nil {
+		log = opts.WrapLog(log)
+	}
+	s.parallel = newParallelLog(log)
+	cache, _ := raft.NewLogCache(cachedEntries, s.parallel) // fails only for a size below 1
+	s.Log = &logStore{boundaryLog{cache, s.Snapshots}, s.reserve, &s.bound}
+	s.Stable = stableStore{stable, s.parallel}
+	s.bound.write = func(index uint64) error { return stable.SetUint64([]byte(lowerBoundKey), index) }
+
+	var ctx context.Context
+	ctx, s.cancel = context.WithCancel(context.Background())
+	s.wg.Go(func() { every(ctx, lowerBoundInterval, s.bound.trySave) })
+}
+
+func every(ctx context.Context, interval time.Duration, f func()) {
+	for tick := time.Tick(interval); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick:
+			f()
+		}
+	}
+}
+
+// StartParallelWrites makes Log flush commands in the background while r is the leader. This is safe
+// only if the state machine calls BeforeApply and the transport calls LimitCommit.
+func (s *Store) StartParallelWrites(r Raft) { s.parallel.setRaft(r) }
+
+// StopParallelWrites waits for background flushes and discards entries whose flush fails. That unblocks
+// Raft's shutdown on a failed disk. Disconnect all peers first.
+func (s *Store) StopParallelWrites() { s.parallel.stop() }
+
+// BeforeApply waits until the committed entry at index is flushed, and raises the log's lower bound to
+// it. If it returns false, StopParallelWrites has discarded the entry, and the state machine must not
+// apply it or take another snapshot.
+func (s *Store) BeforeApply(index uint64) bool {
+	if !s.parallel.waitFlushed(index) {
+		return false
+	}
+	if s.bound.raise(index) == 0 {
+		s.bound.trySave() // from now on, an empty log is damage
+	}
+	return true
+}
+
+// LimitCommit caps Raft's commit index at the last entry that this node has flushed. The result may be
+// sent to followers.
+func (s *Store) LimitCommit(index uint64) uint64 { return s.parallel.limitCommit(index) }
+
+// HasState reports whether there is a term, a log entry or a snapshot. If so, the directory belongs to
+// its cluster permanently.
+func (s *Store) HasState() (bool, error) { return raft.HasExistingState(s.Log, s.Stable, s.Snapshots) }
+
+// Configuration returns the latest configuration on disk, committed or not. Call it before Raft starts.
+func (s *Store) Configuration() (raft.Configuration, error) {
+	snapshot, err := latestSnapshot(s.Snapshots)
+	if err != nil {
+		return raft.Configuration{}, err
+	}
+	index, err := s.Log.LastIndex()
+	for ; err == nil && index > snapshot.Index; index-- {
+		var entry raft.Log
+		if err = s.Log.GetLog(index, &entry); err == nil && entry.Type == raft.LogConfiguration {
+			return raft.DecodeConfiguration(entry.Data), nil
+		}
+	}
+	if err != nil {
+		return raft.Configuration{}, fmt.Errorf("read configuration from the log: %w", err)
+	}
+	return snapshot.Configuration, nil
+}
+
+// SnapshotFile returns the absolute path of the state in the newest snapshot.
+func (s *Store) SnapshotFile() (string, error) {
+	snapshot, err := latestSnapshot(s.Snapshots)
+	if err != nil {
+		return "", err
+	}
+	if snapshot.Index == 0 {
+		return "", errors.New("there is nothing to write yet")
+	}
+	return filepath.Abs(filepath.Join(s.dir, snapshotsDir, snapshot.ID, stateFile))
+}
+
+// Close saves the lower bound and unlocks the directory. Raft must have shut down.
+func (s *Store) Close() error {
+	if s.cancel != nil { // nil if Open failed early
+		s.cancel()
+		s.wg.Wait()
+		s.parallel.stop()
+	}
+	err := s.bound.save()
+	for _, f := range slices.Backward(s.files) {
+		err = errors.Join(err, f.Close())
+	}
+	return err
+}

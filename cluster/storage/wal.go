@@ -1,0 +1,108 @@
+package storage
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+	raftwal "github.com/hashicorp/raft-wal"
+	"github.com/hashicorp/raft-wal/metadb"
+	"github.com/hashicorp/raft-wal/segment"
+	"github.com/hashicorp/raft-wal/types"
+)
+
+const walDir = "wal"
+
+// wal is raft-wal with a salt in the first entry of each batch. The salt never leaves the node, so a
+// client cannot choose a key that the integrity check would mistake for a batch.
+type wal struct {
+	*raftwal.WAL
+	salt []byte
+
+	// Reused by StoreLogs, which is never called concurrently.
+	first raft.Log
+	batch []*raft.Log
+}
+
+// openWAL repairs and opens a log that has passed the integrity check.
+func openWAL(list *segmentList, scan logScan, salt []byte, logger hclog.Logger) (*wal, error) {
+	if err := list.repairTail(scan); err != nil {
+		return nil, err
+	}
+	w, err := raftwal.Open(list.files.dir,
+		raftwal.WithSegmentSize(int(list.files.segmentBytes)),
+		raftwal.WithSegmentFiler(segment.NewFiler(list.files.dir, list.files)),
+		raftwal.WithMetaStore(list),
+		raftwal.WithLogger(logger))
+	if err != nil {
+		return nil, err
+	}
+	return &wal{WAL: w, salt: salt}, nil
+}
+
+// StoreLog implements raft.LogStore.
+func (w *wal) StoreLog(entry *raft.Log) error { return w.StoreLogs([]*raft.Log{entry}) }
+
+// StoreLogs implements raft.LogStore.
+func (w *wal) StoreLogs(entries []*raft.Log) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	w.first = *entries[0]
+	w.first.Extensions = slices.Concat(w.first.Extensions, w.salt)
+	w.batch = append(append(w.batch[:0], &w.first), entries[1:]...)
+	defer clear(w.batch)
+	return w.WAL.StoreLogs(w.batch)
+}
+
+// GetLog implements raft.LogStore.
+func (w *wal) GetLog(index uint64, entry *raft.Log) error {
+	err := w.WAL.GetLog(index, entry)
+	entry.Extensions = bytes.TrimSuffix(entry.Extensions, w.salt)
+	return err
+}
+
+// segmentList is raft-wal's metadata store. It creates a segment's file before it lists the segment.
+// raft-wal uses the opposite order, in which a deleted segment looks like a crash.
+type segmentList struct {
+	metadb.BoltMetaDB
+	files *segmentFS
+}
+
+// CommitState implements types.MetaStore.
+func (l *segmentList) CommitState(state types.PersistentState) error {
+	if err := l.files.ensure(segment.FileName(state.Segments[len(state.Segments)-1])); err != nil {
+		return err
+	}
+	return l.BoltMetaDB.CommitState(state)
+}
+
+// repairTail ensures that the log ends in a writable segment with only zeros after its last batch.
+// raft-wal's own recovery verifies at most one checksum, so it can accept a torn batch that is followed
+// by the remains of an older one. It also never finishes an interrupted rotation.
+func (l *segmentList) repairTail(scan logScan) error {
+	state, next := scan.state, uint64(1)
+	if n := len(state.Segments); n > 0 {
+		tail := &state.Segments[n-1]
+		f, err := openSegment(l.files.dir, segment.FileName(*tail))
+		if err != nil {
+			return err
+		}
+		_, err = f.File.WriteAt(make([]byte, scan.tail.tornBytes), scan.tail.end)
+		// Always flush: a killed process may have left its last batch in the page cache.
+		if err := errors.Join(err, f.Sync(), f.Close()); err != nil || scan.tail.indexStart == 0 {
+			return err
+		}
+		next = scan.tail.next
+		tail.SealTime, tail.MaxIndex, tail.IndexStart = time.Now(), next-1, uint64(scan.tail.indexStart)
+	}
+	state.Segments = append(state.Segments, types.SegmentInfo{
+		ID: state.NextSegmentID, BaseIndex: next, MinIndex: next,
+		Codec: raftwal.CodecBinaryV1, SizeLimit: l.files.segmentBytes, CreateTime: time.Now(),
+	})
+	state.NextSegmentID++
+	return l.CommitState(state)
+}
