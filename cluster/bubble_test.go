@@ -98,6 +98,7 @@ func (b *bubble) start(bn *bubbleNode) {
 	}
 	store.StartParallelWrites(n.raft)
 	n.proposer.raft = n.raft
+	n.membership.Start(n.raft)
 	n.forward.leader = n.raft.LeaderWithID
 	n.forward.dial = func(ctx context.Context, address string) (net.Conn, transport.Peer, error) {
 		return b.dial(bn.name, address)

@@ -66,9 +66,8 @@ type Config struct {
 	// return. Without it, the node calls Fatal.
 	Removed func(error)
 
-	patience time.Duration                     // searchPatience
-	backup   *backup                           // what Restore holds
-	wrapLog  func(raft.LogStore) raft.LogStore // injects disk faults in tests
+	backup  *backup                           // what Restore holds
+	wrapLog func(raft.LogStore) raft.LogStore // injects disk faults in tests
 
 	Clock   Clock
 	Logger  *slog.Logger
@@ -102,9 +101,6 @@ func (c Config) complete() Config {
 	}
 	if c.Removed == nil {
 		c.Removed = c.Fatal
-	}
-	if c.patience == 0 {
-		c.patience = searchPatience
 	}
 	if c.Clock.Monotonic == nil || c.Clock.Wall == nil {
 		c.Clock = SystemClock()

@@ -176,7 +176,7 @@ func (f *fleet) shape(name string) string {
 // letter returns which running node has an id; "?": none.
 func (f *fleet) letter(id string) string {
 	for name, n := range f.nodes {
-		if n.id.ID == id {
+		if n.id == id {
 			return name
 		}
 	}
@@ -283,4 +283,53 @@ func (f *fleet) clusters() []string {
 	}
 	slices.Sort(all)
 	return slices.Compact(all)
+}
+
+func formed(t *testing.T, names ...string) *fleet {
+	t.Helper()
+	f := newFleet(t, len(names), len(names))
+	f.start(names...)
+	f.wantShape(strings.Join(names, ""))
+	return f
+}
+
+// other returns a node that does not lead.
+func (f *fleet) other() *Node {
+	f.t.Helper()
+	leader := f.leading()
+	for _, n := range f.nodes {
+		if n != leader {
+			return n
+		}
+	}
+	f.t.Fatal("there is only one node")
+	return nil
+}
+
+// wantCode wants one of some codes of an error.
+func wantCode(t *testing.T, what string, err error, codes ...semaphore.Code) semaphore.Code {
+	t.Helper()
+	var e *semaphore.Error
+	if errors.As(err, &e) {
+		for _, code := range codes {
+			if e.Code == code {
+				return code
+			}
+		}
+	}
+	t.Errorf("%s: got %v, want an error of %v", what, err, codes)
+	return ""
+}
+
+// wantShapeOf is wantShape for some of the nodes.
+func (f *fleet) wantShapeOf(want string, names ...string) {
+	f.t.Helper()
+	for _, name := range names {
+		f.eventually(func() string {
+			if got := f.shape(name); got != want {
+				return name + " sees the members " + got + ", want " + want
+			}
+			return ""
+		})
+	}
 }

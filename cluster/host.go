@@ -85,8 +85,8 @@ func (n *Node) lookAfterGuests(ctx context.Context) {
 
 // leader returns who leads, and where it is reached now.
 func (n *Node) leader() (raft.ServerAddress, raft.ServerID) {
-	address, id := n.raft.LeaderWithID()
-	return raft.ServerAddress(n.membership.roster.locate(string(id), string(address))), id
+	id, address := n.membership.Leader()
+	return raft.ServerAddress(address), raft.ServerID(id)
 }
 
 // dialLeader opens a stream to the leader.
@@ -104,16 +104,6 @@ var (
 	errNoGuest    = errors.New("the node is no member of this cluster")
 )
 
-// counts reports whether a node is a member, with a vote or without.
-func (n *Node) counts(node string) bool {
-	future := n.raft.GetConfiguration()
-	if future.Error() != nil {
-		return false
-	}
-	_, member := find(future.Configuration().Servers, node)
-	return member
-}
-
 // receive reads a guest's hello and welcomes it once this node leads.
 func (n *Node) receive(c net.Conn, in *bufio.Reader, node string) (*hostStream, error) {
 	c.SetDeadline(time.Now().Add(helloPatience))
@@ -126,7 +116,7 @@ func (n *Node) receive(c net.Conn, in *bufio.Reader, node string) (*hostStream, 
 	if err != nil || kind != frameHello {
 		return nil, errMalformed
 	}
-	if !n.counts(node) {
+	if !n.membership.IsMember(node) {
 		return nil, errNoGuest
 	}
 	lead := n.proposer.leading()

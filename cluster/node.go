@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/membership"
 	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
 	"github.com/semserver/semserver/fsm"
@@ -34,10 +35,11 @@ const (
 // Node is one member of a cluster. It implements semaphore.Backend.
 type Node struct {
 	cfg        Config
-	id         *papers
+	id         string // Raft server ID
+	identity   *storage.IdentityStore
 	store      *storage.Store
 	network    *transport.Network // nil: a cluster of one that does not listen
-	membership *membership        // likewise
+	membership *membership.Manager
 	raft       *raft.Raft
 	machine    *machine
 	queue      *queue
@@ -75,10 +77,11 @@ func Open(cfg Config) (*Node, error) {
 
 // assemble connects the parts of a node; nothing runs yet.
 func assemble(cfg Config, id storage.Identity, store *storage.Store) *Node {
-	n := &Node{cfg: cfg, id: newPapers(cfg.DataDir, id), store: store, begun: make(chan struct{})}
+	n := &Node{cfg: cfg, id: id.ID, identity: storage.NewIdentityStore(cfg.DataDir, id), store: store, begun: make(chan struct{})}
 	if store != nil {
-		n.id.store = store.Identity
+		n.identity = store.Identity
 	}
+	n.membership = membership.New(n.membershipConfig()) // connect replaces it if the node has peers
 	n.idle.New = func() any { return emptyRun() }
 	n.queue = newQueue(newIncarnation(), cfg.Limits)
 	n.waits = newWaits(n.submit, n.again, func(r *run) { n.queued(r) }, cfg.Clock.Monotonic, cfg.WaiterGrace, cfg.Metrics)
@@ -112,7 +115,6 @@ func (n *Node) start() {
 	n.wg.Go(func() { n.sweep(ctx) })
 	n.wg.Go(func() { n.snapshots(ctx) })
 	if n.network != nil {
-		n.wg.Go(func() { n.membership.run(ctx) })
 		n.wg.Go(func() { n.forward.run(ctx) })
 		n.wg.Go(func() { n.lookAfterGuests(ctx) })
 	}
@@ -229,16 +231,7 @@ func (n *Node) sweep(ctx context.Context) {
 
 // Ready returns nil when the node can decide requests, else why not.
 func (n *Node) Ready() error {
-	if err := n.membership.refusal(); err != nil {
-		return err
-	}
-	if n.proposer.leading() == nil && (n.forward == nil || !n.forward.attached.Load()) {
-		return n.membership.leaderless()
-	}
-	if n.membership != nil && !n.membership.oriented.Load() {
-		return errors.New("the node is asking after the others")
-	}
-	return nil
+	return n.membership.Ready(n.proposer.leading() != nil || n.forward != nil && n.forward.attached.Load())
 }
 
 // Close stops the node: what is in flight is given a moment to land, then callers are answered and
@@ -246,6 +239,7 @@ func (n *Node) Ready() error {
 func (n *Node) Close() error {
 	n.patiently(n.queue.drained)
 	n.Halt()
+	n.membership.Close()
 	n.cancel()
 	n.wg.Wait()
 	n.patiently(n.proposer.answered)
@@ -263,12 +257,6 @@ func (n *Node) Close() error {
 func (n *Node) Halt() {
 	n.queue.close()
 	n.waits.close()
-}
-
-// removed answers everybody: a node that is no member any more learns of no further decision.
-func (n *Node) removed(why error) {
-	n.Halt()
-	n.cfg.Removed(why)
 }
 
 // patiently waits for a condition, but not for ever.

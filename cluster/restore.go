@@ -17,7 +17,7 @@ import (
 // prevents the snapshot, the error is a *semaphore.Error with CodeDown.
 func (n *Node) SnapshotFile(ctx context.Context) (string, error) {
 	if err := n.Snapshot(ctx); err != nil {
-		return "", worded(err)
+		return "", err
 	}
 	return n.store.SnapshotFile()
 }

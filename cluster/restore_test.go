@@ -110,7 +110,7 @@ func TestSnapshotFileOnFollower(t *testing.T) {
 	t.Parallel()
 	f := formed(t, "a", "b", "c")
 	f.take("h")
-	name := f.letter(f.other().id.ID)
+	name := f.letter(f.other().id)
 	f.wantApplied(name)
 	path, err := f.nodes[name].SnapshotFile(t.Context())
 	if err != nil {
@@ -189,8 +189,8 @@ func TestRecoveredClusterRejectsFormerMembers(t *testing.T) {
 		f.edit(name, func(c *Config) { c.Join = []string{f.cfg["a"].PeerListen} })
 	}
 	f.start("b", "c")
-	f.wantSaid("b", "an address to join belongs to another cluster")
-	f.wantSaid("c", "an address to join belongs to another cluster")
+	f.wantSaid("b", "a join address belongs to another cluster")
+	f.wantSaid("c", "a join address belongs to another cluster")
 	f.wantShapeOf("a", "a")
 	if got := f.take("y"); got <= last {
 		t.Errorf("token %d after %d", got, last)

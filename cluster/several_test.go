@@ -32,13 +32,13 @@ func severalBy(t *testing.T, count int, open func(Config) (*Node, error)) []*Nod
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { n.Close() })
-		err = n.id.change(func(id *storage.Identity) error { id.Cluster = "the cluster of the test"; return nil })
+		err = n.identity.Update(func(id *storage.Identity) error { id.Cluster = "the cluster of the test"; return nil })
 		if err != nil {
 			t.Fatal(err)
 		}
 		nodes = append(nodes, n)
 		members.Servers = append(members.Servers, raft.Server{
-			ID: raft.ServerID(n.id.ID), Address: raft.ServerAddress(n.network.Address()),
+			ID: raft.ServerID(n.id), Address: raft.ServerAddress(n.network.Address()),
 		})
 	}
 	if err := nodes[0].raft.BootstrapCluster(members).Error(); err != nil {

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/semaphore"
 )
 
 const (
@@ -58,7 +60,7 @@ func (n *Node) Snapshot(ctx context.Context) error {
 }
 
 // errChanging is why no snapshot was taken, although nothing failed.
-var errChanging = errors.New("the members or the leader change")
+var errChanging = semaphore.Errorf(semaphore.CodeDown, "a membership or leader change is in progress; nothing was done: try again")
 
 // betweenChanges takes a snapshot as soon as no change of the members or the leader is in its way.
 func betweenChanges(ctx context.Context, take func() error) error {

@@ -33,7 +33,7 @@ func TestSnapshotThatAChangeDoesNotLetThroughIsRefusedForCertain(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err := betweenChanges(ctx, func() error { return raft.ErrLeadershipTransferInProgress })
-		wantCode(t, "snapshot", worded(err), semaphore.CodeDown)
+		wantCode(t, "snapshot", err, semaphore.CodeDown)
 	})
 }
 

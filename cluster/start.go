@@ -8,6 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/membership"
 	"github.com/semserver/semserver/cluster/transport"
 )
 
@@ -22,10 +23,10 @@ func (n *Node) startRaft() (err error) {
 	started := false
 	defer func() { // also when the stores panic over what they cannot read
 		if !started {
-			err = errors.Join(err, shut(trans), n.disconnect())
+			err = errors.Join(err, closeTransport(trans), n.disconnect())
 		}
 	}()
-	if err := n.refuseForeigners(); err != nil {
+	if err := n.membership.Preflight(); err != nil {
 		return err
 	}
 	if err := n.prepareStorage(cfg, trans); err != nil {
@@ -38,10 +39,10 @@ func (n *Node) startRaft() (err error) {
 	}
 	started = true
 	n.proposer.raft = n.raft
-	if n.membership != nil {
+	if n.network != nil {
 		n.store.StartParallelWrites(n.raft)
-		n.membership.begin(n.raft)
 	}
+	n.membership.Start(n.raft)
 	return nil
 }
 
@@ -51,7 +52,7 @@ func (n *Node) raftConfig() *raft.Config {
 		patience = n.cfg.ElectionTimeout
 	}
 	cfg := raft.DefaultConfig()
-	cfg.LocalID = raft.ServerID(n.id.ID)
+	cfg.LocalID = raft.ServerID(n.id)
 	cfg.Logger = raftLogger(n.cfg.Logger)
 	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = patience, patience, patience
 	cfg.CommitTimeout = commitTimeout
@@ -63,14 +64,17 @@ func (n *Node) raftConfig() *raft.Config {
 	return cfg
 }
 
-// connect opens the node's way to its peers, and returns it as Raft wants it. Without peers nothing
-// listens.
+// connect opens the peer port and returns Raft's transport. A standalone node does not listen.
 func (n *Node) connect(cfg *raft.Config) (raft.Transport, error) {
 	if n.cfg.PeerListen == "" {
-		_, trans := raft.NewInmemTransport(raft.ServerAddress(n.id.ID))
+		_, trans := raft.NewInmemTransport(raft.ServerAddress(n.id))
 		return trans, nil
 	}
-	begun, err := n.store.HasState()
+	var stored raft.Configuration
+	hasState, err := n.store.HasState()
+	if err == nil && hasState && len(n.cfg.Join) > 0 {
+		stored, err = n.store.Configuration()
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -81,58 +85,40 @@ func (n *Node) connect(cfg *raft.Config) (raft.Transport, error) {
 	if err != nil {
 		return nil, err
 	}
-	n.membership = newMembership(n)
-	n.membership.network = n.network
-	n.membership.begun = begun
+	members := n.membershipConfig()
+	members.Network, members.HasState, members.Stored = n.network, hasState, stored.Servers
+	n.membership = membership.New(members)
 	trans := transport.NewRaft(transport.RaftConfig{
-		Address: n.network.Address(), Dial: n.membership.dialRaft, Observe: n.membership.absent.note,
+		Address: n.network.Address(), Dial: n.membership.DialRaft, Observe: n.membership.Observe,
 		LimitCommit: n.store.LimitCommit, Logger: cfg.Logger,
 	})
 	n.network.Serve(transport.Handler{
-		Introduce: n.introduce,
-		Admit:     n.admit,
+		Introduce: n.membership.Introduce,
+		Admit:     n.membership.Admit,
 		Handle: map[transport.Purpose]func(net.Conn, transport.Peer){
 			transport.Raft:    trans.Handle,
 			transport.Forward: n.host,
-			transport.RPC:     n.membership.receive,
+			transport.RPC:     n.membership.ServeRPC,
 		},
 	})
 	return trans, nil
 }
 
-// shut closes a transport of which Raft has not become the owner.
-func shut(trans raft.Transport) error {
+// closeTransport closes a transport that Raft has not taken over.
+func closeTransport(trans raft.Transport) error {
 	if c, ok := trans.(raft.WithClose); ok {
 		return c.Close()
 	}
 	return nil
 }
 
-// disconnect ends what connect has begun.
+// disconnect closes the peer port and all peer connections.
 func (n *Node) disconnect() error {
 	if n.network == nil {
 		return nil
 	}
-	n.membership.cancel()
+	n.membership.Close()
 	return n.network.Close()
 }
 
-func (n *Node) clusterID() string { return n.id.read().Cluster }
-
-func (n *Node) introduce() transport.Peer {
-	return transport.Peer{Cluster: n.clusterID(), Node: n.id.ID, Address: n.network.Address()}
-}
-
-// admit decides who may connect. Anybody may ask questions: that is how nodes find each other. All
-// else is for nodes of the same cluster.
-func (n *Node) admit(p transport.Purpose, g transport.Peer) error {
-	switch {
-	case p == transport.RPC:
-		return nil
-	case g.Node == n.id.ID:
-		return errTwin
-	case !n.membership.cleared.Load():
-		return errStarting
-	}
-	return n.id.speak(g.Cluster)
-}
+func (n *Node) clusterID() string { return n.identity.Get().Cluster }

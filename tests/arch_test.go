@@ -24,7 +24,7 @@ const (
 var arrows = map[string][]string{
 	"semaphore":         {},
 	"fsm":               {"/semaphore", "github.com/tidwall/btree"},
-	"cluster":           {"/cluster/storage", "/cluster/transport", "/fsm", "/semaphore", "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/prometheus/client_golang"},
+	"cluster":           {"/cluster/membership", "/cluster/storage", "/cluster/transport", "/fsm", "/semaphore", "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/prometheus/client_golang"},
 	"cluster/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt", "golang.org/x/sys"},
 	"cluster/transport": {"/internal/certificate", "github.com/hashicorp", "golang.org/x/sys"},
 	"cluster/membership": {

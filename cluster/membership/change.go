@@ -35,7 +35,7 @@ func (c *changer) locked(ctx context.Context, f func() error) error {
 	}
 	if c.pending != nil {
 		select {
-		case <-c.pending:
+		case <-c.pending: //nolint:errcheck // only completion matters
 		case <-ctx.Done():
 		}
 	}

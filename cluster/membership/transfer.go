@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/hashicorp/raft"
@@ -47,8 +48,9 @@ func (c *changer) handOver(ctx context.Context, id string) error {
 			return cmp.Or(err, ErrNoTarget)
 		}
 		target, _ := c.self.server(targets[i].ID)
-		select { // the election decides the outcome, whatever Raft returns here
-		case <-resultOf(c.self.raft.LeadershipTransferToServer(raft.ServerID(targets[i].ID), target.Address)):
+		select {
+		case err := <-resultOf(c.self.raft.LeadershipTransferToServer(raft.ServerID(targets[i].ID), target.Address)):
+			c.self.logError(slog.LevelDebug, "leadership transfer attempt failed", err) // the target may win anyway
 		case <-ctx.Done():
 		}
 		leader, _ := c.self.leader()

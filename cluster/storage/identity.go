@@ -34,8 +34,6 @@ type Identity struct {
 	Cluster string `json:"cluster,omitempty"`
 	// Founder is the node that made the reservation. It has no meaning once the node has Raft state.
 	Founder *NodeAddr `json:"founder,omitempty"`
-	// Member is set once the node has seen itself in a committed configuration.
-	Member bool `json:"member,omitempty"`
 	// Removed is set when an operator has removed the node. The directory cannot be opened again.
 	Removed bool `json:"removed,omitempty"`
 	// Recovering and Restoring are set while that operation runs. If it is interrupted, the

@@ -66,7 +66,7 @@ func (s *Store) Restore(backup io.Reader, trans raft.Transport) error {
 // --force-new-cluster. It replays the whole log, committed or not, into scratch and takes a snapshot. The
 // cluster gets a new ID, so former members are rejected if they return. Call it before Raft starts.
 func (s *Store) Recover(cfg *raft.Config, scratch raft.FSM, trans raft.Transport) error {
-	err := s.Identity.set(func(id *Identity) { id.Cluster, id.Founder, id.Member, id.Recovering = NewID(), nil, false, true })
+	err := s.Identity.set(func(id *Identity) { id.Cluster, id.Founder, id.Recovering = NewID(), nil, true })
 	if err != nil {
 		return err
 	}

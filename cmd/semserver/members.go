@@ -13,10 +13,7 @@ type members struct{ *cluster.Node }
 
 // List implements server.Members.
 func (m members) List() ([]server.Member, error) {
-	all, err := m.Members()
-	if err != nil {
-		return nil, err
-	}
+	all := m.Members()
 	listed := make([]server.Member, len(all))
 	for i, one := range all {
 		listed[i] = server.Member(one)
