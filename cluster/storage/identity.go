@@ -22,6 +22,9 @@ const (
 // ErrRemoved is the reason why a removed node stops and refuses to start again.
 var ErrRemoved = errors.New("this node was removed from the cluster by SEM.NODE REMOVE; start it on an empty directory to join again")
 
+// ErrDiverged is the reason why a node with Identity.Diverged refuses to start.
+var ErrDiverged = errors.New("this node's state has diverged from the rest of the cluster; start it on an empty directory, with the same version as the other nodes, to rejoin")
+
 // Identity is the content of node.json: who the node is and which cluster it belongs to.
 type Identity struct {
 	Format int `json:"format"`
@@ -36,6 +39,9 @@ type Identity struct {
 	Founder *NodeAddr `json:"founder,omitempty"`
 	// Removed is set when an operator has removed the node. The directory cannot be opened again.
 	Removed bool `json:"removed,omitempty"`
+	// Diverged is set when the node's state checksum differed from the majority's. Its snapshots may
+	// contain the wrong state, so the directory cannot be opened again.
+	Diverged bool `json:"diverged,omitempty"`
 	// Recovering and Restoring are set while that operation runs. If it is interrupted, the
 	// directory can only be opened to repeat it.
 	Recovering bool `json:"recovering,omitempty"`
@@ -137,6 +143,8 @@ func loadIdentity(dir string, restoring bool) (*IdentityStore, error) {
 	switch {
 	case err != nil:
 		return nil, err
+	case id.Diverged:
+		return nil, fmt.Errorf("%s: %w", dir, ErrDiverged)
 	case id.Removed:
 		return nil, fmt.Errorf("%s: %w", dir, ErrRemoved)
 	case id.ID == "":
