@@ -2,7 +2,9 @@ package cluster
 
 import (
 	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -179,4 +181,17 @@ func TestNoSnapshotAfterDiscardedEntry(t *testing.T) {
 	if _, err := m.Snapshot(); err == nil {
 		t.Error("a snapshot was taken without an entry that Raft considers applied")
 	}
+}
+
+func TestLeaderIsNotReadyWhileItsDiskHangs(t *testing.T) {
+	t.Parallel()
+	leader, disk, _ := onFaultyDisks(t, 1)
+	disk.gate.Lock()
+	resume := sync.OnceFunc(disk.gate.Unlock)
+	defer resume()
+	reply := doAsync(leader, semaphore.Create{Key: "k", Capacity: 1})
+	trial.Until(t, "reported as stalled", func() bool { return strings.Contains(fmt.Sprint(leader.Ready()), "disk write stalled") })
+	resume()
+	<-reply
+	trial.Until(t, "ready", func() bool { return leader.Ready() == nil })
 }

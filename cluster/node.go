@@ -231,6 +231,11 @@ func (n *Node) sweep(ctx context.Context) {
 
 // Ready returns nil when the node can decide requests, else why not.
 func (n *Node) Ready() error {
+	if n.store != nil {
+		if err := n.store.Health(); err != nil {
+			return err
+		}
+	}
 	return n.membership.Ready(n.proposer.leading() != nil || n.forward != nil && n.forward.attached.Load())
 }
 

@@ -13,6 +13,7 @@
 //	boundaryLog    answers for the last entry of a snapshot
 //	raft.LogCache  serves recent entries from memory
 //	parallelLog    lets a leader replicate entries while it flushes them
+//	trackedLog     reports failed and stalled writes
 //	wal            raft-wal on preallocated segment files
 //
 // Raft assumes that a node never forgets what it has flushed. Open therefore repairs what a crash or a

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,8 +19,9 @@ type lowerBound struct {
 	write func(index uint64) error
 	index atomic.Uint64
 
-	mu    sync.Mutex // serializes save
-	saved uint64
+	mu     sync.Mutex // serializes save
+	saved  uint64
+	failed atomic.Bool // the last write failed, so the value on disk is unknown
 }
 
 // raise moves the bound up in memory and returns its previous value.
@@ -42,15 +44,31 @@ func (b *lowerBound) save() error {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	index := b.index.Load()
-	if index == b.saved {
+	if index == b.saved && !b.failed.Load() {
 		return nil
 	}
-	if err := b.write(index); err != nil {
-		return err
-	}
+	err := b.write(index)
 	b.saved = index
-	return nil
+	b.failed.Store(err != nil)
+	return err
 }
 
 // trySave saves a raised bound. A failure is harmless: the old bound still holds.
 func (b *lowerBound) trySave() { _ = b.save() }
+
+// run saves the bound periodically. It retries a failed write sooner, because the node is not ready
+// until the write succeeds.
+func (b *lowerBound) run(ctx context.Context) {
+	for periodic, retry := time.Tick(lowerBoundInterval), time.Tick(time.Second); ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-periodic:
+			b.trySave()
+		case <-retry:
+			if b.failed.Load() {
+				b.trySave()
+			}
+		}
+	}
+}

@@ -50,11 +50,12 @@ func getUint64(stable raft.StableStore, key string) (uint64, error) {
 // stableStore is the stable store as Raft sees it.
 type stableStore struct {
 	raft.StableStore
-	log *parallelLog
+	log    *parallelLog
+	health *diskHealth
 }
 
 // SetUint64 implements raft.StableStore.
 func (s stableStore) SetUint64(key []byte, value uint64) error {
 	s.log.drain() // rule 2 of the parallel log write
-	return s.StableStore.SetUint64(key, value)
+	return s.health.track(opTerm, func() error { return s.StableStore.SetUint64(key, value) })
 }

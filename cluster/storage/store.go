@@ -1,14 +1,15 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -23,6 +24,8 @@ type Options struct {
 	// Restore and Recover announce a call of the Store method of that name. Open refuses a
 	// directory that is unsuitable for it.
 	Restore, Recover bool
+	// Logger receives reports of disk outages.
+	Logger *slog.Logger
 	// LibraryLogger receives the messages of raft-wal and the snapshot store.
 	LibraryLogger hclog.Logger
 	// WrapLog lets tests inject disk faults below the parallel log write.
@@ -44,6 +47,7 @@ type Store struct {
 	parallel *parallelLog
 	reserve  func() error
 	bound    lowerBound
+	health   diskHealth
 	files    []io.Closer // in the order of opening
 	cancel   context.CancelFunc
 	wg       sync.WaitGroup
@@ -62,26 +66,20 @@ func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) 
 	if opts.WrapLog != nil {
 		log = opts.WrapLog(log)
 	}
-	s.parallel = newParallelLog(log)
+	s.health.logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+	s.parallel = newParallelLog(trackedLog{log, &s.health})
 	cache, _ := raft.NewLogCache(cachedEntries, s.parallel) // fails only for a size below 1
-	s.Log = &logStore{boundaryLog{cache, s.Snapshots}, s.reserve, &s.bound}
-	s.Stable = stableStore{stable, s.parallel}
-	s.bound.write = func(index uint64) error { return stable.SetUint64([]byte(lowerBoundKey), index) }
+	reserve := func() error { return s.health.track(opReserve, s.reserve) }
+	s.Log = &logStore{boundaryLog{cache, s.Snapshots}, reserve, &s.bound}
+	s.Stable = stableStore{stable, s.parallel, &s.health}
+	s.bound.write = func(index uint64) error {
+		return s.health.track(opLowerBound, func() error { return stable.SetUint64([]byte(lowerBoundKey), index) })
+	}
 
 	var ctx context.Context
 	ctx, s.cancel = context.WithCancel(context.Background())
-	s.wg.Go(func() { every(ctx, lowerBoundInterval, s.bound.trySave) })
-}
-
-func every(ctx context.Context, interval time.Duration, f func()) {
-	for tick := time.Tick(interval); ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick:
-			f()
-		}
-	}
+	s.wg.Go(func() { s.bound.run(ctx) })
+	s.wg.Go(func() { s.health.run(ctx) })
 }
 
 // StartParallelWrites makes Log flush commands in the background while r is the leader. This is safe
@@ -108,6 +106,9 @@ func (s *Store) BeforeApply(index uint64) bool {
 // LimitCommit caps Raft's commit index at the last entry that this node has flushed. The result may be
 // sent to followers.
 func (s *Store) LimitCommit(index uint64) uint64 { return s.parallel.limitCommit(index) }
+
+// Health returns an error while writes to the disk fail or stall. It does not block.
+func (s *Store) Health() error { return s.health.err() }
 
 // HasState reports whether there is a term, a log entry or a snapshot. If so, the directory belongs to
 // its cluster permanently.

@@ -63,6 +63,9 @@ func TestWriteNeedsSpareSegment(t *testing.T) {
 	if err := s.Log.StoreLogs(entries(2, 1, 2)); !errors.Is(err, ErrNoSpace) {
 		t.Errorf("got %v, want ErrNoSpace", err)
 	}
+	if s.Health() == nil {
+		t.Error("Health reports no problem")
+	}
 	wantLog(t, s)
 	must(t, os.RemoveAll(spare))
 	write(t, s, 2, 1, 2)
