@@ -19,7 +19,7 @@ func openStorage(cfg *Config) (_ *storage.Store, err error) {
 	}
 	return storage.Open(storage.Options{
 		Dir: cfg.DataDir, Restore: cfg.Restore != "", Recover: cfg.RecoverSingle,
-		Logger: cfg.Logger, LibraryLogger: raftLogger(cfg.Logger), WrapLog: cfg.wrapLog,
+		Fatal: cfg.Fatal, Logger: cfg.Logger, LibraryLogger: raftLogger(cfg.Logger), WrapLog: cfg.wrapLog,
 	})
 }
 

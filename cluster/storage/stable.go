@@ -47,15 +47,33 @@ func getUint64(stable raft.StableStore, key string) (uint64, error) {
 	return value, nil
 }
 
-// stableStore is the stable store as Raft sees it.
+// stableStore is the stable store as Raft sees it. A node that cannot record its term or vote must
+// stop. Raft would panic in one of its own goroutines, so stableStore calls fatal first.
 type stableStore struct {
 	raft.StableStore
 	log    *parallelLog
 	health *diskHealth
+	fatal  func(error)
 }
 
 // SetUint64 implements raft.StableStore.
 func (s stableStore) SetUint64(key []byte, value uint64) error {
 	s.log.drain() // rule 2 of the parallel log write
-	return s.health.track(opTerm, func() error { return s.StableStore.SetUint64(key, value) })
+	return s.write(key, func() error { return s.StableStore.SetUint64(key, value) })
+}
+
+// Set implements raft.StableStore.
+func (s stableStore) Set(key, value []byte) error {
+	return s.write(key, func() error { return s.StableStore.Set(key, value) })
+}
+
+func (s stableStore) write(key []byte, set func() error) error {
+	return s.health.track(opTerm, func() error {
+		err := set()
+		if err != nil && s.fatal != nil {
+			err = fmt.Errorf("cannot write %s to %s: %w; check the disk and restart the node", key, stableFile, err)
+			s.fatal(err)
+		}
+		return err
+	})
 }

@@ -19,7 +19,6 @@ type member struct {
 	flags              []string
 	process            *node.Node // nil before the first life
 	paused             bool
-	diskBroke          bool   // in some life
 	past               string // logs of former lives
 }
 
@@ -112,7 +111,6 @@ func (f *Fleet) Resume(i int) {
 
 // BreakDisk makes every write of node i to a file fail.
 func (f *Fleet) BreakDisk(i int) error {
-	f.members[i-1].diskBroke = true
 	return f.members[i-1].limitFiles(0)
 }
 
@@ -147,15 +145,9 @@ func (f *Fleet) Transfer() error {
 	return err
 }
 
-// cannotVote is how Raft ends a process that cannot write down its term: to go on might be to vote twice.
-const cannotVote = "panic: failed to save current term"
-
 // sound checks that the node has complained of no fault of its own, in any of its lives.
 func (m *member) sound() error {
 	log := m.logged()
-	if m.diskBroke {
-		log = strings.ReplaceAll(log, cannotVote, "")
-	}
 	for _, fault := range []string{"DATA RACE", "panic:", "goroutine 1 ["} {
 		if i := strings.Index(log, fault); i >= 0 {
 			return fmt.Errorf("its log contains %q:\n%s", fault, log[max(0, i-500):min(len(log), i+4000)])
