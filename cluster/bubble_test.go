@@ -12,8 +12,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/forward"
 	"github.com/semserver/semserver/cluster/storage"
-	"github.com/semserver/semserver/cluster/transport"
 )
 
 // bubble is a cluster in a synctest bubble, where time passes only while nothing happens: minutes of
@@ -89,9 +89,9 @@ func (b *bubble) start(bn *bubbleNode) {
 	power := make(power)
 	r := rand.New(rand.NewPCG(b.seed, uint64(time.Since(b.began))+uint64(bn.name[1])))
 	store := storage.New(lateDisk{bn.store, power, r}, bn.store, bn.snapshots, storage.Options{})
-	n.machine.flushed = store.BeforeApply
+	n.stateMachine.flushed = store.BeforeApply
 	var err error
-	n.raft, err = raft.NewRaft(n.raftConfig(), n.machine, store.Log, store.Stable, store.Snapshots,
+	n.raft, err = raft.NewRaft(n.raftConfig(), n.stateMachine, store.Log, store.Stable, store.Snapshots,
 		newMortalTransport(trans, power, store.LimitCommit))
 	if err != nil {
 		b.t.Fatal(err)
@@ -99,16 +99,21 @@ func (b *bubble) start(bn *bubbleNode) {
 	store.StartParallelWrites(n.raft)
 	n.proposer.raft = n.raft
 	n.membership.Start(n.raft)
-	n.forward.leader = n.raft.LeaderWithID
-	n.forward.dial = func(ctx context.Context, address string) (net.Conn, transport.Peer, error) {
-		return b.dial(bn.name, address)
-	}
+	n.forwarder = forward.NewClient(forward.ClientConfig{
+		NodeID: bn.name, Process: n.batcher.process, Batches: n.batcher, Results: n.stateMachine.replier,
+		Leader: func() (id, address string) {
+			at, leader := n.raft.LeaderWithID()
+			return string(leader), string(at)
+		},
+		Dial:          func(_ context.Context, _, address string) (net.Conn, error) { return b.dial(bn.name, address) },
+		LeaderTimeout: cfg.ElectionTimeout, Logger: cfg.Logger,
+	})
 	ctx, cancel := context.WithCancel(context.Background())
 	n.wg.Go(func() { n.proposer.run(ctx) })
-	n.wg.Go(func() { n.sweep(ctx) })
-	n.wg.Go(func() { n.forward.run(ctx) })
-	n.wg.Go(func() { n.lookAfterGuests(ctx) })
-	close(n.begun)
+	n.wg.Go(func() { n.enforceDeadlines(ctx) })
+	n.wg.Go(func() { n.forwarder.Run(ctx) })
+	n.wg.Go(func() { n.followers.Run(ctx) })
+	close(n.started)
 	bn.mu.Lock()
 	bn.node, bn.trans, bn.power, bn.storage, bn.cancel = n, trans, power, store, cancel
 	bn.mu.Unlock()
@@ -187,9 +192,9 @@ func (b *bubble) separate(group func(i int) int, oneWay bool) {
 }
 
 // dial opens a stream to the node of that name.
-func (b *bubble) dial(from, to string) (net.Conn, transport.Peer, error) {
+func (b *bubble) dial(from, to string) (net.Conn, error) {
 	if !b.reaches(from, to) || !b.reaches(to, from) {
-		return nil, transport.Peer{}, net.ErrClosed
+		return nil, net.ErrClosed
 	}
 	for _, bn := range b.nodes {
 		n := bn.live()
@@ -201,10 +206,10 @@ func (b *bubble) dial(from, to string) (net.Conn, transport.Peer, error) {
 		b.mu.Lock()
 		b.pipes[p] = struct{}{}
 		b.mu.Unlock()
-		n.wg.Go(func() { n.host(its, transport.Peer{Node: from}) })
-		return mine, transport.Peer{Node: to}, nil
+		n.wg.Go(func() { n.followers.Serve(its, from) })
+		return mine, nil
 	}
-	return nil, transport.Peer{}, net.ErrClosed
+	return nil, net.ErrClosed
 }
 
 func (b *bubble) breakPipes(broken func(*bubblePipe) bool) {
@@ -222,7 +227,7 @@ func (b *bubble) breakPipes(broken func(*bubblePipe) bool) {
 // leader returns the node that leads, or nil.
 func (b *bubble) leader() *bubbleNode {
 	for _, bn := range b.nodes {
-		if n := bn.live(); n != nil && n.proposer.leading() != nil {
+		if n := bn.live(); n != nil && n.proposer.isLeader() {
 			return bn
 		}
 	}

@@ -1,17 +1,18 @@
 package cluster
 
 import (
+	"context"
 	"time"
 
 	"github.com/semserver/semserver/fsm"
 )
 
-// Clock is where a node reads time. Only durations are taken from Monotonic; Wall is used for
-// nothing but the size of tokens, so that a stepped wall clock ends no lease early or late.
+// Clock is where a node reads time.
 type Clock struct {
-	// Monotonic is the time since some fixed instant. It never steps and never goes back.
+	// Monotonic is the time since some fixed moment. It never jumps. All durations are measured with it.
 	Monotonic func() time.Duration
-	// Wall is the wall clock. It may jump.
+	// Wall is the wall clock, which may jump. It only makes fencing tokens large, so a wrong one ends no lease
+	// early or late.
 	Wall func() time.Time
 }
 
@@ -24,26 +25,31 @@ func SystemClock() Clock {
 	}
 }
 
-// reading is what the cluster's clock said, and when, on this node's monotonic clock, it was seen to
-// say so. A stamp is always seen after it was made, so a reading carried forward never runs ahead of
-// the leader that made it.
-type reading struct {
+// clockReading pairs a value of the cluster's clock with the local monotonic time at which this node applied it.
+//
+// Leases expire by the cluster's clock, which only log entries advance. A new leader continues that clock from
+// its last reading. An entry is applied after it was written, so the new leader is never ahead of the old one,
+// and a leader change can only make a lease longer.
+type clockReading struct {
 	clock fsm.Time
 	seen  time.Duration
 }
 
-// at carries the reading forward to a later moment of the monotonic clock.
-func (r reading) at(now time.Duration) fsm.Time {
+// at returns the cluster's clock at a later local time.
+func (r clockReading) at(now time.Duration) fsm.Time {
 	return r.clock + fsm.Time((now-r.seen)/time.Microsecond)
 }
 
-// leadership is one term in which this node leads: it starts when the node applies its own Open.
-//
-// The base is the state machine's clock before that Open, carried forward by the time that this node
-// has seen pass since it applied the last entry before it. Neither a running maximum over earlier
-// readings nor a base taken before the backlog is applied will do: both can run ahead of what a
-// former leader promised, and end leases early.
-type leadership struct {
-	term uint64
-	base reading
+// every calls f once per interval until ctx is canceled.
+func every(ctx context.Context, interval time.Duration, f func()) {
+	ticker := time.NewTicker(interval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			f()
+		}
+	}
 }

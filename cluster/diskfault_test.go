@@ -113,7 +113,7 @@ func waitForLeader(t *testing.T, nodes []*Node, poll func()) {
 	t.Helper()
 	trial.Until(t, "led by another", func() bool {
 		poll()
-		return slices.ContainsFunc(nodes, func(n *Node) bool { return n.proposer.leading() != nil })
+		return slices.ContainsFunc(nodes, func(n *Node) bool { return n.proposer.isLeader() })
 	})
 }
 
@@ -168,10 +168,10 @@ func TestCloseDoesNotWaitForFailedDisk(t *testing.T) {
 }
 
 func TestNoSnapshotAfterDiscardedEntry(t *testing.T) {
-	m := assemble(testConfig(""), storage.Identity{ID: "n"}, nil).machine
+	m := assemble(testConfig(""), storage.Identity{ID: "n"}, nil).stateMachine
 	m.flushed = func(index uint64) bool { return index < 2 }
 	open := func(index uint64) *raft.Log {
-		return &raft.Log{Index: index, Term: index, Type: raft.LogCommand, Data: fsm.EncodeTermStart(fsm.TermStart{Term: index, Process: 7})}
+		return &raft.Log{Index: index, Term: index, Type: raft.LogCommand, Data: fsm.EncodeTermStart(fsm.TermStart{Version: fsm.NewestVersion, Term: index, Process: 7})}
 	}
 	m.ApplyBatch([]*raft.Log{open(1)})
 	if _, err := m.Snapshot(); err != nil {

@@ -202,7 +202,7 @@ func (f *fleet) wantShape(want string) {
 // leader returns which running node leads and can decide.
 func (f *fleet) leader() string {
 	for name, n := range f.nodes {
-		if n.proposer.leading() != nil {
+		if n.proposer.isLeader() {
 			return name
 		}
 	}

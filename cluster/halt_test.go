@@ -21,7 +21,7 @@ func TestHaltAnswersEverybodyWhileNothingCanBeDecided(t *testing.T) {
 	go func() {
 		undecided <- n.Do([]semaphore.Request{semaphore.Acquire{Key: "k", Holder: "b", Permits: 1, Wait: time.Hour}})[0]
 	}()
-	for !n.queue.knows() {
+	for disk.refused.Load() == 0 {
 		runtime.Gosched()
 	}
 	line.Cancel()
@@ -32,11 +32,4 @@ func TestHaltAnswersEverybodyWhileNothingCanBeDecided(t *testing.T) {
 	if r := <-undecided; !errors.Is(r.Err, semaphore.ErrShutdown) && !errors.Is(r.Err, semaphore.Uncertain("b")) {
 		t.Errorf("who is not decided got %v, want SHUTDOWN or UNCERTAIN", r)
 	}
-}
-
-// knows reports whether any run is queued or in flight.
-func (q *queue) knows() bool {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	return len(q.runs)+len(q.flights) > 0
 }

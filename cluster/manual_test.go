@@ -57,11 +57,12 @@ func (c *manual) start() {
 	n := assemble(c.cfg, storage.Identity{ID: "a"}, nil)
 	n.proposer.raft = c
 	for _, e := range c.log {
-		n.machine.apply(e.data, e.term)
+		n.stateMachine.Apply(&raft.Log{Data: e.data, Term: e.term})
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	n.wg.Go(func() { n.proposer.run(ctx) })
-	n.wg.Go(func() { n.sweep(ctx) })
+	n.wg.Go(func() { n.enforceDeadlines(ctx) })
+	close(n.started)
 	c.node = n
 	c.stop = func() {
 		cancel()
@@ -99,8 +100,8 @@ func (c *manual) State() raft.RaftState {
 
 func (c *manual) CurrentTerm() uint64 { return c.term.Load() }
 
-func (c *manual) Apply(data []byte, _ time.Duration) raft.ApplyFuture {
-	e := &manualEntry{term: c.term.Load(), data: data, future: &simFuture{done: make(chan struct{})}}
+func (c *manual) ApplyLog(l raft.Log, _ time.Duration) raft.ApplyFuture {
+	e := &manualEntry{term: c.term.Load(), data: l.Data, future: &simFuture{done: make(chan struct{})}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.proposed = append(c.proposed, time.Now())
@@ -119,9 +120,9 @@ func (c *manual) land() {
 	c.undecided = nil
 }
 
-func (c *manual) commit(e *manualEntry) verdict {
+func (c *manual) commit(e *manualEntry) any {
 	c.log = append(c.log, e)
-	return c.node.machine.apply(e.data, e.term)
+	return c.node.stateMachine.Apply(&raft.Log{Index: uint64(len(c.log)), Data: e.data, Term: e.term})
 }
 
 // hold leaves what is proposed from now on undecided.
@@ -270,12 +271,12 @@ func (c *manual) uncertain(requests ...semaphore.Request) {
 }
 
 // want compares the figures of "k", of which every holder has one permit.
-func (c *manual) want(when string, holders, waiters, orphans int64) {
+func (c *manual) want(when string, holders, waiters, disconnected int64) {
 	c.t.Helper()
 	info := c.do(semaphore.Inspect{Key: "k"}).(*semaphore.Info)
-	if info.Holders != holders || info.Waiters != waiters || info.Disconnected != orphans {
-		c.t.Fatalf("%s: %d holders, %d waiters, %d of them orphans; want %d, %d, %d",
-			when, info.Holders, info.Waiters, info.Disconnected, holders, waiters, orphans)
+	if info.Holders != holders || info.Waiters != waiters || info.Disconnected != disconnected {
+		c.t.Fatalf("%s: %d holders, %d waiters, %d of them disconnected; want %d, %d, %d",
+			when, info.Holders, info.Waiters, info.Disconnected, holders, waiters, disconnected)
 	}
 }
 

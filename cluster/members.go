@@ -45,8 +45,8 @@ func (n *Node) membershipConfig() membership.Config {
 		Label: n.cfg.NodeID, UniqueLabel: n.cfg.NodeIDGiven, ClientAddress: n.cfg.ClientAdvertise,
 		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, ElectionTimeout: n.cfg.ElectionTimeout, Hold: n.cfg.Hold,
 		Versions:   membership.VersionRange{Oldest: fsm.OldestVersion, Newest: fsm.NewestVersion},
-		IsLeader:   func() bool { return n.proposer.leading() != nil },
-		WasRemoved: func(id string) bool { return slices.Contains(n.machine.published.Load().nodes.Removed, id) },
+		IsLeader:   func() bool { return n.proposer.isLeader() },
+		WasRemoved: func(id string) bool { return slices.Contains(n.stateMachine.view.Load().nodes.Removed, id) },
 		Stop: func(reason error) {
 			if !errors.Is(reason, storage.ErrRemoved) {
 				n.cfg.Fatal(reason)

@@ -12,7 +12,7 @@ type Metrics struct {
 	snapshotSeconds prometheus.Histogram
 	snapshotBytes   prometheus.Gauge
 	leaderships     prometheus.Counter
-	voids           prometheus.Counter
+	staleEntries    prometheus.Counter
 	uncertain       prometheus.Counter
 	lostNodes       prometheus.Counter
 	registerer      prometheus.Registerer
@@ -35,7 +35,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		leaderships: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "semserver_leaderships_total", Help: "How often this node became leader.",
 		}),
-		voids: prometheus.NewCounter(prometheus.CounterOpts{
+		staleEntries: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "semserver_void_entries_total", Help: "Entries of a former leadership that took no effect.",
 		}),
 		uncertain: prometheus.NewCounter(prometheus.CounterOpts{
@@ -46,7 +46,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 		}),
 		registerer: reg,
 	}
-	reg.MustRegister(m.commit, m.snapshotSeconds, m.snapshotBytes, m.leaderships, m.voids, m.uncertain, m.lostNodes)
+	reg.MustRegister(m.commit, m.snapshotSeconds, m.snapshotBytes, m.leaderships, m.staleEntries, m.uncertain, m.lostNodes)
 	return m
 }
 
@@ -57,10 +57,10 @@ func (m *Metrics) watch(n *Node) {
 	}
 	counter := func(name, help string, read func(fsm.Stats) int64) {
 		m.registerer.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help},
-			func() float64 { return float64(read(n.machine.published.Load().stats)) }))
+			func() float64 { return float64(read(n.stateMachine.view.Load().stats)) }))
 	}
 	state := func(name, help string, read func(fsm.Stats) int64) {
-		gauge(name, help, func() float64 { return float64(read(n.machine.published.Load().stats)) })
+		gauge(name, help, func() float64 { return float64(read(n.stateMachine.view.Load().stats)) })
 	}
 	state("semserver_semaphores", "Semaphores.", func(s fsm.Stats) int64 { return s.Semaphores })
 	state("semserver_holders", "Live grants.", func(s fsm.Stats) int64 { return s.Holders })
@@ -74,7 +74,7 @@ func (m *Metrics) watch(n *Node) {
 	counter("semserver_semaphores_removed_total", "Semaphores removed because nobody used them.", func(s fsm.Stats) int64 { return s.Removed })
 	counter("semserver_expirations_total", "Leases that ended while held.", func(s fsm.Stats) int64 { return s.Expired })
 	counter("semserver_reconciled_total", "Permits put back by SEM.RECONCILE.", func(fsm.Stats) int64 { return 0 })
-	gauge("semserver_proposals_queued", "Requests that wait to be proposed.", func() float64 { queued, _ := n.queue.lengths(); return float64(queued) })
+	gauge("semserver_proposals_queued", "Requests that wait to be proposed.", func() float64 { queued, _ := n.batcher.load(); return float64(queued) })
 	truth := func(name, help string, read func() bool) {
 		gauge(name, help, func() float64 {
 			if read() {
@@ -83,7 +83,7 @@ func (m *Metrics) watch(n *Node) {
 			return 0
 		})
 	}
-	truth("semserver_leader", "1 while this node leads.", func() bool { return n.proposer.leading() != nil })
+	truth("semserver_leader", "1 while this node leads.", func() bool { return n.proposer.isLeader() })
 	truth("semserver_ready", "1 while this node can have requests decided: it leads, or the leader takes them.", func() bool { return n.Ready() == nil })
-	gauge("semserver_guests", "Nodes whose requests this node takes, while it leads.", func() float64 { return float64(n.guests.number()) })
+	gauge("semserver_guests", "Nodes whose requests this node takes, while it leads.", func() float64 { return float64(n.followers.Connected()) })
 }

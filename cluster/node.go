@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/forward"
 	"github.com/semserver/semserver/cluster/membership"
 	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
@@ -28,27 +30,29 @@ const (
 	// trailingEntries are kept behind a snapshot at the least; see trail. They are more than a leader has ever sent
 	// to a follower without an answer, or written without the others: what the logs agree about is among them.
 	trailingEntries = 512
+	// deadlinePoll is how often the node checks for overdue calls.
+	deadlinePoll = 50 * time.Millisecond
 	// drainTimeout is how long Close waits for what is in flight.
 	drainTimeout = 2 * time.Second
 )
 
 // Node is one member of a cluster. It implements semaphore.Backend.
 type Node struct {
-	cfg        Config
-	id         string // Raft server ID
-	identity   *storage.IdentityStore
-	store      *storage.Store
-	network    *transport.Network // nil: a cluster of one that does not listen
-	membership *membership.Manager
-	raft       *raft.Raft
-	machine    *machine
-	queue      *queue
-	waits      *waits
-	proposer   *proposer
-	guests     *guests
-	forward    *forwarder    // nil: a cluster of one that does not listen
-	begun      chan struct{} // closed when all parts are there
-	idle       sync.Pool     // of *run
+	cfg          Config
+	id           string // Raft server ID
+	identity     *storage.IdentityStore
+	store        *storage.Store
+	network      *transport.Network // nil: a cluster of one that does not listen
+	membership   *membership.Manager
+	raft         *raft.Raft
+	stateMachine *stateMachine
+	batcher      *batcher
+	waiters      *waiters
+	proposer     *proposer
+	followers    *forward.Server
+	forwarder    *forward.Client
+	started      chan struct{} // closed when all parts exist
+	callPool     sync.Pool     // of *call
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -75,35 +79,32 @@ func Open(cfg Config) (*Node, error) {
 	return n, nil
 }
 
-// assemble connects the parts of a node; nothing runs yet.
+// assemble connects the parts of a node. Nothing runs yet.
 func assemble(cfg Config, id storage.Identity, store *storage.Store) *Node {
-	n := &Node{cfg: cfg, id: id.ID, identity: storage.NewIdentityStore(cfg.DataDir, id), store: store, begun: make(chan struct{})}
+	n := &Node{cfg: cfg, id: id.ID, identity: storage.NewIdentityStore(cfg.DataDir, id), store: store, started: make(chan struct{})}
 	if store != nil {
 		n.identity = store.Identity
 	}
 	n.membership = membership.New(n.membershipConfig()) // connect replaces it if the node has peers
-	n.idle.New = func() any { return emptyRun() }
-	n.queue = newQueue(newIncarnation(), cfg.Limits)
-	n.waits = newWaits(n.submit, n.again, func(r *run) { n.queued(r) }, cfg.Clock.Monotonic, cfg.WaiterGrace, cfg.Metrics)
-	n.guests = newGuests(cfg.PeerListen == "")
+	process := newIncarnation()
+	n.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
+	n.batcher = newBatcher(process, cfg.Limits, cfg.Clock.Monotonic)
+	n.waiters = newWaiters(cfg, n.submit, n.leave)
+	n.followers = forward.NewServer(forward.ServerConfig{NodeID: id.ID, IsMember: n.isMember, Wake: n.wake, Logger: cfg.Logger})
+	replier := &replier{process: process, batcher: n.batcher, waiters: n.waiters, now: cfg.Clock.Monotonic, metrics: cfg.Metrics}
+	n.forwarder = forward.NewClient(forward.ClientConfig{
+		NodeID: id.ID, Process: process, Batches: n.batcher, Results: replier,
+		Leader: n.leader, Dial: n.dialLeader, LeaderTimeout: cfg.ElectionTimeout, Logger: cfg.Logger,
+	})
+	n.stateMachine = &stateMachine{
+		nodeID: id.ID, process: process, clock: cfg.Clock, replier: replier, followers: n.followers,
+		metrics: cfg.Metrics, fatal: cfg.Fatal, wake: n.wake, flushed: func(uint64) bool { return true },
+	}
+	n.stateMachine.setState(fsm.New())
 	n.proposer = &proposer{
-		clock: cfg.Clock, queue: n.queue, guests: n.guests, grace: cfg.WaiterGrace, enqueue: cfg.Hold,
-		metrics: cfg.Metrics, log: cfg.Logger, wake: make(chan struct{}, 1),
-	}
-	n.machine = &machine{
-		incarnation: n.queue.incarnation, clock: cfg.Clock, queue: n.queue, waits: n.waits, guests: n.guests,
-		metrics: cfg.Metrics, opened: n.opened, deposed: n.deposed, progress: n.nudge, fatal: cfg.Fatal,
-		flushed: func(uint64) bool { return true },
-	}
-	n.proposer.view = n.machine.published.Load
-	n.machine.start()
-	n.waits.part = n.part
-	if cfg.PeerListen != "" {
-		n.forward = &forwarder{
-			self: id.ID, queue: n.queue, replied: n.machine.replied, ended: n.machine.ended,
-			leader: n.leader, parting: n.waits.isParting, dial: n.dialLeader, clock: cfg.Clock, log: cfg.Logger,
-			wake: make(chan struct{}, 1), released: n.proposer.nudge, patience: cfg.ElectionTimeout,
-		}
+		nodeID: id.ID, process: process, clock: cfg.Clock, batcher: n.batcher, followers: n.followers,
+		view: n.stateMachine.view.Load, version: n.entryVersion, grace: cfg.WaiterGrace, timeout: cfg.Hold,
+		metrics: cfg.Metrics, log: cfg.Logger, wakeCh: make(chan struct{}, 1),
 	}
 	return n
 }
@@ -112,156 +113,140 @@ func (n *Node) start() {
 	var ctx context.Context
 	ctx, n.cancel = context.WithCancel(context.Background())
 	n.wg.Go(func() { n.proposer.run(ctx) })
-	n.wg.Go(func() { n.sweep(ctx) })
+	n.wg.Go(func() { n.enforceDeadlines(ctx) })
 	n.wg.Go(func() { n.snapshots(ctx) })
+	n.wg.Go(func() { n.followers.Run(ctx) })
 	if n.network != nil {
-		n.wg.Go(func() { n.forward.run(ctx) })
-		n.wg.Go(func() { n.lookAfterGuests(ctx) })
+		n.wg.Go(func() { n.forwarder.Run(ctx) })
 	}
-	close(n.begun)
+	close(n.started)
 	n.cfg.Metrics.watch(n)
 }
 
-// Do implements semaphore.Backend.
+// Do implements semaphore.Backend. The requests are applied atomically.
 func (n *Node) Do(requests []semaphore.Request) []semaphore.Reply {
-	r := n.idle.Get().(*run)
-	r.begin(requests, n.cfg.Clock.Monotonic())
-	if !n.queued(r) {
-		return failures(requests, stopped)
+	c := n.callPool.Get().(*call)
+	c.reset(requests, n.cfg.Clock.Monotonic())
+	n.enqueue(c)
+	<-c.done
+	if c.err != nil { // the batcher may still hold the call, so it is not reused
+		return n.errorReplies(requests, c.err)
 	}
-	<-r.settled
-	if r.state.Load() == abandoned { // others still look after it
-		switch r.failure {
-		case unknown:
-			n.cfg.Metrics.uncertain.Add(float64(len(requests)))
-		case notApplied:
-			return refusals(requests, n.undecided())
-		}
-		return failures(requests, r.failure)
-	}
-	replies := r.replies
-	r.requests, r.replies = nil, nil
-	n.idle.Put(r)
+	replies := c.replies
+	c.requests, c.replies = nil, nil
+	n.callPool.Put(c)
 	return replies
 }
 
-// undecided tells a caller whose request was certainly not applied what the node lacks, if it still does.
-func (n *Node) undecided() error {
-	if why := n.Ready(); why != nil {
-		return semaphore.Errorf(semaphore.CodeDown, "%v; the request was not applied", why)
+// errorReplies returns the replies to an abandoned call.
+func (n *Node) errorReplies(requests []semaphore.Request, err error) []semaphore.Reply {
+	if errors.Is(err, errNotApplied) {
+		err = semaphore.ErrDown
+		if reason := n.Ready(); reason != nil {
+			err = semaphore.Errorf(semaphore.CodeDown, "%v; the request was not applied", reason)
+		}
 	}
-	return semaphore.ErrDown
-}
-
-// queued hands a run to the proposer; false: the node is closed.
-func (n *Node) queued(r *run) bool {
-	accepted, room := n.queue.add(r)
-	if room {
-		n.nudge()
+	replies := make([]semaphore.Reply, len(requests))
+	for i, r := range requests {
+		replies[i].Err = err
+		if errors.Is(err, errUnresolved) {
+			replies[i].Err = uncertain(r)
+			n.cfg.Metrics.uncertain.Inc()
+		}
 	}
-	return accepted
-}
-
-// nudge makes whoever takes runs from the queue look again: the forwarder while another node leads.
-func (n *Node) nudge() {
-	if n.forward != nil && n.forward.attached.Load() {
-		n.forward.nudge()
-		return
-	}
-	n.proposer.nudge()
-}
-
-// opened starts this node's leadership.
-func (n *Node) opened(l leadership, waiting []uint64) {
-	n.proposer.opened(l, waiting)
-	if n.waits.isParting() { // nobody else would say so
-		n.guests.retire(n.queue.incarnation)
-	}
-}
-
-// deposed ends leaderships of earlier terms than this one.
-func (n *Node) deposed(term uint64) {
-	n.proposer.deposed(term)
-	n.guests.dismiss(term)
+	return replies
 }
 
 // Revoke implements semaphore.Backend.
-func (n *Node) Revoke(key string, g *semaphore.Grant) { n.submit(giveBack(key, g)) }
+func (n *Node) Revoke(key string, g *semaphore.Grant) { n.submit(revoke(key, g)) }
 
-// submit queues requests of the node's own as one run; nobody waits for its replies.
-func (n *Node) submit(requests ...semaphore.Request) {
-	r := newRun(requests, n.cfg.Clock.Monotonic())
-	r.state.Store(internal)
-	n.queued(r)
+// submit queues an internal request, which has no caller and no deadline.
+func (n *Node) submit(request semaphore.Request) {
+	c := &call{}
+	c.reset([]semaphore.Request{request}, n.cfg.Clock.Monotonic())
+	n.enqueue(c)
 }
 
-// again makes a run of the request of a wait that is adrift.
-func (n *Node) again(w *wait, q fsm.Resume) *run {
-	r := newRun([]semaphore.Request{q}, n.cfg.Clock.Monotonic())
-	r.again = w
-	r.state.Store(internal)
-	return r
-}
-
-// part asks for this node's waiters to be given up by it, so that their clients can take their places
-// at another node, or here after a restart.
-func (n *Node) part() {
-	if n.proposer.leading() != nil {
-		n.guests.retire(n.queue.incarnation)
-	}
-	n.nudge()
-}
-
-// sweep answers callers who have waited long enough for a decision, and looks after what lapses.
-func (n *Node) sweep(ctx context.Context) {
-	ticker := time.NewTicker(sweepEvery)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-ticker.C:
-			n.queue.expire(n.cfg.Clock.Monotonic(), n.cfg.Hold)
-			for _, l := range n.queue.lapses() {
-				n.waits.lapse(l)
-			}
-		}
+func (n *Node) enqueue(c *call) {
+	if n.batcher.add(c) {
+		n.wake()
 	}
 }
 
-// Ready returns nil when the node can decide requests, else why not.
+// wake wakes the goroutine that sends batches: the forwarder on a follower, otherwise the proposer.
+func (n *Node) wake() {
+	if n.forwarder.Connected() {
+		n.forwarder.Wake()
+	} else {
+		n.proposer.wake()
+	}
+}
+
+// leave asks the leader, which may be this node, to disconnect this process.
+func (n *Node) leave() {
+	n.proposer.leaving.Store(true)
+	n.proposer.wake()
+	n.forwarder.Leave()
+}
+
+// enforceDeadlines fails overdue calls until ctx is canceled.
+func (n *Node) enforceDeadlines(ctx context.Context) {
+	every(ctx, deadlinePoll, func() { n.batcher.abandonOverdue(n.cfg.Hold) })
+}
+
+func (n *Node) serveFollower(c net.Conn, peer transport.Peer) {
+	select {
+	case <-n.started:
+		n.followers.Serve(c, peer.Node)
+	default:
+		c.Close()
+	}
+}
+
+func (n *Node) isMember(id string) bool { return n.membership.IsMember(id) }
+
+func (n *Node) leader() (id, address string) { return n.membership.Leader() }
+
+func (n *Node) dialLeader(ctx context.Context, id, address string) (net.Conn, error) {
+	return n.membership.DialForward(ctx, id, address)
+}
+
+// entryVersion returns the newest entry version that all members support.
+func (n *Node) entryVersion() int { return n.membership.EntryVersion() }
+
+// Ready returns nil if the node can serve requests, and otherwise the reason.
 func (n *Node) Ready() error {
 	if n.store != nil {
 		if err := n.store.Health(); err != nil {
 			return err
 		}
 	}
-	return n.membership.Ready(n.proposer.leading() != nil || n.forward != nil && n.forward.attached.Load())
+	return n.membership.Ready(n.proposer.isLeader() || n.forwarder.Connected())
 }
 
 // Close stops the node: what is in flight is given a moment to land, then callers are answered and
 // everything is closed. Close returns when the last goroutine has ended.
 func (n *Node) Close() error {
-	n.patiently(n.queue.drained)
+	n.patiently(func() bool { queued, inFlight := n.batcher.load(); return queued+inFlight == 0 })
 	n.Halt()
 	n.membership.Close()
 	n.cancel()
 	n.wg.Wait()
-	n.patiently(n.proposer.answered)
+	n.patiently(func() bool { return n.proposer.futures.Load() == 0 })
 	// Raft's calls to its peers end with the network: one that sends a large snapshot would be waited for.
 	stopping := n.raft.Shutdown()
 	err := n.disconnect()
 	n.store.StopParallelWrites()
 	err = errors.Join(err, stopping.Error())
-	n.patiently(n.proposer.answered)
+	n.patiently(func() bool { return n.proposer.futures.Load() == 0 })
 	return errors.Join(err, n.store.Close())
 }
 
 // Halt answers everybody who waits for a decision as far as it is known, and refuses further requests.
 // Close does so, too; Halt is for whoever cannot wait any longer for the engine to decide.
 func (n *Node) Halt() {
-	n.queue.close()
-	n.waits.close()
+	n.batcher.close()
+	n.waiters.close()
 }
 
 // patiently waits for a condition, but not for ever.

@@ -86,7 +86,7 @@ func TestClusterGoesOnAfterASnapshotWasInstalledWhileAnotherNodeIsDead(t *testin
 	f.stop(dead)
 	t.Logf("nothing was granted for %v", f.outage())
 	f.eventually(func() string {
-		if got := f.nodes[behind].machine.published.Load().stats.Holders; got < grants {
+		if got := f.nodes[behind].stateMachine.view.Load().stats.Holders; got < grants {
 			return fmt.Sprintf("the node that was behind knows %d grants", got)
 		}
 		return ""

@@ -4,65 +4,78 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/forward"
 	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
 )
 
 const (
-	// tickEvery bounds how often an entry is written only because something falls due.
-	tickEvery = 5 * time.Millisecond
-	// beatEvery is how often an entry is written at least while anything has a deadline. It bounds
-	// what a restart can add to a lease.
-	beatEvery = time.Second
-	// leaderPoll is how often a node that does not lead looks whether it does.
+	// A tick is an entry without requests. It advances the state machine's clock, so that leases and waits
+	// expire. The maximum applies while anything has a deadline, and limits how far a restart extends a lease.
+	minTickInterval = 5 * time.Millisecond
+	maxTickInterval = time.Second
+	// leaderPoll is how often a follower checks whether it has become the leader.
 	leaderPoll = 20 * time.Millisecond
 )
 
-// consensus is what the proposer needs of raft.Raft.
-type consensus interface {
-	Apply(data []byte, timeout time.Duration) raft.ApplyFuture
+// raftLog is the part of raft.Raft that the proposer uses.
+type raftLog interface {
+	ApplyLog(entry raft.Log, timeout time.Duration) raft.ApplyFuture
 	State() raft.RaftState
 	CurrentTerm() uint64
 }
 
-// proposer writes entries into the log: the Open of each leadership, batches of requests, and ticks.
-// One goroutine does all of it, so that entries enter the log in the order of their stamps.
-type proposer struct {
-	raft    consensus
-	clock   Clock
-	queue   *queue
-	guests  *guests
-	view    func() *view
-	grace   time.Duration
-	enqueue time.Duration // how long Raft may take to accept an entry
-	metrics *Metrics
-	log     *slog.Logger
-
-	wake    chan struct{} // capacity 1: look again
-	futures atomic.Int64  // that Raft has not answered yet
-
-	mu      sync.Mutex
-	lead    *leadership // nil while this node does not lead, or its Open is not applied yet
-	opening uint64      // term whose Open is on its way; 0: none
-
-	proposed time.Duration // when the last entry was proposed; run's own
+// leadership starts when the leader has applied its own TermStart entry, and so all earlier entries (the no-op
+// entry of Raft thesis 6.4).
+type leadership struct {
+	term  uint64
+	clock clockReading // from which the cluster's clock continues
+	left  bool         // the disconnect of this process was proposed
 }
 
-// nudge makes the proposer look again soon.
-func (p *proposer) nudge() {
+// proposer builds and proposes all log entries while this node leads. It runs in one goroutine, so the
+// entries' timestamps are in order.
+//
+// It handles every failed entry in the same way: the leadership starts over, all nodes resend their
+// outstanding batches, and the state machine skips the duplicates.
+type proposer struct {
+	raft      raftLog
+	nodeID    string
+	process   uint64
+	clock     Clock
+	batcher   *batcher
+	followers *forward.Server
+	view      func() *stateView
+	version   func() int // newest entry version that all members support
+	grace     time.Duration
+	timeout   time.Duration // for Raft to accept an entry
+	metrics   *Metrics
+	log       *slog.Logger
+	wakeCh    chan struct{} // capacity 1
+
+	lead     atomic.Pointer[leadership]
+	starting atomic.Bool   // a TermStart entry is in flight
+	lastTerm atomic.Uint64 // in which this node led
+	leaving  atomic.Bool   // the node shuts down, and its process is to be disconnected
+	futures  atomic.Int64  // unresolved
+
+	lastEntry time.Duration // when it was proposed; owned by run
+}
+
+// wake makes the proposer check for work. It does not block.
+func (p *proposer) wake() {
 	select {
-	case p.wake <- struct{}{}:
+	case p.wakeCh <- struct{}{}:
 	default:
 	}
 }
 
-// run proposes until ctx ends.
+// run proposes entries until ctx is canceled.
 func (p *proposer) run(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
@@ -70,176 +83,155 @@ func (p *proposer) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-p.wake:
+		case <-p.wakeCh:
 		case <-timer.C:
 		}
 		timer.Reset(p.step())
 	}
 }
 
-// step proposes what can be proposed now, and returns how long to wait for nothing but time.
+// step proposes all entries that are due, and returns how long to sleep.
 func (p *proposer) step() time.Duration {
-	lead := p.leading()
-	if lead == nil {
-		p.open()
+	if p.starting.Load() {
 		return leaderPoll
 	}
-	for p.batch(lead) {
+	for lead := p.leadership(); lead != nil; lead = p.leadership() {
+		forwarded, sessionsChanged := p.followers.Pending()
+		leave := p.leaving.Load() && !lead.left
+		untilTick := p.untilTick(lead)
+		own, ok := p.batcher.takeEntry(lead.term, forwarded, sessionsChanged || leave || untilTick <= 0)
+		switch {
+		case ok:
+			p.propose(lead, own, leave)
+		case own.delay > 0:
+			return min(own.delay, untilTick)
+		default:
+			return untilTick
+		}
 	}
-	next := p.untilTick(lead)
-	if wait := p.queue.awaits(p.clock.Monotonic()); wait > 0 {
-		return min(next, wait)
+	p.followers.End()
+	if p.raft.State() == raft.Leader {
+		p.startTerm(p.raft.CurrentTerm())
 	}
-	return next
+	return leaderPoll
 }
 
-// leading returns this node's leadership, or nil. Raft may know better by the time it is used: an
-// entry that is proposed too late is refused or void.
-func (p *proposer) leading() *leadership {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.lead == nil || p.raft.State() != raft.Leader || p.raft.CurrentTerm() != p.lead.term {
+// leadership returns nil unless this node leads. The answer can be out of date at once; then Raft rejects the
+// next entry, or the state machine finds it stale.
+func (p *proposer) leadership() *leadership {
+	lead := p.lead.Load()
+	if lead == nil || p.raft.State() != raft.Leader || p.raft.CurrentTerm() != lead.term {
 		return nil
 	}
-	return p.lead
+	return lead
 }
 
-// open proposes an Open when Raft says that this node leads. The term may have changed meanwhile;
-// then the entry is void, and the next look finds the right one.
-func (p *proposer) open() {
-	if p.raft.State() != raft.Leader {
-		return
-	}
-	term := p.raft.CurrentTerm()
-	p.mu.Lock()
-	busy := p.opening == term
-	p.opening = term
-	p.mu.Unlock()
-	if busy {
-		return
-	}
-	future := p.raft.Apply(fsm.EncodeTermStart(fsm.TermStart{Term: term, Process: p.queue.incarnation}), p.enqueue)
-	p.await(func() {
-		if err := future.Error(); err == nil && !future.Response().(verdict).void {
+func (p *proposer) isLeader() bool { return p.leadership() != nil }
+
+// startTerm proposes a TermStart entry. If that fails, a later step tries again.
+func (p *proposer) startTerm(term uint64) {
+	p.starting.Store(true)
+	start := fsm.TermStart{Version: p.version(), Term: term, Node: p.nodeID, Process: p.process, Grace: p.grace}
+	p.apply(raft.Log{Data: fsm.EncodeTermStart(start)}, func(result entryResult, err error) {
+		if err != nil {
+			p.starting.Store(false)
 			return
 		}
-		p.mu.Lock()
-		if p.opening == term { // the next look, which is soon enough, tries again
-			p.opening = 0
+		if p.lastTerm.Swap(term) != term {
+			p.log.Info("leading", "term", term)
+			p.metrics.leaderships.Inc()
 		}
-		p.mu.Unlock()
+		p.batcher.Attach(term)
+		p.followers.Begin(term, result.sessions)
+		p.lead.Store(&leadership{term: term, clock: result.clock})
+		p.starting.Store(false)
+		p.wake()
 	})
 }
 
-// opened is told by the state machine that this node's Open took effect, and through which other lives
-// of nodes there are waiters.
-func (p *proposer) opened(l leadership, waiting []uint64) {
-	p.log.Info("leading", "term", l.term)
-	p.metrics.leaderships.Inc()
-	p.guests.begin(l.term, waiting)
-	p.mu.Lock()
-	p.lead, p.opening = &l, 0
-	p.mu.Unlock()
-	p.nudge()
+// propose proposes one entry with a batch of each node.
+func (p *proposer) propose(lead *leadership, own outgoing, leave bool) {
+	changes, batches := p.followers.Take()
+	entry := fsm.NewEntry(p.version(), lead.term)
+	for _, c := range changes {
+		if c.Connected {
+			entry.Connect(c.Node, c.Process, p.grace)
+		} else {
+			entry.Disconnect(c.Process, p.grace)
+		}
+	}
+	if leave {
+		lead.left = true
+		entry.Disconnect(p.process, p.grace)
+	}
+	size := len(own.data)
+	for _, b := range batches {
+		size += len(b)
+	}
+	entry.Grow(size)
+	entry.Add(own.data)
+	for _, b := range batches {
+		entry.Add(b)
+	}
+	// Read the clock last, so that no lease starts before its request arrived.
+	p.lastEntry = p.clock.Monotonic()
+	log := raft.Log{Data: entry.Seal(lead.clock.at(p.lastEntry), p.clock.Wall().UnixMicro())}
+	p.apply(log, func(_ entryResult, err error) {
+		if err != nil {
+			p.entryFailed(lead, own.batch, err)
+		}
+	})
 }
 
-// deposed ends leaderships of earlier terms than this one.
-func (p *proposer) deposed(term uint64) {
-	p.mu.Lock()
-	if p.lead != nil && p.lead.term < term {
-		p.lead = nil
+func (p *proposer) entryFailed(lead *leadership, own *batch, err error) {
+	if !neverApplied(err) {
+		p.log.Warn("the outcome of a log entry is unknown", "term", lead.term, "error", err)
+	} else if own != nil {
+		p.batcher.rejected(own)
 	}
-	p.mu.Unlock()
+	if p.lead.CompareAndSwap(lead, nil) {
+		p.batcher.Attach(lead.term) // nothing counts as in flight any more
+	}
+	p.wake()
 }
 
-// batch proposes one entry, and reports whether it did.
-func (p *proposer) batch(lead *leadership) bool {
-	now := p.clock.Monotonic()
-	others, lost := p.guests.waiting()
-	f := p.queue.take(lead.term, now, lost || p.tickDue(lead, now), others)
-	if f == nil {
-		return false
-	}
-	b := fsm.NewEntry(lead.term)
-	f.guests, f.lost = p.guests.take(lead.term)
-	p.metrics.lostNodes.Add(float64(len(f.lost)))
-	for _, incarnation := range f.lost {
-		b.Disconnect(incarnation, p.grace)
-	}
-	b.Grow(len(f.section) + size(f.guests))
-	b.Add(f.section)
-	for _, s := range f.guests {
-		b.Add(s.data)
-	}
-	// The stamp is read after the batch is closed: no request in it is younger than its stamp.
-	stamp := lead.base.at(p.clock.Monotonic())
-	p.proposed = now
-	future := p.raft.Apply(b.Seal(stamp, p.clock.Wall().UnixMicro()), p.enqueue)
-	p.await(func() { p.follow(f, future) })
-	return true
-}
-
-// await runs a function that waits for one of Raft's futures. A future that was committed but not
-// applied when Raft shut down is never answered, so nothing may wait for these goroutines without an
-// end: see answered.
-func (p *proposer) await(f func()) {
-	p.futures.Add(1)
-	go func() {
-		defer p.futures.Add(-1)
-		f()
-	}()
-}
-
-// answered reports whether Raft has answered every future so far.
-func (p *proposer) answered() bool { return p.futures.Load() == 0 }
-
-// follow learns from Raft when an entry failed. When it succeeded, the state machine has already
-// answered for it.
-func (p *proposer) follow(f *flight, future raft.ApplyFuture) {
-	err := future.Error()
-	switch {
-	case err == nil && !future.Response().(verdict).void:
-		p.queue.landed(f, p.clock.Monotonic())
-	case err == nil, refusedForCertain(err):
-		p.deposed(f.term + 1)
-		p.queue.again(f, p.clock.Monotonic())
-		p.guests.again(f)
-	default:
-		// Leadership was lost or the disk failed: the entry may still be applied. The log will tell.
-		p.log.Warn("outcome of an entry is open", "term", f.term, "requests", f.requests, "error", err)
-		p.deposed(f.term + 1)
-		p.queue.unresolved(f, p.clock.Monotonic())
-	}
-	p.nudge()
-}
-
-// refusedForCertain reports whether an error of Raft's means that an entry will never be applied.
-func refusedForCertain(err error) bool {
+func neverApplied(err error) bool {
 	return errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) ||
 		errors.Is(err, raft.ErrLeadershipTransferInProgress) || errors.Is(err, storage.ErrNoSpace)
 }
 
-// tickDue reports whether an entry is due although nobody asks for anything.
-func (p *proposer) tickDue(lead *leadership, now time.Duration) bool {
-	v := p.view()
-	if _, flying := p.queue.lengths(); flying > 0 || !v.due {
-		return false
-	}
-	since := now - p.proposed
-	if v.next <= v.clock { // a portion was cut: the rest follows at once
-		return true
-	}
-	return since >= beatEvery || since >= tickEvery && lead.base.at(now) >= v.next
+// apply hands an entry to Raft, and calls done in a new goroutine when the future resolves. Raft may leave a
+// future unresolved when it shuts down, so Close waits for these goroutines with a timeout.
+func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
+	future := p.raft.ApplyLog(entry, p.timeout)
+	p.futures.Add(1)
+	go func() {
+		defer p.futures.Add(-1)
+		err := future.Error()
+		result, applied := future.Response().(entryResult)
+		switch {
+		case result.stale:
+			err = raft.ErrNotLeader
+		case err == nil && !applied: // see stateMachine.incomplete
+			err = raft.ErrRaftShutdown
+		}
+		p.metrics.lostNodes.Add(float64(result.disconnected))
+		done(result, err)
+	}()
 }
 
-// untilTick returns when to look at the clock again.
+// untilTick returns the time until the next tick, which is 0 or less if one is due.
 func (p *proposer) untilTick(lead *leadership) time.Duration {
+	_, inFlight := p.batcher.load()
 	v := p.view()
-	if _, flying := p.queue.lengths(); flying > 0 || !v.due {
-		return beatEvery // whatever lands, or gives it a deadline, nudges; a change of term does not
+	if inFlight > 0 || !v.hasDeadline {
+		return maxTickInterval // applying an entry wakes the proposer
+	}
+	if v.nextDeadline <= v.clock { // the last entry has left a backlog
+		return 0
 	}
 	now := p.clock.Monotonic()
-	beat := p.proposed + beatEvery - now
-	next := max(time.Duration(v.next-lead.base.at(now))*time.Microsecond, p.proposed+tickEvery-now)
-	return max(min(beat, next), 100*time.Microsecond)
+	untilDeadline := time.Duration(v.nextDeadline-lead.clock.at(now)) * time.Microsecond
+	sinceEntry := now - p.lastEntry
+	return min(max(untilDeadline, minTickInterval-sinceEntry), maxTickInterval-sinceEntry)
 }

@@ -10,9 +10,9 @@ type Figure struct{ Name, Value string }
 
 // Report says how the node stands, for the Raft section of INFO.
 func (n *Node) Report() []Figure {
-	stats := n.machine.published.Load().stats
+	stats := n.stateMachine.view.Load().stats
 	address, leader := n.raft.LeaderWithID()
-	queued, flying := n.queue.lengths()
+	queued, flying := n.batcher.load()
 	return []Figure{
 		{"raft_role", strings.ToLower(n.raft.State().String())},
 		{"raft_leader", string(address)},

@@ -67,7 +67,7 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 	}
 	scratch := n.cfg
 	scratch.Metrics = NewMetrics(prometheus.NewRegistry())
-	if err := n.store.Recover(cfg, assemble(scratch, id, nil).machine, trans); err != nil {
+	if err := n.store.Recover(cfg, assemble(scratch, id, nil).stateMachine, trans); err != nil {
 		return fmt.Errorf("--recover-single: %w", err)
 	}
 	n.cfg.Logger.Warn("recovered as a cluster of one; entries that only the other nodes had are lost, and those nodes need empty directories to rejoin",

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/internal/trial"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/semaphore/semtest"
@@ -56,7 +57,7 @@ func roles(t *testing.T, nodes []*Node) (leader *Node, followers []*Node) {
 	trial.Until(t, "led by one of them", func() bool {
 		leader, followers = nil, nil
 		for _, n := range nodes {
-			if n.proposer.leading() != nil {
+			if n.proposer.isLeader() {
 				leader = n
 			} else {
 				followers = append(followers, n)
@@ -177,8 +178,8 @@ func TestWaitersOfANodeThatIsGoneKeepTheirPlacesForTheGrace(t *testing.T) {
 	granted(t, second)
 }
 
-// The node lives; only its streams are broken for longer than it takes to be given up.
-func TestWaitersOfANodeThatWasGivenUpNoticeNothing(t *testing.T) {
+// The node lives. Only its stream was broken for too long.
+func TestWaitersOfANodeThatIsWronglyDeclaredLostNoticeNothing(t *testing.T) {
 	nodes := several(t, 3)
 	leader, followers := roles(t, nodes)
 	held(t, leader)
@@ -197,13 +198,14 @@ func TestWaitersOfANodeThatWasGivenUpNoticeNothing(t *testing.T) {
 	granted(t, unnamed)
 }
 
-// giveUp lets the leader believe that a guest is lost.
-func giveUp(t *testing.T, leader, guest *Node) {
+// giveUp lets the leader declare a follower lost.
+func giveUp(t *testing.T, leader, follower *Node) {
 	t.Helper()
-	leader.guests.mu.Lock()
-	leader.guests.lose(leader.guests.all[guest.queue.incarnation])
-	leader.guests.mu.Unlock()
-	leader.proposer.nudge()
+	entry := fsm.NewEntry(fsm.NewestVersion, leader.Term())
+	entry.Disconnect(follower.batcher.process, time.Minute)
+	if err := leader.raft.Apply(entry.Seal(0, 0), 0).Error(); err != nil {
+		t.Fatal(err)
+	}
 }
 
 func TestWaiterOfAStoppingNodeKeepsItsPlaceElsewhere(t *testing.T) {

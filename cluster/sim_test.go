@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -62,7 +63,7 @@ type simNode struct {
 	term        uint64
 	uncommitted []*simEntry
 	applied     int
-	m           *machine
+	m           *stateMachine
 	p           *proposer
 }
 
@@ -92,7 +93,7 @@ func (n *simNode) State() raft.RaftState {
 
 func (n *simNode) CurrentTerm() uint64 { return n.term }
 
-func (n *simNode) Apply(data []byte, _ time.Duration) raft.ApplyFuture {
+func (n *simNode) ApplyLog(l raft.Log, _ time.Duration) raft.ApplyFuture {
 	f := &simFuture{done: make(chan struct{})}
 	if !n.leads {
 		f.resolve(nil, raft.ErrNotLeader)
@@ -103,7 +104,7 @@ func (n *simNode) Apply(data []byte, _ time.Duration) raft.ApplyFuture {
 		n.sim.term += 2
 		n.term = n.sim.term
 	}
-	n.uncommitted = append(n.uncommitted, &simEntry{term: n.term, data: data, proposed: n.sim.now, future: f})
+	n.uncommitted = append(n.uncommitted, &simEntry{term: n.term, data: l.Data, proposed: n.sim.now, future: f})
 	return f
 }
 
@@ -120,7 +121,7 @@ func (n *simNode) start() {
 	cfg.Clock, cfg.Logger, cfg.Metrics = n.clock(), slog.New(slog.NewTextHandler(io.Discard, nil)), NewMetrics(prometheus.NewRegistry())
 	node := assemble(cfg, storage.Identity{ID: fmt.Sprint(n.name)}, nil)
 	node.proposer.raft = n
-	n.m, n.p, n.applied = node.machine, node.proposer, 0
+	n.m, n.p, n.applied = node.stateMachine, node.proposer, 0
 }
 
 // settle waits until the goroutines that follow futures have nothing left to do.
@@ -147,7 +148,7 @@ func (n *simNode) apply(count int) {
 	for ; count > 0 && n.applied < len(n.sim.log); count-- {
 		e := n.sim.log[n.applied]
 		n.applied++
-		v := n.m.apply(e.data, e.term)
+		v := n.m.Apply(&raft.Log{Index: uint64(n.applied), Data: e.data, Term: e.term})
 		if e.future != nil && n.owns(e) {
 			f := e.future
 			e.future = nil
@@ -211,8 +212,8 @@ func (s *simulation) pass(d time.Duration) {
 					n.apply(math.MaxInt)
 				}
 			}
-			if len(s.leader.p.wake) > 0 {
-				<-s.leader.p.wake
+			if len(s.leader.p.wakeCh) > 0 {
+				<-s.leader.p.wakeCh
 				step = min(step, 50*time.Microsecond)
 			}
 		}
@@ -226,7 +227,7 @@ func (s *simulation) stable() {
 		s.elect(s.nodes[rapid.IntRange(0, len(s.nodes)-1).Draw(s.t, "elected")], 0)
 	}
 	for range 1000 {
-		if s.leader.p.leading() != nil && s.leader.p.leading().term == s.term {
+		if s.leader.p.leadership() != nil && s.leader.p.leadership().term == s.term {
 			s.closeDelay()
 			return
 		}
@@ -249,14 +250,14 @@ func (s *simulation) closeDelay() {
 	}
 }
 
-// ask proposes requests at the leader and returns the run with its replies, or nil when there is none.
-func (s *simulation) ask(requests ...semaphore.Request) (*run, time.Duration) {
+// ask proposes requests at the leader and returns the call with its replies, or nil when there is none.
+func (s *simulation) ask(requests ...semaphore.Request) (*call, time.Duration) {
 	s.stable()
-	r := newRun(requests, s.leader.clock().Monotonic())
-	s.leader.m.queue.add(r)
+	r := newCall(requests, s.leader.clock().Monotonic())
+	s.leader.p.batcher.add(r)
 	began := s.now
 	for range 1000 {
-		if r.state.Load() == answered {
+		if r.replies != nil {
 			return r, began
 		}
 		s.pass(100 * time.Microsecond)
@@ -361,15 +362,15 @@ func (s *simulation) actions() map[string]func(*rapid.T) {
 			s.t = t
 			s.stable()
 			key, lease := s.key(), rapid.SampledFrom([]time.Duration{5 * time.Second, semaphore.Persist}).Draw(t, "lease")
-			r := newRun([]semaphore.Request{semaphore.Acquire{Key: key, Holder: "h", Permits: 1, Lease: lease, Create: true, Capacity: 1}}, s.leader.clock().Monotonic())
-			s.leader.m.queue.add(r)
+			r := newCall([]semaphore.Request{semaphore.Acquire{Key: key, Holder: "h", Permits: 1, Lease: lease, Create: true, Capacity: 1}}, s.leader.clock().Monotonic())
+			s.leader.p.batcher.add(r)
 			s.open = append(s.open, &question{key, r, s.leader, s.leader.m})
 			began := s.now
 			s.leader.p.step() // in the log, not committed
 			s.openDelay()
 			s.elect(node(t), rapid.IntRange(0, 3).Draw(t, "survive"))
 			s.stable()
-			if r.state.Load() == answered && lease != semaphore.Persist {
+			if r.replies != nil && lease != semaphore.Persist {
 				s.leases = append(s.leases, &simLease{key: key, length: lease, granted: began})
 			}
 		},
@@ -430,4 +431,42 @@ func TestLeasesEndOnTimeOverChangesOfLeaderAndRestarts(t *testing.T) {
 			s.check()
 		}
 	})
+}
+
+// question is a request whose entry was in flight when the leader was lost.
+type question struct {
+	key     string
+	call    *call
+	node    *simNode
+	process *stateMachine // that it was asked: a later one knows nothing of it
+}
+
+// close lets every node lead once more. Then every caller has been answered, unless the process that it asked is
+// gone, and has been told of the grant if there is one.
+func (s *simulation) close() {
+	for _, n := range s.nodes {
+		s.openDelay()
+		s.elect(n, math.MaxInt)
+		s.stable()
+		s.ask(semaphore.Inspect{Key: "none"}) // behind everything that it sends again
+	}
+	for _, q := range s.open {
+		if q.process != q.node.m {
+			continue
+		}
+		if q.call.replies == nil {
+			s.t.Fatalf("the request for %s was never answered", q.key)
+		}
+		if errors.Is(q.call.replies[0].Err, semaphore.Uncertain("")) {
+			continue // a snapshot was installed over it, and the grant is gone
+		}
+		r, _ := s.ask(semaphore.Inspect{Key: q.key})
+		info, exists := r.replies[0].Value.(*semaphore.Info)
+		if !exists || info.Holders == 0 {
+			continue
+		}
+		if g, told := q.call.replies[0].Value.(*semaphore.Grant); !told || g.Token != info.LastToken {
+			s.t.Fatalf("token %d of %s is held, and the client was told %v", info.LastToken, q.key, q.call.replies[0])
+		}
+	}
 }

@@ -72,7 +72,7 @@ func TestSnapshotIsTakenWheneverEnoughLogHasBeenWritten(t *testing.T) {
 func TestNoSnapshotIsTakenForTheNumberOfEntries(t *testing.T) {
 	nodeInBubble(t, 64<<20, func(t *testing.T, n *Node) {
 		for range 9_000 {
-			n.raft.Apply(fsm.NewEntry(1).Seal(0, 0), 0)
+			n.raft.Apply(fsm.NewEntry(fsm.NewestVersion, 1).Seal(0, 0), 0)
 		}
 		if err := n.raft.Barrier(0).Error(); err != nil {
 			t.Fatal(err)
@@ -88,7 +88,7 @@ func TestHalfOfTheLogStaysBehindASnapshot(t *testing.T) {
 	nodeInBubble(t, 64<<20, func(t *testing.T, n *Node) {
 		const entries = 4 * trailingEntries
 		for range entries {
-			n.raft.Apply(fsm.NewEntry(1).Seal(0, 0), 0)
+			n.raft.Apply(fsm.NewEntry(fsm.NewestVersion, 1).Seal(0, 0), 0)
 		}
 		if err := n.raft.Barrier(0).Error(); err != nil {
 			t.Fatal(err)

@@ -30,7 +30,7 @@ func (n *Node) snapshots(ctx context.Context) {
 			return
 		case <-ticker.C:
 		}
-		if n.machine.logged.Load() < n.cfg.SnapshotBytes {
+		if n.stateMachine.logBytes.Load() < n.cfg.SnapshotBytes {
 			continue
 		}
 		if err := n.Snapshot(ctx); err != nil && !errors.Is(err, errChanging) {
@@ -43,7 +43,7 @@ func (n *Node) snapshots(ctx context.Context) {
 // one, so that a node which was away for a moment catches up by entries and needs no snapshot.
 func (n *Node) trail() error {
 	cfg := n.raft.ReloadableConfig()
-	cfg.TrailingLogs = max(trailingEntries, uint64(n.machine.entries.Load())/2)
+	cfg.TrailingLogs = max(trailingEntries, uint64(n.stateMachine.logEntries.Load())/2)
 	if err := n.raft.ReloadConfig(cfg); err != nil {
 		return fmt.Errorf("set how much log stays: %w", err)
 	}

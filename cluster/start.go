@@ -32,8 +32,8 @@ func (n *Node) startRaft() (err error) {
 	if err := n.prepareStorage(cfg, trans); err != nil {
 		return err
 	}
-	n.machine.flushed = n.store.BeforeApply
-	n.raft, err = raft.NewRaft(cfg, n.machine, n.store.Log, n.store.Stable, n.store.Snapshots, trans)
+	n.stateMachine.flushed = n.store.BeforeApply
+	n.raft, err = raft.NewRaft(cfg, n.stateMachine, n.store.Log, n.store.Stable, n.store.Snapshots, trans)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
@@ -97,7 +97,7 @@ func (n *Node) connect(cfg *raft.Config) (raft.Transport, error) {
 		Admit:     n.membership.Admit,
 		Handle: map[transport.Purpose]func(net.Conn, transport.Peer){
 			transport.Raft:    trans.Handle,
-			transport.Forward: n.host,
+			transport.Forward: n.serveFollower,
 			transport.RPC:     n.membership.ServeRPC,
 		},
 	})

@@ -18,12 +18,12 @@ func TestEntryIsWrittenEverySecondWhileAnythingHasADeadline(t *testing.T) {
 		entries := c.entries(began)
 		last := began
 		for _, at := range append(entries, time.Now()) {
-			if gap := at.Sub(last); gap > beatEvery {
-				t.Errorf("no entry for %v, want one every %v", gap, beatEvery)
+			if gap := at.Sub(last); gap > maxTickInterval {
+				t.Errorf("no entry for %v, want one every %v", gap, maxTickInterval)
 			}
 			last = at
 		}
-		if most := int(span/beatEvery) + 1; len(entries) > most {
+		if most := int(span/maxTickInterval) + 1; len(entries) > most {
 			t.Errorf("%d entries in %v, want at most %d", len(entries), span, most)
 		}
 	})
@@ -52,7 +52,7 @@ func TestWhatFallsDueBetweenTwoBeatsIsDoneOnTime(t *testing.T) {
 		time.Sleep(lease - time.Millisecond)
 		nothing(t, w.Done)
 		c.granted(<-w.Done)
-		if took := time.Since(began); took > lease+tickEvery+time.Millisecond {
+		if took := time.Since(began); took > lease+minTickInterval+time.Millisecond {
 			t.Errorf("granted after %v, want when the lease of %v is over", took, lease)
 		}
 	})
@@ -73,10 +73,10 @@ func TestManyDeadlinesShareAnEntry(t *testing.T) {
 			c.flush()
 		}
 		c.release()
-		if n, most := len(c.entries(began)), int(leases*apart/tickEvery)+1; n > most {
+		if n, most := len(c.entries(began)), int(leases*apart/minTickInterval)+1; n > most {
 			t.Errorf("%d entries for %d deadlines that are %v apart, want at most %d", n, leases, apart, most)
 		}
-		if left := c.node.machine.published.Load().stats.Holders; left != 0 {
+		if left := c.node.stateMachine.view.Load().stats.Holders; left != 0 {
 			t.Errorf("%d leases are still in the books, want 0", left)
 		}
 	})
@@ -95,10 +95,10 @@ func TestBacklogOfWhatFellDueIsProcessedWithoutAPause(t *testing.T) {
 			}
 			<-c.ask(requests...)
 		}
-		time.Sleep(time.Second - tickEvery - time.Since(began))
+		time.Sleep(time.Second - minTickInterval - time.Since(began))
 		before := time.Now()
-		time.Sleep(2 * tickEvery)
-		if left := c.node.machine.published.Load().stats.Holders; left != 0 {
+		time.Sleep(2 * minTickInterval)
+		if left := c.node.stateMachine.view.Load().stats.Holders; left != 0 {
 			t.Errorf("%d of %d leases are still in the books, want 0", left, rounds*semaphore.MaxBatch)
 		}
 		if n := len(c.entries(before)); n < 2 {
@@ -110,7 +110,7 @@ func TestBacklogOfWhatFellDueIsProcessedWithoutAPause(t *testing.T) {
 func TestNodeThatRegainsLeadershipWhileNobodyAsksBecomesReady(t *testing.T) {
 	inBubble(t, func(t *testing.T, c *manual) {
 		c.elect()
-		time.Sleep(beatEvery)
+		time.Sleep(maxTickInterval)
 		if err := c.node.Ready(); err != nil {
 			t.Errorf("got %v, want that it is ready", err)
 		}

@@ -124,7 +124,7 @@ func (s *State) reissue(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply 
 	s.removeGrant(m, g)
 	fresh := newGrant(a.Holder, a.Label)
 	fresh.one, fresh.more = g.one, g.more
-	fresh.ticket, fresh.revokeAt = s.ticket, never
+	fresh.ticket, fresh.origin = s.ticket, originReissue
 	s.startLease(m, fresh, m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease)))
 	s.addGrant(m, fresh)
 	rec := s.mutable(m)

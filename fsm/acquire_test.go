@@ -285,7 +285,7 @@ func TestTakeOverSupersedesTheOlderRequest(t *testing.T) {
 	n.grant(n.at(0, acquire("a", 1, 0, 0)))
 	n.at(0, acquire("b", 1, 0, ms(100)))
 	n.at(0, acquire("c", 1, 0, ms(5000)))
-	old := n.ticket - 2
+	old := n.last.Number - 1
 	wantCode(t, n.at(50, acquire("b", 2, 0, ms(100))), semaphore.CodeConflict)
 	wantNil(t, n.at(50, acquire("b", 1, 0, 0)))
 	wantQueued(t, n.at(50, acquire("b", 1, ms(700), ms(100))))
@@ -333,4 +333,47 @@ func TestBrokenWallClockIsIgnored(t *testing.T) {
 	if g := n.grant(n.at(0, acquire("a", 1, 0, 0))); g.Token != 1 {
 		t.Errorf("got token %d, want 1", g.Token)
 	}
+}
+
+func TestLineIsBounded(t *testing.T) {
+	n := newNode(t)
+	n.limits.MaxWaiters, n.limits.MaxWaitersAll = 2, 3
+	n.at(0, semaphore.Create{Key: "k", Capacity: 0}, semaphore.Create{Key: "k2", Capacity: 0})
+	wantQueued(t, n.at(0, acquire("a", 1, 0, time.Minute)))
+	wantQueued(t, n.at(0, acquire("b", 1, 0, time.Minute)))
+	wantCode(t, n.at(0, acquire("c", 1, 0, time.Minute)), semaphore.CodeQueueFull)
+	elsewhere := func(holder string) semaphore.Acquire {
+		return semaphore.Acquire{Key: "k2", Holder: holder, Permits: 1, Wait: time.Minute}
+	}
+	wantQueued(t, n.at(0, elsewhere("a")))
+	wantCode(t, n.at(0, elsewhere("b")), semaphore.CodeQueueFull)
+	wantQueued(t, n.at(0, acquire("b", 1, 0, time.Minute)))
+}
+
+func TestLeaseAboveMaxLeaseIsRefusedOnlyWhenNamed(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 9, Settings: semaphore.Settings{MaxLease: semaphore.Some(ms(1000))}})
+	wantCode(t, n.at(0, acquire("a", 1, ms(1001), 0)), semaphore.CodeInvalid)
+	wantCode(t, n.at(0, acquire("a", 1, semaphore.Persist, 0)), semaphore.CodeInvalid)
+	if g := n.grant(n.at(0, acquire("a", 1, 0, 0))); g.Lease != ms(1000) {
+		t.Errorf("got lease %v, want 1s", g.Lease)
+	}
+	wantCode(t, n.at(0, semaphore.Renew{Key: "k", Holder: "a", Lease: ms(1001)}), semaphore.CodeInvalid)
+	wantCode(t, n.at(0, semaphore.Resize{Key: "k", Capacity: 1, Settings: semaphore.Settings{Lease: semaphore.Some(ms(2000))}}), semaphore.CodeInvalid)
+	if info := n.info(0, "k"); info.Capacity != 9 || info.Settings.Lease.Set {
+		t.Errorf("got %+v, want nothing changed", info)
+	}
+}
+
+func TestPersistentGrantStays(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
+	if g := n.grant(n.at(0, acquire("a", 1, semaphore.Persist, 0))); g.Lease != semaphore.Persist {
+		t.Errorf("got lease %v, want Persist", g.Lease)
+	}
+	wantNumber(t, n.at(1<<40, semaphore.Renew{Key: "k", Holder: "a"}), -1)
+	if info := n.info(1<<40, "k"); info.NextExpiry.Set {
+		t.Errorf("got next expiry %v, want none", info.NextExpiry)
+	}
+	wantNumber(t, n.at(1<<40, release("a")), 1)
 }

@@ -2,18 +2,18 @@ package fsm
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Result is what an entry brought about, for those who were wanted.
+// Result is the outcome of applying an entry. Its fields are in the order in which to handle them.
 type Result struct {
-	Stale        bool          // the entry belongs to another leadership: nothing was changed
-	TermStart    *TermStart    // this entry was an Open, and took effect
-	Disconnected []uint64      // the incarnations whose waiters this entry made orphans, which comes before what follows
-	Batches      []BatchResult // the wanted sections, in order
-	Events       []Event       // for those who stand in line, from earlier entries or from this one
+	Stale        bool          // the entry was proposed in another term and changed nothing
+	TermStart    *TermStart    // set if the entry is a term start
+	Disconnected []uint64      // processes that were declared lost or replaced
+	Batches      []BatchResult // the executed batches of wanted processes
+	Missing      []uint64      // processes with a batch that was refused because of a gap or a missing session
+	Events       []Event       // the waits of wanted processes that ended
 }
 
 // BatchResult is the replies to one section of a batch: Replies[i] answers ticket First+i.
@@ -35,91 +35,64 @@ type Event struct {
 // and tokens would leave too little room below 2^53.
 const maxWall = 1 << 52
 
-// Apply executes one entry that was committed under a raft term. An entry that carries another term
-// was proposed under a leadership that had ended: it is void. wanted says whose replies and events are
-// to be produced (nil: nobody's); it has no influence on the state. The data is not to be changed
-// meanwhile; nothing refers to it afterwards. After an error, which means that the entry is damaged or
-// of another version, the state is not to be used any more.
+// Apply executes an entry that Raft committed in the given term. An entry that was built for another term is
+// stale, because its clock comes from a leadership that has ended.
+//
+// wanted selects the processes whose replies and events are computed; nil selects none. It has no effect on
+// the state. Apply does not retain data.
+//
+// An error means that the entry is corrupt or has an unsupported version. The State must not be used afterwards.
 func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool) (Result, error) {
-	head, body, err := openEntry(data)
+	e, err := decodeEntry(data)
 	if err != nil {
 		return Result{}, fmt.Errorf("fsm: entry: %w", err)
 	}
-	if head.term != term {
+	if e.term != term {
 		return Result{Stale: true}, nil
 	}
-	s.wanted, s.events = wanted, nil
-	var out Result
-	switch head.kind {
-	case entryTermStart:
-		out.TermStart = &TermStart{Term: head.term, Process: body.u64()}
-		err = body.end()
-	case entryBatch:
-		err = s.applyEntry(body, &out)
-	default:
-		err = fmt.Errorf("unknown kind %d", head.kind)
+	s.version = max(s.version, e.version)
+	result := Result{TermStart: e.start}
+	if e.start != nil {
+		s.openSession(e.start.Node, e.start.Process, e.start.Grace, &result)
+		return result, nil
 	}
-	if err != nil {
-		return Result{}, fmt.Errorf("fsm: entry: %w", err)
-	}
-	out.Events, s.events, s.wanted = s.events, nil, nil
-	return out, nil
-}
 
-// applyEntry moves the clock, then processes what was lost and what is due, then the requests.
-func (s *State) applyEntry(body *reader, out *Result) error {
-	b, err := body.entryBody()
-	if err != nil {
-		return err
-	}
-	s.now = max(s.now, min(b.stamp, never-1))
-	if s.wall = b.wall; s.wall > maxWall {
+	s.now, s.wall, s.wanted = max(s.now, min(e.clock, never-1)), e.wall, wanted
+	if s.wall > maxWall {
 		s.wall = 0
 	}
-	for len(b.losses.rest) > 0 {
-		process, grace := b.losses.u64(), b.losses.svar()
-		if b.losses.err != nil {
-			return fmt.Errorf("loss: %w", b.losses.err)
-		}
-		s.disconnect(process, time.Duration(grace))
-		out.Disconnected = append(out.Disconnected, process)
+	for _, c := range e.changes {
+		s.changeSession(c, &result)
 	}
 	s.sweep()
-	for len(b.sections.rest) > 0 {
-		part := b.sections.batch()
-		if b.sections.err != nil {
-			return fmt.Errorf("section: %w", b.sections.err)
-		}
-		replies, err := s.applyBatch(&part)
-		if err != nil {
-			return fmt.Errorf("request: %w", err)
-		}
-		if s.replies {
-			out.Batches = append(out.Batches, BatchResult{part.process, part.first, replies})
+	for len(e.batches.rest) > 0 {
+		if err := s.applyBatch(&e.batches, &result); err != nil {
+			return Result{}, fmt.Errorf("fsm: entry: batch: %w", err)
 		}
 	}
-	return nil
+	result.Events, s.events, s.wanted = s.events, nil, nil
+	return result, nil
 }
 
-func (s *State) applyBatch(part *batch) ([]semaphore.Reply, error) {
-	s.replies = s.wants(part.process)
-	s.limits = part.limits
+// applyBatch decodes one batch, and executes it if its session accepts it.
+func (s *State) applyBatch(r *reader, result *Result) error {
+	b := r.batch()
+	if r.err != nil || !s.acceptBatch(b.BatchHeader, result) {
+		return r.err
+	}
+	s.replies, s.limits = s.wants(b.Process), b.limits
 	var replies []semaphore.Reply
 	if s.replies {
-		replies = make([]semaphore.Reply, 0, part.count)
+		replies = make([]semaphore.Reply, b.Requests)
+		result.Batches = append(result.Batches, BatchResult{b.Process, b.First, replies})
 	}
-	requests := &part.requests
-	for i := range part.count {
-		s.ticket = semaphore.Ticket{Process: part.process, Number: part.first + uint64(i)}
-		reply := s.applyRequest(requests)
-		if requests.err != nil {
-			return nil, requests.err
-		}
-		if s.replies {
-			replies = append(replies, reply)
+	for i := 0; i < b.Requests && b.requests.err == nil; i++ {
+		s.ticket = semaphore.Ticket{Process: b.Process, Number: b.First + uint64(i)}
+		if reply := s.applyRequest(&b.requests); s.replies {
+			replies[i] = reply
 		}
 	}
-	return replies, requests.end()
+	return b.requests.end()
 }
 
 // applyRequest decodes and executes one request. The frequent kinds are decoded in place.
@@ -151,6 +124,8 @@ func (s *State) execute(q semaphore.Request) semaphore.Reply {
 		return s.cancel(q.Key, q.Holder, nil)
 	case CancelWait:
 		return s.cancel(q.Key, q.Holder, &q.Ticket)
+	case Noop:
+		return semaphore.Reply{}
 	case Revoke:
 		return s.revoke(&q)
 	case Resume:

@@ -3,54 +3,69 @@ package fsm
 import (
 	"encoding/binary"
 	"fmt"
-	"unsafe"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// BatchHeader says what a section of an entry is about. A section travels from the node through which its
-// requests came to the leader, who makes it a part of an entry.
+// BatchHeader describes a batch. A batch travels from a node to the leader, which puts it into an entry as
+// it is.
 type BatchHeader struct {
 	Process  uint64 // of the node
-	First    uint64 // ticket of the first request; the i-th has First+i
+	First    uint64 // sequence number of the first request: the i-th has the ticket {Process, First+i}
 	Requests int
 }
 
-// AppendBatch appends the header of a section whose requests, encoded by AppendRequest, take length
-// bytes; the caller appends them.
-func AppendBatch(dst []byte, p BatchHeader, limits semaphore.Limits, length int) []byte {
-	dst = binary.LittleEndian.AppendUint64(dst, p.Process)
-	dst = binary.LittleEndian.AppendUint64(dst, p.First)
-	dst = binary.AppendVarint(dst, int64(limits.DefaultLease))
-	dst = binary.AppendVarint(dst, int64(limits.DefaultIdle))
-	dst = binary.AppendVarint(dst, int64(limits.MaxWaiters))
-	dst = binary.AppendVarint(dst, int64(limits.MaxWaitersAll))
-	dst = binary.AppendVarint(dst, int64(limits.MaxSemaphores))
-	dst = binary.LittleEndian.AppendUint32(dst, uint32(length))
-	return binary.LittleEndian.AppendUint32(dst, uint32(p.Requests))
+// AppendBatch appends the header of a batch. The caller appends its requests, encoded by AppendRequest,
+// which take size bytes.
+func AppendBatch(dst []byte, h BatchHeader, limits semaphore.Limits, size int) []byte {
+	dst = binary.LittleEndian.AppendUint64(dst, h.Process)
+	dst = binary.LittleEndian.AppendUint64(dst, h.First)
+	dst = appendNumbers(dst, int64(limits.DefaultLease), int64(limits.DefaultIdle),
+		int64(limits.MaxWaiters), int64(limits.MaxWaitersAll), int64(limits.MaxSemaphores))
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(size))
+	return binary.LittleEndian.AppendUint32(dst, uint32(h.Requests))
 }
 
-// CheckBatch decodes a section without executing it. A leader checks what others send before it
-// stands in the log, where nobody could go past it.
+// CheckBatch decodes a batch completely. A leader checks what other nodes send, because an entry that
+// cannot be decoded would stop every node.
 func CheckBatch(data []byte) (BatchHeader, error) {
-	if len(data) == 0 {
-		return BatchHeader{}, fmt.Errorf("fsm: section: %w", errTruncated)
-	}
-	r := &reader{rest: unsafe.String(&data[0], len(data))}
-	s := r.batch()
+	r := &reader{rest: alias(data)}
+	b := r.batch()
 	if err := r.end(); err != nil {
-		return BatchHeader{}, fmt.Errorf("fsm: section: %w", err)
+		return BatchHeader{}, fmt.Errorf("fsm: batch: %w", err)
 	}
-	for range s.count {
-		s.requests.skipRequest()
+	for range b.Requests {
+		b.requests.skipRequest()
 	}
-	if err := s.requests.end(); err != nil {
-		return BatchHeader{}, fmt.Errorf("fsm: request: %w", err)
+	if err := b.requests.end(); err != nil {
+		return BatchHeader{}, fmt.Errorf("fsm: batch: request: %w", err)
 	}
-	return BatchHeader{Process: s.process, First: s.first, Requests: s.count}, nil
+	return b.BatchHeader, nil
 }
 
-// skipRequest reads over a request. The frequent kinds are not boxed.
+// batch is a batch whose requests are not decoded yet.
+type batch struct {
+	BatchHeader
+	limits   semaphore.Limits
+	requests reader
+}
+
+func (r *reader) batch() batch {
+	b := batch{BatchHeader: BatchHeader{Process: r.u64(), First: r.u64()}}
+	b.limits = semaphore.Limits{
+		DefaultLease: r.duration(), DefaultIdle: r.duration(),
+		MaxWaiters: r.int(), MaxWaitersAll: r.int(), MaxSemaphores: r.int(),
+	}
+	size, count := r.u32(), r.u32()
+	b.requests.rest = r.take(int(size))
+	if uint64(count) > uint64(len(b.requests.rest)) {
+		r.fail("more requests than bytes")
+	}
+	b.Requests = int(count)
+	return b
+}
+
+// skipRequest decodes a request. The frequent kinds are not boxed.
 func (r *reader) skipRequest() {
 	switch kind := r.byte(); kind {
 	case kindAcquire:

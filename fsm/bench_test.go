@@ -24,29 +24,6 @@ func withHolders(t testing.TB, holders int, lease time.Duration) *State {
 	return s
 }
 
-// applyAll applies requests in entries of 512.
-func applyAll(t testing.TB, s *State, clock Time, all ...semaphore.Request) {
-	t.Helper()
-	for len(all) > 0 {
-		n := min(len(all), 512)
-		if _, err := s.Apply(entryOf(clock, all[:n]...), testTerm, nil); err != nil {
-			t.Fatal(err)
-		}
-		all = all[n:]
-	}
-}
-
-func entryOf(clock Time, all ...semaphore.Request) []byte {
-	b := newEntry(testTerm)
-	b.beginBatch(1, 1, semaphore.DefaultLimits())
-	var buf []byte
-	for _, q := range all {
-		buf = AppendRequest(buf, q)
-	}
-	b.addRequests(buf, len(all))
-	return b.Seal(clock, 0)
-}
-
 // BenchmarkAcquireAndRelease measures one request of a batch of 512 (half of them acquires, half
 // releases in another order) on a semaphore with 100,000 holders.
 func BenchmarkAcquireAndRelease(b *testing.B) {
@@ -68,7 +45,7 @@ func BenchmarkAcquireAndRelease(b *testing.B) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := 0; b.Loop(); i++ {
-		if _, err := s.Apply(entries[i%len(entries)], testTerm, wantAll); err != nil {
+		if _, err := rewind(s).Apply(entries[i%len(entries)], testTerm, wantAll); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -96,7 +73,7 @@ func BenchmarkManyHolders(b *testing.B) {
 		s := New()
 		applyAll(b, s, 0, semaphore.Create{Key: "bench", Capacity: semaphore.MaxCapacity})
 		for _, entry := range entries {
-			if _, err := s.Apply(entry, testTerm, wantAll); err != nil {
+			if _, err := rewind(s).Apply(entry, testTerm, wantAll); err != nil {
 				b.Fatal(err)
 			}
 		}
@@ -142,7 +119,7 @@ func BenchmarkSnapshot(b *testing.B) {
 	entry := entryOf(1, semaphore.Renew{Key: "k", Holder: "holder-000500000"})
 	for b.Loop() {
 		s.Snapshot().Release()
-		if _, err := s.Apply(entry, testTerm, nil); err != nil {
+		if _, err := rewind(s).Apply(entry, testTerm, nil); err != nil {
 			b.Fatal(err)
 		}
 	}
@@ -200,7 +177,7 @@ func BenchmarkHandOver(b *testing.B) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	for i := 0; b.Loop(); i++ {
-		if _, err := s.Apply(entries[i%len(entries)], testTerm, wantAll); err != nil {
+		if _, err := rewind(s).Apply(entries[i%len(entries)], testTerm, wantAll); err != nil {
 			b.Fatal(err)
 		}
 	}

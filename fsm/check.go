@@ -11,7 +11,6 @@ import (
 // Check verifies every invariant. It looks at everything; tests call it after every step.
 func (s *State) Check() error {
 	sum := Stats{}
-	waiting := make(map[uint64]int)
 	lines, due := 0, 0
 	var err error
 	s.records.Scan(func(id uint64, rec *record) bool {
@@ -24,7 +23,7 @@ func (s *State) Check() error {
 			err = fmt.Errorf("semaphore %q: %w", rec.name, err)
 			return false
 		}
-		sum.add(m, waiting)
+		sum.add(m)
 		lines += truth(m.waiters != nil)
 		due += truth(m.next != never)
 		return true
@@ -39,8 +38,6 @@ func (s *State) Check() error {
 	case lines != s.queues.Len() || due != len(s.due):
 		return fmt.Errorf("%d lines, %d due in the indexes, want %d, %d",
 			s.queues.Len(), len(s.due), lines, due)
-	case !sameCounts(waiting, s.waiting):
-		return fmt.Errorf("waiters by node: %v, want %v", s.waiting, waiting)
 	}
 	return s.checkStats(sum)
 }
@@ -52,16 +49,7 @@ func truth(b bool) int {
 	return 0
 }
 
-func sameCounts(a, b map[uint64]int) bool {
-	for key, n := range a {
-		if b[key] != n {
-			return false
-		}
-	}
-	return len(a) == len(b)
-}
-
-func (t *Stats) add(m *sem, waiting map[uint64]int) {
+func (t *Stats) add(m *sem) {
 	t.Semaphores++
 	t.Holders += int64(m.grants.len())
 	t.InUse += m.inUse
@@ -73,9 +61,7 @@ func (t *Stats) add(m *sem, waiting map[uint64]int) {
 		t.Waiters++
 		if w.disconnected() {
 			t.Disconnected++
-			return true
 		}
-		waiting[w.ticket.Process]++
 		return true
 	})
 }

@@ -11,126 +11,71 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// play builds one random entry, applies it to s and remembers the tickets of its replies.
-func (g *generator) play(s *State, clock, number *int64) []byte {
-	*clock += int64(g.n("pause", 0, 40)) * 1000
-	b := newEntry(testTerm)
-	if g.chance("loss", 5) {
-		b.Disconnect(uint64(g.n("lost", 1, 2)), ms(30))
-	}
-	var requests []semaphore.Request
-	from, first := uint64(g.n("from", 1, 2)), uint64(*number)
-	if !g.chance("tick", 20) {
-		b.beginBatch(from, first, smallLimits())
-		for range g.n("requests", 1, 5) {
-			q := g.request()
-			b.addRequests(AppendRequest(nil, q), 1)
-			requests = append(requests, q)
-		}
-		*number += int64(len(requests))
-	}
-	entry := b.Seal(Time(*clock), int64(g.n("wall", 0, 50)))
-	out, err := s.Apply(entry, testTerm, wantAll)
-	if err != nil {
-		g.Fatalf("apply: %v", err)
-	}
-	for i, q := range requests {
-		g.note(semaphore.Ticket{Process: from, Number: first + uint64(i)}, q, out.Batches[0].Replies[i])
-	}
-	return entry
-}
-
-// TestSameLogGivesTheSameBytes applies one log to three states. The second goes through snapshot and
-// restore at random points, and nobody listens to it; the third is snapshotted and goes on.
+// TestSameLogGivesTheSameBytes applies one log to replicas that differ in everything that is not in the log.
+// Nodes compare checksums of their snapshots, so any difference here would stop a healthy node.
 func TestSameLogGivesTheSameBytes(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		limit := rapid.SampledFrom([]int{0, 1, 2, sweepLimit}).Draw(rt, "sweep limit")
-		g := &generator{T: rt}
-		first, second, third := withSweepLimit(New(), limit), withSweepLimit(New(), limit), withSweepLimit(New(), limit)
-		clock, number := int64(0), int64(1)
-		var open *Snapshot
-		var openBytes []byte
-		for range g.n("entries", 1, 50) {
-			entry := g.play(first, &clock, &number)
-			mustApply(rt, second, entry, nil)
-			mustApply(rt, third, entry, func(process uint64) bool { return process == 2 })
-			if g.chance("nodes", 20) {
-				ids := rapid.SliceOfNDistinct(rapid.SampledFrom([]string{"a", "b", "c", "d"}), 1, 3, rapid.ID).Draw(rt, "ids")
-				for _, s := range []*State{first, second, third} {
-					s.SetNodes(ids)
-				}
+		g := newGenerator(rapid.IntRange(OldestVersion, NewestVersion).Draw(rt, "version"), rapidIntN(rt))
+		limit := pick(g, 1, 0, 2, sweepLimit)
+		leader := withSweepLimit(New(), limit)    // computes all replies
+		silent := withSweepLimit(New(), limit)    // computes none, and takes no snapshot until the end
+		restarted := withSweepLimit(New(), limit) // is restored from snapshots
+		slow := withSweepLimit(New(), limit)      // computes some replies, and keeps snapshots open
+		open := map[*Snapshot][]byte{}
+		var want []byte
+		for range g.n(10, 80) {
+			e := g.step(leader)
+			compareResults(rt, e.apply(rt, restarted, wantAll), e.apply(rt, leader, wantAll))
+			e.apply(rt, silent, nil)
+			e.apply(rt, slow, func(process uint64) bool { return process%2 == 0 })
+			for _, a := range g.acquires {
+				slow.Lookup(a.Key, a.Holder, a.Ticket)
 			}
-			if g.chance("restore", 25) {
-				second = withSweepLimit(mustRestore(rt, snapshotBytes(rt, second)), limit)
+			want = snapshotOf(rt, leader)
+			if !bytes.Equal(snapshotOf(rt, restarted), want) {
+				rt.Fatalf("the restored replica differs")
 			}
-			if open == nil && g.chance("snapshot", 30) {
-				openBytes = snapshotBytes(rt, third)
-				open = third.Snapshot()
-			} else if open != nil && g.chance("write", 30) {
-				var b bytes.Buffer
-				if _, err := open.WriteTo(&b); err != nil || !bytes.Equal(b.Bytes(), openBytes) {
-					rt.Fatalf("a snapshot written late differs from one written at once (%v)", err)
-				}
-				open.Release()
-				open = nil
+			if g.chance(30) {
+				restarted = withSweepLimit(restored(rt, want), limit)
 			}
-			want := snapshotBytes(rt, first)
-			if !bytes.Equal(want, snapshotBytes(rt, second)) {
-				rt.Fatalf("the restored state differs")
+			if g.chance(30) {
+				open[slow.Snapshot()] = want
 			}
-			if !bytes.Equal(want, snapshotBytes(rt, third)) {
-				rt.Fatalf("the snapshotted state differs")
-			}
-			for _, s := range []*State{first, second, third} {
-				if err := s.Check(); err != nil {
-					rt.Fatalf("check: %v", err)
-				}
+		}
+		if !bytes.Equal(snapshotOf(rt, silent), want) {
+			rt.Fatalf("the replica that computes no replies differs")
+		}
+		for sn, want := range open {
+			var got bytes.Buffer
+			if _, err := sn.WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
+				rt.Fatalf("a snapshot that was written late differs (error %v)", err)
 			}
 		}
 	})
 }
 
-func mustApply(rt *rapid.T, s *State, entry []byte, wanted func(uint64) bool) {
-	if _, err := s.Apply(entry, testTerm, wanted); err != nil {
-		rt.Fatalf("apply: %v", err)
-	}
-}
-
-func mustRestore(rt *rapid.T, data []byte) *State {
-	s, err := Restore(bytes.NewReader(data))
-	if err != nil {
-		rt.Fatalf("restore: %v", err)
-	}
-	return s
-}
-
-// TestSnapshotIsWrittenBesideApply is for the race detector, and for the bytes.
-func TestSnapshotIsWrittenBesideApply(t *testing.T) {
+// TestSnapshotsAreWrittenConcurrentlyWithApply is most useful with the race detector.
+func TestSnapshotsAreWrittenConcurrentlyWithApply(t *testing.T) {
 	s := withHolders(t, 2_000, time.Hour)
 	applyAll(t, s, 1, semaphore.Create{Key: "k2", Capacity: 1, Settings: semaphore.Settings{Quarantine: semaphore.Some(ms(5))}})
-	clock := Time(1)
-	for range 20 {
-		want := snapshotOf(t, s)
-		var got bytes.Buffer
-		var writing sync.WaitGroup
-		sn := s.Snapshot()
-		writing.Go(func() {
-			if _, err := sn.WriteTo(&got); err != nil {
-				t.Error(err)
+	var writers sync.WaitGroup
+	defer writers.Wait()
+	for i := range 400 {
+		applyAll(t, s, Time(i*1000), mixedRequests(i)...)
+		if i%20 > 1 {
+			continue
+		}
+		want, sn := snapshotOf(t, s), s.Snapshot()
+		writers.Go(func() {
+			defer sn.Release()
+			var got bytes.Buffer
+			if _, err := sn.WriteTo(&got); err != nil || !bytes.Equal(got.Bytes(), want) {
+				t.Errorf("the snapshot after entry %d changed while it was open (error %v)", i, err)
 			}
 		})
-		for range 20 {
-			clock += 1000
-			applyAll(t, s, clock, mixedRequests(int(clock/1000))...)
-		}
-		writing.Wait()
-		sn.Release()
-		if !bytes.Equal(got.Bytes(), want) {
-			t.Fatal("a snapshot written beside Apply differs from one written at once")
-		}
-		if err := s.Check(); err != nil {
-			t.Fatal(err)
-		}
+	}
+	if err := s.Check(); err != nil {
+		t.Error(err)
 	}
 }
 

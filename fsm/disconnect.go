@@ -27,49 +27,47 @@ func (s *State) disconnect(process uint64, grace time.Duration) {
 	}
 }
 
-// resume asks again for what a lost node's client waited for. The node itself does so when it was given
-// up although it lives: its client never left. Where neither the place nor the grant is there any more,
-// somebody may have cancelled it, so it does not enter the line anew, unless nobody else knows its id.
+// resume continues a wait under its old ticket. If neither the waiter nor its grant is left, another client
+// may have cancelled or released it, so a request of a holder that others can know does not wait again.
 func (s *State) resume(q *Resume) semaphore.Reply {
 	m := s.lookup(q.Key)
 	if m == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	if g := m.grants.find(q.Holder); g != nil {
-		return s.reclaim(m, g, q)
-	}
-	w := m.waiter(q.Holder)
-	gone := w == nil
+	g, w := m.grants.find(q.Holder), m.waiter(q.Holder)
 	switch {
-	case gone && q.Wait <= 0:
+	case g != nil && g.answers(q.Ticket):
+		s.updateGrant(m, g, func(g *grant) { g.revokeAt = 0 })
+		s.schedule(m)
+		return semaphore.Reply{Value: s.describe(m.grants.find(q.Holder), q.Ticket, false)}
+	case w != nil && w.ticket == q.Ticket:
+		s.updateWaiter(m, w, func(w *waiter) { w.graceEnd = 0 })
+		s.schedule(m)
+		return semaphore.Reply{Value: Queued{}}
+	case g != nil || w != nil:
+		return reject(semaphore.ErrSuperseded)
+	case q.Wait <= 0:
 		return semaphore.Reply{}
-	case gone && q.GeneratedHolder:
+	case q.GeneratedHolder:
+		s.ticket = q.Ticket
 		return s.acquire(&q.Acquire)
-	case gone:
-		return reject(semaphore.Uncertain(q.Holder))
-	case !q.owns(w.ticket, s.ticket):
-		return reject(semaphore.ErrSuperseded)
-	case q.Wait > 0:
-		return s.supersede(m, w, &q.Acquire)
 	}
-	s.cancel(q.Key, q.Holder, &w.ticket)
-	return semaphore.Reply{}
+	return reject(semaphore.Uncertain(q.Holder))
 }
 
-// reclaim tells of a grant that was made before its node could ask again.
-func (s *State) reclaim(m *sem, g *grant, q *Resume) semaphore.Reply {
-	if !q.owns(g.ticket, s.ticket) {
-		return reject(semaphore.ErrSuperseded)
+// Lookup finds what became of an Acquire, by its ticket: a grant (as its holder is told, with the lease that
+// is left) or a place in the queue (Queued). found is false for neither. disconnected means that it is kept
+// only for the grace, until a Resume.
+func (s *State) Lookup(key, holder string, t semaphore.Ticket) (reply semaphore.Reply, found, disconnected bool) {
+	m := s.byName[key]
+	if m == nil {
+		return semaphore.Reply{}, false, false
 	}
-	s.updateGrant(m, g, func(g *grant) { g.ticket, g.revokeAt = s.ticket, 0 })
-	s.schedule(m)
-	return s.grantReply(m.grants.find(q.Holder), false)
-}
-
-// owns reports whether a ticket is that of the request that is repeated, by whoever has the ticket now.
-func (q *Resume) owns(t, now semaphore.Ticket) bool {
-	if q.Ticket == (semaphore.Ticket{}) {
-		return t.Process == now.Process
+	if g := m.grants.find(holder); g != nil && g.answers(t) && g.deadline() > s.now {
+		return semaphore.Reply{Value: s.describe(g, t, false)}, true, g.revokeAt != 0
 	}
-	return t == q.Ticket
+	if w := m.waiter(holder); w != nil && w.ticket == t {
+		return semaphore.Reply{Value: Queued{}}, true, w.disconnected()
+	}
+	return semaphore.Reply{}, false, false
 }

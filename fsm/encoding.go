@@ -3,7 +3,6 @@ package fsm
 import (
 	"encoding/binary"
 	"errors"
-	"fmt"
 	"hash/crc32"
 	"math"
 	"time"
@@ -122,73 +121,6 @@ func (r *reader) ticket() semaphore.Ticket {
 	return semaphore.Ticket{Process: r.uvar(), Number: r.uvar()}
 }
 
-func (r *reader) limits() semaphore.Limits {
-	return semaphore.Limits{
-		DefaultLease:  time.Duration(r.svar()),
-		DefaultIdle:   time.Duration(r.svar()),
-		MaxWaiters:    r.int(),
-		MaxWaitersAll: r.int(),
-		MaxSemaphores: r.int(),
-	}
-}
-
-// header is what every entry begins with.
-type header struct {
-	kind byte
-	term uint64
-}
-
-// openEntry checks version and checksum and returns the header and the body.
-func openEntry(data []byte) (header, *reader, error) {
-	if len(data) < stampOffset+checksumSize {
-		return header{}, nil, errTruncated
-	}
-	if data[0] != entryVersion {
-		return header{}, nil, fmt.Errorf("version %d, want %d", data[0], entryVersion)
-	}
-	body := data[:len(data)-checksumSize]
-	if sum := binary.LittleEndian.Uint32(data[len(body):]); sum != crc32.Checksum(body, castagnoli()) {
-		return header{}, nil, errors.New("wrong checksum")
-	}
-	// The bytes are not copied: nobody changes them while Apply runs, and nothing keeps a part of them.
-	r := &reader{rest: unsafe.String(&body[2], len(body)-2)}
-	return header{kind: data[1], term: r.u64()}, r, nil
-}
-
-// entryBody is the body of a batch entry, taken apart as far as its sections.
-type entryBody struct {
-	stamp    Time
-	wall     int64
-	sections reader
-	losses   reader
-}
-
-func (r *reader) entryBody() (entryBody, error) {
-	b := entryBody{stamp: Time(r.u64()), wall: int64(r.u64())}
-	b.sections.rest = r.take(int(r.u32()))
-	b.losses.rest = r.rest
-	return b, r.err
-}
-
-// batch is the header of a section, and its requests.
-type batch struct {
-	process, first uint64
-	limits         semaphore.Limits
-	count          int
-	requests       reader
-}
-
-func (r *reader) batch() batch {
-	s := batch{process: r.u64(), first: r.u64(), limits: r.limits()}
-	length, count := r.u32(), r.u32()
-	s.requests.rest = r.take(int(length))
-	if uint64(count) > uint64(len(s.requests.rest)) {
-		r.fail("more requests than bytes")
-	}
-	s.count = int(count)
-	return s
-}
-
 func (r *reader) settings() (s semaphore.Settings) {
 	flags := r.byte()
 	if flags >= hasIdle<<1 {
@@ -242,7 +174,9 @@ func (r *reader) request(kind byte) semaphore.Request {
 	case kindCancelWait:
 		return CancelWait{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
 	case kindRevoke:
-		return Revoke{Key: r.text(), Holder: r.text(), Token: r.svar(), Ticket: r.ticket()}
+		return Revoke{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
+	case kindNoop:
+		return Noop{}
 	case kindResume:
 		return Resume{Acquire: r.acquire(), Ticket: r.ticket()}
 	default:
@@ -283,3 +217,21 @@ func (r *reader) longText() string {
 	}
 	return r.take(int(n))
 }
+
+const checksumSize = 4
+
+var errChecksum = errors.New("checksum mismatch")
+
+// updateChecksum adds data to a CRC-32C.
+func updateChecksum(sum uint32, data []byte) uint32 {
+	return crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), data)
+}
+
+func appendChecksum(data []byte) []byte {
+	return binary.LittleEndian.AppendUint32(data, updateChecksum(0, data))
+}
+
+// alias returns data as a string without copying it. The string is valid until data changes.
+func alias(data []byte) string { return unsafe.String(unsafe.SliceData(data), len(data)) }
+
+func (r *reader) duration() time.Duration { return time.Duration(r.svar()) }

@@ -2,93 +2,139 @@ package fsm
 
 import (
 	"encoding/binary"
-	"hash/crc32"
 	"slices"
+	"strings"
 	"time"
 )
 
-// An entry of the log. Numbers of fixed width are little-endian; var is a varint as in
-// encoding/binary, svar its zigzag form; text is a var length and that many bytes.
+// The format of a log entry, in the notation of encoding.go:
 //
-//	version u8 | kind u8 | term u64 | body | CRC-32C u32 of all that precedes
+//	entry:          version u8 | kind u8 | term u64 | clock u64 | wall u64 | size of batches u32 |
+//	                batches | session changes | CRC-32C u32
+//	session change: connect bool | node text | process u64 | grace svar
 //
-//	Open   body: incarnation u64
-//	batch  body: stamp i64 | wall i64 | length of sections u32 | sections | losses
-//
-//	section: incarnation u64 | first u64 | limits: 5 svar | length u32 | count u32 | requests
-//	loss:    incarnation u64 | grace svar (ns)
-//
-// The losses stand last only because a batch is written from front to back; they come first.
+// A term start has no clocks, no batches and one session change.
 const (
-	entryVersion = 1
-
 	entryTermStart = 1
-	entryBatch     = 2
+	entryRequests  = 2
 
-	termOffset     = 2
-	stampOffset    = 10
-	wallOffset     = 18
-	sectionsOffset = 26
-	batchHeader    = 30
-	sectionCounts  = 8 // length and count, the last fields of a section's header
-	checksumSize   = 4
+	termOffset      = 2
+	clockOffset     = 10
+	wallOffset      = 18
+	sizeOffset      = 26
+	entryHeaderSize = 30
 )
 
-// TermStart is the first entry of a leadership. Every later entry of that leadership carries its term.
-type TermStart struct {
-	Term    uint64 // the raft term under which this entry is proposed
-	Process uint64 // of the leading node
-}
-
-// EncodeTermStart returns the entry.
-func EncodeTermStart(o TermStart) []byte {
-	data := make([]byte, 0, termOffset+16+checksumSize)
-	data = append(data, entryVersion, entryTermStart)
-	data = binary.LittleEndian.AppendUint64(data, o.Term)
-	data = binary.LittleEndian.AppendUint64(data, o.Process)
-	return appendChecksum(data)
-}
-
-// Entry builds a batch entry. It is used by one goroutine.
+// Entry builds a log entry. It is not safe for concurrent use.
+//
+// Connect and Disconnect take effect in the order of the calls, and before all batches.
 type Entry struct {
-	data   []byte
-	losses []byte
+	data    []byte
+	changes []byte
 }
 
-// NewEntry begins a batch under the term of the Open of this leadership.
-func NewEntry(term uint64) *Entry {
-	data := make([]byte, batchHeader, batchHeader+checksumSize)
-	data[0], data[1] = entryVersion, entryBatch
+// NewEntry starts an entry for the leader of a Raft term. All nodes must implement the version.
+func NewEntry(version int, term uint64) *Entry {
+	data := make([]byte, entryHeaderSize, entryHeaderSize+checksumSize)
+	data[0], data[1] = byte(version), entryRequests
 	binary.LittleEndian.PutUint64(data[termOffset:], term)
 	return &Entry{data: data}
 }
 
-// Grow makes room for sections of that many bytes.
-func (b *Entry) Grow(size int) { b.data = slices.Grow(b.data, size+checksumSize) }
-
-// Disconnect says that a node's incarnation is gone: its waiters keep their place for the grace. It takes
-// effect before anything else in the entry.
-func (b *Entry) Disconnect(process uint64, grace time.Duration) {
-	b.losses = binary.LittleEndian.AppendUint64(b.losses, process)
-	b.losses = binary.AppendVarint(b.losses, int64(grace))
+// Connect opens a session for a node's process, unless the process has one or the node was removed. It replaces
+// the session of the node's previous process, and disconnects that process with the given grace period. The same
+// grace period applies if the node is removed later.
+func (e *Entry) Connect(node string, process uint64, grace time.Duration) {
+	e.change(sessionChange{true, node, process, grace})
 }
 
-// Add appends a whole section: what AppendSection begins and the requests behind it. One that another
-// node has made is attached only when CheckSection has found it sound.
-func (b *Entry) Add(section []byte) { b.data = append(b.data, section...) }
-
-// Seal sets the stamp of the leader's clock and the wall clock (microseconds since 1970) and returns
-// the entry. A batch without a section only moves the clock. The builder is not used again.
-func (b *Entry) Seal(clock Time, wall int64) []byte {
-	binary.LittleEndian.PutUint64(b.data[stampOffset:], uint64(clock))
-	binary.LittleEndian.PutUint64(b.data[wallOffset:], uint64(wall))
-	binary.LittleEndian.PutUint32(b.data[sectionsOffset:], uint32(len(b.data)-batchHeader))
-	return appendChecksum(append(b.data, b.losses...))
+// Disconnect declares a process lost. Its waiters keep their positions for the grace period. Its session
+// stays, because the process may be alive and resend its batches.
+func (e *Entry) Disconnect(process uint64, grace time.Duration) {
+	e.change(sessionChange{false, "", process, grace})
 }
 
-func appendChecksum(data []byte) []byte {
-	return binary.LittleEndian.AppendUint32(data, crc32.Checksum(data, castagnoli()))
+type sessionChange struct {
+	connect bool
+	node    string
+	process uint64
+	grace   time.Duration
 }
 
-// castagnoli returns the table of CRC-32C; crc32 makes it once.
-func castagnoli() *crc32.Table { return crc32.MakeTable(crc32.Castagnoli) }
+func (e *Entry) change(c sessionChange) {
+	e.changes = appendText(appendBool(e.changes, c.connect), c.node)
+	e.changes = binary.LittleEndian.AppendUint64(e.changes, c.process)
+	e.changes = binary.AppendVarint(e.changes, int64(c.grace))
+}
+
+// Grow reserves space for size bytes of batches.
+func (e *Entry) Grow(size int) { e.data = slices.Grow(e.data, size+checksumSize) }
+
+// Add appends an encoded batch. A batch from another node must have passed CheckBatch.
+func (e *Entry) Add(batch []byte) { e.data = append(e.data, batch...) }
+
+// Seal sets the cluster clock and the wall clock (Unix microseconds) and returns the encoded entry. The Entry
+// must not be used afterwards.
+func (e *Entry) Seal(clock Time, wall int64) []byte {
+	binary.LittleEndian.PutUint64(e.data[clockOffset:], uint64(clock))
+	binary.LittleEndian.PutUint64(e.data[wallOffset:], uint64(wall))
+	binary.LittleEndian.PutUint32(e.data[sizeOffset:], uint32(len(e.data)-entryHeaderSize))
+	return appendChecksum(append(e.data, e.changes...))
+}
+
+// TermStart is the first entry of a leader. It connects the leader's process like Entry.Connect, and does not
+// advance the clock.
+type TermStart struct {
+	Version int
+	Term    uint64
+	Node    string
+	Process uint64
+	Grace   time.Duration
+}
+
+// EncodeTermStart returns the encoded entry.
+func EncodeTermStart(t TermStart) []byte {
+	e := NewEntry(t.Version, t.Term)
+	e.data[1] = entryTermStart
+	e.Connect(t.Node, t.Process, t.Grace)
+	return e.Seal(0, 0)
+}
+
+// decodedEntry is an entry that is decoded except for its batches.
+type decodedEntry struct {
+	version int
+	term    uint64
+	start   *TermStart // if set, the fields below are unused
+	clock   Time
+	wall    int64
+	changes []sessionChange
+	batches reader
+}
+
+func decodeEntry(data []byte) (e decodedEntry, err error) {
+	if len(data) <= checksumSize {
+		return e, errTruncated
+	}
+	body := data[:len(data)-checksumSize]
+	if binary.LittleEndian.Uint32(data[len(body):]) != updateChecksum(0, body) {
+		return e, errChecksum
+	}
+	r := reader{rest: alias(body)}
+	e.version = int(r.byte())
+	if err := checkVersion(e.version); err != nil {
+		return e, err
+	}
+	kind := r.byte()
+	e.term, e.clock, e.wall = r.u64(), Time(r.u64()), int64(r.u64())
+	e.batches.rest = r.take(int(r.u32()))
+	for len(r.rest) > 0 {
+		e.changes = append(e.changes, sessionChange{r.bool(), strings.Clone(r.text()), r.u64(), r.duration()})
+	}
+	if kind == entryTermStart && len(e.changes) == 1 {
+		c := e.changes[0]
+		e.start = &TermStart{e.version, e.term, c.node, c.process, c.grace}
+	} else if kind != entryRequests {
+		r.fail("unknown kind of entry")
+	}
+	return e, r.err
+}

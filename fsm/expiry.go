@@ -144,10 +144,10 @@ func (s *State) undoGrant(m *sem, g *grant) {
 	s.removeGrant(m, g)
 	m.slots.put(g.slots())
 	s.stats.Revoked++
-	switch counters := &s.mutable(m).counters; {
-	case g.renewal():
+	switch counters := &s.mutable(m).counters; g.origin {
+	case originReissue:
 		counters.renewals--
-	case g.waited:
+	case originQueue:
 		counters.grantsWaited--
 	default:
 		counters.grantsImmediate--

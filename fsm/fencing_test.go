@@ -105,7 +105,7 @@ type heldGrant struct {
 }
 
 func (f *fencing) do(q semaphore.Request) semaphore.Reply {
-	out, err := f.s.Apply(entryOf(Time(f.now*1000), q), testTerm, wantAll)
+	out, err := rewind(f.s).Apply(entryOf(Time(f.now*1000), q), testTerm, wantAll)
 	if err != nil {
 		panic(err)
 	}

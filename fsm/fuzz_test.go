@@ -34,7 +34,8 @@ func everyRequest() []semaphore.Request {
 		semaphore.Scan{Cursor: 4, Count: 12},
 		semaphore.Delete{Key: "k", Force: true},
 		CancelWait{Key: "k", Holder: "h", Ticket: ticket},
-		Revoke{Key: "k", Holder: "h", Token: 5, Ticket: ticket},
+		Revoke{Key: "k", Holder: "h", Ticket: ticket},
+		Noop{},
 		Resume{acquire("h", 1, 0, time.Minute), semaphore.Ticket{Process: 1, Number: 2}},
 	}
 }
@@ -71,7 +72,7 @@ func TestDamagedEntryIsAnErrorAndChangesNothing(t *testing.T) {
 		s := New()
 		damaged := bytes.Clone(entry)
 		damaged[i] ^= 0x40
-		if _, err := s.Apply(damaged, testTerm, wantAll); err == nil {
+		if _, err := rewind(s).Apply(damaged, testTerm, wantAll); err == nil {
 			t.Errorf("byte %d changed, and the entry was accepted", i)
 		}
 		if s.Now() != 0 || s.Stats().Semaphores != 0 {
@@ -82,11 +83,11 @@ func TestDamagedEntryIsAnErrorAndChangesNothing(t *testing.T) {
 
 // resealed gives data a right version and checksum, so that what lies behind them is reached.
 func resealed(data []byte) []byte {
-	if len(data) < stampOffset+checksumSize {
+	if len(data) < clockOffset+checksumSize {
 		return data
 	}
 	data = bytes.Clone(data[:len(data)-checksumSize])
-	data[0] = entryVersion
+	data[0] = NewestVersion
 	binary.LittleEndian.PutUint64(data[termOffset:], testTerm)
 	return appendChecksum(data)
 }
@@ -103,20 +104,20 @@ func allocated(f func()) uint64 {
 // FuzzApply feeds entries that are sound as far as the checksum goes: whatever the rest is, the answer
 // is an error or a state that keeps its invariants, in memory that follows from the entry's size.
 func FuzzApply(f *testing.F) {
-	f.Add(EncodeTermStart(TermStart{Term: testTerm, Process: 1}))
+	f.Add(EncodeTermStart(TermStart{Version: NewestVersion, Term: testTerm, Process: 1}))
 	f.Add(entryOf(5, everyRequest()...))
-	b := newEntry(testTerm)
+	b := NewEntry(NewestVersion, testTerm)
 	b.Disconnect(1, time.Second)
-	b.beginBatch(1, 1, semaphore.DefaultLimits())
-	b.beginBatch(2, 1<<63, semaphore.Limits{})
+	b.Add(batchOf(1, 1, semaphore.DefaultLimits()))
+	b.Add(batchOf(2, 1<<63, semaphore.Limits{}))
 	f.Add(b.Seal(1<<62, 1<<60))
-	f.Add([]byte{entryVersion, entryBatch})
+	f.Add([]byte{NewestVersion, entryRequests})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s := New()
 		applyAll(t, s, 1, sampleRequests()...)
 		data = resealed(data)
 		var err error
-		if n := allocated(func() { _, err = s.Apply(data, testTerm, wantAll) }); n > 1<<16+uint64(len(data))*1024 {
+		if n := allocated(func() { _, err = rewind(s).Apply(data, testTerm, wantAll) }); n > 1<<16+uint64(len(data))*1024 {
 			t.Errorf("got %d bytes allocated for an entry of %d", n, len(data))
 		}
 		if err != nil {
@@ -164,7 +165,7 @@ func sampleState(t testing.TB) *State {
 	s := New()
 	applyAll(t, s, 1, sampleRequests()...)
 	applyAll(t, s, 1_500_000, acquire("late", 1, 0, time.Hour), acquire("last", 2, 0, time.Hour))
-	b := newEntry(testTerm)
+	b := NewEntry(NewestVersion, testTerm)
 	b.Disconnect(1, time.Minute)
 	if _, err := s.Apply(b.Seal(1_600_000, 0), testTerm, nil); err != nil {
 		t.Fatal(err)
@@ -184,7 +185,7 @@ func FuzzRestore(f *testing.F) {
 		if len(data) > len(snapshotMagic)+checksumSize {
 			data = bytes.Clone(data[:len(data)-checksumSize])
 			copy(data, snapshotMagic)
-			data[len(snapshotMagic)] = snapshotVersion
+			data[len(snapshotMagic)] = NewestVersion
 			data = appendChecksum(data)
 		}
 		var s *State

@@ -1,11 +1,9 @@
 package fsm
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"reflect"
-	"testing"
 	"time"
 
 	"pgregory.net/rapid"
@@ -13,99 +11,183 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// generator draws random requests that have a fair chance to meet each other.
+// generator draws a random log over few keys and holders, so that requests interact. The checksums in
+// version_test.go depend on what it draws: make additions conditional on the version.
 type generator struct {
-	*rapid.T
-	revokes []Revoke     // to be given back, perhaps
-	cancels []CancelWait // to be left, perhaps
-	resumes []Resume     // to be asked for again, perhaps
+	version   int
+	intN      func(n int) int // returns 0 to n-1
+	clock     Time
+	processes [2]uint64 // the current process of nodes n0 and n1
+	acquires  []Resume  // the most recent ones, with their tickets
 }
 
-func (g *generator) n(what string, low, high int) int {
-	return rapid.IntRange(low, high).Draw(g.T, what)
+func newGenerator(version int, intN func(int) int) *generator {
+	return &generator{version: version, intN: intN, processes: [2]uint64{1, 2}}
 }
-func (g *generator) chance(what string, percent int) bool { return g.n(what, 1, 100) <= percent }
-func (g *generator) key() string                          { return fmt.Sprintf("k%d", g.n("key", 1, 3)) }
-func (g *generator) holder() string                       { return fmt.Sprintf("h%d", g.n("holder", 1, 5)) }
+
+func rapidIntN(rt *rapid.T) func(int) int {
+	return func(n int) int { return rapid.IntRange(0, n-1).Draw(rt, "n") }
+}
+
+func pick[T any](g *generator, values ...T) T { return values[g.intN(len(values))] }
+
+func (g *generator) n(low, high int) int { return low + g.intN(high-low+1) }
+
+func (g *generator) chance(percent int) bool { return g.intN(100) >= 100-percent }
+
+// step is one step of a log: an optional configuration change, then an entry.
+type step struct {
+	decodedEntry
+	nodes []string
+	drawn []drawnBatch
+}
+
+type drawnBatch struct {
+	process, first uint64
+	requests       []semaphore.Request
+}
+
+// step draws the next step for s. It includes restarts, lost nodes, duplicates and gaps.
+func (g *generator) step(s *State) *step {
+	g.clock += Time(pick(g, 0, 1, 999, 1000, 1000*g.n(0, 40), 5000*g.n(0, 8)))
+	e := &step{decodedEntry: decodedEntry{version: g.version, clock: g.clock - pick[Time](g, 0, 0, 0, 2000), wall: int64(g.n(0, 50))}}
+	if g.chance(2) {
+		e.wall = pick(g, int64(g.clock), 1<<52+1)
+	}
+	if g.chance(5) {
+		e.nodes = []string{"n0", pick(g, "n1", "n1", "n2")}
+	}
+	for i := range g.processes {
+		if g.chance(3) {
+			g.processes[i] += 2
+		}
+		node, process := nodeOf(uint64(i)), g.processes[i]
+		if g.chance(3) {
+			e.start = &TermStart{g.version, testTerm, node, process, testGrace}
+			return e
+		}
+		e.changes = append(e.changes, sessionChange{!g.chance(8), node, process, testGrace})
+		if !g.chance(30) {
+			e.drawn = append(e.drawn, g.batch(process, nextNumber(s, process)))
+		}
+	}
+	return e
+}
+
+func (g *generator) batch(process, first uint64) drawnBatch {
+	if g.chance(8) {
+		first = pick(g, first-1, first+1)
+	}
+	b := drawnBatch{process: process, first: first}
+	for i := range uint64(g.n(1, 4)) {
+		q := g.request()
+		if a, ok := q.(semaphore.Acquire); ok {
+			recent := g.acquires[max(0, len(g.acquires)-7):]
+			g.acquires = append(recent, Resume{a, semaphore.Ticket{Process: process, Number: first + i}})
+		}
+		b.requests = append(b.requests, q)
+	}
+	return b
+}
+
+func (e *step) encode() []byte {
+	if e.start != nil {
+		return EncodeTermStart(*e.start)
+	}
+	entry := NewEntry(e.version, testTerm)
+	for _, c := range e.changes {
+		entry.change(c)
+	}
+	for _, b := range e.drawn {
+		entry.Add(batchOf(b.process, b.first, smallLimits(), b.requests...))
+	}
+	return entry.Seal(e.clock, e.wall)
+}
+
+// apply applies the step and checks the invariants.
+func (e *step) apply(t fataler, s *State, wanted func(uint64) bool) Result {
+	if e.nodes != nil {
+		s.SetNodes(e.nodes)
+	}
+	result := mustApply(t, s, e.encode(), wanted)
+	if err := s.Check(); err != nil {
+		t.Fatalf("check: %v", err)
+	}
+	return result
+}
+
+func (g *generator) key() string    { return fmt.Sprintf("k%d", g.n(1, 3)) }
+func (g *generator) holder() string { return fmt.Sprintf("h%d", g.n(1, 5)) }
 
 func (g *generator) lease() time.Duration {
-	return rapid.SampledFrom([]time.Duration{0, ms(10), ms(25), ms(60), ms(200), semaphore.Persist}).Draw(g.T, "lease")
+	return pick(g, 0, ms(10), ms(25), ms(60), ms(200), semaphore.Persist)
 }
 
 func (g *generator) settings() (s semaphore.Settings) {
-	draw := func(what string, setting *semaphore.OptionalDuration, values ...time.Duration) {
-		if g.chance(what, 25) {
-			*setting = semaphore.Some(rapid.SampledFrom(values).Draw(g.T, what))
+	draw := func(setting *semaphore.OptionalDuration, values ...time.Duration) {
+		if g.chance(25) {
+			*setting = semaphore.Some(pick(g, values...))
 		}
 	}
-	draw("LEASE", &s.Lease, ms(20), ms(50), ms(100))
-	draw("MAXLEASE", &s.MaxLease, ms(30), ms(80))
-	draw("MAXHOLD", &s.MaxHold, ms(70), ms(150))
-	draw("QUARANTINE", &s.Quarantine, ms(15), ms(40))
-	draw("IDLE", &s.Idle, ms(30), ms(300))
+	draw(&s.Lease, ms(20), ms(50), ms(100))
+	draw(&s.MaxLease, ms(30), ms(80))
+	draw(&s.MaxHold, ms(70), ms(150))
+	draw(&s.Quarantine, ms(15), ms(40))
+	draw(&s.Idle, ms(30), ms(300))
 	return s
 }
 
 func (g *generator) acquire() semaphore.Acquire {
 	q := semaphore.Acquire{
-		Key: g.key(), Holder: g.holder(), Permits: int64(g.n("permits", 1, 3)), Lease: g.lease(),
-		Label:           fmt.Sprintf("client %d", g.n("label", 1, 9)),
-		GeneratedHolder: g.chance("made", 20), NewToken: g.chance("fresh", 15),
+		Key: g.key(), Holder: g.holder(), Permits: int64(g.n(1, 3)), Lease: g.lease(),
+		Label:           fmt.Sprintf("client %d", g.n(1, 9)),
+		GeneratedHolder: g.chance(20), NewToken: g.chance(15),
 	}
-	if g.chance("waits", 70) {
-		q.Wait = ms(int64(g.n("wait", 1, 150)))
+	if g.chance(70) {
+		q.Wait = ms(int64(g.n(1, 150)))
 	}
-	if g.chance("creates", 30) {
-		q.Create, q.Capacity = true, int64(g.n("capacity", 0, 4))
+	if g.chance(30) {
+		q.Create, q.Capacity = true, int64(g.n(0, 4))
 	}
 	return q
 }
 
 func (g *generator) request() semaphore.Request {
-	token := int64(g.n("token", 0, 1)) * int64(g.n("which", 1, 40))
-	switch d := g.n("request", 1, 100); {
+	token := int64(g.n(0, 1)) * int64(g.n(1, 40))
+	var earlier Resume
+	if len(g.acquires) > 0 {
+		earlier = pick(g, g.acquires...)
+	}
+	switch d := g.n(1, 110); {
 	case d <= 36:
 		return g.acquire()
-	case d <= 40 && len(g.resumes) > 0:
-		return rapid.SampledFrom(g.resumes).Draw(g.T, "repeat")
+	case d <= 44:
+		earlier.Wait = pick(g, earlier.Wait, 0)
+		return earlier
 	case d <= 56:
 		return semaphore.Release{Key: g.key(), Holder: g.holder(), Token: token}
 	case d <= 66:
 		return semaphore.Renew{Key: g.key(), Holder: g.holder(), Lease: g.lease(), Token: token}
 	case d <= 70:
 		return semaphore.Cancel{Key: g.key(), Holder: g.holder()}
-	case d <= 74 && len(g.cancels) > 0:
-		return rapid.SampledFrom(g.cancels).Draw(g.T, "place")
-	case d <= 79 && len(g.revokes) > 0:
-		return rapid.SampledFrom(g.revokes).Draw(g.T, "grant")
+	case d <= 74:
+		return CancelWait{earlier.Key, earlier.Holder, earlier.Ticket}
+	case d <= 79:
+		return Revoke{earlier.Key, earlier.Holder, earlier.Ticket}
 	case d <= 82:
 		return semaphore.Check{Key: g.key(), Holder: g.holder(), Token: token}
 	case d <= 90:
-		return semaphore.Create{Key: g.key(), Capacity: int64(g.n("capacity", 0, 4)), Settings: g.settings(), MinToken: token, IfAbsent: g.chance("ifabsent", 30)}
+		return semaphore.Create{Key: g.key(), Capacity: int64(g.n(0, 4)), Settings: g.settings(), MinToken: token, IfAbsent: g.chance(30)}
 	case d <= 97:
-		return semaphore.Resize{Key: g.key(), Capacity: int64(g.n("capacity", 0, 5)), Settings: g.settings()}
+		return semaphore.Resize{Key: g.key(), Capacity: int64(g.n(0, 5)), Settings: g.settings()}
 	case d <= 98:
 		return semaphore.Reconcile{Key: g.key()}
+	case d <= 99:
+		return Noop{}
+	case d <= 108:
+		return pick(g, reads()...)
 	}
-	return semaphore.Delete{Key: g.key(), Force: g.chance("force", 50)}
-}
-
-// note remembers tickets for later.
-func (g *generator) note(t semaphore.Ticket, q semaphore.Request, r semaphore.Reply) {
-	a, ok := q.(semaphore.Acquire)
-	if r, again := q.(Resume); again {
-		a, ok = r.Acquire, true
-	}
-	if !ok {
-		return
-	}
-	if grant, ok := r.Value.(*semaphore.Grant); ok {
-		g.revokes = append(g.revokes, Revoke{a.Key, grant.Holder, grant.Token, t}, Revoke{a.Key, grant.Holder, 0, t})
-	}
-	if (r.Value == Queued{}) {
-		g.cancels = append(g.cancels, CancelWait{a.Key, a.Holder, t})
-		g.resumes = append(g.resumes, Resume{a, t}, Resume{Acquire: a}, over(a, t))
-	}
+	return semaphore.Delete{Key: g.key(), Force: g.chance(50)}
 }
 
 // reads are the requests whose answers show the whole state.
@@ -142,72 +224,6 @@ func sameEvents(a, b []Event) bool {
 	return true
 }
 
-// TestStateAgreesWithTheModel plays random entries against both and compares every reply, every event
-// and all that can be seen.
-func TestStateAgreesWithTheModel(t *testing.T) {
-	rapid.Check(t, func(rt *rapid.T) {
-		g := &generator{T: rt}
-		s, m := New(), &model{limits: smallLimits()}
-		number, clock := uint64(1), int64(0)
-		for range g.n("entries", 1, 60) {
-			clock += int64(g.n("pause", 0, 40)) * 1000
-			m.wall = int64(g.n("wall", 0, 50))
-			b := newEntry(testTerm)
-			m.events = nil
-			m.now = max(m.now, clock)
-			if g.chance("loss", 5) {
-				lost := uint64(g.n("lost", 1, 2))
-				b.Disconnect(lost, ms(30))
-				m.disconnect(lost, ms(30))
-			}
-			m.advance(clock)
-			var want []semaphore.Reply
-			from := uint64(g.n("from", 1, 2))
-			b.beginBatch(from, number, m.limits)
-			for range g.n("requests", 1, 4) {
-				q, ticket := g.request(), semaphore.Ticket{Process: from, Number: number}
-				r := m.do(ticket, q)
-				g.note(ticket, q, r)
-				b.addRequests(AppendRequest(nil, q), 1)
-				want = append(want, r)
-				number++
-				rt.Logf("%d ms, node %d: %+v -> %+v", clock/1000, from, q, r)
-			}
-			compare(rt, s, b.Seal(Time(clock), m.wall), want, m)
-		}
-	})
-}
-
-func compare(rt *rapid.T, s *State, entry []byte, want []semaphore.Reply, m *model) {
-	out, err := s.Apply(entry, testTerm, wantAll)
-	if err != nil {
-		rt.Fatalf("apply: %v", err)
-	}
-	if err := s.Check(); err != nil {
-		rt.Fatalf("check: %v", err)
-	}
-	for i, r := range out.Batches[0].Replies {
-		if !sameReply(r, want[i]) {
-			rt.Fatalf("reply %d: got %+v, want %+v", i, r, want[i])
-		}
-	}
-	wantRoundTrip(rt, out)
-	if !sameEvents(out.Events, m.events) {
-		rt.Fatalf("got events %+v, want %+v", out.Events, m.events)
-	}
-	before := snapshotBytes(rt, s)
-	for _, q := range reads() {
-		got := readThrough(rt, s, q)
-		wantRoundTrip(rt, Result{Batches: []BatchResult{{Replies: []semaphore.Reply{got}}}})
-		if want := m.do(semaphore.Ticket{}, q); !sameReply(got, want) {
-			rt.Fatalf("%T%+v: got %+v, want %+v", q, q, show(got), show(want))
-		}
-	}
-	if !bytes.Equal(before, snapshotBytes(rt, s)) {
-		rt.Fatalf("reading changed the state")
-	}
-}
-
 func show(r semaphore.Reply) string {
 	if r.Value == nil && r.Err == nil {
 		return "nil"
@@ -216,28 +232,4 @@ func show(r semaphore.Reply) string {
 		return r.Err.Error()
 	}
 	return fmt.Sprintf("%+v", reflect.Indirect(reflect.ValueOf(r.Value)))
-}
-
-func readThrough(rt *rapid.T, s *State, q semaphore.Request) semaphore.Reply {
-	out, err := s.Apply(entryOf(0, q), testTerm, wantAll)
-	if err != nil {
-		rt.Fatalf("apply: %v", err)
-	}
-	return out.Batches[0].Replies[0]
-}
-
-func snapshotBytes(rt *rapid.T, s *State) []byte {
-	var b bytes.Buffer
-	sn := s.Snapshot()
-	defer sn.Release()
-	if _, err := sn.WriteTo(&b); err != nil {
-		rt.Fatalf("snapshot: %v", err)
-	}
-	return b.Bytes()
-}
-
-// over is a request that is repeated when its wait has passed.
-func over(a semaphore.Acquire, t semaphore.Ticket) Resume {
-	a.Wait = 0
-	return Resume{a, t}
 }

@@ -15,14 +15,14 @@ type grant struct {
 	granted    Time
 	end        Time               // of the lease; never: it does not end
 	length     int64              // of the lease as last given, before MAXHOLD cut it; persist: for ever
-	revokeAt   Time               // 0, or when it is given back because its node was lost before it was made; see renewal
+	revokeAt   Time               // 0, or when it is given back because its node was lost before it was made
 	ticket     semaphore.Ticket   // of the request that it answers; none once it was replayed or renewed
 	one        [1]semaphore.Range // its slots, in the common case that they are one range
 	more       *[]semaphore.Range // its slots otherwise
 	index      int32              // in sem.grants
 	epoch      uint32
 	holderSize uint16
-	waited     bool // it was made to a waiter
+	origin     origin
 }
 
 // shortText is how long a text may be to stand in the allocation of its grant.
@@ -55,11 +55,6 @@ func (g *grant) deadline() Time {
 	}
 	return g.end
 }
-
-// renewal says that the grant took the place of another with FRESH, and was counted as a renewal. It is
-// known until somebody has been told, for until then it may be given back: as an undo that never comes,
-// which snapshots have room for.
-func (g *grant) renewal() bool { return g.revokeAt == never }
 
 func (g *grant) before(other *grant) bool {
 	mine, its := g.deadline(), other.deadline()
@@ -176,3 +171,15 @@ func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
 	change(g)
 	m.grants.heap.fix(g)
 }
+
+// origin records how a grant was made, and thus which counter a revocation decrements.
+type origin byte
+
+const (
+	originImmediate origin = iota
+	originQueue
+	originReissue
+)
+
+// answers reports whether the grant is the reply to a request, and has not been replayed or renewed since.
+func (g *grant) answers(t semaphore.Ticket) bool { return g.ticket == t && t != semaphore.Ticket{} }

@@ -2,6 +2,8 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -16,19 +18,16 @@ type node struct {
 	s       *State
 	limits  semaphore.Limits
 	wall    int64
-	ticket  uint64
-	process uint64 // the incarnation that requests come through
+	last    semaphore.Ticket // of the last request
+	process uint64           // the incarnation that requests come through
 	log     [][]byte
 	events  []Event // of the latest entry
 }
 
 func newNode(t testing.TB) *node {
 	t.Helper()
-	return &node{t: t, s: New(), limits: semaphore.DefaultLimits(), process: 1, ticket: 1}
+	return &node{t: t, s: New(), limits: semaphore.DefaultLimits(), process: 1}
 }
-
-// newEntry begins a batch entry.
-func newEntry(term uint64) *Entry { return NewEntry(term) }
 
 func wantAll(uint64) bool { return true }
 
@@ -52,31 +51,20 @@ func (n *node) apply(data []byte) Result {
 	return out
 }
 
-// at applies one entry stamped with a time in milliseconds and returns the replies.
+// at applies one entry with a clock in milliseconds, and returns the replies.
 func (n *node) at(ms int64, requests ...semaphore.Request) []semaphore.Reply {
 	n.t.Helper()
-	b := newEntry(testTerm)
-	if len(requests) > 0 {
-		b.beginBatch(n.process, n.ticket, n.limits)
-		n.ticket += uint64(len(requests))
-	}
-	for _, q := range requests {
-		b.addRequests(AppendRequest(nil, q), 1)
-	}
-	out := n.apply(b.Seal(Time(ms*1000), n.wall))
-	if len(requests) == 0 {
-		return nil
-	}
-	if len(out.Batches) != 1 || len(out.Batches[0].Replies) != len(requests) {
-		n.t.Fatalf("got sections %+v, want one of %d replies", out.Batches, len(requests))
-	}
-	return out.Batches[0].Replies
+	e, first := NewEntry(NewestVersion, testTerm), nextNumber(n.s, n.process)
+	e.Connect(nodeOf(n.process), n.process, testGrace)
+	e.Add(batchOf(n.process, first, n.limits, requests...))
+	n.last = semaphore.Ticket{Process: n.process, Number: first + uint64(len(requests)) - 1}
+	return n.apply(e.Seal(Time(ms*1000), n.wall)).Batches[0].Replies
 }
 
 // disconnect applies a loss.
 func (n *node) disconnect(ms int64, process uint64, grace time.Duration) {
 	n.t.Helper()
-	b := newEntry(testTerm)
+	b := NewEntry(NewestVersion, testTerm)
 	b.Disconnect(process, grace)
 	n.apply(b.Seal(Time(ms*1000), n.wall))
 }
@@ -106,7 +94,7 @@ func (n *node) info(ms int64, key string) *semaphore.Info {
 }
 
 // bytes returns the snapshot.
-func snapshotOf(t testing.TB, s *State) []byte {
+func snapshotOf(t fataler, s *State) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	sn := s.Snapshot()
@@ -117,7 +105,7 @@ func snapshotOf(t testing.TB, s *State) []byte {
 	return b.Bytes()
 }
 
-func restored(t testing.TB, data []byte) *State {
+func restored(t fataler, data []byte) *State {
 	t.Helper()
 	s, err := Restore(bytes.NewReader(data))
 	if err != nil {
@@ -134,4 +122,57 @@ func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 func withSweepLimit(s *State, limit int) *State {
 	s.sweepLimit = limit
 	return s
+}
+
+const testGrace = 30 * time.Millisecond
+
+// fataler is a testing.TB or a *rapid.T.
+type fataler interface {
+	Helper()
+	Fatalf(format string, args ...any)
+}
+
+func nodeOf(process uint64) string { return fmt.Sprint("n", process) }
+
+// nextNumber returns the number of a process's next request.
+func nextNumber(s *State, process uint64) uint64 {
+	session, _ := s.Session(process)
+	return max(1, session.Next)
+}
+
+func batchOf(process, first uint64, limits semaphore.Limits, requests ...semaphore.Request) []byte {
+	var data []byte
+	for _, q := range requests {
+		data = AppendRequest(data, q)
+	}
+	return append(AppendBatch(nil, BatchHeader{process, first, len(requests)}, limits, len(data)), data...)
+}
+
+// entryOf returns an entry with the first batch of process 1.
+func entryOf(clock Time, requests ...semaphore.Request) []byte {
+	e := NewEntry(NewestVersion, testTerm)
+	e.Add(batchOf(1, 1, semaphore.DefaultLimits(), requests...))
+	return e.Seal(clock, 0)
+}
+
+// rewind resets the session of process 1, so that s accepts another entry from entryOf.
+func rewind(s *State) *State {
+	s.sessions = append(s.sessions[:0], session{Session{"n1", 1, 1}, testGrace})
+	return s
+}
+
+func mustApply(t fataler, s *State, entry []byte, wanted func(uint64) bool) Result {
+	result, err := s.Apply(entry, testTerm, wanted)
+	if err != nil {
+		t.Helper()
+		t.Fatalf("apply: %v", err)
+	}
+	return result
+}
+
+// applyAll applies requests in entries of 512, without replies or checks.
+func applyAll(t fataler, s *State, clock Time, requests ...semaphore.Request) {
+	for chunk := range slices.Chunk(requests, 512) {
+		mustApply(t, rewind(s), entryOf(clock, chunk...), nil)
+	}
 }

@@ -115,7 +115,7 @@ func TestTenThousandWaitersAreServedInOrder(t *testing.T) {
 	}
 	applyAll(t, s, 0, all...)
 	for i := -1; i < line-1; i++ {
-		out, err := s.Apply(entryOf(1, release(fmt.Sprint(i))), testTerm, wantAll)
+		out, err := rewind(s).Apply(entryOf(1, release(fmt.Sprint(i))), testTerm, wantAll)
 		if err != nil {
 			t.Fatal(err)
 		}

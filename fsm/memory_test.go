@@ -32,7 +32,7 @@ func TestHolderTakesLittleMemory(t *testing.T) {
 		for j := range holders {
 			all = append(all, semaphore.Acquire{Key: key, Holder: fmt.Sprintf("holder-%09d", i*holders+j), Label: "client-of-16-byt", Permits: 1})
 		}
-		if _, err := s.Apply(entryOf(0, all...), testTerm, nil); err != nil {
+		if _, err := rewind(s).Apply(entryOf(0, all...), testTerm, nil); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -74,7 +74,7 @@ func TestSnapshotCostsTheSameHoweverLargeTheStateIs(t *testing.T) {
 		entry := entryOf(1, semaphore.Renew{Key: "k", Holder: "holder-000000050"})
 		got := allocated(func() {
 			defer s.Snapshot().Release()
-			if _, err := s.Apply(entry, testTerm, nil); err != nil {
+			if _, err := rewind(s).Apply(entry, testTerm, nil); err != nil {
 				t.Error(err)
 			}
 		})

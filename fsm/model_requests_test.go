@@ -19,7 +19,9 @@ func (m *model) do(t semaphore.Ticket, q semaphore.Request) semaphore.Reply {
 	case semaphore.Acquire:
 		return m.acquire(t, s, q)
 	case Resume:
-		return m.resume(t, s, q)
+		return m.resume(s, q)
+	case Noop:
+		return semaphore.Reply{}
 	case semaphore.Create:
 		return m.create(s, q)
 	case semaphore.Scan:
@@ -50,7 +52,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		return number(1)
 	case Revoke:
 		g := s.grant(q.Holder)
-		if g == nil || q.Token != 0 && g.token != q.Token || g.ticket != q.Ticket || g.ticket.Process == 0 {
+		if g == nil || g.ticket != q.Ticket || g.ticket.Process == 0 {
 			return number(0)
 		}
 		m.undo(s, g, m.now)
@@ -99,33 +101,24 @@ func (s *modelSem) forbidden(lease time.Duration) bool {
 	return s.set.MaxLease.Set && lease > s.set.MaxLease.Value
 }
 
-func (m *model) resume(t semaphore.Ticket, s *modelSem, q Resume) semaphore.Reply {
+func (m *model) resume(s *modelSem, q Resume) semaphore.Reply {
 	if s == nil {
 		return code(semaphore.CodeNoSem)
 	}
-	owns := func(other semaphore.Ticket) bool {
-		if q.Ticket.Process == 0 {
-			return other.Process == t.Process
-		}
-		return other == q.Ticket
-	}
-	over := q.Wait == 0
 	g, w := s.grant(q.Holder), s.waiter(q.Holder)
 	switch {
-	case g != nil && !owns(g.ticket), g == nil && w != nil && !owns(w.ticket):
+	case g != nil && g.ticket != q.Ticket, w != nil && w.ticket != q.Ticket:
 		return code(semaphore.CodeSuperseded)
 	case g != nil:
-		g.ticket, g.revokeAt = t, 0
-		return semaphore.Reply{Value: m.describe(g, t, false)}
-	case w != nil && over:
-		m.cancel(s, w)
-		return semaphore.Reply{}
+		g.revokeAt = 0
+		return semaphore.Reply{Value: m.describe(g, q.Ticket, false)}
 	case w != nil:
-		return m.supersede(t, s, w, q.Acquire)
-	case over:
+		w.graceEnd = 0
+		return semaphore.Reply{Value: Queued{}}
+	case q.Wait == 0:
 		return semaphore.Reply{}
 	case q.GeneratedHolder:
-		return m.acquire(t, s, q.Acquire)
+		return m.acquire(q.Ticket, s, q.Acquire)
 	}
 	return code(semaphore.CodeUncertain)
 }

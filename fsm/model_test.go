@@ -10,6 +10,8 @@ import (
 // model is what a State is meant to do, written as plainly as possible: lists that are searched from
 // end to end, one slot at a time, no portions. It shares no code with State. Times are microseconds.
 type model struct {
+	sessions             map[string]*Session // by node
+	member               map[string]bool     // false for a removed node
 	now, lastToken, wall int64
 	lastID               int
 	sems                 []*modelSem // in the order of creation

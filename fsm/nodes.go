@@ -29,6 +29,7 @@ func (s *State) SetNodes(ids []string) {
 	}
 	removed = slices.Clone(removed[max(0, len(removed)-maxRemoved):])
 	s.nodes = Nodes{Present: present, Removed: removed}
+	s.closeSessions()
 }
 
 // Nodes returns the nodes as of the last entry.

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"bytes"
 	"fmt"
 	"reflect"
 	"testing"
@@ -40,21 +39,5 @@ func TestOldestRemovedNodesAreForgotten(t *testing.T) {
 	}
 	if err := s.Check(); err != nil {
 		t.Error(err)
-	}
-}
-
-// A snapshot that knows nothing of nodes is read like one that has seen none.
-func TestSnapshotOfTheFirstVersionIsRestored(t *testing.T) {
-	s := sampleState(t)
-	body := snapshotOf(t, s)
-	s.SetNodes([]string{"a"})
-	at := 0 // where the nodes stand: two empty lists
-	for other := snapshotOf(t, s); body[at] == other[at]; {
-		at++
-	}
-	old := append(bytes.Clone(body[:at]), body[at+2:len(body)-checksumSize]...)
-	old[len(snapshotMagic)] = 1
-	if got := snapshotOf(t, restored(t, appendChecksum(old))); !bytes.Equal(got, body) {
-		t.Errorf("got %x, want %x", got, body)
 	}
 }

@@ -24,8 +24,8 @@ func (s *State) release(q *semaphore.Release) semaphore.Reply {
 // revoke takes back a grant that was never told to its client, or whose client was told that the outcome
 // is not known.
 func (s *State) revoke(q *Revoke) semaphore.Reply {
-	m, g := s.held(q.Key, q.Holder, q.Token)
-	if g == nil || g.ticket != q.Ticket || q.Ticket == (semaphore.Ticket{}) {
+	m, g := s.held(q.Key, q.Holder, 0)
+	if g == nil || !g.answers(q.Ticket) {
 		return no()
 	}
 	s.undoGrant(m, g)

@@ -77,7 +77,7 @@ func TestGiveBackOfAFreshGrantUndoesARenewal(t *testing.T) {
 			again.NewToken = true
 			g := n.grant(n.at(40, again))
 			n.s = restored(t, snapshotOf(t, n.s))
-			wantNumber(t, n.at(41, Revoke{Key: "k", Holder: holder, Token: g.Token, Ticket: g.Ticket}), 1)
+			wantNumber(t, n.at(41, Revoke{Key: "k", Holder: holder, Ticket: g.Ticket}), 1)
 			info, want := n.info(41, "k"), before
 			want.HeldTotal += ms(40)
 			if info.Counters != want || info.Holders != 0 {
@@ -98,7 +98,7 @@ func TestRenewalOfAFreshGrantKeepsItFromBeingGivenBack(t *testing.T) {
 	again.NewToken = true
 	g := n.grant(n.at(0, again))
 	n.at(1, renew("a"))
-	wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "a", Token: g.Token, Ticket: g.Ticket}), 0)
+	wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "a", Ticket: g.Ticket}), 0)
 	if c := n.info(1, "k").Counters; c.Renewals != 2 || c.GrantsImmediate != 1 {
 		t.Errorf("got %+v, want two renewals of one grant", c)
 	}

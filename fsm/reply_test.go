@@ -39,16 +39,7 @@ func wantRoundTrip(rt *rapid.T, out Result) {
 }
 
 func FuzzReplies(f *testing.F) {
-	s := sampleState(f)
-	b := newEntry(testTerm)
-	b.beginBatch(1, 1, semaphore.DefaultLimits())
-	for _, q := range everyRequest() {
-		b.addRequests(AppendRequest(nil, q), 1)
-	}
-	out, err := s.Apply(b.Seal(1_600_000, 0), testTerm, wantAll)
-	if err != nil {
-		f.Fatal(err)
-	}
+	out := mustApply(f, rewind(sampleState(f)), entryOf(1_600_000, everyRequest()...), wantAll)
 	for _, r := range out.Batches[0].Replies {
 		f.Add(AppendReply(nil, r))
 	}
@@ -63,31 +54,6 @@ func FuzzReplies(f *testing.F) {
 		}
 		if _, err := DecodeEvents(data, 1); err != nil {
 			return
-		}
-	})
-}
-
-func FuzzBatch(f *testing.F) {
-	b := newEntry(testTerm)
-	b.beginBatch(1, 1, semaphore.DefaultLimits())
-	for _, q := range everyRequest() {
-		b.addRequests(AppendRequest(nil, q), 1)
-	}
-	f.Add(b.data[batchHeader:])
-	f.Fuzz(func(t *testing.T, data []byte) {
-		p, err := CheckBatch(data)
-		if err != nil {
-			return
-		}
-		s := New()
-		b := newEntry(testTerm)
-		b.Add(data)
-		out, err := s.Apply(b.Seal(1_000_000, 0), testTerm, wantAll)
-		if err != nil {
-			t.Fatalf("got %v for a section that was found sound", err)
-		}
-		if got := out.Batches[0]; got.Process != p.Process || got.First != p.First || len(got.Replies) != p.Requests {
-			t.Errorf("got section %d from %d with %d replies, want %+v", got.Process, got.First, len(got.Replies), p)
 		}
 	})
 }

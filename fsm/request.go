@@ -14,22 +14,30 @@ type CancelWait struct {
 	Ticket      semaphore.Ticket
 }
 
-// Revoke undoes a grant that was never told to its client. It is answered 1, or 0 where that grant
-// is not live or was replayed or renewed meanwhile.
+// Revoke undoes a grant that never reached its client. The reply is 1, or 0 if the grant has ended or the
+// holder has replayed or renewed it.
 type Revoke struct {
 	Key, Holder string
-	Token       int64 // 0: it is not known; the ticket alone names the grant
-	Ticket      semaphore.Ticket
+	Ticket      semaphore.Ticket // of the Acquire
 }
 
-// Resume is an Acquire that a node repeats for a client that waits, because its waiters were made
-// orphans, or because it cannot tell how the wait ended. The client gets back its place, or the grant
-// that came of it; it is told that it was superseded where another request stands in its place, and that
-// the outcome is not known where there is neither.
+// Resume continues a wait after its process was declared lost but turned out to be alive. The wait keeps its
+// ticket, so Resume is idempotent. Wait is the time that remains.
+//
+// The reply is Queued, the grant that was made in the meantime, or SUPERSEDED if the holder has sent a newer
+// request. If the holder neither waits nor holds, the reply is nil after the wait is over and UNCERTAIN before,
+// except that a request with a generated holder ID starts again.
 type Resume struct {
 	semaphore.Acquire
-	Ticket semaphore.Ticket // of the request that it repeats; zero: any of the same node
+	Ticket semaphore.Ticket // of the Acquire
 }
+
+// Noop does nothing and has a nil reply. A node resends an abandoned request as a Noop under the same number.
+// Once that is applied, the original has either been executed or never will be.
+type Noop struct{}
+
+// Semaphore returns "".
+func (Noop) Semaphore() string { return "" }
 
 // Semaphore returns the key.
 func (r CancelWait) Semaphore() string { return r.Key }
@@ -55,6 +63,7 @@ const (
 	kindCancelWait = 14
 	kindRevoke     = 15
 	kindResume     = 16
+	kindNoop       = 17
 )
 
 // The flags of a request, and the settings that are given.
@@ -93,7 +102,9 @@ func AppendRequest(dst []byte, r semaphore.Request) []byte {
 		return appendTicket(dst, r.Ticket)
 	case Revoke:
 		dst = appendText(appendText(append(dst, kindRevoke), r.Key), r.Holder)
-		return appendTicket(binary.AppendVarint(dst, r.Token), r.Ticket)
+		return appendTicket(dst, r.Ticket)
+	case Noop:
+		return append(dst, kindNoop)
 	case Resume:
 		return appendTicket(appendAcquire(append(dst, kindResume), &r.Acquire), r.Ticket)
 	}

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"math"
 	"slices"
@@ -39,8 +38,8 @@ func openSnapshot(text string) (byte, *reader, error) {
 		return 0, nil, errTruncated
 	}
 	version := text[len(snapshotMagic)]
-	if version < oldestSnapshot || version > snapshotVersion {
-		return 0, nil, fmt.Errorf("version %d, want %d to %d", version, oldestSnapshot, snapshotVersion)
+	if err := checkVersion(int(version)); err != nil {
+		return 0, nil, err
 	}
 	end := len(text) - checksumSize
 	trailer := &reader{rest: text[end:]}
@@ -55,7 +54,7 @@ func checksum(text string) (sum uint32) {
 	buf := make([]byte, min(len(text), flushSize))
 	for len(text) > 0 {
 		n := copy(buf, text)
-		sum = crc32.Update(sum, castagnoli(), buf[:n])
+		sum = updateChecksum(sum, buf[:n])
 		text = text[n:]
 	}
 	return sum
@@ -75,12 +74,13 @@ func (r *reader) nonNegative() int64 {
 
 func (s *State) restore(version byte, r *reader) error {
 	s.now, s.lastToken = r.time(), r.nonNegative()
-	s.lastID, _ = r.uvar(), r.uvar()
+	s.version, s.lastID = int(version), r.uvar()
 	for _, total := range s.stats.totals() {
 		*total = r.nonNegative()
 	}
-	if version > 1 {
-		s.nodes = Nodes{Present: r.names(), Removed: r.names()}
+	s.nodes = Nodes{Present: r.names(), Removed: r.names()}
+	for n := r.uvar(); n > 0 && r.err == nil; n-- {
+		s.sessions = append(s.sessions, session{Session{strings.Clone(r.text()), r.uvar(), r.uvar()}, r.duration()})
 	}
 	if err := s.nodes.check(); err != nil {
 		return err
@@ -103,7 +103,7 @@ func (r *reader) record() *record {
 		*n = r.nonNegative()
 	}
 	rec.unusedSince = r.time()
-	rec.enqueued, _, _ = r.uvar(), r.uvar(), r.uvar()
+	rec.enqueued = r.uvar()
 	rec.implicit = r.bool()
 	if rec.capacity > semaphore.MaxCapacity {
 		r.fail("capacity out of range")
@@ -174,7 +174,7 @@ func (r *reader) grant() *grant {
 	g := newGrant(r.holderAndLabel())
 	g.token, g.granted, g.end = r.nonNegative(), r.time(), r.time()
 	g.length, g.revokeAt = r.nonNegative(), r.time()
-	g.ticket, g.waited = r.ticket(), r.bool()
+	g.ticket, g.origin = r.ticket(), origin(r.byte())
 	g.setSlots(r.ranges(nil))
 	return g
 }

@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
+	"slices"
 
 	"github.com/tidwall/btree"
 
@@ -13,19 +13,19 @@ import (
 )
 
 // A snapshot begins with snapshotMagic and its version and ends with a CRC-32C of all before it.
-// Between them stand the clock and the totals, the nodes of the cluster (since version 2), then the semaphores
+// Between them stand the clock and the totals, the nodes of the cluster and their sessions, then the semaphores
 // in the order of creation: their record, their quarantine, their grants by token, their line by place.
 // What can be computed from that is left out. The bytes are a function of the state alone, whatever way it
 // came about.
 const (
-	snapshotMagic   = "semserver state\n"
-	snapshotVersion = 2
-	oldestSnapshot  = 1
-	flushSize       = 64 << 10
+	snapshotMagic = "semserver state\n"
+	flushSize     = 64 << 10
 )
 
 // Snapshot is the state as it was at one moment. It may be written while the state goes on.
 type Snapshot struct {
+	version   int
+	sessions  []session
 	now       Time
 	lastToken int64
 	lastID    uint64
@@ -38,6 +38,7 @@ type Snapshot struct {
 func (s *State) Snapshot() *Snapshot {
 	s.epoch++
 	return &Snapshot{
+		version: s.version, sessions: slices.Clone(s.sessions),
 		now: s.now, lastToken: s.lastToken, lastID: s.lastID,
 		stats: s.stats, nodes: s.nodes, records: s.records.Copy(),
 	}
@@ -51,14 +52,20 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 		return 0, errReleased
 	}
 	e := &encoder{w: w}
-	e.buf = append(append(e.buf, snapshotMagic...), snapshotVersion)
+	e.buf = append(append(e.buf, snapshotMagic...), byte(sn.version))
 	e.svar(int64(sn.now), sn.lastToken)
-	e.uvar(sn.lastID, 0)
+	e.uvar(sn.lastID)
 	for _, total := range sn.stats.totals() {
 		e.svar(*total)
 	}
 	e.names(sn.nodes.Present)
 	e.names(sn.nodes.Removed)
+	e.uvar(uint64(len(sn.sessions)))
+	for _, c := range sn.sessions {
+		e.buf = appendText(e.buf, c.Node)
+		e.uvar(c.Process, c.Next)
+		e.svar(int64(c.grace))
+	}
 	e.uvar(uint64(sn.records.Len()))
 	sn.records.Scan(func(_ uint64, r *record) bool {
 		e.record(r)
@@ -77,20 +84,20 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 func (sn *Snapshot) Release() { sn.records = nil }
 
 // totals are the figures that count since the state began; the others are computed.
-func (t *Stats) totals() [9]*int64 {
+func (t *Stats) totals() [8]*int64 {
 	return [...]*int64{
 		&t.Granted, &t.Revoked, &t.Released, &t.Renewed, &t.Expired,
-		&t.Refused, &t.TimedOut, new(int64), &t.Removed,
+		&t.Refused, &t.TimedOut, &t.Removed,
 	}
 }
 
 // numbers are the figures of a record, none of them negative, in the order of their encoding.
-func (r *record) numbers() [17]*int64 {
+func (r *record) numbers() [16]*int64 {
 	t, c := &r.settings, &r.counters
 	return [...]*int64{
 		&r.capacity, &r.lastToken, &t.lease, &t.maxLease, &t.maxHold, &t.quarantine, &t.idle,
 		&c.grantsImmediate, &c.grantsWaited, &c.refused, &c.waitTimeouts, &c.waitTotal,
-		&c.releases, &c.renewals, &c.expirations, new(int64), &c.heldTotal,
+		&c.releases, &c.renewals, &c.expirations, &c.heldTotal,
 	}
 }
 
@@ -109,7 +116,7 @@ func (e *encoder) flush() {
 		n, e.err = e.w.Write(e.buf)
 		e.n += int64(n)
 	}
-	e.sum = crc32.Update(e.sum, castagnoli(), e.buf)
+	e.sum = updateChecksum(e.sum, e.buf)
 	e.buf = e.buf[:0]
 }
 
@@ -147,7 +154,7 @@ func (e *encoder) record(r *record) {
 		e.svar(*n)
 	}
 	e.svar(int64(r.unusedSince))
-	e.uvar(r.enqueued, 0, 0)
+	e.uvar(r.enqueued)
 	e.buf = appendBool(e.buf, r.implicit)
 	e.quarantine(r)
 	e.uvar(uint64(r.grants.Len()))
@@ -186,7 +193,7 @@ func (e *encoder) grant(g *grant) {
 	e.buf = appendText(e.buf, g.text)
 	e.svar(g.token, int64(g.granted), int64(g.end), g.length, int64(g.revokeAt))
 	e.buf = appendTicket(e.buf, g.ticket)
-	e.buf = appendBool(e.buf, g.waited)
+	e.buf = append(e.buf, byte(g.origin))
 	e.ranges(g.slots())
 }
 

@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"slices"
-
 	"github.com/tidwall/btree"
 
 	"github.com/semserver/semserver/semaphore"
@@ -15,6 +13,8 @@ const sweepLimit = 4096
 // State is all semaphores. It is used by one goroutine at a time; only a Snapshot may be written
 // meanwhile.
 type State struct {
+	version   int       // of the rules; see NewestVersion
+	sessions  []session // sorted by node ID
 	now       Time
 	lastToken int64  // the latest token, of any semaphore, or a floor set by hand
 	lastID    uint64 // semaphores made
@@ -23,10 +23,9 @@ type State struct {
 	stats     Stats
 	nodes     Nodes
 
-	byName  map[string]*sem
-	due     heap[*sem]
-	queues  btree.Map[uint64, *sem] // with a line, by id
-	waiting map[uint64]int          // incarnation -> its waiters that are not orphans
+	byName map[string]*sem
+	due    heap[*sem]
+	queues btree.Map[uint64, *sem] // with a line, by id
 
 	sweepLimit int // tests lower it
 
@@ -65,11 +64,14 @@ type Stats struct {
 // New returns a state without semaphores, its clock at 0.
 func New() *State {
 	return &State{
+		version:    OldestVersion,
 		byName:     make(map[string]*sem),
-		waiting:    make(map[uint64]int),
 		sweepLimit: sweepLimit,
 	}
 }
+
+// Version returns the highest version of any entry applied so far, or OldestVersion.
+func (s *State) Version() int { return s.version }
 
 // Now returns the cluster's clock as of the last entry.
 func (s *State) Now() Time { return s.now }
@@ -81,16 +83,6 @@ func (s *State) Next() (Time, bool) {
 		return 0, false
 	}
 	return s.due[0].next, true
-}
-
-// Waiting returns the incarnations that have waiters which are not orphans, in growing order.
-func (s *State) Waiting() []uint64 {
-	all := make([]uint64, 0, len(s.waiting))
-	for process := range s.waiting {
-		all = append(all, process)
-	}
-	slices.Sort(all)
-	return all
 }
 
 // Stats returns the totals. It costs nothing.

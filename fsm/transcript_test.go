@@ -52,13 +52,13 @@ func TestTranscripts(t *testing.T) {
 // play returns the transcript as it comes out.
 func play(t *testing.T, script string) string {
 	t.Helper()
-	s, ticket := New(), uint64(1)
+	s := New()
 	var out strings.Builder
 	for i, block := range strings.Split(strings.TrimRight(script, "\n"), "\n\n") {
 		if i > 0 {
 			out.WriteString("\n")
 		}
-		b, head := newEntry(testTerm), (options)(nil)
+		b, head := NewEntry(NewestVersion, testTerm), (options)(nil)
 		var requests []semaphore.Request
 		for line := range strings.Lines(block + "\n") {
 			if strings.ContainsAny(line[:1], "=!:") {
@@ -80,8 +80,9 @@ func play(t *testing.T, script string) string {
 		if head == nil {
 			continue
 		}
-		entry(b, head, requests, ticket)
-		ticket += uint64(len(requests))
+		process := uint64(max(1, head.number("from")))
+		b.Connect(nodeOf(process), process, testGrace)
+		b.Add(batchOf(process, nextNumber(s, process), semaphore.DefaultLimits(), requests...))
 		outcome, err := s.Apply(b.Seal(Time(head.number("at")*1000), head.number("wall")), testTerm, wantAll)
 		if err != nil {
 			t.Fatal(err)
@@ -93,16 +94,6 @@ func play(t *testing.T, script string) string {
 		s = restored(t, snapshotOf(t, s))
 	}
 	return out.String()
-}
-
-func entry(b *Entry, head options, requests []semaphore.Request, ticket uint64) {
-	if len(requests) == 0 {
-		return
-	}
-	b.beginBatch(uint64(max(1, head.number("from"))), ticket, semaphore.DefaultLimits())
-	for _, q := range requests {
-		b.addRequests(AppendRequest(nil, q), 1)
-	}
 }
 
 // options are words that stand for themselves or are followed by a number.
@@ -186,7 +177,7 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 	case "leave":
 		return CancelWait{Key: key, Holder: holder, Ticket: ticket}
 	case "giveback":
-		return Revoke{Key: key, Holder: holder, Token: o.number("token"), Ticket: ticket}
+		return Revoke{Key: key, Holder: holder, Ticket: ticket}
 	}
 	t.Fatalf("unknown request %q", verb)
 	return nil

@@ -98,10 +98,6 @@ func (s *State) count(m *sem, w *waiter, n int) {
 	if w.disconnected() {
 		m.waiters.disconnected += n
 		s.stats.Disconnected += int64(n)
-		return
-	}
-	if s.waiting[w.ticket.Process] += n; s.waiting[w.ticket.Process] == 0 {
-		delete(s.waiting, w.ticket.Process)
 	}
 }
 
@@ -157,7 +153,7 @@ func (m *sem) tooLarge(n int64) bool { return m.rec.capacity > 0 && n > m.rec.ca
 func (s *State) grantWaiter(m *sem, w *waiter) {
 	s.dequeue(m, w, s.now)
 	g := newGrant(w.holder(), w.label())
-	g.ticket, g.revokeAt, g.waited = w.ticket, w.graceEnd, true
+	g.ticket, g.revokeAt, g.origin = w.ticket, w.graceEnd, originQueue
 	s.issue(m, g, w.permits, m.rec.leaseLength(w.lease, w.defaultLease))
 	s.mutable(m).counters.grantsWaited++
 	if !w.disconnected() && s.wants(w.ticket.Process) {

@@ -24,8 +24,9 @@ const (
 var arrows = map[string][]string{
 	"semaphore":         {},
 	"fsm":               {"/semaphore", "github.com/tidwall/btree"},
-	"cluster":           {"/cluster/membership", "/cluster/storage", "/cluster/transport", "/fsm", "/semaphore", "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/prometheus/client_golang"},
+	"cluster":           {"/cluster/forward", "/cluster/membership", "/cluster/storage", "/cluster/transport", "/fsm", "/semaphore", "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/prometheus/client_golang"},
 	"cluster/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt", "golang.org/x/sys"},
+	"cluster/forward":   {"/fsm"},
 	"cluster/transport": {"/internal/certificate", "github.com/hashicorp", "golang.org/x/sys"},
 	"cluster/membership": {
 		"/cluster/storage", "/cluster/transport", "/semaphore", "github.com/hashicorp/raft",

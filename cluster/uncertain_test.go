@@ -67,7 +67,7 @@ func TestPlaceInLineThatNobodyRepeatsAfterUncertainIsLeftAfterTheGrace(t *testin
 		c.want("within the grace", 1, 1, 0)
 		time.Sleep(justAfter)
 		c.want("after the grace", 1, 0, 0)
-		if n := c.node.waits.length(); n != 0 {
+		if n := len(c.node.waiters.byTicket); n != 0 {
 			t.Errorf("the node looks after %d waits, want 0", n)
 		}
 	})

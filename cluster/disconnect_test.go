@@ -26,8 +26,8 @@ func orphaned(t *testing.T, test func(*testing.T, *manual)) {
 
 func TestWaitersOfAProcessThatIsGoneKeepTheirPlacesForTheGrace(t *testing.T) {
 	orphaned(t, func(t *testing.T, c *manual) {
-		if got := c.node.machine.published.Load().stats.Disconnected; got != 2 {
-			t.Fatalf("%d orphans before anybody asks for anything, want 2", got)
+		if got := c.node.stateMachine.view.Load().stats.Disconnected; got != 2 {
+			t.Fatalf("%d disconnected before anybody asks for anything, want 2", got)
 		}
 		time.Sleep(justBefore)
 		c.want("within the grace", 1, 2, 2)
@@ -118,7 +118,6 @@ func TestLossOfAProcessIsWrittenAgainWhenItsEntryIsRefused(t *testing.T) {
 		c.restart()
 		c.hold()
 		c.elect()
-		c.succeed() // the Open
 		c.fail(c.next(), raft.ErrEnqueueTimeout)
 		c.release()
 		c.want("at first", 1, 1, 1)

@@ -93,9 +93,6 @@ func unresolved(t *testing.T, test func(t *testing.T, c *manual, lost *manualEnt
 		c.lose(lost)
 		time.Sleep(time.Second)
 		nothing(t, replies)
-		if queued, flying := c.node.queue.lengths(); queued != 0 || flying != 0 {
-			t.Errorf("%d requests queued and %d entries in flight, want none: the outcome is open", queued, flying)
-		}
 		test(t, c, lost, replies)
 	})
 }

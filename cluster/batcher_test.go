@@ -1,0 +1,255 @@
+package cluster
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/semaphore"
+)
+
+const testTerm = 1
+
+// testBatcher is a batcher with a clock that the test sets.
+type testBatcher struct {
+	*batcher
+	time time.Duration
+}
+
+func newTestBatcher(t *testing.T, calls ...*call) *testBatcher {
+	t.Helper()
+	b := &testBatcher{}
+	b.batcher = newBatcher(7, semaphore.DefaultLimits(), func() time.Duration { return b.time })
+	b.Attach(testTerm)
+	for _, c := range calls {
+		b.add(c)
+	}
+	return b
+}
+
+// releases is a call with that many requests.
+func releases(count int, started time.Duration) *call {
+	var requests []semaphore.Request
+	for i := range count {
+		requests = append(requests, semaphore.Release{Key: "k", Holder: fmt.Sprint(i)})
+	}
+	return newCall(requests, started)
+}
+
+func newCall(requests []semaphore.Request, now time.Duration) *call {
+	c := &call{done: make(chan struct{}, 1)}
+	c.reset(requests, now)
+	return c
+}
+
+func repliesTo(first uint64, count int) fsm.BatchResult {
+	return fsm.BatchResult{First: first, Replies: make([]semaphore.Reply, count)}
+}
+
+// takes returns the header of the next entry's batch, or nil if none is due.
+func (b *testBatcher) takes(t *testing.T, term uint64) []fsm.BatchHeader {
+	t.Helper()
+	own, ok := b.takeEntry(term, 0, false)
+	if !ok {
+		return nil
+	}
+	header, err := fsm.CheckBatch(own.data)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return []fsm.BatchHeader{header}
+}
+
+func wantBatches(t *testing.T, when string, got []fsm.BatchHeader, want ...fsm.BatchHeader) {
+	t.Helper()
+	if fmt.Sprint(got) != fmt.Sprint(want) {
+		t.Errorf("%s: got batches %v, want %v", when, got, want)
+	}
+}
+
+func TestBatchCarriesWholeCallsUpToItsLimit(t *testing.T) {
+	const full = semaphore.MaxBatch
+	b := newTestBatcher(t, releases(full, 0), releases(full-1, 0), releases(2, 0), releases(full, 0), releases(full, 0))
+	wantBatches(t, "first", b.takes(t, testTerm), fsm.BatchHeader{Process: 7, First: 1, Requests: 2*full - 1})
+	wantBatches(t, "second", b.takes(t, testTerm), fsm.BatchHeader{Process: 7, First: 2 * full, Requests: full + 2})
+}
+
+func TestManyRequestsAreSplitIntoTwoEntries(t *testing.T) {
+	b := newTestBatcher(t)
+	for range 2 * fullBatch {
+		b.add(releases(1, 0))
+	}
+	for i := range 2 {
+		if got := b.takes(t, testTerm); len(got) != 1 || got[0].Requests != fullBatch {
+			t.Errorf("entry %d carries %v, want half of the requests", i, got)
+		}
+	}
+}
+
+func TestSecondEntryIsSentOnlyIfItIsFull(t *testing.T) {
+	b := newTestBatcher(t, releases(1, 0))
+	b.takes(t, testTerm)
+	if wake := b.add(releases(fullBatch-1, 0)); wake || b.takes(t, testTerm) != nil {
+		t.Error("a small second entry is sent before the first is applied")
+	}
+	if wake := b.add(releases(1, 0)); !wake || b.takes(t, testTerm) == nil {
+		t.Error("a full second entry is not sent")
+	}
+	b.add(releases(semaphore.MaxBatch, 0))
+	if b.takes(t, testTerm) != nil {
+		t.Error("a third entry is sent while two are in flight")
+	}
+	b.entryApplied(testTerm, 1)
+	b.complete(repliesTo(1, 1))
+	if b.takes(t, testTerm) == nil {
+		t.Error("nothing is sent although one entry was applied")
+	}
+}
+
+// Everything outstanding is sent to the next leader, under the same numbers and in order, and nothing to one
+// whose term is over.
+func TestNewLeaderGetsEverythingOutstanding(t *testing.T) {
+	b := newTestBatcher(t, releases(1, 0))
+	b.takes(t, testTerm)
+	b.add(releases(fullBatch, 0))
+	b.takes(t, testTerm)
+	b.add(releases(3, 0))
+	b.Attach(testTerm + 1)
+	if b.takes(t, testTerm) != nil {
+		t.Error("a batch is sent to the former leader")
+	}
+	wantBatches(t, "to the new leader", append(b.takes(t, testTerm+1), b.takes(t, testTerm+1)...),
+		fsm.BatchHeader{Process: 7, First: 1, Requests: 1}, fsm.BatchHeader{Process: 7, First: 2, Requests: fullBatch})
+}
+
+func TestBatchThatIsSentAgainWaitsOnlyForWhatIsLeft(t *testing.T) {
+	c := newCall([]semaphore.Request{semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: 3 * time.Second}}, 0)
+	b := newTestBatcher(t, c)
+	b.takes(t, testTerm)
+	b.resend()
+	b.time = time.Second
+	b.takes(t, testTerm)
+	want := fsm.AppendRequest(nil, semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: 2 * time.Second})
+	if string(c.encoded) != string(want) {
+		t.Errorf("sent again as %q, want %q", c.encoded, want)
+	}
+}
+
+func TestCallersGetAnAnswerInTime(t *testing.T) {
+	const hold = 5 * time.Second
+	waiting := []semaphore.Request{semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: time.Second}}
+	sent := func(b *testBatcher) { b.takeEntry(testTerm, 0, false) }
+	for _, c := range []struct {
+		name     string
+		requests []semaphore.Request
+		prepare  func(*testBatcher)
+		by       time.Duration
+		want     error
+	}{
+		{"not sent", releases(1, 0).requests, func(*testBatcher) {}, hold, errNotApplied},
+		{"sent", releases(1, 0).requests, sent, hold, errUnresolved},
+		{"not sent, with WAIT", waiting, func(*testBatcher) {}, 2 * time.Second, errNotApplied},
+		{"sent, with WAIT", waiting, sent, 2 * time.Second, errUnresolved},
+		{"sent to a leader whose term is over", releases(1, 0).requests, func(b *testBatcher) {
+			sent(b)
+			b.entryApplied(testTerm+1, 0)
+		}, hold, errNotApplied},
+		{"refused", releases(1, 0).requests, func(b *testBatcher) {
+			own, _ := b.takeEntry(testTerm, 0, false)
+			b.rejected(own.batch)
+		}, hold, errNotApplied},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			one := newCall(c.requests, 0)
+			b := newTestBatcher(t, one)
+			c.prepare(b)
+			b.time = c.by - 200*time.Millisecond
+			b.abandonOverdue(hold)
+			if one.err != nil {
+				t.Fatal("the caller gets an answer too early")
+			}
+			b.time = c.by
+			b.abandonOverdue(hold)
+			<-one.done
+			if got := one.err; got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+			b.Attach(testTerm + 1)
+			if own, ok := b.takeEntry(testTerm+1, 0, false); ok && !bytes.HasSuffix(own.data, fsm.AppendRequest(nil, fsm.Noop{})) {
+				t.Errorf("an abandoned request is sent again as %q, want a no-op", one.encoded)
+			}
+		})
+	}
+}
+
+func TestClosedBatcherAnswersEverybody(t *testing.T) {
+	sent, queued := releases(1, 0), releases(1, 0)
+	b := newTestBatcher(t, sent)
+	b.takes(t, testTerm)
+	b.add(queued)
+	b.close()
+	<-sent.done
+	<-queued.done
+	if sent.err != errUnresolved || queued.err != semaphore.ErrShutdown {
+		t.Errorf("sent: %v, queued: %v, want uncertain and stopped", sent.err, queued.err)
+	}
+	late := releases(1, 0)
+	if b.add(late); late.err != semaphore.ErrShutdown {
+		t.Error("a closed batcher accepts a call")
+	}
+}
+
+func TestSnapshotCompletesWhatItContains(t *testing.T) {
+	b := newTestBatcher(t, releases(1, 0))
+	b.takes(t, testTerm)
+	b.add(releases(fullBatch, 0))
+	b.takes(t, testTerm)
+	if done := b.completeBefore(2); len(done) != 1 || done[0].first != 1 {
+		t.Fatalf("got %v, want the first batch", done)
+	}
+	b.resend()
+	wantBatches(t, "afterwards", b.takes(t, testTerm), fsm.BatchHeader{Process: 7, First: 2, Requests: fullBatch})
+}
+
+func TestRepliesHaveToFitTheBatch(t *testing.T) {
+	b := newTestBatcher(t, releases(2, 0))
+	b.takes(t, testTerm)
+	if _, err := b.complete(repliesTo(1, 1)); !errors.Is(err, errReplyCount) {
+		t.Errorf("one reply to two requests: got %v, want %v", err, errReplyCount)
+	}
+	if done, err := b.complete(repliesTo(1, 2)); done == nil || err != nil {
+		t.Errorf("got %v and %v, want the batch", done, err)
+	}
+	if done, err := b.complete(repliesTo(1, 2)); done != nil || err != nil {
+		t.Errorf("again: got %v and %v, want nothing", done, err)
+	}
+}
+
+func TestFollowerSendsAgainAfterSnapshotCompletesItsBatch(t *testing.T) {
+	b := newTestBatcher(t, releases(1, 0))
+	b.Take(testTerm)
+	b.add(releases(1, 0))
+	b.completeBefore(2)
+	if data, _ := b.Take(testTerm); data == nil {
+		t.Error("got no batch, want the next one")
+	}
+}
+
+func TestCommitDelayCountsForwardedRequests(t *testing.T) {
+	b := newTestBatcher(t)
+	b.takeEntry(testTerm, 16, false)
+	b.entryApplied(testTerm, 16)
+	if own, ok := b.takeEntry(testTerm, 8, false); ok || own.delay != maxCommitDelay {
+		t.Errorf("with 8 of 16 clients: got a delay of %v, want %v", own.delay, maxCommitDelay)
+	}
+	if _, ok := b.takeEntry(testTerm, 16, false); !ok {
+		t.Error("with all clients: got a delay, want an entry")
+	}
+	b.entryApplied(testTerm, 16)
+	if _, ok := b.takeEntry(testTerm, 0, true); !ok {
+		t.Error("an urgent entry is delayed")
+	}
+}

@@ -1,0 +1,215 @@
+package forward
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/semserver/semserver/fsm"
+)
+
+const (
+	dialTimeout = time.Second
+	// leaderPoll is how often the client checks for a leader change.
+	leaderPoll = 20 * time.Millisecond
+	// The client backs off between attempts to connect.
+	minRetryPause = 20 * time.Millisecond
+	maxRetryPause = 200 * time.Millisecond
+)
+
+// Batches is the source of what a Client sends.
+type Batches interface {
+	// Attach announces a new stream to the leader of a term. Take then starts over with the oldest
+	// outstanding batch.
+	Attach(term uint64)
+	// Take returns the next encoded batch for the leader of a term, or nil. A positive delay asks for
+	// another call after that time.
+	Take(term uint64) (batch []byte, delay time.Duration)
+}
+
+// Results receives what the leader sends back. Its methods are called from one goroutine.
+type Results interface {
+	// DeliverReplies receives the replies to a batch. An error closes the stream.
+	DeliverReplies(fsm.BatchResult) error
+	// DeliverEvents receives the outcomes of waits.
+	DeliverEvents([]fsm.Event)
+}
+
+// ClientConfig connects a Client with its node.
+type ClientConfig struct {
+	NodeID  string
+	Process uint64 // see fsm.Session
+	Batches Batches
+	Results Results
+	// Leader returns the ID and the address of the leader, or empty strings.
+	Leader func() (id, address string)
+	Dial   func(ctx context.Context, id, address string) (net.Conn, error)
+	// LeaderTimeout is how long the client stays with the last leader while none is known.
+	LeaderTimeout time.Duration
+	Logger        *slog.Logger
+}
+
+// Client forwards a follower's batches to the leader. It is safe for concurrent use.
+type Client struct {
+	cfg       ClientConfig
+	wake      chan struct{} // capacity 1
+	connected atomic.Bool
+	leaving   atomic.Bool
+}
+
+// NewClient returns a client that does nothing until Run.
+func NewClient(cfg ClientConfig) *Client { return &Client{cfg: cfg, wake: make(chan struct{}, 1)} }
+
+// Connected reports whether the client has a stream to the leader.
+func (c *Client) Connected() bool { return c.connected.Load() }
+
+// Wake makes the client call Batches.Take. It does not block.
+func (c *Client) Wake() { signal(c.wake) }
+
+// Leave asks the leader to disconnect this process, because it shuts down. Batches are still forwarded.
+func (c *Client) Leave() {
+	c.leaving.Store(true)
+	c.Wake()
+}
+
+// Run keeps a stream to the current leader until ctx is canceled.
+func (c *Client) Run(ctx context.Context) {
+	for ctx.Err() == nil {
+		id, address := c.cfg.Leader()
+		if id == "" || id == c.cfg.NodeID {
+			sleep(ctx, leaderPoll)
+			continue
+		}
+		leaderCtx, cancel := context.WithCancel(ctx)
+		var wg sync.WaitGroup
+		wg.Go(func() { c.follow(leaderCtx, id, address) })
+		c.awaitLeaderChange(ctx, id, address)
+		cancel()
+		wg.Wait()
+	}
+}
+
+func (c *Client) awaitLeaderChange(ctx context.Context, id, address string) {
+	for seen := time.Now(); ctx.Err() == nil && time.Since(seen) <= c.cfg.LeaderTimeout; sleep(ctx, leaderPoll) {
+		if newID, newAddress := c.cfg.Leader(); newID == id && newAddress == address {
+			seen = time.Now()
+		} else if newID != "" {
+			return
+		}
+	}
+}
+
+// follow connects and reconnects to one leader until ctx is canceled.
+func (c *Client) follow(ctx context.Context, id, address string) {
+	for pause := minRetryPause; ctx.Err() == nil; sleep(ctx, pause) {
+		err := c.connect(ctx, id, address)
+		if err == nil || ctx.Err() != nil {
+			pause = minRetryPause
+			continue
+		}
+		if pause == minRetryPause {
+			c.cfg.Logger.Info("cannot forward requests to the leader", "leader", id, "address", address, "error", err)
+		}
+		pause = min(2*pause, maxRetryPause)
+	}
+}
+
+// connect opens a stream and uses it until it ends. It returns an error only if it cannot open one.
+func (c *Client) connect(ctx context.Context, id, address string) error {
+	dialCtx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	conn, err := c.cfg.Dial(dialCtx, id, address)
+	if err != nil {
+		return err
+	}
+	s := newStream(conn)
+	defer s.close()
+	defer context.AfterFunc(ctx, s.abort)()
+	term, err := s.readNumber(frameTerm)
+	if err != nil {
+		return fmt.Errorf("read the leader's term: %w", err)
+	}
+	s.queueNumber(frameProcess, c.cfg.Process)
+	c.cfg.Batches.Attach(term)
+	c.connected.Store(true)
+	defer c.connected.Store(false)
+	s.wg.Go(func() { c.send(s, term) })
+	err = c.receive(s)
+	c.cfg.Logger.Debug("stream to the leader ended", "leader", id, "error", err)
+	return nil
+}
+
+// send forwards batches until the stream ends.
+func (c *Client) send(s *stream, term uint64) {
+	timer := time.NewTimer(0)
+	defer timer.Stop()
+	left := false
+	for {
+		if c.leaving.Load() && !left {
+			left = true
+			s.queue(frameLeave, nil)
+		}
+		batch, delay := c.cfg.Batches.Take(term)
+		if batch != nil {
+			s.queue(frameBatch, func(dst []byte) []byte { return append(dst, batch...) })
+			continue
+		}
+		s.writeQueued()
+		if delay > 0 {
+			timer.Reset(delay)
+		}
+		select {
+		case <-s.done:
+			return
+		case <-c.wake:
+		case <-timer.C:
+		}
+	}
+}
+
+// receive delivers the leader's results until the stream ends.
+func (c *Client) receive(s *stream) error {
+	extendDeadline := func() { s.conn.SetReadDeadline(time.Now().Add(ioTimeout)) }
+	extendDeadline()
+	var buffer []byte
+	for {
+		kind, body, err := readFrame(s.in, buffer, extendDeadline)
+		if err != nil {
+			return err
+		}
+		if err := c.deliver(kind, body); err != nil {
+			return err
+		}
+		buffer = body
+	}
+}
+
+func (c *Client) deliver(kind frameKind, body []byte) error {
+	switch kind {
+	case frameReplies:
+		result, err := decodeReplies(body, c.cfg.Process)
+		if err != nil {
+			return err
+		}
+		defer c.Wake() // there is room for the next batch
+		return c.cfg.Results.DeliverReplies(result)
+	case frameEvents:
+		events, err := fsm.DecodeEvents(body, c.cfg.Process)
+		if err == nil {
+			c.cfg.Results.DeliverEvents(events)
+		}
+		return err
+	}
+	return errMalformed
+}
+
+func sleep(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+}

@@ -1,0 +1,95 @@
+package forward
+
+import (
+	"bufio"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+
+	"github.com/semserver/semserver/fsm"
+)
+
+// frameKind says what a frame carries. A frame is its length (u32, of what follows), its kind (u8) and a
+// body. Numbers are little-endian.
+type frameKind byte
+
+const (
+	frameTerm    frameKind = 1 // from the leader, first: term u64
+	frameProcess frameKind = 2 // from the follower, in reply: process u64
+	frameBatch   frameKind = 3 // from the follower: a batch, encoded as in a log entry
+	frameReplies frameKind = 4 // from the leader: first sequence number u64 | count u32 | replies
+	frameEvents  frameKind = 5 // from the leader: outcomes of waits
+	frameLeave   frameKind = 6 // from the follower: it shuts down
+	framePing    frameKind = 7 // from both
+)
+
+const (
+	frameHeader = 5
+	// maxFrame is the longest frame that is accepted. Memory is allocated as the bytes arrive.
+	maxFrame = 64 << 20
+	// maxReplies is the longest frame of replies that is sent. The follower finds longer ones in its log.
+	maxReplies = 8 << 20
+	// chunkBytes is how much of a frame is read or written before the deadline is renewed.
+	chunkBytes = 64 << 10
+)
+
+var errMalformed = errors.New("malformed frame")
+
+// appendFrame appends a frame to dst. appendBody is nil for an empty body.
+func appendFrame(dst []byte, kind frameKind, appendBody func(dst []byte) []byte) []byte {
+	start := len(dst)
+	dst = append(dst, 0, 0, 0, 0, byte(kind))
+	if appendBody != nil {
+		dst = appendBody(dst)
+	}
+	binary.LittleEndian.PutUint32(dst[start:], uint32(len(dst)-start-4))
+	return dst
+}
+
+func appendReplies(dst []byte, b fsm.BatchResult) []byte {
+	dst = binary.LittleEndian.AppendUint64(dst, b.First)
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(b.Replies)))
+	for _, r := range b.Replies {
+		dst = fsm.AppendReply(dst, r)
+	}
+	return dst
+}
+
+// readFrame reads the next frame that is not a ping into buffer, which grows as needed. It calls progress
+// before it reads a chunk, and for each ping.
+func readFrame(r *bufio.Reader, buffer []byte, progress func()) (frameKind, []byte, error) {
+	for {
+		var head [frameHeader]byte
+		if _, err := io.ReadFull(r, head[:]); err != nil {
+			return 0, nil, err
+		}
+		length := binary.LittleEndian.Uint32(head[:])
+		if length < 1 || length > maxFrame {
+			return 0, nil, fmt.Errorf("%w: %d bytes", errMalformed, length)
+		}
+		body := buffer[:0]
+		for size := int(length) - 1; len(body) < size; {
+			progress()
+			at, n := len(body), min(size-len(body), chunkBytes)
+			body = slices.Grow(body, n)[:at+n]
+			if _, err := io.ReadFull(r, body[at:]); err != nil {
+				return 0, nil, err
+			}
+		}
+		if kind := frameKind(head[4]); kind != framePing {
+			return kind, body, nil
+		}
+		progress()
+	}
+}
+
+func decodeReplies(body []byte, process uint64) (fsm.BatchResult, error) {
+	if len(body) < 12 {
+		return fsm.BatchResult{}, errMalformed
+	}
+	first, count := binary.LittleEndian.Uint64(body), binary.LittleEndian.Uint32(body[8:])
+	replies, err := fsm.DecodeReplies(body[12:], int(count))
+	return fsm.BatchResult{Process: process, First: first, Replies: replies}, err
+}

@@ -1,0 +1,289 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/semserver/semserver/fsm"
+)
+
+const (
+	// lostAfter is the number of ping intervals after which a silent follower is lost. The server counts ticks
+	// and not time, so that a leader that was paused does not blame its followers.
+	lostAfter = 10
+	// A follower learns of a new leader before that has called Begin. Its stream waits this long.
+	beginTimeout = time.Second
+	beginPoll    = 5 * time.Millisecond
+)
+
+var (
+	errNotLeader = errors.New("this node is not the leader")
+	errNotMember = errors.New("the node is not a member of this cluster")
+)
+
+// SessionChange reports that the process of a node has connected, or that it is lost or shuts down.
+type SessionChange struct {
+	Node      string
+	Process   uint64
+	Connected bool
+}
+
+// ServerConfig connects a Server with its node.
+type ServerConfig struct {
+	NodeID   string
+	IsMember func(node string) bool
+	// Wake is called when there is something to propose. It must not block.
+	Wake   func()
+	Logger *slog.Logger
+}
+
+// Server receives the batches of followers while this node leads, and detects lost followers. It is safe for
+// concurrent use.
+type Server struct {
+	cfg ServerConfig
+
+	mu        sync.Mutex
+	term      uint64      // 0 while this node does not lead
+	followers []*follower // at most one per node
+	changes   []SessionChange
+}
+
+// follower is the current process of another node. Its fields are guarded by Server.mu.
+type follower struct {
+	node        string
+	process     uint64
+	stream      *stream // nil while it is not connected
+	silentTicks int
+	batches     []batch // not proposed yet, oldest first
+}
+
+type batch struct {
+	requests int
+	data     []byte
+}
+
+// drop aborts the follower's stream and discards its batches, which it will resend.
+func (f *follower) drop() {
+	if f.stream != nil {
+		f.stream.abort()
+	}
+	f.stream, f.batches = nil, nil
+}
+
+// NewServer returns a server that accepts no followers until Begin.
+func NewServer(cfg ServerConfig) *Server { return &Server{cfg: cfg} }
+
+// Begin starts accepting followers for a term. A process that has a session and does not connect within a
+// second is lost. The caller must have ended the previous leadership.
+func (s *Server) Begin(term uint64, sessions []fsm.Session) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.term = term
+	for _, session := range sessions {
+		if session.Node != s.cfg.NodeID {
+			s.followers = append(s.followers, &follower{node: session.Node, process: session.Process})
+		}
+	}
+}
+
+// End closes all streams and discards everything that was not taken. It is idempotent.
+func (s *Server) End() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range s.followers {
+		f.drop()
+	}
+	s.term, s.followers, s.changes = 0, nil, nil
+}
+
+// Connected returns the number of connected followers.
+func (s *Server) Connected() (n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range s.followers {
+		if f.stream != nil {
+			n++
+		}
+	}
+	return n
+}
+
+// Wants reports whether Publish would send results to a process.
+func (s *Server) Wants(process uint64) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.ContainsFunc(s.followers, func(f *follower) bool { return f.process == process && f.stream != nil })
+}
+
+// Pending returns the number of requests that wait to be proposed, and whether session changes wait too.
+func (s *Server) Pending() (requests int, changes bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range s.followers {
+		for _, b := range f.batches {
+			requests += b.requests
+		}
+	}
+	return requests, len(s.changes) > 0
+}
+
+// Take returns the content of the next entry: all session changes and the oldest batch of each follower.
+func (s *Server) Take() (changes []SessionChange, batches [][]byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	changes, s.changes = s.changes, nil
+	for _, f := range s.followers {
+		if len(f.batches) > 0 {
+			batches = append(batches, f.batches[0].data)
+			f.batches = slices.Delete(f.batches, 0, 1)
+		}
+	}
+	return changes, batches
+}
+
+// Publish sends each follower its part of an applied entry's result. It does not wait for the network.
+func (s *Server) Publish(result fsm.Result) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, f := range s.followers {
+		if f.stream == nil {
+			continue
+		}
+		for _, b := range result.Batches {
+			if b.Process == f.process {
+				f.stream.queue(frameReplies, func(dst []byte) []byte { return appendReplies(dst, b) })
+			}
+		}
+		for _, e := range result.Events {
+			if e.Ticket.Process == f.process {
+				f.stream.queue(frameEvents, func(dst []byte) []byte { return fsm.AppendEvent(dst, e) })
+			}
+		}
+		f.stream.flush()
+	}
+}
+
+// Run detects lost followers until ctx is canceled.
+func (s *Server) Run(ctx context.Context) {
+	ticker := time.NewTicker(pingInterval)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+			if s.tick() {
+				s.cfg.Wake()
+			}
+		}
+	}
+}
+
+func (s *Server) tick() (lost bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.followers = slices.DeleteFunc(s.followers, func(f *follower) bool {
+		if f.silentTicks++; f.silentTicks < lostAfter {
+			return false
+		}
+		f.drop()
+		s.changes = append(s.changes, SessionChange{Node: f.node, Process: f.process})
+		lost = true
+		return true
+	})
+	return lost
+}
+
+// Serve serves the stream of the follower with the given node ID until it ends. It closes conn.
+func (s *Server) Serve(conn net.Conn, node string) {
+	st := newStream(conn)
+	defer st.close()
+	f, err := s.handshake(st, node)
+	if err == nil {
+		err = s.receive(f, st)
+		s.ifConnected(f, f.drop)
+	}
+	s.cfg.Logger.Debug("stream of a follower ended", "node", node, "error", err)
+}
+
+// handshake sends the term and registers the follower. The leader speaks first, so that a process that died
+// while it waited for a leader cannot replace the session of its successor.
+func (s *Server) handshake(st *stream, node string) (*follower, error) {
+	if !s.cfg.IsMember(node) {
+		return nil, errNotMember
+	}
+	term := s.awaitTerm()
+	if term == 0 {
+		return nil, errNotLeader
+	}
+	st.queueNumber(frameTerm, term)
+	st.flush()
+	process, err := st.readNumber(frameProcess)
+	if err != nil {
+		return nil, fmt.Errorf("read the follower's process: %w", err)
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.term != term {
+		return nil, errNotLeader
+	}
+	if i := slices.IndexFunc(s.followers, func(f *follower) bool { return f.node == node }); i >= 0 {
+		s.followers[i].drop()
+		s.followers = slices.Delete(s.followers, i, i+1)
+	}
+	f := &follower{node: node, process: process, stream: st}
+	s.followers = append(s.followers, f)
+	s.changes = append(s.changes, SessionChange{Node: node, Process: process, Connected: true})
+	return f, nil
+}
+
+// awaitTerm returns the term in which this node leads, or 0 after beginTimeout.
+func (s *Server) awaitTerm() uint64 {
+	for deadline := time.Now().Add(beginTimeout); ; time.Sleep(beginPoll) {
+		s.mu.Lock()
+		term := s.term
+		s.mu.Unlock()
+		if term != 0 || time.Now().After(deadline) {
+			return term
+		}
+	}
+}
+
+// receive reads a follower's frames until the stream ends.
+func (s *Server) receive(f *follower, st *stream) error {
+	alive := func() { s.ifConnected(f, func() { f.silentTicks = 0 }) }
+	for {
+		s.cfg.Wake()
+		kind, body, err := readFrame(st.in, nil, alive) // a batch keeps its buffer until it is proposed
+		if err != nil {
+			return err
+		}
+		switch kind {
+		case frameLeave:
+			s.ifConnected(f, func() { s.changes = append(s.changes, SessionChange{Node: f.node, Process: f.process}) })
+		case frameBatch:
+			header, err := fsm.CheckBatch(body)
+			if err != nil || header.Process != f.process {
+				return errors.Join(errMalformed, err)
+			}
+			s.ifConnected(f, func() { f.batches = append(f.batches, batch{header.Requests, body}) })
+		default:
+			return errMalformed
+		}
+	}
+}
+
+// ifConnected calls update under the lock, unless the follower was dropped.
+func (s *Server) ifConnected(f *follower, update func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if f.stream != nil {
+		update()
+	}
+}

@@ -1,0 +1,179 @@
+package cluster
+
+import (
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/forward"
+	"github.com/semserver/semserver/fsm"
+)
+
+var errSessionReplaced = errors.New("another process has connected to the leader with this node's ID; check that no node runs on a copy of this data directory")
+
+// stateMachine adapts fsm.State to raft.FSM and passes the results on. Replies come from here and not from
+// Raft's futures, because an entry can be applied after its future has failed.
+//
+// Raft calls its methods from one goroutine. Other goroutines use only the atomic fields.
+type stateMachine struct {
+	nodeID    string
+	process   uint64
+	clock     Clock
+	replier   *replier
+	followers *forward.Server
+	metrics   *Metrics
+	fatal     func(error)
+	wake      func() // called after each entry, which may have made room for the next
+	// flushed waits until an entry is on this node's disk. It returns false if it never will be.
+	flushed func(index uint64) bool
+
+	state      *fsm.State
+	lastClock  clockReading // the state's clock, and when this node applied the entry that set it
+	incomplete bool         // entries were skipped because the node closed before they were flushed
+
+	view                 atomic.Pointer[stateView]
+	logBytes, logEntries atomic.Int64 // applied since the last snapshot
+}
+
+// stateView is an immutable summary of the state after an entry.
+type stateView struct {
+	clock        fsm.Time
+	nextDeadline fsm.Time
+	hasDeadline  bool
+	stats        fsm.Stats
+	nodes        fsm.Nodes
+}
+
+// entryResult is what Raft's future returns to the proposer.
+type entryResult struct {
+	stale        bool // the entry was built for another term and changed nothing
+	disconnected int  // processes
+
+	// For a TermStart entry:
+	clock    clockReading
+	sessions []fsm.Session
+}
+
+func (m *stateMachine) setState(state *fsm.State) {
+	m.state = state
+	m.lastClock = clockReading{clock: state.Now(), seen: m.clock.Monotonic()}
+	m.publish()
+}
+
+func (m *stateMachine) publish() {
+	next, ok := m.state.Next()
+	m.view.Store(&stateView{
+		clock: m.state.Now(), nextDeadline: next, hasDeadline: ok, stats: m.state.Stats(), nodes: m.state.Nodes(),
+	})
+}
+
+// ApplyBatch implements raft.BatchingFSM, which also receives configuration changes.
+func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
+	results := make([]any, len(logs))
+	if !m.flushed(logs[len(logs)-1].Index) {
+		m.incomplete = true
+		return results
+	}
+	for i, l := range logs {
+		switch l.Type {
+		case raft.LogCommand:
+			results[i] = m.Apply(l)
+		case raft.LogConfiguration:
+			m.applyConfiguration(raft.DecodeConfiguration(l.Data))
+		}
+	}
+	return results
+}
+
+// Apply implements raft.FSM. It returns an entryResult.
+func (m *stateMachine) Apply(l *raft.Log) any {
+	result, err := m.state.Apply(l.Data, l.Term, m.wantsReplies)
+	if err != nil {
+		m.fatal(fmt.Errorf("apply log entry %d: %w", l.Index, err))
+	}
+	if slices.Contains(result.Disconnected, m.process) && m.sessionReplaced() {
+		m.fatal(errSessionReplaced) // a new session would apply resent batches twice
+	}
+	m.logBytes.Add(int64(len(l.Data)))
+	m.logEntries.Add(1)
+	response := entryResult{stale: result.Stale, disconnected: len(result.Disconnected)}
+	switch {
+	case result.Stale:
+		m.metrics.staleEntries.Inc()
+	case result.TermStart != nil:
+		response.clock, response.sessions = m.lastClock, m.state.Sessions()
+	default:
+		m.lastClock = clockReading{clock: m.state.Now(), seen: m.clock.Monotonic()}
+	}
+	m.publish()
+	m.replier.entryApplied(l.Term, result, m.state)
+	m.followers.Publish(result)
+	m.wake()
+	return response
+}
+
+func (m *stateMachine) wantsReplies(process uint64) bool {
+	return process == m.process || m.followers.Wants(process)
+}
+
+func (m *stateMachine) sessionReplaced() bool {
+	return slices.ContainsFunc(m.state.Sessions(), func(s fsm.Session) bool {
+		return s.Node == m.nodeID && s.Process != m.process
+	})
+}
+
+func (m *stateMachine) applyConfiguration(c raft.Configuration) {
+	var ids []string
+	for _, s := range c.Servers {
+		ids = append(ids, string(s.ID))
+	}
+	m.state.SetNodes(ids)
+	m.publish()
+}
+
+// Snapshot implements raft.FSM. It takes constant time, and the snapshot is written concurrently with Apply.
+func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
+	if m.incomplete {
+		return nil, errors.New("the state lacks entries that were not flushed")
+	}
+	m.logBytes.Store(0)
+	m.logEntries.Store(0)
+	return snapshot{m.state.Snapshot(), m.metrics}, nil
+}
+
+// Restore implements raft.FSM. It drops the old state first, so that two states are never in memory, and
+// therefore cannot survive an error. The snapshot store has verified the checksum by then.
+func (m *stateMachine) Restore(r io.ReadCloser) error {
+	defer r.Close()
+	m.state = nil
+	state, err := fsm.Restore(r)
+	if err != nil {
+		m.fatal(fmt.Errorf("restore snapshot: %w", err))
+	}
+	m.setState(state)
+	m.replier.snapshotInstalled(state)
+	m.wake()
+	return nil
+}
+
+type snapshot struct {
+	*fsm.Snapshot
+	metrics *Metrics
+}
+
+// Persist implements raft.FSMSnapshot.
+func (s snapshot) Persist(sink raft.SnapshotSink) error {
+	start := time.Now()
+	size, err := s.WriteTo(sink)
+	if err != nil {
+		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())
+	}
+	s.metrics.snapshotSeconds.Observe(time.Since(start).Seconds())
+	s.metrics.snapshotBytes.Set(float64(size))
+	return sink.Close()
+}

@@ -1,0 +1,224 @@
+package cluster
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// cancelAfter is how long after its WAIT the node cancels a waiter. Normally the state machine has ended the
+// wait by then, but its clock may be late.
+const cancelAfter = 50 * time.Millisecond
+
+// waiter is a queued Acquire of one of this node's clients. Its fields are guarded by waiters.mu.
+type waiter struct {
+	acquire   semaphore.Acquire
+	ticket    semaphore.Ticket
+	done      chan semaphore.Reply
+	deadline  time.Duration // end of its WAIT
+	timer     *time.Timer
+	canceled  bool // a CancelWait was submitted
+	abandoned bool // the client got UNCERTAIN, so a late grant must be revoked
+	resuming  bool // a Resume is outstanding, and its reply replaces any event
+}
+
+// waiters connects this node's blocked clients with the wait queues in the state machine. A waiter is added
+// when its request is queued, and removed by the event for its ticket. It is safe for concurrent use.
+type waiters struct {
+	submit  func(semaphore.Request) // queues an internal request without blocking
+	leave   func()                  // asks the leader to disconnect this process
+	now     func() time.Duration
+	grace   time.Duration
+	metrics *Metrics
+
+	mu       sync.Mutex
+	byTicket map[uint64]*waiter
+	revokes  map[*time.Timer]struct{}
+	leaving  bool // leave was called
+	left     bool // the log has disconnected this process since
+	closed   bool
+}
+
+func newWaiters(cfg Config, submit func(semaphore.Request), leave func()) *waiters {
+	return &waiters{
+		submit: submit, leave: leave, now: cfg.Clock.Monotonic, grace: cfg.WaiterGrace, metrics: cfg.Metrics,
+		byTicket: make(map[uint64]*waiter), revokes: make(map[*time.Timer]struct{}),
+	}
+}
+
+// add registers a queued request.
+func (ws *waiters) add(t semaphore.Ticket, a semaphore.Acquire, deadline time.Duration) *semaphore.Waiting {
+	w := &waiter{ticket: t, acquire: a, done: make(chan semaphore.Reply, 1), deadline: deadline}
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.closed {
+		w.done <- semaphore.Reply{Err: semaphore.ErrShutdown}
+		return &semaphore.Waiting{Done: w.done, Cancel: func() {}}
+	}
+	ws.byTicket[t.Number] = w
+	w.timer = time.AfterFunc(deadline+cancelAfter-ws.now(), ws.whileWaiting(w, (*waiters).timeOut))
+	return &semaphore.Waiting{
+		Done: w.done, Cancel: ws.whileWaiting(w, (*waiters).cancel), Detach: ws.whileWaiting(w, (*waiters).detach),
+	}
+}
+
+// addAbandoned registers a request that was queued after its client got UNCERTAIN. It keeps its place for the
+// grace period, in which the client can retry.
+func (ws *waiters) addAbandoned(t semaphore.Ticket, a semaphore.Acquire) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if !ws.closed {
+		w := &waiter{ticket: t, acquire: a, abandoned: true}
+		w.timer = time.AfterFunc(ws.grace, ws.whileWaiting(w, (*waiters).cancel))
+		ws.byTicket[t.Number] = w
+	}
+}
+
+// whileWaiting returns a function that calls action under the lock, unless the wait has ended.
+func (ws *waiters) whileWaiting(w *waiter, action func(*waiters, *waiter)) func() {
+	return func() {
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		if ws.byTicket[w.ticket.Number] == w {
+			action(ws, w)
+		}
+	}
+}
+
+// cancel removes the waiter from its queue. An event then reports how the wait ended.
+func (ws *waiters) cancel(w *waiter) {
+	if !w.canceled {
+		w.canceled = true
+		ws.submit(fsm.CancelWait{Key: w.acquire.Key, Holder: w.acquire.Holder, Ticket: w.ticket})
+	}
+}
+
+// timeOut cancels an overdue wait. If that is not applied in time either, the client gets UNCERTAIN.
+func (ws *waiters) timeOut(w *waiter) {
+	ws.cancel(w)
+	w.timer = time.AfterFunc(w.deadline+uncertainAfter-ws.now(), ws.whileWaiting(w, (*waiters).abandon))
+}
+
+func (ws *waiters) abandon(w *waiter) {
+	w.abandoned = true
+	ws.metrics.uncertain.Inc()
+	w.done <- semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)}
+}
+
+// detach ends a wait because the node shuts down. Disconnecting the process keeps the places of all its
+// waiters, so their clients can retry at another node.
+func (ws *waiters) detach(w *waiter) {
+	switch {
+	case ws.left: // queued after the disconnect
+		ws.cancel(w)
+	case !ws.leaving:
+		ws.leaving = true
+		ws.leave()
+	}
+}
+
+// notify delivers the event that ends a wait. It ignores duplicates.
+func (ws *waiters) notify(e fsm.Event) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if w := ws.byTicket[e.Ticket.Number]; w != nil && !w.resuming {
+		ws.finish(w, e.Reply)
+	}
+}
+
+func (ws *waiters) finish(w *waiter, reply semaphore.Reply) {
+	delete(ws.byTicket, w.ticket.Number)
+	w.timer.Stop()
+	if !w.abandoned {
+		w.done <- reply
+	} else if g, ok := reply.Value.(*semaphore.Grant); ok {
+		ws.revokeLaterLocked(w.acquire.Key, g)
+	}
+}
+
+// resume submits a Resume for each waiter that will get no event: the leader has declared this process lost,
+// or a snapshot has replaced the entry with the event. The clients notice nothing.
+func (ws *waiters) resume(expectsEvent func(semaphore.Acquire, semaphore.Ticket) bool) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for _, number := range slices.Sorted(maps.Keys(ws.byTicket)) {
+		w := ws.byTicket[number]
+		if w.resuming || expectsEvent(w.acquire, w.ticket) {
+			continue
+		}
+		w.resuming = true
+		r := fsm.Resume{Acquire: w.acquire, Ticket: w.ticket}
+		if r.Wait = max(0, w.deadline-ws.now()); w.canceled {
+			r.Wait = 0 // it must not enter the queue again
+		}
+		ws.submit(r)
+	}
+}
+
+// resumed handles the reply to a Resume.
+func (ws *waiters) resumed(t semaphore.Ticket, reply semaphore.Reply) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if w := ws.byTicket[t.Number]; w != nil {
+		w.resuming = false
+		if _, queued := reply.Value.(fsm.Queued); !queued {
+			ws.finish(w, reply)
+		}
+	}
+}
+
+// disconnected completes a detach when the log has disconnected this process.
+func (ws *waiters) disconnected() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if ws.leaving {
+		ws.left = true
+		ws.finishAll()
+	}
+}
+
+// revokeLater revokes a grant whose client got UNCERTAIN, unless the client retries within the grace period.
+func (ws *waiters) revokeLater(key string, g *semaphore.Grant) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.revokeLaterLocked(key, g)
+}
+
+func (ws *waiters) revokeLaterLocked(key string, g *semaphore.Grant) {
+	if ws.closed || g.Replayed {
+		return
+	}
+	var timer *time.Timer
+	timer = time.AfterFunc(ws.grace, func() {
+		ws.mu.Lock()
+		defer ws.mu.Unlock()
+		delete(ws.revokes, timer)
+		ws.submit(revoke(key, g))
+	})
+	ws.revokes[timer] = struct{}{}
+}
+
+// close ends every wait with SHUTDOWN and stops all timers.
+func (ws *waiters) close() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.closed = true
+	ws.finishAll()
+	for timer := range ws.revokes {
+		timer.Stop()
+	}
+}
+
+func (ws *waiters) finishAll() {
+	for _, w := range ws.byTicket {
+		ws.finish(w, semaphore.Reply{Err: semaphore.ErrShutdown})
+	}
+}
+
+func revoke(key string, g *semaphore.Grant) semaphore.Request {
+	return fsm.Revoke{Key: key, Holder: g.Holder, Ticket: g.Ticket}
+}

@@ -1,0 +1,148 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// submitted is what waiters ask the log to do.
+type submitted struct {
+	mu  sync.Mutex
+	all []semaphore.Request
+}
+
+func (s *submitted) submit(request semaphore.Request) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.all = append(s.all, request)
+}
+
+// want compares what was submitted since the last call.
+func (s *submitted) want(t *testing.T, want ...semaphore.Request) {
+	t.Helper()
+	synctest.Wait()
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !slices.Equal(s.all, want) {
+		t.Errorf("submitted %#v, want %#v", s.all, want)
+	}
+	s.all = nil
+}
+
+var (
+	testTicket  = semaphore.Ticket{Process: 7, Number: 1}
+	testAcquire = semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: time.Second}
+	testCancel  = fsm.CancelWait{Key: "k", Holder: "h", Ticket: testTicket}
+	testGrant   = &semaphore.Grant{Holder: "h", Token: 5, Ticket: testTicket}
+)
+
+func withWaiters(t *testing.T, test func(t *testing.T, ws *waiters, s *submitted)) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &submitted{}
+		cfg := testConfig("")
+		cfg.WaiterGrace = time.Second
+		test(t, newWaiters(cfg, s.submit, func() {}), s)
+	})
+}
+
+func TestWaitEndsAsTheLogSays(t *testing.T) {
+	withWaiters(t, func(t *testing.T, ws *waiters, s *submitted) {
+		w := ws.add(testTicket, testAcquire, time.Second)
+		ws.notify(fsm.Event{Ticket: testTicket, Reply: semaphore.Reply{Value: testGrant}})
+		if got := <-w.Done; got.Value != testGrant {
+			t.Errorf("got %v, want the grant", got)
+		}
+		time.Sleep(time.Minute)
+		s.want(t)
+	})
+}
+
+// A grant that arrives after UNCERTAIN is revoked, unless its holder asks again within the grace period.
+func TestOverdueWaitIsCanceledAndThenUncertain(t *testing.T) {
+	withWaiters(t, func(t *testing.T, ws *waiters, s *submitted) {
+		began := time.Now()
+		w := ws.add(testTicket, testAcquire, testAcquire.Wait)
+		time.Sleep(testAcquire.Wait + cancelAfter - time.Millisecond)
+		s.want(t)
+		got := <-w.Done
+		if took := time.Since(began); took < testAcquire.Wait || took > testAcquire.Wait+time.Second {
+			t.Errorf("answered after %v, with a WAIT of %v", took, testAcquire.Wait)
+		}
+		if !errors.Is(got.Err, semaphore.Uncertain("")) {
+			t.Errorf("got %v, want UNCERTAIN", got)
+		}
+		s.want(t, testCancel)
+		ws.notify(fsm.Event{Ticket: testTicket, Reply: semaphore.Reply{Value: testGrant}})
+		s.want(t)
+		time.Sleep(time.Second)
+		s.want(t, revoke("k", testGrant))
+	})
+}
+
+func TestWaitsAreResumedInOrderWhenTheProcessWasDeclaredLost(t *testing.T) {
+	withWaiters(t, func(t *testing.T, ws *waiters, s *submitted) {
+		second := semaphore.Ticket{Process: 7, Number: 2}
+		w := ws.add(second, testAcquire, time.Minute)
+		ws.add(testTicket, testAcquire, time.Minute)
+		ws.resume(noEvent)
+		left := testAcquire
+		left.Wait = time.Minute
+		s.want(t, fsm.Resume{Acquire: left, Ticket: testTicket}, fsm.Resume{Acquire: left, Ticket: second})
+		ws.resumed(second, semaphore.Reply{Value: fsm.Queued{}})
+		s.want(t)
+		ws.resumed(second, semaphore.Reply{Value: testGrant})
+		if got := <-w.Done; got.Value != testGrant {
+			t.Errorf("got %v, want the grant that was made meanwhile", got)
+		}
+		ws.close()
+	})
+}
+
+func TestClosingEndsEveryWait(t *testing.T) {
+	withWaiters(t, func(t *testing.T, ws *waiters, s *submitted) {
+		w := ws.add(testTicket, testAcquire, time.Minute)
+		ws.revokeLater("k", testGrant)
+		ws.close()
+		late := ws.add(semaphore.Ticket{Process: 7, Number: 2}, testAcquire, time.Minute)
+		for _, w := range []*semaphore.Waiting{w, late} {
+			if got := <-w.Done; !errors.Is(got.Err, semaphore.ErrShutdown) {
+				t.Errorf("got %v, want SHUTDOWN", got)
+			}
+		}
+		time.Sleep(time.Hour)
+		s.want(t)
+	})
+}
+
+func noEvent(semaphore.Acquire, semaphore.Ticket) bool { return false }
+
+// A Resume can enqueue the request again. If an earlier event ended the wait, that grant would have no client.
+func TestOnlyTheReplyEndsAResumingWait(t *testing.T) {
+	withWaiters(t, func(t *testing.T, ws *waiters, _ *submitted) {
+		w := ws.add(testTicket, testAcquire, time.Minute)
+		ws.resume(noEvent)
+		ws.notify(fsm.Event{Ticket: testTicket})
+		ws.resumed(testTicket, semaphore.Reply{Value: testGrant})
+		if got := <-w.Done; got.Value != testGrant {
+			t.Errorf("got %v, want the grant", got)
+		}
+	})
+}
+
+func TestCanceledWaitResumesWithoutWaiting(t *testing.T) {
+	withWaiters(t, func(t *testing.T, ws *waiters, s *submitted) {
+		defer ws.close()
+		ws.add(testTicket, testAcquire, time.Minute).Cancel()
+		ws.resume(noEvent)
+		want := fsm.Resume{Acquire: testAcquire, Ticket: testTicket}
+		want.Wait = 0
+		s.want(t, testCancel, want)
+	})
+}
