@@ -24,9 +24,11 @@ type reader struct {
 	err  error
 }
 
-func (r *reader) fail(reason string) {
+func (r *reader) fail(reason string) { r.failWith(errors.New(reason)) }
+
+func (r *reader) failWith(err error) {
 	if r.err == nil {
-		r.err = errors.New(reason)
+		r.err = err
 	}
 	r.rest = ""
 }
@@ -206,16 +208,6 @@ func (r *reader) adminRequest(kind byte) semaphore.Request {
 	}
 	r.fail("unknown kind of request")
 	return nil
-}
-
-// longText reads two texts stored as one.
-func (r *reader) longText() string {
-	n := r.uvar()
-	if n > 2*maxText {
-		r.fail("text too long")
-		return ""
-	}
-	return r.take(int(n))
 }
 
 const checksumSize = 4

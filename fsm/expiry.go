@@ -3,6 +3,8 @@ package fsm
 import (
 	"slices"
 
+	"github.com/tidwall/btree"
+
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -130,12 +132,17 @@ func (s *State) endGrant(m *sem, g *grant) {
 		m.slots.put(g.slots())
 		return
 	}
+	s.addQuarantined(m, quarantined{g.end.add(rec.settings.quarantine), g.token, slices.Clone(g.slots())})
+}
+
+func (s *State) addQuarantined(m *sem, q quarantined) {
+	rec := s.mutable(m)
 	if rec.quarantine == nil {
-		rec.quarantine = newQuarantine()
+		rec.quarantine = btree.NewBTreeGOptions(quarantined.before, btree.Options{NoLocks: true})
 	}
-	rec.quarantine.Set(quarantined{g.end.add(rec.settings.quarantine), g.token, slices.Clone(g.slots())})
-	m.quarantined += g.permits()
-	s.stats.Quarantined += g.permits()
+	rec.quarantine.Set(q)
+	m.quarantined += width(q.slots)
+	s.stats.Quarantined += width(q.slots)
 }
 
 // undoGrant takes back a grant as if it had not been made. Where it had renewed another with FRESH, that one

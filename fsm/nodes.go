@@ -3,7 +3,6 @@ package fsm
 import (
 	"fmt"
 	"slices"
-	"strings"
 )
 
 // maxRemoved bounds how many removed nodes are remembered: the latest.
@@ -51,12 +50,4 @@ func (e *encoder) names(ids []string) {
 	for _, id := range ids {
 		e.buf = appendText(e.buf, id)
 	}
-}
-
-func (r *reader) names() []string {
-	var ids []string
-	for n := r.uvar(); n > 0 && r.err == nil; n-- {
-		ids = append(ids, strings.Clone(r.text()))
-	}
-	return ids
 }

@@ -1,260 +1,207 @@
 package fsm
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
-	"math"
-	"slices"
 	"strings"
-
-	"github.com/tidwall/btree"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Restore reads a state that Snapshot.WriteTo wrote. Damaged bytes, and bytes that are missing or left
-// over, are errors; nothing is allocated by a length that is only announced.
+// Restore reads a state that Snapshot.WriteTo wrote. It streams r and needs little memory besides the new
+// State. It returns an error if the data is corrupt, has an unsupported version, or describes an invalid state.
 func Restore(r io.Reader) (*State, error) {
-	var text strings.Builder
-	if _, err := io.Copy(&text, r); err != nil {
+	d := &decoder{src: r, buf: make([]byte, 0, 2*maxItemSize), state: New()}
+	d.header()
+	var id uint64
+	for range d.items {
+		id = d.semaphore(id)
+	}
+	d.fill()
+	if sum := d.checksum(); d.u32() != sum {
+		d.failWith(errChecksum)
+	}
+	if err := d.end(); err != nil {
 		return nil, fmt.Errorf("fsm: restore: %w", err)
 	}
-	version, body, err := openSnapshot(text.String())
-	if err != nil {
-		return nil, fmt.Errorf("fsm: restore: %w", err)
-	}
-	s := New()
-	if err := s.restore(version, body); err != nil {
-		return nil, fmt.Errorf("fsm: restore: %w", err)
-	}
-	return s, nil
+	return d.state, nil
 }
 
-// openSnapshot checks what frames a snapshot and returns its version and the rest.
-func openSnapshot(text string) (byte, *reader, error) {
-	if len(text) < len(snapshotMagic)+1+checksumSize || text[:len(snapshotMagic)] != snapshotMagic {
-		return 0, nil, errTruncated
-	}
-	version := text[len(snapshotMagic)]
-	if err := checkVersion(int(version)); err != nil {
-		return 0, nil, err
-	}
-	end := len(text) - checksumSize
-	trailer := &reader{rest: text[end:]}
-	if trailer.u32() != checksum(text[:end]) {
-		return 0, nil, errors.New("wrong checksum")
-	}
-	return version, &reader{rest: text[len(snapshotMagic)+1 : end]}, nil
+// maxItemSize bounds the encoding of a list item, not counting lists inside it.
+const maxItemSize = 2*maxText + 1024
+
+// decoder reads a snapshot through a sliding window. A text that it returns is valid until the next item.
+type decoder struct {
+	reader           // the unread end of buf
+	src    io.Reader // nil at EOF
+	buf    []byte
+	sum    uint32 // of the bytes before buf
+	state  *State
+	taken  []semaphore.Range // the slots of the current semaphore
 }
 
-// checksum sums up a text without a second copy of it.
-func checksum(text string) (sum uint32) {
-	buf := make([]byte, min(len(text), flushSize))
-	for len(text) > 0 {
-		n := copy(buf, text)
-		sum = updateChecksum(sum, buf[:n])
-		text = text[n:]
+// fill makes sure that the window contains the next item.
+func (d *decoder) fill() {
+	if len(d.rest) >= maxItemSize || d.src == nil || d.err != nil {
+		return
 	}
-	return sum
+	d.sum = d.checksum()
+	kept := copy(d.buf, d.rest)
+	n, err := io.ReadFull(d.src, d.buf[kept:cap(d.buf)])
+	d.buf = d.buf[:kept+n]
+	d.rest = alias(d.buf)
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		d.src = nil
+	} else if err != nil {
+		d.failWith(err)
+	}
 }
 
-// time reads a time, which is never negative.
-func (r *reader) time() Time { return Time(r.nonNegative()) }
+// checksum returns the checksum of all bytes decoded so far.
+func (d *decoder) checksum() uint32 { return updateChecksum(d.sum, d.buf[:len(d.buf)-len(d.rest)]) }
 
-// nonNegative reads a number that is stored signed and is never negative.
-func (r *reader) nonNegative() int64 {
-	n := r.svar()
-	if n < 0 {
-		r.fail("negative number")
+// items reads the length of a list and iterates over it, until the first error.
+func (d *decoder) items(yield func() bool) {
+	for n := d.uvar(); n > 0 && d.err == nil; n-- {
+		if d.fill(); !yield() {
+			return
+		}
 	}
+}
+
+func (d *decoder) require(ok bool, problem string) {
+	if !ok {
+		d.fail(problem)
+	}
+}
+
+func (d *decoder) nonNegative() int64 {
+	n := d.svar()
+	d.require(n >= 0, "negative number")
 	return n
 }
 
-func (s *State) restore(version byte, r *reader) error {
-	s.now, s.lastToken = r.time(), r.nonNegative()
-	s.version, s.lastID = int(version), r.uvar()
+func (d *decoder) time() Time { return Time(d.nonNegative()) }
+
+// header reads everything before the semaphores.
+func (d *decoder) header() {
+	s := d.state
+	d.fill()
+	d.require(d.take(len(snapshotMagic)) == snapshotMagic, "not a semserver snapshot")
+	s.version = int(d.byte())
+	if err := checkVersion(s.version); err != nil {
+		d.failWith(err)
+	}
+	s.now, s.lastToken, s.lastID = d.time(), d.nonNegative(), d.uvar()
+	d.require(s.now != never, "clock out of range")
 	for _, total := range s.stats.totals() {
-		*total = r.nonNegative()
+		*total = d.svar()
 	}
-	s.nodes = Nodes{Present: r.names(), Removed: r.names()}
-	for n := r.uvar(); n > 0 && r.err == nil; n-- {
-		s.sessions = append(s.sessions, session{Session{strings.Clone(r.text()), r.uvar(), r.uvar()}, r.duration()})
-	}
+	s.nodes = Nodes{Present: d.names(), Removed: d.names()}
 	if err := s.nodes.check(); err != nil {
-		return err
+		d.failWith(err)
 	}
-	before := uint64(0)
-	for n := r.uvar(); n > 0 && r.err == nil; n-- {
-		rec := r.record()
-		if rec.id <= before || rec.id > s.lastID || s.byName[rec.name] != nil {
-			r.fail("semaphores out of order")
-		}
-		before = rec.id
-		s.restoreSem(r, rec)
+	for range d.items {
+		c := session{Session{strings.Clone(d.text()), d.uvar(), d.uvar()}, d.duration()}
+		s.sessions = append(s.sessions, c)
 	}
-	return r.end()
 }
 
-func (r *reader) record() *record {
-	rec := &record{id: r.uvar(), name: strings.Clone(r.text())}
+func (d *decoder) names() (names []string) {
+	for range d.items {
+		names = append(names, strings.Clone(d.text()))
+	}
+	return names
+}
+
+// semaphore reads a semaphore, rebuilds its indexes, and returns its ID.
+func (d *decoder) semaphore(previousID uint64) uint64 {
+	s := d.state
+	rec := &record{id: d.uvar(), name: strings.Clone(d.text())}
 	for _, n := range rec.numbers() {
-		*n = r.nonNegative()
+		*n = d.svar()
 	}
-	rec.unusedSince = r.time()
-	rec.enqueued = r.uvar()
-	rec.implicit = r.bool()
-	if rec.capacity > semaphore.MaxCapacity {
-		r.fail("capacity out of range")
-	}
-	if t := rec.settings; t.maxLease > 0 && t.lease > t.maxLease {
-		r.fail("LEASE above MAXLEASE")
-	}
-	return rec
-}
+	rec.unusedSince, rec.enqueued, rec.implicit = d.time(), d.uvar(), d.bool()
+	d.require(previousID < rec.id && rec.id <= s.lastID, "semaphore ID out of order")
+	d.require(s.byName[rec.name] == nil, "duplicate semaphore")
+	d.require(checkCapacity(rec.capacity) == nil, "capacity out of range")
+	d.require(rec.lastToken <= s.lastToken, "token out of range")
+	t := rec.settings
+	d.require(min(t.lease, t.maxLease, t.maxHold, t.quarantine, t.idle) >= 0, "negative setting")
+	d.require(t.maxLease == 0 || t.lease <= t.maxLease, "LEASE above MAXLEASE")
 
-// restoreSem reads what belongs to a record, and computes what stands beside it.
-func (s *State) restoreSem(r *reader, rec *record) {
-	m := &sem{rec: rec, next: never, index: notInHeap}
-	s.insert(m)
-	taken := s.restoreQuarantine(r, m)
-	taken = s.restoreGrants(r, m, taken)
-	s.restoreQueue(r, m)
-	if r.err != nil {
-		return
-	}
-	if !m.slots.occupy(taken) {
-		r.fail("slots taken twice")
-		return
-	}
+	m := s.insert(rec)
+	d.taken = d.taken[:0]
+	d.quarantine(m)
+	d.grants(m)
+	d.require(m.slots.occupy(d.taken), "slot taken twice")
+	d.queue(m)
 	s.schedule(m)
+	return rec.id
 }
 
-func (s *State) restoreQuarantine(r *reader, m *sem) (taken []semaphore.Range) {
-	for n := r.uvar(); n > 0 && r.err == nil; n-- {
-		p := quarantined{until: r.time(), token: r.nonNegative(), slots: r.ranges(nil)}
-		if m.rec.quarantine == nil {
-			m.rec.quarantine = newQuarantine()
-		}
-		if last, ok := m.rec.quarantine.Max(); ok && !m.rec.quarantine.Less(last, p) {
-			r.fail("quarantine out of order")
-		}
-		m.rec.quarantine.Set(p)
-		m.quarantined += width(p.slots)
-		s.stats.Quarantined += width(p.slots)
-		taken = append(taken, p.slots...)
+func (d *decoder) quarantine(m *sem) {
+	previous := quarantined{until: -1}
+	for range d.items {
+		q := quarantined{until: d.time(), token: d.nonNegative(), slots: d.slots(nil)}
+		d.require(previous.before(q), "quarantine out of order")
+		d.state.addQuarantined(m, q)
+		previous = q
 	}
-	return taken
 }
 
-func (s *State) restoreGrants(r *reader, m *sem, taken []semaphore.Range) []semaphore.Range {
-	before := int64(0)
-	for n := r.uvar(); n > 0 && r.err == nil; n-- {
-		g := r.grant()
-		if r.err != nil {
-			break
-		}
-		if g.token <= before || g.token > m.rec.lastToken || m.rec.lastToken > s.lastToken || g.granted > s.now {
-			r.fail("grants out of order")
-			break
-		}
-		if m.grants.find(g.holder()) != nil {
-			r.fail("two live grants of one holder")
-			break
-		}
-		before = g.token
-		s.addGrant(m, g)
-		taken = append(taken, g.slots()...)
+func (d *decoder) grants(m *sem) {
+	var previous int64
+	for range d.items {
+		g := newGrant(d.holderAndLabel())
+		g.token, g.granted, g.end, g.length, g.revokeAt = d.svar(), d.time(), d.time(), d.nonNegative(), d.time()
+		g.ticket, g.origin = d.ticket(), origin(d.byte())
+		g.setSlots(d.slots(g.one[:0]))
+		d.require(previous < g.token && g.token <= m.rec.lastToken, "token out of order")
+		d.require(g.granted <= d.state.now, "grant from the future")
+		d.require(m.grants.find(g.holder()) == nil, "duplicate holder")
+		d.state.addGrant(m, g)
+		previous = g.token
 	}
-	return taken
 }
 
-func (r *reader) grant() *grant {
-	g := newGrant(r.holderAndLabel())
-	g.token, g.granted, g.end = r.nonNegative(), r.time(), r.time()
-	g.length, g.revokeAt = r.nonNegative(), r.time()
-	g.ticket, g.origin = r.ticket(), origin(r.byte())
-	g.setSlots(r.ranges(nil))
-	return g
+func (d *decoder) queue(m *sem) {
+	var previous uint64
+	for range d.items {
+		holder, label := d.holderAndLabel()
+		w := &waiter{
+			text: concat(holder, label), holderSize: uint16(len(holder)), position: d.uvar(),
+			permits: d.svar(), lease: d.nonNegative(), defaultLease: d.svar(),
+			enqueued: d.time(), end: d.time(), graceEnd: d.time(), ticket: d.ticket(), generated: d.bool(),
+		}
+		d.require(previous < w.position && w.position <= m.rec.enqueued, "queue out of order")
+		d.require(w.enqueued <= d.state.now, "waiter from the future")
+		d.require(1 <= w.permits && w.permits <= semaphore.MaxCapacity, "permits out of range")
+		d.require(m.waiter(holder) == nil && m.grants.find(holder) == nil, "duplicate holder")
+		d.state.enqueue(m, w)
+		previous = w.position
+	}
 }
 
-// holderAndLabel returns parts of the snapshot, to be cloned.
-func (r *reader) holderAndLabel() (holder, label string) {
-	size, text := r.uvar(), r.longText()
-	if size > maxText || int(size) > len(text) {
-		r.fail("holder longer than its text")
+func (d *decoder) holderAndLabel() (holder, label string) {
+	holderSize, size := d.uvar(), d.uvar()
+	if holderSize > min(size, maxText) || size-holderSize > maxText {
+		d.fail("text too long")
 		return "", ""
 	}
-	return text[:size], text[size:]
+	return d.take(int(holderSize)), d.take(int(size - holderSize))
 }
 
-// ranges reads slots that ascend and do not touch.
-func (r *reader) ranges(dst []semaphore.Range) []semaphore.Range {
-	next, n := int64(0), r.uvar()
-	if n == 0 {
-		r.fail("no slots")
+// slots appends a list of ranges to dst, and records them as taken. They must ascend and not be adjacent.
+func (d *decoder) slots(dst []semaphore.Range) []semaphore.Range {
+	var lowest uint64
+	for range d.items {
+		first, more := d.uvar(), d.uvar()
+		d.require(lowest <= first && max(first, more) <= semaphore.MaxCapacity, "slots out of order")
+		r := semaphore.Range{First: int64(first), Last: int64(first + more)}
+		dst, d.taken, lowest = append(dst, r), append(d.taken, r), first+more+2
 	}
-	for ; n > 0 && r.err == nil; n-- {
-		first, more := r.uvar(), r.uvar()
-		if first > math.MaxInt64/2 || more > semaphore.MaxCapacity || int64(first) < next {
-			r.fail("slots out of order")
-			return nil
-		}
-		one := semaphore.Range{First: int64(first), Last: int64(first + more)}
-		dst, next = append(dst, one), one.Last+2
-	}
+	d.require(len(dst) > 0, "no slots")
 	return dst
-}
-
-func (s *State) restoreQueue(r *reader, m *sem) {
-	before := uint64(0)
-	for n := r.uvar(); n > 0 && r.err == nil; n-- {
-		w := r.waiter()
-		if r.err != nil {
-			break
-		}
-		if w.position <= before || w.position > m.rec.enqueued || w.enqueued > s.now || m.waiter(w.holder()) != nil {
-			r.fail("line out of order")
-			break
-		}
-		if m.grants.find(w.holder()) != nil {
-			r.fail("a holder that both waits and holds")
-			break
-		}
-		before = w.position
-		s.enqueue(m, w)
-	}
-}
-
-func (r *reader) waiter() *waiter {
-	w := &waiter{}
-	holder, label := r.holderAndLabel()
-	w.text, w.holderSize = concat(holder, label), uint16(len(holder))
-	w.position = r.uvar()
-	w.permits, w.lease, w.defaultLease = r.nonNegative(), r.nonNegative(), r.svar()
-	w.enqueued, w.end, w.graceEnd = r.time(), r.time(), r.time()
-	w.ticket, w.generated = r.ticket(), r.bool()
-	if w.permits < 1 || w.permits > semaphore.MaxCapacity {
-		r.fail("permits out of range")
-	}
-	return w
-}
-
-// occupy takes the places given, and says whether none was given twice.
-func (s *slots) occupy(taken []semaphore.Range) bool {
-	slices.SortFunc(taken, func(a, b semaphore.Range) int { return cmp.Compare(a.First, b.First) })
-	for _, r := range taken {
-		if r.First < s.top {
-			return false
-		}
-		if r.First > s.top {
-			if s.gaps == nil {
-				s.gaps = new(btree.Map[int64, int64])
-			}
-			s.gaps.Set(s.top, r.First-1)
-		}
-		s.top = r.Last + 1
-	}
-	return true
 }

@@ -39,13 +39,11 @@ type quarantined struct {
 	slots []semaphore.Range
 }
 
-func newQuarantine() *btree.BTreeG[quarantined] {
-	return btree.NewBTreeGOptions(func(a, b quarantined) bool {
-		if a.until != b.until {
-			return a.until < b.until
-		}
-		return a.token < b.token
-	}, btree.Options{NoLocks: true})
+func (q quarantined) before(other quarantined) bool {
+	if q.until != other.until {
+		return q.until < other.until
+	}
+	return q.token < other.token
 }
 
 func (r *record) clone(epoch uint32) *record {
@@ -108,16 +106,17 @@ func (s *State) add(name string, capacity int64, set settings) *sem {
 		id: s.lastID, name: strings.Clone(name), capacity: capacity, settings: set,
 		unusedSince: s.now, epoch: s.epoch,
 	}
-	m := &sem{rec: rec, next: never, index: notInHeap}
-	s.insert(m)
+	m := s.insert(rec)
 	s.schedule(m)
 	return m
 }
 
-func (s *State) insert(m *sem) {
+func (s *State) insert(rec *record) *sem {
+	m := &sem{rec: rec, next: never, index: notInHeap}
 	s.byName[m.rec.name] = m
 	s.records.Set(m.rec.id, m.rec)
 	s.stats.Semaphores++
+	return m
 }
 
 // remove forgets a semaphore. Nobody waits any more.

@@ -1,6 +1,9 @@
 package fsm
 
 import (
+	"cmp"
+	"slices"
+
 	"github.com/tidwall/btree"
 
 	"github.com/semserver/semserver/semaphore"
@@ -78,4 +81,22 @@ func (s *slots) drop(first int64) {
 	if s.gaps.Len() == 0 {
 		s.gaps = nil
 	}
+}
+
+// occupy takes the places given, and says whether none was given twice.
+func (s *slots) occupy(taken []semaphore.Range) bool {
+	slices.SortFunc(taken, func(a, b semaphore.Range) int { return cmp.Compare(a.First, b.First) })
+	for _, r := range taken {
+		if r.First < s.top {
+			return false
+		}
+		if r.First > s.top {
+			if s.gaps == nil {
+				s.gaps = new(btree.Map[int64, int64])
+			}
+			s.gaps.Set(s.top, r.First-1)
+		}
+		s.top = r.Last + 1
+	}
+	return true
 }

@@ -1,0 +1,119 @@
+package fsm
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/iotest"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// sampleState returns a state that has everything a snapshot can hold.
+func sampleState(t testing.TB) *State {
+	t.Helper()
+	s := New()
+	applyAll(t, s, 1, sampleRequests()...)
+	applyAll(t, s, 1_500_000, acquire("late", 1, 0, time.Hour), acquire("last", 2, 0, time.Hour))
+	b := NewEntry(NewestVersion, testTerm)
+	b.Disconnect(1, time.Minute)
+	if _, err := s.Apply(b.Seal(1_600_000, 0), testTerm, nil); err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+// FuzzRestore feeds snapshots that are sound as far as the checksum goes.
+func FuzzRestore(f *testing.F) {
+	whole := snapshotOf(f, sampleState(f))
+	f.Add(whole)
+	f.Add(snapshotOf(f, New()))
+	for n := len(snapshotMagic); n < len(whole); n += 7 {
+		f.Add(whole[:n])
+	}
+	f.Fuzz(func(t *testing.T, data []byte) {
+		if len(data) > len(snapshotMagic)+checksumSize {
+			data = bytes.Clone(data[:len(data)-checksumSize])
+			copy(data, snapshotMagic)
+			data[len(snapshotMagic)] = NewestVersion
+			data = appendChecksum(data)
+		}
+		var s *State
+		var err error
+		if n := allocated(func() { s, err = Restore(bytes.NewReader(data)) }); n > 1<<20+uint64(len(data))*1024 {
+			t.Errorf("got %d bytes allocated for a snapshot of %d", n, len(data))
+		}
+		if err != nil {
+			return
+		}
+		if again := snapshotOf(t, s); !bytes.Equal(again, data) {
+			t.Errorf("got %x, want the bytes restored from, %x", again, data)
+		}
+		applyAll(t, s, s.Now().add(1_000_000), everyRequest()...)
+	})
+}
+
+func TestDamagedSnapshotIsAnError(t *testing.T) {
+	whole := snapshotOf(t, sampleState(t))
+	restored(t, whole)
+	for n := range whole {
+		if _, err := Restore(bytes.NewReader(whole[:n])); err == nil {
+			t.Errorf("the first %d of %d bytes were accepted", n, len(whole))
+		}
+		damaged := bytes.Clone(whole)
+		damaged[n] ^= 1
+		if _, err := Restore(bytes.NewReader(damaged)); err == nil {
+			t.Errorf("byte %d changed, and the snapshot was accepted", n)
+		}
+	}
+	if _, err := Restore(bytes.NewReader(append(bytes.Clone(whole), 0))); err == nil {
+		t.Error("a trailing byte was accepted")
+	}
+}
+
+func TestRestoreDoesNotBufferTheSnapshot(t *testing.T) {
+	s := withHolders(t, 0, 0)
+	for i := range 10_000 {
+		applyAll(t, s, 0, semaphore.Acquire{Key: "k", Holder: fmt.Sprint(i), Label: strings.Repeat("x", 1000), Permits: 1})
+	}
+	data := snapshotOf(t, s)
+	// The new state is about as large as the snapshot. A second copy would double that.
+	if got, limit := allocated(func() { restored(t, data) }), uint64(len(data))*3/2; got > limit {
+		t.Errorf("got %d bytes allocated for a snapshot of %d, want at most %d", got, len(data), limit)
+	}
+}
+
+func TestRestoreReadsItemsOfAnySize(t *testing.T) {
+	const ranges = maxItemSize * 3 / 4 // their encoding exceeds the decoder's buffer
+	s := withHolders(t, 2*ranges, time.Hour)
+	var requests []semaphore.Request
+	for i := range ranges {
+		requests = append(requests, release(fmt.Sprintf("holder-%09d", 2*i)))
+	}
+	applyAll(t, s, 1, append(requests, acquire("fragmented", ranges, 0, 0))...)
+	long := strings.Repeat("x", maxText)
+	for i := range 9 {
+		key := long[i*1000:]
+		applyAll(t, s, 1, semaphore.Create{Key: key, Capacity: 1},
+			semaphore.Acquire{Key: key, Holder: long, Label: long, Permits: 1},
+			semaphore.Acquire{Key: key, Holder: long[1:], Label: long, Permits: 1, Wait: time.Hour})
+	}
+	want := snapshotOf(t, s)
+	got, err := Restore(iotest.HalfReader(bytes.NewReader(want)))
+	if err != nil || !bytes.Equal(snapshotOf(t, got), want) {
+		t.Errorf("the restored state differs (error %v)", err)
+	}
+}
+
+func TestRestoreReturnsReadErrors(t *testing.T) {
+	data, want := snapshotOf(t, withHolders(t, 10_000, time.Hour)), errors.New("disk failure")
+	for _, n := range []int{0, len(data) / 2, len(data)} {
+		if _, err := Restore(io.MultiReader(bytes.NewReader(data[:n]), iotest.ErrReader(want))); !errors.Is(err, want) {
+			t.Errorf("after %d bytes: got %v, want %v", n, err, want)
+		}
+	}
+}
