@@ -34,9 +34,6 @@ func readBackup(path string) (*backup, error) {
 		return nil, fmt.Errorf("restore: %w", err)
 	}
 	state, err := fsm.Restore(bytes.NewReader(data))
-	if err == nil {
-		err = state.Check()
-	}
 	if err != nil {
 		return nil, fmt.Errorf("restore %s: %w", path, err)
 	}

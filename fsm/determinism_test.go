@@ -74,7 +74,7 @@ func TestSnapshotsAreWrittenConcurrentlyWithApply(t *testing.T) {
 			}
 		})
 	}
-	if err := s.Check(); err != nil {
+	if err := s.check(); err != nil {
 		t.Error(err)
 	}
 }

@@ -203,7 +203,7 @@ func TestFencingKeepsOrderExclusionAndLiveness(t *testing.T) {
 		if broken := f.run(rapid.IntRange(1, 150).Draw(rt, "steps")); broken != "" {
 			rt.Fatal(broken)
 		}
-		if err := f.s.Check(); err != nil {
+		if err := f.s.check(); err != nil {
 			rt.Fatal(err)
 		}
 	})

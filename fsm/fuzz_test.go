@@ -123,7 +123,7 @@ func FuzzApply(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := s.Check(); err != nil {
+		if err := s.check(); err != nil {
 			t.Error(err)
 		}
 		if _, err := Restore(bytes.NewReader(snapshotOf(t, s))); err != nil {

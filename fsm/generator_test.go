@@ -110,7 +110,7 @@ func (e *step) apply(t fataler, s *State, wanted func(uint64) bool) Result {
 		s.SetNodes(e.nodes)
 	}
 	result := mustApply(t, s, e.encode(), wanted)
-	if err := s.Check(); err != nil {
+	if err := s.check(); err != nil {
 		t.Fatalf("check: %v", err)
 	}
 	return result

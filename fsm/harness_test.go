@@ -44,7 +44,7 @@ func (n *node) apply(data []byte) Result {
 	if err != nil {
 		n.t.Fatalf("apply: %v", err)
 	}
-	if err := n.s.Check(); err != nil {
+	if err := n.s.check(); err != nil {
 		n.t.Fatalf("check: %v", err)
 	}
 	n.events = out.Events
@@ -111,7 +111,7 @@ func restored(t fataler, data []byte) *State {
 	if err != nil {
 		t.Fatalf("restore: %v", err)
 	}
-	if err := s.Check(); err != nil {
+	if err := s.check(); err != nil {
 		t.Fatalf("check after restore: %v", err)
 	}
 	return s

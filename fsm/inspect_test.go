@@ -123,7 +123,7 @@ func TestTenThousandWaitersAreServedInOrder(t *testing.T) {
 			t.Fatalf("got %+v behind %d, want one grant to the next", out.Events, i)
 		}
 	}
-	if err := s.Check(); err != nil {
+	if err := s.check(); err != nil {
 		t.Error(err)
 	}
 }

@@ -37,7 +37,7 @@ func TestOldestRemovedNodesAreForgotten(t *testing.T) {
 	if first, last := removed[0], removed[len(removed)-1]; len(removed) != maxRemoved || first != "0001" || last != fmt.Sprintf("%04d", maxRemoved) {
 		t.Errorf("got %d from %s to %s, want the latest %d", len(removed), first, last, maxRemoved)
 	}
-	if err := s.Check(); err != nil {
+	if err := s.check(); err != nil {
 		t.Error(err)
 	}
 }

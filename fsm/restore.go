@@ -104,6 +104,7 @@ func (d *decoder) header() {
 	}
 	for range d.items {
 		c := session{Session{strings.Clone(d.text()), d.uvar(), d.uvar()}, d.duration()}
+		d.require(len(s.sessions) == 0 || s.sessions[len(s.sessions)-1].Node < c.Node, "sessions out of order")
 		s.sessions = append(s.sessions, c)
 	}
 }
@@ -177,7 +178,8 @@ func (d *decoder) queue(m *sem) {
 		}
 		d.require(previous < w.position && w.position <= m.rec.enqueued, "queue out of order")
 		d.require(w.enqueued <= d.state.now, "waiter from the future")
-		d.require(1 <= w.permits && w.permits <= semaphore.MaxCapacity, "permits out of range")
+		d.require(1 <= w.permits && w.permits <= semaphore.MaxCapacity && !m.tooLarge(w.permits), "permits out of range")
+		d.require(previous > 0 || !m.fits(w.permits), "first waiter could have been granted")
 		d.require(m.waiter(holder) == nil && m.grants.find(holder) == nil, "duplicate holder")
 		d.state.enqueue(m, w)
 		previous = w.position

@@ -17,10 +17,14 @@ import (
 func sampleState(t testing.TB) *State {
 	t.Helper()
 	s := New()
+	s.SetNodes([]string{"n0"})
+	s.SetNodes([]string{"n1", "n2"})
 	applyAll(t, s, 1, sampleRequests()...)
 	applyAll(t, s, 1_500_000, acquire("late", 1, 0, time.Hour), acquire("last", 2, 0, time.Hour))
 	b := NewEntry(NewestVersion, testTerm)
 	b.Disconnect(1, time.Minute)
+	b.Connect("n2", 2, time.Second)
+	b.Add(batchOf(2, 1, semaphore.DefaultLimits(), acquire("connected", 1, 0, time.Hour)))
 	if _, err := s.Apply(b.Seal(1_600_000, 0), testTerm, nil); err != nil {
 		t.Fatal(err)
 	}
@@ -32,8 +36,12 @@ func FuzzRestore(f *testing.F) {
 	whole := snapshotOf(f, sampleState(f))
 	f.Add(whole)
 	f.Add(snapshotOf(f, New()))
-	for n := len(snapshotMagic); n < len(whole); n += 7 {
-		f.Add(whole[:n])
+	for i := len(snapshotMagic); i < len(whole); i++ {
+		for _, delta := range []byte{2, 8, 256 - 2} {
+			changed := bytes.Clone(whole)
+			changed[i] += delta
+			f.Add(changed)
+		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		if len(data) > len(snapshotMagic)+checksumSize {
@@ -49,6 +57,9 @@ func FuzzRestore(f *testing.F) {
 		}
 		if err != nil {
 			return
+		}
+		if err := s.check(); err != nil {
+			t.Fatalf("Restore accepted an invalid state: %v", err)
 		}
 		if again := snapshotOf(t, s); !bytes.Equal(again, data) {
 			t.Errorf("got %x, want the bytes restored from, %x", again, data)

@@ -87,7 +87,7 @@ func play(t *testing.T, script string) string {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := s.Check(); err != nil {
+		if err := s.check(); err != nil {
 			t.Fatal(err)
 		}
 		describe(&out, s, outcome)
