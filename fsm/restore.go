@@ -38,6 +38,7 @@ type decoder struct {
 	buf    []byte
 	sum    uint32 // of the bytes before buf
 	state  *State
+	legacy bool              // the snapshot has legacyVersion
 	taken  []semaphore.Range // the slots of the current semaphore
 }
 
@@ -84,23 +85,41 @@ func (d *decoder) nonNegative() int64 {
 
 func (d *decoder) time() Time { return Time(d.nonNegative()) }
 
+// legacyVersion is a snapshot format that can still seed a new cluster. It has a few extra numbers and no
+// sessions, so its waiters are dropped.
+const legacyVersion = 2
+
+// skipLegacy skips a number if the legacy format has one here.
+func (d *decoder) skipLegacy(here bool) {
+	if d.legacy && here {
+		d.uvar()
+	}
+}
+
 // header reads everything before the semaphores.
 func (d *decoder) header() {
 	s := d.state
 	d.fill()
 	d.require(d.take(len(snapshotMagic)) == snapshotMagic, "not a semserver snapshot")
 	s.version = int(d.byte())
+	if s.version == legacyVersion {
+		d.legacy, s.version = true, legacyVersion+1
+	}
 	if err := checkVersion(s.version); err != nil {
 		d.failWith(err)
 	}
 	s.now, s.lastToken, s.lastID = d.time(), d.nonNegative(), d.uvar()
 	d.require(s.now != never, "clock out of range")
 	for _, total := range s.stats.totals() {
+		d.skipLegacy(total == &s.stats.Granted || total == &s.stats.Removed)
 		*total = d.svar()
 	}
 	s.nodes = Nodes{Present: d.names(), Removed: d.names()}
 	if err := s.nodes.check(); err != nil {
 		d.failWith(err)
+	}
+	if d.legacy {
+		return
 	}
 	for range d.items {
 		c := session{Session{strings.Clone(d.text()), d.uvar(), d.uvar()}, d.duration()}
@@ -121,9 +140,13 @@ func (d *decoder) semaphore(previousID uint64) uint64 {
 	s := d.state
 	rec := &record{id: d.uvar(), name: strings.Clone(d.text())}
 	for _, n := range rec.numbers() {
+		d.skipLegacy(n == &rec.counters.heldTotal)
 		*n = d.svar()
 	}
-	rec.unusedSince, rec.enqueued, rec.implicit = d.time(), d.uvar(), d.bool()
+	rec.unusedSince, rec.enqueued = d.time(), d.uvar()
+	d.skipLegacy(true)
+	d.skipLegacy(true)
+	rec.implicit = d.bool()
 	d.require(previousID < rec.id && rec.id <= s.lastID, "semaphore ID out of order")
 	d.require(s.byName[rec.name] == nil, "duplicate semaphore")
 	d.require(checkCapacity(rec.capacity) == nil, "capacity out of range")
@@ -175,6 +198,9 @@ func (d *decoder) queue(m *sem) {
 			text: concat(holder, label), holderSize: uint16(len(holder)), position: d.uvar(),
 			permits: d.svar(), lease: d.nonNegative(), defaultLease: d.svar(),
 			enqueued: d.time(), end: d.time(), graceEnd: d.time(), ticket: d.ticket(), generated: d.bool(),
+		}
+		if d.legacy {
+			continue
 		}
 		d.require(previous < w.position && w.position <= m.rec.enqueued, "queue out of order")
 		d.require(w.enqueued <= d.state.now, "waiter from the future")
