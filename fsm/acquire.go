@@ -72,30 +72,6 @@ func (s *State) grantNow(m *sem, a *semaphore.Acquire) semaphore.Reply {
 	return s.grantReply(g, false)
 }
 
-// issue makes a grant: token, slots and lease, from now.
-func (s *State) issue(m *sem, g *grant, permits, length int64) {
-	g.setSlots(m.slots.take(permits, g.one[:0]))
-	s.startLease(m, g, length)
-	s.addGrant(m, g)
-	s.stats.Granted++
-}
-
-// startLease gives a grant a new token and a lease from now.
-func (s *State) startLease(m *sem, g *grant, length int64) {
-	s.lastToken = max(s.lastToken+1, s.wall)
-	s.mutable(m).lastToken = s.lastToken
-	g.token, g.granted, g.length = s.lastToken, s.now, length
-	g.end = m.rec.leaseEnd(s.now, s.now, length)
-}
-
-// grantReply is the reply that tells the asker of a grant.
-func (s *State) grantReply(g *grant, replayed bool) semaphore.Reply {
-	if !s.replies {
-		return semaphore.Reply{}
-	}
-	return semaphore.Reply{Value: s.describe(g, s.ticket, replayed)}
-}
-
 // reacquire answers a holder that holds already: with what it holds or, if it asked for that, with the
 // same permits under a new token and a new lease. Whichever: the grant has been told now.
 func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
@@ -115,9 +91,6 @@ func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Repl
 	}
 	return s.reissue(m, g, a)
 }
-
-// markDelivered notes that somebody has been told of the grant: it is not given back as undelivered.
-func markDelivered(g *grant) { g.ticket, g.revokeAt = semaphore.Ticket{}, 0 }
 
 // reissue puts a new grant in the place of one, with its permits and slots.
 func (s *State) reissue(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
@@ -189,8 +162,4 @@ func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Rep
 	})
 	s.schedule(m)
 	return semaphore.Reply{Value: Queued{}}
-}
-
-func tooMany(permits, capacity int64) *semaphore.Error {
-	return semaphore.Errorf(semaphore.CodeTooMany, "%d permits asked for, and the capacity is %d", permits, capacity)
 }

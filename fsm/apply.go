@@ -6,31 +6,6 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Result is the outcome of applying an entry. Its fields are in the order in which to handle them.
-type Result struct {
-	Stale        bool          // the entry was proposed in another term and changed nothing
-	TermStart    *TermStart    // set if the entry is a term start
-	Disconnected []uint64      // processes that were declared lost or replaced
-	Batches      []BatchResult // the executed batches of wanted processes
-	Missing      []uint64      // processes with a batch that was refused because of a gap or a missing session
-	Events       []Event       // the waits of wanted processes that ended
-}
-
-// BatchResult is the replies to one section of a batch: Replies[i] answers ticket First+i.
-type BatchResult struct {
-	Process, First uint64
-	Replies        []semaphore.Reply
-}
-
-// Queued is the value of the reply to an Acquire that joined the line; its end comes as an Event.
-type Queued struct{}
-
-// Event is the answer to a request that stood in line.
-type Event struct {
-	Ticket semaphore.Ticket
-	Reply  semaphore.Reply
-}
-
 // maxWall is the latest wall clock that is believed. Beyond it (the year 2112) the clock is broken,
 // and tokens would leave too little room below 2^53.
 const maxWall = 1 << 52
@@ -143,21 +118,3 @@ func (s *State) execute(q semaphore.Request) semaphore.Reply {
 	}
 	return s.read(q)
 }
-
-// wants says whether replies and events of an incarnation are to be produced.
-func (s *State) wants(process uint64) bool { return s.wanted != nil && s.wanted(process) }
-
-// notify answers a request that stood in line. An orphan is not told anything: its node learns first
-// that it was given up, and asks again (Rejoin).
-func (s *State) notify(w *waiter, reply semaphore.Reply) {
-	if !w.disconnected() && s.wants(w.ticket.Process) {
-		s.events = append(s.events, Event{w.ticket, reply})
-	}
-}
-
-// yes and no are the replies 1 and 0.
-func yes() semaphore.Reply { return semaphore.Reply{Value: semaphore.Number(1)} }
-func no() semaphore.Reply  { return semaphore.Reply{Value: semaphore.Number(0)} }
-
-// reject is the reply that says what was wrong, and that nothing was changed.
-func reject(err *semaphore.Error) semaphore.Reply { return semaphore.Reply{Err: err} }

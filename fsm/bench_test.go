@@ -11,19 +11,6 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// withHolders returns a state whose semaphore "k" has that many holders with a long lease.
-func withHolders(t testing.TB, holders int, lease time.Duration) *State {
-	t.Helper()
-	s := New()
-	applyAll(t, s, 0, semaphore.Create{Key: "k", Capacity: semaphore.MaxCapacity})
-	var all []semaphore.Request
-	for i := range holders {
-		all = append(all, semaphore.Acquire{Key: "k", Holder: fmt.Sprintf("holder-%09d", i), Label: "client-of-16-byt", Permits: 1, Lease: lease})
-	}
-	applyAll(t, s, 0, all...)
-	return s
-}
-
 // BenchmarkAcquireAndRelease measures one request of a batch of 512 (half of them acquires, half
 // releases in another order) on a semaphore with 100,000 holders.
 func BenchmarkAcquireAndRelease(b *testing.B) {

@@ -127,20 +127,6 @@ func TestWaitOfADisconnectedWaiterEndsBeforeTheGrace(t *testing.T) {
 	}
 }
 
-func TestCancelWaitNeedsTheTicket(t *testing.T) {
-	n := newNode(t)
-	n.at(0, semaphore.Create{Key: "k", Capacity: 0})
-	n.at(0, acquire("a", 1, 0, time.Minute))
-	first := n.last
-	n.at(0, acquire("a", 1, 0, time.Minute))
-	second := n.last
-	wantNumber(t, n.at(1, CancelWait{Key: "k", Holder: "a", Ticket: first}), 0)
-	wantNumber(t, n.at(1, CancelWait{Key: "k", Holder: "a", Ticket: second}), 1)
-	if len(n.events) != 1 || n.events[0].Ticket != second || n.events[0].Reply != (semaphore.Reply{}) {
-		t.Errorf("got %+v, want nil for %v", n.events, second)
-	}
-}
-
 // declaredLost is like withDisconnectedWaiter, but process 2 lives. It returns its Resume for b; c waits behind it.
 func declaredLost(t *testing.T) (*node, Resume) {
 	n := newNode(t)

@@ -15,7 +15,54 @@ import (
 // is what a damaged length can make us believe.
 const maxText = math.MaxUint16
 
-var errTruncated = errors.New("truncated")
+var (
+	errTruncated = errors.New("truncated")
+	errChecksum  = errors.New("checksum mismatch")
+)
+
+const checksumSize = 4
+
+// updateChecksum adds data to a CRC-32C.
+func updateChecksum(sum uint32, data []byte) uint32 {
+	return crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), data)
+}
+
+func appendChecksum(data []byte) []byte {
+	return binary.LittleEndian.AppendUint32(data, updateChecksum(0, data))
+}
+
+func appendText(dst []byte, s string) []byte {
+	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
+}
+
+func appendBool(dst []byte, b bool) []byte {
+	if b {
+		return append(dst, 1)
+	}
+	return append(dst, 0)
+}
+
+func appendNumbers(dst []byte, numbers ...int64) []byte {
+	for _, n := range numbers {
+		dst = binary.AppendVarint(dst, n)
+	}
+	return dst
+}
+
+func appendTicket(dst []byte, t semaphore.Ticket) []byte {
+	return binary.AppendUvarint(binary.AppendUvarint(dst, t.Process), t.Number)
+}
+
+func appendRanges(dst []byte, ranges []semaphore.Range) []byte {
+	dst = binary.AppendUvarint(dst, uint64(len(ranges)))
+	for _, r := range ranges {
+		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(r.First)), uint64(r.Last-r.First))
+	}
+	return dst
+}
+
+// alias returns data as a string without copying it. The string is valid until data changes.
+func alias(data []byte) string { return unsafe.String(unsafe.SliceData(data), len(data)) }
 
 // reader reads the fields of an entry. Texts are parts of the entry, whose bytes the caller of Apply
 // may use again afterwards: whoever stores one clones it. After a failure every read yields zero.
@@ -43,7 +90,7 @@ func (r *reader) end() error {
 
 func (r *reader) take(n int) string {
 	if n > len(r.rest) {
-		r.fail("truncated")
+		r.failWith(errTruncated)
 		return ""
 	}
 	head := r.rest[:n]
@@ -53,7 +100,7 @@ func (r *reader) take(n int) string {
 
 func (r *reader) byte() byte {
 	if len(r.rest) == 0 {
-		r.fail("truncated")
+		r.failWith(errTruncated)
 		return 0
 	}
 	b := r.rest[0]
@@ -110,6 +157,18 @@ func (r *reader) svar() int64 {
 
 func (r *reader) int() int { return int(r.svar()) }
 
+func (r *reader) duration() time.Duration { return time.Duration(r.svar()) }
+
+// length reads how many things follow, each of which takes a byte or more.
+func (r *reader) length() int {
+	n := r.uvar()
+	if n > uint64(len(r.rest)) {
+		r.fail("more items than bytes")
+		return 0
+	}
+	return int(n)
+}
+
 func (r *reader) text() string {
 	n := r.uvar()
 	if n > maxText {
@@ -122,108 +181,3 @@ func (r *reader) text() string {
 func (r *reader) ticket() semaphore.Ticket {
 	return semaphore.Ticket{Process: r.uvar(), Number: r.uvar()}
 }
-
-func (r *reader) settings() (s semaphore.Settings) {
-	flags := r.byte()
-	if flags >= hasIdle<<1 {
-		r.fail("unknown setting")
-	}
-	for _, one := range settingFlags(&s) {
-		if flags&one.flag != 0 {
-			*one.setting = semaphore.Some(time.Duration(r.svar()))
-		}
-	}
-	return s
-}
-
-func (r *reader) acquire() (a semaphore.Acquire) {
-	a.Key, a.Holder, a.Label = r.text(), r.text(), r.text()
-	flags := r.byte()
-	if flags > flagGeneratedHolder|flagCreate|flagNewToken {
-		r.fail("unknown flag")
-	}
-	a.GeneratedHolder = flags&flagGeneratedHolder != 0
-	a.Create = flags&flagCreate != 0
-	a.NewToken = flags&flagNewToken != 0
-	a.Permits = r.svar()
-	a.Lease = time.Duration(r.svar())
-	a.Wait = time.Duration(r.svar())
-	a.Capacity = r.svar()
-	return a
-}
-
-func (r *reader) release() semaphore.Release {
-	return semaphore.Release{Key: r.text(), Holder: r.text(), Token: r.svar()}
-}
-
-func (r *reader) renew() semaphore.Renew {
-	return semaphore.Renew{Key: r.text(), Holder: r.text(), Lease: time.Duration(r.svar()), Token: r.svar()}
-}
-
-// request reads the fields of one request of any kind.
-func (r *reader) request(kind byte) semaphore.Request {
-	switch kind {
-	case kindAcquire:
-		return r.acquire()
-	case kindRelease:
-		return r.release()
-	case kindRenew:
-		return r.renew()
-	case kindCancel:
-		return semaphore.Cancel{Key: r.text(), Holder: r.text()}
-	case kindCheck:
-		return semaphore.Check{Key: r.text(), Holder: r.text(), Token: r.svar()}
-	case kindCancelWait:
-		return CancelWait{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
-	case kindRevoke:
-		return Revoke{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
-	case kindNoop:
-		return Noop{}
-	case kindResume:
-		return Resume{Acquire: r.acquire(), Ticket: r.ticket()}
-	default:
-		return r.adminRequest(kind)
-	}
-}
-
-// adminRequest reads the requests of operators.
-func (r *reader) adminRequest(kind byte) semaphore.Request {
-	switch kind {
-	case kindCreate:
-		return semaphore.Create{Key: r.text(), Capacity: r.svar(), Settings: r.settings(), MinToken: r.svar(), IfAbsent: r.bool()}
-	case kindResize:
-		return semaphore.Resize{Key: r.text(), Capacity: r.svar(), Settings: r.settings()}
-	case kindReconcile:
-		return semaphore.Reconcile{Key: r.text(), Adopt: r.bool(), Capacity: r.svar()}
-	case kindDelete:
-		return semaphore.Delete{Key: r.text(), Force: r.bool()}
-	case kindInspect:
-		return semaphore.Inspect{Key: r.text()}
-	case kindHolders:
-		return semaphore.Holders{Key: r.text(), Cursor: r.uvar(), Count: r.int()}
-	case kindWaiters:
-		return semaphore.Waiters{Key: r.text(), Cursor: r.uvar(), Count: r.int()}
-	case kindScan:
-		return semaphore.Scan{Cursor: r.uvar(), Count: r.int()}
-	}
-	r.fail("unknown kind of request")
-	return nil
-}
-
-const checksumSize = 4
-
-var errChecksum = errors.New("checksum mismatch")
-
-// updateChecksum adds data to a CRC-32C.
-func updateChecksum(sum uint32, data []byte) uint32 {
-	return crc32.Update(sum, crc32.MakeTable(crc32.Castagnoli), data)
-}
-
-func appendChecksum(data []byte) []byte {
-	return binary.LittleEndian.AppendUint32(data, updateChecksum(0, data))
-}
-
-// alias returns data as a string without copying it. The string is valid until data changes.
-func alias(data []byte) string { return unsafe.String(unsafe.SliceData(data), len(data)) }
-
-func (r *reader) duration() time.Duration { return time.Duration(r.svar()) }

@@ -94,3 +94,52 @@ func TestRepeatAfterATimeoutJoinsTheEndOfTheQueue(t *testing.T) {
 		t.Errorf("got grants to %v, want c", got)
 	}
 }
+
+func TestLeaseEndsByItselfAndServesTheLine(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
+	first := n.grant(n.at(0, acquire("a", 1, ms(50), 0)))
+	wantQueued(t, n.at(10, acquire("b", 1, ms(50), ms(500))))
+	if next, ok := n.s.Next(); !ok || next != 50_000 {
+		t.Errorf("got next %v %v, want 50000", next, ok)
+	}
+	n.at(49)
+	if len(n.events) != 0 {
+		t.Fatalf("got %+v before the lease ended", n.events)
+	}
+	n.at(50)
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
+		t.Fatalf("got grants to %v, want b", got)
+	}
+	if g := n.events[0].Reply.Value.(*semaphore.Grant); g.Token <= first.Token || g.Lease != ms(50) || g.Slot() != 0 {
+		t.Errorf("got %+v, want a larger token, slot 0 and the whole lease", g)
+	}
+}
+
+func TestLeaseEndComesBeforeWaitEndAtATie(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
+	n.grant(n.at(0, acquire("a", 1, ms(50), 0)))
+	n.at(0, acquire("b", 1, 0, ms(50)))
+	n.at(70)
+	if got := n.granted(); len(got) != 1 || got[0] != "b" {
+		t.Errorf("got grants to %v, want b", got)
+	}
+}
+
+func TestQuarantineKeepsSlotOfExpiredPermitOut(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 2, Settings: semaphore.Settings{Quarantine: semaphore.Some(ms(100))}})
+	n.grant(n.at(0, acquire("a", 1, ms(50), 0)))
+	if g := n.grant(n.at(70, acquire("b", 1, ms(500), 0))); g.Slot() != 1 {
+		t.Errorf("got slot %d, want 1", g.Slot())
+	}
+	wantNil(t, n.at(149, acquire("c", 1, ms(500), 0)))
+	info := n.info(149, "k")
+	if info.Quarantined != 1 || info.Available != 0 || info.InUse != 1 || info.Counters.Expirations != 1 {
+		t.Errorf("got %+v, want one in quarantine, none available", info)
+	}
+	if g := n.grant(n.at(150, acquire("c", 1, ms(500), 0))); g.Slot() != 0 {
+		t.Errorf("got slot %d, want 0", g.Slot())
+	}
+}

@@ -209,14 +209,6 @@ func TestFencingKeepsOrderExclusionAndLiveness(t *testing.T) {
 	})
 }
 
-// seededIntN returns dice that fall the same way every time.
-func seededIntN(seed uint64) func(n int) int {
-	return func(n int) int {
-		seed = seed*6364136223846793005 + 1442695040888963407
-		return int(seed >> 33 % uint64(n))
-	}
-}
-
 // TestFencingByAWeakerRuleFails plays fixed histories. The rule holds in all of them; a resource that
 // looks at the lowest slot alone, or that makes rows anew at 0, must be caught in some.
 func TestFencingByAWeakerRuleFails(t *testing.T) {

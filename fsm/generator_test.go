@@ -1,9 +1,7 @@
 package fsm
 
 import (
-	"errors"
 	"fmt"
-	"reflect"
 	"time"
 
 	"pgregory.net/rapid"
@@ -205,31 +203,10 @@ func smallLimits() semaphore.Limits {
 	return semaphore.Limits{DefaultLease: ms(40), DefaultIdle: ms(200), MaxWaiters: 3, MaxWaitersAll: 5, MaxSemaphores: 2}
 }
 
-func sameReply(a, b semaphore.Reply) bool {
-	if a.Err != nil || b.Err != nil {
-		return a.Value == nil && b.Value == nil && errors.Is(a.Err, b.Err)
+// seededIntN returns dice that fall the same way every time.
+func seededIntN(seed uint64) func(n int) int {
+	return func(n int) int {
+		seed = seed*6364136223846793005 + 1442695040888963407
+		return int(seed >> 33 % uint64(n))
 	}
-	return reflect.DeepEqual(a.Value, b.Value)
-}
-
-func sameEvents(a, b []Event) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for i := range a {
-		if a[i].Ticket != b[i].Ticket || !sameReply(a[i].Reply, b[i].Reply) {
-			return false
-		}
-	}
-	return true
-}
-
-func show(r semaphore.Reply) string {
-	if r.Value == nil && r.Err == nil {
-		return "nil"
-	}
-	if r.Err != nil {
-		return r.Err.Error()
-	}
-	return fmt.Sprintf("%+v", reflect.Indirect(reflect.ValueOf(r.Value)))
 }

@@ -25,6 +25,15 @@ type grant struct {
 	origin     origin
 }
 
+// origin records how a grant was made, and thus which counter a revocation decrements.
+type origin byte
+
+const (
+	originImmediate origin = iota
+	originQueue
+	originReissue
+)
+
 // shortText is how long a text may be to stand in the allocation of its grant.
 const shortText = 32
 
@@ -86,42 +95,12 @@ func (g *grant) setSlots(slots []semaphore.Range) {
 	g.more = &many
 }
 
-// width is how many places ranges cover.
-func width(ranges []semaphore.Range) (n int64) {
-	for _, r := range ranges {
-		n += r.Last - r.First + 1
-	}
-	return n
-}
-
 func (g *grant) clone(epoch uint32) *grant {
 	c := newGrant(g.holder(), g.label())
 	text := c.text
 	*c = *g
 	c.text, c.epoch = text, epoch
 	return c
-}
-
-// grantSlabSize is how many replies share an allocation: many, since there is one for each grant, and few,
-// since one that is kept keeps all of them.
-const grantSlabSize = 32
-
-// describe is a grant as its holder is told of it.
-func (s *State) describe(g *grant, ticket semaphore.Ticket, replayed bool) *semaphore.Grant {
-	lease := semaphore.Persist
-	if g.end != never {
-		lease = duration(g.end.sub(s.now))
-	}
-	if len(s.grantSlab) == 0 {
-		s.grantSlab = make([]semaphore.Grant, grantSlabSize)
-	}
-	told := &s.grantSlab[0]
-	s.grantSlab = s.grantSlab[1:]
-	*told = semaphore.Grant{
-		Holder: g.holder(), Token: g.token, Slots: g.slots(),
-		Lease: lease, Replayed: replayed, Ticket: ticket,
-	}
-	return told
 }
 
 // concat stores two texts in one allocation of their own.
@@ -133,53 +112,8 @@ func concat(holder, label string) string {
 	return b.String()
 }
 
-// addGrant takes in a grant whose slots are taken.
-func (s *State) addGrant(m *sem, g *grant) {
-	rec := s.mutable(m)
-	g.epoch = s.epoch
-	rec.grants.Load(g.token, g) // a Set that is quick at the end of the tree, where the latest token goes
-	m.grants.add(g)
-	n := g.permits()
-	m.inUse += n
-	s.stats.InUse += n
-	s.stats.Holders++
-}
-
-// removeGrant takes a grant out. What becomes of its slots is up to the caller.
-func (s *State) removeGrant(m *sem, g *grant) {
-	rec := s.mutable(m)
-	rec.grants.Delete(g.token)
-	m.grants.remove(g)
-	n := g.permits()
-	m.inUse -= n
-	s.stats.InUse -= n
-	s.stats.Holders--
-	if m.unused() {
-		rec.unusedSince = min(s.now, g.deadline())
-	}
-}
-
-// updateGrant changes a grant: its fields, but not its token.
-func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
-	rec := s.mutable(m)
-	if g.epoch != s.epoch {
-		c := g.clone(s.epoch)
-		m.grants.replace(g, c)
-		rec.grants.Set(c.token, c)
-		g = c
-	}
-	change(g)
-	m.grants.heap.fix(g)
-}
-
-// origin records how a grant was made, and thus which counter a revocation decrements.
-type origin byte
-
-const (
-	originImmediate origin = iota
-	originQueue
-	originReissue
-)
-
 // answers reports whether the grant is the reply to a request, and has not been replayed or renewed since.
 func (g *grant) answers(t semaphore.Ticket) bool { return g.ticket == t && t != semaphore.Ticket{} }
+
+// markDelivered notes that somebody has been told of the grant: it is not given back as undelivered.
+func markDelivered(g *grant) { g.ticket, g.revokeAt = semaphore.Ticket{}, 0 }

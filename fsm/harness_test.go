@@ -2,7 +2,10 @@ package fsm
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"reflect"
+	"runtime"
 	"slices"
 	"testing"
 	"time"
@@ -175,4 +178,102 @@ func applyAll(t fataler, s *State, clock Time, requests ...semaphore.Request) {
 	for chunk := range slices.Chunk(requests, 512) {
 		mustApply(t, rewind(s), entryOf(clock, chunk...), nil)
 	}
+}
+
+func acquire(holder string, permits int64, lease, wait time.Duration) semaphore.Acquire {
+	return semaphore.Acquire{Key: "k", Holder: holder, Permits: permits, Lease: lease, Wait: wait}
+}
+
+func release(holder string) semaphore.Release { return semaphore.Release{Key: "k", Holder: holder} }
+
+func wantNumber(t *testing.T, replies []semaphore.Reply, want semaphore.Number) {
+	t.Helper()
+	if len(replies) != 1 || replies[0].Err != nil || replies[0].Value != want {
+		t.Fatalf("got %+v, want %d", replies, want)
+	}
+}
+
+func wantNil(t *testing.T, replies []semaphore.Reply) {
+	t.Helper()
+	if len(replies) != 1 || replies[0] != (semaphore.Reply{}) {
+		t.Fatalf("got %+v, want nil", replies)
+	}
+}
+
+func wantCode(t *testing.T, replies []semaphore.Reply, want semaphore.Code) {
+	t.Helper()
+	if len(replies) != 1 || !errors.Is(replies[0].Err, &semaphore.Error{Code: want}) {
+		t.Fatalf("got %+v, want code %s", replies, want)
+	}
+}
+
+func wantQueued(t *testing.T, replies []semaphore.Reply) {
+	t.Helper()
+	if len(replies) != 1 || replies[0].Value != (Queued{}) {
+		t.Fatalf("got %+v, want a place in line", replies)
+	}
+}
+
+// granted returns the holders granted by events, and fails on any other event.
+func (n *node) granted() (holders []string) {
+	n.t.Helper()
+	for _, e := range n.events {
+		g, ok := e.Reply.Value.(*semaphore.Grant)
+		if !ok {
+			n.t.Fatalf("got event %+v, want only grants", e)
+		}
+		holders = append(holders, g.Holder)
+	}
+	return holders
+}
+
+// withHolders returns a state whose semaphore "k" has that many holders with a long lease.
+func withHolders(t testing.TB, holders int, lease time.Duration) *State {
+	t.Helper()
+	s := New()
+	applyAll(t, s, 0, semaphore.Create{Key: "k", Capacity: semaphore.MaxCapacity})
+	var all []semaphore.Request
+	for i := range holders {
+		all = append(all, semaphore.Acquire{Key: "k", Holder: fmt.Sprintf("holder-%09d", i), Label: "client-of-16-byt", Permits: 1, Lease: lease})
+	}
+	applyAll(t, s, 0, all...)
+	return s
+}
+
+// allocated returns how many bytes f allocates.
+func allocated(f func()) uint64 {
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	f()
+	runtime.ReadMemStats(&after)
+	return after.TotalAlloc - before.TotalAlloc
+}
+
+func sameReply(a, b semaphore.Reply) bool {
+	if a.Err != nil || b.Err != nil {
+		return a.Value == nil && b.Value == nil && errors.Is(a.Err, b.Err)
+	}
+	return reflect.DeepEqual(a.Value, b.Value)
+}
+
+func sameEvents(a, b []Event) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	for i := range a {
+		if a[i].Ticket != b[i].Ticket || !sameReply(a[i].Reply, b[i].Reply) {
+			return false
+		}
+	}
+	return true
+}
+
+func show(r semaphore.Reply) string {
+	if r.Value == nil && r.Err == nil {
+		return "nil"
+	}
+	if r.Err != nil {
+		return r.Err.Error()
+	}
+	return fmt.Sprintf("%+v", reflect.Indirect(reflect.ValueOf(r.Value)))
 }

@@ -9,6 +9,12 @@ const (
 	maxTable = 1024 // a power of two, as all sizes are
 )
 
+// member is an element of a holderSet.
+type member[T any] interface {
+	heapItem[T]
+	holder() string
+}
+
 // holderIndex finds members by holder. It is a hash table in parts: the leading bits of a hash lead through
 // a directory to a small table, and a full table is split in two. So it never has to be moved as a
 // whole, which would take long. Each member's hash stands beside it, so that a search looks at the

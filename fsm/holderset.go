@@ -4,12 +4,6 @@ package fsm
 // holders, and need no index.
 const maxLinear = 16
 
-// member is an element of a holderSet.
-type member[T any] interface {
-	heapItem[T]
-	holder() string
-}
-
 // holderSet holds the grants, or the waiters, of a semaphore: at most one of each holder. It finds them by
 // holder, and the one with the earliest deadline.
 type holderSet[T member[T]] struct {

@@ -1,10 +1,6 @@
 package fsm
 
-import (
-	"time"
-
-	"github.com/semserver/semserver/semaphore"
-)
+import "github.com/semserver/semserver/semaphore"
 
 // read executes a request that only reads a semaphore.
 func (s *State) read(q semaphore.Request) semaphore.Reply {
@@ -66,14 +62,6 @@ func (c counters) public() semaphore.Counters {
 		WaitTimeouts: c.waitTimeouts, WaitTotal: duration(c.waitTotal),
 		Releases: c.releases, Renewals: c.renewals, Expirations: c.expirations, HeldTotal: duration(c.heldTotal),
 	}
-}
-
-// remaining is what is left of a lease.
-func remaining(end, now Time) time.Duration {
-	if end == never {
-		return semaphore.Persist
-	}
-	return duration(end.sub(now))
 }
 
 // list calls add for up to count items behind a cursor, which is the key of the last item listed before. So an

@@ -104,26 +104,3 @@ func TestCountersMoveByWhatHappened(t *testing.T) {
 		t.Errorf("got %+v, want %+v", stats, wantStats)
 	}
 }
-
-func TestTenThousandWaitersAreServedInOrder(t *testing.T) {
-	const line = 10_000
-	s := New()
-	applyAll(t, s, 0, semaphore.Create{Key: "k", Capacity: 1}, acquire("-1", 1, time.Hour, 0))
-	var all []semaphore.Request
-	for i := range line {
-		all = append(all, acquire(fmt.Sprint(i), 1, time.Hour, time.Minute))
-	}
-	applyAll(t, s, 0, all...)
-	for i := -1; i < line-1; i++ {
-		out, err := rewind(s).Apply(entryOf(1, release(fmt.Sprint(i))), testTerm, wantAll)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if len(out.Events) != 1 || out.Events[0].Reply.Value.(*semaphore.Grant).Holder != fmt.Sprint(i+1) {
-			t.Fatalf("got %+v behind %d, want one grant to the next", out.Events, i)
-		}
-	}
-	if err := s.check(); err != nil {
-		t.Error(err)
-	}
-}

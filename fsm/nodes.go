@@ -44,10 +44,3 @@ func (n Nodes) check() error {
 	}
 	return nil
 }
-
-func (e *encoder) names(ids []string) {
-	e.uvar(uint64(len(ids)))
-	for _, id := range ids {
-		e.buf = appendText(e.buf, id)
-	}
-}

@@ -60,46 +60,22 @@ func TestLeaseThatARenewEndsIsQuarantined(t *testing.T) {
 	}
 }
 
-// TestGiveBackOfAFreshGrantUndoesARenewal takes back what FRESH made of a grant, be it one made at once
-// or to a waiter, also after a snapshot.
-func TestGiveBackOfAFreshGrantUndoesARenewal(t *testing.T) {
-	for _, holder := range []string{"a", "b"} {
-		t.Run(holder, func(t *testing.T) {
-			n := newNode(t)
-			n.at(0, semaphore.Create{Key: "k", Capacity: 1})
-			n.grant(n.at(0, acquire("a", 1, 0, 0)))
-			if holder == "b" {
-				wantQueued(t, n.at(0, acquire("b", 1, 0, time.Minute)))
-				wantNumber(t, n.at(0, release("a")), 1)
-			}
-			before := n.info(0, "k").Counters
-			again := acquire(holder, 1, 0, 0)
-			again.NewToken = true
-			g := n.grant(n.at(40, again))
-			n.s = restored(t, snapshotOf(t, n.s))
-			wantNumber(t, n.at(41, Revoke{Key: "k", Holder: holder, Ticket: g.Ticket}), 1)
-			info, want := n.info(41, "k"), before
-			want.HeldTotal += ms(40)
-			if info.Counters != want || info.Holders != 0 {
-				t.Errorf("got %+v, want %+v and nobody holding", info, want)
-			}
-			if s := n.s.Stats(); s.Revoked != 1 || s.Holders != 0 {
-				t.Errorf("got %+v, want one given back", s)
-			}
-		})
-	}
-}
-
-func TestRenewalOfAFreshGrantKeepsItFromBeingGivenBack(t *testing.T) {
+func TestRenewSetsTheLeaseFromNow(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
-	n.grant(n.at(0, acquire("a", 1, 0, 0)))
-	again := acquire("a", 1, 0, 0)
-	again.NewToken = true
-	g := n.grant(n.at(0, again))
-	n.at(1, renew("a"))
-	wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "a", Ticket: g.Ticket}), 0)
-	if c := n.info(1, "k").Counters; c.Renewals != 2 || c.GrantsImmediate != 1 {
-		t.Errorf("got %+v, want two renewals of one grant", c)
+	n.grant(n.at(0, acquire("a", 1, ms(2000), 0)))
+	wantNumber(t, n.at(500, semaphore.Renew{Key: "k", Holder: "a", Lease: ms(1000)}), 1000)
+	wantNumber(t, n.at(900, semaphore.Renew{Key: "k", Holder: "a"}), 1000)
+	wantNumber(t, n.at(1900, semaphore.Renew{Key: "k", Holder: "a"}), 0)
+}
+
+func TestMaxHoldCutsEveryLease(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1, Settings: semaphore.Settings{MaxHold: semaphore.Some(ms(1000))}})
+	if g := n.grant(n.at(0, acquire("a", 1, ms(5000), 0))); g.Lease != ms(1000) {
+		t.Errorf("got lease %v, want 1s", g.Lease)
 	}
+	wantNumber(t, n.at(700, semaphore.Renew{Key: "k", Holder: "a"}), 300)
+	wantNumber(t, n.at(1000, semaphore.Renew{Key: "k", Holder: "a"}), 0)
+	wantCode(t, n.at(1000, acquire("a", 1, semaphore.Persist, 0)), semaphore.CodeInvalid)
 }

@@ -5,10 +5,18 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
+
+// Queued is the value of the reply to an Acquire that joined the line; its end comes as an Event.
+type Queued struct{}
+
+// Event is the answer to a request that stood in line.
+type Event struct {
+	Ticket semaphore.Ticket
+	Reply  semaphore.Reply
+}
 
 // The kinds of values of a reply, as encoded. A kind is never given another meaning.
 const (
@@ -58,20 +66,9 @@ func appendError(dst []byte, err error) []byte {
 	return appendText(appendText(append(dst, replyError), string(e.Code)), e.Message)
 }
 
-func appendNumbers(dst []byte, numbers ...int64) []byte {
-	for _, n := range numbers {
-		dst = binary.AppendVarint(dst, n)
-	}
-	return dst
-}
-
 func appendGrant(dst []byte, g *semaphore.Grant) []byte {
-	dst = binary.AppendVarint(appendText(dst, g.Holder), g.Token)
-	dst = binary.AppendUvarint(dst, uint64(len(g.Slots)))
-	for _, r := range g.Slots {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(r.First)), uint64(r.Last-r.First))
-	}
-	dst = binary.AppendVarint(dst, int64(g.Lease))
+	dst = appendRanges(appendNumbers(appendText(dst, g.Holder), g.Token), g.Slots)
+	dst = appendNumbers(dst, int64(g.Lease))
 	return appendTicket(appendBool(dst, g.Replayed), g.Ticket)
 }
 
@@ -155,30 +152,31 @@ func DecodeReplies(data []byte, count int) ([]semaphore.Reply, error) {
 }
 
 func (r *reader) reply() semaphore.Reply {
+	var value any
 	switch kind := r.byte(); kind {
 	case replyError:
 		return semaphore.Reply{Err: &semaphore.Error{Code: semaphore.Code(r.text()), Message: r.text()}}
 	case replyNil:
-		return semaphore.Reply{}
 	case replyQueued:
-		return semaphore.Reply{Value: Queued{}}
+		value = Queued{}
 	case replyNumber:
-		return semaphore.Reply{Value: semaphore.Number(r.svar())}
+		value = semaphore.Number(r.svar())
 	case replyGrant:
-		return semaphore.Reply{Value: r.grantReply()}
+		value = r.grantReply()
 	case replyUsage:
-		return semaphore.Reply{Value: semaphore.Usage{Capacity: r.svar(), InUse: r.svar(), Available: r.svar()}}
+		value = semaphore.Usage{Capacity: r.svar(), InUse: r.svar(), Available: r.svar()}
 	case replyInfo:
-		return semaphore.Reply{Value: r.info()}
+		value = r.info()
 	case replyHolders:
-		return semaphore.Reply{Value: r.holderPage()}
+		value = r.holderPage()
 	case replyWaiters:
-		return semaphore.Reply{Value: r.waiterPage()}
+		value = r.waiterPage()
 	case replyKeys:
-		return semaphore.Reply{Value: r.keyPage()}
+		value = r.keyPage()
+	default:
+		r.fail("unknown kind of reply")
 	}
-	r.fail("unknown kind of reply")
-	return semaphore.Reply{}
+	return semaphore.Reply{Value: value}
 }
 
 func (r *reader) grantReply() *semaphore.Grant {
@@ -189,18 +187,8 @@ func (r *reader) grantReply() *semaphore.Grant {
 		first := int64(r.uvar())
 		g.Slots = append(g.Slots, semaphore.Range{First: first, Last: first + int64(r.uvar())})
 	}
-	g.Lease, g.Replayed, g.Ticket = time.Duration(r.svar()), r.bool(), r.ticket()
+	g.Lease, g.Replayed, g.Ticket = r.duration(), r.bool(), r.ticket()
 	return g
-}
-
-// length reads how many things follow, each of which takes a byte or more.
-func (r *reader) length() int {
-	n := r.uvar()
-	if n > uint64(len(r.rest)) {
-		r.fail("more items than bytes")
-		return 0
-	}
-	return int(n)
 }
 
 func (r *reader) info() *semaphore.Info {
@@ -209,7 +197,7 @@ func (r *reader) info() *semaphore.Info {
 		*n = r.svar()
 	}
 	i.Settings = r.settings()
-	i.NextExpiry = semaphore.OptionalDuration{Set: r.bool(), Value: time.Duration(r.svar())}
+	i.NextExpiry = semaphore.OptionalDuration{Set: r.bool(), Value: r.duration()}
 	return i
 }
 
@@ -229,7 +217,7 @@ func (r *reader) holderPage() *semaphore.HolderPage {
 	for i := range p.Rows {
 		p.Rows[i] = semaphore.HolderRow{
 			Holder: r.text(), Token: r.svar(), Slot: r.svar(), Permits: r.svar(),
-			Remaining: time.Duration(r.svar()), Held: time.Duration(r.svar()), Client: r.text(),
+			Remaining: r.duration(), Held: r.duration(), Client: r.text(),
 		}
 	}
 	return p
@@ -240,8 +228,8 @@ func (r *reader) waiterPage() *semaphore.WaiterPage {
 	p := &semaphore.WaiterPage{Next: next, Rows: rows[semaphore.WaiterRow](n)}
 	for i := range p.Rows {
 		p.Rows[i] = semaphore.WaiterRow{
-			Holder: r.text(), Permits: r.svar(), Waited: time.Duration(r.svar()),
-			Remaining: time.Duration(r.svar()), Client: r.text(),
+			Holder: r.text(), Permits: r.svar(), Waited: r.duration(),
+			Remaining: r.duration(), Client: r.text(),
 		}
 	}
 	return p

@@ -71,12 +71,6 @@ const (
 	flagGeneratedHolder = 1
 	flagCreate          = 2
 	flagNewToken        = 4
-
-	hasLease      = 1
-	hasMaxLease   = 2
-	hasMaxHold    = 4
-	hasQuarantine = 8
-	hasIdle       = 16
 )
 
 // AppendRequest appends the encoding of one request: its kind (u8) and its fields in the order in
@@ -158,51 +152,111 @@ func appendAcquire(dst []byte, r *semaphore.Acquire) []byte {
 	return binary.AppendVarint(dst, r.Capacity)
 }
 
-func appendText(dst []byte, s string) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
-}
-
-func appendBool(dst []byte, b bool) []byte {
-	if b {
-		return append(dst, 1)
-	}
-	return append(dst, 0)
-}
-
-func appendTicket(dst []byte, t semaphore.Ticket) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(dst, t.Process), t.Number)
-}
-
 func appendPage(dst []byte, cursor uint64, count int) []byte {
 	return binary.AppendVarint(binary.AppendUvarint(dst, cursor), int64(count))
 }
 
-// settingFlags pairs the settings with their flags, in the order of their encoding.
-func settingFlags(s *semaphore.Settings) [5]struct {
-	setting *semaphore.OptionalDuration
-	flag    byte
-} {
-	return [...]struct {
-		setting *semaphore.OptionalDuration
-		flag    byte
-	}{
-		{&s.Lease, hasLease},
-		{&s.MaxLease, hasMaxLease},
-		{&s.MaxHold, hasMaxHold},
-		{&s.Quarantine, hasQuarantine},
-		{&s.Idle, hasIdle},
-	}
+// settingFields returns the settings in the order of their encoding.
+func settingFields(s *semaphore.Settings) [5]*semaphore.OptionalDuration {
+	return [...]*semaphore.OptionalDuration{&s.Lease, &s.MaxLease, &s.MaxHold, &s.Quarantine, &s.Idle}
 }
 
-// appendSettings appends which settings are given (u8), and those.
+// appendSettings appends a bit mask of the settings that are set, and then their values.
 func appendSettings(dst []byte, s semaphore.Settings) []byte {
 	flags := len(dst)
 	dst = append(dst, 0)
-	for _, one := range settingFlags(&s) {
-		if one.setting.Set {
-			dst[flags] |= one.flag
-			dst = binary.AppendVarint(dst, int64(one.setting.Value))
+	for i, setting := range settingFields(&s) {
+		if setting.Set {
+			dst[flags] |= 1 << i
+			dst = binary.AppendVarint(dst, int64(setting.Value))
 		}
 	}
 	return dst
+}
+
+// request reads the fields of one request of any kind.
+func (r *reader) request(kind byte) semaphore.Request {
+	switch kind {
+	case kindAcquire:
+		return r.acquire()
+	case kindRelease:
+		return r.release()
+	case kindRenew:
+		return r.renew()
+	case kindCancel:
+		return semaphore.Cancel{Key: r.text(), Holder: r.text()}
+	case kindCheck:
+		return semaphore.Check{Key: r.text(), Holder: r.text(), Token: r.svar()}
+	case kindCancelWait:
+		return CancelWait{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
+	case kindRevoke:
+		return Revoke{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
+	case kindNoop:
+		return Noop{}
+	case kindResume:
+		return Resume{Acquire: r.acquire(), Ticket: r.ticket()}
+	default:
+		return r.adminRequest(kind)
+	}
+}
+
+// adminRequest reads the requests of operators.
+func (r *reader) adminRequest(kind byte) semaphore.Request {
+	switch kind {
+	case kindCreate:
+		return semaphore.Create{Key: r.text(), Capacity: r.svar(), Settings: r.settings(), MinToken: r.svar(), IfAbsent: r.bool()}
+	case kindResize:
+		return semaphore.Resize{Key: r.text(), Capacity: r.svar(), Settings: r.settings()}
+	case kindReconcile:
+		return semaphore.Reconcile{Key: r.text(), Adopt: r.bool(), Capacity: r.svar()}
+	case kindDelete:
+		return semaphore.Delete{Key: r.text(), Force: r.bool()}
+	case kindInspect:
+		return semaphore.Inspect{Key: r.text()}
+	case kindHolders:
+		return semaphore.Holders{Key: r.text(), Cursor: r.uvar(), Count: r.int()}
+	case kindWaiters:
+		return semaphore.Waiters{Key: r.text(), Cursor: r.uvar(), Count: r.int()}
+	case kindScan:
+		return semaphore.Scan{Cursor: r.uvar(), Count: r.int()}
+	}
+	r.fail("unknown kind of request")
+	return nil
+}
+
+func (r *reader) acquire() (a semaphore.Acquire) {
+	a.Key, a.Holder, a.Label = r.text(), r.text(), r.text()
+	flags := r.byte()
+	if flags > flagGeneratedHolder|flagCreate|flagNewToken {
+		r.fail("unknown flag")
+	}
+	a.GeneratedHolder = flags&flagGeneratedHolder != 0
+	a.Create = flags&flagCreate != 0
+	a.NewToken = flags&flagNewToken != 0
+	a.Permits = r.svar()
+	a.Lease = r.duration()
+	a.Wait = r.duration()
+	a.Capacity = r.svar()
+	return a
+}
+
+func (r *reader) release() semaphore.Release {
+	return semaphore.Release{Key: r.text(), Holder: r.text(), Token: r.svar()}
+}
+
+func (r *reader) renew() semaphore.Renew {
+	return semaphore.Renew{Key: r.text(), Holder: r.text(), Lease: r.duration(), Token: r.svar()}
+}
+
+func (r *reader) settings() (s semaphore.Settings) {
+	flags := r.byte()
+	if flags>>len(settingFields(&s)) != 0 {
+		r.fail("unknown setting")
+	}
+	for i, setting := range settingFields(&s) {
+		if flags&(1<<i) != 0 {
+			*setting = semaphore.Some(r.duration())
+		}
+	}
+	return s
 }

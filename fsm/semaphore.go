@@ -1,8 +1,6 @@
 package fsm
 
 import (
-	"strings"
-
 	"github.com/tidwall/btree"
 
 	"github.com/semserver/semserver/semaphore"
@@ -90,50 +88,74 @@ func (m *sem) unused() bool { return m.grants.len() == 0 && m.waiters == nil }
 // fits says that n permits are free.
 func (m *sem) fits(n int64) bool { return n <= m.rec.capacity-m.inUse-m.quarantined }
 
-// mutable returns the record of m, to be changed.
-func (s *State) mutable(m *sem) *record {
-	if m.rec.epoch != s.epoch {
-		m.rec = m.rec.clone(s.epoch)
-		s.records.Set(m.rec.id, m.rec)
-	}
-	return m.rec
-}
-
-// add makes a semaphore that nobody uses.
-func (s *State) add(name string, capacity int64, set settings) *sem {
-	s.lastID++
-	rec := &record{
-		id: s.lastID, name: strings.Clone(name), capacity: capacity, settings: set,
-		unusedSince: s.now, epoch: s.epoch,
-	}
-	m := s.insert(rec)
-	s.schedule(m)
-	return m
-}
-
-func (s *State) insert(rec *record) *sem {
-	m := &sem{rec: rec, next: never, index: notInHeap}
-	s.byName[m.rec.name] = m
-	s.records.Set(m.rec.id, m.rec)
-	s.stats.Semaphores++
-	return m
-}
-
-// remove forgets a semaphore. Nobody waits any more.
-func (s *State) remove(m *sem) {
-	if m.index != notInHeap {
-		s.due.remove(m)
-	}
-	delete(s.byName, m.rec.name)
-	s.records.Delete(m.rec.id)
-	s.stats.Semaphores--
-	s.stats.Holders -= int64(m.grants.len())
-	s.stats.InUse -= m.inUse
-	s.stats.Quarantined -= m.quarantined
-}
-
 func (m *sem) usage() semaphore.Usage {
 	return semaphore.Usage{
 		Capacity: m.rec.capacity, InUse: m.inUse, Available: max(0, m.rec.capacity-m.inUse-m.quarantined),
 	}
+}
+
+// tooLarge says that n permits are more than there will be. Capacity 0 is a pause.
+func (m *sem) tooLarge(n int64) bool { return m.rec.capacity > 0 && n > m.rec.capacity }
+
+func tooMany(permits, capacity int64) *semaphore.Error {
+	return semaphore.Errorf(semaphore.CodeTooMany, "%d permits asked for, and the capacity is %d", permits, capacity)
+}
+
+// waiter returns who waits under a holder's id, or nil.
+func (m *sem) waiter(holder string) *waiter {
+	if m.waiters == nil {
+		return nil
+	}
+	return m.waiters.find(holder)
+}
+
+// head returns the first waiter, or nil.
+func (m *sem) head() *waiter {
+	if m.waiters == nil {
+		return nil
+	}
+	_, w, _ := m.rec.queue.Min()
+	return w
+}
+
+// queued returns a copy of the queue.
+func (m *sem) queued() []*waiter {
+	if m.waiters == nil {
+		return nil
+	}
+	return m.rec.queue.Values()
+}
+
+// What can fall due of a semaphore. At a tie the earlier one here comes first: permits become free
+// before a wait for them ends.
+const (
+	dueNothing = iota
+	dueQuarantine
+	dueGrant
+	dueWait
+	dueRemoval
+)
+
+// nextDeadline returns what falls due next of m, and when.
+func (m *sem) nextDeadline() (what int, when Time) {
+	when = never
+	consider := func(kind int, t Time) {
+		if t < when {
+			what, when = kind, t
+		}
+	}
+	if m.rec.quarantine != nil {
+		p, _ := m.rec.quarantine.Min()
+		consider(dueQuarantine, p.until)
+	}
+	if m.grants.len() > 0 {
+		consider(dueGrant, m.grants.first().deadline())
+	}
+	if m.waiters != nil {
+		consider(dueWait, m.waiters.first().deadline())
+	}
+	if m.rec.settings.idle > 0 && m.unused() && m.quarantined == 0 {
+		consider(dueRemoval, m.rec.unusedSince.add(m.rec.settings.idle))
+	}
+	return what, when
 }

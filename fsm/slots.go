@@ -100,3 +100,11 @@ func (s *slots) occupy(taken []semaphore.Range) bool {
 	}
 	return true
 }
+
+// width is how many places ranges cover.
+func width(ranges []semaphore.Range) (n int64) {
+	for _, r := range ranges {
+		n += r.Last - r.First + 1
+	}
+	return n
+}

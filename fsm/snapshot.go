@@ -8,8 +8,6 @@ import (
 	"slices"
 
 	"github.com/tidwall/btree"
-
-	"github.com/semserver/semserver/semaphore"
 )
 
 // A snapshot begins with snapshotMagic and its version and ends with a CRC-32C of all before it.
@@ -132,13 +130,6 @@ func (e *encoder) svar(numbers ...int64) {
 	}
 }
 
-func (e *encoder) ranges(all []semaphore.Range) {
-	e.uvar(uint64(len(all)))
-	for _, r := range all {
-		e.uvar(uint64(r.First), uint64(r.Last-r.First))
-	}
-}
-
 // flushIfFull flushes a full buffer; it is called once for each thing that is written.
 func (e *encoder) flushIfFull() {
 	if len(e.buf) >= flushSize {
@@ -182,7 +173,7 @@ func (e *encoder) quarantine(r *record) {
 	r.quarantine.Scan(func(p quarantined) bool {
 		e.flushIfFull()
 		e.svar(int64(p.until), p.token)
-		e.ranges(p.slots)
+		e.buf = appendRanges(e.buf, p.slots)
 		return e.err == nil
 	})
 }
@@ -194,7 +185,7 @@ func (e *encoder) grant(g *grant) {
 	e.svar(g.token, int64(g.granted), int64(g.end), g.length, int64(g.revokeAt))
 	e.buf = appendTicket(e.buf, g.ticket)
 	e.buf = append(e.buf, byte(g.origin))
-	e.ranges(g.slots())
+	e.buf = appendRanges(e.buf, g.slots())
 }
 
 func (e *encoder) waiter(w *waiter) {
@@ -205,4 +196,11 @@ func (e *encoder) waiter(w *waiter) {
 	e.svar(w.permits, w.lease, w.defaultLease, int64(w.enqueued), int64(w.end), int64(w.graceEnd))
 	e.buf = appendTicket(e.buf, w.ticket)
 	e.buf = appendBool(e.buf, w.generated)
+}
+
+func (e *encoder) names(ids []string) {
+	e.uvar(uint64(len(ids)))
+	for _, id := range ids {
+		e.buf = appendText(e.buf, id)
+	}
 }

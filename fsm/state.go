@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"strings"
+
 	"github.com/tidwall/btree"
 
 	"github.com/semserver/semserver/semaphore"
@@ -87,3 +89,65 @@ func (s *State) Next() (Time, bool) {
 
 // Stats returns the totals. It costs nothing.
 func (s *State) Stats() Stats { return s.stats }
+
+// mutable returns the record of m, to be changed.
+func (s *State) mutable(m *sem) *record {
+	if m.rec.epoch != s.epoch {
+		m.rec = m.rec.clone(s.epoch)
+		s.records.Set(m.rec.id, m.rec)
+	}
+	return m.rec
+}
+
+// add makes a semaphore that nobody uses.
+func (s *State) add(name string, capacity int64, set settings) *sem {
+	s.lastID++
+	rec := &record{
+		id: s.lastID, name: strings.Clone(name), capacity: capacity, settings: set,
+		unusedSince: s.now, epoch: s.epoch,
+	}
+	m := s.insert(rec)
+	s.schedule(m)
+	return m
+}
+
+func (s *State) insert(rec *record) *sem {
+	m := &sem{rec: rec, next: never, index: notInHeap}
+	s.byName[m.rec.name] = m
+	s.records.Set(m.rec.id, m.rec)
+	s.stats.Semaphores++
+	return m
+}
+
+// remove forgets a semaphore. Nobody waits any more.
+func (s *State) remove(m *sem) {
+	if m.index != notInHeap {
+		s.due.remove(m)
+	}
+	delete(s.byName, m.rec.name)
+	s.records.Delete(m.rec.id)
+	s.stats.Semaphores--
+	s.stats.Holders -= int64(m.grants.len())
+	s.stats.InUse -= m.inUse
+	s.stats.Quarantined -= m.quarantined
+}
+
+// schedule notes when something of m falls due next. Whoever changed m calls it at the end.
+func (s *State) schedule(m *sem) {
+	_, next := m.nextDeadline()
+	if next == m.next {
+		return
+	}
+	known := m.next != never
+	switch {
+	case next == never:
+		s.due.remove(m)
+		m.next = next
+	case known:
+		m.next = next
+		s.due.fix(m)
+	default:
+		m.next = next
+		s.due.push(m)
+	}
+}

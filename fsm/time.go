@@ -1,7 +1,9 @@
 package fsm
 
 import (
+	"fmt"
 	"math"
+	"strings"
 	"time"
 )
 
@@ -39,3 +41,11 @@ func duration(us int64) time.Duration {
 
 // sub returns the microseconds from earlier to t.
 func (t Time) sub(earlier Time) int64 { return int64(t) - int64(earlier) }
+
+// millis writes microseconds as milliseconds, with a fraction only where there is one.
+func millis(us int64) string {
+	if us%1000 == 0 {
+		return fmt.Sprint(us / 1000)
+	}
+	return strings.TrimRight(fmt.Sprintf("%d.%03d", us/1000, us%1000), "0")
+}

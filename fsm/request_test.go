@@ -2,9 +2,7 @@ package fsm
 
 import (
 	"bytes"
-	"encoding/binary"
 	"reflect"
-	"runtime"
 	"testing"
 	"time"
 
@@ -63,83 +61,6 @@ func TestTruncatedRequestIsAnError(t *testing.T) {
 				t.Errorf("%T: the first %d of %d bytes were accepted", q, n, len(data))
 			}
 		}
-	}
-}
-
-func TestDamagedEntryIsAnErrorAndChangesNothing(t *testing.T) {
-	entry := entryOf(5, everyRequest()...)
-	for i := range entry {
-		s := New()
-		damaged := bytes.Clone(entry)
-		damaged[i] ^= 0x40
-		if _, err := rewind(s).Apply(damaged, testTerm, wantAll); err == nil {
-			t.Errorf("byte %d changed, and the entry was accepted", i)
-		}
-		if s.Now() != 0 || s.Stats().Semaphores != 0 {
-			t.Errorf("byte %d changed, and the state as well", i)
-		}
-	}
-}
-
-// resealed gives data a right version and checksum, so that what lies behind them is reached.
-func resealed(data []byte) []byte {
-	if len(data) < clockOffset+checksumSize {
-		return data
-	}
-	data = bytes.Clone(data[:len(data)-checksumSize])
-	data[0] = NewestVersion
-	binary.LittleEndian.PutUint64(data[termOffset:], testTerm)
-	return appendChecksum(data)
-}
-
-// allocated returns how many bytes f allocates.
-func allocated(f func()) uint64 {
-	var before, after runtime.MemStats
-	runtime.ReadMemStats(&before)
-	f()
-	runtime.ReadMemStats(&after)
-	return after.TotalAlloc - before.TotalAlloc
-}
-
-// FuzzApply feeds entries that are sound as far as the checksum goes: whatever the rest is, the answer
-// is an error or a state that keeps its invariants, in memory that follows from the entry's size.
-func FuzzApply(f *testing.F) {
-	f.Add(EncodeTermStart(TermStart{Version: NewestVersion, Term: testTerm, Process: 1}))
-	f.Add(entryOf(5, everyRequest()...))
-	b := NewEntry(NewestVersion, testTerm)
-	b.Disconnect(1, time.Second)
-	b.Add(batchOf(1, 1, semaphore.DefaultLimits()))
-	b.Add(batchOf(2, 1<<63, semaphore.Limits{}))
-	f.Add(b.Seal(1<<62, 1<<60))
-	f.Add([]byte{NewestVersion, entryRequests})
-	f.Fuzz(func(t *testing.T, data []byte) {
-		s := New()
-		applyAll(t, s, 1, sampleRequests()...)
-		data = resealed(data)
-		var err error
-		if n := allocated(func() { _, err = rewind(s).Apply(data, testTerm, wantAll) }); n > 1<<16+uint64(len(data))*1024 {
-			t.Errorf("got %d bytes allocated for an entry of %d", n, len(data))
-		}
-		if err != nil {
-			return
-		}
-		if err := s.check(); err != nil {
-			t.Error(err)
-		}
-		if _, err := Restore(bytes.NewReader(snapshotOf(t, s))); err != nil {
-			t.Error(err)
-		}
-	})
-}
-
-// sampleRequests are requests that make a state with a bit of everything.
-func sampleRequests() []semaphore.Request {
-	return []semaphore.Request{
-		semaphore.Create{Key: "k", Capacity: 5, Settings: semaphore.Settings{Quarantine: semaphore.Some(time.Second)}},
-		acquire("h", 3, time.Second, 0),
-		acquire("i", 1, semaphore.Persist, 0),
-		acquire("j", 3, 0, time.Second),
-		semaphore.Acquire{Key: "m", Holder: "h", Permits: 1, Create: true, Capacity: 1},
 	}
 }
 
