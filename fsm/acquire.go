@@ -2,6 +2,7 @@ package fsm
 
 import "github.com/semserver/semserver/semaphore"
 
+// acquire grants permits, queues the request, or answers nil. It is idempotent per holder.
 func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
 	if err := checkAcquire(a); err != nil {
 		return reject(err)
@@ -33,7 +34,7 @@ func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
 	return semaphore.Reply{}
 }
 
-// checkAcquire guards against what no server sends: numbers that the books cannot carry.
+// checkAcquire rejects arguments that would corrupt the state. The server never sends them.
 func checkAcquire(a *semaphore.Acquire) *semaphore.Error {
 	if a.Permits < 1 || a.Permits > semaphore.MaxCapacity {
 		return semaphore.Errorf(semaphore.CodeInvalid, "PERMITS must be 1 to %d, not %d", int64(semaphore.MaxCapacity), a.Permits)
@@ -47,7 +48,7 @@ func checkAcquire(a *semaphore.Acquire) *semaphore.Error {
 	return nil
 }
 
-// acquireNew makes the semaphore that the request names, if it may.
+// acquireNew creates a missing semaphore if the request has a CAPACITY, and acquires from it.
 func (s *State) acquireNew(a *semaphore.Acquire) semaphore.Reply {
 	if !a.Create {
 		return reject(semaphore.ErrNoSemaphore)
@@ -72,8 +73,7 @@ func (s *State) grantNow(m *sem, a *semaphore.Acquire) semaphore.Reply {
 	return s.grantReply(g, false)
 }
 
-// reacquire answers a holder that holds already: with what it holds or, if it asked for that, with the
-// same permits under a new token and a new lease. Whichever: the grant has been told now.
+// reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH.
 func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
 	if held := g.permits(); held != a.Permits {
 		return reject(semaphore.Errorf(semaphore.CodeConflict,
@@ -92,7 +92,7 @@ func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Repl
 	return s.reissue(m, g, a)
 }
 
-// reissue puts a new grant in the place of one, with its permits and slots.
+// reissue replaces a grant by one with the same slots, a new token and a new lease.
 func (s *State) reissue(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
 	s.removeGrant(m, g)
 	fresh := newGrant(a.Holder, a.Label)
@@ -108,7 +108,6 @@ func (s *State) reissue(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply 
 	return s.grantReply(fresh, false)
 }
 
-// checkQueueLimits says why nobody more can stand in line, or nil.
 func (s *State) checkQueueLimits(m *sem) *semaphore.Error {
 	if m.waiters != nil && m.rec.queue.Len() >= s.limits.MaxWaiters || s.limits.MaxWaiters < 1 {
 		return semaphore.Errorf(semaphore.CodeQueueFull, "this line is as long as --max-waiters allows: %d", s.limits.MaxWaiters)
@@ -119,7 +118,7 @@ func (s *State) checkQueueLimits(m *sem) *semaphore.Error {
 	return nil
 }
 
-// wait puts a request at the end of the line.
+// wait appends a request to the queue.
 func (s *State) wait(m *sem, a *semaphore.Acquire) semaphore.Reply {
 	if err := s.checkQueueLimits(m); err != nil {
 		return reject(err)
@@ -136,14 +135,14 @@ func (s *State) wait(m *sem, a *semaphore.Acquire) semaphore.Reply {
 	return semaphore.Reply{Value: Queued{}}
 }
 
-// setRequest gives a place in line what the request that stands there wants.
+// setRequest makes w wait on behalf of the current request.
 func (s *State) setRequest(w *waiter, a *semaphore.Acquire) {
 	w.lease, w.defaultLease = leaseMicros(a.Lease), micros(s.limits.DefaultLease)
 	w.end, w.graceEnd = s.now.add(micros(a.Wait)), 0
 	w.ticket, w.generated = s.ticket, a.GeneratedHolder
 }
 
-// supersede lets a newer request of the same holder stand in the place of an older one.
+// supersede gives a waiter's position to a newer request of the same holder.
 func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Reply {
 	if w.permits != a.Permits {
 		return reject(semaphore.Errorf(semaphore.CodeConflict,

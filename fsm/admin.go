@@ -2,8 +2,7 @@ package fsm
 
 import "github.com/semserver/semserver/semaphore"
 
-// create makes a semaphore, or confirms one: then nothing that it was asked for differs from what is
-// stored, except that one made by an Acquire becomes permanent.
+// create creates a semaphore, or confirms that it exists as requested. An implicit one becomes permanent.
 func (s *State) create(q *semaphore.Create) semaphore.Reply {
 	if err := checkCapacity(q.Capacity); err != nil {
 		return reject(err)
@@ -36,8 +35,8 @@ func (s *State) create(q *semaphore.Create) semaphore.Reply {
 	return semaphore.Reply{}
 }
 
-// matches says that what a Create gives is what is stored. The IDLE of a semaphore that an Acquire
-// made was nobody's wish, and contradicts nobody.
+// matches reports whether the semaphore is as q describes it. It ignores the IDLE of an implicit semaphore,
+// which is only a default.
 func (r *record) matches(q *semaphore.Create) bool {
 	given := q.Settings
 	if r.implicit {
@@ -47,7 +46,6 @@ func (r *record) matches(q *semaphore.Create) bool {
 	return err == nil && same == r.settings && q.Capacity == r.capacity
 }
 
-// conflict says where a Create does not agree.
 func (r *record) conflict(q *semaphore.Create) *semaphore.Error {
 	stored := r.settings.public()
 	if r.implicit {
@@ -63,8 +61,7 @@ func (s *State) checkSemaphoreLimit() *semaphore.Error {
 	return semaphore.Errorf(semaphore.CodeInvalid, "there are %d semaphores, and --max-semaphores is %d", len(s.byName), s.limits.MaxSemaphores)
 }
 
-// resize changes the capacity and the settings that are given, and serves the line. It takes nothing
-// from anybody who holds.
+// resize changes the capacity and the given settings. Holders keep their permits.
 func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
 	if err := checkCapacity(q.Capacity); err != nil {
 		return reject(err)
@@ -81,7 +78,7 @@ func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
 	before := rec.capacity
 	rec.capacity, rec.settings = q.Capacity, changed
 	if q.Settings.Idle.Set {
-		// A new IDLE counts from here: the semaphore must not vanish under who has just set it.
+		// Restart the idle time, or a new IDLE could remove the semaphore immediately.
 		rec.unusedSince = s.now
 	}
 	if q.Capacity < before || before == 0 {
@@ -91,7 +88,7 @@ func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
 	return semaphore.Reply{Value: m.usage()}
 }
 
-// delete removes a semaphore and sends its waiters away.
+// delete removes a semaphore and rejects its waiters.
 func (s *State) delete(q *semaphore.Delete) semaphore.Reply {
 	m := s.lookup(q.Key)
 	if m == nil {

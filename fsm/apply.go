@@ -6,8 +6,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// maxWall is the latest wall clock that is believed. Beyond it (the year 2112) the clock is broken,
-// and tokens would leave too little room below 2^53.
+// maxWall is the latest plausible wall clock, in the year 2112. A later one is ignored, because it would
+// leave too few tokens below 2^53.
 const maxWall = 1 << 52
 
 // Apply executes an entry that Raft committed in the given term. An entry that was built for another term is
@@ -70,7 +70,8 @@ func (s *State) applyBatch(r *reader, result *Result) error {
 	return b.requests.end()
 }
 
-// applyRequest decodes and executes one request. The frequent kinds are decoded in place.
+// applyRequest decodes and executes one request. The frequent kinds bypass execute, which saves an
+// allocation.
 func (s *State) applyRequest(r *reader) semaphore.Reply {
 	switch kind := r.byte(); kind {
 	case kindAcquire:

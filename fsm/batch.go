@@ -7,8 +7,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// BatchHeader describes a batch. A batch travels from a node to the leader, which puts it into an entry as
-// it is.
+// BatchHeader describes a batch. The leader copies batches into entries unchanged.
 type BatchHeader struct {
 	Process  uint64 // of the node
 	First    uint64 // sequence number of the first request: the i-th has the ticket {Process, First+i}
@@ -26,8 +25,8 @@ func AppendBatch(dst []byte, h BatchHeader, limits semaphore.Limits, size int) [
 	return binary.LittleEndian.AppendUint32(dst, uint32(h.Requests))
 }
 
-// CheckBatch decodes a batch completely. A leader checks what other nodes send, because an entry that
-// cannot be decoded would stop every node.
+// CheckBatch decodes a batch without executing it. The leader must check each batch that it receives, because
+// an undecodable entry would stop every node.
 func CheckBatch(data []byte) (BatchHeader, error) {
 	r := &reader{rest: alias(data)}
 	b := r.batch()
@@ -65,7 +64,7 @@ func (r *reader) batch() batch {
 	return b
 }
 
-// skipRequest decodes a request. The frequent kinds are not boxed.
+// skipRequest decodes and discards a request, without allocating for the frequent kinds.
 func (r *reader) skipRequest() {
 	switch kind := r.byte(); kind {
 	case kindAcquire:

@@ -27,8 +27,9 @@ func (s *State) disconnect(process uint64, grace time.Duration) {
 	}
 }
 
-// resume continues a wait under its old ticket. If neither the waiter nor its grant is left, another client
-// may have cancelled or released it, so a request of a holder that others can know does not wait again.
+// resume continues a wait under its original ticket. If both the waiter and its grant are gone, another
+// client may have cancelled or released it. The request then starts again only if no client knows its holder
+// ID.
 func (s *State) resume(q *Resume) semaphore.Reply {
 	m := s.lookup(q.Key)
 	if m == nil {
@@ -55,9 +56,11 @@ func (s *State) resume(q *Resume) semaphore.Reply {
 	return reject(semaphore.Uncertain(q.Holder))
 }
 
-// Lookup finds what became of an Acquire, by its ticket: a grant (as its holder is told, with the lease that
-// is left) or a place in the queue (Queued). found is false for neither. disconnected means that it is kept
-// only for the grace, until a Resume.
+// Lookup returns the outcome of an Acquire by its ticket, for a node that installed a snapshot instead of
+// applying the request. The reply is a grant with its remaining lease, or Queued. found is false if the state
+// has neither. If disconnected is true, the node must send a Resume before it relies on the reply.
+//
+// Lookup does not change the state.
 func (s *State) Lookup(key, holder string, t semaphore.Ticket) (reply semaphore.Reply, found, disconnected bool) {
 	m := s.byName[key]
 	if m == nil {

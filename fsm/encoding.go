@@ -11,8 +11,14 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// maxText is the longest text in an entry or a snapshot. Names are shorter by the protocol; the bound
-// is what a damaged length can make us believe.
+// Entries, replies and snapshots are built from these fields:
+//
+//	u8, u32, u64  little-endian integers
+//	uvar, svar    unsigned and signed varints, as in encoding/binary
+//	bool          one byte, 0 or 1
+//	text          a uvar length and that many bytes
+
+// maxText is the longest text that can be decoded. The protocol's limit is lower.
 const maxText = math.MaxUint16
 
 var (
@@ -64,8 +70,8 @@ func appendRanges(dst []byte, ranges []semaphore.Range) []byte {
 // alias returns data as a string without copying it. The string is valid until data changes.
 func alias(data []byte) string { return unsafe.String(unsafe.SliceData(data), len(data)) }
 
-// reader reads the fields of an entry. Texts are parts of the entry, whose bytes the caller of Apply
-// may use again afterwards: whoever stores one clones it. After a failure every read yields zero.
+// reader decodes fields. The texts that it returns alias the input, so callers clone those that they store.
+// After the first error, all reads return zero.
 type reader struct {
 	rest string
 	err  error
@@ -80,7 +86,7 @@ func (r *reader) failWith(err error) {
 	r.rest = ""
 }
 
-// end returns the first failure; that bytes are left over is one.
+// end returns the first error. Unread bytes are an error.
 func (r *reader) end() error {
 	if len(r.rest) > 0 {
 		r.fail("trailing bytes")
@@ -111,7 +117,7 @@ func (r *reader) byte() byte {
 func (r *reader) bool() bool {
 	b := r.byte()
 	if b > 1 {
-		r.fail("truth is neither 0 nor 1")
+		r.fail("invalid bool")
 	}
 	return b == 1
 }
@@ -132,7 +138,7 @@ func (r *reader) u64() uint64 {
 	return n
 }
 
-// uvar reads a varint in its shortest form: one state has one encoding.
+// uvar accepts only the shortest form of a varint, so that each value has one encoding.
 func (r *reader) uvar() uint64 {
 	var n uint64
 	for i := 0; i < len(r.rest) && i < binary.MaxVarintLen64; i++ {
@@ -159,7 +165,7 @@ func (r *reader) int() int { return int(r.svar()) }
 
 func (r *reader) duration() time.Duration { return time.Duration(r.svar()) }
 
-// length reads how many things follow, each of which takes a byte or more.
+// length reads the length of a list whose items take at least one byte each.
 func (r *reader) length() int {
 	n := r.uvar()
 	if n > uint64(len(r.rest)) {

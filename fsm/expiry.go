@@ -27,8 +27,7 @@ func (s *State) lookup(key string) *sem {
 	return m
 }
 
-// held returns the semaphore, or nil, and the live grant of a holder under that token (0: whichever),
-// or nil.
+// held looks up a semaphore and a holder's grant. Either may be nil. Token 0 matches any grant.
 func (s *State) held(key, holder string, token int64) (*sem, *grant) {
 	m := s.lookup(key)
 	if m == nil {
@@ -61,8 +60,7 @@ func (s *State) expireNext(m *sem) (removed bool) {
 	return false
 }
 
-// endGrant takes out a grant whose time has come: its lease has ended, or nobody can have been told
-// of it.
+// endGrant removes a grant whose lease has expired, or whose disconnected holder did not return in time.
 func (s *State) endGrant(m *sem, g *grant) {
 	if g.deadline() < g.end {
 		s.undoGrant(m, g)

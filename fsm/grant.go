@@ -7,16 +7,15 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// grant is one holder's permits. Snapshots read it while later entries are applied: one of an older
-// epoch is copied before it is changed (sem.edit). Only place is not for snapshots.
+// grant is the permits of one holder. Snapshots share it, so modify it only through State.updateGrant.
 type grant struct {
-	text       string // the holder's id, then the label; it belongs to this grant alone
+	text       string // the holder, then the label
 	token      int64
 	granted    Time
-	end        Time               // of the lease; never: it does not end
-	length     int64              // of the lease as last given, before MAXHOLD cut it; persist: for ever
-	revokeAt   Time               // 0, or when it is given back because its node was lost before it was made
-	ticket     semaphore.Ticket   // of the request that it answers; none once it was replayed or renewed
+	end        Time               // of the lease, or never
+	length     int64              // of the last requested lease, before MAXHOLD applies
+	revokeAt   Time               // end of the grace period if granted to a disconnected waiter, else 0
+	ticket     semaphore.Ticket   // of the Acquire; zero after a replay or renewal
 	one        [1]semaphore.Range // its slots, in the common case that they are one range
 	more       *[]semaphore.Range // its slots otherwise
 	index      int32              // in sem.grants
@@ -34,11 +33,10 @@ const (
 	originReissue
 )
 
-// shortText is how long a text may be to stand in the allocation of its grant.
+// shortText is the longest text that is allocated together with its grant.
 const shortText = 32
 
-// newGrant returns a grant without permits that has its own copy of the texts. Most are short, and
-// stand behind the grant: one allocation instead of two, for each holder there is.
+// newGrant returns a grant without permits. It copies holder and label, if possible into the same allocation.
 func newGrant(holder, label string) *grant {
 	size := len(holder) + len(label)
 	if size == 0 || size > shortText {
@@ -49,7 +47,7 @@ func newGrant(holder, label string) *grant {
 		bytes [shortText]byte
 	})
 	copy(g.bytes[copy(g.bytes[:], holder):], label)
-	// From here on nobody changes these bytes, and whoever has the string keeps all of g.
+	// The bytes never change again, and the string keeps g alive.
 	g.text, g.holderSize = unsafe.String(&g.bytes[0], size), uint16(len(holder))
 	return &g.grant
 }
@@ -57,7 +55,7 @@ func newGrant(holder, label string) *grant {
 func (g *grant) holder() string { return g.text[:g.holderSize] }
 func (g *grant) label() string  { return g.text[g.holderSize:] }
 
-// deadline is when the grant ends by itself.
+// deadline returns when the grant expires or is revoked.
 func (g *grant) deadline() Time {
 	if g.revokeAt != 0 && g.revokeAt < g.end {
 		return g.revokeAt
@@ -66,9 +64,9 @@ func (g *grant) deadline() Time {
 }
 
 func (g *grant) before(other *grant) bool {
-	mine, its := g.deadline(), other.deadline()
-	if mine != its {
-		return mine < its
+	a, b := g.deadline(), other.deadline()
+	if a != b {
+		return a < b
 	}
 	return g.token < other.token
 }
@@ -77,7 +75,7 @@ func (g *grant) heapIndex() *int32 { return &g.index }
 
 func (g *grant) permits() int64 { return width(g.slots()) }
 
-// slots are never changed once they are set: replies share them.
+// slots returns the grant's slots. Replies share them, so they must not be modified.
 func (g *grant) slots() []semaphore.Range {
 	if g.more != nil {
 		return *g.more
@@ -85,13 +83,12 @@ func (g *grant) slots() []semaphore.Range {
 	return g.one[:]
 }
 
-// setSlots sets the slots.
 func (g *grant) setSlots(slots []semaphore.Range) {
 	if len(slots) == 1 {
 		g.one[0] = slots[0]
 		return
 	}
-	many := slots
+	many := slots // a separate variable, so that only this path allocates
 	g.more = &many
 }
 
@@ -103,7 +100,7 @@ func (g *grant) clone(epoch uint32) *grant {
 	return c
 }
 
-// concat stores two texts in one allocation of their own.
+// concat returns holder+label in a new allocation, even if one of them is empty.
 func concat(holder, label string) string {
 	var b strings.Builder
 	b.Grow(len(holder) + len(label))
@@ -115,5 +112,5 @@ func concat(holder, label string) string {
 // answers reports whether the grant is the reply to a request, and has not been replayed or renewed since.
 func (g *grant) answers(t semaphore.Ticket) bool { return g.ticket == t && t != semaphore.Ticket{} }
 
-// markDelivered notes that somebody has been told of the grant: it is not given back as undelivered.
+// markDelivered records that the holder knows of the grant, which can then no longer be revoked.
 func markDelivered(g *grant) { g.ticket, g.revokeAt = semaphore.Ticket{}, 0 }

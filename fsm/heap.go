@@ -1,17 +1,17 @@
 package fsm
 
-// heapItem is what a heap can hold: it knows its rank, and remembers where in the heap it stands.
+// heapItem is an element that tracks its own index in a heap.
 type heapItem[T any] interface {
 	comparable
 	before(other T) bool
 	heapIndex() *int32
 }
 
-// notInHeap is the place of what stands in no heap.
+// notInHeap is the index of an element that is in no heap.
 const notInHeap = -1
 
-// heap is a binary heap with the first of all at index 0. Ranks are total orders, so that which
-// element comes first does not depend on how the heap was built.
+// heap is a binary min-heap, like container/heap but typed. The order must be total, so that the minimum does
+// not depend on the order of insertion.
 type heap[T heapItem[T]] []T
 
 func (h *heap[T]) push(x T) {
@@ -31,13 +31,13 @@ func (h *heap[T]) remove(x T) {
 		h.set(at, moved)
 		h.fix(moved)
 	}
-	// A heap that was large once gives its memory back.
+	// Release memory after the heap has shrunk.
 	if c := cap(*h); c > 64 && end < c/4 {
 		*h = append(make(heap[T], 0, c/2), *h...)
 	}
 }
 
-// fix restores the order after x has changed its rank.
+// fix restores the order after x has changed.
 func (h *heap[T]) fix(x T) {
 	at := int(*x.heapIndex())
 	h.up(at)

@@ -2,8 +2,7 @@ package fsm
 
 import "hash/maphash"
 
-// Sizes of an index. A table splits before a search in it takes long, and is small enough that
-// splitting it takes microseconds.
+// The sizes of a holderIndex's tables are powers of two. The largest still splits within microseconds.
 const (
 	minTable = 32
 	maxTable = 1024 // a power of two, as all sizes are
@@ -15,23 +14,20 @@ type member[T any] interface {
 	holder() string
 }
 
-// holderIndex finds members by holder. It is a hash table in parts: the leading bits of a hash lead through
-// a directory to a small table, and a full table is split in two. So it never has to be moved as a
-// whole, which would take long. Each member's hash stands beside it, so that a search looks at the
-// member that it finds and at no other, and a split at none: with many members every look is a wait
-// for memory. The seed is random, lest holders choose ids that collide; no answer depends on it.
+// holderIndex is a hash table keyed by holder. Like Go's map it uses extendible hashing, so it never rehashes
+// everything at once. Unlike Go's map it stores hashes instead of keys, which saves memory and the cache
+// misses of a split. The random seed resists hash flooding and affects no result.
 type holderIndex[T member[T]] struct {
 	seed   maphash.Seed
 	bits   int
-	tables []*table[T] // by the leading bits; next to each other, a table can stand several times
+	tables []*table[T] // by the high bits of the hash; adjacent entries can share a table
 }
 
-// table is open-addressed: a member stands at the place that the trailing bits of its hash name, or
-// behind it with no free place between.
+// table is a hash table with linear probing, indexed by the low bits of the hash.
 type table[T member[T]] struct {
-	bits    int      // the leading bits that the hashes in it have in common
+	bits    int      // number of high bits that its hashes share
 	n       int      // members
-	hashes  []uint32 // 0: the place is free
+	hashes  []uint32 // 0 marks an empty bucket
 	members []T
 }
 
@@ -50,7 +46,7 @@ func (x *holderIndex[T]) find(holder string) T {
 	return t.members[t.search(hash, holder)]
 }
 
-// put adds a member, in the place of another one of the same holder.
+// put adds a member, or replaces the one with the same holder.
 func (x *holderIndex[T]) put(m T) {
 	hash := x.hash(m.holder())
 	t := x.table(hash)
@@ -82,7 +78,7 @@ func (x *holderIndex[T]) hash(holder string) uint32 {
 
 func (x *holderIndex[T]) table(hash uint32) *table[T] { return x.tables[hash>>(32-x.bits)] }
 
-// grow makes room in the table of a hash.
+// grow doubles a small table or splits a large one.
 func (x *holderIndex[T]) grow(t *table[T], hash uint32) {
 	if size := len(t.hashes); size < maxTable {
 		larger := newTable[T](2*size, t.bits)
@@ -98,7 +94,7 @@ func (x *holderIndex[T]) grow(t *table[T], hash uint32) {
 		x.tables = doubled
 		x.bits++
 	}
-	// Both halves begin empty: taken out one by one, members would have to close up behind each other.
+	// Filling two new tables is cheaper than deleting half of the members.
 	halves := [2]*table[T]{newTable[T](len(t.hashes), t.bits+1), newTable[T](len(t.hashes), t.bits+1)}
 	t.move(func(hash uint32) *table[T] { return halves[hash>>(31-t.bits)&1] })
 	part := x.tables[hash>>(32-t.bits)<<(x.bits-t.bits):][:1<<(x.bits-t.bits)]
@@ -107,7 +103,7 @@ func (x *holderIndex[T]) grow(t *table[T], hash uint32) {
 	}
 }
 
-// search returns the place of a holder, or the free one where it would stand.
+// search returns the bucket of a holder, or the empty bucket where it belongs.
 func (t *table[T]) search(hash uint32, holder string) int {
 	for at := t.home(hash); ; at = t.next(at) {
 		if t.hashes[at] == 0 || t.hashes[at] == hash && t.members[at].holder() == holder {
@@ -119,7 +115,7 @@ func (t *table[T]) search(hash uint32, holder string) int {
 func (t *table[T]) home(hash uint32) int { return int(hash) & (len(t.hashes) - 1) }
 func (t *table[T]) next(at int) int      { return (at + 1) & (len(t.hashes) - 1) }
 
-// distance is how far behind a place another one is.
+// distance returns the number of probes from one bucket to another.
 func (t *table[T]) distance(from, to int) int { return (to - from) & (len(t.hashes) - 1) }
 
 func (t *table[T]) set(at int, hash uint32, m T) {
@@ -127,8 +123,7 @@ func (t *table[T]) set(at int, hash uint32, m T) {
 	t.n++
 }
 
-// delete takes out a member and closes up: whoever is behind it moves up, if the place is not before
-// its home.
+// delete empties a bucket by backward-shift deletion.
 func (t *table[T]) delete(at int) {
 	for next := t.next(at); t.hashes[next] != 0; next = t.next(next) {
 		if t.distance(t.home(t.hashes[next]), next) >= t.distance(at, next) {

@@ -1,6 +1,6 @@
 package fsm
 
-// issue makes a grant: token, slots and lease, from now.
+// issue assigns slots, a token and a lease to g, and adds it to m.
 func (s *State) issue(m *sem, g *grant, permits, length int64) {
 	g.setSlots(m.slots.take(permits, g.one[:0]))
 	s.startLease(m, g, length)
@@ -8,7 +8,8 @@ func (s *State) issue(m *sem, g *grant, permits, length int64) {
 	s.stats.Granted++
 }
 
-// startLease gives a grant a new token and a lease from now.
+// startLease assigns a fencing token and starts the lease. All semaphores share one token counter. It keeps
+// up with the wall clock, so that tokens still increase after the cluster has lost its data.
 func (s *State) startLease(m *sem, g *grant, length int64) {
 	s.lastToken = max(s.lastToken+1, s.wall)
 	s.mutable(m).lastToken = s.lastToken
@@ -16,11 +17,11 @@ func (s *State) startLease(m *sem, g *grant, length int64) {
 	g.end = m.rec.leaseEnd(s.now, s.now, length)
 }
 
-// addGrant takes in a grant whose slots are taken.
+// addGrant adds a grant. The caller has allocated its slots.
 func (s *State) addGrant(m *sem, g *grant) {
 	rec := s.mutable(m)
 	g.epoch = s.epoch
-	rec.grants.Load(g.token, g) // a Set that is quick at the end of the tree, where the latest token goes
+	rec.grants.Load(g.token, g) // like Set, but fast for the highest key
 	m.grants.add(g)
 	n := g.permits()
 	m.inUse += n
@@ -28,7 +29,7 @@ func (s *State) addGrant(m *sem, g *grant) {
 	s.stats.Holders++
 }
 
-// updateGrant changes a grant: its fields, but not its token.
+// updateGrant applies change to g, or to a copy if a snapshot shares g. The token must not change.
 func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
 	rec := s.mutable(m)
 	if g.epoch != s.epoch {
@@ -41,7 +42,7 @@ func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
 	m.grants.heap.fix(g)
 }
 
-// removeGrant takes a grant out. What becomes of its slots is up to the caller.
+// removeGrant removes a grant. The caller frees or quarantines its slots.
 func (s *State) removeGrant(m *sem, g *grant) {
 	rec := s.mutable(m)
 	rec.grants.Delete(g.token)
@@ -55,8 +56,7 @@ func (s *State) removeGrant(m *sem, g *grant) {
 	}
 }
 
-// undoGrant takes back a grant as if it had not been made. Where it had renewed another with FRESH, that one
-// stays counted, until it was fenced off: it was held.
+// undoGrant removes an undelivered grant, frees its slots, and reverts its counter.
 func (s *State) undoGrant(m *sem, g *grant) {
 	s.removeGrant(m, g)
 	m.slots.put(g.slots())

@@ -4,8 +4,8 @@ package fsm
 // holders, and need no index.
 const maxLinear = 16
 
-// holderSet holds the grants, or the waiters, of a semaphore: at most one of each holder. It finds them by
-// holder, and the one with the earliest deadline.
+// holderSet holds the grants or the waiters of a semaphore, at most one per holder. It indexes them by holder
+// and by deadline.
 type holderSet[T member[T]] struct {
 	heap     heap[T]
 	byHolder *holderIndex[T] // nil while there are few
@@ -54,7 +54,7 @@ func (c *holderSet[T]) remove(x T) {
 	}
 }
 
-// replace puts a copy of x in its place.
+// replace replaces x by its copy.
 func (c *holderSet[T]) replace(x, copied T) {
 	c.heap.set(int(*x.heapIndex()), copied)
 	if c.byHolder != nil {

@@ -64,8 +64,8 @@ func (c counters) public() semaphore.Counters {
 	}
 }
 
-// list calls add for up to count items behind a cursor, which is the key of the last item listed before. So an
-// item that stays is listed exactly once. It returns the next cursor, or 0 at the end.
+// list calls add for up to count items after the cursor, which is the last key of the previous page. An item
+// that exists throughout is therefore listed exactly once. It returns the next cursor, or 0 at the end.
 func list[K int64 | uint64, V any](ascend func(from K, visit func(K, V) bool), cursor K, count int, add func(V)) (next uint64) {
 	count = min(max(count, 1), semaphore.MaxCount)
 	last := cursor
@@ -112,8 +112,8 @@ func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 	return page
 }
 
-// scan lists the names of all semaphores in the order of creation. Unlike other requests it processes nothing
-// that is due, so it can list a semaphore that is about to be removed as unused.
+// scan lists semaphores in the order of creation. It expires nothing, so it can list an idle semaphore that
+// the sweep has not reached yet.
 func (s *State) scan(q semaphore.Scan) semaphore.Reply {
 	if !s.replies {
 		return semaphore.Reply{}

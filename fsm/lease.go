@@ -6,13 +6,13 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// persist, as the length of a lease, is for ever.
+// persist is the length of a lease that never expires.
 const persist = int64(never)
 
-// minLease is the shortest lease.
+// minLease is the lower bound for a node's default lease.
 const minLease = int64(time.Millisecond / time.Microsecond)
 
-// leaseMicros converts a lease as asked for: 0 stays "not named".
+// leaseMicros converts a requested lease. 0 still means unspecified.
 func leaseMicros(lease time.Duration) int64 {
 	if lease == semaphore.Persist {
 		return persist
@@ -20,7 +20,7 @@ func leaseMicros(lease time.Duration) int64 {
 	return micros(lease)
 }
 
-// checkLease refuses a lease that was asked for by name and is longer than this semaphore allows.
+// checkLease rejects an explicit lease that the semaphore's settings do not allow.
 func (r *record) checkLease(lease time.Duration) *semaphore.Error {
 	limit := r.settings.maxLease
 	switch {
@@ -36,8 +36,7 @@ func (r *record) checkLease(lease time.Duration) *semaphore.Error {
 	return nil
 }
 
-// leaseLength is the length of a lease: as asked for, else the semaphore's own, else the fallback. MAXLEASE
-// cuts it.
+// leaseLength returns the requested lease, or else the semaphore's, or else the default, capped at MAXLEASE.
 func (r *record) leaseLength(requested, defaultLease int64) int64 {
 	switch {
 	case requested > 0:
@@ -55,7 +54,7 @@ func (r *record) capLease(length int64) int64 {
 	return length
 }
 
-// leaseEnd is when a lease ends that is set now. MAXHOLD counts from the grant.
+// leaseEnd returns the end of a lease that starts now. MAXHOLD counts from the time of the grant.
 func (r *record) leaseEnd(granted, now Time, length int64) Time {
 	end := now.add(length)
 	if limit := r.settings.maxHold; limit > 0 {
@@ -64,7 +63,7 @@ func (r *record) leaseEnd(granted, now Time, length int64) Time {
 	return end
 }
 
-// remaining is what is left of a lease.
+// remaining returns the time until a lease ends, or semaphore.Persist.
 func remaining(end, now Time) time.Duration {
 	if end == never {
 		return semaphore.Persist

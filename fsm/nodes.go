@@ -5,19 +5,18 @@ import (
 	"slices"
 )
 
-// maxRemoved bounds how many removed nodes are remembered: the latest.
+// maxRemoved is the number of removed nodes that the state remembers.
 const maxRemoved = 1024
 
-// Nodes are the nodes of the cluster, by id. A State keeps them because whoever was removed must stay so, and
-// all that each later leader is certain to know is the log: the node itself may never have heard that it
-// was a member. Nodes is a value; nothing that it holds is ever changed.
+// Nodes lists the IDs of current and removed nodes. Raft's configuration forgets removed nodes, but every
+// future leader must keep them from rejoining. The slices must not be modified.
 type Nodes struct {
-	Present []string // in growing order
+	Present []string // sorted
 	Removed []string // oldest first
 }
 
-// SetNodes is told, with each change that the log makes to the cluster, which nodes there are from now on.
-// Whoever was one before and is none any more counts as removed.
+// SetNodes applies a configuration entry. Nodes that are no longer listed count as removed and lose their
+// sessions. Like Apply, it must be called at the same log position on every node.
 func (s *State) SetNodes(ids []string) {
 	present := slices.Sorted(slices.Values(ids))
 	removed := slices.DeleteFunc(slices.Clone(s.nodes.Removed), func(id string) bool { return slices.Contains(present, id) })
@@ -36,11 +35,11 @@ func (s *State) Nodes() Nodes { return s.nodes }
 
 func (n Nodes) check() error {
 	if len(n.Removed) > maxRemoved {
-		return fmt.Errorf("%d removed nodes are remembered, at most %d", len(n.Removed), maxRemoved)
+		return fmt.Errorf("%d removed nodes exceed the limit of %d", len(n.Removed), maxRemoved)
 	}
 	all := slices.Sorted(slices.Values(slices.Concat(n.Present, n.Removed)))
-	if twice := len(all) - len(slices.Compact(all)); twice > 0 || !slices.IsSorted(n.Present) {
-		return fmt.Errorf("nodes %v and %v are out of order, or some twice", n.Present, n.Removed)
+	if duplicates := len(all) - len(slices.Compact(all)); duplicates > 0 || !slices.IsSorted(n.Present) {
+		return fmt.Errorf("nodes %v and %v are unsorted or contain duplicates", n.Present, n.Removed)
 	}
 	return nil
 }

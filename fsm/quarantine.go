@@ -12,15 +12,15 @@ func (s *State) addQuarantined(m *sem, q quarantined) {
 	s.stats.Quarantined += width(q.slots)
 }
 
-// endQuarantine puts the permits that have been in quarantine for longest back into circulation.
+// endQuarantine frees the slots whose quarantine ends first.
 func (s *State) endQuarantine(m *sem) {
 	rec := s.mutable(m)
-	p, _ := rec.quarantine.PopMin()
+	q, _ := rec.quarantine.PopMin()
 	if rec.quarantine.Len() == 0 {
 		rec.quarantine = nil
 	}
-	n := width(p.slots)
-	m.slots.put(p.slots)
+	n := width(q.slots)
+	m.slots.put(q.slots)
 	m.quarantined -= n
 	s.stats.Quarantined -= n
 }

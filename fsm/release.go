@@ -17,8 +17,6 @@ func (s *State) release(q *semaphore.Release) semaphore.Reply {
 	return yes()
 }
 
-// revoke takes back a grant that was never told to its client, or whose client was told that the outcome
-// is not known.
 func (s *State) revoke(q *Revoke) semaphore.Reply {
 	m, g := s.held(q.Key, q.Holder, 0)
 	if g == nil || !g.answers(q.Ticket) {
@@ -29,8 +27,7 @@ func (s *State) revoke(q *Revoke) semaphore.Reply {
 	return yes()
 }
 
-// cancel lets a holder's request leave the line, if ticket is nil or names that request. It is
-// answered with no permit.
+// cancel removes a holder's waiter and answers it with nil. If ticket is not nil, it must match.
 func (s *State) cancel(key, holder string, ticket *semaphore.Ticket) semaphore.Reply {
 	m := s.lookup(key)
 	if m == nil {

@@ -6,8 +6,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// renew sets a lease from now. Where MAXHOLD, set lower since the grant was made, leaves nothing of
-// it, the lease ends now, as if it had run out: the answer 0 always means that nothing is held.
+// renew restarts a lease. If MAXHOLD was lowered and has already passed, the lease expires now, because the
+// reply 0 must mean that the holder has no permits.
 func (s *State) renew(q *semaphore.Renew) semaphore.Reply {
 	m, g := s.held(q.Key, q.Holder, q.Token)
 	if m == nil {
@@ -43,8 +43,8 @@ func (s *State) renew(q *semaphore.Renew) semaphore.Reply {
 	return semaphore.Reply{Value: remainingMillis(end, s.now)}
 }
 
-// remainingMillis is what is left of a lease in milliseconds, -1 where it does not end. A live lease
-// is never 0, which would mean that nothing is held.
+// remainingMillis returns the rest of a lease in milliseconds, or -1 if it never expires. It never returns 0,
+// which would mean "not held".
 func remainingMillis(end, now Time) semaphore.Number {
 	if end == never {
 		return -1

@@ -9,16 +9,16 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Queued is the value of the reply to an Acquire that joined the line; its end comes as an Event.
+// Queued is the reply value of an Acquire that joined the wait queue. An Event follows when the wait ends.
 type Queued struct{}
 
-// Event is the answer to a request that stood in line.
+// Event is the final reply to a queued Acquire.
 type Event struct {
 	Ticket semaphore.Ticket
 	Reply  semaphore.Reply
 }
 
-// The kinds of values of a reply, as encoded. A kind is never given another meaning.
+// The encoded kinds of replies. Never reuse a number.
 const (
 	replyError   = 0
 	replyNil     = 1
@@ -32,9 +32,8 @@ const (
 	replyKeys    = 9
 )
 
-// AppendReply appends the encoding of a reply: its kind (u8), and its fields in the order in which
-// package semaphore declares them. So the leader tells a node what became of the node's requests. It
-// may be called from any goroutine. A reply that no Apply makes is a bug of the caller: it panics.
+// AppendReply appends the encoding of a reply, which the leader sends to a follower. It panics for a reply
+// that Apply never returns.
 func AppendReply(dst []byte, r semaphore.Reply) []byte {
 	if r.Err != nil {
 		return appendError(dst, r.Err)
@@ -82,7 +81,7 @@ func appendInfo(dst []byte, i *semaphore.Info) []byte {
 	return binary.AppendVarint(dst, int64(i.NextExpiry.Value))
 }
 
-// infoNumbers are the numbers of an Info, in the order of their encoding.
+// infoNumbers returns the numbers of an Info in the order of their encoding.
 func infoNumbers(i *semaphore.Info) []*int64 {
 	c := &i.Counters
 	return []*int64{
@@ -116,12 +115,12 @@ func appendListing(dst []byte, page any) []byte {
 	return dst
 }
 
-// AppendEvent appends the number of an event's ticket and its reply.
+// AppendEvent appends the encoding of an event, without its process.
 func AppendEvent(dst []byte, e Event) []byte {
 	return AppendReply(binary.AppendUvarint(dst, e.Ticket.Number), e.Reply)
 }
 
-// DecodeEvents decodes events, which must be all of data, of one incarnation. They do not refer to data.
+// DecodeEvents decodes all of data as events of one process. It does not retain data.
 func DecodeEvents(data []byte, process uint64) ([]Event, error) {
 	var events []Event
 	r := &reader{rest: string(data)}
@@ -135,7 +134,7 @@ func DecodeEvents(data []byte, process uint64) ([]Event, error) {
 	return events, nil
 }
 
-// DecodeReplies decodes count replies, which must be all of data. They do not refer to data.
+// DecodeReplies decodes all of data as count replies. It does not retain data.
 func DecodeReplies(data []byte, count int) ([]semaphore.Reply, error) {
 	if count > len(data) {
 		return nil, errTruncated
@@ -244,7 +243,7 @@ func (r *reader) keyPage() *semaphore.KeyPage {
 	return p
 }
 
-// rows makes a slice of n items, and none for 0.
+// rows returns a slice of n items, or nil for 0.
 func rows[T any](n int) []T {
 	if n == 0 {
 		return nil

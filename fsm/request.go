@@ -7,8 +7,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// CancelWait makes one request leave the line; its waiter is answered with no permit. A node sends it for
-// a client that is gone. It is answered 1, or 0 where that ticket does not stand there.
+// CancelWait is a semaphore.Cancel that removes only the waiter with the given ticket. A node sends it when
+// the client is gone. The reply is 1, or 0 if there is no such waiter.
 type CancelWait struct {
 	Key, Holder string
 	Ticket      semaphore.Ticket
@@ -45,7 +45,7 @@ func (r CancelWait) Semaphore() string { return r.Key }
 // Semaphore returns the key.
 func (r Revoke) Semaphore() string { return r.Key }
 
-// The kinds of requests, as encoded. A kind is never given another meaning.
+// The encoded kinds of requests. Never reuse a number.
 const (
 	kindCreate     = 1
 	kindAcquire    = 2
@@ -66,16 +66,15 @@ const (
 	kindNoop       = 17
 )
 
-// The flags of a request, and the settings that are given.
+// The flags of an encoded Acquire.
 const (
 	flagGeneratedHolder = 1
 	flagCreate          = 2
 	flagNewToken        = 4
 )
 
-// AppendRequest appends the encoding of one request: its kind (u8) and its fields in the order in
-// which package semaphore declares them, truths gathered in one byte of flags behind the texts. It
-// may be called from any goroutine. A request of an unknown type is a bug of the caller: it panics.
+// AppendRequest appends the encoding of a request: its kind (u8), then its fields. It panics for an unknown
+// type.
 func AppendRequest(dst []byte, r semaphore.Request) []byte {
 	switch r := r.(type) {
 	case semaphore.Acquire:
@@ -105,7 +104,6 @@ func AppendRequest(dst []byte, r semaphore.Request) []byte {
 	return appendAdminRequest(dst, r)
 }
 
-// appendAdminRequest appends the requests of operators: what makes, changes, lists and removes semaphores.
 func appendAdminRequest(dst []byte, r semaphore.Request) []byte {
 	switch r := r.(type) {
 	case semaphore.Create:
@@ -200,7 +198,6 @@ func (r *reader) request(kind byte) semaphore.Request {
 	}
 }
 
-// adminRequest reads the requests of operators.
 func (r *reader) adminRequest(kind byte) semaphore.Request {
 	switch kind {
 	case kindCreate:

@@ -12,17 +12,17 @@ type Result struct {
 	Events       []Event       // the waits of wanted processes that ended
 }
 
-// BatchResult is the replies to one section of a batch: Replies[i] answers ticket First+i.
+// BatchResult holds the replies to a batch. Replies[i] answers the ticket {Process, First+i}.
 type BatchResult struct {
 	Process, First uint64
 	Replies        []semaphore.Reply
 }
 
-// wants says whether replies and events of an incarnation are to be produced.
+// wants reports whether the caller of Apply wants the replies and events of a process.
 func (s *State) wants(process uint64) bool { return s.wanted != nil && s.wanted(process) }
 
-// notify answers a request that stood in line. An orphan is not told anything: its node learns first
-// that it was given up, and asks again (Rejoin).
+// notify reports the end of a wait. A disconnected waiter gets no event; its node learns the outcome from
+// Resume.
 func (s *State) notify(w *waiter, reply semaphore.Reply) {
 	if !w.disconnected() && s.wants(w.ticket.Process) {
 		s.events = append(s.events, Event{w.ticket, reply})
@@ -33,14 +33,13 @@ func (s *State) notify(w *waiter, reply semaphore.Reply) {
 func yes() semaphore.Reply { return semaphore.Reply{Value: semaphore.Number(1)} }
 func no() semaphore.Reply  { return semaphore.Reply{Value: semaphore.Number(0)} }
 
-// reject is the reply that says what was wrong, and that nothing was changed.
 func reject(err *semaphore.Error) semaphore.Reply { return semaphore.Reply{Err: err} }
 
-// grantSlabSize is how many replies share an allocation: many, since there is one for each grant, and few,
-// since one that is kept keeps all of them.
+// grantSlabSize is the number of grant replies that share one allocation. It is small because one retained
+// reply keeps the whole slab alive.
 const grantSlabSize = 32
 
-// describe is a grant as its holder is told of it.
+// describe returns g as it is reported to its holder.
 func (s *State) describe(g *grant, ticket semaphore.Ticket, replayed bool) *semaphore.Grant {
 	if len(s.grantSlab) == 0 {
 		s.grantSlab = make([]semaphore.Grant, grantSlabSize)
@@ -54,7 +53,7 @@ func (s *State) describe(g *grant, ticket semaphore.Ticket, replayed bool) *sema
 	return reply
 }
 
-// grantReply is the reply that tells the asker of a grant.
+// grantReply answers the current request with g.
 func (s *State) grantReply(g *grant, replayed bool) semaphore.Reply {
 	if !s.replies {
 		return semaphore.Reply{}

@@ -6,31 +6,30 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// record is what a snapshot holds of a semaphore. It is never changed once a snapshot has seen it:
-// State.write copies one of an older epoch first, its trees lazily.
+// record is the part of a semaphore that snapshots contain. Modify it only through State.mutable.
 type record struct {
 	id          uint64 // in the order of creation
 	name        string
 	capacity    int64
 	settings    settings
 	counters    counters
-	unusedSince Time   // since when nobody holds or waits; meaningless while somebody does
-	lastToken   int64  // the latest token; 0: none yet
-	enqueued    uint64 // places in line given out
+	unusedSince Time   // when the last holder or waiter left, while there is none
+	lastToken   int64  // 0: none yet
+	enqueued    uint64 // waiters so far, and the position of the last one
 	epoch       uint32
-	implicit    bool // made by an Acquire, and no Create has confirmed it
-	grants      btree.Map[int64, *grant]
-	queue       *btree.Map[uint64, *waiter] // nil while nobody waits
+	implicit    bool                        // created by an Acquire, and not confirmed by a Create
+	grants      btree.Map[int64, *grant]    // by token
+	queue       *btree.Map[uint64, *waiter] // by position; nil while empty
 	quarantine  *btree.BTreeG[quarantined]  // nil while empty
 }
 
-// counters count since the semaphore was made. Times are in microseconds.
+// counters count from the creation of the semaphore. Times are in microseconds.
 type counters struct {
 	grantsImmediate, grantsWaited, refused, waitTimeouts, waitTotal int64
 	releases, renewals, expirations, heldTotal                      int64
 }
 
-// quarantined is an expired grant's slots, out of circulation for a while.
+// quarantined holds the slots of an expired grant until QUARANTINE is over.
 type quarantined struct {
 	until Time
 	token int64
@@ -47,12 +46,12 @@ func (q quarantined) before(other quarantined) bool {
 func (r *record) clone(epoch uint32) *record {
 	c := *r
 	c.epoch = epoch
-	// Copy renews the identity of both sides; the tree that a snapshot reads must not be touched, so
-	// it is the copy that is copied.
+	// Copy modifies its receiver, and a snapshot may be reading r's trees.
+	// So call it on copies of the tree headers.
 	c.grants = *c.grants.Copy()
 	if r.queue != nil {
-		line := *r.queue
-		c.queue = line.Copy()
+		queue := *r.queue
+		c.queue = queue.Copy()
 	}
 	if r.quarantine != nil {
 		quarantine := *r.quarantine
@@ -61,15 +60,15 @@ func (r *record) clone(epoch uint32) *record {
 	return &c
 }
 
-// sem is one semaphore: its record, and beside it what can be computed from the record.
+// sem is a semaphore: its record, plus indexes and totals derived from it.
 type sem struct {
 	rec         *record
 	grants      holderSet[*grant]
-	waiters     *waiters // nil while nobody waits
+	waiters     *waiters // nil while empty
 	slots       slots
 	inUse       int64
 	quarantined int64 // permits
-	next        Time  // when something falls due; never: nothing does
+	next        Time  // the earliest deadline, or never
 	index       int32 // in State.due
 }
 
@@ -82,10 +81,9 @@ func (m *sem) before(other *sem) bool {
 
 func (m *sem) heapIndex() *int32 { return &m.index }
 
-// unused says that nobody holds or waits.
 func (m *sem) unused() bool { return m.grants.len() == 0 && m.waiters == nil }
 
-// fits says that n permits are free.
+// fits reports whether n permits are free.
 func (m *sem) fits(n int64) bool { return n <= m.rec.capacity-m.inUse-m.quarantined }
 
 func (m *sem) usage() semaphore.Usage {
@@ -94,14 +92,14 @@ func (m *sem) usage() semaphore.Usage {
 	}
 }
 
-// tooLarge says that n permits are more than there will be. Capacity 0 is a pause.
+// tooLarge reports whether n exceeds the capacity. Capacity 0 pauses a semaphore and rejects no request.
 func (m *sem) tooLarge(n int64) bool { return m.rec.capacity > 0 && n > m.rec.capacity }
 
 func tooMany(permits, capacity int64) *semaphore.Error {
 	return semaphore.Errorf(semaphore.CodeTooMany, "%d permits asked for, and the capacity is %d", permits, capacity)
 }
 
-// waiter returns who waits under a holder's id, or nil.
+// waiter returns the waiter of a holder, or nil.
 func (m *sem) waiter(holder string) *waiter {
 	if m.waiters == nil {
 		return nil
@@ -126,8 +124,8 @@ func (m *sem) queued() []*waiter {
 	return m.rec.queue.Values()
 }
 
-// What can fall due of a semaphore. At a tie the earlier one here comes first: permits become free
-// before a wait for them ends.
+// The kinds of deadlines. Ties are processed in this order, so permits become free before a wait for them
+// ends.
 const (
 	dueNothing = iota
 	dueQuarantine
@@ -136,17 +134,17 @@ const (
 	dueRemoval
 )
 
-// nextDeadline returns what falls due next of m, and when.
-func (m *sem) nextDeadline() (what int, when Time) {
+// nextDeadline returns the earliest deadline of m.
+func (m *sem) nextDeadline() (kind int, when Time) {
 	when = never
-	consider := func(kind int, t Time) {
+	consider := func(k int, t Time) {
 		if t < when {
-			what, when = kind, t
+			kind, when = k, t
 		}
 	}
 	if m.rec.quarantine != nil {
-		p, _ := m.rec.quarantine.Min()
-		consider(dueQuarantine, p.until)
+		q, _ := m.rec.quarantine.Min()
+		consider(dueQuarantine, q.until)
 	}
 	if m.grants.len() > 0 {
 		consider(dueGrant, m.grants.first().deadline())
@@ -157,5 +155,5 @@ func (m *sem) nextDeadline() (what int, when Time) {
 	if m.rec.settings.idle > 0 && m.unused() && m.quarantined == 0 {
 		consider(dueRemoval, m.rec.unusedSince.add(m.rec.settings.idle))
 	}
-	return what, when
+	return kind, when
 }

@@ -2,14 +2,14 @@ package fsm
 
 import "github.com/semserver/semserver/semaphore"
 
-// settings are a semaphore's durations in microseconds; 0 where one is not in force.
+// settings are a semaphore's durations in microseconds. 0 means unset.
 type settings struct {
 	lease, maxLease, maxHold, quarantine, idle int64
 }
 
-// merge returns the settings with those given in their place, or why they contradict each other.
+// merge returns t with the given settings applied, or an error if the result is invalid.
 func (t settings) merge(given semaphore.Settings) (settings, *semaphore.Error) {
-	for _, one := range []struct {
+	for _, field := range []struct {
 		name    string
 		setting semaphore.OptionalDuration
 		stored  *int64
@@ -20,13 +20,13 @@ func (t settings) merge(given semaphore.Settings) (settings, *semaphore.Error) {
 		{"QUARANTINE", given.Quarantine, &t.quarantine},
 		{"IDLE", given.Idle, &t.idle},
 	} {
-		if !one.setting.Set {
+		if !field.setting.Set {
 			continue
 		}
-		if one.setting.Value < 0 || one.setting.Value > semaphore.MaxDuration {
-			return t, semaphore.Errorf(semaphore.CodeInvalid, "%s is out of range", one.name)
+		if field.setting.Value < 0 || field.setting.Value > semaphore.MaxDuration {
+			return t, semaphore.Errorf(semaphore.CodeInvalid, "%s is out of range", field.name)
 		}
-		*one.stored = micros(one.setting.Value)
+		*field.stored = micros(field.setting.Value)
 	}
 	if t.maxLease > 0 && t.lease > t.maxLease {
 		return t, semaphore.Errorf(semaphore.CodeInvalid, "LEASE %s would be above MAXLEASE %s", millis(t.lease), millis(t.maxLease))
@@ -34,17 +34,16 @@ func (t settings) merge(given semaphore.Settings) (settings, *semaphore.Error) {
 	return t, nil
 }
 
-// public returns the settings in the terms of package semaphore.
 func (t settings) public() semaphore.Settings {
-	one := func(us int64) semaphore.OptionalDuration {
+	optional := func(us int64) semaphore.OptionalDuration {
 		if us == 0 {
 			return semaphore.OptionalDuration{}
 		}
 		return semaphore.Some(duration(us))
 	}
 	return semaphore.Settings{
-		Lease: one(t.lease), MaxLease: one(t.maxLease), MaxHold: one(t.maxHold),
-		Quarantine: one(t.quarantine), Idle: one(t.idle),
+		Lease: optional(t.lease), MaxLease: optional(t.maxLease), MaxHold: optional(t.maxHold),
+		Quarantine: optional(t.quarantine), Idle: optional(t.idle),
 	}
 }
 

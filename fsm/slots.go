@@ -9,14 +9,14 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// slots are the places 0, 1, 2, … without end, some of them taken. Only the gaps below the highest
-// place taken are stored, so that a capacity of 2^53-1 costs nothing.
+// slots allocates slot numbers, lowest first. It stores only the gaps below the highest slot in use, so its
+// size does not depend on the capacity.
 type slots struct {
-	top  int64                    // all places from here on are free, and top-1 is taken
-	gaps *btree.Map[int64, int64] // free below top: first -> last, never adjacent; nil while there are none
+	top  int64                    // one more than the highest slot in use
+	gaps *btree.Map[int64, int64] // free ranges below top, first to last, never adjacent; nil if empty
 }
 
-// take appends the n lowest free places to dst, in growing order.
+// take allocates the n lowest free slots and appends them to dst in ascending order.
 func (s *slots) take(n int64, dst []semaphore.Range) []semaphore.Range {
 	for n > 0 && s.gaps != nil {
 		first, last, _ := s.gaps.Min()
@@ -35,10 +35,10 @@ func (s *slots) take(n int64, dst []semaphore.Range) []semaphore.Range {
 	}
 	taken := semaphore.Range{First: s.top, Last: s.top + n - 1}
 	s.top += n
-	return append(dst, taken) // apart from the last gap, for top-1 was taken
+	return append(dst, taken) // not adjacent to the last gap, because top-1 was in use
 }
 
-// put frees places that take gave out.
+// put frees slots.
 func (s *slots) put(ranges []semaphore.Range) {
 	for _, r := range ranges {
 		s.free(r.First, r.Last)
@@ -64,7 +64,7 @@ func (s *slots) free(first, last int64) {
 	s.gaps.Set(first, last)
 }
 
-// below returns the gap that begins before first, the nearest one.
+// below returns the nearest gap that starts before first.
 func (s *slots) below(first int64) (begin, end int64, ok bool) {
 	if s.gaps == nil {
 		return 0, 0, false
@@ -83,7 +83,7 @@ func (s *slots) drop(first int64) {
 	}
 }
 
-// occupy takes the places given, and says whether none was given twice.
+// occupy initialises s with the slots in use. It sorts taken, and returns false if ranges overlap.
 func (s *slots) occupy(taken []semaphore.Range) bool {
 	slices.SortFunc(taken, func(a, b semaphore.Range) int { return cmp.Compare(a.First, b.First) })
 	for _, r := range taken {
@@ -101,7 +101,7 @@ func (s *slots) occupy(taken []semaphore.Range) bool {
 	return true
 }
 
-// width is how many places ranges cover.
+// width returns the number of slots in ranges.
 func width(ranges []semaphore.Range) (n int64) {
 	for _, r := range ranges {
 		n += r.Last - r.First + 1

@@ -10,17 +10,16 @@ import (
 	"github.com/tidwall/btree"
 )
 
-// A snapshot begins with snapshotMagic and its version and ends with a CRC-32C of all before it.
-// Between them stand the clock and the totals, the nodes of the cluster and their sessions, then the semaphores
-// in the order of creation: their record, their quarantine, their grants by token, their line by place.
-// What can be computed from that is left out. The bytes are a function of the state alone, whatever way it
-// came about.
+// A snapshot consists of snapshotMagic, the version, the clock and totals, the nodes, the sessions, the
+// semaphores by ID, and a CRC-32C. Each semaphore has its record, its quarantine by deadline, its grants by
+// token and its waiters by position. Derived data is omitted.
 const (
 	snapshotMagic = "semserver state\n"
 	flushSize     = 64 << 10
 )
 
-// Snapshot is the state as it was at one moment. It may be written while the state goes on.
+// Snapshot is an immutable view of a State. It can be used from another goroutine while the State changes,
+// and any number can be open at once.
 type Snapshot struct {
 	version   int
 	sessions  []session
@@ -32,7 +31,8 @@ type Snapshot struct {
 	records   *btree.Map[uint64, *record]
 }
 
-// Snapshot returns the state as it is now. It takes the same short time however large the state is.
+// Snapshot returns the current state in constant time. It starts a new epoch: records, grants and waiters of
+// earlier epochs are copied before they are modified.
 func (s *State) Snapshot() *Snapshot {
 	s.epoch++
 	return &Snapshot{
@@ -44,7 +44,8 @@ func (s *State) Snapshot() *Snapshot {
 
 var errReleased = errors.New("fsm: snapshot: released")
 
-// WriteTo writes the snapshot. It may run beside State.Apply, and may be called again.
+// WriteTo writes the snapshot in the format of its version. The bytes depend only on the applied log. It can
+// be called more than once.
 func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	if sn.records == nil {
 		return 0, errReleased
@@ -78,10 +79,10 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	return e.n, nil
 }
 
-// Release lets go of what the snapshot holds. It does not run beside WriteTo.
+// Release frees the snapshot. It must not run concurrently with WriteTo.
 func (sn *Snapshot) Release() { sn.records = nil }
 
-// totals are the figures that count since the state began; the others are computed.
+// totals returns the counters in the order of their encoding. Restore recomputes the gauges.
 func (t *Stats) totals() [8]*int64 {
 	return [...]*int64{
 		&t.Granted, &t.Revoked, &t.Released, &t.Renewed, &t.Expired,
@@ -89,7 +90,7 @@ func (t *Stats) totals() [8]*int64 {
 	}
 }
 
-// numbers are the figures of a record, none of them negative, in the order of their encoding.
+// numbers returns the numeric fields in the order of their encoding.
 func (r *record) numbers() [16]*int64 {
 	t, c := &r.settings, &r.counters
 	return [...]*int64{
@@ -99,7 +100,7 @@ func (r *record) numbers() [16]*int64 {
 	}
 }
 
-// encoder writes fields through a buffer, and sums them up. After an error it writes nothing.
+// encoder buffers and checksums the output. After an error it writes nothing.
 type encoder struct {
 	w   io.Writer
 	buf []byte
@@ -130,7 +131,6 @@ func (e *encoder) svar(numbers ...int64) {
 	}
 }
 
-// flushIfFull flushes a full buffer; it is called once for each thing that is written.
 func (e *encoder) flushIfFull() {
 	if len(e.buf) >= flushSize {
 		e.flush()
@@ -170,10 +170,10 @@ func (e *encoder) quarantine(r *record) {
 		return
 	}
 	e.uvar(uint64(r.quarantine.Len()))
-	r.quarantine.Scan(func(p quarantined) bool {
+	r.quarantine.Scan(func(q quarantined) bool {
 		e.flushIfFull()
-		e.svar(int64(p.until), p.token)
-		e.buf = appendRanges(e.buf, p.slots)
+		e.svar(int64(q.until), q.token)
+		e.buf = appendRanges(e.buf, q.slots)
 		return e.err == nil
 	})
 }

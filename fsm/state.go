@@ -12,58 +12,59 @@ import (
 // within a few milliseconds when many leases expire together. The next entry continues (see State.Next).
 const sweepLimit = 4096
 
-// State is all semaphores. It is used by one goroutine at a time; only a Snapshot may be written
-// meanwhile.
+// State holds all semaphores. It is not safe for concurrent use.
 type State struct {
-	version   int       // of the rules; see NewestVersion
-	sessions  []session // sorted by node ID
+	// Replicated, and written to snapshots.
+	version   int // of the rules; see NewestVersion
 	now       Time
-	lastToken int64  // the latest token, of any semaphore, or a floor set by hand
-	lastID    uint64 // semaphores made
-	records   btree.Map[uint64, *record]
-	epoch     uint32 // of snapshots: a record, grant or waiter of an older one may be read by one
+	lastToken int64 // the highest token or MINTOKEN of any semaphore
+	lastID    uint64
+	records   btree.Map[uint64, *record] // by ID
 	stats     Stats
 	nodes     Nodes
+	sessions  []session // sorted by node ID
 
+	// Derived from the records.
 	byName map[string]*sem
-	due    heap[*sem]
-	queues btree.Map[uint64, *sem] // with a line, by id
+	due    heap[*sem]              // semaphores with a deadline
+	queues btree.Map[uint64, *sem] // semaphores with waiters, by ID
 
-	sweepLimit int // tests lower it
+	// Local to this replica.
+	epoch      uint32            // number of snapshots taken
+	sweepLimit int               // tests lower it
+	grantSlab  []semaphore.Grant // preallocated replies
 
-	grantSlab []semaphore.Grant // for the next replies
-
-	// Of the entry that is being applied.
-	wall    int64
-	swept   int // counts toward sweepLimit
-	ticket  semaphore.Ticket
-	limits  semaphore.Limits
-	replies bool // the section's replies are wanted
+	// Valid only during Apply.
+	wall    int64 // Unix microseconds
+	swept   int   // counts toward sweepLimit
 	wanted  func(process uint64) bool
 	events  []Event
+	limits  semaphore.Limits // of the current batch
+	replies bool             // whether the current batch is wanted
+	ticket  semaphore.Ticket // of the current request
 }
 
-// Stats are totals over all semaphores. The second part counts since the state began; it is kept in
-// snapshots.
+// Stats are totals over all semaphores. The first group are gauges. The second are counters, which snapshots
+// preserve.
 type Stats struct {
 	Semaphores   int64
-	Holders      int64 // grants, those included that have ended and are yet to be processed
+	Holders      int64 // includes expired grants that the sweep has not reached
 	InUse        int64 // permits
 	Quarantined  int64 // permits
 	Waiters      int64
 	Disconnected int64
 
 	Granted  int64 // grants made
-	Revoked  int64 // grants undone, because nobody was told of them
+	Revoked  int64 // undelivered grants that were undone
 	Released int64
 	Renewed  int64
 	Expired  int64 // leases that ended while held
-	Refused  int64 // requests that got no permit, without a wait
+	Refused  int64 // requests without WAIT that got no permit
 	TimedOut int64 // waits that ended without a grant
-	Removed  int64 // semaphores removed because nobody used them
+	Removed  int64 // idle semaphores
 }
 
-// New returns a state without semaphores, its clock at 0.
+// New returns an empty state with the clock at 0.
 func New() *State {
 	return &State{
 		version:    OldestVersion,
@@ -78,8 +79,8 @@ func (s *State) Version() int { return s.version }
 // Now returns the cluster's clock as of the last entry.
 func (s *State) Now() Time { return s.now }
 
-// Next returns when something falls due next. It is not later than Now where an entry left work
-// undone: the next tick is to be proposed at once.
+// Next returns the earliest deadline, if there is one. The leader should propose an entry at that time. A
+// deadline at or before Now means that the sweep is incomplete.
 func (s *State) Next() (Time, bool) {
 	if len(s.due) == 0 {
 		return 0, false
@@ -87,10 +88,10 @@ func (s *State) Next() (Time, bool) {
 	return s.due[0].next, true
 }
 
-// Stats returns the totals. It costs nothing.
+// Stats returns the totals in constant time.
 func (s *State) Stats() Stats { return s.stats }
 
-// mutable returns the record of m, to be changed.
+// mutable returns the record of m for modification. It first copies a record that a snapshot shares.
 func (s *State) mutable(m *sem) *record {
 	if m.rec.epoch != s.epoch {
 		m.rec = m.rec.clone(s.epoch)
@@ -99,7 +100,7 @@ func (s *State) mutable(m *sem) *record {
 	return m.rec
 }
 
-// add makes a semaphore that nobody uses.
+// add creates a semaphore.
 func (s *State) add(name string, capacity int64, set settings) *sem {
 	s.lastID++
 	rec := &record{
@@ -119,7 +120,7 @@ func (s *State) insert(rec *record) *sem {
 	return m
 }
 
-// remove forgets a semaphore. Nobody waits any more.
+// remove deletes a semaphore, which must have no waiters.
 func (s *State) remove(m *sem) {
 	if m.index != notInHeap {
 		s.due.remove(m)
@@ -132,7 +133,7 @@ func (s *State) remove(m *sem) {
 	s.stats.Quarantined -= m.quarantined
 }
 
-// schedule notes when something of m falls due next. Whoever changed m calls it at the end.
+// schedule updates m in the deadline heap. Call it after any change that can move a deadline of m.
 func (s *State) schedule(m *sem) {
 	_, next := m.nextDeadline()
 	if next == m.next {

@@ -7,14 +7,14 @@ import (
 	"time"
 )
 
-// Time is a moment on the cluster's own clock, in microseconds. It is not time.Time: nobody should
-// pass time.Now by habit. The clock stands still while there is no leader and never goes back.
+// Time is a point on the cluster clock, in microseconds. That clock is monotonic and unrelated to the wall
+// clock. It does not advance while the whole cluster is down.
 type Time int64
 
-// never is later than every moment: the end of a lease that does not end.
+// never is later than any reading of the clock.
 const never Time = math.MaxInt64
 
-// add returns the moment d microseconds later, or never where that cannot be counted.
+// add returns t plus d microseconds, or never on overflow.
 func (t Time) add(d int64) Time {
 	if d > 0 && int64(t) > math.MaxInt64-d {
 		return never
@@ -22,7 +22,7 @@ func (t Time) add(d int64) Time {
 	return t + Time(d)
 }
 
-// micros converts to microseconds, rounded up: a lease never ends early.
+// micros converts d to microseconds. It rounds up, so that a lease never expires early.
 func micros(d time.Duration) int64 {
 	whole := int64(d / time.Microsecond)
 	if d%time.Microsecond > 0 {
@@ -31,7 +31,7 @@ func micros(d time.Duration) int64 {
 	return whole
 }
 
-// duration converts microseconds to a time.Duration, or the longest one where they do not fit.
+// duration converts microseconds to a Duration, saturating on overflow.
 func duration(us int64) time.Duration {
 	if us > math.MaxInt64/int64(time.Microsecond) {
 		return math.MaxInt64
@@ -42,7 +42,7 @@ func duration(us int64) time.Duration {
 // sub returns the microseconds from earlier to t.
 func (t Time) sub(earlier Time) int64 { return int64(t) - int64(earlier) }
 
-// millis writes microseconds as milliseconds, with a fraction only where there is one.
+// millis formats microseconds as milliseconds, without trailing zeros.
 func millis(us int64) string {
 	if us%1000 == 0 {
 		return fmt.Sprint(us / 1000)

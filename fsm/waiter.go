@@ -2,28 +2,28 @@ package fsm
 
 import "github.com/semserver/semserver/semaphore"
 
-// waiter is one place in line. As with a grant, one of an older epoch is copied before it is changed.
+// waiter is a queued Acquire. Snapshots share it, so modify it only through State.updateWaiter.
 type waiter struct {
-	text         string // the holder's id, then the label
-	position     uint64 // its place in line
+	text         string // the holder, then the label
+	position     uint64 // in the queue
 	permits      int64
-	lease        int64 // as asked for; 0: not named; persist: for ever
-	defaultLease int64 // the lease where neither the request nor the semaphore names one
+	lease        int64 // as requested; 0: not given; persist: does not expire
+	defaultLease int64 // if neither the request nor the semaphore has one
 	enqueued     Time
 	end          Time // of the wait
-	graceEnd     Time // 0, or when it leaves unless adopted: its node was lost
+	graceEnd     Time // 0 while connected; otherwise when the waiter leaves unless it returns
 	ticket       semaphore.Ticket
 	index        int32 // in sem.waiters
 	epoch        uint32
 	holderSize   uint16
-	generated    bool // nobody else can know the holder's id
+	generated    bool // the client does not know the holder ID
 }
 
 func (w *waiter) holder() string     { return w.text[:w.holderSize] }
 func (w *waiter) label() string      { return w.text[w.holderSize:] }
 func (w *waiter) disconnected() bool { return w.graceEnd != 0 }
 
-// deadline is when the waiter leaves without a grant.
+// deadline returns when the waiter times out.
 func (w *waiter) deadline() Time {
 	if w.disconnected() {
 		return min(w.end, w.graceEnd)
@@ -32,16 +32,16 @@ func (w *waiter) deadline() Time {
 }
 
 func (w *waiter) before(other *waiter) bool {
-	mine, its := w.deadline(), other.deadline()
-	if mine != its {
-		return mine < its
+	a, b := w.deadline(), other.deadline()
+	if a != b {
+		return a < b
 	}
 	return w.position < other.position
 }
 
 func (w *waiter) heapIndex() *int32 { return &w.index }
 
-// waiters finds those who wait. Their order is record.line.
+// waiters indexes the waiters of a semaphore. Their order is in record.queue.
 type waiters struct {
 	holderSet[*waiter]
 	disconnected int

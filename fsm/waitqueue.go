@@ -6,7 +6,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// enqueue takes a waiter into the line, at the place it names.
+// enqueue adds a waiter at its position.
 func (s *State) enqueue(m *sem, w *waiter) {
 	rec := s.mutable(m)
 	w.epoch = s.epoch
@@ -20,12 +20,11 @@ func (s *State) enqueue(m *sem, w *waiter) {
 	s.count(m, w, 1)
 }
 
-// dequeue takes a waiter out of the line, however its wait ended. It is up to the caller to answer it,
-// and to serve those behind it.
-func (s *State) dequeue(m *sem, w *waiter, left Time) {
+// dequeue removes a waiter whose wait ended at the given time. The caller notifies it and serves the queue.
+func (s *State) dequeue(m *sem, w *waiter, ended Time) {
 	rec := s.mutable(m)
 	rec.queue.Delete(w.position)
-	rec.counters.waitTotal += left.sub(w.enqueued)
+	rec.counters.waitTotal += ended.sub(w.enqueued)
 	m.waiters.remove(w)
 	s.count(m, w, -1)
 	if rec.queue.Len() > 0 {
@@ -34,7 +33,7 @@ func (s *State) dequeue(m *sem, w *waiter, left Time) {
 	m.waiters, rec.queue = nil, nil
 	s.queues.Delete(rec.id)
 	if m.unused() {
-		rec.unusedSince = left
+		rec.unusedSince = ended
 	}
 }
 
@@ -47,7 +46,7 @@ func (s *State) count(m *sem, w *waiter, n int) {
 	}
 }
 
-// updateWaiter changes a waiter: its fields, but not its place or holder.
+// updateWaiter applies change to w, or to a copy if a snapshot shares w. Position and holder must not change.
 func (s *State) updateWaiter(m *sem, w *waiter, change func(w *waiter)) {
 	rec := s.mutable(m)
 	if w.epoch != s.epoch {
@@ -73,8 +72,8 @@ func (s *State) serve(m *sem) {
 	s.schedule(m)
 }
 
-// grantWaiter grants to a waiter. One whose node was lost cannot be told: unless it is adopted, the grant
-// is given back at the end of the grace.
+// grantWaiter grants permits to a waiter. The grant of a disconnected waiter is revoked at the end of the
+// grace period, unless its holder returns.
 func (s *State) grantWaiter(m *sem, w *waiter) {
 	s.dequeue(m, w, s.now)
 	g := newGrant(w.holder(), w.label())
