@@ -36,7 +36,7 @@ func TestFreshFencesTheOldProcessOff(t *testing.T) {
 	wantNumber(t, n.at(500, semaphore.Release{Key: "k", Holder: "a", Token: fresh.Token}), 1)
 }
 
-func TestTakeOverSupersedesTheOlderRequest(t *testing.T) {
+func TestRepeatSupersedesAQueuedRequest(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.grant(n.at(0, acquire("a", 1, 0, 0)))
@@ -77,7 +77,7 @@ func TestBrokenWallClockIsIgnored(t *testing.T) {
 	}
 }
 
-func TestLeaseAboveMaxLeaseIsRefusedOnlyWhenNamed(t *testing.T) {
+func TestMaxLeaseRejectsExplicitLeasesAndCapsTheDefault(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 9, Settings: semaphore.Settings{MaxLease: semaphore.Some(ms(1000))}})
 	wantCode(t, n.at(0, acquire("a", 1, ms(1001), 0)), semaphore.CodeInvalid)

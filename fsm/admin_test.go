@@ -8,7 +8,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-func TestUnusedSemaphoreOfAnAcquireIsRemoved(t *testing.T) {
+func TestIdleImplicitSemaphoreIsRemoved(t *testing.T) {
 	n := newNode(t)
 	n.limits.DefaultIdle = ms(100)
 	q := acquire("a", 1, ms(30), 0)
@@ -24,7 +24,7 @@ func TestUnusedSemaphoreOfAnAcquireIsRemoved(t *testing.T) {
 	}
 }
 
-func TestCreateMakesASemaphoreOfAnAcquirePermanent(t *testing.T) {
+func TestCreateMakesAnImplicitSemaphorePermanent(t *testing.T) {
 	n := newNode(t)
 	n.limits.DefaultIdle = ms(100)
 	q := acquire("a", 1, ms(30), 0)
@@ -52,7 +52,7 @@ func TestConflictNamesWhatDiffers(t *testing.T) {
 	}
 }
 
-func TestShrinkingTakesNothingFromAnybody(t *testing.T) {
+func TestShrinkingKeepsExistingGrants(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 5})
 	for _, holder := range []string{"a", "b", "c", "d", "e"} {
@@ -88,7 +88,7 @@ func TestGrowingServesTheOldestInOrder(t *testing.T) {
 	}
 }
 
-func TestShrinkingAnswersWaitersThatCannotFitAnyMore(t *testing.T) {
+func TestShrinkingRejectsOversizedWaiters(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 5})
 	n.grant(n.at(0, acquire("a", 5, 0, 0)))
@@ -96,7 +96,7 @@ func TestShrinkingAnswersWaitersThatCannotFitAnyMore(t *testing.T) {
 	n.at(0, acquire("large", 4, 0, time.Minute))
 	n.at(1, semaphore.Resize{Key: "k", Capacity: 0})
 	if len(n.events) != 0 {
-		t.Fatalf("got %+v, want nobody refused by a pause", n.events)
+		t.Fatalf("got %+v, want no waiter rejected by a pause", n.events)
 	}
 	n.at(2, semaphore.Resize{Key: "k", Capacity: 3})
 	if len(n.events) != 1 || !errors.Is(n.events[0].Reply.Err, &semaphore.Error{Code: semaphore.CodeTooMany}) {
@@ -107,7 +107,7 @@ func TestShrinkingAnswersWaitersThatCannotFitAnyMore(t *testing.T) {
 	}
 }
 
-func TestDeleteWithForceSendsWaitersAway(t *testing.T) {
+func TestForcedDeleteRejectsWaiters(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.grant(n.at(0, acquire("a", 1, 0, 0)))

@@ -19,7 +19,7 @@ func TestClockNeverGoesBack(t *testing.T) {
 	}
 }
 
-func TestNobodyIsToldWhatTheyDidNotWant(t *testing.T) {
+func TestUnwantedRepliesAreNotComputed(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.at(0, acquire("a", 1, 0, 0))
@@ -29,7 +29,7 @@ func TestNobodyIsToldWhatTheyDidNotWant(t *testing.T) {
 		t.Errorf("got %+v, %v, want nothing", out, err)
 	}
 	if info := n.info(0, "k"); info.Counters.GrantsWaited != 1 {
-		t.Errorf("got %+v, want b granted all the same", info.Counters)
+		t.Errorf("got %+v, want b granted anyway", info.Counters)
 	}
 }
 

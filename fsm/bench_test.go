@@ -39,8 +39,7 @@ func BenchmarkAcquireAndRelease(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/(2*batch), "ns/request")
 }
 
-// BenchmarkManyHolders measures one acquire of an entry of 400, on a semaphore that grows from nobody to
-// 300,000 holders.
+// BenchmarkManyHolders measures acquires, in entries of 400, while a semaphore grows to 300,000 holders.
 func BenchmarkManyHolders(b *testing.B) {
 	const batch, holders = 400, 300_000
 	random := rand.New(rand.NewPCG(1, 2))
@@ -68,8 +67,8 @@ func BenchmarkManyHolders(b *testing.B) {
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/holders, "ns/request")
 }
 
-// BenchmarkExpiry measures entries of a state in which 100,000 leases end in one instant, of one
-// semaphore and of as many: in all, and the slowest entry.
+// BenchmarkExpiry measures the sweep of 100,000 leases that expire together: the total, and the slowest
+// entry.
 func BenchmarkExpiry(b *testing.B) {
 	const leases = 100_000
 	for _, semaphores := range []int{1, leases} {
@@ -99,8 +98,7 @@ func BenchmarkExpiry(b *testing.B) {
 	}
 }
 
-// BenchmarkSnapshot measures how long the state stands still for a snapshot of a million grants, and
-// how long the first changes behind it take.
+// BenchmarkSnapshot measures a snapshot of a million grants plus the first change after it.
 func BenchmarkSnapshot(b *testing.B) {
 	s := withHolders(b, 1_000_000, time.Hour)
 	entry := entryOf(1, semaphore.Renew{Key: "k", Holder: "holder-000500000"})
@@ -136,8 +134,7 @@ func BenchmarkSnapshotWrite(b *testing.B) {
 	})
 }
 
-// BenchmarkHandOver measures a request of a batch of 512 on a thousand semaphores with a capacity of
-// one: who holds releases, and the grant goes to who waits.
+// BenchmarkHandOver measures releases that pass the permit to a waiter, on 1,000 semaphores of capacity 1.
 func BenchmarkHandOver(b *testing.B) {
 	const semaphores, batch = 1000, 256
 	s := New()

@@ -185,7 +185,6 @@ func (s *State) checkQueue(m *sem) error {
 			return fmt.Errorf("position %d does not exist yet", w.position)
 		case m.grants.find(w.holder()) != nil:
 			return fmt.Errorf("%q both waits and holds", w.holder())
-
 		case m.tooLarge(w.permits):
 			return fmt.Errorf("%q waits for more than the capacity", w.holder())
 		}

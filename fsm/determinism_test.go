@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"fmt"
 	"sync"
 	"testing"
 	"time"
@@ -79,11 +80,9 @@ func TestSnapshotsAreWrittenConcurrentlyWithApply(t *testing.T) {
 	}
 }
 
-// mixedRequests returns requests that change a bit of everything.
+// mixedRequests returns requests that modify grants, waiters, the quarantine and the set of semaphores.
 func mixedRequests(i int) []semaphore.Request {
-	name := func(n int) string {
-		return "holder-00000" + string([]byte{'0' + byte(n/1000%10), '0' + byte(n/100%10), '0' + byte(n/10%10), '0' + byte(n%10)})
-	}
+	name := func(n int) string { return fmt.Sprintf("holder-%09d", n) }
 	return []semaphore.Request{
 		semaphore.Renew{Key: "k", Holder: name(i * 7 % 2000), Lease: time.Hour},
 		semaphore.Release{Key: "k", Holder: name(i * 11 % 2000)},

@@ -8,8 +8,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// withDisconnectedWaiter returns a node where "a" holds the only permit until 100 ms and "b", who came through the
-// lost process 2, keeps its place until 50 ms.
+// withDisconnectedWaiter returns a node where "a" holds the only permit until 100 ms. "b" is a waiter of the
+// lost process 2, with a grace period until 50 ms.
 func withDisconnectedWaiter(t *testing.T) *node {
 	t.Helper()
 	n := newNode(t)
@@ -127,7 +127,8 @@ func TestWaitOfADisconnectedWaiterEndsBeforeTheGrace(t *testing.T) {
 	}
 }
 
-// declaredLost is like withDisconnectedWaiter, but process 2 lives. It returns its Resume for b; c waits behind it.
+// declaredLost returns a node that has wrongly declared process 2 lost, and the Resume for its waiter "b".
+// "c" waits behind "b".
 func declaredLost(t *testing.T) (*node, Resume) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
@@ -174,7 +175,7 @@ func TestResumeGetsTheGrantThatWasMadeMeanwhile(t *testing.T) {
 		t.Fatalf("got grants to %v, want no event for a disconnected waiter", got)
 	}
 	if g := n.grant(n.at(20, b)); g.Replayed {
-		t.Errorf("got %+v, a grant that is not replayed", g)
+		t.Errorf("got %+v, want a grant that is not replayed", g)
 	}
 	n.at(60)
 	if info := n.info(60, "k"); info.Holders != 1 || info.Disconnected != 0 {

@@ -24,7 +24,7 @@ func TestDamagedEntryIsAnErrorAndChangesNothing(t *testing.T) {
 	}
 }
 
-// resealed gives data a right version and checksum, so that what lies behind them is reached.
+// resealed repairs the version, term and checksum of an entry, so that the fuzzer reaches its body.
 func resealed(data []byte) []byte {
 	if len(data) < clockOffset+checksumSize {
 		return data
@@ -35,8 +35,7 @@ func resealed(data []byte) []byte {
 	return appendChecksum(data)
 }
 
-// FuzzApply feeds entries that are sound as far as the checksum goes: whatever the rest is, the answer
-// is an error or a state that keeps its invariants, in memory that follows from the entry's size.
+// FuzzApply checks that any entry gives an error or a valid state, with memory proportional to its size.
 func FuzzApply(f *testing.F) {
 	f.Add(EncodeTermStart(TermStart{Version: NewestVersion, Term: testTerm, Process: 1}))
 	f.Add(entryOf(5, everyRequest()...))
@@ -66,7 +65,7 @@ func FuzzApply(f *testing.F) {
 	})
 }
 
-// sampleRequests are requests that make a state with a bit of everything.
+// sampleRequests create two semaphores with grants and a waiter.
 func sampleRequests() []semaphore.Request {
 	return []semaphore.Request{
 		semaphore.Create{Key: "k", Capacity: 5, Settings: semaphore.Settings{Quarantine: semaphore.Some(time.Second)}},

@@ -95,7 +95,7 @@ func TestRepeatAfterATimeoutJoinsTheEndOfTheQueue(t *testing.T) {
 	}
 }
 
-func TestLeaseEndsByItselfAndServesTheLine(t *testing.T) {
+func TestExpiryServesTheQueue(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	first := n.grant(n.at(0, acquire("a", 1, ms(50), 0)))
@@ -127,7 +127,7 @@ func TestLeaseEndComesBeforeWaitEndAtATie(t *testing.T) {
 	}
 }
 
-func TestQuarantineKeepsSlotOfExpiredPermitOut(t *testing.T) {
+func TestQuarantineWithholdsExpiredSlots(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 2, Settings: semaphore.Settings{Quarantine: semaphore.Some(ms(100))}})
 	n.grant(n.at(0, acquire("a", 1, ms(50), 0)))

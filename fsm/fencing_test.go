@@ -11,14 +11,14 @@ import (
 )
 
 // The guarded resource keeps one row per slot. A write presents its token and all its slots; it passes
-// when every row's token is at most its own, and raises them. Promised is then:
+// when every row's token is at most its own, and raises them. The guarantees are:
 //
 //	order      in each slot, accepted writes have tokens that do not fall;
 //	exclusion  grants whose accepted writes interleave have disjoint slots;
 //	liveness   a live grant's write is never refused.
 //
-// A row that is made anew begins at the latest token of the semaphore: at 0 it would let through who
-// was fenced off before it was deleted.
+// A row that is added starts at the semaphore's last token. Starting at 0 would admit holders that
+// were fenced off before the row was deleted.
 type resource struct {
 	rows    []int64
 	weak    bool // only the lowest slot of a write is looked at
@@ -59,7 +59,7 @@ func (r *resource) resize(rows, latest int64) {
 	r.rows = r.rows[:rows]
 }
 
-// violation returns what the history of accepted writes breaks.
+// violation returns the property that the accepted writes violate, or "".
 func (r *resource) violation() string {
 	latest := make(map[int64]int64) // slot -> token
 	first, last := make(map[int64]int), make(map[int64]int)
@@ -87,8 +87,7 @@ func (r *resource) violation() string {
 	return ""
 }
 
-// fencing is one history: holders that write, pause past the end of their lease and go on, and an
-// operator who resizes.
+// fencing simulates holders that keep writing after their leases expire, and an operator who resizes.
 type fencing struct {
 	intN     func(n int) int // 0 … n-1
 	s        *State
@@ -127,7 +126,7 @@ func (f *fencing) hold(g *semaphore.Grant) {
 	f.grants = append(f.grants, held)
 }
 
-// run plays the history and returns what was broken.
+// run runs the simulation and returns the first violation, or "".
 func (f *fencing) run(steps int) string {
 	f.capacity = 3
 	f.do(semaphore.Create{Key: "k", Capacity: f.capacity})
@@ -161,7 +160,7 @@ func (f *fencing) step() string {
 		g := f.grants[f.intN(len(f.grants))]
 		f.do(semaphore.Renew{Key: "k", Holder: g.holder, Token: g.token})
 	default:
-		// It believes to have written its last; another thread of it may not.
+		// Another thread of the holder may still write after this release.
 		g := f.grants[f.intN(len(f.grants))]
 		f.do(semaphore.Release{Key: "k", Holder: g.holder, Token: g.token})
 	}
@@ -199,7 +198,7 @@ func (f *fencing) info() *semaphore.Info {
 func TestFencingKeepsOrderExclusionAndLiveness(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		f := &fencing{s: New(), rows: &resource{}}
-		f.intN = func(n int) int { return rapid.IntRange(0, n-1).Draw(rt, "dice") }
+		f.intN = func(n int) int { return rapid.IntRange(0, n-1).Draw(rt, "n") }
 		if broken := f.run(rapid.IntRange(1, 150).Draw(rt, "steps")); broken != "" {
 			rt.Fatal(broken)
 		}
@@ -209,8 +208,8 @@ func TestFencingKeepsOrderExclusionAndLiveness(t *testing.T) {
 	})
 }
 
-// TestFencingByAWeakerRuleFails plays fixed histories. The rule holds in all of them; a resource that
-// looks at the lowest slot alone, or that makes rows anew at 0, must be caught in some.
+// TestFencingByAWeakerRuleFails checks that the simulation catches a resource that checks only the lowest
+// slot, or starts new rows at 0.
 func TestFencingByAWeakerRuleFails(t *testing.T) {
 	caught := func(kind resource) (n int, example string) {
 		for seed := range uint64(200) {

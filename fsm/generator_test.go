@@ -188,7 +188,7 @@ func (g *generator) request() semaphore.Request {
 	return semaphore.Delete{Key: g.key(), Force: g.chance(50)}
 }
 
-// reads are the requests whose answers show the whole state.
+// reads returns requests whose replies show the whole state.
 func reads() (all []semaphore.Request) {
 	for _, key := range []string{"k1", "k2", "k3"} {
 		all = append(all, semaphore.Inspect{Key: key},
@@ -198,12 +198,12 @@ func reads() (all []semaphore.Request) {
 	return append(all, semaphore.Scan{Count: 2}, semaphore.Scan{Cursor: 2, Count: 100})
 }
 
-// smallLimits make the limits part of the game.
+// smallLimits are low enough for a random log to reach them.
 func smallLimits() semaphore.Limits {
 	return semaphore.Limits{DefaultLease: ms(40), DefaultIdle: ms(200), MaxWaiters: 3, MaxWaitersAll: 5, MaxSemaphores: 2}
 }
 
-// seededIntN returns dice that fall the same way every time.
+// seededIntN returns a random number generator whose output is the same in every Go release.
 func seededIntN(seed uint64) func(n int) int {
 	return func(n int) int {
 		seed = seed*6364136223846793005 + 1442695040888963407

@@ -6,7 +6,7 @@ import (
 	"unsafe"
 )
 
-func TestGrantKeepsTextsOfItsOwnWhateverTheirLengths(t *testing.T) {
+func TestGrantCopiesTextsOfAnyLength(t *testing.T) {
 	for size := range 2*shortText + 1 {
 		for holder := range size + 1 {
 			text := strings.Repeat("h", holder) + strings.Repeat("l", size-holder)
@@ -18,7 +18,7 @@ func TestGrantKeepsTextsOfItsOwnWhateverTheirLengths(t *testing.T) {
 				}
 			}
 			if size > 0 && unsafe.StringData(c.text) == unsafe.StringData(g.text) {
-				t.Errorf("size %d: a copy keeps the grant that it was made of in memory", size)
+				t.Errorf("size %d: the clone shares memory with the original", size)
 			}
 		}
 	}

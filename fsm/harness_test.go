@@ -15,14 +15,14 @@ import (
 
 const testTerm = 7
 
-// node is a state under test, the log that it has applied, and the number of the next ticket.
+// node is a State under test, with the log that it has applied.
 type node struct {
 	t       testing.TB
 	s       *State
 	limits  semaphore.Limits
 	wall    int64
 	last    semaphore.Ticket // of the last request
-	process uint64           // the incarnation that requests come through
+	process uint64           // sends the requests
 	log     [][]byte
 	events  []Event // of the latest entry
 }
@@ -34,8 +34,8 @@ func newNode(t testing.TB) *node {
 
 func wantAll(uint64) bool { return true }
 
-// apply applies an entry and verifies the invariants. It spoils the bytes that it had applied:
-// neither the state nor the outcome may refer to them.
+// apply applies an entry and checks the invariants. It then overwrites the entry's bytes, to detect
+// references to them in the state or the result.
 func (n *node) apply(data []byte) Result {
 	n.t.Helper()
 	n.log = append(n.log, data)
@@ -64,7 +64,7 @@ func (n *node) at(ms int64, requests ...semaphore.Request) []semaphore.Reply {
 	return n.apply(e.Seal(Time(ms*1000), n.wall)).Batches[0].Replies
 }
 
-// disconnect applies a loss.
+// disconnect declares a process lost.
 func (n *node) disconnect(ms int64, process uint64, grace time.Duration) {
 	n.t.Helper()
 	b := NewEntry(NewestVersion, testTerm)
@@ -72,7 +72,7 @@ func (n *node) disconnect(ms int64, process uint64, grace time.Duration) {
 	n.apply(b.Seal(Time(ms*1000), n.wall))
 }
 
-// one returns the only value of replies, which must be no error.
+// one returns the value of the only reply, which must not be an error.
 func (n *node) one(replies []semaphore.Reply) any {
 	n.t.Helper()
 	if len(replies) != 1 || replies[0].Err != nil {
@@ -96,7 +96,6 @@ func (n *node) info(ms int64, key string) *semaphore.Info {
 	return n.one(n.at(ms, semaphore.Inspect{Key: key})).(*semaphore.Info)
 }
 
-// bytes returns the snapshot.
 func snapshotOf(t fataler, s *State) []byte {
 	t.Helper()
 	var b bytes.Buffer
@@ -210,7 +209,7 @@ func wantCode(t *testing.T, replies []semaphore.Reply, want semaphore.Code) {
 func wantQueued(t *testing.T, replies []semaphore.Reply) {
 	t.Helper()
 	if len(replies) != 1 || replies[0].Value != (Queued{}) {
-		t.Fatalf("got %+v, want a place in line", replies)
+		t.Fatalf("got %+v, want Queued", replies)
 	}
 }
 
@@ -227,7 +226,7 @@ func (n *node) granted() (holders []string) {
 	return holders
 }
 
-// withHolders returns a state whose semaphore "k" has that many holders with a long lease.
+// withHolders returns a state whose semaphore "k" has the given number of holders.
 func withHolders(t testing.TB, holders int, lease time.Duration) *State {
 	t.Helper()
 	s := New()

@@ -6,9 +6,8 @@ import (
 	"testing"
 )
 
-// TestCrowdFindsEveryHolderWhateverComesAndGoes compares a crowd with a map, while it grows until its
-// index is of many tables, and while it shrinks until there is none.
-func TestCrowdFindsEveryHolderWhateverComesAndGoes(t *testing.T) {
+// TestHolderSetAgreesWithAMap grows a set until its index has many tables, then empties it.
+func TestHolderSetAgreesWithAMap(t *testing.T) {
 	const holders, steps = 10_000, 60_000
 	random := rand.New(rand.NewPCG(3, 4))
 	var c holderSet[*grant]
@@ -44,7 +43,7 @@ func TestCrowdFindsEveryHolderWhateverComesAndGoes(t *testing.T) {
 	}
 	compareSet(t, &c, nil, holders)
 	if c.byHolder != nil {
-		t.Errorf("got an index of nobody")
+		t.Errorf("got an index for an empty set")
 	}
 }
 

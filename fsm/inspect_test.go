@@ -8,7 +8,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-func TestScanSeesWhateverStaysExactlyOnce(t *testing.T) {
+func TestScanListsSurvivingKeysExactlyOnce(t *testing.T) {
 	n := newNode(t)
 	for i := range 50 {
 		n.at(0, semaphore.Create{Key: fmt.Sprintf("stays-%d", i), Capacity: 1}, semaphore.Create{Key: fmt.Sprintf("goes-%d", i), Capacity: 1})
@@ -68,7 +68,7 @@ func TestHoldersAndWaitersAreListedInPages(t *testing.T) {
 			break
 		}
 	}
-	// Each page of holders was followed by one release, which moved the head of the line to the end.
+	// Each page of holders was followed by one release, which moved the head of the queue to the end.
 	if got, want := len(holders), 27; got != want || holders[26] != "26" {
 		t.Errorf("got %d holders %v, want %d in order", got, holders, want)
 	}
@@ -77,7 +77,7 @@ func TestHoldersAndWaitersAreListedInPages(t *testing.T) {
 	}
 }
 
-func TestCountersMoveByWhatHappened(t *testing.T) {
+func TestCountersTrackEveryOutcome(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.at(0, acquire("a", 1, ms(100), 0))        // at once

@@ -10,8 +10,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// maxBytesPerHolder is what a holder may cost where semaphores have ten of them, the semaphore's own
-// share included.
+// maxBytesPerHolder is the memory budget of a holder, including a tenth of its semaphore.
 const maxBytesPerHolder = 250
 
 func heapInUse() uint64 {
@@ -41,14 +40,14 @@ func TestHolderTakesLittleMemory(t *testing.T) {
 	}
 	got := (heapInUse() - before) / (semaphores * holders)
 	runtime.KeepAlive(s)
-	t.Logf("%d bytes a holder", got)
+	t.Logf("%d bytes per holder", got)
 	if got > maxBytesPerHolder {
-		t.Errorf("got %d bytes a holder, want at most %d", got, maxBytesPerHolder)
+		t.Errorf("got %d bytes per holder, want at most %d", got, maxBytesPerHolder)
 	}
 }
 
-// TestStateKeepsNothingOfAnEntry applies entries that are large for what they leave behind.
-func TestStateKeepsNothingOfAnEntry(t *testing.T) {
+// TestStateDoesNotRetainEntries applies large entries that add little to the state.
+func TestStateDoesNotRetainEntries(t *testing.T) {
 	const entries = 200
 	ballast := semaphore.Cancel{Key: strings.Repeat("x", maxText), Holder: "h"}
 	s := withHolders(t, 1, time.Hour)
@@ -65,9 +64,7 @@ func TestStateKeepsNothingOfAnEntry(t *testing.T) {
 	}
 }
 
-// TestSnapshotCostsTheSameHoweverLargeTheStateIs counts what a snapshot and the first change behind it
-// allocate.
-func TestSnapshotCostsTheSameHoweverLargeTheStateIs(t *testing.T) {
+func TestSnapshotCostIsIndependentOfStateSize(t *testing.T) {
 	const limit = 64 << 10
 	for _, holders := range []int{100, 100_000} {
 		s := withHolders(t, holders, time.Hour)

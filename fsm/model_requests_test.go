@@ -93,7 +93,7 @@ func (m *model) cancel(s *modelSem, w *modelWaiter) semaphore.Reply {
 	return number(1)
 }
 
-// forbidden says that a lease asked for by name is not possible here.
+// forbidden reports whether the settings reject an explicit lease.
 func (s *modelSem) forbidden(lease time.Duration) bool {
 	if lease == semaphore.Persist {
 		return s.set.MaxLease.Set || s.set.MaxHold.Set
@@ -244,7 +244,7 @@ func (m *model) add(key string, capacity int64, set semaphore.Settings) *modelSe
 	return s
 }
 
-// merge returns the settings with those given in place.
+// merge applies the given settings.
 func merge(have, given semaphore.Settings) semaphore.Settings {
 	for _, p := range []struct {
 		have  *semaphore.OptionalDuration

@@ -7,8 +7,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// model is what a State is meant to do, written as plainly as possible: lists that are searched from
-// end to end, one slot at a time, no portions. It shares no code with State. Times are microseconds.
+// model is the reference implementation of State. It uses linear searches, has no sweep limit, and shares no
+// code with State. Times are in microseconds.
 type model struct {
 	sessions             map[string]*Session // by node
 	member               map[string]bool     // false for a removed node
@@ -39,8 +39,8 @@ type modelGrant struct {
 	token         int64
 	slots         []int64
 	granted, end  int64 // end -1: does not end
-	length        int64 // -1: for ever
-	revokeAt      int64 // 0: not
+	length        int64 // -1: PERSIST
+	revokeAt      int64 // 0: never
 	ticket        semaphore.Ticket
 	waited, fresh bool
 }
@@ -134,7 +134,7 @@ func (m *model) dropWaiter(s *modelSem, w *modelWaiter, left, at int64) {
 	}
 }
 
-// advance moves the clock and processes, one by one, whatever has been due for longest.
+// advance moves the clock and processes all deadlines, earliest first.
 func (m *model) advance(now int64) {
 	m.now = max(m.now, now)
 	for {
@@ -153,8 +153,7 @@ func (m *model) advance(now int64) {
 	}
 }
 
-// due returns what is due next of a semaphore: end of quarantine, then of a grant, then of a wait,
-// then removal.
+// due returns the next deadline of a semaphore and the function that processes it.
 func (m *model) due(s *modelSem) (when int64, what func()) {
 	take := func(t int64, f func()) {
 		if what == nil || t < when {
@@ -261,7 +260,7 @@ func (m *model) setLease(s *modelSem, g *modelGrant, length int64) {
 	}
 }
 
-// leaseOf is the length of a lease asked for (0: not named, -1: for ever).
+// leaseOf returns the length of a lease. A requested length of 0 is unspecified, and -1 is PERSIST.
 func (s *modelSem) leaseOf(requested, defaultLease int64) int64 {
 	if requested == 0 && s.set.Lease.Set {
 		requested = us(s.set.Lease.Value)

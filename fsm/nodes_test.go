@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestNodeThatIsGoneFromTheClusterCountsAsRemoved(t *testing.T) {
+func TestSetNodesRecordsRemovedNodes(t *testing.T) {
 	s := New()
 	for _, step := range []struct {
 		now  []string

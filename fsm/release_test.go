@@ -47,7 +47,7 @@ func TestRevokeDoesNothingOnceTheHolderKnowsOfTheGrant(t *testing.T) {
 	}
 }
 
-func TestStaleReleaseDoesNotOverIssue(t *testing.T) {
+func TestReleaseAfterExpiryFreesNothing(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 3})
 	n.grant(n.at(0, acquire("a", 1, ms(200), 0)))
@@ -69,9 +69,8 @@ func TestSecondReleaseAnswersZero(t *testing.T) {
 	wantNumber(t, n.at(1, release("a")), 0)
 }
 
-// TestGiveBackOfAFreshGrantUndoesARenewal takes back what FRESH made of a grant, be it one made at once
-// or to a waiter, also after a snapshot.
-func TestGiveBackOfAFreshGrantUndoesARenewal(t *testing.T) {
+// TestRevokingAReissuedGrantUndoesARenewal covers immediate and queued grants, across a snapshot.
+func TestRevokingAReissuedGrantUndoesARenewal(t *testing.T) {
 	for _, holder := range []string{"a", "b"} {
 		t.Run(holder, func(t *testing.T) {
 			n := newNode(t)
@@ -90,16 +89,16 @@ func TestGiveBackOfAFreshGrantUndoesARenewal(t *testing.T) {
 			info, want := n.info(41, "k"), before
 			want.HeldTotal += ms(40)
 			if info.Counters != want || info.Holders != 0 {
-				t.Errorf("got %+v, want %+v and nobody holding", info, want)
+				t.Errorf("got %+v, want %+v and no holders", info, want)
 			}
 			if s := n.s.Stats(); s.Revoked != 1 || s.Holders != 0 {
-				t.Errorf("got %+v, want one given back", s)
+				t.Errorf("got %+v, want one revoked", s)
 			}
 		})
 	}
 }
 
-func TestRenewalOfAFreshGrantKeepsItFromBeingGivenBack(t *testing.T) {
+func TestReissuedGrantCannotBeRevokedAfterARenewal(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.grant(n.at(0, acquire("a", 1, 0, 0)))

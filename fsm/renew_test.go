@@ -9,8 +9,8 @@ import (
 
 func renew(holder string) semaphore.Renew { return semaphore.Renew{Key: "k", Holder: holder} }
 
-// pastMaxHold returns a node on which a has held the only permit for 100 ms, for ever, b waits for it, and
-// MAXHOLD has come down to 100 ms since.
+// pastMaxHold returns a node where "a" has held the only permit with PERSIST for 100 ms, "b" waits, and
+// MAXHOLD has just been set to 100 ms.
 func pastMaxHold(t *testing.T, settings semaphore.Settings) (n *node, token int64) {
 	t.Helper()
 	n = newNode(t)
@@ -22,7 +22,7 @@ func pastMaxHold(t *testing.T, settings semaphore.Settings) (n *node, token int6
 	return n, g.Token
 }
 
-func TestLowerMaxHoldAloneLeavesLeasesAsTheyAre(t *testing.T) {
+func TestLoweringMaxHoldKeepsCurrentLeases(t *testing.T) {
 	n, token := pastMaxHold(t, semaphore.Settings{})
 	wantNumber(t, n.at(5000, semaphore.Check{Key: "k", Holder: "a", Token: token}), 1)
 	if info := n.info(5000, "k"); info.Holders != 1 || info.Waiters != 1 || info.Counters.Expirations != 0 {
@@ -30,7 +30,7 @@ func TestLowerMaxHoldAloneLeavesLeasesAsTheyAre(t *testing.T) {
 	}
 }
 
-func TestRenewThatMaxHoldMakesImpossibleEndsTheLease(t *testing.T) {
+func TestRenewPastMaxHoldExpiresTheLease(t *testing.T) {
 	n, token := pastMaxHold(t, semaphore.Settings{})
 	wantNumber(t, n.at(250, renew("a")), 0)
 	if got := n.granted(); len(got) != 1 || got[0] != "b" {
@@ -48,7 +48,7 @@ func TestRenewThatMaxHoldMakesImpossibleEndsTheLease(t *testing.T) {
 	}
 }
 
-func TestLeaseThatARenewEndsIsQuarantined(t *testing.T) {
+func TestRenewPastMaxHoldQuarantinesThePermit(t *testing.T) {
 	n, _ := pastMaxHold(t, semaphore.Settings{Quarantine: semaphore.Some(ms(50))})
 	wantNumber(t, n.at(250, renew("a")), 0)
 	if info := n.info(299, "k"); info.Quarantined != 1 || info.InUse != 0 || info.Waiters != 1 {
@@ -69,7 +69,7 @@ func TestRenewSetsTheLeaseFromNow(t *testing.T) {
 	wantNumber(t, n.at(1900, semaphore.Renew{Key: "k", Holder: "a"}), 0)
 }
 
-func TestMaxHoldCutsEveryLease(t *testing.T) {
+func TestMaxHoldCapsEveryLease(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1, Settings: semaphore.Settings{MaxHold: semaphore.Some(ms(1000))}})
 	if g := n.grant(n.at(0, acquire("a", 1, ms(5000), 0))); g.Lease != ms(1000) {

@@ -8,7 +8,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// wantRoundTrip fails unless another node is told the same.
+// wantRoundTrip checks that replies and events survive encoding and decoding.
 func wantRoundTrip(rt *rapid.T, out Result) {
 	var data []byte
 	count := 0
@@ -25,7 +25,7 @@ func wantRoundTrip(rt *rapid.T, out Result) {
 	for _, s := range out.Batches {
 		for _, want := range s.Replies {
 			if !sameReply(got[0], want) {
-				rt.Fatalf("got %s elsewhere, want %s", show(got[0]), show(want))
+				rt.Fatalf("got %s after decoding, want %s", show(got[0]), show(want))
 			}
 			got = got[1:]
 		}
@@ -33,7 +33,7 @@ func wantRoundTrip(rt *rapid.T, out Result) {
 	for _, e := range out.Events {
 		got, err := DecodeEvents(AppendEvent(nil, e), e.Ticket.Process)
 		if err != nil || !sameEvents(got, []Event{e}) {
-			rt.Fatalf("got events %+v and %v elsewhere, want %+v", got, err, e)
+			rt.Fatalf("got events %+v and %v after decoding, want %+v", got, err, e)
 		}
 	}
 }
@@ -52,8 +52,6 @@ func FuzzReplies(f *testing.F) {
 		if err == nil {
 			AppendReply(nil, replies[0])
 		}
-		if _, err := DecodeEvents(data, 1); err != nil {
-			return
-		}
+		DecodeEvents(data, 1) // must not panic
 	})
 }

@@ -44,7 +44,7 @@ func decodeOne(data string) (semaphore.Request, error) {
 	return q, r.end()
 }
 
-func TestEveryRequestIsDecodedAsItWasEncoded(t *testing.T) {
+func TestRequestsRoundTrip(t *testing.T) {
 	for _, want := range everyRequest() {
 		got, err := decodeOne(string(AppendRequest(nil, want)))
 		if err != nil || !reflect.DeepEqual(got, want) {
@@ -64,7 +64,7 @@ func TestTruncatedRequestIsAnError(t *testing.T) {
 	}
 }
 
-// FuzzRequest holds that whatever is accepted is encoded to the very same bytes again.
+// FuzzRequest checks that a decoded request encodes to the same bytes.
 func FuzzRequest(f *testing.F) {
 	for _, q := range everyRequest() {
 		f.Add(AppendRequest(nil, q))

@@ -32,7 +32,7 @@ func sampleState(t testing.TB) *State {
 	return s
 }
 
-// FuzzRestore feeds snapshots that are sound as far as the checksum goes.
+// FuzzRestore checks that a snapshot with a correct checksum gives an error or a state that passes check.
 func FuzzRestore(f *testing.F) {
 	whole := snapshotOf(f, sampleState(f))
 	f.Add(whole)

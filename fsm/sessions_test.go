@@ -10,8 +10,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// afterRelease is a node with a semaphore of which process 1 has released the only permit with its request
-// number 3, and then somebody else has taken it.
+// afterRelease returns a node where process 1 has released holder "a" with request number 3, and process 2
+// has then acquired under the same holder.
 func afterRelease(t *testing.T) *node {
 	t.Helper()
 	n := newNode(t)
@@ -44,7 +44,7 @@ func TestRepeatedBatchIsSkipped(t *testing.T) {
 	}
 }
 
-func TestBatchBehindAGapIsRefused(t *testing.T) {
+func TestBatchAfterAGapIsRefused(t *testing.T) {
 	n := afterRelease(t)
 	got := n.send(batchOf(1, 5, n.limits, release("a")), batchOf(1, 6, n.limits, release("a")))
 	if len(got.Batches) != 0 || !slices.Equal(got.Missing, []uint64{1}) {
@@ -59,8 +59,8 @@ func TestBatchBehindAGapIsRefused(t *testing.T) {
 	}
 }
 
-// TestGivenUpRequestsRunOnceOrNever sends a release again as a Noop, because its caller has given up.
-func TestGivenUpRequestsRunOnceOrNever(t *testing.T) {
+// TestAbandonedRequestsRunAtMostOnce sends a release again as a Noop, because its caller has given up.
+func TestAbandonedRequestsRunAtMostOnce(t *testing.T) {
 	given, original := []semaphore.Request{Noop{}, Noop{}}, []semaphore.Request{release("a"), Noop{}}
 	for name, order := range map[string][2][]semaphore.Request{
 		"the original was late": {given, original},

@@ -51,13 +51,13 @@ func TestSlotsAreTheLowestFreeOnes(t *testing.T) {
 	})
 }
 
-// wantTopTaken fails where the highest gap reaches the top: what take joins to it would be one range.
+// wantTopTaken checks that the highest gap is not adjacent to the top.
 func wantTopTaken(rt *rapid.T, s *slots) {
 	if s.gaps == nil {
 		return
 	}
 	if first, last, ok := s.gaps.Max(); !ok || last+1 >= s.top {
-		rt.Fatalf("got gap %d-%d below the top %d, want a place taken between them", first, last, s.top)
+		rt.Fatalf("got gap %d-%d below the top %d, want a slot in use between them", first, last, s.top)
 	}
 }
 

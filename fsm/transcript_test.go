@@ -14,14 +14,14 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-var rewrite = flag.Bool("rewrite", false, "write the transcripts in testdata anew; review the result like code")
+var rewrite = flag.Bool("rewrite", false, "regenerate the transcripts in testdata; review the result like code")
 
 // TestTranscripts plays testdata/*.txt. A transcript is blocks of lines, each one entry of the log:
 //
-//	at 100 from 2          the stamp in milliseconds, and the node it came through
+//	at 100 from 2          the clock in milliseconds, and the node it came through
 //	acquire k b wait 500   requests
-//	lost 2 grace 50        or a loss
-//	= in line              what came of it: replies,
+//	lost 2 grace 50        or a lost process
+//	= queued               the output: replies,
 //	! 1/3 nil              events by ticket,
 //	: k 1 of 1 …           and the state
 func TestTranscripts(t *testing.T) {
@@ -49,7 +49,7 @@ func TestTranscripts(t *testing.T) {
 	}
 }
 
-// play returns the transcript as it comes out.
+// play runs a transcript and returns it with the actual output.
 func play(t *testing.T, script string) string {
 	t.Helper()
 	s := New()
@@ -96,7 +96,7 @@ func play(t *testing.T, script string) string {
 	return out.String()
 }
 
-// options are words that stand for themselves or are followed by a number.
+// options are flags, or names followed by a number.
 type options map[string]string
 
 func parseOptions(t *testing.T, fields []string) options {
@@ -105,7 +105,7 @@ func parseOptions(t *testing.T, fields []string) options {
 	for i := 0; i < len(fields); i++ {
 		name := fields[i]
 		switch name {
-		case "persist", "fresh", "made", "force", "ifabsent":
+		case "persist", "fresh", "generated", "force", "ifabsent":
 			o[name] = "1"
 			continue
 		}
@@ -113,7 +113,7 @@ func parseOptions(t *testing.T, fields []string) options {
 			t.Fatalf("%q has no value", name)
 		}
 		if _, err := strconv.ParseInt(fields[i], 10, 64); err != nil {
-			t.Fatalf("%q is no number: %v", name, err)
+			t.Fatalf("%q is not a number: %v", name, err)
 		}
 		o[name] = fields[i]
 	}
@@ -164,7 +164,7 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 	case "acquire":
 		return semaphore.Acquire{
 			Key: key, Holder: holder, Permits: max(1, o.number("permits")), Lease: o.lease(), Wait: ms(o.number("wait")),
-			Create: o.has("capacity"), Capacity: o.number("capacity"), NewToken: o.has("fresh"), GeneratedHolder: o.has("made"),
+			Create: o.has("capacity"), Capacity: o.number("capacity"), NewToken: o.has("fresh"), GeneratedHolder: o.has("generated"),
 		}
 	case "release":
 		return semaphore.Release{Key: key, Holder: holder, Token: o.number("token")}
@@ -174,9 +174,9 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 		return semaphore.Cancel{Key: key, Holder: holder}
 	case "check":
 		return semaphore.Check{Key: key, Holder: holder, Token: o.number("token")}
-	case "leave":
+	case "cancelwait":
 		return CancelWait{Key: key, Holder: holder, Ticket: ticket}
-	case "giveback":
+	case "revoke":
 		return Revoke{Key: key, Holder: holder, Ticket: ticket}
 	}
 	t.Fatalf("unknown request %q", verb)
@@ -184,8 +184,8 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 }
 
 func describe(out *strings.Builder, s *State, o Result) {
-	for _, section := range o.Batches {
-		for _, r := range section.Replies {
+	for _, b := range o.Batches {
+		for _, r := range b.Replies {
 			fmt.Fprintf(out, "= %s\n", formatReply(r))
 		}
 	}
@@ -240,7 +240,7 @@ func formatReply(r semaphore.Reply) string {
 	case nil:
 		return "nil"
 	case Queued:
-		return "in line"
+		return "queued"
 	case *semaphore.Grant:
 		var b bytes.Buffer
 		fmt.Fprintf(&b, "grant %s %d slots %s lease ", v.Holder, v.Token, formatSlots(v.Slots))

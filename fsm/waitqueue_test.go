@@ -21,7 +21,7 @@ func TestOneReleaseWakesOneOfManyWaiters(t *testing.T) {
 	}
 }
 
-func TestWaiterWhoGaveUpDoesNotEatTheNextPermit(t *testing.T) {
+func TestTimedOutWaiterGetsNoPermit(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.grant(n.at(0, acquire("a", 1, 0, 0)))
@@ -48,7 +48,7 @@ func TestSmallRequestDoesNotOvertakeLargeOne(t *testing.T) {
 	n.at(1, release("x"))
 	n.at(1, release("y"))
 	if len(n.events) != 0 {
-		t.Fatalf("got %+v, want nobody granted yet", n.events)
+		t.Fatalf("got %+v, want no grant yet", n.events)
 	}
 	wantNil(t, n.at(1, acquire("now", 1, 0, 0)))
 	n.at(1, release("z"))
@@ -57,7 +57,7 @@ func TestSmallRequestDoesNotOvertakeLargeOne(t *testing.T) {
 	}
 }
 
-func TestLineIsBounded(t *testing.T) {
+func TestQueueLengthIsLimited(t *testing.T) {
 	n := newNode(t)
 	n.limits.MaxWaiters, n.limits.MaxWaitersAll = 2, 3
 	n.at(0, semaphore.Create{Key: "k", Capacity: 0}, semaphore.Create{Key: "k2", Capacity: 0})
@@ -73,21 +73,21 @@ func TestLineIsBounded(t *testing.T) {
 }
 
 func TestTenThousandWaitersAreServedInOrder(t *testing.T) {
-	const line = 10_000
+	const waiters = 10_000
 	s := New()
 	applyAll(t, s, 0, semaphore.Create{Key: "k", Capacity: 1}, acquire("-1", 1, time.Hour, 0))
 	var all []semaphore.Request
-	for i := range line {
+	for i := range waiters {
 		all = append(all, acquire(fmt.Sprint(i), 1, time.Hour, time.Minute))
 	}
 	applyAll(t, s, 0, all...)
-	for i := -1; i < line-1; i++ {
+	for i := -1; i < waiters-1; i++ {
 		out, err := rewind(s).Apply(entryOf(1, release(fmt.Sprint(i))), testTerm, wantAll)
 		if err != nil {
 			t.Fatal(err)
 		}
 		if len(out.Events) != 1 || out.Events[0].Reply.Value.(*semaphore.Grant).Holder != fmt.Sprint(i+1) {
-			t.Fatalf("got %+v behind %d, want one grant to the next", out.Events, i)
+			t.Fatalf("got %+v after releasing %d, want one grant to the next", out.Events, i)
 		}
 	}
 	if err := s.check(); err != nil {
