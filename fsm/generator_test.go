@@ -23,7 +23,12 @@ func newGenerator(version int, intN func(int) int) *generator {
 	return &generator{version: version, intN: intN, processes: [2]uint64{1, 2}}
 }
 
+// rapidIntN returns one of two sources. Draws from rapid shrink well but favour small numbers. Uniform draws
+// reach rare interactions more often.
 func rapidIntN(rt *rapid.T) func(int) int {
+	if rapid.Bool().Draw(rt, "uniform") {
+		return seededIntN(rapid.Uint64().Draw(rt, "seed"))
+	}
 	return func(n int) int { return rapid.IntRange(0, n-1).Draw(rt, "n") }
 }
 
