@@ -167,3 +167,24 @@ func BenchmarkHandOver(b *testing.B) {
 	}
 	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/(2*batch), "ns/request")
 }
+
+// BenchmarkExpiryPause measures one request to a semaphore in which 100,000 leases have just expired.
+func BenchmarkExpiryPause(b *testing.B) {
+	const leases = 100_000
+	for _, waiters := range []int{0, leases} {
+		b.Run(fmt.Sprintf("waiters=%d", waiters), func(b *testing.B) {
+			var waits []semaphore.Request
+			for i := range waiters {
+				waits = append(waits, semaphore.Acquire{Key: "0", Holder: fmt.Sprint("w", i), Permits: 1, Wait: time.Hour})
+			}
+			for b.Loop() {
+				b.StopTimer()
+				n := withLeases(b, leases, 1)
+				n.limits.MaxWaiters = waiters
+				n.at(0, waits...)
+				b.StartTimer()
+				mustApply(b, rewind(n.s), entryOf(2_000_000, semaphore.Inspect{Key: "0"}), wantAll)
+			}
+		})
+	}
+}
