@@ -1,36 +1,35 @@
 package semaphore
 
-// Backend is an engine: it keeps semaphores and decides requests. All methods may be called from
-// many goroutines at once.
+// Backend stores semaphores and executes requests. It is safe for concurrent use.
 type Backend interface {
-	// Do carries out up to MaxRun requests of one client, in their order, and returns one reply for each. Each is
-	// decided by itself: none is undone because another was refused. Whether requests of other clients come in
-	// between is for the engine to say; one that decides a run in one step makes EXEC atomic.
-	// Do returns as soon as every request has been decided or stands in line. Only the last one may
-	// be an Acquire with Wait; its reply's value is a *Waiting when it stands in line.
+	// Do executes up to MaxBatch requests of one client in order, and returns one reply for each. A rejected
+	// request does not undo the others. A backend may interleave requests of other clients; if it does not,
+	// EXEC is atomic.
 	//
-	// Do always returns, within the engine's hold time where it cannot decide: with ErrDown where a
-	// request was certainly not applied, with Uncertain where that is not known. The engine keeps
-	// neither slice.
+	// Do does not wait for permits. Only the last request may be an Acquire with a Wait. If it is queued, the
+	// value of its reply is a *Waiting.
+	//
+	// If the backend is unavailable, Do returns after the backend's timeout. The error is ErrDown for a
+	// request that was not applied, and has CodeUncertain if the outcome is unknown. Do retains neither slice.
 	Do(requests []Request) []Reply
 
-	// Revoke returns a grant that was never told to the client: the permits are free again, unless
-	// the grant was replayed or renewed meanwhile. It does not wait for the outcome.
+	// Revoke frees the permits of a grant that never reached its client, unless the grant has been replayed
+	// or renewed since. It does not wait for the outcome.
 	Revoke(key string, g *Grant)
 }
 
-// Waiting is a request that stands in line. Its Done channel receives exactly one reply: a *Grant,
-// nil when no permit came in time or it left the line, or an error. The reply comes at the latest a
-// second after the request's Wait has passed, whatever happens to the engine.
+// Waiting is a queued Acquire. Cancel and Detach do not block, and can be called at any time, repeatedly and
+// from any goroutine.
 type Waiting struct {
+	// Done receives exactly one reply: a *Grant, nil after a timeout or cancellation, or an error. It arrives
+	// at most one second after the request's Wait has passed, even if the backend fails.
 	Done <-chan Reply
-	// Cancel asks to leave the line at once. The reply on Done then says how that went: nil and no
-	// error when it left, or the grant that came first. It may be called at any time, more than
-	// once, from any goroutine, and does not block.
+
+	// Cancel removes the request from the queue. Done then receives nil, or the grant if that came first.
 	Cancel func()
-	// Detach ends the wait because the server stops, not the client: the reply on Done comes at once,
-	// as after Leave or with ErrShutdown, and the engine may keep the place for a while for whoever
-	// comes back, at another server, with the same holder. It may be called as Leave may. Nil: Leave
-	// is all there is.
+
+	// Detach ends the wait because the server is shutting down. Done receives ErrShutdown, or a reply as
+	// after Cancel. The backend may keep the queue position for a retry with the same holder on another
+	// server. If Detach is nil, use Cancel.
 	Detach func()
 }

@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// Conflict refuses to confirm a semaphore that exists with another capacity, or with other settings, than the Create
-// gives. It names those that differ, and no others.
+// Conflict returns the error for a Create that does not match the existing semaphore. The message lists the
+// values that differ.
 func (r Create) Conflict(capacity int64, stored Settings) *Error {
-	var exists, asked []string
+	var exists, requested []string
 	if capacity != r.Capacity {
-		exists, asked = append(exists, fmt.Sprintf("CAPACITY %d", capacity)), append(asked, fmt.Sprintf("CAPACITY %d", r.Capacity))
+		exists, requested = append(exists, fmt.Sprintf("CAPACITY %d", capacity)), append(requested, fmt.Sprintf("CAPACITY %d", r.Capacity))
 	}
-	for _, one := range []struct {
+	for _, s := range []struct {
 		name          string
 		stored, given OptionalDuration
 	}{
@@ -22,15 +22,15 @@ func (r Create) Conflict(capacity int64, stored Settings) *Error {
 		{"QUARANTINE", stored.Quarantine, r.Settings.Quarantine},
 		{"IDLE", stored.Idle, r.Settings.Idle},
 	} {
-		if one.given.Set && one.given.Value != one.stored.Value {
-			exists, asked = append(exists, one.stored.named(one.name)), append(asked, one.given.named(one.name))
+		if s.given.Set && s.given.Value != s.stored.Value {
+			exists, requested = append(exists, s.stored.format(s.name)), append(requested, s.given.format(s.name))
 		}
 	}
-	return Errorf(CodeConflict, "this semaphore exists with %s; asked for was %s", strings.Join(exists, ", "), strings.Join(asked, ", "))
+	return Errorf(CodeConflict, "this semaphore exists with %s; asked for was %s", strings.Join(exists, ", "), strings.Join(requested, ", "))
 }
 
-// named writes a setting as on the wire, in milliseconds.
-func (s OptionalDuration) named(name string) string {
+// format returns a setting as it appears on the wire, in milliseconds.
+func (s OptionalDuration) format(name string) string {
 	if s.Value == 0 {
 		return "no " + name
 	}

@@ -8,30 +8,29 @@ import (
 // Code is the first word of an error on the wire; clients branch on it.
 type Code string
 
-// The codes, by what the client may conclude.
+// The error codes, grouped by what a client can conclude.
 const (
-	// Refusals: the request was understood and changed nothing.
-	CodeInvalid   Code = "ERR"       // an argument that this semaphore does not admit
+	// The request was rejected and changed nothing.
+	CodeInvalid   Code = "ERR"       // invalid argument for this semaphore
 	CodeNoSem     Code = "NOSEM"     // no such semaphore
 	CodeConflict  Code = "CONFLICT"  // contradicts what is stored or held
 	CodeTooMany   Code = "TOOMANY"   // more permits than the capacity
 	CodeInUse     Code = "INUSE"     // cannot be deleted while held
-	CodeQueueFull Code = "QUEUEFULL" // the line is as long as it may be
-	CodeWrongType Code = "WRONGTYPE" // a key of ours holds something else (Redis mode)
+	CodeQueueFull Code = "QUEUEFULL" // the wait queue is full
+	CodeWrongType Code = "WRONGTYPE" // a Redis key has an unexpected type (Redis mode)
 	CodeBackend   Code = "BACKEND"   // Redis refused; nothing was done
 
-	// Ends of a wait that brought nothing.
-	CodeSuperseded Code = "SUPERSEDED" // another request of the same holder took over the place
+	// A wait ended without a grant.
+	CodeSuperseded Code = "SUPERSEDED" // replaced by a newer request of the same holder
 	CodeUnblocked  Code = "UNBLOCKED"  // CLIENT UNBLOCK … ERROR
-	CodeShutdown   Code = "SHUTDOWN"   // the server stops; not granted so far
+	CodeShutdown   Code = "SHUTDOWN"   // the server is shutting down
 
-	// Failures: the engine could not decide.
+	// The backend is unavailable.
 	CodeDown      Code = "CLUSTERDOWN" // certainly not applied; safe to retry
-	CodeUncertain Code = "UNCERTAIN"   // perhaps applied; repeat it with the same holder
+	CodeUncertain Code = "UNCERTAIN"   // possibly applied; retry with the same holder
 )
 
-// Error is a refusal or a failure, as the client will read it. Two errors are the same, for
-// errors.Is, when their codes are.
+// Error is an error as sent to the client. errors.Is compares only the codes.
 type Error struct {
 	Code    Code
 	Message string
@@ -46,34 +45,34 @@ func (e *Error) Is(target error) bool {
 	return ok && t.Code == e.Code
 }
 
-// ParseError reads an Error from the wire.
-func ParseError(words string) *Error {
-	code, message, _ := strings.Cut(words, " ")
+// ParseError parses the text that Error.Error returns.
+func ParseError(text string) *Error {
+	code, message, _ := strings.Cut(text, " ")
 	return &Error{Code: Code(code), Message: message}
 }
 
-// Errorf makes an Error with a message of its own.
+// Errorf returns an Error with a formatted message.
 func Errorf(code Code, format string, args ...any) *Error {
 	return &Error{Code: code, Message: fmt.Sprintf(format, args...)}
 }
 
-// The errors whose wording does not depend on the request.
+// Errors with a fixed message.
 var (
 	ErrNoSemaphore = &Error{CodeNoSem, "no such semaphore"}
-	ErrInUse       = &Error{CodeInUse, "permits of this semaphore are held; add FORCE to delete it all the same"}
+	ErrInUse       = &Error{CodeInUse, "permits of this semaphore are held; add FORCE to delete it anyway"}
 	ErrQueueFull   = &Error{CodeQueueFull, "the line is as long as --max-waiters allows"}
-	ErrSuperseded  = &Error{CodeSuperseded, "another request of this holder stands in its place"}
+	ErrSuperseded  = &Error{CodeSuperseded, "replaced by a newer request of the same holder"}
 	ErrUnblocked   = &Error{CodeUnblocked, "client unblocked via CLIENT UNBLOCK"}
 	ErrShutdown    = &Error{CodeShutdown, "the server is stopping; nothing was granted to this request"}
 	ErrDown        = &Error{CodeDown, "no leader can be reached; the request was not applied"}
 )
 
-// Uncertain says that a request of this holder may or may not have been applied.
+// Uncertain returns the error for a holder's request that may or may not have been applied.
 func Uncertain(holder string) *Error {
 	return Errorf(CodeUncertain, "holder %s the outcome is not known; repeat the request with this HOLDER, or SEM.CANCEL and then SEM.RELEASE it", holder)
 }
 
-// UncertainAbout says that a request of no holder, about a semaphore, may or may not have been applied.
+// UncertainAbout is like Uncertain for a request that has no holder.
 func UncertainAbout(key string) *Error {
 	return Errorf(CodeUncertain, "the outcome is not known; ask for the state of %q before you go on", key)
 }

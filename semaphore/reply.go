@@ -2,12 +2,12 @@ package semaphore
 
 import "time"
 
-// Reply is what became of one request: a value, or an error that says why there is none.
+// Reply is the result of one request: a value or an error.
 //
 // The value's type follows from the request:
 //
 //	Create                    nil
-//	Acquire                   *Grant; nil: no permit in time; *Waiting: stands in line
+//	Acquire                   *Grant; nil: no permit in time; *Waiting: queued
 //	Release, Cancel, Check,   Number: 1 or 0
 //	Delete
 //	Renew                     Number: milliseconds of the lease now in force, -1 for Persist, 0: was not held
@@ -20,33 +20,33 @@ type Reply struct {
 	Err   error
 }
 
-// Number is a reply that is a count, or a truth as 1 or 0.
+// Number is a reply that is a count, or 1 or 0 for true or false.
 type Number int64
 
-// Ticket names one request's place in line, and the grant that came of it: the incarnation of the
-// node that it came through, and a number that this incarnation used once. The zero Ticket is none.
+// Ticket identifies a request, and the waiter or grant that results from it. Process identifies one run of a
+// server, and Number is unique within it. The zero Ticket identifies nothing.
 type Ticket struct {
 	Process uint64
 	Number  uint64
 }
 
-// Range is a run of slots, both ends included.
+// Range is an inclusive range of slots.
 type Range struct {
 	First, Last int64
 }
 
-// Grant is what a holder is told. It carries a duration, because clocks are not shared with clients.
-// A Grant is never changed once it is made.
+// Grant is the reply to a successful Acquire. It must not be modified. Its lease is a duration, because
+// clients do not share the server's clock.
 type Grant struct {
 	Holder   string
 	Token    int64
-	Slots    []Range       // in growing order; empty where the permits have no slots
-	Lease    time.Duration // what is left of it; Persist: never expires
-	Replayed bool          // the holder had it already
+	Slots    []Range       // ascending; empty if the permits have no slots
+	Lease    time.Duration // remaining time, or Persist
+	Replayed bool          // the holder already had this grant
 	Ticket   Ticket        // of the request that this grant answers
 }
 
-// Slot is the lowest place occupied, or -1 where the permits have no slots.
+// Slot returns the lowest slot, or -1 if the permits have no slots.
 func (g *Grant) Slot() int64 {
 	if len(g.Slots) == 0 {
 		return -1
@@ -59,21 +59,20 @@ type Usage struct {
 	Capacity, InUse, Available int64
 }
 
-// Info is what is known of one semaphore. Durations that are not set are absent; counters count
-// since the semaphore was created.
+// Info describes a semaphore.
 type Info struct {
 	Name string
 	Usage
 	Excess       int64 // permits in use beyond the capacity, after a Resize down
 	Quarantined  int64 // permits out of circulation after their lease expired
-	Missing      int64 // permits that the books lack (Redis mode)
-	Surplus      int64 // permits that the books have too many (Redis mode)
+	Missing      int64 // permits that are neither free nor held (Redis mode)
+	Surplus      int64 // free and held permits beyond the capacity (Redis mode)
 	Rows         int64 // slot rows that the guarded resource needs now: max(capacity, highest slot in use + 1)
 	Holders      int64
 	Waiters      int64
 	Disconnected int64            // waiters whose node was lost
-	OldestWait   time.Duration    // how long the head of the line has waited; 0: nobody waits
-	NextExpiry   OptionalDuration // until the next lease ends; absent: none
+	OldestWait   time.Duration    // of the first waiter; 0 if the queue is empty
+	NextExpiry   OptionalDuration // until the next lease expires, if any does
 	LastToken    int64
 	Settings     Settings
 	Counters     Counters
@@ -85,11 +84,11 @@ type Counters struct {
 	GrantsWaited    int64         // grants to waiters
 	Refused         int64         // no permit, without WAIT
 	WaitTimeouts    int64         // waits that ended without a grant
-	WaitTotal       time.Duration // time that waiters spent in line, however it ended
+	WaitTotal       time.Duration // time spent in the queue, with or without a grant
 	Releases        int64
 	Renewals        int64
 	Expirations     int64 // leases that ended while held
-	Reconciled      int64 // permits put back by Reconcile
+	Reconciled      int64 // permits restored by Reconcile
 	HeldTotal       time.Duration
 }
 
@@ -104,7 +103,7 @@ type HolderRow struct {
 	Client    string
 }
 
-// WaiterRow is one place in line.
+// WaiterRow is one waiter in a listing.
 type WaiterRow struct {
 	Holder    string
 	Permits   int64
@@ -113,19 +112,19 @@ type WaiterRow struct {
 	Client    string
 }
 
-// HolderPage is a part of a listing of grants. Next is the cursor to go on with; 0: that was all.
+// HolderPage is a page of grants. Next is the cursor of the next page, or 0 at the end.
 type HolderPage struct {
 	Next uint64
 	Rows []HolderRow
 }
 
-// WaiterPage is a part of a listing of a line.
+// WaiterPage is a page of waiters. Next is as in HolderPage.
 type WaiterPage struct {
 	Next uint64
 	Rows []WaiterRow
 }
 
-// KeyPage is a part of a listing of names.
+// KeyPage is a page of semaphore keys. Next is as in HolderPage.
 type KeyPage struct {
 	Next uint64
 	Keys []string

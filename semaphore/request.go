@@ -2,12 +2,12 @@ package semaphore
 
 import "time"
 
-// Persist, in place of a lease, asks for a grant that never expires.
+// Persist is the lease of a grant that never expires.
 const Persist time.Duration = -1
 
 // Request is one of the request types of this package.
 type Request interface {
-	// Semaphore is the key that the request is about; empty for Scan.
+	// Semaphore returns the key of the request, or "" if it has none.
 	Semaphore() string
 }
 
@@ -17,71 +17,70 @@ type OptionalDuration struct {
 	Value time.Duration
 }
 
-// Some is a Setting that is given.
+// Some returns an OptionalDuration that is set to d.
 func Some(d time.Duration) OptionalDuration { return OptionalDuration{Set: true, Value: d} }
 
-// Settings are the durations that belong to a semaphore. In a request, a setting that is not given
-// is left as it is; in a stored semaphore, it is not in force.
+// Settings are the optional durations of a semaphore. In a request, an unset field keeps its current value.
 type Settings struct {
-	Lease      OptionalDuration // lease of a grant whose request names none
-	MaxLease   OptionalDuration // longest lease that may be asked for
+	Lease      OptionalDuration // default lease
+	MaxLease   OptionalDuration // longest lease that a request can have
 	MaxHold    OptionalDuration // age at which a grant ends, however often it was renewed
 	Quarantine OptionalDuration // how long an expired permit stays out of circulation
 	Idle       OptionalDuration // how long an unused semaphore is kept
 }
 
-// Create makes a semaphore, or confirms that it exists with the settings given.
+// Create creates a semaphore, or confirms that it exists with the given settings.
 type Create struct {
 	Key      string
 	Capacity int64
 	Settings Settings
-	MinToken int64 // 0: none. Later tokens are larger than this
-	IfAbsent bool  // an existing semaphore is accepted whatever its settings
+	MinToken int64 // later tokens exceed this; 0: no minimum
+	IfAbsent bool  // accept an existing semaphore regardless of its settings
 }
 
 // Acquire asks for permits.
 type Acquire struct {
 	Key             string
 	Holder          string
-	GeneratedHolder bool          // the holder id was made by the server: nobody else can know it
+	GeneratedHolder bool          // the server generated Holder, so no client knows it yet
 	Permits         int64         // 1 or more
 	Lease           time.Duration // 0: the semaphore's own or the default; Persist: never expires
-	Wait            time.Duration // 0: now or not at all. Counted from the call of Backend.Do
-	Create          bool          // make the semaphore, with Capacity, if there is none
+	Wait            time.Duration // counted from the call of Backend.Do; 0: do not wait
+	Create          bool          // create the semaphore with Capacity if it does not exist
 	// Capacity is used only with Create.
 	Capacity int64
 	Label    string // shown in listings: the client's LABEL, or its name and address
-	NewToken bool   // a holder that holds already gets a new token and a new lease
+	NewToken bool   // reissue an existing grant with a new token and lease (FRESH)
 }
 
-// Release gives a holder's permits back.
+// Release releases a holder's permits.
 type Release struct {
 	Key, Holder string
-	Token       int64 // 0: whichever it holds
+	Token       int64 // 0 matches any token
 }
 
 // Renew sets the lease of a grant, counted from now.
 type Renew struct {
 	Key, Holder string
-	Lease       time.Duration // 0: the length last given; Persist: never expires
-	Token       int64         // 0: whichever it holds
+	Lease       time.Duration // 0: the previous length; Persist: never expires
+	Token       int64         // 0 matches any token
 }
 
-// Cancel makes a holder's waiting request leave the line, answered with no permit.
+// Cancel removes a holder's request from the wait queue. That request gets a nil reply.
 type Cancel struct {
 	Key, Holder string
 }
 
-// Check asks whether this very grant is live now.
+// Check asks whether the grant with this token is still held.
 type Check struct {
 	Key, Holder string
 	Token       int64
 }
 
-// Reconcile makes the books of a semaphore balance at once.
+// Reconcile restores permits that were lost, which can happen in Redis mode.
 type Reconcile struct {
 	Key string
-	// Adopt takes over permits that were made by hand, with Capacity, where an engine can find them.
+	// Adopt takes over, with Capacity, permits that clients created directly in Redis.
 	Adopt    bool
 	Capacity int64
 }
@@ -93,7 +92,7 @@ type Resize struct {
 	Settings Settings
 }
 
-// Inspect asks for the figures of one semaphore (SEM.INFO).
+// Inspect asks for the Info of a semaphore (SEM.INFO).
 type Inspect struct {
 	Key string
 }
@@ -101,27 +100,27 @@ type Inspect struct {
 // Holders lists live grants, in an order that is stable while they last.
 type Holders struct {
 	Key    string
-	Cursor uint64 // 0 starts
+	Cursor uint64 // 0 for the first page
 	Count  int    // 1 … MaxCount
 }
 
-// Waiters lists the line, in its order.
+// Waiters lists the wait queue in order.
 type Waiters struct {
 	Key    string
-	Cursor uint64 // 0 starts
+	Cursor uint64 // 0 for the first page
 	Count  int    // 1 … MaxCount
 }
 
 // Scan lists the names of all semaphores. One that exists throughout is seen exactly once.
 type Scan struct {
-	Cursor uint64 // 0 starts
+	Cursor uint64 // 0 for the first page
 	Count  int    // 1 … MaxCount
 }
 
 // Delete removes a semaphore. Its waiters are answered ErrNoSemaphore.
 type Delete struct {
 	Key   string
-	Force bool // also while it is held
+	Force bool // delete even if permits are held
 }
 
 // Semaphore returns the key.
