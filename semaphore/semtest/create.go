@@ -7,16 +7,16 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// createCases are about how a semaphore comes to be.
+// createCases cover explicit and implicit creation.
 func createCases() []testCase {
 	return []testCase{
 		{"CreateAgainChangesNothing", createAgainChangesNothing},
 		{"CreateComparesWhatIsGiven", createComparesWhatIsGiven},
 		{"ConflictNamesWhatDiffers", conflictNamesWhatDiffers},
-		{"CreateByManyAtOnce", createByManyAtOnce},
+		{"ConcurrentCreatesAgree", concurrentCreatesAgree},
 		{"AcquireCreates", acquireCreates},
 		{"AcquiredSemaphoreIsTemporaryUntilCreated", acquiredSemaphoreIsTemporaryUntilCreated},
-		{"UnknownSemaphoreIsNamedAsSuch", unknownSemaphoreIsNamedAsSuch},
+		{"UnknownSemaphoreIsReported", unknownSemaphoreIsReported},
 		{"MinTokenIsAFloor", minTokenIsAFloor},
 	}
 }
@@ -25,10 +25,10 @@ func createAgainChangesNothing(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a"})
 	s.create(1)
-	s.none(semaphore.Acquire{Holder: "b"})
-	s.refused(semaphore.CodeConflict, semaphore.Create{Key: s.key, Capacity: 99})
-	s.refused(semaphore.CodeConflict, semaphore.Create{Key: s.key, Capacity: 0})
-	s.books(1, 0, 0)
+	s.wantNoPermit(semaphore.Acquire{Holder: "b"})
+	s.wantRejected(semaphore.CodeConflict, semaphore.Create{Key: s.key, Capacity: 99})
+	s.wantRejected(semaphore.CodeConflict, semaphore.Create{Key: s.key, Capacity: 0})
+	s.wantUsage(1, 0, 0)
 }
 
 func createComparesWhatIsGiven(s *sem) {
@@ -43,8 +43,8 @@ func createComparesWhatIsGiven(s *sem) {
 		{Quarantine: semaphore.Some(time.Second)},
 		{Idle: semaphore.Some(time.Hour)},
 	} {
-		s.refused(semaphore.CodeConflict, semaphore.Create{Key: s.key, Capacity: 3, Settings: other})
-		s.confirmed(semaphore.Create{Key: s.key, Capacity: 9, Settings: other, IfAbsent: true})
+		s.wantRejected(semaphore.CodeConflict, semaphore.Create{Key: s.key, Capacity: 3, Settings: other})
+		s.mustCreate(semaphore.Create{Key: s.key, Capacity: 9, Settings: other, IfAbsent: true})
 	}
 	i := s.info()
 	equal(s, "capacity", i.Capacity, 3)
@@ -57,8 +57,8 @@ func conflictNamesWhatDiffers(s *sem) {
 		s.Helper()
 		from.Key = s.key
 		reply := s.do(from)
-		s.refusal(semaphore.CodeConflict, reply)
-		equal(s, "refusal", reply.Err.Error(), "CONFLICT this semaphore exists with "+want)
+		s.wantCode(semaphore.CodeConflict, reply)
+		equal(s, "error", reply.Err.Error(), "CONFLICT this semaphore exists with "+want)
 	}
 	differs(semaphore.Create{Capacity: 3}, "CAPACITY 2; asked for was CAPACITY 3")
 	differs(semaphore.Create{Capacity: 2, Settings: semaphore.Settings{Lease: semaphore.Some(10 * time.Second), Idle: semaphore.Some(time.Hour)}},
@@ -69,23 +69,23 @@ func conflictNamesWhatDiffers(s *sem) {
 		"no MAXLEASE; asked for was MAXLEASE 1000") // which the stored LEASE would not allow either
 }
 
-func createByManyAtOnce(s *sem) {
+func concurrentCreatesAgree(s *sem) {
 	var all sync.WaitGroup
 	for range 50 {
 		all.Go(func() { s.do(semaphore.Create{Key: s.key, Capacity: 4}) })
 	}
 	all.Wait()
-	s.books(0, 4, 0)
+	s.wantUsage(0, 4, 0)
 }
 
 func acquireCreates(s *sem) {
-	s.refused(semaphore.CodeNoSem, s.ask(semaphore.Acquire{Holder: "a"}))
-	s.refused(semaphore.CodeTooMany, s.ask(semaphore.Acquire{Holder: "a", Permits: 3, Create: true, Capacity: 2}))
-	s.refused(semaphore.CodeNoSem, semaphore.Inspect{Key: s.key})
+	s.wantRejected(semaphore.CodeNoSem, s.request(semaphore.Acquire{Holder: "a"}))
+	s.wantRejected(semaphore.CodeTooMany, s.request(semaphore.Acquire{Holder: "a", Permits: 3, Create: true, Capacity: 2}))
+	s.wantRejected(semaphore.CodeNoSem, semaphore.Inspect{Key: s.key})
 
 	s.grant(semaphore.Acquire{Holder: "a", Create: true, Capacity: 2})
 	s.grant(semaphore.Acquire{Holder: "b", Create: true, Capacity: 5})
-	s.none(semaphore.Acquire{Holder: "c", Create: true, Capacity: 5})
+	s.wantNoPermit(semaphore.Acquire{Holder: "c", Create: true, Capacity: 5})
 	equal(s, "capacity", s.info().Capacity, 2)
 }
 
@@ -93,39 +93,39 @@ func acquiredSemaphoreIsTemporaryUntilCreated(s *sem) {
 	s.grant(semaphore.Acquire{Holder: "a", Create: true, Capacity: 2})
 	equal(s, "idle", s.info().Settings.Idle, semaphore.Some(semaphore.DefaultLimits().DefaultIdle))
 	reply := s.do(semaphore.Create{Key: s.key, Capacity: 3, Settings: semaphore.Settings{Idle: semaphore.Some(time.Hour)}})
-	s.refusal(semaphore.CodeConflict, reply) // nobody asked for the IDLE that it has
-	equal(s, "refusal", reply.Err.Error(), "CONFLICT this semaphore exists with CAPACITY 2; asked for was CAPACITY 3")
+	s.wantCode(semaphore.CodeConflict, reply) // its default IDLE is not a conflict
+	equal(s, "error", reply.Err.Error(), "CONFLICT this semaphore exists with CAPACITY 2; asked for was CAPACITY 3")
 	s.create(2)
 	equal(s, "idle", s.info().Settings.Idle, semaphore.OptionalDuration{})
-	s.books(1, 1, 0)
+	s.wantUsage(1, 1, 0)
 }
 
-func unknownSemaphoreIsNamedAsSuch(s *sem) {
+func unknownSemaphoreIsReported(s *sem) {
 	for _, r := range []semaphore.Request{
-		s.ask(semaphore.Acquire{Holder: "a"}),
-		s.ask(semaphore.Acquire{Holder: "a", Wait: long}),
+		s.request(semaphore.Acquire{Holder: "a"}),
+		s.request(semaphore.Acquire{Holder: "a", Wait: long}),
 		semaphore.Resize{Key: s.key, Capacity: 3},
 		semaphore.Inspect{Key: s.key},
 		semaphore.Holders{Key: s.key, Count: 1},
 		semaphore.Waiters{Key: s.key, Count: 1},
 		semaphore.Reconcile{Key: s.key},
 	} {
-		s.refused(semaphore.CodeNoSem, r)
+		s.wantRejected(semaphore.CodeNoSem, r)
 	}
 	equal(s, "release", s.release("a"), 0)
 	equal(s, "renew", s.renew("a", long), 0)
 	equal(s, "cancel", s.cancel("a"), 0)
 	equal(s, "check", s.check(&semaphore.Grant{Holder: "a", Token: 1}), 0)
 	equal(s, "delete", s.number(semaphore.Delete{Key: s.key}), 0)
-	s.refused(semaphore.CodeNoSem, semaphore.Inspect{Key: s.key})
+	s.wantRejected(semaphore.CodeNoSem, semaphore.Inspect{Key: s.key})
 }
 
 func minTokenIsAFloor(s *sem) {
 	floor := time.Now().Add(10 * time.Minute).UnixMicro()
-	s.confirmed(semaphore.Create{Key: s.key, Capacity: 2, MinToken: floor})
+	s.mustCreate(semaphore.Create{Key: s.key, Capacity: 2, MinToken: floor})
 	first := s.grant(semaphore.Acquire{Holder: "a"})
 	if first.Token <= floor {
 		s.Fatalf("token: got %d, want more than %d", first.Token, floor)
 	}
-	s.grows(first, s.grant(semaphore.Acquire{Holder: "b"}))
+	s.wantLargerToken(first, s.grant(semaphore.Acquire{Holder: "b"}))
 }

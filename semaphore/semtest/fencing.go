@@ -8,21 +8,13 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// fencingCases are about tokens and slots.
+// fencingCases cover tokens and slots.
 func fencingCases() []testCase {
 	return []testCase{
 		{"TokensGrowWithEveryGrant", tokensGrowWithEveryGrant},
 		{"PermitsTakeTheLowestFreeSlots", permitsTakeTheLowestFreeSlots},
 		{"CheckTellsLiveFromStale", checkTellsLiveFromStale},
 		{"PausedHolderIsFenced", pausedHolderIsFenced},
-	}
-}
-
-// grows checks that a later grant has the larger token.
-func (s *sem) grows(earlier, later *semaphore.Grant) {
-	s.Helper()
-	if later.Token <= earlier.Token {
-		s.Fatalf("token: got %d, want more than %d", later.Token, earlier.Token)
 	}
 }
 
@@ -35,7 +27,7 @@ func tokensGrowWithEveryGrant(s *sem) {
 	}
 	for i := range 200 {
 		g := s.grant(semaphore.Acquire{Holder: fmt.Sprint(i)})
-		s.grows(last, g)
+		s.wantLargerToken(last, g)
 		equal(s, "last token", s.info().LastToken, g.Token)
 		equal(s, "release", s.release(g.Holder), 1)
 		last = g
@@ -70,7 +62,7 @@ func checkTellsLiveFromStale(s *sem) {
 	equal(s, "check of another holder", s.check(&semaphore.Grant{Holder: "b", Token: g.Token}), 0)
 	began := time.Now()
 	equal(s, "renew", s.renew("a", 100*time.Millisecond), 100)
-	s.lapses(g, began, 100*time.Millisecond)
+	s.awaitExpiry(g, began, 100*time.Millisecond)
 
 	released := s.grant(semaphore.Acquire{Holder: "a"})
 	equal(s, "release", s.release("a"), 1)
@@ -82,15 +74,15 @@ func checkTellsLiveFromStale(s *sem) {
 type resource map[int64]int64
 
 func (r resource) write(g *semaphore.Grant) bool {
-	for _, run := range g.Slots {
-		for slot := run.First; slot <= run.Last; slot++ {
+	for _, span := range g.Slots {
+		for slot := span.First; slot <= span.Last; slot++ {
 			if r[slot] > g.Token {
 				return false
 			}
 		}
 	}
-	for _, run := range g.Slots {
-		for slot := run.First; slot <= run.Last; slot++ {
+	for _, span := range g.Slots {
+		for slot := span.First; slot <= span.Last; slot++ {
 			r[slot] = g.Token
 		}
 	}
@@ -104,7 +96,7 @@ func pausedHolderIsFenced(s *sem) {
 	paused := s.grant(semaphore.Acquire{Holder: "paused", Lease: 150 * time.Millisecond})
 	equal(s, "write of a live holder", rows.write(paused), true)
 	other := s.grant(semaphore.Acquire{Holder: "other"})
-	s.lapses(paused, began, 150*time.Millisecond)
+	s.awaitExpiry(paused, began, 150*time.Millisecond)
 
 	fresh := s.grant(semaphore.Acquire{Holder: "fresh", Permits: 2})
 	equal(s, "write of the successor", rows.write(fresh), true)

@@ -8,13 +8,13 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// leaseCases are about how long a grant lasts.
+// leaseCases cover expiry, renewal and quarantine.
 func leaseCases() []testCase {
 	return []testCase{
-		{"EndedLeaseIsOver", endedLeaseIsOver},
-		{"EndedLeaseServesTheLineWithoutTraffic", endedLeaseServesTheLineWithoutTraffic},
+		{"ExpiredLeaseCannotBeUsed", expiredLeaseCannotBeUsed},
+		{"ExpiryServesTheQueueWithoutTraffic", expiryServesTheQueueWithoutTraffic},
 		{"LeaseStartsAtTheGrant", leaseStartsAtTheGrant},
-		{"EachLeaseByItself", eachLeaseByItself},
+		{"LeasesExpireIndependently", leasesExpireIndependently},
 		{"RenewSetsTheLeaseFromNow", renewSetsTheLeaseFromNow},
 		{"RenewedLeaseLasts", renewedLeaseLasts},
 		{"RenewWithoutLeaseRepeatsTheLast", renewWithoutLeaseRepeatsTheLast},
@@ -27,30 +27,30 @@ func leaseCases() []testCase {
 	}
 }
 
-func endedLeaseIsOver(s *sem) {
+func expiredLeaseCannotBeUsed(s *sem) {
 	s.create(3)
 	began := time.Now()
 	g := s.grant(semaphore.Acquire{Holder: "a", Lease: 100 * time.Millisecond})
-	s.lapses(g, began, 100*time.Millisecond)
+	s.awaitExpiry(g, began, 100*time.Millisecond)
 
 	equal(s, "release", s.release("a"), 0)
 	equal(s, "renew", s.renew("a", long), 0)
-	equal(s, "renew for ever", s.renew("a", semaphore.Persist), 0)
-	s.books(0, 3, 0)
+	equal(s, "renew with PERSIST", s.renew("a", semaphore.Persist), 0)
+	s.wantUsage(0, 3, 0)
 	for i := range 3 {
 		s.grant(semaphore.Acquire{Holder: fmt.Sprint(i)})
 	}
-	s.none(semaphore.Acquire{Holder: "3"})
+	s.wantNoPermit(semaphore.Acquire{Holder: "3"})
 	equal(s, "expirations", s.info().Counters.Expirations, 1)
 }
 
-func endedLeaseServesTheLineWithoutTraffic(s *sem) {
+func expiryServesTheQueueWithoutTraffic(s *sem) {
 	s.create(1)
 	began := time.Now()
 	old := s.grant(semaphore.Acquire{Holder: "a", Lease: 150 * time.Millisecond})
 	next := s.waitUnlessFree(semaphore.Acquire{Holder: "b"}).granted()
 	s.notBefore(began, 150*time.Millisecond)
-	s.grows(old, next)
+	s.wantLargerToken(old, next)
 	equal(s, "check of the ended grant", s.check(old), 0)
 	equal(s, "slot", next.Slot(), old.Slot())
 }
@@ -59,29 +59,29 @@ func leaseStartsAtTheGrant(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a"})
 	w := s.wait(semaphore.Acquire{Holder: "b", Lease: 300 * time.Millisecond})
-	s.pass(200 * time.Millisecond)
+	s.sleep(200 * time.Millisecond)
 	began := time.Now()
 	equal(s, "release", s.release("a"), 1)
-	s.lapses(w.granted(), began, 300*time.Millisecond)
+	s.awaitExpiry(w.granted(), began, 300*time.Millisecond)
 }
 
-func eachLeaseByItself(s *sem) {
+func leasesExpireIndependently(s *sem) {
 	s.create(2)
 	began := time.Now()
 	lasting := s.grant(semaphore.Acquire{Holder: "lasting", Lease: long})
 	brief := s.grant(semaphore.Acquire{Holder: "brief", Lease: 80 * time.Millisecond})
-	s.lapses(brief, began, 80*time.Millisecond)
+	s.awaitExpiry(brief, began, 80*time.Millisecond)
 	equal(s, "check of the other", s.check(lasting), 1)
-	s.books(1, 1, 0)
+	s.wantUsage(1, 1, 0)
 }
 
 func renewSetsTheLeaseFromNow(s *sem) {
 	s.create(1)
 	g := s.grant(semaphore.Acquire{Holder: "a", Lease: long})
-	s.pass(100 * time.Millisecond)
+	s.sleep(100 * time.Millisecond)
 	began := time.Now()
 	equal(s, "renew", s.renew("a", 200*time.Millisecond), 200)
-	s.lapses(g, began, 200*time.Millisecond)
+	s.awaitExpiry(g, began, 200*time.Millisecond)
 }
 
 func renewedLeaseLasts(s *sem) {
@@ -89,7 +89,7 @@ func renewedLeaseLasts(s *sem) {
 	first, began := 500*time.Millisecond, time.Now()
 	g := s.grant(semaphore.Acquire{Holder: "a", Lease: first})
 	left := s.renew("a", long)
-	for left == 0 { // only a machine that stalls renews too late; then a longer lease outlasts that
+	for left == 0 { // the machine stalled; retry with a longer lease
 		s.notBefore(began, first)
 		first, began = 2*first, time.Now()
 		g = s.grant(semaphore.Acquire{Holder: "a", Lease: first})
@@ -97,7 +97,7 @@ func renewedLeaseLasts(s *sem) {
 	}
 	equal(s, "renew", left, long.Milliseconds())
 	equal(s, "renew of another holder", s.renew("b", long), 0)
-	s.pass(first + 100*time.Millisecond)
+	s.sleep(first + 100*time.Millisecond)
 	equal(s, "check after the first lease", s.check(g), 1)
 	equal(s, "renewals", s.info().Counters.Renewals, 1)
 }
@@ -106,7 +106,7 @@ func renewWithoutLeaseRepeatsTheLast(s *sem) {
 	s.create(2, semaphore.Settings{Lease: semaphore.Some(30 * time.Second)})
 	s.grant(semaphore.Acquire{Holder: "a", Lease: 200 * time.Second})
 	equal(s, "renew as granted", s.renew("a", 0), 200_000)
-	equal(s, "renew by name", s.renew("a", 80*time.Second), 80_000)
+	equal(s, "renew with a lease", s.renew("a", 80*time.Second), 80_000)
 	equal(s, "renew as renewed", s.renew("a", 0), 80_000)
 	s.grant(semaphore.Acquire{Holder: "b"})
 	equal(s, "renew where none was given", s.renew("b", 0), 30_000)
@@ -118,7 +118,7 @@ func persistNeverExpires(s *sem) {
 	equal(s, "lease", g.Lease, semaphore.Persist)
 	equal(s, "next expiry", s.info().NextExpiry, semaphore.OptionalDuration{})
 	equal(s, "renew with a lease", s.renew("a", 200*time.Second), 200_000)
-	equal(s, "renew for ever", s.renew("a", semaphore.Persist), -1)
+	equal(s, "renew with PERSIST", s.renew("a", semaphore.Persist), -1)
 	equal(s, "lease of a repeat", s.grant(semaphore.Acquire{Holder: "a"}).Lease, semaphore.Persist)
 	equal(s, "release", s.release("a"), 1)
 }
@@ -131,25 +131,25 @@ func leaseComesFromTheSemaphoreOrTheDefault(s *sem) {
 	if g.Lease > fallback || g.Lease < fallback-time.Since(began)-time.Second {
 		s.Fatalf("lease: got %v, want the default %v", g.Lease, fallback)
 	}
-	own := s.beside("own")
+	own := s.sibling("own")
 	own.create(1, semaphore.Settings{Lease: semaphore.Some(100 * time.Millisecond)})
 	began = time.Now()
-	own.lapses(own.grant(semaphore.Acquire{Holder: "a"}), began, 100*time.Millisecond)
+	own.awaitExpiry(own.grant(semaphore.Acquire{Holder: "a"}), began, 100*time.Millisecond)
 }
 
-// thousandsOfLeasesEndTogether checks that whatever an engine does in portions, no answer shows it.
+// thousandsOfLeasesEndTogether checks that incremental expiry is invisible to clients.
 func thousandsOfLeasesEndTogether(s *sem) {
 	const batches, each = 10, 500
 	s.create(batches*each + 1)
 	s.grant(semaphore.Acquire{Holder: "lasting", Lease: long})
 	began := time.Now()
 	for b := range batches {
-		run := make([]semaphore.Request, each)
-		for i := range run {
-			run[i] = s.ask(semaphore.Acquire{Holder: fmt.Sprint(b, "-", i), Lease: 1500 * time.Millisecond})
+		batch := make([]semaphore.Request, each)
+		for i := range batch {
+			batch[i] = s.request(semaphore.Acquire{Holder: fmt.Sprint(b, "-", i), Lease: 1500 * time.Millisecond})
 		}
-		for i, reply := range s.backend.Do(run) {
-			s.granted(reply, run[i].(semaphore.Acquire))
+		for i, reply := range s.backend.Do(batch) {
+			s.wantGrant(reply, batch[i].(semaphore.Acquire))
 		}
 	}
 	var all []*waiter
@@ -162,7 +162,7 @@ func thousandsOfLeasesEndTogether(s *sem) {
 		w.granted()
 	}
 	s.notBefore(began, 1500*time.Millisecond)
-	s.books(batches*each+1, 0, 0)
+	s.wantUsage(batches*each+1, 0, 0)
 	equal(s, "expirations", s.info().Counters.Expirations, batches*each)
 	equal(s, "reconcile", s.number(semaphore.Reconcile{Key: s.key}), 0)
 }
@@ -171,18 +171,18 @@ func quarantineKeepsExpiredPermitsOut(s *sem) {
 	s.create(2, semaphore.Settings{Quarantine: semaphore.Some(long)})
 	began := time.Now()
 	old := s.grant(semaphore.Acquire{Holder: "a", Lease: 80 * time.Millisecond})
-	s.lapses(old, began, 80*time.Millisecond)
+	s.awaitExpiry(old, began, 80*time.Millisecond)
 
 	equal(s, "release", s.release("a"), 0)
 	equal(s, "quarantined", s.info().Quarantined, 1)
-	s.books(0, 1, 0)
+	s.wantUsage(0, 1, 0)
 	g := s.grant(semaphore.Acquire{Holder: "b"})
 	equal(s, "slot beside the quarantined one", g.Slot(), 1)
-	s.none(semaphore.Acquire{Holder: "c"})
+	s.wantNoPermit(semaphore.Acquire{Holder: "c"})
 	equal(s, "release of a live grant", s.release("b"), 1)
 	equal(s, "slot of a released permit", s.grant(semaphore.Acquire{Holder: "c"}).Slot(), 1)
 	equal(s, "release", s.release("c"), 1)
-	equal(s, "delete minds holders, not quarantine", s.number(semaphore.Delete{Key: s.key}), 1)
+	equal(s, "delete with only quarantined permits", s.number(semaphore.Delete{Key: s.key}), 1)
 }
 
 func quarantineEnds(s *sem) {
@@ -199,10 +199,10 @@ func unusedSemaphoreIsRemoved(s *sem) {
 	const idle = 150 * time.Millisecond
 	s.create(1)
 	g := s.grant(semaphore.Acquire{Holder: "a", Lease: long})
-	// Before the grant it might be over on a slow machine.
+	// Set IDLE only now. On a slow machine it could have passed before the grant.
 	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Capacity: 1, Settings: semaphore.Settings{Idle: semaphore.Some(idle)}})
-	s.pass(2 * idle)
-	s.books(1, 0, 0)
+	s.sleep(2 * idle)
+	s.wantUsage(1, 0, 0)
 
 	began := time.Now()
 	equal(s, "release", s.release("a"), 1)
@@ -213,7 +213,7 @@ func unusedSemaphoreIsRemoved(s *sem) {
 		return nil
 	})
 	s.notBefore(began, idle)
-	s.refused(semaphore.CodeNoSem, s.ask(semaphore.Acquire{Holder: "a"}))
+	s.wantRejected(semaphore.CodeNoSem, s.request(semaphore.Acquire{Holder: "a"}))
 	s.create(1)
-	s.grows(g, s.grant(semaphore.Acquire{Holder: "a"}))
+	s.wantLargerToken(g, s.grant(semaphore.Acquire{Holder: "a"}))
 }

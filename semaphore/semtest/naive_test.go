@@ -9,12 +9,12 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// naive is the contract written down in the plainest way: lists, walked from end to end under one
-// lock, and a goroutine that looks at the clock all the time. The suite is tried out on it.
+// naive is a minimal backend for testing the suite itself: slices under one lock, and a goroutine that polls
+// the clock.
 type naive struct {
 	mu     sync.Mutex
 	sems   []*naiveSem // in order of creation
-	born   uint64
+	lastID uint64
 	token  int64
 	ticket uint64
 	flaw   flaw
@@ -23,34 +23,34 @@ type naive struct {
 }
 
 type naiveSem struct {
-	id        uint64
-	key       string
-	capacity  int64
-	settings  semaphore.Settings
-	temporary bool
-	used      time.Time
-	lastToken int64
-	grants    []*naiveGrant // in order of tokens
-	ended     []*naiveGrant // in quarantine
-	line      []*naiveWaiter
-	counters  semaphore.Counters
+	id          uint64
+	key         string
+	capacity    int64
+	settings    semaphore.Settings
+	implicit    bool
+	used        time.Time
+	lastToken   int64
+	grants      []*naiveGrant // in order of tokens
+	quarantined []*naiveGrant // in quarantine
+	queue       []*naiveWaiter
+	counters    semaphore.Counters
 }
 
 type naiveGrant struct {
 	semaphore.Grant
-	label    string
-	at       time.Time
-	end      time.Time // of the lease; of the quarantine, once that has ended. Zero: never
-	lastSpan time.Duration
+	label  string
+	at     time.Time
+	end    time.Time // of the lease; of the quarantine, once that has ended. Zero: never
+	length time.Duration
 }
 
 type naiveWaiter struct {
-	id     uint64
-	ask    semaphore.Acquire
-	since  time.Time
-	end    time.Time
-	ticket semaphore.Ticket
-	done   chan semaphore.Reply
+	id      uint64
+	request semaphore.Acquire
+	since   time.Time
+	end     time.Time
+	ticket  semaphore.Ticket
+	done    chan semaphore.Reply
 }
 
 func newNaive(f flaw) *naive {
@@ -87,7 +87,7 @@ func (n *naive) Do(requests []semaphore.Request) []semaphore.Reply {
 	for i, r := range requests {
 		now := time.Now()
 		n.expire(now)
-		value, err := n.decide(r, now)
+		value, err := n.execute(r, now)
 		replies[i] = semaphore.Reply{Value: value, Err: err}
 	}
 	return replies
@@ -101,7 +101,7 @@ func (n *naive) Revoke(key string, g *semaphore.Grant) {
 		return
 	}
 	i := s.holding(g.Holder, g.Token)
-	if i < 0 || s.grants[i].Ticket != g.Ticket && n.flaw != "give-back ignores the ticket" {
+	if i < 0 || s.grants[i].Ticket != g.Ticket && n.flaw != "revoke ignores the ticket" {
 		return
 	}
 	s.grants = slices.Delete(s.grants, i, i+1)
@@ -117,7 +117,8 @@ func (n *naive) find(key string) *naiveSem {
 	return nil
 }
 
-// early is how much too soon leases and waits end: most of the shortest, as a slow machine makes up for less.
+// early returns how much too early leases and waits end. The flaw is large so that a slow machine cannot hide
+// it.
 func (n *naive) early() time.Duration {
 	if n.flaw == "leases end early" {
 		return 140 * time.Millisecond
@@ -134,7 +135,7 @@ func (n *naive) expire(now time.Time) {
 
 func (n *naive) expireOne(s *naiveSem, now time.Time) {
 	due := func(end time.Time) bool { return !end.IsZero() && !now.Before(end.Add(-n.early())) }
-	s.ended = slices.DeleteFunc(s.ended, func(g *naiveGrant) bool { return due(g.end) })
+	s.quarantined = slices.DeleteFunc(s.quarantined, func(g *naiveGrant) bool { return due(g.end) })
 	s.grants = slices.DeleteFunc(s.grants, func(g *naiveGrant) bool {
 		if !due(g.end) {
 			return false
@@ -144,12 +145,12 @@ func (n *naive) expireOne(s *naiveSem, now time.Time) {
 		s.used = now
 		if s.settings.Quarantine.Set {
 			g.end = g.end.Add(s.settings.Quarantine.Value)
-			s.ended = append(s.ended, g)
+			s.quarantined = append(s.quarantined, g)
 		}
 		return true
 	})
 	n.serve(s, now)
-	s.line = slices.DeleteFunc(s.line, func(w *naiveWaiter) bool {
+	s.queue = slices.DeleteFunc(s.queue, func(w *naiveWaiter) bool {
 		if !due(w.end) {
 			return false
 		}
@@ -160,38 +161,38 @@ func (n *naive) expireOne(s *naiveSem, now time.Time) {
 		return true
 	})
 	n.serve(s, now)
-	unused := len(s.grants) == 0 && len(s.line) == 0 && len(s.ended) == 0
+	unused := len(s.grants) == 0 && len(s.queue) == 0 && len(s.quarantined) == 0
 	if s.settings.Idle.Set && unused && now.Sub(s.used) >= s.settings.Idle.Value {
 		n.sems = slices.DeleteFunc(n.sems, func(o *naiveSem) bool { return o == s })
 	}
 }
 
-// serve grants to the line from its head, as far as permits go.
+// serve grants to the queue from its head, as far as permits go.
 func (n *naive) serve(s *naiveSem, now time.Time) {
-	for i := 0; i < len(s.line); {
-		w := s.line[i]
-		if s.capacity > 0 && w.ask.Permits > s.capacity {
+	for i := 0; i < len(s.queue); {
+		w := s.queue[i]
+		if s.capacity > 0 && w.request.Permits > s.capacity {
 			w.done <- semaphore.Reply{Err: semaphore.Errorf(semaphore.CodeTooMany, "more than the capacity %d", s.capacity)}
-			s.line = slices.Delete(s.line, i, i+1)
+			s.queue = slices.Delete(s.queue, i, i+1)
 			continue
 		}
-		if w.ask.Permits > s.usage().Available {
+		if w.request.Permits > s.usage().Available {
 			if n.flaw != "small requests overtake" {
 				return
 			}
 			i++
 			continue
 		}
-		s.line = slices.Delete(s.line, i, i+1)
+		s.queue = slices.Delete(s.queue, i, i+1)
 		s.counters.GrantsWaited++
 		s.counters.WaitTotal += now.Sub(w.since)
-		g := n.grant(s, w.ask, w.ticket, now)
+		g := n.grant(s, w.request, w.ticket, now)
 		w.done <- semaphore.Reply{Value: g}
 	}
 }
 
 func (n *naive) nextToken(s *naiveSem, now time.Time) int64 {
-	if n.flaw == "tokens start anew with the semaphore" {
+	if n.flaw == "tokens restart with the semaphore" {
 		n.token = s.lastToken
 	}
 	n.token = max(n.token+1, now.UnixMicro()-now.UnixMicro()%time.Minute.Microseconds())
@@ -208,33 +209,33 @@ func (n *naive) grant(s *naiveSem, r semaphore.Acquire, ticket semaphore.Ticket,
 	s.grants = append(s.grants, g)
 	g.lease(s, r.Lease, now)
 	answer := g.Grant
-	answer.Lease = g.left(now)
+	answer.Lease = g.remaining(now)
 	return &answer
 }
 
 // lease sets the end of a grant, counted from now.
-func (g *naiveGrant) lease(s *naiveSem, span time.Duration, now time.Time) {
-	if span == 0 {
-		span = semaphore.DefaultLimits().DefaultLease
+func (g *naiveGrant) lease(s *naiveSem, length time.Duration, now time.Time) {
+	if length == 0 {
+		length = semaphore.DefaultLimits().DefaultLease
 		if s.settings.Lease.Set {
-			span = s.settings.Lease.Value
+			length = s.settings.Lease.Value
 		}
 		if s.settings.MaxLease.Set {
-			span = min(span, s.settings.MaxLease.Value)
+			length = min(length, s.settings.MaxLease.Value)
 		}
 	}
-	g.lastSpan = span
+	g.length = length
 	g.end = time.Time{}
-	if span == semaphore.Persist {
+	if length == semaphore.Persist {
 		return
 	}
-	g.end = now.Add(span)
+	g.end = now.Add(length)
 	if hold := s.settings.MaxHold; hold.Set && g.end.After(g.at.Add(hold.Value)) {
 		g.end = g.at.Add(hold.Value)
 	}
 }
 
-func (g *naiveGrant) left(now time.Time) time.Duration {
+func (g *naiveGrant) remaining(now time.Time) time.Duration {
 	if g.end.IsZero() {
 		return semaphore.Persist
 	}
@@ -248,11 +249,11 @@ func (s *naiveSem) holding(holder string, token int64) int {
 }
 
 func (s *naiveSem) waiting(holder string) int {
-	return slices.IndexFunc(s.line, func(w *naiveWaiter) bool { return w.ask.Holder == holder })
+	return slices.IndexFunc(s.queue, func(w *naiveWaiter) bool { return w.request.Holder == holder })
 }
 
 func (s *naiveSem) usage() semaphore.Usage {
-	inUse, quarantined := s.held(s.grants), s.held(s.ended)
+	inUse, quarantined := s.held(s.grants), s.held(s.quarantined)
 	return semaphore.Usage{Capacity: s.capacity, InUse: inUse, Available: max(0, s.capacity-inUse-quarantined)}
 }
 
@@ -264,10 +265,10 @@ func (s *naiveSem) held(grants []*naiveGrant) int64 {
 	return n
 }
 
-// taken lists the slots that are out of circulation, in growing order.
+// taken lists the slots that are out of circulation, in ascending order.
 func (s *naiveSem) taken() []semaphore.Range {
 	var taken []semaphore.Range
-	for _, g := range slices.Concat(s.grants, s.ended) {
+	for _, g := range slices.Concat(s.grants, s.quarantined) {
 		taken = append(taken, g.Slots...)
 	}
 	slices.SortFunc(taken, func(a, b semaphore.Range) int { return cmp.Compare(a.First, b.First) })

@@ -11,7 +11,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// flaw names a fault that is built into the naive engine on purpose; empty: none.
+// flaw names a fault that is built into the naive backend on purpose; empty: none.
 type flaw string
 
 // flawVariable tells a second run of this test binary which flaw to try.
@@ -19,7 +19,7 @@ const flawVariable = "SEMTEST_FLAW"
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-func TestNaiveEngineConforms(t *testing.T) {
+func TestNaiveBackendConforms(t *testing.T) {
 	Run(t, func(t *testing.T) semaphore.Backend {
 		n := newNaive(flaw(os.Getenv(flawVariable)))
 		t.Cleanup(n.close)
@@ -27,27 +27,27 @@ func TestNaiveEngineConforms(t *testing.T) {
 	})
 }
 
-// TestFlawsAreFound runs single cases against engines with a fault, each of which they must find.
+// TestFlawsAreFound runs single cases against backends with a fault, each of which they must find.
 func TestFlawsAreFound(t *testing.T) {
 	for found, f := range map[string]flaw{
-		"EndedLeaseServesTheLineWithoutTraffic": "leases end early",
-		"LeaseStartsAtTheGrant":                 "leases start at the request",
-		"SmallRequestsDoNotOvertake":            "small requests overtake",
-		"GiveBackGoesByTicket":                  "give-back ignores the ticket",
-		"DeleteByForceRefusesTheLine":           "tokens start anew with the semaphore",
-		"TakeOverKeepsThePlace":                 "a repeat keeps the older lease",
-		"RepeatAtOnceTakesOnePermit":            "a repeat takes another permit",
-		"CancelLeavesTheLine":                   "cancel says yes to who does not wait",
-		"GrowServesTheLine":                     "resize wakes nobody",
-		"WhoQuitMayComeBack":                    "who quits is in nobody's way and in nobody's line",
+		"ExpiryServesTheQueueWithoutTraffic": "leases end early",
+		"LeaseStartsAtTheGrant":              "leases start at the request",
+		"SmallRequestsDoNotOvertake":         "small requests overtake",
+		"RevokeChecksTheTicket":              "revoke ignores the ticket",
+		"ForcedDeleteRejectsWaiters":         "tokens restart with the semaphore",
+		"RepeatKeepsTheQueuePosition":        "a repeat keeps the older lease",
+		"ConcurrentRepeatsTakeOnePermit":     "a repeat takes another permit",
+		"CancelRequestRemovesTheWaiter":      "cancel answers 1 without a waiter",
+		"GrowServesTheQueue":                 "resize does not serve the queue",
+		"DetachedWaiterCanRetry":             "a detached waiter loses its holder ID",
 	} {
 		t.Run(string(f), func(t *testing.T) {
 			t.Parallel()
-			again := exec.Command(os.Args[0], "-test.run=^TestNaiveEngineConforms$/^"+found+"$", "-test.timeout=2m")
+			again := exec.Command(os.Args[0], "-test.run=^TestNaiveBackendConforms$/^"+found+"$", "-test.timeout=2m")
 			again.Env = append(os.Environ(), flawVariable+"="+string(f))
 			out, err := again.CombinedOutput()
-			if err == nil || !strings.Contains(string(out), "--- FAIL: TestNaiveEngineConforms/"+found) {
-				t.Errorf("%s passed with an engine where %s:\n%s", found, f, out)
+			if err == nil || !strings.Contains(string(out), "--- FAIL: TestNaiveBackendConforms/"+found) {
+				t.Errorf("%s passed with a backend where %s:\n%s", found, f, out)
 			}
 		})
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// decide carries out one request; what was due has been ended.
-func (n *naive) decide(r semaphore.Request, now time.Time) (any, error) {
+// execute executes one request. The caller has run expire.
+func (n *naive) execute(r semaphore.Request, now time.Time) (any, error) {
 	s := n.find(r.Semaphore())
 	switch r := r.(type) {
 	case semaphore.Create:
@@ -27,9 +27,9 @@ func (n *naive) decide(r semaphore.Request, now time.Time) (any, error) {
 	case semaphore.Renew:
 		return n.renew(s, r, now)
 	case semaphore.Cancel:
-		return n.leave(s, s.waiting(r.Holder), now), nil
+		return n.cancel(s, s.waiting(r.Holder), now), nil
 	case semaphore.Check:
-		return truth(s.holding(r.Holder, r.Token) >= 0), nil
+		return boolNumber(s.holding(r.Holder, r.Token) >= 0), nil
 	case semaphore.Reconcile:
 		return semaphore.Number(0), nil
 	case semaphore.Resize:
@@ -54,7 +54,7 @@ func unknown(r semaphore.Request) (any, error) {
 	return nil, semaphore.ErrNoSemaphore
 }
 
-func truth(is bool) semaphore.Number {
+func boolNumber(is bool) semaphore.Number {
 	if is {
 		return 1
 	}
@@ -66,8 +66,8 @@ func (n *naive) create(s *naiveSem, r semaphore.Create, now time.Time) error {
 		if contradictory(r.Settings) {
 			return semaphore.Errorf(semaphore.CodeInvalid, "LEASE is above MAXLEASE")
 		}
-		n.born++
-		n.sems = append(n.sems, &naiveSem{id: n.born, key: r.Key, capacity: r.Capacity, settings: r.Settings, used: now})
+		n.lastID++
+		n.sems = append(n.sems, &naiveSem{id: n.lastID, key: r.Key, capacity: r.Capacity, settings: r.Settings, used: now})
 		n.token = max(n.token, r.MinToken)
 		return nil
 	}
@@ -75,18 +75,18 @@ func (n *naive) create(s *naiveSem, r semaphore.Create, now time.Time) error {
 		return nil
 	}
 	stored := s.settings
-	if s.temporary {
+	if s.implicit {
 		stored.Idle = r.Settings.Idle
 	}
-	if r.Capacity != s.capacity || given(stored, r.Settings) != stored {
+	if r.Capacity != s.capacity || merge(stored, r.Settings) != stored {
 		return r.Conflict(s.capacity, stored)
 	}
-	s.settings, s.temporary = stored, false
+	s.settings, s.implicit = stored, false
 	return nil
 }
 
-// given overlays stored settings with those that are given.
-func given(stored, changes semaphore.Settings) semaphore.Settings {
+// merge overlays stored settings with those that are given.
+func merge(stored, changes semaphore.Settings) semaphore.Settings {
 	for _, pair := range []struct{ to, from *semaphore.OptionalDuration }{
 		{&stored.Lease, &changes.Lease}, {&stored.MaxLease, &changes.MaxLease}, {&stored.MaxHold, &changes.MaxHold},
 		{&stored.Quarantine, &changes.Quarantine}, {&stored.Idle, &changes.Idle},
@@ -102,9 +102,9 @@ func contradictory(s semaphore.Settings) bool {
 	return s.Lease.Set && s.MaxLease.Set && s.Lease.Value > s.MaxLease.Value
 }
 
-func (s *naiveSem) admits(lease time.Duration) error {
-	most, hold := s.settings.MaxLease, s.settings.MaxHold
-	if lease == semaphore.Persist && (most.Set || hold.Set) || most.Set && lease > most.Value {
+func (s *naiveSem) checkLease(lease time.Duration) error {
+	limit, hold := s.settings.MaxLease, s.settings.MaxHold
+	if lease == semaphore.Persist && (limit.Set || hold.Set) || limit.Set && lease > limit.Value {
 		return semaphore.Errorf(semaphore.CodeInvalid, "LEASE is above what this semaphore allows")
 	}
 	return nil
@@ -118,12 +118,12 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 		if r.Permits > r.Capacity && r.Capacity > 0 {
 			return nil, semaphore.Errorf(semaphore.CodeTooMany, "more than the capacity %d", r.Capacity)
 		}
-		n.born++
-		s = &naiveSem{id: n.born, key: r.Key, capacity: r.Capacity, temporary: true, used: now}
+		n.lastID++
+		s = &naiveSem{id: n.lastID, key: r.Key, capacity: r.Capacity, implicit: true, used: now}
 		s.settings.Idle = semaphore.Some(semaphore.DefaultLimits().DefaultIdle)
 		n.sems = append(n.sems, s)
 	}
-	if err := s.admits(r.Lease); err != nil {
+	if err := s.checkLease(r.Lease); err != nil {
 		return nil, err
 	}
 	n.ticket++
@@ -135,9 +135,9 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 		return nil, semaphore.Errorf(semaphore.CodeTooMany, "more than the capacity %d", s.capacity)
 	}
 	if i := s.waiting(r.Holder); i >= 0 {
-		return n.takeOver(s.line[i], r, ticket, now)
+		return n.supersede(s.queue[i], r, ticket, now)
 	}
-	if len(s.line) == 0 && r.Permits <= s.usage().Available {
+	if len(s.queue) == 0 && r.Permits <= s.usage().Available {
 		s.counters.GrantsImmediate++
 		return n.grant(s, r, ticket, now), nil
 	}
@@ -145,11 +145,11 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 		s.counters.Refused++
 		return nil, nil
 	}
-	if len(s.line) >= semaphore.DefaultLimits().MaxWaiters {
+	if len(s.queue) >= semaphore.DefaultLimits().MaxWaiters {
 		return nil, semaphore.ErrQueueFull
 	}
-	w := &naiveWaiter{id: n.ticket, ask: r, since: now, end: now.Add(r.Wait), ticket: ticket, done: make(chan semaphore.Reply, 1)}
-	s.line = append(s.line, w)
+	w := &naiveWaiter{id: n.ticket, request: r, since: now, end: now.Add(r.Wait), ticket: ticket, done: make(chan semaphore.Reply, 1)}
+	s.queue = append(s.queue, w)
 	return n.waiting(s, w, ticket), nil
 }
 
@@ -166,59 +166,59 @@ func (n *naive) repeat(s *naiveSem, g *naiveGrant, r semaphore.Acquire, ticket s
 		s.counters.GrantsImmediate++
 		answer = g.Grant
 	}
-	answer.Lease = g.left(now)
+	answer.Lease = g.remaining(now)
 	return &answer, nil
 }
 
-func (n *naive) takeOver(w *naiveWaiter, r semaphore.Acquire, ticket semaphore.Ticket, now time.Time) (any, error) {
-	if w.ask.Permits != r.Permits {
-		return nil, semaphore.Errorf(semaphore.CodeConflict, "waits for %d permits", w.ask.Permits)
+func (n *naive) supersede(w *naiveWaiter, r semaphore.Acquire, ticket semaphore.Ticket, now time.Time) (any, error) {
+	if w.request.Permits != r.Permits {
+		return nil, semaphore.Errorf(semaphore.CodeConflict, "waits for %d permits", w.request.Permits)
 	}
 	if r.Wait == 0 {
 		return nil, nil
 	}
 	if n.flaw == "a repeat keeps the older lease" {
-		r.Lease = w.ask.Lease
+		r.Lease = w.request.Lease
 	}
 	w.done <- semaphore.Reply{Err: semaphore.ErrSuperseded}
-	w.ask, w.ticket, w.end, w.done = r, ticket, now.Add(r.Wait), make(chan semaphore.Reply, 1)
+	w.request, w.ticket, w.end, w.done = r, ticket, now.Add(r.Wait), make(chan semaphore.Reply, 1)
 	return n.waiting(n.find(r.Key), w, ticket), nil
 }
 
 func (n *naive) waiting(s *naiveSem, w *naiveWaiter, ticket semaphore.Ticket) *semaphore.Waiting {
-	place := func() int { return slices.IndexFunc(s.line, func(w *naiveWaiter) bool { return w.ticket == ticket }) }
-	leave := func() {
+	position := func() int { return slices.IndexFunc(s.queue, func(w *naiveWaiter) bool { return w.ticket == ticket }) }
+	cancel := func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.leave(s, place(), time.Now())
+		n.cancel(s, position(), time.Now())
 	}
-	quit := func() {
+	detach := func() {
 		n.mu.Lock()
 		defer n.mu.Unlock()
-		n.quit(s, place())
+		n.detach(s, position())
 	}
-	return &semaphore.Waiting{Done: w.done, Cancel: leave, Detach: quit}
+	return &semaphore.Waiting{Done: w.done, Cancel: cancel, Detach: detach}
 }
 
-// quit keeps the place, for a repeat, until the wait ends.
-func (n *naive) quit(s *naiveSem, i int) {
+// detach keeps the queue position for a retry until the wait ends.
+func (n *naive) detach(s *naiveSem, i int) {
 	if i < 0 {
 		return
 	}
-	w := s.line[i]
+	w := s.queue[i]
 	w.done <- semaphore.Reply{Err: semaphore.ErrShutdown}
 	w.ticket, w.done = semaphore.Ticket{}, make(chan semaphore.Reply, 1)
-	if n.flaw == "who quits is in nobody's way and in nobody's line" {
-		s.line[i].ask.Holder = "nobody"
+	if n.flaw == "a detached waiter loses its holder ID" {
+		s.queue[i].request.Holder = "unknown"
 	}
 }
 
-func (n *naive) leave(s *naiveSem, i int, now time.Time) semaphore.Number {
+func (n *naive) cancel(s *naiveSem, i int, now time.Time) semaphore.Number {
 	if i < 0 {
-		return truth(n.flaw == "cancel says yes to who does not wait")
+		return boolNumber(n.flaw == "cancel answers 1 without a waiter")
 	}
-	w := s.line[i]
-	s.line = slices.Delete(s.line, i, i+1)
+	w := s.queue[i]
+	s.queue = slices.Delete(s.queue, i, i+1)
 	s.counters.WaitTotal += now.Sub(w.since)
 	w.done <- semaphore.Reply{}
 	n.serve(s, now)
@@ -243,12 +243,12 @@ func (n *naive) renew(s *naiveSem, r semaphore.Renew, now time.Time) (any, error
 	if i < 0 {
 		return semaphore.Number(0), nil
 	}
-	if err := s.admits(r.Lease); err != nil {
+	if err := s.checkLease(r.Lease); err != nil {
 		return nil, err
 	}
 	g := s.grants[i]
 	if r.Lease == 0 {
-		r.Lease = g.lastSpan
+		r.Lease = g.length
 	}
 	g.Ticket = semaphore.Ticket{}
 	g.lease(s, r.Lease, now)
@@ -256,16 +256,16 @@ func (n *naive) renew(s *naiveSem, r semaphore.Renew, now time.Time) (any, error
 	if r.Lease == semaphore.Persist {
 		return semaphore.Number(-1), nil
 	}
-	return semaphore.Number(g.left(now).Milliseconds()), nil
+	return semaphore.Number(g.remaining(now).Milliseconds()), nil
 }
 
 func (n *naive) resize(s *naiveSem, r semaphore.Resize, now time.Time) (any, error) {
-	settings := given(s.settings, r.Settings)
+	settings := merge(s.settings, r.Settings)
 	if contradictory(settings) {
 		return nil, semaphore.Errorf(semaphore.CodeInvalid, "LEASE is above MAXLEASE")
 	}
 	s.capacity, s.settings = r.Capacity, settings
-	if n.flaw != "resize wakes nobody" {
+	if n.flaw != "resize does not serve the queue" {
 		n.serve(s, now)
 	}
 	return s.usage(), nil
@@ -275,10 +275,10 @@ func (n *naive) remove(s *naiveSem, r semaphore.Delete) (any, error) {
 	if len(s.grants) > 0 && !r.Force {
 		return nil, semaphore.ErrInUse
 	}
-	for _, w := range s.line {
+	for _, w := range s.queue {
 		w.done <- semaphore.Reply{Err: semaphore.ErrNoSemaphore}
 	}
-	s.line = nil
+	s.queue = nil
 	n.sems = slices.DeleteFunc(n.sems, func(o *naiveSem) bool { return o == s })
 	return semaphore.Number(1), nil
 }

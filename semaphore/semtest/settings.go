@@ -6,42 +6,42 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// limitCases are about what a semaphore's settings allow.
-func limitCases() []testCase {
+// settingsCases cover MAXLEASE, MAXHOLD and changes of settings.
+func settingsCases() []testCase {
 	return []testCase{
-		{"LeaseAboveMaxLeaseIsRefused", leaseAboveMaxLeaseIsRefused},
-		{"MaxLeaseCutsTheDefaultLease", maxLeaseCutsTheDefaultLease},
-		{"MaxHoldCutsEveryLease", maxHoldCutsEveryLease},
+		{"LeaseAboveMaxLeaseIsRejected", leaseAboveMaxLeaseIsRejected},
+		{"MaxLeaseCapsTheDefaultLease", maxLeaseCapsTheDefaultLease},
+		{"MaxHoldCapsEveryLease", maxHoldCapsEveryLease},
 		{"MaxHoldExcludesPersist", maxHoldExcludesPersist},
-		{"ContradictorySettingsAreRefused", contradictorySettingsAreRefused},
+		{"ContradictorySettingsAreRejected", contradictorySettingsAreRejected},
 		{"ResizeChangesSettingsForLaterGrants", resizeChangesSettingsForLaterGrants},
 	}
 }
 
-func leaseAboveMaxLeaseIsRefused(s *sem) {
-	const most = 100 * time.Second
-	s.create(2, semaphore.Settings{MaxLease: semaphore.Some(most)})
-	for _, lease := range []time.Duration{most + time.Millisecond, semaphore.Persist} {
-		s.refused(semaphore.CodeInvalid, s.ask(semaphore.Acquire{Holder: "a", Lease: lease}))
-		s.refused(semaphore.CodeInvalid, s.ask(semaphore.Acquire{Holder: "a", Lease: lease, Wait: long}))
+func leaseAboveMaxLeaseIsRejected(s *sem) {
+	const limit = 100 * time.Second
+	s.create(2, semaphore.Settings{MaxLease: semaphore.Some(limit)})
+	for _, lease := range []time.Duration{limit + time.Millisecond, semaphore.Persist} {
+		s.wantRejected(semaphore.CodeInvalid, s.request(semaphore.Acquire{Holder: "a", Lease: lease}))
+		s.wantRejected(semaphore.CodeInvalid, s.request(semaphore.Acquire{Holder: "a", Lease: lease, Wait: long}))
 	}
-	s.books(0, 2, 0)
+	s.wantUsage(0, 2, 0)
 
-	g := s.grant(semaphore.Acquire{Holder: "a", Lease: most})
-	for _, lease := range []time.Duration{most + time.Millisecond, semaphore.Persist} {
-		s.refused(semaphore.CodeInvalid, semaphore.Renew{Key: s.key, Holder: "a", Lease: lease})
+	g := s.grant(semaphore.Acquire{Holder: "a", Lease: limit})
+	for _, lease := range []time.Duration{limit + time.Millisecond, semaphore.Persist} {
+		s.wantRejected(semaphore.CodeInvalid, semaphore.Renew{Key: s.key, Holder: "a", Lease: lease})
 	}
 	equal(s, "check", s.check(g), 1)
 	equal(s, "renewals", s.info().Counters.Renewals, 0)
 }
 
-func maxLeaseCutsTheDefaultLease(s *sem) {
+func maxLeaseCapsTheDefaultLease(s *sem) {
 	s.create(1, semaphore.Settings{MaxLease: semaphore.Some(100 * time.Millisecond)})
 	began := time.Now()
-	s.lapses(s.grant(semaphore.Acquire{Holder: "a"}), began, 100*time.Millisecond)
+	s.awaitExpiry(s.grant(semaphore.Acquire{Holder: "a"}), began, 100*time.Millisecond)
 }
 
-func maxHoldCutsEveryLease(s *sem) {
+func maxHoldCapsEveryLease(s *sem) {
 	const hold = 700 * time.Millisecond
 	s.create(1, semaphore.Settings{MaxHold: semaphore.Some(hold)})
 	began := time.Now()
@@ -49,31 +49,31 @@ func maxHoldCutsEveryLease(s *sem) {
 	if g.Lease > hold {
 		s.Fatalf("first lease: got %v, want at most %v", g.Lease, hold)
 	}
-	s.pass(100 * time.Millisecond)
+	s.sleep(100 * time.Millisecond)
 	// A stalled machine may come too late to renew at all; then the answer is 0, which is right too.
 	if left := s.renew("a", long); left > (hold - 100*time.Millisecond).Milliseconds() {
 		s.Fatalf("renew: got %d ms, want what is left of %v", left, hold)
 	}
-	s.lapses(g, began, hold)
+	s.awaitExpiry(g, began, hold)
 	equal(s, "renew at the end", s.renew("a", long), 0)
-	s.books(0, 1, 0)
+	s.wantUsage(0, 1, 0)
 }
 
 func maxHoldExcludesPersist(s *sem) {
 	s.create(1, semaphore.Settings{MaxHold: semaphore.Some(long)})
-	s.refused(semaphore.CodeInvalid, s.ask(semaphore.Acquire{Holder: "a", Lease: semaphore.Persist}))
+	s.wantRejected(semaphore.CodeInvalid, s.request(semaphore.Acquire{Holder: "a", Lease: semaphore.Persist}))
 	s.grant(semaphore.Acquire{Holder: "a"})
-	s.refused(semaphore.CodeInvalid, semaphore.Renew{Key: s.key, Holder: "a", Lease: semaphore.Persist})
-	s.books(1, 0, 0)
+	s.wantRejected(semaphore.CodeInvalid, semaphore.Renew{Key: s.key, Holder: "a", Lease: semaphore.Persist})
+	s.wantUsage(1, 0, 0)
 }
 
-func contradictorySettingsAreRefused(s *sem) {
+func contradictorySettingsAreRejected(s *sem) {
 	contradictory := semaphore.Settings{Lease: semaphore.Some(2 * time.Second), MaxLease: semaphore.Some(time.Second)}
-	s.refused(semaphore.CodeInvalid, semaphore.Create{Key: s.key, Capacity: 1, Settings: contradictory})
-	s.refused(semaphore.CodeNoSem, semaphore.Inspect{Key: s.key})
+	s.wantRejected(semaphore.CodeInvalid, semaphore.Create{Key: s.key, Capacity: 1, Settings: contradictory})
+	s.wantRejected(semaphore.CodeNoSem, semaphore.Inspect{Key: s.key})
 
 	s.create(1, semaphore.Settings{MaxLease: contradictory.MaxLease})
-	s.refused(semaphore.CodeInvalid, semaphore.Resize{Key: s.key, Capacity: 5, Settings: semaphore.Settings{Lease: contradictory.Lease}})
+	s.wantRejected(semaphore.CodeInvalid, semaphore.Resize{Key: s.key, Capacity: 5, Settings: semaphore.Settings{Lease: contradictory.Lease}})
 	i := s.info()
 	equal(s, "capacity", i.Capacity, 1)
 	equal(s, "lease", i.Settings.Lease, semaphore.OptionalDuration{})

@@ -8,19 +8,19 @@ import (
 
 func (s *naiveSem) info(now time.Time) *semaphore.Info {
 	i := &semaphore.Info{
-		Name: s.key, Usage: s.usage(), Quarantined: s.held(s.ended), Rows: s.capacity,
-		Holders: int64(len(s.grants)), Waiters: int64(len(s.line)),
+		Name: s.key, Usage: s.usage(), Quarantined: s.held(s.quarantined), Rows: s.capacity,
+		Holders: int64(len(s.grants)), Waiters: int64(len(s.queue)),
 		LastToken: s.lastToken, Settings: s.settings, Counters: s.counters,
 	}
 	i.Excess = max(0, i.InUse-i.Capacity)
 	for _, t := range s.taken() {
 		i.Rows = max(i.Rows, t.Last+1)
 	}
-	if len(s.line) > 0 {
-		i.OldestWait = now.Sub(s.line[0].since)
+	if len(s.queue) > 0 {
+		i.OldestWait = now.Sub(s.queue[0].since)
 	}
 	for _, g := range s.grants {
-		if left := g.left(now); left != semaphore.Persist && (!i.NextExpiry.Set || left < i.NextExpiry.Value) {
+		if left := g.remaining(now); left != semaphore.Persist && (!i.NextExpiry.Set || left < i.NextExpiry.Value) {
 			i.NextExpiry = semaphore.Some(left)
 		}
 	}
@@ -39,7 +39,7 @@ func (s *naiveSem) holders(r semaphore.Holders, now time.Time) *semaphore.Holder
 		}
 		page.Rows = append(page.Rows, semaphore.HolderRow{
 			Holder: g.Holder, Token: g.Token, Slot: g.Slot(), Permits: slotCount(g.Slots),
-			Remaining: g.left(now), Held: now.Sub(g.at), Client: g.label,
+			Remaining: g.remaining(now), Held: now.Sub(g.at), Client: g.label,
 		})
 	}
 	return page
@@ -47,7 +47,7 @@ func (s *naiveSem) holders(r semaphore.Holders, now time.Time) *semaphore.Holder
 
 func (s *naiveSem) waiters(r semaphore.Waiters, now time.Time) *semaphore.WaiterPage {
 	page, last := &semaphore.WaiterPage{}, uint64(0)
-	for _, w := range s.line {
+	for _, w := range s.queue {
 		if w.id <= r.Cursor {
 			continue
 		}
@@ -57,7 +57,7 @@ func (s *naiveSem) waiters(r semaphore.Waiters, now time.Time) *semaphore.Waiter
 		}
 		last = w.id
 		page.Rows = append(page.Rows, semaphore.WaiterRow{
-			Holder: w.ask.Holder, Permits: w.ask.Permits, Waited: now.Sub(w.since), Remaining: w.end.Sub(now), Client: w.ask.Label,
+			Holder: w.request.Holder, Permits: w.request.Permits, Waited: now.Sub(w.since), Remaining: w.end.Sub(now), Client: w.request.Label,
 		})
 	}
 	return page

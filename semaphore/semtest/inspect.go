@@ -9,31 +9,31 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// bookCases are about what can be seen.
-func bookCases() []testCase {
+// inspectCases cover counters and listings.
+func inspectCases() []testCase {
 	return []testCase{
-		{"CountersMoveExactly", countersMoveExactly},
-		{"InfoTellsTheState", infoTellsTheState},
+		{"CountersAreExact", countersAreExact},
+		{"InfoReportsTheState", infoReportsTheState},
 		{"HoldersAreListedInPages", holdersAreListedInPages},
-		{"WaitersAreListedInLineOrder", waitersAreListedInLineOrder},
+		{"WaitersAreListedInQueueOrder", waitersAreListedInQueueOrder},
 		{"ScanSeesEachOnce", scanSeesEachOnce},
-		{"RefusalsChangeNothing", refusalsChangeNothing},
+		{"RejectionsChangeNothing", rejectionsChangeNothing},
 	}
 }
 
-func countersMoveExactly(s *sem) {
+func countersAreExact(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a"})
 	s.grant(semaphore.Acquire{Holder: "a"}) // a replay is no new grant
-	s.none(semaphore.Acquire{Holder: "x"})
+	s.wantNoPermit(semaphore.Acquire{Holder: "x"})
 	wait, late := s.timesOut("y")
 	w := s.wait(semaphore.Acquire{Holder: "w", Lease: 100 * time.Millisecond})
 	s.renew("a", long)
-	s.renew("nobody", long)
+	s.renew("unknown", long)
 	began := time.Now()
 	s.release("a")
 	s.release("a")
-	s.lapses(w.granted(), began, 100*time.Millisecond)
+	s.awaitExpiry(w.granted(), began, 100*time.Millisecond)
 
 	got := s.info().Counters
 	waited, held := got.WaitTotal, got.HeldTotal
@@ -46,7 +46,7 @@ func countersMoveExactly(s *sem) {
 	}
 }
 
-func infoTellsTheState(s *sem) {
+func infoReportsTheState(s *sem) {
 	settings := semaphore.Settings{Lease: semaphore.Some(time.Minute), Quarantine: semaphore.Some(time.Second)}
 	s.create(3, settings)
 	i := s.info()
@@ -57,7 +57,7 @@ func infoTellsTheState(s *sem) {
 	g := s.grant(semaphore.Acquire{Holder: "b", Lease: 2 * long})
 	s.wait(semaphore.Acquire{Holder: "c"})
 	s.wait(semaphore.Acquire{Holder: "d"})
-	s.pass(20 * time.Millisecond)
+	s.sleep(20 * time.Millisecond)
 	i = s.info()
 	equal(s, "usage", i.Usage, semaphore.Usage{Capacity: 3, InUse: 3, Available: 0})
 	equal(s, "holders", i.Holders, 2)
@@ -92,7 +92,7 @@ func holdersAreListedInPages(s *sem) {
 			if row.Remaining <= 0 || row.Remaining > long || row.Held < 0 || row.Slot < 0 {
 				s.Fatalf("row: got %+v, want one of a live lease of %v", row, long)
 			}
-			delete(tokens, row.Holder) // a second sight finds no token
+			delete(tokens, row.Holder) // so that a duplicate fails
 		}
 		if cursor = page.Next; cursor == 0 {
 			break
@@ -101,7 +101,7 @@ func holdersAreListedInPages(s *sem) {
 	equal(s, "holders not seen", len(tokens), 1) // the one that was released
 }
 
-func waitersAreListedInLineOrder(s *sem) {
+func waitersAreListedInQueueOrder(s *sem) {
 	s.create(2)
 	s.grant(semaphore.Acquire{Holder: "a", Permits: 2})
 	var want, got []string
@@ -124,15 +124,15 @@ func waitersAreListedInLineOrder(s *sem) {
 		}
 	}
 	if !slices.Equal(got, want) {
-		s.Fatalf("line: got %v, want %v", got, want)
+		s.Fatalf("queue: got %v, want %v", got, want)
 	}
 }
 
-// scanSeesEachOnce scans while others come and go.
+// scanSeesEachOnce scans while other semaphores are created and deleted.
 func scanSeesEachOnce(s *sem) {
 	seen := map[string]int{}
 	for i := range 70 {
-		kept := s.beside(fmt.Sprint(i))
+		kept := s.sibling(fmt.Sprint(i))
 		kept.create(1)
 		seen[kept.key] = 0
 	}
@@ -163,22 +163,22 @@ func scanSeesEachOnce(s *sem) {
 		}
 	}
 	for key, times := range seen {
-		equal(s, "sights of "+key, times, 1)
+		equal(s, "occurrences of "+key, times, 1)
 	}
 }
 
-func refusalsChangeNothing(s *sem) {
+func rejectionsChangeNothing(s *sem) {
 	s.create(2, semaphore.Settings{MaxLease: semaphore.Some(long)})
 	s.grant(semaphore.Acquire{Holder: "a", Lease: long})
 	s.wait(semaphore.Acquire{Holder: "w", Permits: 2})
 	before := s.info()
 	for code, r := range map[semaphore.Code]semaphore.Request{
-		semaphore.CodeTooMany:  s.ask(semaphore.Acquire{Holder: "b", Permits: 3, Wait: long}),
-		semaphore.CodeInvalid:  s.ask(semaphore.Acquire{Holder: "b", Lease: long + 1, Wait: long}),
-		semaphore.CodeConflict: s.ask(semaphore.Acquire{Holder: "a", Permits: 2}),
+		semaphore.CodeTooMany:  s.request(semaphore.Acquire{Holder: "b", Permits: 3, Wait: long}),
+		semaphore.CodeInvalid:  s.request(semaphore.Acquire{Holder: "b", Lease: long + 1, Wait: long}),
+		semaphore.CodeConflict: s.request(semaphore.Acquire{Holder: "a", Permits: 2}),
 		semaphore.CodeInUse:    semaphore.Delete{Key: s.key},
 	} {
-		s.refused(code, r)
+		s.wantRejected(code, r)
 	}
 	equal(s, "renew of another token", s.number(semaphore.Renew{Key: s.key, Holder: "a", Lease: time.Second, Token: 1}), 0)
 	after := s.info()

@@ -11,16 +11,16 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// loadCases are about many clients at once.
-func loadCases() []testCase {
+// concurrencyCases cover many clients at once.
+func concurrencyCases() []testCase {
 	return []testCase{
 		{"ManyClientsNeverExceedCapacity", manyClientsNeverExceedCapacity},
-		{"NoPermitIsLostWhateverClientsDo", noPermitIsLostWhateverClientsDo},
-		{"LongLineIsServedInOrder", longLineIsServedInOrder},
+		{"RandomClientsLoseNoPermits", randomClientsLoseNoPermits},
+		{"LongQueueIsServedInOrder", longQueueIsServedInOrder},
 	}
 }
 
-// observer knows who holds which slot from what the clients were told, not from the engine's books.
+// observer tracks slots and tokens from the replies that clients receive.
 type observer struct {
 	mu     sync.Mutex
 	slots  map[int64]string
@@ -40,10 +40,10 @@ func (o *observer) enter(g *semaphore.Grant, capacity int64) {
 		o.fault("token %d was given to %s and %s", g.Token, other, g.Holder)
 	}
 	o.tokens[g.Token] = g.Holder
-	for _, run := range g.Slots {
-		for slot := run.First; slot <= run.Last; slot++ {
+	for _, span := range g.Slots {
+		for slot := span.First; slot <= span.Last; slot++ {
 			if other, taken := o.slots[slot]; taken || slot >= capacity {
-				o.fault("slot %d of %d went to %s beside %q", slot, capacity, g.Holder, other)
+				o.fault("slot %d of %d went to both %s and %q", slot, capacity, g.Holder, other)
 			}
 			o.slots[slot] = g.Holder
 		}
@@ -54,8 +54,8 @@ func (o *observer) enter(g *semaphore.Grant, capacity int64) {
 func (o *observer) exit(g *semaphore.Grant) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	for _, run := range g.Slots {
-		for slot := run.First; slot <= run.Last; slot++ {
+	for _, span := range g.Slots {
+		for slot := span.First; slot <= span.Last; slot++ {
 			delete(o.slots, slot)
 		}
 	}
@@ -73,7 +73,7 @@ func manyClientsNeverExceedCapacity(s *sem) {
 	for c := range clients {
 		all.Go(func() {
 			for round := range rounds {
-				r := s.ask(semaphore.Acquire{Holder: fmt.Sprint(c, "-", round), Permits: 1 + int64(c%3), Lease: long, Wait: long})
+				r := s.request(semaphore.Acquire{Holder: fmt.Sprint(c, "-", round), Permits: 1 + int64(c%3), Lease: long, Wait: long})
 				reply := s.do(r)
 				if w, waits := reply.Value.(*semaphore.Waiting); waits {
 					reply = (&waiter{s: s, request: r, Waiting: w}).outcome()
@@ -95,15 +95,15 @@ func manyClientsNeverExceedCapacity(s *sem) {
 		s.Error(fault)
 	}
 	equal(s, "grants", len(watch.tokens), clients*rounds)
-	s.books(0, capacity, 0)
+	s.wantUsage(0, capacity, 0)
 	i := s.info()
 	equal(s, "grants counted", i.Counters.GrantsImmediate+i.Counters.GrantsWaited, clients*rounds)
 	equal(s, "releases counted", i.Counters.Releases, clients*rounds)
 }
 
-// noPermitIsLostWhateverClientsDo lets clients do anything in any order; when all leases have ended,
-// every permit must be there again and nobody may wait.
-func noPermitIsLostWhateverClientsDo(s *sem) {
+// randomClientsLoseNoPermits checks that all permits are free after random requests, once all leases have
+// expired.
+func randomClientsLoseNoPermits(s *sem) {
 	const capacity, clients, steps = 4, 12, 120
 	s.create(capacity)
 	seed := rand.Uint64()
@@ -113,17 +113,16 @@ func noPermitIsLostWhateverClientsDo(s *sem) {
 		all.Go(func() {
 			random := rand.New(rand.NewPCG(seed, uint64(c)))
 			for range steps {
-				s.anything(random)
+				s.randomRequest(random)
 			}
 		})
 	}
 	all.Wait()
-	s.booksSoon(0, capacity, 0)
+	s.awaitUsage(0, capacity, 0)
 	equal(s, "holders", s.info().Holders, 0)
 }
 
-// anything does one step of a client that may behave in any way.
-func (s *sem) anything(random *rand.Rand) {
+func (s *sem) randomRequest(random *rand.Rand) {
 	holder := fmt.Sprint("h", random.IntN(15))
 	switch random.IntN(6) {
 	case 0:
@@ -133,24 +132,24 @@ func (s *sem) anything(random *rand.Rand) {
 	case 2:
 		s.renew(holder, time.Duration(1+random.IntN(30))*time.Millisecond)
 	default:
-		r := s.ask(semaphore.Acquire{
+		r := s.request(semaphore.Acquire{
 			Holder: holder, Permits: 1 + random.Int64N(3), NewToken: random.IntN(4) == 0,
 			Lease: time.Duration(1+random.IntN(60)) * time.Millisecond, Wait: time.Duration(random.IntN(30)) * time.Millisecond,
 		})
-		s.undecided(s.do(r), random)
+		s.finishRandomly(s.do(r), random)
 	}
 }
 
-// undecided follows a request to its end, leaving the line or giving the grant back now and then.
-func (s *sem) undecided(reply semaphore.Reply, random *rand.Rand) {
+// finishRandomly waits for the outcome of an Acquire. Sometimes it cancels the wait or revokes the grant.
+func (s *sem) finishRandomly(reply semaphore.Reply, random *rand.Rand) {
 	if w, waits := reply.Value.(*semaphore.Waiting); waits {
 		if random.IntN(3) == 0 {
 			w.Cancel()
 		}
 		select {
 		case reply = <-w.Done:
-		case <-time.After(patience):
-			s.Errorf("no reply within %v", patience)
+		case <-time.After(timeout):
+			s.Errorf("no reply within %v", timeout)
 			return
 		}
 	}
@@ -159,52 +158,52 @@ func (s *sem) undecided(reply semaphore.Reply, random *rand.Rand) {
 	}
 }
 
-// longLineIsServedInOrder gives the only permit to a whole line, each of whom returns it at once.
-func longLineIsServedInOrder(s *sem) {
+// longQueueIsServedInOrder passes one permit through a long queue.
+func longQueueIsServedInOrder(s *sem) {
 	s.create(1)
-	last := s.grant(semaphore.Acquire{Holder: "a", Lease: long}) // until the whole line stands
-	line := s.line(500)
-	for _, w := range line {
+	last := s.grant(semaphore.Acquire{Holder: "a", Lease: long}) // outlasts filling the queue
+	queue := s.enqueue(500)
+	for _, w := range queue {
 		equal(s, "release", s.release(last.Holder), 1)
 		g := w.granted()
-		s.grows(last, g)
+		s.wantLargerToken(last, g)
 		last = g
 	}
-	equal(s, "grants to waiters", s.info().Counters.GrantsWaited, int64(len(line)))
+	equal(s, "grants to waiters", s.info().Counters.GrantsWaited, int64(len(queue)))
 }
 
-// tenThousandWaitsLeaveNothingBehind fills the line to its limit and empties it again.
+// tenThousandWaitsLeaveNothingBehind fills the queue to its limit and empties it again.
 func tenThousandWaitsLeaveNothingBehind(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a", Lease: semaphore.Persist})
 	before := runtime.NumGoroutine()
 
 	n := semaphore.DefaultLimits().MaxWaiters
-	line := make([]*waiter, n)
+	queue := make([]*waiter, n)
 	const clients = 100
 	var all sync.WaitGroup
 	for c := range clients {
 		all.Go(func() {
 			for i := c; i < n; i += clients {
-				r := s.ask(semaphore.Acquire{Holder: fmt.Sprint("w", i), Wait: long})
+				r := s.request(semaphore.Acquire{Holder: fmt.Sprint("w", i), Wait: long})
 				if w, waits := s.do(r).Value.(*semaphore.Waiting); waits {
-					line[i] = &waiter{s: s, request: r, Waiting: w}
+					queue[i] = &waiter{s: s, request: r, Waiting: w}
 				}
 			}
 		})
 	}
 	all.Wait()
-	s.books(1, 0, int64(n))
-	s.refused(semaphore.CodeQueueFull, s.ask(semaphore.Acquire{Holder: "one too many", Wait: long}))
-	s.none(semaphore.Acquire{Holder: "not waiting"})
+	s.wantUsage(1, 0, int64(n))
+	s.wantRejected(semaphore.CodeQueueFull, s.request(semaphore.Acquire{Holder: "one too many", Wait: long}))
+	s.wantNoPermit(semaphore.Acquire{Holder: "not waiting"})
 
-	for _, w := range line {
+	for _, w := range queue {
 		w.Cancel()
 	}
-	for _, w := range line {
-		w.none()
+	for _, w := range queue {
+		w.wantNoPermit()
 	}
-	s.books(1, 0, 0)
+	s.wantUsage(1, 0, 0)
 	trial.Await(s, func() error {
 		if now := runtime.NumGoroutine(); now > before+10 {
 			return fmt.Errorf("goroutines: got %d, want about %d", now, before)
@@ -212,5 +211,12 @@ func tenThousandWaitsLeaveNothingBehind(s *sem) {
 		return nil
 	})
 	equal(s, "release", s.release("a"), 1)
-	s.books(0, 1, 0)
+	s.wantUsage(0, 1, 0)
+}
+
+// serialCases count goroutines, so they cannot run in parallel.
+func serialCases() []testCase {
+	return []testCase{
+		{"TenThousandWaitsLeaveNothingBehind", tenThousandWaitsLeaveNothingBehind},
+	}
 }

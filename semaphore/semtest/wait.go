@@ -8,49 +8,42 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// lineCases are about joining the line and leaving it.
-func lineCases() []testCase {
+// waitCases cover timeouts and cancellation.
+func waitCases() []testCase {
 	return []testCase{
-		{"NoWaitMeansNowOrNone", noWaitMeansNowOrNone},
-		{"WaitEndsWithNone", waitEndsWithNone},
+		{"AcquireWithoutWaitIsNotQueued", acquireWithoutWaitIsNotQueued},
+		{"WaitTimesOut", waitTimesOut},
 		{"TimedOutWaiterLeavesNothingBehind", timedOutWaiterLeavesNothingBehind},
 		{"WaitAndReleaseInTheSameInstant", waitAndReleaseInTheSameInstant},
-		{"CancelLeavesTheLine", cancelLeavesTheLine},
-		{"LeaveLeavesTheLine", leaveLeavesTheLine},
-		{"LeaveAfterTheGrantChangesNothing", leaveAfterTheGrantChangesNothing},
-		{"LeaveRacesWithTheGrant", leaveRacesWithTheGrant},
+		{"CancelRequestRemovesTheWaiter", cancelRequestRemovesTheWaiter},
+		{"CancelRemovesTheWaiter", cancelRemovesTheWaiter},
+		{"CancelAfterTheGrantChangesNothing", cancelAfterTheGrantChangesNothing},
+		{"CancelRacesWithTheGrant", cancelRacesWithTheGrant},
 	}
 }
 
-// aloneCases must not share the process with others.
-func aloneCases() []testCase {
-	return []testCase{
-		{"TenThousandWaitsLeaveNothingBehind", tenThousandWaitsLeaveNothingBehind},
-	}
-}
-
-func noWaitMeansNowOrNone(s *sem) {
+func acquireWithoutWaitIsNotQueued(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a"})
-	s.none(semaphore.Acquire{Holder: "b"})
-	s.books(1, 0, 0)
+	s.wantNoPermit(semaphore.Acquire{Holder: "b"})
+	s.wantUsage(1, 0, 0)
 	equal(s, "refused", s.info().Counters.Refused, 1)
 }
 
-func waitEndsWithNone(s *sem) {
+func waitTimesOut(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a"})
 	for _, wait := range []time.Duration{time.Millisecond, 50 * time.Millisecond, 300 * time.Millisecond} {
 		began := time.Now()
 		w := s.wait(semaphore.Acquire{Holder: "b", Wait: wait})
-		w.none()
+		w.wantNoPermit()
 		s.notBefore(began, wait)
-		w.Cancel() // too late to mean anything
-		w.unanswered()
-		s.books(1, 0, 0)
+		w.Cancel() // has no effect after the timeout
+		w.wantNoReply()
+		s.wantUsage(1, 0, 0)
 	}
-	// A wait that is over before its request comes to the line, on its way through another node, is a
-	// request that was refused.
+	// A wait can pass while its request is being forwarded.
+	// That counts as refused.
 	counters := s.info().Counters
 	equal(s, "waits that ended with none", counters.WaitTimeouts+counters.Refused, 3)
 }
@@ -60,15 +53,14 @@ func timedOutWaiterLeavesNothingBehind(s *sem) {
 	s.grant(semaphore.Acquire{Holder: "a"})
 	gone := s.wait(semaphore.Acquire{Holder: "b", Wait: 30 * time.Millisecond})
 	next := s.wait(semaphore.Acquire{Holder: "c"})
-	gone.none()
+	gone.wantNoPermit()
 	equal(s, "release", s.release("a"), 1)
 	next.granted()
-	gone.unanswered()
-	s.books(1, 0, 0)
+	gone.wantNoReply()
+	s.wantUsage(1, 0, 0)
 }
 
-// waitAndReleaseInTheSameInstant checks that a wait ends either with the permit or without it, and
-// that the books agree with what the waiter was told.
+// waitAndReleaseInTheSameInstant races a timeout against a release.
 func waitAndReleaseInTheSameInstant(s *sem) {
 	s.create(1)
 	for round := range 60 {
@@ -77,12 +69,12 @@ func waitAndReleaseInTheSameInstant(s *sem) {
 		w := s.wait(semaphore.Acquire{Holder: "b", Wait: wait})
 		<-time.After(wait + time.Duration(round-30)*100*time.Microsecond)
 		equal(s, "release", s.release("a"), 1)
-		s.settled(w)
+		s.finishRace(w)
 	}
 }
 
-// settled checks that the books agree with the outcome of a wait for the only permit, and frees it.
-func (s *sem) settled(w *waiter) {
+// finishRace checks that the usage matches the outcome of a wait for the only permit, and frees the permit.
+func (s *sem) finishRace(w *waiter) {
 	s.Helper()
 	reply := w.outcome()
 	if reply.Err != nil {
@@ -90,31 +82,31 @@ func (s *sem) settled(w *waiter) {
 	}
 	held := int64(0)
 	if reply.Value != nil {
-		s.granted(reply, w.request)
+		s.wantGrant(reply, w.request)
 		held = 1
 	}
-	s.books(held, 1-held, 0)
+	s.wantUsage(held, 1-held, 0)
 	equal(s, "release after the race", s.release(w.request.Holder), held)
-	s.books(0, 1, 0)
+	s.wantUsage(0, 1, 0)
 }
 
-func cancelLeavesTheLine(s *sem) {
+func cancelRequestRemovesTheWaiter(s *sem) {
 	s.create(3)
 	s.grant(semaphore.Acquire{Holder: "a", Permits: 2})
 	big := s.wait(semaphore.Acquire{Holder: "big", Permits: 3})
 	small := s.wait(semaphore.Acquire{Holder: "small"})
-	s.books(2, 1, 2)
+	s.wantUsage(2, 1, 2)
 
 	equal(s, "cancel", s.cancel("big"), 1)
-	big.none()
-	small.granted() // it had only been kept back by the one before it
-	for _, holder := range []string{"big", "small", "a", "nobody"} {
-		equal(s, "cancel of who does not wait", s.cancel(holder), 0)
+	big.wantNoPermit()
+	small.granted() // it was blocked only by the waiter ahead
+	for _, holder := range []string{"big", "small", "a", "unknown"} {
+		equal(s, "cancel of a holder that is not queued", s.cancel(holder), 0)
 	}
-	s.books(3, 0, 0)
+	s.wantUsage(3, 0, 0)
 }
 
-func leaveLeavesTheLine(s *sem) {
+func cancelRemovesTheWaiter(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a"})
 	w := s.wait(semaphore.Acquire{Holder: "b"})
@@ -123,14 +115,14 @@ func leaveLeavesTheLine(s *sem) {
 		all.Go(w.Cancel)
 	}
 	all.Wait()
-	w.none()
-	s.books(1, 0, 0)
+	w.wantNoPermit()
+	s.wantUsage(1, 0, 0)
 	equal(s, "release", s.release("a"), 1)
-	s.books(0, 1, 0)
-	w.unanswered()
+	s.wantUsage(0, 1, 0)
+	w.wantNoReply()
 }
 
-func leaveAfterTheGrantChangesNothing(s *sem) {
+func cancelAfterTheGrantChangesNothing(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a"})
 	w := s.wait(semaphore.Acquire{Holder: "b"})
@@ -138,12 +130,12 @@ func leaveAfterTheGrantChangesNothing(s *sem) {
 	g := w.granted()
 	w.Cancel()
 	w.Cancel()
-	s.pass(50 * time.Millisecond)
+	s.sleep(50 * time.Millisecond)
 	equal(s, "check", s.check(g), 1)
-	w.unanswered()
+	w.wantNoReply()
 }
 
-func leaveRacesWithTheGrant(s *sem) {
+func cancelRacesWithTheGrant(s *sem) {
 	s.create(1)
 	for round := range 200 {
 		s.grant(semaphore.Acquire{Holder: "a"})
@@ -152,6 +144,6 @@ func leaveRacesWithTheGrant(s *sem) {
 		racers.Go(w.Cancel)
 		racers.Go(func() { equal(s, "release", s.release("a"), 1) })
 		racers.Wait()
-		s.settled(w)
+		s.finishRace(w)
 	}
 }

@@ -3,18 +3,17 @@ package semtest
 import (
 	"errors"
 	"fmt"
-	"time"
-
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/trial"
 	"github.com/semserver/semserver/semaphore"
 )
 
-// patience is how long a case waits for what must happen. It is far beyond what an engine needs.
-const patience = trial.Patience
+// timeout bounds the wait for something that must happen. It is generous, for slow machines.
+const timeout = trial.Patience
 
-// long is a lease or a wait that no case sees the end of.
+// long is a lease or wait that outlasts every test.
 const long = 5 * time.Minute
 
 // sem is one semaphore under test, as its clients use it.
@@ -25,7 +24,7 @@ type sem struct {
 	key     string
 }
 
-// do carries out one request that cannot wait in line.
+// do executes one request.
 func (s *sem) do(r semaphore.Request) semaphore.Reply {
 	s.Helper()
 	replies := s.backend.Do([]semaphore.Request{r})
@@ -35,7 +34,7 @@ func (s *sem) do(r semaphore.Request) semaphore.Reply {
 	return replies[0]
 }
 
-// value is the value of a reply that must not be an error.
+// value executes a request that must succeed, and returns its value.
 func value[V any](s *sem, r semaphore.Request) V {
 	s.Helper()
 	reply := s.do(r)
@@ -46,56 +45,55 @@ func value[V any](s *sem, r semaphore.Request) V {
 	return v
 }
 
-// refused carries out a request that must be answered with an error of this code.
-func (s *sem) refused(code semaphore.Code, r semaphore.Request) {
+// wantRejected executes a request that must be answered with an error of this code.
+func (s *sem) wantRejected(code semaphore.Code, r semaphore.Request) {
 	s.Helper()
-	s.refusal(code, s.do(r))
+	s.wantCode(code, s.do(r))
 }
 
-func (s *sem) refusal(code semaphore.Code, reply semaphore.Reply) {
+func (s *sem) wantCode(code semaphore.Code, reply semaphore.Reply) {
 	s.Helper()
 	var refused *semaphore.Error
 	if !errors.As(reply.Err, &refused) || refused.Code != code {
-		s.Fatalf("got %v, %v, want a refusal %s", reply.Value, reply.Err, code)
+		s.Fatalf("got %v, %v, want error %s", reply.Value, reply.Err, code)
 	}
 	if reply.Value != nil {
-		s.Fatalf("got the value %v beside %v, want none", reply.Value, reply.Err)
+		s.Fatalf("got the value %v with error %v, want none", reply.Value, reply.Err)
 	}
 }
 
-// create makes the semaphore.
 func (s *sem) create(capacity int64, settings ...semaphore.Settings) {
 	s.Helper()
 	r := semaphore.Create{Key: s.key, Capacity: capacity}
 	for _, given := range settings {
 		r.Settings = given
 	}
-	s.confirmed(r)
+	s.mustCreate(r)
 }
 
-// confirmed carries out a Create that must succeed.
-func (s *sem) confirmed(r semaphore.Create) {
+// mustCreate executes a Create that must succeed.
+func (s *sem) mustCreate(r semaphore.Create) {
 	s.Helper()
 	if reply := s.do(r); reply.Err != nil || reply.Value != nil {
 		s.Fatalf("%+v got %v, %v, want success", r, reply.Value, reply.Err)
 	}
 }
 
-// ask completes an Acquire: on this semaphore, one permit unless it says more.
-func (s *sem) ask(r semaphore.Acquire) semaphore.Acquire {
+// request fills in the key of an Acquire, and defaults to one permit.
+func (s *sem) request(r semaphore.Acquire) semaphore.Acquire {
 	r.Key = s.key
 	r.Permits = max(r.Permits, 1)
 	return r
 }
 
-// grant carries out an Acquire that must be granted at once.
+// grant executes an Acquire that must be granted at once.
 func (s *sem) grant(r semaphore.Acquire) *semaphore.Grant {
 	s.Helper()
-	return s.granted(s.do(s.ask(r)), s.ask(r))
+	return s.wantGrant(s.do(s.request(r)), s.request(r))
 }
 
-// granted checks that a reply is a well-formed grant to this request.
-func (s *sem) granted(reply semaphore.Reply, r semaphore.Acquire) *semaphore.Grant {
+// wantGrant checks that a reply is a well-formed grant to this request.
+func (s *sem) wantGrant(reply semaphore.Reply, r semaphore.Acquire) *semaphore.Grant {
 	s.Helper()
 	g, ok := reply.Value.(*semaphore.Grant)
 	if reply.Err != nil || !ok {
@@ -112,10 +110,10 @@ func (s *sem) granted(reply semaphore.Reply, r semaphore.Acquire) *semaphore.Gra
 	return g
 }
 
-// none carries out an Acquire that must be answered at once with no permit.
-func (s *sem) none(r semaphore.Acquire) {
+// wantNoPermit executes an Acquire that must be answered at once with no permit.
+func (s *sem) wantNoPermit(r semaphore.Acquire) {
 	s.Helper()
-	if reply := s.do(s.ask(r)); reply.Value != nil || reply.Err != nil {
+	if reply := s.do(s.request(r)); reply.Value != nil || reply.Err != nil {
 		s.Fatalf("%+v got %v, %v, want no permit", r, reply.Value, reply.Err)
 	}
 }
@@ -155,21 +153,21 @@ func (s *sem) info() *semaphore.Info {
 	return value[*semaphore.Info](s, semaphore.Inspect{Key: s.key})
 }
 
-// books checks how many permits are in use, are available, and are waited for by how many.
-func (s *sem) books(inUse, available, waiters int64) {
+// wantUsage checks the numbers of permits in use, available permits and waiters.
+func (s *sem) wantUsage(inUse, available, waiters int64) {
 	s.Helper()
-	if wrong := s.misbooked(inUse, available, waiters); wrong != nil {
+	if wrong := s.compareUsage(inUse, available, waiters); wrong != nil {
 		s.Fatal(wrong)
 	}
 }
 
-// booksSoon is books for what follows a request that does not wait for its outcome.
-func (s *sem) booksSoon(inUse, available, waiters int64) {
+// awaitUsage is like wantUsage, but waits for an asynchronous change.
+func (s *sem) awaitUsage(inUse, available, waiters int64) {
 	s.Helper()
-	trial.Await(s, func() error { return s.misbooked(inUse, available, waiters) })
+	trial.Await(s, func() error { return s.compareUsage(inUse, available, waiters) })
 }
 
-func (s *sem) misbooked(inUse, available, waiters int64) error {
+func (s *sem) compareUsage(inUse, available, waiters int64) error {
 	s.Helper()
 	i := s.info()
 	got := [3]int64{i.InUse, i.Available, i.Waiters}
@@ -179,8 +177,8 @@ func (s *sem) misbooked(inUse, available, waiters int64) error {
 	return nil
 }
 
-// lapses waits for the end of a grant's lease, which must not come before it has lasted since then.
-func (s *sem) lapses(g *semaphore.Grant, since time.Time, lasted time.Duration) {
+// awaitExpiry waits until g expires, and checks that it did not expire early.
+func (s *sem) awaitExpiry(g *semaphore.Grant, since time.Time, lasted time.Duration) {
 	s.Helper()
 	trial.Await(s, func() error {
 		if s.check(g) == 1 {
@@ -191,7 +189,7 @@ func (s *sem) lapses(g *semaphore.Grant, since time.Time, lasted time.Duration) 
 	s.notBefore(since, lasted)
 }
 
-// notBefore checks that what just happened did not come early.
+// notBefore checks that the given duration has passed.
 func (s *sem) notBefore(since time.Time, lasted time.Duration) {
 	s.Helper()
 	if got := time.Since(since); got < lasted {
@@ -199,13 +197,13 @@ func (s *sem) notBefore(since time.Time, lasted time.Duration) {
 	}
 }
 
-// pass lets time go by on the engine's clock.
-func (s *sem) pass(d time.Duration) {
+// sleep waits until d has passed on the backend's clock.
+func (s *sem) sleep(d time.Duration) {
 	s.Helper()
-	clock := s.beside("clock")
-	clock.confirmed(semaphore.Create{Key: clock.key, Capacity: 1, IfAbsent: true})
+	clock := s.sibling("clock")
+	clock.mustCreate(semaphore.Create{Key: clock.key, Capacity: 1, IfAbsent: true})
 	began := time.Now()
-	clock.lapses(clock.grant(semaphore.Acquire{Holder: "tick", Lease: d}), began, d)
+	clock.awaitExpiry(clock.grant(semaphore.Acquire{Holder: "tick", Lease: d}), began, d)
 }
 
 func equal[V comparable](s *sem, what string, got, want V) {
@@ -221,4 +219,23 @@ func slotCount(ranges []semaphore.Range) int64 {
 		n += r.Last - r.First + 1
 	}
 	return n
+}
+
+// sibling returns another semaphore for the same test.
+func (s *sem) sibling(name string) *sem {
+	return &sem{T: s.T, backend: s.backend, bounds: s.bounds, key: fmt.Sprintf("%s/%s", s.key, name)}
+}
+
+// wantLargerToken checks that a later grant has the larger token.
+func (s *sem) wantLargerToken(earlier, later *semaphore.Grant) {
+	s.Helper()
+	if later.Token <= earlier.Token {
+		s.Fatalf("token: got %d, want more than %d", later.Token, earlier.Token)
+	}
+}
+
+// testCase checks one behaviour of a backend.
+type testCase struct {
+	name string
+	run  func(s *sem)
 }

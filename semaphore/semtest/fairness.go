@@ -1,53 +1,34 @@
 package semtest
 
 import (
-	"fmt"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// orderCases are about who is served when.
-func orderCases() []testCase {
+// fairnessCases cover the order in which waiters are served.
+func fairnessCases() []testCase {
 	return []testCase{
 		{"FirstComeFirstServed", firstComeFirstServed},
 		{"OneReleaseServesAsManyAsFit", oneReleaseServesAsManyAsFit},
 		{"SmallRequestsDoNotOvertake", smallRequestsDoNotOvertake},
 		{"TimeoutOfTheHeadServesTheNext", timeoutOfTheHeadServesTheNext},
-		{"GrowServesTheLine", growServesTheLine},
+		{"GrowServesTheQueue", growServesTheQueue},
 		{"CapacityZeroIsAPause", capacityZeroIsAPause},
-		{"ShrinkRefusesWhoCannotFitAnyMore", shrinkRefusesWhoCannotFitAnyMore},
-	}
-}
-
-// line puts n waiters in line, one permit each.
-func (s *sem) line(n int) []*waiter {
-	s.Helper()
-	line := make([]*waiter, n)
-	for i := range line {
-		line[i] = s.wait(semaphore.Acquire{Holder: fmt.Sprint("w", i)})
-	}
-	return line
-}
-
-// unansweredAll checks that none of them has been answered.
-func unansweredAll(line []*waiter) {
-	for _, w := range line {
-		w.s.Helper()
-		w.unanswered()
+		{"ShrinkRejectsOversizedWaiters", shrinkRejectsOversizedWaiters},
 	}
 }
 
 func firstComeFirstServed(s *sem) {
 	s.create(1)
 	last := s.grant(semaphore.Acquire{Holder: "a"})
-	line := s.line(25)
-	for i, w := range line {
+	queue := s.enqueue(25)
+	for i, w := range queue {
 		equal(s, "release", s.release(last.Holder), 1)
 		g := w.granted()
-		s.grows(last, g)
-		s.books(1, 0, int64(len(line)-1-i))
-		unansweredAll(line[i+1:])
+		s.wantLargerToken(last, g)
+		s.wantUsage(1, 0, int64(len(queue)-1-i))
+		wantNoReplies(queue[i+1:])
 		last = g
 	}
 }
@@ -56,17 +37,17 @@ func oneReleaseServesAsManyAsFit(s *sem) {
 	s.create(4)
 	s.grant(semaphore.Acquire{Holder: "one"})
 	s.grant(semaphore.Acquire{Holder: "three", Permits: 3})
-	line := s.line(50)
+	queue := s.enqueue(50)
 	equal(s, "release", s.release("one"), 1)
-	line[0].granted()
-	s.books(4, 0, 49)
-	unansweredAll(line[1:])
+	queue[0].granted()
+	s.wantUsage(4, 0, 49)
+	wantNoReplies(queue[1:])
 	equal(s, "release", s.release("three"), 1)
-	for _, w := range line[1:4] {
+	for _, w := range queue[1:4] {
 		w.granted()
 	}
-	s.books(4, 0, 46)
-	unansweredAll(line[4:])
+	s.wantUsage(4, 0, 46)
+	wantNoReplies(queue[4:])
 }
 
 func smallRequestsDoNotOvertake(s *sem) {
@@ -79,15 +60,15 @@ func smallRequestsDoNotOvertake(s *sem) {
 
 	equal(s, "release", s.release("x"), 1)
 	equal(s, "release", s.release("y"), 1)
-	s.none(semaphore.Acquire{Holder: "pusher"})
-	s.books(1, 2, 2)
+	s.wantNoPermit(semaphore.Acquire{Holder: "pusher"})
+	s.wantUsage(1, 2, 2)
 	equal(s, "release", s.release("z"), 1)
 	big.granted()
-	small.unanswered()
-	s.books(3, 0, 1)
+	small.wantNoReply()
+	s.wantUsage(3, 0, 1)
 	equal(s, "release", s.release("big"), 1)
 	small.granted()
-	s.books(1, 2, 0)
+	s.wantUsage(1, 2, 0)
 }
 
 func timeoutOfTheHeadServesTheNext(s *sem) {
@@ -98,48 +79,48 @@ func timeoutOfTheHeadServesTheNext(s *sem) {
 	small := s.waitUnlessFree(semaphore.Acquire{Holder: "small"})
 	small.granted()
 	s.notBefore(began, 150*time.Millisecond)
-	big.none()
-	s.books(2, 0, 0)
+	big.wantNoPermit()
+	s.wantUsage(2, 0, 0)
 }
 
-func growServesTheLine(s *sem) {
+func growServesTheQueue(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a"})
-	line := s.line(3)
+	queue := s.enqueue(3)
 	equal(s, "usage", s.resize(3), semaphore.Usage{Capacity: 3, InUse: 3, Available: 0})
-	equal(s, "slot of the first", line[0].granted().Slot(), 1)
-	equal(s, "slot of the second", line[1].granted().Slot(), 2)
-	line[2].unanswered()
-	s.books(3, 0, 1)
+	equal(s, "slot of the first", queue[0].granted().Slot(), 1)
+	equal(s, "slot of the second", queue[1].granted().Slot(), 2)
+	queue[2].wantNoReply()
+	s.wantUsage(3, 0, 1)
 }
 
 func capacityZeroIsAPause(s *sem) {
 	s.create(0)
-	s.none(semaphore.Acquire{Holder: "a", Permits: 2})
+	s.wantNoPermit(semaphore.Acquire{Holder: "a", Permits: 2})
 	began := time.Now()
-	s.wait(semaphore.Acquire{Holder: "brief", Wait: 100 * time.Millisecond}).none()
+	s.wait(semaphore.Acquire{Holder: "brief", Wait: 100 * time.Millisecond}).wantNoPermit()
 	s.notBefore(began, 100*time.Millisecond)
 	w := s.wait(semaphore.Acquire{Holder: "w", Permits: 2})
-	s.books(0, 0, 1)
+	s.wantUsage(0, 0, 1)
 
 	s.resize(2)
 	w.granted()
 	behind := s.wait(semaphore.Acquire{Holder: "behind", Permits: 2})
 	equal(s, "usage while paused", s.resize(0), semaphore.Usage{Capacity: 0, InUse: 2, Available: 0})
 	equal(s, "release while paused", s.release("w"), 1)
-	behind.unanswered()
-	s.books(0, 0, 1)
+	behind.wantNoReply()
+	s.wantUsage(0, 0, 1)
 	s.resize(2)
 	behind.granted()
 }
 
-func shrinkRefusesWhoCannotFitAnyMore(s *sem) {
+func shrinkRejectsOversizedWaiters(s *sem) {
 	s.create(4)
 	s.grant(semaphore.Acquire{Holder: "a", Permits: 2})
 	big := s.wait(semaphore.Acquire{Holder: "big", Permits: 4})
 	small := s.wait(semaphore.Acquire{Holder: "small"})
 	s.resize(3)
-	big.refused(semaphore.CodeTooMany)
-	small.granted() // the one before it had kept it back
-	s.books(3, 0, 0)
+	big.wantRejected(semaphore.CodeTooMany)
+	small.granted() // it was blocked only by the waiter ahead
+	s.wantUsage(3, 0, 0)
 }
