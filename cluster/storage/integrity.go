@@ -99,7 +99,7 @@ func scanSegment(path string, info types.SegmentInfo, salt []byte) (segmentScan,
 	if err != nil {
 		return segmentScan{}, err
 	}
-	defer f.Close()
+	defer f.Close() //nolint:errcheck // read-only
 	stat, err := f.Stat()
 	if err != nil {
 		return segmentScan{}, err

@@ -149,6 +149,18 @@ func TestOpenAcceptsEveryTornWrite(t *testing.T) {
 	}
 }
 
+// raft-wal skips the checksum of a batch that is followed by an entry frame.
+func TestTornBatchBeforeOldEntryIsDiscarded(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	write(t, s, 2, 1, 2)
+	must(t, s.Log.StoreLog(&raft.Log{Index: 3, Term: 2, Data: bytes.Repeat([]byte("x"), 3*pageSize)}), s.Close())
+	path, used := segmentPath(t, s.dir, 0), usedBytes(t, s.dir, 0)
+	overwrite(t, path, pageSize, make([]byte, pageSize))
+	overwrite(t, path, len(used), used[fileHeaderLen:512])
+	wantUsable(t, s.dir, entries(2, 1, 2))
+}
+
 // wantUsable checks that dir opens with the given log, and that a new entry survives a restart.
 func wantUsable(t *testing.T, dir string, want []*raft.Log) {
 	t.Helper()
