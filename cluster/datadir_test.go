@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -35,14 +33,6 @@ func wantRefusal(t *testing.T, cfg Config, want string) {
 	}
 	if !strings.Contains(err.Error(), want) {
 		t.Errorf("error %q, want one that says %q", err, want)
-	}
-}
-
-// refuses opens a node's directory and wants an error.
-func (f *fleet) refuses(name, want string) {
-	f.t.Helper()
-	if err := f.open(name); err == nil || !strings.Contains(err.Error(), want) {
-		f.t.Fatalf("open %s: %v, want an error that says %q", name, err, want)
 	}
 }
 
@@ -108,15 +98,4 @@ func TestFullDiskAnswersClusterDown(t *testing.T) {
 		disk.setFull(false)
 		do(t, n, semaphore.Inspect{Key: "k"})
 	})
-}
-
-// contents returns the identity in dir and the names of its files.
-func contents(t *testing.T, dir string) []string {
-	t.Helper()
-	id, idErr := os.ReadFile(filepath.Join(dir, "node.json"))
-	names, err := filepath.Glob(filepath.Join(dir, "*"))
-	if err := errors.Join(idErr, err); err != nil {
-		t.Fatal(err)
-	}
-	return append(names, string(id))
 }

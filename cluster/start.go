@@ -12,17 +12,15 @@ import (
 	"github.com/semserver/semserver/cluster/transport"
 )
 
-// startRaft starts Raft on the stores. A node without peers forms a cluster of one where they are empty;
-// one with peers waits until it has found them.
+// startRaft opens the peer port, prepares the data directory and starts Raft.
 func (n *Node) startRaft() (err error) {
 	cfg := n.raftConfig()
 	trans, err := n.connect(cfg)
 	if err != nil {
 		return err
 	}
-	started := false
-	defer func() { // also when the stores panic over what they cannot read
-		if !started {
+	defer func() {
+		if err != nil {
 			err = errors.Join(err, closeTransport(trans), n.disconnect())
 		}
 	}()
@@ -37,7 +35,6 @@ func (n *Node) startRaft() (err error) {
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
-	started = true
 	n.proposer.raft = n.raft
 	if n.network != nil {
 		n.store.StartParallelWrites(n.raft)
