@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/cluster/forward"
 	"github.com/semserver/semserver/cluster/storage"
 )
 
@@ -84,36 +83,25 @@ func (b *bubble) start(bn *bubbleNode) {
 		Monotonic: func() time.Duration { return time.Duration(float64(time.Since(b.began)) * bn.rate) },
 		Wall:      func() time.Time { return time.Now().Add(bn.wall) },
 	}
-	n := assemble(cfg, storage.Identity{ID: bn.name}, nil)
 	_, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(bn.name), time.Second)
 	power := make(power)
 	r := rand.New(rand.NewPCG(b.seed, uint64(time.Since(b.began))+uint64(bn.name[1])))
 	store := storage.New(lateDisk{bn.store, power, r}, bn.store, bn.snapshots, storage.Options{})
-	n.stateMachine.flushed = store.BeforeApply
+	n := &Node{cfg: cfg, id: bn.name, store: store}
+	n.assemble(fakePeers{n, b.dial})
 	var err error
-	n.raft, err = raft.NewRaft(n.raftConfig(), n.stateMachine, store.Log, store.Stable, store.Snapshots,
+	n.raft, err = raft.NewRaft(cfg.raftConfig(n.id), n.stateMachine, store.Log, store.Stable, store.Snapshots,
 		newMortalTransport(trans, power, store.LimitCommit))
 	if err != nil {
 		b.t.Fatal(err)
 	}
 	store.StartParallelWrites(n.raft)
 	n.proposer.raft = n.raft
-	n.membership.Start(n.raft)
-	n.forwarder = forward.NewClient(forward.ClientConfig{
-		NodeID: bn.name, Process: n.batcher.process, Batches: n.batcher, Results: n.stateMachine.replier,
-		Leader: func() (id, address string) {
-			at, leader := n.raft.LeaderWithID()
-			return string(leader), string(at)
-		},
-		Dial:          func(_ context.Context, _, address string) (net.Conn, error) { return b.dial(bn.name, address) },
-		LeaderTimeout: cfg.ElectionTimeout, Logger: cfg.Logger,
-	})
 	ctx, cancel := context.WithCancel(context.Background())
 	n.wg.Go(func() { n.proposer.run(ctx) })
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })
 	n.wg.Go(func() { n.forwarder.Run(ctx) })
 	n.wg.Go(func() { n.followers.Run(ctx) })
-	close(n.started)
 	bn.mu.Lock()
 	bn.node, bn.trans, bn.power, bn.storage, bn.cancel = n, trans, power, store, cancel
 	bn.mu.Unlock()

@@ -1,8 +1,10 @@
 package cluster
 
 import (
+	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -12,69 +14,77 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// MinElectionTimeout is the shortest that may be set: below it, a slow disk looks like a dead leader.
+// MinElectionTimeout is the lower limit of Config.ElectionTimeout. Below it, a slow disk looks like a dead leader.
 const MinElectionTimeout = 100 * time.Millisecond
 
-// Config is how a node is opened. DefaultConfig fills in everything but DataDir. Without a Logger
-// nothing is logged; without Metrics nobody can read them.
+const (
+	// standaloneElectionTimeout is short, because a standalone node only waits for itself.
+	standaloneElectionTimeout = 50 * time.Millisecond
+	// commitTimeout is how soon an idle leader sends its commit index to the followers.
+	commitTimeout = 25 * time.Millisecond
+	// maxAppendEntries limits the entries in one RPC.
+	maxAppendEntries = 32
+	// minTrailingLogs is how many entries a snapshot leaves in the log at least. It exceeds what a leader can
+	// have in flight, so the log keeps the last entry on which two nodes agree.
+	minTrailingLogs = 512
+)
+
+// Config configures a Node. Start with DefaultConfig and set DataDir.
 type Config struct {
-	DataDir string // made if it does not exist
-	NodeID  string // a label for people; Raft's own id is made at random and kept in DataDir
-	// NodeIDGiven: the operator has chosen NodeID. Then no two live nodes of a cluster may have it, and
-	// a new node with it replaces a member that had it and cannot be reached.
+	DataDir string // created if it does not exist
+	// NodeID is the node's label for operators. The Raft server ID is random and stored in DataDir.
+	NodeID string
+	// NodeIDGiven is set if the operator chose NodeID. It must then be unique among the live members, and a new
+	// node replaces an unreachable member that has it.
 	NodeIDGiven bool
 
-	// PeerListen is where the node listens for its peers, host:port; empty: it is a cluster of one, and
-	// does not listen.
+	// PeerListen is the host:port for connections from other nodes. If it is empty, the node is standalone.
 	PeerListen string
-	// PeerAdvertise is where the peers reach this node, host:port, which may be a name; empty: where it
-	// listens.
+	// PeerAdvertise is the host:port at which other nodes reach this one. The default is PeerListen.
 	PeerAdvertise string
-	// ClientAdvertise is where clients reach this node, as the other nodes tell them.
+	// ClientAdvertise is the host:port at which clients reach this node.
 	ClientAdvertise string
-	// Join are addresses of peers, this node's own perhaps among them.
+	// Join lists peer addresses for discovery. It may include this node's.
 	Join []string
-	// BootstrapExpect is how many empty nodes form a cluster when they have found each other; 0: this
-	// node only joins one that exists.
+	// BootstrapExpect is the number of empty nodes that form a new cluster. With 0 the node only joins.
 	BootstrapExpect int
-	// PeerSecurity is how nodes know each other, MaxPeers how many connections they have to this one.
+	// PeerSecurity selects how nodes authenticate each other.
 	PeerSecurity transport.Security
-	MaxPeers     int
-	// ElectionTimeout is how long a leader may be silent before another is elected.
+	// MaxPeers limits the connections to and from other nodes.
+	MaxPeers int
+	// ElectionTimeout is how long the leader may be silent before a follower starts an election.
 	ElectionTimeout time.Duration
 
-	// Restore is a file of state, as SnapshotFile names it. The node begins a new cluster with it, which
-	// others may join; its data directory must be empty.
+	// Restore is a file from SnapshotFile with which the node starts a new cluster. DataDir must be empty.
 	Restore string
-	// RecoverSingle makes a cluster of this node alone out of what its data directory holds, when the
-	// majority of its cluster is gone for ever. What only the others had is lost.
+	// RecoverSingle makes this node the only member after a permanent loss of quorum. Entries that only the
+	// other nodes had are lost.
 	RecoverSingle bool
 
 	Limits semaphore.Limits
-	// Hold is how long a request without WAIT is kept while it cannot be decided.
+	// Hold is how long a request waits to be applied, for example during an election.
 	Hold time.Duration
-	// WaiterGrace is how long a waiter keeps its place after the node it came through was lost.
+	// WaiterGrace is how long a waiter keeps its place after its node is lost.
 	WaiterGrace time.Duration
-	// SnapshotBytes is how much log is written before a snapshot is taken and the log is cut.
+	// SnapshotBytes is the amount of log that triggers a snapshot.
 	SnapshotBytes int64
 
-	// Fatal is called when the node must not go on: it has an entry that it cannot read, and to skip it
-	// would be to diverge from nodes that can. It must not return. Without it, the node panics.
+	// Fatal is called when the node cannot continue safely, for example after an entry that it cannot apply.
+	// It must not return. The default panics.
 	Fatal func(error)
-	// Removed is called once, when this node has learnt that the cluster has removed it. It has answered
-	// everybody, decides nothing any more, and is to be closed, by somebody else than the callee: it must
-	// return. Without it, the node calls Fatal.
-	Removed func(error)
-
-	backup  *backup                           // what Restore holds
-	wrapLog func(raft.LogStore) raft.LogStore // injects disk faults in tests
+	// Stopped is called when the node has halted because it can no longer be a member. The owner must then call
+	// Close from another goroutine. The default is Fatal.
+	Stopped func(reason error)
 
 	Clock   Clock
-	Logger  *slog.Logger
-	Metrics *Metrics
+	Logger  *slog.Logger // optional
+	Metrics *Metrics     // optional
+
+	backup  *backup                           // content of Restore
+	wrapLog func(raft.LogStore) raft.LogStore // injects disk faults in tests
 }
 
-// DefaultConfig is the configuration of a node without flags.
+// DefaultConfig returns the defaults of the command-line flags.
 func DefaultConfig() Config {
 	return Config{
 		NodeID:          "semserver",
@@ -88,8 +98,7 @@ func DefaultConfig() Config {
 	}
 }
 
-// complete fills in what may be left out.
-func (c Config) complete() Config {
+func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
 	}
@@ -99,8 +108,8 @@ func (c Config) complete() Config {
 	if c.Fatal == nil {
 		c.Fatal = func(err error) { panic(err) }
 	}
-	if c.Removed == nil {
-		c.Removed = c.Fatal
+	if c.Stopped == nil {
+		c.Stopped = c.Fatal
 	}
 	if c.Clock.Monotonic == nil || c.Clock.Wall == nil {
 		c.Clock = SystemClock()
@@ -108,29 +117,48 @@ func (c Config) complete() Config {
 	return c
 }
 
-// Validate refuses a configuration that cannot be, whatever the data directory holds. Open does so, too.
+// Validate checks the configuration without reading the data directory. Open calls it too.
 func (c Config) Validate() error {
 	switch {
 	case c.DataDir == "":
-		return fmt.Errorf("no data directory")
+		return errors.New("no data directory")
 	case c.PeerListen != "" && c.ElectionTimeout < MinElectionTimeout:
 		return fmt.Errorf("election timeout must be at least %v", MinElectionTimeout)
 	case c.BootstrapExpect < 0:
-		return fmt.Errorf("bootstrap expect must not be negative")
+		return errors.New("bootstrap expect must not be negative")
 	case c.PeerListen == "" && (len(c.Join) > 0 || c.BootstrapExpect > 0):
-		return fmt.Errorf("a node that does not listen for peers cannot join or form a cluster with them")
+		return errors.New("a node that does not listen for peers cannot join or form a cluster with them")
 	case c.Restore != "" && c.RecoverSingle:
-		return fmt.Errorf("--restore begins anew and --recover-single goes on: give one of them")
+		return errors.New("--restore and --recover-single cannot be combined")
 	case c.Restore != "" && (len(c.Join) > 0 || c.BootstrapExpect > 1):
-		return fmt.Errorf("--restore begins a cluster of one: the other nodes --join it, it joins none and waits for none")
+		return errors.New("--restore starts a cluster of one: leave out --join and --bootstrap-expect, and let the other nodes join it")
 	case c.RecoverSingle && (len(c.Join) > 0 || c.BootstrapExpect > 0):
-		return fmt.Errorf("--recover-single makes a cluster of one: leave out --join and --bootstrap-expect")
+		return errors.New("--recover-single makes a cluster of one: leave out --join and --bootstrap-expect")
 	case c.Hold <= 0:
-		return fmt.Errorf("hold must be longer than 0")
+		return errors.New("hold must be longer than 0")
 	case c.WaiterGrace <= 0:
-		return fmt.Errorf("waiter grace must be longer than 0")
+		return errors.New("waiter grace must be longer than 0")
 	case c.SnapshotBytes <= 0:
-		return fmt.Errorf("snapshot bytes must be more than 0")
+		return errors.New("snapshot bytes must be more than 0")
 	}
 	return nil
+}
+
+// raftConfig returns the settings of hashicorp/raft for the node with this ID.
+func (c Config) raftConfig(id string) *raft.Config {
+	timeout := c.ElectionTimeout
+	if c.PeerListen == "" {
+		timeout = standaloneElectionTimeout
+	}
+	cfg := raft.DefaultConfig()
+	cfg.LocalID = raft.ServerID(id)
+	cfg.Logger = raftLogger(c.Logger)
+	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = timeout, timeout, timeout
+	cfg.CommitTimeout = commitTimeout
+	cfg.MaxAppendEntries = maxAppendEntries
+	cfg.TrailingLogs = minTrailingLogs
+	cfg.SnapshotThreshold = math.MaxUint64 // see compactLog
+	cfg.ShutdownOnRemove = false
+	cfg.NoLegacyTelemetry = true
+	return cfg
 }

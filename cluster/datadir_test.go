@@ -86,9 +86,10 @@ func TestFullDiskAnswersClusterDown(t *testing.T) {
 		}
 		disk := &faultyDisk{LogStore: store.Log}
 		store.Log = disk
-		n := assemble(cfg, store.Identity.Get(), store)
-		steps(t, n.startRaft)
-		n.start()
+		n, err := start(cfg, store)
+		if err != nil {
+			t.Fatal(err)
+		}
 		defer closeNode(t, n)
 		do(t, n, semaphore.Create{Key: "k", Capacity: 1})
 		disk.setFull(true)

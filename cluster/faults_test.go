@@ -130,7 +130,7 @@ func truth(b bool) int {
 	return 0
 }
 
-// condense makes a leader keep little but a snapshot. A follower may not: see trailingEntries.
+// condense makes a leader keep little but a snapshot. A follower may not: see minTrailingLogs.
 func (b *bubble) condense(leader *bubbleNode) {
 	n := leader.live()
 	cfg := n.raft.ReloadableConfig()

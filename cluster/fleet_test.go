@@ -279,7 +279,7 @@ func (f *fleet) take(holder string) int64 {
 func (f *fleet) clusters() []string {
 	var all []string
 	for _, n := range f.nodes {
-		all = append(all, n.clusterID())
+		all = append(all, n.store.Identity.Get().Cluster)
 	}
 	slices.Sort(all)
 	return slices.Compact(all)

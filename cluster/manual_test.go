@@ -12,7 +12,6 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -45,6 +44,7 @@ type manualEntry struct {
 func inBubble(t *testing.T, test func(*testing.T, *manual)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &manual{t: t, cfg: testConfig(t.TempDir())}
+		c.cfg.PeerListen = "in memory"
 		c.start()
 		t.Cleanup(func() { c.stop() })
 		c.elect()
@@ -54,7 +54,7 @@ func inBubble(t *testing.T, test func(*testing.T, *manual)) {
 
 // start begins a life of the node's process, which has the log and nothing else.
 func (c *manual) start() {
-	n := assemble(c.cfg, storage.Identity{ID: "a"}, nil)
+	n := bareNode(c.cfg, "a")
 	n.proposer.raft = c
 	for _, e := range c.log {
 		n.stateMachine.Apply(&raft.Log{Data: e.data, Term: e.term})
@@ -62,7 +62,6 @@ func (c *manual) start() {
 	ctx, cancel := context.WithCancel(context.Background())
 	n.wg.Go(func() { n.proposer.run(ctx) })
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })
-	close(n.started)
 	c.node = n
 	c.stop = func() {
 		cancel()

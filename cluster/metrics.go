@@ -6,7 +6,7 @@ import (
 	"github.com/semserver/semserver/fsm"
 )
 
-// Metrics are what a node tells about its engine.
+// Metrics holds a node's Prometheus metrics.
 type Metrics struct {
 	commit          prometheus.Histogram
 	snapshotSeconds prometheus.Histogram
@@ -18,7 +18,7 @@ type Metrics struct {
 	registerer      prometheus.Registerer
 }
 
-// NewMetrics makes the engine's metrics and registers them.
+// NewMetrics creates and registers the metrics for one node.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
 	m := &Metrics{
 		commit: prometheus.NewHistogram(prometheus.HistogramOpts{
@@ -36,13 +36,13 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 			Name: "semserver_leaderships_total", Help: "How often this node became leader.",
 		}),
 		staleEntries: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "semserver_void_entries_total", Help: "Entries of a former leadership that took no effect.",
+			Name: "semserver_void_entries_total", Help: "Entries that had no effect because the term changed while they were proposed.",
 		}),
 		uncertain: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "semserver_uncertain_total", Help: "Requests that were answered UNCERTAIN: their outcome was not known in time.",
 		}),
 		lostNodes: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "semserver_lost_nodes_total", Help: "Lives of nodes that were given up, because they died, were cut off or stopped: their waiters keep their places for the grace.",
+			Name: "semserver_lost_nodes_total", Help: "Node processes that this leader declared lost or stopped.",
 		}),
 		registerer: reg,
 	}
@@ -50,8 +50,8 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	return m
 }
 
-// watch registers figures that are read when somebody asks.
-func (m *Metrics) watch(n *Node) {
+// observe registers the metrics that are read from the node at scrape time.
+func (m *Metrics) observe(n *Node) {
 	gauge := func(name, help string, read func() float64) {
 		m.registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
 	}
@@ -65,17 +65,17 @@ func (m *Metrics) watch(n *Node) {
 	state("semserver_semaphores", "Semaphores.", func(s fsm.Stats) int64 { return s.Semaphores })
 	state("semserver_holders", "Live grants.", func(s fsm.Stats) int64 { return s.Holders })
 	state("semserver_permits_in_use", "Permits in live grants.", func(s fsm.Stats) int64 { return s.InUse })
-	state("semserver_waiters", "Requests that stand in line.", func(s fsm.Stats) int64 { return s.Waiters })
+	state("semserver_waiters", "Requests in wait queues.", func(s fsm.Stats) int64 { return s.Waiters })
 	state("semserver_permits_quarantined", "Permits out of circulation after their lease expired.", func(s fsm.Stats) int64 { return s.Quarantined })
 	state("semserver_orphans", "Waiters whose node was lost.", func(s fsm.Stats) int64 { return s.Disconnected })
 	counter("semserver_state_grants_total", "Grants that this state machine has made.", func(s fsm.Stats) int64 { return s.Granted })
 	counter("semserver_state_releases_total", "Grants that were released.", func(s fsm.Stats) int64 { return s.Released })
 	counter("semserver_state_wait_timeouts_total", "Waits that ended without a grant.", func(s fsm.Stats) int64 { return s.TimedOut })
-	counter("semserver_semaphores_removed_total", "Semaphores removed because nobody used them.", func(s fsm.Stats) int64 { return s.Removed })
+	counter("semserver_semaphores_removed_total", "Semaphores removed because they were idle.", func(s fsm.Stats) int64 { return s.Removed })
 	counter("semserver_expirations_total", "Leases that ended while held.", func(s fsm.Stats) int64 { return s.Expired })
 	counter("semserver_reconciled_total", "Permits put back by SEM.RECONCILE.", func(fsm.Stats) int64 { return 0 })
 	gauge("semserver_proposals_queued", "Requests that wait to be proposed.", func() float64 { queued, _ := n.batcher.load(); return float64(queued) })
-	truth := func(name, help string, read func() bool) {
+	flag := func(name, help string, read func() bool) {
 		gauge(name, help, func() float64 {
 			if read() {
 				return 1
@@ -83,7 +83,7 @@ func (m *Metrics) watch(n *Node) {
 			return 0
 		})
 	}
-	truth("semserver_leader", "1 while this node leads.", func() bool { return n.proposer.isLeader() })
-	truth("semserver_ready", "1 while this node can have requests decided: it leads, or the leader takes them.", func() bool { return n.Ready() == nil })
-	gauge("semserver_guests", "Nodes whose requests this node takes, while it leads.", func() float64 { return float64(n.followers.Connected()) })
+	flag("semserver_leader", "1 while this node leads.", func() bool { return n.proposer.isLeader() })
+	flag("semserver_ready", "1 while this node can serve requests.", func() bool { return n.Ready() == nil })
+	gauge("semserver_guests", "Followers that forward their requests to this node.", func() float64 { return float64(n.followers.Connected()) })
 }

@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
-	"fmt"
+	"math/rand/v2"
 	"net"
 	"sync"
 	"time"
@@ -18,41 +18,27 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-const (
-	// soloTimeout is the election timeout of a cluster of one: there is nobody to wait for.
-	soloTimeout = 50 * time.Millisecond
-	// sweepEvery is how often the node looks for callers who have waited long enough.
-	sweepEvery = 50 * time.Millisecond
-	// commitTimeout is how soon an idle leader tells its followers what has been committed last.
-	commitTimeout = 25 * time.Millisecond
-	// maxAppendEntries is how many entries go to a follower at once.
-	maxAppendEntries = 32
-	// trailingEntries are kept behind a snapshot at the least; see trail. They are more than a leader has ever sent
-	// to a follower without an answer, or written without the others: what the logs agree about is among them.
-	trailingEntries = 512
-	// deadlinePoll is how often the node checks for overdue calls.
-	deadlinePoll = 50 * time.Millisecond
-	// drainTimeout is how long Close waits for what is in flight.
-	drainTimeout = 2 * time.Second
-)
+// deadlinePoll is how often the node checks for overdue calls.
+const deadlinePoll = 50 * time.Millisecond
 
-// Node is one member of a cluster. It implements semaphore.Backend.
+// Node is one member of a cluster. It is safe for concurrent use.
 type Node struct {
-	cfg          Config
-	id           string // Raft server ID
-	identity     *storage.IdentityStore
-	store        *storage.Store
-	network      *transport.Network // nil: a cluster of one that does not listen
-	membership   *membership.Manager
-	raft         *raft.Raft
-	stateMachine *stateMachine
+	cfg        Config
+	id         string // Raft server ID
+	store      *storage.Store
+	network    *transport.Network // nil for a standalone node
+	membership *membership.Manager
+	raft       *raft.Raft
+
+	// The request path; see assemble.
+	peers        peers
+	callPool     sync.Pool // of *call
 	batcher      *batcher
-	waiters      *waiters
-	proposer     *proposer
-	followers    *forward.Server
 	forwarder    *forward.Client
-	started      chan struct{} // closed when all parts exist
-	callPool     sync.Pool     // of *call
+	followers    *forward.Server
+	proposer     *proposer
+	stateMachine *stateMachine
+	waiters      *waiters
 
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
@@ -60,67 +46,39 @@ type Node struct {
 
 var _ semaphore.Backend = (*Node)(nil)
 
-// Open starts a node on its data directory. The node is at once ready to be asked; it holds requests
-// until it can decide them. The caller owns it and calls Close.
-func Open(cfg Config) (*Node, error) {
-	if err := cfg.Validate(); err != nil {
-		return nil, fmt.Errorf("cluster: %w", err)
-	}
-	cfg = cfg.complete()
-	store, err := openStorage(&cfg)
-	if err != nil {
-		return nil, err
-	}
-	n := assemble(cfg, store.Identity.Get(), store)
-	if err := n.startRaft(); err != nil {
-		return nil, errors.Join(err, store.Close())
-	}
-	n.start()
-	return n, nil
+// peers is the part of membership.Manager that the request path uses. Simulations replace it.
+type peers interface {
+	IsMember(id string) bool
+	Leader() (id, address string)
+	DialForward(ctx context.Context, id, address string) (net.Conn, error)
+	EntryVersion() int
+	Ready(hasLeader bool) error
 }
 
-// assemble connects the parts of a node. Nothing runs yet.
-func assemble(cfg Config, id storage.Identity, store *storage.Store) *Node {
-	n := &Node{cfg: cfg, id: id.ID, identity: storage.NewIdentityStore(cfg.DataDir, id), store: store, started: make(chan struct{})}
-	if store != nil {
-		n.identity = store.Identity
-	}
-	n.membership = membership.New(n.membershipConfig()) // connect replaces it if the node has peers
-	process := newIncarnation()
+// assemble creates the parts of the request path. It starts nothing.
+func (n *Node) assemble(p peers) {
+	cfg := n.cfg
+	process := max(1, rand.Uint64()) // identifies this run of the node; see fsm.Session
+	n.peers = p
 	n.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
 	n.batcher = newBatcher(process, cfg.Limits, cfg.Clock.Monotonic)
 	n.waiters = newWaiters(cfg, n.submit, n.leave)
-	n.followers = forward.NewServer(forward.ServerConfig{NodeID: id.ID, IsMember: n.isMember, Wake: n.wake, Logger: cfg.Logger})
+	n.followers = forward.NewServer(forward.ServerConfig{NodeID: n.id, IsMember: p.IsMember, Wake: n.wake, Logger: cfg.Logger})
 	replier := &replier{process: process, batcher: n.batcher, waiters: n.waiters, now: cfg.Clock.Monotonic, metrics: cfg.Metrics}
 	n.forwarder = forward.NewClient(forward.ClientConfig{
-		NodeID: id.ID, Process: process, Batches: n.batcher, Results: replier,
-		Leader: n.leader, Dial: n.dialLeader, LeaderTimeout: cfg.ElectionTimeout, Logger: cfg.Logger,
+		NodeID: n.id, Process: process, Batches: n.batcher, Results: replier,
+		Leader: p.Leader, Dial: p.DialForward, LeaderTimeout: cfg.ElectionTimeout, Logger: cfg.Logger,
 	})
 	n.stateMachine = &stateMachine{
-		nodeID: id.ID, process: process, clock: cfg.Clock, replier: replier, followers: n.followers,
-		metrics: cfg.Metrics, fatal: cfg.Fatal, wake: n.wake, flushed: func(uint64) bool { return true },
+		nodeID: n.id, process: process, clock: cfg.Clock, replier: replier, followers: n.followers,
+		metrics: cfg.Metrics, fatal: cfg.Fatal, wake: n.wake, flushed: n.store.BeforeApply,
 	}
 	n.stateMachine.setState(fsm.New())
 	n.proposer = &proposer{
-		nodeID: id.ID, process: process, clock: cfg.Clock, batcher: n.batcher, followers: n.followers,
-		view: n.stateMachine.view.Load, version: n.entryVersion, grace: cfg.WaiterGrace, timeout: cfg.Hold,
+		nodeID: n.id, process: process, clock: cfg.Clock, batcher: n.batcher, followers: n.followers,
+		view: n.stateMachine.view.Load, version: p.EntryVersion, grace: cfg.WaiterGrace, timeout: cfg.Hold,
 		metrics: cfg.Metrics, log: cfg.Logger, wakeCh: make(chan struct{}, 1),
 	}
-	return n
-}
-
-func (n *Node) start() {
-	var ctx context.Context
-	ctx, n.cancel = context.WithCancel(context.Background())
-	n.wg.Go(func() { n.proposer.run(ctx) })
-	n.wg.Go(func() { n.enforceDeadlines(ctx) })
-	n.wg.Go(func() { n.snapshots(ctx) })
-	n.wg.Go(func() { n.followers.Run(ctx) })
-	if n.network != nil {
-		n.wg.Go(func() { n.forwarder.Run(ctx) })
-	}
-	close(n.started)
-	n.cfg.Metrics.watch(n)
 }
 
 // Do implements semaphore.Backend. The requests are applied atomically.
@@ -194,64 +152,10 @@ func (n *Node) enforceDeadlines(ctx context.Context) {
 	every(ctx, deadlinePoll, func() { n.batcher.abandonOverdue(n.cfg.Hold) })
 }
 
-func (n *Node) serveFollower(c net.Conn, peer transport.Peer) {
-	select {
-	case <-n.started:
-		n.followers.Serve(c, peer.Node)
-	default:
-		c.Close()
-	}
-}
-
-func (n *Node) isMember(id string) bool { return n.membership.IsMember(id) }
-
-func (n *Node) leader() (id, address string) { return n.membership.Leader() }
-
-func (n *Node) dialLeader(ctx context.Context, id, address string) (net.Conn, error) {
-	return n.membership.DialForward(ctx, id, address)
-}
-
-// entryVersion returns the newest entry version that all members support.
-func (n *Node) entryVersion() int { return n.membership.EntryVersion() }
-
-// Ready returns nil if the node can serve requests, and otherwise the reason.
+// Ready returns nil if the node can serve requests, and otherwise the reason. It does not block.
 func (n *Node) Ready() error {
-	if n.store != nil {
-		if err := n.store.Health(); err != nil {
-			return err
-		}
+	if err := n.store.Health(); err != nil {
+		return err
 	}
-	return n.membership.Ready(n.proposer.isLeader() || n.forwarder.Connected())
-}
-
-// Close stops the node: what is in flight is given a moment to land, then callers are answered and
-// everything is closed. Close returns when the last goroutine has ended.
-func (n *Node) Close() error {
-	n.patiently(func() bool { queued, inFlight := n.batcher.load(); return queued+inFlight == 0 })
-	n.Halt()
-	n.membership.Close()
-	n.cancel()
-	n.wg.Wait()
-	n.patiently(func() bool { return n.proposer.futures.Load() == 0 })
-	// Raft's calls to its peers end with the network: one that sends a large snapshot would be waited for.
-	stopping := n.raft.Shutdown()
-	err := n.disconnect()
-	n.store.StopParallelWrites()
-	err = errors.Join(err, stopping.Error())
-	n.patiently(func() bool { return n.proposer.futures.Load() == 0 })
-	return errors.Join(err, n.store.Close())
-}
-
-// Halt answers everybody who waits for a decision as far as it is known, and refuses further requests.
-// Close does so, too; Halt is for whoever cannot wait any longer for the engine to decide.
-func (n *Node) Halt() {
-	n.batcher.close()
-	n.waiters.close()
-}
-
-// patiently waits for a condition, but not for ever.
-func (n *Node) patiently(done func() bool) {
-	for deadline := time.Now().Add(drainTimeout); !done() && time.Now().Before(deadline); {
-		time.Sleep(time.Millisecond)
-	}
+	return n.peers.Ready(n.proposer.isLeader() || n.forwarder.Connected())
 }

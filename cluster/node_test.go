@@ -1,9 +1,11 @@
 package cluster
 
 import (
+	"context"
 	"errors"
 	"io"
 	"log/slog"
+	"net"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -13,6 +15,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
+	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -24,6 +28,38 @@ func testConfig(dir string) Config {
 	cfg.Logger = slog.New(slog.NewTextHandler(io.Discard, nil))
 	cfg.Metrics = NewMetrics(prometheus.NewRegistry())
 	return cfg
+}
+
+// fakePeers replaces membership in simulations.
+type fakePeers struct {
+	node *Node
+	dial func(from, to string) (net.Conn, error)
+}
+
+func (fakePeers) IsMember(string) bool { return true }
+func (fakePeers) EntryVersion() int    { return fsm.NewestVersion }
+
+func (p fakePeers) Leader() (id, address string) {
+	at, leader := p.node.raft.LeaderWithID()
+	return string(leader), string(at)
+}
+
+func (p fakePeers) DialForward(_ context.Context, id, _ string) (net.Conn, error) {
+	return p.dial(p.node.id, id)
+}
+
+func (fakePeers) Ready(hasLeader bool) error {
+	if !hasLeader {
+		return errors.New("no leader")
+	}
+	return nil
+}
+
+// bareNode returns a node without Raft, disk or network.
+func bareNode(cfg Config, id string) *Node {
+	n := &Node{cfg: cfg.withDefaults(), id: id, store: &storage.Store{}}
+	n.assemble(fakePeers{})
+	return n
 }
 
 func openNode(t *testing.T, cfg Config) *Node {

@@ -73,7 +73,7 @@ func TestClusterGoesOnAfterASnapshotWasInstalledWhileAnotherNodeIsDead(t *testin
 	behind, dead := others[0], others[1]
 	f.stop(behind)
 	fill(t, f.nodes[leader], grants)
-	for range 2 * trailingEntries { // so that what it lacks is not in the log any more
+	for range 2 * minTrailingLogs { // so that what it lacks is not in the log any more
 		do(t, f.nodes[leader], semaphore.Inspect{Key: "big"})
 	}
 	for range 2 { // a snapshot leaves half of what was written since the last one

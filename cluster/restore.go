@@ -7,7 +7,6 @@ import (
 	"os"
 
 	"github.com/hashicorp/raft"
-	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/fsm"
 )
@@ -62,9 +61,9 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 		n.cfg.Logger.Info("nothing to recover: this node is already the only member")
 		return nil
 	}
-	scratch := n.cfg
-	scratch.Metrics = NewMetrics(prometheus.NewRegistry())
-	if err := n.store.Recover(cfg, assemble(scratch, id, nil).stateMachine, trans); err != nil {
+	scratch := &Node{cfg: n.cfg, id: n.id, store: n.store} // Raft leaves the state machine unusable
+	scratch.assemble(n.membership)
+	if err := n.store.Recover(cfg, scratch.stateMachine, trans); err != nil {
 		return fmt.Errorf("--recover-single: %w", err)
 	}
 	n.cfg.Logger.Warn("recovered as a cluster of one; entries that only the other nodes had are lost, and those nodes need empty directories to rejoin",

@@ -170,13 +170,13 @@ func TestRecoverSingleKeepsGrants(t *testing.T) {
 		t.Errorf("token %d, want that of the old grant, %d", got, token)
 	}
 	f.wantSaid("a", "recovered as a cluster of one")
-	cluster := f.nodes["a"].clusterID()
+	cluster := f.nodes["a"].store.Identity.Get().Cluster
 	f.stop("a")
 	f.start("a") // with --recover-single still given
 	if got := f.take("h"); got != token {
 		t.Errorf("token %d, want %d", got, token)
 	}
-	if got := f.nodes["a"].clusterID(); got != cluster {
+	if got := f.nodes["a"].store.Identity.Get().Cluster; got != cluster {
 		t.Errorf("cluster %s after a second recovery, want %s", got, cluster)
 	}
 }
@@ -205,11 +205,11 @@ func TestRecoveredClusterRejectsFormerMembers(t *testing.T) {
 func TestConflictingOptionsAreRejected(t *testing.T) {
 	t.Parallel()
 	for want, by := range map[string]func(*Config){
-		"give one of them":     func(c *Config) { c.Restore, c.RecoverSingle = "x", true },
-		"leave out --join":     func(c *Config) { c.RecoverSingle, c.PeerListen, c.Join = true, "127.0.0.1:0", []string{"a:1"} },
-		"it joins none":        func(c *Config) { c.Restore, c.PeerListen, c.Join = "x", "127.0.0.1:0", []string{"a:1"} },
-		"cannot join or form":  func(c *Config) { c.Join = []string{"a:1"} },
-		"must not be negative": func(c *Config) { c.BootstrapExpect = -1 },
+		"cannot be combined":      func(c *Config) { c.Restore, c.RecoverSingle = "x", true },
+		"leave out --join":        func(c *Config) { c.RecoverSingle, c.PeerListen, c.Join = true, "127.0.0.1:0", []string{"a:1"} },
+		"starts a cluster of one": func(c *Config) { c.Restore, c.PeerListen, c.Join = "x", "127.0.0.1:0", []string{"a:1"} },
+		"cannot join or form":     func(c *Config) { c.Join = []string{"a:1"} },
+		"must not be negative":    func(c *Config) { c.BootstrapExpect = -1 },
 	} {
 		cfg := testConfig(filepath.Join(t.TempDir(), "none"))
 		by(&cfg)

@@ -33,7 +33,7 @@ func severalBy(t *testing.T, count int, open func(Config) (*Node, error)) []*Nod
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { n.Close() })
-		err = n.identity.Update(func(id *storage.Identity) error { id.Cluster = "the cluster of the test"; return nil })
+		err = n.store.Identity.Update(func(id *storage.Identity) error { id.Cluster = "the cluster of the test"; return nil })
 		if err != nil {
 			t.Fatal(err)
 		}

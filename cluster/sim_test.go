@@ -14,7 +14,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"pgregory.net/rapid"
 
-	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -119,7 +118,7 @@ func (n *simNode) clock() Clock {
 func (n *simNode) start() {
 	cfg := DefaultConfig()
 	cfg.Clock, cfg.Logger, cfg.Metrics = n.clock(), slog.New(slog.NewTextHandler(io.Discard, nil)), NewMetrics(prometheus.NewRegistry())
-	node := assemble(cfg, storage.Identity{ID: fmt.Sprint(n.name)}, nil)
+	node := bareNode(cfg, fmt.Sprint(n.name))
 	node.proposer.raft = n
 	n.m, n.p, n.applied = node.stateMachine, node.proposer, 0
 }

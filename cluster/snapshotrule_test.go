@@ -52,7 +52,7 @@ func TestSnapshotIsTakenWheneverEnoughLogHasBeenWritten(t *testing.T) {
 	nodeInBubble(t, enough, func(t *testing.T, n *Node) {
 		count := func(when string, want int) {
 			t.Helper()
-			time.Sleep(2 * snapshotLook)
+			time.Sleep(2 * compactionPoll)
 			if got := snapshotsOf(t, n); len(got) != want {
 				t.Fatalf("%s: snapshots %v, want %d", when, got, want)
 			}
@@ -86,7 +86,7 @@ func TestNoSnapshotIsTakenForTheNumberOfEntries(t *testing.T) {
 
 func TestHalfOfTheLogStaysBehindASnapshot(t *testing.T) {
 	nodeInBubble(t, 64<<20, func(t *testing.T, n *Node) {
-		const entries = 4 * trailingEntries
+		const entries = 4 * minTrailingLogs
 		for range entries {
 			n.raft.Apply(fsm.NewEntry(fsm.NewestVersion, 1).Seal(0, 0), 0)
 		}

@@ -18,7 +18,7 @@ func TestSnapshotWaitsForAChangeThatIsInItsWay(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refusals := []error{raft.ErrLeadershipTransferInProgress, refusedSnapshot(t), nil}
 		took := 0
-		err := betweenChanges(t.Context(), func() error {
+		err := retryDuringChange(t.Context(), func() error {
 			took++
 			return refusals[took-1]
 		})
@@ -32,7 +32,7 @@ func TestSnapshotThatAChangeDoesNotLetThroughIsRefusedForCertain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		err := betweenChanges(ctx, func() error { return raft.ErrLeadershipTransferInProgress })
+		err := retryDuringChange(ctx, func() error { return raft.ErrLeadershipTransferInProgress })
 		wantCode(t, "snapshot", err, semaphore.CodeDown)
 	})
 }
@@ -40,7 +40,7 @@ func TestSnapshotThatAChangeDoesNotLetThroughIsRefusedForCertain(t *testing.T) {
 func TestSnapshotThatFailsIsNotTriedAgain(t *testing.T) {
 	full := errors.New("disk full")
 	took := 0
-	err := betweenChanges(t.Context(), func() error { took++; return full })
+	err := retryDuringChange(t.Context(), func() error { took++; return full })
 	if !errors.Is(err, full) || took != 1 {
 		t.Errorf("got %v after %d attempts, want %v after one", err, took, full)
 	}
@@ -51,7 +51,7 @@ func refusedSnapshot(t *testing.T) error {
 	t.Helper()
 	cfg := raft.DefaultConfig()
 	cfg.LocalID, cfg.Logger = "a", raftLogger(testConfig(t.TempDir()).Logger)
-	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = soloTimeout, soloTimeout, soloTimeout
+	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = standaloneElectionTimeout, standaloneElectionTimeout, standaloneElectionTimeout
 	_, trans := raft.NewInmemTransport("a")
 	store, machine := raft.NewInmemStore(), &changingMachine{t: t}
 	r, err := raft.NewRaft(cfg, machine, store, store, raft.NewInmemSnapshotStore(), trans)

@@ -57,7 +57,7 @@ func (a *app) openEngine(registry prometheus.Registerer) (*opened, error) {
 	}
 	n := a.cfg.nodeConfig(cluster.NewMetrics(registry), a.log)
 	n.ClientAdvertise = a.cfg.clientAdvertise(a.listeners)
-	n.Removed = a.fail
+	n.Stopped = a.fail
 	node, err := cluster.Open(n)
 	if err != nil {
 		return nil, err

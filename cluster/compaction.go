@@ -1,0 +1,75 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+const (
+	// compactionPoll is how often the node checks the size of the log.
+	compactionPoll = 500 * time.Millisecond
+	// snapshotRetryPause is the pause after a snapshot that a membership or leader change has prevented.
+	snapshotRetryPause = 20 * time.Millisecond
+)
+
+var errChangeInProgress = semaphore.Errorf(semaphore.CodeDown, "a membership or leader change is in progress; nothing was done: try again")
+
+// compactLog takes a snapshot after every Config.SnapshotBytes of log (Raft thesis 5.1), until ctx is
+// canceled. hashicorp/raft's own trigger counts entries, and ours vary in size by a factor of a thousand.
+func (n *Node) compactLog(ctx context.Context) {
+	every(ctx, compactionPoll, func() {
+		if n.stateMachine.logBytes.Load() < n.cfg.SnapshotBytes {
+			return
+		}
+		if err := n.Snapshot(ctx); err != nil && !errors.Is(err, errChangeInProgress) {
+			n.cfg.Logger.Error("snapshot failed; the log grows until one succeeds", "error", err)
+		}
+	})
+}
+
+// Snapshot writes the state to the data directory and truncates the log. During a membership or leader change
+// it retries for up to Config.Hold, and then returns a *semaphore.Error with CodeDown.
+func (n *Node) Snapshot(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, n.cfg.Hold)
+	defer cancel()
+	return retryDuringChange(ctx, n.takeSnapshot)
+}
+
+// takeSnapshot keeps half of the entries since the last snapshot, so that a follower can catch up from the log
+// after a short outage.
+func (n *Node) takeSnapshot() error {
+	cfg := n.raft.ReloadableConfig()
+	cfg.TrailingLogs = max(minTrailingLogs, uint64(n.stateMachine.logEntries.Load())/2)
+	if err := n.raft.ReloadConfig(cfg); err != nil {
+		return fmt.Errorf("set trailing logs: %w", err)
+	}
+	if err := n.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		return fmt.Errorf("snapshot: %w", err)
+	}
+	return nil
+}
+
+func retryDuringChange(ctx context.Context, take func() error) error {
+	for {
+		if err := take(); err == nil || !isChangeInProgress(err) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return errChangeInProgress
+		case <-time.After(snapshotRetryPause):
+		}
+	}
+}
+
+func isChangeInProgress(err error) bool {
+	return errors.Is(err, raft.ErrLeadershipTransferInProgress) ||
+		strings.Contains(err.Error(), "wait until the configuration entry") // Raft exports no error for this
+}

@@ -1,0 +1,152 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/membership"
+	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/fsm"
+)
+
+// Open starts a node on its data directory. The node accepts requests at once, and holds them until the cluster
+// has a leader. The caller must call Close.
+func Open(cfg Config) (*Node, error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, fmt.Errorf("cluster: %w", err)
+	}
+	cfg = cfg.withDefaults()
+	store, err := openStorage(&cfg)
+	if err != nil {
+		return nil, err
+	}
+	return start(cfg, store)
+}
+
+// start starts a node that owns store.
+func start(cfg Config, store *storage.Store) (*Node, error) {
+	n := &Node{cfg: cfg, id: store.Identity.Get().ID, store: store}
+	if err := n.listen(); err != nil {
+		return nil, errors.Join(err, store.Close())
+	}
+	n.assemble(n.membership)
+	trans := n.servePeers()
+	if err := n.startRaft(trans); err != nil {
+		return nil, errors.Join(err, trans.Close(), n.closeNetwork(), store.Close())
+	}
+	n.startWorkers()
+	cfg.Metrics.observe(n)
+	return n, nil
+}
+
+// listen binds the peer port, unless the node is standalone, and creates the membership manager.
+func (n *Node) listen() (err error) {
+	cfg := n.membershipConfig()
+	if n.cfg.PeerListen == "" {
+		n.membership = membership.New(cfg)
+		return nil
+	}
+	var stored raft.Configuration
+	if cfg.HasState, err = n.store.HasState(); err == nil && cfg.HasState && len(cfg.Join) > 0 {
+		stored, err = n.store.Configuration()
+	}
+	if err != nil {
+		return err
+	}
+	n.network, err = transport.Listen(transport.Config{
+		Listen: n.cfg.PeerListen, Advertise: n.cfg.PeerAdvertise,
+		Security: n.cfg.PeerSecurity, MaxConns: n.cfg.MaxPeers, Logger: n.cfg.Logger,
+	})
+	if err != nil {
+		return err
+	}
+	cfg.Network, cfg.Stored = n.network, stored.Servers
+	n.membership = membership.New(cfg)
+	return nil
+}
+
+func (n *Node) membershipConfig() membership.Config {
+	return membership.Config{
+		Identity: n.store.Identity, Dir: n.cfg.DataDir, Logger: n.cfg.Logger,
+		Label: n.cfg.NodeID, UniqueLabel: n.cfg.NodeIDGiven, ClientAddress: n.cfg.ClientAdvertise,
+		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, ElectionTimeout: n.cfg.ElectionTimeout, Hold: n.cfg.Hold,
+		Versions:   membership.VersionRange{Oldest: fsm.OldestVersion, Newest: fsm.NewestVersion},
+		IsLeader:   func() bool { return n.proposer.isLeader() },
+		WasRemoved: func(id string) bool { return slices.Contains(n.stateMachine.view.Load().nodes.Removed, id) },
+		Stop: func(reason error) {
+			if !errors.Is(reason, storage.ErrRemoved) {
+				n.cfg.Fatal(reason)
+				return
+			}
+			n.Halt() // a removed node receives no more entries
+			n.cfg.Stopped(reason)
+		},
+	}
+}
+
+// closableTransport is a transport that Open can close if Raft does not start.
+type closableTransport interface {
+	raft.Transport
+	raft.WithClose
+}
+
+// servePeers starts accepting peer connections and returns Raft's transport.
+func (n *Node) servePeers() closableTransport {
+	if n.network == nil {
+		_, trans := raft.NewInmemTransport(raft.ServerAddress(n.id))
+		return trans
+	}
+	trans := transport.NewRaft(transport.RaftConfig{
+		Address: n.network.Address(), Dial: n.membership.DialRaft, Observe: n.membership.Observe,
+		LimitCommit: n.store.LimitCommit, Logger: raftLogger(n.cfg.Logger),
+	})
+	n.network.Serve(transport.Handler{
+		Introduce: n.membership.Introduce,
+		Admit:     n.membership.Admit,
+		Handle: map[transport.Purpose]func(net.Conn, transport.Peer){
+			transport.Raft:    trans.Handle,
+			transport.Forward: func(c net.Conn, peer transport.Peer) { n.followers.Serve(c, peer.Node) },
+			transport.RPC:     n.membership.ServeRPC,
+		},
+	})
+	return trans
+}
+
+func (n *Node) startRaft(trans raft.Transport) (err error) {
+	cfg := n.cfg.raftConfig(n.id)
+	if err := n.membership.Preflight(); err != nil {
+		return err
+	}
+	if err := n.prepareStorage(cfg, trans); err != nil {
+		return err
+	}
+	n.raft, err = raft.NewRaft(cfg, n.stateMachine, n.store.Log, n.store.Stable, n.store.Snapshots, trans)
+	if err != nil {
+		return fmt.Errorf("start raft: %w", err)
+	}
+	n.proposer.raft = n.raft
+	if n.network != nil {
+		n.store.StartParallelWrites(n.raft)
+	}
+	n.membership.Start(n.raft)
+	return nil
+}
+
+// startWorkers starts the node's goroutines. Close stops them.
+func (n *Node) startWorkers() {
+	var ctx context.Context
+	ctx, n.cancel = context.WithCancel(context.Background())
+	n.wg.Go(func() { n.proposer.run(ctx) })
+	n.wg.Go(func() { n.followers.Run(ctx) })
+	n.wg.Go(func() { n.enforceDeadlines(ctx) })
+	n.wg.Go(func() { n.compactLog(ctx) })
+	if n.network != nil {
+		n.wg.Go(func() { n.forwarder.Run(ctx) })
+	}
+}
