@@ -32,6 +32,7 @@ type manual struct {
 	undecided []*manualEntry
 	proposed  []time.Time
 	held      bool
+	marks     int // entries that ask for a checksum
 }
 
 type manualEntry struct {
@@ -103,6 +104,9 @@ func (c *manual) ApplyLog(l raft.Log, _ time.Duration) raft.ApplyFuture {
 	e := &manualEntry{term: c.term.Load(), data: l.Data, future: &simFuture{done: make(chan struct{})}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if string(l.Extensions) == checksumMark {
+		c.marks++
+	}
 	c.proposed = append(c.proposed, time.Now())
 	c.undecided = append(c.undecided, e)
 	if !c.held {

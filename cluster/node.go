@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -40,6 +41,9 @@ type Node struct {
 	stateMachine *stateMachine
 	waiters      *waiters
 
+	checksummer *checksummer
+	split       atomic.Pointer[error] // see watchDivergence
+
 	cancel context.CancelFunc
 	wg     sync.WaitGroup
 }
@@ -60,6 +64,7 @@ func (n *Node) assemble(p peers) {
 	cfg := n.cfg
 	process := max(1, rand.Uint64()) // identifies this run of the node; see fsm.Session
 	n.peers = p
+	n.checksummer = newChecksummer()
 	n.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
 	n.batcher = newBatcher(process, cfg.Limits, cfg.Clock.Monotonic)
 	n.waiters = newWaiters(cfg, n.submit, n.leave)
@@ -70,7 +75,7 @@ func (n *Node) assemble(p peers) {
 		Leader: p.Leader, Dial: p.DialForward, LeaderTimeout: cfg.ElectionTimeout, Logger: cfg.Logger,
 	})
 	n.stateMachine = &stateMachine{
-		nodeID: n.id, process: process, clock: cfg.Clock, replier: replier, followers: n.followers,
+		nodeID: n.id, process: process, clock: cfg.Clock, replier: replier, checksummer: n.checksummer, followers: n.followers,
 		metrics: cfg.Metrics, fatal: cfg.Fatal, wake: n.wake, flushed: n.store.BeforeApply,
 	}
 	n.stateMachine.setState(fsm.New())
@@ -78,6 +83,9 @@ func (n *Node) assemble(p peers) {
 		nodeID: n.id, process: process, clock: cfg.Clock, batcher: n.batcher, followers: n.followers,
 		view: n.stateMachine.view.Load, version: p.EntryVersion, grace: cfg.WaiterGrace, timeout: cfg.Hold,
 		metrics: cfg.Metrics, log: cfg.Logger, wakeCh: make(chan struct{}, 1),
+	}
+	if cfg.PeerListen != "" {
+		n.proposer.checksumInterval = n.checksummer.interval
 	}
 }
 
@@ -156,6 +164,9 @@ func (n *Node) enforceDeadlines(ctx context.Context) {
 func (n *Node) Ready() error {
 	if err := n.store.Health(); err != nil {
 		return err
+	}
+	if err := n.split.Load(); err != nil {
+		return *err
 	}
 	return n.peers.Ready(n.proposer.isLeader() || n.forwarder.Connected())
 }

@@ -79,6 +79,7 @@ func (n *Node) membershipConfig() membership.Config {
 		Versions:   membership.VersionRange{Oldest: fsm.OldestVersion, Newest: fsm.NewestVersion},
 		IsLeader:   func() bool { return n.proposer.isLeader() },
 		WasRemoved: func(id string) bool { return slices.Contains(n.stateMachine.view.Load().nodes.Removed, id) },
+		Checksum:   func() membership.Checksum { return n.checksummer.latest() },
 		Stop: func(reason error) {
 			if !errors.Is(reason, storage.ErrRemoved) {
 				n.cfg.Fatal(reason)
@@ -146,7 +147,9 @@ func (n *Node) startWorkers() {
 	n.wg.Go(func() { n.followers.Run(ctx) })
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })
 	n.wg.Go(func() { n.compactLog(ctx) })
+	n.wg.Go(func() { n.checksummer.run(ctx) })
 	if n.network != nil {
 		n.wg.Go(func() { n.forwarder.Run(ctx) })
+		n.wg.Go(func() { n.watchDivergence(ctx) })
 	}
 }

@@ -57,6 +57,8 @@ type proposer struct {
 	metrics   *Metrics
 	log       *slog.Logger
 	wakeCh    chan struct{} // capacity 1
+	// checksumInterval is nil for a standalone node, which has no peers to compare with.
+	checksumInterval func() time.Duration
 
 	lead     atomic.Pointer[leadership]
 	starting atomic.Bool   // a TermStart entry is in flight
@@ -64,7 +66,7 @@ type proposer struct {
 	leaving  atomic.Bool   // the node shuts down, and its process is to be disconnected
 	futures  atomic.Int64  // unresolved
 
-	lastEntry time.Duration // when it was proposed; owned by run
+	lastEntry, lastChecksum time.Duration // when they were proposed; owned by run
 }
 
 // wake makes the proposer check for work. It does not block.
@@ -176,6 +178,9 @@ func (p *proposer) propose(lead *leadership, own outgoing, leave bool) {
 	// Read the clock last, so that no lease starts before its request arrived.
 	p.lastEntry = p.clock.Monotonic()
 	log := raft.Log{Data: entry.Seal(lead.clock.at(p.lastEntry), p.clock.Wall().UnixMicro())}
+	if p.checksumInterval != nil && p.lastEntry-p.lastChecksum >= p.checksumInterval() {
+		p.lastChecksum, log.Extensions = p.lastEntry, []byte(checksumMark)
+	}
 	p.apply(log, func(_ entryResult, err error) {
 		if err != nil {
 			p.entryFailed(lead, own.batch, err)

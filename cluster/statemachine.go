@@ -21,14 +21,15 @@ var errSessionReplaced = errors.New("another process has connected to the leader
 //
 // Raft calls its methods from one goroutine. Other goroutines use only the atomic fields.
 type stateMachine struct {
-	nodeID    string
-	process   uint64
-	clock     Clock
-	replier   *replier
-	followers *forward.Server
-	metrics   *Metrics
-	fatal     func(error)
-	wake      func() // called after each entry, which may have made room for the next
+	nodeID      string
+	process     uint64
+	clock       Clock
+	replier     *replier
+	checksummer *checksummer
+	followers   *forward.Server
+	metrics     *Metrics
+	fatal       func(error)
+	wake        func() // called after each entry, which may have made room for the next
 	// flushed waits until an entry is on this node's disk. It returns false if it never will be.
 	flushed func(index uint64) bool
 
@@ -113,6 +114,9 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	m.publish()
 	m.replier.entryApplied(l.Term, result, m.state)
 	m.followers.Publish(result)
+	if string(l.Extensions) == checksumMark {
+		m.checksummer.schedule(l.Index, m.state)
+	}
 	m.wake()
 	return response
 }

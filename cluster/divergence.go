@@ -1,0 +1,78 @@
+package cluster
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"time"
+
+	"github.com/semserver/semserver/cluster/membership"
+	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/transport"
+)
+
+const (
+	divergencePoll = 250 * time.Millisecond
+	// splitDelay is how long checksums must differ without a majority before that is reported. Until then the
+	// deciding ones may still be on their way.
+	splitDelay = 5 * time.Second
+)
+
+var errSplit = errors.New("the states of the nodes have diverged and none has a majority; start any missing nodes, or choose one state with --recover-single")
+
+// watchDivergence detects nodes that compute different states from the same log, until ctx is canceled. The
+// cause can be a bug, bad memory, or a rule in package fsm that changed without a new version.
+//
+// The idea is etcd's periodic corruption check. The leader marks an entry, collects each member's checksum of
+// the state after it, and distributes them with the member list. A node that differs from the majority stops.
+// Without a majority no state is known to be right, so all nodes keep running and fail their readiness check.
+func (n *Node) watchDivergence(ctx context.Context) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	log := transport.NewLogLimiter(n.cfg.Logger, minChecksumInterval)
+	var splitFor time.Duration
+	every(ctx, divergencePoll, func() {
+		own, voters := n.checksummer.latest(), n.membership.Checksums()
+		switch winner, differ := majorityAt(own.Index, voters); {
+		case winner != "" && voters[winner] == own:
+			splitFor = 0
+			n.split.Store(nil)
+		case winner != "":
+			n.cfg.Logger.Error("state checksum differs from the majority's", "index", own.Index, "checksums", voters)
+			n.stopDiverged(winner)
+			cancel()
+		case differ:
+			if splitFor += divergencePoll; splitFor >= splitDelay {
+				n.split.Store(&errSplit)
+				log.Log(slog.LevelError, errSplit.Error(), "", "index", own.Index, "checksums", voters)
+			}
+		}
+	})
+}
+
+// majorityAt compares the voters' checksums of one log index. winner is a voter whose checksum has a majority
+// of all voters, or empty.
+func majorityAt(index uint64, voters map[string]membership.Checksum) (winner string, differ bool) {
+	votes := make(map[uint64]int)
+	for id, c := range voters {
+		if index == 0 || c.Index != index {
+			continue
+		}
+		if votes[c.Sum]++; votes[c.Sum] > len(voters)/2 {
+			winner = id
+		}
+	}
+	return winner, len(votes) > 1
+}
+
+// stopDiverged stops the node permanently. A leader first hands over to successor.
+func (n *Node) stopDiverged(successor string) {
+	n.Halt()
+	n.leave()
+	err := n.store.Identity.Update(func(id *storage.Identity) error {
+		id.Diverged = true
+		return nil
+	})
+	n.handOverTo(successor)
+	n.cfg.Stopped(errors.Join(storage.ErrDiverged, err))
+}
