@@ -24,7 +24,7 @@ func TestNodeWithAnotherSecretIsKeptOut(t *testing.T) {
 	ours, theirs := secretFile(t, strings.Repeat("ours ", 8)), secretFile(t, strings.Repeat("theirs ", 8))
 	s := form(t, "--cluster-secret-file", ours)
 	s.keepsOut("peer does not know our cluster secret", func(*member) []string { return []string{"--cluster-secret-file", theirs} })
-	s.keepsOut("peers of this node speak TLS", func(*member) []string { return nil })
+	s.keepsOut("this node requires TLS", func(*member) []string { return nil })
 	s.start(s.prepare("--join", s.peers(), "--cluster-secret-file", ours))
 	s.know(4)
 }
@@ -36,7 +36,7 @@ func TestClusterFormsWithCertificates(t *testing.T) {
 	for _, i := range s.running() {
 		s.dial(i).Acquire("pool", "CAPACITY", 100)
 	}
-	s.keepsOut("certificate that is not to be trusted", func(m *member) []string { return theirs.flags(t, m) })
+	s.keepsOut("untrusted certificate", func(m *member) []string { return theirs.flags(t, m) })
 }
 
 // secretFile writes a cluster secret.
