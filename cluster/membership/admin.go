@@ -73,7 +73,7 @@ func (m *Manager) runOnLeader(ctx context.Context, req request) (id string, err 
 	failure := errTimeout
 	for ctx.Err() == nil {
 		var resp response
-		if m.self.IsLeader() {
+		if m.self.leading() {
 			resp, err = m.handleAsLeader(ctx, m.Introduce(), req)
 		} else {
 			resp, err = m.client.callLeader(ctx, m.list.findLeader(ctx), req, changeTimeout)

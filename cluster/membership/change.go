@@ -42,7 +42,7 @@ func (c *changer) locked(ctx context.Context, f func() error) error {
 	switch {
 	case ctx.Err() != nil:
 		return errBusy
-	case !c.self.IsLeader():
+	case !c.self.leading():
 		return errNoLeader
 	}
 	return f()

@@ -41,7 +41,7 @@ func TestWipedNodeDoesNotVoteUnderOldID(t *testing.T) {
 		s.wipe(n[2])
 		s.start(n[2])
 		settle()
-		equal(s, "leads with one vote of three", n[0].self.IsLeader(), false)
+		equal(s, "leads with one vote of three", n[0].self.leading(), false)
 		equal(s, "term of the wiped node", n[2].raft.CurrentTerm(), 0)
 		equal(s, "its reservation", n[2].cluster(), "")
 		s.start(n[1])

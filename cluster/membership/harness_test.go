@@ -268,7 +268,7 @@ func (s *sim) waitCluster(nodes ...*node) (leader *node) {
 			if n.Ready(id != "") != nil || n.cluster() != nodes[0].cluster() || len(n.Members()) != len(nodes) || slices.ContainsFunc(nodes, missing) {
 				return false
 			}
-			if n.self.IsLeader() {
+			if n.self.leading() {
 				leader = n
 			}
 		}

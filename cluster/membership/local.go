@@ -72,6 +72,9 @@ func (n *localNode) hasState() bool {
 	return n.raft.LastIndex() > 0 || n.raft.CurrentTerm() > 0
 }
 
+// leading is Config.IsLeader, which may lag behind when Raft steps down, checked against Raft.
+func (n *localNode) leading() bool { return n.IsLeader() && n.raft.State() == raft.Leader }
+
 func (n *localNode) leader() (id, address string) {
 	a, i := n.raft.LeaderWithID()
 	return string(i), string(a)

@@ -137,7 +137,7 @@ func (l *memberList) refresh(ctx context.Context) {
 	l.prune()
 	var err error
 	switch id, address := l.self.leader(); {
-	case l.self.IsLeader():
+	case l.self.leading():
 		_, err = l.poll(ctx)
 	case id == "" || id == l.self.id:
 		return

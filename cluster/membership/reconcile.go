@@ -29,7 +29,7 @@ type reconciler struct {
 
 // step runs one round and returns how long to wait before the next.
 func (r *reconciler) step(ctx context.Context) time.Duration {
-	if r.self.IsLeader() {
+	if r.self.leading() {
 		if err := r.lead(ctx); ctx.Err() == nil {
 			r.self.logError(slog.LevelWarn, "membership change failed; retrying", err)
 		}

@@ -39,6 +39,9 @@ func TestWholeClusterMoves(t *testing.T) {
 		follower.listen = s.newAddress()
 		s.restart(follower)
 		s.waitCluster(n...)
+		for _, n := range n {
+			s.must(errOf(n.client.probe(s.Context(), n.list.address(follower.id(), follower.listen))))
+		}
 	})
 }
 

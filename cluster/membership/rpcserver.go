@@ -50,7 +50,7 @@ func (m *Manager) handle(ctx context.Context, from transport.Peer, req request) 
 	switch {
 	case req.Op == opReserve:
 		return resp, m.bootstrapper.handleReserve(from, req)
-	case from.Cluster != m.self.cluster() || !m.self.IsLeader():
+	case from.Cluster != m.self.cluster() || !m.self.leading():
 		return resp, errNoLeader
 	}
 	return m.handleAsLeader(ctx, from, req)
