@@ -89,7 +89,7 @@ func DefaultConfig() Config {
 	return Config{
 		NodeID:          "semserver",
 		MaxPeers:        transport.DefaultMaxConns,
-		ElectionTimeout: 300 * time.Millisecond,
+		ElectionTimeout: 500 * time.Millisecond,
 		Limits:          semaphore.DefaultLimits(),
 		Hold:            5 * time.Second,
 		WaiterGrace:     5 * time.Second,
