@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"runtime"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -155,6 +156,7 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 func (m *stateMachine) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	m.state = nil
+	runtime.GC()
 	state, err := fsm.Restore(r)
 	if err != nil {
 		m.fatal(fmt.Errorf("restore snapshot: %w", err))
