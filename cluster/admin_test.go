@@ -29,30 +29,30 @@ func TestStandaloneNodeHasNoPeers(t *testing.T) {
 
 func TestStandaloneNodeGrowsAndShrinks(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, 2, 0)
+	f := newTestCluster(t, 2, 0)
 	withPeers := f.cfg["a"]
 	f.edit("a", standalone)
 	f.start("a")
-	token := f.take("h")
+	token := f.acquire("h")
 	f.stop("a")
 
 	f.cfg["a"] = withPeers
 	f.start("a", "b")
-	f.wantShape("ab")
+	f.wantMembers("ab")
 	trial.Await(t, func() error { _, err := f.nodes["b"].Remove(t.Context(), f.nodes["a"].id); return err })
 	f.wantFatal("a", "removed from the cluster")
 	f.stop("a", "b")
 
 	f.edit("b", standalone)
 	f.start("b")
-	if got := f.take("h"); got != token {
+	if got := f.acquire("h"); got != token {
 		t.Errorf("token = %d, want %d", got, token)
 	}
 }
 
 func TestStandaloneNodeCannotJoinAnotherCluster(t *testing.T) {
 	t.Parallel()
-	f, other := newFleet(t, 1, 0), formed(t, "a")
+	f, other := newTestCluster(t, 1, 0), formed(t, "a")
 	f.edit("a", standalone)
 	f.start("a")
 	f.stop("a")
@@ -71,7 +71,7 @@ func TestRemovalSurvivesSnapshot(t *testing.T) {
 	id := f.nodes["c"].id
 	f.stop("c")
 	trial.Await(t, func() error { _, err := f.nodes["a"].Remove(t.Context(), id); return err })
-	f.take("h")
+	f.acquire("h")
 	for _, n := range f.nodes {
 		trial.Until(t, "removal applied", func() bool { return n.membershipConfig().WasRemoved(id) })
 		trial.Await(t, func() error { return n.Snapshot(t.Context()) })
@@ -87,7 +87,7 @@ func TestRemovalSurvivesSnapshot(t *testing.T) {
 
 func TestClusterDownIncludesReason(t *testing.T) {
 	t.Parallel()
-	f := newFleet(t, 3, 3)
+	f := newTestCluster(t, 3, 3)
 	f.edit("a", func(c *Config) { c.Hold = c.ElectionTimeout })
 	f.start("a")
 	const reason = "this node is in no cluster yet: 1 of 3 nodes found to form one"

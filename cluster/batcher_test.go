@@ -185,7 +185,7 @@ func TestCallersGetAnAnswerInTime(t *testing.T) {
 	}
 }
 
-func TestClosedBatcherAnswersEverybody(t *testing.T) {
+func TestClosedBatcherFailsAllCalls(t *testing.T) {
 	sent, queued := releases(1, 0), releases(1, 0)
 	b := newTestBatcher(t, sent)
 	b.takes(t, testTerm)

@@ -37,7 +37,7 @@ func wantRefusal(t *testing.T, cfg Config, want string) {
 }
 
 // wantApplied waits until a node has applied what the leader has.
-func (f *fleet) wantApplied(name string) {
+func (f *testCluster) wantApplied(name string) {
 	f.t.Helper()
 	f.eventually(func() string {
 		if f.nodes[name].raft.AppliedIndex() < f.leading().raft.CommitIndex() {
@@ -73,7 +73,7 @@ func TestMemberRefusesToStartWithoutPeers(t *testing.T) {
 	cfg.PeerListen, cfg.Join, cfg.BootstrapExpect = "", nil, 0
 	wantRefusal(t, cfg, "start it with --peer-listen")
 	f.start("a", "b")
-	f.wantShape("ab")
+	f.wantMembers("ab")
 }
 
 // The request was certainly not applied, so the answer must not be UNCERTAIN.

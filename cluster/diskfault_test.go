@@ -44,7 +44,7 @@ func (d *faultyDisk) setFull(full bool) {
 func onFaultyDisks(t *testing.T, count int) (leader *Node, disk *faultyDisk, followers []*Node) {
 	t.Helper()
 	disks := map[*Node]*faultyDisk{}
-	nodes := severalBy(t, count, func(cfg Config) (*Node, error) {
+	nodes := openClusterWith(t, count, func(cfg Config) (*Node, error) {
 		d := &faultyDisk{}
 		cfg.wrapLog = func(log raft.LogStore) raft.LogStore { d.LogStore = log; return d }
 		n, err := Open(cfg)
@@ -128,7 +128,7 @@ func TestLeaderStepsDownWhenFlushFails(t *testing.T) {
 	if r := <-reply; r.Err != nil || r.Value == nil {
 		t.Errorf("got %+v, want a grant", r)
 	}
-	if got := inform(t, followers[1]).InUse; got != 2 {
+	if got := inspect(t, followers[1]).InUse; got != 2 {
 		t.Errorf("%d permits in use, want 2", got)
 	}
 }

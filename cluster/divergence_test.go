@@ -30,7 +30,7 @@ func (l alteredLog) GetLog(index uint64, entry *raft.Log) error {
 
 // divergedCluster returns a cluster in which node a has another state than the others, and all nodes have just
 // been asked for a checksum.
-func divergedCluster(t *testing.T, leader string, names ...string) *fleet {
+func divergedCluster(t *testing.T, leader string, names ...string) *testCluster {
 	f := formed(t, names...)
 	postponeChecksums := func() {
 		for _, n := range f.nodes {
@@ -38,7 +38,7 @@ func divergedCluster(t *testing.T, leader string, names ...string) *fleet {
 		}
 	}
 	postponeChecksums()
-	f.take("original")
+	f.acquire("original")
 	for _, n := range f.nodes {
 		trial.Until(t, "grant applied", func() bool { return n.stateMachine.view.Load().stats.Holders == 1 })
 	}
@@ -71,7 +71,7 @@ func TestDivergedMinorityStops(t *testing.T) {
 			if err := f.open("a"); !errors.Is(err, storage.ErrDiverged) {
 				t.Errorf("Open = %v, want %v", err, storage.ErrDiverged)
 			}
-			f.take("next")
+			f.acquire("next")
 			for name, n := range f.nodes {
 				trial.Await(t, n.Ready)
 				if len(f.fatal[name]) > 0 {
@@ -87,12 +87,12 @@ func TestDivergenceWithoutMajorityStopsNoNode(t *testing.T) {
 	f := divergedCluster(t, "b", "a", "b")
 	for name := range f.nodes {
 		f.wantUnready(name, "none has a majority")
-		f.wantSaid(name, "none has a majority")
+		f.wantLogged(name, "none has a majority")
 		if len(f.fatal[name]) > 0 {
 			t.Errorf("%s stopped: %v", name, <-f.fatal[name])
 		}
 	}
-	f.take("next")
+	f.acquire("next")
 }
 
 func TestChecksumsOfOtherIndexesDoNotVote(t *testing.T) {
@@ -103,7 +103,7 @@ func TestChecksumsOfOtherIndexesDoNotVote(t *testing.T) {
 }
 
 func TestLeaderMarksAnEntryPerInterval(t *testing.T) {
-	inBubble(t, func(t *testing.T, c *manual) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
 		c.capacity(1)
 		c.grant("a")
 		time.Sleep(3*minChecksumInterval + minChecksumInterval/2)

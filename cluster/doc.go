@@ -20,5 +20,5 @@
 // open.go connects the node with its other parts: package storage owns the data directory, package membership
 // forms and changes the cluster, and package transport connects the nodes. docs/design.md explains the whole.
 //
-// New commands need no change here. Only package fsm interprets requests.
+// To add a command, change package fsm. This package passes requests through.
 package cluster

@@ -18,6 +18,7 @@ import (
 	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -98,6 +99,7 @@ func acquire(t *testing.T, n *Node, a semaphore.Acquire) *semaphore.Grant {
 }
 
 func TestRestartKeepsGrantsTokensAndLeases(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t.TempDir())
 	n := openNode(t, cfg)
 	do(t, n, semaphore.Create{Key: "k", Capacity: 2})
@@ -131,7 +133,8 @@ func TestRestartKeepsGrantsTokensAndLeases(t *testing.T) {
 }
 
 // A waiter of the process before keeps its place, and gets it back when it asks with the same holder.
-func TestRestartKeepsTheLineForTheGrace(t *testing.T) {
+func TestRestartKeepsTheQueue(t *testing.T) {
+	t.Parallel()
 	cfg := testConfig(t.TempDir())
 	n := openNode(t, cfg)
 	do(t, n, semaphore.Create{Key: "k", Capacity: 1})
@@ -149,15 +152,16 @@ func TestRestartKeepsTheLineForTheGrace(t *testing.T) {
 	second, first := line("second"), line("first")
 	do(t, n, semaphore.Release{Key: "k", Holder: "a"})
 	if reply := <-first.Done; reply.Err != nil || reply.Value == nil {
-		t.Errorf("the first in line got %v, want a grant", reply)
+		t.Errorf("the first waiter got %v, want a grant", reply)
 	}
 	second.Cancel()
 	if reply := <-second.Done; reply.Err != nil || reply.Value != nil {
-		t.Errorf("the second in line got %v, want no permit", reply)
+		t.Errorf("the second waiter got %v, want no permit", reply)
 	}
 }
 
 func TestLoggerAndMetricsMayBeLeftOut(t *testing.T) {
+	t.Parallel()
 	cfg := DefaultConfig()
 	cfg.DataDir = t.TempDir()
 	n := openNode(t, cfg)
@@ -166,6 +170,7 @@ func TestLoggerAndMetricsMayBeLeftOut(t *testing.T) {
 }
 
 func TestClosedNodeAnswers(t *testing.T) {
+	t.Parallel()
 	n := openNode(t, testConfig(t.TempDir()))
 	do(t, n, semaphore.Create{Key: "k", Capacity: 0})
 	w := do(t, n, semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Wait: time.Minute}).(*semaphore.Waiting)
@@ -213,7 +218,7 @@ func TestRequestsSurviveADiskThatFailsForAMoment(t *testing.T) {
 			reply <- n.Do([]semaphore.Request{semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Lease: time.Hour}})[0]
 		}()
 		time.Sleep(cfg.Hold / 2)
-		nothing(t, reply)
+		wantNoReply(t, reply)
 		if disk.refused.Load() < 2 {
 			t.Error("the disk was not asked to write the request and, later, the next leadership")
 		}
@@ -227,7 +232,6 @@ func TestRequestsSurviveADiskThatFailsForAMoment(t *testing.T) {
 	})
 }
 
-// When the disk does not recover in time, the caller is told what is known.
 func TestDiskThatStaysBrokenIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t.TempDir())
@@ -247,5 +251,14 @@ func TestDiskThatStaysBrokenIsReported(t *testing.T) {
 		if got := do(t, n, semaphore.Inspect{Key: "k"}).(*semaphore.Info).InUse; got != 0 {
 			t.Errorf("%d permits in use after the grace, want 0", got)
 		}
+	})
+}
+
+func TestBackendContractOnStandaloneNode(t *testing.T) {
+	t.Parallel()
+	semtest.Run(t, func(t *testing.T) semaphore.Backend {
+		n := openNode(t, testConfig(t.TempDir()))
+		t.Cleanup(func() { closeNode(t, n) })
+		return n
 	})
 }

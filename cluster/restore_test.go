@@ -46,13 +46,13 @@ func wantRestored(t *testing.T, cfg Config, token int64) {
 func TestRestoredClusterKeepsTokensAndAcceptsMembers(t *testing.T) {
 	t.Parallel()
 	path, token := makeBackup(t)
-	f := newFleet(t, 1, 0)
+	f := newTestCluster(t, 1, 0)
 	f.edit("a", func(c *Config) { c.Restore, c.Join = path, nil })
 	f.start("a")
-	if got := f.take("h"); got != token {
+	if got := f.acquire("h"); got != token {
 		t.Errorf("token %d, want that of the saved grant, %d", got, token)
 	}
-	if got := f.take("x"); got <= token {
+	if got := f.acquire("x"); got <= token {
 		t.Errorf("a new grant has token %d, want one above %d", got, token)
 	}
 	f.stop("a")
@@ -60,8 +60,8 @@ func TestRestoredClusterKeepsTokensAndAcceptsMembers(t *testing.T) {
 	f.prepare("b", 0)
 	f.prepare("c", 0)
 	f.start("a", "b", "c")
-	f.wantShape("abc")
-	if got := f.take("h"); got != token {
+	f.wantMembers("abc")
+	if got := f.acquire("h"); got != token {
 		t.Errorf("token %d after others have joined, want %d", got, token)
 	}
 }
@@ -109,7 +109,7 @@ func TestRestoreDoesNotOverwriteState(t *testing.T) {
 func TestSnapshotFileOnFollower(t *testing.T) {
 	t.Parallel()
 	f := formed(t, "a", "b", "c")
-	f.take("h")
+	f.acquire("h")
 	name := f.letter(f.other().id)
 	f.wantApplied(name)
 	path, err := f.nodes[name].SnapshotFile(t.Context())
@@ -151,10 +151,10 @@ func TestFailedRestoreMustBeRepeated(t *testing.T) {
 }
 
 // recovered stops a cluster of three and restarts node a with RecoverSingle.
-func recovered(t *testing.T) (f *fleet, token int64) {
+func recovered(t *testing.T) (f *testCluster, token int64) {
 	t.Helper()
 	f = formed(t, "a", "b", "c")
-	token = f.take("h")
+	token = f.acquire("h")
 	f.wantApplied("a")
 	f.stop("a", "b", "c")
 	f.edit("a", func(c *Config) { c.RecoverSingle, c.Join, c.BootstrapExpect = true, nil, 0 })
@@ -166,14 +166,14 @@ func recovered(t *testing.T) (f *fleet, token int64) {
 func TestRecoverSingleKeepsGrants(t *testing.T) {
 	t.Parallel()
 	f, token := recovered(t)
-	if got := f.take("h"); got != token {
+	if got := f.acquire("h"); got != token {
 		t.Errorf("token %d, want that of the old grant, %d", got, token)
 	}
-	f.wantSaid("a", "recovered as a cluster of one")
+	f.wantLogged("a", "recovered as a cluster of one")
 	cluster := f.nodes["a"].store.Identity.Get().Cluster
 	f.stop("a")
 	f.start("a") // with --recover-single still given
-	if got := f.take("h"); got != token {
+	if got := f.acquire("h"); got != token {
 		t.Errorf("token %d, want %d", got, token)
 	}
 	if got := f.nodes["a"].store.Identity.Get().Cluster; got != cluster {
@@ -184,22 +184,22 @@ func TestRecoverSingleKeepsGrants(t *testing.T) {
 func TestRecoveredClusterRejectsFormerMembers(t *testing.T) {
 	t.Parallel()
 	f, _ := recovered(t)
-	last := f.take("x")
+	last := f.acquire("x")
 	for _, name := range []string{"b", "c"} {
 		f.edit(name, func(c *Config) { c.Join = []string{f.cfg["a"].PeerListen} })
 	}
 	f.start("b", "c")
-	f.wantSaid("b", "a join address belongs to another cluster")
-	f.wantSaid("c", "a join address belongs to another cluster")
+	f.wantLogged("b", "a join address belongs to another cluster")
+	f.wantLogged("c", "a join address belongs to another cluster")
 	f.wantShapeOf("a", "a")
-	if got := f.take("y"); got <= last {
+	if got := f.acquire("y"); got <= last {
 		t.Errorf("token %d after %d", got, last)
 	}
 	f.stop("b", "c")
 	f.wipe("b")
 	f.wipe("c")
 	f.start("b", "c")
-	f.wantShape("abc")
+	f.wantMembers("abc")
 }
 
 func TestConflictingOptionsAreRejected(t *testing.T) {

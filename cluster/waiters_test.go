@@ -8,6 +8,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/raft"
+
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -144,5 +146,120 @@ func TestCanceledWaitResumesWithoutWaiting(t *testing.T) {
 		want := fsm.Resume{Acquire: testAcquire, Ticket: testTicket}
 		want.Wait = 0
 		s.want(t, testCancel, want)
+	})
+}
+
+// withDisconnectedWaiters runs a test in which "a" holds the permit, and "first" and "second" were queued by a
+// process that has crashed.
+func withDisconnectedWaiters(t *testing.T, test func(*testing.T, *fakeRaft)) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(1)
+		c.grant("a")
+		c.enqueue("first")
+		c.enqueue("second")
+		c.restart()
+		c.elect()
+		test(t, c)
+	})
+}
+
+func TestDisconnectedWaitersExpireAfterGrace(t *testing.T) {
+	withDisconnectedWaiters(t, func(t *testing.T, c *fakeRaft) {
+		if got := c.node.stateMachine.view.Load().stats.Disconnected; got != 2 {
+			t.Fatalf("%d disconnected before the first request, want 2", got)
+		}
+		time.Sleep(justBefore)
+		c.want("within the grace", 1, 2, 2)
+		time.Sleep(justAfter)
+		c.want("after the grace", 1, 0, 0)
+	})
+}
+
+func TestRetryWithinGraceKeepsThePlace(t *testing.T) {
+	withDisconnectedWaiters(t, func(t *testing.T, c *fakeRaft) {
+		c.enqueue("third")
+		time.Sleep(justBefore - moment)
+		second := c.enqueue("second")
+		c.want("within the grace", 1, 3, 1)
+		time.Sleep(justAfter + moment)
+		c.want("after the grace", 1, 2, 0)
+		c.do(semaphore.Release{Key: "k", Holder: "a"})
+		synctest.Wait()
+		if g := c.granted(<-second.Done); g.Holder != "second" {
+			t.Errorf("granted to %s, want second", g.Holder)
+		}
+		time.Sleep(10 * time.Second)
+		c.want("long after the grant", 1, 1, 0)
+	})
+}
+
+func TestWaitersSurviveReelection(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(1)
+		c.grant("a")
+		w := c.enqueue("b")
+		c.elect()
+		c.want("after the change", 1, 1, 0)
+		time.Sleep(10 * time.Second)
+		c.do(semaphore.Release{Key: "k", Holder: "a"})
+		c.granted(<-w.Done)
+	})
+}
+
+func TestGeneratedHolderGetsNoGrace(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(1)
+		c.grant("a")
+		made := forHolder("made", time.Minute)
+		made.GeneratedHolder = true
+		c.do(made)
+		c.enqueue("given")
+		c.restart()
+		c.elect()
+		c.want("at first", 1, 1, 1)
+	})
+}
+
+func TestGrantToDisconnectedWaiterIsRevokedAfterGrace(t *testing.T) {
+	withDisconnectedWaiters(t, func(t *testing.T, c *fakeRaft) {
+		third := c.enqueue("third")
+		c.do(semaphore.Release{Key: "k", Holder: "a"})
+		time.Sleep(justBefore)
+		c.want("within the grace", 1, 2, 1)
+		wantNoReply(t, third.Done)
+		time.Sleep(justAfter)
+		if g := c.granted(<-third.Done); g.Holder != "third" {
+			t.Errorf("granted to %s, want third", g.Holder)
+		}
+		c.want("after the grace", 1, 0, 0)
+	})
+}
+
+func TestGrantToDisconnectedWaiterIsKeptAfterRetry(t *testing.T) {
+	withDisconnectedWaiters(t, func(t *testing.T, c *fakeRaft) {
+		c.do(semaphore.Release{Key: "k", Holder: "a"})
+		time.Sleep(justBefore - moment)
+		if g := c.grant("first"); !g.Replayed {
+			t.Errorf("the repeat got %+v, want the grant that was decided before", g)
+		}
+		time.Sleep(time.Minute)
+		c.want("after the grace", 1, 0, 0)
+	})
+}
+
+// The entry that marks the waiters is refused in a term that goes on: they are marked all the same.
+func TestDisconnectSurvivesRejectedEntry(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(1)
+		c.grant("a")
+		c.enqueue("first")
+		c.restart()
+		c.hold()
+		c.elect()
+		c.fail(c.next(), raft.ErrEnqueueTimeout)
+		c.release()
+		c.want("at first", 1, 1, 1)
+		time.Sleep(justBefore + justAfter)
+		c.want("after the grace", 1, 0, 0)
 	})
 }

@@ -16,4 +16,6 @@
 //
 // The leader also notices here that a follower is gone. After a second of silence it declares the
 // follower's process lost, and the waiters of that process keep their places only for a grace period.
+//
+// To add a message, define a frameKind. Older nodes close the stream on a kind that they do not know.
 package forward

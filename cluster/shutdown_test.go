@@ -9,8 +9,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// A stop does not wait for an engine that cannot decide: everybody is told what is known.
-func TestHaltAnswersEverybodyWhileNothingCanBeDecided(t *testing.T) {
+func TestHaltUnblocksAllClients(t *testing.T) {
 	n, disk := nodeOnFailingDisk(t, testConfig(t.TempDir()))
 	defer closeNode(t, n)
 	defer disk.broken.Store(false)
@@ -27,9 +26,9 @@ func TestHaltAnswersEverybodyWhileNothingCanBeDecided(t *testing.T) {
 	line.Cancel()
 	n.Halt()
 	if r := <-line.Done; !errors.Is(r.Err, semaphore.ErrShutdown) {
-		t.Errorf("who stands in line got %v, want SHUTDOWN", r)
+		t.Errorf("the waiter got %v, want SHUTDOWN", r)
 	}
 	if r := <-undecided; !errors.Is(r.Err, semaphore.ErrShutdown) && !errors.Is(r.Err, semaphore.Uncertain("b")) {
-		t.Errorf("who is not decided got %v, want SHUTDOWN or UNCERTAIN", r)
+		t.Errorf("the pending call got %v, want SHUTDOWN or UNCERTAIN", r)
 	}
 }

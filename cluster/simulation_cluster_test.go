@@ -13,22 +13,24 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/transport"
 )
 
-// bubble is a cluster in a synctest bubble, where time passes only while nothing happens: minutes of
+// simCluster is a cluster in a synctest bubble, where time passes only while nothing happens: minutes of
 // faults take seconds. Raft and all of a node's parts are the real ones; disks and the network are in
 // memory. A node can be killed and started again on its disk, and each link can be cut.
-type bubble struct {
+type simCluster struct {
 	t     *testing.T
 	seed  uint64
-	nodes []*bubbleNode
+	nodes []*simNode
 	began time.Time
 
-	mu    sync.Mutex
-	pipes map[*bubblePipe]struct{}
+	mu        sync.Mutex
+	checksums map[uint64]uint64 // by log index
+	pipes     map[*simPipe]struct{}
 }
 
-type bubbleNode struct {
+type simNode struct {
 	name      string
 	rate      float64       // of its monotonic clock
 	wall      time.Duration // how wrong its wall clock is
@@ -44,18 +46,18 @@ type bubbleNode struct {
 	cut     map[string]bool // names of the nodes that it does not reach
 }
 
-type bubblePipe struct {
+type simPipe struct {
 	from, to string
 	ends     [2]net.Conn
 }
 
-func (b *bubble) name(i int) string { return fmt.Sprintf("n%d", i) }
+func (b *simCluster) name(i int) string { return fmt.Sprintf("n%d", i) }
 
-func newBubble(t *testing.T, seed uint64, count int) *bubble {
-	b := &bubble{t: t, seed: seed, began: time.Now(), pipes: make(map[*bubblePipe]struct{})}
+func newSimCluster(t *testing.T, seed uint64, count int) *simCluster {
+	b := &simCluster{t: t, seed: seed, began: time.Now(), checksums: make(map[uint64]uint64), pipes: make(map[*simPipe]struct{})}
 	r := rand.New(rand.NewPCG(seed, 1))
 	for i := range count {
-		b.nodes = append(b.nodes, &bubbleNode{
+		b.nodes = append(b.nodes, &simNode{
 			name: b.name(i), rate: 1 + (r.Float64()-0.5)/100, wall: time.Duration(r.Int64N(int64(time.Hour))),
 			store: raft.NewInmemStore(), snapshots: raft.NewInmemSnapshotStore(), cut: make(map[string]bool),
 		})
@@ -73,8 +75,8 @@ func newBubble(t *testing.T, seed uint64, count int) *bubble {
 	return b
 }
 
-// start begins a life of a node.
-func (b *bubble) start(bn *bubbleNode) {
+// start starts a new process on the node's disk.
+func (b *simCluster) start(bn *simNode) {
 	cfg := testConfig("")
 	cfg.PeerListen = "in memory"
 	cfg.ElectionTimeout = 300 * time.Millisecond
@@ -86,12 +88,12 @@ func (b *bubble) start(bn *bubbleNode) {
 	_, trans := raft.NewInmemTransportWithTimeout(raft.ServerAddress(bn.name), time.Second)
 	power := make(power)
 	r := rand.New(rand.NewPCG(b.seed, uint64(time.Since(b.began))+uint64(bn.name[1])))
-	store := storage.New(lateDisk{bn.store, power, r}, bn.store, bn.snapshots, storage.Options{})
+	store := storage.New(slowDisk{bn.store, power, r}, bn.store, bn.snapshots, storage.Options{})
 	n := &Node{cfg: cfg, id: bn.name, store: store}
 	n.assemble(fakePeers{n, b.dial})
 	var err error
 	n.raft, err = raft.NewRaft(cfg.raftConfig(n.id), n.stateMachine, store.Log, store.Stable, store.Snapshots,
-		newMortalTransport(trans, power, store.LimitCommit))
+		newPoweredTransport(trans, power, store.LimitCommit))
 	if err != nil {
 		b.t.Fatal(err)
 	}
@@ -102,14 +104,27 @@ func (b *bubble) start(bn *bubbleNode) {
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })
 	n.wg.Go(func() { n.forwarder.Run(ctx) })
 	n.wg.Go(func() { n.followers.Run(ctx) })
+	n.wg.Go(func() { n.checksummer.run(ctx) })
+	n.wg.Go(func() { every(ctx, time.Second, func() { b.compareChecksum(n) }) })
 	bn.mu.Lock()
 	bn.node, bn.trans, bn.power, bn.storage, bn.cancel = n, trans, power, store, cancel
 	bn.mu.Unlock()
 	b.wire()
 }
 
-// kill ends a node's process without a word. What it was asked is never answered.
-func (b *bubble) kill(bn *bubbleNode) {
+// compareChecksum fails the test if two nodes have different states at one index.
+func (b *simCluster) compareChecksum(n *Node) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	c := n.checksummer.latest()
+	if other, ok := b.checksums[c.Index]; ok && other != c.Sum {
+		b.t.Errorf("%s has diverged at index %d", n.id, c.Index)
+	}
+	b.checksums[c.Index] = c.Sum
+}
+
+// kill cuts the node's power.
+func (b *simCluster) kill(bn *simNode) {
 	bn.mu.Lock()
 	n, cancel := bn.node, bn.cancel
 	bn.node = nil
@@ -120,7 +135,7 @@ func (b *bubble) kill(bn *bubbleNode) {
 	close(bn.power)
 	bn.trans.DisconnectAll()
 	cancel()
-	b.breakPipes(func(p *bubblePipe) bool { return p.from == bn.name || p.to == bn.name })
+	b.breakPipes(func(p *simPipe) bool { return p.from == bn.name || p.to == bn.name })
 	n.Halt()
 	stopping := n.raft.Shutdown() // which waits for calls to peers
 	bn.storage.StopParallelWrites()
@@ -130,15 +145,15 @@ func (b *bubble) kill(bn *bubbleNode) {
 	n.wg.Wait()
 }
 
-// live returns the node's present life, or nil.
-func (bn *bubbleNode) live() *Node {
+// live returns the running node, or nil.
+func (bn *simNode) live() *Node {
 	bn.mu.Lock()
 	defer bn.mu.Unlock()
 	return bn.node
 }
 
 // reaches reports whether a link is whole.
-func (b *bubble) reaches(from, to string) bool {
+func (b *simCluster) reaches(from, to string) bool {
 	for _, bn := range b.nodes {
 		if bn.name == from {
 			bn.mu.Lock()
@@ -150,7 +165,7 @@ func (b *bubble) reaches(from, to string) bool {
 }
 
 // wire connects the transports of nodes that reach each other, and those only.
-func (b *bubble) wire() {
+func (b *simCluster) wire() {
 	for _, from := range b.nodes {
 		for _, to := range b.nodes {
 			if from == to || from.live() == nil || to.live() == nil {
@@ -165,9 +180,9 @@ func (b *bubble) wire() {
 	}
 }
 
-// separate cuts the links between nodes that are in different groups; each node is in the group that
+// partition cuts the links between nodes that are in different groups; each node is in the group that
 // the function says. One way: only from lower groups to higher ones.
-func (b *bubble) separate(group func(i int) int, oneWay bool) {
+func (b *simCluster) partition(group func(i int) int, oneWay bool) {
 	for i, from := range b.nodes {
 		for j, to := range b.nodes {
 			from.mu.Lock()
@@ -176,11 +191,11 @@ func (b *bubble) separate(group func(i int) int, oneWay bool) {
 		}
 	}
 	b.wire()
-	b.breakPipes(func(p *bubblePipe) bool { return !b.reaches(p.from, p.to) || !b.reaches(p.to, p.from) })
+	b.breakPipes(func(p *simPipe) bool { return !b.reaches(p.from, p.to) || !b.reaches(p.to, p.from) })
 }
 
 // dial opens a stream to the node of that name.
-func (b *bubble) dial(from, to string) (net.Conn, error) {
+func (b *simCluster) dial(from, to string) (net.Conn, error) {
 	if !b.reaches(from, to) || !b.reaches(to, from) {
 		return nil, net.ErrClosed
 	}
@@ -190,7 +205,7 @@ func (b *bubble) dial(from, to string) (net.Conn, error) {
 			continue
 		}
 		mine, its := net.Pipe()
-		p := &bubblePipe{from: from, to: to, ends: [2]net.Conn{mine, its}}
+		p := &simPipe{from: from, to: to, ends: [2]net.Conn{mine, its}}
 		b.mu.Lock()
 		b.pipes[p] = struct{}{}
 		b.mu.Unlock()
@@ -200,7 +215,7 @@ func (b *bubble) dial(from, to string) (net.Conn, error) {
 	return nil, net.ErrClosed
 }
 
-func (b *bubble) breakPipes(broken func(*bubblePipe) bool) {
+func (b *simCluster) breakPipes(broken func(*simPipe) bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	for p := range b.pipes {
@@ -213,7 +228,7 @@ func (b *bubble) breakPipes(broken func(*bubblePipe) bool) {
 }
 
 // leader returns the node that leads, or nil.
-func (b *bubble) leader() *bubbleNode {
+func (b *simCluster) leader() *simNode {
 	for _, bn := range b.nodes {
 		if n := bn.live(); n != nil && n.proposer.isLeader() {
 			return bn
@@ -222,8 +237,100 @@ func (b *bubble) leader() *bubbleNode {
 	return nil
 }
 
-func (b *bubble) stop() {
+func (b *simCluster) stop() {
 	for _, bn := range b.nodes {
 		b.kill(bn)
 	}
+}
+
+// power is closed at a power cut. The disk then loses unflushed writes, and the node sends nothing more.
+type power chan struct{}
+
+func (p power) failed() bool {
+	select {
+	case <-p:
+		return true
+	default:
+		return false
+	}
+}
+
+// slowDisk flushes after a random delay. It is not safe for concurrent writes.
+type slowDisk struct {
+	*raft.InmemStore
+	power power
+	r     *rand.Rand
+}
+
+// StoreLogs implements raft.LogStore.
+func (d slowDisk) StoreLogs(entries []*raft.Log) error {
+	flush := time.Duration(d.r.Int64N(int64(10 * time.Millisecond)))
+	if d.r.IntN(10) == 0 {
+		flush *= 50
+	}
+	select {
+	case <-d.power:
+		return errors.New("no power")
+	case <-time.After(flush):
+		return d.InmemStore.StoreLogs(entries)
+	}
+}
+
+// poweredTransport passes on what a node answers while it has power.
+type poweredTransport struct {
+	*raft.InmemTransport
+	power       power
+	limitCommit func(committed uint64) uint64
+	calls       chan raft.RPC
+}
+
+func newPoweredTransport(inner *raft.InmemTransport, p power, limitCommit func(uint64) uint64) *poweredTransport {
+	t := &poweredTransport{inner, p, limitCommit, make(chan raft.RPC)}
+	go t.run()
+	return t
+}
+
+func (t *poweredTransport) run() {
+	for {
+		select {
+		case <-t.power:
+			return
+		case call := <-t.InmemTransport.Consumer():
+			answer, caller := make(chan raft.RPCResponse, 1), call.RespChan
+			call.RespChan = answer
+			select {
+			case <-t.power:
+				return
+			case t.calls <- call:
+			}
+			go func() {
+				select {
+				case <-t.power:
+				case a := <-answer:
+					if !t.power.failed() {
+						caller <- a
+					}
+				}
+			}()
+		}
+	}
+}
+
+// Consumer implements raft.Transport.
+func (t *poweredTransport) Consumer() <-chan raft.RPC { return t.calls }
+
+// AppendEntries implements raft.Transport.
+func (t *poweredTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
+	limited := *args
+	limited.LeaderCommitIndex = t.limitCommit(args.LeaderCommitIndex)
+	return t.InmemTransport.AppendEntries(id, at, &limited, resp)
+}
+
+// AppendEntriesPipeline implements raft.Transport.
+func (t *poweredTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (raft.AppendPipeline, error) {
+	p, err := t.InmemTransport.AppendEntriesPipeline(id, at)
+	if err != nil {
+		return nil, err
+	}
+	return transport.WrapPipeline(p, t.limitCommit), nil
 }

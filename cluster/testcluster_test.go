@@ -18,25 +18,24 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// fleetPatience bounds what must happen by itself. It says only that something hangs.
-const fleetPatience = trial.Patience
+// testTimeout limits the wait for something that must happen.
+const testTimeout = trial.Patience
 
-// fleet is some nodes of a test, each with a directory and an address of its own, by letter. They
-// talk over real sockets.
-type fleet struct {
+// testCluster runs nodes named a, b, … with real directories and sockets.
+type testCluster struct {
 	t     *testing.T
 	cfg   map[string]Config
 	nodes map[string]*Node
-	said  map[string]*trial.Journal
+	logs  map[string]*trial.Journal
 	fatal map[string]chan error
 }
 
-// newFleet makes up nodes a, b, … that all join each other. None is started.
-func newFleet(t *testing.T, size, expect int) *fleet {
+// newTestCluster configures nodes that join each other. It starts none.
+func newTestCluster(t *testing.T, size, expect int) *testCluster {
 	t.Helper()
-	f := &fleet{
+	f := &testCluster{
 		t: t, cfg: map[string]Config{}, nodes: map[string]*Node{},
-		said: map[string]*trial.Journal{}, fatal: map[string]chan error{},
+		logs: map[string]*trial.Journal{}, fatal: map[string]chan error{},
 	}
 	t.TempDir() // the first of a test removes them all, and must be registered before stopAll
 	t.Cleanup(f.stopAll)
@@ -46,8 +45,8 @@ func newFleet(t *testing.T, size, expect int) *fleet {
 	return f
 }
 
-// prepare makes up a node that joins all that were made up before it, and is joined by them.
-func (f *fleet) prepare(name string, expect int) {
+// prepare configures another node.
+func (f *testCluster) prepare(name string, expect int) {
 	f.t.Helper()
 	cfg := testConfig(f.t.TempDir())
 	cfg.NodeID = "node-" + name
@@ -66,8 +65,7 @@ func (f *fleet) prepare(name string, expect int) {
 	}
 }
 
-// freeAddress returns an address that nobody listens on: a port that was free, on an address within
-// 127.0.0.0/8 that nobody else is likely to use.
+// freeAddress returns a free port on a random loopback address, so that parallel tests do not collide.
 func freeAddress(t *testing.T) string {
 	t.Helper()
 	ip := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(250), rand.IntN(250), 1+rand.IntN(250))
@@ -80,22 +78,22 @@ func freeAddress(t *testing.T) string {
 }
 
 // edit changes the configuration of a node that does not run.
-func (f *fleet) edit(name string, by func(*Config)) {
+func (f *testCluster) edit(name string, by func(*Config)) {
 	c := f.cfg[name]
 	by(&c)
 	f.cfg[name] = c
 }
 
 // open starts a node and returns what Open says.
-func (f *fleet) open(name string) error {
+func (f *testCluster) open(name string) error {
 	cfg := f.cfg[name]
-	if f.said[name] == nil {
-		f.said[name] = &trial.Journal{}
+	if f.logs[name] == nil {
+		f.logs[name] = &trial.Journal{}
 	}
 	fatal := make(chan error, 1)
 	f.fatal[name] = fatal
 	cfg.Fatal = func(err error) { fatal <- err }
-	cfg.Logger = slog.New(slog.NewTextHandler(f.said[name], nil))
+	cfg.Logger = slog.New(slog.NewTextHandler(f.logs[name], nil))
 	cfg.Metrics = NewMetrics(prometheus.NewRegistry())
 	n, err := Open(cfg)
 	if err == nil {
@@ -104,7 +102,7 @@ func (f *fleet) open(name string) error {
 	return err
 }
 
-func (f *fleet) start(names ...string) {
+func (f *testCluster) start(names ...string) {
 	f.t.Helper()
 	for _, name := range names {
 		if err := f.open(name); err != nil {
@@ -113,7 +111,7 @@ func (f *fleet) start(names ...string) {
 	}
 }
 
-func (f *fleet) stop(names ...string) {
+func (f *testCluster) stop(names ...string) {
 	f.t.Helper()
 	for _, name := range names {
 		n := f.nodes[name]
@@ -124,22 +122,22 @@ func (f *fleet) stop(names ...string) {
 	}
 }
 
-func (f *fleet) stopAll() {
+func (f *testCluster) stopAll() {
 	for name := range f.nodes {
 		f.stop(name)
 	}
 	if f.t.Failed() {
-		for name, j := range f.said {
+		for name, j := range f.logs {
 			f.t.Logf("%s said:\n%s", name, j)
 		}
 	}
 }
 
 // wipe gives a node that does not run an empty directory.
-func (f *fleet) wipe(name string) { f.edit(name, func(c *Config) { c.DataDir = f.t.TempDir() }) }
+func (f *testCluster) wipe(name string) { f.edit(name, func(c *Config) { c.DataDir = f.t.TempDir() }) }
 
 // eventually waits for a condition, which says what is still missing.
-func (f *fleet) eventually(missing func() string) {
+func (f *testCluster) eventually(missing func() string) {
 	f.t.Helper()
 	trial.Await(f.t, func() error {
 		if what := missing(); what != "" {
@@ -149,8 +147,8 @@ func (f *fleet) eventually(missing func() string) {
 	})
 }
 
-// shape is the membership as a running node sees it: letters of voters, and in brackets of others.
-func (f *fleet) shape(name string) string {
+// members is the membership as a running node sees it: letters of voters, and in brackets of others.
+func (f *testCluster) members(name string) string {
 	n, runs := f.nodes[name]
 	if !runs {
 		return ""
@@ -174,7 +172,7 @@ func (f *fleet) shape(name string) string {
 }
 
 // letter returns which running node has an id; "?": none.
-func (f *fleet) letter(id string) string {
+func (f *testCluster) letter(id string) string {
 	for name, n := range f.nodes {
 		if n.id == id {
 			return name
@@ -183,12 +181,12 @@ func (f *fleet) letter(id string) string {
 	return "?"
 }
 
-// wantShape waits until all running nodes agree on the membership and on a leader.
-func (f *fleet) wantShape(want string) {
+// wantMembers waits until all running nodes agree on the membership and on a leader.
+func (f *testCluster) wantMembers(want string) {
 	f.t.Helper()
 	f.eventually(func() string {
 		for name := range f.nodes {
-			if got := f.shape(name); got != want {
+			if got := f.members(name); got != want {
 				return fmt.Sprintf("%s sees the members %q, want %q", name, got, want)
 			}
 		}
@@ -200,7 +198,7 @@ func (f *fleet) wantShape(want string) {
 }
 
 // leader returns which running node leads and can decide.
-func (f *fleet) leader() string {
+func (f *testCluster) leader() string {
 	for name, n := range f.nodes {
 		if n.proposer.isLeader() {
 			return name
@@ -210,7 +208,7 @@ func (f *fleet) leader() string {
 }
 
 // leading waits for a leader.
-func (f *fleet) leading() *Node {
+func (f *testCluster) leading() *Node {
 	f.t.Helper()
 	var name string
 	f.eventually(func() string {
@@ -222,11 +220,11 @@ func (f *fleet) leading() *Node {
 	return f.nodes[name]
 }
 
-// wantSaid waits until a node has logged something.
-func (f *fleet) wantSaid(name, text string) {
+// wantLogged waits until a node has logged something.
+func (f *testCluster) wantLogged(name, text string) {
 	f.t.Helper()
 	f.eventually(func() string {
-		if !strings.Contains(f.said[name].String(), text) {
+		if !strings.Contains(f.logs[name].String(), text) {
 			return fmt.Sprintf("%s did not say %q", name, text)
 		}
 		return ""
@@ -234,7 +232,7 @@ func (f *fleet) wantSaid(name, text string) {
 }
 
 // wantUnready waits until a node says why it cannot decide requests.
-func (f *fleet) wantUnready(name, text string) {
+func (f *testCluster) wantUnready(name, text string) {
 	f.t.Helper()
 	f.eventually(func() string {
 		if err := f.nodes[name].Ready(); err == nil || !strings.Contains(err.Error(), text) {
@@ -245,20 +243,20 @@ func (f *fleet) wantUnready(name, text string) {
 }
 
 // wantFatal waits until a node gives up for a reason.
-func (f *fleet) wantFatal(name, text string) {
+func (f *testCluster) wantFatal(name, text string) {
 	f.t.Helper()
 	select {
 	case err := <-f.fatal[name]:
 		if !strings.Contains(err.Error(), text) {
 			f.t.Errorf("%s gave up because %q, want a reason that says %q", name, err, text)
 		}
-	case <-time.After(fleetPatience):
+	case <-time.After(testTimeout):
 		f.t.Fatalf("%s did not give up; want a reason that says %q", name, text)
 	}
 }
 
-// take acquires a permit through the leader and returns its token.
-func (f *fleet) take(holder string) int64 {
+// acquire acquires a permit through the leader and returns its token.
+func (f *testCluster) acquire(holder string) int64 {
 	f.t.Helper()
 	var token int64
 	f.eventually(func() string {
@@ -276,7 +274,7 @@ func (f *fleet) take(holder string) int64 {
 }
 
 // clusters returns the cluster ids of all running nodes, each once.
-func (f *fleet) clusters() []string {
+func (f *testCluster) clusters() []string {
 	var all []string
 	for _, n := range f.nodes {
 		all = append(all, n.store.Identity.Get().Cluster)
@@ -285,16 +283,16 @@ func (f *fleet) clusters() []string {
 	return slices.Compact(all)
 }
 
-func formed(t *testing.T, names ...string) *fleet {
+func formed(t *testing.T, names ...string) *testCluster {
 	t.Helper()
-	f := newFleet(t, len(names), len(names))
+	f := newTestCluster(t, len(names), len(names))
 	f.start(names...)
-	f.wantShape(strings.Join(names, ""))
+	f.wantMembers(strings.Join(names, ""))
 	return f
 }
 
 // other returns a node that does not lead.
-func (f *fleet) other() *Node {
+func (f *testCluster) other() *Node {
 	f.t.Helper()
 	leader := f.leading()
 	for _, n := range f.nodes {
@@ -321,12 +319,12 @@ func wantCode(t *testing.T, what string, err error, codes ...semaphore.Code) sem
 	return ""
 }
 
-// wantShapeOf is wantShape for some of the nodes.
-func (f *fleet) wantShapeOf(want string, names ...string) {
+// wantShapeOf is wantMembers for some of the nodes.
+func (f *testCluster) wantShapeOf(want string, names ...string) {
 	f.t.Helper()
 	for _, name := range names {
 		f.eventually(func() string {
-			if got := f.shape(name); got != want {
+			if got := f.members(name); got != want {
 				return name + " sees the members " + got + ", want " + want
 			}
 			return ""

@@ -14,13 +14,13 @@ import (
 	"github.com/semserver/semserver/semaphore/semtest"
 )
 
-// several opens that many nodes in this process, which form a cluster over loopback.
-func several(t *testing.T, count int) []*Node {
+// openCluster opens a cluster on loopback, without discovery.
+func openCluster(t *testing.T, count int) []*Node {
 	t.Helper()
-	return severalBy(t, count, Open)
+	return openClusterWith(t, count, Open)
 }
 
-func severalBy(t *testing.T, count int, open func(Config) (*Node, error)) []*Node {
+func openClusterWith(t *testing.T, count int, open func(Config) (*Node, error)) []*Node {
 	t.Helper()
 	var nodes []*Node
 	var members raft.Configuration
@@ -68,11 +68,12 @@ func roles(t *testing.T, nodes []*Node) (leader *Node, followers []*Node) {
 	return leader, followers
 }
 
-func TestFollowerKeepsTheContractOfAnEngine(t *testing.T) {
+func TestBackendContractOnFollower(t *testing.T) {
+	t.Parallel()
 	semtest.Run(t, func(t *testing.T) semaphore.Backend {
 		// A busy machine must not take a slow leader for a dead one: while another is elected, a brief wait ends as
 		// one whose outcome is uncertain.
-		_, followers := roles(t, severalBy(t, 3, func(cfg Config) (*Node, error) {
+		_, followers := roles(t, openClusterWith(t, 3, func(cfg Config) (*Node, error) {
 			cfg.ElectionTimeout = 2 * time.Second
 			return Open(cfg)
 		}))
@@ -80,24 +81,23 @@ func TestFollowerKeepsTheContractOfAnEngine(t *testing.T) {
 	})
 }
 
-// line makes a holder stand in line for "k" through a node.
-func line(t *testing.T, n *Node, holder string) *semaphore.Waiting {
+// enqueue queues a waiter for "k".
+func enqueue(t *testing.T, n *Node, holder string) *semaphore.Waiting {
 	t.Helper()
 	w, ok := do(t, n, forHolder(holder, time.Minute)).(*semaphore.Waiting)
 	if !ok {
-		t.Fatalf("%s does not stand in line", holder)
+		t.Fatalf("%s is not queued", holder)
 	}
 	return w
 }
 
-// inform asks for the figures of "k".
-func inform(t *testing.T, n *Node) *semaphore.Info {
+func inspect(t *testing.T, n *Node) *semaphore.Info {
 	t.Helper()
 	return do(t, n, semaphore.Inspect{Key: "k"}).(*semaphore.Info)
 }
 
-// held makes "k", whose only permit "a" has, through a node.
-func held(t *testing.T, n *Node) {
+// exhaust creates "k" and grants its only permit to "a".
+func exhaust(t *testing.T, n *Node) {
 	t.Helper()
 	do(t, n, semaphore.Create{Key: "k", Capacity: 1})
 	if _, ok := do(t, n, forHolder("a", 0)).(*semaphore.Grant); !ok {
@@ -114,16 +114,17 @@ func granted(t *testing.T, w *semaphore.Waiting) *semaphore.Grant {
 			t.Fatalf("got %+v, want a grant", reply)
 		}
 		return g
-	case <-time.After(fleetPatience):
+	case <-time.After(testTimeout):
 		t.Fatal("no answer")
 		return nil
 	}
 }
 
 func TestPermitMovesBetweenNodes(t *testing.T) {
-	leader, followers := roles(t, several(t, 3))
-	held(t, followers[0])
-	first, second := line(t, followers[1], "first"), line(t, leader, "second")
+	t.Parallel()
+	leader, followers := roles(t, openCluster(t, 3))
+	exhaust(t, followers[0])
+	first, second := enqueue(t, followers[1], "first"), enqueue(t, leader, "second")
 	do(t, leader, semaphore.Release{Key: "k", Holder: "a"})
 	if g := granted(t, first); g.Holder != "first" {
 		t.Errorf("granted to %s, want first", g.Holder)
@@ -135,10 +136,11 @@ func TestPermitMovesBetweenNodes(t *testing.T) {
 }
 
 func TestWaitersStayWhenLeadershipMoves(t *testing.T) {
-	nodes := several(t, 3)
+	t.Parallel()
+	nodes := openCluster(t, 3)
 	leader, followers := roles(t, nodes)
-	held(t, leader)
-	waiting := []*semaphore.Waiting{line(t, leader, "first"), line(t, followers[0], "second"), line(t, followers[1], "third")}
+	exhaust(t, leader)
+	waiting := []*semaphore.Waiting{enqueue(t, leader, "first"), enqueue(t, followers[0], "second"), enqueue(t, followers[1], "third")}
 	former := leader
 	trial.Until(t, "another leads", func() bool {
 		if leader, _ = roles(t, nodes); leader == former {
@@ -158,18 +160,19 @@ func TestWaitersStayWhenLeadershipMoves(t *testing.T) {
 	}
 }
 
-func TestWaitersOfANodeThatIsGoneKeepTheirPlacesForTheGrace(t *testing.T) {
-	nodes := several(t, 3)
+func TestWaitersOfLostNodeKeepTheirPlaces(t *testing.T) {
+	t.Parallel()
+	nodes := openCluster(t, 3)
 	leader, followers := roles(t, nodes)
-	held(t, leader)
-	line(t, followers[0], "first")
-	second := line(t, followers[1], "second")
-	if err := followers[0].raft.Shutdown().Error(); err != nil { // as by kill -9: no word of it to anybody
+	exhaust(t, leader)
+	enqueue(t, followers[0], "first")
+	second := enqueue(t, followers[1], "second")
+	if err := followers[0].raft.Shutdown().Error(); err != nil { // like kill -9
 		t.Fatal(err)
 	}
 	followers[0].network.Close()
-	trial.Until(t, "an orphan", func() bool { return inform(t, leader).Disconnected == 1 })
-	first := line(t, leader, "first")
+	trial.Until(t, "waiter disconnected", func() bool { return inspect(t, leader).Disconnected == 1 })
+	first := enqueue(t, leader, "first")
 	do(t, leader, semaphore.Release{Key: "k", Holder: "a"})
 	if g := granted(t, first); g.Replayed {
 		t.Errorf("got %+v, want the place adopted", g)
@@ -180,16 +183,17 @@ func TestWaitersOfANodeThatIsGoneKeepTheirPlacesForTheGrace(t *testing.T) {
 
 // The node lives. Only its stream was broken for too long.
 func TestWaitersOfANodeThatIsWronglyDeclaredLostNoticeNothing(t *testing.T) {
-	nodes := several(t, 3)
+	t.Parallel()
+	nodes := openCluster(t, 3)
 	leader, followers := roles(t, nodes)
-	held(t, leader)
+	exhaust(t, leader)
 	made := forHolder("made", time.Minute)
 	made.GeneratedHolder = true
-	named := line(t, followers[0], "named")
+	named := enqueue(t, followers[0], "named")
 	unnamed := do(t, followers[0], made).(*semaphore.Waiting)
-	giveUp(t, leader, followers[0])
-	trial.Until(t, "back in line", func() bool {
-		info := inform(t, leader)
+	declareLost(t, leader, followers[0])
+	trial.Until(t, "resumed", func() bool {
+		info := inspect(t, leader)
 		return info.Waiters == 2 && info.Disconnected == 0
 	})
 	do(t, leader, semaphore.Release{Key: "k", Holder: "a"})
@@ -198,8 +202,8 @@ func TestWaitersOfANodeThatIsWronglyDeclaredLostNoticeNothing(t *testing.T) {
 	granted(t, unnamed)
 }
 
-// giveUp lets the leader declare a follower lost.
-func giveUp(t *testing.T, leader, follower *Node) {
+// declareLost lets the leader declare a follower lost.
+func declareLost(t *testing.T, leader, follower *Node) {
 	t.Helper()
 	entry := fsm.NewEntry(fsm.NewestVersion, leader.Term())
 	entry.Disconnect(follower.batcher.process, time.Minute)
@@ -209,40 +213,45 @@ func giveUp(t *testing.T, leader, follower *Node) {
 }
 
 func TestWaiterOfAStoppingNodeKeepsItsPlaceElsewhere(t *testing.T) {
-	nodes := several(t, 3)
+	t.Parallel()
+	nodes := openCluster(t, 3)
 	leader, followers := roles(t, nodes)
 	for _, stopping := range []*Node{followers[0], leader} {
-		held(t, followers[1])
-		first := line(t, stopping, "first")
-		line(t, followers[1], "second")
+		exhaust(t, followers[1])
+		first := enqueue(t, stopping, "first")
+		enqueue(t, followers[1], "second")
 		first.Detach()
 		if reply := <-first.Done; !errors.Is(reply.Err, semaphore.ErrShutdown) {
 			t.Fatalf("got %+v, want SHUTDOWN", reply)
 		}
-		again := line(t, followers[1], "first")
+		again := enqueue(t, followers[1], "first")
 		do(t, followers[1], semaphore.Release{Key: "k", Holder: "a"})
 		granted(t, again)
 		do(t, followers[1], semaphore.Delete{Key: "k", Force: true})
 	}
 }
 
-func TestClientThatHangsUpAtAFollowerLeavesTheLine(t *testing.T) {
-	leader, followers := roles(t, several(t, 3))
-	held(t, leader)
-	w := line(t, followers[0], "first")
+func TestCancelOnFollower(t *testing.T) {
+	t.Parallel()
+	leader, followers := roles(t, openCluster(t, 3))
+	exhaust(t, leader)
+	w := enqueue(t, followers[0], "first")
 	w.Cancel()
 	if reply := <-w.Done; reply != (semaphore.Reply{}) {
 		t.Errorf("got %+v, want no permit", reply)
 	}
-	if got := inform(t, leader).Waiters; got != 0 {
+	if got := inspect(t, leader).Waiters; got != 0 {
 		t.Errorf("got %d waiters, want none", got)
 	}
 }
 
 func TestNodeIsNotReadyWithoutAQuorum(t *testing.T) {
-	nodes := several(t, 3)
+	t.Parallel()
+	nodes := openClusterWith(t, 3, func(cfg Config) (*Node, error) {
+		cfg.Hold = time.Second
+		return Open(cfg)
+	})
 	leader, followers := roles(t, nodes)
-	held(t, leader)
 	if err := followers[1].Close(); err != nil {
 		t.Fatal(err)
 	}
@@ -253,6 +262,6 @@ func TestNodeIsNotReadyWithoutAQuorum(t *testing.T) {
 	trial.Until(t, "unready", func() bool { return followers[0].Ready() != nil })
 	reply := followers[0].Do([]semaphore.Request{semaphore.Release{Key: "k", Holder: "a"}})[0]
 	if !errors.Is(reply.Err, semaphore.ErrDown) {
-		t.Errorf("got %+v, want CLUSTERDOWN for what nobody took", reply)
+		t.Errorf("got %+v, want CLUSTERDOWN", reply)
 	}
 }

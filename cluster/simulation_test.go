@@ -27,8 +27,8 @@ const (
 // capacities are the semaphores that the clients of a fault test want.
 func capacities() map[string]int64 { return map[string]int64{"k1": 1, "k2": 2, "k3": 5} }
 
-// TestPromisesHoldUnderFaults lets clients work on a cluster whose nodes are killed and cut off from each
-// other, and then asks their history whether everything that was promised was kept.
+// TestPromisesHoldUnderFaults runs clients against a cluster with crashes and partitions, and checks their
+// history for capacity, token and order violations.
 func TestPromisesHoldUnderFaults(t *testing.T) {
 	first, last := uint64(1), *faultSeeds
 	if *faultSeed != 0 {
@@ -42,7 +42,7 @@ func TestPromisesHoldUnderFaults(t *testing.T) {
 }
 
 func underFaults(t *testing.T, seed uint64) {
-	b := newBubble(t, seed, 3+2*int(seed%2))
+	b := newSimCluster(t, seed, 3+2*int(seed%2))
 	defer b.stop()
 	h := &history{}
 	b.settle()
@@ -55,7 +55,7 @@ func underFaults(t *testing.T, seed uint64) {
 		c := &client{b: b, h: h, name: fmt.Sprintf("c%d", i), r: rand.New(rand.NewPCG(seed, uint64(100+i))), stop: stop}
 		clients.Go(c.work)
 	}
-	b.harm(rand.New(rand.NewPCG(seed, 2)), faultTime)
+	b.injectFaults(rand.New(rand.NewPCG(seed, 2)), faultTime)
 	close(stop)
 	clients.Wait()
 	b.settle()
@@ -66,14 +66,19 @@ func underFaults(t *testing.T, seed uint64) {
 			h.fault("%s: when all is over, %d of %d permits are available, with %d waiters", key, info.Available, n, info.Waiters)
 		}
 	}
+	b.mu.Lock()
+	if len(b.checksums) < 2 {
+		t.Error("no checksums were compared")
+	}
+	b.mu.Unlock()
 	for _, fault := range h.check(capacities()) {
 		t.Error(fault)
 	}
-	t.Logf("%d grants, %d places in line; run again with -fault-seed=%d", len(h.grants), len(h.places), seed)
+	t.Logf("%d grants, %d waits; run again with -fault-seed=%d", len(h.grants), len(h.places), seed)
 }
 
 // settle waits until every node is up and ready.
-func (b *bubble) settle() {
+func (b *simCluster) settle() {
 	for _, bn := range b.nodes {
 		for bn.live() == nil || bn.live().Ready() != nil {
 			time.Sleep(10 * time.Millisecond)
@@ -81,9 +86,9 @@ func (b *bubble) settle() {
 	}
 }
 
-// harm does harm, of one kind after the other, and mends it again.
-func (b *bubble) harm(r *rand.Rand, for_ time.Duration) {
-	for end := time.Now().Add(for_); time.Now().Before(end); {
+// injectFaults injects and heals one random fault after another.
+func (b *simCluster) injectFaults(r *rand.Rand, duration time.Duration) {
+	for end := time.Now().Add(duration); time.Now().Before(end); {
 		time.Sleep(time.Duration(r.Int64N(int64(2 * time.Second))))
 		victim := b.nodes[r.IntN(len(b.nodes))]
 		if l := b.leader(); l != nil && r.IntN(2) == 0 {
@@ -96,42 +101,42 @@ func (b *bubble) harm(r *rand.Rand, for_ time.Duration) {
 			time.Sleep(pause)
 			b.start(victim)
 		case 1: // one node alone
-			b.separate(func(i int) int { return truth(b.nodes[i] == victim) }, false)
+			b.partition(func(i int) int { return toInt(b.nodes[i] == victim) }, false)
 			time.Sleep(pause)
 		case 2: // it is heard, but hears nothing, or the other way round
 			way := r.IntN(2)
-			b.separate(func(i int) int { return way ^ truth(b.nodes[i] == victim) }, true)
+			b.partition(func(i int) int { return way ^ toInt(b.nodes[i] == victim) }, true)
 			time.Sleep(pause)
 		case 3:
 			half := 1 + r.IntN(len(b.nodes)-1)
-			b.separate(func(i int) int { return truth(i < half) }, false)
+			b.partition(func(i int) int { return toInt(i < half) }, false)
 			time.Sleep(pause)
 		case 4: // only streams break
-			b.breakPipes(func(*bubblePipe) bool { return r.IntN(2) == 0 })
+			b.breakPipes(func(*simPipe) bool { return r.IntN(2) == 0 })
 		case 5:
 			if n := victim.live(); n != nil {
 				n.raft.LeadershipTransfer() // refused where it does not lead
 			}
-		case 6: // who comes back needs a snapshot: the leader's log begins behind its own
-			b.separate(func(i int) int { return truth(b.nodes[i] == victim) }, false)
+		case 6: // the victim will need a snapshot
+			b.partition(func(i int) int { return toInt(b.nodes[i] == victim) }, false)
 			time.Sleep(pause)
 			if l := b.leader(); l != nil {
-				b.condense(l)
+				b.compact(l)
 			}
 		}
-		b.separate(func(int) int { return 0 }, false)
+		b.partition(func(int) int { return 0 }, false)
 	}
 }
 
-func truth(b bool) int {
+func toInt(b bool) int {
 	if b {
 		return 1
 	}
 	return 0
 }
 
-// condense makes a leader keep little but a snapshot. A follower may not: see minTrailingLogs.
-func (b *bubble) condense(leader *bubbleNode) {
+// compact makes a leader keep little but a snapshot. A follower may not: see minTrailingLogs.
+func (b *simCluster) compact(leader *simNode) {
 	n := leader.live()
 	cfg := n.raft.ReloadableConfig()
 	cfg.TrailingLogs = 16
@@ -143,7 +148,7 @@ func (b *bubble) condense(leader *bubbleNode) {
 
 // client acquires, renews and releases, as well as it can.
 type client struct {
-	b        *bubble
+	b        *simCluster
 	h        *history
 	name     string
 	r        *rand.Rand
@@ -164,8 +169,8 @@ func (c *client) work() {
 	}
 }
 
-// ask asks a node for one thing; ok: the answer came from a living node.
-func (c *client) ask(n *Node, request semaphore.Request) (reply semaphore.Reply, ok bool) {
+// send sends one request. ok is false if the node was killed.
+func (c *client) send(n *Node, request semaphore.Request) (reply semaphore.Reply, ok bool) {
 	asked := c.now()
 	reply = n.Do([]semaphore.Request{request})[0]
 	if took := c.now() - asked; took > n.cfg.Hold+time.Second {
@@ -207,14 +212,13 @@ func (c *client) attempt() {
 	}
 }
 
-// acquire asks once; the holder was used first at a moment from which it may have had a place. again: it
-// may be worth asking again.
+// acquire makes one attempt and reports whether to retry. first is the time of the holder's first attempt.
 func (c *client) acquire(a semaphore.Acquire, first time.Duration) (o *observed, again bool) {
 	n, asked := c.node(), c.now()
-	reply, _ := c.ask(n, a)
+	reply, _ := c.send(n, a)
 	line, waits := reply.Value.(*semaphore.Waiting)
 	left := false
-	p := &stand{key: a.Key, asked: first, stands: c.now()}
+	p := &queuedWait{key: a.Key, asked: first, queued: c.now()}
 	if waits {
 		if left = c.r.IntN(10) == 0; left {
 			line.Cancel()
@@ -228,15 +232,15 @@ func (c *client) acquire(a semaphore.Acquire, first time.Duration) (o *observed,
 	if !ok {
 		return nil, reply.Err != nil && !errors.Is(reply.Err, semaphore.ErrSuperseded)
 	}
-	o = &observed{key: a.Key, holder: a.Holder, token: g.Token, slots: g.Slots, replayed: g.Replayed, asked: asked, told: c.now()}
-	o.sure = o.told
+	o = &observed{key: a.Key, holder: a.Holder, token: g.Token, slots: g.Slots, replayed: g.Replayed, asked: asked, replied: c.now()}
+	o.validUntil = o.replied
 	if !waits && !g.Replayed { // else its age is not known
-		o.sure = asked + least(g.Lease)
+		o.validUntil = asked + least(g.Lease)
 	}
 	// A grant whose lease is shorter than a fault may have come and gone at its turn, unseen.
 	if waits && !left && !g.Replayed && a.Lease > longestFault {
 		p.token = g.Token
-		c.h.stood(p)
+		c.h.waited(p)
 	}
 	c.h.granted(o)
 	return o, false
@@ -244,10 +248,10 @@ func (c *client) acquire(a semaphore.Acquire, first time.Duration) (o *observed,
 
 // least is how long a lease lasts at the least.
 func least(lease time.Duration) time.Duration {
-	return time.Duration(float64(lease) * (1 - rateTrust))
+	return time.Duration(float64(lease) * (1 - maxClockDrift))
 }
 
-// use holds a grant for a while, renews it now and then, and gives it back or not.
+// use holds a grant for a while, renews it, and usually releases it.
 func (c *client) use(a semaphore.Acquire, o *observed) {
 	for range c.r.IntN(4) {
 		time.Sleep(time.Duration(c.r.Int64N(int64(min(a.Lease, 4*time.Second)))) / 2)
@@ -259,20 +263,20 @@ func (c *client) use(a semaphore.Acquire, o *observed) {
 		return
 	}
 	c.h.mu.Lock()
-	live := c.now() < o.sure
-	o.sure = min(o.sure, c.now())
+	live := c.now() < o.validUntil
+	o.validUntil = min(o.validUntil, c.now())
 	c.h.mu.Unlock()
 	asked := c.now()
-	reply, ok := c.ask(c.node(), semaphore.Release{Key: a.Key, Holder: a.Holder, Token: o.token})
+	reply, ok := c.send(c.node(), semaphore.Release{Key: a.Key, Holder: a.Holder, Token: o.token})
 	if ok && live && reply.Value == semaphore.Number(0) && c.now() == asked {
 		c.h.fault("%s: a live grant was not held any more when it was released at %v", a.Holder, asked)
 	}
 }
 
-// renew reports whether the grant is still worth something.
+// renew reports whether the grant may still be held.
 func (c *client) renew(a semaphore.Acquire, o *observed) bool {
 	asked := c.now()
-	reply, _ := c.ask(c.node(), semaphore.Renew{Key: a.Key, Holder: a.Holder, Token: o.token})
+	reply, _ := c.send(c.node(), semaphore.Renew{Key: a.Key, Holder: a.Holder, Token: o.token})
 	left, ok := reply.Value.(semaphore.Number)
 	c.h.mu.Lock()
 	defer c.h.mu.Unlock()
@@ -280,9 +284,9 @@ func (c *client) renew(a semaphore.Acquire, o *observed) bool {
 	case !ok:
 		return reply.Err != nil // it may have been renewed or not
 	case left > 0:
-		o.sure = max(o.sure, asked+least(time.Duration(left)*time.Millisecond))
-	case c.now() < o.sure:
-		c.h.faults = append(c.h.faults, fmt.Sprintf("%s: lost at %v, though its lease lasts until %v at least", a.Holder, c.now(), o.sure))
+		o.validUntil = max(o.validUntil, asked+least(time.Duration(left)*time.Millisecond))
+	case c.now() < o.validUntil:
+		c.h.faults = append(c.h.faults, fmt.Sprintf("%s: lost at %v, though its lease lasts until %v at least", a.Holder, c.now(), o.validUntil))
 	}
 	return left > 0
 }

@@ -17,105 +17,105 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// simulation is a cluster without network and disk: its nodes apply one agreed log, each at its own
+// clockSim is a cluster without network and disk: its nodes apply one agreed log, each at its own
 // pace, on monotonic clocks that run at slightly different rates and wall clocks that show anything.
 // The proposer and the machine are the real ones.
-type simulation struct {
+type clockSim struct {
 	t      *rapid.T
 	now    time.Duration // real time
-	log    []*simEntry   // committed
-	nodes  []*simNode
+	log    []*clockEntry // committed
+	nodes  []*clockNode
 	term   uint64
-	leader *simNode // whom Raft would call leader
-	leases []*simLease
+	leader *clockNode // according to Raft
+	leases []*timedLease
 	keys   int
-	open   []*question
+	open   []*openCall
 	// delays are the spans in which the cluster's clock may have stood still.
 	delays []span
 }
 
 type span struct{ from, to time.Duration }
 
-type simEntry struct {
+type clockEntry struct {
 	term     uint64
 	data     []byte
 	proposed time.Duration // real time
-	future   *simFuture
+	future   *fakeFuture
 }
 
-// simLease is a grant as an outside observer timed it.
-type simLease struct {
+// timedLease is a grant as an outside observer timed it.
+type timedLease struct {
 	key     string
 	length  time.Duration
 	granted time.Duration // real time of the proposal: the grant is not older
 	ended   bool
 }
 
-type simNode struct {
-	sim         *simulation
+type clockNode struct {
+	sim         *clockSim
 	name        int
 	rate        float64 // of its monotonic clock, within 0.5 % of real time
 	offset      time.Duration
 	wall        time.Duration // how wrong its wall clock is
 	leads       bool          // what Raft has told it
-	slips       bool          // it loses and regains leadership just before its next proposal
+	reelected   bool          // it loses and regains leadership just before its next proposal
 	term        uint64
-	uncommitted []*simEntry
+	uncommitted []*clockEntry
 	applied     int
 	m           *stateMachine
 	p           *proposer
 }
 
-type simFuture struct {
+type fakeFuture struct {
 	done   chan struct{}
 	err    error
 	answer any
 }
 
-func (f *simFuture) Error() error  { <-f.done; return f.err }
-func (f *simFuture) Response() any { return f.answer }
-func (f *simFuture) Index() uint64 { return 0 }
+func (f *fakeFuture) Error() error  { <-f.done; return f.err }
+func (f *fakeFuture) Response() any { return f.answer }
+func (f *fakeFuture) Index() uint64 { return 0 }
 
-func (f *simFuture) resolve(answer any, err error) {
+func (f *fakeFuture) resolve(answer any, err error) {
 	f.answer, f.err = answer, err
 	close(f.done)
 }
 
 // The node's view of Raft.
 
-func (n *simNode) State() raft.RaftState {
+func (n *clockNode) State() raft.RaftState {
 	if n.leads {
 		return raft.Leader
 	}
 	return raft.Follower
 }
 
-func (n *simNode) CurrentTerm() uint64 { return n.term }
+func (n *clockNode) CurrentTerm() uint64 { return n.term }
 
-func (n *simNode) ApplyLog(l raft.Log, _ time.Duration) raft.ApplyFuture {
-	f := &simFuture{done: make(chan struct{})}
+func (n *clockNode) ApplyLog(l raft.Log, _ time.Duration) raft.ApplyFuture {
+	f := &fakeFuture{done: make(chan struct{})}
 	if !n.leads {
 		f.resolve(nil, raft.ErrNotLeader)
 		return f
 	}
-	if n.slips {
-		n.slips = false
+	if n.reelected {
+		n.reelected = false
 		n.sim.term += 2
 		n.term = n.sim.term
 	}
-	n.uncommitted = append(n.uncommitted, &simEntry{term: n.term, data: l.Data, proposed: n.sim.now, future: f})
+	n.uncommitted = append(n.uncommitted, &clockEntry{term: n.term, data: l.Data, proposed: n.sim.now, future: f})
 	return f
 }
 
-func (n *simNode) clock() Clock {
+func (n *clockNode) clock() Clock {
 	return Clock{
 		Monotonic: func() time.Duration { return n.offset + time.Duration(float64(n.sim.now)*n.rate) },
 		Wall:      func() time.Time { return time.Unix(1.8e9, 0).Add(n.sim.now + n.wall) },
 	}
 }
 
-// start gives the node a new life with nothing in memory.
-func (n *simNode) start() {
+// start starts a new process with an empty state.
+func (n *clockNode) start() {
 	cfg := DefaultConfig()
 	cfg.Clock, cfg.Logger, cfg.Metrics = n.clock(), slog.New(slog.NewTextHandler(io.Discard, nil)), NewMetrics(prometheus.NewRegistry())
 	node := bareNode(cfg, fmt.Sprint(n.name))
@@ -124,13 +124,13 @@ func (n *simNode) start() {
 }
 
 // settle waits until the goroutines that follow futures have nothing left to do.
-func (n *simNode) settle(open int64) {
+func (n *clockNode) settle(open int64) {
 	for n.p.futures.Load() > open {
 		runtime.Gosched()
 	}
 }
 
-func (n *simNode) open() int64 {
+func (n *clockNode) open() int64 {
 	var open int64
 	for _, e := range n.sim.log[min(n.applied, len(n.sim.log)):] {
 		if e.future != nil && e.future.err == nil && n.owns(e) {
@@ -140,10 +140,10 @@ func (n *simNode) open() int64 {
 	return open + int64(len(n.uncommitted))
 }
 
-func (n *simNode) owns(e *simEntry) bool { return e.future != nil && e.term == n.term && n.leads }
+func (n *clockNode) owns(e *clockEntry) bool { return e.future != nil && e.term == n.term && n.leads }
 
 // apply applies up to count entries of the committed log.
-func (n *simNode) apply(count int) {
+func (n *clockNode) apply(count int) {
 	for ; count > 0 && n.applied < len(n.sim.log); count-- {
 		e := n.sim.log[n.applied]
 		n.applied++
@@ -157,7 +157,7 @@ func (n *simNode) apply(count int) {
 	}
 }
 
-func (s *simulation) commit() {
+func (s *clockSim) commit() {
 	if s.leader == nil {
 		return
 	}
@@ -167,7 +167,7 @@ func (s *simulation) commit() {
 
 // elect moves leadership. Of what the former leader had not committed, the first entries may be in
 // the log of the new one, which then commits them, late and under their old term.
-func (s *simulation) elect(to *simNode, survive int) {
+func (s *clockSim) elect(to *clockNode, survive int) {
 	if old := s.leader; old != nil {
 		kept := old.uncommitted[:min(survive, len(old.uncommitted))]
 		if old == to {
@@ -198,8 +198,8 @@ func (s *simulation) elect(to *simNode, survive int) {
 	}
 }
 
-// pass lets time go by as it does on idle nodes: the leader is looked after when it wants to be.
-func (s *simulation) pass(d time.Duration) {
+// pass advances time, and runs the leader's proposer whenever it is due.
+func (s *clockSim) pass(d time.Duration) {
 	end := s.now + d
 	for s.now < end {
 		step := end - s.now
@@ -220,8 +220,8 @@ func (s *simulation) pass(d time.Duration) {
 	}
 }
 
-// stable makes the leader able to decide, and notes for how long the cluster's clock may have stood.
-func (s *simulation) stable() {
+// stable waits for a leader, and ends the span in which the clock may have stopped.
+func (s *clockSim) stable() {
 	if s.leader == nil {
 		s.elect(s.nodes[rapid.IntRange(0, len(s.nodes)-1).Draw(s.t, "elected")], 0)
 	}
@@ -235,22 +235,21 @@ func (s *simulation) stable() {
 	s.t.Fatal("no leadership although nothing is in its way")
 }
 
-func (s *simulation) openDelay() {
+func (s *clockSim) openDelay() {
 	if len(s.delays) == 0 || s.delays[len(s.delays)-1].to != 0 {
-		// Entries are written at least once a second while anything has a deadline: what came after
-		// the last one is not known to whoever takes over.
+		// A new leader does not know the time since the last tick, which is up to a second.
 		s.delays = append(s.delays, span{from: s.now - time.Second})
 	}
 }
 
-func (s *simulation) closeDelay() {
+func (s *clockSim) closeDelay() {
 	if len(s.delays) > 0 && s.delays[len(s.delays)-1].to == 0 {
 		s.delays[len(s.delays)-1].to = s.now
 	}
 }
 
-// ask proposes requests at the leader and returns the call with its replies, or nil when there is none.
-func (s *simulation) ask(requests ...semaphore.Request) (*call, time.Duration) {
+// send proposes requests at the leader and returns the call with its replies, or nil when there is none.
+func (s *clockSim) send(requests ...semaphore.Request) (*call, time.Duration) {
 	s.stable()
 	r := newCall(requests, s.leader.clock().Monotonic())
 	s.leader.p.batcher.add(r)
@@ -265,16 +264,16 @@ func (s *simulation) ask(requests ...semaphore.Request) (*call, time.Duration) {
 	return nil, 0
 }
 
-func (s *simulation) key() string {
+func (s *clockSim) key() string {
 	s.keys++
 	return fmt.Sprint("k", s.keys)
 }
 
-func (s *simulation) acquire() {
-	l := &simLease{key: s.key(), length: rapid.SampledFrom([]time.Duration{
+func (s *clockSim) acquire() {
+	l := &timedLease{key: s.key(), length: rapid.SampledFrom([]time.Duration{
 		50 * time.Millisecond, 700 * time.Millisecond, 5 * time.Second, 30 * time.Second, 10 * time.Minute}).Draw(s.t, "lease")}
 	s.stable()
-	r, began := s.ask(semaphore.Acquire{Key: l.key, Holder: "h", Permits: 1, Lease: l.length, Create: true, Capacity: 1})
+	r, began := s.send(semaphore.Acquire{Key: l.key, Holder: "h", Permits: 1, Lease: l.length, Create: true, Capacity: 1})
 	if _, ok := r.replies[0].Value.(*semaphore.Grant); !ok {
 		s.t.Fatalf("acquire: got %v, want a grant", r.replies[0])
 	}
@@ -283,9 +282,9 @@ func (s *simulation) acquire() {
 }
 
 // check asks for every lease whether it is live, and compares with real time.
-func (s *simulation) check() {
+func (s *clockSim) check() {
 	var requests []semaphore.Request
-	var asked []*simLease
+	var asked []*timedLease
 	for _, l := range s.leases {
 		if !l.ended {
 			requests, asked = append(requests, semaphore.Inspect{Key: l.key}), append(asked, l)
@@ -294,7 +293,7 @@ func (s *simulation) check() {
 	if len(asked) == 0 {
 		return
 	}
-	r, began := s.ask(requests...)
+	r, began := s.send(requests...)
 	for i, l := range asked {
 		live := r.replies[i].Value.(*semaphore.Info).Holders == 1
 		l.ended = !live
@@ -309,7 +308,7 @@ func (s *simulation) check() {
 }
 
 // latest is when the lease has to be over: its length, the slack, and the time without a leader.
-func (s *simulation) latest(l *simLease) time.Duration {
+func (s *clockSim) latest(l *timedLease) time.Duration {
 	end := l.granted + l.length + l.length/100 + 100*time.Millisecond
 	for _, d := range s.delays {
 		if d.to > l.granted && d.from < end {
@@ -319,8 +318,8 @@ func (s *simulation) latest(l *simLease) time.Duration {
 	return end
 }
 
-func (s *simulation) actions() map[string]func(*rapid.T) {
-	node := func(t *rapid.T) *simNode { return s.nodes[rapid.IntRange(0, len(s.nodes)-1).Draw(t, "node")] }
+func (s *clockSim) actions() map[string]func(*rapid.T) {
+	node := func(t *rapid.T) *clockNode { return s.nodes[rapid.IntRange(0, len(s.nodes)-1).Draw(t, "node")] }
 	return map[string]func(*rapid.T){
 		"": func(t *rapid.T) { s.t = t },
 		"acquire": func(t *rapid.T) {
@@ -353,7 +352,7 @@ func (s *simulation) actions() map[string]func(*rapid.T) {
 			s.t = t
 			s.stable()
 			s.openDelay()
-			s.leader.slips = true
+			s.leader.reelected = true
 			s.acquire()
 			s.stable()
 		},
@@ -363,14 +362,14 @@ func (s *simulation) actions() map[string]func(*rapid.T) {
 			key, lease := s.key(), rapid.SampledFrom([]time.Duration{5 * time.Second, semaphore.Persist}).Draw(t, "lease")
 			r := newCall([]semaphore.Request{semaphore.Acquire{Key: key, Holder: "h", Permits: 1, Lease: lease, Create: true, Capacity: 1}}, s.leader.clock().Monotonic())
 			s.leader.p.batcher.add(r)
-			s.open = append(s.open, &question{key, r, s.leader, s.leader.m})
+			s.open = append(s.open, &openCall{key, r, s.leader, s.leader.m})
 			began := s.now
 			s.leader.p.step() // in the log, not committed
 			s.openDelay()
 			s.elect(node(t), rapid.IntRange(0, 3).Draw(t, "survive"))
 			s.stable()
 			if r.replies != nil && lease != semaphore.Persist {
-				s.leases = append(s.leases, &simLease{key: key, length: lease, granted: began})
+				s.leases = append(s.leases, &timedLease{key: key, length: lease, granted: began})
 			}
 		},
 		"restart with replay": func(t *rapid.T) {
@@ -409,13 +408,13 @@ func (s *simulation) actions() map[string]func(*rapid.T) {
 	}
 }
 
-// Whatever becomes of nodes and leaders, no lease ends early, and none later than the stated slack;
-// every request is answered, and nothing is held of which nobody was told.
+// Under any leader changes and restarts, no lease ends early or later than the stated slack, every call is
+// answered, and every grant reaches its caller.
 func TestLeasesEndOnTimeOverChangesOfLeaderAndRestarts(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := &simulation{t: t}
+		s := &clockSim{t: t}
 		for i := range 3 {
-			n := &simNode{sim: s, name: i, rate: rapid.Float64Range(0.995, 1.005).Draw(t, "rate"), offset: time.Duration(i) * time.Hour}
+			n := &clockNode{sim: s, name: i, rate: rapid.Float64Range(0.995, 1.005).Draw(t, "rate"), offset: time.Duration(i) * time.Hour}
 			n.start()
 			s.nodes = append(s.nodes, n)
 		}
@@ -432,22 +431,21 @@ func TestLeasesEndOnTimeOverChangesOfLeaderAndRestarts(t *testing.T) {
 	})
 }
 
-// question is a request whose entry was in flight when the leader was lost.
-type question struct {
+// openCall is a request whose entry was in flight when the leader was lost.
+type openCall struct {
 	key     string
 	call    *call
-	node    *simNode
+	node    *clockNode
 	process *stateMachine // that it was asked: a later one knows nothing of it
 }
 
-// close lets every node lead once more. Then every caller has been answered, unless the process that it asked is
-// gone, and has been told of the grant if there is one.
-func (s *simulation) close() {
+// close makes each node the leader once, so that it resends its batches, and checks the open calls.
+func (s *clockSim) close() {
 	for _, n := range s.nodes {
 		s.openDelay()
 		s.elect(n, math.MaxInt)
 		s.stable()
-		s.ask(semaphore.Inspect{Key: "none"}) // behind everything that it sends again
+		s.send(semaphore.Inspect{Key: "none"}) // behind everything that it sends again
 	}
 	for _, q := range s.open {
 		if q.process != q.node.m {
@@ -459,7 +457,7 @@ func (s *simulation) close() {
 		if errors.Is(q.call.replies[0].Err, semaphore.Uncertain("")) {
 			continue // a snapshot was installed over it, and the grant is gone
 		}
-		r, _ := s.ask(semaphore.Inspect{Key: q.key})
+		r, _ := s.send(semaphore.Inspect{Key: q.key})
 		info, exists := r.replies[0].Value.(*semaphore.Info)
 		if !exists || info.Holders == 0 {
 			continue

@@ -10,31 +10,31 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// rateTrust is by how much the rate of a node's clock may be wrong.
-const rateTrust = 0.01
+// maxClockDrift is by how much the rate of a node's clock may be wrong.
+const maxClockDrift = 0.01
 
 // history is what clients saw. Times are those of the bubble, which an outside observer's clock shows.
 type history struct {
 	mu     sync.Mutex
 	grants []*observed
-	places []*stand
+	places []*queuedWait
 	faults []string // what contradicts the promises as soon as it is seen
 }
 
 // observed is a grant as its client saw it.
 type observed struct {
-	key, holder string
-	token       int64
-	slots       []semaphore.Range
-	replayed    bool
-	asked, told time.Duration // the request left, the reply came
-	sure        time.Duration // until when it is certainly live: released, or its lease may have ended
+	key, holder    string
+	token          int64
+	slots          []semaphore.Range
+	replayed       bool
+	asked, replied time.Duration // the request left, the reply came
+	validUntil     time.Duration // until when it is certainly live: released, or its lease may have ended
 }
 
-// stand is a wait that certainly stood in line from one moment on.
-type stand struct {
+// queuedWait is a wait that is known to have been queued.
+type queuedWait struct {
 	key           string
-	asked, stands time.Duration // when its request was made, when it was known to stand in line
+	asked, queued time.Duration // when its request was made, when it was known to be queued
 	token         int64         // of the grant that it ended with; 0: of none
 }
 
@@ -50,7 +50,7 @@ func (h *history) granted(o *observed) {
 	h.grants = append(h.grants, o)
 }
 
-func (h *history) stood(p *stand) {
+func (h *history) waited(p *queuedWait) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.places = append(h.places, p)
@@ -70,31 +70,31 @@ func (h *history) check(capacity map[string]int64) []string {
 	return append(faults, order(h.places)...)
 }
 
-// overlaps counts, at the moments when grants were told, those that are certainly live then.
+// overlaps checks slots and capacity at the time of each grant.
 func overlaps(key string, grants []*observed, capacity int64) (faults []string) {
 	for _, at := range grants {
 		taken := make(map[int64]string)
 		for _, o := range grants {
-			if o.told > at.told || o.sure <= at.told {
+			if o.replied > at.replied || o.validUntil <= at.replied {
 				continue
 			}
 			for _, r := range o.slots {
 				for slot := r.First; slot <= r.Last; slot++ {
 					if other, twice := taken[slot]; twice && other != o.holder {
-						faults = append(faults, fmt.Sprintf("%s: at %v, %s and %s are in slot %d", key, at.told, other, o.holder, slot))
+						faults = append(faults, fmt.Sprintf("%s: at %v, %s and %s are in slot %d", key, at.replied, other, o.holder, slot))
 					}
 					taken[slot] = o.holder
 				}
 			}
 		}
 		if int64(len(taken)) > capacity {
-			faults = append(faults, fmt.Sprintf("%s: at %v, %d permits are held, of %d", key, at.told, len(taken), capacity))
+			faults = append(faults, fmt.Sprintf("%s: at %v, %d permits are held, of %d", key, at.replied, len(taken), capacity))
 		}
 	}
 	return faults
 }
 
-// tokens are unique, and grow from what was told before a request to what came of it.
+// tokens checks that tokens are unique and increase in real-time order.
 func tokens(grants []*observed) (faults []string) {
 	holders := make(map[int64]string)
 	for _, o := range grants {
@@ -103,29 +103,29 @@ func tokens(grants []*observed) (faults []string) {
 		}
 		holders[o.token] = o.key + o.holder
 	}
-	byTold := slices.SortedFunc(slices.Values(grants), func(a, b *observed) int { return cmp.Compare(a.told, b.told) })
+	byReply := slices.SortedFunc(slices.Values(grants), func(a, b *observed) int { return cmp.Compare(a.replied, b.replied) })
 	byAsked := slices.SortedFunc(slices.Values(grants), func(a, b *observed) int { return cmp.Compare(a.asked, b.asked) })
 	highest := &observed{}
 	for _, o := range byAsked {
-		for len(byTold) > 0 && byTold[0].told < o.asked {
-			if byTold[0].token > highest.token {
-				highest = byTold[0]
+		for len(byReply) > 0 && byReply[0].replied < o.asked {
+			if byReply[0].token > highest.token {
+				highest = byReply[0]
 			}
-			byTold = byTold[1:]
+			byReply = byReply[1:]
 		}
 		if !o.replayed && o.token <= highest.token {
-			faults = append(faults, fmt.Sprintf("%s asked at %v and got token %d, after %d was told at %v", o.holder, o.asked, o.token, highest.token, highest.told))
+			faults = append(faults, fmt.Sprintf("%s asked at %v and got token %d, after %d was told at %v", o.holder, o.asked, o.token, highest.token, highest.replied))
 		}
 	}
 	return faults
 }
 
-// order: who stood in line before another asked is granted before it.
-func order(places []*stand) (faults []string) {
+// order checks that a queued waiter is granted before any later request.
+func order(places []*queuedWait) (faults []string) {
 	for _, a := range places {
 		for _, b := range places {
-			if a.key == b.key && a.token > 0 && b.token > 0 && a.stands < b.asked && a.token > b.token {
-				faults = append(faults, fmt.Sprintf("%s: who stood in line since %v got token %d, who asked at %v got %d", a.key, a.stands, a.token, b.asked, b.token))
+			if a.key == b.key && a.token > 0 && b.token > 0 && a.queued < b.asked && a.token > b.token {
+				faults = append(faults, fmt.Sprintf("%s: a waiter queued at %v got token %d, a request sent at %v got %d", a.key, a.queued, a.token, b.asked, b.token))
 			}
 		}
 	}

@@ -15,10 +15,9 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// manual is a node whose Raft is the test: an entry that the node proposes is committed at once, or,
-// after hold, stays undecided until the test commits, refuses or loses it. All else is real. It lives
-// in a synctest bubble, where waiting for a grace takes no time.
-type manual struct {
+// fakeRaft runs a node on a log that the test controls. Entries commit at once. After hold, they stay pending
+// until the test commits or fails them. It runs in a synctest bubble.
+type fakeRaft struct {
 	t    *testing.T
 	cfg  Config
 	node *Node
@@ -28,23 +27,23 @@ type manual struct {
 	term  atomic.Uint64
 
 	mu        sync.Mutex // also keeps entries apart while they are applied
-	log       []*manualEntry
-	undecided []*manualEntry
+	log       []*fakeEntry
+	undecided []*fakeEntry
 	proposed  []time.Time
 	held      bool
 	marks     int // entries that ask for a checksum
 }
 
-type manualEntry struct {
+type fakeEntry struct {
 	term   uint64
 	data   []byte
-	future *simFuture
+	future *fakeFuture
 }
 
-// inBubble runs a test with a node that leads.
-func inBubble(t *testing.T, test func(*testing.T, *manual)) {
+// withLeader runs a test with a node that leads.
+func withLeader(t *testing.T, test func(*testing.T, *fakeRaft)) {
 	synctest.Test(t, func(t *testing.T) {
-		c := &manual{t: t, cfg: testConfig(t.TempDir())}
+		c := &fakeRaft{t: t, cfg: testConfig(t.TempDir())}
 		c.cfg.PeerListen = "in memory"
 		c.start()
 		t.Cleanup(func() { c.stop() })
@@ -53,8 +52,8 @@ func inBubble(t *testing.T, test func(*testing.T, *manual)) {
 	})
 }
 
-// start begins a life of the node's process, which has the log and nothing else.
-func (c *manual) start() {
+// start starts a new process that replays the log.
+func (c *fakeRaft) start() {
 	n := bareNode(c.cfg, "a")
 	n.proposer.raft = c
 	for _, e := range c.log {
@@ -74,15 +73,15 @@ func (c *manual) start() {
 	}
 }
 
-// restart ends the node's process, without a word to the log, and begins another.
-func (c *manual) restart() {
+// restart crashes the process and starts a new one.
+func (c *fakeRaft) restart() {
 	c.leads.Store(false)
 	c.stop()
 	c.start()
 }
 
 // elect makes the node the leader of a new term.
-func (c *manual) elect() {
+func (c *fakeRaft) elect() {
 	c.term.Add(1)
 	c.leads.Store(true)
 	time.Sleep(leaderPoll)
@@ -91,17 +90,17 @@ func (c *manual) elect() {
 
 // The node's view of Raft.
 
-func (c *manual) State() raft.RaftState {
+func (c *fakeRaft) State() raft.RaftState {
 	if c.leads.Load() {
 		return raft.Leader
 	}
 	return raft.Follower
 }
 
-func (c *manual) CurrentTerm() uint64 { return c.term.Load() }
+func (c *fakeRaft) CurrentTerm() uint64 { return c.term.Load() }
 
-func (c *manual) ApplyLog(l raft.Log, _ time.Duration) raft.ApplyFuture {
-	e := &manualEntry{term: c.term.Load(), data: l.Data, future: &simFuture{done: make(chan struct{})}}
+func (c *fakeRaft) ApplyLog(l raft.Log, _ time.Duration) raft.ApplyFuture {
+	e := &fakeEntry{term: c.term.Load(), data: l.Data, future: &fakeFuture{done: make(chan struct{})}}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if string(l.Extensions) == checksumMark {
@@ -110,41 +109,41 @@ func (c *manual) ApplyLog(l raft.Log, _ time.Duration) raft.ApplyFuture {
 	c.proposed = append(c.proposed, time.Now())
 	c.undecided = append(c.undecided, e)
 	if !c.held {
-		c.land()
+		c.commitPending()
 	}
 	return e.future
 }
 
-// land commits what is undecided, in its order.
-func (c *manual) land() {
+// commitPending commits what is undecided, in its order.
+func (c *fakeRaft) commitPending() {
 	for _, e := range c.undecided {
 		e.future.resolve(c.commit(e), nil)
 	}
 	c.undecided = nil
 }
 
-func (c *manual) commit(e *manualEntry) any {
+func (c *fakeRaft) commit(e *fakeEntry) any {
 	c.log = append(c.log, e)
 	return c.node.stateMachine.Apply(&raft.Log{Index: uint64(len(c.log)), Data: e.data, Term: e.term})
 }
 
 // hold leaves what is proposed from now on undecided.
-func (c *manual) hold() {
+func (c *fakeRaft) hold() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.held = true
 }
 
 // release commits what is undecided and, from now on, everything at once.
-func (c *manual) release() {
+func (c *fakeRaft) release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.held = false
-	c.land()
+	c.commitPending()
 }
 
 // pending returns what is undecided.
-func (c *manual) pending() []*manualEntry {
+func (c *fakeRaft) pending() []*fakeEntry {
 	synctest.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -152,7 +151,7 @@ func (c *manual) pending() []*manualEntry {
 }
 
 // next returns the one entry that is undecided.
-func (c *manual) next() *manualEntry {
+func (c *fakeRaft) next() *fakeEntry {
 	c.t.Helper()
 	entries := c.pending()
 	if len(entries) != 1 {
@@ -162,52 +161,52 @@ func (c *manual) next() *manualEntry {
 }
 
 // succeed commits the one entry that is undecided.
-func (c *manual) succeed() {
+func (c *fakeRaft) succeed() {
 	c.t.Helper()
 	c.next()
 	c.flush()
 }
 
 // flush commits what is undecided, and nothing that follows.
-func (c *manual) flush() {
+func (c *fakeRaft) flush() {
 	synctest.Wait()
 	c.mu.Lock()
-	c.land()
+	c.commitPending()
 	c.mu.Unlock()
 	synctest.Wait()
 }
 
-// void commits the one entry that is undecided under a later term than the node thought.
-func (c *manual) void() {
+// commitStale commits the one entry that is undecided under a later term than the node thought.
+func (c *fakeRaft) commitStale() {
 	c.t.Helper()
 	c.next().term = c.term.Add(1)
 	c.flush()
 }
 
-// fail lets Raft tell the node an error instead of the outcome of an entry.
-func (c *manual) fail(e *manualEntry, err error) {
+// fail resolves an entry's future with an error.
+func (c *fakeRaft) fail(e *fakeEntry, err error) {
 	c.mu.Lock()
-	c.undecided = slices.DeleteFunc(c.undecided, func(other *manualEntry) bool { return other == e })
+	c.undecided = slices.DeleteFunc(c.undecided, func(other *fakeEntry) bool { return other == e })
 	c.mu.Unlock()
 	e.future.resolve(nil, err)
 	synctest.Wait()
 }
 
 // lose ends the leadership under which an entry was proposed; Raft does not know what became of it.
-func (c *manual) lose(e *manualEntry) {
+func (c *fakeRaft) lose(e *fakeEntry) {
 	c.leads.Store(false)
 	c.fail(e, raft.ErrLeadershipLost)
 }
 
 // arrive puts an entry that was lost into the log after all.
-func (c *manual) arrive(e *manualEntry) {
+func (c *fakeRaft) arrive(e *fakeEntry) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.commit(e)
 }
 
 // entries returns when entries were proposed, since the moment given.
-func (c *manual) entries(since time.Time) []time.Time {
+func (c *fakeRaft) entries(since time.Time) []time.Time {
 	synctest.Wait()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -218,40 +217,40 @@ func (c *manual) entries(since time.Time) []time.Time {
 	return slices.Clone(c.proposed[i:])
 }
 
-// ask lets a client ask, and returns where its replies will arrive.
-func (c *manual) ask(requests ...semaphore.Request) <-chan []semaphore.Reply {
+// send calls Do in the background.
+func (c *fakeRaft) send(requests ...semaphore.Request) <-chan []semaphore.Reply {
 	replies := make(chan []semaphore.Reply, 1)
 	go func() { replies <- c.node.Do(requests) }()
 	synctest.Wait()
 	return replies
 }
 
-func (c *manual) do(request semaphore.Request) any {
+func (c *fakeRaft) do(request semaphore.Request) any {
 	c.t.Helper()
-	reply := (<-c.ask(request))[0]
+	reply := (<-c.send(request))[0]
 	if reply.Err != nil {
 		c.t.Fatalf("%#v: %v", request, reply.Err)
 	}
 	return reply.Value
 }
 
-// grant asks for a permit of "k" until it is told of a grant.
-func (c *manual) grant(holder string) *semaphore.Grant {
+// grant acquires a permit of "k".
+func (c *fakeRaft) grant(holder string) *semaphore.Grant {
 	c.t.Helper()
 	return c.granted(semaphore.Reply{Value: c.do(forHolder(holder, 0))})
 }
 
-// line asks for a permit of "k" and stands in line.
-func (c *manual) line(holder string) *semaphore.Waiting {
+// enqueue queues a waiter for "k".
+func (c *fakeRaft) enqueue(holder string) *semaphore.Waiting {
 	c.t.Helper()
 	w, ok := c.do(forHolder(holder, time.Minute)).(*semaphore.Waiting)
 	if !ok {
-		c.t.Fatalf("%s does not stand in line", holder)
+		c.t.Fatalf("%s is not queued", holder)
 	}
 	return w
 }
 
-func (c *manual) granted(reply semaphore.Reply) *semaphore.Grant {
+func (c *fakeRaft) granted(reply semaphore.Reply) *semaphore.Grant {
 	c.t.Helper()
 	g, ok := reply.Value.(*semaphore.Grant)
 	if !ok {
@@ -260,21 +259,21 @@ func (c *manual) granted(reply semaphore.Reply) *semaphore.Grant {
 	return g
 }
 
-// uncertain lets a client ask, tells it that the outcome is not known, and then lets the entry land.
-func (c *manual) uncertain(requests ...semaphore.Request) {
+// uncertain commits requests only after their client got UNCERTAIN.
+func (c *fakeRaft) uncertain(requests ...semaphore.Request) {
 	c.t.Helper()
 	c.hold()
-	for _, reply := range <-c.ask(requests...) {
+	for _, reply := range <-c.send(requests...) {
 		if !errors.Is(reply.Err, semaphore.Uncertain("")) {
-			c.t.Fatalf("told %v, want UNCERTAIN", reply)
+			c.t.Fatalf("got %v, want UNCERTAIN", reply)
 		}
 	}
 	c.release()
 	synctest.Wait()
 }
 
-// want compares the figures of "k", of which every holder has one permit.
-func (c *manual) want(when string, holders, waiters, disconnected int64) {
+// want checks the counters of "k".
+func (c *fakeRaft) want(when string, holders, waiters, disconnected int64) {
 	c.t.Helper()
 	info := c.do(semaphore.Inspect{Key: "k"}).(*semaphore.Info)
 	if info.Holders != holders || info.Waiters != waiters || info.Disconnected != disconnected {
@@ -283,8 +282,8 @@ func (c *manual) want(when string, holders, waiters, disconnected int64) {
 	}
 }
 
-// capacity makes "k".
-func (c *manual) capacity(n int64) {
+// capacity creates "k".
+func (c *fakeRaft) capacity(n int64) {
 	c.t.Helper()
 	c.do(semaphore.Create{Key: "k", Capacity: n})
 }
@@ -294,8 +293,8 @@ func forHolder(holder string, wait time.Duration) semaphore.Acquire {
 	return semaphore.Acquire{Key: "k", Holder: holder, Permits: 1, Lease: 24 * time.Hour, Wait: wait}
 }
 
-// nothing fails the test if a reply has arrived.
-func nothing[T any](t *testing.T, replies <-chan T) {
+// wantNoReply fails the test if a reply has arrived.
+func wantNoReply[T any](t *testing.T, replies <-chan T) {
 	t.Helper()
 	synctest.Wait()
 	select {
