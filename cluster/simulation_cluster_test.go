@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -321,9 +322,16 @@ func (t *poweredTransport) Consumer() <-chan raft.RPC { return t.calls }
 
 // AppendEntries implements raft.Transport.
 func (t *poweredTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	limited := *args
-	limited.LeaderCommitIndex = t.limitCommit(args.LeaderCommitIndex)
-	return t.InmemTransport.AppendEntries(id, at, &limited, resp)
+	return t.InmemTransport.AppendEntries(id, at, transport.WithSafeCommit(args, t.limitCommit), resp)
+}
+
+// InstallSnapshot implements raft.Transport.
+func (t *poweredTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if has, err := transport.HasSnapshotEntry(t, id, at, args); has || err != nil {
+		resp.Term, resp.Success = args.Term, has
+		return err
+	}
+	return t.InmemTransport.InstallSnapshot(id, at, args, resp, data)
 }
 
 // AppendEntriesPipeline implements raft.Transport.

@@ -79,7 +79,7 @@ func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAd
 
 // AppendEntries implements raft.Transport.
 func (t *RaftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	return t.cfg.Observe(id, at, t.NetworkTransport.AppendEntries(id, withID(id, at), withCommitLimit(args, t.cfg.LimitCommit), resp))
+	return t.cfg.Observe(id, at, t.NetworkTransport.AppendEntries(id, withID(id, at), WithSafeCommit(args, t.cfg.LimitCommit), resp))
 }
 
 // RequestVote implements raft.Transport.
@@ -94,6 +94,10 @@ func (t *RaftTransport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, 
 
 // InstallSnapshot implements raft.Transport.
 func (t *RaftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
+	if has, err := HasSnapshotEntry(t, id, at, args); has || err != nil {
+		resp.Term, resp.Success = args.Term, has
+		return err
+	}
 	return t.cfg.Observe(id, at, t.NetworkTransport.InstallSnapshot(id, withID(id, at), args, resp, data))
 }
 

@@ -29,7 +29,7 @@ func WrapPipeline(inner raft.AppendPipeline, limitCommit func(index uint64) uint
 
 // AppendEntries implements raft.AppendPipeline.
 func (p *pipeline) AppendEntries(args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) (raft.AppendFuture, error) {
-	return p.AppendPipeline.AppendEntries(withCommitLimit(args, p.limitCommit), resp)
+	return p.AppendPipeline.AppendEntries(WithSafeCommit(args, p.limitCommit), resp)
 }
 
 // Consumer implements raft.AppendPipeline.
@@ -60,11 +60,4 @@ func (p *pipeline) relay() {
 			}
 		}
 	}
-}
-
-// withCommitLimit returns a copy of the request with a limited commit index. Raft owns the original.
-func withCommitLimit(args *raft.AppendEntriesRequest, limitCommit func(index uint64) uint64) *raft.AppendEntriesRequest {
-	limited := *args
-	limited.LeaderCommitIndex = limitCommit(args.LeaderCommitIndex)
-	return &limited
 }

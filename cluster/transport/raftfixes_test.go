@@ -1,0 +1,72 @@
+package transport
+
+import (
+	"context"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
+)
+
+var leaderHeader = raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("leader"), Addr: []byte("leader")}
+
+// startFollower returns a follower with the uncommitted entries 1 to 3 of term 1, and a transport to it.
+func startFollower(t *testing.T) (*raft.Raft, raft.LogStore, *RaftTransport) {
+	cfg := raft.DefaultConfig()
+	cfg.LocalID, cfg.Logger = "follower", hclog.NewNullLogger()
+	store := raft.NewInmemStore()
+	store.StoreLogs([]*raft.Log{{Index: 1, Term: 1}, {Index: 2, Term: 1}, {Index: 3, Term: 1}})
+	inbound := NewRaft(RaftConfig{Address: "follower", Logger: cfg.Logger})
+	follower, err := raft.NewRaft(cfg, &raft.MockFSM{}, monotonicStore{store}, store, raft.NewInmemSnapshotStore(), inbound)
+	if err != nil {
+		t.Fatal(err)
+	}
+	leader := NewRaft(RaftConfig{
+		Dial: func(context.Context, string, string) (net.Conn, error) {
+			client, server := net.Pipe()
+			t.Cleanup(func() { client.Close() })
+			inbound.Handle(server, Peer{})
+			return client, nil
+		},
+		Observe:     func(_ raft.ServerID, _ raft.ServerAddress, err error) error { return err },
+		LimitCommit: func(index uint64) uint64 { return index },
+		Logger:      cfg.Logger,
+	})
+	t.Cleanup(func() {
+		leader.Close()
+		follower.Shutdown().Error()
+	})
+	return follower, store, leader
+}
+
+type monotonicStore struct{ raft.LogStore }
+
+func (monotonicStore) IsMonotonic() bool { return true }
+
+func TestFollowerCommitsOnlyMatchedEntries(t *testing.T) {
+	follower, _, leader := startFollower(t)
+	request := &raft.AppendEntriesRequest{RPCHeader: leaderHeader, Term: 2, PrevLogEntry: 1, PrevLogTerm: 1, LeaderCommitIndex: 3}
+	if err := leader.AppendEntries("follower", "", request, new(raft.AppendEntriesResponse)); err != nil {
+		t.Fatal(err)
+	}
+	if got := follower.CommitIndex(); got != 1 {
+		t.Errorf("got commit index %d, want 1", got)
+	}
+}
+
+func TestSnapshotDeletesOnlyAnOutdatedLog(t *testing.T) {
+	for snapshotIndex, wantLast := range map[uint64]uint64{2: 3, 9: 0} {
+		_, log, leader := startFollower(t)
+		const emptyState = "\x90" // an empty MessagePack array
+		var resp raft.InstallSnapshotResponse
+		err := leader.InstallSnapshot("follower", "", &raft.InstallSnapshotRequest{
+			RPCHeader: leaderHeader, SnapshotVersion: raft.SnapshotVersionMax, Term: 2, LastLogIndex: snapshotIndex, LastLogTerm: 1,
+			Configuration: raft.EncodeConfiguration(raft.Configuration{}), Size: int64(len(emptyState)),
+		}, &resp, strings.NewReader(emptyState))
+		if last, _ := log.LastIndex(); err != nil || !resp.Success || last != wantLast {
+			t.Errorf("snapshot at %d: got success %t, error %v, last index %d; want last index %d", snapshotIndex, resp.Success, err, last, wantLast)
+		}
+	}
+}
