@@ -41,6 +41,13 @@ chaos: ## Break clusters for FOR (10m), with NODES (3, or 5) nodes and from SEED
 	SEMSERVER_CHAOS_TIME=$(or $(FOR),10m) SEMSERVER_CHAOS_NODES=$(or $(NODES),3) SEMSERVER_CHAOS_SEED=$(SEED) \
 	  $(GO) test -count=1 -timeout 0 -v -run PromisesHoldInTheLongRun ./tests/chaos
 
+.PHONY: nightly
+nightly: ## Run the long fault and fuzz suites (about an hour)
+	$(MAKE) chaos NODES=3
+	$(MAKE) chaos NODES=5
+	$(MAKE) faults
+	$(MAKE) fuzz
+
 .PHONY: accept
 accept: redis terminal ## Check the built programs from outside, over the wire
 	$(GO) test -count=1 ./tests ./tests/semctl ./tests/redismode
