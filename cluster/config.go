@@ -69,7 +69,7 @@ type Config struct {
 	// SnapshotBytes is the amount of log that triggers a snapshot.
 	SnapshotBytes int64
 
-	// Fatal is called when the node cannot continue safely, for example after an entry that it cannot apply.
+	// Fatal is called when the node cannot continue safely, for example if it cannot apply an entry or store a vote.
 	// It must not return. The default panics.
 	Fatal func(error)
 	// Stopped is called when the node has halted because it can no longer be a member. The owner must then call
@@ -80,7 +80,6 @@ type Config struct {
 	Logger  *slog.Logger // optional
 	Metrics *Metrics     // optional
 
-	backup  *backup                           // content of Restore
 	wrapLog func(raft.LogStore) raft.LogStore // injects disk faults in tests
 }
 

@@ -9,11 +9,11 @@ import (
 	"github.com/semserver/semserver/cluster/storage"
 )
 
-// openStorage opens the data directory. It reads the backup first, so that a bad file leaves the
+// openStorage opens the data directory. It checks the backup first, so that a bad file leaves the
 // directory untouched.
-func openStorage(cfg *Config) (_ *storage.Store, err error) {
+func openStorage(cfg Config) (*storage.Store, error) {
 	if cfg.Restore != "" {
-		if cfg.backup, err = readBackup(cfg.Restore); err != nil {
+		if err := checkBackup(cfg.Restore, cfg.Logger); err != nil {
 			return nil, err
 		}
 	}

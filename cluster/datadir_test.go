@@ -80,7 +80,7 @@ func TestMemberRefusesToStartWithoutPeers(t *testing.T) {
 func TestFullDiskAnswersClusterDown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t.TempDir())
-		store, err := openStorage(&cfg)
+		store, err := openStorage(cfg)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -22,7 +22,7 @@ func Open(cfg Config) (*Node, error) {
 		return nil, fmt.Errorf("cluster: %w", err)
 	}
 	cfg = cfg.withDefaults()
-	store, err := openStorage(&cfg)
+	store, err := openStorage(cfg)
 	if err != nil {
 		return nil, err
 	}

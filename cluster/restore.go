@@ -1,9 +1,10 @@
 package cluster
 
 import (
-	"bytes"
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 
 	"github.com/hashicorp/raft"
@@ -21,32 +22,34 @@ func (n *Node) SnapshotFile(ctx context.Context) (string, error) {
 	return n.store.SnapshotFile()
 }
 
-// backup is a validated snapshot file.
-type backup struct {
-	data  []byte
-	stats fsm.Stats
-}
-
-func readBackup(path string) (*backup, error) {
-	data, err := os.ReadFile(path)
+// checkBackup verifies that a file holds a valid snapshot.
+func checkBackup(path string, log *slog.Logger) error {
+	file, err := os.Open(path)
 	if err != nil {
-		return nil, fmt.Errorf("restore: %w", err)
+		return fmt.Errorf("restore: %w", err)
 	}
-	state, err := fsm.Restore(bytes.NewReader(data))
+	defer file.Close()                                                    //nolint:errcheck // read only
+	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() { // a pipe cannot be read twice
+		return fmt.Errorf("restore %s: not a regular file", path)
+	}
+	state, err := fsm.Restore(file)
 	if err != nil {
-		return nil, fmt.Errorf("restore %s: %w", path, err)
+		return fmt.Errorf("restore %s: %w", path, err)
 	}
-	return &backup{data, state.Stats()}, nil
+	log.Info("backup verified", "file", path, "semaphores", state.Stats().Semaphores, "holders", state.Stats().Holders)
+	return nil
 }
 
 // restore implements Config.Restore.
 func (n *Node) restore(trans raft.Transport) error {
-	b := n.cfg.backup
-	if err := n.store.Restore(bytes.NewReader(b.data), trans); err != nil {
+	file, err := os.Open(n.cfg.Restore)
+	if err == nil {
+		err = errors.Join(n.store.Restore(file, trans), file.Close())
+	}
+	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	b.data = nil // the configuration would keep it alive
-	n.cfg.Logger.Info("state restored", "file", n.cfg.Restore, "semaphores", b.stats.Semaphores, "holders", b.stats.Holders)
+	n.cfg.Logger.Info("state restored", "file", n.cfg.Restore)
 	return nil
 }
 
