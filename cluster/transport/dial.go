@@ -7,13 +7,9 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
-	"strings"
 	"syscall"
 	"time"
 )
-
-// nameSeparator joins a host name and one of its IP addresses.
-const nameSeparator = "/"
 
 // Dial opens a connection and returns the identity of the node that answered. The error is a *Rejected if the
 // peer rejects the connection, and net.ErrClosed after Close. Names are resolved on every call. The caller
@@ -32,42 +28,8 @@ func (n *Network) Dial(ctx context.Context, address string, p Purpose) (net.Conn
 	return nil, Peer{}, err
 }
 
-// Resolve returns one address for each IP address of host:port, for use with Dial and Call. The addresses keep
-// the host name, because mutual TLS verifies certificates against it.
-func Resolve(ctx context.Context, address string) ([]string, error) {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return nil, fmt.Errorf("resolve peer: %w", err)
-	}
-	if _, err := netip.ParseAddr(host); err == nil || strings.Contains(host, nameSeparator) {
-		return []string{address}, nil
-	}
-	ips, err := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-	if err != nil {
-		return nil, fmt.Errorf("resolve peer: %w", err)
-	}
-	all := make([]string, len(ips))
-	for i, ip := range ips {
-		all[i] = net.JoinHostPort(host+nameSeparator+ip.Unmap().String(), port)
-	}
-	return all, nil
-}
-
-// split returns the address to connect to, and the host that the peer's certificate must name.
-func split(address string) (target, host string, err error) {
-	host, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return "", "", fmt.Errorf("dial peer: %w", err)
-	}
-	name, ip, both := strings.Cut(host, nameSeparator)
-	if !both {
-		return address, host, nil
-	}
-	return net.JoinHostPort(ip, port), name, nil
-}
-
 func (n *Network) dial(ctx context.Context, address string, p Purpose) (*conn, Peer, error) {
-	target, host, err := split(address)
+	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil, Peer{}, err
 	}
@@ -75,7 +37,7 @@ func (n *Network) dial(ctx context.Context, address string, p Purpose) (*conn, P
 	defer cancel()
 	defer context.AfterFunc(n.ctx, cancel)()
 	dialer := net.Dialer{Timeout: n.timeout, ControlContext: n.control}
-	socket, err := dialer.DialContext(ctx, "tcp", target)
+	socket, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, Peer{}, err
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -93,32 +92,6 @@ func TestAConnectionOutlivesTheContextOfItsDial(t *testing.T) {
 func TestDialReportsEarlyClose(t *testing.T) {
 	a := start(t, "a", Config{})
 	wantDialError(t, a, speak(t, ""), "peer closed the connection without an answer")
-}
-
-func TestNamesResolveToAllTheirAddresses(t *testing.T) {
-	a, b := start(t, "a", Config{}), start(t, "b", Config{})
-	_, port, err := net.SplitHostPort(b.Address())
-	if err != nil {
-		t.Fatal(err)
-	}
-
-	got, err := Resolve(t.Context(), "localhost:"+port)
-
-	want := "localhost/127.0.0.1:" + port
-	if err != nil || !slices.Contains(got, want) {
-		t.Fatalf("got %v, %v, want %s among them", got, err, want)
-	}
-	wantConnect(t, a, want)
-	for _, address := range []string{"10.0.0.7:7361", "[::1]:7361", want} {
-		if got, err := Resolve(t.Context(), address); err != nil || !slices.Equal(got, []string{address}) {
-			t.Errorf("got %v, %v, want %s as it is", got, err, address)
-		}
-	}
-	for _, address := range []string{"localhost", "nobody.invalid:7361"} {
-		if got, err := Resolve(t.Context(), address); err == nil {
-			t.Errorf("%s: got %v, want an error", address, got)
-		}
-	}
 }
 
 // Each address of this machine as the place to listen, and each as the one to dial: of one family or

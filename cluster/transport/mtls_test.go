@@ -86,8 +86,6 @@ func TestACertificateIsForTheHostThatWasDialed(t *testing.T) {
 	wantDialError(t, a, at("localhost", b), "peer has a certificate for another host")
 	wantConnect(t, a, at("localhost", c))
 	wantDialError(t, a, at("127.0.0.1", c), "peer has a certificate for another host")
-	wantConnect(t, a, at("node1/127.0.0.1", b)) // an address that a name was resolved to
-	wantDialError(t, a, at("node2/127.0.0.1", b), "peer has a certificate for another host")
 }
 
 // reload polls the files until a change takes effect.
