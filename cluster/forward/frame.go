@@ -51,8 +51,11 @@ func appendFrame(dst []byte, kind frameKind, appendBody func(dst []byte) []byte)
 func appendReplies(dst []byte, b fsm.BatchResult) []byte {
 	dst = binary.LittleEndian.AppendUint64(dst, b.First)
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(b.Replies)))
+	limit := len(dst) + maxReplies
 	for _, r := range b.Replies {
-		dst = fsm.AppendReply(dst, r)
+		if dst = fsm.AppendReply(dst, r); len(dst) > limit {
+			break // the frame will be dropped
+		}
 	}
 	return dst
 }
