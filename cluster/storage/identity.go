@@ -15,7 +15,7 @@ import (
 
 const (
 	identityFile = "node.json"
-	// formatVersion covers the layout of the directory and the encoding of log entries.
+	// formatVersion covers the layout of the directory and of the log files. Entries have their own version.
 	formatVersion = 2
 )
 

@@ -3,18 +3,22 @@ package storage
 import (
 	"errors"
 	"fmt"
+	"sync/atomic"
 
 	"github.com/hashicorp/raft"
 )
 
 // ErrNoSpace reports that entries were rejected before any of them was written or replicated.
-var ErrNoSpace = errors.New("no space for the next log segment")
+var ErrNoSpace = errors.New("cannot allocate the next log segment")
 
 // logStore is the log as Raft sees it.
 type logStore struct {
 	boundaryLog
 	reserve func() error // allocates space for the next write
 	bound   *lowerBound
+	fatal   func(error)
+
+	truncated atomic.Bool // the end of the log was deleted, and nothing was appended since
 }
 
 // IsMonotonic implements raft.MonotonicLogStore. raft-wal allows no gaps, so Raft must delete the log
@@ -26,20 +30,37 @@ func (l *logStore) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.
 
 // StoreLogs implements raft.LogStore.
 func (l *logStore) StoreLogs(entries []*raft.Log) error {
+	err := l.append(entries)
+	if l.truncated.Swap(false) {
+		return l.fatalOnError(err)
+	}
+	return err
+}
+
+func (l *logStore) append(entries []*raft.Log) error {
 	if err := l.reserve(); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoSpace, err)
 	}
 	return l.boundaryLog.StoreLogs(entries)
 }
 
-// DeleteRange implements raft.LogStore. When Raft installs a snapshot, it deletes the whole log,
-// even applied entries that are newer than the snapshot. The lower bound has to move down first.
+// DeleteRange implements raft.LogStore.
 func (l *logStore) DeleteRange(from, to uint64) error {
 	last, err := l.LastIndex()
 	if err != nil {
 		return err
 	}
-	if to >= last && from <= l.bound.index.Load() {
+	if to < last {
+		return l.boundaryLog.DeleteRange(from, to)
+	}
+	l.truncated.Store(true)
+	return l.fatalOnError(l.truncate(from, to))
+}
+
+// truncate deletes the end of the log. When Raft installs a snapshot, it deletes the whole log, even applied
+// entries that are newer than the snapshot. The lower bound has to move down first.
+func (l *logStore) truncate(from, to uint64) error {
+	if from <= l.bound.index.Load() {
 		snapshot, err := latestSnapshot(l.snapshots)
 		if err != nil {
 			return err
@@ -49,4 +70,13 @@ func (l *logStore) DeleteRange(from, to uint64) error {
 		}
 	}
 	return l.boundaryLog.DeleteRange(from, to)
+}
+
+// fatalOnError stops a node that fails to replace the end of its log. hashicorp/raft would keep a wrong last
+// index in memory, and reject the leader's entries until the next restart.
+func (l *logStore) fatalOnError(err error) error {
+	if err != nil && l.fatal != nil {
+		l.fatal(fmt.Errorf("cannot replace the end of the log: %w; check the disk and restart the node", err))
+	}
+	return err
 }

@@ -24,7 +24,7 @@ type Options struct {
 	// Restore and Recover announce a call of the Store method of that name. Open refuses a
 	// directory that is unsuitable for it.
 	Restore, Recover bool
-	// Fatal is called when the term or a vote cannot be written. It should end the process.
+	// Fatal is called after a disk error from which Raft cannot recover. It should end the process.
 	Fatal func(error)
 	// Logger receives reports of disk outages.
 	Logger *slog.Logger
@@ -72,7 +72,7 @@ func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) 
 	s.parallel = newParallelLog(trackedLog{log, &s.health})
 	cache, _ := raft.NewLogCache(cachedEntries, s.parallel) // fails only for a size below 1
 	reserve := func() error { return s.health.track(opReserve, s.reserve) }
-	s.Log = &logStore{boundaryLog{cache, s.Snapshots}, reserve, &s.bound}
+	s.Log = &logStore{boundaryLog: boundaryLog{cache, s.Snapshots}, reserve: reserve, bound: &s.bound, fatal: opts.Fatal}
 	s.Stable = stableStore{stable, s.parallel, &s.health, opts.Fatal}
 	s.bound.write = func(index uint64) error {
 		return s.health.track(opLowerBound, func() error { return stable.SetUint64([]byte(lowerBoundKey), index) })
