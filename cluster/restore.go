@@ -66,12 +66,37 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 	}
 	scratch := &Node{cfg: n.cfg, id: n.id, store: n.store} // Raft leaves the state machine unusable
 	scratch.assemble(n.membership)
-	if err := n.store.Recover(cfg, scratch.stateMachine, trans); err != nil {
+	if err := n.store.Recover(cfg, recoveryFSM{scratch.stateMachine, n.store.Log}, trans); err != nil {
 		return fmt.Errorf("--recover-single: %w", err)
 	}
 	n.cfg.Logger.Warn("recovered as a cluster of one; entries that only the other nodes had are lost, and those nodes need empty directories to rejoin",
 		"cluster", n.store.Identity.Get().Cluster, "members_before", len(members.Servers))
 	return nil
+}
+
+// recoveryFSM adds the configuration entries that raft.RecoverCluster skips. Removing a node disconnects its
+// waiters, so a replay without them could grant permits to other holders than before.
+type recoveryFSM struct {
+	*stateMachine
+	log raft.LogStore
+}
+
+// Apply implements raft.FSM.
+func (r recoveryFSM) Apply(l *raft.Log) any {
+	r.applySkipped(l.Index - 1)
+	return r.stateMachine.Apply(l)
+}
+
+// applySkipped applies the configurations between the previous command and index, in order.
+func (r recoveryFSM) applySkipped(index uint64) {
+	var entry raft.Log
+	if r.log.GetLog(index, &entry) != nil || entry.Type == raft.LogCommand {
+		return
+	}
+	r.applySkipped(index - 1)
+	if entry.Type == raft.LogConfiguration {
+		r.applyConfiguration(raft.DecodeConfiguration(entry.Data))
+	}
 }
 
 func onlyMember(members raft.Configuration, id raft.ServerID) bool {

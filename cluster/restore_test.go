@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semserver/semserver/internal/trial"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -217,5 +218,18 @@ func TestConflictingOptionsAreRejected(t *testing.T) {
 		if _, err := os.Stat(cfg.DataDir); err == nil {
 			t.Errorf("%s: the directory was created", want)
 		}
+	}
+}
+
+func TestRecoveryReplaysConfigurationChanges(t *testing.T) {
+	t.Parallel()
+	f := formed(t, "a", "b")
+	f.acquire("h")
+	trial.Until(t, "grant applied", func() bool { return f.nodes["a"].stateMachine.view.Load().stats.Holders == 1 })
+	f.stop("a", "b")
+	f.edit("a", func(c *Config) { c.Join, c.BootstrapExpect, c.RecoverSingle = nil, 0, true })
+	f.start("a")
+	if got := f.nodes["a"].stateMachine.view.Load().nodes.Present; len(got) != 2 {
+		t.Errorf("the replayed state has the nodes %v, want both", got)
 	}
 }
