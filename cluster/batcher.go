@@ -298,7 +298,7 @@ func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied 
 		return true
 	})
 	for _, bt := range b.outstanding {
-		// A batch can only be applied in the term that it was sent to.
+		// A copy is applied only in the term in which it was sent, so a later term rules it out.
 		maybeApplied, err := bt.copies > 0 && bt.term >= b.appliedTerm, notApplied
 		if maybeApplied {
 			err = errUnresolved
@@ -309,6 +309,13 @@ func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied 
 			}
 		}
 	}
+}
+
+// idle reports whether all calls are complete.
+func (b *batcher) idle() bool {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return len(b.calls) == 0 && len(b.outstanding) == 0
 }
 
 // load returns the number of queued requests, and of entries or batches in flight.

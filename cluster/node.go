@@ -44,8 +44,9 @@ type Node struct {
 	checksummer *checksummer
 	split       atomic.Pointer[error] // see watchDivergence
 
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	cancel     context.CancelFunc
+	wg         sync.WaitGroup
+	compaction sync.WaitGroup // may block until Raft shuts down
 }
 
 var _ semaphore.Backend = (*Node)(nil)
@@ -141,7 +142,7 @@ func (n *Node) enqueue(c *call) {
 
 // wake wakes the goroutine that sends batches: the forwarder on a follower, otherwise the proposer.
 func (n *Node) wake() {
-	if n.forwarder.Connected() {
+	if n.forwarder.Connected() && !n.proposer.isLeader() { // a new leader's old stream may still be open
 		n.forwarder.Wake()
 	} else {
 		n.proposer.wake()

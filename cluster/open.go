@@ -146,7 +146,7 @@ func (n *Node) startWorkers() {
 	n.wg.Go(func() { n.proposer.run(ctx) })
 	n.wg.Go(func() { n.followers.Run(ctx) })
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })
-	n.wg.Go(func() { n.compactLog(ctx) })
+	n.compaction.Go(func() { n.compactLog(ctx) })
 	n.wg.Go(func() { n.checksummer.run(ctx) })
 	if n.network != nil {
 		n.wg.Go(func() { n.forwarder.Run(ctx) })

@@ -45,18 +45,15 @@ func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State)
 		requests += len(b.Replies)
 	}
 	r.batcher.entryApplied(term, requests)
-	disconnected := slices.Contains(result.Disconnected, r.process)
-	if disconnected {
-		r.waiters.disconnected()
-	}
 	for _, b := range result.Batches {
 		if b.Process == r.process {
 			_ = r.complete(b) // the state machine returns one reply per request
 		}
 	}
 	r.notify(result.Events)
-	if disconnected {
-		r.resumeWaiters(state)
+	if slices.Contains(result.Disconnected, r.process) {
+		r.waiters.disconnected(r.expectsEvent(state))
+		r.waiters.resume(r.expectsEvent(state))
 	}
 	if slices.Contains(result.Missing, r.process) {
 		r.batcher.resend()
@@ -77,7 +74,7 @@ func (r *replier) snapshotInstalled(state *fsm.State) {
 		}
 		r.finish(b, replies)
 	}
-	r.resumeWaiters(state)
+	r.waiters.resume(r.expectsEvent(state))
 }
 
 // lookUpReply reconstructs the reply to an applied request. Sessions store no replies, so only a grant or a
@@ -97,17 +94,17 @@ func lookUpReply(state *fsm.State, request semaphore.Request, ticket semaphore.T
 	return semaphore.Reply{Err: uncertain(request)}
 }
 
-// resumeWaiters resumes the waiters that state does not have as queued and connected.
-func (r *replier) resumeWaiters(state *fsm.State) {
+// expectsEvent selects the waiters that are queued and connected, and so will get an event.
+func (r *replier) expectsEvent(state *fsm.State) waiterFilter {
 	session, _ := state.Session(r.process)
-	r.waiters.resume(func(a semaphore.Acquire, t semaphore.Ticket) bool {
+	return func(a semaphore.Acquire, t semaphore.Ticket) bool {
 		if t.Number >= session.Next { // the leader's replies are ahead of this node's log
 			return true
 		}
 		reply, _, disconnected := state.Lookup(a.Key, a.Holder, t)
 		_, queued := reply.Value.(fsm.Queued)
 		return queued && !disconnected
-	})
+	}
 }
 
 func (r *replier) notify(events []fsm.Event) {

@@ -32,21 +32,19 @@ func (n *Node) Halt() {
 
 // Close waits briefly for pending requests, fails the rest, and stops the node.
 func (n *Node) Close() error {
-	drain(func() bool {
-		queued, inFlight := n.batcher.load()
-		return queued+inFlight == 0
-	})
+	drain(n.batcher.idle)
 	n.Halt()
 	n.membership.Close()
 	n.cancel()
 	n.wg.Wait()
 	resolved := func() bool { return n.proposer.futures.Load() == 0 }
 	drain(resolved)
-	// Raft's shutdown waits for its RPCs and for the disk. The next two steps interrupt both.
+	// Raft's shutdown and a snapshot wait for RPCs and for a failed flush. The next two steps end both.
 	shutdown := n.raft.Shutdown()
 	err := n.closeNetwork()
 	n.store.StopParallelWrites()
 	err = errors.Join(err, shutdown.Error())
+	n.compaction.Wait()
 	drain(resolved)
 	return errors.Join(err, n.store.Close())
 }

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/internal/trial"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -31,4 +34,33 @@ func TestHaltUnblocksAllClients(t *testing.T) {
 	if r := <-undecided; !errors.Is(r.Err, semaphore.ErrShutdown) && !errors.Is(r.Err, semaphore.Uncertain("b")) {
 		t.Errorf("the pending call got %v, want SHUTDOWN or UNCERTAIN", r)
 	}
+}
+
+func TestCloseInterruptsCompactionOnFailedDisk(t *testing.T) {
+	t.Parallel()
+	disk := &faultyDisk{}
+	n := openClusterWith(t, 1, func(cfg Config) (*Node, error) {
+		cfg.wrapLog = func(log raft.LogStore) raft.LogStore { disk.LogStore = log; return disk }
+		return Open(cfg)
+	})[0]
+	do(t, n, semaphore.Create{Key: "k", Capacity: 1})
+	disk.gate.Lock()
+	committed := n.raft.CommitIndex()
+	doAsync(n, forHolder("a", 0))
+	trial.Until(t, "committed", func() bool { return n.raft.CommitIndex() > committed })
+	disk.full = true
+	disk.gate.Unlock()
+	n.stateMachine.logBytes.Store(n.cfg.SnapshotBytes)
+	time.Sleep(2 * compactionPoll)
+	closeNode(t, n)
+}
+
+// A request that is queued after the disconnect would be granted although its client is gone.
+func TestShutdownCancelsWaitersThatStayConnected(t *testing.T) {
+	withWaiters(t, func(t *testing.T, ws *waiters, s *submitted) {
+		defer ws.close()
+		ws.add(testTicket, testAcquire, time.Minute).Detach()
+		ws.disconnected(func(semaphore.Acquire, semaphore.Ticket) bool { return true })
+		s.want(t, testCancel)
+	})
 }

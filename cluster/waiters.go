@@ -39,7 +39,7 @@ type waiters struct {
 	byTicket map[uint64]*waiter
 	revokes  map[*time.Timer]struct{}
 	leaving  bool // leave was called
-	left     bool // the log has disconnected this process since
+	left     bool // the disconnect that leave requested has been applied
 	closed   bool
 }
 
@@ -140,9 +140,11 @@ func (ws *waiters) finish(w *waiter, reply semaphore.Reply) {
 	}
 }
 
+type waiterFilter func(semaphore.Acquire, semaphore.Ticket) bool
+
 // resume submits a Resume for each waiter that will get no event: the leader has declared this process lost,
-// or a snapshot has replaced the entry with the event. The clients notice nothing.
-func (ws *waiters) resume(expectsEvent func(semaphore.Acquire, semaphore.Ticket) bool) {
+// or a snapshot has replaced the entry with the event.
+func (ws *waiters) resume(expectsEvent waiterFilter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	for _, number := range slices.Sorted(maps.Keys(ws.byTicket)) {
@@ -171,13 +173,21 @@ func (ws *waiters) resumed(t semaphore.Ticket, reply semaphore.Reply) {
 	}
 }
 
-// disconnected completes a detach when the log has disconnected this process.
-func (ws *waiters) disconnected() {
+// disconnected completes a detach when the log has disconnected this process. Waiters that were queued or
+// resumed after that are canceled instead, or they could be granted permits without a client.
+func (ws *waiters) disconnected(expectsEvent waiterFilter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if ws.leaving {
-		ws.left = true
-		ws.finishAll()
+	if !ws.leaving {
+		return
+	}
+	ws.left = true
+	for _, w := range ws.byTicket {
+		if w.resuming || expectsEvent(w.acquire, w.ticket) {
+			ws.cancel(w)
+		} else {
+			ws.finish(w, semaphore.Reply{Err: semaphore.ErrShutdown})
+		}
 	}
 }
 
@@ -207,15 +217,11 @@ func (ws *waiters) close() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.closed = true
-	ws.finishAll()
-	for timer := range ws.revokes {
-		timer.Stop()
-	}
-}
-
-func (ws *waiters) finishAll() {
 	for _, w := range ws.byTicket {
 		ws.finish(w, semaphore.Reply{Err: semaphore.ErrShutdown})
+	}
+	for timer := range ws.revokes {
+		timer.Stop()
 	}
 }
 
