@@ -22,7 +22,7 @@ type commitDelay struct {
 	backoff  int           // how many are not delayed after the next delay in which too few requests came
 }
 
-// answered notes that an entry has answered requests while others are queued already.
+// answered starts a delay for the clients that were just answered and those already queued.
 func (d *commitDelay) answered(requests, queued int, now time.Duration) {
 	if d.skip > 0 {
 		d.skip--

@@ -32,11 +32,11 @@ const (
 // Config configures a Node. Start with DefaultConfig and set DataDir.
 type Config struct {
 	DataDir string // created if it does not exist
-	// NodeID is the node's label for operators. The Raft server ID is random and stored in DataDir.
-	NodeID string
-	// NodeIDGiven is set if the operator chose NodeID. It must then be unique among the live members, and a new
+	// Label is the node's name for operators (--node-id). The Raft server ID is random and stored in DataDir.
+	Label string
+	// UniqueLabel is set if the operator chose Label. It must then be unique among the live members, and a new
 	// node replaces an unreachable member that has it.
-	NodeIDGiven bool
+	UniqueLabel bool
 
 	// PeerListen is the host:port for connections from other nodes. If it is empty, the node is standalone.
 	PeerListen string
@@ -86,7 +86,7 @@ type Config struct {
 // DefaultConfig returns the defaults of the command-line flags.
 func DefaultConfig() Config {
 	return Config{
-		NodeID:          "semserver",
+		Label:           "semserver",
 		MaxPeers:        transport.DefaultMaxConns,
 		ElectionTimeout: 500 * time.Millisecond,
 		Limits:          semaphore.DefaultLimits(),

@@ -169,7 +169,7 @@ func TestCloseDoesNotWaitForFailedDisk(t *testing.T) {
 
 func TestNoSnapshotAfterDiscardedEntry(t *testing.T) {
 	m := bareNode(testConfig(""), "n").stateMachine
-	m.flushed = func(index uint64) bool { return index < 2 }
+	m.beforeApply = func(index uint64) bool { return index < 2 }
 	open := func(index uint64) *raft.Log {
 		return &raft.Log{Index: index, Term: index, Type: raft.LogCommand, Data: fsm.EncodeTermStart(fsm.TermStart{Version: fsm.NewestVersion, Term: index, Process: 7})}
 	}

@@ -36,14 +36,14 @@ func (n *Node) watchDivergence(ctx context.Context) {
 		switch winner, differ := majorityAt(own.Index, voters); {
 		case winner != "" && voters[winner] == own:
 			splitFor = 0
-			n.split.Store(nil)
+			n.divergenceErr.Store(nil)
 		case winner != "":
 			n.cfg.Logger.Error("state checksum differs from the majority's", "index", own.Index, "checksums", voters)
 			n.stopDiverged(winner)
 			cancel()
 		case differ:
 			if splitFor += divergencePoll; splitFor >= splitDelay {
-				n.split.Store(&errSplit)
+				n.divergenceErr.Store(&errSplit)
 				log.Log(slog.LevelError, errSplit.Error(), "", "index", own.Index, "checksums", voters)
 			}
 		}

@@ -15,7 +15,7 @@
 //
 // A call that is not applied within Config.Hold fails with CLUSTERDOWN if it never will be, and otherwise with
 // UNCERTAIN. If an uncertain call gets a grant after all, the node revokes it unless the client retries within
-// Config.WaiterGrace.
+// Config.WaiterGrace. A single Acquire that may already be queued blocks for its whole WAIT instead of Hold.
 //
 // open.go connects the node with its other parts: package storage owns the data directory, package membership
 // forms and changes the cluster, and package transport connects the nodes. docs/design.md explains the whole.

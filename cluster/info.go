@@ -18,7 +18,7 @@ func (n *Node) Report() []InfoField {
 		{"raft_leader", string(address)},
 		{"raft_leader_id", string(leader)},
 		{"raft_node_id", n.id},
-		{"raft_node_label", n.cfg.NodeID},
+		{"raft_node_label", n.cfg.Label},
 		{"raft_cluster_id", n.store.Identity.Get().Cluster},
 		{"raft_term", strconv.FormatUint(n.raft.CurrentTerm(), 10)},
 		{"raft_commit_index", strconv.FormatUint(n.raft.CommitIndex(), 10)},

@@ -22,7 +22,7 @@ type Metrics struct {
 func NewMetrics(reg prometheus.Registerer) *Metrics {
 	m := &Metrics{
 		commit: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "semserver_commit_seconds", Help: "Time from proposing an entry to applying it, flushed to disk.",
+			Name: "semserver_commit_seconds", Help: "Time from forming a batch to receiving its replies.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
 		}),
 		snapshotSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
@@ -70,7 +70,7 @@ func (m *Metrics) observe(n *Node) {
 	state("semserver_orphans", "Waiters whose node was lost.", func(s fsm.Stats) int64 { return s.Disconnected })
 	counter("semserver_state_grants_total", "Grants that this state machine has made.", func(s fsm.Stats) int64 { return s.Granted })
 	counter("semserver_state_releases_total", "Grants that were released.", func(s fsm.Stats) int64 { return s.Released })
-	counter("semserver_state_wait_timeouts_total", "Waits that ended without a grant.", func(s fsm.Stats) int64 { return s.TimedOut })
+	counter("semserver_state_wait_timeouts_total", "Waits that reached their deadline.", func(s fsm.Stats) int64 { return s.TimedOut })
 	counter("semserver_semaphores_removed_total", "Semaphores removed because they were idle.", func(s fsm.Stats) int64 { return s.Removed })
 	counter("semserver_expirations_total", "Leases that ended while held.", func(s fsm.Stats) int64 { return s.Expired })
 	counter("semserver_reconciled_total", "Permits put back by SEM.RECONCILE.", func(fsm.Stats) int64 { return 0 })

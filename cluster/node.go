@@ -41,8 +41,8 @@ type Node struct {
 	stateMachine *stateMachine
 	waiters      *waiters
 
-	checksummer *checksummer
-	split       atomic.Pointer[error] // see watchDivergence
+	checksummer   *checksummer
+	divergenceErr atomic.Pointer[error] // see watchDivergence
 
 	cancel     context.CancelFunc
 	wg         sync.WaitGroup
@@ -77,7 +77,7 @@ func (n *Node) assemble(p peers) {
 	})
 	n.stateMachine = &stateMachine{
 		nodeID: n.id, process: process, clock: cfg.Clock, replier: replier, checksummer: n.checksummer, followers: n.followers,
-		metrics: cfg.Metrics, fatal: cfg.Fatal, wake: n.wake, flushed: n.store.BeforeApply,
+		metrics: cfg.Metrics, fatal: cfg.Fatal, wake: n.wake, beforeApply: n.store.BeforeApply,
 	}
 	n.stateMachine.setState(fsm.New())
 	n.proposer = &proposer{
@@ -166,7 +166,7 @@ func (n *Node) Ready() error {
 	if err := n.store.Health(); err != nil {
 		return err
 	}
-	if err := n.split.Load(); err != nil {
+	if err := n.divergenceErr.Load(); err != nil {
 		return *err
 	}
 	return n.peers.Ready(n.proposer.isLeader() || n.forwarder.Connected())

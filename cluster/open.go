@@ -74,7 +74,7 @@ func (n *Node) listen() (err error) {
 func (n *Node) membershipConfig() membership.Config {
 	return membership.Config{
 		Identity: n.store.Identity, Dir: n.cfg.DataDir, Logger: n.cfg.Logger,
-		Label: n.cfg.NodeID, UniqueLabel: n.cfg.NodeIDGiven, ClientAddress: n.cfg.ClientAdvertise,
+		Label: n.cfg.Label, UniqueLabel: n.cfg.UniqueLabel, ClientAddress: n.cfg.ClientAdvertise,
 		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, ElectionTimeout: n.cfg.ElectionTimeout, Hold: n.cfg.Hold,
 		Versions:   membership.VersionRange{Oldest: fsm.OldestVersion, Newest: fsm.NewestVersion},
 		IsLeader:   func() bool { return n.proposer.isLeader() },

@@ -31,8 +31,8 @@ type stateMachine struct {
 	metrics     *Metrics
 	fatal       func(error)
 	wake        func() // called after each entry, which may have made room for the next
-	// flushed waits until an entry is on this node's disk. It returns false if it never will be.
-	flushed func(index uint64) bool
+	// beforeApply waits until an entry is on this node's disk. It returns false if it never will be.
+	beforeApply func(index uint64) bool
 
 	state      *fsm.State
 	lastClock  clockReading // the state's clock, and when this node applied the entry that set it
@@ -68,7 +68,7 @@ func (m *stateMachine) setState(state *fsm.State) {
 }
 
 func (m *stateMachine) publish() {
-	next, ok := m.state.Next()
+	next, ok := m.state.NextDeadline()
 	m.view.Store(&stateView{
 		clock: m.state.Now(), nextDeadline: next, hasDeadline: ok, stats: m.state.Stats(), nodes: m.state.Nodes(),
 	})
@@ -77,7 +77,7 @@ func (m *stateMachine) publish() {
 // ApplyBatch implements raft.BatchingFSM, which also receives configuration changes.
 func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	results := make([]any, len(logs))
-	if !m.flushed(logs[len(logs)-1].Index) {
+	if !m.beforeApply(logs[len(logs)-1].Index) {
 		m.incomplete = true
 		return results
 	}

@@ -49,7 +49,7 @@ func newTestCluster(t *testing.T, size, expect int) *testCluster {
 func (f *testCluster) prepare(name string, expect int) {
 	f.t.Helper()
 	cfg := testConfig(f.t.TempDir())
-	cfg.NodeID = "node-" + name
+	cfg.Label = "node-" + name
 	cfg.PeerListen = freeAddress(f.t)
 	cfg.ClientAdvertise = name + ".example:7360"
 	cfg.BootstrapExpect = expect

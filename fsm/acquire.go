@@ -7,7 +7,7 @@ func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
 	if err := checkAcquire(a); err != nil {
 		return reject(err)
 	}
-	m := s.lookup(a.Key)
+	m := s.expireAndGet(a.Key)
 	if m == nil {
 		return s.acquireNew(a)
 	}

@@ -55,15 +55,15 @@ func (s *State) applyBatch(r *reader, result *Result) error {
 	if r.err != nil || !s.acceptBatch(b.BatchHeader, result) {
 		return r.err
 	}
-	s.replies, s.limits = s.wants(b.Process), b.limits
+	s.wantReplies, s.limits = s.wants(b.Process), b.limits
 	var replies []semaphore.Reply
-	if s.replies {
+	if s.wantReplies {
 		replies = make([]semaphore.Reply, b.Requests)
 		result.Batches = append(result.Batches, BatchResult{b.Process, b.First, replies})
 	}
 	for i := 0; i < b.Requests && b.requests.err == nil; i++ {
 		s.ticket = semaphore.Ticket{Process: b.Process, Number: b.First + uint64(i)}
-		if reply := s.applyRequest(&b.requests); s.replies {
+		if reply := s.applyRequest(&b.requests); s.wantReplies {
 			replies[i] = reply
 		}
 	}

@@ -31,7 +31,7 @@ func (s *State) disconnect(process uint64, grace time.Duration) {
 // client may have cancelled or released it. The request then starts again only if no client knows its holder
 // ID.
 func (s *State) resume(q *Resume) semaphore.Reply {
-	m := s.lookup(q.Key)
+	m := s.expireAndGet(q.Key)
 	if m == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}

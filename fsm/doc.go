@@ -8,7 +8,7 @@
 //  2. Open sessions, and disconnect the waiters of lost nodes (sessions.go, disconnect.go).
 //  3. Sweep a limited number of expired leases and waits (expiry.go).
 //  4. Execute each batch that is the next of its [Session], request by request (acquire.go, release.go,
-//     renew.go, admin.go, inspect.go). A request first expires all that is due in its semaphore.
+//     renew.go, inspect.go and others). A request first expires all that is due in its semaphore.
 //
 // An Acquire that cannot be granted joins a FIFO queue and is answered [Queued]. Whenever permits become free,
 // the same step grants them to the head of the queue (waitqueue.go). An [Event] reports the end of a wait.

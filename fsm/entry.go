@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The format of a log entry, in the notation of encoding.go:
+// The format of a log entry, in the notation of varint.go:
 //
 //	entry:          version u8 | kind u8 | term u64 | clock u64 | wall u64 | size of batches u32 |
 //	                batches | session changes | CRC-32C u32
@@ -82,8 +82,8 @@ func (e *Entry) Seal(clock Time, wall int64) []byte {
 	return appendChecksum(append(e.data, e.changes...))
 }
 
-// TermStart is the first entry of a leader. It connects the leader's process like Entry.Connect, and does not
-// advance the clock.
+// TermStart is a leader's first command, repeated after any failed entry. It connects the leader's process like
+// Entry.Connect, and does not advance the clock.
 type TermStart struct {
 	Version int
 	Term    uint64

@@ -14,10 +14,10 @@ func (s *State) sweep() {
 	}
 }
 
-// lookup returns the semaphore for a request, or nil. It first processes all of the semaphore's deadlines
+// expireAndGet returns the semaphore for a request, or nil. It first processes all of the semaphore's deadlines
 // that have passed, so a request never sees an expired lease or wait. That changes the state: every node must
 // call lookup for every request, including reads whose reply it does not need.
-func (s *State) lookup(key string) *sem {
+func (s *State) expireAndGet(key string) *sem {
 	m := s.byName[key]
 	for m != nil && m.next <= s.now {
 		if removed := s.expireNext(m); removed {
@@ -29,7 +29,7 @@ func (s *State) lookup(key string) *sem {
 
 // held looks up a semaphore and a holder's grant. Either may be nil. Token 0 matches any grant.
 func (s *State) held(key, holder string, token int64) (*sem, *grant) {
-	m := s.lookup(key)
+	m := s.expireAndGet(key)
 	if m == nil {
 		return nil, nil
 	}
@@ -56,7 +56,7 @@ func (s *State) expireNext(m *sem) (removed bool) {
 		s.remove(m)
 		return true
 	}
-	s.serve(m)
+	s.grantWaiters(m)
 	return false
 }
 

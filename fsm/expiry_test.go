@@ -30,7 +30,7 @@ func TestSweepIsSplitOverEntries(t *testing.T) {
 		n := withLeases(t, leases, semaphores)
 		for _, want := range []int64{sweepLimit + 100, 100, 0} {
 			n.at(2000)
-			next, _ := n.s.Next()
+			next, _ := n.s.NextDeadline()
 			if got := n.s.Stats().Holders; got != want || (next <= n.s.Now()) != (want > 0) {
 				t.Fatalf("%d semaphores: got %d holders and next deadline %d, want %d holders", semaphores, got, next, want)
 			}
@@ -100,7 +100,7 @@ func TestExpiryServesTheQueue(t *testing.T) {
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	first := n.grant(n.at(0, acquire("a", 1, ms(50), 0)))
 	wantQueued(t, n.at(10, acquire("b", 1, ms(50), ms(500))))
-	if next, ok := n.s.Next(); !ok || next != 50_000 {
+	if next, ok := n.s.NextDeadline(); !ok || next != 50_000 {
 		t.Errorf("got next %v %v, want 50000", next, ok)
 	}
 	n.at(49)

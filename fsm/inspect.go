@@ -4,8 +4,8 @@ import "github.com/semserver/semserver/semaphore"
 
 // read executes a request that only reads a semaphore.
 func (s *State) read(q semaphore.Request) semaphore.Reply {
-	m := s.lookup(q.Semaphore())
-	if !s.replies {
+	m := s.expireAndGet(q.Semaphore())
+	if !s.wantReplies {
 		return semaphore.Reply{}
 	}
 	if m == nil {
@@ -115,7 +115,7 @@ func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 // scan lists semaphores in the order of creation. It expires nothing, so it can list an idle semaphore that
 // the sweep has not reached yet.
 func (s *State) scan(q semaphore.Scan) semaphore.Reply {
-	if !s.replies {
+	if !s.wantReplies {
 		return semaphore.Reply{}
 	}
 	page := &semaphore.KeyPage{}

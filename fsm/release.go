@@ -13,7 +13,7 @@ func (s *State) release(q *semaphore.Release) semaphore.Reply {
 	rec.counters.releases++
 	rec.counters.heldTotal += s.now.sub(g.granted)
 	s.stats.Released++
-	s.serve(m)
+	s.grantWaiters(m)
 	return yes()
 }
 
@@ -23,13 +23,13 @@ func (s *State) revoke(q *Revoke) semaphore.Reply {
 		return no()
 	}
 	s.undoGrant(m, g)
-	s.serve(m)
+	s.grantWaiters(m)
 	return yes()
 }
 
 // cancel removes a holder's waiter and answers it with nil. If ticket is not nil, it must match.
 func (s *State) cancel(key, holder string, ticket *semaphore.Ticket) semaphore.Reply {
-	m := s.lookup(key)
+	m := s.expireAndGet(key)
 	if m == nil {
 		return no()
 	}
@@ -39,6 +39,6 @@ func (s *State) cancel(key, holder string, ticket *semaphore.Ticket) semaphore.R
 	}
 	s.dequeue(m, w, s.now)
 	s.notify(w, semaphore.Reply{})
-	s.serve(m)
+	s.grantWaiters(m)
 	return yes()
 }

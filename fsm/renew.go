@@ -37,7 +37,7 @@ func (s *State) renew(q *semaphore.Renew) semaphore.Reply {
 	s.mutable(m).counters.renewals++
 	s.stats.Renewed++
 	s.schedule(m)
-	if !s.replies {
+	if !s.wantReplies {
 		return semaphore.Reply{}
 	}
 	return semaphore.Reply{Value: remainingMillis(end, s.now)}

@@ -55,7 +55,7 @@ func (s *State) describe(g *grant, ticket semaphore.Ticket, replayed bool) *sema
 
 // grantReply answers the current request with g.
 func (s *State) grantReply(g *grant, replayed bool) semaphore.Reply {
-	if !s.replies {
+	if !s.wantReplies {
 		return semaphore.Reply{}
 	}
 	return semaphore.Reply{Value: s.describe(g, s.ticket, replayed)}

@@ -9,7 +9,7 @@ import (
 )
 
 // sweepLimit is the number of deadlines and grants after which an entry stops its sweep. It keeps an entry
-// within a few milliseconds when many leases expire together. The next entry continues (see State.Next).
+// within a few milliseconds when many leases expire together. The next entry continues (see State.NextDeadline).
 const sweepLimit = 4096
 
 // State holds all semaphores. It is not safe for concurrent use.
@@ -35,13 +35,13 @@ type State struct {
 	grantSlab  []semaphore.Grant // preallocated replies
 
 	// Valid only during Apply.
-	wall    int64 // Unix microseconds
-	swept   int   // counts toward sweepLimit
-	wanted  func(process uint64) bool
-	events  []Event
-	limits  semaphore.Limits // of the current batch
-	replies bool             // whether the current batch is wanted
-	ticket  semaphore.Ticket // of the current request
+	wall        int64 // Unix microseconds
+	swept       int   // counts toward sweepLimit
+	wanted      func(process uint64) bool
+	events      []Event
+	limits      semaphore.Limits // of the current batch
+	wantReplies bool             // whether the current batch is wanted
+	ticket      semaphore.Ticket // of the current request
 }
 
 // Stats are totals over all semaphores. The first group are gauges. The second are counters, which snapshots
@@ -60,7 +60,7 @@ type Stats struct {
 	Renewed  int64
 	Expired  int64 // leases that ended while held
 	Refused  int64 // requests without WAIT that got no permit
-	TimedOut int64 // waits that ended without a grant
+	TimedOut int64 // waits that reached their deadline
 	Removed  int64 // idle semaphores
 }
 
@@ -79,9 +79,9 @@ func (s *State) Version() int { return s.version }
 // Now returns the cluster's clock as of the last entry.
 func (s *State) Now() Time { return s.now }
 
-// Next returns the earliest deadline, if there is one. The leader should propose an entry at that time. A
+// NextDeadline returns the earliest deadline, if there is one. The leader should propose an entry at that time. A
 // deadline at or before Now means that the sweep is incomplete.
-func (s *State) Next() (Time, bool) {
+func (s *State) NextDeadline() (Time, bool) {
 	if len(s.due) == 0 {
 		return 0, false
 	}

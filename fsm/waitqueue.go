@@ -62,9 +62,9 @@ func (s *State) updateWaiter(m *sem, w *waiter, change func(w *waiter)) {
 	m.waiters.heap.fix(w)
 }
 
-// serve grants permits from the head of the queue, and reschedules m. It stops at the first waiter that does
+// grantWaiters grants permits from the head of the queue, and reschedules m. It stops at the first waiter that does
 // not fit, because letting smaller requests pass would starve large ones.
-func (s *State) serve(m *sem) {
+func (s *State) grantWaiters(m *sem) {
 	for w := m.head(); w != nil && m.fits(w.permits); w = m.head() {
 		s.swept++
 		s.grantWaiter(m, w)

@@ -170,12 +170,12 @@ func TestEverySettingReachesThePackageThatItIsFor(t *testing.T) {
 	n := c.nodeConfig(nil, nil)
 	n.Clock, n.Fatal = cluster.Clock{}, nil
 	diff(t, "engine", n, cluster.Config{
-		DataDir: "/data", NodeID: "n1", Limits: wantServer.Limits,
+		DataDir: "/data", Label: "n1", Limits: wantServer.Limits,
 		Hold: time.Second, WaiterGrace: 2 * time.Second, SnapshotBytes: 1 << 20,
 		PeerListen: "127.0.0.1:2", PeerAdvertise: "localhost:2", BootstrapExpect: 3,
 		Join:            []string{"n1.example:2", "n2.example:2", "n3.example:2"},
 		ElectionTimeout: 150 * time.Millisecond, MaxPeers: 103,
-		NodeIDGiven: true, PeerSecurity: transport.Security{Plain: true},
+		UniqueLabel: true, PeerSecurity: transport.Security{Plain: true},
 	})
 	if c.Addresses != (addressFlags{Listen: "127.0.0.1:1", Unix: "/run/s.sock"}) {
 		t.Errorf("addresses: got %+v", c.Addresses)

@@ -109,7 +109,7 @@ func (f flags) limits() semaphore.Limits {
 func (c config) nodeConfig(metrics *cluster.Metrics, log *slog.Logger) cluster.Config {
 	n := cluster.DefaultConfig()
 	n.DataDir = c.Engine.DataDir
-	n.NodeID = c.Engine.NodeID
+	n.Label = c.Engine.NodeID
 	n.Limits = c.limits()
 	n.Hold = c.Engine.Hold
 	n.WaiterGrace = c.Engine.WaiterGrace

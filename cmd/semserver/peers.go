@@ -31,7 +31,7 @@ func (f peerFlags) advertise() string { return cmp.Or(f.PeerAdvertise, f.listen(
 // peering configures the engine for several nodes.
 func (c config) peering(n *cluster.Config) {
 	n.ElectionTimeout = c.Peers.ElectionTimeout
-	n.NodeIDGiven = c.labelled
+	n.UniqueLabel = c.labelled
 	n.Restore, n.RecoverSingle = c.Peers.Restore, c.Peers.RecoverSingle
 	if !c.Peers.clustered() {
 		return

@@ -14,7 +14,7 @@ func (s *State) create(q *semaphore.Create) semaphore.Reply {
 	if err != nil {
 		return reject(err)
 	}
-	m := s.lookup(q.Key)
+	m := s.expireAndGet(q.Key)
 	if m == nil {
 		if err := s.checkSemaphoreLimit(); err != nil {
 			return reject(err)
@@ -59,48 +59,4 @@ func (s *State) checkSemaphoreLimit() *semaphore.Error {
 		return nil
 	}
 	return semaphore.Errorf(semaphore.CodeInvalid, "there are %d semaphores, and --max-semaphores is %d", len(s.byName), s.limits.MaxSemaphores)
-}
-
-// resize changes the capacity and the given settings. Holders keep their permits.
-func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
-	if err := checkCapacity(q.Capacity); err != nil {
-		return reject(err)
-	}
-	m := s.lookup(q.Key)
-	if m == nil {
-		return reject(semaphore.ErrNoSemaphore)
-	}
-	changed, err := m.rec.settings.merge(q.Settings)
-	if err != nil {
-		return reject(err)
-	}
-	rec := s.mutable(m)
-	before := rec.capacity
-	rec.capacity, rec.settings = q.Capacity, changed
-	if q.Settings.Idle.Set {
-		// Restart the idle time, or a new IDLE could remove the semaphore immediately.
-		rec.unusedSince = s.now
-	}
-	if q.Capacity < before || before == 0 {
-		s.rejectTooLarge(m)
-	}
-	s.serve(m)
-	return semaphore.Reply{Value: m.usage()}
-}
-
-// delete removes a semaphore and rejects its waiters.
-func (s *State) delete(q *semaphore.Delete) semaphore.Reply {
-	m := s.lookup(q.Key)
-	if m == nil {
-		return no()
-	}
-	if !q.Force && m.grants.len() > 0 {
-		return reject(semaphore.ErrInUse)
-	}
-	for _, w := range m.queued() {
-		s.dequeue(m, w, s.now)
-		s.notify(w, semaphore.Reply{Err: semaphore.ErrNoSemaphore})
-	}
-	s.remove(m)
-	return yes()
 }
