@@ -47,15 +47,6 @@ func (f *testCluster) wantApplied(name string) {
 	})
 }
 
-func steps(t *testing.T, all ...func() error) {
-	t.Helper()
-	for i, step := range all {
-		if err := step(); err != nil {
-			t.Fatalf("step %d: %v", i, err)
-		}
-	}
-}
-
 func TestOpenRefusesLogOfAnotherNode(t *testing.T) {
 	t.Parallel()
 	cfg := usedDirectory(t)
