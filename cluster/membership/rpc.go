@@ -49,7 +49,7 @@ type memberReport struct {
 // client calls other nodes. It is safe for concurrent use.
 type client struct{ self *localNode }
 
-// call sends req and waits up to timeout for the response. It returns a transport.NotSent if the request
+// call sends req and waits up to timeout for the response. It returns a transport.NotSentError if the request
 // was not delivered, and errUncertain if the response was lost. Any other error comes from the server.
 func (c client) call(ctx context.Context, address string, req request, timeout time.Duration) (response, error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
@@ -57,11 +57,11 @@ func (c client) call(ctx context.Context, address string, req request, timeout t
 	deadline, _ := ctx.Deadline()
 	req.Timeout = time.Until(deadline) * 9 / 10 // leave time for the response
 	var resp response
-	var rejected *transport.Rejected
+	var rejected *transport.RejectedError
 	switch _, err := c.self.Network.Call(ctx, address, req, &resp); {
 	case err == nil && resp.Code != "":
 		return resp, resp.Code
-	case err == nil, errors.As(err, new(transport.NotSent)):
+	case err == nil, errors.As(err, new(transport.NotSentError)):
 		return resp, err
 	case errors.As(err, &rejected):
 		return resp, errors.New(rejected.Reason)
@@ -76,7 +76,7 @@ func (c client) callLeader(ctx context.Context, address string, req request, tim
 		return response{}, errNoLeader
 	}
 	resp, err := c.call(ctx, address, req, timeout)
-	if errors.As(err, new(transport.NotSent)) {
+	if errors.As(err, new(transport.NotSentError)) {
 		err = fmt.Errorf("%w: %w", errNoLeader, err)
 	}
 	return resp, err

@@ -75,7 +75,7 @@ func (e *endpoint) handshake(ctx context.Context, address string, p transport.Pu
 		return nil, syscall.ECONNREFUSED
 	}
 	if err := remote.manager.Admit(p, e.manager.Introduce()); err != nil {
-		return nil, &transport.Rejected{Reason: err.Error()}
+		return nil, &transport.RejectedError{Reason: err.Error()}
 	}
 	return remote, nil
 }
@@ -99,7 +99,7 @@ func (e *endpoint) Dial(ctx context.Context, address string, p transport.Purpose
 func (e *endpoint) Call(ctx context.Context, address string, req, resp any) (transport.Peer, error) {
 	remote, err := e.handshake(ctx, address, transport.RPC)
 	if err != nil {
-		return transport.Peer{}, transport.NotSent{Why: err}
+		return transport.Peer{}, transport.NotSentError{Err: err}
 	}
 	body, _ := json.Marshal(req)
 	result, err := remote.manager.serve(ctx, e.manager.Introduce(), body)
@@ -107,7 +107,7 @@ func (e *endpoint) Call(ctx context.Context, address string, req, resp any) (tra
 	case ctx.Err() != nil:
 		err = ctx.Err()
 	case err != nil:
-		err = &transport.Rejected{Reason: err.Error()}
+		err = &transport.RejectedError{Reason: err.Error()}
 	default:
 		body, _ = json.Marshal(result)
 		err = json.Unmarshal(body, resp)

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Dial opens a connection and returns the identity of the node that answered. The error is a *Rejected if the
+// Dial opens a connection and returns the identity of the node that answered. The error is a *RejectedError if the
 // peer rejects the connection, and net.ErrClosed after Close. Names are resolved on every call. The caller
 // closes the connection.
 func (n *Network) Dial(ctx context.Context, address string, p Purpose) (net.Conn, Peer, error) {
@@ -98,7 +98,7 @@ func (n *Network) clientHandshake(ctx context.Context, c *conn, host string, p P
 // logDialError warns of errors that suggest a wrong configuration. The caller reports unreachable peers.
 func (n *Network) logDialError(address string, err error) {
 	var netErr *net.OpError
-	var rejected *Rejected
+	var rejected *RejectedError
 	switch {
 	case errors.As(err, &rejected):
 		n.warn("peer rejected this node", address, err)

@@ -110,15 +110,15 @@ func readPeer(r io.Reader) (Peer, error) {
 	return peer, err
 }
 
-// Rejected is an error that the peer returned for a connection or a call.
-type Rejected struct{ Reason string }
+// RejectedError is an error that the peer returned for a connection or a call.
+type RejectedError struct{ Reason string }
 
-func (r *Rejected) Error() string { return "rejected by peer: " + r.Reason }
+func (r *RejectedError) Error() string { return "rejected by peer: " + r.Reason }
 
 func writeAccept(w io.Writer, peer Peer) error { return writeJSON(w, []byte{replyAccept}, peer) }
 
 func writeReject(w io.Writer, reason string) error {
-	return writeJSON(w, []byte{replyReject}, Rejected{truncate(reason, maxReason)})
+	return writeJSON(w, []byte{replyReject}, RejectedError{truncate(reason, maxReason)})
 }
 
 // truncate cuts text to at most limit bytes of valid UTF-8.
@@ -143,7 +143,7 @@ func readHelloReply(r io.Reader) (Peer, error) {
 	default:
 		return Peer{}, errProtocol
 	}
-	rejected := &Rejected{}
+	rejected := &RejectedError{}
 	if err := readJSON(r, rejected); err != nil {
 		return Peer{}, err
 	}

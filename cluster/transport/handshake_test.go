@@ -60,7 +60,7 @@ func TestEveryReasonFits(t *testing.T) {
 			t.Errorf("%q: %v", text, err)
 		}
 		_, err := readHelloReply(&sent)
-		var rejected *Rejected
+		var rejected *RejectedError
 		if !errors.As(err, &rejected) || !strings.HasPrefix(reason, rejected.Reason) || !utf8.ValidString(rejected.Reason) {
 			t.Errorf("%q: got %v, want its beginning", text, err)
 		}

@@ -34,14 +34,14 @@ func openMutualTLS(s Security, host string, log *slog.Logger) (*mutualTLS, error
 
 // check returns an error if peers with the same CA would reject this node's certificate.
 func (m *mutualTLS) check(id *certificate.Identity) error {
-	if err := verify(id, m.host); err != nil {
+	if err := verifyOwnCertificate(id, m.host); err != nil {
 		return fmt.Errorf("peers would not accept the certificate %s: %w", m.files.CertFile, err)
 	}
 	return nil
 }
 
-// verify verifies the certificate as peers will, both as a server and as a client certificate.
-func verify(id *certificate.Identity, host string) error {
+// verifyOwnCertificate checks the certificate as peers will, for both server and client use.
+func verifyOwnCertificate(id *certificate.Identity, host string) error {
 	intermediates := x509.NewCertPool()
 	for _, der := range id.Certificate.Certificate[1:] {
 		c, err := x509.ParseCertificate(der)

@@ -70,7 +70,7 @@ func TestRejectionCarriesReason(t *testing.T) {
 			a, b := start(t, "stranger", Config{Security: security}), start(t, "b", Config{Security: security})
 			for range 5 {
 				_, _, err := a.Dial(t.Context(), b.Address(), Forward)
-				var rejected *Rejected
+				var rejected *RejectedError
 				if !errors.As(err, &rejected) || rejected.Reason != errUnknownNode.Error() {
 					t.Fatalf("got %v, want rejected: %v", err, errUnknownNode)
 				}

@@ -18,12 +18,12 @@ const maxMessage = 64 << 10
 var errTooLong = errors.New("message is too long")
 
 // Call sends a request to the node at address and decodes the response, both as JSON. It returns the identity
-// of that node. The error is a *Rejected if the peer's handler failed, and a NotSent if the peer never got
+// of that node. The error is a *RejectedError if the peer's handler failed, and a NotSentError if the peer never got
 // the request. After any other error the outcome is unknown.
 func (n *Network) Call(ctx context.Context, address string, request, response any) (Peer, error) {
 	c, peer, err := n.Dial(ctx, address, RPC)
 	if err != nil {
-		return Peer{}, NotSent{err}
+		return Peer{}, NotSentError{err}
 	}
 	defer c.Close()
 	stop := context.AfterFunc(ctx, func() { c.SetDeadline(time.Unix(1, 0)) })
@@ -35,7 +35,7 @@ func (n *Network) Call(ctx context.Context, address string, request, response an
 	case err != nil:
 		return peer, fmt.Errorf("call %s: %w", address, err)
 	case m.Error != "":
-		return peer, &Rejected{m.Error}
+		return peer, &RejectedError{m.Error}
 	}
 	if err := json.Unmarshal(m.Body, response); err != nil {
 		return peer, fmt.Errorf("call %s: decode response: %w", address, err)
@@ -43,12 +43,12 @@ func (n *Network) Call(ctx context.Context, address string, request, response an
 	return peer, nil
 }
 
-// NotSent is the error of a call that did not reach the peer, and so is safe to retry.
-type NotSent struct{ Why error }
+// NotSentError is the error of a call that did not reach the peer, and so is safe to retry.
+type NotSentError struct{ Err error }
 
-func (u NotSent) Error() string { return u.Why.Error() }
+func (e NotSentError) Error() string { return e.Err.Error() }
 
-func (u NotSent) Unwrap() error { return u.Why }
+func (e NotSentError) Unwrap() error { return e.Err }
 
 func exchange(c net.Conn, request any) (message, error) {
 	if err := writeMessage(c, message{Body: encode(request)}); err != nil {

@@ -50,7 +50,7 @@ func TestCallReturnsHandlerError(t *testing.T) {
 	a, b := start(t, "a", Config{}), start(t, "b", Config{})
 	var got string
 	peer, err := a.Call(t.Context(), b.Address(), request{"fail", 3}, &got)
-	var rejected *Rejected
+	var rejected *RejectedError
 	if !errors.As(err, &rejected) || rejected.Reason != "xxx" || peer.Node != "b" {
 		t.Errorf("got %v by %v, want rejected: xxx by b", err, peer)
 	}
@@ -113,7 +113,7 @@ func TestHandlerIsCanceledOnDisconnect(t *testing.T) {
 
 func TestCallReportsNotSent(t *testing.T) {
 	a, b := start(t, "a", Config{}), start(t, "b", Config{})
-	var unasked NotSent
+	var unasked NotSentError
 	silent := b.Address()
 	if _, err := a.Call(t.Context(), silent, request{"fail", 1}, new(string)); errors.As(err, &unasked) {
 		t.Errorf("got %v of a node that was asked", err)
