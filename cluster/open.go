@@ -66,7 +66,7 @@ func (n *Node) listen() (err error) {
 	if err != nil {
 		return err
 	}
-	cfg.Network, cfg.Stored = n.network, stored.Servers
+	cfg.Network, cfg.StoredServers = n.network, stored.Servers
 	n.membership = membership.New(cfg)
 	return nil
 }

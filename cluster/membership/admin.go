@@ -41,11 +41,11 @@ func (m *Manager) Transfer(ctx context.Context, name string) error {
 // leads, HandOver transfers leadership to the voter with the given ID, or to the most up-to-date one if id
 // is empty. It retries until ctx ends, and returns [ErrNoTarget] if no such voter is available.
 func (m *Manager) HandOver(ctx context.Context, id string) error {
-	m.self.stopping.Store(true)
+	m.self.draining.Store(true)
 	if m.self.raft.State() != raft.Leader {
 		return nil
 	}
-	return m.changer.handOver(ctx, id)
+	return m.changer.transferTo(ctx, id)
 }
 
 // admin runs an operator's request and translates the error for clients.
@@ -90,7 +90,7 @@ func (m *Manager) runOnLeader(ctx context.Context, req request) (id string, err 
 		case failure != errUncertain:
 			failure = c
 		}
-		sleep(ctx, 2*m.self.retryInterval())
+		sleepJittered(ctx, 2*m.self.retryInterval())
 	}
 	return "", failure
 }

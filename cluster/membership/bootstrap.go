@@ -64,7 +64,7 @@ func (b *bootstrapper) step(ctx context.Context) time.Duration {
 	existing, err := existingCluster(nodes, reserved)
 	switch {
 	case err != nil:
-		b.self.logError(slog.LevelError, "cannot join", err)
+		b.self.logIfError(slog.LevelError, "cannot join", err)
 	case existing != "":
 		if err = b.join(ctx, existing, nodes); err != nil {
 			pause = b.self.interval() // every rejected attempt writes the identity twice
@@ -119,7 +119,7 @@ func (b *bootstrapper) join(ctx context.Context, cluster string, nodes []probeRe
 		}
 	}
 	if err == nil || temporary(err) {
-		b.self.logError(slog.LevelInfo, "waiting for the cluster to add this node", err)
+		b.self.logIfError(slog.LevelInfo, "waiting for the cluster to add this node", err)
 		return nil
 	}
 	b.self.logLimited(slog.LevelError, "join rejected", "cluster", cluster, "error", err)
@@ -136,7 +136,7 @@ func (b *bootstrapper) form(ctx context.Context, nodes []probeResult) error {
 		case node.HasState || node.Expect == 0:
 		case node.Expect != expect:
 			err := fmt.Errorf("nodes disagree on --bootstrap-expect: %d here, %d at %s", expect, node.Expect, node.Address)
-			b.self.logError(slog.LevelError, "cannot form a cluster", err)
+			b.self.logIfError(slog.LevelError, "cannot form a cluster", err)
 			return err
 		case node.Cluster == "":
 			empty = append(empty, node.nodeInfo)
@@ -149,11 +149,11 @@ func (b *bootstrapper) form(ctx context.Context, nodes []probeResult) error {
 	slices.SortFunc(empty, func(a, b nodeInfo) int { return cmp.Compare(a.ID, b.ID) })
 	voters := empty[:expect]
 	if err := checkDistinct(voters); err != nil || voters[0].ID != b.self.id {
-		b.self.logError(slog.LevelError, "cannot form a cluster", err)
+		b.self.logIfError(slog.LevelError, "cannot form a cluster", err)
 		return err
 	}
 	err := b.bootstrap(ctx, voters)
-	b.self.logError(slog.LevelInfo, "bootstrap failed; retrying", err)
+	b.self.logIfError(slog.LevelInfo, "bootstrap failed; retrying", err)
 	return err
 }
 

@@ -94,8 +94,8 @@ func (c *changer) lookup(name string) (string, error) {
 	return "", fmt.Errorf("several nodes are called %q: %s", name, strings.Join(ids, ", "))
 }
 
-// resolve is like lookup, but first polls the members if a label is missing, as it can be on a new leader.
-func (c *changer) resolve(ctx context.Context, name string) (string, error) {
+// lookupFresh is like lookup, but first polls the members if a label is missing, as it can be on a new leader.
+func (c *changer) lookupFresh(ctx context.Context, name string) (string, error) {
 	if len(c.list.report()) < len(c.self.servers()) {
 		if _, err := c.list.poll(ctx); err != nil {
 			return "", err

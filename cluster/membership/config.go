@@ -41,10 +41,10 @@ type Config struct {
 	Dir      string  // data directory, for the cached member list
 	Logger   *slog.Logger
 
-	// HasState reports whether Dir holds Raft state, and Stored is the configuration in it. Both apply
-	// only until Raft starts. Stored is needed only if Join is set.
-	HasState bool
-	Stored   []raft.Server
+	// HasState reports whether Dir holds Raft state, and StoredServers is the configuration in it. Both apply
+	// only until Raft starts. StoredServers is needed only if Join is set.
+	HasState      bool
+	StoredServers []raft.Server
 
 	Label string // the node's name for operators
 	// UniqueLabel is set if the operator chose Label. No two live members can share such a label, and a

@@ -23,7 +23,7 @@ func (m *Manager) Admit(purpose transport.Purpose, peer transport.Peer) error {
 		return nil
 	case peer.Node == m.self.id:
 		return errDuplicate
-	case !m.verified.Load():
+	case !m.duplicateCheckPassed.Load():
 		return errStarting
 	}
 	return m.self.pin(peer.Cluster)
@@ -41,7 +41,7 @@ func (m *Manager) DialForward(ctx context.Context, id, address string) (net.Conn
 }
 
 func (m *Manager) dial(ctx context.Context, purpose transport.Purpose, id, address string) (net.Conn, error) {
-	if !m.verified.Load() {
+	if !m.duplicateCheckPassed.Load() {
 		return nil, errStarting
 	}
 	address = m.list.address(id, address)

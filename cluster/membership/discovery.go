@@ -62,7 +62,7 @@ func (c client) probeAll(ctx context.Context, addresses []string) []probeResult 
 	var wg sync.WaitGroup
 	for _, address := range slices.Compact(slices.Sorted(slices.Values(addresses))) {
 		wg.Go(func() {
-			for _, resolved := range resolve(ctx, address) {
+			for _, resolved := range expandDNS(ctx, address) {
 				wg.Go(func() { probe(resolved) })
 			}
 		})
@@ -79,9 +79,9 @@ func (c client) duplicateFound(address string) {
 	}
 }
 
-// resolve expands a DNS name that stands for several nodes, such as a headless service in Kubernetes.
+// expandDNS expands a DNS name that stands for several nodes, such as a headless service in Kubernetes.
 // The result includes the name itself, because a certificate may be valid only for the name.
-func resolve(ctx context.Context, address string) []string {
+func expandDNS(ctx context.Context, address string) []string {
 	host, port, err := net.SplitHostPort(address)
 	if err != nil {
 		return nil

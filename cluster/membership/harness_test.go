@@ -151,7 +151,7 @@ func (s *sim) wipe(n *node) {
 // clone returns a stopped node with a copy of n's disk and another address.
 func (s *sim) clone(n *node) *node {
 	c := s.newNode()
-	c.cfg.Join, c.cfg.Stored = n.cfg.Join, n.self.servers()
+	c.cfg.Join, c.cfg.StoredServers = n.cfg.Join, n.self.servers()
 	c.cfg.Identity = storage.NewIdentityStore(c.cfg.Dir, n.cfg.Identity.Get())
 	c.store.SetUint64([]byte("CurrentTerm"), n.raft.CurrentTerm())
 	for i := range n.raft.LastIndex() {
@@ -218,7 +218,7 @@ func (s *sim) stop(nodes ...*node) {
 		synctest.Wait()
 		n.endpoint.close()
 		n.Close()
-		n.cfg.Stored = n.self.servers()
+		n.cfg.StoredServers = n.self.servers()
 		synctest.Wait()
 		if n.raft != nil {
 			n.raft.Shutdown().Error()

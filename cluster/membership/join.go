@@ -23,19 +23,19 @@ func (c *changer) join(ctx context.Context, id, address string) error {
 	case c.self.listedAt(id, address):
 		return nil
 	}
-	j, err := c.check(ctx, id, address)
+	j, err := c.checkJoiner(ctx, id, address)
 	if err != nil {
 		return err
 	}
 	if cluster := c.self.cluster(); j.Cluster != cluster {
 		return fmt.Errorf("node %s belongs to cluster %q, not to %s", id, j.Cluster, cluster)
 	}
-	return c.locked(ctx, func() error { return c.admit(ctx, j) })
+	return c.locked(ctx, func() error { return c.addOrUpdate(ctx, j) })
 }
 
 // add reserves and admits the empty node at address, and returns its ID.
 func (c *changer) add(ctx context.Context, address string) (string, error) {
-	j, err := c.check(ctx, "", address)
+	j, err := c.checkJoiner(ctx, "", address)
 	if err != nil {
 		return "", err
 	}
@@ -43,7 +43,7 @@ func (c *changer) add(ctx context.Context, address string) (string, error) {
 		if err := c.client.reserve(ctx, j.nodeInfo, 0); err != nil {
 			return err
 		}
-		err := c.admit(ctx, j)
+		err := c.addOrUpdate(ctx, j)
 		if temporary(err) {
 			return errUncertain // the node is reserved now and will ask to join
 		}
@@ -51,9 +51,9 @@ func (c *changer) add(ctx context.Context, address string) (string, error) {
 	})
 }
 
-// check probes a node, follows the address that it advertises, and looks for conflicts with members. If
+// checkJoiner probes a node, follows the address that it advertises, and looks for conflicts with members. If
 // id is set, the node must have that ID. The lock is not held, so a slow node delays no other change.
-func (c *changer) check(ctx context.Context, id, address string) (joiner, error) {
+func (c *changer) checkJoiner(ctx context.Context, id, address string) (joiner, error) {
 	info, err := c.client.probe(ctx, address)
 	switch {
 	case ctx.Err() != nil:
@@ -63,7 +63,7 @@ func (c *changer) check(ctx context.Context, id, address string) (joiner, error)
 	case id != "" && info.ID != id:
 		return joiner{}, fmt.Errorf("node %s advertises %s, the address of node %s: give each its own --peer-advertise", id, address, info.ID)
 	case info.Address != address:
-		return c.check(ctx, info.ID, info.Address)
+		return c.checkJoiner(ctx, info.ID, info.Address)
 	}
 	s, member := c.self.server(info.ID)
 	if !member {
@@ -101,8 +101,8 @@ func (c *changer) conflicts(ctx context.Context, node nodeInfo) (ids []string, l
 	return ids, live, err
 }
 
-// admit adds a new node as a non-voter, or updates a member's address. The lock must be held.
-func (c *changer) admit(ctx context.Context, j joiner) error {
+// addOrUpdate adds a new node as a non-voter, or updates a member's address. The lock must be held.
+func (c *changer) addOrUpdate(ctx context.Context, j joiner) error {
 	s, member := c.self.server(j.ID)
 	switch common, _ := c.list.commonVersions(); {
 	case c.self.listedAt(j.ID, j.Address):

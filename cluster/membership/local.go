@@ -23,7 +23,7 @@ type localNode struct {
 	raft    *raft.Raft // valid once started is set
 	started atomic.Bool
 
-	stopping   atomic.Bool
+	draining   atomic.Bool
 	stopReason atomic.Pointer[error]
 
 	mu     sync.Mutex // orders pin and release
@@ -49,7 +49,7 @@ func (n *localNode) info() nodeInfo {
 			Address: n.address, ClientAddress: n.ClientAddress, Versions: n.Versions,
 		},
 		Process: n.process, HasState: n.hasState(), Cluster: n.cluster(), Expect: n.BootstrapExpect,
-		Role: roleStarting, Stopping: n.stopping.Load(),
+		Role: roleStarting, Draining: n.draining.Load(),
 	}
 	if !n.started.Load() {
 		return info
@@ -83,7 +83,7 @@ func (n *localNode) leader() (id, address string) {
 // servers returns the latest Raft configuration, which may be uncommitted. Callers must not modify it.
 func (n *localNode) servers() []raft.Server {
 	if !n.started.Load() {
-		return n.Stored
+		return n.StoredServers
 	}
 	return n.raft.GetConfiguration().Configuration().Servers // never blocks or fails
 }
@@ -145,7 +145,7 @@ func (n *localNode) release(cluster string) {
 		id.Cluster, id.Founder = "", nil
 		return nil
 	})
-	n.logError(slog.LevelError, "cannot release reservation", err)
+	n.logIfError(slog.LevelError, "cannot release reservation", err)
 }
 
 // pin checks that cluster is this node's cluster and prevents release until the process exits. Once a
@@ -171,7 +171,7 @@ func (n *localNode) stop(reason error) {
 	if codeOf(reason) == errRemoved {
 		reason = storage.ErrRemoved
 		err := n.Identity.Update(func(id *storage.Identity) error { id.Removed = true; return nil })
-		n.logError(slog.LevelError, "cannot record this node's removal", err)
+		n.logIfError(slog.LevelError, "cannot record this node's removal", err)
 	}
 	if n.stopReason.CompareAndSwap(nil, &reason) && n.started.Load() {
 		n.Stop(reason)
@@ -191,8 +191,8 @@ func (n *localNode) logLimited(level slog.Level, msg string, args ...any) {
 	n.limiter.Log(level, msg, "", args...)
 }
 
-// logError calls logLimited if err is not nil.
-func (n *localNode) logError(level slog.Level, msg string, err error) {
+// logIfError calls logLimited if err is not nil.
+func (n *localNode) logIfError(level slog.Level, msg string, err error) {
 	if err != nil {
 		n.logLimited(level, msg, "error", err)
 	}

@@ -24,7 +24,7 @@ type Manager struct {
 	changer      *changer
 	bootstrapper *bootstrapper
 
-	verified atomic.Bool // the check for a duplicate of this node has passed
+	duplicateCheckPassed atomic.Bool // Raft and forwarding connections fail until it is set
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -52,7 +52,7 @@ func New(cfg Config) *Manager {
 // larger cluster needs votes first, so its checks can run in the background. Preflight writes nothing,
 // ignores addresses that do not answer, and takes at most a second.
 func (m *Manager) Preflight() error {
-	if !m.self.HasState || len(m.self.Stored) != 1 || string(m.self.Stored[0].ID) != m.self.id {
+	if !m.self.HasState || len(m.self.StoredServers) != 1 || string(m.self.StoredServers[0].ID) != m.self.id {
 		return nil
 	}
 	for _, node := range m.client.probeAll(m.ctx, m.self.Join) {
@@ -71,7 +71,7 @@ func (m *Manager) Start(r *raft.Raft) {
 		return
 	}
 	file := &memberFile{path: filepath.Join(m.self.Dir, memberFileName)}
-	m.self.logError(slog.LevelWarn, "cannot read the cached member list", file.load(m.list))
+	m.self.logIfError(slog.LevelWarn, "cannot read the cached member list", file.load(m.list))
 	// Two goroutines, so that the member list stays current during a slow change.
 	m.wg.Go(m.reconcileLoop)
 	m.wg.Go(func() { m.refreshLoop(file) })
@@ -90,13 +90,13 @@ func (m *Manager) reconcileLoop() {
 	if m.self.hasState() && !m.self.listedAt(m.self.id, m.self.address) {
 		m.client.discover(m.ctx)
 	}
-	m.verified.Store(m.self.stopped() == nil && m.ctx.Err() == nil)
+	m.duplicateCheckPassed.Store(m.self.stopped() == nil && m.ctx.Err() == nil)
 	for m.self.stopped() == nil {
 		step := m.bootstrapper.step
 		if m.self.hasState() {
 			step = r.step
 		}
-		if !sleep(m.ctx, step(m.ctx)) {
+		if !sleepJittered(m.ctx, step(m.ctx)) {
 			return
 		}
 	}
@@ -106,12 +106,12 @@ func (m *Manager) refreshLoop(file *memberFile) {
 	for m.self.stopped() == nil {
 		m.list.refresh(m.ctx)
 		m.health.sweep()
-		m.self.logError(slog.LevelWarn, "cannot write the cached member list", file.save(m.list))
+		m.self.logIfError(slog.LevelWarn, "cannot write the cached member list", file.save(m.list))
 		pause := m.self.interval()
 		if !m.list.synced.Load() {
 			pause = m.self.retryInterval() // readiness is waiting for the list
 		}
-		if !sleep(m.ctx, pause) {
+		if !sleepJittered(m.ctx, pause) {
 			return
 		}
 	}

@@ -60,8 +60,8 @@ func (l *memberList) update(info nodeInfo, at time.Time) {
 	}
 }
 
-// observe stores a probe result. It reports whether the node is a member.
-func (l *memberList) observe(node probeResult) bool {
+// recordProbe stores a probe result. It reports whether the node is a member.
+func (l *memberList) recordProbe(node probeResult) bool {
 	s, member := l.self.server(node.ID)
 	if !member || node.Cluster != l.self.cluster() {
 		return false
@@ -122,7 +122,7 @@ func (l *memberList) poll(ctx context.Context) (map[string]nodeInfo, error) {
 	}
 	live := map[string]nodeInfo{l.self.id: l.self.info()}
 	for _, node := range l.client.probeAll(ctx, addresses) {
-		if l.observe(node) {
+		if l.recordProbe(node) {
 			live[node.ID] = node.nodeInfo
 		}
 	}
@@ -176,7 +176,7 @@ func (l *memberList) findLeader(ctx context.Context) string {
 	}
 	nodes := l.client.discover(ctx)
 	for _, node := range nodes {
-		l.observe(node)
+		l.recordProbe(node)
 	}
 	return l.client.leaderAmong(nodes, l.self.cluster())
 }

@@ -43,7 +43,7 @@ type nodeInfo struct {
 
 	Role     string           `json:"role"`
 	Leader   storage.NodeAddr `json:"leader"`
-	Stopping bool             `json:"stopping,omitempty"` // must not be handed leadership
+	Draining bool             `json:"draining,omitempty"` // must not be handed leadership
 	Applied  uint64           `json:"applied"`
 	Checksum Checksum         `json:"checksum,omitzero"`
 }

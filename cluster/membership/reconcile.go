@@ -31,7 +31,7 @@ type reconciler struct {
 func (r *reconciler) step(ctx context.Context) time.Duration {
 	if r.self.leading() {
 		if err := r.lead(ctx); ctx.Err() == nil {
-			r.self.logError(slog.LevelWarn, "membership change failed; retrying", err)
+			r.self.logIfError(slog.LevelWarn, "membership change failed; retrying", err)
 		}
 	} else {
 		r.catchUp = catchUp{}
@@ -48,12 +48,12 @@ func (r *reconciler) lead(ctx context.Context) error {
 	if !r.self.listedAt(r.self.id, r.self.address) {
 		err := r.changer.locked(ctx, func() error { return r.changer.updateAddress(ctx, r.self.id, r.self.address) })
 		if ctx.Err() == nil { // a dead member may still be listed at the address; carry on regardless
-			r.self.logError(slog.LevelWarn, "cannot update this node's address; retrying", err)
+			r.self.logIfError(slog.LevelWarn, "cannot update this node's address; retrying", err)
 		}
 	}
 	if common, _ := r.list.commonVersions(); common.empty() {
-		r.self.logError(slog.LevelError, "incompatible members", errNoCommonVersion)
-		return r.handOverToCompatible(ctx)
+		r.self.logIfError(slog.LevelError, "incompatible members", errNoCommonVersion)
+		return r.transferToCompatible(ctx)
 	}
 	applied := make(map[string]uint64)
 	for _, s := range r.self.servers() {
@@ -72,9 +72,9 @@ func (r *reconciler) lead(ctx context.Context) error {
 	return nil
 }
 
-// handOverToCompatible transfers leadership to the voter that shares an entry version with the most
+// transferToCompatible transfers leadership to the voter that shares an entry version with the most
 // members. The target must be strictly better than this node, so leadership cannot go in circles.
-func (r *reconciler) handOverToCompatible(ctx context.Context) error {
+func (r *reconciler) transferToCompatible(ctx context.Context) error {
 	compatible := func(leader nodeInfo) (n int) {
 		for _, m := range r.list.report() {
 			if !leader.Versions.intersect(m.Info.Versions).empty() {
@@ -93,7 +93,7 @@ func (r *reconciler) handOverToCompatible(ctx context.Context) error {
 	if best.ID == r.self.id {
 		return err
 	}
-	return r.changer.handOver(ctx, best.ID)
+	return r.changer.transferTo(ctx, best.ID)
 }
 
 // rejoin repeats the join request if this node has no leader or is not listed at its address. The node
@@ -104,7 +104,7 @@ func (r *reconciler) rejoin(ctx context.Context) {
 	}
 	if leader := r.list.findLeader(ctx); leader != "" {
 		if err := r.client.join(ctx, leader, rejoinTimeout); !temporary(err) {
-			r.self.logError(slog.LevelWarn, "join rejected", err)
+			r.self.logIfError(slog.LevelWarn, "join rejected", err)
 		}
 	} else if r.self.raft.LastIndex() == 0 && time.Since(r.started) > discoveryTimeout {
 		r.self.logLimited(slog.LevelError, "this node has voted but never received the log: if the node that formed the cluster is lost, empty the data directory", "cluster", r.self.cluster())

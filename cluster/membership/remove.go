@@ -13,7 +13,7 @@ import (
 // member. Asked to remove itself, the leader transfers leadership and returns errNoLeader, which makes
 // the caller retry at the new leader.
 func (c *changer) remove(ctx context.Context, name string) (string, error) {
-	id, err := c.resolve(ctx, name)
+	id, err := c.lookupFresh(ctx, name)
 	switch id {
 	case "":
 		if err != nil {
@@ -21,7 +21,7 @@ func (c *changer) remove(ctx context.Context, name string) (string, error) {
 		}
 		return "", c.locked(ctx, func() error { return nil }) // an earlier removal may be uncommitted
 	case c.self.id:
-		if err := c.handOver(ctx, ""); err != nil {
+		if err := c.transferTo(ctx, ""); err != nil {
 			return "", fmt.Errorf("cannot remove the leader: %w", err)
 		}
 		return "", errNoLeader

@@ -43,7 +43,7 @@ func (m *Manager) handle(ctx context.Context, from transport.Peer, req request) 
 		return resp, nil
 	}
 	for !m.self.started.Load() { // a restore may still change the identity
-		if !sleep(ctx, m.self.retryInterval()) {
+		if !sleepJittered(ctx, m.self.retryInterval()) {
 			return resp, errTimeout
 		}
 	}

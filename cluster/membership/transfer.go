@@ -17,9 +17,9 @@ var ErrNoTarget = errors.New("no other voter can be reached")
 // transfer transfers leadership to the member with the given ID or label, or to any voter if name is empty.
 func (c *changer) transfer(ctx context.Context, name string) error {
 	if name == "" {
-		return c.handOver(ctx, "")
+		return c.transferTo(ctx, "")
 	}
-	id, err := c.resolve(ctx, name)
+	id, err := c.lookupFresh(ctx, name)
 	switch {
 	case err != nil, id == c.self.id:
 		return err
@@ -28,16 +28,16 @@ func (c *changer) transfer(ctx context.Context, name string) error {
 	case !slices.Contains(c.self.voters(), id):
 		return fmt.Errorf("node %s is not a voter yet", id)
 	}
-	if err = c.handOver(ctx, id); errors.Is(err, ErrNoTarget) {
+	if err = c.transferTo(ctx, id); errors.Is(err, ErrNoTarget) {
 		return fmt.Errorf("node %s cannot be reached", id)
 	}
 	return err
 }
 
-// handOver transfers leadership (Raft thesis 3.10) to the voter with the given ID, or to the most
+// transferTo transfers leadership (Raft thesis 3.10) to the voter with the given ID, or to the most
 // up-to-date one if id is empty. It retries until ctx ends, because Raft gives up quickly if the target
 // is behind, and because this node may win the election again.
-func (c *changer) handOver(ctx context.Context, id string) error {
+func (c *changer) transferTo(ctx context.Context, id string) error {
 	for attempted := false; ; attempted = true {
 		targets, err := c.transferTargets(ctx)
 		i := slices.IndexFunc(targets, func(t nodeInfo) bool { return id == "" || t.ID == id })
@@ -50,16 +50,16 @@ func (c *changer) handOver(ctx context.Context, id string) error {
 		target, _ := c.self.server(targets[i].ID)
 		select {
 		case err := <-resultOf(c.self.raft.LeadershipTransferToServer(raft.ServerID(targets[i].ID), target.Address)):
-			c.self.logError(slog.LevelDebug, "leadership transfer attempt failed", err) // the target may win anyway
+			c.self.logIfError(slog.LevelDebug, "leadership transfer attempt failed", err) // the target may win anyway
 		case <-ctx.Done():
 		}
 		leader, _ := c.self.leader()
-		for leader == "" && sleep(ctx, c.self.retryInterval()) {
+		for leader == "" && sleepJittered(ctx, c.self.retryInterval()) {
 			leader, _ = c.self.leader()
 		}
 		switch {
 		case leader == "" || leader == c.self.id:
-			if !sleep(ctx, c.self.retryInterval()) {
+			if !sleepJittered(ctx, c.self.retryInterval()) {
 				return fmt.Errorf("node %s did not take over in time: %w", target.ID, errUncertain)
 			}
 		case id == "" || leader == id:
@@ -75,7 +75,7 @@ func (c *changer) transferTargets(ctx context.Context) ([]nodeInfo, error) {
 	live, err := c.list.poll(ctx)
 	var targets []nodeInfo
 	for _, id := range c.self.voters() {
-		if info := live[id]; id != c.self.id && info.running() && !info.Stopping {
+		if info := live[id]; id != c.self.id && info.running() && !info.Draining {
 			targets = append(targets, info)
 		}
 	}

@@ -8,8 +8,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// sleep waits for d ± 50%, so that nodes do not act in lockstep. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
+// sleepJittered waits for d ± 50%, so that nodes do not act in lockstep. It returns false if ctx ends first.
+func sleepJittered(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-ctx.Done():
 	case <-time.After(d/2 + rand.N(d)):
