@@ -26,11 +26,13 @@ const maxSeenPeers = 64
 // bootstraps Raft with all of them as voters.
 //
 // Nodes can crash at any step, and nodes with different views can found clusters at the same time.
-// Two rules make this safe, so that at worst an attempt fails:
+// Two rules keep the logs of such attempts apart:
 //
 //   - Every attempt has a new cluster ID. Only its founder bootstraps Raft with that ID, and only once.
 //   - Raft connections require the same cluster ID on both ends. The ID is on disk before the first
 //     connection, and it never changes once the node has Raft state.
+//
+// Disjoint groups of BootstrapExpect nodes that cannot see each other can each form a cluster.
 type bootstrapper struct {
 	self   *localNode
 	client client
@@ -127,7 +129,8 @@ func (b *bootstrapper) join(ctx context.Context, cluster string, nodes []probeRe
 	return fmt.Errorf("join rejected: %w", err)
 }
 
-// form founds a cluster if there are enough empty nodes and this one has the lowest ID.
+// form founds a cluster if there are enough empty nodes, this one has the lowest ID, and no other
+// attempt is in progress.
 func (b *bootstrapper) form(ctx context.Context, nodes []probeResult) error {
 	expect := b.self.BootstrapExpect
 	empty := []nodeInfo{b.self.info()}
@@ -140,6 +143,8 @@ func (b *bootstrapper) form(ctx context.Context, nodes []probeResult) error {
 			return err
 		case node.Cluster == "":
 			empty = append(empty, node.nodeInfo)
+		case !node.Pinned: // the reservation will either expire or lead to a cluster to join
+			return fmt.Errorf("the node at %s is reserved for a cluster that is forming", node.Address)
 		}
 	}
 	if len(empty) < expect {

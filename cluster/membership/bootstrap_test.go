@@ -173,3 +173,29 @@ func TestEmptyNodeDoesNotChooseBetweenClusters(t *testing.T) {
 		equal(s, "reservation", n.cluster(), "")
 	})
 }
+
+func TestSpareNodesWaitForFormingCluster(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNodes(6, 3)
+		for _, reserved := range n[:3] {
+			s.listen(reserved)
+		}
+		s.reserveFor(n[0], n[:3]...)
+		s.start(n[3:]...)
+		settle()
+		s.wantError(n[3].Ready(false), "is reserved for a cluster")
+		s.restart(n[:3]...) // abandons the attempt
+		s.waitCluster(n...)
+	})
+}
+
+func TestLostFounderDoesNotBlockBootstrap(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newNodes(5, 3)
+		s.start(n[1:3]...)
+		s.reserveFor(n[0], n[1:3]...)
+		s.must(n[1].self.pin("x"))
+		s.start(n[3:]...)
+		s.waitCluster(n[2:]...)
+	})
+}

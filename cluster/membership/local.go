@@ -27,7 +27,7 @@ type localNode struct {
 	stopReason atomic.Pointer[error]
 
 	mu     sync.Mutex // orders pin and release
-	pinned bool
+	pinned atomic.Bool
 }
 
 func newLocalNode(cfg Config) *localNode {
@@ -49,7 +49,7 @@ func (n *localNode) info() nodeInfo {
 			Address: n.address, ClientAddress: n.ClientAddress, Versions: n.Versions,
 		},
 		Process: n.process, HasState: n.hasState(), Cluster: n.cluster(), Expect: n.BootstrapExpect,
-		Role: roleStarting, Draining: n.draining.Load(),
+		Role: roleStarting, Draining: n.draining.Load(), Pinned: n.pinned.Load(),
 	}
 	if !n.started.Load() {
 		return info
@@ -139,7 +139,7 @@ func (n *localNode) release(cluster string) {
 		switch {
 		case id.Cluster != cluster || n.hasState():
 			return nil
-		case n.pinned:
+		case n.pinned.Load():
 			return fmt.Errorf("cluster %s has already connected to this node; restart the node", cluster)
 		}
 		id.Cluster, id.Founder = "", nil
@@ -162,7 +162,7 @@ func (n *localNode) pin(cluster string) error {
 	case id.Cluster != cluster:
 		return fmt.Errorf("this node belongs to cluster %s, not to %q", id.Cluster, cluster)
 	}
-	n.pinned = true
+	n.pinned.Store(true)
 	return nil
 }
 

@@ -38,6 +38,7 @@ type nodeInfo struct {
 	HasState bool   `json:"has_state"` // has voted or stored an entry
 
 	Expect      int      `json:"expect"`                 // its BootstrapExpect
+	Pinned      bool     `json:"pinned,omitempty"`       // its reservation cannot expire; see localNode.pin
 	Peers       []string `json:"peers,omitempty"`        // addresses that recently contacted this empty node
 	ListsCaller bool     `json:"lists_caller,omitempty"` // its configuration includes the probing node
 
