@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -42,6 +43,8 @@ type bootstrapper struct {
 	reserved  string    // the reservation in the previous round
 	confirmed time.Time // when discovery last confirmed that reservation
 
+	clusterCaller atomic.Pointer[string] // address of the latest caller that has a cluster ID
+
 	mu      sync.Mutex
 	seen    map[string]time.Time // last call from each peer address
 	blocker error                // why the previous round failed, if known
@@ -49,6 +52,9 @@ type bootstrapper struct {
 
 // step runs one round and returns how long to wait before the next.
 func (b *bootstrapper) step(ctx context.Context) time.Duration {
+	if caller := b.clusterCaller.Swap(nil); caller != nil && b.mayFollow(ctx, *caller) {
+		b.sawPeer(*caller)
+	}
 	// A node that waits for SEM.NODE ADD must not join a cluster that has merely probed it.
 	var extra []string
 	if len(b.self.Join) > 0 || b.self.BootstrapExpect > 0 {
@@ -81,6 +87,15 @@ func (b *bootstrapper) step(ctx context.Context) time.Duration {
 	defer b.mu.Unlock()
 	b.blocker = err
 	return pause
+}
+
+// mayFollow reports whether this node may join the cluster of a caller, which could be probing a reused
+// address. It may if the cluster lists it, or if it is a seed: its join addresses name no other node.
+func (b *bootstrapper) mayFollow(ctx context.Context, caller string) bool {
+	probe := func(address string) nodeInfo { info, _ := b.client.probe(ctx, address); return info }
+	isOther := func(address string) bool { return probe(address).Process != b.self.process }
+	return probe(caller).ListsCaller ||
+		!slices.ContainsFunc(b.self.Join, isOther) && len(b.client.probeAll(ctx, b.self.Join)) == 0 // expands DNS names
 }
 
 // status explains why the node is not in a cluster yet.

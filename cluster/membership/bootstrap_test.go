@@ -153,6 +153,7 @@ func TestWipedFounderReleasesReservations(t *testing.T) {
 func TestFounderResumesAfterWritingFirstEntry(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newNodes(3, 3)
+		n[1].cfg.Join, n[2].cfg.Join = addresses(n[2]), addresses(n[1]) // they know the founder only as a caller
 		s.start(n[0])
 		n[0].endpoint.blockRaft()
 		s.start(n[1:]...)
@@ -197,5 +198,32 @@ func TestLostFounderDoesNotBlockBootstrap(t *testing.T) {
 		s.must(n[1].self.pin("x"))
 		s.start(n[3:]...)
 		s.waitCluster(n[2:]...)
+	})
+}
+
+func TestEmptyNodeIgnoresForeignCaller(t *testing.T) {
+	simulate(t, func(s *sim) {
+		foreign, own := s.newCluster(3), s.newCluster(1)[0]
+		s.stop(foreign[2], own)
+		n := s.newNode(own)
+		n.listen = foreign[2].listen // a reused address, which the foreign leader still probes
+		s.start(n)
+		settle()
+		equal(s, "cluster", n.cluster(), "")
+		s.start(own)
+		s.waitCluster(own, n)
+	})
+}
+
+func TestWipedSeedRejoins(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		for _, join := range [][]string{nil, addresses(n[2])} {
+			s.stop(n[2])
+			s.wipe(n[2])
+			n[2].cfg.Join = join
+			s.start(n[2])
+			s.waitCluster(n...)
+		}
 	})
 }

@@ -38,7 +38,11 @@ func (m *Manager) handle(ctx context.Context, from transport.Peer, req request) 
 		_, resp.Info.ListsCaller = m.self.server(from.Node)
 		if !resp.Info.HasState && from.Node != m.self.id {
 			resp.Info.Peers = m.bootstrapper.seenPeers()
-			m.bootstrapper.sawPeer(from.Address)
+			if from.Cluster == "" {
+				m.bootstrapper.sawPeer(from.Address)
+			} else {
+				m.bootstrapper.clusterCaller.Store(&from.Address)
+			}
 		}
 		return resp, nil
 	}
