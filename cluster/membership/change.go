@@ -104,16 +104,16 @@ func (c *changer) lookupFresh(ctx context.Context, name string) (string, error) 
 	return c.lookup(name)
 }
 
-// checkQuorum returns an error unless a majority of voters is running according to a poll.
+// checkQuorum returns an error unless a majority of voters is available according to a poll.
 func checkQuorum(voters []string, live map[string]nodeInfo) error {
-	running := 0
+	available := 0
 	for _, id := range voters {
-		if live[id].running() {
-			running++
+		if live[id].available() {
+			available++
 		}
 	}
-	if running <= len(voters)/2 {
-		return fmt.Errorf("only %d of %d voters would be reachable, which is not a quorum", running, len(voters))
+	if available <= len(voters)/2 {
+		return fmt.Errorf("only %d of %d voters would be reachable, which is not a quorum", available, len(voters))
 	}
 	return nil
 }

@@ -68,3 +68,16 @@ func TestQueuedChangeEndsWithItsCaller(t *testing.T) {
 		equal(s, "reservation", j.cluster(), "")
 	})
 }
+
+func TestDrainingNodeDoesNotCountTowardQuorum(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n, j := s.newCluster(3), s.newNode()
+		s.start(j)
+		s.must(j.HandOver(s.Context(), ""))
+		s.must(errOf(n[0].Add(s.Context(), j.listen)))
+		settle()
+		equal(s, "draining node is a voter", n[0].describe(j).Voter, false)
+		s.must(n[2].HandOver(s.Context(), ""))
+		s.wantError(errOf(n[0].Remove(s.Context(), n[1].id())), "only 1 of 2 voters would be reachable")
+	})
+}

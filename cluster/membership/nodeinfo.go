@@ -44,10 +44,13 @@ type nodeInfo struct {
 
 	Role     string           `json:"role"`
 	Leader   storage.NodeAddr `json:"leader"`
-	Draining bool             `json:"draining,omitempty"` // must not be handed leadership
+	Draining bool             `json:"draining,omitempty"` // about to stop
 	Applied  uint64           `json:"applied"`
 	Checksum Checksum         `json:"checksum,omitzero"`
 }
 
 // running reports whether the node runs Raft. It is false for the zero nodeInfo.
 func (i nodeInfo) running() bool { return i.Role != "" && i.Role != roleStarting }
+
+// available reports whether the node can count toward a new quorum or take over leadership.
+func (i nodeInfo) available() bool { return i.running() && !i.Draining }

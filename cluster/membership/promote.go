@@ -30,7 +30,7 @@ func (c *catchUp) round(commit uint64, applied map[string]uint64) (ready []strin
 }
 
 // promote makes a non-voter a voter. It does nothing unless the node and a quorum of the new
-// configuration are reachable.
+// configuration are available.
 func (c *changer) promote(ctx context.Context, id string) error {
 	return c.locked(ctx, func() error {
 		s, member := c.self.server(id)
@@ -38,7 +38,7 @@ func (c *changer) promote(ctx context.Context, id string) error {
 			return nil
 		}
 		live, err := c.list.poll(ctx)
-		if err != nil || !live[id].running() || checkQuorum(append(c.self.voters(), id), live) != nil {
+		if err != nil || !live[id].available() || checkQuorum(append(c.self.voters(), id), live) != nil {
 			return err
 		}
 		err = c.commit(ctx, func(timeout time.Duration) raft.IndexFuture {

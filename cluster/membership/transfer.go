@@ -75,7 +75,7 @@ func (c *changer) transferTargets(ctx context.Context) ([]nodeInfo, error) {
 	live, err := c.list.poll(ctx)
 	var targets []nodeInfo
 	for _, id := range c.self.voters() {
-		if info := live[id]; id != c.self.id && info.running() && !info.Draining {
+		if info := live[id]; id != c.self.id && info.available() {
 			targets = append(targets, info)
 		}
 	}
