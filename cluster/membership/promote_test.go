@@ -2,6 +2,8 @@ package membership
 
 import (
 	"testing"
+
+	"github.com/hashicorp/raft"
 )
 
 func TestCatchUpNeedsTwoRoundsInARow(t *testing.T) {
@@ -28,5 +30,31 @@ func TestLaggingOrDeadNodeIsNotPromoted(t *testing.T) {
 		s.stop(j)
 		s.must(a.changer.promote(s.Context(), j.id()))
 		equal(s, "dead node is a voter", a.describe(j).Voter, false)
+	})
+}
+
+func TestMovedNonVoterIsPromoted(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n, j := s.newCluster(3), s.newNode()
+		s.start(j)
+		s.must(errOf(n[0].Add(s.Context(), j.listen)))
+		s.stop(j, n[2])
+		j.listen = n[2].listen // Raft rejects this address while the dead member is listed at it
+		s.start(j)
+		s.waitFor("the promotion", func() bool { return n[0].describe(j).Voter })
+	})
+}
+
+func TestSilentNonVotersDoNotBlockPromotion(t *testing.T) {
+	simulate(t, func(s *sim) {
+		a := s.newCluster(1)[0]
+		for range changeTimeout / probeTimeout {
+			silent := s.newAddress()
+			s.net.blackhole(silent)
+			s.must(a.raft.AddNonvoter(raft.ServerID(silent), raft.ServerAddress(silent), 0, 0).Error())
+		}
+		j := s.newNode(a)
+		s.start(j)
+		s.waitFor("the promotion", func() bool { return a.describe(j).Voter })
 	})
 }

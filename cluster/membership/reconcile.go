@@ -55,14 +55,15 @@ func (r *reconciler) lead(ctx context.Context) error {
 		r.self.logIfError(slog.LevelError, "incompatible members", errNoCommonVersion)
 		return r.transferToCompatible(ctx)
 	}
-	applied := make(map[string]uint64)
+	var nonVoters []string
 	for _, s := range r.self.servers() {
-		if s.Suffrage == raft.Voter {
-			continue
+		if s.Suffrage != raft.Voter {
+			nonVoters = append(nonVoters, r.list.address(string(s.ID), string(s.Address)))
 		}
-		if info, err := r.client.probe(ctx, string(s.Address)); err == nil && info.ID == string(s.ID) {
-			applied[info.ID] = info.Applied
-		}
+	}
+	applied := make(map[string]uint64)
+	for _, node := range r.client.probeAll(ctx, nonVoters) {
+		applied[node.ID] = node.Applied
 	}
 	for _, id := range r.catchUp.round(r.self.raft.CommitIndex(), applied) {
 		if err := r.changer.promote(ctx, id); err != nil {
