@@ -27,7 +27,7 @@ func (m *Manager) Add(ctx context.Context, address string) (string, error) {
 func (m *Manager) Remove(ctx context.Context, name string) (bool, error) {
 	known, _ := m.changer.lookup(name) // a retry does not find a member that a lost leader has removed
 	id, err := m.admin(ctx, request{Op: opRemove, Target: name})
-	return err == nil && (id != "" || known != ""), err
+	return err == nil && (id != "" || known != "" && !m.IsMember(known)), err
 }
 
 // Transfer transfers leadership to the voter with the given ID or label, or to the most up-to-date one

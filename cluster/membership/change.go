@@ -94,9 +94,9 @@ func (c *changer) lookup(name string) (string, error) {
 	return "", fmt.Errorf("several nodes are called %q: %s", name, strings.Join(ids, ", "))
 }
 
-// lookupFresh is like lookup, but first polls the members if a label is missing, as it can be on a new leader.
+// lookupFresh is like lookup, but first polls the members unless name is an ID. Cached labels can be stale.
 func (c *changer) lookupFresh(ctx context.Context, name string) (string, error) {
-	if len(c.list.report()) < len(c.self.servers()) {
+	if _, isID := c.self.server(name); !isID {
 		if _, err := c.list.poll(ctx); err != nil {
 			return "", err
 		}

@@ -80,3 +80,14 @@ func TestRemoveTimeoutIsNotARejection(t *testing.T) {
 		s.wantCode(errOf(n[0].Remove(ctx, n[1].id())), semaphore.CodeDown)
 	})
 }
+
+func TestRemoveIgnoresOutdatedLabel(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		old := n[2].cfg.Label
+		n[2].cfg.Label = "renamed"
+		s.restart(n[2])
+		s.remove(n[0], old, false)
+		equal(s, "IsMember", n[0].IsMember(n[2].id()), true)
+	})
+}
