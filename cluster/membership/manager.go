@@ -4,6 +4,7 @@ import (
 	"context"
 	"log/slog"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -47,12 +48,12 @@ func New(cfg Config) *Manager {
 	return m
 }
 
-// Preflight returns an error if this node is a cluster of one and its join addresses lead to another
-// cluster or to a copy of itself. Such a node would elect itself and grant permits at once. A member of a
-// larger cluster needs votes first, so its checks can run in the background. Preflight writes nothing,
+// Preflight returns an error if this node is the only voter and its join addresses lead to another
+// cluster or to a copy of itself. Such a node would elect itself and grant permits at once. Any other
+// member needs votes first, so its checks can run in the background. Preflight writes nothing,
 // ignores addresses that do not answer, and takes at most a second.
 func (m *Manager) Preflight() error {
-	if !m.self.HasState || len(m.self.StoredServers) != 1 || string(m.self.StoredServers[0].ID) != m.self.id {
+	if !m.self.HasState || !slices.Equal(m.self.voters(), []string{m.self.id}) {
 		return nil
 	}
 	for _, node := range m.client.probeAll(m.ctx, m.self.Join) {

@@ -57,3 +57,14 @@ func TestSlowChangeDoesNotStallMemberList(t *testing.T) {
 		equal(s, "role", a.describe(j).Role, "follower")
 	})
 }
+
+func TestPreflightChecksSoleVoterWithNonVoters(t *testing.T) {
+	simulate(t, func(s *sim) {
+		a, j := s.newCluster(1)[0], s.newNode()
+		s.start(j)
+		s.must(errOf(a.Add(s.Context(), j.listen)))
+		duplicate := s.clone(a)
+		s.listen(duplicate)
+		equal(s, "Preflight", codeOf(duplicate.Preflight()), errDuplicate)
+	})
+}
