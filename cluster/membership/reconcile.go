@@ -23,7 +23,8 @@ type reconciler struct {
 
 	started         time.Time
 	catchUp         catchUp
-	foundOwnCluster bool // discovery has found another member since the start
+	foundOwnCluster bool      // discovery has found another member since the start
+	mismatchSince   time.Time // since when discovery has found only another cluster, or zero
 	nextJoinCheck   time.Time
 }
 
@@ -127,9 +128,12 @@ func (r *reconciler) checkJoinAddresses(ctx context.Context) {
 			r.foundOwnCluster = true
 		}
 	}
-	if mismatch == nil || r.foundOwnCluster {
-		r.nextJoinCheck = time.Now().Add(logInterval)
-	} else if time.Since(r.started) > discoveryTimeout {
+	switch {
+	case mismatch == nil || r.foundOwnCluster:
+		r.mismatchSince, r.nextJoinCheck = time.Time{}, time.Now().Add(logInterval)
+	case r.mismatchSince.IsZero():
+		r.mismatchSince = time.Now()
+	case time.Since(r.mismatchSince) > discoveryTimeout:
 		r.self.stop(mismatch)
 	}
 }

@@ -99,3 +99,18 @@ func TestLeadershipMovesToMostCompatibleNode(t *testing.T) {
 		equal(s, "term after the transfer", n[0].raft.CurrentTerm(), term)
 	})
 }
+
+func TestSingleNodeSurvivesBriefJoinMismatches(t *testing.T) {
+	simulate(t, func(s *sim) {
+		other := s.newCluster(1)[0]
+		s.stop(other)
+		a := s.newCluster(1, func(c *Config) { c.Join = addresses(other) })[0]
+		for i := range 2 {
+			time.Sleep(logInterval)
+			s.start(other)
+			s.waitFor("the mismatch", func() bool { return a.log.Count("belongs to another cluster") > i })
+			s.stop(other)
+			s.must(a.self.stopped())
+		}
+	})
+}
