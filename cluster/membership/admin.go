@@ -11,9 +11,10 @@ import (
 // Add adds the empty node at a peer address and returns its ID. The node becomes a voter once it has
 // caught up.
 //
-// Add, Remove and Transfer work on any member, are safe to repeat, and wait for the change for at most
+// Add, Remove and Transfer work on any member and wait for the change for at most
 // Config.Hold plus one second. A [*semaphore.Error] with CodeDown means that nothing changed, and one
-// with CodeUncertain that the change may still take effect. Any other error is a rejection.
+// with CodeUncertain that the change may still take effect. Any other error is a rejection. They are
+// safe to repeat, except for Transfer without a name and Remove by a label that a new node has reused.
 func (m *Manager) Add(ctx context.Context, address string) (string, error) {
 	id, err := m.admin(ctx, request{Op: opAdd, Target: address})
 	if err == nil {

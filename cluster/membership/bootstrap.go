@@ -124,7 +124,8 @@ func existingCluster(nodes []probeResult, reserved string) (string, error) {
 	return first.Cluster, nil
 }
 
-// join asks the leader of a cluster to add this node. It returns an error only if waiting will not help.
+// join asks the leader of a cluster to add this node. It returns an error only for a rejection, after
+// releasing the reservation. The next round tries again either way.
 func (b *bootstrapper) join(ctx context.Context, cluster string, nodes []probeResult) error {
 	// A cluster without a leader may be about to be abandoned, so do not reserve for it. The exception is
 	// one that lists this node: its founder was down until the reservation expired, and now needs votes.

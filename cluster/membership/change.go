@@ -20,7 +20,7 @@ type changer struct {
 	client client
 	list   *memberList
 
-	lock    chan struct{} // a mutex that supports cancellation; held from a change's checks to its commit
+	lock    chan struct{} // a mutex that supports cancellation; held until a change commits or its caller gives up
 	pending <-chan error  // result of the last change submitted to Raft; guarded by lock
 }
 

@@ -66,7 +66,8 @@ type Config struct {
 	// Checksum returns this node's latest state checksum. It may be nil.
 	Checksum func() Checksum
 	// Stop is called at most once, when the node must stop serving. The reason is
-	// [storage.ErrRemoved] or a problem that only the operator can fix.
+	// [storage.ErrRemoved] or a problem that only the operator can fix. Stop must not call
+	// [Manager.Close], which may wait for the calling goroutine.
 	Stop func(reason error)
 }
 

@@ -71,7 +71,8 @@ func (c client) probeAll(ctx context.Context, addresses []string) []probeResult 
 	return slices.SortedFunc(maps.Values(found), func(a, b probeResult) int { return cmp.Compare(a.ID, b.ID) })
 }
 
-// duplicateFound handles another process with this node's ID. The one at the configured address stays.
+// duplicateFound handles another process with this node's ID. This node stops unless its own
+// configuration lists it at its address. Each copy decides alone, so both may stop, or neither.
 func (c client) duplicateFound(address string) {
 	c.self.logLimited(slog.LevelError, "another process runs on a copy of this node's data directory", "address", address)
 	if !c.self.listedAt(c.self.id, c.self.address) {

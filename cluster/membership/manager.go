@@ -78,8 +78,9 @@ func (m *Manager) Start(r *raft.Raft) {
 	m.wg.Go(func() { m.refreshLoop(file) })
 }
 
-// Close stops the background work, waits for it, and cancels changes in progress. Call it before
-// shutting Raft down. It may be called more than once.
+// Close stops the background work and waits for it. It cancels Add, Remove and Transfer, but not
+// HandOver. A change already submitted to Raft may still commit. Call Close before shutting Raft down.
+// It may be called more than once.
 func (m *Manager) Close() {
 	m.cancel()
 	m.wg.Wait()

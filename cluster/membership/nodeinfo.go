@@ -35,7 +35,7 @@ type nodeInfo struct {
 	metadata
 	Process  string `json:"process"`   // random for each start; exposes a copied data directory
 	Cluster  string `json:"cluster"`   // only a reservation unless HasState is set
-	HasState bool   `json:"has_state"` // has voted or stored an entry
+	HasState bool   `json:"has_state"` // has stored a term or an entry
 
 	Expect      int      `json:"expect"`                 // its BootstrapExpect
 	Pinned      bool     `json:"pinned,omitempty"`       // its reservation cannot expire; see localNode.pin

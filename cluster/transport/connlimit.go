@@ -33,7 +33,7 @@ func (c *conn) Close() error {
 //
 // Handshakes are unauthenticated. If a full table rejected new ones, idle connections could lock out the
 // members and so prevent an election. Instead, a new handshake evicts the oldest one of the source that has
-// the most. Sources at which a peer has authenticated before are evicted last.
+// the most. If a peer has authenticated from a source, its first knownAllowance handshakes do not count.
 type connTable struct {
 	maxConns, maxHandshakes int
 

@@ -27,7 +27,8 @@ type RaftConfig struct {
 	Address string
 	// Dial opens a connection with the purpose Raft. It must fail unless the node with this ID answers.
 	Dial func(ctx context.Context, id, address string) (net.Conn, error)
-	// Observe receives the outcome of each RPC, and returns the error that Raft gets.
+	// Observe receives the outcome of each RPC except TimeoutNow and pipelined appends. It returns the error
+	// that Raft gets.
 	Observe func(id raft.ServerID, address raft.ServerAddress, err error) error
 	// LimitCommit returns the commit index to send to followers in place of Raft's. The parallel log write
 	// uses it to hide entries that the leader has not flushed.
