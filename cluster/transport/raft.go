@@ -85,12 +85,12 @@ func (t *RaftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, a
 
 // RequestVote implements raft.Transport.
 func (t *RaftTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.cfg.Observe(id, at, t.NetworkTransport.RequestVote(id, withID(id, at), args, resp))
+	return t.cfg.Observe(id, at, retryStale(func() error { return t.NetworkTransport.RequestVote(id, withID(id, at), args, resp) }))
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *RaftTransport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.cfg.Observe(id, at, t.NetworkTransport.RequestPreVote(id, withID(id, at), args, resp))
+	return t.cfg.Observe(id, at, retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, withID(id, at), args, resp) }))
 }
 
 // InstallSnapshot implements raft.Transport.
@@ -105,6 +105,16 @@ func (t *RaftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 // TimeoutNow implements raft.Transport.
 func (t *RaftTransport) TimeoutNow(id raft.ServerID, at raft.ServerAddress, args *raft.TimeoutNowRequest, resp *raft.TimeoutNowResponse) error {
 	return t.NetworkTransport.TimeoutNow(id, withID(id, at), args, resp)
+}
+
+// retryStale repeats an idempotent RPC after a disconnect. When a peer restarts, each pooled connection to it
+// fails once. Raft does not retry a vote request, so each failure would cost an election round.
+func retryStale(rpc func() error) error {
+	err := rpc()
+	for i := 0; i < raftPoolSize && isDisconnect(err); i++ {
+		err = rpc()
+	}
+	return err
 }
 
 // withID passes a node ID through raft.NetworkTransport to streamLayer.Dial.
@@ -124,7 +134,11 @@ func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (ne
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
 	id, address, _ := strings.Cut(string(target), "@")
-	return s.cfg.Dial(ctx, id, address)
+	c, err := s.cfg.Dial(ctx, id, address)
+	if err != nil {
+		return nil, err
+	}
+	return eofConn{c}, nil
 }
 
 func (s *streamLayer) Accept() (net.Conn, error) {
@@ -150,6 +164,7 @@ func (hostAddr) Network() string  { return "tcp" }
 func (a hostAddr) String() string { return string(a) }
 
 // eofConn reports a closed or reset connection as io.EOF, which Raft does not log as an error.
+// It is also the only read error that errors.Is can still match after Raft's codec.
 type eofConn struct{ net.Conn }
 
 func (c eofConn) Read(p []byte) (int, error) {
