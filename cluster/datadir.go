@@ -40,12 +40,15 @@ func (n *Node) prepareStorage(cfg *raft.Config, trans raft.Transport) error {
 	case !hasPeers:
 		err = n.checkOnlyMember(cfg.LocalID)
 	}
-	if err != nil || !hasPeers {
+	if err != nil {
 		return err
 	}
-	// A cluster gets its ID when it first listens for peers.
 	return n.store.Identity.Update(func(id *storage.Identity) error {
-		id.Cluster, id.Founder = cmp.Or(id.Cluster, storage.NewID()), nil
+		id.Recovered = n.cfg.RecoverSingle
+		id.Diverged = false // only a recovery can open a diverged directory
+		if hasPeers {       // a cluster gets its ID when it first listens for peers
+			id.Cluster, id.Founder = cmp.Or(id.Cluster, storage.NewID()), nil
+		}
 		return nil
 	})
 }

@@ -78,6 +78,8 @@ func TestDivergedMinorityStops(t *testing.T) {
 					t.Errorf("%s stopped: %v", name, <-f.fatal[name])
 				}
 			}
+			f.edit("a", func(c *Config) { c.Join, c.BootstrapExpect, c.RecoverSingle = nil, 0, true })
+			f.start("a") // the operator can overrule the majority
 		})
 	}
 }

@@ -64,6 +64,9 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 		n.cfg.Logger.Info("nothing to recover: this node is already the only member")
 		return nil
 	}
+	if id.Recovered && !id.Recovering {
+		return errors.New("other nodes have joined since the last recovery, and another one would split the cluster; start without --recover-single")
+	}
 	scratch := &Node{cfg: n.cfg, id: n.id, store: n.store} // Raft leaves the state machine unusable
 	scratch.assemble(n.membership)
 	if err := n.store.Recover(cfg, recoveryFSM{scratch.stateMachine, n.store.Log}, trans); err != nil {

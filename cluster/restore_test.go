@@ -160,7 +160,7 @@ func recovered(t *testing.T) (f *testCluster, token int64) {
 	f.stop("a", "b", "c")
 	f.edit("a", func(c *Config) { c.RecoverSingle, c.Join, c.BootstrapExpect = true, nil, 0 })
 	f.start("a")
-	f.wantShapeOf("a", "a")
+	f.wantMembersOf("a", "a")
 	return f, token
 }
 
@@ -192,7 +192,7 @@ func TestRecoveredClusterRejectsFormerMembers(t *testing.T) {
 	f.start("b", "c")
 	f.wantLogged("b", "a join address belongs to another cluster")
 	f.wantLogged("c", "a join address belongs to another cluster")
-	f.wantShapeOf("a", "a")
+	f.wantMembersOf("a", "a")
 	if got := f.acquire("y"); got <= last {
 		t.Errorf("token %d after %d", got, last)
 	}
@@ -201,6 +201,21 @@ func TestRecoveredClusterRejectsFormerMembers(t *testing.T) {
 	f.wipe("c")
 	f.start("b", "c")
 	f.wantMembers("abc")
+}
+
+func TestForgottenRecoverFlagDoesNotSplitTheCluster(t *testing.T) {
+	t.Parallel()
+	f, _ := recovered(t)
+	f.wipe("b")
+	f.start("b")
+	f.wantMembers("ab")
+	f.stop("a", "b")
+	wantRefusal(t, f.cfg["a"], "start without --recover-single")
+	for _, recoverSingle := range []bool{false, true} {
+		f.edit("a", func(c *Config) { c.RecoverSingle = recoverSingle })
+		f.start("a")
+		f.stop("a")
+	}
 }
 
 func TestConflictingOptionsAreRejected(t *testing.T) {

@@ -319,8 +319,8 @@ func wantCode(t *testing.T, what string, err error, codes ...semaphore.Code) sem
 	return ""
 }
 
-// wantShapeOf is wantMembers for some of the nodes.
-func (f *testCluster) wantShapeOf(want string, names ...string) {
+// wantMembersOf is wantMembers for some of the nodes.
+func (f *testCluster) wantMembersOf(want string, names ...string) {
 	f.t.Helper()
 	for _, name := range names {
 		f.eventually(func() string {

@@ -40,12 +40,14 @@ type Identity struct {
 	// Removed is set when an operator has removed the node. The directory cannot be opened again.
 	Removed bool `json:"removed,omitempty"`
 	// Diverged is set when the node's state checksum differed from the majority's. Its snapshots may
-	// contain the wrong state, so the directory cannot be opened again.
+	// contain the wrong state, so the directory can only be opened to recover from it.
 	Diverged bool `json:"diverged,omitempty"`
 	// Recovering and Restoring are set while that operation runs. If it is interrupted, the
 	// directory can only be opened to repeat it.
 	Recovering bool `json:"recovering,omitempty"`
 	Restoring  bool `json:"restoring,omitempty"`
+	// Recovered is set if the last start was with --recover-single.
+	Recovered bool `json:"recovered,omitempty"`
 }
 
 // NodeAddr is a node's ID and peer address.
@@ -138,17 +140,18 @@ func (s *IdentityStore) set(change func(*Identity)) error {
 }
 
 // loadIdentity reads the identity in dir, or creates one. The caller holds the directory's lock.
-func loadIdentity(dir string, restoring bool) (*IdentityStore, error) {
+func loadIdentity(opts Options) (*IdentityStore, error) {
+	dir := opts.Dir
 	id, err := ReadIdentity(dir)
 	switch {
 	case err != nil:
 		return nil, err
-	case id.Diverged:
+	case id.Diverged && !opts.Recover:
 		return nil, fmt.Errorf("%s: %w", dir, ErrDiverged)
 	case id.Removed:
 		return nil, fmt.Errorf("%s: %w", dir, ErrRemoved)
 	case id.ID == "":
-		id = Identity{Format: formatVersion, ID: NewID(), LogSalt: NewID(), Restoring: restoring}
+		id = Identity{Format: formatVersion, ID: NewID(), LogSalt: NewID(), Restoring: opts.Restore}
 		if err := WriteIdentity(dir, id); err != nil {
 			return nil, err
 		}

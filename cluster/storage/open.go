@@ -41,7 +41,7 @@ func Open(opts Options) (_ *Store, err error) {
 		return nil, damaged(opts.Dir, err)
 	}
 	s.files = append(s.files, stable)
-	if s.Identity, err = loadIdentity(opts.Dir, opts.Restore); err != nil {
+	if s.Identity, err = loadIdentity(opts); err != nil {
 		return nil, err
 	}
 	if err := s.openLog(stable, opts); err != nil {
