@@ -81,7 +81,7 @@ func ReadIdentity(dir string) (Identity, error) {
 	switch {
 	case id.Format != formatVersion:
 		return Identity{}, fmt.Errorf("data directory %s has format %d, but this version reads only format %d; "+
-			"run the version that wrote it, or start on an empty directory (with --restore to load a snapshot)", dir, id.Format, formatVersion)
+			"to keep the state, run SEM.NODE SNAPSHOT with the version that wrote it, stop all nodes, and start one on an empty directory with --restore", dir, id.Format, formatVersion)
 	case id.ID == "":
 		return Identity{}, fmt.Errorf("%s: no id", path)
 	}

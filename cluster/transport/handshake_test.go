@@ -15,13 +15,13 @@ func TestMalformedHellos(t *testing.T) {
 		"short":         {"sem", "unexpected EOF"},
 		"http":          {"GET / HTTP/1.1", "another protocol"},
 		"TLS":           {"\x16\x03\x01\x02\x00\x01", "the peer uses TLS"},
-		"other version": {"semp\x02f", "peer speaks version 2"},
-		"no length":     {"semp\x01f", "EOF"},
-		"too long":      {"semp\x01f\xff\xff", "hello of 65535 bytes: at most 4096"},
-		"cut":           {"semp\x01f\x00\x09{}", "unexpected EOF"},
-		"no JSON":       {"semp\x01f\x00\x02xx", "decode hello"},
-		"another JSON":  {"semp\x01f\x00\x02[]", "decode hello"},
-		"no text":       {"semp\x01f\x00\x00", "decode hello"},
+		"other version": {"semp\x09f", "peer speaks version 9"},
+		"no length":     {"semp\x02f", "EOF"},
+		"too long":      {"semp\x02f\xff\xff", "hello of 65535 bytes: at most 4096"},
+		"cut":           {"semp\x02f\x00\x09{}", "unexpected EOF"},
+		"no JSON":       {"semp\x02f\x00\x02xx", "decode hello"},
+		"another JSON":  {"semp\x02f\x00\x02[]", "decode hello"},
+		"no text":       {"semp\x02f\x00\x00", "decode hello"},
 	} {
 		if _, _, err := readHello(strings.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)

@@ -103,11 +103,11 @@ func TestAnUnknownPurposeIsRefused(t *testing.T) {
 func TestOtherProtocolVersionIsRejected(t *testing.T) {
 	b := start(t, "b", Config{})
 	c := dialSilent(t, b)
-	fmt.Fprintf(c, "%s\x02f", magic)
+	fmt.Fprintf(c, "%s\x09f", magic)
 
 	_, err := readHelloReply(strings.NewReader(awaitClose(t, c)))
 
-	if want := "peer speaks version 2 of the protocol, this node version 1"; err == nil || !strings.Contains(err.Error(), want) {
+	if want := "peer speaks version 9 of the protocol, this node version 2"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
