@@ -2,10 +2,13 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -201,4 +204,30 @@ func TestDeletedEntriesAreNotDamage(t *testing.T) {
 	dir := crashCopy(t, s)
 	overwrite(t, segmentPath(t, dir, 1), 0, make([]byte, 512))
 	wantUsable(t, dir, entries(2, 1, 10))
+}
+
+func TestDamagedStableStoreIsAnError(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	write(t, s, 2, 1, 5)
+	dir := crashCopy(t, s)
+	must(t, os.Truncate(filepath.Join(dir, stableFile), 2*pageSize))
+	if _, err := Open(Options{Dir: dir}); !errors.Is(err, ErrDamaged) {
+		t.Errorf("Open = %v, want %v", err, ErrDamaged)
+	}
+}
+
+func TestDiscardedTailIsLogged(t *testing.T) {
+	t.Parallel()
+	s := newStore(t)
+	write(t, s, 2, 1, 5)
+	for garbage, want := range map[string]bool{"": false, "garbage": true} {
+		var log bytes.Buffer
+		dir := crashCopy(t, s)
+		overwrite(t, segmentPath(t, dir, 0), len(usedBytes(t, dir, 0))+64, []byte(garbage))
+		openWith(t, Options{Dir: dir, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+		if got := strings.Contains(log.String(), "incomplete write"); got != want {
+			t.Errorf("with tail %q: got log %q", garbage, &log)
+		}
+	}
 }

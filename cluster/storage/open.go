@@ -123,6 +123,10 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	if err != nil {
 		return damaged(s.dir, err)
 	}
+	if scan.tail.tornBytes > 0 && opts.Logger != nil {
+		opts.Logger.Warn("discarding an incomplete write at the end of the log; this is normal after a power cut",
+			"last_index", scan.last, "bytes", scan.tail.tornBytes)
+	}
 	log, err := openWAL(list, scan, []byte(s.Identity.Get().LogSalt), opts.LibraryLogger)
 	if err != nil {
 		return fmt.Errorf("open log: %w", err)

@@ -23,11 +23,8 @@ var errLocked = errors.New("in use by another process")
 func openStable(dir string) (*raftboltdb.BoltStore, error) {
 	db, err := raftboltdb.New(raftboltdb.Options{
 		Path: filepath.Join(dir, stableFile),
-		BoltOptions: &bbolt.Options{
-			Timeout:        lockTimeout,
-			NoFreelistSync: true, // rebuilt at start instead of written at every commit
-			FreelistType:   bbolt.FreelistMapType,
-		},
+		// No NoFreelistSync: bbolt would rebuild the list in a goroutine, where a corrupt page kills the process.
+		BoltOptions: &bbolt.Options{Timeout: lockTimeout},
 	})
 	if errors.Is(err, bbolt.ErrTimeout) { //nolint:staticcheck // the value that bbolt.Open returns
 		return nil, fmt.Errorf("data directory %s is %w; each node needs its own (--data-dir)", dir, errLocked)
