@@ -7,12 +7,14 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // raftLogger adapts a slog.Logger for the hashicorp libraries.
@@ -50,7 +52,7 @@ func (s *slogSink) Accept(_ string, level hclog.Level, message string, args ...a
 			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}
 	}
-	if isRoutine(message) || isDisconnect(args) || isPeerFailure(message, args) || s.isRepeat(message) {
+	if isRoutine(message) || hasRoutineError(args) || isPeerFailure(message, args) || s.isRepeat(message) {
 		level = hclog.Info
 	}
 	s.log.Log(context.Background(), slogLevel(level), message, args...)
@@ -60,6 +62,7 @@ func (s *slogSink) Accept(_ string, level hclog.Level, message string, args ...a
 func isRoutine(message string) bool {
 	for _, prefix := range []string{
 		"heartbeat timeout reached", "no known peers", "failed to get previous log", "appendEntries rejected",
+		"peer has newer term",
 	} {
 		if strings.HasPrefix(message, prefix) {
 			return true
@@ -82,9 +85,11 @@ func isPeerFailure(message string, args []any) bool {
 	return false
 }
 
-func isDisconnect(args []any) bool {
+// hasRoutineError reports whether a connection has ended, or a follower needs a snapshot instead of entries.
+func hasRoutineError(args []any) bool {
+	routine := []error{net.ErrClosed, syscall.ECONNRESET, raft.ErrTransportShutdown, raft.ErrLogNotFound}
 	for _, a := range args {
-		if err, ok := a.(error); ok && (errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET)) {
+		if err, ok := a.(error); ok && slices.ContainsFunc(routine, func(target error) bool { return errors.Is(err, target) }) {
 			return true
 		}
 	}

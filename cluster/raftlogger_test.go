@@ -15,10 +15,12 @@ func TestRepeatedRaftErrorsGoToDebugLog(t *testing.T) {
 	log := raftLogger(slog.New(slog.NewTextHandler(j, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	for range 3 {
 		log.Error("failed to heartbeat to", "peer", raft.ServerAddress("b:1"), "error", io.EOF)
+		log.Error("failed to get log", "error", raft.ErrLogNotFound)
 		log.Error("failed to commit logs", "error", io.ErrShortWrite)
 	}
 	for text, want := range map[string]int{
 		`level=DEBUG msg="failed to heartbeat to"`: 3,
+		`level=DEBUG msg="failed to get log"`:      3,
 		`level=ERROR msg="failed to commit logs"`:  1,
 		`level=DEBUG msg="failed to commit logs"`:  2,
 	} {
