@@ -311,11 +311,11 @@ func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied 
 	}
 }
 
-// idle reports whether all calls are complete.
+// idle reports whether all calls are complete, or have been failed by close.
 func (b *batcher) idle() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return len(b.calls) == 0 && len(b.outstanding) == 0
+	return b.closed || len(b.calls) == 0 && len(b.outstanding) == 0
 }
 
 // load returns the number of queued requests, and of entries or batches in flight.
