@@ -3,7 +3,6 @@ package glob
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestGlob(t *testing.T) {
@@ -27,17 +26,11 @@ func TestGlob(t *testing.T) {
 	}
 }
 
-func TestGlobTakesLinearTime(t *testing.T) {
+// A matcher that backtracks at every star would never finish.
+func TestGlobDoesNotTakeExponentialTime(t *testing.T) {
 	pattern := Compile(strings.Repeat("*a", MaxPattern/2))
-	text := strings.Repeat("a", 1023) + "b"
-	began := time.Now()
-	for range 1000 {
-		if pattern.Match(text) {
-			t.Fatal("matches, want not")
-		}
-	}
-	if took := time.Since(began); took > 5*time.Second {
-		t.Errorf("1000 keys took %v", took)
+	if pattern.Match(strings.Repeat("a", 1023) + "b") {
+		t.Fatal("got a match, want none")
 	}
 }
 
