@@ -31,17 +31,17 @@ var arrows = map[string][]string{
 	"cluster/membership": {
 		"/cluster/storage", "/cluster/transport", "/semaphore", "github.com/hashicorp/raft",
 	},
-	"redisbackend": {
-		"/redisbackend/link", "/redisbackend/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/tidwall/btree",
+	"redisold": {
+		"/redisold/link", "/redisold/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/tidwall/btree",
 	},
-	"redisbackend/link":   {"/redisbackend/script", "/semaphore", "github.com/redis/go-redis"},
-	"redisbackend/script": {"/semaphore"},
-	"server":              {"/internal/glob", "/internal/reread", "/semaphore", "/server/acl", "github.com/tidwall/redcon", "github.com/prometheus", "golang.org/x/sys"},
-	"server/acl":          {"/internal/glob"},
-	"admin":               {"github.com/prometheus/client_golang"},
-	"client":              {"/internal/farewell", "/internal/outage", "/semaphore", "github.com/redis/go-redis", "golang.org/x/sys"},
+	"redisold/link":   {"/redisold/script", "/semaphore", "github.com/redis/go-redis"},
+	"redisold/script": {"/semaphore"},
+	"server":          {"/internal/glob", "/internal/reread", "/semaphore", "/server/acl", "github.com/tidwall/redcon", "github.com/prometheus", "golang.org/x/sys"},
+	"server/acl":      {"/internal/glob"},
+	"admin":           {"github.com/prometheus/client_golang"},
+	"client":          {"/internal/farewell", "/internal/outage", "/semaphore", "github.com/redis/go-redis", "golang.org/x/sys"},
 	"cmd/semserver": {
-		"/admin", "/cluster", "/cluster/transport", "/internal/certificate", "/internal/cli", "/internal/version", "/redisbackend", "/redisbackend/link", "/redisbackend/script", "/server", "/semaphore",
+		"/admin", "/cluster", "/cluster/transport", "/internal/certificate", "/internal/cli", "/internal/version", "/redisold", "/redisold/link", "/redisold/script", "/server", "/semaphore",
 		"github.com/alecthomas/kong", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
 	},
 	"cmd/semctl": {

@@ -11,9 +11,9 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/redisbackend"
-	"github.com/semserver/semserver/redisbackend/link"
-	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/redisold"
+	"github.com/semserver/semserver/redisold/link"
+	"github.com/semserver/semserver/redisold/script"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -104,12 +104,12 @@ func (c config) redisAddress() string {
 }
 
 // redisConfig is the configuration of the engine in Redis mode.
-func (c config) redisConfig(metrics *redisbackend.Metrics, log *slog.Logger) (redisbackend.Config, error) {
+func (c config) redisConfig(metrics *redisold.Metrics, log *slog.Logger) (redisold.Config, error) {
 	options, err := c.Redis.options()
 	if err != nil {
-		return redisbackend.Config{}, err
+		return redisold.Config{}, err
 	}
-	r := redisbackend.DefaultConfig(options.Target)
+	r := redisold.DefaultConfig(options.Target)
 	r.Link = options
 	r.Prefix, r.HashTag = c.Redis.Prefix, script.Tagging(c.Redis.HashTag)
 	r.Limits = c.limits()

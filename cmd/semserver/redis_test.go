@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/trial"
-	"github.com/semserver/semserver/redisbackend"
-	"github.com/semserver/semserver/redisbackend/link"
+	"github.com/semserver/semserver/redisold"
+	"github.com/semserver/semserver/redisold/link"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/tests/redisd"
 )
@@ -107,7 +107,7 @@ max-waiters: 7
 	o.Logger, got.Link.Logger = nil, nil
 	limits := semaphore.DefaultLimits()
 	limits.MaxWaiters = 7
-	diff(t, "engine", got, redisbackend.Config{
+	diff(t, "engine", got, redisold.Config{
 		Link: o, Prefix: "x:", HashTag: "always", Limits: limits,
 		Hold: 6 * time.Second, ReconcileEvery: 3 * time.Second, ReconcileGrace: 4 * time.Second,
 	})
@@ -125,7 +125,7 @@ func TestTheDefaultsOfRedisAreThoseOfTheEngine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := redisbackend.DefaultConfig(got.Link.Target)
+	want := redisold.DefaultConfig(got.Link.Target)
 	want.Link.Logger, got.Link.Logger = nil, nil
 	diff(t, "engine", got, want)
 }
