@@ -7,22 +7,21 @@ import (
 )
 
 const (
-	// firstPort and ports keep below the ports that systems give to whoever dials, also with the second
-	// port, 10,000 above, that a cluster node listens on.
+	// Ports stay below the ephemeral range, including the cluster bus port, which is 10,000 higher.
 	firstPort = 10_000
 	ports     = 10_000
 )
 
-// given counts the ports that this process has given out.
-var given atomic.Int64
+// portsUsed counts the ports that FreeAddr has returned.
+var portsUsed atomic.Int64
 
-// IP is the loopback address of this test process, which no other process has at the same time.
+// IP returns a loopback address that is unique to this process.
 func IP() string {
 	pid := os.Getpid()
 	return fmt.Sprintf("127.%d.%d.%d", 100+pid>>16&0x7f, pid>>8&0xff, pid&0xff)
 }
 
-// FreeAddr is an address at which nobody listens: this process does not give it out again.
+// FreeAddr returns an unused host:port. It is safe for concurrent use.
 func FreeAddr() string {
-	return fmt.Sprintf("%s:%d", IP(), firstPort+(given.Add(1)-1)%ports)
+	return fmt.Sprintf("%s:%d", IP(), firstPort+(portsUsed.Add(1)-1)%ports)
 }

@@ -10,15 +10,14 @@ import (
 const (
 	masters = 3
 	slots   = 16384
-	busGap  = 10_000 // from the port for clients to that for the other nodes
 )
 
 // Cluster is a Redis Cluster of three masters, each with a replica.
 type Cluster struct {
-	Servers []*Server // three masters, then the replica of each, as long as there was no failover
+	Servers []*Server // the three initial masters, then their replicas
 }
 
-// RunCluster starts a Redis Cluster for the length of the test and waits until all of it works.
+// RunCluster starts a Redis Cluster and waits until it is healthy. It runs until the test ends.
 func RunCluster(t testing.TB, settings ...string) *Cluster {
 	t.Helper()
 	c := &Cluster{}
@@ -30,12 +29,12 @@ func RunCluster(t testing.TB, settings ...string) *Cluster {
 
 func (c *Cluster) start(t testing.TB, settings []string) error {
 	dir := t.TempDir()
-	ours := append([]string{
+	args := append([]string{
 		"--cluster-enabled", "yes", "--cluster-node-timeout", "1000", "--cluster-replica-validity-factor", "0",
 		"--repl-diskless-sync-delay", "0",
 	}, settings...)
 	for range 2 * masters {
-		s, err := New(dir, ours...)
+		s, err := New(dir, args...)
 		if err != nil {
 			return err
 		}
@@ -47,18 +46,18 @@ func (c *Cluster) start(t testing.TB, settings []string) error {
 	}
 	for i, s := range c.Servers[:masters] {
 		if _, err := s.Do("CLUSTER", "ADDSLOTSRANGE", i*slots/masters, (i+1)*slots/masters-1); err != nil {
-			return fmt.Errorf("give slots: %w", err)
+			return fmt.Errorf("assign slots: %w", err)
 		}
 	}
-	return errors.Join(c.meet(), c.replicate(), until("the cluster works", c.works))
+	return errors.Join(c.meet(), c.replicate(), waitFor("a healthy cluster", c.healthy))
 }
 
-// meet makes the nodes one cluster.
+// meet joins the nodes into one cluster.
 func (c *Cluster) meet() error {
 	host, port, _ := strings.Cut(c.Servers[0].Addr, ":")
 	for i, s := range c.Servers {
 		if _, err := s.Do("CLUSTER", "SET-CONFIG-EPOCH", i+1); err != nil {
-			return fmt.Errorf("give an epoch: %w", err)
+			return fmt.Errorf("set config epoch: %w", err)
 		}
 	}
 	for _, s := range c.Servers[1:] {
@@ -66,7 +65,7 @@ func (c *Cluster) meet() error {
 			return fmt.Errorf("meet: %w", err)
 		}
 	}
-	return until("the nodes know each other", func() bool {
+	return waitFor("node discovery", func() bool {
 		for _, s := range c.Servers {
 			if !strings.Contains(s.clusterInfo(), fmt.Sprintf("cluster_known_nodes:%d\r", len(c.Servers))) {
 				return false
@@ -76,7 +75,7 @@ func (c *Cluster) meet() error {
 	})
 }
 
-// replicate gives every master its replica.
+// replicate assigns a replica to each master.
 func (c *Cluster) replicate() error {
 	for i, s := range c.Servers[masters:] {
 		id, err := c.Servers[i].id()
@@ -90,8 +89,8 @@ func (c *Cluster) replicate() error {
 	return nil
 }
 
-// works says whether every node sees the whole cluster up, and every replica follows its master.
-func (c *Cluster) works() bool {
+// healthy reports whether every node sees the whole cluster and every replica is connected.
+func (c *Cluster) healthy() bool {
 	for i, s := range c.Servers {
 		nodes, _ := s.Do("CLUSTER", "NODES")
 		down := i >= masters && s.Field("master_link_status") != "up"
@@ -102,10 +101,10 @@ func (c *Cluster) works() bool {
 	return true
 }
 
-// Addrs are the addresses of all nodes.
+// Addrs returns the addresses of all nodes.
 func (c *Cluster) Addrs() []string { return addrs(c.Servers) }
 
-// Owner is the master of a key's slot now, as a master that lives sees it.
+// Owner returns the current master of the key's slot.
 func (c *Cluster) Owner(key string) (*Server, error) {
 	slot, err := c.Slot(key)
 	if err != nil {
@@ -131,20 +130,20 @@ func (c *Cluster) ownerOf(slot int64) (*Server, error) {
 			}
 		}
 	}
-	return nil, fmt.Errorf("no master says who has slot %d", slot)
+	return nil, fmt.Errorf("no master found for slot %d", slot)
 }
 
-// Slot is the slot of a key.
+// Slot returns the hash slot of a key.
 func (c *Cluster) Slot(key string) (int64, error) {
 	for _, s := range c.Servers {
 		if reply, err := s.Do("CLUSTER", "KEYSLOT", key); err == nil {
 			return reply.(int64), nil
 		}
 	}
-	return 0, errors.New("no node of the cluster answers")
+	return 0, errors.New("no cluster node is reachable")
 }
 
-// Replica is a live replica of a master.
+// Replica returns a running replica of a master.
 func (c *Cluster) Replica(of *Server) (*Server, error) {
 	_, port, _ := strings.Cut(of.Addr, ":")
 	for _, s := range c.Servers {
@@ -155,17 +154,17 @@ func (c *Cluster) Replica(of *Server) (*Server, error) {
 	return nil, fmt.Errorf("%s has no live replica", of.Addr)
 }
 
-// Promote puts the replica of a master in its place; with everything that it has, while both live.
+// Promote runs a manual failover, which loses no writes, and waits until the replica is a master.
 func (c *Cluster) Promote(replica *Server) error {
 	if _, err := replica.Do("CLUSTER", "FAILOVER"); err != nil {
 		return fmt.Errorf("fail over: %w", err)
 	}
-	return until("another master", func() bool { return replica.Field("role") == "master" })
+	return waitFor("a new master", func() bool { return replica.Field("role") == "master" })
 }
 
-// Moved waits until another server than the old one has the slot of the key.
+// Moved waits until a server other than old serves the key's slot.
 func (c *Cluster) Moved(key string, old *Server) error {
-	return until("another master", func() bool {
+	return waitFor("a new master", func() bool {
 		now, err := c.Owner(key)
 		return err == nil && now != old && now.Pid() != 0 && now.Field("role") == "master" &&
 			strings.Contains(now.clusterInfo(), "cluster_state:ok")
@@ -180,7 +179,7 @@ func (s *Server) clusterInfo() string {
 func (s *Server) id() (string, error) {
 	reply, err := s.Do("CLUSTER", "MYID")
 	if err != nil {
-		return "", fmt.Errorf("ask a node for its id: %w", err)
+		return "", fmt.Errorf("get node ID: %w", err)
 	}
 	return fmt.Sprint(reply), nil
 }

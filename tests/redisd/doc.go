@@ -1,21 +1,20 @@
-// Package redisd runs redis-server for tests: one server, three Sentinels that watch a master and two
-// replicas, or a Redis Cluster of six. They are real processes, so that a test can kill one, stop it
-// for a while, bring it back with its data or without, and see what its clients make of it.
+// Package redisd runs redis-server for tests: a single server, a master with two replicas and three
+// Sentinels, or a Redis Cluster of six nodes. They are real processes, so a test can kill, pause and
+// restart them.
 //
-// Servers never share a port. Every test process has a loopback address of its own, made of its
-// process id, and counts the ports there; so tests of different packages may run at the same time, and
-// a server that was killed comes back on the port it had. Each server lives in a folder of its own and
-// dies with the test process, however that ends.
+//	redis := redisd.Run(t, "--maxmemory", "10mb") // one server, until the test ends
+//	redis.Kill()                                  // SIGKILL
+//	redis.Restart(); redis.RestartEmpty()         // with or without its data
+//	redis.Pause(); redis.Resume()                 // SIGSTOP, SIGCONT
+//	sentinels := redisd.RunSentinels(t)
+//	cluster := redisd.RunCluster(t)
 //
-//	redis := redisd.Run(t, "--maxmemory", "10mb")      // one server, for the length of the test
-//	redis.Kill()                                       // as kill -9
-//	redis.Restart(); redis.RestartEmpty()              // with its data on disk, or without
-//	redis.Pause(); redis.Resume()                      // alive, but silent
-//	sentinels := redisd.RunSentinels(t)                // Master names it, Addrs are the Sentinels
-//	cluster := redisd.RunCluster(t)                    // three masters, each with a replica
+// Each test process derives its own loopback address from its process ID and assigns ports on it in
+// sequence. Packages can therefore be tested in parallel, and a restarted server gets its old port back.
+// On Linux, servers exit with the test process even if it is killed.
 //
-// A server keeps nothing on disk unless it is started with [Durable].
+// A server persists nothing unless it is started with [Durable].
 //
-// To add a kind of fault, add a method to Server; to add a kind of deployment, add a file beside
-// cluster.go that starts servers and waits until they work together.
+// To add a fault, add a method to Server. To add a deployment, add a file like cluster.go that starts the
+// servers and waits until they are healthy.
 package redisd

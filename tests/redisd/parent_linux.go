@@ -2,5 +2,5 @@ package redisd
 
 import "syscall"
 
-// withParent makes a process end when the thread that started it does.
-func withParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
+// exitWithParent makes the kernel kill a process when the thread that started it exits.
+func exitWithParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

@@ -4,5 +4,5 @@ package redisd
 
 import "syscall"
 
-// withParent is for Linux alone; elsewhere a test process that is killed leaves its servers behind.
-func withParent() *syscall.SysProcAttr { return nil }
+// exitWithParent works only on Linux. Elsewhere, a killed test process leaves its servers running.
+func exitWithParent() *syscall.SysProcAttr { return nil }

@@ -8,7 +8,7 @@ import (
 // migrateTimeout is how long a MIGRATE of one key may take, in milliseconds.
 const migrateTimeout = 10_000
 
-// Reshard moves a slot and its keys to another master, key by key, while clients go on.
+// Reshard migrates a slot to another master, one key at a time.
 func (c *Cluster) Reshard(slot int64, to *Server) error {
 	from, err := c.OpenSlot(slot, to)
 	if err != nil || from == to {
@@ -31,7 +31,7 @@ func (c *Cluster) Reshard(slot int64, to *Server) error {
 	}
 }
 
-// OpenSlot begins to move a slot: its owner, which is returned, asks for missing keys at the other.
+// OpenSlot starts the migration of a slot and returns its current master.
 func (c *Cluster) OpenSlot(slot int64, to *Server) (*Server, error) {
 	from, err := c.ownerOf(slot)
 	if err != nil || from == to {
@@ -54,7 +54,7 @@ func (c *Cluster) OpenSlot(slot int64, to *Server) (*Server, error) {
 	return from, nil
 }
 
-// MoveKey moves one key of a slot that was opened.
+// MoveKey migrates one key of a slot after [Cluster.OpenSlot].
 func MoveKey(from, to *Server, key any) error {
 	host, port, _ := strings.Cut(to.Addr, ":")
 	if _, err := from.Do("MIGRATE", host, port, key, 0, migrateTimeout); err != nil {
@@ -63,22 +63,21 @@ func MoveKey(from, to *Server, key any) error {
 	return nil
 }
 
-// CloseSlot ends the move of a slot whose keys are all at the other master, and waits until every node
-// that lives knows.
+// CloseSlot completes a migration on every running master. All keys must have been moved.
 func (c *Cluster) CloseSlot(slot int64, to *Server) error {
 	target, err := to.id()
 	if err != nil {
 		return err
 	}
 	if _, err := to.Do("CLUSTER", "SETSLOT", slot, "NODE", target); err != nil {
-		return fmt.Errorf("give slot %d: %w", slot, err)
+		return fmt.Errorf("assign slot %d: %w", slot, err)
 	}
 	for _, s := range c.Servers {
 		if s == to || s.Field("role") != "master" {
 			continue
 		}
 		if _, err := s.Do("CLUSTER", "SETSLOT", slot, "NODE", target); err != nil {
-			return fmt.Errorf("give slot %d: %w", slot, err)
+			return fmt.Errorf("assign slot %d: %w", slot, err)
 		}
 	}
 	return nil

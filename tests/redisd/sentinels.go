@@ -9,25 +9,24 @@ import (
 	"testing"
 )
 
-// Master is the name under which Sentinels know their master.
+// Master is the name of the master in the Sentinel configuration.
 const Master = "main"
 
-// sentinelSettings is the configuration of a Sentinel, which writes to the file that it is read from.
-// It takes a silent master for dead after 500 ms.
-const sentinelSettings = `sentinel monitor %[1]s %[2]s %[3]s 2
+// sentinelConfig is the template for sentinel.conf. A Sentinel needs a file, because it rewrites it.
+const sentinelConfig = `sentinel monitor %[1]s %[2]s %[3]s 2
 sentinel down-after-milliseconds %[1]s 500
 sentinel failover-timeout %[1]s 3000
 sentinel parallel-syncs %[1]s 2
 `
 
-// Sentinels are three Sentinels that watch a master and two replicas.
+// Sentinels is a master with two replicas, monitored by three Sentinels.
 type Sentinels struct {
-	Servers  []*Server // the master first, as long as there was no failover
-	Watchers []*Server
+	Servers  []*Server // the initial master, then its replicas
+	Watchers []*Server // the Sentinels
 }
 
-// RunSentinels starts three servers with three Sentinels for the length of the test, and waits until the
-// Sentinels know all of them. The settings are the servers'.
+// RunSentinels starts a Sentinel deployment and waits until it is healthy. It runs until the test ends.
+// The settings apply to the master and the replicas.
 func RunSentinels(t testing.TB, settings ...string) *Sentinels {
 	t.Helper()
 	s := &Sentinels{}
@@ -55,7 +54,7 @@ func (s *Sentinels) start(t testing.TB, settings []string) error {
 		}
 	}
 	for range 3 {
-		w, err := s.watcher(dir)
+		w, err := s.newSentinel(dir)
 		if err != nil {
 			return err
 		}
@@ -65,18 +64,18 @@ func (s *Sentinels) start(t testing.TB, settings []string) error {
 			return err
 		}
 	}
-	return until("sentinels know each other and the replicas", s.agreed)
+	return waitFor("Sentinel discovery", s.healthy)
 }
 
-// watcher describes one Sentinel.
-func (s *Sentinels) watcher(dir string) (*Server, error) {
+// newSentinel configures a Sentinel without starting it.
+func (s *Sentinels) newSentinel(dir string) (*Server, error) {
 	w, err := New(dir)
 	if err != nil {
 		return nil, err
 	}
 	host, port, _ := strings.Cut(s.Servers[0].Addr, ":")
 	file := filepath.Join(w.Dir, "sentinel.conf")
-	if err := os.WriteFile(file, fmt.Appendf(nil, sentinelSettings, Master, host, port), 0o600); err != nil {
+	if err := os.WriteFile(file, fmt.Appendf(nil, sentinelConfig, Master, host, port), 0o600); err != nil {
 		return nil, fmt.Errorf("configure sentinel: %w", err)
 	}
 	own, ownPort, _ := strings.Cut(w.Addr, ":")
@@ -84,9 +83,8 @@ func (s *Sentinels) watcher(dir string) (*Server, error) {
 	return w, nil
 }
 
-// agreed says whether every Sentinel knows both replicas and both other Sentinels, and the replicas
-// follow their master.
-func (s *Sentinels) agreed() bool {
+// healthy reports whether every Sentinel has discovered all other nodes and both replicas are online.
+func (s *Sentinels) healthy() bool {
 	for _, w := range s.Watchers {
 		if w.Field("master0") != fmt.Sprintf("name=%s,status=ok,address=%s,slaves=2,sentinels=3", Master, s.Servers[0].Addr) {
 			return false
@@ -95,10 +93,10 @@ func (s *Sentinels) agreed() bool {
 	return strings.Count(s.Servers[0].Field("slave0")+s.Servers[0].Field("slave1"), "state=online") == 2
 }
 
-// Addrs are the addresses of the Sentinels.
+// Addrs returns the addresses of the Sentinels.
 func (s *Sentinels) Addrs() []string { return addrs(s.Watchers) }
 
-// Leader is the server that the Sentinels call the master now.
+// Leader returns the current master, according to the first Sentinel that replies.
 func (s *Sentinels) Leader() (*Server, error) {
 	for _, w := range s.Watchers {
 		reply, err := w.Do("SENTINEL", "get-master-addr-by-name", Master)
@@ -108,12 +106,11 @@ func (s *Sentinels) Leader() (*Server, error) {
 		}
 		return find(s.Servers, fmt.Sprintf("%s:%s", parts...))
 	}
-	return nil, errors.New("no sentinel names a master")
+	return nil, errors.New("no Sentinel reports a master")
 }
 
-// Failover has the Sentinels put another server in the place of the master, which stays alive, and
-// waits until that one takes writes. To see a failover that nobody asked for, kill the leader and wait
-// for [Sentinels.Moved].
+// Failover forces a failover and waits for the new master. The old master keeps running.
+// For an automatic failover, kill the master and call [Sentinels.Moved].
 func (s *Sentinels) Failover() error {
 	old, err := s.Leader()
 	if err != nil {
@@ -125,9 +122,9 @@ func (s *Sentinels) Failover() error {
 	return s.Moved(old)
 }
 
-// Moved waits until another server than the old one is the master.
+// Moved waits until a server other than old is the master.
 func (s *Sentinels) Moved(old *Server) error {
-	return until("another master", func() bool {
+	return waitFor("a new master", func() bool {
 		now, err := s.Leader()
 		return err == nil && now != old && now.Field("role") == "master"
 	})
@@ -147,5 +144,5 @@ func find(servers []*Server, addr string) (*Server, error) {
 			return s, nil
 		}
 	}
-	return nil, fmt.Errorf("no server of ours at %s", addr)
+	return nil, fmt.Errorf("unknown server %s", addr)
 }

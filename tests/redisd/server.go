@@ -20,47 +20,48 @@ import (
 )
 
 const (
-	// patience is how long a server may take to start, to stop or to answer.
-	patience = 60 * time.Second
-	// pollEvery is how often a condition is looked at.
-	pollEvery = 10 * time.Millisecond
+	// timeout limits every wait in this package.
+	timeout = 60 * time.Second
+	// pollInterval is how often waitFor checks its condition.
+	pollInterval = 10 * time.Millisecond
 )
 
-// Durable are the settings of a server that acknowledges nothing before it is on disk.
+// Durable returns the settings that make a server sync every write before it replies.
 func Durable() []string { return []string{"--appendonly", "yes", "--appendfsync", "always"} }
 
-// Server is a redis-server. It may be killed and started again; it keeps its address and its folder.
-// Its methods are for one goroutine at a time.
+// Server is a redis-server that keeps its address and directory across restarts.
+// Do runs a command on a new connection. The reply is nil, an int64, a string or a []any of these.
+// An error reply is returned as the error.
 type Server struct {
 	Addr string // host:port
-	Dir  string // its data
+	Dir  string // data directory
 
-	args []string // of the command line
-	life *life    // the process, nil before the first
+	args []string // command-line arguments
+	proc *process // nil unless the server was started
 }
 
-// life is one process.
-type life struct {
-	process *os.Process
-	ready   chan struct{}
-	exited  chan struct{}
-	exit    error // read it after exited is closed
+// process is one run of a Server.
+type process struct {
+	*os.Process
+	ready  chan struct{}
+	exited chan struct{}
+	exit   error // valid once exited is closed
 
 	mu  sync.Mutex
 	log strings.Builder
 }
 
-// New describes a server on a free address that keeps its data in a new folder within dir. Settings are
-// those of redis-server's command line: "--maxmemory", "10mb".
+// New configures a server with a free address and a new subdirectory of dir, without starting it.
+// Settings are redis-server arguments, such as "--maxmemory", "10mb".
 func New(dir string, settings ...string) (*Server, error) {
 	s := &Server{Addr: FreeAddr()}
 	host, port, err := net.SplitHostPort(s.Addr)
 	if err != nil {
-		return nil, fmt.Errorf("describe redis-server: %w", err)
+		return nil, fmt.Errorf("configure redis-server: %w", err)
 	}
 	s.Dir = filepath.Join(dir, port)
 	if err := os.Mkdir(s.Dir, 0o700); err != nil {
-		return nil, fmt.Errorf("describe redis-server: %w", err)
+		return nil, fmt.Errorf("configure redis-server: %w", err)
 	}
 	s.args = append([]string{
 		"--bind", host, "--bind-source-addr", host, "--port", port, "--protected-mode", "no",
@@ -69,7 +70,7 @@ func New(dir string, settings ...string) (*Server, error) {
 	return s, nil
 }
 
-// Run starts a server for the length of the test.
+// Run starts a server that runs until the test ends.
 func Run(t testing.TB, settings ...string) *Server {
 	t.Helper()
 	s, err := New(t.TempDir(), settings...)
@@ -91,27 +92,26 @@ func (s *Server) Start() error {
 	return s.Ready()
 }
 
-// Launch is Start without the wait, which [Server.Ready] is for.
+// Launch starts the server without waiting for it. See [Server.Ready].
 func (s *Server) Launch() error {
-	if s.life != nil {
-		return errors.New("start redis-server: it has been started")
+	if s.proc != nil {
+		return errors.New("start redis-server: already started")
 	}
-	l := &life{ready: make(chan struct{}), exited: make(chan struct{})}
+	p := &process{ready: make(chan struct{}), exited: make(chan struct{})}
 	started := make(chan error, 1)
-	go l.run(s.args, started)
+	go p.run(s.args, started)
 	if err := <-started; err != nil {
 		return fmt.Errorf("start redis-server: %w", err)
 	}
-	s.life = l
+	s.proc = p
 	return nil
 }
 
-// run starts a process and stays with it to its end. It keeps its thread, whose end would be the end of
-// the process too.
-func (l *life) run(args []string, started chan<- error) {
+// run starts the process and waits for it to exit. It locks its thread because of exitWithParent.
+func (p *process) run(args []string, started chan<- error) {
 	runtime.LockOSThread()
 	command := exec.Command("redis-server", args...)
-	command.SysProcAttr = withParent()
+	command.SysProcAttr = exitWithParent()
 	out, err := command.StdoutPipe()
 	if err == nil {
 		command.Stderr = command.Stdout
@@ -121,121 +121,121 @@ func (l *life) run(args []string, started chan<- error) {
 		started <- err
 		return
 	}
-	l.process = command.Process
+	p.Process = command.Process
 	started <- nil
-	l.follow(out)
-	l.exit = command.Wait()
-	close(l.exited)
+	p.readLog(out)
+	p.exit = command.Wait()
+	close(p.exited)
 }
 
-// follow reads the log to its end, which is the end of the process.
-func (l *life) follow(out io.Reader) {
+// readLog collects the output until the process exits.
+func (p *process) readLog(out io.Reader) {
 	open := false
 	for lines := bufio.NewScanner(out); lines.Scan(); {
-		l.mu.Lock()
-		l.log.WriteString(lines.Text() + "\n")
-		l.mu.Unlock()
+		p.mu.Lock()
+		p.log.WriteString(lines.Text() + "\n")
+		p.mu.Unlock()
 		if ready := strings.Contains(lines.Text(), "Ready to accept connections") || strings.Contains(lines.Text(), "Sentinel ID is"); ready && !open {
 			open = true
-			close(l.ready)
+			close(p.ready)
 		}
 	}
 }
 
-// Ready waits until a server that was launched serves clients. One that does not is killed.
+// Ready waits until a launched server accepts connections. On timeout it kills the server.
 func (s *Server) Ready() error {
-	l := s.life
+	p := s.proc
 	select {
-	case <-l.ready:
+	case <-p.ready:
 		return nil
-	case <-l.exited:
-		return fmt.Errorf("redis-server ended before it was ready: %w\n%s", l.exit, s.Log())
-	case <-time.After(patience):
+	case <-p.exited:
+		return fmt.Errorf("redis-server exited before it was ready: %w\n%s", p.exit, s.Log())
+	case <-time.After(timeout):
 		log := s.Log()
 		s.Kill()
-		return fmt.Errorf("redis-server was not ready within %v\n%s", patience, log)
+		return fmt.Errorf("redis-server was not ready within %v\n%s", timeout, log)
 	}
 }
 
-// Log is what the present or last process has written so far.
+// Log returns the output of the current process. It is empty after Kill or Stop.
 func (s *Server) Log() string {
-	if s.life == nil {
+	if s.proc == nil {
 		return ""
 	}
-	s.life.mu.Lock()
-	defer s.life.mu.Unlock()
-	return s.life.log.String()
+	s.proc.mu.Lock()
+	defer s.proc.mu.Unlock()
+	return s.proc.log.String()
 }
 
-// Kill ends the process without warning, as kill -9, and waits for its end. It may be called again.
+// Kill sends SIGKILL and waits for the process to exit. It is idempotent.
 func (s *Server) Kill() {
-	if s.life == nil {
+	if s.proc == nil {
 		return
 	}
-	// An error means that it has ended already.
-	_ = s.life.process.Kill()
-	<-s.life.exited
-	s.life = nil
+	// Kill fails only if the process has already exited.
+	_ = s.proc.Kill()
+	<-s.proc.exited
+	s.proc = nil
 }
 
-// Stop asks the process to end and waits for it; replicas and disk are brought up to date first.
+// Stop sends SIGTERM and waits for the process to exit. Redis first updates its replicas and its files.
 func (s *Server) Stop() error {
-	if s.life == nil {
+	if s.proc == nil {
 		return nil
 	}
-	_ = s.life.process.Signal(syscall.SIGTERM)
+	_ = s.proc.Signal(syscall.SIGTERM)
 	select {
-	case <-s.life.exited:
-	case <-time.After(patience):
+	case <-s.proc.exited:
+	case <-time.After(timeout):
 		log := s.Log()
 		s.Kill()
-		return fmt.Errorf("redis-server did not stop within %v\n%s", patience, log)
+		return fmt.Errorf("redis-server did not stop within %v\n%s", timeout, log)
 	}
-	s.life = nil
+	s.proc = nil
 	return nil
 }
 
-// Restart kills the process, if it runs, and starts another with what is on disk.
+// Restart kills the server if it is running, and starts it with the data on disk.
 func (s *Server) Restart() error {
 	s.Kill()
 	return s.Start()
 }
 
-// RestartEmpty is Restart after a loss of everything on disk.
+// RestartEmpty is like Restart, but deletes the data first.
 func (s *Server) RestartEmpty() error {
 	s.Kill()
 	if err := os.RemoveAll(s.Dir); err != nil {
-		return fmt.Errorf("empty the folder of redis-server: %w", err)
+		return fmt.Errorf("clear data directory: %w", err)
 	}
 	if err := os.Mkdir(s.Dir, 0o700); err != nil {
-		return fmt.Errorf("empty the folder of redis-server: %w", err)
+		return fmt.Errorf("clear data directory: %w", err)
 	}
 	return s.Start()
 }
 
-// Pause stops the process in its tracks: connections stay, and nobody answers. Resume lets it go on.
+// Pause sends SIGSTOP. Connections stay open, but get no replies.
 func (s *Server) Pause() error { return s.signal(syscall.SIGSTOP) }
 
-// Resume ends what Pause began.
+// Resume sends SIGCONT.
 func (s *Server) Resume() error { return s.signal(syscall.SIGCONT) }
 
-func (s *Server) signal(what syscall.Signal) error {
-	if s.life == nil {
-		return errors.New("signal redis-server: it does not run")
+func (s *Server) signal(sig syscall.Signal) error {
+	if s.proc == nil {
+		return errors.New("signal redis-server: not running")
 	}
-	return s.life.process.Signal(what)
+	return s.proc.Signal(sig)
 }
 
-// Pid is the id of the process, 0 while there is none.
+// Pid returns the process ID, or 0 if the server is not running.
 func (s *Server) Pid() int {
-	if s.life == nil {
+	if s.proc == nil {
 		return 0
 	}
-	return s.life.process.Pid
+	return s.proc.Pid
 }
 
-// Do sends one command over a connection of its own and returns the reply: nil, an int64, a string or a
-// []any of these. An error reply is the error.
+// Do runs a command on a new connection. The reply is nil, an int64, a string or a []any of these.
+// An error reply is returned as the error.
 func (s *Server) Do(args ...any) (any, error) {
 	c, err := resp.Dial(s.Addr)
 	if err != nil {
@@ -243,8 +243,8 @@ func (s *Server) Do(args ...any) (any, error) {
 	}
 	defer c.Close()
 	reply, err := c.Do(args...)
-	if refusal, ok := reply.(resp.Error); ok {
-		return nil, refusal
+	if replyErr, ok := reply.(resp.Error); ok {
+		return nil, replyErr
 	}
 	if status, ok := reply.(resp.Simple); ok {
 		return string(status), err
@@ -252,7 +252,7 @@ func (s *Server) Do(args ...any) (any, error) {
 	return reply, err
 }
 
-// Field is one field of INFO, empty where it is not there or the server does not answer.
+// Field returns a field of INFO, or "" if the field is missing or the server is unreachable.
 func (s *Server) Field(name string) string {
 	text, err := s.Do("INFO", "all")
 	if err != nil {
@@ -266,12 +266,12 @@ func (s *Server) Field(name string) string {
 	return ""
 }
 
-// until waits for a condition.
-func until(what string, holds func() bool) error {
-	for end := time.Now().Add(patience); time.Now().Before(end); time.Sleep(pollEvery) {
-		if holds() {
+// waitFor polls until cond is true.
+func waitFor(what string, cond func() bool) error {
+	for end := time.Now().Add(timeout); time.Now().Before(end); time.Sleep(pollInterval) {
+		if cond() {
 			return nil
 		}
 	}
-	return fmt.Errorf("%s: not within %v", what, patience)
+	return fmt.Errorf("wait for %s: timed out after %v", what, timeout)
 }

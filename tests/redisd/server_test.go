@@ -17,21 +17,21 @@ import (
 )
 
 const (
-	orphanEnv = "REDISD_TEST_ORPHAN"
-	// silence is how long to listen for what must not come.
+	parentEnv = "REDISD_TEST_PARENT"
+	// silence is how long a test waits to confirm that no reply arrives.
 	silence = 100 * time.Millisecond
 )
 
 func TestMain(m *testing.M) {
-	if os.Getenv(orphanEnv) != "" {
-		orphan()
+	if os.Getenv(parentEnv) != "" {
+		runParent()
 	}
 	goleak.VerifyTestMain(m)
 }
 
-// orphan is the process that TestAServerDiesWithItsTest kills.
-func orphan() {
-	s, err := New(os.Getenv(orphanEnv))
+// runParent is the process that TestServerExitsWithTestProcess kills.
+func runParent() {
+	s, err := New(os.Getenv(parentEnv))
 	if err == nil {
 		err = s.Start()
 	}
@@ -55,7 +55,7 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func TestAServerComesBackWithWhatIsOnDisk(t *testing.T) {
+func TestRestart(t *testing.T) {
 	s := Run(t, Durable()...)
 	do(t, s, "SET", "a", "1")
 
@@ -65,7 +65,7 @@ func TestAServerComesBackWithWhatIsOnDisk(t *testing.T) {
 	}
 	must(t, s.RestartEmpty())
 	if got := do(t, s, "EXISTS", "a"); got != "0" {
-		t.Errorf("after a loss of the disk: got %q, want 0", got)
+		t.Errorf("after an empty restart: got %q, want 0", got)
 	}
 }
 
@@ -79,7 +79,7 @@ func TestServersDoNotShareAnAddress(t *testing.T) {
 	}
 }
 
-func TestAPausedServerIsSilentAndGoesOn(t *testing.T) {
+func TestPauseAndResume(t *testing.T) {
 	s := Run(t)
 	c, err := resp.Dial(s.Addr)
 	must(t, err)
@@ -92,12 +92,12 @@ func TestAPausedServerIsSilentAndGoesOn(t *testing.T) {
 	}
 	must(t, s.Resume())
 
-	if got, err := c.Receive(patience); err != nil || got != resp.Simple("PONG") {
-		t.Errorf("when it goes on: got %v, %v, want PONG", got, err)
+	if got, err := c.Receive(timeout); err != nil || got != resp.Simple("PONG") {
+		t.Errorf("after Resume: got %v, %v, want PONG", got, err)
 	}
 }
 
-func TestAServerThatCannotStartSaysWhy(t *testing.T) {
+func TestStartErrorIncludesLog(t *testing.T) {
 	s, err := New(t.TempDir(), "--maxmemory-policy", "nonsense")
 	must(t, err)
 
@@ -106,9 +106,9 @@ func TestAServerThatCannotStartSaysWhy(t *testing.T) {
 	}
 }
 
-func TestAServerDiesWithItsTest(t *testing.T) {
+func TestServerExitsWithTestProcess(t *testing.T) {
 	c := exec.Command(os.Args[0])
-	c.Env = append(os.Environ(), orphanEnv+"="+t.TempDir())
+	c.Env = append(os.Environ(), parentEnv+"="+t.TempDir())
 	out, err := c.StdoutPipe()
 	must(t, err)
 	must(t, c.Start())
@@ -121,16 +121,16 @@ func TestAServerDiesWithItsTest(t *testing.T) {
 	must(t, c.Process.Kill())
 	_ = c.Wait()
 
-	must(t, until("the server ends", func() bool { return ended(pid) }))
+	must(t, waitFor("the server to exit", func() bool { return exited(pid) }))
 }
 
-// ended says whether a process is gone, or dead and not yet buried by whoever has inherited it.
-func ended(pid int) bool {
+// exited reports whether a process is gone or a zombie.
+func exited(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return errors.Is(err, os.ErrNotExist) || errors.Is(err, syscall.ESRCH) || strings.Contains(string(stat), ") Z ")
 }
 
-func TestSentinelsReplaceAMasterThatDies(t *testing.T) {
+func TestSentinelFailover(t *testing.T) {
 	s := RunSentinels(t)
 	old, err := s.Leader()
 	must(t, err)
@@ -146,11 +146,11 @@ func TestSentinelsReplaceAMasterThatDies(t *testing.T) {
 		t.Errorf("at the new master: got %q, want 1", got)
 	}
 	must(t, old.Start())
-	must(t, until("the old master follows", func() bool { return old.Field("role") == "slave" }))
-	must(t, until("it may be asked again", func() bool { return s.Failover() == nil }))
+	must(t, waitFor("the old master to become a replica", func() bool { return old.Field("role") == "slave" }))
+	must(t, waitFor("a forced failover", func() bool { return s.Failover() == nil }))
 }
 
-func TestAClusterReshardsAndFailsOver(t *testing.T) {
+func TestClusterReshardAndFailover(t *testing.T) {
 	c := RunCluster(t)
 	from, err := c.Owner("{a}1")
 	must(t, err)
