@@ -104,6 +104,9 @@ func (c *Cluster) healthy() bool {
 // Addrs returns the addresses of all nodes.
 func (c *Cluster) Addrs() []string { return addrs(c.Servers) }
 
+// URL returns the value of semserver's --redis flag for this cluster.
+func (c *Cluster) URL() string { return "redis-cluster://" + strings.Join(c.Addrs(), ",") }
+
 // Owner returns the current master of the key's slot.
 func (c *Cluster) Owner(key string) (*Server, error) {
 	slot, err := c.Slot(key)

@@ -96,6 +96,11 @@ func (s *Sentinels) healthy() bool {
 // Addrs returns the addresses of the Sentinels.
 func (s *Sentinels) Addrs() []string { return addrs(s.Watchers) }
 
+// URL returns the value of semserver's --redis flag for this deployment.
+func (s *Sentinels) URL() string {
+	return "redis-sentinel://" + strings.Join(s.Addrs(), ",") + "/" + Master
+}
+
 // Leader returns the current master, according to the first Sentinel that replies.
 func (s *Sentinels) Leader() (*Server, error) {
 	for _, w := range s.Watchers {

@@ -226,6 +226,9 @@ func (s *Server) signal(sig syscall.Signal) error {
 	return s.proc.Signal(sig)
 }
 
+// URL returns the value of semserver's --redis flag for this server.
+func (s *Server) URL() string { return "redis://" + s.Addr }
+
 // Pid returns the process ID, or 0 if the server is not running.
 func (s *Server) Pid() int {
 	if s.proc == nil {

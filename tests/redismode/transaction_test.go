@@ -7,10 +7,9 @@ import (
 	"github.com/semserver/semserver/tests/redisd"
 )
 
-// In Redis mode a transaction is carried out in order, each command by itself.
-func TestTransactionIsCarriedOutInOrder(t *testing.T) {
+func TestTransactionRunsInOrder(t *testing.T) {
 	t.Parallel()
-	c := dial(t, serve(t, redisd.Run(t)).Addr)
+	c := startServer(t, redisd.Run(t).URL()).dial()
 	c.Want("OK", "MULTI")
 	for _, command := range [][]any{
 		{"SEM.CREATE", "x", 1}, {"SEM.ACQUIRE", "x", "HOLDER", "a"}, {"PING"}, {"SEM.ACQUIRE", "x", "HOLDER", "b", "WAIT", 60_000},
@@ -30,13 +29,13 @@ func TestTransactionIsCarriedOutInOrder(t *testing.T) {
 	}
 	for i, want := range map[int]string{1: "a", 6: "a", 10: "b"} {
 		if grant, ok := got[i].([]any); !ok || fmt.Sprint(grant[0]) != want {
-			t.Errorf("reply %d: got %v, want a grant of %s", i, got[i], want)
+			t.Errorf("reply %d: got %v, want a grant to %s", i, got[i], want)
 		}
 	}
 	if rows := got[4].([]any)[1].([]any); len(rows) != 1 || fmt.Sprint(rows[0].([]any)[0]) != "a" {
 		t.Errorf("holders: got %v, want a", rows)
 	}
-	if _, refused := got[9].(error); !refused {
-		t.Errorf("more permits for the same holder: got %v, want a refusal", got[9])
+	if _, failed := got[9].(error); !failed {
+		t.Errorf("more permits for the same holder: got %v, want an error", got[9])
 	}
 }

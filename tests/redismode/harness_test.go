@@ -1,0 +1,205 @@
+package redismode
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/resp"
+	"github.com/semserver/semserver/tests/internal/user"
+)
+
+const (
+	// forever is a LEASE or WAIT, in milliseconds, that outlasts every test.
+	forever = 600_000
+	// shortHold is a --hold that keeps outage tests short, but exceeds a Redis call on a slow machine.
+	shortHold = "2s"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// eventuallyWithin repeats attempt until it reports a duration within limit.
+func eventuallyWithin(t *testing.T, limit time.Duration, attempt func() time.Duration) {
+	t.Helper()
+	trial.Await(t, func() error {
+		if took := attempt(); took > limit {
+			return fmt.Errorf("took %v, want at most %v", took, limit)
+		}
+		return nil
+	})
+}
+
+// server is a semserver process in Redis mode.
+type server struct {
+	*node.Node
+	t      *testing.T
+	killed bool
+}
+
+// startServer runs a server until the test ends. The test fails if the server crashes or has a data race.
+func startServer(t *testing.T, url string, flags ...string) *server {
+	t.Helper()
+	n, err := node.Start(binary, "127.0.0.1:0", "", append([]string{"--redis", url}, flags...)...)
+	must(t, err)
+	s := &server{Node: n, t: t}
+	t.Cleanup(func() {
+		if err := s.Stop(); err != nil && !s.killed {
+			t.Errorf("server exit: %v", err)
+		}
+		if log := s.Log(); strings.Contains(log, "DATA RACE") || strings.Contains(log, "panic:") {
+			t.Error("the server logged a data race or a panic")
+		}
+		if t.Failed() {
+			t.Logf("log of %s:\n%s", s.Addr, s.Log())
+		}
+	})
+	return s
+}
+
+func startServers(t *testing.T, n int, url string, flags ...string) []*server {
+	t.Helper()
+	servers := make([]*server, n)
+	for i := range servers {
+		servers[i] = startServer(t, url, flags...)
+	}
+	return servers
+}
+
+func (s *server) kill() {
+	s.killed = true
+	s.Kill()
+}
+
+func (s *server) dial() *client {
+	s.t.Helper()
+	return &client{user.Dial(s.t, s.Addr)}
+}
+
+// enqueue sends a waiting acquire for k on a new connection, and returns once the holder is in the queue.
+func (s *server) enqueue(holder string, options ...any) *client {
+	s.t.Helper()
+	waiter, observer := s.dial(), s.dial()
+	defer observer.Close()
+	waiter.Say(append(acquireCommand(holder), options...)...)
+	trial.Until(s.t, holder+" is queued", func() bool { return slices.Contains(observer.waiters("k"), holder) })
+	return waiter
+}
+
+// acquireCommand returns an acquire for k that neither times out nor expires.
+func acquireCommand(holder string) []any {
+	return []any{"SEM.ACQUIRE", "k", "HOLDER", holder, "WAIT", forever, "LEASE", forever}
+}
+
+// client is a connection to a server. Its methods fail the test, so only the test's goroutine may call them.
+type client struct{ *user.Client }
+
+// wantError runs a command that must fail with the given code, and returns the message.
+func (c *client) wantError(code string, command ...any) string {
+	c.Helper()
+	reply := c.Ask(command...)
+	if !user.IsError(reply, code) {
+		c.Fatalf("%v: got %v, want %s", command, reply, code)
+	}
+	return fmt.Sprint(reply)
+}
+
+// retry repeats a command while Redis is unavailable, and returns the first other reply.
+func (c *client) retry(command ...any) (reply any) {
+	c.Helper()
+	trial.Await(c.TB, func() error {
+		if reply = c.Ask(command...); unavailable(reply) {
+			return fmt.Errorf("%v: %v", command, reply)
+		}
+		return nil
+	})
+	return reply
+}
+
+// unavailable reports whether a reply is one of the errors that clients get during a Redis outage.
+func unavailable(reply any) bool {
+	return user.IsError(reply, "CLUSTERDOWN") || user.IsError(reply, "UNCERTAIN")
+}
+
+// waiters returns the holders on the first page of SEM.WAITERS.
+func (c *client) waiters(key string) (holders []string) {
+	c.Helper()
+	reply := c.Ask("SEM.WAITERS", key, "COUNT", 100)
+	page, ok := reply.([]any)
+	if !ok {
+		c.Fatalf("SEM.WAITERS %s: got %v, want a page", key, reply)
+	}
+	for _, row := range page[1].([]any) {
+		holders = append(holders, row.([]any)[0].(string))
+	}
+	return holders
+}
+
+// awaitInfo waits until a section of INFO contains want.
+func (c *client) awaitInfo(section, want string) {
+	c.Helper()
+	trial.Await(c.TB, func() error {
+		if got := fmt.Sprint(c.Ask("INFO", section)); !strings.Contains(got, want) {
+			return fmt.Errorf("INFO %s does not contain %q:\n%s", section, want, got)
+		}
+		return nil
+	})
+}
+
+// pipeline sends commands in one write and returns their replies.
+func pipeline(conn *resp.Conn, commands ...[]any) ([]any, error) {
+	var buf []byte
+	for _, command := range commands {
+		buf = resp.Encode(buf, command...)
+	}
+	_, err := conn.Write(buf)
+	replies := make([]any, len(commands))
+	for i := 0; i < len(replies) && err == nil; i++ {
+		replies[i], err = conn.Receive(user.Patience)
+	}
+	return replies, err
+}
+
+// fixture is the semaphore k with one permit, which "a" holds and "b" waits for.
+type fixture struct {
+	t              *testing.T
+	server         *server
+	holder, waiter *client
+	token          int64 // a's fencing token
+}
+
+func newFixture(t *testing.T, url string, flags ...string) *fixture {
+	t.Helper()
+	f := &fixture{t: t, server: startServer(t, url, append(flags, "--hold", shortHold)...)}
+	f.holder = f.server.dial()
+	f.holder.Want("OK", "SEM.CREATE", "k", 1)
+	f.token = f.holder.Acquire("k", "HOLDER", "a", "LEASE", forever).Token
+	f.waiter = f.server.enqueue("b")
+	return f
+}
+
+// handOver checks that a still holds the permit and that releasing it grants it to b. Then b releases it.
+func (f *fixture) handOver() {
+	f.t.Helper()
+	if got := f.holder.retry("SEM.CHECK", "k", "a", f.token); got != int64(1) {
+		f.t.Fatalf("check a: got %v, want 1", got)
+	}
+	f.holder.retry("SEM.RELEASE", "k", "a")
+	wantNewerToken(f.t, f.waiter.Granted(), f.token)
+	f.waiter.Want(1, "SEM.RELEASE", "k", "b")
+}
+
+func wantNewerToken(t *testing.T, g user.Grant, previous int64) {
+	t.Helper()
+	if g.Token <= previous {
+		t.Errorf("token of %s: got %d, want more than %d", g.Holder, g.Token, previous)
+	}
+}
