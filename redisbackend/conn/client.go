@@ -1,0 +1,156 @@
+package conn
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// A Call is a command whose reply is a string. Its methods must not block.
+type Call interface {
+	// Key returns the key that selects the master. Submit calls it with a lock held.
+	Key() string
+	// Args returns the command. It is called right before sending, and not at all if the master is
+	// known to be unusable. now is the master's clock in Unix milliseconds. It may lag by the round
+	// trip of the last health check.
+	Args(now int64) []any
+	// Done receives the result, with err classified as by [Classify]. It is called once per Submit,
+	// from a goroutine of the Client, and may call Submit.
+	Done(reply string, err error)
+}
+
+// Client is a connection to a Redis deployment. It is safe for concurrent use.
+type Client struct {
+	opts    Options
+	rdb     redis.UniversalClient
+	refresh chan struct{} // requests a reload of a Cluster's slot map
+
+	// fallback gets the calls that no slot map routes. Outside a Cluster it is the only master. On a
+	// Cluster it has no server and fails them.
+	fallback *master
+
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+
+	mu      sync.Mutex // guards masters and their queues
+	masters map[*redis.Client]*master
+
+	opened       atomic.Bool
+	warnEviction sync.Once
+	logMu        sync.Mutex
+	lastLogged   string // by logReadiness
+}
+
+// Open connects to Redis and waits for the first health checks, or until ctx is done. It returns a
+// [RejectedError] for a misconfiguration: a rejected login, a missing permission, an old Redis or the
+// wrong kind of URL. An unreachable Redis is not an error; see [Client.Ready].
+func Open(ctx context.Context, opts Options) (*Client, error) {
+	if err := opts.Validate(); err != nil {
+		return nil, err
+	}
+	opts.Timeout = cmp.Or(opts.Timeout, DefaultTimeout)
+	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+	c := &Client{opts: opts, refresh: make(chan struct{}, 1), masters: map[*redis.Client]*master{}}
+	c.ctx, c.cancel = context.WithCancel(context.Background())
+	switch opts.Target.Mode {
+	case Sentinel:
+		c.openSentinel()
+	case Cluster:
+		c.openCluster()
+	default:
+		c.openStandalone()
+	}
+
+	err := c.fallback.awaitFirstCheck(ctx) // on a Cluster, this finds the masters
+	for _, m := range c.listMasters() {
+		err = cmp.Or(err, m.awaitFirstCheck(ctx))
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	c.opened.Store(true)
+	c.logReadiness()
+	if opts.Channel != "" {
+		c.wg.Go(c.subscribe)
+	}
+	return c, nil
+}
+
+// Close closes all connections without waiting for Redis. Pending calls may be dropped. No callback
+// runs after Close returns, so a callback must not call it.
+func (c *Client) Close() {
+	c.cancel()
+	c.wg.Wait()
+	_ = c.rdb.Close() // may complain that cancel has closed the sockets
+}
+
+// Submit queues calls and returns at once. Calls for the same master are sent in one pipeline, up to
+// its size limit. Calls from different Submits may be executed in any order.
+func (c *Client) Submit(calls ...Call) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for _, call := range calls {
+		c.routeLocked(call).enqueueLocked(call)
+	}
+}
+
+// Redis returns the go-redis client for plain commands. It neither retries nor follows redirections;
+// pass its errors to [Classify]. A blocking command must end within [Options.Timeout].
+func (c *Client) Redis() redis.UniversalClient { return c.rdb }
+
+// Ready returns nil if every master passed its last health check. Otherwise it returns
+// [ErrUnavailable] or a [RejectedError]. It does no I/O.
+func (c *Client) Ready() error {
+	for _, m := range c.listMasters() {
+		if err := m.status.Load().err; err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Version returns the Redis version of a healthy master, or "" if there is none.
+func (c *Client) Version() string {
+	version := ""
+	for _, m := range c.listMasters() {
+		version = max(version, m.status.Load().version)
+	}
+	return version
+}
+
+// listMasters returns the known masters, or the fallback if there are none.
+func (c *Client) listMasters() []*master {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.masters) == 0 {
+		return []*master{c.fallback}
+	}
+	return slices.Collect(maps.Values(c.masters))
+}
+
+// logReadiness logs the result of Ready if it has changed.
+func (c *Client) logReadiness() {
+	if !c.opened.Load() || c.ctx.Err() != nil {
+		return
+	}
+	c.logMu.Lock()
+	defer c.logMu.Unlock()
+	level, message, detail := slog.LevelInfo, "connected to Redis", slog.String("version", c.Version())
+	if err := c.Ready(); isMisconfiguration(err) {
+		level, message, detail = slog.LevelError, "Redis is misconfigured", slog.Any("error", err)
+	} else if err != nil {
+		level, message, detail = slog.LevelWarn, "Redis is not ready", slog.Any("error", err)
+	}
+	if message != c.lastLogged {
+		c.lastLogged = message
+		c.opts.Logger.Log(c.ctx, level, message, "url", c.opts.Target.String(), detail)
+	}
+}

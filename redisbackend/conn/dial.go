@@ -1,0 +1,138 @@
+package conn
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"net"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/maintnotifications"
+)
+
+// Connections per master. They are opened on demand.
+const (
+	maxConns     = 32 // leaves room for blocking commands sent through Client.Redis
+	maxIdleConns = 4
+)
+
+// redisOptions returns the go-redis options that all modes share.
+func (c *Client) redisOptions() *redis.UniversalOptions {
+	o := c.opts
+	return &redis.UniversalOptions{
+		Addrs:      o.Target.Addrs,
+		DB:         o.Target.DB,
+		ClientName: "semserver",
+		Dialer:     c.dial,
+		CredentialsProviderContext: func(context.Context) (string, string, error) {
+			password, err := readPassword(o.PasswordFile)
+			return o.Target.Username, cmp.Or(password, o.Target.Password), notSent(err)
+		},
+
+		// After a resend, an error would say nothing about the first attempt.
+		MaxRetries:   -1,
+		MaxRedirects: -1,
+
+		ReadTimeout:           o.Timeout,
+		WriteTimeout:          o.Timeout,
+		PoolTimeout:           o.Timeout,
+		ContextTimeoutEnabled: true,
+
+		PoolSize:         maxConns,
+		MaxIdleConns:     maxIdleConns,
+		PipelinePoolSize: -1,
+
+		Protocol:                 2,
+		DisableIdentity:          true,
+		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
+	}
+}
+
+// dial is the dialer for all servers, Sentinels included. It reports errors through a failedConn.
+func (c *Client) dial(_ context.Context, network, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(c.ctx, c.opts.Timeout)
+	defer cancel()
+	dial := new(net.Dialer).DialContext
+	if c.opts.Target.TLS {
+		config, err := c.opts.tlsConfig()
+		if err != nil {
+			return failedConn{notSent(err)}, nil
+		}
+		dial = (&tls.Dialer{Config: config}).DialContext
+	}
+	conn, err := dial(ctx, network, addr)
+	if err != nil {
+		return failedConn{notSent(err)}, nil
+	}
+	return &socket{Conn: conn, stop: context.AfterFunc(c.ctx, func() { conn.Close() })}, nil
+}
+
+// socket is a connection that is closed with the Client. Canceling a context does not interrupt
+// go-redis's reads, and its own Close waits for some of them.
+type socket struct {
+	net.Conn
+	stop func() bool
+}
+
+func (s *socket) Close() error {
+	s.stop()
+	return s.Conn.Close()
+}
+
+// SyscallConn lets go-redis see that Redis has closed a connection before it writes to it. Otherwise
+// the first call after Redis stops would have an unknown outcome.
+func (s *socket) SyscallConn() (syscall.RawConn, error) {
+	conn := s.Conn
+	if secure, ok := conn.(*tls.Conn); ok {
+		conn = secure.NetConn()
+	}
+	return conn.(syscall.Conn).SyscallConn()
+}
+
+// failedConn reports a dial error on first use. If go-redis saw dial errors, it would soon dial only
+// once a second, from a goroutine that outlives Close.
+type failedConn struct{ err error }
+
+func (c failedConn) Read([]byte) (int, error)       { return 0, c.err }
+func (c failedConn) Write([]byte) (int, error)      { return 0, c.err }
+func (failedConn) Close() error                     { return nil }
+func (failedConn) LocalAddr() net.Addr              { return &net.TCPAddr{} }
+func (failedConn) RemoteAddr() net.Addr             { return &net.TCPAddr{} }
+func (failedConn) SetDeadline(time.Time) error      { return nil }
+func (failedConn) SetReadDeadline(time.Time) error  { return nil }
+func (failedConn) SetWriteDeadline(time.Time) error { return nil }
+
+// handshakeHook is a redis.Hook that reports a failed handshake as "not executed".
+type handshakeHook struct{}
+
+func (handshakeHook) DialHook(next redis.DialHook) redis.DialHook { return next }
+
+// ProcessHook marks errors of HELLO, which look like those of the command that needed the connection.
+// It leaves rejections to go-redis, which falls back to AUTH.
+func (handshakeHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
+	return func(ctx context.Context, cmd redis.Cmder) error {
+		err := next(ctx, cmd)
+		if cmd.Name() == "hello" && errors.Is(notSent(err), ErrUnavailable) {
+			return notSent(err)
+		}
+		return err
+	}
+}
+
+// ProcessPipelineHook copies a rejected login to the commands. go-redis leaves them without an error,
+// as if their replies were empty.
+func (handshakeHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
+	return func(ctx context.Context, cmds []redis.Cmder) error {
+		err := next(ctx, cmds)
+		if err != nil && !slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }) {
+			for _, cmd := range cmds {
+				cmd.SetErr(err)
+			}
+		}
+		return err
+	}
+}

@@ -1,0 +1,29 @@
+// Package conn sends function calls to Redis through go-redis's standalone, Sentinel and Cluster
+// clients. It knows nothing of semaphores.
+//
+// # Pipelines
+//
+// [Client.Submit] adds a call to the queue of the master that owns its key. A sender goroutine takes
+// the whole queue and sends it as a pipeline (master.go). Calls accumulate while the senders wait for
+// replies, so pipelines grow with the load and no call waits for one to fill.
+//
+// # Outcomes
+//
+// A call that fails with [ErrUnavailable] or a [RejectedError] was not executed. After any other error
+// its outcome is unknown (errors.go). This holds because every command is sent at most once: go-redis
+// neither retries nor follows redirections (dial.go). Retrying is up to the caller.
+//
+// # Health checks
+//
+// Each master is checked once a second, and sooner after an error (health.go). The check verifies the
+// server's version and role, reads its clock, and loads the function library if it is missing. While
+// the check fails, calls to that master fail without being sent. The set of masters is refreshed in the
+// same way (topology.go).
+//
+// # Permissions
+//
+// The Redis user needs CLIENT SETNAME, INFO, TIME, FCALL, FUNCTION LOAD and SUBSCRIBE. It also needs
+// SELECT for a database other than 0, and CLUSTER SLOTS on a Redis Cluster.
+//
+// To add a Redis error that means "try again later", list it in [Classify].
+package conn

@@ -1,0 +1,78 @@
+package conn
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/redis/go-redis/v9"
+)
+
+var (
+	// ErrUnavailable means that a command was not executed and may succeed later.
+	ErrUnavailable = errors.New("Redis is unavailable") //nolint:staticcheck // proper noun
+
+	// ErrSentinel marks an error that came from the Sentinels, not from the master. It accompanies
+	// ErrUnavailable or a RejectedError.
+	ErrSentinel = errors.New("ask the Sentinels for the master")
+)
+
+const functionNotFound = "ERR Function not found"
+
+// RejectedError means that a command was not executed because Redis refused it or is misconfigured.
+// An error reply that a function returns counts as a rejection, so it must precede the first write.
+type RejectedError struct {
+	Reply string // Redis's error reply, or a description of the misconfiguration
+}
+
+func (e *RejectedError) Error() string { return e.Reply }
+
+// Classify converts the error of a command sent through [Client.Redis] to [ErrUnavailable] or a
+// [RejectedError] if the command was certainly not executed. It returns all other errors unchanged,
+// including nil, redis.Nil and redis.TxFailedErr.
+func Classify(err error) error {
+	reply, ok := errors.AsType[redis.Error](err)
+	if !ok || errors.Is(err, redis.Nil) || errors.Is(err, redis.TxFailedErr) {
+		return err
+	}
+	switch text := reply.Error(); {
+	case strings.Contains(text, " script: "), hasPrefix(text, "ERR Error running script"):
+		return err // a Lua runtime error; Redis does not roll back earlier writes
+	case hasPrefix(text, "LOADING ", "READONLY ", "MOVED ", "ASK ", "TRYAGAIN ", "CLUSTERDOWN ", "MASTERDOWN ",
+		"NOREPLICAS ", "UNBLOCKED ", "ERR max number of clients", functionNotFound):
+		return unavailable(text)
+	default:
+		return &RejectedError{Reply: text}
+	}
+}
+
+// notSent classifies an error that kept a command from being sent, so the outcome is never unknown.
+func notSent(err error) error {
+	err = Classify(err)
+	if _, rejected := errors.AsType[*RejectedError](err); err == nil || rejected || errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	return unavailable(err.Error())
+}
+
+func unavailable(reason string) error {
+	// go-redis calls errors.Unwrap on handshake errors, which would drop the reason with a single %w.
+	return fmt.Errorf("%w: %w", ErrUnavailable, errors.New(reason))
+}
+
+// isMisconfiguration reports whether err will persist until the configuration changes.
+func isMisconfiguration(err error) bool {
+	rejected, ok := errors.AsType[*RejectedError](err)
+	return ok && !hasPrefix(rejected.Reply, "BUSY ", "OOM ", "MISCONF ")
+}
+
+// isReply reports whether err is an error reply that begins with prefix.
+func isReply(err error, prefix string) bool {
+	reply, ok := errors.AsType[redis.Error](err)
+	return ok && hasPrefix(reply.Error(), prefix)
+}
+
+func hasPrefix(s string, prefixes ...string) bool {
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(s, prefix) })
+}

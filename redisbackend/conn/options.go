@@ -1,0 +1,106 @@
+package conn
+
+import (
+	"cmp"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+)
+
+// DefaultTimeout is the default for [Options.Timeout].
+const DefaultTimeout = 500 * time.Millisecond
+
+// Options configure a [Client]. Only Target is required. Files are read again for each new connection,
+// so secrets can be rotated without a restart.
+type Options struct {
+	Target Target
+
+	PasswordFile         string // its first line is the password, in place of the URL's
+	SentinelUsername     string
+	SentinelPasswordFile string
+	CAFile               string // PEM; the default is the system's roots
+	CertFile, KeyFile    string // PEM client certificate
+	ServerName           string // expected in server certificates; the default is the dialed host
+
+	// Timeout limits each dial, write and read.
+	Timeout time.Duration
+
+	// Library is the source of a Redis function library. It is loaded on every master where Check
+	// fails with "Function not found".
+	Library string
+	// Check is a complete FCALL command without keys that is part of every health check. An error
+	// reply marks the master as unusable. The function needs the flags no-writes and allow-oom.
+	Check []any
+
+	// OnMessage is called from one goroutine with the messages published on Channel. It must not
+	// block. Messages are lost while the subscription is down.
+	OnMessage func(payload string)
+	Channel   string
+
+	Logger *slog.Logger
+}
+
+// Validate reports conflicting options and unreadable files. It does not connect to Redis.
+func (o Options) Validate() error {
+	switch t := o.Target; {
+	case len(t.Addrs) == 0:
+		return errors.New("no Redis address")
+	case !t.TLS && cmp.Or(o.CAFile, o.CertFile, o.KeyFile, o.ServerName) != "":
+		return errors.New("TLS options require a rediss://, rediss-sentinel:// or rediss-cluster:// URL")
+	case (o.CertFile == "") != (o.KeyFile == ""):
+		return errors.New("a certificate and its key must be given together")
+	case o.PasswordFile != "" && t.Password != "":
+		return errors.New("the password is given twice, in the URL and in a file")
+	case t.Mode != Sentinel && cmp.Or(o.SentinelUsername, o.SentinelPasswordFile) != "":
+		return errors.New("a Sentinel login requires a redis-sentinel:// URL")
+	case o.Timeout < 0:
+		return errors.New("the timeout is negative")
+	}
+	_, passwordErr := readPassword(o.PasswordFile)
+	_, sentinelErr := readPassword(o.SentinelPasswordFile)
+	_, tlsErr := o.tlsConfig()
+	return cmp.Or(passwordErr, sentinelErr, tlsErr)
+}
+
+// readPassword returns the first line of a file, or "" if path is empty.
+func readPassword(path string) (string, error) {
+	if path == "" {
+		return "", nil
+	}
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("read password: %w", err)
+	}
+	line, _, _ := strings.Cut(string(text), "\n")
+	if line = strings.TrimSuffix(line, "\r"); line == "" {
+		return "", fmt.Errorf("read password: the first line of %s is empty", path)
+	}
+	return line, nil
+}
+
+func (o Options) tlsConfig() (*tls.Config, error) {
+	config := &tls.Config{ServerName: o.ServerName}
+	if o.CAFile != "" {
+		pem, err := os.ReadFile(o.CAFile)
+		if err != nil {
+			return nil, fmt.Errorf("read CA file: %w", err)
+		}
+		config.RootCAs = x509.NewCertPool()
+		if !config.RootCAs.AppendCertsFromPEM(pem) {
+			return nil, fmt.Errorf("read CA file: no PEM certificate in %s", o.CAFile)
+		}
+	}
+	if o.CertFile != "" {
+		cert, err := tls.LoadX509KeyPair(o.CertFile, o.KeyFile)
+		if err != nil {
+			return nil, fmt.Errorf("read certificate: %w", err)
+		}
+		config.Certificates = []tls.Certificate{cert}
+	}
+	return config, nil
+}

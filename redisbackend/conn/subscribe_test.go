@@ -1,0 +1,45 @@
+package conn
+
+import (
+	"crypto/rand"
+	"sync"
+	"testing"
+
+	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/tests/redisd"
+)
+
+type inbox struct{ payloads sync.Map }
+
+func (in *inbox) subscribe(o *Options) {
+	o.Channel, o.OnMessage = "{a}news", func(payload string) { in.payloads.Store(payload, true) }
+}
+
+// awaitMessage publishes on s until a message arrives.
+func (in *inbox) awaitMessage(t *testing.T, s *redisd.Server) {
+	t.Helper()
+	payload := rand.Text()
+	trial.Until(t, "a message arrives", func() bool {
+		s.Do("PUBLISH", "{a}news", payload)
+		_, ok := in.payloads.Load(payload)
+		return ok
+	})
+}
+
+func TestSubscriptionSurvivesRestart(t *testing.T) {
+	s := redisd.Run(t)
+	var in inbox
+	open(t, "redis://"+s.Addr, in.subscribe)
+	in.awaitMessage(t, s)
+	must(t, s.Restart())
+	in.awaitMessage(t, s)
+}
+
+func TestMissingChannelPermissionIsOnlyAWarning(t *testing.T) {
+	s := redisd.Run(t)
+	do(t, s, "ACL", "SETUSER", "default", "resetchannels")
+	var log trial.Journal
+	c := open(t, "redis://"+s.Addr, new(inbox).subscribe, logTo(&log))
+	trial.Until(t, "the warning is logged", func() bool { return log.Count("cannot subscribe") == 1 })
+	must(t, run(c, incr("n")))
+}
