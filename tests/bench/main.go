@@ -24,6 +24,7 @@ type settings struct {
 	requests map[int]int // by pipeline depth
 	waiters  int
 	leases   int
+	idle     int
 	etcd     bool
 }
 
@@ -48,12 +49,13 @@ func parse(args []string) (settings, error) {
 	deep := flags.Int("requests16", 200_000, "requests of one throughput run with 16 in a pipeline")
 	flags.IntVar(&s.waiters, "waiters", 10_000, "connections that wait while memory is measured")
 	flags.IntVar(&s.leases, "leases", 100_000, "leases that end in one instant")
+	flags.IntVar(&s.idle, "idle", 100_000, "idle semaphores while the CPU use of Redis is measured")
 	flags.BoolVar(&s.etcd, "etcd", true, "compare three nodes with an etcd; with false they are measured without one")
 	if err := flags.Parse(args); err != nil {
 		return s, err
 	}
 	s.requests[1], s.requests[16] = *single, *deep
-	if least := slices.Min([]int{s.rounds, *single, *deep, s.waiters, s.leases}); least < 1 {
+	if least := slices.Min([]int{s.rounds, *single, *deep, s.waiters, s.leases, s.idle}); least < 1 {
 		return s, fmt.Errorf("a count of %d measures nothing", least)
 	}
 	return s, nil

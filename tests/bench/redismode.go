@@ -4,28 +4,43 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-const (
-	// redisCapacity is the largest capacity in Redis mode, and so the most acquires of one run.
-	redisCapacity = 100_000
-	// waitedOn is over how many semaphores waiters are spread, and waitedFor how long Redis is watched.
-	waitedOn  = 100
-	waitedFor = 5 * time.Second
-)
+// redisCapacity is the largest capacity in Redis mode. It limits the number of acquires in one run.
+const redisCapacity = 100_000
 
-// inRedis is a semserver in front of a Redis. The processor time that is measured is that of the Redis,
-// which its other users have to share.
-type inRedis struct {
-	redis *redisServer
-	node  *node.Node
+// redisMode runs the Redis mode benchmarks, each on a new Redis.
+func redisMode(ctx context.Context, b *bench) error {
+	for _, measure := range []func(context.Context, *redisModeServer) error{
+		b.redisThroughput, b.redisMultiKey, b.redisHandOvers, b.redisWaiters, b.redisIdle,
+	} {
+		s, err := b.startRedisMode()
+		if err != nil {
+			return err
+		}
+		err = measure(ctx, s)
+		s.stop()
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func (b *bench) inRedis() (*inRedis, error) {
+// redisModeServer is a semserver with its Redis.
+type redisModeServer struct {
+	redis *redisServer
+	node  *node.Node
+	conn  *resp.Conn // to the semserver
+}
+
+func (b *bench) startRedisMode() (*redisModeServer, error) {
 	r, err := b.startRedis("--appendonly", "no")
 	if err != nil {
 		return nil, err
@@ -35,182 +50,233 @@ func (b *bench) inRedis() (*inRedis, error) {
 		r.stop()
 		return nil, err
 	}
-	return &inRedis{redis: r, node: n}, nil
+	conn, err := resp.Dial(n.Addr)
+	if err != nil {
+		n.Kill()
+		r.stop()
+		return nil, err
+	}
+	return &redisModeServer{redis: r, node: n, conn: conn}, nil
 }
 
-func (s *inRedis) address() string { return s.node.Addr }
+func (s *redisModeServer) address() string { return s.node.Addr }
 
-func (s *inRedis) pid() int { return s.redis.pid() }
+// pid returns the process ID of Redis, because its CPU time is shared with other applications.
+func (s *redisModeServer) pid() int { return s.redis.pid() }
 
-func (s *inRedis) flags() []string { return nil }
+func (s *redisModeServer) flags() []string { return nil }
 
-func (s *inRedis) stop() {
+func (s *redisModeServer) stop() {
+	_ = s.conn.Close()
 	s.node.Kill()
 	s.redis.stop()
 }
 
-// redisMode compares with the simplest script, sent straight to the same Redis; then it measures
-// hand-overs, and what waiters cost that Redis.
-func redisMode(ctx context.Context, b *bench) error {
-	s, err := b.inRedis()
-	if err != nil {
-		return err
+// pipeline sends n commands in one write. An error or null reply is an error.
+func (s *redisModeServer) pipeline(n int, command func(i int) []any) error {
+	var buf []byte
+	for i := range n {
+		buf = resp.Encode(buf, command(i)...)
 	}
-	defer s.stop()
-	for _, c := range []struct {
-		depth   int
-		acquire bool // releasing nothing
-		target  float64
-	}{{1, true, 1}, {16, true, 1.5}, {1, false, 0}, {16, false, 0}} {
-		rows, err := b.besideScripts(ctx, s, c.depth, c.acquire, c.target)
+	if _, err := s.conn.Write(buf); err != nil {
+		return fmt.Errorf("send pipeline: %w", err)
+	}
+	for i := range n {
+		reply, err := s.conn.Receive(resp.Timeout)
 		if err != nil {
-			return err
+			return fmt.Errorf("%v: %w", command(i), err)
 		}
-		b.rows = append(b.rows, rows...)
+		if _, failed := reply.(resp.Error); failed || reply == nil {
+			return fmt.Errorf("%v: got %v", command(i), reply)
+		}
 	}
-	if err := b.handOversInRedis(ctx, s); err != nil {
-		return err
-	}
-	return b.waitersInRedis(s)
+	return nil
 }
 
-// besideScripts has clients do the same through us and by scripts of their own, in turn.
-func (b *bench) besideScripts(ctx context.Context, s *inRedis, depth int, acquire bool, target float64) ([]row, error) {
-	requests := min(b.requests[depth], redisCapacity)
-	flags := []string{"--capacity", fmt.Sprint(redisCapacity), "--clients", fmt.Sprint(connections),
-		"--pipeline", fmt.Sprint(depth), "--requests", fmt.Sprint(requests)}
-	what := fmt.Sprintf("Redis mode: acquire + release, P=%d", depth)
-	if acquire {
-		what = fmt.Sprintf("Redis mode: acquire, P=%d", depth)
-		flags = append(flags, "--acquires-only")
-	}
-	var ours, theirs figures
-	for round := range b.rounds {
-		if err := errors.Join(b.duelist(ctx, &theirs, s.redis, flags, requests), b.duelist(ctx, &ours, s, flags, requests)); err != nil {
-			return nil, fmt.Errorf("%s: %w", what, err)
-		}
-		b.progress("%s, round %d: scripts %.0f/s, %.1f µs of Redis's processor time each; we %.0f/s, %.1f µs", what, round+1,
-			theirs.rates[round], theirs.costs[round], ours.rates[round], ours.costs[round])
-	}
-	return versus(what, ours, theirs, target), nil
+// redisWorkload is a load that runs both through semserver and as a minimal script directly on Redis.
+type redisWorkload struct {
+	name            string
+	clients, depth  int
+	acquireOnly     bool
+	minRate, maxCPU float64 // targets relative to the script; 0 means none
 }
 
-// duelist adds a run to the figures of a side.
-func (b *bench) duelist(ctx context.Context, f *figures, s side, flags []string, requests int) error {
+func (b *bench) redisThroughput(ctx context.Context, s *redisModeServer) error {
+	for _, w := range []redisWorkload{
+		{name: "acquire, P=1", clients: connections, depth: 1, acquireOnly: true, minRate: 1, maxCPU: 0.5},
+		{name: "acquire, P=16", clients: connections, depth: 16, acquireOnly: true, minRate: 1.5},
+		{name: "acquire + release, P=1", clients: connections, depth: 1},
+		{name: "acquire + release, P=16", clients: connections, depth: 16},
+		{name: "acquire + release, one client", clients: 1, depth: 1, minRate: 0.5},
+	} {
+		var ours, script figures
+		for i := range b.rounds {
+			if err := errors.Join(b.runWorkload(ctx, w, s.redis, &script), b.runWorkload(ctx, w, s, &ours)); err != nil {
+				return fmt.Errorf("%s: %w", w.name, err)
+			}
+			b.progress("Redis mode: %s, round %d: EVALSHA %.0f/s at %.1f µs of Redis CPU, semserver %.0f/s at %.1f µs",
+				w.name, i+1, script.rates[i], script.costs[i], ours.rates[i], ours.costs[i])
+		}
+		b.rows = append(b.rows, w.rows(ours, script)...)
+	}
+	return nil
+}
+
+// runWorkload runs w once against s and appends the result to f.
+func (b *bench) runWorkload(ctx context.Context, w redisWorkload, s side, f *figures) error {
+	requests := min(b.requests[w.depth], redisCapacity)
 	before, err := cpuTime(s.pid())
 	if err != nil {
 		return err
 	}
-	got, err := b.semctlBench(ctx, s, flags...)
+	got, err := b.semctlBench(ctx, s, "--capacity", strconv.Itoa(redisCapacity), "--clients", strconv.Itoa(w.clients),
+		"--pipeline", strconv.Itoa(w.depth), "--requests", strconv.Itoa(requests), "--acquires-only="+strconv.FormatBool(w.acquireOnly))
 	if err != nil {
 		return err
 	}
 	if got.Granted < int64(requests) {
-		return fmt.Errorf("%d requests brought %d grants", requests, got.Granted)
+		return fmt.Errorf("only %d of %d acquires were granted", got.Granted, requests)
 	}
 	after, err := cpuTime(s.pid())
-	f.rates, f.costs = append(f.rates, got.PerSecond), append(f.costs, float64((after-before).Microseconds())/float64(requests))
+	f.rates = append(f.rates, got.PerSecond)
+	f.costs = append(f.costs, float64((after-before).Microseconds())/float64(requests))
 	return err
 }
 
-// versus compares the figures of both sides. A target of 0 is none.
-func versus(what string, ours, theirs figures, target float64) []row {
-	ratio := medianRatio(ours.rates, theirs.rates)
+// rows returns one row for the rate and one for Redis's CPU time.
+func (w redisWorkload) rows(ours, script figures) []row {
+	rateRatio, cpuRatio := medianRatio(ours.rates, script.rates), medianRatio(ours.costs, script.costs)
 	rate := row{
-		what: what, figure: fmt.Sprintf("%.0f /s", median(ours.rates)),
-		against: fmt.Sprintf("EVALSHA %.0f /s", median(theirs.rates)), ratio: fmt.Sprintf("%.2f", ratio),
+		what: "Redis mode: " + w.name, figure: fmt.Sprintf("%.0f /s", median(ours.rates)),
+		against: fmt.Sprintf("EVALSHA %.0f /s", median(script.rates)), ratio: fmt.Sprintf("%.2f", rateRatio),
 	}
-	if target > 0 {
-		rate.target, rate.passed = fmt.Sprintf(">= %.1f", target), ratio >= target
+	if w.minRate > 0 {
+		rate.target, rate.passed = fmt.Sprintf(">= %.1f", w.minRate), rateRatio >= w.minRate
 	}
-	return []row{rate, {
-		what: "  processor time of Redis for each", figure: fmt.Sprintf("%.1f µs", median(ours.costs)),
-		against: fmt.Sprintf("EVALSHA %.1f µs", median(theirs.costs)), ratio: fmt.Sprintf("%.2f", medianRatio(ours.costs, theirs.costs)),
-	}}
+	cpu := row{
+		what: "  Redis CPU time for each", figure: fmt.Sprintf("%.1f µs", median(ours.costs)),
+		against: fmt.Sprintf("EVALSHA %.1f µs", median(script.costs)), ratio: fmt.Sprintf("%.2f", cpuRatio),
+	}
+	if w.maxCPU > 0 {
+		cpu.target, cpu.passed = fmt.Sprintf("< %.1f", w.maxCPU), cpuRatio < w.maxCPU
+	}
+	return []row{rate, cpu}
 }
 
-// handOversInRedis measures those between two clients of one server; they have no target of their own.
-func (b *bench) handOversInRedis(ctx context.Context, s *inRedis) error {
-	holder, err := resp.Dial(s.address())
-	if err != nil {
-		return err
+// redisMultiKey compares one client's pipeline over 16 keys with the same requests sent one at a time.
+func (b *bench) redisMultiKey(_ context.Context, s *redisModeServer) error {
+	const keys = 16
+	requests := max(b.requests[1]/10, keys) // one client is much slower than fifty
+	rates := map[int][]float64{}            // by pipeline depth
+	for range b.rounds {
+		for _, depth := range []int{1, keys} {
+			start, done := time.Now(), 0
+			acquire := func(i int) []any { return []any{"SEM.ACQUIRE", (done + i) % keys, "HOLDER", "a", "CAPACITY", 1} }
+			release := func(i int) []any { return []any{"SEM.RELEASE", (done + i) % keys, "a"} }
+			for ; done < requests; done += depth {
+				if err := errors.Join(s.pipeline(depth, acquire), s.pipeline(depth, release)); err != nil {
+					return err
+				}
+			}
+			rates[depth] = append(rates[depth], float64(done)/time.Since(start).Seconds())
+		}
 	}
-	defer holder.Close()
+	b.rows = append(b.rows, row{
+		what:    fmt.Sprintf("Redis mode: acquire + release, one client, %d keys in a pipeline", keys),
+		figure:  fmt.Sprintf("%.0f /s", median(rates[keys])),
+		against: fmt.Sprintf("no pipeline %.0f /s", median(rates[1])),
+		ratio:   fmt.Sprintf("%.2f", medianRatio(rates[keys], rates[1])),
+	})
+	return nil
+}
+
+// redisHandOvers measures the time from a release to the next waiter's grant, on one server.
+func (b *bench) redisHandOvers(ctx context.Context, s *redisModeServer) error {
 	next, err := resp.Dial(s.address())
 	if err != nil {
 		return err
 	}
 	defer next.Close()
-	if err := isText(holder.Do("SEM.CREATE", "pool", 1)); err != nil {
+	if err := isText(s.conn.Do("SEM.CREATE", "pool", 1)); err != nil {
 		return err
 	}
-	r, err := b.handOvers(ctx, "Redis mode", holder, next)
-	r.target = ""
+	r, err := b.handOvers(ctx, "Redis mode", s.conn, next)
+	r.target = "" // the target applies to cluster mode
 	b.rows = append(b.rows, r)
 	return err
 }
 
-// waitersInRedis measures what a Redis has to do while clients merely wait.
-func (b *bench) waitersInRedis(s *inRedis) error {
-	conns, err := b.waitAll(s)
-	defer func() {
-		for _, c := range conns {
-			_ = c.Close() // nothing is to be read
-		}
-	}()
+// redisWaiters measures the load on Redis while clients only wait.
+func (b *bench) redisWaiters(ctx context.Context, s *redisModeServer) error {
+	const semaphores, maxPercent, maxConnections = 100, 3, 16
+	err := s.pipeline(semaphores, func(i int) []any { return []any{"SEM.ACQUIRE", i, "HOLDER", "a", "CAPACITY", 1, "PERSIST"} })
 	if err != nil {
 		return err
 	}
-	<-time.After(time.Second) // whatever there was to do for those who joined has been done
-	var shares []float64
-	for range b.rounds {
-		before, err := cpuTime(s.pid())
+	for i := range b.waiters {
+		conn, err := resp.Dial(s.address())
 		if err != nil {
 			return err
 		}
-		began := time.Now()
-		<-time.After(waitedFor)
-		after, err := cpuTime(s.pid())
-		if err != nil {
+		defer conn.Close()
+		if err := conn.Send("SEM.ACQUIRE", i%semaphores, "HOLDER", fmt.Sprint("w", i), "WAIT", 3_600_000); err != nil {
 			return err
 		}
-		shares = append(shares, 100*float64(after-before)/float64(time.Since(began)))
-		b.progress("Redis mode: %d waiters cost Redis %.2f %% of a processor", b.waiters, shares[len(shares)-1])
 	}
-	const most = 5
+	for i := range semaphores {
+		if err := waiting(s.conn, strconv.Itoa(i), int64((b.waiters+semaphores-1-i)/semaphores)); err != nil {
+			return err
+		}
+	}
+	if err := b.redisCPU(ctx, s, fmt.Sprintf("%d waiters on %d semaphores", b.waiters, semaphores), 5*time.Second, maxPercent); err != nil {
+		return err
+	}
+	list, err := s.redis.conn.Do("CLIENT", "LIST")
+	if err := isText(list, err); err != nil {
+		return err
+	}
+	n := strings.Count(fmt.Sprint(list), "\n") - 1 // without the connection that asked
 	b.rows = append(b.rows, row{
-		what:   fmt.Sprintf("Redis mode: processor of Redis while %d clients wait on %d semaphores", b.waiters, waitedOn),
-		figure: fmt.Sprintf("%.2f %%", median(shares)), target: fmt.Sprintf("<= %d %%", most), passed: median(shares) <= most,
+		what: "  connections to Redis", figure: strconv.Itoa(n), target: fmt.Sprint("<= ", maxConnections), passed: n <= maxConnections,
 	})
 	return nil
 }
 
-// waitAll has clients wait until their connections are closed.
-func (b *bench) waitAll(s *inRedis) (conns []*resp.Conn, err error) {
-	look, err := resp.Dial(s.address())
+// redisIdle measures the load that the reconciler puts on Redis.
+func (b *bench) redisIdle(ctx context.Context, s *redisModeServer) error {
+	const batch, maxPercent = 100, 1
+	for done := 0; done < b.idle; done += batch {
+		if err := s.pipeline(min(batch, b.idle-done), func(i int) []any { return []any{"SEM.CREATE", done + i, 1} }); err != nil {
+			return err
+		}
+	}
+	// A round spans two default reconcile intervals.
+	return b.redisCPU(ctx, s, fmt.Sprintf("%d idle semaphores", b.idle), 20*time.Second, maxPercent)
+}
+
+// redisCPU adds a row with Redis's CPU use while no client sends requests. It reports the mean over all
+// rounds, because a median would hide periodic work.
+func (b *bench) redisCPU(ctx context.Context, s *redisModeServer, what string, round time.Duration, maxPercent float64) error {
+	period := time.Duration(b.rounds) * round
+	b.progress("Redis mode: measuring %s for %v", what, period)
+	time.Sleep(time.Second) // lets the work of the setup finish
+	before, err := cpuTime(s.pid())
 	if err != nil {
-		return nil, err
+		return err
 	}
-	defer look.Close()
-	for n := range waitedOn {
-		if err := isGrant(look.Do("SEM.ACQUIRE", n, "HOLDER", "a", "CAPACITY", 1, "PERSIST")); err != nil {
-			return nil, err
-		}
+	select {
+	case <-time.After(period):
+	case <-ctx.Done():
+		return ctx.Err()
 	}
-	for n := range b.waiters {
-		conn, err := resp.Dial(s.address())
-		if err != nil {
-			return conns, err
-		}
-		conns = append(conns, conn)
-		if err := conn.Send("SEM.ACQUIRE", n%waitedOn, "HOLDER", fmt.Sprint("w", n), "WAIT", 3_600_000); err != nil {
-			return conns, err
-		}
+	after, err := cpuTime(s.pid())
+	if err != nil {
+		return err
 	}
-	for n := range waitedOn {
-		if err := waiting(look, fmt.Sprint(n), int64((b.waiters+waitedOn-1-n)/waitedOn)); err != nil {
-			return conns, err
-		}
-	}
-	return conns, nil
+	percent := 100 * float64(after-before) / float64(period)
+	b.rows = append(b.rows, row{
+		what: "Redis mode: Redis CPU with " + what, figure: fmt.Sprintf("%.2f %%", percent),
+		target: fmt.Sprintf("< %v %%", maxPercent), passed: percent < maxPercent,
+	})
+	return nil
 }
