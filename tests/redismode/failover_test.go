@@ -2,13 +2,15 @@ package redismode
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/semserver/semserver/internal/trial"
 	"github.com/semserver/semserver/tests/internal/user"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
-func TestSentinelFailover(t *testing.T) {
+func TestWaiterSurvivesSentinelFailover(t *testing.T) {
 	t.Parallel()
 	s := redisd.RunSentinels(t)
 	f := newFixture(t, s.URL())
@@ -20,13 +22,84 @@ func TestSentinelFailover(t *testing.T) {
 	f.handOver()
 }
 
-func TestClusterResharding(t *testing.T) {
+func TestWaiterSurvivesResharding(t *testing.T) {
 	t.Parallel()
 	c := redisd.RunCluster(t)
 	f := newFixture(t, c.URL())
-	reshard(t, c)
+	slot, to := nextMigration(t, c)
+	from, err := c.OpenSlot(slot, to)
+	must(t, err)
+	must(t, redisd.MoveKey(from, to, "sem:{k}:holders"))
+	f.wantClusterDown([][]any{{"SEM.ACQUIRE", "k"}, {"SEM.RELEASE", "k", "a"}})
+
+	must(t, c.Reshard(slot, to))
 	f.handOver()
 	awaitPermits(t, clusterMaster(t, c), 1, 0)
+}
+
+func TestLoadSurvivesSentinelFailover(t *testing.T) {
+	t.Parallel()
+	s := redisd.RunSentinels(t)
+	servers := startServers(t, 2, s.URL(), createDocumentedUser(t, s.Servers)...)
+	testMasterCrash(t, servers, s.Servers[0], 2, func() *redisd.Server {
+		must(t, s.Moved(s.Servers[0]))
+		master, err := s.Leader()
+		must(t, err)
+		return master
+	})
+}
+
+func TestLoadSurvivesClusterFailover(t *testing.T) {
+	t.Parallel()
+	c := redisd.RunCluster(t)
+	servers := startServers(t, 2, c.URL(), createDocumentedUser(t, c.Servers)...)
+	old := clusterMaster(t, c)
+	testMasterCrash(t, servers, old, 1, func() *redisd.Server {
+		must(t, c.Moved("k", old))
+		return clusterMaster(t, c)
+	})
+}
+
+// testMasterCrash kills the master of k under load.
+func testMasterCrash(t *testing.T, servers []*server, old *redisd.Server, replicas int, awaitNewMaster func() *redisd.Server) {
+	l := startLoad(t, servers, loadConfig{capacity: 2, clients: 12, retry: true, lossy: true})
+	awaitReplication(t, old, replicas)
+	l.awaitGrants(100)
+	old.Kill()
+	master := awaitNewMaster()
+	l.awaitGrants(100)
+	l.stop()
+
+	c := servers[0].dial()
+	trial.Await(t, func() error {
+		c.retry("SEM.RECONCILE", "k")
+		return c.Books("k", 0, l.capacity, 0)
+	})
+	awaitPermits(t, master, l.capacity, 0)
+}
+
+// Neither operation loses a write, so the capacity holds throughout.
+func TestLoadSurvivesReshardingAndManualFailover(t *testing.T) {
+	t.Parallel()
+	c := redisd.RunCluster(t)
+	servers := startServers(t, 2, c.URL(), createDocumentedUser(t, c.Servers)...)
+	l := startLoad(t, servers, loadConfig{capacity: 2, clients: 12, retry: true})
+	l.awaitGrants(100)
+	must(t, c.Reshard(nextMigration(t, c)))
+	l.awaitGrants(100)
+
+	master := clusterMaster(t, c)
+	replica, err := c.Replica(master)
+	must(t, err)
+	// A replica takes over only the slots that it knows its master has.
+	trial.Until(t, "the replica knows of the migration", func() bool {
+		_, err := replica.Do("GET", "k")
+		return err != nil && strings.HasSuffix(err.Error(), master.Addr)
+	})
+	must(t, c.Promote(replica))
+	l.awaitGrants(100)
+	l.stop()
+	awaitPermits(t, replica, l.capacity, 0)
 }
 
 // awaitReplication waits until the replicas have all writes made so far to the master of k.
@@ -45,11 +118,11 @@ func clusterMaster(t *testing.T, c *redisd.Cluster) *redisd.Server {
 	return master
 }
 
-// reshard migrates the slot of k to the next master.
-func reshard(t *testing.T, c *redisd.Cluster) {
+// nextMigration returns the slot of k and a master to move it to.
+func nextMigration(t *testing.T, c *redisd.Cluster) (int64, *redisd.Server) {
 	t.Helper()
 	slot, err := c.Slot("k")
 	must(t, err)
 	next := (slices.Index(c.Servers, clusterMaster(t, c)) + 1) % 3
-	must(t, c.Reshard(slot, c.Servers[next]))
+	return slot, c.Servers[next]
 }

@@ -20,6 +20,7 @@ type loadConfig struct {
 	permits  int64 // per acquire; default 1
 	noPause  bool  // release at once instead of after a millisecond
 	retry    bool  // expect outages of Redis or of a server; otherwise every error fails the test
+	lossy    bool  // Redis may lose acknowledged writes, and so exceed the capacity
 }
 
 // load is a running set of clients. It fails the test if they ever hold more than the capacity.
@@ -78,7 +79,7 @@ func (l *load) loop(name string, step func(holder string) error) {
 
 // use simulates the work that permits protect.
 func (l *load) use(permits int64) {
-	if held := l.held.Add(permits); held > l.capacity {
+	if held := l.held.Add(permits); held > l.capacity && !l.lossy {
 		l.t.Errorf("%d permits are held, want at most %d", held, l.capacity)
 	}
 	if !l.noPause {
@@ -121,7 +122,11 @@ type loadClient struct {
 }
 
 func (c *loadClient) acquireAndRelease(holder string) error {
-	reply, _, err := c.do("SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", c.permits, "WAIT", forever, "LEASE", forever)
+	lease := forever
+	if c.lossy {
+		lease = 1000 // frees a permit whose release was lost
+	}
+	reply, _, err := c.do("SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", c.permits, "WAIT", forever, "LEASE", lease)
 	if err == nil {
 		_, err = user.AsGrant(reply)
 	}
@@ -131,7 +136,7 @@ func (c *loadClient) acquireAndRelease(holder string) error {
 	c.grants.Add(1)
 	c.use(c.permits)
 	reply, uncertain, err := c.do("SEM.RELEASE", "k", holder)
-	if reply == int64(1) || reply == int64(0) && uncertain {
+	if reply == int64(1) || reply == int64(0) && (uncertain || c.lossy) {
 		return nil
 	}
 	return fmt.Errorf("release %s: got %v, %v, want 1", holder, reply, err)
