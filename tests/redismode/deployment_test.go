@@ -7,7 +7,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/semserver/semserver/internal/trial"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
@@ -37,6 +39,11 @@ func testDeployment(t *testing.T, kind, url string, master *redisd.Server, nodes
 	f.handOver()
 	awaitPermits(t, master, 1, 0)
 
+	servers := []*server{f.server, startServer(t, url, flags...)}
+	flushScripts(t, master)
+	testWakeUp(t, servers)
+	testRawClients(t, servers, master)
+
 	c := f.holder
 	c.awaitInfo("redisbackend", "redis_deployment:"+kind)
 	c.awaitInfo("redisbackend", "redis_state:up")
@@ -44,12 +51,47 @@ func testDeployment(t *testing.T, kind, url string, master *redisd.Server, nodes
 	c.wantError("ERR", "SEM.NODE", "SNAPSHOT")
 	c.Want(1, "SEM.DELETE", "k")
 	testCommands(c)
+	c.Want("OK", "SEM.CREATE", "k", 1, "IDLE", 1000)
+	raw := dialRaw(t, master)
+	trial.Until(t, "the reconciler has deleted the idle semaphore", func() bool { return raw.Ask("EXISTS", raw.permits) == int64(0) })
 
 	for _, r := range nodes {
 		if denied := redisDo(t, r, "ACL", "LOG").([]any); len(denied) > 0 {
 			t.Errorf("Redis denied commands: %v", denied)
 		}
 	}
+}
+
+// testWakeUp checks that a release at one server wakes a waiter at another. With polling alone, the ten
+// handovers would take five seconds.
+func testWakeUp(t *testing.T, servers []*server) {
+	c := servers[0].dial()
+	eventuallyWithin(t, time.Second, func() time.Duration {
+		start := time.Now()
+		for range 10 {
+			c.Acquire("k", "HOLDER", "a", "WAIT", forever)
+			waiter := servers[1].enqueue("b")
+			c.Want(1, "SEM.RELEASE", "k", "a")
+			waiter.Granted()
+			waiter.Want(1, "SEM.RELEASE", "k", "b")
+		}
+		return time.Since(start)
+	})
+}
+
+// testRawClients makes the servers compete with raw clients, and the reconciler clean up after them.
+func testRawClients(t *testing.T, servers []*server, master *redisd.Server) {
+	l := startLoad(t, servers, loadConfig{capacity: 1, clients: 2})
+	l.addRawClients(master, 3)
+	l.awaitIncrease(&l.rawGrants, 10)
+	trial.Until(t, "a server has called BLMOVE", func() bool { return commandCalls(master, "blmove") > 0 })
+	l.awaitGrants(10)
+	l.stop()
+
+	raw := dialRaw(t, master)
+	must(t, raw.acquire("crashed", time.Millisecond))
+	raw.leak()
+	awaitPermits(t, master, 1, 0)
 }
 
 // testCommands runs the semaphore commands on keys that a Redis Cluster stores on three different masters.
