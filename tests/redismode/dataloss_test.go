@@ -44,3 +44,36 @@ func TestScriptFlushIsInvisibleToClients(t *testing.T) {
 	l.stop()
 	awaitPermits(t, r, l.capacity, 0)
 }
+
+func TestDeletedKeys(t *testing.T) {
+	t.Parallel()
+	for key, check := range map[string]func(c *client, token int64){
+		"permits": func(*client, int64) {}, // the reconciler refills it
+		"holders": func(c *client, token int64) {
+			c.Want(forever, "SEM.RENEW", "k", "a", "TOKEN", token) // the reconciler restores b
+		},
+		"meta": func(c *client, token int64) {
+			c.wantError("NOSEM", "SEM.ACQUIRE", "k")
+			c.Want("OK", "SEM.CREATE", "k", 3)
+			c.Want(1, "SEM.CHECK", "k", "a", token)
+		},
+		"grants": func(c *client, token int64) {
+			c.Want(0, "SEM.CHECK", "k", "a", token) // a now counts as a raw client
+		},
+	} {
+		t.Run(key, func(t *testing.T) {
+			t.Parallel()
+			r := redisd.Run(t)
+			c := startServer(t, r.URL(), "--reconcile-every", "100ms", "--reconcile-grace", "200ms").dial()
+			g := c.Acquire("k", "CAPACITY", 3, "HOLDER", "a", "LEASE", forever)
+			c.Acquire("k", "HOLDER", "b", "LEASE", forever)
+			dialRaw(t, r).Want(1, "DEL", "sem:k:"+key)
+
+			check(c, g.Token)
+			awaitPermits(t, r, 1, 2)
+			c.Want(1, "SEM.RELEASE", "k", "a")
+			c.Want(1, "SEM.RELEASE", "k", "b")
+			awaitPermits(t, r, 3, 0)
+		})
+	}
+}

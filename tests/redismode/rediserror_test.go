@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/semserver/semserver/internal/trial"
 	"github.com/semserver/semserver/tests/internal/user"
 	"github.com/semserver/semserver/tests/redisd"
 )
@@ -82,4 +83,33 @@ func TestKeyOfWrongTypeIsNeverModified(t *testing.T) {
 		}
 		c.Acquire("unaffected", "CAPACITY", 10)
 	}
+}
+
+func TestWrongTypeErrorNamesTheKey(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	c := startServer(t, r.URL()).dial()
+	redisDo(t, r, "SET", "sem:k:permits", "foreign")
+	for _, command := range [][]any{{"SEM.CREATE", "k", 1}, {"SEM.ACQUIRE", "k", "CAPACITY", 1}} {
+		if got := c.wantError("WRONGTYPE", command...); !strings.Contains(got, "sem:k:permits") {
+			t.Errorf("%v: got %q, want the key name", command, got)
+		}
+	}
+	redisDo(t, r, "DEL", "sem:k:permits")
+	c.wantError("NOSEM", "SEM.INFO", "k")
+}
+
+func TestWaiterSurvivesBusyRedis(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t, "--busy-reply-threshold", "200")
+	f := newFixture(t, r.URL())
+	raw := dialRaw(t, r)
+	raw.Say("EVAL", "while true do end", 0)
+	trial.Until(t, "Redis is busy", func() bool { _, err := r.Do("PING"); return err != nil })
+	f.holder.wantError("BACKEND", "SEM.RELEASE", "k", "a")
+
+	redisDo(t, r, "SCRIPT", "KILL")
+	raw.Refused("ERR")
+	f.handOver()
+	awaitPermits(t, r, 1, 0)
 }
