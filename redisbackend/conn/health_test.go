@@ -1,0 +1,116 @@
+package conn
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/tests/redisd"
+)
+
+// fakeRedis returns options for a server that reports the given version, and 1000 s as its Unix time.
+func fakeRedis(t *testing.T, version string) Options {
+	s := trial.Serve(t, trial.InTurn("*2\r\n$4\r\n1000\r\n$1\r\n0\r\n"))
+	info := "# Server\r\nredis_version:" + version + "\r\nrole:master\r\n"
+	s.SayInfo(fmt.Sprintf("$%d\r\n%s\r\n", len(info), info))
+	return options(t, "redis://"+s.Addr())
+}
+
+func TestOpenChecksTheServer(t *testing.T) {
+	must(t, readiness(t, fakeRedis(t, "10.0.0")))
+	_, err := Open(t.Context(), fakeRedis(t, "6.2.14"))
+	wantOutcome(t, err, "rejected", "too old")
+
+	s := redisd.Run(t)
+	_, err = Open(t.Context(), options(t, "redis-cluster://"+s.Addr))
+	wantOutcome(t, err, "rejected", "use redis://")
+
+	opts := options(t, "redis://"+s.Addr)
+	opts.Library += " end"
+	_, err = Open(t.Context(), opts)
+	wantOutcome(t, err, "rejected", "load the function library")
+}
+
+func TestOpenWithUnreachableRedis(t *testing.T) {
+	addr := redisd.FreeAddr()
+	for _, url := range []string{"redis://" + addr, "redis-cluster://" + addr, sentinelURL(addr)} {
+		c, err := Open(t.Context(), options(t, url))
+		must(t, err)
+		wantOutcome(t, c.Ready(), "unavailable", "connection refused")
+		wantOutcome(t, run(c, incr("n")), "unavailable", "connection refused")
+		c.Close()
+	}
+}
+
+func TestArgsGetsRedisTime(t *testing.T) {
+	start := time.Now()
+	c, err := Open(t.Context(), fakeRedis(t, "7.0.0"))
+	must(t, err)
+	defer c.Close()
+	var got int64
+	call := newCall("k", "PING")
+	call.onArgs = func(now int64) { got = now }
+	must(t, run(c, call))
+	if elapsed := time.Since(start).Milliseconds(); got < 1e6 || got > 1e6+elapsed {
+		t.Errorf("now = %d, want 1000000 plus at most %d", got, elapsed)
+	}
+}
+
+func TestLibraryIsLoadedOnlyIfMissing(t *testing.T) {
+	s, c := openServer(t)
+	load := startLoad(t, c, "n")
+	do(t, s, "FUNCTION", "FLUSH")
+	load.awaitProgress()
+	load.verify(s)
+
+	do(t, s, "CONFIG", "SET", "maxmemory", 1) // makes FUNCTION LOAD fail
+	must(t, readiness(t, c.opts))
+}
+
+func TestLoadingRedisIsNotReady(t *testing.T) {
+	s, c := openServer(t, "--key-load-delay", "10000", "--loading-process-events-interval-bytes", "1024")
+	do(t, s, "DEBUG", "POPULATE", 10_000, "key", 1024)
+	do(t, s, "CONFIG", "SET", "rdbcompression", "no")
+	do(t, s, "SAVE")
+	s.Kill()
+	must(t, s.Launch())
+	wantOutcome(t, run(c, incr("n")), "unavailable", "")
+	awaitNotReady(t, c, "loading")
+	must(t, s.RestartEmpty())
+	awaitReady(t, c)
+	must(t, run(c, incr("n")))
+}
+
+// Managed services fail over by pointing a DNS name at the new master. A socket path stands in for it.
+func TestAddressMovesToNewMaster(t *testing.T) {
+	t.Parallel()
+	socket := filepath.Join(t.TempDir(), "s")
+	old, next := redisd.Run(t, "--unixsocket", socket), redisd.Run(t, "--unixsocket", socket+"2")
+	c := open(t, "unix:"+socket)
+	do(t, old, "REPLICAOF", redisd.IP(), 1)
+	awaitNotReady(t, c, "replica")
+	must(t, os.Rename(socket+"2", socket))
+	awaitMaster(t, c, "n", next)
+}
+
+func TestTransitionsAreLoggedOnce(t *testing.T) {
+	s := redisd.Run(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
+	var log trial.Journal
+	c := open(t, "redis://"+s.Addr, logTo(&log))
+	do(t, s, "ACL", "SETUSER", "default", "-incr")
+	run(c, incr("n"))
+	awaitNotReady(t, c, "NOPERM no INCR")
+	wantOutcome(t, run(c, incr("n")), "rejected", "NOPERM no INCR")
+	s.Kill()
+	awaitNotReady(t, c, "connection refused")
+	must(t, s.Start())
+	trial.Until(t, "the recovery is logged", func() bool { return log.Count("connected to Redis") == 2 })
+	for _, text := range []string{"may evict", "misconfigured", "not ready"} {
+		if got := log.Count(text); got != 1 {
+			t.Errorf("%q was logged %d times, want once:\n%s", text, got, log.String())
+		}
+	}
+}
