@@ -77,7 +77,7 @@ func (s *State) grantNow(m *sem, a *semaphore.Acquire) semaphore.Reply {
 func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
 	if held := g.permits(); held != a.Permits {
 		return reject(semaphore.Errorf(semaphore.CodeConflict,
-			"this holder has %d permits under token %d; it cannot ask for %d beside them", held, g.token, a.Permits))
+			"this holder has %d permits under token %d, not %d", held, g.token, a.Permits))
 	}
 	if !a.NewToken {
 		if g.ticket != (semaphore.Ticket{}) || g.revokeAt != 0 {
@@ -110,10 +110,10 @@ func (s *State) reissue(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply 
 
 func (s *State) checkQueueLimits(m *sem) *semaphore.Error {
 	if m.waiters != nil && m.rec.queue.Len() >= s.limits.MaxWaiters || s.limits.MaxWaiters < 1 {
-		return semaphore.Errorf(semaphore.CodeQueueFull, "this line is as long as --max-waiters allows: %d", s.limits.MaxWaiters)
+		return semaphore.Errorf(semaphore.CodeQueueFull, "the queue has reached --max-waiters (%d)", s.limits.MaxWaiters)
 	}
 	if s.stats.Waiters >= int64(s.limits.MaxWaitersAll) {
-		return semaphore.Errorf(semaphore.CodeQueueFull, "all lines together are as long as they may be: %d", s.limits.MaxWaitersAll)
+		return semaphore.Errorf(semaphore.CodeQueueFull, "all queues together have reached --max-waiters-all (%d)", s.limits.MaxWaitersAll)
 	}
 	return nil
 }
@@ -146,7 +146,7 @@ func (s *State) setRequest(w *waiter, a *semaphore.Acquire) {
 func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Reply {
 	if w.permits != a.Permits {
 		return reject(semaphore.Errorf(semaphore.CodeConflict,
-			"this holder stands in line for %d permits; it cannot ask for %d beside them", w.permits, a.Permits))
+			"this holder is waiting for %d permits, not %d", w.permits, a.Permits))
 	}
 	if a.Wait <= 0 {
 		return semaphore.Reply{}

@@ -59,9 +59,9 @@ func Errorf(code Code, format string, args ...any) *Error {
 // Errors with a fixed message.
 var (
 	ErrNoSemaphore = &Error{CodeNoSem, "no such semaphore"}
-	ErrInUse       = &Error{CodeInUse, "permits of this semaphore are held; add FORCE to delete it all the same"}
-	ErrQueueFull   = &Error{CodeQueueFull, "the line is as long as --max-waiters allows"}
-	ErrSuperseded  = &Error{CodeSuperseded, "another request of this holder stands in its place"}
+	ErrInUse       = &Error{CodeInUse, "permits of this semaphore are held; add FORCE to delete it anyway"}
+	ErrQueueFull   = &Error{CodeQueueFull, "the queue has reached --max-waiters"}
+	ErrSuperseded  = &Error{CodeSuperseded, "a newer request of this holder has taken its place in the queue"}
 	ErrUnblocked   = &Error{CodeUnblocked, "client unblocked via CLIENT UNBLOCK"}
 	ErrShutdown    = &Error{CodeShutdown, "the server is stopping; nothing was granted to this request"}
 	ErrDown        = &Error{CodeDown, "no leader can be reached; the request was not applied"}

@@ -29,7 +29,7 @@ func TestReplies(t *testing.T) {
 			semaphore.Reply{Value: &semaphore.Grant{Holder: "h", Token: 1, Lease: semaphore.Persist, Slots: []semaphore.Range{{First: 1, Last: 1}, {First: 3, Last: 4}}}},
 			"*6\r\n$1\r\nh\r\n:1\r\n:1\r\n:-1\r\n:0\r\n*2\r\n*2\r\n:1\r\n:1\r\n*2\r\n:3\r\n:4\r\n"},
 		{"usage", call{request: create}, semaphore.Reply{Value: semaphore.Usage{Capacity: 2, InUse: 5}}, "*3\r\n:2\r\n:5\r\n:0\r\n"},
-		{"a refusal", call{request: acquire}, semaphore.Reply{Err: semaphore.ErrQueueFull}, "-QUEUEFULL the line is as long as --max-waiters allows\r\n"},
+		{"a refusal", call{request: acquire}, semaphore.Reply{Err: semaphore.ErrQueueFull}, "-QUEUEFULL the queue has reached --max-waiters\r\n"},
 		{"a wrapped refusal", call{request: acquire}, semaphore.Reply{Err: fmt.Errorf("step: %w", semaphore.ErrDown)}, "-CLUSTERDOWN no leader can be reached; the request was not applied\r\n"},
 		{"an error without a code says nothing of the outcome", call{request: acquire}, semaphore.Reply{Err: errors.New("boom")}, "-UNCERTAIN internal error: boom\r\n"},
 		{"an error is one line", call{request: acquire}, semaphore.Reply{Err: semaphore.Uncertain("a\r\n+OK")},
