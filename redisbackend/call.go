@@ -1,0 +1,224 @@
+package redisbackend
+
+import (
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// Key implements conn.Call.
+func (w *worker) Key() string { return w.key }
+
+// Args implements conn.Call. It starts a call with the pending ops, or repeats an unresolved one.
+func (w *worker) Args(now int64) []any {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if !w.unresolved {
+		n := min(len(w.pending), script.MaxOps)
+		w.inFlight = append(w.inFlight, w.pending[:n]...)
+		w.pending = slices.Delete(w.pending, 0, n)
+		w.call.Number, w.call.Acknowledged, w.poll = w.env.sequence.Add(1), 0, false
+		if len(w.waiters) > 0 {
+			w.call.Acknowledged = w.acknowledged
+		}
+	}
+	w.sentAt = time.Now()
+	w.call.Deadline, w.call.TokenFloor, w.call.Ops = w.env.callDeadline(now), w.env.tokenFloor.Load(), w.call.Ops[:0]
+	for _, o := range w.inFlight {
+		if o.finished {
+			o.Request = nil // it must not take effect long after its client was answered
+		} else if o.wait != nil {
+			o.Waited = w.sentAt.Sub(o.wait.began)
+		}
+		o.sent = true
+		w.call.Ops = append(w.call.Ops, &o.Op)
+	}
+	return w.session.Command(&w.call)
+}
+
+// Done implements conn.Call.
+func (w *worker) Done(text string, err error) {
+	w.mu.Lock()
+	defer w.unlock()
+	w.submitted = false
+	if w.wakeTimer != nil {
+		w.wakeTimer.Stop()
+		w.wakeTimer = nil
+	}
+	var reply *script.Reply
+	if err == nil {
+		reply, err = script.ParseReply(text, w.call.Ops)
+	}
+	if err != nil {
+		w.handleFailure(err)
+		return
+	}
+	w.env.Metrics.countCall(time.Since(w.sentAt), len(w.inFlight), reply.Expirations)
+	w.env.raiseTokenFloor(reply.LastToken)
+	// A stored reply says nothing about the time since, and its call was no heartbeat.
+	w.poll = w.poll || w.unresolved && len(w.waiters) > 0
+	w.acknowledged, w.unresolved, w.failing, w.call.OutOfMemory = w.call.Number, false, false, false
+	w.handleReply(reply)
+	w.scheduleNextCall(reply)
+}
+
+// endCall returns the ops that Redis has not executed to the front of the pending ones.
+func (w *worker) endCall(executed int) {
+	for _, o := range w.inFlight[executed:] {
+		o.sent = false
+	}
+	w.pending = slices.Insert(w.pending, 0, w.inFlight[executed:]...)
+	w.inFlight = w.inFlight[:0]
+}
+
+// handleFailure prepares the retry of a call. A failure says nothing about earlier attempts, so an unresolved call
+// stays unresolved.
+func (w *worker) handleFailure(err error) {
+	rejected := rejection(err)
+	switch {
+	case errors.Is(err, script.ErrLate):
+		w.env.Metrics.repeated.WithLabelValues("late").Inc()
+	case errors.Is(err, conn.ErrUnavailable):
+		w.env.Metrics.repeated.WithLabelValues("down").Inc()
+	case rejected == nil:
+		w.env.Metrics.repeated.WithLabelValues("unknown").Inc()
+		w.env.Logger.Debug("repeating a call whose outcome is unknown", "semaphore", w.name, "error", err)
+		w.unresolved = true
+	}
+	if !w.unresolved {
+		w.endCall(0)
+	}
+	if isOutOfMemory(err) && !w.call.OutOfMemory {
+		w.call.OutOfMemory, w.poll = true, true
+		return
+	}
+	// The first retry is immediate, because the failure may concern only one connection.
+	w.backoff, w.failing, w.call.OutOfMemory = w.failing, true, false
+	w.poll = len(w.waiters) > 0
+	if rejected == nil {
+		return
+	}
+	for _, o := range w.pending {
+		if o.caller != nil && !o.Requeued {
+			w.finish(o, semaphore.Reply{Err: rejected})
+		}
+	}
+}
+
+func (w *worker) handleReply(reply *script.Reply) {
+	executed := 0
+	for _, result := range reply.Results {
+		if result.Event {
+			w.handleEvent(result, reply.Age)
+		} else {
+			w.handleResult(w.inFlight[executed], result.Reply, reply.Age)
+			executed++
+		}
+	}
+	if executed < len(w.inFlight) {
+		w.inFlight[executed].reclaimed += semaphore.Number(reply.Reclaimed)
+	}
+	w.endCall(executed)
+	if reply.Config != nil {
+		w.config = reply.Config
+	}
+	if reply.Resync {
+		w.resync()
+	}
+}
+
+func (w *worker) handleResult(o *op, r semaphore.Reply, age time.Duration) {
+	switch request := o.Request.(type) {
+	case semaphore.Acquire:
+		w.handleAcquire(o, r, age)
+		return
+	case script.Leave:
+		if leaver := w.leaver(o); leaver != nil {
+			w.finish(leaver, leftReply(request.KeepPosition))
+		}
+	case semaphore.Reconcile:
+		if n, ok := r.Value.(semaphore.Number); ok {
+			r.Value = n + o.reclaimed
+		}
+	}
+	w.finish(o, r)
+}
+
+// handleAcquire handles the result of an Acquire.
+func (w *worker) handleAcquire(o *op, r semaphore.Reply, age time.Duration) {
+	g, granted := r.Value.(*semaphore.Grant)
+	_, queued := r.Value.(script.Queued)
+	switch {
+	case o.finished:
+		// An event has ended the wait while the waiter was being requeued.
+		if o.Requeued && (queued || granted && g.Token != o.wait.token) {
+			w.revoke(o.Holder(), o.Ticket)
+		}
+	case queued:
+		o.wait.queued, w.waiters[o.Ticket] = true, o
+		w.startWaiting(o)
+	case granted:
+		w.deliver(o, g, age)
+	default:
+		w.finish(o, r)
+	}
+}
+
+// handleEvent handles the end of a wait.
+func (w *worker) handleEvent(event script.Result, age time.Duration) {
+	o := w.waiters[event.Ticket]
+	switch value := event.Value.(type) {
+	case script.Deleted:
+		for _, o := range w.waiters {
+			w.finish(o, semaphore.Reply{Err: semaphore.ErrNoSemaphore})
+		}
+	case script.Requeue:
+		if o != nil {
+			w.requeue(o)
+		}
+	case *semaphore.Grant:
+		if o == nil {
+			w.revoke(value.Holder, event.Ticket)
+		} else if value.Lease != semaphore.Persist && value.Lease <= age {
+			w.requeue(o) // the grant expired while the reply was lost
+		} else {
+			w.deliver(o, value, age)
+		}
+	default:
+		if o != nil {
+			w.finish(o, event.Reply)
+		}
+	}
+}
+
+// deliver hands a grant to its client, with what is left of the lease.
+func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
+	if g.Lease != semaphore.Persist {
+		g.Lease = max(time.Millisecond, g.Lease-age)
+	}
+	if o.wait != nil {
+		o.wait.token = g.Token
+	}
+	w.finish(o, semaphore.Reply{Value: g})
+}
+
+// scheduleNextCall arranges the calls that the queue needs before the next heartbeat, even if its waiters belong to
+// other servers.
+func (w *worker) scheduleNextCall(reply *script.Reply) {
+	if reply.NextCall == 0 {
+		w.poll = true
+	} else if reply.NextCall > 0 && reply.NextCall < 2*heartbeatInterval {
+		w.wakeTimer = time.AfterFunc(reply.NextCall, w.wake)
+	}
+	if reply.RawClients && len(w.waiters) > 0 && !w.reserving {
+		select {
+		case w.env.contended <- w.name:
+			w.reserving = true
+		default:
+		}
+	}
+}

@@ -1,0 +1,44 @@
+package redisbackend
+
+import (
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
+	"github.com/semserver/semserver/tests/redisd"
+)
+
+func TestContract(t *testing.T) {
+	for name, backend := range map[string]func(*testing.T) semaphore.Backend{
+		"standalone": func(t *testing.T) semaphore.Backend { return open(t, "redis://"+redisd.Run(t).Addr) },
+		"sentinel": func(t *testing.T) semaphore.Backend {
+			return open(t, "redis-sentinel://"+strings.Join(redisd.RunSentinels(t).Addrs(), ",")+"/"+redisd.Master)
+		},
+		"cluster": func(t *testing.T) semaphore.Backend {
+			return open(t, "redis-cluster://"+strings.Join(redisd.RunCluster(t).Addrs(), ","))
+		},
+		"three servers": func(t *testing.T) semaphore.Backend {
+			url := "redis://" + redisd.Run(t).Addr
+			return &roundRobin{engines: []*Engine{open(t, url), open(t, url), open(t, url)}}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			semtest.RunWithin(t, semtest.Bounds{Capacity: script.MaxCapacity, Permits: script.MaxPermits}, backend)
+		})
+	}
+}
+
+// roundRobin sends each batch to another server.
+type roundRobin struct {
+	engines []*Engine
+	next    atomic.Int64
+}
+
+func (r *roundRobin) Do(requests []semaphore.Request) []semaphore.Reply {
+	return r.engines[int(r.next.Add(1))%len(r.engines)].Do(requests)
+}
+
+func (r *roundRobin) Revoke(key string, g *semaphore.Grant) { r.engines[0].Revoke(key, g) }

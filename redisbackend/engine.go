@@ -1,0 +1,138 @@
+package redisbackend
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/semaphore"
+)
+
+const (
+	openTimeout  = 5 * time.Second // for the first attempt to connect
+	closeTimeout = 3 * time.Second // for the requests in progress
+)
+
+// Engine implements [semaphore.Backend] on Redis. It is safe for concurrent use.
+type Engine struct {
+	cfg      Config
+	client   *conn.Client
+	registry registry
+	workers  *workers
+
+	halted     context.Context // done when requests should no longer wait for Redis
+	halt       context.CancelFunc
+	background sync.WaitGroup // goroutines that end with halted
+	closeOnce  sync.Once
+}
+
+var _ semaphore.Backend = (*Engine)(nil)
+
+// Open connects to Redis. A misconfigured Redis is an error. An unreachable one is not; [Engine.Ready] reports it.
+func Open(cfg Config) (*Engine, error) {
+	if cfg.Logger == nil {
+		cfg.Logger = slog.New(slog.DiscardHandler)
+	}
+	if cfg.Metrics == nil {
+		cfg.Metrics = NewMetrics(prometheus.NewRegistry())
+	}
+	env, err := newEnv(cfg)
+	if err != nil {
+		return nil, err
+	}
+	e := &Engine{cfg: cfg, workers: newWorkers(env)}
+
+	options := cfg.Redis
+	options.Library, options.Check = env.library.Source, env.library.CheckACL(env.layout)
+	options.Channel, options.OnMessage = env.layout.Channel(env.serverID), e.workers.wake
+	options.Logger = cfg.Logger
+	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
+	defer cancel()
+	if e.client, err = conn.Open(ctx, options); err != nil {
+		return nil, err
+	}
+	env.submit = e.client.Submit
+	e.registry = registry{e.client.Redis(), env.layout.Registries()}
+	cfg.Metrics.registerGauges(env.waiters.Load, e.Ready)
+
+	e.halted, e.halt = context.WithCancel(context.Background())
+	e.background.Go(func() { e.workers.run(e.halted) })
+	e.background.Go(func() { newReconciler(env, e.client.Redis(), e.workers).run(e.halted) })
+	for range reservers {
+		e.background.Go(func() { reservePermits(e.halted, env, e.client.Redis(), e.workers) })
+	}
+	return e, nil
+}
+
+// Do implements [semaphore.Backend]. Requests for one semaphore keep their order. Requests for different
+// semaphores travel together and take effect in any order, except that none passes a Scan.
+func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
+	replies := make([]semaphore.Reply, len(requests))
+	began, first := time.Now(), 0
+	for i, request := range requests {
+		if scan, ok := request.(semaphore.Scan); ok {
+			e.workers.do(requests[first:i], replies[first:i], began)
+			replies[i], first = e.registry.scan(e.halted, scan, began.Add(e.cfg.Hold)), i+1
+		}
+	}
+	e.workers.do(requests[first:], replies[first:], began)
+	return replies
+}
+
+// Revoke implements [semaphore.Backend].
+func (e *Engine) Revoke(key string, g *semaphore.Grant) {
+	w := e.workers.lock(key)
+	defer w.unlock()
+	w.revoke(g.Holder, g.Ticket.Number)
+}
+
+// Ready returns nil if Redis is usable, and the reason otherwise.
+func (e *Engine) Ready() error {
+	if err := e.client.Ready(); err != nil {
+		return fmt.Errorf("cannot use Redis: %w", err)
+	}
+	return nil
+}
+
+// Field is a line of INFO.
+type Field struct{ Name, Value string }
+
+// Report returns the engine's section of INFO.
+func (e *Engine) Report() []Field {
+	state := "up"
+	if err := e.client.Ready(); err != nil {
+		state = oneLine(err)
+	}
+	return []Field{
+		{"redis_deployment", string(e.cfg.Redis.Target.Mode)},
+		{"redis_state", state},
+		{"redis_server_version", e.client.Version()},
+		{"redis_library", e.workers.env.library.Name},
+		{"redis_prefix", e.cfg.Prefix},
+		{"redis_hash_tag", string(e.cfg.HashTag)},
+		{"redis_waiters", strconv.FormatInt(e.workers.env.waiters.Load(), 10)},
+	}
+}
+
+// Halt fails all current and future requests with SHUTDOWN, or UNCERTAIN if Redis may have applied them.
+func (e *Engine) Halt() { e.halt() }
+
+// Close detaches all waiters, gives the requests in progress a few seconds, then halts the engine and closes its
+// connections. It may be called more than once.
+func (e *Engine) Close() error {
+	e.closeOnce.Do(func() {
+		ctx, cancel := context.WithTimeout(e.halted, closeTimeout)
+		defer cancel()
+		e.workers.drain(ctx)
+		e.halt()
+		e.client.Close()
+		e.background.Wait()
+	})
+	return nil
+}

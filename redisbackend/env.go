@@ -1,0 +1,55 @@
+package redisbackend
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"sync/atomic"
+	"time"
+
+	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/redisbackend/script"
+)
+
+// env is what the key workers and the reconciler share.
+type env struct {
+	Config
+	serverID string // of this process
+	library  *script.Library
+	layout   *script.Layout
+
+	submit    func(...conn.Call)
+	contended chan string // semaphores whose queue competes with raw clients; see rawclients.go
+
+	sequence   atomic.Uint64 // numbers calls and tickets
+	tokenFloor atomic.Int64  // the highest token seen
+	waiters    atomic.Int64  // unanswered acquires with a WAIT
+	halted     atomic.Bool
+}
+
+func newEnv(cfg Config) (*env, error) {
+	layout, err := script.NewLayout(cfg.Prefix, cfg.HashTag, cfg.Redis.Target.Mode == conn.Cluster)
+	if err != nil {
+		return nil, fmt.Errorf("key layout: %w", err)
+	}
+	e := &env{
+		Config: cfg, serverID: fmt.Sprintf("%016x", rand.Uint64()), library: script.NewLibrary(), layout: layout,
+		contended: make(chan string, 1024),
+	}
+	// A random start keeps the tickets of different servers apart. Lua's numbers are exact up to 2^53.
+	e.sequence.Store(rand.Uint64N(1 << 52))
+	return e, nil
+}
+
+// callDeadline returns the deadline of a call that is sent now. Both times are Unix milliseconds on Redis's clock.
+func (e *env) callDeadline(now int64) int64 {
+	return now + max(time.Second, 2*e.Redis.Timeout).Milliseconds()
+}
+
+func (e *env) raiseTokenFloor(token int64) {
+	for {
+		floor := e.tokenFloor.Load()
+		if token <= floor || e.tokenFloor.CompareAndSwap(floor, token) {
+			return
+		}
+	}
+}

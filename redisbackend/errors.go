@@ -1,0 +1,30 @@
+package redisbackend
+
+import (
+	"errors"
+	"strings"
+
+	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/semaphore"
+)
+
+var errUnavailable = semaphore.Errorf(semaphore.CodeDown, "Redis is unavailable; the request was not applied")
+
+// rejection returns the client's error for a command that Redis refused to run, and nil for other failures.
+func rejection(err error) error {
+	rejected, ok := errors.AsType[*conn.RejectedError](err)
+	if !ok {
+		return nil
+	}
+	if strings.HasPrefix(rejected.Reply, "WRONGTYPE ") {
+		return semaphore.ParseError(rejected.Reply)
+	}
+	return semaphore.Errorf(semaphore.CodeBackend, "Redis rejected the request: %s", rejected.Reply)
+}
+
+func isOutOfMemory(err error) bool {
+	rejected, ok := errors.AsType[*conn.RejectedError](err)
+	return ok && strings.HasPrefix(rejected.Reply, "OOM ")
+}
+
+func oneLine(err error) string { return strings.Join(strings.Fields(err.Error()), " ") }

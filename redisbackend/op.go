@@ -1,0 +1,48 @@
+package redisbackend
+
+import (
+	"sync"
+	"time"
+
+	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// op is a request at a key worker, whose mutex guards it.
+type op struct {
+	script.Op
+	deadline time.Time // when the worker gives up on it
+
+	reply  *semaphore.Reply // where Do expects the reply; nil once it is there, and for the worker's own ops
+	caller *sync.WaitGroup  // what Do waits on
+	wait   *wait            // set for an Acquire with a WAIT
+
+	sent      bool             // Redis may have executed it
+	finished  bool             // it has its final reply, and is not sent again
+	reclaimed semaphore.Number // for a Reconcile: permits freed by the calls that it waited for
+}
+
+// wait is the part of an op that outlives Do.
+type wait struct {
+	began   time.Time
+	done    chan semaphore.Reply // semaphore.Waiting.Done
+	timer   *time.Timer          // fires when the WAIT has passed
+	queued  bool                 // it is in Redis's queue, rather than pending or in flight
+	leaving bool                 // a Leave has been added for it
+	token   int64                // of the grant that the client received
+}
+
+// respond lets Do return this reply.
+func (o *op) respond(r semaphore.Reply) {
+	*o.reply, o.reply = r, nil
+	o.caller.Done()
+}
+
+// uncertain reports whether the op may have changed the semaphore.
+func (o *op) uncertain() bool {
+	switch o.Request.(type) {
+	case semaphore.Check, semaphore.Inspect, semaphore.Holders, semaphore.Waiters:
+		return false
+	}
+	return o.sent || o.Requeued
+}

@@ -1,0 +1,40 @@
+package redisbackend
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// reservers is the number of connections that may block in BLMOVE. Contended semaphores take turns on them.
+const reservers = 4
+
+// reserveTimeout is the longest turn. Redis serves blocked clients in order, so a turn has to outlast the raw
+// clients that were blocked before it.
+const reserveTimeout = 10 * time.Second
+
+// reservePermits keeps raw clients from starving the wait queue, until ctx is done.
+//
+// When a raw client pushes a permit, Redis hands it straight to the next client in BRPOP, so no function call ever
+// sees it. The server therefore blocks among these clients, with a BLMOVE into the semaphore's List of reserved
+// permits. Every call counts those as free, so a crash or a lost reply loses nothing.
+func reservePermits(ctx context.Context, env *env, client redis.UniversalClient, workers *workers) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case name := <-env.contended:
+			timeout := max(time.Second, reserveTimeout/time.Duration(1+len(env.contended)))
+			err := client.BLMove(ctx, env.layout.Permits(name), env.layout.Reserved(name), "RIGHT", "LEFT", timeout).Err()
+			failed := err != nil && !errors.Is(err, redis.Nil)
+			if failed {
+				env.Logger.Debug("cannot reserve a permit", "semaphore", name, "error", err)
+			}
+			w := workers.lock(name)
+			w.reserving, w.poll = false, w.poll || !failed
+			w.unlock()
+		}
+	}
+}

@@ -1,0 +1,73 @@
+package redisbackend
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/semaphore"
+)
+
+const (
+	// A cursor holds the index of a registry key above scoreBits, and the lowest score to return below.
+	scoreBits = 39
+	// keysPerPage is how many registry keys of a Redis Cluster are read for one page.
+	keysPerPage = 512
+)
+
+// registry lists the semaphores. Its keys are ZSETs of names, scored in the order of creation.
+type registry struct {
+	client redis.UniversalClient
+	keys   []string
+}
+
+// scan answers SEM.SCAN. It retries until the deadline while Redis is unavailable.
+func (r registry) scan(ctx context.Context, s semaphore.Scan, deadline time.Time) semaphore.Reply {
+	ctx, cancel := context.WithDeadline(ctx, deadline)
+	defer cancel()
+	for {
+		page, err := r.page(ctx, s.Cursor, s.Count)
+		if err == nil {
+			return semaphore.Reply{Value: page}
+		}
+		if rejected := rejection(err); rejected != nil {
+			return semaphore.Reply{Err: rejected}
+		}
+		if !sleep(ctx, tickInterval) {
+			return semaphore.Reply{Err: errUnavailable}
+		}
+	}
+}
+
+// page returns up to count names. As with SCAN, a page can be empty although more follow.
+func (r registry) page(ctx context.Context, cursor uint64, count int) (*semaphore.KeyPage, error) {
+	first, score := int(cursor>>scoreBits), cursor&(1<<scoreBits-1)
+	end := min(first+keysPerPage, len(r.keys))
+	pipe := r.client.Pipeline()
+	var reads []*redis.ZSliceCmd
+	for i := first; i < end; i, score = i+1, 0 {
+		reads = append(reads, pipe.ZRangeArgsWithScores(ctx, redis.ZRangeArgs{
+			Key: r.keys[i], ByScore: true, Start: score, Stop: "inf", Count: int64(count + 1),
+		}))
+	}
+	if _, err := pipe.Exec(ctx); err != nil {
+		return nil, fmt.Errorf("read registry: %w", conn.Classify(err))
+	}
+	page := &semaphore.KeyPage{}
+	for i, read := range reads {
+		for _, entry := range read.Val() {
+			if len(page.Keys) == count {
+				page.Next = uint64(first+i)<<scoreBits | uint64(entry.Score)
+				return page, nil
+			}
+			page.Keys = append(page.Keys, entry.Member.(string))
+		}
+	}
+	if end < len(r.keys) {
+		page.Next = uint64(end) << scoreBits
+	}
+	return page, nil
+}

@@ -1,0 +1,137 @@
+-- acquire.lua has the operations of a holder: acquire, release, renew, check and revoke.
+
+local SUPERSEDED = 'SUPERSEDED a newer request of this holder has taken its place in the queue'
+
+-- reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH. A raw
+-- holder gets a token and a slot.
+local function reacquire(g, ticket, permits, lease, label, fresh)
+  if g.permits ~= permits then
+    return reject(format('CONFLICT this holder has %d permits under token %d, not %d', g.permits, g.token, permits))
+  end
+  if g.ticket == ticket then return reply_grant(g, false) end
+  if not fresh and g.origin ~= RAW then
+    g.ticket = 0
+    set_grant(g.member, g)
+    return reply_grant(g, true)
+  end
+  local invalid = lease_error(lease)
+  if invalid then return reject(invalid) end
+  if g.origin == RAW then
+    make_room(1)
+    g.origin, g.slot, sem.grants_immediate = IMMEDIATE, take_slot(), sem.grants_immediate + 1
+    count(g, 1)
+  else
+    g.origin, sem.renewals, sem.held_total = REISSUED, sem.renewals + 1, sem.held_total + now - g.granted
+  end
+  g.token, g.granted, g.ticket, g.label = next_token(), now, ticket, label
+  start_lease(g, lease)
+  reply_grant(g, false)
+end
+
+-- displace removes the earlier waiter of a holder in favour of the request with this ticket.
+local function displace(earlier, ticket)
+  remove_waiter(earlier)
+  if earlier.ticket ~= ticket then notify(earlier, ERROR, SUPERSEDED) end
+end
+
+-- queue_error explains why the queue cannot take another waiter, if it cannot.
+local function queue_error(options)
+  if caller.out_of_memory then
+    return OUT_OF_MEMORY
+  elseif sem.waiting >= caller.max_waiters then
+    return format('QUEUEFULL the queue has reached --max-waiters (%d)', caller.max_waiters)
+  elseif options.server_full then
+    return format('QUEUEFULL all queues together have reached --max-waiters-all (%d)', caller.max_waiters_all)
+  end
+end
+
+-- wait queues a request, in the position of the holder's earlier waiter if there is one.
+local function wait(member, ticket, permits, lease, label, options, earlier)
+  if earlier then
+    displace(earlier, ticket)
+  else
+    local err = not options.requeued and queue_error(options)
+    if err then return reject(err) end
+    sem.last_position = sem.last_position + 1
+  end
+  enqueue({
+    member = member, server = caller.id, ticket = ticket, permits = permits, label = label,
+    lease = lease, default_lease = caller.default_lease, deadline = now - options.waited + options.wait,
+    position = earlier and earlier.position or sem.last_position,
+    enqueued = earlier and earlier.enqueued or now - options.waited,
+  })
+  heartbeat()
+  reply(QUEUED)
+end
+
+local NO_OPTIONS = {}
+
+-- acquire grants permits, queues the request, or answers null. call.go describes the options.
+function ops.acquire(member, ticket, permits, lease, label, options)
+  options = options or NO_OPTIONS
+  if sem.capacity == ABSENT and not options.capacity then return reject(NO_SEMAPHORE) end
+  if permits > MAX_PERMITS then
+    return reject(size_error(permits, exists() and sem.capacity or options.capacity)
+      or format('ERR PERMITS must be 1 to %d in Redis mode, not %d', MAX_PERMITS, permits))
+  end
+  if sem.capacity == ABSENT then
+    local err = size_error(permits, options.capacity) or create(options.capacity, {[5] = caller.default_idle}, true)
+    if err then return reject(err) end
+  end
+
+  local g = find(member, 0)
+  if g then return reacquire(g, ticket, permits, lease, label, options.fresh) end
+  local earlier = get_waiter(member)
+  if earlier and earlier.permits ~= permits then
+    return reject(format('CONFLICT this holder is waiting for %d permits, not %d', earlier.permits, permits))
+  end
+  if earlier and options.requeued and earlier.ticket ~= ticket then return reject(SUPERSEDED) end
+  local invalid = lease_error(lease) or size_error(permits, sem.capacity)
+  if invalid then return reject(invalid) end
+
+  if sem.waiting == 0 and fits(permits) then
+    if caller.out_of_memory then return reject(OUT_OF_MEMORY) end
+    if earlier then displace(earlier, ticket) end
+    make_room(permits)
+    sem.grants_immediate = sem.grants_immediate + 1
+    return reply_grant(issue(member, permits, lease, ticket, label, IMMEDIATE), false)
+  end
+  if options.wait then return wait(member, ticket, permits, lease, label, options, earlier) end
+  if not earlier then sem.refused = sem.refused + 1 end
+  reply(NULL)
+end
+
+function ops.release(member, token)
+  local g = exists() and find(member, token)
+  if not g then return reply(NUMBER, 0) end
+  remove_grant(g)
+  sem.releases, sem.held_total, sem.last_used = sem.releases + 1, sem.held_total + now - g.granted, now
+  reply(NUMBER, 1)
+end
+
+function ops.renew(member, token, lease)
+  local invalid = lease_error(lease)
+  if invalid then return reject(invalid) end
+  local g = exists() and find(member, token)
+  if not g then return reply(NUMBER, 0) end
+  g.ticket = 0
+  start_lease(g, lease > 0 and lease or g.lease)
+  if g.ends < now then -- MAXHOLD was lowered and has passed
+    expire(g)
+    return reply(NUMBER, 0)
+  end
+  sem.renewals = sem.renewals + 1
+  reply(NUMBER, remaining(g.ends))
+end
+
+function ops.check(member, token)
+  reply(NUMBER, exists() and token ~= 0 and find(member, token) and 1 or 0)
+end
+
+-- revoke undoes an acquire whose client will never see the outcome. It answers 1 if there was a grant.
+function ops.revoke(member, ticket)
+  local g, w = undelivered_grant(member, ticket), get_waiter(member)
+  if g then revoke(g) end
+  if w and w.ticket == ticket then end_wait(w) end
+  reply(NUMBER, g and 1 or 0)
+end

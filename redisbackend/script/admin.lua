@@ -1,0 +1,117 @@
+-- admin.lua creates, resizes and deletes semaphores.
+
+local NO_SEMAPHORE = 'NOSEM no such semaphore'
+local OUT_OF_MEMORY = 'BACKEND OOM Redis is out of memory; the request was not applied'
+
+-- Operations take the settings in this order. A setting that is not given is false.
+local SETTINGS = {'lease', 'max_lease', 'max_hold', 'quarantine', 'idle'}
+
+local function apply_settings(given)
+  for i, name in ipairs(SETTINGS) do sem[name] = given[i] or sem[name] end
+end
+
+local function config_error(capacity, lease, max_lease)
+  if capacity > MAX_CAPACITY then
+    return format('ERR the capacity must be 0 to %d in Redis mode, not %d', MAX_CAPACITY, capacity)
+  elseif max_lease > 0 and lease > max_lease then
+    return format('ERR LEASE %d would be above MAXLEASE %d', lease, max_lease)
+  end
+end
+
+-- register appends the semaphore to REGISTRY, unless it is there.
+local function register()
+  if call('ZSCORE', REGISTRY, caller.semaphore) then return end
+  local last = call('ZRANGE', REGISTRY, -1, -1, 'WITHSCORES')[2] or 0
+  call('ZADD', REGISTRY, last + 1, caller.semaphore)
+end
+
+-- create creates the semaphore, or returns an error. It adopts existing permits and holders as they are.
+local function create(capacity, settings, implicit)
+  local invalid = config_error(capacity, settings[1] or 0, settings[2] or 0)
+  if invalid then return invalid end
+  if caller.out_of_memory then return OUT_OF_MEMORY end
+  local total = call('ZCARD', REGISTRY)
+  if total >= caller.max_semaphores and not call('ZSCORE', REGISTRY, caller.semaphore) then
+    return format('ERR there are %d semaphores, and --max-semaphores is %d', total, caller.max_semaphores)
+  end
+  for _, key in ipairs({SLOTS, LEASES, QUEUE, PARKED}) do call('ZCARD', key) end -- fails on a key of another type
+  for _, key in ipairs({GRANTS, WAITERS}) do call('HLEN', key) end
+
+  register()
+  call('UNLINK', QUEUE, WAITERS, PARKED)
+  call('PERSIST', META)
+  call('PERSIST', GRANTS)
+  sem.capacity, sem.implicit, sem.last_used, sem.last_audit = capacity, implicit and 1 or 0, now, now
+  apply_settings(settings)
+  if held + free == 0 then free, budget = capacity, budget - capacity / 50 end
+  rebuild_grants()
+  expire_due(HOLDERS)
+end
+
+-- delete removes the semaphore and ends all waits. META stays as a tombstone with the last token.
+local function delete()
+  call('ZREM', REGISTRY, caller.semaphore)
+  call('UNLINK', PERMITS, HOLDERS, GRANTS, SLOTS, LEASES, QUEUE, WAITERS, PARKED, RESERVED)
+  for id in pairs(all_servers()) do notify({server = id, ticket = 0, member = ''}, DELETED) end
+  reset_state(max(sem.last_token, 1))
+  reset_holders()
+  reset_slots()
+  load_permits()
+end
+
+-- matches reports whether the semaphore has the given configuration. The IDLE of an implicit one is only a default.
+local function matches(capacity, settings)
+  for i, name in ipairs(SETTINGS) do
+    local ignored = not settings[i] or name == 'idle' and sem.implicit == 1
+    if not ignored and settings[i] ~= sem[name] then return false end
+  end
+  return capacity == sem.capacity
+end
+
+function ops.create(_, capacity, settings, min_token, if_absent)
+  if not exists() then
+    local err = create(capacity, settings, false)
+    if err then return reject(err) end
+  elseif not if_absent and not matches(capacity, settings) then
+    return reply_config(EXISTS)
+  elseif sem.implicit == 1 then
+    sem.implicit, sem.idle, sem.last_used = 0, settings[5] or 0, now
+  end
+  sem.last_token = max(sem.last_token, min_token)
+  reply(NULL)
+end
+
+-- recreate brings back a semaphore that Redis has lost. One that was deleted has a tombstone, and stays deleted.
+function ops.recreate(_, capacity, settings, implicit)
+  local err = not exists() and sem.last_token == 0 and create(capacity, settings, implicit)
+  if err then return reject(err) end
+  reply(NULL)
+end
+
+local function reply_usage(tag)
+  reply(tag, sem.capacity, max(0, held - sem.quarantined), max(0, min(free, sem.capacity - held)))
+end
+
+function ops.resize(_, capacity, settings)
+  if not exists() then return reject(NO_SEMAPHORE) end
+  local invalid = config_error(capacity, settings[1] or sem.lease, settings[2] or sem.max_lease)
+  if invalid then return reject(invalid) end
+  if caller.out_of_memory and capacity > sem.capacity then return reject(OUT_OF_MEMORY) end
+  -- Missing permits stay missing, because a raw client may be about to add itself to HOLDERS.
+  free = max(0, capacity - held - missing())
+  sem.capacity, sem.prune_from, yielded = capacity, 1, 0
+  apply_settings(settings)
+  if settings[5] then sem.last_used = now end -- or the new IDLE could remove the semaphore at once
+  prune_queue()
+  grant_waiters()
+  reply_usage(USAGE)
+end
+
+function ops.delete(_, force)
+  if not exists() then return reply(NUMBER, 0) end
+  if not force and held > sem.quarantined then
+    return reject('INUSE permits of this semaphore are held; add FORCE to delete it anyway')
+  end
+  delete()
+  reply(NUMBER, 1)
+end

@@ -1,0 +1,87 @@
+package script
+
+import (
+	"fmt"
+	"strings"
+)
+
+// Tagging says when a semaphore's name is wrapped in braces, so that its keys share a Redis Cluster hash slot.
+type Tagging string
+
+// The values of --redis-hash-tag.
+const (
+	TagAuto   Tagging = "auto" // on a Redis Cluster
+	TagAlways Tagging = "always"
+	TagNever  Tagging = "never"
+)
+
+// Layout names keys and channels. It is immutable.
+type Layout struct {
+	prefix     string
+	tagged     bool
+	registries []string
+}
+
+// NewLayout returns the layout for a key prefix. It rejects settings that cannot work on a Redis Cluster.
+func NewLayout(prefix string, tagging Tagging, cluster bool) (*Layout, error) {
+	l := &Layout{prefix: prefix, tagged: tagging == TagAlways || tagging == TagAuto && cluster}
+	switch {
+	case tagging != TagAuto && tagging != TagAlways && tagging != TagNever:
+		return nil, fmt.Errorf("hash tags must be %s, %s or %s, not %q", TagAuto, TagAlways, TagNever, tagging)
+	case !cluster || hashTag(prefix) != prefix:
+		l.registries = []string{prefix + ":registry"}
+	case strings.Contains(prefix, "{"):
+		return nil, fmt.Errorf("prefix %q has a brace but no complete hash tag such as {app}", prefix)
+	case !l.tagged:
+		return nil, fmt.Errorf("the keys of a semaphore must share a slot on a Redis Cluster; use hash tags %s, or a prefix such as {app}", TagAuto)
+	default:
+		for _, tag := range tagsBySlot() {
+			l.registries = append(l.registries, prefix+"{"+tag+"}:registry")
+		}
+	}
+	return l, nil
+}
+
+// Permits returns the key of a semaphore's List of free permits.
+func (l *Layout) Permits(name string) string { return l.stem(name) + "permits" }
+
+// Holders returns the key of a semaphore's ZSET of holders.
+func (l *Layout) Holders(name string) string { return l.stem(name) + "holders" }
+
+// Meta returns the key of the Hash with a semaphore's state.
+func (l *Layout) Meta(name string) string { return l.stem(name) + "meta" }
+
+// Reserved returns the key of the List of free permits that are set aside for a semaphore's queue.
+func (l *Layout) Reserved(name string) string { return l.stem(name) + "reserved" }
+
+// Registries returns the keys of the ZSETs that list all semaphores. A Redis Cluster has one per hash slot,
+// because a function can reach only one slot. The caller must not modify the slice.
+func (l *Layout) Registries() []string { return l.registries }
+
+// ReconcilerLock returns the key that elects the server that runs the reconciler.
+func (l *Layout) ReconcilerLock() string { return l.prefix + ":reconciler" }
+
+// Channel returns the channel on which a server receives the names of semaphores with events in its outbox.
+func (l *Layout) Channel(server string) string { return l.prefix + ":wake:" + server }
+
+// keys returns the keys of a call, in the order that main.lua expects.
+func (l *Layout) keys(name, server string) []string {
+	stem := l.stem(name)
+	return []string{
+		l.Permits(name), l.Holders(name), l.Meta(name), stem + "grants", stem + "slots", stem + "leases",
+		stem + "queue", stem + "waiters", stem + "parked", l.Reserved(name),
+		l.registries[hashSlot(stem)%len(l.registries)], stem + "reply:" + server,
+	}
+}
+
+// stem returns the common beginning of a semaphore's keys.
+func (l *Layout) stem(name string) string {
+	if !l.tagged {
+		return l.prefix + name + ":"
+	}
+	// A leading "}" would make the hash tag empty. Escape it with a NUL, and likewise names that look escaped.
+	if strings.HasPrefix(strings.TrimLeft(name, "\x00"), "}") {
+		name = "\x00" + name
+	}
+	return l.prefix + "{" + name + "}:"
+}

@@ -1,0 +1,130 @@
+-- main.lua executes a call: a batch of operations on one semaphore from one server.
+
+local REPLY_TTL = '60000'
+
+-- skip replaces an operation that its client has given up on, when the call is sent again.
+function ops.skip() reply(NULL) end
+
+local function load(state, own_record)
+  results, results_length, budget, reclaimed = {}, 0, BUDGET, 0
+  decode_state(state)
+  load_permits()
+  reset_holders()
+  reset_slots()
+  servers = {[caller.id] = decode_server(own_record)}
+  yielded = sem.streak >= MAX_STREAK and 1 or 0
+end
+
+local function store(state)
+  store_holders()
+  store_slots()
+  store_permits(sem.waiting > 0 and yielded == 0)
+  local encoded_state = (exists() or sem.last_token > 0) and encode_state()
+  local fields = encoded_state ~= state and {'state', encoded_state} or {}
+  store_servers(fields)
+  call_with('HSET', META, fields)
+  if #fields > 0 and not exists() then call('PEXPIRE', META, TOMBSTONE_TTL) end
+end
+
+-- run_ops executes operations until the budget is spent. The server sends the others again. In args, each
+-- operation is its name, the number of its arguments, and the arguments.
+local function run_ops(members, args)
+  grant_waiters()
+  local i = 1
+  for k = 1, #members do
+    if budget <= 0 then return end
+    local last = i + 1 + args[i + 1]
+    ops[args[i]](members[k], unpack(args, i + 2, last))
+    if sem.waiting > 0 then grant_waiters() end
+    i = last + 1
+  end
+end
+
+-- next_call returns the time until the semaphore needs another call, or -1.
+local function next_call()
+  if budget <= 0 or sem.prune_from > 0 then return 0 end
+  if sem.waiting == 0 then return -1 end
+  if yielded > 0 and free > 0 then return 0 end -- to take the permit back if no raw client wanted it
+  return remaining((call('ZRANGE', HOLDERS, '0', '0', 'WITHSCORES')[2] or FOREVER) + 1)
+end
+
+-- execute runs a call for the first time and returns its reply. previous is the number of the caller's last call.
+local function execute(argv, previous)
+  local meta = call('HMGET', META, 'state', server_field(caller.id))
+  if meta[1] and string.sub(meta[1], 1, #FORMAT) ~= FORMAT then
+    return redis.error_reply('ERR ' .. META .. ' was written by an incompatible version of semserver; see CHANGELOG.md')
+  end
+  load(meta[1], meta[2])
+  local members, expirations = {cmsgpack.unpack(argv[2])}, sem.expirations
+  caller.batch_size = #members
+  prefetch(members)
+
+  local own, has_waiters = servers[caller.id], caller.acknowledged > 0
+  if own and has_waiters then own.heartbeat = now end -- so that the caller does not evict itself
+  if exists() then housekeep() end
+  deliver_outbox()
+  -- The caller's waiters are certainly queued only if Redis remembers its last call and has not evicted it.
+  own = servers[caller.id]
+  local resync = has_waiters and (previous ~= caller.acknowledged or not own or own.evicted) or false
+  if has_waiters then heartbeat() end
+  if not resync then run_ops(members, {cmsgpack.unpack(argv[3])}) end
+  store(meta[1])
+
+  if servers[caller.id] and exists() then reply_config(CONFIG) end
+  local raw_clients = sem.waiting > 0 and (held > sem.recorded or missing() > 0)
+  reply(END, resync, next_call(), raw_clients, sem.last_token)
+  reply(max(0, sem.expirations - expirations), reclaimed)
+  return cmsgpack.pack(results)
+end
+
+-- execute_once makes calls idempotent, like the client sessions of the Raft thesis (section 6.3). It returns the
+-- age of the reply followed by the reply, or an empty string for a call that is late and did nothing.
+local function execute_once(argv)
+  local number, deadline, token_floor
+  number, deadline, token_floor, caller.acknowledged, caller.id, caller.semaphore, caller.channel_prefix,
+    caller.default_lease, caller.default_idle, caller.max_waiters, caller.max_waiters_all, caller.max_semaphores =
+    cmsgpack.unpack(argv[1])
+  local time = call('TIME')
+  local micros = time[1] * 1e6 + time[2]
+  now, caller.token_floor = math.floor(micros / 1000), max(token_floor, micros)
+
+  local previous, stored = 0, call('GET', LAST_REPLY)
+  if stored then
+    local executed, body
+    previous, executed, body = unpack_record('<dd', stored)
+    if previous == number then return cmsgpack.pack(max(0, now - executed)) .. string.sub(stored, body) end
+  end
+  if previous > number or now > deadline then return '' end
+
+  local body = execute(argv, previous)
+  if type(body) == 'table' then return body end
+  call('SET', LAST_REPLY, pack_record('<dd', number, now) .. body, 'PX', REPLY_TTL)
+  return '\0' .. body
+end
+
+local KEY_TYPES = {'list', 'zset', 'hash', 'hash', 'zset', 'zset', 'zset', 'hash', 'zset', 'list', 'zset', 'string'}
+
+local function handle(keys, argv, out_of_memory)
+  if not call then bind() end
+  PERMITS, HOLDERS, META, GRANTS, SLOTS, LEASES, QUEUE, WAITERS, PARKED, RESERVED, REGISTRY, LAST_REPLY = unpack(keys)
+  caller.out_of_memory = out_of_memory
+  local ok, result = pcall(execute_once, argv)
+  if ok then return result end
+  -- Redis's WRONGTYPE error does not name the key.
+  for i, key in ipairs(keys) do
+    local actual = call('TYPE', key).ok
+    if actual ~= 'none' and actual ~= KEY_TYPES[i] then
+      return redis.error_reply('WRONGTYPE key ' .. key .. ' is a ' .. actual .. ', not a ' .. KEY_TYPES[i])
+    end
+  end
+  error(result)
+end
+
+-- Redis refuses the first function when it is out of memory. The server then calls the second, which rejects the
+-- operations that need memory and executes the others.
+redis.register_function(LIBRARY .. '_call', function(keys, argv) return handle(keys, argv, false) end)
+redis.register_function({
+  function_name = LIBRARY .. '_call_oom',
+  flags = {'allow-oom'},
+  callback = function(keys, argv) return handle(keys, argv, true) end,
+})

@@ -1,0 +1,76 @@
+package script
+
+import (
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// Op is one operation of a call.
+type Op struct {
+	// Request is a request of package semaphore other than Scan, or one of the types below. Nil does nothing.
+	Request any
+
+	// The other fields apply to an Acquire.
+	Ticket     uint64        // unique among all servers, from 1 to 2^53
+	Waited     time.Duration // the part of its Wait that has passed
+	Requeued   bool          // it was queued before, so queue limits, CAPACITY and FRESH no longer apply
+	ServerFull bool          // the server has reached Limits.MaxWaitersAll
+}
+
+// Leave removes a waiter from the queue. If the wait has ended already, its event precedes the result, which is nil.
+type Leave struct {
+	Holder string
+	Ticket uint64
+	Waited time.Duration
+	// KeepPosition lets the holder reclaim its position within five seconds, at any server.
+	KeepPosition bool
+}
+
+// Revoke removes the waiter or the undelivered grant of an Acquire. The result is the Number of revoked grants.
+type Revoke struct {
+	Holder string
+	Ticket uint64
+}
+
+// Position asks for a holder's place in the queue. The result is a Number: 1 for the head, 0 if it is not queued.
+type Position struct{ Holder string }
+
+// Maintain trims surplus permits. The result is the Number of missing permits, or nil if the semaphore is gone.
+type Maintain struct{ Key string }
+
+// Semaphore returns the key.
+func (m Maintain) Semaphore() string { return m.Key }
+
+// Recreate creates a semaphore that Redis has lost. It does nothing if the semaphore exists or was deleted.
+type Recreate struct{ Config }
+
+// Config is the configuration of a semaphore.
+type Config struct {
+	Capacity int64
+	Implicit bool // created by an Acquire
+	Settings semaphore.Settings
+}
+
+// Holder returns the holder that the operation is about, or "".
+func (op *Op) Holder() string {
+	switch r := op.Request.(type) {
+	case semaphore.Acquire:
+		return r.Holder
+	case semaphore.Release:
+		return r.Holder
+	case semaphore.Renew:
+		return r.Holder
+	case semaphore.Check:
+		return r.Holder
+	case semaphore.Cancel:
+		return r.Holder
+	case Leave:
+		return r.Holder
+	case Revoke:
+		return r.Holder
+	case Position:
+		return r.Holder
+	}
+	return ""
+}

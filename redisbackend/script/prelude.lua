@@ -1,0 +1,60 @@
+-- prelude.lua declares what all files share. Times are milliseconds on Redis's clock.
+
+local FOREVER = 1 / 0
+
+-- BUDGET is roughly how many permits one call may move, so that it blocks Redis for a few milliseconds at most.
+local BUDGET = 500
+
+-- Redis hides the standard library while it loads a function library, so the first call binds these.
+local call, format, min, max, pack_record, unpack_record
+
+local function bind()
+  call, format, min, max = redis.call, string.format, math.min, math.max
+  pack_record, unpack_record = struct.pack, struct.unpack
+end
+
+-- The keys of the semaphore. doc.go describes them.
+local PERMITS, HOLDERS, META, GRANTS, SLOTS, LEASES, QUEUE, WAITERS, PARKED, RESERVED, REGISTRY, LAST_REPLY
+
+-- The current call. Variables outlive a call, so every file that has some resets them when a call begins.
+local now
+local caller = {} -- the header of the call; see call.go
+local budget      -- what is left of BUDGET
+
+-- The reply is a flat list of results. Each is a tag followed by its values; see reply.go.
+local NULL, NUMBER, GRANT, QUEUED, ERROR, EXISTS, USAGE, INFO, HOLDER_PAGE, WAITER_PAGE = 0, 1, 2, 3, 4, 5, 6, 7, 8, 9
+local EVENT, REQUEUE, DELETED, CONFIG, END = 10, 11, 12, 13, 14
+local results, results_length
+
+-- reply appends up to five values to the reply.
+local function reply(a, b, c, d, e)
+  local list, n = results, results_length + 1
+  list[n] = a
+  if b ~= nil then n = n + 1; list[n] = b end
+  if c ~= nil then n = n + 1; list[n] = c end
+  if d ~= nil then n = n + 1; list[n] = d end
+  if e ~= nil then n = n + 1; list[n] = e end
+  results_length = n
+end
+
+local function reject(message) reply(ERROR, message) end
+
+-- ops maps the name of an operation to its function, which appends exactly one result to the reply.
+local ops = {}
+
+-- decimal formats a command argument. Redis would convert a number with %.17g, which is several times slower.
+local function decimal(n) return n == FOREVER and 'inf' or format('%d', n) end
+
+-- remaining returns the time until a lease ends: at least 1, or -1 if it never does.
+local function remaining(ends)
+  if ends == FOREVER then return -1 end
+  return ends > now and ends - now or 1
+end
+
+-- call_with runs a variadic command with a list of arguments, in chunks that fit on Lua's stack. It returns
+-- the sum of the replies.
+local function call_with(command, key, list)
+  local sum = 0
+  for i = 1, #list, 2000 do sum = sum + call(command, key, unpack(list, i, min(i + 1999, #list))) end
+  return sum
+end

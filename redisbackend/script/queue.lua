@@ -1,0 +1,166 @@
+-- queue.lua is the wait queue that all servers share. QUEUE orders the waiters, and WAITERS has their records.
+-- A waiter whose server is gone is parked: it leaves QUEUE, but its holder can reclaim the position for a while.
+--
+-- Waits do not time out here. The waiter's server ends them, on a monotonic clock.
+
+local PARK_TIME = 5000
+
+-- After MAX_STREAK grants to waiters, one permit is left in PERMITS, or raw clients in BRPOP would starve.
+local MAX_STREAK = 16
+local yielded -- permits that this call leaves to raw clients: 0 or 1
+
+local WAITER_RECORD = '<ddddddHBHc0Hc0'
+
+local function decode_waiter(member, record)
+  local position, enqueued, deadline, ticket, lease, default_lease, permits, parked, server, label =
+    unpack_record(WAITER_RECORD, record)
+  return {
+    member = member, position = position, enqueued = enqueued, deadline = deadline, ticket = ticket, lease = lease,
+    default_lease = default_lease, permits = permits, parked = parked == 1, server = server, label = label,
+  }
+end
+
+local function encode_waiter(w)
+  return pack_record(WAITER_RECORD, w.position, w.enqueued, w.deadline, w.ticket, w.lease, w.default_lease,
+    w.permits, w.parked and 1 or 0, #w.server, w.server, #w.label, w.label)
+end
+
+-- get_waiter returns the queued or parked waiter of a member, or false.
+local function get_waiter(member)
+  local record = sem.waiting + sem.parked > 0 and call('HGET', WAITERS, member)
+  return record and decode_waiter(member, record)
+end
+
+local function first_waiter()
+  local member = call('ZRANGE', QUEUE, '0', '0')[1]
+  return member and get_waiter(member)
+end
+
+-- list_waiters returns up to n waiters from a position on, and the position of the next one, or 0.
+local function list_waiters(position, n)
+  local list = {}
+  for _, member in ipairs(call('ZRANGEBYSCORE', QUEUE, position, 'inf', 'LIMIT', 0, n + 1)) do
+    list[#list + 1] = get_waiter(member) or nil
+  end
+  return list, #list > n and table.remove(list).position or 0
+end
+
+local function enqueue(w)
+  sem.waiting = sem.waiting + call('ZADD', QUEUE, decimal(w.position), w.member)
+  call('HSET', WAITERS, w.member, encode_waiter(w))
+end
+
+local function park(w)
+  w.parked = true
+  sem.waiting = sem.waiting - call('ZREM', QUEUE, w.member)
+  sem.parked = sem.parked + call('ZADD', PARKED, now + PARK_TIME, w.member)
+  call('HSET', WAITERS, w.member, encode_waiter(w))
+end
+
+local function remove_waiter(w)
+  if w.parked then
+    sem.parked = sem.parked - call('ZREM', PARKED, w.member)
+  else
+    sem.waiting = sem.waiting - call('ZREM', QUEUE, w.member)
+  end
+  call('HDEL', WAITERS, w.member)
+end
+
+-- end_wait removes a waiter and counts the time that it has waited.
+local function end_wait(w)
+  remove_waiter(w)
+  sem.wait_total, sem.last_used = sem.wait_total + max(0, now - w.enqueued), now
+end
+
+local function expire_parked()
+  local due = call('ZRANGEBYSCORE', PARKED, '-inf', now, 'LIMIT', 0, BUDGET)
+  sem.parked, budget = sem.parked - call_with('ZREM', PARKED, due), budget - #due
+  call_with('HDEL', WAITERS, due)
+end
+
+-- check_alive reports whether a server is alive, and evicts it if it has timed out. No client has seen the
+-- grants in its outbox, so they are revoked.
+local function check_alive(server)
+  if not server or server.evicted then return false end
+  if now <= server.heartbeat + SERVER_TIMEOUT then return true end
+  server.evicted, server.changed, sem.prune_from = true, true, 1
+  each_event(server, function(ticket, member, tag, record)
+    local g = tag == GRANT and undelivered_grant(member, ticket)
+    if not g then return end
+    revoke(g)
+    park(decode_waiter(member, record))
+  end)
+  return false
+end
+
+-- size_error rejects a request that can never fit. Capacity 0 is a pause, in which any request may wait.
+local function size_error(permits, capacity)
+  if capacity > 0 and permits > capacity then
+    return format('TOOMANY %d permits asked for, and the capacity is %d', permits, capacity)
+  end
+end
+
+-- prune takes w out of the queue if it cannot be served, and reports whether it did.
+local function prune(w)
+  local too_many = size_error(w.permits, sem.capacity)
+  if too_many then
+    end_wait(w)
+    notify(w, ERROR, too_many)
+    return true
+  end
+  if check_alive(get_server(w.server)) then return false end
+  park(w)
+  return true
+end
+
+-- prune_queue continues a walk over the queue that an eviction or a resize has started.
+local function prune_queue()
+  local list
+  list, sem.prune_from = list_waiters(sem.prune_from, BUDGET)
+  for _, w in ipairs(list) do prune(w) end
+end
+
+-- grant_waiters grants permits from the head of the queue. It stops at the first waiter that does not fit,
+-- because letting smaller requests pass would starve large ones.
+local function grant_waiters()
+  while sem.waiting > 0 and budget > 0 and fits(1 + yielded) do
+    local w = first_waiter()
+    if not w then return end -- a key was deleted, which the next audit repairs
+    budget = budget - 1
+    if not prune(w) then
+      if not fits(w.permits + yielded) then return end
+      end_wait(w)
+      make_room(w.permits)
+      issue(w.member, w.permits, w.lease + sem.lease > 0 and w.lease or w.default_lease, w.ticket, w.label, WAITED)
+      sem.grants_waited, sem.streak = sem.grants_waited + 1, sem.streak + 1
+      notify(w, GRANT, encode_waiter(w))
+    end
+  end
+end
+
+-- leave ends a wait that has timed out or was cancelled. With keep_position, it parks the waiter instead.
+function ops.leave(member, ticket, waited, keep_position)
+  local w = get_waiter(member)
+  if w and w.ticket == ticket then
+    w.enqueued = min(w.enqueued, now - waited)
+    if keep_position then
+      park(w)
+    else
+      end_wait(w)
+      sem.wait_timeouts = sem.wait_timeouts + 1
+    end
+  end
+  reply(NULL)
+end
+
+function ops.cancel(member)
+  local w = get_waiter(member)
+  if not w then return reply(NUMBER, 0) end
+  end_wait(w)
+  notify(w, NULL)
+  reply(NUMBER, 1)
+end
+
+function ops.position(member)
+  reply(NUMBER, (call('ZRANK', QUEUE, member) or -1) + 1)
+end

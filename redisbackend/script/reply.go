@@ -1,0 +1,201 @@
+package script
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// ErrLate means that a call arrived after its deadline or after a later call, and did nothing.
+var ErrLate = errors.New("the call reached Redis too late")
+
+// Reply is the reply to a call.
+type Reply struct {
+	// Results are the results of operations, and events, in the order in which they happened. Redis limits the
+	// work per call, so it may execute only the first operations, or none.
+	Results []Result
+	// Age is the time since the call was executed. It is 0 unless the reply was stored.
+	Age time.Duration
+	// Resync means that Redis may have dropped the server's waiters. It has executed no operation.
+	Resync bool
+	// NextCall is the time until the semaphore needs another call. It is negative if there is no such time.
+	NextCall time.Duration
+	// RawClients reports that raw clients hold permits while the queue is not empty.
+	RawClients bool
+	// Config is set if the server has waiters.
+	Config *Config
+
+	LastToken   int64
+	Expirations int64 // leases that expired in this call
+	Reclaimed   int64 // permits that they freed, unless a Reconcile has reported them
+}
+
+// Result is the result of the next operation or, if Event is set, the end of a wait. In addition to the values of
+// package semaphore, it can be Queued, Requeue or Deleted.
+type Result struct {
+	semaphore.Reply
+	Event  bool
+	Ticket uint64 // of the waiter, in an event
+}
+
+type (
+	// Queued means that an Acquire is in the queue. An event will end its wait.
+	Queued struct{}
+	// Requeue means that a waiter's grant ended before it was delivered. The waiter has to ask again.
+	Requeue struct{}
+	// Deleted is an event without a ticket: the semaphore was deleted, and all waits have ended.
+	Deleted struct{}
+)
+
+// The tags of a reply, as in prelude.lua.
+const (
+	tagNull = iota
+	tagNumber
+	tagGrant
+	tagQueued
+	tagError
+	tagExists
+	tagUsage
+	tagInfo
+	tagHolderPage
+	tagWaiterPage
+	tagEvent
+	tagRequeue
+	tagDeleted
+	tagConfig
+	tagEnd
+)
+
+// ParseReply decodes the reply to a call with the given operations. It returns ErrLate if the call did nothing.
+func ParseReply(text string, ops []*Op) (*Reply, error) {
+	if text == "" {
+		return nil, ErrLate
+	}
+	d := &decoder{rest: []byte(text)}
+	r := &Reply{Age: d.duration(), Results: make([]Result, 0, len(ops))}
+	d.arrayHeader()
+	for tag := d.int(); tag != tagEnd && d.err == nil; tag = d.int() {
+		switch {
+		case tag == tagConfig:
+			r.Config = d.config()
+		case tag == tagEvent:
+			op := &Op{Ticket: uint64(d.int()), Request: semaphore.Acquire{Holder: holderOf(d.string())}}
+			r.Results = append(r.Results, Result{Reply: d.result(d.int(), op), Event: true, Ticket: op.Ticket})
+		case len(ops) == 0:
+			d.err = errors.New("more results than operations")
+		default:
+			r.Results, ops = append(r.Results, Result{Reply: d.result(tag, ops[0])}), ops[1:]
+		}
+	}
+	r.Resync, r.NextCall, r.RawClients, r.LastToken = d.bool(), d.duration(), d.bool(), d.int()
+	r.Expirations, r.Reclaimed = d.int(), d.int()
+	if d.err != nil {
+		return nil, fmt.Errorf("decode reply: %w", d.err)
+	}
+	return r, nil
+}
+
+func (d *decoder) result(tag int64, op *Op) (r semaphore.Reply) {
+	switch tag {
+	case tagNull:
+	case tagNumber:
+		r.Value = semaphore.Number(d.int())
+	case tagGrant:
+		r.Value = &semaphore.Grant{
+			Holder: op.Holder(), Ticket: semaphore.Ticket{Number: op.Ticket},
+			Token: d.int(), Lease: d.duration(), Replayed: d.bool(), Slots: d.slots(),
+		}
+	case tagQueued:
+		r.Value = Queued{}
+	case tagRequeue:
+		r.Value = Requeue{}
+	case tagDeleted:
+		r.Value = Deleted{}
+	case tagError:
+		r.Err = semaphore.ParseError(d.string())
+	case tagExists:
+		request, _ := op.Request.(semaphore.Create)
+		stored := d.config()
+		if stored.Implicit {
+			stored.Settings.Idle = request.Settings.Idle // only a default, so no part of the conflict
+		}
+		r.Err = request.Conflict(stored.Capacity, stored.Settings)
+	case tagUsage:
+		r.Value = d.usage()
+	case tagInfo:
+		request, _ := op.Request.(semaphore.Inspect)
+		r.Value = d.info(request.Key)
+	case tagHolderPage:
+		r.Value = &semaphore.HolderPage{Next: uint64(d.int()), Rows: readRows(d, d.holder)}
+	case tagWaiterPage:
+		r.Value = &semaphore.WaiterPage{Next: uint64(d.int()), Rows: readRows(d, d.waiter)}
+	default:
+		d.err = fmt.Errorf("unknown tag %d", tag)
+	}
+	return r
+}
+
+// slots reads one slot, or a string of ascending slots.
+func (d *decoder) slots() (ranges []semaphore.Range) {
+	if !d.atString() {
+		slot := d.int()
+		return []semaphore.Range{{First: slot, Last: slot}}
+	}
+	for _, field := range strings.Fields(d.string()) {
+		slot, err := strconv.ParseInt(field, 10, 64)
+		d.err = cmp.Or(d.err, err)
+		if n := len(ranges); n > 0 && ranges[n-1].Last == slot-1 {
+			ranges[n-1].Last = slot
+		} else {
+			ranges = append(ranges, semaphore.Range{First: slot, Last: slot})
+		}
+	}
+	return ranges
+}
+
+func (d *decoder) config() *Config {
+	return &Config{Capacity: d.int(), Implicit: d.bool(), Settings: d.settings()}
+}
+
+func (d *decoder) usage() semaphore.Usage {
+	return semaphore.Usage{Capacity: d.int(), InUse: d.int(), Available: d.int()}
+}
+
+func (d *decoder) info(name string) *semaphore.Info {
+	usage := d.usage()
+	return &semaphore.Info{
+		Name: name, Usage: usage, Excess: max(0, usage.InUse-usage.Capacity),
+		Quarantined: d.int(), Missing: d.int(), Surplus: d.int(), Rows: d.int(), Holders: d.int(),
+		Waiters: d.int(), Disconnected: d.int(), OldestWait: d.duration(), NextExpiry: d.optional(), LastToken: d.int(),
+		Settings: d.settings(),
+		Counters: semaphore.Counters{
+			GrantsImmediate: d.int(), GrantsWaited: d.int(), Refused: d.int(), WaitTimeouts: d.int(), WaitTotal: d.duration(),
+			Releases: d.int(), Renewals: d.int(), Expirations: d.int(), Reconciled: d.int(), HeldTotal: d.duration(),
+		},
+	}
+}
+
+func (d *decoder) holder() semaphore.HolderRow {
+	return semaphore.HolderRow{
+		Holder: holderOf(d.string()), Token: d.int(), Slot: d.int(), Permits: d.int(),
+		Remaining: d.duration(), Held: d.duration(), Client: d.string(),
+	}
+}
+
+func (d *decoder) waiter() semaphore.WaiterRow {
+	return semaphore.WaiterRow{
+		Holder: holderOf(d.string()), Permits: d.int(), Waited: d.duration(), Remaining: d.duration(), Client: d.string(),
+	}
+}
+
+func readRows[Row any](d *decoder, readRow func() Row) (rows []Row) {
+	for n := d.int(); n > 0 && d.err == nil; n-- {
+		rows = append(rows, readRow())
+	}
+	return rows
+}

@@ -1,0 +1,92 @@
+package redisbackend
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/semaphore"
+)
+
+const (
+	// maxBlocking is how long Do blocks for an Acquire with a WAIT while Redis does not answer. Once Do has
+	// returned, the server can notice that the client hangs up.
+	maxBlocking = 200 * time.Millisecond
+	// leaveTimeout is how long Redis has to confirm the end of a wait. Backend promises a reply within a second.
+	leaveTimeout = 700 * time.Millisecond
+)
+
+// startWaiting lets Do return a Waiting for the op, unless it has returned already.
+func (w *worker) startWaiting(o *op) {
+	if o.reply == nil {
+		return
+	}
+	leave := func(detach bool) func() {
+		return func() {
+			w.mu.Lock()
+			defer w.unlock()
+			w.leave(o, detach)
+		}
+	}
+	cancel := leave(false)
+	o.wait.done = make(chan semaphore.Reply, 1)
+	o.wait.timer = time.AfterFunc(time.Until(o.deadline)-leaveTimeout, cancel)
+	o.respond(semaphore.Reply{Value: &semaphore.Waiting{Done: o.wait.done, Cancel: cancel, Detach: leave(true)}})
+}
+
+// leave ends a wait. Another server can grant permits to the waiter at any moment, so the client gets its reply
+// only when Redis has removed it from the queue.
+func (w *worker) leave(o *op, detach bool) {
+	if o.finished || o.wait.leaving {
+		return
+	}
+	a, waited := o.Request.(semaphore.Acquire), time.Since(o.wait.began)
+	if !o.uncertain() && waited < a.Wait {
+		w.finish(o, leftReply(detach))
+		return
+	}
+	if !o.uncertain() && w.failing {
+		w.abandon(o, errUnavailable)
+		return
+	}
+	o.wait.leaving, o.deadline = true, time.Now().Add(leaveTimeout)
+	w.pending = append(w.pending, internalOp(script.Leave{Holder: a.Holder, Ticket: o.Ticket, Waited: waited, KeepPosition: detach}))
+}
+
+func leftReply(detached bool) semaphore.Reply {
+	if detached {
+		return semaphore.Reply{Err: semaphore.ErrShutdown}
+	}
+	return semaphore.Reply{}
+}
+
+// leaver returns the waiter that o removes, or nil if o is not a Leave or the wait has ended.
+func (w *worker) leaver(o *op) *op {
+	if leave, ok := o.Request.(script.Leave); ok {
+		return w.waiters[leave.Ticket]
+	}
+	return nil
+}
+
+// requeue sends waiters to Redis again, ahead of all other requests. Redis recognizes them by their tickets, and
+// returns their grant or their position if it still has one.
+func (w *worker) requeue(waiters ...*op) {
+	waiters = slices.DeleteFunc(waiters, func(o *op) bool { return !o.wait.queued })
+	for _, o := range waiters {
+		o.wait.queued, o.Requeued = false, true
+	}
+	w.pending = append(waiters, w.pending...)
+}
+
+// resync requeues all waiters, because Redis has evicted this server or lost data. If one of them was willing to
+// create the semaphore, a lost one is recreated as it was last seen.
+func (w *worker) resync() {
+	waiters := slices.SortedFunc(maps.Values(w.waiters), func(a, b *op) int { return cmp.Compare(a.Ticket, b.Ticket) })
+	mayCreate := slices.ContainsFunc(waiters, func(o *op) bool { return o.Request.(semaphore.Acquire).Create })
+	w.requeue(waiters...)
+	if mayCreate && w.config != nil {
+		w.pending = slices.Insert(w.pending, 0, internalOp(script.Recreate{Config: *w.config}))
+	}
+}

@@ -1,0 +1,128 @@
+package redisbackend
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/semaphore"
+)
+
+const (
+	// tickInterval is the resolution of deadlines, and the pause before a failed call is retried.
+	tickInterval = 100 * time.Millisecond
+	// heartbeatInterval is how often a worker with waiters calls Redis. That keeps the server from being evicted,
+	// finds permits that raw clients have released, and makes up for lost messages.
+	heartbeatInterval = 5 * tickInterval
+)
+
+// workers is the set of key workers, one for each semaphore in use.
+type workers struct {
+	env    *env
+	byName sync.Map // string -> *worker
+}
+
+func newWorkers(env *env) *workers { return &workers{env: env} }
+
+// lock returns the locked worker of a semaphore, which it creates if necessary.
+func (ws *workers) lock(name string) *worker {
+	for {
+		entry, ok := ws.byName.Load(name)
+		if !ok {
+			entry, _ = ws.byName.LoadOrStore(name, newWorker(ws.env, name))
+		}
+		w := entry.(*worker)
+		w.mu.Lock()
+		if !w.removed {
+			return w
+		}
+		w.mu.Unlock()
+	}
+}
+
+// do executes requests and waits for their replies. The calls of all semaphores are submitted together, so that
+// they share a round trip.
+func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, began time.Time) {
+	var caller sync.WaitGroup
+	caller.Add(len(requests))
+	var calls []conn.Call
+	ops := make([]op, len(requests))
+	for i := 0; i < len(requests); {
+		w := ws.lock(requests[i].Semaphore())
+		for ; i < len(requests) && requests[i].Semaphore() == w.name; i++ {
+			o := &ops[i]
+			o.Request, o.reply, o.caller = requests[i], &replies[i], &caller
+			w.add(o, began)
+		}
+		if w.claimCall() {
+			calls = append(calls, w)
+		}
+		w.mu.Unlock()
+	}
+	ws.env.submit(calls...)
+	caller.Wait()
+}
+
+// wake makes a semaphore's worker call Redis, if there is one.
+func (ws *workers) wake(name string) {
+	if w, ok := ws.byName.Load(name); ok {
+		w.(*worker).wake()
+	}
+}
+
+// each calls visit for every worker, under its lock, and submits the resulting calls together.
+func (ws *workers) each(visit func(*worker)) {
+	var calls []conn.Call
+	for _, entry := range ws.byName.Range {
+		w := entry.(*worker)
+		w.mu.Lock()
+		visit(w)
+		if w.claimCall() {
+			calls = append(calls, w)
+		}
+		w.mu.Unlock()
+	}
+	ws.env.submit(calls...)
+}
+
+// run drives deadlines, retries and heartbeats, and removes idle workers. When ctx is done, it fails all requests.
+func (ws *workers) run(ctx context.Context) {
+	for elapsed := tickInterval; sleep(ctx, tickInterval); elapsed += tickInterval {
+		now, heartbeat := time.Now(), elapsed%heartbeatInterval == 0
+		ws.each(func(w *worker) {
+			if heartbeat && w.idle() {
+				w.removed = true
+				ws.byName.Delete(w.name)
+			}
+			w.tick(now, heartbeat)
+		})
+	}
+	ws.env.halted.Store(true)
+	ws.each((*worker).halt)
+}
+
+// drain detaches all waiters, and waits until each worker has finished its requests or cannot reach Redis.
+func (ws *workers) drain(ctx context.Context) {
+	for {
+		busy := false
+		ws.each(func(w *worker) {
+			for _, o := range w.waiters {
+				w.leave(o, true)
+			}
+			busy = busy || !w.failing && (w.submitted || len(w.pending) > 0)
+		})
+		if !busy || !sleep(ctx, 5*time.Millisecond) {
+			return
+		}
+	}
+}
+
+// sleep waits for d, and reports whether ctx is still active.
+func sleep(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	}
+	return ctx.Err() == nil
+}
