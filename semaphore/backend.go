@@ -4,7 +4,7 @@ package semaphore
 type Backend interface {
 	// Do executes up to MaxBatch requests of one client in order, and returns one reply for each. A rejected
 	// request does not undo the others. A backend may interleave requests of other clients; if it does not,
-	// EXEC is atomic.
+	// EXEC is atomic. If it does, it may also reorder requests for different semaphores.
 	//
 	// Do does not wait for permits. Only the last request may be an Acquire with a Wait. If it is queued, the
 	// value of its reply is a *Waiting.

@@ -44,7 +44,7 @@ var arrows = map[string][]string{
 	"admin":               {"github.com/prometheus/client_golang"},
 	"client":              {"/internal/farewell", "/internal/outage", "/semaphore", "github.com/redis/go-redis", "golang.org/x/sys"},
 	"cmd/semserver": {
-		"/admin", "/cluster", "/cluster/transport", "/internal/certificate", "/internal/cli", "/internal/version", "/redisold", "/redisold/link", "/redisold/script", "/server", "/semaphore",
+		"/admin", "/cluster", "/cluster/transport", "/internal/certificate", "/internal/cli", "/internal/version", "/redisbackend", "/redisbackend/conn", "/redisbackend/script", "/server", "/semaphore",
 		"github.com/alecthomas/kong", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
 	},
 	"cmd/semctl": {

@@ -10,7 +10,7 @@ import (
 
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/internal/version"
-	"github.com/semserver/semserver/redisold"
+	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
 )
@@ -68,11 +68,11 @@ func (a *app) openEngine(registry prometheus.Registerer) (*opened, error) {
 
 // openRedis opens the engine of Redis mode.
 func (a *app) openRedis(registry prometheus.Registerer) (*opened, error) {
-	r, err := a.cfg.redisConfig(redisold.NewMetrics(registry), a.log)
+	r, err := a.cfg.redisConfig(redisbackend.NewMetrics(registry), a.log)
 	if err != nil {
 		return nil, err
 	}
-	e, err := redisold.Open(r)
+	e, err := redisbackend.Open(r)
 	if err != nil {
 		return nil, namePasswordFlag(err)
 	}
@@ -81,7 +81,7 @@ func (a *app) openRedis(registry prometheus.Registerer) (*opened, error) {
 }
 
 // onRedis is an engine that has nothing to hand over: other servers on its Redis go on anyway.
-type onRedis struct{ *redisold.Engine }
+type onRedis struct{ *redisbackend.Engine }
 
 // HandOver implements backend.
 func (onRedis) HandOver() {}

@@ -14,8 +14,8 @@ import (
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/internal/cli"
 	"github.com/semserver/semserver/internal/version"
-	"github.com/semserver/semserver/redisold"
-	"github.com/semserver/semserver/redisold/link"
+	"github.com/semserver/semserver/redisbackend"
+	"github.com/semserver/semserver/redisbackend/conn"
 	"github.com/semserver/semserver/server"
 )
 
@@ -100,7 +100,7 @@ func newParser(f *flags, resolvers ...kong.Resolver) (*kong.Kong, error) {
 
 // variables are the defaults that flags.go names, from the packages that own them.
 func variables() kong.Vars {
-	d, e, r := server.DefaultConfig(), cluster.DefaultConfig(), redisold.DefaultConfig(link.Target{})
+	d, e, r := server.DefaultConfig(), cluster.DefaultConfig(), redisbackend.DefaultConfig(conn.Target{})
 	return kong.Vars{
 		"max_waiters":     strconv.Itoa(d.Limits.MaxWaiters),
 		"max_waiters_all": strconv.Itoa(d.Limits.MaxWaitersAll),
@@ -129,12 +129,11 @@ func variables() kong.Vars {
 		"waiter_grace":   short(e.WaiterGrace),
 		"snapshot_bytes": strconv.FormatInt(e.SnapshotBytes, 10),
 
-		"redis_prefix":       r.Prefix,
-		"redis_hash_tag":     string(r.HashTag),
-		"redis_timeout":      short(r.Link.Timeout),
-		"redis_wait_timeout": short(r.Link.ReplicaTimeout),
-		"reconcile_every":    short(r.ReconcileEvery),
-		"reconcile_grace":    short(r.ReconcileGrace),
+		"redis_prefix":    r.Prefix,
+		"redis_hash_tag":  string(r.HashTag),
+		"redis_timeout":   short(r.Redis.Timeout),
+		"reconcile_every": short(r.ReconcileEvery),
+		"reconcile_grace": short(r.ReconcileGrace),
 
 		"peer_listen":      defaultPeerListen,
 		"election_timeout": short(e.ElectionTimeout),

@@ -9,11 +9,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9"
-
-	"github.com/semserver/semserver/redisold"
-	"github.com/semserver/semserver/redisold/link"
-	"github.com/semserver/semserver/redisold/script"
+	"github.com/semserver/semserver/redisbackend"
+	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/redisbackend/script"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -22,7 +20,6 @@ import (
 const (
 	minRedisTimeout = 10 * time.Millisecond
 	maxRedisTimeout = 10 * time.Second
-	maxReplicas     = 100
 )
 
 // redisFlags are about the Redis that keeps the semaphores. Without --redis there is none.
@@ -39,8 +36,6 @@ type redisFlags struct {
 	Key                  string        `name:"redis-key" placeholder:"FILE" help:"Private key of --redis-cert, PEM."`
 	ServerName           string        `name:"redis-server-name" placeholder:"NAME" help:"Name in the certificates that Redis shows (default: the host that is connected to)."`
 	Timeout              time.Duration `name:"redis-timeout" default:"${redis_timeout}" placeholder:"TIME" help:"How long a connection or a reply may take; then the outcome is looked up (default: ${default})."`
-	WaitReplicas         int           `name:"redis-wait-replicas" default:"0" placeholder:"N" help:"Replicas that must have acknowledged a grant before it is told (default: ${default})."`
-	WaitTimeout          time.Duration `name:"redis-wait-timeout" default:"${redis_wait_timeout}" placeholder:"TIME" help:"How long --redis-wait-replicas may take (default: ${default})."`
 	ReconcileEvery       time.Duration `default:"${reconcile_every}" placeholder:"TIME" help:"How often one of the servers looks whether the books of all semaphores balance (default: ${default})."`
 	ReconcileGrace       time.Duration `default:"${reconcile_grace}" placeholder:"TIME" help:"How long permits must have been missing, with nobody touching the List or the ZSET, until they are restored unasked (default: ${default})."`
 }
@@ -54,8 +49,6 @@ func (f redisFlags) check() error {
 	}
 	err := cmp.Or(
 		within("--redis-timeout", f.Timeout, minRedisTimeout, maxRedisTimeout),
-		within("--redis-wait-timeout", f.WaitTimeout, minRedisTimeout, maxRedisTimeout),
-		within("--redis-wait-replicas", f.WaitReplicas, 0, maxReplicas),
 		within("--reconcile-every", f.ReconcileEvery, 100*time.Millisecond, time.Hour),
 		within("--reconcile-grace", f.ReconcileGrace, 100*time.Millisecond, time.Hour),
 	)
@@ -69,7 +62,7 @@ func (f redisFlags) check() error {
 	if err != nil {
 		return fmt.Errorf("--redis: %w", err)
 	}
-	cluster := options.Target.Mode == link.Cluster
+	cluster := options.Target.Mode == conn.Cluster
 	if _, err := script.NewLayout(f.Prefix, script.Tagging(f.HashTag), cluster); err != nil {
 		return fmt.Errorf("--redis-prefix, --redis-hash-tag: %w", err)
 	}
@@ -77,26 +70,25 @@ func (f redisFlags) check() error {
 }
 
 // options say how that Redis is reached.
-func (f redisFlags) options() (link.Options, error) {
-	target, err := link.ParseURL(f.URL)
+func (f redisFlags) options() (conn.Options, error) {
+	target, err := conn.ParseURL(f.URL)
 	if err != nil {
-		return link.Options{}, err
+		return conn.Options{}, err
 	}
 	if f.Username != "" && target.Username != "" {
-		return link.Options{}, fmt.Errorf("a user is given twice, in the URL and by --redis-username")
+		return conn.Options{}, fmt.Errorf("a user is given twice, in the URL and by --redis-username")
 	}
 	target.Username = cmp.Or(target.Username, f.Username)
-	o := link.DefaultOptions(target)
+	o := conn.Options{Target: target, Timeout: f.Timeout}
 	o.PasswordFile = f.PasswordFile
 	o.SentinelUsername, o.SentinelPasswordFile = f.SentinelUsername, f.SentinelPasswordFile
 	o.CAFile, o.CertFile, o.KeyFile, o.ServerName = f.CA, f.Cert, f.Key, f.ServerName
-	o.Timeout, o.Replicas, o.ReplicaTimeout = f.Timeout, f.WaitReplicas, f.WaitTimeout
 	return o, o.Validate()
 }
 
 // redisAddress is where that Redis is, for people. It has no password.
 func (c config) redisAddress() string {
-	target, err := link.ParseURL(c.Redis.URL)
+	target, err := conn.ParseURL(c.Redis.URL)
 	if err != nil {
 		return ""
 	}
@@ -104,13 +96,13 @@ func (c config) redisAddress() string {
 }
 
 // redisConfig is the configuration of the engine in Redis mode.
-func (c config) redisConfig(metrics *redisold.Metrics, log *slog.Logger) (redisold.Config, error) {
+func (c config) redisConfig(metrics *redisbackend.Metrics, log *slog.Logger) (redisbackend.Config, error) {
 	options, err := c.Redis.options()
 	if err != nil {
-		return redisold.Config{}, err
+		return redisbackend.Config{}, err
 	}
-	r := redisold.DefaultConfig(options.Target)
-	r.Link = options
+	r := redisbackend.DefaultConfig(options.Target)
+	r.Redis = options
 	r.Prefix, r.HashTag = c.Redis.Prefix, script.Tagging(c.Redis.HashTag)
 	r.Limits = c.limits()
 	r.Hold = c.Engine.Hold
@@ -122,12 +114,12 @@ func (c config) redisConfig(metrics *redisold.Metrics, log *slog.Logger) (rediso
 
 // namePasswordFlag adds to the refusal of a login what it is set by.
 func namePasswordFlag(err error) error {
-	var refusal redis.Error
-	if !errors.As(err, &refusal) || !strings.HasPrefix(refusal.Error(), "WRONGPASS") && !strings.HasPrefix(refusal.Error(), "NOAUTH") {
+	rejected, ok := errors.AsType[*conn.RejectedError](err)
+	if !ok || !strings.HasPrefix(rejected.Reply, "WRONGPASS") && !strings.HasPrefix(rejected.Reply, "NOAUTH") {
 		return err
 	}
 	flag := "--redis-password-file"
-	if errors.Is(err, link.ErrSentinels) {
+	if errors.Is(err, conn.ErrSentinel) {
 		flag = "--redis-sentinel-password-file"
 	}
 	return fmt.Errorf("set the right password by %s: %w", flag, err)

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/trial"
-	"github.com/semserver/semserver/redisold"
-	"github.com/semserver/semserver/redisold/link"
+	"github.com/semserver/semserver/redisbackend"
+	"github.com/semserver/semserver/redisbackend/conn"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/tests/redisd"
 )
@@ -49,22 +49,20 @@ func TestBadSettingsOfRedisAreRefusedByName(t *testing.T) {
 	empty := file(t, "empty", "\n")
 	for args, want := range map[string]string{
 		"--redis=localhost:6379":                                        "--redis: unknown scheme",
-		"--redis=redis://u:secret@h:x":                                  "--redis: \"h:x\"",
-		"--redis=redis-sentinel://a":                                    "--redis: the name that the Sentinels know is missing",
-		"--redis=redis://h --redis-ca=ca":                               "--redis: files for TLS",
-		"--redis=rediss://h --redis-ca=/nowhere":                        "--redis: TLS: read authorities",
+		"--redis=redis://u:secret@h:x":                                  "--redis: a port must be",
+		"--redis=redis-sentinel://a":                                    "--redis: missing master name",
+		"--redis=redis://h --redis-ca=ca":                               "--redis: TLS options require",
+		"--redis=rediss://h --redis-ca=/nowhere":                        "--redis: read CA file",
 		"--redis=rediss://h --redis-cert=c":                             "--redis: a certificate and its key",
 		"--redis=redis://u:p@h --redis-username=v":                      "--redis: a user is given twice",
-		"--redis=redis://:p@h --redis-password-file=f":                  "--redis: a password is given twice",
+		"--redis=redis://:p@h --redis-password-file=f":                  "--redis: the password is given twice",
 		"--redis=redis://h --redis-password-file=" + empty:              "--redis: read password: the first line of",
-		"--redis=redis://h --redis-sentinel-username=s":                 "--redis: a login for Sentinels",
+		"--redis=redis://h --redis-sentinel-username=s":                 "--redis: a Sentinel login requires",
 		"--redis=redis://h --redis-timeout=1ms":                         "--redis-timeout: 1ms is not within",
-		"--redis=redis://h --redis-wait-replicas=-1":                    "--redis-wait-replicas: -1 is not within",
-		"--redis=redis://h --redis-wait-timeout=1h":                     "--redis-wait-timeout: 1h",
 		"--redis=redis://h --reconcile-every=0s":                        "--reconcile-every: 0s",
 		"--redis=redis://h --reconcile-grace=0s":                        "--reconcile-grace: 0s",
 		"--redis=redis://h --redis-hash-tag=sometimes":                  "--redis-hash-tag",
-		"--redis=redis-cluster://h --redis-hash-tag=never":              "--redis-prefix, --redis-hash-tag: on a Redis Cluster",
+		"--redis=redis-cluster://h --redis-hash-tag=never":              "--redis-prefix, --redis-hash-tag: the keys of a semaphore must share a slot",
 		"--redis=redis://h --redis-prefix=" + strings.Repeat("x", 1025): "--redis-prefix is longer",
 	} {
 		_, err := parse(strings.Fields(args), environment(nil))
@@ -89,8 +87,6 @@ redis-password-file: `+password+`
 redis-sentinel-username: s
 redis-sentinel-password-file: `+password+`
 redis-timeout: 1s
-redis-wait-replicas: 2
-redis-wait-timeout: 2s
 reconcile-every: 3s
 reconcile-grace: 4s
 hold: 6s
@@ -101,22 +97,22 @@ max-waiters: 7
 		t.Fatal(err)
 	}
 
-	o := link.DefaultOptions(link.Target{Mode: link.Sentinel, Addrs: []string{"a:26379", "b:2"}, Master: "main", DB: 3, Username: "u"})
+	o := conn.Options{Target: conn.Target{Mode: conn.Sentinel, Addrs: []string{"a:26379", "b:2"}, Master: "main", DB: 3, Username: "u"}}
 	o.PasswordFile, o.SentinelUsername, o.SentinelPasswordFile = password, "s", password
-	o.Timeout, o.Replicas, o.ReplicaTimeout = time.Second, 2, 2*time.Second
-	o.Logger, got.Link.Logger = nil, nil
+	o.Timeout = time.Second
+	o.Logger, got.Redis.Logger = nil, nil
 	limits := semaphore.DefaultLimits()
 	limits.MaxWaiters = 7
-	diff(t, "engine", got, redisold.Config{
-		Link: o, Prefix: "x:", HashTag: "always", Limits: limits,
+	diff(t, "engine", got, redisbackend.Config{
+		Redis: o, Prefix: "x:", HashTag: "always", Limits: limits,
 		Hold: 6 * time.Second, ReconcileEvery: 3 * time.Second, ReconcileGrace: 4 * time.Second,
 	})
 	if got := c.redisAddress(); got != "redis-sentinel://a:26379,b:2/main?db=3" {
 		t.Errorf("address: got %s", got)
 	}
 	d := mustParse(t, nil, "--redis=rediss://h", "--redis-server-name=n")
-	if got, err := d.redisConfig(nil, nil); err != nil || got.Link.ServerName != "n" || !got.Link.Target.TLS {
-		t.Errorf("TLS: got %+v, %v", got.Link, err)
+	if got, err := d.redisConfig(nil, nil); err != nil || got.Redis.ServerName != "n" || !got.Redis.Target.TLS {
+		t.Errorf("TLS: got %+v, %v", got.Redis, err)
 	}
 }
 
@@ -125,8 +121,8 @@ func TestTheDefaultsOfRedisAreThoseOfTheEngine(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := redisold.DefaultConfig(got.Link.Target)
-	want.Link.Logger, got.Link.Logger = nil, nil
+	want := redisbackend.DefaultConfig(got.Redis.Target)
+	want.Redis.Logger, got.Redis.Logger = nil, nil
 	diff(t, "engine", got, want)
 }
 
