@@ -70,7 +70,9 @@ func (l *load) loop(name string, step func(holder string) error) {
 	l.wg.Go(func() {
 		for i := 0; !l.stopped.Load(); i++ {
 			if err := step(fmt.Sprint(name, ".", i)); err != nil {
-				l.t.Error(err)
+				if !l.t.Failed() { // later errors are consequences of the first
+					l.t.Error(err)
+				}
 				return
 			}
 		}
