@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 )
 
 // state is what becomes of bytes, by direction.
@@ -27,6 +28,8 @@ type Proxy struct {
 	target   string
 	listener net.Listener
 	wg       sync.WaitGroup
+
+	roundTrips atomic.Int64
 
 	mu    sync.Mutex
 	state state
@@ -99,6 +102,10 @@ func (p *Proxy) until(bytes int, answers bool) (int, bool) {
 	return p.cut.left, true
 }
 
+// RoundTrips returns how often the server has started to reply after new request bytes, over all connections.
+// A pipeline that is written at once counts as one.
+func (p *Proxy) RoundTrips() int64 { return p.roundTrips.Load() }
+
 // Close ends everything and waits for it.
 func (p *Proxy) Close() error {
 	err := p.listener.Close()
@@ -163,21 +170,25 @@ func (p *Proxy) serve(client net.Conn) {
 		return
 	}
 	defer p.forget(server)
+	var awaitingReply atomic.Bool
 	var answers sync.WaitGroup
 	answers.Go(func() {
-		p.pump(server, client, true)
+		p.pump(server, client, true, &awaitingReply)
 		_ = client.Close()
 	})
-	p.pump(client, server, false)
+	p.pump(client, server, false, &awaitingReply)
 	_ = server.Close()
 	answers.Wait()
 }
 
 // pump passes on bytes until one side ends.
-func (p *Proxy) pump(from io.Reader, to io.Writer, answers bool) {
+func (p *Proxy) pump(from io.Reader, to io.Writer, answers bool, awaitingReply *atomic.Bool) {
 	buf := make([]byte, 16<<10)
 	for {
 		n, err := from.Read(buf)
+		if n > 0 && awaitingReply.Swap(!answers) && answers {
+			p.roundTrips.Add(1)
+		}
 		if n > 0 && !p.pass(to, buf[:n], answers) {
 			return
 		}

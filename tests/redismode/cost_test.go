@@ -2,10 +2,12 @@ package redismode
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/tests/internal/user"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
@@ -44,5 +46,54 @@ func TestRedisCostDoesNotGrowWithWaiters(t *testing.T) {
 		c.Want(1, "SEM.RELEASE", key, "first")
 		waiters[head].Granted()
 		must(t, c.Books(key, 1, 0, waitersEach-1))
+	}
+}
+
+func TestPipelineOverManyKeysTakesOneRoundTrip(t *testing.T) {
+	t.Parallel()
+	p, url := startProxy(t, redisd.Run(t))
+	c := startServer(t, url).dial()
+	var acquires [][]any
+	for key := range 16 {
+		c.Want("OK", "SEM.CREATE", key, 100)
+		acquires = append(acquires, []any{"SEM.ACQUIRE", key})
+	}
+	// Health checks and goroutine scheduling can add round trips, so the best attempt counts.
+	roundTrips := make([]int64, 50)
+	for i := range roundTrips {
+		before := p.RoundTrips()
+		replies, err := pipeline(c.Conn, acquires...)
+		must(t, err)
+		roundTrips[i] = p.RoundTrips() - before
+		for _, reply := range replies {
+			_, err := user.AsGrant(reply)
+			must(t, err)
+		}
+	}
+	t.Logf("round trips per pipeline: %v", roundTrips)
+	if got := slices.Min(roundTrips); got != 1 {
+		t.Errorf("got at least %d round trips, want 1", got)
+	}
+}
+
+func TestIdleSemaphoresRunNoScripts(t *testing.T) {
+	t.Parallel()
+	const semaphores = 50
+	r := redisd.Run(t)
+	c := startServer(t, r.URL(), "--reconcile-every", "100ms").dial()
+	for key := range semaphores {
+		c.Want("OK", "SEM.CREATE", key, 3)
+		if permits := key % 4; permits > 0 {
+			c.Acquire(key, "PERMITS", permits, "LEASE", forever)
+		}
+	}
+	awaitTwoPasses := func() {
+		redisDo(t, r, "CONFIG", "RESETSTAT")
+		trial.Until(t, "the reconciler has read every List twice", func() bool { return commandCalls(r, "llen") >= 2*semaphores })
+	}
+	awaitTwoPasses() // lets the work of the setup finish
+	awaitTwoPasses()
+	if got := commandCalls(r, "eval", "eval_ro", "evalsha", "evalsha_ro", "fcall", "fcall_ro"); got != 0 {
+		t.Errorf("Redis ran %d scripts, want 0", got)
 	}
 }
