@@ -72,3 +72,43 @@ func acquireAndReleasePipelined(l *load, conn *resp.Conn, prefix string) error {
 	}
 	return err
 }
+
+func TestPipelineIsConsistentAfterLostReply(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	p, url := startProxy(t, r)
+	c := startServer(t, url).dial()
+	for range 3 { // the cut may hit a health check instead
+		g := c.Acquire("k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
+		p.BreakAfter(0, true)
+		got, err := pipeline(c.Conn, []any{"SEM.RENEW", "k", "a"}, []any{"SEM.CHECK", "k", "a", g.Token}, []any{"SEM.RELEASE", "k", "a"})
+		must(t, err)
+		if lease, _ := got[0].(int64); lease <= 0 || got[1] != int64(1) || got[2] != int64(1) {
+			t.Errorf("RENEW, CHECK, RELEASE: got %v, want a lease, 1, 1", got)
+		}
+		awaitPermits(t, r, 1, 0)
+	}
+}
+
+// A client that gets UNCERTAIN may retry at another server. The first server must not revoke that grant.
+func TestUncertainAcquireCanBeRetriedAtAnotherServer(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	p, url := startProxy(t, r)
+	first, second := startServer(t, url, "--hold", shortHold).dial(), startServer(t, r.URL()).dial()
+	first.Want("OK", "SEM.CREATE", "k", 1)
+
+	p.Deafen()
+	if got := first.Ask("SEM.ACQUIRE", "k", "HOLDER", "a", "LEASE", forever); !unavailable(got) {
+		t.Fatalf("got %v, want UNCERTAIN or CLUSTERDOWN", got)
+	}
+	g := second.Acquire("k", "HOLDER", "a", "LEASE", forever)
+	p.Break()
+	p.Restore()
+
+	if got := first.retry("SEM.ACQUIRE", "k", "HOLDER", "b", "WAIT", 600); got != nil {
+		t.Errorf("acquire while a holds the permit: got %v, want null", got)
+	}
+	second.Want(1, "SEM.RELEASE", "k", "a", "TOKEN", g.Token)
+	awaitPermits(t, r, 1, 0)
+}
