@@ -1,6 +1,7 @@
 package redismode
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/semserver/semserver/tests/redisd"
@@ -76,4 +77,46 @@ func TestDeletedKeys(t *testing.T) {
 			awaitPermits(t, r, 3, 0)
 		})
 	}
+}
+
+func TestWaiterWithCapacityRecreatesSemaphore(t *testing.T) {
+	t.Parallel()
+	forEachDataLoss(t, func(t *testing.T, r *redisd.Server, loseData func()) {
+		s := startServer(t, r.URL())
+		c := s.dial()
+		c.Want("OK", "SEM.CREATE", "k", 3, "LEASE", 7000, "MAXLEASE", 2*forever, "MAXHOLD", 3*forever, "QUARANTINE", 50, "IDLE", 4*forever)
+		lost := c.Acquire("k", "PERMITS", 3, "LEASE", forever)
+		first, second, third := s.enqueue("a", "CAPACITY", 3), s.enqueue("b", "CAPACITY", 3), s.enqueue("c", "CAPACITY", 3)
+		c.Want("[2 3 0]", "SEM.RESIZE", "k", 2)
+		before := c.Info("k")
+
+		loseData()
+		wantNewerToken(t, first.Granted(), lost.Token)
+		second.Granted()
+		after := c.Info("k")
+		for _, field := range []string{"capacity", "lease", "maxlease", "maxhold", "quarantine", "idle"} {
+			if after[field] != before[field] {
+				t.Errorf("%s: got %d, want %d", field, after[field], before[field])
+			}
+		}
+		c.Want(1, "SEM.RELEASE", "k", "a")
+		third.Granted()
+		c.Want(0, "SEM.RECONCILE", "k")
+		awaitPermits(t, r, 0, 2)
+		if got := c.scan(); !slices.Equal(got, []string{"k"}) {
+			t.Errorf("SEM.SCAN: got %v, want [k]", got)
+		}
+	})
+}
+
+func TestWaiterDoesNotRecreateDeletedSemaphore(t *testing.T) {
+	t.Parallel()
+	servers := startServers(t, 2, redisd.Run(t).URL())
+	c := servers[0].dial()
+	c.Acquire("k", "CAPACITY", 1, "LEASE", forever)
+	local, remote := servers[0].enqueue("a", "CAPACITY", 1), servers[1].enqueue("b", "CAPACITY", 1)
+	c.Want(1, "SEM.DELETE", "k", "FORCE")
+	local.Refused("NOSEM")
+	remote.Refused("NOSEM")
+	c.wantError("NOSEM", "SEM.INFO", "k")
 }
