@@ -63,12 +63,15 @@ func TestWaitEndsWhileRedisIsDown(t *testing.T) {
 	trial.Await(t, func() error { return f.holder.Books("k", 1, 0, 2) })
 	r.Kill()
 
-	if got := queued.Hear(); got != nil && !unavailable(got) {
-		t.Errorf("got %v, want null, CLUSTERDOWN or UNCERTAIN", got)
-	}
+	queued.Refused("UNCERTAIN") // another server may have granted it a permit
 	if took := time.Since(start); took < wait {
 		t.Errorf("WAIT ended after %v, want at least %v", took, wait)
 	}
+	eventuallyWithin(t, 1200*time.Millisecond, func() time.Duration {
+		start := time.Now()
+		queued.wantError("CLUSTERDOWN", "SEM.ACQUIRE", "k", "WAIT", 100, "LEASE", forever) // never sent to Redis
+		return time.Since(start)
+	})
 
 	must(t, r.Start())
 	f.handOver()

@@ -51,8 +51,10 @@ func TestOutOfMemoryRejectsOnlyNewWork(t *testing.T) {
 	c.Want(1, "SEM.RELEASE", "other", "x")
 	must(t, c.Books("other", 0, 2, 0))
 
-	redisDo(t, r, "CONFIG", "SET", "maxmemory", 0)
 	f.handOver()
+
+	redisDo(t, r, "CONFIG", "SET", "maxmemory", 0)
+	c.Acquire("other")
 	awaitPermits(t, r, 1, 0)
 }
 
@@ -110,6 +112,7 @@ func TestWaiterSurvivesBusyRedis(t *testing.T) {
 
 	redisDo(t, r, "SCRIPT", "KILL")
 	raw.Refused("ERR")
+	trial.Until(t, "the next health check has passed", func() bool { return !user.IsError(f.holder.Ask("SEM.INFO", "k"), "BACKEND") })
 	f.handOver()
 	awaitPermits(t, r, 1, 0)
 }
