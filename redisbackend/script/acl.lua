@@ -1,6 +1,8 @@
 -- acl.lua checks the rights of the user in advance. Redis has no rollback, so a call that hit a missing right
 -- would leave its work half done.
 
+do
+
 -- COMMANDS are those that the library uses, each with a valid number of arguments.
 local COMMANDS = {
   GET = 1, HDEL = 2, HGET = 2, HKEYS = 1, HLEN = 1, HMGET = 2, HSET = 3, LLEN = 1, LTRIM = 3, PERSIST = 1,
@@ -9,6 +11,7 @@ local COMMANDS = {
 }
 
 local function check_acl(_, argv)
+  bind()
   local key = argv[1]
   for command, arity in pairs(COMMANDS) do
     if not redis.acl_check_cmd(command, unpack({key, key, key}, 1, arity)) then
@@ -19,3 +22,5 @@ local function check_acl(_, argv)
 end
 
 redis.register_function({function_name = LIBRARY .. '_check_acl', flags = {'no-writes', 'allow-oom'}, callback = check_acl})
+
+end

@@ -1,5 +1,7 @@
 -- acquire.lua has the operations of a holder: acquire, release, renew, check and revoke.
 
+do
+
 local SUPERSEDED = 'SUPERSEDED a newer request of this holder has taken its place in the queue'
 
 -- reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH. A raw
@@ -11,20 +13,20 @@ local function reacquire(g, ticket, permits, lease, label, fresh)
   if g.ticket == ticket then return reply_grant(g, false) end
   if not fresh and g.origin ~= RAW then
     g.ticket = 0
-    set_grant(g.member, g)
+    write_grant(g)
     return reply_grant(g, true)
   end
   local invalid = lease_error(lease)
   if invalid then return reject(invalid) end
   if g.origin == RAW then
     make_room(1)
-    g.origin, g.slot, sem.grants_immediate = IMMEDIATE, take_slot(), sem.grants_immediate + 1
-    count(g, 1)
+    g.origin, g.slot, sem.grants_immediate = IMMEDIATE, take_slots(1)[1], sem.grants_immediate + 1
+    count(1, 1, IMMEDIATE)
   else
     g.origin, sem.renewals, sem.held_total = REISSUED, sem.renewals + 1, sem.held_total + now - g.granted
   end
-  g.token, g.granted, g.ticket, g.label = next_token(), now, ticket, label
-  start_lease(g, lease)
+  g.token, g.granted, g.ticket, g.label = take_tokens(1), now, ticket, label
+  restart_lease(g, lease)
   reply_grant(g, false)
 end
 
@@ -64,11 +66,21 @@ local function wait(member, ticket, permits, lease, label, options, earlier)
   reply(QUEUED)
 end
 
-local NO_OPTIONS = {}
+-- grant_run grants an acquire, and those that follow it in its run as long as their holders are new and fit. It
+-- returns their number.
+local function grant_run(first, last, permits, lease)
+  local n, limit = 1, permits == 1 and sem.parked == 0 and min(last - first + 1, free, sem.capacity - held) or 1
+  while n < limit and not cache[batch_members[first + n]] do n = n + 1 end
+  make_room(n * permits)
+  local token, ends, slots = issue(batch_members, batch_requests, first, n, permits, lease, IMMEDIATE)
+  sem.grants_immediate = sem.grants_immediate + n
+  reply(n == 1 and GRANT or GRANT_RUN, token, remaining(ends), false, slots)
+  return n
+end
 
 -- acquire grants permits, queues the request, or answers null. call.go describes the options.
-function ops.acquire(member, ticket, permits, lease, label, options)
-  options = options or NO_OPTIONS
+function ops.acquire(member, permits, lease, options, _, index, last)
+  options = options or NONE
   if sem.capacity == ABSENT and not options.capacity then return reject(NO_SEMAPHORE) end
   if permits > MAX_PERMITS then
     return reject(size_error(permits, exists() and sem.capacity or options.capacity)
@@ -79,6 +91,7 @@ function ops.acquire(member, ticket, permits, lease, label, options)
     if err then return reject(err) end
   end
 
+  local ticket, label = unpack_record(REQUEST_RECORD, batch_requests[index])
   local g = find(member, 0)
   if g then return reacquire(g, ticket, permits, lease, label, options.fresh) end
   local earlier = get_waiter(member)
@@ -92,9 +105,7 @@ function ops.acquire(member, ticket, permits, lease, label, options)
   if sem.waiting == 0 and fits(permits) then
     if caller.out_of_memory then return reject(OUT_OF_MEMORY) end
     if earlier then displace(earlier, ticket) end
-    make_room(permits)
-    sem.grants_immediate = sem.grants_immediate + 1
-    return reply_grant(issue(member, permits, lease, ticket, label, IMMEDIATE), false)
+    return grant_run(index, last, permits, lease)
   end
   if options.wait then return wait(member, ticket, permits, lease, label, options, earlier) end
   if not earlier then sem.refused = sem.refused + 1 end
@@ -102,7 +113,7 @@ function ops.acquire(member, ticket, permits, lease, label, options)
 end
 
 function ops.release(member, token)
-  local g = exists() and find(member, token)
+  local g = find(member, token)
   if not g then return reply(NUMBER, 0) end
   remove_grant(g)
   sem.releases, sem.held_total, sem.last_used = sem.releases + 1, sem.held_total + now - g.granted, now
@@ -112,10 +123,10 @@ end
 function ops.renew(member, token, lease)
   local invalid = lease_error(lease)
   if invalid then return reject(invalid) end
-  local g = exists() and find(member, token)
+  local g = find(member, token)
   if not g then return reply(NUMBER, 0) end
   g.ticket = 0
-  start_lease(g, lease > 0 and lease or g.lease)
+  restart_lease(g, lease > 0 and lease or g.lease)
   if g.ends < now then -- MAXHOLD was lowered and has passed
     expire(g)
     return reply(NUMBER, 0)
@@ -125,7 +136,7 @@ function ops.renew(member, token, lease)
 end
 
 function ops.check(member, token)
-  reply(NUMBER, exists() and token ~= 0 and find(member, token) and 1 or 0)
+  reply(NUMBER, token ~= 0 and find(member, token) and 1 or 0)
 end
 
 -- revoke undoes an acquire whose client will never see the outcome. It answers 1 if there was a grant.
@@ -134,4 +145,6 @@ function ops.revoke(member, ticket)
   if g then revoke(g) end
   if w and w.ticket == ticket then end_wait(w) end
   reply(NUMBER, g and 1 or 0)
+end
+
 end

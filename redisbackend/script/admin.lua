@@ -3,6 +3,10 @@
 local NO_SEMAPHORE = 'NOSEM no such semaphore'
 local OUT_OF_MEMORY = 'BACKEND OOM Redis is out of memory; the request was not applied'
 
+local register, create, delete, reply_usage
+
+do
+
 -- Operations take the settings in this order. A setting that is not given is false.
 local SETTINGS = {'lease', 'max_lease', 'max_hold', 'quarantine', 'idle'}
 
@@ -19,14 +23,14 @@ local function config_error(capacity, lease, max_lease)
 end
 
 -- register appends the semaphore to REGISTRY, unless it is there.
-local function register()
+function register()
   if call('ZSCORE', REGISTRY, caller.semaphore) then return end
   local last = call('ZRANGE', REGISTRY, -1, -1, 'WITHSCORES')[2] or 0
   call('ZADD', REGISTRY, last + 1, caller.semaphore)
 end
 
 -- create creates the semaphore, or returns an error. It adopts existing permits and holders as they are.
-local function create(capacity, settings, implicit)
+function create(capacity, settings, implicit)
   local invalid = config_error(capacity, settings[1] or 0, settings[2] or 0)
   if invalid then return invalid end
   if caller.out_of_memory then return OUT_OF_MEMORY end
@@ -49,7 +53,7 @@ local function create(capacity, settings, implicit)
 end
 
 -- delete removes the semaphore and ends all waits. META stays as a tombstone with the last token.
-local function delete()
+function delete()
   call('ZREM', REGISTRY, caller.semaphore)
   call('UNLINK', PERMITS, HOLDERS, GRANTS, SLOTS, LEASES, QUEUE, WAITERS, PARKED, RESERVED)
   for id in pairs(all_servers()) do notify({server = id, ticket = 0, member = ''}, DELETED) end
@@ -88,7 +92,7 @@ function ops.recreate(_, capacity, settings, implicit)
   reply(NULL)
 end
 
-local function reply_usage(tag)
+function reply_usage(tag)
   reply(tag, sem.capacity, max(0, held - sem.quarantined), max(0, min(free, sem.capacity - held)))
 end
 
@@ -114,4 +118,6 @@ function ops.delete(_, force)
   end
   delete()
   reply(NUMBER, 1)
+end
+
 end

@@ -1,7 +1,10 @@
 package script
 
 import (
+	"bytes"
+	"encoding/binary"
 	"fmt"
+	"math"
 
 	"github.com/semserver/semserver/semaphore"
 )
@@ -29,16 +32,19 @@ type Call struct {
 // Session encodes the calls of one server for one semaphore. It is not safe for concurrent use.
 type Session struct {
 	function, functionOOM any
-	command               []any   // FCALL with its keys, and room for three arguments
+	command               []any   // FCALL with its keys, and room for four arguments
 	constants             encoder // the end of every header
-	header, members, args encoder
+
+	// Buffers that Command reuses.
+	header, members, requests, runs encoder
+	inRun                           map[string]bool
 }
 
 // NewSession returns a session. The server's ID must differ from that of every other process, past or present.
 func NewSession(library *Library, layout *Layout, server, name string, limits semaphore.Limits) *Session {
-	s := &Session{function: library.Name + "_call", functionOOM: library.Name + "_call_oom"}
+	s := &Session{function: library.Name + "_call", functionOOM: library.Name + "_call_oom", inRun: map[string]bool{}}
 	keys := layout.keys(name, server)
-	s.command = append(make([]any, 0, len(keys)+6), "FCALL", nil, len(keys))
+	s.command = append(make([]any, 0, len(keys)+7), "FCALL", nil, len(keys))
 	for _, key := range keys {
 		s.command = append(s.command, key)
 	}
@@ -54,53 +60,85 @@ func (s *Session) Command(c *Call) []any {
 	if c.OutOfMemory {
 		s.command[1] = s.functionOOM
 	}
-	s.header = append(s.header[:0].uint(c.Number).int(c.Deadline).int(c.TokenFloor).uint(c.Acknowledged), s.constants...)
-	s.members, s.args = s.members[:0], s.args[:0]
+	s.members, s.requests = s.members[:0], s.requests[:0]
+	var demand int64
 	for _, op := range c.Ops {
-		s.members, s.args = s.members.string(memberOf(op.Holder())), appendOp(s.args, op)
+		s.members, s.requests = s.members.string(memberOf(op.Holder())), appendRequest(s.requests, op)
+		demand += op.demand()
 	}
-	return append(s.command, []byte(s.header), []byte(s.members), []byte(s.args))
+	s.header = s.header[:0].uint(c.Number).int(c.Deadline).int(c.TokenFloor).uint(c.Acknowledged).int(demand)
+	s.header = append(s.header, s.constants...)
+	s.encodeRuns(c.Ops)
+	return append(s.command, []byte(s.header), []byte(s.members), []byte(s.requests), []byte(s.runs))
 }
 
-// appendOp encodes the name and the arguments of a function in the Lua table ops.
+// encodeRuns compresses consecutive operations with equal arguments and distinct holders into runs.
+func (s *Session) encodeRuns(ops []*Op) {
+	s.runs = s.runs[:0]
+	first, next := make(encoder, 0, 128), make(encoder, 0, 128)
+	for len(ops) > 0 {
+		first = appendOp(first[:0], ops[0])
+		n := 1
+		for ; n < len(ops) && bytes.Equal(first, appendOp(next, ops[n])); n++ {
+			if s.inRun[ops[n-1].Holder()] = true; s.inRun[ops[n].Holder()] {
+				break
+			}
+		}
+		clear(s.inRun)
+		s.runs, ops = append(s.runs.int(int64(n)), first...), ops[n:]
+	}
+}
+
+// appendRequest encodes the ticket and label of an Acquire as they are stored: a REQUEST_RECORD of holders.lua.
+func appendRequest(e encoder, op *Op) encoder {
+	r, ok := op.Request.(semaphore.Acquire)
+	if !ok {
+		return e.unused(1)
+	}
+	record := binary.LittleEndian.AppendUint64(make([]byte, 0, 64), math.Float64bits(float64(op.Ticket)))
+	record = binary.LittleEndian.AppendUint16(record, uint16(len(r.Label)))
+	return e.bytes(append(record, r.Label...))
+}
+
+// appendOp encodes the name of a function in the Lua table ops, and four arguments.
 func appendOp(e encoder, op *Op) encoder {
 	switch r := op.Request.(type) {
 	case semaphore.Acquire:
-		return appendOptions(e.op("acquire", 5).uint(op.Ticket).int(r.Permits).duration(r.Lease).string(r.Label), op, &r)
+		return appendOptions(e.string("acquire").int(r.Permits).duration(r.Lease), op, &r).unused(1)
 	case semaphore.Release:
-		return e.op("release", 1).int(r.Token)
+		return e.string("release").int(r.Token).unused(3)
 	case semaphore.Renew:
-		return e.op("renew", 2).int(r.Token).duration(r.Lease)
+		return e.string("renew").int(r.Token).duration(r.Lease).unused(2)
 	case semaphore.Check:
-		return e.op("check", 1).int(r.Token)
+		return e.string("check").int(r.Token).unused(3)
 	case semaphore.Cancel:
-		return e.op("cancel", 0)
+		return e.string("cancel").unused(4)
 	case semaphore.Create:
-		return e.op("create", 4).int(r.Capacity).settings(r.Settings).int(r.MinToken).bool(r.IfAbsent)
+		return e.string("create").int(r.Capacity).settings(r.Settings).int(r.MinToken).bool(r.IfAbsent)
 	case semaphore.Resize:
-		return e.op("resize", 2).int(r.Capacity).settings(r.Settings)
+		return e.string("resize").int(r.Capacity).settings(r.Settings).unused(2)
 	case semaphore.Delete:
-		return e.op("delete", 1).bool(r.Force)
+		return e.string("delete").bool(r.Force).unused(3)
 	case semaphore.Reconcile:
-		return e.op("reconcile", 2).bool(r.Adopt).int(r.Capacity)
+		return e.string("reconcile").bool(r.Adopt).int(r.Capacity).unused(2)
 	case semaphore.Inspect:
-		return e.op("info", 0)
+		return e.string("info").unused(4)
 	case semaphore.Holders:
-		return e.op("holders", 2).uint(r.Cursor).int(int64(r.Count))
+		return e.string("holders").uint(r.Cursor).int(int64(r.Count)).unused(2)
 	case semaphore.Waiters:
-		return e.op("waiters", 2).uint(r.Cursor).int(int64(r.Count))
+		return e.string("waiters").uint(r.Cursor).int(int64(r.Count)).unused(2)
 	case Leave:
-		return e.op("leave", 3).uint(r.Ticket).duration(r.Waited).bool(r.KeepPosition)
+		return e.string("leave").uint(r.Ticket).duration(r.Waited).bool(r.KeepPosition).unused(1)
 	case Revoke:
-		return e.op("revoke", 1).uint(r.Ticket)
+		return e.string("revoke").uint(r.Ticket).unused(3)
 	case Position:
-		return e.op("position", 0)
+		return e.string("position").unused(4)
 	case Maintain:
-		return e.op("maintain", 0)
+		return e.string("maintain").unused(4)
 	case Recreate:
-		return e.op("recreate", 3).int(r.Capacity).settings(r.Settings).bool(r.Implicit)
+		return e.string("recreate").int(r.Capacity).settings(r.Settings).bool(r.Implicit).unused(1)
 	case nil:
-		return e.op("skip", 0)
+		return e.string("skip").unused(4)
 	}
 	panic(fmt.Sprintf("script: unknown request type %T", op.Request))
 }

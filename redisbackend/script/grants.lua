@@ -1,65 +1,71 @@
 -- grants.lua issues, extends, removes and expires grants.
 
+local owner_of, slots_of, count, write_grant, remove_grant, lease_error, restart_lease, take_tokens, issue, revoke
+local reply_grant, expire, resolve_stale, find, fetch, expire_due
+
+do
+
 -- Every permit is a member of HOLDERS. The first permit of a grant is named after its holder. Other members
 -- start with a prefix that no holder has, because member.go escapes it.
 local EXTRA_PREFIX, QUARANTINE_PREFIX = '\0semserver:+', '\0semserver:q'
 
--- extra_members lists the members of g beyond the first, each preceded by score if that is given.
-local function extra_members(g, score)
+-- extra_members lists the members of a grant beyond the first, each preceded by score if that is given.
+local function extra_members(member, permits, score)
   local list = {}
-  for i = 1, g.permits - 1 do
+  for i = 1, permits - 1 do
     list[#list + 1] = score
-    list[#list + 1] = EXTRA_PREFIX .. format('%d:', i) .. g.member
+    list[#list + 1] = EXTRA_PREFIX .. format('%d:', i) .. member
   end
-  budget = budget - g.permits
+  budget = budget - permits
   return list
 end
 
 -- owner_of returns the first member of the grant that an extra member belongs to, or nil for other members.
-local function owner_of(member) return string.match(member, '^%zsemserver:%+%d+:(.*)$') end
+function owner_of(member) return string.match(member, '^%zsemserver:%+%d+:(.*)$') end
 
-local function each_slot(g, visit)
-  visit(g.slot)
-  if g.permits == 1 then return end
-  for slot in string.gmatch(g.more_slots, '%d+') do visit(slot + 0) end
-end
+function slots_of(g) return {g.slot, cmsgpack.unpack(g.more_slots or '')} end
 
--- count adds g to the totals in sem if sign is 1, and subtracts it if sign is -1.
-local function count(g, sign)
-  local permits = g.permits
-  sem.records, sem.recorded = sem.records + sign, sem.recorded + sign * permits
-  if g.origin == QUARANTINED then
-    sem.quarantined = sem.quarantined + sign * permits
+-- count adds n grants to the totals in sem. n may be negative.
+function count(n, permits, origin)
+  local s = sem
+  s.records, s.recorded = s.records + n, s.recorded + n * permits
+  if origin == QUARANTINED then
+    s.quarantined = s.quarantined + n * permits
   elseif permits > 1 then
-    sem.extra = sem.extra + sign * (permits - 1)
+    s.extra = s.extra + n * (permits - 1)
   end
 end
 
--- write_grant stores g with all its members.
-local function write_grant(g)
-  set_grant(g.member, g)
-  if g.permits > 1 then call_with('ZADD', HOLDERS, extra_members(g, decimal(g.score))) end
-  if g.ends ~= g.score then call('ZADD', LEASES, decimal(g.ends), g.member) end
+-- write_extras stores what a grant needs beyond its first member and its record.
+local function write_extras(member, permits, score, ends)
+  if permits > 1 then call_with('ZADD', HOLDERS, extra_members(member, permits, decimal(score))) end
+  if ends ~= score then call('ZADD', LEASES, decimal(ends), member) end
+end
+
+function write_grant(g)
+  if g.origin == RAW then return call('ZADD', HOLDERS, g.score, g.member) end
+  put_member(g.member, decimal(g.score), encode_grant(g))
+  write_extras(g.member, g.permits, g.score, g.ends)
 end
 
 -- erase_grant undoes write_grant, and returns the number of extra members that it found.
 local function erase_grant(g)
-  set_grant(g.member, false)
+  remove_member(g.member)
   if g.ends ~= g.score then call('ZREM', LEASES, g.member) end
-  return g.permits > 1 and call_with('ZREM', HOLDERS, extra_members(g)) or 0
+  return g.permits > 1 and call_with('ZREM', HOLDERS, extra_members(g.member, g.permits)) or 0
 end
 
 -- remove_grant frees the permits and slots of g. The first permit of a stale grant is no longer ours to free.
-local function remove_grant(g)
+function remove_grant(g)
   free_permits(erase_grant(g) + (g.stale and 0 or 1))
   if g.origin == RAW then return end
-  count(g, -1)
-  each_slot(g, free_slot)
-  if g.raw_score then set_grant(g.member, raw_grant(g.member, g.raw_score)) end
+  count(-1, g.permits, g.origin)
+  if g.permits == 1 then return free_slot(g.slot) end
+  for _, slot in ipairs(slots_of(g)) do free_slot(slot) end
 end
 
 -- lease_error explains why the settings forbid a requested lease, if they do.
-local function lease_error(lease)
+function lease_error(lease)
   local limit = sem.max_lease
   if lease == FOREVER and limit > 0 then
     return format('ERR PERSIST is not possible on this semaphore: its MAXLEASE is %d ms', limit)
@@ -70,100 +76,116 @@ local function lease_error(lease)
   end
 end
 
--- start_lease gives g a lease from now, within MAXLEASE and MAXHOLD, and stores g. A lease of 0 is the default.
-local function start_lease(g, lease)
+-- lease_terms returns the length, the end and the score of a lease that starts now, within MAXLEASE and MAXHOLD.
+-- A lease of 0 is the default.
+local function lease_terms(lease, granted)
   if lease == 0 then lease = sem.lease > 0 and sem.lease or caller.default_lease end
   if sem.max_lease > 0 then lease = min(lease, sem.max_lease) end
   local ends = now + lease
-  if sem.max_hold > 0 then ends = min(ends, max(now - 1, g.granted + sem.max_hold)) end
-  g.lease, g.ends, g.score = lease, ends, g.origin == RAW and ends or ends + sem.quarantine
+  if sem.max_hold > 0 then ends = min(ends, max(now - 1, granted + sem.max_hold)) end
+  return lease, ends, ends + sem.quarantine
+end
+
+function restart_lease(g, lease)
+  g.lease, g.ends, g.score = lease_terms(lease, g.granted)
+  if g.origin == RAW then g.score = g.ends end
   write_grant(g)
 end
 
-local function next_token()
-  local last, floor = sem.last_token, caller.token_floor
-  local token = (last > floor and last or floor) + 1
-  sem.last_token = token
-  return token
+-- take_tokens returns the first of n consecutive new tokens.
+function take_tokens(n)
+  local last = max(sem.last_token, caller.token_floor)
+  sem.last_token = last + n
+  return last + 1
 end
 
--- issue grants free permits.
-local function issue(member, permits, lease, ticket, label, origin)
-  local g = {
-    member = member, score = 0, ends = 0, lease = 0, granted = now, token = next_token(), ticket = ticket,
-    slot = take_slot(), permits = permits, origin = origin, label = label, more_slots = '',
-  }
-  if permits > 1 then
-    local slots = {}
-    for i = 1, permits - 1 do slots[i] = decimal(take_slot()) end
-    g.more_slots = table.concat(slots, ' ')
+-- issue grants free permits to the n members from members[first] on. n must be 1 if permits is not. It returns
+-- the first token, the end of the leases, and the slots.
+function issue(members, requests, first, n, permits, requested_lease, origin)
+  local token, slots = take_tokens(n), take_slots(n * permits)
+  local lease, ends, score = lease_terms(requested_lease, now)
+  local terms, score_text = pack_record(TERMS_RECORD, score, ends, lease, now, permits, origin), decimal(score)
+  local more_slots = permits > 1 and cmsgpack.pack(unpack(slots, 2)) or ''
+  local has_extras = permits > 1 or ends ~= score
+  for i = 0, n - 1 do
+    local member, fence = members[first + i], pack_record(FENCE_RECORD, token + i, slots[i + 1])
+    put_member(member, score_text, terms .. requests[first + i] .. fence .. more_slots)
+    if has_extras then write_extras(member, permits, score, ends) end
   end
-  held, free = held + permits, free - permits
-  count(g, 1)
-  start_lease(g, lease)
-  return g
+  held, free = held + n * permits, free - n * permits
+  count(n, permits, origin)
+  return token, ends, slots
 end
 
 local ORIGIN_COUNTERS = {[IMMEDIATE] = 'grants_immediate', [WAITED] = 'grants_waited', [REISSUED] = 'renewals'}
 
 -- revoke removes a grant that never reached its client.
-local function revoke(g)
+function revoke(g)
   local counter = ORIGIN_COUNTERS[g.origin]
   sem[counter] = sem[counter] - 1
   remove_grant(g)
 end
 
-local function reply_grant(g, replayed)
-  reply(GRANT, g.token, remaining(g.ends), replayed, g.permits == 1 and g.slot or decimal(g.slot) .. ' ' .. g.more_slots)
-end
+function reply_grant(g, replayed) reply(GRANT, g.token, remaining(g.ends), replayed, slots_of(g)) end
 
 -- expire ends a lease or a quarantine. Quarantined permits get a new name, so their holder can acquire again.
-local function expire(g)
+function expire(g)
   if g.origin ~= QUARANTINED then
     sem.expirations, sem.held_total = sem.expirations + 1, sem.held_total + max(0, g.ends - g.granted)
   end
   sem.last_used = max(sem.last_used, min(now, g.score))
   if g.score < now then return remove_grant(g) end
   erase_grant(g)
-  count(g, -1)
+  count(-1, g.permits, g.origin)
   g.member, g.origin, g.ends = QUARANTINE_PREFIX .. decimal(g.token), QUARANTINED, g.score
-  count(g, 1)
+  count(1, g.permits, g.origin)
   write_grant(g)
 end
 
--- restore puts a stale grant back into HOLDERS, if that key was deleted and the permits are still missing.
-local function restore(g)
-  if sem.holders_lost == 0 or g.raw_score or g.permits > missing() then return end
-  g.stale, held = nil, held + g.permits
-  write_grant(g)
-end
-
--- find returns the live grant of a member, or nothing. A token other than 0 must match. It also proves that the
--- holder has not released the grant, so that restoring it is safe.
-local function find(member, token)
-  if grants[member] == nil then prefetch({member}) end
-  local g = grants[member]
-  if g and g.stale then
-    if token == g.token then restore(g) end
-    if g.stale then remove_grant(g) end
-    g = grants[member]
+-- resolve_stale deals with a stale grant and returns what takes its place. If HOLDERS was deleted and the permits
+-- are still missing, it can restore the grant.
+function resolve_stale(g, restore)
+  if restore and sem.holders_lost == 1 and not g.raw_score and g.permits <= missing() then
+    g.stale, held = nil, held + g.permits
+    write_grant(g)
+    return g
   end
+  remove_grant(g)
+  if not g.raw_score then return end
+  call('HDEL', GRANTS, g.member)
+  cache[g.member] = raw_grant(g.member, g.raw_score)
+  return cache[g.member]
+end
+
+-- find returns the live grant of a prefetched member, or nothing. A token other than 0 must match. It also proves
+-- that the holder has not released the grant, so that restoring it is safe.
+function find(member, token)
+  local g = sem.capacity ~= ABSENT and cached(member)
+  if g and g.stale then g = resolve_stale(g, token == g.token) end
   if not g then return end
   if g.ends < now then return expire(g) end
   if token == 0 or token == g.token then return g end
 end
 
+-- fetch is like find for any member and token.
+function fetch(member)
+  if cache[member] == nil then prefetch({member}) end
+  return find(member, 0)
+end
+
 -- expire_due expires the members of HOLDERS or LEASES whose time has come, as far as the budget allows.
-local function expire_due(key)
+function expire_due(key)
   local due = call('ZRANGEBYSCORE', key, '-inf', decimal(now - 1), 'LIMIT', '0', decimal(BUDGET))
   prefetch(due)
   for i = 1, #due do
     if budget <= 0 then return end
     budget = budget - 1
     local member, owner = due[i], owner_of(due[i])
-    find(owner or member, 0)
+    fetch(owner or member)
     -- These entries can outlive their grant.
     if owner then free_permits(call('ZREM', HOLDERS, member)) end
     if key == LEASES then call('ZREM', LEASES, member) end
   end
+end
+
 end

@@ -7,7 +7,7 @@
 --   score    when its permits become free: the end of the lease plus QUARANTINE
 --   ends, lease, granted   the end and the length of the lease, and the time of the grant
 --   token, permits, label
---   slot, more_slots       the lowest slot, and the others separated by spaces
+--   slot, more_slots       the lowest slot, and the others in MessagePack
 --   ticket   the request that may still revoke it; 0 once a client is known to have it
 --   origin   one of the constants below
 --
@@ -15,79 +15,101 @@
 -- A record whose member is gone or has another score is stale, and has the actual score, if any, in raw_score.
 
 local IMMEDIATE, WAITED, REISSUED, QUARANTINED, RAW = 1, 2, 3, 4, 5
-local GRANT_RECORD = '<ddddddiHBHc0s'
 
-local grants  -- member -> grant, or false if there is none
-local changed -- members to be written
+-- A record has three parts, followed by more_slots. Grants that are issued together share the first, and call.go
+-- encodes the second.
+local TERMS_RECORD = '<ddddHB' -- score, ends, lease, granted, permits, origin
+local REQUEST_RECORD = '<dHc0' -- ticket, label
+local FENCE_RECORD = '<di'     -- token, slot
+local GRANT_RECORD = TERMS_RECORD .. REQUEST_RECORD .. FENCE_RECORD
 
-local function reset_holders() grants, changed = {}, {} end
+-- cache maps a member to its grant, to its record if this call has written it, or to false if this call has
+-- removed it.
+local cache
+local zadd_args, hset_args, written -- pending writes, and the length of either list
+local removed                       -- pending removals
 
-local function raw_grant(member, score)
+local reset_holders, raw_grant, encode_grant, prefetch, cached, put_member, remove_member, store_holders
+
+do
+
+function reset_holders() cache, written, removed = {}, 0, nil end
+
+function raw_grant(member, score)
   return {
-    member = member, score = score, ends = score, lease = 0, granted = now, token = 0, ticket = 0,
-    slot = -1, permits = 1, origin = RAW, label = '', more_slots = '',
+    member = member, score = score, ends = score, lease = 0, granted = now, permits = 1, origin = RAW,
+    ticket = 0, label = '', token = 0, slot = -1,
   }
 end
 
-local function decode_grant(member, record, actual_score)
-  if not record then return raw_grant(member, actual_score) end
-  local score, ends, lease, granted, token, ticket, slot, permits, origin, label, more_slots =
-    unpack_record(GRANT_RECORD, record)
-  local g = {
-    member = member, score = score, ends = ends, lease = lease, granted = granted, token = token, ticket = ticket,
-    slot = slot, permits = permits, origin = origin, label = label, more_slots = more_slots,
+local function decode_grant(member, record)
+  local score, ends, lease, granted, permits, origin, ticket, label, token, slot, rest = unpack_record(GRANT_RECORD, record)
+  return {
+    member = member, score = score, ends = ends, lease = lease, granted = granted, permits = permits, origin = origin,
+    ticket = ticket, label = label, token = token, slot = slot, more_slots = permits > 1 and string.sub(record, rest),
   }
-  if score ~= actual_score then g.stale, g.raw_score = true, actual_score end
-  return g
 end
 
-local function encode_grant(g)
-  return pack_record(GRANT_RECORD, g.score, g.ends, g.lease, g.granted, g.token, g.ticket,
-    g.slot, g.permits, g.origin, #g.label, g.label, g.more_slots)
+function encode_grant(g)
+  return pack_record(GRANT_RECORD, g.score, g.ends, g.lease, g.granted, g.permits, g.origin,
+    g.ticket, #g.label, g.label, g.token, g.slot) .. (g.more_slots or '')
 end
 
 -- prefetch loads a list of members into the cache.
-local function prefetch(members)
-  for first = 1, #members, 2000 do
-    local last = min(first + 1999, #members)
-    local records = call('HMGET', GRANTS, unpack(members, first, last))
-    local scores = call('ZMSCORE', HOLDERS, unpack(members, first, last))
+function prefetch(members)
+  for offset = 0, #members - 1, 2000 do
+    local last = min(offset + 2000, #members)
+    local records = call('HMGET', GRANTS, unpack(members, offset + 1, last))
+    local scores = held > 0 and call('ZMSCORE', HOLDERS, unpack(members, offset + 1, last)) or NONE
     for i = 1, #records do
-      local member, record, score = members[first + i - 1], records[i], scores[i]
-      if grants[member] == nil then
-        grants[member] = (record or score) and decode_grant(member, record, score and score + 0)
+      local record, score = records[i], scores[i]
+      if record or score then
+        local member, actual = members[offset + i], score and score + 0
+        local g = record and decode_grant(member, record) or raw_grant(member, actual)
+        if g.score ~= actual then g.stale, g.raw_score = true, actual end
+        if cache[member] == nil then cache[member] = g end
       end
     end
   end
 end
 
--- set_grant stores g under a member, or removes the member if g is false.
-local function set_grant(member, g)
-  grants[member], changed[#changed + 1] = g, member
+-- cached returns the grant of a member that has been prefetched, if it has one.
+function cached(member)
+  local g = cache[member]
+  if type(g) == 'string' then return decode_grant(member, g) end
+  return g
 end
 
-local function store_holders()
-  if #changed == 0 then return end
-  local members, records, removed = {}, {}, {}
-  local n, score, score_text = 0, nil, nil -- most grants of a batch have the same score
-  for i = 1, #changed do
-    local member = changed[i]
-    local g = grants[member]
-    if not g then
-      removed[#removed + 1] = member
-    elseif g.origin == RAW then
-      call('ZADD', HOLDERS, g.score, member)
-      call('HDEL', GRANTS, member)
-    else
-      if g.score ~= score then score, score_text = g.score, decimal(g.score) end
-      members[n + 1], records[n + 1] = score_text, member
-      members[n + 2], records[n + 2] = member, encode_grant(g)
-      n = n + 2
-    end
+function put_member(member, score, record)
+  local n = written
+  if n == 0 then
+    zadd_args, hset_args = {score, member}, {member, record}
+  else
+    local zadd, hset = zadd_args, hset_args
+    zadd[n + 1], hset[n + 1] = score, member
+    zadd[n + 2], hset[n + 2] = member, record
   end
-  call_with('ZADD', HOLDERS, members)
-  call_with('HSET', GRANTS, records)
-  call_with('ZREM', HOLDERS, removed)
-  call_with('HDEL', GRANTS, removed)
-  changed = {}
+  cache[member], written = record, n + 2
+end
+
+function remove_member(member)
+  cache[member] = false
+  if removed then removed[#removed + 1] = member else removed = {member} end
+end
+
+function store_holders()
+  if written > 0 then
+    call_with('ZADD', HOLDERS, zadd_args)
+    call_with('HSET', GRANTS, hset_args)
+  end
+  if removed then
+    for i = #removed, 1, -1 do
+      if cache[removed[i]] then table.remove(removed, i) end -- written again since
+    end
+    call_with('ZREM', HOLDERS, removed)
+    call_with('HDEL', GRANTS, removed)
+  end
+  written, removed = 0, nil
+end
+
 end

@@ -1,5 +1,7 @@
 -- inspect.lua answers SEM.INFO, SEM.HOLDERS and SEM.WAITERS.
 
+do
+
 -- live_grants returns the grants that clients hold among a list of members.
 local function live_grants(members)
   prefetch(members)
@@ -16,7 +18,7 @@ local function next_expiry()
   local first = FOREVER
   for _, key in ipairs({HOLDERS, LEASES}) do
     for _, member in ipairs(call('ZRANGE', key, 0, min(sem.quarantined, BUDGET))) do
-      local g = find(owner_of(member) or member, 0)
+      local g = fetch(owner_of(member) or member)
       if g and g.origin ~= QUARANTINED then
         first = min(first, g.ends)
         break
@@ -88,4 +90,6 @@ function ops.waiters(_, cursor, n)
   for _, w in ipairs(list) do
     reply(w.member, w.permits, max(0, now - w.enqueued), max(0, w.deadline - now), w.label)
   end
+end
+
 end

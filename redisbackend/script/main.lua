@@ -1,5 +1,7 @@
 -- main.lua executes a call: a batch of operations on one semaphore from one server.
 
+do
+
 local REPLY_TTL = '60000'
 
 -- skip replaces an operation that its client has given up on, when the call is sent again.
@@ -7,7 +9,7 @@ function ops.skip() reply(NULL) end
 
 local function load(state, own_record)
   results, results_length, budget, reclaimed = {}, 0, BUDGET, 0
-  decode_state(state)
+  if state then decode_state(state) else reset_state(0) end
   load_permits()
   reset_holders()
   reset_slots()
@@ -26,17 +28,22 @@ local function store(state)
   if #fields > 0 and not exists() then call('PEXPIRE', META, TOMBSTONE_TTL) end
 end
 
--- run_ops executes operations until the budget is spent. The server sends the others again. In args, each
--- operation is its name, the number of its arguments, and the arguments.
-local function run_ops(members, args)
+-- run_ops executes operations until the budget is spent. The server sends the others again.
+--
+-- A run is a sequence of operations that differ only in their holders. It takes six values in runs: its length,
+-- the name of the operation, and four arguments. The operation's function also gets its index in the batch and the
+-- last index of the run. If it has executed more than one operation, it returns how many.
+local function run_ops(runs)
   grant_waiters()
-  local i = 1
-  for k = 1, #members do
-    if budget <= 0 then return end
-    local last = i + 1 + args[i + 1]
-    ops[args[i]](members[k], unpack(args, i + 2, last))
-    if sem.waiting > 0 then grant_waiters() end
-    i = last + 1
+  local index = 1
+  for i = 1, #runs, 6 do
+    local length, name, a, b, c, d = unpack(runs, i, i + 5)
+    local op, last = ops[name], index + length - 1
+    while index <= last do
+      if budget <= 0 then return end
+      index = index + (op(batch_members[index], a, b, c, d, index, last) or 1)
+      if sem.waiting > 0 then grant_waiters() end
+    end
   end
 end
 
@@ -55,9 +62,9 @@ local function execute(argv, previous)
     return redis.error_reply('ERR ' .. META .. ' was written by an incompatible version of semserver; see CHANGELOG.md')
   end
   load(meta[1], meta[2])
-  local members, expirations = {cmsgpack.unpack(argv[2])}, sem.expirations
-  caller.batch_size = #members
-  prefetch(members)
+  batch_members, batch_requests = {cmsgpack.unpack(argv[2])}, {cmsgpack.unpack(argv[3])}
+  prefetch(batch_members)
+  local expirations = sem.expirations
 
   local own, has_waiters = servers[caller.id], caller.acknowledged > 0
   if own and has_waiters then own.heartbeat = now end -- so that the caller does not evict itself
@@ -67,7 +74,7 @@ local function execute(argv, previous)
   own = servers[caller.id]
   local resync = has_waiters and (previous ~= caller.acknowledged or not own or own.evicted) or false
   if has_waiters then heartbeat() end
-  if not resync then run_ops(members, {cmsgpack.unpack(argv[3])}) end
+  if not resync then run_ops({cmsgpack.unpack(argv[4])}) end
   store(meta[1])
 
   if servers[caller.id] and exists() then reply_config(CONFIG) end
@@ -81,7 +88,7 @@ end
 -- age of the reply followed by the reply, or an empty string for a call that is late and did nothing.
 local function execute_once(argv)
   local number, deadline, token_floor
-  number, deadline, token_floor, caller.acknowledged, caller.id, caller.semaphore, caller.channel_prefix,
+  number, deadline, token_floor, caller.acknowledged, caller.demand, caller.id, caller.semaphore, caller.channel_prefix,
     caller.default_lease, caller.default_idle, caller.max_waiters, caller.max_waiters_all, caller.max_semaphores =
     cmsgpack.unpack(argv[1])
   local time = call('TIME')
@@ -128,3 +135,5 @@ redis.register_function({
   flags = {'allow-oom'},
   callback = function(keys, argv) return handle(keys, argv, true) end,
 })
+
+end

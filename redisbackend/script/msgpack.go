@@ -16,9 +16,16 @@ func (e encoder) int(n int64) encoder        { return msgp.AppendInt64(e, n) }
 func (e encoder) uint(n uint64) encoder      { return e.int(int64(min(n, math.MaxInt64))) }
 func (e encoder) bool(b bool) encoder        { return msgp.AppendBool(e, b) }
 func (e encoder) string(s string) encoder    { return msgp.AppendString(e, s) }
+func (e encoder) bytes(b []byte) encoder     { return msgp.AppendStringFromBytes(e, b) }
 func (e encoder) mapHeader(n uint32) encoder { return msgp.AppendMapHeader(e, n) }
 
-func (e encoder) op(name string, arguments int64) encoder { return e.string(name).int(arguments) }
+// unused appends n placeholders.
+func (e encoder) unused(n int) encoder {
+	for range n {
+		e = e.bool(false)
+	}
+	return e
+}
 
 // duration appends milliseconds, rounded up, or infinity for Persist.
 func (e encoder) duration(d time.Duration) encoder {
@@ -58,7 +65,6 @@ func (d *decoder) int() int64          { return read(d, msgp.ReadInt64Bytes) }
 func (d *decoder) bool() bool          { return read(d, msgp.ReadBoolBytes) }
 func (d *decoder) string() string      { return read(d, msgp.ReadStringBytes) }
 func (d *decoder) arrayHeader() uint32 { return read(d, msgp.ReadArrayHeaderBytes) }
-func (d *decoder) atString() bool      { return msgp.NextType(d.rest) == msgp.StrType }
 
 // duration reads milliseconds, where -1 is Persist. Raw clients can write any score, so it accepts fractions and
 // caps the result.

@@ -74,3 +74,15 @@ func (op *Op) Holder() string {
 	}
 	return ""
 }
+
+// demand returns how many permits the operation may take. Redis skips the search for expired leases if that many
+// are free, so operations on the whole semaphore demand more than any capacity.
+func (op *Op) demand() int64 {
+	if r, ok := op.Request.(semaphore.Acquire); ok {
+		return r.Permits
+	}
+	if op.Holder() == "" {
+		return MaxCapacity + 1
+	}
+	return 0
+}

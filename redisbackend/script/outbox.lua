@@ -7,21 +7,26 @@ local EVENT_RECORD = '<dHc0BHc0' -- ticket, member, result tag, detail
 
 local servers -- ID -> {heartbeat, evicted, outbox, changed, notified}, or false if the server has no record
 
-local function server_field(id) return 'server:' .. id end
+local server_field, decode_server, get_server, all_servers, forget_server, heartbeat, each_event, undelivered_grant
+local notify, deliver_outbox, store_servers
 
-local function decode_server(record)
+do
+
+function server_field(id) return 'server:' .. id end
+
+function decode_server(record)
   if not record then return false end
   local heartbeat, evicted, outbox = unpack_record(SERVER_RECORD, record)
   return {heartbeat = heartbeat, evicted = evicted == 1, outbox = {string.sub(record, outbox)}}
 end
 
-local function get_server(id)
+function get_server(id)
   if servers[id] == nil then servers[id] = decode_server(call('HGET', META, server_field(id))) end
   return servers[id]
 end
 
 -- all_servers loads every server and returns the table of them.
-local function all_servers()
+function all_servers()
   for _, field in ipairs(call('HKEYS', META)) do
     local id = string.match(field, '^server:(.*)$')
     if id then get_server(id) end
@@ -29,18 +34,18 @@ local function all_servers()
   return servers
 end
 
-local function forget_server(id)
+function forget_server(id)
   call('HDEL', META, server_field(id))
   servers[id] = false
 end
 
 -- heartbeat records that the caller is alive and has waiters. Its outbox has been delivered before.
-local function heartbeat()
+function heartbeat()
   servers[caller.id] = {heartbeat = now, outbox = {}, changed = true}
   sem.queue_due = now + SERVER_TIMEOUT
 end
 
-local function each_event(server, visit)
+function each_event(server, visit)
   local outbox, position = table.concat(server.outbox), 1
   while position <= #outbox do
     local ticket, member, tag, detail, following = unpack_record(EVENT_RECORD, outbox, position)
@@ -50,8 +55,8 @@ local function each_event(server, visit)
 end
 
 -- undelivered_grant returns the grant that a request received, unless a client is known to have it.
-local function undelivered_grant(member, ticket)
-  local g = exists() and find(member, 0)
+function undelivered_grant(member, ticket)
+  local g = fetch(member)
   return g and g.ticket == ticket and g
 end
 
@@ -62,13 +67,13 @@ local function deliver(ticket, member, tag, detail)
   if tag ~= GRANT then return reply(tag) end
   local g = undelivered_grant(member, ticket)
   if not g then return reply(REQUEUE) end
-  if g.granted < now then start_lease(g, g.lease) end -- time in the outbox does not count
+  if g.granted < now then restart_lease(g, g.lease) end -- time in the outbox does not count
   reply_grant(g, false)
 end
 
 -- notify sends the outcome of a wait to the waiter's server. The detail of an ERROR is its message, and that of
 -- a GRANT is the waiter's record.
-local function notify(w, tag, detail)
+function notify(w, tag, detail)
   if w.server == caller.id then return deliver(w.ticket, w.member, tag, detail) end
   local server = get_server(w.server)
   if not server then return end
@@ -77,7 +82,7 @@ local function notify(w, tag, detail)
   server.changed, server.notified = true, true
 end
 
-local function deliver_outbox()
+function deliver_outbox()
   local server = servers[caller.id]
   if not server or server.outbox[1] == '' then return end
   each_event(server, deliver)
@@ -86,7 +91,7 @@ end
 
 -- store_servers appends the changed records to the arguments of an HSET, and wakes the servers that have new
 -- events. The message is only a hint, so a missing right to publish is no error.
-local function store_servers(fields)
+function store_servers(fields)
   for id, server in pairs(servers) do
     if server and server.changed then
       fields[#fields + 1] = server_field(id)
@@ -94,4 +99,6 @@ local function store_servers(fields)
       if server.notified then redis.pcall('PUBLISH', caller.channel_prefix .. id, caller.semaphore) end
     end
   end
+end
+
 end

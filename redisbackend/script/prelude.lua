@@ -1,15 +1,19 @@
 -- prelude.lua declares what all files share. Times are milliseconds on Redis's clock.
+--
+-- The files are concatenated. Each declares what later files may use, and keeps the rest inside a do block. That also
+-- keeps the library below Lua's limit of 200 local variables.
 
 local FOREVER = 1 / 0
+local NONE = {} -- never modified
 
 -- BUDGET is roughly how many permits one call may move, so that it blocks Redis for a few milliseconds at most.
 local BUDGET = 500
 
 -- Redis hides the standard library while it loads a function library, so the first call binds these.
-local call, format, min, max, pack_record, unpack_record
+local call, format, min, max, unpack, pack_record, unpack_record
 
 local function bind()
-  call, format, min, max = redis.call, string.format, math.min, math.max
+  call, format, min, max, unpack = redis.call, string.format, math.min, math.max, _G.unpack
   pack_record, unpack_record = struct.pack, struct.unpack
 end
 
@@ -19,11 +23,12 @@ local PERMITS, HOLDERS, META, GRANTS, SLOTS, LEASES, QUEUE, WAITERS, PARKED, RES
 -- The current call. Variables outlive a call, so every file that has some resets them when a call begins.
 local now
 local caller = {} -- the header of the call; see call.go
+local batch_members, batch_requests -- per operation: its holder, and for an acquire a REQUEST_RECORD
 local budget      -- what is left of BUDGET
 
 -- The reply is a flat list of results. Each is a tag followed by its values; see reply.go.
 local NULL, NUMBER, GRANT, QUEUED, ERROR, EXISTS, USAGE, INFO, HOLDER_PAGE, WAITER_PAGE = 0, 1, 2, 3, 4, 5, 6, 7, 8, 9
-local EVENT, REQUEUE, DELETED, CONFIG, END = 10, 11, 12, 13, 14
+local EVENT, REQUEUE, DELETED, CONFIG, GRANT_RUN, END = 10, 11, 12, 13, 14, 15
 local results, results_length
 
 -- reply appends up to five values to the reply.
@@ -39,7 +44,7 @@ end
 
 local function reject(message) reply(ERROR, message) end
 
--- ops maps the name of an operation to its function, which appends exactly one result to the reply.
+-- ops maps the name of an operation to its function, which appends its result to the reply; see run_ops.
 local ops = {}
 
 -- decimal formats a command argument. Redis would convert a number with %.17g, which is several times slower.
@@ -54,6 +59,7 @@ end
 -- call_with runs a variadic command with a list of arguments, in chunks that fit on Lua's stack. It returns
 -- the sum of the replies.
 local function call_with(command, key, list)
+  if #list <= 2000 then return list[1] and call(command, key, unpack(list)) or 0 end
   local sum = 0
   for i = 1, #list, 2000 do sum = sum + call(command, key, unpack(list, i, min(i + 1999, #list))) end
   return sum

@@ -3,11 +3,16 @@
 --
 -- Waits do not time out here. The waiter's server ends them, on a monotonic clock.
 
-local PARK_TIME = 5000
-
 -- After MAX_STREAK grants to waiters, one permit is left in PERMITS, or raw clients in BRPOP would starve.
 local MAX_STREAK = 16
 local yielded -- permits that this call leaves to raw clients: 0 or 1
+
+local get_waiter, first_waiter, list_waiters, enqueue, remove_waiter, end_wait, expire_parked, check_alive
+local size_error, prune_queue, grant_waiters
+
+do
+
+local PARK_TIME = 5000
 
 local WAITER_RECORD = '<ddddddHBHc0Hc0'
 
@@ -26,18 +31,18 @@ local function encode_waiter(w)
 end
 
 -- get_waiter returns the queued or parked waiter of a member, or false.
-local function get_waiter(member)
+function get_waiter(member)
   local record = sem.waiting + sem.parked > 0 and call('HGET', WAITERS, member)
   return record and decode_waiter(member, record)
 end
 
-local function first_waiter()
+function first_waiter()
   local member = call('ZRANGE', QUEUE, '0', '0')[1]
   return member and get_waiter(member)
 end
 
 -- list_waiters returns up to n waiters from a position on, and the position of the next one, or 0.
-local function list_waiters(position, n)
+function list_waiters(position, n)
   local list = {}
   for _, member in ipairs(call('ZRANGEBYSCORE', QUEUE, position, 'inf', 'LIMIT', 0, n + 1)) do
     list[#list + 1] = get_waiter(member) or nil
@@ -45,7 +50,7 @@ local function list_waiters(position, n)
   return list, #list > n and table.remove(list).position or 0
 end
 
-local function enqueue(w)
+function enqueue(w)
   sem.waiting = sem.waiting + call('ZADD', QUEUE, decimal(w.position), w.member)
   call('HSET', WAITERS, w.member, encode_waiter(w))
 end
@@ -57,7 +62,7 @@ local function park(w)
   call('HSET', WAITERS, w.member, encode_waiter(w))
 end
 
-local function remove_waiter(w)
+function remove_waiter(w)
   if w.parked then
     sem.parked = sem.parked - call('ZREM', PARKED, w.member)
   else
@@ -67,12 +72,12 @@ local function remove_waiter(w)
 end
 
 -- end_wait removes a waiter and counts the time that it has waited.
-local function end_wait(w)
+function end_wait(w)
   remove_waiter(w)
   sem.wait_total, sem.last_used = sem.wait_total + max(0, now - w.enqueued), now
 end
 
-local function expire_parked()
+function expire_parked()
   local due = call('ZRANGEBYSCORE', PARKED, '-inf', now, 'LIMIT', 0, BUDGET)
   sem.parked, budget = sem.parked - call_with('ZREM', PARKED, due), budget - #due
   call_with('HDEL', WAITERS, due)
@@ -80,7 +85,7 @@ end
 
 -- check_alive reports whether a server is alive, and evicts it if it has timed out. No client has seen the
 -- grants in its outbox, so they are revoked.
-local function check_alive(server)
+function check_alive(server)
   if not server or server.evicted then return false end
   if now <= server.heartbeat + SERVER_TIMEOUT then return true end
   server.evicted, server.changed, sem.prune_from = true, true, 1
@@ -94,7 +99,7 @@ local function check_alive(server)
 end
 
 -- size_error rejects a request that can never fit. Capacity 0 is a pause, in which any request may wait.
-local function size_error(permits, capacity)
+function size_error(permits, capacity)
   if capacity > 0 and permits > capacity then
     return format('TOOMANY %d permits asked for, and the capacity is %d', permits, capacity)
   end
@@ -114,7 +119,7 @@ local function prune(w)
 end
 
 -- prune_queue continues a walk over the queue that an eviction or a resize has started.
-local function prune_queue()
+function prune_queue()
   local list
   list, sem.prune_from = list_waiters(sem.prune_from, BUDGET)
   for _, w in ipairs(list) do prune(w) end
@@ -122,7 +127,7 @@ end
 
 -- grant_waiters grants permits from the head of the queue. It stops at the first waiter that does not fit,
 -- because letting smaller requests pass would starve large ones.
-local function grant_waiters()
+function grant_waiters()
   while sem.waiting > 0 and budget > 0 and fits(1 + yielded) do
     local w = first_waiter()
     if not w then return end -- a key was deleted, which the next audit repairs
@@ -131,7 +136,8 @@ local function grant_waiters()
       if not fits(w.permits + yielded) then return end
       end_wait(w)
       make_room(w.permits)
-      issue(w.member, w.permits, w.lease + sem.lease > 0 and w.lease or w.default_lease, w.ticket, w.label, WAITED)
+      local lease = w.lease == 0 and sem.lease == 0 and w.default_lease or w.lease
+      issue({w.member}, {pack_record(REQUEST_RECORD, w.ticket, #w.label, w.label)}, 1, 1, w.permits, lease, WAITED)
       sem.grants_waited, sem.streak = sem.grants_waited + 1, sem.streak + 1
       notify(w, GRANT, encode_waiter(w))
     end
@@ -163,4 +169,6 @@ end
 
 function ops.position(member)
   reply(NUMBER, (call('ZRANK', QUEUE, member) or -1) + 1)
+end
+
 end

@@ -1,16 +1,19 @@
 -- rebuild.lua repairs the private keys after changes that bypassed us: a raw client removed one of our holders,
 -- or a key was deleted. That is rare, so it reads all grants and ignores the budget.
 
+local rebuild_grants, make_room, detect_lost_holders
+
+do
+
 -- rebuild_grants drops stale records, and recomputes the totals and free slots from the others.
-local function rebuild_grants()
+function rebuild_grants()
   store_holders()
   local members = call('HKEYS', GRANTS)
   prefetch(members)
   local kept = {}
   for _, member in ipairs(members) do
-    local g = grants[member]
-    if g.stale then restore(g) end
-    if g.stale then remove_grant(g) else kept[#kept + 1] = g end
+    local g = cached(member)
+    if not g.stale or resolve_stale(g, true) == g then kept[#kept + 1] = g end
   end
 
   call('UNLINK', SLOTS)
@@ -18,10 +21,9 @@ local function rebuild_grants()
   sem.records, sem.recorded, sem.extra, sem.quarantined = 0, 0, 0, 0
   sem.next_slot, sem.free_slots, sem.holders_lost = 0, 0, 0
   local taken = {}
-  local function take(slot) taken[slot], sem.next_slot = true, max(sem.next_slot, slot + 1) end
   for _, g in ipairs(kept) do
-    count(g, 1)
-    each_slot(g, take)
+    count(1, g.permits, g.origin)
+    for _, slot in ipairs(slots_of(g)) do taken[slot], sem.next_slot = true, max(sem.next_slot, slot + 1) end
     sem.last_token = max(sem.last_token, g.token)
   end
   for slot = 0, sem.next_slot - 1 do
@@ -30,16 +32,18 @@ local function rebuild_grants()
 end
 
 -- make_room ensures that n more slots exist below the capacity. If they do not, stale records occupy them.
-local function make_room(n)
+function make_room(n)
   if sem.recorded + n > sem.capacity then rebuild_grants() end
 end
 
 -- detect_lost_holders notices that HOLDERS is gone although grants are live. It looks the same when a raw client
 -- has released the last holder and another has just popped the permit, so nothing is restored yet.
-local function detect_lost_holders()
+function detect_lost_holders()
   if sem.recorded == 0 or held + free >= sem.capacity then
     sem.holders_lost = 0
   elseif held == 0 and sem.recorded <= missing() then
     sem.holders_lost = 1
   end
+end
+
 end

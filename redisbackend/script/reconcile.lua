@@ -6,6 +6,10 @@ local TOMBSTONE_TTL = 7 * 24 * 3600 * 1000
 
 local reclaimed -- permits that expiry has freed in this call, and that no reconcile has reported yet
 
+local housekeep
+
+do
+
 -- audit evicts silent servers and repairs deleted keys.
 local function audit()
   sem.last_audit = now
@@ -29,11 +33,13 @@ local function audit()
 end
 
 -- housekeep processes what has become due since the last call.
-local function housekeep()
+function housekeep()
   detect_lost_holders()
-  if math.abs(now - sem.last_audit) >= AUDIT_INTERVAL then audit() end
+  local auditing = now >= sem.last_audit + AUDIT_INTERVAL or now < sem.last_audit
+  if auditing then audit() end
   if sem.parked > 0 then expire_parked() end
-  if held > 0 then
+  -- find expires the grants that an operation touches. The others can wait while enough permits are free.
+  if held > 0 and (auditing or sem.waiting > 0 or not fits(caller.demand)) then
     local before = free
     expire_due(HOLDERS)
     if sem.quarantine > 0 then expire_due(LEASES) end
@@ -71,4 +77,6 @@ function ops.reconcile(_, adopt, capacity)
   local restored = max(0, free - before)
   sem.reconciled = sem.reconciled + restored
   reply(NUMBER, restored)
+end
+
 end

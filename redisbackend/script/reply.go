@@ -1,11 +1,8 @@
 package script
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -13,6 +10,8 @@ import (
 
 // ErrLate means that a call arrived after its deadline or after a later call, and did nothing.
 var ErrLate = errors.New("the call reached Redis too late")
+
+var errTooManyResults = errors.New("more results than operations")
 
 // Reply is the reply to a call.
 type Reply struct {
@@ -68,6 +67,7 @@ const (
 	tagRequeue
 	tagDeleted
 	tagConfig
+	tagGrantRun
 	tagEnd
 )
 
@@ -87,7 +87,13 @@ func ParseReply(text string, ops []*Op) (*Reply, error) {
 			op := &Op{Ticket: uint64(d.int()), Request: semaphore.Acquire{Holder: holderOf(d.string())}}
 			r.Results = append(r.Results, Result{Reply: d.result(d.int(), op), Event: true, Ticket: op.Ticket})
 		case len(ops) == 0:
-			d.err = errors.New("more results than operations")
+			d.err = errTooManyResults
+		case tag == tagGrantRun:
+			grants := d.grantRun(ops)
+			for i := range grants {
+				r.Results = append(r.Results, Result{Reply: semaphore.Reply{Value: &grants[i]}})
+			}
+			ops = ops[len(grants):]
 		default:
 			r.Results, ops = append(r.Results, Result{Reply: d.result(tag, ops[0])}), ops[1:]
 		}
@@ -140,15 +146,29 @@ func (d *decoder) result(tag int64, op *Op) (r semaphore.Reply) {
 	return r
 }
 
-// slots reads one slot, or a string of ascending slots.
-func (d *decoder) slots() (ranges []semaphore.Range) {
-	if !d.atString() {
-		slot := d.int()
-		return []semaphore.Range{{First: slot, Last: slot}}
+// grantRun reads the results of the next acquires, which got one permit each and consecutive tokens.
+func (d *decoder) grantRun(ops []*Op) []semaphore.Grant {
+	token, lease, replayed, n := d.int(), d.duration(), d.bool(), int(d.arrayHeader())
+	if n > len(ops) {
+		d.err = errTooManyResults
+		return nil
 	}
-	for _, field := range strings.Fields(d.string()) {
-		slot, err := strconv.ParseInt(field, 10, 64)
-		d.err = cmp.Or(d.err, err)
+	grants, slots := make([]semaphore.Grant, n), make([]semaphore.Range, n)
+	for i, op := range ops[:n] {
+		slot := d.int()
+		slots[i] = semaphore.Range{First: slot, Last: slot}
+		grants[i] = semaphore.Grant{
+			Holder: op.Holder(), Ticket: semaphore.Ticket{Number: op.Ticket},
+			Token: token + int64(i), Lease: lease, Replayed: replayed, Slots: slots[i : i+1],
+		}
+	}
+	return grants
+}
+
+// slots reads an ascending list of slots.
+func (d *decoder) slots() (ranges []semaphore.Range) {
+	for left := d.arrayHeader(); left > 0 && d.err == nil; left-- {
+		slot := d.int()
 		if n := len(ranges); n > 0 && ranges[n-1].Last == slot-1 {
 			ranges[n-1].Last = slot
 		} else {

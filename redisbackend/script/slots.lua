@@ -1,45 +1,46 @@
 -- slots.lua hands out the lowest free slot. SLOTS holds the free slots below sem.next_slot. Changes are
 -- buffered, so a slot that is freed and taken in the same call never reaches Redis.
 
+local reset_slots, take_slots, free_slot, store_slots, slot_rows
+
+do
+
 local stored_slots, stored_taken -- the lowest members of SLOTS, and how many of them this call has taken
 local freed_slots, freed_sorted  -- freed in this call; negated, so that table.sort puts the lowest last
 
-local function reset_slots()
+function reset_slots()
   stored_slots, stored_taken, freed_slots, freed_sorted = {}, 0, {}, true
 end
 
-local function lowest_stored_slot()
-  if not stored_slots[stored_taken + 1] then
-    local last = stored_taken + max(stored_taken, caller.batch_size - 1)
-    for i, slot in ipairs(call('ZRANGE', SLOTS, decimal(stored_taken), decimal(last))) do
-      stored_slots[stored_taken + i] = slot + 0
-    end
-  end
-  return stored_slots[stored_taken + 1]
+-- load_slots ensures that stored_slots has n more slots, if there are so many. It reads ahead for the whole batch.
+local function load_slots(n)
+  local loaded = #stored_slots
+  if loaded >= stored_taken + n or loaded >= sem.free_slots then return end
+  local page = call('ZRANGE', SLOTS, decimal(loaded), decimal(loaded + max(n, caller.demand < BUDGET and caller.demand or 0) - 1))
+  for i = 1, #page do stored_slots[loaded + i] = page[i] + 0 end
 end
 
-local function take_slot()
-  local stored = stored_taken < sem.free_slots and lowest_stored_slot()
-  local n = #freed_slots
-  if n > 0 then
-    if not freed_sorted then table.sort(freed_slots) end
-    freed_sorted = true
-    local slot = -freed_slots[n]
-    if not stored or slot < stored then
-      freed_slots[n] = nil
-      return slot
+-- take_slots returns the n lowest free slots in ascending order.
+function take_slots(n)
+  load_slots(n)
+  if not freed_sorted then table.sort(freed_slots) end
+  local slots, last_freed, next_slot = {0}, #freed_slots, sem.next_slot
+  for i = 1, n do
+    local stored, freed = stored_slots[stored_taken + 1], last_freed > 0 and -freed_slots[last_freed]
+    if freed and not (stored and stored < freed) then
+      slots[i], freed_slots[last_freed] = freed, nil
+      last_freed = last_freed - 1
+    elseif stored then
+      slots[i], stored_taken = stored, stored_taken + 1
+    else
+      slots[i], next_slot = next_slot, next_slot + 1
     end
   end
-  if stored then
-    stored_taken = stored_taken + 1
-    return stored
-  end
-  local slot = sem.next_slot
-  sem.next_slot = slot + 1
-  return slot
+  sem.next_slot, freed_sorted = next_slot, true
+  return slots
 end
 
-local function free_slot(slot)
+function free_slot(slot)
   if slot == sem.next_slot - 1 then
     sem.next_slot = slot
   else
@@ -47,7 +48,7 @@ local function free_slot(slot)
   end
 end
 
-local function store_slots()
+function store_slots()
   if sem.recorded == 0 and sem.next_slot > 0 then
     call('UNLINK', SLOTS)
     sem.next_slot, sem.free_slots = 0, 0
@@ -66,7 +67,7 @@ local function store_slots()
 end
 
 -- slot_rows returns the highest slot in use plus one, by a binary search for the free slots at the top.
-local function slot_rows()
+function slot_rows()
   store_slots()
   local low, high = sem.next_slot - sem.free_slots, sem.next_slot
   while low < high do
@@ -74,4 +75,6 @@ local function slot_rows()
     if call('ZCOUNT', SLOTS, middle, 'inf') == sem.next_slot - middle then high = middle else low = middle + 1 end
   end
   return low
+end
+
 end
