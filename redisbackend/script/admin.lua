@@ -22,6 +22,13 @@ local function config_error(capacity, lease, max_lease)
   end
 end
 
+-- check_types fails if a private key has another type. Such a key is not ours, and UNLINK would not notice.
+local function check_types()
+  for _, key in ipairs({SLOTS, LEASES, QUEUE, PARKED}) do call('ZCARD', key) end
+  for _, key in ipairs({GRANTS, WAITERS}) do call('HLEN', key) end
+  call('LLEN', RESERVED)
+end
+
 -- register appends the semaphore to REGISTRY, unless it is there.
 function register()
   if call('ZSCORE', REGISTRY, caller.semaphore) then return end
@@ -38,8 +45,7 @@ function create(capacity, settings, implicit)
   if total >= caller.max_semaphores and not call('ZSCORE', REGISTRY, caller.semaphore) then
     return format('ERR there are %d semaphores, and --max-semaphores is %d', total, caller.max_semaphores)
   end
-  for _, key in ipairs({SLOTS, LEASES, QUEUE, PARKED}) do call('ZCARD', key) end -- fails on a key of another type
-  for _, key in ipairs({GRANTS, WAITERS}) do call('HLEN', key) end
+  check_types()
 
   register()
   call('UNLINK', QUEUE, WAITERS, PARKED)
@@ -54,6 +60,7 @@ end
 
 -- delete removes the semaphore and ends all waits. META stays as a tombstone with the last token.
 function delete()
+  check_types()
   call('ZREM', REGISTRY, caller.semaphore)
   call('UNLINK', PERMITS, HOLDERS, GRANTS, SLOTS, LEASES, QUEUE, WAITERS, PARKED, RESERVED)
   for id in pairs(all_servers()) do notify({server = id, ticket = 0, member = ''}, DELETED) end
