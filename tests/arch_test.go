@@ -31,11 +31,6 @@ var arrows = map[string][]string{
 	"cluster/membership": {
 		"/cluster/storage", "/cluster/transport", "/semaphore", "github.com/hashicorp/raft",
 	},
-	"redisold": {
-		"/redisold/link", "/redisold/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/tidwall/btree",
-	},
-	"redisold/link":       {"/redisold/script", "/semaphore", "github.com/redis/go-redis"},
-	"redisold/script":     {"/semaphore"},
 	"redisbackend":        {"/redisbackend/conn", "/redisbackend/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/redis/go-redis"},
 	"redisbackend/script": {"/semaphore", "github.com/tinylib/msgp"},
 	"redisbackend/conn":   {"github.com/redis/go-redis"},
