@@ -15,7 +15,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // slowEngine answers when it is told to.
@@ -124,7 +124,7 @@ func TestConnectionBeyondTheCapIsClosedWhileAllOthersAreAnswered(t *testing.T) {
 func TestShutdownDoesNotWaitForTheSilent(t *testing.T) {
 	s := newCapped(&engine{}, 2)
 	c := dial(t, serve(t, s))
-	trial.Until(t, "the client is seen", func() bool { return s.clients.length() > 0 })
+	testutil.Until(t, "the client is seen", func() bool { return s.clients.length() > 0 })
 	began := time.Now()
 
 	err := s.Shutdown(context.Background())

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 const protected = "DENIED semserver is running in protected mode"
@@ -17,10 +17,10 @@ func TestServerThatTurnsUsAwayIsHeard(t *testing.T) {
 		patience time.Duration
 		want     error
 	}{
-		{protected, 1000 * trial.Patience, ErrTurnedAway}, // it will not change: in time, or the test does not end
+		{protected, 1000 * testutil.Patience, ErrTurnedAway}, // it will not change: in time, or the test does not end
 		{"ERR max number of clients reached", 200 * time.Millisecond, ErrUnavailable},
 	} {
-		c := opened(t, Config{Addrs: []string{trial.TurnAway(t, s.words)}, Patience: s.patience, Name: "test"})
+		c := opened(t, Config{Addrs: []string{testutil.RejectingServer(t, s.words)}, Patience: s.patience, Name: "test"})
 		_, called := c.Call(t.Context(), "SEM.INFO", "k")
 		_, acquired := c.Acquire(t.Context(), "k", Wait(time.Minute))
 
@@ -35,9 +35,9 @@ func TestServerThatTurnsUsAwayIsHeard(t *testing.T) {
 func TestWorkGoesOnWithoutAPermitInAnOutageAlone(t *testing.T) {
 	const full = "ERR max number of clients reached"
 	for addr, want := range map[string]error{
-		trial.TurnAway(t, protected): ErrTurnedAway,
-		trial.Serve(t, trial.InTurn("-NOAUTH Authentication required.\r\n")).Addr(): &Error{Code: "NOAUTH"},
-		trial.TurnAway(t, full): nil,
+		testutil.RejectingServer(t, protected):                                            ErrTurnedAway,
+		testutil.Serve(t, testutil.InTurn("-NOAUTH Authentication required.\r\n")).Addr(): &Error{Code: "NOAUTH"},
+		testutil.RejectingServer(t, full):                                                 nil,
 	} {
 		c := opened(t, Config{Addrs: []string{addr}, Patience: -1})
 
@@ -53,8 +53,8 @@ func TestWorkGoesOnWithoutAPermitInAnOutageAlone(t *testing.T) {
 }
 
 func TestServerThatTakesUsIsFoundBehindOneThatDoesNot(t *testing.T) {
-	second := trial.Serve(t, trial.InTurn(":1\r\n"))
-	c := opened(t, Config{Addrs: []string{trial.TurnAway(t, protected), second.Addr()}})
+	second := testutil.Serve(t, testutil.InTurn(":1\r\n"))
+	c := opened(t, Config{Addrs: []string{testutil.RejectingServer(t, protected), second.Addr()}})
 
 	if got, err := c.Call(t.Context(), "SEM.INFO", "k"); got != int64(1) || err != nil {
 		t.Errorf("got %v, %v; want the answer of the second", got, err)

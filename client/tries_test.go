@@ -11,7 +11,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func opened(t *testing.T, config Config) *Client {
@@ -35,7 +35,7 @@ func TestEveryServerIsNamedWithItsOwnReason(t *testing.T) {
 	}
 	dead := l.Addr().String()
 	_ = l.Close()
-	leaderless := trial.Serve(t, trial.InTurn("-CLUSTERDOWN no leader\r\n"))
+	leaderless := testutil.Serve(t, testutil.InTurn("-CLUSTERDOWN no leader\r\n"))
 	for _, addrs := range [][]string{{dead, leaderless.Addr()}, {leaderless.Addr(), dead}} {
 		c := opened(t, Config{Addrs: addrs, Patience: -1})
 
@@ -81,18 +81,18 @@ func TestOutageThatLastsIsToldOnceWhileAcquireGoesOn(t *testing.T) {
 
 func TestWhoeverStandsInLineIsToldThatTheServerCannotDecide(t *testing.T) {
 	t.Parallel()
-	s := trial.Serve(t, func(words []string) string {
+	s := testutil.Serve(t, func(words []string) string {
 		if words[0] == "SEM.ACQUIRE" {
 			return "" // it waits
 		}
 		return ":0\r\n"
 	})
 	s.SayInfo("$19\r\nsemserver_ready:0\r\n\r\n")
-	c := opened(t, Config{Addrs: []string{s.Addr()}, Patience: trial.Patience})
+	c := opened(t, Config{Addrs: []string{s.Addr()}, Patience: testutil.Patience})
 	ctx, cancel := context.WithCancelCause(t.Context())
 	defer cancel(nil)
 
-	_, err := c.Acquire(ctx, "k", Wait(trial.Patience), OnOutage(func(why error) { cancel(why) }))
+	_, err := c.Acquire(ctx, "k", Wait(testutil.Patience), OnOutage(func(why error) { cancel(why) }))
 
 	if want := s.Addr() + ": the server cannot decide"; !errors.Is(err, ErrUnavailable) || !strings.HasSuffix(err.Error(), want) {
 		t.Errorf("got %v told, want ErrUnavailable and %q", err, want)
@@ -101,7 +101,7 @@ func TestWhoeverStandsInLineIsToldThatTheServerCannotDecide(t *testing.T) {
 
 func TestServersOwnWordsAreToldWhenItCannotDecide(t *testing.T) {
 	const words = "CLUSTERDOWN Redis cannot be reached"
-	s := trial.Serve(t, trial.InTurn("-"+words+"\r\n"))
+	s := testutil.Serve(t, testutil.InTurn("-"+words+"\r\n"))
 	s.SayInfo("$19\r\nsemserver_ready:0\r\n\r\n")
 	c := opened(t, Config{Addrs: []string{s.Addr()}, Patience: 200 * time.Millisecond})
 
@@ -123,7 +123,7 @@ func TestWhatAnotherAttemptCannotMendIsToldAtOnce(t *testing.T) {
 			web.Listener = &breaking{l, before}
 			web.StartTLS()
 			defer web.Close()
-			c := opened(t, Config{Addrs: []string{l.Addr().String()}, TLS: &tls.Config{}, Patience: 1000 * trial.Patience})
+			c := opened(t, Config{Addrs: []string{l.Addr().String()}, TLS: &tls.Config{}, Patience: 1000 * testutil.Patience})
 
 			_, err = c.Acquire(t.Context(), "k") // in time, or the test does not end
 

@@ -6,7 +6,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/cluster/storage"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -39,7 +39,7 @@ func TestStandaloneNodeGrowsAndShrinks(t *testing.T) {
 	f.cfg["a"] = withPeers
 	f.start("a", "b")
 	f.wantMembers("ab")
-	trial.Await(t, func() error { _, err := f.nodes["b"].Remove(t.Context(), f.nodes["a"].id); return err })
+	testutil.Await(t, func() error { _, err := f.nodes["b"].Remove(t.Context(), f.nodes["a"].id); return err })
 	f.wantFatal("a", "removed from the cluster")
 	f.stop("a", "b")
 
@@ -70,11 +70,11 @@ func TestRemovalSurvivesSnapshot(t *testing.T) {
 	f := formed(t, "a", "b", "c")
 	id := f.nodes["c"].id
 	f.stop("c")
-	trial.Await(t, func() error { _, err := f.nodes["a"].Remove(t.Context(), id); return err })
+	testutil.Await(t, func() error { _, err := f.nodes["a"].Remove(t.Context(), id); return err })
 	f.acquire("h")
 	for _, n := range f.nodes {
-		trial.Until(t, "removal applied", func() bool { return n.membershipConfig().WasRemoved(id) })
-		trial.Await(t, func() error { return n.Snapshot(t.Context()) })
+		testutil.Until(t, "removal applied", func() bool { return n.membershipConfig().WasRemoved(id) })
+		testutil.Await(t, func() error { return n.Snapshot(t.Context()) })
 	}
 	f.stop("a", "b")
 	f.start("a", "b", "c")

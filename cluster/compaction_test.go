@@ -16,7 +16,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -149,7 +149,7 @@ func refusedSnapshot(t *testing.T) error {
 	if err := r.BootstrapCluster(alone).Error(); err != nil {
 		t.Fatal(err)
 	}
-	trial.Until(t, "leads", func() bool { return r.State() == raft.Leader })
+	testutil.Until(t, "leads", func() bool { return r.State() == raft.Leader })
 	if err := r.Apply(nil, 0).Error(); err != nil {
 		t.Fatal(err)
 	}
@@ -178,7 +178,7 @@ func (c *changingMachine) Persist(sink raft.SnapshotSink) error { return sink.Cl
 func (c *changingMachine) Snapshot() (raft.FSMSnapshot, error) {
 	before := c.raft.CommitIndex()
 	c.raft.AddNonvoter("b", "b", 0, 0)
-	trial.Until(c.t, "decided", func() bool { return c.raft.CommitIndex() > before })
+	testutil.Until(c.t, "decided", func() bool { return c.raft.CommitIndex() > before })
 	return c, nil
 }
 

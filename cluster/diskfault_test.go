@@ -13,7 +13,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -67,10 +67,10 @@ func TestCommitIsInvisibleUntilLeaderFlushes(t *testing.T) {
 	disk.gate.Lock()
 	before := leader.raft.LastIndex()
 	replies := []<-chan semaphore.Reply{doAsync(leader, forHolder("a", 0)), doAsync(followers[0], forHolder("b", 0))}
-	trial.Until(t, "committed in Raft", func() bool { return leader.raft.CommitIndex() > before })
+	testutil.Until(t, "committed in Raft", func() bool { return leader.raft.CommitIndex() > before })
 	committed := time.Now()
 	for _, n := range followers {
-		trial.Until(t, "contacted again", func() bool { return n.raft.LastContact().After(committed.Add(5 * commitTimeout)) })
+		testutil.Until(t, "contacted again", func() bool { return n.raft.LastContact().After(committed.Add(5 * commitTimeout)) })
 		if got := n.raft.CommitIndex(); got > before {
 			t.Errorf("a follower has commit index %d, but the leader has flushed %d", got, before)
 		}
@@ -96,7 +96,7 @@ func TestOnlyMemberAnswersAfterFlush(t *testing.T) {
 	disk.gate.Lock()
 	before := leader.raft.LastIndex()
 	reply := doAsync(leader, forHolder("a", 0))
-	trial.Until(t, "committed in Raft", func() bool { return leader.raft.AppliedIndex() > before })
+	testutil.Until(t, "committed in Raft", func() bool { return leader.raft.AppliedIndex() > before })
 	select {
 	case r := <-reply:
 		t.Errorf("answered %+v before the request was flushed", r)
@@ -111,7 +111,7 @@ func TestOnlyMemberAnswersAfterFlush(t *testing.T) {
 // waitForLeader waits until one of these nodes leads. It calls poll before each check.
 func waitForLeader(t *testing.T, nodes []*Node, poll func()) {
 	t.Helper()
-	trial.Until(t, "led by another", func() bool {
+	testutil.Until(t, "led by another", func() bool {
 		poll()
 		return slices.ContainsFunc(nodes, func(n *Node) bool { return n.proposer.isLeader() })
 	})
@@ -140,7 +140,7 @@ func TestTermChangeWaitsForFlush(t *testing.T) {
 	disk.gate.Lock()
 	before := leader.raft.LastIndex()
 	reply := doAsync(leader, forHolder("a", 0))
-	trial.Until(t, "on the disks of the others", func() bool {
+	testutil.Until(t, "on the disks of the others", func() bool {
 		return followers[0].raft.LastIndex() > before && followers[1].raft.LastIndex() > before
 	})
 	waitForLeader(t, followers, func() {
@@ -160,7 +160,7 @@ func TestCloseDoesNotWaitForFailedDisk(t *testing.T) {
 	do(t, leader, semaphore.Create{Key: "k", Capacity: 2})
 	disk.setFull(true)
 	reply := doAsync(leader, forHolder("a", 0))
-	trial.Until(t, "stepped down", func() bool { return leader.raft.State() != raft.Leader })
+	testutil.Until(t, "stepped down", func() bool { return leader.raft.State() != raft.Leader })
 	closeNode(t, leader)
 	if r := <-reply; !errors.Is(r.Err, semaphore.Uncertain("a")) {
 		t.Errorf("got %+v, want UNCERTAIN", r)
@@ -190,8 +190,8 @@ func TestLeaderIsNotReadyWhileItsDiskHangs(t *testing.T) {
 	resume := sync.OnceFunc(disk.gate.Unlock)
 	defer resume()
 	reply := doAsync(leader, semaphore.Create{Key: "k", Capacity: 1})
-	trial.Until(t, "reported as stalled", func() bool { return strings.Contains(fmt.Sprint(leader.Ready()), "disk write stalled") })
+	testutil.Until(t, "reported as stalled", func() bool { return strings.Contains(fmt.Sprint(leader.Ready()), "disk write stalled") })
 	resume()
 	<-reply
-	trial.Until(t, "ready", func() bool { return leader.Ready() == nil })
+	testutil.Until(t, "ready", func() bool { return leader.Ready() == nil })
 }

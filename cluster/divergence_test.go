@@ -13,7 +13,7 @@ import (
 	"github.com/semserver/semserver/cluster/membership"
 	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // alteredLog makes a node compute another state when it replays its log: it renames a holder.
@@ -40,14 +40,14 @@ func divergedCluster(t *testing.T, leader string, names ...string) *testCluster 
 	postponeChecksums()
 	f.acquire("original")
 	for _, n := range f.nodes {
-		trial.Until(t, "grant applied", func() bool { return n.stateMachine.view.Load().stats.Holders == 1 })
+		testutil.Until(t, "grant applied", func() bool { return n.stateMachine.view.Load().stats.Holders == 1 })
 	}
 	f.stop("a")
 	f.edit("a", func(c *Config) { c.wrapLog = func(l raft.LogStore) raft.LogStore { return alteredLog{l} } })
 	f.start("a")
 	postponeChecksums()
 	n := f.nodes[leader]
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if err := n.Transfer(t.Context(), n.id); err != nil {
 			return err
 		}
@@ -73,7 +73,7 @@ func TestDivergedMinorityStops(t *testing.T) {
 			}
 			f.acquire("next")
 			for name, n := range f.nodes {
-				trial.Await(t, n.Ready)
+				testutil.Await(t, n.Ready)
 				if len(f.fatal[name]) > 0 {
 					t.Errorf("%s stopped: %v", name, <-f.fatal[name])
 				}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/semaphore/semtest"
 )
@@ -46,7 +46,7 @@ func openClusterWith(t *testing.T, count int, open func(Config) (*Node, error)) 
 		t.Fatal(err)
 	}
 	for _, n := range nodes {
-		trial.Until(t, "ready", func() bool { return n.Ready() == nil })
+		testutil.Until(t, "ready", func() bool { return n.Ready() == nil })
 	}
 	return nodes
 }
@@ -54,7 +54,7 @@ func openClusterWith(t *testing.T, count int, open func(Config) (*Node, error)) 
 // roles returns the leader and the others.
 func roles(t *testing.T, nodes []*Node) (leader *Node, followers []*Node) {
 	t.Helper()
-	trial.Until(t, "led by one of them", func() bool {
+	testutil.Until(t, "led by one of them", func() bool {
 		leader, followers = nil, nil
 		for _, n := range nodes {
 			if n.proposer.isLeader() {
@@ -142,7 +142,7 @@ func TestWaitersStayWhenLeadershipMoves(t *testing.T) {
 	exhaust(t, leader)
 	waiting := []*semaphore.Waiting{enqueue(t, leader, "first"), enqueue(t, followers[0], "second"), enqueue(t, followers[1], "third")}
 	former := leader
-	trial.Until(t, "another leads", func() bool {
+	testutil.Until(t, "another leads", func() bool {
 		if leader, _ = roles(t, nodes); leader == former {
 			_ = leader.raft.LeadershipTransfer().Error() // a slow machine may have no time for it
 		}
@@ -171,7 +171,7 @@ func TestWaitersOfLostNodeKeepTheirPlaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	followers[0].network.Close()
-	trial.Until(t, "waiter disconnected", func() bool { return inspect(t, leader).Disconnected == 1 })
+	testutil.Until(t, "waiter disconnected", func() bool { return inspect(t, leader).Disconnected == 1 })
 	first := enqueue(t, leader, "first")
 	do(t, leader, semaphore.Release{Key: "k", Holder: "a"})
 	if g := granted(t, first); g.Replayed {
@@ -192,7 +192,7 @@ func TestWaitersOfANodeThatIsWronglyDeclaredLostNoticeNothing(t *testing.T) {
 	named := enqueue(t, followers[0], "named")
 	unnamed := do(t, followers[0], made).(*semaphore.Waiting)
 	declareLost(t, leader, followers[0])
-	trial.Until(t, "resumed", func() bool {
+	testutil.Until(t, "resumed", func() bool {
 		info := inspect(t, leader)
 		return info.Waiters == 2 && info.Disconnected == 0
 	})
@@ -259,7 +259,7 @@ func TestNodeIsNotReadyWithoutAQuorum(t *testing.T) {
 		t.Fatal(err)
 	}
 	leader.network.Close()
-	trial.Until(t, "unready", func() bool { return followers[0].Ready() != nil })
+	testutil.Until(t, "unready", func() bool { return followers[0].Ready() != nil })
 	reply := followers[0].Do([]semaphore.Request{semaphore.Release{Key: "k", Holder: "a"}})[0]
 	if !errors.Is(reply.Err, semaphore.ErrDown) {
 		t.Errorf("got %+v, want CLUSTERDOWN", reply)

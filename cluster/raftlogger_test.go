@@ -7,11 +7,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestRepeatedRaftErrorsGoToDebugLog(t *testing.T) {
-	j := &trial.Journal{}
+	j := &testutil.LogBuffer{}
 	log := raftLogger(slog.New(slog.NewTextHandler(j, &slog.HandlerOptions{Level: slog.LevelDebug})))
 	for range 3 {
 		log.Error("failed to heartbeat to", "peer", raft.ServerAddress("b:1"), "error", io.EOF)

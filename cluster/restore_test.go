@@ -9,7 +9,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -240,7 +240,7 @@ func TestRecoveryReplaysConfigurationChanges(t *testing.T) {
 	t.Parallel()
 	f := formed(t, "a", "b")
 	f.acquire("h")
-	trial.Until(t, "grant applied", func() bool { return f.nodes["a"].stateMachine.view.Load().stats.Holders == 1 })
+	testutil.Until(t, "grant applied", func() bool { return f.nodes["a"].stateMachine.view.Load().stats.Holders == 1 })
 	f.stop("a", "b")
 	f.edit("a", func(c *Config) { c.Join, c.BootstrapExpect, c.RecoverSingle = nil, 0, true })
 	f.start("a")

@@ -8,7 +8,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -47,7 +47,7 @@ func TestCloseInterruptsCompactionOnFailedDisk(t *testing.T) {
 	disk.gate.Lock()
 	committed := n.raft.CommitIndex()
 	doAsync(n, forHolder("a", 0))
-	trial.Until(t, "committed", func() bool { return n.raft.CommitIndex() > committed })
+	testutil.Until(t, "committed", func() bool { return n.raft.CommitIndex() > committed })
 	disk.full = true
 	disk.gate.Unlock()
 	n.stateMachine.logBytes.Store(n.cfg.SnapshotBytes)

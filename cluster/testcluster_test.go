@@ -14,19 +14,19 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
 // testTimeout limits the wait for something that must happen.
-const testTimeout = trial.Patience
+const testTimeout = testutil.Patience
 
 // testCluster runs nodes named a, b, … with real directories and sockets.
 type testCluster struct {
 	t     *testing.T
 	cfg   map[string]Config
 	nodes map[string]*Node
-	logs  map[string]*trial.Journal
+	logs  map[string]*testutil.LogBuffer
 	fatal map[string]chan error
 }
 
@@ -35,7 +35,7 @@ func newTestCluster(t *testing.T, size, expect int) *testCluster {
 	t.Helper()
 	f := &testCluster{
 		t: t, cfg: map[string]Config{}, nodes: map[string]*Node{},
-		logs: map[string]*trial.Journal{}, fatal: map[string]chan error{},
+		logs: map[string]*testutil.LogBuffer{}, fatal: map[string]chan error{},
 	}
 	t.TempDir() // the first of a test removes them all, and must be registered before stopAll
 	t.Cleanup(f.stopAll)
@@ -88,7 +88,7 @@ func (f *testCluster) edit(name string, by func(*Config)) {
 func (f *testCluster) open(name string) error {
 	cfg := f.cfg[name]
 	if f.logs[name] == nil {
-		f.logs[name] = &trial.Journal{}
+		f.logs[name] = &testutil.LogBuffer{}
 	}
 	fatal := make(chan error, 1)
 	f.fatal[name] = fatal
@@ -139,7 +139,7 @@ func (f *testCluster) wipe(name string) { f.edit(name, func(c *Config) { c.DataD
 // eventually waits for a condition, which says what is still missing.
 func (f *testCluster) eventually(missing func() string) {
 	f.t.Helper()
-	trial.Await(f.t, func() error {
+	testutil.Await(f.t, func() error {
 		if what := missing(); what != "" {
 			return errors.New(what)
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/server/acl"
 )
 
@@ -166,7 +166,7 @@ func TestClientList(t *testing.T) {
 	}
 	a.send("CLIENT KILL ADDR " + b.LocalAddr().String() + " SKIPME yes").want(":1\r\n")
 	b.ended()
-	trial.Until(t, "b is gone", func() bool { return len(r.clients()) == 1 })
+	testutil.Until(t, "b is gone", func() bool { return len(r.clients()) == 1 })
 	a.send("CLIENT KILL TYPE normal").want(":0\r\n")
 	a.send("CLIENT KILL " + a.LocalAddr().String()).want("+OK\r\n")
 	a.ended()

@@ -13,7 +13,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -150,7 +150,7 @@ func TestWaitingConnectionsNeedLittleMemory(t *testing.T) {
 		defer clients[i].Close()
 		io.WriteString(clients[i], request(fmt.Sprintf("SEM.ACQUIRE k HOLDER h%d WAIT 60000", i)))
 	}
-	trial.Until(t, "all wait", func() bool { return value(s.metrics.waiting) == conns })
+	testutil.Until(t, "all wait", func() bool { return value(s.metrics.waiting) == conns })
 	each := (inUse() - before) / conns
 	t.Logf("%d bytes per waiting connection, its client in this process included", each)
 	if each > most {

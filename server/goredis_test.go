@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // threeNodes are servers in front of one fake, which know each other, the first one as the leader.
@@ -81,7 +81,7 @@ func TestClusterClientFollowsTheLeader(t *testing.T) {
 	c.ReloadState(ctx)
 
 	create := nodes[1].table.byName["sem.create"].index
-	trial.Until(t, "the new leader is asked", func() bool {
+	testutil.Until(t, "the new leader is asked", func() bool {
 		if err := c.Do(ctx, "SEM.CREATE", "k", 1).Err(); err != nil {
 			t.Fatal(err)
 		}

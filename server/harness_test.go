@@ -16,11 +16,11 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // patience is how long a test waits for one thing that must happen.
-const patience = trial.Patience
+const patience = testutil.Patience
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -231,7 +231,7 @@ func (c *client) ended() string {
 // waits waits until so many hold and wait.
 func (r *rig) waits(t testing.TB, key string, holders, waiters int) {
 	t.Helper()
-	trial.Until(t, fmt.Sprintf("%d hold and %d wait, got %v", holders, waiters, fmt.Sprint(r.fake.held(key))), func() bool {
+	testutil.Until(t, fmt.Sprintf("%d hold and %d wait, got %v", holders, waiters, fmt.Sprint(r.fake.held(key))), func() bool {
 		h, w := r.fake.held(key)
 		return h == holders && w == waiters
 	})

@@ -16,7 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -90,7 +90,7 @@ func TestTooManyClientsAreTurnedAway(t *testing.T) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	b.Close()
-	trial.Until(t, "there is room again", func() bool { return len(r.clients()) == 1 })
+	testutil.Until(t, "there is room again", func() bool { return len(r.clients()) == 1 })
 	r.dial(t).send("PING").want("+PONG\r\n")
 }
 
@@ -193,7 +193,7 @@ func TestClientThatNeverReadsIsCut(t *testing.T) {
 	if _, err := io.WriteString(c, stuck); err == nil {
 		t.Errorf("100 MB of replies were taken from a client that does not read")
 	}
-	trial.Until(t, "it is gone", func() bool { return len(r.clients()) == 0 })
+	testutil.Until(t, "it is gone", func() bool { return len(r.clients()) == 0 })
 }
 
 func TestThousandsOfConnectionsOpenedAndDropped(t *testing.T) {
@@ -223,7 +223,7 @@ func TestThousandsOfConnectionsOpenedAndDropped(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	trial.Until(t, "all are gone", func() bool { return len(r.clients()) == 1 })
+	testutil.Until(t, "all are gone", func() bool { return len(r.clients()) == 1 })
 }
 
 // inBubble runs a test with virtual time on connections without sockets.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // figures returns every sample of a registry by name and label.
@@ -41,14 +41,14 @@ func TestMetricsMoveByWhatHappened(t *testing.T) {
 	}
 	b := r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
 	r.waits(t, "k", 1, 1)
-	trial.Until(t, "b is seen waiting", func() bool { return figures(t, reg)["waiting_clients"] == 1 })
+	testutil.Until(t, "b is seen waiting", func() bool { return figures(t, reg)["waiting_clients"] == 1 })
 	gone := r.dial(t).send("SEM.ACQUIRE k HOLDER gone WAIT 60000")
 	r.waits(t, "k", 1, 2)
 	gone.Close()
 	r.waits(t, "k", 1, 1)
 	a.do("SEM.RELEASE k a")
 	b.reply()
-	trial.Until(t, "the one who hung up is counted", func() bool { return figures(t, reg)["hangups_total"] == 1 })
+	testutil.Until(t, "the one who hung up is counted", func() bool { return figures(t, reg)["hangups_total"] == 1 })
 
 	got := figures(t, reg)
 	for name, want := range map[string]float64{

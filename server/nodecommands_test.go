@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // withTrio starts a server that is one of a trio.
@@ -85,7 +85,7 @@ func TestHangUpEndsACommandForTheCluster(t *testing.T) {
 
 			giver.Close()
 
-			trial.Until(t, command+" has ended", func() bool {
+			testutil.Until(t, command+" has ended", func() bool {
 				n.mu.Lock()
 				defer n.mu.Unlock()
 				return n.ended == 1

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestRepliesThatAreNotWantedAreNotSent(t *testing.T) {
@@ -55,7 +55,7 @@ func TestSilenceEndsWithTheConnectionsState(t *testing.T) {
 	c := r.dial(t)
 	c.raw(request("CLIENT REPLY OFF") + request("SEM.CREATE k 1") + request("SEM.ACQUIRE k") + request("RESET") + request("PING"))
 	c.want("+RESET\r\n+PONG\r\n")
-	trial.Until(t, "the grant is given back", func() bool {
+	testutil.Until(t, "the grant is given back", func() bool {
 		r.fake.mu.Lock()
 		defer r.fake.mu.Unlock()
 		return !slices.Contains(r.fake.givenBack, "") && len(r.fake.givenBack) == 1

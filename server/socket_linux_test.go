@@ -6,7 +6,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestDeadPeersAreProbed(t *testing.T) {
@@ -60,7 +60,7 @@ func TestHangUpIsSeenBehindUnreadBytes(t *testing.T) {
 			t.Errorf("%s: seen before it happened", name)
 		}
 		leave(c.(*net.TCPConn))
-		trial.Until(t, name+" is seen", s.hungUp)
+		testutil.Until(t, name+" is seen", s.hungUp)
 		if n := testing.AllocsPerRun(100, func() { s.hungUp() }); n != 0 {
 			t.Errorf("a look allocates %v times, want 0", n)
 		}

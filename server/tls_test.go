@@ -14,13 +14,13 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // pair returns the configuration of a server and that of its clients, who have a certificate as well.
 func pair(t testing.TB) (serving, dialing *tls.Config) {
 	t.Helper()
-	ca := trial.NewAuthority(t)
+	ca := testutil.NewAuthority(t)
 	papers := ca.Issue(t, "semserver")
 	mine, err := tls.LoadX509KeyPair(papers.Certificate, papers.Key)
 	if err != nil {
@@ -66,7 +66,7 @@ func TestWaitingOverTLS(t *testing.T) {
 
 // Some clients hide what their greeting is answered, so every command is.
 func TestWhoSpeaksWithoutTLSIsToldSo(t *testing.T) {
-	log := &trial.Journal{}
+	log := &testutil.LogBuffer{}
 	r := startTLS(t, secret, func(c *Config) {
 		c.Logger = slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	})
@@ -159,7 +159,7 @@ func TestARequiredCertificateCountsAsAuthentication(t *testing.T) {
 			t.Errorf("without a certificate: got %v, want to be told that it is required", err)
 		}
 	}
-	trial.Until(t, "it is counted", func() bool { return value(r.metrics.handshakes) == 1 })
+	testutil.Until(t, "it is counted", func() bool { return value(r.metrics.handshakes) == 1 })
 }
 
 func TestEachConnectionHasTheConfigurationOfItsTime(t *testing.T) {

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -60,7 +60,7 @@ func TestGrantsOfATransactionAreGivenBackWhenItsClientIsGone(t *testing.T) {
 	<-called
 	c.Close()
 	close(decide)
-	trial.Until(t, "both grants are given back", func() bool {
+	testutil.Until(t, "both grants are given back", func() bool {
 		r.fake.mu.Lock()
 		defer r.fake.mu.Unlock()
 		return slices.Equal(r.fake.givenBack, []string{"a", "b"})
@@ -83,7 +83,7 @@ func TestGrantBehindAReplyThatCannotBeWrittenIsGivenBack(t *testing.T) {
 	}
 	c.send("SEM.ACQUIRE x HOLDER a").want("+QUEUED\r\n")
 	c.send("EXEC")
-	trial.Until(t, "the connection is cut and the permit is free", func() bool {
+	testutil.Until(t, "the connection is cut and the permit is free", func() bool {
 		held, _ := r.fake.held("x")
 		return len(r.clients()) == 0 && held == 0
 	})

@@ -13,7 +13,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // usersFrom gives a server the users of a file.
@@ -237,7 +237,7 @@ func TestProtectedModeHoldsWhenUsersChange(t *testing.T) {
 
 func TestABrokenFileChangesNothing(t *testing.T) {
 	path, users := people(t, "user default on nopass ~* &* +@all")
-	var log trial.Journal
+	var log testutil.LogBuffer
 	r := start(t, users, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	c := r.dial(t)
 	write(t, path, "user default off\nuser x +nosuch")
@@ -285,7 +285,7 @@ func TestWithoutAFileThereIsNothingToLoad(t *testing.T) {
 }
 
 func TestGuessesAreLoggedNowAndThen(t *testing.T) {
-	var log trial.Journal
+	var log testutil.LogBuffer
 	r := start(t, secret, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
 	c := r.dial(t)
 	for range 100 {

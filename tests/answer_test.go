@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
@@ -58,7 +58,7 @@ func (p *player) expectSoon(c *client, want string) {
 	}
 	command := p.asked[c][0]
 	p.asked[c] = nil
-	trial.Await(p.T, func() error {
+	testutil.Await(p.T, func() error {
 		got := c.Hear()
 		if p.values.match(pattern, got) {
 			return nil
@@ -94,7 +94,7 @@ func (p *player) inLine(c *client) {
 	key, holder := p.asked[c][0][1].text, p.asked[c][0][3].text
 	look := dial(p.T, p.nodes[0])
 	defer look.Close()
-	trial.Await(p.T, func() error {
+	testutil.Await(p.T, func() error {
 		line := look.Ask("SEM.WAITERS", key)
 		if !c.Silent(time.Millisecond) || standsIn(line, holder) {
 			return nil // an answer is what expect complains of

@@ -60,9 +60,9 @@ var arrows = map[string][]string{
 	"internal/glob":                {"/semaphore"},
 	"internal/outage":              {"/internal/certificate", "/semaphore"},
 	"internal/reread":              {},
-	"internal/trial":               {},
+	"internal/testutil":            {},
 	"internal/version":             {},
-	"semaphore/semtest":            {"/internal/trial", "/semaphore"},
+	"semaphore/semtest":            {"/internal/testutil", "/semaphore"},
 }
 
 // listed is what the Go tool says of a package.

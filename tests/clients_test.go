@@ -10,7 +10,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 	"github.com/semserver/semserver/tests/internal/user"
@@ -98,7 +98,7 @@ func TestGoRedisRetriesTakeNothingTwice(t *testing.T) {
 		}
 		granted[g.Holder] = true
 	}
-	trial.Await(t, func() error { return look.Books("pool", int64(len(granted)), 0, 0) })
+	testutil.Await(t, func() error { return look.Books("pool", int64(len(granted)), 0, 0) })
 	for holder := range granted {
 		look.Want(1, "SEM.RELEASE", "pool", holder)
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
@@ -158,7 +158,7 @@ func (s *several) running() []int {
 // ended waits until a node ends by itself, which must not be with status 0, and returns its log.
 func (s *several) ended(i int) string {
 	s.Helper()
-	trial.Await(s.T, func() error {
+	testutil.Await(s.T, func() error {
 		for _, running := range s.running() {
 			if running == i {
 				return fmt.Errorf("node %d runs", i)
@@ -204,7 +204,7 @@ func (s *several) list(i int) ([]map[string]string, error) {
 // them as the leader.
 func (s *several) know(members int) {
 	s.Helper()
-	trial.Await(s.T, func() error {
+	testutil.Await(s.T, func() error {
 		for _, i := range s.running() {
 			all, err := s.list(i)
 			if err != nil {
@@ -246,7 +246,7 @@ func (s *several) self(i int) (map[string]string, error) {
 func (s *several) leader() int {
 	s.Helper()
 	leader := -1
-	trial.Await(s.T, func() error {
+	testutil.Await(s.T, func() error {
 		for _, i := range s.running() {
 			self, err := s.self(i)
 			if err != nil {

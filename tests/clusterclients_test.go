@@ -13,7 +13,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/user"
 )
 
@@ -59,7 +59,7 @@ func (s *several) slotsLeader(i int) (string, error) {
 // told waits until all nodes name this one as the leader.
 func (s *several) told(leader int) {
 	s.Helper()
-	trial.Await(s.T, func() error {
+	testutil.Await(s.T, func() error {
 		for _, i := range s.running() {
 			got, err := s.slotsLeader(i)
 			if err != nil {
@@ -94,7 +94,7 @@ func (s *several) served(i int) int64 {
 // nothing listens there any more.
 func (s *several) speaksTo(c *redis.ClusterClient, node int) {
 	s.Helper()
-	trial.Await(s.T, func() error {
+	testutil.Await(s.T, func() error {
 		const requests = 20
 		before := s.served(node)
 		for range requests {

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // ids are the ids of the members that a node knows.
@@ -111,7 +111,7 @@ func TestLivingNodeThatIsRemovedEndsAndSaysWhy(t *testing.T) {
 			}
 			s.know(2)
 			look.wantLine("gate", "first", "second")
-			trial.Await(t, func() error {
+			testutil.Await(t, func() error {
 				if n := look.Info("gate")["orphans"]; n != 0 {
 					return fmt.Errorf("got %d orphans, want none", n)
 				}
@@ -132,11 +132,11 @@ func TestNodeThatDiesBeforeItHasAVoteGetsNone(t *testing.T) {
 	added := s.prepare("--join", s.peers())
 	s.launch(added)
 	label := fmt.Sprint("n", added)
-	trial.Await(t, func() error { return s.shown(leader, label, "voter", "0") })
+	testutil.Await(t, func() error { return s.shown(leader, label, "voter", "0") })
 
 	s.kill(added)
 
-	trial.Await(t, func() error { return s.shown(leader, label, "role", "unreachable") })
+	testutil.Await(t, func() error { return s.shown(leader, label, "role", "unreachable") })
 	if err := s.shown(leader, label, "voter", "0"); err != nil {
 		t.Error(err)
 	}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
@@ -115,7 +115,7 @@ func (s *several) answersAlone(left int, hold time.Duration) {
 func (s *several) leaderless(i int) {
 	s.Helper()
 	c := s.dial(i)
-	trial.Await(s.T, func() error {
+	testutil.Await(s.T, func() error {
 		if text := fmt.Sprint(c.Ask("INFO", "raft")); !strings.Contains(text, "raft_leader:\r\n") {
 			return fmt.Errorf("node %d knows a leader: %s", i, text)
 		}

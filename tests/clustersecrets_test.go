@@ -16,7 +16,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestNodeWithAnotherSecretIsKeptOut(t *testing.T) {
@@ -60,7 +60,7 @@ func (s *several) keepsOut(why string, flags func(m *member) []string) {
 	stranger := s.prepare("--join", peers)
 	m, began := s.members[stranger], time.Now()
 	s.launch(stranger, flags(m)...)
-	trial.Await(s.T, func() error {
+	testutil.Await(s.T, func() error {
 		if log := m.node.Log(); len(complaints(log, why)) < strings.Count(peers, ",")+1 {
 			return fmt.Errorf("got the log\n%s\nwant %q for each of %s", log, why, peers)
 		}

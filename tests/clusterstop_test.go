@@ -5,7 +5,7 @@ import (
 	"io"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // A node that stops tells its waiters so; those who come back through another node, as the same
@@ -38,7 +38,7 @@ func TestGracefulStopOfTheLeaderCostsNobodyItsPlace(t *testing.T) {
 		line[i] = s.dial(rest[i%2])
 		line[i].Say("SEM.ACQUIRE", "door", "HOLDER", names[i], "WAIT", 600_000)
 	}
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if got := look.Info("door")["orphans"]; got != 0 {
 			return fmt.Errorf("got %d waiters who have not come back, want none", got)
 		}
@@ -58,7 +58,7 @@ func TestGracefulStopOfTheLeaderCostsNobodyItsPlace(t *testing.T) {
 // wantLine waits until these holders, and no others, stand in line in this order.
 func (c *client) wantLine(key string, holders ...string) {
 	c.Helper()
-	trial.Await(c.TB, func() error {
+	testutil.Await(c.TB, func() error {
 		page, ok := c.Ask("SEM.WAITERS", key).([]any)
 		if !ok {
 			return fmt.Errorf("got %v, want a page", page)

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 	"github.com/semserver/semserver/tests/internal/user"
@@ -31,8 +31,8 @@ func pools() map[string]int64 { return map[string]int64{"wide": 100_000, "narrow
 // TestNothingAcknowledgedIsLostByKill kills a node at random moments under load. Whatever a client was
 // told before must hold afterwards, and what a client was not told may have happened or not.
 func TestNothingAcknowledgedIsLostByKill(t *testing.T) {
-	seed := trial.Number(t, crashSeedVariable, rand.Uint64())
-	rounds := trial.Number(t, crashRoundsVariable, crashRounds)
+	seed := testutil.Number(t, crashSeedVariable, rand.Uint64())
+	rounds := testutil.Number(t, crashRoundsVariable, crashRounds)
 	t.Logf("seed %d (%s=%d repeats it)", seed, crashSeedVariable, seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 

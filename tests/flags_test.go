@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
@@ -61,7 +61,7 @@ func TestChangedPasswordNeedsNoRestart(t *testing.T) {
 	dial(t, n).Want("OK", "AUTH", "former")
 	write("secret")
 	c := dial(t, n)
-	trial.Until(t, "let in by the new password", func() bool {
+	testutil.Until(t, "let in by the new password", func() bool {
 		reply, err := c.Do("AUTH", "secret")
 		return err == nil && reply == resp.Simple("OK")
 	})

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
@@ -109,7 +109,7 @@ func (g *guard) status() int {
 func (g *guard) job() int {
 	g.Helper()
 	var pid int
-	trial.Await(g.T, func() error {
+	testutil.Await(g.T, func() error {
 		text, err := os.ReadFile(filepath.Join(g.folder, "job"))
 		if err != nil {
 			return fmt.Errorf("job: %w", err)
@@ -136,7 +136,7 @@ func running(pid int) bool {
 
 func (g *guard) gone(pid int) {
 	g.Helper()
-	trial.Await(g.T, func() error {
+	testutil.Await(g.T, func() error {
 		if running(pid) {
 			return fmt.Errorf("the job %d still runs", pid)
 		}
@@ -247,7 +247,7 @@ func TestGuardHoldsThePermitUntilTheJobHasEnded(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		held := g.look.Info("loader")["in_use"] == 1
 		switch {
 		case !running(pid):
@@ -339,7 +339,7 @@ func TestGuardOutlivesAFailedCall(t *testing.T) {
 	pid := g.job()
 	renewals := g.look.Info("loader")["renewals"]
 	g.write("broken", "")
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		_, err := os.Stat(filepath.Join(g.folder, "failures"))
 		return err
 	})
@@ -347,7 +347,7 @@ func TestGuardOutlivesAFailedCall(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if got := g.look.Info("loader")["renewals"]; got <= renewals {
 			return fmt.Errorf("renewals: got %d, want more than %d", got, renewals)
 		}

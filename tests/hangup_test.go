@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // hangUps are the ways to end a connection.
@@ -20,7 +20,7 @@ func hangUps() []func(c *client) error {
 // joined waits until n clients wait for key.
 func joined(t *testing.T, c *client, key string, n int64) {
 	t.Helper()
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if got := c.Info(key)["waiters"]; got != n {
 			return fmt.Errorf("waiters: got %d, want %d", got, n)
 		}
@@ -128,7 +128,7 @@ func TestHangUpJustBeforeTheRelease(t *testing.T) {
 				t.Fatal(err)
 			}
 			a.Want(1, "SEM.RELEASE", "pool", "a")
-			trial.Await(t, func() error { return a.Books("pool", 0, 1, 0) })
+			testutil.Await(t, func() error { return a.Books("pool", 0, 1, 0) })
 		}
 	})
 }
@@ -153,7 +153,7 @@ func TestHangUpRacesWithTheRelease(t *testing.T) {
 		if err := <-closed; err != nil {
 			t.Fatal(err)
 		}
-		trial.Await(t, func() error {
+		testutil.Await(t, func() error {
 			if i := look.Info("pool"); i["waiters"] != 0 || i["in_use"]+i["available"] != 1 {
 				return fmt.Errorf("round %d: got %v, want nobody in line and one permit", round, i)
 			}
@@ -162,7 +162,7 @@ func TestHangUpRacesWithTheRelease(t *testing.T) {
 		if a.Ask("SEM.RELEASE", "pool", holder) == int64(1) {
 			kept++
 		}
-		trial.Await(t, func() error { return look.Books("pool", 0, 1, 0) })
+		testutil.Await(t, func() error { return look.Books("pool", 0, 1, 0) })
 	}
 	t.Logf("the grant came first and stayed in %d of 1000 rounds", kept)
 }

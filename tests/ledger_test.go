@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // longLease outlives every round of a crash test.
@@ -186,6 +186,6 @@ func (l *ledger) drain(t *testing.T, c *client) {
 		c.Want(300, "SEM.RENEW", p.key, p.holder, "LEASE", 300)
 	}
 	for key, capacity := range pools() {
-		trial.Await(t, func() error { return c.Books(key, 0, capacity, 0) })
+		testutil.Await(t, func() error { return c.Books(key, 0, capacity, 0) })
 	}
 }

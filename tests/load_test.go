@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
@@ -49,7 +49,7 @@ func TestRandomClientsNeverExceedCapacity(t *testing.T) {
 	if watch.grants < loadClients {
 		t.Errorf("grants: got %d, want a load worth the name", watch.grants)
 	}
-	trial.Await(t, func() error { return look.Books("pool", 0, loadCapacity, 0) })
+	testutil.Await(t, func() error { return look.Books("pool", 0, loadCapacity, 0) })
 	t.Logf("%d grants, %d of them dropped by hanging up", watch.grants, watch.dropped)
 }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/user"
 )
@@ -20,7 +20,7 @@ var binary string
 func TestMain(m *testing.M) { os.Exit(buildAndRun(m)) }
 
 func buildAndRun(m *testing.M) int {
-	trial.HeedSignals()
+	testutil.ResetSignals()
 	folder, err := os.MkdirTemp("", "semserver-tests-")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/terminal"
 )
@@ -32,7 +32,7 @@ func inRedisCLI(t *testing.T, n *node.Node, flags string) *interactive {
 func (cli *interactive) prompted() string {
 	cli.t.Helper()
 	var screen string
-	trial.Await(cli.t, func() error {
+	testutil.Await(cli.t, func() error {
 		screen = strings.TrimSpace(cli.Tmux("capture-pane", "-p"))
 		if screen != cli.addr+">" && !strings.HasSuffix(screen, "\n"+cli.addr+">") {
 			return fmt.Errorf("got this screen, want a prompt at its end:\n%s", screen)

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/user"
 )
@@ -93,7 +93,7 @@ func TestRestartCostsNobodyItsPlace(t *testing.T) {
 	for _, i := range []int{3, 1, 4, 0, 2} {
 		dial(t, n).Say("SEM.ACQUIRE", "door", "HOLDER", names[i], "WAIT", 600000)
 	}
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if got := look.Info("door")["orphans"]; got != 0 {
 			return fmt.Errorf("got %d waiters who have not come back, want none", got)
 		}

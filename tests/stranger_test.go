@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 )
 
@@ -58,7 +58,7 @@ func TestThousandsWhoHaveNotLoggedInCostLittle(t *testing.T) {
 
 	strangers(t, n, crowd, "")
 	strangers(t, n, crowd, "*10\r\n$7155\r\n"+strings.Repeat("x", 7154))
-	trial.Until(t, "all are connected", func() bool { return admin.figure("clients", "connected_clients") == 1+2*crowd })
+	testutil.Until(t, "all are connected", func() bool { return admin.figure("clients", "connected_clients") == 1+2*crowd })
 
 	// A goroutine's stack, what the kernel is asked with, and one buffer; garbage may be as much again.
 	const each = 64 << 10

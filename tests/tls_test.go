@@ -11,19 +11,19 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 	"github.com/semserver/semserver/tests/internal/user"
 )
 
 // shown are the flags of a node with these papers.
-func shown(p trial.Papers) []string {
+func shown(p testutil.Papers) []string {
 	return []string{"--tls-cert", p.Certificate, "--tls-key", p.Key}
 }
 
 // trusting is how a client knows the servers of an authority, which has signed its own papers as well.
-func trusting(t *testing.T, ca *trial.Authority, mine trial.Papers) *tls.Config {
+func trusting(t *testing.T, ca *testutil.Authority, mine testutil.Papers) *tls.Config {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(mine.Certificate, mine.Key)
 	if err != nil {
@@ -52,7 +52,7 @@ func onEachWire(t *testing.T, test func(t *testing.T, dial func() *client)) {
 		test(t, func() *client { return dial(t, n) })
 	})
 	t.Run("TLS", func(t *testing.T) {
-		ca := trial.NewAuthority(t)
+		ca := testutil.NewAuthority(t)
 		papers := ca.Issue(t, "127.0.0.1")
 		n, cfg := start(t, shown(papers)...), trusting(t, ca, papers)
 		test(t, func() *client { return dialTLS(t, n.Addr, cfg) })
@@ -73,7 +73,7 @@ func inCLI(t *testing.T, addr string, args ...string) string {
 
 func TestRedisCLIWithCertificates(t *testing.T) {
 	t.Parallel()
-	ca := trial.NewAuthority(t)
+	ca := testutil.NewAuthority(t)
 	server, mine := ca.Issue(t, "127.0.0.1", "::1"), ca.Issue(t, "me")
 	for _, listen := range []string{"127.0.0.1:0", "[::1]:0"} {
 		n := startOn(t, listen, t.TempDir(), append(shown(server), "--tls-client-ca", server.Authority)...)
@@ -98,7 +98,7 @@ func TestRedisCLIWithCertificates(t *testing.T) {
 
 func TestClientsMoveToTLSOneByOne(t *testing.T) {
 	t.Parallel()
-	ca := trial.NewAuthority(t)
+	ca := testutil.NewAuthority(t)
 	papers := ca.Issue(t, "127.0.0.1")
 	addr, err := node.FreeAddr()
 	if err != nil {
@@ -127,20 +127,20 @@ func TestClientsMoveToTLSOneByOne(t *testing.T) {
 
 func TestCertificatesAreRenewedWithoutAWord(t *testing.T) {
 	t.Parallel()
-	old, next := trial.NewAuthority(t), trial.NewAuthority(t)
+	old, next := testutil.NewAuthority(t), testutil.NewAuthority(t)
 	papers := old.Issue(t, "127.0.0.1")
 	theirs := next.Issue(t, "me")
 	n := start(t, append(shown(papers), "--tls-client-ca", papers.Authority)...)
 	a := dialTLS(t, n.Addr, trusting(t, old, papers))
 	a.Want("PONG", "PING")
 
-	trial.WritePEM(t, papers.Key, "PRIVATE KEY", []byte("half a file"))
-	trial.Until(t, "the log says that it cannot serve", func() bool {
+	testutil.WritePEM(t, papers.Key, "PRIVATE KEY", []byte("half a file"))
+	testutil.Until(t, "the log says that it cannot serve", func() bool {
 		return strings.Contains(n.Log(), "certificate for clients not reloaded: the former one stays in use")
 	})
 	dialTLS(t, n.Addr, trusting(t, old, old.Issue(t, "me"))).Want("PONG", "PING")
 	next.IssueAs(t, filepath.Dir(papers.Key), func(*x509.Certificate) {}, "127.0.0.1")
-	trial.Until(t, "the log says that it is renewed", func() bool { return strings.Contains(n.Log(), "certificate for clients reloaded") })
+	testutil.Until(t, "the log says that it is renewed", func() bool { return strings.Contains(n.Log(), "certificate for clients reloaded") })
 
 	a.Want("PONG", "PING")
 	dialTLS(t, n.Addr, trusting(t, next, theirs)).Want("PONG", "PING")

@@ -18,7 +18,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/storage"
 	"github.com/semserver/semserver/cluster/transport"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -53,7 +53,7 @@ type node struct {
 	cfg               Config
 	listen, advertise string
 	store             *raft.InmemStore
-	log               trial.Journal
+	log               testutil.LogBuffer
 	endpoint          *endpoint
 	raft              *raft.Raft
 	stopped           chan error

@@ -12,7 +12,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestDiskOutageIsReported(t *testing.T) {
@@ -21,7 +21,7 @@ func TestDiskOutageIsReported(t *testing.T) {
 		for _, fault := range []string{"failed", "stalled"} {
 			t.Run(role.String()+"/"+fault, func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					var log trial.Journal
+					var log testutil.LogBuffer
 					s, disk := newLeader(t, Options{Logger: slog.New(slog.NewTextHandler(&log, nil))})
 					s.StartParallelWrites(fakeRaft(role))
 					wantLines := func(message string, want int) {

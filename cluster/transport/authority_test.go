@@ -6,15 +6,15 @@ import (
 	"os"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // authority signs certificates of nodes.
-type authority struct{ *trial.Authority }
+type authority struct{ *testutil.Authority }
 
 func newAuthority(t testing.TB) *authority {
 	t.Helper()
-	return &authority{trial.NewAuthority(t)}
+	return &authority{testutil.NewAuthority(t)}
 }
 
 // issue writes the three files of a node with the names of a host.

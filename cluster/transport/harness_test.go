@@ -12,7 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -26,7 +26,7 @@ var (
 )
 
 // logBuffer is a log that a test can read.
-type logBuffer struct{ trial.Journal }
+type logBuffer struct{ testutil.LogBuffer }
 
 func logTo(j *logBuffer) *slog.Logger { return slog.New(slog.NewTextHandler(j, nil)) }
 
@@ -38,7 +38,7 @@ func (j *logBuffer) await(t *testing.T, text string) {
 
 func eventually(t testing.TB, done func() bool, got func() any, want any) {
 	t.Helper()
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if !done() {
 			return fmt.Errorf("got %v, want %v", got(), want)
 		}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // The certificates of this authority are fine at start; each test then spoils one side.
@@ -64,7 +64,7 @@ func (o expiredCert) clientConfig(host string) *tls.Config {
 func TestAnExpiredCertificateIsNotTrusted(t *testing.T) {
 	ca := newAuthority(t)
 	a, b := open(t, "a", Config{Security: ca.issue(t, "127.0.0.1")}), start(t, "b", Config{Security: ca.issue(t, "127.0.0.1")})
-	a.creds = expiredCert{a.creds.(*mutualTLS), loadPair(t, ca.issueAs(t, t.TempDir(), trial.Expired, "127.0.0.1"))[0]}
+	a.creds = expiredCert{a.creds.(*mutualTLS), loadPair(t, ca.issueAs(t, t.TempDir(), testutil.Expired, "127.0.0.1"))[0]}
 	a.serve(t)
 
 	wantDialError(t, a, b.Address(), "peer does not accept our certificate")
@@ -128,9 +128,9 @@ func TestOpenConnectionsOutliveACertificate(t *testing.T) {
 func TestInvalidCertificatesAreNotReloaded(t *testing.T) {
 	ca := newAuthority(t)
 	for name, spoil := range map[string]func(Security){
-		"expired":      func(s Security) { ca.issueAs(t, filepath.Dir(s.CertFile), trial.Expired, "127.0.0.1") },
+		"expired":      func(s Security) { ca.issueAs(t, filepath.Dir(s.CertFile), testutil.Expired, "127.0.0.1") },
 		"another host": func(s Security) { ca.issueAs(t, filepath.Dir(s.CertFile), func(*x509.Certificate) {}, "node2") },
-		"another CA":   func(s Security) { trial.WritePEM(t, s.CAFile, "CERTIFICATE", newAuthority(t).Certificate.Raw) },
+		"another CA":   func(s Security) { testutil.WritePEM(t, s.CAFile, "CERTIFICATE", newAuthority(t).Certificate.Raw) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			mine := ca.issue(t, "127.0.0.1")

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestWhereANodeMayListenForPeers(t *testing.T) {
@@ -99,7 +99,7 @@ func TestInvalidSecuritySettings(t *testing.T) {
 		"empty CA":          {with(func(s *Security) { s.CAFile = empty }), "holds no certificate"},
 		"another key":       {with(func(s *Security) { s.KeyFile = ca.issue(t, "node1").KeyFile }), "does not match"},
 		"another CA":        {with(func(s *Security) { s.CAFile = other.issue(t, "node1").CAFile }), "unknown authority"},
-		"expired":           {as(trial.Expired, "node1"), "expired"},
+		"expired":           {as(testutil.Expired, "node1"), "expired"},
 		"not yet valid":     {as(func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Minute) }, "node1"), "not yet valid"},
 		"another host":      {as(func(*x509.Certificate) {}, "node2"), "not node1"},
 		"no client":         {as(func(c *x509.Certificate) { c.ExtKeyUsage = c.ExtKeyUsage[:1] }, "node1"), "incompatible key usage"},

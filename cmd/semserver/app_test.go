@@ -14,7 +14,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/admin"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // openApp opens a node with a data directory of its own and free ports.
@@ -105,7 +105,7 @@ func TestReadinessEndsFirst(t *testing.T) {
 // waitReady asks until the engine is ready.
 func waitReady(t *testing.T, a *app) {
 	t.Helper()
-	trial.Await(t, a.engine.Ready)
+	testutil.Await(t, a.engine.Ready)
 }
 
 func TestSurprisesAreWarnedOf(t *testing.T) {

@@ -8,13 +8,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // newPair makes a certificate, and returns the paths of it and of its key.
 func newPair(t *testing.T) (cert, key string) {
 	t.Helper()
-	p := trial.NewAuthority(t).Issue(t, "localhost")
+	p := testutil.NewAuthority(t).Issue(t, "localhost")
 	return p.Certificate, p.Key
 }
 

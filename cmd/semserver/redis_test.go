@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/redisbackend/conn"
 	"github.com/semserver/semserver/semaphore"
@@ -128,7 +128,7 @@ func TestTheDefaultsOfRedisAreThoseOfTheEngine(t *testing.T) {
 
 func TestARefusedLoginStopsTheStartAndNamesItsFlag(t *testing.T) {
 	r := redisd.Run(t, "--requirepass", "secret")
-	sentinel := trial.Serve(t, trial.InTurn("-NOAUTH Authentication required.\r\n"))
+	sentinel := testutil.Serve(t, testutil.InTurn("-NOAUTH Authentication required.\r\n"))
 	for url, want := range map[string][2]string{
 		"redis://:wrong-one@" + r.Addr:                {"WRONGPASS", "--redis-password-file"},
 		"redis://" + r.Addr:                           {"NOAUTH", "--redis-password-file"},

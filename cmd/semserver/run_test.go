@@ -16,14 +16,14 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/version"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 // patience is how long a test waits for what must happen.
-const patience = trial.Patience
+const patience = testutil.Patience
 
 // program is a running run.
 type program struct {

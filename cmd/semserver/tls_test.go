@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestBadCertificatesForClientsAreRefusedByName(t *testing.T) {
@@ -58,12 +58,12 @@ type others struct {
 func (o others) Addr() net.Addr { return &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1), Port: o.port} }
 
 func TestSurprisesOfTLSAreWarnedOf(t *testing.T) {
-	ca := trial.NewAuthority(t)
-	fine, old, seen := ca.Issue(t, "a"), ca.IssueAs(t, t.TempDir(), trial.Expired, "a"), ca.Issue(t, "a")
+	ca := testutil.NewAuthority(t)
+	fine, old, seen := ca.Issue(t, "a"), ca.IssueAs(t, t.TempDir(), testutil.Expired, "a"), ca.Issue(t, "a")
 	if err := os.Chmod(seen.Key, 0o640); err != nil {
 		t.Fatal(err)
 	}
-	with := func(p trial.Papers) string { return "--tls-cert=" + p.Certificate + " --tls-key=" + p.Key }
+	with := func(p testutil.Papers) string { return "--tls-cert=" + p.Certificate + " --tls-key=" + p.Key }
 	for _, c := range []struct {
 		args  string
 		reach listeners

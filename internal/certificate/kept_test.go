@@ -10,7 +10,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 const (
@@ -19,9 +19,9 @@ const (
 )
 
 // keep opens papers that must be valid.
-func keep(t *testing.T, p trial.Papers) (*Kept, *trial.Journal) {
+func keep(t *testing.T, p testutil.Papers) (*Kept, *testutil.LogBuffer) {
 	t.Helper()
-	log := &trial.Journal{}
+	log := &testutil.LogBuffer{}
 	k, err := Open(Files{p.Certificate, p.Key, p.Authority}, Use{
 		Whom: "tests", Log: slog.New(slog.NewTextHandler(log, nil)),
 		Check: func(id *Identity) error { return id.Valid(time.Now()) },
@@ -39,7 +39,7 @@ func settle(k *Kept) {
 }
 
 func TestChangedFilesAreTakenUp(t *testing.T) {
-	ours, theirs := trial.NewAuthority(t), trial.NewAuthority(t)
+	ours, theirs := testutil.NewAuthority(t), testutil.NewAuthority(t)
 	mine := ours.Issue(t, "a")
 	k, log := keep(t, mine)
 	first := k.Current()
@@ -60,14 +60,14 @@ func TestChangedFilesAreTakenUp(t *testing.T) {
 }
 
 func TestFilesThatCannotServeAreNotTakenUp(t *testing.T) {
-	ca := trial.NewAuthority(t)
-	for name, spoil := range map[string]func(trial.Papers){
-		"garbage":         func(p trial.Papers) { trial.WritePEM(t, p.Certificate, "CERTIFICATE", []byte("garbage")) },
-		"another key":     func(p trial.Papers) { swap(t, p.Key, ca.Issue(t, "a").Key) },
-		"no authority":    func(p trial.Papers) { trial.WritePEM(t, p.Authority, "NOTHING", nil) },
-		"checked, denied": func(p trial.Papers) { ca.IssueAs(t, filepath.Dir(p.Key), trial.Expired, "a") },
-		"gone":            func(p trial.Papers) { os.Remove(p.Key) },
-		"endless":         func(p trial.Papers) { os.Remove(p.Key); os.Symlink("/dev/zero", p.Key) },
+	ca := testutil.NewAuthority(t)
+	for name, spoil := range map[string]func(testutil.Papers){
+		"garbage":         func(p testutil.Papers) { testutil.WritePEM(t, p.Certificate, "CERTIFICATE", []byte("garbage")) },
+		"another key":     func(p testutil.Papers) { swap(t, p.Key, ca.Issue(t, "a").Key) },
+		"no authority":    func(p testutil.Papers) { testutil.WritePEM(t, p.Authority, "NOTHING", nil) },
+		"checked, denied": func(p testutil.Papers) { ca.IssueAs(t, filepath.Dir(p.Key), testutil.Expired, "a") },
+		"gone":            func(p testutil.Papers) { os.Remove(p.Key) },
+		"endless":         func(p testutil.Papers) { os.Remove(p.Key); os.Symlink("/dev/zero", p.Key) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			mine := ca.Issue(t, "a")
@@ -103,7 +103,7 @@ func swap(t *testing.T, name, by string) {
 // As with clocks that differ: what could not be used serves when its time has come.
 func TestACertificateIsTakenUpWhenItBecomesValid(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		ca := trial.NewAuthority(t)
+		ca := testutil.NewAuthority(t)
 		mine := ca.Issue(t, "a")
 		k, log := keep(t, mine)
 		done := make(chan struct{})
@@ -124,8 +124,8 @@ func TestACertificateIsTakenUpWhenItBecomesValid(t *testing.T) {
 }
 
 func TestFilesThatAreNoIdentityAreRefusedByName(t *testing.T) {
-	p := trial.NewAuthority(t).Issue(t, "a")
-	other := trial.NewAuthority(t).Issue(t, "a")
+	p := testutil.NewAuthority(t).Issue(t, "a")
+	other := testutil.NewAuthority(t).Issue(t, "a")
 	for _, c := range []struct {
 		files Files
 		want  string

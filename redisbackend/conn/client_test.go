@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestEachCallGetsItsOwnReply(t *testing.T) {
@@ -83,7 +83,7 @@ func TestBlockingCommandsDoNotDelayCalls(t *testing.T) {
 	for range blocked {
 		wg.Go(func() { c.Redis().Do(t.Context(), "BLMOVE", "list", "list", "LEFT", "LEFT", 0) })
 	}
-	trial.Until(t, "all commands block", func() bool { return s.Field("blocked_clients") == strconv.Itoa(blocked) })
+	testutil.Until(t, "all commands block", func() bool { return s.Field("blocked_clients") == strconv.Itoa(blocked) })
 	must(t, run(c, incr("n")))
 	do(t, s, "RPUSH", "list", "x")
 	wg.Wait()

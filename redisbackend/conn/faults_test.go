@@ -7,7 +7,7 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
@@ -58,7 +58,7 @@ func TestLostReplyIsUnknownAndNotResent(t *testing.T) {
 	s, p, c := openProxy(t)
 	call := newCall("list", "BLMOVE", "list", "list", "LEFT", "LEFT", 0)
 	c.Submit(incr("n"), call)
-	trial.Until(t, "the call blocks", func() bool { return s.Field("blocked_clients") == "1" })
+	testutil.Until(t, "the call blocks", func() bool { return s.Field("blocked_clients") == "1" })
 	p.Break()
 	do(t, s, "RPUSH", "list", "x")
 	wantOutcome(t, <-call.done, "unknown", "")
@@ -71,7 +71,7 @@ func TestConnectionCutAtAnyByte(t *testing.T) {
 	var unknown int64
 	for replies, size := range map[bool]int{false: 130, true: 21} {
 		for offset := range size {
-			trial.Until(t, "a call succeeds", func() bool { return run(c, incr("other")) == nil })
+			testutil.Until(t, "a call succeeds", func() bool { return run(c, incr("other")) == nil })
 			key := fmt.Sprint(replies, offset)
 			calls := []Call{incr(key), incr(key), incr(key)}
 			p.BreakAfter(offset, replies)
@@ -110,7 +110,7 @@ func TestDiskFailure(t *testing.T) {
 	s, c := openServer(t, "--save", "3600 1000000")
 	must(t, os.Remove(s.Dir))
 	do(t, s, "BGSAVE")
-	trial.Until(t, "the save fails", func() bool { return s.Field("rdb_last_bgsave_status") == "err" })
+	testutil.Until(t, "the save fails", func() bool { return s.Field("rdb_last_bgsave_status") == "err" })
 	wantOutcome(t, run(c, incr("n")), "rejected", "MISCONF")
 }
 

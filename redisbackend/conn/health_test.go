@@ -7,13 +7,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
 // fakeRedis returns options for a server that reports the given version, and 1000 s as its Unix time.
 func fakeRedis(t *testing.T, version string) Options {
-	s := trial.Serve(t, trial.InTurn("*2\r\n$4\r\n1000\r\n$1\r\n0\r\n"))
+	s := testutil.Serve(t, testutil.InTurn("*2\r\n$4\r\n1000\r\n$1\r\n0\r\n"))
 	info := "# Server\r\nredis_version:" + version + "\r\nrole:master\r\n"
 	s.SayInfo(fmt.Sprintf("$%d\r\n%s\r\n", len(info), info))
 	return options(t, "redis://"+s.Addr())
@@ -98,7 +98,7 @@ func TestAddressMovesToNewMaster(t *testing.T) {
 
 func TestTransitionsAreLoggedOnce(t *testing.T) {
 	s := redisd.Run(t, "--maxmemory", "100mb", "--maxmemory-policy", "allkeys-lru")
-	var log trial.Journal
+	var log testutil.LogBuffer
 	c := open(t, "redis://"+s.Addr, logTo(&log))
 	do(t, s, "ACL", "SETUSER", "default", "-incr")
 	run(c, incr("n"))
@@ -107,7 +107,7 @@ func TestTransitionsAreLoggedOnce(t *testing.T) {
 	s.Kill()
 	awaitNotReady(t, c, "connection refused")
 	must(t, s.Start())
-	trial.Until(t, "the recovery is logged", func() bool { return log.Count("connected to Redis") == 2 })
+	testutil.Until(t, "the recovery is logged", func() bool { return log.Count("connected to Redis") == 2 })
 	for _, text := range []string{"may evict", "misconfigured", "not ready"} {
 		if got := log.Count(text); got != 1 {
 			t.Errorf("%q was logged %d times, want once:\n%s", text, got, log.String())

@@ -14,7 +14,7 @@ import (
 	"github.com/redis/go-redis/v9/logging"
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/proxy"
 	"github.com/semserver/semserver/tests/redisd"
 )
@@ -57,7 +57,7 @@ func open(t testing.TB, url string, changes ...func(*Options)) *Client {
 
 func shortTimeout(o *Options) { o.Timeout = DefaultTimeout }
 
-func logTo(log *trial.Journal) func(*Options) {
+func logTo(log *testutil.LogBuffer) func(*Options) {
 	return func(o *Options) { o.Logger = slog.New(slog.NewTextHandler(log, nil)) }
 }
 
@@ -92,12 +92,12 @@ func do(t testing.TB, s *redisd.Server, args ...any) string {
 
 func awaitReady(t testing.TB, c *Client) {
 	t.Helper()
-	trial.Until(t, "the client is ready", func() bool { return c.Ready() == nil })
+	testutil.Until(t, "the client is ready", func() bool { return c.Ready() == nil })
 }
 
 func awaitNotReady(t testing.TB, c *Client, reason string) {
 	t.Helper()
-	trial.Until(t, "the client is not ready: "+reason, func() bool { return contains(c.Ready(), reason) })
+	testutil.Until(t, "the client is not ready: "+reason, func() bool { return contains(c.Ready(), reason) })
 }
 
 func contains(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }
@@ -191,7 +191,7 @@ func startLoad(t *testing.T, c *Client, key string) *load {
 func (l *load) awaitProgress() {
 	l.t.Helper()
 	want := l.ok.Load() + 50
-	trial.Until(l.t, "calls succeed", func() bool { return l.ok.Load() >= want })
+	testutil.Until(l.t, "calls succeed", func() bool { return l.ok.Load() >= want })
 }
 
 // verify stops the load and compares the counter in Redis with the reported outcomes.

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
@@ -69,7 +69,7 @@ func TestLogin(t *testing.T) {
 
 	for login, want := range map[string]string{"": "NOAUTH", ":not-secret@": "WRONGPASS", "nobody:secret@": "WRONGPASS"} {
 		for _, scheme := range []string{"redis://", "redis-cluster://"} {
-			var log trial.Journal
+			var log testutil.LogBuffer
 			opts := options(t, scheme+login+s.Addr)
 			logTo(&log)(&opts)
 			_, err := Open(t.Context(), opts)
@@ -121,9 +121,9 @@ func TestSocketAndDatabase(t *testing.T) {
 }
 
 func TestTLS(t *testing.T) {
-	ca := trial.NewAuthority(t)
+	ca := testutil.NewAuthority(t)
 	server, client := ca.Issue(t, redisd.IP(), "server.test"), ca.Issue(t, "client.test")
-	untrusted := trial.NewAuthority(t).Issue(t, "client.test")
+	untrusted := testutil.NewAuthority(t).Issue(t, "client.test")
 	addr := redisd.FreeAddr()
 	_, port, _ := strings.Cut(addr, ":")
 	s := redisd.Run(t, "--tls-port", port, "--tls-auth-clients", "yes",

@@ -5,7 +5,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
@@ -19,7 +19,7 @@ func (in *inbox) subscribe(o *Options) {
 func (in *inbox) awaitMessage(t *testing.T, s *redisd.Server) {
 	t.Helper()
 	payload := rand.Text()
-	trial.Until(t, "a message arrives", func() bool {
+	testutil.Until(t, "a message arrives", func() bool {
 		s.Do("PUBLISH", "{a}news", payload)
 		_, ok := in.payloads.Load(payload)
 		return ok
@@ -38,8 +38,8 @@ func TestSubscriptionSurvivesRestart(t *testing.T) {
 func TestMissingChannelPermissionIsOnlyAWarning(t *testing.T) {
 	s := redisd.Run(t)
 	do(t, s, "ACL", "SETUSER", "default", "resetchannels")
-	var log trial.Journal
+	var log testutil.LogBuffer
 	c := open(t, "redis://"+s.Addr, new(inbox).subscribe, logTo(&log))
-	trial.Until(t, "the warning is logged", func() bool { return log.Count("cannot subscribe") == 1 })
+	testutil.Until(t, "the warning is logged", func() bool { return log.Count("cannot subscribe") == 1 })
 	must(t, run(c, incr("n")))
 }

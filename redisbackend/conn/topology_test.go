@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
@@ -32,7 +32,7 @@ func owner(t *testing.T, cluster *redisd.Cluster, key string) *redisd.Server {
 func awaitMaster(t *testing.T, c *Client, key string, s *redisd.Server) {
 	t.Helper()
 	id := s.Field("run_id")
-	trial.Until(t, "calls go to "+s.Addr, func() bool {
+	testutil.Until(t, "calls go to "+s.Addr, func() bool {
 		info := newCall(key, "INFO")
 		return run(c, info) == nil && serverInfo(info.reply).get("run_id") == id && run(c, incr(key)) == nil
 	})

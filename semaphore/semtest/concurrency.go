@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -204,7 +204,7 @@ func tenThousandWaitsLeaveNothingBehind(s *sem) {
 		w.wantNoPermit()
 	}
 	s.wantUsage(1, 0, 0)
-	trial.Await(s, func() error {
+	testutil.Await(s, func() error {
 		if now := runtime.NumGoroutine(); now > before+10 {
 			return fmt.Errorf("goroutines: got %d, want about %d", now, before)
 		}

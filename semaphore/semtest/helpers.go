@@ -6,12 +6,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )
 
 // timeout bounds the wait for something that must happen. It is generous, for slow machines.
-const timeout = trial.Patience
+const timeout = testutil.Patience
 
 // long is a lease or wait that outlasts every test.
 const long = 5 * time.Minute
@@ -164,7 +164,7 @@ func (s *sem) wantUsage(inUse, available, waiters int64) {
 // awaitUsage is like wantUsage, but waits for an asynchronous change.
 func (s *sem) awaitUsage(inUse, available, waiters int64) {
 	s.Helper()
-	trial.Await(s, func() error { return s.compareUsage(inUse, available, waiters) })
+	testutil.Await(s, func() error { return s.compareUsage(inUse, available, waiters) })
 }
 
 func (s *sem) compareUsage(inUse, available, waiters int64) error {
@@ -180,7 +180,7 @@ func (s *sem) compareUsage(inUse, available, waiters int64) error {
 // awaitExpiry waits until g expires, and checks that it did not expire early.
 func (s *sem) awaitExpiry(g *semaphore.Grant, since time.Time, lasted time.Duration) {
 	s.Helper()
-	trial.Await(s, func() error {
+	testutil.Await(s, func() error {
 		if s.check(g) == 1 {
 			return fmt.Errorf("%s still holds after %v of a lease of %v", g.Holder, time.Since(since), lasted)
 		}

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/user"
 )
 
@@ -34,7 +34,7 @@ func (c client) line(key string) []string {
 // inLine waits until exactly these stand in line.
 func (c client) inLine(key string, want ...string) {
 	c.Helper()
-	trial.Await(c.TB, func() error {
+	testutil.Await(c.TB, func() error {
 		if got := c.line(key); !slices.Equal(got, want) {
 			return fmt.Errorf("in line of %s: got %q, want %q", key, got, want)
 		}

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/chaos/internal/fleet"
 	"github.com/semserver/semserver/tests/chaos/internal/proxy"
 	"github.com/semserver/semserver/tests/internal/user"
@@ -123,7 +123,7 @@ func TestALeaderInTheMinorityGrantsNothing(t *testing.T) {
 
 			f.Net.Set(rule, proxy.Apart(3, old)...)
 			atOld.Say("SEM.ACQUIRE", "door", "HOLDER", "minority", "LEASE", 60_000)
-			trial.Await(t, func() error { return leadsAmong(f, others(f, old), term) })
+			testutil.Await(t, func() error { return leadsAmong(f, others(f, old), term) })
 			g := c.Acquire("door", "HOLDER", "majority", "LEASE", 60_000)
 			f.Net.Heal()
 

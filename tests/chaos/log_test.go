@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/chaos/internal/fleet"
 	"github.com/semserver/semserver/tests/chaos/internal/proxy"
 )
@@ -21,10 +21,10 @@ func TestANodeThatTookBackEntriesRestarts(t *testing.T) {
 
 	f.Net.Set(proxy.Rule{Hold: true}, proxy.Apart(3, old)...)
 	atOld.Say("SEM.ACQUIRE", "door", "HOLDER", "in vain")
-	trial.Await(t, func() error { return leadsAmong(f, others(f, old), term) })
+	testutil.Await(t, func() error { return leadsAmong(f, others(f, old), term) })
 	g := c.Acquire("door", "HOLDER", "a", "LEASE", 60_000)
 	f.Net.Heal()
-	trial.Await(t, func() error { return follows(f, old, others(f, old)[0]) })
+	testutil.Await(t, func() error { return follows(f, old, others(f, old)[0]) })
 
 	f.Kill(old)
 	must(t, f.Start(old))
@@ -71,11 +71,11 @@ func TestAFollowerCatchesUpWhenItsDiskIsMended(t *testing.T) {
 	for i := range 20 {
 		c.Acquire("hall", "HOLDER", fmt.Sprint("h", i), "LEASE", 600_000)
 	}
-	trial.Await(t, func() error { return noticed(f, broken) })
+	testutil.Await(t, func() error { return noticed(f, broken) })
 	must(t, f.MendDisk(broken))
 	must(t, f.Start(broken)) // if it has ended for it
 	must(t, f.Ready(broken))
-	trial.Await(t, func() error { return caughtUp(f, broken, other) })
+	testutil.Await(t, func() error { return caughtUp(f, broken, other) })
 }
 
 // noticed reports, by no error, that a node could not write entries, or has ended for it.

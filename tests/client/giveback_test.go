@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // The request of a caller who has gone arrives when the network is mended, and what it gets is given back,
@@ -53,7 +53,7 @@ func TestGrantThatMeetsTheEndOfAnAcquireIsGivenBack(t *testing.T) {
 			t.Parallel()
 			ctx, cancel := context.WithCancel(t.Context())
 			script := map[string]string{"SEM.ACQUIRE": granted(7, 0), "SEM.RENEW": minute, "SEM.CANCEL": zero, "SEM.RELEASE": one}
-			s := trial.Serve(t, func(words []string) string {
+			s := testutil.Serve(t, func(words []string) string {
 				if words[0] == "SEM.ACQUIRE" {
 					cancel()
 					time.Sleep(inLine)
@@ -103,7 +103,7 @@ func TestDetachedPermitIsNotRenewedBehindTheBackOfOthers(t *testing.T) {
 	b := &bench{T: t}
 	script := map[string]string{"SEM.ACQUIRE": strings.Replace(granted(7, 0), "60000", "600", 1), "SEM.RENEW": minute}
 	renewing, renewed := make(chan struct{}), make(chan struct{})
-	s := trial.Serve(t, func(words []string) string {
+	s := testutil.Serve(t, func(words []string) string {
 		if words[0] == "SEM.RENEW" {
 			close(renewing)
 			time.Sleep(inLine)
@@ -148,12 +148,12 @@ func TestLeaseOfAPermitStaysAsItWasAskedFor(t *testing.T) {
 
 	b.do("SEM.RENEW", "loader", p.Holder(), "LEASE", time.Hour.Milliseconds())
 
-	trial.Until(t, "the lease is 3 s again", func() bool { return remaining() <= 3000 })
+	testutil.Until(t, "the lease is 3 s again", func() bool { return remaining() <= 3000 })
 
 	b.do("SEM.RESIZE", "loader", 1, "MAXLEASE", 1500)
 
 	renewals := b.info("loader", "renewals")
-	trial.Until(t, "it is renewed for what is allowed", func() bool {
+	testutil.Until(t, "it is renewed for what is allowed", func() bool {
 		return b.info("loader", "renewals") > renewals && remaining() <= 1500
 	})
 	b.release(p)

@@ -11,7 +11,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 	"github.com/semserver/semserver/tests/proxy"
@@ -110,7 +110,7 @@ func (b *bench) head(name string) []any {
 // want waits until a figure is as it should be.
 func (b *bench) want(name, figure string, want int64) {
 	b.Helper()
-	trial.Await(b, func() error {
+	testutil.Await(b, func() error {
 		if got := b.info(name, figure); got != want {
 			return fmt.Errorf("%s of %s: got %d, want %d", figure, name, got, want)
 		}
@@ -195,8 +195,8 @@ func (b *bench) wait(c <-chan struct{}, what string) {
 	b.Helper()
 	select {
 	case <-c:
-	case <-time.After(trial.Patience):
-		b.Fatalf("%s did not come within %v", what, trial.Patience)
+	case <-time.After(testutil.Patience):
+		b.Fatalf("%s did not come within %v", what, testutil.Patience)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/proxy"
 )
@@ -43,7 +43,7 @@ func TestOutageShorterThanTheLeaseIsSurvived(t *testing.T) {
 	network := b.proxy()
 	p := b.acquire(b.client(network.Addr), "loader", client.Capacity(1), client.Lease(6*time.Second))
 	network.Shut()
-	trial.Await(b, func() error {
+	testutil.Await(b, func() error {
 		if p.Left() > 3*time.Second {
 			return errors.New("the lease is not half over")
 		}
@@ -52,7 +52,7 @@ func TestOutageShorterThanTheLeaseIsSurvived(t *testing.T) {
 
 	network.Restore()
 
-	trial.Await(b, func() error {
+	testutil.Await(b, func() error {
 		if b.info("loader", "renewals") == 0 {
 			return errors.New("not renewed after the outage")
 		}
@@ -161,7 +161,7 @@ func TestNextServerIsAskedWhenOneIsGone(t *testing.T) {
 	one.Shut()
 
 	b.want("loader", "waiters", 1)
-	trial.Await(b, func() error {
+	testutil.Await(b, func() error {
 		if b.info("loader", "renewals") < 3 {
 			return errors.New("not renewed through the other server")
 		}
@@ -194,7 +194,7 @@ func TestPlaceInLineIsKeptWhenAServerGivesNoSignOfLife(t *testing.T) {
 
 			cut(one)
 
-			trial.Await(b, func() error {
+			testutil.Await(b, func() error {
 				if b.head("loader")[4] == before[4] {
 					return errors.New("still waits at the silent server")
 				}
@@ -235,7 +235,7 @@ func TestRequestThatArrivesLateIsNoRivalOfItsRepeat(t *testing.T) {
 
 	one.Restore()
 
-	trial.Await(b, func() error {
+	testutil.Await(b, func() error {
 		if b.head("loader")[4] == repeat[4] {
 			return errors.New("the first attempt has not arrived")
 		}
@@ -283,7 +283,7 @@ func TestServerThatComesBackWithinPatienceIsWaitedFor(t *testing.T) {
 	network := b.proxy()
 	network.Shut()
 	asked := make(chan struct{})
-	next := b.start(t.Context(), b.configured(client.Config{Addrs: []string{network.Addr}, Patience: trial.Patience}), "loader",
+	next := b.start(t.Context(), b.configured(client.Config{Addrs: []string{network.Addr}, Patience: testutil.Patience}), "loader",
 		client.Capacity(1), client.Announce(func(string) { close(asked) }))
 	b.wait(asked, "the first attempt")
 

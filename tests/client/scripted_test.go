@@ -10,12 +10,12 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // scripted is a server that answers as a test tells it to, for what real ones seldom say.
 type scripted struct {
-	*trial.Server
+	*testutil.Server
 
 	mu      sync.Mutex
 	replies map[string][]string // by command, used up one by one; the last one stays
@@ -25,7 +25,7 @@ type scripted struct {
 func play(t *testing.T, replies map[string][]string) *scripted {
 	t.Helper()
 	s := &scripted{replies: replies}
-	s.Server = trial.Serve(t, s.reply)
+	s.Server = testutil.Serve(t, s.reply)
 	return s
 }
 
@@ -37,7 +37,7 @@ const inLine = 20 * time.Millisecond
 func playAfterALine(t *testing.T, replies map[string][]string) *scripted {
 	t.Helper()
 	s := &scripted{replies: replies}
-	s.Server = trial.Serve(t, func(words []string) string {
+	s.Server = testutil.Serve(t, func(words []string) string {
 		if strings.EqualFold(words[0], "SEM.ACQUIRE") {
 			time.Sleep(inLine)
 		}
@@ -209,7 +209,7 @@ func TestPermitThatOneServerRefusesToRenewIsRenewedByTheNext(t *testing.T) {
 
 	p := b.acquire(b.client(first.Addr(), second.Addr()), "loader")
 
-	trial.Until(t, "it is renewed or lost", func() bool { return p.Left() > 10*time.Second || p.Err() != nil })
+	testutil.Until(t, "it is renewed or lost", func() bool { return p.Left() > 10*time.Second || p.Err() != nil })
 	if err := p.Err(); err != nil {
 		t.Errorf("got %v, want it renewed by the second server", err)
 	}

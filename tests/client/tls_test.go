@@ -8,13 +8,13 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 )
 
 func TestPermitByTLSWithACertificate(t *testing.T) {
 	t.Parallel()
-	ca := trial.NewAuthority(t)
+	ca := testutil.NewAuthority(t)
 	papers := ca.Issue(t, "127.0.0.1")
 	addr, err := node.FreeAddr()
 	if err != nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
@@ -36,7 +36,7 @@ func newTrio(t *testing.T) *trio {
 // lead has one of the others than the observer's node lead, and returns its number.
 func (c *trio) lead() int {
 	c.Helper()
-	trial.Await(c, func() error {
+	testutil.Await(c, func() error {
 		if _, err := c.look.Do("SEM.NODE", "TRANSFER", "n0"); err != nil {
 			return err
 		}

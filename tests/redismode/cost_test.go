@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/user"
 	"github.com/semserver/semserver/tests/redisd"
 )
@@ -24,7 +24,7 @@ func TestRedisCostDoesNotGrowWithWaiters(t *testing.T) {
 			waiters[holder] = s.dial()
 			waiters[holder].Say("SEM.ACQUIRE", key, "HOLDER", holder, "WAIT", forever, "LEASE", forever)
 		}
-		trial.Await(t, func() error { return c.Books(fmt.Sprint(key), 1, 0, waitersEach) })
+		testutil.Await(t, func() error { return c.Books(fmt.Sprint(key), 1, 0, waitersEach) })
 	}
 
 	if got := redisStat(t, r, "connected_clients") - 1; got > maxConnections {
@@ -89,7 +89,7 @@ func TestIdleSemaphoresRunNoScripts(t *testing.T) {
 	}
 	awaitTwoPasses := func() {
 		redisDo(t, r, "CONFIG", "RESETSTAT")
-		trial.Until(t, "the reconciler has read every List twice", func() bool { return commandCalls(r, "llen") >= 2*semaphores })
+		testutil.Until(t, "the reconciler has read every List twice", func() bool { return commandCalls(r, "llen") >= 2*semaphores })
 	}
 	awaitTwoPasses() // lets the work of the setup finish
 	awaitTwoPasses()

@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
@@ -53,7 +53,7 @@ func testDeployment(t *testing.T, kind, url string, master *redisd.Server, nodes
 	testCommands(c)
 	c.Want("OK", "SEM.CREATE", "k", 1, "IDLE", 1000)
 	raw := dialRaw(t, master)
-	trial.Until(t, "the reconciler has deleted the idle semaphore", func() bool { return raw.Ask("EXISTS", raw.permits) == int64(0) })
+	testutil.Until(t, "the reconciler has deleted the idle semaphore", func() bool { return raw.Ask("EXISTS", raw.permits) == int64(0) })
 
 	for _, r := range nodes {
 		if denied := redisDo(t, r, "ACL", "LOG").([]any); len(denied) > 0 {
@@ -84,7 +84,7 @@ func testRawClients(t *testing.T, servers []*server, master *redisd.Server) {
 	l := startLoad(t, servers, loadConfig{capacity: 1, clients: 2})
 	l.addRawClients(master, 3)
 	l.awaitIncrease(&l.rawGrants, 10)
-	trial.Until(t, "a server has called BLMOVE", func() bool { return commandCalls(master, "blmove") > 0 })
+	testutil.Until(t, "a server has called BLMOVE", func() bool { return commandCalls(master, "blmove") > 0 })
 	l.awaitGrants(10)
 	l.stop()
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/user"
 	"github.com/semserver/semserver/tests/redisd"
 )
@@ -71,7 +71,7 @@ func testMasterCrash(t *testing.T, servers []*server, old *redisd.Server, replic
 	l.stop()
 
 	c := servers[0].dial()
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		c.retry("SEM.RECONCILE", "k")
 		return c.Books("k", 0, l.capacity, 0)
 	})
@@ -92,7 +92,7 @@ func TestLoadSurvivesReshardingAndManualFailover(t *testing.T) {
 	replica, err := c.Replica(master)
 	must(t, err)
 	// A replica takes over only the slots that it knows its master has.
-	trial.Until(t, "the replica knows of the migration", func() bool {
+	testutil.Until(t, "the replica knows of the migration", func() bool {
 		_, err := replica.Do("GET", "k")
 		return err != nil && strings.HasSuffix(err.Error(), master.Addr)
 	})

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/resp"
 	"github.com/semserver/semserver/tests/internal/user"
 	"github.com/semserver/semserver/tests/redisd"
@@ -99,7 +99,7 @@ func (l *load) awaitGrants(n int64) {
 func (l *load) awaitIncrease(grants *atomic.Int64, n int64) {
 	l.t.Helper()
 	before := grants.Load()
-	trial.Await(l.t, func() error {
+	testutil.Await(l.t, func() error {
 		if l.t.Failed() {
 			l.t.FailNow()
 		}

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/user"
 	"github.com/semserver/semserver/tests/proxy"
 	"github.com/semserver/semserver/tests/redisd"
@@ -105,7 +105,7 @@ func awaitPermits(t *testing.T, r *redisd.Server, free, held int64) {
 	const script = "return {redis.call('LLEN', KEYS[1]), redis.call('ZCARD', KEYS[2])}"
 	c := dialRaw(t, r)
 	defer c.Close()
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		reply := c.Ask("EVAL", script, 2, c.permits, c.holders)
 		err := fmt.Errorf("free and held permits: got %v, want [%d %d]", reply, free, held)
 		got, ok := reply.([]any)

@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 	"github.com/semserver/semserver/tests/internal/user"
@@ -30,7 +30,7 @@ func must(t testing.TB, err error) {
 // eventuallyWithin repeats attempt until it reports a duration within limit.
 func eventuallyWithin(t *testing.T, limit time.Duration, attempt func() time.Duration) {
 	t.Helper()
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if took := attempt(); took > limit {
 			return fmt.Errorf("took %v, want at most %v", took, limit)
 		}
@@ -90,7 +90,7 @@ func (s *server) enqueue(holder string, options ...any) *client {
 	waiter, observer := s.dial(), s.dial()
 	defer observer.Close()
 	waiter.Say(append(acquireCommand(holder), options...)...)
-	trial.Until(s.t, holder+" is queued", func() bool { return slices.Contains(observer.waiters("k"), holder) })
+	testutil.Until(s.t, holder+" is queued", func() bool { return slices.Contains(observer.waiters("k"), holder) })
 	return waiter
 }
 
@@ -115,7 +115,7 @@ func (c *client) wantError(code string, command ...any) string {
 // retry repeats a command while Redis is unavailable, and returns the first other reply.
 func (c *client) retry(command ...any) (reply any) {
 	c.Helper()
-	trial.Await(c.TB, func() error {
+	testutil.Await(c.TB, func() error {
 		if reply = c.Ask(command...); unavailable(reply) {
 			return fmt.Errorf("%v: %v", command, reply)
 		}
@@ -146,7 +146,7 @@ func (c *client) waiters(key string) (holders []string) {
 // awaitInfo waits until a section of INFO contains want.
 func (c *client) awaitInfo(section, want string) {
 	c.Helper()
-	trial.Await(c.TB, func() error {
+	testutil.Await(c.TB, func() error {
 		if got := fmt.Sprint(c.Ask("INFO", section)); !strings.Contains(got, want) {
 			return fmt.Errorf("INFO %s does not contain %q:\n%s", section, want, got)
 		}

@@ -5,7 +5,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/resp"
 	"github.com/semserver/semserver/tests/internal/user"
 	"github.com/semserver/semserver/tests/redisd"
@@ -16,7 +16,7 @@ func TestDroppedConnectionsAreInvisibleToClients(t *testing.T) {
 	r := redisd.Run(t)
 	l := startLoad(t, startServers(t, 2, r.URL()), loadConfig{capacity: 3, clients: 12})
 	for range 15 {
-		trial.Until(t, "a server has subscribed", func() bool { return redisDo(t, r, "CLIENT", "KILL", "TYPE", "pubsub") != int64(0) })
+		testutil.Until(t, "a server has subscribed", func() bool { return redisDo(t, r, "CLIENT", "KILL", "TYPE", "pubsub") != int64(0) })
 		redisDo(t, r, "CLIENT", "KILL", "TYPE", "normal")
 		l.awaitGrants(2 * l.capacity)
 	}
@@ -38,7 +38,7 @@ func TestPipelinesSurviveTruncatedCalls(t *testing.T) {
 	for i := range 20 {
 		before := commandCalls(r, "hello")
 		p.BreakAfter(rand.IntN(30_000), i%2 == 0)
-		trial.Until(t, "a server has reconnected", func() bool { return commandCalls(r, "hello") > before })
+		testutil.Until(t, "a server has reconnected", func() bool { return commandCalls(r, "hello") > before })
 		l.awaitGrants(2 * l.capacity)
 	}
 	l.stop()

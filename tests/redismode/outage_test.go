@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/user"
 	"github.com/semserver/semserver/tests/redisd"
 )
@@ -60,7 +60,7 @@ func TestWaitEndsWhileRedisIsDown(t *testing.T) {
 	f := newFixture(t, r.URL())
 	queued, start := f.server.dial(), time.Now()
 	queued.Say("SEM.ACQUIRE", "k", "HOLDER", "c", "WAIT", wait.Milliseconds(), "LEASE", forever)
-	trial.Await(t, func() error { return f.holder.Books("k", 1, 0, 2) })
+	testutil.Await(t, func() error { return f.holder.Books("k", 1, 0, 2) })
 	r.Kill()
 
 	queued.Refused("UNCERTAIN") // another server may have granted it a permit

@@ -6,14 +6,14 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
 // awaitQueue waits until the queue of k in Redis consists of these holders, in this order.
 func awaitQueue(t *testing.T, r *redisd.Server, holders ...any) {
 	t.Helper()
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if got := redisDo(t, r, "ZRANGE", "sem:k:queue", 0, -1).([]any); !slices.Equal(got, holders) {
 			return fmt.Errorf("queue: got %v, want %v", got, holders)
 		}

@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/user"
 	"github.com/semserver/semserver/tests/redisd"
 )
@@ -107,12 +107,12 @@ func TestWaiterSurvivesBusyRedis(t *testing.T) {
 	f := newFixture(t, r.URL())
 	raw := dialRaw(t, r)
 	raw.Say("EVAL", "while true do end", 0)
-	trial.Until(t, "Redis is busy", func() bool { _, err := r.Do("PING"); return err != nil })
+	testutil.Until(t, "Redis is busy", func() bool { _, err := r.Do("PING"); return err != nil })
 	f.holder.wantError("BACKEND", "SEM.RELEASE", "k", "a")
 
 	redisDo(t, r, "SCRIPT", "KILL")
 	raw.Refused("ERR")
-	trial.Until(t, "the next health check has passed", func() bool { return !user.IsError(f.holder.Ask("SEM.INFO", "k"), "BACKEND") })
+	testutil.Until(t, "the next health check has passed", func() bool { return !user.IsError(f.holder.Ask("SEM.INFO", "k"), "BACKEND") })
 	f.handOver()
 	awaitPermits(t, r, 1, 0)
 }

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
@@ -100,7 +100,7 @@ func TestBenchGoesOnWithTheOtherServerWhenOneIsLost(t *testing.T) {
 // awaitBench waits until a bench of so many clients has measured something: one of them has come back for more.
 func (s *server) awaitBench(clients int64) {
 	s.t.Helper()
-	trial.Await(s.t, func() error {
+	testutil.Await(s.t, func() error {
 		if key := s.benched(); key == "" || s.figure(key, "grants_immediate") <= clients {
 			return errors.New("the bench has not begun")
 		}
@@ -135,7 +135,7 @@ func startRedis(t *testing.T) string {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Process.Kill(); _ = c.Wait() })
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		conn, err := resp.Dial(addr)
 		if err != nil {
 			return fmt.Errorf("redis-server does not answer: %w", err)

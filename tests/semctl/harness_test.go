@@ -10,7 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
@@ -22,7 +22,7 @@ var folder, semserver, semctl string
 func TestMain(m *testing.M) { os.Exit(buildAndRun(m)) }
 
 func buildAndRun(m *testing.M) int {
-	trial.HeedSignals()
+	testutil.ResetSignals()
 	var err error
 	if folder, err = os.MkdirTemp("", "semctl-tests-"); err == nil {
 		defer os.RemoveAll(folder)
@@ -98,7 +98,7 @@ func (s *server) figure(key, field string) int64 {
 // await waits until a field of SEM.INFO has a value.
 func (s *server) await(key, field string, want int64) {
 	s.t.Helper()
-	trial.Await(s.t, func() error {
+	testutil.Await(s.t, func() error {
 		if got := s.figure(key, field); got != want {
 			return fmt.Errorf("%s of %s: got %d, want %d", field, key, got, want)
 		}

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 )
 
@@ -38,7 +38,7 @@ func (c *trio) at(i int) *server { return &server{Node: c.Nodes[i], t: c.t} }
 func (c *trio) lead(seenBy int) int {
 	c.t.Helper()
 	leader := -1
-	trial.Await(c.t, func() error {
+	testutil.Await(c.t, func() error {
 		for _, n := range c.at(seenBy).objects(0, "node", "list") {
 			if n["role"] == "leader" {
 				leader = int(n["label"].(string)[1] - '0')
@@ -53,7 +53,7 @@ func (c *trio) lead(seenBy int) int {
 // knowsThatNobodyLeads waits until a node says that it cannot decide.
 func (c *trio) knowsThatNobodyLeads(i int) {
 	c.t.Helper()
-	trial.Await(c.t, func() error {
+	testutil.Await(c.t, func() error {
 		if text, _ := c.at(i).do("INFO", "server").(string); !strings.Contains(text, "semserver_ready:0") {
 			return fmt.Errorf("got %q, want it not ready", text)
 		}

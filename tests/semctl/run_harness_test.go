@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	network "github.com/semserver/semserver/tests/proxy"
 )
 
@@ -22,8 +22,8 @@ type guarded struct {
 	*exec.Cmd
 	t      *testing.T
 	folder string
-	stdout trial.Journal
-	stderr trial.Journal
+	stdout testutil.LogBuffer
+	stderr testutil.LogBuffer
 }
 
 // guard prepares a semctl run of a script at this address. Flags come before the command.
@@ -74,7 +74,7 @@ func (g *guarded) signal(s syscall.Signal) {
 func (g *guarded) read(name string) string {
 	g.t.Helper()
 	var text []byte
-	trial.Await(g.t, func() error {
+	testutil.Await(g.t, func() error {
 		var err error
 		if text, err = os.ReadFile(filepath.Join(g.folder, name)); err != nil {
 			return err
@@ -112,7 +112,7 @@ func alive(pid int) bool {
 // gone waits until a process has ended.
 func gone(t *testing.T, pid int) {
 	t.Helper()
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if alive(pid) {
 			return fmt.Errorf("process %d still runs", pid)
 		}

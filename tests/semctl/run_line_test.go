@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/terminal"
 )
 
@@ -15,7 +15,7 @@ import (
 func (g *guarded) says(pattern string) {
 	g.t.Helper()
 	want := regexp.MustCompile(pattern)
-	trial.Await(g.t, func() error {
+	testutil.Await(g.t, func() error {
 		if got := g.stderr.String(); !want.MatchString(got) {
 			return fmt.Errorf("stderr: got %q, want a match of %s", got, want)
 		}

@@ -12,7 +12,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // stubborn is a script that does not heed TERM, notes that it came, and writes down the time again and
@@ -90,7 +90,7 @@ func TestOutageShorterThanTheLeaseIsNotNoticedByTheCommand(t *testing.T) {
 
 	wire.Restore()
 
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if s.figure("loader", "renewals") == 0 {
 			return errors.New("it was not renewed")
 		}
@@ -130,7 +130,7 @@ echo $$ >"$FOLDER/pid"; while [ ! -e "$FOLDER/go" ]; do sleep 0.02; done; `+c.th
 
 			wire.Restore()
 
-			trial.Until(t, "it is renewed", func() bool { return s.figure("loader", "renewals") > 0 })
+			testutil.Until(t, "it is renewed", func() bool { return s.figure("loader", "renewals") > 0 })
 			g.put("go")
 			g.wants(c.status)
 			s.free("loader")
@@ -149,7 +149,7 @@ func TestRestartOfTheServerIsNotNoticedByTheCommand(t *testing.T) {
 	s.restart()
 	t.Cleanup(func() { s.Kill() })
 
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if s.figure("loader", "renewals") == 0 {
 			return errors.New("it was not renewed")
 		}
@@ -179,7 +179,7 @@ echo $$ >"$FOLDER/pid"; while [ ! -e "$FOLDER/go" ]; do sleep 0.02; done; exit 6
 
 			s.do("SEM.RELEASE", "loader", s.holder("loader")[0])
 
-			trial.Await(t, func() error {
+			testutil.Await(t, func() error {
 				if !strings.Contains(g.stderr.String(), "lost") {
 					return errors.New("nothing was said of the loss")
 				}
@@ -248,7 +248,7 @@ func TestBusyCommandDoesNotDelayTheRenewal(t *testing.T) {
 		"--sem", "loader", "--capacity", "1", "--lease", "2s").start()
 	g.pid("pid")
 
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if got := s.figure("loader", "renewals"); got < 6 {
 			return fmt.Errorf("renewals: got %d, want 6", got)
 		}

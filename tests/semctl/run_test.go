@@ -10,7 +10,7 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 )
 
@@ -225,7 +225,7 @@ func TestRunTellsEventsAsJSON(t *testing.T) {
 	s := start(t)
 	s.do("SEM.ACQUIRE", "loader", "CAPACITY", 1, "HOLDER", "other", "LEASE", 3600000)
 	g := guard(t, s.Addr, "echo ran; exit 4", "--json", "--sem", "loader").start()
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if !strings.Contains(g.stderr.String(), "waiting") {
 			return fmt.Errorf("got %q, want it to wait", g.stderr.String())
 		}
@@ -327,7 +327,7 @@ func TestSecondSignalEndsTheGivingBack(t *testing.T) {
 		defer close(ended)
 		g.status()
 	}()
-	trial.Until(t, "a second signal ends it", func() bool {
+	testutil.Until(t, "a second signal ends it", func() bool {
 		_ = g.Process.Signal(syscall.SIGTERM) // it may have ended
 		select {
 		case <-ended:

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	network "github.com/semserver/semserver/tests/proxy"
 )
@@ -17,7 +17,7 @@ import (
 // semctl comes back with the certificate that there is by then.
 func TestRunOutlivesItsCertificates(t *testing.T) {
 	t.Parallel()
-	servers, old, next := trial.NewAuthority(t), trial.NewAuthority(t), trial.NewAuthority(t)
+	servers, old, next := testutil.NewAuthority(t), testutil.NewAuthority(t), testutil.NewAuthority(t)
 	shown, mine := servers.Issue(t, "127.0.0.1"), old.Issue(t, "me")
 	addr, err := node.FreeAddr()
 	if err != nil {
@@ -35,10 +35,10 @@ func TestRunOutlivesItsCertificates(t *testing.T) {
 	g.read("began")
 
 	next.IssueAs(t, filepath.Dir(mine.Key), func(*x509.Certificate) {}, "me")
-	trial.Until(t, "the server knows the new authority", func() bool { return strings.Contains(s.Log(), "certificate for clients reloaded") })
+	testutil.Until(t, "the server knows the new authority", func() bool { return strings.Contains(s.Log(), "certificate for clients reloaded") })
 	wire.Break()
 	cut := s.figure("loader", "renewals")
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if got := s.figure("loader", "renewals"); got < cut+2 {
 			return fmt.Errorf("renewals after the cut: got %d, want 2", got-cut)
 		}

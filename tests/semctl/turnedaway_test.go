@@ -4,13 +4,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestServersReasonToTakeNobodyIsToldAtOnce(t *testing.T) {
 	t.Parallel()
 	const words = "DENIED semserver is running in protected mode: set a password with --password-file."
-	addr := trial.TurnAway(t, words)
+	addr := testutil.RejectingServer(t, words)
 	for args, about := range map[string]string{
 		"list": "", "info pool": "pool: ", "acquire pool": "pool: ", "run --sem pool -- true": "pool: ",
 		"run --sem pool --on-unavailable run -- echo ran": "pool: ", // it is no outage: it would never be guarded

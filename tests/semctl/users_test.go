@@ -7,7 +7,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 const usersExample = examples + "/users.acl"
@@ -128,7 +128,7 @@ func TestAChangedFileOfUsersIsTakenUp(t *testing.T) {
 		t.Fatalf("got %q, want operator", got)
 	}
 	write("user operator on >operator ~* +@all\nuser late on >late ~* +@read\n")
-	trial.Until(t, "the new user may log in", func() bool { return s.by("late", "list").status == 0 })
+	testutil.Until(t, "the new user may log in", func() bool { return s.by("late", "list").status == 0 })
 	write("user operator on >operator +nosuch\n")
 	if got := s.redisCLI("operator", "ACL", "LOAD"); !strings.HasPrefix(got, "ERR "+file+":1: user 'operator': '+nosuch'") {
 		t.Errorf("got %q, want the fault with its line", got)

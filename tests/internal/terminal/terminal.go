@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // Terminal is a session. Its methods are for the test's own goroutine.
@@ -63,7 +63,7 @@ func (term *Terminal) Enter(line string) {
 func (term *Terminal) Await(texts ...string) string {
 	term.t.Helper()
 	var screen string
-	trial.Await(term.t, func() error {
+	testutil.Await(term.t, func() error {
 		screen = term.Tmux("capture-pane", "-p")
 		for _, text := range texts {
 			if !strings.Contains(screen, text) {

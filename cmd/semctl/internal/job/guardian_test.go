@@ -14,7 +14,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // group starts a process in a group of its own.
@@ -86,7 +86,7 @@ func TestGuardianKnowsBeforeTheStartUntilWhenTheJobMayGoOn(t *testing.T) {
 	told := filepath.Join(t.TempDir(), "told")
 	heard := func(lines int) (text string) {
 		t.Helper()
-		trial.Await(t, func() error {
+		testutil.Await(t, func() error {
 			got, err := os.ReadFile(told)
 			if text = string(got); err == nil && strings.Count(text, "\n") != lines {
 				err = fmt.Errorf("the guardian was told %q, want %d lines", got, lines)
@@ -106,7 +106,7 @@ func TestGuardianKnowsBeforeTheStartUntilWhenTheJobMayGoOn(t *testing.T) {
 	}
 	defer func() {
 		_ = j.Signal(syscall.SIGKILL)
-		trial.Until(t, "the job is over", func() bool { j.Reap(); _, ended := j.Ended(); return ended })
+		testutil.Until(t, "the job is over", func() bool { j.Reap(); _, ended := j.Ended(); return ended })
 		j.Close()
 	}()
 

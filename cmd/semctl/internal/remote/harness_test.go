@@ -7,7 +7,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -19,7 +19,7 @@ const (
 )
 
 // always answers the same.
-func always(reply string) trial.Answer { return trial.InTurn(reply) }
+func always(reply string) testutil.Answer { return testutil.InTurn(reply) }
 
 // open returns servers for the length of the test.
 func open(t *testing.T, patience time.Duration, addrs ...string) *Servers {

@@ -6,14 +6,14 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestOutageIsToldOnceBeforeItEnds(t *testing.T) {
 	t.Parallel()
 	addr := refusing(t)
 	told := 0
-	s := Open(Config{Addrs: []string{addr}, Patience: trial.Patience, OnOutage: func(why error) {
+	s := Open(Config{Addrs: []string{addr}, Patience: testutil.Patience, OnOutage: func(why error) {
 		if told++; told > 1 {
 			return
 		}
@@ -26,7 +26,7 @@ func TestOutageIsToldOnceBeforeItEnds(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			trial.ServeOn(t, l, always(say1))
+			testutil.ServeOn(t, l, always(say1))
 		})
 	}})
 	defer s.Close()
@@ -40,7 +40,7 @@ func TestOutageIsToldOnceBeforeItEnds(t *testing.T) {
 
 func TestNobodyIsToldOfAnOutageBeforeEveryServerWasAsked(t *testing.T) {
 	t.Parallel()
-	silent, second := trial.Serve(t, always("")), trial.Serve(t, always(say1))
+	silent, second := testutil.Serve(t, always("")), testutil.Serve(t, always(say1))
 	silent.SayInfo("")
 	s := Open(Config{Addrs: []string{silent.Addr(), second.Addr()}, Patience: 3 * worthTelling, OnOutage: func(why error) {
 		t.Errorf("told of %v", why)

@@ -7,20 +7,20 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestHoldersAreReadPageByPage(t *testing.T) {
 	row := func(holder string, remaining int) string {
 		return fmt.Sprintf("*7\r\n$%d\r\n%s\r\n:5\r\n:0\r\n:1\r\n:%d\r\n:20\r\n$1\r\nc\r\n", len(holder), holder, remaining)
 	}
-	a := trial.Serve(t, func(words []string) string {
+	a := testutil.Serve(t, func(words []string) string {
 		if strings.Contains(strings.Join(words, " "), "CURSOR 0 ") {
 			return "*2\r\n$2\r\n17\r\n*1\r\n" + row("first", 1500)
 		}
 		return "*2\r\n$1\r\n0\r\n*1\r\n" + row("second", -1)
 	})
-	s := open(t, trial.Patience, a.Addr())
+	s := open(t, testutil.Patience, a.Addr())
 	var got []Holder
 	for h, err := range s.Holders(t.Context(), "k") {
 		if err != nil {
@@ -38,7 +38,7 @@ func TestHoldersAreReadPageByPage(t *testing.T) {
 }
 
 func TestSemaphoreThatIsDeletedMeanwhileIsLeftOut(t *testing.T) {
-	a := trial.Serve(t, func(words []string) string {
+	a := testutil.Serve(t, func(words []string) string {
 		switch {
 		case words[0] == "SEM.SCAN":
 			return "*2\r\n$1\r\n0\r\n*2\r\n$4\r\ngone\r\n$4\r\nkept\r\n"
@@ -47,7 +47,7 @@ func TestSemaphoreThatIsDeletedMeanwhileIsLeftOut(t *testing.T) {
 		}
 		return "*4\r\n$4\r\nname\r\n$4\r\nkept\r\n$8\r\ncapacity\r\n:3\r\n"
 	})
-	s := open(t, trial.Patience, a.Addr())
+	s := open(t, testutil.Patience, a.Addr())
 	n := 0
 	for f, err := range s.Semaphores(t.Context(), "*") {
 		if n++; err != nil || f.Text("name") != "kept" || f.Number("capacity") != 3 || f.Number("nosuch") != 0 {
@@ -64,8 +64,8 @@ func TestRepliesThatAreNotUnderstoodAreErrors(t *testing.T) {
 		"+OK\r\n", ":1\r\n", "*0\r\n", "*2\r\n:0\r\n*0\r\n", "*2\r\n$1\r\n0\r\n$1\r\nx\r\n", "*2\r\n$1\r\n0\r\n*1\r\n:1\r\n",
 		"*2\r\n$1\r\n0\r\n*1\r\n*5\r\n:1\r\n:1\r\n:1\r\n:1\r\n:1\r\n", "$-1\r\n",
 	} {
-		a := trial.Serve(t, always(reply))
-		s := open(t, trial.Patience, a.Addr())
+		a := testutil.Serve(t, always(reply))
+		s := open(t, testutil.Patience, a.Addr())
 		failed := false
 		for _, err := range s.Waiters(t.Context(), "k") {
 			failed = failed || err != nil
@@ -83,8 +83,8 @@ func TestRepliesThatAreNotUnderstoodAreErrors(t *testing.T) {
 }
 
 func TestListingEndsAtTheFirstError(t *testing.T) {
-	a := trial.Serve(t, trial.InTurn("*2\r\n$1\r\n9\r\n*1\r\n$1\r\na\r\n", "-NOAUTH log in\r\n"))
-	s := open(t, trial.Patience, a.Addr())
+	a := testutil.Serve(t, testutil.InTurn("*2\r\n$1\r\n9\r\n*1\r\n$1\r\na\r\n", "-NOAUTH log in\r\n"))
+	s := open(t, testutil.Patience, a.Addr())
 	var names []string
 	var failure error
 	for name, err := range s.Names(t.Context(), "*") {

@@ -10,13 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestNextServerIsAskedWhenOneDidCertainlyNothing(t *testing.T) {
 	for _, first := range []string{"-CLUSTERDOWN no leader\r\n", "-SHUTDOWN stopping\r\n", "-ERR max number of clients reached\r\n"} {
-		a, b := trial.Serve(t, always(first)), trial.Serve(t, always(say1))
-		s := open(t, trial.Patience, refusing(t), a.Addr(), b.Addr())
+		a, b := testutil.Serve(t, always(first)), testutil.Serve(t, always(say1))
+		s := open(t, testutil.Patience, refusing(t), a.Addr(), b.Addr())
 
 		got, err := s.Do(t.Context(), Command{Words: []any{"SEM.DELETE", "k"}, Once: true})
 
@@ -27,8 +27,8 @@ func TestNextServerIsAskedWhenOneDidCertainlyNothing(t *testing.T) {
 }
 
 func TestServerThatAnsweredIsAskedAgain(t *testing.T) {
-	b := trial.Serve(t, always(say1))
-	s := open(t, trial.Patience, refusing(t), b.Addr())
+	b := testutil.Serve(t, always(say1))
+	s := open(t, testutil.Patience, refusing(t), b.Addr())
 	for range 3 {
 		if _, err := s.Do(t.Context(), Words("SEM.HELP")); err != nil {
 			t.Fatal(err)
@@ -40,8 +40,8 @@ func TestServerThatAnsweredIsAskedAgain(t *testing.T) {
 }
 
 func TestRefusalIsTheAnswer(t *testing.T) {
-	a, b := trial.Serve(t, always("-NOSEM no such semaphore\r\n")), trial.Serve(t, always(say1))
-	s := open(t, trial.Patience, a.Addr(), b.Addr())
+	a, b := testutil.Serve(t, always("-NOSEM no such semaphore\r\n")), testutil.Serve(t, always(say1))
+	s := open(t, testutil.Patience, a.Addr(), b.Addr())
 
 	_, err := s.Do(t.Context(), Words("SEM.INFO", "k"))
 
@@ -55,7 +55,7 @@ func TestRefusalIsTheAnswer(t *testing.T) {
 }
 
 func TestEveryServerIsNamedWithItsOwnReason(t *testing.T) {
-	dead, leaderless := refusing(t), trial.Serve(t, always("-CLUSTERDOWN no leader\r\n"))
+	dead, leaderless := refusing(t), testutil.Serve(t, always("-CLUSTERDOWN no leader\r\n"))
 	for _, addrs := range [][]string{{dead, leaderless.Addr()}, {leaderless.Addr(), dead}} {
 		_, err := open(t, 200*time.Millisecond, addrs...).Do(t.Context(), Words("SEM.HELP"))
 		if !errors.Is(err, ErrUnavailable) {
@@ -70,9 +70,9 @@ func TestEveryServerIsNamedWithItsOwnReason(t *testing.T) {
 }
 
 func TestLostAnswerLeavesADoubt(t *testing.T) {
-	for _, lost := range []string{trial.HangUp, "-UNCERTAIN holder w may hold\r\n"} {
-		a := trial.Serve(t, trial.InTurn(lost, say0))
-		s := open(t, trial.Patience, a.Addr())
+	for _, lost := range []string{testutil.HangUp, "-UNCERTAIN holder w may hold\r\n"} {
+		a := testutil.Serve(t, testutil.InTurn(lost, say0))
+		s := open(t, testutil.Patience, a.Addr())
 
 		got, err := s.Do(t.Context(), Words("SEM.RELEASE", "k", "w"))
 
@@ -83,8 +83,8 @@ func TestLostAnswerLeavesADoubt(t *testing.T) {
 }
 
 func TestWhatMustNotBeSentTwiceIsNot(t *testing.T) {
-	a := trial.Serve(t, trial.InTurn(trial.HangUp, say1))
-	s := open(t, trial.Patience, a.Addr())
+	a := testutil.Serve(t, testutil.InTurn(testutil.HangUp, say1))
+	s := open(t, testutil.Patience, a.Addr())
 
 	_, err := s.Do(t.Context(), Command{Words: []any{"SEM.DELETE", "k", "FORCE"}, Once: true})
 
@@ -100,14 +100,14 @@ func TestPatienceEnds(t *testing.T) {
 	for _, c := range []struct {
 		answer string
 		want   error
-	}{{"-CLUSTERDOWN no leader\r\n", ErrUnavailable}, {"", ErrUnknown}, {trial.HangUp, ErrUnknown}} {
-		a := trial.Serve(t, always(c.answer))
+	}{{"-CLUSTERDOWN no leader\r\n", ErrUnavailable}, {"", ErrUnknown}, {testutil.HangUp, ErrUnknown}} {
+		a := testutil.Serve(t, always(c.answer))
 		s := open(t, 300*time.Millisecond, a.Addr())
 		began := time.Now()
 
 		_, err := s.Do(t.Context(), Words("SEM.RELEASE", "k", "w"))
 
-		if passed := time.Since(began); !errors.Is(err, c.want) || passed < 200*time.Millisecond || passed > trial.Patience {
+		if passed := time.Since(began); !errors.Is(err, c.want) || passed < 200*time.Millisecond || passed > testutil.Patience {
 			t.Errorf("%q: got %v after %v, want %v after 300ms", c.answer, err, passed, c.want)
 		}
 	}
@@ -119,7 +119,7 @@ func TestRequestDoesNotWaitWhereThereIsNoSignOfLife(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stopped.Close()
-	b := trial.Serve(t, always(say1))
+	b := testutil.Serve(t, always(say1))
 	s := open(t, 2*time.Second, stopped.Addr().String(), b.Addr())
 
 	got, err := s.Do(t.Context(), Words("SEM.HELP"))
@@ -130,12 +130,12 @@ func TestRequestDoesNotWaitWhereThereIsNoSignOfLife(t *testing.T) {
 }
 
 func TestQuestionWithoutAnAnswerLeavesNoDoubt(t *testing.T) {
-	a := trial.Serve(t, trial.InTurn(trial.HangUp, say1))
-	s := open(t, trial.Patience, a.Addr())
+	a := testutil.Serve(t, testutil.InTurn(testutil.HangUp, say1))
+	s := open(t, testutil.Patience, a.Addr())
 	if got, err := s.Do(t.Context(), Question("SEM.CHECK", "k", "w", 7)); got.Doubtful || err != nil {
 		t.Errorf("got %v, %v, want no doubt", got, err)
 	}
-	silent := trial.Serve(t, always(""))
+	silent := testutil.Serve(t, always(""))
 	impatient := open(t, 100*time.Millisecond, silent.Addr())
 	if _, err := impatient.Do(t.Context(), Question("SEM.INFO", "k")); !errors.Is(err, ErrUnavailable) {
 		t.Errorf("without any answer: got %v, want ErrUnavailable", err)
@@ -143,7 +143,7 @@ func TestQuestionWithoutAnAnswerLeavesNoDoubt(t *testing.T) {
 }
 
 func TestContextEndsARequestThatIsNotAnswered(t *testing.T) {
-	a := trial.Serve(t, always(""))
+	a := testutil.Serve(t, always(""))
 	s := open(t, time.Hour, a.Addr())
 	ctx, cancel := context.WithCancel(t.Context())
 	failed := make(chan error, 1)
@@ -151,7 +151,7 @@ func TestContextEndsARequestThatIsNotAnswered(t *testing.T) {
 		_, err := s.Do(ctx, Words("SEM.RELEASE", "k", "w"))
 		failed <- err
 	}()
-	trial.Await(t, func() error {
+	testutil.Await(t, func() error {
 		if len(a.Asked()) == 0 {
 			return errors.New("nothing was asked")
 		}
@@ -166,8 +166,8 @@ func TestContextEndsARequestThatIsNotAnswered(t *testing.T) {
 }
 
 func TestClosedServersAreNotAsked(t *testing.T) {
-	a := trial.Serve(t, always(say1))
-	s := open(t, trial.Patience, a.Addr())
+	a := testutil.Serve(t, always(say1))
+	s := open(t, testutil.Patience, a.Addr())
 	s.Close()
 
 	if _, err := s.Do(t.Context(), Words("SEM.HELP")); !errors.Is(err, errClosed) {
@@ -179,8 +179,8 @@ func TestClosedServersAreNotAsked(t *testing.T) {
 }
 
 func TestReadKeepsRefusalsApart(t *testing.T) {
-	a := trial.Serve(t, trial.InTurn("-CLUSTERDOWN no leader\r\n", say0, say1, "-NOSEM no such semaphore\r\n", say1))
-	s := open(t, trial.Patience, a.Addr())
+	a := testutil.Serve(t, testutil.InTurn("-CLUSTERDOWN no leader\r\n", say0, say1, "-NOSEM no such semaphore\r\n", say1))
+	s := open(t, testutil.Patience, a.Addr())
 
 	got, err := s.Read(t.Context(), []any{"A"}, []any{"B"}, []any{"C"})
 
@@ -191,8 +191,8 @@ func TestReadKeepsRefusalsApart(t *testing.T) {
 }
 
 func TestReachTellsWhoAnswers(t *testing.T) {
-	a := trial.Serve(t, always("+PONG\r\n"))
-	s := open(t, trial.Patience, a.Addr(), refusing(t))
+	a := testutil.Serve(t, always("+PONG\r\n"))
+	s := open(t, testutil.Patience, a.Addr(), refusing(t))
 
 	got := s.Reach(t.Context())
 

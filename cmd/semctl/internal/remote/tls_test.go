@@ -7,7 +7,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestServersAreReachedByTLS(t *testing.T) {
@@ -18,12 +18,12 @@ func TestServersAreReachedByTLS(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	f := trial.ServeOn(t, l, always(say1))
+	f := testutil.ServeOn(t, l, always(say1))
 	pool := x509.NewCertPool()
 	pool.AddCert(web.Certificate())
-	trusting := Open(Config{Addrs: []string{f.Addr()}, TLS: &tls.Config{RootCAs: pool}, Patience: trial.Patience})
+	trusting := Open(Config{Addrs: []string{f.Addr()}, TLS: &tls.Config{RootCAs: pool}, Patience: testutil.Patience})
 	defer trusting.Close()
-	distrusting := Open(Config{Addrs: []string{f.Addr()}, TLS: &tls.Config{}, Patience: 1000 * trial.Patience})
+	distrusting := Open(Config{Addrs: []string{f.Addr()}, TLS: &tls.Config{}, Patience: 1000 * testutil.Patience})
 	defer distrusting.Close()
 
 	if got, err := trusting.Do(t.Context(), Words("SEM.HELP")); got.Value != any(int64(1)) || err != nil {

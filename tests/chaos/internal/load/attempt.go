@@ -79,7 +79,7 @@ func (c *Client) begin(ctx context.Context, o history.Op) {
 			c.withdraw(o)
 			return
 		}
-		c.TurnAway()
+		c.RejectingServer()
 		r = c.Ask(o)
 	}
 	switch r.Outcome {
@@ -99,7 +99,7 @@ func (c *Client) withdraw(o history.Op) {
 			if r := c.Ask(history.Op{Kind: kind, Key: o.Key, Holder: o.Holder}); r.Outcome != history.Unknown && r.Code != unreachable {
 				break
 			}
-			c.TurnAway()
+			c.RejectingServer()
 		}
 	}
 }
@@ -110,7 +110,7 @@ func (c *Client) turnedDown(o history.Op, r history.Result) {
 		return
 	}
 	if r.Outcome == history.Refused && c.oneIn(2) {
-		c.TurnAway()
+		c.RejectingServer()
 	}
 	if c.oneIn(4) {
 		c.Ask(history.Op{Kind: history.Release, Key: o.Key, Holder: o.Holder})
@@ -145,7 +145,7 @@ func (c *Client) hold(ctx context.Context, o history.Op, g history.Grant) {
 			c.check(named)
 		}
 		if c.oneIn(20) {
-			c.TurnAway()
+			c.RejectingServer()
 		}
 	}
 	c.end(ctx, named)
@@ -189,7 +189,7 @@ func (c *Client) end(ctx context.Context, named history.Op) {
 		if r := c.Ask(named); r.Outcome == history.Done {
 			break
 		}
-		c.TurnAway()
+		c.RejectingServer()
 	}
 	if c.oneIn(3) {
 		c.Ask(named)

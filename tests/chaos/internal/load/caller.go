@@ -42,8 +42,8 @@ func (c *Caller) Turn(node int) {
 	}
 }
 
-// TurnAway makes the caller go to another node, if there is one.
-func (c *Caller) TurnAway() {
+// RejectingServer makes the caller go to another node, if there is one.
+func (c *Caller) RejectingServer() {
 	next := 1 + c.Random.IntN(len(c.Addrs))
 	if next == c.node {
 		next = 1 + next%len(c.Addrs)
@@ -94,7 +94,7 @@ func (c *Caller) connect() bool {
 	}
 	conn, err := resp.Dial(c.Addrs[c.node-1])
 	if err != nil {
-		c.TurnAway()
+		c.RejectingServer()
 		<-time.After(redialAfter)
 		return false
 	}

@@ -14,14 +14,14 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/internal/trial"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
 	// patience is how long to wait for what must come, and silence for what must not.
-	patience = trial.Patience
+	patience = testutil.Patience
 	silence  = 100 * time.Millisecond
 )
 

@@ -1,4 +1,4 @@
-// Package trial is what the tests of several packages share: waiting for a condition, a log that is read
+// Package testutil is what the tests of several packages share: waiting for a condition, a log that is read
 // while it is written, a server that answers as a script says, and numbers from the environment.
 //
 // A test that sleeps is either slow or wrong: it sleeps for too long on a fast machine, and for too
@@ -11,4 +11,4 @@
 // Nothing of this is part of a program: only tests import it.
 //
 // To add a helper, make sure that the tests of two packages need it, and give it a file of its own.
-package trial
+package testutil

@@ -1,4 +1,4 @@
-package trial
+package testutil
 
 import (
 	"os"
@@ -18,7 +18,7 @@ func TestProgramsHeedSignalsAlsoInTheBackground(t *testing.T) {
 		}
 		return
 	}
-	HeedSignals()
+	ResetSignals()
 	for _, signal := range []string{"INT", "HUP"} {
 		out, err := exec.Command("sh", "-c", "kill -"+signal+" $$; echo lives").Output()
 		if err == nil || len(out) > 0 {

@@ -1,4 +1,4 @@
-package trial
+package testutil
 
 import (
 	"io"
@@ -7,9 +7,9 @@ import (
 	"testing"
 )
 
-// TurnAway returns the address of a server that takes no client: it says these words as an error and closes, whatever
+// RejectingServer returns the address of a server that takes no client: it says these words as an error and closes, whatever
 // it is sent.
-func TurnAway(t testing.TB, words string) string {
+func RejectingServer(t testing.TB, words string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
