@@ -135,7 +135,7 @@ func parseLine(text string) (line, bool) {
 	if digits := head[:len(head)-1]; digits != "" {
 		l.replies, _ = strconv.Atoi(digits)
 	}
-	words, ok := splitWords([]byte(rest), DefaultWireLimits().Arguments)
+	words, ok := splitWords([]byte(rest), maxArgs)
 	for _, w := range words {
 		l.words = append(l.words, string(w))
 	}

@@ -1,85 +1,69 @@
 package server
 
 import (
+	"cmp"
+	"fmt"
 	"log/slog"
 	"time"
 
+	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Config is what a Server is told. The zero value of a field is not its default: start from
-// [DefaultConfig].
+// Config configures a Server. Start from [DefaultConfig]: the zero value is not valid.
 type Config struct {
-	// Limits are those that the backend enforces; the server only reports them.
+	// Limits are enforced and validated by the backend. The server reports them in CONFIG GET.
 	Limits semaphore.Limits
-	// MaxWait and MaxLease are the longest WAIT and LEASE that a client may ask for.
+	// MaxWait and MaxLease are the longest WAIT and LEASE that a client may request.
 	MaxWait, MaxLease time.Duration
-	// DefaultCapacity says which unknown semaphores an Acquire without CAPACITY creates. The first
-	// rule whose pattern matches the key counts.
+	// DefaultCapacity lets SEM.ACQUIRE create semaphores without CAPACITY. The first matching rule applies.
 	DefaultCapacity []CapacityRule
 
-	// Users are who may log in, and what they may do; nil: there is the user default, who may do everything and needs no password.
+	// Users controls authentication and permissions. If nil, every client may run every command.
 	Users *Users
-	// Protected refuses TCP clients from beyond loopback while the user default needs no password, but for those that
-	// had to show a certificate.
+	// Protected rejects remote clients unless a password or a client certificate is required.
 	Protected bool
 
-	// MaxClients is the largest number of connections, MaxClientsPerAddress that of one remote
-	// address (0: no cap; loopback and unix sockets are never capped).
-	MaxClients, MaxClientsPerAddress int
-	// Wire bounds what one request may take.
-	Wire WireLimits
-	// MaxOutput is the number of reply bytes at which a connection stops executing the pipeline that
-	// it has been sent until those replies are written.
-	MaxOutput int
-	// IdleTimeout closes a connection that has sent nothing for so long; 0: never. Waiting in line
-	// is not being idle.
+	// MaxClients limits the number of connections.
+	MaxClients int
+	// MaxClientsPerAddress limits the connections from one remote IP address. Zero means no limit.
+	MaxClientsPerAddress int
+	// IdleTimeout closes idle connections. A client that waits for a permit is not idle. Zero means no timeout.
 	IdleTimeout time.Duration
-	// HandshakeTimeout is how long a client may take to complete the handshake of TLS and, where it must, to log in, and
-	// to send the rest of a command that it has begun; 0: for ever.
+	// HandshakeTimeout limits the TLS handshake, authentication, and the time to receive one command.
+	// Zero means no timeout.
 	HandshakeTimeout time.Duration
-	// WriteTimeout is how long one write to a client that does not read may take; 0: for ever. It may
-	// be cut an eighth short. It also ends the standstill with a client that sends more than MaxOutput
-	// and the sockets between us can answer before it reads.
+	// WriteTimeout limits one write to a client. It may expire up to an eighth early. Zero means no timeout.
 	WriteTimeout time.Duration
 
-	// Version is shown by INFO.
-	Version string
-	// Logger receives one line for every event that an operator would act on.
-	Logger *slog.Logger
-	// Report, unless nil, adds sections to INFO. It is called for every INFO, from many goroutines.
-	Report func() []Section
-	// Ready returns nil while the backend can decide requests, else why not; nil: it always can. INFO says
-	// so, to clients who would look for another server. It is called from many goroutines, and returns at once.
-	Ready func() error
-	// Members, unless nil, is what SEM.NODE and CLUSTER show, and Care what SEM.NODE does.
+	// Members provides the nodes for SEM.NODE LIST and CLUSTER. It is nil if the backend has no nodes.
 	Members Members
-	Care    Care
-	// ClusterCommands shows the nodes to clients as a Redis Cluster of one shard, by CLUSTER. It
-	// needs Members. Clients that ask unprompted whether this is a Redis Cluster are told no without it.
+	// ClusterAdmin executes the other SEM.NODE subcommands. It requires Members.
+	ClusterAdmin ClusterAdmin
+	// ClusterCommands presents Members as a Redis Cluster with one shard. It is off by default, because some
+	// clients switch to cluster mode as soon as CLUSTER SLOTS succeeds.
 	ClusterCommands bool
-	// Metrics counts what the server does; nil: counted for INFO alone.
+
+	// Version is reported by INFO.
+	Version string
+	// Report, if set, adds sections to INFO. It is called concurrently.
+	Report func() []Section
+	// Ready, if set, returns an error while the backend cannot execute requests. INFO reports it, so that
+	// clients can fail over. It is called concurrently and must not block.
+	Ready func() error
+	// Logger receives events that may need an operator's attention.
+	Logger *slog.Logger
+	// Metrics receives the server's counters. If nil, they only appear in INFO.
 	Metrics *Metrics
 }
 
-// CapacityRule gives semaphores whose key matches the pattern (a glob as in Redis) a capacity.
+// CapacityRule sets the capacity of new semaphores whose key matches a Redis glob pattern.
 type CapacityRule struct {
 	Pattern  string
 	Capacity int64
 }
 
-// WireLimits bound one request before memory is spent on it.
-type WireLimits struct {
-	Arguments   int // arguments of one command
-	Command     int // bytes of one command
-	Inline      int // bytes of one inline command
-	AnonArgs    int // arguments of a command from a client that has yet to authenticate
-	AnonCommand int // bytes of one command from such a client
-	ReadAhead   int // bytes read ahead from a client whose command waits in line
-	Subscribing int // channels and patterns that one connection may subscribe to
-}
-
-// DefaultConfig returns the configuration of a server without flags.
+// DefaultConfig returns the configuration of a server that is started without flags.
 func DefaultConfig() Config {
 	return Config{
 		Limits:           semaphore.DefaultLimits(),
@@ -87,8 +71,6 @@ func DefaultConfig() Config {
 		MaxLease:         24 * time.Hour,
 		Protected:        true,
 		MaxClients:       20_000,
-		Wire:             DefaultWireLimits(),
-		MaxOutput:        256 << 10,
 		HandshakeTimeout: 30 * time.Second,
 		WriteTimeout:     30 * time.Second,
 		Version:          "dev",
@@ -96,26 +78,39 @@ func DefaultConfig() Config {
 	}
 }
 
-// DefaultWireLimits returns the limits of a server without flags.
-func DefaultWireLimits() WireLimits {
-	return WireLimits{
-		Arguments:   1024,
-		Command:     1 << 20,
-		Inline:      64 << 10,
-		AnonArgs:    16,      // the longest SEM.ACQUIRE and SEM.CREATE: who forgot to log in is told so
-		AnonCommand: 7 << 10, // with what announces lengths it fits the buffer that every connection borrows
-		ReadAhead:   64 << 10,
-		Subscribing: 1024,
+// Validate returns an error for the first invalid setting. The error names the setting by its flag.
+func (c Config) Validate() error {
+	err := cmp.Or(
+		checkRange("--max-wait", c.MaxWait, 0, semaphore.MaxDuration),
+		checkRange("--max-lease", c.MaxLease, time.Millisecond, semaphore.MaxDuration),
+		checkRange("--max-clients", c.MaxClients, 1, 1<<30),
+		checkRange("--max-clients-per-address", c.MaxClientsPerAddress, 0, c.MaxClients),
+		checkRange("--idle-timeout", c.IdleTimeout, 0, semaphore.MaxDuration),
+		checkRange("--handshake-timeout", c.HandshakeTimeout, 0, semaphore.MaxDuration),
+		checkRange("--write-timeout", c.WriteTimeout, 0, semaphore.MaxDuration),
+	)
+	if err != nil {
+		return err
 	}
+	if c.Limits.DefaultLease > c.MaxLease {
+		return fmt.Errorf("--default-lease %v is longer than --max-lease %v", c.Limits.DefaultLease, c.MaxLease)
+	}
+	seen := map[string]bool{}
+	for _, r := range c.DefaultCapacity {
+		if seen[r.Pattern] {
+			return fmt.Errorf("--default-capacity: pattern %q is given twice", r.Pattern)
+		}
+		seen[r.Pattern] = true
+		err = cmp.Or(err,
+			checkRange("--default-capacity: pattern length", len(r.Pattern), 1, glob.MaxPattern),
+			checkRange("--default-capacity", r.Capacity, 0, semaphore.MaxCapacity))
+	}
+	return err
 }
 
-// Section is a part of the reply to INFO.
-type Section struct {
-	Name   string
-	Fields []Field
-}
-
-// Field is one line of a Section.
-type Field struct {
-	Name, Value string
+func checkRange[T cmp.Ordered](name string, value, low, high T) error {
+	if value < low || value > high {
+		return fmt.Errorf("%s must be between %v and %v, not %v", name, low, high, value)
+	}
+	return nil
 }

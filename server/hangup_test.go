@@ -73,13 +73,13 @@ func TestWaiterLeavesTheLineWhenItsClientIsGone(t *testing.T) {
 // The watch and the connection that is about to write a grant look at the socket at the same time.
 func TestGrantIsToldWhileTheWatchProbes(t *testing.T) {
 	onEachWire(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *rig) {
-		r, a := fill(t, start(t, func(c *Config) { c.Wire.ReadAhead = 1024 }))
+		r, a := fill(t, start(t))
 		r.probeEvery = 20 * time.Microsecond
 		for i := range 50 {
 			holder := fmt.Sprint("b", i)
 			b := r.dial(t).send("SEM.ACQUIRE k HOLDER " + holder + " WAIT 60000")
 			r.waits(t, "k", 1, 1)
-			b.raw(strings.Repeat(request("PING"), 100))
+			b.raw(strings.Repeat(request("PING"), maxReadAhead/14+100))
 			a.send("SEM.RELEASE k a").want(":1\r\n")
 			if got := b.reply(); !strings.HasPrefix(got, "*5") {
 				t.Fatalf("got %q, want a grant", got)
@@ -93,10 +93,10 @@ func TestGrantIsToldWhileTheWatchProbes(t *testing.T) {
 
 func TestHangUpIsNoticedBehindReadAhead(t *testing.T) {
 	onEachWire(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *rig) {
-		r, _ := fill(t, start(t, func(c *Config) { c.Wire.ReadAhead = 1024 }))
+		r, _ := fill(t, start(t))
 		b := r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
 		r.waits(t, "k", 1, 1)
-		b.raw(strings.Repeat(request("PING"), 1000))
+		b.raw(strings.Repeat(request("PING"), maxReadAhead/14+100))
 		b.Close()
 		r.waits(t, "k", 1, 0)
 	})
@@ -279,7 +279,7 @@ func TestShutdownKeepsThePlaceOfAWaiter(t *testing.T) {
 }
 
 func TestShutdownCutsWhoDoesNotRead(t *testing.T) {
-	r := start(t, func(c *Config) { c.WriteTimeout = 0; c.MaxOutput = 1 << 10 })
+	r := start(t, func(c *Config) { c.WriteTimeout = 0 })
 	c := r.dial(t)
 	stuck := strings.Repeat(request("ECHO", strings.Repeat("x", 100_000)), 100)
 	go c.Write([]byte(stuck))

@@ -167,3 +167,14 @@ func value(m prometheus.Metric) float64 {
 }
 
 func figure(m prometheus.Metric) string { return strconv.FormatFloat(value(m), 'f', 0, 64) }
+
+// Section is a section of the INFO reply.
+type Section struct {
+	Name   string
+	Fields []Field
+}
+
+// Field is one line of a Section.
+type Field struct {
+	Name, Value string
+}

@@ -187,7 +187,7 @@ func TestServeReturnsWhenTheListenerIsClosedBySomebodyElse(t *testing.T) {
 }
 
 func TestClientThatNeverReadsIsCut(t *testing.T) {
-	r := start(t, func(c *Config) { c.WriteTimeout = 50 * time.Millisecond; c.MaxOutput = 1 << 10 })
+	r := start(t, func(c *Config) { c.WriteTimeout = 50 * time.Millisecond })
 	c := r.dial(t)
 	stuck := strings.Repeat(request("ECHO", strings.Repeat("x", 100_000)), 1000)
 	if _, err := io.WriteString(c, stuck); err == nil {
@@ -331,24 +331,11 @@ func TestSilentConnectionStaysByDefaultAndKeepsNoBuffer(t *testing.T) {
 	})
 }
 
-func TestWhatAClientAsksToBeToldOfIsBounded(t *testing.T) {
-	c := start(t, func(c *Config) { c.Wire.Subscribing = 2 }).dial(t)
-	longest := strings.Repeat("x", semaphore.MaxName)
-	for _, s := range []struct{ command, name, what string }{
-		{"CLIENT TRACKING ON BCAST PREFIX", "prefix", "prefixes"},
-		{"SUBSCRIBE", "channel", "subscriptions"},
-	} {
-		ask := func(name string) string { return c.do(append(strings.Fields(s.command), name)...) }
-		if got, want := ask(longest+"x"), fmt.Sprintf("-ERR %s is longer than %d bytes\r\n", s.name, semaphore.MaxName); got != want {
-			t.Errorf("%s: got %q, want %q", s.command, got, want)
-		}
-		for _, name := range []string{longest, "a"} {
-			if got := ask(name); strings.HasPrefix(got, "-") {
-				t.Errorf("%s: got %q, want it accepted", s.command, got)
-			}
-		}
-		if got, want := ask("b"), fmt.Sprintf("-ERR more than 2 %s on one connection\r\n", s.what); got != want {
-			t.Errorf("%s: got %q, want %q", s.command, got, want)
-		}
+func TestSubscriptionsAreLimited(t *testing.T) {
+	c := start(t).dial(t)
+	c.send("SUBSCRIBE", strings.Repeat("x", semaphore.MaxName+1)).want("-ERR channel is longer than 1024 bytes\r\n")
+	for i := range maxSubscriptions {
+		c.do("SUBSCRIBE", fmt.Sprint(i))
 	}
+	c.send("SUBSCRIBE more").want("-ERR more than 1024 subscriptions on one connection\r\n")
 }

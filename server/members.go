@@ -11,12 +11,12 @@ type Members interface {
 	Topology() Topology
 }
 
-// Care changes the cluster and looks after it. Any node carries it out: it is the engine that finds
+// ClusterAdmin changes the cluster and looks after it. Any node carries it out: it is the engine that finds
 // the leader. Calls come from many goroutines at once. Each returns in seconds, whatever happens: a
 // server that stops waits for it. The context ends when whoever gave the command hangs up: what has not
 // been begun then is not to be done. Errors are told to the operator; one that is no *semaphore.Error as
 // ERR and its text.
-type Care interface {
+type ClusterAdmin interface {
 	// Add makes the empty node that waits at a peer address, host:port, a member, and returns its id.
 	Add(ctx context.Context, address string) (id string, err error)
 	// Remove ends the membership of the node with this id, whether it lives or not. It returns false

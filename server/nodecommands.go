@@ -58,9 +58,9 @@ func (o *output) member(m Member) {
 
 // cared makes a command of one that may take seconds: what came before it is told first, and who hangs
 // up meanwhile, or has done so before, ends its context.
-func cared(run func(ctx context.Context, c *conn, care Care, args [][]byte) error) func(*conn, [][]byte) error {
+func cared(run func(ctx context.Context, c *conn, care ClusterAdmin, args [][]byte) error) func(*conn, [][]byte) error {
 	return func(c *conn, args [][]byte) error {
-		if c.server.cfg.Care == nil || c.server.cfg.Members == nil {
+		if c.server.cfg.ClusterAdmin == nil || c.server.cfg.Members == nil {
 			c.refuse(errNoMembers)
 			return nil
 		}
@@ -77,7 +77,7 @@ func cared(run func(ctx context.Context, c *conn, care Care, args [][]byte) erro
 			hangUp()
 		}
 		watch := c.watch(hangUp)
-		err := run(ctx, c, c.server.cfg.Care, words)
+		err := run(ctx, c, c.server.cfg.ClusterAdmin, words)
 		c.gone = watch.stop()
 		if err != nil {
 			c.refuse(asRefusal(err))
@@ -86,7 +86,7 @@ func cared(run func(ctx context.Context, c *conn, care Care, args [][]byte) erro
 	}
 }
 
-func runNodeAdd(ctx context.Context, c *conn, care Care, args [][]byte) error {
+func runNodeAdd(ctx context.Context, c *conn, care ClusterAdmin, args [][]byte) error {
 	address := string(args[0])
 	if _, _, ok := endpoint(address); !ok {
 		return semaphore.Errorf(semaphore.CodeInvalid, "address '%s' is not host:port", printable(args[0]))
@@ -99,7 +99,7 @@ func runNodeAdd(ctx context.Context, c *conn, care Care, args [][]byte) error {
 	return nil
 }
 
-func runNodeRemove(ctx context.Context, c *conn, care Care, args [][]byte) error {
+func runNodeRemove(ctx context.Context, c *conn, care ClusterAdmin, args [][]byte) error {
 	id, err := c.server.nodeID(string(args[0]))
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func runNodeRemove(ctx context.Context, c *conn, care Care, args [][]byte) error
 	return nil
 }
 
-func runNodeTransfer(ctx context.Context, c *conn, care Care, args [][]byte) error {
+func runNodeTransfer(ctx context.Context, c *conn, care ClusterAdmin, args [][]byte) error {
 	id := ""
 	if len(args) > 1 {
 		return errWrongNumber("sem.node|transfer")
@@ -130,7 +130,7 @@ func runNodeTransfer(ctx context.Context, c *conn, care Care, args [][]byte) err
 	return nil
 }
 
-func runNodeSnapshot(ctx context.Context, c *conn, care Care, _ [][]byte) error {
+func runNodeSnapshot(ctx context.Context, c *conn, care ClusterAdmin, _ [][]byte) error {
 	path, err := care.Snapshot(ctx)
 	if err != nil {
 		return err

@@ -13,7 +13,7 @@ import (
 func withTrio(t *testing.T, change ...func(*Config)) (*rig, *trio) {
 	t.Helper()
 	n := newTrio()
-	r := start(t, append(change, func(c *Config) { c.Members, c.Care = n, n })...)
+	r := start(t, append(change, func(c *Config) { c.Members, c.ClusterAdmin = n, n })...)
 	return r, n
 }
 
@@ -77,8 +77,8 @@ func TestSlowChangeOfTheClusterHoldsNobodyUp(t *testing.T) {
 // What nobody waits for any more is not begun: whoever gave the command may have given it elsewhere.
 func TestHangUpEndsACommandForTheCluster(t *testing.T) {
 	for _, command := range []string{"SEM.NODE ADD 10.0.0.4:7361", "SEM.NODE REMOVE b", "SEM.NODE TRANSFER", "SEM.NODE SNAPSHOT"} {
-		for _, sent := range []string{"", strings.Repeat("x", 2048)} { // the second leaves no room to read on
-			r, n := withTrio(t, func(c *Config) { c.Wire.ReadAhead = 1024 })
+		for _, sent := range []string{"", strings.Repeat("x", maxReadAhead+1024)} { // the second leaves no room to read on
+			r, n := withTrio(t)
 			n.change(func(n *trio) { n.hold = make(chan struct{}) })
 			giver := r.dial(t)
 			giver.raw(request("PING") + request(command) + sent).want("+PONG\r\n")

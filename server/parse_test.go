@@ -158,7 +158,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("SEM.HOLDERS k CURSOR 1 COUNT 99")
 	table, rules := newTable(), testRules()
 	f.Fuzz(func(t *testing.T, line string) {
-		words, ok := splitWords([]byte(line), DefaultWireLimits().Arguments)
+		words, ok := splitWords([]byte(line), maxArgs)
 		if !ok || len(words) == 0 {
 			return
 		}

@@ -113,7 +113,7 @@ func subscribing(args [][]byte) (kind, family string) {
 
 func runSubscribe(c *conn, args [][]byte) error {
 	kind, family := subscribing(args)
-	if limit := c.server.cfg.Wire.Subscribing; c.channels.total()+len(args)-1 > limit {
+	if limit := maxSubscriptions; c.channels.total()+len(args)-1 > limit {
 		c.refuse(semaphore.Errorf(semaphore.CodeInvalid, "more than %d subscriptions on one connection", limit))
 		return nil
 	}

@@ -19,9 +19,8 @@ func (e protocolError) Error() string { return "Protocol error: " + string(e) }
 // nothing is scanned twice, however small the pieces, and no memory is spent on lengths that are
 // merely announced.
 type reader struct {
-	limits *WireLimits
-	pool   *bufferPool
-	anon   bool // the client has yet to authenticate: stricter limits
+	pool *bufferPool
+	anon bool // the client has yet to authenticate: stricter limits
 
 	buf   []byte // bytes received and not used up; nil while there are none to keep
 	start int    // where the command being read begins
@@ -77,9 +76,9 @@ func (r *reader) begin(n int64) error {
 	switch {
 	case n <= 0:
 		return nil
-	case n > int64(r.limits.Arguments):
+	case n > int64(maxArgs):
 		return protocolError("invalid multibulk length")
-	case r.anon && n > int64(r.limits.AnonArgs):
+	case r.anon && n > int64(maxUnauthenticatedArgs):
 		return protocolError("unauthenticated multibulk length")
 	}
 	r.left, r.bulk, r.spans = int(n), -1, r.spans[:0]
@@ -100,9 +99,9 @@ func (r *reader) argument() (bool, error) {
 			return false, err
 		}
 		switch {
-		case n < 0 || n > int64(r.limits.Command-(r.at-r.start)):
+		case n < 0 || n > int64(maxCommandBytes-(r.at-r.start)):
 			return false, protocolError("invalid bulk length")
-		case r.anon && n > int64(r.limits.AnonCommand-(r.at-r.start)):
+		case r.anon && n > int64(maxUnauthenticatedBytes-(r.at-r.start)):
 			return false, protocolError("unauthenticated bulk length")
 		}
 		r.bulk = int(n)
@@ -174,9 +173,9 @@ func (r *reader) inline() ([][]byte, error) {
 	if len(line) > r.inlineLimit() {
 		return nil, protocolError("too big inline request")
 	}
-	most := r.limits.Arguments
+	most := maxArgs
 	if r.anon {
-		most = min(most, r.limits.AnonArgs)
+		most = min(most, maxUnauthenticatedArgs)
 	}
 	args, ok := splitWords(bytes.TrimSuffix(line, []byte{'\r'}), most+1)
 	switch {
@@ -194,9 +193,9 @@ func (r *reader) inline() ([][]byte, error) {
 
 func (r *reader) inlineLimit() int {
 	if r.anon {
-		return min(r.limits.Inline, r.limits.AnonCommand)
+		return min(maxInlineBytes, maxUnauthenticatedBytes)
 	}
-	return r.limits.Inline
+	return maxInlineBytes
 }
 
 // isTLS tells the first byte of a handshake, with which no command begins.

@@ -32,8 +32,7 @@ func (p *pieces) Read(b []byte) (int, error) {
 }
 
 func newReader(anon bool) *reader {
-	limits := DefaultWireLimits()
-	return &reader{limits: &limits, pool: &bufferPool{}, anon: anon}
+	return &reader{pool: &bufferPool{}, anon: anon}
 }
 
 // commands reads everything and returns each command quoted, and what ended it.

@@ -215,7 +215,7 @@ func (s *Server) newConn(c net.Conn) *conn {
 		local:  address(c.LocalAddr()),
 		born:   time.Now(),
 		rules:  s.rules,
-		in:     reader{limits: &s.cfg.Wire, pool: &s.buffers},
+		in:     reader{pool: &s.buffers},
 		out:    output{pool: &s.buffers},
 	}
 	client.spoke.Store(client.born.UnixMilli())

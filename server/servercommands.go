@@ -90,7 +90,7 @@ func (s *Server) parameters() []Field {
 		{"maxclients", strconv.Itoa(s.cfg.MaxClients)},
 		{"maxmemory", "0"},
 		{"maxmemory-policy", "noeviction"},
-		{"proto-max-bulk-len", strconv.Itoa(s.cfg.Wire.Command)},
+		{"proto-max-bulk-len", strconv.Itoa(maxCommandBytes)},
 		{"replica-read-only", "no"},
 		{"save", ""},
 		{"slave-read-only", "no"},

@@ -143,7 +143,7 @@ func (c *conn) misunderstood(why error) (goesOn bool) {
 func (c *conn) overhears() bool {
 	c.tap.glance = true
 	defer func() { c.tap.glance = false }()
-	for c.in.ahead() < c.server.cfg.Wire.ReadAhead {
+	for c.in.ahead() < maxReadAhead {
 		n, err := c.in.extend(c.net)
 		c.overheard = c.overheard || n > 0
 		if errors.Is(err, errNothingYet) {

@@ -106,7 +106,7 @@ func (c *conn) track(asked tracking) *semaphore.Error {
 		return err
 	}
 	asked.prefixes = slices.Compact(slices.Sorted(slices.Values(append(asked.prefixes, now.prefixes...))))
-	if limit := c.server.cfg.Wire.Subscribing; len(asked.prefixes) > limit {
+	if limit := maxSubscriptions; len(asked.prefixes) > limit {
 		return semaphore.Errorf(semaphore.CodeInvalid, "more than %d prefixes on one connection", limit)
 	}
 	c.tracking = asked

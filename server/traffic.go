@@ -14,7 +14,7 @@ import (
 // relieve writes the replies where many have gathered, before more commands are carried out. Who has yet to
 // log in gets no more memory for them than the buffer that everybody borrows.
 func (c *conn) relieve() error {
-	limit := c.server.cfg.MaxOutput
+	limit := maxOutputBytes
 	if c.in.anon {
 		limit = min(limit, bufferSize/2)
 	}

@@ -60,8 +60,8 @@ func (t *transaction) admit(c *conn, cmd *command, args [][]byte) *semaphore.Err
 	for _, a := range args {
 		t.size += len(a)
 	}
-	if len(t.queue) == maxQueued || t.size > c.server.cfg.Wire.Command {
-		return semaphore.Errorf(semaphore.CodeInvalid, "transaction is longer than %d commands or %d bytes", maxQueued, c.server.cfg.Wire.Command)
+	if len(t.queue) == maxQueued || t.size > maxCommandBytes {
+		return semaphore.Errorf(semaphore.CodeInvalid, "transaction is longer than %d commands or %d bytes", maxQueued, maxCommandBytes)
 	}
 	if cmd.parse == nil {
 		return nil

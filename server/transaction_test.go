@@ -72,15 +72,11 @@ func TestGrantsOfATransactionAreGivenBackWhenItsClientIsGone(t *testing.T) {
 func TestGrantBehindAReplyThatCannotBeWrittenIsGivenBack(t *testing.T) {
 	r := start(t, func(c *Config) {
 		c.WriteTimeout = 50 * time.Millisecond
-		c.MaxOutput = 1 << 10
-		c.Wire.Command = 64 << 20
 	})
-	c := r.dial(t)
+	c := r.pipe(t)
 	c.send("SEM.CREATE x 9").want("+OK\r\n")
 	c.send("MULTI").want("+OK\r\n")
-	for range 30 {
-		c.send("ECHO", strings.Repeat("x", 1<<20)).want("+QUEUED\r\n")
-	}
+	c.send("ECHO", strings.Repeat("x", maxOutputBytes)).want("+QUEUED\r\n")
 	c.send("SEM.ACQUIRE x HOLDER a").want("+QUEUED\r\n")
 	c.send("EXEC")
 	testutil.Until(t, "the connection is cut and the permit is free", func() bool {

@@ -37,7 +37,7 @@ func play(t *testing.T, path, proto string) {
 		c.DefaultCapacity = []CapacityRule{{"auto:*", 2}}
 		switch n := newTrio(); filepath.Base(path) {
 		case "node.txt", "standalone.txt":
-			c.Members, c.Care = n, n
+			c.Members, c.ClusterAdmin = n, n
 		case "cluster.txt":
 			c.Members, c.ClusterCommands = n, true
 		}
@@ -50,7 +50,7 @@ func play(t *testing.T, path, proto string) {
 		mark, rest, _ := strings.Cut(line, " ")
 		switch mark {
 		case ">":
-			words, ok := splitWords([]byte(rest), DefaultWireLimits().Arguments)
+			words, ok := splitWords([]byte(rest), maxArgs)
 			if !ok {
 				t.Fatalf("%s:%d: bad quotes", path, n)
 			}

@@ -16,8 +16,8 @@ type trio struct {
 	nodes []Member
 	term  uint64
 	fault error         // of every call but Topology
-	hold  chan struct{} // unless nil, calls of Care return when it is closed, or their context ends
-	ended int           // calls of Care whose context has ended
+	hold  chan struct{} // unless nil, calls of ClusterAdmin return when it is closed, or their context ends
+	ended int           // calls of ClusterAdmin whose context has ended
 }
 
 func newTrio() *trio {

@@ -220,7 +220,7 @@ func (w *watch) run() {
 
 // look returns how the client hung up, or nil when the watch is stopped.
 func (w *watch) look() error {
-	for w.conn.in.ahead() < w.conn.server.cfg.Wire.ReadAhead {
+	for w.conn.in.ahead() < maxReadAhead {
 		_, err := w.conn.in.fill(w.conn.net)
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return nil

@@ -63,7 +63,7 @@ func open(cfg config, log *slog.Logger) (*app, error) {
 	}
 
 	s := cfg.serverConfig(server.NewMetrics(registry), log)
-	s.Report, s.Members, s.Care, s.Ready = o.report, o.members, o.care, a.engine.Ready
+	s.Report, s.Members, s.ClusterAdmin, s.Ready = o.report, o.members, o.care, a.engine.Ready
 	a.clients = server.New(o, s)
 	a.serving.Go(a.clients.WatchUsers)
 	a.serveClients()

@@ -161,36 +161,21 @@ func (f wireFlags) check() error {
 		within("--idle-timeout", f.IdleTimeout, 0, semaphore.MaxDuration),
 		within("--handshake-timeout", f.HandshakeTimeout, 0, semaphore.MaxDuration),
 		within("--write-timeout", f.WriteTimeout, 0, semaphore.MaxDuration),
-		within("--max-output", f.MaxOutput, minBytes, maxBytes),
-		within("--max-arguments", f.MaxArguments, minArguments, maxCount),
-		within("--max-command", f.MaxCommand, minBytes, maxBytes),
-		within("--max-inline", f.MaxInline, minBytes, maxBytes),
-		within("--max-anonymous-arguments", f.MaxAnonymousArguments, minAnonymous, maxCount),
-		within("--max-anonymous-command", f.MaxAnonymousCommand, minLogin, maxBytes),
-		within("--max-read-ahead", f.MaxReadAhead, 1, maxBytes),
-		within("--max-subscriptions", f.MaxSubscriptions, 0, maxCount),
 	)
 	switch {
 	case err != nil:
 		return err
 	case f.MaxClientsPerAddress > f.MaxClients:
 		return fmt.Errorf("--max-clients-per-address %d is more than --max-clients %d", f.MaxClientsPerAddress, f.MaxClients)
-	case f.MaxInline > f.MaxCommand:
-		return fmt.Errorf("--max-inline %d is more than --max-command %d", f.MaxInline, f.MaxCommand)
 	}
 	return nil
 }
 
 // Bounds of the bounds: below them no client could work, above them they bound nothing.
 const (
-	maxCount     = 1 << 30
-	minSnapshot  = 64 << 10
-	maxSnapshot  = 1 << 40
-	minBytes     = 8 << 10 // a key, a holder and a label of 1,024 bytes each, with room to spare
-	maxBytes     = 1 << 30
-	minArguments = 32                  // SEM.ACQUIRE with every option
-	minLogin     = maxPassword + 1<<10 // HELLO with the longest password, user and name
-	minAnonymous = 7                   // HELLO 3 AUTH user password SETNAME name
+	maxCount    = 1 << 30
+	minSnapshot = 64 << 10
+	maxSnapshot = 1 << 40
 )
 
 // within refuses a value outside low … high.

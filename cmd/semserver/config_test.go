@@ -69,12 +69,9 @@ func TestDefaultsAreThoseOfThePackagesThatKeepTheLimits(t *testing.T) {
 		t.Errorf("limits: got %+v, want %+v", got, want)
 	}
 	got, want := c.serverConfig(nil, nil), server.DefaultConfig()
-	if got.Wire != want.Wire {
-		t.Errorf("wire limits: got %+v, want %+v", got.Wire, want.Wire)
-	}
 	if got.MaxWait != want.MaxWait || got.MaxLease != want.MaxLease || got.Protected != want.Protected ||
 		got.MaxClients != want.MaxClients || got.MaxClientsPerAddress != want.MaxClientsPerAddress ||
-		got.MaxOutput != want.MaxOutput || got.IdleTimeout != want.IdleTimeout ||
+		got.IdleTimeout != want.IdleTimeout ||
 		got.HandshakeTimeout != want.HandshakeTimeout || got.WriteTimeout != want.WriteTimeout {
 		t.Errorf("server: got %+v, want %+v", got, want)
 	}
@@ -127,14 +124,6 @@ max-http-clients: 11
 idle-timeout: 7s
 handshake-timeout: 8s
 write-timeout: 9s
-max-output: 10001
-max-arguments: 33
-max-command: 10004
-max-inline: 10003
-max-anonymous-arguments: 8
-max-anonymous-command: 5121
-max-read-ahead: 101
-max-subscriptions: 102
 log-format: json
 log-level: debug
 `
@@ -150,10 +139,7 @@ func TestEverySettingReachesThePackageThatItIsFor(t *testing.T) {
 		},
 		MaxWait: 4 * time.Second, MaxLease: 5 * time.Second,
 		MaxClients: 10, MaxClientsPerAddress: 9,
-		Wire: server.WireLimits{
-			Arguments: 33, Command: 10004, Inline: 10003, AnonArgs: 8, AnonCommand: 5121, ReadAhead: 101, Subscribing: 102,
-		},
-		MaxOutput: 10001, IdleTimeout: 7 * time.Second, HandshakeTimeout: 8 * time.Second, WriteTimeout: 9 * time.Second,
+		IdleTimeout: 7 * time.Second, HandshakeTimeout: 8 * time.Second, WriteTimeout: 9 * time.Second,
 		ClusterCommands: true, Version: version.Name(),
 	}
 	rules := s.DefaultCapacity

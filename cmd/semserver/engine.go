@@ -26,7 +26,7 @@ type opened struct {
 	backend
 	report  func() []server.Section // its part of INFO
 	members server.Members
-	care    server.Care
+	care    server.ClusterAdmin
 }
 
 // backend is what this package asks of an engine.
@@ -135,16 +135,6 @@ func (c config) serverConfig(metrics *server.Metrics, log *slog.Logger) server.C
 	s.Users = c.users
 	s.Protected = c.Access.ProtectedMode == "yes"
 	s.MaxClients, s.MaxClientsPerAddress = c.Wire.MaxClients, c.Wire.MaxClientsPerAddress
-	s.Wire = server.WireLimits{
-		Arguments:   c.Wire.MaxArguments,
-		Command:     c.Wire.MaxCommand,
-		Inline:      c.Wire.MaxInline,
-		AnonArgs:    c.Wire.MaxAnonymousArguments,
-		AnonCommand: c.Wire.MaxAnonymousCommand,
-		ReadAhead:   c.Wire.MaxReadAhead,
-		Subscribing: c.Wire.MaxSubscriptions,
-	}
-	s.MaxOutput = c.Wire.MaxOutput
 	s.IdleTimeout = c.Wire.IdleTimeout
 	s.HandshakeTimeout = c.Wire.HandshakeTimeout
 	s.WriteTimeout = c.Wire.WriteTimeout

@@ -83,20 +83,12 @@ type limitFlags struct {
 }
 
 type wireFlags struct {
-	MaxClients            int           `default:"${max_clients}" placeholder:"N" help:"Connections in all (default: ${default})."`
-	MaxClientsPerAddress  int           `default:"${max_clients_per_address}" placeholder:"N" help:"Connections from one address beyond loopback (default: ${default}). 0: no cap."`
-	MaxHTTPClients        int           `name:"max-http-clients" default:"${max_http_clients}" placeholder:"N" help:"Connections to --http; beyond it the one is closed that has been silent for longest (default: ${default})."`
-	IdleTimeout           time.Duration `default:"${idle_timeout}" placeholder:"TIME" help:"Close a connection that has sent nothing for so long and does not wait in line (default: ${default}). 0s: never."`
-	HandshakeTimeout      time.Duration `default:"${handshake_timeout}" placeholder:"TIME" help:"Time for the handshake of TLS, for AUTH where there is a password, and for the rest of a command that was begun (default: ${default}). 0s: no limit."`
-	WriteTimeout          time.Duration `default:"${write_timeout}" placeholder:"TIME" help:"Time for one write to a client that does not read (default: ${default}). 0s: no limit."`
-	MaxOutput             int           `default:"${max_output}" placeholder:"BYTES" help:"Bytes of unwritten replies at which a connection's pipeline is halted (default: ${default})."`
-	MaxArguments          int           `default:"${max_arguments}" placeholder:"N" help:"Arguments of one command (default: ${default})."`
-	MaxCommand            int           `default:"${max_command}" placeholder:"BYTES" help:"Size of one command (default: ${default})."`
-	MaxInline             int           `default:"${max_inline}" placeholder:"BYTES" help:"Size of one inline command (default: ${default})."`
-	MaxAnonymousArguments int           `default:"${max_anonymous_arguments}" placeholder:"N" help:"Arguments of one command before AUTH, with a password (default: ${default})."`
-	MaxAnonymousCommand   int           `default:"${max_anonymous_command}" placeholder:"BYTES" help:"Size of one command before AUTH, with a password (default: ${default})."`
-	MaxReadAhead          int           `default:"${max_read_ahead}" placeholder:"BYTES" help:"Bytes read ahead from a client whose command waits in line (default: ${default})."`
-	MaxSubscriptions      int           `default:"${max_subscriptions}" placeholder:"N" help:"Channels and patterns that one connection may subscribe to (default: ${default})."`
+	MaxClients           int           `default:"${max_clients}" placeholder:"N" help:"Connections in all (default: ${default})."`
+	MaxClientsPerAddress int           `default:"${max_clients_per_address}" placeholder:"N" help:"Connections from one address beyond loopback (default: ${default}). 0: no cap."`
+	MaxHTTPClients       int           `name:"max-http-clients" default:"${max_http_clients}" placeholder:"N" help:"Connections to --http; beyond it the one is closed that has been silent for longest (default: ${default})."`
+	IdleTimeout          time.Duration `default:"${idle_timeout}" placeholder:"TIME" help:"Close a connection that has sent nothing for so long and does not wait in line (default: ${default}). 0s: never."`
+	HandshakeTimeout     time.Duration `default:"${handshake_timeout}" placeholder:"TIME" help:"Time for the handshake of TLS, for AUTH where there is a password, and for the rest of a command that was begun (default: ${default}). 0s: no limit."`
+	WriteTimeout         time.Duration `default:"${write_timeout}" placeholder:"TIME" help:"Time for one write to a client that does not read (default: ${default}). 0s: no limit."`
 }
 
 type logFlags struct {

@@ -30,7 +30,7 @@ func (m members) Topology() server.Topology {
 	return server.Topology{Nodes: all, Term: m.Term()}
 }
 
-// Snapshot implements server.Care.
+// Snapshot implements server.ClusterAdmin.
 func (m members) Snapshot(ctx context.Context) (string, error) { return m.SnapshotFile(ctx) }
 
 // nobody stands for the nodes in Redis mode, where there are none: servers know nothing of each other but
@@ -46,14 +46,14 @@ func (nobody) List() ([]server.Member, error) { return nil, errNobody }
 // Topology implements server.Members.
 func (nobody) Topology() server.Topology { return server.Topology{} }
 
-// Add implements server.Care.
+// Add implements server.ClusterAdmin.
 func (nobody) Add(context.Context, string) (string, error) { return "", errNobody }
 
-// Remove implements server.Care.
+// Remove implements server.ClusterAdmin.
 func (nobody) Remove(context.Context, string) (bool, error) { return false, errNobody }
 
-// Transfer implements server.Care.
+// Transfer implements server.ClusterAdmin.
 func (nobody) Transfer(context.Context, string) error { return errNobody }
 
-// Snapshot implements server.Care.
+// Snapshot implements server.ClusterAdmin.
 func (nobody) Snapshot(context.Context) (string, error) { return "", errNobody }

@@ -1,0 +1,16 @@
+package server
+
+// Limits of one connection. They are checked before memory is allocated.
+const (
+	maxArgs          = 1024      // arguments of a command
+	maxCommandBytes  = 1 << 20   // size of a command, and of a transaction
+	maxInlineBytes   = 64 << 10  // size of an inline command
+	maxReadAhead     = 64 << 10  // input that is buffered while a command blocks
+	maxOutputBytes   = 256 << 10 // buffered replies at which a pipeline pauses to write them
+	maxSubscriptions = 1024      // channels and patterns
+
+	// Before authentication, a command must fit into one pooled buffer. The longest SEM.ACQUIRE still fits, so
+	// a client that forgot its password gets NOAUTH rather than a protocol error.
+	maxUnauthenticatedArgs  = 16
+	maxUnauthenticatedBytes = 7 << 10
+)
