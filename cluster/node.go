@@ -125,7 +125,7 @@ func (n *Node) errorReplies(requests []semaphore.Request, err error) []semaphore
 }
 
 // Revoke implements semaphore.Backend.
-func (n *Node) Revoke(key string, g *semaphore.Grant) { n.submit(revoke(key, g)) }
+func (n *Node) Revoke(key string, g *semaphore.Grant, _ bool) { n.submit(revoke(key, g)) }
 
 // submit queues an internal request, which has no caller and no deadline.
 func (n *Node) submit(request semaphore.Request) {

@@ -162,7 +162,7 @@ func TestInternalRequestsSurviveLeaderChange(t *testing.T) {
 			c.capacity(1)
 			g := c.grant("a")
 			c.hold()
-			c.node.Revoke("k", g)
+			c.node.Revoke("k", g, false)
 			lose(c)
 			c.want("in the end", 0, 0, 0)
 		})

@@ -41,4 +41,6 @@ func (r *roundRobin) Do(requests []semaphore.Request) []semaphore.Reply {
 	return r.engines[int(r.next.Add(1))%len(r.engines)].Do(requests)
 }
 
-func (r *roundRobin) Revoke(key string, g *semaphore.Grant) { r.engines[0].Revoke(key, g) }
+func (r *roundRobin) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
+	r.engines[0].Revoke(key, g, keepPosition)
+}

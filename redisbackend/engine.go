@@ -86,7 +86,7 @@ func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 }
 
 // Revoke implements [semaphore.Backend].
-func (e *Engine) Revoke(key string, g *semaphore.Grant) {
+func (e *Engine) Revoke(key string, g *semaphore.Grant, _ bool) {
 	w := e.workers.lock(key)
 	defer w.unlock()
 	w.revoke(g.Holder, g.Ticket.Number)

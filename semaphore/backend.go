@@ -15,10 +15,13 @@ type Backend interface {
 
 	// Revoke frees the permits of a grant that never reached its client, unless the grant has been replayed
 	// or renewed since. It does not wait for the outcome.
-	Revoke(key string, g *Grant)
+	//
+	// With keepPosition, a holder that had waited for the grant becomes absent, as after Waiting.HangUp. Set it
+	// if the client hung up, unless the server generated the holder ID.
+	Revoke(key string, g *Grant, keepPosition bool)
 }
 
-// Waiting is a queued Acquire. Cancel and Detach do not block, and can be called at any time, repeatedly and
+// Waiting is a queued Acquire. Its functions do not block, and can be called at any time, repeatedly and
 // from any goroutine.
 type Waiting struct {
 	// Done receives exactly one reply: a *Grant, nil after a timeout or cancellation, or an error. It arrives
@@ -27,6 +30,16 @@ type Waiting struct {
 
 	// Cancel removes the request from the queue. Done then receives nil, or the grant if that came first.
 	Cancel func()
+
+	// HangUp is Cancel for a client that has disconnected. Unless its ID was generated, the holder becomes
+	// absent: it is not counted, listed or granted anything, but its position is kept for HangUpGrace.
+	//
+	// The holder's next Acquire with a Wait returns to that position, on any server, and is granted at once if
+	// it is then first and fits. A grant to the holder or a Cancel request drops the position. Absent holders
+	// count toward Limits.MaxWaiters; in a full queue, a new waiter evicts the one that hung up first.
+	//
+	// If HangUp is nil, use Cancel.
+	HangUp func()
 
 	// Detach ends the wait because the server is shutting down. Done receives ErrShutdown, or a reply as
 	// after Cancel. The backend may keep the queue position for a retry with the same holder on another

@@ -2,8 +2,26 @@ package semaphore
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 )
+
+// CapacityConflict returns the error for an Acquire that relies on a smaller capacity than the semaphore has.
+func CapacityConflict(key string, capacity, requested int64) *Error {
+	return Errorf(CodeConflict, "semaphore %q has capacity %d, not %d; change it with SEM.RESIZE or: semctl resize %s %d",
+		key, capacity, requested, shellWord(key), requested)
+}
+
+// plainWord matches a key that is safe to paste into a shell.
+var plainWord = regexp.MustCompile(`^\w[\w.:/@-]*$`)
+
+// shellWord returns key, or a placeholder if key would need quoting.
+func shellWord(key string) string {
+	if plainWord.MatchString(key) {
+		return key
+	}
+	return "KEY"
+}
 
 // Conflict returns the error for a Create that does not match the existing semaphore. The message lists the
 // values that differ.

@@ -20,6 +20,8 @@ const (
 	MaxBatch = 256
 	// DefaultCount is the page size of a listing without COUNT.
 	DefaultCount = 100
+	// HangUpGrace is how long a client that disconnects keeps its queue position. See Waiting.HangUp.
+	HangUpGrace = 5 * time.Second
 )
 
 // Limits are the configured defaults and limits of a server. They travel with its requests, so that the

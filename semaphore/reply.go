@@ -12,6 +12,7 @@ import "time"
 //	Delete
 //	Renew                     Number: milliseconds of the lease now in force, -1 for Persist, 0: was not held
 //	Reconcile                 Number: permits put back into circulation
+//	Position                  Number: 1 for the first waiter, 0: not queued
 //	Resize                    Usage
 //	Inspect                   *Info
 //	Holders, Waiters, Scan    *HolderPage, *WaiterPage, *KeyPage
@@ -44,6 +45,9 @@ type Grant struct {
 	Lease    time.Duration // remaining time, or Persist
 	Replayed bool          // the holder already had this grant
 	Ticket   Ticket        // of the request that this grant answers
+	// Position is private to the backend, which uses it in Revoke to restore the holder's queue position. It
+	// is 0 if the request did not wait.
+	Position uint64
 }
 
 // Slot returns the lowest slot, or -1 if the permits have no slots.

@@ -29,7 +29,8 @@ type Settings struct {
 	Idle       OptionalDuration // how long an unused semaphore is kept
 }
 
-// Create creates a semaphore, or confirms that it exists with the given settings.
+// Create creates a semaphore, or confirms that it exists with the given settings. It settles the capacity of a
+// semaphore that an Acquire created, and replaces its default IDLE with the given one, or with none.
 type Create struct {
 	Key      string
 	Capacity int64
@@ -47,8 +48,13 @@ type Acquire struct {
 	Lease           time.Duration // 0: the semaphore's own or the default; Persist: never expires
 	Wait            time.Duration // counted from the call of Backend.Do; 0: do not wait
 	Create          bool          // create the semaphore with Capacity if it does not exist
-	// Capacity is used only with Create.
+	// Capacity is used only with Create. It is provisional until a Create or Resize settles it. Until then, an
+	// Acquire with a smaller Capacity gets CapacityConflict, unless its holder already holds, waits or is absent.
 	Capacity int64
+	// DefaultCapacity is set if Capacity comes from the server's --default-capacity. Such a request never gets
+	// CapacityConflict. A semaphore that it creates has a settled capacity, but still has Limits.DefaultIdle.
+	DefaultCapacity bool
+
 	Label    string // shown in listings: the client's LABEL, or its name and address
 	NewToken bool   // reissue an existing grant with a new token and lease (FRESH)
 }
@@ -66,8 +72,14 @@ type Renew struct {
 	Token       int64         // 0 matches any token
 }
 
-// Cancel removes a holder's request from the wait queue. That request gets a nil reply.
+// Cancel removes a holder's request from the wait queue. That request gets a nil reply. For an absent holder
+// (see Waiting.HangUp), Cancel drops the position and answers 0.
 type Cancel struct {
+	Key, Holder string
+}
+
+// Position asks for a holder's place in the wait queue. An unknown semaphore counts as an empty queue.
+type Position struct {
 	Key, Holder string
 }
 
@@ -85,7 +97,8 @@ type Reconcile struct {
 	Capacity int64
 }
 
-// Resize changes the capacity, and the settings that are given.
+// Resize changes the capacity, and the settings that are given. Like Create, it settles the capacity and drops
+// the default IDLE. An IDLE from an earlier Create or Resize stays.
 type Resize struct {
 	Key      string
 	Capacity int64
@@ -137,6 +150,9 @@ func (r Renew) Semaphore() string { return r.Key }
 
 // Semaphore returns the key.
 func (r Cancel) Semaphore() string { return r.Key }
+
+// Semaphore returns the key.
+func (r Position) Semaphore() string { return r.Key }
 
 // Semaphore returns the key.
 func (r Check) Semaphore() string { return r.Key }

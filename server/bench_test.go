@@ -20,7 +20,7 @@ import (
 // instant grants everything at once, or lets everybody wait.
 type instant struct{}
 
-func (b *instant) Revoke(string, *semaphore.Grant) {}
+func (b *instant) Revoke(string, *semaphore.Grant, bool) {}
 
 func (b *instant) Do(requests []semaphore.Request) []semaphore.Reply {
 	replies := make([]semaphore.Reply, len(requests))

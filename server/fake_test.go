@@ -194,7 +194,7 @@ func (f *fake) leave(s *fakeSem, w *fakeWaiter) {
 	}
 }
 
-func (f *fake) Revoke(key string, g *semaphore.Grant) {
+func (f *fake) Revoke(key string, g *semaphore.Grant, _ bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.givenBack = append(f.givenBack, g.Holder)

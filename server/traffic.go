@@ -68,7 +68,7 @@ func (c *conn) hungUp() bool {
 
 func (c *conn) giveBack(key string, g *semaphore.Grant) {
 	c.server.metrics.givenBack.Inc()
-	c.server.backend.Revoke(key, g)
+	c.server.backend.Revoke(key, g, false)
 }
 
 // read waits for more from the client.

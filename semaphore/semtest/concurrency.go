@@ -154,7 +154,7 @@ func (s *sem) finishRandomly(reply semaphore.Reply, random *rand.Rand) {
 		}
 	}
 	if g, granted := reply.Value.(*semaphore.Grant); granted && !g.Replayed && random.IntN(4) == 0 {
-		s.backend.Revoke(s.key, g)
+		s.backend.Revoke(s.key, g, false)
 	}
 }
 

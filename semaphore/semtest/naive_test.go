@@ -93,7 +93,7 @@ func (n *naive) Do(requests []semaphore.Request) []semaphore.Reply {
 	return replies
 }
 
-func (n *naive) Revoke(key string, g *semaphore.Grant) {
+func (n *naive) Revoke(key string, g *semaphore.Grant, _ bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	s := n.find(key)

@@ -25,15 +25,15 @@ func (s *sem) revokeAndSync(g *semaphore.Grant) {
 	marker := s.sibling("marker")
 	marker.mustCreate(semaphore.Create{Key: marker.key, Capacity: 1, IfAbsent: true})
 	marked := marker.grant(semaphore.Acquire{Holder: "marker"})
-	s.backend.Revoke(s.key, g)
-	s.backend.Revoke(marker.key, marked)
+	s.backend.Revoke(s.key, g, false)
+	s.backend.Revoke(marker.key, marked, false)
 	marker.awaitUsage(0, 1, 0)
 }
 
 func revokeFreesThePermits(s *sem) {
 	s.create(3)
 	g := s.grant(semaphore.Acquire{Holder: "a", Permits: 2})
-	s.backend.Revoke(s.key, g)
+	s.backend.Revoke(s.key, g, false)
 	s.awaitUsage(0, 3, 0)
 	equal(s, "check", s.check(g), 0)
 	equal(s, "release", s.release("a"), 0)
@@ -44,7 +44,7 @@ func revokeServesTheQueue(s *sem) {
 	s.create(1)
 	g := s.grant(semaphore.Acquire{Holder: "a"})
 	w := s.wait(semaphore.Acquire{Holder: "b"})
-	s.backend.Revoke(s.key, g)
+	s.backend.Revoke(s.key, g, false)
 	s.wantLargerToken(g, w.granted())
 	s.wantUsage(1, 0, 0)
 }
@@ -54,7 +54,7 @@ func revokeOfAWaitersGrant(s *sem) {
 	s.grant(semaphore.Acquire{Holder: "a"})
 	w := s.wait(semaphore.Acquire{Holder: "b"})
 	equal(s, "release", s.release("a"), 1)
-	s.backend.Revoke(s.key, w.granted())
+	s.backend.Revoke(s.key, w.granted(), false)
 	s.awaitUsage(0, 1, 0)
 }
 
@@ -62,7 +62,7 @@ func revokeTwiceFreesOnce(s *sem) {
 	s.create(2)
 	s.grant(semaphore.Acquire{Holder: "other"})
 	g := s.grant(semaphore.Acquire{Holder: "a"})
-	s.backend.Revoke(s.key, g)
+	s.backend.Revoke(s.key, g, false)
 	s.awaitUsage(1, 1, 0)
 	s.revokeAndSync(g)
 	s.wantUsage(1, 1, 0)
