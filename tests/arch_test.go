@@ -62,6 +62,7 @@ var arrows = map[string][]string{
 	"internal/reread":              {},
 	"internal/testutil":            {},
 	"internal/version":             {},
+	"semservertest":                {"/fsm", "/semaphore", "/server"},
 	"semaphore/semtest":            {"/internal/testutil", "/semaphore"},
 }
 

@@ -1,0 +1,16 @@
+package semservertest
+
+import (
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+func TestContract(t *testing.T) {
+	semtest.Run(t, func(t *testing.T) semaphore.Backend { return NewBackend(t, semaphore.DefaultLimits()) })
+}
