@@ -68,6 +68,8 @@ type conn struct {
 	spoke   atomic.Int64            // when the client was last heard, in Unix milliseconds
 	last    atomic.Pointer[command] // what it said
 
+	loggedOut atomic.Bool // disconnected because its credentials are no longer valid
+
 	newcomer *list.Element // among Server.newcomers, whose lock guards it
 
 	mu    sync.Mutex // guards what follows

@@ -15,8 +15,9 @@ type fake struct {
 	token     int64
 	calls     [][]semaphore.Request
 	givenBack []string
-	keeps     bool   // the place of a waiter whose server stops
-	before    func() // called before each Do, without the lock
+	absent    []string // holders that keep their queue position
+	keeps     bool     // the place of a waiter whose server stops
+	before    func()   // called before each Do, without the lock
 }
 
 type fakeSem struct {
@@ -141,6 +142,12 @@ func (f *fake) acquire(s *fakeSem, q semaphore.Acquire) (any, error) {
 	w.timer = time.AfterFunc(q.Wait, leave)
 	s.line = append(s.line, w)
 	line := &semaphore.Waiting{Done: w.done, Cancel: leave}
+	line.HangUp = func() {
+		f.mu.Lock()
+		f.absent = append(f.absent, q.Holder)
+		f.mu.Unlock()
+		leave()
+	}
 	if f.keeps {
 		line.Detach = func() { f.quit(w) }
 	}
@@ -194,9 +201,12 @@ func (f *fake) leave(s *fakeSem, w *fakeWaiter) {
 	}
 }
 
-func (f *fake) Revoke(key string, g *semaphore.Grant, _ bool) {
+func (f *fake) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	if keepPosition {
+		f.absent = append(f.absent, g.Holder)
+	}
 	f.givenBack = append(f.givenBack, g.Holder)
 	if s := f.sems[key]; s != nil && s.holders[g.Holder] == g {
 		f.free(s, g.Holder)

@@ -334,3 +334,41 @@ func TestCancelledWaitsLeaveNothingBehind(t *testing.T) {
 	})
 	a.send("SEM.RELEASE k a").want(":1\r\n")
 }
+
+func TestOnlyAHangUpKeepsTheQueuePosition(t *testing.T) {
+	const all = " on >sesame ~* +@all\n"
+	const admin = "user default on nopass ~* +@all\n"
+	path, users := people(t, admin+"user closed"+all+"user unblocked"+all+"user removed"+all+"user restricted"+all)
+	r, a := full(t, users)
+	clients, ids := map[string]*client{}, map[string]string{}
+	for _, name := range []string{"closed", "unblocked", "removed", "restricted"} {
+		clients[name] = r.login(t, name)
+		ids[name] = strings.Trim(clients[name].do("CLIENT ID"), ":\r\n")
+		clients[name].send("SEM.ACQUIRE k WAIT 60000 HOLDER " + name)
+	}
+	r.waits(t, "k", 1, 4)
+
+	clients["closed"].Close()
+	a.send("CLIENT UNBLOCK " + ids["unblocked"]).want(":1\r\n")
+	r.waits(t, "k", 1, 2)
+	write(t, path, admin+"user restricted on >sesame ~other +@all")
+	a.send("ACL LOAD").want("+OK\r\n")
+	r.waits(t, "k", 1, 0)
+
+	if got, want := r.fake.absent, []string{"closed"}; !slices.Equal(got, want) {
+		t.Errorf("positions kept: got %v, want %v", got, want)
+	}
+}
+
+func TestRevokedGrantKeepsThePositionOfANamedHolder(t *testing.T) {
+	r := start(t)
+	for _, holder := range []string{"HOLDER named", ""} {
+		c := r.pipe(t).send("SEM.ACQUIRE k CAPACITY 1 " + holder)
+		r.waits(t, "k", 1, 0)
+		c.Close()
+		r.waits(t, "k", 0, 0)
+	}
+	if got, want := r.fake.absent, []string{"named"}; !slices.Equal(got, want) {
+		t.Errorf("positions kept: got %v, want %v", got, want)
+	}
+}

@@ -113,24 +113,24 @@ func appendHeader(b []byte, kind byte, n int) []byte {
 }
 
 // withdraw replaces every grant that is not yet written by null and calls back for each.
-func (o *output) withdraw(back func(key string, g *semaphore.Grant)) {
+func (o *output) withdraw(back func(key string, g *semaphore.Grant, keepPosition bool)) {
 	kept := make([]byte, 0, len(o.buf))
 	at := 0
 	for _, u := range o.grants {
 		kept = append(kept, o.buf[at:u.from]...)
 		kept = append(kept, u.null...)
 		at = u.to
-		back(u.key, u.grant)
+		back(u.key, u.grant, !u.made)
 	}
 	o.buf = append(kept, o.buf[at:]...)
 	o.forget()
 }
 
 // unwritten calls back for every grant of which no byte is among the first n.
-func (o *output) unwritten(n int, back func(key string, g *semaphore.Grant)) {
+func (o *output) unwritten(n int, back func(key string, g *semaphore.Grant, keepPosition bool)) {
 	for _, u := range o.grants {
 		if u.from >= n {
-			back(u.key, u.grant)
+			back(u.key, u.grant, !u.made)
 		}
 	}
 	o.forget()
@@ -138,10 +138,10 @@ func (o *output) unwritten(n int, back func(key string, g *semaphore.Grant)) {
 
 // drop empties the output for a client that wants no replies. Grants that it cannot even name are called back
 // for; the others stay, as it has asked for them.
-func (o *output) drop(back func(key string, g *semaphore.Grant)) {
+func (o *output) drop(back func(key string, g *semaphore.Grant, keepPosition bool)) {
 	for _, u := range o.grants {
 		if u.made {
-			back(u.key, u.grant)
+			back(u.key, u.grant, !u.made)
 		}
 	}
 	o.reset()

@@ -104,6 +104,7 @@ func parseAcquire(r *rules, a *arguments) call {
 	}
 	if !q.Create {
 		q.Capacity, q.Create = r.capacity(q.Key)
+		q.DefaultCapacity = q.Create
 	}
 	c.request, c.last = q, q.Wait > 0
 	return c
@@ -183,6 +184,10 @@ func readToken(a *arguments, what string) int64 { return a.number(what, 1, semap
 
 func parseCancel(_ *rules, a *arguments) call {
 	return call{request: semaphore.Cancel{Key: a.semaphore(), Holder: a.name("holder")}}
+}
+
+func parsePosition(_ *rules, a *arguments) call {
+	return call{request: semaphore.Position{Key: a.semaphore(), Holder: a.name("holder")}}
 }
 
 func parseCheck(_ *rules, a *arguments) call {

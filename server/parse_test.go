@@ -34,8 +34,8 @@ func TestParse(t *testing.T) {
 		"sem.acquire k slots holder h permits 3 wait 3600000 lease 86400000 label l fresh capacity 0": semaphore.Acquire{
 			Key: "k", Holder: "h", Permits: 3, Wait: time.Hour, Lease: 24 * time.Hour, Label: "l", NewToken: true, Create: true},
 		"SEM.ACQUIRE k HOLDER h PERSIST WAIT 0":       semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: semaphore.Persist, Label: "me 127.0.0.1:5"},
-		"SEM.ACQUIRE api:x HOLDER h LABEL l":          semaphore.Acquire{Key: "api:x", Holder: "h", Permits: 1, Create: true, Capacity: 20, Label: "l"},
-		"SEM.ACQUIRE b:x HOLDER h LABEL l":            semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Create: true, Capacity: 3, Label: "l"},
+		"SEM.ACQUIRE api:x HOLDER h LABEL l":          semaphore.Acquire{Key: "api:x", Holder: "h", Permits: 1, Create: true, Capacity: 20, DefaultCapacity: true, Label: "l"},
+		"SEM.ACQUIRE b:x HOLDER h LABEL l":            semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Create: true, Capacity: 3, DefaultCapacity: true, Label: "l"},
 		"SEM.ACQUIRE b:x HOLDER h LABEL l CAPACITY 9": semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Create: true, Capacity: 9, Label: "l"},
 		"SEM.CREATE k 0":                              semaphore.Create{Key: "k"},
 		"SEM.CREATE k 5 LEASE 1 MAXLEASE 2 MAXHOLD 3 QUARANTINE 0 IDLE 5 MINTOKEN 7 IFABSENT": semaphore.Create{
@@ -46,6 +46,7 @@ func TestParse(t *testing.T) {
 		"SEM.RENEW k h":                  semaphore.Renew{Key: "k", Holder: "h"},
 		"SEM.RENEW k h TOKEN 7 LEASE 9":  semaphore.Renew{Key: "k", Holder: "h", Token: 7, Lease: 9 * ms},
 		"SEM.RENEW k h PERSIST":          semaphore.Renew{Key: "k", Holder: "h", Lease: semaphore.Persist},
+		"SEM.POSITION k h":               semaphore.Position{Key: "k", Holder: "h"},
 		"SEM.CANCEL k h":                 semaphore.Cancel{Key: "k", Holder: "h"},
 		"SEM.CHECK k h 9007199254740991": semaphore.Check{Key: "k", Holder: "h", Token: semaphore.MaxCapacity},
 		"SEM.RECONCILE k":                semaphore.Reconcile{Key: "k"},

@@ -56,7 +56,7 @@ func TestWithdrawnGrantsBecomeNull(t *testing.T) {
 	kept := string(o.buf[o.grants[0].to+len("+OK\r\n"):])
 	o.grant(q, b)
 	var back []*semaphore.Grant
-	o.withdraw(func(_ string, g *semaphore.Grant) { back = append(back, g) })
+	o.withdraw(func(_ string, g *semaphore.Grant, _ bool) { back = append(back, g) })
 	if got, want := string(o.buf), "*-1\r\n+OK\r\n"+kept+"_\r\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -76,7 +76,7 @@ func TestGrantsBehindTheLastByteWrittenAreGivenBack(t *testing.T) {
 			o.grant(q, &semaphore.Grant{Holder: "a"})
 		}
 		back := 0
-		o.unwritten(written, func(string, *semaphore.Grant) { back++ })
+		o.unwritten(written, func(string, *semaphore.Grant, bool) { back++ })
 		if back != want {
 			t.Errorf("%d of %d bytes written: %d given back, want %d", written, 3*size, back, want)
 		}

@@ -24,6 +24,8 @@ func semaphoreCommands() []*command {
 			summary: "Sets the lease of a grant, counted from now; 0 if the holder does not hold any more."},
 		{name: "sem.cancel", usage: "key holder", flags: flagWrite | flagFast, keyed: true, parse: parseCancel,
 			summary: "Makes a waiting holder leave the line."},
+		{name: "sem.position", usage: "key holder", flags: flagReadonly | flagFast, keyed: true, parse: parsePosition,
+			summary: "Returns a holder's position in the wait queue."},
 		{name: "sem.check", usage: "key holder token", flags: flagReadonly | flagFast, keyed: true, parse: parseCheck,
 			summary: "Tells whether this very grant is live now."},
 		{name: "sem.reconcile", usage: "key [CAPACITY n]", flags: flagWrite, keyed: true, parse: parseReconcile,

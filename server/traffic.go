@@ -66,9 +66,9 @@ func (c *conn) hungUp() bool {
 	return c.socket.hungUp()
 }
 
-func (c *conn) giveBack(key string, g *semaphore.Grant) {
+func (c *conn) giveBack(key string, g *semaphore.Grant, keepPosition bool) {
 	c.server.metrics.givenBack.Inc()
-	c.server.backend.Revoke(key, g, false)
+	c.server.backend.Revoke(key, g, keepPosition && !c.loggedOut.Load())
 }
 
 // read waits for more from the client.

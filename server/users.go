@@ -95,6 +95,7 @@ func (s *Server) usersChanged(loader *conn) {
 	users, closed := s.users.current.Load(), 0
 	for _, c := range s.clients() {
 		if l := c.identity().login; c != loader && (s.shields(c) || l.in && l.user(users) == nil) {
+			c.loggedOut.Store(true)
 			c.cut()
 			closed++
 		}

@@ -51,13 +51,13 @@ func noCommand(name string) string {
 func TestCategoriesHoldWhatAnOperatorExpects(t *testing.T) {
 	table := newTable()
 	for category, want := range map[string]string{
-		"@read":  "sem.check sem.info sem.holders sem.waiters sem.scan get",
+		"@read":  "sem.position sem.check sem.info sem.holders sem.waiters sem.scan get",
 		"@write": "sem.create sem.acquire sem.release sem.renew sem.cancel sem.reconcile sem.resize sem.delete",
 		"@admin": "sem.create|mintoken sem.delete|force sem.node|list sem.node|add sem.node|remove sem.node|transfer sem.node|snapshot " +
 			"client|list client|kill client|unblock client|no-evict client|pause client|unpause " +
 			"config|get config|set config|resetstat config|rewrite " +
 			"acl|list acl|users acl|getuser acl|load acl|dryrun acl|log acl|setuser acl|deluser acl|save monitor role",
-		"@semaphore": "sem.create sem.create|mintoken sem.acquire sem.release sem.renew sem.cancel sem.check sem.reconcile sem.resize " +
+		"@semaphore": "sem.create sem.create|mintoken sem.acquire sem.release sem.renew sem.cancel sem.position sem.check sem.reconcile sem.resize " +
 			"sem.info sem.holders sem.waiters sem.scan sem.delete sem.delete|force " +
 			"sem.node sem.node|list sem.node|add sem.node|remove sem.node|transfer sem.node|snapshot sem.node|help sem.help",
 	} {

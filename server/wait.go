@@ -71,7 +71,7 @@ func (c *conn) allowed(w *wait, r semaphore.Reply) semaphore.Reply {
 		return r
 	}
 	if !g.Replayed {
-		c.giveBack(w.key, g)
+		c.giveBack(w.key, g, false)
 	}
 	return semaphore.Reply{Err: why}
 }
@@ -104,7 +104,7 @@ func (w *wait) interrupt(instead semaphore.Reply) bool {
 func (c *conn) await(q call, line *semaphore.Waiting, w *wait) error {
 	c.run, c.requests = nil, nil
 	if err := c.flush(); err != nil {
-		line.Cancel()
+		c.hangUp(line)()
 		c.lost(&q, <-line.Done, w)
 		return err
 	}
@@ -140,7 +140,7 @@ func (c *conn) lost(q *call, r semaphore.Reply, w *wait) {
 	c.server.metrics.hangups.Inc()
 	if g, ok := r.Value.(*semaphore.Grant); ok {
 		if !g.Replayed {
-			c.giveBack(q.request.Semaphore(), g)
+			c.giveBack(q.request.Semaphore(), g, !q.request.(semaphore.Acquire).GeneratedHolder)
 		}
 		r = semaphore.Reply{}
 	}
@@ -161,6 +161,7 @@ func (c *conn) line(line *semaphore.Waiting, w *wait, watch *watch) semaphore.Re
 				gone = nil
 				continue
 			}
+			end = c.hangUp(line)
 		case instead = <-w.unblock:
 		case <-c.server.stop:
 			instead.Err = semaphore.ErrShutdown
@@ -248,4 +249,12 @@ func (w *watch) probe() error {
 			return io.EOF
 		}
 	}
+}
+
+// hangUp returns the function that takes a disconnected client out of the queue.
+func (c *conn) hangUp(line *semaphore.Waiting) func() {
+	if line.HangUp == nil || c.loggedOut.Load() {
+		return line.Cancel
+	}
+	return line.HangUp
 }
