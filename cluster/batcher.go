@@ -48,6 +48,7 @@ type batch struct {
 type batcher struct {
 	process uint64
 	limits  semaphore.Limits
+	version func() int // that all members can decode
 	now     func() time.Duration
 
 	mu          sync.Mutex
@@ -67,8 +68,8 @@ type batcher struct {
 	forwarded int // requests of followers that wait for the next entry
 }
 
-func newBatcher(process uint64, limits semaphore.Limits, now func() time.Duration) *batcher {
-	return &batcher{process: process, limits: limits, now: now, next: 1}
+func newBatcher(process uint64, limits semaphore.Limits, now func() time.Duration, version func() int) *batcher {
+	return &batcher{process: process, limits: limits, version: version, now: now, next: 1}
 }
 
 // add queues a call, and reports whether a batch can be sent now. After close it fails the call.
@@ -189,10 +190,10 @@ func (b *batcher) cut(now time.Duration) *batch {
 }
 
 func (b *batcher) encode(bt *batch, now time.Duration) []byte {
-	size := 0
+	size, version := 0, b.version()
 	for _, c := range bt.calls {
-		if now-c.encodedAt > maxEncodingAge || c.err != nil {
-			c.encode(now)
+		if now-c.encodedAt > maxEncodingAge || c.err != nil || version < fsm.NewestVersion {
+			c.encode(now, version)
 		}
 		size += len(c.encoded)
 	}

@@ -22,6 +22,9 @@ var (
 	errUnresolved = errors.New("outcome unknown")
 )
 
+// errUpgradePending answers a request that fsm.Downgrade has replaced with a no-op.
+var errUpgradePending = semaphore.Errorf(semaphore.CodeInvalid, "this command is not available until all nodes are upgraded")
+
 // call is one call of Node.Do: requests of one client that are applied in one step. While the batcher holds a
 // call, the batcher's lock guards it.
 type call struct {
@@ -38,12 +41,12 @@ type call struct {
 // reset prepares the call for new requests, and reuses its buffer.
 func (c *call) reset(requests []semaphore.Request, now time.Duration) {
 	c.requests, c.started = requests, now
-	c.encode(now)
+	c.encode(now, fsm.NewestVersion)
 }
 
 // encode encodes the requests for the log, each with the rest of its WAIT. An abandoned call becomes no-ops
 // that keep its sequence numbers: either an earlier copy was applied, or the requests never will be.
-func (c *call) encode(now time.Duration) {
+func (c *call) encode(now time.Duration, version int) {
 	c.encoded, c.encodedAt = c.encoded[:0], now
 	for _, r := range c.requests {
 		if c.err != nil {
@@ -51,7 +54,7 @@ func (c *call) encode(now time.Duration) {
 		} else if now > c.started {
 			r = shortenWait(r, now-c.started)
 		}
-		c.encoded = fsm.AppendRequest(c.encoded, r)
+		c.encoded = fsm.AppendRequest(c.encoded, fsm.Downgrade(r, version))
 	}
 }
 

@@ -67,7 +67,7 @@ func (n *Node) assemble(p peers) {
 	n.peers = p
 	n.checksummer = newChecksummer()
 	n.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
-	n.batcher = newBatcher(process, cfg.Limits, cfg.Clock.Monotonic)
+	n.batcher = newBatcher(process, cfg.Limits, cfg.Clock.Monotonic, n.stateVersion)
 	n.waiters = newWaiters(cfg, n.submit, n.leave)
 	n.followers = forward.NewServer(forward.ServerConfig{NodeID: n.id, IsMember: p.IsMember, Wake: n.wake, Logger: cfg.Logger})
 	replier := &replier{process: process, batcher: n.batcher, waiters: n.waiters, now: cfg.Clock.Monotonic, metrics: cfg.Metrics}
@@ -82,12 +82,23 @@ func (n *Node) assemble(p peers) {
 	n.stateMachine.setState(fsm.New())
 	n.proposer = &proposer{
 		nodeID: n.id, process: process, clock: cfg.Clock, batcher: n.batcher, followers: n.followers,
-		view: n.stateMachine.view.Load, version: p.EntryVersion, grace: cfg.WaiterGrace, timeout: cfg.Hold,
+		view: n.stateMachine.view.Load, version: n.entryVersion, grace: cfg.WaiterGrace, timeout: cfg.Hold,
 		metrics: cfg.Metrics, log: cfg.Logger, wakeCh: make(chan struct{}, 1),
 	}
 	if cfg.PeerListen != "" {
 		n.proposer.checksumInterval = n.checksummer.interval
 	}
+}
+
+// stateVersion returns the version of the applied state, which all members support.
+func (n *Node) stateVersion() int { return n.stateMachine.view.Load().version }
+
+// entryVersion returns the version for a new log entry. It asks the member list only during an upgrade.
+func (n *Node) entryVersion() int {
+	if n.stateVersion() == fsm.NewestVersion {
+		return fsm.NewestVersion
+	}
+	return n.peers.EntryVersion()
 }
 
 // Do implements semaphore.Backend. The requests are applied atomically.
@@ -125,7 +136,13 @@ func (n *Node) errorReplies(requests []semaphore.Request, err error) []semaphore
 }
 
 // Revoke implements semaphore.Backend.
-func (n *Node) Revoke(key string, g *semaphore.Grant, _ bool) { n.submit(revoke(key, g)) }
+func (n *Node) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
+	r := revoke(key, g)
+	if keepPosition {
+		r.Position = g.Position
+	}
+	n.submit(r)
+}
 
 // submit queues an internal request, which has no caller and no deadline.
 func (n *Node) submit(request semaphore.Request) {

@@ -229,6 +229,9 @@ func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
 func (p *proposer) untilTick(lead *leadership) time.Duration {
 	_, inFlight := p.batcher.load()
 	v := p.view()
+	if inFlight == 0 && v.version < p.version() { // the last member was upgraded
+		return minTickInterval - (p.clock.Monotonic() - p.lastEntry)
+	}
 	if inFlight > 0 || !v.hasDeadline {
 		return maxTickInterval // applying an entry wakes the proposer
 	}

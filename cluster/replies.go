@@ -145,6 +145,11 @@ func (r *replier) finish(b *batch, replies []semaphore.Reply) {
 
 // reply wakes the caller. Only the last request of a call can be queued.
 func (r *replier) reply(c *call, first uint64, replies []semaphore.Reply) {
+	for i, request := range c.requests {
+		if _, ok := request.(semaphore.Position); ok && replies[i] == (semaphore.Reply{}) {
+			replies[i].Err = errUpgradePending
+		}
+	}
 	last := len(replies) - 1
 	if _, queued := replies[last].Value.(fsm.Queued); queued {
 		a := c.requests[last].(semaphore.Acquire)

@@ -44,6 +44,7 @@ type stateMachine struct {
 
 // stateView is an immutable summary of the state after an entry.
 type stateView struct {
+	version      int
 	clock        fsm.Time
 	nextDeadline fsm.Time
 	hasDeadline  bool
@@ -70,7 +71,8 @@ func (m *stateMachine) setState(state *fsm.State) {
 func (m *stateMachine) publish() {
 	next, ok := m.state.NextDeadline()
 	m.view.Store(&stateView{
-		clock: m.state.Now(), nextDeadline: next, hasDeadline: ok, stats: m.state.Stats(), nodes: m.state.Nodes(),
+		version: m.state.Version(),
+		clock:   m.state.Now(), nextDeadline: next, hasDeadline: ok, stats: m.state.Stats(), nodes: m.state.Nodes(),
 	})
 }
 

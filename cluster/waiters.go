@@ -63,6 +63,7 @@ func (ws *waiters) add(t semaphore.Ticket, a semaphore.Acquire, deadline time.Du
 	w.timer = time.AfterFunc(deadline+cancelAfter-ws.now(), ws.whileWaiting(w, (*waiters).timeOut))
 	return &semaphore.Waiting{
 		Done: w.done, Cancel: ws.whileWaiting(w, (*waiters).cancel), Detach: ws.whileWaiting(w, (*waiters).detach),
+		HangUp: ws.whileWaiting(w, (*waiters).hangUp),
 	}
 }
 
@@ -90,10 +91,15 @@ func (ws *waiters) whileWaiting(w *waiter, action func(*waiters, *waiter)) func(
 }
 
 // cancel removes the waiter from its queue. An event then reports how the wait ended.
-func (ws *waiters) cancel(w *waiter) {
+func (ws *waiters) cancel(w *waiter) { ws.submitCancel(w, false) }
+
+// hangUp is like cancel, but keeps the queue position for a retry.
+func (ws *waiters) hangUp(w *waiter) { ws.submitCancel(w, true) }
+
+func (ws *waiters) submitCancel(w *waiter, keepPosition bool) {
 	if !w.canceled {
 		w.canceled = true
-		ws.submit(fsm.CancelWait{Key: w.acquire.Key, Holder: w.acquire.Holder, Ticket: w.ticket})
+		ws.submit(fsm.CancelWait{Key: w.acquire.Key, Holder: w.acquire.Holder, Ticket: w.ticket, KeepPosition: keepPosition})
 	}
 }
 
@@ -225,6 +231,6 @@ func (ws *waiters) close() {
 	}
 }
 
-func revoke(key string, g *semaphore.Grant) semaphore.Request {
+func revoke(key string, g *semaphore.Grant) fsm.Revoke {
 	return fsm.Revoke{Key: key, Holder: g.Holder, Ticket: g.Ticket}
 }

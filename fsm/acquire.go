@@ -17,17 +17,27 @@ func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
 	if w := m.waiter(a.Holder); w != nil {
 		return s.supersede(m, w, a)
 	}
+	absent := s.absent.find(a.Key, a.Holder)
+	if m.rec.provisional && a.Create && !a.DefaultCapacity && a.Capacity < m.rec.capacity && absent == nil {
+		return reject(semaphore.CapacityConflict(a.Key, m.rec.capacity, a.Capacity))
+	}
+	return s.grantOrWait(m, a, absent)
+}
+
+// grantOrWait executes the request of a holder that neither holds nor waits. absent may be nil.
+func (s *State) grantOrWait(m *sem, a *semaphore.Acquire, absent *absentee) semaphore.Reply {
 	if err := m.rec.checkLease(a.Lease); err != nil {
 		return reject(err)
 	}
 	if m.tooLarge(a.Permits) {
 		return reject(tooMany(a.Permits, m.rec.capacity))
 	}
-	if m.waiters == nil && m.fits(a.Permits) {
-		return s.grantNow(m, a)
+	first := m.waiters == nil || absent != nil && a.Wait > 0 && absent.position < m.head().position
+	if first && m.fits(a.Permits) {
+		return s.grantNow(m, a, s.absent.remove(absent))
 	}
 	if a.Wait > 0 {
-		return s.wait(m, a)
+		return s.wait(m, a, absent)
 	}
 	s.mutable(m).counters.refused++
 	s.stats.Refused++
@@ -61,16 +71,22 @@ func (s *State) acquireNew(a *semaphore.Acquire) semaphore.Reply {
 	}
 	m := s.add(a.Key, a.Capacity, settings{idle: max(0, micros(s.limits.DefaultIdle))})
 	m.rec.implicit = true
+	m.rec.provisional = s.version >= versionSettledCapacity && !a.DefaultCapacity
 	return s.acquire(a)
 }
 
-func (s *State) grantNow(m *sem, a *semaphore.Acquire) semaphore.Reply {
+// grantNow grants without queueing. position is that of a returning holder, or 0.
+func (s *State) grantNow(m *sem, a *semaphore.Acquire, position uint64) semaphore.Reply {
 	g := newGrant(a.Holder, a.Label)
 	g.ticket = s.ticket
 	s.issue(m, g, a.Permits, m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease)))
 	s.mutable(m).counters.grantsImmediate++
 	s.schedule(m)
-	return s.grantReply(g, false)
+	reply := s.grantReply(g, false)
+	if granted, ok := reply.Value.(*semaphore.Grant); ok {
+		granted.Position = position
+	}
+	return reply
 }
 
 // reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH.
@@ -118,19 +134,23 @@ func (s *State) checkQueueLimits(m *sem) *semaphore.Error {
 	return nil
 }
 
-// wait appends a request to the queue.
-func (s *State) wait(m *sem, a *semaphore.Acquire) semaphore.Reply {
+// wait appends a request to the queue, or returns an absent holder to its position.
+func (s *State) wait(m *sem, a *semaphore.Acquire, absent *absentee) semaphore.Reply {
 	if err := s.checkQueueLimits(m); err != nil {
 		return reject(err)
 	}
-	rec := s.mutable(m)
-	rec.enqueued++
+	position := s.absent.remove(absent)
+	if position == 0 || m.occupied(position) { // the state cannot verify the position in a Revoke
+		s.mutable(m).enqueued++
+		position = m.rec.enqueued
+	}
 	w := &waiter{
 		text: concat(a.Holder, a.Label), holderSize: uint16(len(a.Holder)),
-		position: rec.enqueued, permits: a.Permits, enqueued: s.now,
+		position: position, permits: a.Permits, enqueued: s.now,
 	}
 	s.setRequest(w, a)
 	s.enqueue(m, w)
+	s.evictAbsentees(m)
 	s.schedule(m)
 	return semaphore.Reply{Value: Queued{}}
 }

@@ -97,9 +97,11 @@ func (s *State) applyRequest(r *reader) semaphore.Reply {
 func (s *State) execute(q semaphore.Request) semaphore.Reply {
 	switch q := q.(type) {
 	case semaphore.Cancel:
-		return s.cancel(q.Key, q.Holder, nil)
+		return s.cancel(&q)
 	case CancelWait:
-		return s.cancel(q.Key, q.Holder, &q.Ticket)
+		return s.cancelWait(&q)
+	case semaphore.Position:
+		return s.position(&q)
 	case Noop:
 		return semaphore.Reply{}
 	case Revoke:

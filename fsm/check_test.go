@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 
@@ -53,7 +54,27 @@ func (s *State) check() error {
 			return fmt.Errorf("sessions out of order: %v", s.sessions)
 		}
 	}
-	return s.nodes.check()
+	return errors.Join(s.nodes.check(), s.checkAbsentees())
+}
+
+func (s *State) checkAbsentees() error {
+	indexed := 0
+	for key, set := range s.absent.byKey {
+		if set.len() == 0 || set.check() != nil {
+			return fmt.Errorf("the absentee index of %q is empty or corrupt", key)
+		}
+		indexed += set.len()
+	}
+	if indexed != s.absent.all.Len() {
+		return fmt.Errorf("%d absentees indexed, want %d", indexed, s.absent.all.Len())
+	}
+	for _, a := range s.absent.all.Values() {
+		m := s.byName[a.key]
+		if m == nil || s.absent.find(a.key, a.holderID) != a || m.waiter(a.holderID) != nil || m.grants.find(a.holderID) != nil {
+			return fmt.Errorf("absentee %+v has no semaphore, is not indexed, waits or holds", a)
+		}
+	}
+	return nil
 }
 
 func (t *Stats) add(m *sem) {

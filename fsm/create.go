@@ -28,11 +28,17 @@ func (s *State) create(q *semaphore.Create) semaphore.Reply {
 	}
 	s.lastToken = max(s.lastToken, q.MinToken)
 	if m.rec.implicit {
-		rec := s.mutable(m)
-		rec.implicit, rec.settings.idle, rec.unusedSince = false, given.idle, s.now
+		s.confirm(m, q.Settings)
 		s.schedule(m)
 	}
 	return semaphore.Reply{}
+}
+
+// confirm settles the capacity of an implicit semaphore, and replaces its default IDLE with the given one, if any.
+func (s *State) confirm(m *sem, given semaphore.Settings) {
+	rec := s.mutable(m)
+	rec.implicit, rec.provisional = false, false
+	rec.settings.idle, rec.unusedSince = micros(given.Idle.Value), s.now
 }
 
 // matches reports whether the semaphore is as q describes it. It ignores the IDLE of an implicit semaphore,

@@ -12,6 +12,7 @@
 //
 // An Acquire that cannot be granted joins a FIFO queue and is answered [Queued]. Whenever permits become free,
 // the same step grants them to the head of the queue (waitqueue.go). An [Event] reports the end of a wait.
+// A client that hangs up leaves the queue, but can return to its position for a few seconds (absent.go).
 //
 // Snapshots are copy-on-write, so [State.Snapshot] takes constant time. Their bytes depend only on the log,
 // which lets nodes compare checksums.

@@ -8,6 +8,7 @@ import (
 
 // sweep processes the deadlines that have passed, earliest first, up to the limit.
 func (s *State) sweep() {
+	s.absent.expire(s.now)
 	s.swept = 0
 	for s.swept < s.sweepLimit && len(s.due) > 0 && s.due[0].next <= s.now {
 		s.expireNext(s.due[0])
@@ -38,6 +39,15 @@ func (s *State) held(key, holder string, token int64) (*sem, *grant) {
 		return m, nil
 	}
 	return m, g
+}
+
+// waiting looks up a semaphore and a holder's waiter. Either may be nil.
+func (s *State) waiting(key, holder string) (*sem, *waiter) {
+	m := s.expireAndGet(key)
+	if m == nil {
+		return nil, nil
+	}
+	return m, m.waiter(holder)
 }
 
 // expireNext processes the earliest deadline of m and serves the queue. Taking deadlines one at a time keeps

@@ -53,6 +53,9 @@ type drawnBatch struct {
 // step draws the next step for s. It includes restarts, lost nodes, duplicates and gaps.
 func (g *generator) step(s *State) *step {
 	g.clock += Time(pick(g, 0, 1, 999, 1000, 1000*g.n(0, 40), 5000*g.n(0, 8)))
+	if g.version >= versionPositions && g.chance(3) {
+		g.clock += Time(micros(semaphore.HangUpGrace - ms(int64(g.n(0, 60)))))
+	}
 	e := &step{decodedEntry: decodedEntry{version: g.version, clock: g.clock - pick[Time](g, 0, 0, 0, 2000), wall: int64(g.n(0, 50))}}
 	if g.chance(2) {
 		e.wall = pick(g, int64(g.clock), 1<<52+1)
@@ -151,6 +154,7 @@ func (g *generator) acquire() semaphore.Acquire {
 	}
 	if g.chance(30) {
 		q.Create, q.Capacity = true, int64(g.n(0, 4))
+		q.DefaultCapacity = g.version >= versionSettledCapacity && g.chance(25)
 	}
 	return q
 }
@@ -160,6 +164,9 @@ func (g *generator) request() semaphore.Request {
 	var earlier Resume
 	if len(g.acquires) > 0 {
 		earlier = pick(g, g.acquires...)
+	}
+	if g.version >= versionPositions && g.chance(30) {
+		return g.positionRequest(earlier)
 	}
 	switch d := g.n(1, 110); {
 	case d <= 36:
@@ -174,9 +181,9 @@ func (g *generator) request() semaphore.Request {
 	case d <= 70:
 		return semaphore.Cancel{Key: g.key(), Holder: g.holder()}
 	case d <= 74:
-		return CancelWait{earlier.Key, earlier.Holder, earlier.Ticket}
+		return CancelWait{Key: earlier.Key, Holder: earlier.Holder, Ticket: earlier.Ticket}
 	case d <= 79:
-		return Revoke{earlier.Key, earlier.Holder, earlier.Ticket}
+		return Revoke{Key: earlier.Key, Holder: earlier.Holder, Ticket: earlier.Ticket}
 	case d <= 82:
 		return semaphore.Check{Key: g.key(), Holder: g.holder(), Token: token}
 	case d <= 90:
@@ -191,6 +198,14 @@ func (g *generator) request() semaphore.Request {
 		return pick(g, reads()...)
 	}
 	return semaphore.Delete{Key: g.key(), Force: g.chance(50)}
+}
+
+// positionRequest draws a hang-up, a retry or a Position for an earlier Acquire.
+func (g *generator) positionRequest(q Resume) semaphore.Request {
+	hangUp := CancelWait{Key: q.Key, Holder: q.Holder, Ticket: q.Ticket, KeepPosition: true}
+	q.Permits = max(1, q.Permits) // there may be no earlier Acquire
+	return pick[semaphore.Request](g, hangUp, hangUp, q.Acquire, semaphore.Position{Key: q.Key, Holder: q.Holder},
+		Revoke{Key: q.Key, Holder: q.Holder, Ticket: q.Ticket, Position: uint64(g.n(1, 8))})
 }
 
 // reads returns requests whose replies show the whole state.

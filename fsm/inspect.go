@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"sort"
+
+	"github.com/semserver/semserver/semaphore"
+)
 
 // read executes a request that only reads a semaphore.
 func (s *State) read(q semaphore.Request) semaphore.Reply {
@@ -29,6 +33,19 @@ func (s *State) checkToken(q *semaphore.Check) semaphore.Reply {
 		return no()
 	}
 	return yes()
+}
+
+// position answers a waiter's rank in the queue, by binary search over the counted B-tree.
+func (s *State) position(q *semaphore.Position) semaphore.Reply {
+	m, w := s.waiting(q.Key, q.Holder)
+	if w == nil || !s.wantReplies {
+		return no()
+	}
+	ahead := sort.Search(m.rec.queue.Len(), func(i int) bool {
+		position, _, _ := m.rec.queue.GetAt(i)
+		return position >= w.position
+	})
+	return semaphore.Reply{Value: semaphore.Number(ahead + 1)}
 }
 
 func (s *State) info(m *sem) *semaphore.Info {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"slices"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -15,6 +16,7 @@ func number(n int64) semaphore.Reply { return semaphore.Reply{Value: semaphore.N
 // do executes one request.
 func (m *model) do(t semaphore.Ticket, q semaphore.Request) semaphore.Reply {
 	s := m.sem(q.Semaphore())
+	m.absent = slices.DeleteFunc(m.absent, func(a modelAbsentee) bool { return a.until <= m.now || !slices.Contains(m.sems, a.sem) })
 	switch q := q.(type) {
 	case semaphore.Acquire:
 		return m.acquire(t, s, q)
@@ -26,7 +28,7 @@ func (m *model) do(t semaphore.Ticket, q semaphore.Request) semaphore.Reply {
 		return m.create(s, q)
 	case semaphore.Scan:
 		return m.scan(q)
-	case semaphore.Release, semaphore.Renew, semaphore.Cancel, semaphore.Check, semaphore.Delete, CancelWait, Revoke:
+	case semaphore.Release, semaphore.Renew, semaphore.Cancel, semaphore.Check, semaphore.Position, semaphore.Delete, CancelWait, Revoke:
 		if s == nil {
 			return number(0)
 		}
@@ -56,16 +58,23 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 			return number(0)
 		}
 		m.undo(s, g, m.now)
+		m.keepPosition(s, q.Holder, q.Position)
 		m.serve(s)
 		return number(1)
 	case semaphore.Renew:
 		return m.renew(s, q)
+	case semaphore.Position:
+		return number(int64(slices.Index(s.queue, s.waiter(q.Holder)) + 1))
 	case semaphore.Cancel:
+		m.absent = without(m.absent, m.absentee(s, q.Holder))
 		return m.cancel(s, s.waiter(q.Holder))
 	case CancelWait:
 		w := s.waiter(q.Holder)
 		if w != nil && w.ticket != q.Ticket {
 			w = nil
+		}
+		if w != nil && q.KeepPosition && !w.generated {
+			m.keepPosition(s, w.holder, w.position)
 		}
 		return m.cancel(s, w)
 	case semaphore.Check:
@@ -134,7 +143,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 			return code(semaphore.CodeInvalid)
 		}
 		s = m.add(q.Key, q.Capacity, semaphore.Settings{Idle: semaphore.Some(m.limits.DefaultIdle)})
-		s.implicit = true
+		s.implicit, s.provisional = true, !q.DefaultCapacity
 	}
 	if g := s.grant(q.Holder); g != nil {
 		return m.reacquire(t, s, g, q)
@@ -142,26 +151,37 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	if w := s.waiter(q.Holder); w != nil {
 		return m.supersede(t, s, w, q)
 	}
+	absent := m.absentee(s, q.Holder)
 	switch {
+	case s.provisional && absent.sem == nil && q.Create && !q.DefaultCapacity && q.Capacity < s.capacity:
+		return code(semaphore.CodeConflict)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
 	case s.capacity > 0 && q.Permits > s.capacity:
 		return code(semaphore.CodeTooMany)
-	case len(s.queue) == 0 && s.fits(q.Permits):
+	case (len(s.queue) == 0 || absent.sem != nil && q.Wait > 0 && absent.position < s.queue[0].position) && s.fits(q.Permits):
 		g := &modelGrant{holder: q.Holder, label: q.Label, ticket: t}
 		m.issue(s, g, q.Permits, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
 		s.counters.GrantsImmediate++
-		return semaphore.Reply{Value: m.describe(g, t, false)}
+		granted := m.describe(g, t, false)
+		granted.Position, m.absent = absent.position, without(m.absent, absent)
+		return semaphore.Reply{Value: granted}
 	case q.Wait == 0:
 		s.counters.Refused++
 		return semaphore.Reply{}
 	case len(s.queue) >= m.limits.MaxWaiters || m.waiters() >= m.limits.MaxWaitersAll:
 		return code(semaphore.CodeQueueFull)
 	}
-	s.enqueued++
-	w := &modelWaiter{holder: q.Holder, permits: q.Permits, enqueued: m.now, position: s.enqueued}
+	w := &modelWaiter{holder: q.Holder, permits: q.Permits, enqueued: m.now, position: absent.position}
+	if w.position == 0 || slices.ContainsFunc(s.queue, func(o *modelWaiter) bool { return o.position == w.position }) {
+		s.enqueued++
+		w.position = s.enqueued
+	}
 	m.setRequest(w, t, q)
 	s.queue = append(s.queue, w)
+	slices.SortFunc(s.queue, func(a, b *modelWaiter) int { return int(a.position) - int(b.position) })
+	m.absent = without(m.absent, absent)
+	m.evictAbsentees(s)
 	return semaphore.Reply{Value: Queued{}}
 }
 
@@ -285,7 +305,7 @@ func (m *model) create(s *modelSem, q semaphore.Create) semaphore.Reply {
 	}
 	m.lastToken = max(m.lastToken, q.MinToken)
 	if s.implicit {
-		s.implicit, s.set.Idle, s.unusedSince = false, q.Settings.Idle, m.now
+		s.implicit, s.provisional, s.set.Idle, s.unusedSince = false, false, q.Settings.Idle, m.now
 	}
 	return semaphore.Reply{}
 }
@@ -296,6 +316,9 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 		return code(semaphore.CodeInvalid)
 	}
 	s.set, s.capacity = set, q.Capacity
+	if s.implicit {
+		s.implicit, s.provisional, s.set.Idle = false, false, q.Settings.Idle
+	}
 	if q.Settings.Idle.Set {
 		s.unusedSince = m.now
 	}
@@ -336,5 +359,31 @@ func (m *model) disconnect(process uint64, grace time.Duration) {
 				w.graceEnd = m.now + us(grace)
 			}
 		}
+	}
+}
+
+func (m *model) keepPosition(s *modelSem, holder string, position uint64) {
+	if position != 0 && position <= s.enqueued {
+		m.absent = append(m.absent, modelAbsentee{s, holder, position, m.now + 5_000_000})
+	}
+}
+
+// absentee returns the zero value if the holder is not absent.
+func (m *model) absentee(s *modelSem, holder string) modelAbsentee {
+	for _, a := range m.absent {
+		if a.sem == s && a.holder == holder {
+			return a
+		}
+	}
+	return modelAbsentee{}
+}
+
+func (m *model) evictAbsentees(s *modelSem) {
+	own := slices.DeleteFunc(slices.Clone(m.absent), func(a modelAbsentee) bool { return a.sem != s })
+	for ; len(own)+len(s.queue) > m.limits.MaxWaiters; own = own[1:] {
+		m.absent = without(m.absent, own[0])
+	}
+	for len(m.absent)+m.waiters() > m.limits.MaxWaitersAll {
+		m.absent = m.absent[1:]
 	}
 }

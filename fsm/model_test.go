@@ -17,6 +17,14 @@ type model struct {
 	sems                 []*modelSem // in the order of creation
 	limits               semaphore.Limits
 	events               []Event
+	absent               []modelAbsentee // oldest first
+}
+
+type modelAbsentee struct {
+	sem      *modelSem
+	holder   string
+	position uint64
+	until    int64
 }
 
 type modelSem struct {
@@ -25,6 +33,7 @@ type modelSem struct {
 	capacity    int64
 	set         semaphore.Settings
 	implicit    bool
+	provisional bool
 	unusedSince int64
 	lastToken   int64
 	enqueued    uint64
@@ -222,7 +231,9 @@ func (m *model) serve(s *modelSem) {
 		g := &modelGrant{holder: w.holder, label: w.label, ticket: w.ticket, revokeAt: w.graceEnd, waited: true}
 		m.issue(s, g, w.permits, s.leaseOf(w.lease, w.defaultLease))
 		s.counters.GrantsWaited++
-		m.notify(w, semaphore.Reply{Value: m.describe(g, w.ticket, false)})
+		granted := m.describe(g, w.ticket, false)
+		granted.Position = w.position
+		m.notify(w, semaphore.Reply{Value: granted})
 	}
 }
 

@@ -23,22 +23,36 @@ func (s *State) revoke(q *Revoke) semaphore.Reply {
 		return no()
 	}
 	s.undoGrant(m, g)
+	s.keepPosition(m, q.Holder, q.Position)
 	s.grantWaiters(m)
 	return yes()
 }
 
-// cancel removes a holder's waiter and answers it with nil. If ticket is not nil, it must match.
-func (s *State) cancel(key, holder string, ticket *semaphore.Ticket) semaphore.Reply {
-	m := s.expireAndGet(key)
-	if m == nil {
+func (s *State) cancel(q *semaphore.Cancel) semaphore.Reply {
+	m, w := s.waiting(q.Key, q.Holder)
+	if w == nil {
+		s.absent.remove(s.absent.find(q.Key, q.Holder))
 		return no()
 	}
-	w := m.waiter(holder)
-	if w == nil || ticket != nil && w.ticket != *ticket {
+	s.cancelWaiter(m, w)
+	return yes()
+}
+
+func (s *State) cancelWait(q *CancelWait) semaphore.Reply {
+	m, w := s.waiting(q.Key, q.Holder)
+	if w == nil || w.ticket != q.Ticket {
 		return no()
 	}
+	if q.KeepPosition && !w.generated {
+		s.keepPosition(m, q.Holder, w.position)
+	}
+	s.cancelWaiter(m, w)
+	return yes()
+}
+
+// cancelWaiter removes a waiter and answers it with nil.
+func (s *State) cancelWaiter(m *sem, w *waiter) {
 	s.dequeue(m, w, s.now)
 	s.notify(w, semaphore.Reply{})
 	s.grantWaiters(m)
-	return yes()
 }

@@ -30,6 +30,8 @@ const (
 	replyHolders = 7
 	replyWaiters = 8
 	replyKeys    = 9
+
+	replyGrantWithPosition = 10 // since versionPositions
 )
 
 // AppendReply appends the encoding of a reply, which the leader sends to a follower. It panics for a reply
@@ -46,6 +48,9 @@ func AppendReply(dst []byte, r semaphore.Reply) []byte {
 	case semaphore.Number:
 		return binary.AppendVarint(append(dst, replyNumber), int64(v))
 	case *semaphore.Grant:
+		if v.Position != 0 {
+			return binary.AppendUvarint(appendGrant(append(dst, replyGrantWithPosition), v), v.Position)
+		}
 		return appendGrant(append(dst, replyGrant), v)
 	case semaphore.Usage:
 		return appendNumbers(append(dst, replyUsage), v.Capacity, v.InUse, v.Available)
@@ -162,6 +167,10 @@ func (r *reader) reply() semaphore.Reply {
 		value = semaphore.Number(r.svar())
 	case replyGrant:
 		value = r.grantReply()
+	case replyGrantWithPosition:
+		g := r.grantReply()
+		g.Position = r.uvar()
+		value = g
 	case replyUsage:
 		value = semaphore.Usage{Capacity: r.svar(), InUse: r.svar(), Available: r.svar()}
 	case replyInfo:

@@ -10,8 +10,9 @@ import (
 // CancelWait is a semaphore.Cancel that removes only the waiter with the given ticket. A node sends it when
 // the client is gone. The reply is 1, or 0 if there is no such waiter.
 type CancelWait struct {
-	Key, Holder string
-	Ticket      semaphore.Ticket
+	Key, Holder  string
+	Ticket       semaphore.Ticket
+	KeepPosition bool // see semaphore.Waiting.HangUp
 }
 
 // Revoke undoes a grant that never reached its client. The reply is 1, or 0 if the grant has ended or the
@@ -19,6 +20,7 @@ type CancelWait struct {
 type Revoke struct {
 	Key, Holder string
 	Ticket      semaphore.Ticket // of the Acquire
+	Position    uint64           // the Grant.Position to keep for the holder, or 0
 }
 
 // Resume continues a wait after its process was declared lost but turned out to be alive. The wait keeps its
@@ -64,6 +66,11 @@ const (
 	kindRevoke     = 15
 	kindResume     = 16
 	kindNoop       = 17
+
+	// Since versionPositions:
+	kindPosition       = 18
+	kindCancelWaitKeep = 19 // with KeepPosition
+	kindRevokeKeep     = 20 // with a Position
 )
 
 // The flags of an encoded Acquire.
@@ -71,6 +78,7 @@ const (
 	flagGeneratedHolder = 1
 	flagCreate          = 2
 	flagNewToken        = 4
+	flagDefaultCapacity = 8 // since versionSettledCapacity
 )
 
 // AppendRequest appends the encoding of a request: its kind (u8), then its fields. It panics for an unknown
@@ -91,11 +99,17 @@ func AppendRequest(dst []byte, r semaphore.Request) []byte {
 		dst = appendText(appendText(append(dst, kindCheck), r.Key), r.Holder)
 		return binary.AppendVarint(dst, r.Token)
 	case CancelWait:
-		dst = appendText(appendText(append(dst, kindCancelWait), r.Key), r.Holder)
-		return appendTicket(dst, r.Ticket)
+		if r.KeepPosition {
+			return appendTarget(append(dst, kindCancelWaitKeep), r.Key, r.Holder, r.Ticket)
+		}
+		return appendTarget(append(dst, kindCancelWait), r.Key, r.Holder, r.Ticket)
 	case Revoke:
-		dst = appendText(appendText(append(dst, kindRevoke), r.Key), r.Holder)
-		return appendTicket(dst, r.Ticket)
+		if r.Position != 0 {
+			return binary.AppendUvarint(appendTarget(append(dst, kindRevokeKeep), r.Key, r.Holder, r.Ticket), r.Position)
+		}
+		return appendTarget(append(dst, kindRevoke), r.Key, r.Holder, r.Ticket)
+	case semaphore.Position:
+		return appendText(appendText(append(dst, kindPosition), r.Key), r.Holder)
 	case Noop:
 		return append(dst, kindNoop)
 	case Resume:
@@ -143,11 +157,19 @@ func appendAcquire(dst []byte, r *semaphore.Acquire) []byte {
 	if r.NewToken {
 		flags |= flagNewToken
 	}
+	if r.DefaultCapacity {
+		flags |= flagDefaultCapacity
+	}
 	dst = append(dst, flags)
 	dst = binary.AppendVarint(dst, r.Permits)
 	dst = binary.AppendVarint(dst, int64(r.Lease))
 	dst = binary.AppendVarint(dst, int64(r.Wait))
 	return binary.AppendVarint(dst, r.Capacity)
+}
+
+// appendTarget appends the fields that identify an earlier Acquire.
+func appendTarget(dst []byte, key, holder string, t semaphore.Ticket) []byte {
+	return appendTicket(appendText(appendText(dst, key), holder), t)
 }
 
 func appendPage(dst []byte, cursor uint64, count int) []byte {
@@ -185,10 +207,14 @@ func (r *reader) request(kind byte) semaphore.Request {
 		return semaphore.Cancel{Key: r.text(), Holder: r.text()}
 	case kindCheck:
 		return semaphore.Check{Key: r.text(), Holder: r.text(), Token: r.svar()}
-	case kindCancelWait:
-		return CancelWait{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
+	case kindCancelWait, kindCancelWaitKeep:
+		return CancelWait{Key: r.text(), Holder: r.text(), Ticket: r.ticket(), KeepPosition: kind == kindCancelWaitKeep}
 	case kindRevoke:
 		return Revoke{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
+	case kindRevokeKeep:
+		return Revoke{Key: r.text(), Holder: r.text(), Ticket: r.ticket(), Position: r.uvar()}
+	case kindPosition:
+		return semaphore.Position{Key: r.text(), Holder: r.text()}
 	case kindNoop:
 		return Noop{}
 	case kindResume:
@@ -224,12 +250,13 @@ func (r *reader) adminRequest(kind byte) semaphore.Request {
 func (r *reader) acquire() (a semaphore.Acquire) {
 	a.Key, a.Holder, a.Label = r.text(), r.text(), r.text()
 	flags := r.byte()
-	if flags > flagGeneratedHolder|flagCreate|flagNewToken {
+	if flags > flagGeneratedHolder|flagCreate|flagNewToken|flagDefaultCapacity {
 		r.fail("unknown flag")
 	}
 	a.GeneratedHolder = flags&flagGeneratedHolder != 0
 	a.Create = flags&flagCreate != 0
 	a.NewToken = flags&flagNewToken != 0
+	a.DefaultCapacity = flags&flagDefaultCapacity != 0
 	a.Permits = r.svar()
 	a.Lease = r.duration()
 	a.Wait = r.duration()

@@ -18,6 +18,9 @@ func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
 	rec := s.mutable(m)
 	before := rec.capacity
 	rec.capacity, rec.settings = q.Capacity, changed
+	if rec.implicit && s.version >= versionSettledCapacity {
+		s.confirm(m, q.Settings)
+	}
 	if q.Settings.Idle.Set {
 		// Restart the idle time, or a new IDLE could remove the semaphore immediately.
 		rec.unusedSince = s.now

@@ -18,6 +18,9 @@ func Restore(r io.Reader) (*State, error) {
 	for range d.items {
 		id = d.semaphore(id)
 	}
+	if d.state.version >= versionPositions {
+		d.absentees()
+	}
 	d.fill()
 	if sum := d.checksum(); d.u32() != sum {
 		d.failWith(errChecksum)
@@ -147,6 +150,8 @@ func (d *decoder) semaphore(previousID uint64) uint64 {
 	d.skipLegacy(true)
 	d.skipLegacy(true)
 	rec.implicit = d.bool()
+	rec.provisional = s.version >= versionSettledCapacity && d.bool()
+	d.require(rec.implicit || !rec.provisional, "provisional capacity of a confirmed semaphore")
 	d.require(previousID < rec.id && rec.id <= s.lastID, "semaphore ID out of order")
 	d.require(s.byName[rec.name] == nil, "duplicate semaphore")
 	d.require(checkCapacity(rec.capacity) == nil, "capacity out of range")
@@ -209,6 +214,24 @@ func (d *decoder) queue(m *sem) {
 		d.require(m.waiter(holder) == nil && m.grants.find(holder) == nil, "duplicate holder")
 		d.state.enqueue(m, w)
 		previous = w.position
+	}
+}
+
+func (d *decoder) absentees() {
+	s := d.state
+	var previous Time
+	for range d.items {
+		m, holder := s.byName[d.text()], strings.Clone(d.text())
+		if m == nil {
+			d.fail("absentee of an unknown semaphore")
+			return
+		}
+		a := &absentee{key: m.rec.name, holderID: holder, position: d.uvar(), until: d.time()}
+		d.require(previous <= a.until && a.until <= s.now.add(micros(semaphore.HangUpGrace)), "absentees out of order")
+		d.require(0 < a.position && a.position <= m.rec.enqueued, "position out of range")
+		d.require(m.waiter(holder) == nil && m.grants.find(holder) == nil && s.absent.find(a.key, holder) == nil, "duplicate holder")
+		s.absent.add(a)
+		previous = a.until
 	}
 }
 

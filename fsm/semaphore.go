@@ -17,7 +17,8 @@ type record struct {
 	lastToken   int64  // 0: none yet
 	enqueued    uint64 // waiters so far, and the position of the last one
 	epoch       uint32
-	implicit    bool                        // created by an Acquire, and not confirmed by a Create
+	implicit    bool                        // created by an Acquire, and not confirmed by a Create or Resize
+	provisional bool                        // implicit, with a capacity that a client chose
 	grants      btree.Map[int64, *grant]    // by token
 	queue       *btree.Map[uint64, *waiter] // by position; nil while empty
 	quarantine  *btree.BTreeG[quarantined]  // nil while empty
@@ -114,6 +115,14 @@ func (m *sem) head() *waiter {
 	}
 	_, w, _ := m.rec.queue.Min()
 	return w
+}
+
+// occupied reports whether a waiter has this position.
+func (m *sem) occupied(position uint64) (found bool) {
+	if m.waiters != nil {
+		_, found = m.rec.queue.Get(position)
+	}
+	return found
 }
 
 // queued returns a copy of the queue.

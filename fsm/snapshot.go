@@ -11,8 +11,8 @@ import (
 )
 
 // A snapshot consists of snapshotMagic, the version, the clock and totals, the nodes, the sessions, the
-// semaphores by ID, and a CRC-32C. Each semaphore has its record, its quarantine by deadline, its grants by
-// token and its waiters by position. Derived data is omitted.
+// semaphores by ID, the absentees, and a CRC-32C. Each semaphore has its record, its quarantine by deadline, its
+// grants by token and its waiters by position. Derived data is omitted.
 const (
 	snapshotMagic = "semserver state\n"
 	flushSize     = 64 << 10
@@ -29,6 +29,7 @@ type Snapshot struct {
 	stats     Stats
 	nodes     Nodes
 	records   *btree.Map[uint64, *record]
+	absent    *btree.Map[uint64, *absentee]
 }
 
 // Snapshot returns the current state in constant time. It starts a new epoch: records, grants and waiters of
@@ -38,7 +39,7 @@ func (s *State) Snapshot() *Snapshot {
 	return &Snapshot{
 		version: s.version, sessions: slices.Clone(s.sessions),
 		now: s.now, lastToken: s.lastToken, lastID: s.lastID,
-		stats: s.stats, nodes: s.nodes, records: s.records.Copy(),
+		stats: s.stats, nodes: s.nodes, records: s.records.Copy(), absent: s.absent.all.Copy(),
 	}
 }
 
@@ -50,7 +51,7 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	if sn.records == nil {
 		return 0, errReleased
 	}
-	e := &encoder{w: w}
+	e := &encoder{w: w, version: sn.version}
 	e.buf = append(append(e.buf, snapshotMagic...), byte(sn.version))
 	e.svar(int64(sn.now), sn.lastToken)
 	e.uvar(sn.lastID)
@@ -70,6 +71,9 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 		e.record(r)
 		return e.err == nil
 	})
+	if sn.version >= versionPositions {
+		e.absentees(sn.absent)
+	}
 	e.flush()
 	e.buf = binary.LittleEndian.AppendUint32(e.buf, e.sum)
 	e.flush()
@@ -80,7 +84,7 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 }
 
 // Release frees the snapshot. It must not run concurrently with WriteTo.
-func (sn *Snapshot) Release() { sn.records = nil }
+func (sn *Snapshot) Release() { sn.records, sn.absent = nil, nil }
 
 // totals returns the counters in the order of their encoding. Restore recomputes the gauges.
 func (t *Stats) totals() [8]*int64 {
@@ -102,11 +106,12 @@ func (r *record) numbers() [16]*int64 {
 
 // encoder buffers and checksums the output. After an error it writes nothing.
 type encoder struct {
-	w   io.Writer
-	buf []byte
-	sum uint32
-	n   int64
-	err error
+	w       io.Writer
+	version int
+	buf     []byte
+	sum     uint32
+	n       int64
+	err     error
 }
 
 func (e *encoder) flush() {
@@ -147,6 +152,9 @@ func (e *encoder) record(r *record) {
 	e.svar(int64(r.unusedSince))
 	e.uvar(r.enqueued)
 	e.buf = appendBool(e.buf, r.implicit)
+	if e.version >= versionSettledCapacity {
+		e.buf = appendBool(e.buf, r.provisional)
+	}
 	e.quarantine(r)
 	e.uvar(uint64(r.grants.Len()))
 	r.grants.Scan(func(_ int64, g *grant) bool {
@@ -196,6 +204,17 @@ func (e *encoder) waiter(w *waiter) {
 	e.svar(w.permits, w.lease, w.defaultLease, int64(w.enqueued), int64(w.end), int64(w.graceEnd))
 	e.buf = appendTicket(e.buf, w.ticket)
 	e.buf = appendBool(e.buf, w.generated)
+}
+
+func (e *encoder) absentees(all *btree.Map[uint64, *absentee]) {
+	e.uvar(uint64(all.Len()))
+	all.Scan(func(_ uint64, a *absentee) bool {
+		e.flushIfFull()
+		e.buf = appendText(appendText(e.buf, a.key), a.holderID)
+		e.uvar(a.position)
+		e.svar(int64(a.until))
+		return e.err == nil
+	})
 }
 
 func (e *encoder) names(ids []string) {

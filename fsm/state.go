@@ -23,6 +23,7 @@ type State struct {
 	stats     Stats
 	nodes     Nodes
 	sessions  []session // sorted by node ID
+	absent    absentees
 
 	// Derived from the records.
 	byName map[string]*sem
@@ -69,6 +70,7 @@ func New() *State {
 	return &State{
 		version:    OldestVersion,
 		byName:     make(map[string]*sem),
+		absent:     absentees{byKey: make(map[string]*holderSet[*absentee])},
 		sweepLimit: sweepLimit,
 	}
 }
@@ -125,6 +127,7 @@ func (s *State) remove(m *sem) {
 	if m.index != notInHeap {
 		s.due.remove(m)
 	}
+	s.absent.trim(m.rec.name, 0)
 	delete(s.byName, m.rec.name)
 	s.records.Delete(m.rec.id)
 	s.stats.Semaphores--

@@ -1,6 +1,10 @@
 package fsm
 
-import "fmt"
+import (
+	"fmt"
+
+	"github.com/semserver/semserver/semaphore"
+)
 
 // OldestVersion and NewestVersion are the range of versions that this package implements.
 //
@@ -10,11 +14,41 @@ import "fmt"
 //
 // To change a rule or the snapshot format, increment NewestVersion, make the change conditional on
 // State.version or Snapshot.version, and record the new checksums in version_test.go. The encoding of an existing
-// kind of request never changes. Add a new kind instead, and send it only once State.Version includes it.
+// request never changes. Add a new kind or flag instead, and remove it in Downgrade.
 const (
 	OldestVersion = 3
-	NewestVersion = 3
+	NewestVersion = 4
 )
+
+// The versions that introduced a rule.
+const (
+	versionPositions       = 4 // semaphore.Position, Grant.Position and absent holders
+	versionSettledCapacity = 4 // provisional capacities, and a Resize that drops the default IDLE
+)
+
+// Downgrade returns the closest request that nodes of the given version can decode, or Noop if there is none.
+func Downgrade(request semaphore.Request, version int) semaphore.Request {
+	if version >= max(versionPositions, versionSettledCapacity) {
+		return request
+	}
+	switch r := request.(type) {
+	case semaphore.Acquire:
+		r.DefaultCapacity = false
+		return r
+	case Resume:
+		r.DefaultCapacity = false
+		return r
+	case CancelWait:
+		r.KeepPosition = false
+		return r
+	case Revoke:
+		r.Position = 0
+		return r
+	case semaphore.Position:
+		return Noop{}
+	}
+	return request
+}
 
 func checkVersion(version int) error {
 	if version < OldestVersion || version > NewestVersion {

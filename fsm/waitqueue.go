@@ -81,7 +81,11 @@ func (s *State) grantWaiter(m *sem, w *waiter) {
 	s.issue(m, g, w.permits, m.rec.leaseLength(w.lease, w.defaultLease))
 	s.mutable(m).counters.grantsWaited++
 	if !w.disconnected() && s.wants(w.ticket.Process) {
-		s.notify(w, semaphore.Reply{Value: s.describe(g, w.ticket, false)})
+		granted := s.describe(g, w.ticket, false)
+		if s.version >= versionPositions {
+			granted.Position = w.position
+		}
+		s.notify(w, semaphore.Reply{Value: granted})
 	}
 }
 

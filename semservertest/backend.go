@@ -80,8 +80,12 @@ func (b *Backend) Do(requests []semaphore.Request) []semaphore.Reply {
 }
 
 // Revoke implements semaphore.Backend.
-func (b *Backend) Revoke(key string, g *semaphore.Grant, _ bool) {
-	b.submit(fsm.Revoke{Key: key, Holder: g.Holder, Ticket: g.Ticket})
+func (b *Backend) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
+	r := fsm.Revoke{Key: key, Holder: g.Holder, Ticket: g.Ticket}
+	if keepPosition {
+		r.Position = g.Position
+	}
+	b.submit(r)
 }
 
 func (b *Backend) submit(request semaphore.Request) { b.Do([]semaphore.Request{request}) }
@@ -90,7 +94,8 @@ func (b *Backend) addWaiter(a semaphore.Acquire, t semaphore.Ticket) *semaphore.
 	done := make(chan semaphore.Reply, 1)
 	b.waiters[t] = done
 	cancel := func() { b.submit(fsm.CancelWait{Key: a.Key, Holder: a.Holder, Ticket: t}) }
-	return &semaphore.Waiting{Done: done, Cancel: cancel}
+	hangUp := func() { b.submit(fsm.CancelWait{Key: a.Key, Holder: a.Holder, Ticket: t, KeepPosition: true}) }
+	return &semaphore.Waiting{Done: done, Cancel: cancel, HangUp: hangUp, Detach: hangUp}
 }
 
 // encode returns a log entry with one batch.

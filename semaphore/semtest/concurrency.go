@@ -218,5 +218,6 @@ func tenThousandWaitsLeaveNothingBehind(s *sem) {
 func serialCases() []testCase {
 	return []testCase{
 		{"TenThousandWaitsLeaveNothingBehind", tenThousandWaitsLeaveNothingBehind},
+		{"FullQueueEvictsTheOldestAbsentHolder", fullQueueEvictsTheOldestAbsentHolder},
 	}
 }

@@ -1,6 +1,7 @@
 package semtest
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -26,7 +27,10 @@ func (n *naive) execute(r semaphore.Request, now time.Time) (any, error) {
 		return n.release(s, r, now), nil
 	case semaphore.Renew:
 		return n.renew(s, r, now)
+	case semaphore.Position:
+		return semaphore.Number(s.waiting(r.Holder) + 1), nil
 	case semaphore.Cancel:
+		s.dropPosition(r.Holder)
 		return n.cancel(s, s.waiting(r.Holder), now), nil
 	case semaphore.Check:
 		return boolNumber(s.holding(r.Holder, r.Token) >= 0), nil
@@ -48,7 +52,7 @@ func (n *naive) execute(r semaphore.Request, now time.Time) (any, error) {
 
 func unknown(r semaphore.Request) (any, error) {
 	switch r.(type) {
-	case semaphore.Release, semaphore.Renew, semaphore.Cancel, semaphore.Check, semaphore.Delete:
+	case semaphore.Release, semaphore.Renew, semaphore.Cancel, semaphore.Check, semaphore.Position, semaphore.Delete:
 		return semaphore.Number(0), nil
 	}
 	return nil, semaphore.ErrNoSemaphore
@@ -71,17 +75,14 @@ func (n *naive) create(s *naiveSem, r semaphore.Create, now time.Time) error {
 		n.token = max(n.token, r.MinToken)
 		return nil
 	}
-	if r.IfAbsent {
-		return nil
-	}
 	stored := s.settings
 	if s.implicit {
 		stored.Idle = r.Settings.Idle
 	}
-	if r.Capacity != s.capacity || merge(stored, r.Settings) != stored {
+	if !r.IfAbsent && (r.Capacity != s.capacity || merge(stored, r.Settings) != stored) {
 		return r.Conflict(s.capacity, stored)
 	}
-	s.settings, s.implicit = stored, false
+	s.settings, s.implicit, s.provisional = stored, false, false
 	return nil
 }
 
@@ -119,7 +120,7 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 			return nil, semaphore.Errorf(semaphore.CodeTooMany, "more than the capacity %d", r.Capacity)
 		}
 		n.lastID++
-		s = &naiveSem{id: n.lastID, key: r.Key, capacity: r.Capacity, implicit: true, used: now}
+		s = &naiveSem{id: n.lastID, key: r.Key, capacity: r.Capacity, implicit: true, provisional: !r.DefaultCapacity, used: now}
 		s.settings.Idle = semaphore.Some(semaphore.DefaultLimits().DefaultIdle)
 		n.sems = append(n.sems, s)
 	}
@@ -137,7 +138,12 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 	if i := s.waiting(r.Holder); i >= 0 {
 		return n.supersede(s.queue[i], r, ticket, now)
 	}
+	kept := s.keptPosition(r.Holder)
+	if s.provisional && kept == 0 && r.Create && !r.DefaultCapacity && r.Capacity < s.capacity {
+		return nil, semaphore.CapacityConflict(s.key, s.capacity, r.Capacity)
+	}
 	if len(s.queue) == 0 && r.Permits <= s.usage().Available {
+		s.dropPosition(r.Holder)
 		s.counters.GrantsImmediate++
 		return n.grant(s, r, ticket, now), nil
 	}
@@ -148,8 +154,12 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 	if len(s.queue) >= semaphore.DefaultLimits().MaxWaiters {
 		return nil, semaphore.ErrQueueFull
 	}
-	w := &naiveWaiter{id: n.ticket, request: r, since: now, end: now.Add(r.Wait), ticket: ticket, done: make(chan semaphore.Reply, 1)}
-	s.queue = append(s.queue, w)
+	w := &naiveWaiter{id: cmp.Or(kept, n.ticket), request: r, since: now, end: now.Add(r.Wait), ticket: ticket, done: make(chan semaphore.Reply, 1)}
+	i, _ := slices.BinarySearchFunc(s.queue, w, func(a, b *naiveWaiter) int { return cmp.Compare(a.id, b.id) })
+	s.queue = slices.Insert(s.queue, i, w)
+	s.dropPosition(r.Holder)
+	s.absent = s.absent[max(0, len(s.absent)+len(s.queue)-semaphore.DefaultLimits().MaxWaiters):]
+	n.serve(s, now)
 	return n.waiting(s, w, ticket), nil
 }
 
@@ -197,7 +207,14 @@ func (n *naive) waiting(s *naiveSem, w *naiveWaiter, ticket semaphore.Ticket) *s
 		defer n.mu.Unlock()
 		n.detach(s, position())
 	}
-	return &semaphore.Waiting{Done: w.done, Cancel: cancel, Detach: detach}
+	hangUp := func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		if n.cancel(s, position(), time.Now()) == 1 && !w.request.GeneratedHolder {
+			s.keepPosition(w.request.Holder, w.id)
+		}
+	}
+	return &semaphore.Waiting{Done: w.done, Cancel: cancel, HangUp: hangUp, Detach: detach}
 }
 
 // detach keeps the queue position for a retry until the wait ends.
@@ -263,6 +280,9 @@ func (n *naive) resize(s *naiveSem, r semaphore.Resize, now time.Time) (any, err
 	settings := merge(s.settings, r.Settings)
 	if contradictory(settings) {
 		return nil, semaphore.Errorf(semaphore.CodeInvalid, "LEASE is above MAXLEASE")
+	}
+	if s.implicit {
+		settings.Idle, s.implicit, s.provisional = r.Settings.Idle, false, false
 	}
 	s.capacity, s.settings = r.Capacity, settings
 	if n.flaw != "resize does not serve the queue" {

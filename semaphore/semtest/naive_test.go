@@ -28,6 +28,8 @@ type naiveSem struct {
 	capacity    int64
 	settings    semaphore.Settings
 	implicit    bool
+	provisional bool
+	absent      []*naiveWaiter // oldest first
 	used        time.Time
 	lastToken   int64
 	grants      []*naiveGrant // in order of tokens
@@ -93,7 +95,7 @@ func (n *naive) Do(requests []semaphore.Request) []semaphore.Reply {
 	return replies
 }
 
-func (n *naive) Revoke(key string, g *semaphore.Grant, _ bool) {
+func (n *naive) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	s := n.find(key)
@@ -105,6 +107,9 @@ func (n *naive) Revoke(key string, g *semaphore.Grant, _ bool) {
 		return
 	}
 	s.grants = slices.Delete(s.grants, i, i+1)
+	if keepPosition && g.Position != 0 {
+		s.keepPosition(g.Holder, g.Position)
+	}
 	n.serve(s, time.Now())
 }
 
@@ -135,6 +140,7 @@ func (n *naive) expire(now time.Time) {
 
 func (n *naive) expireOne(s *naiveSem, now time.Time) {
 	due := func(end time.Time) bool { return !end.IsZero() && !now.Before(end.Add(-n.early())) }
+	s.absent = slices.DeleteFunc(s.absent, func(w *naiveWaiter) bool { return due(w.end) })
 	s.quarantined = slices.DeleteFunc(s.quarantined, func(g *naiveGrant) bool { return due(g.end) })
 	s.grants = slices.DeleteFunc(s.grants, func(g *naiveGrant) bool {
 		if !due(g.end) {
@@ -187,6 +193,7 @@ func (n *naive) serve(s *naiveSem, now time.Time) {
 		s.counters.GrantsWaited++
 		s.counters.WaitTotal += now.Sub(w.since)
 		g := n.grant(s, w.request, w.ticket, now)
+		g.Position = w.id
 		w.done <- semaphore.Reply{Value: g}
 	}
 }
@@ -287,4 +294,22 @@ func (s *naiveSem) lowest(permits int64) []semaphore.Range {
 		next = t.Last + 1
 	}
 	return free
+}
+
+func (s *naiveSem) keepPosition(holder string, id uint64) {
+	s.absent = append(s.absent, &naiveWaiter{id: id, request: semaphore.Acquire{Holder: holder}, end: time.Now().Add(semaphore.HangUpGrace)})
+}
+
+// keptPosition returns 0 unless the holder is absent.
+func (s *naiveSem) keptPosition(holder string) uint64 {
+	for _, w := range s.absent {
+		if w.request.Holder == holder {
+			return w.id
+		}
+	}
+	return 0
+}
+
+func (s *naiveSem) dropPosition(holder string) {
+	s.absent = slices.DeleteFunc(s.absent, func(w *naiveWaiter) bool { return w.request.Holder == holder })
 }

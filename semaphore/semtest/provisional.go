@@ -1,0 +1,84 @@
+package semtest
+
+import (
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// provisionalCases cover the capacity and IDLE of a semaphore that an Acquire created.
+func provisionalCases() []testCase {
+	return []testCase{
+		{"SmallerCapacityConflicts", smallerCapacityConflicts},
+		{"LargerCapacityRunsUnderTheLimit", largerCapacityRunsUnderTheLimit},
+		{"KnownHoldersGetNoCapacityConflict", knownHoldersGetNoCapacityConflict},
+		{"CreateAndResizeSettleTheSemaphore", createAndResizeSettleTheSemaphore},
+		{"DefaultCapacityIsSettled", defaultCapacityIsSettled},
+		{"DefaultCapacityNeverConflicts", defaultCapacityNeverConflicts},
+	}
+}
+
+func withCapacity(holder string, capacity int64) semaphore.Acquire {
+	return semaphore.Acquire{Holder: holder, Create: true, Capacity: capacity, Lease: long}
+}
+
+func smallerCapacityConflicts(s *sem) {
+	s.grant(withCapacity("a", 2))
+	reply := s.do(s.request(withCapacity("b", 1)))
+	s.wantCode(semaphore.CodeConflict, reply)
+	equal(s, "message", reply.Err.Error(), semaphore.CapacityConflict(s.key, 2, 1).Error())
+	s.wantUsage(1, 1, 0)
+	s.grant(semaphore.Acquire{Holder: "b"})
+}
+
+func largerCapacityRunsUnderTheLimit(s *sem) {
+	s.grant(withCapacity("a", 2))
+	s.grant(withCapacity("b", 5))
+	s.wantNoPermit(withCapacity("c", 5))
+	s.wantNoPermit(withCapacity("c", 2))
+}
+
+func knownHoldersGetNoCapacityConflict(s *sem) {
+	s.grant(withCapacity("a", 2))
+	s.grant(withCapacity("b", 2))
+	equal(s, "replayed", s.grant(withCapacity("a", 1)).Replayed, true)
+	first := s.wait(withCapacity("c", 2))
+	second := s.wait(withCapacity("c", 1))
+	first.wantRejected(semaphore.CodeSuperseded)
+	hungUp := second.hangUp()
+	if reply := s.do(second.request); withinGrace(hungUp) {
+		s.wantQueued(reply, second.request)
+	}
+}
+
+func createAndResizeSettleTheSemaphore(s *sem) {
+	for _, given := range []semaphore.Settings{{}, {Idle: semaphore.Some(time.Hour)}} {
+		for _, r := range []semaphore.Request{
+			semaphore.Create{Key: s.key, Capacity: 2, Settings: given},
+			semaphore.Create{Key: s.key, Capacity: 9, Settings: given, IfAbsent: true},
+			semaphore.Resize{Key: s.key, Capacity: 2, Settings: given},
+		} {
+			s.Logf("%#v", r)
+			s.grant(withCapacity("a", 2))
+			equal(s, "error", s.do(r).Err, nil)
+			s.grant(withCapacity("b", 1))
+			equal(s, "IDLE", s.info().Settings.Idle, given.Idle)
+			s.resize(3)
+			equal(s, "IDLE after another Resize", s.info().Settings.Idle, given.Idle)
+			s.number(semaphore.Delete{Key: s.key, Force: true})
+		}
+	}
+}
+
+func defaultCapacityIsSettled(s *sem) {
+	s.grant(semaphore.Acquire{Holder: "a", Create: true, Capacity: 2, DefaultCapacity: true})
+	s.grant(withCapacity("b", 1))
+	equal(s, "IDLE", s.info().Settings.Idle, semaphore.Some(semaphore.DefaultLimits().DefaultIdle))
+	s.resize(2)
+	equal(s, "IDLE is set after Resize", s.info().Settings.Idle.Set, false)
+}
+
+func defaultCapacityNeverConflicts(s *sem) {
+	s.grant(withCapacity("a", 2))
+	s.grant(semaphore.Acquire{Holder: "b", Create: true, Capacity: 1, DefaultCapacity: true})
+}
