@@ -1,0 +1,68 @@
+package resp
+
+import (
+	"bufio"
+	"net"
+	"strconv"
+)
+
+// Conn is a connection to a server. One goroutine may send while another receives.
+// The caller sets deadlines, and must close the connection after any error.
+type Conn struct {
+	net.Conn
+	in  *bufio.Reader
+	out []byte
+}
+
+// NewConn wraps an established connection.
+func NewConn(conn net.Conn) *Conn { return &Conn{Conn: conn, in: bufio.NewReader(conn)} }
+
+// Reader returns the read buffer, for callers that need the raw bytes of a reply.
+func (c *Conn) Reader() *bufio.Reader { return c.in }
+
+// Queue buffers a command until the next Flush. See [Append] for the argument types.
+func (c *Conn) Queue(args ...any) { c.out = Append(c.out, args...) }
+
+// Flush sends all queued commands in one write.
+func (c *Conn) Flush() error {
+	_, err := c.Write(c.out)
+	c.out = c.out[:0]
+	return err
+}
+
+// Do sends one command and returns its reply.
+func (c *Conn) Do(args ...any) (any, error) {
+	c.Queue(args...)
+	if err := c.Flush(); err != nil {
+		return nil, err
+	}
+	return c.Receive()
+}
+
+// Append appends an encoded command to buf. It panics unless every argument is a string, an int
+// or an int64: falling back to package fmt would make all arguments escape to the heap.
+func Append(buf []byte, args ...any) []byte {
+	buf = appendHeader(buf, '*', len(args))
+	var digits [20]byte
+	for _, arg := range args {
+		switch arg := arg.(type) {
+		case string:
+			buf = appendBulk(buf, arg)
+		case int:
+			buf = appendBulk(buf, strconv.AppendInt(digits[:0], int64(arg), 10))
+		case int64:
+			buf = appendBulk(buf, strconv.AppendInt(digits[:0], arg, 10))
+		default:
+			panic("resp: argument is not a string, int or int64")
+		}
+	}
+	return buf
+}
+
+func appendHeader(buf []byte, kind byte, n int) []byte {
+	return append(strconv.AppendInt(append(buf, kind), int64(n), 10), "\r\n"...)
+}
+
+func appendBulk[T string | []byte](buf []byte, s T) []byte {
+	return append(append(appendHeader(buf, '$', len(s)), s...), "\r\n"...)
+}
