@@ -62,7 +62,7 @@ linters:
         client: # what others import into their programs
           files: ["**/client/*.go", "!$test"]
           list-mode: strict
-          allow: ["$gostd", "github.com/semserver/semserver/internal/farewell", "github.com/semserver/semserver/internal/outage", "github.com/semserver/semserver/semaphore", "github.com/redis/go-redis", "golang.org/x/sys"]
+          allow: ["$gostd", "github.com/semserver/semserver/internal/certificate", "github.com/semserver/semserver/internal/resp", "github.com/semserver/semserver/semaphore", "golang.org/x/sys"]
         admin:
           files: ["**/admin/*.go", "!$test"]
           deny:

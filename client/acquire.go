@@ -1,269 +1,167 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"time"
-
-	"github.com/redis/go-redis/v9"
 )
 
-const (
-	// prompt is how soon an answer comes to a request that did not stand in line. What comes later is
-	// renewed before it is relied on.
-	prompt = 2 * time.Millisecond
-	// abandonTimeout is how long to try to take back a request that may have been applied.
-	abandonTimeout = time.Second
-)
+// cleanupTimeout is how long a caller waits for best-effort cleanup after a failure.
+const cleanupTimeout = time.Second
 
-// Acquire gets a permit of the named semaphore, or says why there is none: ErrInvalid, ErrNoPermit,
-// ErrUnavailable, ErrTurnedAway, an *Error of the server (ErrNoSemaphore, ErrTooMany, …), a *LostError where a lease was
-// over before its grant was read, ErrClosed, or the cause of ctx. Then nothing is held and nobody stands in
-// line, or soon will be so, as far as servers can be reached to make sure.
+// errResend means that the request should be sent again to the same server, without backoff.
+var errResend = errors.New("resend the request")
+
+// Do runs work while holding a permit, and releases the permit afterwards, even if work panics.
+// It passes the permit's context to work.
 //
-// The permit's context is made from ctx, which is meant to last for the whole work: bound the waiting
-// by Wait. The permit is held until Release, also when ctx has ended.
+// Do returns the error of Acquire or of work. If the permit was lost before work returned, the
+// error includes a *LostError. A failed release is not reported, because the lease will expire.
+func (c *Client) Do(ctx context.Context, name string, work func(context.Context, *Permit) error, options ...Option) (err error) {
+	p, err := c.Acquire(ctx, name, options...)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if lost, ok := errors.AsType[*LostError](p.Release()); ok && !errors.Is(err, lost) {
+			err = errors.Join(err, lost)
+		}
+	}()
+	return work(p.Context(), p)
+}
+
+// Acquire acquires a permit from the named semaphore, and renews it until [Permit.Release].
+// The permit's context derives from ctx, so limit the waiting time with [Wait], not with a deadline.
+//
+// In addition to the errors listed at [Client], Acquire returns ErrInvalid, ErrNoPermit,
+// ErrHolderInUse, or a *LostError if the lease expired before the grant arrived. After an error,
+// it leaves the queue and releases any late grant, provided that a server is reachable.
 func (c *Client) Acquire(ctx context.Context, name string, options ...Option) (*Permit, error) {
 	r, err := newRequest(name, options)
 	if err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
-	}
-	if r.announce != nil {
-		r.announce(r.holder)
-	}
-	a := &acquisition{request: r, client: c, began: c.now(), tries: tries{client: c, tell: r.onOutage}, hindered: make(chan error, 1)}
-	g, err := a.run(ctx)
-	g.replayed = g.replayed && r.named // a holder that was made for this Acquire can have had it by no other
-	switch {
-	case errors.Is(err, ErrUnavailable) && r.unavailable == FailOpen:
-		p := c.unguarded(ctx, r)
-		p.outage = err
-		return p, nil
-	case err != nil:
 		return nil, err
 	}
-	return c.permit(ctx, r, g)
+	a := &acquisition{request: r, client: c, start: c.now()}
+	a.connCtx, a.disconnect = context.WithCancel(c.ctx)
+	var g grant
+	_, err = c.retry(ctx, policy{harmless: true}, func(s *server) (err error) {
+		for err = errResend; errors.Is(err, errResend); {
+			g, err = a.attempt(ctx, s)
+		}
+		if failure := asRetryable(err); failure != nil {
+			return &retryableError{error: failure.error, healthyAt: a.healthyAt}
+		}
+		return err
+	})
+	if err == nil {
+		a.disconnect()
+		return c.newPermit(ctx, r, g, nil)
+	}
+	a.abandon()
+	if r.failOpen && errors.Is(err, ErrUnavailable) {
+		return c.newPermit(ctx, r, grant{lease: lease{length: Forever}}, err)
+	}
+	return nil, err
 }
 
-// acquisition is a request on its way to a grant.
+// acquisition is the state of one call to Acquire.
 type acquisition struct {
 	*request
-	client *Client
-	began  time.Duration
-	tries  tries
-	token  int64 // of a grant that was made to this acquisition, and to nobody else; 0: none
-	// given are the lines on which no answer came. They are hung up at the end only: a server that
-	// noticed it sooner would strike us off the line of waiters before the next server has taken over
-	// our place there.
-	given []*redis.Client
-	// late is where the answer to the last attempt comes, if that was not waited for; lined says that the attempt may
-	// stand in line, where the answer comes by a SEM.CANCEL.
-	late  <-chan answer
-	lined bool
-	// hindered is told why the server cannot decide at which the request stands in line.
-	hindered chan error
+	client    *Client
+	start     time.Duration
+	healthyAt time.Duration // when a health check last passed during the wait
+
+	// Unanswered requests stay connected until disconnect is called. They hold the place in the
+	// queue until a newer request supersedes them.
+	connCtx    context.Context
+	disconnect context.CancelFunc
+
+	last       *pendingAcquire
+	unresolved int   // requests that may have been queued or granted without our knowledge
+	superseded int   // SUPERSEDED replies attributed to those requests
+	token      int64 // of a grant that certainly belongs to this call, or 0
 }
 
-// left is what remains of the wait.
-func (a *acquisition) left() time.Duration { return a.wait - (a.client.now() - a.began) }
+func (a *acquisition) remainingWait() time.Duration { return max(0, a.wait-(a.client.now()-a.start)) }
 
-// run asks until there is an answer that counts.
-func (a *acquisition) run(ctx context.Context) (grant, error) {
-	defer a.hangUp()
-	for {
-		at := a.client.nodes.current()
-		began := a.client.now()
-		g, err := a.once(ctx, at)
-		if err == nil {
-			return g, nil
-		}
-		var lost *LostError
-		if errors.As(err, &lost) && a.left() > 0 && ctx.Err() == nil {
-			continue // the lease was over before the answer was read; there is time to stand in line again
-		}
-		if heard := at.pulse.last(); heard > began {
-			a.tries.failed, began = 0, heard
-		}
-		if err := a.tries.again(ctx, at, began, err); err != nil {
-			a.abandon()
-			return grant{}, err
-		}
-	}
-}
-
-// once asks one server. A grant that is not as good as new is renewed first.
-func (a *acquisition) once(ctx context.Context, at *node) (grant, error) {
-	if err := a.tries.look(ctx, at); err != nil {
+// attempt sends one SEM.ACQUIRE to s and returns a grant that is safe to use.
+func (a *acquisition) attempt(ctx context.Context, s *server) (grant, error) {
+	if err := cmp.Or(context.Cause(ctx), a.checkWaiter(ctx)); err != nil {
 		return grant{}, err
 	}
-	wait := max(0, a.left())
-	asked := a.client.now()
-	reply, err := a.send(ctx, at, wait)
-	if err != nil {
-		return grant{}, err
-	}
-	if reply == nil {
-		return grant{}, ErrNoPermit
-	}
-	g, err := readGrant(reply, asked)
-	if err != nil {
-		return grant{}, err
-	}
-	if !g.replayed {
+	g, err := a.sendAndWait(ctx, s)
+	switch superseded := errors.Is(err, ErrSuperseded); {
+	case superseded && a.superseded < a.unresolved && (!a.named || a.exclusive):
+		a.superseded++ // probably by one of our earlier requests, delayed in the network
+		return g, errResend
+	case superseded && a.exclusive:
+		return g, ErrHolderInUse
+	case err != nil:
+		return g, err
+	case !g.replayed || !a.named:
 		a.token = g.token
+	case a.exclusive && g.token != a.token:
+		if a.token, err = a.findOwnToken(ctx); a.token != g.token {
+			return g, cmp.Or(err, ErrHolderInUse)
+		}
 	}
-	took := a.client.now() - asked
-	late := wait > 0 && took > prompt || !g.lease.forever() && took > g.lease.length/10
-	if !g.replayed && !late {
+	if !g.replayed && g.lease.fresh(a.client.now()) {
 		return g, nil
 	}
-	return a.confirm(ctx, at, g)
+	g.replayed = g.token != a.token
+	return a.refreshLease(ctx, s, g)
 }
 
-// send sends the request, on a line of its own if it may have to wait.
-func (a *acquisition) send(ctx context.Context, at *node, wait time.Duration) (any, error) {
-	if wait == 0 {
-		return a.await(ctx, at, at.calls, 0)
+// refreshLease renews a grant of unknown age, so that the caller starts with a full lease.
+func (a *acquisition) refreshLease(ctx context.Context, s *server, g grant) (_ grant, err error) {
+	g.lease, err = a.client.renewOn(ctx, s, maxReplyTimeout, renewArgs(a.name, a.holder, g.token, a.lease))
+	if err != nil || g.lease.length > 0 {
+		return g, err
 	}
-	line := at.line()
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
-	at.pulse.join(a, cancel)
-	defer at.pulse.leave(a)
-	reply, err := a.await(ctx, at, line, wait)
-	var none *unanswered
-	if errors.As(err, &none) {
-		a.given = append(a.given, line)
-		return nil, err
+	if a.token = 0; a.remainingWait() > 0 {
+		return g, errResend
 	}
-	at.keep(line)
-	if errors.Is(err, ErrSuperseded) && a.tries.sent && !a.named {
-		// Nobody else knows this holder: it was an earlier attempt of ours that arrived late.
-		at.pulse.alive()
-		return nil, &unanswered{err: err, sent: true}
-	}
-	return reply, err
+	return g, &LostError{Name: a.name, Holder: a.holder, Token: g.token, Reason: ErrNotHeld}
 }
 
-// await sends the request and returns its answer. Where ctx ends before, what came of it has to be found out: see
-// abandon.
-func (a *acquisition) await(ctx context.Context, at *node, rdb *redis.Client, wait time.Duration) (any, error) {
-	a.late, a.lined = nil, wait > 0
-	within := a.client.answerTime()
-	if a.lined {
-		within = wait + answerTimeout // whether it is in vain is the pulse's to find out
-	}
-	answered, err := a.client.begin(ctx, rdb, within, a.command(wait)...)
-	if err != nil {
-		return nil, err
-	}
-	for {
-		select {
-		case got := <-answered:
-			return got.value, got.err
-		case why := <-a.hindered:
-			a.tries.report(at, why)
-		case <-ctx.Done():
-			a.late = answered
-			return nil, &unanswered{err: context.Cause(ctx), sent: true}
-		case <-a.client.ctx.Done():
-			return nil, &unanswered{err: ErrClosed, sent: true}
-		}
-	}
-}
-
-// hangUp closes the lines that were given up.
-func (a *acquisition) hangUp() {
-	for _, line := range a.given {
-		_ = line.Close() // nothing is awaited from it
-	}
-	a.given = nil
-}
-
-// confirm renews a grant of unknown age, so that its lease counts from now.
-func (a *acquisition) confirm(ctx context.Context, at *node, g grant) (grant, error) {
-	args := append([]any{"SEM.RENEW", a.name, a.holder}, a.leaseArgs()...)
-	g.lease.asked = a.client.now()
-	reply, err := a.client.exchange(ctx, at.calls, answerTimeout, append(args, "TOKEN", g.token)...)
-	if err != nil {
-		return grant{}, err
-	}
-	left, err := readRenewal(reply)
-	switch {
-	case err != nil:
-		return grant{}, err
-	case left == 0:
-		a.token = 0
-		return grant{}, &LostError{Name: a.name, Holder: a.holder, Token: g.token, Reason: ErrNotHeld}
-	}
-	g.lease.length = max(left, 0)
-	return g, nil
-}
-
-// abandon takes back what an attempt has brought about, or may have: a place in line, or a permit. To one that does
-// not stand in line the answer is awaited first, for nothing can overtake the request then.
+// abandon undoes a failed acquisition. After cleanupTimeout, that continues in the background.
 func (a *acquisition) abandon() {
-	defer a.hangUp()
-	if a.late == nil || a.lined {
-		a.takeBack()
+	if a.unresolved == 0 && a.token == 0 {
+		a.disconnect()
 		return
 	}
-	ctx, cancel := context.WithTimeout(a.client.ctx, abandonTimeout)
-	defer cancel()
-	if a.learn(ctx) {
-		a.takeBack()
-		return
+	ctx, done := context.WithTimeout(a.client.ctx, 2*maxReplyTimeout)
+	if !a.client.spawn(func() { defer done(); a.cleanUp(ctx) }) {
+		done()
 	}
-	// Where the client is closed already, its connections are as well, and the server notices that.
-	a.client.tasks.Go(func() {
-		a.learn(context.Background()) // it has an end of its own
-		a.takeBack()
-	})
+	_ = a.client.sleep(ctx, cleanupTimeout)
 }
 
-// learn takes in the late answer. It reports false where ctx ends before that has come.
-func (a *acquisition) learn(ctx context.Context) bool {
-	select {
-	case got := <-a.late:
-		if g, err := readGrant(got.value, 0); got.err == nil && err == nil && !g.replayed {
-			a.token = g.token
-		}
-		a.late = nil
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}
-
-// takeBack leaves the line and releases. A holder that the caller named may be held by somebody else, who
-// must not lose it by our failure.
-func (a *acquisition) takeBack() {
-	if !a.tries.sent && a.token == 0 {
-		return
-	}
+// cleanUp leaves the queue and releases what was granted. It ignores errors, because waits and
+// leases expire anyway. It never releases a grant that may belong to another process.
+func (a *acquisition) cleanUp(ctx context.Context) {
 	c := a.client
-	ctx, cancel := context.WithTimeout(c.ctx, abandonTimeout)
-	defer cancel()
-	for range c.nodes.all {
-		at := c.nodes.current()
-		_, err := c.exchange(ctx, at.calls, abandonTimeout, "SEM.CANCEL", a.name, a.holder)
-		if err != nil {
-			c.nodes.leave(at)
-			continue
+	if a.wait > 0 {
+		// Disconnect soon in any case. A late SEM.CANCEL could hit the next user of the holder ID.
+		ctx, cancel := context.WithTimeout(ctx, cleanupTimeout/2)
+		defer cancel()
+		context.AfterFunc(ctx, a.disconnect)
+		if a.checkWaiter(ctx) == nil {
+			_, _ = c.Cancel(ctx, a.name, a.holder)
 		}
-		if a.late != nil {
-			a.learn(ctx)
-		}
-		release := []any{"SEM.RELEASE", a.name, a.holder}
-		switch {
-		case a.token != 0:
-			release = append(release, "TOKEN", a.token)
-		case a.named:
-			return
-		}
-		// Where it fails, the permit comes back when its lease ends.
-		_, _ = c.exchange(ctx, at.calls, abandonTimeout, release...)
-		return
+	}
+	<-a.last.done // otherwise the release could overtake the request
+	a.disconnect()
+	switch {
+	case !a.named:
+		a.token = AnyToken
+	case a.last.err == nil && !a.last.grant.replayed:
+		a.token = a.last.grant.token
+	case a.exclusive && a.token == 0:
+		a.token, _ = a.findOwnToken(ctx)
+	}
+	if a.token != 0 {
+		_, _ = c.Release(ctx, a.name, a.holder, a.token)
 	}
 }

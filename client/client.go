@@ -1,127 +1,145 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"slices"
+	"net"
+	"runtime"
+	"strconv"
+	"strings"
+	"sync"
+	"sync/atomic"
 	"time"
 )
 
-// The defaults of Config.
+// Defaults for Config.
 const (
-	DefaultAddr     = "127.0.0.1:7360"
-	DefaultPatience = 10 * time.Second
+	DefaultAddr         = "127.0.0.1:" + defaultPort
+	DefaultRetryTimeout = 10 * time.Second
+
+	defaultPort = "7360"
 )
 
-// Config says where the servers are and how to reach them. The zero value is one server on this machine.
+// Config configures a Client. The zero value connects to DefaultAddr.
 type Config struct {
-	// Addrs are the servers, host:port or the path of a Unix socket. Several are nodes of one cluster:
-	// the first one that answers is used, and left when it does not answer any more. None: DefaultAddr.
+	// Addrs lists the servers of one deployment, in any form that ParseAddr accepts.
 	Addrs    []string
-	Username string // none: default. It needs a Password
+	Username string // empty for the default user
 	Password string
-	TLS      *tls.Config // nil: plain
-	// Name is shown for this client's connections in listings of holders and waiters that have no Label.
+	TLS      *tls.Config // nil disables TLS
+	// Name identifies this client in lists of holders and waiters, unless a request has a Label.
 	Name string
-	// Patience is how long requests are repeated while no server answers, or none can decide because
-	// it has no leader, before that is ErrUnavailable. It counts from when one last could. 0:
-	// DefaultPatience. Negative: each address is tried once, as also before ErrTurnedAway.
-	Patience time.Duration
-	// Connections are the most to one server, besides those that wait in line. 0: 10 for each core.
-	Connections int
+	// RetryTimeout is how long a request is retried while no server is available.
+	// Zero means DefaultRetryTimeout. If it is negative, each server is tried once.
+	RetryTimeout time.Duration
+	// MaxConns limits the concurrent commands per server. Each waiting Acquire uses one more
+	// connection. Zero means 10 per CPU.
+	MaxConns int
+	// OnOutage, if set, is called once per outage, when a request has been retried for a second.
+	// It runs on the goroutine of that request and must not block.
+	OnOutage func(err error)
 }
 
-// Client asks servers for permits and keeps the ones that it got. It may be used by many goroutines at
-// once. Make one for the whole program, and Close it at the end.
+// Client acquires permits and manages semaphores. It is safe for concurrent use;
+// most programs need only one.
+//
+// Any method that contacts a server can return an [*Error], [ErrUnavailable], [ErrRejected],
+// [ErrClosed] or the cause of its context. Administrative changes can also return [ErrUncertain].
 type Client struct {
-	config Config
-	nodes  nodes
-	now    func() time.Duration // a clock that goes on in suspend, from any origin
+	config   Config
+	servers  []*server
+	current  atomic.Int64         // index of the server in use
+	inOutage atomic.Bool          // OnOutage was called, and no server has been healthy since
+	now      func() time.Duration // monotonic, and keeps running during suspend
 
-	ctx    context.Context // ends by Close
-	cancel context.CancelFunc
-	tasks  tasks
+	mu         sync.Mutex      // orders spawn and Close
+	ctx        context.Context // canceled by Close
+	cancel     context.CancelCauseFunc
+	goroutines sync.WaitGroup
 }
 
-// New makes a client. It connects when it is first asked for something.
+// New validates config and returns a client. The client connects on first use.
 func New(config Config) (*Client, error) {
-	return newClient(config, elapsed)
-}
-
-func newClient(config Config, now func() time.Duration) (*Client, error) {
+	if config.Username != "" && config.Password == "" {
+		return nil, errors.New("a username requires a password")
+	}
+	if config.MaxConns < 0 {
+		return nil, errors.New("MaxConns must not be negative")
+	}
 	if len(config.Addrs) == 0 {
 		config.Addrs = []string{DefaultAddr}
 	}
-	if slices.Contains(config.Addrs, "") {
-		return nil, errors.New("an address is empty")
-	}
-	if config.Username != "" && config.Password == "" {
-		return nil, errors.New("a username needs a password")
-	}
-	if config.Connections < 0 {
-		return nil, fmt.Errorf("connections: %d is less than 0", config.Connections)
-	}
-	if config.Patience == 0 {
-		config.Patience = DefaultPatience
-	}
-	c := &Client{config: config, now: now}
-	c.ctx, c.cancel = context.WithCancel(context.Background())
+	config.RetryTimeout = cmp.Or(config.RetryTimeout, DefaultRetryTimeout)
+	config.MaxConns = cmp.Or(config.MaxConns, 10*runtime.GOMAXPROCS(0))
+	c := &Client{config: config, now: uptime}
 	for _, addr := range config.Addrs {
-		n := newNode(addr, config)
-		n.pulse = newPulse(c, n)
-		c.nodes.all = append(c.nodes.all, n)
+		addr, err := ParseAddr(addr)
+		if err != nil {
+			return nil, err
+		}
+		c.servers = append(c.servers, newServer(addr, config))
 	}
+	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	return c, nil
 }
 
-// Call sends one command, such as "SEM.INFO", name, and returns its reply: nil, an int64, a string, or a
-// []any of these. It goes to the next server when one does not answer, so it may be carried out twice. A
-// command that bears that may answer as the second one then: SEM.RELEASE 0, though the first one released.
-// SEM.ACQUIRE without HOLDER, SEM.DELETE and SEM.NODE do not bear it. The error is an *Error
-// that a server refused it with, ErrUnavailable, ErrTurnedAway, ErrClosed, or how ctx ended. A command that may wait in
-// line does not belong here: see Acquire; nor does one that changes the connection, such as SUBSCRIBE.
-func (c *Client) Call(ctx context.Context, args ...any) (any, error) {
-	if len(args) == 0 {
-		return nil, fmt.Errorf("%w: it has no words", ErrInvalid)
+// ParseAddr normalizes "host", "host:port", "/path" or "unix:/path" to host:port or the path of a
+// Unix socket. The default port is 7360.
+func ParseAddr(addr string) (string, error) {
+	addr = strings.TrimSpace(addr)
+	if path := strings.TrimPrefix(addr, "unix:"); strings.HasPrefix(path, "/") {
+		return path, nil
 	}
-	reply, _, err := c.ask(ctx, c.answerTime(), args...)
-	return reply, err
+	if _, err := strconv.ParseUint(addr, 10, 16); err == nil {
+		return "", fmt.Errorf("address %q has no host; did you mean 127.0.0.1:%[1]s?", addr)
+	}
+	host, port, err := net.SplitHostPort(addr)
+	if err != nil {
+		host, port = strings.Trim(addr, "[]"), defaultPort
+	}
+	badHost := host == "" || strings.ContainsAny(host, "/ ") || err != nil && strings.Contains(host, ":") && net.ParseIP(host) == nil
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || badHost {
+		return "", fmt.Errorf("invalid address %q (examples: sem1, 10.0.0.1:7360, /run/semserver.sock)", addr)
+	}
+	return net.JoinHostPort(host, port), nil
 }
 
-// ask sends a command until a server answers. Each attempt takes at most within. Repeated says that an
-// attempt before the answered one may have been applied too.
-func (c *Client) ask(ctx context.Context, within time.Duration, args ...any) (reply any, repeated bool, err error) {
-	t := tries{client: c}
-	for {
-		at, began := c.nodes.current(), c.now()
-		err := t.look(ctx, at)
-		if err == nil {
-			reply, err = c.exchange(ctx, at.calls, within, args...)
-		}
-		if err == nil {
-			return reply, t.sent, nil
-		}
-		if err := t.again(ctx, at, began, err); err != nil {
-			return nil, t.sent, err
-		}
-	}
-}
-
-// Close ends what is under way and closes the connections. Permits that are still held are not given
-// back, for their work may go on: their contexts end with ErrClosed, and the leases by themselves.
-//
-// It may be called again, to no effect.
+// Close aborts pending requests and closes all connections. It does not release permits, because
+// their work may still be running: it cancels their contexts with ErrClosed and lets their leases
+// expire. Close is idempotent and always returns nil.
 func (c *Client) Close() error {
+	c.mu.Lock()
+	c.cancel(ErrClosed)
+	c.mu.Unlock()
+	for _, s := range c.servers {
+		s.close()
+	}
+	c.goroutines.Wait()
+	return nil
+}
+
+// spawn runs f in a goroutine that Close waits for. It returns false if the client is closed.
+func (c *Client) spawn(f func()) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	if c.ctx.Err() != nil {
+		return false
+	}
+	c.goroutines.Go(f)
+	return true
+}
+
+// sleep waits for d. It returns an error if ctx ends or the client is closed first.
+func (c *Client) sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
 		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	case <-c.ctx.Done():
+		return ErrClosed
 	}
-	c.cancel()
-	var errs []error
-	for _, n := range c.nodes.all {
-		errs = append(errs, n.close()) // ends the commands in flight
-	}
-	c.tasks.close()
-	return errors.Join(errs...)
 }

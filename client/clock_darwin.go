@@ -6,11 +6,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// elapsed is a clock that nobody sets and that goes on while the machine is asleep, as this one does
-// on this system.
-func elapsed() time.Duration {
+// uptime reads a monotonic clock that, unlike Go's, keeps running while the machine sleeps.
+func uptime() time.Duration {
 	var now unix.Timespec
-	// It fails only for a clock that the system does not have.
-	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now)
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // fails only for an unknown clock
 	return time.Duration(now.Nano())
 }

@@ -7,17 +7,16 @@ import (
 	"time"
 )
 
-// reading is the last one of the clock.
+// reading is the state of uptime.
 var reading struct {
 	mu     sync.Mutex
 	at     time.Time
 	passed time.Duration
 }
 
-// elapsed adds up the larger of what the monotonic clock and the wall clock say has passed since the
-// reading before. The first may stand still while the machine is suspended, the second may be set,
-// forward or back; a permit that ends too early does no harm.
-func elapsed() time.Duration {
+// uptime advances by the monotonic or the wall clock, whichever moved more since the last call.
+// The former may stop during suspend, and the latter may be set back. Running fast is safe.
+func uptime() time.Duration {
 	reading.mu.Lock()
 	defer reading.mu.Unlock()
 	now := time.Now()

@@ -4,69 +4,75 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/semserver/semserver/internal/outage"
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Error is what a server answered in place of doing what it was asked. errors.Is compares the code.
+// Error is an error reply from a server. errors.Is compares only the code.
 type Error = semaphore.Error
 
-// What Acquire and Do can end with, besides the end of their context.
+// Errors of any request. The first three also wrap the error of each server that was tried,
+// so test for them before testing for an *Error.
 var (
-	// ErrNoPermit says that there was none in time.
-	ErrNoPermit = errors.New("no permit in time")
-	// ErrUnavailable says that no server could be reached, or none that could decide.
-	ErrUnavailable = outage.ErrUnavailable
-	// ErrTurnedAway says that no server lets this client in: it is in protected mode, or one side does not accept the
-	// other's certificate. To ask again is in vain until somebody changes that.
-	ErrTurnedAway = outage.ErrTurnedAway
-	// ErrInvalid says that the request contradicts itself, or no server would take it: nothing was sent.
-	ErrInvalid = errors.New("no such request can be made")
-	// ErrClosed says that the client was closed.
-	ErrClosed = errors.New("the semaphore client is closed")
-
-	ErrNoSemaphore = semaphore.ErrNoSemaphore                                                            // no such semaphore, and no Capacity to make it with
-	ErrConflict    = &Error{Code: semaphore.CodeConflict, Message: "contradicts what is held or stored"} // the holder has another number of permits
-	ErrTooMany     = &Error{Code: semaphore.CodeTooMany, Message: "more permits than the capacity"}      // it could never be granted
-	ErrQueueFull   = semaphore.ErrQueueFull                                                              // the line is as long as the server allows
-	ErrSuperseded  = semaphore.ErrSuperseded                                                             // another request of the same holder took over the place
-	ErrUnblocked   = semaphore.ErrUnblocked                                                              // an operator ended the wait
+	// ErrUnavailable means that no server was reachable and ready within Config.RetryTimeout.
+	ErrUnavailable = errors.New("no server is available")
+	// ErrRejected means that protected mode or a TLS problem prevents every connection.
+	// This is a configuration error, so the client does not retry.
+	ErrRejected = errors.New("all servers rejected the connection")
+	// ErrUncertain means that a change was sent but its reply was lost.
+	ErrUncertain = errors.New("the request may or may not have been applied")
+	// ErrInvalid means that the arguments are invalid. Nothing was sent.
+	ErrInvalid = errors.New("invalid request")
+	// ErrClosed means that Client.Close was called.
+	ErrClosed = errors.New("client is closed")
 )
 
-// Why a permit is no longer held. Each is found by errors.Is in the cause of the permit's context.
+// Errors of Acquire and Do.
 var (
-	// ErrReleased is the end that Release makes, and Detach.
-	ErrReleased = errors.New("the permit was given back")
-	// ErrNotHeld says that the server does not know the grant any more: somebody released it, the
-	// semaphore was deleted, or a newer process took it over with Fresh.
-	ErrNotHeld = errors.New("the server says that it is not held any more")
-	// ErrNotRenewed says that the lease could not be renewed before it ended.
-	ErrNotRenewed = errors.New("its lease could not be renewed in time")
-	// ErrMaxHold says that the semaphore allows no longer lease: the grant is as old as MAXHOLD.
-	ErrMaxHold = errors.New("it was held for as long as the semaphore allows (MAXHOLD)")
+	// ErrNoPermit means that no permit became free within Wait, or that the wait was canceled
+	// with SEM.CANCEL.
+	ErrNoPermit = errors.New("no permit available")
+	// ErrHolderInUse means that another process holds or waits under an Exclusive holder ID.
+	ErrHolderInUse = errors.New("the holder ID is in use by another process")
 )
 
-// LostError says that a permit ended before it was released.
+// Common error replies, for use with errors.Is.
+var (
+	ErrNoSemaphore = semaphore.ErrNoSemaphore
+	ErrConflict    = &Error{Code: semaphore.CodeConflict, Message: "the request conflicts with the semaphore's state"}
+	ErrTooMany     = &Error{Code: semaphore.CodeTooMany, Message: "more permits than the capacity"}
+	ErrInUse       = semaphore.ErrInUse
+	ErrQueueFull   = semaphore.ErrQueueFull
+	ErrSuperseded  = semaphore.ErrSuperseded
+	ErrUnblocked   = semaphore.ErrUnblocked
+
+	errBadArgument = &Error{Code: semaphore.CodeInvalid}
+	errNoPerm      = &Error{Code: "NOPERM"}
+)
+
+// Reasons why a permit ended. Use errors.Is on Permit.Err or on the cause of the permit's context.
+var (
+	// ErrReleased means that Release, ReleaseAt or Detach was called.
+	ErrReleased = errors.New("permit released")
+	// ErrNotHeld means that another client released or took over the permit, or deleted the semaphore.
+	ErrNotHeld = errors.New("the server reports that it is no longer held")
+	// ErrNotRenewed means that no renewal succeeded before the lease ran out.
+	ErrNotRenewed = errors.New("the lease could not be renewed in time")
+	// ErrMaxHold means that the permit reached the semaphore's MAXHOLD.
+	ErrMaxHold = errors.New("it reached the maximum hold time (MAXHOLD)")
+)
+
+// LostError reports that a permit ended before it was released.
 type LostError struct {
-	Name   string // the semaphore
+	Name   string // of the semaphore
 	Holder string
 	Token  int64
-	Reason error // ErrNotHeld, ErrNotRenewed (with the last failure) or ErrMaxHold
+	Reason error // wraps ErrNotHeld, ErrNotRenewed or ErrMaxHold
 }
 
 // Error names the semaphore and the reason.
 func (e *LostError) Error() string {
-	return fmt.Sprintf("the permit of %q is lost: %v", e.Name, e.Reason)
+	return fmt.Sprintf("lost the permit for %q: %v", e.Name, e.Reason)
 }
 
 // Unwrap returns the reason.
 func (e *LostError) Unwrap() error { return e.Reason }
-
-// unanswered is a command that brought no answer. Another server, or the same one later, may give one.
-type unanswered struct {
-	err  error
-	sent bool // it may have been applied
-}
-
-func (e *unanswered) Error() string { return e.err.Error() }
-func (e *unanswered) Unwrap() error { return e.err }

@@ -24,14 +24,14 @@ func ExampleClient_Do() {
 	}, client.Capacity(8), client.Wait(5*time.Minute), client.Lease(30*time.Second))
 	switch {
 	case errors.Is(err, client.ErrNoPermit):
-		fmt.Println("eight others load; try again later")
+		fmt.Println("all permits are taken; try again later")
 	case err != nil:
 		fmt.Println(err)
 	}
 }
 
-// A program that starts without its cache rather than not at all.
-func ExampleWhenUnavailable() {
+// During an outage, this program starts with an empty cache instead of failing.
+func ExampleFailOpen() {
 	c, err := client.New(client.Config{})
 	if err != nil {
 		fmt.Println(err)
@@ -39,13 +39,13 @@ func ExampleWhenUnavailable() {
 	}
 	defer c.Close()
 
-	p, err := c.Acquire(context.Background(), "cache-loader", client.Capacity(8), client.WhenUnavailable(client.FailOpen))
+	p, err := c.Acquire(context.Background(), "cache-loader", client.Capacity(8), client.FailOpen())
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
 	defer p.Release()
-	if p.Guarded() {
+	if p.Held() {
 		err = load(p.Context())
 	}
 	fmt.Println(err)

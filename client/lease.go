@@ -3,44 +3,48 @@ package client
 import "time"
 
 const (
-	// MinLease is the shortest lease that can be asked for: what is left of it after the margin must
-	// be time enough to renew it.
+	// MinLease is the shortest lease that leaves time for a renewal after subtracting Margin.
 	MinLease = 200 * time.Millisecond
-
-	renewShare = 3 // a lease is renewed when a third of it has passed
-	tryShare   = 6 // one attempt may take a sixth of it, so that several fit into the rest
-	pauseShare = 50
+	// Forever is the duration of a lease or wait that has no limit.
+	Forever time.Duration = 1<<63 - 1
 )
 
-// Margin is how long before the end of a lease at the server the permit ends here: 1 % for clocks whose
-// rates differ, and 50 ms for the time until somebody acts on it.
+// Margin returns how much earlier a permit ends on the client than its lease does on the server:
+// 1% for clock drift, plus 50 ms for the work to react.
 func Margin(lease time.Duration) time.Duration { return lease/100 + 50*time.Millisecond }
 
-// lease is what is known of a grant's lease. Times are readings of the client's clock.
+// lease is the client's conservative view of a lease. Points in time are values of Client.now.
 type lease struct {
-	asked  time.Duration // before the request was sent that the server answered with length
-	length time.Duration // 0: never ends
+	start  time.Duration // taken before the request was sent, so never later than on the server
+	length time.Duration // as granted, or Forever
 }
 
-// forever says that the lease has no end.
-func (l lease) forever() bool { return l.length == 0 }
+// deadline returns when the permit ends on the client.
+func (l lease) deadline() time.Duration { return l.after(l.length - Margin(l.length)) }
 
-// ends is when the permit ends: surely before the lease does at the server.
-func (l lease) ends() time.Duration { return l.asked + l.length - Margin(l.length) }
+// renewAt returns when the next renewal is due.
+func (l lease) renewAt() time.Duration { return l.after(l.length / 3) }
 
-// due is when the lease is to be renewed.
-func (l lease) due() time.Duration { return l.asked + l.length/renewShare }
+// fresh reports whether enough of the lease is left to start work without renewing it first.
+func (l lease) fresh(now time.Duration) bool { return now < l.after(l.length/10) }
 
-// try is how long one renewal may take.
-func (l lease) try() time.Duration {
-	return min(max(l.length/tryShare, 50*time.Millisecond), answerTimeout)
+func (l lease) after(d time.Duration) time.Duration {
+	if l.length == Forever {
+		return Forever
+	}
+	return l.start + d
 }
 
-// pause is how long to wait after a renewal that failed.
-func (l lease) pause() time.Duration {
-	return min(max(l.length/pauseShare, 20*time.Millisecond), time.Second)
+// attemptTimeout limits one renewal, so that several attempts fit before the deadline.
+func (l lease) attemptTimeout() time.Duration {
+	return min(max(l.length/6, 50*time.Millisecond), maxReplyTimeout)
 }
 
-// glance is how often to look at the clock. Timers stand still while a machine is suspended; whoever
-// looks twice in each margin notices an end that came meanwhile before the lease itself is over.
-func (l lease) glance() time.Duration { return Margin(l.length) / 2 }
+// retryDelay is the pause after a failed renewal.
+func (l lease) retryDelay() time.Duration {
+	return min(max(l.length/50, 20*time.Millisecond), time.Second)
+}
+
+// pollInterval is the longest sleep between clock readings. Timers stop while the machine is
+// suspended, so one long timer could fire after the lease has expired.
+func (l lease) pollInterval() time.Duration { return Margin(l.length) / 2 }

@@ -1,139 +1,133 @@
 package client
 
 import (
+	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Option says something about one Acquire. The server's limits apply; a value that makes no sense is
-// an error of Acquire.
+// Option configures one call to Acquire or Do.
 type Option func(*request)
 
-// Capacity makes the semaphore with so many permits if there is none. An existing one keeps the
-// capacity that it has.
+// Capacity creates the semaphore with n permits if it does not exist. It never resizes one.
+// Acquire returns ErrConflict if another Acquire created the semaphore with a larger capacity.
 func Capacity(n int64) Option { return func(r *request) { r.capacity, r.create = n, true } }
 
-// Permits asks for so many at once: all or nothing. Without it: one.
+// Permits acquires n permits at once, all or nothing. The default is 1.
 func Permits(n int64) Option { return func(r *request) { r.permits = n } }
 
-// Wait stands in line for so long. Without it: now or ErrNoPermit. While servers do not answer, it may
-// take Config.Patience longer.
+// Wait waits in the queue for up to d. Wait(Forever) waits until the context ends. By default,
+// Acquire does not wait. If d exceeds the server's --max-wait, the client repeats the request and
+// keeps its place. An outage can extend the wait by Config.RetryTimeout.
 func Wait(d time.Duration) Option { return func(r *request) { r.wait = d } }
 
-// Lease is how long the permit lasts at the server unless it is renewed, MinLease or more; so long does
-// it take until others get it after this process has died. Without it: what the semaphore or the
-// server has as default.
-func Lease(d time.Duration) Option { return func(r *request) { r.lease, r.leased = d, true } }
+// Lease sets how long the permit stays held if this process crashes. The minimum is MinLease.
+// The default comes from the semaphore or the server.
+func Lease(d time.Duration) Option { return func(r *request) { r.lease, r.hasLease = d, true } }
 
-// Persist asks for a permit that never expires and is not renewed: it is held until somebody releases
-// it, however this process ends.
-func Persist() Option { return func(r *request) { r.persist = true } }
+// Persist acquires a permit that never expires, even if this process crashes.
+// It is the same as Lease(Forever).
+func Persist() Option { return Lease(Forever) }
 
-// Holder is the id to hold under, in place of one that is made for this Acquire alone. Whoever holds
-// under this id already gets the same permit again, and shares it.
+// Holder sets the holder ID, which is random by default. Callers that use the same ID share one
+// permit, unless they pass Exclusive or Takeover.
 func Holder(id string) Option { return func(r *request) { r.holder, r.named = id, true } }
 
-// HolderPrefix makes the id that is made for this Acquire alone begin so, for people to recognise.
-func HolderPrefix(text string) Option { return func(r *request) { r.prefix = text } }
+// HolderPrefix adds a recognizable prefix to the random holder ID.
+func HolderPrefix(prefix string) Option { return func(r *request) { r.prefix = prefix } }
 
-// Fresh fences off whoever holds under the same Holder: the permit moves to this caller with a new token
-// and a new lease.
-func Fresh() Option { return func(r *request) { r.fresh = true } }
+// Exclusive makes Acquire return ErrHolderInUse if another caller holds or waits under the same
+// Holder. The client appends a random tag to the Label to recognize its own retries.
+// Exclusive has no effect without Holder, or with Takeover.
+func Exclusive() Option { return func(r *request) { r.exclusive = true } }
 
-// Label is shown in listings of holders and waiters.
+// Takeover reissues an existing grant of the same Holder with a new token and lease (FRESH).
+// The previous owner loses the permit.
+func Takeover() Option { return func(r *request) { r.takeover = true } }
+
+// Label describes the request in lists of holders and waiters.
 func Label(text string) Option { return func(r *request) { r.label = text } }
 
-// Announce calls f from Acquire, before anything is sent, with the id under which it will wait and hold:
-// by that it can be found in SEM.WAITERS.
-func Announce(f func(holder string)) Option { return func(r *request) { r.announce = f } }
+// OnWait calls f after Acquire has waited for 300 ms, and then about once per second. Use it to
+// report progress with [Client.Position]. It runs on the goroutine of Acquire between health checks
+// and reuses their connection. It must return when ctx ends: after a second, or when the wait is over.
+func OnWait(f func(ctx context.Context, holder string)) Option {
+	return func(r *request) { r.onWait = f }
+}
 
-// OnOutage calls f from Acquire when no server could be used for a second or two, with the reason: Acquire goes on trying,
-// for Config.Patience in all. Another outage is told again if a server could be used for a second before it.
-func OnOutage(f func(why error)) Option { return func(r *request) { r.onOutage = f } }
+// FailOpen lets work proceed during an outage. Instead of ErrUnavailable, Acquire returns a
+// placeholder permit whose Held method reports false. Other errors are returned as usual, so that
+// a wrong password cannot silently disable the limit.
+func FailOpen() Option { return func(r *request) { r.failOpen = true } }
 
-// Unavailable is what becomes of an Acquire when no server can be reached.
-type Unavailable int
-
-// Whether work goes on without its guard.
-const (
-	FailClosed Unavailable = iota // Acquire ends with ErrUnavailable
-	FailOpen                      // Acquire returns a permit that is not Guarded
-)
-
-// WhenUnavailable says what is worse: not to work, or to work without the semaphore. Without it:
-// FailClosed. A permit that was got before is lost with its lease in either case; and ErrTurnedAway is no outage: work
-// that is configured wrongly would never be guarded, and nobody would notice.
-func WhenUnavailable(u Unavailable) Option { return func(r *request) { r.unavailable = u } }
-
-// request is an Acquire, complete and checked.
+// request holds the validated arguments of Acquire.
 type request struct {
-	name, holder   string
-	named          bool // the caller chose the holder; others may know it
-	prefix         string
-	permits        int64
-	capacity       int64
-	create         bool
-	wait, lease    time.Duration
-	leased         bool
-	persist, fresh bool
-	label          string
-	unavailable    Unavailable
-	announce       func(holder string)
-	onOutage       func(why error)
+	name, holder      string
+	prefix, label     string
+	permits, capacity int64
+	wait, lease       time.Duration
+	onWait            func(ctx context.Context, holder string)
+
+	named               bool // the caller chose the holder ID, so other processes may use it too
+	create, hasLease    bool
+	exclusive, takeover bool
+	failOpen            bool
 }
 
 func newRequest(name string, options []Option) (*request, error) {
 	r := &request{name: name, permits: 1}
-	for _, o := range options {
-		if o != nil {
-			o(r)
+	for _, option := range options {
+		if option != nil {
+			option(r)
 		}
 	}
 	if !r.named {
 		r.holder = r.prefix + rand.Text()
 	}
-	return r, r.check()
+	if err := r.validate(); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	if r.exclusive = r.exclusive && r.named && !r.takeover; r.exclusive {
+		r.label = tagLabel(r.label)
+	}
+	return r, nil
 }
 
-// check refuses what the server would not understand, or would understand as something else.
-func (r *request) check() error {
+func (r *request) validate() error {
 	switch {
 	case r.name == "" || len(r.name) > semaphore.MaxName:
-		return fmt.Errorf("the name of a semaphore has 1 to %d bytes, not %d", semaphore.MaxName, len(r.name))
+		return fmt.Errorf("semaphore name must be 1 to %d bytes, not %d", semaphore.MaxName, len(r.name))
 	case r.holder == "" || len(r.holder) > semaphore.MaxName:
-		return fmt.Errorf("a holder has 1 to %d bytes, not %d", semaphore.MaxName, len(r.holder))
+		return fmt.Errorf("holder ID must be 1 to %d bytes, not %d", semaphore.MaxName, len(r.holder))
 	case len(r.label) > semaphore.MaxName:
-		return fmt.Errorf("a label has at most %d bytes, not %d", semaphore.MaxName, len(r.label))
+		return fmt.Errorf("label must be at most %d bytes, not %d", semaphore.MaxName, len(r.label))
 	case r.permits < 1 || r.permits > semaphore.MaxCapacity:
-		return fmt.Errorf("permits: %d is not 1 to %d", r.permits, int64(semaphore.MaxCapacity))
-	case r.create && (r.capacity < 0 || r.capacity > semaphore.MaxCapacity):
-		return fmt.Errorf("capacity: %d is not 0 to %d", r.capacity, int64(semaphore.MaxCapacity))
+		return fmt.Errorf("permits must be 1 to %d, not %d", int64(semaphore.MaxCapacity), r.permits)
+	case r.capacity < 0 || r.capacity > semaphore.MaxCapacity:
+		return fmt.Errorf("capacity must be 0 to %d, not %d", int64(semaphore.MaxCapacity), r.capacity)
 	case r.wait < 0:
-		return fmt.Errorf("wait: %v is less than nothing", r.wait)
-	case r.leased && r.lease < MinLease:
-		return fmt.Errorf("lease: %v is shorter than %v, which leaves no time to renew it", r.lease, MinLease)
-	case r.fresh && !r.named:
-		return fmt.Errorf("fresh: it is for a holder that is named, whose other processes it fences off")
-	case r.leased && r.persist:
-		return fmt.Errorf("lease: a permit that never expires has none")
-	case r.unavailable != FailClosed && r.unavailable != FailOpen:
-		return fmt.Errorf("when unavailable: there is no %d", r.unavailable)
+		return errors.New("wait must not be negative")
+	case r.hasLease && r.lease < MinLease:
+		return fmt.Errorf("lease must be at least %v, not %v", MinLease, r.lease)
+	case r.takeover && !r.named:
+		return errors.New("a takeover requires a holder ID")
 	}
 	return nil
 }
 
-// command is the SEM.ACQUIRE of this request, with what is left of its wait.
-func (r *request) command(wait time.Duration) []any {
-	args := []any{"SEM.ACQUIRE", r.name, "HOLDER", r.holder}
+// args returns the SEM.ACQUIRE command. It omits what the caller did not ask for, so that the
+// defaults of the semaphore apply.
+func (r *request) args(wait time.Duration) []any {
+	args := appendLease([]any{"SEM.ACQUIRE", r.name, "HOLDER", r.holder}, r.lease)
 	if r.permits > 1 {
 		args = append(args, "PERMITS", r.permits, "SLOTS")
 	}
-	args = append(args, r.leaseArgs()...)
 	if wait > 0 {
-		args = append(args, "WAIT", roundUp(wait))
+		args = append(args, "WAIT", millis(wait))
 	}
 	if r.create {
 		args = append(args, "CAPACITY", r.capacity)
@@ -141,25 +135,26 @@ func (r *request) command(wait time.Duration) []any {
 	if r.label != "" {
 		args = append(args, "LABEL", r.label)
 	}
-	if r.fresh {
+	if r.takeover {
 		args = append(args, "FRESH")
 	}
 	return args
 }
 
-// leaseArgs are the same in ACQUIRE and RENEW.
-func (r *request) leaseArgs() []any {
-	switch {
-	case r.persist:
-		return []any{"PERSIST"}
-	case r.leased:
-		return []any{"LEASE", r.lease.Milliseconds()}
-	default:
-		return nil
+func appendLease(args []any, lease time.Duration) []any {
+	switch lease {
+	case 0:
+		return args
+	case Forever:
+		return append(args, "PERSIST")
 	}
+	return append(args, "LEASE", millis(lease))
 }
 
-// roundUp is a wait in milliseconds. One that is shorter than that is still a wait.
-func roundUp(d time.Duration) int64 {
-	return (d + time.Millisecond - 1).Milliseconds()
+// millis rounds d up to whole milliseconds.
+func millis(d time.Duration) int64 {
+	if d%time.Millisecond > 0 {
+		return d.Milliseconds() + 1
+	}
+	return d.Milliseconds()
 }

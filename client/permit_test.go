@@ -3,46 +3,96 @@ package client
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/semserver/semserver/internal/testutil"
 )
 
-// The keeper looks at the clock from time to time. Whoever was paused past the end of a lease may come back
-// and be done with its work before that.
-func TestWhoeverLetsGoOfALeaseThatEndedUnnoticedIsTold(t *testing.T) {
+func TestPermitMatchesServerState(t *testing.T) {
+	f := setup(t)
+	f.direct.Resize(t.Context(), "s", 8, Settings{Lease: new(time.Hour)})
+	p := acquire(t, f.direct, Permits(3))
+	live, _ := f.direct.Check(t.Context(), p.Name(), p.Holder(), p.Token())
+	wantEqual(t, "Check", live, true)
+	wantEqual(t, "Slots", fmt.Sprint(p.Slots()), "[{0 2}]")
+	wantEqual(t, "Lease", p.Lease(), time.Hour)
+
+	wantErr(t, errors.Join(p.Release(), p.Release()), nil)
+	wantErr(t, p.Err(), ErrReleased)
+	wantEqual(t, "in_use", f.info("in_use"), 0)
+}
+
+func TestPermitExpiresDuringPause(t *testing.T) {
+	for _, check := range []func(*Permit) error{(*Permit).Err, (*Permit).Release, (*Permit).Detach} {
+		c := connect(t, scripted(t, granted, one).Addr())
+		advance := fakeClock(c)
+		p := acquire(t, c)
+		advance(time.Minute - Margin(time.Minute))
+		wantErr(t, check(p), ErrNotRenewed)
+		wantErr(t, context.Cause(p.Context()), ErrNotRenewed)
+	}
+}
+
+func TestReleaseAfterLostReplySucceeds(t *testing.T) {
+	p := acquire(t, connect(t, scripted(t, granted, testutil.HangUp, zero).Addr()))
+	wantErr(t, p.Release(), nil)
+}
+
+func TestTakeover(t *testing.T) {
+	f := setup(t)
+	old := acquire(t, f.direct, Holder("h"))
+	p := acquire(t, f.direct, Holder("h"), Takeover())
+	wantErr(t, old.Release(), ErrNotHeld)
+	wantErr(t, p.Release(), nil)
+}
+
+func TestDetach(t *testing.T) {
+	f := setup(t)
+	p := acquire(t, f.direct, Persist())
+	wantEqual(t, "Remaining", p.Remaining(), Forever)
+	wantErr(t, errors.Join(p.Detach(), p.Release()), nil)
+	again := acquire(t, f.direct, Holder(p.Holder()))
+	wantEqual(t, "Replayed", again.Replayed(), true)
+	wantEqual(t, "Token", again.Token(), p.Token())
+}
+
+func TestDetachWaitsForPendingRenewal(t *testing.T) {
 	t.Parallel()
-	for name, letGo := range map[string]func(*Permit) error{"release": (*Permit).Release, "detach": (*Permit).Detach} {
-		for _, parent := range []string{"working", "winding down"} {
-			t.Run(name+" "+parent, func(t *testing.T) {
-				t.Parallel()
-				var paused atomic.Int64
-				now := func() time.Duration { return elapsed() + time.Duration(paused.Load()) }
-				c, err := newClient(Config{Addrs: []string{"/nowhere"}, Patience: -1}, now)
-				if err != nil {
-					t.Fatal(err)
-				}
-				ctx, cancel := context.WithCancel(t.Context())
-				defer cancel()
-				p, err := c.permit(ctx, &request{name: "loader", holder: "h"}, grant{token: 7, lease: lease{asked: now(), length: time.Minute}})
-				if err != nil {
-					t.Fatal(err)
-				}
-				if parent == "winding down" {
-					cancel()
-				}
-
-				paused.Store(int64(time.Hour))
-				err = letGo(p)
-
-				var lost *LostError
-				if !errors.As(err, &lost) || !errors.Is(err, ErrNotRenewed) {
-					t.Errorf("got %v, want a LostError for %v", err, ErrNotRenewed)
-				}
-				if err := c.Close(); err != nil {
-					t.Error(err)
-				}
-			})
+	renewing := make(chan struct{})
+	var replied atomic.Bool
+	c := connect(t, testutil.Serve(t, func(args []string) string {
+		if args[0] == "SEM.ACQUIRE" {
+			return granted
 		}
+		close(renewing)
+		time.Sleep(50 * time.Millisecond)
+		replied.Store(true)
+		return minute
+	}).Addr())
+	advance := fakeClock(c)
+	p := acquire(t, c)
+	advance(20 * time.Second)
+	<-renewing
+	wantErr(t, p.Detach(), nil)
+	wantEqual(t, "renewal finished", replied.Load(), true)
+}
+
+func TestReleaseAt(t *testing.T) {
+	f := setup(t)
+	wantErr(t, acquire(t, f.direct).ReleaseAt(t.Context(), time.Now()), nil)
+	wantErr(t, acquire(t, f.direct).ReleaseAt(t.Context(), time.Now().Add(time.Hour)), nil)
+	expiry := time.Duration(f.info("next_expiry_ms")) * time.Millisecond
+	wantEqual(t, "lease", expiry.Round(time.Minute), time.Hour)
+}
+
+func TestReleaseAtRenewsWhileLeaseIsTooLong(t *testing.T) {
+	s := scripted(t, granted, "-ERR LEASE exceeds MAXLEASE\r\n", ":30\r\n", minute)
+	p := acquire(t, connect(t, s.Addr()), Holder("h"))
+	wantErr(t, p.ReleaseAt(t.Context(), time.Now().Add(time.Minute)), nil)
+	if got := s.Asked(); len(got) != 4 || got[2] != "SEM.RENEW s h TOKEN 7" {
+		t.Errorf("commands = %q, want a plain renewal between two with LEASE", got)
 	}
 }

@@ -39,7 +39,7 @@ func (c *acquireCommand) Run(ctx context.Context, s *session) error {
 		return err
 	}
 	defer func() { _ = asked.Close() }() // nothing is to be sent any more
-	p, err := asked.Acquire(ctx, c.Name, append(options, client.OnOutage(s.tellOutage))...)
+	p, err := asked.Acquire(ctx, c.Name, options...)
 	if err == nil && c.Capacity != nil {
 		defer c.compareCapacity(ctx, s)
 	}

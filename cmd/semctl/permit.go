@@ -12,7 +12,7 @@ import (
 func (s *session) client() (*client.Client, error) {
 	c, err := client.New(client.Config{
 		Addrs: s.servers.Addrs, Username: s.servers.Username, Password: s.servers.Password, TLS: s.servers.TLS,
-		Name: "semctl", Patience: s.servers.Patience,
+		Name: "semctl", RetryTimeout: s.servers.Patience, OnOutage: s.tellOutage,
 	})
 	if err != nil {
 		return nil, fail(exitUsage, "%w", err)
@@ -29,7 +29,7 @@ func holderOptions(id string, fresh, persist bool) ([]client.Option, error) {
 	case id == "" && fresh:
 		return nil, fail(exitUsage, "--fresh needs --holder: it fences off who held under that id before")
 	case fresh:
-		return []client.Option{client.Holder(id), client.Fresh()}, nil
+		return []client.Option{client.Holder(id), client.Takeover()}, nil
 	case id != "":
 		return []client.Option{client.Holder(id)}, nil
 	}
@@ -76,7 +76,7 @@ func notAcquired(semaphore string, err error, makes bool) error {
 		return fail(exitNotInTime, "%s: %w", name, err)
 	case errors.Is(err, client.ErrNoSemaphore) && !makes:
 		return fail(exitNo, "%s: %w: %s", name, err, howToMake)
-	case errors.As(err, &refusal), errors.Is(err, client.ErrTurnedAway):
+	case errors.As(err, &refusal), errors.Is(err, client.ErrRejected):
 		return fail(exitNo, "%s: %w", name, err)
 	case errors.Is(err, client.ErrInvalid):
 		return fail(exitUsage, "%s: %w", name, err)

@@ -56,7 +56,7 @@ func (c *guardCommand) keep(s *session, g *guard.Guard) error {
 		return c.refused(err)
 	case p == nil:
 		return exitStatus(status)
-	case !p.Guarded():
+	case !p.Held():
 		return fail(exitUnavailable, "%s: %w", visible(c.Sem), p.Outage())
 	}
 	return leave(p, func() error { return c.tell(s, p) })
@@ -144,7 +144,7 @@ func (c *guardCommand) request() ([]client.Option, error) {
 		options = append(options, client.Capacity(*c.Capacity))
 	}
 	if c.OnUnavailable == "run" {
-		options = append(options, client.WhenUnavailable(client.FailOpen))
+		options = append(options, client.FailOpen())
 	}
 	holder, err := holderOptions(c.Holder, c.Fresh, c.Persist)
 	return append(options, holder...), err

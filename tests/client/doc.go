@@ -1,5 +1,5 @@
-// Package client tests the Go client against real servers, with a network between them that breaks.
+// Package client tests the Go client against real server processes: restarts, elections, TLS and
+// authentication. Everything that works in memory is tested in the client package itself.
 //
-// To add a test, add a file for a new kind of fault, or a function to the file of its kind; harness_test.go
-// has what they share.
+// To add a test, use the helpers in main_test.go.
 package client

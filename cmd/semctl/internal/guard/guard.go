@@ -91,11 +91,11 @@ func (g *Guard) giveBackUnless(p *client.Permit, signals <-chan os.Signal) {
 func (g *Guard) work(p *client.Permit, signals <-chan os.Signal) int {
 	c := g.Command
 	c.Env = append(withoutPermit(c.Env), permitVariables(p)...)
-	d := newDeadline(p.Left(), g.Grace)
-	if p.Guarded() {
+	d := newDeadline(p.Remaining(), g.Grace)
+	if p.Held() {
 		c.Ready = p.Err
 		if g.OnLost == Kill {
-			c.Until = d.latest(time.Now().Add(p.Left()))
+			c.Until = d.latest(time.Now().Add(p.Remaining()))
 		}
 	}
 	j, err := job.Start(c)
@@ -122,7 +122,7 @@ func (g *Guard) giveBack(p *client.Permit) { g.given(p, p.Release()) }
 func (g *Guard) given(p *client.Permit, err error) {
 	var lost *client.LostError
 	switch {
-	case !p.Guarded():
+	case !p.Held():
 	case err == nil:
 		g.Report.say(event{Event: "released"}, "")
 	case errors.As(err, &lost):
@@ -193,7 +193,7 @@ func withoutPermit(env []string) []string {
 // permitVariables are what a command is told of its permit: of one that guards nothing, only the name.
 func permitVariables(p *client.Permit) []string {
 	vars := []string{"SEM_NAME=" + p.Name()}
-	if !p.Guarded() {
+	if !p.Held() {
 		return vars
 	}
 	return append(vars,

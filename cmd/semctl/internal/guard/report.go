@@ -119,7 +119,7 @@ func (r *Report) outage(semaphore string, why error) {
 
 // started tells that the command runs.
 func (r *Report) started(p *client.Permit, pid int) {
-	guarded := p.Guarded()
+	guarded := p.Held()
 	e := event{Event: "started", Semaphore: plain.Bytes(p.Name()), PID: pid, Guarded: &guarded}
 	if !guarded {
 		e.Error = p.Outage().Error()
@@ -132,7 +132,7 @@ func (r *Report) started(p *client.Permit, pid int) {
 
 // unrenewed tells that the permit ends unless an attempt to renew it succeeds, and why the last one did not.
 func (r *Report) unrenewed(p *client.Permit, why error) {
-	left := p.Left()
+	left := p.Remaining()
 	r.say(event{Event: "unrenewed", Semaphore: plain.Bytes(p.Name()), LeftMS: left.Milliseconds(), Error: why.Error()},
 		"the permit of %s cannot be renewed: %s; tried until it ends, in %s", plain.Text(p.Name()), plain.Text(why.Error()), plain.Span(left))
 }
@@ -153,7 +153,7 @@ func (r *Report) renewed(p *client.Permit) {
 
 // ending tells that the command is ended because its permit is about to.
 func (r *Report) ending(p *client.Permit) {
-	left := p.Left()
+	left := p.Remaining()
 	r.say(event{Event: "ending", Semaphore: plain.Bytes(p.Name()), LeftMS: left.Milliseconds()},
 		"the permit of %s is not renewed and ends in %s: the command is asked to end", plain.Text(p.Name()), plain.Span(left))
 }

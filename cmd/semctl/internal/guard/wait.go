@@ -26,10 +26,11 @@ func (g *Guard) acquire(ctx context.Context, cancel context.CancelCauseFunc, sig
 		err    error
 	}
 	answered := make(chan answer, 1)
+	var once sync.Once
 	holder := make(chan string, 1)
 	outages := make(chan error, 1)
 	options := append(slices.Clone(g.Request),
-		client.Announce(func(id string) { holder <- id }), client.OnOutage(func(why error) { outages <- why }))
+		client.OnWait(func(_ context.Context, id string) { once.Do(func() { holder <- id }) }))
 	serving.Go(func() {
 		p, err := g.Client.Acquire(ctx, g.Name, options...)
 		answered <- answer{p, err}

@@ -108,11 +108,11 @@ func (w *watch) proceed() {
 
 // heed acts on the state of the permit, and returns when to look again.
 func (w *watch) heed() time.Duration {
-	if !w.permit.Guarded() || w.done == kill {
+	if !w.permit.Held() || w.done == kill {
 		return glance
 	}
 	lost := w.permit.Err()
-	next, wait := w.deadline.look(time.Now(), w.permit.Left(), lost)
+	next, wait := w.deadline.look(time.Now(), w.permit.Remaining(), lost)
 	w.seen = lost != nil
 	w.allow(lost)
 	if lost == nil {
@@ -136,7 +136,7 @@ func (w *watch) heed() time.Duration {
 
 // worry tells when the permit has not been renewed for a while, and when it is again.
 func (w *watch) worry() {
-	why := w.permit.Unrenewed()
+	why := w.permit.RenewErr()
 	switch {
 	case why == nil:
 		if w.worried {
@@ -205,7 +205,7 @@ func (w *watch) leftoverGrace() time.Duration { return min(w.deadline.grace, max
 
 func (w *watch) status() int {
 	status, _ := w.job.Ended()
-	byGuardian := w.OnLost == Kill && status == 128+int(syscall.SIGKILL) && w.permit.Left() <= w.deadline.lead
+	byGuardian := w.OnLost == Kill && status == 128+int(syscall.SIGKILL) && w.permit.Remaining() <= w.deadline.lead
 	if w.blamed || byGuardian {
 		return StatusLost
 	}

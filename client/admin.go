@@ -1,0 +1,161 @@
+package client
+
+import (
+	"context"
+	"time"
+)
+
+// Settings are the optional settings of a semaphore. Nil fields are not sent.
+// Durations are rounded up to whole milliseconds.
+type Settings struct {
+	Lease      *time.Duration // default lease
+	MaxLease   *time.Duration // longest lease that a client may request
+	MaxHold    *time.Duration // age at which a grant ends, even if it is renewed
+	Quarantine *time.Duration // how long an expired permit stays unavailable
+	Idle       *time.Duration // how long an unused semaphore is kept
+}
+
+func (s Settings) appendTo(args ...any) []any {
+	add := func(option string, d *time.Duration) {
+		if d != nil {
+			args = append(args, option, millis(*d))
+		}
+	}
+	add("LEASE", s.Lease)
+	add("MAXLEASE", s.MaxLease)
+	add("MAXHOLD", s.MaxHold)
+	add("QUARANTINE", s.Quarantine)
+	add("IDLE", s.Idle)
+	return args
+}
+
+// CreateOptions are the optional arguments of Create.
+type CreateOptions struct {
+	Settings
+	MinToken int64 // if not zero, all future fencing tokens are greater than this
+	IfAbsent bool  // accept an existing semaphore regardless of its settings
+}
+
+// Create creates a semaphore. It returns ErrConflict if one exists with different settings.
+func (c *Client) Create(ctx context.Context, name string, capacity int64, options CreateOptions) error {
+	args := options.appendTo("SEM.CREATE", name, capacity)
+	if options.MinToken != 0 {
+		args = append(args, "MINTOKEN", options.MinToken)
+	}
+	if options.IfAbsent {
+		args = append(args, "IFABSENT")
+	}
+	_, err := query[string](ctx, c, policy{}, args...)
+	return err
+}
+
+// Usage counts the permits of a semaphore.
+type Usage struct{ Capacity, InUse, Available int64 }
+
+// Resize changes the capacity and the given settings. It never revokes permits.
+func (c *Client) Resize(ctx context.Context, name string, capacity int64, settings Settings) (Usage, error) {
+	return query[Usage](ctx, c, policy{}, settings.appendTo("SEM.RESIZE", name, capacity)...)
+}
+
+// Reconcile restores permits that are missing from Redis, and returns their number.
+// If capacity is not nil, it also adopts a semaphore that was created directly in Redis.
+func (c *Client) Reconcile(ctx context.Context, name string, capacity *int64) (int64, error) {
+	args := []any{"SEM.RECONCILE", name}
+	if capacity != nil {
+		args = append(args, "CAPACITY", *capacity)
+	}
+	return query[int64](ctx, c, policy{}, args...)
+}
+
+// Delete deletes a semaphore and reports whether it existed. Without force, it returns ErrInUse
+// if permits are held. It is not repeated after a lost reply.
+func (c *Client) Delete(ctx context.Context, name string, force bool) (bool, error) {
+	args := []any{"SEM.DELETE", name}
+	if force {
+		args = append(args, "FORCE")
+	}
+	return query[bool](ctx, c, policy{once: true}, args...)
+}
+
+// AnyToken makes Release and Renew match the holder's grant regardless of its token.
+// It is not zero, so that an unset variable never matches.
+const AnyToken int64 = -1 << 63
+
+func appendToken(args []any, token int64) []any {
+	if token == AnyToken {
+		return args
+	}
+	return append(args, "TOKEN", token)
+}
+
+// Removal is the result of Release or Cancel.
+type Removal int
+
+// In all three cases, the grant or waiter no longer exists.
+const (
+	NotFound     Removal = iota // there was nothing to remove
+	Removed                     // this call removed it
+	MaybeRemoved                // not found, but an attempt whose reply was lost may have removed it
+)
+
+// Release releases the grant of any holder. To release your own permit, use [Permit.Release].
+func (c *Client) Release(ctx context.Context, name, holder string, token int64) (Removal, error) {
+	return c.remove(ctx, appendToken([]any{"SEM.RELEASE", name, holder}, token)...)
+}
+
+// Cancel removes a waiter from the queue. Its Acquire returns ErrNoPermit.
+func (c *Client) Cancel(ctx context.Context, name, holder string) (Removal, error) {
+	return c.remove(ctx, "SEM.CANCEL", name, holder)
+}
+
+// remove fails over early, because other clients may be waiting for the permit.
+func (c *Client) remove(ctx context.Context, args ...any) (Removal, error) {
+	var removed bool
+	repeated, err := c.exec(ctx, policy{timeout: min(c.replyTimeout(), maxReplyTimeout/2)}, &removed, args...)
+	switch {
+	case removed:
+		return Removed, err
+	case repeated:
+		return MaybeRemoved, err
+	}
+	return NotFound, err
+}
+
+// Renew restarts the lease of any holder's grant. A lease of 0 keeps the previous duration, and
+// Forever disables expiry. Renew returns the new lease, or 0 if the grant is not held.
+func (c *Client) Renew(ctx context.Context, name, holder string, token int64, lease time.Duration) (time.Duration, error) {
+	return query[time.Duration](ctx, c, policy{}, renewArgs(name, holder, token, lease)...)
+}
+
+func renewArgs(name, holder string, token int64, lease time.Duration) []any {
+	return appendToken(appendLease([]any{"SEM.RENEW", name, holder}, lease), token)
+}
+
+// AddNode adds the empty node at a peer address to the cluster, and returns its ID.
+// It is not repeated after a lost reply.
+func (c *Client) AddNode(ctx context.Context, peerAddr string) (string, error) {
+	return query[string](ctx, c, policy{once: true, local: true}, "SEM.NODE", "ADD", peerAddr)
+}
+
+// RemoveNode removes the node with the given ID or label, and reports whether it was a member.
+// It is not repeated after a lost reply.
+func (c *Client) RemoveNode(ctx context.Context, node string) (bool, error) {
+	return query[bool](ctx, c, policy{once: true, local: true}, "SEM.NODE", "REMOVE", node)
+}
+
+// TransferLeadership makes the node with the given ID or label the leader. If node is empty, the
+// cluster picks one. It is not repeated after a lost reply.
+func (c *Client) TransferLeadership(ctx context.Context, node string) error {
+	args := []any{"SEM.NODE", "TRANSFER"}
+	if node != "" {
+		args = append(args, node)
+	}
+	_, err := query[string](ctx, c, policy{once: true, local: true}, args...)
+	return err
+}
+
+// Snapshot makes the current server write a snapshot, and returns the path of the file on that
+// server. It is not repeated after a lost reply.
+func (c *Client) Snapshot(ctx context.Context) (string, error) {
+	return query[string](ctx, c, policy{once: true, local: true}, "SEM.NODE", "SNAPSHOT")
+}

@@ -1,0 +1,39 @@
+package client
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAdminCommands(t *testing.T) {
+	f := setup(t)
+	c, ctx := f.direct, t.Context()
+	p := acquire(t, c, Holder("h"))
+	wantErr(t, c.Create(ctx, "s", 2, CreateOptions{}), ErrConflict)
+	wantErr(t, c.Create(ctx, "s", 2, CreateOptions{IfAbsent: true}), nil)
+	wantEqual(t, "Resize", fmt.Sprint(c.Resize(ctx, "s", 3, Settings{Idle: new(time.Minute)})), "{3 1 2} <nil>")
+	wantEqual(t, "idle", f.info("idle"), 60000)
+	wantEqual(t, "Reconcile", fmt.Sprint(c.Reconcile(ctx, "s", nil)), "0 <nil>")
+	wantEqual(t, "Renew", fmt.Sprint(c.Renew(ctx, "s", "h", p.Token(), Forever)), fmt.Sprint(Forever, nil))
+
+	result, _ := c.Release(ctx, "s", "h", 0)
+	wantEqual(t, "Release with token 0", result, NotFound)
+	_, err := c.Delete(ctx, "s", false)
+	wantErr(t, err, ErrInUse)
+	wantEqual(t, "Delete", fmt.Sprint(c.Delete(ctx, "s", true)), "true <nil>")
+}
+
+func TestNodeCommandsWorkWithoutLeader(t *testing.T) {
+	s := scripted(t, "*1\r\n*2\r\n+id\r\n+a\r\n", "+b\r\n", one, "+OK\r\n", "+/file\r\n")
+	s.SayInfo(notReady)
+	c, ctx := connect(t, s.Addr()), t.Context()
+	wantEqual(t, "Nodes", fmt.Sprint(c.Nodes(ctx)), "[[{id a}]] <nil>")
+	c.AddNode(ctx, "h:1")
+	c.RemoveNode(ctx, "b")
+	c.TransferLeadership(ctx, "")
+	path, _ := c.Snapshot(ctx)
+	wantEqual(t, "Snapshot", path, "/file")
+	wantEqual(t, "commands", strings.ReplaceAll(fmt.Sprint(s.Asked()), "SEM.NODE ", ""), "[LIST ADD h:1 REMOVE b TRANSFER SNAPSHOT]")
+}

@@ -1,0 +1,188 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"iter"
+	"sync"
+	"time"
+)
+
+// pageSize is the number of rows requested at a time.
+const pageSize = 500
+
+// Field is one entry of a map reply.
+type Field struct {
+	Name  string
+	Value any // int64 or string
+}
+
+// Fields is a map reply in the server's order. The command reference lists the field names.
+type Fields []Field
+
+// Value returns the named field, or nil if it is missing.
+func (f Fields) Value(name string) any {
+	for _, field := range f {
+		if field.Name == name {
+			return field.Value
+		}
+	}
+	return nil
+}
+
+// Int returns the named integer field, or 0 if it is missing.
+func (f Fields) Int(name string) int64 {
+	n, _ := f.Value(name).(int64)
+	return n
+}
+
+// Text returns the named string field, or "" if it is missing.
+func (f Fields) Text(name string) string {
+	s, _ := f.Value(name).(string)
+	return s
+}
+
+// HolderInfo describes a current grant.
+type HolderInfo struct {
+	Holder    string
+	Token     int64
+	Slot      int64
+	Permits   int64
+	Remaining time.Duration // until the lease expires, or Forever
+	Held      time.Duration
+	Client    string // the label, or the name and address of the connection
+}
+
+// WaiterInfo describes a queued request.
+type WaiterInfo struct {
+	Holder    string
+	Permits   int64
+	Waited    time.Duration
+	Remaining time.Duration // until the request times out
+	Client    string        // the label, or the name and address of the connection
+}
+
+// Info returns the settings and counters of a semaphore (SEM.INFO).
+func (c *Client) Info(ctx context.Context, name string) (Fields, error) {
+	return query[Fields](ctx, c, policy{harmless: true}, "SEM.INFO", name)
+}
+
+// Check reports whether holder currently holds the grant with the given token.
+func (c *Client) Check(ctx context.Context, name, holder string, token int64) (bool, error) {
+	return query[bool](ctx, c, policy{harmless: true}, "SEM.CHECK", name, holder, token)
+}
+
+// Position returns the holder's place in the queue: 1 if it is next, 0 if it is not queued.
+func (c *Client) Position(ctx context.Context, name, holder string) (int64, error) {
+	return query[int64](ctx, c, policy{harmless: true}, "SEM.POSITION", name, holder)
+}
+
+// Holders iterates over the grants of a semaphore. Like the other iterators, it fetches pages on
+// demand, so the result is not a snapshot, and it stops after yielding an error.
+func (c *Client) Holders(ctx context.Context, name string) iter.Seq2[HolderInfo, error] {
+	return paginate(func(cursor string) (string, []HolderInfo, error) {
+		return fetchPage[HolderInfo](ctx, c, "SEM.HOLDERS", name, "CURSOR", cursor)
+	})
+}
+
+// Waiters iterates over the queue of a semaphore, starting at its head.
+func (c *Client) Waiters(ctx context.Context, name string) iter.Seq2[WaiterInfo, error] {
+	return paginate(func(cursor string) (string, []WaiterInfo, error) {
+		return fetchPage[WaiterInfo](ctx, c, "SEM.WAITERS", name, "CURSOR", cursor)
+	})
+}
+
+// Names iterates over the semaphore names that match a glob pattern, in no particular order.
+func (c *Client) Names(ctx context.Context, pattern string) iter.Seq2[string, error] {
+	return paginate(func(cursor string) (string, []string, error) {
+		return fetchPage[string](ctx, c, "SEM.SCAN", cursor, "MATCH", pattern)
+	})
+}
+
+// Semaphores is like Names, but yields the Info of each semaphore.
+func (c *Client) Semaphores(ctx context.Context, pattern string) iter.Seq2[Fields, error] {
+	return paginate(func(cursor string) (string, []Fields, error) {
+		next, names, err := fetchPage[string](ctx, c, "SEM.SCAN", cursor, "MATCH", pattern)
+		if err != nil || len(names) == 0 {
+			return next, nil, err
+		}
+		infos, err := c.infos(ctx, names)
+		return next, infos, err
+	})
+}
+
+// infos pipelines SEM.INFO for all names, and skips semaphores that no longer exist.
+func (c *Client) infos(ctx context.Context, names []string) (list[Fields], error) {
+	var commands [][]any
+	for _, name := range names {
+		commands = append(commands, []any{"SEM.INFO", name})
+	}
+	var infos list[Fields]
+	_, err := c.retry(ctx, policy{harmless: true}, func(s *server) error {
+		replies, err := s.pipeline(ctx, c.replyTimeout(), commands...)
+		if err != nil {
+			return err
+		}
+		var found []any
+		for _, reply := range replies {
+			if err, failed := reply.(error); !failed {
+				found = append(found, reply)
+			} else if !errors.Is(err, ErrNoSemaphore) {
+				return err
+			}
+		}
+		return decode(found, &infos)
+	})
+	return infos, err
+}
+
+// Nodes lists the members of the cluster (SEM.NODE LIST). It works without a leader.
+func (c *Client) Nodes(ctx context.Context) ([]Fields, error) {
+	return query[list[Fields]](ctx, c, policy{harmless: true, local: true}, "SEM.NODE", "LIST")
+}
+
+// PingResult is the result of pinging one server.
+type PingResult struct {
+	Addr string
+	Err  error // nil if the server replied
+}
+
+// Ping pings all servers concurrently, without retries. Results are in the order of Config.Addrs.
+func (c *Client) Ping(ctx context.Context) []PingResult {
+	results := make([]PingResult, len(c.servers))
+	var wg sync.WaitGroup
+	for i, s := range c.servers {
+		wg.Go(func() {
+			_, err := s.call(ctx, checkTimeout, []any{"PING"})
+			results[i] = PingResult{s.addr, err}
+		})
+	}
+	wg.Wait()
+	return results
+}
+
+func fetchPage[T any](ctx context.Context, c *Client, args ...any) (next string, rows list[T], err error) {
+	_, err = c.exec(ctx, policy{harmless: true}, tuple{&next, &rows}, append(args, "COUNT", pageSize)...)
+	return next, rows, err
+}
+
+// paginate yields the rows of all pages. As in Redis, the first and last cursors are "0".
+func paginate[T any](fetch func(cursor string) (next string, rows []T, err error)) iter.Seq2[T, error] {
+	return func(yield func(T, error) bool) {
+		for cursor := "0"; ; {
+			next, rows, err := fetch(cursor)
+			if err != nil {
+				yield(*new(T), err)
+				return
+			}
+			for _, row := range rows {
+				if !yield(row, nil) {
+					return
+				}
+			}
+			if cursor = next; cursor == "0" {
+				return
+			}
+		}
+	}
+}

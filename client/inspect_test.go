@@ -1,0 +1,39 @@
+package client
+
+import (
+	"fmt"
+	"testing"
+)
+
+func TestHoldersPaginates(t *testing.T) {
+	f := setup(t)
+	f.direct.Resize(t.Context(), "s", pageSize+1, Settings{})
+	want := map[string]HolderInfo{}
+	for range pageSize + 1 {
+		p := acquire(t, f.direct, Persist(), Label("x"))
+		want[p.Holder()] = HolderInfo{Holder: p.Holder(), Token: p.Token(), Slot: p.Slot(), Permits: 1, Remaining: Forever, Client: "x"}
+	}
+	for h, err := range f.direct.Holders(t.Context(), "s") {
+		wantErr(t, err, nil)
+		h.Held = 0
+		wantEqual(t, "holder", h, want[h.Holder])
+		delete(want, h.Holder)
+	}
+	wantEqual(t, "missing holders", len(want), 0)
+}
+
+func TestSemaphoresSkipsDeleted(t *testing.T) {
+	s := scripted(t, "*2\r\n+0\r\n*2\r\n+a\r\n+b\r\n", "-NOSEM x\r\n", "*2\r\n+name\r\n+b\r\n")
+	var names []string
+	for info, err := range connect(t, s.Addr()).Semaphores(t.Context(), "*") {
+		wantErr(t, err, nil)
+		names = append(names, info.Text("name"))
+	}
+	wantEqual(t, "names", fmt.Sprint(names), "[b]")
+}
+
+func TestPing(t *testing.T) {
+	if got := connect(t, setup(t).addr, "/missing").Ping(t.Context()); got[0].Err != nil || got[1].Err == nil {
+		t.Errorf("Ping = %v, want an error for the second server only", got)
+	}
+}
