@@ -1,0 +1,167 @@
+package bench
+
+import (
+	"cmp"
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/resp"
+)
+
+const replyTimeout = 10 * time.Second // on top of Config.Wait
+
+// Config describes a workload.
+type Config struct {
+	Servers      client.Config // only Addrs, Username, Password and TLS are used
+	Redis        bool          // the servers are plain Redis
+	Clients      int           // connections, spread over the servers and semaphores
+	Pipeline     int           // requests per batch
+	Semaphores   int
+	Capacity     int64         // per semaphore; 0 means enough for all clients
+	Wait         time.Duration // how long an acquire waits in the queue
+	Hold         time.Duration // how long a permit is held
+	AcquiresOnly bool          // never release
+	Rate         float64       // total acquires per second; 0 means unlimited
+	Warmup       time.Duration // time before measuring starts
+	For          time.Duration // time to measure
+	Requests     int64         // if not 0, the number of acquires; overrides Warmup and For
+}
+
+// Validate returns an error that names the invalid flags, if any.
+func (c Config) Validate() error {
+	switch {
+	case len(c.Servers.Addrs) == 0:
+		return errors.New("--addr must not be empty")
+	case min(c.Clients, c.Pipeline, c.Semaphores) < 1:
+		return errors.New("--clients, --pipeline and --semaphores must be at least 1")
+	case c.Capacity < 0 || c.Rate < 0 || c.Requests < 0:
+		return errors.New("--capacity, --rate and --requests must not be negative")
+	case min(c.Wait, c.Hold, c.Warmup) < 0:
+		return errors.New("--wait, --hold and --warmup must not be negative")
+	case c.Requests == 0 && c.For <= 0:
+		return errors.New("--for or --requests must be positive")
+	case c.Wait > 0 && (c.Pipeline > 1 || c.AcquiresOnly):
+		return errors.New("--wait cannot be combined with --pipeline or --acquires-only")
+	case c.Redis && c.capacity() > maxRedisPermits/int64(c.Semaphores):
+		return fmt.Errorf("--redis supports at most %d permits in total; set a lower --capacity or --requests", maxRedisPermits)
+	}
+	return nil
+}
+
+func (c Config) capacity() int64 {
+	needed := int64(c.Clients * c.Pipeline)
+	if c.AcquiresOnly {
+		needed += cmp.Or(c.Requests, 1<<31)
+	}
+	return cmp.Or(c.Capacity, needed)
+}
+
+// run is the state shared by all workers.
+type run struct {
+	Config
+	target   target
+	dialer   resp.Dialer
+	prefix   string // of all keys and holder IDs
+	addrs    []string
+	keys     []string
+	held     []gauge      // per key
+	issued   atomic.Int64 // acquires, which are numbered to make holder IDs
+	recorder *recorder
+}
+
+// Run creates temporary semaphores, runs the workload and deletes them.
+// If ctx ends early, it reports the measurements so far.
+func Run(ctx context.Context, cfg Config) (Report, error) {
+	if err := cfg.Validate(); err != nil {
+		return Report{}, err
+	}
+	r := &run{
+		Config: cfg, target: semserver{}, held: make([]gauge, cfg.Semaphores),
+		dialer: resp.Dialer{TLS: cfg.Servers.TLS, Username: cfg.Servers.Username, Password: cfg.Servers.Password},
+		prefix: "semctl-bench-" + strings.ToLower(rand.Text()[:8]) + "-",
+	}
+	if cfg.Redis {
+		r.target = newRedis()
+	}
+	for _, addr := range cfg.Servers.Addrs {
+		addr, err := client.ParseAddr(addr)
+		if err != nil {
+			return Report{}, err
+		}
+		r.addrs = append(r.addrs, addr)
+	}
+	var setup, teardown [][]any
+	for i := range cfg.Semaphores {
+		r.keys = append(r.keys, fmt.Sprint(r.prefix, i))
+		setup = append(setup, r.target.create(r.keys[i], cfg.capacity())...)
+		teardown = append(teardown, r.target.delete(r.keys[i]))
+	}
+	if err := r.exec(ctx, setup); err != nil {
+		return Report{}, fmt.Errorf("create semaphores: %w", err)
+	}
+	report := r.measure(ctx)
+	if err := r.exec(context.WithoutCancel(ctx), teardown); err != nil {
+		return report, fmt.Errorf("delete semaphores: %w", err)
+	}
+	if report.Total.Granted+report.Total.Refused == 0 {
+		return report, fmt.Errorf("no request completed (errors: %v)", report.Total.Errors)
+	}
+	return report, nil
+}
+
+// exec runs commands on the first server where they all succeed.
+func (r *run) exec(ctx context.Context, commands [][]any) (errs error) {
+	for _, addr := range r.addrs {
+		conn, err := r.dialer.Dial(ctx, addr)
+		if err == nil {
+			for i := 0; i < len(commands) && err == nil; i++ {
+				err = call(conn, commands[i]...)
+			}
+			conn.Close()
+		}
+		if err == nil {
+			return nil
+		}
+		errs = errors.Join(errs, err)
+	}
+	return errs
+}
+
+// call runs one command and discards its reply, unless that is an error.
+func call(conn *resp.Conn, args ...any) error {
+	conn.SetDeadline(time.Now().Add(replyTimeout))
+	reply, err := conn.Do(args...)
+	if e, ok := reply.(resp.Error); ok {
+		return e
+	}
+	return err
+}
+
+func (r *run) measure(ctx context.Context) Report {
+	if r.Requests > 0 {
+		r.Warmup, r.For = 0, client.Forever
+	}
+	r.recorder = newRecorder(r.addrs, r.Warmup)
+	ctx, cancel := context.WithTimeout(ctx, r.Warmup+r.For)
+	defer cancel()
+	var workers sync.WaitGroup
+	for id := range r.Clients {
+		workers.Go(func() { newWorker(r, id).loop(ctx) })
+	}
+	report := sync.OnceValue(r.recorder.report)
+	defer context.AfterFunc(ctx, func() { report() })() // exclude the time it takes to disconnect
+	workers.Wait()
+	result := report()
+	result.Capacity = r.capacity()
+	for i := range r.held {
+		result.PeakHeld = max(result.PeakHeld, r.held[i].peak.Load())
+	}
+	return result
+}
