@@ -18,10 +18,11 @@ import (
 // fakeRaft runs a node on a log that the test controls. Entries commit at once. After hold, they stay pending
 // until the test commits or fails them. It runs in a synctest bubble.
 type fakeRaft struct {
-	t    *testing.T
-	cfg  Config
-	node *Node
-	stop func()
+	t     *testing.T
+	cfg   Config
+	node  *Node
+	stop  func()
+	peers fakePeers
 
 	leads atomic.Bool
 	term  atomic.Uint64
@@ -55,7 +56,7 @@ func withLeader(t *testing.T, test func(*testing.T, *fakeRaft)) {
 // start starts a new process that replays the log.
 func (c *fakeRaft) start() {
 	n := bareNode(c.cfg, "a")
-	n.proposer.raft = c
+	n.proposer.raft, n.peers = c, c.peers
 	for _, e := range c.log {
 		n.stateMachine.Apply(&raft.Log{Data: e.data, Term: e.term})
 	}

@@ -33,12 +33,19 @@ func testConfig(dir string) Config {
 
 // fakePeers replaces membership in simulations.
 type fakePeers struct {
-	node *Node
-	dial func(from, to string) (net.Conn, error)
+	node    *Node
+	dial    func(from, to string) (net.Conn, error)
+	version *atomic.Int64 // that all members support; nil: the newest
 }
 
 func (fakePeers) IsMember(string) bool { return true }
-func (fakePeers) EntryVersion() int    { return fsm.NewestVersion }
+
+func (p fakePeers) EntryVersion() int {
+	if p.version == nil {
+		return fsm.NewestVersion
+	}
+	return int(p.version.Load())
+}
 
 func (p fakePeers) Leader() (id, address string) {
 	at, leader := p.node.raft.LeaderWithID()

@@ -1,0 +1,35 @@
+package cluster
+
+import (
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+func TestNewRequestsWaitForTheLastUpgrade(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.log, c.peers.version = nil, new(atomic.Int64)
+		c.peers.version.Store(3)
+		c.restart()
+		c.elect()
+		c.capacity(0)
+		position := semaphore.Position{Key: "k", Holder: "a"}
+		if reply := (<-c.send(position))[0]; reply.Err != errUpgradePending {
+			t.Errorf("Position with an old member: got %v, want %v", reply, errUpgradePending)
+		}
+		w := c.enqueue("a")
+		w.HangUp()
+		<-w.Done
+
+		c.peers.version.Store(4)
+		time.Sleep(2 * maxTickInterval) // the cluster switches without traffic
+		c.do(position)
+		c.enqueue("b")
+		c.enqueue("a")
+		if got := c.do(position); got != semaphore.Number(2) {
+			t.Errorf("got position %v, want 2, because version 3 keeps no positions", got)
+		}
+	})
+}
