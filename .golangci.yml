@@ -44,29 +44,29 @@ linters:
           deny:
             - { pkg: "github.com/semserver/semserver/cluster", desc: "the server knows engines by semaphore.Backend" }
             - { pkg: "github.com/semserver/semserver/fsm", desc: "the server knows engines by semaphore.Backend" }
-            - { pkg: "github.com/semserver/semserver/admin", desc: "cmd/semserver wires" }
+            - { pkg: "github.com/semserver/semserver/httpapi", desc: "cmd/semserver wires" }
             - { pkg: "github.com/hashicorp", desc: "the server has never heard of raft" }
         cluster:
           files: ["**/cluster/*.go", "!$test"]
           deny:
             - { pkg: "github.com/semserver/semserver/server", desc: "engines have never heard of the wire" }
-            - { pkg: "github.com/semserver/semserver/admin", desc: "cmd/semserver wires" }
+            - { pkg: "github.com/semserver/semserver/httpapi", desc: "cmd/semserver wires" }
             - { pkg: "github.com/tidwall/redcon", desc: "engines have never heard of the wire" }
         redisbackend:
           files: ["**/redisbackend/**/*.go", "!$test"]
           deny:
             - { pkg: "github.com/semserver/semserver/cluster", desc: "one engine has never heard of the other" }
             - { pkg: "github.com/semserver/semserver/server", desc: "engines have never heard of the wire" }
-            - { pkg: "github.com/semserver/semserver/admin", desc: "engines have never heard of the wire" }
+            - { pkg: "github.com/semserver/semserver/httpapi", desc: "engines have never heard of the wire" }
             - { pkg: "github.com/tidwall/redcon", desc: "engines have never heard of the wire" }
         client: # what others import into their programs
           files: ["**/client/*.go", "!$test"]
           list-mode: strict
           allow: ["$gostd", "github.com/semserver/semserver/internal/certificate", "github.com/semserver/semserver/internal/resp", "github.com/semserver/semserver/semaphore", "golang.org/x/sys"]
-        admin:
-          files: ["**/admin/*.go", "!$test"]
+        httpapi:
+          files: ["**/httpapi/*.go", "!$test"]
           deny:
-            - { pkg: "github.com/semserver/semserver", desc: "admin declares the interfaces that it needs" }
+            - { pkg: "github.com/semserver/semserver", desc: "httpapi declares the interfaces that it needs" }
     errcheck:
       exclude-functions:
         # Nobody can act on these: the peer is gone or will be found gone by the next read or write.

@@ -1,8 +1,6 @@
 package cluster
 
 import (
-	"errors"
-	"fmt"
 	"log/slog"
 	"math"
 	"time"
@@ -50,8 +48,6 @@ type Config struct {
 	BootstrapExpect int
 	// PeerSecurity selects how nodes authenticate each other.
 	PeerSecurity transport.Security
-	// MaxPeers limits the connections to and from other nodes.
-	MaxPeers int
 	// ElectionTimeout is how long the leader may be silent before a follower starts an election.
 	ElectionTimeout time.Duration
 
@@ -87,7 +83,6 @@ type Config struct {
 func DefaultConfig() Config {
 	return Config{
 		Label:           "semserver",
-		MaxPeers:        transport.DefaultMaxConns,
 		ElectionTimeout: 500 * time.Millisecond,
 		Limits:          semaphore.DefaultLimits(),
 		Hold:            5 * time.Second,
@@ -114,33 +109,6 @@ func (c Config) withDefaults() Config {
 		c.Clock = SystemClock()
 	}
 	return c
-}
-
-// Validate checks the configuration without reading the data directory. Open calls it too.
-func (c Config) Validate() error {
-	switch {
-	case c.DataDir == "":
-		return errors.New("no data directory")
-	case c.PeerListen != "" && c.ElectionTimeout < MinElectionTimeout:
-		return fmt.Errorf("election timeout must be at least %v", MinElectionTimeout)
-	case c.BootstrapExpect < 0:
-		return errors.New("bootstrap expect must not be negative")
-	case c.PeerListen == "" && (len(c.Join) > 0 || c.BootstrapExpect > 0):
-		return errors.New("a node that does not listen for peers cannot join or form a cluster with them")
-	case c.Restore != "" && c.RecoverSingle:
-		return errors.New("--restore and --recover-single cannot be combined")
-	case c.Restore != "" && (len(c.Join) > 0 || c.BootstrapExpect > 1):
-		return errors.New("--restore starts a cluster of one: leave out --join and --bootstrap-expect, and let the other nodes join it")
-	case c.RecoverSingle && (len(c.Join) > 0 || c.BootstrapExpect > 0):
-		return errors.New("--recover-single makes a cluster of one: leave out --join and --bootstrap-expect")
-	case c.Hold <= 0:
-		return errors.New("hold must be longer than 0")
-	case c.WaiterGrace <= 0:
-		return errors.New("waiter grace must be longer than 0")
-	case c.SnapshotBytes <= 0:
-		return errors.New("snapshot bytes must be more than 0")
-	}
-	return nil
 }
 
 // raftConfig returns the settings of hashicorp/raft for the node with this ID.

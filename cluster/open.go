@@ -61,7 +61,7 @@ func (n *Node) listen() (err error) {
 	}
 	n.network, err = transport.Listen(transport.Config{
 		Listen: n.cfg.PeerListen, Advertise: n.cfg.PeerAdvertise,
-		Security: n.cfg.PeerSecurity, MaxConns: n.cfg.MaxPeers, Logger: n.cfg.Logger,
+		Security: n.cfg.PeerSecurity, Logger: n.cfg.Logger,
 	})
 	if err != nil {
 		return err

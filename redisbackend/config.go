@@ -1,6 +1,8 @@
 package redisbackend
 
 import (
+	"errors"
+	"fmt"
 	"log/slog"
 	"time"
 
@@ -38,4 +40,28 @@ func DefaultConfig(target conn.Target) Config {
 		ReconcileEvery: 10 * time.Second,
 		ReconcileGrace: 3 * time.Second,
 	}
+}
+
+// Validate returns an error for the first setting outside the range for production use, named by its flag. It
+// reads password and certificate files, but does not connect to Redis.
+func (c Config) Validate() error {
+	switch {
+	case c.Redis.Timeout < 10*time.Millisecond || c.Redis.Timeout > 10*time.Second:
+		return errors.New("--redis-timeout must be between 10ms and 10s")
+	case c.Hold <= 0 || c.Hold > time.Hour:
+		return errors.New("--hold must be positive and at most 1h")
+	case c.ReconcileEvery < 100*time.Millisecond || c.ReconcileEvery > time.Hour:
+		return errors.New("--reconcile-every must be between 100ms and 1h")
+	case c.ReconcileGrace < 100*time.Millisecond || c.ReconcileGrace > time.Hour:
+		return errors.New("--reconcile-grace must be between 100ms and 1h")
+	case len(c.Prefix) > semaphore.MaxName:
+		return fmt.Errorf("--redis-prefix must be at most %d bytes", semaphore.MaxName)
+	}
+	if err := c.Redis.Validate(); err != nil {
+		return fmt.Errorf("--redis: %w", err)
+	}
+	if _, err := script.NewLayout(c.Prefix, c.HashTag, c.Redis.Target.Mode == conn.Cluster); err != nil {
+		return fmt.Errorf("--redis-prefix, --redis-hash-tag: %w", err)
+	}
+	return c.Limits.Validate()
 }

@@ -1,6 +1,10 @@
 package semaphore
 
-import "time"
+import (
+	"errors"
+	"fmt"
+	"time"
+)
 
 // Fixed limits of the protocol.
 const (
@@ -24,6 +28,9 @@ const (
 	HangUpGrace = 5 * time.Second
 )
 
+// maxLimit keeps the counts in Limits within 32 bits.
+const maxLimit = 1 << 30
+
 // Limits are the configured defaults and limits of a server. They travel with its requests, so that the
 // replicated state does not depend on any node's configuration.
 type Limits struct {
@@ -43,4 +50,21 @@ func DefaultLimits() Limits {
 		MaxWaitersAll: 1_000_000,
 		MaxSemaphores: 1_000_000,
 	}
+}
+
+// Validate returns an error for the first invalid limit. The error names the limit by its flag.
+func (l Limits) Validate() error {
+	switch {
+	case l.DefaultLease < time.Millisecond || l.DefaultLease > MaxDuration:
+		return errors.New("--default-lease must be between 1ms and 100 years")
+	case l.DefaultIdle < time.Millisecond || l.DefaultIdle > MaxDuration:
+		return errors.New("--default-idle must be between 1ms and 100 years")
+	case l.MaxWaitersAll < 0 || l.MaxWaitersAll > maxLimit:
+		return fmt.Errorf("--max-waiters-all must be between 0 and %d", maxLimit)
+	case l.MaxWaiters < 0 || l.MaxWaiters > l.MaxWaitersAll:
+		return fmt.Errorf("--max-waiters must be between 0 and --max-waiters-all (%d), not %d", l.MaxWaitersAll, l.MaxWaiters)
+	case l.MaxSemaphores < 1 || l.MaxSemaphores > maxLimit:
+		return fmt.Errorf("--max-semaphores must be between 1 and %d", maxLimit)
+	}
+	return nil
 }

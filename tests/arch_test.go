@@ -36,11 +36,11 @@ var arrows = map[string][]string{
 	"redisbackend/conn":   {"github.com/redis/go-redis"},
 	"server":              {"/internal/glob", "/internal/reread", "/semaphore", "/server/acl", "github.com/tidwall/redcon", "github.com/prometheus", "golang.org/x/sys"},
 	"server/acl":          {"/internal/glob"},
-	"admin":               {"github.com/prometheus/client_golang"},
+	"httpapi":             {"github.com/prometheus/client_golang"},
 	"client":              {"/internal/certificate", "/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"cmd/semserver": {
-		"/admin", "/cluster", "/cluster/transport", "/internal/certificate", "/internal/cli", "/internal/version", "/redisbackend", "/redisbackend/conn", "/redisbackend/script", "/server", "/semaphore",
-		"github.com/alecthomas/kong", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
+		"/httpapi", "/cluster", "/cluster/transport", "/internal/certificate", "/internal/version", "/redisbackend", "/redisbackend/conn", "/semaphore", "/server",
+		"github.com/spf13/pflag", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
 	},
 	"cmd/semctl": {
 		"/client", "/cmd/semctl/internal/complete", "/cmd/semctl/internal/guard", "/cmd/semctl/internal/job", "/cmd/semctl/internal/load",

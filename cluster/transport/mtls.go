@@ -20,7 +20,7 @@ type mutualTLS struct {
 
 func openMutualTLS(s Security, host string, log *slog.Logger) (*mutualTLS, error) {
 	if s.CertFile == "" || s.KeyFile == "" || s.CAFile == "" {
-		return nil, fmt.Errorf("peers: certificate, key and CA go together: one of the three files is not given")
+		return nil, fmt.Errorf("--peer-cert, --peer-key and --peer-ca must be set together")
 	}
 	m := &mutualTLS{files: s, host: withoutZone(host)}
 	var err error

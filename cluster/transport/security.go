@@ -55,7 +55,7 @@ func (s Security) open(listen, advertise string, log *slog.Logger) (credentials,
 	case err != nil:
 		return nil, err
 	case s.hasFiles() && s.Secret != nil, s.hasFiles() && s.Plain, s.Secret != nil && s.Plain:
-		return nil, errors.New("peers: choose one of certificates, cluster secret and plain")
+		return nil, errors.New("choose one of --peer-cert, --cluster-secret-file and --plain-peers")
 	case s.hasFiles():
 		return openMutualTLS(s, host, log)
 	case s.Secret != nil:
@@ -83,7 +83,7 @@ func advertisedHost(listen, advertise string) (string, error) {
 		}
 	}
 	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
-		return "", fmt.Errorf("peers cannot connect to %q: give the address under which they reach this node", host)
+		return "", fmt.Errorf("peers cannot connect to %q: set --peer-advertise to the address at which they reach this node", host)
 	}
 	return host, nil
 }

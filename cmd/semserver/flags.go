@@ -1,134 +1,140 @@
 package main
 
 import (
-	"fmt"
-	"reflect"
-	"strconv"
 	"strings"
-	"time"
 
-	"github.com/alecthomas/kong"
-
-	"github.com/semserver/semserver/server"
+	"github.com/spf13/pflag"
 )
 
-// flags are what can be said on the command line, in the environment and in the file. The defaults
-// of limits are those of the packages that keep them (see variables).
-type flags struct {
-	Help    bool   `short:"h" help:"Print this page and exit."`
-	Version bool   `help:"Print the version and exit."`
-	Config  string `placeholder:"FILE" help:"Read settings from this YAML or JSON file: one key for each flag, without the dashes."`
+const usageHeader = `semserver is a distributed semaphore server that speaks the Redis protocol.
 
-	Addresses addressFlags `embed:"" group:"Addresses"`
-	Engine    engineFlags  `embed:"" group:"Engine"`
-	Peers     peerFlags    `embed:"" group:"Cluster"`
-	Redis     redisFlags   `embed:"" group:"Redis"`
-	Access    accessFlags  `embed:"" group:"Access"`
-	TLS       tlsFlags     `embed:"" group:"TLS for clients"`
-	Limits    limitFlags   `embed:"" group:"Limits of semaphores"`
-	Wire      wireFlags    `embed:"" group:"Limits of connections"`
-	Log       logFlags     `embed:"" group:"Log"`
+Usage: semserver [flags]
+
+Without flags, it runs one node on 127.0.0.1:7360 and stores its data in ./semserver-data.
+With --redis, it stores the semaphores in your Redis instead.
+
+Each setting also has an environment variable (SEMSERVER_MAX_CLIENTS for --max-clients) and a key in
+the --config file. Flags override the environment, which overrides the file.
+Write a TIME as 300ms, 5s or 1h30m.
+`
+
+// The flags of these sections are rejected in the other mode.
+const (
+	clusterSection = "Cluster mode"
+	redisSection   = "Redis mode"
+)
+
+// flags returns all flags by section. They write to c, and their defaults are the current values of c.
+func (c *config) flags() []*pflag.FlagSet {
+	return []*pflag.FlagSet{c.generalFlags(), c.connectionFlags(), c.securityFlags(), c.semaphoreFlags(), c.clusterFlags(), c.redisFlags()}
 }
 
-type addressFlags struct {
-	Listen    string `default:"127.0.0.1:7360" placeholder:"ADDR" help:"Address for clients, host:port (default: ${default}). Empty: off. Port 0: a free one."`
-	TLSListen string `name:"tls-listen" placeholder:"ADDR" help:"Address for clients that speak TLS, host:port. --listen then speaks without TLS, for those that do not yet. Needs --tls-cert."`
-	Unix      string `placeholder:"PATH" help:"Unix socket for clients, readable and writable by owner and group."`
-	HTTP      string `name:"http" default:"127.0.0.1:7362" placeholder:"ADDR" help:"Address for /metrics, /livez and /readyz, host:port (default: ${default}). Empty: off."`
+func newSection(title string) *pflag.FlagSet {
+	f := pflag.NewFlagSet(title, pflag.ContinueOnError)
+	f.SortFlags = false
+	return f
 }
 
-type engineFlags struct {
-	DataDir         string        `mode:"cluster" default:"semserver-data" placeholder:"DIR" help:"Directory of the log and the snapshots; made if there is none (default: ${default})."`
-	NodeID          string        `mode:"cluster" placeholder:"LABEL" help:"Label that this node shows in SEM.NODE LIST and INFO (default: the host's name)."`
-	Hold            time.Duration `default:"${hold}" placeholder:"TIME" help:"How long a request is held while there is no leader, or Redis cannot be reached, before it is answered CLUSTERDOWN (default: ${default})."`
-	WaiterGrace     time.Duration `mode:"cluster" default:"${waiter_grace}" placeholder:"TIME" help:"How long waiters keep their place after their node was lost (default: ${default})."`
-	SnapshotBytes   int64         `mode:"cluster" default:"${snapshot_bytes}" placeholder:"BYTES" help:"Bytes of log after which a snapshot is taken and the log is cut (default: ${default})."`
-	ShutdownTimeout time.Duration `default:"10s" placeholder:"TIME" help:"How long a graceful stop waits for clients to take their replies (default: ${default})."`
+func (c *config) generalFlags() *pflag.FlagSet {
+	f := newSection("General")
+	f.BoolVarP(&c.help, "help", "h", false, "Print this help and exit")
+	f.BoolVar(&c.version, "version", false, "Print the version and exit")
+	f.Var(text(&c.file, "FILE"), "config", "YAML or JSON file with settings")
+	f.Var(choice(&c.logFormat, "text", "json"), "log-format", "Format of the log on stderr")
+	f.Var(choice(&c.logLevel, "debug", "info", "warn", "error"), "log-level", "Lowest level to log")
+	f.Var(duration(&c.cluster.Hold), "hold", "How long a request waits for a leader or for Redis before it fails")
+	f.Var(duration(&c.shutdownTimeout), "shutdown-timeout", "How long a graceful shutdown waits for pending replies")
+	return f
 }
 
-// peerFlags are about the other nodes. Without any of them a node is a cluster of one.
-type peerFlags struct {
-	PeerListen        string        `placeholder:"ADDR" help:"Address for the other nodes, host:port (default: ${peer_listen}, where the node is part of a cluster)."`
-	PeerAdvertise     string        `placeholder:"ADDR" help:"Address under which the other nodes reach this one, host:port (default: --peer-listen). Needed where that names every interface."`
-	ClientAdvertise   string        `placeholder:"ADDR" help:"Address under which clients reach this node, host:port, as the nodes show it (default: --listen, or --tls-listen where other machines can reach that alone; where it names every interface, with the host of --peer-advertise)."`
-	BootstrapExpect   int           `default:"0" placeholder:"N" help:"How many empty nodes form a new cluster when they have found each other by --join (default: ${default}). 0: an empty node waits to be taken into one."`
-	Join              []string      `sep:"none" placeholder:"ADDR,…" help:"Addresses of other nodes, as they advertise them. Repeatable; a name stands for all its addresses and is looked up anew each time. This node's own may be among them."`
-	ClusterSecretFile string        `placeholder:"FILE" help:"File whose first line, of at least 32 characters, is known to the nodes of this cluster alone, who encrypt and authenticate by it."`
-	PeerCert          string        `placeholder:"FILE" help:"Certificate of this node for the others, PEM; with --peer-key and --peer-ca. The three are read again when they change."`
-	PeerKey           string        `placeholder:"FILE" help:"Private key of --peer-cert, PEM."`
-	PeerCA            string        `name:"peer-ca" placeholder:"FILE" help:"Certificates of the authorities whose certificates the other nodes must show, PEM."`
-	PlainPeers        bool          `help:"Speak to nodes beyond loopback without encryption and authentication: whoever reaches the port can do anything."`
-	ElectionTimeout   time.Duration `default:"${election_timeout}" placeholder:"TIME" help:"How long a leader may be silent before another is elected (default: ${default})."`
-	MaxPeers          int           `default:"${max_peers}" placeholder:"N" help:"Connections from other nodes (default: ${default})."`
-	ClusterCommands   string        `default:"no" enum:"yes,no" placeholder:"yes|no" help:"Show the nodes to clients as a Redis Cluster of one shard, whose master is the leader (default: ${default})."`
-	Restore           string        `placeholder:"FILE" help:"Begin a new cluster of one with the state in this file, which SEM.NODE SNAPSHOT wrote. Needs an empty data directory."`
-	RecoverSingle     bool          `help:"Go on as a cluster of one, when most nodes are lost for ever. What they alone knew is lost too."`
+func (c *config) connectionFlags() *pflag.FlagSet {
+	f, s := newSection("Connections"), &c.server
+	f.Var(address(&c.listen), "listen", "Address for clients; empty to disable")
+	f.Var(address(&c.tlsListen), "tls-listen", "Separate address for TLS clients, which leaves --listen unencrypted")
+	f.Var(text(&c.unix, "PATH"), "unix", "Unix socket for clients, created with mode 0660")
+	f.Var(address(&c.http), "http", "Address for /metrics, /livez and /readyz; empty to disable")
+	f.Var(integer(&s.MaxClients), "max-clients", "Maximum number of client connections")
+	f.Var(integer(&s.MaxClientsPerAddress), "max-clients-per-address", "Maximum number of connections from one remote IP address; 0 for no limit")
+	f.Var(duration(&s.IdleTimeout), "idle-timeout", "Timeout for idle connections, except those waiting for a permit; 0 for none")
+	f.Var(duration(&s.HandshakeTimeout), "handshake-timeout", "Timeout for the TLS handshake, authentication and incomplete commands; 0 for none")
+	f.Var(duration(&s.WriteTimeout), "write-timeout", "Timeout for a write to a client; 0 for none")
+	return f
 }
 
-type accessFlags struct {
-	PasswordFile  string `placeholder:"FILE" help:"File whose first line is the password that clients must give by AUTH. It is read again when it changes, and who came by the former one is disconnected. None: no password is asked for."`
-	ACLFile       string `name:"acl-file" placeholder:"FILE" help:"File of users and what they may do, a line each as in Redis: user NAME RULE…. It is read again when it changes. In place of --password-file."`
-	ProtectedMode string `default:"yes" enum:"yes,no" placeholder:"yes|no" help:"Refuse clients from beyond loopback while anybody can use the server without a password (default: ${default})."`
+func (c *config) securityFlags() *pflag.FlagSet {
+	f := newSection("Security")
+	f.Var(text(&c.passwordFile, "FILE"), "password-file", "File with the client password on its first line, reloaded on change")
+	f.Var(text(&c.aclFile, "FILE"), "acl-file", "File with users and permissions in Redis ACL syntax, reloaded on change")
+	f.Var(yesNo(&c.server.Protected), "protected-mode", "Reject remote clients unless authentication is configured")
+	f.Var(text(&c.tls.Certificate, "FILE"), "tls-cert", "PEM certificate that enables TLS for clients, reloaded on change")
+	f.Var(text(&c.tls.Key, "FILE"), "tls-key", "PEM private key for --tls-cert")
+	f.Var(text(&c.tls.Authorities, "FILE"), "tls-client-ca", "Require client certificates signed by a CA in this PEM file")
+	return f
 }
 
-type limitFlags struct {
-	MaxWaiters      int            `default:"${max_waiters}" placeholder:"N" help:"Waiters in one line; beyond it: QUEUEFULL (default: ${default})."`
-	MaxWaitersAll   int            `default:"${max_waiters_all}" placeholder:"N" help:"Waiters in all lines together (default: ${default})."`
-	MaxSemaphores   int            `default:"${max_semaphores}" placeholder:"N" help:"Semaphores in all (default: ${default})."`
-	MaxWait         time.Duration  `default:"${max_wait}" placeholder:"TIME" help:"Longest WAIT that a client may ask for (default: ${default})."`
-	MaxLease        time.Duration  `default:"${max_lease}" placeholder:"TIME" help:"Longest LEASE that a client may ask for (default: ${default})."`
-	DefaultLease    time.Duration  `default:"${default_lease}" placeholder:"TIME" help:"Lease where neither the request nor the semaphore names one (default: ${default})."`
-	DefaultIdle     time.Duration  `default:"${default_idle}" placeholder:"TIME" help:"How long an unused semaphore is kept that an ACQUIRE created (default: ${default})."`
-	DefaultCapacity []capacityRule `sep:"none" placeholder:"PATTERN=N" help:"Create an unknown semaphore whose name matches this glob, with this capacity, on ACQUIRE. Repeatable; the first match counts."`
+func (c *config) semaphoreFlags() *pflag.FlagSet {
+	f, s := newSection("Semaphores"), &c.server
+	f.Var(list(&s.DefaultCapacity, "PATTERN=N", parseCapacityRule), "default-capacity", "Create semaphores that match a glob on first use, with capacity N; repeatable, first match wins")
+	f.Var(duration(&s.Limits.DefaultLease), "default-lease", "Lease duration if neither the request nor the semaphore sets one")
+	f.Var(duration(&s.Limits.DefaultIdle), "default-idle", "How long to keep an unused semaphore that SEM.ACQUIRE created")
+	f.Var(duration(&s.MaxLease), "max-lease", "Longest LEASE that a client may request")
+	f.Var(duration(&s.MaxWait), "max-wait", "Longest WAIT that a client may request")
+	f.Var(integer(&s.Limits.MaxWaiters), "max-waiters", "Maximum number of waiters per semaphore")
+	f.Var(integer(&s.Limits.MaxWaitersAll), "max-waiters-all", "Maximum number of waiters in total")
+	f.Var(integer(&s.Limits.MaxSemaphores), "max-semaphores", "Maximum number of semaphores")
+	return f
 }
 
-type wireFlags struct {
-	MaxClients           int           `default:"${max_clients}" placeholder:"N" help:"Connections in all (default: ${default})."`
-	MaxClientsPerAddress int           `default:"${max_clients_per_address}" placeholder:"N" help:"Connections from one address beyond loopback (default: ${default}). 0: no cap."`
-	MaxHTTPClients       int           `name:"max-http-clients" default:"${max_http_clients}" placeholder:"N" help:"Connections to --http; beyond it the one is closed that has been silent for longest (default: ${default})."`
-	IdleTimeout          time.Duration `default:"${idle_timeout}" placeholder:"TIME" help:"Close a connection that has sent nothing for so long and does not wait in line (default: ${default}). 0s: never."`
-	HandshakeTimeout     time.Duration `default:"${handshake_timeout}" placeholder:"TIME" help:"Time for the handshake of TLS, for AUTH where there is a password, and for the rest of a command that was begun (default: ${default}). 0s: no limit."`
-	WriteTimeout         time.Duration `default:"${write_timeout}" placeholder:"TIME" help:"Time for one write to a client that does not read (default: ${default}). 0s: no limit."`
+func (c *config) clusterFlags() *pflag.FlagSet {
+	f, n := newSection(clusterSection), &c.cluster
+	f.Var(text(&n.DataDir, "DIR"), "data-dir", "Directory for the Raft log and snapshots, created if missing")
+	f.Var(text(&n.Label, "NAME"), "node-id", "Name of this node (default: the host name)")
+	f.Var(list(&n.Join, "HOST:PORT,...", splitCommas), "join", "Peer addresses of the cluster's nodes; repeatable, and a DNS name may resolve to several")
+	f.Var(integer(&n.BootstrapExpect), "bootstrap-expect", "Number of empty nodes that form a new cluster; 0 to join an existing one")
+	f.Var(address(&n.PeerListen), "peer-listen", "Address for other nodes (default: "+defaultPeerListen+" with --join or --bootstrap-expect)")
+	f.Var(address(&n.PeerAdvertise), "peer-advertise", "Address at which other nodes reach this one (default: --peer-listen)")
+	f.Var(address(&n.ClientAdvertise), "client-advertise", "Address at which clients reach this node (default: derived from --listen or --tls-listen)")
+	f.Var(text(&c.secretFile, "FILE"), "cluster-secret-file", "File with a shared secret of at least 32 characters that secures traffic between nodes")
+	f.Var(text(&n.PeerSecurity.CertFile, "FILE"), "peer-cert", "PEM certificate for mutual TLS between nodes, reloaded on change")
+	f.Var(text(&n.PeerSecurity.KeyFile, "FILE"), "peer-key", "PEM private key for --peer-cert")
+	f.Var(text(&n.PeerSecurity.CAFile, "FILE"), "peer-ca", "PEM file with the CAs that sign the nodes' certificates")
+	f.BoolVar(&n.PeerSecurity.Plain, "plain-peers", false, "Allow remote nodes without encryption or authentication (insecure)")
+	f.Var(duration(&n.ElectionTimeout), "election-timeout", "Time without contact from the leader before an election starts")
+	f.Var(duration(&n.WaiterGrace), "waiter-grace", "How long waiters keep their queue positions after their node stops or fails")
+	f.Var(integer(&n.SnapshotBytes), "snapshot-bytes", "Size of the Raft log, in bytes, that triggers a snapshot")
+	f.Var(yesNo(&c.server.ClusterCommands), "cluster-commands", "Present the nodes to clients as a Redis Cluster with one shard")
+	f.Var(text(&n.Restore, "FILE"), "restore", "Start a new one-node cluster from a SEM.NODE SNAPSHOT file; requires an empty --data-dir")
+	f.BoolVar(&n.RecoverSingle, "recover-single", false, "Continue as a one-node cluster after a permanent loss of quorum; may lose recent changes")
+	return f
 }
 
-type logFlags struct {
-	Format string `name:"log-format" default:"text" enum:"text,json" placeholder:"NAME" help:"Form of the log on stderr: ${enum} (default: ${default})."`
-	Level  string `name:"log-level" default:"info" enum:"debug,info,warn,error" placeholder:"NAME" help:"Lowest level that is logged: ${enum} (default: ${default})."`
+func (c *config) redisFlags() *pflag.FlagSet {
+	f, r := newSection(redisSection), &c.redis
+	// The URL is parsed later, because an error from a flag would print the password.
+	f.Var(text(&c.redisURL, "URL"), "redis", "Redis 7.0 or later that stores the semaphores: redis://user:password@host:port/db, unix:/path?db=N, "+
+		"redis-sentinel://host:port,.../MASTER?db=N or redis-cluster://host:port,...; write rediss for TLS")
+	f.Var(text(&r.Prefix, "TEXT"), "redis-prefix", "Prefix of all Redis keys")
+	f.Var(choice(&r.HashTag, "auto", "always", "never"), "redis-hash-tag", "Put semaphore names in {braces} in Redis keys; auto does so on a Redis Cluster")
+	f.Var(text(&r.Redis.Target.Username, "NAME"), "redis-username", "Redis user, if the URL has none")
+	f.Var(text(&r.Redis.PasswordFile, "FILE"), "redis-password-file", "File with the Redis password on its first line, read for each connection")
+	f.Var(text(&r.Redis.SentinelUsername, "NAME"), "redis-sentinel-username", "Sentinel user")
+	f.Var(text(&r.Redis.SentinelPasswordFile, "FILE"), "redis-sentinel-password-file", "File with the Sentinel password on its first line")
+	f.Var(text(&r.Redis.CAFile, "FILE"), "redis-ca", "PEM file with the CAs that sign Redis's certificate (default: the system's CAs)")
+	f.Var(text(&r.Redis.CertFile, "FILE"), "redis-cert", "PEM client certificate for Redis, read for each connection")
+	f.Var(text(&r.Redis.KeyFile, "FILE"), "redis-key", "PEM private key for --redis-cert")
+	f.Var(text(&r.Redis.ServerName, "NAME"), "redis-server-name", "Name to expect in Redis's certificate (default: the dialed host)")
+	f.Var(duration(&r.Redis.Timeout), "redis-timeout", "Timeout for connecting to Redis and for each reply")
+	f.Var(duration(&r.ReconcileEvery), "reconcile-every", "Interval between checks for lost permits")
+	f.Var(duration(&r.ReconcileGrace), "reconcile-grace", "How long a semaphore must stay unchanged before its lost permits are restored")
+	return f
 }
 
-// capacityRule is server.CapacityRule as it is written: PATTERN=N.
-type capacityRule server.CapacityRule
-
-// decodeRules is a kong.MapperFunc for []capacityRule: it adds one rule from the command line, or all
-// that the environment or the file has.
-func decodeRules(ctx *kong.DecodeContext, target reflect.Value) error {
-	token, err := ctx.Scan.PopValue("PATTERN=N")
-	if err != nil {
-		return err
+// usage returns the output of --help.
+func usage() string {
+	var b strings.Builder
+	b.WriteString(usageHeader)
+	for _, section := range defaultConfig().flags() {
+		b.WriteString("\n" + section.Name() + ":\n" + section.FlagUsagesWrapped(100))
 	}
-	values, isList := token.Value.([]any)
-	if !isList {
-		values = []any{token.Value}
-	}
-	for _, v := range values {
-		rule, err := parseRule(fmt.Sprint(v))
-		if err != nil {
-			return err
-		}
-		target.Set(reflect.Append(target, reflect.ValueOf(rule)))
-	}
-	return nil
-}
-
-// parseRule reads PATTERN=N. The pattern may contain "=" itself.
-func parseRule(text string) (capacityRule, error) {
-	i := strings.LastIndexByte(text, '=')
-	if i < 1 {
-		return capacityRule{}, fmt.Errorf("%.100q is not PATTERN=N", text)
-	}
-	n, err := strconv.ParseInt(text[i+1:], 10, 64)
-	if err != nil {
-		return capacityRule{}, fmt.Errorf("%.100q: the capacity is not a whole number that fits into 64 bits", text)
-	}
-	return capacityRule{Pattern: text[:i], Capacity: n}, nil
+	return b.String()
 }

@@ -10,85 +10,73 @@ import (
 	"strings"
 )
 
-// socketMode lets the owner and the group of the unix socket connect.
+// socketMode lets the owner and the group connect to the Unix socket.
 const socketMode = 0o660
 
-// listeners are the sockets of a node; nil where one is off. Whoever serves one closes it.
-type listeners struct {
-	tcp, tls, unix, http net.Listener
+// listener is a configured address and its socket.
+type listener struct {
+	net.Listener  // nil while not bound
+	flag, network string
+	addr          string // empty if disabled
 }
 
-// listen binds every address, or none. It comes before anything else is opened, so that a port that
-// is taken costs no more than an error.
-func listen(f addressFlags) (listeners, error) {
-	var l listeners
-	for _, b := range []struct {
-		flag, addr string
-		bind       func(addr string) (net.Listener, error)
-		to         *net.Listener
-	}{
-		{"--listen", f.Listen, bindTCP, &l.tcp},
-		{"--tls-listen", f.TLSListen, bindTCP, &l.tls},
-		{"--unix", f.Unix, bindUnix, &l.unix},
-		{"--http", f.HTTP, bindTCP, &l.http},
-	} {
-		if b.addr == "" {
-			continue
-		}
-		bound, err := b.bind(b.addr)
-		if err != nil {
-			l.close()
-			return listeners{}, fmt.Errorf("%s: %w", b.flag, err)
-		}
-		*b.to = bound
+// bind opens the socket, unless it is disabled or already open.
+func (l *listener) bind() (err error) {
+	switch {
+	case l.addr == "" || l.Listener != nil:
+	case l.network == "unix":
+		l.Listener, err = listenUnix(l.addr)
+	default:
+		l.Listener, err = net.Listen(l.network, l.addr)
 	}
-	return l, nil
+	return wrap(l.flag, err)
 }
 
-// clients are the sockets on which the Redis protocol is spoken.
-func (l listeners) clients() []net.Listener {
-	var all []net.Listener
-	for _, one := range []net.Listener{l.tcp, l.tls, l.unix} {
-		if one != nil {
-			all = append(all, one)
-		}
+// checkFree checks that the address is free, but leaves it closed. The kernel completes connections to a listening
+// socket, so clients would wait for a slow start instead of trying another node. A port that the system chooses
+// stays open, because no client knows it yet.
+func (l *listener) checkFree() error {
+	err := l.bind()
+	if !strings.HasSuffix(l.addr, ":0") {
+		l.unbind()
 	}
-	return all
+	return err
 }
 
-// suspendClients closes the client sockets and returns a function that binds them again. The kernel completes
-// connections to a listening socket even while the process accepts none, so clients would wait for a slow
-// start instead of trying another node. A port that the system chose stays open, since no client knows it yet.
-func (l *listeners) suspendClients(f addressFlags) (resume func() error) {
-	suspend := func(bound net.Listener, addr string) string {
-		if bound == nil || strings.HasSuffix(addr, ":0") {
-			return ""
-		}
-		_ = bound.Close()
-		return addr
-	}
-	closed := addressFlags{Listen: suspend(l.tcp, f.Listen), TLSListen: suspend(l.tls, f.TLSListen), Unix: suspend(l.unix, f.Unix)}
-	return func() error {
-		again, err := listen(closed)
-		l.tcp, l.tls, l.unix = cmp.Or(again.tcp, l.tcp), cmp.Or(again.tls, l.tls), cmp.Or(again.unix, l.unix)
-		return err
+func (l *listener) unbind() {
+	if l.Listener != nil {
+		l.Listener.Close()
+		l.Listener = nil
 	}
 }
 
-// close closes what nobody serves.
-func (l listeners) close() {
-	for _, one := range append(l.clients(), l.http) {
-		if one != nil {
-			_ = one.Close() // there is nothing to lose yet
-		}
+// String returns the bound address, or else the configured one.
+func (l *listener) String() string {
+	if l.Listener == nil {
+		return l.addr
 	}
+	return l.Addr().String()
 }
 
-func bindTCP(addr string) (net.Listener, error) { return net.Listen("tcp", addr) }
+// remote reports whether other machines can connect to a TCP listener.
+func (l *listener) remote() bool {
+	addr, err := net.ResolveTCPAddr("tcp", l.String())
+	return l.addr != "" && (err != nil || !addr.IP.IsLoopback())
+}
 
-func bindUnix(path string) (net.Listener, error) {
-	if err := removeStale(path); err != nil {
-		return nil, err
+// listenUnix listens on a Unix socket. It replaces a socket file that a killed process left behind.
+func listenUnix(path string) (net.Listener, error) {
+	if info, err := os.Lstat(path); err == nil {
+		if info.Mode().Type() != fs.ModeSocket {
+			return nil, fmt.Errorf("%s exists and is not a socket", path)
+		}
+		if c, err := net.Dial("unix", path); err == nil {
+			c.Close()
+			return nil, fmt.Errorf("%s is in use by another process", path)
+		}
+		if err := os.Remove(path); err != nil {
+			return nil, err
+		}
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
@@ -100,30 +88,23 @@ func bindUnix(path string) (net.Listener, error) {
 	return l, nil
 }
 
-// removeStale removes the socket of a process that is gone. A kill leaves its file behind, and a
-// restart must not need a hand.
-func removeStale(path string) error {
-	file, err := os.Lstat(path)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if file.Mode().Type() != fs.ModeSocket {
-		return fmt.Errorf("%s exists and is not a socket", path)
-	}
-	if c, err := net.Dial("unix", path); err == nil {
-		_ = c.Close()
-		return fmt.Errorf("%s is in use by another process", path)
-	}
-	return os.Remove(path)
-}
+// peerAddress returns the address at which other nodes reach this one, or "".
+func (c *config) peerAddress() string { return cmp.Or(c.cluster.PeerAdvertise, c.cluster.PeerListen) }
 
-// address is what a client dials; empty where the socket is off.
-func address(l net.Listener) string {
-	if l == nil {
+// clientAddress returns the default for --client-advertise. It prefers a listener that other machines can reach,
+// and replaces a wildcard host with that of the peer address.
+func (a *app) clientAddress() string {
+	l := a.tcp
+	if l.addr == "" || !l.remote() && a.tls.remote() {
+		l = a.tls
+	}
+	if l.addr == "" {
 		return ""
 	}
-	return l.Addr().String()
+	host, _, _ := net.SplitHostPort(l.addr)
+	_, port, _ := net.SplitHostPort(l.String())
+	if peerHost, _, err := net.SplitHostPort(a.cfg.peerAddress()); err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
+		host = peerHost
+	}
+	return net.JoinHostPort(host, port)
 }

@@ -2,31 +2,76 @@ package main
 
 import (
 	"context"
+	"fmt"
+	"io"
+	"log/slog"
 	"os"
 	"os/signal"
+	"runtime/debug"
+	"strings"
 	"syscall"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/redis/go-redis/v9/logging"
+
+	"github.com/semserver/semserver/internal/version"
 )
 
-func main() {
-	redis.SetLogger(silence{}) // it writes to stderr what is returned as an error as well
-	ctx, stop := signal.NotifyContext(context.Background(), stopSignals()...)
-	// After the first signal the second one has its default effect: it ends the process at once.
-	context.AfterFunc(ctx, stop)
-	env := readEnvironment(os.Environ())
-	tuneCollector(env)
-	os.Exit(run(ctx, os.Args[1:], env, os.Stdout, os.Stderr))
-}
+// Exit statuses.
+const (
+	exitOK      = 0
+	exitFailure = 1 // for example, a port is in use
+	exitUsage   = 2 // invalid configuration
+)
 
-// stopSignals are the signals that ask for a stop. What the parent has set to be ignored, as nohup and
-// a shell's & do, stays ignored.
-func stopSignals() []os.Signal {
+// gcPercent trades memory for speed, because every collection has to scan all grants.
+const gcPercent = 400
+
+func main() {
+	logging.Disable() // go-redis also returns the errors that it logs
+	if _, set := os.LookupEnv("GOGC"); !set {
+		debug.SetGCPercent(gcPercent)
+	}
 	signals := []os.Signal{syscall.SIGTERM}
 	for _, s := range []os.Signal{os.Interrupt, syscall.SIGHUP} {
-		if !signal.Ignored(s) {
+		if !signal.Ignored(s) { // respect nohup and a shell's &
 			signals = append(signals, s)
 		}
 	}
-	return signals
+	ctx, stop := signal.NotifyContext(context.Background(), signals...)
+	context.AfterFunc(ctx, stop) // a second signal kills the process
+	os.Exit(run(ctx, os.Args[1:], os.Environ(), os.Stdout, os.Stderr))
 }
+
+// run runs the server until ctx ends, and returns the exit status.
+func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int {
+	cfg, err := loadConfig(args, env, stderr)
+	switch {
+	case err != nil:
+		_, _ = fmt.Fprintln(stderr, "semserver:", oneLine(err))
+		return exitUsage
+	case cfg.help:
+		_, _ = io.WriteString(stdout, usage())
+		return exitOK
+	case cfg.version:
+		_, _ = fmt.Fprintln(stdout, "semserver", version.Name())
+		return exitOK
+	}
+	a, err := start(cfg)
+	if err == nil {
+		err = a.run(ctx)
+	}
+	return logExit(cfg.log, err)
+}
+
+// logExit writes the last log line and returns the exit status.
+func logExit(log *slog.Logger, err error) int {
+	if err != nil {
+		log.Error("fatal error", "error", oneLine(err))
+		return exitFailure
+	}
+	log.Info("stopped")
+	return exitOK
+}
+
+// oneLine flattens multi-line errors, such as those of errors.Join.
+func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }

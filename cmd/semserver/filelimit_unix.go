@@ -4,9 +4,9 @@ package main
 
 import "syscall"
 
-// descriptors returns how many files this process may have open; 0 where that is not known. Go has
+// fileLimit returns the limit on open files, or 0 if it is unknown. The Go runtime has
 // already raised the soft limit to the hard one.
-func descriptors() uint64 {
+func fileLimit() uint64 {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return 0

@@ -1,12 +1,11 @@
-package admin
+package httpapi
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 )
 
-// NewRegistry makes a registry that holds the figures of the Go runtime, of the process, and
-// semserver_build, which is always 1 and carries the version as a label.
+// NewRegistry returns a registry with the Go runtime metrics, the process metrics and semserver_build.
 func NewRegistry(version string) *prometheus.Registry {
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name:        "semserver_build",

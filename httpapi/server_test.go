@@ -1,4 +1,4 @@
-package admin
+package httpapi
 
 import (
 	"bufio"
@@ -18,13 +18,13 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// engine is ready unless it holds an error.
-type engine struct{ err error }
+// backend is ready unless it holds an error.
+type backend struct{ err error }
 
-func (e *engine) Ready() error { return e.err }
+func (e *backend) Ready() error { return e.err }
 
-func newServer(e Engine, g prometheus.Gatherer) *Server {
-	return New(e, g, DefaultMaxClients, slog.New(slog.DiscardHandler))
+func newServer(e *backend, g prometheus.Gatherer) *Server {
+	return New(e.Ready, g, slog.New(slog.DiscardHandler))
 }
 
 func get(t *testing.T, s *Server, method, path string) (status int, body string, header http.Header) {
@@ -34,14 +34,14 @@ func get(t *testing.T, s *Server, method, path string) (status int, body string,
 	return w.Code, w.Body.String(), w.Header()
 }
 
-func TestProbesFollowTheEngine(t *testing.T) {
+func TestProbes(t *testing.T) {
 	down := errors.New("no leader is known")
 	for _, c := range []struct {
-		path   string
-		engine error
-		leave  bool
-		status int
-		body   string
+		path    string
+		backend error
+		drain   bool
+		status  int
+		body    string
 	}{
 		{"/livez", nil, false, 200, "ok\n"},
 		{"/livez", down, false, 200, "ok\n"},
@@ -51,10 +51,10 @@ func TestProbesFollowTheEngine(t *testing.T) {
 		{"/readyz", nil, true, 503, "the server is stopping\n"},
 		{"/readyz", down, true, 503, "the server is stopping\n"},
 	} {
-		t.Run(fmt.Sprintf("%s engine %v leave %v", c.path, c.engine, c.leave), func(t *testing.T) {
-			s := newServer(&engine{c.engine}, prometheus.NewRegistry())
-			if c.leave {
-				s.Leave()
+		t.Run(fmt.Sprintf("%s backend %v drain %v", c.path, c.backend, c.drain), func(t *testing.T) {
+			s := newServer(&backend{c.backend}, prometheus.NewRegistry())
+			if c.drain {
+				s.Drain()
 			}
 
 			status, body, header := get(t, s, "GET", c.path)
@@ -69,8 +69,8 @@ func TestProbesFollowTheEngine(t *testing.T) {
 	}
 }
 
-func TestReadinessComesBackWithTheEngine(t *testing.T) {
-	e := &engine{errors.New("electing")}
+func TestReadinessRecovers(t *testing.T) {
+	e := &backend{errors.New("electing")}
 	s := newServer(e, prometheus.NewRegistry())
 	if status, _, _ := get(t, s, "GET", "/readyz"); status != 503 {
 		t.Fatalf("while electing: got %d, want 503", status)
@@ -89,7 +89,7 @@ func TestMetricsShowTheGivenRegistry(t *testing.T) {
 	grants.Add(3)
 	r.MustRegister(grants)
 
-	status, body, _ := get(t, newServer(&engine{}, r), "GET", "/metrics")
+	status, body, _ := get(t, newServer(&backend{}, r), "GET", "/metrics")
 
 	if status != 200 {
 		t.Fatalf("got %d, want 200", status)
@@ -103,8 +103,8 @@ func TestMetricsShowTheGivenRegistry(t *testing.T) {
 	}
 }
 
-func TestOnlyKnownPathsAndReadingMethodsAreServed(t *testing.T) {
-	s := newServer(&engine{}, prometheus.NewRegistry())
+func TestUnknownRoutesAreRejected(t *testing.T) {
+	s := newServer(&backend{}, prometheus.NewRegistry())
 	for _, c := range []struct {
 		method, path string
 		status       int
@@ -151,8 +151,8 @@ func dial(t *testing.T, addr string) net.Conn {
 	return c
 }
 
-func TestOversizedHeadersAreRefused(t *testing.T) {
-	c := dial(t, serve(t, newServer(&engine{}, prometheus.NewRegistry())))
+func TestOversizedHeadersAreRejected(t *testing.T) {
+	c := dial(t, serve(t, newServer(&backend{}, prometheus.NewRegistry())))
 	// net/http reads 4 KiB more than the limit before it gives up.
 	_, _ = fmt.Fprintf(c, "GET /livez HTTP/1.1\r\nHost: x\r\nX-Large: %s\r\n\r\n", strings.Repeat("a", maxHeaderBytes+4<<10))
 
@@ -174,7 +174,7 @@ func TestServeReportsABrokenListener(t *testing.T) {
 	}
 	_ = l.Close()
 
-	if err := newServer(&engine{}, prometheus.NewRegistry()).Serve(l); !errors.Is(err, net.ErrClosed) {
+	if err := newServer(&backend{}, prometheus.NewRegistry()).Serve(l); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("got %v, want net.ErrClosed", err)
 	}
 }

@@ -1,0 +1,86 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"strconv"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// maxBootstrapExpect catches typos. Larger clusters are slower and no safer in practice.
+const maxBootstrapExpect = 15
+
+// Validate returns an error for the first invalid setting, named by its flag. It reads certificate files, but
+// not the data directory. Open calls it too.
+func (c Config) Validate() error {
+	switch {
+	case c.DataDir == "":
+		return errors.New("--data-dir must not be empty")
+	case len(c.Label) > semaphore.MaxName:
+		return fmt.Errorf("--node-id must be at most %d bytes", semaphore.MaxName)
+	case c.ElectionTimeout < MinElectionTimeout || c.ElectionTimeout > time.Minute:
+		return fmt.Errorf("--election-timeout must be between %v and 1m", MinElectionTimeout)
+	case c.Hold <= 0 || c.Hold > time.Hour:
+		return errors.New("--hold must be positive and at most 1h")
+	case c.WaiterGrace <= 0 || c.WaiterGrace > time.Hour:
+		return errors.New("--waiter-grace must be positive and at most 1h")
+	case c.SnapshotBytes <= 0:
+		return errors.New("--snapshot-bytes must be positive")
+	}
+	return cmp.Or(c.Limits.Validate(), c.validateStart(), c.validatePeers())
+}
+
+// validateStart checks the settings that decide how the node becomes a member.
+func (c Config) validateStart() error {
+	switch {
+	case c.BootstrapExpect < 0 || c.BootstrapExpect > maxBootstrapExpect:
+		return fmt.Errorf("--bootstrap-expect must be between 0 and %d", maxBootstrapExpect)
+	case c.PeerListen == "" && (len(c.Join) > 0 || c.BootstrapExpect > 0):
+		return errors.New("--join and --bootstrap-expect require --peer-listen")
+	case c.Restore != "" && c.RecoverSingle:
+		return errors.New("--restore and --recover-single cannot be combined")
+	case c.Restore != "" && (len(c.Join) > 0 || c.BootstrapExpect > 1):
+		return errors.New("--restore starts a cluster of one: leave out --join and --bootstrap-expect, and let the other nodes join it")
+	case c.RecoverSingle && (len(c.Join) > 0 || c.BootstrapExpect > 0):
+		return errors.New("--recover-single makes a cluster of one: leave out --join and --bootstrap-expect")
+	case c.BootstrapExpect > 1 && len(c.Join) == 0:
+		return fmt.Errorf("--bootstrap-expect %d requires --join with the addresses of the other nodes", c.BootstrapExpect)
+	case c.Restore == "":
+		return nil
+	}
+	info, err := os.Stat(c.Restore)
+	if err != nil {
+		return fmt.Errorf("--restore: %w", err)
+	}
+	if !info.Mode().IsRegular() {
+		return fmt.Errorf("--restore: %s is not a regular file", c.Restore)
+	}
+	return nil
+}
+
+func (c Config) validatePeers() (err error) {
+	if c.PeerAdvertise != "" {
+		err = CheckAddress("--peer-advertise", c.PeerAdvertise)
+	}
+	for _, address := range c.Join {
+		err = cmp.Or(err, CheckAddress("--join", address))
+	}
+	if err != nil || c.PeerListen == "" {
+		return err
+	}
+	return c.PeerSecurity.Check(c.PeerListen, c.PeerAdvertise)
+}
+
+// CheckAddress returns an error unless address is a host:port that can be dialed. The error starts with name.
+func CheckAddress(name, address string) error {
+	host, port, _ := net.SplitHostPort(address)
+	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || net.ParseIP(host).IsUnspecified() {
+		return fmt.Errorf("%s: invalid address %q; use a specific host and port, such as node1:7361", name, address)
+	}
+	return nil
+}

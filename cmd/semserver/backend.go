@@ -1,0 +1,92 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/semserver/semserver/cluster"
+	"github.com/semserver/semserver/redisbackend"
+	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server"
+)
+
+// backend is a *cluster.Node or a *redisbackend.Engine.
+type backend interface {
+	semaphore.Backend
+	// Ready returns nil if the backend can execute requests, and otherwise the reason.
+	Ready() error
+	// Halt fails all pending requests.
+	Halt()
+	Close() error
+}
+
+// openCluster starts a cluster node and adds its hooks to the server's configuration.
+func (a *app) openCluster(registry prometheus.Registerer, s *server.Config) (backend, error) {
+	cfg := a.cfg.cluster
+	cfg.ClientAdvertise = cmp.Or(cfg.ClientAdvertise, a.clientAddress())
+	cfg.Metrics, cfg.Stopped = cluster.NewMetrics(registry), a.fail
+	cfg.Fatal = func(err error) { os.Exit(logExit(a.cfg.log, err)) }
+	node, err := cluster.Open(cfg)
+	if err != nil {
+		return nil, fmt.Errorf("start node: %w", err)
+	}
+	s.Report, s.Members, s.ClusterAdmin = infoSection("Raft", node.Report), clusterAdapter{node}, clusterAdapter{node}
+	return node, nil
+}
+
+// openRedis is like openCluster for Redis mode.
+func (a *app) openRedis(registry prometheus.Registerer, s *server.Config) (backend, error) {
+	cfg := a.cfg.redis
+	cfg.Metrics = redisbackend.NewMetrics(registry)
+	engine, err := redisbackend.Open(cfg)
+	if err != nil {
+		return nil, fmt.Errorf("connect to Redis: %w%s", err, passwordHint(err))
+	}
+	s.Report = infoSection("Redisbackend", engine.Report)
+	return engine, nil
+}
+
+// passwordHint names the flag to check if err is an authentication failure.
+func passwordHint(err error) string {
+	rejected, ok := errors.AsType[*conn.RejectedError](err)
+	switch {
+	case !ok || !strings.HasPrefix(rejected.Reply, "WRONGPASS") && !strings.HasPrefix(rejected.Reply, "NOAUTH"):
+		return ""
+	case errors.Is(err, conn.ErrSentinel):
+		return " (check --redis-sentinel-password-file)"
+	}
+	return " (check --redis-password-file)"
+}
+
+// infoSection adapts a backend's Report method to server.Config.Report.
+func infoSection[F ~struct{ Name, Value string }](name string, report func() []F) func() []server.Section {
+	return func() []server.Section {
+		section := server.Section{Name: name}
+		for _, f := range report() {
+			section.Fields = append(section.Fields, server.Field(f))
+		}
+		return []server.Section{section}
+	}
+}
+
+// clusterAdapter implements server.Members and server.ClusterAdmin.
+type clusterAdapter struct{ *cluster.Node }
+
+func (c clusterAdapter) List() ([]server.Member, error) { return c.Topology().Nodes, nil }
+
+func (c clusterAdapter) Topology() server.Topology {
+	t := server.Topology{Term: c.Term()}
+	for _, m := range c.Members() {
+		t.Nodes = append(t.Nodes, server.Member(m))
+	}
+	return t
+}
+
+func (c clusterAdapter) Snapshot(ctx context.Context) (string, error) { return c.SnapshotFile(ctx) }

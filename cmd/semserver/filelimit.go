@@ -1,0 +1,30 @@
+package main
+
+import (
+	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/httpapi"
+	"github.com/semserver/semserver/server"
+)
+
+// spareFiles is the number of file descriptors reserved for storage and listeners.
+const spareFiles = 100
+
+// capClients lowers --max-clients to fit the limit on open files, so that a flood of clients cannot keep the
+// storage from opening a file. A limit of 0 means unknown.
+func (c *config) capClients(limit uint64) {
+	reserved := spareFiles + httpapi.MaxConns
+	if c.cluster.PeerListen != "" {
+		reserved += transport.DefaultMaxConns
+	}
+	wanted := c.server.MaxClients
+	if limit == 0 || limit >= uint64(wanted+reserved) {
+		return
+	}
+	c.server.MaxClients = min(wanted, max(1, int(limit)/2, int(limit)-reserved))
+	log := c.log.Warn
+	if wanted == server.DefaultConfig().MaxClients && c.server.MaxClients >= wanted/2 {
+		log = c.log.Debug // the operator did not ask for more, and plenty remain
+	}
+	log("the open file limit is too low for --max-clients; raise it with ulimit -n",
+		"max_clients", c.server.MaxClients, "limit", limit, "needed", wanted+reserved)
+}

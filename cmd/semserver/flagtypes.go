@@ -1,0 +1,113 @@
+package main
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/semserver/semserver/server"
+)
+
+// flagValue is a pflag.Value with its own placeholder in --help, and with errors that show the expected syntax.
+type flagValue struct {
+	placeholder string
+	defaultText string
+	repeatable  bool
+	set         func(string) error
+}
+
+func (v flagValue) Type() string       { return v.placeholder }
+func (v flagValue) String() string     { return v.defaultText }
+func (v flagValue) Set(s string) error { return v.set(s) }
+
+func isRepeatable(f *pflag.Flag) bool {
+	v, _ := f.Value.(flagValue)
+	return v.repeatable
+}
+
+// scalar returns a flag that stores the result of parse in p. expected describes the valid values.
+func scalar[T any](p *T, placeholder, expected string, parse func(string) (T, bool)) flagValue {
+	return flagValue{placeholder: placeholder, defaultText: fmt.Sprint(*p), set: func(s string) error {
+		v, ok := parse(s)
+		if !ok {
+			return errors.New("expected " + expected)
+		}
+		*p = v
+		return nil
+	}}
+}
+
+// text rejects a value that looks like a flag, which usually means that a shell variable was empty.
+func text(p *string, placeholder string) flagValue {
+	return scalar(p, placeholder, "a value, not another flag", func(s string) (string, bool) { return s, !strings.HasPrefix(s, "--") })
+}
+
+func integer[T int | int64](p *T) flagValue {
+	return scalar(p, "N", "an integer", func(s string) (T, bool) {
+		n, err := strconv.Atoi(s)
+		return T(n), err == nil
+	})
+}
+
+func duration(p *time.Duration) flagValue {
+	v := scalar(p, "TIME", "a duration such as 300ms, 5s or 1h30m", func(s string) (time.Duration, bool) {
+		d, err := time.ParseDuration(s)
+		return d, err == nil && d >= 0
+	})
+	v.defaultText = strings.Replace(v.defaultText, "h0m0s", "h", 1)
+	return v
+}
+
+// address accepts host:port or the empty string.
+func address(p *string) flagValue {
+	return scalar(p, "HOST:PORT", "host:port, with a port from 0 to 65535", func(s string) (string, bool) {
+		_, port, _ := net.SplitHostPort(s)
+		_, err := strconv.ParseUint(port, 10, 16)
+		return s, err == nil || s == ""
+	})
+}
+
+func choice[T ~string](p *T, choices ...string) flagValue {
+	return scalar(p, strings.Join(choices, "|"), "one of "+strings.Join(choices, ", "), func(s string) (T, bool) {
+		return T(s), slices.Contains(choices, s)
+	})
+}
+
+// yesNo is a boolean in the style of redis.conf.
+func yesNo(p *bool) flagValue {
+	v := scalar(p, "yes|no", "yes or no", func(s string) (bool, bool) { return s == "yes", s == "yes" || s == "no" })
+	v.defaultText = map[bool]string{true: "yes", false: "no"}[*p]
+	return v
+}
+
+// list returns a repeatable flag that appends the results of parse to p.
+func list[T any](p *[]T, placeholder string, parse func(string) ([]T, error)) flagValue {
+	return flagValue{placeholder: placeholder, repeatable: true, set: func(s string) error {
+		items, err := parse(s)
+		*p = append(*p, items...)
+		return err
+	}}
+}
+
+func splitCommas(s string) (items []string, _ error) {
+	for item := range strings.SplitSeq(s, ",") {
+		items = append(items, strings.TrimSpace(item))
+	}
+	return items, nil
+}
+
+// parseCapacityRule parses PATTERN=N. The pattern may contain "=".
+func parseCapacityRule(s string) ([]server.CapacityRule, error) {
+	i := strings.LastIndexByte(s, '=')
+	n, err := strconv.ParseInt(s[i+1:], 10, 64)
+	if i < 1 || err != nil {
+		return nil, errors.New("expected PATTERN=N, such as 'customer:*=4'")
+	}
+	return []server.CapacityRule{{Pattern: s[:i], Capacity: n}}, nil
+}

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/server"
+)
+
+func writeFile(t *testing.T, text string) (path string) {
+	t.Helper()
+	path = filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// mustLoad returns the configuration for space-separated arguments, and its log.
+func mustLoad(t *testing.T, args string, env ...string) (*config, *testutil.LogBuffer) {
+	t.Helper()
+	log := new(testutil.LogBuffer)
+	cfg, err := loadConfig(strings.Fields(args), env, log)
+	if err != nil {
+		t.Fatalf("%v %s: %v", env, args, err)
+	}
+	return cfg, log
+}
+
+// wantError checks that the configuration is rejected, and that the error does not reveal the password "hunter2".
+func wantError(t *testing.T, want, args string, env ...string) {
+	t.Helper()
+	_, err := loadConfig(strings.Fields(args), env, io.Discard)
+	if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+		t.Errorf("%v %s: got %v, want an error with %q", env, args, err, want)
+	}
+}
+
+func equal[T any](t *testing.T, what string, got, want T) {
+	t.Helper()
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("%s:\ngot  %+v\nwant %+v", what, got, want)
+	}
+}
+
+func TestPrecedence(t *testing.T) {
+	file := "SEMSERVER_CONFIG=" + writeFile(t, "max-clients: 3\nmax-waiters: 3\nmax-semaphores: 3\njoin: file:3\nprotected-mode: no")
+	c, _ := mustLoad(t, "--max-clients=1 --join=flag:1", file, "SEMSERVER_MAX_CLIENTS=2", "SEMSERVER_MAX_WAITERS=2", "SEMSERVER_JOIN=env:2")
+	equal(t, "flag", c.server.MaxClients, 1)
+	equal(t, "repeatable flag", c.cluster.Join, []string{"flag:1"})
+	equal(t, "environment", c.server.Limits.MaxWaiters, 2)
+	equal(t, "file", c.server.Limits.MaxSemaphores, 3)
+	equal(t, "unquoted no", c.server.Protected, false)
+	equal(t, "default", c.server.MaxWait, server.DefaultConfig().MaxWait)
+}
+
+func TestRepeatableSettings(t *testing.T) {
+	for args, env := range map[string][]string{
+		"--join a:1,b:2 --join=c:3 --default-capacity a,b*=1 --default-capacity=c=d=2":                       nil,
+		"--config " + writeFile(t, `{"join": ["a:1, b:2", "c:3"], "default-capacity": ["a,b*=1", "c=d=2"]}`): nil,
+		"--config " + writeFile(t, "# empty"):                                                                {"SEMSERVER_JOIN=a:1,b:2 c:3", "SEMSERVER_DEFAULT_CAPACITY=a,b*=1 c=d=2"},
+	} {
+		c, _ := mustLoad(t, args, env...)
+		equal(t, args, c.cluster.Join, []string{"a:1", "b:2", "c:3"})
+		equal(t, args, c.server.DefaultCapacity, []server.CapacityRule{{Pattern: "a,b*", Capacity: 1}, {Pattern: "c=d", Capacity: 2}})
+	}
+}
+
+func TestEnvironment(t *testing.T) {
+	c, _ := mustLoad(t, "", "PATH=/bin", "SEMSERVER_EXPORT=1", "SEMSERVER_HELP=1", "SEMSERVER_HTTP=",
+		"SEMSERVER_PORT=tcp://10.0.0.1:7360", "SEMSERVER_PORT_7360_TCP_ADDR=10.0.0.1", "SEMSERVER_METRICS_SERVICE_HOST=10.0.0.2")
+	equal(t, "unknown variables", c.unknownEnv, []string{"SEMSERVER_EXPORT", "SEMSERVER_HELP"})
+	equal(t, "empty variable", c.http, "")
+	wantError(t, `SEMSERVER_HOLD: invalid value "5": expected a duration`, "", "SEMSERVER_HOLD=5")
+}
+
+func TestInvalidFile(t *testing.T) {
+	for text, want := range map[string]string{
+		"max-client: 5":       `line 1: unknown setting "max-client"`,
+		"help: true":          "unknown setting",
+		"config: other.yaml":  "unknown setting",
+		"max-clients: [1, 2]": "expected a single value",
+		"listen:":             "expected a single value",
+		"join: [[a]]":         "expected a single value",
+		"\nhold: soon":        `line 2: hold: invalid value "soon"`,
+		"hold: 1s\nhold: 2s":  "already defined",
+	} {
+		wantError(t, want, "--config "+writeFile(t, text))
+	}
+	wantError(t, "no such file", "--config /nowhere")
+	wantError(t, "--config /dev/zero", "--config /dev/zero")
+}
+
+func TestSettingsOfTheOtherModeAreRejected(t *testing.T) {
+	const redis, image = "--redis=redis://h ", "SEMSERVER_DATA_DIR=/data"
+	mustLoad(t, redis, image)
+	wantError(t, "--data-dir applies to cluster mode", redis+"--data-dir=semserver-data", image)
+	wantError(t, "--data-dir applies to cluster mode", redis+"--config "+writeFile(t, "data-dir: d"))
+	wantError(t, "--join applies to cluster mode", redis, "SEMSERVER_JOIN=a:1")
+	wantError(t, "--reconcile-grace requires --redis", "--reconcile-grace=5s")
+	wantError(t, "--redis must not be empty", "", "SEMSERVER_REDIS=")
+}

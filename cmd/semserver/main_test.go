@@ -1,0 +1,65 @@
+package main
+
+import (
+	"net"
+	"os"
+	"strings"
+	"testing"
+
+	"go.uber.org/goleak"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/version"
+)
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+const freePorts = "--listen=127.0.0.1:0 --http=127.0.0.1:0 --max-clients=10 "
+
+func listenTCP(t *testing.T) net.Listener {
+	t.Helper()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { l.Close() })
+	return l
+}
+
+func TestEarlyExit(t *testing.T) {
+	t.Chdir(t.TempDir())
+	taken, file := listenTCP(t).Addr().String(), writeFile(t, "text")
+	const noAuth = "-NOAUTH Authentication required.\r\n"
+	fake := testutil.Serve(t, testutil.InTurn(noAuth))
+	fake.SayInfo(noAuth)
+	redis := fake.Addr()
+	for _, c := range []struct {
+		args   string
+		status int
+		want   string
+	}{
+		{"-h", exitOK, "Usage: semserver"},
+		{"--version", exitOK, "semserver " + version.Name() + "\n"},
+		{"--hold=5", exitUsage, "semserver: invalid argument"},
+		{"--config=" + file, exitUsage, "cannot unmarshal"},
+		{"--listen=" + taken, exitFailure, "--listen"},
+		{"--unix=socket --http=" + taken, exitFailure, "--http"},
+		{"--unix=" + file, exitFailure, "not a socket"},
+		{"--data-dir=" + file, exitFailure, "data directory"},
+		{"--redis=redis://" + redis, exitFailure, "--redis-password-file"},
+		{"--redis=redis-sentinel://" + redis + "/db", exitFailure, "--redis-sentinel-password-file"},
+	} {
+		var stdout, stderr testutil.LogBuffer
+		equal(t, c.args, run(t.Context(), strings.Fields(freePorts+c.args), nil, &stdout, &stderr), c.status)
+		output, other := &stderr, &stdout
+		if c.status == exitOK {
+			output, other = other, output
+		}
+		if output.Count(c.want) == 0 || other.String() != "" || c.status == exitUsage && output.Count("\n") != 1 {
+			t.Errorf("%+v: got stdout %q and stderr %q", c, &stdout, &stderr)
+		}
+		if files, _ := os.ReadDir("."); len(files) > 0 {
+			t.Fatalf("%s created %v", c.args, files)
+		}
+	}
+}

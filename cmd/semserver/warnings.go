@@ -1,0 +1,46 @@
+package main
+
+import (
+	"os"
+	"time"
+)
+
+// logWarnings reports settings that are valid but probably a mistake.
+func (a *app) logWarnings() {
+	c, log := a.cfg, a.cfg.log
+	if len(c.unknownEnv) > 0 {
+		log.Warn("ignoring unknown environment variables", "names", c.unknownEnv)
+	}
+	if n := c.cluster.BootstrapExpect; n > 0 && n%2 == 0 {
+		log.Warn("an even number of nodes tolerates no more failures than one node fewer; use 3 or 5", "bootstrap_expect", n)
+	}
+	if c.cluster.PeerSecurity.Plain && c.cluster.PeerListen != "" {
+		log.Warn("--plain-peers gives full control to anyone who can reach the peer port", "peer_listen", c.cluster.PeerListen)
+	}
+	for _, path := range []string{c.secretFile, c.cluster.PeerSecurity.KeyFile, c.tls.Key} {
+		if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o044 != 0 {
+			log.Warn("other users can read a secret file; set its mode to 0600", "file", path)
+		}
+	}
+	if c.cert != nil {
+		if err := c.cert.Current().Valid(time.Now()); err != nil {
+			log.Warn("clients will reject the TLS certificate", "error", err, "file", c.tls.Certificate)
+		}
+	}
+	const fix = "set --password-file, --acl-file or --tls-client-ca"
+	for _, l := range []*listener{a.tcp, a.tls} {
+		switch {
+		case !l.remote() || a.requiresAuth(l):
+		case c.server.Protected:
+			log.Warn("protected mode rejects remote clients; "+fix+", or --protected-mode no", "address", l.String())
+		default:
+			log.Warn("remote clients have full access without authentication; "+fix, "address", l.String())
+		}
+	}
+}
+
+// requiresAuth reports whether clients of l need a password or a certificate.
+func (a *app) requiresAuth(l *listener) bool {
+	users := a.cfg.server.Users
+	return users != nil && !users.Open() || l == a.encrypted() && a.cfg.tls.Authorities != ""
+}

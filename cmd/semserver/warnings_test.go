@@ -1,0 +1,36 @@
+package main
+
+import (
+	"os"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testutil"
+)
+
+func TestWarnings(t *testing.T) {
+	ca := testutil.NewAuthority(t)
+	valid, readable := ca.Issue(t, "a"), ca.Issue(t, "a")
+	if err := os.Chmod(readable.Key, 0o640); err != nil {
+		t.Fatal(err)
+	}
+	mutualTLS := tlsArgs(valid) + "--listen=:1 --tls-client-ca=" + valid.Authority
+	for _, c := range []struct{ args, env, want string }{
+		{},
+		{args: mutualTLS},
+		{args: "--listen=:1 --password-file=" + writeFile(t, "secret")},
+		{args: "--listen=:1", want: "protected mode"},
+		{args: mutualTLS + " --tls-listen=:2", want: "protected mode"},
+		{args: "--listen=:1 --protected-mode=no", want: "full access"},
+		{args: "--join=a:1 --bootstrap-expect=2", want: "even number"},
+		{args: "--join=a:1 --plain-peers", want: "--plain-peers"},
+		{args: tlsArgs(readable), want: readable.Key},
+		{args: tlsArgs(ca.IssueAs(t, t.TempDir(), testutil.Expired, "a")), want: "expired"},
+		{env: "SEMSERVER_TYPO=1", want: "SEMSERVER_TYPO"},
+	} {
+		cfg, log := mustLoad(t, c.args, c.env)
+		newApp(cfg).logWarnings()
+		if log.Count(c.want) != 1 || log.Count("\n") > 1 {
+			t.Errorf("%+v: got log %q", c, log)
+		}
+	}
+}
