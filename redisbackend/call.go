@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/redis/go-redis/v9"
+
 	"github.com/semserver/semserver/redisbackend/conn"
 	"github.com/semserver/semserver/redisbackend/script"
 	"github.com/semserver/semserver/semaphore"
@@ -58,7 +60,6 @@ func (w *worker) Done(text string, err error) {
 		return
 	}
 	w.env.Metrics.countCall(time.Since(w.sentAt), len(w.inFlight), reply.Expirations)
-	w.env.raiseTokenFloor(reply.LastToken)
 	// A stored reply says nothing about the time since, and its call was no heartbeat.
 	w.poll = w.poll || w.unresolved && len(w.waiters) > 0
 	w.acknowledged, w.unresolved, w.failing, w.call.OutOfMemory = w.call.Number, false, false, false
@@ -86,7 +87,9 @@ func (w *worker) handleFailure(err error) {
 		w.env.Metrics.repeated.WithLabelValues("down").Inc()
 	case rejected == nil:
 		w.env.Metrics.repeated.WithLabelValues("unknown").Inc()
-		w.env.Logger.Debug("repeating a call whose outcome is unknown", "semaphore", w.name, "error", err)
+		if _, inLua := errors.AsType[redis.Error](err); inLua && !w.failing {
+			w.env.Logger.Error("function call failed in Redis", "semaphore", w.name, "error", err)
+		}
 		w.unresolved = true
 	}
 	if !w.unresolved {
@@ -107,6 +110,7 @@ func (w *worker) handleFailure(err error) {
 			w.finish(o, semaphore.Reply{Err: rejected})
 		}
 	}
+	w.dropFinished()
 }
 
 func (w *worker) handleReply(reply *script.Reply) {
@@ -197,6 +201,7 @@ func (w *worker) handleEvent(event script.Result, age time.Duration) {
 
 // deliver hands a grant to its client, with what is left of the lease.
 func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
+	w.env.raiseTokenFloor(g.Token)
 	if g.Lease != semaphore.Persist {
 		g.Lease = max(time.Millisecond, g.Lease-age)
 	}

@@ -20,7 +20,7 @@ type Config struct {
 	Limits  semaphore.Limits
 	// Hold is how long a request without WAIT is retried while Redis is unavailable.
 	Hold time.Duration
-	// ReconcileEvery is the pause between two passes of the reconciler.
+	// ReconcileEvery is how often the reconciler starts a pass, unless one is still running.
 	ReconcileEvery time.Duration
 	// ReconcileGrace is how long a semaphore must stay untouched before the reconciler restores missing permits.
 	ReconcileGrace time.Duration

@@ -49,8 +49,8 @@ func Open(cfg Config) (*Engine, error) {
 	e := &Engine{cfg: cfg, workers: newWorkers(env)}
 
 	options := cfg.Redis
-	options.Library, options.Check = env.library.Source, env.library.CheckACL(env.layout)
-	options.Channel, options.OnMessage = env.layout.Channel(env.serverID), e.workers.wake
+	options.Library, options.Check = env.caller.Library.Source, env.caller.Library.CheckACL(env.layout)
+	options.Channel, options.OnMessage = env.layout.Channel(env.caller.ID), e.workers.wake
 	options.Logger = cfg.Logger
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
@@ -113,7 +113,7 @@ func (e *Engine) Report() []Field {
 		{"redis_deployment", string(e.cfg.Redis.Target.Mode)},
 		{"redis_state", state},
 		{"redis_server_version", e.client.Version()},
-		{"redis_library", e.workers.env.library.Name},
+		{"redis_library", e.workers.env.caller.Library.Name},
 		{"redis_prefix", e.cfg.Prefix},
 		{"redis_hash_tag", string(e.cfg.HashTag)},
 		{"redis_waiters", strconv.FormatInt(e.workers.env.waiters.Load(), 10)},

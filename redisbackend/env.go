@@ -13,9 +13,8 @@ import (
 // env is what the key workers and the reconciler share.
 type env struct {
 	Config
-	serverID string // of this process
-	library  *script.Library
-	layout   *script.Layout
+	caller script.Caller
+	layout *script.Layout
 
 	submit    func(...conn.Call)
 	contended chan string // semaphores whose queue competes with raw clients; see rawclients.go
@@ -32,8 +31,12 @@ func newEnv(cfg Config) (*env, error) {
 		return nil, fmt.Errorf("key layout: %w", err)
 	}
 	e := &env{
-		Config: cfg, serverID: fmt.Sprintf("%016x", rand.Uint64()), library: script.NewLibrary(), layout: layout,
-		contended: make(chan string, 1024),
+		Config: cfg, layout: layout, contended: make(chan string, 1024),
+		caller: script.Caller{
+			ID: fmt.Sprintf("%016x", rand.Uint64()), Library: script.NewLibrary(), Layout: layout, Limits: cfg.Limits,
+			// Only ops with a ticket are retried for longer than Hold, and they are idempotent.
+			ReplyTTL: cfg.Hold + 30*time.Second,
+		},
 	}
 	// A random start keeps the tickets of different servers apart. Lua's numbers are exact up to 2^53.
 	e.sequence.Store(rand.Uint64N(1 << 52))

@@ -19,9 +19,9 @@ import (
 const (
 	// probeBatch is the number of semaphores that are probed in one round trip.
 	probeBatch = 500
-	// probePause is the pause per probed semaphore. A probe costs Redis about 5 µs, so this keeps the reconciler
+	// probePause is the pause per probed semaphore. A probe costs Redis about 8 µs, so this keeps the reconciler
 	// near 0.5 % of its time.
-	probePause = time.Millisecond
+	probePause = 1500 * time.Microsecond
 	// watchers is the number of connections that may watch a semaphore with missing permits.
 	watchers = 8
 )
@@ -41,7 +41,7 @@ func newReconciler(env *env, client redis.UniversalClient, workers *workers) *re
 	return &reconciler{env: env, client: client, workers: workers, short: make(chan string, 4096)}
 }
 
-// run makes passes until ctx is done.
+// run starts a pass at every multiple of the interval, until ctx is done.
 func (r *reconciler) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
@@ -56,7 +56,7 @@ func (r *reconciler) run(ctx context.Context) {
 			}
 		})
 	}
-	for sleep(ctx, r.env.ReconcileEvery) {
+	for began := time.Now(); sleep(ctx, r.env.ReconcileEvery-time.Since(began)%r.env.ReconcileEvery); {
 		if err := r.pass(ctx); err != nil && ctx.Err() == nil {
 			r.env.Logger.Warn("reconciler pass failed", "error", err)
 		}
@@ -67,7 +67,7 @@ func (r *reconciler) run(ctx context.Context) {
 // are safe.
 func (r *reconciler) pass(ctx context.Context) error {
 	began, lock, ttl := time.Now(), r.env.layout.ReconcilerLock(), r.env.ReconcileEvery*9/10
-	err := r.client.Do(ctx, "SET", lock, r.env.serverID, "NX", "PX", ttl.Milliseconds()).Err()
+	err := r.client.Do(ctx, "SET", lock, r.env.caller.ID, "NX", "PX", ttl.Milliseconds()).Err()
 	if errors.Is(err, redis.Nil) {
 		return nil
 	} else if err != nil && !redis.IsOOMError(err) { // a pass can free memory
@@ -88,7 +88,7 @@ func (r *reconciler) pass(ctx context.Context) error {
 			break
 		}
 		pause := time.Duration(len(page.Keys)) * probePause
-		if err := r.client.PExpire(ctx, lock, pause+ttl).Err(); err != nil {
+		if err := r.client.Do(ctx, "PEXPIRE", lock, 2*pause.Milliseconds()+1, "GT").Err(); err != nil {
 			return fmt.Errorf("extend lock: %w", err)
 		}
 		sleep(ctx, pause)
@@ -157,13 +157,14 @@ func (r *reconciler) restore(ctx context.Context, name string) error {
 // reconcile sends a Reconcile in a transaction. That bypasses the key worker, so it needs a session of its own. It
 // needs no deadline, because the transaction fails if anything has changed.
 func (r *reconciler) reconcile(ctx context.Context, tx *redis.Tx, name string) error {
-	session := script.NewSession(r.env.library, r.env.layout, r.env.serverID+"-reconciler", name, r.env.Limits)
+	caller := r.env.caller
+	caller.ID += "-reconciler"
 	call := &script.Call{
 		Number: r.env.sequence.Add(1), Deadline: math.MaxInt64, TokenFloor: r.env.tokenFloor.Load(),
 		Ops: []*script.Op{{Request: semaphore.Reconcile{Key: name}}},
 	}
 	pipe := tx.TxPipeline()
-	command := pipe.Do(ctx, session.Command(call)...)
+	command := pipe.Do(ctx, caller.NewSession(name).Command(call)...)
 	if _, err := pipe.Exec(ctx); err != nil {
 		return err
 	}

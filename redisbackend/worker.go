@@ -45,7 +45,7 @@ type worker struct {
 func newWorker(env *env, name string) *worker {
 	return &worker{
 		env: env, name: name, key: env.layout.Permits(name), waiters: map[uint64]*op{},
-		session: script.NewSession(env.library, env.layout, env.serverID, name, env.Limits),
+		session: env.caller.NewSession(name),
 	}
 }
 
@@ -95,6 +95,8 @@ func (w *worker) add(o *op, began time.Time) {
 		w.finish(o, semaphore.Reply{Err: semaphore.ErrShutdown})
 		return
 	}
+	// A rejection concerns only the requests that it has failed, so a new one need not wait for the next tick.
+	w.backoff = w.backoff && len(w.pending)+len(w.inFlight) > 0
 	w.pending = append(w.pending, o)
 }
 
@@ -155,11 +157,15 @@ func (w *worker) tick(now time.Time, heartbeat bool) {
 			w.startWaiting(o)
 		}
 	}
-	w.pending = slices.DeleteFunc(w.pending, func(o *op) bool { return o.finished })
+	w.dropFinished()
 	if heartbeat || len(w.pending)+len(w.inFlight) > 0 {
 		w.backoff = false
 	}
 	w.poll = w.poll || heartbeat && len(w.waiters) > 0
+}
+
+func (w *worker) dropFinished() {
+	w.pending = slices.DeleteFunc(w.pending, func(o *op) bool { return o.finished })
 }
 
 // halt fails all requests.

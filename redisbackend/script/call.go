@@ -5,6 +5,8 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"strconv"
+	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
@@ -29,6 +31,17 @@ type Call struct {
 	Ops []*Op
 }
 
+// Caller describes a server that calls the library.
+type Caller struct {
+	// ID must differ from that of every other process, past or present.
+	ID      string
+	Library *Library
+	Layout  *Layout
+	Limits  semaphore.Limits
+	// ReplyTTL is how long Redis keeps the last reply. After that, a repeated call is executed again.
+	ReplyTTL time.Duration
+}
+
 // Session encodes the calls of one server for one semaphore. It is not safe for concurrent use.
 type Session struct {
 	function, functionOOM any
@@ -40,17 +53,18 @@ type Session struct {
 	inRun                           map[string]bool
 }
 
-// NewSession returns a session. The server's ID must differ from that of every other process, past or present.
-func NewSession(library *Library, layout *Layout, server, name string, limits semaphore.Limits) *Session {
-	s := &Session{function: library.Name + "_call", functionOOM: library.Name + "_call_oom", inRun: map[string]bool{}}
-	keys := layout.keys(name, server)
+// NewSession returns the caller's session for a semaphore.
+func (c Caller) NewSession(name string) *Session {
+	s := &Session{function: c.Library.Name + "_call", functionOOM: c.Library.Name + "_call_oom", inRun: map[string]bool{}}
+	keys := c.Layout.keys(name, c.ID)
 	s.command = append(make([]any, 0, len(keys)+7), "FCALL", nil, len(keys))
 	for _, key := range keys {
 		s.command = append(s.command, key)
 	}
-	s.constants = encoder{}.string(server).string(name).string(layout.Channel("")).
-		duration(limits.DefaultLease).duration(limits.DefaultIdle).
-		int(int64(limits.MaxWaiters)).int(int64(limits.MaxWaitersAll)).int(int64(limits.MaxSemaphores))
+	s.constants = encoder{}.string(strconv.FormatInt(c.ReplyTTL.Milliseconds(), 10)).
+		string(c.ID).string(name).string(c.Layout.Channel("")).
+		duration(c.Limits.DefaultLease).duration(c.Limits.DefaultIdle).
+		int(int64(c.Limits.MaxWaiters)).int(int64(c.Limits.MaxWaitersAll)).int(int64(c.Limits.MaxSemaphores))
 	return s
 }
 

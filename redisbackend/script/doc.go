@@ -15,7 +15,7 @@
 //	waiters       Hash    holder -> its request
 //	parked        ZSET    disconnected waiters, by the time they lose their position
 //	reserved      List    free permits that a server has taken from the public List for the queue
-//	reply:SERVER  String  number and reply of that server's last call; expires after a minute
+//	reply:SERVER  String  number and reply of that server's last call; expires soon
 //
 // # A call
 //

@@ -23,7 +23,7 @@ end
 -- owner_of returns the first member of the grant that an extra member belongs to, or nil for other members.
 function owner_of(member) return string.match(member, '^%zsemserver:%+%d+:(.*)$') end
 
-function slots_of(g) return {g.slot, cmsgpack.unpack(g.more_slots or '')} end
+function slots_of(g) return {g.slot, unpack_message(g.more_slots or '')} end
 
 -- count adds n grants to the totals in sem. n may be negative.
 function count(n, permits, origin)
@@ -48,19 +48,21 @@ function write_grant(g)
   write_extras(g.member, g.permits, g.score, g.ends)
 end
 
--- erase_grant undoes write_grant, and returns the number of extra members that it found.
-local function erase_grant(g)
-  remove_member(g.member)
+-- erase_extras undoes write_extras, and returns the number of members that it found.
+local function erase_extras(g)
   if g.ends ~= g.score then call('ZREM', LEASES, g.member) end
   return g.permits > 1 and call_with('ZREM', HOLDERS, extra_members(g.member, g.permits)) or 0
 end
 
 -- remove_grant frees the permits and slots of g. The first permit of a stale grant is no longer ours to free.
 function remove_grant(g)
-  free_permits(erase_grant(g) + (g.stale and 0 or 1))
-  if g.origin == RAW then return end
-  count(-1, g.permits, g.origin)
-  if g.permits == 1 then return free_slot(g.slot) end
+  local permits, origin, freed = g.permits, g.origin, g.stale and 0 or 1
+  remove_member(g.member)
+  if permits > 1 or g.ends ~= g.score then freed = freed + erase_extras(g) end
+  free_permits(freed)
+  if origin == RAW then return end
+  count(-1, permits, origin)
+  if permits == 1 then return free_slot(g.slot) end
   for _, slot in ipairs(slots_of(g)) do free_slot(slot) end
 end
 
@@ -135,7 +137,8 @@ function expire(g)
   end
   sem.last_used = max(sem.last_used, min(now, g.score))
   if g.score < now then return remove_grant(g) end
-  erase_grant(g)
+  remove_member(g.member)
+  erase_extras(g)
   count(-1, g.permits, g.origin)
   g.member, g.origin, g.ends = QUARANTINE_PREFIX .. decimal(g.token), QUARANTINED, g.score
   count(1, g.permits, g.origin)

@@ -27,13 +27,13 @@ local GRANT_RECORD = TERMS_RECORD .. REQUEST_RECORD .. FENCE_RECORD
 -- removed it.
 local cache
 local zadd_args, hset_args, written -- pending writes, and the length of either list
-local removed                       -- pending removals
+local removals, removed              -- pending removals, and their number
 
 local reset_holders, raw_grant, encode_grant, prefetch, cached, put_member, remove_member, store_holders
 
 do
 
-function reset_holders() cache, written, removed = {}, 0, nil end
+function reset_holders() cache, written, removed = {}, 0, 0 end
 
 function raw_grant(member, score)
   return {
@@ -76,7 +76,7 @@ end
 -- cached returns the grant of a member that has been prefetched, if it has one.
 function cached(member)
   local g = cache[member]
-  if type(g) == 'string' then return decode_grant(member, g) end
+  if g and not g.member then return decode_grant(member, g) end -- a string has no such field
   return g
 end
 
@@ -93,8 +93,8 @@ function put_member(member, score, record)
 end
 
 function remove_member(member)
-  cache[member] = false
-  if removed then removed[#removed + 1] = member else removed = {member} end
+  cache[member], removed = false, removed + 1
+  if removed == 1 then removals = {member} else removals[removed] = member end
 end
 
 function store_holders()
@@ -102,14 +102,14 @@ function store_holders()
     call_with('ZADD', HOLDERS, zadd_args)
     call_with('HSET', GRANTS, hset_args)
   end
-  if removed then
-    for i = #removed, 1, -1 do
-      if cache[removed[i]] then table.remove(removed, i) end -- written again since
+  if removed > 0 then
+    for i = removed, 1, -1 do
+      if cache[removals[i]] then table.remove(removals, i) end -- written again since
     end
-    call_with('ZREM', HOLDERS, removed)
-    call_with('HDEL', GRANTS, removed)
+    call_with('ZREM', HOLDERS, removals)
+    call_with('HDEL', GRANTS, removals)
   end
-  written, removed = 0, nil
+  written, removed = 0, 0
 end
 
 end

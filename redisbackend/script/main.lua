@@ -2,24 +2,22 @@
 
 do
 
-local REPLY_TTL = '60000'
-
 -- skip replaces an operation that its client has given up on, when the call is sent again.
 function ops.skip() reply(NULL) end
 
 local function load(state, own_record)
-  results, results_length, budget, reclaimed = {}, 0, BUDGET, 0
+  results, results_length, budget, reclaimed = {nil, nil, nil, nil, nil, nil, nil, nil}, 0, BUDGET, 0 -- preallocated
   if state then decode_state(state) else reset_state(0) end
   load_permits()
   reset_holders()
   reset_slots()
-  servers = {[caller.id] = decode_server(own_record)}
+  servers = {[caller.id] = own_record and decode_server(own_record)}
   yielded = sem.streak >= MAX_STREAK and 1 or 0
 end
 
 local function store(state)
+  store_slots() -- first, because only its key may still turn out to have the wrong type
   store_holders()
-  store_slots()
   store_permits(sem.waiting > 0 and yielded == 0)
   local encoded_state = (exists() or sem.last_token > 0) and encode_state()
   local fields = encoded_state ~= state and {'state', encoded_state} or {}
@@ -34,7 +32,7 @@ end
 -- the name of the operation, and four arguments. The operation's function also gets its index in the batch and the
 -- last index of the run. If it has executed more than one operation, it returns how many.
 local function run_ops(runs)
-  grant_waiters()
+  if sem.waiting > 0 then grant_waiters() end
   local index = 1
   for i = 1, #runs, 6 do
     local length, name, a, b, c, d = unpack(runs, i, i + 5)
@@ -47,10 +45,9 @@ local function run_ops(runs)
   end
 end
 
--- next_call returns the time until the semaphore needs another call, or -1.
+-- next_call returns the time until the semaphore needs another call, or -1 if it needs none.
 local function next_call()
   if budget <= 0 or sem.prune_from > 0 then return 0 end
-  if sem.waiting == 0 then return -1 end
   if yielded > 0 and free > 0 then return 0 end -- to take the permit back if no raw client wanted it
   return remaining((call('ZRANGE', HOLDERS, '0', '0', 'WITHSCORES')[2] or FOREVER) + 1)
 end
@@ -62,38 +59,37 @@ local function execute(argv, previous)
     return redis.error_reply('ERR ' .. META .. ' was written by an incompatible version of semserver; see CHANGELOG.md')
   end
   load(meta[1], meta[2])
-  batch_members, batch_requests = {cmsgpack.unpack(argv[2])}, {cmsgpack.unpack(argv[3])}
+  batch_members, batch_requests = {unpack_message(argv[2])}, {unpack_message(argv[3])}
   prefetch(batch_members)
   local expirations = sem.expirations
 
   local own, has_waiters = servers[caller.id], caller.acknowledged > 0
   if own and has_waiters then own.heartbeat = now end -- so that the caller does not evict itself
   if exists() then housekeep() end
-  deliver_outbox()
+  if own then deliver_outbox() end
   -- The caller's waiters are certainly queued only if Redis remembers its last call and has not evicted it.
   own = servers[caller.id]
-  local resync = has_waiters and (previous ~= caller.acknowledged or not own or own.evicted) or false
+  local resync = has_waiters and (previous ~= caller.acknowledged or not own or own.evicted)
   if has_waiters then heartbeat() end
-  if not resync then run_ops({cmsgpack.unpack(argv[4])}) end
+  if resync then reply(RESYNC) else run_ops({unpack_message(argv[4])}) end
   store(meta[1])
 
   if servers[caller.id] and exists() then reply_config(CONFIG) end
-  local raw_clients = sem.waiting > 0 and (held > sem.recorded or missing() > 0)
-  reply(END, resync, next_call(), raw_clients, sem.last_token)
-  reply(max(0, sem.expirations - expirations), reclaimed)
+  if sem.waiting > 0 or budget <= 0 then reply(SCHEDULE, next_call(), held > sem.recorded or missing() > 0) end
+  if sem.expirations > expirations or reclaimed > 0 then reply(EXPIRED, max(0, sem.expirations - expirations), reclaimed) end
   return cmsgpack.pack(results)
 end
 
 -- execute_once makes calls idempotent, like the client sessions of the Raft thesis (section 6.3). It returns the
 -- age of the reply followed by the reply, or an empty string for a call that is late and did nothing.
 local function execute_once(argv)
-  local number, deadline, token_floor
-  number, deadline, token_floor, caller.acknowledged, caller.demand, caller.id, caller.semaphore, caller.channel_prefix,
+  local number, deadline, token_floor, reply_ttl
+  number, deadline, token_floor, caller.acknowledged, caller.demand, reply_ttl, caller.id, caller.semaphore, caller.channel_prefix,
     caller.default_lease, caller.default_idle, caller.max_waiters, caller.max_waiters_all, caller.max_semaphores =
-    cmsgpack.unpack(argv[1])
+    unpack_message(argv[1])
   local time = call('TIME')
   local micros = time[1] * 1e6 + time[2]
-  now, caller.token_floor = math.floor(micros / 1000), max(token_floor, micros)
+  now, caller.token_floor = (micros - micros % 1000) / 1000, max(token_floor, micros)
 
   local previous, stored = 0, call('GET', LAST_REPLY)
   if stored then
@@ -105,7 +101,7 @@ local function execute_once(argv)
 
   local body = execute(argv, previous)
   if type(body) == 'table' then return body end
-  call('SET', LAST_REPLY, pack_record('<dd', number, now) .. body, 'PX', REPLY_TTL)
+  call('SET', LAST_REPLY, pack_record('<dd', number, now) .. body, 'PX', reply_ttl)
   return '\0' .. body
 end
 

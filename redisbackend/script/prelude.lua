@@ -10,11 +10,11 @@ local NONE = {} -- never modified
 local BUDGET = 500
 
 -- Redis hides the standard library while it loads a function library, so the first call binds these.
-local call, format, min, max, unpack, pack_record, unpack_record
+local call, format, min, max, unpack, pack_record, unpack_record, unpack_message
 
 local function bind()
   call, format, min, max, unpack = redis.call, string.format, math.min, math.max, _G.unpack
-  pack_record, unpack_record = struct.pack, struct.unpack
+  pack_record, unpack_record, unpack_message = struct.pack, struct.unpack, cmsgpack.unpack
 end
 
 -- The keys of the semaphore. doc.go describes them.
@@ -28,18 +28,18 @@ local budget      -- what is left of BUDGET
 
 -- The reply is a flat list of results. Each is a tag followed by its values; see reply.go.
 local NULL, NUMBER, GRANT, QUEUED, ERROR, EXISTS, USAGE, INFO, HOLDER_PAGE, WAITER_PAGE = 0, 1, 2, 3, 4, 5, 6, 7, 8, 9
-local EVENT, REQUEUE, DELETED, CONFIG, GRANT_RUN, END = 10, 11, 12, 13, 14, 15
+local EVENT, REQUEUE, DELETED, GRANT_RUN, CONFIG, RESYNC, SCHEDULE, EXPIRED = 10, 11, 12, 13, 14, 15, 16, 17
 local results, results_length
 
 -- reply appends up to five values to the reply.
 local function reply(a, b, c, d, e)
-  local list, n = results, results_length + 1
-  list[n] = a
-  if b ~= nil then n = n + 1; list[n] = b end
-  if c ~= nil then n = n + 1; list[n] = c end
-  if d ~= nil then n = n + 1; list[n] = d end
-  if e ~= nil then n = n + 1; list[n] = e end
-  results_length = n
+  local list, n = results, results_length
+  list[n + 1] = a
+  if b == nil then results_length = n + 1; return end
+  list[n + 2] = b
+  if c == nil then results_length = n + 2; return end
+  list[n + 3] = c; list[n + 4] = d; list[n + 5] = e
+  results_length = n + (d == nil and 3 or e == nil and 4 or 5)
 end
 
 local function reject(message) reply(ERROR, message) end

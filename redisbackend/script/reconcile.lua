@@ -10,6 +10,10 @@ local housekeep
 
 do
 
+local function obsolete(evicted)
+  return now > evicted.heartbeat + EVICTED_TTL or sem.waiting + sem.parked == 0 and table.concat(evicted.outbox) == ''
+end
+
 -- audit evicts silent servers and repairs deleted keys.
 local function audit()
   sem.last_audit = now
@@ -26,8 +30,8 @@ local function audit()
   end
   local in_use = sem.waiting + sem.parked > 0
   for id, server in pairs(all_servers()) do
-    if server and (damaged or not check_alive(server) and now > server.heartbeat + EVICTED_TTL) then forget_server(id) end
-    in_use = in_use or server
+    if server and (damaged or not check_alive(server) and obsolete(server)) then forget_server(id) end
+    in_use = in_use or servers[id]
   end
   sem.queue_due = in_use and now + SERVER_TIMEOUT or 0
 end

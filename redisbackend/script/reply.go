@@ -29,7 +29,6 @@ type Reply struct {
 	// Config is set if the server has waiters.
 	Config *Config
 
-	LastToken   int64
 	Expirations int64 // leases that expired in this call
 	Reclaimed   int64 // permits that they freed, unless a Reconcile has reported them
 }
@@ -66,9 +65,11 @@ const (
 	tagEvent
 	tagRequeue
 	tagDeleted
-	tagConfig
 	tagGrantRun
-	tagEnd
+	tagConfig
+	tagResync
+	tagSchedule
+	tagExpired
 )
 
 // ParseReply decodes the reply to a call with the given operations. It returns ErrLate if the call did nothing.
@@ -77,10 +78,16 @@ func ParseReply(text string, ops []*Op) (*Reply, error) {
 		return nil, ErrLate
 	}
 	d := &decoder{rest: []byte(text)}
-	r := &Reply{Age: d.duration(), Results: make([]Result, 0, len(ops))}
+	r := &Reply{Age: d.duration(), NextCall: -1, Results: make([]Result, 0, len(ops))}
 	d.arrayHeader()
-	for tag := d.int(); tag != tagEnd && d.err == nil; tag = d.int() {
-		switch {
+	for len(d.rest) > 0 && d.err == nil {
+		switch tag := d.int(); {
+		case tag == tagResync:
+			r.Resync = true
+		case tag == tagSchedule:
+			r.NextCall, r.RawClients = d.duration(), d.bool()
+		case tag == tagExpired:
+			r.Expirations, r.Reclaimed = d.int(), d.int()
 		case tag == tagConfig:
 			r.Config = d.config()
 		case tag == tagEvent:
@@ -98,8 +105,6 @@ func ParseReply(text string, ops []*Op) (*Reply, error) {
 			r.Results, ops = append(r.Results, Result{Reply: d.result(tag, ops[0])}), ops[1:]
 		}
 	}
-	r.Resync, r.NextCall, r.RawClients, r.LastToken = d.bool(), d.duration(), d.bool(), d.int()
-	r.Expirations, r.Reclaimed = d.int(), d.int()
 	if d.err != nil {
 		return nil, fmt.Errorf("decode reply: %w", d.err)
 	}

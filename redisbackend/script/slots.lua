@@ -5,11 +5,14 @@ local reset_slots, take_slots, free_slot, store_slots, slot_rows
 
 do
 
-local stored_slots, stored_taken -- the lowest members of SLOTS, and how many of them this call has taken
-local freed_slots, freed_sorted  -- freed in this call; negated, so that table.sort puts the lowest last
+local stored_slots, stored_taken = {}, 0 -- the lowest members of SLOTS, and how many of them this call has taken
+local freed_slots, freed_count = {}, 0   -- freed in this call; negated, so that table.sort puts the lowest last
+local freed_sorted
 
 function reset_slots()
-  stored_slots, stored_taken, freed_slots, freed_sorted = {}, 0, {}, true
+  if stored_slots[1] then stored_slots = {} end
+  stored_taken, freed_count, freed_sorted = 0, 0, true
+  if freed_slots[1] then freed_slots = {} end
 end
 
 -- load_slots ensures that stored_slots has n more slots, if there are so many. It reads ahead for the whole batch.
@@ -22,9 +25,9 @@ end
 
 -- take_slots returns the n lowest free slots in ascending order.
 function take_slots(n)
-  load_slots(n)
+  if sem.free_slots > 0 then load_slots(n) end
   if not freed_sorted then table.sort(freed_slots) end
-  local slots, last_freed, next_slot = {0}, #freed_slots, sem.next_slot
+  local slots, last_freed, next_slot = {0}, freed_count, sem.next_slot
   for i = 1, n do
     local stored, freed = stored_slots[stored_taken + 1], last_freed > 0 and -freed_slots[last_freed]
     if freed and not (stored and stored < freed) then
@@ -36,7 +39,7 @@ function take_slots(n)
       slots[i], next_slot = next_slot, next_slot + 1
     end
   end
-  sem.next_slot, freed_sorted = next_slot, true
+  sem.next_slot, freed_count, freed_sorted = next_slot, last_freed, true
   return slots
 end
 
@@ -44,20 +47,21 @@ function free_slot(slot)
   if slot == sem.next_slot - 1 then
     sem.next_slot = slot
   else
-    freed_slots[#freed_slots + 1], freed_sorted = -slot, false
+    freed_count, freed_sorted = freed_count + 1, false
+    freed_slots[freed_count] = -slot
   end
 end
 
 function store_slots()
   if sem.recorded == 0 and sem.next_slot > 0 then
-    call('UNLINK', SLOTS)
+    if sem.free_slots > 0 then call('ZREMRANGEBYRANK', SLOTS, '0', '-1') end
     sem.next_slot, sem.free_slots = 0, 0
     return reset_slots()
   end
-  if stored_taken == 0 and #freed_slots == 0 then return end
+  if stored_taken == 0 and freed_count == 0 then return end
   if stored_taken > 0 then call('ZREMRANGEBYRANK', SLOTS, '0', decimal(stored_taken - 1)) end
   local members = {}
-  for i = 1, #freed_slots do
+  for i = 1, freed_count do
     local slot = format('%d', -freed_slots[i])
     members[2 * i - 1] = slot
     members[2 * i] = slot

@@ -96,7 +96,7 @@ function store_permits(keep_reserved)
   end
   local change = free - kept - listed
   if change < 0 then
-    call('LTRIM', PERMITS, '0', decimal(change - 1))
+    call('LTRIM', PERMITS, '0', format('%d', change - 1))
   elseif change > 0 then
     local permits = {'p'}
     for i = 2, change do permits[i] = 'p' end
