@@ -1,7 +1,6 @@
 package redisbackend
 
 import (
-	"strings"
 	"sync/atomic"
 	"testing"
 
@@ -13,15 +12,15 @@ import (
 
 func TestContract(t *testing.T) {
 	for name, backend := range map[string]func(*testing.T) semaphore.Backend{
-		"standalone": func(t *testing.T) semaphore.Backend { return open(t, "redis://"+redisd.Run(t).Addr) },
+		"standalone": func(t *testing.T) semaphore.Backend { return open(t, redisd.Run(t).URL()) },
 		"sentinel": func(t *testing.T) semaphore.Backend {
-			return open(t, "redis-sentinel://"+strings.Join(redisd.RunSentinels(t).Addrs(), ",")+"/"+redisd.Master)
+			return open(t, redisd.RunSentinels(t).URL())
 		},
 		"cluster": func(t *testing.T) semaphore.Backend {
-			return open(t, "redis-cluster://"+strings.Join(redisd.RunCluster(t).Addrs(), ","))
+			return open(t, redisd.RunCluster(t).URL())
 		},
 		"three servers": func(t *testing.T) semaphore.Backend {
-			url := "redis://" + redisd.Run(t).Addr
+			url := redisd.Run(t).URL()
 			return &roundRobin{engines: []*Engine{open(t, url), open(t, url), open(t, url)}}
 		},
 	} {

@@ -99,6 +99,7 @@ function ops.acquire(member, permits, lease, options, _, index, last)
     return reject(format('CONFLICT this holder is waiting for %d permits, not %d', earlier.permits, permits))
   end
   if earlier and options.requeued and earlier.ticket ~= ticket then return reject(SUPERSEDED) end
+  if earlier and not earlier.parked and not options.wait then return reply(NULL) end
   local invalid = lease_error(lease) or size_error(permits, sem.capacity)
   if invalid then return reject(invalid) end
 
@@ -108,7 +109,7 @@ function ops.acquire(member, permits, lease, options, _, index, last)
     return grant_run(index, last, permits, lease)
   end
   if options.wait then return wait(member, ticket, permits, lease, label, options, earlier) end
-  if not earlier then sem.refused = sem.refused + 1 end
+  sem.refused = sem.refused + 1
   reply(NULL)
 end
 

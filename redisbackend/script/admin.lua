@@ -63,7 +63,9 @@ function delete()
   check_types()
   call('ZREM', REGISTRY, caller.semaphore)
   call('UNLINK', PERMITS, HOLDERS, GRANTS, SLOTS, LEASES, QUEUE, WAITERS, PARKED, RESERVED)
-  for id in pairs(all_servers()) do notify({server = id, ticket = 0, member = ''}, DELETED) end
+  for id, server in pairs(all_servers()) do
+    if server then notify({server = id, ticket = 0, member = ''}, DELETED) end
+  end
   reset_state(max(sem.last_token, 1))
   reset_holders()
   reset_slots()

@@ -1,0 +1,207 @@
+package redisbackend
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/tests/redisd"
+)
+
+// A fault is what the network does to a call.
+type fault int32
+
+const (
+	none     fault = iota
+	down           // not sent
+	loseCall       // not delivered
+	loseReply
+	delayCall // delivered after the server has given up on it
+)
+
+// faultyServer runs key workers against a real Redis, on a network that the test controls. It gets no hints.
+type faultyServer struct {
+	*workers
+	fault  atomic.Int32 // for all calls
+	random atomic.Bool  // choose faults at random instead
+}
+
+func newFaultyServer(t *testing.T, addr string, hold time.Duration) *faultyServer {
+	cfg := DefaultConfig(conn.Target{})
+	cfg.Hold, cfg.Metrics, cfg.Logger = hold, NewMetrics(nil), slog.Default()
+	env, _ := newEnv(cfg)
+	s := &faultyServer{workers: newWorkers(env)}
+	client := redis.NewClient(&redis.Options{Addr: addr})
+	client.FunctionLoadReplace(t.Context(), env.caller.Library.Source)
+	env.submit = func(calls ...conn.Call) {
+		for _, call := range calls {
+			go s.send(client, call)
+		}
+	}
+	var running sync.WaitGroup
+	running.Go(func() { s.run(t.Context()) })
+	t.Cleanup(func() { running.Wait(); client.Close() })
+	return s
+}
+
+func (s *faultyServer) send(client *redis.Client, call conn.Call) {
+	f := fault(s.fault.Load())
+	if s.random.Load() && rand.N(8) == 0 {
+		f = 1 + rand.N(delayCall)
+	}
+	if f == down {
+		call.Done("", conn.ErrUnavailable)
+		return
+	}
+	args := slices.Clone(call.Args(time.Now().UnixMilli()))
+	for i, arg := range args {
+		if buffer, ok := arg.([]byte); ok {
+			args[i] = string(buffer)
+		}
+	}
+	deliver := func() (string, error) { return client.Do(context.Background(), args...).Text() }
+	switch f {
+	case none:
+		call.Done(deliver())
+		return
+	case loseReply:
+		deliver()
+	case delayCall:
+		time.AfterFunc(rand.N(3*time.Millisecond), func() { deliver() })
+	}
+	call.Done("", io.EOF)
+}
+
+func (s *faultyServer) set(f fault) { s.fault.Store(int32(f)) }
+
+func (s *faultyServer) one(request semaphore.Request) semaphore.Reply {
+	replies := make([]semaphore.Reply, 1)
+	s.do([]semaphore.Request{request}, replies, time.Now())
+	return replies[0]
+}
+
+func (s *faultyServer) awaitUsage(t *testing.T, inUse, waiters int64) {
+	t.Helper()
+	testutil.Await(t, func() error {
+		r := s.one(semaphore.Inspect{Key: "k"})
+		if info, ok := r.Value.(*semaphore.Info); !ok || info.InUse != inUse || info.Waiters != waiters || info.Missing > 0 {
+			return fmt.Errorf("got %+v, %v, want %d in use and %d waiters", r.Value, r.Err, inUse, waiters)
+		}
+		return nil
+	})
+}
+
+func acquire(holder string, wait time.Duration) semaphore.Acquire {
+	return semaphore.Acquire{Key: "k", Holder: holder, Permits: 1, Lease: semaphore.Persist, Wait: wait, Create: true, Capacity: 1}
+}
+
+func outcome(r semaphore.Reply) semaphore.Reply {
+	if waiting, ok := r.Value.(*semaphore.Waiting); ok {
+		return <-waiting.Done
+	}
+	return r
+}
+
+func wantCode(t *testing.T, r semaphore.Reply, code semaphore.Code) {
+	t.Helper()
+	if !errors.Is(r.Err, &semaphore.Error{Code: code}) {
+		t.Errorf("got %+v, %v, want %s", r.Value, r.Err, code)
+	}
+}
+
+func TestAbandonedRequestLeavesNothingBehind(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		name    string
+		fault   fault
+		request semaphore.Request
+		want    semaphore.Code
+	}{
+		{"unsent acquire", down, acquire("y", 0), semaphore.CodeDown},
+		{"unsent wait", down, acquire("y", time.Millisecond), semaphore.CodeDown},
+		{"lost read", loseReply, semaphore.Inspect{Key: "k"}, semaphore.CodeDown},
+		{"lost grant", loseReply, acquire("y", 0), semaphore.CodeUncertain},
+		{"lost replay", loseReply, acquire("x", 0), semaphore.CodeUncertain},
+		{"lost wait", loseReply, semaphore.Acquire{Key: "k", Holder: "y", Permits: 2, Wait: 1}, semaphore.CodeUncertain},
+		{"lost release", loseCall, semaphore.Release{Key: "k", Holder: "x"}, semaphore.CodeUncertain},
+		{"lost delete", loseCall, semaphore.Delete{Key: "k", Force: true}, semaphore.CodeUncertain},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			t.Parallel()
+			addr := redisd.Run(t).Addr
+			healthy, s := newFaultyServer(t, addr, time.Minute), newFaultyServer(t, addr, 500*time.Millisecond)
+			healthy.one(semaphore.Create{Key: "k", Capacity: 2})
+			healthy.one(acquire("x", 0))
+			s.set(tt.fault)
+			wantCode(t, outcome(s.one(tt.request)), tt.want)
+			s.set(none)
+			s.awaitUsage(t, 1, 0)
+		})
+	}
+}
+
+func TestWaiterNeverGetsAGrantThatExpiredWithItsLostReply(t *testing.T) {
+	t.Parallel()
+	addr := redisd.Run(t).Addr
+	healthy, s := newFaultyServer(t, addr, time.Minute), newFaultyServer(t, addr, time.Minute)
+	healthy.one(acquire("x", 0))
+	request := acquire("y", time.Hour)
+	request.Lease = 300 * time.Millisecond
+	waiting := s.one(request)
+	healthy.awaitUsage(t, 1, 1)
+	s.set(loseReply)
+	go s.one(semaphore.Release{Key: "k", Holder: "x"})
+	time.Sleep(2 * request.Lease)
+	lost := healthy.one(semaphore.Inspect{Key: "k"}).Value.(*semaphore.Info)
+	s.set(none)
+	if g := outcome(waiting).Value.(*semaphore.Grant); lost.InUse == 0 && g.Token <= lost.LastToken {
+		t.Errorf("got the expired grant %+v", g)
+	}
+}
+
+func TestFaultsNeitherLeakNorDuplicatePermits(t *testing.T) {
+	t.Parallel()
+	const capacity = 3
+	addr := redisd.Run(t).Addr
+	servers := []*faultyServer{newFaultyServer(t, addr, time.Minute), newFaultyServer(t, addr, time.Minute)}
+	servers[0].one(semaphore.Create{Key: "k", Capacity: capacity})
+	var held atomic.Int64
+	var clients sync.WaitGroup
+	for c := range 16 {
+		s, other := servers[c%2], servers[1-c%2]
+		s.random.Store(true)
+		clients.Go(func() {
+			for i, grants := 0, 0; grants < 20; i++ {
+				holder := fmt.Sprint(c, "/", i)
+				r := outcome(s.one(acquire(holder, rand.N(10*time.Millisecond))))
+				if r.Value == nil {
+					continue
+				}
+				if grants++; held.Add(1) > capacity {
+					t.Error("more holders than permits")
+				}
+				check := other.one(semaphore.Check{Key: "k", Holder: holder, Token: r.Value.(*semaphore.Grant).Token})
+				held.Add(-1)
+				if release := s.one(semaphore.Release{Key: "k", Holder: holder}); check.Value != semaphore.Number(1) || release != check {
+					t.Errorf("got check %v and release %v, want 1 and 1", check, release)
+				}
+			}
+		})
+	}
+	clients.Wait()
+	servers[0].awaitUsage(t, 0, 0)
+	testutil.Until(t, "idle workers are removed", func() bool { _, ok := servers[1].byName.Load("k"); return !ok })
+}

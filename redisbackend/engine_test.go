@@ -1,0 +1,80 @@
+package redisbackend
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	metrics "github.com/prometheus/client_golang/prometheus/testutil"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/tests/redisd"
+)
+
+func one(e *Engine, request semaphore.Request) semaphore.Reply {
+	return e.Do([]semaphore.Request{request})[0]
+}
+
+func TestCloseAnswersWaitersAndLaterRequests(t *testing.T) {
+	for want, fail := range map[semaphore.Code]func(*redisd.Server){
+		semaphore.CodeShutdown:  func(*redisd.Server) {},
+		semaphore.CodeUncertain: (*redisd.Server).Kill,
+	} {
+		r := redisd.Run(t)
+		e := open(t, r.URL())
+		one(e, acquire("x", 0))
+		waiting := one(e, acquire("y", time.Hour))
+		fail(r)
+		e.Close()
+		wantCode(t, outcome(waiting), want)
+		wantCode(t, one(e, acquire("z", 0)), semaphore.CodeShutdown)
+	}
+}
+
+func TestLimitsApplyAcrossSemaphores(t *testing.T) {
+	e := open(t, redisd.Run(t).URL(), func(c *Config) { c.Limits.MaxWaitersAll, c.Limits.MaxSemaphores = 1, 2 })
+	wait := func(key string) semaphore.Reply {
+		return one(e, semaphore.Acquire{Key: key, Holder: "x", Permits: 1, Wait: time.Hour, Create: true})
+	}
+	first := wait("a")
+	wantCode(t, outcome(wait("b")), semaphore.CodeQueueFull)
+	wantCode(t, outcome(wait("c")), semaphore.CodeInvalid)
+	first.Value.(*semaphore.Waiting).Cancel()
+	outcome(first)
+	if r := wait("b"); r.Err != nil {
+		t.Errorf("after the first waiter left: got %v", r.Err)
+	}
+}
+
+func TestReconcilerVisitsEveryPageAndCountsItsWork(t *testing.T) {
+	t.Parallel()
+	r, m := redisd.Run(t), NewMetrics(nil)
+	e := open(t, r.URL(), func(c *Config) {
+		c.ReconcileEvery, c.ReconcileGrace, c.Metrics = 100*time.Millisecond, 100*time.Millisecond, m
+	})
+	for i := range probeBatch + 1 {
+		one(e, semaphore.Create{Key: fmt.Sprint(i), Capacity: 1})
+	}
+	r.Do("SET", "sem:0:permits", "a key of the wrong type does not stop the pass")
+	r.Do("RPOP", fmt.Sprint("sem:", probeBatch, ":permits"))
+	one(e, semaphore.Acquire{Key: "1", Holder: "x", Permits: 1, Lease: time.Millisecond})
+	one(e, semaphore.Create{Key: "idle", Settings: semaphore.Settings{Idle: semaphore.Some(time.Millisecond)}})
+	for _, counter := range []prometheus.Counter{m.granted, m.expired, m.removed, m.reconciled} {
+		testutil.Until(t, counter.Desc().String(), func() bool { return metrics.ToFloat64(counter) == 1 })
+	}
+}
+
+func TestReconcilerYieldsToAnotherServer(t *testing.T) {
+	r, m := redisd.Run(t), NewMetrics(nil)
+	configure := func(c *Config) { c.ReconcileEvery, c.Metrics = time.Hour, m }
+	for _, e := range []*Engine{open(t, r.URL(), configure), open(t, r.URL(), configure)} {
+		if err := newReconciler(e.workers.env, e.client.Redis(), e.workers).pass(t.Context()); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if got := metrics.ToFloat64(m.passes); got != 1 {
+		t.Errorf("got %v passes, want 1", got)
+	}
+}

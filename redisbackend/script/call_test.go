@@ -1,0 +1,159 @@
+package script
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+func TestRepeatedCallGetsTheStoredReply(t *testing.T) {
+	a, b := setup(t, 1)
+	g := a.grant(acquire("x"))
+	a.want("30000 1 1", semaphore.Renew{Holder: "x"}, semaphore.Check{Holder: "x", Token: g.Token}, release("x"))
+	b.want("x@0", acquire("x"))
+	a.advance(time.Second)
+
+	again, err := a.send(a.call)
+	a.equal(err, nil)
+	a.equal(again.Results, a.reply.Results)
+	a.equal(again.Age, time.Second)
+	a.wantPermits(0, 1)
+}
+
+func TestLateCallDoesNothing(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.want("x@0", acquire("x"))
+	overtaken, expired := a.call, a.call
+	a.want("1", release("x"))
+	expired.Number, expired.Deadline = 100, a.now.UnixMilli()-1
+
+	for _, call := range []Call{overtaken, expired} {
+		_, err := a.send(call)
+		a.equal(err, ErrLate)
+	}
+	a.wantPermits(1, 0)
+}
+
+func TestRunStopsAtKnownHoldersAndAtTheCapacity(t *testing.T) {
+	a, _ := setup(t, 4)
+	a.want("x@0", acquire("x"))
+	a.want("p@1 p@1 q@2 x@0 r@3 nil", acquire("p"), acquire("p"), acquire("q"), acquire("x"), acquire("r"), acquire("s"))
+	a.want("1", release("p"))
+	a.want("1 1 s@0 x@1 t@2", release("q"), release("x"), acquire("s"), acquire("x"), acquire("t"))
+	a.wantPermits(0, 4)
+}
+
+func TestBacklogOfExpiredLeasesDefersOperations(t *testing.T) {
+	a, _ := setup(t, 1200)
+	for i := range 4 {
+		var batch []any
+		for j := range 300 {
+			batch = append(batch, acquire(fmt.Sprint(i, "/", j)))
+		}
+		a.do(batch...)
+	}
+	a.advance(time.Minute)
+	large := semaphore.Acquire{Holder: "large", Permits: MaxPermits}
+	for range 2 {
+		a.want("", large)
+		a.equal(a.reply.NextCall, time.Duration(0))
+	}
+	a.equal(a.grant(large).Holder, "large")
+}
+
+func TestOutOfMemoryRejectsOnlyWhatGrows(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.want("x@0 Queued", acquire("x"), wait("y"))
+	a.raw("CONFIG", "SET", "maxmemory", 1)
+	a.call.OutOfMemory = true
+	a.want("BACKEND BACKEND 30000 1 !y@0 1 BACKEND !Deleted 1 BACKEND", wait("z"), semaphore.Resize{Capacity: 2},
+		semaphore.Renew{Holder: "x"}, release("x"), release("y"), acquire("z"), semaphore.Delete{}, semaphore.Create{})
+}
+
+func TestTokensIncreaseWhenTheClockGoesBack(t *testing.T) {
+	a, _ := setup(t, 1)
+	request := semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: 1}
+	first := a.grant(request).Token
+	a.advance(-time.Hour)
+	a.want("1", semaphore.Delete{Force: true})
+	a.equal(a.grant(request).Token, first+1)
+	a.raw("FLUSHALL")
+	a.call.TokenFloor = first + 1
+	a.equal(a.grant(request).Token, first+2)
+}
+
+func TestHolderCannotNameAnInternalMember(t *testing.T) {
+	a, _ := setup(t, 3)
+	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 2})
+	extra := a.raw("ZRANGE", "k:holders", 0, 0).([]any)[0].(string)
+	a.want("0 "+extra+"@2", release(extra), acquire(extra))
+	a.equal(a.do(semaphore.Holders{Count: 9})[0].Value.(*semaphore.HolderPage).Rows[1].Holder, extra)
+	a.wantPermits(0, 3)
+}
+
+func TestStateOfAnotherVersionIsRejected(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.raw("HSET", "k:meta", StateField, "sem0")
+	a.call.Number++
+	if _, err := a.send(a.call); err == nil || !strings.Contains(err.Error(), "incompatible version") {
+		t.Errorf("got %v, want an error about the version", err)
+	}
+}
+
+func TestHoldersAreListedOnceAtAnySize(t *testing.T) {
+	for _, size := range []int{50, 2500} {
+		a, _ := setup(t, int64(size))
+		a.want("x@0", acquire("x"))
+		a.raw("EVAL", "for i = 2, ARGV[1] do redis.call('ZADD', 'k:holders', 'inf', i) end", 0, size)
+		seen, rows := map[string]bool{}, 0
+		for cursor := uint64(0); rows == 0 || cursor != 0; {
+			page := a.do(semaphore.Holders{Cursor: cursor, Count: size / 7})[0].Value.(*semaphore.HolderPage)
+			for _, row := range page.Rows {
+				seen[row.Holder] = true
+			}
+			cursor, rows = page.Next, rows+len(page.Rows)
+		}
+		a.equal([]int{len(seen), rows}, []int{size, size})
+	}
+}
+
+func TestACLCheckCoversEveryCommand(t *testing.T) {
+	acl, _ := sources.ReadFile("acl.lua")
+	used := regexp.MustCompile(`\bcall(?:_with)?\('(\w+)'`).FindAllStringSubmatch(NewLibrary().Source, -1)
+	for _, match := range used {
+		if !strings.Contains(string(acl), " "+match[1]+" = ") {
+			t.Errorf("acl.lua does not list %s", match[1])
+		}
+	}
+	f := newFixture(t)
+	f.raw("ACL", "SETUSER", "default", "-"+used[0][1])
+	if err := f.redis.Do(t.Context(), f.library.CheckACL(f.layout)...).Err(); !strings.Contains(fmt.Sprint(err), used[0][1]) {
+		t.Errorf("got %v, want an error that names %s", err, used[0][1])
+	}
+}
+
+// BenchmarkCall compares the function library with the same code run as a script, which has to create its functions
+// in every call. Each call acquires and releases a permit.
+func BenchmarkCall(b *testing.B) {
+	for _, command := range []string{"FCALL", "EVALSHA"} {
+		b.Run(command, func(b *testing.B) {
+			a, _ := setup(b, 1)
+			if command == "EVALSHA" {
+				_, code, _ := strings.Cut(a.library.Source, "\n")
+				code, _, _ = strings.Cut(code, "redis.register_function")
+				a.session.command[0], a.session.function = command, a.raw("SCRIPT", "LOAD", code+"return handle(KEYS, ARGV) end")
+			}
+			for b.Loop() {
+				a.want("x@0 1", acquire("x"), release("x"))
+			}
+			var micros float64
+			stats := regexp.MustCompile(`(?i)` + command + `:.*usec_per_call=([\d.]+)`)
+			fmt.Sscan(stats.FindStringSubmatch(a.raw("INFO", "commandstats").(string))[1], &micros)
+			b.ReportMetric(micros, "redis-µs/op")
+		})
+	}
+}

@@ -1,0 +1,154 @@
+package script
+
+import (
+	"fmt"
+	"math"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/tests/redisd"
+)
+
+// fixture is a real Redis with the library, whose clock the test controls. Its semaphore is called "k".
+type fixture struct {
+	testing.TB
+	redis   *redis.Client
+	library *Library
+	layout  *Layout
+	limits  semaphore.Limits
+	now     time.Time
+	tickets uint64
+}
+
+func newFixture(t testing.TB) *fixture {
+	f := &fixture{TB: t, library: NewLibrary(), limits: semaphore.DefaultLimits(), now: time.Unix(1_800_000_000, 0)}
+	f.redis = redis.NewClient(&redis.Options{Addr: redisd.Run(t).Addr, Protocol: 2, ReadTimeout: -1})
+	t.Cleanup(func() { f.redis.Close() })
+	f.layout, _ = NewLayout("", TagAuto, false)
+	f.raw("FUNCTION", "LOAD", strings.Replace(f.library.Source, "call('TIME')", "{0, argv[#argv]}", 1))
+	return f
+}
+
+// raw sends a command straight to Redis.
+func (f *fixture) raw(args ...any) any {
+	f.Helper()
+	value, err := f.redis.Do(f.Context(), args...).Result()
+	if err != nil && err != redis.Nil {
+		f.Fatal(err)
+	}
+	return value
+}
+
+func (f *fixture) advance(d time.Duration) { f.now = f.now.Add(d) }
+
+func (f *fixture) equal(got, want any) {
+	f.Helper()
+	if !reflect.DeepEqual(got, want) {
+		f.Fatalf("got  %+v\nwant %+v", got, want)
+	}
+}
+
+func (f *fixture) wantPermits(free, held int64) {
+	f.Helper()
+	f.equal([]any{f.raw("LLEN", "k:permits"), f.raw("ZCARD", "k:holders")}, []any{free, held})
+}
+
+func (f *fixture) wantQueue(holders ...string) {
+	f.Helper()
+	f.equal(fmt.Sprint(f.raw("ZRANGE", "k:queue", 0, -1)), fmt.Sprint(holders))
+}
+
+// server plays a semserver. It sends heartbeats from the moment that it has had a waiter.
+type server struct {
+	*fixture
+	session *Session
+	call    Call
+	waiting bool
+	reply   *Reply // the last one
+}
+
+func (f *fixture) server(id string) *server {
+	caller := Caller{ID: id, Library: f.library, Layout: f.layout, Limits: f.limits, ReplyTTL: time.Hour}
+	return &server{fixture: f, session: caller.NewSession("k"), call: Call{Deadline: math.MaxInt64}}
+}
+
+// setup returns two servers and a semaphore.
+func setup(t testing.TB, capacity int64) (a, b *server) {
+	f := newFixture(t)
+	a, b = f.server("a"), f.server("b")
+	a.want("nil", semaphore.Create{Capacity: capacity})
+	return a, b
+}
+
+func (s *server) send(c Call) (*Reply, error) {
+	text, err := s.redis.Do(s.Context(), append(s.session.Command(&c), s.now.UnixMicro())...).Text()
+	if err != nil {
+		return nil, err
+	}
+	return ParseReply(text, c.Ops)
+}
+
+// do makes the next call. A request can also be a complete *Op.
+func (s *server) do(requests ...any) []Result {
+	s.Helper()
+	if s.waiting {
+		s.call.Acknowledged = s.call.Number
+	}
+	s.call.Number++
+	s.call.Ops = nil
+	for _, request := range requests {
+		op, ok := request.(*Op)
+		if !ok {
+			s.tickets++
+			op = &Op{Request: request, Ticket: s.tickets}
+		}
+		s.call.Ops = append(s.call.Ops, op)
+	}
+	var err error
+	if s.reply, err = s.send(s.call); err != nil {
+		s.Fatal(err)
+	}
+	s.waiting = s.waiting || s.reply.Config != nil
+	return s.reply.Results
+}
+
+// want makes a call and compares a summary of its results. Events start with "!", and grants read holder@slot.
+func (s *server) want(want string, requests ...any) {
+	s.Helper()
+	var words []string
+	for _, r := range s.do(requests...) {
+		word := strings.Trim(fmt.Sprint(r.Value), "<>")
+		switch value := r.Value.(type) {
+		case *semaphore.Grant:
+			word = fmt.Sprint(value.Holder, "@", value.Slot())
+		case Queued, Requeue, Deleted:
+			word = reflect.TypeOf(value).Name()
+		}
+		if r.Err != nil {
+			word = strings.Fields(r.Err.Error())[0]
+		}
+		if r.Event {
+			word = "!" + word
+		}
+		words = append(words, word)
+	}
+	s.equal(strings.Join(words, " "), want)
+}
+
+func (s *server) grant(request semaphore.Acquire) *semaphore.Grant {
+	return s.do(request)[0].Value.(*semaphore.Grant)
+}
+
+func (s *server) info() *semaphore.Info { return s.do(semaphore.Inspect{})[0].Value.(*semaphore.Info) }
+
+func acquire(holder string) semaphore.Acquire { return semaphore.Acquire{Holder: holder, Permits: 1} }
+func release(holder string) semaphore.Release { return semaphore.Release{Holder: holder} }
+
+func wait(holder string) semaphore.Acquire {
+	return semaphore.Acquire{Holder: holder, Permits: 1, Wait: time.Hour}
+}

@@ -1,0 +1,136 @@
+package script
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"reflect"
+	"regexp"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// TestAgreesWithClusterMode sends random batches to the library and to the state machine of cluster mode, and
+// compares all results and events.
+func TestAgreesWithClusterMode(t *testing.T) {
+	f := newFixture(t)
+	f.limits.MaxWaiters = 3
+	for seed := range uint64(100) {
+		f.raw("FLUSHALL")
+		f.tickets = 0
+		random, state, a := rand.New(rand.NewPCG(seed, 0)), fsm.New(), f.server("a")
+		var history []string
+		for range 40 {
+			f.advance(pick(random, 0, 0, 100*time.Millisecond))
+			batch := make([]any, 1+random.IntN(6))
+			for i := range batch {
+				batch[i] = randomRequest(random)
+				history = append(history, fmt.Sprintf("\n%s %T%+[2]v", f.now.Format("05.0"), batch[i]))
+			}
+			want := describe(f.applyTo(state, batch))
+			if got := describe(a.do(batch...)); !reflect.DeepEqual(got, want) {
+				t.Fatalf("seed %d: %v\ngot  %q\nwant %q", seed, history, got, want)
+			}
+			a.checkInvariants()
+		}
+	}
+}
+
+func pick[T any](random *rand.Rand, choices ...T) T { return choices[random.IntN(len(choices))] }
+
+// randomRequest returns a request whose deadlines fall between the steps of the clock.
+func randomRequest(random *rand.Rand) semaphore.Request {
+	const ms = time.Millisecond
+	setting := func(d time.Duration) semaphore.OptionalDuration {
+		return pick(random, semaphore.OptionalDuration{}, semaphore.OptionalDuration{}, semaphore.Some(d))
+	}
+	holder, capacity := fmt.Sprint(random.IntN(7)), random.Int64N(6)
+	lease := pick(random, 0, 0, 150*ms, 450*ms, semaphore.Persist)
+	settings := semaphore.Settings{Lease: setting(250 * ms), MaxLease: setting(350 * ms)}
+	switch random.IntN(10) {
+	case 0:
+		settings.Quarantine, settings.MaxHold = setting(200*ms), setting(550*ms)
+		return semaphore.Create{Key: "k", Capacity: capacity, Settings: settings, IfAbsent: pick(random, false, true)}
+	case 1:
+		return pick[semaphore.Request](random, semaphore.Resize{Key: "k", Capacity: capacity, Settings: settings},
+			semaphore.Delete{Key: "k", Force: pick(random, false, true)}, semaphore.Cancel{Key: "k", Holder: holder})
+	case 2:
+		return semaphore.Inspect{Key: "k"}
+	case 3:
+		return semaphore.Renew{Key: "k", Holder: holder, Lease: lease}
+	case 4, 5:
+		return semaphore.Release{Key: "k", Holder: holder}
+	}
+	return semaphore.Acquire{
+		Key: "k", Holder: holder, Permits: pick[int64](random, 1, 1, 1, 2), Lease: lease, Wait: pick(random, 0, time.Hour),
+		Create: random.IntN(8) == 0, Capacity: capacity, NewToken: random.IntN(8) == 0,
+	}
+}
+
+// applyTo executes a batch in cluster mode, with the tickets that the next call will have.
+func (f *fixture) applyTo(state *fsm.State, batch []any) (results []Result) {
+	var data []byte
+	for _, request := range batch {
+		data = fsm.AppendRequest(data, request.(semaphore.Request))
+	}
+	entry := fsm.NewEntry(fsm.NewestVersion, 1)
+	entry.Connect("node", 1, time.Second)
+	entry.Add(append(fsm.AppendBatch(nil, fsm.BatchHeader{Process: 1, First: f.tickets + 1, Requests: len(batch)}, f.limits, len(data)), data...))
+	out, err := state.Apply(entry.Seal(fsm.Time(f.now.UnixMicro()), 0), 1, func(uint64) bool { return true })
+	f.equal(err, nil)
+	for _, reply := range out.Batches[0].Replies {
+		results = append(results, Result{Reply: reply})
+	}
+	for _, event := range out.Events {
+		if event.Reply.Err != semaphore.ErrNoSemaphore { // the library has one event for all waiters
+			results = append(results, Result{Reply: event.Reply, Event: true, Ticket: event.Ticket.Number})
+		}
+	}
+	return results
+}
+
+// describe formats results, followed by events, without tokens and slots, which may differ between the modes.
+func describe(results []Result) []string {
+	var replies, events []string
+	for _, r := range results {
+		switch value := r.Value.(type) {
+		case Deleted:
+			continue
+		case *semaphore.Grant:
+			r.Value = []any{value.Holder, value.Lease, value.Replayed}
+		case *semaphore.Info:
+			value.LastToken, value.Rows = 0, 0
+		}
+		text := tokens.ReplaceAllString(fmt.Sprintf("%d %+v %v", r.Ticket, r.Value, r.Err), "")
+		if r.Event {
+			events = append(events, text)
+		} else {
+			replies = append(replies, text)
+		}
+	}
+	slices.Sort(events)
+	return append(replies, events...)
+}
+
+var tokens = regexp.MustCompile(`token \d+`)
+
+// checkInvariants checks the public keys against SEM.INFO, and that holders have distinct slots.
+func (s *server) checkInvariants() {
+	results := s.do(&Op{Request: semaphore.Inspect{}}, &Op{Request: semaphore.Holders{Count: 100}})
+	info, exists := results[0].Value.(*semaphore.Info)
+	if !exists {
+		s.wantPermits(0, 0)
+		return
+	}
+	held, taken := info.InUse+info.Quarantined, map[int64]bool{}
+	s.wantPermits(max(0, info.Capacity-held), held)
+	for _, row := range results[1].Value.(*semaphore.HolderPage).Rows {
+		if taken[row.Slot] || row.Slot >= min(info.Rows, 5) {
+			s.Fatalf("invalid slot in %+v", results[1].Value)
+		}
+		taken[row.Slot] = true
+	}
+}

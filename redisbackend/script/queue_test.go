@@ -1,0 +1,117 @@
+package script
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+func TestGrantWaitsInTheOutbox(t *testing.T) {
+	a, b := setup(t, 1)
+	hints := a.redis.Subscribe(t.Context(), a.layout.Channel("b"))
+	defer hints.Close()
+	hints.Receive(t.Context())
+	b.want("x@0 Queued", acquire("x"), wait("y"))
+	a.want("Queued 1 2 0", wait("z"), Position{"y"}, Position{"z"}, Position{"x"})
+	a.wantQueue("y", "z")
+
+	a.want("1", release("x"))
+	hint, _ := hints.ReceiveTimeout(t.Context(), time.Minute)
+	a.equal(fmt.Sprint(hint), "Message<:wake:b: k>")
+	a.advance(time.Second)
+	b.want("!y@0")
+	b.equal(b.reply.Results[0].Value.(*semaphore.Grant).Lease, 30*time.Second)
+	b.want("")
+}
+
+func TestGrantThatEndsInTheOutboxIsNotDelivered(t *testing.T) {
+	a, b := setup(t, 1)
+	b.want("x@0 Queued", acquire("x"), wait("y"))
+	a.want("1 1", release("x"), release("y"))
+	b.want("!Requeue")
+}
+
+func TestSilentServerLosesNoPermit(t *testing.T) {
+	a, b := setup(t, 1)
+	b.want("x@0 Queued Queued", acquire("x"), wait("b1"), wait("b2"))
+	waiters := b.call.Ops[1:]
+	a.want("Queued Queued 1", wait("a1"), wait("a2"), release("x"))
+	a.advance(2 * time.Second)
+	a.want("")
+	a.advance(time.Second)
+	a.want("!a1@0")
+	a.wantQueue("a2")
+
+	b.want("!Requeue", acquire("not executed"))
+	b.equal(b.reply.Resync, true)
+	b.want("Queued Queued", waiters[1], waiters[0])
+	a.wantQueue("b1", "b2", "a2")
+}
+
+func TestGrantThatWasClaimedElsewhereSurvivesItsServer(t *testing.T) {
+	a, b := setup(t, 1)
+	b.want("x@0 Queued", acquire("x"), wait("y"))
+	a.want("1 y@0", release("x"), acquire("y"))
+	a.advance(3 * time.Second)
+	a.want("nil", acquire("z"))
+}
+
+func TestPositionIsKeptForFiveSeconds(t *testing.T) {
+	a, b := setup(t, 0)
+	b.want("Queued Queued", wait("x"), wait("y"))
+	b.want("nil nil", Leave{Holder: "x", Ticket: b.tickets - 1, KeepPosition: true}, Leave{Holder: "y", Ticket: b.tickets, KeepPosition: true})
+	a.want("Queued", wait("z"))
+	a.wantQueue("z")
+	a.advance(4999 * time.Millisecond)
+	a.want("Queued", wait("y"))
+	a.advance(time.Millisecond)
+	a.want("Queued", wait("x"))
+	a.wantQueue("y", "z", "x")
+}
+
+func TestLostStateCausesAResync(t *testing.T) {
+	for _, damage := range [][]any{
+		{"FLUSHALL"}, {"DEL", "k:meta"}, {"DEL", "k:queue"}, {"DEL", "k:waiters"}, {"DEL", "k:reply:a"},
+	} {
+		t.Run(fmt.Sprint(damage), func(t *testing.T) {
+			a, _ := setup(t, 0)
+			a.want("Queued", wait("x"))
+			waiter, config := a.call.Ops[0], *a.reply.Config
+			a.raw(damage...)
+			a.advance(time.Second)
+			a.want("")
+			a.equal(a.reply.Resync, true)
+			a.want("nil Queued !x@0 {1 1 0}", Recreate{config}, waiter, semaphore.Resize{Capacity: 1})
+		})
+	}
+}
+
+func TestDeletedSemaphoreIsNotRecreated(t *testing.T) {
+	a, b := setup(t, 0)
+	b.want("Queued", wait("x"))
+	a.want("1", semaphore.Delete{})
+	b.want("!Deleted nil NOSEM", Recreate{Config{Capacity: 1}}, wait("x"))
+}
+
+func TestLongQueueIsProcessedOverSeveralCalls(t *testing.T) {
+	for name, capacity := range map[string]int64{"granted": 10_000, "too large": 1} {
+		t.Run(name, func(t *testing.T) {
+			a, _ := setup(t, 0)
+			for i := range 3 {
+				var batch []any
+				for j := range MaxOps {
+					batch = append(batch, semaphore.Acquire{Holder: fmt.Sprint(i, "/", j), Permits: 2, Wait: time.Hour})
+				}
+				a.do(batch...)
+			}
+			events := len(a.do(semaphore.Resize{Capacity: capacity})) - 1
+			a.equal(events < 3*MaxOps, true)
+			for a.reply.NextCall == 0 {
+				events += len(a.do())
+			}
+			a.equal(events, 3*MaxOps)
+		})
+	}
+}

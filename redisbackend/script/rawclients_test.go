@@ -1,0 +1,122 @@
+package script
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+func (f *fixture) rawAcquire(holder string, score any) {
+	f.raw("RPOP", "k:permits")
+	f.raw("ZADD", "k:holders", score, holder)
+}
+
+func (f *fixture) rawRelease(holder string) {
+	f.raw("ZREM", "k:holders", holder)
+	f.raw("RPUSH", "k:permits", "p")
+}
+
+func TestRawHolderCanHaveAnyScore(t *testing.T) {
+	for _, score := range []any{"inf", 1.9e12 + .5, 1.9e18, 1e300} {
+		a, _ := setup(t, 1)
+		a.rawAcquire("raw", score)
+		a.want("Queued", wait("x"))
+		a.equal(a.reply.RawClients, true)
+		a.equal(a.info().Holders, int64(1))
+		a.want("30000 raw@0 1 !x@0", semaphore.Renew{Holder: "raw"}, acquire("raw"), release("raw"))
+		a.wantPermits(0, 1)
+	}
+}
+
+func TestRawReleaseOfAGrantFreesItsSlot(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.want("x@0 y@1", acquire("x"), acquire("y"))
+	a.rawRelease("x")
+	a.want("z@0 0", acquire("z"), release("x"))
+	a.wantPermits(0, 2)
+}
+
+func TestChangedScoreMakesAHolderRaw(t *testing.T) {
+	a, _ := setup(t, 2)
+	g := a.grant(acquire("x"))
+	a.raw("ZADD", "k:holders", "inf", "x")
+	a.want("0 y@0", semaphore.Check{Holder: "x", Token: g.Token}, acquire("y"))
+	a.wantPermits(0, 2)
+}
+
+func TestEverySeventeenthPermitIsLeftForRawClients(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.want("0@0", acquire("0"))
+	for i := range 16 {
+		a.want(fmt.Sprint("Queued 1 !", i+1, "@0"), wait(fmt.Sprint(i+1)), release(fmt.Sprint(i)))
+	}
+	a.want("Queued 1", wait("17"), release("16"))
+	a.wantPermits(1, 0)
+	a.equal(a.reply.NextCall, time.Duration(0))
+	a.want("!17@0")
+}
+
+func TestReservedPermitsServeTheQueueOrReturn(t *testing.T) {
+	a, b := setup(t, 2)
+	a.rawAcquire("raw", "inf")
+	a.want("Queued", semaphore.Acquire{Holder: "x", Permits: 2, Wait: time.Hour})
+	a.raw("LMOVE", "k:permits", "k:reserved", "RIGHT", "LEFT")
+	a.want("0", semaphore.Reconcile{})
+	a.wantPermits(0, 1)
+	a.rawRelease("raw")
+	a.want("!x@0 1", release("x"))
+	a.wantPermits(2, 0)
+
+	a.raw("LMOVE", "k:permits", "k:reserved", "RIGHT", "LEFT")
+	b.want("0", Maintain{})
+	a.wantPermits(2, 0)
+}
+
+func TestOnlyReconcileRestoresAMissingPermit(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.raw("RPOP", "k:permits")
+	a.want("nil {3 0 2} 1 1 0", acquire("x"), semaphore.Resize{Capacity: 3}, Maintain{}, semaphore.Reconcile{}, Maintain{})
+	a.wantPermits(3, 0)
+}
+
+func TestSurplusIsNeverGranted(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.raw("RPUSH", "k:permits", "p", "p")
+	a.want("x@0 nil", acquire("x"), acquire("y"))
+	a.equal(a.info().Surplus, int64(2))
+	a.want("0", Maintain{})
+	a.wantPermits(0, 1)
+}
+
+func TestDeletedKeyIsRebuilt(t *testing.T) {
+	for key, want := range map[string]string{
+		"k:permits": "1 z@0 nil", "k:holders": "1 z@0 nil", "k:slots": "1 z@0 nil", "k:meta": "1 z@0 nil",
+		":registry": "1 z@0 nil", "k:grants": "0 z@0 nil",
+	} {
+		t.Run(key, func(t *testing.T) {
+			a, _ := setup(t, 3)
+			a.want("x@0", acquire("x"))
+			g := a.grant(semaphore.Acquire{Holder: "y", Permits: 2})
+			a.want("1", release("x"))
+			a.raw("DEL", key)
+			a.advance(time.Second)
+			a.do(semaphore.Reconcile{Adopt: true, Capacity: 3})
+			a.want(want, semaphore.Check{Holder: "y", Token: g.Token}, acquire("z"), acquire("full"))
+			a.advance(time.Minute)
+			a.want("0", Maintain{})
+			a.wantPermits(3, 0)
+			a.equal(a.raw("ZCARD", ":registry"), int64(1))
+		})
+	}
+}
+
+func TestLostHolderIsRestoredOnlyByItsToken(t *testing.T) {
+	a, _ := setup(t, 2)
+	g := a.grant(acquire("x"))
+	a.want("y@1", acquire("y"))
+	a.raw("DEL", "k:holders")
+	a.want("30000 0", semaphore.Renew{Holder: "x", Token: g.Token}, semaphore.Renew{Holder: "y"})
+	a.wantPermits(0, 1)
+}
