@@ -136,13 +136,13 @@ func (w *worker) handleReply(reply *script.Reply) {
 }
 
 func (w *worker) handleResult(o *op, r semaphore.Reply, age time.Duration) {
-	switch request := o.Request.(type) {
+	switch o.Request.(type) {
 	case semaphore.Acquire:
 		w.handleAcquire(o, r, age)
 		return
 	case script.Leave:
 		if leaver := w.leaver(o); leaver != nil {
-			w.finish(leaver, leftReply(request.KeepPosition))
+			w.finish(leaver, semaphore.Reply{Err: leaver.wait.leftErr})
 		}
 	case semaphore.Reconcile:
 		if n, ok := r.Value.(semaphore.Number); ok {
@@ -155,7 +155,7 @@ func (w *worker) handleResult(o *op, r semaphore.Reply, age time.Duration) {
 // handleAcquire handles the result of an Acquire.
 func (w *worker) handleAcquire(o *op, r semaphore.Reply, age time.Duration) {
 	g, granted := r.Value.(*semaphore.Grant)
-	_, queued := r.Value.(script.Queued)
+	place, queued := r.Value.(script.Queued)
 	switch {
 	case o.finished:
 		// An event has ended the wait while the waiter was being requeued.
@@ -163,7 +163,7 @@ func (w *worker) handleAcquire(o *op, r semaphore.Reply, age time.Duration) {
 			w.revoke(o.Holder(), o.Ticket)
 		}
 	case queued:
-		o.wait.queued, w.waiters[o.Ticket] = true, o
+		o.wait.queued, o.wait.position, w.waiters[o.Ticket] = true, place.Position, o
 		w.startWaiting(o)
 	case granted:
 		w.deliver(o, g, age)
@@ -206,7 +206,7 @@ func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
 		g.Lease = max(time.Millisecond, g.Lease-age)
 	}
 	if o.wait != nil {
-		o.wait.token = g.Token
+		o.wait.token, g.Position = g.Token, o.wait.position
 	}
 	w.finish(o, semaphore.Reply{Value: g})
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/redisbackend/script"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -86,10 +87,14 @@ func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 }
 
 // Revoke implements [semaphore.Backend].
-func (e *Engine) Revoke(key string, g *semaphore.Grant, _ bool) {
+func (e *Engine) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	w := e.workers.lock(key)
 	defer w.unlock()
-	w.revoke(g.Holder, g.Ticket.Number)
+	revoke := script.Revoke{Holder: g.Holder, Ticket: g.Ticket.Number}
+	if keepPosition {
+		revoke.Position = g.Position
+	}
+	w.pending = append(w.pending, internalOp(revoke))
 }
 
 // Ready returns nil if Redis is usable, and the reason otherwise.

@@ -24,12 +24,14 @@ type op struct {
 
 // wait is the part of an op that outlives Do.
 type wait struct {
-	began   time.Time
-	done    chan semaphore.Reply // semaphore.Waiting.Done
-	timer   *time.Timer          // fires when the WAIT has passed
-	queued  bool                 // it is in Redis's queue, rather than pending or in flight
-	leaving bool                 // a Leave has been added for it
-	token   int64                // of the grant that the client received
+	began    time.Time
+	done     chan semaphore.Reply // semaphore.Waiting.Done
+	timer    *time.Timer          // fires when the WAIT has passed
+	queued   bool                 // it is in Redis's queue, rather than pending or in flight
+	leaving  bool                 // a Leave has been added for it
+	leftErr  error                // the reply to that Leave
+	position uint64               // in the queue
+	token    int64                // of the grant that the client received
 }
 
 // respond lets Do return this reply.
@@ -41,7 +43,7 @@ func (o *op) respond(r semaphore.Reply) {
 // uncertain reports whether the op may have changed the semaphore.
 func (o *op) uncertain() bool {
 	switch o.Request.(type) {
-	case semaphore.Check, semaphore.Inspect, semaphore.Holders, semaphore.Waiters:
+	case semaphore.Check, semaphore.Position, semaphore.Inspect, semaphore.Holders, semaphore.Waiters:
 		return false
 	}
 	return o.sent || o.Requeued

@@ -23,43 +23,42 @@ func (w *worker) startWaiting(o *op) {
 	if o.reply == nil {
 		return
 	}
-	leave := func(detach bool) func() {
+	leave := func(keepPosition bool, err error) func() {
 		return func() {
 			w.mu.Lock()
 			defer w.unlock()
-			w.leave(o, detach)
+			w.leave(o, keepPosition, err)
 		}
 	}
-	cancel := leave(false)
+	cancel := leave(false, nil)
 	o.wait.done = make(chan semaphore.Reply, 1)
 	o.wait.timer = time.AfterFunc(time.Until(o.deadline)-leaveTimeout, cancel)
-	o.respond(semaphore.Reply{Value: &semaphore.Waiting{Done: o.wait.done, Cancel: cancel, Detach: leave(true)}})
+	o.respond(semaphore.Reply{Value: &semaphore.Waiting{
+		Done: o.wait.done, Cancel: cancel, HangUp: leave(true, nil), Detach: leave(true, semaphore.ErrShutdown),
+	}})
 }
 
-// leave ends a wait. Another server can grant permits to the waiter at any moment, so the client gets its reply
+// leave ends a wait with err, which may be nil.
+//
+// Another server can grant permits to the waiter at any moment, so the client gets its reply
 // only when Redis has removed it from the queue.
-func (w *worker) leave(o *op, detach bool) {
+func (w *worker) leave(o *op, keepPosition bool, err error) {
 	if o.finished || o.wait.leaving {
 		return
 	}
 	a, waited := o.Request.(semaphore.Acquire), time.Since(o.wait.began)
 	if !o.uncertain() && waited < a.Wait {
-		w.finish(o, leftReply(detach))
+		w.finish(o, semaphore.Reply{Err: err})
 		return
 	}
 	if !o.uncertain() && w.failing {
 		w.abandon(o, errUnavailable)
 		return
 	}
-	o.wait.leaving, o.deadline = true, time.Now().Add(leaveTimeout)
-	w.pending = append(w.pending, internalOp(script.Leave{Holder: a.Holder, Ticket: o.Ticket, Waited: waited, KeepPosition: detach}))
-}
-
-func leftReply(detached bool) semaphore.Reply {
-	if detached {
-		return semaphore.Reply{Err: semaphore.ErrShutdown}
-	}
-	return semaphore.Reply{}
+	o.wait.leaving, o.wait.leftErr, o.deadline = true, err, time.Now().Add(leaveTimeout)
+	w.pending = append(w.pending, internalOp(script.Leave{
+		Holder: a.Holder, Ticket: o.Ticket, Waited: waited, KeepPosition: keepPosition && !a.GeneratedHolder,
+	}))
 }
 
 // leaver returns the waiter that o removes, or nil if o is not a Leave or the wait has ended.

@@ -108,7 +108,7 @@ func (ws *workers) drain(ctx context.Context) {
 		busy := false
 		ws.each(func(w *worker) {
 			for _, o := range w.waiters {
-				w.leave(o, true)
+				w.leave(o, true, semaphore.ErrShutdown)
 			}
 			busy = busy || !w.failing && (w.submitted || len(w.pending) > 0)
 		})

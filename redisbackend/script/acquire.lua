@@ -54,16 +54,17 @@ local function wait(member, ticket, permits, lease, label, options, earlier)
   else
     local err = not options.requeued and queue_error(options)
     if err then return reject(err) end
+    if sem.waiting + sem.parked >= caller.max_waiters then drop_oldest_parked() end
     sem.last_position = sem.last_position + 1
   end
+  local position = earlier and earlier.position or sem.last_position
   enqueue({
     member = member, server = caller.id, ticket = ticket, permits = permits, label = label,
     lease = lease, default_lease = caller.default_lease, deadline = now - options.waited + options.wait,
-    position = earlier and earlier.position or sem.last_position,
-    enqueued = earlier and earlier.enqueued or now - options.waited,
+    position = position, enqueued = earlier and earlier.enqueued or now - options.waited,
   })
   heartbeat()
-  reply(QUEUED)
+  reply(QUEUED, position)
 end
 
 -- grant_run grants an acquire, and those that follow it in its run as long as their holders are new and fit. It
@@ -78,6 +79,12 @@ local function grant_run(first, last, permits, lease)
   return n
 end
 
+local function relies_on_smaller_capacity(options)
+  return options.capacity and options.capacity < sem.capacity and sem.provisional == 1 and not options.default_capacity
+end
+
+local function precedes_queue(w) return call('ZCOUNT', QUEUE, '-inf', w.position) == 0 end
+
 -- acquire grants permits, queues the request, or answers null. call.go describes the options.
 function ops.acquire(member, permits, lease, options, _, index, last)
   options = options or NONE
@@ -87,7 +94,8 @@ function ops.acquire(member, permits, lease, options, _, index, last)
       or format('ERR PERMITS must be 1 to %d in Redis mode, not %d', MAX_PERMITS, permits))
   end
   if sem.capacity == ABSENT then
-    local err = size_error(permits, options.capacity) or create(options.capacity, {[5] = caller.default_idle}, true)
+    local err = size_error(permits, options.capacity)
+      or create(options.capacity, {[5] = caller.default_idle}, true, not options.default_capacity)
     if err then return reject(err) end
   end
 
@@ -95,18 +103,20 @@ function ops.acquire(member, permits, lease, options, _, index, last)
   local g = find(member, 0)
   if g then return reacquire(g, ticket, permits, lease, label, options.fresh) end
   local earlier = get_waiter(member)
-  if earlier and earlier.permits ~= permits then
+  local queued = earlier and not earlier.parked
+  if queued and earlier.permits ~= permits then
     return reject(format('CONFLICT this holder is waiting for %d permits, not %d', earlier.permits, permits))
   end
   if earlier and options.requeued and earlier.ticket ~= ticket then return reject(SUPERSEDED) end
-  if earlier and not earlier.parked and not options.wait then return reply(NULL) end
+  if queued and not options.wait then return reply(NULL) end
+  if not earlier and relies_on_smaller_capacity(options) then return reply(CAPACITY_CONFLICT, sem.capacity) end
   local invalid = lease_error(lease) or size_error(permits, sem.capacity)
   if invalid then return reject(invalid) end
 
-  if sem.waiting == 0 and fits(permits) then
+  if fits(permits) and (sem.waiting == 0 or earlier and precedes_queue(earlier)) then
     if caller.out_of_memory then return reject(OUT_OF_MEMORY) end
     if earlier then displace(earlier, ticket) end
-    return grant_run(index, last, permits, lease)
+    return grant_run(index, earlier and index or last, permits, lease)
   end
   if options.wait then return wait(member, ticket, permits, lease, label, options, earlier) end
   sem.refused = sem.refused + 1
@@ -140,10 +150,17 @@ function ops.check(member, token)
   reply(NUMBER, token ~= 0 and find(member, token) and 1 or 0)
 end
 
--- revoke undoes an acquire whose client will never see the outcome. It answers 1 if there was a grant.
-function ops.revoke(member, ticket)
+-- revoke undoes an acquire whose client will never see the outcome. It answers 1 if there was a grant. Its holder
+-- is then parked at the given position, unless that is 0.
+function ops.revoke(member, ticket, position)
   local g, w = undelivered_grant(member, ticket), get_waiter(member)
   if g then revoke(g) end
+  if g and position > 0 then
+    park({
+      member = member, server = '', ticket = ticket, permits = g.permits, label = '',
+      lease = 0, default_lease = 0, deadline = now, position = position, enqueued = now,
+    })
+  end
   if w and w.ticket == ticket then end_wait(w) end
   reply(NUMBER, g and 1 or 0)
 end

@@ -37,7 +37,7 @@ function register()
 end
 
 -- create creates the semaphore, or returns an error. It adopts existing permits and holders as they are.
-function create(capacity, settings, implicit)
+function create(capacity, settings, implicit, provisional)
   local invalid = config_error(capacity, settings[1] or 0, settings[2] or 0)
   if invalid then return invalid end
   if caller.out_of_memory then return OUT_OF_MEMORY end
@@ -51,7 +51,8 @@ function create(capacity, settings, implicit)
   call('UNLINK', QUEUE, WAITERS, PARKED)
   call('PERSIST', META)
   call('PERSIST', GRANTS)
-  sem.capacity, sem.implicit, sem.last_used, sem.last_audit = capacity, implicit and 1 or 0, now, now
+  sem.capacity, sem.last_used, sem.last_audit = capacity, now, now
+  sem.implicit, sem.provisional = implicit and 1 or 0, provisional and 1 or 0
   apply_settings(settings)
   if held + free == 0 then free, budget = capacity, budget - capacity / 50 end
   rebuild_grants()
@@ -81,22 +82,26 @@ local function matches(capacity, settings)
   return capacity == sem.capacity
 end
 
+-- settle makes a semaphore that an acquire created permanent, unless idle is given.
+local function settle(idle)
+  if sem.implicit == 1 then sem.implicit, sem.provisional, sem.idle, sem.last_used = 0, 0, idle or 0, now end
+end
+
 function ops.create(_, capacity, settings, min_token, if_absent)
   if not exists() then
-    local err = create(capacity, settings, false)
+    local err = create(capacity, settings)
     if err then return reject(err) end
   elseif not if_absent and not matches(capacity, settings) then
-    return reply_config(EXISTS)
-  elseif sem.implicit == 1 then
-    sem.implicit, sem.idle, sem.last_used = 0, settings[5] or 0, now
+    return reply_config(CREATE_CONFLICT)
   end
+  settle(settings[5])
   sem.last_token = max(sem.last_token, min_token)
   reply(NULL)
 end
 
 -- recreate brings back a semaphore that Redis has lost. One that was deleted has a tombstone, and stays deleted.
-function ops.recreate(_, capacity, settings, implicit)
-  local err = not exists() and sem.last_token == 0 and create(capacity, settings, implicit)
+function ops.recreate(_, capacity, settings, implicit, provisional)
+  local err = not exists() and sem.last_token == 0 and create(capacity, settings, implicit, provisional)
   if err then return reject(err) end
   reply(NULL)
 end
@@ -114,6 +119,7 @@ function ops.resize(_, capacity, settings)
   free = max(0, capacity - held - missing())
   sem.capacity, sem.prune_from, yielded = capacity, 1, 0
   apply_settings(settings)
+  settle(settings[5])
   if settings[5] then sem.last_used = now end -- or the new IDLE could remove the semaphore at once
   prune_queue()
   grant_waiters()

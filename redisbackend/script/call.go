@@ -144,13 +144,13 @@ func appendOp(e encoder, op *Op) encoder {
 	case Leave:
 		return e.string("leave").uint(r.Ticket).duration(r.Waited).bool(r.KeepPosition).unused(1)
 	case Revoke:
-		return e.string("revoke").uint(r.Ticket).unused(3)
-	case Position:
+		return e.string("revoke").uint(r.Ticket).uint(r.Position).unused(2)
+	case semaphore.Position:
 		return e.string("position").unused(4)
 	case Maintain:
 		return e.string("maintain").unused(4)
 	case Recreate:
-		return e.string("recreate").int(r.Capacity).settings(r.Settings).bool(r.Implicit).unused(1)
+		return e.string("recreate").int(r.Capacity).settings(r.Settings).bool(r.Implicit).bool(r.Provisional)
 	case nil:
 		return e.string("skip").unused(4)
 	}
@@ -166,15 +166,15 @@ func appendOptions(e encoder, op *Op, r *semaphore.Acquire) encoder {
 	if r.Create && !op.Requeued {
 		options, n = options.string("capacity").int(r.Capacity), n+1
 	}
-	if r.NewToken && !op.Requeued {
-		options, n = options.string("fresh").bool(true), n+1
+	flag := func(name string, set bool) {
+		if set {
+			options, n = options.string(name).bool(true), n+1
+		}
 	}
-	if op.Requeued {
-		options, n = options.string("requeued").bool(true), n+1
-	}
-	if op.ServerFull {
-		options, n = options.string("server_full").bool(true), n+1
-	}
+	flag("default_capacity", r.DefaultCapacity)
+	flag("fresh", r.NewToken && !op.Requeued)
+	flag("requeued", op.Requeued)
+	flag("server_full", op.ServerFull)
 	if n == 0 {
 		return e.bool(false)
 	}

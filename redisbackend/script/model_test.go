@@ -58,7 +58,7 @@ func randomRequest(random *rand.Rand) semaphore.Request {
 		return pick[semaphore.Request](random, semaphore.Resize{Key: "k", Capacity: capacity, Settings: settings},
 			semaphore.Delete{Key: "k", Force: pick(random, false, true)}, semaphore.Cancel{Key: "k", Holder: holder})
 	case 2:
-		return semaphore.Inspect{Key: "k"}
+		return pick[semaphore.Request](random, semaphore.Inspect{Key: "k"}, semaphore.Position{Key: "k", Holder: holder})
 	case 3:
 		return semaphore.Renew{Key: "k", Holder: holder, Lease: lease}
 	case 4, 5:
@@ -66,7 +66,7 @@ func randomRequest(random *rand.Rand) semaphore.Request {
 	}
 	return semaphore.Acquire{
 		Key: "k", Holder: holder, Permits: pick[int64](random, 1, 1, 1, 2), Lease: lease, Wait: pick(random, 0, time.Hour),
-		Create: random.IntN(8) == 0, Capacity: capacity, NewToken: random.IntN(8) == 0,
+		Create: random.IntN(8) == 0, Capacity: capacity, NewToken: random.IntN(8) == 0, DefaultCapacity: random.IntN(4) == 0,
 	}
 }
 
@@ -97,6 +97,8 @@ func describe(results []Result) []string {
 	var replies, events []string
 	for _, r := range results {
 		switch value := r.Value.(type) {
+		case Queued:
+			r.Value = fsm.Queued{}
 		case Deleted:
 			continue
 		case *semaphore.Grant:

@@ -31,10 +31,9 @@ type Leave struct {
 type Revoke struct {
 	Holder string
 	Ticket uint64
+	// Position, unless 0, is kept for the holder of a revoked grant, as by Leave.
+	Position uint64
 }
-
-// Position asks for a holder's place in the queue. The result is a Number: 1 for the head, 0 if it is not queued.
-type Position struct{ Holder string }
 
 // Maintain trims surplus permits. The result is the Number of missing permits, or nil if the semaphore is gone.
 type Maintain struct{ Key string }
@@ -47,9 +46,10 @@ type Recreate struct{ Config }
 
 // Config is the configuration of a semaphore.
 type Config struct {
-	Capacity int64
-	Implicit bool // created by an Acquire
-	Settings semaphore.Settings
+	Capacity    int64
+	Implicit    bool // created by an Acquire
+	Provisional bool // the capacity is only that Acquire's CAPACITY
+	Settings    semaphore.Settings
 }
 
 // Holder returns the holder that the operation is about, or "".
@@ -69,7 +69,7 @@ func (op *Op) Holder() string {
 		return r.Holder
 	case Revoke:
 		return r.Holder
-	case Position:
+	case semaphore.Position:
 		return r.Holder
 	}
 	return ""

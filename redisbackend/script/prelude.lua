@@ -27,8 +27,10 @@ local batch_members, batch_requests -- per operation: its holder, and for an acq
 local budget      -- what is left of BUDGET
 
 -- The reply is a flat list of results. Each is a tag followed by its values; see reply.go.
-local NULL, NUMBER, GRANT, QUEUED, ERROR, EXISTS, USAGE, INFO, HOLDER_PAGE, WAITER_PAGE = 0, 1, 2, 3, 4, 5, 6, 7, 8, 9
-local EVENT, REQUEUE, DELETED, GRANT_RUN, CONFIG, RESYNC, SCHEDULE, EXPIRED = 10, 11, 12, 13, 14, 15, 16, 17
+local NULL, NUMBER, GRANT, GRANT_RUN, QUEUED, USAGE, INFO, HOLDER_PAGE, WAITER_PAGE = 0, 1, 2, 3, 4, 5, 6, 7, 8
+local ERROR, CREATE_CONFLICT, CAPACITY_CONFLICT = 9, 10, 11
+local EVENT, REQUEUE, DELETED = 12, 13, 14               -- an EVENT precedes the result that ends a wait
+local CONFIG, RESYNC, SCHEDULE, EXPIRED = 15, 16, 17, 18 -- about the call as a whole
 local results, results_length
 
 -- reply appends up to five values to the reply.

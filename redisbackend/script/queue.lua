@@ -1,5 +1,5 @@
 -- queue.lua is the wait queue that all servers share. QUEUE orders the waiters, and WAITERS has their records.
--- A waiter whose server is gone is parked: it leaves QUEUE, but its holder can reclaim the position for a while.
+-- A waiter whose client or server is gone is parked: it leaves QUEUE, but its holder can reclaim the position for a while.
 --
 -- Waits do not time out here. The waiter's server ends them, on a monotonic clock.
 
@@ -7,8 +7,8 @@
 local MAX_STREAK = 16
 local yielded -- permits that this call leaves to raw clients: 0 or 1
 
-local get_waiter, first_waiter, list_waiters, enqueue, remove_waiter, end_wait, expire_parked, check_alive
-local size_error, prune_queue, grant_waiters
+local get_waiter, first_waiter, list_waiters, enqueue, park, remove_waiter, end_wait, expire_parked, check_alive
+local size_error, prune_queue, grant_waiters, drop_oldest_parked
 
 do
 
@@ -55,8 +55,8 @@ function enqueue(w)
   call('HSET', WAITERS, w.member, encode_waiter(w))
 end
 
-local function park(w)
-  w.parked = true
+function park(w)
+  w.parked, sem.queue_due = true, now + PARK_TIME
   sem.waiting = sem.waiting - call('ZREM', QUEUE, w.member)
   sem.parked = sem.parked + call('ZADD', PARKED, now + PARK_TIME, w.member)
   call('HSET', WAITERS, w.member, encode_waiter(w))
@@ -75,6 +75,11 @@ end
 function end_wait(w)
   remove_waiter(w)
   sem.wait_total, sem.last_used = sem.wait_total + max(0, now - w.enqueued), now
+end
+
+function drop_oldest_parked()
+  local member = call('ZRANGE', PARKED, 0, 0)[1]
+  if member then remove_waiter({member = member, parked = true}) end
 end
 
 function expire_parked()
@@ -164,7 +169,7 @@ function ops.cancel(member)
   if not w then return reply(NUMBER, 0) end
   end_wait(w)
   notify(w, NULL)
-  reply(NUMBER, 1)
+  reply(NUMBER, w.parked and 0 or 1)
 end
 
 function ops.position(member)

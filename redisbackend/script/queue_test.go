@@ -14,7 +14,7 @@ func TestGrantWaitsInTheOutbox(t *testing.T) {
 	defer hints.Close()
 	hints.Receive(t.Context())
 	b.want("x@0 Queued", acquire("x"), wait("y"))
-	a.want("Queued 1 2 0", wait("z"), Position{"y"}, Position{"z"}, Position{"x"})
+	a.want("Queued 1 2 0", wait("z"), semaphore.Position{Holder: "y"}, semaphore.Position{Holder: "z"}, semaphore.Position{Holder: "x"})
 	a.wantQueue("y", "z")
 
 	a.want("1", release("x"))

@@ -73,7 +73,7 @@ end
 function ops.reconcile(_, adopt, capacity)
   local before = free - reclaimed
   if not exists() then
-    local err = not adopt and NO_SEMAPHORE or create(capacity, {}, false)
+    local err = not adopt and NO_SEMAPHORE or create(capacity, {})
     if err then return reject(err) end
   end
   if sem.holders_lost == 1 or sem.recorded > held then rebuild_grants() end

@@ -43,7 +43,7 @@ type Result struct {
 
 type (
 	// Queued means that an Acquire is in the queue. An event will end its wait.
-	Queued struct{}
+	Queued struct{ Position uint64 }
 	// Requeue means that a waiter's grant ended before it was delivered. The waiter has to ask again.
 	Requeue struct{}
 	// Deleted is an event without a ticket: the semaphore was deleted, and all waits have ended.
@@ -55,17 +55,18 @@ const (
 	tagNull = iota
 	tagNumber
 	tagGrant
+	tagGrantRun
 	tagQueued
-	tagError
-	tagExists
 	tagUsage
 	tagInfo
 	tagHolderPage
 	tagWaiterPage
+	tagError
+	tagCreateConflict
+	tagCapacityConflict
 	tagEvent
 	tagRequeue
 	tagDeleted
-	tagGrantRun
 	tagConfig
 	tagResync
 	tagSchedule
@@ -122,14 +123,17 @@ func (d *decoder) result(tag int64, op *Op) (r semaphore.Reply) {
 			Token: d.int(), Lease: d.duration(), Replayed: d.bool(), Slots: d.slots(),
 		}
 	case tagQueued:
-		r.Value = Queued{}
+		r.Value = Queued{Position: uint64(d.int())}
 	case tagRequeue:
 		r.Value = Requeue{}
 	case tagDeleted:
 		r.Value = Deleted{}
 	case tagError:
 		r.Err = semaphore.ParseError(d.string())
-	case tagExists:
+	case tagCapacityConflict:
+		request, _ := op.Request.(semaphore.Acquire)
+		r.Err = semaphore.CapacityConflict(request.Key, d.int(), request.Capacity)
+	case tagCreateConflict:
 		request, _ := op.Request.(semaphore.Create)
 		stored := d.config()
 		if stored.Implicit {
@@ -184,7 +188,7 @@ func (d *decoder) slots() (ranges []semaphore.Range) {
 }
 
 func (d *decoder) config() *Config {
-	return &Config{Capacity: d.int(), Implicit: d.bool(), Settings: d.settings()}
+	return &Config{Capacity: d.int(), Implicit: d.bool(), Provisional: d.bool(), Settings: d.settings()}
 }
 
 func (d *decoder) usage() semaphore.Usage {
@@ -196,7 +200,7 @@ func (d *decoder) info(name string) *semaphore.Info {
 	return &semaphore.Info{
 		Name: name, Usage: usage, Excess: max(0, usage.InUse-usage.Capacity),
 		Quarantined: d.int(), Missing: d.int(), Surplus: d.int(), Rows: d.int(), Holders: d.int(),
-		Waiters: d.int(), Disconnected: d.int(), OldestWait: d.duration(), NextExpiry: d.optional(), LastToken: d.int(),
+		Waiters: d.int(), OldestWait: d.duration(), NextExpiry: d.optional(), LastToken: d.int(),
 		Settings: d.settings(),
 		Counters: semaphore.Counters{
 			GrantsImmediate: d.int(), GrantsWaited: d.int(), Refused: d.int(), WaitTimeouts: d.int(), WaitTotal: d.duration(),

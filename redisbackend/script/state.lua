@@ -3,12 +3,13 @@
 local ABSENT = -1 -- the capacity of a semaphore that does not exist
 
 -- FORMAT starts the stored state. Change it whenever the encoding of a private key changes.
-local FORMAT = 'sem2'
+local FORMAT = 'sem3'
 
 -- sem is stored as doubles in the field "state" of META. probe.go reads the first four.
 --
 --   capacity, lease, max_lease, max_hold, quarantine, idle   the configuration; 0 if a setting is not set
 --   implicit        1 if an acquire created the semaphore
+--   provisional     1 while the capacity is only that acquire's CAPACITY
 --   last_used, last_audit, last_token, last_position
 --   queue_due       when the queue needs cleaning up if no server calls again; 0: never
 --   records         fields of GRANTS
@@ -23,7 +24,7 @@ local FORMAT = 'sem2'
 --
 -- The remaining fields are the counters of SEM.INFO.
 local sem = {}
-local STATE = '<ddddddddddddddddddddddddddddddddd'
+local STATE = '<dddddddddddddddddddddddddddddddddd'
 
 local held             -- members of HOLDERS, including pending writes
 local free             -- free permits, including pending writes
@@ -39,8 +40,8 @@ function exists() return sem.capacity ~= ABSENT end
 function decode_state(state)
   local s = sem
   s.capacity, s.idle, s.last_used, s.queue_due, s.lease, s.max_lease, s.max_hold, s.quarantine, s.implicit,
-    s.last_audit, s.last_token, s.last_position, s.records, s.recorded, s.extra, s.quarantined, s.holders_lost,
-    s.next_slot, s.free_slots, s.waiting, s.parked, s.prune_from, s.streak,
+    s.provisional, s.last_audit, s.last_token, s.last_position, s.records, s.recorded, s.extra, s.quarantined,
+    s.holders_lost, s.next_slot, s.free_slots, s.waiting, s.parked, s.prune_from, s.streak,
     s.grants_immediate, s.grants_waited, s.refused, s.wait_timeouts, s.wait_total,
     s.releases, s.renewals, s.expirations, s.reconciled, s.held_total = unpack_record(STATE, state, #FORMAT + 1)
 end
@@ -49,8 +50,8 @@ function encode_state()
   local s = sem
   return FORMAT .. pack_record(STATE,
     s.capacity, s.idle, s.last_used, s.queue_due, s.lease, s.max_lease, s.max_hold, s.quarantine, s.implicit,
-    s.last_audit, s.last_token, s.last_position, s.records, s.recorded, s.extra, s.quarantined, s.holders_lost,
-    s.next_slot, s.free_slots, s.waiting, s.parked, s.prune_from, s.streak,
+    s.provisional, s.last_audit, s.last_token, s.last_position, s.records, s.recorded, s.extra, s.quarantined,
+    s.holders_lost, s.next_slot, s.free_slots, s.waiting, s.parked, s.prune_from, s.streak,
     s.grants_immediate, s.grants_waited, s.refused, s.wait_timeouts, s.wait_total,
     s.releases, s.renewals, s.expirations, s.reconciled, s.held_total)
 end
@@ -62,7 +63,7 @@ function reset_state(last_token)
 end
 
 function reply_config(tag)
-  reply(tag, sem.capacity, sem.implicit == 1)
+  reply(tag, sem.capacity, sem.implicit == 1, sem.provisional == 1)
   reply(sem.lease, sem.max_lease, sem.max_hold, sem.quarantine, sem.idle)
 end
 
