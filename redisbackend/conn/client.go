@@ -103,7 +103,7 @@ func (c *Client) Submit(calls ...Call) {
 }
 
 // Redis returns the go-redis client for plain commands. It neither retries nor follows redirections;
-// pass its errors to [Classify]. A blocking command must end within [Options.Timeout].
+// pass its errors to [Classify].
 func (c *Client) Redis() redis.UniversalClient { return c.rdb }
 
 // Ready returns nil if every master passed its last health check. Otherwise it returns

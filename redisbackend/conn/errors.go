@@ -15,7 +15,7 @@ var (
 
 	// ErrSentinel marks an error that came from the Sentinels, not from the master. It accompanies
 	// ErrUnavailable or a RejectedError.
-	ErrSentinel = errors.New("ask the Sentinels for the master")
+	ErrSentinel = errors.New("master lookup via Sentinel")
 )
 
 const functionNotFound = "ERR Function not found"

@@ -37,7 +37,7 @@ func (m *master) setStatus(s status) {
 func (m *master) awaitFirstCheck(ctx context.Context) error {
 	select {
 	case <-ctx.Done():
-		return ctx.Err()
+		return nil // not ready yet
 	case <-m.checked:
 	}
 	if err := m.status.Load().err; isMisconfiguration(err) {
@@ -115,7 +115,7 @@ func (i serverInfo) validate(mode Mode) error {
 	version := i.get("redis_version")
 	major, _ := strconv.Atoi(strings.Split(version, ".")[0])
 	switch {
-	case i.get("redis_mode") == "sentinel":
+	case i.get("redis_mode") == "sentinel", i.get("server_mode") == "sentinel": // the latter on Valkey
 		return &RejectedError{Reply: "the server is a Sentinel; use redis-sentinel://"}
 	case major < minMajorVersion:
 		return &RejectedError{Reply: fmt.Sprintf("Redis version %q is too old; %d.0 or later is required", version, minMajorVersion)}
