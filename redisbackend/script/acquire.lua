@@ -19,9 +19,10 @@ local function reacquire(g, ticket, permits, lease, label, fresh)
   local invalid = lease_error(lease)
   if invalid then return reject(invalid) end
   if g.origin == RAW then
-    make_room(1)
+    ensure_slots(1)
     g.origin, g.slot, sem.grants_immediate = IMMEDIATE, take_slots(1)[1], sem.grants_immediate + 1
-    count(1, 1, IMMEDIATE)
+    add_to_totals(1, 1, IMMEDIATE)
+    ticket = 0 -- the holder is using the permit already, so it must not be revoked
   else
     g.origin, sem.renewals, sem.held_total = REISSUED, sem.renewals + 1, sem.held_total + now - g.granted
   end
@@ -72,7 +73,7 @@ end
 local function grant_run(first, last, permits, lease)
   local n, limit = 1, permits == 1 and sem.parked == 0 and min(last - first + 1, free, sem.capacity - held) or 1
   while n < limit and not cache[batch_members[first + n]] do n = n + 1 end
-  make_room(n * permits)
+  ensure_slots(n * permits)
   local token, ends, slots = issue(batch_members, batch_requests, first, n, permits, lease, IMMEDIATE)
   sem.grants_immediate = sem.grants_immediate + n
   reply(n == 1 and GRANT or GRANT_RUN, token, remaining(ends), false, slots)
@@ -85,17 +86,17 @@ end
 
 local function precedes_queue(w) return call('ZCOUNT', QUEUE, '-inf', w.position) == 0 end
 
--- acquire grants permits, queues the request, or answers null. call.go describes the options.
+-- acquire grants permits, queues the request, or answers null. appendOptions in Go lists the options.
 function ops.acquire(member, permits, lease, options, _, index, last)
   options = options or NONE
-  if sem.capacity == ABSENT and not options.capacity then return reject(NO_SEMAPHORE) end
+  if sem.capacity == NONEXISTENT and not options.capacity then return reject(NO_SEMAPHORE) end
   if permits > MAX_PERMITS then
     return reject(size_error(permits, exists() and sem.capacity or options.capacity)
       or format('ERR PERMITS must be 1 to %d in Redis mode, not %d', MAX_PERMITS, permits))
   end
-  if sem.capacity == ABSENT then
+  if sem.capacity == NONEXISTENT then
     local err = size_error(permits, options.capacity)
-      or create(options.capacity, {[5] = caller.default_idle}, true, not options.default_capacity)
+      or create(options.capacity, NONE, true, not options.default_capacity)
     if err then return reject(err) end
   end
 
@@ -113,7 +114,7 @@ function ops.acquire(member, permits, lease, options, _, index, last)
   local invalid = lease_error(lease) or size_error(permits, sem.capacity)
   if invalid then return reject(invalid) end
 
-  if fits(permits) and (sem.waiting == 0 or earlier and precedes_queue(earlier)) then
+  if fits(permits) and (sem.waiting == 0 or earlier and options.wait and precedes_queue(earlier)) then
     if caller.out_of_memory then return reject(OUT_OF_MEMORY) end
     if earlier then displace(earlier, ticket) end
     return grant_run(index, earlier and index or last, permits, lease)

@@ -9,6 +9,7 @@ do
 
 -- Operations take the settings in this order. A setting that is not given is false.
 local SETTINGS = {'lease', 'max_lease', 'max_hold', 'quarantine', 'idle'}
+local LEASE, MAX_LEASE, IDLE = 1, 2, 5
 
 local function apply_settings(given)
   for i, name in ipairs(SETTINGS) do sem[name] = given[i] or sem[name] end
@@ -38,7 +39,7 @@ end
 
 -- create creates the semaphore, or returns an error. It adopts existing permits and holders as they are.
 function create(capacity, settings, implicit, provisional)
-  local invalid = config_error(capacity, settings[1] or 0, settings[2] or 0)
+  local invalid = config_error(capacity, settings[LEASE] or 0, settings[MAX_LEASE] or 0)
   if invalid then return invalid end
   if caller.out_of_memory then return OUT_OF_MEMORY end
   local total = call('ZCARD', REGISTRY)
@@ -53,8 +54,14 @@ function create(capacity, settings, implicit, provisional)
   call('PERSIST', GRANTS)
   sem.capacity, sem.last_used, sem.last_audit = capacity, now, now
   sem.implicit, sem.provisional = implicit and 1 or 0, provisional and 1 or 0
+  sem.idle = implicit and caller.default_idle or 0
   apply_settings(settings)
-  if held + free == 0 then free, budget = capacity, budget - capacity / 50 end
+  if held + free == 0 then
+    free, budget = capacity, budget - capacity / 50
+  elseif implicit then
+    sem.idle = 0 -- the keys belong to raw clients, whose activity we cannot see
+  end
+  if call('HLEN', META) > 1 then sem.queue_due = now end -- the tombstone has server records
   rebuild_grants()
   expire_due(HOLDERS)
 end
@@ -82,8 +89,8 @@ local function matches(capacity, settings)
   return capacity == sem.capacity
 end
 
--- settle makes a semaphore that an acquire created permanent, unless idle is given.
-local function settle(idle)
+-- make_permanent makes a semaphore that an acquire created permanent, unless idle is given.
+local function make_permanent(idle)
   if sem.implicit == 1 then sem.implicit, sem.provisional, sem.idle, sem.last_used = 0, 0, idle or 0, now end
 end
 
@@ -94,7 +101,7 @@ function ops.create(_, capacity, settings, min_token, if_absent)
   elseif not if_absent and not matches(capacity, settings) then
     return reply_config(CREATE_CONFLICT)
   end
-  settle(settings[5])
+  make_permanent(settings[IDLE])
   sem.last_token = max(sem.last_token, min_token)
   reply(NULL)
 end
@@ -112,15 +119,15 @@ end
 
 function ops.resize(_, capacity, settings)
   if not exists() then return reject(NO_SEMAPHORE) end
-  local invalid = config_error(capacity, settings[1] or sem.lease, settings[2] or sem.max_lease)
+  local invalid = config_error(capacity, settings[LEASE] or sem.lease, settings[MAX_LEASE] or sem.max_lease)
   if invalid then return reject(invalid) end
   if caller.out_of_memory and capacity > sem.capacity then return reject(OUT_OF_MEMORY) end
   -- Missing permits stay missing, because a raw client may be about to add itself to HOLDERS.
   free = max(0, capacity - held - missing())
-  sem.capacity, sem.prune_from, yielded = capacity, 1, 0
+  sem.capacity, sem.prune_from, left_for_raw = capacity, 1, 0
   apply_settings(settings)
-  settle(settings[5])
-  if settings[5] then sem.last_used = now end -- or the new IDLE could remove the semaphore at once
+  make_permanent(settings[IDLE])
+  if settings[IDLE] then sem.last_used = now end -- or the new IDLE could remove the semaphore at once
   prune_queue()
   grant_waiters()
   reply_usage(USAGE)

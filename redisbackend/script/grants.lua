@@ -1,6 +1,6 @@
 -- grants.lua issues, extends, removes and expires grants.
 
-local owner_of, slots_of, count, write_grant, remove_grant, lease_error, restart_lease, take_tokens, issue, revoke
+local owner_of, slots_of, add_to_totals, write_grant, remove_grant, lease_error, restart_lease, take_tokens, issue, revoke
 local reply_grant, expire, resolve_stale, find, fetch, expire_due
 
 do
@@ -25,10 +25,10 @@ function owner_of(member) return string.match(member, '^%zsemserver:%+%d+:(.*)$'
 
 function slots_of(g) return {g.slot, unpack_message(g.more_slots or '')} end
 
--- count adds n grants to the totals in sem. n may be negative.
-function count(n, permits, origin)
+-- add_to_totals adds n grants to the totals in sem. n may be negative.
+function add_to_totals(n, permits, origin)
   local s = sem
-  s.records, s.recorded = s.records + n, s.recorded + n * permits
+  s.grant_count, s.granted_permits = s.grant_count + n, s.granted_permits + n * permits
   if origin == QUARANTINED then
     s.quarantined = s.quarantined + n * permits
   elseif permits > 1 then
@@ -54,14 +54,14 @@ local function erase_extras(g)
   return g.permits > 1 and call_with('ZREM', HOLDERS, extra_members(g.member, g.permits)) or 0
 end
 
--- remove_grant frees the permits and slots of g. The first permit of a stale grant is no longer ours to free.
+-- remove_grant frees the permits and slots of g. If g is stale, a raw client has dealt with its first permit.
 function remove_grant(g)
   local permits, origin, freed = g.permits, g.origin, g.stale and 0 or 1
   remove_member(g.member)
   if permits > 1 or g.ends ~= g.score then freed = freed + erase_extras(g) end
   free_permits(freed)
   if origin == RAW then return end
-  count(-1, permits, origin)
+  add_to_totals(-1, permits, origin)
   if permits == 1 then return free_slot(g.slot) end
   for _, slot in ipairs(slots_of(g)) do free_slot(slot) end
 end
@@ -115,7 +115,7 @@ function issue(members, requests, first, n, permits, requested_lease, origin)
     if has_extras then write_extras(member, permits, score, ends) end
   end
   held, free = held + n * permits, free - n * permits
-  count(n, permits, origin)
+  add_to_totals(n, permits, origin)
   return token, ends, slots
 end
 
@@ -139,9 +139,9 @@ function expire(g)
   if g.score < now then return remove_grant(g) end
   remove_member(g.member)
   erase_extras(g)
-  count(-1, g.permits, g.origin)
+  add_to_totals(-1, g.permits, g.origin)
   g.member, g.origin, g.ends = QUARANTINE_PREFIX .. decimal(g.token), QUARANTINED, g.score
-  count(1, g.permits, g.origin)
+  add_to_totals(1, g.permits, g.origin)
   write_grant(g)
 end
 
@@ -160,10 +160,10 @@ function resolve_stale(g, restore)
   return cache[g.member]
 end
 
--- find returns the live grant of a prefetched member, or nothing. A token other than 0 must match. It also proves
--- that the holder has not released the grant, so that restoring it is safe.
+-- find returns the live grant of a prefetched member, or nothing. A token other than 0 must match. It expires or
+-- drops a grant that is no longer valid. A client that still presents the token gets a lost grant restored.
 function find(member, token)
-  local g = sem.capacity ~= ABSENT and cached(member)
+  local g = sem.capacity ~= NONEXISTENT and cached(member)
   if g and g.stale then g = resolve_stale(g, token == g.token) end
   if not g then return end
   if g.ends < now then return expire(g) end

@@ -76,7 +76,7 @@ end
 -- cached returns the grant of a member that has been prefetched, if it has one.
 function cached(member)
   local g = cache[member]
-  if g and not g.member then return decode_grant(member, g) end -- a string has no such field
+  if g and not g.member then return decode_grant(member, g) end -- g is a record
   return g
 end
 

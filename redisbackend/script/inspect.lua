@@ -16,6 +16,7 @@ end
 -- next_expiry returns when the next lease ends. Quarantined permits have no lease, and are skipped.
 local function next_expiry()
   local first = FOREVER
+  budget = budget - sem.quarantined
   for _, key in ipairs({HOLDERS, LEASES}) do
     for _, member in ipairs(call('ZRANGE', key, 0, min(sem.quarantined, BUDGET))) do
       local g = fetch(owner_of(member) or member)

@@ -5,6 +5,8 @@ import (
 	"embed"
 	"fmt"
 	"strings"
+
+	"github.com/semserver/semserver/semaphore"
 )
 
 // Limits of Redis mode, where every permit is an element of a List or ZSET.
@@ -29,7 +31,8 @@ type Library struct {
 
 // NewLibrary assembles the library.
 func NewLibrary() *Library {
-	code := fmt.Appendf(nil, "local MAX_CAPACITY, MAX_PERMITS = %d, %d\n", MaxCapacity, MaxPermits)
+	code := fmt.Appendf(nil, "local MAX_CAPACITY, MAX_PERMITS, PARK_TIME = %d, %d, %d\n",
+		MaxCapacity, MaxPermits, semaphore.HangUpGrace.Milliseconds())
 	for file := range strings.FieldsSeq(files) {
 		text, err := sources.ReadFile(file + ".lua")
 		if err != nil {

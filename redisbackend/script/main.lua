@@ -12,13 +12,13 @@ local function load(state, own_record)
   reset_holders()
   reset_slots()
   servers = {[caller.id] = own_record and decode_server(own_record)}
-  yielded = sem.streak >= MAX_STREAK and 1 or 0
+  left_for_raw = sem.streak >= MAX_STREAK and 1 or 0
 end
 
 local function store(state)
-  store_slots() -- first, because only its key may still turn out to have the wrong type
+  store_slots() -- first, because SLOTS has not been read and could have the wrong type
   store_holders()
-  store_permits(sem.waiting > 0 and yielded == 0)
+  store_permits(sem.waiting > 0 and left_for_raw == 0)
   local encoded_state = (exists() or sem.last_token > 0) and encode_state()
   local fields = encoded_state ~= state and {'state', encoded_state} or {}
   store_servers(fields)
@@ -45,11 +45,16 @@ local function run_ops(runs)
   end
 end
 
--- next_call returns the time until the semaphore needs another call, or -1 if it needs none.
-local function next_call()
-  if budget <= 0 or sem.prune_from > 0 then return 0 end
-  if yielded > 0 and free > 0 then return 0 end -- to take the permit back if no raw client wanted it
-  return remaining((call('ZRANGE', HOLDERS, '0', '0', 'WITHSCORES')[2] or FOREVER) + 1)
+-- reply_schedule tells the caller when the semaphore needs another call, and whether raw clients compete with the queue.
+local function reply_schedule()
+  local member, score = unpack(call('ZRANGE', HOLDERS, '0', '0', 'WITHSCORES'))
+  -- After leaving a permit to raw clients, the next call takes it back if none of them wanted it.
+  local at_once = budget <= 0 or sem.prune_from > 0 or left_for_raw > 0 and free > 0
+  local raw_clients = held > sem.granted_permits or missing() > 0
+  if not raw_clients and member and sem.last_audit == now then -- a stale record can hide a raw holder
+    raw_clients = not call('HGET', GRANTS, owner_of(member) or member)
+  end
+  reply(SCHEDULE, at_once and 0 or remaining((score or FOREVER) + 1), raw_clients)
 end
 
 -- execute runs a call for the first time and returns its reply. previous is the number of the caller's last call.
@@ -64,7 +69,7 @@ local function execute(argv, previous)
   local expirations = sem.expirations
 
   local own, has_waiters = servers[caller.id], caller.acknowledged > 0
-  if own and has_waiters then own.heartbeat = now end -- so that the caller does not evict itself
+  if own and has_waiters then excuse_silence(own) end
   if exists() then housekeep() end
   if own then deliver_outbox() end
   -- The caller's waiters are certainly queued only if Redis remembers its last call and has not evicted it.
@@ -75,7 +80,7 @@ local function execute(argv, previous)
   store(meta[1])
 
   if servers[caller.id] and exists() then reply_config(CONFIG) end
-  if sem.waiting > 0 or budget <= 0 then reply(SCHEDULE, next_call(), held > sem.recorded or missing() > 0) end
+  if sem.waiting > 0 or budget <= 0 then reply_schedule() end
   if sem.expirations > expirations or reclaimed > 0 then reply(EXPIRED, max(0, sem.expirations - expirations), reclaimed) end
   return cmsgpack.pack(results)
 end

@@ -8,7 +8,7 @@ local EVENT_RECORD = '<dHc0BHc0' -- ticket, member, result tag, detail
 local servers -- ID -> {heartbeat, evicted, outbox, changed, notified}, or false if the server has no record
 
 local server_field, decode_server, get_server, all_servers, forget_server, heartbeat, each_event, undelivered_grant
-local notify, deliver_outbox, store_servers
+local notify, deliver_outbox, store_servers, excuse_silence
 
 do
 
@@ -45,6 +45,17 @@ function heartbeat()
   sem.queue_due = now + SERVER_TIMEOUT
 end
 
+-- excuse_silence keeps the caller from evicting itself. If it has missed heartbeats, Redis may have been unreachable
+-- for all servers, so the others get more time too.
+function excuse_silence(own)
+  local outage = now - own.heartbeat - SERVER_TIMEOUT / 2
+  own.heartbeat = now
+  if outage <= 0 then return end
+  for _, server in pairs(all_servers()) do
+    if server then server.heartbeat, server.changed = min(now, server.heartbeat + outage), true end
+  end
+end
+
 function each_event(server, visit)
   local outbox, position = table.concat(server.outbox), 1
   while position <= #outbox do
@@ -67,7 +78,7 @@ local function deliver(ticket, member, tag, detail)
   if tag ~= GRANT then return reply(tag) end
   local g = undelivered_grant(member, ticket)
   if not g then return reply(REQUEUE) end
-  if g.granted < now then restart_lease(g, g.lease) end -- time in the outbox does not count
+  if g.granted < now then restart_lease(g, g.lease) end -- the lease starts at delivery
   reply_grant(g, false)
 end
 

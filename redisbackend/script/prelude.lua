@@ -20,7 +20,7 @@ end
 -- The keys of the semaphore. doc.go describes them.
 local PERMITS, HOLDERS, META, GRANTS, SLOTS, LEASES, QUEUE, WAITERS, PARKED, RESERVED, REGISTRY, LAST_REPLY
 
--- The current call. Variables outlive a call, so every file that has some resets them when a call begins.
+-- The current call. Variables outlive a call, so main.lua resets them.
 local now
 local caller = {} -- the header of the call; see call.go
 local batch_members, batch_requests -- per operation: its holder, and for an acquire a REQUEST_RECORD

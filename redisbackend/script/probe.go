@@ -25,8 +25,10 @@ func (p Probe) NeedsMaintenance(now time.Time) bool {
 	if _, err := binary.Decode([]byte(p.State), binary.LittleEndian, &s); err != nil || s.Capacity < 0 {
 		return true
 	}
+	const hour = 3600_000
 	ms := float64(now.UnixMilli())
 	return p.Free != max(0, int64(s.Capacity)-p.Live) ||
 		s.QueueDue > 0 && ms > s.QueueDue ||
-		s.Idle > 0 && p.Live == 0 && ms > s.LastUsed+s.Idle
+		s.Idle > 0 && p.Live == 0 && ms > s.LastUsed+s.Idle ||
+		s.Idle > 0 && p.Live > 0 && ms > s.LastUsed+max(s.Idle/2, hour) // to record that raw clients use it
 }

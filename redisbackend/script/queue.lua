@@ -1,18 +1,17 @@
 -- queue.lua is the wait queue that all servers share. QUEUE orders the waiters, and WAITERS has their records.
--- A waiter whose client or server is gone is parked: it leaves QUEUE, but its holder can reclaim the position for a while.
+-- A waiter whose client or server is gone is parked ("absent" in package semaphore):
+-- it leaves QUEUE, but its holder can reclaim the position for a while.
 --
 -- Waits do not time out here. The waiter's server ends them, on a monotonic clock.
 
 -- After MAX_STREAK grants to waiters, one permit is left in PERMITS, or raw clients in BRPOP would starve.
 local MAX_STREAK = 16
-local yielded -- permits that this call leaves to raw clients: 0 or 1
+local left_for_raw -- permits that this call leaves to raw clients: 0 or 1
 
-local get_waiter, first_waiter, list_waiters, enqueue, park, remove_waiter, end_wait, expire_parked, check_alive
+local get_waiter, first_waiter, list_waiters, enqueue, park, remove_waiter, end_wait, expire_parked, alive_or_evict
 local size_error, prune_queue, grant_waiters, drop_oldest_parked
 
 do
-
-local PARK_TIME = 5000
 
 local WAITER_RECORD = '<ddddddHBHc0Hc0'
 
@@ -88,9 +87,9 @@ function expire_parked()
   call_with('HDEL', WAITERS, due)
 end
 
--- check_alive reports whether a server is alive, and evicts it if it has timed out. No client has seen the
+-- alive_or_evict reports whether a server is alive, and evicts it if it has timed out. No client has seen the
 -- grants in its outbox, so they are revoked.
-function check_alive(server)
+function alive_or_evict(server)
   if not server or server.evicted then return false end
   if now <= server.heartbeat + SERVER_TIMEOUT then return true end
   server.evicted, server.changed, sem.prune_from = true, true, 1
@@ -118,7 +117,7 @@ local function prune(w)
     notify(w, ERROR, too_many)
     return true
   end
-  if check_alive(get_server(w.server)) then return false end
+  if alive_or_evict(get_server(w.server)) then return false end
   park(w)
   return true
 end
@@ -126,21 +125,22 @@ end
 -- prune_queue continues a walk over the queue that an eviction or a resize has started.
 function prune_queue()
   local list
-  list, sem.prune_from = list_waiters(sem.prune_from, BUDGET)
+  list, sem.prune_from = list_waiters(sem.prune_from, BUDGET / 2)
+  budget = budget - #list
   for _, w in ipairs(list) do prune(w) end
 end
 
 -- grant_waiters grants permits from the head of the queue. It stops at the first waiter that does not fit,
 -- because letting smaller requests pass would starve large ones.
 function grant_waiters()
-  while sem.waiting > 0 and budget > 0 and fits(1 + yielded) do
+  while sem.waiting > 0 and budget > 0 and fits(1 + left_for_raw) do
     local w = first_waiter()
     if not w then return end -- a key was deleted, which the next audit repairs
     budget = budget - 1
     if not prune(w) then
-      if not fits(w.permits + yielded) then return end
+      if not fits(w.permits + left_for_raw) then return end
       end_wait(w)
-      make_room(w.permits)
+      ensure_slots(w.permits)
       local lease = w.lease == 0 and sem.lease == 0 and w.default_lease or w.lease
       issue({w.member}, {pack_record(REQUEST_RECORD, w.ticket, #w.label, w.label)}, 1, 1, w.permits, lease, WAITED)
       sem.grants_waited, sem.streak = sem.grants_waited + 1, sem.streak + 1

@@ -38,8 +38,10 @@ func TestSilentServerLosesNoPermit(t *testing.T) {
 	b.want("x@0 Queued Queued", acquire("x"), wait("b1"), wait("b2"))
 	waiters := b.call.Ops[1:]
 	a.want("Queued Queued 1", wait("a1"), wait("a2"), release("x"))
-	a.advance(2 * time.Second)
-	a.want("")
+	for range 2 {
+		a.advance(time.Second)
+		a.want("")
+	}
 	a.advance(time.Second)
 	a.want("!a1@0")
 	a.wantQueue("a2")
@@ -114,4 +116,13 @@ func TestLongQueueIsProcessedOverSeveralCalls(t *testing.T) {
 			a.equal(events, 3*MaxOps)
 		})
 	}
+}
+
+func TestRedisOutageEvictsNoServer(t *testing.T) {
+	a, b := setup(t, 1)
+	b.want("x@0 Queued", acquire("x"), wait("first"))
+	a.want("Queued", wait("second"))
+	a.advance(10 * time.Second)
+	a.want("1", release("x"))
+	b.want("!first@0")
 }

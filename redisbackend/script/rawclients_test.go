@@ -120,3 +120,28 @@ func TestLostHolderIsRestoredOnlyByItsToken(t *testing.T) {
 	a.want("30000 0", semaphore.Renew{Holder: "x", Token: g.Token}, semaphore.Renew{Holder: "y"})
 	a.wantPermits(0, 1)
 }
+
+func TestAdoptedRawHolderIsNotRevoked(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.rawAcquire("raw", "inf")
+	a.want("raw@0", acquire("raw"))
+	a.want("0", Revoke{Holder: "raw", Ticket: a.tickets})
+}
+
+func TestStaleRecordDoesNotHideARawHolder(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.want("x@0 Queued", acquire("x"), wait("y"))
+	a.rawRelease("x")
+	a.rawAcquire("raw", "inf")
+	a.advance(time.Second)
+	a.want("")
+	a.equal(a.reply.RawClients, true)
+}
+
+func TestAdoptedKeysGetNoDefaultIdle(t *testing.T) {
+	a := newFixture(t).server("a")
+	a.raw("RPUSH", "k:permits", "p")
+	a.want("x@0 1", semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: 1}, release("x"))
+	a.advance(48 * time.Hour)
+	a.want("0", Maintain{})
+}

@@ -18,7 +18,7 @@ end
 local function audit()
   sem.last_audit = now
   register()
-  if call('HLEN', GRANTS) ~= sem.records or call('ZCARD', SLOTS) ~= sem.free_slots then rebuild_grants() end
+  if call('HLEN', GRANTS) ~= sem.grant_count or call('ZCARD', SLOTS) ~= sem.slot_gaps then rebuild_grants() end
   if sem.queue_due == 0 then return end
 
   -- Servers that are forgotten queue their waiters again.
@@ -30,7 +30,7 @@ local function audit()
   end
   local in_use = sem.waiting + sem.parked > 0
   for id, server in pairs(all_servers()) do
-    if server and (damaged or not check_alive(server) and obsolete(server)) then forget_server(id) end
+    if server and (damaged or not alive_or_evict(server) and obsolete(server)) then forget_server(id) end
     in_use = in_use or servers[id]
   end
   sem.queue_due = in_use and now + SERVER_TIMEOUT or 0
@@ -76,7 +76,7 @@ function ops.reconcile(_, adopt, capacity)
     local err = not adopt and NO_SEMAPHORE or create(capacity, {})
     if err then return reject(err) end
   end
-  if sem.holders_lost == 1 or sem.recorded > held then rebuild_grants() end
+  if sem.holders_lost == 1 or sem.granted_permits > held then rebuild_grants() end
   free, reclaimed = max(0, sem.capacity - held), 0
   local restored = max(0, free - before)
   sem.reconciled = sem.reconciled + restored

@@ -18,14 +18,14 @@ end
 -- load_slots ensures that stored_slots has n more slots, if there are so many. It reads ahead for the whole batch.
 local function load_slots(n)
   local loaded = #stored_slots
-  if loaded >= stored_taken + n or loaded >= sem.free_slots then return end
+  if loaded >= stored_taken + n or loaded >= sem.slot_gaps then return end
   local page = call('ZRANGE', SLOTS, decimal(loaded), decimal(loaded + max(n, caller.demand < BUDGET and caller.demand or 0) - 1))
   for i = 1, #page do stored_slots[loaded + i] = page[i] + 0 end
 end
 
 -- take_slots returns the n lowest free slots in ascending order.
 function take_slots(n)
-  if sem.free_slots > 0 then load_slots(n) end
+  if sem.slot_gaps > 0 then load_slots(n) end
   if not freed_sorted then table.sort(freed_slots) end
   local slots, last_freed, next_slot = {0}, freed_count, sem.next_slot
   for i = 1, n do
@@ -53,9 +53,9 @@ function free_slot(slot)
 end
 
 function store_slots()
-  if sem.recorded == 0 and sem.next_slot > 0 then
-    if sem.free_slots > 0 then call('ZREMRANGEBYRANK', SLOTS, '0', '-1') end
-    sem.next_slot, sem.free_slots = 0, 0
+  if sem.granted_permits == 0 and sem.next_slot > 0 then
+    if sem.slot_gaps > 0 then call('ZREMRANGEBYRANK', SLOTS, '0', '-1') end
+    sem.next_slot, sem.slot_gaps = 0, 0
     return reset_slots()
   end
   if stored_taken == 0 and freed_count == 0 then return end
@@ -66,14 +66,14 @@ function store_slots()
     members[2 * i - 1] = slot
     members[2 * i] = slot
   end
-  sem.free_slots = sem.free_slots - stored_taken + call_with('ZADD', SLOTS, members)
+  sem.slot_gaps = sem.slot_gaps - stored_taken + call_with('ZADD', SLOTS, members)
   reset_slots()
 end
 
 -- slot_rows returns the highest slot in use plus one, by a binary search for the free slots at the top.
 function slot_rows()
   store_slots()
-  local low, high = sem.next_slot - sem.free_slots, sem.next_slot
+  local low, high = sem.next_slot - sem.slot_gaps, sem.next_slot
   while low < high do
     local middle = math.floor((low + high) / 2)
     if call('ZCOUNT', SLOTS, middle, 'inf') == sem.next_slot - middle then high = middle else low = middle + 1 end

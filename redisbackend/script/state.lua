@@ -1,6 +1,6 @@
 -- state.lua loads and stores the settings and counters of a semaphore, and its free permits.
 
-local ABSENT = -1 -- the capacity of a semaphore that does not exist
+local NONEXISTENT = -1 -- the capacity of a semaphore that does not exist
 
 -- FORMAT starts the stored state. Change it whenever the encoding of a private key changes.
 local FORMAT = 'sem3'
@@ -12,13 +12,13 @@ local FORMAT = 'sem3'
 --   provisional     1 while the capacity is only that acquire's CAPACITY
 --   last_used, last_audit, last_token, last_position
 --   queue_due       when the queue needs cleaning up if no server calls again; 0: never
---   records         fields of GRANTS
---   recorded        permits of these records; raw holders have none
+--   grant_count     fields of GRANTS
+--   granted_permits permits of these grants; raw holders have none
 --   extra           permits of live grants beyond their first
 --   quarantined     permits
 --   holders_lost    1 if HOLDERS may have been deleted
 --   next_slot       this slot and all higher ones are free
---   free_slots, waiting, parked   members of SLOTS, QUEUE and PARKED
+--   slot_gaps, waiting, parked   members of SLOTS, QUEUE and PARKED
 --   prune_from      the position at which prune_queue continues; 0: nothing to do
 --   streak          grants to waiters since a permit was last left in PERMITS
 --
@@ -35,13 +35,13 @@ local store_permits
 
 do
 
-function exists() return sem.capacity ~= ABSENT end
+function exists() return sem.capacity ~= NONEXISTENT end
 
 function decode_state(state)
   local s = sem
   s.capacity, s.idle, s.last_used, s.queue_due, s.lease, s.max_lease, s.max_hold, s.quarantine, s.implicit,
-    s.provisional, s.last_audit, s.last_token, s.last_position, s.records, s.recorded, s.extra, s.quarantined,
-    s.holders_lost, s.next_slot, s.free_slots, s.waiting, s.parked, s.prune_from, s.streak,
+    s.provisional, s.last_audit, s.last_token, s.last_position, s.grant_count, s.granted_permits, s.extra, s.quarantined,
+    s.holders_lost, s.next_slot, s.slot_gaps, s.waiting, s.parked, s.prune_from, s.streak,
     s.grants_immediate, s.grants_waited, s.refused, s.wait_timeouts, s.wait_total,
     s.releases, s.renewals, s.expirations, s.reconciled, s.held_total = unpack_record(STATE, state, #FORMAT + 1)
 end
@@ -50,8 +50,8 @@ function encode_state()
   local s = sem
   return FORMAT .. pack_record(STATE,
     s.capacity, s.idle, s.last_used, s.queue_due, s.lease, s.max_lease, s.max_hold, s.quarantine, s.implicit,
-    s.provisional, s.last_audit, s.last_token, s.last_position, s.records, s.recorded, s.extra, s.quarantined,
-    s.holders_lost, s.next_slot, s.free_slots, s.waiting, s.parked, s.prune_from, s.streak,
+    s.provisional, s.last_audit, s.last_token, s.last_position, s.grant_count, s.granted_permits, s.extra, s.quarantined,
+    s.holders_lost, s.next_slot, s.slot_gaps, s.waiting, s.parked, s.prune_from, s.streak,
     s.grants_immediate, s.grants_waited, s.refused, s.wait_timeouts, s.wait_total,
     s.releases, s.renewals, s.expirations, s.reconciled, s.held_total)
 end
@@ -59,7 +59,7 @@ end
 -- reset_state empties the semaphore. Only the last token survives.
 function reset_state(last_token)
   decode_state(FORMAT .. string.rep('\0', struct.size(STATE)))
-  sem.capacity, sem.last_token = ABSENT, last_token
+  sem.capacity, sem.last_token = NONEXISTENT, last_token
 end
 
 function reply_config(tag)
