@@ -13,7 +13,7 @@ import (
 )
 
 // Key implements conn.Call.
-func (w *worker) Key() string { return w.key }
+func (w *worker) Key() string { return w.routingKey }
 
 // Args implements conn.Call. It starts a call with the pending ops, or repeats an unresolved one.
 func (w *worker) Args(now int64) []any {
@@ -23,7 +23,7 @@ func (w *worker) Args(now int64) []any {
 		n := min(len(w.pending), script.MaxOps)
 		w.inFlight = append(w.inFlight, w.pending[:n]...)
 		w.pending = slices.Delete(w.pending, 0, n)
-		w.call.Number, w.call.Acknowledged, w.poll = w.env.sequence.Add(1), 0, false
+		w.call.Number, w.call.Acknowledged, w.callDue = w.env.sequence.Add(1), 0, false
 		if len(w.waiters) > 0 {
 			w.call.Acknowledged = w.acknowledged
 		}
@@ -45,7 +45,7 @@ func (w *worker) Args(now int64) []any {
 // Done implements conn.Call.
 func (w *worker) Done(text string, err error) {
 	w.mu.Lock()
-	defer w.unlock()
+	defer w.unlockAndSubmit()
 	w.submitted = false
 	if w.wakeTimer != nil {
 		w.wakeTimer.Stop()
@@ -61,7 +61,7 @@ func (w *worker) Done(text string, err error) {
 	}
 	w.env.Metrics.countCall(time.Since(w.sentAt), len(w.inFlight), reply.Expirations)
 	// A stored reply says nothing about the time since, and its call was no heartbeat.
-	w.poll = w.poll || w.unresolved && len(w.waiters) > 0
+	w.callDue = w.callDue || w.unresolved && len(w.waiters) > 0
 	w.acknowledged, w.unresolved, w.failing, w.call.OutOfMemory = w.call.Number, false, false, false
 	w.handleReply(reply)
 	w.scheduleNextCall(reply)
@@ -96,17 +96,17 @@ func (w *worker) handleFailure(err error) {
 		w.endCall(0)
 	}
 	if isOutOfMemory(err) && !w.call.OutOfMemory {
-		w.call.OutOfMemory, w.poll = true, true
+		w.call.OutOfMemory, w.callDue = true, true
 		return
 	}
 	// The first retry is immediate, because the failure may concern only one connection.
 	w.backoff, w.failing, w.call.OutOfMemory = w.failing, true, false
-	w.poll = len(w.waiters) > 0
+	w.callDue = len(w.waiters) > 0
 	if rejected == nil {
 		return
 	}
 	for _, o := range w.pending {
-		if o.caller != nil && !o.Requeued {
+		if o.batch != nil && !o.Requeued {
 			w.finish(o, semaphore.Reply{Err: rejected})
 		}
 	}
@@ -142,7 +142,11 @@ func (w *worker) handleResult(o *op, r semaphore.Reply, age time.Duration) {
 		return
 	case script.Leave:
 		if leaver := w.leaver(o); leaver != nil {
-			w.finish(leaver, semaphore.Reply{Err: leaver.wait.leftErr})
+			w.finish(leaver, semaphore.Reply{Err: leaver.wait.leaveErr})
+		}
+	case semaphore.Renew:
+		if lease, _ := r.Value.(semaphore.Number); lease > 0 && int64(lease) <= age.Milliseconds() {
+			w.abandon(o, errUnavailable) // the renewed lease expired while the reply was lost
 		}
 	case semaphore.Reconcile:
 		if n, ok := r.Value.(semaphore.Number); ok {
@@ -185,12 +189,11 @@ func (w *worker) handleEvent(event script.Result, age time.Duration) {
 			w.requeue(o)
 		}
 	case *semaphore.Grant:
-		if o == nil {
-			w.revoke(value.Holder, event.Ticket)
-		} else if value.Lease != semaphore.Persist && value.Lease <= age {
-			w.requeue(o) // the grant expired while the reply was lost
-		} else {
+		if o != nil {
 			w.deliver(o, value, age)
+		} else if !slices.ContainsFunc(w.inFlight, func(o *op) bool { return o.Ticket == event.Ticket && !o.finished }) {
+			// An op in flight can have a grant if Redis has lost the stored reply to its first attempt.
+			w.revoke(value.Holder, event.Ticket)
 		}
 	default:
 		if o != nil {
@@ -199,11 +202,20 @@ func (w *worker) handleEvent(event script.Result, age time.Duration) {
 	}
 }
 
-// deliver hands a grant to its client, with what is left of the lease.
+// deliver hands a grant to its client, with what is left of the lease. If the lease expired while the reply was lost,
+// a waiter is queued again, and any other client has to retry.
 func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
 	w.env.raiseTokenFloor(g.Token)
-	if g.Lease != semaphore.Persist {
-		g.Lease = max(time.Millisecond, g.Lease-age)
+	switch {
+	case g.Lease == semaphore.Persist:
+	case g.Lease > age:
+		g.Lease -= age
+	case o.wait != nil && o.wait.queued:
+		w.requeue(o)
+		return
+	default:
+		w.abandon(o, errUnavailable)
+		return
 	}
 	if o.wait != nil {
 		o.wait.token, g.Position = g.Token, o.wait.position
@@ -215,7 +227,7 @@ func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
 // other servers.
 func (w *worker) scheduleNextCall(reply *script.Reply) {
 	if reply.NextCall == 0 {
-		w.poll = true
+		w.callDue = true
 	} else if reply.NextCall > 0 && reply.NextCall < 2*heartbeatInterval {
 		w.wakeTimer = time.AfterFunc(reply.NextCall, w.wake)
 	}

@@ -205,3 +205,21 @@ func TestFaultsNeitherLeakNorDuplicatePermits(t *testing.T) {
 	servers[0].awaitUsage(t, 0, 0)
 	testutil.Until(t, "idle workers are removed", func() bool { _, ok := servers[1].byName.Load("k"); return !ok })
 }
+
+func TestStoredReplyNeverConfirmsAnExpiredLease(t *testing.T) {
+	t.Parallel()
+	const lease = 50 * time.Millisecond
+	for _, request := range []semaphore.Request{
+		semaphore.Acquire{Key: "k", Holder: "x", Permits: 1, Lease: lease, NewToken: true},
+		semaphore.Renew{Key: "k", Holder: "x", Lease: lease},
+	} {
+		addr, reply := redisd.Run(t).Addr, make(chan semaphore.Reply)
+		healthy, s := newFaultyServer(t, addr, time.Minute), newFaultyServer(t, addr, time.Minute)
+		healthy.one(acquire("x", 0))
+		s.set(loseReply)
+		go func() { reply <- s.one(request) }()
+		healthy.awaitUsage(t, 0, 0)
+		s.set(none)
+		wantCode(t, <-reply, semaphore.CodeUncertain)
+	}
+}

@@ -22,7 +22,7 @@ const (
 
 // Engine implements [semaphore.Backend] on Redis. It is safe for concurrent use.
 type Engine struct {
-	cfg      Config
+	env      *env
 	client   *conn.Client
 	registry registry
 	workers  *workers
@@ -47,7 +47,7 @@ func Open(cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, err
 	}
-	e := &Engine{cfg: cfg, workers: newWorkers(env)}
+	e := &Engine{env: env, workers: newWorkers(env)}
 
 	options := cfg.Redis
 	options.Library, options.Check = env.caller.Library.Source, env.caller.Library.CheckACL(env.layout)
@@ -79,7 +79,7 @@ func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 	for i, request := range requests {
 		if scan, ok := request.(semaphore.Scan); ok {
 			e.workers.do(requests[first:i], replies[first:i], began)
-			replies[i], first = e.registry.scan(e.halted, scan, began.Add(e.cfg.Hold)), i+1
+			replies[i], first = e.registry.scan(e.halted, scan, began.Add(e.env.Hold)), i+1
 		}
 	}
 	e.workers.do(requests[first:], replies[first:], began)
@@ -89,7 +89,7 @@ func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 // Revoke implements [semaphore.Backend].
 func (e *Engine) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	w := e.workers.lock(key)
-	defer w.unlock()
+	defer w.unlockAndSubmit()
 	revoke := script.Revoke{Holder: g.Holder, Ticket: g.Ticket.Number}
 	if keepPosition {
 		revoke.Position = g.Position
@@ -115,13 +115,13 @@ func (e *Engine) Report() []Field {
 		state = oneLine(err)
 	}
 	return []Field{
-		{"redis_deployment", string(e.cfg.Redis.Target.Mode)},
+		{"redis_deployment", string(e.env.Redis.Target.Mode)},
 		{"redis_state", state},
 		{"redis_server_version", e.client.Version()},
-		{"redis_library", e.workers.env.caller.Library.Name},
-		{"redis_prefix", e.cfg.Prefix},
-		{"redis_hash_tag", string(e.cfg.HashTag)},
-		{"redis_waiters", strconv.FormatInt(e.workers.env.waiters.Load(), 10)},
+		{"redis_library", e.env.caller.Library.Name},
+		{"redis_prefix", e.env.Prefix},
+		{"redis_hash_tag", string(e.env.HashTag)},
+		{"redis_waiters", strconv.FormatInt(e.env.waiters.Load(), 10)},
 	}
 }
 

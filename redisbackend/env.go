@@ -34,7 +34,7 @@ func newEnv(cfg Config) (*env, error) {
 		Config: cfg, layout: layout, contended: make(chan string, 1024),
 		caller: script.Caller{
 			ID: fmt.Sprintf("%016x", rand.Uint64()), Library: script.NewLibrary(), Layout: layout, Limits: cfg.Limits,
-			// Only ops with a ticket are retried for longer than Hold, and they are idempotent.
+			// Only waiters and the worker's own ops are retried for longer than Hold, and they are idempotent.
 			ReplyTTL: cfg.Hold + 30*time.Second,
 		},
 	}

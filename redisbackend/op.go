@@ -13,13 +13,13 @@ type op struct {
 	script.Op
 	deadline time.Time // when the worker gives up on it
 
-	reply  *semaphore.Reply // where Do expects the reply; nil once it is there, and for the worker's own ops
-	caller *sync.WaitGroup  // what Do waits on
-	wait   *wait            // set for an Acquire with a WAIT
+	reply *semaphore.Reply // where Do expects the reply; nil once it is there, and for the worker's own ops
+	batch *sync.WaitGroup  // what Do waits on
+	wait  *wait            // set for an Acquire with a WAIT
 
 	sent      bool             // Redis may have executed it
 	finished  bool             // it has its final reply, and is not sent again
-	reclaimed semaphore.Number // for a Reconcile: permits freed by the calls that it waited for
+	reclaimed semaphore.Number // for a Reconcile: permits that expiry freed while the op was deferred
 }
 
 // wait is the part of an op that outlives Do.
@@ -29,7 +29,7 @@ type wait struct {
 	timer    *time.Timer          // fires when the WAIT has passed
 	queued   bool                 // it is in Redis's queue, rather than pending or in flight
 	leaving  bool                 // a Leave has been added for it
-	leftErr  error                // the reply to that Leave
+	leaveErr error                // the reply to that Leave
 	position uint64               // in the queue
 	token    int64                // of the grant that the client received
 }
@@ -37,7 +37,7 @@ type wait struct {
 // respond lets Do return this reply.
 func (o *op) respond(r semaphore.Reply) {
 	*o.reply, o.reply = r, nil
-	o.caller.Done()
+	o.batch.Done()
 }
 
 // uncertain reports whether the op may have changed the semaphore.

@@ -12,8 +12,8 @@ import (
 const reservers = 4
 
 // reserveTimeout is the longest turn. Redis serves blocked clients in order, so a turn has to outlast the raw
-// clients that were blocked before it.
-const reserveTimeout = 10 * time.Second
+// clients that were blocked before it, which wait 30 s in the documented recipe.
+const reserveTimeout = 35 * time.Second
 
 // reservePermits keeps raw clients from starving the wait queue, until ctx is done.
 //
@@ -33,8 +33,8 @@ func reservePermits(ctx context.Context, env *env, client redis.UniversalClient,
 				env.Logger.Debug("cannot reserve a permit", "semaphore", name, "error", err)
 			}
 			w := workers.lock(name)
-			w.reserving, w.poll = false, w.poll || !failed
-			w.unlock()
+			w.reserving, w.callDue = false, w.callDue || !failed
+			w.unlockAndSubmit()
 		}
 	}
 }

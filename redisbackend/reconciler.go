@@ -33,22 +33,22 @@ type reconciler struct {
 	client  redis.UniversalClient
 	workers *workers
 
-	short   chan string // semaphores with missing permits, for the watchers
-	watched sync.Map    // the set of names that are in short or being watched
+	shortfalls chan string // semaphores with missing permits, for the watchers
+	watched    sync.Map    // the set of names that are in shortfalls or being watched
 }
 
 func newReconciler(env *env, client redis.UniversalClient, workers *workers) *reconciler {
-	return &reconciler{env: env, client: client, workers: workers, short: make(chan string, 4096)}
+	return &reconciler{env: env, client: client, workers: workers, shortfalls: make(chan string, 4096)}
 }
 
 // run starts a pass at every multiple of the interval, until ctx is done.
 func (r *reconciler) run(ctx context.Context) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	defer close(r.short)
+	defer close(r.shortfalls)
 	for range watchers {
 		running.Go(func() {
-			for name := range r.short {
+			for name := range r.shortfalls {
 				if err := r.restore(ctx, name); err != nil && ctx.Err() == nil {
 					r.env.Logger.Warn("cannot restore missing permits", "semaphore", name, "error", err)
 				}
@@ -133,9 +133,9 @@ func (r *reconciler) maintain(requests []semaphore.Request) {
 			r.env.Logger.Warn("cannot maintain semaphore", "semaphore", name, "error", reply.Err)
 		case reply.Value == nil:
 			r.env.Metrics.removed.Inc()
-		case reply.Value != semaphore.Number(0) && len(r.short) < cap(r.short):
+		case reply.Value != semaphore.Number(0) && len(r.shortfalls) < cap(r.shortfalls):
 			if _, watched := r.watched.LoadOrStore(name, true); !watched {
-				r.short <- name
+				r.shortfalls <- name
 			}
 		}
 	}

@@ -26,7 +26,7 @@ func (w *worker) startWaiting(o *op) {
 	leave := func(keepPosition bool, err error) func() {
 		return func() {
 			w.mu.Lock()
-			defer w.unlock()
+			defer w.unlockAndSubmit()
 			w.leave(o, keepPosition, err)
 		}
 	}
@@ -55,7 +55,8 @@ func (w *worker) leave(o *op, keepPosition bool, err error) {
 		w.abandon(o, errUnavailable)
 		return
 	}
-	o.wait.leaving, o.wait.leftErr, o.deadline = true, err, time.Now().Add(leaveTimeout)
+	o.wait.leaving, o.wait.leaveErr = true, err
+	o.deadline = o.wait.began.Add(min(waited, a.Wait) + leaveTimeout)
 	w.pending = append(w.pending, internalOp(script.Leave{
 		Holder: a.Holder, Ticket: o.Ticket, Waited: waited, KeepPosition: keepPosition && !a.GeneratedHolder,
 	}))

@@ -16,9 +16,9 @@ const cleanupTimeout = time.Hour
 // worker serializes this server's requests for one semaphore. It has at most one call in flight, and the requests
 // that arrive meanwhile share the next. It has no goroutine: clients, timers and the connection drive it.
 type worker struct {
-	env  *env
-	name string
-	key  string // routes its calls
+	env        *env
+	name       string
+	routingKey string // a Redis key of the semaphore
 
 	mu      sync.Mutex // guards the fields below and all ops; methods expect it to be held unless they lock it
 	removed bool       // from workers
@@ -36,7 +36,7 @@ type worker struct {
 	unresolved bool // call may have been executed, so it is repeated until it is answered
 	failing    bool // the last call failed
 	backoff    bool // the next call waits for a tick
-	poll       bool // a call is due even without ops
+	callDue    bool // a call is due even without ops
 	reserving  bool // a BLMOVE is queued or in progress
 
 	wakeTimer *time.Timer // set while a lease is about to expire and free a permit for the queue
@@ -44,14 +44,14 @@ type worker struct {
 
 func newWorker(env *env, name string) *worker {
 	return &worker{
-		env: env, name: name, key: env.layout.Permits(name), waiters: map[uint64]*op{},
+		env: env, name: name, routingKey: env.layout.Permits(name), waiters: map[uint64]*op{},
 		session: env.caller.NewSession(name),
 	}
 }
 
 // claimCall reports whether a call is due. If so, the caller must submit the worker.
 func (w *worker) claimCall() bool {
-	due := len(w.pending) > 0 || w.poll || w.unresolved
+	due := len(w.pending) > 0 || w.callDue || w.unresolved
 	if !due || w.submitted || w.backoff || w.removed || w.env.halted.Load() {
 		return false
 	}
@@ -59,8 +59,8 @@ func (w *worker) claimCall() bool {
 	return true
 }
 
-// unlock releases the mutex, and submits the worker if a call is due.
-func (w *worker) unlock() {
+// unlockAndSubmit releases the mutex, and submits the worker if a call is due.
+func (w *worker) unlockAndSubmit() {
 	due := w.claimCall()
 	w.mu.Unlock()
 	if due {
@@ -71,8 +71,8 @@ func (w *worker) unlock() {
 // wake locks the worker and makes it call Redis.
 func (w *worker) wake() {
 	w.mu.Lock()
-	defer w.unlock()
-	w.poll = true
+	defer w.unlockAndSubmit()
+	w.callDue = true
 }
 
 // idle reports whether the worker can be removed.
@@ -95,7 +95,7 @@ func (w *worker) add(o *op, began time.Time) {
 		w.finish(o, semaphore.Reply{Err: semaphore.ErrShutdown})
 		return
 	}
-	// A rejection concerns only the requests that it has failed, so a new one need not wait for the next tick.
+	// Backoff delays retries. If there is nothing to retry, a new request is sent at once.
 	w.backoff = w.backoff && len(w.pending)+len(w.inFlight) > 0
 	w.pending = append(w.pending, o)
 }
@@ -133,7 +133,7 @@ func (w *worker) finish(o *op, r semaphore.Reply) {
 func (w *worker) abandon(o *op, notApplied error) {
 	switch {
 	case o.finished:
-	case !o.uncertain() || o.caller == nil:
+	case !o.uncertain() || o.batch == nil:
 		w.finish(o, semaphore.Reply{Err: notApplied})
 	case o.Holder() == "":
 		w.finish(o, semaphore.Reply{Err: semaphore.UncertainAbout(w.name)})
@@ -161,7 +161,7 @@ func (w *worker) tick(now time.Time, heartbeat bool) {
 	if heartbeat || len(w.pending)+len(w.inFlight) > 0 {
 		w.backoff = false
 	}
-	w.poll = w.poll || heartbeat && len(w.waiters) > 0
+	w.callDue = w.callDue || heartbeat && len(w.waiters) > 0
 }
 
 func (w *worker) dropFinished() {

@@ -44,15 +44,15 @@ func (ws *workers) lock(name string) *worker {
 // do executes requests and waits for their replies. The calls of all semaphores are submitted together, so that
 // they share a round trip.
 func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, began time.Time) {
-	var caller sync.WaitGroup
-	caller.Add(len(requests))
+	var batch sync.WaitGroup
+	batch.Add(len(requests))
 	var calls []conn.Call
 	ops := make([]op, len(requests))
 	for i := 0; i < len(requests); {
 		w := ws.lock(requests[i].Semaphore())
 		for ; i < len(requests) && requests[i].Semaphore() == w.name; i++ {
 			o := &ops[i]
-			o.Request, o.reply, o.caller = requests[i], &replies[i], &caller
+			o.Request, o.reply, o.batch = requests[i], &replies[i], &batch
 			w.add(o, began)
 		}
 		if w.claimCall() {
@@ -61,7 +61,7 @@ func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, b
 		w.mu.Unlock()
 	}
 	ws.env.submit(calls...)
-	caller.Wait()
+	batch.Wait()
 }
 
 // wake makes a semaphore's worker call Redis, if there is one.
