@@ -21,16 +21,15 @@ const (
 	// crashSeedVariable in the environment repeats a run.
 	crashSeedVariable = "SEMSERVER_CRASH_SEED"
 	crashWorkers      = 16
-	// roundLoad is the longest that a node works before it is killed.
-	roundLoad = 400 * time.Millisecond
+	// maxRoundTime is the longest that a node runs before it is killed.
+	maxRoundTime = 400 * time.Millisecond
 )
 
-// pools are the semaphores under load: in one everybody finds a permit, in the other most wait.
+// pools returns the capacities of an uncontended and a contended semaphore.
 func pools() map[string]int64 { return map[string]int64{"wide": 100_000, "narrow": 3} }
 
-// TestNothingAcknowledgedIsLostByKill kills a node at random moments under load. Whatever a client was
-// told before must hold afterwards, and what a client was not told may have happened or not.
-func TestNothingAcknowledgedIsLostByKill(t *testing.T) {
+// The node is killed at random moments under load. A request without a reply may have either outcome.
+func TestCrashLosesNothingAcknowledged(t *testing.T) {
 	seed := testutil.Number(t, crashSeedVariable, rand.Uint64())
 	rounds := testutil.Number(t, crashRoundsVariable, crashRounds)
 	t.Logf("seed %d (%s=%d repeats it)", seed, crashSeedVariable, seed)
@@ -42,24 +41,23 @@ func TestNothingAcknowledgedIsLostByKill(t *testing.T) {
 	for key, capacity := range pools() {
 		c.Want("OK", "SEM.CREATE", key, capacity)
 	}
-	books := newLedger()
+	ledger := newLedger()
 	for round := range rounds {
-		load(t, n, books, random, fmt.Sprint("r", round))
+		loadAndKill(t, n, ledger, random, fmt.Sprint("r", round))
 		if t.Failed() {
 			t.Fatalf("round %d of seed %d\n%s", round, seed, n.Log())
 		}
 		n = startOn(t, n.Addr, data)
 		c := dial(t, n)
-		books.verify(c)
-		books.thin(c)
+		ledger.verify(c)
+		ledger.releaseMost(c)
 	}
-	t.Logf("%d grants and %d releases were acknowledged over %d kills", books.granted, books.released, rounds)
-	books.drain(t, dial(t, n))
+	t.Logf("%d grants and %d releases were acknowledged over %d kills", ledger.grants, ledger.releases, rounds)
+	ledger.drain(t, dial(t, n))
 	stop(t, n)
 }
 
-// load runs the workers against a node until it is killed in their midst.
-func load(t *testing.T, n *node.Node, books *ledger, random *rand.Rand, round string) {
+func loadAndKill(t *testing.T, n *node.Node, ledger *ledger, random *rand.Rand, round string) {
 	t.Helper()
 	var workers sync.WaitGroup
 	for i := range crashWorkers {
@@ -68,7 +66,7 @@ func load(t *testing.T, n *node.Node, books *ledger, random *rand.Rand, round st
 			t.Fatal(err)
 		}
 		w := &worker{
-			conn: conn, books: books, name: fmt.Sprint(round, "-", i, "-"), waits: i%4 == 0,
+			conn: conn, ledger: ledger, name: fmt.Sprint(round, "-", i, "-"), waits: i%4 == 0,
 			random: rand.New(rand.NewPCG(random.Uint64(), 0)),
 		}
 		workers.Go(func() {
@@ -77,14 +75,14 @@ func load(t *testing.T, n *node.Node, books *ledger, random *rand.Rand, round st
 			}
 		})
 	}
-	workers.Go(func() { snapshots(t, n) })
-	<-time.After(time.Duration(random.Int64N(int64(roundLoad))))
+	workers.Go(func() { snapshotRepeatedly(t, n) })
+	<-time.After(time.Duration(random.Int64N(int64(maxRoundTime))))
 	kill(t, n)
 	workers.Wait()
 }
 
-// snapshots makes the node write snapshots all the time, so that kills hit those too.
-func snapshots(t *testing.T, n *node.Node) {
+// snapshotRepeatedly requests snapshots until the node dies, so that some kills interrupt one.
+func snapshotRepeatedly(t *testing.T, n *node.Node) {
 	conn, err := resp.Dial(n.Addr)
 	if err != nil {
 		return // killed already
@@ -103,18 +101,18 @@ func snapshots(t *testing.T, n *node.Node) {
 	}
 }
 
-// worker is one client. It notes in the ledger what it is about to ask, and what it was told.
+// worker is a client that records its requests and replies in the ledger.
 type worker struct {
 	conn   *resp.Conn
-	books  *ledger
+	ledger *ledger
 	name   string
-	waits  bool // works in the pool where most wait
+	waits  bool // uses the contended semaphore
 	random *rand.Rand
 	next   int
-	held   []promise
+	held   []knownGrant
 }
 
-// work goes on until the connection breaks. The error is one that no kill explains.
+// work sends requests until the connection breaks. It returns only errors that a crash does not explain.
 func (w *worker) work() error {
 	defer w.conn.Close()
 	for {
@@ -135,7 +133,7 @@ func (w *worker) work() error {
 }
 
 func (w *worker) acquire() (broken bool, err error) {
-	p := promise{key: "wide", holder: fmt.Sprint(w.name, w.next), permits: 1 + w.random.Int64N(3)}
+	p := knownGrant{key: "wide", holder: fmt.Sprint(w.name, w.next), permits: 1 + w.random.Int64N(3)}
 	w.next++
 	args := []any{"LEASE", longLease.Milliseconds()}
 	if w.waits {
@@ -143,13 +141,13 @@ func (w *worker) acquire() (broken bool, err error) {
 		args = append(args, "WAIT", 50+w.random.IntN(200))
 	}
 	p.leaseSince = time.Now()
-	w.books.asked(p)
+	w.ledger.markPending(p)
 	reply, broken, err := w.do(append([]any{"SEM.ACQUIRE", p.key, "HOLDER", p.holder, "PERMITS", p.permits}, args...)...)
 	if broken || err != nil {
 		return broken, err
 	}
 	if reply == nil {
-		w.books.settled(p)
+		w.ledger.recordNoGrant(p)
 		return false, nil
 	}
 	g, err := user.AsGrant(reply)
@@ -158,14 +156,14 @@ func (w *worker) acquire() (broken bool, err error) {
 	}
 	p.token, p.slot = g.Token, g.Slot
 	w.held = append(w.held, p)
-	return false, w.books.acquired(p)
+	return false, w.ledger.recordGrant(p)
 }
 
 func (w *worker) release() (broken bool, err error) {
 	i := w.random.IntN(len(w.held))
 	p := w.held[i]
 	w.held = append(w.held[:i], w.held[i+1:]...)
-	w.books.asked(p)
+	w.ledger.markPending(p)
 	reply, broken, err := w.do("SEM.RELEASE", p.key, p.holder, "TOKEN", p.token)
 	if broken || err != nil {
 		return broken, err
@@ -173,7 +171,7 @@ func (w *worker) release() (broken bool, err error) {
 	if reply != int64(1) {
 		return false, fmt.Errorf("release of %+v: got %v, want 1", p, reply)
 	}
-	w.books.gaveBack(p)
+	w.ledger.recordRelease(p)
 	return false, nil
 }
 
@@ -188,10 +186,10 @@ func (w *worker) renew() (broken bool, err error) {
 		return false, fmt.Errorf("renewal of %+v: got %v, want the whole lease", *p, reply)
 	}
 	p.leaseSince = since
-	return false, w.books.acquired(*p)
+	return false, w.ledger.recordGrant(*p)
 }
 
-// do carries out a command. A connection may break, but a server that is there must answer.
+// do runs a command. A broken connection is expected, but a timeout is an error.
 func (w *worker) do(args ...any) (reply any, broken bool, err error) {
 	if err := w.conn.Send(args...); err != nil {
 		return nil, true, nil
@@ -199,7 +197,7 @@ func (w *worker) do(args ...any) (reply any, broken bool, err error) {
 	reply, err = w.conn.Receive(patience)
 	switch {
 	case err != nil && os.IsTimeout(err):
-		return nil, false, fmt.Errorf("%v: neither an answer nor an end of the connection within %v", args, patience)
+		return nil, false, fmt.Errorf("%v: no reply within %v", args, patience)
 	case err != nil:
 		return nil, true, nil
 	}

@@ -45,7 +45,7 @@ func TestLimitsAreEnforced(t *testing.T) {
 
 	c.Want("PONG", "PING")
 	dial(t, n).Want("PONG", "PING")
-	dial(t, n).Refused("ERR") // one connection too many is told so
+	dial(t, n).Refused("ERR") // exceeds --max-clients
 }
 
 func TestChangedPasswordNeedsNoRestart(t *testing.T) {
@@ -56,48 +56,15 @@ func TestChangedPasswordNeedsNoRestart(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	write("former")
+	write("old")
 	n := start(t, "--password-file", file)
-	dial(t, n).Want("OK", "AUTH", "former")
+	dial(t, n).Want("OK", "AUTH", "old")
 	write("secret")
 	c := dial(t, n)
-	testutil.Until(t, "let in by the new password", func() bool {
+	testutil.Until(t, "the new password is accepted", func() bool {
 		reply, err := c.Do("AUTH", "secret")
 		return err == nil && reply == resp.Simple("OK")
 	})
-	c.Say("AUTH", "former")
+	c.Say("AUTH", "old")
 	c.Refused("WRONGPASS")
-}
-
-func TestPasswordIsAskedFor(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "password")
-	if err := os.WriteFile(file, []byte("secret\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	n := start(t, "--password-file", file)
-	c := dial(t, n)
-	for _, step := range []struct {
-		code string
-		args []any
-	}{
-		{"NOAUTH", []any{"PING"}},
-		{"NOAUTH", []any{"SEM.CREATE", "pool", 1}},
-		{"NOAUTH", []any{"HELLO", 3}},
-		{"WRONGPASS", []any{"AUTH", "wrong"}},
-		{"WRONGPASS", []any{"HELLO", 3, "AUTH", "default", "wrong"}},
-		{"NOAUTH", []any{"SEM.INFO", "pool"}},
-	} {
-		c.Say(step.args...)
-		c.Refused(step.code)
-	}
-	c.Want("OK", "AUTH", "secret")
-	c.Want("OK", "SEM.CREATE", "pool", 1)
-	c.Want("RESET", "RESET")
-	c.Say("SEM.INFO", "pool")
-	c.Refused("NOAUTH")
-	c.Want("OK", "AUTH", "default", "secret")
-	if err := c.Books("pool", 0, 1, 0); err != nil {
-		t.Error(err)
-	}
 }

@@ -323,7 +323,7 @@ func TestGuardThatIsKilledKeepsThePermitForOneLease(t *testing.T) {
 		t.Error(err)
 	}
 	g.look.Acquire("loader", "HOLDER", "next", "WAIT", 60000)
-	if took := time.Since(killed); took > guardLease+time.Second+slow {
+	if took := time.Since(killed); took > guardLease+time.Second+slowMachineDelay {
 		t.Errorf("the permit was free after %v, want it within the lease of %v", took, guardLease)
 	}
 	if i := g.look.Info("loader"); i["expirations"] != 1 {

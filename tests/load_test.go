@@ -17,24 +17,23 @@ const (
 	loadTime     = 4 * time.Second
 )
 
-// TestRandomClientsNeverExceedCapacity lets clients acquire, release, renew, wait and hang up at
-// random, and counts who holds what from what they were told, not from the server's own figures.
+// Clients acquire, renew, release and disconnect at random. The check uses only the replies that they receive.
 func TestRandomClientsNeverExceedCapacity(t *testing.T) {
 	t.Parallel()
 	n := start(t)
-	look := dial(t, n)
-	look.Want("OK", "SEM.CREATE", "pool", loadCapacity)
+	admin := dial(t, n)
+	admin.Want("OK", "SEM.CREATE", "pool", loadCapacity)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
 
-	watch := &observer{occupants: map[int64]*occupant{}}
+	checker := &slotChecker{bySlot: map[int64]*heldGrant{}}
 	var all sync.WaitGroup
 	end := time.Now().Add(loadTime)
 	for i := range loadClients {
-		c := &guest{addr: n.Addr, name: fmt.Sprint("c", i, "-"), random: rand.New(rand.NewPCG(seed, uint64(i))), watch: watch}
+		c := &randomClient{addr: n.Addr, name: fmt.Sprint("c", i, "-"), random: rand.New(rand.NewPCG(seed, uint64(i))), checker: checker}
 		all.Go(func() {
 			for time.Now().Before(end) {
-				if err := c.visit(); err != nil {
+				if err := c.acquire(); err != nil {
 					t.Error(err)
 					return
 				}
@@ -43,75 +42,70 @@ func TestRandomClientsNeverExceedCapacity(t *testing.T) {
 		})
 	}
 	all.Wait()
-	for _, fault := range watch.faults {
-		t.Error(fault)
+	for _, violation := range checker.violations {
+		t.Error(violation)
 	}
-	if watch.grants < loadClients {
-		t.Errorf("grants: got %d, want a load worth the name", watch.grants)
+	if checker.grants < loadClients {
+		t.Errorf("grants: got %d, want at least one per client", checker.grants)
 	}
-	testutil.Await(t, func() error { return look.Books("pool", 0, loadCapacity, 0) })
-	t.Logf("%d grants, %d of them dropped by hanging up", watch.grants, watch.dropped)
+	testutil.Await(t, func() error { return admin.Books("pool", 0, loadCapacity, 0) })
+	t.Logf("%d grants, %d of them dropped by hanging up", checker.grants, checker.dropped)
 }
 
-// occupant is a grant as its client knows it.
-type occupant struct {
+type heldGrant struct {
 	holder string
 	until  time.Time // its lease cannot end before this
 }
 
-// observer knows which slots are taken.
-type observer struct {
+// slotChecker detects a slot that is granted while its previous lease is still valid.
+type slotChecker struct {
 	mu              sync.Mutex
-	occupants       map[int64]*occupant
+	bySlot          map[int64]*heldGrant
 	grants, dropped int
-	faults          []string
+	violations      []string
 }
 
-// enter notes a grant that was just received.
-func (o *observer) enter(g *occupant, slots []int64) {
+func (o *slotChecker) granted(g *heldGrant, slots []int64) {
 	now := time.Now()
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.grants++
 	for _, slot := range slots {
-		if before := o.occupants[slot]; before != nil && now.Before(before.until) {
-			o.faults = append(o.faults, fmt.Sprintf("slot %d went to %s %v before the lease of %s can have ended", slot, g.holder, before.until.Sub(now), before.holder))
+		if before := o.bySlot[slot]; before != nil && now.Before(before.until) {
+			o.violations = append(o.violations, fmt.Sprintf("slot %d went to %s %v before the lease of %s can have ended", slot, g.holder, before.until.Sub(now), before.holder))
 		}
 		if slot >= loadCapacity {
-			o.faults = append(o.faults, fmt.Sprintf("slot %d of %d went to %s", slot, loadCapacity, g.holder))
+			o.violations = append(o.violations, fmt.Sprintf("slot %d of %d went to %s", slot, loadCapacity, g.holder))
 		}
-		o.occupants[slot] = g
+		o.bySlot[slot] = g
 	}
 }
 
-// renewed notes that a lease lasts longer.
-func (o *observer) renewed(g *occupant, until time.Time) {
+func (o *slotChecker) renewed(g *heldGrant, until time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	g.until = until
 }
 
-// exit notes that a grant is about to be given up.
-func (o *observer) exit(g *occupant) {
+// releasing must be called before the release is sent.
+func (o *slotChecker) releasing(g *heldGrant) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	g.until = time.Time{}
 }
 
-// guest is one client.
-type guest struct {
+type randomClient struct {
 	addr, name string
 	next       int
 	conn       *resp.Conn
 	random     *rand.Rand
-	watch      *observer
+	checker    *slotChecker
 }
 
-func (c *guest) hangUp() {
+func (c *randomClient) hangUp() {
 	if c.conn == nil {
 		return
 	}
-	// Either way it is gone, and an error says no more than that.
 	if c.random.IntN(2) == 0 {
 		_ = c.conn.Reset()
 	} else {
@@ -120,8 +114,8 @@ func (c *guest) hangUp() {
 	c.conn = nil
 }
 
-// visit is one attempt to get in, and whatever follows.
-func (c *guest) visit() error {
+// acquire makes one attempt, and holds the permits if it succeeds.
+func (c *randomClient) acquire() error {
 	if c.conn == nil {
 		conn, err := resp.Dial(c.addr)
 		if err != nil {
@@ -129,7 +123,7 @@ func (c *guest) visit() error {
 		}
 		c.conn = conn
 	}
-	g := &occupant{holder: fmt.Sprint(c.name, c.next)}
+	g := &heldGrant{holder: fmt.Sprint(c.name, c.next)}
 	c.next++
 	lease := time.Duration(100+c.random.IntN(400)) * time.Millisecond
 	wait := c.random.IntN(150)
@@ -138,7 +132,7 @@ func (c *guest) visit() error {
 		"LEASE", lease.Milliseconds(), "WAIT", wait, "SLOTS"); err != nil {
 		return err
 	}
-	if c.random.IntN(8) == 0 { // away before the answer: granted or not, nobody knows
+	if c.random.IntN(8) == 0 { // disconnect before the reply
 		<-time.After(time.Duration(c.random.IntN(20)) * time.Millisecond)
 		c.hangUp()
 		return nil
@@ -154,18 +148,18 @@ func (c *guest) visit() error {
 	if err != nil {
 		return err
 	}
-	c.watch.enter(g, slots)
-	return c.stay(g, lease)
+	c.checker.granted(g, slots)
+	return c.hold(g, lease)
 }
 
-// stay holds a grant for a while and gives it up in one way or another.
-func (c *guest) stay(g *occupant, lease time.Duration) error {
+// hold keeps a grant briefly, and then releases or abandons it.
+func (c *randomClient) hold(g *heldGrant, lease time.Duration) error {
 	<-time.After(time.Duration(c.random.IntN(4)) * time.Millisecond)
 	switch c.random.IntN(10) {
-	case 0: // the lease runs on without anybody
-		c.watch.mu.Lock()
-		c.watch.dropped++
-		c.watch.mu.Unlock()
+	case 0: // let the lease expire
+		c.checker.mu.Lock()
+		c.checker.dropped++
+		c.checker.mu.Unlock()
 		c.hangUp()
 		return nil
 	case 1:
@@ -175,11 +169,11 @@ func (c *guest) stay(g *occupant, lease time.Duration) error {
 			return err
 		}
 		if reply == lease.Milliseconds() {
-			c.watch.renewed(g, since.Add(lease))
+			c.checker.renewed(g, since.Add(lease))
 		}
 	}
 	until := g.until
-	c.watch.exit(g)
+	c.checker.releasing(g)
 	reply, err := c.conn.Do("SEM.RELEASE", "pool", g.holder)
 	if err != nil {
 		return err
@@ -190,7 +184,7 @@ func (c *guest) stay(g *occupant, lease time.Duration) error {
 	return nil
 }
 
-// slotsOf lists the slots of a grant that was asked for with SLOTS.
+// slotsOf returns the slots in a reply to SEM.ACQUIRE with SLOTS.
 func slotsOf(reply any) ([]int64, error) {
 	parts, ok := reply.([]any)
 	if !ok || len(parts) != 6 {

@@ -66,7 +66,7 @@ func wantFailure(t *testing.T, n *node.Node, messages ...string) {
 	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 1 {
 		t.Fatalf("got %v, want exit status 1:\n%s", err, n.Log())
 	}
-	sound(t, n)
+	wantNoCrash(t, n)
 	for _, want := range messages {
 		if !strings.Contains(n.Log(), want) {
 			t.Errorf("log does not contain %q:\n%s", want, n.Log())

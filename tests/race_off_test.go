@@ -2,5 +2,5 @@
 
 package tests
 
-// buildFlags make the binary like the tests themselves.
+// buildFlags builds the server with the race detector if the tests use it.
 func buildFlags() []string { return nil }

@@ -17,29 +17,28 @@ import (
 	"github.com/semserver/semserver/tests/internal/user"
 )
 
-// A client that is aware of Redis Cluster finds the leader by itself, and follows when it changes or dies.
 func TestClusterClientFollowsTheLeader(t *testing.T) {
 	t.Parallel()
 	s := form(t, "--cluster-commands", "yes")
 	first := s.leader()
-	s.told(first)
+	s.awaitSlotsLeader(first)
 	s.dial(first).Want("OK", "SEM.CREATE", "pool", 1_000_000)
 	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{s.members[s.followers()[0]].addr}})
 	defer func() { _ = c.Close() }()
-	s.speaksTo(c, first)
+	s.awaitRouting(c, first)
 
 	second := s.followers()[0]
 	s.dial(first).Want("OK", "SEM.NODE", "TRANSFER", fmt.Sprint("n", second))
-	s.told(second)
-	s.speaksTo(c, second)
+	s.awaitSlotsLeader(second)
+	s.awaitRouting(c, second)
 
 	s.kill(second)
 	third := s.leader()
-	s.told(third)
-	s.speaksTo(c, third)
+	s.awaitSlotsLeader(third)
+	s.awaitRouting(c, third)
 }
 
-// slotsLeader is whom CLUSTER SLOTS of a node names first.
+// slotsLeader returns the master in a node's reply to CLUSTER SLOTS.
 func (s *several) slotsLeader(i int) (string, error) {
 	slots, ok := s.dial(i).Ask("CLUSTER", "SLOTS").([]any)
 	if !ok || len(slots) != 1 {
@@ -56,8 +55,8 @@ func (s *several) slotsLeader(i int) (string, error) {
 	return net.JoinHostPort(fmt.Sprint(first[0]), fmt.Sprint(first[1])), nil
 }
 
-// told waits until all nodes name this one as the leader.
-func (s *several) told(leader int) {
+// awaitSlotsLeader waits until CLUSTER SLOTS names this leader on all nodes.
+func (s *several) awaitSlotsLeader(leader int) {
 	s.Helper()
 	testutil.Await(s.T, func() error {
 		for _, i := range s.running() {
@@ -73,8 +72,8 @@ func (s *several) told(leader int) {
 	})
 }
 
-// served is how many commands a node has carried out: by that a test sees where a client goes.
-func (s *several) served(i int) int64 {
+// commandCount returns the number of commands that a node has processed.
+func (s *several) commandCount(i int) int64 {
 	s.Helper()
 	text := fmt.Sprint(s.dial(i).Ask("INFO", "stats"))
 	for line := range strings.Lines(text) {
@@ -90,26 +89,25 @@ func (s *several) served(i int) int64 {
 	return 0
 }
 
-// speaksTo waits until what the client asks goes to this node. It must be granted wherever it goes, unless
-// nothing listens there any more.
-func (s *several) speaksTo(c *redis.ClusterClient, node int) {
+// awaitRouting waits until the client sends its commands to this node. Until then, any live node must serve them.
+func (s *several) awaitRouting(c *redis.ClusterClient, node int) {
 	s.Helper()
 	testutil.Await(s.T, func() error {
 		const requests = 20
-		before := s.served(node)
+		before := s.commandCount(node)
 		for range requests {
 			got, err := c.Do(context.Background(), "SEM.ACQUIRE", "pool").Result()
 			if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, io.EOF) {
 				c.ReloadState(context.Background())
 				return err
 			}
-			if _, refused := user.AsGrant(got); err != nil || refused != nil {
+			if _, invalid := user.AsGrant(got); err != nil || invalid != nil {
 				s.Fatalf("acquire: got %v, %v, want a grant", got, err)
 			}
 		}
-		if served := s.served(node) - before; served < requests {
+		if served := s.commandCount(node) - before; served < requests {
 			c.ReloadState(context.Background())
-			return fmt.Errorf("node %d has carried out %d commands of %d", node, served, requests)
+			return fmt.Errorf("node %d processed %d of %d commands", node, served, requests)
 		}
 		return nil
 	})

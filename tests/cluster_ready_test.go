@@ -7,11 +7,11 @@ import (
 
 func clusterCommands(*member) []string { return []string{"--cluster-commands", "yes"} }
 
-// Whoever asks the nodes when the last of them has said that it is ready is told the truth at once.
+// The member lists must be complete as soon as the last node is ready, without polling.
 func TestReadyNodesKnowEachOtherAndTheirLeader(t *testing.T) {
 	for _, size := range []int{3, 5} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			s := launched(t, size, clusterCommands)
+			s := launchCluster(t, size, clusterCommands)
 			named := map[string]bool{}
 			for i := range s.members {
 				all, err := s.list(i)
@@ -28,7 +28,7 @@ func TestReadyNodesKnowEachOtherAndTheirLeader(t *testing.T) {
 					}
 				}
 				if len(all) != size || leaders != 1 || reached != size {
-					t.Errorf("SEM.NODE LIST at node %d: got %v, want %d members at work and a leader", i, all, size)
+					t.Errorf("SEM.NODE LIST at node %d: got %v, want %d reachable members and a leader", i, all, size)
 				}
 				leader, err := s.slotsLeader(i)
 				if err != nil {
@@ -37,7 +37,7 @@ func TestReadyNodesKnowEachOtherAndTheirLeader(t *testing.T) {
 				named[leader] = true
 			}
 			if len(named) != 1 {
-				t.Errorf("CLUSTER SLOTS name the leaders %v, want one", named)
+				t.Errorf("CLUSTER SLOTS names the leaders %v, want one", named)
 			}
 		})
 	}

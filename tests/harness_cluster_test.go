@@ -12,41 +12,41 @@ import (
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-// several is a cluster of processes. Nodes count from 0, in the order in which they came.
+// several is a cluster of server processes. Its methods identify a node by its index in members.
 type several struct {
 	*testing.T
 	members []*member
 }
 
-// member is a node over all its lives.
+// member is a node's configuration, which outlives its processes.
 type member struct {
 	addr, peer, data string
 	flags            []string
-	node             *node.Node // nil before the first life
+	node             *node.Node // the latest process, or nil
 }
 
-// form starts a cluster of three for the length of the test, and returns once all know each other.
+// form starts three nodes and waits until all are voters. They are killed when the test ends.
 func form(t *testing.T, flags ...string) *several {
 	t.Helper()
-	return formOf(t, func(*member) []string { return flags })
+	return startClusterWith(t, func(*member) []string { return flags })
 }
 
-// formOf is form with flags that depend on the node.
-func formOf(t *testing.T, flags func(m *member) []string) *several {
+// startClusterWith starts three nodes with individual flags.
+func startClusterWith(t *testing.T, flags func(m *member) []string) *several {
 	t.Helper()
-	s := launched(t, 3, flags)
-	s.know(3)
+	s := launchCluster(t, 3, flags)
+	s.awaitMembers(3)
 	return s
 }
 
-// launched starts a cluster of some size for the length of the test, and returns once all are ready.
-func launched(t *testing.T, size int, flags func(m *member) []string) *several {
+// launchCluster starts size nodes and waits until each has logged "ready".
+func launchCluster(t *testing.T, size int, flags func(m *member) []string) *several {
 	t.Helper()
 	s := &several{T: t}
-	t.TempDir() // the first of a test removes them all, and must be registered before close
+	t.TempDir() // registers the removal of all directories, which must run after close
 	t.Cleanup(s.close)
 	for range size {
-		s.prepare()
+		s.addMember()
 	}
 	for i, m := range s.members {
 		m.flags = append(m.flags, "--bootstrap-expect", fmt.Sprint(size), "--join", s.peers())
@@ -54,14 +54,14 @@ func launched(t *testing.T, size int, flags func(m *member) []string) *several {
 		s.launch(i)
 	}
 	for i := range s.members {
-		s.ready(i)
+		s.awaitReady(i)
 	}
 	return s
 }
 
-// prepare makes up one more node, which has never run, and returns its number. Each has an IP address of
-// its own: whoever dials has another one, and takes no port away while a node is down.
-func (s *several) prepare(flags ...string) int {
+// addMember configures a node without starting it, and returns its index. Each node has its own IP address, so that an
+// outgoing connection cannot take its port while it is down.
+func (s *several) addMember(flags ...string) int {
 	s.Helper()
 	i := len(s.members)
 	m := &member{data: filepath.Join(s.TempDir(), "data"), flags: append([]string{"--node-id", fmt.Sprint("n", i)}, flags...)}
@@ -75,7 +75,7 @@ func (s *several) prepare(flags ...string) int {
 	return i
 }
 
-// peers are the addresses to join.
+// peers returns the value for --join.
 func (s *several) peers() string {
 	var all []string
 	for _, m := range s.members {
@@ -84,7 +84,7 @@ func (s *several) peers() string {
 	return strings.Join(all, ",")
 }
 
-// launch gives a node a life, which need not get as far as to serve clients.
+// launch starts a node without waiting for it to be ready.
 func (s *several) launch(i int, flags ...string) {
 	s.Helper()
 	m := s.members[i]
@@ -95,7 +95,7 @@ func (s *several) launch(i int, flags ...string) {
 	m.node = n
 }
 
-func (s *several) ready(i int) {
+func (s *several) awaitReady(i int) {
 	s.Helper()
 	if err := s.members[i].node.Ready(); err != nil {
 		s.Fatal(err)
@@ -105,7 +105,7 @@ func (s *several) ready(i int) {
 func (s *several) start(i int, flags ...string) {
 	s.Helper()
 	s.launch(i, flags...)
-	s.ready(i)
+	s.awaitReady(i)
 }
 
 func (s *several) kill(i int) {
@@ -113,7 +113,7 @@ func (s *several) kill(i int) {
 	kill(s.T, s.members[i].node)
 }
 
-// wipe loses the disk of a node that does not run.
+// wipe deletes the data directory of a stopped node.
 func (s *several) wipe(i int) {
 	s.Helper()
 	if err := os.RemoveAll(s.members[i].data); err != nil {
@@ -121,7 +121,7 @@ func (s *several) wipe(i int) {
 	}
 }
 
-// close ends all nodes. What they complained of fails the test.
+// close kills all nodes, and prints their logs if the test has failed.
 func (s *several) close() {
 	for i, m := range s.members {
 		if m.node == nil {
@@ -139,7 +139,6 @@ func (s *several) dial(i int) *client {
 	return dial(s.T, s.members[i].node)
 }
 
-// running are the nodes that run.
 func (s *several) running() []int {
 	var all []int
 	for i, m := range s.members {
@@ -155,25 +154,25 @@ func (s *several) running() []int {
 	return all
 }
 
-// ended waits until a node ends by itself, which must not be with status 0, and returns its log.
-func (s *several) ended(i int) string {
+// awaitFailure waits until a node exits with an error status, and returns its log.
+func (s *several) awaitFailure(i int) string {
 	s.Helper()
 	testutil.Await(s.T, func() error {
 		for _, running := range s.running() {
 			if running == i {
-				return fmt.Errorf("node %d runs", i)
+				return fmt.Errorf("node %d is still running", i)
 			}
 		}
 		return nil
 	})
 	n := s.members[i].node
 	if err := n.Stop(); err == nil {
-		s.Errorf("node %d has ended with status 0, want another", i)
+		s.Errorf("node %d exited with status 0, want a failure", i)
 	}
 	return n.Log()
 }
 
-// list is SEM.NODE LIST: what a node says of each.
+// list returns a node's reply to SEM.NODE LIST.
 func (s *several) list(i int) ([]map[string]string, error) {
 	c, err := resp.Dial(s.members[i].addr)
 	if err != nil {
@@ -200,9 +199,8 @@ func (s *several) list(i int) ([]map[string]string, error) {
 	return all, nil
 }
 
-// know waits until every node that runs knows so many members, all at work and with a vote, and one of
-// them as the leader.
-func (s *several) know(members int) {
+// awaitMembers waits until every running node lists this many reachable voters, including one leader.
+func (s *several) awaitMembers(members int) {
 	s.Helper()
 	testutil.Await(s.T, func() error {
 		for _, i := range s.running() {
@@ -221,14 +219,14 @@ func (s *several) know(members int) {
 				}
 			}
 			if len(all) != members || leaders != 1 {
-				return fmt.Errorf("node %d knows %v, want %d members at work, and a leader", i, all, members)
+				return fmt.Errorf("node %d lists %v, want %d reachable voters and a leader", i, all, members)
 			}
 		}
 		return nil
 	})
 }
 
-// self is what a node says of itself.
+// self returns a node's own row of SEM.NODE LIST.
 func (s *several) self(i int) (map[string]string, error) {
 	all, err := s.list(i)
 	if err != nil {
@@ -242,7 +240,7 @@ func (s *several) self(i int) (map[string]string, error) {
 	return nil, fmt.Errorf("node %d does not list itself: %v", i, all)
 }
 
-// leader waits until a node says that it leads.
+// leader waits for a leader and returns it.
 func (s *several) leader() int {
 	s.Helper()
 	leader := -1
@@ -257,12 +255,12 @@ func (s *several) leader() int {
 				return nil
 			}
 		}
-		return fmt.Errorf("nobody leads")
+		return fmt.Errorf("no leader")
 	})
 	return leader
 }
 
-// followers are the nodes that run and do not lead.
+// followers returns the running nodes except the leader.
 func (s *several) followers() []int {
 	s.Helper()
 	leader := s.leader()

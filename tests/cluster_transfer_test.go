@@ -11,30 +11,25 @@ import (
 )
 
 const (
-	// moveEvery is how often leadership moves, and moveFor how long that goes on.
-	moveEvery = 2 * time.Second
-	moveFor   = 15 * time.Second
-	// fewestMoves must have been made, and fewestRounds been played: a slow machine makes fewer.
-	fewestMoves, fewestRounds = 2, 3
+	transferInterval        = 2 * time.Second
+	transferTestTime        = 15 * time.Second
+	minTransfers, minRounds = 2, 3
 )
 
-// errUncertain is the only error that a client may see while leadership moves: the outcome is open, and
-// it has been told so.
+// errUncertain stands for UNCERTAIN, the only error that a leadership transfer may cause.
 var errUncertain = errors.New("the outcome of a request is uncertain")
 
-// TestContractWhileLeadershipMoves goes through what the commands promise again and again, with clients
-// at all nodes, while leadership moves. An answer that is not the right one is an error; so is CLUSTERDOWN,
-// since requests are held for as long as it takes.
-func TestContractWhileLeadershipMoves(t *testing.T) {
+// CLUSTERDOWN fails this test, because nodes must hold requests until there is a new leader.
+func TestCommandsDuringLeadershipTransfers(t *testing.T) {
 	t.Parallel()
 	s := form(t)
-	ended, moves := make(chan struct{}), make(chan int, 1)
-	go func() { moves <- s.moveLeadership(ended) }()
+	done, moves := make(chan struct{}), make(chan int, 1)
+	go func() { moves <- s.transferRepeatedly(done) }()
 
 	rounds, uncertain, longest := 0, 0, time.Duration(0)
-	for began := time.Now(); time.Since(began) < moveFor; rounds++ {
+	for began := time.Now(); time.Since(began) < transferTestTime || rounds < minRounds; rounds++ {
 		r := &round{several: s, key: fmt.Sprint("round ", rounds), number: rounds}
-		err := r.play()
+		err := r.run()
 		longest = max(longest, r.longest)
 		if errors.Is(err, errUncertain) {
 			uncertain++
@@ -43,18 +38,17 @@ func TestContractWhileLeadershipMoves(t *testing.T) {
 			break
 		}
 	}
-	close(ended)
+	close(done)
 	moved := <-moves
 	t.Logf("%d rounds, %d of them uncertain, while leadership moved %d times; the longest request took %v", rounds, uncertain, moved, longest)
-	if moved < fewestMoves || rounds-uncertain < fewestRounds {
-		t.Errorf("got %d moves and %d whole rounds, want at least %d and %d", moved, rounds-uncertain, fewestMoves, fewestRounds)
+	if moved < minTransfers || rounds-uncertain < minRounds {
+		t.Errorf("got %d transfers and %d complete rounds, want at least %d and %d", moved, rounds-uncertain, minTransfers, minRounds)
 	}
 }
 
-// moveLeadership asks one node after the other for it, until it is told to stop, and returns how often it was
-// done.
-func (s *several) moveLeadership(stop <-chan struct{}) (moved int) {
-	tick := time.NewTicker(moveEvery)
+// transferRepeatedly transfers leadership until stop is closed, and returns the number of transfers.
+func (s *several) transferRepeatedly(stop <-chan struct{}) (moved int) {
+	tick := time.NewTicker(transferInterval)
 	defer tick.Stop()
 	for i := 0; ; i++ {
 		select {
@@ -81,7 +75,7 @@ func (s *several) moveLeadership(stop <-chan struct{}) (moved int) {
 	}
 }
 
-// round is one way through the commands, on a semaphore of its own.
+// round runs each command against a new semaphore.
 type round struct {
 	*several
 	key     string
@@ -89,11 +83,11 @@ type round struct {
 	longest time.Duration
 }
 
-// at is the node that the next client goes to.
-func (r *round) at(i int) *client { return r.dial((r.number + i) % len(r.members)) }
+// dialNth connects to a node. The nodes rotate from round to round.
+func (r *round) dialNth(i int) *client { return r.dial((r.number + i) % len(r.members)) }
 
-// ask carries out a command on the semaphore.
-func (r *round) ask(c *client, command string, args ...any) (any, error) {
+// do runs a command on the round's semaphore.
+func (r *round) do(c *client, command string, args ...any) (any, error) {
 	began := time.Now()
 	reply, err := c.Do(append([]any{command, r.key}, args...)...)
 	r.longest = max(r.longest, time.Since(began))
@@ -103,16 +97,15 @@ func (r *round) ask(c *client, command string, args ...any) (any, error) {
 	return reply, err
 }
 
-// step is a command and what it must be answered.
+// step is a command and its expected reply or error code.
 type step struct {
 	want any
 	args []any
 }
 
-// steps carries out commands in turn.
 func (r *round) steps(c *client, steps ...step) error {
 	for _, s := range steps {
-		got, err := r.ask(c, s.args[0].(string), s.args[1:]...)
+		got, err := r.do(c, s.args[0].(string), s.args[1:]...)
 		if err != nil {
 			return fmt.Errorf("%s: %v: %w", r.key, s.args, err)
 		}
@@ -126,9 +119,8 @@ func (r *round) steps(c *client, steps ...step) error {
 	return nil
 }
 
-// granted acquires.
-func (r *round) granted(c *client, args ...any) (user.Grant, error) {
-	reply, err := r.ask(c, "SEM.ACQUIRE", args...)
+func (r *round) acquire(c *client, args ...any) (user.Grant, error) {
+	reply, err := r.do(c, "SEM.ACQUIRE", args...)
 	if err != nil {
 		return user.Grant{}, fmt.Errorf("%s: acquire %v: %w", r.key, args, err)
 	}
@@ -139,17 +131,17 @@ func (r *round) granted(c *client, args ...any) (user.Grant, error) {
 	return g, nil
 }
 
-func (r *round) play() error {
-	a, b, c := r.at(0), r.at(1), r.at(2)
+func (r *round) run() error {
+	a, b, c := r.dialNth(0), r.dialNth(1), r.dialNth(2)
 	defer func() { _, _, _ = a.Close(), b.Close(), c.Close() }()
 	if err := r.steps(a, step{"OK", []any{"SEM.CREATE", 2, "LEASE", 600_000}}); err != nil {
 		return err
 	}
-	first, err := r.granted(a, "HOLDER", "a")
+	first, err := r.acquire(a, "HOLDER", "a")
 	if err != nil {
 		return err
 	}
-	again, err := r.granted(b, "HOLDER", "a")
+	again, err := r.acquire(b, "HOLDER", "a")
 	if err != nil {
 		return err
 	}
@@ -161,23 +153,23 @@ func (r *round) play() error {
 		step{"CONFLICT", []any{"SEM.ACQUIRE", "HOLDER", "a", "PERMITS", 2}}, step{"TOOMANY", []any{"SEM.ACQUIRE", "PERMITS", 3}},
 		step{nil, []any{"SEM.ACQUIRE", "HOLDER", "b", "PERMITS", 2}}, step{nil, []any{"SEM.ACQUIRE", "HOLDER", "b", "PERMITS", 2, "WAIT", 50}},
 		step{1, []any{"SEM.CHECK", "a", first.Token}}, step{0, []any{"SEM.CHECK", "a", first.Token + 1}},
-		step{700_000, []any{"SEM.RENEW", "a", "LEASE", 700_000, "TOKEN", first.Token}}, step{0, []any{"SEM.RENEW", "nobody"}},
+		step{700_000, []any{"SEM.RENEW", "a", "LEASE", 700_000, "TOKEN", first.Token}}, step{0, []any{"SEM.RENEW", "unknown"}},
 		step{0, []any{"SEM.RECONCILE"}}, step{"INUSE", []any{"SEM.DELETE"}}, step{"[1 1 0]", []any{"SEM.RESIZE", 1}},
 	)
 	if err != nil {
 		return err
 	}
-	return r.wait(a, b, c, first)
+	return r.handOver(a, b, c, first)
 }
 
-// wait lets one stand in line at another node than the holder, who releases at a third.
-func (r *round) wait(a, b, c *client, first user.Grant) error {
+// handOver queues waiters on two nodes and releases the permit on the third.
+func (r *round) handOver(a, b, c *client, first user.Grant) error {
 	b.Say("SEM.ACQUIRE", r.key, "HOLDER", "waits", "WAIT", 600_000)
-	if err := r.inLine(c, 1); err != nil {
+	if err := r.awaitWaiters(c, 1); err != nil {
 		return err
 	}
 	a.Say("SEM.ACQUIRE", r.key, "HOLDER", "leaves", "WAIT", 600_000)
-	if err := r.inLine(c, 2); err != nil {
+	if err := r.awaitWaiters(c, 2); err != nil {
 		return err
 	}
 	err := r.steps(c,
@@ -188,15 +180,15 @@ func (r *round) wait(a, b, c *client, first user.Grant) error {
 		return err
 	}
 	if left, err := a.Receive(patience); err != nil || left != nil {
-		return fmt.Errorf("%s: got %v and %v for who left the line, want null", r.key, left, err)
+		return fmt.Errorf("%s: got %v and %v for the canceled waiter, want null", r.key, left, err)
 	}
 	reply, err := b.Receive(patience)
 	if err != nil {
-		return fmt.Errorf("%s: who waits: %w", r.key, err)
+		return fmt.Errorf("%s: waiter: %w", r.key, err)
 	}
 	second, err := user.AsGrant(reply)
 	if err != nil {
-		return fmt.Errorf("%s: who waits: %w", r.key, err)
+		return fmt.Errorf("%s: waiter: %w", r.key, err)
 	}
 	if second.Token <= first.Token || second.Slot != first.Slot {
 		return fmt.Errorf("%s: got %+v after %+v, want a larger token in its slot", r.key, second, first)
@@ -207,10 +199,9 @@ func (r *round) wait(a, b, c *client, first user.Grant) error {
 	)
 }
 
-// inLine waits until so many stand in line.
-func (r *round) inLine(c *client, n int) error {
+func (r *round) awaitWaiters(c *client, n int) error {
 	for deadline := time.Now().Add(patience); ; {
-		page, err := r.ask(c, "SEM.WAITERS")
+		page, err := r.do(c, "SEM.WAITERS")
 		if err != nil {
 			return err
 		}
@@ -218,11 +209,11 @@ func (r *round) inLine(c *client, n int) error {
 		if !ok || len(parts) != 2 {
 			return fmt.Errorf("%s: SEM.WAITERS: got %v, want a page", r.key, page)
 		}
-		if line, _ := parts[1].([]any); len(line) == n {
+		if queue, _ := parts[1].([]any); len(queue) == n {
 			return nil
 		}
 		if time.Now().After(deadline) {
-			return fmt.Errorf("%s: got the line %v, want %d in it", r.key, parts[1], n)
+			return fmt.Errorf("%s: got the queue %v, want %d waiters", r.key, parts[1], n)
 		}
 	}
 }

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/user"
 )
@@ -26,15 +25,15 @@ func TestGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
 	a.Acquire("pool", "HOLDER", "released")
 	a.Want(1, "SEM.RELEASE", "pool", "released")
 	second := a.Acquire("pool", "HOLDER", "second", "LEASE", 600000)
-	line := make([]*client, 20)
-	for i := range line {
-		line[i] = dial(t, n)
-		line[i].Say("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
+	queue := make([]*client, 20)
+	for i := range queue {
+		queue[i] = dial(t, n)
+		queue[i].Say("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
 	}
-	joined(t, a, "pool", int64(len(line)))
+	joined(t, a, "pool", int64(len(queue)))
 
 	stop(t, n)
-	for _, w := range line {
+	for _, w := range queue {
 		w.Refused("SHUTDOWN")
 		if _, err := w.Receive(patience); err != io.EOF {
 			t.Fatalf("after SHUTDOWN: got %v, want the connection closed", err)
@@ -48,7 +47,7 @@ func TestGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
 	n = startOn(t, n.Addr, data)
 	defer stop(t, n)
 	a = dial(t, n)
-	joined(t, a, "pool", 0) // nobody has come back
+	joined(t, a, "pool", 0) // no waiter reconnects
 	if err := a.Books("pool", 2, 0, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -67,43 +66,36 @@ func TestGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
 	}
 }
 
-// As when the program is replaced by a newer one.
-func TestRestartCostsNobodyItsPlace(t *testing.T) {
+func TestRestartKeepsQueuePositions(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
 	n := startOn(t, "127.0.0.1:0", data, "--waiter-grace", "1m")
-	look := dial(t, n)
-	look.Want("OK", "SEM.CREATE", "door", 0)
-	line, names := make([]*client, 5), make([]string, 5)
-	for i := range line {
+	admin := dial(t, n)
+	admin.Want("OK", "SEM.CREATE", "pool", 0)
+	queue, names := make([]*client, 5), make([]string, 5)
+	for i := range queue {
 		names[i] = fmt.Sprint("w", i)
-		line[i] = dial(t, n)
-		line[i].Say("SEM.ACQUIRE", "door", "HOLDER", names[i], "WAIT", 600000)
-		look.wantLine("door", names[:i+1]...)
+		queue[i] = dial(t, n)
+		queue[i].Say("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
+		admin.awaitQueue("pool", names[:i+1]...)
 	}
 
 	stop(t, n)
-	for _, w := range line {
+	for _, w := range queue {
 		w.Refused("SHUTDOWN")
 	}
 	n = startOn(t, n.Addr, data)
 	defer stop(t, n)
-	look = dial(t, n)
+	admin = dial(t, n)
 
 	for _, i := range []int{3, 1, 4, 0, 2} {
-		dial(t, n).Say("SEM.ACQUIRE", "door", "HOLDER", names[i], "WAIT", 600000)
+		dial(t, n).Say("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
 	}
-	testutil.Await(t, func() error {
-		if got := look.Info("door")["orphans"]; got != 0 {
-			return fmt.Errorf("got %d waiters who have not come back, want none", got)
-		}
-		return nil
-	})
-	look.wantLine("door", names...)
+	admin.awaitReconnects("pool")
+	admin.awaitQueue("pool", names...)
 }
 
-// TestLeasesRunOnOverARestart checks that a stop neither ends a lease early nor keeps it for ever.
-func TestLeasesRunOnOverARestart(t *testing.T) {
+func TestLeaseContinuesAfterACrash(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
 	n := startOn(t, "127.0.0.1:0", data)
@@ -118,14 +110,14 @@ func TestLeasesRunOnOverARestart(t *testing.T) {
 	b := dial(t, n)
 	g := b.Acquire("pool", "HOLDER", "b", "WAIT", 60000)
 	if took := time.Since(began); took < 1500*time.Millisecond {
-		t.Errorf("the next holder came after %v of a lease of 1.5s", took)
+		t.Errorf("a lease of 1.5s expired after %v", took)
 	}
 	if g.Token <= old.Token {
 		t.Errorf("token: got %d, want more than %d", g.Token, old.Token)
 	}
 }
 
-func TestEverySignalThatAsksForAStopIsHeeded(t *testing.T) {
+func TestShutdownSignals(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		t.Run(signal.String(), func(t *testing.T) {
 			t.Parallel()
@@ -145,17 +137,15 @@ func TestEverySignalThatAsksForAStopIsHeeded(t *testing.T) {
 			case <-time.After(patience):
 				t.Error("the node did not stop")
 			}
-			stop(t, n) // which checks the exit status
+			stop(t, n) // checks the exit status
 		})
 	}
 }
 
-// heeded is how long a node is watched that must not end: one that heeds a signal is gone by then, and one
-// that ignores it gives no sign. A slow machine can only hide a failure.
-const heeded = 200 * time.Millisecond
+// signalDelay is how long a node normally takes to exit on a signal. A slow machine can only hide a failure.
+const signalDelay = 200 * time.Millisecond
 
-// TestIgnoredHangupStaysIgnored starts a node as nohup does.
-func TestIgnoredHangupStaysIgnored(t *testing.T) {
+func TestSIGHUPIsIgnoredUnderNohup(t *testing.T) {
 	t.Parallel()
 	nohup := filepath.Join(t.TempDir(), "nohup")
 	script := fmt.Sprintf("#!/bin/sh\ntrap '' HUP\nexec %s \"$@\"\n", binary)
@@ -174,8 +164,8 @@ func TestIgnoredHangupStaysIgnored(t *testing.T) {
 
 	select {
 	case <-n.Exited():
-		t.Error("SIGHUP ended a node that was told to ignore it")
-	case <-time.After(heeded):
+		t.Error("the node exited on SIGHUP")
+	case <-time.After(signalDelay):
 	}
 	dial(t, n).Want("PONG", "PING")
 }
