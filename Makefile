@@ -46,7 +46,7 @@ faults: ## Kill a node under load, ROUNDS (200) times
 chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
 	$(GO) test -count=1 ./cluster -run PromisesHoldUnderFaults -fault-seeds=100 -timeout 60m
 	SEMSERVER_CHAOS_TIME=$(or $(FOR),10m) SEMSERVER_CHAOS_NODES=$(or $(NODES),3) SEMSERVER_CHAOS_SEED=$(SEED) \
-	  $(GO) test -count=1 -timeout 0 -v -run PromisesHoldInTheLongRun ./tests/chaos
+	  $(GO) test -count=1 -timeout 0 -v -run TestSoak ./tests/chaos
 
 .PHONY: nightly
 nightly: ## Run the long fault and fuzz suites (about an hour)

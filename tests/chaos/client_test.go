@@ -9,7 +9,7 @@ import (
 	"github.com/semserver/semserver/tests/internal/user"
 )
 
-// client is a user of a node.
+// client is a connection to one node.
 type client struct{ *user.Client }
 
 func dial(t testing.TB, addr string) client {
@@ -17,8 +17,8 @@ func dial(t testing.TB, addr string) client {
 	return client{user.Dial(t, addr)}
 }
 
-// line is who waits, in order.
-func (c client) line(key string) []string {
+// waiters returns the holder IDs in queue order.
+func (c client) waiters(key string) []string {
 	c.Helper()
 	page, ok := c.Ask("SEM.WAITERS", key).([]any)
 	if !ok || len(page) != 2 {
@@ -31,30 +31,30 @@ func (c client) line(key string) []string {
 	return holders
 }
 
-// inLine waits until exactly these stand in line.
-func (c client) inLine(key string, want ...string) {
+// awaitQueue waits until the queue equals want.
+func (c client) awaitQueue(key string, want ...string) {
 	c.Helper()
 	testutil.Await(c.TB, func() error {
-		if got := c.line(key); !slices.Equal(got, want) {
-			return fmt.Errorf("in line of %s: got %q, want %q", key, got, want)
+		if got := c.waiters(key); !slices.Equal(got, want) {
+			return fmt.Errorf("queue of %s: got %q, want %q", key, got, want)
 		}
 		return nil
 	})
 }
 
-// info is the figures of a semaphore.
+// info returns the numeric fields of SEM.INFO, or nil after an error reply.
 func (c client) info(key string) map[string]int64 {
 	c.Helper()
 	reply := c.Ask("SEM.INFO", key)
 	pairs, ok := reply.([]any)
 	if !ok {
-		return nil // an error, which the caller sees by what is missing
+		return nil
 	}
-	figures := map[string]int64{}
+	fields := map[string]int64{}
 	for i := 0; i+1 < len(pairs); i += 2 {
 		if n, isNumber := pairs[i+1].(int64); isNumber {
-			figures[fmt.Sprint(pairs[i])] = n
+			fields[fmt.Sprint(pairs[i])] = n
 		}
 	}
-	return figures
+	return fields
 }

@@ -1,24 +1,22 @@
-// Package chaos runs clusters of real processes, breaks them on purpose while clients are at work, and
-// checks the history of what the clients were told.
+// Package chaos injects faults into clusters of real processes under load, and verifies the recorded history,
+// in the style of Jepsen. Its internal packages are:
 //
-//	fleet     starts the nodes, and kills, stops and resumes them, or breaks their disks
-//	proxy     is the network between the nodes, and fails on demand
-//	load      is the clients
-//	history   is what they asked and were told, and what was done to the cluster
-//	check     says whether that keeps the promises
+//	testcluster  starts, kills and pauses nodes, and breaks their disks
+//	netfault     partitions and slows the network between nodes
+//	load         runs the clients
+//	history      records requests, replies and faults
+//	check        verifies invariants and linearizability
 //
-// A round (round_test.go) is one cluster under one schedule of faults (faults_test.go), drawn from a
-// seed that is printed. The seed fixes which faults come, when, to which role of node, and what each client
-// wants; it cannot fix how processes and networks interleave, so the same seed may need several runs to
-// show the same fault again.
+// A round runs one cluster under a random fault schedule. The seed determines the schedule and the clients'
+// choices, but not the timing of processes, so reproducing a failure may take several runs. Pass -artifacts
+// to keep the history of a failed round. Scenarios that random faults rarely produce have dedicated tests.
 //
-// Rounds with fixed seeds run with all other tests (rounds_test.go). In the environment
-// SEMSERVER_CHAOS_TIME=10m makes the long run go on for so long, on SEMSERVER_CHAOS_NODES=1, 3 or 5
-// nodes, from SEMSERVER_CHAOS_SEED if it is set; SEMSERVER_CHAOS_RACE=1 builds the server with the race
-// detector. With -artifacts the history of a round that failed is kept.
+// By default, rounds are short and use a fixed seed. These environment variables change that:
 //
-// Promises that random faults meet too seldom have tests of their own: leader_test.go, quorum_test.go,
-// restart_test.go, log_test.go, line_test.go.
+//	SEMSERVER_CHAOS_TIME   duration of TestSoak, such as 10m; also makes its default seed random
+//	SEMSERVER_CHAOS_NODES  cluster size of TestSoak: 1, 3 or 5
+//	SEMSERVER_CHAOS_SEED   seed of the first round
+//	SEMSERVER_CHAOS_RACE   if set, builds the server with the race detector
 //
-// To add a fault, add it to faults_test.go, and name it in a round.
+// To add a fault, define it in faults_test.go and list it in random_test.go.
 package chaos

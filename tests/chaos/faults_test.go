@@ -4,175 +4,174 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/semserver/semserver/tests/chaos/internal/proxy"
+	"github.com/semserver/semserver/tests/chaos/internal/netfault"
 )
 
-// fault breaks something, waits, and mends it, except for the network, which is healed for it. It says
-// what it did, and which nodes could not answer meanwhile.
-type fault func(p *performance) (what string, mute []int)
+// fault injects a failure, waits, and undoes it. The runner heals the network afterwards. A fault returns its
+// description and the nodes that could not reply while it lasted.
+type fault func(r *runner) (desc string, down []int)
 
 const (
-	// beyondElection is longer than it takes to elect another leader, on a machine that has time for it.
-	beyondElection = 1200 * time.Millisecond
-	shortly        = time.Second
+	// minFault is longer than an election on an idle machine.
+	minFault        = 1200 * time.Millisecond
+	maxRestartDelay = time.Second
 )
 
-// last waits for as long as a fault lasts.
-func (p *performance) last() {
-	<-time.After(beyondElection + p.upTo(p.round.longest-beyondElection))
+// sustainFault sleeps for a random fault duration.
+func (r *runner) sustainFault() {
+	<-time.After(minFault + r.upTo(r.round.maxFault-minFault))
 }
 
-// somebody is any node.
-func (p *performance) somebody() int { return 1 + p.random.IntN(p.fleet.Size()) }
+func (r *runner) randomNode() int { return 1 + r.random.IntN(r.cluster.Size()) }
 
-// leader is the node that leads, or any if there is none.
-func (p *performance) leader() int {
-	leader, _ := p.fleet.Leader()
+// leader returns the leader, or a random node if there is none.
+func (r *runner) leader() int {
+	leader, _ := r.cluster.Leader()
 	if leader == 0 {
-		return p.somebody()
+		return r.randomNode()
 	}
 	return leader
 }
 
-// follower is a node that does not lead.
-func (p *performance) follower() int {
-	leader := p.leader()
-	return 1 + (leader-1+1+p.random.IntN(max(1, p.fleet.Size()-1)))%p.fleet.Size()
+// follower returns a random follower.
+func (r *runner) follower() int {
+	leader := r.leader()
+	return 1 + (leader+r.random.IntN(max(1, r.cluster.Size()-1)))%r.cluster.Size()
 }
 
-func killLeader(p *performance) (string, []int)   { return kill(p, p.leader(), "the leader") }
-func killFollower(p *performance) (string, []int) { return kill(p, p.follower(), "a follower") }
+func killLeader(r *runner) (string, []int)   { return kill(r, r.leader(), "the leader") }
+func killFollower(r *runner) (string, []int) { return kill(r, r.follower(), "a follower") }
 
-func kill(p *performance, i int, who string) (string, []int) {
-	p.fleet.Kill(i)
-	p.rest(shortly)
-	p.start(i)
-	return fmt.Sprintf("kill -9 of node %d, %s", i, who), []int{i}
+func kill(r *runner, i int, role string) (string, []int) {
+	r.cluster.Kill(i)
+	r.sleepUpTo(maxRestartDelay)
+	r.start(i)
+	return fmt.Sprintf("killed node %d (%s)", i, role), []int{i}
 }
 
-func (p *performance) start(i int) {
-	if err := p.fleet.Start(i); err != nil {
-		p.Error(err)
+func (r *runner) start(i int) {
+	if err := r.cluster.Start(i); err != nil {
+		r.Error(err)
 		return
 	}
-	p.answers(i)
+	r.awaitReady(i)
 }
 
-// answers waits until a node takes connections.
-func (p *performance) answers(i int) {
-	if err := p.fleet.Ready(i); err != nil {
-		p.Error(err)
+// awaitReady waits until node i accepts connections.
+func (r *runner) awaitReady(i int) {
+	if err := r.cluster.Ready(i); err != nil {
+		r.Error(err)
 	}
 }
 
-func killAll(p *performance) (string, []int) {
+func killAll(r *runner) (string, []int) {
 	var all []int
-	for i := 1; i <= p.fleet.Size(); i++ {
-		p.fleet.Kill(i)
+	for i := 1; i <= r.cluster.Size(); i++ {
+		r.cluster.Kill(i)
 		all = append(all, i)
 	}
-	p.rest(shortly)
+	r.sleepUpTo(maxRestartDelay)
 	for _, i := range all {
-		if err := p.fleet.Start(i); err != nil {
-			p.Error(err)
+		if err := r.cluster.Start(i); err != nil {
+			r.Error(err)
 		}
 	}
 	for _, i := range all {
-		p.answers(i)
+		r.awaitReady(i)
 	}
-	return "kill -9 of all nodes", all
+	return "killed all nodes", all
 }
 
-func pauseLeader(p *performance) (string, []int)   { return pause(p, p.leader(), "the leader") }
-func pauseFollower(p *performance) (string, []int) { return pause(p, p.follower(), "a follower") }
+func pauseLeader(r *runner) (string, []int)   { return pause(r, r.leader(), "the leader") }
+func pauseFollower(r *runner) (string, []int) { return pause(r, r.follower(), "a follower") }
 
-func pause(p *performance, i int, who string) (string, []int) {
-	p.fleet.Pause(i)
-	p.last()
-	p.fleet.Resume(i)
-	return fmt.Sprintf("node %d, %s, stopped and woken", i, who), []int{i}
+func pause(r *runner, i int, role string) (string, []int) {
+	r.cluster.Pause(i)
+	r.sustainFault()
+	r.cluster.Resume(i)
+	return fmt.Sprintf("paused node %d (%s)", i, role), []int{i}
 }
 
-func stopGracefully(p *performance) (string, []int) {
-	i := p.somebody()
-	if err := p.fleet.Stop(i); err != nil {
-		p.Errorf("node %d, asked to stop: %v", i, err)
+func restartGracefully(r *runner) (string, []int) {
+	i := r.randomNode()
+	if err := r.cluster.Stop(i); err != nil {
+		r.Errorf("stop node %d: %v", i, err)
 	}
-	p.start(i)
-	return fmt.Sprintf("node %d stopped gracefully and started", i), []int{i}
+	r.start(i)
+	return fmt.Sprintf("restarted node %d gracefully", i), []int{i}
 }
 
-func breakDisk(p *performance) (string, []int) {
-	i := p.somebody()
-	if err := p.fleet.BreakDisk(i); err != nil {
-		p.Error(err)
+func breakDisk(r *runner) (string, []int) {
+	i := r.randomNode()
+	if err := r.cluster.BreakDisk(i); err != nil {
+		r.Error(err)
 	}
-	p.last()
-	if err := p.fleet.MendDisk(i); err != nil {
-		p.Error(err)
+	r.sustainFault()
+	if err := r.cluster.RepairDisk(i); err != nil {
+		r.Error(err)
 	}
-	p.start(i) // a node may end for it
-	return fmt.Sprintf("the disk of node %d took nothing", i), []int{i}
+	r.start(i) // the node may have exited
+	return fmt.Sprintf("broke the disk of node %d", i), []int{i}
 }
 
-func transfer(p *performance) (string, []int) {
-	err := p.fleet.Transfer()
-	return fmt.Sprintf("transfer of leadership: %v", err), nil
+func transfer(r *runner) (string, []int) {
+	err := r.cluster.Transfer()
+	return fmt.Sprintf("transferred leadership (error: %v)", err), nil
 }
 
-// link gives links a rule for longer than an election takes.
-func (p *performance) link(what string, rule proxy.Rule, links ...proxy.Link) (string, []int) {
-	p.fleet.Net.Set(rule, links...)
-	p.last()
-	return what, nil
+// applyRule sets a rule on links and sustains the fault.
+func (r *runner) applyRule(desc string, rule netfault.Rule, links ...netfault.Link) (string, []int) {
+	r.cluster.Net.Set(rule, links...)
+	r.sustainFault()
+	return desc, nil
 }
 
-func isolateLeader(p *performance) (string, []int) {
-	i := p.leader()
-	return p.link(fmt.Sprintf("node %d, the leader, alone in silence", i), proxy.Rule{Hold: true}, proxy.Apart(p.fleet.Size(), i)...)
+func isolateLeader(r *runner) (string, []int) {
+	i := r.leader()
+	return r.applyRule(fmt.Sprintf("isolated leader %d silently", i), netfault.Rule{Hold: true}, netfault.Partition(r.cluster.Size(), i)...)
 }
 
-func cutLeader(p *performance) (string, []int) {
-	i := p.leader()
-	return p.link(fmt.Sprintf("node %d, the leader, cut off with resets", i), proxy.Rule{Cut: true}, proxy.Apart(p.fleet.Size(), i)...)
+func cutLeader(r *runner) (string, []int) {
+	i := r.leader()
+	return r.applyRule(fmt.Sprintf("isolated leader %d with resets", i), netfault.Rule{Cut: true}, netfault.Partition(r.cluster.Size(), i)...)
 }
 
-// leaveLeaderInMinority keeps as many followers with the leader as do not make a quorum.
-func leaveLeaderInMinority(p *performance) (string, []int) {
-	group := []int{p.leader()}
-	for i := 1; i <= p.fleet.Size() && len(group) < (p.fleet.Size()-1)/2; i++ {
+// leaveLeaderInMinority partitions the cluster so that the leader is in the largest possible minority.
+func leaveLeaderInMinority(r *runner) (string, []int) {
+	group := []int{r.leader()}
+	for i := 1; i <= r.cluster.Size() && len(group) < (r.cluster.Size()-1)/2; i++ {
 		if i != group[0] {
 			group = append(group, i)
 		}
 	}
-	return p.link(fmt.Sprintf("nodes %v, the first leads, apart from the majority", group), proxy.Rule{Hold: true}, proxy.Apart(p.fleet.Size(), group...)...)
+	return r.applyRule(fmt.Sprintf("partitioned nodes %v (leader first) from the majority", group), netfault.Rule{Hold: true}, netfault.Partition(r.cluster.Size(), group...)...)
 }
 
-func muteLeader(p *performance) (string, []int) {
-	i := p.leader()
-	return p.link(fmt.Sprintf("node %d, the leader, hears and is not heard", i), proxy.Rule{Hold: true}, proxy.OutOf(p.fleet.Size(), i)...)
+func blockLeaderOutbound(r *runner) (string, []int) {
+	i := r.leader()
+	return r.applyRule(fmt.Sprintf("blocked traffic from leader %d", i), netfault.Rule{Hold: true}, netfault.OutOf(r.cluster.Size(), i)...)
 }
 
-func deafenLeader(p *performance) (string, []int) {
-	i := p.leader()
-	return p.link(fmt.Sprintf("node %d, the leader, is heard and does not hear", i), proxy.Rule{Hold: true}, proxy.Into(p.fleet.Size(), i)...)
+func blockLeaderInbound(r *runner) (string, []int) {
+	i := r.leader()
+	return r.applyRule(fmt.Sprintf("blocked traffic to leader %d", i), netfault.Rule{Hold: true}, netfault.Into(r.cluster.Size(), i)...)
 }
 
-func deafenFollower(p *performance) (string, []int) {
-	i := p.follower()
-	return p.link(fmt.Sprintf("node %d, a follower, is heard and does not hear", i), proxy.Rule{Hold: true}, proxy.Into(p.fleet.Size(), i)...)
+func blockFollowerInbound(r *runner) (string, []int) {
+	i := r.follower()
+	return r.applyRule(fmt.Sprintf("blocked traffic to follower %d", i), netfault.Rule{Hold: true}, netfault.Into(r.cluster.Size(), i)...)
 }
 
-func breakOneLink(p *performance) (string, []int) {
-	i, j := p.leader(), p.follower()
-	return p.link(fmt.Sprintf("nodes %d and %d do not hear each other", i, j), proxy.Rule{Hold: true}, proxy.Between([]int{i}, []int{j})...)
+func breakOneLink(r *runner) (string, []int) {
+	i, j := r.leader(), r.follower()
+	return r.applyRule(fmt.Sprintf("blocked traffic between nodes %d and %d", i, j), netfault.Rule{Hold: true}, netfault.Between([]int{i}, []int{j})...)
 }
 
-func delayLinks(p *performance) (string, []int) {
-	rule := proxy.Rule{Delay: 10 * time.Millisecond, Jitter: 60 * time.Millisecond}
-	return p.link("all links 10 to 70 ms late", rule, proxy.All(p.fleet.Size())...)
+func delayLinks(r *runner) (string, []int) {
+	rule := netfault.Rule{Delay: 10 * time.Millisecond, Jitter: 60 * time.Millisecond}
+	return r.applyRule("delayed all links by 10 to 70 ms", rule, netfault.All(r.cluster.Size())...)
 }
 
-func throttleLinks(p *performance) (string, []int) {
-	return p.link("all links at 40 kB/s", proxy.Rule{Rate: 40_000}, proxy.All(p.fleet.Size())...)
+func throttleLinks(r *runner) (string, []int) {
+	return r.applyRule("throttled all links to 40 kB/s", netfault.Rule{Rate: 40_000}, netfault.All(r.cluster.Size())...)
 }

@@ -6,81 +6,80 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/chaos/internal/fleet"
-	"github.com/semserver/semserver/tests/chaos/internal/proxy"
+	"github.com/semserver/semserver/tests/chaos/internal/netfault"
+	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
 )
 
-// A leader that is cut off writes entries that never count. When it is back it takes them out of its log
-// again; and a node that has done so must be able to restart like any other.
-func TestANodeThatTookBackEntriesRestarts(t *testing.T) {
-	f := open(t, 3)
-	old := leader(t, f)
-	_, term := f.Leader()
-	c, atOld := dial(t, f.Addr(others(f, old)[0])), dial(t, f.Addr(old))
-	c.Want("OK", "SEM.CREATE", "door", 2)
+// A partitioned leader appends entries that never commit, and truncates them when it rejoins. The truncation
+// must not prevent a restart.
+func TestRestartAfterLogTruncation(t *testing.T) {
+	tc := startCluster(t, 3)
+	old := leader(t, tc)
+	_, term := tc.Leader()
+	c, oldClient := dial(t, tc.Addr(others(tc, old)[0])), dial(t, tc.Addr(old))
+	c.Want("OK", "SEM.CREATE", "lock", 2)
 
-	f.Net.Set(proxy.Rule{Hold: true}, proxy.Apart(3, old)...)
-	atOld.Say("SEM.ACQUIRE", "door", "HOLDER", "in vain")
-	testutil.Await(t, func() error { return leadsAmong(f, others(f, old), term) })
-	g := c.Acquire("door", "HOLDER", "a", "LEASE", 60_000)
-	f.Net.Heal()
-	testutil.Await(t, func() error { return follows(f, old, others(f, old)[0]) })
+	tc.Net.Set(netfault.Rule{Hold: true}, netfault.Partition(3, old)...)
+	oldClient.Say("SEM.ACQUIRE", "lock", "HOLDER", "uncommitted")
+	testutil.Await(t, func() error { return checkLeaderAmong(tc, others(tc, old), term) })
+	g := c.Acquire("lock", "HOLDER", "a", "LEASE", 60_000)
+	tc.Net.Heal()
+	testutil.Await(t, func() error { return checkFollower(tc, old, others(tc, old)[0]) })
 
-	f.Kill(old)
-	must(t, f.Start(old))
-	must(t, f.Ready(old))
-	dial(t, f.Addr(old)).Want(1, "SEM.CHECK", "door", "a", g.Token)
+	tc.Kill(old)
+	must(t, tc.Start(old))
+	must(t, tc.Ready(old))
+	dial(t, tc.Addr(old)).Want(1, "SEM.CHECK", "lock", "a", g.Token)
 }
 
-// follows reports, by no error, that a node follows, and has caught up with another one.
-func follows(f *fleet.Fleet, i, other int) error {
-	role, _, err := fleet.Role(f.Addr(i))
+// checkFollower returns nil if node i is a follower and has caught up with other.
+func checkFollower(tc *testcluster.Cluster, i, other int) error {
+	role, _, err := testcluster.Role(tc.Addr(i))
 	if err != nil {
 		return err
 	}
 	if role != "follower" {
 		return fmt.Errorf("node %d is %s, want a follower", i, role)
 	}
-	return caughtUp(f, i, other)
+	return checkCaughtUp(tc, i, other)
 }
 
-// caughtUp reports, by no error, that a node has applied as much as another one.
-func caughtUp(f *fleet.Fleet, i, other int) error {
-	mine, err := fleet.Applied(f.Addr(i))
+// checkCaughtUp returns nil if node i has applied at least as many entries as other.
+func checkCaughtUp(tc *testcluster.Cluster, i, other int) error {
+	got, err := testcluster.Applied(tc.Addr(i))
 	if err != nil {
 		return err
 	}
-	theirs, err := fleet.Applied(f.Addr(other))
+	want, err := testcluster.Applied(tc.Addr(other))
 	if err != nil {
 		return err
 	}
-	if mine < theirs {
-		return fmt.Errorf("node %d has applied %d entries of %d", i, mine, theirs)
+	if got < want {
+		return fmt.Errorf("node %d has applied %d entries of %d", i, got, want)
 	}
 	return nil
 }
 
-// A follower whose disk took nothing for a while catches up when it does again.
-func TestAFollowerCatchesUpWhenItsDiskIsMended(t *testing.T) {
-	f := open(t, 3)
-	lead := leader(t, f)
-	broken, other := others(f, lead)[0], others(f, lead)[1]
-	c := dial(t, f.Addr(other))
-	c.Want("OK", "SEM.CREATE", "hall", 1000)
-	must(t, f.BreakDisk(broken))
+func TestFollowerCatchesUpAfterDiskFailure(t *testing.T) {
+	tc := startCluster(t, 3)
+	lead := leader(t, tc)
+	broken, other := others(tc, lead)[0], others(tc, lead)[1]
+	c := dial(t, tc.Addr(other))
+	c.Want("OK", "SEM.CREATE", "pool", 1000)
+	must(t, tc.BreakDisk(broken))
 	for i := range 20 {
-		c.Acquire("hall", "HOLDER", fmt.Sprint("h", i), "LEASE", 600_000)
+		c.Acquire("pool", "HOLDER", fmt.Sprint("h", i), "LEASE", 600_000)
 	}
-	testutil.Await(t, func() error { return noticed(f, broken) })
-	must(t, f.MendDisk(broken))
-	must(t, f.Start(broken)) // if it has ended for it
-	must(t, f.Ready(broken))
-	testutil.Await(t, func() error { return caughtUp(f, broken, other) })
+	testutil.Await(t, func() error { return checkWriteFailed(tc, broken) })
+	must(t, tc.RepairDisk(broken))
+	must(t, tc.Start(broken)) // the node may have exited
+	must(t, tc.Ready(broken))
+	testutil.Await(t, func() error { return checkCaughtUp(tc, broken, other) })
 }
 
-// noticed reports, by no error, that a node could not write entries, or has ended for it.
-func noticed(f *fleet.Fleet, i int) error {
-	if f.Up(i) && !strings.Contains(f.Log(i), "failed to append to logs") {
+// checkWriteFailed returns nil if node i has logged a failed write or has exited.
+func checkWriteFailed(tc *testcluster.Cluster, i int) error {
+	if tc.Up(i) && !strings.Contains(tc.Log(i), "failed to append to logs") {
 		return fmt.Errorf("node %d has not failed to write", i)
 	}
 	return nil

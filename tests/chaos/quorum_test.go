@@ -4,87 +4,86 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/tests/chaos/internal/fleet"
+	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-// Without a quorum nothing can be decided, and everybody is told in time.
-func TestEverythingIsAnsweredWithoutAQuorum(t *testing.T) {
-	for name, lose := range map[string]func(f *fleet.Fleet, i int){
-		"nodes killed":  func(f *fleet.Fleet, i int) { f.Kill(i) },
-		"nodes stopped": func(f *fleet.Fleet, i int) { f.Pause(i) },
+func TestRequestsFailPromptlyWithoutQuorum(t *testing.T) {
+	for name, disable := range map[string]func(tc *testcluster.Cluster, i int){
+		"nodes killed": func(tc *testcluster.Cluster, i int) { tc.Kill(i) },
+		"nodes paused": func(tc *testcluster.Cluster, i int) { tc.Pause(i) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			withoutQuorum(t, lose)
+			withoutQuorum(t, disable)
 		})
 	}
 }
 
-func withoutQuorum(t *testing.T, lose func(f *fleet.Fleet, i int)) {
+func withoutQuorum(t *testing.T, disable func(tc *testcluster.Cluster, i int)) {
 	const hold, wait = 2 * time.Second, 3 * time.Second
-	f := open(t, 3, "--hold", hold.String())
-	left := leader(t, f)
-	c := dial(t, f.Addr(left))
-	c.Want("OK", "SEM.CREATE", "door", 1)
-	g := c.Acquire("door", "HOLDER", "a", "LEASE", 60_000)
-	before := dial(t, f.Addr(left))
-	before.Say("SEM.ACQUIRE", "door", "HOLDER", "before", "WAIT", wait.Milliseconds())
-	began := time.Now()
-	c.inLine("door", "before")
+	tc := startCluster(t, 3, "--hold", hold.String())
+	survivor := leader(t, tc)
+	c := dial(t, tc.Addr(survivor))
+	c.Want("OK", "SEM.CREATE", "lock", 1)
+	g := c.Acquire("lock", "HOLDER", "a", "LEASE", 60_000)
+	before := dial(t, tc.Addr(survivor))
+	before.Say("SEM.ACQUIRE", "lock", "HOLDER", "before", "WAIT", wait.Milliseconds())
+	start := time.Now()
+	c.awaitQueue("lock", "before")
 
-	for _, i := range others(f, left) {
-		lose(f, i)
+	for _, i := range others(tc, survivor) {
+		disable(tc, i)
 	}
 
-	pending := []inTime{{before, wait, began, "a wait that had begun"}}
-	for what, args := range map[string][]any{
-		"acquire": {"SEM.ACQUIRE", "door", "HOLDER", "b"}, "renew": {"SEM.RENEW", "door", "a", "LEASE", 60_000},
-		"release": {"SEM.RELEASE", "door", "b"}, "check": {"SEM.CHECK", "door", "a", g.Token}, "info": {"SEM.INFO", "door"},
-		"create": {"SEM.CREATE", "window", 1}, "waiters": {"SEM.WAITERS", "door"},
+	pending := []pendingRequest{{before, wait, start, "existing waiter"}}
+	for desc, args := range map[string][]any{
+		"acquire": {"SEM.ACQUIRE", "lock", "HOLDER", "b"}, "renew": {"SEM.RENEW", "lock", "a", "LEASE", 60_000},
+		"release": {"SEM.RELEASE", "lock", "b"}, "check": {"SEM.CHECK", "lock", "a", g.Token}, "info": {"SEM.INFO", "lock"},
+		"create": {"SEM.CREATE", "window", 1}, "waiters": {"SEM.WAITERS", "lock"},
 	} {
-		one := inTime{dial(t, f.Addr(left)), hold, time.Now(), what}
-		one.Say(args...)
-		pending = append(pending, one)
+		req := pendingRequest{dial(t, tc.Addr(survivor)), hold, time.Now(), desc}
+		req.Say(args...)
+		pending = append(pending, req)
 	}
-	waiting := inTime{dial(t, f.Addr(left)), wait, time.Now(), "a new wait"}
-	waiting.Say("SEM.ACQUIRE", "door", "HOLDER", "c", "WAIT", wait.Milliseconds())
-	for _, one := range append(pending, waiting) {
-		one.isRefused()
+	waiting := pendingRequest{dial(t, tc.Addr(survivor)), wait, time.Now(), "new waiter"}
+	waiting.Say("SEM.ACQUIRE", "lock", "HOLDER", "c", "WAIT", wait.Milliseconds())
+	for _, req := range append(pending, waiting) {
+		req.expectFailure()
 	}
 
-	for _, i := range others(f, left) {
-		f.Resume(i)
-		must(t, f.Start(i))
+	for _, i := range others(tc, survivor) {
+		tc.Resume(i)
+		must(t, tc.Start(i))
 	}
-	leader(t, f)
-	c.Want(1, "SEM.CHECK", "door", "a", g.Token)
-	c.Want(1, "SEM.RELEASE", "door", "a")
-	c.Acquire("door", "HOLDER", "d", "WAIT", 20_000)
+	leader(t, tc)
+	c.Want(1, "SEM.CHECK", "lock", "a", g.Token)
+	c.Want(1, "SEM.RELEASE", "lock", "a")
+	c.Acquire("lock", "HOLDER", "d", "WAIT", 20_000)
 }
 
-// inTime is a request that must be answered in so much time, and a second.
-type inTime struct {
+// pendingRequest is a request whose reply has a deadline.
+type pendingRequest struct {
 	client
 	within time.Duration
-	began  time.Time
-	what   string
+	start  time.Time
+	desc   string
 }
 
-// isRefused: without a quorum the answer is null or an error that fits.
-func (r inTime) isRefused() {
+// expectFailure checks that the reply is null, CLUSTERDOWN or UNCERTAIN, and at most a second late.
+func (r pendingRequest) expectFailure() {
 	r.Helper()
-	got, err := r.Receive(patience)
-	took := time.Since(r.began)
+	got, err := r.Receive(timeout)
+	took := time.Since(r.start)
 	if err != nil {
-		r.Errorf("%s: got %v after %v, want an answer", r.what, err, took)
+		r.Errorf("%s: got %v after %v, want a reply", r.desc, err, took)
 		return
 	}
-	refused, isError := got.(resp.Error)
-	if got != nil && (!isError || refused.Code() != "CLUSTERDOWN" && refused.Code() != "UNCERTAIN") {
-		r.Errorf("%s: got %v, want CLUSTERDOWN, UNCERTAIN or null", r.what, got)
+	replyErr, isError := got.(resp.Error)
+	if got != nil && (!isError || replyErr.Code() != "CLUSTERDOWN" && replyErr.Code() != "UNCERTAIN") {
+		r.Errorf("%s: got %v, want CLUSTERDOWN, UNCERTAIN or null", r.desc, got)
 	}
-	if most := r.within + time.Second + slack; took > most {
-		r.Errorf("%s: answered after %v, want at most %v", r.what, took, most)
+	if upper := r.within + time.Second + slack; took > upper {
+		r.Errorf("%s: reply took %v, want at most %v", r.desc, took, upper)
 	}
 }

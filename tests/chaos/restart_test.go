@@ -9,118 +9,117 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/chaos/internal/fleet"
+	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
 	"github.com/semserver/semserver/tests/internal/resp"
 	"github.com/semserver/semserver/tests/internal/user"
 )
 
-// What was acknowledged at any node is there when all of them come back.
-func TestEverythingOutlivesTheDeathOfAllNodes(t *testing.T) {
+func TestStateSurvivesFullClusterCrash(t *testing.T) {
 	t.Parallel()
-	f := open(t, 3)
+	tc := startCluster(t, 3)
 	const holders, lease = 30, 2 * time.Minute
-	dial(t, f.Addr(1)).Want("OK", "SEM.CREATE", "hall", holders)
-	type promise struct {
+	dial(t, tc.Addr(1)).Want("OK", "SEM.CREATE", "pool", holders)
+	type timedGrant struct {
 		user.Grant
 		since time.Time
 	}
-	var kept, ended []promise
+	var kept, released []timedGrant
 	for i := range holders {
-		c := dial(t, f.Addr(1+i%3))
-		p := promise{since: time.Now()}
-		p.Grant = c.Acquire("hall", "HOLDER", fmt.Sprint("h", i), "LEASE", lease.Milliseconds())
+		c := dial(t, tc.Addr(1+i%3))
+		g := timedGrant{since: time.Now()}
+		g.Grant = c.Acquire("pool", "HOLDER", fmt.Sprint("h", i), "LEASE", lease.Milliseconds())
 		if i%3 == 2 {
-			c.Want(1, "SEM.RELEASE", "hall", p.Holder)
-			ended = append(ended, p)
+			c.Want(1, "SEM.RELEASE", "pool", g.Holder)
+			released = append(released, g)
 			continue
 		}
-		kept = append(kept, p)
+		kept = append(kept, g)
 	}
 
 	for i := 1; i <= 3; i++ {
-		f.Kill(i)
+		tc.Kill(i)
 	}
 	for i := 1; i <= 3; i++ {
-		must(t, f.Start(i))
+		must(t, tc.Start(i))
 	}
-	leader(t, f)
+	leader(t, tc)
 
-	for i, p := range kept {
-		must(t, f.Ready(1+i%3))
-		c := dial(t, f.Addr(1+i%3))
-		c.Want(1, "SEM.CHECK", "hall", p.Holder, p.Token)
-		got := c.Acquire("hall", "HOLDER", p.Holder)
-		if got.Token != p.Token || got.Slot != p.Slot || !got.Replayed {
-			t.Errorf("got %+v, want %+v again", got, p.Grant)
+	for i, g := range kept {
+		must(t, tc.Ready(1+i%3))
+		c := dial(t, tc.Addr(1+i%3))
+		c.Want(1, "SEM.CHECK", "pool", g.Holder, g.Token)
+		got := c.Acquire("pool", "HOLDER", g.Holder)
+		if got.Token != g.Token || got.Slot != g.Slot || !got.Replayed {
+			t.Errorf("got %+v, want %+v again", got, g.Grant)
 		}
-		// A hundredth for the rate of clocks, a millisecond for rounding.
-		least, left := lease-lease/100-time.Since(p.since)-time.Millisecond, time.Duration(got.Leased)*time.Millisecond
-		if left < least || left > lease {
-			t.Errorf("%s: %v of the lease are left, want %v to %v", p.Holder, left, least, lease)
+		// Allow 1% for clock drift and a millisecond for rounding.
+		lower, left := lease-lease/100-time.Since(g.since)-time.Millisecond, time.Duration(got.Leased)*time.Millisecond
+		if left < lower || left > lease {
+			t.Errorf("%s: lease has %v left, want %v to %v", g.Holder, left, lower, lease)
 		}
 	}
-	c := dial(t, f.Addr(1))
-	for _, p := range ended {
-		c.Want(0, "SEM.CHECK", "hall", p.Holder, p.Token)
+	c := dial(t, tc.Addr(1))
+	for _, g := range released {
+		c.Want(0, "SEM.CHECK", "pool", g.Holder, g.Token)
 	}
-	if got := c.info("hall"); got["in_use"] != int64(len(kept)) || got["last_token"] < ended[len(ended)-1].Token {
-		t.Errorf("got %v, want %d in use and a last token of at least %d", got, len(kept), ended[len(ended)-1].Token)
+	if got := c.info("pool"); got["in_use"] != int64(len(kept)) || got["last_token"] < released[len(released)-1].Token {
+		t.Errorf("got %v, want %d in use and a last token of at least %d", got, len(kept), released[len(released)-1].Token)
 	}
-	if last := c.Acquire("hall", "HOLDER", "after"); last.Token <= ended[len(ended)-1].Token {
-		t.Errorf("token after the restart: got %d, want more than %d", last.Token, ended[len(ended)-1].Token)
+	if last := c.Acquire("pool", "HOLDER", "after"); last.Token <= released[len(released)-1].Token {
+		t.Errorf("token after the restart: got %d, want more than %d", last.Token, released[len(released)-1].Token)
 	}
 }
 
-// A client with one retry, at another node, notices nothing of a restart of one node after another.
-func TestARollingRestartFailsNoRequestTwice(t *testing.T) {
+// A single retry on another node hides a rolling restart from a client.
+func TestRollingRestart(t *testing.T) {
 	t.Parallel()
-	f := open(t, 3)
-	dial(t, f.Addr(1)).Want("OK", "SEM.CREATE", "hall", 100)
-	ctx, finish := context.WithCancel(context.Background())
-	var work sync.WaitGroup
-	var asked, retried atomic.Int64
+	tc := startCluster(t, 3)
+	dial(t, tc.Addr(1)).Want("OK", "SEM.CREATE", "pool", 100)
+	ctx, cancel := context.WithCancel(context.Background())
+	var wg sync.WaitGroup
+	var sent, retried atomic.Int64
 	for i := range 6 {
-		r := &retrier{addrs: f.Addrs(), node: i % 3, asked: &asked, retried: &retried}
-		work.Go(func() {
-			if err := r.work(ctx, fmt.Sprint("w", i)); err != nil {
+		r := &retrier{addrs: tc.Addrs(), node: i % 3, sent: &sent, retried: &retried}
+		wg.Go(func() {
+			if err := r.run(ctx, fmt.Sprint("w", i)); err != nil {
 				t.Error(err)
 			}
 		})
 	}
 
 	for i := 1; i <= 3; i++ {
-		must(t, f.Stop(i))
-		must(t, f.Start(i))
-		must(t, f.Ready(i))
-		dial(t, f.Addr(i)).Acquire("hall", "HOLDER", fmt.Sprint("back", i))
-		// Everybody is at work again before the next node goes.
-		enough := asked.Load() + 50
+		must(t, tc.Stop(i))
+		must(t, tc.Start(i))
+		must(t, tc.Ready(i))
+		dial(t, tc.Addr(i)).Acquire("pool", "HOLDER", fmt.Sprint("back", i))
+		// Let the clients make progress before the next restart.
+		enough := sent.Load() + 50
 		testutil.Await(t, func() error {
-			if got := asked.Load(); got < enough && !t.Failed() {
+			if got := sent.Load(); got < enough && !t.Failed() {
 				return fmt.Errorf("%d requests, want %d", got, enough)
 			}
 			return nil
 		})
 	}
 
-	finish()
-	work.Wait()
-	t.Logf("%d requests, %d of them repeated", asked.Load(), retried.Load())
+	cancel()
+	wg.Wait()
+	t.Logf("%d requests, %d retried", sent.Load(), retried.Load())
 }
 
-// retrier is a client that repeats a request once, at the next node.
+// retrier is a client that retries each request once, on the next node.
 type retrier struct {
-	addrs          []string
-	node           int
-	conn           *resp.Conn
-	asked, retried *atomic.Int64
+	addrs         []string
+	node          int
+	conn          *resp.Conn
+	sent, retried *atomic.Int64
 }
 
-func (r *retrier) work(ctx context.Context, name string) error {
-	defer r.hangUp()
+func (r *retrier) run(ctx context.Context, name string) error {
+	defer r.disconnect()
 	for n := 0; ctx.Err() == nil; n++ {
 		holder := fmt.Sprint(name, ".", n)
-		reply, err := r.ask("SEM.ACQUIRE", "hall", "HOLDER", holder, "WAIT", 5000)
+		reply, err := r.do("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", 5000)
 		if err != nil {
 			return err
 		}
@@ -128,29 +127,29 @@ func (r *retrier) work(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		if reply, err = r.ask("SEM.RENEW", "hall", holder, "LEASE", 20_000, "TOKEN", g.Token); err != nil || reply != int64(20_000) {
+		if reply, err = r.do("SEM.RENEW", "pool", holder, "LEASE", 20_000, "TOKEN", g.Token); err != nil || reply != int64(20_000) {
 			return fmt.Errorf("renew: got %v, %w, want the lease", reply, err)
 		}
-		if reply, err = r.ask("SEM.RELEASE", "hall", holder, "TOKEN", g.Token); err != nil || reply != int64(1) && reply != int64(0) {
-			return fmt.Errorf("release: got %v, %w, want 1, or 0 for a repeat", reply, err)
+		if reply, err = r.do("SEM.RELEASE", "pool", holder, "TOKEN", g.Token); err != nil || reply != int64(1) && reply != int64(0) {
+			return fmt.Errorf("release: got %v, %w, want 1, or 0 after a retry", reply, err)
 		}
 	}
 	return nil
 }
 
-// ask sends a request, and once more if it fails.
-func (r *retrier) ask(args ...any) (any, error) {
-	r.asked.Add(1)
+// do sends a request and retries it once if it fails.
+func (r *retrier) do(args ...any) (any, error) {
+	r.sent.Add(1)
 	reply, first := r.once(args...)
 	if first == nil {
 		return reply, nil
 	}
 	r.retried.Add(1)
-	r.hangUp()
+	r.disconnect()
 	r.node = (r.node + 1) % len(r.addrs)
 	reply, err := r.once(args...)
 	if err != nil {
-		return nil, fmt.Errorf("%v: failed twice: %w, then, at node %d, %w", args, first, r.node+1, err)
+		return nil, fmt.Errorf("%v: %w; retry on node %d: %w", args, first, r.node+1, err)
 	}
 	return reply, nil
 }
@@ -164,44 +163,43 @@ func (r *retrier) once(args ...any) (any, error) {
 		r.conn = conn
 	}
 	reply, err := r.conn.Do(args...)
-	if refused, ok := reply.(resp.Error); ok && err == nil {
-		return nil, refused
+	if replyErr, ok := reply.(resp.Error); ok && err == nil {
+		return nil, replyErr
 	}
 	return reply, err
 }
 
-func (r *retrier) hangUp() {
+func (r *retrier) disconnect() {
 	if r.conn != nil {
 		r.conn.Close()
 		r.conn = nil
 	}
 }
 
-// Two of five nodes are not missed.
-func TestFiveNodesDoWithoutTwo(t *testing.T) {
+func TestFiveNodesTolerateTwoFailures(t *testing.T) {
 	t.Parallel()
-	f := open(t, 5)
-	first := leader(t, f)
-	c := dial(t, f.Addr(others(f, first)[3]))
-	c.Want("OK", "SEM.CREATE", "door", 2)
-	a := c.Acquire("door", "HOLDER", "a", "LEASE", 60_000)
-	f.Kill(first)
-	f.Kill(others(f, first)[0])
-	b := c.Acquire("door", "HOLDER", "b", "LEASE", 60_000)
+	tc := startCluster(t, 5)
+	first := leader(t, tc)
+	c := dial(t, tc.Addr(others(tc, first)[3]))
+	c.Want("OK", "SEM.CREATE", "lock", 2)
+	a := c.Acquire("lock", "HOLDER", "a", "LEASE", 60_000)
+	tc.Kill(first)
+	tc.Kill(others(tc, first)[0])
+	b := c.Acquire("lock", "HOLDER", "b", "LEASE", 60_000)
 	if b.Token <= a.Token || b.Slot == a.Slot {
 		t.Errorf("got %+v after %+v, want a larger token and another slot", b, a)
 	}
-	c.Want(1, "SEM.CHECK", "door", "a", a.Token)
-	returned(t, f, first, others(f, first)[0])
-	dial(t, f.Addr(first)).Want(1, "SEM.CHECK", "door", "b", b.Token)
+	c.Want(1, "SEM.CHECK", "lock", "a", a.Token)
+	restart(t, tc, first, others(tc, first)[0])
+	dial(t, tc.Addr(first)).Want(1, "SEM.CHECK", "lock", "b", b.Token)
 }
 
-func returned(t *testing.T, f *fleet.Fleet, nodes ...int) {
+func restart(t *testing.T, tc *testcluster.Cluster, nodes ...int) {
 	t.Helper()
 	for _, i := range nodes {
-		must(t, f.Start(i))
+		must(t, tc.Start(i))
 	}
 	for _, i := range nodes {
-		must(t, f.Ready(i))
+		must(t, tc.Ready(i))
 	}
 }

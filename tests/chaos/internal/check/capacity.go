@@ -9,15 +9,15 @@ import (
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 )
 
-// capacityIsKept: at no moment are more permits certainly live than there are, and none share a slot.
-func capacityIsKept(b *book) []Violation {
+// checkCapacity verifies that live grants never exceed the capacity or share a slot.
+func checkCapacity(c *checker) []Violation {
 	type edge struct {
 		at time.Duration
 		g  *grant
 	}
 	var begins []edge
-	for _, g := range b.grants {
-		if begin, end := g.certain(); begin < end {
+	for _, g := range c.grants {
+		if begin, end := g.liveInterval(); begin < end {
 			begins = append(begins, edge{begin, g})
 		}
 	}
@@ -26,21 +26,21 @@ func capacityIsKept(b *book) []Violation {
 	var found []Violation
 	var held []*grant
 	for _, e := range begins {
-		held = slices.DeleteFunc(held, func(g *grant) bool { _, end := g.certain(); return end <= e.at })
+		held = slices.DeleteFunc(held, func(g *grant) bool { _, end := g.liveInterval(); return end <= e.at })
 		for _, g := range held {
-			if shared(g.slots, e.g.slots) {
-				found = append(found, b.violation("slots", fmt.Sprintf("two live grants share a place of %v and %v", g.slots, e.g.slots), g.told, e.g.told))
+			if overlap(g.slots, e.g.slots) {
+				found = append(found, c.violation("slots", fmt.Sprintf("slots %v and %v of two live grants overlap", g.slots, e.g.slots), g.ack, e.g.ack))
 			}
 		}
 		held = append(held, e.g)
-		if permits := permitsOf(held); permits > b.capacity {
-			found = append(found, b.violation("capacity", fmt.Sprintf("%d permits are live at %v, of %d", permits, e.at, b.capacity), toldOf(held)...))
+		if permits := permitsOf(held); permits > c.capacity {
+			found = append(found, c.violation("capacity", fmt.Sprintf("%d permits are held at %v, but the capacity is %d", permits, e.at, c.capacity), acksOf(held)...))
 		}
 	}
 	return found
 }
 
-func shared(a, b []int64) bool {
+func overlap(a, b []int64) bool {
 	return slices.ContainsFunc(a, func(slot int64) bool { return slices.Contains(b, slot) })
 }
 
@@ -52,30 +52,30 @@ func permitsOf(grants []*grant) int64 {
 	return permits
 }
 
-func toldOf(grants []*grant) []history.Op {
+func acksOf(grants []*grant) []history.Op {
 	var ops []history.Op
 	for _, g := range grants {
-		ops = append(ops, g.told)
+		ops = append(ops, g.ack)
 	}
 	return ops
 }
 
-// booksAreSound: what SEM.INFO says adds up, and slots are places of the semaphore, one a permit.
-func booksAreSound(b *book) []Violation {
+// checkCounters verifies that SEM.INFO is consistent and that each permit has one valid slot.
+func checkCounters(c *checker) []Violation {
 	var found []Violation
-	for _, o := range b.ops {
-		if o.Kind != history.Count || o.Result.Outcome != history.Done {
+	for _, o := range c.ops {
+		if o.Kind != history.Info || o.Result.Outcome != history.Done {
 			continue
 		}
-		books := o.Result.Books
-		if books.Capacity != b.capacity || books.InUse > b.capacity || books.Available != b.capacity-books.InUse {
-			found = append(found, b.violation("capacity", fmt.Sprintf("books that do not add up to %d", b.capacity), o))
+		counters := o.Result.Counters
+		if counters.Capacity != c.capacity || counters.InUse > c.capacity || counters.Available != c.capacity-counters.InUse {
+			found = append(found, c.violation("capacity", fmt.Sprintf("counters do not add up to capacity %d", c.capacity), o))
 		}
 	}
-	for _, g := range b.grants {
-		outside := slices.ContainsFunc(g.slots, func(slot int64) bool { return slot < 0 || slot >= b.capacity })
+	for _, g := range c.grants {
+		outside := slices.ContainsFunc(g.slots, func(slot int64) bool { return slot < 0 || slot >= c.capacity })
 		if outside || int64(len(g.slots)) != g.permits {
-			found = append(found, b.violation("slots", fmt.Sprintf("%d permits of %d in places %v", g.permits, b.capacity, g.slots), g.told))
+			found = append(found, c.violation("slots", fmt.Sprintf("grant of %d permits at capacity %d has slots %v", g.permits, c.capacity, g.slots), g.ack))
 		}
 	}
 	return found

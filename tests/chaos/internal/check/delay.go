@@ -8,28 +8,27 @@ import (
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 )
 
-// prompt is how quickly an answer comes from a cluster that has a leader and time for it; only such
-// answers prove that there was one.
-const prompt = 250 * time.Millisecond
+// fastReply is the latency below which a reply proves that the cluster had a leader.
+const fastReply = 250 * time.Millisecond
 
-// mayDelay is by how much the ends of leases may be put off that ran between these moments: by the
-// time without a leader, and by a second for each change of leader.
-func (b *book) mayDelay(from, to time.Duration) time.Duration {
-	changes := time.Duration(1) // one may have gone unseen
-	for _, r := range b.log.Reigns {
+// maxExpiryDelay returns how late a lease held during [from, to] may expire: the time without a leader, plus
+// electionDelay per leader change.
+func (c *checker) maxExpiryDelay(from, to time.Duration) time.Duration {
+	changes := time.Duration(1) // allow for one unobserved election
+	for _, r := range c.log.Elections {
 		if r.Seen >= from && r.Seen <= to {
 			changes++
 		}
 	}
-	return b.setup.Slack + changes*perChange + dark(b.log.Ops, from, to)
+	return c.config.Slack + changes*electionDelay + leaderlessTime(c.log.Ops, from, to)
 }
 
-// dark is how much of [from, to] passed without proof that the cluster decided.
-func dark(ops []history.Op, from, to time.Duration) time.Duration {
+// leaderlessTime returns how much of [from, to] passed without proof of a leader.
+func leaderlessTime(ops []history.Op, from, to time.Duration) time.Duration {
 	var proofs []history.Op
 	for _, o := range ops {
 		decided := o.Result.Outcome == history.Done || o.Result.Outcome == history.Null
-		if decided && o.Return-o.Call < prompt && o.Return >= from && o.Call <= to {
+		if decided && o.Return-o.Call < fastReply && o.Return >= from && o.Call <= to {
 			proofs = append(proofs, o)
 		}
 	}
@@ -44,7 +43,7 @@ func dark(ops []history.Op, from, to time.Duration) time.Duration {
 }
 
 func gap(from, to time.Duration) time.Duration {
-	if to-from < prompt {
+	if to-from < fastReply {
 		return 0
 	}
 	return to - from

@@ -7,20 +7,20 @@ import (
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 )
 
-// leasesAreFull: a grant or a renewal has the lease that was asked for.
-func leasesAreFull(b *book) []Violation {
+// checkLeaseDurations verifies that grants and renewals have the requested lease.
+func checkLeaseDurations(c *checker) []Violation {
 	var found []Violation
-	for _, o := range b.ops {
-		if got, asked := leaseOf(o); got > asked || got < asked-late(o.Return-o.Call) {
-			found = append(found, b.violation("leases", fmt.Sprintf("a lease of %v where %v was asked for", got, asked), o))
+	for _, o := range c.ops {
+		if got, requested := leaseOf(o); got > requested || got < requested-maxElapsed(o.Return-o.Call) {
+			found = append(found, c.violation("leases", fmt.Sprintf("got a lease of %v, requested %v", got, requested), o))
 		}
 	}
 	return found
 }
 
-// leaseOf is the lease that an answer gives, and the one that was asked for; nothing, where it gives
-// none. After a wait the answer may have been long on its way through a broken network.
-func leaseOf(o history.Op) (got, asked time.Duration) {
+// leaseOf returns the granted and the requested lease, or zeros if o sets no lease. It skips acquires with
+// WAIT, whose reply a network fault may have delayed.
+func leaseOf(o history.Op) (got, requested time.Duration) {
 	switch {
 	case o.Result.Outcome != history.Done:
 	case o.Kind == history.Acquire && o.Wait == 0 && !o.Result.Grant.Replayed:
@@ -31,27 +31,27 @@ func leaseOf(o history.Op) (got, asked time.Duration) {
 	return 0, 0
 }
 
-// leasesEnd: a lease is over soon after its length has passed.
-func leasesEnd(b *book) []Violation {
+// checkExpiry verifies that leases expire on time.
+func checkExpiry(c *checker) []Violation {
 	var found []Violation
-	for _, g := range b.grants {
-		for _, o := range g.about {
-			due := g.due(b, o.Call)
+	for _, g := range c.grants {
+		for _, o := range g.ops {
+			due := g.latestExpiry(c, o.Call)
 			if !live(o) || due == never || o.Call <= due {
 				continue
 			}
-			if delay := b.mayDelay(g.told.Call, o.Call); o.Call > due+delay {
-				found = append(found, b.violation("lease ends", fmt.Sprintf("a lease that was to end at %v, or %v later, is live", due, delay), g.told, o))
+			if delay := c.maxExpiryDelay(g.ack.Call, o.Call); o.Call > due+delay {
+				found = append(found, c.violation("expiry", fmt.Sprintf("lease is still live after its expiry at %v (allowed delay: %v)", due, delay), g.ack, o))
 			}
 		}
 	}
 	return found
 }
 
-// due is when the lease must have ended if nothing delayed it; never if that is not known.
-func (g *grant) due(b *book, at time.Duration) time.Duration {
-	end := g.told.Return + late(g.told.Result.Grant.Lease)
-	for _, o := range b.ops {
+// latestExpiry returns when g must have expired in a healthy cluster, or never if that is unknown.
+func (g *grant) latestExpiry(c *checker, at time.Duration) time.Duration {
+	end := g.ack.Return + maxElapsed(g.ack.Result.Grant.Lease)
+	for _, o := range c.ops {
 		if o.Holder != g.holder || o.Kind != history.Renew || o.Call > at {
 			continue
 		}
@@ -59,7 +59,7 @@ func (g *grant) due(b *book, at time.Duration) time.Duration {
 		case o.Result.Outcome == history.Unknown:
 			return never
 		case o.Result.Outcome == history.Done && o.Result.Number > 0:
-			end = max(end, o.Return+late(time.Duration(o.Result.Number)*time.Millisecond))
+			end = max(end, o.Return+maxElapsed(time.Duration(o.Result.Number)*time.Millisecond))
 		}
 	}
 	return end

@@ -6,37 +6,37 @@ import (
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 )
 
-// tokensGrow: a token belongs to one grant, and a grant that was asked for after another was told has
-// the larger one.
-func tokensGrow(b *book) []Violation {
-	found := b.tokensTwice()
-	var soonest *grant // told first, among those of larger tokens
-	for i := len(b.grants) - 1; i >= 0; i-- {
-		g := b.grants[i]
-		if soonest != nil && soonest.told.Return < g.origin.Call {
-			found = append(found, b.violation("tokens", fmt.Sprintf("token %d was given out after %d", g.token, soonest.token), soonest.told, g.origin))
+// checkTokenOrder verifies that tokens are unique, and that a grant requested after another was acknowledged
+// has a larger token.
+func checkTokenOrder(c *checker) []Violation {
+	found := c.duplicateTokens()
+	var earliest *grant // first acknowledged grant with a larger token
+	for i := len(c.grants) - 1; i >= 0; i-- {
+		g := c.grants[i]
+		if earliest != nil && earliest.ack.Return < g.origin.Call {
+			found = append(found, c.violation("tokens", fmt.Sprintf("token %d was issued after %d", g.token, earliest.token), earliest.ack, g.origin))
 		}
-		if soonest == nil || g.told.Return < soonest.told.Return {
-			soonest = g
+		if earliest == nil || g.ack.Return < earliest.ack.Return {
+			earliest = g
 		}
 	}
 	return found
 }
 
-func (b *book) tokensTwice() []Violation {
+func (c *checker) duplicateTokens() []Violation {
 	var found []Violation
-	for _, g := range b.grants {
-		if !g.known {
-			found = append(found, b.violation("tokens", "a grant is told again that nobody can have been given", g.told))
+	for _, g := range c.grants {
+		if !g.hasOrigin {
+			found = append(found, c.violation("tokens", "replay of a grant that no request created", g.ack))
 		}
-		for _, o := range g.about {
+		for _, o := range g.ops {
 			if o.Kind != history.Acquire {
 				continue
 			}
-			told := o.Result.Grant
-			twice := !told.Replayed && (o.Call != g.origin.Call || o.Client != g.origin.Client)
-			if told.Holder != g.holder || o.Holder != g.holder || twice {
-				found = append(found, b.violation("tokens", fmt.Sprintf("token %d was given out twice", g.token), g.origin, o))
+			reply := o.Result.Grant
+			twice := !reply.Replayed && (o.Call != g.origin.Call || o.Client != g.origin.Client)
+			if reply.Holder != g.holder || o.Holder != g.holder || twice {
+				found = append(found, c.violation("tokens", fmt.Sprintf("token %d was issued twice", g.token), g.origin, o))
 			}
 		}
 	}

@@ -1,8 +1,8 @@
-// Package history keeps what clients asked a cluster, what they were told, and when; and what was done
-// to the cluster meanwhile. It says nothing of whether that was right: package check does.
+// Package history records client requests, their replies, injected faults and leader elections. Package check
+// verifies the result.
 //
-// Times are read from the monotonic clock of one process and count from the beginning of the history.
-// The request took effect, if it did, between its call and its return.
+// All times are offsets from the start of the recording, on one monotonic clock. A request that succeeded
+// took effect between its call and its return.
 //
-// To record a further command, add a Kind, and what its reply says to Result.
+// To record another command, add a Kind, and add the fields of its reply to Result.
 package history

@@ -9,82 +9,81 @@ import (
 	"time"
 )
 
-// Fault is something that was done to the cluster.
+// Fault is an injected failure.
 type Fault struct {
-	From, To time.Duration
-	What     string
-	Mute     []int // nodes that could not answer anybody meanwhile
+	From, To    time.Duration
+	Description string
+	Down        []int // nodes that could not reply during the fault
 }
 
-// Reign is the first time that a node was seen to lead in a term.
-type Reign struct {
+// Election records when the leader of a term was first observed.
+type Election struct {
 	Seen time.Duration
 	Node int
 	Term int64
 }
 
-// Log is a whole history: operations in the order of their calls, faults and reigns in that of their
-// beginning.
+// Log is a complete history. Each slice is sorted by start time.
 type Log struct {
-	Ops    []Op
-	Faults []Fault
-	Reigns []Reign
+	Ops       []Op
+	Faults    []Fault
+	Elections []Election
 }
 
-// Recorder collects a history. Its methods may be called by many goroutines at once.
+// Recorder collects a history. It is safe for concurrent use.
 type Recorder struct {
-	began time.Time
+	start time.Time
 
 	mu    sync.Mutex
 	log   Log
 	terms map[int64]bool
 }
 
-// NewRecorder begins a history now.
+// NewRecorder starts a recording.
 func NewRecorder() *Recorder {
-	return &Recorder{began: time.Now(), terms: map[int64]bool{}}
+	return &Recorder{start: time.Now(), terms: map[int64]bool{}}
 }
 
-// Now is the time since the beginning.
-func (r *Recorder) Now() time.Duration { return time.Since(r.began) }
+// Now returns the time since the recording started.
+func (r *Recorder) Now() time.Duration { return time.Since(r.start) }
 
-// Add notes a request that was answered, or will not be.
+// Add records a request that has completed or failed.
 func (r *Recorder) Add(o Op) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.log.Ops = append(r.log.Ops, o)
 }
 
-// AddFault notes a fault that is over.
+// AddFault records a fault that has ended.
 func (r *Recorder) AddFault(f Fault) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.log.Faults = append(r.log.Faults, f)
 }
 
-// SawLeader notes that a node said that it led in a term.
-func (r *Recorder) SawLeader(node int, term int64) {
+// AddLeader records the leader of a term, unless the term is already known.
+func (r *Recorder) AddLeader(node int, term int64) {
 	now := r.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.terms[term] {
 		r.terms[term] = true
-		r.log.Reigns = append(r.log.Reigns, Reign{now, node, term})
+		r.log.Elections = append(r.log.Elections, Election{now, node, term})
 	}
 }
 
-// Log is what has been recorded so far.
+// Log returns a copy of the history so far.
 func (r *Recorder) Log() Log {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	l := Log{slices.Clone(r.log.Ops), slices.Clone(r.log.Faults), slices.Clone(r.log.Reigns)}
+	l := Log{slices.Clone(r.log.Ops), slices.Clone(r.log.Faults), slices.Clone(r.log.Elections)}
 	slices.SortStableFunc(l.Ops, func(a, b Op) int { return cmp.Compare(a.Call, b.Call) })
 	slices.SortStableFunc(l.Faults, func(a, b Fault) int { return cmp.Compare(a.From, b.From) })
 	return l
 }
 
-// Of are the operations on one semaphore.
-func (l Log) Of(key string) []Op {
+// ForKey returns the operations on one semaphore.
+func (l Log) ForKey(key string) []Op {
 	var ops []Op
 	for _, o := range l.Ops {
 		if o.Key == key {
@@ -94,7 +93,7 @@ func (l Log) Of(key string) []Op {
 	return ops
 }
 
-// Keys are the semaphores that occur, in order.
+// Keys returns the sorted keys of all semaphores.
 func (l Log) Keys() []string {
 	var keys []string
 	for _, o := range l.Ops {
@@ -104,7 +103,7 @@ func (l Log) Keys() []string {
 	return slices.Compact(keys)
 }
 
-// WriteTo writes the whole history, a line each, in the order of calls.
+// WriteTo writes the history in chronological order, one event per line.
 func (l Log) WriteTo(w io.Writer) (int64, error) {
 	var written int64
 	for _, line := range l.lines(func(Op) bool { return true }, 0, 1<<62) {
@@ -117,13 +116,13 @@ func (l Log) WriteTo(w io.Writer) (int64, error) {
 	return written, nil
 }
 
-// Excerpt is what happened to a semaphore in a span of time, and to the cluster, at most most lines.
-func (l Log) Excerpt(key string, from, to time.Duration, most int) string {
+// Excerpt formats up to maxLines events in [from, to], omitting operations on other semaphores.
+func (l Log) Excerpt(key string, from, to time.Duration, maxLines int) string {
 	lines := l.lines(func(o Op) bool { return o.Key == key && o.Kind != Waiters }, from, to)
 	text := ""
 	for i, line := range lines {
-		if i == most {
-			text += fmt.Sprintf("  … and %d lines\n", len(lines)-most)
+		if i == maxLines {
+			text += fmt.Sprintf("  … and %d more lines\n", len(lines)-maxLines)
 			break
 		}
 		text += "  " + line + "\n"
@@ -131,25 +130,25 @@ func (l Log) Excerpt(key string, from, to time.Duration, most int) string {
 	return text
 }
 
-func (l Log) lines(wanted func(Op) bool, from, to time.Duration) []string {
+func (l Log) lines(include func(Op) bool, from, to time.Duration) []string {
 	type line struct {
 		at   time.Duration
 		text string
 	}
 	var all []line
 	for _, o := range l.Ops {
-		if wanted(o) && o.Return >= from && o.Call <= to {
+		if include(o) && o.Return >= from && o.Call <= to {
 			all = append(all, line{o.Call, o.String()})
 		}
 	}
 	for _, f := range l.Faults {
 		if f.To >= from && f.From <= to {
-			all = append(all, line{f.From, fmt.Sprintf("%s - %s  FAULT %s", stamp(f.From), stamp(f.To), f.What)})
+			all = append(all, line{f.From, fmt.Sprintf("%s - %s  FAULT %s", timestamp(f.From), timestamp(f.To), f.Description)})
 		}
 	}
-	for _, r := range l.Reigns {
+	for _, r := range l.Elections {
 		if r.Seen >= from && r.Seen <= to {
-			all = append(all, line{r.Seen, fmt.Sprintf("%s              node %d leads in term %d", stamp(r.Seen), r.Node, r.Term)})
+			all = append(all, line{r.Seen, fmt.Sprintf("%s              node %d is the leader of term %d", timestamp(r.Seen), r.Node, r.Term)})
 		}
 	}
 	slices.SortStableFunc(all, func(a, b line) int { return cmp.Compare(a.at, b.at) })

@@ -6,10 +6,10 @@ import (
 	"time"
 )
 
-// Kind is what was asked.
+// Kind is the name of a command, without the "SEM." prefix.
 type Kind string
 
-// The commands that are recorded.
+// The recorded commands.
 const (
 	Acquire Kind = "ACQUIRE"
 	Renew   Kind = "RENEW"
@@ -17,17 +17,17 @@ const (
 	Check   Kind = "CHECK"
 	Cancel  Kind = "CANCEL"
 	Waiters Kind = "WAITERS"
-	Count   Kind = "INFO"
+	Info    Kind = "INFO"
 )
 
-// Op is one request and its answer.
+// Op is a request and its result.
 type Op struct {
-	Client  int // which of the clients asked; one asks one thing at a time
-	Node    int // whom it asked
+	Client  int // each client has at most one request in flight
+	Node    int // node that received the request
 	Kind    Kind
 	Key     string
 	Holder  string
-	Token   int64 // as asked; 0: without
+	Token   int64 // 0 if the request has no token
 	Permits int64
 	Lease   time.Duration
 	Wait    time.Duration
@@ -38,36 +38,36 @@ type Op struct {
 	Result Result
 }
 
-// Outcome is what the answer says of the effect.
+// Outcome classifies a result by whether the request took effect.
 type Outcome string
 
 const (
-	// Done is a reply: a grant, a number, a listing.
+	// Done means that the request succeeded.
 	Done Outcome = "done"
-	// Null is no permit in time.
+	// Null means that no permit was granted in time.
 	Null Outcome = "null"
-	// Refused is an error that says that nothing happened.
-	Refused Outcome = "refused"
-	// Unknown is an error that does not say, or no answer at all: it may have taken effect, or may yet.
+	// Rejected means that the request failed and had no effect.
+	Rejected Outcome = "rejected"
+	// Unknown means that the request may have taken effect, or still may.
 	Unknown Outcome = "unknown"
 )
 
-// Codes of results that are not an error reply's first word.
+// Result codes for requests that received no reply.
 const (
-	Broken = "broken"  // the connection ended
-	HungUp = "hung up" // the client ended it on purpose
-	Silent = "silent"  // no answer for as long as the client was patient
+	Broken   = "broken"  // the connection failed
+	HungUp   = "hung up" // the client disconnected on purpose
+	TimedOut = "timeout" // the client's read timed out
 )
 
-// Result is what an answer says.
+// Result is a parsed reply.
 type Result struct {
-	Outcome Outcome
-	Code    string   // of Refused and Unknown
-	Text    string   // of Refused and Unknown
-	Grant   Grant    // of Acquire
-	Number  int64    // of Renew, Release, Check, Cancel
-	Line    []string // of Waiters: holders, in order
-	Books   Books    // of Count
+	Outcome  Outcome
+	Code     string   // for Rejected and Unknown
+	Text     string   // for Rejected and Unknown
+	Grant    Grant    // for Acquire
+	Number   int64    // for Renew, Release, Check and Cancel
+	Queue    []string // for Waiters: holder IDs in queue order
+	Counters Counters // for Info
 }
 
 // Grant is the reply to an Acquire.
@@ -75,43 +75,43 @@ type Grant struct {
 	Holder   string
 	Token    int64
 	Slots    []int64
-	Lease    time.Duration // what was left of it
+	Lease    time.Duration // time remaining
 	Replayed bool
 }
 
-// Books is the part of SEM.INFO that is checked.
-type Books struct {
+// Counters holds the recorded fields of SEM.INFO.
+type Counters struct {
 	Capacity, InUse, Available, Holders, Waiters int64
 }
 
-// String is a line of a log.
+// String formats o as one log line.
 func (o Op) String() string {
-	return fmt.Sprintf("%s - %s  client %d, node %d: %s = %s", stamp(o.Call), stamp(o.Return), o.Client, o.Node, o.asked(), o.Result.answer(o.Kind))
+	return fmt.Sprintf("%s - %s  client %d, node %d: %s = %s", timestamp(o.Call), timestamp(o.Return), o.Client, o.Node, o.command(), o.Result.format(o.Kind))
 }
 
-func stamp(d time.Duration) string { return fmt.Sprintf("%9.4f", d.Seconds()) }
+func timestamp(d time.Duration) string { return fmt.Sprintf("%9.4f", d.Seconds()) }
 
-func (o Op) asked() string {
-	words := []string{string(o.Kind), o.Key, o.Holder}
+func (o Op) command() string {
+	args := []string{string(o.Kind), o.Key, o.Holder}
 	if o.Token != 0 {
-		words = append(words, fmt.Sprint("TOKEN ", o.Token))
+		args = append(args, fmt.Sprint("TOKEN ", o.Token))
 	}
 	if o.Kind == Acquire {
-		words = append(words, fmt.Sprint("PERMITS ", o.Permits))
+		args = append(args, fmt.Sprint("PERMITS ", o.Permits))
 	}
 	if o.Lease != 0 {
-		words = append(words, fmt.Sprint("LEASE ", o.Lease.Milliseconds()))
+		args = append(args, fmt.Sprint("LEASE ", o.Lease.Milliseconds()))
 	}
 	if o.Wait != 0 {
-		words = append(words, fmt.Sprint("WAIT ", o.Wait.Milliseconds()))
+		args = append(args, fmt.Sprint("WAIT ", o.Wait.Milliseconds()))
 	}
 	if o.Fresh {
-		words = append(words, "FRESH")
+		args = append(args, "FRESH")
 	}
-	return strings.Join(words, " ")
+	return strings.Join(args, " ")
 }
 
-func (r Result) answer(kind Kind) string {
+func (r Result) format(kind Kind) string {
 	switch {
 	case r.Outcome == Null:
 		return "null"
@@ -120,9 +120,9 @@ func (r Result) answer(kind Kind) string {
 	case kind == Acquire:
 		return fmt.Sprintf("%+v", r.Grant)
 	case kind == Waiters:
-		return fmt.Sprint(r.Line)
-	case kind == Count:
-		return fmt.Sprintf("%+v", r.Books)
+		return fmt.Sprint(r.Queue)
+	case kind == Info:
+		return fmt.Sprintf("%+v", r.Counters)
 	}
 	return fmt.Sprint(r.Number)
 }

@@ -11,39 +11,37 @@ import (
 )
 
 const (
-	// extraPatience is how much longer a caller listens than an answer may take, so that one that comes
-	// too late is told from one that does not come.
-	extraPatience = time.Second
-	// redialAfter is the pause after a node that could not be reached.
-	redialAfter = 30 * time.Millisecond
+	// timeoutMargin extends the read timeout, to distinguish a late reply from a missing one.
+	timeoutMargin = time.Second
+	// redialDelay is the pause after a failed dial.
+	redialDelay = 30 * time.Millisecond
 )
 
 // unreachable is the code of a request that was never sent. It is not recorded.
 const unreachable = "unreachable"
 
-// Caller sends requests to one node at a time and records what becomes of them. It belongs to one
-// goroutine.
+// Caller sends requests to one node at a time and records the results. It is not safe for concurrent use.
 type Caller struct {
 	ID      int
-	Addrs   []string // of the nodes
-	Setup   check.Setup
+	Addrs   []string // client addresses in node order
+	Config  check.Config
 	History *history.Recorder
 	Random  *rand.Rand
 
-	node int // counts from 1; 0: none chosen
+	node int // numbered from 1; 0 until a node is chosen
 	conn *resp.Conn
 }
 
-// Turn makes the caller go to this node.
-func (c *Caller) Turn(node int) {
+// UseNode directs later requests to the given node.
+func (c *Caller) UseNode(node int) {
 	if c.node != node {
 		c.Close()
 		c.node = node
 	}
 }
 
-// RejectingServer makes the caller go to another node, if there is one.
-func (c *Caller) RejectingServer() {
+// SwitchNode directs later requests to a random other node, if there is one.
+func (c *Caller) SwitchNode() {
 	next := 1 + c.Random.IntN(len(c.Addrs))
 	if next == c.node {
 		next = 1 + next%len(c.Addrs)
@@ -52,7 +50,7 @@ func (c *Caller) RejectingServer() {
 	c.node = next
 }
 
-// Close ends the connection. The caller may go on with a new one.
+// Close closes the connection. The next request opens a new one.
 func (c *Caller) Close() {
 	if c.conn != nil {
 		c.conn.Close()
@@ -60,23 +58,22 @@ func (c *Caller) Close() {
 	}
 }
 
-// Ask sends a request and returns what became of it. A caller whose request could not be sent turns
-// to another node.
-func (c *Caller) Ask(o history.Op) history.Result {
-	return c.send(o, check.Patience(c.Setup, o)+extraPatience, history.Silent)
+// Do sends a request and returns its result. If the dial fails, the next request uses another node.
+func (c *Caller) Do(o history.Op) history.Result {
+	return c.send(o, check.ReplyTimeout(c.Config, o)+timeoutMargin, history.TimedOut)
 }
 
-// HangUp sends a request and ends the connection if there is no answer soon.
-func (c *Caller) HangUp(o history.Op, soon time.Duration) history.Result {
-	return c.send(o, soon, history.HungUp)
+// HangUp sends a request and disconnects unless the reply arrives within timeout.
+func (c *Caller) HangUp(o history.Op, timeout time.Duration) history.Result {
+	return c.send(o, timeout, history.HungUp)
 }
 
-func (c *Caller) send(o history.Op, patience time.Duration, impatient string) history.Result {
+func (c *Caller) send(o history.Op, timeout time.Duration, timeoutCode string) history.Result {
 	if !c.connect() {
-		return history.Result{Outcome: history.Refused, Code: unreachable}
+		return history.Result{Outcome: history.Rejected, Code: unreachable}
 	}
 	o.Client, o.Node, o.Call = c.ID, c.node, c.History.Now()
-	o.Result = c.exchange(o, patience, impatient)
+	o.Result = c.roundTrip(o, timeout, timeoutCode)
 	o.Return = c.History.Now()
 	c.History.Add(o)
 	if o.Result.Outcome == history.Unknown {
@@ -94,27 +91,27 @@ func (c *Caller) connect() bool {
 	}
 	conn, err := resp.Dial(c.Addrs[c.node-1])
 	if err != nil {
-		c.RejectingServer()
-		<-time.After(redialAfter)
+		c.SwitchNode()
+		<-time.After(redialDelay)
 		return false
 	}
 	c.conn = conn
 	return true
 }
 
-func (c *Caller) exchange(o history.Op, patience time.Duration, impatient string) history.Result {
+func (c *Caller) roundTrip(o history.Op, timeout time.Duration, timeoutCode string) history.Result {
 	broken := func(err error) history.Result {
 		return history.Result{Outcome: history.Unknown, Code: history.Broken, Text: err.Error()}
 	}
-	if err := c.conn.Send(words(o)...); err != nil {
+	if err := c.conn.Send(commandArgs(o)...); err != nil {
 		return broken(err)
 	}
-	reply, err := c.conn.Receive(patience)
+	reply, err := c.conn.Receive(timeout)
 	if os.IsTimeout(err) {
-		return history.Result{Outcome: history.Unknown, Code: impatient}
+		return history.Result{Outcome: history.Unknown, Code: timeoutCode}
 	}
 	if err != nil {
 		return broken(err)
 	}
-	return read(o, reply)
+	return parseReply(o, reply)
 }

@@ -1,10 +1,9 @@
-// Package load is the clients of a fault test. Each works through one attempt after another, every one
-// under a holder's id of its own: acquire, at once or in line; hold, look, renew, ask again; release,
-// once or twice, or leave it to the lease. It does what the documentation asks of clients: who waited
-// renews before it relies on the lease; who was not answered asks again with the same holder, at
-// another node, or cancels and releases.
+// Package load generates the workload of a chaos test and records it in a history.
 //
-// Every request and its answer goes into a history. Watchers look at lines, books and leaders meanwhile.
+// A [Client] repeatedly acquires a permit under a new holder ID, checks, renews or replays the grant, and
+// then releases it or lets it expire. It follows the documented client rules: it renews after a wait, and
+// after an unknown outcome it either retries on another node or cancels and releases. A [Watcher] samples
+// queues, counters and leadership.
 //
-// To add a thing that clients do, add a method to attempt.go, and let hold or begin choose it.
+// To add a client action, add a method to client.go and call it from acquire or hold.
 package load

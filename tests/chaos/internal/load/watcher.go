@@ -4,35 +4,33 @@ import (
 	"context"
 	"time"
 
-	"github.com/semserver/semserver/tests/chaos/internal/fleet"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
+	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
 )
 
-// lookEvery is the pause between two looks.
-const lookEvery = 60 * time.Millisecond
+const pollInterval = 60 * time.Millisecond
 
-// Watcher looks at lines and books through one node, and whether the node leads. It belongs to one
-// goroutine.
+// Watcher polls one node for queues, counters and its Raft role. It is not safe for concurrent use.
 type Watcher struct {
 	*Caller
 	Node       int
 	Semaphores []Semaphore
 }
 
-// Run goes on until the context ends.
+// Run polls until ctx is done.
 func (w *Watcher) Run(ctx context.Context) {
 	defer w.Close()
 	for i := 0; ctx.Err() == nil; i++ {
-		if role, term, err := fleet.Role(w.Addrs[w.Node-1]); err == nil && role == "leader" {
-			w.History.SawLeader(w.Node, term)
+		if role, term, err := testcluster.Role(w.Addrs[w.Node-1]); err == nil && role == "leader" {
+			w.History.AddLeader(w.Node, term)
 		}
-		w.Turn(w.Node)
+		w.UseNode(w.Node)
 		s := w.Semaphores[i%len(w.Semaphores)]
-		w.Ask(history.Op{Kind: history.Waiters, Key: s.Key})
+		w.Do(history.Op{Kind: history.Waiters, Key: s.Key})
 		if i%3 == 0 {
-			w.Turn(w.Node)
-			w.Ask(history.Op{Kind: history.Count, Key: s.Key})
+			w.UseNode(w.Node)
+			w.Do(history.Op{Kind: history.Info, Key: s.Key})
 		}
-		<-time.After(lookEvery)
+		<-time.After(pollInterval)
 	}
 }

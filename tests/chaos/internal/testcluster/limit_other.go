@@ -1,0 +1,9 @@
+//go:build !linux
+
+package testcluster
+
+import "errors"
+
+const unlimited = 1<<64 - 1
+
+func limitFileSize(int, uint64) error { return errors.New("disk faults require Linux") }
