@@ -1,20 +1,13 @@
-// Command bench measures a semserver against its speed targets, beside a Redis and an etcd on the same
-// machine.
+// Command bench measures semserver against its performance targets, with Redis and etcd as baselines.
 //
-// It starts everything itself: its own binary, as one node, as three, and before a Redis; redis-server twice
-// (every write fsynced; nothing on disk); an etcd of three nodes; all on loopback, with data in temporary
-// folders. The
-// load on semserver and Redis is semctl bench. The load on etcd is the program in etcd/, a module of its
-// own with etcd's Go client: as many clients, at the same places, each with a connection and a lock of its
-// own. Both sides are measured in turn, the medians of several rounds are compared, and what is quoted is
-// the ratio: absolute figures of a shared machine move by a third from run to run. Three nodes share the
-// processors and the disk of this one machine, which is harder on them than three machines are.
+// It starts all servers on loopback, with data in temporary directories. "semctl bench" generates the load
+// for semserver and Redis, and the program in etcd/ generates the equivalent load for etcd. The baseline for
+// Redis mode is a minimal script sent directly to the same Redis.
 //
-// Redis mode is compared with the simplest script of its kind, sent straight to the same Redis: what
-// semserver adds is one more program on the way, and what it saves is calls.
+// Absolute numbers on a shared machine vary by a third between runs, so bench alternates between semserver
+// and the baseline and reports the median ratio. The nodes of a cluster share one machine's CPUs and disk.
 //
-// It prints a table with each target and whether it was met. Being slow is no error: the exit status
-// is 0 unless something could not be measured at all.
+// The output is a table of results and targets. A missed target does not affect the exit status.
 //
-// To add a measurement, write a function in a file of its own and edit measurements in main.go.
+// To add a measurement, write a function in a new file and list it in measurements in main.go.
 package main

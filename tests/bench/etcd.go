@@ -14,30 +14,30 @@ import (
 	"github.com/semserver/semserver/tests/internal/node"
 )
 
-// etcdLoad is how long one run of locks takes.
-const etcdLoad = 3 * time.Second
+// etcdDuration is the length of one etcd run.
+const etcdDuration = 3 * time.Second
 
-// etcdCluster is an etcd on this machine, and the program that puts locks on it.
+// etcdCluster is a local etcd cluster and its load generator.
 type etcdCluster struct {
 	commands []*exec.Cmd
 	clients  []string
 	program  string
 }
 
-// lookForEtcd says so before anything is measured when there is no etcd.
-func lookForEtcd() error {
+// checkEtcd returns an error if etcd is not installed.
+func checkEtcd() error {
 	if _, err := exec.LookPath("etcd"); err != nil {
-		return fmt.Errorf("there is no etcd to compare with: install it (in Debian: apt-get install etcd-server), or leave it out by -etcd=false: %w", err)
+		return fmt.Errorf("install etcd (Debian: apt-get install etcd-server) or pass -etcd=false: %w", err)
 	}
 	return nil
 }
 
-// startEtcd starts so many nodes of etcd, and builds what loads them.
+// startEtcd builds the load generator and starts count etcd nodes.
 func (b *bench) startEtcd(count int) (*etcdCluster, error) {
-	c := &etcdCluster{program: filepath.Join(b.folder, "etcd-locks")}
-	b.progress("building the load for etcd")
+	c := &etcdCluster{program: filepath.Join(b.dir, "etcd-locks")}
+	b.progress("building the etcd load generator")
 	if out, err := exec.Command("go", "-C", "tests/bench/etcd", "build", "-o", c.program, ".").CombinedOutput(); err != nil {
-		return nil, fmt.Errorf("build the load for etcd (run this from the root of the repository): %w\n%s", err, out)
+		return nil, fmt.Errorf("build the etcd load generator (run bench from the repository root): %w\n%s", err, out)
 	}
 	var peers, members []string
 	for i := range count {
@@ -53,9 +53,9 @@ func (b *bench) startEtcd(count int) (*etcdCluster, error) {
 		members = append(members, fmt.Sprintf("e%d=http://%s", i, peer))
 	}
 	for i := range count {
-		data, err := os.MkdirTemp(b.folder, "etcd-")
+		data, err := os.MkdirTemp(b.dir, "etcd-")
 		if err != nil {
-			return nil, fmt.Errorf("make a data directory: %w", err)
+			return nil, fmt.Errorf("create data directory: %w", err)
 		}
 		command := exec.Command("etcd", "--name", "e"+strconv.Itoa(i), "--data-dir", data,
 			"--listen-client-urls", "http://"+c.clients[i], "--advertise-client-urls", "http://"+c.clients[i],
@@ -70,13 +70,13 @@ func (b *bench) startEtcd(count int) (*etcdCluster, error) {
 	return c, c.ready()
 }
 
-// ready waits until every node takes connections.
+// ready waits until every node accepts connections.
 func (c *etcdCluster) ready() error {
 	for _, addr := range c.clients {
 		for deadline := time.Now().Add(30 * time.Second); ; {
 			conn, err := net.Dial("tcp", addr)
 			if err == nil {
-				_ = conn.Close() // nothing was said
+				_ = conn.Close()
 				break
 			}
 			if time.Now().After(deadline) {
@@ -89,24 +89,24 @@ func (c *etcdCluster) ready() error {
 	return nil
 }
 
-// load returns pairs of lock and unlock per second, each client with a connection and a lock of its own.
-func (c *etcdCluster) load(ctx context.Context, p place) (float64, error) {
+// load returns lock/unlock pairs per second. Each client has its own connection and lock.
+func (c *etcdCluster) load(ctx context.Context, p placement) (float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, loadTimeout)
 	defer cancel()
-	var complaint strings.Builder
+	var stderr strings.Builder
 	program := exec.CommandContext(ctx, c.program, "-endpoints", strings.Join(c.clients, ","), "-at", string(p),
-		"-workers", strconv.Itoa(connections), "-for", etcdLoad.String())
-	program.Stderr = &complaint
+		"-workers", strconv.Itoa(connections), "-for", etcdDuration.String())
+	program.Stderr = &stderr
 	out, err := program.Output()
 	if err != nil {
-		return 0, fmt.Errorf("load etcd: %w: %s", err, complaint.String())
+		return 0, fmt.Errorf("run the etcd load generator: %w: %s", err, stderr.String())
 	}
 	return strconv.ParseFloat(strings.TrimSpace(string(out)), 64)
 }
 
 func (c *etcdCluster) stop() {
 	for _, command := range c.commands {
-		// It keeps nothing that is needed, and its exit status says only that it was killed.
+		// The data is disposable, and Wait only reports the kill.
 		_ = command.Process.Kill()
 		_ = command.Wait()
 	}

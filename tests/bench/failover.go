@@ -10,12 +10,12 @@ import (
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-// failovers is how often the leader is killed.
+// failovers is the number of times the leader is killed.
 const failovers = 20
 
-// failover measures how long after the death of the leader a client gets its next permit at a survivor.
+// failover measures the time from a leader crash to the next grant on another node.
 func failover(ctx context.Context, b *bench) error {
-	c, err := b.several(3)
+	c, err := b.startCluster(3)
 	if err != nil {
 		return err
 	}
@@ -35,15 +35,15 @@ func failover(ctx context.Context, b *bench) error {
 	slices.Sort(gaps)
 	p95 := gaps[(len(gaps)*95+99)/100-1]
 	b.rows = append(b.rows, row{
-		what:   "leader killed: time to the next grant at a survivor, p95",
-		figure: fmt.Sprintf("%.0f ms", p95*1e3), against: fmt.Sprintf("p50 %.0f ms, worst of %d %.0f ms", median(gaps)*1e3, failovers, gaps[failovers-1]*1e3),
+		name:  "failover: time to the next grant, p95",
+		value: fmt.Sprintf("%.0f ms", p95*1e3), baseline: fmt.Sprintf("p50 %.0f ms, worst of %d %.0f ms", median(gaps)*1e3, failovers, gaps[failovers-1]*1e3),
 		target: "<= 1500 ms", passed: p95 <= 1.5,
 	})
 	return nil
 }
 
-// killLeader kills it, waits for a grant at another node, and starts it again.
-func (c *several) killLeader(round int) (seconds float64, err error) {
+// killLeader kills the leader, times the next grant on another node, and restarts the killed node.
+func (c *cluster) killLeader(round int) (seconds float64, err error) {
 	leader, err := c.leader()
 	if err != nil {
 		return 0, err
@@ -53,13 +53,13 @@ func (c *several) killLeader(round int) (seconds float64, err error) {
 		return 0, err
 	}
 	defer conn.Close()
-	if err := isGrant(conn.Do("SEM.ACQUIRE", "door", "HOLDER", fmt.Sprint("before", round), "CAPACITY", 1000)); err != nil {
+	if err := expectGrant(conn.Do("SEM.ACQUIRE", "lock", "HOLDER", fmt.Sprint("before", round), "CAPACITY", 1000)); err != nil {
 		return 0, err
 	}
 	c.nodes[leader].Kill()
 	began := time.Now()
-	for try := 0; ; try++ {
-		err := isGrant(conn.Do("SEM.ACQUIRE", "door", "HOLDER", fmt.Sprint("after", round)))
+	for {
+		err := expectGrant(conn.Do("SEM.ACQUIRE", "lock", "HOLDER", fmt.Sprint("after", round)))
 		if err == nil {
 			break
 		}

@@ -5,15 +5,16 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-// handoverSamples is how many hand-overs and plain acquires one round times.
+// handoverSamples is the number of handovers per round.
 const handoverSamples = 500
 
-// handover compares the time from a release to the next waiter's grant with a plain acquire's.
+// handover measures the time from a release to the next waiter's grant on a single node.
 func handover(ctx context.Context, b *bench) error {
-	s, err := b.semserver()
+	s, err := b.startSemserver()
 	if err != nil {
 		return err
 	}
@@ -23,10 +24,10 @@ func handover(ctx context.Context, b *bench) error {
 		return err
 	}
 	defer next.Close()
-	if err := isText(s.conn.Do("SEM.CREATE", "pool", 1)); err != nil {
+	if err := expectString(s.conn.Do("SEM.CREATE", "pool", 1)); err != nil {
 		return err
 	}
-	r, err := b.handOvers(ctx, "one node", s.conn, next)
+	r, err := b.measureHandovers(ctx, "one node", s.conn, next)
 	if err != nil {
 		return err
 	}
@@ -34,104 +35,126 @@ func handover(ctx context.Context, b *bench) error {
 	return nil
 }
 
-// handOvers measures those of a holder to another client in line. They are compared with plain acquires
-// of the holder and of the other, whichever are slower.
-func (b *bench) handOvers(ctx context.Context, where string, holder, next *resp.Conn) (row, error) {
-	var overs, plains []float64
+// measureHandovers times handovers from holder to next. The baseline is an uncontended acquire by the slower
+// of the two clients.
+func (b *bench) measureHandovers(ctx context.Context, where string, holder, next *resp.Conn) (row, error) {
+	var handovers, acquires []float64
 	for round := range b.rounds {
 		if err := ctx.Err(); err != nil {
 			return row{}, err
 		}
-		var over, near, far []float64
+		var handover, holderAcquires, nextAcquires []float64
 		for range handoverSamples {
-			t, err := handOver(holder, next)
+			t, err := timeHandover(holder, next)
 			if err != nil {
 				return row{}, err
 			}
-			over, near, far = append(over, t.over.Seconds()), append(near, t.holder.Seconds()), append(far, t.next.Seconds())
+			handover, holderAcquires, nextAcquires = append(handover, t.handover.Seconds()), append(holderAcquires, t.holder.Seconds()), append(nextAcquires, t.next.Seconds())
 		}
-		p, o := max(median(near), median(far))*1e6, median(over)*1e6
-		b.progress("handover, %s, round %d: acquire %.0f µs, hand-over %.0f µs", where, round+1, p, o)
-		plains, overs = append(plains, p), append(overs, o)
+		p, o := max(median(holderAcquires), median(nextAcquires))*1e6, median(handover)*1e6
+		b.progress("handover, %s, round %d: acquire %.0f µs, handover %.0f µs", where, round+1, p, o)
+		acquires, handovers = append(acquires, p), append(handovers, o)
 	}
-	ratio := medianRatio(overs, plains)
+	ratio := medianRatio(handovers, acquires)
 	return row{
-		what:    fmt.Sprintf("hand-over from a release to the next grant, p50, %s", where),
-		figure:  fmt.Sprintf("%.0f µs", median(overs)),
-		against: fmt.Sprintf("plain acquire %.0f µs", median(plains)),
-		ratio:   fmt.Sprintf("%.2f", ratio),
-		target:  "<= 1.3", passed: ratio <= 1.3,
+		name:     fmt.Sprintf("handover from a release to the next grant, p50, %s", where),
+		value:    fmt.Sprintf("%.0f µs", median(handovers)),
+		baseline: fmt.Sprintf("uncontended acquire %.0f µs", median(acquires)),
+		ratio:    fmt.Sprintf("%.2f", ratio),
+		target:   "<= 1.3", passed: ratio <= 1.3,
 	}, nil
 }
 
-// times is how long a plain acquire of each client took, and a hand-over from one to the other.
-type times struct{ holder, next, over time.Duration }
+// handoverTimes holds the latency of each client's uncontended acquire and of the handover.
+type handoverTimes struct{ holder, next, handover time.Duration }
 
-// handOver times one plain acquire of each client, and one hand-over of the permit.
-func handOver(holder, next *resp.Conn) (t times, err error) {
-	if t.next, err = plain(next, "b"); err != nil {
+// timeHandover takes one sample.
+func timeHandover(holder, next *resp.Conn) (t handoverTimes, err error) {
+	if t.next, err = timeAcquire(next, "b"); err != nil {
 		return t, err
 	}
-	if err := released(next.Do("SEM.RELEASE", "pool", "b")); err != nil {
+	if err := expectReleased(next.Do("SEM.RELEASE", "pool", "b")); err != nil {
 		return t, err
 	}
-	if t.holder, err = plain(holder, "a"); err != nil {
+	if t.holder, err = timeAcquire(holder, "a"); err != nil {
 		return t, err
 	}
 	if err := next.Send("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 60000); err != nil {
 		return t, err
 	}
-	if err := waiting(holder, "pool", 1); err != nil {
+	if err := awaitWaiters(holder, "pool", 1); err != nil {
 		return t, err
 	}
 	began := time.Now()
 	if err := holder.Send("SEM.RELEASE", "pool", "a"); err != nil {
 		return t, err
 	}
-	if err := isGrant(next.Receive(resp.Timeout)); err != nil {
+	if err := expectGrant(next.Receive(resp.Timeout)); err != nil {
 		return t, err
 	}
-	t.over = time.Since(began)
-	if err := released(holder.Receive(resp.Timeout)); err != nil {
+	t.handover = time.Since(began)
+	if err := expectReleased(holder.Receive(resp.Timeout)); err != nil {
 		return t, err
 	}
-	return t, released(next.Do("SEM.RELEASE", "pool", "b"))
+	return t, expectReleased(next.Do("SEM.RELEASE", "pool", "b"))
 }
 
-// plain times an acquire of a free permit.
-func plain(conn *resp.Conn, holder string) (time.Duration, error) {
+// timeAcquire times an uncontended acquire.
+func timeAcquire(conn *resp.Conn, holder string) (time.Duration, error) {
 	began := time.Now()
-	err := isGrant(conn.Do("SEM.ACQUIRE", "pool", "HOLDER", holder))
+	err := expectGrant(conn.Do("SEM.ACQUIRE", "pool", "HOLDER", holder))
 	return time.Since(began), err
 }
 
-func released(reply any, err error) error {
-	if err == nil && reply != int64(1) {
-		return fmt.Errorf("release got %v, want 1", reply)
-	}
-	return err
-}
-
-func isGrant(reply any, err error) error {
+// clusterHandover measures handovers within and between the nodes of a three-node cluster.
+func clusterHandover(ctx context.Context, b *bench) error {
+	c, err := b.startCluster(3)
 	if err != nil {
 		return err
 	}
-	if parts, ok := reply.([]any); !ok || len(parts) != 5 {
-		return fmt.Errorf("acquire got %v, want a grant", reply)
+	defer c.stop()
+	i, err := c.leader()
+	if err != nil {
+		return err
+	}
+	leader, follower, other := c.nodes[i], c.nodes[(i+1)%3], c.nodes[(i+2)%3]
+	conn, err := resp.Dial(leader.Addr)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+	if err := expectString(conn.Do("SEM.CREATE", "pool", 1)); err != nil {
+		return err
+	}
+	for _, route := range []struct {
+		from, to string
+		holder   *node.Node
+		next     *node.Node
+	}{
+		{"leader", "leader", leader, leader},
+		{"leader", "follower", leader, follower},
+		{"follower", "leader", follower, leader},
+		{"follower", "other follower", follower, other},
+	} {
+		r, err := b.handoversBetween(ctx, fmt.Sprintf("three nodes, %s to %s", route.from, route.to), route.holder, route.next)
+		if err != nil {
+			return err
+		}
+		b.rows = append(b.rows, r)
 	}
 	return nil
 }
 
-// waiting waits until n clients stand in line.
-func waiting(conn *resp.Conn, key string, n int64) error {
-	for deadline := time.Now().Add(resp.Timeout); time.Now().Before(deadline); {
-		fields, err := info(conn, key)
-		if err != nil {
-			return err
-		}
-		if fields["waiters"] == n {
-			return nil
-		}
+func (b *bench) handoversBetween(ctx context.Context, where string, from, to *node.Node) (row, error) {
+	holder, err := resp.Dial(from.Addr)
+	if err != nil {
+		return row{}, err
 	}
-	return fmt.Errorf("%d clients did not join the line within %v", n, resp.Timeout)
+	defer holder.Close()
+	next, err := resp.Dial(to.Addr)
+	if err != nil {
+		return row{}, err
+	}
+	defer next.Close()
+	return b.measureHandovers(ctx, where, holder, next)
 }

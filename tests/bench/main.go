@@ -20,7 +20,7 @@ type settings struct {
 	only     string
 	binary   string
 	semctl   string
-	folder   string
+	dir      string
 	requests map[int]int // by pipeline depth
 	waiters  int
 	leases   int
@@ -40,28 +40,28 @@ func main() {
 func parse(args []string) (settings, error) {
 	s := settings{requests: map[int]int{}}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	flags.IntVar(&s.rounds, "rounds", 5, "`times` that each figure is measured; the median counts")
-	flags.StringVar(&s.only, "only", "", "measure only what this `word` is part of: "+strings.Join(names(), ", "))
-	flags.StringVar(&s.binary, "binary", "", "`path` of a semserver; without it one is built")
-	flags.StringVar(&s.semctl, "semctl", "", "`path` of a semctl; without it one is built")
-	flags.StringVar(&s.folder, "dir", "", "`folder` for data, on the disk to be measured (default: the system's temporary folder)")
-	single := flags.Int("requests", 50_000, "requests of one throughput run without pipelining")
-	deep := flags.Int("requests16", 200_000, "requests of one throughput run with 16 in a pipeline")
-	flags.IntVar(&s.waiters, "waiters", 10_000, "connections that wait while memory is measured")
-	flags.IntVar(&s.leases, "leases", 100_000, "leases that end in one instant")
-	flags.IntVar(&s.idle, "idle", 100_000, "idle semaphores while the CPU use of Redis is measured")
-	flags.BoolVar(&s.etcd, "etcd", true, "compare three nodes with an etcd; with false they are measured without one")
+	flags.IntVar(&s.rounds, "rounds", 5, "`number` of rounds per measurement; the median is reported")
+	flags.StringVar(&s.only, "only", "", "run only measurements whose name contains `text`: "+strings.Join(names(), ", "))
+	flags.StringVar(&s.binary, "binary", "", "`path` to semserver (default: build it)")
+	flags.StringVar(&s.semctl, "semctl", "", "`path` to semctl (default: build it)")
+	flags.StringVar(&s.dir, "dir", "", "data `directory`, on the disk to measure (default: the system's temporary directory)")
+	single := flags.Int("requests", 50_000, "requests per throughput run without pipelining")
+	deep := flags.Int("requests16", 200_000, "requests per throughput run at pipeline depth 16")
+	flags.IntVar(&s.waiters, "waiters", 10_000, "number of waiting connections")
+	flags.IntVar(&s.leases, "leases", 100_000, "number of leases that expire at once")
+	flags.IntVar(&s.idle, "idle", 100_000, "number of idle semaphores in Redis mode")
+	flags.BoolVar(&s.etcd, "etcd", true, "compare the three-node cluster with etcd")
 	if err := flags.Parse(args); err != nil {
 		return s, err
 	}
 	s.requests[1], s.requests[16] = *single, *deep
 	if least := slices.Min([]int{s.rounds, *single, *deep, s.waiters, s.leases, s.idle}); least < 1 {
-		return s, fmt.Errorf("a count of %d measures nothing", least)
+		return s, fmt.Errorf("invalid count %d: must be at least 1", least)
 	}
 	return s, nil
 }
 
-// measurement is one figure, or a few that belong together.
+// measurement is a benchmark that adds one or more rows to the results.
 type measurement struct {
 	name string
 	run  func(ctx context.Context, b *bench) error
@@ -71,10 +71,10 @@ func measurements() []measurement {
 	return []measurement{
 		{"throughput", throughput},
 		{"handover", handover},
-		{"handover-three", handoverThree},
+		{"handover-three", clusterHandover},
 		{"expiry", expiry},
 		{"memory", memory},
-		{"three", three},
+		{"three", clusterThroughput},
 		{"failover", failover},
 		{"snapshot", snapshot},
 		{"redismode", redisMode},
@@ -95,9 +95,9 @@ type bench struct {
 	rows []row
 }
 
-// row is a line of the table. The target is already met when passed says so; an empty target has none.
+// row is a line of the result table. If target is empty, passed is ignored.
 type row struct {
-	what, figure, against, ratio, target string
+	name, value, baseline, ratio, target string
 	passed                               bool
 }
 
@@ -107,22 +107,22 @@ func run(ctx context.Context, args []string) error {
 		return err
 	}
 	b := &bench{settings: s}
-	if b.measures("three") && b.etcd {
-		if err := lookForEtcd(); err != nil {
+	if b.selected("three") && b.etcd {
+		if err := checkEtcd(); err != nil {
 			return err
 		}
 	}
-	b.warnOfLoad()
-	if b.folder, err = os.MkdirTemp(s.folder, "semserver-bench-"); err != nil {
-		return fmt.Errorf("make a folder: %w", err)
+	b.warnIfBusy()
+	if b.dir, err = os.MkdirTemp(s.dir, "semserver-bench-"); err != nil {
+		return fmt.Errorf("create temporary directory: %w", err)
 	}
-	defer os.RemoveAll(b.folder)
+	defer os.RemoveAll(b.dir)
 	if err := b.build(); err != nil {
 		return err
 	}
 	defer b.print()
 	for _, m := range measurements() {
-		if !b.measures(m.name) {
+		if !b.selected(m.name) {
 			continue
 		}
 		if err := m.run(ctx, b); err != nil {
@@ -132,14 +132,14 @@ func run(ctx context.Context, args []string) error {
 	return nil
 }
 
-// measures reports whether a measurement was asked for.
-func (b *bench) measures(name string) bool { return strings.Contains(name, b.only) }
+// selected reports whether -only matches a measurement.
+func (b *bench) selected(name string) bool { return strings.Contains(name, b.only) }
 
-// build builds the programs that were not given.
+// build builds the binaries that no flag provides.
 func (b *bench) build() (err error) {
 	if b.binary == "" {
 		b.progress("building semserver")
-		if b.binary, err = node.Build(b.folder); err != nil {
+		if b.binary, err = node.Build(b.dir); err != nil {
 			return err
 		}
 	}
@@ -147,7 +147,7 @@ func (b *bench) build() (err error) {
 		return nil
 	}
 	b.progress("building semctl")
-	b.semctl, err = node.Program(b.folder, "cmd/semctl")
+	b.semctl, err = node.Program(b.dir, "cmd/semctl")
 	return err
 }
 
@@ -155,23 +155,23 @@ func (b *bench) progress(format string, args ...any) {
 	fmt.Fprintf(os.Stderr, format+"\n", args...)
 }
 
-// warnOfLoad says so when the machine has other work, which no ratio makes up for entirely.
-func (b *bench) warnOfLoad() {
+// warnIfBusy prints a warning if the load average is high.
+func (b *bench) warnIfBusy() {
 	text, err := os.ReadFile("/proc/loadavg")
 	if err != nil {
 		return // not on Linux
 	}
 	var load float64
 	if n, _ := fmt.Sscan(string(text), &load); n == 1 && load > 0.5 {
-		b.progress("the machine is busy (load %.1f): the figures will be worth little", load)
+		b.progress("the machine is busy (load %.1f); results will be unreliable", load)
 	}
 }
 
-// start runs a semserver on a folder of its own.
+// start starts a semserver with a new data directory.
 func (b *bench) start(flags ...string) (*node.Node, error) {
-	data, err := os.MkdirTemp(b.folder, "data-")
+	data, err := os.MkdirTemp(b.dir, "data-")
 	if err != nil {
-		return nil, fmt.Errorf("make a data directory: %w", err)
+		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	return node.Start(b.binary, "127.0.0.1:0", data, flags...)
 }
@@ -181,21 +181,20 @@ func (b *bench) print() {
 		return
 	}
 	out := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(out, "what\tfigure\tagainst\tratio\ttarget\t")
+	fmt.Fprintln(out, "benchmark\tresult\tbaseline\tratio\ttarget\t")
 	for _, r := range b.rows {
 		verdict := ""
 		if r.target != "" {
 			verdict = map[bool]string{true: "pass", false: "FAIL"}[r.passed]
 		}
-		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%s\t%s\n", r.what, r.figure, r.against, r.ratio, r.target, verdict)
+		fmt.Fprintf(out, "%s\t%s\t%s\t%s\t%s\t%s\n", r.name, r.value, r.baseline, r.ratio, r.target, verdict)
 	}
-	// A broken standard output leaves nobody to tell.
 	_ = out.Flush()
 }
 
-// median is the middle one of the figures of all rounds.
-func median[V int64 | float64](figures []V) V {
-	sorted := slices.Clone(figures)
+// median returns the middle value, or the upper of the two middle values.
+func median[V int64 | float64](series []V) V {
+	sorted := slices.Clone(series)
 	slices.Sort(sorted)
 	return sorted[len(sorted)/2]
 }

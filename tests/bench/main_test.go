@@ -8,14 +8,14 @@ import (
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-func TestRateIsReadFromSemctlBench(t *testing.T) {
+func TestParseBenchResult(t *testing.T) {
 	out := `{"elapsed_ms":59,"granted":1000,"per_second":16811.5,"refused":0,"errors":{},"addrs":[]}`
-	if got, err := readMeasured([]byte(out)); got.Granted != 1000 || got.PerSecond != 16811.5 || err != nil {
+	if got, err := parseBenchResult([]byte(out)); got.Granted != 1000 || got.PerSecond != 16811.5 || err != nil {
 		t.Errorf("got %+v, %v, want 1000 grants at 16811.5", got, err)
 	}
-	for _, wrong := range []string{"", "semctl: no server answers", `{}`, `{"granted":1}`, `{"granted":"many"}`} {
-		if got, err := readMeasured([]byte(wrong)); err == nil {
-			t.Errorf("%q: got %+v, want an error", wrong, got)
+	for _, invalid := range []string{"", "not JSON", `{}`, `{"granted":1}`, `{"granted":"many"}`} {
+		if got, err := parseBenchResult([]byte(invalid)); err == nil {
+			t.Errorf("%q: got %+v, want an error", invalid, got)
 		}
 	}
 }
@@ -26,11 +26,11 @@ func TestMedianRatioComparesRoundByRound(t *testing.T) {
 		t.Errorf("ratio: got %v, want 3", got)
 	}
 	if ours[0] != 30 {
-		t.Errorf("figures: got %v, want them left in order", ours)
+		t.Errorf("input was reordered: %v", ours)
 	}
 }
 
-func TestCountsThatMeasureNothingAreRefused(t *testing.T) {
+func TestParseRejectsInvalidFlags(t *testing.T) {
 	for _, args := range [][]string{{"-rounds", "0"}, {"-requests16", "-1"}, {"-waiters", "0"}, {"-nonsense"}} {
 		if s, err := parse(args); err == nil {
 			t.Errorf("%v: got %+v, want an error", args, s)
@@ -38,69 +38,69 @@ func TestCountsThatMeasureNothingAreRefused(t *testing.T) {
 	}
 }
 
-func TestOnlyAcquiresUnderWayMeanwhileCount(t *testing.T) {
+func TestLatencyDuring(t *testing.T) {
 	start := time.Unix(1000, 0)
 	at := func(began, took time.Duration) sample { return sample{start.Add(began), took} }
-	taken := []sample{
-		at(0, 9*time.Second),                // over before
-		at(0, 11*time.Second),               // reaches in
+	samples := []sample{
+		at(0, 9*time.Second),                // before the window
+		at(0, 11*time.Second),               // overlaps the start
 		at(11*time.Second, time.Second),     // inside
-		at(19*time.Second, 5*time.Second),   // reaches out
-		at(20*time.Second, 100*time.Second), // began after
+		at(19*time.Second, 5*time.Second),   // overlaps the end
+		at(20*time.Second, 100*time.Second), // after the window
 	}
 	from, to := start.Add(10*time.Second), start.Add(20*time.Second)
-	got, err := during(taken, from, to)
+	got, err := latencyDuring(samples, from, to)
 	if want := (latency{p99: 11000, worst: 11000}); got != want || err != nil {
 		t.Errorf("got %v, %v, want %v", got, err, want)
 	}
-	if got, err := during(taken[:1], from, to); err == nil {
-		t.Errorf("no acquire meanwhile: got %v, want an error", got)
+	if got, err := latencyDuring(samples[:1], from, to); err == nil {
+		t.Errorf("empty window: got %v, want an error", got)
 	}
 }
 
-func TestTypicalLatencyKeepsTheWorstOfAllRounds(t *testing.T) {
-	got := typical([]latency{{p99: 3, worst: 40}, {p99: 1, worst: 9}, {p99: 2, worst: 8}})
+func TestSummarize(t *testing.T) {
+	got := summarize([]latency{{p99: 3, worst: 40}, {p99: 1, worst: 9}, {p99: 2, worst: 8}})
 	if want := (latency{p99: 2, worst: 40}); got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
 
-func TestARefusalIsNoText(t *testing.T) {
+func TestExpectString(t *testing.T) {
 	for _, reply := range []any{resp.Error("CLUSTERDOWN no leader"), nil, int64(1)} {
-		if err := isText(reply, nil); err == nil {
+		if err := expectString(reply, nil); err == nil {
 			t.Errorf("%v: got no error, want one", reply)
 		}
 	}
 	for _, reply := range []any{"/data/snapshots/1/state.bin", resp.Simple("OK")} {
-		if err := isText(reply, nil); err != nil {
+		if err := expectString(reply, nil); err != nil {
 			t.Errorf("%v: got %v, want no error", reply, err)
 		}
 	}
 }
 
-func TestCostsStandBesideTheRate(t *testing.T) {
-	d := duel{ours: []float64{10, 30, 20}, theirs: []float64{1, 2, 4}, leading: []float64{7, 8, 9}, following: []float64{1, 2, 3}}
+func TestComparisonRows(t *testing.T) {
+	d := comparison{ours: []float64{10, 30, 20}, theirs: []float64{1, 2, 4}, leaderCPU: []float64{7, 8, 9}, followerCPU: []float64{1, 2, 3}}
 	rows := d.rows("pairs", "etcd", 8, true)
 	if got, want := rows[0], (row{"pairs", "20 /s", "etcd 2 /s", "10.00", ">= 8.0", true}); got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got, want := rows[1].figure+" "+rows[1].against, "8.0 µs a follower 2.0 µs"; got != want {
+	if got, want := rows[1].value+" "+rows[1].baseline, "8.0 µs a follower 2.0 µs"; got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	d.theirs = nil
-	if got, want := d.rows("pairs", "etcd", 8, true)[0], (row{what: "pairs", figure: "20 /s"}); got != want {
-		t.Errorf("without an adversary: got %v, want %v", got, want)
+	if got, want := d.rows("pairs", "etcd", 8, true)[0], (row{name: "pairs", value: "20 /s"}); got != want {
+		t.Errorf("without a baseline: got %v, want %v", got, want)
 	}
 }
 
-func TestASideIsComparedWithTheOtherRoundByRound(t *testing.T) {
-	ours := figures{rates: []float64{30, 3, 6}, costs: []float64{4, 5, 6}}
-	theirs := figures{rates: []float64{10, 1, 3}, costs: []float64{8, 10, 12}}
+func TestRedisWorkloadRows(t *testing.T) {
+	ours := series{rates: []float64{30, 3, 6}, costs: []float64{4, 5, 6}}
+	theirs := series{rates: []float64{10, 1, 3}, costs: []float64{8, 10, 12}}
 	rows := redisWorkload{name: "acquire", minRate: 1.5, maxCPU: 0.5}.rows(ours, theirs)
 	if got, want := rows[0], (row{"Redis mode: acquire", "6 /s", "EVALSHA 3 /s", "3.00", ">= 1.5", true}); got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
-	if got, want := rows[1].figure+" "+rows[1].against+" "+rows[1].ratio, "5.0 µs EVALSHA 10.0 µs 0.50"; got != want {
+	if got, want := rows[1].value+" "+rows[1].baseline+" "+rows[1].ratio, "5.0 µs EVALSHA 10.0 µs 0.50"; got != want {
 		t.Errorf("got %v, want %v", got, want)
 	}
 	if got := rows[1]; got.target != "< 0.5" || got.passed {
@@ -114,7 +114,7 @@ func TestASideIsComparedWithTheOtherRoundByRound(t *testing.T) {
 	}
 }
 
-func TestAMissingEtcdIsSaidBeforeAnythingIsMeasured(t *testing.T) {
+func TestMissingEtcdFailsEarly(t *testing.T) {
 	t.Setenv("PATH", t.TempDir())
 	err := run(t.Context(), []string{"-only", "three"})
 	if err == nil || !strings.Contains(err.Error(), "-etcd=false") || strings.Contains(err.Error(), "\n") {

@@ -8,9 +8,9 @@ import (
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-// memory measures what a waiting connection costs.
+// memory measures the resident memory per waiting connection.
 func memory(ctx context.Context, b *bench) error {
-	var each []int64
+	var perWaiter []int64
 	for round := range b.rounds {
 		if err := ctx.Err(); err != nil {
 			return err
@@ -20,20 +20,20 @@ func memory(ctx context.Context, b *bench) error {
 			return err
 		}
 		b.progress("memory round %d: %.1f KiB for each of %d waiters", round+1, float64(n)/1024, b.waiters)
-		each = append(each, n)
+		perWaiter = append(perWaiter, n)
 	}
-	const most = 30 << 10
+	const limit = 30 << 10
 	b.rows = append(b.rows, row{
-		what:    fmt.Sprintf("resident memory of one of %d waiting connections", b.waiters),
-		figure:  fmt.Sprintf("%.1f KiB", float64(median(each))/1024),
-		against: "", ratio: "", target: "<= 30 KiB", passed: median(each) <= most,
+		name:     fmt.Sprintf("resident memory per connection, %d waiters", b.waiters),
+		value:    fmt.Sprintf("%.1f KiB", float64(median(perWaiter))/1024),
+		baseline: "", ratio: "", target: "<= 30 KiB", passed: median(perWaiter) <= limit,
 	})
 	return nil
 }
 
-// waiterBytes starts a node, lets clients wait, and returns by how much it has grown for each.
+// waiterBytes enqueues waiters on a new node and returns its memory growth per waiter.
 func (b *bench) waiterBytes() (int64, error) {
-	s, err := b.semserver()
+	s, err := b.startSemserver()
 	if err != nil {
 		return 0, err
 	}
@@ -41,7 +41,7 @@ func (b *bench) waiterBytes() (int64, error) {
 	if _, err := s.conn.Do("SEM.CREATE", "pool", 1); err != nil {
 		return 0, err
 	}
-	if err := isGrant(s.conn.Do("SEM.ACQUIRE", "pool", "HOLDER", "a", "PERSIST")); err != nil {
+	if err := expectGrant(s.conn.Do("SEM.ACQUIRE", "pool", "HOLDER", "a", "PERSIST")); err != nil {
 		return 0, err
 	}
 	before, err := s.node.Resident()
@@ -58,10 +58,10 @@ func (b *bench) waiterBytes() (int64, error) {
 			return 0, err
 		}
 	}
-	if err := waiting(s.conn, "pool", int64(b.waiters)); err != nil {
+	if err := awaitWaiters(s.conn, "pool", int64(b.waiters)); err != nil {
 		return 0, err
 	}
-	<-time.After(time.Second) // whatever was needed only to join is let go of
+	<-time.After(time.Second) // let the server release its read and write buffers
 	after, err := s.node.Resident()
 	return (after - before) / int64(b.waiters), err
 }

@@ -14,11 +14,11 @@ import (
 type probes struct {
 	key  string
 	stop chan struct{}
-	work sync.WaitGroup
+	wg   sync.WaitGroup
 
-	mu       sync.Mutex
-	taken    []sample
-	failures []error
+	mu      sync.Mutex
+	samples []sample
+	errs    []error
 }
 
 // sample is one acquire.
@@ -27,15 +27,15 @@ type sample struct {
 	took  time.Duration
 }
 
-// startProbes starts clients, spread over the addresses, on a semaphore that is there; end ends them.
+// startProbes starts count clients on an existing semaphore, spread over addrs. Call end to stop them.
 func startProbes(key string, count int, addrs ...string) *probes {
 	p := &probes{key: key, stop: make(chan struct{})}
 	for i := range count {
-		p.work.Go(func() {
-			taken, err := p.probe(addrs[i%len(addrs)], fmt.Sprint("probe", i))
+		p.wg.Go(func() {
+			samples, err := p.probe(addrs[i%len(addrs)], fmt.Sprint("probe", i))
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			p.taken, p.failures = append(p.taken, taken...), append(p.failures, err)
+			p.samples, p.errs = append(p.samples, samples...), append(p.errs, err)
 		})
 	}
 	return p
@@ -47,54 +47,54 @@ func (p *probes) probe(addr, holder string) ([]sample, error) {
 		return nil, err
 	}
 	defer conn.Close()
-	var taken []sample
+	var samples []sample
 	for {
 		select {
 		case <-p.stop:
-			return taken, nil
+			return samples, nil
 		default:
 		}
 		began := time.Now()
-		if err := isGrant(conn.Do("SEM.ACQUIRE", p.key, "HOLDER", holder)); err != nil {
+		if err := expectGrant(conn.Do("SEM.ACQUIRE", p.key, "HOLDER", holder)); err != nil {
 			return nil, err
 		}
-		taken = append(taken, sample{began, time.Since(began)})
+		samples = append(samples, sample{began, time.Since(began)})
 		if _, err := conn.Do("SEM.RELEASE", p.key, holder); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// end ends the clients and returns their acquires.
+// end stops the clients and returns their samples.
 func (p *probes) end() ([]sample, error) {
 	close(p.stop)
-	p.work.Wait()
-	return p.taken, errors.Join(p.failures...)
+	p.wg.Wait()
+	return p.samples, errors.Join(p.errs...)
 }
 
-// latency is how long acquires took, in milliseconds.
+// latency summarizes acquire latencies in milliseconds.
 type latency struct{ p99, worst float64 }
 
 func (l latency) String() string { return fmt.Sprintf("p99 %.1f ms, worst %.1f ms", l.p99, l.worst) }
 
-// during is the latency of the acquires that were under way at some instant between from and to.
-func during(taken []sample, from, to time.Time) (latency, error) {
+// latencyDuring summarizes the samples that overlap the interval between from and to.
+func latencyDuring(samples []sample, from, to time.Time) (latency, error) {
 	var times []time.Duration
-	for _, s := range taken {
+	for _, s := range samples {
 		if s.began.Before(to) && s.began.Add(s.took).After(from) {
 			times = append(times, s.took)
 		}
 	}
 	if len(times) == 0 {
-		return latency{}, errors.New("no acquire was timed")
+		return latency{}, errors.New("no samples in the measurement window")
 	}
 	slices.Sort(times)
 	ms := func(d time.Duration) float64 { return d.Seconds() * 1000 }
 	return latency{p99: ms(times[len(times)*99/100]), worst: ms(times[len(times)-1])}, nil
 }
 
-// typical is the median of the p99s, and the worst of all.
-func typical(rounds []latency) latency {
+// summarize returns the median p99 and the overall maximum.
+func summarize(rounds []latency) latency {
 	var p99s []float64
 	var all latency
 	for _, l := range rounds {

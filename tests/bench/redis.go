@@ -17,7 +17,7 @@ type redisServer struct {
 	conn    *resp.Conn
 }
 
-// startRedis runs a redis-server on a folder of its own; flags say what it keeps on disk.
+// startRedis starts a redis-server with a new data directory and the given extra flags.
 func (b *bench) startRedis(flags ...string) (*redisServer, error) {
 	addr, err := node.FreeAddr()
 	if err != nil {
@@ -27,9 +27,9 @@ func (b *bench) startRedis(flags ...string) (*redisServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	data, err := os.MkdirTemp(b.folder, "redis-")
+	data, err := os.MkdirTemp(b.dir, "redis-")
 	if err != nil {
-		return nil, fmt.Errorf("make a data directory: %w", err)
+		return nil, fmt.Errorf("create data directory: %w", err)
 	}
 	args := []string{"--port", fmt.Sprint(port), "--bind", "127.0.0.1", "--dir", data, "--save", "", "--logfile", "redis.log"}
 	r := &redisServer{addr: addr, command: exec.Command("redis-server", append(args, flags...)...)}
@@ -59,9 +59,9 @@ func (r *redisServer) connect() error {
 
 func (r *redisServer) stop() {
 	if r.conn != nil {
-		_ = r.conn.Close() // nothing is left to be read
+		_ = r.conn.Close()
 	}
-	// It keeps nothing that is needed, and its exit status says only that it was killed.
+	// The data is disposable, and Wait only reports the kill.
 	_ = r.command.Process.Kill()
 	_ = r.command.Wait()
 }

@@ -18,7 +18,7 @@ const redisCapacity = 100_000
 // redisMode runs the Redis mode benchmarks, each on a new Redis.
 func redisMode(ctx context.Context, b *bench) error {
 	for _, measure := range []func(context.Context, *redisModeServer) error{
-		b.redisThroughput, b.redisMultiKey, b.redisHandOvers, b.redisWaiters, b.redisIdle,
+		b.redisThroughput, b.redisMultiKey, b.redisHandovers, b.redisWaiters, b.redisIdle,
 	} {
 		s, err := b.startRedisMode()
 		if err != nil {
@@ -72,27 +72,6 @@ func (s *redisModeServer) stop() {
 	s.redis.stop()
 }
 
-// pipeline sends n commands in one write. An error or null reply is an error.
-func (s *redisModeServer) pipeline(n int, command func(i int) []any) error {
-	var buf []byte
-	for i := range n {
-		buf = resp.Encode(buf, command(i)...)
-	}
-	if _, err := s.conn.Write(buf); err != nil {
-		return fmt.Errorf("send pipeline: %w", err)
-	}
-	for i := range n {
-		reply, err := s.conn.Receive(resp.Timeout)
-		if err != nil {
-			return fmt.Errorf("%v: %w", command(i), err)
-		}
-		if _, failed := reply.(resp.Error); failed || reply == nil {
-			return fmt.Errorf("%v: got %v", command(i), reply)
-		}
-	}
-	return nil
-}
-
 // redisWorkload is a load that runs both through semserver and as a minimal script directly on Redis.
 type redisWorkload struct {
 	name            string
@@ -109,7 +88,7 @@ func (b *bench) redisThroughput(ctx context.Context, s *redisModeServer) error {
 		{name: "acquire + release, P=16", clients: connections, depth: 16},
 		{name: "acquire + release, one client", clients: 1, depth: 1, minRate: 0.5},
 	} {
-		var ours, script figures
+		var ours, script series
 		for i := range b.rounds {
 			if err := errors.Join(b.runWorkload(ctx, w, s.redis, &script), b.runWorkload(ctx, w, s, &ours)); err != nil {
 				return fmt.Errorf("%s: %w", w.name, err)
@@ -123,7 +102,7 @@ func (b *bench) redisThroughput(ctx context.Context, s *redisModeServer) error {
 }
 
 // runWorkload runs w once against s and appends the result to f.
-func (b *bench) runWorkload(ctx context.Context, w redisWorkload, s side, f *figures) error {
+func (b *bench) runWorkload(ctx context.Context, w redisWorkload, s server, f *series) error {
 	requests := min(b.requests[w.depth], redisCapacity)
 	before, err := cpuTime(s.pid())
 	if err != nil {
@@ -144,18 +123,18 @@ func (b *bench) runWorkload(ctx context.Context, w redisWorkload, s side, f *fig
 }
 
 // rows returns one row for the rate and one for Redis's CPU time.
-func (w redisWorkload) rows(ours, script figures) []row {
+func (w redisWorkload) rows(ours, script series) []row {
 	rateRatio, cpuRatio := medianRatio(ours.rates, script.rates), medianRatio(ours.costs, script.costs)
 	rate := row{
-		what: "Redis mode: " + w.name, figure: fmt.Sprintf("%.0f /s", median(ours.rates)),
-		against: fmt.Sprintf("EVALSHA %.0f /s", median(script.rates)), ratio: fmt.Sprintf("%.2f", rateRatio),
+		name: "Redis mode: " + w.name, value: fmt.Sprintf("%.0f /s", median(ours.rates)),
+		baseline: fmt.Sprintf("EVALSHA %.0f /s", median(script.rates)), ratio: fmt.Sprintf("%.2f", rateRatio),
 	}
 	if w.minRate > 0 {
 		rate.target, rate.passed = fmt.Sprintf(">= %.1f", w.minRate), rateRatio >= w.minRate
 	}
 	cpu := row{
-		what: "  Redis CPU time for each", figure: fmt.Sprintf("%.1f µs", median(ours.costs)),
-		against: fmt.Sprintf("EVALSHA %.1f µs", median(script.costs)), ratio: fmt.Sprintf("%.2f", cpuRatio),
+		name: "  Redis CPU time per request", value: fmt.Sprintf("%.1f µs", median(ours.costs)),
+		baseline: fmt.Sprintf("EVALSHA %.1f µs", median(script.costs)), ratio: fmt.Sprintf("%.2f", cpuRatio),
 	}
 	if w.maxCPU > 0 {
 		cpu.target, cpu.passed = fmt.Sprintf("< %.1f", w.maxCPU), cpuRatio < w.maxCPU
@@ -174,7 +153,7 @@ func (b *bench) redisMultiKey(_ context.Context, s *redisModeServer) error {
 			acquire := func(i int) []any { return []any{"SEM.ACQUIRE", (done + i) % keys, "HOLDER", "a", "CAPACITY", 1} }
 			release := func(i int) []any { return []any{"SEM.RELEASE", (done + i) % keys, "a"} }
 			for ; done < requests; done += depth {
-				if err := errors.Join(s.pipeline(depth, acquire), s.pipeline(depth, release)); err != nil {
+				if err := errors.Join(pipeline(s.conn, depth, acquire, expectGrant), pipeline(s.conn, depth, release, expectReleased)); err != nil {
 					return err
 				}
 			}
@@ -182,25 +161,25 @@ func (b *bench) redisMultiKey(_ context.Context, s *redisModeServer) error {
 		}
 	}
 	b.rows = append(b.rows, row{
-		what:    fmt.Sprintf("Redis mode: acquire + release, one client, %d keys in a pipeline", keys),
-		figure:  fmt.Sprintf("%.0f /s", median(rates[keys])),
-		against: fmt.Sprintf("no pipeline %.0f /s", median(rates[1])),
-		ratio:   fmt.Sprintf("%.2f", medianRatio(rates[keys], rates[1])),
+		name:     fmt.Sprintf("Redis mode: acquire + release, one client, %d keys in a pipeline", keys),
+		value:    fmt.Sprintf("%.0f /s", median(rates[keys])),
+		baseline: fmt.Sprintf("no pipeline %.0f /s", median(rates[1])),
+		ratio:    fmt.Sprintf("%.2f", medianRatio(rates[keys], rates[1])),
 	})
 	return nil
 }
 
 // redisHandOvers measures the time from a release to the next waiter's grant, on one server.
-func (b *bench) redisHandOvers(ctx context.Context, s *redisModeServer) error {
+func (b *bench) redisHandovers(ctx context.Context, s *redisModeServer) error {
 	next, err := resp.Dial(s.address())
 	if err != nil {
 		return err
 	}
 	defer next.Close()
-	if err := isText(s.conn.Do("SEM.CREATE", "pool", 1)); err != nil {
+	if err := expectString(s.conn.Do("SEM.CREATE", "pool", 1)); err != nil {
 		return err
 	}
-	r, err := b.handOvers(ctx, "Redis mode", s.conn, next)
+	r, err := b.measureHandovers(ctx, "Redis mode", s.conn, next)
 	r.target = "" // the target applies to cluster mode
 	b.rows = append(b.rows, r)
 	return err
@@ -209,7 +188,7 @@ func (b *bench) redisHandOvers(ctx context.Context, s *redisModeServer) error {
 // redisWaiters measures the load on Redis while clients only wait.
 func (b *bench) redisWaiters(ctx context.Context, s *redisModeServer) error {
 	const semaphores, maxPercent, maxConnections = 100, 3, 16
-	err := s.pipeline(semaphores, func(i int) []any { return []any{"SEM.ACQUIRE", i, "HOLDER", "a", "CAPACITY", 1, "PERSIST"} })
+	err := pipeline(s.conn, semaphores, func(i int) []any { return []any{"SEM.ACQUIRE", i, "HOLDER", "a", "CAPACITY", 1, "PERSIST"} }, expectGrant)
 	if err != nil {
 		return err
 	}
@@ -224,7 +203,7 @@ func (b *bench) redisWaiters(ctx context.Context, s *redisModeServer) error {
 		}
 	}
 	for i := range semaphores {
-		if err := waiting(s.conn, strconv.Itoa(i), int64((b.waiters+semaphores-1-i)/semaphores)); err != nil {
+		if err := awaitWaiters(s.conn, strconv.Itoa(i), int64((b.waiters+semaphores-1-i)/semaphores)); err != nil {
 			return err
 		}
 	}
@@ -232,12 +211,12 @@ func (b *bench) redisWaiters(ctx context.Context, s *redisModeServer) error {
 		return err
 	}
 	list, err := s.redis.conn.Do("CLIENT", "LIST")
-	if err := isText(list, err); err != nil {
+	if err := expectString(list, err); err != nil {
 		return err
 	}
 	n := strings.Count(fmt.Sprint(list), "\n") - 1 // without the connection that asked
 	b.rows = append(b.rows, row{
-		what: "  connections to Redis", figure: strconv.Itoa(n), target: fmt.Sprint("<= ", maxConnections), passed: n <= maxConnections,
+		name: "  connections to Redis", value: strconv.Itoa(n), target: fmt.Sprint("<= ", maxConnections), passed: n <= maxConnections,
 	})
 	return nil
 }
@@ -246,7 +225,7 @@ func (b *bench) redisWaiters(ctx context.Context, s *redisModeServer) error {
 func (b *bench) redisIdle(ctx context.Context, s *redisModeServer) error {
 	const batch, maxPercent = 100, 1
 	for done := 0; done < b.idle; done += batch {
-		if err := s.pipeline(min(batch, b.idle-done), func(i int) []any { return []any{"SEM.CREATE", done + i, 1} }); err != nil {
+		if err := pipeline(s.conn, min(batch, b.idle-done), func(i int) []any { return []any{"SEM.CREATE", done + i, 1} }, expectString); err != nil {
 			return err
 		}
 	}
@@ -256,9 +235,9 @@ func (b *bench) redisIdle(ctx context.Context, s *redisModeServer) error {
 
 // redisCPU adds a row with Redis's CPU use while no client sends requests. It reports the mean over all
 // rounds, because a median would hide periodic work.
-func (b *bench) redisCPU(ctx context.Context, s *redisModeServer, what string, round time.Duration, maxPercent float64) error {
+func (b *bench) redisCPU(ctx context.Context, s *redisModeServer, name string, round time.Duration, maxPercent float64) error {
 	period := time.Duration(b.rounds) * round
-	b.progress("Redis mode: measuring %s for %v", what, period)
+	b.progress("Redis mode: measuring %s for %v", name, period)
 	time.Sleep(time.Second) // lets the work of the setup finish
 	before, err := cpuTime(s.pid())
 	if err != nil {
@@ -275,7 +254,7 @@ func (b *bench) redisCPU(ctx context.Context, s *redisModeServer, what string, r
 	}
 	percent := 100 * float64(after-before) / float64(period)
 	b.rows = append(b.rows, row{
-		what: "Redis mode: Redis CPU with " + what, figure: fmt.Sprintf("%.2f %%", percent),
+		name: "Redis mode: Redis CPU with " + name, value: fmt.Sprintf("%.2f %%", percent),
 		target: fmt.Sprintf("< %v %%", maxPercent), passed: percent < maxPercent,
 	})
 	return nil

@@ -1,5 +1,5 @@
-// Command etcd locks and unlocks in an etcd as fast as it goes, each worker a lock of its own, and prints
-// how many pairs a second that were. It is a module of its own: the server needs nothing of etcd.
+// Command etcd measures lock/unlock pairs per second on an etcd cluster, with one lock per worker. It is a
+// separate module so that semserver does not depend on etcd.
 package main
 
 import (
@@ -17,12 +17,12 @@ import (
 )
 
 func main() {
-	endpoints := flag.String("endpoints", "127.0.0.1:2379", "`addresses` of the nodes, separated by commas")
+	endpoints := flag.String("endpoints", "127.0.0.1:2379", "comma-separated node `addresses`")
 	workers := flag.Int("workers", 50, "`number` of clients")
-	length := flag.Duration("for", 5*time.Second, "how long")
-	at := flag.String("at", "all nodes", "`which` nodes the clients connect to: leader, follower, all nodes")
+	duration := flag.Duration("for", 5*time.Second, "duration of the run")
+	at := flag.String("at", "all nodes", "`nodes` to connect to: leader, follower or all nodes")
 	flag.Parse()
-	rate, err := run(strings.Split(*endpoints, ","), *at, *workers, *length)
+	rate, err := run(strings.Split(*endpoints, ","), *at, *workers, *duration)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "etcd:", err)
 		os.Exit(1)
@@ -30,12 +30,12 @@ func main() {
 	fmt.Println(rate)
 }
 
-func run(endpoints []string, at string, workers int, length time.Duration) (float64, error) {
+func run(endpoints []string, at string, workers int, duration time.Duration) (float64, error) {
 	chosen, err := choose(endpoints, at)
 	if err != nil {
 		return 0, err
 	}
-	return measure(chosen, workers, length)
+	return measure(chosen, workers, duration)
 }
 
 // choose returns the endpoints that the clients connect to.
@@ -44,7 +44,7 @@ func choose(endpoints []string, at string) ([]string, error) {
 		return endpoints, nil
 	}
 	if at != "leader" && at != "follower" {
-		return nil, fmt.Errorf("there are no clients at %q", at)
+		return nil, fmt.Errorf("invalid value %q for -at", at)
 	}
 	client, err := etcd.New(etcd.Config{Endpoints: endpoints, DialTimeout: 10 * time.Second})
 	if err != nil {
@@ -56,9 +56,9 @@ func choose(endpoints []string, at string) ([]string, error) {
 	for _, endpoint := range endpoints {
 		status, err := client.Status(ctx, endpoint)
 		if err != nil {
-			return nil, fmt.Errorf("ask who leads: %w", err)
+			return nil, fmt.Errorf("find the leader: %w", err)
 		}
-		if leads := status.Leader == status.Header.MemberId; leads == (at == "leader") {
+		if isLeader := status.Leader == status.Header.MemberId; isLeader == (at == "leader") {
 			return []string{endpoint}, nil
 		}
 	}
@@ -66,8 +66,8 @@ func choose(endpoints []string, at string) ([]string, error) {
 }
 
 // measure returns lock and unlock pairs per second.
-func measure(endpoints []string, workers int, length time.Duration) (float64, error) {
-	ctx, cancel := context.WithTimeout(context.Background(), time.Minute+length)
+func measure(endpoints []string, workers int, duration time.Duration) (float64, error) {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute+duration)
 	defer cancel()
 	locks := make([]*concurrency.Mutex, workers)
 	for i := range locks {
@@ -78,17 +78,17 @@ func measure(endpoints []string, workers int, length time.Duration) (float64, er
 		defer client.Close()
 		session, err := concurrency.NewSession(client, concurrency.WithContext(ctx))
 		if err != nil {
-			return 0, fmt.Errorf("begin a session: %w", err)
+			return 0, fmt.Errorf("create session: %w", err)
 		}
 		locks[i] = concurrency.NewMutex(session, fmt.Sprintf("/bench/%d", i))
 	}
 	var pairs atomic.Int64
 	var failed atomic.Pointer[error]
-	var work sync.WaitGroup
+	var wg sync.WaitGroup
 	began := time.Now()
 	for _, lock := range locks {
-		work.Go(func() {
-			for time.Since(began) < length {
+		wg.Go(func() {
+			for time.Since(began) < duration {
 				if err := pair(ctx, lock); err != nil {
 					failed.Store(&err)
 					return
@@ -97,7 +97,7 @@ func measure(endpoints []string, workers int, length time.Duration) (float64, er
 			}
 		})
 	}
-	work.Wait()
+	wg.Wait()
 	if err := failed.Load(); err != nil {
 		return 0, *err
 	}

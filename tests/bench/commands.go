@@ -1,0 +1,94 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/semserver/semserver/tests/internal/resp"
+)
+
+// pipeline sends n commands in batches and passes each reply to check.
+func pipeline(conn *resp.Conn, n int, command func(i int) []any, check func(any, error) error) error {
+	const batch = 200
+	for first := 0; first < n; first += batch {
+		var buf []byte
+		last := min(first+batch, n)
+		for i := first; i < last; i++ {
+			buf = resp.Encode(buf, command(i)...)
+		}
+		if _, err := conn.Write(buf); err != nil {
+			return fmt.Errorf("send pipeline: %w", err)
+		}
+		for i := first; i < last; i++ {
+			if err := check(conn.Receive(resp.Timeout)); err != nil {
+				return fmt.Errorf("%v: %w", command(i), err)
+			}
+		}
+	}
+	return nil
+}
+
+// info returns the numeric fields of SEM.INFO.
+func info(conn *resp.Conn, key string) (map[string]int64, error) {
+	reply, err := conn.Do("SEM.INFO", key)
+	if err != nil {
+		return nil, fmt.Errorf("SEM.INFO %s: %w", key, err)
+	}
+	flat, ok := reply.([]any)
+	if !ok {
+		return nil, fmt.Errorf("SEM.INFO %s: %v", key, reply)
+	}
+	fields := map[string]int64{}
+	for i := 0; i+1 < len(flat); i += 2 {
+		if n, isNumber := flat[i+1].(int64); isNumber {
+			fields[fmt.Sprint(flat[i])] = n
+		}
+	}
+	return fields, nil
+}
+
+// awaitWaiters waits until the semaphore has n waiters.
+func awaitWaiters(conn *resp.Conn, key string, n int64) error {
+	for deadline := time.Now().Add(resp.Timeout); time.Now().Before(deadline); {
+		fields, err := info(conn, key)
+		if err != nil {
+			return err
+		}
+		if fields["waiters"] == n {
+			return nil
+		}
+	}
+	return fmt.Errorf("queue did not reach %d waiters within %v", n, resp.Timeout)
+}
+
+func expectGrant(reply any, err error) error {
+	if err != nil {
+		return err
+	}
+	if parts, ok := reply.([]any); !ok || len(parts) != 5 {
+		return fmt.Errorf("acquire got %v, want a grant", reply)
+	}
+	return nil
+}
+
+func expectReleased(reply any, err error) error {
+	if err == nil && reply != int64(1) {
+		return fmt.Errorf("release got %v, want 1", reply)
+	}
+	return err
+}
+
+// expectString returns an error unless the reply is a simple or bulk string.
+func expectString(reply any, err error) error {
+	if err != nil {
+		return err
+	}
+	switch reply := reply.(type) {
+	case string, resp.Simple:
+		return nil
+	case resp.Error:
+		return reply
+	default:
+		return fmt.Errorf("got %v, want a string", reply)
+	}
+}
