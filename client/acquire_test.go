@@ -63,7 +63,7 @@ func TestAcquireRecoversLostGrant(t *testing.T) {
 			network := f.proxy()
 			c := connect(t, network.Addr)
 			acquire(t, c).Release() // opens a connection
-			network.Deafen()
+			network.DropReplies()
 			result := start(t.Context(), t, c, options...)
 			f.await("in_use", 1)
 			network.Break()

@@ -41,7 +41,7 @@ func TestNetworkFaultsUnderLoad(t *testing.T) {
 	t.Parallel()
 	s, p, c := openProxy(t, shortTimeout)
 	load := startLoad(t, c, "n")
-	for _, fault := range []func(){p.Deafen, p.Silence, p.Shut} {
+	for _, fault := range []func(){p.DropReplies, p.Silence, p.Shut} {
 		fault()
 		awaitNotReady(t, c, "")
 		call := incr("n")

@@ -1,4 +1,5 @@
-// Package proxy stands between a client and a server and breaks the network between them, for tests.
+// Package proxy is a TCP proxy that injects network faults between test clients and one server. For faults
+// between the nodes of a cluster, see tests/chaos/internal/netfault.
 package proxy
 
 import (
@@ -10,18 +11,17 @@ import (
 	"sync/atomic"
 )
 
-// state is what becomes of bytes, by direction.
+// state selects how the proxy treats traffic.
 type state int
 
 const (
-	open   state = iota // passed on
-	silent              // kept from both sides; connections stay
-	deaf                // requests are passed on, answers are thrown away
-	shut                // connections are refused
+	forwarding      state = iota
+	holding               // both directions stall, but connections stay open
+	droppingReplies       // only requests are forwarded
+	rejecting             // new connections are closed at once
 )
 
-// Proxy listens on an address of its own and passes on what comes to a server. Its methods may be called
-// from any goroutine.
+// Proxy forwards connections from Addr to a server. It is safe for concurrent use.
 type Proxy struct {
 	Addr string
 
@@ -31,47 +31,47 @@ type Proxy struct {
 
 	roundTrips atomic.Int64
 
-	mu    sync.Mutex
-	state state
-	turn  chan struct{} // closed when the state changes
-	conns map[net.Conn]bool
-	cut   cut
+	mu      sync.Mutex
+	state   state
+	changed chan struct{} // closed when the state changes
+	conns   map[net.Conn]bool
+	limit   byteLimit
 }
 
-// cut is a break to come.
-type cut struct {
-	set     bool
-	answers bool // it counts answers, else requests
-	left    int  // bytes until then
+// byteLimit is a pending BreakAfter.
+type byteLimit struct {
+	set       bool
+	replies   bool // count reply bytes instead of request bytes
+	remaining int
 }
 
-// Start begins to pass on connections to the target.
+// Start starts a proxy for target on a free loopback port.
 func Start(target string) (*Proxy, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("start proxy: %w", err)
 	}
-	p := &Proxy{Addr: l.Addr().String(), target: target, listener: l, turn: make(chan struct{}), conns: map[net.Conn]bool{}}
+	p := &Proxy{Addr: l.Addr().String(), target: target, listener: l, changed: make(chan struct{}), conns: map[net.Conn]bool{}}
 	p.wg.Go(p.accept)
 	return p, nil
 }
 
-// Silence cuts the network as a pulled cable does: nothing arrives, and nobody is told.
-func (p *Proxy) Silence() { p.set(silent) }
+// Silence holds all traffic without closing connections, like an unplugged cable.
+func (p *Proxy) Silence() { p.set(holding) }
 
-// Deafen loses every answer.
-func (p *Proxy) Deafen() { p.set(deaf) }
+// DropReplies forwards requests but discards replies.
+func (p *Proxy) DropReplies() { p.set(droppingReplies) }
 
-// Shut ends all connections and refuses new ones, as a server that is gone does.
+// Shut closes existing and new connections, as if the server were down.
 func (p *Proxy) Shut() {
-	p.set(shut)
+	p.set(rejecting)
 	p.Break()
 }
 
-// Restore mends the network. What was kept back arrives.
-func (p *Proxy) Restore() { p.set(open) }
+// Restore resumes forwarding and delivers any held traffic.
+func (p *Proxy) Restore() { p.set(forwarding) }
 
-// Break ends all connections. New ones may be made.
+// Break closes all connections, but still accepts new ones.
 func (p *Proxy) Break() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -80,33 +80,33 @@ func (p *Proxy) Break() {
 	}
 }
 
-// BreakAfter is Break as soon as so many more bytes have passed: of answers, or of requests.
-func (p *Proxy) BreakAfter(bytes int, answers bool) {
+// BreakAfter calls Break after the given number of request bytes, or reply bytes if replies is set.
+func (p *Proxy) BreakAfter(bytes int, replies bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.cut = cut{true, answers, bytes}
+	p.limit = byteLimit{true, replies, bytes}
 }
 
-// until is how many of these bytes pass before the break to come; true: that is now.
-func (p *Proxy) until(bytes int, answers bool) (int, bool) {
+// consume counts bytes against the limit. It returns how many may pass and whether the limit was reached.
+func (p *Proxy) consume(bytes int, replies bool) (int, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.cut.set || p.cut.answers != answers {
+	if !p.limit.set || p.limit.replies != replies {
 		return bytes, false
 	}
-	if bytes < p.cut.left {
-		p.cut.left -= bytes
+	if bytes < p.limit.remaining {
+		p.limit.remaining -= bytes
 		return bytes, false
 	}
-	p.cut.set = false
-	return p.cut.left, true
+	p.limit.set = false
+	return p.limit.remaining, true
 }
 
 // RoundTrips returns how often the server has started to reply after new request bytes, over all connections.
 // A pipeline that is written at once counts as one.
 func (p *Proxy) RoundTrips() int64 { return p.roundTrips.Load() }
 
-// Close ends everything and waits for it.
+// Close stops the proxy and waits for its goroutines.
 func (p *Proxy) Close() error {
 	err := p.listener.Close()
 	p.Shut()
@@ -121,14 +121,14 @@ func (p *Proxy) set(s state) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.state = s
-	close(p.turn)
-	p.turn = make(chan struct{})
+	close(p.changed)
+	p.changed = make(chan struct{})
 }
 
-func (p *Proxy) look() (state, <-chan struct{}) {
+func (p *Proxy) currentState() (state, <-chan struct{}) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.state, p.turn
+	return p.state, p.changed
 }
 
 func (p *Proxy) accept() {
@@ -141,11 +141,11 @@ func (p *Proxy) accept() {
 	}
 }
 
-// track notes a connection, so that Break finds it, unless connections are refused.
+// track registers c for Break. If the proxy is rejecting connections, it closes c and returns false.
 func (p *Proxy) track(c net.Conn) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.state == shut {
+	if p.state == rejecting {
 		_ = c.Close()
 		return false
 	}
@@ -153,7 +153,7 @@ func (p *Proxy) track(c net.Conn) bool {
 	return true
 }
 
-func (p *Proxy) forget(c net.Conn) {
+func (p *Proxy) untrack(c net.Conn) {
 	_ = c.Close()
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -164,55 +164,55 @@ func (p *Proxy) serve(client net.Conn) {
 	if !p.track(client) {
 		return
 	}
-	defer p.forget(client)
+	defer p.untrack(client)
 	server, err := net.Dial("tcp", p.target)
 	if err != nil || !p.track(server) {
 		return
 	}
-	defer p.forget(server)
+	defer p.untrack(server)
 	var awaitingReply atomic.Bool
-	var answers sync.WaitGroup
-	answers.Go(func() {
-		p.pump(server, client, true, &awaitingReply)
+	var replies sync.WaitGroup
+	replies.Go(func() {
+		p.forward(server, client, true, &awaitingReply)
 		_ = client.Close()
 	})
-	p.pump(client, server, false, &awaitingReply)
+	p.forward(client, server, false, &awaitingReply)
 	_ = server.Close()
-	answers.Wait()
+	replies.Wait()
 }
 
-// pump passes on bytes until one side ends.
-func (p *Proxy) pump(from io.Reader, to io.Writer, answers bool, awaitingReply *atomic.Bool) {
+// forward copies one direction until either side closes.
+func (p *Proxy) forward(from io.Reader, to io.Writer, replies bool, awaitingReply *atomic.Bool) {
 	buf := make([]byte, 16<<10)
 	for {
 		n, err := from.Read(buf)
-		if n > 0 && awaitingReply.Swap(!answers) && answers {
+		if n > 0 && awaitingReply.Swap(!replies) && replies {
 			p.roundTrips.Add(1)
 		}
-		if n > 0 && !p.pass(to, buf[:n], answers) {
+		if n > 0 && !p.deliver(to, buf[:n], replies) {
 			return
 		}
 		if err != nil {
-			p.pass(to, nil, false) // the end is news as well
+			p.deliver(to, nil, false) // Silence holds EOF too
 			return
 		}
 	}
 }
 
-// pass passes on some bytes when the network lets it.
-func (p *Proxy) pass(to io.Writer, bytes []byte, answers bool) bool {
+// deliver writes, holds or drops bytes according to the state. It reports whether to continue.
+func (p *Proxy) deliver(to io.Writer, bytes []byte, replies bool) bool {
 	for {
-		s, turn := p.look()
+		s, changed := p.currentState()
 		switch {
-		case s == silent:
-			<-turn
+		case s == holding:
+			<-changed
 			continue
-		case s == deaf && answers:
+		case s == droppingReplies && replies:
 			return true
-		case s == shut:
+		case s == rejecting:
 			return false
 		}
-		n, breaks := p.until(len(bytes), answers)
+		n, breaks := p.consume(len(bytes), replies)
 		_, err := to.Write(bytes[:n])
 		if breaks {
 			p.Break()

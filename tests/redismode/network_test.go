@@ -98,7 +98,7 @@ func TestUncertainAcquireCanBeRetriedAtAnotherServer(t *testing.T) {
 	first, second := startServer(t, url, "--hold", shortHold).dial(), startServer(t, r.URL()).dial()
 	first.Want("OK", "SEM.CREATE", "k", 1)
 
-	p.Deafen()
+	p.DropReplies()
 	if got := first.Ask("SEM.ACQUIRE", "k", "HOLDER", "a", "LEASE", forever); !unavailable(got) {
 		t.Fatalf("got %v, want UNCERTAIN or CLUSTERDOWN", got)
 	}
