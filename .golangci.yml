@@ -1,4 +1,4 @@
-# The rules of the house, as far as a machine can check them. Every exclusion says why.
+# Configuration for `make lint`. Give a reason for every exclusion.
 version: "2"
 
 run:
@@ -7,7 +7,7 @@ run:
 linters:
   default: none
   enable:
-    - depguard # who may know whom
+    - depguard # allowed imports
     - errcheck
     - errorlint
     - forbidigo
@@ -25,7 +25,7 @@ linters:
   settings:
     depguard:
       rules:
-        semaphore: # the vocabulary: everything points at it, it points at nothing
+        semaphore: # shared types; depends on no other package
           files: ["**/semaphore/*.go", "!$test"]
           list-mode: strict
           allow: ["$gostd"]
@@ -34,32 +34,32 @@ linters:
           list-mode: strict
           allow: ["$gostd", "github.com/semserver/semserver/semaphore", "github.com/tidwall/btree"]
           deny:
-            - { pkg: "os", desc: "the state machine touches nothing but its input" }
-            - { pkg: "net", desc: "the state machine touches nothing but its input" }
-            - { pkg: "sync", desc: "the state machine has one caller" }
-            - { pkg: "math/rand", desc: "replicas must agree" }
-            - { pkg: "crypto/rand", desc: "replicas must agree" }
+            - { pkg: "os", desc: "the state machine must not do I/O" }
+            - { pkg: "net", desc: "the state machine must not do I/O" }
+            - { pkg: "sync", desc: "the state machine is single-threaded" }
+            - { pkg: "math/rand", desc: "the state machine must be deterministic" }
+            - { pkg: "crypto/rand", desc: "the state machine must be deterministic" }
         server:
           files: ["**/server/*.go", "!$test"]
           deny:
-            - { pkg: "github.com/semserver/semserver/cluster", desc: "the server knows engines by semaphore.Backend" }
-            - { pkg: "github.com/semserver/semserver/fsm", desc: "the server knows engines by semaphore.Backend" }
-            - { pkg: "github.com/semserver/semserver/httpapi", desc: "cmd/semserver wires" }
-            - { pkg: "github.com/hashicorp", desc: "the server has never heard of raft" }
+            - { pkg: "github.com/semserver/semserver/cluster", desc: "the server uses backends only through semaphore.Backend" }
+            - { pkg: "github.com/semserver/semserver/fsm", desc: "the server uses backends only through semaphore.Backend" }
+            - { pkg: "github.com/semserver/semserver/httpapi", desc: "only cmd/semserver connects these packages" }
+            - { pkg: "github.com/hashicorp", desc: "the server must not depend on Raft" }
         cluster:
           files: ["**/cluster/*.go", "!$test"]
           deny:
-            - { pkg: "github.com/semserver/semserver/server", desc: "engines have never heard of the wire" }
-            - { pkg: "github.com/semserver/semserver/httpapi", desc: "cmd/semserver wires" }
-            - { pkg: "github.com/tidwall/redcon", desc: "engines have never heard of the wire" }
+            - { pkg: "github.com/semserver/semserver/server", desc: "backends must not depend on a client protocol" }
+            - { pkg: "github.com/semserver/semserver/httpapi", desc: "only cmd/semserver connects these packages" }
+            - { pkg: "github.com/tidwall/redcon", desc: "backends must not depend on a client protocol" }
         redisbackend:
           files: ["**/redisbackend/**/*.go", "!$test"]
           deny:
-            - { pkg: "github.com/semserver/semserver/cluster", desc: "one engine has never heard of the other" }
-            - { pkg: "github.com/semserver/semserver/server", desc: "engines have never heard of the wire" }
-            - { pkg: "github.com/semserver/semserver/httpapi", desc: "engines have never heard of the wire" }
-            - { pkg: "github.com/tidwall/redcon", desc: "engines have never heard of the wire" }
-        client: # what others import into their programs
+            - { pkg: "github.com/semserver/semserver/cluster", desc: "backends must not depend on each other" }
+            - { pkg: "github.com/semserver/semserver/server", desc: "backends must not depend on a client protocol" }
+            - { pkg: "github.com/semserver/semserver/httpapi", desc: "backends must not depend on a client protocol" }
+            - { pkg: "github.com/tidwall/redcon", desc: "backends must not depend on a client protocol" }
+        client: # imported by users, so keep its dependencies minimal
           files: ["**/client/*.go", "!$test"]
           list-mode: strict
           allow: ["$gostd", "github.com/semserver/semserver/internal/certificate", "github.com/semserver/semserver/internal/resp", "github.com/semserver/semserver/semaphore", "golang.org/x/sys"]
@@ -69,26 +69,26 @@ linters:
             - { pkg: "github.com/semserver/semserver", desc: "httpapi declares the interfaces that it needs" }
     errcheck:
       exclude-functions:
-        # Nobody can act on these: the peer is gone or will be found gone by the next read or write.
+        # Not actionable: the next read or write reports a broken connection.
         - (net.Conn).Close
         - (net.Conn).SetDeadline
         - (net.Conn).SetReadDeadline
         - (net.Conn).SetWriteDeadline
         - (net.Listener).Close
-        # Kernels may refuse a socket option; the connection works without it.
+        # Socket options are best effort.
         - (*net.TCPConn).SetKeepAliveConfig
         - (syscall.RawConn).Control
         - golang.org/x/sys/unix.SetsockoptInt
-        # What was read has been checked by its reader.
+        # Read errors have already been checked.
         - (io.ReadCloser).Close
-        # It never fails.
+        # Never fails.
         - crypto/rand.Read
     forbidigo:
       analyze-types: true
       forbid:
         - { pattern: '^time\.(Now|Since|Until|After|AfterFunc|Tick|NewTimer|NewTicker|Sleep)$', pkg: '^time$', msg: "time is an input of the state machine" }
-        - { pattern: '^rand\.', pkg: 'rand', msg: "replicas must agree" }
-        - { pattern: '^raft\.Raft\.(Apply|ApplyLog)$', pkg: '^github\.com/hashicorp/raft$', msg: "cluster/proposer.go alone proposes" }
+        - { pattern: '^rand\.', pkg: 'rand', msg: "the state machine must be deterministic" }
+        - { pattern: '^raft\.Raft\.(Apply|ApplyLog)$', pkg: '^github\.com/hashicorp/raft$', msg: "only package cluster may propose Raft entries" }
         - { pattern: '^fmt\.Print(|f|ln)$', pkg: '^fmt$', msg: "log, or return the error" }
     funlen:
       lines: 60
@@ -100,10 +100,10 @@ linters:
         - name: exported
         - name: package-comments
     staticcheck:
-      # QF1008 wants embedded fields left out; naming them says which layer is meant.
+      # QF1008 is off because naming an embedded field shows which layer is meant.
       checks: [all, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -QF1008]
     usetesting:
-      context-background: false # goroutines that outlive the test's body need a context that does too
+      context-background: false # t.Context is cancelled before cleanup functions run
       context-todo: true
       os-chdir: true
       os-mkdir-temp: true
@@ -112,24 +112,24 @@ linters:
 
   exclusions:
     rules:
-      # Purity is asked of the state machine alone; its tests measure and randomise.
-      - { linters: [forbidigo], path-except: '^fsm/', text: "time is an input|replicas must agree" }
-      - { linters: [forbidigo], path: '_test\.go$', text: "time is an input|replicas must agree" }
-      # The one place that proposes.
-      - { linters: [forbidigo], path: '^cluster/', text: "alone proposes" }
-      # Programs print.
+      # Only the state machine must be deterministic. Its tests may use clocks and randomness.
+      - { linters: [forbidigo], path-except: '^fsm/', text: "time is an input|the state machine must be deterministic" }
+      - { linters: [forbidigo], path: '_test\.go$', text: "time is an input|the state machine must be deterministic" }
+      # Package cluster owns the Raft log.
+      - { linters: [forbidigo], path: '^cluster/', text: "may propose Raft entries" }
+      # Commands write to standard output.
       - { linters: [forbidigo], path: '^(cmd|tests/bench)/', text: "log, or return the error" }
-      # A test is read from top to bottom; a long table or scenario is not a long thought.
+      # Long tables and scenarios are fine in tests.
       - { linters: [funlen, nestif], path: '_test\.go$' }
-      # The conformance suite and the test helpers are tests, though their files are not called so.
+      # These directories contain test code outside _test.go files.
       - { linters: [funlen], path: '^(semaphore/semtest|tests)/' }
-      # A test that ignores an error fails in what it checks, and compares what is returned, not what it wraps.
+      # In tests, an ignored error fails a later assertion, and errors are compared exactly.
       - { linters: [errcheck, errorlint], path: '_test\.go$|^(semaphore/semtest|tests)/' }
-      # An example shows one thing; that its own output cannot be written, or a pipe not closed, is another.
+      # Examples omit error handling that would distract from their point.
       - { linters: [errcheck], path: '^examples/' }
-      # A comment begins with the name, but may go on with a comma.
+      # Allow punctuation after the name at the start of a doc comment.
       - { linters: [revive], text: 'should be of the form' }
-      # Read-only tables, and what the linker sets.
+      # Read-only tables, test fixtures, and variables set by the linker.
       - { linters: [gochecknoglobals], path: '^server/', text: "optionWords|flagWords" }
       - { linters: [gochecknoglobals], path: '_test\.go$|^(semaphore/semtest|tests)/' }
       - { linters: [gochecknoglobals], path: '^internal/version/version\.go$', text: "release" }
