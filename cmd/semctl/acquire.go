@@ -1,121 +1,129 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/cmd/semctl/internal/guard"
-	"github.com/semserver/semserver/cmd/semctl/internal/remote"
+	"github.com/semserver/semserver/cmd/semctl/internal/run"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
-type acquireCommand struct {
-	keyArgument
-	Holder   string         `placeholder:"ID" help:"Id to hold under (default: a fresh one, which is printed)."`
-	Permits  int64          `default:"1" placeholder:"N" help:"How many, all or none (default: ${default})."`
-	Lease    *time.Duration `xor:"lease" placeholder:"TIME" help:"How long they are held unless renewed (default: the semaphore's or the server's)."`
-	Persist  bool           `xor:"lease" help:"Without end, until they are released. Needs --holder."`
-	Wait     time.Duration  `default:"0s" placeholder:"TIME" help:"How long to wait in line (default: not at all)."`
-	Capacity *int64         `placeholder:"N" help:"Create the semaphore with this capacity if there is none."`
-	Label    string         `placeholder:"TEXT" help:"What listings show in place of this program's address."`
-	Fresh    bool           `help:"If the holder holds already: a new token and a new lease, so that whoever used the id before is fenced off. Needs --holder."`
-	Slots    bool           `help:"Print every slot."`
-}
+func (a *app) acquireCommand() *cobra.Command {
+	var request requestFlags
+	var showSlots bool
+	cmd := &cobra.Command{
+		Use:   "acquire NAME",
+		Short: "Acquire a permit without renewing it",
+		Long: `Acquire a permit and exit. The permit stays held until it is released or its
+lease expires. To guard a single command, use "semctl run" instead.
 
-// Help is printed below the summary.
-func (*acquireCommand) Help() string {
-	return `The permits stay until they are released, or until the lease ends: nobody renews them. For one command, "semctl run" does all of that. Asking again with the same holder takes nothing twice, and begins the lease anew. Exit status 75: no permit in time.`
-}
-
-func (c *acquireCommand) Run(ctx context.Context, s *session) error {
-	options, err := c.options()
-	if err != nil {
-		return err
-	}
-	asked, err := s.client()
-	if err != nil {
-		return err
-	}
-	defer func() { _ = asked.Close() }() // nothing is to be sent any more
-	p, err := asked.Acquire(ctx, c.Name, options...)
-	if err == nil && c.Capacity != nil {
-		defer c.compareCapacity(ctx, s)
-	}
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return ctx.Err()
-	case errors.Is(err, client.ErrNoPermit) && s.json:
-		if err := s.printJSON(object{{"semaphore", text(c.Name)}, {"granted", false}}); err != nil {
+Repeating the command with the same --holder returns the same permit and
+restarts its lease. Exits with status 75 if no permit is available.`,
+		Example:           "  semctl acquire reboot --holder host-7 --persist --wait 5m",
+		ValidArgsFunction: a.complete(semaphoreNames),
+		PreRunE:           request.validate,
+		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
+			name := args[0]
+			p, err := c.Acquire(ctx, name, request.options()...)
+			switch {
+			case err == nil:
+				err = handOver(p, a.printGrant(p, request.permits, showSlots))
+			case errors.Is(err, client.ErrNoPermit):
+				err = a.printNegative(exitNoPermit, object{{"semaphore", name}, {"granted", false}}, err.Error())
+			default:
+				return err
+			}
+			if actual, warning := run.CapacityWarning(ctx, c, name, request.capacity); warning != "" {
+				a.log(object{{"event", "capacity"}, {"semaphore", name}, {"capacity", actual}}, termtext.Quote(name)+": "+warning)
+			}
 			return err
-		}
-		return exit(exitNotInTime)
-	case err != nil:
-		return notAcquired(c.Name, err, c.Capacity != nil)
+		}),
 	}
-	return leave(p, func() error { return c.print(s, p) })
+	request.define(cmd.Flags(), "0s")
+	cmd.Flags().BoolVar(&showSlots, "slots", false, "print all slots, not only the first")
+	return cmd
 }
 
-// compareCapacity notes that the semaphore existed with another capacity, so that --capacity counted for nothing.
-func (c *acquireCommand) compareCapacity(ctx context.Context, s *session) {
-	servers := remote.Open(s.servers)
-	defer servers.Close()
-	if other, ok := servers.OtherCapacity(ctx, c.Name, *c.Capacity); ok {
-		_, _ = fmt.Fprintln(s.stderr, "semctl:", guard.OtherCapacity(c.Name, other, *c.Capacity))
-	}
-}
-
-// options are the Acquire, checked.
-func (c *acquireCommand) options() ([]client.Option, error) {
-	options := []client.Option{client.Permits(c.Permits), client.Label(c.Label), client.Wait(c.Wait)}
-	if err := errors.Join(checkCapacity(c.Capacity), wholeMilliseconds("--wait", c.Wait)); err != nil {
-		return nil, err
-	}
-	if c.Lease != nil {
-		options = append(options, client.Lease(*c.Lease))
-		if err := wholeMilliseconds("--lease", *c.Lease); err != nil {
-			return nil, err
-		}
-	}
-	if c.Persist {
-		options = append(options, client.Persist())
-	}
-	if c.Capacity != nil {
-		options = append(options, client.Capacity(*c.Capacity))
-	}
-	holder, err := holderOptions(c.Holder, c.Fresh, c.Persist)
-	return append(options, holder...), err
-}
-
-func (c *acquireCommand) print(s *session, p *client.Permit) error {
-	lease := p.Lease()
-	if lease == client.Forever {
-		lease = remote.Forever
-	}
+func (a *app) printGrant(p *client.Permit, permits int64, showSlots bool) error {
 	o := object{
-		{"semaphore", text(c.Name)}, {"granted", true}, {"holder", text(p.Holder())}, {"token", p.Token()}, {"slot", p.Slot()},
-		{"permits", c.Permits}, {"lease_ms", millis(lease)}, {"replayed", p.Replayed()},
+		{"semaphore", p.Name()}, {"granted", true}, {"holder", p.Holder()}, {"token", p.Token()},
+		{"slot", p.Slot()}, {"permits", permits}, {"lease_ms", p.Lease()}, {"replayed", p.Replayed()},
 	}
-	var t table
-	t.add("holder", visible(p.Holder()))
-	t.add("token", number(p.Token()))
-	t.add("slot", number(p.Slot()))
-	t.add("permits", number(c.Permits))
-	t.add("lease", span(lease))
+	rows := []row{{"holder", p.Holder()}, {"token", p.Token()}, {"slot", p.Slot()}, {"permits", permits}, {"expires", p.Lease()}}
 	if p.Replayed() {
-		t.add("replayed", "it was held already")
+		rows = append(rows, row{"replayed", "yes (already held)"})
 	}
-	if c.Slots {
+	if showSlots {
 		ranges := [][2]int64{}
-		for _, r := range p.Slots() {
-			ranges = append(ranges, [2]int64{r.First, r.Last})
+		for _, s := range p.Slots() {
+			ranges = append(ranges, [2]int64{s.First, s.Last})
 		}
-		o = append(o, member{"slots", ranges})
-		t.add("slots", fmt.Sprint(ranges))
+		o, rows = append(o, member{"slots", ranges}), append(rows, row{"slots", run.FormatSlots(p)})
 	}
-	if s.json {
-		return s.printJSON(o)
+	return a.print(o, formatTable(rows...))
+}
+
+// handOver leaves a printed permit to the user. If printing failed, the user cannot release a new
+// permit, so handOver does.
+func handOver(p *client.Permit, printErr error) error {
+	if printErr != nil && !p.Replayed() {
+		_ = p.Release() // otherwise the lease expires
+		return printErr
 	}
-	return s.printTable(t)
+	return cmp.Or(printErr, p.Detach())
+}
+
+// requestFlags are the flags that acquire and run share. Zero values are left to the server.
+type requestFlags struct {
+	capacity, permits int64
+	wait, lease       time.Duration
+	holder, label     string
+	fresh, persist    bool
+}
+
+func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
+	define(flags, &r.capacity, "capacity", "", intAtLeast(1), "create the semaphore with `n` permits if it does not exist")
+	define(flags, &r.permits, "permits", "1", intAtLeast(1), "acquire `n` permits at once")
+	define(flags, &r.wait, "wait", defaultWait, durationAtLeast(0), "maximum `time` in the queue")
+	define(flags, &r.lease, "lease", "", durationAtLeast(client.MinLease),
+		"`time` until the permit expires unless renewed (default: set by the semaphore or server)")
+	flags.StringVar(&r.holder, "holder", "", "holder `id` (default: generated)")
+	flags.BoolVar(&r.fresh, "fresh", false, "take over the permit of --holder, with a new fencing token")
+	flags.StringVar(&r.label, "label", "", "`text` to show in lists of holders and waiters")
+	flags.BoolVar(&r.persist, "persist", false, "never expire; requires --holder")
+}
+
+func (r *requestFlags) validate(cmd *cobra.Command, _ []string) error {
+	switch {
+	case r.persist && r.holder == "":
+		return errors.New("--persist requires --holder, so that you can release the permit later")
+	case r.fresh && r.holder == "":
+		return errors.New("--fresh requires --holder")
+	}
+	return conflicts(cmd, "lease", "persist")
+}
+
+func (r *requestFlags) options() []client.Option {
+	options := []client.Option{client.Permits(r.permits), client.Wait(r.wait), client.Label(r.label)}
+	add := func(given bool, option client.Option) {
+		if given {
+			options = append(options, option)
+		}
+	}
+	host, _ := os.Hostname()
+	add(r.holder == "", client.HolderPrefix(fmt.Sprintf("%s-%d-", cmp.Or(host, "semctl"), os.Getpid())))
+	add(r.holder != "", client.Holder(r.holder))
+	add(r.capacity != 0, client.Capacity(r.capacity))
+	add(r.lease != 0, client.Lease(r.lease))
+	add(r.persist, client.Persist())
+	add(r.fresh, client.Takeover())
+	return options
 }

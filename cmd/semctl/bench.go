@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -8,147 +9,104 @@ import (
 	"strings"
 	"time"
 
-	"github.com/semserver/semserver/cmd/semctl/internal/load"
+	"github.com/spf13/cobra"
+
+	"github.com/semserver/semserver/cmd/semctl/internal/bench"
 )
 
-type benchCommand struct {
-	Clients      int           `short:"c" default:"50" placeholder:"N" help:"Connections, spread over the addresses (default: ${default})."`
-	Pipeline     int           `short:"P" default:"1" placeholder:"N" help:"Requests that a client sends in one go (default: ${default})."`
-	Semaphores   int           `default:"1" placeholder:"N" help:"Semaphores that the clients are spread over (default: ${default})."`
-	Capacity     int64         `placeholder:"N" help:"Permits of each (default: enough for everybody)."`
-	Wait         time.Duration `placeholder:"TIME" help:"How long a client waits in line (default: not at all)."`
-	Hold         time.Duration `placeholder:"TIME" help:"How long a permit is held (default: not at all)."`
-	AcquiresOnly bool          `help:"Release nothing: every request is an acquire with a holder of its own."`
-	Rate         float64       `placeholder:"N" help:"Acquires per second in all; latencies count from when a request is due (default: as fast as it goes)."`
-	Warmup       time.Duration `default:"500ms" placeholder:"TIME" help:"Time before anything counts (default: ${default})."`
-	For          time.Duration `default:"10s" placeholder:"TIME" help:"How long (default: ${default})."`
-	Requests     int64         `short:"n" placeholder:"N" help:"Stop after this many acquires, in place of --for."`
-	Redis        bool          `help:"The addresses are those of a Redis, on which scripts do the same."`
+func (a *app) benchCommand() *cobra.Command {
+	var cfg bench.Config
+	cmd := &cobra.Command{
+		Use:   "bench",
+		Short: "Measure throughput and latency",
+		Long: `Measure throughput and latency, using temporary semaphores. Ctrl-C stops early
+and prints the results so far. Exits with status 1 if a capacity was exceeded.`,
+		Example: `  semctl bench --capacity 8 --wait 1m --hold 5ms
+  semctl bench --redis --addr 127.0.0.1:6379`,
+		RunE: func(cmd *cobra.Command, _ []string) (err error) {
+			if cfg.Servers, err = a.connection.config(); err != nil {
+				return err
+			}
+			if err := cfg.Validate(); err != nil {
+				return err
+			}
+			return withStatus(a.bench(cmd.Context(), cfg))
+		},
+	}
+	flags, duration := cmd.Flags(), durationAtLeast(0)
+	flags.IntVarP(&cfg.Clients, "clients", "c", 50, "open `n` connections in total")
+	flags.IntVarP(&cfg.Pipeline, "pipeline", "P", 1, "send `n` requests per batch")
+	flags.IntVar(&cfg.Semaphores, "semaphores", 1, "spread the clients over `n` semaphores")
+	define(flags, &cfg.Capacity, "capacity", "", intAtLeast(0), "give each semaphore `n` permits (default: enough for all clients)")
+	define(flags, &cfg.Wait, "wait", "0s", duration, "maximum `time` in the queue")
+	define(flags, &cfg.Hold, "hold", "0s", duration, "`time` to hold each permit")
+	flags.BoolVar(&cfg.AcquiresOnly, "acquires-only", false, "never release; use a new holder for each request")
+	flags.Float64Var(&cfg.Rate, "rate", 0, "send `n` acquires per second (default: unlimited)")
+	define(flags, &cfg.Warmup, "warmup", "500ms", duration, "`time` before measuring starts")
+	define(flags, &cfg.For, "for", "10s", duration, "`time` to measure")
+	flags.Int64VarP(&cfg.Requests, "requests", "n", 0, "stop after `n` acquires; overrides --for and --warmup")
+	flags.BoolVar(&cfg.Redis, "redis", false, "run the same workload on plain Redis, with Lua scripts")
+	return cmd
 }
 
-// Help is printed below the summary.
-func (*benchCommand) Help() string {
-	return `Makes semaphores of its own and removes them again. Without --wait, who gets no permit counts as refused. Compare figures of one machine and one hour: put the same load on a Redis with --redis --addr HOST:PORT. Exit status 1: more permits of a semaphore were held at one time than it has.`
-}
-
-func (c *benchCommand) Run(ctx context.Context, s *session) error {
-	cfg := load.Config{
-		Servers: s.servers, Redis: c.Redis, Clients: c.Clients, Pipeline: c.Pipeline, Semaphores: c.Semaphores,
-		Capacity: c.Capacity, Wait: c.Wait, Hold: c.Hold, AcquiresOnly: c.AcquiresOnly, Rate: c.Rate,
-		Warmup: c.Warmup, For: c.For, Requests: c.Requests,
-	}
-	if err := cfg.Check(); err != nil {
-		return &statusError{exitUsage, err}
-	}
-	if c.Requests > 0 {
-		cfg.Warmup = 0 // it would use some of them up
-	}
-	report, err := load.Run(ctx, cfg)
+func (a *app) bench(ctx context.Context, cfg bench.Config) error {
+	ctx, stop := signalContext(ctx)
+	defer stop()
+	report, err := bench.Run(ctx, cfg)
 	if err != nil {
-		return &statusError{exitUnavailable, err}
+		return &exitError{exitUnavailable, err}
 	}
-	if err := c.print(s, report); err != nil {
+	text := formatReport(report)
+	if !cfg.AcquiresOnly {
+		text += fmt.Sprint("\n\nmost permits of one semaphore held at once: ", report.PeakHeld)
+	}
+	if err := a.print(reportObject(report), text); err != nil {
 		return err
 	}
-	if report.Most > report.Capacity {
-		return fail(exitNo, "%d permits were held at one time of a semaphore that has %d", report.Most, report.Capacity)
+	if report.PeakHeld > report.Capacity {
+		return exitErrorf(exitRejected, "%d permits were held at once, but the capacity is %d", report.PeakHeld, report.Capacity)
 	}
 	return nil
 }
 
-func (c *benchCommand) print(s *session, r load.Report) error {
-	if s.json {
-		return s.printJSON(reportObject(r))
-	}
-	var t table
-	t.add("", "granted", "per second", "refused", "errors", "longest gap")
-	for _, f := range append(r.Addrs, r.Total) {
-		t.add(title(f), number(f.Granted), fmt.Sprintf("%.0f", f.PerSecond), number(f.Refused), errorList(f.Errors), latencyText(f.Gap))
-	}
-	var l table
-	l.add("", "p50", "p90", "p99", "p99.9", "worst", "mean")
-	for _, f := range append(r.Addrs, r.Total) {
-		name := title(f) + " "
-		if f.Addr == "" {
-			name = ""
+func formatReport(r bench.Report) string {
+	ms := func(d time.Duration) string { return fmt.Sprintf("%.2fms", d.Seconds()*1000) }
+	counts := []row{{"SERVER", "GRANTED", "PER SECOND", "REFUSED", "ERRORS", "LONGEST GAP"}}
+	latencies := []row{{"LATENCY", "P50", "P90", "P99", "P99.9", "MAX", "MEAN"}}
+	addLatency := func(name string, l bench.Latency) {
+		if l.Count > 0 {
+			latencies = append(latencies, row{strings.TrimSpace(name), ms(l.P50), ms(l.P90), ms(l.P99), ms(l.P999), ms(l.Worst), ms(l.Mean)})
 		}
-		addLatency(&l, name+"acquire", f.Acquire)
-		addLatency(&l, name+"release", f.Release)
 	}
-	if err := s.printTable(t); err != nil {
-		return err
+	for _, s := range append(r.Addrs, r.Total) {
+		var failures []string
+		for _, code := range slices.Sorted(maps.Keys(s.Errors)) {
+			failures = append(failures, fmt.Sprint(s.Errors[code], " ", code))
+		}
+		counts = append(counts, row{cmp.Or(s.Addr, "all"), s.Granted, int64(s.PerSecond), s.Refused, cmp.Or(strings.Join(failures, ", "), "0"), ms(s.Gap)})
+		addLatency("acquire "+s.Addr, s.Acquire)
+		addLatency("release "+s.Addr, s.Release)
 	}
-	if err := s.print("\n"); err != nil {
-		return err
-	}
-	if err := s.printTable(l); err != nil {
-		return err
-	}
-	if c.AcquiresOnly {
-		return nil
-	}
-	return s.print(fmt.Sprintf("\nmost permits of a semaphore held at one time: %d\n", r.Most))
+	return formatTable(counts...) + "\n\n" + formatTable(latencies...)
 }
 
-func title(f load.Figures) string {
-	if f.Addr == "" {
-		return "all"
-	}
-	return f.Addr
-}
-
-func addLatency(t *table, name string, l load.Latency) {
-	if l.Count == 0 {
-		return
-	}
-	t.add(name, latencyText(l.P50), latencyText(l.P90), latencyText(l.P99), latencyText(l.P999), latencyText(l.Worst), latencyText(l.Mean))
-}
-
-// latencyText keeps three digits.
-func latencyText(d time.Duration) string {
-	switch {
-	case d < time.Millisecond:
-		return d.Round(time.Microsecond).String()
-	case d < 10*time.Millisecond:
-		return d.Round(10 * time.Microsecond).String()
-	case d < 100*time.Millisecond:
-		return d.Round(100 * time.Microsecond).String()
-	case d < 10*time.Second:
-		return d.Round(10 * time.Millisecond).String()
-	}
-	return d.Round(100 * time.Millisecond).String()
-}
-
-func errorList(counts map[string]int64) string {
-	if len(counts) == 0 {
-		return "0"
-	}
-	var parts []string
-	for _, code := range slices.Sorted(maps.Keys(counts)) {
-		parts = append(parts, fmt.Sprintf("%d %s", counts[code], visible(code)))
-	}
-	return strings.Join(parts, ", ")
-}
-
-func reportObject(r load.Report) object {
-	o := object{{"elapsed_ms", r.Elapsed.Milliseconds()}}
-	o = append(o, figuresObject(r.Total)...)
-	o = append(o, member{"most_at_once", r.Most}, member{"capacity", r.Capacity})
+func reportObject(r bench.Report) object {
 	addrs := []object{}
-	for _, f := range r.Addrs {
-		addrs = append(addrs, append(object{{"addr", f.Addr}}, figuresObject(f)...))
+	for _, s := range r.Addrs {
+		addrs = append(addrs, append(object{{"addr", s.Addr}}, statsObject(s)...))
 	}
-	return append(o, member{"addrs", addrs})
+	return slices.Concat(object{{"elapsed_ms", r.Elapsed}}, statsObject(r.Total),
+		object{{"most_at_once", r.PeakHeld}, {"capacity", r.Capacity}, {"addrs", addrs}})
 }
 
-func figuresObject(f load.Figures) object {
+func statsObject(s bench.Stats) object {
 	return object{
-		{"granted", f.Granted}, {"per_second", f.PerSecond}, {"refused", f.Refused}, {"errors", f.Errors},
-		{"longest_gap_us", f.Gap.Microseconds()}, {"acquire", latencyObject(f.Acquire)}, {"release", latencyObject(f.Release)},
+		{"granted", s.Granted}, {"per_second", s.PerSecond}, {"refused", s.Refused}, {"errors", s.Errors},
+		{"longest_gap_us", s.Gap.Microseconds()}, {"acquire", latencyObject(s.Acquire)}, {"release", latencyObject(s.Release)},
 	}
 }
 
-func latencyObject(l load.Latency) object {
+func latencyObject(l bench.Latency) object {
 	return object{
 		{"count", l.Count}, {"mean_us", l.Mean.Microseconds()}, {"p50_us", l.P50.Microseconds()}, {"p90_us", l.P90.Microseconds()},
 		{"p99_us", l.P99.Microseconds()}, {"p999_us", l.P999.Microseconds()}, {"worst_us", l.Worst.Microseconds()},

@@ -2,55 +2,45 @@ package main
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/muesli/cancelreader"
+	"github.com/spf13/cobra"
 )
 
-// confirmFlag says yes in advance to what destroys something.
-type confirmFlag struct {
-	Yes bool `short:"y" help:"Do not ask."`
+// confirmation is the --yes flag of a destructive command.
+type confirmation struct{ yes bool }
+
+func (c *confirmation) define(cmd *cobra.Command) {
+	cmd.Flags().BoolVarP(&c.yes, "yes", "y", false, "do not ask for confirmation")
 }
 
-// confirm asks whoever sits at the terminal, on stderr. Where nobody does, nothing may be destroyed
-// without --yes.
-func (f confirmFlag) confirm(ctx context.Context, s *session, format string, args ...any) error {
-	if f.Yes {
+// ask returns nil if the user confirms an operation such as "delete x". Without a terminal, only --yes
+// confirms it.
+func (c *confirmation) ask(ctx context.Context, operation string) error {
+	if c.yes {
 		return nil
 	}
-	question := fmt.Sprintf(format, args...)
-	if !isTerminal(s.stdin) {
-		return fail(exitUsage, "%s: nobody can be asked here; --yes confirms it", question)
+	if !isTerminal(os.Stdin) {
+		return exitErrorf(exitUsage, "confirmation required; add --yes to %s", operation)
 	}
-	// Whoever does not see the question cannot answer it, and nothing is done.
-	_, _ = fmt.Fprintf(s.stderr, "%s? [y/N] ", question)
-	answer, err := s.readLine(ctx)
+	in, err := cancelreader.NewReader(os.Stdin)
 	if err != nil {
-		return err
+		return fmt.Errorf("read confirmation: %w", err)
 	}
-	switch strings.ToLower(strings.TrimSpace(answer)) {
-	case "y", "yes":
-		return nil
-	}
-	return fail(exitUsage, "nothing was done")
-}
+	defer func() { _ = in.Close() }()
+	defer context.AfterFunc(ctx, func() { in.Cancel() })()
 
-// readLine reads a line from the terminal, or until ctx ends. An end of the input is an empty line.
-func (s *session) readLine(ctx context.Context) (string, error) {
-	in, err := cancelreader.NewReader(s.stdin)
+	fmt.Fprintf(os.Stderr, "Really %s? [y/N] ", operation)
+	answer, err := bufio.NewReader(in).ReadString('\n')
 	if err != nil {
-		return "", fail(exitFailure, "read the answer: %w", err)
+		fmt.Fprintln(os.Stderr)
+	} else if answer = strings.ToLower(strings.TrimSpace(answer)); answer == "y" || answer == "yes" {
+		return nil
 	}
-	defer func() { _ = in.Close() }() // it gives back what it needed to be cancelled, not the terminal
-	stop := context.AfterFunc(ctx, func() { in.Cancel() })
-	defer stop()
-	line, _ := bufio.NewReader(in).ReadString('\n')
-	if ctx.Err() != nil {
-		// The line on the terminal is not ended yet.
-		_, _ = fmt.Fprintln(s.stderr)
-		return "", ctx.Err()
-	}
-	return line, nil
+	return cmp.Or(context.Cause(ctx), exitErrorf(exitUsage, "canceled"))
 }

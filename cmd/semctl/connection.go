@@ -9,116 +9,119 @@ import (
 	"strings"
 	"time"
 
-	"github.com/semserver/semserver/cmd/semctl/internal/remote"
+	"github.com/spf13/pflag"
+
+	"github.com/semserver/semserver/client"
 )
 
-// connection says which servers there are, and how to reach them.
-type connection struct {
-	Addr         []string      `default:"127.0.0.1:7360" placeholder:"ADDR" help:"Servers, separated by commas: host, host:port or the path of a Unix socket. Of several, the next one is asked when one cannot be reached (default: ${default})."`
-	User         string        `placeholder:"NAME" help:"User to log in as, with the password (default: the user default)."`
-	PasswordFile string        `placeholder:"FILE" help:"File whose first line is the password. Without it: the variable SEMCTL_PASSWORD."`
-	Timeout      time.Duration `default:"10s" placeholder:"TIME" help:"How long to look for a server that answers (default: ${default})."`
-	TLS          bool          `name:"tls" help:"Connect by TLS."`
-	TLSCA        string        `name:"tls-ca" placeholder:"FILE" help:"Certificates that sign the servers' (PEM; default: those of the system). Implies --tls."`
-	TLSCert      string        `name:"tls-cert" placeholder:"FILE" help:"Certificate to show to servers (PEM); read again for each connection. Implies --tls."`
-	TLSKey       string        `name:"tls-key" placeholder:"FILE" help:"Its key (PEM)."`
+// connectionFlags select the servers and the credentials. The password has no flag, because other
+// users can read a process's command line.
+type connectionFlags struct {
+	set *pflag.FlagSet
+
+	addrs                  []string
+	user, passwordFile     string
+	timeout                time.Duration
+	useTLS                 bool
+	tlsCA, tlsCert, tlsKey string
 }
 
-// Bounds of --timeout: below them no server could answer, above them nobody waits.
-const (
-	minTimeout = 10 * time.Millisecond
-	maxTimeout = time.Hour
-)
+func (c *connectionFlags) flags() *pflag.FlagSet {
+	c.set = pflag.NewFlagSet("connection", pflag.ContinueOnError)
+	c.set.StringSliceVar(&c.addrs, "addr", []string{client.DefaultAddr}, "comma-separated `list` of servers, each host[:port] or a socket path")
+	c.set.Lookup("addr").DefValue = client.DefaultAddr // without brackets
+	c.set.StringVar(&c.user, "user", "", "ACL user `name`")
+	c.set.StringVar(&c.passwordFile, "password-file", "", "password `file`; overrides SEMCTL_PASSWORD")
+	define(c.set, &c.timeout, "timeout", client.DefaultRetryTimeout.String(), durationAtLeast(10*time.Millisecond),
+		"`time` to retry while no server is available")
+	c.set.BoolVar(&c.useTLS, "tls", false, "use TLS; implied by the other TLS flags")
+	c.set.StringVar(&c.tlsCA, "tls-ca", "", "CA certificate `file` (default: system CAs)")
+	c.set.StringVar(&c.tlsCert, "tls-cert", "", "client certificate `file`")
+	c.set.StringVar(&c.tlsKey, "tls-key", "", "client key `file`")
+	return c.set
+}
 
-// maxPassword is the longest password, in bytes.
-const maxPassword = 4096
+// readEnvironment sets the flags that were not given from variables such as SEMCTL_TLS_CA.
+func (c *connectionFlags) readEnvironment() (err error) {
+	c.set.VisitAll(func(f *pflag.Flag) {
+		name := "SEMCTL_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
+		if value, ok := os.LookupEnv(name); ok && !f.Changed {
+			if invalid := f.Value.Set(value); invalid != nil {
+				err = fmt.Errorf("invalid %s %q: %w", name, value, invalid)
+			}
+		}
+	})
+	return err
+}
 
-// config reads what the flags name, and refuses what cannot be.
-func (c connection) config(env environment) (remote.Config, error) {
-	cfg := remote.Config{Patience: c.Timeout}
-	if c.Timeout < minTimeout || c.Timeout > maxTimeout {
-		return cfg, fmt.Errorf("--timeout: %v is not within %v … %v", c.Timeout, minTimeout, maxTimeout)
+// config builds the client configuration from flags, environment and files.
+func (c *connectionFlags) config() (cfg client.Config, err error) {
+	if err := c.readEnvironment(); err != nil {
+		return cfg, err
 	}
-	for _, a := range c.Addr {
-		addr, err := remote.ParseAddr(a)
-		if err != nil {
+	cfg = client.Config{Name: "semctl", Username: c.user, RetryTimeout: c.timeout}
+	for _, addr := range c.addrs {
+		if addr, err = client.ParseAddr(addr); err != nil {
 			return cfg, fmt.Errorf("--addr: %w", err)
 		}
 		cfg.Addrs = append(cfg.Addrs, addr)
 	}
-	if len(cfg.Addrs) == 0 {
-		return cfg, errors.New("--addr is empty")
+	if cfg.Password, err = c.password(); err != nil {
+		return cfg, fmt.Errorf("--password-file: %w", err)
 	}
-	var err error
-	if cfg.TLS, err = c.secure(); err != nil {
-		return cfg, err
+	switch {
+	case len(c.addrs) == 0:
+		return cfg, errors.New("--addr or SEMCTL_ADDR is empty")
+	case c.user != "" && cfg.Password == "":
+		return cfg, errors.New("--user requires --password-file or SEMCTL_PASSWORD")
+	case (c.tlsCert == "") != (c.tlsKey == ""):
+		return cfg, errors.New("--tls-cert and --tls-key must be used together")
+	case c.useTLS || c.tlsCA != "" || c.tlsCert != "":
+		cfg.TLS, err = c.tlsConfig()
 	}
-	cfg.Username = c.User
-	cfg.Password, _ = env.lookup("SEMCTL_PASSWORD")
-	if c.PasswordFile != "" {
-		if cfg.Password, err = readPassword(c.PasswordFile); err != nil {
-			return cfg, fmt.Errorf("--password-file: %w", err)
-		}
-	}
-	if c.User != "" && cfg.Password == "" {
-		return cfg, errors.New("--user needs a password: --password-file, or the variable SEMCTL_PASSWORD")
-	}
-	return cfg, nil
+	return cfg, err
 }
 
-// secure is the configuration of TLS; nil: none.
-func (c *connection) secure() (*tls.Config, error) {
-	if !c.TLS && c.TLSCA == "" && c.TLSCert == "" && c.TLSKey == "" {
-		return nil, nil
+func (c *connectionFlags) password() (string, error) {
+	if c.passwordFile == "" {
+		return os.Getenv("SEMCTL_PASSWORD"), nil
 	}
+	text, err := os.ReadFile(c.passwordFile)
+	if err != nil {
+		return "", err
+	}
+	line, _, _ := strings.Cut(string(text), "\n")
+	if line = strings.TrimSuffix(line, "\r"); line == "" {
+		return "", fmt.Errorf("the first line of %s is empty", c.passwordFile)
+	}
+	return line, nil
+}
+
+func (c *connectionFlags) tlsConfig() (*tls.Config, error) {
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
-	if c.TLSCA != "" {
-		pem, err := os.ReadFile(c.TLSCA)
+	if c.tlsCA != "" {
+		pem, err := os.ReadFile(c.tlsCA)
 		if err != nil {
 			return nil, fmt.Errorf("--tls-ca: %w", err)
 		}
 		cfg.RootCAs = x509.NewCertPool()
 		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("--tls-ca: %s holds no certificate", c.TLSCA)
+			return nil, fmt.Errorf("--tls-ca: %s contains no PEM certificate", c.tlsCA)
 		}
 	}
-	if (c.TLSCert == "") != (c.TLSKey == "") {
-		return nil, errors.New("--tls-cert and --tls-key go together")
+	if c.tlsCert == "" {
+		return cfg, nil
 	}
-	if c.TLSCert != "" {
-		first, err := tls.LoadX509KeyPair(c.TLSCert, c.TLSKey)
-		if err != nil {
-			return nil, fmt.Errorf("--tls-cert: %w", err)
+	initial, err := tls.LoadX509KeyPair(c.tlsCert, c.tlsKey)
+	if err != nil {
+		return nil, fmt.Errorf("--tls-cert: %w", err)
+	}
+	// Reload for each connection, because a job can outlive its certificate.
+	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
+		if current, err := tls.LoadX509KeyPair(c.tlsCert, c.tlsKey); err == nil {
+			return &current, nil
 		}
-		cfg.GetClientCertificate = renewed(c.TLSCert, c.TLSKey, first)
+		return &initial, nil // the files are being replaced
 	}
 	return cfg, nil
-}
-
-// renewed reads the certificate anew for each connection: a command may run for longer than one is valid. While the
-// files are being replaced the first one is shown.
-func renewed(cert, key string, first tls.Certificate) func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-	return func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if pair, err := tls.LoadX509KeyPair(cert, key); err == nil {
-			return &pair, nil
-		}
-		return &first, nil
-	}
-}
-
-// readPassword reads the first line of a file.
-func readPassword(path string) (string, error) {
-	text, err := os.ReadFile(path)
-	if err != nil {
-		return "", err
-	}
-	line, _, _ := strings.Cut(string(text), "\n")
-	line = strings.TrimSuffix(line, "\r")
-	switch {
-	case line == "":
-		return "", fmt.Errorf("%s: the first line is empty", path)
-	case len(line) > maxPassword:
-		return "", fmt.Errorf("%s: the first line is longer than %d bytes", path, maxPassword)
-	}
-	return line, nil
 }

@@ -2,71 +2,53 @@ package main
 
 import (
 	"context"
+	"fmt"
 
-	"github.com/semserver/semserver/cmd/semctl/internal/remote"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/semserver/semserver/client"
 )
 
-type createCommand struct {
-	keyArgument
-	Capacity int64 `arg:"" help:"How many permits there are; 0 is a pause."`
-	settingFlags
-	IfAbsent bool  `help:"An existing semaphore is left as it is, whatever its settings."`
-	MinToken int64 `placeholder:"TOKEN" help:"Lift the tokens of all semaphores above this one, for good."`
-	confirmFlag
+func (a *app) createCommand() *cobra.Command {
+	var options client.CreateOptions
+	var confirm confirmation
+	cmd := &cobra.Command{
+		Use:   "create NAME CAPACITY",
+		Short: "Create a semaphore",
+		Long: `Create a semaphore. It is permanent unless you set --idle.
+
+The command succeeds if the semaphore already exists with the given settings,
+and exits with status 1 if they differ.`,
+		Example:           "  semctl create backup 3 --lease 1m --max-hold 2h",
+		ValidArgsFunction: cobra.NoFileCompletions,
+		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
+			capacity, err := intArg("capacity", args[1])
+			if err == nil && options.MinToken != 0 {
+				err = confirm.ask(ctx, fmt.Sprintf("raise all future fencing tokens above %d", options.MinToken))
+			}
+			if err != nil {
+				return err
+			}
+			if err := c.Create(ctx, args[0], capacity, options); err != nil {
+				return err
+			}
+			return a.print(object{{"semaphore", args[0]}, {"capacity", capacity}}, "ready")
+		}),
+	}
+	defineSettings(cmd.Flags(), &options.Settings)
+	cmd.Flags().BoolVar(&options.IfAbsent, "if-absent", false, "succeed even if the semaphore exists with other settings")
+	define(cmd.Flags(), &options.MinToken, "min-token", "", intAtLeast(0), "raise the fencing tokens of all semaphores above `n`; cannot be undone")
+	confirm.define(cmd)
+	return cmd
 }
 
-// Help is printed below the summary.
-func (*createCommand) Help() string {
-	return "If there is one already with every setting that is given, nothing changes. With others: exit status 1, and the message names them."
-}
-
-func (c *createCommand) Run(ctx context.Context, s *session) error {
-	settings, err := c.words()
-	if err != nil {
-		return err
-	}
-	w := words{all: append([]any{"SEM.CREATE", c.Name, c.Capacity}, settings...)}
-	option(&w, "MINTOKEN", c.MinToken)
-	if c.IfAbsent {
-		w.all = append(w.all, "IFABSENT")
-	}
-	if c.MinToken != 0 {
-		if err := c.confirm(ctx, s, "lift the tokens of all semaphores above %d, for good", c.MinToken); err != nil {
-			return err
-		}
-	}
-	if _, err := s.ask(ctx, remote.Words(w.all...)); err != nil {
-		return err
-	}
-	return s.say(object{{"semaphore", text(c.Name)}, {"capacity", c.Capacity}}, "ready")
-}
-
-type resizeCommand struct {
-	keyArgument
-	Capacity int64 `arg:"" help:"How many permits there shall be in all; 0 is a pause."`
-	settingFlags
-}
-
-// Help is printed below the summary.
-func (*resizeCommand) Help() string {
-	return "Nothing is taken from anybody: after a change to less, nothing is granted until enough has come back. Settings that are not given stay."
-}
-
-func (c *resizeCommand) Run(ctx context.Context, s *session) error {
-	settings, err := c.words()
-	if err != nil {
-		return err
-	}
-	reply, err := s.ask(ctx, remote.Words(append([]any{"SEM.RESIZE", c.Name, c.Capacity}, settings...)...))
-	if err != nil {
-		return err
-	}
-	usage, err := remote.ReadNumbers(reply.Value, 3)
-	if err != nil {
-		return err
-	}
-	return s.say(
-		object{{"semaphore", text(c.Name)}, {"capacity", usage[0]}, {"in_use", usage[1]}, {"available", usage[2]}},
-		"capacity %d, in use %d, available %d", usage[0], usage[1], usage[2],
-	)
+// defineSettings adds the flags that create and resize share.
+func defineSettings(flags *pflag.FlagSet, s *client.Settings) {
+	parse := optional(durationAtLeast(0))
+	define(flags, &s.Lease, "lease", "", parse, "default lease `time`")
+	define(flags, &s.MaxLease, "max-lease", "", parse, "maximum lease `time` that a client may request")
+	define(flags, &s.MaxHold, "max-hold", "", parse, "maximum `time` to hold a permit, including renewals")
+	define(flags, &s.Quarantine, "quarantine", "", parse, "`time` before an expired permit is granted again")
+	define(flags, &s.Idle, "idle", "", parse, "delete the semaphore after this much idle `time`")
 }

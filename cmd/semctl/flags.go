@@ -3,85 +3,118 @@ package main
 import (
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 
-	"github.com/semserver/semserver/cmd/semctl/internal/remote"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
-// keyArgument names the semaphore that a command is about.
-type keyArgument struct {
-	Name string `arg:"" complete:"semaphore" help:"Name of the semaphore."`
-}
+// parser converts and validates the value of a flag or argument.
+type parser[T any] func(string) (T, error)
 
-// naming names the semaphore in what a server refused to do with it, unless the command has done so.
-func (k keyArgument) naming(err error) error {
-	var refusal *remote.Refusal
-	var own *statusError
-	if errors.As(err, &refusal) && !errors.As(err, &own) && statusOf(err) != exitUnavailable {
-		return fmt.Errorf("%s: %w", visible(k.Name), err)
+// define adds a flag that parses its value into *p. An empty default leaves *p unchanged.
+func define[T any](flags *pflag.FlagSet, p *T, name, defaultValue string, parse parser[T], usage string) {
+	flags.Func(name, usage, func(s string) (err error) {
+		*p, err = parse(s)
+		return err
+	})
+	if defaultValue != "" {
+		f := flags.Lookup(name)
+		f.DefValue = defaultValue
+		cobra.CheckErr(f.Value.Set(defaultValue))
 	}
-	return err
 }
 
-// howToMake is said with NOSEM where the semaphore could have been made by the way.
-const howToMake = "--capacity N makes one"
-
-// holderArguments name a holder of a semaphore.
-type holderArguments struct {
-	keyArgument
-	Holder string `arg:"" complete:"holder" help:"Id of the holder."`
+// defineChoice adds a flag that accepts one of a few words. The first is the default.
+func defineChoice[T ~string](cmd *cobra.Command, p *T, name, usage string, choices ...string) {
+	define(cmd.Flags(), p, name, choices[0], func(s string) (T, error) {
+		if !slices.Contains(choices, s) {
+			return "", fmt.Errorf("must be one of: %s", strings.Join(choices, ", "))
+		}
+		return T(s), nil
+	}, usage)
+	cobra.CheckErr(cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp)))
 }
 
-// settingFlags are the settings of a semaphore. What is not given is not sent.
-type settingFlags struct {
-	Lease      *time.Duration `placeholder:"TIME" help:"Lease of a grant that names none."`
-	MaxLease   *time.Duration `placeholder:"TIME" help:"Longest lease that may be asked for."`
-	MaxHold    *time.Duration `placeholder:"TIME" help:"Age at which a grant ends, however often it was renewed."`
-	Quarantine *time.Duration `placeholder:"TIME" help:"How long a permit whose lease expired stays out of circulation."`
-	Idle       *time.Duration `placeholder:"TIME" help:"How long the semaphore is kept while nobody uses it."`
-}
-
-// words are the options to send.
-func (f settingFlags) words() ([]any, error) {
-	var w words
-	w.duration("LEASE", "--lease", f.Lease)
-	w.duration("MAXLEASE", "--max-lease", f.MaxLease)
-	w.duration("MAXHOLD", "--max-hold", f.MaxHold)
-	w.duration("QUARANTINE", "--quarantine", f.Quarantine)
-	w.duration("IDLE", "--idle", f.Idle)
-	return w.all, w.err
-}
-
-// words collects what is to be sent, and the first thing that cannot be.
-type words struct {
-	all []any
-	err error
-}
-
-// duration adds an option in milliseconds, if it is given.
-func (w *words) duration(option, flag string, d *time.Duration) {
-	if d == nil || w.err != nil {
-		return
+func durationAtLeast(minimum time.Duration) parser[time.Duration] {
+	return func(s string) (time.Duration, error) {
+		d, err := time.ParseDuration(s)
+		switch {
+		case err != nil:
+			return 0, errors.New("must be a duration such as 300ms, 5s or 1h30m")
+		case d < minimum:
+			return 0, fmt.Errorf("must be at least %v", minimum)
+		}
+		return d, nil
 	}
-	w.err = wholeMilliseconds(flag, *d)
-	w.all = append(w.all, option, d.Milliseconds())
 }
 
-// wholeMilliseconds refuses what cannot be sent. What bounds there are besides is the server's to say.
-func wholeMilliseconds(flag string, d time.Duration) error {
-	switch {
-	case d < 0:
-		return fail(exitUsage, "%s: %v is negative", flag, d)
-	case d%time.Millisecond != 0:
-		return fail(exitUsage, "%s: %v is not a whole number of milliseconds", flag, d)
+func intAtLeast(minimum int64) parser[int64] {
+	return func(s string) (int64, error) {
+		n, err := strconv.ParseInt(s, 10, 64)
+		if err != nil || n < minimum {
+			return 0, fmt.Errorf("must be an integer, at least %d", minimum)
+		}
+		return n, nil
+	}
+}
+
+// optional adapts a parser to a pointer that stays nil unless the flag is given.
+func optional[T any](parse parser[T]) parser[*T] {
+	return func(s string) (*T, error) {
+		v, err := parse(s)
+		return &v, err
+	}
+}
+
+// intArg parses a positional argument that must not be negative.
+func intArg(name, s string) (int64, error) {
+	n, err := intAtLeast(0)(s)
+	if err != nil {
+		return 0, exitErrorf(exitUsage, "invalid %s %q: %w", name, s, err)
+	}
+	return n, nil
+}
+
+// optionalArg returns the first argument, or fallback if there is none.
+func optionalArg(args []string, fallback string) string {
+	if len(args) == 0 {
+		return fallback
+	}
+	return args[0]
+}
+
+// conflicts returns an error if both flags are given.
+func conflicts(cmd *cobra.Command, a, b string) error {
+	if cmd.Flags().Changed(a) && cmd.Flags().Changed(b) {
+		return fmt.Errorf("--%s and --%s cannot be used together", a, b)
 	}
 	return nil
 }
 
-// option adds an option whose value is not the zero value.
-func option[V comparable](w *words, name string, value V) {
-	var zero V
-	if value != zero {
-		w.all = append(w.all, name, value)
+// argsFromUsage checks the number of arguments against a usage line such as "list [PATTERN]".
+func argsFromUsage(cmd *cobra.Command, args []string) error {
+	names := strings.Fields(cmd.Use)[1:]
+	switch required := len(names) - strings.Count(cmd.Use, "["); {
+	case len(args) < required:
+		return fmt.Errorf("missing argument %s", names[len(args)])
+	case len(args) > len(names):
+		return fmt.Errorf("unexpected argument %q", args[len(names)])
 	}
+	return nil
+}
+
+// unknownCommand rejects arguments to a command that only has subcommands.
+func unknownCommand(cmd *cobra.Command, args []string) error {
+	if len(args) == 0 {
+		return nil
+	}
+	cmd.SuggestionsMinimumDistance = 2
+	if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
+		return fmt.Errorf("unknown command %q; did you mean %q?", args[0], similar[0])
+	}
+	return fmt.Errorf("unknown command %q", args[0])
 }

@@ -2,93 +2,73 @@ package main
 
 import (
 	"context"
+	"time"
 
-	"github.com/semserver/semserver/cmd/semctl/internal/remote"
+	"github.com/spf13/cobra"
+
+	"github.com/semserver/semserver/client"
 )
 
-type infoCommand struct{ keyArgument }
-
-func (c *infoCommand) Run(ctx context.Context, s *session) error {
-	reply, err := s.ask(ctx, remote.Question("SEM.INFO", c.Name))
-	if err != nil {
-		return err
-	}
-	info, err := remote.ReadFields(reply.Value)
-	if err != nil {
-		return err
-	}
-	if s.json {
-		return s.printJSON(fieldsObject(info))
-	}
-	return s.printTable(infoTable(info))
-}
-
-// figure says how a field of SEM.INFO is shown to people.
-type figure struct {
-	field, label string
-	show         func(n int64) string
-	always       bool // also when it is 0
-}
-
-// infoFigures are the fields in the order in which they are shown.
-func infoFigures() []figure {
-	return []figure{
-		{"capacity", "capacity", number, true},
-		{"in_use", "in use", number, true},
-		{"available", "available", number, true},
-		{"excess", "held beyond the capacity", number, false},
-		{"quarantined", "in quarantine", number, false},
-		{"missing", "missing in the books", number, false},
-		{"surplus", "too many in the books", number, false},
-		{"rows", "rows for fencing", number, true},
-		{"holders", "holders", number, true},
-		{"waiters", "waiters", number, true},
-		{"orphans", "waiters of a lost node", number, false},
-		{"oldest_wait_ms", "oldest wait", showMillis, false},
-		{"next_expiry_ms", "next lease ends in", showMillis, true},
-		{"last_token", "last token", number, true},
-		{"lease", "default lease", settingOr("the server's"), true},
-		{"maxlease", "longest lease", settingOr("the server's"), true},
-		{"maxhold", "longest hold", settingOr("no limit"), true},
-		{"quarantine", "quarantine", settingOr("none"), true},
-		{"idle", "kept while idle", settingOr("for ever"), true},
-		{"grants_immediate", "grants at once", number, true},
-		{"grants_waited", "grants after a wait", number, true},
-		{"refused", "refused without a wait", number, true},
-		{"wait_timeouts", "waits without a grant", number, true},
-		{"wait_ms_total", "time waited in all", showMillis, true},
-		{"releases", "releases", number, true},
-		{"renewals", "renewals", number, true},
-		{"expirations", "leases that ended while held", number, true},
-		{"reconciled", "permits reconciled", number, false},
-		{"held_ms_total", "time held in all", showMillis, true},
+func (a *app) infoCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:               "info NAME",
+		Short:             "Show the usage, settings and counters of a semaphore",
+		ValidArgsFunction: a.complete(semaphoreNames),
+		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
+			info, err := c.Info(ctx, args[0])
+			if err != nil {
+				return err
+			}
+			return a.print(fieldsObject(info), formatInfo(info))
+		}),
 	}
 }
 
-func infoTable(info remote.Fields) table {
-	var t table
-	t.add("name", visible(info.Text("name")))
-	for _, f := range infoFigures() {
-		if n := info.Number(f.field); n != 0 || f.always {
-			t.add(f.label, f.show(n))
+func formatInfo(info client.Fields) string {
+	rows := []row{{"name", info.Text("name")}}
+	count := func(label, field string) { rows = append(rows, row{label, info.Int(field)}) }
+	unlessZero := func(label, field string) {
+		if info.Int(field) != 0 {
+			count(label, field)
 		}
 	}
-	return t
-}
-
-func showMillis(n int64) string {
-	if n < 0 {
-		return "-"
-	}
-	return span(ms(n))
-}
-
-// settingOr shows a setting, or what holds where it is not set.
-func settingOr(unset string) func(n int64) string {
-	return func(n int64) string {
-		if n < 0 {
-			return unset
+	duration := func(label, field, unset string) {
+		if ms := info.Int(field); ms < 0 {
+			rows = append(rows, row{label, unset})
+		} else {
+			rows = append(rows, row{label, time.Duration(ms) * time.Millisecond})
 		}
-		return span(ms(n))
 	}
+	count("capacity", "capacity")
+	count("in use", "in_use")
+	count("available", "available")
+	unlessZero("over capacity", "excess")
+	unlessZero("quarantined", "quarantined")
+	unlessZero("missing permits", "missing")
+	unlessZero("surplus permits", "surplus")
+	count("holders", "holders")
+	count("waiters", "waiters")
+	unlessZero("disconnected waiters", "orphans")
+	duration("oldest wait", "oldest_wait_ms", "-")
+	duration("next expiry", "next_expiry_ms", "-")
+	count("last token", "last_token")
+	count("fencing rows", "rows")
+
+	duration("default lease", "lease", "server default")
+	duration("max lease", "maxlease", "server default")
+	duration("max hold", "maxhold", "none")
+	duration("quarantine", "quarantine", "none")
+	duration("idle timeout", "idle", "none")
+
+	count("immediate grants", "grants_immediate")
+	count("grants after waiting", "grants_waited")
+	count("refused", "refused")
+	count("wait timeouts", "wait_timeouts")
+	count("releases", "releases")
+	count("renewals", "renewals")
+	count("expirations", "expirations")
+	unlessZero("reconciled", "reconciled")
+	duration("total wait time", "wait_ms_total", "-")
+	duration("total hold time", "held_ms_total", "-")
+	return formatTable(rows...)
 }

@@ -2,159 +2,127 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
-	"github.com/semserver/semserver/cmd/semctl/internal/remote"
+	"github.com/spf13/cobra"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
-type nodeCommand struct {
-	List     nodeListCommand     `cmd:"" help:"List the nodes."`
-	Add      nodeAddCommand      `cmd:"" help:"Add a node."`
-	Remove   nodeRemoveCommand   `cmd:"" help:"Remove a node from the cluster."`
-	Transfer nodeTransferCommand `cmd:"" help:"Hand leadership over."`
-	Snapshot nodeSnapshotCommand `cmd:"" help:"Write a snapshot of the state now, on the node that is asked."`
-}
-
-type nodeListCommand struct{}
-
-func (*nodeListCommand) Run(ctx context.Context, s *session) error {
-	servers := s.open()
-	defer servers.Close()
-	nodes, err := servers.Nodes(ctx)
-	if err != nil {
-		return err
-	}
-	if !s.json && len(nodes) == 0 {
-		_, _ = fmt.Fprintln(s.stderr, "no nodes: the one that was asked is in no cluster yet") // as other listings do
-		return nil
-	}
-	if !s.json {
-		return s.printTable(nodeTable(nodes))
-	}
-	for _, n := range nodes {
-		if err := s.printJSON(fieldsObject(n)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// nodeTable shows what operators look for first, then whatever else the server tells.
-func nodeTable(nodes []remote.Fields) table {
-	names := []string{"label", "role", "voter", "self", "address"}
-	if len(nodes) > 0 {
-		for _, f := range nodes[0] {
-			if !slices.Contains(names, f.Name) {
-				names = append(names, f.Name)
+func (a *app) nodeCommand() *cobra.Command {
+	var confirm confirmation
+	remove := &cobra.Command{
+		Use:               "remove NODE",
+		Short:             "Remove a node by its ID or label",
+		ValidArgsFunction: a.complete(nodeNames),
+		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
+			if err := confirm.ask(ctx, "remove node "+termtext.Quote(args[0])); err != nil {
+				return err
 			}
-		}
+			return a.removeNode(ctx, c, args[0])
+		}),
 	}
-	var t table
-	var head []string
-	for _, name := range names {
-		if name == "self" {
-			name = "asked"
-		}
-		head = append(head, strings.ToUpper(strings.ReplaceAll(name, "_", " ")))
-	}
-	t.add(head...)
-	for _, n := range nodes {
-		var cells []string
-		for _, name := range names {
-			cells = append(cells, nodeCell(n, name))
-		}
-		t.add(cells...)
-	}
-	return t
+	confirm.define(remove)
+
+	cmd := &cobra.Command{Use: "node", Short: "Manage the nodes of a cluster"}
+	cmd.AddCommand(&cobra.Command{
+		Use:   "list",
+		Short: "List the nodes",
+		Long:  "List the nodes of the cluster. SELF marks the node that answered.",
+		RunE:  a.withClient(a.listNodes),
+	}, &cobra.Command{
+		Use:     "add ADDRESS",
+		Short:   "Add a node by its peer address",
+		Example: "  semctl node add 10.0.0.4:7361",
+		RunE:    a.withClient(a.addNode),
+	}, remove, &cobra.Command{
+		Use:               "transfer [NODE]",
+		Short:             "Transfer leadership",
+		Long:              "Transfer leadership to NODE (an ID or label), or to any up-to-date node.",
+		ValidArgsFunction: a.complete(nodeNames),
+		RunE:              a.withClient(a.transferLeadership),
+	}, &cobra.Command{
+		Use:   "snapshot",
+		Short: "Write a snapshot",
+		Long: `Write a snapshot on the node at --addr, and print the path of the file there.
+A follower may lag behind. Use the leader to include every acknowledged change.`,
+		RunE: a.withClient(a.snapshot),
+	})
+	return cmd
 }
 
-func nodeCell(n remote.Fields, name string) string {
-	number, isNumber := n.Value(name).(int64)
-	switch {
-	case name == "voter", name == "self":
-		return yesNo(number)
-	case isNumber && number < 0, !isNumber && n.Text(name) == "":
-		return "-"
-	case isNumber:
-		return strconv.FormatInt(number, 10)
-	}
-	return visible(n.Text(name))
-}
-
-// fieldsObject is a server's map as JSON.
-func fieldsObject(fields remote.Fields) object {
-	var o object
-	for _, f := range fields {
-		value := f.Value
-		if s, ok := value.(string); ok {
-			value = text(s)
-		}
-		o = append(o, member{f.Name, value})
-	}
-	return o
-}
-
-func yesNo(n int64) string {
-	if n == 1 {
-		return "yes"
-	}
-	return "no"
-}
-
-type nodeAddCommand struct {
-	Address string `arg:"" help:"Where it listens for peers, host:port."`
-}
-
-func (c *nodeAddCommand) Run(ctx context.Context, s *session) error {
-	return s.changeNodes(ctx, "added", "SEM.NODE", "ADD", c.Address)
-}
-
-type nodeRemoveCommand struct {
-	Node string `arg:"" complete:"node" help:"Its id or label."`
-	confirmFlag
-}
-
-func (c *nodeRemoveCommand) Run(ctx context.Context, s *session) error {
-	if err := c.confirm(ctx, s, "remove the node %s from the cluster", visible(c.Node)); err != nil {
-		return err
-	}
-	return s.changeNodes(ctx, "removed", "SEM.NODE", "REMOVE", c.Node)
-}
-
-type nodeTransferCommand struct {
-	Node string `arg:"" optional:"" complete:"node" help:"Id or label of the node that shall lead (default: whichever is up to date)."`
-}
-
-func (c *nodeTransferCommand) Run(ctx context.Context, s *session) error {
-	words := []any{"SEM.NODE", "TRANSFER"}
-	if c.Node != "" {
-		words = append(words, c.Node)
-	}
-	return s.changeNodes(ctx, "transferred", words...)
-}
-
-type nodeSnapshotCommand struct{}
-
-func (*nodeSnapshotCommand) Run(ctx context.Context, s *session) error {
-	return s.changeNodes(ctx, "written", "SEM.NODE", "SNAPSHOT")
-}
-
-// changeNodes sends a command that is not repeated when its answer was lost. It prints what the server
-// answers, the id of a node or the path of a file, and where that is no more than a yes, what was done.
-func (s *session) changeNodes(ctx context.Context, done string, words ...any) error {
-	reply, err := s.ask(ctx, remote.Command{Words: words, Once: true, Local: true})
+func (a *app) listNodes(ctx context.Context, c *client.Client, _ []string) error {
+	nodes, err := c.Nodes(ctx)
 	if err != nil {
 		return err
 	}
-	answer, isText := reply.Value.(string)
-	switch {
-	case reply.Value == any(int64(0)):
-		return s.no(object{{done, false}}, "there is no such node")
-	case isText && answer != "OK":
-		return s.say(object{{done, true}, {"answer", text(answer)}}, "%s", visible(answer))
+	// The most useful columns come first, followed by all others that the server sends.
+	columns := []string{"label", "role", "voter", "self", "address"}
+	for _, f := range slices.Concat(nodes...) {
+		if !slices.Contains(columns, f.Name) {
+			columns = append(columns, f.Name)
+		}
 	}
-	return s.say(object{{done, true}}, "%s", done)
+	list := listing[client.Fields]{
+		empty: "this node has not joined a cluster yet",
+		format: func(node client.Fields) (_ object, r row) {
+			for _, name := range columns {
+				r = append(r, nodeCell(node, name))
+			}
+			return fieldsObject(node), r
+		},
+	}
+	for _, name := range columns {
+		list.header = append(list.header, strings.ToUpper(strings.ReplaceAll(name, "_", " ")))
+	}
+	return list.print(a, listOf(nodes))
+}
+
+func nodeCell(node client.Fields, name string) any {
+	isBool := name == "voter" || name == "self"
+	switch {
+	case isBool && node.Int(name) == 1:
+		return "yes"
+	case isBool:
+		return "no"
+	case node.Value(name) == nil || node.Int(name) < 0:
+		return "-"
+	}
+	return node.Value(name)
+}
+
+func (a *app) addNode(ctx context.Context, c *client.Client, args []string) error {
+	id, err := c.AddNode(ctx, args[0])
+	if err != nil {
+		return err
+	}
+	return a.print(object{{"added", true}, {"answer", id}}, termtext.Quote(id))
+}
+
+func (a *app) removeNode(ctx context.Context, c *client.Client, node string) error {
+	removed, err := c.RemoveNode(ctx, node)
+	switch {
+	case err != nil:
+		return err
+	case !removed:
+		return a.printNegative(exitRejected, object{{"removed", false}}, "no such node: "+termtext.Quote(node))
+	}
+	return a.print(object{{"removed", true}}, "removed")
+}
+
+func (a *app) transferLeadership(ctx context.Context, c *client.Client, args []string) error {
+	if err := c.TransferLeadership(ctx, optionalArg(args, "")); err != nil {
+		return err
+	}
+	return a.print(object{{"transferred", true}}, "transferred")
+}
+
+func (a *app) snapshot(ctx context.Context, c *client.Client, _ []string) error {
+	path, err := c.Snapshot(ctx)
+	if err != nil {
+		return err
+	}
+	return a.print(object{{"written", true}, {"answer", path}}, termtext.Quote(path))
 }

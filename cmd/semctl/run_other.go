@@ -2,15 +2,18 @@
 
 package main
 
-// Run says that there is none.
-func (*guardCommand) Run(*session) error {
-	return fail(exitFailure, "run needs process groups and signals, which this system does not have")
+import (
+	"github.com/spf13/cobra"
+)
+
+func (*app) runCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "run", Short: "Run a command while holding a permit (Unix only)",
+		Args: cobra.ArbitraryArgs, DisableFlagParsing: true,
+		RunE: func(*cobra.Command, []string) error {
+			return exitErrorf(exitFailure, "run requires Unix process groups and signals")
+		},
+	}
 }
 
-// guardianCommand has nothing to guard.
-type guardianCommand struct{}
-
-// Run says so.
-func (*guardianCommand) Run(*session) error {
-	return fail(exitFailure, "there is no run on this system")
-}
+func watchdogCommand() *cobra.Command { return &cobra.Command{Use: "__watchdog", Hidden: true} }

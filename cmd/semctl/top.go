@@ -1,34 +1,43 @@
 package main
 
 import (
-	"context"
+	"os"
 	"time"
+
+	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/cmd/semctl/internal/top"
 )
 
-type topCommand struct {
-	Pattern  string        `arg:"" optional:"" default:"*" help:"Only names that match this glob."`
-	Interval time.Duration `default:"1s" placeholder:"TIME" help:"Time between two looks (default: ${default})."`
-	Limit    int           `default:"5000" placeholder:"N" help:"Look at this many semaphores at most (default: ${default})."`
-}
+func (a *app) topCommand() *cobra.Command {
+	var cfg top.Config
+	cmd := &cobra.Command{
+		Use:   "top [PATTERN]",
+		Short: "Watch semaphores, holders and queues live",
+		Long: `Watch all semaphores, or those whose names match a glob pattern. Press ? to list
+the keys. Set NO_COLOR to disable colors.
 
-// Help is printed below the summary.
-func (*topCommand) Help() string {
-	return "The key ? explains the others. NO_COLOR takes the colours away."
-}
-
-// minInterval keeps a view from being a load.
-const minInterval = 100 * time.Millisecond
-
-func (c *topCommand) Run(ctx context.Context, s *session) error {
-	switch {
-	case c.Interval < minInterval:
-		return fail(exitUsage, "--interval: %v is less than %v", c.Interval, minInterval)
-	case c.Limit < 1:
-		return fail(exitUsage, "--limit: %d is less than 1", c.Limit)
-	case !isTerminal(s.stdin) || !isTerminal(s.stdout):
-		return fail(exitUsage, "top needs a terminal; semctl list does not")
+Columns:
+  USAGE      permits held and capacity; +3q means 3 more are quarantined
+  OLDEST     how long the first waiter has been in the queue
+  AVG WAIT   average of the waits that ended since the last refresh
+  GRANTS/S   grants per second since the last refresh
+  EXPIRED    leases that have expired since the semaphore was created`,
+		ValidArgsFunction: a.complete(semaphoreNames),
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if !isTerminal(os.Stdin) || !isTerminal(os.Stdout) {
+				return exitErrorf(exitUsage, `top requires a terminal; use "semctl list" in scripts`)
+			}
+			if cfg.Client, err = a.connection.config(); err != nil {
+				return err
+			}
+			cfg.Pattern = optionalArg(args, "*")
+			ctx, stop := signalContext(cmd.Context())
+			defer stop()
+			return withStatus(top.Run(ctx, cfg))
+		},
 	}
-	return top.Run(ctx, top.Config{Servers: s.servers, Interval: c.Interval, Match: c.Pattern, Limit: c.Limit}, s.stdin, s.stdout, s.env)
+	define(cmd.Flags(), &cfg.Interval, "interval", "1s", durationAtLeast(100*time.Millisecond), "`time` between refreshes")
+	define(cmd.Flags(), &cfg.Limit, "limit", "5000", intAtLeast(1), "read at most `n` semaphores")
+	return cmd
 }

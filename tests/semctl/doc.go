@@ -1,6 +1,3 @@
-// Package semctl tests the program semctl as its users have it: the binary, against semserver
-// processes, in real shells and terminals.
-//
-// To add a test, start a server with start, and call semctl with its ctl; what needs no process of
-// semctl belongs beside its code in cmd/semctl.
+// Package semctl tests the semctl binary with real servers, signals and terminals. Tests that need
+// none of these are the scripts in cmd/semctl/testdata.
 package semctl

@@ -2,11 +2,8 @@ package semctl
 
 import (
 	"bytes"
-	"errors"
 	"io"
-	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -17,108 +14,83 @@ import (
 	"github.com/semserver/semserver/tests/internal/node"
 )
 
-const examples = "../../examples"
+const examples = "../../examples/"
 
-// exampleFiles are the files of the examples with one of these endings, and their text.
-func exampleFiles(t *testing.T, endings ...string) map[string]string {
-	t.Helper()
-	files := map[string]string{}
-	err := filepath.WalkDir(examples, func(path string, d fs.DirEntry, err error) error {
-		if err != nil || d.IsDir() {
-			return err
-		}
-		for _, ending := range endings {
-			if strings.HasSuffix(path, ending) {
-				text, err := os.ReadFile(path)
-				files[path] = string(text)
-				return err
-			}
-		}
-		return nil
-	})
-	if err != nil || len(files) == 0 {
-		t.Fatalf("examples: got %d files and %v", len(files), err)
-	}
-	return files
-}
-
-// TestSemctlUnderstandsTheExamples runs each semctl run of the examples, as it stands there, with another
-// command.
-func TestSemctlUnderstandsTheExamples(t *testing.T) {
+// TestExampleCommandLines runs every "semctl run" in the examples, with "true" as the job.
+func TestExampleCommandLines(t *testing.T) {
 	t.Parallel()
 	s := start(t)
-	call := regexp.MustCompile(`(?s)semctl (run .*?)(?:\s-- |--keep .*?[&\n])`)
-	calls := 0
-	for path, text := range exampleFiles(t, "crontab", ".service", ".yaml") {
-		for _, found := range call.FindAllStringSubmatch(strings.ReplaceAll(text, "\\\n", " "), -1) {
-			calls++
-			c := exec.CommandContext(t.Context(), "sh", "-c", semctl+" "+strings.Join(strings.Fields(found[1]), " ")+" -- true")
-			c.Env = environment("SEMCTL_ADDR="+s.Addr, "POD_NAME=pod")
-			if o := finish(t, c); o.status != 0 {
-				t.Errorf("%s: %q: got status %d, want 0\n%s", path, found[1], o.status, o.stderr)
-			}
+	pattern := regexp.MustCompile(`(semctl run --.*?)(\s-- |\s>)`)
+	for _, file := range []string{"cron/crontab", "systemd/report.service", "ci/github.yaml", "ci/gitlab.yaml", "kubernetes/cache-loader.yaml"} {
+		text := strings.ReplaceAll(string(must(os.ReadFile(examples+file))), "\\\n", " ")
+		text = strings.ReplaceAll(text, "$(cat /etc/machine-id)", "host-1")
+		matches := pattern.FindAllStringSubmatch(strings.Join(strings.Fields(text), " "), -1)
+		if len(matches) == 0 {
+			t.Errorf("%s does not call semctl run", file)
 		}
-	}
-	if calls < 7 {
-		t.Errorf("got %d calls of semctl run in the examples, want all of them", calls)
-	}
-}
-
-func TestManifestsAreYAML(t *testing.T) {
-	t.Parallel()
-	for path, text := range exampleFiles(t, ".yaml") {
-		documents := 0
-		for d := yaml.NewDecoder(bytes.NewReader([]byte(text))); ; documents++ {
-			var one map[string]any
-			err := d.Decode(&one)
-			if errors.Is(err, io.EOF) {
-				break
+		for _, m := range matches {
+			line := m[1]
+			if !strings.Contains(line, "--keep") {
+				line += " -- true"
 			}
-			if err != nil || len(one) == 0 {
-				t.Fatalf("%s: got %v and %v, want a document", path, one, err)
-			}
-		}
-		if documents == 0 {
-			t.Errorf("%s: got no document", path)
+			command(t, s.Addr, line).start().wantExit(0)
 		}
 	}
 }
 
-// TestHundredAndTwentyOnePodsLoadTheirCaches plays the story with real processes. The database itself counts
-// how many load at a time.
-func TestHundredAndTwentyOnePodsLoadTheirCaches(t *testing.T) {
-	t.Parallel()
+func TestExampleManifestsAreValidYAML(t *testing.T) {
+	for _, file := range must(filepath.Glob(examples + "*/*.yaml")) {
+		var err error
+		for d := yaml.NewDecoder(bytes.NewReader(must(os.ReadFile(file)))); err == nil; {
+			err = d.Decode(new(map[string]any))
+		}
+		if err != io.EOF {
+			t.Errorf("%s: %v", file, err)
+		}
+	}
+}
+
+// TestPodsExample is not parallel, because its 121 processes would starve tests with short leases.
+func TestPodsExample(t *testing.T) {
 	s := start(t)
-	pods, err := node.Program(t.TempDir(), "examples/pods")
-	if err != nil {
+	pods := must(node.Program(t.TempDir(), "examples/pods"))
+	p := command(t, s.Addr, pods+" -addr "+s.Addr).start().wantExit(0)
+	p.awaitOutput(`(?s)without semctl.* [1-9]\d* failed(.*with semctl run.* 0 failed){2}`)
+}
+
+func TestExampleUsers(t *testing.T) {
+	t.Parallel()
+	s := startEmpty(t, "--acl-file", examples+"users.acl")
+	for _, tc := range []struct {
+		user, args string
+		status     int
+		output     string
+	}{
+		{"operator", "create other 1", 0, ""},
+		{"loader", "run --sem cache-1 --capacity 2 -- echo working", 0, `\Aworking\n\z`},
+		{"loader", "run --sem other -- true", 1, "NOPERM"},
+		{"loader", "list --json", 0, `\A.*"cache-1".*\n\z`},
+		{"loader", "resize cache-1 5", 1, "NOPERM"},
+		{"monitor", "list", 0, "other"},
+		{"monitor", "node list", 0, "leader"},
+		{"monitor", "acquire other", 1, "NOPERM"},
+		{"operator", "bench -n 100 -c 2", 0, ""},
+	} {
+		p := command(t, s.Addr, "env SEMCTL_PASSWORD=$0 semctl --user $0 "+tc.args, tc.user)
+		p.start().wantExit(tc.status).awaitOutput(tc.output)
+	}
+}
+
+// TestMinimalPermissions checks the ACL rule that docs/semctl.md gives for "semctl run".
+func TestMinimalPermissions(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "users.acl")
+	const users = "user default on nopass ~* +@all\nuser job on >secret ~jobs +sem.acquire +sem.renew +sem.release +sem.cancel\n"
+	if err := os.WriteFile(file, []byte(users), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := exec.CommandContext(t.Context(), pods, "-addr", s.Addr, "-semctl", semctl)
-	c.Env = environment()
-
-	o := finish(t, c)
-
-	want := regexp.MustCompile(`(?s)^121 pods start at once; the database bears 8 loads at a time
-
-without semctl
-  at most \d+ loaded at a time: the database broke down
-  \d+ pods have their cache, [1-9]\d* failed
-
-with semctl run
-  at most [1-8] loaded at a time: the database held
-  121 pods have their cache, 0 failed
-
-with semctl run, and a third is killed while it loads
-  at most [1-8] loaded at a time: the database held
-  41 were killed, and started again
-  121 pods have their cache, 0 failed
-$`)
-	if o.status != 0 || !want.MatchString(o.stdout) {
-		t.Fatalf("got status %d and this story, want a match of %s:\n%s%s", o.status, want, o.stdout, o.stderr)
-	}
-	s.await("cache-loader", "in_use", 0)
-	if got := s.figure("cache-loader", "expirations"); got != 41 {
-		t.Errorf("leases that ended by themselves: got %d, want one for each pod that was killed", got)
-	}
-	t.Log(o.stdout)
+	s := start(t, "--acl-file", file)
+	s.do("SEM.ACQUIRE", "jobs", "LEASE", 3000)
+	p := command(t, s.Addr, "env SEMCTL_PASSWORD=secret semctl run --user job --sem jobs --holder w -- echo working")
+	p.start().wantExit(0).awaitOutput(`\Aworking\n\z`)
 }

@@ -1,212 +1,188 @@
 package semctl
 
 import (
-	"bytes"
-	"encoding/json"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
 	"strings"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
+	"github.com/semserver/semserver/tests/internal/user"
+	"github.com/semserver/semserver/tests/proxy"
 )
 
-// The programs under test, built once for all tests. They lie in folder, which is first in the PATH of
-// every semctl and shell that a test starts.
-var folder, semserver, semctl string
+// The binaries under test, built once.
+var semserver, semctl string
 
-func TestMain(m *testing.M) { os.Exit(buildAndRun(m)) }
-
-func buildAndRun(m *testing.M) int {
+func TestMain(m *testing.M) {
 	testutil.ResetSignals()
-	var err error
-	if folder, err = os.MkdirTemp("", "semctl-tests-"); err == nil {
-		defer os.RemoveAll(folder)
-		semserver, err = node.Build(folder)
-	}
-	if err == nil {
-		semctl, err = node.Program(folder, "cmd/semctl")
-	}
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return m.Run()
+	dir := must(os.MkdirTemp("", "semctl-tests-"))
+	defer os.RemoveAll(dir)
+	semserver, semctl = must(node.Build(dir)), must(node.Program(dir, "cmd/semctl"))
+	m.Run()
 }
 
-// server is a running semserver.
+// must panics if the test environment cannot be set up.
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// environment puts semctl in the PATH and points it at addr.
+func environment(addr string) []string {
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SEMCTL_") })
+	return append(env, "SEMCTL_ADDR="+addr, "PATH="+filepath.Dir(semctl)+":"+os.Getenv("PATH"))
+}
+
+// server is a semserver process. Its helpers refer to the semaphore "jobs".
 type server struct {
 	*node.Node
-	t    *testing.T
-	data string
+	t       *testing.T
+	dataDir string
 }
 
-// start runs a semserver on a fresh data directory for the length of the test.
-func start(t *testing.T, flags ...string) *server {
-	t.Helper()
-	s := &server{t: t, data: t.TempDir()}
-	var err error
-	if s.Node, err = node.Start(semserver, "127.0.0.1:0", s.data, flags...); err != nil {
-		t.Fatal(err)
-	}
+// startEmpty starts a server without semaphores.
+func startEmpty(t *testing.T, flags ...string) *server {
+	s := &server{t: t, dataDir: t.TempDir()}
+	s.Node = must(node.Start(semserver, must(node.FreeAddr()), s.dataDir, flags...))
 	t.Cleanup(func() { s.Kill() })
 	return s
 }
 
-// restart runs the server again on its address and data, after it has been stopped or killed.
-func (s *server) restart(flags ...string) {
-	s.t.Helper()
-	n, err := node.Start(semserver, s.Addr, s.data, flags...)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.Node = n
+// start starts a server on which "jobs" has one permit.
+func start(t *testing.T, flags ...string) *server {
+	s := startEmpty(t, flags...)
+	s.do("SEM.CREATE", "jobs", 1)
+	return s
 }
 
-// do sends a command by itself.
+func (s *server) restart() { s.Node = must(node.Start(semserver, s.Addr, s.dataDir)) }
+
 func (s *server) do(args ...any) any {
-	s.t.Helper()
-	c, err := resp.Dial(s.Addr)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	c := user.Dial(s.t, s.Addr)
 	defer c.Close()
-	reply, err := c.Do(args...)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	return reply
+	return c.Ask(args...)
 }
 
-// figure is one field of SEM.INFO.
-func (s *server) figure(key, field string) int64 {
-	s.t.Helper()
-	flat, _ := s.do("SEM.INFO", key).([]any)
-	for i := 0; i+1 < len(flat); i += 2 {
-		if n, ok := flat[i+1].(int64); ok && flat[i] == any(field) {
-			return n
-		}
-	}
-	s.t.Fatalf("SEM.INFO %s: got %v, want the field %s", key, flat, field)
-	return 0
+// occupy takes the permit, and returns a function that releases it.
+func (s *server) occupy() (release func()) {
+	s.do("SEM.ACQUIRE", "jobs", "HOLDER", "other", "PERSIST")
+	return func() { s.do("SEM.RELEASE", "jobs", "other") }
 }
 
-// await waits until a field of SEM.INFO has a value.
-func (s *server) await(key, field string, want int64) {
+func (s *server) info() map[string]int64 {
+	c := user.Dial(s.t, s.Addr)
+	defer c.Close()
+	return c.Info("jobs")
+}
+
+// await waits until a field of SEM.INFO is at least n.
+func (s *server) await(field string, n int64) {
 	s.t.Helper()
-	testutil.Await(s.t, func() error {
-		if got := s.figure(key, field); got != want {
-			return fmt.Errorf("%s of %s: got %d, want %d", field, key, got, want)
+	testutil.Until(s.t, fmt.Sprintf("%s reaches %d", field, n), func() bool { return s.info()[field] >= n })
+}
+
+// wantIdle checks that semctl cleaned up, and did not rely on a lease expiring.
+func (s *server) wantIdle() {
+	s.t.Helper()
+	if info := s.info(); info["in_use"]+info["waiters"]+info["expirations"] != 0 {
+		s.t.Errorf("got %v, want no holders, waiters or expirations", info)
+	}
+}
+
+func startProxy(t *testing.T, addr string) *proxy.Proxy {
+	p := must(proxy.Start(addr))
+	t.Cleanup(func() { p.Close() })
+	return p
+}
+
+// process is a command that runs in its own temporary directory.
+type process struct {
+	*exec.Cmd
+	t      *testing.T
+	output testutil.LogBuffer // stdout and stderr
+}
+
+// command prepares a shell command line. The command replaces the shell, so it receives signals.
+func command(t *testing.T, addr, line string, args ...string) *process {
+	p := &process{t: t, Cmd: exec.CommandContext(t.Context(), "sh", append([]string{"-c", "exec " + line}, args...)...)}
+	p.Dir, p.Env, p.Stdout, p.Stderr = t.TempDir(), environment(addr), &p.output, &p.output
+	p.WaitDelay = 5 * time.Second
+	return p
+}
+
+// job prepares "semctl run" with a shell script as the job.
+func job(t *testing.T, addr, flags, script string) *process {
+	return command(t, addr, "semctl run --sem jobs "+flags+` -- sh -c "$0"`, script)
+}
+
+// untilDone is a script that runs until the test calls finish.
+const untilDone = `echo $$ >pid; until [ -e done ]; do sleep 0.05; done; `
+
+func (p *process) finish() { must(os.Create(filepath.Join(p.Dir, "done"))).Close() }
+
+func (p *process) start() *process { return must(p, p.Start()) }
+
+func (p *process) wantExit(status int) *process {
+	p.t.Helper()
+	p.Wait()
+	if p.ProcessState.ExitCode() != status {
+		p.t.Fatalf("%q: got %v, want exit status %d\n%s", p.Args[2:], p.ProcessState, status, &p.output)
+	}
+	return p
+}
+
+func (p *process) awaitOutput(pattern string) {
+	p.t.Helper()
+	testutil.Await(p.t, func() error {
+		if got := p.output.String(); !regexp.MustCompile(pattern).MatchString(got) {
+			return fmt.Errorf("%q: got output %q, want a match for %s", p.Args[2:], got, pattern)
 		}
 		return nil
 	})
 }
 
-// command is a semctl that uses this server, and is killed when the test ends at the latest.
-func (s *server) command(args ...string) *exec.Cmd {
-	return semctlAt(s.t, s.Addr, args...)
-}
-
-// semctlAt is a semctl that uses these addresses.
-func semctlAt(t *testing.T, addr string, args ...string) *exec.Cmd {
-	c := exec.CommandContext(t.Context(), semctl, args...)
-	c.Env = environment("SEMCTL_ADDR=" + addr)
-	return c
-}
-
-// environment is that of the test without the variables of semctl, and with others.
-func environment(more ...string) []string {
-	env := []string{"PATH=" + folder + string(os.PathListSeparator) + os.Getenv("PATH")}
-	for _, v := range os.Environ() {
-		if !strings.HasPrefix(v, "SEMCTL_") && !strings.HasPrefix(v, "PATH=") {
-			env = append(env, v)
+// readInt waits until the job has written a number to a file.
+func (p *process) readInt(file string) (n int) {
+	p.t.Helper()
+	testutil.Await(p.t, func() error {
+		text, err := os.ReadFile(filepath.Join(p.Dir, file))
+		if err == nil {
+			n, err = strconv.Atoi(strings.TrimSpace(string(text)))
 		}
-	}
-	return append(env, more...)
+		return err
+	})
+	return n
 }
 
-// outcome is what came of a call.
-type outcome struct {
-	status         int
-	stdout, stderr string
-}
-
-// running is a command that has been started.
-type running struct {
-	*exec.Cmd
-	t              *testing.T
-	stdout, stderr bytes.Buffer
-}
-
-// begin starts a command.
-func begin(t *testing.T, c *exec.Cmd) *running {
-	t.Helper()
-	r := &running{Cmd: c, t: t}
-	c.Stdout, c.Stderr = &r.stdout, &r.stderr
-	if err := c.Start(); err != nil {
-		t.Fatalf("%v: %v", c.Args, err)
-	}
-	return r
-}
-
-// end waits until the command has ended.
-func (r *running) end() outcome {
-	r.t.Helper()
-	err := r.Wait()
-	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		r.t.Fatalf("%v: %v", r.Args, err)
-	}
-	return outcome{r.ProcessState.ExitCode(), r.stdout.String(), r.stderr.String()}
-}
-
-// finish runs a command to its end.
-func finish(t *testing.T, c *exec.Cmd) outcome {
-	t.Helper()
-	return begin(t, c).end()
-}
-
-// ctl calls semctl and wants that exit status.
-func (s *server) ctl(status int, args ...string) outcome {
-	s.t.Helper()
-	o := finish(s.t, s.command(args...))
-	if o.status != status {
-		s.t.Fatalf("semctl %q: got status %d, want %d\n%s%s", args, o.status, status, o.stdout, o.stderr)
-	}
-	return o
-}
-
-// ok calls semctl, wants it to succeed, and returns what it printed.
-func (s *server) ok(args ...string) string {
-	s.t.Helper()
-	return s.ctl(0, args...).stdout
-}
-
-// object calls semctl --json and reads the one object that it prints.
-func (s *server) object(status int, args ...string) map[string]any {
-	s.t.Helper()
-	all := s.objects(status, args...)
-	if len(all) != 1 {
-		s.t.Fatalf("semctl %q: got %d objects, want 1", args, len(all))
-	}
-	return all[0]
-}
-
-// objects calls semctl --json and reads the objects that it prints.
-func (s *server) objects(status int, args ...string) []map[string]any {
-	s.t.Helper()
-	o := s.ctl(status, append(args, "--json")...)
-	var all []map[string]any
-	for line := range strings.Lines(o.stdout) {
-		var one map[string]any
-		if err := json.Unmarshal([]byte(line), &one); err != nil {
-			s.t.Fatalf("semctl %q: got %q, want JSON: %v", args, line, err)
+// readPID reads a process ID, and makes sure that the process does not outlive the test.
+func (p *process) readPID(file string) int {
+	p.t.Helper()
+	pid := p.readInt(file)
+	p.t.Cleanup(func() {
+		if alive(pid) {
+			syscall.Kill(pid, syscall.SIGKILL)
 		}
-		all = append(all, one)
-	}
-	return all
+	})
+	return pid
+}
+
+func alive(pid int) bool {
+	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	return err == nil && !strings.Contains(string(stat), ") Z ")
+}
+
+func awaitDeath(t *testing.T, pid int) {
+	t.Helper()
+	testutil.Until(t, "the process exits", func() bool { return !alive(pid) })
 }

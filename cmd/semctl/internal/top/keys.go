@@ -1,158 +1,131 @@
 package top
 
 import (
-	"unicode"
-	"unicode/utf8"
+	"context"
+	"strings"
 
+	"charm.land/bubbles/v2/key"
 	tea "charm.land/bubbletea/v2"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
-// page is how many rows the page keys move, at the least.
-const page = 10
+// keyMap holds the keys of the view. The table handles navigation.
+type keyMap struct {
+	open, back, remove, filter, sort, reverse, pause, help, quit key.Binding
+}
 
-// press does what a key is for. Ctrl-C ends the view whatever it shows.
-func (m *Model) press(key string) tea.Cmd {
-	switch {
-	case key == "ctrl+c":
-		return tea.Quit
-	case m.question != nil:
-		return m.answer(key)
-	case m.typing:
-		m.typeFilter(key)
-		return nil
-	case m.help:
-		m.help = false
-		return nil
+func newKeyMap() keyMap {
+	bind := func(description string, keys ...string) key.Binding {
+		return key.NewBinding(key.WithKeys(keys...), key.WithHelp(keys[0], description))
 	}
-	m.note = ""
-	if distance, moves := m.distance(key); moves {
-		m.move(distance)
-		return nil
+	return keyMap{
+		open:    bind("details", "enter", "right"),
+		back:    bind("back", "esc", "left"),
+		remove:  bind("release or cancel", "x", "delete"),
+		filter:  bind("filter", "/"),
+		sort:    bind("sort", "s"),
+		reverse: bind("reverse", "r"),
+		pause:   bind("pause", "p"),
+		help:    bind("help", "?"),
+		quit:    bind("quit", "q"),
 	}
-	switch key {
-	case "q":
+}
+
+// ShortHelp implements help.KeyMap.
+func (m *model) ShortHelp() []key.Binding {
+	k := m.keys
+	if m.open != "" {
+		return []key.Binding{k.quit, k.help, k.back, k.remove, k.pause}
+	}
+	return []key.Binding{k.quit, k.help, k.open, k.filter, k.sort, k.reverse, k.pause}
+}
+
+// FullHelp implements help.KeyMap.
+func (m *model) FullHelp() [][]key.Binding {
+	return append([][]key.Binding{m.ShortHelp()}, m.table.KeyMap.FullHelp()...)
+}
+
+func (m *model) handleKey(msg tea.KeyPressMsg) (cmd tea.Cmd) {
+	confirm := m.confirm
+	m.message, m.confirm = "", nil
+	switch k := m.keys; {
+	case msg.String() == "ctrl+c":
 		return tea.Quit
-	case "?", "h":
-		m.help = true
-	case "space", "p":
-		m.paused = !m.paused
-	case "esc", "backspace", "left":
-		m.back()
-	default:
-		if m.open != nil {
-			return m.pressInDetail(key)
+	case confirm != nil:
+		if strings.EqualFold(msg.String(), "y") {
+			return confirm
 		}
-		return m.pressInOverview(key)
-	}
-	return nil
-}
-
-// answer takes the answer to a question: y, or anything else for no.
-func (m *Model) answer(key string) tea.Cmd {
-	q := m.question
-	m.question = nil
-	if key == "y" || key == "Y" {
-		return q.act
-	}
-	m.note = "nothing was done"
-	return nil
-}
-
-// back closes what was opened last: a semaphore, or the filter.
-func (m *Model) back() {
-	if m.open != nil {
-		m.open = nil
-		return
-	}
-	m.filter = ""
-}
-
-func (m *Model) pressInOverview(key string) tea.Cmd {
-	switch key {
-	case "/":
-		m.typing, m.filter = true, ""
-	case "enter", "right":
-		return m.openSelected()
-	case "r":
+	case m.filter.Focused():
+		return m.editFilter(msg)
+	case key.Matches(msg, k.quit):
+		return tea.Quit
+	case key.Matches(msg, k.help):
+		m.help.ShowAll = !m.help.ShowAll
+	case key.Matches(msg, k.pause):
+		if m.paused = !m.paused; !m.paused {
+			return m.refresh()
+		}
+	case key.Matches(msg, k.back) && m.open != "":
+		m.open, m.selected = "", m.open
+		return m.refresh()
+	case key.Matches(msg, k.back):
+		m.filter.Reset()
+	case key.Matches(msg, k.filter) && m.open == "":
+		return m.filter.Focus()
+	case key.Matches(msg, k.sort):
+		m.order, m.reversed = (m.order+1)%len(sortOrders()), false
+	case key.Matches(msg, k.reverse):
 		m.reversed = !m.reversed
-	case "s", "tab":
-		m.sort((m.order + 1) % orders)
+	case len(m.rows) == 0:
+	case key.Matches(msg, k.open) && m.open == "":
+		m.open, m.selected = m.selected, ""
+		m.snapshot.holders, m.snapshot.waiters = nil, nil
+		return m.refresh()
+	case key.Matches(msg, k.remove) && m.open != "":
+		m.askToRemove(m.table.Cursor())
 	default:
-		for o := range orders {
-			if key == o.key() {
-				m.sort(o)
-			}
+		m.table, cmd = m.table.Update(msg)
+		m.selected = m.rows[m.table.Cursor()].id
+	}
+	return cmd
+}
+
+func (m *model) editFilter(msg tea.KeyPressMsg) (cmd tea.Cmd) {
+	switch msg.Code {
+	case tea.KeyEscape:
+		m.filter.Reset()
+		m.filter.Blur()
+	case tea.KeyEnter:
+		m.filter.Blur()
+	default:
+		m.filter, cmd = m.filter.Update(msg)
+	}
+	return cmd
+}
+
+// askToRemove asks whether to release the holder, or cancel the waiter, in row i. The action applies
+// to the grant that is on the screen now, even if the table changes before the user answers.
+func (m *model) askToRemove(i int) {
+	ctx, name, holder := context.Background(), m.open, m.rows[i].id
+	remove := func() (client.Removal, error) { return m.client.Cancel(ctx, name, holder) }
+	m.message = "Remove " + termtext.Quote(holder) + " from the queue? [y/N]"
+	if i < len(m.snapshot.holders) {
+		token := m.snapshot.holders[i].Token
+		if token <= 0 { // holders that use Redis directly have no token
+			token = client.AnyToken
 		}
+		remove = func() (client.Removal, error) { return m.client.Release(ctx, name, holder, token) }
+		m.message = "Release " + termtext.Quote(holder) + "? It may still be running. [y/N]"
 	}
-	return nil
-}
-
-func (m *Model) sort(o order) { m.order, m.reversed = o, false }
-
-func (m *Model) openSelected() tea.Cmd {
-	shown := m.shown()
-	m.cursor.settle(names(shown))
-	if len(shown) == 0 {
-		return nil
-	}
-	m.open = &opened{key: m.cursor.id}
-	return m.askDetail()
-}
-
-func (m *Model) pressInDetail(key string) tea.Cmd {
-	switch key {
-	case "tab":
-		m.open.inWaiters = !m.open.inWaiters
-	case "x", "delete":
-		m.askRelease()
-	}
-	return nil
-}
-
-// distance is how far a key moves the selection.
-func (m *Model) distance(key string) (distance int, moves bool) {
-	far := max(page, m.height/2)
-	switch key {
-	case "up", "k":
-		return -1, true
-	case "down", "j":
-		return 1, true
-	case "pgup", "ctrl+u":
-		return -far, true
-	case "pgdown", "ctrl+d":
-		return far, true
-	case "home":
-		return -1 << 30, true
-	case "end":
-		return 1 << 30, true
-	}
-	return 0, false
-}
-
-func (m *Model) move(distance int) {
-	switch {
-	case m.open == nil:
-		m.cursor.move(names(m.shown()), distance)
-	case m.open.inWaiters:
-		m.open.waiters.move(m.open.waiterIDs(), distance)
-	default:
-		m.open.holders.move(m.open.holderIDs(), distance)
-	}
-}
-
-// typeFilter edits the filter.
-func (m *Model) typeFilter(key string) {
-	switch {
-	case key == "enter":
-		m.typing = false
-	case key == "esc":
-		m.typing, m.filter = false, ""
-	case key == "backspace":
-		_, size := utf8.DecodeLastRuneInString(m.filter)
-		m.filter = m.filter[:len(m.filter)-size]
-	case key == "space":
-		m.filter += " "
-	case utf8.RuneCountInString(key) == 1 && unicode.IsPrint([]rune(key)[0]):
-		m.filter += key
+	m.confirm = func() tea.Msg {
+		switch result, err := remove(); {
+		case err != nil:
+			return resultMsg(termtext.Quote(err.Error()))
+		case result == client.NotFound:
+			return resultMsg("Nothing removed: the entry was out of date.")
+		}
+		return resultMsg("Removed " + termtext.Quote(holder) + ".")
 	}
 }

@@ -1,198 +1,127 @@
 package top
 
 import (
+	"cmp"
 	"context"
-	"fmt"
 	"time"
 
+	"charm.land/bubbles/v2/help"
+	"charm.land/bubbles/v2/table"
+	"charm.land/bubbles/v2/textinput"
 	tea "charm.land/bubbletea/v2"
+	"charm.land/lipgloss/v2"
 
-	"github.com/semserver/semserver/cmd/semctl/internal/remote"
+	"github.com/semserver/semserver/client"
 )
 
-// Model is what is shown.
-type Model struct {
-	ctx           context.Context // ends with the program: what is still asked then is given up
-	source        source
-	interval      time.Duration
-	title         string
-	width, height int
+// maxRetryTimeout bounds how long the view shows stale data without saying so.
+const maxRetryTimeout = 2 * time.Second
 
-	look    Look
-	failure error // of the last look; what is shown is older
-	paused  bool
-
-	order    order
-	reversed bool
-	filter   string
-	typing   bool // the filter is being typed
-	cursor   cursor
-
-	open     *opened   // the semaphore whose holders are shown; nil: all semaphores
-	question *question // waits for y or n
-	note     string    // what came of the last action
-	help     bool
+// Config configures Run.
+type Config struct {
+	Client   client.Config
+	Interval time.Duration // between refreshes
+	Pattern  string        // glob for semaphore names
+	Limit    int64         // maximum number of semaphores
 }
 
-// opened is the semaphore that is shown by itself.
-type opened struct {
-	key       string
-	detail    Detail
-	known     bool // the detail has come
-	gone      error
-	holders   cursor
-	waiters   cursor
-	inWaiters bool // the keys move in the line, not among the holders
-}
-
-// question is what is done after a y.
-type question struct {
-	text string
-	act  tea.Cmd
-}
-
-// News.
-type (
-	tickNews   struct{}
-	lookNews   struct{ look Look }
-	failedNews struct{ err error }
-	detailNews struct {
-		key    string
-		detail Detail
-		err    error
+// Run shows the view on the terminal until the user quits. If ctx ends first, it returns the cause.
+func Run(ctx context.Context, cfg Config) error {
+	cfg.Client.RetryTimeout = min(cfg.Client.RetryTimeout, maxRetryTimeout)
+	c, err := client.New(cfg.Client)
+	if err != nil {
+		return err
 	}
-	doneNews struct{ note string }
+	defer func() { _ = c.Close() }() // also aborts pending requests
+	_, err = tea.NewProgram(newModel(c, cfg), tea.WithContext(ctx), tea.WithoutSignalHandler()).Run()
+	return cmp.Or(context.Cause(ctx), err)
+}
+
+type model struct {
+	cfg    Config
+	client *client.Client
+
+	snapshot   snapshot
+	err        error // of the latest refresh
+	generation int   // of the latest refresh; messages of earlier ones are ignored
+	paused     bool
+
+	open     string // the semaphore whose details are shown, or ""
+	selected string // the name or holder ID under the cursor
+	rows     []row
+	order    int // index into sortOrders
+	reversed bool
+	message  string  // replaces the help line until the next key
+	confirm  tea.Cmd // runs if the next key is y
+
+	width, height int
+	keys          keyMap
+	table         table.Model
+	filter        textinput.Model
+	help          help.Model
+}
+
+type (
+	tickMsg     struct{ generation int }
+	snapshotMsg struct {
+		generation int
+		snapshot   snapshot
+		err        error
+	}
+	resultMsg string // the outcome of a confirmed action
 )
 
-// Init implements tea.Model.
-func (m *Model) Init() tea.Cmd { return m.ask() }
+func newModel(c *client.Client, cfg Config) *model {
+	m := &model{cfg: cfg, client: c, keys: newKeyMap(), table: newTable(), filter: textinput.New(), help: help.New()}
+	m.filter.Prompt = "filter: "
+	// The default colors assume a dark background.
+	bold := lipgloss.NewStyle().Bold(true)
+	m.help.Styles = help.Styles{ShortKey: bold, FullKey: bold}
+	return m
+}
 
-// Update implements tea.Model.
-func (m *Model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
+// Init implements [tea.Model].
+func (m *model) Init() tea.Cmd { return m.refresh() }
+
+// Update implements [tea.Model].
+func (m *model) Update(msg tea.Msg) (_ tea.Model, cmd tea.Cmd) {
 	switch msg := msg.(type) {
 	case tea.WindowSizeMsg:
 		m.width, m.height = msg.Width, msg.Height
+		m.help.SetWidth(msg.Width)
 	case tea.KeyPressMsg:
-		return m, m.press(msg.String())
-	case tea.PasteMsg:
-		if m.typing {
-			m.filter += msg.Content
+		cmd = m.handleKey(msg)
+	case tickMsg:
+		if msg.generation == m.generation && !m.paused {
+			cmd = m.refresh()
 		}
-	case tickNews:
-		if m.paused {
-			return m, m.tick()
+	case snapshotMsg:
+		if msg.generation != m.generation {
+			break
 		}
-		return m, m.ask()
-	case lookNews:
-		msg.look.compare(m.look)
-		m.look, m.failure = msg.look, nil
-		return m, m.tick()
-	case failedNews:
-		m.failure = msg.err
-		return m, m.tick()
-	case detailNews:
-		m.learn(msg)
-	case doneNews:
-		m.note = msg.note
-		return m, m.askDetail()
-	}
-	return m, nil
-}
-
-// learn takes the detail of a semaphore, unless another one has been opened meanwhile.
-func (m *Model) learn(news detailNews) {
-	if m.open == nil || m.open.key != news.key {
-		return
-	}
-	m.open.gone = news.err
-	if news.err == nil {
-		m.open.detail, m.open.known = news.detail, true
-	}
-}
-
-func (m *Model) tick() tea.Cmd {
-	return tea.Tick(m.interval, func(time.Time) tea.Msg { return tickNews{} })
-}
-
-// ask looks at everything that is shown.
-func (m *Model) ask() tea.Cmd {
-	look := func() tea.Msg {
-		l, err := m.source.look(m.ctx)
-		if err != nil {
-			return failedNews{err}
+		if m.err = msg.err; msg.err == nil {
+			msg.snapshot.computeRates(m.snapshot)
+			m.snapshot = msg.snapshot
 		}
-		return lookNews{l}
+		cmd = tea.Tick(m.cfg.Interval, func(time.Time) tea.Msg { return tickMsg{msg.generation} })
+	case resultMsg:
+		if m.confirm == nil { // never replace a question
+			m.message = string(msg)
+		}
+		cmd = m.refresh()
+	default:
+		m.filter, cmd = m.filter.Update(msg)
 	}
-	return tea.Batch(look, m.askDetail())
+	m.fillTable()
+	return m, cmd
 }
 
-func (m *Model) askDetail() tea.Cmd {
-	if m.open == nil {
-		return nil
-	}
-	key := m.open.key
+// refresh takes a new snapshot, and supersedes any pending refresh or tick.
+func (m *model) refresh() tea.Cmd {
+	m.generation++
+	generation, open := m.generation, m.open
 	return func() tea.Msg {
-		d, err := m.source.detail(m.ctx, key)
-		return detailNews{key, d, err}
+		s, err := takeSnapshot(context.Background(), m.client, m.cfg, open)
+		return snapshotMsg{generation, s, err}
 	}
-}
-
-// askRelease asks whether the selected holder shall lose its permits, or the selected waiter its
-// place.
-func (m *Model) askRelease() {
-	o := m.open
-	if o == nil || !o.known {
-		return
-	}
-	if o.inWaiters {
-		o.waiters.settle(o.waiterIDs())
-		if len(o.detail.Waiters) == 0 {
-			return
-		}
-		w := o.detail.Waiters[o.waiters.index]
-		m.question = &question{
-			fmt.Sprintf("Make %s leave the line of %s?", visible(w.Holder), visible(o.key)),
-			m.act(func() (bool, error) { return m.source.cancel(m.ctx, o.key, w) }, visible(w.Holder)+" has left the line"),
-		}
-		return
-	}
-	o.holders.settle(o.holderIDs())
-	if len(o.detail.Holders) == 0 {
-		return
-	}
-	h := o.detail.Holders[o.holders.index]
-	m.question = &question{
-		fmt.Sprintf("Release what %s holds of %s? It is not told, and may go on working.", visible(h.Holder), visible(o.key)),
-		m.act(func() (bool, error) { return m.source.release(m.ctx, o.key, h) }, "released "+visible(h.Holder)),
-	}
-}
-
-// act is a command that does something and notes what came of it.
-func (m *Model) act(do func() (bool, error), success string) tea.Cmd {
-	return func() tea.Msg {
-		done, err := do()
-		switch {
-		case err != nil:
-			return doneNews{"not done: " + visible(err.Error())}
-		case !done:
-			return doneNews{"nothing to do: it was over already"}
-		}
-		return doneNews{success}
-	}
-}
-
-func (o *opened) holderIDs() []string {
-	return idsOf(o.detail.Holders, func(h remote.Holder) string { return h.Holder })
-}
-
-func (o *opened) waiterIDs() []string {
-	return idsOf(o.detail.Waiters, func(w remote.Waiter) string { return w.Holder })
-}
-
-func idsOf[Row any](rows []Row, id func(Row) string) []string {
-	ids := make([]string, len(rows))
-	for i, r := range rows {
-		ids[i] = id(r)
-	}
-	return ids
 }

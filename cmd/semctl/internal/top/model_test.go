@@ -1,262 +1,158 @@
 package top
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
 
 	tea "charm.land/bubbletea/v2"
+	"charm.land/lipgloss/v2"
 	"github.com/charmbracelet/x/ansi"
 
-	"github.com/semserver/semserver/cmd/semctl/internal/remote"
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/semservertest"
 )
 
-func three() *fake {
-	return &fake{
-		now: Look{At: time.Unix(100, 0), Semaphores: []Semaphore{
-			semaphore("alpha", 1, 4, 0), semaphore("beta", 2, 2, 3), semaphore("gamma", 3, 4, 0),
-		}},
-		details: map[string]Detail{"beta": {
-			Key: "beta",
-			Holders: []remote.Holder{
-				{Holder: "h1", Token: 7, Remaining: 10 * time.Second, Client: "one"},
-				{Holder: "h2", Token: 8, Slot: 1, Remaining: remote.Forever, Client: "two"},
-			},
-			Waiters: []remote.Waiter{{Holder: "w1", Permits: 1, Waited: time.Second, Remaining: time.Minute, Client: "three"}},
-		}},
-	}
+// session drives a model that is connected to an in-memory server.
+type session struct {
+	*model
+	t *testing.T
 }
 
-func TestSemaphoresAreSortedByWhatDeservesALook(t *testing.T) {
-	s := show(t, three())
-	for _, c := range []struct {
-		keys []string
-		want []string
-	}{
-		{nil, []string{"beta", "gamma", "alpha"}},
-		{[]string{"r"}, []string{"alpha", "gamma", "beta"}},
-		{[]string{"n"}, []string{"alpha", "beta", "gamma"}},
-		{[]string{"w"}, []string{"beta", "alpha", "gamma"}},
-		{[]string{"o"}, []string{"beta", "alpha", "gamma"}},
-		{[]string{"u"}, []string{"beta", "gamma", "alpha"}},
-		{[]string{"s", "s", "s", "s"}, []string{"alpha", "beta", "gamma"}},
-	} {
-		s.press(c.keys...)
+func newSession(t *testing.T) session {
+	c, err := client.New(client.Config{Addrs: []string{semservertest.Start(t)}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { c.Close() })
+	s := session{newModel(c, Config{Pattern: "*", Limit: 100}), t}
+	s.Update(tea.WindowSizeMsg{Width: 80, Height: 12})
+	return s
+}
 
-		if got := names(s.shown()); strings.Join(got, " ") != strings.Join(c.want, " ") {
-			t.Errorf("%q: got %q, want %q", c.keys, got, c.want)
+func (s session) reload() { s.Update(s.refresh()()) }
+
+func (s session) acquire(name, holder string, permits int64) {
+	s.t.Helper()
+	_, err := s.client.Acquire(s.t.Context(), name, client.Capacity(4), client.Holder(holder), client.Permits(permits),
+		client.Persist(), client.Takeover())
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	s.reload()
+}
+
+// press types keys. \r is Enter and \x1b is Escape.
+func (s session) press(keys string) {
+	for _, r := range keys {
+		msg := tea.KeyPressMsg{Code: r}
+		if r >= ' ' {
+			msg.Text = string(r)
+		}
+		if _, cmd := s.Update(msg); cmd != nil && !s.filter.Focused() {
+			s.Update(cmd())
 		}
 	}
 }
 
-func TestSelectionStaysWithTheNameWhileRowsMove(t *testing.T) {
-	f := three()
-	s := show(t, f)
-	s.press("down") // gamma, second by use
-
-	f.now.Semaphores = append([]Semaphore{semaphore("new", 9, 9, 9)}, f.now.Semaphores...)
-	s.refresh()
-	s.press("enter")
-
-	if s.open == nil || s.open.key != "gamma" {
-		t.Errorf("opened %+v, want gamma", s.open)
+func (s session) want(pattern string) {
+	s.t.Helper()
+	if screen := ansi.Strip(s.View().Content); !regexp.MustCompile("(?s)" + pattern).MatchString(screen) {
+		s.t.Fatalf("the screen does not match %s:\n%s", pattern, screen)
 	}
 }
 
-func TestFilterKeepsPartsOfNames(t *testing.T) {
-	s := show(t, three())
-
-	s.press("/", "M", "x")
-	s.wants("filter: Mx_", "no semaphore with this in its name")
-	s.press("backspace")
-	s.wants("filter: M_", "gamma")
-	s.press("enter")
-	s.lacks("alpha")
-	s.press("q") // a key again, not a letter
-	s.press("esc")
-	s.wants("beta", "gamma", "alpha")
-	s.press("/")
-	s.tell(tea.PasteMsg{Content: "alp"})
-	s.lacks("gamma")
-	s.press("esc")
-	s.wants("gamma")
+func TestSortAndFilter(t *testing.T) {
+	s := newSession(t)
+	s.acquire("alpha", "w", 2)
+	s.acquire("beta", "w", 1)
+	s.acquire("gamma", "w", 4)
+	s.want("held: 7 .*gamma +████████ 4/4.*alpha.*beta")
+	s.press("ssssr")
+	s.want("sort: name.*gamma.*beta.*alpha")
+	s.press("/BET\r")
+	s.want(`EXPIRED\s+beta[^\n]*\s+q quit`)
+	s.press("\x1b")
+	s.want("gamma.*beta.*alpha")
 }
 
-func TestHolderIsReleasedByItsTokenAndOnlyAfterAYes(t *testing.T) {
-	f := three()
-	s := show(t, f)
-	s.press("enter", "down", "x")
-	s.wants("Release what h2 holds of beta?", "[y/N]")
-	s.press("enter")
-	s.wants("nothing was done")
-	if len(f.done) != 0 {
-		t.Fatalf("done without a yes: %q", f.done)
+func TestSelectionFollowsItsRow(t *testing.T) {
+	s := newSession(t)
+	s.acquire("mine", "me", 1)
+	for i := range 20 {
+		s.acquire(fmt.Sprint("busy", i), "w", 2)
 	}
-
-	s.press("x", "y")
-
-	s.wants("released h2")
-	if fmt.Sprint(f.done) != "[release beta h2 8]" {
-		t.Errorf("got %q, want the grant with token 8 released", f.done)
-	}
-	f.over = true
-	s.press("x", "Y")
-	s.wants("it was over already")
-	f.err = errAway
-	s.press("x", "y")
-	s.wants("not done: no server answers")
+	s.want("\nmine ")
+	s.press("\r")
+	s.want("\nme +slot 0")
 }
 
-func TestWhatIsReleasedIsWhatTheQuestionNamed(t *testing.T) {
-	f := three()
-	s := show(t, f)
-	s.press("enter", "x")
-	s.wants("Release what h1 holds")
-
-	f.details["beta"] = Detail{Key: "beta", Holders: []remote.Holder{{Holder: "h9", Token: 99}}}
-	s.refresh()
-	s.press("y")
-
-	if fmt.Sprint(f.done) != "[release beta h1 7]" {
-		t.Errorf("got %q, want h1 with its token", f.done)
-	}
-}
-
-func TestWaiterIsTakenOutOfTheLine(t *testing.T) {
-	f := three()
-	s := show(t, f)
-
-	s.press("enter", "tab", "x")
-	s.wants("Make w1 leave the line of beta?")
-	s.press("y")
-
-	if fmt.Sprint(f.done) != "[cancel beta w1]" {
-		t.Errorf("got %q, want w1 cancelled", f.done)
-	}
-}
-
-func TestNothingIsAskedWhereNobodyIsSelected(t *testing.T) {
-	f := three()
-	f.details["beta"] = Detail{Key: "beta"}
-	s := show(t, f)
-	s.press("x") // in the overview
-	s.press("enter", "x", "tab", "x")
-	if s.question != nil {
-		t.Errorf("got the question %q, want none", s.question.text)
-	}
-	s.wants("HOLDER (0)", "Nobody waits.")
-}
-
-func TestDetailOfAnotherSemaphoreIsNotShown(t *testing.T) {
-	s := show(t, three())
-	s.press("n", "enter") // alpha
-
-	s.tell(detailNews{key: "beta", detail: three().details["beta"]})
-
-	s.lacks("h1")
-}
-
-func TestDeletedSemaphoreIsCalledSo(t *testing.T) {
-	f := three()
-	s := show(t, f)
-	s.press("enter")
-	s.tell(detailNews{key: "beta", err: &remote.Refusal{Code: "NOSEM", Message: "no such semaphore"}})
-
-	s.wants("It has been deleted.")
-	s.press("esc")
-	s.wants("gamma")
-}
-
-func TestOldNewsAreShownWithTheirAge(t *testing.T) {
-	f := three()
-	s := show(t, f)
-	f.err = errAway
-
-	s.refresh()
-	s.wants("as of", "no server answers", "beta")
-	f.err = nil
-	s.refresh()
-	s.lacks("as of")
-
-	fresh := show(t, &fake{err: errAway})
-	fresh.wants("no server answers", "looking")
-}
-
-func TestPauseLooksNoMore(t *testing.T) {
-	f := three()
-	s := show(t, f)
-	s.press("p")
-	f.now.Semaphores = nil
-	if _, next := s.Update(tickNews{}); next == nil {
-		t.Fatal("a tick: got nothing, want the next tick")
-	}
-	s.wants("paused", "beta")
-}
-
-func TestNodesAndAddressesWithoutAnAnswerAreShown(t *testing.T) {
-	f := three()
-	f.now.Nodes = []Node{{"", "a:1", "leader"}, {"two", "b:1", "follower"}, {"three", "c:1", "unreachable"}}
-	f.now.Away = []remote.Reach{{Addr: "c:7360", Err: errAway}}
-	f.now.Cut = true
-	s := show(t, f)
-
-	s.wants("the first 3 semaphores", "● a:1 leader", "● two follower", "✗ three unreachable", "c:7360 does not answer")
-}
-
-func TestScreenIsNeverLargerThanTheTerminal(t *testing.T) {
-	f := three()
-	for i := range 500 {
-		f.now.Semaphores = append(f.now.Semaphores, semaphore(fmt.Sprintf("a very long name of a semaphore 語 %d", i), 1, 3, 0))
-		d := f.details["beta"]
-		d.Holders = append(d.Holders, remote.Holder{Holder: fmt.Sprintf("holder-%d", i), Client: strings.Repeat("x", 200)})
-		d.Waiters = append(d.Waiters, remote.Waiter{Holder: fmt.Sprintf("waiter-%d", i)})
-		f.details["beta"] = d
-	}
-	s := show(t, f)
-	for _, size := range [][2]int{{200, 60}, {100, 24}, {80, 24}, {40, 8}, {39, 7}, {1, 1}} {
-		s.tell(tea.WindowSizeMsg{Width: size[0], Height: size[1]})
-		for _, keys := range [][]string{{"home"}, {"end"}, {"pgup"}, {"n", "home", "enter"}, {"end", "tab", "end"}, {"x"}, {"n", "esc"}, {"?"}, {"?"}} {
-			s.press(keys...)
-			lines := strings.Split(s.text(), "\n")
-			if len(lines) > size[1] {
-				t.Errorf("%v after %q: got %d lines", size, keys, len(lines))
-			}
-			for _, l := range lines {
-				if w := ansi.StringWidth(l); w > size[0] {
-					t.Errorf("%v after %q: got a line of %d: %q", size, keys, w, l)
-				}
-			}
-		}
-	}
-}
-
-func TestControlCharactersOfStrangersAreQuoted(t *testing.T) {
-	f := three()
-	f.now.Semaphores = []Semaphore{semaphore("evil\x1b[2J\n", 1, 1, 0)}
-	f.details["evil\x1b[2J\n"] = Detail{Key: "evil\x1b[2J\n", Holders: []remote.Holder{{Holder: "h\a", Client: "\x1b]0;owned\a"}}}
-	s := show(t, f)
-	s.wants(`"evil\x1b[2J\n"`)
-	s.press("enter")
-	s.wants(`"h\a"`, `owned\a"`)
+func TestReleaseAffectsOnlyTheConfirmedGrant(t *testing.T) {
+	s := newSession(t)
+	s.acquire("jobs", "w", 1)
+	s.press("\rxn")
+	s.reload()
 	s.press("x")
-	s.wants(`Release what "h\a" holds`)
+	s.want(`Release w\?`)
+	s.acquire("jobs", "w", 1) // a new token
+	s.press("y")
+	s.want("Nothing removed")
+	s.press("xy")
+	s.reload()
+	s.want("no holders or waiters.*Removed w")
 }
 
-func TestKeysEndTheView(t *testing.T) {
-	for _, keys := range [][]string{{"q"}, {"ctrl+c"}, {"/", "ctrl+c"}, {"?", "ctrl+c"}, {"enter", "x", "ctrl+c"}} {
-		s := show(t, three())
-		var last tea.Cmd
-		for _, key := range keys {
-			if last = s.Model.press(key); last != nil && key != keys[len(keys)-1] {
-				s.run(last)
+func TestCancelWaiter(t *testing.T) {
+	s := newSession(t)
+	s.acquire("jobs", "w", 4)
+	result := make(chan error, 1)
+	go func() {
+		_, err := s.client.Acquire(t.Context(), "jobs", client.Holder("next"), client.Wait(time.Hour))
+		result <- err
+	}()
+	s.press("\r")
+	testutil.Until(t, "the waiter appears", func() bool { s.reload(); return len(s.rows) == 2 })
+	s.press("jxy")
+	s.want("Removed next")
+	if err := <-result; !errors.Is(err, client.ErrNoPermit) {
+		t.Errorf("got %v, want %v", err, client.ErrNoPermit)
+	}
+}
+
+func TestSupersededSnapshotIsIgnored(t *testing.T) {
+	s := newSession(t)
+	s.acquire("jobs", "w", 1)
+	late := s.refresh()()
+	s.press("\r")
+	s.Update(late)
+	s.want("slot 0")
+}
+
+func TestPause(t *testing.T) {
+	s := newSession(t)
+	s.press("p")
+	if _, cmd := s.Update(tickMsg{s.generation}); cmd != nil {
+		t.Error("a paused view refreshed")
+	}
+	s.press("p")
+	s.want("no semaphores")
+}
+
+func TestScreenIsEscapedAndFitsTheWindow(t *testing.T) {
+	s := newSession(t)
+	s.acquire("a\x1b[2J\n", strings.Repeat("\x1b[2J", 50), 1)
+	for _, keys := range []string{"", "?", "\r", "x"} {
+		s.press(keys)
+		for _, size := range []tea.WindowSizeMsg{{Width: 1, Height: 1}, {Width: 40, Height: 8}, {Width: 200, Height: 50}} {
+			s.Update(size)
+			screen := s.View().Content
+			if w, h := lipgloss.Size(screen); w > size.Width || h > size.Height || strings.Contains(screen, "\x1b[2J") {
+				t.Errorf("after %q in window %v: got %q", keys, size, screen)
 			}
-		}
-		if last == nil {
-			t.Fatalf("%q: got nothing, want the end", keys)
-		}
-		if _, ok := last().(tea.QuitMsg); !ok {
-			t.Errorf("%q: got no end", keys)
 		}
 	}
 }

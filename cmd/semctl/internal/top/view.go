@@ -1,153 +1,92 @@
 package top
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
 
 	tea "charm.land/bubbletea/v2"
+	"charm.land/lipgloss/v2"
 	"github.com/charmbracelet/x/ansi"
+
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
-// minWidth and minHeight are the smallest screen that can be drawn on.
-const (
-	minWidth  = 40
-	minHeight = 8
-)
-
-// View implements tea.Model.
-func (m *Model) View() tea.View {
-	v := tea.NewView(m.screen())
-	v.AltScreen = true
-	v.WindowTitle = "semctl top"
-	return v
+// View implements [tea.Model].
+func (m *model) View() tea.View {
+	screen := m.header() + "\n" + m.table.View() + "\n" + m.footer()
+	view := tea.NewView(lipgloss.NewStyle().MaxWidth(m.width).MaxHeight(m.height).Render(screen))
+	view.AltScreen, view.WindowTitle = true, "semctl top"
+	return view
 }
 
-// screen is the whole picture, exactly as high as the terminal.
-func (m *Model) screen() string {
-	switch {
-	case m.width == 0:
-		return "" // the size is not known yet
-	case m.width < minWidth || m.height < minHeight:
-		return ansi.Truncate("the window is too small", m.width, "")
-	case m.help:
-		return m.compose(strings.Split(helpPage, "\n"), dim("any key: back"))
-	}
-	lines := m.header()
-	body := m.height - len(lines) - 1
-	if m.open != nil {
-		lines = append(lines, m.detailView(body)...)
-	} else {
-		lines = append(lines, m.overview(body)...)
-	}
-	return m.compose(lines, m.footer())
-}
+func (m *model) header() string { return m.summary() + "\n" + m.servers() + "\n" + m.notice() }
 
-// compose puts a footer on the last line, and cuts what does not fit.
-func (m *Model) compose(lines []string, footer string) string {
-	for len(lines) < m.height-1 {
-		lines = append(lines, "")
-	}
-	lines = append(lines[:m.height-1], footer)
-	for i, l := range lines {
-		lines[i] = ansi.Truncate(l, m.width, "…")
-	}
-	return strings.Join(lines, "\n")
-}
-
-// header is what stands above both views.
-func (m *Model) header() []string {
-	held, waiting := m.look.sums()
-	count := number(int64(len(m.look.Semaphores))) + " semaphores"
-	switch {
-	case m.look.Cut:
-		count = "the first " + count
-	case len(m.look.Semaphores) == 1:
-		count = "1 semaphore"
-	}
-	title := strong("semctl top") + "  " + visible(m.title)
-	if !m.look.At.IsZero() {
-		title += fmt.Sprintf("  %s, %d permits held, %s", count, held, warn(fmt.Sprintf("%d waiting", waiting), waiting > 0))
-	}
+// summary describes the open semaphore, or all of them.
+func (m *model) summary() string {
+	title := lipgloss.NewStyle().Bold(true).Render(termtext.Quote(cmp.Or(m.open, "semctl top")))
 	if m.paused {
-		title += "  " + colour("3", "paused")
+		title += paint(ansi.Yellow, " (paused)")
 	}
-	return []string{title, m.nodes(), m.banner()}
-}
-
-// nodes says who is in the cluster, and which of the addresses do not answer.
-func (m *Model) nodes() string {
-	var parts []string
-	for _, n := range m.look.Nodes {
-		name := n.Label
-		if name == "" {
-			name = n.Address
+	var held, waiting int64
+	for _, s := range m.snapshot.semaphores {
+		if s.name() == m.open {
+			return fmt.Sprintf("%s   %s   waiting: %d   expired: %d", title, formatUsage(s), s.Int("waiters"), s.Int("expirations"))
 		}
-		parts = append(parts, paintRole(n.Role, visible(name)+" "+visible(n.Role)))
+		held += s.Int("in_use")
+		waiting += s.Int("waiters")
 	}
-	for _, r := range m.look.Away {
-		parts = append(parts, bad(visible(r.Addr)+" does not answer"))
-	}
-	return strings.Join(parts, "  ")
+	return fmt.Sprintf("%s   semaphores: %d   held: %d   waiting: %d   sort: %s",
+		title, len(m.snapshot.semaphores), held, waiting, sortOrders()[m.order].title)
 }
 
-func paintRole(role, text string) string {
-	switch role {
-	case "leader":
-		return good("● " + text)
-	case "unreachable", "down", "failed":
-		return bad("✗ " + text)
+// servers lists the nodes of the cluster and the configured addresses.
+func (m *model) servers() string {
+	var parts []string
+	for _, n := range m.snapshot.nodes {
+		text := termtext.Quote("● " + cmp.Or(n.Text("label"), n.Text("address")) + " " + n.Text("role"))
+		switch n.Text("role") {
+		case "leader":
+			text = paint(ansi.Green, text)
+		case "unreachable":
+			text = paint(ansi.Red, text)
+		}
+		parts = append(parts, text)
 	}
-	return "● " + text
+	return strings.Join(append(parts, strings.Join(m.cfg.Client.Addrs, ",")), "   ")
 }
 
-// banner is the line for what is not as usual.
-func (m *Model) banner() string {
-	switch {
-	case m.failure != nil && m.look.At.IsZero():
-		return bad(visible(m.failure.Error()))
-	case m.failure != nil:
-		return bad("as of " + m.look.At.Format(time.TimeOnly) + ": " + visible(m.failure.Error()))
-	case m.typing:
-		return "filter: " + visible(m.filter+"_")
-	case m.filter != "" && m.open == nil:
-		return "filter: " + visible(m.filter) + dim("  (esc: all)")
+// notice explains why the table is stale, filtered, empty or incomplete.
+func (m *model) notice() string {
+	switch loaded := !m.snapshot.takenAt.IsZero(); {
+	case m.err != nil:
+		text := termtext.Quote(m.err.Error())
+		if loaded {
+			text = "last update " + m.snapshot.takenAt.Format(time.TimeOnly) + ": " + text
+		}
+		return paint(ansi.Red, text)
+	case m.open == "" && (m.filter.Focused() || m.filter.Value() != ""):
+		return m.filter.View()
+	case !loaded || m.open != "" && m.open != m.snapshot.open:
+		return "loading…"
+	case len(m.rows) == 0 && m.open != "":
+		return "no holders or waiters"
+	case len(m.rows) == 0:
+		return "no semaphores"
+	case len(m.snapshot.semaphores) == int(m.cfg.Limit):
+		return "reached --limit; there may be more semaphores"
 	}
 	return ""
 }
 
-func (m *Model) footer() string {
-	switch {
-	case m.question != nil:
-		return colour("3", m.question.text) + strong(" [y/N]")
-	case m.note != "":
-		return m.note
-	case m.typing:
-		return dim("enter: keep  esc: all")
-	case m.open != nil:
-		return dim("q: quit  ?: help  ↑↓ select  esc: back  x: release  tab: holders, line")
+func (m *model) footer() string {
+	if m.message != "" {
+		return lipgloss.NewStyle().Foreground(ansi.Yellow).Width(m.width).Render(m.message)
 	}
-	return dim(fmt.Sprintf("q: quit  ?: help  ↑↓ select  enter: open  /: filter  s: sort (%s)  r: reverse  p: pause", m.order.title()))
+	return m.help.View(m)
 }
 
-const helpPage = `Keys
-
-  ↑ ↓ k j  PgUp PgDn  Home End   select a row
-  enter →                        open the selected semaphore
-  esc ←                          back; in the overview: take the filter away
-  /                              filter by a part of the name
-  u w o g n                      sort by use, waiters, oldest wait, grants, name
-  s                              the next of these orders
-  r                              the other way round
-  tab                            in a semaphore: between its holders and its line
-  x                              release the selected holder, or take it out of the line
-  p space                        pause
-  q                              quit
-
-Columns
-
-  USE       permits held of the capacity; +3q: three more in quarantine
-  OLDEST    how long the head of the line has waited
-  WAIT      mean of the waits that ended since the last look
-  GRANTS/S  since the last look
-  EXPIRED   leases that ended while held, since the semaphore was created`
+func paint(color ansi.BasicColor, text string) string {
+	return ansi.Style{}.ForegroundColor(color).Styled(text)
+}

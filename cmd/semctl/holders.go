@@ -1,0 +1,30 @@
+package main
+
+import (
+	"context"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semserver/semserver/client"
+)
+
+func (a *app) holdersCommand() *cobra.Command {
+	return &cobra.Command{
+		Use:               "holders NAME",
+		Short:             "List the holders of a semaphore",
+		ValidArgsFunction: a.complete(semaphoreNames),
+		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
+			list := listing[client.HolderInfo]{
+				header: row{"HOLDER", "TOKEN", "SLOT", "PERMITS", "EXPIRES", "HELD", "CLIENT"},
+				empty:  "no holders",
+				format: func(h client.HolderInfo) (object, row) {
+					return object{
+						{"holder", h.Holder}, {"token", h.Token}, {"slot", h.Slot}, {"permits", h.Permits},
+						{"remaining_ms", h.Remaining}, {"held_ms", h.Held}, {"client", h.Client},
+					}, row{h.Holder, h.Token, h.Slot, h.Permits, h.Remaining, h.Held, h.Client}
+				},
+			}
+			return list.print(a, c.Holders(ctx, args[0]))
+		}),
+	}
+}

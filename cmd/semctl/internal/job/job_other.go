@@ -1,9 +1,0 @@
-//go:build unix && !linux
-
-package job
-
-import "syscall"
-
-func adoptOrphans() {}
-
-func dieWithParent(*syscall.SysProcAttr) {}

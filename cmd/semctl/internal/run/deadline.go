@@ -1,0 +1,66 @@
+package run
+
+import (
+	"errors"
+	"time"
+
+	"github.com/semserver/semserver/client"
+)
+
+// phase is how close a permit is to its end.
+type phase int
+
+const (
+	phaseRun  phase = iota // the job may run
+	phaseStop              // the job is in its grace period
+	phaseKill              // the job must be killed
+)
+
+// deadline decides when to stop a job. The package documentation shows the timeline.
+type deadline struct {
+	grace time.Duration // from the stop signal to SIGKILL
+	lead  time.Duration // from SIGKILL to the end of the permit
+	end   time.Time     // the end of the permit, unless it is renewed
+}
+
+// newDeadline returns the deadline for a lease. A zero grace selects the default.
+func newDeadline(lease, grace time.Duration) deadline {
+	if grace == 0 {
+		grace = min(lease/6, 10*time.Second)
+	}
+	return deadline{grace: min(grace, MaxGrace(lease)), lead: killLead(lease)}
+}
+
+// killLead is the time reserved for the kernel to kill the job.
+func killLead(lease time.Duration) time.Duration {
+	return min(max(lease/50, 30*time.Millisecond), 250*time.Millisecond)
+}
+
+// MaxGrace returns the longest grace period that fits into lease. Renewal starts after a third of the
+// lease, and must have at least an eighth of it to succeed before the job is signaled.
+func MaxGrace(lease time.Duration) time.Duration {
+	spare := lease - lease/3 - lease/8 - client.Margin(lease) - killLead(lease)
+	return max(0, min(lease/2, spare)).Truncate(time.Millisecond)
+}
+
+// update records the permit's remaining time, or the error with which it was lost. It returns the
+// current phase and the time until the next one.
+func (d *deadline) update(now time.Time, remaining time.Duration, lost error) (phase, time.Duration) {
+	switch {
+	case lost == nil:
+		d.end = now.Add(remaining)
+	case errors.Is(lost, client.ErrNotHeld):
+		// The permit was revoked. The job still gets its grace period, as far as the lease covers it.
+		d.end = now.Add(min(d.end.Sub(now), d.grace+d.lead))
+	default:
+		d.end = now
+	}
+	switch untilKill := d.end.Sub(now) - d.lead; {
+	case untilKill <= 0:
+		return phaseKill, client.Forever
+	case untilKill <= d.grace:
+		return phaseStop, untilKill
+	default:
+		return phaseRun, untilKill - d.grace
+	}
+}

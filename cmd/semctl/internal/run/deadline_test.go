@@ -1,0 +1,47 @@
+package run
+
+import (
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/client"
+)
+
+func TestDeadlinePhases(t *testing.T) {
+	const ms, s = time.Millisecond, time.Second
+	type step struct {
+		at, remaining time.Duration
+		lost          error
+		want          phase
+	}
+	for name, steps := range map[string][]step{
+		"lease runs out": {
+			{0, 5251 * ms, nil, phaseRun}, {1 * ms, 5250 * ms, nil, phaseStop},
+			{5000 * ms, 251 * ms, nil, phaseStop}, {5001 * ms, 250 * ms, nil, phaseKill},
+		},
+		"renewed during the grace period": {{0, 2 * s, nil, phaseStop}, {1 * s, 30 * s, nil, phaseRun}},
+		"revoked": {
+			{0, 20 * s, nil, phaseRun}, {0, 0, client.ErrNotHeld, phaseStop},
+			{4 * s, 0, client.ErrNotHeld, phaseStop}, {5 * s, 0, client.ErrNotHeld, phaseKill},
+		},
+		"revoked near the end of the lease": {{0, 2 * s, nil, phaseStop}, {1750 * ms, 0, client.ErrNotHeld, phaseKill}},
+		"expired during suspend":            {{0, 30 * s, nil, phaseRun}, {1 * s, 0, client.ErrNotRenewed, phaseKill}},
+	} {
+		start, d := time.Now(), newDeadline(30*s, 0)
+		for _, step := range steps {
+			if got, _ := d.update(start.Add(step.at), step.remaining, step.lost); got != step.want {
+				t.Errorf("%s, at %v: got phase %d, want %d", name, step.at, got, step.want)
+			}
+		}
+	}
+}
+
+func TestGraceLeavesTimeToRenew(t *testing.T) {
+	for _, lease := range []time.Duration{client.MinLease, 500 * time.Millisecond, 30 * time.Second, time.Hour} {
+		d := newDeadline(lease, 24*time.Hour)
+		elapsed := lease/3 + lease/10
+		if got, _ := d.update(time.Now(), lease-client.Margin(lease)-elapsed, nil); got != phaseRun {
+			t.Errorf("lease %v: the job is signaled after only %v", lease, elapsed)
+		}
+	}
+}

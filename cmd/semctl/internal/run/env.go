@@ -1,0 +1,43 @@
+package run
+
+import (
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/semserver/semserver/client"
+)
+
+// PermitEnv describes a permit as NAME=value pairs. A placeholder permit has only SEM_NAME.
+func PermitEnv(p *client.Permit) []string {
+	env := []string{"SEM_NAME=" + p.Name()}
+	if !p.Held() {
+		return env
+	}
+	return append(env, "SEM_HOLDER="+p.Holder(), fmt.Sprint("SEM_TOKEN=", p.Token()),
+		fmt.Sprint("SEM_SLOT=", p.Slot()), "SEM_SLOTS="+FormatSlots(p))
+}
+
+// jobEnv returns the job's environment. It omits the password and the permit of an outer semctl.
+func jobEnv(p *client.Permit) []string {
+	omit := []string{"SEMCTL_PASSWORD", "SEM_NAME", "SEM_HOLDER", "SEM_TOKEN", "SEM_SLOT", "SEM_SLOTS"}
+	env := slices.DeleteFunc(os.Environ(), func(pair string) bool {
+		name, _, _ := strings.Cut(pair, "=")
+		return slices.Contains(omit, name)
+	})
+	return append(env, PermitEnv(p)...)
+}
+
+// FormatSlots lists the slots of a permit, as in "0,2-4".
+func FormatSlots(p *client.Permit) string {
+	var ranges []string
+	for _, s := range p.Slots() {
+		if s.First == s.Last {
+			ranges = append(ranges, fmt.Sprint(s.First))
+		} else {
+			ranges = append(ranges, fmt.Sprintf("%d-%d", s.First, s.Last))
+		}
+	}
+	return strings.Join(ranges, ",")
+}

@@ -1,0 +1,70 @@
+//go:build unix
+
+package run
+
+import (
+	"errors"
+	"os"
+	"syscall"
+	"time"
+)
+
+// job is a running command and its process group. It is not safe for concurrent use.
+type job struct {
+	pid      int       // of the command, and also the ID of the group
+	exitedAt time.Time // zero while the command runs
+	status   int       // the exit status, as a shell would report it
+
+	stoppedBy   syscall.Signal // the signal that stopped the command, or 0
+	suspendedAt time.Time      // when semctl suspended itself along with the command
+}
+
+// startJob starts a command in a new process group. The caller must stay locked to its thread until
+// the job ends, because Linux sends the parent-death signal when that thread exits.
+func startJob(path string, args, env []string) (*job, error) {
+	// In a pipeline such as "semctl run ... | less", another process may need the terminal. The job
+	// then gets it only when it tries to read.
+	foreground := inForeground() && foregroundGroup(syscall.Stdout) != 0
+	attr := &syscall.SysProcAttr{Setpgid: true, Foreground: foreground, Ctty: syscall.Stdin}
+	bindToParent(attr)
+	files := []uintptr{os.Stdin.Fd(), os.Stdout.Fd(), os.Stderr.Fd()}
+	pid, err := syscall.ForkExec(path, args, &syscall.ProcAttr{Env: env, Files: files, Sys: attr})
+	if err != nil {
+		return nil, err
+	}
+	return &job{pid: pid}, nil
+}
+
+// signal sends sig to every process of the job. An empty group is not an error.
+func (j *job) signal(sig syscall.Signal) error {
+	err := syscall.Kill(-j.pid, sig)
+	if errors.Is(err, syscall.ESRCH) || j.exited() && errors.Is(err, syscall.EPERM) { // macOS: only zombies left
+		return nil
+	}
+	return err
+}
+
+// exited reports whether the command itself has exited.
+func (j *job) exited() bool { return !j.exitedAt.IsZero() }
+
+// done reports whether every process of the job has exited.
+func (j *job) done() bool { return j.exited() && syscall.Kill(-j.pid, 0) != nil }
+
+// reap collects the status of all children, including adopted orphans. It does not block.
+func (j *job) reap() {
+	for {
+		var status syscall.WaitStatus
+		pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG|syscall.WUNTRACED, nil)
+		switch {
+		case err != nil || pid == 0:
+			return
+		case pid != j.pid:
+		case status.Exited():
+			j.exitedAt, j.status = time.Now(), status.ExitStatus()
+		case status.Signaled():
+			j.exitedAt, j.status = time.Now(), signalStatus(status.Signal())
+		case status.Stopped():
+			j.stoppedBy = status.StopSignal()
+		}
+	}
+}

@@ -1,0 +1,144 @@
+//go:build unix
+
+package run
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/charmbracelet/x/ansi"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+)
+
+// flushTimeout bounds the wait for a blocked stderr.
+const flushTimeout = time.Second
+
+// event is one message on stderr. The JSON form is a public interface, described in docs/semctl.md.
+type event struct {
+	Event     string         `json:"event"`
+	Semaphore termtext.Bytes `json:"semaphore"`
+	Holder    termtext.Bytes `json:"holder,omitempty"`
+	Token     int64          `json:"token,omitempty"`
+	Slots     string         `json:"slots,omitempty"`
+	LeftMS    int64          `json:"left_ms,omitempty"`
+	PID       int            `json:"pid,omitempty"`
+	Place     int64          `json:"place,omitempty"`
+	Waiters   int64          `json:"waiters,omitempty"`
+	WaitedMS  int64          `json:"waited_ms,omitempty"`
+	Holders   []eventHolder  `json:"holders,omitempty"`
+	Guarded   *bool          `json:"guarded,omitempty"`
+	Status    *int           `json:"status,omitempty"`
+	Capacity  *int64         `json:"capacity,omitempty"`
+	Error     string         `json:"error,omitempty"`
+}
+
+type eventHolder struct {
+	Holder termtext.Bytes `json:"holder"`
+	Client termtext.Bytes `json:"client"`
+	HeldMS int64          `json:"held_ms"`
+}
+
+// reporter writes events to stderr from its own goroutine, so that a full pipe cannot delay killing
+// the job. It drops events if too many are pending. It is safe for concurrent use.
+type reporter struct {
+	semaphore string
+	json      bool
+	pending   chan func()
+	lostOnce  sync.Once
+
+	statusShown bool // the cursor is on a status line; owned by the writing goroutine
+}
+
+func newReporter(semaphore string, asJSON bool) *reporter {
+	r := &reporter{semaphore: semaphore, json: asJSON, pending: make(chan func(), 64)}
+	go func() {
+		for write := range r.pending {
+			if r.statusShown && statusWidth() > 0 {
+				fmt.Fprint(os.Stderr, "\r"+ansi.EraseLineRight)
+			}
+			r.statusShown = false
+			write()
+		}
+	}()
+	return r
+}
+
+func (r *reporter) enqueue(write func()) {
+	select {
+	case r.pending <- write:
+	default:
+	}
+}
+
+// flush erases the status line and waits until pending events are written, for at most flushTimeout.
+func (r *reporter) flush() {
+	done := make(chan struct{})
+	r.enqueue(func() { close(done) })
+	select {
+	case <-done:
+	case <-time.After(flushTimeout):
+	}
+}
+
+func (r *reporter) close() {
+	r.flush()
+	close(r.pending)
+}
+
+// emit reports an event in JSON mode only.
+func (r *reporter) emit(e event) {
+	if r.json {
+		e.Semaphore = termtext.Bytes(r.semaphore)
+		r.enqueue(func() { _ = json.NewEncoder(os.Stderr).Encode(e) })
+	}
+}
+
+// printf reports an event as JSON or as a line of text.
+func (r *reporter) printf(e event, format string, args ...any) {
+	r.emit(e)
+	if !r.json {
+		line := r.line(fmt.Sprintf(format, args...))
+		r.enqueue(func() { fmt.Fprintln(os.Stderr, line) })
+	}
+}
+
+// status shows a line on the terminal until the next write replaces it.
+func (r *reporter) status(text string, width int) {
+	r.enqueue(func() {
+		fmt.Fprint(os.Stderr, ansi.Truncate(r.line(text), width-1, "…"))
+		r.statusShown = true
+	})
+}
+
+func (r *reporter) line(text string) string {
+	return "semctl: " + termtext.Quote(r.semaphore) + ": " + termtext.Quote(text)
+}
+
+func (r *reporter) started(p *client.Permit, pid int) {
+	e := event{Event: "started", PID: pid, Guarded: new(p.Held())}
+	if !p.Held() {
+		e.Error = p.Outage().Error()
+		r.printf(e, "running without a permit: %s", e.Error)
+		return
+	}
+	e.Holder, e.Token, e.Slots = termtext.Bytes(p.Holder()), p.Token(), FormatSlots(p)
+	r.emit(e)
+}
+
+// lost reports the loss of the permit, at most once. It returns false if err is not a loss.
+func (r *reporter) lost(err error) bool {
+	lost, ok := errors.AsType[*client.LostError](err)
+	if ok {
+		r.lostOnce.Do(func() {
+			e := event{Event: "lost", Holder: termtext.Bytes(lost.Holder), Token: lost.Token, Error: lost.Reason.Error()}
+			r.printf(e, "permit lost: %s", e.Error)
+		})
+	}
+	return ok
+}

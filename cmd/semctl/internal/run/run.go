@@ -1,0 +1,136 @@
+//go:build unix
+
+package run
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"os"
+	"os/exec"
+	"os/signal"
+	"sync"
+	"sync/atomic"
+	"syscall"
+	"time"
+
+	"github.com/semserver/semserver/client"
+)
+
+// Exit statuses that replace the job's own.
+const (
+	StatusLost      = 76  // the job was stopped because its permit ended
+	StatusCannotRun = 126 // as in shells
+	StatusNotFound  = 127 // as in shells
+)
+
+// OnLost says what happens to a job whose permit is lost or about to expire.
+type OnLost string
+
+// Only Kill guarantees that the job ends before its lease.
+const (
+	Kill   OnLost = "kill"   // send the stop signal, and SIGKILL after the grace period
+	Signal OnLost = "signal" // send only the stop signal
+	Keep   OnLost = "keep"   // let the job run
+)
+
+// Config configures a Runner.
+type Config struct {
+	Client    client.Config
+	Semaphore string
+	Options   []client.Option // for Acquire
+	Wait      time.Duration   // as in Options, for progress reports
+	Capacity  int64           // as in Options, for the capacity warning; 0 if not requested
+	AtLeast   time.Duration   // minimum time to hold the permit, counted from the grant
+
+	OnLost OnLost
+	Signal syscall.Signal // the stop signal
+	Grace  time.Duration  // from the stop signal to SIGKILL; 0 for the default; capped at MaxGrace
+
+	JSON  bool // report events as JSON
+	Quiet bool // do not report the queue position
+}
+
+// Runner acquires one permit and runs one job. Until it is closed, it handles the signals of the
+// whole process. It is not safe for concurrent use.
+type Runner struct {
+	cfg     Config
+	client  *client.Client
+	report  *reporter
+	signals chan os.Signal
+
+	acquired        atomic.Bool
+	capacityChecked bool
+	capacityCheck   sync.WaitGroup
+}
+
+// New returns a Runner, or an error if cfg.Client is invalid. The caller must close it.
+func New(cfg Config) (r *Runner, err error) {
+	r = &Runner{cfg: cfg}
+	cfg.Client.OnOutage = r.reportOutage
+	if r.client, err = client.New(cfg.Client); err != nil {
+		return nil, err
+	}
+	r.report, r.signals = newReporter(cfg.Semaphore, cfg.JSON), notifySignals()
+	return r, nil
+}
+
+// Close disconnects and writes pending events. It does not release a permit returned by Acquire.
+func (r *Runner) Close() {
+	r.capacityCheck.Wait()
+	_ = r.client.Close()
+	r.report.close()
+	signal.Stop(r.signals)
+}
+
+// Run runs a command under a permit, and returns the exit status for semctl. An error means that the
+// command did not start. The status is then 0 if the error comes from [client.Client.Acquire].
+func (r *Runner) Run(args []string) (status int, err error) {
+	path, err := exec.LookPath(args[0])
+	switch {
+	case errors.Is(err, fs.ErrPermission), errors.Is(err, syscall.EISDIR):
+		return StatusCannotRun, err
+	case err != nil:
+		return StatusNotFound, err
+	}
+	p, status, err := r.Acquire()
+	if p == nil {
+		return status, err
+	}
+	releaseAt := time.Now().Add(r.cfg.AtLeast)
+	if status, err = r.supervise(p, path, args); err != nil {
+		releaseAt = time.Now() // nothing ran, so another machine should try
+	}
+	r.release(p, releaseAt)
+	return status, err
+}
+
+// release releases the permit now, or lets it expire at a later time. A stop signal abandons the attempt.
+func (r *Runner) release(p *client.Permit, at time.Time) {
+	if !p.Held() {
+		return
+	}
+	for len(r.signals) > 0 { // these were meant for the job
+		<-r.signals
+	}
+	keep := max(0, time.Until(at))
+	warned := make(chan struct{})
+	slow := time.AfterFunc(keep+warnAfter, func() {
+		defer close(warned)
+		r.report.printf(event{Event: "releasing"}, "still trying to release the permit")
+	})
+
+	var err error
+	abort := func() { _ = r.client.Close() }
+	if sig := interruptible(r.signals, abort, func() { err = p.ReleaseAt(context.Background(), at) }); sig != 0 && err != nil {
+		err = errors.New("interrupted")
+	}
+	if !slow.Stop() {
+		<-warned
+	}
+	if err == nil {
+		r.report.emit(event{Event: "released", LeftMS: max(0, time.Until(at)).Milliseconds()})
+	} else if !r.report.lost(err) {
+		r.report.printf(event{Event: "unreleased", Error: err.Error()}, "%v; the permit stays held until its lease expires", err)
+	}
+}

@@ -1,0 +1,55 @@
+//go:build unix
+
+package run
+
+import (
+	"os"
+	"os/signal"
+	"slices"
+	"syscall"
+)
+
+// stopSignals are the signals that interrupt semctl while no job is running.
+func stopSignals() []os.Signal {
+	return []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT}
+}
+
+// forwardedSignals are the signals that semctl passes on to the job.
+func forwardedSignals() []os.Signal {
+	return append(stopSignals(), syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGALRM)
+}
+
+// notifySignals subscribes to all signals that this package handles. Signals that the parent process
+// ignores, as nohup does, stay ignored.
+func notifySignals() chan os.Signal {
+	signals := make(chan os.Signal, 64)
+	signal.Notify(signals, slices.DeleteFunc(forwardedSignals(), signal.Ignored)...)
+	// Catching SIGPIPE keeps a closed stderr from killing semctl while it holds a permit.
+	signal.Notify(signals, syscall.SIGCHLD, syscall.SIGCONT, syscall.SIGPIPE)
+	return signals
+}
+
+// interruptible runs work and waits for it to return. If a stop signal arrives first, it calls cancel
+// and returns that signal. Otherwise it returns 0.
+func interruptible(signals <-chan os.Signal, cancel, work func()) syscall.Signal {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		work()
+	}()
+	for {
+		select {
+		case <-done:
+			return 0
+		case sig := <-signals:
+			if slices.Contains(stopSignals(), sig) {
+				cancel()
+				<-done
+				return sig.(syscall.Signal)
+			}
+		}
+	}
+}
+
+// signalStatus returns the exit status that shells report for a process killed by sig.
+func signalStatus(sig syscall.Signal) int { return 128 + int(sig) }

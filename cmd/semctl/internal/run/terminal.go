@@ -1,0 +1,77 @@
+//go:build unix
+
+package run
+
+import (
+	"os"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// suspendTimeout is how long semctl waits to be suspended. Without a job-control shell, the kernel
+// discards SIGTSTP.
+const suspendTimeout = time.Second
+
+// foregroundGroup returns the foreground process group of a terminal, or 0 if fd is not the
+// controlling terminal.
+func foregroundGroup(fd int) int {
+	group, err := unix.IoctlGetInt(fd, unix.TIOCGPGRP)
+	if err != nil {
+		return 0
+	}
+	return group
+}
+
+// inForeground reports whether semctl owns the terminal on standard input.
+func inForeground() bool {
+	group := foregroundGroup(syscall.Stdin)
+	return group != 0 && group == syscall.Getpgrp()
+}
+
+// passTerminal moves the terminal to process group to, if group from owns it.
+func passTerminal(from, to int) {
+	if foregroundGroup(syscall.Stdin) != from {
+		return
+	}
+	signal.Ignore(syscall.SIGTTOU) // the ioctl would stop a background process
+	defer signal.Reset(syscall.SIGTTOU)
+	_ = unix.IoctlSetPointerInt(syscall.Stdin, unix.TIOCSPGRP, to) // fails only without a terminal
+}
+
+// statusWidth returns the width of the terminal on stderr, or 0 unless semctl is in its foreground.
+func statusWidth() int {
+	fd := int(os.Stderr.Fd())
+	size, err := unix.IoctlGetWinsize(fd, unix.TIOCGWINSZ)
+	if err != nil || foregroundGroup(fd) != syscall.Getpgrp() {
+		return 0
+	}
+	return int(size.Col)
+}
+
+// relayStop suspends semctl if the terminal has stopped the job, for example on Ctrl-Z. The shell
+// watches only semctl, and would otherwise never show its prompt again.
+func (j *job) relayStop() {
+	switch {
+	case j.exited() || j.stoppedBy == 0 || j.stoppedBy == syscall.SIGSTOP || foregroundGroup(syscall.Stdin) == 0:
+	case !j.suspendedAt.IsZero():
+		if time.Since(j.suspendedAt) > suspendTimeout {
+			j.resume()
+		}
+	case j.stoppedBy != syscall.SIGTSTP && inForeground():
+		j.resume() // the job needs the terminal, and semctl has it
+	default:
+		passTerminal(j.pid, syscall.Getpgrp())
+		j.suspendedAt = time.Now()
+		_ = syscall.Kill(0, syscall.SIGTSTP) // our own group always exists
+	}
+}
+
+// resume continues a stopped job, in the foreground if semctl is there.
+func (j *job) resume() {
+	j.stoppedBy, j.suspendedAt = 0, time.Time{}
+	passTerminal(syscall.Getpgrp(), j.pid)
+	_ = j.signal(syscall.SIGCONT) // always permitted within a session
+}

@@ -1,0 +1,105 @@
+//go:build unix
+
+package run
+
+import (
+	"bufio"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"os/signal"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// WatchdogCommand is the hidden semctl command that must call [Watchdog].
+const WatchdogCommand = "__watchdog"
+
+// watchdog is semctl's end of a pipe to the watchdog process.
+//
+// Each line on the pipe is "TARGET DEADLINE" and replaces the previous one. TARGET is an argument for
+// kill(2). DEADLINE is in nanoseconds on the system's monotonic clock, so a late read does not extend
+// it. For both, 0 means none.
+type watchdog struct{ pipe *os.File }
+
+func startWatchdog() (*watchdog, error) {
+	self, err := os.Executable()
+	if err != nil {
+		return nil, err
+	}
+	r, w, err := os.Pipe()
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = r.Close() }()
+	cmd := exec.Cmd{
+		Path: self, Args: []string{"semctl", WatchdogCommand}, Stdin: r,
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true}, // out of reach of signals to our group
+	}
+	if err := cmd.Start(); err != nil {
+		return nil, errors.Join(err, w.Close())
+	}
+	return &watchdog{w}, cmd.Process.Release()
+}
+
+// arm tells the watchdog to kill target at the deadline, which may be zero. It ignores errors: a
+// stuck or dead watchdog must not keep the supervisor from enforcing the lease.
+func (w *watchdog) arm(target int, deadline time.Time) {
+	var at time.Duration
+	if !deadline.IsZero() {
+		at = monotonic() + time.Until(deadline)
+	}
+	if raw, err := w.pipe.SyscallConn(); err == nil {
+		// Unlike File.Write, this does not wait if the pipe is full.
+		_ = raw.Control(func(fd uintptr) { _, _ = syscall.Write(int(fd), fmt.Appendln(nil, target, int64(at))) })
+	}
+}
+
+// stop makes the watchdog exit without killing anything.
+func (w *watchdog) stop() {
+	w.arm(0, time.Time{})
+	_ = w.pipe.Close()
+}
+
+// Watchdog is the main function of the watchdog process. Standard input must be the pipe from semctl.
+func Watchdog() error {
+	signal.Ignore(stopSignals()...)
+	if err := syscall.SetNonblock(syscall.Stdin, true); err != nil { // required for read deadlines
+		return err
+	}
+	if target := awaitTarget(os.NewFile(uintptr(syscall.Stdin), "pipe")); target != 0 {
+		return syscall.Kill(target, syscall.SIGKILL)
+	}
+	return nil
+}
+
+// awaitTarget reads the pipe until it is closed or the deadline passes. It returns the target to
+// kill, or 0.
+func awaitTarget(pipe *os.File) (target int) {
+	lines := bufio.NewScanner(pipe)
+	for lines.Scan() {
+		var at time.Duration
+		if _, err := fmt.Sscan(lines.Text(), &target, &at); err != nil || target == -1 { // -1 is every process
+			return 0
+		}
+		var deadline time.Time
+		if at != 0 {
+			deadline = time.Now().Add(at - monotonic())
+		}
+		_ = pipe.SetReadDeadline(deadline) // cannot fail on a non-blocking pipe
+	}
+	if target > 0 && lines.Err() == nil {
+		return 0 // the target is semctl, and the closed pipe shows that it is already dead
+	}
+	return target
+}
+
+// monotonic reads a clock that all processes share. The monotonic clock of package time is per process.
+func monotonic() time.Duration {
+	var now unix.Timespec
+	_ = unix.ClockGettime(unix.CLOCK_MONOTONIC, &now) // fails only for an unknown clock
+	return time.Duration(now.Nano())
+}

@@ -1,0 +1,49 @@
+package termtext
+
+import (
+	"encoding/json"
+	"math"
+	"strconv"
+	"strings"
+	"time"
+	"unicode"
+	"unicode/utf8"
+)
+
+// Quote returns s unchanged if it is printable, and as a Go string literal otherwise. It also quotes
+// strings that are empty or start with a quote, so the result is never ambiguous.
+func Quote(s string) string {
+	unprintable := func(r rune) bool { return !unicode.IsPrint(r) }
+	if s == "" || s[0] == '"' || !utf8.ValidString(s) || strings.ContainsFunc(s, unprintable) {
+		return strconv.Quote(s)
+	}
+	return s
+}
+
+// Bytes is a string that survives JSON encoding. Invalid UTF-8 is encoded as {"base64": "..."}.
+type Bytes string
+
+// MarshalJSON implements [json.Marshaler].
+func (b Bytes) MarshalJSON() ([]byte, error) {
+	if utf8.ValidString(string(b)) {
+		return json.Marshal(string(b))
+	}
+	return json.Marshal(map[string][]byte{"base64": []byte(b)})
+}
+
+// FormatDuration rounds d to a few characters: 40ms, 1.3s, 12s, 1h4m. The largest duration, which
+// stands for a lease that does not expire, is "never".
+func FormatDuration(d time.Duration) string {
+	unit := time.Minute
+	switch {
+	case d == math.MaxInt64:
+		return "never"
+	case d < time.Second:
+		unit = time.Millisecond
+	case d < 10*time.Second:
+		unit = 100 * time.Millisecond
+	case d < time.Hour:
+		unit = time.Second
+	}
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.Round(unit).String())
+}

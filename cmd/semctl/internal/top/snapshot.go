@@ -1,0 +1,94 @@
+package top
+
+import (
+	"context"
+	"iter"
+	"time"
+
+	"github.com/semserver/semserver/client"
+)
+
+// maxDetailRows limits how many holders, and how many waiters, a snapshot includes.
+const maxDetailRows = 1000
+
+// snapshot is the result of one refresh.
+type snapshot struct {
+	takenAt    time.Time
+	semaphores []semaphore
+	nodes      []client.Fields
+	open       string // the semaphore that holders and waiters belong to
+	holders    []client.HolderInfo
+	waiters    []client.WaiterInfo
+}
+
+// semaphore is the reply to SEM.INFO, with rates since the previous snapshot.
+type semaphore struct {
+	client.Fields
+	grantRate float64 // per second
+	meanWait  time.Duration
+}
+
+func (s semaphore) name() string { return s.Text("name") }
+
+// usage returns the share of the capacity that is unavailable. It can exceed 1 after a resize.
+func (s semaphore) usage() float64 {
+	taken := s.Int("in_use") + s.Int("quarantined")
+	if s.Int("capacity") == 0 {
+		return float64(min(1, taken+s.Int("waiters")))
+	}
+	return float64(taken) / float64(s.Int("capacity"))
+}
+
+// takeSnapshot reads the semaphores, the nodes and, if open is not empty, its holders and waiters.
+func takeSnapshot(ctx context.Context, c *client.Client, cfg Config, open string) (s snapshot, err error) {
+	infos, err := collect(c.Semaphores(ctx, cfg.Pattern), int(cfg.Limit))
+	if err != nil {
+		return s, err
+	}
+	s.takenAt, s.open = time.Now(), open
+	for _, info := range infos {
+		s.semaphores = append(s.semaphores, semaphore{Fields: info})
+	}
+	s.nodes, _ = c.Nodes(ctx) // optional: Redis mode has no nodes, and the user may lack permission
+	if open == "" {
+		return s, nil
+	}
+	if s.holders, err = collect(c.Holders(ctx, open), maxDetailRows); err != nil {
+		return s, err
+	}
+	s.waiters, err = collect(c.Waiters(ctx, open), maxDetailRows)
+	return s, err
+}
+
+func collect[T any](items iter.Seq2[T, error], limit int) (all []T, _ error) {
+	for item, err := range items {
+		if err != nil {
+			return nil, err
+		}
+		if all = append(all, item); len(all) == limit {
+			break
+		}
+	}
+	return all, nil
+}
+
+// computeRates derives the rates from the counters of the previous snapshot.
+func (s *snapshot) computeRates(previous snapshot) {
+	before := make(map[string]semaphore, len(previous.semaphores))
+	for _, old := range previous.semaphores {
+		before[old.name()] = old
+	}
+	for i := range s.semaphores {
+		sem := &s.semaphores[i]
+		old, ok := before[sem.name()]
+		if !ok {
+			continue
+		}
+		// Counters restart when a semaphore is deleted and created again.
+		delta := func(field string) int64 { return max(0, sem.Int(field)-old.Int(field)) }
+		sem.grantRate = float64(delta("grants_immediate")+delta("grants_waited")) / s.takenAt.Sub(previous.takenAt).Seconds()
+		if waits := delta("grants_waited") + delta("wait_timeouts"); waits > 0 {
+			sem.meanWait = time.Duration(delta("wait_ms_total")/waits) * time.Millisecond
+		}
+	}
+}

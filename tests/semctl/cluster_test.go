@@ -1,0 +1,78 @@
+package semctl
+
+import (
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/semserver/semserver/tests/internal/node"
+)
+
+// startCluster starts three nodes on which "jobs" has one permit. It also returns the last node and
+// the value for --addr.
+func startCluster(t *testing.T) (*node.Trio, *server, string) {
+	cluster := must(node.StartTrio(semserver, t.TempDir()))
+	t.Cleanup(cluster.Kill)
+	last := &server{Node: cluster.Nodes[2], t: t}
+	last.do("SEM.CREATE", "jobs", 1)
+	return cluster, last, strings.Join(cluster.Addrs(), ",")
+}
+
+func TestJobsSurviveLeaderFailure(t *testing.T) {
+	t.Parallel()
+	cluster, s, addrs := startCluster(t)
+	command(t, addrs, "semctl node transfer n0").start().wantExit(0)
+	holder := job(t, addrs, "--lease 20s", untilDone).start()
+	holder.readPID("pid")
+	waiter := job(t, addrs, "--timeout 1m", "exit 8").start()
+	s.await("waiters", 1)
+
+	cluster.Nodes[0].Kill()
+	command(t, addrs, "semctl info jobs --timeout 1m").start().wantExit(0)
+	s.await("renewals", 1)
+	holder.finish()
+	holder.wantExit(0)
+	waiter.wantExit(8)
+	s.wantIdle()
+}
+
+func TestQuorumLoss(t *testing.T) {
+	t.Parallel()
+	cluster, s, addrs := startCluster(t)
+	holder := job(t, addrs, "--lease 6s", untilDone).start()
+	holder.readPID("pid")
+	impatient := job(t, addrs, "--timeout 2s", "exit 7").start()
+	patient := job(t, addrs, "--timeout 2m", "exit 7").start()
+	s.await("waiters", 2)
+
+	cluster.Nodes[0].Kill()
+	cluster.Nodes[1].Kill()
+	holder.wantExit(76)
+	impatient.wantExit(69)
+	patient.awaitOutput(`retrying for up to 2m`)
+	job(t, addrs, "--timeout 2s --on-unavailable run", "exit 7").start().wantExit(7)
+	command(t, addrs, "semctl list --timeout 3s").start().wantExit(69).awaitOutput("leader")
+	command(t, addrs, "semctl node list").start().wantExit(0)
+
+	if err := cluster.Complete(); err != nil {
+		t.Fatal(err)
+	}
+	patient.wantExit(7)
+}
+
+func TestNodeCommands(t *testing.T) {
+	t.Parallel()
+	s := start(t, "--node-id", "alpha")
+	command(t, s.Addr, "semctl node list").start().wantExit(0).awaitOutput(`LABEL +ROLE +VOTER .*\nalpha +leader +yes `)
+	command(t, s.Addr, "semctl node snapshot").start().wantExit(0).awaitOutput(s.dataDir)
+	command(t, s.Addr, "semctl node remove beta --yes").start().wantExit(1)
+}
+
+func TestNodeListBeforeBootstrap(t *testing.T) {
+	t.Parallel()
+	socket := filepath.Join(t.TempDir(), "s")
+	n := must(node.Launch(semserver, "127.0.0.1:0", t.TempDir(),
+		"--unix", socket, "--bootstrap-expect", "3", "--join", "127.0.0.1:1", "--peer-listen", "127.0.0.1:0"))
+	t.Cleanup(n.Kill)
+	command(t, socket, "semctl node list --timeout 30s").start().wantExit(0).awaitOutput("not joined a cluster")
+}
