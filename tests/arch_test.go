@@ -51,7 +51,6 @@ var arrows = map[string][]string{
 	"cmd/semctl/internal/top":      {"/client", "/cmd/semctl/internal/termtext", "charm.land", "github.com/charmbracelet/x/ansi"},
 	"cmd/semctl/internal/bench":    {"/client", "/internal/resp", "github.com/HdrHistogram"},
 	"internal/certificate":         {"/internal/reread"},
-	"internal/cli":                 {"github.com/alecthomas/kong"},
 	"internal/glob":                {"/semaphore"},
 	"internal/reread":              {},
 	"internal/resp":                {},
