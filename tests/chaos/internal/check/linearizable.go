@@ -17,7 +17,6 @@ type Verdict struct {
 	// Undecided is set if the search timed out.
 	Linearizable, Undecided bool
 	Steps                   int
-	Took                    time.Duration
 	Description             string // explains a failure
 	From, To                time.Duration
 }
@@ -33,7 +32,6 @@ func Linearizable(l history.Log, cfg Config, timeout time.Duration) []Verdict {
 
 func (c *checker) search(timeout time.Duration) Verdict {
 	m, operations := c.machine()
-	start := time.Now()
 	seed := maphash.MakeSeed()
 	model := porcupine.NondeterministicModel{
 		Init: func() []any { return []any{state{}} },
@@ -49,7 +47,7 @@ func (c *checker) search(timeout time.Duration) Verdict {
 	}
 	result, partial := porcupine.CheckOperationsVerbose(model.ToModel(), operations, timeout)
 	v := Verdict{
-		Key: c.key, Steps: len(operations), Took: time.Since(start),
+		Key: c.key, Steps: len(operations),
 		Linearizable: result == porcupine.Ok, Undecided: result == porcupine.Unknown,
 	}
 	if result == porcupine.Illegal {
