@@ -34,7 +34,7 @@ func TestMutualTLS(t *testing.T) {
 func TestUserWithMinimalPermissions(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "users.acl")
-	wantErr(t, os.WriteFile(file, []byte("user default off\nuser app on >secret ~* +sem.acquire +sem.renew +sem.release\n"), 0o600), nil)
+	wantErr(t, os.WriteFile(file, []byte("user default off\nuser app on >secret ~* +sem.create +sem.acquire +sem.renew +sem.release\n"), 0o600), nil)
 	addrs := []string{startServer(t, "--acl-file", file)}
 	for password, want := range map[string]error{"secret": nil, "wrong": &client.Error{Code: "WRONGPASS"}} {
 		c := open(t, client.Config{Addrs: addrs, Username: "app", Password: password, Name: "test"})
