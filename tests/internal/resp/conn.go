@@ -1,25 +1,34 @@
-// Package resp is a small client of the Redis protocol, RESP2 and RESP3, for looking at what a
-// server sends.
+// Package resp extends internal/resp for protocol tests with timeouts, raw reads and abrupt closes. It
+// sends no handshake.
 package resp
 
 import (
-	"bufio"
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"strconv"
 	"time"
+
+	"github.com/semserver/semserver/internal/resp"
 )
 
-// Timeout is how long a reply may take unless a deadline says otherwise.
+// Reply types, so that tests need only one import.
+type (
+	Simple = resp.Simple
+	Error  = resp.Error
+	Map    = resp.Map
+)
+
+// Timeout is the default limit for dialing and for a reply.
 const Timeout = 30 * time.Second
 
 // Conn is one connection. One goroutine may write while another reads.
 type Conn struct {
 	net.Conn
-	in *bufio.Reader
+	decoder *resp.Conn
 }
 
 // Dial connects to a server.
@@ -31,26 +40,25 @@ func Dial(addr string) (*Conn, error) {
 	return Over(c), nil
 }
 
-// DialTLS connects by TLS.
+// DialTLS connects to a server over TLS.
 func DialTLS(addr string, cfg *tls.Config) (*Conn, error) {
 	c, err := tls.DialWithDialer(&net.Dialer{Timeout: Timeout}, "tcp", addr, cfg)
 	if err != nil {
-		return nil, fmt.Errorf("dial by TLS: %w", err)
+		return nil, fmt.Errorf("dial TLS: %w", err)
 	}
 	return Over(c), nil
 }
 
-// Over speaks on a connection that there is.
-func Over(c net.Conn) *Conn { return &Conn{Conn: c, in: bufio.NewReaderSize(c, 4096)} }
+// Over wraps an established connection.
+func Over(c net.Conn) *Conn { return &Conn{Conn: c, decoder: resp.NewConn(c)} }
 
-// Encode appends a command to out. Arguments are written as fmt.Sprint does.
+// Encode appends a command to out, formatting each argument with fmt.Sprint.
 func Encode(out []byte, args ...any) []byte {
-	out = fmt.Appendf(out, "*%d\r\n", len(args))
-	for _, arg := range args {
-		text := fmt.Sprint(arg)
-		out = fmt.Appendf(out, "$%d\r\n%s\r\n", len(text), text)
+	strs := make([]any, len(args))
+	for i, arg := range args {
+		strs[i] = fmt.Sprint(arg)
 	}
-	return out
+	return resp.Append(out, strs...)
 }
 
 // Send writes one command.
@@ -59,8 +67,7 @@ func (c *Conn) Send(args ...any) error {
 	return err
 }
 
-// Do sends a command and returns its reply. The error is the connection's; a refusal is an [Error] as
-// the reply.
+// Do sends a command and returns its reply. An error reply is returned as a value of type [Error].
 func (c *Conn) Do(args ...any) (any, error) {
 	if err := c.Send(args...); err != nil {
 		return nil, err
@@ -73,35 +80,29 @@ func (c *Conn) Receive(timeout time.Duration) (any, error) {
 	if err := c.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return nil, err
 	}
-	return read(c.in)
+	return c.decoder.Receive()
 }
 
-// Raw reads n bytes as they came.
+// Raw reads n bytes without decoding them.
 func (c *Conn) Raw(n int, timeout time.Duration) (string, error) {
 	if err := c.SetReadDeadline(time.Now().Add(timeout)); err != nil {
 		return "", err
 	}
 	buf := make([]byte, n)
-	for i := range buf {
-		b, err := c.in.ReadByte()
-		if err != nil {
-			return string(buf[:i]), err
-		}
-		buf[i] = b
-	}
-	return string(buf), nil
+	n, err := io.ReadFull(c.decoder.Reader(), buf)
+	return string(buf[:n]), err
 }
 
-// Silent reports whether no byte arrives for that long.
+// Silent reports whether nothing arrives within d.
 func (c *Conn) Silent(d time.Duration) bool {
 	if err := c.SetReadDeadline(time.Now().Add(d)); err != nil {
 		return false
 	}
-	_, err := c.in.Peek(1)
+	_, err := c.decoder.Reader().Peek(1)
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// Reset closes the connection with RST in place of FIN.
+// Reset closes the connection with RST instead of FIN.
 func (c *Conn) Reset() error {
 	socket := c.Conn
 	if over, ok := socket.(*tls.Conn); ok {
@@ -113,10 +114,10 @@ func (c *Conn) Reset() error {
 	return socket.Close()
 }
 
-// CloseWrite ends what is sent, and goes on receiving.
+// CloseWrite half-closes the connection.
 func (c *Conn) CloseWrite() error { return c.Conn.(interface{ CloseWrite() error }).CloseWrite() }
 
-// Port is the port of an address.
+// Port returns the port of host:port.
 func Port(addr string) (int, error) {
 	_, port, err := net.SplitHostPort(addr)
 	if err != nil {
