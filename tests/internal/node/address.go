@@ -9,21 +9,20 @@ import (
 	"sync/atomic"
 )
 
-// FreeAddr is a loopback address as FreeAddrOn finds it.
+// FreeAddr returns a free address on 127.0.0.1. See FreeAddrOn.
 func FreeAddr() (string, error) { return FreeAddrOn("127.0.0.1") }
 
 const (
 	firstPort = 10_000
 	lastPort  = 30_000
-	// blockSize is how many ports a process has for itself.
+	// blockSize is the number of ports that each test process reserves.
 	blockSize = 1000
 	tries     = 100
 )
 
-// block is a part of the ports that no other process gives out. Between choice and use, and while a node is
-// down, a port is free for everybody else.
+// block is a port range reserved by this process, so that parallel test binaries do not collide.
 type block struct {
-	claim net.Listener // on its first port, for as long as the process lives
+	claim net.Listener // holds the first port until the process exits
 	first int
 	tried atomic.Int64
 }
@@ -44,10 +43,8 @@ func claimBlock() (*block, error) {
 	return nil, fmt.Errorf("no block of ports is free: %w", last)
 }
 
-// FreeAddrOn is an address of this IP address that nothing listens on at the moment. Its port is below
-// those that systems give to whoever dials, so that a node that is down for a while finds it free when
-// it comes back. No two calls return the same one until all ports of this process have had their turn, and
-// no other process that asks here gets it.
+// FreeAddrOn returns a free address on ip, cycling through this process's block. The port is below the
+// ephemeral range, so it stays free while a node restarts.
 func FreeAddrOn(ip string) (string, error) {
 	b, err := own()
 	if err != nil {

@@ -2,7 +2,6 @@ package node
 
 import "testing"
 
-// A node that is to listen on two addresses gets both before it listens on either.
 func TestFreeAddressesDiffer(t *testing.T) {
 	seen := map[string]bool{}
 	for range blockSize - 1 {
@@ -17,7 +16,6 @@ func TestFreeAddressesDiffer(t *testing.T) {
 	}
 }
 
-// Tests of several packages run at the same time, each in a process of its own that claims its ports.
 func TestNoPortIsClaimedTwice(t *testing.T) {
 	seen := map[int]bool{}
 	for range 5 {
@@ -27,7 +25,7 @@ func TestNoPortIsClaimedTwice(t *testing.T) {
 		}
 		defer b.claim.Close()
 		if seen[b.first] {
-			t.Errorf("got the ports from %d on twice", b.first)
+			t.Errorf("block %d was claimed twice", b.first)
 		}
 		seen[b.first] = true
 	}

@@ -1,5 +1,4 @@
-// Package node builds the semserver binary and runs it, for tests and measurements that see it from
-// outside only.
+// Package node builds and runs semserver processes for black-box tests and benchmarks.
 package node
 
 import (
@@ -18,32 +17,32 @@ import (
 	"time"
 )
 
-// readyTimeout is how long a node may take to start, or to stop when it is asked to.
+// readyTimeout limits startup and graceful shutdown.
 const readyTimeout = 60 * time.Second
 
 // Node is a running semserver.
 type Node struct {
-	Addr    string // where clients connect; read it once the node is ready
+	Addr    string // client address; valid once the node is ready
 	Process *os.Process
 
 	command *exec.Cmd
 	ready   chan struct{}
 	exited  chan struct{}
-	exit    error // how it ended; read it after exited is closed
+	exit    error // valid after exited is closed
 
 	mu  sync.Mutex
 	log strings.Builder
 }
 
-// Build compiles semserver into a folder and returns the path of the binary. Flags go to go build.
-func Build(folder string, flags ...string) (string, error) {
-	return Program(folder, "cmd/semserver", flags...)
+// Build compiles semserver into dir with the given build flags, and returns the binary's path.
+func Build(dir string, flags ...string) (string, error) {
+	return Program(dir, "cmd/semserver", flags...)
 }
 
-// Program does as Build for any program of the project, which it knows by its folder. Without the race detector
-// programs are built as they are released, so that what make build has compiled serves here.
-func Program(folder, name string, flags ...string) (string, error) {
-	binary := filepath.Join(folder, filepath.Base(name))
+// Program is like Build for any command in the module. Without -race it uses the same flags as "make
+// build", to share the build cache.
+func Program(dir, name string, flags ...string) (string, error) {
+	binary := filepath.Join(dir, filepath.Base(name))
 	args := append([]string{"build", "-o", binary}, flags...)
 	environment := os.Environ()
 	if !slices.Contains(flags, "-race") {
@@ -57,9 +56,8 @@ func Program(folder, name string, flags ...string) (string, error) {
 	return binary, nil
 }
 
-// Start runs the binary on a data directory and returns once it is ready for clients. An addr with
-// port 0 lets it choose; flags are added to its command line. Without a data directory they say which
-// Redis keeps the semaphores.
+// Start starts a server and waits until it is ready. Port 0 picks a free port. For Redis mode, leave the
+// data directory empty.
 func Start(binary, addr, data string, flags ...string) (*Node, error) {
 	n, err := Launch(binary, addr, data, flags...)
 	if err != nil {
@@ -68,7 +66,7 @@ func Start(binary, addr, data string, flags ...string) (*Node, error) {
 	return n, n.Ready()
 }
 
-// Launch is Start without the wait, which [Node.Ready] is for.
+// Launch is like Start, but does not wait. See [Node.Ready].
 func Launch(binary, addr, data string, flags ...string) (*Node, error) {
 	n := &Node{ready: make(chan struct{}), exited: make(chan struct{})}
 	args := []string{"--listen", addr, "--http", "127.0.0.1:0", "--log-format", "json"}
@@ -88,7 +86,7 @@ func Launch(binary, addr, data string, flags ...string) (*Node, error) {
 	return n, nil
 }
 
-// Ready waits until a node that was launched serves clients. One that does not is killed.
+// Ready waits until the node serves clients. It kills the node after readyTimeout.
 func (n *Node) Ready() error {
 	select {
 	case <-n.ready:
@@ -101,7 +99,7 @@ func (n *Node) Ready() error {
 	}
 }
 
-// follow reads the log to its end, which is the end of the process.
+// follow collects the log until the process exits.
 func (n *Node) follow(stderr io.Reader) {
 	lines := bufio.NewScanner(stderr)
 	lines.Buffer(nil, 1<<20)
@@ -119,23 +117,21 @@ func (n *Node) follow(stderr io.Reader) {
 	close(n.exited)
 }
 
-// Log is what the node has written so far.
+// Log returns the log output so far.
 func (n *Node) Log() string {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.log.String()
 }
 
-// Kill ends the process without warning, as kill -9, and waits for its end.
+// Kill sends SIGKILL and waits for the process to exit.
 func (n *Node) Kill() {
-	// An error means that it has ended already.
 	_ = n.Process.Kill()
 	<-n.exited
 }
 
-// Stop asks the process to end and returns its exit status as an error when that is not 0.
+// Stop sends SIGTERM and waits. It returns an error unless the exit status is 0.
 func (n *Node) Stop() error {
-	// An error means that it has ended already, which exit tells.
 	_ = n.Process.Signal(syscall.SIGTERM)
 	select {
 	case <-n.exited:
@@ -149,7 +145,7 @@ func (n *Node) Stop() error {
 // Exited is closed when the process has ended.
 func (n *Node) Exited() <-chan struct{} { return n.exited }
 
-// Resident is the memory that the process occupies now, in bytes.
+// Resident returns the resident set size in bytes.
 func (n *Node) Resident() (int64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Process.Pid))
 	if err != nil {

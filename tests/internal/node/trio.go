@@ -12,23 +12,21 @@ type Trio struct {
 	Nodes []*Node
 
 	binary string
-	lives  []life
+	args   []nodeArgs
 }
 
-// life is what a node is started with, each time.
-type life struct {
+// nodeArgs holds the arguments of one node, which are reused on restart.
+type nodeArgs struct {
 	addr, data string
 	flags      []string
 }
 
-// StartTrio forms a cluster with data below a folder, and returns once each node serves clients. Flags are added to
-// the command line of each.
-func StartTrio(binary, folder string, flags ...string) (*Trio, error) {
+// StartTrio starts a cluster with its data in dir and waits until it is ready. Every node gets the flags.
+func StartTrio(binary, dir string, flags ...string) (*Trio, error) {
 	t := &Trio{binary: binary, Nodes: make([]*Node, 3)}
 	var peers []string
 	for i := range t.Nodes {
-		// Each has an IP address of its own: whoever dials has another one, and takes no port away while a
-		// node is down.
+		// Each node has its own IP address, so outgoing connections cannot take its ports while it is down.
 		ip := fmt.Sprintf("127.0.6.%d", i+1)
 		addr, err := FreeAddrOn(ip)
 		if err != nil {
@@ -39,10 +37,10 @@ func StartTrio(binary, folder string, flags ...string) (*Trio, error) {
 			return nil, err
 		}
 		peers = append(peers, peer)
-		t.lives = append(t.lives, life{addr: addr, data: filepath.Join(folder, fmt.Sprint("n", i))})
+		t.args = append(t.args, nodeArgs{addr: addr, data: filepath.Join(dir, fmt.Sprint("n", i))})
 	}
 	for i := range t.Nodes {
-		t.lives[i].flags = append([]string{
+		t.args[i].flags = append([]string{
 			"--node-id", fmt.Sprint("n", i), "--peer-listen", peers[i],
 			"--bootstrap-expect", "3", "--join", strings.Join(peers, ","),
 		}, flags...)
@@ -60,23 +58,23 @@ func StartTrio(binary, folder string, flags ...string) (*Trio, error) {
 	return t, nil
 }
 
-// Launch starts a node, also one that has run before. It is ready later.
+// Launch starts or restarts node i without waiting for it.
 func (t *Trio) Launch(i int) (err error) {
-	l := t.lives[i]
+	l := t.args[i]
 	t.Nodes[i], err = Launch(t.binary, l.addr, l.data, l.flags...)
 	return err
 }
 
-// Addrs are where clients connect.
+// Addrs returns the client addresses.
 func (t *Trio) Addrs() []string {
 	var all []string
-	for _, l := range t.lives {
+	for _, l := range t.args {
 		all = append(all, l.addr)
 	}
 	return all
 }
 
-// Kill ends all of them as a failure of the power does.
+// Kill kills all nodes.
 func (t *Trio) Kill() {
 	for _, n := range t.Nodes {
 		if n != nil {
@@ -85,7 +83,7 @@ func (t *Trio) Kill() {
 	}
 }
 
-// Complete starts the nodes that do not run, and returns once each serves clients.
+// Complete restarts the stopped nodes and waits until all are ready.
 func (t *Trio) Complete() error {
 	var errs []error
 	for i, n := range t.Nodes {
