@@ -1,8 +1,8 @@
 'use strict';
-// Works while it holds one of two permits of "loader": waits in line, renews, and gives the permit back.
+// Runs a job while holding one of the two permits of the semaphore "loader".
 //
 //     npm install ioredis
-//     node guard.js [HOST:PORT …]      several: the nodes of a cluster
+//     node guard.js [HOST:PORT …]      for a cluster, list all nodes
 
 const os = require('node:os');
 const { randomUUID } = require('node:crypto');
@@ -11,12 +11,12 @@ const { Redis } = require('ioredis');
 
 const nodes = process.argv.length > 2 ? process.argv.slice(2) : ['127.0.0.1:7360'];
 const key = 'loader', capacity = 2;
-const lease = 30_000; // milliseconds: how long others wait if this machine dies
-const wait = 300_000; // milliseconds: how long to stand in line, or to try while no server answers
+const lease = 30_000; // milliseconds until the permit is released after a crash
+const wait = 300_000; // milliseconds to wait for a permit or an available server
 const options = {}; // such as username: 'loader', password: '…', tls: { ca }
 
-// Your job, which ends when the signal says so. Timers do not fire while it computes: what computes for seconds belongs
-// into a worker thread.
+// Your job. It must stop when the signal aborts. Move long computations to a worker thread, because they
+// would block the renewal timer.
 async function work(signal) {
   for (let row = 0; row < 3; row++) {
     console.log('row', row);
@@ -24,20 +24,20 @@ async function work(signal) {
   }
 }
 
-// Whether no server answered, or it could not decide: then it helps to ask again.
-function heals(error) {
+// Reports whether a retry can succeed.
+function isRetryable(error) {
   return error.name !== 'ReplyError' || /^(CLUSTERDOWN|SHUTDOWN|UNCERTAIN)/.test(error.message);
 }
 
-// Asks one node after the other until one decides, or the signal ends it. A HOLDER takes nothing twice.
-async function ask(command, timeout = 5000, signal = new AbortController().signal) {
+// Sends a command to each node in turn until one answers. Retries are safe because of the holder ID.
+async function send(command, timeout = 5000, signal = new AbortController().signal) {
   let failure;
   for (const node of nodes) {
     signal.throwIfAborted();
     const colon = node.lastIndexOf(':');
     const client = new Redis({
       host: node.slice(0, colon), port: Number(node.slice(colon + 1)), connectTimeout: 2000,
-      disconnectTimeout: 100, enableReadyCheck: false, retryStrategy: null, ...options, // it is this program that tries again
+      disconnectTimeout: 100, enableReadyCheck: false, retryStrategy: null, ...options, // we retry ourselves
     });
     let cause; // of a lost connection
     client.on('error', (error) => { cause = error; });
@@ -46,7 +46,7 @@ async function ask(command, timeout = 5000, signal = new AbortController().signa
       cause = new Error(`no answer from ${node}`);
       hangUp();
     };
-    let timer = setTimeout(giveUp, Math.min(timeout, 5000)); // until it is greeted
+    let timer = setTimeout(giveUp, Math.min(timeout, 5000)); // for the handshake
     client.once('ready', () => {
       clearTimeout(timer);
       timer = setTimeout(giveUp, timeout);
@@ -56,7 +56,7 @@ async function ask(command, timeout = 5000, signal = new AbortController().signa
       return await client.call(...command);
     } catch (error) {
       failure = cause ?? error;
-      if (!heals(failure)) break;
+      if (!isRetryable(failure)) break;
     } finally {
       clearTimeout(timer);
       signal.removeEventListener('abort', hangUp);
@@ -66,74 +66,74 @@ async function ask(command, timeout = 5000, signal = new AbortController().signa
   throw failure;
 }
 
-// Stands in line and returns the token of the grant.
+// Waits for a permit and returns its fencing token.
 async function acquire(holder, signal) {
   const end = performance.now() + wait;
-  for (let told = false; ; told = true) {
+  for (let warned = false; ; warned = true) {
     const left = Math.max(Math.ceil(end - performance.now()), 0);
     try {
-      const grant = await ask(
+      const grant = await send(
         ['SEM.ACQUIRE', key, 'HOLDER', holder, 'CAPACITY', capacity, 'LEASE', lease, 'WAIT', left], left + 5000, signal);
       if (!grant) break;
-      await renew(holder, grant[1]); // the lease began at the grant, perhaps a while ago
+      await renew(holder, grant[1]); // the age of the grant is unknown
       return grant[1];
     } catch (error) {
-      if (performance.now() >= end || signal.aborted || !heals(error)) throw new Error(`no permit: ${error.message}`);
-      if (!told) console.error(`no answer yet, trying for ${wait / 1000} s: ${error.message}`);
+      if (performance.now() >= end || signal.aborted || !isRetryable(error)) throw new Error(`no permit: ${error.message}`);
+      if (!warned) console.error(`server unavailable, retrying for ${wait / 1000} s: ${error.message}`);
     }
     await sleep(500, null, { signal });
   }
-  throw new Error('no permit in time');
+  throw new Error('timed out waiting for a permit');
 }
 
-// Renews the lease, and ends this process shortly before the lease does, unless it is renewed again.
-let end, over = false; // over: the work is
+// Renews the lease and schedules an exit shortly before it expires.
+let exitTimer, finished = false;
 async function renew(holder, token) {
-  const asked = performance.now();
-  const granted = await ask(['SEM.RENEW', key, holder, 'TOKEN', token]); // 0: the permit is lost
-  if (over) return;
-  clearTimeout(end);
-  end = setTimeout(() => {
-    console.error('the permit is lost');
+  const sentAt = performance.now();
+  const granted = await send(['SEM.RENEW', key, holder, 'TOKEN', token]); // 0: the permit is lost
+  if (finished) return;
+  clearTimeout(exitTimer);
+  exitTimer = setTimeout(() => {
+    console.error('permit lost');
     process.exit(76);
-  }, asked + granted - lease / 10 - performance.now());
+  }, sentAt + granted - lease / 10 - performance.now());
 }
 
-// Renews every third of the lease, and tries again each second after a failure.
-async function keep(holder, token) {
-  for (let pause = lease / 3; !over;) {
+// Renews every third of the lease, or every second after a failure.
+async function keepAlive(holder, token) {
+  for (let pause = lease / 3; !finished;) {
     await sleep(pause);
     try {
-      if (!over) await renew(holder, token);
+      if (!finished) await renew(holder, token);
       pause = lease / 3;
     } catch (error) {
-      if (pause !== 1000) console.error('not renewed, trying until shortly before the lease ends:', error.message);
+      if (pause !== 1000) console.error('renewal failed, retrying:', error.message);
       pause = 1000;
     }
   }
 }
 
-// Leaves the line and gives the permit back. If no server answers, the lease ends by itself.
-async function leave(holder, token) {
+// Leaves the queue and releases the permit. If that fails, the lease expires.
+async function release(holder, token) {
   try {
-    await ask(['SEM.CANCEL', key, holder], 1500);
-    await ask(['SEM.RELEASE', key, holder], 1500);
+    await send(['SEM.CANCEL', key, holder], 1500);
+    await send(['SEM.RELEASE', key, holder], 1500);
   } catch (error) {
-    if (token) console.error(`not given back, free in ${lease / 1000} s at the latest: ${error.message}`);
+    if (token) console.error(`release failed, the lease expires within ${lease / 1000} s: ${error.message}`);
   }
 }
 
 async function main(signal) {
-  const holder = `${os.hostname()}-${randomUUID()}`; // a fresh one for each attempt
+  const holder = `${os.hostname()}-${randomUUID()}`; // unique to this run
   let token;
   try {
     token = await acquire(holder, signal);
-    keep(holder, token);
+    keepAlive(holder, token);
     await work(signal);
   } finally {
-    over = true;
-    clearTimeout(end);
-    await leave(holder, token);
+    finished = true;
+    clearTimeout(exitTimer);
+    await release(holder, token);
   }
 }
 
@@ -141,7 +141,7 @@ const stop = new AbortController();
 for (const name of ['SIGINT', 'SIGTERM']) {
   process.on(name, (_, number) => {
     stop.abort(128 + number);
-    setTimeout(() => process.exit(128 + number), 2000); // whatever the servers and the job do
+    setTimeout(() => process.exit(128 + number), 2000); // even if the job or a server hangs
   });
 }
 main(stop.signal).then(() => process.exit(0), (error) => {

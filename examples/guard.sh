@@ -1,53 +1,52 @@
 #!/bin/sh
 # guard.sh COMMAND …: runs a command while holding one of two permits of "loader".
-# REDISCLI says how to reach the server: REDISCLI='redis-cli -h a.example -p 7360 --tls --cacert ca.pem'
-# A password is in REDISCLI_AUTH.
+# To use another server, set REDISCLI='redis-cli -h a.example -p 7360 --tls --cacert ca.pem'
+# Pass a password in REDISCLI_AUTH.
 set -u
 [ $# -gt 0 ] || { echo "usage: guard.sh COMMAND …" >&2; exit 64; }
 redis=${REDISCLI:-redis-cli -p 7360}
 lease=30 # seconds
-# A fresh holder for each attempt: whoever restarts is another holder.
+# The holder ID is unique to this run.
 holder=$(hostname)-$$-$(date +%s)
 acquire="SEM.ACQUIRE loader HOLDER $holder CAPACITY 2 LEASE ${lease}000"
-patience=7 # seconds: a server without a leader holds a request for five before it says so
-cli() { timeout $patience $redis "$@"; }
+cli_timeout=7 # seconds; a server without a leader takes five to reject a request
+cli() { timeout $cli_timeout $redis "$@"; }
 
-# However this script ends, it leaves the line and gives the permit back.
-leave() {
+# Leave the queue and release the permit on every exit.
+release() {
   trap : HUP INT TERM
   cli SEM.CANCEL loader "$holder"
   cli SEM.RELEASE loader "$holder"
 }
-line='' # the client that stands in line
-trap 'leave >/dev/null 2>&1' EXIT
-trap 'kill $line 2>/dev/null; exit 143' HUP INT TERM
+waiter='' # PID of the waiting redis-cli
+trap 'release >/dev/null 2>&1' EXIT
+trap 'kill $waiter 2>/dev/null; exit 143' HUP INT TERM
 
-# Wait in the background, because a shell heeds signals only in "wait". To ask again takes nothing
-# twice, and says what came of it.
-timeout 65 $redis $acquire WAIT 60000 >/dev/null & line=$!
-wait $line; line=''
+# Wait in the background, so that traps can run. Then repeat the idempotent request to read the grant.
+timeout 65 $redis $acquire WAIT 60000 >/dev/null & waiter=$!
+wait $waiter; waiter=''
 grant=$(cli $acquire)
 token=$(echo "$grant" | sed -n 2p)
-[ "$token" ] || { echo "no permit: ${grant:-none in time, or no server by: $redis}" >&2; exit 75; }
+[ "$token" ] || { echo "no permit: ${grant:-timed out, or cannot connect with: $redis}" >&2; exit 75; }
 
-# ends is the second in which the lease may be over. A call that fails does not move it.
-ends=0
-left() { echo $((ends - $(date +%s))); }
+# expiry is the earliest Unix time at which the lease can expire.
+expiry=0
+left() { echo $((expiry - $(date +%s))); }
 renew() {
-  asked=$(date +%s)
+  sent_at=$(date +%s)
   granted=$(cli SEM.RENEW loader "$holder" LEASE ${lease}000 TOKEN "$token")
   case $granted in
-    0) ends=0 ;;
-    [1-9]*) ends=$((asked + granted / 1000)) ;;
+    0) expiry=0 ;;
+    [1-9]*) expiry=$((sent_at + granted / 1000)) ;;
   esac
 }
-renew # the lease began at the grant, perhaps long ago
-[ $ends -gt 0 ] || { echo "the permit is lost" >&2; exit 75; }
+renew # the age of the grant is unknown
+[ $expiry -gt 0 ] || { echo "the permit is lost" >&2; exit 75; }
 
-# From here on the clock is to be looked at more often.
-patience=2
+# Use a shorter timeout from now on, so that a slow server cannot delay the expiry check.
+cli_timeout=2
 
-# The job keeps its input; a signal is passed on to it; the permit is held until it has ended.
+# Run the job with our stdin, forward signals, and renew until it exits.
 stop=''
 trap 'stop=yes' HUP INT TERM
 { "$@" <&3 3<&- & } 3<&0

@@ -195,7 +195,7 @@ func TestGuardNamesTheServerThatItCannotReach(t *testing.T) {
 	g.script.Env = append(g.script.Env, "REDISCLI=redis-cli -p "+port)
 	g.launch()
 
-	if got := g.status(); got != 75 || !strings.Contains(g.out.String(), "no server by: redis-cli -p "+port) {
+	if got := g.status(); got != 75 || !strings.Contains(g.out.String(), "cannot connect with: redis-cli -p "+port) {
 		t.Errorf("got status %d and %q, want 75 and how the server was to be reached", got, g.out.String())
 	}
 }

@@ -1,5 +1,4 @@
-# .github/workflows/deploy.yaml: of all repositories of the company, two deploy at a time, in the order in
-# which they came.
+# .github/workflows/deploy.yaml: at most two deployments run at a time across all repositories.
 name: deploy
 on:
   push:
@@ -12,7 +11,7 @@ jobs:
       SEMCTL_PASSWORD: ${{ secrets.SEMSERVER_PASSWORD }}
     steps:
       - uses: actions/checkout@v5
-      - name: Deploy when it is our turn
+      - name: Wait for a permit and deploy
         run: |
           semctl run --sem deploy --capacity 2 --wait 45m --lease 1m \
             --label "$GITHUB_REPOSITORY run $GITHUB_RUN_ID" \

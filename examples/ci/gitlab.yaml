@@ -1,13 +1,13 @@
-# .gitlab-ci.yml: integration tests share four licences of a simulator.
+# .gitlab-ci.yml: integration tests share four simulator licenses.
 integration:
   stage: test
   variables:
     SEMCTL_ADDR: semserver-1:7360,semserver-2:7360,semserver-3:7360
-    # SEMCTL_PASSWORD is a masked variable of the group.
+    # Set SEMCTL_PASSWORD as a masked group variable.
   script:
-    # The slot says which of the four licences is ours.
+    # SEM_SLOT (0 to 3) selects the license.
     - semctl run --sem simulator --capacity 4 --wait 30m --label "$CI_PROJECT_PATH job $CI_JOB_ID"
-      -- sh -c 'LICENCE=licence-$SEM_SLOT make integration-test'
+      -- sh -c 'LICENSE=license-$SEM_SLOT make integration-test'
   retry:
     max: 2
-    exit_codes: [69, 75, 76] # no semserver, no permit in time, permit lost
+    exit_codes: [69, 75, 76] # server unavailable, wait timed out, permit lost

@@ -1,19 +1,11 @@
-// Command fencing shows how a database refuses a holder that has come back from the dead.
+// Command fencing shows how a database uses fencing tokens to reject writes from an expired holder.
 //
 //	semserver &
 //	go run .
 //
-// Two writers share a semaphore with one permit, and so one slot. The first is paused in the middle of its
-// work, as by a long garbage collection or a frozen machine, until its lease is over. The second gets
-// the permit and writes. Then the first goes on: it knows nothing, and writes as well. Nothing but the
-// database can refuse that, by the token and the slots that every write presents:
+// Two writers share one permit. The first is paused until its lease expires, and the second
+// acquires the permit and writes. When the first resumes and writes, the database rejects its older
+// token. The check is in fence.go and works for any capacity.
 //
-//	fence.go    the rule: one row for each slot, tokens that only grow
-//	writer.go   the holders, each a process of its own
-//	main.go     the story
-//
-// The rule is the same for any capacity. Its rows are in fence.go; a write that has a permit for several
-// slots presents all of them.
-//
-// To add a table that is guarded, call [Fence.Write] with what is to be written to it.
+// To add a protected table, write to it through [Fence.Write].
 package main

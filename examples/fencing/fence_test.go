@@ -8,7 +8,7 @@ import (
 	"testing"
 )
 
-// database is an empty database with a table that is guarded, for the length of the test.
+// database returns a temporary database with an empty report table.
 func database(t *testing.T) *sql.DB {
 	t.Helper()
 	db, err := openDatabase(filepath.Join(t.TempDir(), "report.db"))
@@ -22,8 +22,7 @@ func database(t *testing.T) *sql.DB {
 	return db
 }
 
-// TestTableRefusesWhoeverWasFollowed goes through the table that docs/fencing.md shows.
-func TestTableRefusesWhoeverWasFollowed(t *testing.T) {
+func TestWriteRejectsStaleTokens(t *testing.T) {
 	db := database(t)
 	fence, err := NewFence(t.Context(), db, semaphore, 2, 0)
 	if err != nil {
@@ -39,13 +38,13 @@ func TestTableRefusesWhoeverWasFollowed(t *testing.T) {
 		{101, []int64{1}, false},
 		{105, []int64{0}, false},
 		{100, []int64{0}, true},
-		{105, []int64{0}, false}, // its own writes go on
+		{105, []int64{0}, false}, // the same holder can write again
 		{110, []int64{0, 1}, false},
 		{101, []int64{1}, true},
 		{109, []int64{0, 1}, true},
-		{120, []int64{2}, true},    // there is no such row
-		{121, []int64{0, 2}, true}, // nor for all of these
-		{115, []int64{0}, false},   // the refused write before has raised nothing
+		{120, []int64{2}, true},    // unknown slot
+		{121, []int64{0, 2}, true}, // one of the slots is unknown
+		{115, []int64{0}, false},   // the rejected write was rolled back
 	} {
 		err := fence.Write(t.Context(), c.token, c.slots, func(tx *sql.Tx) error {
 			_, err := tx.ExecContext(t.Context(), `INSERT INTO report VALUES (?)`, c.token)
@@ -64,22 +63,22 @@ func TestTableRefusesWhoeverWasFollowed(t *testing.T) {
 	}
 }
 
-func TestWriteThatFailsRaisesNoToken(t *testing.T) {
+func TestFailedWriteRollsBackToken(t *testing.T) {
 	db := database(t)
 	fence, err := NewFence(t.Context(), db, semaphore, 1, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	why := errors.New("no rows")
-	if err := fence.Write(t.Context(), 200, []int64{0}, func(*sql.Tx) error { return why }); !errors.Is(err, why) {
-		t.Errorf("got %v, want %v", err, why)
+	errWrite := errors.New("no rows")
+	if err := fence.Write(t.Context(), 200, []int64{0}, func(*sql.Tx) error { return errWrite }); !errors.Is(err, errWrite) {
+		t.Errorf("got %v, want %v", err, errWrite)
 	}
 	if err := fence.Write(t.Context(), 100, []int64{0}, func(*sql.Tx) error { return nil }); err != nil {
-		t.Errorf("got %v, want the older token to be as good as before", err)
+		t.Errorf("got %v, want the older token to remain valid", err)
 	}
 }
 
-func TestRowsThatAreThereKeepTheirTokens(t *testing.T) {
+func TestNewFenceKeepsExistingRows(t *testing.T) {
 	db := database(t)
 	for _, capacity := range []int{1, 3} {
 		fence, err := NewFence(t.Context(), db, semaphore, capacity, 50)
@@ -95,6 +94,6 @@ func TestRowsThatAreThereKeepTheirTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	if want := fmt.Sprint(100, 50, 50); tokens != want {
-		t.Errorf("got tokens %s, want %s: a new row begins with the last token given out", tokens, want)
+		t.Errorf("got tokens %s, want %s (new rows start at lastToken)", tokens, want)
 	}
 }

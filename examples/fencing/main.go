@@ -15,8 +15,8 @@ import (
 
 func main() {
 	addr := flag.String("addr", "127.0.0.1:7360", "address of the semserver")
-	path := flag.String("db", "", "database file (default: a new one, removed at the end)")
-	writer := flag.String("writer", "", "be the writer of this name (the story starts itself so)")
+	path := flag.String("db", "", "database file (default: a temporary file)")
+	writer := flag.String("writer", "", "internal: run as the named writer")
 	flag.Parse()
 	if err := run(*addr, *path, *writer); err != nil {
 		fmt.Fprintln(os.Stderr, "fencing:", err)
@@ -30,58 +30,58 @@ func run(addr, path, writer string) error {
 		return runWriter(ctx, addr, path, writer, os.Stdin, os.Stdout)
 	}
 	if path == "" {
-		folder, err := os.MkdirTemp("", "fencing-")
+		dir, err := os.MkdirTemp("", "fencing-")
 		if err != nil {
 			return err
 		}
-		defer os.RemoveAll(folder)
-		path = filepath.Join(folder, "report.db")
+		defer os.RemoveAll(dir)
+		path = filepath.Join(dir, "report.db")
 	}
-	return tell(ctx, addr, path, os.Stdout)
+	return demo(ctx, addr, path, os.Stdout)
 }
 
-// tell is the story of two writers, one of which is paused past its lease.
-func tell(ctx context.Context, addr, path string, out io.Writer) error {
+// demo runs two writers and pauses the first until its lease has expired.
+func demo(ctx context.Context, addr, path string, out io.Writer) error {
 	db, err := openDatabase(path)
 	if err != nil {
 		return err
 	}
 	defer db.Close()
 	if _, err := db.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS report (writer TEXT, token INTEGER)`); err != nil {
-		return fmt.Errorf("make the table: %w", err)
+		return fmt.Errorf("create table: %w", err)
 	}
 	if _, err := NewFence(ctx, db, semaphore, capacity, 0); err != nil {
 		return err
 	}
 
-	slow, err := begin(addr, path, "slow", out)
+	slow, err := startWriter(addr, path, "slow", out)
 	if err != nil {
 		return err
 	}
-	defer slow.end()
+	defer slow.stop()
 	fmt.Fprintln(out, "slow is paused for longer than its lease")
 	if err := slow.Process.Signal(syscall.SIGSTOP); err != nil {
 		return fmt.Errorf("pause: %w", err)
 	}
-	quick, err := begin(addr, path, "quick", out) // gets the permit when the lease of slow is over
+	quick, err := startWriter(addr, path, "quick", out) // blocks until slow's lease expires
 	if err != nil {
 		return err
 	}
-	defer quick.end()
+	defer quick.stop()
 	if err := quick.write(); err != nil {
 		return err
 	}
-	fmt.Fprintln(out, "slow goes on, and knows nothing")
+	fmt.Fprintln(out, "slow resumes, unaware that its lease has expired")
 	if err := slow.Process.Signal(syscall.SIGCONT); err != nil {
 		return fmt.Errorf("continue: %w", err)
 	}
 	if err := slow.write(); err != nil {
 		return err
 	}
-	return show(ctx, db, out)
+	return printRows(ctx, db, out)
 }
 
-func show(ctx context.Context, db *sql.DB, out io.Writer) error {
+func printRows(ctx context.Context, db *sql.DB, out io.Writer) error {
 	rows, err := db.QueryContext(ctx, `SELECT writer, token FROM report ORDER BY rowid`)
 	if err != nil {
 		return fmt.Errorf("read the report: %w", err)
@@ -93,12 +93,12 @@ func show(ctx context.Context, db *sql.DB, out io.Writer) error {
 		if err := rows.Scan(&writer, &token); err != nil {
 			return fmt.Errorf("read the report: %w", err)
 		}
-		fmt.Fprintf(out, "the report has a row of %s, token %d\n", writer, token)
+		fmt.Fprintf(out, "the table contains a row from %s with token %d\n", writer, token)
 	}
 	return rows.Err()
 }
 
-// process is a writer under way.
+// process is a running writer.
 type process struct {
 	*exec.Cmd
 	name  string
@@ -107,8 +107,8 @@ type process struct {
 	out   io.Writer
 }
 
-// begin starts a writer and waits until it holds a permit.
-func begin(addr, path, name string, out io.Writer) (*process, error) {
+// startWriter starts a writer and waits until it holds a permit.
+func startWriter(addr, path, name string, out io.Writer) (*process, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -126,34 +126,34 @@ func begin(addr, path, name string, out io.Writer) (*process, error) {
 	if err := p.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", name, err)
 	}
-	if err := p.hear(); err != nil {
-		p.end()
+	if err := p.relayLine(); err != nil {
+		p.stop()
 		return nil, err
 	}
 	return p, nil
 }
 
-// hear passes on what the writer says next.
-func (p *process) hear() error {
+// relayLine copies one line of the writer's output.
+func (p *process) relayLine() error {
 	line, err := p.lines.ReadString('\n')
 	if err != nil {
-		return fmt.Errorf("hear %s: %w", p.name, err)
+		return fmt.Errorf("read from %s: %w", p.name, err)
 	}
 	_, err = fmt.Fprintf(p.out, "%s: %s", p.name, line)
 	return err
 }
 
-// write tells the writer to write, and passes on how that went.
+// write triggers the write and prints the result.
 func (p *process) write() error {
 	if _, err := io.WriteString(p.in, "write\n"); err != nil {
 		return fmt.Errorf("tell %s to write: %w", p.name, err)
 	}
-	return p.hear()
+	return p.relayLine()
 }
 
-// end lets the writer end, whatever state it is in.
-func (p *process) end() {
+// stop makes the writer exit, even if it is paused.
+func (p *process) stop() {
 	_ = p.in.Close()
 	_ = p.Process.Signal(syscall.SIGCONT)
-	_ = p.Wait() // it may have been refused
+	_ = p.Wait()
 }

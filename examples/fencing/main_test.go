@@ -12,18 +12,18 @@ import (
 	"testing"
 )
 
-// build compiles a command of the project that this example belongs to, or the example itself.
-func build(t *testing.T, folder, pkg string) string {
+// build compiles a command and returns the path of the binary.
+func build(t *testing.T, dir, pkg string) string {
 	t.Helper()
 	binary := filepath.Join(t.TempDir(), "binary")
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-C", folder, "-o", binary, pkg).CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "build", "-C", dir, "-o", binary, pkg).CombinedOutput()
 	if err != nil {
 		t.Fatalf("build %s: %v\n%s", pkg, err, out)
 	}
 	return binary
 }
 
-// serve runs a semserver for the length of the test and returns its address.
+// serve starts a server and returns its address.
 func serve(t *testing.T) string {
 	t.Helper()
 	server := exec.Command(build(t, "../..", "./cmd/semserver"),
@@ -49,11 +49,11 @@ func serve(t *testing.T) string {
 	return ""
 }
 
-func TestPausedHoldersWriteIsRefused(t *testing.T) {
-	story := exec.CommandContext(t.Context(), build(t, ".", "."), "-addr", serve(t))
-	story.Stderr = os.Stderr
+func TestPausedWriterIsRejected(t *testing.T) {
+	demo := exec.CommandContext(t.Context(), build(t, ".", "."), "-addr", serve(t))
+	demo.Stderr = os.Stderr
 
-	out, err := story.Output()
+	out, err := demo.Output()
 
 	if err != nil {
 		t.Fatalf("%v\n%s", err, out)
@@ -62,13 +62,13 @@ func TestPausedHoldersWriteIsRefused(t *testing.T) {
 slow is paused for longer than its lease
 quick: holds slot 0 with token (\d+)
 quick: written
-slow goes on, and knows nothing
-slow: refused: the permit is stale: a newer holder has written in its slot
-the report has a row of quick, token (\d+)
+slow resumes, unaware that its lease has expired
+slow: rejected: stale fencing token
+the table contains a row from quick with token (\d+)
 $`)
 	m := want.FindStringSubmatch(string(out))
 	if m == nil {
-		t.Fatalf("got this story, want a match of %s:\n%s", want, out)
+		t.Fatalf("output does not match %s:\n%s", want, out)
 	}
 	if slow, quick := m[1], m[2]; len(slow) > len(quick) || slow >= quick || m[3] != quick {
 		t.Errorf("got tokens %s, %s and %s, want a larger one for quick, in its row", slow, quick, m[3])

@@ -13,21 +13,19 @@ import (
 	_ "modernc.org/sqlite"
 )
 
-// The guarded resource, and what a writer needs to know.
 const (
 	semaphore = "report"
 	capacity  = 1
 	lease     = time.Second
 )
 
-// openDatabase opens the file. Writers take turns in it: a transaction locks it from its beginning.
+// openDatabase opens a SQLite file. Each transaction takes the write lock when it begins.
 func openDatabase(path string) (*sql.DB, error) {
 	return sql.Open("sqlite", "file:"+path+"?_txlock=immediate&_pragma=busy_timeout(10000)&_pragma=journal_mode(wal)")
 }
 
-// runWriter is the process of a holder: it gets a permit, says so, waits for a line on its input, and writes
-// a row. It does so whether or not it still holds the permit, as code does that was paused between its
-// last look and the write.
+// runWriter acquires a permit, waits for a line of input and writes a row. It does not check the permit
+// again, like a program that was paused just before the write.
 func runWriter(ctx context.Context, addr, path, name string, in io.Reader, out io.Writer) error {
 	db, err := openDatabase(path)
 	if err != nil {
@@ -46,7 +44,7 @@ func runWriter(ctx context.Context, addr, path, name string, in io.Reader, out i
 	defer p.Release()
 	fmt.Fprintf(out, "holds slot %d with token %d\n", p.Slot(), p.Token())
 	if _, err := bufio.NewReader(in).ReadString('\n'); err != nil {
-		return fmt.Errorf("wait for the word to write: %w", err)
+		return fmt.Errorf("read input: %w", err)
 	}
 
 	fence := &Fence{db, semaphore}
@@ -56,7 +54,7 @@ func runWriter(ctx context.Context, addr, path, name string, in io.Reader, out i
 	})
 	switch {
 	case errors.Is(err, ErrStale):
-		fmt.Fprintf(out, "refused: %v\n", err)
+		fmt.Fprintf(out, "rejected: %v\n", err)
 	case err != nil:
 		return err
 	default:
@@ -65,7 +63,7 @@ func runWriter(ctx context.Context, addr, path, name string, in io.Reader, out i
 	return nil
 }
 
-// slotsOf are all places that a permit occupies.
+// slotsOf expands the permit's slot ranges.
 func slotsOf(p *client.Permit) []int64 {
 	var slots []int64
 	for _, run := range p.Slots() {

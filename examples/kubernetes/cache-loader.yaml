@@ -1,8 +1,7 @@
-# 121 pods start at once, and each loads its cache from one database before it serves. Eight load at a time;
-# the rest wait in line. A pod that dies gives its place back; a pod that cannot reach the semaphore starts
-# without its cache.
+# 121 pods load their caches from one database, eight at a time. If a pod crashes, its permit is released
+# when its lease expires.
 #
-# The image of the application holds semctl, one static file:
+# Add semctl, a static binary, to the application image:
 #
 #   COPY --from=semserver /usr/local/bin/semctl /usr/local/bin/semctl
 apiVersion: apps/v1
@@ -26,7 +25,7 @@ spec:
               semctl run --sem cache-loader --capacity 8 --wait 30m --lease 30s --label "$POD_NAME" \
                 -- /app/load-cache /cache
               status=$?
-              # 69: no semserver can be reached. Better to start without a cache than not at all.
+              # 69 means that semserver is unavailable. Start with an empty cache in that case.
               [ $status -ne 69 ] || exit 0
               exit $status
           env:

@@ -1,4 +1,4 @@
-# One semserver, durable. The password is in a secret:
+# A single semserver with a persistent volume. Create its password first:
 #
 #   kubectl create secret generic semserver --from-literal=password="$(head -c 24 /dev/urandom | base64)"
 apiVersion: v1

@@ -8,30 +8,29 @@ import (
 )
 
 const (
-	bearable = 8                      // loads at a time that the database can bear
-	loadTime = 200 * time.Millisecond // how long one of them takes
+	maxLoads = 8 // concurrent loads that the database can handle
+	loadTime = 200 * time.Millisecond
 )
 
-// database is the stand-in. It breaks down under too many loads at a time: then all that are under way
-// fail, and all that come.
+// database simulates a database that fails permanently once it is overloaded.
 type database struct {
 	addr   string
 	server *http.Server
-	began  func(pod string) // called when a pod has begun to load
+	onLoad func(pod string) // called when a pod starts loading
 
 	mu      sync.Mutex
 	loading int
-	most    int // that loaded at a time
+	peak    int // concurrent loads
 	broken  bool
 }
 
-// openDatabase serves loads on a free port of this machine.
-func openDatabase(began func(pod string)) (*database, error) {
+// openDatabase starts the database on a free loopback port.
+func openDatabase(onLoad func(pod string)) (*database, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
-	d := &database{addr: l.Addr().String(), began: began}
+	d := &database{addr: l.Addr().String(), onLoad: onLoad}
 	d.server = &http.Server{Handler: http.HandlerFunc(d.load)}
 	go d.server.Serve(l) // until it is closed
 	return d, nil
@@ -43,7 +42,7 @@ func (d *database) close() error { return d.server.Close() }
 func (d *database) load(w http.ResponseWriter, r *http.Request) {
 	d.enter()
 	defer d.leave()
-	d.began(r.URL.Query().Get("pod"))
+	d.onLoad(r.URL.Query().Get("pod"))
 	select {
 	case <-time.After(loadTime):
 	case <-r.Context().Done(): // the pod is gone
@@ -58,8 +57,8 @@ func (d *database) enter() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.loading++
-	d.most = max(d.most, d.loading)
-	d.broken = d.broken || d.loading > bearable
+	d.peak = max(d.peak, d.loading)
+	d.broken = d.broken || d.loading > maxLoads
 }
 
 func (d *database) leave() {
@@ -74,9 +73,9 @@ func (d *database) isBroken() bool {
 	return d.broken
 }
 
-// looked returns the most loads that there were at a time.
-func (d *database) looked() int {
+// peakLoads returns the highest number of concurrent loads.
+func (d *database) peakLoads() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.most
+	return d.peak
 }

@@ -1,19 +1,11 @@
-// Command pods tells the story of 121 pods that start at once.
+// Command pods shows how a semaphore protects a database from a thundering herd.
 //
 //	semserver &
 //	go run ./examples/pods
 //
-// Each pod loads its cache from one database, which is a stand-in: it breaks down when more than 8 load
-// at a time. In the first act they just do it. In the second each starts its load by semctl run. In the
-// third, a third of them is killed while they load, and is started again: their places come back when
-// their leases end.
+// 121 processes load their caches from a simulated database that can handle 8 concurrent loads.
+// They run three times: without a limit, under "semctl run", and under "semctl run" while a third
+// of them crash. The exit status is 1 if a result is unexpected.
 //
-//	main.go      the acts
-//	act.go       121 processes, from the start to the end of the last
-//	database.go  the stand-in
-//	pod.go       what runs in each process
-//
-// The exit status is 1 when the story does not go as it should.
-//
-// To add an act, edit main.go.
+// To add a scenario, edit demo in main.go.
 package main

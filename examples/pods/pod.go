@@ -8,7 +8,7 @@ import (
 	"os"
 )
 
-// runPod is a pod: it loads its cache when its input ends, which is for all pods in the same moment.
+// runPod waits for EOF on stdin, which all pods see at once, and then loads the cache.
 func runPod(ctx context.Context, database, name string) error {
 	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {
 		return fmt.Errorf("wait for the start: %w", err)
@@ -17,13 +17,13 @@ func runPod(ctx context.Context, database, name string) error {
 	if err != nil {
 		return err
 	}
-	answer, err := http.DefaultClient.Do(request)
+	response, err := http.DefaultClient.Do(request)
 	if err != nil {
 		return fmt.Errorf("load: %w", err)
 	}
-	defer answer.Body.Close()
-	if answer.StatusCode != http.StatusOK {
-		return fmt.Errorf("load: the database says %s", answer.Status)
+	defer response.Body.Close()
+	if response.StatusCode != http.StatusOK {
+		return fmt.Errorf("load: database returned %s", response.Status)
 	}
 	return nil
 }

@@ -10,31 +10,30 @@ import (
 	"sync"
 )
 
-// act is 121 pods, from the start to the end of the last.
-type act struct {
-	guard  []string // what stands before the command of a pod; none: nothing
-	deadly bool     // every third pod is killed when it first loads, and started again
+// scenario starts all pods at once and waits for them.
+type scenario struct {
+	guard []string // command prefix for each pod, if any
+	crash bool     // kill and restart every third pod during its first load
 
 	database *database
-	gate     *os.File // the pods' input; its end is the start
+	gate     *os.File // stdin of all pods; EOF is the start signal
 
 	mu      sync.Mutex
 	running map[string]*exec.Cmd
 	killed  map[string]bool
 }
 
-// outcome is what came of an act.
+// outcome is the result of a scenario.
 type outcome struct {
 	loaded, failed int
 	killed         int
-	most           int // that loaded at a time
+	peak           int // concurrent loads
 }
 
-// run plays the act.
-func (a *act) run(ctx context.Context, pods int) (outcome, error) {
+func (a *scenario) run(ctx context.Context, pods int) (outcome, error) {
 	a.running, a.killed = map[string]*exec.Cmd{}, map[string]bool{}
 	var err error
-	if a.database, err = openDatabase(a.began); err != nil {
+	if a.database, err = openDatabase(a.onLoad); err != nil {
 		return outcome{}, fmt.Errorf("open the database: %w", err)
 	}
 	defer a.database.close()
@@ -67,12 +66,12 @@ func (a *act) run(ctx context.Context, pods int) (outcome, error) {
 			return o, err
 		}
 	}
-	o.most, o.killed = a.database.looked(), len(a.killed)
+	o.peak, o.killed = a.database.peakLoads(), len(a.killed)
 	return o, nil
 }
 
-// pod runs a pod until it has loaded or failed. One that was killed is started again.
-func (a *act) pod(ctx context.Context, name string, started func()) error {
+// pod runs one pod to completion, and restarts it if it was killed.
+func (a *scenario) pod(ctx context.Context, name string, started func()) error {
 	for {
 		c, err := a.start(ctx, name)
 		started()
@@ -87,7 +86,7 @@ func (a *act) pod(ctx context.Context, name string, started func()) error {
 	}
 }
 
-func (a *act) start(ctx context.Context, name string) (*exec.Cmd, error) {
+func (a *scenario) start(ctx context.Context, name string) (*exec.Cmd, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -104,24 +103,22 @@ func (a *act) start(ctx context.Context, name string) (*exec.Cmd, error) {
 	return c, nil
 }
 
-// began kills every third pod in the middle of its first load, with what guards it, as a machine that
-// dies would.
-func (a *act) began(name string) {
+// onLoad simulates a crash of every third pod, including its semctl, during its first load.
+func (a *scenario) onLoad(name string) {
 	number, err := strconv.Atoi(name)
-	if err != nil || !a.deadly || number%3 != 0 {
+	if err != nil || !a.crash || number%3 != 0 {
 		return
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if !a.killed[name] {
 		a.killed[name] = true
-		_ = a.running[name].Process.Kill() // it runs: it has just asked for rows
+		_ = a.running[name].Process.Kill()
 	}
 }
 
-// wasKilled says whether this process is the one that was killed, and not the one that was started in its
-// place.
-func (a *act) wasKilled(name string, c *exec.Cmd) bool {
+// wasKilled reports whether c is the killed process rather than its replacement.
+func (a *scenario) wasKilled(name string, c *exec.Cmd) bool {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	return a.killed[name] && !c.ProcessState.Exited()

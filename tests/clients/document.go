@@ -9,12 +9,12 @@ import (
 	"strings"
 )
 
-// section is what docs/clients.md says of one client.
+// section is one client's part of docs/clients.md.
 type section struct {
 	client, title string
 }
 
-// sections are in the order of the document.
+// sections lists the clients in page order.
 func sections() []section {
 	return []section{
 		{"go/goredis", "Go: go-redis"},
@@ -33,20 +33,20 @@ func sections() []section {
 	}
 }
 
-// languages are how a document marks code, by the ending of the file that it is from.
+// languages maps file extensions to Markdown language tags.
 func languages() map[string]string {
 	return map[string]string{
 		".go": "go", ".py": "python", ".js": "js", ".java": "java", ".rs": "rust", ".c": "c", ".php": "php", ".sh": "sh",
 	}
 }
 
-// snippets are the marked lines of each client in the order of the document, and what is said of each.
+// snippets lists the snippet names and their captions in page order.
 func snippets() []struct{ name, what string } {
 	return []struct{ name, what string }{
-		{"acquire", "Take a permit, if one is free:"},
-		{"wait", "Wait in line for one:"},
-		{"renew", "Renew it, while the job runs:"},
-		{"release", "Give it back:"},
+		{"acquire", "Acquire without waiting:"},
+		{"wait", "Wait for a permit:"},
+		{"renew", "Renew while the job runs:"},
+		{"release", "Release:"},
 	}
 }
 
@@ -55,8 +55,8 @@ const (
 	closing = "doc: end"
 )
 
-// marked returns the marked lines of a source by their names, without their common indentation.
-func marked(source string) (map[string]string, error) {
+// extractSnippets returns the snippets in a source file by name.
+func extractSnippets(source string) (map[string]string, error) {
 	found := map[string]string{}
 	name, lines := "", []string(nil)
 	for line := range strings.Lines(source) {
@@ -79,7 +79,7 @@ func marked(source string) (map[string]string, error) {
 	return found, nil
 }
 
-// dedent takes from all lines the indentation of the first one, where they have it.
+// dedent removes the first line's indentation from all lines.
 func dedent(lines []string) string {
 	if len(lines) == 0 {
 		return ""
@@ -92,11 +92,11 @@ func dedent(lines []string) string {
 	return text.String()
 }
 
-// document is docs/clients.md as it should be. The root is that of the repository.
+// document renders docs/clients.md, given the repository root.
 func document(root string) (string, error) {
 	intro, err := os.ReadFile(filepath.Join(root, folder, "intro.md"))
 	if err != nil {
-		return "", fmt.Errorf("begin the document: %w", err)
+		return "", fmt.Errorf("read the introduction: %w", err)
 	}
 	text := string(intro)
 	for _, s := range sections() {
@@ -105,19 +105,19 @@ func document(root string) (string, error) {
 		if err != nil {
 			return "", fmt.Errorf("describe %s: %w", s.client, err)
 		}
-		code, err := shown(dir)
+		code, err := renderSnippets(dir)
 		if err != nil {
 			return "", fmt.Errorf("describe %s: %w", s.client, err)
 		}
-		// How to connect comes before the code, the rest behind it.
+		// The first paragraph of the notes goes before the snippets.
 		first, rest, _ := strings.Cut(string(notes), "\n\n")
 		text += fmt.Sprintf("\n## %s\n\n%s\n\n%s\n%s", s.title, first, code, rest)
 	}
 	return text, nil
 }
 
-// shown is the code of one client's snippets.
-func shown(dir string) (string, error) {
+// renderSnippets renders the snippets of one client.
+func renderSnippets(dir string) (string, error) {
 	found, language := map[string]string{}, ""
 	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		kind, ok := languages()[filepath.Ext(path)]
@@ -128,7 +128,7 @@ func shown(dir string) (string, error) {
 		if err != nil {
 			return err
 		}
-		pieces, err := marked(string(source))
+		pieces, err := extractSnippets(string(source))
 		if err != nil {
 			return fmt.Errorf("%s: %w", path, err)
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"flag"
 	"os"
 	"path/filepath"
 	"slices"
@@ -9,7 +10,14 @@ import (
 
 const root = "../.."
 
-func TestTheDocumentShowsWhatTheStoriesRun(t *testing.T) {
+var update = flag.Bool("update", false, "rewrite docs/clients.md")
+
+func TestReference(t *testing.T) {
+	if *update {
+		if err := writeDocument(root); err != nil {
+			t.Fatal(err)
+		}
+	}
 	want, err := document(root)
 	if err != nil {
 		t.Fatal(err)
@@ -19,7 +27,7 @@ func TestTheDocumentShowsWhatTheStoriesRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	if string(got) != want {
-		t.Error("docs/clients.md: got another text than the clients' notes and marked lines make, want the same: make clients ARGS=-document")
+		t.Error("docs/clients.md is out of date; run: go test ./tests/clients -run TestReference -update")
 	}
 }
 
@@ -40,14 +48,14 @@ func TestEachClientWithNotesIsInTheDocument(t *testing.T) {
 	}
 }
 
-func TestMarkedLinesAreFoundOrTheirMarksRefused(t *testing.T) {
+func TestExtractSnippets(t *testing.T) {
 	source := "x\n\t// doc: begin wait\n\tone {\n\t\ttwo\n\n\t}\n\t// doc: end\ny\n"
-	got, err := marked(source)
+	got, err := extractSnippets(source)
 	if want := "one {\n\ttwo\n\n}\n"; err != nil || got["wait"] != want {
 		t.Errorf("got %q, %v, want %q", got["wait"], err, want)
 	}
 	for _, broken := range []string{"# doc: begin a\n", "# doc: begin a\n# doc: begin b\n# doc: end\n"} {
-		if got, err := marked(broken); err == nil {
+		if got, err := extractSnippets(broken); err == nil {
 			t.Errorf("%q: got %q, want an error", broken, got)
 		}
 	}

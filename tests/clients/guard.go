@@ -13,61 +13,61 @@ import (
 	"time"
 )
 
-// guard is a whole program in examples/, which works while it holds a permit. The folder of its client has the
-// program that runs it, which is called guard as well.
+// guard is an example program that works while holding a permit. The script named guard in the client's
+// directory runs it.
 type guard struct {
 	client, program string
-	edits           []string // old and new in turn: another lease, and work that does not end
-	hasty           []string // the same for the patience of hasty
-	login           []string // and for a wrong password
+	edits           []string // replacement pairs for a short lease and endless work
+	shortWait       []string // replacement pairs for a short wait
+	login           []string // replacement pairs for a wrong password
 }
 
 // guardLease is the lease of an edited guard.
 const guardLease = 9 * time.Second
 
-// hasty is the patience with servers of a guard that is to give up: longer than one attempt at a silent server.
-const hasty = 8 * time.Second
+// shortWait is the wait of a guard that should time out. It exceeds one attempt on an unresponsive server.
+const shortWait = 8 * time.Second
 
 func guards() []guard {
 	return []guard{
 		{
 			client: "redispy", program: "guard.py",
-			edits: []string{"LEASE = 30 ", "LEASE = 9 ", "range(3)", "range(1000)"},
-			hasty: []string{"WAIT = 300 ", "WAIT = 8 "},
-			login: []string{"OPTIONS = {}", `OPTIONS = {"password": "wrong"}`},
+			edits:     []string{"LEASE = 30 ", "LEASE = 9 ", "range(3)", "range(1000)"},
+			shortWait: []string{"WAIT = 300 ", "WAIT = 8 "},
+			login:     []string{"OPTIONS = {}", `OPTIONS = {"password": "wrong"}`},
 		},
 		{
 			client: "ioredis", program: "guard.js",
-			edits: []string{"lease = 30_000;", "lease = 9_000;", "row < 3;", "row < 1000;"},
-			hasty: []string{"wait = 300_000;", "wait = 8_000;"},
-			login: []string{"options = {}", "options = { password: 'wrong' }"},
+			edits:     []string{"lease = 30_000;", "lease = 9_000;", "row < 3;", "row < 1000;"},
+			shortWait: []string{"wait = 300_000;", "wait = 8_000;"},
+			login:     []string{"options = {}", "options = { password: 'wrong' }"},
 		},
 	}
 }
 
-// trial is one thing that a guard must do.
-type trial struct {
+// guardTest is one test of a guard.
+type guardTest struct {
 	what string
-	try  func(*stage) error
+	try  func(*fixture) error
 }
 
-func trials() []trial {
-	return []trial{
-		{"works and gives its permit back", works},
-		{"leaves the line when it is stopped", leavesTheLine},
-		{"ends when its permit is taken", endsWhenTaken},
-		{"ends before a lease that it cannot renew", endsBeforeItsLease},
-		{"waits and works on when the leader dies", outlivesTheLeader},
-		{"tries for a while without a server", triesWithoutAServer},
-		{"tries for a while beside a silent server", triesBesideASilentServer},
-		{"ends at once without the right password", endsWithoutAPassword},
-		{"stops soon without a server", stopsWithoutAServer},
-		{"stops soon beside a silent server", stopsBesideASilentServer},
+func guardTests() []guardTest {
+	return []guardTest{
+		{"runs and releases its permit", runsAndReleases},
+		{"leaves the queue when it is stopped", leavesQueue},
+		{"exits when its permit is revoked", exitsWhenRevoked},
+		{"exits before its lease expires", exitsBeforeExpiry},
+		{"survives leader crashes", survivesLeaderCrash},
+		{"retries while the server is down", retriesWhileDown},
+		{"retries while the server hangs", retriesWhileHung},
+		{"exits on a wrong password", exitsOnWrongPassword},
+		{"stops promptly while the server is down", stopsWhileDown},
+		{"stops promptly while the server hangs", stopsWhileHung},
 	}
 }
 
-// tryGuards tries the guards of these clients, and prints a line for each trial. It reports whether all went well.
-func (m *matrix) tryGuards(ctx context.Context, w io.Writer, clients []string) bool {
+// testGuards tests the guards of these clients, prints the results and reports whether all passed.
+func (m *matrix) testGuards(ctx context.Context, w io.Writer, clients []string) bool {
 	var all sync.WaitGroup
 	results := make([]strings.Builder, len(guards()))
 	good := make([]bool, len(guards()))
@@ -77,8 +77,8 @@ func (m *matrix) tryGuards(ctx context.Context, w io.Writer, clients []string) b
 			continue
 		}
 		all.Go(func() {
-			for n, t := range trials() {
-				err := m.tryGuard(ctx, g, fmt.Sprint(n), t)
+			for n, t := range guardTests() {
+				err := m.testGuard(ctx, g, fmt.Sprint(n), t)
 				good[i] = good[i] && err == nil
 				outcome := "ok"
 				if err != nil {
@@ -95,19 +95,19 @@ func (m *matrix) tryGuards(ctx context.Context, w io.Writer, clients []string) b
 	return !slices.Contains(good, false)
 }
 
-func (m *matrix) tryGuard(ctx context.Context, g guard, name string, t trial) (err error) {
-	ctx, cancel := context.WithTimeout(ctx, tooLong)
+func (m *matrix) testGuard(ctx context.Context, g guard, name string, t guardTest) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, scenarioTimeout)
 	defer cancel()
 	data := filepath.Join(m.temp, g.program+"-"+name)
 	if err := os.Mkdir(data, 0o700); err != nil {
-		return fmt.Errorf("make a folder: %w", err)
+		return fmt.Errorf("create directory: %w", err)
 	}
-	s := &stage{ctx: ctx, guard: g, binary: m.binary, data: data}
+	s := &fixture{ctx: ctx, guard: g, binary: m.binary, data: data}
 	defer func() { err = errors.Join(err, s.close()) }()
 	return t.try(s)
 }
 
-// edited is a copy of the program with these edits: old and new in turn.
+// edited writes a copy of the program with the replacement pairs applied.
 func (g guard) edited(folder string, edits []string) (string, error) {
 	text, err := os.ReadFile(filepath.Join("examples", g.program))
 	if err != nil {

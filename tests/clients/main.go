@@ -16,10 +16,10 @@ import (
 	"github.com/semserver/semserver/tests/redisd"
 )
 
-// folder is where the clients are, from the root of the repository.
+// folder is this directory, relative to the repository root.
 const folder = "tests/clients"
 
-var errFailed = errors.New("not every step went well")
+var errFailed = errors.New("some steps failed")
 
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -33,14 +33,14 @@ func main() {
 
 // matrix is one run.
 type matrix struct {
-	only  string   // part of the name of the clients that are asked for
-	modes []string // of the server
-	side  int      // stories that are told at a time
+	only     string   // substring that selects clients
+	modes    []string // of the server
+	parallel int      // number of concurrent scenarios
 
-	binary string
-	temp   string
-	trust  trust
-	secure *node.Node // speaks TLS, with all of them
+	binary    string
+	temp      string
+	certFiles certFiles
+	secure    *node.Node // the TLS server, shared by all scenarios
 }
 
 func run(ctx context.Context, args []string) (err error) {
@@ -48,14 +48,10 @@ func run(ctx context.Context, args []string) (err error) {
 	flags := flag.NewFlagSet("clients", flag.ContinueOnError)
 	flags.StringVar(&m.only, "only", "", "run clients whose `name` contains this")
 	wanted := flags.String("modes", strings.Join(modes(), ","), "run these `modes` of the server")
-	ready := flags.Bool("setup", false, "install and build what the clients need, and run nothing")
-	write := flags.Bool("document", false, "write docs/clients.md anew, and run nothing")
-	flags.IntVar(&m.side, "side", 6, "tell so many stories side by side")
+	ready := flags.Bool("setup", false, "only install and build the clients")
+	flags.IntVar(&m.parallel, "parallel", 6, "number of scenarios to run at a time")
 	if err := flags.Parse(args); err != nil {
 		return err
-	}
-	if *write {
-		return writeDocument(".")
 	}
 	m.modes = strings.Split(*wanted, ",")
 	names, err := clients(m.only)
@@ -66,42 +62,41 @@ func run(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	if m.temp, err = os.MkdirTemp("", "semserver-clients-"); err != nil {
-		return fmt.Errorf("make a folder: %w", err)
+		return fmt.Errorf("create directory: %w", err)
 	}
 	defer os.RemoveAll(m.temp)
-	if m.trust, err = newTrust(m.temp); err != nil {
+	if m.certFiles, err = newCertFiles(m.temp); err != nil {
 		return err
 	}
 	if m.binary, err = node.Build(m.temp); err != nil {
 		return err
 	}
-	m.secure, err = node.Start(m.binary, redisd.FreeAddr(), filepath.Join(m.temp, "secure"), "--tls-cert", m.trust.cert, "--tls-key", m.trust.key)
+	m.secure, err = node.Start(m.binary, redisd.FreeAddr(), filepath.Join(m.temp, "secure"), "--tls-cert", m.certFiles.cert, "--tls-key", m.certFiles.key)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.secure.Stop()) }()
-	good := printTable(os.Stdout, m.tell(ctx, names))
-	if m.tryGuards(ctx, os.Stdout, names) && good {
+	good := printTable(os.Stdout, m.runAll(ctx, names))
+	if m.testGuards(ctx, os.Stdout, names) && good {
 		return nil
 	}
 	return errFailed
 }
 
-// clients lists the folders of clients whose name contains only, from the folder of all. Clients of one language may
-// have a folder for them all.
+// clients returns the client directories whose name contains the filter.
 func clients(only string) ([]string, error) {
 	var names []string
 	for _, depth := range []string{"*", "*/*"} {
-		stories, err := filepath.Glob(filepath.Join(folder, depth, "story"))
+		scenarios, err := filepath.Glob(filepath.Join(folder, depth, "scenario"))
 		if err != nil {
 			return nil, fmt.Errorf("look for clients: %w", err)
 		}
-		for _, story := range stories {
-			name, err := filepath.Rel(folder, filepath.Dir(story))
+		for _, scenario := range scenarios {
+			name, err := filepath.Rel(folder, filepath.Dir(scenario))
 			if err != nil {
 				return nil, fmt.Errorf("look for clients: %w", err)
 			}
-			if isFile(story) && strings.Contains(name, only) {
+			if isFile(scenario) && strings.Contains(name, only) {
 				names = append(names, name)
 			}
 		}
@@ -117,37 +112,37 @@ func isFile(path string) bool {
 	return err == nil && at.Mode().IsRegular()
 }
 
-// tell has each client tell its story in each mode.
-func (m *matrix) tell(ctx context.Context, names []string) []result {
+// runAll runs the scenario of each client in each mode.
+func (m *matrix) runAll(ctx context.Context, names []string) []result {
 	results := make([]result, 0, len(names)*len(m.modes))
 	for _, name := range names {
 		for _, mode := range m.modes {
 			results = append(results, result{client: name, mode: mode})
 		}
 	}
-	turns := make(chan struct{}, m.side)
+	slots := make(chan struct{}, m.parallel)
 	var all sync.WaitGroup
 	for i := range results {
 		all.Go(func() {
-			turns <- struct{}{}
-			defer func() { <-turns }()
-			m.one(ctx, &results[i])
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			m.runOne(ctx, &results[i])
 		})
 	}
 	all.Wait()
 	return results
 }
 
-// one has a client tell its story with servers of its own.
-func (m *matrix) one(ctx context.Context, r *result) {
+// runOne runs one scenario on its own servers.
+func (m *matrix) runOne(ctx context.Context, r *result) {
 	p, err := m.open(r.client, r.mode)
 	if err != nil {
 		r.failure = err
 		return
 	}
-	r.seen, r.failure = p.story(ctx, r.client)
+	r.seen, r.failure = p.scenario(ctx, r.client)
 	if r.failure == nil {
-		r.failure = left(p.main().Addr)
+		r.failure = checkLeaks(ctx, p.main().Addr)
 	}
 	if err := p.close(); r.failure == nil {
 		r.failure = err

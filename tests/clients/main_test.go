@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-func TestALineOfAStoryIsReadOrRefused(t *testing.T) {
+func TestParse(t *testing.T) {
 	got, err := parse("wait\tok\twhat was\tseen")
 	if want := (outcome{"wait", "ok", "what was\tseen"}); err != nil || got != want {
 		t.Errorf("got %q, %v, want %q", got, err, want)
@@ -17,7 +17,7 @@ func TestALineOfAStoryIsReadOrRefused(t *testing.T) {
 	}
 }
 
-func TestAStoryMustTellAllSteps(t *testing.T) {
+func TestMissingSteps(t *testing.T) {
 	var all []outcome
 	for _, step := range steps() {
 		all = append(all, outcome{step, "ok", ""})
@@ -30,20 +30,20 @@ func TestAStoryMustTellAllSteps(t *testing.T) {
 	}
 }
 
-func TestTheTableFailsWithAnyStepOrStory(t *testing.T) {
+func TestPrintTable(t *testing.T) {
 	fine := result{client: "a", mode: "one", seen: []outcome{{"wait", "ok", ""}, {"tls", "n/a", "too old"}}}
 	same := result{client: "java/a", mode: "two", seen: fine.seen}
 	step := result{client: "b", mode: "one", seen: []outcome{{"wait", "failed", "no\x1bpermit"}}}
-	story := result{client: "c", mode: "one", failure: missing(nil)}
+	scenario := result{client: "c", mode: "one", failure: missing(nil)}
 	for name, c := range map[string]struct {
 		results []result
 		good    bool
 		says    string
 	}{
-		"all is fine":     {[]result{fine, same}, true, "a tls (one, two): n/a: too old"},
-		"a step failed":   {[]result{fine, step}, false, "b wait (one): failed: no.permit"},
-		"a story failed":  {[]result{fine, story}, false, "c (one): failed: the steps"},
-		"nothing was run": {nil, true, "client"},
+		"all is fine":       {[]result{fine, same}, true, "a tls (one, two): n/a: too old"},
+		"a step failed":     {[]result{fine, step}, false, "b wait (one): failed: no.permit"},
+		"a scenario failed": {[]result{fine, scenario}, false, "c (one): failed: the steps"},
+		"nothing was run":   {nil, true, "client"},
 	} {
 		var out strings.Builder
 		if good := printTable(&out, c.results); good != c.good || !strings.Contains(out.String(), c.says) {

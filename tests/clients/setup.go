@@ -12,15 +12,14 @@ import (
 	"time"
 )
 
-// patience is how long the installation of all clients may take: a registry that does not answer is not waited for.
-const patience = 10 * time.Minute
+// setupTimeout limits the installation of all clients.
+const setupTimeout = 10 * time.Minute
 
-var errPatience = fmt.Errorf("not everything is installed after %v: does a registry answer?", patience)
+var errSetupTimeout = fmt.Errorf("setup timed out after %v; check access to the package registries", setupTimeout)
 
-// setUp prepares the clients side by side, and ends at the first that cannot be. What that one said goes to standard
-// error; the returned error is one line.
+// setUp installs the clients concurrently. The first failure stops the others and prints its output.
 func setUp(ctx context.Context, folder string, names []string) error {
-	ctx, end := context.WithTimeoutCause(ctx, patience, errPatience)
+	ctx, end := context.WithTimeoutCause(ctx, setupTimeout, errSetupTimeout)
 	defer end()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
@@ -28,7 +27,7 @@ func setUp(ctx context.Context, folder string, names []string) error {
 	for _, name := range names {
 		all.Go(func() {
 			if err := prepare(ctx, filepath.Join(folder, name, "setup")); err != nil {
-				fail(fmt.Errorf("set up %s: %w", name, err)) // the first one counts
+				fail(fmt.Errorf("set up %s: %w", name, err)) // the first cause wins
 			}
 		})
 	}
@@ -36,7 +35,7 @@ func setUp(ctx context.Context, folder string, names []string) error {
 	return context.Cause(ctx)
 }
 
-// prepare runs the setup of a client, which ends with all that it has started.
+// prepare runs one setup script. Cancellation kills its process group.
 func prepare(ctx context.Context, setup string) error {
 	c := exec.CommandContext(ctx, setup)
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -50,5 +49,5 @@ func prepare(ctx context.Context, setup string) error {
 		return context.Cause(ctx)
 	}
 	fmt.Fprintf(os.Stderr, "%s\n", bytes.TrimSpace(out))
-	return fmt.Errorf("%w, for the reason above", err)
+	return fmt.Errorf("%w (see the output above)", err)
 }

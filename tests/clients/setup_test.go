@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestTheFirstSetupThatFailsEndsAllWithOneLine(t *testing.T) {
+func TestSetUpStopsAtFirstFailure(t *testing.T) {
 	dir := t.TempDir()
 	for name, text := range map[string]string{
 		"broken":  "echo downloading; echo no such registry >&2; exit 3",
@@ -22,10 +22,10 @@ func TestTheFirstSetupThatFailsEndsAllWithOneLine(t *testing.T) {
 	}
 	begin := time.Now()
 	err := setUp(t.Context(), dir, []string{"hanging", "broken"})
-	if want := "set up broken: exit status 3, for the reason above"; err == nil || err.Error() != want {
+	if want := "set up broken: exit status 3 (see the output above)"; err == nil || err.Error() != want {
 		t.Errorf("got %v, want %s", err, want)
 	}
 	if took := time.Since(begin); took > time.Minute {
-		t.Errorf("got an end after %v, want one without the other's", took)
+		t.Errorf("setUp took %v; it should not wait for the hanging script", took)
 	}
 }

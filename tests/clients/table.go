@@ -9,13 +9,13 @@ import (
 	"unicode"
 )
 
-// steps are those of every story, in their order.
+// steps lists the steps of the scenario in order.
 func steps() []string {
 	return strings.Fields(`connect2 connect3 create acquire wait timeout renew release2 pipeline transaction
 		binary errors blocking restart password tls clean`)
 }
 
-// printTable writes all stories, one in a line, and what was seen below. It reports whether no step failed.
+// printTable prints one row per result, followed by notes. It reports whether all steps passed.
 func printTable(w io.Writer, results []result) bool {
 	table := tabwriter.NewWriter(w, 0, 0, 1, ' ', 0)
 	fmt.Fprintf(table, "client\tmode\t%s\n", strings.Join(steps(), "\t"))
@@ -44,14 +44,13 @@ func printTable(w io.Writer, results []result) bool {
 		}
 		fmt.Fprintln(table)
 	}
-	// What cannot be printed shows by itself.
 	_ = table.Flush()
 	fmt.Fprintln(w)
 	below.print(w)
 	return good
 }
 
-// printable shows a dot where a byte is no text: clients name holders of all kinds of bytes.
+// printable replaces unprintable bytes, which occur in binary holder IDs, with dots.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) && r != unicode.ReplacementChar {
@@ -61,16 +60,16 @@ func printable(text string) string {
 	}, text)
 }
 
-// remark is what was seen, and in which modes.
+// remark is a note and the modes that produced it.
 type remark struct {
 	of, text string
 	modes    []string
 }
 
-// remarks are in the order in which they were first made.
+// remarks keeps notes in order of first appearance.
 type remarks []*remark
 
-// add puts together what was seen alike in several modes.
+// add merges identical notes from different modes.
 func (all *remarks) add(of, mode, text string) {
 	for _, r := range *all {
 		if r.of == of && r.text == text {

@@ -1,13 +1,13 @@
-/* A permit, as a program takes, renews and gives it back. */
-#include "story.h"
+/* Snippets for docs/clients.md. */
+#include "scenario.h"
 
 int acquire(redisContext *c, const char *key, const char *holder, struct grant *grant)
 {
 	long long token = 0, slot = 0, lease = 0;
 	// doc: begin acquire
 	redisReply *reply = redisCommand(c, "SEM.ACQUIRE %s HOLDER %s CAPACITY 8 LEASE 30000", key, holder);
-	if (reply == NULL) return -1; // c->errstr says why, and c is of no more use
-	int type = reply->type;       // REDIS_REPLY_NIL: no permit is free; REDIS_REPLY_ERROR: reply->str says why
+	if (reply == NULL) return -1; // see c->errstr; c is now unusable
+	int type = reply->type;       // REDIS_REPLY_NIL: no permit is free. REDIS_REPLY_ERROR: see reply->str.
 	if (type == REDIS_REPLY_ARRAY) {
 		token = reply->element[1]->integer;
 		slot = reply->element[2]->integer;
@@ -23,10 +23,10 @@ int acquire_waiting(redisContext *c, const char *key, const char *holder, int wa
 {
 	long long token = 0, slot = 0, lease = 0;
 	// doc: begin wait
-	// The connection is for this wait alone, and has no timeout: redisConnect, without redisSetTimeout.
+	// Use a dedicated connection, and do not call redisSetTimeout on it.
 	redisReply *reply = redisCommand(c, "SEM.ACQUIRE %s HOLDER %s CAPACITY 8 LEASE 30000 WAIT %d", key, holder, wait_ms);
-	if (reply == NULL) return -1; // c->errstr says why; redisFree(c) leaves the line
-	int type = reply->type;       // REDIS_REPLY_NIL: nobody gave a permit back in time
+	if (reply == NULL) return -1; // see c->errstr; redisFree(c) leaves the queue
+	int type = reply->type;       // REDIS_REPLY_NIL: the wait timed out
 	if (type == REDIS_REPLY_ARRAY) {
 		token = reply->element[1]->integer;
 		slot = reply->element[2]->integer;
@@ -45,7 +45,7 @@ long long renew(redisContext *c, const char *key, const char *holder, long long 
 	if (reply == NULL) return -1;
 	long long lease = reply->type == REDIS_REPLY_INTEGER ? reply->integer : -1;
 	freeReplyObject(reply);
-	// 0: the lease had ended, and the job must stop.
+	// 0 means that the permit is lost and the job must stop.
 	// doc: end
 	return lease;
 }
@@ -55,7 +55,7 @@ long long release(redisContext *c, const char *key, const char *holder)
 	// doc: begin release
 	redisReply *reply = redisCommand(c, "SEM.RELEASE %s %s", key, holder);
 	if (reply == NULL) return -1;
-	long long released = reply->type == REDIS_REPLY_INTEGER ? reply->integer : -1; // 0: it was not held any more
+	long long released = reply->type == REDIS_REPLY_INTEGER ? reply->integer : -1; // 0 if it was no longer held
 	freeReplyObject(reply);
 	// doc: end
 	return released;

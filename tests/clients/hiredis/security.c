@@ -1,9 +1,9 @@
 /* Passwords and TLS. */
-#include "story.h"
+#include "scenario.h"
 
 #include <hiredis/hiredis_ssl.h>
 
-outcome password(struct story *s)
+outcome password(struct scenario *s)
 {
 	const char *user = variable("SEMSERVER_USER");
 	redisContext *c = connect_to("SEMSERVER_AUTH_ADDR");
@@ -15,10 +15,10 @@ outcome password(struct story *s)
 	CHECK(s, refused, "without a password: want NOAUTH");
 	CHECK(s, wrong, "a wrong password: want WRONGPASS");
 	CHECK(s, right && served, "with the password: want OK and PONG");
-	return say(s, OK, "by AUTH; a wrong one: WRONGPASS");
+	return say(s, OK, "by AUTH; wrong password: WRONGPASS");
 }
 
-outcome tls(struct story *s)
+outcome tls(struct scenario *s)
 {
 	redisInitOpenSSL();
 	redisSSLContextError error;

@@ -1,21 +1,21 @@
-/* The steps that need a server and nothing else. */
+/* The basic steps. */
 #include <pthread.h>
 #include <string.h>
 
-#include "story.h"
+#include "scenario.h"
 
 static const char *a; /* the semaphore of the first steps */
 
-outcome create(struct story *s)
+outcome create(struct scenario *s)
 {
 	const char *c = name(s, "c");
 	a = name(s, "a");
 	CHECK(s, answers(s->c, "OK", "SEM.CREATE %s 3", c) && answers(s->c, "OK", "SEM.CREATE %s 1", a), "CREATE: want OK");
-	CHECK(s, figure(s->c, c, "capacity") == 3, "capacity: got %lld, want 3", figure(s->c, c, "capacity"));
+	CHECK(s, info_field(s->c, c, "capacity") == 3, "capacity: got %lld, want 3", info_field(s->c, c, "capacity"));
 	return OK;
 }
 
-outcome acquires(struct story *s)
+outcome acquires(struct scenario *s)
 {
 	redisReply *r = redisCommand(s->c, "SEM.ACQUIRE %s HOLDER slots LEASE 60000 SLOTS", a);
 	CHECK(s, r != NULL && r->type == REDIS_REPLY_ARRAY && r->elements == 6, "ACQUIRE with SLOTS: want six elements");
@@ -36,7 +36,7 @@ outcome acquires(struct story *s)
 	return OK;
 }
 
-/* A place in line that is waited for. */
+/* A waiter to poll for. */
 struct place {
 	redisContext *c;
 	const char *holder;
@@ -48,7 +48,7 @@ static bool stands_in_line(void *place)
 	return waited(p->c, a, p->holder) >= 0;
 }
 
-outcome waits(struct story *s)
+outcome waits(struct scenario *s)
 {
 	struct grant first;
 	CHECK(s, acquire(s->c, a, "first", &first) == 0 && first.token > 0, "the first holds no permit");
@@ -59,14 +59,14 @@ outcome waits(struct story *s)
 	long long released = release(s->c, a, "first");
 	pthread_join(thread, NULL);
 	redisFree(second.c);
-	CHECK(s, stood, "the second never stood in line");
+	CHECK(s, stood, "the second was never queued");
 	CHECK(s, released == 1, "release: got %lld, want 1", released);
 	CHECK(s, second.grant.token > first.token, "token of the second: got %lld, want more than %lld", second.grant.token, first.token);
 	s->second = second.grant.token;
 	return OK;
 }
 
-outcome times_out(struct story *s)
+outcome times_out(struct scenario *s)
 {
 	struct grant third;
 	CHECK(s, acquire_waiting(s->c, a, "third", 200, &third) == 0, "WAIT 200: %s", s->c->errstr);
@@ -74,7 +74,7 @@ outcome times_out(struct story *s)
 	return OK;
 }
 
-outcome renews(struct story *s)
+outcome renews(struct scenario *s)
 {
 	long long lease = renew(s->c, a, "second", s->second);
 	CHECK(s, lease == 30000, "lease: got %lld, want 30000", lease);
@@ -83,14 +83,14 @@ outcome renews(struct story *s)
 	return OK;
 }
 
-outcome releases_twice(struct story *s)
+outcome releases_twice(struct scenario *s)
 {
 	long long first = release(s->c, a, "second"), again = release(s->c, a, "second");
 	CHECK(s, first == 1 && again == 0, "got %lld and %lld, want 1 and 0", first, again);
 	return OK;
 }
 
-outcome pipeline(struct story *s)
+outcome pipeline(struct scenario *s)
 {
 	const char *p = name(s, "p");
 	CHECK(s, answers(s->c, "OK", "SEM.CREATE %s 1", p), "CREATE: want OK");
@@ -99,7 +99,7 @@ outcome pipeline(struct story *s)
 		redisAppendCommand(s->c, "SEM.RELEASE %s %d", p, i);
 	}
 	int wrong = -1;
-	for (int i = 0; i < 100; i++) { /* to the end, so that the next step reads its own replies */
+	for (int i = 0; i < 100; i++) { /* drain the replies before the next step */
 		redisReply *grant, *released;
 		CHECK(s, redisGetReply(s->c, (void **)&grant) == REDIS_OK, "%s", s->c->errstr);
 		CHECK(s, redisGetReply(s->c, (void **)&released) == REDIS_OK, "%s", s->c->errstr);
@@ -114,7 +114,7 @@ outcome pipeline(struct story *s)
 	return OK;
 }
 
-outcome transaction(struct story *s)
+outcome transaction(struct scenario *s)
 {
 	const char *x = name(s, "x"), *y = name(s, "y");
 	CHECK(s, answers(s->c, "OK", "SEM.CREATE %s 1", x) && answers(s->c, "OK", "SEM.CREATE %s 1", y), "CREATE: want OK");
@@ -131,7 +131,7 @@ outcome transaction(struct story *s)
 	return OK;
 }
 
-outcome binary(struct story *s)
+outcome binary(struct scenario *s)
 {
 	const char *b = name(s, "b");
 	char holder[256];

@@ -1,5 +1,5 @@
 'use strict';
-// A permit, as a program takes, awaits, renews and gives it back.
+// Snippets for docs/clients.md.
 
 async function acquire(client, key, holder) {
   // doc: begin acquire
@@ -12,14 +12,14 @@ async function acquire(client, key, holder) {
 
 async function acquireWaiting(client, key, holder, wait) {
   // doc: begin wait
-  const line = client.duplicate(); // a connection for this wait alone
+  const line = client.duplicate(); // a dedicated connection for the wait
   try {
     const grant = await line.call('SEM.ACQUIRE', key, 'HOLDER', holder, 'CAPACITY', 8, 'LEASE', 30_000, 'WAIT', wait);
-    if (!grant) return null; // nobody gave a permit back in time
+    if (!grant) return null; // the wait timed out
     const [, token, slot, lease] = grant;
     return { token, slot, lease };
   } finally {
-    line.disconnect(); // who still stood in line has left it now
+    line.disconnect(); // also leaves the queue
   }
   // doc: end
 }
@@ -27,14 +27,14 @@ async function acquireWaiting(client, key, holder, wait) {
 async function renew(client, key, holder, token) {
   // doc: begin renew
   const lease = await client.call('SEM.RENEW', key, holder, 'LEASE', 30_000, 'TOKEN', token);
-  // 0: the lease had ended, and the job must stop.
+  // 0 means that the permit is lost and the job must stop.
   // doc: end
   return lease;
 }
 
 async function release(client, key, holder) {
   // doc: begin release
-  const released = await client.call('SEM.RELEASE', key, holder); // 0: it was not held any more
+  const released = await client.call('SEM.RELEASE', key, holder); // 0 if it was no longer held
   // doc: end
   return released;
 }

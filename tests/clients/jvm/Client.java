@@ -2,58 +2,55 @@ package jvm;
 
 import java.util.List;
 
-/** Client is what a story asks of one Redis client; everything by that client's own means. */
+/** Adapts one Redis client library to the scenario. */
 public interface Client {
 
-  /** connect makes a client with default settings, but for what the target names. */
+  /** Connects to the target with default settings. */
   Link connect(Target target) throws Exception;
 
-  /**
-   * hasty makes a client that gives up waiting as it does by default, or sooner where its default is too long to
-   * sit through.
-   */
-  Link hasty(Target target) throws Exception;
+  /** Connects with the default timeout, or a shorter one if the default is too long for a test. */
+  Link impatient(Target target) throws Exception;
 
-  /** habit says how long the client waits by default, and what hasty makes of it. */
-  String habit();
+  /** Describes the default timeout and the one that impatient uses. */
+  String describeTimeout();
 
-  /** keepsItsPlace says whether a hasty client that has given up still stands in line. */
-  boolean keepsItsPlace();
+  /** Reports whether the request stays queued after the client times out. */
+  boolean staysQueued();
 
-  /** patient makes a client that waits longer than hasty. */
+  /** Connects with a timeout that is long enough for the wait. */
   Link patient(Target target) throws Exception;
 
-  /** remedy says what makes patient wait. */
-  String remedy();
+  /** Describes the setting that patient uses. */
+  String describeFix();
 
-  /** words is the text of the error that the server sent, or null if e is another failure. */
+  /** Returns the text of an error reply, or null for other failures. */
   String words(Throwable e);
 
-  /** Link is a client with its connection or its pool. */
+  /** A connection or a pool. */
   interface Link extends AutoCloseable {
 
-    /** call sends one command and returns its reply, as the client decodes it. Words are String or byte[]. */
+    /** Sends one command and returns the decoded reply. Arguments are String or byte[]. */
     Object call(Object... words) throws Exception;
 
-    /** acquire takes a permit with a lease of 30 s, or returns null. */
+    /** Acquires a permit with a 30 s lease, or returns null. */
     Grant acquire(String key, String holder) throws Exception;
 
-    /** await does as acquire, and waits in line for up to so many milliseconds. */
+    /** Like acquire, but waits for up to the given number of milliseconds. */
     Grant await(String key, String holder, int wait) throws Exception;
 
-    /** renew asks for a lease of 45 s, and returns the one in force. */
+    /** Renews for 45 s and returns the granted lease. */
     long renew(String key, String holder, long token) throws Exception;
 
-    /** release gives the permit back: 1, or 0 if it was not held. */
+    /** Releases the permit. Returns 0 if it was not held. */
     long release(String key, String holder) throws Exception;
 
-    /** pipeline sends the commands together and returns the replies. */
+    /** Sends the commands in a pipeline and returns the replies. */
     List<?> pipeline(List<String[]> commands) throws Exception;
 
-    /** transaction sends the commands between MULTI and EXEC and returns the replies. */
+    /** Sends the commands between MULTI and EXEC and returns the replies. */
     List<?> transaction(List<String[]> commands) throws Exception;
   }
 
-  /** Grant is what the holder of a permit knows. */
+  /** A decoded SEM.ACQUIRE reply. */
   record Grant(String holder, long token, long slot, long lease) {}
 }

@@ -4,14 +4,14 @@ import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionException;
 
-/** Later is for what happens beside the story, or in a while. */
+/** Helpers for background work and polling. */
 final class Later {
   private static final int POLL_MS = 20;
-  private static final long PATIENCE_MS = 30_000; // for machines that are slow; it decides nothing
+  private static final long POLL_TIMEOUT_MS = 30_000; // generous, for slow machines
 
   private Later() {}
 
-  /** of does the work in a thread of its own. */
+  /** Runs the work in a new thread. */
   static <T> CompletableFuture<T> of(Callable<T> work) {
     return CompletableFuture.supplyAsync(() -> {
       try {
@@ -22,12 +22,12 @@ final class Later {
     }, task -> new Thread(task).start());
   }
 
-  /** until asks again and again until the condition holds. */
+  /** Polls until the condition is true. */
   static void until(String what, Callable<Boolean> condition) throws Exception {
-    long end = System.currentTimeMillis() + PATIENCE_MS;
+    long end = System.currentTimeMillis() + POLL_TIMEOUT_MS;
     while (!condition.call()) {
       if (System.currentTimeMillis() > end) {
-        throw new AssertionError("not within " + PATIENCE_MS + " ms: " + what);
+        throw new AssertionError("timed out after " + POLL_TIMEOUT_MS + " ms: " + what);
       }
       Thread.sleep(POLL_MS);
     }

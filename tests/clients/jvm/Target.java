@@ -8,23 +8,20 @@ import java.security.cert.Certificate;
 import java.security.cert.CertificateFactory;
 import javax.net.ssl.TrustManagerFactory;
 
-/**
- * Target is a server as the environment names it, and how to speak to it: by which version of RESP (0: the
- * client's default), as which user, and trusting which certificate (null: without TLS).
- */
+/** A server and how to connect to it. RESP version 0 is the client's default; a null CA disables TLS. */
 public record Target(String host, int port, int resp, String user, String password, String ca) {
 
-  /** plain is the server without a password. */
+  /** The server without a password. */
   public static Target plain(int resp) {
     return at("SEMSERVER_ADDR", resp, null, null, null);
   }
 
-  /** guarded is the server that asks for a password; null: it is given none. */
+  /** The server that requires a password. Pass null to send none. */
   public static Target guarded(String password) {
     return at("SEMSERVER_AUTH_ADDR", 0, password == null ? null : env("SEMSERVER_USER"), password, null);
   }
 
-  /** encrypted is the server that speaks TLS. */
+  /** The TLS server. */
   public static Target encrypted() {
     return at("SEMSERVER_TLS_ADDR", 0, null, null, env("SEMSERVER_TLS_CA"));
   }
@@ -34,7 +31,7 @@ public record Target(String host, int port, int resp, String user, String passwo
     return new Target(address.getHost(), address.getPort(), resp, user, password, ca);
   }
 
-  /** env is a variable that the harness sets; without it there is no story. */
+  /** Returns a required environment variable. */
   public static String env(String name) {
     String value = System.getenv(name);
     if (value == null || value.isEmpty()) {
@@ -43,12 +40,12 @@ public record Target(String host, int port, int resp, String user, String passwo
     return value;
   }
 
-  /** url is the target in the form redis://host:port, or rediss:// under TLS. */
+  /** Returns redis://host:port, or rediss://host:port for TLS. */
   public String url() {
     return (ca == null ? "redis://" : "rediss://") + host + ":" + port;
   }
 
-  /** trust accepts what the certificate in ca has signed, and nothing else. */
+  /** Trusts only the test CA. */
   public TrustManagerFactory trust() throws Exception {
     KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
     store.load(null, null);

@@ -5,11 +5,11 @@ import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 
-/** Text reads replies: a bulk string may have come as bytes or as a String, a map as one or as a list. */
+/** Normalizes replies, which clients decode into different types. */
 public final class Text {
   private Text() {}
 
-  /** of writes a reply as text, one character for each byte. */
+  /** Formats a reply with one character per byte. */
   public static String of(Object reply) {
     if (reply instanceof byte[] bytes) {
       return new String(bytes, StandardCharsets.ISO_8859_1);
@@ -22,12 +22,12 @@ public final class Text {
     return String.valueOf(reply);
   }
 
-  /** bytes is a word as it is sent. */
+  /** Encodes a command argument. */
   public static byte[] bytes(Object word) {
     return word instanceof byte[] raw ? raw : word.toString().getBytes(StandardCharsets.UTF_8);
   }
 
-  /** field is the value of one field of SEM.INFO's reply. */
+  /** Returns a field of SEM.INFO. */
   static Object field(Object info, String name) {
     if (info instanceof Map<?, ?> map) {
       for (Map.Entry<?, ?> entry : map.entrySet()) {
@@ -36,7 +36,7 @@ public final class Text {
         }
       }
     } else if (info instanceof List<?> list) {
-      // Some clients show a map as a list of pairs, others as names and values in turn.
+      // Clients decode a map as a list of pairs or as a flat list.
       for (int i = 0; i < list.size(); i++) {
         if (list.get(i) instanceof Map.Entry<?, ?> entry && of(entry.getKey()).equals(name)) {
           return entry.getValue();
@@ -49,7 +49,7 @@ public final class Text {
     throw new AssertionError("SEM.INFO without " + name + ": " + of(info));
   }
 
-  /** row is the row of this holder in the reply of SEM.HOLDERS or SEM.WAITERS, or null. */
+  /** Returns the holder's row from SEM.HOLDERS or SEM.WAITERS, or null. */
   static List<?> row(Object reply, String holder) {
     for (Object row : (List<?>) ((List<?>) reply).get(1)) {
       if (of(((List<?>) row).get(0)).equals(holder)) {

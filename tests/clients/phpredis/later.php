@@ -1,9 +1,9 @@
 <?php
-// later.php KEY OWNER WAITER MS: releases the permit of OWNER when WAITER has stood in line for MS.
+// later.php KEY OWNER WAITER MS: releases the permit of OWNER once WAITER has waited for MS milliseconds.
 
 declare(strict_types=1);
 
-require __DIR__ . '/ground.php';
+require __DIR__ . '/helpers.php';
 require __DIR__ . '/permits.php';
 
 [, $key, $owner, $waiter, $ms] = $argv;

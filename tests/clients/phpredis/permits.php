@@ -1,50 +1,50 @@
 <?php
-// A permit, as a program takes, renews and gives it back.
+// Snippets for docs/clients.md.
 
 declare(strict_types=1);
 
-/** Takes a permit; an empty array is none. */
+/** Acquires a permit, or returns an empty array. */
 function acquire(Redis $redis, string $key, string $holder): array
 {
     // doc: begin acquire
     $grant = $redis->rawCommand('SEM.ACQUIRE', $key, 'HOLDER', $holder, 'CAPACITY', 8, 'LEASE', 30000);
     if (!$grant) {
-        return []; // no permit is free, or an ERR: $redis->getLastError()
+        return []; // no permit is free, or an ERR reply: see $redis->getLastError()
     }
     [, $token, $slot, $lease] = $grant;
     // doc: end
     return [$token, $slot, $lease];
 }
 
-/** As acquire, and waits in line for up to so many milliseconds. */
+/** Like acquire, but waits for up to the given number of milliseconds. */
 function acquireWaiting(Redis $redis, string $key, string $holder, int $wait): array
 {
     // doc: begin wait
-    $redis->setOption(Redis::OPT_READ_TIMEOUT, -1); // none: WAIT says how long
+    $redis->setOption(Redis::OPT_READ_TIMEOUT, -1); // no timeout; WAIT sets the limit
     $grant = $redis->rawCommand('SEM.ACQUIRE', $key, 'HOLDER', $holder, 'CAPACITY', 8, 'LEASE', 30000, 'WAIT', $wait);
     if (!$grant) {
-        return []; // nobody gave a permit back in time
+        return []; // the wait timed out
     }
     [, $token, $slot, $lease] = $grant;
     // doc: end
     return [$token, $slot, $lease];
 }
 
-/** Asks for a lease of 45 s. */
+/** Renews for 45 s. */
 function renew(Redis $redis, string $key, string $holder, int $token): int
 {
     // doc: begin renew
     $lease = $redis->rawCommand('SEM.RENEW', $key, $holder, 'LEASE', 30000, 'TOKEN', $token);
-    // 0: the lease had ended, and the job must stop.
+    // 0 means that the permit is lost and the job must stop.
     // doc: end
     return $lease;
 }
 
-/** Gives the permit back. */
+/** Releases the permit. */
 function release(Redis $redis, string $key, string $holder): int
 {
     // doc: begin release
-    $released = $redis->rawCommand('SEM.RELEASE', $key, $holder); // 0: it was not held any more
+    $released = $redis->rawCommand('SEM.RELEASE', $key, $holder); // 0 if it was no longer held
     // doc: end
     return $released;
 }

@@ -1,12 +1,11 @@
-# A permit, as a script takes, awaits, renews and gives it back. redis-cli prints one element in a line, and nothing for
-# null.
+# Snippets for docs/clients.md. redis-cli prints one element per line, and an empty line for null.
 # shellcheck shell=bash
 
 acquire() {
   local key=$1 holder=$2
   # doc: begin acquire
   grant=$(redis-cli -h "$host" -p "$port" SEM.ACQUIRE "$key" HOLDER "$holder" CAPACITY 8 LEASE 30000)
-  token=$(echo "$grant" | sed -n 2p) # empty: no permit is free, or an error, which grant says
+  token=$(echo "$grant" | sed -n 2p) # empty if no permit is free, or if $grant is an error
   slot=$(echo "$grant" | sed -n 3p)
   # doc: end
 }
@@ -15,7 +14,7 @@ acquire_waiting() {
   local key=$1 holder=$2 wait=$3
   # doc: begin wait
   grant=$(redis-cli -h "$host" -p "$port" SEM.ACQUIRE "$key" HOLDER "$holder" CAPACITY 8 LEASE 30000 WAIT "$wait")
-  token=$(echo "$grant" | sed -n 2p) # empty: nobody gave a permit back in time
+  token=$(echo "$grant" | sed -n 2p) # empty if the wait timed out
   slot=$(echo "$grant" | sed -n 3p)
   # doc: end
 }
@@ -24,13 +23,13 @@ renew() {
   local key=$1 holder=$2 token=$3
   # doc: begin renew
   lease=$(redis-cli -h "$host" -p "$port" SEM.RENEW "$key" "$holder" LEASE 30000 TOKEN "$token")
-  # 0: the lease had ended, and the job must stop.
+  # 0 means that the permit is lost and the job must stop.
   # doc: end
 }
 
 release() {
   local key=$1 holder=$2
   # doc: begin release
-  released=$(redis-cli -h "$host" -p "$port" SEM.RELEASE "$key" "$holder") # 0: it was not held any more
+  released=$(redis-cli -h "$host" -p "$port" SEM.RELEASE "$key" "$holder") # 0 if it was no longer held
   # doc: end
 }

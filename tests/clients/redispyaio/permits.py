@@ -1,4 +1,4 @@
-"""A permit, as a program takes, awaits, renews and gives it back."""
+"""Snippets for docs/clients.md."""
 
 import redis.asyncio
 
@@ -15,11 +15,11 @@ async def acquire(client, key, holder):
 
 async def acquire_waiting(host, port, key, holder, wait):
     # doc: begin wait
-    patient = redis.asyncio.Redis(host=host, port=port, socket_timeout=wait / 1000 + 5)  # make it once, for all waits
+    patient = redis.asyncio.Redis(host=host, port=port, socket_timeout=wait / 1000 + 5)  # create it once and use it for all waits
     grant = await patient.execute_command("SEM.ACQUIRE", key, "HOLDER", holder, "CAPACITY", 8, "LEASE", 30_000, "WAIT", wait)
-    await patient.aclose()  # when no more waits are to come
+    await patient.aclose()  # after the last wait
     if grant is None:
-        return None  # nobody gave a permit back in time
+        return None  # the wait timed out
     _, token, slot, lease, _ = grant
     # doc: end
     return token, slot, lease
@@ -28,13 +28,13 @@ async def acquire_waiting(host, port, key, holder, wait):
 async def renew(client, key, holder, token):
     # doc: begin renew
     lease = await client.execute_command("SEM.RENEW", key, holder, "LEASE", 30_000, "TOKEN", token)
-    # 0: the lease had ended, and the job must stop.
+    # 0 means that the permit is lost and the job must stop.
     # doc: end
     return lease
 
 
 async def release(client, key, holder):
     # doc: begin release
-    released = await client.execute_command("SEM.RELEASE", key, holder)  # 0: it was not held any more
+    released = await client.execute_command("SEM.RELEASE", key, holder)  # 0 if it was no longer held
     # doc: end
     return released

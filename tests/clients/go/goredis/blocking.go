@@ -7,57 +7,56 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/tests/clients/go/story"
+	"github.com/semserver/semserver/tests/clients/go/scenario"
 )
 
 const (
-	wait   = 120_000 // milliseconds, longer than anything here has patience
-	longer = time.Second
+	wait   = 120_000         // milliseconds; longer than any client timeout
+	longer = 6 * time.Second // than the default ReadTimeout
 	short  = 500 * time.Millisecond
 )
 
-// blocking has a client by the defaults stand in line of one semaphore, and a patient one of the other; then one
-// that gives up, and one whose context ends.
-func blocking(owner story.Client, one, other string) string {
+// blocking queues one client with the default timeout and one without a timeout.
+func blocking(owner scenario.Client, one, other string) string {
 	ctx := context.Background()
 	for _, key := range []string{one, other} {
-		story.Send(owner, "SEM.CREATE", key, 1)
-		story.Send(owner, "SEM.ACQUIRE", key, "HOLDER", "owner", "PERSIST")
+		scenario.Send(owner, "SEM.CREATE", key, 1)
+		scenario.Send(owner, "SEM.ACQUIRE", key, "HOLDER", "owner", "PERSIST")
 	}
-	hasty := story.Beside(func() (*story.Grant, error) {
-		_, err := owner.Do(ctx, "SEM.ACQUIRE", one, "HOLDER", "hasty", "WAIT", wait)
-		return &story.Grant{}, err
+	impatient := scenario.Background(func() (*scenario.Grant, error) {
+		_, err := owner.Do(ctx, "SEM.ACQUIRE", one, "HOLDER", "impatient", "WAIT", wait)
+		return &scenario.Grant{}, err
 	})
-	patient := story.Beside(func() (*story.Grant, error) { return owner.AcquireWaiting(ctx, other, "patient", wait) })
-	since := story.JoinsAgain(owner, one, "hasty")
-	story.Until("the patient one waits longer", func() bool { return story.Waited(owner, other, "patient") > since+longer })
-	for _, key := range []string{one, other} {
-		story.Check("released", story.Send(owner, "SEM.RELEASE", key, "owner"), int64(1))
-	}
-	story.Await(hasty)
-	story.Await(patient)
-	story.Check("released", story.Send(owner, "SEM.RELEASE", one, "hasty"), int64(1))
-	story.Check("released", story.Send(owner, "SEM.RELEASE", other, "patient"), int64(1))
-	return fmt.Sprintf("after ReadTimeout, 5 s, it closes the connection and sends the command again, at the end of the line and "+
-		"with its whole WAIT, 3 times by default; with %v and MaxRetries 1: %v; ReadTimeout -1 waits", short, givesUp(owner, one))
+	isFirst := func() bool { return scenario.Send(owner, "SEM.POSITION", one, "impatient") == int64(1) }
+	scenario.Until("the first client is queued", isFirst)
+	patient := scenario.Background(func() (*scenario.Grant, error) { return owner.AcquireWaiting(ctx, one, "patient", wait) })
+	scenario.Until("the default timeout has passed", func() bool { return scenario.Waited(owner, one, "patient") > longer })
+	scenario.Until("the retry keeps its place", isFirst)
+	scenario.Check("released", scenario.Send(owner, "SEM.RELEASE", one, "owner"), int64(1))
+	scenario.Await(impatient)
+	scenario.Check("released", scenario.Send(owner, "SEM.RELEASE", one, "impatient"), int64(1))
+	scenario.Await(patient)
+	scenario.Check("released", scenario.Send(owner, "SEM.RELEASE", one, "patient"), int64(1))
+	return fmt.Sprintf("after ReadTimeout (5 s) it reconnects, keeps its place and restarts "+
+		"the WAIT, 3 times by default; with %v and MaxRetries 1: %v; ReadTimeout -1 waits", short, givesUp(owner, other))
 }
 
-// givesUp returns what becomes of a wait when all is tried, or its context has ended: nothing is left behind.
-func givesUp(owner story.Client, key string) error {
-	addr := story.Variable("SEMSERVER_ADDR")
-	story.Send(owner, "SEM.ACQUIRE", key, "HOLDER", "owner", "PERSIST")
-	hasty := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: short, MaxRetries: 1})
-	defer hasty.Close()
-	err := hasty.Do(context.Background(), "SEM.ACQUIRE", key, "HOLDER", "hasty", "WAIT", wait).Err()
-	story.Check("an error", err != nil, true)
+// givesUp checks that a timeout leaves nothing behind, and returns the client's error.
+func givesUp(owner scenario.Client, key string) error {
+	addr := scenario.Variable("SEMSERVER_ADDR")
+	scenario.Send(owner, "SEM.ACQUIRE", key, "HOLDER", "owner", "PERSIST")
+	impatient := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: short, MaxRetries: 1})
+	defer impatient.Close()
+	err := impatient.Do(context.Background(), "SEM.ACQUIRE", key, "HOLDER", "impatient", "WAIT", wait).Err()
+	scenario.Check("an error", err != nil, true)
 
 	ctx, cancel := context.WithTimeout(context.Background(), short)
 	defer cancel()
 	_, ended := owner.AcquireWaiting(ctx, key, "ended", wait)
-	story.Check("an error", ended != nil, true)
+	scenario.Check("an error", ended != nil, true)
 
-	story.Until("both have left the line", func() bool { return story.Figure(owner, key, "waiters") == 0 })
-	story.Check("released", story.Send(owner, "SEM.RELEASE", key, "owner"), int64(1))
-	story.Check("in use", story.Figure(owner, key, "in_use"), int64(0))
-	return story.Cause(err)
+	scenario.Until("both have left the queue", func() bool { return scenario.InfoField(owner, key, "waiters") == 0 })
+	scenario.Check("released", scenario.Send(owner, "SEM.RELEASE", key, "owner"), int64(1))
+	scenario.Check("in use", scenario.InfoField(owner, key, "in_use"), int64(0))
+	return scenario.Cause(err)
 }

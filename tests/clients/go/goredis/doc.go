@@ -1,2 +1,2 @@
-// Command goredis tells the story of go-redis.
+// Command goredis runs the scenario with go-redis.
 package main

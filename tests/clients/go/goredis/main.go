@@ -7,26 +7,26 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
-	"github.com/semserver/semserver/tests/clients/go/story"
+	"github.com/semserver/semserver/tests/clients/go/scenario"
 )
 
 func main() {
-	story.Library{
+	scenario.Library{
 		Open:        open,
 		Refused:     refused,
 		Blocking:    blocking,
 		Pipeline:    "Pipeline",
 		Transaction: "TxPipeline",
 		Errors:      "redis.Error, whose text begins with the code; redis.HasErrorPrefix",
-	}.Tell()
+	}.Run()
 }
 
-// client is go-redis, as stories see it.
+// client adapts go-redis to the scenario.
 type client struct {
 	*redis.Client
 }
 
-func open(o story.Options) (story.Client, error) {
+func open(o scenario.Options) (scenario.Client, error) {
 	options := &redis.Options{Addr: o.Addr, Username: o.User, Password: o.Password, TLSConfig: o.TLS}
 	if o.RESP2 {
 		options.Protocol = 2
@@ -63,11 +63,11 @@ func batch(ctx context.Context, b redis.Pipeliner, commands [][]any) ([]any, err
 	return replies, err
 }
 
-func (c client) Acquire(ctx context.Context, key, holder string) (*story.Grant, error) {
+func (c client) Acquire(ctx context.Context, key, holder string) (*scenario.Grant, error) {
 	return acquire(ctx, c.Client, key, holder)
 }
 
-func (c client) AcquireWaiting(ctx context.Context, key, holder string, wait int64) (*story.Grant, error) {
+func (c client) AcquireWaiting(ctx context.Context, key, holder string, wait int64) (*scenario.Grant, error) {
 	return acquireWaiting(ctx, c.Options().Addr, key, holder, wait)
 }
 
@@ -79,5 +79,5 @@ func (c client) Release(ctx context.Context, key, holder string) (int64, error) 
 	return release(ctx, c.Client, key, holder)
 }
 
-// Close closes the connections; that one is broken already is no matter.
+// Close closes all connections.
 func (c client) Close() { _ = c.Client.Close() }

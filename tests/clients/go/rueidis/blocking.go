@@ -7,52 +7,51 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/semserver/semserver/tests/clients/go/story"
+	"github.com/semserver/semserver/tests/clients/go/scenario"
 )
 
 const (
-	wait   = 120_000 // milliseconds, longer than anything here has patience
+	wait   = 120_000 // milliseconds; longer than any client timeout
 	longer = short + time.Second
 	short  = 3 * time.Second // slow machines must be able to connect
 )
 
-// blocking has a wait stand in line that is sent like any command, and one that is marked as blocking. The
-// timeout is shorter than the default.
-func blocking(owner story.Client, one, other string) string {
+// blocking tests a long wait with and without Blocking, using a shortened timeout.
+func blocking(owner scenario.Client, one, other string) string {
 	for _, key := range []string{one, other} {
-		story.Send(owner, "SEM.CREATE", key, 1)
-		story.Send(owner, "SEM.ACQUIRE", key, "HOLDER", "owner", "PERSIST")
+		scenario.Send(owner, "SEM.CREATE", key, 1)
+		scenario.Send(owner, "SEM.ACQUIRE", key, "HOLDER", "owner", "PERSIST")
 	}
 	c, err := rueidis.NewClient(rueidis.ClientOption{
-		InitAddress: []string{story.Variable("SEMSERVER_ADDR")}, ConnWriteTimeout: short,
+		InitAddress: []string{scenario.Variable("SEMSERVER_ADDR")}, ConnWriteTimeout: short,
 	})
-	story.Must(err)
+	scenario.Must(err)
 	defer c.Close()
-	patient := story.Beside(func() (*story.Grant, error) {
+	patient := scenario.Background(func() (*scenario.Grant, error) {
 		return acquireWaiting(context.Background(), c, other, "patient", fmt.Sprint(wait))
 	})
 
 	begin := time.Now()
-	_, hasty := client{c}.Do(context.Background(), "SEM.ACQUIRE", one, "HOLDER", "hasty", "WAIT", wait)
+	_, impatient := client{c}.Do(context.Background(), "SEM.ACQUIRE", one, "HOLDER", "impatient", "WAIT", wait)
 	seconds := time.Since(begin).Seconds()
-	story.Check("an error", hasty != nil, true)
-	ends(c, one)
-	story.Until("both have left the line", func() bool { return story.Figure(owner, one, "waiters") == 0 })
+	scenario.Check("an error", impatient != nil, true)
+	expireContext(c, one)
+	scenario.Until("both have left the queue", func() bool { return scenario.InfoField(owner, one, "waiters") == 0 })
 
-	story.Until("the patient one waits longer", func() bool { return story.Waited(owner, other, "patient") > longer })
-	story.Check("released", story.Send(owner, "SEM.RELEASE", other, "owner"), int64(1))
-	story.Await(patient)
-	story.Check("released", story.Send(owner, "SEM.RELEASE", other, "patient"), int64(1))
-	story.Check("released", story.Send(owner, "SEM.RELEASE", one, "owner"), int64(1))
-	story.Check("in use", story.Figure(owner, one, "in_use"), int64(0))
+	scenario.Until("the patient one waits longer", func() bool { return scenario.Waited(owner, other, "patient") > longer })
+	scenario.Check("released", scenario.Send(owner, "SEM.RELEASE", other, "owner"), int64(1))
+	scenario.Await(patient)
+	scenario.Check("released", scenario.Send(owner, "SEM.RELEASE", other, "patient"), int64(1))
+	scenario.Check("released", scenario.Send(owner, "SEM.RELEASE", one, "owner"), int64(1))
+	scenario.Check("in use", scenario.InfoField(owner, one, "in_use"), int64(0))
 	return fmt.Sprintf("with Blocking none; without it ConnWriteTimeout, 10 s by default, here %v: %v after %.0f s, and the waiter "+
-		"leaves the line with the connection", short, story.Cause(hasty), seconds)
+		"leaves the queue with the connection", short, scenario.Cause(impatient), seconds)
 }
 
-// ends has a wait end with its context, on a connection of its own.
-func ends(c rueidis.Client, key string) {
+// expireContext runs a blocking wait until its context expires.
+func expireContext(c rueidis.Client, key string) {
 	ctx, cancel := context.WithTimeout(context.Background(), short)
 	defer cancel()
 	_, err := acquireWaiting(ctx, c, key, "ended", fmt.Sprint(wait))
-	story.Check("an error", err != nil, true)
+	scenario.Check("an error", err != nil, true)
 }

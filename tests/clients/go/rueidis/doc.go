@@ -1,2 +1,2 @@
-// Command rueidis tells the story of rueidis.
+// Command rueidis runs the scenario with rueidis.
 package main

@@ -7,40 +7,40 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/semserver/semserver/tests/clients/go/story"
+	"github.com/semserver/semserver/tests/clients/go/scenario"
 )
 
 func main() {
-	story.Library{
+	scenario.Library{
 		Open:        open,
 		Refused:     refused,
 		Blocking:    blocking,
 		Pipeline:    "DoMulti; what goroutines send at the same time is a pipeline, too",
 		Transaction: "DoMulti on a Dedicated client, with MULTI and EXEC",
-		Errors:      "rueidis.IsRedisErr, whose text begins with the code, except that ERR is cut off",
-	}.Tell()
+		Errors:      "rueidis.IsRedisErr, whose text begins with the code, except that ERR is stripped",
+	}.Run()
 }
 
-// client is rueidis, as stories see it.
+// client adapts rueidis to the scenario.
 type client struct {
 	rueidis.Client
 }
 
-func open(o story.Options) (story.Client, error) {
+func open(o scenario.Options) (scenario.Client, error) {
 	c, err := rueidis.NewClient(rueidis.ClientOption{
 		InitAddress: []string{o.Addr}, Username: o.User, Password: o.Password, TLSConfig: o.TLS,
-		AlwaysRESP2: o.RESP2, DisableCache: o.RESP2, // without RESP3 there is no cache
+		AlwaysRESP2: o.RESP2, DisableCache: o.RESP2, // client-side caching requires RESP3
 	})
 	return client{c}, err
 }
 
-// refused knows that ERR is cut off.
+// refused matches an error reply. rueidis strips the ERR prefix.
 func refused(err error, prefix string) bool {
 	refusal, ok := rueidis.IsRedisErr(err)
 	return ok && strings.HasPrefix(refusal.Error(), strings.TrimPrefix(prefix, "ERR "))
 }
 
-// command makes one of any words.
+// command builds an arbitrary command.
 func command(b rueidis.Builder, words []any) rueidis.Completed {
 	text := make([]string, len(words))
 	for i, w := range words {
@@ -53,7 +53,7 @@ func (c client) Do(ctx context.Context, words ...any) (any, error) {
 	return reply(c.Client.Do(ctx, command(c.B(), words)))
 }
 
-// reply is that of a command, and nil for null.
+// reply decodes a result, with nil for null.
 func reply(r rueidis.RedisResult) (any, error) {
 	if rueidis.IsRedisNil(r.Error()) {
 		return nil, nil
@@ -97,11 +97,11 @@ func (c client) Transaction(ctx context.Context, commands [][]any) (replies []an
 	return replies, err
 }
 
-func (c client) Acquire(ctx context.Context, key, holder string) (*story.Grant, error) {
+func (c client) Acquire(ctx context.Context, key, holder string) (*scenario.Grant, error) {
 	return acquire(ctx, c.Client, key, holder)
 }
 
-func (c client) AcquireWaiting(ctx context.Context, key, holder string, wait int64) (*story.Grant, error) {
+func (c client) AcquireWaiting(ctx context.Context, key, holder string, wait int64) (*scenario.Grant, error) {
 	return acquireWaiting(ctx, c.Client, key, holder, fmt.Sprint(wait))
 }
 

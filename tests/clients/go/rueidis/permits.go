@@ -5,10 +5,10 @@ import (
 
 	"github.com/redis/rueidis"
 
-	"github.com/semserver/semserver/tests/clients/go/story"
+	"github.com/semserver/semserver/tests/clients/go/scenario"
 )
 
-func acquire(ctx context.Context, client rueidis.Client, key, holder string) (*story.Grant, error) {
+func acquire(ctx context.Context, client rueidis.Client, key, holder string) (*scenario.Grant, error) {
 	// doc: begin acquire
 	grant, err := client.Do(ctx, client.B().Arbitrary("SEM.ACQUIRE").Keys(key).
 		Args("HOLDER", holder, "CAPACITY", "8", "LEASE", "30000").Build()).ToArray()
@@ -18,36 +18,36 @@ func acquire(ctx context.Context, client rueidis.Client, key, holder string) (*s
 	if err != nil {
 		return nil, err
 	}
-	token, _ := grant[1].AsInt64() // integers, as the protocol says
+	token, _ := grant[1].AsInt64() // these fields are always integers
 	slot, _ := grant[2].AsInt64()
 	lease, _ := grant[3].AsInt64()
 	// doc: end
-	return &story.Grant{Token: token, Slot: slot, Lease: lease}, nil
+	return &scenario.Grant{Token: token, Slot: slot, Lease: lease}, nil
 }
 
-func acquireWaiting(ctx context.Context, client rueidis.Client, key, holder, wait string) (*story.Grant, error) {
+func acquireWaiting(ctx context.Context, client rueidis.Client, key, holder, wait string) (*scenario.Grant, error) {
 	// doc: begin wait
-	// Blocking gives the wait a connection to itself.
+	// Blocking uses a dedicated connection.
 	grant, err := client.Do(ctx, client.B().Arbitrary("SEM.ACQUIRE").Keys(key).
 		Args("HOLDER", holder, "CAPACITY", "8", "LEASE", "30000", "WAIT", wait).Blocking()).ToArray()
 	if rueidis.IsRedisNil(err) {
-		return nil, nil // nobody gave a permit back in time
+		return nil, nil // the wait timed out
 	}
 	if err != nil {
 		return nil, err
 	}
-	token, _ := grant[1].AsInt64() // integers, as the protocol says
+	token, _ := grant[1].AsInt64() // these fields are always integers
 	slot, _ := grant[2].AsInt64()
 	lease, _ := grant[3].AsInt64()
 	// doc: end
-	return &story.Grant{Token: token, Slot: slot, Lease: lease}, nil
+	return &scenario.Grant{Token: token, Slot: slot, Lease: lease}, nil
 }
 
 func renew(ctx context.Context, client rueidis.Client, key, holder, token string) (int64, error) {
 	// doc: begin renew
 	lease, err := client.Do(ctx, client.B().Arbitrary("SEM.RENEW").Keys(key).
 		Args(holder, "LEASE", "30000", "TOKEN", token).Build()).AsInt64()
-	// 0: the lease had ended, and the job must stop.
+	// 0 means that the permit is lost and the job must stop.
 	// doc: end
 	return lease, err
 }
@@ -55,7 +55,7 @@ func renew(ctx context.Context, client rueidis.Client, key, holder, token string
 func release(ctx context.Context, client rueidis.Client, key, holder string) (int64, error) {
 	// doc: begin release
 	released, err := client.Do(ctx, client.B().Arbitrary("SEM.RELEASE").Keys(key).Args(holder).Build()).AsInt64()
-	// 0: it was not held any more
+	// 0 if it was no longer held
 	// doc: end
 	return released, err
 }

@@ -1,62 +1,62 @@
-//! What redis-rs does with a semserver, step by step, on standard output.
+//! Runs the scenario with redis-rs.
 
-mod ground;
-mod patience;
+mod helpers;
+mod long_wait;
 mod permits;
 
 use std::io;
 
 use redis::{Client, Connection, RedisError};
 
-use ground::{check, encrypted, figure, guarded, ping, plain, step, stranger, until, var, waited, Outcome};
+use helpers::{check, encrypted, info_field, guarded, ping, plain, step, anonymous, until, var, waited, Outcome};
 use permits::{acquire, release, renew, wait, Grant};
 
-struct Story {
-    client: Client, // by its defaults, which is RESP2
+struct Scenario {
+    client: Client, // with default settings (RESP2)
     con: Connection,
     key: String,
-    used: Vec<String>, // semaphores that must be unused in the end
-    second: i64,       // token of who waited and was woken
+    used: Vec<String>, // semaphores for the final leak check
+    second: i64,       // token granted to the waiter
 }
 
 fn main() -> Outcome<()> {
     let client = plain(2)?;
     let con = client.get_connection()?;
-    let mut story = Story { client, con, key: var("SEMSERVER_KEY"), used: vec![], second: 0 };
+    let mut scenario = Scenario { client, con, key: var("SEMSERVER_KEY"), used: vec![], second: 0 };
 
-    step("connect2", story.connects(2));
-    step("connect3", story.connects(3));
-    step("create", story.create());
-    step("acquire", story.acquires());
-    step("wait", story.waits());
-    step("timeout", story.times_out());
-    step("renew", story.renews());
-    step("release2", story.releases_twice());
-    step("pipeline", story.pipeline());
-    step("transaction", story.transaction());
-    step("binary", story.binary());
-    step("errors", story.errors());
-    let patience = story.name("patience");
-    step("blocking", patience::measure(&patience));
-    step("restart", story.restart());
+    step("connect2", scenario.connects(2));
+    step("connect3", scenario.connects(3));
+    step("create", scenario.create());
+    step("acquire", scenario.acquires());
+    step("wait", scenario.waits());
+    step("timeout", scenario.times_out());
+    step("renew", scenario.renews());
+    step("release2", scenario.releases_twice());
+    step("pipeline", scenario.pipeline());
+    step("transaction", scenario.transaction());
+    step("binary", scenario.binary());
+    step("errors", scenario.errors());
+    let long_wait = scenario.name("long_wait");
+    step("blocking", long_wait::measure(&long_wait));
+    step("restart", scenario.restart());
     step("password", password());
     step("tls", encrypted().and_then(|client| check("PING", ping(&client)?, "PONG".into())).map(|()| String::new()));
-    step("clean", story.clean());
+    step("clean", scenario.clean());
     Ok(())
 }
 
 fn password() -> Outcome {
     check("PING", ping(&guarded(&var("SEMSERVER_PASSWORD"))?)?, "PONG".into())?;
-    let refused = ping(&stranger()?).err().map(|e| e.to_string()).unwrap_or_default();
+    let refused = ping(&anonymous()?).err().map(|e| e.to_string()).unwrap_or_default();
     check("without one", refused.contains("NOAUTH") || refused.contains("Authentication required"), true)?;
     match guarded("wrong")?.get_connection() {
         Ok(_) => Err("a wrong password: got a connection, want an error".into()),
-        Err(e) => Ok(format!("a wrong one: ErrorKind::{:?}", e.kind())),
+        Err(e) => Ok(format!("wrong password: ErrorKind::{:?}", e.kind())),
     }
 }
 
-impl Story {
-    /// The key of a semaphore that must be unused in the end.
+impl Scenario {
+    /// Returns a semaphore key and registers it for the final leak check.
     fn name(&mut self, suffix: &str) -> String {
         self.used.push(format!("{}{suffix}", self.key));
         format!("{}{suffix}", self.key)
@@ -82,7 +82,7 @@ impl Story {
         redis::cmd("SEM.CREATE").arg(&a).arg(1).exec(&mut self.con)?;
         let reply: String = redis::cmd("SEM.CREATE").arg(&key).arg(3).query(&mut self.con)?;
         check("CREATE", reply, "OK".into())?;
-        check("capacity", figure(&mut self.con, &key, "capacity")?, 3)?;
+        check("capacity", info_field(&mut self.con, &key, "capacity")?, 3)?;
         Ok(String::new())
     }
 
@@ -108,7 +108,7 @@ impl Story {
         let before = acquire(con, &key, "first")?.ok_or("no permit")?.1;
         let woken = std::thread::scope(|threads| -> Outcome<Option<Grant>> {
             let waiting = threads.spawn(|| wait(&mut other, &key, "second", 20_000));
-            until("the second stands in line", || Ok(waited(con, &key, "second")?.is_some()))?;
+            until("the second is queued", || Ok(waited(con, &key, "second")?.is_some()))?;
             check("released", release(con, &key, "first")?, 1)?;
             Ok(waiting.join().map_err(|_| "the waiter panicked")??)
         })?;
@@ -197,7 +197,7 @@ impl Story {
         Ok("RedisError, whose code() is the code".into())
     }
 
-    /// Demands that the server refuses the command with this code.
+    /// Expects an error reply with the given code.
     fn refused(&mut self, code: &str, words: &[&str]) -> Outcome<RedisError> {
         match redis::cmd(words[0]).arg(&words[1..]).query::<redis::Value>(&mut self.con) {
             Ok(reply) => Err(format!("{words:?}: got {reply:?}, want an error").into()),
@@ -205,7 +205,7 @@ impl Story {
         }
     }
 
-    /// A permit is held over it.
+    /// Holds a permit across a server restart.
     fn restart(&mut self) -> Outcome {
         let key = self.name("r");
         redis::cmd("SEM.CREATE").arg(&key).arg(1).exec(&mut self.con)?;
@@ -228,13 +228,13 @@ impl Story {
         })?;
         let released: i64 = redis::cmd("SEM.RELEASE").arg(&key).arg("before").arg("TOKEN").arg(before.1).query(&mut self.con)?;
         check("released", released, 1)?;
-        Ok("the old Connection fails for good; a new one of the same Client works".into())
+        Ok("the old Connection stays broken; a new one from the same Client works".into())
     }
 
     fn clean(&mut self) -> Outcome {
         for key in self.used.clone() {
-            check(&format!("{key} in use"), figure(&mut self.con, &key, "in_use")?, 0)?;
-            check(&format!("{key} waiters"), figure(&mut self.con, &key, "waiters")?, 0)?;
+            check(&format!("{key} in use"), info_field(&mut self.con, &key, "in_use")?, 0)?;
+            check(&format!("{key} waiters"), info_field(&mut self.con, &key, "waiters")?, 0)?;
         }
         Ok(String::new())
     }

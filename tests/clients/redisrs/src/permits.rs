@@ -1,8 +1,8 @@
-//! A permit, as a program takes, renews and gives it back.
+//! Snippets for docs/clients.md.
 
 use redis::{Connection, RedisResult};
 
-/// Holder, token, slot, lease in milliseconds, and 1 if it was held already.
+/// Holder, token, slot, lease in milliseconds, and 1 if replayed.
 pub type Grant = (String, i64, i64, i64, i64);
 
 pub fn acquire(con: &mut Connection, key: &str, holder: &str) -> RedisResult<Option<Grant>> {
@@ -19,11 +19,11 @@ pub fn acquire(con: &mut Connection, key: &str, holder: &str) -> RedisResult<Opt
 
 pub fn wait(con: &mut Connection, key: &str, holder: &str, wait: u64) -> RedisResult<Option<Grant>> {
     // doc: begin wait
-    // The connection is for this wait alone, and has no read timeout.
+    // Use a dedicated connection without a read timeout.
     let grant: Option<(String, i64, i64, i64, i64)> = redis::cmd("SEM.ACQUIRE")
         .arg(key).arg("HOLDER").arg(holder).arg("CAPACITY").arg(8).arg("LEASE").arg(30_000).arg("WAIT").arg(wait)
         .query(con)?;
-    // None: nobody gave a permit back in time
+    // None if the wait timed out
     // doc: end
     Ok(grant)
 }
@@ -33,14 +33,14 @@ pub fn renew(con: &mut Connection, key: &str, holder: &str, token: i64) -> Redis
     let lease: i64 = redis::cmd("SEM.RENEW")
         .arg(key).arg(holder).arg("LEASE").arg(30_000).arg("TOKEN").arg(token)
         .query(con)?;
-    // 0: the lease had ended, and the job must stop.
+    // 0 means that the permit is lost and the job must stop.
     // doc: end
     Ok(lease)
 }
 
 pub fn release(con: &mut Connection, key: &str, holder: &str) -> RedisResult<i64> {
     // doc: begin release
-    let released: i64 = redis::cmd("SEM.RELEASE").arg(key).arg(holder).query(con)?; // 0: it was not held any more
+    let released: i64 = redis::cmd("SEM.RELEASE").arg(key).arg(holder).query(con)?; // 0 if it was no longer held
     // doc: end
     Ok(released)
 }

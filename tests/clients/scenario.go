@@ -1,0 +1,112 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"time"
+)
+
+// scenarioTimeout limits one scenario.
+const scenarioTimeout = 3 * time.Minute
+
+// outcome is the result of one step.
+type outcome struct {
+	step, word, detail string
+}
+
+// result is the result of one scenario.
+type result struct {
+	client, mode string
+	seen         []outcome
+	failure      error // a failure outside the steps
+}
+
+// parse reads the line of a step.
+func parse(line string) (outcome, error) {
+	fields := strings.SplitN(line, "\t", 3)
+	if len(fields) != 3 {
+		return outcome{}, fmt.Errorf("line %q: want tab-separated step, outcome and detail", line)
+	}
+	switch fields[1] {
+	case "ok", "failed", "n/a":
+		return outcome{fields[0], fields[1], fields[2]}, nil
+	}
+	return outcome{}, fmt.Errorf("line %q: got outcome %q, want ok, failed or n/a", line, fields[1])
+}
+
+// scenario runs a client's program, and restarts the server on request.
+func (p *deployment) scenario(ctx context.Context, client string) ([]outcome, error) {
+	ctx, cancel := context.WithTimeout(ctx, scenarioTimeout)
+	defer cancel()
+	program := exec.CommandContext(ctx, filepath.Join(folder, client, "scenario"))
+	program.WaitDelay = time.Second // its children may hold its pipes open
+	var stderr strings.Builder
+	program.Stderr = &stderr
+	var err error
+	if program.Env, err = p.environment(client); err != nil {
+		return nil, err
+	}
+	in, err := program.StdinPipe()
+	if err != nil {
+		return nil, fmt.Errorf("run the scenario: %w", err)
+	}
+	out, err := program.StdoutPipe()
+	if err != nil {
+		return nil, fmt.Errorf("run the scenario: %w", err)
+	}
+	if err := program.Start(); err != nil {
+		return nil, fmt.Errorf("run the scenario: %w", err)
+	}
+	seen, err := p.readOutcomes(out, in)
+	if err != nil {
+		cancel()
+	}
+	if end := program.Wait(); err == nil && end != nil {
+		err = fmt.Errorf("the scenario ended with %w\n%s", end, stderr.String())
+	}
+	return seen, err
+}
+
+// readOutcomes reads the program's output until it ends.
+func (p *deployment) readOutcomes(out io.Reader, in io.Writer) ([]outcome, error) {
+	var seen []outcome
+	lines := bufio.NewScanner(out)
+	for lines.Scan() {
+		if lines.Text() == "restart" {
+			if err := p.restart(); err != nil {
+				return seen, err
+			}
+			if _, err := io.WriteString(in, "restarted\n"); err != nil {
+				return seen, fmt.Errorf("confirm the restart: %w", err)
+			}
+			continue
+		}
+		o, err := parse(lines.Text())
+		if err != nil {
+			return seen, err
+		}
+		seen = append(seen, o)
+	}
+	if err := lines.Err(); err != nil {
+		return seen, fmt.Errorf("read the scenario: %w", err)
+	}
+	return seen, missing(seen)
+}
+
+// missing returns an error unless all steps ran in order.
+func missing(seen []outcome) error {
+	var ran []string
+	for _, o := range seen {
+		ran = append(ran, o.step)
+	}
+	if got, want := strings.Join(ran, " "), strings.Join(steps(), " "); got != want {
+		return errors.New("the steps: got " + got + ", want " + want)
+	}
+	return nil
+}
