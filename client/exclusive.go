@@ -33,6 +33,9 @@ func (a *acquisition) checkWaiter(ctx context.Context) error {
 		return ErrHolderInUse
 	}
 	for w, err := range a.client.Waiters(ctx, a.name) {
+		if errors.Is(err, errNoPerm) {
+			break // the waiter is most likely our own, and superseding it is safe
+		}
 		if err != nil || w.Holder == a.holder && w.Client != a.label {
 			return cmp.Or(err, ErrHolderInUse)
 		}

@@ -45,3 +45,8 @@ func TestExclusiveRetryAcceptsOnlyItsOwnGrant(t *testing.T) {
 		})
 	}
 }
+
+func TestExclusiveRetryWithoutPermissionToListWaiters(t *testing.T) {
+	s := scripted(t, zero, testutil.HangUp, one, "-NOPERM x\r\n", granted)
+	acquire(t, connect(t, s.Addr()), Holder("h"), Exclusive(), Wait(time.Minute))
+}

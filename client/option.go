@@ -41,8 +41,8 @@ func Holder(id string) Option { return func(r *request) { r.holder, r.named = id
 func HolderPrefix(prefix string) Option { return func(r *request) { r.prefix = prefix } }
 
 // Exclusive makes Acquire return ErrHolderInUse if another caller holds or waits under the same
-// Holder. The client appends a random tag to the Label to recognize its own retries.
-// Exclusive has no effect without Holder, or with Takeover.
+// Holder. The client appends a random tag to the Label to recognize its own retries, which
+// requires permission for SEM.HOLDERS. Exclusive has no effect without Holder, or with Takeover.
 func Exclusive() Option { return func(r *request) { r.exclusive = true } }
 
 // Takeover reissues an existing grant of the same Holder with a new token and lease (FRESH).
