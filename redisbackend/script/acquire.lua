@@ -100,7 +100,7 @@ function ops.acquire(member, permits, lease, options, _, index, last)
     if err then return reject(err) end
   end
 
-  local ticket, label = unpack_record(REQUEST_RECORD, batch_requests[index])
+  local _, ticket, label = unpack_record(REQUEST_RECORD, batch_requests[index])
   local g = find(member, 0)
   if g then return reacquire(g, ticket, permits, lease, label, options.fresh) end
   local earlier = get_waiter(member)

@@ -75,12 +75,14 @@ func (s *Session) Command(c *Call) []any {
 		s.command[1] = s.functionOOM
 	}
 	s.members, s.requests = s.members[:0], s.requests[:0]
-	var demand int64
-	for _, op := range c.Ops {
-		s.members, s.requests = s.members.string(memberOf(op.Holder())), appendRequest(s.requests, op)
+	demand, onlyAcquires := int64(0), true
+	for i, op := range c.Ops {
+		s.members, s.requests = s.members.string(memberOf(op.Holder())), appendRequest(s.requests, i+1, op)
 		demand += op.demand()
+		_, isAcquire := op.Request.(semaphore.Acquire)
+		onlyAcquires = onlyAcquires && isAcquire
 	}
-	s.header = s.header[:0].uint(c.Number).int(c.Deadline).int(c.TokenFloor).uint(c.Acknowledged).int(demand)
+	s.header = s.header[:0].uint(c.Number).int(c.Deadline).int(c.TokenFloor).uint(c.Acknowledged).int(demand).bool(onlyAcquires)
 	s.header = append(s.header, s.constants...)
 	s.encodeRuns(c.Ops)
 	return append(s.command, []byte(s.header), []byte(s.members), []byte(s.requests), []byte(s.runs))
@@ -104,12 +106,13 @@ func (s *Session) encodeRuns(ops []*Op) {
 }
 
 // appendRequest encodes the ticket and label of an Acquire as they are stored: a REQUEST_RECORD of holders.lua.
-func appendRequest(e encoder, op *Op) encoder {
+func appendRequest(e encoder, index int, op *Op) encoder {
 	r, ok := op.Request.(semaphore.Acquire)
 	if !ok {
 		return e.unused(1)
 	}
-	record := binary.LittleEndian.AppendUint64(make([]byte, 0, 64), math.Float64bits(float64(op.Ticket)))
+	record := binary.LittleEndian.AppendUint16(make([]byte, 0, 64), uint16(index))
+	record = binary.LittleEndian.AppendUint64(record, math.Float64bits(float64(op.Ticket)))
 	record = binary.LittleEndian.AppendUint16(record, uint16(len(r.Label)))
 	return e.bytes(append(record, r.Label...))
 }

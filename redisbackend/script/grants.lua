@@ -109,10 +109,12 @@ function issue(members, requests, first, n, permits, requested_lease, origin)
   local terms, score_text = pack_record(TERMS_RECORD, score, ends, lease, now, permits, origin), decimal(score)
   local more_slots = permits > 1 and cmsgpack.pack(unpack(slots, 2)) or ''
   local has_extras = permits > 1 or ends ~= score
-  for i = 0, n - 1 do
-    local member, fence = members[first + i], pack_record(FENCE_RECORD, token + i, slots[i + 1])
-    put_member(member, score_text, terms .. requests[first + i] .. fence .. more_slots)
-    if has_extras then write_extras(member, permits, score, ends) end
+  local fence, fence_slot
+  for index = first, first + n - 1 do
+    local slot = slots[index - first + 1] - index
+    if slot ~= fence_slot then fence, fence_slot = pack_record(FENCE_RECORD, token - first, slot), slot end
+    put_member(members[index], score_text, terms .. fence .. requests[index] .. more_slots)
+    if has_extras then write_extras(members[index], permits, score, ends) end
   end
   held, free = held + n * permits, free - n * permits
   add_to_totals(n, permits, origin)

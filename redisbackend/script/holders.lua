@@ -16,22 +16,24 @@
 
 local IMMEDIATE, WAITED, REISSUED, QUARANTINED, RAW = 1, 2, 3, 4, 5
 
--- A record has three parts, followed by more_slots. Grants that are issued together share the first, and call.go
--- encodes the second.
-local TERMS_RECORD = '<ddddHB' -- score, ends, lease, granted, permits, origin
-local REQUEST_RECORD = '<dHc0' -- ticket, label
-local FENCE_RECORD = '<di'     -- token, slot
-local GRANT_RECORD = TERMS_RECORD .. REQUEST_RECORD .. FENCE_RECORD
+-- A record has three parts, followed by more_slots. Go encodes the last part, and grants that are issued together
+-- share the first. They usually share the second too, because it is relative to the request's index in its batch.
+local TERMS_RECORD = '<ddddHB'  -- score, ends, lease, granted, permits, origin
+local FENCE_RECORD = '<di'      -- token - index, slot - index
+local REQUEST_RECORD = '<HdHc0' -- index, ticket, label
+local GRANT_RECORD = TERMS_RECORD .. FENCE_RECORD .. REQUEST_RECORD
 
 -- cache maps a member to its grant, to its record if this call has written it, or to false if this call has
 -- removed it.
 local cache
-local zadd_args, hset_args, written -- pending writes, and the length of either list
-local removals, removed              -- pending removals, and their number
 
 local reset_holders, raw_grant, encode_grant, prefetch, cached, put_member, remove_member, store_holders
 
 do
+
+-- Pending writes and removals, and the lengths of their lists. Reusing the lists is faster than growing new ones.
+local zadd_args, hset_args, written = {}, {}, 0
+local removals, removed = {}, 0
 
 function reset_holders() cache, written, removed = {}, 0, 0 end
 
@@ -43,24 +45,34 @@ function raw_grant(member, score)
 end
 
 local function decode_grant(member, record)
-  local score, ends, lease, granted, permits, origin, ticket, label, token, slot, rest = unpack_record(GRANT_RECORD, record)
+  local score, ends, lease, granted, permits, origin, token, slot, index, ticket, label, rest =
+    unpack_record(GRANT_RECORD, record)
   return {
     member = member, score = score, ends = ends, lease = lease, granted = granted, permits = permits, origin = origin,
-    ticket = ticket, label = label, token = token, slot = slot, more_slots = permits > 1 and string.sub(record, rest),
+    ticket = ticket, label = label, token = token + index, slot = slot + index,
+    more_slots = permits > 1 and string.sub(record, rest),
   }
 end
 
 function encode_grant(g)
   return pack_record(GRANT_RECORD, g.score, g.ends, g.lease, g.granted, g.permits, g.origin,
-    g.ticket, #g.label, g.label, g.token, g.slot) .. (g.more_slots or '')
+    g.token, g.slot, 0, g.ticket, #g.label, g.label) .. (g.more_slots or '')
 end
 
--- prefetch loads a list of members into the cache.
-function prefetch(members)
+local function any(list)
+  for i = 1, #list do
+    if list[i] then return true end
+  end
+end
+
+-- prefetch loads a list of members into the cache. With expect_new, it reads no scores if none of the members has
+-- a record and the totals show no raw holder.
+function prefetch(members, expect_new)
   for offset = 0, #members - 1, 2000 do
     local last = min(offset + 2000, #members)
     local records = call('HMGET', GRANTS, unpack(members, offset + 1, last))
-    local scores = held > 0 and call('ZMSCORE', HOLDERS, unpack(members, offset + 1, last)) or NONE
+    if expect_new and held == sem.granted_permits and not any(records) then return end
+    local scores = call('ZMSCORE', HOLDERS, unpack(members, offset + 1, last))
     for i = 1, #records do
       local record, score = records[i], scores[i]
       if record or score then
@@ -81,34 +93,30 @@ function cached(member)
 end
 
 function put_member(member, score, record)
-  local n = written
-  if n == 0 then
-    zadd_args, hset_args = {score, member}, {member, record}
-  else
-    local zadd, hset = zadd_args, hset_args
-    zadd[n + 1], hset[n + 1] = score, member
-    zadd[n + 2], hset[n + 2] = member, record
-  end
-  cache[member], written = record, n + 2
+  local first, second = written + 1, written + 2
+  zadd_args[first], zadd_args[second] = score, member
+  hset_args[first], hset_args[second] = member, record
+  cache[member], written = record, second
 end
 
 function remove_member(member)
   cache[member], removed = false, removed + 1
-  if removed == 1 then removals = {member} else removals[removed] = member end
+  removals[removed] = member
 end
 
 function store_holders()
   if written > 0 then
-    call_with('ZADD', HOLDERS, zadd_args)
-    call_with('HSET', GRANTS, hset_args)
+    call_with('ZADD', HOLDERS, zadd_args, written)
+    call_with('HSET', GRANTS, hset_args, written)
+  end
+  for i = removed, 1, -1 do
+    if cache[removals[i]] then removals[i], removed = removals[removed], removed - 1 end -- written again since
   end
   if removed > 0 then
-    for i = removed, 1, -1 do
-      if cache[removals[i]] then table.remove(removals, i) end -- written again since
-    end
-    call_with('ZREM', HOLDERS, removals)
-    call_with('HDEL', GRANTS, removals)
+    call_with('ZREM', HOLDERS, removals, removed)
+    call_with('HDEL', GRANTS, removals, removed)
   end
+  if written + removed > 4 * BUDGET then zadd_args, hset_args, removals = {}, {}, {} end -- after a rebuild
   written, removed = 0, 0
 end
 

@@ -65,7 +65,7 @@ local function execute(argv, previous)
   end
   load(meta[1], meta[2])
   batch_members, batch_requests = {unpack_message(argv[2])}, {unpack_message(argv[3])}
-  prefetch(batch_members)
+  prefetch(batch_members, caller.only_acquires)
   local expirations = sem.expirations
 
   local own, has_waiters = servers[caller.id], caller.acknowledged > 0
@@ -89,7 +89,8 @@ end
 -- age of the reply followed by the reply, or an empty string for a call that is late and did nothing.
 local function execute_once(argv)
   local number, deadline, token_floor, reply_ttl
-  number, deadline, token_floor, caller.acknowledged, caller.demand, reply_ttl, caller.id, caller.semaphore, caller.channel_prefix,
+  number, deadline, token_floor, caller.acknowledged, caller.demand, caller.only_acquires,
+    reply_ttl, caller.id, caller.semaphore, caller.channel_prefix,
     caller.default_lease, caller.default_idle, caller.max_waiters, caller.max_waiters_all, caller.max_semaphores =
     unpack_message(argv[1])
   local time = call('TIME')

@@ -58,11 +58,11 @@ local function remaining(ends)
   return ends > now and ends - now or 1
 end
 
--- call_with runs a variadic command with a list of arguments, in chunks that fit on Lua's stack. It returns
--- the sum of the replies.
-local function call_with(command, key, list)
-  if #list <= 2000 then return list[1] and call(command, key, unpack(list)) or 0 end
+-- call_with runs a variadic command with a list of arguments, or with the first n of them, in chunks that fit on
+-- Lua's stack. It returns the sum of the replies.
+local function call_with(command, key, list, n)
+  n = n or #list
   local sum = 0
-  for i = 1, #list, 2000 do sum = sum + call(command, key, unpack(list, i, min(i + 1999, #list))) end
+  for i = 1, n, 2000 do sum = sum + call(command, key, unpack(list, i, n < i + 2000 and n or i + 1999)) end
   return sum
 end

@@ -142,7 +142,7 @@ function grant_waiters()
       end_wait(w)
       ensure_slots(w.permits)
       local lease = w.lease == 0 and sem.lease == 0 and w.default_lease or w.lease
-      issue({w.member}, {pack_record(REQUEST_RECORD, w.ticket, #w.label, w.label)}, 1, 1, w.permits, lease, WAITED)
+      issue({w.member}, {pack_record(REQUEST_RECORD, 1, w.ticket, #w.label, w.label)}, 1, 1, w.permits, lease, WAITED)
       sem.grants_waited, sem.streak = sem.grants_waited + 1, sem.streak + 1
       notify(w, GRANT, encode_waiter(w))
     end

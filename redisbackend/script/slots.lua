@@ -10,9 +10,8 @@ local freed_slots, freed_count = {}, 0   -- freed in this call; negated, so that
 local freed_sorted
 
 function reset_slots()
-  if stored_slots[1] then stored_slots = {} end
+  if stored_slots[1] or freed_slots[1] then stored_slots, freed_slots = {}, {} end
   stored_taken, freed_count, freed_sorted = 0, 0, true
-  if freed_slots[1] then freed_slots = {} end
 end
 
 -- load_slots ensures that stored_slots has n more slots, if there are so many. It reads ahead for the whole batch.
