@@ -23,6 +23,7 @@ func (w *worker) Args(now int64) []any {
 		n := min(len(w.pending), script.MaxOps)
 		w.inFlight = append(w.inFlight, w.pending[:n]...)
 		w.pending = slices.Delete(w.pending, 0, n)
+		releasesFirst(w.inFlight)
 		w.call.Number, w.call.Acknowledged, w.callDue = w.env.sequence.Add(1), 0, false
 		if len(w.waiters) > 0 {
 			w.call.Acknowledged = w.acknowledged

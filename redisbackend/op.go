@@ -17,9 +17,10 @@ type op struct {
 	batch *sync.WaitGroup  // what Do waits on
 	wait  *wait            // set for an Acquire with a WAIT
 
-	sent      bool             // Redis may have executed it
-	finished  bool             // it has its final reply, and is not sent again
-	reclaimed semaphore.Number // for a Reconcile: permits that expiry freed while the op was deferred
+	firstInBatch bool
+	sent         bool             // Redis may have executed it
+	finished     bool             // it has its final reply, and is not sent again
+	reclaimed    semaphore.Number // for a Reconcile: permits that expiry freed while the op was deferred
 }
 
 // wait is the part of an op that outlives Do.
@@ -47,4 +48,19 @@ func (o *op) uncertain() bool {
 		return false
 	}
 	return o.sent || o.Requeued
+}
+
+// releasesFirst moves releases ahead of the concurrent requests of other clients. Acquires then find more free
+// permits, and form longer runs, which cost Redis less.
+func releasesFirst(ops []*op) {
+	front := 0
+	for i, o := range ops {
+		if o.reply == nil {
+			front = i + 1 // no client is blocked on it, so it is not concurrent with later requests
+		} else if _, ok := o.Request.(semaphore.Release); ok && o.firstInBatch {
+			copy(ops[front+1:], ops[front:i])
+			ops[front] = o
+			front++
+		}
+	}
 }

@@ -52,7 +52,7 @@ func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, b
 		w := ws.lock(requests[i].Semaphore())
 		for ; i < len(requests) && requests[i].Semaphore() == w.name; i++ {
 			o := &ops[i]
-			o.Request, o.reply, o.batch = requests[i], &replies[i], &batch
+			o.Request, o.reply, o.batch, o.firstInBatch = requests[i], &replies[i], &batch, i == 0
 			w.add(o, began)
 		}
 		if w.claimCall() {
