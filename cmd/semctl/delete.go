@@ -28,6 +28,8 @@ semaphore does not exist, or if permits are held and --force is not set.`,
 			}
 			o := object{{"semaphore", name}, {"deleted", deleted}}
 			switch {
+			case errors.Is(err, client.ErrInUse):
+				return exitErrorf(exitRejected, "INUSE permits are held; add --force to delete it anyway")
 			case err != nil && !errors.Is(err, client.ErrNoSemaphore):
 				return err
 			case !deleted:

@@ -99,8 +99,6 @@ func hint(cmd *cobra.Command, err error) string {
 		return "add --capacity N to create it"
 	case errors.Is(err, client.ErrHolderInUse):
 		return "use another --holder, or take over with --fresh"
-	case errors.Is(err, client.ErrInUse):
-		return "add --force to delete it anyway"
 	case errors.Is(err, &client.Error{Code: "NOAUTH"}):
 		return "set --password-file or SEMCTL_PASSWORD"
 	case errors.Is(err, syscall.ECONNREFUSED):
