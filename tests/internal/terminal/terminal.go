@@ -1,4 +1,4 @@
-// Package terminal runs programs in a terminal that tests can look at: a tmux session of its own.
+// Package terminal runs programs in a private tmux session, so that tests can type and read the screen.
 package terminal
 
 import (
@@ -11,15 +11,15 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 )
 
-// Terminal is a session. Its methods are for the test's own goroutine.
+// Terminal is a tmux session. Call its methods only from the test's goroutine.
 type Terminal struct {
-	Socket string // of tmux, in a folder of its own
+	Socket string // path of the tmux server's socket
 
 	t   testing.TB
 	env []string
 }
 
-// New prepares a session for the length of the test, with this environment. Nothing runs in it yet.
+// New returns a terminal with the given environment. Call Start to open it.
 func New(t testing.TB, env []string) *Terminal {
 	t.Helper()
 	return &Terminal{
@@ -28,14 +28,14 @@ func New(t testing.TB, env []string) *Terminal {
 	}
 }
 
-// Start runs a shell command in a screen of that size. The session ends with the test.
+// Start runs a shell command in a window of the given size, until the test ends.
 func (term *Terminal) Start(width, height int, command string) {
 	term.t.Helper()
 	term.Tmux("-f", "/dev/null", "new-session", "-d", "-x", fmt.Sprint(width), "-y", fmt.Sprint(height), command)
 	term.t.Cleanup(func() { term.Tmux("kill-server") })
 }
 
-// Tmux carries out a command of tmux and returns what it prints.
+// Tmux runs a tmux command and returns its output.
 func (term *Terminal) Tmux(args ...string) string {
 	term.t.Helper()
 	c := exec.Command("tmux", append([]string{"-S", term.Socket}, args...)...)
@@ -47,7 +47,7 @@ func (term *Terminal) Tmux(args ...string) string {
 	return string(out)
 }
 
-// Press sends keys, by tmux's names.
+// Press sends keys by their tmux names, such as Enter or C-c.
 func (term *Terminal) Press(keys ...string) {
 	term.t.Helper()
 	term.Tmux(append([]string{"send-keys"}, keys...)...)
@@ -59,7 +59,7 @@ func (term *Terminal) Enter(line string) {
 	term.Press(line, "Enter")
 }
 
-// Await waits until the screen shows all of these, and returns it.
+// Await waits until the screen contains all texts, and returns the screen.
 func (term *Terminal) Await(texts ...string) string {
 	term.t.Helper()
 	var screen string
@@ -67,7 +67,7 @@ func (term *Terminal) Await(texts ...string) string {
 		screen = term.Tmux("capture-pane", "-p")
 		for _, text := range texts {
 			if !strings.Contains(screen, text) {
-				return fmt.Errorf("got this screen, want %q on it:\n%s", text, screen)
+				return fmt.Errorf("the screen does not contain %q:\n%s", text, screen)
 			}
 		}
 		return nil

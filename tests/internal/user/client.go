@@ -8,16 +8,16 @@ import (
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-// Patience is how long a test waits for what must happen. It is far beyond what a server needs.
+// Patience bounds the wait for a reply. It is generous, so that a slow machine does not fail a test.
 const Patience = 40 * time.Second
 
-// Client is a connection whose failures fail the test. It has one user at a time.
+// Client is a connection that fails the test on any I/O error. It is not safe for concurrent use.
 type Client struct {
 	testing.TB
 	*resp.Conn
 }
 
-// Dial connects for the length of the test.
+// Dial opens a connection that is closed when the test ends.
 func Dial(t testing.TB, addr string) *Client {
 	t.Helper()
 	c, err := resp.Dial(addr)
@@ -28,7 +28,7 @@ func Dial(t testing.TB, addr string) *Client {
 	return &Client{TB: t, Conn: c}
 }
 
-// Say writes a command without waiting for its reply.
+// Say sends a command without waiting for its reply.
 func (c *Client) Say(args ...any) {
 	c.Helper()
 	if err := c.Send(args...); err != nil {
@@ -46,14 +46,14 @@ func (c *Client) Hear() any {
 	return reply
 }
 
-// Ask carries out a command.
+// Ask sends a command and returns its reply.
 func (c *Client) Ask(args ...any) any {
 	c.Helper()
 	c.Say(args...)
 	return c.Hear()
 }
 
-// Want carries out a command and compares the reply as text.
+// Want sends a command and checks that the reply prints the same as want.
 func (c *Client) Want(want any, args ...any) {
 	c.Helper()
 	if got := fmt.Sprint(c.Ask(args...)); got != fmt.Sprint(want) {
@@ -61,7 +61,7 @@ func (c *Client) Want(want any, args ...any) {
 	}
 }
 
-// Acquire carries out an ACQUIRE that must be granted.
+// Acquire sends SEM.ACQUIRE and expects a grant.
 func (c *Client) Acquire(args ...any) Grant {
 	c.Helper()
 	c.Say(append([]any{"SEM.ACQUIRE"}, args...)...)
@@ -78,7 +78,7 @@ func (c *Client) Granted() Grant {
 	return g
 }
 
-// Refused reads a reply that must be an error of this code, and returns its text.
+// Refused reads a reply that must be an error with the given code, and returns its text.
 func (c *Client) Refused(code string) string {
 	c.Helper()
 	reply := c.Hear()
@@ -88,13 +88,13 @@ func (c *Client) Refused(code string) string {
 	return fmt.Sprint(reply)
 }
 
-// IsError reports whether a reply is an error of this code.
+// IsError reports whether reply is an error with the given code.
 func IsError(reply any, code string) bool {
 	e, ok := reply.(resp.Error)
 	return ok && e.Code() == code
 }
 
-// Info is the numbers of SEM.INFO.
+// Info returns the integer fields of SEM.INFO.
 func (c *Client) Info(key string) map[string]int64 {
 	c.Helper()
 	reply := c.Ask("SEM.INFO", key)
@@ -111,8 +111,7 @@ func (c *Client) Info(key string) map[string]int64 {
 	return fields
 }
 
-// Books says how a semaphore differs from so many permits in use and available, and so many waiters; nil: it
-// does not.
+// Books returns an error unless the semaphore has the given counts.
 func (c *Client) Books(key string, inUse, available, waiters int64) error {
 	c.Helper()
 	i := c.Info(key)

@@ -2,7 +2,7 @@ package user
 
 import "fmt"
 
-// Grant is what ACQUIRE answers, with the slots where it was asked for them. Leased is in milliseconds.
+// Grant is the reply to SEM.ACQUIRE. Leased is in milliseconds. Slots is set only if requested.
 type Grant struct {
 	Holder              string
 	Token, Slot, Leased int64
@@ -10,12 +10,12 @@ type Grant struct {
 	Slots               []int64
 }
 
-// AsGrant reads a reply as a grant.
+// AsGrant decodes a grant.
 func AsGrant(reply any) (Grant, error) {
-	not := fmt.Errorf("got %v, want a grant", reply)
+	errNoGrant := fmt.Errorf("got %v, want a grant", reply)
 	parts, ok := reply.([]any)
 	if !ok || len(parts) < 5 {
-		return Grant{}, not
+		return Grant{}, errNoGrant
 	}
 	holder, ok := parts[0].(string)
 	var numbers [4]int64
@@ -24,23 +24,23 @@ func AsGrant(reply any) (Grant, error) {
 		ok, numbers[i] = ok && isNumber, n
 	}
 	if !ok {
-		return Grant{}, not
+		return Grant{}, errNoGrant
 	}
 	g := Grant{Holder: holder, Token: numbers[0], Slot: numbers[1], Leased: numbers[2], Replayed: numbers[3] == 1}
 	if len(parts) == 6 {
 		if g.Slots, ok = asSlots(parts[5]); !ok {
-			return Grant{}, not
+			return Grant{}, errNoGrant
 		}
 	}
 	return g, nil
 }
 
-// asSlots reads ranges of slots.
+// asSlots expands a list of slot ranges.
 func asSlots(reply any) (slots []int64, ok bool) {
-	runs, ok := reply.([]any)
-	for _, run := range runs {
-		ends, isRun := run.([]any)
-		if !isRun || len(ends) != 2 {
+	ranges, ok := reply.([]any)
+	for _, r := range ranges {
+		ends, isRange := r.([]any)
+		if !isRange || len(ends) != 2 {
 			return nil, false
 		}
 		first, isFirst := ends[0].(int64)
