@@ -36,7 +36,7 @@ test-all: redis terminal ## Run all tests with the race detector, then all clien
 
 .PHONY: docs
 docs: ## Regenerate the reference pages
-	$(GO) test ./server ./cmd/semserver ./cmd/semctl -run TestReference -update
+	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/clients -run TestReference -update
 
 .PHONY: faults
 faults: ## Kill a node under load, ROUNDS (200) times

@@ -81,7 +81,8 @@ local function execute(argv, previous)
 
   if servers[caller.id] and exists() then reply_config(CONFIG) end
   if sem.waiting > 0 or budget <= 0 then reply_schedule() end
-  if sem.expirations > expirations or reclaimed > 0 then reply(EXPIRED, max(0, sem.expirations - expirations), reclaimed) end
+  local expired = sem.expirations - expirations -- negative after a delete
+  if expired > 0 or reclaimed > 0 then reply(EXPIRED, max(0, expired), reclaimed) end
   return cmsgpack.pack(results)
 end
 

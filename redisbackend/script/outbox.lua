@@ -106,7 +106,8 @@ function store_servers(fields)
   for id, server in pairs(servers) do
     if server and server.changed then
       fields[#fields + 1] = server_field(id)
-      fields[#fields + 1] = pack_record(SERVER_RECORD, server.heartbeat, server.evicted and 1 or 0) .. table.concat(server.outbox)
+      fields[#fields + 1] = pack_record(SERVER_RECORD, server.heartbeat, server.evicted and 1 or 0)
+        .. table.concat(server.outbox)
       if server.notified then redis.pcall('PUBLISH', caller.channel_prefix .. id, caller.semaphore) end
     end
   end

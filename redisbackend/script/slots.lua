@@ -18,7 +18,8 @@ end
 local function load_slots(n)
   local loaded = #stored_slots
   if loaded >= stored_taken + n or loaded >= sem.slot_gaps then return end
-  local page = call('ZRANGE', SLOTS, decimal(loaded), decimal(loaded + max(n, caller.demand < BUDGET and caller.demand or 0) - 1))
+  if caller.demand < BUDGET then n = max(n, caller.demand) end
+  local page = call('ZRANGE', SLOTS, decimal(loaded), decimal(loaded + n - 1))
   for i = 1, #page do stored_slots[loaded + i] = page[i] + 0 end
 end
 
