@@ -55,6 +55,7 @@ var arrows = map[string][]string{
 	"internal/reread":              {},
 	"internal/resp":                {},
 	"internal/testutil":            {},
+	"internal/transcript":          {"/internal/resp", "/internal/testutil"},
 	"internal/version":             {},
 	"semservertest":                {"/fsm", "/semaphore", "/server"},
 	"semaphore/semtest":            {"/internal/testutil", "/semaphore"},
