@@ -11,19 +11,20 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/transcript"
 	"github.com/semserver/semserver/semaphore"
 )
 
 var rewrite = flag.Bool("rewrite", false, "regenerate the transcripts in testdata; review the result like code")
 
-// TestTranscripts plays testdata/*.txt. A transcript is blocks of lines, each one entry of the log:
+// TestTranscripts plays testdata/*.txt, which use the line syntax of package transcript. Each block is a log entry:
 //
-//	at 100 from 2          the clock in milliseconds, and the node it came through
-//	acquire k b wait 500   requests
-//	lost 2 grace 50        or a lost process
-//	= queued               the output: replies,
-//	! 1/3 nil              events by ticket,
-//	: k 1 of 1 …           and the state
+//	log> at 100 from 2          the clock in milliseconds, and the node it came through
+//	log> acquire k b wait 500   requests
+//	log> lost 2 grace 50        or a lost process
+//	reply< queued               the output: replies,
+//	event< 1/3 nil              events by ticket,
+//	state< k 1 of 1             and the state
 func TestTranscripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txt")
 	if err != nil || len(files) == 0 {
@@ -61,13 +62,17 @@ func play(t *testing.T, script string) string {
 		b, head := NewEntry(NewestVersion, testTerm), (options)(nil)
 		var requests []semaphore.Request
 		for line := range strings.Lines(block + "\n") {
-			if strings.ContainsAny(line[:1], "=!:") {
+			parsed, err := transcript.ParseLine(line)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if parsed.Op == "<" {
 				continue
 			}
 			out.WriteString(line)
-			fields := strings.Fields(line)
+			fields := strings.Fields(parsed.Text)
 			switch {
-			case len(fields) == 0 || fields[0] == "#":
+			case len(fields) == 0:
 			case fields[0] == "at":
 				head = parseOptions(t, fields)
 			case fields[0] == "lost":
@@ -186,26 +191,26 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 func describe(out *strings.Builder, s *State, o Result) {
 	for _, b := range o.Batches {
 		for _, r := range b.Replies {
-			fmt.Fprintf(out, "= %s\n", formatReply(r))
+			fmt.Fprintf(out, "reply< %s\n", formatReply(r))
 		}
 	}
 	for _, e := range o.Events {
-		fmt.Fprintf(out, "! %d/%d %s\n", e.Ticket.Process, e.Ticket.Number, formatReply(e.Reply))
+		fmt.Fprintf(out, "event< %d/%d %s\n", e.Ticket.Process, e.Ticket.Number, formatReply(e.Reply))
 	}
 	s.records.Scan(func(_ uint64, rec *record) bool {
 		m := s.byName[rec.name]
-		fmt.Fprintf(out, ": %s %d of %d, %d available", rec.name, m.inUse, rec.capacity, m.usage().Available)
+		fmt.Fprintf(out, "state< %s %d of %d, %d available", rec.name, m.inUse, rec.capacity, m.usage().Available)
 		if m.quarantined > 0 {
 			fmt.Fprintf(out, ", %d in quarantine", m.quarantined)
 		}
 		fmt.Fprintf(out, "%s\n", rec.settings)
 		rec.grants.Scan(func(_ int64, g *grant) bool {
-			fmt.Fprintf(out, ":   %s holds %s under %d until %s\n", g.holder(), formatSlots(g.slots()), g.token, formatTime(g.deadline()))
+			fmt.Fprintf(out, "state<   %s holds %s under %d until %s\n", g.holder(), formatSlots(g.slots()), g.token, formatTime(g.deadline()))
 			return true
 		})
 		if rec.queue != nil {
 			rec.queue.Scan(func(_ uint64, w *waiter) bool {
-				fmt.Fprintf(out, ":   %s waits for %d until %s\n", w.holder(), w.permits, formatTime(w.deadline()))
+				fmt.Fprintf(out, "state<   %s waits for %d until %s\n", w.holder(), w.permits, formatTime(w.deadline()))
 				return true
 			})
 		}
