@@ -51,14 +51,12 @@ linters:
           deny:
             - { pkg: "github.com/semserver/semserver/server", desc: "backends must not depend on a client protocol" }
             - { pkg: "github.com/semserver/semserver/httpapi", desc: "only cmd/semserver connects these packages" }
-            - { pkg: "github.com/tidwall/redcon", desc: "backends must not depend on a client protocol" }
         redisbackend:
           files: ["**/redisbackend/**/*.go", "!$test"]
           deny:
             - { pkg: "github.com/semserver/semserver/cluster", desc: "backends must not depend on each other" }
             - { pkg: "github.com/semserver/semserver/server", desc: "backends must not depend on a client protocol" }
             - { pkg: "github.com/semserver/semserver/httpapi", desc: "backends must not depend on a client protocol" }
-            - { pkg: "github.com/tidwall/redcon", desc: "backends must not depend on a client protocol" }
         client: # imported by users, so keep its dependencies minimal
           files: ["**/client/*.go", "!$test"]
           list-mode: strict

@@ -1,221 +1,230 @@
 package server
 
 import (
+	"slices"
 	"strings"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/acl"
 )
 
-// command describes one command: how it is written, what it does, and who carries it out. Exactly
-// one of parse, run and subs is set.
+// command is an entry in the command table.
 type command struct {
-	name    string // in lower case
-	usage   string // its arguments (see parseUsage); arity and documentation follow from it
-	summary string
-	group   string // as in Redis's documentation
-	flags   flags
-	keyed   bool   // the first argument is the key; where it may be repeated, all are
-	also    string // ACL categories that do not follow from the rest
-	// hears reports whether a user may subscribe to each of the arguments; nil: they are no channels.
-	hears func(*acl.User, []byte) bool
-	// privileged are options that need a right besides: who may use the command may not for that reason use them.
-	privileged []*command
-	// needs is the command, described before, to which such an option needs the right in place of one of its own.
-	needs string
+	name       string // lower case
+	usage      string // syntax of the arguments; see parseUsage
+	summary    string
+	reply      string // Markdown for the reference
+	flags      commandFlags
+	privileged *privilegedOption
 
-	parse func(*rules, *arguments) call // makes a request to the backend
-	run   func(*conn, [][]byte) error   // answers by itself; args[0] is the command's name
-	subs  []*command                    // commands of two words; their name is the second one
+	// A command needs one of these.
+	parse       func(*parser) semaphore.Request
+	handle      handler
+	subcommands []*command
 
-	full      string // its words, with | between them, as in COMMAND
-	arguments []argument
-	arity     int
-	index     int // in the table, for counters
-	right     int // its place in table.rights
-	byName    map[string]*command
+	// The remaining fields are derived.
+	fullName  string // "client|id" for a subcommand
+	group     string // as in Redis's documentation
+	args      []argSpec
+	options   []string // option keywords in args
+	minArgs   int      // including the command's name
+	variadic  bool
+	keyAccess acl.Access // to the first argument, or 0 if that is not a key
+	calls     prometheus.Counter
 }
 
-// flags say what may be done with a command, in the words of COMMAND INFO.
-type flags uint
+// A handler executes a command that does not use the backend. It receives the arguments after the command's
+// name, and returns a reply for writer.value.
+type handler func(c *conn, args []string) (any, error)
+
+// privilegedOption is an option that needs a permission in addition to that of its command. The permission is
+// the name of another command, or "command|option".
+type privilegedOption struct {
+	option, permission string
+}
+
+type commandFlags uint
 
 const (
-	flagWrite flags = 1 << iota
+	flagWrite commandFlags = 1 << iota
 	flagReadonly
 	flagBlocking
 	flagFast
 	flagAdmin
 	flagPubsub
-	flagNoAuth     // also before authentication
-	flagNoMulti    // not within MULTI
-	flagNoQueue    // carried out at once, also within MULTI
-	flagSubscribed // also on a connection that has subscribed
-	flagFree       // no rule takes it from a user
+	flagDangerous      // in @dangerous, but not in @admin
+	flagNoAuth         // allowed before authentication
+	flagNoACL          // allowed for every user
+	flagNoMulti        // rejected inside MULTI
+	flagNoQueue        // executed immediately inside MULTI
+	flagSubscriberMode // allowed after SUBSCRIBE in RESP2
 )
 
-func (f flags) has(x flags) bool { return f&x != 0 }
+// has reports whether the command has any of the flags.
+func (c *command) has(flags commandFlags) bool { return c.flags&flags != 0 }
 
-// words are the flags that COMMAND INFO knows.
-func (f flags) words() []string {
-	var words []string
-	for _, w := range []struct {
-		flag flags
-		word string
-	}{
-		{flagWrite, "write"}, {flagReadonly, "readonly"}, {flagBlocking, "blocking"}, {flagFast, "fast"},
-		{flagAdmin, "admin"}, {flagPubsub, "pubsub"}, {flagNoAuth, "no_auth"}, {flagNoMulti, "no_multi"},
-	} {
-		if f.has(w.flag) {
-			words = append(words, w.word)
+// commandTable holds all commands.
+type commandTable struct {
+	list   []*command          // without subcommands
+	byName map[string]*command // by fullName
+}
+
+func newCommandTable() *commandTable {
+	t := &commandTable{byName: map[string]*command{}}
+	addGroup := func(group string, commands ...*command) {
+		t.list = append(t.list, commands...)
+		for _, c := range commands {
+			t.add(c, group, c.name)
 		}
 	}
-	return words
-}
-
-// complete derives what follows from the description. words is how many words name the command.
-func (c *command) complete(words int) {
-	if c.full == "" {
-		c.full = c.name
-	}
-	c.arguments = parseUsage(c.usage)
-	c.arity = arity(words, c.arguments)
-	if len(c.subs) == 0 {
-		return
-	}
-	c.arity = -2
-	if c.run != nil {
-		c.arity = -1
-	}
-	// The flags of a command of two words are those of its subcommands, but for its help, which harms nobody.
-	for _, s := range c.subs {
-		s.flags |= c.flags
-	}
-	if c.run == nil {
-		c.flags = 0
-	}
-	help := &command{name: "help", summary: "Lists these commands.", run: runSubHelp}
-	if c.group == groupSemaphore {
-		help.flags = flagFree
-	}
-	c.subs = append(c.subs, help)
-	c.byName = map[string]*command{}
-	for _, s := range c.subs {
-		s.full, s.group, s.also, s.index = c.name+"|"+s.name, c.group, s.also+c.also, c.index
-		s.complete(words + 1)
-		c.byName[s.name] = s
-	}
-}
-
-// fits reports whether a command may have so many arguments, its name included.
-func (c *command) fits(n int) bool {
-	if c.arity < 0 {
-		return n >= -c.arity
-	}
-	return n == c.arity
-}
-
-// request parses the words behind the name, with a to work in. It is total and changes nothing else.
-func (c *command) request(r *rules, a *arguments, words [][]byte) (call, *semaphore.Error) {
-	*a = arguments{rest: words, key: a.key}
-	q := c.parse(r, a)
-	if len(a.rest) > 0 {
-		a.fail("unknown option '%s'", printable(a.rest[0]))
-	}
-	a.rest = nil // the words are soon overwritten, or given back
-	q.command = c
-	return q, a.err
-}
-
-// table holds every command under its name.
-type table struct {
-	all    []*command // as described, in order
-	byName map[string]*command
-	exec   *command
-	rights acl.Commands // all that a user can be allowed
-}
-
-func newTable() *table {
-	t := &table{byName: map[string]*command{}}
-	for _, group := range [][]*command{semaphoreCommands(), connectionCommands(), serverCommands(), pubsubCommands(), transactionCommands()} {
-		t.all = append(t.all, group...)
-	}
-	for i, c := range t.all {
-		c.index = i
-		c.complete(1)
-		t.byName[c.name] = c
-		t.permit(c)
-	}
-	t.exec = t.byName["exec"]
+	addGroup("semaphore", semaphoreCommands()...)
+	addGroup("transactions", transactionCommands()...)
+	addGroup("connection", connectionCommands()...)
+	addGroup("server", serverCommands()...)
+	addGroup("pubsub", pubsubCommands()...)
 	return t
 }
 
-// permit makes a right of a command, and one of each of its subcommands and privileged options.
-func (t *table) permit(c *command) {
-	c.right = len(t.rights)
-	t.rights = append(t.rights, acl.Command{Name: c.full, Categories: c.categories()})
-	for _, s := range c.subs {
-		t.permit(s)
+// add indexes a command and its subcommands, and sets their derived fields.
+func (t *commandTable) add(c *command, group, fullName string) {
+	t.byName[fullName] = c
+	c.fullName, c.group, c.args = fullName, group, parseUsage(c.usage)
+	c.options = keywords(c.args)
+	c.minArgs = 1 + strings.Count(fullName, "|")
+	for _, arg := range c.args {
+		c.minArgs += int(oneIf(!arg.optional))
+		c.variadic = c.variadic || arg.optional || arg.multiple
 	}
-	for _, o := range c.privileged {
-		if o.needs != "" {
-			o.full, o.right = o.needs, t.byName[o.needs].right
-			continue
+	if len(c.args) > 0 && c.args[0].kind == "key" {
+		c.keyAccess = acl.Read
+		if c.has(flagWrite) {
+			c.keyAccess = acl.Write
 		}
-		o.full, o.group = c.full+"|"+o.name, c.group
-		t.permit(o)
-		t.rights[o.right].Option = true
+	}
+	if c.subcommands == nil {
+		return
+	}
+	c.variadic = true
+	if c.handle == nil {
+		c.minArgs++
+	}
+	c.subcommands = append(c.subcommands, &command{name: "help", summary: "Lists the subcommands.", flags: flagNoACL,
+		handle: func(*conn, []string) (any, error) { return helpLines(c.subcommands), nil }})
+	for _, sub := range c.subcommands {
+		t.add(sub, group, fullName+"|"+sub.name)
 	}
 }
 
-// find returns the command of that name in any case, or nil.
-func (t *table) find(name []byte) *command { return findCommand(t.byName, name) }
-
-// isExec reports whether that name, in any case, is EXEC.
-func (t *table) isExec(name []byte) bool { return t.find(name) == t.exec }
-
-// sub returns the subcommand of that name in any case, or nil.
-func (c *command) sub(name []byte) *command { return findCommand(c.byName, name) }
-
-func findCommand(in map[string]*command, name []byte) *command {
-	var buf [maxWord]byte
-	return in[string(lower(&buf, name))]
-}
-
-// errWrongNumber is Redis's refusal of too few or too many arguments.
-func errWrongNumber(name string) *semaphore.Error {
-	return semaphore.Errorf(semaphore.CodeInvalid, "wrong number of arguments for '%s' command", name)
-}
-
-// errUnknown is Redis's refusal of a command that there is not.
-func errUnknown(args [][]byte) *semaphore.Error {
-	var with strings.Builder
-	for _, a := range args[1:] {
-		if with.Len() >= 128 {
-			break
+// lookup finds the command or subcommand that args start with, and checks its arity. It returns the arguments
+// after the name. With an error, it still returns the command if it exists.
+func (t *commandTable) lookup(args [][]byte) (cmd *command, rest [][]byte, err error) {
+	name := appendLower(make([]byte, 0, 2*maxKeywordBytes), args[0])
+	cmd, rest = t.byName[string(name)], args[1:]
+	if cmd == nil || cmd.name != cmd.fullName {
+		return nil, nil, errUnknownCommand(args)
+	}
+	if cmd.subcommands != nil && len(rest) > 0 {
+		sub := t.byName[string(appendLower(append(name, '|'), rest[0]))]
+		if sub == nil {
+			return cmd, nil, errorf("unknown subcommand '%s'. Try %s HELP.", truncate(rest[0]), strings.ToUpper(cmd.name))
 		}
-		with.WriteString("'" + first(a, 128-with.Len()) + "' ")
+		cmd, rest = sub, rest[1:]
 	}
-	return semaphore.Errorf(semaphore.CodeInvalid, "unknown command '%s', with args beginning with: %s", first(args[0], 128), with.String())
-}
-
-// errUnknownSub is Redis's refusal of a subcommand that there is not.
-func errUnknownSub(c *command, name []byte) *semaphore.Error {
-	return semaphore.Errorf(semaphore.CodeInvalid, "unknown subcommand '%s'. Try %s HELP.", asWritten(name), strings.ToUpper(c.name))
-}
-
-// errSubArguments is Redis's refusal of a subcommand whose arguments do not go together.
-func errSubArguments(args [][]byte) *semaphore.Error {
-	return semaphore.Errorf(semaphore.CodeInvalid, "unknown subcommand or wrong number of arguments for '%s'. Try %s HELP.",
-		asWritten(args[1]), strings.ToUpper(string(args[0])))
-}
-
-// runSubHelp lists the subcommands of a command.
-func runSubHelp(c *conn, args [][]byte) error {
-	of := c.server.table.find(args[0])
-	c.out.array(len(of.subs))
-	for _, s := range of.subs {
-		line := strings.TrimSpace(strings.ToUpper(of.name+" "+s.name) + " " + s.usage)
-		c.out.status(line + " - " + s.summary)
+	if len(args) < cmd.minArgs || len(args) > cmd.minArgs && !cmd.variadic {
+		return cmd, nil, errWrongArity(cmd.fullName)
 	}
-	return nil
+	return cmd, rest, nil
+}
+
+// maxKeywordBytes exceeds the length of every command name.
+const maxKeywordBytes = 24
+
+// appendLower appends up to maxKeywordBytes of word, in lower case.
+func appendLower(dst, word []byte) []byte {
+	for _, b := range word[:min(len(word), maxKeywordBytes)] {
+		if 'A' <= b && b <= 'Z' {
+			b += 'a' - 'A'
+		}
+		dst = append(dst, b)
+	}
+	return dst
+}
+
+func (t *commandTable) inGroup(group string) []*command {
+	return slices.DeleteFunc(slices.Clone(t.list), func(c *command) bool { return c.group != group })
+}
+
+// permissions returns everything that an ACL rule can name.
+func (t *commandTable) permissions() []acl.Permission {
+	var all []acl.Permission
+	for name, c := range t.byName {
+		all = append(all, acl.Permission{Name: name, Categories: c.categories()})
+		if p := c.privileged; p != nil && t.byName[p.permission] == nil {
+			option := command{group: c.group, flags: flagAdmin}
+			all = append(all, acl.Permission{Name: p.permission, Categories: option.categories(), Option: true})
+		}
+	}
+	return all
+}
+
+// categories returns the command's ACL categories, in Redis's order.
+func (c *command) categories() []string {
+	return namesIf([]condition{
+		{"@read", c.has(flagReadonly)},
+		{"@write", c.has(flagWrite)},
+		{"@pubsub", c.has(flagPubsub)},
+		{"@admin", c.has(flagAdmin)},
+		{"@fast", c.has(flagFast)},
+		{"@slow", !c.has(flagFast)},
+		{"@blocking", c.has(flagBlocking)},
+		{"@dangerous", c.has(flagAdmin | flagDangerous)},
+		{"@connection", c.group == "connection" && c.handle != nil},
+		{"@transaction", c.group == "transactions"},
+		{"@semaphore", c.group == "semaphore"},
+	})
+}
+
+type condition struct {
+	name  string
+	holds bool
+}
+
+// namesIf returns the names of the conditions that hold.
+func namesIf(conditions []condition) (names []string) {
+	for _, c := range conditions {
+		if c.holds {
+			names = append(names, c.name)
+		}
+	}
+	return names
+}
+
+// syntax returns the command's name and usage, such as "CLIENT SETNAME name".
+func (c *command) syntax() string {
+	return strings.TrimSpace(strings.ToUpper(strings.ReplaceAll(c.fullName, "|", " ")) + " " + c.usage)
+}
+
+// runnable returns commands and their subcommands, without HELP subcommands and without containers such as CLIENT.
+func runnable(commands []*command) (all []*command) {
+	for _, c := range commands {
+		if c.name != "help" && (c.parse != nil || c.handle != nil) {
+			all = append(all, c)
+		}
+		all = append(all, runnable(c.subcommands)...)
+	}
+	return all
+}
+
+func helpLines(commands []*command) (lines array) {
+	for _, c := range runnable(commands) {
+		lines = append(lines, status(c.syntax()+" - "+c.summary))
+	}
+	return lines
+}
+
+// always returns a handler with a fixed reply.
+func always(reply any) handler {
+	return func(*conn, []string) (any, error) { return reply, nil }
 }

@@ -12,7 +12,7 @@ import (
 
 // Config configures a Server. Start from [DefaultConfig]: the zero value is not valid.
 type Config struct {
-	// Limits are enforced and validated by the backend. The server reports them in CONFIG GET.
+	// Limits are enforced and validated by the backend. The server reports them in INFO.
 	Limits semaphore.Limits
 	// MaxWait and MaxLease are the longest WAIT and LEASE that a client may request.
 	MaxWait, MaxLease time.Duration

@@ -1,11 +1,13 @@
 package server
 
 import (
-	"cmp"
 	"container/list"
+	"crypto/tls"
 	"errors"
+	"io"
 	"net"
-	"sync"
+	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -14,264 +16,200 @@ import (
 )
 
 const (
-	// keepRun is how much room for runs an idle connection keeps.
-	keepRun = 16
-	// restAfter is how long a silent connection keeps its read buffer, at most. Borrowing one anew
-	// costs a system call more, which a client that speaks often should not pay.
-	restAfter = time.Second
+	// releaseBuffersAfter is how long an idle connection keeps its read buffer. The first read without a buffer
+	// costs an extra system call, which busy clients should not pay.
+	releaseBuffersAfter = time.Second
+	// closeTimeout is how long a closing connection tries to deliver its last reply.
+	closeTimeout = 200 * time.Millisecond
 )
 
-var (
-	// errQuit ends a connection after its replies have been written.
-	errQuit = errors.New("connection is to be closed")
-	// errStopping ends a connection because the server stops.
-	errStopping = errors.New("server is stopping")
-)
-
-// conn is one client. Its fields belong to the goroutine that serves it, but for those at the end.
+// conn is a client connection.
 type conn struct {
-	server *Server
-	wire   net.Conn // as it was accepted: others may interrupt and close it
-	net    net.Conn // what is read and written: the same, or TLS over it
-	socket *socket
-	tap    *tap // beneath TLS; nil: there is none
-	id     uint64
-	remote string
-	local  string
-	born   time.Time
+	// These fields never change.
+	server        *Server
+	id            uint64
+	raw           net.Conn // as accepted, without TLS
+	remoteAddr    string
+	localAddr     string
+	remoteIP      string // empty for loopback and Unix sockets
+	hasClientCert bool   // the TLS handshake requires a verified certificate
+	created       time.Time
 
-	in        reader
-	out       output
-	gone      error     // the client has hung up; what was read before is still carried out
-	broken    error     // a reply could not be written: nothing more will be
-	certified bool      // has had to show a certificate
-	astray    bool      // speaks without TLS to a port with it
-	overheard bool      // more has been read since commands were last looked for
-	settled   bool      // has completed a command
-	arrived   bool      // is no newcomer any more
-	unknown   time.Time // since when it has been expected to say who it is
-	partial   time.Time // when the command being received was first found incomplete
-	readBy    time.Time // the deadlines in force; zero: none
-	writeBy   time.Time
-	users     *acl.Users // as the client was last looked at
-	user      *acl.User  // who it is
-	rules     rules
-	words     arguments // of the command that is being parsed
-	run       []call
-	requests  []semaphore.Request
-	multi     *transaction
-	silence   silence
-	channels  subscriptions // changed under mu, by this goroutine alone
-	tracking  tracking
+	// These fields belong to the connection's goroutine.
+	stream   net.Conn // raw, or TLS on top of it
+	socket   *socket
+	peek     *peekConn // nil without TLS
+	in       reader
+	out      writer
+	readErr  error // the client has disconnected; buffered commands are still executed
+	writeErr error // a write failed, and the socket is closed
+	closing  bool  // close after the next flush
+	peeked   bool  // peekTLS has buffered input since the last read
+	timeouts timeouts
+	pending  *list.Element // in Server.pending; nil once the connection is established
+	users    *userSet      // the version that user belongs to
+	user     *acl.User
+	parser   parser
+	batch    []call
+	requests []semaphore.Request // reused by callBackend
+	unsent   []unsentGrant
+	tx       *transaction // nil outside MULTI
+	channels []string     // subscriptions
 
-	waiting atomic.Pointer[wait]    // the command that stands in line
-	spoke   atomic.Int64            // when the client was last heard, in Unix milliseconds
-	last    atomic.Pointer[command] // what it said
-
-	loggedOut atomic.Bool // disconnected because its credentials are no longer valid
-
-	newcomer *list.Element // among Server.newcomers, whose lock guards it
-
-	mu    sync.Mutex // guards what follows
-	shown identity
+	// These fields are also read by other goroutines.
+	info        atomic.Pointer[clientInfo]
+	blocked     atomic.Pointer[blockedCall]
+	lastCommand atomic.Pointer[command]
+	lastRead    atomic.Int64 // Unix milliseconds
 }
 
-// identity is what a client says about itself, for others to see.
-type identity struct {
+// clientInfo is the state that CLIENT LIST shows. It is copied on write.
+type clientInfo struct {
 	name, libName, libVersion string
-	db, proto                 int
+	protocol, subscriptions   int
 	login                     login
 }
 
-// serve reads and carries out commands until the connection ends, and closes it.
+func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
+	c := &conn{
+		server:     s,
+		id:         s.lastConnID.Add(1),
+		raw:        raw,
+		remoteAddr: formatAddr(raw.RemoteAddr()),
+		localAddr:  formatAddr(raw.LocalAddr()),
+		created:    time.Now(),
+		stream:     raw,
+		socket:     newSocket(raw),
+		in:         reader{pool: &s.buffers},
+		out:        writer{pool: &s.buffers},
+		parser:     parser{server: s},
+		users:      s.users.current.Load(),
+	}
+	if tcp, ok := raw.RemoteAddr().(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
+		c.remoteIP = tcp.IP.String()
+	}
+	if tlsConfig != nil {
+		c.useTLS(tlsConfig)
+	}
+	c.lastRead.Store(c.created.UnixMilli())
+	c.reset()
+	return c
+}
+
+// serve runs the connection until it is closed. A pipeline takes one read, one call to the backend and one write.
 func (c *conn) serve() {
+	defer c.server.unregister(c)
 	defer c.close()
-	if !c.shakeHands() {
+	if c.peek != nil && !c.handshake() {
 		return
 	}
 	for {
-		err := c.execute()
-		if e := c.flush(); err == nil {
-			err = e
-		}
-		if errors.Is(err, errQuit) {
-			c.linger()
-		}
-		if err != nil {
-			return
-		}
-		if err := c.read(); err != nil {
+		c.execBuffered()
+		c.flush()
+		if c.closing || c.writeErr != nil || c.read() != nil {
 			return
 		}
 	}
 }
 
-// close says farewell where that is of use: under TLS it may take seconds.
-func (c *conn) close() {
-	if c.broken != nil {
-		c.cut()
-		return
-	}
-	c.net.Close()
-}
-
-// execute carries out every command that has been received completely.
-func (c *conn) execute() error {
-	for {
-		args, err := c.in.next()
+// execBuffered executes every complete command in the read buffer.
+func (c *conn) execBuffered() {
+	for !c.closing && c.writeErr == nil {
+		args, err := c.in.readCommand()
 		if err != nil {
-			return c.breach(err)
+			c.execBatch()
+			c.writeError(err)
+			c.closing = true
 		}
 		if args == nil {
-			return c.carryOut()
+			break
 		}
-		if err := c.dispatch(args); err != nil {
-			return err
-		}
+		c.dispatch(args)
+		c.flushIfFull()
 	}
+	c.execBatch()
 }
 
-// dispatch adds a request to the run, or carries out the run and then the command.
-func (c *conn) dispatch(args [][]byte) error {
-	c.settled, c.partial = true, time.Time{}
-	c.arrive()
-	if c.users != c.server.users.current.Load() && !c.recognise() {
-		return cmp.Or(c.carryOut(), errQuit)
-	}
-	if c.silence.next {
-		return c.unheard(args)
-	}
-	cmd, refusal := c.resolve(args)
-	if refusal != nil && c.server.table.isExec(args[0]) {
-		c.multi, refusal = nil, errExecRefused(refusal)
-	}
-	if c.multi != nil && (refusal != nil || !cmd.flags.has(flagNoQueue)) {
-		return c.multi.add(c, cmd, args, refusal)
-	}
-	if refusal == nil {
-		c.server.metrics.commands[cmd.index].Inc()
-	}
-	if refusal == nil && cmd.parse != nil {
-		var q call
-		if q, refusal = cmd.request(&c.rules, &c.words, args[1:]); refusal == nil {
-			return c.enlist(q)
-		}
-	}
-	if err := c.carryOut(); err != nil {
-		return err
-	}
-	if refusal != nil {
-		c.refuse(refusal)
+// read blocks until the read buffer has new input.
+func (c *conn) read() error {
+	if c.peeked {
+		c.peeked = false
 		return nil
 	}
-	return cmd.run(c, args)
+	if c.readErr != nil {
+		return c.readErr
+	}
+	c.in.shrink()
+	now := time.Now()
+	deadline := c.nextReadDeadline(now)
+	if c.in.buf != nil && c.in.empty() {
+		soon := coarseDeadline(c.timeouts.read, now, releaseBuffersAfter)
+		if deadline.IsZero() || soon.Before(deadline) {
+			if err := c.readUntil(soon); !errors.Is(err, os.ErrDeadlineExceeded) {
+				return err
+			}
+		}
+		c.releaseBuffers()
+	}
+	return c.readUntil(deadline)
 }
 
-// resolve finds the command, and the reason why it may not be carried out.
-func (c *conn) resolve(args [][]byte) (*command, *semaphore.Error) {
-	if c.astray {
-		return nil, errAstray
+// readUntil reads from the socket once.
+func (c *conn) readUntil(deadline time.Time) error {
+	// Shutdown does these two steps in reverse order, so either we see it or it interrupts the read.
+	c.setReadDeadline(deadline)
+	if c.server.shuttingDown() {
+		return semaphore.ErrShutdown
 	}
-	cmd := c.server.table.find(args[0])
-	if c.in.anon && (cmd == nil || !cmd.flags.has(flagNoAuth)) {
-		return nil, errNoAuth
+	n, err := c.in.fill(c.stream)
+	if n == 0 {
+		return err
 	}
-	if cmd == nil {
-		return nil, errUnknown(args)
-	}
-	if !cmd.fits(len(args)) {
-		return nil, errWrongNumber(cmd.name)
-	}
-	if len(args) > 1 && cmd.byName != nil {
-		sub := cmd.sub(args[1])
-		if sub == nil {
-			return nil, errUnknownSub(cmd, args[1])
-		}
-		if !sub.fits(len(args)) {
-			return nil, errWrongNumber(cmd.name + "|" + sub.name)
-		}
-		cmd = sub
-	}
-	if c.multi != nil && cmd.flags.has(flagNoMulti) {
-		return nil, semaphore.Errorf(semaphore.CodeInvalid, "Command '%s' not allowed inside a transaction", cmd.full)
-	}
-	if why := forbids(c.user, cmd, args); why != nil {
-		c.server.denials.add(c, *why, c.user.Name)
-		return nil, why.refusal()
-	}
-	if c.channels.confined(c.out.proto) && !cmd.flags.has(flagSubscribed) {
-		return nil, errConfined(cmd.full)
-	}
-	if c.last.Load() != cmd { // looking costs far less than storing
-		c.last.Store(cmd)
-	}
-	return cmd, nil
-}
-
-// enlist adds a request to the run, and carries the run out where it must end.
-func (c *conn) enlist(q call) error {
-	c.run = append(c.run, q)
-	if q.last || len(c.run) == semaphore.MaxBatch {
-		return c.carryOut()
-	}
+	c.lastRead.Store(time.Now().UnixMilli())
+	c.readErr = err
 	return nil
 }
 
-// carryOut passes the run to the backend and encodes its replies.
-func (c *conn) carryOut() error {
-	if len(c.run) == 0 {
-		return c.relieve()
-	}
-	w := c.mayWait()
-	defer c.waiting.Store(nil)
-	if w != nil && c.hungUp() {
-		return c.leaveUnasked()
-	}
-	for i, r := range c.decide() {
-		q := &c.run[i]
-		if line, ok := r.Value.(*semaphore.Waiting); ok {
-			return c.await(*q, line, w)
-		}
-		c.server.metrics.decided(q.request, r)
-		c.out.answer(q, r)
-	}
-	c.decided()
-	return c.relieve()
+// releaseBuffers frees the memory that an idle or blocked connection does not need.
+func (c *conn) releaseBuffers() {
+	c.in.release()
+	c.batch, c.requests = nil, nil
 }
 
-// decide passes the run to the backend, which decides or at least enqueues each request.
-func (c *conn) decide() []semaphore.Reply {
-	if len(c.run) == 0 {
-		return nil
+// close closes the connection. If the server ends it, close first drains the input: closing a socket with unread
+// data sends a reset, and the client could lose the last reply.
+func (c *conn) close() {
+	if half, ok := c.stream.(interface{ CloseWrite() error }); c.closing && ok && half.CloseWrite() == nil {
+		c.setReadDeadline(time.Now().Add(closeTimeout))
+		_, _ = io.CopyN(io.Discard, c.stream, maxCommandBytes) // best effort
 	}
-	for i := range c.run {
-		c.requests = append(c.requests, c.run[i].request)
-	}
-	return c.server.backend.Do(c.requests)
+	c.stream.Close()
 }
 
-// decided forgets a run whose replies are encoded.
-func (c *conn) decided() {
-	clear(c.run)
-	clear(c.requests)
-	c.run, c.requests = c.run[:0], c.requests[:0]
+// abort closes the socket without TLS's close_notify, which could block. Any goroutine may call it.
+func (c *conn) abort() { unwrap(c.raw).Close() }
+
+// reset restores the state of a new connection.
+func (c *conn) reset() {
+	c.tx, c.channels = nil, nil
+	c.info.Store(&clientInfo{protocol: 2})
+	c.logOut(c.users)
 }
 
-// refuse answers a command that was not carried out.
-func (c *conn) refuse(e *semaphore.Error) {
-	c.server.metrics.refused(e.Code)
-	c.out.fail(e)
+// updateInfo changes the client's info, and the state that is derived from it.
+func (c *conn) updateInfo(change func(*clientInfo)) {
+	info := *c.info.Load()
+	change(&info)
+	c.info.Store(&info)
+	c.in.unauthenticated = !info.login.authenticated
+	c.out.resp3 = info.protocol == 3
+	c.parser.label = strings.TrimSpace(info.name + " " + c.remoteAddr)
 }
 
-// breach answers a breach of the protocol, behind the commands that came before it.
-func (c *conn) breach(err error) error {
-	if e := c.carryOut(); e != nil {
-		return e
+// formatAddr returns host:port, or "unix" for the unnamed end of a Unix socket.
+func formatAddr(a net.Addr) string {
+	if a == nil || a.String() == "" || a.String() == "@" {
+		return "unix"
 	}
-	if c.astray {
-		c.refuse(errAstray)
-		return errQuit
-	}
-	c.refuse(semaphore.Errorf(semaphore.CodeInvalid, "%v", err))
-	return errQuit
+	return a.String()
 }

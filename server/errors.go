@@ -1,56 +1,74 @@
 package server
 
 import (
-	"github.com/semserver/semserver/internal/glob"
+	"fmt"
+	"strings"
+
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Codes that only the protocol knows, as in Redis.
-const (
-	codeNoAuth    semaphore.Code = "NOAUTH"
-	codeWrongPass semaphore.Code = "WRONGPASS"
-	codeNoProto   semaphore.Code = "NOPROTO"
-	codeDenied    semaphore.Code = "DENIED"
-	codeNoPerm    semaphore.Code = "NOPERM"
-	codeExecAbort semaphore.Code = "EXECABORT"
-)
-
-// Refusals in Redis's words, which clients look for.
+// Errors in Redis's exact wording. Client libraries match on some of them.
 var (
-	errNoAuth      = &semaphore.Error{Code: codeNoAuth, Message: "Authentication required."}
-	errHelloNoAuth = &semaphore.Error{Code: codeNoAuth, Message: "HELLO must be called with the client already authenticated, otherwise the HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time"}
-	errWrongPass   = &semaphore.Error{Code: codeWrongPass, Message: "invalid username-password pair or user is disabled."}
-	errNoPassword  = refusal("AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
-	errNoProto     = &semaphore.Error{Code: codeNoProto, Message: "unsupported protocol version"}
-	errProtected   = &semaphore.Error{Code: codeDenied, Message: "semserver is running in protected mode: no password is asked for, so only clients on this machine are served. Set one with --password-file, or users with --acl-file, or start it with --protected-mode no if everybody who can reach it may use it."}
-	errMaxClients  = refusal("max number of clients reached")
-	errSyntax      = refusal("syntax error")
-	errNoInteger   = refusal("value is not an integer or out of range")
-	errLongPattern = semaphore.Errorf(semaphore.CodeInvalid, "pattern is longer than %d bytes", glob.MaxPattern)
-	errNoCluster   = refusal("This instance has cluster support disabled")
-	errNoMembers   = refusal("this node has no peers")
-	errDBRange     = refusal("DB index is out of range")
+	errNoAuth      = semaphore.Errorf("NOAUTH", "Authentication required.")
+	errHelloNoAuth = semaphore.Errorf("NOAUTH", "HELLO must be called with the client already authenticated, otherwise the "+
+		"HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
+	errWrongPass       = semaphore.Errorf("WRONGPASS", "invalid username-password pair or user is disabled.")
+	errNoKeyPermission = semaphore.Errorf("NOPERM", "this user has no permissions to access one of the keys used as arguments")
+	errNoProto         = semaphore.Errorf("NOPROTO", "unsupported protocol version")
+	errExecAborted     = semaphore.Errorf("EXECABORT", "Transaction discarded because of previous errors.")
+	errNoPassword      = errorf("AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
+	errMaxClients      = errorf("max number of clients reached")
+	errSyntax          = errorf("syntax error")
+	errNotInteger      = errorf("value is not an integer or out of range")
+	errClusterDisabled = errorf("This instance has cluster support disabled")
 )
 
-// errExecAborted is what EXEC answers where a command was refused before.
-var errExecAborted = &semaphore.Error{Code: codeExecAbort, Message: "Transaction discarded because of previous errors."}
+// Errors that are specific to semserver.
+var (
+	errProtected = semaphore.Errorf("DENIED", "semserver is running in protected mode: without a password, it only accepts "+
+		"local clients. Start it with --password-file or --acl-file, or with --protected-mode no on a trusted network.")
+	errTLSRequired = errorf("this port requires TLS; enable it in the client, as in redis-cli --tls")
+	errNoMembers   = errorf("this node has no peers")
+)
 
-// errExecRefused is what EXEC answers where it is itself refused: the transaction is over.
-func errExecRefused(why *semaphore.Error) *semaphore.Error {
-	text := why.Error()
-	if why.Code == semaphore.CodeInvalid {
-		text = why.Message
+// errorf returns an error with the code ERR.
+func errorf(format string, args ...any) error {
+	return semaphore.Errorf(semaphore.CodeInvalid, format, args...)
+}
+
+func errWrongArity(command string) error {
+	return errorf("wrong number of arguments for '%s' command", command)
+}
+
+func errNoCommandPermission(command string) error {
+	return semaphore.Errorf("NOPERM", "this user has no permissions to run the '%s' command", command)
+}
+
+func errSubscriberMode(command string) error {
+	return errorf("Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", command)
+}
+
+func errUnknownCommand(args [][]byte) error {
+	quoted := ""
+	for _, arg := range args[1:] {
+		if room := maxQuotedBytes - len(quoted); room > 0 {
+			quoted += "'" + truncate(arg[:min(len(arg), room)]) + "' "
+		}
 	}
-	return semaphore.Errorf(codeExecAbort, "Transaction discarded because of: %s", text)
+	return errorf("unknown command '%s', with args beginning with: %s", truncate(args[0]), quoted)
 }
 
-func refusal(message string) *semaphore.Error {
-	return &semaphore.Error{Code: semaphore.CodeInvalid, Message: message}
+// maxQuotedBytes limits how much of a client's input an error repeats.
+const maxQuotedBytes = 128
+
+// truncate shortens input for an error as Redis does: at a NUL byte or at maxQuotedBytes.
+func truncate[T string | []byte](input T) string {
+	s, _, _ := strings.Cut(string(input[:min(len(input), maxQuotedBytes)]), "\x00")
+	return s
 }
 
-// errConfined refuses a command on a RESP2 connection that has subscribed: its replies could not be
-// told from messages.
-func errConfined(name string) *semaphore.Error {
-	return semaphore.Errorf(semaphore.CodeInvalid,
-		"Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", name)
+// escape shortens input for an error, and escapes unprintable characters.
+func escape(input string) string {
+	quoted := fmt.Sprintf("%.*q", maxQuotedBytes, input)
+	return quoted[1 : len(quoted)-1]
 }

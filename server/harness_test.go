@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
@@ -19,17 +20,17 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 )
 
-// patience is how long a test waits for one thing that must happen.
+// patience is how long a test waits for something that must happen.
 const patience = testutil.Patience
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// rig is a server in front of a fake, on loopback.
-type rig struct {
+// testServer is a server with a fake backend, on a loopback port.
+type testServer struct {
 	*Server
-	fake  *fake
-	addr  string
-	trust *tls.Config // how clients speak TLS; nil: they do not
+	fake      *fakeBackend
+	addr      string
+	clientTLS *tls.Config // if set, dial uses TLS
 }
 
 func testConfig(change ...func(*Config)) Config {
@@ -41,15 +42,15 @@ func testConfig(change ...func(*Config)) Config {
 	return cfg
 }
 
-// start starts a server that is stopped when the test ends.
-func start(t testing.TB, change ...func(*Config)) *rig {
+// start starts a server that stops when the test ends.
+func start(t testing.TB, change ...func(*Config)) *testServer {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	f := newFake()
-	r := &rig{Server: New(f, testConfig(change...)), fake: f, addr: l.Addr().String()}
+	r := &testServer{Server: New(f, testConfig(change...)), fake: f, addr: l.Addr().String()}
 	served := make(chan error, 1)
 	go func() { served <- r.Serve(l) }()
 	t.Cleanup(func() {
@@ -65,49 +66,96 @@ func start(t testing.TB, change ...func(*Config)) *rig {
 	return r
 }
 
-// client is one connection of a test.
+// startHeld starts a server whose semaphore k has one permit, which "a" holds.
+func startHeld(t testing.TB, change ...func(*Config)) (*testServer, *client) {
+	return holdPermit(t, start(t, change...))
+}
+
+func holdPermit(t testing.TB, r *testServer) (*testServer, *client) {
+	c := r.dial(t)
+	c.send("SEM.CREATE k 1").want("+OK\r\n")
+	c.send("SEM.ACQUIRE k HOLDER a").want(grantOf("a", 1))
+	return r, c
+}
+
+// inBubble runs a test in virtual time. Clients must connect with pipe.
+func inBubble(t *testing.T, test func(t *testing.T, r *testServer), change ...func(*Config)) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		r := &testServer{Server: New(f, testConfig(change...)), fake: f}
+		test(t, r)
+		if err := r.Shutdown(context.Background()); err != nil {
+			t.Errorf("Shutdown: %v", err)
+		}
+	})
+}
+
+// waitFor waits until a semaphore has this many holders and waiters.
+func (r *testServer) waitFor(t testing.TB, key string, holders, waiters int) {
+	t.Helper()
+	testutil.Until(t, fmt.Sprintf("%d hold and %d wait, got %v", holders, waiters, fmt.Sprint(r.fake.held(key))), func() bool {
+		h, w := r.fake.held(key)
+		return h == holders && w == waiters
+	})
+}
+
+// client is a connection that sends and expects raw bytes.
 type client struct {
 	net.Conn
 	t testing.TB
 	r *bufio.Reader
-	// most is how long one read or write may take; 0 is for ever.
-	most time.Duration
+	// limit is the timeout of one read or write, or 0 for none.
+	limit time.Duration
 }
 
-func (r *rig) dial(t testing.TB) *client {
+func (r *testServer) dial(t testing.TB) *client {
 	t.Helper()
 	c, err := net.Dial("tcp", r.addr)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if r.trust != nil {
-		return newClient(t, tls.Client(c, r.trust))
+	if r.clientTLS != nil {
+		return newClient(t, tls.Client(c, r.clientTLS))
 	}
 	return newClient(t, c)
 }
 
+// pipe connects in memory, without a socket.
+func (r *testServer) pipe(t testing.TB) *client {
+	clientEnd, serverEnd := net.Pipe()
+	go r.ServeConn(serverEnd)
+	return newClient(t, clientEnd)
+}
+
 func newClient(t testing.TB, c net.Conn) *client {
 	t.Cleanup(func() { c.Close() })
-	made := &client{Conn: c, t: t, most: patience}
-	made.r = bufio.NewReader(made)
-	return made
+	result := &client{Conn: c, t: t, limit: patience}
+	result.r = bufio.NewReader(result)
+	return result
+}
+
+func (c *client) noTimeout() *client {
+	c.limit = 0
+	return c
 }
 
 func (c *client) Read(b []byte) (int, error) {
-	if c.most > 0 {
-		c.SetReadDeadline(time.Now().Add(c.most))
+	if c.limit > 0 {
+		c.SetReadDeadline(time.Now().Add(c.limit))
 	}
 	return c.Conn.Read(b)
 }
 
 func (c *client) Write(b []byte) (int, error) {
-	if c.most > 0 {
-		c.SetWriteDeadline(time.Now().Add(c.most))
+	if c.limit > 0 {
+		c.SetWriteDeadline(time.Now().Add(c.limit))
 	}
 	return c.Conn.Write(b)
 }
 
-// request encodes a command; words are separated by blanks.
+func (c *client) CloseWrite(t *testing.T) { c.Conn.(*net.TCPConn).CloseWrite() }
+
+// request encodes a command. A single argument is split at spaces.
 func request(words ...string) string {
 	if len(words) == 1 {
 		words = strings.Fields(words[0])
@@ -115,7 +163,6 @@ func request(words ...string) string {
 	return encode(words)
 }
 
-// encode encodes a command, each word as it is.
 func encode(words []string) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "*%d\r\n", len(words))
@@ -123,6 +170,10 @@ func encode(words []string) string {
 		fmt.Fprintf(&b, "$%d\r\n%s\r\n", len(w), w)
 	}
 	return b.String()
+}
+
+func grantOf(holder string, token int) string {
+	return fmt.Sprintf("*5\r\n$%d\r\n%s\r\n:%d\r\n:0\r\n:30000\r\n:0\r\n", len(holder), holder, token)
 }
 
 func (c *client) raw(s string) *client {
@@ -138,7 +189,7 @@ func (c *client) send(words ...string) *client {
 	return c.raw(request(words...))
 }
 
-// want reads exactly the bytes that are expected.
+// want reads exactly the expected bytes.
 func (c *client) want(want string) *client {
 	c.t.Helper()
 	got := make([]byte, len(want))
@@ -149,7 +200,6 @@ func (c *client) want(want string) *client {
 	return c
 }
 
-// reply reads one whole reply and returns its bytes.
 func (c *client) reply() string {
 	c.t.Helper()
 	all, err := readReply(c.r)
@@ -159,7 +209,7 @@ func (c *client) reply() string {
 	return all
 }
 
-// readReply reads one whole reply in either version of the protocol, and returns its bytes.
+// readReply returns the bytes of one RESP2 or RESP3 reply, and checks that it is well formed.
 func readReply(r *bufio.Reader) (string, error) {
 	head, err := r.ReadString('\n')
 	if err != nil {
@@ -211,28 +261,23 @@ func readBulk(r *bufio.Reader, head string, n int) (string, error) {
 	return head + string(b), nil
 }
 
-// do sends a command and returns its reply.
 func (c *client) do(words ...string) string {
 	c.t.Helper()
 	return c.send(words...).reply()
 }
 
-// ended checks that the server has closed the connection, and returns what it said before.
-func (c *client) ended() string {
+// readToEOF waits for the server to close the connection, and returns the unread bytes.
+func (c *client) readToEOF() string {
 	c.t.Helper()
-	said, err := io.ReadAll(c.r)
+	output, err := io.ReadAll(c.r)
 	var timeout net.Error
 	if errors.As(err, &timeout) && timeout.Timeout() {
-		c.t.Fatalf("connection is still open, said %q", said)
+		c.t.Fatalf("connection is still open after %q", output)
 	}
-	return string(said)
+	return string(output)
 }
 
-// waits waits until so many hold and wait.
-func (r *rig) waits(t testing.TB, key string, holders, waiters int) {
-	t.Helper()
-	testutil.Until(t, fmt.Sprintf("%d hold and %d wait, got %v", holders, waiters, fmt.Sprint(r.fake.held(key))), func() bool {
-		h, w := r.fake.held(key)
-		return h == holders && w == waiters
-	})
+// newTestConn returns a connection that is not being served, for testing a single step.
+func newTestConn(change ...func(*Config)) *conn {
+	return New(newFake(), testConfig(change...)).newConn(&replayConn{}, nil)
 }

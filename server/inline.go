@@ -1,96 +1,82 @@
 package server
 
-// splitWords splits a line into words as Redis does: blanks separate, "double" quotes know escapes
-// (\n \r \t \b \a \xHH), 'single' ones only \'. It returns false where quotes are not closed, or not
-// followed by a blank. It stops behind so many words, so that a line costs no more than it may. The words are copies.
-func splitWords(line []byte, most int) ([][]byte, bool) {
-	words := [][]byte{}
-	for i := 0; ; {
-		for i < len(line) && isSpace(line[i]) {
-			i++
-		}
-		if i == len(line) || len(words) == most {
-			return words, true
-		}
-		word, end, ok := oneWord(line, i)
-		if !ok {
-			return nil, false
-		}
-		words = append(words, word)
-		i = end
-	}
-}
+import (
+	"bytes"
+	"strconv"
+	"strings"
+)
 
-// oneWord reads the word that begins at i and returns it with its end.
-func oneWord(line []byte, i int) ([]byte, int, bool) {
-	word := []byte{}
-	for i < len(line) && !isSpace(line[i]) {
-		if q := line[i]; q == '"' || q == '\'' {
-			quoted, end, ok := unquote(line, i+1, q)
-			if !ok || (end < len(line) && !isSpace(line[end])) {
-				return nil, 0, false
-			}
-			return append(word, quoted...), end, true
-		}
-		word = append(word, line[i])
-		i++
-	}
-	return word, i, true
-}
+// whitespace separates the words of an inline command.
+const whitespace = " \t\n\v\f\r"
 
-// unquote reads up to the closing quote and returns what it enclosed and the place behind it.
-func unquote(line []byte, i int, quote byte) ([]byte, int, bool) {
-	out := []byte{}
-	for i < len(line) {
-		c := line[i]
-		switch {
-		case c == quote:
-			return out, i + 1, true
-		case c != '\\' || i+1 == len(line):
-			out = append(out, c)
-			i++
-		case quote == '\'':
-			if line[i+1] == '\'' {
-				i++
-			}
-			out = append(out, line[i])
-			i++
-		case line[i+1] == 'x' && i+3 < len(line) && isHex(line[i+2]) && isHex(line[i+3]):
-			out = append(out, unhex(line[i+2])<<4|unhex(line[i+3]))
-			i += 4
-		default:
-			out = append(out, unescape(line[i+1]))
-			i += 2
+// readInline reads a command that is a line of words, as typed into telnet. A blank line has no args.
+func (r *reader) readInline() (args [][]byte, ok bool, err error) {
+	tail, _, complete := bytes.Cut(r.buf[r.scanned:], []byte("\n"))
+	r.scanned += len(tail)
+	line := r.buf[r.start:r.scanned]
+	if len(line) > maxInlineBytes || len(line) > maxUnauthenticatedBytes && r.unauthenticated {
+		return nil, false, protocolError("too big inline request")
+	}
+	if !complete {
+		return nil, false, nil
+	}
+	r.pos = r.scanned + 1
+
+	for {
+		if line = bytes.TrimLeft(line, whitespace); len(line) == 0 {
+			break
+		}
+		var word []byte
+		if word, line, ok = cutWord(line); !ok {
+			return nil, false, protocolError("unbalanced quotes in request")
+		}
+		args = append(args, word)
+		if err := r.checkArgCount(int64(len(args))); err != nil {
+			return nil, false, err
 		}
 	}
-	return nil, 0, false
-}
-
-func unescape(c byte) byte {
-	switch c {
-	case 'n':
-		return '\n'
-	case 'r':
-		return '\r'
-	case 't':
-		return '\t'
-	case 'b':
-		return '\b'
-	case 'a':
-		return '\a'
+	// Prevent cross-protocol scripting: a web page could make a browser send commands in an HTTP body.
+	if len(args) > 0 && (bytes.EqualFold(args[0], []byte("POST")) || bytes.EqualFold(args[0], []byte("Host:"))) {
+		return nil, false, protocolError("this is not an HTTP server")
 	}
-	return c
+	return args, true, nil
 }
 
-func isSpace(c byte) bool { return c == ' ' || (c >= '\t' && c <= '\r') }
-
-func isHex(c byte) bool {
-	return (c >= '0' && c <= '9') || (c|0x20 >= 'a' && c|0x20 <= 'f')
-}
-
-func unhex(c byte) byte {
-	if c <= '9' {
-		return c - '0'
+// cutWord splits off the first word, with Redis's quoting rules. A closing quote must end the word.
+func cutWord(line []byte) (word, rest []byte, ok bool) {
+	i := bytes.IndexAny(line, whitespace+`"'`)
+	if i < 0 {
+		return line, nil, true
 	}
-	return c | 0x20 - 'a' + 10
+	if isSpace(line[i]) {
+		return line[:i], line[i:], true
+	}
+	word, quote, rest := bytes.Clone(line[:i]), line[i], line[i+1:]
+	for len(rest) > 0 {
+		if rest[0] == quote {
+			return word, rest[1:], len(rest) == 1 || isSpace(rest[1])
+		}
+		c, size := unescape(rest, quote)
+		word, rest = append(word, c), rest[size:]
+	}
+	return nil, nil, false
 }
+
+// unescape decodes the first byte of quoted text. Double quotes allow \xHH, \n, \r, \t, \b and \a. Single quotes
+// only allow \'.
+func unescape(s []byte, quote byte) (c byte, size int) {
+	if s[0] != '\\' || len(s) == 1 || quote == '\'' && s[1] != '\'' {
+		return s[0], 1
+	}
+	if s[1] == 'x' && len(s) >= 4 {
+		if n, err := strconv.ParseUint(string(s[2:4]), 16, 8); err == nil {
+			return byte(n), 4
+		}
+	}
+	if i := strings.IndexByte("nrtba", s[1]); i >= 0 {
+		return "\n\r\t\b\a"[i], 2
+	}
+	return s[1], 2
+}
+
+func isSpace(c byte) bool { return strings.IndexByte(whitespace, c) >= 0 }

@@ -7,7 +7,7 @@ const (
 	maxInlineBytes   = 64 << 10  // size of an inline command
 	maxReadAhead     = 64 << 10  // input that is buffered while a command blocks
 	maxOutputBytes   = 256 << 10 // buffered replies at which a pipeline pauses to write them
-	maxSubscriptions = 1024      // channels and patterns
+	maxSubscriptions = 1024      // channels
 
 	// Before authentication, a command must fit into one pooled buffer. The longest SEM.ACQUIRE still fits, so
 	// a client that forgot its password gets NOAUTH rather than a protocol error.

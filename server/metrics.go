@@ -4,122 +4,103 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+	dto "github.com/prometheus/client_model/go"
+
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Metrics counts what a Server does. One Metrics serves one Server.
+// Metrics holds the Prometheus metrics of a Server. It must not be shared between servers.
 type Metrics struct {
-	waits       *prometheus.HistogramVec
-	waitGranted prometheus.Observer
-	waitEnded   prometheus.Observer
-	immediate   prometheus.Counter
-	late        prometheus.Counter
-	replayed    prometheus.Counter
-	refusals    *prometheus.CounterVec
-	releases    prometheus.Counter
-	renewals    prometheus.Counter
-	hangups     prometheus.Counter
-	givenBack   prometheus.Counter
-	waiting     prometheus.Gauge
-	connections prometheus.Gauge
-	turnedAway  prometheus.Counter
-	handshakes  prometheus.Counter
-	byCommand   *prometheus.CounterVec
-	commands    []prometheus.Counter // by command.index
+	commands, errors        *prometheus.CounterVec
+	connections, waiting    prometheus.Gauge
+	waitGranted, waitFailed prometheus.Observer
+
+	grantsImmediate, grantsWaited, grantsReplayed prometheus.Counter
+	releases, renewals, revoked                   prometheus.Counter
+	hangups, rejected, failedHandshakes           prometheus.Counter
 }
 
-// NewMetrics makes the metrics of a server and registers them with reg, unless that is nil.
+// NewMetrics creates the metrics and registers them with reg, which may be nil.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
-	m := &Metrics{
-		waits: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "semserver_acquire_wait_seconds", Help: "Time that acquires stood in line, by how it ended; those granted at once are not in it.",
-			Buckets: prometheus.ExponentialBuckets(0.001, 4, 12),
-		}, []string{"outcome"}),
-		refusals:    counters("semserver_refusals_total", "Commands that were refused or failed, by the code of the error; NULL: no permit in time.", "code"),
-		releases:    counter("semserver_releases_total", "Releases that gave permits back."),
-		renewals:    counter("semserver_renewals_total", "Renewals that set a lease."),
-		hangups:     counter("semserver_hangups_total", "Clients that hung up while they stood in line."),
-		givenBack:   counter("semserver_grants_given_back_total", "Grants given back because their client had hung up before it was told."),
-		waiting:     gauge("semserver_waiting_clients", "Clients that stand in line."),
-		connections: gauge("semserver_connections", "Clients that are connected."),
-		turnedAway:  counter("semserver_connections_refused_total", "Connections turned away by a limit or by protected mode."),
-		handshakes:  counter("semserver_tls_handshakes_failed_total", "TLS handshakes of clients that failed; the reasons are in the debug log."),
-		byCommand:   counters("semserver_commands_total", "Commands received, by name.", "command"),
+	factory := promauto.With(reg)
+	counter := func(name, help string) prometheus.Counter {
+		return factory.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
-	grants := counters("semserver_grants_total", "Grants, by how they came about; those given back are counted too.", "kind")
-	m.immediate, m.late, m.replayed = grants.WithLabelValues("immediate"), grants.WithLabelValues("waited"), grants.WithLabelValues("replayed")
-	m.waitGranted, m.waitEnded = m.waits.WithLabelValues("granted"), m.waits.WithLabelValues("none")
-	if reg != nil {
-		reg.MustRegister(m.waits, grants, m.refusals, m.releases, m.renewals, m.hangups, m.givenBack,
-			m.waiting, m.connections, m.turnedAway, m.handshakes, m.byCommand)
+	counterVec := func(name, label, help string) *prometheus.CounterVec {
+		return factory.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
 	}
-	return m
-}
-
-func counter(name, help string) prometheus.Counter {
-	return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-}
-
-func counters(name, help, label string) *prometheus.CounterVec {
-	return prometheus.NewCounterVec(prometheus.CounterOpts{Name: name, Help: help}, []string{label})
-}
-
-func gauge(name, help string) prometheus.Gauge {
-	return prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
-}
-
-// describe makes the counters of the commands.
-func (m *Metrics) describe(t *table) {
-	m.commands = make([]prometheus.Counter, len(t.all))
-	for i, c := range t.all {
-		m.commands[i] = m.byCommand.WithLabelValues(c.name)
+	gauge := func(name, help string) prometheus.Gauge {
+		return factory.NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
+	}
+	grants := counterVec("semserver_grants_total", "kind", "Grants by kind, including revoked ones.")
+	waits := factory.NewHistogramVec(prometheus.HistogramOpts{
+		Name:    "semserver_acquire_wait_seconds",
+		Help:    "Time spent in the wait queue, by outcome. Excludes immediate grants.",
+		Buckets: prometheus.ExponentialBuckets(0.001, 4, 12),
+	}, []string{"outcome"})
+	return &Metrics{
+		commands:         counterVec("semserver_commands_total", "command", "Commands received, by name."),
+		errors:           counterVec("semserver_refusals_total", "code", "Error replies by code. NULL counts acquires that got no permit."),
+		connections:      gauge("semserver_connections", "Open client connections."),
+		waiting:          gauge("semserver_waiting_clients", "Clients that are waiting for a permit."),
+		waitGranted:      waits.WithLabelValues("granted"),
+		waitFailed:       waits.WithLabelValues("none"),
+		grantsImmediate:  grants.WithLabelValues("immediate"),
+		grantsWaited:     grants.WithLabelValues("waited"),
+		grantsReplayed:   grants.WithLabelValues("replayed"),
+		releases:         counter("semserver_releases_total", "Successful releases."),
+		renewals:         counter("semserver_renewals_total", "Successful renewals."),
+		revoked:          counter("semserver_grants_given_back_total", "Grants revoked because they could not be delivered."),
+		hangups:          counter("semserver_hangups_total", "Clients that disconnected while waiting."),
+		rejected:         counter("semserver_connections_refused_total", "Connections rejected by a limit or by protected mode."),
+		failedHandshakes: counter("semserver_tls_handshakes_failed_total", "Failed TLS handshakes with clients. The debug log has the reasons."),
 	}
 }
 
-// decided counts the reply to a request that was decided at once.
-func (m *Metrics) decided(q semaphore.Request, r semaphore.Reply) {
-	if r.Err != nil {
-		m.refused(asError(r.Err).Code)
-		return
-	}
-	switch q.(type) {
+// countImmediate counts the reply to a request that did not wait. Errors are counted in writeError.
+func (m *Metrics) countImmediate(request semaphore.Request, reply semaphore.Reply) {
+	n, _ := reply.Value.(semaphore.Number)
+	switch request.(type) {
 	case semaphore.Acquire:
-		m.acquired(r, m.immediate)
+		m.countAcquire(reply, m.grantsImmediate)
 	case semaphore.Release:
-		if r.Value == semaphore.Number(1) {
+		if n != 0 {
 			m.releases.Inc()
 		}
 	case semaphore.Renew:
-		if r.Value != semaphore.Number(0) {
+		if n != 0 {
 			m.renewals.Inc()
 		}
 	}
 }
 
-// waited counts the end of a wait in line, however it came.
-func (m *Metrics) waited(r semaphore.Reply, took time.Duration) {
-	if r.Err != nil {
-		m.refused(asError(r.Err).Code)
+// countWaited counts the reply to a queued Acquire.
+func (m *Metrics) countWaited(reply semaphore.Reply, waited time.Duration) {
+	m.countAcquire(reply, m.grantsWaited)
+	if reply.Value != nil {
+		m.waitGranted.Observe(waited.Seconds())
 	} else {
-		m.acquired(r, m.late)
-	}
-	if _, ok := r.Value.(*semaphore.Grant); ok {
-		m.waitGranted.Observe(took.Seconds())
-		return
-	}
-	m.waitEnded.Observe(took.Seconds())
-}
-
-func (m *Metrics) acquired(r semaphore.Reply, first prometheus.Counter) {
-	g, ok := r.Value.(*semaphore.Grant)
-	switch {
-	case !ok:
-		m.refused("NULL")
-	case g.Replayed:
-		m.replayed.Inc()
-	default:
-		first.Inc()
+		m.waitFailed.Observe(waited.Seconds())
 	}
 }
 
-func (m *Metrics) refused(code semaphore.Code) { m.refusals.WithLabelValues(string(code)).Inc() }
+func (m *Metrics) countAcquire(reply semaphore.Reply, newGrants prometheus.Counter) {
+	switch grant, ok := reply.Value.(*semaphore.Grant); {
+	case ok && grant.Replayed:
+		m.grantsReplayed.Inc()
+	case ok:
+		newGrants.Inc()
+	case reply.Err == nil:
+		m.errors.WithLabelValues("NULL").Inc()
+	}
+}
+
+// metricValue reads a counter or a gauge.
+func metricValue(m prometheus.Metric) int64 {
+	var d dto.Metric
+	if m.Write(&d) != nil {
+		return 0
+	}
+	return int64(d.GetCounter().GetValue() + d.GetGauge().GetValue())
+}

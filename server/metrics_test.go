@@ -9,8 +9,7 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 )
 
-// figures returns every sample of a registry by name and label.
-func figures(t *testing.T, reg *prometheus.Registry) map[string]float64 {
+func gatherMetrics(t *testing.T, reg *prometheus.Registry) map[string]float64 {
 	t.Helper()
 	families, err := reg.Gather()
 	if err != nil {
@@ -29,28 +28,28 @@ func figures(t *testing.T, reg *prometheus.Registry) map[string]float64 {
 	return all
 }
 
-func TestMetricsMoveByWhatHappened(t *testing.T) {
+func TestMetrics(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	r := start(t, func(c *Config) { c.Metrics = NewMetrics(reg) })
 	a := r.dial(t)
 	for _, cmd := range []string{
 		"SEM.CREATE k 1", "SEM.ACQUIRE k HOLDER a", "SEM.ACQUIRE k HOLDER a", "SEM.ACQUIRE k HOLDER x", "SEM.ACQUIRE k HOLDER y WAIT 1",
-		"SEM.ACQUIRE nowhere", "SEM.RENEW k a LEASE 5", "SEM.RELEASE k nobody", "SEM.ACQUIRE k WAIT x", "NOSUCH",
+		"SEM.ACQUIRE nowhere", "SEM.RENEW k a LEASE 5", "SEM.RELEASE k unknown", "SEM.ACQUIRE k WAIT x", "NOSUCH",
 	} {
 		a.do(cmd)
 	}
 	b := r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
-	r.waits(t, "k", 1, 1)
-	testutil.Until(t, "b is seen waiting", func() bool { return figures(t, reg)["waiting_clients"] == 1 })
+	r.waitFor(t, "k", 1, 1)
+	testutil.Until(t, "b is seen waiting", func() bool { return gatherMetrics(t, reg)["waiting_clients"] == 1 })
 	gone := r.dial(t).send("SEM.ACQUIRE k HOLDER gone WAIT 60000")
-	r.waits(t, "k", 1, 2)
+	r.waitFor(t, "k", 1, 2)
 	gone.Close()
-	r.waits(t, "k", 1, 1)
+	r.waitFor(t, "k", 1, 1)
 	a.do("SEM.RELEASE k a")
 	b.reply()
-	testutil.Until(t, "the one who hung up is counted", func() bool { return figures(t, reg)["hangups_total"] == 1 })
+	testutil.Until(t, "the hang-up is counted", func() bool { return gatherMetrics(t, reg)["hangups_total"] == 1 })
 
-	got := figures(t, reg)
+	got := gatherMetrics(t, reg)
 	for name, want := range map[string]float64{
 		"grants_total immediate": 1, "grants_total replayed": 1, "grants_total waited": 1,
 		"refusals_total NULL": 3, "refusals_total NOSEM": 1, "refusals_total ERR": 2,

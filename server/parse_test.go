@@ -7,33 +7,29 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
 )
 
-func testRules() *rules {
-	return &rules{
-		maxWait: time.Hour, maxLease: 24 * time.Hour, label: "me 127.0.0.1:5",
-		capacities: []capacityRule{{glob.Compile("api:*"), 20}, {glob.Compile("*:x"), 3}},
-	}
+func parse(words ...string) (call, error) {
+	return parseOn(newTestConn(func(c *Config) { c.DefaultCapacity = []CapacityRule{{"api:*", 20}, {"*:x", 3}} }), words...)
 }
 
-// parse parses a command of the table.
-func parse(words ...string) (call, *semaphore.Error) {
+func parseOn(c *conn, words ...string) (parsed call, err error) {
 	var args [][]byte
-	for _, w := range words[1:] {
+	for _, w := range words {
 		args = append(args, []byte(w))
 	}
-	return newTable().find([]byte(words[0])).request(testRules(), &arguments{}, args)
+	err = c.prepare(&parsed, args)
+	return parsed, err
 }
 
 func TestParse(t *testing.T) {
 	ms := time.Millisecond
 	for line, want := range map[string]semaphore.Request{
-		"SEM.ACQUIRE k HOLDER h": semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Label: "me 127.0.0.1:5"},
+		"SEM.ACQUIRE k HOLDER h": semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Label: "127.0.0.1:51234"},
 		"sem.acquire k slots holder h permits 3 wait 3600000 lease 86400000 label l fresh capacity 0": semaphore.Acquire{
 			Key: "k", Holder: "h", Permits: 3, Wait: time.Hour, Lease: 24 * time.Hour, Label: "l", NewToken: true, Create: true},
-		"SEM.ACQUIRE k HOLDER h PERSIST WAIT 0":       semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: semaphore.Persist, Label: "me 127.0.0.1:5"},
+		"SEM.ACQUIRE k HOLDER h PERSIST WAIT 0":       semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: semaphore.Persist, Label: "127.0.0.1:51234"},
 		"SEM.ACQUIRE api:x HOLDER h LABEL l":          semaphore.Acquire{Key: "api:x", Holder: "h", Permits: 1, Create: true, Capacity: 20, DefaultCapacity: true, Label: "l"},
 		"SEM.ACQUIRE b:x HOLDER h LABEL l":            semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Create: true, Capacity: 3, DefaultCapacity: true, Label: "l"},
 		"SEM.ACQUIRE b:x HOLDER h LABEL l CAPACITY 9": semaphore.Acquire{Key: "b:x", Holder: "h", Permits: 1, Create: true, Capacity: 9, Label: "l"},
@@ -67,15 +63,15 @@ func TestParse(t *testing.T) {
 	}
 }
 
-func TestParseRefusesByNamingTheArgument(t *testing.T) {
+func TestParseErrors(t *testing.T) {
 	long := strings.Repeat("x", semaphore.MaxName+1)
 	for line, want := range map[string]string{
 		"SEM.ACQUIRE k HOLDER":                       "HOLDER needs a value",
 		"SEM.ACQUIRE k NONSENSE 1":                   "unknown option 'NONSENSE'",
 		"SEM.ACQUIRE k FORCE":                        "unknown option 'FORCE'",
 		"SEM.ACQUIRE k LEASE 5000 LEASE 6000":        "LEASE is given twice",
-		"SEM.ACQUIRE k HOLDER h LEASE 5 PERSIST":     "LEASE and PERSIST exclude each other",
-		"SEM.ACQUIRE k PERSIST":                      "PERSIST needs a HOLDER: nobody could release the grant if its answer were lost",
+		"SEM.ACQUIRE k HOLDER h LEASE 5 PERSIST":     "LEASE and PERSIST are mutually exclusive",
+		"SEM.ACQUIRE k PERSIST":                      "PERSIST needs a HOLDER, so that the permit can be released if the reply is lost",
 		"SEM.ACQUIRE k PERMITS 0":                    "PERMITS must be a whole number from 1 to 9007199254740991",
 		"SEM.ACQUIRE k PERMITS 9007199254740992":     "PERMITS must be a whole number from 1 to 9007199254740991",
 		"SEM.ACQUIRE k PERMITS 18446744073709551616": "PERMITS must be a whole number from 1 to 9007199254740991",
@@ -98,13 +94,13 @@ func TestParseRefusesByNamingTheArgument(t *testing.T) {
 		"SEM.RELEASE k h TOKEN 0":                    "TOKEN must be a whole number from 1 to 9007199254740991",
 		"SEM.CHECK k h 0":                            "token must be a whole number from 1 to 9007199254740991",
 		"SEM.RENEW k h LEASE 0":                      "LEASE must be a whole number of milliseconds from 1 to 86400000, the server's --max-lease",
-		"SEM.RENEW k h PERSIST LEASE 1":              "LEASE and PERSIST exclude each other",
-		"SEM.SCAN x":                                 "cursor must be a cursor that this command returned, or 0",
+		"SEM.RENEW k h PERSIST LEASE 1":              "LEASE and PERSIST are mutually exclusive",
+		"SEM.SCAN x":                                 "cursor must be 0 or a cursor from an earlier reply",
 		"SEM.SCAN 0 COUNT 0":                         "COUNT must be a whole number from 1 to 4611686018427387904",
-		"SEM.HOLDERS k CURSOR -1":                    "CURSOR must be a cursor that this command returned, or 0",
+		"SEM.HOLDERS k CURSOR -1":                    "CURSOR must be 0 or a cursor from an earlier reply",
 	} {
 		_, err := parse(strings.Fields(line)...)
-		if err == nil || err.Code != semaphore.CodeInvalid || err.Message != want {
+		if err == nil || err.Error() != "ERR "+want {
 			t.Errorf("%.60s:\ngot  %v\nwant ERR %s", line, err, want)
 		}
 	}
@@ -115,39 +111,22 @@ func TestParseRefusesByNamingTheArgument(t *testing.T) {
 	}
 }
 
-func TestKeysOfSuccessiveCommandsAreToldApart(t *testing.T) {
-	info, words := newTable().find([]byte("SEM.INFO")), &arguments{}
-	for _, key := range []string{"a", "a", "b", "a", "aa", "a", "", "a", strings.Repeat("a", semaphore.MaxName+1), "a"} {
-		q, err := info.request(testRules(), words, [][]byte{[]byte(key)})
-		if fits := key != "" && len(key) <= semaphore.MaxName; (err == nil) != fits {
-			t.Errorf("key %.9q: got error %v, want one: %v", key, err, !fits)
-		} else if fits && q.request != any(semaphore.Inspect{Key: key}) {
-			t.Errorf("key %q: got %+v", key, q.request)
-		}
-	}
-}
-
-func TestDigits(t *testing.T) {
-	for in, want := range map[string]uint64{
-		"0": 0, "007": 7, "9223372036854775808": 1 << 63, "18446744073709551615": math.MaxUint64, strings.Repeat("0", 40) + "5": 5,
-	} {
-		if got, ok := digits([]byte(in)); !ok || got != want {
-			t.Errorf("%s: got %d, %v; want %d", in, got, ok, want)
-		}
-	}
-	for _, in := range []string{"", "-1", "+1", " 1", "1 ", "1e3", "0x1", "1_0", "/", ":", "18446744073709551616", "18446744073709551620", "99999999999999999999", "184467440737095516150"} {
-		if got, ok := digits([]byte(in)); ok {
-			t.Errorf("%q was read as %d", in, got)
-		}
-	}
-}
-
-func TestServerMadeHoldersDiffer(t *testing.T) {
+func TestGeneratedHoldersDiffer(t *testing.T) {
 	a, _ := parse("SEM.ACQUIRE", "k")
 	b, _ := parse("SEM.ACQUIRE", "k")
 	x, y := a.request.(semaphore.Acquire), b.request.(semaphore.Acquire)
 	if x.Holder == y.Holder || !x.GeneratedHolder || len(x.Holder) < 22 {
-		t.Errorf("got holders %q and %q, made %v", x.Holder, y.Holder, x.GeneratedHolder)
+		t.Errorf("got holders %q and %q, generated %v", x.Holder, y.Holder, x.GeneratedHolder)
+	}
+}
+
+func TestKeyCache(t *testing.T) {
+	c := newTestConn()
+	for _, key := range []string{"a", "a", "b", "a", "aa", "a", "", "", "a", strings.Repeat("a", semaphore.MaxName+1), "a"} {
+		got, err := parseOn(c, "SEM.INFO", key)
+		if valid := key != "" && len(key) <= semaphore.MaxName; (err == nil) != valid || valid && got.request.Semaphore() != key {
+			t.Errorf("key %.9q: got %+v, %v", key, got.request, err)
+		}
 	}
 }
 
@@ -156,28 +135,14 @@ func FuzzParse(f *testing.F) {
 	f.Add("SEM.CREATE k 5 LEASE 1 MAXLEASE 2 MAXHOLD 3 QUARANTINE 0 IDLE 5 MINTOKEN 7 IFABSENT")
 	f.Add("SEM.RENEW k h PERSIST TOKEN 9")
 	f.Add("SEM.SCAN 0 MATCH [a COUNT 99")
-	f.Add("SEM.HOLDERS k CURSOR 1 COUNT 99")
-	table, rules := newTable(), testRules()
+	c := newTestConn()
+	cfg := c.server.cfg
 	f.Fuzz(func(t *testing.T, line string) {
-		words, ok := splitWords([]byte(line), maxArgs)
-		if !ok || len(words) == 0 {
-			return
-		}
-		cmd := table.find(words[0])
-		if cmd == nil || cmd.parse == nil {
-			return
-		}
-		q, err := cmd.request(rules, &arguments{}, words[1:])
-		if err == nil && q.request == nil {
-			t.Fatalf("neither a request nor an error")
-		}
-		if err != nil && (err.Code != semaphore.CodeInvalid || err.Message == "") {
-			t.Fatalf("refused with %v", err)
-		}
-		if a, ok := q.request.(semaphore.Acquire); ok && err == nil {
-			if a.Key == "" || a.Holder == "" || a.Permits < 1 || a.Wait < 0 || a.Wait > rules.maxWait || a.Lease > rules.maxLease || a.Lease < semaphore.Persist {
-				t.Fatalf("accepted %+v", a)
-			}
+		got, _ := parseOn(c, strings.Split(line, " ")...)
+		r, ok := got.request.(semaphore.Acquire)
+		if ok && (r.Key == "" || r.Holder == "" || r.Permits < 1 || r.Wait < 0 || r.Wait > cfg.MaxWait ||
+			r.Lease < semaphore.Persist || r.Lease > cfg.MaxLease) {
+			t.Fatalf("accepted %+v", r)
 		}
 	})
 }

@@ -2,229 +2,156 @@ package server
 
 import (
 	"bytes"
-	"fmt"
 	"io"
 	"math"
 )
 
-// maxHeader is the longest line that announces a length: a sign, 19 digits, and some slack.
-const maxHeader = 32
+// maxHeaderBytes limits a line such as "$5\r\n".
+const maxHeaderBytes = 32
 
-// protocolError is a breach of the protocol, in Redis's words. The connection cannot go on.
+// protocolError reports malformed input, in Redis's wording. It closes the connection.
 type protocolError string
 
 func (e protocolError) Error() string { return "Protocol error: " + string(e) }
 
-// reader cuts a stream of bytes into commands. It goes on where it stopped when more bytes arrive:
-// nothing is scanned twice, however small the pieces, and no memory is spent on lengths that are
-// merely announced.
+// reader is an incremental RESP parser. It resumes where it stopped, so it takes linear time even if the input
+// arrives byte by byte. It allocates memory for received data only, never for an announced length.
 type reader struct {
-	pool *bufferPool
-	anon bool // the client has yet to authenticate: stricter limits
+	pool            *bufferPool
+	unauthenticated bool // apply the stricter limits
 
-	buf   []byte // bytes received and not used up; nil while there are none to keep
-	start int    // where the command being read begins
-	at    int    // where reading it goes on
-	seen  int    // an inline command has no line end before this
+	buf     []byte // nil while the connection is idle
+	start   int    // offset of the current command
+	pos     int    // offset at which parsing resumes
+	scanned int    // an inline command has no newline before this offset
 
-	left  int    // arguments still to come; 0 between commands
-	bulk  int    // length of the argument that comes next; -1: its header comes first
-	spans []span // the arguments so far, relative to start
-	args  [][]byte
+	argsLeft int    // 0 between commands
+	bulkLen  int    // length of the next argument, or -1 before its header
+	spans    []span // arguments so far, relative to start
+	args     [][]byte
 
-	nap [16]byte // receives the first bytes after a rest, when there is no buffer
+	idleBuf [16]byte // receives the first bytes while buf is nil
 }
 
 type span struct{ from, to int }
 
-// next returns the next complete command, or nil when more bytes are needed. The arguments are valid
-// until the next fill.
-func (r *reader) next() ([][]byte, error) {
-	for r.left == 0 {
-		r.start, r.seen = r.at, max(r.seen, r.at)
-		if r.at == len(r.buf) {
+// readCommand returns the next command in the buffer, or nil if it is incomplete. The result is valid until the
+// next call of any method.
+func (r *reader) readCommand() ([][]byte, error) {
+	for r.argsLeft == 0 { // skips empty commands, as Redis does
+		r.start, r.scanned = r.pos, max(r.scanned, r.pos)
+		switch {
+		case r.pos == len(r.buf):
 			return nil, nil
-		}
-		if isTLS(r.buf[r.at]) {
-			return nil, protocolError("this port speaks without TLS")
-		}
-		if r.buf[r.at] != '*' {
-			args, err := r.inline()
-			if err != nil || args == nil || len(args) > 0 {
+		case r.buf[r.pos] == '*':
+			if ok, err := r.readArrayHeader(); !ok {
+				return nil, err
+			}
+		case r.buf[r.pos] == tlsHandshakeByte:
+			return nil, protocolError("this port does not use TLS")
+		default:
+			if args, ok, err := r.readInline(); !ok || len(args) > 0 {
 				return args, err
 			}
-			continue
 		}
-		n, ok, err := r.header("invalid multibulk length", "too big mbulk count string")
-		if err != nil || !ok {
-			return nil, err
-		}
-		if err := r.begin(n); err != nil {
+	}
+	for r.argsLeft > 0 {
+		if ok, err := r.readBulk(); !ok {
 			return nil, err
 		}
 	}
-	for r.left > 0 {
-		if ok, err := r.argument(); err != nil || !ok {
-			return nil, err
-		}
-	}
-	return r.command(), nil
-}
-
-// begin starts a command of n arguments; none is no command, as in Redis.
-func (r *reader) begin(n int64) error {
-	switch {
-	case n <= 0:
-		return nil
-	case n > int64(maxArgs):
-		return protocolError("invalid multibulk length")
-	case r.anon && n > int64(maxUnauthenticatedArgs):
-		return protocolError("unauthenticated multibulk length")
-	}
-	r.left, r.bulk, r.spans = int(n), -1, r.spans[:0]
-	return nil
-}
-
-// argument reads the next argument, or as much of it as is there.
-func (r *reader) argument() (bool, error) {
-	if r.bulk < 0 {
-		if r.at == len(r.buf) {
-			return false, nil
-		}
-		if c := r.buf[r.at]; c != '$' {
-			return false, protocolError(fmt.Sprintf("expected '$', got '%s'", printable(r.buf[r.at:r.at+1])))
-		}
-		n, ok, err := r.header("invalid bulk length", "too big bulk count string")
-		if err != nil || !ok {
-			return false, err
-		}
-		switch {
-		case n < 0 || n > int64(maxCommandBytes-(r.at-r.start)):
-			return false, protocolError("invalid bulk length")
-		case r.anon && n > int64(maxUnauthenticatedBytes-(r.at-r.start)):
-			return false, protocolError("unauthenticated bulk length")
-		}
-		r.bulk = int(n)
-	}
-	end := r.at + r.bulk
-	if len(r.buf) < end+2 {
-		return false, nil
-	}
-	if r.buf[end] != '\r' || r.buf[end+1] != '\n' {
-		return false, protocolError("expected CRLF behind a bulk")
-	}
-	r.spans = append(r.spans, span{r.at - r.start, end - r.start})
-	r.at, r.bulk, r.left = end+2, -1, r.left-1
-	return true, nil
-}
-
-// command returns the arguments that the spans mark.
-func (r *reader) command() [][]byte {
 	r.args = r.args[:0]
 	for _, s := range r.spans {
 		r.args = append(r.args, r.buf[r.start+s.from:r.start+s.to])
 	}
-	return r.args
+	return r.args, nil
 }
 
-// header reads a line that consists of a type byte and a number.
-func (r *reader) header(invalid, long protocolError) (int64, bool, error) {
-	line := r.buf[r.at:]
-	end := bytes.IndexByte(line[:min(len(line), maxHeader)], '\r')
+// readArrayHeader starts a command. Like the other steps, it returns false for incomplete or invalid input.
+func (r *reader) readArrayHeader() (bool, error) {
+	n, ok, err := r.readLength("invalid multibulk length", "too big mbulk count string")
+	if !ok {
+		return false, err
+	}
+	if err := r.checkArgCount(n); err != nil {
+		return false, err
+	}
+	r.argsLeft, r.bulkLen, r.spans = int(max(n, 0)), -1, r.spans[:0]
+	return true, nil
+}
+
+func (r *reader) checkArgCount(n int64) error {
 	switch {
-	case end < 0 && len(line) >= maxHeader:
-		return 0, false, long
+	case n > maxArgs:
+		return protocolError("invalid multibulk length")
+	case n > maxUnauthenticatedArgs && r.unauthenticated:
+		return protocolError("unauthenticated multibulk length")
+	}
+	return nil
+}
+
+// readBulk reads one argument.
+func (r *reader) readBulk() (bool, error) {
+	if r.bulkLen < 0 {
+		if r.pos == len(r.buf) {
+			return false, nil
+		}
+		if r.buf[r.pos] != '$' {
+			return false, protocolError("expected '$', got '" + escape(string(r.buf[r.pos:r.pos+1])) + "'")
+		}
+		n, ok, err := r.readLength("invalid bulk length", "too big bulk count string")
+		switch size := int64(r.pos - r.start); {
+		case !ok:
+			return false, err
+		case n < 0 || n > maxCommandBytes-size:
+			return false, protocolError("invalid bulk length")
+		case n > maxUnauthenticatedBytes-size && r.unauthenticated:
+			return false, protocolError("unauthenticated bulk length")
+		}
+		r.bulkLen = int(n)
+	}
+	end := r.pos + r.bulkLen
+	if len(r.buf) < end+2 {
+		return false, nil
+	}
+	if r.buf[end] != '\r' || r.buf[end+1] != '\n' {
+		return false, protocolError("expected CRLF after bulk string")
+	}
+	r.spans = append(r.spans, span{r.pos - r.start, end - r.start})
+	r.pos, r.bulkLen, r.argsLeft = end+2, -1, r.argsLeft-1
+	return true, nil
+}
+
+// readLength reads a line that consists of a type byte and a number.
+func (r *reader) readLength(invalid, tooLong protocolError) (int64, bool, error) {
+	line := r.buf[r.pos:]
+	end := bytes.IndexByte(line[:min(len(line), maxHeaderBytes)], '\r')
+	switch {
+	case end < 0 && len(line) >= maxHeaderBytes:
+		return 0, false, tooLong
 	case end < 0 || end+1 == len(line):
 		return 0, false, nil
-	case line[end+1] != '\n':
+	}
+	n, ok := parseInt(line[1:end])
+	if !ok || line[end+1] != '\n' {
 		return 0, false, invalid
 	}
-	n, ok := integer(line[1:end])
-	if !ok {
-		return 0, false, invalid
-	}
-	r.at += end + 2
+	r.pos += end + 2
 	return n, true, nil
 }
 
-// integer reads a number that may have a minus.
-func integer(v []byte) (int64, bool) {
-	if len(v) > 0 && v[0] == '-' {
-		n, ok := digits(v[1:])
-		return -int64(n), ok && n <= -math.MinInt64
-	}
-	n, ok := digits(v)
-	return int64(n), ok && n <= math.MaxInt64
-}
-
-// inline reads a command that is a line of words. It returns nil where the line is not complete, an
-// empty command for an empty line.
-func (r *reader) inline() ([][]byte, error) {
-	end := bytes.IndexByte(r.buf[r.seen:], '\n')
-	if end < 0 {
-		r.seen = len(r.buf)
-		if len(r.buf)-r.start > r.inlineLimit() {
-			return nil, protocolError("too big inline request")
-		}
-		return nil, nil
-	}
-	line := r.buf[r.start : r.seen+end]
-	r.at = r.seen + end + 1
-	if len(line) > r.inlineLimit() {
-		return nil, protocolError("too big inline request")
-	}
-	most := maxArgs
-	if r.anon {
-		most = min(most, maxUnauthenticatedArgs)
-	}
-	args, ok := splitWords(bytes.TrimSuffix(line, []byte{'\r'}), most+1)
-	switch {
-	case !ok:
-		return nil, protocolError("unbalanced quotes in request")
-	case len(args) > most && r.anon:
-		return nil, protocolError("unauthenticated multibulk length")
-	case len(args) > most:
-		return nil, protocolError("invalid multibulk length")
-	case len(args) > 0 && isHTTP(args[0]):
-		return nil, protocolError("this is not an HTTP server")
-	}
-	return args, nil
-}
-
-func (r *reader) inlineLimit() int {
-	if r.anon {
-		return min(maxInlineBytes, maxUnauthenticatedBytes)
-	}
-	return maxInlineBytes
-}
-
-// isTLS tells the first byte of a handshake, with which no command begins.
-func isTLS(b byte) bool { return b == 0x16 }
-
-// isHTTP tells the words by which a browser that was lured into sending us a request gives itself
-// away: executing its body would let any web page send us commands.
-func isHTTP(word []byte) bool {
-	return bytes.EqualFold(word, []byte("POST")) || bytes.EqualFold(word, []byte("Host:"))
-}
-
-// fill reads once from src, behind what is there. It needs no buffer while src is silent and
-// everything received has been used up.
+// fill reads from src once, and appends to the buffer.
 func (r *reader) fill(src io.Reader) (int, error) {
 	if r.buf == nil {
-		n, err := src.Read(r.nap[:])
+		n, err := src.Read(r.idleBuf[:])
 		if n > 0 {
-			r.buf = append(r.pool.get(), r.nap[:n]...)
+			r.buf = append(r.pool.get(), r.idleBuf[:n]...)
 		}
 		return n, err
 	}
-	r.compact()
-	return r.extend(src)
-}
-
-// extend is fill while the arguments of a command may still be in use: it moves nothing.
-func (r *reader) extend(src io.Reader) (int, error) {
-	if r.buf == nil {
-		return r.fill(src)
+	if r.start > 0 { // move the current command to the front
+		r.buf = append(r.buf[:0], r.buf[r.start:]...)
+		r.start, r.pos, r.scanned = 0, r.pos-r.start, r.scanned-r.start
 	}
 	if len(r.buf) == cap(r.buf) {
 		r.buf = append(make([]byte, 0, 2*cap(r.buf)), r.buf...)
@@ -234,38 +161,45 @@ func (r *reader) extend(src io.Reader) (int, error) {
 	return n, err
 }
 
-// compact moves the command being read to the front of the buffer. It moves each byte once at most:
-// afterwards the command begins at 0.
-func (r *reader) compact() {
-	if r.start == 0 {
-		return
+// empty reports whether all input has been returned as commands.
+func (r *reader) empty() bool { return r.argsLeft == 0 && r.pos == len(r.buf) }
+
+// buffered returns the number of bytes from the start of the current command.
+func (r *reader) buffered() int { return len(r.buf) - r.start }
+
+// release returns the buffer to the pool if it is empty.
+func (r *reader) release() {
+	if r.empty() {
+		r.pool.put(r.buf)
+		*r = reader{pool: r.pool, unauthenticated: r.unauthenticated}
 	}
-	n := copy(r.buf, r.buf[r.start:])
-	r.buf = r.buf[:n]
-	r.at -= r.start
-	r.seen = max(0, r.seen-r.start)
-	r.start = 0
 }
 
-// idle reports that every byte received has been used up.
-func (r *reader) idle() bool { return r.left == 0 && r.at == len(r.buf) }
-
-// rest gives the memory back that a silent client does not need.
-func (r *reader) rest() {
-	if !r.idle() {
-		return
-	}
-	r.pool.put(r.buf)
-	r.buf, r.start, r.at, r.seen = nil, 0, 0, 0
-	r.spans, r.args = nil, nil
-}
-
-// shrink drops a buffer that one large command has left behind.
+// shrink releases a buffer that has grown for a large command.
 func (r *reader) shrink() {
-	if cap(r.buf) > bufferSize && r.idle() {
-		r.rest()
+	if cap(r.buf) > bufferSize {
+		r.release()
 	}
 }
 
-// ahead returns how many bytes have been received and not used up.
-func (r *reader) ahead() int { return len(r.buf) - r.start }
+// parseUint parses decimal digits. It is on the hot path, where strconv would need a string.
+func parseUint(b []byte) (n uint64, ok bool) {
+	for _, c := range b {
+		d := uint64(c - '0')
+		if d > 9 || n > math.MaxUint64/10 || 10*n > math.MaxUint64-d {
+			return 0, false
+		}
+		n = 10*n + d
+	}
+	return n, len(b) > 0
+}
+
+// parseInt is like parseUint, but allows a minus sign.
+func parseInt(b []byte) (int64, bool) {
+	if len(b) > 0 && b[0] == '-' {
+		n, ok := parseUint(b[1:])
+		return -int64(n), ok && n <= -math.MinInt64
+	}
+	n, ok := parseUint(b)
+	return int64(n), ok && n <= math.MaxInt64
+}

@@ -4,20 +4,21 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 )
 
-// pieces is a connection whose bytes arrive in pieces of given sizes, over and over.
-type pieces struct {
+// chunkedReader returns its data in chunks, whose lengths cycle through sizes.
+type chunkedReader struct {
 	data  string
 	sizes []byte
 	i     int
 }
 
-func (p *pieces) Read(b []byte) (int, error) {
+func (p *chunkedReader) Read(b []byte) (int, error) {
 	if p.data == "" {
 		return 0, io.EOF
 	}
@@ -31,16 +32,16 @@ func (p *pieces) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-func newReader(anon bool) *reader {
-	return &reader{pool: &bufferPool{}, anon: anon}
+func newReader(unauthenticated bool) *reader {
+	return &reader{pool: &bufferPool{}, unauthenticated: unauthenticated}
 }
 
-// commands reads everything and returns each command quoted, and what ended it.
-func commands(r *reader, src io.Reader) ([]string, error) {
+// readCommands returns every command in quoted form, and the error that ended the input.
+func readCommands(r *reader, src io.Reader) ([]string, error) {
 	var all []string
 	for {
 		for {
-			args, err := r.next()
+			args, err := r.readCommand()
 			if err != nil {
 				return all, err
 			}
@@ -56,15 +57,15 @@ func commands(r *reader, src io.Reader) ([]string, error) {
 	}
 }
 
-// hostile are requests that crash, spin or bloat careless readers, and some that do not.
-var hostile = []string{
+// malformedInputs could make a careless parser crash, loop or allocate too much.
+var malformedInputs = []string{
 	"*1\r\n$9223372036854775807\r\n", "*9223372036854775807\r\n", "*1000000000\r\n", "*1\r\n$2000000000\r\nx",
 	"*1\r\n$-2\r\n", "*1\r\n:5\r\n", "POST / HTTP/1.1\r\nHost: x\r\n\r\n", "*-5\r\n$1\r\n", "$4 PING\r\n",
 	"*0\r\n*-1\r\n*1\r\n$4\r\nPING\r\n", "PING\r\nECHO \"a\\x41 b\" 'c\\'d'\r\n\r\n", "*2\r\n$4\r\nECHO\r\n$0\r\n\r\n",
 	"$9223372036854775807 x\r\n", "*1\r\n$+4\r\nPING\r\n", "*+1\r\n", "* 1\r\n", "*1\n$4\nPING\n", "\"", "'\n", "\\x\n",
 }
 
-func TestReaderCutsCommands(t *testing.T) {
+func TestReadCommand(t *testing.T) {
 	for _, c := range []struct {
 		in, want, end string
 	}{
@@ -87,7 +88,7 @@ func TestReaderCutsCommands(t *testing.T) {
 		{"*-\r\n", "", "Protocol error: invalid multibulk length"},
 		{"*\r\n", "", "Protocol error: invalid multibulk length"},
 		{"*1\r\n:5\r\n", "", "Protocol error: expected '$', got ':'"},
-		{"*1\r\n$1\r\nxyz", "", "Protocol error: expected CRLF behind a bulk"},
+		{"*1\r\n$1\r\nxyz", "", "Protocol error: expected CRLF after bulk string"},
 		{"*" + strings.Repeat("1", 40), "", "Protocol error: too big mbulk count string"},
 		{"*1\r\n$" + strings.Repeat("1", 40), "", "Protocol error: too big bulk count string"},
 		{strings.Repeat("x", 70000), "", "Protocol error: too big inline request"},
@@ -97,7 +98,7 @@ func TestReaderCutsCommands(t *testing.T) {
 		{"post /\r\n", "", "Protocol error: this is not an HTTP server"},
 	} {
 		for _, sizes := range [][]byte{nil, {0}, {2, 60, 0}} {
-			got, err := commands(newReader(false), &pieces{data: c.in, sizes: sizes})
+			got, err := readCommands(newReader(false), &chunkedReader{data: c.in, sizes: sizes})
 			if strings.Join(got, " ") != c.want || err.Error() != c.end {
 				t.Errorf("%.40q in pieces %v: got %v, %v; want %v, %v", c.in, sizes, got, err, c.want, c.end)
 			}
@@ -115,23 +116,23 @@ func TestReaderIsStricterBeforeAuthentication(t *testing.T) {
 		"*10\r\n$7155\r\n":              "EOF",
 		"*2\r\n$3580\r\n" + strings.Repeat("x", 3580) + "\r\n$3580\r\n": "Protocol error: unauthenticated bulk length",
 	} {
-		if _, err := commands(newReader(true), &pieces{data: in}); err.Error() != want {
+		if _, err := readCommands(newReader(true), &chunkedReader{data: in}); err.Error() != want {
 			t.Errorf("%.30q: got %v, want %v", in, err, want)
 		}
 	}
 }
 
-func TestReaderScansNothingTwice(t *testing.T) {
+func TestReaderTakesLinearTime(t *testing.T) {
 	// One command of many arguments, and a long inline command, byte by byte: quadratic work would
 	// take minutes.
 	big := request(append([]string{"ECHO"}, slices.Repeat([]string{strings.Repeat("y", 900)}, 1000)...)...)
 	inline := strings.Repeat("z", 60<<10) + "\n"
-	began := time.Now()
-	got, err := commands(newReader(false), &pieces{data: big + inline, sizes: []byte{0}})
+	started := time.Now()
+	got, err := readCommands(newReader(false), &chunkedReader{data: big + inline, sizes: []byte{0}})
 	if len(got) != 2 || err != io.EOF {
 		t.Errorf("got %d commands and %v, want 2 and EOF", len(got), err)
 	}
-	if took := time.Since(began); took > patience {
+	if took := time.Since(started); took > patience {
 		t.Errorf("took %v", took)
 	}
 }
@@ -141,7 +142,7 @@ func TestReaderKeepsNoLargeBuffer(t *testing.T) {
 	large := request("ECHO", strings.Repeat("x", 1<<19))
 	// Five bytes of the next command are always outstanding.
 	data := strings.Repeat(large, 40) + "*1\r\n$4\r\nPING\r\n"
-	if _, err := commands(r, &pieces{data: data}); err != io.EOF {
+	if _, err := readCommands(r, &chunkedReader{data: data}); err != io.EOF {
 		t.Fatal(err)
 	}
 	if got := cap(r.buf); got > bufferSize {
@@ -151,26 +152,41 @@ func TestReaderKeepsNoLargeBuffer(t *testing.T) {
 
 func TestAnnouncedLengthCostsNoMemory(t *testing.T) {
 	r := newReader(false)
-	commands(r, &pieces{data: "*1024\r\n$1000000\r\nx"})
+	readCommands(r, &chunkedReader{data: "*1024\r\n$1000000\r\nx"})
 	if got := cap(r.buf); got > bufferSize {
 		t.Errorf("buffer of %d bytes, want at most %d", got, bufferSize)
 	}
 }
 
+func TestParseUint(t *testing.T) {
+	for in, want := range map[string]uint64{
+		"0": 0, "007": 7, "9223372036854775808": 1 << 63, "18446744073709551615": math.MaxUint64, strings.Repeat("0", 40) + "5": 5,
+	} {
+		if got, ok := parseUint([]byte(in)); !ok || got != want {
+			t.Errorf("%s: got %d, %v; want %d", in, got, ok, want)
+		}
+	}
+	for _, in := range []string{"", "-1", "+1", " 1", "1 ", "1e3", "0x1", "1_0", "/", ":", "18446744073709551616", "18446744073709551620", "99999999999999999999", "184467440737095516150"} {
+		if got, ok := parseUint([]byte(in)); ok {
+			t.Errorf("%q was read as %d", in, got)
+		}
+	}
+}
+
 func FuzzReader(f *testing.F) {
-	for _, h := range hostile {
+	for _, h := range malformedInputs {
 		f.Add([]byte(h), []byte{0, 3, 17}, false)
 		f.Add([]byte(request("SEM.ACQUIRE", "k", "WAIT", "5")+h), []byte{1}, true)
 	}
-	f.Fuzz(func(t *testing.T, data, sizes []byte, anon bool) {
-		whole, wholeErr := commands(newReader(anon), &pieces{data: string(data)})
-		r := newReader(anon)
-		split, splitErr := commands(r, &pieces{data: string(data), sizes: sizes})
+	f.Fuzz(func(t *testing.T, data, sizes []byte, unauthenticated bool) {
+		whole, wholeErr := readCommands(newReader(unauthenticated), &chunkedReader{data: string(data)})
+		r := newReader(unauthenticated)
+		split, splitErr := readCommands(r, &chunkedReader{data: string(data), sizes: sizes})
 		if !slices.Equal(whole, split) || wholeErr.Error() != splitErr.Error() {
 			t.Errorf("whole: %v, %v; split: %v, %v", whole, wholeErr, split, splitErr)
 		}
-		var breach protocolError
-		if splitErr != io.EOF && !errors.As(splitErr, &breach) {
+		var protoErr protocolError
+		if splitErr != io.EOF && !errors.As(splitErr, &protoErr) {
 			t.Errorf("ended with %v", splitErr)
 		}
 		if limit := 2*len(data) + 2*bufferSize; cap(r.buf) > limit {

@@ -2,201 +2,161 @@ package server
 
 import (
 	"errors"
+	"fmt"
+	"strconv"
 	"time"
 
+	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/acl"
-	"github.com/tidwall/redcon"
 )
 
-// answer writes the reply to a call. Every reply of a backend passes through here.
-func (o *output) answer(c *call, r semaphore.Reply) {
-	if r.Err != nil {
-		o.fail(asError(r.Err))
+// writeReply encodes the backend's reply to a call.
+func (c *conn) writeReply(call *call, reply semaphore.Reply) {
+	if reply.Err != nil {
+		c.writeError(backendError(reply.Err))
 		return
 	}
-	switch v := r.Value.(type) {
+	switch v := reply.Value.(type) {
 	case nil:
-		o.nothing(c.request)
-	case semaphore.Number:
-		o.number(int64(v))
+		if _, ok := call.request.(semaphore.Acquire); ok {
+			c.out.nullArray()
+		} else {
+			c.out.value(statusOK)
+		}
 	case *semaphore.Grant:
-		o.grant(c, v)
+		c.writeGrant(call, v)
+	case semaphore.Number:
+		c.out.integer(int64(v))
 	case semaphore.Usage:
-		o.array(3)
-		o.number(v.Capacity)
-		o.number(v.InUse)
-		o.number(v.Available)
+		c.out.value(array{v.Capacity, v.InUse, v.Available})
 	case *semaphore.Info:
-		o.info(v)
+		c.writeInfo(v)
 	case *semaphore.HolderPage:
-		o.holders(v)
+		c.writePageHeader(v.Next, len(v.Rows))
+		for _, r := range v.Rows {
+			c.out.value(array{r.Holder, r.Token, r.Slot, r.Permits, leaseMillis(r.Remaining), r.Held.Milliseconds(), r.Client})
+		}
 	case *semaphore.WaiterPage:
-		o.waiters(v)
+		c.writePageHeader(v.Next, len(v.Rows))
+		for _, r := range v.Rows {
+			c.out.value(array{r.Holder, r.Permits, r.Waited.Milliseconds(), r.Remaining.Milliseconds(), r.Client})
+		}
 	case *semaphore.KeyPage:
-		o.keys(c, v)
+		c.writeKeys(v, call.match)
 	default:
-		o.fail(semaphore.Errorf(semaphore.CodeInvalid, "internal error: a reply of type %T", v))
+		c.writeError(backendError(fmt.Errorf("unexpected reply type %T", v)))
 	}
 }
 
-// asError turns any error into one that has a code. An error without one comes from a defect, and
-// nothing is known about its outcome.
-func asError(err error) *semaphore.Error {
+// writeGrant encodes a grant, and records its place in the buffer so that flush can revoke it.
+func (c *conn) writeGrant(call *call, g *semaphore.Grant) {
+	w, start := &c.out, len(c.out.buf)
+	w.arrayHeader(5 + int(oneIf(call.withSlots)))
+	w.bulk(g.Holder)
+	w.integer(g.Token)
+	w.integer(g.Slot())
+	w.integer(leaseMillis(g.Lease))
+	w.integer(oneIf(g.Replayed))
+	if call.withSlots {
+		w.arrayHeader(len(g.Slots))
+		for _, s := range g.Slots {
+			w.value(array{s.First, s.Last})
+		}
+	}
+	if !g.Replayed {
+		r := call.request.(semaphore.Acquire)
+		c.unsent = append(c.unsent, unsentGrant{
+			start: start, end: len(w.buf), resp3: w.resp3, key: r.Key, grant: g, keepPosition: !r.GeneratedHolder,
+		})
+	}
+}
+
+// writeError encodes and counts an error. An error without a code gets the code ERR.
+func (c *conn) writeError(err error) {
 	var e *semaphore.Error
-	if errors.As(err, &e) {
-		return e
+	if !errors.As(err, &e) {
+		e = &semaphore.Error{Code: semaphore.CodeInvalid, Message: err.Error()}
+	}
+	c.server.metrics.errors.WithLabelValues(string(e.Code)).Inc()
+	c.out.error(e.Error())
+}
+
+// backendError marks an error without a code as UNCERTAIN. It comes from a bug, so the request may have been applied.
+func backendError(err error) error {
+	if errors.As(err, new(*semaphore.Error)) {
+		return err
 	}
 	return semaphore.Errorf(semaphore.CodeUncertain, "internal error: %v", err)
 }
 
-// nothing writes the reply without a value: no permit for an Acquire, done for the rest.
-func (o *output) nothing(r semaphore.Request) {
-	if _, ok := r.(semaphore.Acquire); ok {
-		o.buf = append(o.room(), o.noGrant()...)
-		return
-	}
-	o.ok()
+func (c *conn) writeInfo(i *semaphore.Info) {
+	c.out.value(pairs{
+		"name", i.Name,
+		"capacity", i.Capacity,
+		"in_use", i.InUse,
+		"available", i.Available,
+		"excess", i.Excess,
+		"quarantined", i.Quarantined,
+		"missing", i.Missing,
+		"surplus", i.Surplus,
+		"rows", i.Rows,
+		"holders", i.Holders,
+		"waiters", i.Waiters,
+		"orphans", i.Disconnected,
+		"oldest_wait_ms", i.OldestWait.Milliseconds(),
+		"next_expiry_ms", optionalMillis(i.NextExpiry),
+		"last_token", i.LastToken,
+		"lease", optionalMillis(i.Settings.Lease),
+		"maxlease", optionalMillis(i.Settings.MaxLease),
+		"maxhold", optionalMillis(i.Settings.MaxHold),
+		"quarantine", optionalMillis(i.Settings.Quarantine),
+		"idle", optionalMillis(i.Settings.Idle),
+		"grants_immediate", i.Counters.GrantsImmediate,
+		"grants_waited", i.Counters.GrantsWaited,
+		"refused", i.Counters.Refused,
+		"wait_timeouts", i.Counters.WaitTimeouts,
+		"wait_ms_total", i.Counters.WaitTotal.Milliseconds(),
+		"releases", i.Counters.Releases,
+		"renewals", i.Counters.Renewals,
+		"expirations", i.Counters.Expirations,
+		"reconciled", i.Counters.Reconciled,
+		"held_ms_total", i.Counters.HeldTotal.Milliseconds(),
+	})
 }
 
-// grant writes a grant and remembers where, unless the holder had it before: then it is not ours to
-// give back.
-func (o *output) grant(c *call, g *semaphore.Grant) {
-	from := o.len()
-	n := 5
-	if c.slots {
-		n = 6
-	}
-	b := redcon.AppendArray(o.room(), n)
-	b = redcon.AppendBulkString(b, g.Holder)
-	b = redcon.AppendInt(b, g.Token)
-	b = redcon.AppendInt(b, g.Slot())
-	b = redcon.AppendInt(b, remaining(g.Lease))
-	o.buf = redcon.AppendInt(b, truth(g.Replayed))
-	if c.slots {
-		o.array(len(g.Slots))
-		for _, s := range g.Slots {
-			o.array(2)
-			o.number(s.First)
-			o.number(s.Last)
-		}
-	}
-	if !g.Replayed {
-		q := c.request.(semaphore.Acquire)
-		o.grants = append(o.grants, unsaid{from, o.len(), o.noGrant(), q.Key, g, q.GeneratedHolder})
-	}
-}
-
-func (o *output) info(i *semaphore.Info) {
-	fields := []struct {
-		name  string
-		value int64
-	}{
-		{"capacity", i.Capacity},
-		{"in_use", i.InUse},
-		{"available", i.Available},
-		{"excess", i.Excess},
-		{"quarantined", i.Quarantined},
-		{"missing", i.Missing},
-		{"surplus", i.Surplus},
-		{"rows", i.Rows},
-		{"holders", i.Holders},
-		{"waiters", i.Waiters},
-		{"orphans", i.Disconnected},
-		{"oldest_wait_ms", i.OldestWait.Milliseconds()},
-		{"next_expiry_ms", setting(i.NextExpiry)},
-		{"last_token", i.LastToken},
-		{"lease", setting(i.Settings.Lease)},
-		{"maxlease", setting(i.Settings.MaxLease)},
-		{"maxhold", setting(i.Settings.MaxHold)},
-		{"quarantine", setting(i.Settings.Quarantine)},
-		{"idle", setting(i.Settings.Idle)},
-		{"grants_immediate", i.Counters.GrantsImmediate},
-		{"grants_waited", i.Counters.GrantsWaited},
-		{"refused", i.Counters.Refused},
-		{"wait_timeouts", i.Counters.WaitTimeouts},
-		{"wait_ms_total", i.Counters.WaitTotal.Milliseconds()},
-		{"releases", i.Counters.Releases},
-		{"renewals", i.Counters.Renewals},
-		{"expirations", i.Counters.Expirations},
-		{"reconciled", i.Counters.Reconciled},
-		{"held_ms_total", i.Counters.HeldTotal.Milliseconds()},
-	}
-	o.mapping(1 + len(fields))
-	o.bulk("name")
-	o.bulk(i.Name)
-	for _, f := range fields {
-		o.bulk(f.name)
-		o.number(f.value)
-	}
-}
-
-func (o *output) holders(p *semaphore.HolderPage) {
-	o.array(2)
-	o.digits(p.Next)
-	o.array(len(p.Rows))
-	for _, r := range p.Rows {
-		o.array(7)
-		o.bulk(r.Holder)
-		o.number(r.Token)
-		o.number(r.Slot)
-		o.number(r.Permits)
-		o.number(remaining(r.Remaining))
-		o.number(r.Held.Milliseconds())
-		o.bulk(r.Client)
-	}
-}
-
-func (o *output) waiters(p *semaphore.WaiterPage) {
-	o.array(2)
-	o.digits(p.Next)
-	o.array(len(p.Rows))
-	for _, r := range p.Rows {
-		o.array(5)
-		o.bulk(r.Holder)
-		o.number(r.Permits)
-		o.number(r.Waited.Milliseconds())
-		o.number(r.Remaining.Milliseconds())
-		o.bulk(r.Client)
-	}
-}
-
-// keys writes those that are asked for and that the client may read.
-func (o *output) keys(c *call, p *semaphore.KeyPage) {
+// writeKeys encodes the keys that match and that the user may read.
+func (c *conn) writeKeys(page *semaphore.KeyPage, match *glob.Glob) {
 	var keys []string
-	for _, k := range p.Keys {
-		if (c.match == nil || c.match.Match(k)) && (c.reader == nil || c.reader.MayTouch([]byte(k), acl.Read)) {
-			keys = append(keys, k)
+	for _, key := range page.Keys {
+		if (match == nil || match.Match(key)) && c.user.CanAccessKey([]byte(key), acl.Read) {
+			keys = append(keys, key)
 		}
 	}
-	o.array(2)
-	o.digits(p.Next)
-	o.array(len(keys))
-	for _, k := range keys {
-		o.bulk(k)
+	c.writePageHeader(page.Next, len(keys))
+	for _, key := range keys {
+		c.out.bulk(key)
 	}
 }
 
-// remaining is what is left of a live lease, in ms: rounded down, so that no client trusts it too
-// long, but never 0, which would say that it has ended.
-func remaining(d time.Duration) int64 {
+// writePageHeader starts a listing. The cursor is a string, because it can exceed a client's integer range.
+func (c *conn) writePageHeader(cursor uint64, rows int) {
+	c.out.arrayHeader(2)
+	c.out.bulk(strconv.FormatUint(cursor, 10))
+	c.out.arrayHeader(rows)
+}
+
+// leaseMillis rounds a lease down, so that clients never overestimate it. The minimum is 1, because 0 means expired.
+func leaseMillis(d time.Duration) int64 {
 	if d == semaphore.Persist {
 		return -1
 	}
 	return max(1, d.Milliseconds())
 }
 
-// setting is a duration in ms, -1 where it is absent.
-func setting(s semaphore.OptionalDuration) int64 {
-	if !s.Set {
+func optionalMillis(d semaphore.OptionalDuration) int64 {
+	if !d.Set {
 		return -1
 	}
-	return s.Value.Milliseconds()
-}
-
-func truth(b bool) int64 {
-	if b {
-		return 1
-	}
-	return 0
+	return d.Value.Milliseconds()
 }

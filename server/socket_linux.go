@@ -1,48 +1,79 @@
 package server
 
 import (
+	"cmp"
+	"errors"
 	"io"
+	"net"
+	"os"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
-// pollState is what one look at a socket needs, kept so that a look allocates nothing.
-type pollState struct {
-	fds  [1]unix.PollFd
-	hung bool
+// socket makes nonblocking system calls on a connection. It is nil if the connection has no file descriptor.
+// It is not safe for concurrent use.
+type socket struct {
+	raw syscall.RawConn
+
+	// The callbacks for raw.Control, their arguments and their results are fields to avoid allocations.
+	poll, read func(fd uintptr)
+	fds        [1]unix.PollFd
+	buf        []byte
+	n          int
+	err        error
 }
 
-func (p *pollState) look(fd uintptr) {
-	p.fds[0] = unix.PollFd{Fd: int32(fd), Events: unix.POLLRDHUP}
-	n, err := unix.Poll(p.fds[:], 0)
-	for err == unix.EINTR {
-		n, err = unix.Poll(p.fds[:], 0)
+func newSocket(c net.Conn) *socket {
+	sc, ok := unwrap(c).(syscall.Conn)
+	if !ok {
+		return nil
 	}
-	p.hung = err == nil && n > 0 && p.fds[0].Revents&(unix.POLLRDHUP|unix.POLLHUP|unix.POLLERR) != 0
-}
-
-// peekState is what one read needs that does not wait, kept for the same reason.
-type peekState struct {
-	into []byte
-	n    int
-	err  error
-}
-
-func (p *peekState) take(fd uintptr) {
-	n, err := unix.Read(int(fd), p.into)
-	for err == unix.EINTR {
-		n, err = unix.Read(int(fd), p.into)
+	raw, err := sc.SyscallConn()
+	if err != nil {
+		return nil
 	}
-	switch {
-	case err == unix.EAGAIN:
-		p.n, p.err = 0, errNothingYet
+	s := &socket{raw: raw}
+	s.read = func(fd uintptr) { s.n, s.err = unix.Read(int(fd), s.buf) }
+	s.poll = func(fd uintptr) {
+		s.fds[0] = unix.PollFd{Fd: int32(fd), Events: unix.POLLRDHUP}
+		s.n, s.err = unix.Poll(s.fds[:], 0)
+	}
+	return s
+}
+
+// control runs a callback until it is not interrupted by a signal. It fails if the connection is closed.
+func (s *socket) control(callback func(uintptr)) error {
+	for {
+		if err := s.raw.Control(callback); err != nil || !errors.Is(s.err, unix.EINTR) {
+			return err
+		}
+	}
+}
+
+// peerClosed reports whether the connection is closed, reset or half-closed, even if it has unread data.
+func (s *socket) peerClosed() bool {
+	return s != nil && (s.control(s.poll) != nil || s.fds[0].Revents&(unix.POLLRDHUP|unix.POLLHUP|unix.POLLERR) != 0)
+}
+
+// readNow reads without blocking. If there is no data, it returns os.ErrDeadlineExceeded, which crypto/tls
+// treats as temporary.
+func (s *socket) readNow(b []byte) (int, error) {
+	if s == nil {
+		return 0, os.ErrDeadlineExceeded
+	}
+	s.buf = b
+	err := s.control(s.read)
+	s.buf = nil
+	switch err = cmp.Or(err, s.err); {
+	case errors.Is(err, unix.EAGAIN):
+		return 0, os.ErrDeadlineExceeded
 	case err != nil:
-		p.n, p.err = 0, err
-	case n == 0:
-		p.n, p.err = 0, io.EOF
-	default:
-		p.n, p.err = n, nil
+		return 0, err
+	case s.n == 0:
+		return 0, io.EOF
 	}
+	return s.n, nil
 }
 
 func setUserTimeout(fd uintptr) {

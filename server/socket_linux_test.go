@@ -9,10 +9,10 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 )
 
-func TestDeadPeersAreProbed(t *testing.T) {
+func TestKeepAliveIsEnabled(t *testing.T) {
 	r := start(t)
 	r.dial(t).send("PING").want("+PONG\r\n")
-	raw, err := r.clients()[0].net.(*net.TCPConn).SyscallConn()
+	raw, err := r.allConns()[0].stream.(*net.TCPConn).SyscallConn()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestDeadPeersAreProbed(t *testing.T) {
 	}
 }
 
-func TestHangUpIsSeenBehindUnreadBytes(t *testing.T) {
+func TestPeerClosedWithUnreadData(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -50,23 +50,23 @@ func TestHangUpIsSeenBehindUnreadBytes(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		there, err := l.Accept()
+		serverEnd, err := l.Accept()
 		if err != nil {
 			t.Fatal(err)
 		}
-		s := newSocket(there)
+		s := newSocket(serverEnd)
 		c.Write([]byte("unread"))
-		if s.hungUp() {
+		if s.peerClosed() {
 			t.Errorf("%s: seen before it happened", name)
 		}
 		leave(c.(*net.TCPConn))
-		testutil.Until(t, name+" is seen", s.hungUp)
-		if n := testing.AllocsPerRun(100, func() { s.hungUp() }); n != 0 {
-			t.Errorf("a look allocates %v times, want 0", n)
+		testutil.Until(t, name+" is seen", s.peerClosed)
+		if n := testing.AllocsPerRun(100, func() { s.peerClosed() }); n != 0 {
+			t.Errorf("peerClosed allocates %v times, want 0", n)
 		}
-		there.Close()
-		if !s.hungUp() {
-			t.Errorf("%s: a connection that we closed is not there any more", name)
+		serverEnd.Close()
+		if !s.peerClosed() {
+			t.Errorf("%s: got false after a local close", name)
 		}
 		c.Close()
 	}

@@ -2,20 +2,15 @@
 
 package server
 
-// pollState would be what one look at a socket needs; here there is no way to look past unread bytes.
-type pollState struct {
-	hung bool
-}
+import (
+	"net"
+	"os"
+)
 
-func (p *pollState) look(uintptr) {}
+// socket is a stub. Without POLLRDHUP, the server only notices a disconnect when it reads or writes.
+type socket struct{}
 
-// peekState would be what one read needs that does not wait.
-type peekState struct {
-	into []byte
-	n    int
-	err  error
-}
-
-func (p *peekState) take(uintptr) { p.err = errNothingYet }
-
-func setUserTimeout(uintptr) {}
+func newSocket(net.Conn) *socket            { return nil }
+func (*socket) peerClosed() bool            { return false }
+func (*socket) readNow([]byte) (int, error) { return 0, os.ErrDeadlineExceeded }
+func setUserTimeout(uintptr)                {}

@@ -9,97 +9,95 @@ import (
 	"github.com/semserver/semserver/server/acl"
 )
 
-// Users are who may log in, and what they may do. One Users serves one Server.
+// Users is a reloadable set of users. It must not be shared between servers.
 type Users struct {
 	path    string
-	file    *reread.Files // nil: there is none
-	current atomic.Pointer[acl.Users]
+	file    *reread.Files // nil if the users cannot be reloaded
+	current atomic.Pointer[userSet]
 }
 
-// OpenUsers reads users from a file in the syntax of Redis's ACLs (see package acl). The server reads it again when it
-// changes, once somebody calls [Server.WatchUsers], and by ACL LOAD.
+// userSet is one version of the users.
+type userSet struct {
+	*acl.Users
+	replaced chan struct{} // closed when there is a newer version
+}
+
+// OpenUsers loads an ACL file; see package acl. [Server.WatchUsers] and ACL LOAD reload it.
 func OpenUsers(path string) (*Users, error) {
-	u, rights := &Users{path: path}, newTable().rights
+	u, permissions := &Users{path: path}, newCommandTable().permissions()
 	var err error
 	u.file, err = reread.Open([]string{path}, func(contents [][]byte) error {
-		users, err := acl.Parse(path, string(contents[0]), rights)
-		if err != nil {
-			return err
+		users, err := acl.Parse(path, string(contents[0]), permissions)
+		if err == nil {
+			u.store(users)
 		}
-		u.current.Store(users)
-		return nil
+		return err
 	})
 	return u, err
 }
 
-// OpenPassword has the user default alone, who may do everything by the password that read finds in a file. It is read
-// again as users are, unless it is a pipe, which has it only once.
+// OpenPassword returns only the default user, with all permissions and the password that read finds in a file.
+// A regular file is reloaded like an ACL file. A pipe is read once.
 func OpenPassword(path string, read func(path string) (string, error)) (*Users, error) {
-	u, rights := &Users{path: path}, newTable().rights
-	put := func([][]byte) error {
+	u := &Users{path: path}
+	load := func([][]byte) error {
 		password, err := read(path)
-		if err != nil {
-			return err
+		if err == nil {
+			u.store(acl.DefaultOnly(password))
 		}
-		u.current.Store(acl.One(password, rights))
-		return nil
+		return err
 	}
-	about, err := os.Stat(path)
-	if err == nil && !about.Mode().IsRegular() {
-		return u, put(nil)
+	info, err := os.Stat(path)
+	if err == nil && !info.Mode().IsRegular() {
+		return u, load(nil)
 	}
-	u.file, err = reread.Open([]string{path}, put)
+	u.file, err = reread.Open([]string{path}, load)
 	return u, err
 }
 
-// Open reports whether anybody is let in without a password, as the user default.
-func (u *Users) Open() bool { return u.current.Load().Default.Open() }
+// Open reports whether clients are served without a password.
+func (u *Users) Open() bool { return u.current.Load().Default.AllowsAnonymous() }
 
-// WatchUsers takes up changes of the file that [Config.Users] come from, until the server stops. Without a file it
-// returns at once.
+func (u *Users) store(users *acl.Users) {
+	if old := u.current.Swap(&userSet{users, make(chan struct{})}); old != nil {
+		close(old.replaced)
+	}
+}
+
+func (u *Users) reload() error {
+	if u.file == nil {
+		return errors.New("the server was started without --acl-file")
+	}
+	return u.file.Load()
+}
+
+// WatchUsers reloads [Config.Users] whenever their file changes. It blocks until Shutdown, or returns
+// immediately if there is no file.
 func (s *Server) WatchUsers() {
 	if s.users.file != nil {
-		reread.Watch(s.stop, s.lookAtUsers)
+		reread.Watch(s.shutdown, s.pollUsers)
 	}
 }
 
-func (s *Server) lookAtUsers() {
+func (s *Server) pollUsers() {
 	changed, err := s.users.file.Look()
 	if err != nil {
-		s.cfg.Logger.Error("users not reloaded: the former ones stay in force", "error", err)
+		s.cfg.Logger.Error("users not reloaded; keeping the previous ones", "error", err)
 	}
 	if changed {
-		s.usersChanged(nil)
+		s.usersReloaded(nil)
 	}
 }
 
-// errNoUsersFile answers ACL LOAD where there is no file.
-var errNoUsersFile = errors.New("there is no file of users to load: start the server with --acl-file")
-
-// loadUsers reads the file now, for a client.
-func (s *Server) loadUsers(loader *conn) error {
-	if s.users.file == nil {
-		return errNoUsersFile
-	}
-	if err := s.users.file.Load(); err != nil {
-		return err
-	}
-	s.usersChanged(loader)
-	return nil
-}
-
-// usersChanged closes the connections of those who could not come in any more as they did, and has the others leave the
-// lines in which they may not stand any more. What they may do now they learn before their next command (conn.recognise).
-// Who has loaded the file is answered first.
-func (s *Server) usersChanged(loader *conn) {
+// usersReloaded closes the connections whose login is no longer valid. It skips caller, which still has to
+// receive the reply to its ACL LOAD. The other connections pick up their new permissions in refreshUser.
+func (s *Server) usersReloaded(caller *conn) {
 	users, closed := s.users.current.Load(), 0
-	for _, c := range s.clients() {
-		if l := c.identity().login; c != loader && (s.shields(c) || l.in && l.user(users) == nil) {
-			c.loggedOut.Store(true)
-			c.cut()
+	for _, c := range s.allConns() {
+		if c != caller && !c.acceptedBy(users) {
+			c.abort()
 			closed++
 		}
-		c.judgeAgain(users)
 	}
-	s.cfg.Logger.Info("users reloaded", "file", s.users.path, "users", len(users.All), "connections_closed", closed)
+	s.cfg.Logger.Info("users reloaded", "file", s.users.path, "users", users.Len(), "connections_closed", closed)
 }

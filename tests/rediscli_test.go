@@ -76,7 +76,7 @@ func TestRedisCLICompletesAndHints(t *testing.T) {
 		cli.Press("C-u")
 		cli.prompted()
 		cli.Enter("help sem.check")
-		cli.Await("SEM.CHECK key holder token", "summary: Tells whether this very grant is live now.", "group: semaphore")
+		cli.Await("SEM.CHECK key holder token", "summary: Checks whether the grant with this token is still held.", "group: semaphore")
 		cli.prompted()
 		cli.Enter("help sem.scan")
 		cli.Await("SEM.SCAN cursor [MATCH pattern] [COUNT n]")

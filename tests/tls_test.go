@@ -90,7 +90,7 @@ func TestRedisCLIWithCertificates(t *testing.T) {
 		if got, want := inCLI(t, n.Addr, append(trust, "PING")...), "certificate required"; !strings.Contains(got, want) && !strings.Contains(got, "Server closed") {
 			t.Errorf("%s, no certificate: got %q, want %q", listen, got, want)
 		}
-		if got, want := inCLI(t, n.Addr, "PING"), "this port speaks TLS"; !strings.Contains(got, want) {
+		if got, want := inCLI(t, n.Addr, "PING"), "this port requires TLS"; !strings.Contains(got, want) {
 			t.Errorf("%s, no TLS: got %q, want %q", listen, got, want)
 		}
 	}

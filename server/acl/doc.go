@@ -1,13 +1,8 @@
-// Package acl says who may log in and do what, in the syntax of Redis's ACLs, which operators know. It has never
-// heard of connections: it turns the text of a file into [Users] that never change, and answers by them.
+// Package acl parses users and their permissions from a file in Redis's ACL syntax. The resulting [Users] are
+// immutable and safe for concurrent use.
 //
-// Rules speak of commands and their categories, and these are given ([Commands]). What a user may do is worked
-// out when the rules are read, so that a question on the way of every request is an index, and for a key a
-// comparison with the beginning of each pattern.
+// There are three differences from Redis. The default user is disabled unless the file defines it. Selectors
+// (rules in parentheses) are rejected. Channel rules are ignored, because the server publishes nothing.
 //
-// Not in Redis's way: the file is all there is, so without a line for it the user "default" is off, where Redis
-// lets it do everything. Selectors, which are rules in parentheses, are refused.
-//
-// To add a rule, add it to [User.apply] and to what [User.String] says, and compare both with a real Redis in
-// server/testdata/redis.
+// To add a rule, extend User.apply and the table in docs/security.md.
 package acl

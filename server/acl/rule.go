@@ -10,162 +10,112 @@ import (
 	"github.com/semserver/semserver/internal/glob"
 )
 
-// Why a rule is refused.
-var (
-	errSyntax   = errors.New("this is no rule")
-	errUnknown  = errors.New("there is no such command or category")
-	errSelector = errors.New("rules in parentheses (selectors) are not supported")
-	errHash     = errors.New("a hash is 64 hexadecimal digits in lower case: the SHA-256 of a password")
-	errPassword = errors.New("the user has no such password to remove")
-	errEmpty    = errors.New("the password is empty")
-	errLong     = fmt.Errorf("the pattern is longer than %d bytes", glob.MaxPattern)
-	errAllKeys  = errors.New("all keys are allowed already, so this pattern does nothing: begin with resetkeys")
-	errAllHeard = errors.New("all channels are allowed already, so this pattern does nothing: begin with resetchannels")
-)
+var errSyntax = errors.New("syntax error")
 
-// newUser is a user of whom no rule is known: off, and allowed nothing.
-func newUser(name string, all Commands) *User {
-	return &User{Name: name, commands: make([]bool, len(all)), base: "-@all"}
+// Permission is something that a rule can allow: a command ("ping"), a subcommand ("client|kill") or an option
+// ("sem.delete|force").
+type Permission struct {
+	Name       string
+	Categories []string // such as "@read"
+	// Option marks a permission that, unlike a subcommand, is not granted along with its command.
+	Option bool
 }
 
-// apply obeys one rule.
-func (u *User) apply(rule string, all Commands) error {
-	if word := strings.ToLower(rule); u.obey(word, all) {
+// apply applies a rule, which must not be empty.
+func (u *User) apply(rule string, permissions []Permission) error {
+	if u.applyKeyword(strings.ToLower(rule)) {
 		return nil
 	}
-	switch rest := rule[1:]; rule[0] {
+	switch op, arg := rule[0], rule[1:]; op {
 	case '>', '<':
-		if rest == "" {
-			return errEmpty
+		if arg == "" {
+			return errors.New("empty password")
 		}
-		return u.password(rule[0] == '>', Hash([]byte(rest)))
+		return u.setPassword(Hash(arg), op == '>')
 	case '#', '!':
-		var d Digest
-		if n, err := hex.Decode(d[:], []byte(rest[:min(len(rest), 2*len(d))])); err != nil || n != len(d) || len(rest) != 2*n || rest != strings.ToLower(rest) {
-			return errHash
+		hash, err := hex.DecodeString(arg)
+		if err != nil || len(hash) != len(PasswordHash{}) {
+			return errors.New("expected a SHA-256 hash of 64 hexadecimal digits")
 		}
-		return u.password(rule[0] == '#', d)
-	case '~':
-		return u.key(rest, Read|Write)
-	case '%':
-		kinds, pattern, ok := strings.Cut(rest, "~")
-		access, known := map[string]Access{"r": Read, "w": Write, "rw": Read | Write, "wr": Read | Write}[strings.ToLower(kinds)]
-		if !ok || !known {
+		return u.setPassword(PasswordHash(hash), op == '#')
+	case '~', '%':
+		prefix, pattern, ok := strings.Cut(rule, "~")
+		access := map[string]Access{"": Read | Write, "%R": Read, "%W": Write, "%RW": Read | Write, "%WR": Read | Write}[strings.ToUpper(prefix)]
+		if !ok || access == 0 {
 			return errSyntax
 		}
-		return u.key(pattern, access)
-	case '&':
-		return u.channel(rest)
+		return u.allowKeys(pattern, access)
 	case '+', '-':
-		return u.command(rule[:1], strings.ToLower(rest), all)
+		return u.setCommands(strings.ToLower(arg), op == '+', permissions)
+	case '&':
+		return nil
 	case '(':
-		return errSelector
+		return errors.New("selectors are not supported")
 	}
 	return errSyntax
 }
 
-// obey obeys a rule that is a single word; it returns false for others.
-func (u *User) obey(word string, all Commands) bool {
-	switch word {
+// applyKeyword applies a rule without an argument. It returns false for other rules.
+func (u *User) applyKeyword(rule string) bool {
+	switch rule {
 	case "on", "off":
-		u.on = word == "on"
-	case "nopass":
-		u.free, u.passwords = true, nil
-	case "resetpass":
-		u.free, u.passwords = false, nil
-	case "allkeys", "~*":
-		u.allKeys, u.keys = true, nil
-	case "resetkeys":
-		u.allKeys, u.keys = false, nil
-	case "allchannels", "&*":
-		u.allChannels, u.channels = true, nil
-	case "resetchannels":
-		u.allChannels, u.channels = false, nil
+		u.enabled = rule == "on"
+	case "nopass", "resetpass":
+		u.noPass, u.passwords = rule == "nopass", nil
+	case "allkeys", "~*", "resetkeys":
+		u.allKeys, u.keys = rule != "resetkeys", nil
 	case "allcommands", "+@all":
-		u.everything("+@all")
+		u.allCommands, u.commands = true, nil
 	case "nocommands", "-@all":
-		u.everything("-@all")
+		u.allCommands, u.commands = false, nil
 	case "reset":
-		*u = *newUser(u.Name, all)
-	case "sanitize-payload", "skip-sanitize-payload", "clearselectors": // Redis writes them; there is nothing that they could change
+		*u = User{Name: u.Name}
+	case "allchannels", "resetchannels", "sanitize-payload", "skip-sanitize-payload", "clearselectors":
+	// Accepted because Redis writes them to its ACL files.
 	default:
 		return false
 	}
 	return true
 }
 
-func (u *User) everything(rule string) {
-	u.base, u.rules = rule, nil
-	for i := range u.commands {
-		u.commands[i] = rule[0] == '+'
-	}
-}
-
-// password adds a password, or takes it away.
-func (u *User) password(add bool, d Digest) error {
-	at := slices.Index(u.passwords, d)
+// setPassword adds or removes a password.
+func (u *User) setPassword(hash PasswordHash, add bool) error {
 	switch {
-	case !add && at < 0:
-		return errPassword
-	case !add:
-		u.passwords = slices.Delete(u.passwords, at, at+1)
-		return nil
-	case at < 0:
-		u.passwords = append(u.passwords, d)
-	}
-	u.free = false
-	return nil
-}
-
-func (u *User) key(pattern string, access Access) error {
-	switch {
-	case len(pattern) > glob.MaxPattern:
-		return errLong
-	case u.allKeys:
-		return errAllKeys
-	case pattern == "*" && access == Read|Write:
-		u.allKeys, u.keys = true, nil
-		return nil
-	}
-	if i := slices.IndexFunc(u.keys, func(k keyPattern) bool { return k.text == pattern }); i >= 0 {
-		u.keys[i].access |= access
-		return nil
-	}
-	u.keys = append(u.keys, keyPattern{pattern, access, glob.Compile(pattern)})
-	return nil
-}
-
-func (u *User) channel(pattern string) error {
-	switch {
-	case len(pattern) > glob.MaxPattern:
-		return errLong
-	case u.allChannels:
-		return errAllHeard
-	case !slices.ContainsFunc(u.channels, func(c channelPattern) bool { return c.text == pattern }):
-		u.channels = append(u.channels, channelPattern{pattern, glob.Compile(pattern)})
+	case add:
+		u.noPass, u.passwords = false, append(u.passwords, hash)
+	case slices.Contains(u.passwords, hash):
+		u.passwords = slices.DeleteFunc(u.passwords, func(p PasswordHash) bool { return p == hash })
+	default:
+		return errors.New("no such password")
 	}
 	return nil
 }
 
-// command allows a command or category, or forbids it. Earlier rules on the same have no effect any more.
-func (u *User) command(sign, name string, all Commands) error {
-	allow := sign == "+"
-	places := all.named(allow, name)
-	if len(places) == 0 {
-		return errUnknown
+func (u *User) allowKeys(pattern string, access Access) error {
+	if len(pattern) > glob.MaxPattern {
+		return fmt.Errorf("pattern is longer than %d bytes", glob.MaxPattern)
 	}
-	overruled := []string{name}
-	for _, i := range places {
-		u.commands[i] = allow
-		if strings.HasPrefix(all[i].Name, name+"|") {
-			overruled = append(overruled, all[i].Name)
+	if u.allKeys {
+		return errors.New("all keys are already allowed; remove ~* or add resetkeys")
+	}
+	u.keys = append(u.keys, keyRule{glob.Compile(pattern), access})
+	return nil
+}
+
+// setCommands allows or denies a category, or a command and its subcommands.
+func (u *User) setCommands(name string, allow bool, permissions []Permission) error {
+	if u.commands == nil {
+		u.commands = map[string]bool{}
+	}
+	found := false
+	for _, p := range permissions {
+		inherits := strings.HasPrefix(p.Name, name+"|") && (!allow || !p.Option)
+		if p.Name == name || inherits || slices.Contains(p.Categories, name) {
+			u.commands[p.Name], found = allow, true
 		}
 	}
-	u.rules = append(slices.DeleteFunc(u.rules, func(r string) bool { return slices.Contains(overruled, r[1:]) }), sign+name)
+	if !found {
+		return errors.New("unknown command or category")
+	}
 	return nil
-}
-
-// complete works out what follows from the rules.
-func (u *User) complete() {
-	u.unlimited = u.allKeys && u.allChannels && !slices.Contains(u.commands, false)
 }

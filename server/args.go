@@ -1,0 +1,158 @@
+package server
+
+import (
+	"slices"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// parser reads the arguments of a SEM command from left to right. It keeps the first error, so the functions in
+// parse.go need no error checks. A connection reuses its parser.
+type parser struct {
+	server  *Server
+	label   string // the default LABEL: client name and address
+	lastKey string // saves an allocation when a client repeats its key
+
+	call   call
+	args   [][]byte // not yet read
+	option string   // set by nextOption, in upper case
+	seen   uint32   // bit set over call.cmd.options
+	err    error
+}
+
+// parse completes c, which has only its cmd set, from the arguments after the command's name.
+func (p *parser) parse(c *call, args [][]byte) error {
+	p.call, p.args, p.seen, p.err = *c, args, 0, nil
+	request := c.cmd.parse(p)
+	p.args = nil // points into the read buffer
+	if p.err == nil {
+		*c = p.call
+		c.request = request
+	}
+	return p.err
+}
+
+func (p *parser) failf(format string, args ...any) {
+	if p.err == nil {
+		p.err = errorf(format, args...)
+	}
+}
+
+// nextOption reads one of the keywords in the command's usage. It returns false at the end or after an error.
+func (p *parser) nextOption() bool {
+	if p.err != nil || len(p.args) == 0 {
+		return false
+	}
+	word := p.next("option")
+	for i, option := range p.call.cmd.options {
+		if !isKeyword(word, option) {
+			continue
+		}
+		if p.seen&(1<<i) != 0 {
+			p.failf("%s is given twice", option)
+		}
+		p.option, p.seen = option, p.seen|1<<i
+		return p.err == nil
+	}
+	p.failf("unknown option '%s'", escape(string(word)))
+	return false
+}
+
+// isKeyword compares word to a keyword of upper-case letters, ignoring case.
+func isKeyword(word []byte, keyword string) bool {
+	if len(word) != len(keyword) {
+		return false
+	}
+	for i, b := range word {
+		if b&^0x20 != keyword[i] {
+			return false
+		}
+	}
+	return true
+}
+
+// has reports whether the option has been read. It must be in the command's usage.
+func (p *parser) has(option string) bool {
+	return p.seen&(1<<slices.Index(p.call.cmd.options, option)) != 0
+}
+
+// next reads an argument. Here and below, what names the argument in errors.
+func (p *parser) next(what string) []byte {
+	if len(p.args) == 0 {
+		p.failf("%s needs a value", what)
+		return nil
+	}
+	arg := p.args[0]
+	p.args = p.args[1:]
+	return arg
+}
+
+// text reads a string of up to semaphore.MaxName bytes.
+func (p *parser) text(what string) string {
+	arg := p.next(what)
+	if len(arg) > semaphore.MaxName {
+		p.failf("%s is longer than %d bytes", what, semaphore.MaxName)
+		return ""
+	}
+	return string(arg)
+}
+
+// name is like text, but rejects the empty string.
+func (p *parser) name(what string) string {
+	s := p.text(what)
+	if s == "" {
+		p.failf("%s is empty", what)
+	}
+	return s
+}
+
+func (p *parser) key() string {
+	if p.lastKey != "" && string(p.args[0]) == p.lastKey {
+		p.args = p.args[1:]
+	} else {
+		p.lastKey = p.name("key")
+	}
+	return p.lastKey
+}
+
+func (p *parser) integer(what string, low, high int64) int64 {
+	n, ok := parseUint(p.next(what))
+	if !ok || n < uint64(low) || n > uint64(high) {
+		p.failf("%s must be a whole number from %d to %d", what, low, high)
+	}
+	return int64(n)
+}
+
+func (p *parser) capacity(what string) int64 { return p.integer(what, 0, semaphore.MaxCapacity) }
+
+// token rejects 0, which the backend would take to mean any token.
+func (p *parser) token(what string) int64 { return p.integer(what, 1, semaphore.MaxCapacity) }
+
+// duration reads the current option's value in milliseconds. The hint is appended to the error.
+func (p *parser) duration(low, high time.Duration, hint string) time.Duration {
+	n, ok := parseUint(p.next(p.option))
+	if !ok || n < uint64(low.Milliseconds()) || n > uint64(high.Milliseconds()) {
+		p.failf("%s must be a whole number of milliseconds from %d to %d%s", p.option, low.Milliseconds(), high.Milliseconds(), hint)
+	}
+	return time.Duration(n) * time.Millisecond
+}
+
+// lease reads the current option, LEASE or PERSIST. It fails if the command has set a previous lease.
+func (p *parser) lease(previous time.Duration) time.Duration {
+	if previous != 0 {
+		p.failf("LEASE and PERSIST are mutually exclusive")
+	}
+	if p.option == "PERSIST" {
+		return semaphore.Persist
+	}
+	return p.duration(time.Millisecond, p.server.cfg.MaxLease, ", the server's --max-lease")
+}
+
+func (p *parser) cursor(what string) uint64 {
+	n, ok := parseUint(p.next(what))
+	if !ok {
+		p.failf("%s must be 0 or a cursor from an earlier reply", what)
+	}
+	return n
+}

@@ -1,0 +1,91 @@
+package server
+
+import "strings"
+
+// argSpec describes an argument, or a group of arguments, in the terms of COMMAND DOCS.
+type argSpec struct {
+	name     string
+	kind     string // key, string, integer, pattern, pure-token, block or oneof
+	keyword  string // precedes the value, as in "WAIT ms"
+	optional bool
+	multiple bool
+	children []argSpec // of a block or oneof
+}
+
+// parseUsage parses a usage line such as "key [LEASE ms | PERSIST] [id...]". Upper-case words are keywords, and
+// other words are values. Brackets enclose an optional part. Keywords and alternatives must be in brackets.
+func parseUsage(usage string) []argSpec {
+	words := usageWords(strings.Fields(strings.ReplaceAll(strings.ReplaceAll(usage, "[", "[ "), "]", " ]") + " ]"))
+	return words.sequence()
+}
+
+// usageWords is the unparsed rest of a usage line. It ends with an extra "]".
+type usageWords []string
+
+func (u *usageWords) peek() string { return (*u)[0] }
+
+func (u *usageWords) next() string {
+	word := u.peek()
+	*u = (*u)[1:]
+	return word
+}
+
+// sequence parses arguments up to the next "]" or "|".
+func (u *usageWords) sequence() (specs []argSpec) {
+	for u.peek() != "]" && u.peek() != "|" {
+		switch word := u.next(); {
+		case word == "[":
+			specs = append(specs, u.optional())
+		case isValue(word):
+			specs = append(specs, valueSpec("", word))
+		case isValue(u.peek()):
+			specs = append(specs, valueSpec(word, u.next()))
+		default:
+			specs = append(specs, argSpec{name: strings.ToLower(word), kind: "pure-token", keyword: word})
+		}
+	}
+	return specs
+}
+
+// optional parses alternatives and the closing bracket.
+func (u *usageWords) optional() argSpec {
+	choices := []argSpec{groupSpec("block", u.sequence())}
+	for u.next() == "|" {
+		choices = append(choices, groupSpec("block", u.sequence()))
+	}
+	spec := groupSpec("oneof", choices)
+	spec.optional = true
+	return spec
+}
+
+func isValue(word string) bool { return word != strings.ToUpper(word) }
+
+func groupSpec(kind string, children []argSpec) argSpec {
+	if len(children) == 1 {
+		return children[0]
+	}
+	return argSpec{name: children[0].name, kind: kind, children: children}
+}
+
+func valueSpec(keyword, word string) argSpec {
+	spec := argSpec{kind: "string", keyword: keyword}
+	spec.name, spec.multiple = strings.CutSuffix(word, "...")
+	switch spec.name {
+	case "key", "pattern":
+		spec.kind = spec.name
+	case "ms", "n", "capacity", "cursor", "index", "protover", "token", "client-id":
+		spec.kind = "integer"
+	}
+	return spec
+}
+
+// keywords returns the keywords of specs and their children.
+func keywords(specs []argSpec) (all []string) {
+	for _, s := range specs {
+		if s.keyword != "" {
+			all = append(all, s.keyword)
+		}
+		all = append(all, keywords(s.children)...)
+	}
+	return all
+}

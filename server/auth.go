@@ -1,0 +1,101 @@
+package server
+
+import (
+	"sync"
+	"time"
+
+	"github.com/semserver/semserver/server/acl"
+)
+
+// login records how a client authenticated, so that it can be checked again when the users are reloaded.
+type login struct {
+	user          string
+	authenticated bool
+	password      *acl.PasswordHash // nil if the client has sent none
+}
+
+// authenticate logs the client in. If it fails, the client keeps its current user.
+func (c *conn) authenticate(name, password string) error {
+	hash := acl.Hash(password)
+	user := c.users.Authenticate(name, hash)
+	if user == nil {
+		c.logFailedLogin(name)
+		return errWrongPass
+	}
+	c.user = user
+	c.updateInfo(func(i *clientInfo) { i.login = login{user: name, authenticated: true, password: &hash} })
+	c.server.markEstablished(c)
+	return nil
+}
+
+// logOut switches to the default user. The client is authenticated only if that user needs no password.
+func (c *conn) logOut(users *userSet) {
+	if !c.in.unauthenticated { // repeating RESET must not extend the timeout
+		c.timeouts.loggedOut = time.Now()
+	}
+	c.users, c.user = users, users.Default
+	c.updateInfo(func(i *clientInfo) { i.login = login{user: c.user.Name, authenticated: c.user.AllowsAnonymous()} })
+}
+
+// refreshUser picks up reloaded users. It returns false if the client must be disconnected.
+func (c *conn) refreshUser() bool {
+	switch users := c.server.users.current.Load(); {
+	case users == c.users:
+	case !c.acceptedBy(users):
+		return false
+	case c.in.unauthenticated:
+		c.logOut(users) // the default user may no longer need a password
+	default:
+		c.users, c.user = users, users.Find(c.user.Name)
+	}
+	return true
+}
+
+// acceptedBy reports whether the client could still connect and log in as it did. Any goroutine may call it.
+func (c *conn) acceptedBy(users *userSet) bool {
+	switch l := c.info.Load().login; {
+	case c.violatesProtectedMode(users):
+		return false
+	case !l.authenticated:
+		return true
+	case l.password == nil:
+		return users.Default.AllowsAnonymous()
+	default:
+		return users.Authenticate(l.user, *l.password) != nil
+	}
+}
+
+// violatesProtectedMode reports whether the client is remote and would need neither a password nor a certificate.
+func (c *conn) violatesProtectedMode(users *userSet) bool {
+	return c.server.cfg.Protected && c.remoteIP != "" && !c.hasClientCert && users.Default.AllowsAnonymous()
+}
+
+func (c *conn) logFailedLogin(name string) {
+	if c.users.Find(name) == nil {
+		name = "(unknown)" // it could be a misplaced password
+	}
+	if suppressed, ok := c.server.loginLog.allow(); ok {
+		c.server.cfg.Logger.Warn("authentication failed", "client", c.remoteAddr, "user", name, "suppressed", suppressed)
+	}
+}
+
+const logInterval = 10 * time.Second
+
+// logLimiter allows one log line per logInterval. It is safe for concurrent use.
+type logLimiter struct {
+	mu         sync.Mutex
+	last       time.Time
+	suppressed int
+}
+
+// allow reports whether to log now, and how many lines were suppressed since the last one.
+func (l *logLimiter) allow() (suppressed int, ok bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if time.Since(l.last) < logInterval {
+		l.suppressed++
+		return 0, false
+	}
+	suppressed, l.suppressed, l.last = l.suppressed, 0, time.Now()
+	return suppressed, true
+}

@@ -1,0 +1,59 @@
+package server
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+func TestPipelineIsBatched(t *testing.T) {
+	r := start(t)
+	c := r.dial(t)
+	c.send("SEM.CREATE k 1000").want("+OK\r\n")
+	const n = 600
+	c.raw(strings.Repeat(request("SEM.RELEASE k h"), n))
+	c.want(strings.Repeat(":0\r\n", n))
+	longest, sum := 0, 0
+	for _, l := range r.fake.batchSizes() {
+		longest, sum = max(longest, l), sum+l
+	}
+	if sum != n+1 || longest > semaphore.MaxBatch || len(r.fake.batchSizes()) > n/4 {
+		t.Errorf("%d requests in %d batches of at most %d, want %d in few of at most %d", sum, len(r.fake.batchSizes()), longest, n+1, semaphore.MaxBatch)
+	}
+}
+
+func TestLongPipelineDoesNotDeadlock(t *testing.T) {
+	c := start(t).dial(t)
+	c.send("SEM.CREATE k 1").want("+OK\r\n")
+	c.send("SEM.ACQUIRE k HOLDER a").want(grantOf("a", 1))
+	const n = 20_000
+	again := strings.TrimSuffix(grantOf("a", 1), ":0\r\n") + ":1\r\n"
+	c.raw(strings.Repeat(request("SEM.ACQUIRE k HOLDER a"), n))
+	c.want(strings.Repeat(again, n))
+}
+
+func TestListingEndsBatch(t *testing.T) {
+	r := start(t)
+	c := r.pipe(t)
+	c.send("SEM.CREATE k 1000").want("+OK\r\n")
+	go c.raw(strings.Repeat(request("SEM.HOLDERS k"), 20))
+	c.want(strings.Repeat("*2\r\n$1\r\n0\r\n*0\r\n", 20))
+	for _, l := range r.fake.batchSizes() {
+		if l != 1 {
+			t.Errorf("a batch of %d listings, want 1", l)
+		}
+	}
+}
+
+// A stale request would supersede the client's retry on another connection.
+func TestDisconnectedClientIsNotQueued(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *testServer) {
+		r.pipe(t).raw(request("SEM.ACQUIRE k CAPACITY 0 WAIT 1000") + request("SEM.ACQUIRE k HOLDER stale WAIT 1000")).Close()
+		synctest.Wait()
+		if got := r.fake.batchSizes(); len(got) != 1 {
+			t.Errorf("got batches %v, want only the first request", got)
+		}
+	})
+}

@@ -1,0 +1,166 @@
+package server
+
+import (
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+const (
+	clusterSlots       = 16384
+	clusterNodeIDBytes = 40
+)
+
+// clusterCommand describes CLUSTER, which presents the nodes as a Redis Cluster with one shard. The leader is the
+// master, so cluster clients connect to it directly. There are no redirects: every node executes every command.
+func clusterCommand() *command {
+	return &command{name: "cluster", summary: "Presents the nodes as a Redis Cluster.", subcommands: []*command{
+		{name: "slots", handle: withShard(clusterSlotsReply), summary: "Returns one slot range with the reachable nodes."},
+		{name: "shards", handle: withShard(clusterShardsReply), summary: "Returns one shard with all nodes."},
+		{name: "nodes", handle: withShard(clusterNodesReply), summary: "Returns one line per node."},
+		{name: "info", handle: withShard(clusterInfoReply), summary: "Returns the state of the cluster."},
+		{name: "myid", handle: withShard(clusterMyIDReply), summary: "Returns this node's ID in CLUSTER NODES."},
+	}}
+}
+
+// shard is a Topology as cluster clients see it.
+type shard struct {
+	Topology
+	nodes []shardNode // those with a client address: first the master, then the others by ID
+	err   error       // set if there is no master
+}
+
+type shardNode struct {
+	Member
+	id, host string
+	port     int
+}
+
+func withShard(reply func(shard) (any, error)) handler {
+	return func(c *conn, _ []string) (any, error) {
+		if !c.server.cfg.ClusterCommands || c.server.cfg.Members == nil {
+			return nil, errClusterDisabled
+		}
+		return reply(newShard(c.server.cfg.Members.Topology(), c.localAddr))
+	}
+}
+
+func newShard(t Topology, localAddr string) shard {
+	if !slices.ContainsFunc(t.Nodes, func(m Member) bool { return m.Role == RoleLeader }) {
+		return shard{Topology: t, err: semaphore.ErrDown}
+	}
+	var nodes []shardNode
+	for _, m := range t.Nodes {
+		if m.Self {
+			m.ClientAddress = resolveWildcard(m.ClientAddress, localAddr)
+		}
+		if host, port, ok := splitAddress(m.ClientAddress); ok {
+			nodes = append(nodes, shardNode{m, clusterNodeID(m.ID), host, port})
+		}
+	}
+	master := slices.IndexFunc(nodes, func(n shardNode) bool { return n.Role == RoleLeader })
+	if master < 0 { // clients cannot reach the leader, but this node forwards to it
+		master = slices.IndexFunc(nodes, func(n shardNode) bool { return n.Self })
+	}
+	if master < 0 {
+		return shard{Topology: t, err: errorf("no node has a client address")}
+	}
+	nodes[0], nodes[master] = nodes[master], nodes[0]
+	slices.SortFunc(nodes[1:], func(a, b shardNode) int { return strings.Compare(a.id, b.id) })
+	return shard{Topology: t, nodes: nodes}
+}
+
+// resolveWildcard replaces a host such as 0.0.0.0 with the one that the client connected to.
+func resolveWildcard(address, localAddr string) string {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil || host != "" && !net.ParseIP(host).IsUnspecified() {
+		return address
+	}
+	if host, _, err = net.SplitHostPort(localAddr); err != nil {
+		host = "127.0.0.1" // the client uses a Unix socket
+	}
+	return net.JoinHostPort(host, port)
+}
+
+// clusterNodeID pads an ID to the length that cluster clients expect.
+func clusterNodeID(id string) string {
+	return id + strings.Repeat("0", max(0, clusterNodeIDBytes-len(id)))
+}
+
+func clusterSlotsReply(s shard) (any, error) {
+	slots := array{0, clusterSlots - 1}
+	for _, n := range s.nodes {
+		if n.Role != RoleUnreachable {
+			slots = append(slots, array{n.host, n.port, n.id, pairs{}})
+		}
+	}
+	return array{slots}, s.err
+}
+
+func clusterShardsReply(s shard) (any, error) {
+	var nodes array
+	for i, n := range s.nodes {
+		role, health := "replica", "online"
+		if i == 0 {
+			role = "master"
+		}
+		if n.Role == RoleUnreachable {
+			health = "fail"
+		}
+		nodes = append(nodes, pairs{"id", n.id, "port", n.port, "ip", n.host, "endpoint", n.host,
+			"role", role, "replication-offset", max(0, n.Applied), "health", health})
+	}
+	return array{pairs{"slots", array{0, clusterSlots - 1}, "nodes", nodes}}, s.err
+}
+
+func clusterNodesReply(s shard) (any, error) {
+	var text strings.Builder
+	for i, n := range s.nodes {
+		flags, master, link, slots := "slave", s.nodes[0].id, "connected", ""
+		if i == 0 {
+			flags, master, slots = "master", "-", fmt.Sprintf(" 0-%d", clusterSlots-1)
+		}
+		if n.Self {
+			flags = "myself," + flags
+		}
+		if n.Role == RoleUnreachable {
+			flags, link = flags+",fail", "disconnected"
+		}
+		_, peerPort, _ := splitAddress(n.Address)
+		fmt.Fprintf(&text, "%s %s:%d@%d %s %s 0 0 %d %s%s\n", n.id, n.host, n.port, peerPort, flags, master, s.Term, link, slots)
+	}
+	return verbatim(text.String()), s.err
+}
+
+func clusterInfoReply(s shard) (any, error) {
+	state, served := "ok", clusterSlots
+	if s.err != nil {
+		state, served = "fail", 0
+	}
+	return verbatim(formatFields([]Field{
+		field("cluster_state", state),
+		field("cluster_slots_assigned", clusterSlots),
+		field("cluster_slots_ok", served),
+		field("cluster_slots_pfail", 0),
+		field("cluster_slots_fail", clusterSlots-served),
+		field("cluster_known_nodes", len(s.Nodes)),
+		field("cluster_size", 1),
+		field("cluster_current_epoch", s.Term),
+		field("cluster_my_epoch", s.Term),
+		field("cluster_stats_messages_sent", 0),
+		field("cluster_stats_messages_received", 0),
+		field("total_cluster_links_buffer_limit_exceeded", 0),
+	})), nil
+}
+
+func clusterMyIDReply(s shard) (any, error) {
+	for _, m := range s.Nodes {
+		if m.Self {
+			return clusterNodeID(m.ID), nil
+		}
+	}
+	return nil, errorf("this node is not a member of the cluster")
+}

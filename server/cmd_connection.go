@@ -1,0 +1,117 @@
+package server
+
+import (
+	"strconv"
+	"strings"
+)
+
+// redisVersion is the version that HELLO and INFO report. Clients choose their commands by it.
+const redisVersion = "7.4.0"
+
+func connectionCommands() []*command {
+	const anyTime = flagNoAuth | flagSubscriberMode | flagNoQueue
+	return []*command{
+		{name: "auth", usage: "[username] password", flags: flagFast | flagNoAuth | flagNoMulti, handle: handleAuth,
+			summary: "Authenticates the connection."},
+		{name: "hello", usage: "[protover [AUTH username password] [SETNAME name]]", flags: flagFast | flagNoAuth | flagNoMulti,
+			handle: handleHello, summary: "Selects RESP2 or RESP3."},
+		{name: "ping", usage: "[message]", flags: flagFast | flagSubscriberMode, handle: handlePing, summary: "Returns PONG or the message."},
+		{name: "echo", usage: "message", flags: flagFast, handle: handleEcho, summary: "Returns the message."},
+		{name: "quit", flags: flagFast | anyTime, handle: handleQuit, summary: "Closes the connection."},
+		{name: "reset", flags: flagFast | anyTime, handle: handleReset, summary: "Resets the connection."},
+		{name: "select", usage: "index", flags: flagFast, handle: handleSelect, summary: "Accepts database 0 only."},
+		{name: "readonly", flags: flagFast, handle: always(statusOK), summary: "Has no effect."},
+		{name: "readwrite", flags: flagFast, handle: always(statusOK), summary: "Has no effect."},
+		clientCommand(),
+		commandCommand(),
+	}
+}
+
+func handleAuth(c *conn, args []string) (any, error) {
+	switch {
+	case len(args) > 2:
+		return nil, errSyntax
+	case len(args) == 2:
+		return statusOK, c.authenticate(args[0], args[1])
+	case c.users.Default.AllowsAnonymous():
+		return nil, errNoPassword
+	}
+	return statusOK, c.authenticate(c.users.Default.Name, args[0])
+}
+
+// handleHello changes nothing if any part of the command fails.
+func handleHello(c *conn, args []string) (_ any, err error) {
+	info := c.info.Load()
+	protocol, name := info.protocol, info.name
+	if len(args) > 0 {
+		if protocol, err = strconv.Atoi(args[0]); err != nil {
+			return nil, errorf("Protocol version is not an integer or out of range")
+		}
+		args = args[1:]
+	}
+	if protocol != 2 && protocol != 3 {
+		return nil, errNoProto
+	}
+	var credentials []string
+	for len(args) > 0 {
+		switch {
+		case strings.EqualFold(args[0], "AUTH") && len(args) >= 3:
+			credentials, args = args[1:3], args[3:]
+		case strings.EqualFold(args[0], "SETNAME") && len(args) >= 2:
+			name, args = args[1], args[2:]
+		default:
+			return nil, errorf("Syntax error in HELLO option '%s'", truncate(args[0]))
+		}
+	}
+	if err := checkClientName("Client names", name); err != nil {
+		return nil, err
+	}
+	if credentials != nil {
+		if err := c.authenticate(credentials[0], credentials[1]); err != nil {
+			return nil, err
+		}
+	}
+	if c.in.unauthenticated {
+		return nil, errHelloNoAuth
+	}
+	c.updateInfo(func(i *clientInfo) { i.protocol, i.name = protocol, name })
+	return pairs{
+		"server", "semserver", "version", redisVersion, "proto", protocol, "id", int64(c.id),
+		"mode", c.server.redisMode(), "role", "master", "modules", array{},
+	}, nil
+}
+
+func handlePing(c *conn, args []string) (any, error) {
+	switch {
+	case len(args) > 1:
+		return nil, errWrongArity("ping")
+	case c.inSubscriberMode():
+		return array{"pong", strings.Join(args, "")}, nil
+	case len(args) == 1:
+		return args[0], nil
+	}
+	return status("PONG"), nil
+}
+
+func handleEcho(_ *conn, args []string) (any, error) { return args[0], nil }
+
+func handleQuit(c *conn, _ []string) (any, error) {
+	c.closing = true
+	return statusOK, nil
+}
+
+func handleReset(c *conn, _ []string) (any, error) {
+	c.reset()
+	return status("RESET"), nil
+}
+
+// handleSelect rejects other databases, because a client would expect them to have separate semaphores.
+func handleSelect(_ *conn, args []string) (any, error) {
+	switch n, err := strconv.Atoi(args[0]); {
+	case err != nil:
+		return nil, errNotInteger
+	case n != 0:
+		return nil, errorf("DB index is out of range")
+	}
+	return statusOK, nil
+}

@@ -1,0 +1,128 @@
+package server
+
+import (
+	"context"
+	"net"
+	"strconv"
+	"strings"
+)
+
+func nodeCommand() *command {
+	return &command{name: "sem.node", summary: "Manages the nodes in cluster mode.", subcommands: []*command{
+		{name: "list", flags: flagAdmin, handle: handleNodeList,
+			summary: "Lists the nodes of the cluster.",
+			reply:   "One map per node: id, label, address, role, voter, self, client_address, applied_index (-1 if unknown)."},
+		{name: "add", usage: "address", flags: flagAdmin, handle: withClusterAdmin((*Server).addNode),
+			summary: "Adds the empty node at this peer address.",
+			reply:   "The node's ID."},
+		{name: "remove", usage: "node", flags: flagAdmin, handle: withClusterAdmin((*Server).removeNode),
+			summary: "Removes a node, given by ID or label.",
+			reply:   "1, or 0 if there is no such node."},
+		{name: "transfer", usage: "[node]", flags: flagAdmin, handle: withClusterAdmin((*Server).transferLeadership),
+			summary: "Transfers leadership to the given node, or to the best candidate.",
+			reply:   "`OK`"},
+		{name: "snapshot", flags: flagAdmin, handle: withClusterAdmin((*Server).snapshot),
+			summary: "Writes a snapshot on this node. A follower may lack the latest changes.",
+			reply:   "The path of the file, for `--restore`."},
+	}}
+}
+
+func handleNodeList(c *conn, _ []string) (any, error) {
+	if c.server.cfg.Members == nil {
+		return nil, errNoMembers
+	}
+	members, err := c.server.cfg.Members.List()
+	var reply array
+	for _, m := range members {
+		// Add new fields at the end, because some clients read them by position.
+		reply = append(reply, pairs{"id", m.ID, "label", m.Label, "address", m.Address, "role", m.Role,
+			"voter", m.Voter, "self", m.Self, "client_address", m.ClientAddress, "applied_index", m.Applied})
+	}
+	return reply, err
+}
+
+// withClusterAdmin returns a handler for an operation that can take seconds. The handler sends earlier replies
+// first, and cancels the operation if the client disconnects.
+func withClusterAdmin(operation func(*Server, context.Context, []string) (any, error)) handler {
+	return func(c *conn, args []string) (any, error) {
+		if c.server.cfg.ClusterAdmin == nil || c.server.cfg.Members == nil {
+			return nil, errNoMembers
+		}
+		c.flush()
+		ctx, stop := c.watchDisconnect()
+		defer stop()
+		return operation(c.server, ctx, args)
+	}
+}
+
+func (s *Server) addNode(ctx context.Context, args []string) (any, error) {
+	if _, _, ok := splitAddress(args[0]); !ok {
+		return nil, errorf("address '%s' is not host:port", escape(args[0]))
+	}
+	return s.cfg.ClusterAdmin.Add(ctx, args[0])
+}
+
+func (s *Server) removeNode(ctx context.Context, args []string) (any, error) {
+	id, err := s.resolveNode(args[0])
+	if err != nil {
+		return nil, err
+	}
+	return s.cfg.ClusterAdmin.Remove(ctx, id)
+}
+
+func (s *Server) transferLeadership(ctx context.Context, args []string) (any, error) {
+	if len(args) > 1 {
+		return nil, errWrongArity("sem.node|transfer")
+	}
+	if len(args) == 0 {
+		return statusOK, s.cfg.ClusterAdmin.Transfer(ctx, "")
+	}
+	id, err := s.resolveNode(args[0])
+	if err != nil {
+		return nil, err
+	}
+	return statusOK, s.cfg.ClusterAdmin.Transfer(ctx, id)
+}
+
+func (s *Server) snapshot(ctx context.Context, _ []string) (any, error) {
+	return s.cfg.ClusterAdmin.Snapshot(ctx)
+}
+
+// resolveNode turns an ID or a unique label into an ID. It takes an unknown name for an ID, because the leader
+// may know members that this node does not.
+func (s *Server) resolveNode(name string) (string, error) {
+	if name == "" {
+		return "", errorf("node must not be empty")
+	}
+	members, err := s.cfg.Members.List()
+	if err != nil {
+		return "", err
+	}
+	var ids []string
+	for _, m := range members {
+		if m.ID == name {
+			return name, nil
+		}
+		if m.Label == name {
+			ids = append(ids, m.ID)
+		}
+	}
+	switch len(ids) {
+	case 0:
+		return name, nil
+	case 1:
+		return ids[0], nil
+	}
+	return "", errorf("label '%s' is ambiguous; use one of the IDs %s", escape(name), strings.Join(ids, ", "))
+}
+
+// splitAddress parses host:port. Both parts are required.
+func splitAddress(address string) (host string, port int, ok bool) {
+	const maxHostBytes = 255 // as in DNS
+	host, digits, err := net.SplitHostPort(address)
+	if err != nil || host == "" || len(host) > maxHostBytes {
+		return "", 0, false
+	}
+	n, err := strconv.ParseUint(digits, 10, 16)
+	return host, int(n), err == nil && n > 0
+}

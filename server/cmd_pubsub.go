@@ -1,0 +1,51 @@
+package server
+
+import (
+	"slices"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// pubsubCommands exist because some client libraries subscribe when they connect.
+func pubsubCommands() []*command {
+	const flags = flagPubsub | flagSubscriberMode | flagNoMulti
+	return []*command{
+		{name: "subscribe", usage: "channel...", flags: flags, handle: handleSubscribe, summary: "Subscribes to channels. Nothing is ever published."},
+		{name: "unsubscribe", usage: "[channel...]", flags: flags, handle: handleUnsubscribe, summary: "Unsubscribes from channels."},
+	}
+}
+
+// inSubscriberMode reports whether most commands are rejected. RESP2 cannot tell their replies from messages.
+func (c *conn) inSubscriberMode() bool { return len(c.channels) > 0 && !c.out.resp3 }
+
+func handleSubscribe(c *conn, channels []string) (any, error) {
+	if len(c.channels)+len(channels) > maxSubscriptions {
+		return nil, errorf("more than %d subscriptions on one connection", maxSubscriptions)
+	}
+	if slices.ContainsFunc(channels, func(s string) bool { return len(s) > semaphore.MaxName }) {
+		return nil, errorf("channel is longer than %d bytes", semaphore.MaxName)
+	}
+	for _, channel := range channels {
+		if !slices.Contains(c.channels, channel) {
+			c.channels = append(c.channels, channel)
+		}
+		c.out.value(push{"subscribe", channel, len(c.channels)})
+	}
+	c.updateInfo(func(i *clientInfo) { i.subscriptions = len(c.channels) })
+	return noReply{}, nil
+}
+
+func handleUnsubscribe(c *conn, channels []string) (any, error) {
+	if len(channels) == 0 {
+		channels = slices.Clone(c.channels)
+	}
+	if len(channels) == 0 {
+		return push{"unsubscribe", nil, 0}, nil
+	}
+	for _, channel := range channels {
+		c.channels = slices.DeleteFunc(c.channels, func(s string) bool { return s == channel })
+		c.out.value(push{"unsubscribe", channel, len(c.channels)})
+	}
+	c.updateInfo(func(i *clientInfo) { i.subscriptions = len(c.channels) })
+	return noReply{}, nil
+}

@@ -1,0 +1,73 @@
+package server
+
+import "slices"
+
+func semaphoreCommands() []*command {
+	return slices.Concat(permitCommands(), managementCommands(), []*command{
+		nodeCommand(),
+		{name: "sem.help", flags: flagFast | flagNoACL, handle: handleSemHelp,
+			summary: "Lists the semaphore commands.", reply: "One line per command."},
+	})
+}
+
+func permitCommands() []*command {
+	return []*command{
+		{name: "sem.acquire", flags: flagWrite | flagBlocking, parse: parseAcquire,
+			usage:      "key [HOLDER id] [PERMITS n] [LEASE ms | PERSIST] [WAIT ms] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]",
+			privileged: &privilegedOption{"CAPACITY", "sem.create"},
+			summary:    "Acquires permits, and waits up to WAIT for them.",
+			reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was free in time."},
+		{name: "sem.release", usage: "key holder [TOKEN token]", flags: flagWrite | flagFast, parse: parseRelease,
+			summary: "Releases a holder's permits.",
+			reply:   "1, or 0 if it held none."},
+		{name: "sem.renew", usage: "key holder [LEASE ms | PERSIST] [TOKEN token]", flags: flagWrite | flagFast, parse: parseRenew,
+			summary: "Restarts a holder's lease.",
+			reply:   "The new lease, -1 for PERSIST, or 0 if the permit is no longer held."},
+		{name: "sem.cancel", usage: "key holder", flags: flagWrite | flagFast, parse: parseCancel,
+			summary: "Removes a holder from the wait queue.",
+			reply:   "1, or 0 if it was not waiting."},
+		{name: "sem.position", usage: "key holder", flags: flagReadonly | flagFast, parse: parsePosition,
+			summary: "Returns a holder's position in the wait queue.",
+			reply:   "1 for the first waiter, or 0 if it is not waiting."},
+		{name: "sem.check", usage: "key holder token", flags: flagReadonly | flagFast, parse: parseCheck,
+			summary: "Checks whether the grant with this token is still held.",
+			reply:   "1 or 0."},
+	}
+}
+
+func managementCommands() []*command {
+	const settings = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms]"
+	return []*command{
+		{name: "sem.create", usage: "key capacity" + settings + " [MINTOKEN token] [IFABSENT]", flags: flagWrite, parse: parseCreate,
+			privileged: &privilegedOption{"MINTOKEN", "sem.create|mintoken"}, // also raises the tokens of other semaphores
+			summary:    "Creates a semaphore, or confirms that it exists with these settings.",
+			reply:      "`OK`, or `CONFLICT` if it exists with other settings."},
+		{name: "sem.resize", usage: "key capacity" + settings, flags: flagWrite, parse: parseResize,
+			summary: "Changes the capacity and settings of a semaphore.",
+			reply:   "`[capacity, in_use, available]`"},
+		{name: "sem.delete", usage: "key [FORCE]", flags: flagWrite, parse: parseDelete,
+			privileged: &privilegedOption{"FORCE", "sem.delete|force"},
+			summary:    "Deletes a semaphore. FORCE deletes it even if permits are held.",
+			reply:      "1, or 0 if it did not exist."},
+		{name: "sem.reconcile", usage: "key [CAPACITY n]", flags: flagWrite, parse: parseReconcile,
+			privileged: &privilegedOption{"CAPACITY", "sem.create"},
+			summary:    "Restores lost permits in Redis mode. CAPACITY adopts a semaphore that was created directly in Redis.",
+			reply:      "The number of restored permits; 0 in cluster mode."},
+		{name: "sem.info", usage: "key", flags: flagReadonly, parse: parseInfo,
+			summary: "Returns the state, settings and counters of a semaphore.",
+			reply:   "A [map of fields](#seminfo-fields)."},
+		{name: "sem.holders", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseHolders,
+			summary: "Lists the holders.",
+			reply:   "`[cursor, [[holder, token, slot, permits, lease left, time held, label], ...]]`"},
+		{name: "sem.waiters", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseWaiters,
+			summary: "Lists the waiters in queue order.",
+			reply:   "`[cursor, [[holder, permits, time waited, wait left, label], ...]]`"},
+		{name: "sem.scan", usage: "cursor [MATCH pattern] [COUNT n]", flags: flagReadonly, parse: parseScan,
+			summary: "Lists the semaphores.",
+			reply:   "`[cursor, [key, ...]]`"},
+	}
+}
+
+func handleSemHelp(c *conn, _ []string) (any, error) {
+	return helpLines(c.server.commands.inGroup("semaphore")), nil
+}

@@ -1,0 +1,74 @@
+package server
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/semserver/semserver/internal/glob"
+)
+
+func serverCommands() []*command {
+	return []*command{
+		{name: "info", usage: "[section...]", flags: flagDangerous, handle: handleInfo, summary: "Returns the server's state and counters."},
+		{name: "config", summary: "Reads the configuration.", subcommands: []*command{
+			{name: "get", usage: "pattern...", flags: flagAdmin, handle: handleConfigGet, summary: "Returns the Redis parameters that clients read."},
+		}},
+		{name: "acl", summary: "Manages users.", subcommands: []*command{
+			{name: "whoami", handle: handleACLWhoAmI, summary: "Returns the connection's user."},
+			{name: "load", flags: flagAdmin, handle: handleACLLoad, summary: "Reloads the ACL file or password file."},
+		}},
+		{name: "time", flags: flagFast, handle: handleTime, summary: "Returns the server's time."},
+		{name: "role", flags: flagFast | flagAdmin, handle: always(array{"master", 0, array{}}), summary: "Returns master on every node."},
+		{name: "get", usage: "key", flags: flagReadonly | flagFast, handle: always(nil),
+			summary: "Returns null. StackExchange.Redis sends it when it connects."},
+		clusterCommand(),
+	}
+}
+
+func handleConfigGet(c *conn, args []string) (any, error) {
+	parameters := []Field{
+		{"appendonly", "no"},
+		{"databases", "1"},
+		field("maxclients", c.server.cfg.MaxClients),
+		{"maxmemory", "0"},
+		{"maxmemory-policy", "noeviction"},
+		field("proto-max-bulk-len", maxCommandBytes),
+		{"replica-read-only", "no"},
+		{"save", ""},
+		{"slave-read-only", "no"},
+		field("timeout", int(c.server.cfg.IdleTimeout.Seconds())),
+	}
+	var reply pairs
+	for _, arg := range args {
+		if arg = strings.ToLower(arg); len(arg) > glob.MaxPattern {
+			return nil, errorf("pattern is longer than %d bytes", glob.MaxPattern)
+		}
+		pattern := glob.Compile(arg)
+		for _, p := range parameters {
+			if pattern.Match(p.Name) && !slices.Contains(reply, any(p.Name)) {
+				reply = append(reply, p.Name, p.Value)
+			}
+		}
+	}
+	return reply, nil
+}
+
+func handleACLWhoAmI(c *conn, _ []string) (any, error) { return c.user.Name, nil }
+
+func handleACLLoad(c *conn, _ []string) (any, error) {
+	if err := c.server.users.reload(); err != nil {
+		return nil, errorf("users not reloaded: %v", err)
+	}
+	c.server.usersReloaded(c)
+	if !c.refreshUser() {
+		c.closing = true
+	}
+	return statusOK, nil
+}
+
+func handleTime(*conn, []string) (any, error) {
+	now := time.Now()
+	return array{fmt.Sprint(now.Unix()), fmt.Sprint(now.Nanosecond() / 1000)}, nil
+}

@@ -1,0 +1,119 @@
+package server
+
+import (
+	"bytes"
+	"strings"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// maxTransactionRows limits the listings in one transaction, whose pages are all in memory at once.
+const maxTransactionRows = 4 * semaphore.MaxCount
+
+func transactionCommands() []*command {
+	return []*command{
+		{name: "multi", flags: flagFast | flagNoQueue, handle: handleMulti, summary: "Starts a transaction."},
+		{name: "exec", flags: flagNoQueue, handle: handleExec, summary: "Executes the transaction."},
+		{name: "discard", flags: flagFast | flagNoQueue | flagNoACL, handle: handleDiscard, summary: "Discards the transaction."},
+		{name: "unwatch", flags: flagFast, handle: always(statusOK), summary: "Has no effect."},
+	}
+}
+
+// transaction holds the commands between MULTI and EXEC.
+type transaction struct {
+	commands    [][][]byte
+	bytes, rows int
+	failed      bool // a command was rejected, so EXEC fails
+}
+
+func (c *conn) queueInTransaction(call *call, args [][]byte) {
+	tx, copied := c.tx, make([][]byte, len(args))
+	for i, arg := range args {
+		copied[i] = bytes.Clone(arg)
+		tx.bytes += len(arg)
+	}
+	tx.rows += call.rows
+	switch {
+	case len(tx.commands) == semaphore.MaxBatch || tx.bytes > maxCommandBytes:
+		tx.failed = true
+		c.writeError(errorf("transaction is longer than %d commands or %d bytes", semaphore.MaxBatch, maxCommandBytes))
+	case tx.rows > maxTransactionRows:
+		tx.failed = true
+		c.writeError(errorf("transaction lists more than %d rows; use a smaller COUNT", maxTransactionRows))
+	default:
+		tx.commands = append(tx.commands, copied)
+		c.out.value(status("QUEUED"))
+	}
+}
+
+// failTransaction makes the current transaction fail, if there is one, because cmd was rejected with err. It
+// returns the error for the client. As in Redis, a rejected EXEC also ends the transaction.
+func (c *conn) failTransaction(cmd *command, err error) error {
+	if cmd != nil && cmd.name == "exec" {
+		c.tx = nil
+		return semaphore.Errorf(errExecAborted.Code, "Transaction discarded because of: %s", strings.TrimPrefix(err.Error(), "ERR "))
+	}
+	if c.tx != nil {
+		c.tx.failed = true
+	}
+	return err
+}
+
+func handleMulti(c *conn, _ []string) (any, error) {
+	if c.tx != nil {
+		return nil, errorf("MULTI calls can not be nested")
+	}
+	c.tx = &transaction{}
+	return statusOK, nil
+}
+
+func handleDiscard(c *conn, _ []string) (any, error) {
+	if c.tx == nil {
+		return nil, errorf("DISCARD without MULTI")
+	}
+	c.tx = nil
+	return statusOK, nil
+}
+
+// handleExec passes all requests to the backend in one batch, which is atomic in cluster mode. The other commands
+// run afterwards, but the replies keep their order.
+func handleExec(c *conn, _ []string) (any, error) {
+	tx := c.tx
+	c.tx = nil
+	switch {
+	case tx == nil:
+		return nil, errorf("EXEC without MULTI")
+	case tx.failed:
+		return nil, errExecAborted
+	}
+
+	// Prepare the commands again, because permissions may have changed since they were queued.
+	calls, errs := make([]call, len(tx.commands)), make([]error, len(tx.commands))
+	for i, args := range tx.commands {
+		if errs[i] = c.prepare(&calls[i], args); errs[i] != nil {
+			calls[i].request = nil
+		} else if calls[i].mayBlock {
+			r := calls[i].request.(semaphore.Acquire)
+			r.Wait = 0
+			calls[i].request = r
+		}
+	}
+	replies := c.callBackend(calls)
+
+	// Encode every reply even after a write has failed, so that flush revokes the grants.
+	c.out.arrayHeader(len(calls))
+	for i := range calls {
+		switch call := &calls[i]; {
+		case errs[i] != nil:
+			c.writeError(errs[i])
+		case call.request != nil:
+			c.server.metrics.countImmediate(call.request, replies[0])
+			c.writeReply(call, replies[0])
+			replies = replies[1:]
+		default:
+			c.runHandler(call)
+		}
+		c.flushIfFull()
+	}
+	return noReply{}, nil
+}

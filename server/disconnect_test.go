@@ -1,0 +1,105 @@
+package server
+
+import (
+	"fmt"
+	"net"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+)
+
+func waysToDisconnect() map[string]func(*client) {
+	return map[string]func(*client){
+		"close":           func(c *client) { c.Close() },
+		"reset":           func(c *client) { unwrap(c.Conn).(*net.TCPConn).SetLinger(0); unwrap(c.Conn).Close() },
+		"half-close":      func(c *client) { c.Conn.(interface{ CloseWrite() error }).CloseWrite() },
+		"no close_notify": func(c *client) { unwrap(c.Conn).Close() },
+	}
+}
+
+func withAndWithoutTLS(t *testing.T, test func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer)) {
+	t.Run("plain", func(t *testing.T) { test(t, start) })
+	t.Run("TLS", func(t *testing.T) { test(t, startTLS) })
+}
+
+func TestDisconnectedWaiterLeavesQueue(t *testing.T) {
+	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+		for name, leave := range waysToDisconnect() {
+			t.Run(name, func(t *testing.T) {
+				r, _ := holdPermit(t, start(t))
+				b := r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
+				r.waitFor(t, "k", 1, 1)
+				leave(b)
+				r.waitFor(t, "k", 1, 0)
+				if name == "half-close" {
+					b.want("*-1\r\n")
+					b.readToEOF()
+				}
+			})
+		}
+	})
+}
+
+func TestDisconnectIsDetectedWithoutSocket(t *testing.T) {
+	r, _ := startHeld(t)
+	b := r.pipe(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
+	r.waitFor(t, "k", 1, 1)
+	b.Close()
+	r.waitFor(t, "k", 1, 0)
+}
+
+func TestFlushAndWatcherPollConcurrently(t *testing.T) {
+	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+		r, a := holdPermit(t, start(t))
+		r.pollInterval = 20 * time.Microsecond
+		for i := range 50 {
+			holder := fmt.Sprint("b", i)
+			b := r.dial(t).send("SEM.ACQUIRE k HOLDER " + holder + " WAIT 60000")
+			r.waitFor(t, "k", 1, 1)
+			b.raw(strings.Repeat(request("PING"), maxReadAhead/14+100))
+			a.send("SEM.RELEASE k a").want(":1\r\n")
+			if got := b.reply(); !strings.HasPrefix(got, "*5") {
+				t.Fatalf("got %q, want a grant", got)
+			}
+			b.Close()
+			a.send("SEM.RELEASE k " + holder).want(":1\r\n")
+			a.do("SEM.ACQUIRE", "k", "HOLDER", "a")
+		}
+	})
+}
+
+func TestDisconnectIsDetectedWithFullReadBuffer(t *testing.T) {
+	withAndWithoutTLS(t, func(t *testing.T, start func(testing.TB, ...func(*Config)) *testServer) {
+		r, _ := holdPermit(t, start(t))
+		b := r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
+		r.waitFor(t, "k", 1, 1)
+		b.raw(strings.Repeat(request("PING"), maxReadAhead/14+100))
+		b.Close()
+		r.waitFor(t, "k", 1, 0)
+	})
+}
+
+func TestConcurrentDisconnectsLoseNoPermit(t *testing.T) {
+	r := start(t)
+	r.dial(t).send("SEM.CREATE k 3").want("+OK\r\n")
+	var wg sync.WaitGroup
+	for w := range 8 {
+		control := r.dial(t)
+		wg.Go(func() {
+			for i := range 50 {
+				c := r.dial(t)
+				h := fmt.Sprintf("w%d-%d", w, i)
+				c.send("SEM.ACQUIRE k HOLDER " + h + " WAIT 60000")
+				if i%2 == 0 {
+					c.reply()
+				}
+				c.Close()
+				// A grant that was sent before the close must be released.
+				control.do("SEM.RELEASE k " + h)
+			}
+		})
+	}
+	wg.Wait()
+	r.waitFor(t, "k", 0, 0)
+}

@@ -1,0 +1,113 @@
+package server
+
+import (
+	"time"
+
+	"github.com/semserver/semserver/internal/glob"
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server/acl"
+)
+
+// call is a command that has been looked up, authorized and parsed. It has either a request or args.
+type call struct {
+	cmd  *command
+	args []string // for cmd.handle
+
+	request   semaphore.Request // for the backend
+	mayBlock  bool              // an Acquire with WAIT
+	rows      int               // page size of a listing
+	withSlots bool              // SLOTS of SEM.ACQUIRE
+	match     *glob.Glob        // MATCH of SEM.SCAN, or nil
+}
+
+// dispatch executes a command, or adds it to the current batch or transaction.
+func (c *conn) dispatch(args [][]byte) {
+	c.timeouts.partialCommand = time.Time{}
+	if !c.refreshUser() {
+		c.closing = true
+		return
+	}
+	if !c.in.unauthenticated {
+		c.server.markEstablished(c)
+	}
+
+	var call call
+	err := c.prepare(&call, args)
+	if call.cmd != nil {
+		call.cmd.calls.Inc()
+		if c.lastCommand.Load() != call.cmd { // a load is much cheaper than a store
+			c.lastCommand.Store(call.cmd)
+		}
+	}
+	switch {
+	case err != nil:
+		c.execBatch() // replies keep the order of the commands
+		c.writeError(c.failTransaction(call.cmd, err))
+	case c.tx != nil && !call.cmd.has(flagNoQueue):
+		c.queueInTransaction(&call, args)
+	case call.request != nil:
+		c.addToBatch(&call)
+	default:
+		c.execBatch()
+		c.runHandler(&call)
+	}
+}
+
+// prepare fills in call, which keeps no reference to args. If the command exists, call.cmd is set even when
+// prepare returns an error.
+func (c *conn) prepare(call *call, args [][]byte) error {
+	cmd, args, err := c.server.commands.lookup(args)
+	call.cmd = cmd
+	switch {
+	case c.in.unauthenticated && (cmd == nil || !cmd.has(flagNoAuth)):
+		return errNoAuth
+	case err != nil:
+		return err
+	case c.tx != nil && cmd.has(flagNoMulti):
+		return errorf("Command '%s' not allowed inside a transaction", cmd.fullName)
+	}
+	if err := authorize(c.user, cmd, args); err != nil {
+		return err
+	}
+	if c.inSubscriberMode() && !cmd.has(flagSubscriberMode) {
+		return errSubscriberMode(cmd.fullName)
+	}
+
+	if cmd.parse == nil {
+		call.args = make([]string, len(args))
+		for i, arg := range args {
+			call.args[i] = string(arg)
+		}
+		return nil
+	}
+	if err := c.parser.parse(call, args); err != nil {
+		return err
+	}
+	if p := cmd.privileged; p != nil && !c.user.CanRun(p.permission) && c.parser.has(p.option) {
+		return errNoCommandPermission(p.permission)
+	}
+	return nil
+}
+
+// authorize checks that user may run cmd, and may access its key. The args follow the command's name.
+func authorize(user *acl.User, cmd *command, args [][]byte) error {
+	switch {
+	case cmd.has(flagNoAuth | flagNoACL):
+		return nil
+	case !user.CanRun(cmd.fullName):
+		return errNoCommandPermission(cmd.fullName)
+	case cmd.keyAccess != 0 && !user.CanAccessKey(args[0], cmd.keyAccess):
+		return errNoKeyPermission
+	}
+	return nil
+}
+
+// runHandler executes a command that does not use the backend.
+func (c *conn) runHandler(call *call) {
+	reply, err := call.cmd.handle(c, call.args)
+	if err != nil {
+		c.writeError(err)
+		return
+	}
+	c.out.value(reply)
+}

@@ -1,0 +1,74 @@
+package server
+
+import (
+	"errors"
+	"os"
+	"slices"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// unsentGrant is a new grant in the write buffer. It can be revoked until its first byte is written.
+type unsentGrant struct {
+	start, end   int // offsets in the buffer
+	resp3        bool
+	key          string
+	grant        *semaphore.Grant
+	keepPosition bool // the client chose the holder ID, so it can come back
+}
+
+// flush writes the buffered replies, and revokes the grants that cannot reach the client. If the write fails,
+// flush sets writeErr and closes the socket.
+func (c *conn) flush() {
+	if len(c.out.buf) == 0 {
+		return
+	}
+	if len(c.unsent) > 0 && c.disconnected() {
+		c.replaceGrantsWithNull() // a client that has only closed its sending side still reads replies
+		c.revokeUnsent(0)
+	}
+	c.extendWriteDeadline()
+	n, err := c.stream.Write(c.out.buf)
+	c.revokeUnsent(n)
+	c.out.release()
+	if err == nil || c.writeErr != nil {
+		return
+	}
+	c.writeErr = err
+	c.abort()
+	if errors.Is(err, os.ErrDeadlineExceeded) {
+		c.server.cfg.Logger.Warn("client does not read its replies; connection closed", "client", c.remoteAddr, "id", c.id)
+	}
+}
+
+// flushIfFull limits the memory that the replies to a long pipeline take.
+func (c *conn) flushIfFull() {
+	if n := len(c.out.buf); n >= maxOutputBytes || c.in.unauthenticated && n >= bufferSize/2 {
+		c.flush()
+	}
+}
+
+func (c *conn) replaceGrantsWithNull() {
+	for _, u := range slices.Backward(c.unsent) {
+		c.out.buf = slices.Replace(c.out.buf, u.start, u.end, []byte(nullArray(u.resp3))...)
+	}
+}
+
+// revokeUnsent revokes the grants that start after the written bytes, and forgets the others.
+func (c *conn) revokeUnsent(written int) {
+	for _, u := range c.unsent {
+		if u.start >= written {
+			c.revoke(u.key, u.grant, u.keepPosition)
+		}
+	}
+	clear(c.unsent)
+	c.unsent = c.unsent[:0]
+}
+
+func (c *conn) revoke(key string, g *semaphore.Grant, keepPosition bool) {
+	if g.Replayed { // the holder may know it from an earlier reply
+		return
+	}
+	c.server.metrics.revoked.Inc()
+	c.server.backend.Revoke(key, g, keepPosition)
+}

@@ -1,0 +1,58 @@
+package server
+
+import "time"
+
+// timeouts holds a connection's deadlines and the times from which they count. Setting a deadline costs as
+// much as parsing a command, so a connection only sets one when it changes.
+type timeouts struct {
+	read, write    time.Time // current deadlines of the socket
+	loggedOut      time.Time // since when the client has been unauthenticated
+	partialCommand time.Time // since when a command has been incomplete, or zero
+}
+
+// nextReadDeadline returns the time at which a silent client is disconnected, or zero for never.
+func (c *conn) nextReadDeadline(now time.Time) time.Time {
+	cfg, t := &c.server.cfg, &c.timeouts
+	if !c.in.empty() && t.partialCommand.IsZero() {
+		t.partialCommand = now
+	}
+	switch {
+	case cfg.HandshakeTimeout > 0 && c.in.unauthenticated:
+		return t.loggedOut.Add(cfg.HandshakeTimeout)
+	case cfg.HandshakeTimeout > 0 && !t.partialCommand.IsZero():
+		return t.partialCommand.Add(cfg.HandshakeTimeout)
+	case cfg.IdleTimeout > 0:
+		return now.Add(cfg.IdleTimeout)
+	}
+	return time.Time{}
+}
+
+func (c *conn) setReadDeadline(deadline time.Time) {
+	if deadline != c.timeouts.read {
+		c.timeouts.read = deadline
+		c.stream.SetReadDeadline(deadline)
+	}
+}
+
+// extendWriteDeadline allows the next write to take Config.WriteTimeout.
+func (c *conn) extendWriteDeadline() {
+	timeout := c.server.cfg.WriteTimeout
+	if timeout == 0 {
+		return
+	}
+	if deadline := coarseDeadline(c.timeouts.write, time.Now(), timeout); deadline != c.timeouts.write {
+		c.timeouts.write = deadline
+		c.stream.SetWriteDeadline(deadline)
+	}
+}
+
+// coarseDeadline returns now+timeout, or current if that is less than timeout/8 earlier.
+func coarseDeadline(current, now time.Time, timeout time.Duration) time.Time {
+	if left := current.Sub(now); left > timeout || left <= timeout-timeout/8 {
+		return now.Add(timeout)
+	}
+	return current
+}
+
+// longAgo returns a deadline that interrupts a blocked read.
+func longAgo() time.Time { return time.Unix(1, 0) }

@@ -1,0 +1,140 @@
+package server
+
+import (
+	"reflect"
+	"strconv"
+	"strings"
+)
+
+// Reply types for writer.value. RESP2 has only the first two, and gets a bulk string or an array for the others.
+type (
+	status   string // simple string
+	array    []any
+	verbatim string // text that redis-cli prints without quoting
+	set      []any
+	push     []any
+	pairs    []any    // a map: key, value, key, value
+	noReply  struct{} // the handler has already written its reply
+)
+
+const statusOK = status("OK")
+
+// writer encodes replies into a buffer.
+type writer struct {
+	pool  *bufferPool
+	resp3 bool
+	buf   []byte // nil while there is nothing to write
+}
+
+// value encodes nil, an integer, a bool as 1 or 0, a string, or one of the reply types above.
+func (w *writer) value(v any) {
+	switch v := v.(type) {
+	case noReply:
+	case nil:
+		w.null()
+	case int:
+		w.integer(int64(v))
+	case int64:
+		w.integer(v)
+	case bool:
+		w.integer(oneIf(v))
+	case string:
+		w.bulk(v)
+	case status:
+		w.line("+", string(v))
+	case verbatim:
+		w.verbatim(string(v))
+	case array:
+		w.aggregate('*', len(v), v)
+	case set:
+		w.aggregate('~', len(v), v)
+	case push:
+		w.aggregate('>', len(v), v)
+	case pairs:
+		w.aggregate('%', len(v)/2, v)
+	default:
+		w.error("ERR internal error: cannot encode " + reflect.TypeOf(v).String())
+	}
+}
+
+func (w *writer) aggregate(kind byte, n int, elements []any) {
+	if !w.resp3 {
+		kind, n = '*', len(elements)
+	}
+	w.header(kind, int64(n))
+	for _, e := range elements {
+		w.value(e)
+	}
+}
+
+func (w *writer) integer(n int64)   { w.header(':', n) }
+func (w *writer) arrayHeader(n int) { w.header('*', int64(n)) }
+
+func (w *writer) bulk(s string) {
+	w.header('$', int64(len(s)))
+	w.buf = append(append(w.buf, s...), '\r', '\n')
+}
+
+func (w *writer) verbatim(s string) {
+	if !w.resp3 {
+		w.bulk(s)
+		return
+	}
+	w.header('=', int64(len("txt:")+len(s)))
+	w.line("txt:", s)
+}
+
+// error replaces line breaks, because the text may quote a client's input.
+func (w *writer) error(text string) {
+	w.line("-", strings.ReplaceAll(strings.ReplaceAll(text, "\r", " "), "\n", " "))
+}
+
+func (w *writer) null() {
+	if w.resp3 {
+		w.line("_", "")
+	} else {
+		w.header('$', -1)
+	}
+}
+
+// nullArray encodes the null of a command that otherwise returns an array.
+func (w *writer) nullArray() { w.buf = append(w.buffer(), nullArray(w.resp3)...) }
+
+func nullArray(resp3 bool) string {
+	if resp3 {
+		return "_\r\n"
+	}
+	return "*-1\r\n"
+}
+
+func (w *writer) header(kind byte, n int64) {
+	if 0 <= n && n <= 9 {
+		w.buf = append(w.buffer(), kind, byte('0'+n), '\r', '\n')
+		return
+	}
+	w.buf = append(strconv.AppendInt(append(w.buffer(), kind), n, 10), '\r', '\n')
+}
+
+func (w *writer) line(prefix, s string) {
+	w.buf = append(append(append(w.buffer(), prefix...), s...), '\r', '\n')
+}
+
+func (w *writer) buffer() []byte {
+	if w.buf == nil {
+		return w.pool.get()
+	}
+	return w.buf
+}
+
+// release empties the buffer and returns it to the pool.
+func (w *writer) release() {
+	w.pool.put(w.buf)
+	w.buf = nil
+}
+
+func oneIf(b bool) int64 {
+	if b {
+		return 1
+	}
+	return 0
+}
