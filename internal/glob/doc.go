@@ -1,7 +1,7 @@
-// Package glob matches names against patterns in Redis's syntax: * ? [a-z] [^a-z] and \ before a literal.
+// Package glob matches names against Redis glob patterns: * ? [a-z] [^a-z], and \ to escape a character.
 //
-// A pattern is matched by simulating all its states at once, as bits, so the time is proportional to the
-// text for every pattern; backtracking would let a SCAN with many stars burn a core.
+// It uses the Shift-And algorithm, which takes linear time for every pattern. With backtracking, a client
+// could occupy a CPU with a pattern that has many stars.
 //
-// To add a form of patterns, teach it to Compile; it has to be one of Redis, which clients go by.
+// To add a kind of wildcard, extend Compile.
 package glob

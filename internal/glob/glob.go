@@ -9,16 +9,17 @@ import (
 // MaxPattern is the longest pattern that may be compiled.
 const MaxPattern = semaphore.MaxName
 
-// Glob is a compiled pattern.
+// Glob is a compiled pattern. It is safe for concurrent use.
 type Glob struct {
-	// Most patterns are a name, or the beginning of one and a star. They are compared.
-	plain, open bool
-	begin       string
+	// Fast path for "name" and "prefix*".
+	literal, trailingStar bool
+	prefix                string
 
-	size  int      // steps, without the stars
-	words int      // for a bit each
-	on    []uint64 // for each byte so many words: the steps that it may take
-	stay  []uint64 // the places where a star lets any byte pass
+	// Other patterns become an automaton with one bit per state.
+	size    int      // number of states, not counting the final one
+	words   int      // length of a state set
+	advance []uint64 // for each byte, the set of states that it advances
+	stars   []uint64 // states that loop on any byte
 }
 
 const bits = 64
@@ -27,16 +28,16 @@ func set(in []uint64, i int) { in[i/bits] |= 1 << (i % bits) }
 
 // Compile prepares a pattern of at most MaxPattern bytes.
 func Compile(pattern string) *Glob {
-	begin := strings.TrimSuffix(pattern, "*")
-	if !strings.ContainsAny(begin, `*?[\`) {
-		return &Glob{plain: true, open: begin != pattern, begin: begin}
+	prefix := strings.TrimSuffix(pattern, "*")
+	if !strings.ContainsAny(prefix, `*?[\`) {
+		return &Glob{literal: true, trailingStar: prefix != pattern, prefix: prefix}
 	}
 	words := len(pattern)/bits + 1
-	g := &Glob{words: words, on: make([]uint64, 256*words), stay: make([]uint64, words)}
+	g := &Glob{words: words, advance: make([]uint64, 256*words), stars: make([]uint64, words)}
 	for i := 0; i < len(pattern); {
 		switch c := pattern[i]; {
 		case c == '*':
-			set(g.stay, g.size)
+			set(g.stars, g.size)
 			i++
 			continue
 		case c == '?':
@@ -58,14 +59,13 @@ func Compile(pattern string) *Glob {
 	return g
 }
 
-// accept lets a byte take the step that is being compiled.
-func (g *Glob) accept(c byte) { set(g.steps(c), g.size) }
+// accept makes c advance the state that is being compiled.
+func (g *Glob) accept(c byte) { set(g.advancedBy(c), g.size) }
 
-// steps are those that a byte may take.
-func (g *Glob) steps(c byte) []uint64 { return g.on[int(c)*g.words:][:g.words] }
+func (g *Glob) advancedBy(c byte) []uint64 { return g.advance[int(c)*g.words:][:g.words] }
 
-// class compiles what follows a bracket and returns the place behind it. A bracket that is never
-// closed ends with the pattern, as in Redis.
+// class compiles a character class that starts at i, and returns the index after it. As in Redis, an
+// unterminated class ends with the pattern.
 func (g *Glob) class(pattern string, i int) int {
 	var member [256]bool
 	negated := i < len(pattern) && pattern[i] == '^'
@@ -103,24 +103,24 @@ func (g *Glob) Match(text string) bool { return match(g, text) }
 func (g *Glob) MatchBytes(text []byte) bool { return match(g, text) }
 
 func match[T string | []byte](g *Glob, text T) bool {
-	if g.plain {
-		n := len(g.begin)
-		return len(text) >= n && (g.open || len(text) == n) && string(text[:n]) == g.begin
+	if g.literal {
+		n := len(g.prefix)
+		return len(text) >= n && (g.trailingStar || len(text) == n) && string(text[:n]) == g.prefix
 	}
-	var places [MaxPattern/bits + 1]uint64
-	at := places[:g.words]
-	at[0] = 1
+	var states [MaxPattern/bits + 1]uint64
+	active := states[:g.words]
+	active[0] = 1
 	for i := 0; i < len(text); i++ {
 		carry, alive := uint64(0), uint64(0)
-		for w, step := range g.steps(text[i]) {
-			moved := at[w] & step
-			at[w] = moved<<1 | carry | at[w]&g.stay[w]
+		for w, mask := range g.advancedBy(text[i]) {
+			moved := active[w] & mask
+			active[w] = moved<<1 | carry | active[w]&g.stars[w]
 			carry = moved >> (bits - 1)
-			alive |= at[w]
+			alive |= active[w]
 		}
 		if alive == 0 {
 			return false
 		}
 	}
-	return at[g.size/bits]&(1<<(g.size%bits)) != 0
+	return active[g.size/bits]&(1<<(g.size%bits)) != 0
 }

@@ -34,8 +34,8 @@ func TestGlobDoesNotTakeExponentialTime(t *testing.T) {
 	}
 }
 
-// A set of bytes must not cost memory for each of them: a file of users may hold as many patterns as it has room for.
-func TestASetOfBytesTakesNoMoreMemoryThanOne(t *testing.T) {
+// An ACL file can contain many patterns.
+func TestCharacterClassNeedsFewAllocations(t *testing.T) {
 	for _, pattern := range []string{"?x", "[^a]x", "[a-z]x"} {
 		if got := testing.AllocsPerRun(10, func() { Compile(pattern) }); got > 3 {
 			t.Errorf("%s: got %v allocations, want 3", pattern, got)
@@ -43,7 +43,7 @@ func TestASetOfBytesTakesNoMoreMemoryThanOne(t *testing.T) {
 	}
 }
 
-// naive is the definition that the fast one must agree with.
+// naive is the reference implementation.
 func naive(p, s string) bool {
 	if p == "" {
 		return s == ""
