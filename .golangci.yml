@@ -60,7 +60,7 @@ linters:
         client: # imported by users, so keep its dependencies minimal
           files: ["**/client/*.go", "!$test"]
           list-mode: strict
-          allow: ["$gostd", "github.com/semserver/semserver/internal/certificate", "github.com/semserver/semserver/internal/resp", "github.com/semserver/semserver/semaphore", "golang.org/x/sys"]
+          allow: ["$gostd", "github.com/semserver/semserver/internal/resp", "github.com/semserver/semserver/semaphore", "golang.org/x/sys"]
         httpapi:
           files: ["**/httpapi/*.go", "!$test"]
           deny:

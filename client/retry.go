@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/semserver/semserver/internal/certificate"
 	"github.com/semserver/semserver/internal/resp"
 )
 
@@ -142,7 +141,7 @@ func (errs serverErrors) allRejected() bool {
 		if reply, ok := errors.AsType[*Error](err); ok {
 			return !resp.Error(reply.Error()).Misconfigured()
 		}
-		return !certificate.Refused(err) || certificate.Expired(err)
+		return !isTLSRejection(err) || isCertExpired(err)
 	})
 }
 

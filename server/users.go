@@ -5,14 +5,14 @@ import (
 	"os"
 	"sync/atomic"
 
-	"github.com/semserver/semserver/internal/reread"
+	"github.com/semserver/semserver/internal/filewatch"
 	"github.com/semserver/semserver/server/acl"
 )
 
 // Users is a reloadable set of users. It must not be shared between servers.
 type Users struct {
 	path    string
-	file    *reread.Files // nil if the users cannot be reloaded
+	file    *filewatch.Watcher // nil if the users cannot be reloaded
 	current atomic.Pointer[userSet]
 }
 
@@ -26,7 +26,7 @@ type userSet struct {
 func OpenUsers(path string) (*Users, error) {
 	u, permissions := &Users{path: path}, newCommandTable().permissions()
 	var err error
-	u.file, err = reread.Open([]string{path}, func(contents [][]byte) error {
+	u.file, err = filewatch.Open([]string{path}, func(contents [][]byte) error {
 		users, err := acl.Parse(path, string(contents[0]), permissions)
 		if err == nil {
 			u.store(users)
@@ -51,7 +51,7 @@ func OpenPassword(path string, read func(path string) (string, error)) (*Users, 
 	if err == nil && !info.Mode().IsRegular() {
 		return u, load(nil)
 	}
-	u.file, err = reread.Open([]string{path}, load)
+	u.file, err = filewatch.Open([]string{path}, load)
 	return u, err
 }
 
@@ -68,19 +68,19 @@ func (u *Users) reload() error {
 	if u.file == nil {
 		return errors.New("the server was started without --acl-file")
 	}
-	return u.file.Load()
+	return u.file.Reload()
 }
 
 // WatchUsers reloads [Config.Users] whenever their file changes. It blocks until Shutdown, or returns
 // immediately if there is no file.
 func (s *Server) WatchUsers() {
 	if s.users.file != nil {
-		reread.Watch(s.shutdown, s.pollUsers)
+		filewatch.Run(s.shutdown, s.pollUsers)
 	}
 }
 
 func (s *Server) pollUsers() {
-	changed, err := s.users.file.Look()
+	changed, err := s.users.file.Poll()
 	if err != nil {
 		s.cfg.Logger.Error("users not reloaded; keeping the previous ones", "error", err)
 	}

@@ -136,7 +136,7 @@ func TestCertificatesAreRenewedWithoutAWord(t *testing.T) {
 
 	testutil.WritePEM(t, papers.Key, "PRIVATE KEY", []byte("half a file"))
 	testutil.Until(t, "the log says that it cannot serve", func() bool {
-		return strings.Contains(n.Log(), "certificate for clients not reloaded: the former one stays in use")
+		return strings.Contains(n.Log(), "certificate for clients not reloaded; keeping the previous one")
 	})
 	dialTLS(t, n.Addr, trusting(t, old, old.Issue(t, "me"))).Want("PONG", "PING")
 	next.IssueAs(t, filepath.Dir(papers.Key), func(*x509.Certificate) {}, "127.0.0.1")

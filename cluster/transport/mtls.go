@@ -7,13 +7,13 @@ import (
 	"log/slog"
 	"strings"
 
-	"github.com/semserver/semserver/internal/certificate"
+	"github.com/semserver/semserver/internal/certreload"
 )
 
 // mutualTLS authenticates peers by certificate. The files are reloaded when they change. To rotate the CA, put
 // both the old and the new one into the CA file for a while.
 type mutualTLS struct {
-	*certificate.Kept
+	*certreload.Watcher
 	files Security
 	host  string // advertised host, which the certificate must name
 }
@@ -24,8 +24,8 @@ func openMutualTLS(s Security, host string, log *slog.Logger) (*mutualTLS, error
 	}
 	m := &mutualTLS{files: s, host: withoutZone(host)}
 	var err error
-	m.Kept, err = certificate.Open(certificate.Files{Certificate: s.CertFile, Key: s.KeyFile, Authorities: s.CAFile},
-		certificate.Use{Whom: "peers", Check: m.check, Log: log})
+	m.Watcher, err = certreload.Open(certreload.Files{Certificate: s.CertFile, Key: s.KeyFile, CA: s.CAFile},
+		certreload.Options{Purpose: "peers", Check: m.check, Logger: log})
 	if err != nil {
 		return nil, err
 	}
@@ -33,17 +33,17 @@ func openMutualTLS(s Security, host string, log *slog.Logger) (*mutualTLS, error
 }
 
 // check returns an error if peers with the same CA would reject this node's certificate.
-func (m *mutualTLS) check(id *certificate.Identity) error {
-	if err := verifyOwnCertificate(id, m.host); err != nil {
+func (m *mutualTLS) check(bundle *certreload.Bundle) error {
+	if err := verifyOwnCertificate(bundle, m.host); err != nil {
 		return fmt.Errorf("peers would not accept the certificate %s: %w", m.files.CertFile, err)
 	}
 	return nil
 }
 
 // verifyOwnCertificate checks the certificate as peers will, for both server and client use.
-func verifyOwnCertificate(id *certificate.Identity, host string) error {
+func verifyOwnCertificate(bundle *certreload.Bundle, host string) error {
 	intermediates := x509.NewCertPool()
-	for _, der := range id.Certificate.Certificate[1:] {
+	for _, der := range bundle.Certificate.Certificate[1:] {
 		c, err := x509.ParseCertificate(der)
 		if err != nil {
 			return err
@@ -51,34 +51,34 @@ func verifyOwnCertificate(id *certificate.Identity, host string) error {
 		intermediates.AddCert(c)
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		_, err := id.Certificate.Leaf.Verify(x509.VerifyOptions{
-			Roots: id.Authorities, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage},
+		_, err := bundle.Certificate.Leaf.Verify(x509.VerifyOptions{
+			Roots: bundle.CAs, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage},
 		})
 		if err != nil {
 			return err
 		}
 	}
-	return id.Certificate.Leaf.VerifyHostname(host)
+	return bundle.Certificate.Leaf.VerifyHostname(host)
 }
 
 func (m *mutualTLS) serverConfig() *tls.Config {
-	id := m.Current()
+	bundle := m.Current()
 	return &tls.Config{
 		MinVersion:             tls.VersionTLS13,
-		Certificates:           []tls.Certificate{id.Certificate},
+		Certificates:           []tls.Certificate{bundle.Certificate},
 		ClientAuth:             tls.RequireAndVerifyClientCert,
-		ClientCAs:              id.Authorities,
+		ClientCAs:              bundle.CAs,
 		SessionTicketsDisabled: true,
 	}
 }
 
 func (m *mutualTLS) clientConfig(host string) *tls.Config {
-	id := m.Current()
+	bundle := m.Current()
 	return &tls.Config{
 		MinVersion: tls.VersionTLS13,
 		// Send the certificate even if the peer will reject it, so that the peer's log names the real problem.
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &id.Certificate, nil },
-		RootCAs:              id.Authorities,
+		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &bundle.Certificate, nil },
+		RootCAs:              bundle.CAs,
 		ServerName:           withoutZone(host),
 	}
 }

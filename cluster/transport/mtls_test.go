@@ -90,8 +90,8 @@ func TestACertificateIsForTheHostThatWasDialed(t *testing.T) {
 
 // reload polls the files until a change takes effect.
 func (n *node) reload() {
-	n.creds.(*mutualTLS).Look()
-	n.creds.(*mutualTLS).Look()
+	n.creds.(*mutualTLS).Poll()
+	n.creds.(*mutualTLS).Poll()
 }
 
 func TestCertificatesAreReloaded(t *testing.T) {
@@ -141,7 +141,7 @@ func TestInvalidCertificatesAreNotReloaded(t *testing.T) {
 
 			wantConnect(t, a, b.Address())
 			wantConnect(t, b, a.Address())
-			a.log.await(t, `msg="certificate for peers not reloaded: the former one stays in use"`)
+			a.log.await(t, `msg="certificate for peers not reloaded; keeping the previous one"`)
 		})
 	}
 }

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/cluster"
-	"github.com/semserver/semserver/internal/certificate"
+	"github.com/semserver/semserver/internal/certreload"
 	"github.com/semserver/semserver/internal/version"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/redisbackend/conn"
@@ -35,13 +35,13 @@ type config struct {
 	logFormat, logLevel               string
 	listen, tlsListen, unix, http     string
 	passwordFile, aclFile, secretFile string
-	tls                               certificate.Files
+	tls                               certreload.Files
 	redisURL                          string
 	shutdownTimeout                   time.Duration
 
 	// Derived by loadConfig.
 	log        *slog.Logger
-	cert       *certificate.Kept // nil without TLS
+	cert       *certreload.Watcher // nil without TLS
 	unknownEnv []string
 }
 

@@ -68,7 +68,7 @@ func (c *config) securityFlags() *pflag.FlagSet {
 	f.Var(yesNo(&c.server.Protected), "protected-mode", "Reject remote clients unless authentication is configured")
 	f.Var(text(&c.tls.Certificate, "FILE"), "tls-cert", "PEM certificate that enables TLS for clients, reloaded on change")
 	f.Var(text(&c.tls.Key, "FILE"), "tls-key", "PEM private key for --tls-cert")
-	f.Var(text(&c.tls.Authorities, "FILE"), "tls-client-ca", "Require client certificates signed by a CA in this PEM file")
+	f.Var(text(&c.tls.CA, "FILE"), "tls-client-ca", "Require client certificates signed by a CA in this PEM file")
 	return f
 }
 

@@ -23,7 +23,7 @@ func (a *app) logWarnings() {
 		}
 	}
 	if c.cert != nil {
-		if err := c.cert.Current().Valid(time.Now()); err != nil {
+		if err := c.cert.Current().CheckValidity(time.Now()); err != nil {
 			log.Warn("clients will reject the TLS certificate", "error", err, "file", c.tls.Certificate)
 		}
 	}
@@ -42,5 +42,5 @@ func (a *app) logWarnings() {
 // requiresAuth reports whether clients of l need a password or a certificate.
 func (a *app) requiresAuth(l *listener) bool {
 	users := a.cfg.server.Users
-	return users != nil && !users.Open() || l == a.encrypted() && a.cfg.tls.Authorities != ""
+	return users != nil && !users.Open() || l == a.encrypted() && a.cfg.tls.CA != ""
 }

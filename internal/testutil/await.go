@@ -6,20 +6,18 @@ import (
 	"time"
 )
 
-// Patience is how long a test waits for what must happen. It is far beyond what anything needs: when it
-// is over, something hangs.
+// Patience is how long a test waits for anything that must happen. Reaching it means a hang, even on a slow machine.
 const Patience = 30 * time.Second
 
-// Between two looks at a condition there is least at first, for what comes true at once, and twice as much each time.
-const least, most = 100 * time.Microsecond, 5 * time.Millisecond
+const minPollInterval, maxPollInterval = 100 * time.Microsecond, 5 * time.Millisecond
 
-// Await looks until holds returns nil, and ends the test with its last error when Patience is over. It
-// must be called by the goroutine of the test.
-func Await(t testing.TB, holds func() error) {
+// Await polls until check returns nil. After Patience, it fails the test with the last error. Call it from the test's
+// goroutine.
+func Await(t testing.TB, check func() error) {
 	t.Helper()
 	deadline := time.Now().Add(Patience)
-	for pause := least; ; pause = min(2*pause, most) {
-		err := holds()
+	for pause := minPollInterval; ; pause = min(2*pause, maxPollInterval) {
+		err := check()
 		if err == nil {
 			return
 		}
@@ -30,12 +28,12 @@ func Await(t testing.TB, holds func() error) {
 	}
 }
 
-// Until is Await for a condition that is true or not; what names it.
-func Until(t testing.TB, what string, holds func() bool) {
+// Until is like Await for a boolean condition, which what describes.
+func Until(t testing.TB, what string, check func() bool) {
 	t.Helper()
 	Await(t, func() error {
-		if !holds() {
-			return fmt.Errorf("it never came true: %s", what)
+		if !check() {
+			return fmt.Errorf("condition not met: %s", what)
 		}
 		return nil
 	})

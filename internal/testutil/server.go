@@ -11,55 +11,53 @@ import (
 	"testing"
 )
 
-// HangUp is a reply that is none: the connection is closed.
+// HangUp makes a Server close the connection instead of replying.
 const HangUp = "hang up"
 
 const ok = "+OK\r\n"
 
-// Answer is what a Server has to say to a command: an encoded reply, HangUp, or nothing, which leaves
-// the client waiting. Connections ask side by side.
-type Answer func(words []string) string
+// Answer returns the encoded reply to a command, HangUp, or "" to leave the client waiting. It is called concurrently.
+type Answer func(args []string) string
 
-// Server speaks the Redis protocol and says what a test tells it to, also what real servers seldom say.
-// It greets clients by itself: it knows no HELLO, and AUTH, CLIENT, PING and, unless SayInfo says otherwise,
-// INFO are OK.
+// Server is a scripted Redis server, for replies that are hard to provoke from a real one. It rejects HELLO, replies
+// OK to AUTH, CLIENT, PING and INFO, and passes all other commands to its Answer.
 type Server struct {
 	listener net.Listener
-	answer   Answer
+	handler  Answer
 	wg       sync.WaitGroup
 
-	mu    sync.Mutex
-	info  string
-	asked []string
-	conns []net.Conn
+	mu       sync.Mutex
+	info     string
+	commands []string
+	conns    []net.Conn
 }
 
-// Serve starts a server on loopback, which answers for the length of the test.
-func Serve(t testing.TB, answer Answer) *Server {
+// Serve starts a server on a loopback port. It stops when the test ends.
+func Serve(t testing.TB, handler Answer) *Server {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return ServeOn(t, l, answer)
+	return ServeOn(t, l, handler)
 }
 
-// ServeOn is Serve on a listener, which it closes.
-func ServeOn(t testing.TB, l net.Listener, answer Answer) *Server {
-	s := &Server{listener: l, answer: answer, info: ok}
+// ServeOn is like Serve, but takes over an existing listener.
+func ServeOn(t testing.TB, l net.Listener, handler Answer) *Server {
+	s := &Server{listener: l, handler: handler, info: ok}
 	s.wg.Go(s.accept)
 	t.Cleanup(s.stop)
 	return s
 }
 
-// Addr is where it listens.
+// Addr returns the server's address.
 func (s *Server) Addr() string { return s.listener.Addr().String() }
 
-// Asked are the commands that it was asked to answer, a line each.
+// Asked returns the commands that reached the Answer, with their arguments joined by spaces.
 func (s *Server) Asked() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.asked)
+	return slices.Clone(s.commands)
 }
 
 // SayInfo sets the reply to INFO.
@@ -95,11 +93,11 @@ func (s *Server) stop() {
 func (s *Server) serve(c net.Conn) {
 	defer c.Close()
 	for in := bufio.NewReader(c); ; {
-		words, err := readCommand(in)
+		args, err := readCommand(in)
 		if err != nil {
 			return
 		}
-		reply := s.reply(words)
+		reply := s.reply(args)
 		if reply == HangUp {
 			return
 		}
@@ -109,8 +107,8 @@ func (s *Server) serve(c net.Conn) {
 	}
 }
 
-func (s *Server) reply(words []string) string {
-	switch strings.ToUpper(words[0]) {
+func (s *Server) reply(args []string) string {
+	switch strings.ToUpper(args[0]) {
 	case "HELLO":
 		return "-ERR unknown command\r\n"
 	case "AUTH", "CLIENT", "PING":
@@ -121,9 +119,9 @@ func (s *Server) reply(words []string) string {
 		return s.info
 	}
 	s.mu.Lock()
-	s.asked = append(s.asked, strings.Join(words, " "))
+	s.commands = append(s.commands, strings.Join(args, " "))
 	s.mu.Unlock()
-	return s.answer(words)
+	return s.handler(args)
 }
 
 func readCommand(in *bufio.Reader) ([]string, error) {
@@ -131,8 +129,8 @@ func readCommand(in *bufio.Reader) ([]string, error) {
 	if _, err := fmt.Fscanf(in, "*%d\r\n", &n); err != nil {
 		return nil, err
 	}
-	words := make([]string, n)
-	for i := range words {
+	args := make([]string, n)
+	for i := range args {
 		var size int
 		if _, err := fmt.Fscanf(in, "$%d\r\n", &size); err != nil {
 			return nil, err
@@ -141,12 +139,12 @@ func readCommand(in *bufio.Reader) ([]string, error) {
 		if _, err := io.ReadFull(in, text); err != nil {
 			return nil, err
 		}
-		words[i] = string(text[:size])
+		args[i] = string(text[:size])
 	}
-	return words, nil
+	return args, nil
 }
 
-// InTurn answers with one reply after the other, and with the last one for ever.
+// InTurn returns the replies in order, and then repeats the last one.
 func InTurn(replies ...string) Answer {
 	var mu sync.Mutex
 	return func([]string) string {

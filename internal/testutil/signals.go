@@ -6,12 +6,12 @@ import (
 	"syscall"
 )
 
-// ResetSignals has the programs that tests start be ended by signals. A shell has what it runs in the background ignore
-// some, and the programs would inherit that from the tests.
+// ResetSignals restores the default handling of SIGINT and SIGHUP in child processes. Tests that run in the background
+// of a shell would otherwise pass on that these signals are ignored.
 func ResetSignals() {
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
 		if signal.Ignored(s) {
-			signal.Notify(make(chan os.Signal, 1), s) // what is caught here is not ignored there
+			signal.Notify(make(chan os.Signal, 1), s) // exec resets a caught signal
 		}
 	}
 }

@@ -8,8 +8,8 @@ import (
 
 const inBackground = "SEMSERVER_TEST_IN_BACKGROUND"
 
-// TestProgramsHeedSignalsAlsoInTheBackground runs itself as a shell runs what is in the background.
-func TestProgramsHeedSignalsAlsoInTheBackground(t *testing.T) {
+// TestResetSignals runs itself again with the signals ignored.
+func TestResetSignals(t *testing.T) {
 	if os.Getenv(inBackground) == "" {
 		again := exec.Command("sh", "-c", `trap '' INT HUP; exec "$0" -test.run="$1"`, os.Args[0], t.Name())
 		again.Env = append(os.Environ(), inBackground+"=yes")
@@ -22,7 +22,7 @@ func TestProgramsHeedSignalsAlsoInTheBackground(t *testing.T) {
 	for _, signal := range []string{"INT", "HUP"} {
 		out, err := exec.Command("sh", "-c", "kill -"+signal+" $$; echo lives").Output()
 		if err == nil || len(out) > 0 {
-			t.Errorf("after SIG%s: got %q, %v, want an end by it", signal, out, err)
+			t.Errorf("after SIG%s: got %q, %v, want the child to be killed", signal, out, err)
 		}
 	}
 }

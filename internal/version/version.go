@@ -8,7 +8,7 @@ import (
 // release is set by the linker.
 var release string
 
-// Name names this build: the release, else what the Go tool knows of the module and the commit.
+// Name returns the release, or else the module version or the commit.
 func Name() string {
 	if release != "" {
 		return release

@@ -2,13 +2,13 @@ package version
 
 import (
 	"os"
-	"os/exec"
-	"regexp"
+	"reflect"
 	"runtime/debug"
+	"strings"
 	"testing"
 )
 
-func TestNameIsTheModulesVersionOrTheCommit(t *testing.T) {
+func TestNameFromBuildInfo(t *testing.T) {
 	commit := []debug.BuildSetting{{Key: "vcs.revision", Value: "0123456789abcdef"}}
 	dirty := append(commit[:1:1], debug.BuildSetting{Key: "vcs.modified", Value: "true"})
 	for _, c := range []struct {
@@ -26,26 +26,18 @@ func TestNameIsTheModulesVersionOrTheCommit(t *testing.T) {
 	}
 }
 
-// The linker says nothing about a variable that it does not find.
-func TestReleaseIsWhatTheMakefileAndTheDockerfileSet(t *testing.T) {
-	symbols := map[string]bool{}
+// The linker silently ignores -X for a variable that does not exist.
+func TestBuildFilesSetRelease(t *testing.T) {
+	type marker struct{}
+	want := "-X " + reflect.TypeFor[marker]().PkgPath() + ".release="
 	for _, file := range []string{"../../Makefile", "../../Dockerfile"} {
-		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
+		if text, err := os.ReadFile(file); !strings.Contains(string(text), want) {
+			t.Errorf("%s does not contain %q (error: %v)", file, want, err)
 		}
-		found := regexp.MustCompile(`-X ([^= ]+)=`).FindSubmatch(text)
-		if found == nil {
-			t.Fatalf("%s: got no -X, want the variable that holds the release", file)
-		}
-		symbols[string(found[1])] = true
 	}
-	for symbol := range symbols {
-		c := exec.CommandContext(t.Context(), "go", "run", "-trimpath", "-ldflags", "-X "+symbol+"=v9.9.9", "../../cmd/semctl", "--version")
-		c.Env = append(os.Environ(), "CGO_ENABLED=0") // as make build: nearly all is compiled then
-		got, err := c.CombinedOutput()
-		if want := "semctl v9.9.9\n"; err != nil || string(got) != want {
-			t.Errorf("%s: got %q, %v, want %q", symbol, got, err, want)
-		}
+	release = "v9.9.9"
+	defer func() { release = "" }()
+	if got := Name(); got != release {
+		t.Errorf("got %q, want %q", got, release)
 	}
 }

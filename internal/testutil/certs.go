@@ -15,16 +15,16 @@ import (
 	"time"
 )
 
-// Authority signs certificates.
+// Authority is a certificate authority.
 type Authority struct {
 	Certificate *x509.Certificate
 	key         *ecdsa.PrivateKey
 }
 
-// Papers are PEM files: a certificate, its key, and that of the authority.
+// Papers holds the paths of PEM files: a certificate, its key, and the certificate of its CA.
 type Papers struct{ Certificate, Key, Authority string }
 
-// NewAuthority makes an authority that nobody knows yet.
+// NewAuthority creates a self-signed CA.
 func NewAuthority(t testing.TB) *Authority {
 	t.Helper()
 	a := &Authority{key: newKey(t)}
@@ -58,13 +58,13 @@ func (a *Authority) sign(t testing.TB, template, parent *x509.Certificate, key *
 	return c
 }
 
-// Issue writes the papers of a host, which may dial and be dialed by these names and addresses.
+// Issue writes a client and server certificate for the given DNS names and IP addresses.
 func (a *Authority) Issue(t testing.TB, hosts ...string) Papers {
 	t.Helper()
 	return a.IssueAs(t, t.TempDir(), func(*x509.Certificate) {}, hosts...)
 }
 
-// IssueAs writes the papers into a directory, with a certificate that is changed before it is signed.
+// IssueAs is like Issue, but writes to dir and calls change before it signs.
 func (a *Authority) IssueAs(t testing.TB, dir string, change func(*x509.Certificate), hosts ...string) Papers {
 	t.Helper()
 	serial, err := rand.Int(rand.Reader, big.NewInt(1<<62))
@@ -97,10 +97,10 @@ func (a *Authority) IssueAs(t testing.TB, dir string, change func(*x509.Certific
 	return p
 }
 
-// Expired makes a certificate one whose time is over.
+// Expired makes a certificate expire in the past. Pass it to IssueAs.
 func Expired(c *x509.Certificate) { c.NotAfter = time.Now().Add(-time.Minute) }
 
-// WritePEM writes one block to a file that its owner alone can read.
+// WritePEM writes one PEM block to a file with mode 0600.
 func WritePEM(t testing.TB, name, kind string, der []byte) {
 	t.Helper()
 	if err := os.WriteFile(name, pem.EncodeToMemory(&pem.Block{Type: kind, Bytes: der}), 0o600); err != nil {

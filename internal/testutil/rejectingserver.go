@@ -7,9 +7,8 @@ import (
 	"testing"
 )
 
-// RejectingServer returns the address of a server that takes no client: it says these words as an error and closes, whatever
-// it is sent.
-func RejectingServer(t testing.TB, words string) string {
+// RejectingServer starts a server that sends an error to each new connection and closes it, and returns its address.
+func RejectingServer(t testing.TB, message string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -22,7 +21,7 @@ func RejectingServer(t testing.TB, words string) string {
 			if err != nil {
 				return
 			}
-			_, _ = io.WriteString(c, "-"+words+"\r\n") // it is closed either way
+			_, _ = io.WriteString(c, "-"+message+"\r\n") // it is closed either way
 			_ = c.Close()
 		}
 	})

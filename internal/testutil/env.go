@@ -6,8 +6,7 @@ import (
 	"testing"
 )
 
-// Number is a number from the environment, such as a seed that repeats a run; fallback where the
-// variable is not set. What is no number ends the test.
+// Number returns the value of an environment variable, such as a seed, or fallback if it is not set.
 func Number(t testing.TB, variable string, fallback uint64) uint64 {
 	t.Helper()
 	text := os.Getenv(variable)
