@@ -224,8 +224,8 @@ func TestConflictingOptionsAreRejected(t *testing.T) {
 		"cannot be combined":      func(c *Config) { c.Restore, c.RecoverSingle = "x", true },
 		"leave out --join":        func(c *Config) { c.RecoverSingle, c.PeerListen, c.Join = true, "127.0.0.1:0", []string{"a:1"} },
 		"starts a cluster of one": func(c *Config) { c.Restore, c.PeerListen, c.Join = "x", "127.0.0.1:0", []string{"a:1"} },
-		"require --peer-listen":     func(c *Config) { c.Join = []string{"a:1"} },
-		"must be between 0":    func(c *Config) { c.BootstrapExpect = -1 },
+		"require --peer-listen":   func(c *Config) { c.Join = []string{"a:1"} },
+		"must be between 0":       func(c *Config) { c.BootstrapExpect = -1 },
 	} {
 		cfg := testConfig(filepath.Join(t.TempDir(), "none"))
 		by(&cfg)
