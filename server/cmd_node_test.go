@@ -27,7 +27,7 @@ func TestNodeCommandsNeedMembers(t *testing.T) {
 	for _, command := range []string{
 		"SEM.NODE LIST", "SEM.NODE ADD a:1", "SEM.NODE REMOVE b", "SEM.NODE TRANSFER", "SEM.NODE SNAPSHOT",
 	} {
-		if got, want := c.do(command), "-ERR this node has no peers\r\n"; got != want {
+		if got, want := c.do(command), "-ERR SEM.NODE is only available in cluster mode\r\n"; got != want {
 			t.Errorf("%s: got %q, want %q", command, got, want)
 		}
 	}

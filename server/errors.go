@@ -28,7 +28,7 @@ var (
 	errProtected = semaphore.Errorf("DENIED", "semserver is running in protected mode: without a password, it only accepts "+
 		"local clients. Start it with --password-file or --acl-file, or with --protected-mode no on a trusted network.")
 	errTLSRequired = errorf("this port requires TLS; enable it in the client, as in redis-cli --tls")
-	errNoMembers   = errorf("this node has no peers")
+	errNoMembers   = errorf("SEM.NODE is only available in cluster mode")
 )
 
 // errorf returns an error with the code ERR.
