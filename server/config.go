@@ -100,6 +100,9 @@ func (c Config) Validate() error {
 		if seen[r.Pattern] {
 			return fmt.Errorf("--default-capacity: pattern %q is given twice", r.Pattern)
 		}
+		if !glob.Valid(r.Pattern) {
+			return fmt.Errorf("--default-capacity: pattern %q has an unclosed [ or a trailing backslash", r.Pattern)
+		}
 		seen[r.Pattern] = true
 		err = cmp.Or(err,
 			checkRange("--default-capacity: pattern length", len(r.Pattern), 1, glob.MaxPattern),

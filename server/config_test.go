@@ -18,6 +18,7 @@ func TestValidate(t *testing.T) {
 		"--default-capacity must be":               func(c *Config) { c.DefaultCapacity = []CapacityRule{{"a", -1}} },
 		"--default-capacity: pattern length":       func(c *Config) { c.DefaultCapacity = []CapacityRule{{"", 1}} },
 		`--default-capacity: pattern "a" is given`: func(c *Config) { c.DefaultCapacity = []CapacityRule{{"a", 1}, {"a", 2}} },
+		`pattern "[a" has an unclosed [`:           func(c *Config) { c.DefaultCapacity = []CapacityRule{{`\[[a-z]*`, 1}, {"[a", 1}} },
 	} {
 		if err := testConfig(change).Validate(); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("got %v, want an error containing %q", err, want)

@@ -1,6 +1,7 @@
 package glob
 
 import (
+	"regexp"
 	"strings"
 
 	"github.com/semserver/semserver/semaphore"
@@ -124,3 +125,9 @@ func match[T string | []byte](g *Glob, text T) bool {
 	}
 	return active[g.size/bits]&(1<<(g.size%bits)) != 0
 }
+
+// wellFormed matches patterns without a trailing backslash or an unterminated class.
+var wellFormed = regexp.MustCompile(`(?s)^([^\\\[]|\\.|\[([^\\\]]|\\.)*\])*$`)
+
+// Valid reports whether pattern is well formed. Like Redis, Compile also accepts malformed patterns.
+func Valid(pattern string) bool { return wellFormed.MatchString(pattern) }
