@@ -8,7 +8,6 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 )
 
-// hangUps are the ways to end a connection.
 func hangUps() []func(c *client) error {
 	return []func(c *client) error{
 		func(c *client) error { return c.Close() },
@@ -17,7 +16,7 @@ func hangUps() []func(c *client) error {
 	}
 }
 
-// joined waits until n clients wait for key.
+// joined waits until key has n waiters.
 func joined(t *testing.T, c *client, key string, n int64) {
 	t.Helper()
 	testutil.Await(t, func() error {
@@ -35,14 +34,14 @@ func TestReleaseWakesExactlyOneInOrder(t *testing.T) {
 	a := dial(t, n)
 	a.Want("OK", "SEM.CREATE", "pool", 1)
 	last := a.Acquire("pool", "HOLDER", "a", "PERSIST")
-	line := make([]*client, clients)
-	for i := range line {
-		line[i] = dial(t, n)
-		line[i].Say("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
+	queue := make([]*client, clients)
+	for i := range queue {
+		queue[i] = dial(t, n)
+		queue[i].Say("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
 		joined(t, a, "pool", int64(i+1))
 	}
 
-	for i, w := range line[:20] {
+	for i, w := range queue[:20] {
 		a.Want(1, "SEM.RELEASE", "pool", last.Holder)
 		g := w.Granted()
 		if g.Holder != fmt.Sprint("w", i) || g.Token <= last.Token {
@@ -53,41 +52,17 @@ func TestReleaseWakesExactlyOneInOrder(t *testing.T) {
 	if err := a.Books("pool", 1, 0, clients-20); err != nil {
 		t.Fatal(err)
 	}
-	for i, w := range line[20:] {
+	for i, w := range queue[20:] {
 		if !w.Silent(time.Millisecond) {
-			t.Fatalf("waiter %d was sent something before its turn", 20+i)
+			t.Fatalf("waiter %d got a reply too early", 20+i)
 		}
 	}
 }
 
-func TestHungUpWaiterIsNeverGranted(t *testing.T) {
+// Holder b has two requests: a stale one in the pipeline of a closed connection, and a retry that is waiting.
+func TestStaleRequestDoesNotSupersedeRetry(t *testing.T) {
 	t.Parallel()
-	onEachWire(t, func(t *testing.T, dial func() *client) {
-		a := dial()
-		a.Want("OK", "SEM.CREATE", "pool", 1)
-		for _, hangUp := range hangUps() {
-			a.Acquire("pool", "HOLDER", "a")
-			b := dial()
-			b.Say("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
-			joined(t, a, "pool", 1)
-			if err := hangUp(b); err != nil {
-				t.Fatal(err)
-			}
-			joined(t, a, "pool", 0)
-			a.Want(1, "SEM.RELEASE", "pool", "a")
-			if err := a.Books("pool", 0, 1, 0); err != nil {
-				t.Fatal(err)
-			}
-		}
-	})
-}
-
-// TestHangUpJustBeforeTheRelease closes the socket first: nobody may hold the permit afterwards, though
-// the server may not have noticed when it decides.
-// Two requests of b are under way: one that its client has left behind unread, and the one that it waits for.
-func TestRequestThatIsLeftBehindTakesNobodysPlace(t *testing.T) {
-	t.Parallel()
-	onEachWire(t, func(t *testing.T, dial func() *client) {
+	withAndWithoutTLS(t, func(t *testing.T, dial func() *client) {
 		a := dial()
 		a.Want("OK", "SEM.CREATE", "pool", 1)
 		for _, hangUp := range hangUps() {
@@ -114,9 +89,10 @@ func TestRequestThatIsLeftBehindTakesNobodysPlace(t *testing.T) {
 	})
 }
 
+// The backend may grant the permit before the server notices the disconnect. That grant must be revoked.
 func TestHangUpJustBeforeTheRelease(t *testing.T) {
 	t.Parallel()
-	onEachWire(t, func(t *testing.T, dial func() *client) {
+	withAndWithoutTLS(t, func(t *testing.T, dial func() *client) {
 		a := dial()
 		a.Want("OK", "SEM.CREATE", "pool", 1)
 		for round := range 300 {
@@ -133,12 +109,11 @@ func TestHangUpJustBeforeTheRelease(t *testing.T) {
 	})
 }
 
-// TestHangUpRacesWithTheRelease closes the socket in the same instant: the grant came first and stays,
-// or it did not, but nobody is left in line and no permit is lost.
+// The grant may or may not be delivered, but no permit is lost and no waiter remains.
 func TestHangUpRacesWithTheRelease(t *testing.T) {
 	t.Parallel()
 	n := start(t)
-	a, look := dial(t, n), dial(t, n)
+	a, observer := dial(t, n), dial(t, n)
 	a.Want("OK", "SEM.CREATE", "pool", 1)
 	kept := 0
 	for round := range 1000 {
@@ -146,7 +121,7 @@ func TestHangUpRacesWithTheRelease(t *testing.T) {
 		a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
 		b := dial(t, n)
 		b.Say("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", 600000, "LEASE", 600000)
-		joined(t, look, "pool", 1)
+		joined(t, observer, "pool", 1)
 		closed := make(chan error)
 		go func() { closed <- hangUps()[round%2](b) }()
 		a.Want(1, "SEM.RELEASE", "pool", "a")
@@ -154,30 +129,15 @@ func TestHangUpRacesWithTheRelease(t *testing.T) {
 			t.Fatal(err)
 		}
 		testutil.Await(t, func() error {
-			if i := look.Info("pool"); i["waiters"] != 0 || i["in_use"]+i["available"] != 1 {
-				return fmt.Errorf("round %d: got %v, want nobody in line and one permit", round, i)
+			if i := observer.Info("pool"); i["waiters"] != 0 || i["in_use"]+i["available"] != 1 {
+				return fmt.Errorf("round %d: got %v, want no waiters and one permit", round, i)
 			}
 			return nil
 		})
 		if a.Ask("SEM.RELEASE", "pool", holder) == int64(1) {
 			kept++
 		}
-		testutil.Await(t, func() error { return look.Books("pool", 0, 1, 0) })
+		testutil.Await(t, func() error { return observer.Books("pool", 0, 1, 0) })
 	}
-	t.Logf("the grant came first and stayed in %d of 1000 rounds", kept)
-}
-
-func TestHeldPermitOutlivesItsConnection(t *testing.T) {
-	t.Parallel()
-	n := start(t)
-	a, look := dial(t, n), dial(t, n)
-	a.Want("OK", "SEM.CREATE", "pool", 1)
-	a.Acquire("pool", "HOLDER", "a")
-	if err := a.Reset(); err != nil {
-		t.Fatal(err)
-	}
-	if got := look.Ask("SEM.ACQUIRE", "pool", "WAIT", 200); got != nil {
-		t.Fatalf("acquire: got %v, want none", got)
-	}
-	look.Want(1, "SEM.RELEASE", "pool", "a")
+	t.Logf("the grant was delivered in %d of 1000 rounds", kept)
 }

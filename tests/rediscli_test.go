@@ -11,25 +11,24 @@ import (
 	"github.com/semserver/semserver/tests/internal/terminal"
 )
 
-// interactive is a redis-cli in a terminal.
+// interactive is redis-cli in a terminal.
 type interactive struct {
 	*terminal.Terminal
 	t    *testing.T
 	addr string
 }
 
-// inRedisCLI runs an interactive redis-cli, for the length of the test, and waits for its prompt.
-func inRedisCLI(t *testing.T, n *node.Node, flags string) *interactive {
+func startRedisCLI(t *testing.T, n *node.Node, flags string) *interactive {
 	t.Helper()
 	cli := &interactive{terminal.New(t, append(os.Environ(), "HOME="+t.TempDir())), t, n.Addr}
 	host, port, _ := strings.Cut(n.Addr, ":")
 	cli.Start(150, 24, "redis-cli -h "+host+" -p "+port+" "+flags)
-	cli.prompted()
+	cli.awaitPrompt()
 	return cli
 }
 
-// prompted waits for a new prompt, and returns the screen: what is typed before redis-cli shows it is lost.
-func (cli *interactive) prompted() string {
+// awaitPrompt waits for a new prompt and returns the screen. redis-cli discards input before its prompt.
+func (cli *interactive) awaitPrompt() string {
 	cli.t.Helper()
 	var screen string
 	testutil.Await(cli.t, func() error {
@@ -46,11 +45,11 @@ func TestRedisCLIStartsWithoutAWarning(t *testing.T) {
 	t.Parallel()
 	n := start(t)
 	for _, flags := range []string{"", "-2", "-3"} {
-		cli := inRedisCLI(t, n, flags)
+		cli := startRedisCLI(t, n, flags)
 		cli.Enter("PING")
 		cli.Await("PONG")
-		if got, want := cli.prompted(), n.Addr+"> PING\nPONG\n"+n.Addr+">"; got != want {
-			t.Errorf("redis-cli %s: got %q, want nothing but %q", flags, got, want)
+		if got, want := cli.awaitPrompt(), n.Addr+"> PING\nPONG\n"+n.Addr+">"; got != want {
+			t.Errorf("redis-cli %s: got %q, want %q", flags, got, want)
 		}
 	}
 }
@@ -60,7 +59,7 @@ func TestRedisCLICompletesAndHints(t *testing.T) {
 	n := start(t)
 	const hint = "SEM.ACQUIRE key [HOLDER id] [PERMITS n] [LEASE ms|PERSIST] [WAIT ms] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]"
 	for _, flags := range []string{"", "-3"} {
-		cli := inRedisCLI(t, n, flags)
+		cli := startRedisCLI(t, n, flags)
 
 		cli.Press("sem.a", "Tab")
 		cli.Await("> " + hint)
@@ -68,16 +67,16 @@ func TestRedisCLICompletesAndHints(t *testing.T) {
 		cli.Await("> SEM.ACQUIRE pool ", "[HOLDER id]")
 		cli.Press(" CAPACITY 1 HOLDER me", "Enter")
 		cli.Await(`1) "me"`, "(integer) 0")
-		cli.prompted()
+		cli.awaitPrompt()
 
-		// A command of two words is completed as well, and the help comes from the server.
+		// Subcommands are completed too, and the help comes from the server.
 		cli.Press("SEM.NODE TR", "Tab")
 		cli.Await("> SEM.NODE TRANSFER [node]")
 		cli.Press("C-u")
-		cli.prompted()
+		cli.awaitPrompt()
 		cli.Enter("help sem.check")
 		cli.Await("SEM.CHECK key holder token", "summary: Checks whether the grant with this token is still held.", "group: semaphore")
-		cli.prompted()
+		cli.awaitPrompt()
 		cli.Enter("help sem.scan")
 		cli.Await("SEM.SCAN cursor [MATCH pattern] [COUNT n]")
 	}

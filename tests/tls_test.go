@@ -17,15 +17,14 @@ import (
 	"github.com/semserver/semserver/tests/internal/user"
 )
 
-// shown are the flags of a node with these papers.
-func shown(p testutil.Papers) []string {
+func tlsFlags(p testutil.Papers) []string {
 	return []string{"--tls-cert", p.Certificate, "--tls-key", p.Key}
 }
 
-// trusting is how a client knows the servers of an authority, which has signed its own papers as well.
-func trusting(t *testing.T, ca *testutil.Authority, mine testutil.Papers) *tls.Config {
+// clientTLS returns a configuration that trusts ca and presents a client certificate.
+func clientTLS(t *testing.T, ca *testutil.Authority, clientFiles testutil.Papers) *tls.Config {
 	t.Helper()
-	pair, err := tls.LoadX509KeyPair(mine.Certificate, mine.Key)
+	pair, err := tls.LoadX509KeyPair(clientFiles.Certificate, clientFiles.Key)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +33,6 @@ func trusting(t *testing.T, ca *testutil.Authority, mine testutil.Papers) *tls.C
 	return cfg
 }
 
-// dialTLS connects for the length of the test.
 func dialTLS(t *testing.T, addr string, cfg *tls.Config) *client {
 	t.Helper()
 	c, err := resp.DialTLS(addr, cfg)
@@ -45,22 +43,21 @@ func dialTLS(t *testing.T, addr string, cfg *tls.Config) *client {
 	return &client{&user.Client{TB: t, Conn: c}}
 }
 
-// onEachWire runs a test with clients that speak TLS and with others, each on a node of its own.
-func onEachWire(t *testing.T, test func(t *testing.T, dial func() *client)) {
+func withAndWithoutTLS(t *testing.T, test func(t *testing.T, dial func() *client)) {
 	t.Run("plain", func(t *testing.T) {
 		n := start(t)
 		test(t, func() *client { return dial(t, n) })
 	})
 	t.Run("TLS", func(t *testing.T) {
 		ca := testutil.NewAuthority(t)
-		papers := ca.Issue(t, "127.0.0.1")
-		n, cfg := start(t, shown(papers)...), trusting(t, ca, papers)
+		files := ca.Issue(t, "127.0.0.1")
+		n, cfg := start(t, tlsFlags(files)...), clientTLS(t, ca, files)
 		test(t, func() *client { return dialTLS(t, n.Addr, cfg) })
 	})
 }
 
-// inCLI runs one command, and returns what it prints.
-func inCLI(t *testing.T, addr string, args ...string) string {
+// runRedisCLI runs one command and returns its output.
+func runRedisCLI(t *testing.T, addr string, args ...string) string {
 	t.Helper()
 	i := strings.LastIndexByte(addr, ':')
 	out, err := exec.CommandContext(t.Context(), "redis-cli",
@@ -74,38 +71,38 @@ func inCLI(t *testing.T, addr string, args ...string) string {
 func TestRedisCLIWithCertificates(t *testing.T) {
 	t.Parallel()
 	ca := testutil.NewAuthority(t)
-	server, mine := ca.Issue(t, "127.0.0.1", "::1"), ca.Issue(t, "me")
+	server, clientFiles := ca.Issue(t, "127.0.0.1", "::1"), ca.Issue(t, "me")
 	for _, listen := range []string{"127.0.0.1:0", "[::1]:0"} {
-		n := startOn(t, listen, t.TempDir(), append(shown(server), "--tls-client-ca", server.Authority)...)
+		n := startOn(t, listen, t.TempDir(), append(tlsFlags(server), "--tls-client-ca", server.Authority)...)
 		t.Cleanup(func() { stop(t, n) })
-		trust := []string{"--tls", "--cacert", mine.Authority}
-		known := append(trust, "--cert", mine.Certificate, "--key", mine.Key)
+		trust := []string{"--tls", "--cacert", clientFiles.Authority}
+		withCert := append(trust, "--cert", clientFiles.Certificate, "--key", clientFiles.Key)
 
-		if got, want := inCLI(t, n.Addr, append(known, "SEM.CREATE", "pool", "2")...), "OK"; got != want {
+		if got, want := runRedisCLI(t, n.Addr, append(withCert, "SEM.CREATE", "pool", "2")...), "OK"; got != want {
 			t.Errorf("%s: got %q, want %q", listen, got, want)
 		}
-		if got, want := inCLI(t, n.Addr, append(known, "-3", "SEM.ACQUIRE", "pool", "HOLDER", "me")...), "me"; !strings.Contains(got, want) {
+		if got, want := runRedisCLI(t, n.Addr, append(withCert, "-3", "SEM.ACQUIRE", "pool", "HOLDER", "me")...), "me"; !strings.Contains(got, want) {
 			t.Errorf("%s: got %q, want a grant to %q", listen, got, want)
 		}
-		if got, want := inCLI(t, n.Addr, append(trust, "PING")...), "certificate required"; !strings.Contains(got, want) && !strings.Contains(got, "Server closed") {
+		if got, want := runRedisCLI(t, n.Addr, append(trust, "PING")...), "certificate required"; !strings.Contains(got, want) && !strings.Contains(got, "Server closed") {
 			t.Errorf("%s, no certificate: got %q, want %q", listen, got, want)
 		}
-		if got, want := inCLI(t, n.Addr, "PING"), "this port requires TLS"; !strings.Contains(got, want) {
+		if got, want := runRedisCLI(t, n.Addr, "PING"), "this port requires TLS"; !strings.Contains(got, want) {
 			t.Errorf("%s, no TLS: got %q, want %q", listen, got, want)
 		}
 	}
 }
 
-func TestClientsMoveToTLSOneByOne(t *testing.T) {
+func TestTLSAndPlaintextPorts(t *testing.T) {
 	t.Parallel()
 	ca := testutil.NewAuthority(t)
-	papers := ca.Issue(t, "127.0.0.1")
+	files := ca.Issue(t, "127.0.0.1")
 	addr, err := node.FreeAddr()
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := start(t, append(shown(papers), "--tls-listen", addr)...)
-	before, after := dial(t, n), dialTLS(t, addr, trusting(t, ca, papers))
+	n := start(t, append(tlsFlags(files), "--tls-listen", addr)...)
+	before, after := dial(t, n), dialTLS(t, addr, clientTLS(t, ca, files))
 
 	before.Want("OK", "SEM.CREATE", "pool", 1)
 	before.Acquire("pool", "HOLDER", "a")
@@ -120,36 +117,36 @@ func TestClientsMoveToTLSOneByOne(t *testing.T) {
 			t.Errorf("clients at %s: got %d, want 1:\n%s", port, got, list)
 		}
 	}
-	if got, want := inCLI(t, n.Addr, "--tls", "--cacert", papers.Authority, "PING"), "wrong version number"; !strings.Contains(got, want) {
+	if got, want := runRedisCLI(t, n.Addr, "--tls", "--cacert", files.Authority, "PING"), "wrong version number"; !strings.Contains(got, want) {
 		t.Errorf("TLS to the other port: got %q, want %q", got, want)
 	}
 }
 
-func TestCertificatesAreRenewedWithoutAWord(t *testing.T) {
+func TestCertificatesAreReloaded(t *testing.T) {
 	t.Parallel()
 	old, next := testutil.NewAuthority(t), testutil.NewAuthority(t)
-	papers := old.Issue(t, "127.0.0.1")
-	theirs := next.Issue(t, "me")
-	n := start(t, append(shown(papers), "--tls-client-ca", papers.Authority)...)
-	a := dialTLS(t, n.Addr, trusting(t, old, papers))
+	files := old.Issue(t, "127.0.0.1")
+	newClientFiles := next.Issue(t, "me")
+	n := start(t, append(tlsFlags(files), "--tls-client-ca", files.Authority)...)
+	a := dialTLS(t, n.Addr, clientTLS(t, old, files))
 	a.Want("PONG", "PING")
 
-	testutil.WritePEM(t, papers.Key, "PRIVATE KEY", []byte("half a file"))
-	testutil.Until(t, "the log says that it cannot serve", func() bool {
+	testutil.WritePEM(t, files.Key, "PRIVATE KEY", []byte("half a file"))
+	testutil.Until(t, "the invalid key is logged", func() bool {
 		return strings.Contains(n.Log(), "certificate for clients not reloaded; keeping the previous one")
 	})
-	dialTLS(t, n.Addr, trusting(t, old, old.Issue(t, "me"))).Want("PONG", "PING")
-	next.IssueAs(t, filepath.Dir(papers.Key), func(*x509.Certificate) {}, "127.0.0.1")
-	testutil.Until(t, "the log says that it is renewed", func() bool { return strings.Contains(n.Log(), "certificate for clients reloaded") })
+	dialTLS(t, n.Addr, clientTLS(t, old, old.Issue(t, "me"))).Want("PONG", "PING")
+	next.IssueAs(t, filepath.Dir(files.Key), func(*x509.Certificate) {}, "127.0.0.1")
+	testutil.Until(t, "the reload is logged", func() bool { return strings.Contains(n.Log(), "certificate for clients reloaded") })
 
 	a.Want("PONG", "PING")
-	dialTLS(t, n.Addr, trusting(t, next, theirs)).Want("PONG", "PING")
-	distrusted, err := resp.DialTLS(n.Addr, trusting(t, next, old.Issue(t, "me")))
-	if err == nil { // TLS 1.3: the client learns it by its first read
+	dialTLS(t, n.Addr, clientTLS(t, next, newClientFiles)).Want("PONG", "PING")
+	distrusted, err := resp.DialTLS(n.Addr, clientTLS(t, next, old.Issue(t, "me")))
+	if err == nil { // TLS 1.3: the error arrives with the first read
 		_, err = distrusted.Do("PING")
 		_ = distrusted.Close()
 	}
 	if err == nil || errors.Is(err, io.EOF) {
-		t.Errorf("a client of the former authority: got %v, want its certificate refused", err)
+		t.Errorf("a client of the old CA: got %v, want its certificate rejected", err)
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"github.com/semserver/semserver/tests/internal/user"
 )
 
-// transaction sends commands between MULTI and EXEC in one piece, and returns what EXEC answers.
+// transaction runs commands between MULTI and EXEC, and returns their replies.
 func (c *client) transaction(commands ...[]any) []any {
 	c.Helper()
 	c.Say("MULTI")
@@ -30,9 +30,8 @@ func (c *client) transaction(commands ...[]any) []any {
 	return replies
 }
 
-// pairs takes the semaphores x and y in one transaction, over and over, and gives them back in another. The
-// order in which it takes them, and what it asks in between, is its own.
-func (c *client) pairs(holder, first, second string, rounds int) (taken int) {
+// acquirePairs repeatedly acquires two semaphores in one transaction, and releases them in another.
+func (c *client) acquirePairs(holder, first, second string, rounds int) (taken int) {
 	for range rounds {
 		r := c.transaction(
 			[]any{"SEM.ACQUIRE", first, "HOLDER", holder},
@@ -56,7 +55,7 @@ func (c *client) pairs(holder, first, second string, rounds int) (taken int) {
 	return taken
 }
 
-// watchPairs checks that whoever looks at x and y in one transaction sees the same in both.
+// watchPairs checks that a transaction always sees the same holder in x and y.
 func (c *client) watchPairs(stop <-chan struct{}) {
 	for {
 		select {
@@ -65,7 +64,7 @@ func (c *client) watchPairs(stop <-chan struct{}) {
 		default:
 		}
 		r := c.transaction([]any{"SEM.INFO", "x"}, []any{"TIME"}, []any{"SEM.HOLDERS", "x"}, []any{"SEM.HOLDERS", "y"}, []any{"SEM.INFO", "y"})
-		x, y := figures(r[0]), figures(r[4])
+		x, y := infoFields(r[0]), infoFields(r[4])
 		hx, hy := r[2].([]any)[1].([]any), r[3].([]any)[1].([]any)
 		same := len(hx) == len(hy) && (len(hx) == 0 || hx[0].([]any)[0] == hy[0].([]any)[0])
 		if x["in_use"] != y["in_use"] || x["last_token"] == nil || !same {
@@ -75,8 +74,7 @@ func (c *client) watchPairs(stop <-chan struct{}) {
 	}
 }
 
-// figures are the fields of SEM.INFO in RESP2.
-func figures(reply any) map[string]any {
+func infoFields(reply any) map[string]any {
 	all := map[string]any{}
 	fields, _ := reply.([]any)
 	for i := 0; i+1 < len(fields); i += 2 {
@@ -85,8 +83,8 @@ func figures(reply any) map[string]any {
 	return all
 }
 
-// A transaction that is larger than what otherwise goes into one entry of the log is not divided either.
-func TestLongTransactionIsOneStep(t *testing.T) {
+// A transaction is not split, even if it exceeds the usual size of a log entry.
+func TestLongTransactionIsAtomic(t *testing.T) {
 	t.Parallel()
 	s := form(t)
 	admin := dial(t, s.members[0].node)
@@ -118,8 +116,7 @@ func TestLongTransactionIsOneStep(t *testing.T) {
 	watching.Wait()
 }
 
-// watchUse checks that whoever looks at x and y in one transaction sees as many permits in use of each, and
-// that those of whole transactions.
+// watchUse checks that a transaction never sees a part of another one.
 func (c *client) watchUse(stop <-chan struct{}) {
 	for {
 		select {
@@ -128,7 +125,7 @@ func (c *client) watchUse(stop <-chan struct{}) {
 		default:
 		}
 		r := c.transaction([]any{"SEM.INFO", "y"}, []any{"SEM.INFO", "x"})
-		y, x := figures(r[0])["in_use"].(int64), figures(r[1])["in_use"].(int64)
+		y, x := infoFields(r[0])["in_use"].(int64), infoFields(r[1])["in_use"].(int64)
 		if x != y || x%128 != 0 {
 			c.Errorf("%d of x and %d of y are in use, want the same multiple of 128", x, y)
 			return
@@ -136,7 +133,7 @@ func (c *client) watchUse(stop <-chan struct{}) {
 	}
 }
 
-// takePairs lets clients of all these nodes take two semaphores of one permit each, in either order.
+// takePairs lets clients on all nodes compete for two semaphores, in either order.
 func takePairs(t *testing.T, nodes ...*node.Node) {
 	t.Helper()
 	admin := dial(t, nodes[0])
@@ -151,7 +148,7 @@ func takePairs(t *testing.T, nodes ...*node.Node) {
 		if i%2 == 1 {
 			first, second = second, first
 		}
-		taking.Go(func() { taken[i] = c.pairs(fmt.Sprint("client-", i), first, second, rounds) })
+		taking.Go(func() { taken[i] = c.acquirePairs(fmt.Sprint("client-", i), first, second, rounds) })
 	}
 	stop := make(chan struct{})
 	for _, n := range nodes {
@@ -166,16 +163,16 @@ func takePairs(t *testing.T, nodes ...*node.Node) {
 		sum += n
 	}
 	if sum == 0 {
-		t.Errorf("nobody got both of %d × %d times, want somebody to", clients, rounds)
+		t.Errorf("none of %d clients got both permits in %d rounds", clients, rounds)
 	}
 }
 
-func TestTransactionIsOneStepOnOneNode(t *testing.T) {
+func TestTransactionIsAtomic(t *testing.T) {
 	t.Parallel()
 	takePairs(t, start(t))
 }
 
-func TestTransactionIsOneStepOnEveryNodeOfACluster(t *testing.T) {
+func TestTransactionIsAtomicOnCluster(t *testing.T) {
 	t.Parallel()
 	s := form(t)
 	takePairs(t, s.members[0].node, s.members[1].node, s.members[2].node)
