@@ -91,9 +91,9 @@ func TestCanceledAcquireReleasesLateGrant(t *testing.T) {
 				return granted
 			})
 			start(ctx, t, connect(t, s.Addr()), option)(context.Canceled)
-			wantEqual(t, "commands before the reply", len(s.Asked()), 1)
+			wantEqual(t, "commands before the reply", len(s.Commands()), 1)
 			close(returned)
-			testutil.Until(t, "the grant is released", func() bool { return strings.Contains(fmt.Sprint(s.Asked()), "SEM.RELEASE") })
+			testutil.Until(t, "the grant is released", func() bool { return strings.Contains(fmt.Sprint(s.Commands()), "SEM.RELEASE") })
 		})
 	}
 }
@@ -120,7 +120,7 @@ func TestCancelRacingWithGrantLeaksNothing(t *testing.T) {
 func TestFailedAcquireDoesNotReleaseSharedHolder(t *testing.T) {
 	s := scripted(t, uncertain, zero)
 	start(t.Context(), t, open(t, Config{Addrs: []string{s.Addr()}, RetryTimeout: -1}), Holder("h"))(ErrUnavailable)
-	wantEqual(t, "commands", fmt.Sprint(s.Asked()), "[SEM.ACQUIRE s HOLDER h]")
+	wantEqual(t, "commands", fmt.Sprint(s.Commands()), "[SEM.ACQUIRE s HOLDER h]")
 }
 
 func TestFailOpenAppliesOnlyToOutages(t *testing.T) {

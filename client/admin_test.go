@@ -27,7 +27,7 @@ func TestAdminCommands(t *testing.T) {
 
 func TestNodeCommandsWorkWithoutLeader(t *testing.T) {
 	s := scripted(t, "*1\r\n*2\r\n+id\r\n+a\r\n", "+b\r\n", one, "+OK\r\n", "+/file\r\n")
-	s.SayInfo(notReady)
+	s.SetInfo(notReady)
 	c, ctx := connect(t, s.Addr()), t.Context()
 	wantEqual(t, "Nodes", fmt.Sprint(c.Nodes(ctx)), "[[{id a}]] <nil>")
 	c.AddNode(ctx, "h:1")
@@ -35,5 +35,5 @@ func TestNodeCommandsWorkWithoutLeader(t *testing.T) {
 	c.TransferLeadership(ctx, "")
 	path, _ := c.Snapshot(ctx)
 	wantEqual(t, "Snapshot", path, "/file")
-	wantEqual(t, "commands", strings.ReplaceAll(fmt.Sprint(s.Asked()), "SEM.NODE ", ""), "[LIST ADD h:1 REMOVE b TRANSFER SNAPSHOT]")
+	wantEqual(t, "commands", strings.ReplaceAll(fmt.Sprint(s.Commands()), "SEM.NODE ", ""), "[LIST ADD h:1 REMOVE b TRANSFER SNAPSHOT]")
 }

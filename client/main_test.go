@@ -132,5 +132,5 @@ const (
 
 // scripted starts a server that sends the given replies in order, and then repeats the last one.
 func scripted(t *testing.T, replies ...string) *testutil.Server {
-	return testutil.Serve(t, testutil.InTurn(replies...))
+	return testutil.Serve(t, testutil.Replies(replies...))
 }

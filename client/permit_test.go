@@ -92,7 +92,7 @@ func TestReleaseAtRenewsWhileLeaseIsTooLong(t *testing.T) {
 	s := scripted(t, granted, "-ERR LEASE exceeds MAXLEASE\r\n", ":30\r\n", minute)
 	p := acquire(t, connect(t, s.Addr()), Holder("h"))
 	wantErr(t, p.ReleaseAt(t.Context(), time.Now().Add(time.Minute)), nil)
-	if got := s.Asked(); len(got) != 4 || got[2] != "SEM.RENEW s h TOKEN 7" {
+	if got := s.Commands(); len(got) != 4 || got[2] != "SEM.RENEW s h TOKEN 7" {
 		t.Errorf("commands = %q, want a plain renewal between two with LEASE", got)
 	}
 }

@@ -93,7 +93,7 @@ func TestRenewalRecoversFromErrorReply(t *testing.T) {
 			cancel() // renewal continues while the work shuts down
 			advance(20 * time.Second)
 			testutil.Until(t, "the lease is renewed", func() bool { return p.Lease() == 50*time.Second })
-			wantEqual(t, "retries", fmt.Sprint(first.Asked()[2:], second.Asked()), want)
+			wantEqual(t, "retries", fmt.Sprint(first.Commands()[2:], second.Commands()), want)
 		})
 	}
 }

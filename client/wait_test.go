@@ -85,15 +85,15 @@ func TestWaiterLeavesServerWithoutLeader(t *testing.T) {
 	f := setup(t)
 	isolated := scripted(t, noReply)
 	waiter := start(t.Context(), t, connect(t, isolated.Addr(), f.addr), Wait(time.Hour))
-	testutil.Until(t, "the request arrives", func() bool { return len(isolated.Asked()) > 0 })
-	isolated.SayInfo(notReady)
+	testutil.Until(t, "the request arrives", func() bool { return len(isolated.Commands()) > 0 })
+	isolated.SetInfo(notReady)
 	waiter(nil)
 }
 
 func TestRetryTimeoutExcludesHealthyWait(t *testing.T) {
 	t.Parallel()
 	checked := make(chan struct{})
-	replies := testutil.InTurn(down, granted)
+	replies := testutil.Replies(down, granted)
 	c := connect(t, testutil.Serve(t, func(args []string) string { <-checked; return replies(args) }).Addr())
 	advance, calls := fakeClock(c), 0
 	acquire(t, c, Wait(time.Hour), OnWait(func(context.Context, string) {

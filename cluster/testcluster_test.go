@@ -19,7 +19,7 @@ import (
 )
 
 // testTimeout limits the wait for something that must happen.
-const testTimeout = testutil.Patience
+const testTimeout = testutil.Timeout
 
 // testCluster runs nodes named a, b, … with real directories and sockets.
 type testCluster struct {

@@ -21,7 +21,7 @@ import (
 )
 
 // patience is how long a test waits for something that must happen.
-const patience = testutil.Patience
+const patience = testutil.Timeout
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 

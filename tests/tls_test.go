@@ -17,12 +17,12 @@ import (
 	"github.com/semserver/semserver/tests/internal/user"
 )
 
-func tlsFlags(p testutil.Papers) []string {
+func tlsFlags(p testutil.CertFiles) []string {
 	return []string{"--tls-cert", p.Certificate, "--tls-key", p.Key}
 }
 
 // clientTLS returns a configuration that trusts ca and presents a client certificate.
-func clientTLS(t *testing.T, ca *testutil.Authority, clientFiles testutil.Papers) *tls.Config {
+func clientTLS(t *testing.T, ca *testutil.Authority, clientFiles testutil.CertFiles) *tls.Config {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(clientFiles.Certificate, clientFiles.Key)
 	if err != nil {

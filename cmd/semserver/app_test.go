@@ -25,7 +25,7 @@ func wantResponse(t *testing.T, network, addr, request string, parts ...string) 
 		t.Fatal(err)
 	}
 	defer c.Close()
-	c.SetDeadline(time.Now().Add(testutil.Patience))
+	c.SetDeadline(time.Now().Add(testutil.Timeout))
 	io.WriteString(c, request)
 	got, err := io.ReadAll(c)
 	for _, want := range parts {

@@ -8,7 +8,7 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 )
 
-func tlsArgs(f testutil.Papers) string {
+func tlsArgs(f testutil.CertFiles) string {
 	return "--tls-cert=" + f.Certificate + " --tls-key=" + f.Key + " "
 }
 

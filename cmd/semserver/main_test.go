@@ -30,8 +30,8 @@ func TestEarlyExit(t *testing.T) {
 	t.Chdir(t.TempDir())
 	taken, file := listenTCP(t).Addr().String(), writeFile(t, "text")
 	const noAuth = "-NOAUTH Authentication required.\r\n"
-	fake := testutil.Serve(t, testutil.InTurn(noAuth))
-	fake.SayInfo(noAuth)
+	fake := testutil.Serve(t, testutil.Replies(noAuth))
+	fake.SetInfo(noAuth)
 	redis := fake.Addr()
 	for _, c := range []struct {
 		args   string

@@ -18,7 +18,7 @@ const (
 	notReloaded = `msg="certificate for tests not reloaded; keeping the previous one"`
 )
 
-func mustOpen(t *testing.T, p testutil.Papers) (*Watcher, *testutil.LogBuffer) {
+func mustOpen(t *testing.T, p testutil.CertFiles) (*Watcher, *testutil.LogBuffer) {
 	t.Helper()
 	log := &testutil.LogBuffer{}
 	w, err := Open(Files{p.Certificate, p.Key, p.Authority}, Options{
@@ -59,13 +59,13 @@ func TestReload(t *testing.T) {
 
 func TestInvalidFilesAreNotLoaded(t *testing.T) {
 	ca := testutil.NewAuthority(t)
-	for name, corrupt := range map[string]func(testutil.Papers){
-		"garbage":      func(p testutil.Papers) { testutil.WritePEM(t, p.Certificate, "CERTIFICATE", []byte("garbage")) },
-		"another key":  func(p testutil.Papers) { swap(t, p.Key, ca.Issue(t, "a").Key) },
-		"no authority": func(p testutil.Papers) { testutil.WritePEM(t, p.Authority, "NOTHING", nil) },
-		"expired":      func(p testutil.Papers) { ca.IssueAs(t, filepath.Dir(p.Key), testutil.Expired, "a") },
-		"gone":         func(p testutil.Papers) { os.Remove(p.Key) },
-		"endless":      func(p testutil.Papers) { os.Remove(p.Key); os.Symlink("/dev/zero", p.Key) },
+	for name, corrupt := range map[string]func(testutil.CertFiles){
+		"garbage":      func(p testutil.CertFiles) { testutil.WritePEM(t, p.Certificate, "CERTIFICATE", []byte("garbage")) },
+		"another key":  func(p testutil.CertFiles) { swap(t, p.Key, ca.Issue(t, "a").Key) },
+		"no authority": func(p testutil.CertFiles) { testutil.WritePEM(t, p.Authority, "NOTHING", nil) },
+		"expired":      func(p testutil.CertFiles) { ca.IssueAs(t, filepath.Dir(p.Key), testutil.Expired, "a") },
+		"gone":         func(p testutil.CertFiles) { os.Remove(p.Key) },
+		"endless":      func(p testutil.CertFiles) { os.Remove(p.Key); os.Symlink("/dev/zero", p.Key) },
 	} {
 		t.Run(name, func(t *testing.T) {
 			files := ca.Issue(t, "a")

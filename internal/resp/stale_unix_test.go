@@ -9,7 +9,7 @@ import (
 )
 
 func TestStale(t *testing.T) {
-	c, err := Dialer{}.Dial(t.Context(), testutil.Serve(t, testutil.InTurn(testutil.HangUp)).Addr())
+	c, err := Dialer{}.Dial(t.Context(), testutil.Serve(t, testutil.Replies(testutil.HangUp)).Addr())
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,23 +6,23 @@ import (
 	"time"
 )
 
-// Patience is how long a test waits for anything that must happen. Reaching it means a hang, even on a slow machine.
-const Patience = 30 * time.Second
+// Timeout is how long a test waits for anything that must happen. Reaching it means a hang, even on a slow machine.
+const Timeout = 30 * time.Second
 
 const minPollInterval, maxPollInterval = 100 * time.Microsecond, 5 * time.Millisecond
 
-// Await polls until check returns nil. After Patience, it fails the test with the last error. Call it from the test's
+// Await polls until check returns nil. After Timeout, it fails the test with the last error. Call it from the test's
 // goroutine.
 func Await(t testing.TB, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(Patience)
+	deadline := time.Now().Add(Timeout)
 	for pause := minPollInterval; ; pause = min(2*pause, maxPollInterval) {
 		err := check()
 		if err == nil {
 			return
 		}
 		if time.Now().After(deadline) {
-			t.Fatalf("after %v: %v", Patience, err)
+			t.Fatalf("after %v: %v", Timeout, err)
 		}
 		time.Sleep(pause)
 	}

@@ -21,8 +21,8 @@ type Authority struct {
 	key         *ecdsa.PrivateKey
 }
 
-// Papers holds the paths of PEM files: a certificate, its key, and the certificate of its CA.
-type Papers struct{ Certificate, Key, Authority string }
+// CertFiles holds the paths of PEM files: a certificate, its key, and the certificate of its CA.
+type CertFiles struct{ Certificate, Key, Authority string }
 
 // NewAuthority creates a self-signed CA.
 func NewAuthority(t testing.TB) *Authority {
@@ -59,13 +59,13 @@ func (a *Authority) sign(t testing.TB, template, parent *x509.Certificate, key *
 }
 
 // Issue writes a client and server certificate for the given DNS names and IP addresses.
-func (a *Authority) Issue(t testing.TB, hosts ...string) Papers {
+func (a *Authority) Issue(t testing.TB, hosts ...string) CertFiles {
 	t.Helper()
 	return a.IssueAs(t, t.TempDir(), func(*x509.Certificate) {}, hosts...)
 }
 
 // IssueAs is like Issue, but writes to dir and calls change before it signs.
-func (a *Authority) IssueAs(t testing.TB, dir string, change func(*x509.Certificate), hosts ...string) Papers {
+func (a *Authority) IssueAs(t testing.TB, dir string, change func(*x509.Certificate), hosts ...string) CertFiles {
 	t.Helper()
 	serial, err := rand.Int(rand.Reader, big.NewInt(1<<62))
 	if err != nil {
@@ -90,7 +90,7 @@ func (a *Authority) IssueAs(t testing.TB, dir string, change func(*x509.Certific
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := Papers{filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "ca.pem")}
+	p := CertFiles{filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "ca.pem")}
 	WritePEM(t, p.Certificate, "CERTIFICATE", c.Raw)
 	WritePEM(t, p.Key, "PRIVATE KEY", secret)
 	WritePEM(t, p.Authority, "CERTIFICATE", a.Certificate.Raw)

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Number returns the value of an environment variable, such as a seed, or fallback if it is not set.
-func Number(t testing.TB, variable string, fallback uint64) uint64 {
+// EnvUint returns the value of an environment variable, such as a seed, or fallback if it is not set.
+func EnvUint(t testing.TB, variable string, fallback uint64) uint64 {
 	t.Helper()
 	text := os.Getenv(variable)
 	if text == "" {

@@ -16,14 +16,14 @@ const HangUp = "hang up"
 
 const ok = "+OK\r\n"
 
-// Answer returns the encoded reply to a command, HangUp, or "" to leave the client waiting. It is called concurrently.
-type Answer func(args []string) string
+// Handler returns the encoded reply to a command, HangUp, or "" to leave the client waiting. It is called concurrently.
+type Handler func(args []string) string
 
 // Server is a scripted Redis server, for replies that are hard to provoke from a real one. It rejects HELLO, replies
-// OK to AUTH, CLIENT, PING and INFO, and passes all other commands to its Answer.
+// OK to AUTH, CLIENT, PING and INFO, and passes all other commands to its Handler.
 type Server struct {
 	listener net.Listener
-	handler  Answer
+	handler  Handler
 	wg       sync.WaitGroup
 
 	mu       sync.Mutex
@@ -33,17 +33,12 @@ type Server struct {
 }
 
 // Serve starts a server on a loopback port. It stops when the test ends.
-func Serve(t testing.TB, handler Answer) *Server {
+func Serve(t testing.TB, handler Handler) *Server {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return ServeOn(t, l, handler)
-}
-
-// ServeOn is like Serve, but takes over an existing listener.
-func ServeOn(t testing.TB, l net.Listener, handler Answer) *Server {
 	s := &Server{listener: l, handler: handler, info: ok}
 	s.wg.Go(s.accept)
 	t.Cleanup(s.stop)
@@ -53,15 +48,15 @@ func ServeOn(t testing.TB, l net.Listener, handler Answer) *Server {
 // Addr returns the server's address.
 func (s *Server) Addr() string { return s.listener.Addr().String() }
 
-// Asked returns the commands that reached the Answer, with their arguments joined by spaces.
-func (s *Server) Asked() []string {
+// Commands returns the commands that reached the Handler, with their arguments joined by spaces.
+func (s *Server) Commands() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.commands)
 }
 
-// SayInfo sets the reply to INFO.
-func (s *Server) SayInfo(reply string) {
+// SetInfo sets the reply to INFO.
+func (s *Server) SetInfo(reply string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.info = reply
@@ -144,8 +139,8 @@ func readCommand(in *bufio.Reader) ([]string, error) {
 	return args, nil
 }
 
-// InTurn returns the replies in order, and then repeats the last one.
-func InTurn(replies ...string) Answer {
+// Replies returns the replies in order, and then repeats the last one.
+func Replies(replies ...string) Handler {
 	var mu sync.Mutex
 	return func([]string) string {
 		mu.Lock()

@@ -89,7 +89,7 @@ func (v variables) matchWord(word string, reply any) bool {
 	case '~':
 		limit, _ := strconv.ParseInt(word[1:], 10, 64)
 		n, _ := reply.(int64)
-		return max(1, limit-testutil.Patience.Milliseconds()) <= n && n <= limit
+		return max(1, limit-testutil.Timeout.Milliseconds()) <= n && n <= limit
 	case '"':
 		s, err := strconv.Unquote(word)
 		return err == nil && reply == s

@@ -88,7 +88,7 @@ func (p *player) client(name string) *client {
 		c = &client{Conn: p.dial(p.addrs[len(p.clients)%len(p.addrs)])}
 		p.clients[name] = c
 	}
-	c.Conn.Conn.SetDeadline(time.Now().Add(testutil.Patience))
+	c.Conn.Conn.SetDeadline(time.Now().Add(testutil.Timeout))
 	return c
 }
 
@@ -96,7 +96,7 @@ func (p *player) dial(addr string) *resp.Conn {
 	socket, err := net.Dial("tcp", addr)
 	p.check(err)
 	p.t.Cleanup(func() { socket.Close() })
-	socket.SetDeadline(time.Now().Add(testutil.Patience))
+	socket.SetDeadline(time.Now().Add(testutil.Timeout))
 	c := resp.NewConn(socket)
 	if p.protocol == "3" {
 		_, err = c.Do("HELLO", 3)
@@ -162,7 +162,7 @@ func (p *player) receive(c *resp.Conn, want string) error {
 // poll repeats a command, which has been sent once, until its reply matches.
 func (p *player) poll(c *resp.Conn, command []any, want string) {
 	testutil.Await(p.t, func() error {
-		c.Conn.SetDeadline(time.Now().Add(testutil.Patience))
+		c.Conn.SetDeadline(time.Now().Add(testutil.Timeout))
 		err := p.receive(c, want)
 		if err == nil {
 			return nil

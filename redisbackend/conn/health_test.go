@@ -13,9 +13,9 @@ import (
 
 // fakeRedis returns options for a server that reports the given version, and 1000 s as its Unix time.
 func fakeRedis(t *testing.T, version string) Options {
-	s := testutil.Serve(t, testutil.InTurn("*2\r\n$4\r\n1000\r\n$1\r\n0\r\n"))
+	s := testutil.Serve(t, testutil.Replies("*2\r\n$4\r\n1000\r\n$1\r\n0\r\n"))
 	info := "# Server\r\nredis_version:" + version + "\r\nrole:master\r\n"
-	s.SayInfo(fmt.Sprintf("$%d\r\n%s\r\n", len(info), info))
+	s.SetInfo(fmt.Sprintf("$%d\r\n%s\r\n", len(info), info))
 	return options(t, "redis://"+s.Addr())
 }
 

@@ -11,7 +11,7 @@ import (
 )
 
 // timeout bounds the wait for something that must happen. It is generous, for slow machines.
-const timeout = testutil.Patience
+const timeout = testutil.Timeout
 
 // long is a lease or wait that outlasts every test.
 const long = 5 * time.Minute

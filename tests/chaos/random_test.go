@@ -24,7 +24,7 @@ func TestRandomFaultsSingleNode(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			runRound(t, round{nodes: 1, seed: testutil.Number(t, envSeed, defaultSeed), duration: shortRound, maxFault: shortMaxFault, faults: faults})
+			runRound(t, round{nodes: 1, seed: testutil.EnvUint(t, envSeed, defaultSeed), duration: shortRound, maxFault: shortMaxFault, faults: faults})
 		})
 	}
 }
@@ -45,13 +45,13 @@ func faultsFor(nodes int) []fault {
 // is unset, it runs one short round with a fixed seed.
 func TestSoak(t *testing.T) {
 	t.Parallel()
-	nodes := int(testutil.Number(t, envNodes, 1))
+	nodes := int(testutil.EnvUint(t, envNodes, 1))
 	total := envDuration(t, envTime, shortRound)
 	seed := uint64(defaultSeed)
 	if os.Getenv(envTime) != "" {
 		seed = uint64(time.Now().UnixNano())
 	}
-	seed = testutil.Number(t, envSeed, seed)
+	seed = testutil.EnvUint(t, envSeed, seed)
 	t.Logf("reproduce with %s=%d", envSeed, seed)
 	for start := time.Now(); time.Since(start) < total; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
@@ -75,7 +75,7 @@ func TestRandomFaultsCluster(t *testing.T) {
 	} {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
-			runRound(t, round{nodes: r.nodes, seed: testutil.Number(t, envSeed, defaultSeed), duration: shortRound, maxFault: shortMaxFault, faults: r.faults})
+			runRound(t, round{nodes: r.nodes, seed: testutil.EnvUint(t, envSeed, defaultSeed), duration: shortRound, maxFault: shortMaxFault, faults: r.faults})
 		})
 	}
 }

@@ -56,7 +56,7 @@ func holdAndWait(t *testing.T, c *client.Client) (held *client.Permit, waiter <-
 	wantErr(t, err, nil)
 	result := make(chan error, 1)
 	go func() {
-		_, err := c.Acquire(t.Context(), "s", client.Holder("waiter"), client.Exclusive(), client.Wait(4*testutil.Patience))
+		_, err := c.Acquire(t.Context(), "s", client.Holder("waiter"), client.Exclusive(), client.Wait(4*testutil.Timeout))
 		result <- err
 	}()
 	testutil.Until(t, "the request is queued", func() bool {

@@ -52,7 +52,7 @@ func TestRunFailsOver(t *testing.T) {
 }
 
 func TestRunDetectsExceededCapacity(t *testing.T) {
-	cfg := workload(testutil.Serve(t, testutil.InTurn(":1\r\n")).Addr())
+	cfg := workload(testutil.Serve(t, testutil.Replies(":1\r\n")).Addr())
 	cfg.Capacity, cfg.Pipeline = 1, 2
 	if r, err := Run(t.Context(), cfg); err != nil || r.PeakHeld < 2 {
 		t.Errorf("PeakHeld = %d, %v; want at least 2", r.PeakHeld, err)

@@ -21,7 +21,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
 	// How long to wait for expected data, and to confirm that none arrives.
-	timeout     = testutil.Patience
+	timeout     = testutil.Timeout
 	quietPeriod = 100 * time.Millisecond
 )
 
