@@ -10,7 +10,7 @@ import (
 )
 
 // ids returns the member IDs that a node lists.
-func (s *several) ids(i int) []string {
+func (s *testCluster) ids(i int) []string {
 	s.Helper()
 	all, err := s.list(i)
 	if err != nil {
@@ -23,7 +23,7 @@ func (s *several) ids(i int) []string {
 	return ids
 }
 
-func (s *several) id(i int) string {
+func (s *testCluster) id(i int) string {
 	s.Helper()
 	self, err := s.self(i)
 	if err != nil {
@@ -34,7 +34,7 @@ func (s *several) id(i int) string {
 
 func TestWipedNodeReplacesItsOldIdentity(t *testing.T) {
 	t.Parallel()
-	s := form(t)
+	s := startCluster(t)
 	lost := s.followers()[0]
 	old := s.id(lost)
 	c := s.dial(s.leader())
@@ -62,7 +62,7 @@ func TestWipedNodeReplacesItsOldIdentity(t *testing.T) {
 
 func TestRemovedNodeCannotRestart(t *testing.T) {
 	t.Parallel()
-	s := form(t)
+	s := startCluster(t)
 	dead := s.followers()[0]
 	s.kill(dead)
 	c := s.dial(s.followers()[0])
@@ -83,27 +83,27 @@ func TestRemovedNodeCannotRestart(t *testing.T) {
 
 // The waiters of the removed node keep their positions if they retry on another node.
 func TestRemovedNodeShutsDownGracefully(t *testing.T) {
-	for name, which := range map[string]func(s *several) int{
-		"leader":   func(s *several) int { return s.leader() },
-		"follower": func(s *several) int { return s.followers()[0] },
+	for name, which := range map[string]func(s *testCluster) int{
+		"leader":   func(s *testCluster) int { return s.leader() },
+		"follower": func(s *testCluster) int { return s.followers()[0] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := form(t, "--waiter-grace", "60s")
+			s := startCluster(t, "--waiter-grace", "60s")
 			removed := which(s)
 			remaining := slices.DeleteFunc(s.running(), func(i int) bool { return i == removed })
 			admin, first, second := s.dial(remaining[0]), s.dial(removed), s.dial(remaining[1])
 			admin.Want("OK", "SEM.CREATE", "pool", 0)
-			first.Say("SEM.ACQUIRE", "pool", "HOLDER", "first", "WAIT", 600_000)
+			first.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "first", "WAIT", 600_000)
 			admin.awaitQueue("pool", "first")
-			second.Say("SEM.ACQUIRE", "pool", "HOLDER", "second", "WAIT", 600_000)
+			second.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "second", "WAIT", 600_000)
 			admin.awaitQueue("pool", "first", "second")
 
 			admin.Want(1, "SEM.NODE", "REMOVE", fmt.Sprint("n", removed))
 
-			first.Refused("SHUTDOWN")
+			first.WantError("SHUTDOWN")
 			first = s.dial(remaining[1])
-			first.Say("SEM.ACQUIRE", "pool", "HOLDER", "first", "WAIT", 600_000)
+			first.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "first", "WAIT", 600_000)
 			if log := s.awaitFailure(removed); !strings.Contains(log, "this node was removed from the cluster") {
 				t.Errorf("got the log\n%s\nwant it to report the removal", log)
 			}
@@ -119,7 +119,7 @@ func TestRemovedNodeShutsDownGracefully(t *testing.T) {
 // A promotion would raise the quorum without adding a vote.
 func TestDeadNonVoterIsNotPromoted(t *testing.T) {
 	t.Parallel()
-	s := form(t)
+	s := startCluster(t)
 	leader := s.leader()
 	s.kill(s.followers()[0]) // one more dead voter would break the quorum
 	added := s.addMember("--join", s.peers())
@@ -138,7 +138,7 @@ func TestDeadNonVoterIsNotPromoted(t *testing.T) {
 }
 
 // checkMember checks one field of a node's reply to SEM.NODE LIST.
-func (s *several) checkMember(at int, label, field, want string) error {
+func (s *testCluster) checkMember(at int, label, field, want string) error {
 	all, err := s.list(at)
 	if err != nil {
 		return err

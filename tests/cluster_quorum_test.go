@@ -27,17 +27,17 @@ type pending struct {
 }
 
 // send sends a request on a new connection.
-func (s *several) send(i int, timeout time.Duration, args ...any) pending {
+func (s *testCluster) send(i int, timeout time.Duration, args ...any) pending {
 	s.Helper()
 	p := pending{s.dial(i), fmt.Sprint(args...), time.Now(), timeout}
-	p.Say(args...)
+	p.MustSend(args...)
 	return p
 }
 
 // awaitReply reads the reply, which must arrive shortly after the request's timeout.
 func (p pending) awaitReply() any {
 	p.Helper()
-	got := p.Hear()
+	got := p.MustReceive()
 	if took := time.Since(p.began); took < p.timeout || took > p.timeout+maxReplyDelay+slowMachineDelay {
 		p.Errorf("%s: answered %v after %v, want %v to %v", p.request, got, took, p.timeout, p.timeout+maxReplyDelay)
 	}
@@ -55,26 +55,26 @@ func (p pending) wantError(codes ...string) {
 
 // A waiter with a long WAIT must survive the outage and get its permit afterwards.
 func TestNodeWithoutQuorumRepliesInTime(t *testing.T) {
-	for name, survivor := range map[string]func(s *several) int{
-		"leader":   func(s *several) int { return s.leader() },
-		"follower": func(s *several) int { return s.followers()[0] },
+	for name, survivor := range map[string]func(s *testCluster) int{
+		"leader":   func(s *testCluster) int { return s.leader() },
+		"follower": func(s *testCluster) int { return s.followers()[0] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const hold = 2 * time.Second
-			s := form(t, "--hold", hold.String())
+			s := startCluster(t, "--hold", hold.String())
 			s.testWithoutQuorum(survivor(s), hold)
 		})
 	}
 }
 
-func (s *several) testWithoutQuorum(survivor int, hold time.Duration) {
+func (s *testCluster) testWithoutQuorum(survivor int, hold time.Duration) {
 	const short, long = time.Second, 10 * time.Minute
 	c := s.dial(survivor)
 	c.Want("OK", "SEM.CREATE", "pool", 1)
 	held := c.Acquire("pool", "HOLDER", "a", "LEASE", long.Milliseconds())
 	longWait := s.send(survivor, long, "SEM.ACQUIRE", "pool", "HOLDER", "long", "WAIT", long.Milliseconds())
-	joined(s.T, c, "pool", 1)
+	awaitWaiters(s.T, c, "pool", 1)
 	shortWait := s.send(survivor, short, "SEM.ACQUIRE", "pool", "HOLDER", "short", "WAIT", short.Milliseconds())
 	killed := slices.DeleteFunc(s.running(), func(i int) bool { return i == survivor })
 	for _, i := range killed {
@@ -110,11 +110,11 @@ func (s *several) testWithoutQuorum(survivor int, hold time.Duration) {
 	c.awaitQueue("pool") // requests that got UNCERTAIN have left the queue
 }
 
-func (s *several) awaitNoLeader(i int) {
+func (s *testCluster) awaitNoLeader(i int) {
 	s.Helper()
 	c := s.dial(i)
 	testutil.Await(s.T, func() error {
-		if text := fmt.Sprint(c.Ask("INFO", "raft")); !strings.Contains(text, "raft_leader:\r\n") {
+		if text := fmt.Sprint(c.MustDo("INFO", "raft")); !strings.Contains(text, "raft_leader:\r\n") {
 			return fmt.Errorf("node %d knows a leader: %s", i, text)
 		}
 		return nil

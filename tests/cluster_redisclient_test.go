@@ -19,7 +19,7 @@ import (
 
 func TestClusterClientFollowsTheLeader(t *testing.T) {
 	t.Parallel()
-	s := form(t, "--cluster-commands", "yes")
+	s := startCluster(t, "--cluster-commands", "yes")
 	first := s.leader()
 	s.awaitSlotsLeader(first)
 	s.dial(first).Want("OK", "SEM.CREATE", "pool", 1_000_000)
@@ -39,8 +39,8 @@ func TestClusterClientFollowsTheLeader(t *testing.T) {
 }
 
 // slotsLeader returns the master in a node's reply to CLUSTER SLOTS.
-func (s *several) slotsLeader(i int) (string, error) {
-	slots, ok := s.dial(i).Ask("CLUSTER", "SLOTS").([]any)
+func (s *testCluster) slotsLeader(i int) (string, error) {
+	slots, ok := s.dial(i).MustDo("CLUSTER", "SLOTS").([]any)
 	if !ok || len(slots) != 1 {
 		return "", fmt.Errorf("CLUSTER SLOTS at node %d: %v, want one range", i, slots)
 	}
@@ -56,7 +56,7 @@ func (s *several) slotsLeader(i int) (string, error) {
 }
 
 // awaitSlotsLeader waits until CLUSTER SLOTS names this leader on all nodes.
-func (s *several) awaitSlotsLeader(leader int) {
+func (s *testCluster) awaitSlotsLeader(leader int) {
 	s.Helper()
 	testutil.Await(s.T, func() error {
 		for _, i := range s.running() {
@@ -73,9 +73,9 @@ func (s *several) awaitSlotsLeader(leader int) {
 }
 
 // commandCount returns the number of commands that a node has processed.
-func (s *several) commandCount(i int) int64 {
+func (s *testCluster) commandCount(i int) int64 {
 	s.Helper()
-	text := fmt.Sprint(s.dial(i).Ask("INFO", "stats"))
+	text := fmt.Sprint(s.dial(i).MustDo("INFO", "stats"))
 	for line := range strings.Lines(text) {
 		if value, ok := strings.CutPrefix(strings.TrimSpace(line), "total_commands_processed:"); ok {
 			n, err := strconv.ParseInt(value, 10, 64)
@@ -90,7 +90,7 @@ func (s *several) commandCount(i int) int64 {
 }
 
 // awaitRouting waits until the client sends its commands to this node. Until then, any live node must serve them.
-func (s *several) awaitRouting(c *redis.ClusterClient, node int) {
+func (s *testCluster) awaitRouting(c *redis.ClusterClient, node int) {
 	s.Helper()
 	testutil.Await(s.T, func() error {
 		const requests = 20

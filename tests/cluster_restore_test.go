@@ -10,10 +10,10 @@ import (
 )
 
 // raftInfo returns the Raft section of a node's INFO.
-func (s *several) raftInfo(i int) map[string]string {
+func (s *testCluster) raftInfo(i int) map[string]string {
 	s.Helper()
 	fields := map[string]string{}
-	for line := range strings.Lines(fmt.Sprint(s.dial(i).Ask("INFO", "raft"))) {
+	for line := range strings.Lines(fmt.Sprint(s.dial(i).MustDo("INFO", "raft"))) {
 		if name, value, ok := strings.Cut(strings.TrimSpace(line), ":"); ok {
 			fields[name] = value
 		}
@@ -21,10 +21,10 @@ func (s *several) raftInfo(i int) map[string]string {
 	return fields
 }
 
-func (s *several) clusterID(i int) string { return s.raftInfo(i)["raft_cluster_id"] }
+func (s *testCluster) clusterID(i int) string { return s.raftInfo(i)["raft_cluster_id"] }
 
 // awaitApplied waits until node i has caught up with another node.
-func (s *several) awaitApplied(i, of int) {
+func (s *testCluster) awaitApplied(i, of int) {
 	s.Helper()
 	index := func(i int) (n int64) {
 		if _, err := fmt.Sscan(s.raftInfo(i)["raft_applied_index"], &n); err != nil {
@@ -44,22 +44,22 @@ func (s *several) awaitApplied(i, of int) {
 // The new cluster keeps the grants in the backup, and its tokens exceed all tokens of the old one.
 func TestRestoreStartsANewCluster(t *testing.T) {
 	t.Parallel()
-	old := form(t)
+	old := startCluster(t)
 	writer := old.followers()[0]
 	c := old.dial(writer)
 	c.Want("OK", "SEM.CREATE", "pool", 2, "MAXHOLD", 3_600_000)
 	held := c.Acquire("pool", "HOLDER", "held", "LEASE", 600_000)
 	c.Acquire("pool", "HOLDER", "released later", "LEASE", 600_000)
 	old.awaitApplied(writer, old.leader())
-	backup := fmt.Sprint(c.Ask("SEM.NODE", "SNAPSHOT"))
+	backup := fmt.Sprint(c.MustDo("SEM.NODE", "SNAPSHOT"))
 	c.Want(1, "SEM.RELEASE", "pool", "released later")
 	after := c.Acquire("pool", "HOLDER", "forgotten")
 
-	s := &several{T: t}
+	s := &testCluster{T: t}
 	t.Cleanup(s.close)
 	s.start(s.addMember(), "--restore", backup)
 	c = s.dial(0)
-	if err := c.Books("pool", 2, 0, 0); err != nil {
+	if err := c.CheckUsage("pool", 2, 0, 0); err != nil {
 		t.Error(err)
 	}
 	again := c.Acquire("pool", "HOLDER", "held")
@@ -86,7 +86,7 @@ func TestRestoreStartsANewCluster(t *testing.T) {
 
 func TestRecoverSingleAfterQuorumLoss(t *testing.T) {
 	t.Parallel()
-	s := form(t)
+	s := startCluster(t)
 	c := s.dial(0)
 	c.Want("OK", "SEM.CREATE", "pool", 2)
 	held := c.Acquire("pool", "HOLDER", "held", "LEASE", 600_000)

@@ -16,7 +16,7 @@ import (
 func TestNodeWithWrongSecretCannotJoin(t *testing.T) {
 	t.Parallel()
 	ours, theirs := secretFile(t, strings.Repeat("ours ", 8)), secretFile(t, strings.Repeat("theirs ", 8))
-	s := form(t, "--cluster-secret-file", ours)
+	s := startCluster(t, "--cluster-secret-file", ours)
 	s.wantJoinRejected("peer does not know our cluster secret", func(*member) []string { return []string{"--cluster-secret-file", theirs} })
 	s.wantJoinRejected("this node requires TLS", func(*member) []string { return nil })
 	s.start(s.addMember("--join", s.peers(), "--cluster-secret-file", ours))
@@ -47,7 +47,7 @@ func secretFile(t *testing.T, secret string) string {
 const warnInterval = 10 * time.Second
 
 // wantJoinRejected starts a node that must fail to join. It must log the reason once per peer, not once per attempt.
-func (s *several) wantJoinRejected(reason string, flags func(m *member) []string) {
+func (s *testCluster) wantJoinRejected(reason string, flags func(m *member) []string) {
 	s.Helper()
 	peers := s.peers()
 	outsider := s.addMember("--join", peers)

@@ -8,7 +8,7 @@ import (
 
 func TestLeaderShutdownKeepsQueuePositions(t *testing.T) {
 	t.Parallel()
-	s := form(t, "--waiter-grace", "60s")
+	s := startCluster(t, "--waiter-grace", "60s")
 	lead, rest := s.leader(), s.followers()
 	admin := s.dial(rest[0])
 	admin.Want("OK", "SEM.CREATE", "pool", 1)
@@ -18,7 +18,7 @@ func TestLeaderShutdownKeepsQueuePositions(t *testing.T) {
 	for i, node := range []int{lead, rest[0], lead, rest[1], lead} {
 		w := s.dial(node)
 		names = append(names, fmt.Sprint("w", i))
-		w.Say("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600_000)
+		w.MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600_000)
 		admin.awaitQueue("pool", names...)
 		queue = append(queue, w)
 	}
@@ -27,12 +27,12 @@ func TestLeaderShutdownKeepsQueuePositions(t *testing.T) {
 
 	// Reconnect in a different order.
 	for _, i := range []int{4, 0, 2} {
-		queue[i].Refused("SHUTDOWN")
-		if _, err := queue[i].Receive(patience); err != io.EOF {
+		queue[i].WantError("SHUTDOWN")
+		if _, err := queue[i].Receive(testTimeout); err != io.EOF {
 			t.Errorf("after SHUTDOWN: got %v, want the connection closed", err)
 		}
 		queue[i] = s.dial(rest[i%2])
-		queue[i].Say("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600_000)
+		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600_000)
 	}
 	admin.awaitReconnects("pool")
 	admin.awaitQueue("pool", names...)

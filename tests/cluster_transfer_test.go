@@ -22,13 +22,13 @@ var errUncertain = errors.New("the outcome of a request is uncertain")
 // CLUSTERDOWN fails this test, because nodes must hold requests until there is a new leader.
 func TestCommandsDuringLeadershipTransfers(t *testing.T) {
 	t.Parallel()
-	s := form(t)
+	s := startCluster(t)
 	done, moves := make(chan struct{}), make(chan int, 1)
 	go func() { moves <- s.transferRepeatedly(done) }()
 
 	rounds, uncertain, longest := 0, 0, time.Duration(0)
 	for began := time.Now(); time.Since(began) < transferTestTime || rounds < minRounds; rounds++ {
-		r := &round{several: s, key: fmt.Sprint("round ", rounds), number: rounds}
+		r := &round{testCluster: s, key: fmt.Sprint("round ", rounds), number: rounds}
 		err := r.run()
 		longest = max(longest, r.longest)
 		if errors.Is(err, errUncertain) {
@@ -47,7 +47,7 @@ func TestCommandsDuringLeadershipTransfers(t *testing.T) {
 }
 
 // transferRepeatedly transfers leadership until stop is closed, and returns the number of transfers.
-func (s *several) transferRepeatedly(stop <-chan struct{}) (moved int) {
+func (s *testCluster) transferRepeatedly(stop <-chan struct{}) (moved int) {
 	tick := time.NewTicker(transferInterval)
 	defer tick.Stop()
 	for i := 0; ; i++ {
@@ -77,7 +77,7 @@ func (s *several) transferRepeatedly(stop <-chan struct{}) (moved int) {
 
 // round runs each command against a new semaphore.
 type round struct {
-	*several
+	*testCluster
 	key     string
 	number  int
 	longest time.Duration
@@ -164,11 +164,11 @@ func (r *round) run() error {
 
 // handOver queues waiters on two nodes and releases the permit on the third.
 func (r *round) handOver(a, b, c *client, first user.Grant) error {
-	b.Say("SEM.ACQUIRE", r.key, "HOLDER", "waits", "WAIT", 600_000)
+	b.MustSend("SEM.ACQUIRE", r.key, "HOLDER", "waits", "WAIT", 600_000)
 	if err := r.awaitWaiters(c, 1); err != nil {
 		return err
 	}
-	a.Say("SEM.ACQUIRE", r.key, "HOLDER", "leaves", "WAIT", 600_000)
+	a.MustSend("SEM.ACQUIRE", r.key, "HOLDER", "leaves", "WAIT", 600_000)
 	if err := r.awaitWaiters(c, 2); err != nil {
 		return err
 	}
@@ -179,10 +179,10 @@ func (r *round) handOver(a, b, c *client, first user.Grant) error {
 	if err != nil {
 		return err
 	}
-	if left, err := a.Receive(patience); err != nil || left != nil {
+	if left, err := a.Receive(testTimeout); err != nil || left != nil {
 		return fmt.Errorf("%s: got %v and %v for the canceled waiter, want null", r.key, left, err)
 	}
-	reply, err := b.Receive(patience)
+	reply, err := b.Receive(testTimeout)
 	if err != nil {
 		return fmt.Errorf("%s: waiter: %w", r.key, err)
 	}
@@ -200,7 +200,7 @@ func (r *round) handOver(a, b, c *client, first user.Grant) error {
 }
 
 func (r *round) awaitWaiters(c *client, n int) error {
-	for deadline := time.Now().Add(patience); ; {
+	for deadline := time.Now().Add(testTimeout); ; {
 		page, err := r.do(c, "SEM.WAITERS")
 		if err != nil {
 			return err

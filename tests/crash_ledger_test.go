@@ -106,8 +106,8 @@ func (l *ledger) verify(c *client) {
 func (l *ledger) resolve(c *client) {
 	c.Helper()
 	for _, p := range l.pending {
-		c.Ask("SEM.CANCEL", p.key, p.holder)
-		c.Ask("SEM.RELEASE", p.key, p.holder)
+		c.MustDo("SEM.CANCEL", p.key, p.holder)
+		c.MustDo("SEM.RELEASE", p.key, p.holder)
 	}
 	clear(l.pending)
 }
@@ -132,7 +132,7 @@ func (l *ledger) verifyHolders(c *client, key string, capacity int64) {
 	permits := int64(0)
 	seen := map[[2]string]bool{}
 	for cursor := "0"; ; {
-		page, ok := c.Ask("SEM.HOLDERS", key, "CURSOR", cursor, "COUNT", 100).([]any)
+		page, ok := c.MustDo("SEM.HOLDERS", key, "CURSOR", cursor, "COUNT", 100).([]any)
 		if !ok || len(page) != 2 {
 			c.Fatalf("SEM.HOLDERS: got %v, want a page", page)
 		}
@@ -149,7 +149,7 @@ func (l *ledger) verifyHolders(c *client, key string, capacity int64) {
 			break
 		}
 	}
-	if err := c.Books(key, permits, capacity-permits, 0); err != nil {
+	if err := c.CheckUsage(key, permits, capacity-permits, 0); err != nil {
 		c.Fatalf("after a kill: %v", err)
 	}
 }
@@ -165,10 +165,10 @@ func (l *ledger) releaseMost(c *client) {
 		}
 	}
 	for _, p := range surplus {
-		c.Say("SEM.RELEASE", p.key, p.holder, "TOKEN", p.token)
+		c.MustSend("SEM.RELEASE", p.key, p.holder, "TOKEN", p.token)
 	}
 	for _, p := range surplus {
-		if got := c.Hear(); got != int64(1) {
+		if got := c.MustReceive(); got != int64(1) {
 			c.Fatalf("release of %+v: got %v, want 1", p, got)
 		}
 		delete(l.held, p.id())
@@ -183,6 +183,6 @@ func (l *ledger) drain(t *testing.T, c *client) {
 		c.Want(300, "SEM.RENEW", p.key, p.holder, "LEASE", 300)
 	}
 	for key, capacity := range pools() {
-		testutil.Await(t, func() error { return c.Books(key, 0, capacity, 0) })
+		testutil.Await(t, func() error { return c.CheckUsage(key, 0, capacity, 0) })
 	}
 }

@@ -194,10 +194,10 @@ func (w *worker) do(args ...any) (reply any, broken bool, err error) {
 	if err := w.conn.Send(args...); err != nil {
 		return nil, true, nil
 	}
-	reply, err = w.conn.Receive(patience)
+	reply, err = w.conn.Receive(testTimeout)
 	switch {
 	case err != nil && os.IsTimeout(err):
-		return nil, false, fmt.Errorf("%v: no reply within %v", args, patience)
+		return nil, false, fmt.Errorf("%v: no reply within %v", args, testTimeout)
 	case err != nil:
 		return nil, true, nil
 	}

@@ -14,6 +14,6 @@ func TestStableStoreErrorExitsWithoutStackTrace(t *testing.T) {
 	if err := unix.Prlimit(n.Process.Pid, unix.RLIMIT_FSIZE, &unix.Rlimit{}, nil); err != nil {
 		t.Fatal(err)
 	}
-	dial(t, n).Say("SEM.CREATE", "pool", 1)
+	dial(t, n).MustSend("SEM.CREATE", "pool", 1)
 	wantFailure(t, n, "cannot flush to disk", "cannot write CurrentTerm to raft.db")
 }

@@ -21,17 +21,17 @@ func TestLimitsAreEnforced(t *testing.T) {
 	}
 	refuse := func(code string, args ...any) {
 		t.Helper()
-		a.Say(args...)
-		a.Refused(code)
+		a.MustSend(args...)
+		a.WantError(code)
 	}
 	refuse("ERR", "SEM.ACQUIRE", "pool", "LEASE", 40001)
 	refuse("ERR", "SEM.RENEW", "pool", "a", "LEASE", 40001)
 	refuse("ERR", "SEM.ACQUIRE", "pool", "WAIT", 50001)
 
-	b.Say("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 50000)
-	joined(t, a, "pool", 1)
+	b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 50000)
+	awaitWaiters(t, a, "pool", 1)
 	refuse("QUEUEFULL", "SEM.ACQUIRE", "pool", "HOLDER", "c", "WAIT", 50000)
-	if got := a.Ask("SEM.ACQUIRE", "pool", "HOLDER", "c"); got != nil {
+	if got := a.MustDo("SEM.ACQUIRE", "pool", "HOLDER", "c"); got != nil {
 		t.Errorf("without WAIT: got %v, want none", got)
 	}
 
@@ -45,7 +45,7 @@ func TestLimitsAreEnforced(t *testing.T) {
 
 	c.Want("PONG", "PING")
 	dial(t, n).Want("PONG", "PING")
-	dial(t, n).Refused("ERR") // exceeds --max-clients
+	dial(t, n).WantError("ERR") // exceeds --max-clients
 }
 
 func TestChangedPasswordNeedsNoRestart(t *testing.T) {
@@ -65,6 +65,6 @@ func TestChangedPasswordNeedsNoRestart(t *testing.T) {
 		reply, err := c.Do("AUTH", "secret")
 		return err == nil && reply == resp.Simple("OK")
 	})
-	c.Say("AUTH", "old")
-	c.Refused("WRONGPASS")
+	c.MustSend("AUTH", "old")
+	c.WantError("WRONGPASS")
 }

@@ -19,13 +19,13 @@ func TestGoRedisKeepsItsPositionAcrossRetries(t *testing.T) {
 	holder.Acquire("pool", "HOLDER", "holder", "CAPACITY", 1, "PERSIST")
 	done := make(chan error, 1)
 	go func() { done <- c.Do(t.Context(), "SEM.ACQUIRE", "pool", "HOLDER", "first", "WAIT", 600_000).Err() }()
-	joined(t, holder, "pool", 1)
-	dial(t, n).Say("SEM.ACQUIRE", "pool", "HOLDER", "second", "WAIT", 600_000)
-	joined(t, holder, "pool", 2)
+	awaitWaiters(t, holder, "pool", 1)
+	dial(t, n).MustSend("SEM.ACQUIRE", "pool", "HOLDER", "second", "WAIT", 600_000)
+	awaitWaiters(t, holder, "pool", 2)
 
 	dials := c.PoolStats().Misses
 	testutil.Until(t, "go-redis has reconnected twice", func() bool { return c.PoolStats().Misses >= dials+2 })
-	testutil.Until(t, "it is first again", func() bool { return holder.Ask("SEM.POSITION", "pool", "first") == int64(1) })
+	testutil.Until(t, "it is first again", func() bool { return holder.MustDo("SEM.POSITION", "pool", "first") == int64(1) })
 
 	holder.Want(1, "SEM.CANCEL", "pool", "second")
 	holder.Want(1, "SEM.RELEASE", "pool", "holder")

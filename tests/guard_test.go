@@ -17,10 +17,10 @@ import (
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-// guardScript is the guarded job that docs/clients.md shows.
+// guardScript is the shell example in docs/clients.md.
 const guardScript = "../examples/guard.sh"
 
-// guardLease is the lease of the script under test, in place of its 30 s.
+// guardLease replaces the script's lease of 30 s.
 const guardLease = 6 * time.Second
 
 func read(t *testing.T, path string) string {
@@ -32,22 +32,21 @@ func read(t *testing.T, path string) string {
 	return string(text)
 }
 
-// guard is a run of the script with a node of its own, a capacity of 1, and a shorter lease.
+// guard runs a copy of the script against its own node, with a capacity of 1.
 type guard struct {
 	*testing.T
-	look   *client
-	folder string // its scripts and what they write
+	admin  *client
+	dir    string // its scripts and what they write
 	script *exec.Cmd
 	out    strings.Builder
 }
 
-// newGuard prepares a run of a shell command under guard. The command finds its folder in $FOLDER, and
-// when a file "broken" is there, every call of redis-cli fails.
+// newGuard prepares the script to run a shell command. While the file $FOLDER/broken exists, redis-cli fails.
 func newGuard(t *testing.T, command string) *guard {
 	t.Helper()
 	n := start(t)
-	g := &guard{T: t, look: dial(t, n), folder: t.TempDir()}
-	g.look.Want("OK", "SEM.CREATE", "loader", 1)
+	g := &guard{T: t, admin: dial(t, n), dir: t.TempDir()}
+	g.admin.Want("OK", "SEM.CREATE", "loader", 1)
 	port, err := resp.Port(n.Addr)
 	if err != nil {
 		t.Fatal(err)
@@ -58,20 +57,20 @@ func newGuard(t *testing.T, command string) *guard {
 	if err != nil {
 		t.Fatal(err)
 	}
-	g.write("redis-cli", fmt.Sprintf("#!/bin/sh\n[ ! -e %s/broken ] || { echo >>%[1]s/failures; exit 1; }\nexec %s \"$@\"\n", g.folder, cli))
-	g.script = exec.Command("sh", filepath.Join(g.folder, "guard.sh"), "sh", "-c", command)
-	g.script.Env = append(os.Environ(), "FOLDER="+g.folder, "PATH="+g.folder+":"+os.Getenv("PATH"),
+	g.write("redis-cli", fmt.Sprintf("#!/bin/sh\n[ ! -e %s/broken ] || { echo >>%[1]s/failures; exit 1; }\nexec %s \"$@\"\n", g.dir, cli))
+	g.script = exec.Command("sh", filepath.Join(g.dir, "guard.sh"), "sh", "-c", command)
+	g.script.Env = append(os.Environ(), "FOLDER="+g.dir, "PATH="+g.dir+":"+os.Getenv("PATH"),
 		fmt.Sprintf("REDISCLI=redis-cli -h 127.0.0.1 -p %d", port))
 	g.script.Stdout, g.script.Stderr = &g.out, &g.out
-	// What outlives the script may hold its output open; nobody waits for that.
+	// A child that outlives the script may keep its output open.
 	g.script.WaitDelay = time.Second
 	return g
 }
 
-// edit changes the copy of the script that is run.
+// edit replaces text in the copy of the script.
 func (g *guard) edit(from, to string) {
 	g.Helper()
-	text := read(g.T, filepath.Join(g.folder, "guard.sh"))
+	text := read(g.T, filepath.Join(g.dir, "guard.sh"))
 	if !strings.Contains(text, from) {
 		g.Fatalf("%s does not contain %q", guardScript, from)
 	}
@@ -80,12 +79,11 @@ func (g *guard) edit(from, to string) {
 
 func (g *guard) write(name, text string) {
 	g.Helper()
-	if err := os.WriteFile(filepath.Join(g.folder, name), []byte(text), 0o755); err != nil {
+	if err := os.WriteFile(filepath.Join(g.dir, name), []byte(text), 0o755); err != nil {
 		g.Fatal(err)
 	}
 }
 
-// launch starts the script.
 func (g *guard) launch() {
 	g.Helper()
 	if err := g.script.Start(); err != nil {
@@ -94,7 +92,7 @@ func (g *guard) launch() {
 	g.Cleanup(func() { _ = g.script.Process.Kill() }) // it has ended unless the test failed
 }
 
-// status waits for the end of the script.
+// status waits for the script and returns its exit status.
 func (g *guard) status() int {
 	g.Helper()
 	err := g.script.Wait()
@@ -105,12 +103,12 @@ func (g *guard) status() int {
 	return g.script.ProcessState.ExitCode()
 }
 
-// job waits until a job of stayingJob runs, and returns its process.
-func (g *guard) job() int {
+// awaitJob waits until the job has written its process ID, and returns it.
+func (g *guard) awaitJob() int {
 	g.Helper()
 	var pid int
 	testutil.Await(g.T, func() error {
-		text, err := os.ReadFile(filepath.Join(g.folder, "job"))
+		text, err := os.ReadFile(filepath.Join(g.dir, "job"))
 		if err != nil {
 			return fmt.Errorf("job: %w", err)
 		}
@@ -125,16 +123,16 @@ func (g *guard) job() int {
 	return pid
 }
 
-// stayingJob is a command that runs until it is ended.
-const stayingJob = `echo $$ >"$FOLDER/job.new"; mv "$FOLDER/job.new" "$FOLDER/job"; exec sleep 1000`
+// endlessJob runs until it is killed.
+const endlessJob = `echo $$ >"$FOLDER/job.new"; mv "$FOLDER/job.new" "$FOLDER/job"; exec sleep 1000`
 
-// running says whether there is such a process that has not ended.
+// running reports whether a process exists and is not a zombie.
 func running(pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	return err == nil && !strings.Contains(string(stat), ") Z ")
 }
 
-func (g *guard) gone(pid int) {
+func (g *guard) awaitExit(pid int) {
 	g.Helper()
 	testutil.Await(g.T, func() error {
 		if running(pid) {
@@ -144,10 +142,10 @@ func (g *guard) gone(pid int) {
 	})
 }
 
-// free checks that nothing is held and nobody waits.
-func (g *guard) free() {
+// wantReleased checks that the semaphore has no holders and no waiters.
+func (g *guard) wantReleased() {
 	g.Helper()
-	if err := g.look.Books("loader", 0, 1, 0); err != nil {
+	if err := g.admin.CheckUsage("loader", 0, 1, 0); err != nil {
 		g.Errorf("after the script: %v", err)
 	}
 }
@@ -164,24 +162,24 @@ func TestGuardPassesOnInputOutputAndStatus(t *testing.T) {
 	if got := g.out.String(); got != "rows\n" {
 		t.Errorf("output: got %q, want the input", got)
 	}
-	g.free()
-	if i := g.look.Info("loader"); i["grants_immediate"] != 1 || i["expirations"] != 0 {
-		t.Errorf("books: got %v, want one grant and no expiry", i)
+	g.wantReleased()
+	if i := g.admin.Info("loader"); i["grants_immediate"] != 1 || i["expirations"] != 0 {
+		t.Errorf("SEM.INFO: got %v, want one grant and no expiry", i)
 	}
 }
 
 func TestGuardGivesUpWithoutAPermit(t *testing.T) {
 	t.Parallel()
 	g := newGuard(t, "echo ran")
-	g.look.Acquire("loader", "HOLDER", "other", "PERSIST")
+	g.admin.Acquire("loader", "HOLDER", "other", "PERSIST")
 	g.edit("WAIT 60000", "WAIT 100")
 	g.launch()
 
 	if got := g.status(); got != 75 || !strings.Contains(g.out.String(), "no permit") {
 		t.Errorf("got status %d and %q, want 75 and the reason", got, g.out.String())
 	}
-	g.look.Want(1, "SEM.RELEASE", "loader", "other")
-	g.free()
+	g.admin.Want(1, "SEM.RELEASE", "loader", "other")
+	g.wantReleased()
 }
 
 func TestGuardNamesTheServerThatItCannotReach(t *testing.T) {
@@ -196,11 +194,11 @@ func TestGuardNamesTheServerThatItCannotReach(t *testing.T) {
 	g.launch()
 
 	if got := g.status(); got != 75 || !strings.Contains(g.out.String(), "cannot connect with: redis-cli -p "+port) {
-		t.Errorf("got status %d and %q, want 75 and how the server was to be reached", got, g.out.String())
+		t.Errorf("got status %d and %q, want 75 and the redis-cli command", got, g.out.String())
 	}
 }
 
-func TestGuardWithoutACommandSaysHowItIsUsed(t *testing.T) {
+func TestGuardPrintsUsage(t *testing.T) {
 	t.Parallel()
 	out, err := exec.Command("sh", guardScript).CombinedOutput()
 	var exit *exec.ExitError
@@ -209,13 +207,13 @@ func TestGuardWithoutACommandSaysHowItIsUsed(t *testing.T) {
 	}
 }
 
-func TestGuardEndsItsJobOnASignalAndGivesThePermitBack(t *testing.T) {
+func TestGuardStopsJobAndReleasesOnSignal(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		t.Run(signal.String(), func(t *testing.T) {
 			t.Parallel()
-			g := newGuard(t, stayingJob)
+			g := newGuard(t, endlessJob)
 			g.launch()
-			pid := g.job()
+			pid := g.awaitJob()
 
 			if err := g.script.Process.Signal(signal); err != nil {
 				t.Fatal(err)
@@ -227,28 +225,27 @@ func TestGuardEndsItsJobOnASignalAndGivesThePermitBack(t *testing.T) {
 			if running(pid) {
 				t.Error("the job outlived the script")
 			}
-			g.free()
-			if i := g.look.Info("loader"); i["releases"] != 1 {
+			g.wantReleased()
+			if i := g.admin.Info("loader"); i["releases"] != 1 {
 				t.Errorf("releases: got %d, want 1", i["releases"])
 			}
 		})
 	}
 }
 
-// TestGuardHoldsThePermitUntilTheJobHasEnded gives the job more to do than a lease lasts after the
-// signal.
+// After the signal, the job keeps running for longer than one lease.
 func TestGuardHoldsThePermitUntilTheJobHasEnded(t *testing.T) {
 	t.Parallel()
 	g := newGuard(t, `trap 'stop=1' TERM; stop=; echo $$ >"$FOLDER/job.new"; mv "$FOLDER/job.new" "$FOLDER/job"
 		until [ "$stop" ]; do sleep 1; done; sleep 8`)
 	g.launch()
-	pid := g.job()
+	pid := g.awaitJob()
 	if err := g.script.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 
 	testutil.Await(t, func() error {
-		held := g.look.Info("loader")["in_use"] == 1
+		held := g.admin.Info("loader")["in_use"] == 1
 		switch {
 		case !running(pid):
 			return nil
@@ -260,18 +257,18 @@ func TestGuardHoldsThePermitUntilTheJobHasEnded(t *testing.T) {
 	if got := g.status(); got != 0 {
 		t.Errorf("status: got %d, want the job's", got)
 	}
-	g.free()
-	if i := g.look.Info("loader"); i["expirations"] != 0 || i["renewals"] < 3 {
-		t.Errorf("books: got %v, want no expiry and several renewals", i)
+	g.wantReleased()
+	if i := g.admin.Info("loader"); i["expirations"] != 0 || i["renewals"] < 3 {
+		t.Errorf("SEM.INFO: got %v, want no expiry and several renewals", i)
 	}
 }
 
-func TestGuardLeavesTheLineOnASignal(t *testing.T) {
+func TestGuardStopsWaitingOnSignal(t *testing.T) {
 	t.Parallel()
 	g := newGuard(t, "echo ran")
-	g.look.Acquire("loader", "HOLDER", "other", "PERSIST")
+	g.admin.Acquire("loader", "HOLDER", "other", "PERSIST")
 	g.launch()
-	joined(t, g.look, "loader", 1)
+	awaitWaiters(t, g.admin, "loader", 1)
 
 	if err := g.script.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
@@ -280,38 +277,37 @@ func TestGuardLeavesTheLineOnASignal(t *testing.T) {
 	if got := g.status(); got != 128+int(syscall.SIGTERM) || g.out.Len() != 0 {
 		t.Errorf("got status %d and %q, want 143 and nothing", got, g.out.String())
 	}
-	joined(t, g.look, "loader", 0)
-	g.look.Want(1, "SEM.RELEASE", "loader", "other")
-	g.free()
+	awaitWaiters(t, g.admin, "loader", 0)
+	g.admin.Want(1, "SEM.RELEASE", "loader", "other")
+	g.wantReleased()
 }
 
 func TestGuardRenewsAfterTheWaitBeforeTheJob(t *testing.T) {
 	t.Parallel()
-	g := newGuard(t, stayingJob)
-	g.look.Acquire("loader", "HOLDER", "other", "PERSIST")
+	g := newGuard(t, endlessJob)
+	g.admin.Acquire("loader", "HOLDER", "other", "PERSIST")
 	g.launch()
-	joined(t, g.look, "loader", 1)
-	g.look.Want(1, "SEM.RELEASE", "loader", "other")
+	awaitWaiters(t, g.admin, "loader", 1)
+	g.admin.Want(1, "SEM.RELEASE", "loader", "other")
 
-	pid := g.job()
+	pid := g.awaitJob()
 
-	if i := g.look.Info("loader"); i["grants_waited"] != 1 || i["renewals"] < 1 {
-		t.Errorf("books: got %v, want a grant from the line and a renewal", i)
+	if i := g.admin.Info("loader"); i["grants_waited"] != 1 || i["renewals"] < 1 {
+		t.Errorf("SEM.INFO: got %v, want a grant from the queue and a renewal", i)
 	}
 	if err := g.script.Process.Signal(syscall.SIGTERM); err != nil {
 		t.Fatal(err)
 	}
 	g.status()
-	g.gone(pid)
-	g.free()
+	g.awaitExit(pid)
+	g.wantReleased()
 }
 
-// TestGuardThatIsKilledKeepsThePermitForOneLease ends the script without a chance to clean up.
 func TestGuardThatIsKilledKeepsThePermitForOneLease(t *testing.T) {
 	t.Parallel()
-	g := newGuard(t, stayingJob)
+	g := newGuard(t, endlessJob)
 	g.launch()
-	g.job()
+	g.awaitJob()
 
 	if err := g.script.Process.Kill(); err != nil {
 		t.Fatal(err)
@@ -319,36 +315,35 @@ func TestGuardThatIsKilledKeepsThePermitForOneLease(t *testing.T) {
 	g.status()
 
 	killed := time.Now()
-	if err := g.look.Books("loader", 1, 0, 0); err != nil {
+	if err := g.admin.CheckUsage("loader", 1, 0, 0); err != nil {
 		t.Error(err)
 	}
-	g.look.Acquire("loader", "HOLDER", "next", "WAIT", 60000)
+	g.admin.Acquire("loader", "HOLDER", "next", "WAIT", 60000)
 	if took := time.Since(killed); took > guardLease+time.Second+slowMachineDelay {
 		t.Errorf("the permit was free after %v, want it within the lease of %v", took, guardLease)
 	}
-	if i := g.look.Info("loader"); i["expirations"] != 1 {
+	if i := g.admin.Info("loader"); i["expirations"] != 1 {
 		t.Errorf("expirations: got %d, want 1", i["expirations"])
 	}
 }
 
-// TestGuardOutlivesAFailedCall lets every renewal fail for a while that is shorter than the lease.
-func TestGuardOutlivesAFailedCall(t *testing.T) {
+func TestGuardRetriesAFailedRenewal(t *testing.T) {
 	t.Parallel()
-	g := newGuard(t, stayingJob)
+	g := newGuard(t, endlessJob)
 	g.launch()
-	pid := g.job()
-	renewals := g.look.Info("loader")["renewals"]
+	pid := g.awaitJob()
+	renewals := g.admin.Info("loader")["renewals"]
 	g.write("broken", "")
 	testutil.Await(t, func() error {
-		_, err := os.Stat(filepath.Join(g.folder, "failures"))
+		_, err := os.Stat(filepath.Join(g.dir, "failures"))
 		return err
 	})
-	if err := os.Remove(filepath.Join(g.folder, "broken")); err != nil {
+	if err := os.Remove(filepath.Join(g.dir, "broken")); err != nil {
 		t.Fatal(err)
 	}
 
 	testutil.Await(t, func() error {
-		if got := g.look.Info("loader")["renewals"]; got <= renewals {
+		if got := g.admin.Info("loader")["renewals"]; got <= renewals {
 			return fmt.Errorf("renewals: got %d, want more than %d", got, renewals)
 		}
 		return nil
@@ -361,37 +356,37 @@ func TestGuardOutlivesAFailedCall(t *testing.T) {
 		t.Fatal(err)
 	}
 	g.status()
-	g.free()
+	g.wantReleased()
 }
 
-func TestGuardEndsItsJobBeforeALeaseThatItCannotRenew(t *testing.T) {
+func TestGuardStopsJobBeforeLeaseExpires(t *testing.T) {
 	t.Parallel()
-	g := newGuard(t, stayingJob)
+	g := newGuard(t, endlessJob)
 	g.launch()
-	pid := g.job()
+	pid := g.awaitJob()
 
 	g.write("broken", "")
 
-	g.gone(pid)
-	if err := g.look.Books("loader", 1, 0, 0); err != nil {
-		t.Errorf("the job's lease was over before the job: %v", err)
+	g.awaitExit(pid)
+	if err := g.admin.CheckUsage("loader", 1, 0, 0); err != nil {
+		t.Errorf("the lease expired before the job exited: %v", err)
 	}
 	if got := g.status(); got != 128+int(syscall.SIGTERM) || !strings.Contains(g.out.String(), "lost") {
 		t.Errorf("got status %d and %q, want 143 and the reason", got, g.out.String())
 	}
 }
 
-func TestGuardEndsItsJobAtOnceWhenThePermitIsTaken(t *testing.T) {
+func TestGuardStopsJobWhenPermitIsLost(t *testing.T) {
 	t.Parallel()
-	g := newGuard(t, stayingJob)
+	g := newGuard(t, endlessJob)
 	g.edit("lease=6", "lease=12")
 	g.launch()
-	pid := g.job()
+	pid := g.awaitJob()
 	began := time.Now()
-	holders := g.look.Ask("SEM.HOLDERS", "loader").([]any)[1].([]any)
+	holders := g.admin.MustDo("SEM.HOLDERS", "loader").([]any)[1].([]any)
 	holder := holders[0].([]any)[0]
 
-	g.look.Want(1, "SEM.RELEASE", "loader", holder)
+	g.admin.Want(1, "SEM.RELEASE", "loader", holder)
 
 	if got := g.status(); got != 128+int(syscall.SIGTERM) || running(pid) {
 		t.Errorf("got status %d and a job that runs: %v, want 143 and none", got, running(pid))
@@ -400,5 +395,5 @@ func TestGuardEndsItsJobAtOnceWhenThePermitIsTaken(t *testing.T) {
 	if took := time.Since(began); took > 8*time.Second {
 		t.Errorf("the job went on for %v, want it ended by the next renewal", took)
 	}
-	g.free()
+	g.wantReleased()
 }

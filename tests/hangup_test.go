@@ -16,8 +16,8 @@ func hangUps() []func(c *client) error {
 	}
 }
 
-// joined waits until key has n waiters.
-func joined(t *testing.T, c *client, key string, n int64) {
+// awaitWaiters waits until key has n waiters.
+func awaitWaiters(t *testing.T, c *client, key string, n int64) {
 	t.Helper()
 	testutil.Await(t, func() error {
 		if got := c.Info(key)["waiters"]; got != n {
@@ -37,8 +37,8 @@ func TestReleaseWakesExactlyOneInOrder(t *testing.T) {
 	queue := make([]*client, clients)
 	for i := range queue {
 		queue[i] = dial(t, n)
-		queue[i].Say("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
-		joined(t, a, "pool", int64(i+1))
+		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
+		awaitWaiters(t, a, "pool", int64(i+1))
 	}
 
 	for i, w := range queue[:20] {
@@ -49,7 +49,7 @@ func TestReleaseWakesExactlyOneInOrder(t *testing.T) {
 		}
 		last = g
 	}
-	if err := a.Books("pool", 1, 0, clients-20); err != nil {
+	if err := a.CheckUsage("pool", 1, 0, clients-20); err != nil {
 		t.Fatal(err)
 	}
 	for i, w := range queue[20:] {
@@ -68,18 +68,18 @@ func TestStaleRequestDoesNotSupersedeRetry(t *testing.T) {
 		for _, hangUp := range hangUps() {
 			a.Acquire("pool", "HOLDER", "a")
 			old := dial()
-			old.Say("SEM.ACQUIRE", "pool", "HOLDER", "x", "WAIT", 600000)
-			old.Say("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
-			joined(t, a, "pool", 1)
+			old.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "x", "WAIT", 600000)
+			old.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
+			awaitWaiters(t, a, "pool", 1)
 			b := dial()
-			b.Say("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
-			joined(t, a, "pool", 2)
+			b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
+			awaitWaiters(t, a, "pool", 2)
 
 			if err := hangUp(old); err != nil {
 				t.Fatal(err)
 			}
 
-			joined(t, a, "pool", 1)
+			awaitWaiters(t, a, "pool", 1)
 			a.Want(1, "SEM.RELEASE", "pool", "a")
 			if g := b.Granted(); g.Holder != "b" {
 				t.Errorf("got %+v, want a grant for b", g)
@@ -98,13 +98,13 @@ func TestHangUpJustBeforeTheRelease(t *testing.T) {
 		for round := range 300 {
 			a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
 			b := dial()
-			b.Say("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("b", round), "WAIT", 600000, "LEASE", 600000)
-			joined(t, a, "pool", 1)
+			b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("b", round), "WAIT", 600000, "LEASE", 600000)
+			awaitWaiters(t, a, "pool", 1)
 			if err := hangUps()[round%3](b); err != nil {
 				t.Fatal(err)
 			}
 			a.Want(1, "SEM.RELEASE", "pool", "a")
-			testutil.Await(t, func() error { return a.Books("pool", 0, 1, 0) })
+			testutil.Await(t, func() error { return a.CheckUsage("pool", 0, 1, 0) })
 		}
 	})
 }
@@ -120,8 +120,8 @@ func TestHangUpRacesWithTheRelease(t *testing.T) {
 		holder := fmt.Sprint("b", round)
 		a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
 		b := dial(t, n)
-		b.Say("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", 600000, "LEASE", 600000)
-		joined(t, observer, "pool", 1)
+		b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", 600000, "LEASE", 600000)
+		awaitWaiters(t, observer, "pool", 1)
 		closed := make(chan error)
 		go func() { closed <- hangUps()[round%2](b) }()
 		a.Want(1, "SEM.RELEASE", "pool", "a")
@@ -134,10 +134,10 @@ func TestHangUpRacesWithTheRelease(t *testing.T) {
 			}
 			return nil
 		})
-		if a.Ask("SEM.RELEASE", "pool", holder) == int64(1) {
+		if a.MustDo("SEM.RELEASE", "pool", holder) == int64(1) {
 			kept++
 		}
-		testutil.Await(t, func() error { return observer.Books("pool", 0, 1, 0) })
+		testutil.Await(t, func() error { return observer.CheckUsage("pool", 0, 1, 0) })
 	}
 	t.Logf("the grant was delivered in %d of 1000 rounds", kept)
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-// several is a cluster of server processes. Its methods identify a node by its index in members.
-type several struct {
+// testCluster is a cluster of server processes. Its methods identify a node by its index in members.
+type testCluster struct {
 	*testing.T
 	members []*member
 }
@@ -25,14 +25,14 @@ type member struct {
 	node             *node.Node // the latest process, or nil
 }
 
-// form starts three nodes and waits until all are voters. They are killed when the test ends.
-func form(t *testing.T, flags ...string) *several {
+// startCluster starts three nodes and waits until all are voters. They are killed when the test ends.
+func startCluster(t *testing.T, flags ...string) *testCluster {
 	t.Helper()
 	return startClusterWith(t, func(*member) []string { return flags })
 }
 
 // startClusterWith starts three nodes with individual flags.
-func startClusterWith(t *testing.T, flags func(m *member) []string) *several {
+func startClusterWith(t *testing.T, flags func(m *member) []string) *testCluster {
 	t.Helper()
 	s := launchCluster(t, 3, flags)
 	s.awaitMembers(3)
@@ -40,9 +40,9 @@ func startClusterWith(t *testing.T, flags func(m *member) []string) *several {
 }
 
 // launchCluster starts size nodes and waits until each has logged "ready".
-func launchCluster(t *testing.T, size int, flags func(m *member) []string) *several {
+func launchCluster(t *testing.T, size int, flags func(m *member) []string) *testCluster {
 	t.Helper()
-	s := &several{T: t}
+	s := &testCluster{T: t}
 	t.TempDir() // registers the removal of all directories, which must run after close
 	t.Cleanup(s.close)
 	for range size {
@@ -61,7 +61,7 @@ func launchCluster(t *testing.T, size int, flags func(m *member) []string) *seve
 
 // addMember configures a node without starting it, and returns its index. Each node has its own IP address, so that an
 // outgoing connection cannot take its port while it is down.
-func (s *several) addMember(flags ...string) int {
+func (s *testCluster) addMember(flags ...string) int {
 	s.Helper()
 	i := len(s.members)
 	m := &member{data: filepath.Join(s.TempDir(), "data"), flags: append([]string{"--node-id", fmt.Sprint("n", i)}, flags...)}
@@ -76,7 +76,7 @@ func (s *several) addMember(flags ...string) int {
 }
 
 // peers returns the value for --join.
-func (s *several) peers() string {
+func (s *testCluster) peers() string {
 	var all []string
 	for _, m := range s.members {
 		all = append(all, m.peer)
@@ -85,7 +85,7 @@ func (s *several) peers() string {
 }
 
 // launch starts a node without waiting for it to be ready.
-func (s *several) launch(i int, flags ...string) {
+func (s *testCluster) launch(i int, flags ...string) {
 	s.Helper()
 	m := s.members[i]
 	n, err := node.Launch(binary, m.addr, m.data, append(append([]string{"--peer-listen", m.peer}, m.flags...), flags...)...)
@@ -95,26 +95,26 @@ func (s *several) launch(i int, flags ...string) {
 	m.node = n
 }
 
-func (s *several) awaitReady(i int) {
+func (s *testCluster) awaitReady(i int) {
 	s.Helper()
 	if err := s.members[i].node.Ready(); err != nil {
 		s.Fatal(err)
 	}
 }
 
-func (s *several) start(i int, flags ...string) {
+func (s *testCluster) start(i int, flags ...string) {
 	s.Helper()
 	s.launch(i, flags...)
 	s.awaitReady(i)
 }
 
-func (s *several) kill(i int) {
+func (s *testCluster) kill(i int) {
 	s.Helper()
 	kill(s.T, s.members[i].node)
 }
 
 // wipe deletes the data directory of a stopped node.
-func (s *several) wipe(i int) {
+func (s *testCluster) wipe(i int) {
 	s.Helper()
 	if err := os.RemoveAll(s.members[i].data); err != nil {
 		s.Fatal(err)
@@ -122,7 +122,7 @@ func (s *several) wipe(i int) {
 }
 
 // close kills all nodes, and prints their logs if the test has failed.
-func (s *several) close() {
+func (s *testCluster) close() {
 	for i, m := range s.members {
 		if m.node == nil {
 			continue
@@ -134,12 +134,12 @@ func (s *several) close() {
 	}
 }
 
-func (s *several) dial(i int) *client {
+func (s *testCluster) dial(i int) *client {
 	s.Helper()
 	return dial(s.T, s.members[i].node)
 }
 
-func (s *several) running() []int {
+func (s *testCluster) running() []int {
 	var all []int
 	for i, m := range s.members {
 		if m.node == nil {
@@ -155,7 +155,7 @@ func (s *several) running() []int {
 }
 
 // awaitFailure waits until a node exits with an error status, and returns its log.
-func (s *several) awaitFailure(i int) string {
+func (s *testCluster) awaitFailure(i int) string {
 	s.Helper()
 	testutil.Await(s.T, func() error {
 		for _, running := range s.running() {
@@ -173,7 +173,7 @@ func (s *several) awaitFailure(i int) string {
 }
 
 // list returns a node's reply to SEM.NODE LIST.
-func (s *several) list(i int) ([]map[string]string, error) {
+func (s *testCluster) list(i int) ([]map[string]string, error) {
 	c, err := resp.Dial(s.members[i].addr)
 	if err != nil {
 		return nil, err
@@ -200,7 +200,7 @@ func (s *several) list(i int) ([]map[string]string, error) {
 }
 
 // awaitMembers waits until every running node lists this many reachable voters, including one leader.
-func (s *several) awaitMembers(members int) {
+func (s *testCluster) awaitMembers(members int) {
 	s.Helper()
 	testutil.Await(s.T, func() error {
 		for _, i := range s.running() {
@@ -227,7 +227,7 @@ func (s *several) awaitMembers(members int) {
 }
 
 // self returns a node's own row of SEM.NODE LIST.
-func (s *several) self(i int) (map[string]string, error) {
+func (s *testCluster) self(i int) (map[string]string, error) {
 	all, err := s.list(i)
 	if err != nil {
 		return nil, err
@@ -241,7 +241,7 @@ func (s *several) self(i int) (map[string]string, error) {
 }
 
 // leader waits for a leader and returns it.
-func (s *several) leader() int {
+func (s *testCluster) leader() int {
 	s.Helper()
 	leader := -1
 	testutil.Await(s.T, func() error {
@@ -261,7 +261,7 @@ func (s *several) leader() int {
 }
 
 // followers returns the running nodes except the leader.
-func (s *several) followers() []int {
+func (s *testCluster) followers() []int {
 	s.Helper()
 	leader := s.leader()
 	var all []int

@@ -11,8 +11,8 @@ import (
 	"github.com/semserver/semserver/tests/internal/user"
 )
 
-// patience is the timeout for anything that must happen.
-const patience = user.Patience
+// testTimeout limits the wait for anything that must happen.
+const testTimeout = user.Timeout
 
 // binary is the path of the server, which is built once for all tests.
 var binary string
@@ -91,7 +91,7 @@ func dial(t *testing.T, n *node.Node) *client {
 func (c *client) awaitQueue(key string, holders ...string) {
 	c.Helper()
 	testutil.Await(c.TB, func() error {
-		page, ok := c.Ask("SEM.WAITERS", key).([]any)
+		page, ok := c.MustDo("SEM.WAITERS", key).([]any)
 		if !ok {
 			return fmt.Errorf("got %v, want a page", page)
 		}

@@ -62,7 +62,7 @@ func TestHostileClientsDoNotAffectOthers(t *testing.T) {
 	if limit := 10*baseline + time.Second; attacked > limit {
 		t.Errorf("p99 of a round with hostile clients: got %v, want at most %v", attacked, limit)
 	}
-	if err := c.Books("pool", 0, 2, 0); err != nil {
+	if err := c.CheckUsage("pool", 0, 2, 0); err != nil {
 		t.Error(err)
 	}
 	c.Want("PONG", "PING")
@@ -81,7 +81,7 @@ func runWorkers(t *testing.T, n *node.Node, d time.Duration) time.Duration {
 			for i := 0; time.Now().Before(end); i++ {
 				began := time.Now()
 				holder := fmt.Sprint(w, "-", i)
-				reply, err := c.Do("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", patience.Milliseconds())
+				reply, err := c.Do("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", testTimeout.Milliseconds())
 				if _, invalid := user.AsGrant(reply); err != nil || invalid != nil {
 					t.Errorf("acquire with hostile clients: %v, %v", reply, err)
 					return

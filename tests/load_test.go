@@ -48,7 +48,7 @@ func TestRandomClientsNeverExceedCapacity(t *testing.T) {
 	if checker.grants < loadClients {
 		t.Errorf("grants: got %d, want at least one per client", checker.grants)
 	}
-	testutil.Await(t, func() error { return admin.Books("pool", 0, loadCapacity, 0) })
+	testutil.Await(t, func() error { return admin.CheckUsage("pool", 0, loadCapacity, 0) })
 	t.Logf("%d grants, %d of them dropped by hanging up", checker.grants, checker.dropped)
 }
 
@@ -137,7 +137,7 @@ func (c *randomClient) acquire() error {
 		c.hangUp()
 		return nil
 	}
-	reply, err := c.conn.Receive(patience)
+	reply, err := c.conn.Receive(testTimeout)
 	if err != nil {
 		return fmt.Errorf("acquire with WAIT %d: %w", wait, err)
 	}

@@ -100,7 +100,7 @@ func TestMemberWithDamagedLogDoesNotVote(t *testing.T) {
 	for name, damage := range logDamages() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := form(t)
+			s := startCluster(t)
 			leader, followers := s.leader(), s.followers()
 			damaged, outdated := followers[0], followers[1]
 			s.kill(outdated)
@@ -118,7 +118,7 @@ func TestMemberWithDamagedLogDoesNotVote(t *testing.T) {
 			s.start(leader)
 			s.wipe(damaged)
 			s.start(damaged)
-			if err := s.dial(damaged).Books("pool", 200, 0, 0); err != nil {
+			if err := s.dial(damaged).CheckUsage("pool", 200, 0, 0); err != nil {
 				t.Error(err)
 			}
 		})

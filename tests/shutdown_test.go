@@ -28,14 +28,14 @@ func TestGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
 	queue := make([]*client, 20)
 	for i := range queue {
 		queue[i] = dial(t, n)
-		queue[i].Say("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
+		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
 	}
-	joined(t, a, "pool", int64(len(queue)))
+	awaitWaiters(t, a, "pool", int64(len(queue)))
 
 	stop(t, n)
 	for _, w := range queue {
-		w.Refused("SHUTDOWN")
-		if _, err := w.Receive(patience); err != io.EOF {
+		w.WantError("SHUTDOWN")
+		if _, err := w.Receive(testTimeout); err != io.EOF {
 			t.Fatalf("after SHUTDOWN: got %v, want the connection closed", err)
 		}
 	}
@@ -47,8 +47,8 @@ func TestGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
 	n = startOn(t, n.Addr, data)
 	defer stop(t, n)
 	a = dial(t, n)
-	joined(t, a, "pool", 0) // no waiter reconnects
-	if err := a.Books("pool", 2, 0, 0); err != nil {
+	awaitWaiters(t, a, "pool", 0) // no waiter reconnects
+	if err := a.CheckUsage("pool", 2, 0, 0); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []user.Grant{kept, second} {
@@ -76,20 +76,20 @@ func TestRestartKeepsQueuePositions(t *testing.T) {
 	for i := range queue {
 		names[i] = fmt.Sprint("w", i)
 		queue[i] = dial(t, n)
-		queue[i].Say("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
+		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
 		admin.awaitQueue("pool", names[:i+1]...)
 	}
 
 	stop(t, n)
 	for _, w := range queue {
-		w.Refused("SHUTDOWN")
+		w.WantError("SHUTDOWN")
 	}
 	n = startOn(t, n.Addr, data)
 	defer stop(t, n)
 	admin = dial(t, n)
 
 	for _, i := range []int{3, 1, 4, 0, 2} {
-		dial(t, n).Say("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
+		dial(t, n).MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
 	}
 	admin.awaitReconnects("pool")
 	admin.awaitQueue("pool", names...)
@@ -124,17 +124,17 @@ func TestShutdownSignals(t *testing.T) {
 			n := startOn(t, "127.0.0.1:0", t.TempDir())
 			w := dial(t, n)
 			w.Want("OK", "SEM.CREATE", "pool", 0)
-			w.Say("SEM.ACQUIRE", "pool", "WAIT", 600000)
-			joined(t, dial(t, n), "pool", 1)
+			w.MustSend("SEM.ACQUIRE", "pool", "WAIT", 600000)
+			awaitWaiters(t, dial(t, n), "pool", 1)
 
 			if err := n.Process.Signal(signal); err != nil {
 				t.Fatal(err)
 			}
 
-			w.Refused("SHUTDOWN")
+			w.WantError("SHUTDOWN")
 			select {
 			case <-n.Exited():
-			case <-time.After(patience):
+			case <-time.After(testTimeout):
 				t.Error("the node did not stop")
 			}
 			stop(t, n) // checks the exit status

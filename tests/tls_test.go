@@ -106,12 +106,12 @@ func TestTLSAndPlaintextPorts(t *testing.T) {
 
 	before.Want("OK", "SEM.CREATE", "pool", 1)
 	before.Acquire("pool", "HOLDER", "a")
-	after.Say("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 60000)
-	joined(t, before, "pool", 1)
+	after.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 60000)
+	awaitWaiters(t, before, "pool", 1)
 	before.Want(1, "SEM.RELEASE", "pool", "a")
 	after.Granted()
 
-	list := fmt.Sprint(before.Ask("CLIENT", "LIST"))
+	list := fmt.Sprint(before.MustDo("CLIENT", "LIST"))
 	for _, port := range []string{n.Addr, addr} {
 		if got := strings.Count(list, " laddr="+port+" "); got != 1 {
 			t.Errorf("clients at %s: got %d, want 1:\n%s", port, got, list)

@@ -13,17 +13,17 @@ import (
 // transaction runs commands between MULTI and EXEC, and returns their replies.
 func (c *client) transaction(commands ...[]any) []any {
 	c.Helper()
-	c.Say("MULTI")
+	c.MustSend("MULTI")
 	for _, cmd := range commands {
-		c.Say(cmd...)
+		c.MustSend(cmd...)
 	}
-	c.Say("EXEC")
+	c.MustSend("EXEC")
 	for i := range len(commands) + 1 {
-		if got := fmt.Sprint(c.Hear()); got != "OK" && got != "QUEUED" {
+		if got := fmt.Sprint(c.MustReceive()); got != "OK" && got != "QUEUED" {
 			c.Fatalf("before EXEC, reply %d: got %v", i, got)
 		}
 	}
-	replies, ok := c.Hear().([]any)
+	replies, ok := c.MustReceive().([]any)
 	if !ok || len(replies) != len(commands) {
 		c.Fatalf("EXEC: got %v, want %d replies", replies, len(commands))
 	}
@@ -86,7 +86,7 @@ func infoFields(reply any) map[string]any {
 // A transaction is not split, even if it exceeds the usual size of a log entry.
 func TestLongTransactionIsAtomic(t *testing.T) {
 	t.Parallel()
-	s := form(t)
+	s := startCluster(t)
 	admin := dial(t, s.members[0].node)
 	admin.Want("OK", "SEM.CREATE", "x", 1_000_000)
 	admin.Want("OK", "SEM.CREATE", "y", 1_000_000)
@@ -174,6 +174,6 @@ func TestTransactionIsAtomic(t *testing.T) {
 
 func TestTransactionIsAtomicOnCluster(t *testing.T) {
 	t.Parallel()
-	s := form(t)
+	s := startCluster(t)
 	takePairs(t, s.members[0].node, s.members[1].node, s.members[2].node)
 }

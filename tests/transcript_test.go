@@ -15,7 +15,7 @@ func TestTranscripts(t *testing.T) {
 
 func TestTranscriptsOnCluster(t *testing.T) {
 	t.Parallel()
-	s := form(t)
+	s := startCluster(t)
 	var addrs []string
 	for _, i := range append(s.followers(), s.leader()) {
 		addrs = append(addrs, s.members[i].addr)
@@ -24,7 +24,7 @@ func TestTranscriptsOnCluster(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			transcript.Run(t, "transcript/*.txt", func(t *testing.T, file string) []string {
 				c := dial(t, s.members[0].node)
-				for _, key := range c.Ask("SEM.SCAN", 0).([]any)[1].([]any) {
+				for _, key := range c.MustDo("SEM.SCAN", 0).([]any)[1].([]any) {
 					c.Want(1, "SEM.DELETE", key, "FORCE")
 				}
 				if file == "hangup.txt" { // CLIENT UNBLOCK works within one node

@@ -20,7 +20,7 @@ func dial(t testing.TB, addr string) client {
 // waiters returns the holder IDs in queue order.
 func (c client) waiters(key string) []string {
 	c.Helper()
-	page, ok := c.Ask("SEM.WAITERS", key).([]any)
+	page, ok := c.MustDo("SEM.WAITERS", key).([]any)
 	if !ok || len(page) != 2 {
 		return nil
 	}
@@ -45,7 +45,7 @@ func (c client) awaitQueue(key string, want ...string) {
 // info returns the numeric fields of SEM.INFO, or nil after an error reply.
 func (c client) info(key string) map[string]int64 {
 	c.Helper()
-	reply := c.Ask("SEM.INFO", key)
+	reply := c.MustDo("SEM.INFO", key)
 	pairs, ok := reply.([]any)
 	if !ok {
 		return nil

@@ -72,9 +72,9 @@ func TestResumedLeaderIgnoresStaleState(t *testing.T) {
 	reassigned := c.Acquire("reassigned", "HOLDER", "a", "LEASE", lease.Milliseconds())
 
 	tc.Pause(old)
-	oldClient.Say("SEM.ACQUIRE", "taken", "HOLDER", "late", "LEASE", 60_000)
-	oldClient.Say("SEM.CHECK", "renewed", "a", renewed.Token)
-	oldClient.Say("SEM.RELEASE", "reassigned", "a", "TOKEN", reassigned.Token)
+	oldClient.MustSend("SEM.ACQUIRE", "taken", "HOLDER", "late", "LEASE", 60_000)
+	oldClient.MustSend("SEM.CHECK", "renewed", "a", renewed.Token)
+	oldClient.MustSend("SEM.RELEASE", "reassigned", "a", "TOKEN", reassigned.Token)
 	_, err := tc.AwaitLeader(term)
 	must(t, err)
 	c.Want(60_000, "SEM.RENEW", "renewed", "a", "LEASE", 60_000)
@@ -84,13 +84,13 @@ func TestResumedLeaderIgnoresStaleState(t *testing.T) {
 	<-time.After(lease)
 	tc.Resume(old)
 
-	if got := oldClient.Hear(); got != nil {
+	if got := oldClient.MustReceive(); got != nil {
 		t.Errorf("acquire of a held permit on the old leader: got %v, want null", got)
 	}
-	if got := oldClient.Hear(); got != int64(1) {
+	if got := oldClient.MustReceive(); got != int64(1) {
 		t.Errorf("check of a renewed lease on the old leader: got %v, want 1", got)
 	}
-	if got := oldClient.Hear(); got != int64(0) {
+	if got := oldClient.MustReceive(); got != int64(0) {
 		t.Errorf("release of a reassigned permit on the old leader: got %v, want 0", got)
 	}
 	for i := 1; i <= tc.Size(); i++ {
@@ -112,12 +112,12 @@ func TestMinorityLeaderDoesNotGrant(t *testing.T) {
 			c.Want("OK", "SEM.CREATE", "lock", 1)
 
 			tc.Net.Set(rule, netfault.Partition(3, old)...)
-			oldClient.Say("SEM.ACQUIRE", "lock", "HOLDER", "minority", "LEASE", 60_000)
+			oldClient.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "minority", "LEASE", 60_000)
 			testutil.Await(t, func() error { return checkLeaderAmong(tc, others(tc, old), term) })
 			g := c.Acquire("lock", "HOLDER", "majority", "LEASE", 60_000)
 			tc.Net.Heal()
 
-			if got, err := user.AsGrant(oldClient.Hear()); err == nil {
+			if got, err := user.AsGrant(oldClient.MustReceive()); err == nil {
 				t.Errorf("in the minority: got %+v, want no grant", got)
 			}
 			oldClient.Want(1, "SEM.CHECK", "lock", "majority", g.Token)
@@ -145,11 +145,11 @@ func TestLeaseExpiryAcrossLeaderChanges(t *testing.T) {
 	const lease, transferInterval = 10 * time.Second, 2 * time.Second
 	start := time.Now()
 	c.Acquire("lock", "HOLDER", "dead", "LEASE", lease.Milliseconds())
-	c.Say("SEM.ACQUIRE", "lock", "HOLDER", "next", "WAIT", 60_000)
+	c.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "next", "WAIT", 60_000)
 
 	changes := 0
 	granted := make(chan error, 1)
-	go func() { _, err := user.AsGrant(c.Hear()); granted <- err }()
+	go func() { _, err := user.AsGrant(c.MustReceive()); granted <- err }()
 	for moving := true; moving; {
 		select {
 		case err := <-granted:

@@ -20,7 +20,7 @@ func TestRestartAfterLogTruncation(t *testing.T) {
 	c.Want("OK", "SEM.CREATE", "lock", 2)
 
 	tc.Net.Set(netfault.Rule{Hold: true}, netfault.Partition(3, old)...)
-	oldClient.Say("SEM.ACQUIRE", "lock", "HOLDER", "uncommitted")
+	oldClient.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "uncommitted")
 	testutil.Await(t, func() error { return checkLeaderAmong(tc, others(tc, old), term) })
 	g := c.Acquire("lock", "HOLDER", "a", "LEASE", 60_000)
 	tc.Net.Heal()

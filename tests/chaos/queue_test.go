@@ -20,7 +20,7 @@ func fillQueue(t *testing.T, tc *testcluster.Cluster, nodes ...int) (client, []c
 	for i, node := range nodes {
 		w := dial(t, tc.Addr(node))
 		names = append(names, fmt.Sprint("w", i))
-		w.Say("SEM.ACQUIRE", "lock", "HOLDER", names[i], "LEASE", 60_000, "WAIT", 120_000)
+		w.MustSend("SEM.ACQUIRE", "lock", "HOLDER", names[i], "LEASE", 60_000, "WAIT", 120_000)
 		c.awaitQueue("lock", names...)
 		waiters = append(waiters, w)
 	}
@@ -83,7 +83,7 @@ func TestWaiterKeepsPositionAfterNodeCrash(t *testing.T) {
 			}
 			awaitOrphans(1)
 			reconnected := dial(t, tc.Addr(rest[1]))
-			reconnected.Say("SEM.ACQUIRE", "lock", "HOLDER", "w1", "LEASE", 60_000, "WAIT", 120_000)
+			reconnected.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "w1", "LEASE", 60_000, "WAIT", 120_000)
 			awaitOrphans(0)
 			c.awaitQueue("lock", "w0", "w1", "w2")
 			waiters[1] = reconnected

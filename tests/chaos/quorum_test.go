@@ -28,7 +28,7 @@ func withoutQuorum(t *testing.T, disable func(tc *testcluster.Cluster, i int)) {
 	c.Want("OK", "SEM.CREATE", "lock", 1)
 	g := c.Acquire("lock", "HOLDER", "a", "LEASE", 60_000)
 	before := dial(t, tc.Addr(survivor))
-	before.Say("SEM.ACQUIRE", "lock", "HOLDER", "before", "WAIT", wait.Milliseconds())
+	before.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "before", "WAIT", wait.Milliseconds())
 	start := time.Now()
 	c.awaitQueue("lock", "before")
 
@@ -43,11 +43,11 @@ func withoutQuorum(t *testing.T, disable func(tc *testcluster.Cluster, i int)) {
 		"create": {"SEM.CREATE", "window", 1}, "waiters": {"SEM.WAITERS", "lock"},
 	} {
 		req := pendingRequest{dial(t, tc.Addr(survivor)), hold, time.Now(), desc}
-		req.Say(args...)
+		req.MustSend(args...)
 		pending = append(pending, req)
 	}
 	waiting := pendingRequest{dial(t, tc.Addr(survivor)), wait, time.Now(), "new waiter"}
-	waiting.Say("SEM.ACQUIRE", "lock", "HOLDER", "c", "WAIT", wait.Milliseconds())
+	waiting.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "c", "WAIT", wait.Milliseconds())
 	for _, req := range append(pending, waiting) {
 		req.expectFailure()
 	}

@@ -26,7 +26,7 @@ const (
 	// searchTimeout limits a linearizability check, which usually takes less than a second.
 	searchTimeout = 2 * time.Minute
 	// timeout limits the wait for an expected reply.
-	timeout = user.Patience
+	timeout = user.Timeout
 	// maxFaultGap is the longest pause between two faults.
 	maxFaultGap = time.Second
 	// Limits on the output of a failed round.

@@ -22,9 +22,9 @@ func TestRedisCostDoesNotGrowWithWaiters(t *testing.T) {
 		for i := range waitersEach {
 			holder := fmt.Sprint(key, ".", i)
 			waiters[holder] = s.dial()
-			waiters[holder].Say("SEM.ACQUIRE", key, "HOLDER", holder, "WAIT", forever, "LEASE", forever)
+			waiters[holder].MustSend("SEM.ACQUIRE", key, "HOLDER", holder, "WAIT", forever, "LEASE", forever)
 		}
-		testutil.Await(t, func() error { return c.Books(fmt.Sprint(key), 1, 0, waitersEach) })
+		testutil.Await(t, func() error { return c.CheckUsage(fmt.Sprint(key), 1, 0, waitersEach) })
 	}
 
 	if got := redisStat(t, r, "connected_clients") - 1; got > maxConnections {
@@ -45,7 +45,7 @@ func TestRedisCostDoesNotGrowWithWaiters(t *testing.T) {
 		head := c.waiters(key)[0]
 		c.Want(1, "SEM.RELEASE", key, "first")
 		waiters[head].Granted()
-		must(t, c.Books(key, 1, 0, waitersEach-1))
+		must(t, c.CheckUsage(key, 1, 0, waitersEach-1))
 	}
 }
 

@@ -24,7 +24,7 @@ func TestDataLossRemovesSemaphore(t *testing.T) {
 	forEachDataLoss(t, func(t *testing.T, r *redisd.Server, loseData func()) {
 		f := newFixture(t, r.URL())
 		loseData()
-		f.waiter.Refused("NOSEM")
+		f.waiter.WantError("NOSEM")
 		f.holder.Want(0, "SEM.RENEW", "k", "a")
 		f.holder.Want(0, "SEM.RELEASE", "k", "a")
 		f.holder.Want(0, "SEM.CHECK", "k", "a", f.token)
@@ -116,7 +116,7 @@ func TestWaiterDoesNotRecreateDeletedSemaphore(t *testing.T) {
 	c.Acquire("k", "CAPACITY", 1, "LEASE", forever)
 	local, remote := servers[0].enqueue("a", "CAPACITY", 1), servers[1].enqueue("b", "CAPACITY", 1)
 	c.Want(1, "SEM.DELETE", "k", "FORCE")
-	local.Refused("NOSEM")
-	remote.Refused("NOSEM")
+	local.WantError("NOSEM")
+	remote.WantError("NOSEM")
 	c.wantError("NOSEM", "SEM.INFO", "k")
 }

@@ -53,7 +53,7 @@ func testDeployment(t *testing.T, kind, url string, master *redisd.Server, nodes
 	testCommands(c)
 	c.Want("OK", "SEM.CREATE", "k", 1, "IDLE", 1000)
 	raw := dialRaw(t, master)
-	testutil.Until(t, "the reconciler has deleted the idle semaphore", func() bool { return raw.Ask("EXISTS", raw.permits) == int64(0) })
+	testutil.Until(t, "the reconciler has deleted the idle semaphore", func() bool { return raw.MustDo("EXISTS", raw.permits) == int64(0) })
 
 	for _, r := range nodes {
 		if denied := redisDo(t, r, "ACL", "LOG").([]any); len(denied) > 0 {
@@ -104,7 +104,7 @@ func testCommands(c *client) {
 		c.Want(0, "SEM.CANCEL", key, "unknown")
 		c.Want(0, "SEM.RECONCILE", key)
 		c.Want("[2 1 1]", "SEM.RESIZE", key, 2)
-		if got := fmt.Sprint(c.Ask("SEM.HOLDERS", key)); !strings.Contains(got, g.Holder) {
+		if got := fmt.Sprint(c.MustDo("SEM.HOLDERS", key)); !strings.Contains(got, g.Holder) {
 			c.Errorf("holders of %s: got %s, want %s", key, got, g.Holder)
 		}
 	}
@@ -120,7 +120,7 @@ func testCommands(c *client) {
 func (c *client) scan() (names []string) {
 	c.Helper()
 	for cursor := "0"; ; {
-		reply := c.Ask("SEM.SCAN", cursor)
+		reply := c.MustDo("SEM.SCAN", cursor)
 		page, ok := reply.([]any)
 		if !ok {
 			c.Fatalf("SEM.SCAN: got %v, want a page", reply)

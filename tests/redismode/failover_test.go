@@ -73,7 +73,7 @@ func testMasterCrash(t *testing.T, servers []*server, old *redisd.Server, replic
 	c := servers[0].dial()
 	testutil.Await(t, func() error {
 		c.retry("SEM.RECONCILE", "k")
-		return c.Books("k", 0, l.capacity, 0)
+		return c.CheckUsage("k", 0, l.capacity, 0)
 	})
 	awaitPermits(t, master, l.capacity, 0)
 }

@@ -95,7 +95,7 @@ func (c *rawClient) release(holder string) error {
 // leak loses a permit, like a client that crashes between BRPOP and ZADD.
 func (c *rawClient) leak() {
 	c.Helper()
-	c.Ask("BRPOP", c.permits, 0)
+	c.MustDo("BRPOP", c.permits, 0)
 }
 
 // awaitPermits waits until k has the given numbers of free and held permits in Redis. Permits may be in
@@ -106,7 +106,7 @@ func awaitPermits(t *testing.T, r *redisd.Server, free, held int64) {
 	c := dialRaw(t, r)
 	defer c.Close()
 	testutil.Await(t, func() error {
-		reply := c.Ask("EVAL", script, 2, c.permits, c.holders)
+		reply := c.MustDo("EVAL", script, 2, c.permits, c.holders)
 		err := fmt.Errorf("free and held permits: got %v, want [%d %d]", reply, free, held)
 		got, ok := reply.([]any)
 		if ok && got[0].(int64)+got[1].(int64) > free+held {

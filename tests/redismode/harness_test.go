@@ -89,7 +89,7 @@ func (s *server) enqueue(holder string, options ...any) *client {
 	s.t.Helper()
 	waiter, observer := s.dial(), s.dial()
 	defer observer.Close()
-	waiter.Say(append(acquireCommand(holder), options...)...)
+	waiter.MustSend(append(acquireCommand(holder), options...)...)
 	testutil.Until(s.t, holder+" is queued", func() bool { return slices.Contains(observer.waiters("k"), holder) })
 	return waiter
 }
@@ -105,7 +105,7 @@ type client struct{ *user.Client }
 // wantError runs a command that must fail with the given code, and returns the message.
 func (c *client) wantError(code string, command ...any) string {
 	c.Helper()
-	reply := c.Ask(command...)
+	reply := c.MustDo(command...)
 	if !user.IsError(reply, code) {
 		c.Fatalf("%v: got %v, want %s", command, reply, code)
 	}
@@ -116,7 +116,7 @@ func (c *client) wantError(code string, command ...any) string {
 func (c *client) retry(command ...any) (reply any) {
 	c.Helper()
 	testutil.Await(c.TB, func() error {
-		if reply = c.Ask(command...); unavailable(reply) {
+		if reply = c.MustDo(command...); unavailable(reply) {
 			return fmt.Errorf("%v: %v", command, reply)
 		}
 		return nil
@@ -132,7 +132,7 @@ func unavailable(reply any) bool {
 // waiters returns the holders on the first page of SEM.WAITERS.
 func (c *client) waiters(key string) (holders []string) {
 	c.Helper()
-	reply := c.Ask("SEM.WAITERS", key, "COUNT", 100)
+	reply := c.MustDo("SEM.WAITERS", key, "COUNT", 100)
 	page, ok := reply.([]any)
 	if !ok {
 		c.Fatalf("SEM.WAITERS %s: got %v, want a page", key, reply)
@@ -147,7 +147,7 @@ func (c *client) waiters(key string) (holders []string) {
 func (c *client) awaitInfo(section, want string) {
 	c.Helper()
 	testutil.Await(c.TB, func() error {
-		if got := fmt.Sprint(c.Ask("INFO", section)); !strings.Contains(got, want) {
+		if got := fmt.Sprint(c.MustDo("INFO", section)); !strings.Contains(got, want) {
 			return fmt.Errorf("INFO %s does not contain %q:\n%s", section, want, got)
 		}
 		return nil
@@ -163,7 +163,7 @@ func pipeline(conn *resp.Conn, commands ...[]any) ([]any, error) {
 	_, err := conn.Write(buf)
 	replies := make([]any, len(commands))
 	for i := 0; i < len(replies) && err == nil; i++ {
-		replies[i], err = conn.Receive(user.Patience)
+		replies[i], err = conn.Receive(user.Timeout)
 	}
 	return replies, err
 }

@@ -99,7 +99,7 @@ func TestUncertainAcquireCanBeRetriedAtAnotherServer(t *testing.T) {
 	first.Want("OK", "SEM.CREATE", "k", 1)
 
 	p.DropReplies()
-	if got := first.Ask("SEM.ACQUIRE", "k", "HOLDER", "a", "LEASE", forever); !unavailable(got) {
+	if got := first.MustDo("SEM.ACQUIRE", "k", "HOLDER", "a", "LEASE", forever); !unavailable(got) {
 		t.Fatalf("got %v, want UNCERTAIN or CLUSTERDOWN", got)
 	}
 	g := second.Acquire("k", "HOLDER", "a", "LEASE", forever)

@@ -44,10 +44,10 @@ func (f *fixture) wantClusterDown(commands [][]any) {
 	clients := make([]*client, len(commands))
 	for i, command := range commands {
 		clients[i] = f.server.dial()
-		clients[i].Say(command...)
+		clients[i].MustSend(command...)
 	}
 	for i, c := range clients {
-		if got := c.Hear(); !user.IsError(got, "CLUSTERDOWN") {
+		if got := c.MustReceive(); !user.IsError(got, "CLUSTERDOWN") {
 			f.t.Errorf("%v: got %v, want CLUSTERDOWN", commands[i], got)
 		}
 	}
@@ -59,11 +59,11 @@ func TestWaitEndsWhileRedisIsDown(t *testing.T) {
 	r := redisd.Run(t, redisd.Durable()...)
 	f := newFixture(t, r.URL())
 	queued, start := f.server.dial(), time.Now()
-	queued.Say("SEM.ACQUIRE", "k", "HOLDER", "c", "WAIT", wait.Milliseconds(), "LEASE", forever)
-	testutil.Await(t, func() error { return f.holder.Books("k", 1, 0, 2) })
+	queued.MustSend("SEM.ACQUIRE", "k", "HOLDER", "c", "WAIT", wait.Milliseconds(), "LEASE", forever)
+	testutil.Await(t, func() error { return f.holder.CheckUsage("k", 1, 0, 2) })
 	r.Kill()
 
-	queued.Refused("UNCERTAIN") // another server may have granted it a permit
+	queued.WantError("UNCERTAIN") // another server may have granted it a permit
 	if took := time.Since(start); took < wait {
 		t.Errorf("WAIT ended after %v, want at least %v", took, wait)
 	}
@@ -105,11 +105,11 @@ func TestRetryResolvesRequestsToPausedRedis(t *testing.T) {
 	release := []any{"SEM.RELEASE", "k", "a", "TOKEN", f.token}
 
 	must(t, r.Pause())
-	c.Say(acquire...)
-	if got := f.holder.Ask(release...); !unavailable(got) {
+	c.MustSend(acquire...)
+	if got := f.holder.MustDo(release...); !unavailable(got) {
 		t.Errorf("release: got %v, want CLUSTERDOWN or UNCERTAIN", got)
 	}
-	if got := c.Hear(); !user.IsError(got, "CLUSTERDOWN") && !strings.HasPrefix(fmt.Sprint(got), "UNCERTAIN holder x") {
+	if got := c.MustReceive(); !user.IsError(got, "CLUSTERDOWN") && !strings.HasPrefix(fmt.Sprint(got), "UNCERTAIN holder x") {
 		t.Errorf("acquire: got %v, want CLUSTERDOWN or UNCERTAIN holder x", got)
 	}
 	must(t, r.Resume())
@@ -117,7 +117,7 @@ func TestRetryResolvesRequestsToPausedRedis(t *testing.T) {
 	_, err := user.AsGrant(c.retry(acquire...))
 	must(t, err)
 	c.Want(1, "SEM.RELEASE", "other", "x")
-	must(t, c.Books("other", 0, 1, 0))
+	must(t, c.CheckUsage("other", 0, 1, 0))
 	f.holder.retry(release...)
 	f.waiter.Granted()
 	f.waiter.Want(1, "SEM.RELEASE", "k", "b")

@@ -59,7 +59,7 @@ func TestQueueCommandsCoverAllServers(t *testing.T) {
 	g := c.Acquire("k", "CAPACITY", 1, "LEASE", forever)
 	z, y, x := servers[0].enqueue("z"), servers[1].enqueue("y"), servers[0].enqueue("x")
 
-	must(t, c.Books("k", 1, 0, 3))
+	must(t, c.CheckUsage("k", 1, 0, 3))
 	if got, want := c.waiters("k"), []string{"z", "y", "x"}; !slices.Equal(got, want) {
 		t.Errorf("SEM.WAITERS: got %v, want %v", got, want)
 	}
@@ -67,11 +67,11 @@ func TestQueueCommandsCoverAllServers(t *testing.T) {
 	c.wantError("QUEUEFULL", acquireCommand("w")...)
 
 	c.Want(1, "SEM.CANCEL", "k", "y")
-	if got := y.Hear(); got != nil {
+	if got := y.MustReceive(); got != nil {
 		t.Errorf("canceled waiter: got %v, want null", got)
 	}
 	retried := servers[1].enqueue("z")
-	z.Refused("SUPERSEDED")
+	z.WantError("SUPERSEDED")
 	awaitQueue(t, r, "z", "x")
 	must(t, x.Close())
 	awaitQueue(t, r, "z")

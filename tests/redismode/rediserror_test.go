@@ -49,7 +49,7 @@ func TestOutOfMemoryRejectsOnlyNewWork(t *testing.T) {
 	}
 	c.Want(forever, "SEM.RENEW", "other", "x")
 	c.Want(1, "SEM.RELEASE", "other", "x")
-	must(t, c.Books("other", 0, 2, 0))
+	must(t, c.CheckUsage("other", 0, 2, 0))
 
 	f.handOver()
 
@@ -76,7 +76,7 @@ func TestKeyOfWrongTypeIsNeverModified(t *testing.T) {
 			{"SEM.DELETE", name},
 			{"SEM.DELETE", name, "FORCE"},
 		} {
-			if got := c.Ask(command...); alwaysNeeded && !user.IsError(got, "WRONGTYPE") {
+			if got := c.MustDo(command...); alwaysNeeded && !user.IsError(got, "WRONGTYPE") {
 				t.Errorf("%v: got %v, want WRONGTYPE", command, got)
 			}
 			if got := redisDo(t, r, "GET", key); got != "foreign" {
@@ -106,13 +106,13 @@ func TestWaiterSurvivesBusyRedis(t *testing.T) {
 	r := redisd.Run(t, "--busy-reply-threshold", "200")
 	f := newFixture(t, r.URL())
 	raw := dialRaw(t, r)
-	raw.Say("EVAL", "while true do end", 0)
+	raw.MustSend("EVAL", "while true do end", 0)
 	testutil.Until(t, "Redis is busy", func() bool { _, err := r.Do("PING"); return err != nil })
 	f.holder.wantError("BACKEND", "SEM.RELEASE", "k", "a")
 
 	redisDo(t, r, "SCRIPT", "KILL")
-	raw.Refused("ERR")
-	testutil.Until(t, "the next health check has passed", func() bool { return !user.IsError(f.holder.Ask("SEM.INFO", "k"), "BACKEND") })
+	raw.WantError("ERR")
+	testutil.Until(t, "the next health check has passed", func() bool { return !user.IsError(f.holder.MustDo("SEM.INFO", "k"), "BACKEND") })
 	f.handOver()
 	awaitPermits(t, r, 1, 0)
 }

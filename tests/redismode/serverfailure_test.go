@@ -86,7 +86,7 @@ func TestWaiterKeepsPositionAtAnotherServer(t *testing.T) {
 		"SIGKILL": func(f *fixture) { f.server.kill() },
 		"SIGTERM": func(f *fixture) {
 			must(f.t, f.server.Process.Signal(syscall.SIGTERM))
-			f.waiter.Refused("SHUTDOWN")
+			f.waiter.WantError("SHUTDOWN")
 			<-f.server.Exited()
 		},
 	} {

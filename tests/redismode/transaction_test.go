@@ -18,7 +18,7 @@ func TestTransactionRunsInOrder(t *testing.T) {
 	} {
 		c.Want("QUEUED", command...)
 	}
-	got, ok := c.Ask("EXEC").([]any)
+	got, ok := c.MustDo("EXEC").([]any)
 	if !ok || len(got) != 11 {
 		t.Fatalf("EXEC: got %v, want eleven replies", got)
 	}

@@ -71,7 +71,7 @@ func (s *server) restart() { s.Node = must(node.Start(semserver, s.Addr, s.dataD
 func (s *server) do(args ...any) any {
 	c := user.Dial(s.t, s.Addr)
 	defer c.Close()
-	return c.Ask(args...)
+	return c.MustDo(args...)
 }
 
 // occupy takes the permit, and returns a function that releases it.

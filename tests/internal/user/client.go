@@ -8,8 +8,8 @@ import (
 	"github.com/semserver/semserver/tests/internal/resp"
 )
 
-// Patience bounds the wait for a reply. It is generous, so that a slow machine does not fail a test.
-const Patience = 40 * time.Second
+// Timeout bounds the wait for a reply. It is generous, so that a slow machine does not fail a test.
+const Timeout = 40 * time.Second
 
 // Client is a connection that fails the test on any I/O error. It is not safe for concurrent use.
 type Client struct {
@@ -28,35 +28,35 @@ func Dial(t testing.TB, addr string) *Client {
 	return &Client{TB: t, Conn: c}
 }
 
-// Say sends a command without waiting for its reply.
-func (c *Client) Say(args ...any) {
+// MustSend sends a command without waiting for its reply.
+func (c *Client) MustSend(args ...any) {
 	c.Helper()
 	if err := c.Send(args...); err != nil {
 		c.Fatalf("%v: %v", args, err)
 	}
 }
 
-// Hear reads a reply.
-func (c *Client) Hear() any {
+// MustReceive reads a reply.
+func (c *Client) MustReceive() any {
 	c.Helper()
-	reply, err := c.Receive(Patience)
+	reply, err := c.Receive(Timeout)
 	if err != nil {
 		c.Fatalf("reply: %v", err)
 	}
 	return reply
 }
 
-// Ask sends a command and returns its reply.
-func (c *Client) Ask(args ...any) any {
+// MustDo sends a command and returns its reply.
+func (c *Client) MustDo(args ...any) any {
 	c.Helper()
-	c.Say(args...)
-	return c.Hear()
+	c.MustSend(args...)
+	return c.MustReceive()
 }
 
 // Want sends a command and checks that the reply prints the same as want.
 func (c *Client) Want(want any, args ...any) {
 	c.Helper()
-	if got := fmt.Sprint(c.Ask(args...)); got != fmt.Sprint(want) {
+	if got := fmt.Sprint(c.MustDo(args...)); got != fmt.Sprint(want) {
 		c.Fatalf("%v: got %v, want %v", args, got, want)
 	}
 }
@@ -64,24 +64,24 @@ func (c *Client) Want(want any, args ...any) {
 // Acquire sends SEM.ACQUIRE and expects a grant.
 func (c *Client) Acquire(args ...any) Grant {
 	c.Helper()
-	c.Say(append([]any{"SEM.ACQUIRE"}, args...)...)
+	c.MustSend(append([]any{"SEM.ACQUIRE"}, args...)...)
 	return c.Granted()
 }
 
 // Granted reads a reply that must be a grant.
 func (c *Client) Granted() Grant {
 	c.Helper()
-	g, err := AsGrant(c.Hear())
+	g, err := AsGrant(c.MustReceive())
 	if err != nil {
 		c.Fatal(err)
 	}
 	return g
 }
 
-// Refused reads a reply that must be an error with the given code, and returns its text.
-func (c *Client) Refused(code string) string {
+// WantError reads a reply that must be an error with the given code, and returns its text.
+func (c *Client) WantError(code string) string {
 	c.Helper()
-	reply := c.Hear()
+	reply := c.MustReceive()
 	if !IsError(reply, code) {
 		c.Fatalf("got %v, want an error %s", reply, code)
 	}
@@ -97,7 +97,7 @@ func IsError(reply any, code string) bool {
 // Info returns the integer fields of SEM.INFO.
 func (c *Client) Info(key string) map[string]int64 {
 	c.Helper()
-	reply := c.Ask("SEM.INFO", key)
+	reply := c.MustDo("SEM.INFO", key)
 	flat, ok := reply.([]any)
 	if !ok {
 		c.Fatalf("SEM.INFO %s: got %v, want fields", key, reply)
@@ -111,8 +111,8 @@ func (c *Client) Info(key string) map[string]int64 {
 	return fields
 }
 
-// Books returns an error unless the semaphore has the given counts.
-func (c *Client) Books(key string, inUse, available, waiters int64) error {
+// CheckUsage returns an error unless the semaphore has the given counts.
+func (c *Client) CheckUsage(key string, inUse, available, waiters int64) error {
 	c.Helper()
 	i := c.Info(key)
 	got := [3]int64{i["in_use"], i["available"], i["waiters"]}
