@@ -3,7 +3,8 @@ package server
 import (
 	"reflect"
 	"strconv"
-	"strings"
+
+	"github.com/tidwall/redcon"
 )
 
 // Reply types for writer.value. RESP2 has only the first two, and gets a bulk string or an array for the others.
@@ -19,7 +20,7 @@ type (
 
 const statusOK = status("OK")
 
-// writer encodes replies into a buffer.
+// writer encodes replies into a buffer. It adds the RESP3 types that redcon lacks.
 type writer struct {
 	pool  *bufferPool
 	resp3 bool
@@ -41,7 +42,7 @@ func (w *writer) value(v any) {
 	case string:
 		w.bulk(v)
 	case status:
-		w.line("+", string(v))
+		w.buf = redcon.AppendString(w.buffer(), string(v))
 	case verbatim:
 		w.verbatim(string(v))
 	case array:
@@ -67,13 +68,10 @@ func (w *writer) aggregate(kind byte, n int, elements []any) {
 	}
 }
 
-func (w *writer) integer(n int64)   { w.header(':', n) }
-func (w *writer) arrayHeader(n int) { w.header('*', int64(n)) }
+func (w *writer) integer(n int64)   { w.buf = redcon.AppendInt(w.buffer(), n) }
+func (w *writer) arrayHeader(n int) { w.buf = redcon.AppendArray(w.buffer(), n) }
 
-func (w *writer) bulk(s string) {
-	w.header('$', int64(len(s)))
-	w.buf = append(append(w.buf, s...), '\r', '\n')
-}
+func (w *writer) bulk(s string) { w.buf = redcon.AppendBulkString(w.buffer(), s) }
 
 func (w *writer) verbatim(s string) {
 	if !w.resp3 {
@@ -86,14 +84,14 @@ func (w *writer) verbatim(s string) {
 
 // error replaces line breaks, because the text may quote a client's input.
 func (w *writer) error(text string) {
-	w.line("-", strings.ReplaceAll(strings.ReplaceAll(text, "\r", " "), "\n", " "))
+	w.buf = redcon.AppendError(w.buffer(), text)
 }
 
 func (w *writer) null() {
 	if w.resp3 {
 		w.line("_", "")
 	} else {
-		w.header('$', -1)
+		w.buf = redcon.AppendNull(w.buffer())
 	}
 }
 
@@ -108,10 +106,6 @@ func nullArray(resp3 bool) string {
 }
 
 func (w *writer) header(kind byte, n int64) {
-	if 0 <= n && n <= 9 {
-		w.buf = append(w.buffer(), kind, byte('0'+n), '\r', '\n')
-		return
-	}
 	w.buf = append(strconv.AppendInt(append(w.buffer(), kind), n, 10), '\r', '\n')
 }
 

@@ -34,7 +34,7 @@ var arrows = map[string][]string{
 	"redisbackend":        {"/redisbackend/conn", "/redisbackend/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/redis/go-redis"},
 	"redisbackend/script": {"/semaphore", "github.com/tinylib/msgp"},
 	"redisbackend/conn":   {"github.com/redis/go-redis"},
-	"server":              {"/internal/glob", "/internal/filewatch", "/semaphore", "/server/acl", "github.com/prometheus", "golang.org/x/sys"},
+	"server":              {"/internal/glob", "/internal/filewatch", "/semaphore", "/server/acl", "github.com/tidwall/redcon", "github.com/prometheus", "golang.org/x/sys"},
 	"server/acl":          {"/internal/glob"},
 	"httpapi":             {"github.com/prometheus/client_golang"},
 	"client":              {"/internal/resp", "/semaphore", "golang.org/x/sys"},
