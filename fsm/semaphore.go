@@ -97,7 +97,7 @@ func (m *sem) usage() semaphore.Usage {
 func (m *sem) tooLarge(n int64) bool { return m.rec.capacity > 0 && n > m.rec.capacity }
 
 func tooMany(permits, capacity int64) *semaphore.Error {
-	return semaphore.Errorf(semaphore.CodeTooMany, "%d permits asked for, and the capacity is %d", permits, capacity)
+	return semaphore.Errorf(semaphore.CodeTooMany, "%d permits requested, but the capacity is %d", permits, capacity)
 }
 
 // waiter returns the waiter of a holder, or nil.

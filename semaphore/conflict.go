@@ -44,7 +44,7 @@ func (r Create) Conflict(capacity int64, stored Settings) *Error {
 			exists, requested = append(exists, s.stored.format(s.name)), append(requested, s.given.format(s.name))
 		}
 	}
-	return Errorf(CodeConflict, "this semaphore exists with %s; asked for was %s", strings.Join(exists, ", "), strings.Join(requested, ", "))
+	return Errorf(CodeConflict, "this semaphore exists with %s, not %s", strings.Join(exists, ", "), strings.Join(requested, ", "))
 }
 
 // format returns a setting as it appears on the wire, in milliseconds.

@@ -69,10 +69,10 @@ var (
 
 // Uncertain returns the error for a holder's request that may or may not have been applied.
 func Uncertain(holder string) *Error {
-	return Errorf(CodeUncertain, "holder %s the outcome is not known; repeat the request with this HOLDER, or SEM.CANCEL and then SEM.RELEASE it", holder)
+	return Errorf(CodeUncertain, "holder %s (outcome unknown): retry with this HOLDER, or send SEM.CANCEL and then SEM.RELEASE", holder)
 }
 
 // UncertainAbout is like Uncertain for a request that has no holder.
 func UncertainAbout(key string) *Error {
-	return Errorf(CodeUncertain, "the outcome is not known; ask for the state of %q before you go on", key)
+	return Errorf(CodeUncertain, "outcome unknown; check SEM.INFO %q before you retry", key)
 }

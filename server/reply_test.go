@@ -33,7 +33,7 @@ func TestWriteReply(t *testing.T) {
 		{"a wrapped error", call{request: acquire}, semaphore.Reply{Err: fmt.Errorf("step: %w", semaphore.ErrDown)}, "-CLUSTERDOWN no leader can be reached; the request was not applied\r\n"},
 		{"an error without a code is UNCERTAIN", call{request: acquire}, semaphore.Reply{Err: errors.New("boom")}, "-UNCERTAIN internal error: boom\r\n"},
 		{"an error is one line", call{request: acquire}, semaphore.Reply{Err: semaphore.Uncertain("a\r\n+OK")},
-			"-UNCERTAIN holder a  +OK the outcome is not known; repeat the request with this HOLDER, or SEM.CANCEL and then SEM.RELEASE it\r\n"},
+			"-UNCERTAIN holder a  +OK (outcome unknown): retry with this HOLDER, or send SEM.CANCEL and then SEM.RELEASE\r\n"},
 		{"cursors are strings", call{request: create}, semaphore.Reply{Value: &semaphore.KeyPage{Next: 1<<64 - 1, Keys: []string{"\x00\r\n"}}},
 			"*2\r\n$20\r\n18446744073709551615\r\n*1\r\n$3\r\n\x00\r\n\r\n"},
 	} {

@@ -105,7 +105,7 @@ end
 -- size_error rejects a request that can never fit. Capacity 0 is a pause, in which any request may wait.
 function size_error(permits, capacity)
   if capacity > 0 and permits > capacity then
-    return format('TOOMANY %d permits asked for, and the capacity is %d', permits, capacity)
+    return format('TOOMANY %d permits requested, but the capacity is %d', permits, capacity)
   end
 end
 
