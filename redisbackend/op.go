@@ -17,10 +17,10 @@ type op struct {
 	batch *sync.WaitGroup  // what Do waits on
 	wait  *wait            // set for an Acquire with a WAIT
 
-	firstInBatch bool
-	sent         bool             // Redis may have executed it
-	finished     bool             // it has its final reply, and is not sent again
-	reclaimed    semaphore.Number // for a Reconcile: permits that expiry freed while the op was deferred
+	leadingRelease bool             // a Release that only releases precede in its batch
+	sent           bool             // Redis may have executed it
+	finished       bool             // it has its final reply, and is not sent again
+	reclaimed      semaphore.Number // for a Reconcile: permits that expiry freed while the op was deferred
 }
 
 // wait is the part of an op that outlives Do.
@@ -57,7 +57,7 @@ func releasesFirst(ops []*op) {
 	for i, o := range ops {
 		if o.reply == nil {
 			front = i + 1 // no client is blocked on it, so it is not concurrent with later requests
-		} else if _, ok := o.Request.(semaphore.Release); ok && o.firstInBatch {
+		} else if o.leadingRelease {
 			copy(ops[front+1:], ops[front:i])
 			ops[front] = o
 			front++

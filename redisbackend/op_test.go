@@ -9,10 +9,10 @@ import (
 )
 
 func TestReleasesPassOnlyConcurrentRequests(t *testing.T) {
-	client := func(request any, first bool) *op {
-		return &op{Op: script.Op{Request: request}, reply: new(semaphore.Reply), firstInBatch: first}
+	client := func(request any, leading bool) *op {
+		return &op{Op: script.Op{Request: request}, reply: new(semaphore.Reply), leadingRelease: leading}
 	}
-	leave, acquire := internalOp(script.Leave{}), client(semaphore.Acquire{}, true)
+	leave, acquire := internalOp(script.Leave{}), client(semaphore.Acquire{}, false)
 	pipelined, concurrent := client(semaphore.Release{}, false), client(semaphore.Release{}, true)
 	ops := []*op{leave, acquire, pipelined, concurrent}
 	releasesFirst(ops)

@@ -52,7 +52,9 @@ func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, b
 		w := ws.lock(requests[i].Semaphore())
 		for ; i < len(requests) && requests[i].Semaphore() == w.name; i++ {
 			o := &ops[i]
-			o.Request, o.reply, o.batch, o.firstInBatch = requests[i], &replies[i], &batch, i == 0
+			o.Request, o.reply, o.batch = requests[i], &replies[i], &batch
+			_, isRelease := o.Request.(semaphore.Release)
+			o.leadingRelease = isRelease && (i == 0 || ops[i-1].leadingRelease)
 			w.add(o, began)
 		}
 		if w.claimCall() {
