@@ -19,9 +19,9 @@ import (
 const (
 	// probeBatch is the number of semaphores that are probed in one round trip.
 	probeBatch = 500
-	// probePause is the pause per probed semaphore. A probe costs Redis about 8 µs, so this keeps the reconciler
+	// probePause is the pause per probed semaphore. A probe costs Redis about 10 µs, so this keeps the reconciler
 	// near 0.5 % of its time.
-	probePause = 1500 * time.Microsecond
+	probePause = 2 * time.Millisecond
 	// watchers is the number of connections that may watch a semaphore with missing permits.
 	watchers = 8
 )
