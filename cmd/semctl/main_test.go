@@ -19,7 +19,9 @@ import (
 	"github.com/semserver/semserver/server"
 )
 
-func TestMain(m *testing.M) { testscript.Main(m, map[string]func(){"semctl": main}) }
+func TestMain(m *testing.M) {
+	testscript.Main(m, map[string]func(){"semctl": main, "sem-watchdog": main})
+}
 
 // TestScripts runs the terminal sessions in testdata, each against its own in-memory server.
 // Besides the commands of package testscript, a session can use:

@@ -48,9 +48,30 @@ func TestLeftoverProcessesEndBeforeRelease(t *testing.T) {
 	}
 }
 
+// findSibling is a script that writes the process ID of the watchdog to a file.
+const findSibling = `grep -ls "^PPid:.$PPID$" /proc/[0-9]*/status | cut -d/ -f3 | grep -vx $$ >watchdog`
+
+func TestKillingSemctlByNameSparesWatchdog(t *testing.T) {
+	t.Parallel()
+	script := findSibling + "; cd /proc/$(cat watchdog) && ! grep semctl comm cmdline"
+	job(t, start(t).Addr, "", script).start().wantExit(0)
+}
+
+func TestJobStartsAfterSemctlIsDeleted(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	release := s.occupy()
+	p := command(t, s.Addr, `sh -c 'cp "$0" copy && exec ./copy run --sem jobs -- true' "$0"`, semctl).start()
+	s.await("waiters", 1)
+	if err := os.Remove(p.Dir + "/copy"); err != nil {
+		t.Fatal(err)
+	}
+	release()
+	p.wantExit(0)
+}
+
 func TestWatchdogExitsWithSemctl(t *testing.T) {
 	t.Parallel()
-	const findSibling = `grep -ls "^PPid:.$PPID$" /proc/[0-9]*/status | cut -d/ -f3 | grep -vx $$ >watchdog`
 	p := job(t, start(t).Addr, "--lease 1h", findSibling).start().wantExit(0)
 	awaitDeath(t, p.readPID("watchdog"))
 }

@@ -18,6 +18,10 @@ import (
 // WatchdogCommand is the hidden semctl command that must call [Watchdog].
 const WatchdogCommand = "__watchdog"
 
+// watchdogName is the watchdog's name in process lists. It does not contain "semctl", so that the
+// watchdog survives "pkill -9 -f semctl".
+const watchdogName = "sem-watchdog"
+
 // watchdog is semctl's end of a pipe to the watchdog process.
 //
 // Each line on the pipe is "TARGET DEADLINE" and replaces the previous one. TARGET is an argument for
@@ -26,7 +30,7 @@ const WatchdogCommand = "__watchdog"
 type watchdog struct{ pipe *os.File }
 
 func startWatchdog() (*watchdog, error) {
-	self, err := os.Executable()
+	self, err := executable()
 	if err != nil {
 		return nil, err
 	}
@@ -36,7 +40,7 @@ func startWatchdog() (*watchdog, error) {
 	}
 	defer func() { _ = r.Close() }()
 	cmd := exec.Cmd{
-		Path: self, Args: []string{"semctl", WatchdogCommand}, Stdin: r,
+		Path: self, Args: []string{watchdogName, WatchdogCommand}, Stdin: r,
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true}, // out of reach of signals to our group
 	}
 	if err := cmd.Start(); err != nil {
