@@ -23,6 +23,15 @@ func TestSignalsReachEveryProcessOfTheJob(t *testing.T) {
 	}
 }
 
+func TestSignalEndsStoppedJob(t *testing.T) {
+	t.Parallel()
+	p := job(t, start(t).Addr, "", `(until grep -q stopped /proc/$$/status; do sleep 0.05; done; echo $$ >pid) & kill -STOP $$`).start()
+	pid := p.readPID("pid")
+	p.Process.Signal(syscall.SIGTERM)
+	awaitDeath(t, pid)
+	p.wantExit(143)
+}
+
 func TestIgnoredSignalStaysIgnored(t *testing.T) {
 	t.Parallel()
 	p := command(t, start(t).Addr, `nohup semctl run --sem jobs -- sh -c 'kill -HUP $PPID $$; sleep 0.2'`)

@@ -82,9 +82,12 @@ func (s *supervisor) loop() {
 		s.job.relayStop()
 		select {
 		case sig := <-s.signals:
-			if slices.Contains(forwardedSignals(), sig) {
+			switch {
+			case slices.Contains(stopSignals(), sig):
+				s.send(sig.(syscall.Signal), syscall.SIGCONT) // a stopped process cannot handle the signal
+			case slices.Contains(forwardedSignals(), sig):
 				s.send(sig.(syscall.Signal))
-			} else if sig == syscall.SIGCONT && !s.job.suspendedAt.IsZero() {
+			case sig == syscall.SIGCONT && !s.job.suspendedAt.IsZero():
 				s.job.resume()
 			}
 		case <-lost:
