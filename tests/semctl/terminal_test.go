@@ -59,6 +59,16 @@ func TestBackgroundJobStopsWhenItReads(t *testing.T) {
 	term.Await("[5]")
 }
 
+func TestJobPromptsWhileStdinIsRedirected(t *testing.T) {
+	t.Parallel()
+	s := start(t)
+	term := s.shell()
+	term.Enter("semctl run --sem jobs -- sh -c 'read a </dev/tty; exit $a' </dev/null")
+	s.await("in_use", 1)
+	term.Enter("5")
+	term.Await("[5]")
+}
+
 func TestConfirmationPrompt(t *testing.T) {
 	t.Parallel()
 	s := start(t)

@@ -24,7 +24,7 @@ type job struct {
 func startJob(path string, args, env []string) (*job, error) {
 	// In a pipeline such as "semctl run ... | less", another process may need the terminal. The job
 	// then gets it only when it tries to read.
-	foreground := inForeground() && foregroundGroup(syscall.Stdout) != 0
+	foreground := inForeground() && foregroundGroup(syscall.Stdin) != 0 && foregroundGroup(syscall.Stdout) != 0
 	attr := &syscall.SysProcAttr{Setpgid: true, Foreground: foreground, Ctty: syscall.Stdin}
 	bindToParent(attr)
 	files := []uintptr{os.Stdin.Fd(), os.Stdout.Fd(), os.Stderr.Fd()}

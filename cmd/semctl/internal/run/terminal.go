@@ -5,6 +5,7 @@ package run
 import (
 	"os"
 	"os/signal"
+	"sync"
 	"syscall"
 	"time"
 
@@ -14,6 +15,16 @@ import (
 // suspendTimeout is how long semctl waits to be suspended. Without a job-control shell, the kernel
 // discards SIGTSTP.
 const suspendTimeout = time.Second
+
+// terminal returns a descriptor for the controlling terminal, if there is one. Password prompts read
+// from it even if standard input is redirected.
+var terminal = sync.OnceValue(func() int {
+	fd, err := syscall.Open("/dev/tty", syscall.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
+	if err != nil {
+		return syscall.Stdin
+	}
+	return fd
+})
 
 // foregroundGroup returns the foreground process group of a terminal, or 0 if fd is not the
 // controlling terminal.
@@ -25,20 +36,20 @@ func foregroundGroup(fd int) int {
 	return group
 }
 
-// inForeground reports whether semctl owns the terminal on standard input.
+// inForeground reports whether semctl owns the terminal.
 func inForeground() bool {
-	group := foregroundGroup(syscall.Stdin)
+	group := foregroundGroup(terminal())
 	return group != 0 && group == syscall.Getpgrp()
 }
 
 // passTerminal moves the terminal to process group to, if group from owns it.
 func passTerminal(from, to int) {
-	if foregroundGroup(syscall.Stdin) != from {
+	if foregroundGroup(terminal()) != from {
 		return
 	}
 	signal.Ignore(syscall.SIGTTOU) // the ioctl would stop a background process
 	defer signal.Reset(syscall.SIGTTOU)
-	_ = unix.IoctlSetPointerInt(syscall.Stdin, unix.TIOCSPGRP, to) // fails only without a terminal
+	_ = unix.IoctlSetPointerInt(terminal(), unix.TIOCSPGRP, to) // fails only without a terminal
 }
 
 // statusWidth returns the width of the terminal on stderr, or 0 unless semctl is in its foreground.
@@ -55,7 +66,7 @@ func statusWidth() int {
 // watches only semctl, and would otherwise never show its prompt again.
 func (j *job) relayStop() {
 	switch {
-	case j.exited() || j.stoppedBy == 0 || j.stoppedBy == syscall.SIGSTOP || foregroundGroup(syscall.Stdin) == 0:
+	case j.exited() || j.stoppedBy == 0 || j.stoppedBy == syscall.SIGSTOP || foregroundGroup(terminal()) == 0:
 	case !j.suspendedAt.IsZero():
 		if time.Since(j.suspendedAt) > suspendTimeout {
 			j.resume()
