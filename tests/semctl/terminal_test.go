@@ -69,6 +69,15 @@ func TestJobPromptsWhileStdinIsRedirected(t *testing.T) {
 	term.Await("[5]")
 }
 
+func TestTerminalIsRestoredIfJobCannotStart(t *testing.T) {
+	t.Parallel()
+	term := start(t).shell()
+	term.Enter("cd " + t.TempDir() + "; touch empty; chmod +x empty; sh -c 'semctl run --sem jobs ./empty; read a; exit $a'")
+	term.Await("exec format error")
+	term.Enter("5")
+	term.Await("[5]")
+}
+
 func TestConfirmationPrompt(t *testing.T) {
 	t.Parallel()
 	s := start(t)

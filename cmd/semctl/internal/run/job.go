@@ -30,6 +30,9 @@ func startJob(path string, args, env []string) (*job, error) {
 	files := []uintptr{os.Stdin.Fd(), os.Stdout.Fd(), os.Stderr.Fd()}
 	pid, err := syscall.ForkExec(path, args, &syscall.ProcAttr{Env: env, Files: files, Sys: attr})
 	if err != nil {
+		if foreground { // the child took the terminal before its exec failed
+			passTerminal(foregroundGroup(terminal()), syscall.Getpgrp())
+		}
 		return nil, err
 	}
 	return &job{pid: pid}, nil
