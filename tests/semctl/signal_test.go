@@ -127,7 +127,7 @@ func TestSignalInterruptsRelease(t *testing.T) {
 	p.wantExit(5).awaitOutput("interrupted")
 }
 
-func TestClosedStderrDoesNotKillSemctl(t *testing.T) {
+func TestClosedOutputDoesNotKillSemctl(t *testing.T) {
 	t.Parallel()
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -139,6 +139,11 @@ func TestClosedStderrDoesNotKillSemctl(t *testing.T) {
 	p := job(t, s.Addr, "--json", "exit 5")
 	p.Stderr = w
 	p.start().wantExit(5)
+	s.wantIdle()
+
+	p = command(t, s.Addr, "semctl acquire jobs")
+	p.Stdout = w
+	p.start().wantExit(70)
 	s.wantIdle()
 }
 
