@@ -48,6 +48,10 @@ func MaxGrace(lease time.Duration) time.Duration {
 func (d *deadline) update(now time.Time, remaining time.Duration, lost error) (phase, time.Duration) {
 	switch {
 	case lost == nil:
+		if d.end.Sub(now.Add(remaining)) > d.grace+d.lead {
+			// The lease was shortened, for example by a lower MAXLEASE. The grace period must still fit.
+			*d = newDeadline(remaining, d.grace)
+		}
 		d.end = now.Add(remaining)
 	case errors.Is(lost, client.ErrNotHeld):
 		// The permit was revoked. The job still gets its grace period, as far as the lease covers it.

@@ -20,6 +20,10 @@ func TestDeadlinePhases(t *testing.T) {
 			{5000 * ms, 251 * ms, nil, phaseStop}, {5001 * ms, 250 * ms, nil, phaseKill},
 		},
 		"renewed during the grace period": {{0, 2 * s, nil, phaseStop}, {1 * s, 30 * s, nil, phaseRun}},
+		"MAXLEASE lowered": {
+			{0, 20 * s, nil, phaseRun}, {0, 3 * s, nil, phaseRun}, {1 * s, 2 * s, nil, phaseRun},
+			{2 * s, 1 * s, nil, phaseStop}, {2950 * ms, 50 * ms, nil, phaseKill},
+		},
 		"revoked": {
 			{0, 20 * s, nil, phaseRun}, {0, 0, client.ErrNotHeld, phaseStop},
 			{4 * s, 0, client.ErrNotHeld, phaseStop}, {5 * s, 0, client.ErrNotHeld, phaseKill},
