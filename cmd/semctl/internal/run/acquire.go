@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/semserver/semserver/client"
@@ -29,7 +30,12 @@ func (r *Runner) Acquire() (p *client.Permit, status int, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	progress := &progress{Runner: r, start: time.Now(), disabled: r.cfg.Quiet}
 	options := append(slices.Clone(r.cfg.Options), client.OnWait(progress.poll))
-	sig := interruptible(r.signals, cancel, func() { p, err = r.client.Acquire(ctx, r.cfg.Semaphore, options...) })
+	sig := interruptible(r.signals, cancel, func() {
+		p, err = r.client.Acquire(ctx, r.cfg.Semaphore, options...)
+		if err != nil && strings.HasPrefix(err.Error(), "ERR WAIT ") { // the server has --max-wait 0
+			p, err = r.client.Acquire(ctx, r.cfg.Semaphore, append(options, client.Wait(0))...)
+		}
+	})
 	r.acquired.Store(true)
 	if statusWidth() > 0 {
 		r.report.flush() // erase the status line before the job writes to the terminal
