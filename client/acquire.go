@@ -58,6 +58,7 @@ func (c *Client) Acquire(ctx context.Context, name string, options ...Option) (*
 		a.disconnect()
 		return c.newPermit(ctx, r, g, nil)
 	}
+	a.displaced = errors.Is(err, ErrSuperseded) || errors.Is(err, ErrHolderInUse)
 	a.abandon()
 	if r.failOpen && errors.Is(err, ErrUnavailable) {
 		return c.newPermit(ctx, r, grant{lease: lease{length: Forever}}, err)
@@ -81,6 +82,7 @@ type acquisition struct {
 	unresolved int   // requests that may have been queued or granted without our knowledge
 	superseded int   // SUPERSEDED replies attributed to those requests
 	token      int64 // of a grant that certainly belongs to this call, or 0
+	displaced  bool  // the holder ID now belongs to another caller, whose wait must not be canceled
 }
 
 func (a *acquisition) remainingWait() time.Duration { return max(0, a.wait-(a.client.now()-a.start)) }
@@ -147,7 +149,7 @@ func (a *acquisition) cleanUp(ctx context.Context) {
 		ctx, cancel := context.WithTimeout(ctx, cleanupTimeout/2)
 		defer cancel()
 		context.AfterFunc(ctx, a.disconnect)
-		if a.checkWaiter(ctx) == nil {
+		if !a.displaced && a.checkWaiter(ctx) == nil {
 			_, _ = c.Cancel(ctx, a.name, a.holder)
 		}
 	}

@@ -109,3 +109,11 @@ func TestRetryTimeoutExcludesHealthyWait(t *testing.T) {
 func TestWaiterSupersededByItsDelayedRequestRetries(t *testing.T) {
 	acquire(t, connect(t, scripted(t, testutil.HangUp, "-SUPERSEDED x\r\n", granted).Addr()), Wait(time.Minute))
 }
+
+func TestSupersededWaiterDoesNotCancelItsSuccessor(t *testing.T) {
+	s := scripted(t, testutil.HangUp, "-SUPERSEDED x\r\n")
+	start(t.Context(), t, connect(t, s.Addr()), Holder("h"), Wait(time.Minute))(ErrSuperseded)
+	if got := s.Commands(); len(got) != 2 {
+		t.Errorf("commands = %q, want only two of SEM.ACQUIRE", got)
+	}
+}
