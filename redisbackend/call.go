@@ -1,6 +1,7 @@
 package redisbackend
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -219,7 +220,7 @@ func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
 		return
 	}
 	if o.wait != nil {
-		o.wait.token, g.Position = g.Token, o.wait.position
+		o.wait.token, g.Position = g.Token, cmp.Or(g.Position, o.wait.position)
 	}
 	w.finish(o, semaphore.Reply{Value: g})
 }

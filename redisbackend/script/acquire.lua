@@ -69,14 +69,15 @@ local function wait(member, ticket, permits, lease, label, options, earlier)
 end
 
 -- grant_run grants an acquire, and those that follow it in its run as long as their holders are new and fit. It
--- returns their number.
-local function grant_run(first, last, permits, lease)
+-- returns their number. position is that of a returning holder, or 0.
+local function grant_run(first, last, permits, lease, position)
   local n, limit = 1, permits == 1 and sem.parked == 0 and min(last - first + 1, free, sem.capacity - held) or 1
   while n < limit and not cache[batch_members[first + n]] do n = n + 1 end
   ensure_slots(n * permits)
   local token, ends, slots = issue(batch_members, batch_requests, first, n, permits, lease, IMMEDIATE)
   sem.grants_immediate = sem.grants_immediate + n
   reply(n == 1 and GRANT or GRANT_RUN, token, remaining(ends), false, slots)
+  if n == 1 then reply(position) end
   return n
 end
 
@@ -117,7 +118,7 @@ function ops.acquire(member, permits, lease, options, _, index, last)
   if fits(permits) and (sem.waiting == 0 or earlier and options.wait and precedes_queue(earlier)) then
     if caller.out_of_memory then return reject(OUT_OF_MEMORY) end
     if earlier then displace(earlier, ticket) end
-    return grant_run(index, earlier and index or last, permits, lease)
+    return grant_run(index, earlier and index or last, permits, lease, earlier and earlier.position or 0)
   end
   if options.wait then return wait(member, ticket, permits, lease, label, options, earlier) end
   sem.refused = sem.refused + 1

@@ -130,7 +130,10 @@ function revoke(g)
   remove_grant(g)
 end
 
-function reply_grant(g, replayed) reply(GRANT, g.token, remaining(g.ends), replayed, slots_of(g)) end
+function reply_grant(g, replayed)
+  reply(GRANT, g.token, remaining(g.ends), replayed, slots_of(g))
+  reply(0) -- no position: the server of a waiter already knows it
+end
 
 -- expire ends a lease or a quarantine. Quarantined permits get a new name, so their holder can acquire again.
 function expire(g)

@@ -126,3 +126,13 @@ func TestRedisOutageEvictsNoServer(t *testing.T) {
 	a.want("1", release("x"))
 	b.want("!first@0")
 }
+
+func TestRevokedGrantOfAReturningHolderKeepsItsPosition(t *testing.T) {
+	a, b := setup(t, 0)
+	a.want("Queued", wait("x"))
+	a.do(Leave{Holder: "x", Ticket: a.tickets, KeepPosition: true}, semaphore.Resize{Capacity: 1})
+	g := b.grant(wait("x"))
+	a.do(wait("y"), wait("z"))
+	b.want("1 Queued", Revoke{Holder: "x", Ticket: g.Ticket.Number, Position: g.Position}, wait("x"))
+	b.wantQueue("x", "z")
+}

@@ -120,7 +120,7 @@ func (d *decoder) result(tag int64, op *Op) (r semaphore.Reply) {
 	case tagGrant:
 		r.Value = &semaphore.Grant{
 			Holder: op.Holder(), Ticket: semaphore.Ticket{Number: op.Ticket},
-			Token: d.int(), Lease: d.duration(), Replayed: d.bool(), Slots: d.slots(),
+			Token: d.int(), Lease: d.duration(), Replayed: d.bool(), Slots: d.slots(), Position: uint64(d.int()),
 		}
 	case tagQueued:
 		r.Value = Queued{Position: uint64(d.int())}
