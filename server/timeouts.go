@@ -13,7 +13,9 @@ type timeouts struct {
 // nextReadDeadline returns the time at which a silent client is disconnected, or zero for never.
 func (c *conn) nextReadDeadline(now time.Time) time.Time {
 	cfg, t := &c.server.cfg, &c.timeouts
-	if !c.in.empty() && t.partialCommand.IsZero() {
+	if c.in.empty() { // a blank line does not reach dispatch
+		t.partialCommand = time.Time{}
+	} else if t.partialCommand.IsZero() {
 		t.partialCommand = now
 	}
 	switch {

@@ -176,3 +176,11 @@ func TestIdleTimeoutExcludesWaiting(t *testing.T) {
 		a.readToEOF()
 	}, func(c *Config) { c.IdleTimeout = time.Minute })
 }
+
+func TestSplitBlankLineDoesNotTimeOut(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *testServer) {
+		c := r.pipe(t).raw("\r").raw("\n")
+		time.Sleep(2 * r.cfg.HandshakeTimeout)
+		c.send("PING").want("+PONG\r\n")
+	})
+}
