@@ -179,9 +179,13 @@ func (c *conn) releaseBuffers() {
 // close closes the connection. If the server ends it, close first drains the input: closing a socket with unread
 // data sends a reset, and the client could lose the last reply.
 func (c *conn) close() {
+	if c.server.shuttingDown() && !c.closing {
+		unread, _ := c.socket.readNow(make([]byte, 1))
+		c.closing = unread > 0 // idle clients should not delay the shutdown
+	}
 	if half, ok := c.stream.(interface{ CloseWrite() error }); c.closing && ok && half.CloseWrite() == nil {
 		c.setReadDeadline(time.Now().Add(closeTimeout))
-		_, _ = io.CopyN(io.Discard, c.stream, maxCommandBytes) // best effort
+		_, _ = io.CopyN(io.Discard, c.raw, maxCommandBytes) // best effort
 	}
 	c.stream.Close()
 }

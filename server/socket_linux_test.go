@@ -1,6 +1,7 @@
 package server
 
 import (
+	"io"
 	"net"
 	"testing"
 
@@ -69,5 +70,23 @@ func TestPeerClosedWithUnreadData(t *testing.T) {
 			t.Errorf("%s: got false after a local close", name)
 		}
 		c.Close()
+	}
+}
+
+// A reset would discard the replies that the kernel has not sent yet.
+func TestShutdownWithUnreadInputSendsNoReset(t *testing.T) {
+	r, executing := start(t), make(chan struct{})
+	r.fake.before = func() {
+		close(executing)
+		<-r.shutdown
+	}
+	c := r.dial(t).send("SEM.CREATE k 1")
+	<-executing
+	c.send("PING")
+	if err := r.Shutdown(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if got, err := io.ReadAll(c); string(got) != "+OK\r\n" || err != nil {
+		t.Errorf("got %q and error %v, want OK and a clean close", got, err)
 	}
 }
