@@ -64,6 +64,7 @@ func TestInvalidValueNamesItsFlag(t *testing.T) {
 func TestErrorsSuggestAFix(t *testing.T) {
 	for _, c := range []struct{ args, want string }{
 		{"stray", "see semserver --help"},
+		{"-redis=redis://u:hunter2@h", "two dashes"},
 		{"--port 1", "use --listen"},
 		{"--data-dir --plain-peers", "expected a value, not another flag"},
 		{"--tls-listen=:1", "requires both --tls-cert and --tls-key"},

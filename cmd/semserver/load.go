@@ -54,6 +54,9 @@ func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
 func parseArgs(flags *pflag.FlagSet, args []string) error {
 	err := flags.Parse(args)
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
+		if name, _, _ := strings.Cut(unknown.GetSpecifiedShortnames(), "="); name != "" { // the value may be a password
+			return fmt.Errorf("unknown flag -%s; flags start with two dashes, see semserver --help", name)
+		}
 		if name := unknown.GetSpecifiedName(); name == "port" || name == "bind" { // as in redis-server
 			return fmt.Errorf("%w; use --listen HOST:PORT", err)
 		}
@@ -119,8 +122,12 @@ func loadFile(flags *pflag.FlagSet, path string) error {
 	}
 	defer func() { _ = file.Close() }()
 	var settings map[string]yaml.Node
-	if err := yaml.NewDecoder(file).Decode(&settings); err != nil && !errors.Is(err, io.EOF) {
+	decoder := yaml.NewDecoder(file)
+	if err := decoder.Decode(&settings); err != nil && !errors.Is(err, io.EOF) {
 		return err
+	}
+	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
+		return errors.New("expected a single YAML document")
 	}
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
 		node, f := settings[name], lookupSetting(flags, name)

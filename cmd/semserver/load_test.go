@@ -82,6 +82,7 @@ func TestEnvironment(t *testing.T) {
 func TestInvalidFile(t *testing.T) {
 	for text, want := range map[string]string{
 		"max-client: 5":       `line 1: unknown setting "max-client"`,
+		"{}\n---\nhold: 1s":   "single YAML document",
 		"help: true":          "unknown setting",
 		"config: other.yaml":  "unknown setting",
 		"max-clients: [1, 2]": "expected a single value",
