@@ -9,7 +9,7 @@ import (
 var (
 	errStarting        = errors.New("the node is starting")
 	errNoCluster       = errors.New("this node is in no cluster yet")
-	errStandalone      = errors.New("SEM.NODE is only available in cluster mode: start it with --peer-listen")
+	errStandalone      = errors.New("this node has no peers; start it with --peer-listen")
 	errNoCommonVersion = errors.New("the members have no entry version in common: replace the binaries that are too old or too new")
 )
 
