@@ -19,9 +19,10 @@ const (
 	maxLines = 400
 )
 
-// arrows says which of our packages each package may import, and which modules from outside, by
-// prefix. The standard library is free. What is not listed may import nothing but it.
-var arrows = map[string][]string{
+// allowedImports lists the imports that each package may have besides the standard library. An entry that starts
+// with a slash is a package of this module. Any other entry is an import path prefix. An unlisted package may import
+// only the standard library.
+var allowedImports = map[string][]string{
 	"semaphore":         {},
 	"fsm":               {"/semaphore", "github.com/tidwall/btree"},
 	"cluster":           {"/cluster/forward", "/cluster/membership", "/cluster/storage", "/cluster/transport", "/fsm", "/semaphore", "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/prometheus/client_golang"},
@@ -61,15 +62,15 @@ var arrows = map[string][]string{
 	"semaphore/semtest":            {"/internal/testutil", "/semaphore"},
 }
 
-// listed is what the Go tool says of a package.
-type listed struct {
+// packageInfo is the output of "go list" for one package.
+type packageInfo struct {
 	ImportPath string
 	Imports    []string
 	Standard   bool
 }
 
-// packages lists the packages of the project, and all that they depend on.
-func packages(t *testing.T) map[string]listed {
+// listPackages returns this module's packages and their dependencies, by import path.
+func listPackages(t *testing.T) map[string]packageInfo {
 	t.Helper()
 	list := exec.Command("go", "list", "-deps", "-json=ImportPath,Imports,Standard", module+"/...")
 	out, err := list.Output()
@@ -80,9 +81,9 @@ func packages(t *testing.T) map[string]listed {
 		}
 		t.Fatal(err)
 	}
-	all := map[string]listed{}
+	all := map[string]packageInfo{}
 	for d := json.NewDecoder(bytes.NewReader(out)); ; {
-		var p listed
+		var p packageInfo
 		if err := d.Decode(&p); errors.Is(err, io.EOF) {
 			return all
 		} else if err != nil {
@@ -92,9 +93,9 @@ func packages(t *testing.T) map[string]listed {
 	}
 }
 
-// violations are the imports of p that the arrows do not allow.
-func violations(p listed, all map[string]listed) []string {
-	allowed := arrows[strings.TrimPrefix(p.ImportPath, module+"/")]
+// forbiddenImports returns the imports of p that are not in allowedImports.
+func forbiddenImports(p packageInfo, all map[string]packageInfo) []string {
+	allowed := allowedImports[strings.TrimPrefix(p.ImportPath, module+"/")]
 	var found []string
 	for _, path := range p.Imports {
 		if all[path].Standard {
@@ -113,38 +114,38 @@ func violations(p listed, all map[string]listed) []string {
 	return found
 }
 
-func TestImportsFollowTheArrows(t *testing.T) {
-	all := packages(t)
-	for name := range arrows {
+func TestImportsAreAllowed(t *testing.T) {
+	all := listPackages(t)
+	for name := range allowedImports {
 		if _, ok := all[module+"/"+name]; !ok {
-			t.Errorf("package %s: got none, want it to exist as the arrows say", name)
+			t.Errorf("allowedImports lists package %s, which does not exist", name)
 		}
 	}
 	for path, p := range all {
 		if !strings.HasPrefix(path, module+"/") || strings.HasPrefix(path, module+"/tests") {
 			continue
 		}
-		for _, v := range violations(p, all) {
-			t.Errorf("package %s imports %s, which the arrows do not allow", path, v)
+		for _, v := range forbiddenImports(p, all) {
+			t.Errorf("package %s imports %s, which is not in allowedImports", path, v)
 		}
 	}
 }
 
-func TestAnArrowThatIsNotDrawnIsFound(t *testing.T) {
-	all := map[string]listed{"time": {Standard: true}}
-	p := listed{ImportPath: module + "/fsm", Imports: []string{
+func TestForbiddenImportsAreDetected(t *testing.T) {
+	all := map[string]packageInfo{"time": {Standard: true}}
+	p := packageInfo{ImportPath: module + "/fsm", Imports: []string{
 		"time", module + "/semaphore", "github.com/tidwall/btree", "github.com/tidwall/btrees", module + "/cluster",
 	}}
 
-	got := violations(p, all)
+	got := forbiddenImports(p, all)
 
 	if want := []string{"github.com/tidwall/btrees", module + "/cluster"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
-// sources calls visit with every Go file of the project.
-func sources(t *testing.T, visit func(path string, text []byte)) {
+// walkGoFiles calls visit for every Go file in the repository.
+func walkGoFiles(t *testing.T, visit func(path string, text []byte)) {
 	t.Helper()
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
 		switch {
@@ -169,40 +170,40 @@ func sources(t *testing.T, visit func(path string, text []byte)) {
 
 func TestFilesAreShort(t *testing.T) {
 	seen := 0
-	sources(t, func(path string, text []byte) {
+	walkGoFiles(t, func(path string, text []byte) {
 		if strings.HasSuffix(path, "_test.go") {
 			return
 		}
 		seen++
 		if got := bytes.Count(text, []byte("\n")); got > maxLines {
-			t.Errorf("%s: got %d lines, want at most %d: it probably holds two nouns", path, got, maxLines)
+			t.Errorf("%s: got %d lines, want at most %d; split the file", path, got, maxLines)
 		}
 	})
 	if seen == 0 {
-		t.Error("no file was looked at")
+		t.Error("found no Go files")
 	}
 }
 
-func TestNothingIsPutOff(t *testing.T) {
-	marks := [][]byte{[]byte("TO" + "DO"), []byte("FIX" + "ME"), []byte("t.Skip" + "(")}
-	sources(t, func(path string, text []byte) {
-		for _, mark := range marks {
-			if bytes.Contains(text, mark) {
-				t.Errorf("%s contains %s: do it, or say in an issue why not yet", path, mark)
+func TestNoTodosOrSkippedTests(t *testing.T) {
+	markers := [][]byte{[]byte("TO" + "DO"), []byte("FIX" + "ME"), []byte("t.Skip" + "(")}
+	walkGoFiles(t, func(path string, text []byte) {
+		for _, marker := range markers {
+			if bytes.Contains(text, marker) {
+				t.Errorf("%s contains %s; finish the work or open an issue", path, marker)
 			}
 		}
 	})
 }
 
-func TestEveryPackageExplainsItself(t *testing.T) {
+func TestEveryPackageHasDocFile(t *testing.T) {
 	documented := map[string]bool{}
-	sources(t, func(path string, text []byte) {
+	walkGoFiles(t, func(path string, text []byte) {
 		dir := filepath.Dir(path)
 		documented[dir] = documented[dir] || filepath.Base(path) == "doc.go" && bytes.Contains(text, []byte("To add a "))
 	})
-	for name := range arrows {
+	for name := range allowedImports {
 		if dir := filepath.Join("..", name); !documented[dir] {
-			t.Errorf("%s: got no doc.go with the words \"To add a …\", want one", name)
+			t.Errorf("%s needs a doc.go that explains how to extend the package (\"To add a …\")", name)
 		}
 	}
 }

@@ -1,10 +1,10 @@
 // Package tests runs the semserver binary and checks it over the network, as clients and operators see it.
 //
 // The files in transcript/ specify each command (see internal/transcript for their format). The Go tests cover
-// what a transcript cannot: crashes, shutdown, cluster changes, TLS, hostile clients and concurrent load. With
+// the rest: crashes, shutdown, cluster changes, TLS, hostile clients and concurrent load. With
 // -race, the server is built with the race detector too, and a race in it fails the test.
 //
 // The subdirectories test Redis mode, semctl, client libraries and fault injection. "make test-all" runs them all.
 //
-// To add a test, start one node with start (harness_test.go) or three with startCluster (harness_cluster_test.go).
+// To add a test, call start (harness_test.go) for one node or startCluster (harness_cluster_test.go) for three.
 package tests

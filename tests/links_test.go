@@ -11,45 +11,45 @@ import (
 	"unicode"
 )
 
-// TestLinksOfTheDocumentsLeadSomewhere follows the links to files and headings of this repository.
-func TestLinksOfTheDocumentsLeadSomewhere(t *testing.T) {
+// TestMarkdownLinksResolve checks that relative links point to existing files and headings.
+func TestMarkdownLinksResolve(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
 	links := 0
-	for _, document := range documents(t) {
-		for _, found := range link.FindAllStringSubmatch(read(t, document), -1) {
-			if strings.Contains(found[1], "://") {
+	for _, document := range markdownFiles(t) {
+		for _, match := range link.FindAllStringSubmatch(read(t, document), -1) {
+			if strings.Contains(match[1], "://") {
 				continue
 			}
 			links++
-			file, heading, _ := strings.Cut(found[1], "#")
+			file, heading, _ := strings.Cut(match[1], "#")
 			target := document
 			if file != "" {
 				target = filepath.Join(filepath.Dir(document), file)
 			}
 			if _, err := os.Stat(target); err != nil {
-				t.Errorf("%s: got a link to %s, want one to a file that exists", document, found[1])
+				t.Errorf("%s: broken link %s: no such file", document, match[1])
 				continue
 			}
 			if heading != "" && !slices.Contains(anchors(read(t, target)), heading) {
-				t.Errorf("%s: got a link to %s, want one to a heading that exists", document, found[1])
+				t.Errorf("%s: broken link %s: no such heading", document, match[1])
 			}
 		}
 	}
 	if links < 50 {
-		t.Errorf("got %d links in all documents, want all that there are", links)
+		t.Errorf("found %d links, want at least 50; check the link pattern", links)
 	}
 }
 
-// documents are the texts of the repository, without what is installed in hidden folders.
-func documents(t *testing.T) []string {
+// markdownFiles returns the paths of the repository's Markdown files. It skips hidden directories.
+func markdownFiles(t *testing.T) []string {
 	t.Helper()
 	var all []string
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.IsDir() && path != ".." && strings.HasPrefix(d.Name(), ".") {
 			return fs.SkipDir
 		}
-		// Pieces of a document have the links of the whole.
-		if piece := strings.HasPrefix(path, "../tests/clients/"); !piece && strings.HasSuffix(path, ".md") {
+		// Skip the fragments of docs/clients.md, whose links are relative to that page.
+		if fragment := strings.HasPrefix(path, "../tests/clients/"); !fragment && strings.HasSuffix(path, ".md") {
 			all = append(all, path)
 		}
 		return err
@@ -60,12 +60,12 @@ func documents(t *testing.T) []string {
 	return all
 }
 
-// anchors are the names by which links reach the headings of a document.
+// anchors returns the anchors that GitHub generates for the headings in text.
 func anchors(text string) []string {
 	var all []string
 	for line := range strings.Lines(text) {
-		marks, heading, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if marks == "" || strings.Trim(marks, "#") != "" {
+		hashes, heading, _ := strings.Cut(strings.TrimSpace(line), " ")
+		if hashes == "" || strings.Trim(hashes, "#") != "" {
 			continue
 		}
 		all = append(all, strings.Map(func(r rune) rune {
