@@ -20,16 +20,16 @@ build: ## Build bin/semserver and bin/semctl
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./cmd/semserver ./cmd/semctl
 
 .PHONY: run
-run: ## Run a node with its defaults (ARGS='--flag …' adds flags)
+run: ## Run one node with default settings (ARGS='--flag …' adds flags)
 	$(GO) run ./cmd/semserver $(ARGS)
 
-# The tests mostly wait, so four packages run at once even on two cores.
+# The tests are mostly idle, so run four packages in parallel even on two cores.
 .PHONY: test
 test: redis ## Run the tests of all packages outside tests/
 	$(GO) test -p 4 $$($(GO) list ./... | grep -v '/semserver/tests')
 
 .PHONY: test-all
-test-all: redis terminal ## Run all tests with the race detector, then all client libraries
+test-all: redis terminal ## Run all tests with the race detector, then test the client libraries
 	GORACE='suppressions=$(CURDIR)/tests/race.txt' $(GO) test -race -p 4 -timeout 20m ./...
 	$(GO) -C examples/fencing test ./...
 	$(MAKE) clients-setup clients
@@ -39,7 +39,7 @@ docs: ## Regenerate the reference pages
 	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/clients -run TestReference -update
 
 .PHONY: faults
-faults: ## Kill a node under load, ROUNDS (200) times
+faults: ## Repeatedly kill a node under load (ROUNDS=200)
 	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests
 
 .PHONY: chaos
@@ -56,15 +56,15 @@ nightly: ## Run the long fault and fuzz suites (about an hour)
 	$(MAKE) fuzz
 
 .PHONY: clients
-clients: redis ## Run Redis clients of all languages against one node, three, and Redis mode (ARGS='-only jedis')
+clients: redis ## Test Redis client libraries against one node, a cluster and Redis mode (ARGS='-only jedis')
 	$(GO) run ./tests/clients $(ARGS)
 
 .PHONY: clients-setup
-clients-setup: # Install and build what the clients need, ahead of time
+clients-setup: # Install and build the dependencies of the client tests
 	$(GO) run ./tests/clients -setup $(ARGS)
 
 .PHONY: fuzz
-fuzz: ## Run each fuzz target for FUZZTIME (30s)
+fuzz: ## Run every fuzz target (FUZZTIME=30s each)
 	@for package in $$($(GO) list ./...); do \
 	  for target in $$($(GO) test -list '^Fuzz' $$package | grep '^Fuzz' || true); do \
 	    echo "== $$package $$target"; \
@@ -73,12 +73,12 @@ fuzz: ## Run each fuzz target for FUZZTIME (30s)
 	done
 
 .PHONY: bench
-bench: redis etcd ## Measure against Redis on this machine (ARGS='-h' lists options)
+bench: redis etcd ## Benchmark against Redis and etcd on this machine (ARGS='-h' lists options)
 	$(GO) run ./tests/bench $(ARGS)
 
 .PHONY: lint
-lint: ## Check format, vet, golangci-lint (which runs staticcheck), go.mod
-	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "gofmt wants to change:"; echo "$$files"; exit 1; fi
+lint: ## Run gofmt, go vet and golangci-lint, and check go.mod
+	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "These files need gofmt:"; echo "$$files"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) -C examples/fencing vet ./...
 	$(GO) -C tests/bench/etcd vet ./...
@@ -87,6 +87,7 @@ lint: ## Check format, vet, golangci-lint (which runs staticcheck), go.mod
 	$(GO) mod verify
 	$(GO) mod tidy -diff
 
+# The next three targets install missing test dependencies.
 .PHONY: redis
 redis:
 	@tools/install redis-server redis-cli
