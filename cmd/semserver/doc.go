@@ -6,10 +6,10 @@
 //
 // Startup (app.go) has four steps, and shutdown reverses them:
 //
-//  1. Bind the listeners, so that a port conflict fails before any data is touched.
+//  1. Check that the client addresses are free, so that a port conflict is reported before any data is touched.
 //  2. Serve HTTP, so that probes get a response while a large data directory loads.
 //  3. Open the backend: a cluster node, or a connection to Redis (backend.go).
-//  4. Serve clients. Their requests wait until the backend is ready.
+//  4. Listen for clients. Their requests wait until the backend is ready.
 //
 // To add a setting, add a field to the owning package's Config and a line to flags.go. Then run
 //
