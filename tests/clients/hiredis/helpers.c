@@ -124,7 +124,7 @@ bool until(bool (*holds)(void *), void *of)
 	return false;
 }
 
-void *wait_in_line(void *waiter)
+void *wait_in_queue(void *waiter)
 {
 	struct waiter *w = waiter;
 	w->result = acquire_waiting(w->c, w->key, w->holder, w->wait_ms, &w->grant);

@@ -9,56 +9,56 @@ enum {
 	LONGER_MS = 1500, /* longer than the timeout under test */
 };
 
-struct line {
+struct queue {
 	redisContext *c;
 	const char *key;
 };
 
-static bool is_empty(void *line)
+static bool is_empty(void *queue)
 {
-	struct line *l = line;
+	struct queue *l = queue;
 	return info_field(l->c, l->key, "waiters") == 0;
 }
 
-static bool has_been_patient(void *line)
+static bool has_waited_long(void *queue)
 {
-	struct line *l = line;
+	struct queue *l = queue;
 	return waited(l->c, l->key, "patient") > LONGER_MS;
 }
 
-static outcome give_up(struct scenario *s, struct line *l)
+static outcome give_up(struct scenario *s, struct queue *l)
 {
 	redisContext *impatient = connect_to("SEMSERVER_ADDR");
 	redisSetTimeout(impatient, (struct timeval){.tv_sec = 1});
 	struct grant grant;
 	int result = acquire_waiting(impatient, l->key, "impatient", WAIT_MS, &grant);
 	int reason = errno, err = impatient->err;
-	long long line = info_field(l->c, l->key, "waiters");
+	long long waiters = info_field(l->c, l->key, "waiters");
 	redisFree(impatient);
 	CHECK(s, result == -1 && err == REDIS_ERR_IO, "WAIT beyond the timeout: got %d, error %d, want REDIS_ERR_IO", result, err);
 	CHECK(s, reason == EAGAIN || reason == EWOULDBLOCK || reason == ETIMEDOUT, "errno: got %d, want EAGAIN", reason);
-	CHECK(s, line == 1, "waiters before redisFree: got %lld, want 1", line);
+	CHECK(s, waiters == 1, "waiters before redisFree: got %lld, want 1", waiters);
 	CHECK(s, until(is_empty, l), "after redisFree: impatient is still queued");
 	return OK;
 }
 
-static outcome wait_long(struct scenario *s, struct line *l)
+static outcome wait_long(struct scenario *s, struct queue *l)
 {
 	struct waiter patient = {.c = connect_to("SEMSERVER_ADDR"), .key = l->key, .holder = "patient", .wait_ms = WAIT_MS};
 	pthread_t thread;
-	CHECK(s, pthread_create(&thread, NULL, wait_in_line, &patient) == 0, "no thread");
-	bool stood = until(has_been_patient, l);
+	CHECK(s, pthread_create(&thread, NULL, wait_in_queue, &patient) == 0, "no thread");
+	bool was_queued = until(has_waited_long, l);
 	release(l->c, l->key, "owner");
 	pthread_join(thread, NULL);
 	redisFree(patient.c);
-	CHECK(s, stood && patient.grant.token > 0, "a long wait without a timeout: want a grant");
+	CHECK(s, was_queued && patient.grant.token > 0, "a long wait without a timeout: want a grant");
 	CHECK(s, release(l->c, l->key, "patient") == 1, "release: want 1");
 	return OK;
 }
 
 outcome long_wait(struct scenario *s)
 {
-	struct line l = {s->c, name(s, "long_wait")};
+	struct queue l = {s->c, name(s, "long_wait")};
 	struct grant owner;
 	CHECK(s, answers(s->c, "OK", "SEM.CREATE %s 1", l.key), "CREATE: want OK");
 	CHECK(s, acquire(s->c, l.key, "owner", &owner) == 0 && owner.token > 0, "the owner holds no permit");

@@ -49,7 +49,7 @@ struct waiter {
 	struct grant grant;
 	int result; /* of acquire_waiting */
 };
-void *wait_in_line(void *waiter);
+void *wait_in_queue(void *waiter);
 
 /* The remaining steps. */
 outcome create(struct scenario *), acquires(struct scenario *), waits(struct scenario *), times_out(struct scenario *), renews(struct scenario *),

@@ -42,7 +42,7 @@ struct place {
 	const char *holder;
 };
 
-static bool stands_in_line(void *place)
+static bool is_queued(void *place)
 {
 	struct place *p = place;
 	return waited(p->c, a, p->holder) >= 0;
@@ -54,12 +54,12 @@ outcome waits(struct scenario *s)
 	CHECK(s, acquire(s->c, a, "first", &first) == 0 && first.token > 0, "the first holds no permit");
 	struct waiter second = {.c = connect_to("SEMSERVER_ADDR"), .key = a, .holder = "second", .wait_ms = 20000};
 	pthread_t thread;
-	CHECK(s, pthread_create(&thread, NULL, wait_in_line, &second) == 0, "no thread");
-	bool stood = until(stands_in_line, &(struct place){s->c, "second"});
+	CHECK(s, pthread_create(&thread, NULL, wait_in_queue, &second) == 0, "no thread");
+	bool was_queued = until(is_queued, &(struct place){s->c, "second"});
 	long long released = release(s->c, a, "first");
 	pthread_join(thread, NULL);
 	redisFree(second.c);
-	CHECK(s, stood, "the second was never queued");
+	CHECK(s, was_queued, "the second was never queued");
 	CHECK(s, released == 1, "release: got %lld, want 1", released);
 	CHECK(s, second.grant.token > first.token, "token of the second: got %lld, want more than %lld", second.grant.token, first.token);
 	s->second = second.grant.token;

@@ -12,14 +12,14 @@ async function acquire(client, key, holder) {
 
 async function acquireWaiting(client, key, holder, wait) {
   // doc: begin wait
-  const line = client.duplicate(); // a dedicated connection for the wait
+  const blocking = client.duplicate(); // a dedicated connection for the wait
   try {
-    const grant = await line.call('SEM.ACQUIRE', key, 'HOLDER', holder, 'CAPACITY', 8, 'LEASE', 30_000, 'WAIT', wait);
+    const grant = await blocking.call('SEM.ACQUIRE', key, 'HOLDER', holder, 'CAPACITY', 8, 'LEASE', 30_000, 'WAIT', wait);
     if (!grant) return null; // the wait timed out
     const [, token, slot, lease] = grant;
     return { token, slot, lease };
   } finally {
-    line.disconnect(); // also leaves the queue
+    blocking.disconnect(); // also leaves the queue
   }
   // doc: end
 }

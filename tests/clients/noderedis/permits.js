@@ -12,17 +12,17 @@ async function acquire(client, key, holder) {
 
 async function acquireWaiting(client, key, holder, wait) {
   // doc: begin wait
-  const line = client.duplicate(); // a dedicated connection for the wait
-  line.on('error', () => {}); // the pending command gets the error too
-  await line.connect();
+  const blocking = client.duplicate(); // a dedicated connection for the wait
+  blocking.on('error', () => {}); // the pending command gets the error too
+  await blocking.connect();
   try {
-    const grant = await line.sendCommand(
+    const grant = await blocking.sendCommand(
       ['SEM.ACQUIRE', key, 'HOLDER', holder, 'CAPACITY', '8', 'LEASE', '30000', 'WAIT', `${wait}`]);
     if (!grant) return null; // the wait timed out
     const [, token, slot, lease] = grant;
     return { token, slot, lease };
   } finally {
-    line.destroy(); // also leaves the queue
+    blocking.destroy(); // also leaves the queue
   }
   // doc: end
 }

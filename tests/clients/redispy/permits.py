@@ -15,8 +15,8 @@ def acquire(client, key, holder):
 
 def acquire_waiting(host, port, key, holder, wait):
     # doc: begin wait
-    patient = redis.Redis(host=host, port=port, socket_timeout=wait / 1000 + 5)  # create it once and use it for all waits
-    grant = patient.execute_command("SEM.ACQUIRE", key, "HOLDER", holder, "CAPACITY", 8, "LEASE", 30_000, "WAIT", wait)
+    blocking = redis.Redis(host=host, port=port, socket_timeout=wait / 1000 + 5)  # create it once and use it for all waits
+    grant = blocking.execute_command("SEM.ACQUIRE", key, "HOLDER", holder, "CAPACITY", 8, "LEASE", 30_000, "WAIT", wait)
     if grant is None:
         return None  # the wait timed out
     _, token, slot, lease, _ = grant

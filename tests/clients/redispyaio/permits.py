@@ -15,9 +15,9 @@ async def acquire(client, key, holder):
 
 async def acquire_waiting(host, port, key, holder, wait):
     # doc: begin wait
-    patient = redis.asyncio.Redis(host=host, port=port, socket_timeout=wait / 1000 + 5)  # create it once and use it for all waits
-    grant = await patient.execute_command("SEM.ACQUIRE", key, "HOLDER", holder, "CAPACITY", 8, "LEASE", 30_000, "WAIT", wait)
-    await patient.aclose()  # after the last wait
+    blocking = redis.asyncio.Redis(host=host, port=port, socket_timeout=wait / 1000 + 5)  # create it once and use it for all waits
+    grant = await blocking.execute_command("SEM.ACQUIRE", key, "HOLDER", holder, "CAPACITY", 8, "LEASE", 30_000, "WAIT", wait)
+    await blocking.aclose()  # after the last wait
     if grant is None:
         return None  # the wait timed out
     _, token, slot, lease, _ = grant

@@ -26,9 +26,9 @@ func acquire(ctx context.Context, client *redis.Client, key, holder string) (*sc
 func acquireWaiting(ctx context.Context, addr, key, holder string, wait int64) (*scenario.Grant, error) {
 	// doc: begin wait
 	// Create this client once and use it for all waits. Only the context limits a wait.
-	patient := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, ContextTimeoutEnabled: true})
-	defer patient.Close()
-	grant, err := patient.Do(ctx, "SEM.ACQUIRE", key, "HOLDER", holder, "CAPACITY", 8,
+	blocking := redis.NewClient(&redis.Options{Addr: addr, ReadTimeout: -1, ContextTimeoutEnabled: true})
+	defer blocking.Close()
+	grant, err := blocking.Do(ctx, "SEM.ACQUIRE", key, "HOLDER", holder, "CAPACITY", 8,
 		"LEASE", 30_000, "WAIT", wait).Slice()
 	if errors.Is(err, redis.Nil) {
 		return nil, nil // the wait timed out
