@@ -90,7 +90,7 @@ func TestClusterDownIncludesReason(t *testing.T) {
 	f := newTestCluster(t, 3, 3)
 	f.edit("a", func(c *Config) { c.Hold = c.ElectionTimeout })
 	f.start("a")
-	const reason = "this node is in no cluster yet: 1 of 3 nodes found to form one"
+	const reason = "this node has not joined a cluster yet: found 1 of 3 expected nodes"
 	f.wantUnready("a", reason)
 	err := f.nodes["a"].Do([]semaphore.Request{semaphore.Inspect{Key: "k"}})[0].Err
 	if !errors.Is(err, semaphore.ErrDown) || !strings.Contains(err.Error(), reason) {

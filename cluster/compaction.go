@@ -19,7 +19,7 @@ const (
 	snapshotRetryPause = 20 * time.Millisecond
 )
 
-var errChangeInProgress = semaphore.Errorf(semaphore.CodeDown, "a membership or leader change is in progress; nothing was done: try again")
+var errChangeInProgress = semaphore.Errorf(semaphore.CodeDown, "a membership or leader change is in progress; nothing was changed, so you can retry")
 
 // compactLog takes a snapshot after every Config.SnapshotBytes of log (Raft thesis 5.1), until ctx is
 // canceled. hashicorp/raft's own trigger counts entries, and ours vary in size by a factor of a thousand.

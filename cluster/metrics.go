@@ -72,9 +72,9 @@ func (m *Metrics) observe(n *Node) {
 	counter("semserver_state_releases_total", "Grants that were released.", func(s fsm.Stats) int64 { return s.Released })
 	counter("semserver_state_wait_timeouts_total", "Waits that reached their deadline.", func(s fsm.Stats) int64 { return s.TimedOut })
 	counter("semserver_semaphores_removed_total", "Semaphores removed because they were idle.", func(s fsm.Stats) int64 { return s.Removed })
-	counter("semserver_expirations_total", "Leases that ended while held.", func(s fsm.Stats) int64 { return s.Expired })
-	counter("semserver_reconciled_total", "Permits put back by SEM.RECONCILE.", func(fsm.Stats) int64 { return 0 })
-	gauge("semserver_proposals_queued", "Requests that wait to be proposed.", func() float64 { queued, _ := n.batcher.load(); return float64(queued) })
+	counter("semserver_expirations_total", "Leases that expired.", func(s fsm.Stats) int64 { return s.Expired })
+	counter("semserver_reconciled_total", "Permits restored by SEM.RECONCILE.", func(fsm.Stats) int64 { return 0 })
+	gauge("semserver_proposals_queued", "Requests waiting to be proposed.", func() float64 { queued, _ := n.batcher.load(); return float64(queued) })
 	flag := func(name, help string, read func() bool) {
 		gauge(name, help, func() float64 {
 			if read() {
@@ -83,7 +83,7 @@ func (m *Metrics) observe(n *Node) {
 			return 0
 		})
 	}
-	flag("semserver_leader", "1 while this node leads.", func() bool { return n.proposer.isLeader() })
+	flag("semserver_leader", "1 while this node is the leader.", func() bool { return n.proposer.isLeader() })
 	flag("semserver_ready", "1 while this node can serve requests.", func() bool { return n.Ready() == nil })
 	gauge("semserver_guests", "Followers that forward their requests to this node.", func() float64 { return float64(n.followers.Connected()) })
 }

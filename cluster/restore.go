@@ -72,7 +72,7 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 	if err := n.store.Recover(cfg, recoveryFSM{scratch.stateMachine, n.store.Log}, trans); err != nil {
 		return fmt.Errorf("--recover-single: %w", err)
 	}
-	n.cfg.Logger.Warn("recovered as a cluster of one; entries that only the other nodes had are lost, and those nodes need empty directories to rejoin",
+	n.cfg.Logger.Warn("recovered as a one-node cluster; entries that only the other nodes had are lost, and those nodes need empty directories to rejoin",
 		"cluster", n.store.Identity.Get().Cluster, "members_before", len(members.Servers))
 	return nil
 }

@@ -170,7 +170,7 @@ func TestRecoverSingleKeepsGrants(t *testing.T) {
 	if got := f.acquire("h"); got != token {
 		t.Errorf("token %d, want that of the old grant, %d", got, token)
 	}
-	f.wantLogged("a", "recovered as a cluster of one")
+	f.wantLogged("a", "recovered as a one-node cluster")
 	cluster := f.nodes["a"].store.Identity.Get().Cluster
 	f.stop("a")
 	f.start("a") // with --recover-single still given
@@ -221,11 +221,11 @@ func TestForgottenRecoverFlagDoesNotSplitTheCluster(t *testing.T) {
 func TestConflictingOptionsAreRejected(t *testing.T) {
 	t.Parallel()
 	for want, by := range map[string]func(*Config){
-		"cannot be combined":      func(c *Config) { c.Restore, c.RecoverSingle = "x", true },
-		"leave out --join":        func(c *Config) { c.RecoverSingle, c.PeerListen, c.Join = true, "127.0.0.1:0", []string{"a:1"} },
-		"starts a cluster of one": func(c *Config) { c.Restore, c.PeerListen, c.Join = "x", "127.0.0.1:0", []string{"a:1"} },
-		"require --peer-listen":   func(c *Config) { c.Join = []string{"a:1"} },
-		"must be between 0":       func(c *Config) { c.BootstrapExpect = -1 },
+		"cannot be combined":        func(c *Config) { c.Restore, c.RecoverSingle = "x", true },
+		"omit --join":               func(c *Config) { c.RecoverSingle, c.PeerListen, c.Join = true, "127.0.0.1:0", []string{"a:1"} },
+		"starts a one-node cluster": func(c *Config) { c.Restore, c.PeerListen, c.Join = "x", "127.0.0.1:0", []string{"a:1"} },
+		"require --peer-listen":     func(c *Config) { c.Join = []string{"a:1"} },
+		"must be between 0":         func(c *Config) { c.BootstrapExpect = -1 },
 	} {
 		cfg := testConfig(filepath.Join(t.TempDir(), "none"))
 		by(&cfg)

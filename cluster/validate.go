@@ -45,9 +45,9 @@ func (c Config) validateStart() error {
 	case c.Restore != "" && c.RecoverSingle:
 		return errors.New("--restore and --recover-single cannot be combined")
 	case c.Restore != "" && (len(c.Join) > 0 || c.BootstrapExpect > 1):
-		return errors.New("--restore starts a cluster of one: leave out --join and --bootstrap-expect, and let the other nodes join it")
+		return errors.New("--restore starts a one-node cluster; omit --join and --bootstrap-expect, and let the other nodes join it")
 	case c.RecoverSingle && (len(c.Join) > 0 || c.BootstrapExpect > 0):
-		return errors.New("--recover-single makes a cluster of one: leave out --join and --bootstrap-expect")
+		return errors.New("--recover-single starts a one-node cluster; omit --join and --bootstrap-expect")
 	case c.BootstrapExpect > 1 && len(c.Join) == 0:
 		return fmt.Errorf("--bootstrap-expect %d requires --join with the addresses of the other nodes", c.BootstrapExpect)
 	case c.Restore == "":

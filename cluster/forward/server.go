@@ -209,7 +209,7 @@ func (s *Server) Serve(conn net.Conn, node string) {
 		err = s.receive(f, st)
 		s.ifConnected(f, f.drop)
 	}
-	s.cfg.Logger.Debug("stream of a follower ended", "node", node, "error", err)
+	s.cfg.Logger.Debug("stream from a follower ended", "node", node, "error", err)
 }
 
 // handshake sends the term and registers the follower. The leader speaks first, so that a process that died

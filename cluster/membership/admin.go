@@ -60,9 +60,9 @@ func (m *Manager) admin(ctx context.Context, req request) (id string, err error)
 	defer context.AfterFunc(m.ctx, cancel)()
 	switch id, err = m.runOnLeader(ctx, req); {
 	case codeOf(err) == errUncertain:
-		err = semaphore.Errorf(semaphore.CodeUncertain, "the outcome is not known: look at SEM.NODE LIST, and repeat the command if nothing has changed")
+		err = semaphore.Errorf(semaphore.CodeUncertain, "outcome unknown; check SEM.NODE LIST, and repeat the command if nothing has changed")
 	case temporary(err):
-		err = semaphore.Errorf(semaphore.CodeDown, "%v; nothing was done: try again", codeOf(err))
+		err = semaphore.Errorf(semaphore.CodeDown, "%v; nothing was changed, so you can retry", codeOf(err))
 	}
 	return id, err
 }

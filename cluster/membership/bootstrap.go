@@ -165,7 +165,7 @@ func (b *bootstrapper) form(ctx context.Context, nodes []probeResult) error {
 	}
 	if len(empty) < expect {
 		b.self.logLimited(slog.LevelInfo, "waiting for nodes to form a cluster", "expected", expect, "seen", len(empty), "join", b.self.Join)
-		return fmt.Errorf("%d of %d nodes found to form one", len(empty), expect)
+		return fmt.Errorf("found %d of %d expected nodes", len(empty), expect)
 	}
 	slices.SortFunc(empty, func(a, b nodeInfo) int { return cmp.Compare(a.ID, b.ID) })
 	voters := empty[:expect]
@@ -182,10 +182,10 @@ func checkDistinct(nodes []nodeInfo) error {
 	for i, a := range nodes {
 		for _, b := range nodes[i+1:] {
 			if a.Address == b.Address {
-				return fmt.Errorf("nodes %s and %s both advertise %s: give each its own --peer-advertise", a.ID, b.ID, a.Address)
+				return fmt.Errorf("nodes %s and %s both advertise %s; give each its own --peer-advertise", a.ID, b.ID, a.Address)
 			}
 			if sameLabel(a.metadata, b.metadata) {
-				return fmt.Errorf("the nodes at %s and %s are both called %q: give each its own --node-id", a.Address, b.Address, a.Label)
+				return fmt.Errorf("the nodes at %s and %s both have the label %q; give each its own --node-id", a.Address, b.Address, a.Label)
 			}
 		}
 	}

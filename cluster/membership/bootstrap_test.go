@@ -14,7 +14,7 @@ func TestBootstrapWaitsForExpectedNodes(t *testing.T) {
 		n := s.newNodes(3, 3)
 		s.start(n[:2]...)
 		settle()
-		s.wantError(n[0].Ready(false), "this node is in no cluster yet: 2 of 3 nodes found to form one")
+		s.wantError(n[0].Ready(false), "this node has not joined a cluster yet: found 2 of 3 expected nodes")
 		s.start(n[2])
 		time.Sleep(400 * time.Millisecond)
 		equal(s, "clusters formed", n[0].log.Count("cluster formed"), 1)
@@ -29,7 +29,7 @@ func TestBootstrapRequiresSameExpect(t *testing.T) {
 		s.start(n...)
 		settle()
 		for _, n := range n {
-			s.wantError(n.Ready(false), "in no cluster yet: nodes disagree on --bootstrap-expect")
+			s.wantError(n.Ready(false), "has not joined a cluster yet: nodes disagree on --bootstrap-expect")
 		}
 		n[2].cfg.BootstrapExpect = 3
 		s.restart(n[2])
@@ -46,7 +46,7 @@ func TestBootstrapRejectsDuplicateLabels(t *testing.T) {
 		s.start(n...)
 		settle()
 		for _, n := range n {
-			s.wantError(n.Ready(false), `are both called "same"`)
+			s.wantError(n.Ready(false), `both have the label "same"`)
 		}
 	})
 }

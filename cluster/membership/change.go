@@ -91,7 +91,7 @@ func (c *changer) lookup(name string) (string, error) {
 	case 1:
 		return ids[0], nil
 	}
-	return "", fmt.Errorf("several nodes are called %q: %s", name, strings.Join(ids, ", "))
+	return "", fmt.Errorf("several nodes have the label %q: %s", name, strings.Join(ids, ", "))
 }
 
 // lookupFresh is like lookup, but first polls the members unless name is an ID. Cached labels can be stale.

@@ -8,7 +8,7 @@ import (
 
 var (
 	errStarting        = errors.New("the node is starting")
-	errNoCluster       = errors.New("this node is in no cluster yet")
+	errNoCluster       = errors.New("this node has not joined a cluster yet")
 	errStandalone      = errors.New("this node has no peers; start it with --peer-listen")
 	errNoCommonVersion = errors.New("the members have no entry version in common: replace the binaries that are too old or too new")
 )
@@ -39,7 +39,7 @@ func (c code) Error() string {
 	case errTimeout:
 		return "timed out before the change started"
 	case errUncertain:
-		return "the outcome is not known"
+		return "outcome unknown"
 	case errRemoved:
 		return storage.ErrRemoved.Error()
 	case errDuplicate:

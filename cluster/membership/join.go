@@ -61,7 +61,7 @@ func (c *changer) checkJoiner(ctx context.Context, id, address string) (joiner, 
 	case err != nil:
 		return joiner{}, fmt.Errorf("the leader cannot reach the node at %s: %w", address, err)
 	case id != "" && info.ID != id:
-		return joiner{}, fmt.Errorf("node %s advertises %s, the address of node %s: give each its own --peer-advertise", id, address, info.ID)
+		return joiner{}, fmt.Errorf("node %s advertises %s, the address of node %s; give each its own --peer-advertise", id, address, info.ID)
 	case info.Address != address:
 		return c.checkJoiner(ctx, info.ID, info.Address)
 	}
@@ -95,7 +95,7 @@ func (c *changer) conflicts(ctx context.Context, node nodeInfo) (ids []string, l
 		case alive && c.self.listedAt(id, node.Address):
 			return nil, nil, fmt.Errorf("node %s has moved but is still listed at %s; try again later", id, node.Address)
 		case alive:
-			return nil, nil, fmt.Errorf("a live node is called %q already (%s at %s): give each its own --node-id", node.Label, id, other.Address)
+			return nil, nil, fmt.Errorf("label %q is in use by node %s at %s; give each node its own --node-id", node.Label, id, other.Address)
 		}
 	}
 	return ids, live, err

@@ -73,7 +73,7 @@ func TestUniqueLabelReplacesOnlyDeadMember(t *testing.T) {
 		j.cfg.Label, j.cfg.UniqueLabel = n[2].cfg.Label, true
 		s.start(j)
 		settle()
-		s.wantError(j.Ready(false), "join rejected: a live node is called")
+		s.wantError(j.Ready(false), "join rejected: label")
 
 		s.stop(n[2])
 		s.listen(n[2]) // a member that is starting is alive
@@ -91,7 +91,7 @@ func TestRejectedAddIsNotRetried(t *testing.T) {
 		j := s.newNode()
 		j.cfg.Label, j.cfg.UniqueLabel = n[2].cfg.Label, true
 		s.start(j)
-		s.wantError(errOf(n[0].Add(s.Context(), j.listen)), "a live node is called")
+		s.wantError(errOf(n[0].Add(s.Context(), j.listen)), "is in use by node")
 		s.stop(n[2])
 		settle()
 		equal(s, "IsMember", n[0].IsMember(j.id()), false)

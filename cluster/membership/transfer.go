@@ -24,7 +24,7 @@ func (c *changer) transfer(ctx context.Context, name string) error {
 	case err != nil, id == c.self.id:
 		return err
 	case id == "":
-		return fmt.Errorf("no member is called %q", name)
+		return fmt.Errorf("no member has the ID or label %q", name)
 	case !slices.Contains(c.self.voters(), id):
 		return fmt.Errorf("node %s is not a voter yet", id)
 	}

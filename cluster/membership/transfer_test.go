@@ -17,7 +17,7 @@ func TestTransfer(t *testing.T) {
 		}
 		s.must(n[1].Transfer(s.Context(), ""))
 		equal(s, "old leader's state", n[0].raft.State(), raft.Follower)
-		s.wantError(n[1].Transfer(s.Context(), "x"), `no member is called "x"`)
+		s.wantError(n[1].Transfer(s.Context(), "x"), `no member has the ID or label "x"`)
 		s.stop(n[0])
 		s.wantError(n[1].Transfer(s.Context(), n[0].id()), "cannot be reached")
 	})

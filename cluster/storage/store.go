@@ -142,7 +142,7 @@ func (s *Store) SnapshotFile() (string, error) {
 		return "", err
 	}
 	if snapshot.Index == 0 {
-		return "", errors.New("there is nothing to write yet")
+		return "", errors.New("there is no state to snapshot yet")
 	}
 	return filepath.Abs(filepath.Join(s.dir, snapshotsDir, snapshot.ID, stateFile))
 }

@@ -78,7 +78,7 @@ func writeJSON(w io.Writer, head []byte, v any) error {
 		return fmt.Errorf("encode hello: %w", err)
 	}
 	if len(text) > maxHello {
-		return fmt.Errorf("hello of %d bytes: at most %d", len(text), maxHello)
+		return fmt.Errorf("handshake message has %d bytes; the limit is %d", len(text), maxHello)
 	}
 	head = binary.BigEndian.AppendUint16(head, uint16(len(text)))
 	_, err = w.Write(append(head, text...))
@@ -92,7 +92,7 @@ func readJSON(r io.Reader, v any) error {
 	}
 	n := binary.BigEndian.Uint16(size[:])
 	if n > maxHello {
-		return fmt.Errorf("hello of %d bytes: at most %d", n, maxHello)
+		return fmt.Errorf("handshake message has %d bytes; the limit is %d", n, maxHello)
 	}
 	text := make([]byte, n)
 	if _, err := io.ReadFull(r, text); err != nil {

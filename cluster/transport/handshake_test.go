@@ -17,7 +17,7 @@ func TestMalformedHellos(t *testing.T) {
 		"TLS":           {"\x16\x03\x01\x02\x00\x01", "the peer uses TLS"},
 		"other version": {"semp\x09f", "peer speaks version 9"},
 		"no length":     {"semp\x02f", "EOF"},
-		"too long":      {"semp\x02f\xff\xff", "hello of 65535 bytes: at most 4096"},
+		"too long":      {"semp\x02f\xff\xff", "handshake message has 65535 bytes; the limit is 4096"},
 		"cut":           {"semp\x02f\x00\x09{}", "unexpected EOF"},
 		"no JSON":       {"semp\x02f\x00\x02xx", "decode hello"},
 		"another JSON":  {"semp\x02f\x00\x02[]", "decode hello"},
@@ -34,7 +34,7 @@ func TestMalformedHelloReplies(t *testing.T) {
 		"nothing":  {"", "EOF"},
 		"redis":    {"-ERR unknown command", "another protocol"},
 		"TLS":      {"\x15\x03\x03\x00\x02\x02\x28", "the peer uses TLS"},
-		"too long": {"n\xff\xff", "hello of 65535 bytes"},
+		"too long": {"n\xff\xff", "handshake message has 65535 bytes"},
 		"cut":      {"y\x00\x09{}", "unexpected EOF"},
 	} {
 		if _, err := readHelloReply(strings.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {

@@ -102,7 +102,7 @@ func encode(v any) json.RawMessage {
 func writeMessage(w io.Writer, m message) error {
 	text := encode(m)
 	if len(text) > maxMessage {
-		return fmt.Errorf("%w: %d bytes, at most %d", errTooLong, len(text), maxMessage)
+		return fmt.Errorf("%w: %d bytes; the limit is %d", errTooLong, len(text), maxMessage)
 	}
 	_, err := w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...))
 	return err
@@ -115,7 +115,7 @@ func readMessage(r io.Reader) (message, error) {
 	}
 	n := binary.BigEndian.Uint32(size[:])
 	if n > maxMessage {
-		return message{}, fmt.Errorf("%w: %d bytes, at most %d", errTooLong, n, maxMessage)
+		return message{}, fmt.Errorf("%w: %d bytes; the limit is %d", errTooLong, n, maxMessage)
 	}
 	text := make([]byte, n)
 	if _, err := io.ReadFull(r, text); err != nil {

@@ -75,11 +75,11 @@ func (s Security) open(listen, advertise string, log *slog.Logger) (credentials,
 func advertisedHost(listen, advertise string) (string, error) {
 	host, _, err := net.SplitHostPort(listen)
 	if err != nil {
-		return "", fmt.Errorf("address to listen for peers at: %w", err)
+		return "", fmt.Errorf("invalid --peer-listen: %w", err)
 	}
 	if advertise != "" {
 		if host, _, err = net.SplitHostPort(advertise); err != nil {
-			return "", fmt.Errorf("address to advertise to peers: %w", err)
+			return "", fmt.Errorf("invalid --peer-advertise: %w", err)
 		}
 	}
 	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
@@ -97,9 +97,9 @@ func isLoopback(address string) bool {
 	return host == "localhost" || err == nil && ip.Unmap().IsLoopback()
 }
 
-var errUnauthenticated = errors.New("peers beyond loopback must authenticate")
+var errUnauthenticated = errors.New("remote peers must authenticate")
 
 func needsAuth(address string) error {
-	return fmt.Errorf("%w, and %s is not a loopback address: give --cluster-secret-file, or --peer-cert, --peer-key and --peer-ca, "+
+	return fmt.Errorf("%w, and %s is not a loopback address; set --cluster-secret-file, or --peer-cert, --peer-key and --peer-ca, "+
 		"or turn authentication off with --plain-peers", errUnauthenticated, address)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func TestWhereANodeMayListenForPeers(t *testing.T) {
-	const beyond = "give --cluster-secret-file, or --peer-cert, --peer-key and --peer-ca, or turn authentication off with --plain-peers"
+	const beyond = "set --cluster-secret-file, or --peer-cert, --peer-key and --peer-ca, or turn authentication off with --plain-peers"
 	secret := Security{Secret: ourSecret}
 	for _, c := range []struct {
 		security          Security
@@ -40,8 +40,8 @@ func TestWhereANodeMayListenForPeers(t *testing.T) {
 		{secret, ":7361", "", "peers cannot connect to"},
 		{secret, "[::]:7361", "", "peers cannot connect to"},
 		{secret, "10.0.0.7:7361", "0.0.0.0:7361", "peers cannot connect to"},
-		{secret, "10.0.0.7", "", "address to listen for peers at: address 10.0.0.7: missing port"},
-		{secret, "10.0.0.7:7361", "node1", "address to advertise to peers: address node1: missing port"},
+		{secret, "10.0.0.7", "", "invalid --peer-listen: address 10.0.0.7: missing port"},
+		{secret, "10.0.0.7:7361", "node1", "invalid --peer-advertise: address node1: missing port"},
 	} {
 		err := c.security.Check(c.listen, c.advertise)
 		if c.want == "" && err != nil || c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want)) {
