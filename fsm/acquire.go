@@ -129,7 +129,7 @@ func (s *State) checkQueueLimits(m *sem) *semaphore.Error {
 		return semaphore.Errorf(semaphore.CodeQueueFull, "the queue has reached --max-waiters (%d)", s.limits.MaxWaiters)
 	}
 	if s.stats.Waiters >= int64(s.limits.MaxWaitersAll) {
-		return semaphore.Errorf(semaphore.CodeQueueFull, "all queues together have reached --max-waiters-all (%d)", s.limits.MaxWaitersAll)
+		return semaphore.Errorf(semaphore.CodeQueueFull, "the total number of waiters has reached --max-waiters-all (%d)", s.limits.MaxWaitersAll)
 	}
 	return nil
 }

@@ -101,7 +101,7 @@ func (s *State) checkSemaphore(m *sem) error {
 		return err
 	}
 	if t := m.rec.settings; t.maxLease > 0 && t.lease > t.maxLease {
-		return fmt.Errorf("LEASE is above MAXLEASE: %+v", t)
+		return fmt.Errorf("LEASE exceeds MAXLEASE: %+v", t)
 	}
 	if _, next := m.nextDeadline(); m.next != next {
 		return fmt.Errorf("due at %d, want %d", m.next, next)

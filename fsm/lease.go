@@ -27,11 +27,11 @@ func (r *record) checkLease(lease time.Duration) *semaphore.Error {
 	case lease < 0 && lease != semaphore.Persist:
 		return semaphore.Errorf(semaphore.CodeInvalid, "LEASE must not be negative")
 	case lease == semaphore.Persist && limit > 0:
-		return semaphore.Errorf(semaphore.CodeInvalid, "PERSIST is not possible on this semaphore: its MAXLEASE is %s ms", millis(limit))
+		return semaphore.Errorf(semaphore.CodeInvalid, "PERSIST is not allowed on this semaphore: its MAXLEASE is %s ms", millis(limit))
 	case lease == semaphore.Persist && r.settings.maxHold > 0:
-		return semaphore.Errorf(semaphore.CodeInvalid, "PERSIST is not possible on this semaphore: its MAXHOLD is %s ms", millis(r.settings.maxHold))
+		return semaphore.Errorf(semaphore.CodeInvalid, "PERSIST is not allowed on this semaphore: its MAXHOLD is %s ms", millis(r.settings.maxHold))
 	case limit > 0 && micros(lease) > limit:
-		return semaphore.Errorf(semaphore.CodeInvalid, "LEASE %s is above this semaphore's MAXLEASE of %s ms", millis(micros(lease)), millis(limit))
+		return semaphore.Errorf(semaphore.CodeInvalid, "LEASE %s exceeds this semaphore's MAXLEASE of %s ms", millis(micros(lease)), millis(limit))
 	}
 	return nil
 }

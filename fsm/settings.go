@@ -29,7 +29,7 @@ func (t settings) merge(given semaphore.Settings) (settings, *semaphore.Error) {
 		*field.stored = micros(field.setting.Value)
 	}
 	if t.maxLease > 0 && t.lease > t.maxLease {
-		return t, semaphore.Errorf(semaphore.CodeInvalid, "LEASE %s would be above MAXLEASE %s", millis(t.lease), millis(t.maxLease))
+		return t, semaphore.Errorf(semaphore.CodeInvalid, "LEASE %s would exceed MAXLEASE %s", millis(t.lease), millis(t.maxLease))
 	}
 	return t, nil
 }

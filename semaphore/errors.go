@@ -61,9 +61,9 @@ var (
 	ErrNoSemaphore = &Error{CodeNoSem, "no such semaphore"}
 	ErrInUse       = &Error{CodeInUse, "permits of this semaphore are held; add FORCE to delete it anyway"}
 	ErrQueueFull   = &Error{CodeQueueFull, "the queue has reached --max-waiters"}
-	ErrSuperseded  = &Error{CodeSuperseded, "a newer request of this holder has taken its place in the queue"}
+	ErrSuperseded  = &Error{CodeSuperseded, "a newer request from the same holder has replaced this one in the queue"}
 	ErrUnblocked   = &Error{CodeUnblocked, "client unblocked via CLIENT UNBLOCK"}
-	ErrShutdown    = &Error{CodeShutdown, "the server is stopping; nothing was granted to this request"}
+	ErrShutdown    = &Error{CodeShutdown, "the server is stopping; no permit was granted"}
 	ErrDown        = &Error{CodeDown, "no leader can be reached; the request was not applied"}
 )
 

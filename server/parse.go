@@ -125,7 +125,7 @@ func parseSetting(p *parser, s *semaphore.Settings) {
 		s.Idle = atLeast(time.Millisecond)
 	}
 	if s.Lease.Set && s.MaxLease.Set && s.Lease.Value > s.MaxLease.Value {
-		p.failf("LEASE is above MAXLEASE")
+		p.failf("LEASE exceeds MAXLEASE")
 	}
 }
 

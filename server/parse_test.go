@@ -86,7 +86,7 @@ func TestParseErrors(t *testing.T) {
 		"SEM.ACQUIRE k LABEL " + long:                "LABEL is longer than 1024 bytes",
 		"SEM.ACQUIRE " + long:                        "key is longer than 1024 bytes",
 		"SEM.CREATE k many":                          "capacity must be a whole number from 0 to 9007199254740991",
-		"SEM.CREATE k 1 LEASE 9 MAXLEASE 8":          "LEASE is above MAXLEASE",
+		"SEM.CREATE k 1 LEASE 9 MAXLEASE 8":          "LEASE exceeds MAXLEASE",
 		"SEM.CREATE k 1 MINTOKEN 4503599627370497":   "MINTOKEN must be a whole number from 0 to 4503599627370496",
 		"SEM.CREATE k 1 IFABSENT IFABSENT":           "IFABSENT is given twice",
 		"SEM.RESIZE k 1 MAXHOLD 0":                   "MAXHOLD must be a whole number of milliseconds from 1 to 3153600000000",

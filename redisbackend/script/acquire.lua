@@ -2,7 +2,7 @@
 
 do
 
-local SUPERSEDED = 'SUPERSEDED a newer request of this holder has taken its place in the queue'
+local SUPERSEDED = 'SUPERSEDED a newer request from the same holder has replaced this one in the queue'
 
 -- reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH. A raw
 -- holder gets a token and a slot.
@@ -44,7 +44,7 @@ local function queue_error(options)
   elseif sem.waiting >= caller.max_waiters then
     return format('QUEUEFULL the queue has reached --max-waiters (%d)', caller.max_waiters)
   elseif options.server_full then
-    return format('QUEUEFULL all queues together have reached --max-waiters-all (%d)', caller.max_waiters_all)
+    return format('QUEUEFULL the total number of waiters has reached --max-waiters-all (%d)', caller.max_waiters_all)
   end
 end
 

@@ -19,7 +19,7 @@ local function config_error(capacity, lease, max_lease)
   if capacity > MAX_CAPACITY then
     return format('ERR the capacity must be 0 to %d in Redis mode, not %d', MAX_CAPACITY, capacity)
   elseif max_lease > 0 and lease > max_lease then
-    return format('ERR LEASE %d would be above MAXLEASE %d', lease, max_lease)
+    return format('ERR LEASE %d would exceed MAXLEASE %d', lease, max_lease)
   end
 end
 

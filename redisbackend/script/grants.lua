@@ -70,11 +70,11 @@ end
 function lease_error(lease)
   local limit = sem.max_lease
   if lease == FOREVER and limit > 0 then
-    return format('ERR PERSIST is not possible on this semaphore: its MAXLEASE is %d ms', limit)
+    return format('ERR PERSIST is not allowed on this semaphore: its MAXLEASE is %d ms', limit)
   elseif lease == FOREVER and sem.max_hold > 0 then
-    return format('ERR PERSIST is not possible on this semaphore: its MAXHOLD is %d ms', sem.max_hold)
+    return format('ERR PERSIST is not allowed on this semaphore: its MAXHOLD is %d ms', sem.max_hold)
   elseif limit > 0 and lease > limit then
-    return format("ERR LEASE %d is above this semaphore's MAXLEASE of %d ms", lease, limit)
+    return format("ERR LEASE %d exceeds this semaphore's MAXLEASE of %d ms", lease, limit)
   end
 end
 

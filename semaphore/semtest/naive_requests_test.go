@@ -68,7 +68,7 @@ func boolNumber(is bool) semaphore.Number {
 func (n *naive) create(s *naiveSem, r semaphore.Create, now time.Time) error {
 	if s == nil {
 		if contradictory(r.Settings) {
-			return semaphore.Errorf(semaphore.CodeInvalid, "LEASE is above MAXLEASE")
+			return semaphore.Errorf(semaphore.CodeInvalid, "LEASE exceeds MAXLEASE")
 		}
 		n.lastID++
 		n.sems = append(n.sems, &naiveSem{id: n.lastID, key: r.Key, capacity: r.Capacity, settings: r.Settings, used: now})
@@ -279,7 +279,7 @@ func (n *naive) renew(s *naiveSem, r semaphore.Renew, now time.Time) (any, error
 func (n *naive) resize(s *naiveSem, r semaphore.Resize, now time.Time) (any, error) {
 	settings := merge(s.settings, r.Settings)
 	if contradictory(settings) {
-		return nil, semaphore.Errorf(semaphore.CodeInvalid, "LEASE is above MAXLEASE")
+		return nil, semaphore.Errorf(semaphore.CodeInvalid, "LEASE exceeds MAXLEASE")
 	}
 	if s.implicit {
 		settings.Idle, s.implicit, s.provisional = r.Settings.Idle, false, false
