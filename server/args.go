@@ -21,7 +21,7 @@ type parser struct {
 	err    error
 }
 
-// parse completes c, which has only its cmd set, from the arguments after the command's name.
+// parse fills in c from the arguments after the command's name. c.cmd must be set.
 func (p *parser) parse(c *call, args [][]byte) error {
 	p.call, p.args, p.seen, p.err = *c, args, 0, nil
 	request := c.cmd.parse(p)
@@ -77,10 +77,10 @@ func (p *parser) has(option string) bool {
 	return p.seen&(1<<slices.Index(p.call.cmd.options, option)) != 0
 }
 
-// next reads an argument. Here and below, what names the argument in errors.
-func (p *parser) next(what string) []byte {
+// next reads an argument. In all parser methods, argName is the argument's name in error messages.
+func (p *parser) next(argName string) []byte {
 	if len(p.args) == 0 {
-		p.failf("%s needs a value", what)
+		p.failf("%s needs a value", argName)
 		return nil
 	}
 	arg := p.args[0]
@@ -89,20 +89,20 @@ func (p *parser) next(what string) []byte {
 }
 
 // text reads a string of up to semaphore.MaxName bytes.
-func (p *parser) text(what string) string {
-	arg := p.next(what)
+func (p *parser) text(argName string) string {
+	arg := p.next(argName)
 	if len(arg) > semaphore.MaxName {
-		p.failf("%s is longer than %d bytes", what, semaphore.MaxName)
+		p.failf("%s is longer than %d bytes", argName, semaphore.MaxName)
 		return ""
 	}
 	return string(arg)
 }
 
 // name is like text, but rejects the empty string.
-func (p *parser) name(what string) string {
-	s := p.text(what)
+func (p *parser) name(argName string) string {
+	s := p.text(argName)
 	if s == "" {
-		p.failf("%s is empty", what)
+		p.failf("%s is empty", argName)
 	}
 	return s
 }
@@ -116,18 +116,18 @@ func (p *parser) key() string {
 	return p.lastKey
 }
 
-func (p *parser) integer(what string, low, high int64) int64 {
-	n, ok := parseUint(p.next(what))
+func (p *parser) integer(argName string, low, high int64) int64 {
+	n, ok := parseUint(p.next(argName))
 	if !ok || n < uint64(low) || n > uint64(high) {
-		p.failf("%s must be a whole number from %d to %d", what, low, high)
+		p.failf("%s must be a whole number from %d to %d", argName, low, high)
 	}
 	return int64(n)
 }
 
-func (p *parser) capacity(what string) int64 { return p.integer(what, 0, semaphore.MaxCapacity) }
+func (p *parser) capacity(argName string) int64 { return p.integer(argName, 0, semaphore.MaxCapacity) }
 
 // token rejects 0, which the backend would take to mean any token.
-func (p *parser) token(what string) int64 { return p.integer(what, 1, semaphore.MaxCapacity) }
+func (p *parser) token(argName string) int64 { return p.integer(argName, 1, semaphore.MaxCapacity) }
 
 // duration reads the current option's value in milliseconds. The hint is appended to the error.
 func (p *parser) duration(low, high time.Duration, hint string) time.Duration {
@@ -138,7 +138,7 @@ func (p *parser) duration(low, high time.Duration, hint string) time.Duration {
 	return time.Duration(n) * time.Millisecond
 }
 
-// lease reads the current option, LEASE or PERSIST. It fails if the command has set a previous lease.
+// lease reads the current option, LEASE or PERSIST. It fails if the command already has the other option.
 func (p *parser) lease(previous time.Duration) time.Duration {
 	if previous != 0 {
 		p.failf("LEASE and PERSIST are mutually exclusive")
@@ -149,10 +149,10 @@ func (p *parser) lease(previous time.Duration) time.Duration {
 	return p.duration(time.Millisecond, p.server.cfg.MaxLease, ", the server's --max-lease")
 }
 
-func (p *parser) cursor(what string) uint64 {
-	n, ok := parseUint(p.next(what))
+func (p *parser) cursor(argName string) uint64 {
+	n, ok := parseUint(p.next(argName))
 	if !ok {
-		p.failf("%s must be 0 or a cursor from an earlier reply", what)
+		p.failf("%s must be 0 or a cursor from an earlier reply", argName)
 	}
 	return n
 }

@@ -192,7 +192,7 @@ func TestClusterClientReadsFromReplicas(t *testing.T) {
 		t.Fatal(err)
 	}
 	served := make([]bool, len(nodes))
-	for end := time.Now().Add(patience); slices.Contains(served, false) && time.Now().Before(end); {
+	for end := time.Now().Add(testTimeout); slices.Contains(served, false) && time.Now().Before(end); {
 		if m, err := c.Do(ctx, "SEM.INFO", "k").Result(); err != nil || m.(map[any]any)["capacity"] != int64(1) {
 			t.Fatalf("info: got %v, %v, want the capacity 1", m, err)
 		}

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// redisVersion is the version that HELLO and INFO report. Clients choose their commands by it.
+// redisVersion is the version that HELLO and INFO report. Clients use it to detect features.
 const redisVersion = "7.4.0"
 
 func connectionCommands() []*command {

@@ -56,7 +56,7 @@ func handleInfo(c *conn, args []string) (any, error) {
 	return verbatim(strings.Join(sections, "\r\n")), nil
 }
 
-// formatFields returns "name:value" lines. In values, it replaces anything that a client could take for a line break.
+// formatFields returns "name:value" lines. In values, it replaces anything that a client could mistake for a line break.
 func formatFields(fields []Field) string {
 	var text strings.Builder
 	for _, f := range fields {

@@ -88,7 +88,7 @@ func (s *Server) snapshot(ctx context.Context, _ []string) (any, error) {
 	return s.cfg.ClusterAdmin.Snapshot(ctx)
 }
 
-// resolveNode turns an ID or a unique label into an ID. It takes an unknown name for an ID, because the leader
+// resolveNode turns an ID or a unique label into an ID. It treats an unknown name as an ID, because the leader
 // may know members that this node does not.
 func (s *Server) resolveNode(name string) (string, error) {
 	if name == "" {

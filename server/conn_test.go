@@ -86,7 +86,7 @@ func FuzzConn(f *testing.F) {
 				}
 			}
 		}()
-		clientEnd.SetWriteDeadline(time.Now().Add(patience))
+		clientEnd.SetWriteDeadline(time.Now().Add(testTimeout))
 		io.WriteString(clientEnd, data)
 		clientEnd.Close()
 		if err := <-read; !errors.Is(err, io.EOF) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.ErrClosedPipe) {
@@ -94,7 +94,7 @@ func FuzzConn(f *testing.F) {
 		}
 		select {
 		case <-served:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatalf("still served after %q", data)
 		}
 		for key := range s.backend.(*fakeBackend).sems {

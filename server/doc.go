@@ -22,7 +22,7 @@
 //
 // A permit that is granted to a disconnected client would be lost until its lease expires. So the server
 // watches the socket while a request waits, and checks it again before it writes a grant (disconnect.go). It
-// revokes every grant of which no byte was written.
+// revokes a grant if no part of its reply was written.
 //
 // # Memory
 //

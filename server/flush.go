@@ -14,7 +14,7 @@ type unsentGrant struct {
 	resp3        bool
 	key          string
 	grant        *semaphore.Grant
-	keepPosition bool // the client chose the holder ID, so it can come back
+	keepPosition bool // the client chose the holder ID, so it can reclaim its position
 }
 
 // flush writes the buffered replies, and revokes the grants that cannot reach the client. If the write fails,
@@ -37,11 +37,11 @@ func (c *conn) flush() {
 	c.writeErr = err
 	c.abort()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.server.cfg.Logger.Warn("client does not read its replies; connection closed", "client", c.remoteAddr, "id", c.id)
+		c.server.cfg.Logger.Warn("client is not reading its replies; connection closed", "client", c.remoteAddr, "id", c.id)
 	}
 }
 
-// flushIfFull limits the memory that the replies to a long pipeline take.
+// flushIfFull flushes a full buffer, which limits the memory used by a long pipeline.
 func (c *conn) flushIfFull() {
 	if n := len(c.out.buf); n >= maxOutputBytes || c.in.unauthenticated && n >= bufferSize/2 {
 		c.flush()

@@ -20,8 +20,8 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 )
 
-// patience is how long a test waits for something that must happen.
-const patience = testutil.Timeout
+// testTimeout is how long a test waits for something that must happen.
+const testTimeout = testutil.Timeout
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
@@ -54,7 +54,7 @@ func start(t testing.TB, change ...func(*Config)) *testServer {
 	served := make(chan error, 1)
 	go func() { served <- r.Serve(l) }()
 	t.Cleanup(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), patience)
+		ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 		defer cancel()
 		if err := r.Shutdown(ctx); err != nil {
 			t.Errorf("Shutdown: %v", err)
@@ -129,7 +129,7 @@ func (r *testServer) pipe(t testing.TB) *client {
 
 func newClient(t testing.TB, c net.Conn) *client {
 	t.Cleanup(func() { c.Close() })
-	result := &client{Conn: c, t: t, limit: patience}
+	result := &client{Conn: c, t: t, limit: testTimeout}
 	result.r = bufio.NewReader(result)
 	return result
 }

@@ -6,7 +6,7 @@ const (
 	maxCommandBytes  = 1 << 20   // size of a command, and of a transaction
 	maxInlineBytes   = 64 << 10  // size of an inline command
 	maxReadAhead     = 64 << 10  // input that is buffered while a command blocks
-	maxOutputBytes   = 256 << 10 // buffered replies at which a pipeline pauses to write them
+	maxOutputBytes   = 256 << 10 // buffered output that triggers a flush during a pipeline
 	maxSubscriptions = 1024      // channels
 
 	// Before authentication, a command must fit into one pooled buffer. The longest SEM.ACQUIRE still fits, so

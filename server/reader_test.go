@@ -132,7 +132,7 @@ func TestReaderTakesLinearTime(t *testing.T) {
 	if len(got) != 2 || err != io.EOF {
 		t.Errorf("got %d commands and %v, want 2 and EOF", len(got), err)
 	}
-	if took := time.Since(started); took > patience {
+	if took := time.Since(started); took > testTimeout {
 		t.Errorf("took %v", took)
 	}
 }

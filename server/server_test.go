@@ -96,7 +96,7 @@ func TestShutdownAnswersEveryWaiter(t *testing.T) {
 	}
 	idle := r.dial(t).send("PING").want("+PONG\r\n") // so it has been accepted
 	r.waitFor(t, "k", 1, 20)
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := r.Shutdown(ctx); err != nil {
 		t.Fatalf("Shutdown: %v", err)
@@ -123,7 +123,7 @@ func TestShutdownDetachesWaiters(t *testing.T) {
 	gone.Close()
 	r.waitFor(t, "k", 1, 1) // only a shutdown detaches
 
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := r.Shutdown(ctx); err != nil {
 		t.Fatalf("Shutdown: %v", err)

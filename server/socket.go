@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TCP keepalive detects a client whose machine has failed after 20 seconds.
+// TCP keepalive detects within 20 seconds that a client's machine has failed.
 const (
 	keepAliveIdle     = 10 * time.Second
 	keepAliveInterval = 5 * time.Second

@@ -42,7 +42,7 @@ func newSocket(c net.Conn) *socket {
 	return s
 }
 
-// control runs a callback until it is not interrupted by a signal. It fails if the connection is closed.
+// control runs a callback and retries it after EINTR. It fails if the connection is closed.
 func (s *socket) control(callback func(uintptr)) error {
 	for {
 		if err := s.raw.Control(callback); err != nil || !errors.Is(s.err, unix.EINTR) {

@@ -6,8 +6,8 @@ import "time"
 // much as parsing a command, so a connection only sets one when it changes.
 type timeouts struct {
 	read, write    time.Time // current deadlines of the socket
-	loggedOut      time.Time // since when the client has been unauthenticated
-	partialCommand time.Time // since when a command has been incomplete, or zero
+	loggedOut      time.Time // when the client became unauthenticated
+	partialCommand time.Time // when the current incomplete command began, or zero
 }
 
 // nextReadDeadline returns the time at which a silent client is disconnected, or zero for never.

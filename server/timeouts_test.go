@@ -11,8 +11,8 @@ import (
 
 func TestCoarseDeadline(t *testing.T) {
 	now := time.Unix(1000, 0)
-	const patience = 8 * time.Second
-	fresh := now.Add(patience)
+	const timeout = 8 * time.Second
+	fresh := now.Add(timeout)
 	for left, want := range map[time.Duration]time.Time{
 		8 * time.Second:              fresh,
 		8*time.Second + 1:            fresh,
@@ -22,11 +22,11 @@ func TestCoarseDeadline(t *testing.T) {
 		-time.Second:                 fresh,
 		-(time.Duration(1000) * 1e9): fresh,
 	} {
-		if got := coarseDeadline(now.Add(left), now, patience); !got.Equal(want) {
+		if got := coarseDeadline(now.Add(left), now, timeout); !got.Equal(want) {
 			t.Errorf("%v left: got %v, want %v", left, got, want)
 		}
 	}
-	if got := coarseDeadline(time.Time{}, now, patience); !got.Equal(fresh) {
+	if got := coarseDeadline(time.Time{}, now, timeout); !got.Equal(fresh) {
 		t.Errorf("no deadline: got %v, want %v", got, fresh)
 	}
 }
@@ -66,8 +66,8 @@ func TestBusyConnectionSetsFewDeadlines(t *testing.T) {
 
 func TestWriteTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const patience = 8 * time.Second
-		s := New(newFake(), testConfig(func(c *Config) { c.WriteTimeout = patience }))
+		const timeout = 8 * time.Second
+		s := New(newFake(), testConfig(func(c *Config) { c.WriteTimeout = timeout }))
 		clientEnd, serverEnd := net.Pipe()
 		ended := make(chan struct{})
 		go func() {
@@ -77,13 +77,13 @@ func TestWriteTimeout(t *testing.T) {
 		c := newClient(t, clientEnd).noTimeout()
 		for range 100 {
 			c.send("PING").want("+PONG\r\n")
-			time.Sleep(patience / 20)
+			time.Sleep(timeout / 20)
 		}
 		c.send("PING")
 		started := time.Now()
 		<-ended
-		if took := time.Since(started); took > patience || took < patience-patience/8 {
-			t.Errorf("closed after %v, want %v or up to an eighth less", took, patience)
+		if took := time.Since(started); took > timeout || took < timeout-timeout/8 {
+			t.Errorf("closed after %v, want %v or up to an eighth less", took, timeout)
 		}
 	})
 }

@@ -116,7 +116,7 @@ func TestShutdownDuringHandshakes(t *testing.T) {
 		c := r.dial(t)
 		go c.Write([]byte("PING\r\n")) // the server may be gone by then
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if err := r.Shutdown(ctx); err != nil {
 		t.Errorf("Shutdown: %v", err)

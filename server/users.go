@@ -36,7 +36,7 @@ func OpenUsers(path string) (*Users, error) {
 	return u, err
 }
 
-// OpenPassword returns only the default user, with all permissions and the password that read finds in a file.
+// OpenPassword calls read to load a password file. The result has only the default user, with all permissions.
 // A regular file is reloaded like an ACL file. A pipe is read once.
 func OpenPassword(path string, read func(path string) (string, error)) (*Users, error) {
 	u := &Users{path: path}
@@ -55,8 +55,8 @@ func OpenPassword(path string, read func(path string) (string, error)) (*Users, 
 	return u, err
 }
 
-// Open reports whether clients are served without a password.
-func (u *Users) Open() bool { return u.current.Load().Default.AllowsAnonymous() }
+// AllowsAnonymous reports whether clients can connect without a password.
+func (u *Users) AllowsAnonymous() bool { return u.current.Load().Default.AllowsAnonymous() }
 
 func (u *Users) store(users *acl.Users) {
 	if old := u.current.Swap(&userSet{users, make(chan struct{})}); old != nil {
@@ -66,7 +66,7 @@ func (u *Users) store(users *acl.Users) {
 
 func (u *Users) reload() error {
 	if u.file == nil {
-		return errors.New("the server was started without --acl-file")
+		return errors.New("the server has no --acl-file or reloadable --password-file")
 	}
 	return u.file.Reload()
 }

@@ -159,7 +159,7 @@ func TestInvalidFileChangesNothing(t *testing.T) {
 
 func TestACLLoadWithoutFile(t *testing.T) {
 	r := start(t)
-	r.dial(t).send("ACL LOAD").want("-ERR users not reloaded: the server was started without --acl-file\r\n")
+	r.dial(t).send("ACL LOAD").want("-ERR users not reloaded: the server has no --acl-file or reloadable --password-file\r\n")
 	r.WatchUsers() // returns
 }
 

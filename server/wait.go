@@ -46,8 +46,8 @@ func (c *conn) waitForGrant(call call, waiting *semaphore.Waiting) {
 	c.flush()
 }
 
-// awaitReply returns the backend's reply, or ends the wait early. A client that hangs up or whose server shuts
-// down can come back to its queue position. A client that is unblocked or loses its permission cannot.
+// awaitReply returns the backend's reply, or ends the wait early. After a disconnect or a shutdown, the client
+// can reclaim its queue position. A client that is unblocked or loses its permission cannot.
 func (c *conn) awaitReply(connected context.Context, call *call, w *semaphore.Waiting) semaphore.Reply {
 	for {
 		select {

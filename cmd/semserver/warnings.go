@@ -42,5 +42,5 @@ func (a *app) logWarnings() {
 // requiresAuth reports whether clients of l need a password or a certificate.
 func (a *app) requiresAuth(l *listener) bool {
 	users := a.cfg.server.Users
-	return users != nil && !users.Open() || l == a.encrypted() && a.cfg.tls.CA != ""
+	return users != nil && !users.AllowsAnonymous() || l == a.encrypted() && a.cfg.tls.CA != ""
 }
