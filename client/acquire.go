@@ -45,7 +45,7 @@ func (c *Client) Acquire(ctx context.Context, name string, options ...Option) (*
 	a := &acquisition{request: r, client: c, start: c.now()}
 	a.connCtx, a.disconnect = context.WithCancel(c.ctx)
 	var g grant
-	_, err = c.retry(ctx, policy{harmless: true}, func(s *server) (err error) {
+	_, err = c.retry(ctx, policy{ignoreLostReply: true}, func(s *server) (err error) {
 		for err = errResend; errors.Is(err, errResend); {
 			g, err = a.attempt(ctx, s)
 		}
@@ -140,7 +140,7 @@ func (a *acquisition) abandon() {
 	_ = a.client.sleep(ctx, cleanupTimeout)
 }
 
-// cleanUp leaves the queue and releases what was granted. It ignores errors, because waits and
+// cleanUp leaves the queue and releases any grant. It ignores errors, because waits and
 // leases expire anyway. It never releases a grant that may belong to another process.
 func (a *acquisition) cleanUp(ctx context.Context) {
 	c := a.client

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// reading is the state of uptime.
-var reading struct {
-	mu     sync.Mutex
-	at     time.Time
-	passed time.Duration
+// clock is the state of uptime.
+var clock struct {
+	mu      sync.Mutex
+	at      time.Time
+	elapsed time.Duration
 }
 
 // uptime advances by the monotonic or the wall clock, whichever moved more since the last call.
 // The former may stop during suspend, and the latter may be set back. Running fast is safe.
 func uptime() time.Duration {
-	reading.mu.Lock()
-	defer reading.mu.Unlock()
+	clock.mu.Lock()
+	defer clock.mu.Unlock()
 	now := time.Now()
-	if !reading.at.IsZero() {
-		reading.passed += max(now.Sub(reading.at), now.Round(0).Sub(reading.at.Round(0)))
+	if !clock.at.IsZero() {
+		clock.elapsed += max(now.Sub(clock.at), now.Round(0).Sub(clock.at.Round(0)))
 	}
-	reading.at = now
-	return reading.passed
+	clock.at = now
+	return clock.elapsed
 }

@@ -31,7 +31,7 @@ var (
 	// ErrNoPermit means that no permit became free within Wait, or that the wait was canceled
 	// with SEM.CANCEL.
 	ErrNoPermit = errors.New("no permit available")
-	// ErrHolderInUse means that another process holds or waits under an Exclusive holder ID.
+	// ErrHolderInUse means that another process is using the holder ID of an Exclusive request.
 	ErrHolderInUse = errors.New("the holder ID is in use by another process")
 )
 

@@ -64,17 +64,17 @@ type WaiterInfo struct {
 
 // Info returns the settings and counters of a semaphore (SEM.INFO).
 func (c *Client) Info(ctx context.Context, name string) (Fields, error) {
-	return query[Fields](ctx, c, policy{harmless: true}, "SEM.INFO", name)
+	return query[Fields](ctx, c, policy{ignoreLostReply: true}, "SEM.INFO", name)
 }
 
 // Check reports whether holder currently holds the grant with the given token.
 func (c *Client) Check(ctx context.Context, name, holder string, token int64) (bool, error) {
-	return query[bool](ctx, c, policy{harmless: true}, "SEM.CHECK", name, holder, token)
+	return query[bool](ctx, c, policy{ignoreLostReply: true}, "SEM.CHECK", name, holder, token)
 }
 
 // Position returns the holder's place in the queue: 1 if it is next, 0 if it is not queued.
 func (c *Client) Position(ctx context.Context, name, holder string) (int64, error) {
-	return query[int64](ctx, c, policy{harmless: true}, "SEM.POSITION", name, holder)
+	return query[int64](ctx, c, policy{ignoreLostReply: true}, "SEM.POSITION", name, holder)
 }
 
 // Holders iterates over the grants of a semaphore. Like the other iterators, it fetches pages on
@@ -118,7 +118,7 @@ func (c *Client) infos(ctx context.Context, names []string) (list[Fields], error
 		commands = append(commands, []any{"SEM.INFO", name})
 	}
 	var infos list[Fields]
-	_, err := c.retry(ctx, policy{harmless: true}, func(s *server) error {
+	_, err := c.retry(ctx, policy{ignoreLostReply: true}, func(s *server) error {
 		replies, err := s.pipeline(ctx, c.replyTimeout(), commands...)
 		if err != nil {
 			return err
@@ -138,7 +138,7 @@ func (c *Client) infos(ctx context.Context, names []string) (list[Fields], error
 
 // Nodes lists the members of the cluster (SEM.NODE LIST). It works without a leader.
 func (c *Client) Nodes(ctx context.Context) ([]Fields, error) {
-	return query[list[Fields]](ctx, c, policy{harmless: true, local: true}, "SEM.NODE", "LIST")
+	return query[list[Fields]](ctx, c, policy{ignoreLostReply: true, local: true}, "SEM.NODE", "LIST")
 }
 
 // PingResult is the result of pinging one server.
@@ -162,7 +162,7 @@ func (c *Client) Ping(ctx context.Context) []PingResult {
 }
 
 func fetchPage[T any](ctx context.Context, c *Client, args ...any) (next string, rows list[T], err error) {
-	_, err = c.exec(ctx, policy{harmless: true}, tuple{&next, &rows}, append(args, "COUNT", pageSize)...)
+	_, err = c.exec(ctx, policy{ignoreLostReply: true}, tuple{&next, &rows}, append(args, "COUNT", pageSize)...)
 	return next, rows, err
 }
 

@@ -40,7 +40,7 @@ func Holder(id string) Option { return func(r *request) { r.holder, r.named = id
 // HolderPrefix adds a recognizable prefix to the random holder ID.
 func HolderPrefix(prefix string) Option { return func(r *request) { r.prefix = prefix } }
 
-// Exclusive makes Acquire return ErrHolderInUse if another caller holds or waits under the same
+// Exclusive makes Acquire return ErrHolderInUse if another holder or waiter has the same
 // Holder. The client appends a random tag to the Label to recognize its own retries, which
 // requires permission for SEM.HOLDERS. Exclusive has no effect without Holder, or with Takeover.
 func Exclusive() Option { return func(r *request) { r.exclusive = true } }
@@ -119,7 +119,7 @@ func (r *request) validate() error {
 	return nil
 }
 
-// args returns the SEM.ACQUIRE command. It omits what the caller did not ask for, so that the
+// args returns the SEM.ACQUIRE command. It omits options that the caller did not set, so that the
 // defaults of the semaphore apply.
 func (r *request) args(wait time.Duration) []any {
 	args := appendLease([]any{"SEM.ACQUIRE", r.name, "HOLDER", r.holder}, r.lease)

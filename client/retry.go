@@ -36,12 +36,12 @@ func asRetryable(err error) *retryableError {
 	return e
 }
 
-// policy says how a command is retried. The zero value suits an idempotent change.
+// policy controls how a command is retried. The zero value suits an idempotent change.
 type policy struct {
-	harmless bool          // a lost reply is not reported: the command only reads, or the caller cleans up
-	once     bool          // must not be repeated if it may have been applied
-	local    bool          // works on a server that is not ready
-	timeout  time.Duration // per attempt; 0 means replyTimeout
+	ignoreLostReply bool          // the command only reads, or the caller cleans up
+	once            bool          // must not be repeated if it may have been applied
+	local           bool          // works on a server that is not ready
+	timeout         time.Duration // per attempt; 0 means replyTimeout
 }
 
 // exec runs a non-blocking command with failover and decodes the reply into dest.
@@ -103,7 +103,7 @@ func (c *Client) retry(ctx context.Context, p policy, attempt func(*server) erro
 		}
 		failures++
 		errs[i] = fmt.Errorf("%s: %w", s.addr, failure.error)
-		maybeApplied = maybeApplied || failure.maybeApplied && !p.harmless
+		maybeApplied = maybeApplied || failure.maybeApplied && !p.ignoreLostReply
 		expired := failures >= len(c.servers) && c.now()-since >= c.config.RetryTimeout
 		if expired || errs.allRejected() || maybeApplied && p.once {
 			return maybeApplied, errs.summary(maybeApplied)
@@ -134,7 +134,7 @@ func (c *Client) failOver(i int) {
 // serverErrors holds the last error of each server, or nil if it has not been tried.
 type serverErrors []error
 
-// allRejected reports whether every server failed because of its configuration or ours.
+// allRejected reports whether every server failed because of a configuration error on either side.
 // An expired certificate counts as an outage instead, because it used to work.
 func (errs serverErrors) allRejected() bool {
 	return !slices.ContainsFunc(errs, func(err error) bool {

@@ -20,7 +20,7 @@ type server struct {
 	addr    string
 	dialer  resp.Dialer
 	slots   chan struct{} // enforces Config.MaxConns
-	maxWait atomic.Int64  // the server's --max-wait in nanoseconds, as far as known
+	maxWait atomic.Int64  // the server's --max-wait in nanoseconds, once known
 	health  health
 
 	mu    sync.Mutex
