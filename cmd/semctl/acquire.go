@@ -38,7 +38,7 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 			p, err := c.Acquire(ctx, name, request.options()...)
 			switch {
 			case err == nil:
-				err = handOver(p, a.printGrant(p, request.permits, showSlots))
+				err = detachOrRelease(p, a.printGrant(p, request.permits, showSlots))
 			case errors.Is(err, client.ErrNoPermit):
 				err = a.printNegative(exitNoPermit, object{{"semaphore", name}, {"granted", false}}, err.Error())
 			default:
@@ -74,9 +74,9 @@ func (a *app) printGrant(p *client.Permit, permits int64, showSlots bool) error 
 	return a.print(o, formatTable(rows...))
 }
 
-// handOver leaves a printed permit to the user. If printing failed, the user cannot release a new
-// permit, so handOver does.
-func handOver(p *client.Permit, printErr error) error {
+// detachOrRelease leaves a permit held after it has been printed. If printing failed, it releases a
+// new permit, because the user may not know its holder ID.
+func detachOrRelease(p *client.Permit, printErr error) error {
 	if printErr != nil && !p.Replayed() {
 		_ = p.Release() // otherwise the lease expires
 		return printErr

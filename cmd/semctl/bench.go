@@ -43,7 +43,7 @@ and prints the results so far. Exits with status 1 if a capacity was exceeded.`,
 	flags.BoolVar(&cfg.AcquiresOnly, "acquires-only", false, "never release; use a new holder for each request")
 	flags.Float64Var(&cfg.Rate, "rate", 0, "send `n` acquires per second (default: unlimited)")
 	define(flags, &cfg.Warmup, "warmup", "500ms", duration, "`time` before measuring starts")
-	define(flags, &cfg.For, "for", "10s", duration, "`time` to measure")
+	define(flags, &cfg.For, "for", "10s", duration, "measurement `time`")
 	flags.Int64VarP(&cfg.Requests, "requests", "n", 0, "stop after `n` acquires; overrides --for and --warmup")
 	flags.BoolVar(&cfg.Redis, "redis", false, "run the same workload on plain Redis, with Lua scripts")
 	return cmd
@@ -58,7 +58,7 @@ func (a *app) bench(ctx context.Context, cfg bench.Config) error {
 	}
 	text := formatReport(report)
 	if !cfg.AcquiresOnly {
-		text += fmt.Sprint("\n\nmost permits of one semaphore held at once: ", report.PeakHeld)
+		text += fmt.Sprint("\n\npeak permits held per semaphore: ", report.PeakHeld)
 	}
 	if err := a.print(reportObject(report), text); err != nil {
 		return err

@@ -33,7 +33,7 @@ func (c *connectionFlags) flags() *pflag.FlagSet {
 	c.set.StringVar(&c.user, "user", "", "ACL user `name`")
 	c.set.StringVar(&c.passwordFile, "password-file", "", "password `file`; overrides SEMCTL_PASSWORD")
 	define(c.set, &c.timeout, "timeout", client.DefaultRetryTimeout.String(), durationAtLeast(10*time.Millisecond),
-		"`time` to retry while no server is available")
+		"maximum `time` to keep retrying while no server is available")
 	c.set.BoolVar(&c.useTLS, "tls", false, "use TLS; implied by the other TLS flags")
 	c.set.StringVar(&c.tlsCA, "tls-ca", "", "CA certificate `file` (default: system CAs)")
 	c.set.StringVar(&c.tlsCert, "tls-cert", "", "client certificate `file`")

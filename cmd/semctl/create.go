@@ -38,7 +38,7 @@ and exits with status 1 if they differ.`,
 	}
 	defineSettings(cmd.Flags(), &options.Settings)
 	cmd.Flags().BoolVar(&options.IfAbsent, "if-absent", false, "succeed even if the semaphore exists with other settings")
-	define(cmd.Flags(), &options.MinToken, "min-token", "", intAtLeast(0), "raise the fencing tokens of all semaphores above `n`; cannot be undone")
+	define(cmd.Flags(), &options.MinToken, "min-token", "", intAtLeast(0), "raise fencing tokens above `n` (in cluster mode, for all semaphores); cannot be undone")
 	confirm.define(cmd)
 	return cmd
 }

@@ -1,6 +1,6 @@
 // Semctl runs jobs under a distributed semaphore, and inspects and manages semserver.
 //
-// Each command is a file of the same name that parses flags, calls package client and prints the
+// Each command has its own file, which parses flags, calls package client and prints the
 // result. The three large commands have their own packages: internal/run, internal/top and
 // internal/bench. The remaining files are shared:
 //

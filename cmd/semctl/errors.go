@@ -106,7 +106,7 @@ func hint(cmd *cobra.Command, err error) string {
 	case strings.Contains(err.Error(), "HTTP/1."):
 		return "this is an HTTP port; the default client port is 7360"
 	case strings.Contains(err.Error(), "unknown command 'SEM."):
-		return "this looks like Redis, not a semserver"
+		return "this looks like Redis, not semserver"
 	}
 	return ""
 }

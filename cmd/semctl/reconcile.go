@@ -25,6 +25,6 @@ Permits can go missing only in Redis mode.`,
 			return a.print(object{{"semaphore", args[0]}, {"reconciled", n}}, fmt.Sprint("permits restored: ", n))
 		}),
 	}
-	define(cmd.Flags(), &capacity, "capacity", "", optional(intAtLeast(0)), "adopt a semaphore with `n` permits that was created directly in Redis")
+	define(cmd.Flags(), &capacity, "capacity", "", optional(intAtLeast(0)), "adopt a semaphore created directly in Redis, with capacity `n`")
 	return cmd
 }

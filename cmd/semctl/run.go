@@ -151,7 +151,7 @@ func (a *app) keep(runner *run.Runner) (status int, err error) {
 			lines[i] = name + "=" + shellQuote(value)
 		}
 	}
-	return 0, handOver(p, a.print(object{
+	return 0, detachOrRelease(p, a.print(object{
 		{"semaphore", p.Name()}, {"holder", p.Holder()}, {"token", p.Token()},
 		{"slot", p.Slot()}, {"slots", run.FormatSlots(p)}, {"replayed", p.Replayed()},
 	}, strings.Join(lines, "\n")))

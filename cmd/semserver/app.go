@@ -86,7 +86,7 @@ func (a *app) open() (err error) {
 	a.started.Store(true)
 	a.wg.Go(a.server.WatchUsers)
 	for _, l := range []*listener{a.tcp, a.tls, a.unix} {
-		if l == a.encrypted() {
+		if l == a.tlsListener() {
 			a.serve(l, func(l net.Listener) error { return a.server.ServeTLS(l, a.cfg.tlsConfig) })
 		} else {
 			a.serve(l, a.server.Serve)
@@ -95,8 +95,8 @@ func (a *app) open() (err error) {
 	return nil
 }
 
-// encrypted returns the listener for TLS clients. Without TLS, that listener is disabled.
-func (a *app) encrypted() *listener {
+// tlsListener returns the listener for TLS clients. Without TLS, that listener is disabled.
+func (a *app) tlsListener() *listener {
 	if a.cfg.cert != nil && a.tls.addr == "" {
 		return a.tcp
 	}
@@ -151,7 +151,7 @@ func (a *app) run(ctx context.Context) error {
 
 func (a *app) logReady() {
 	c := a.cfg
-	log := c.log.With("listen", a.tcp.String(), "tls", a.encrypted().String(), "unix", a.unix.String(),
+	log := c.log.With("listen", a.tcp.String(), "tls", a.tlsListener().String(), "unix", a.unix.String(),
 		"http", a.http.String(), "version", version.Name())
 	if c.redisMode() {
 		log.Info("ready", "redis", c.redis.Redis.Target.String())

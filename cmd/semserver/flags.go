@@ -50,7 +50,7 @@ func (c *config) generalFlags() *pflag.FlagSet {
 func (c *config) connectionFlags() *pflag.FlagSet {
 	f, s := newSection("Connections"), &c.server
 	f.Var(address(&c.listen), "listen", "Address for clients; empty to disable")
-	f.Var(address(&c.tlsListen), "tls-listen", "Separate address for TLS clients, which leaves --listen unencrypted")
+	f.Var(address(&c.tlsListen), "tls-listen", "Separate address for TLS clients; --listen then stays unencrypted")
 	f.Var(text(&c.unix, "PATH"), "unix", "Unix socket for clients, created with mode 0660")
 	f.Var(address(&c.http), "http", "Address for /metrics, /livez and /readyz; empty to disable")
 	f.Var(integer(&s.MaxClients), "max-clients", "Maximum number of client connections")
@@ -89,7 +89,7 @@ func (c *config) clusterFlags() *pflag.FlagSet {
 	f, n := newSection(clusterSection), &c.cluster
 	f.Var(text(&n.DataDir, "DIR"), "data-dir", "Directory for the Raft log and snapshots, created if missing")
 	f.Var(text(&n.Label, "NAME"), "node-id", "Name of this node (default: the host name)")
-	f.Var(list(&n.Join, "HOST:PORT,...", splitCommas), "join", "Peer addresses of the cluster's nodes; repeatable, and a DNS name may resolve to several")
+	f.Var(list(&n.Join, "HOST:PORT,...", splitCommas), "join", "Peer addresses of the cluster's nodes; repeatable; a DNS name may resolve to several nodes")
 	f.Var(integer(&n.BootstrapExpect), "bootstrap-expect", "Number of empty nodes that form a new cluster; 0 to join an existing one")
 	f.Var(address(&n.PeerListen), "peer-listen", "Address for other nodes (default: "+defaultPeerListen+" with --join or --bootstrap-expect)")
 	f.Var(address(&n.PeerAdvertise), "peer-advertise", "Address at which other nodes reach this one (default: --peer-listen)")
@@ -112,9 +112,9 @@ func (c *config) redisFlags() *pflag.FlagSet {
 	f, r := newSection(redisSection), &c.redis
 	// The URL is parsed later, because an error from a flag would print the password.
 	f.Var(text(&c.redisURL, "URL"), "redis", "Redis 7.0 or later that stores the semaphores: redis://user:password@host:port/db, unix:/path?db=N, "+
-		"redis-sentinel://host:port,.../MASTER?db=N or redis-cluster://host:port,...; write rediss for TLS")
+		"redis-sentinel://host:port,.../MASTER?db=N or redis-cluster://host:port,...; use the rediss schemes for TLS")
 	f.Var(text(&r.Prefix, "TEXT"), "redis-prefix", "Prefix of all Redis keys")
-	f.Var(choice(&r.HashTag, "auto", "always", "never"), "redis-hash-tag", "Put semaphore names in {braces} in Redis keys; auto does so on a Redis Cluster")
+	f.Var(choice(&r.HashTag, "auto", "always", "never"), "redis-hash-tag", "Put semaphore names in {braces} in Redis keys; auto means only on a Redis Cluster")
 	f.Var(text(&r.Redis.Target.Username, "NAME"), "redis-username", "Redis user, if the URL has none")
 	f.Var(text(&r.Redis.PasswordFile, "FILE"), "redis-password-file", "File with the Redis password on its first line, read for each connection")
 	f.Var(text(&r.Redis.SentinelUsername, "NAME"), "redis-sentinel-username", "Sentinel user")

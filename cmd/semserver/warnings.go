@@ -12,7 +12,7 @@ func (a *app) logWarnings() {
 		log.Warn("ignoring unknown environment variables", "names", c.unknownEnv)
 	}
 	if n := c.cluster.BootstrapExpect; n > 0 && n%2 == 0 {
-		log.Warn("an even number of nodes tolerates no more failures than one node fewer; use 3 or 5", "bootstrap_expect", n)
+		log.Warn("an even number of nodes adds no fault tolerance; use 3 or 5", "bootstrap_expect", n)
 	}
 	if c.cluster.PeerSecurity.Plain && c.cluster.PeerListen != "" {
 		log.Warn("--plain-peers gives full control to anyone who can reach the peer port", "peer_listen", c.cluster.PeerListen)
@@ -42,5 +42,5 @@ func (a *app) logWarnings() {
 // requiresAuth reports whether clients of l need a password or a certificate.
 func (a *app) requiresAuth(l *listener) bool {
 	users := a.cfg.server.Users
-	return users != nil && !users.AllowsAnonymous() || l == a.encrypted() && a.cfg.tls.CA != ""
+	return users != nil && !users.AllowsAnonymous() || l == a.tlsListener() && a.cfg.tls.CA != ""
 }

@@ -54,7 +54,7 @@ func (d *deadline) update(now time.Time, remaining time.Duration, lost error) (p
 		}
 		d.end = now.Add(remaining)
 	case errors.Is(lost, client.ErrNotHeld):
-		// The permit was revoked. The job still gets its grace period, as far as the lease covers it.
+		// The permit was revoked. The job still gets its grace period, up to the end of the lease.
 		d.end = now.Add(min(d.end.Sub(now), d.grace+d.lead))
 	default:
 		d.end = now

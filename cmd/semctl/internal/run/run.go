@@ -24,7 +24,7 @@ const (
 	StatusNotFound  = 127 // as in shells
 )
 
-// OnLost says what happens to a job whose permit is lost or about to expire.
+// OnLost is the policy for a job whose permit is lost or about to expire.
 type OnLost string
 
 // Only Kill guarantees that the job ends before its lease.

@@ -52,7 +52,7 @@ func (r *Runner) supervise(p *client.Permit, path string, args []string) (status
 	}
 	defer s.watchdog.stop()
 
-	// If semctl is stopped before it can name the job, the watchdog kills semctl instead, and the
+	// If semctl is stopped before it has sent the job's PID, the watchdog kills semctl instead, and the
 	// parent-death signal kills the command.
 	s.deadline.update(time.Now(), p.Remaining(), nil)
 	s.watchdog.arm(os.Getpid(), s.watchdogDeadline())

@@ -42,7 +42,7 @@ func inForeground() bool {
 	return group != 0 && group == syscall.Getpgrp()
 }
 
-// passTerminal moves the terminal to process group to, if group from owns it.
+// passTerminal changes the foreground process group. It does nothing unless the current group is "from".
 func passTerminal(from, to int) {
 	if foregroundGroup(terminal()) != from {
 		return

@@ -27,7 +27,7 @@ func CapacityWarning(ctx context.Context, c *client.Client, name string, request
 	return actual, fmt.Sprintf(`warning: capacity is %d, not %d; change it with "semctl resize"`, actual, requested)
 }
 
-// OutageWarning says that semctl keeps retrying after err.
+// OutageWarning returns the message that semctl prints while it retries after err.
 func OutageWarning(err error, timeout time.Duration) string {
 	return fmt.Sprintf("retrying for up to %s: %s", termtext.FormatDuration(timeout), termtext.Quote(err.Error()))
 }
