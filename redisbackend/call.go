@@ -62,14 +62,14 @@ func (w *worker) Done(text string, err error) {
 		return
 	}
 	w.env.Metrics.countCall(time.Since(w.sentAt), len(w.inFlight), reply.Expirations)
-	// A stored reply says nothing about the time since, and its call was no heartbeat.
+	// A stored reply may be out of date, and replaying it does not count as a heartbeat.
 	w.callDue = w.callDue || w.unresolved && len(w.waiters) > 0
 	w.acknowledged, w.unresolved, w.failing, w.call.OutOfMemory = w.call.Number, false, false, false
 	w.handleReply(reply)
 	w.scheduleNextCall(reply)
 }
 
-// endCall returns the ops that Redis has not executed to the front of the pending ones.
+// endCall moves the ops that Redis has not executed back to the front of pending.
 func (w *worker) endCall(executed int) {
 	for _, o := range w.inFlight[executed:] {
 		o.sent = false
@@ -143,8 +143,8 @@ func (w *worker) handleResult(o *op, r semaphore.Reply, age time.Duration) {
 		w.handleAcquire(o, r, age)
 		return
 	case script.Leave:
-		if leaver := w.leaver(o); leaver != nil {
-			w.finish(leaver, semaphore.Reply{Err: leaver.wait.leaveErr})
+		if leavingWaiter := w.leavingWaiter(o); leavingWaiter != nil {
+			w.finish(leavingWaiter, semaphore.Reply{Err: leavingWaiter.wait.leaveErr})
 		}
 	case semaphore.Renew:
 		if lease, _ := r.Value.(semaphore.Number); lease > 0 && int64(lease) <= age.Milliseconds() {
@@ -204,7 +204,7 @@ func (w *worker) handleEvent(event script.Result, age time.Duration) {
 	}
 }
 
-// deliver hands a grant to its client, with what is left of the lease. If the lease expired while the reply was lost,
+// deliver hands a grant to its client, with the remaining lease. If the lease expired while the reply was lost,
 // a waiter is queued again, and any other client has to retry.
 func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
 	w.env.raiseTokenFloor(g.Token)

@@ -13,7 +13,7 @@ import (
 
 // Config configures an Engine. Start from DefaultConfig.
 type Config struct {
-	// Redis says how to connect. The engine sets the library, the channel and the logger.
+	// Redis holds the connection options. The engine sets the library, the channel and the logger.
 	Redis   conn.Options
 	Prefix  string // of all keys and channels
 	HashTag script.Tagging
@@ -29,7 +29,7 @@ type Config struct {
 	Metrics *Metrics     // optional
 }
 
-// DefaultConfig returns the configuration of a server that is started with no flag but --redis.
+// DefaultConfig returns the configuration of a server that is started with only --redis.
 func DefaultConfig(target conn.Target) Config {
 	return Config{
 		Redis:          conn.Options{Target: target, Timeout: conn.DefaultTimeout},
@@ -42,7 +42,7 @@ func DefaultConfig(target conn.Target) Config {
 	}
 }
 
-// Validate returns an error for the first setting outside the range for production use, named by its flag. It
+// Validate returns an error that names the flag of the first invalid setting. It
 // reads password and certificate files, but does not connect to Redis.
 func (c Config) Validate() error {
 	switch {

@@ -1,10 +1,10 @@
 // Package redisbackend implements Redis mode. All state, including the wait queue, lives in the user's Redis, so
-// any number of servers can share it. Package script has the rules, and package conn the connections.
+// any number of servers can share it. Package script implements the commands, and package conn talks to Redis.
 //
 // # The path of a request
 //
 // [Engine.Do] hands each request to the key worker of its semaphore (workers.go, worker.go). A worker has one
-// function call in flight, and the requests that arrive meanwhile share the next (call.go). The calls of all
+// function call in flight, and the requests that arrive meanwhile go into the next call (call.go). The calls of all
 // workers travel in pipelines.
 //
 // # Lost replies

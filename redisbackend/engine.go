@@ -72,7 +72,7 @@ func Open(cfg Config) (*Engine, error) {
 }
 
 // Do implements [semaphore.Backend]. Requests for one semaphore keep their order. Requests for different
-// semaphores travel together and take effect in any order, except that none passes a Scan.
+// semaphores travel together and take effect in any order, except that a Scan acts as a barrier.
 func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 	replies := make([]semaphore.Reply, len(requests))
 	began, first := time.Now(), 0

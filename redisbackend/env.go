@@ -10,7 +10,7 @@ import (
 	"github.com/semserver/semserver/redisbackend/script"
 )
 
-// env is what the key workers and the reconciler share.
+// env is the state shared by the key workers and the reconciler.
 type env struct {
 	Config
 	caller script.Caller

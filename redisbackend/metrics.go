@@ -11,7 +11,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Metrics count what happens through this server. Other servers on the same Redis count their own share.
+// Metrics holds the Prometheus metrics of one server. They do not include other servers on the same Redis.
 type Metrics struct {
 	factory promauto.Factory
 

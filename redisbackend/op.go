@@ -8,13 +8,13 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// op is a request at a key worker, whose mutex guards it.
+// op is a request in a key worker. The worker's mutex guards it.
 type op struct {
 	script.Op
 	deadline time.Time // when the worker gives up on it
 
 	reply *semaphore.Reply // where Do expects the reply; nil once it is there, and for the worker's own ops
-	batch *sync.WaitGroup  // what Do waits on
+	batch *sync.WaitGroup  // Do waits on this
 	wait  *wait            // set for an Acquire with a WAIT
 
 	leadingRelease bool             // a Release that only releases precede in its batch

@@ -142,7 +142,7 @@ func (r *reconciler) maintain(requests []semaphore.Request) {
 }
 
 // restore reconciles a semaphore if its List and ZSET stay untouched for the grace period. Comparing two readings
-// would not do: on a busy semaphore, some raw client is always between BRPOP and ZADD.
+// is not enough: on a busy semaphore, some raw client is always between BRPOP and ZADD.
 func (r *reconciler) restore(ctx context.Context, name string) error {
 	err := r.client.Watch(ctx, func(tx *redis.Tx) error {
 		sleep(ctx, r.env.ReconcileGrace)

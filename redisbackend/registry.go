@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// A cursor holds the index of a registry key above scoreBits, and the lowest score to return below.
+	// The low scoreBits bits of a cursor are the lowest score to return. The high bits select the registry key.
 	scoreBits = 39
 	// keysPerPage is how many registry keys of a Redis Cluster are read for one page.
 	keysPerPage = 512

@@ -12,7 +12,7 @@ import (
 
 const (
 	// maxBlocking is how long Do blocks for an Acquire with a WAIT while Redis does not answer. Once Do has
-	// returned, the server can notice that the client hangs up.
+	// returned, the server can detect a client disconnect.
 	maxBlocking = 200 * time.Millisecond
 	// leaveTimeout is how long Redis has to confirm the end of a wait. Backend promises a reply within a second.
 	leaveTimeout = 700 * time.Millisecond
@@ -62,8 +62,8 @@ func (w *worker) leave(o *op, keepPosition bool, err error) {
 	}))
 }
 
-// leaver returns the waiter that o removes, or nil if o is not a Leave or the wait has ended.
-func (w *worker) leaver(o *op) *op {
+// leavingWaiter returns the waiter that o removes, or nil if o is not a Leave or the wait has ended.
+func (w *worker) leavingWaiter(o *op) *op {
 	if leave, ok := o.Request.(script.Leave); ok {
 		return w.waiters[leave.Ticket]
 	}
@@ -80,8 +80,8 @@ func (w *worker) requeue(waiters ...*op) {
 	w.pending = append(waiters, w.pending...)
 }
 
-// resync requeues all waiters, because Redis has evicted this server or lost data. If one of them was willing to
-// create the semaphore, a lost one is recreated as it was last seen.
+// resync requeues all waiters, because Redis has evicted this server or lost data. If the semaphore is gone and a
+// waiter is allowed to create it, resync recreates it with the last known configuration.
 func (w *worker) resync() {
 	waiters := slices.SortedFunc(maps.Values(w.waiters), func(a, b *op) int { return cmp.Compare(a.Ticket, b.Ticket) })
 	mayCreate := slices.ContainsFunc(waiters, func(o *op) bool { return o.Request.(semaphore.Acquire).Create })

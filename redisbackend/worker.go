@@ -14,7 +14,7 @@ import (
 const cleanupTimeout = time.Hour
 
 // worker serializes this server's requests for one semaphore. It has at most one call in flight, and the requests
-// that arrive meanwhile share the next. It has no goroutine: clients, timers and the connection drive it.
+// that arrive meanwhile go into the next call. It has no goroutine: clients, timers and the connection drive it.
 type worker struct {
 	env        *env
 	name       string
@@ -148,8 +148,8 @@ func (w *worker) abandon(o *op, notApplied error) {
 // tick enforces deadlines, ends the backoff and sends heartbeats.
 func (w *worker) tick(now time.Time, heartbeat bool) {
 	for _, o := range slices.Concat(w.inFlight, w.pending) {
-		if leaver := w.leaver(o); leaver != nil {
-			o = leaver
+		if leavingWaiter := w.leavingWaiter(o); leavingWaiter != nil {
+			o = leavingWaiter
 		}
 		if now.After(o.deadline) {
 			w.abandon(o, errUnavailable)

@@ -1,5 +1,5 @@
 // Package conn sends function calls to Redis through go-redis's standalone, Sentinel and Cluster
-// clients. It knows nothing of semaphores.
+// clients. It knows nothing about semaphores.
 //
 // # Pipelines
 //

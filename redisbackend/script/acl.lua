@@ -1,9 +1,9 @@
--- acl.lua checks the rights of the user in advance. Redis has no rollback, so a call that hit a missing right
+-- acl.lua checks the user's permissions in advance. Redis has no rollback, so a call that lacks a permission
 -- would leave its work half done.
 
 do
 
--- COMMANDS are those that the library uses, each with a valid number of arguments.
+-- COMMANDS lists the commands that the library uses, each with a valid number of arguments.
 local COMMANDS = {
   BLMOVE = 5, WATCH = 1, -- used by the server itself
   GET = 1, HDEL = 2, HGET = 2, HKEYS = 1, HLEN = 1, HMGET = 2, HSET = 3, LLEN = 1, LTRIM = 3, PERSIST = 1,

@@ -31,7 +31,7 @@ local function reacquire(g, ticket, permits, lease, label, fresh)
   reply_grant(g, false)
 end
 
--- displace removes the earlier waiter of a holder in favour of the request with this ticket.
+-- displace removes the earlier waiter of a holder in favor of the request with this ticket.
 local function displace(earlier, ticket)
   remove_waiter(earlier)
   if earlier.ticket ~= ticket then notify(earlier, ERROR, SUPERSEDED) end

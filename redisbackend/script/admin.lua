@@ -89,7 +89,7 @@ local function matches(capacity, settings)
   return capacity == sem.capacity
 end
 
--- make_permanent makes a semaphore that an acquire created permanent, unless idle is given.
+-- make_permanent removes the idle timeout of an implicitly created semaphore, unless idle is given.
 local function make_permanent(idle)
   if sem.implicit == 1 then sem.implicit, sem.provisional, sem.idle, sem.last_used = 0, 0, idle or 0, now end
 end
@@ -106,7 +106,7 @@ function ops.create(_, capacity, settings, min_token, if_absent)
   reply(NULL)
 end
 
--- recreate brings back a semaphore that Redis has lost. One that was deleted has a tombstone, and stays deleted.
+-- recreate restores a semaphore that Redis has lost. One that was deleted has a tombstone, and stays deleted.
 function ops.recreate(_, capacity, settings, implicit, provisional)
   local err = not exists() and sem.last_token == 0 and create(capacity, settings, implicit, provisional)
   if err then return reject(err) end

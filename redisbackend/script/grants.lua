@@ -36,7 +36,7 @@ function add_to_totals(n, permits, origin)
   end
 end
 
--- write_extras stores what a grant needs beyond its first member and its record.
+-- write_extras stores a grant's extra members and its entry in LEASES.
 local function write_extras(member, permits, score, ends)
   if permits > 1 then call_with('ZADD', HOLDERS, extra_members(member, permits, decimal(score))) end
   if ends ~= score then call('ZADD', LEASES, decimal(ends), member) end
@@ -54,7 +54,7 @@ local function erase_extras(g)
   return g.permits > 1 and call_with('ZREM', HOLDERS, extra_members(g.member, g.permits)) or 0
 end
 
--- remove_grant frees the permits and slots of g. If g is stale, a raw client has dealt with its first permit.
+-- remove_grant frees the permits and slots of g. If g is stale, a raw client has released or taken over its first permit.
 function remove_grant(g)
   local permits, origin, freed = g.permits, g.origin, g.stale and 0 or 1
   remove_member(g.member)
@@ -150,7 +150,7 @@ function expire(g)
   write_grant(g)
 end
 
--- resolve_stale deals with a stale grant and returns what takes its place. If HOLDERS was deleted and the permits
+-- resolve_stale removes a stale grant and returns its replacement, if any. If HOLDERS was deleted and the permits
 -- are still missing, it can restore the grant.
 function resolve_stale(g, restore)
   if restore and sem.holders_lost == 1 and not g.raw_score and g.permits <= missing() then
@@ -181,7 +181,7 @@ function fetch(member)
   return find(member, 0)
 end
 
--- expire_due expires the members of HOLDERS or LEASES whose time has come, as far as the budget allows.
+-- expire_due expires the members of HOLDERS or LEASES that are due, until the budget is spent.
 function expire_due(key)
   local due = call('ZRANGEBYSCORE', key, '-inf', decimal(now - 1), 'LIMIT', '0', decimal(BUDGET))
   prefetch(due)

@@ -11,7 +11,7 @@
 --   ticket   the request that may still revoke it; 0 once a client is known to have it
 --   origin   one of the constants below
 --
--- Raw clients change HOLDERS without us, so HOLDERS is the truth. A member without a record is a raw holder.
+-- Raw clients change HOLDERS directly, so HOLDERS is the source of truth. A member without a record is a raw holder.
 -- A record whose member is gone or has another score is stale, and has the actual score, if any, in raw_score.
 
 local IMMEDIATE, WAITED, REISSUED, QUARANTINED, RAW = 1, 2, 3, 4, 5

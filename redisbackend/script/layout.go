@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Tagging says when a semaphore's name is wrapped in braces, so that its keys share a Redis Cluster hash slot.
+// Tagging controls when a semaphore's name is wrapped in braces, so that its keys share a Redis Cluster hash slot.
 type Tagging string
 
 // The values of --redis-hash-tag.

@@ -44,7 +44,7 @@ func NewLibrary() *Library {
 	return &Library{Name: name, Source: fmt.Sprintf("#!lua name=%s\nlocal LIBRARY = %[1]q\n%s", name, code)}
 }
 
-// CheckACL returns a command that fails with NOPERM if the user lacks a right that the library needs.
+// CheckACL returns a command that fails with NOPERM if the user lacks a permission that the library needs.
 func (l *Library) CheckACL(layout *Layout) []any {
 	return []any{"FCALL", l.Name + "_check_acl", 0, layout.Permits("example")}
 }

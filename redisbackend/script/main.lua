@@ -69,7 +69,7 @@ local function execute(argv, previous)
   local expirations = sem.expirations
 
   local own, has_waiters = servers[caller.id], caller.acknowledged > 0
-  if own and has_waiters then excuse_silence(own) end
+  if own and has_waiters then extend_heartbeats(own) end
   if exists() then housekeep() end
   if own then deliver_outbox() end
   -- The caller's waiters are certainly queued only if Redis remembers its last call and has not evicted it.

@@ -8,7 +8,7 @@ local EVENT_RECORD = '<dHc0BHc0' -- ticket, member, result tag, detail
 local servers -- ID -> {heartbeat, evicted, outbox, changed, notified}, or false if the server has no record
 
 local server_field, decode_server, get_server, all_servers, forget_server, heartbeat, each_event, undelivered_grant
-local notify, deliver_outbox, store_servers, excuse_silence
+local notify, deliver_outbox, store_servers, extend_heartbeats
 
 do
 
@@ -39,15 +39,15 @@ function forget_server(id)
   servers[id] = false
 end
 
--- heartbeat records that the caller is alive and has waiters. Its outbox has been delivered before.
+-- heartbeat records that the caller is alive and has waiters. Its outbox must already have been delivered.
 function heartbeat()
   servers[caller.id] = {heartbeat = now, outbox = {}, changed = true}
   sem.queue_due = now + SERVER_TIMEOUT
 end
 
--- excuse_silence keeps the caller from evicting itself. If it has missed heartbeats, Redis may have been unreachable
+-- extend_heartbeats keeps the caller from evicting itself. If it has missed heartbeats, Redis may have been unreachable
 -- for all servers, so the others get more time too.
-function excuse_silence(own)
+function extend_heartbeats(own)
   local outage = now - own.heartbeat - SERVER_TIMEOUT / 2
   own.heartbeat = now
   if outage <= 0 then return end
@@ -71,7 +71,7 @@ function undelivered_grant(member, ticket)
   return g and g.ticket == ticket and g
 end
 
--- deliver adds an event to the reply. If its grant has ended or changed hands since, the waiter has to ask again.
+-- deliver adds an event to the reply. If its grant has ended or changed hands since, the waiter must be requeued.
 local function deliver(ticket, member, tag, detail)
   reply(EVENT, ticket, member)
   if tag == ERROR then return reject(detail) end
@@ -101,7 +101,7 @@ function deliver_outbox()
 end
 
 -- store_servers appends the changed records to the arguments of an HSET, and wakes the servers that have new
--- events. The message is only a hint, so a missing right to publish is no error.
+-- events. The message is only a hint, so a failed PUBLISH is ignored.
 function store_servers(fields)
   for id, server in pairs(servers) do
     if server and server.changed then

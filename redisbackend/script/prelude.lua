@@ -1,4 +1,4 @@
--- prelude.lua declares what all files share. Times are milliseconds on Redis's clock.
+-- prelude.lua has the shared declarations. Times are milliseconds on Redis's clock.
 --
 -- The files are concatenated. Each declares what later files may use, and keeps the rest inside a do block. That also
 -- keeps the library below Lua's limit of 200 local variables.

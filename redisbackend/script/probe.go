@@ -8,7 +8,7 @@ import (
 // StateField is the field of the Hash [Layout.Meta] that holds a semaphore's state.
 const StateField = "state"
 
-// Probe is what three plain commands reveal about a semaphore. They cost Redis a fraction of a function call.
+// Probe holds the results of three plain reads of a semaphore. They cost Redis a fraction of a function call.
 type Probe struct {
 	State string // the value of StateField
 	Free  int64  // the length of the List of permits

@@ -149,7 +149,7 @@ function grant_waiters()
   end
 end
 
--- leave ends a wait that has timed out or was cancelled. With keep_position, it parks the waiter instead.
+-- leave ends a wait that has timed out or was canceled. With keep_position, it parks the waiter instead.
 function ops.leave(member, ticket, waited, keep_position)
   local w = get_waiter(member)
   if w and w.ticket == ticket then

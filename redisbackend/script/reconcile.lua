@@ -21,7 +21,7 @@ local function audit()
   if call('HLEN', GRANTS) ~= sem.grant_count or call('ZCARD', SLOTS) ~= sem.slot_gaps then rebuild_grants() end
   if sem.queue_due == 0 then return end
 
-  -- Servers that are forgotten queue their waiters again.
+  -- A server requeues its waiters when it finds that its record is gone.
   local damaged = call('ZCARD', QUEUE) ~= sem.waiting or call('ZCARD', PARKED) ~= sem.parked
     or call('HLEN', WAITERS) ~= sem.waiting + sem.parked
   if damaged then
@@ -36,7 +36,7 @@ local function audit()
   sem.queue_due = in_use and now + SERVER_TIMEOUT or 0
 end
 
--- housekeep processes what has become due since the last call.
+-- housekeep processes the deadlines that have passed since the last call.
 function housekeep()
   detect_lost_holders()
   local auditing = now >= sem.last_audit + AUDIT_INTERVAL or now < sem.last_audit
@@ -54,7 +54,7 @@ function housekeep()
   if sem.idle > 0 and now > sem.last_used + sem.idle then delete() end
 end
 
--- maintain is the reconciler's visit. It trims surplus permits, and answers how many are missing, or null if the
+-- maintain is called by the reconciler. It trims surplus permits, and returns how many are missing, or null if the
 -- semaphore is gone.
 function ops.maintain()
   if exists() then
@@ -69,7 +69,7 @@ function ops.maintain()
   reply(NULL)
 end
 
--- reconcile makes free and held permits add up to the capacity, and answers how many permits it put back.
+-- reconcile makes free and held permits add up to the capacity, and returns the number of restored permits.
 function ops.reconcile(_, adopt, capacity)
   local before = free - reclaimed
   if not exists() then

@@ -44,7 +44,7 @@ type Result struct {
 type (
 	// Queued means that an Acquire is in the queue. An event will end its wait.
 	Queued struct{ Position uint64 }
-	// Requeue means that a waiter's grant ended before it was delivered. The waiter has to ask again.
+	// Requeue means that a waiter's grant ended before it was delivered. The waiter must be requeued.
 	Requeue struct{}
 	// Deleted is an event without a ticket: the semaphore was deleted, and all waits have ended.
 	Deleted struct{}
@@ -137,7 +137,7 @@ func (d *decoder) result(tag int64, op *Op) (r semaphore.Reply) {
 		request, _ := op.Request.(semaphore.Create)
 		stored := d.config()
 		if stored.Implicit {
-			stored.Settings.Idle = request.Settings.Idle // only a default, so no part of the conflict
+			stored.Settings.Idle = request.Settings.Idle // only a default, so it cannot conflict
 		}
 		r.Err = request.Conflict(stored.Capacity, stored.Settings)
 	case tagUsage:

@@ -14,7 +14,7 @@ function reset_slots()
   stored_taken, freed_count, freed_sorted = 0, 0, true
 end
 
--- load_slots ensures that stored_slots has n more slots, if there are so many. It reads ahead for the whole batch.
+-- load_slots ensures that stored_slots has n more slots, if that many exist. It reads ahead for the whole batch.
 local function load_slots(n)
   local loaded = #stored_slots
   if loaded >= stored_taken + n or loaded >= sem.slot_gaps then return end

@@ -76,8 +76,8 @@ end
 -- fits reports whether n permits can be granted. Surplus elements in the List are never granted.
 function fits(n) return n <= free and held + n <= sem.capacity end
 
--- missing returns how many permits are neither free nor held. A raw client is between BRPOP and ZADD with
--- them, or crashed there.
+-- missing returns how many permits are neither free nor held. A raw client has popped them, and has either
+-- crashed or not yet sent ZADD.
 function missing() return max(0, sem.capacity - held - free) end
 
 -- free_permits accounts for n members that left HOLDERS. Permits beyond the capacity disappear.
