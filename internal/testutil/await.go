@@ -28,12 +28,12 @@ func Await(t testing.TB, check func() error) {
 	}
 }
 
-// Until is like Await for a boolean condition, which what describes.
-func Until(t testing.TB, what string, check func() bool) {
+// Until is like Await for a boolean condition. The description appears in the failure message.
+func Until(t testing.TB, description string, check func() bool) {
 	t.Helper()
 	Await(t, func() error {
 		if !check() {
-			return fmt.Errorf("condition not met: %s", what)
+			return fmt.Errorf("condition not met: %s", description)
 		}
 		return nil
 	})

@@ -4,5 +4,5 @@
 // Tests should not sleep, because a fixed delay fails on a slow machine. In order of preference, use a
 // testing/synctest bubble, receive from a channel, or poll with [Await].
 //
-// To add a helper here, it must be needed by the tests of at least two packages.
+// To add a helper, first check that the tests of at least two packages need it.
 package testutil

@@ -6,8 +6,8 @@ import (
 	"syscall"
 )
 
-// ResetSignals restores the default handling of SIGINT and SIGHUP in child processes. Tests that run in the background
-// of a shell would otherwise pass on that these signals are ignored.
+// ResetSignals restores the default handling of SIGINT and SIGHUP in child processes. If the tests run as a background
+// job that ignores these signals, their children would otherwise ignore them too.
 func ResetSignals() {
 	for _, s := range []os.Signal{syscall.SIGINT, syscall.SIGHUP} {
 		if signal.Ignored(s) {
