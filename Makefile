@@ -44,7 +44,7 @@ faults: ## Repeatedly kill a node under load (ROUNDS=200)
 
 .PHONY: chaos
 chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
-	$(GO) test -count=1 ./cluster -run PromisesHoldUnderFaults -fault-seeds=100 -timeout 60m
+	$(GO) test -count=1 ./cluster -run GuaranteesHoldUnderFaults -fault-seeds=100 -timeout 60m
 	SEMSERVER_CHAOS_TIME=$(or $(FOR),10m) SEMSERVER_CHAOS_NODES=$(or $(NODES),3) SEMSERVER_CHAOS_SEED=$(SEED) \
 	  $(GO) test -count=1 -timeout 0 -v -run TestSoak ./tests/chaos
 

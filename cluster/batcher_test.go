@@ -109,8 +109,8 @@ func TestSecondEntryIsSentOnlyIfItIsFull(t *testing.T) {
 	}
 }
 
-// Everything outstanding is sent to the next leader, under the same numbers and in order, and nothing to one
-// whose term is over.
+// Outstanding batches are resent to the next leader in order, with the same sequence numbers. Nothing is sent to
+// a former leader.
 func TestNewLeaderGetsEverythingOutstanding(t *testing.T) {
 	b := newTestBatcher(t, releases(1, 0))
 	b.takes(t, testTerm)

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// uncertainAfter is how long after its WAIT a client gets a reply at the latest.
+	// uncertainAfter is the maximum delay between the end of a WAIT and its reply.
 	uncertainAfter = 900 * time.Millisecond
 	// maxEncodingAge is how long a call's encoding, and so the WAIT in it, counts as current.
 	maxEncodingAge = 10 * time.Millisecond

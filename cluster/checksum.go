@@ -15,7 +15,7 @@ const (
 	checksumMark = "checksum"
 	// minChecksumInterval is the time between marked entries for all but very large states.
 	minChecksumInterval = 10 * time.Second
-	// checksumDutyCycle limits checksums to one part in so many of a processor's time.
+	// checksumDutyCycle limits checksums to 1/n of one CPU.
 	checksumDutyCycle = 500
 )
 

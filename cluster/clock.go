@@ -7,7 +7,7 @@ import (
 	"github.com/semserver/semserver/fsm"
 )
 
-// Clock is where a node reads time.
+// Clock is a node's time source.
 type Clock struct {
 	// Monotonic is the time since some fixed moment. It never jumps. All durations are measured with it.
 	Monotonic func() time.Duration

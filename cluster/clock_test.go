@@ -18,7 +18,7 @@ import (
 )
 
 // clockSim is a cluster without network and disk: its nodes apply one agreed log, each at its own
-// pace, on monotonic clocks that run at slightly different rates and wall clocks that show anything.
+// pace, on monotonic clocks that run at slightly different rates and arbitrary wall clocks.
 // The proposer and the machine are the real ones.
 type clockSim struct {
 	t      *rapid.T
@@ -56,8 +56,8 @@ type clockNode struct {
 	name        int
 	rate        float64 // of its monotonic clock, within 0.5 % of real time
 	offset      time.Duration
-	wall        time.Duration // how wrong its wall clock is
-	leads       bool          // what Raft has told it
+	wall        time.Duration // offset of its wall clock
+	leads       bool          // as last reported by Raft
 	reelected   bool          // it loses and regains leadership just before its next proposal
 	term        uint64
 	uncommitted []*clockEntry
@@ -165,7 +165,7 @@ func (s *clockSim) commit() {
 	s.leader.uncommitted = nil
 }
 
-// elect moves leadership. Of what the former leader had not committed, the first entries may be in
+// elect moves leadership. Some uncommitted entries of the former leader may be in
 // the log of the new one, which then commits them, late and under their old term.
 func (s *clockSim) elect(to *clockNode, survive int) {
 	if old := s.leader; old != nil {
@@ -422,7 +422,7 @@ func TestLeasesEndOnTimeOverChangesOfLeaderAndRestarts(t *testing.T) {
 		t.Repeat(s.actions())
 		s.t = t
 		s.close()
-		// Look often enough that a lease which stays too long is seen while it does.
+		// Poll often enough to catch a lease that expires late.
 		for range 11 {
 			s.stable()
 			s.pass(time.Minute)
@@ -436,7 +436,7 @@ type openCall struct {
 	key     string
 	call    *call
 	node    *clockNode
-	process *stateMachine // that it was asked: a later one knows nothing of it
+	process *stateMachine // that received the request; a restarted process has no record of it
 }
 
 // close makes each node the leader once, so that it resends its batches, and checks the open calls.
@@ -445,7 +445,7 @@ func (s *clockSim) close() {
 		s.openDelay()
 		s.elect(n, math.MaxInt)
 		s.stable()
-		s.send(semaphore.Inspect{Key: "none"}) // behind everything that it sends again
+		s.send(semaphore.Inspect{Key: "none"}) // queued behind all resent batches
 	}
 	for _, q := range s.open {
 		if q.process != q.node.m {
@@ -463,7 +463,7 @@ func (s *clockSim) close() {
 			continue
 		}
 		if g, told := q.call.replies[0].Value.(*semaphore.Grant); !told || g.Token != info.LastToken {
-			s.t.Fatalf("token %d of %s is held, and the client was told %v", info.LastToken, q.key, q.call.replies[0])
+			s.t.Fatalf("token %d of %s is held, and the client got %v", info.LastToken, q.key, q.call.replies[0])
 		}
 	}
 }

@@ -3,9 +3,9 @@ package cluster
 import "time"
 
 const (
-	// maxCommitDelay is how long a batch waits for more requests at most.
+	// maxCommitDelay is the maximum time that a batch waits for more requests.
 	maxCommitDelay = 2 * time.Millisecond
-	// maxUndelayed is how many entries at most are sent at once before a delay is tried again.
+	// maxUndelayed is the maximum number of entries that are sent immediately before a delay is tried again.
 	maxUndelayed = 128
 )
 
@@ -19,7 +19,7 @@ type commitDelay struct {
 	expected int           // requests to wait for. 0: none
 	until    time.Duration // when the delay ends in any case
 	skip     int           // batches that are not delayed
-	backoff  int           // how many are not delayed after the next delay in which too few requests came
+	backoff  int           // number of delays to skip after the next unsuccessful one
 }
 
 // answered starts a delay for the clients that were just answered and those already queued.
@@ -40,7 +40,7 @@ func (d *commitDelay) remaining(queued int, now time.Duration) time.Duration {
 	return max(0, d.until-now)
 }
 
-// sent notes that a batch leaves with what was queued.
+// sent records that the queued requests were sent as a batch.
 func (d *commitDelay) sent(queued int, now time.Duration) {
 	switch {
 	case d.expected == 0:

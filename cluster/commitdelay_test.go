@@ -32,7 +32,7 @@ func TestSingleClientDoesNotWait(t *testing.T) {
 	}
 }
 
-// Where no more requests come, fewer and fewer batches are delayed.
+// If no more requests arrive, fewer and fewer batches are delayed.
 func TestUselessDelaysBecomeRare(t *testing.T) {
 	d, now := delayedBy(8, 8)
 	var delayed []int

@@ -132,7 +132,7 @@ func TestSnapshotThatFailsIsNotTriedAgain(t *testing.T) {
 	}
 }
 
-// refusedSnapshot is what Raft says of a snapshot during which the members changed.
+// refusedSnapshot is Raft's error for a snapshot during which the members changed.
 func refusedSnapshot(t *testing.T) error {
 	t.Helper()
 	cfg := raft.DefaultConfig()
@@ -245,7 +245,7 @@ func TestSnapshotInstallWithBareQuorum(t *testing.T) {
 	behind, dead := others[0], others[1]
 	f.stop(behind)
 	fill(t, f.nodes[leader], grants)
-	for range 2 * minTrailingLogs { // so that what it lacks is not in the log any more
+	for range 2 * minTrailingLogs { // so that its missing entries are compacted away
 		do(t, f.nodes[leader], semaphore.Inspect{Key: "big"})
 	}
 	for range 2 { // a snapshot leaves half of what was written since the last one

@@ -22,7 +22,7 @@ const (
 	commitTimeout = 25 * time.Millisecond
 	// maxAppendEntries limits the entries in one RPC.
 	maxAppendEntries = 32
-	// minTrailingLogs is how many entries a snapshot leaves in the log at least. It exceeds what a leader can
+	// minTrailingLogs is the minimum number of entries that a snapshot leaves in the log. It exceeds what a leader can
 	// have in flight, so the log keeps the last entry on which two nodes agree.
 	minTrailingLogs = 512
 )

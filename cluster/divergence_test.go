@@ -28,7 +28,7 @@ func (l alteredLog) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// divergedCluster returns a cluster in which node a has another state than the others, and all nodes have just
+// divergedCluster returns a cluster in which node a has diverged from the others, and all nodes have just
 // been asked for a checksum.
 func divergedCluster(t *testing.T, leader string, names ...string) *testCluster {
 	f := formed(t, names...)

@@ -18,7 +18,7 @@
 // Config.WaiterGrace. A single Acquire that may already be queued blocks for its whole WAIT instead of Hold.
 //
 // open.go connects the node with its other parts: package storage owns the data directory, package membership
-// forms and changes the cluster, and package transport connects the nodes. docs/design.md explains the whole.
+// forms and changes the cluster, and package transport connects the nodes. docs/design.md gives an overview.
 //
 // To add a command, change package fsm. This package passes requests through.
 package cluster

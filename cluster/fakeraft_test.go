@@ -115,7 +115,7 @@ func (c *fakeRaft) ApplyLog(l raft.Log, _ time.Duration) raft.ApplyFuture {
 	return e.future
 }
 
-// commitPending commits what is undecided, in its order.
+// commitPending commits the pending entries in order.
 func (c *fakeRaft) commitPending() {
 	for _, e := range c.undecided {
 		e.future.resolve(c.commit(e), nil)
@@ -128,14 +128,14 @@ func (c *fakeRaft) commit(e *fakeEntry) any {
 	return c.node.stateMachine.Apply(&raft.Log{Index: uint64(len(c.log)), Data: e.data, Term: e.term})
 }
 
-// hold leaves what is proposed from now on undecided.
+// hold keeps future proposals pending.
 func (c *fakeRaft) hold() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.held = true
 }
 
-// release commits what is undecided and, from now on, everything at once.
+// release commits the pending entries and undoes hold.
 func (c *fakeRaft) release() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -143,7 +143,7 @@ func (c *fakeRaft) release() {
 	c.commitPending()
 }
 
-// pending returns what is undecided.
+// pending returns the pending entries.
 func (c *fakeRaft) pending() []*fakeEntry {
 	synctest.Wait()
 	c.mu.Lock()
@@ -151,7 +151,7 @@ func (c *fakeRaft) pending() []*fakeEntry {
 	return slices.Clone(c.undecided)
 }
 
-// next returns the one entry that is undecided.
+// next returns the only pending entry.
 func (c *fakeRaft) next() *fakeEntry {
 	c.t.Helper()
 	entries := c.pending()
@@ -161,14 +161,14 @@ func (c *fakeRaft) next() *fakeEntry {
 	return entries[0]
 }
 
-// succeed commits the one entry that is undecided.
+// succeed commits the only pending entry.
 func (c *fakeRaft) succeed() {
 	c.t.Helper()
 	c.next()
 	c.flush()
 }
 
-// flush commits what is undecided, and nothing that follows.
+// flush commits the pending entries, but not later ones.
 func (c *fakeRaft) flush() {
 	synctest.Wait()
 	c.mu.Lock()
@@ -177,7 +177,7 @@ func (c *fakeRaft) flush() {
 	synctest.Wait()
 }
 
-// commitStale commits the one entry that is undecided under a later term than the node thought.
+// commitStale commits the only pending entry under a later term than the node thought.
 func (c *fakeRaft) commitStale() {
 	c.t.Helper()
 	c.next().term = c.term.Add(1)
@@ -193,7 +193,7 @@ func (c *fakeRaft) fail(e *fakeEntry, err error) {
 	synctest.Wait()
 }
 
-// lose ends the leadership under which an entry was proposed; Raft does not know what became of it.
+// lose ends the leadership under which an entry was proposed; the entry's outcome is unknown.
 func (c *fakeRaft) lose(e *fakeEntry) {
 	c.leads.Store(false)
 	c.fail(e, raft.ErrLeadershipLost)

@@ -71,8 +71,8 @@ func roles(t *testing.T, nodes []*Node) (leader *Node, followers []*Node) {
 func TestBackendContractOnFollower(t *testing.T) {
 	t.Parallel()
 	semtest.Run(t, func(t *testing.T) semaphore.Backend {
-		// A busy machine must not take a slow leader for a dead one: while another is elected, a brief wait ends as
-		// one whose outcome is uncertain.
+		// On a busy machine, a slow leader must not be mistaken for a dead one. During an election, a short wait
+		// would end with UNCERTAIN.
 		_, followers := roles(t, openClusterWith(t, 3, func(cfg Config) (*Node, error) {
 			cfg.ElectionTimeout = 2 * time.Second
 			return Open(cfg)
@@ -181,7 +181,7 @@ func TestWaitersOfLostNodeKeepTheirPlaces(t *testing.T) {
 	granted(t, second)
 }
 
-// The node lives. Only its stream was broken for too long.
+// The node is still running. Only its stream was broken for too long.
 func TestWaitersOfANodeThatIsWronglyDeclaredLostNoticeNothing(t *testing.T) {
 	t.Parallel()
 	nodes := openCluster(t, 3)

@@ -139,7 +139,7 @@ func TestRestartKeepsGrantsTokensAndLeases(t *testing.T) {
 	}
 }
 
-// A waiter of the process before keeps its place, and gets it back when it asks with the same holder.
+// After a restart, a waiter reclaims its position by retrying with the same holder.
 func TestRestartKeepsTheQueue(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t.TempDir())
@@ -212,7 +212,7 @@ func nodeOnFailingDisk(t *testing.T, cfg Config) (*Node, *failingStore) {
 	return openNode(t, cfg), disk
 }
 
-// While the disk refuses to write, requests are held; when it recovers they are decided, once.
+// Requests are held while disk writes fail. After the disk recovers, they are applied exactly once.
 func TestRequestsSurviveADiskThatFailsForAMoment(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		cfg := testConfig(t.TempDir())

@@ -63,7 +63,7 @@ type proposer struct {
 	lead     atomic.Pointer[leadership]
 	starting atomic.Bool   // a TermStart entry is in flight
 	lastTerm atomic.Uint64 // in which this node led
-	leaving  atomic.Bool   // the node shuts down, and its process is to be disconnected
+	leaving  atomic.Bool   // the node is shutting down, so its process must be disconnected
 	futures  atomic.Int64  // unresolved
 
 	lastEntry, lastChecksum time.Duration // when they were proposed; owned by run

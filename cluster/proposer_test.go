@@ -20,7 +20,7 @@ func TestRejectedEntryIsRetried(t *testing.T) {
 				replies := c.send(forHolder("h", 0))
 				c.fail(c.next(), refusal)
 				wantNoReply(t, replies)
-				c.release() // the same term goes on
+				c.release() // the term does not change
 				if g := c.granted((<-replies)[0]); g.Replayed {
 					t.Error("granted twice, want once")
 				}
@@ -229,7 +229,7 @@ func TestManyDeadlinesShareAnEntry(t *testing.T) {
 		began := time.Now()
 		c.hold()
 		time.Sleep(apart / 2)
-		for time.Since(began) < time.Second { // to write an entry takes longer than until the next deadline
+		for time.Since(began) < time.Second { // the next deadline passes while an entry is being written
 			time.Sleep(2 * apart)
 			c.flush()
 		}
@@ -243,7 +243,7 @@ func TestManyDeadlinesShareAnEntry(t *testing.T) {
 	})
 }
 
-// More falls due in one moment than one entry may process: the entries for the rest follow at once.
+// If more deadlines expire together than one entry can process, further entries follow immediately.
 func TestExpiryBacklogIsProcessedAtOnce(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *fakeRaft) {
 		const rounds = 40

@@ -12,8 +12,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// From the start of a grace, justBefore and justAfter lead to either side of its end. A moment is what
-// may pass until the node has seen that it leads, and written what follows from that.
+// justBefore and justAfter are slightly shorter and longer than the grace period. A moment is the time
+// that a node needs to notice that it is the leader and to write its first entries.
 const (
 	moment     = 2 * leaderPoll
 	justBefore = 5*time.Second - moment // of the default grace
@@ -104,7 +104,7 @@ func TestGrantToUncertainWaiterIsRevokedAfterGrace(t *testing.T) {
 	})
 }
 
-// install gives the node its log, with what is undecided, as a snapshot in place of entries.
+// install gives the node its log, including pending entries, as a snapshot in place of entries.
 func (c *fakeRaft) install() {
 	c.t.Helper()
 	c.mu.Lock()
@@ -125,7 +125,7 @@ func (c *fakeRaft) install() {
 	}
 }
 
-// reelect ends the leadership under which everything undecided was proposed, and begins another.
+// reelect ends the leadership under which the pending entries were proposed, and begins another.
 func (c *fakeRaft) reelect() {
 	for _, e := range c.pending() {
 		c.lose(e)
@@ -167,7 +167,7 @@ func TestClientIsAnsweredFromAnInstalledSnapshot(t *testing.T) {
 	})
 }
 
-// flushFirst commits the oldest undecided entry.
+// flushFirst commits the oldest pending entry.
 func (c *fakeRaft) flushFirst() {
 	c.mu.Lock()
 	e := c.undecided[0]

@@ -34,7 +34,7 @@ type simCluster struct {
 type simNode struct {
 	name      string
 	rate      float64       // of its monotonic clock
-	wall      time.Duration // how wrong its wall clock is
+	wall      time.Duration // offset of its wall clock
 	store     *raft.InmemStore
 	snapshots *raft.InmemSnapshotStore
 
@@ -153,7 +153,7 @@ func (bn *simNode) live() *Node {
 	return bn.node
 }
 
-// reaches reports whether a link is whole.
+// reaches reports whether a link is up.
 func (b *simCluster) reaches(from, to string) bool {
 	for _, bn := range b.nodes {
 		if bn.name == from {

@@ -10,15 +10,15 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// maxClockDrift is by how much the rate of a node's clock may be wrong.
+// maxClockDrift is the maximum rate error of a node's clock.
 const maxClockDrift = 0.01
 
-// history is what clients saw. Times are those of the bubble, which an outside observer's clock shows.
+// history records the clients' observations. Times come from the synctest clock, which does not drift.
 type history struct {
 	mu     sync.Mutex
 	grants []*observed
 	places []*queuedWait
-	faults []string // what contradicts the promises as soon as it is seen
+	faults []string // violations detected during the run
 }
 
 // observed is a grant as its client saw it.
@@ -27,7 +27,7 @@ type observed struct {
 	token          int64
 	slots          []semaphore.Range
 	replayed       bool
-	asked, replied time.Duration // the request left, the reply came
+	asked, replied time.Duration // when the request was sent and the reply arrived
 	validUntil     time.Duration // until when it is certainly live: released, or its lease may have ended
 }
 
@@ -35,7 +35,7 @@ type observed struct {
 type queuedWait struct {
 	key           string
 	asked, queued time.Duration // when its request was made, when it was known to be queued
-	token         int64         // of the grant that it ended with; 0: of none
+	token         int64         // of the resulting grant, or 0
 }
 
 func (h *history) fault(format string, args ...any) {
@@ -56,7 +56,7 @@ func (h *history) waited(p *queuedWait) {
 	h.places = append(h.places, p)
 }
 
-// check returns what contradicts the promises.
+// check returns all violations of the guarantees.
 func (h *history) check(capacity map[string]int64) []string {
 	faults := slices.Clone(h.faults)
 	byKey := make(map[string][]*observed)
@@ -114,7 +114,7 @@ func tokens(grants []*observed) (faults []string) {
 			byReply = byReply[1:]
 		}
 		if !o.replayed && o.token <= highest.token {
-			faults = append(faults, fmt.Sprintf("%s asked at %v and got token %d, after %d was told at %v", o.holder, o.asked, o.token, highest.token, highest.replied))
+			faults = append(faults, fmt.Sprintf("%s asked at %v and got token %d, after %d was returned at %v", o.holder, o.asked, o.token, highest.token, highest.replied))
 		}
 	}
 	return faults

@@ -15,7 +15,7 @@ import (
 
 var (
 	faultSeed  = flag.Uint64("fault-seed", 0, "run the cluster under faults with this seed only")
-	faultSeeds = flag.Uint64("fault-seeds", 6, "run the cluster under faults with so many seeds")
+	faultSeeds = flag.Uint64("fault-seeds", 6, "run the cluster under faults with this many seeds")
 )
 
 const (
@@ -27,9 +27,9 @@ const (
 // capacities are the semaphores that the clients of a fault test want.
 func capacities() map[string]int64 { return map[string]int64{"k1": 1, "k2": 2, "k3": 5} }
 
-// TestPromisesHoldUnderFaults runs clients against a cluster with crashes and partitions, and checks their
+// TestGuaranteesHoldUnderFaults runs clients against a cluster with crashes and partitions, and checks their
 // history for capacity, token and order violations.
-func TestPromisesHoldUnderFaults(t *testing.T) {
+func TestGuaranteesHoldUnderFaults(t *testing.T) {
 	first, last := uint64(1), *faultSeeds
 	if *faultSeed != 0 {
 		first, last = *faultSeed, *faultSeed
@@ -103,7 +103,7 @@ func (b *simCluster) injectFaults(r *rand.Rand, duration time.Duration) {
 		case 1: // one node alone
 			b.partition(func(i int) int { return toInt(b.nodes[i] == victim) }, false)
 			time.Sleep(pause)
-		case 2: // it is heard, but hears nothing, or the other way round
+		case 2: // one-way partition
 			way := r.IntN(2)
 			b.partition(func(i int) int { return way ^ toInt(b.nodes[i] == victim) }, true)
 			time.Sleep(pause)
@@ -115,7 +115,7 @@ func (b *simCluster) injectFaults(r *rand.Rand, duration time.Duration) {
 			b.breakPipes(func(*simPipe) bool { return r.IntN(2) == 0 })
 		case 5:
 			if n := victim.live(); n != nil {
-				n.raft.LeadershipTransfer() // refused where it does not lead
+				n.raft.LeadershipTransfer() // fails on a follower
 			}
 		case 6: // the victim will need a snapshot
 			b.partition(func(i int) int { return toInt(b.nodes[i] == victim) }, false)
@@ -135,7 +135,7 @@ func toInt(b bool) int {
 	return 0
 }
 
-// compact makes a leader keep little but a snapshot. A follower may not: see minTrailingLogs.
+// compact truncates most of a leader's log. That is unsafe on a follower; see minTrailingLogs.
 func (b *simCluster) compact(leader *simNode) {
 	n := leader.live()
 	cfg := n.raft.ReloadableConfig()
@@ -143,10 +143,10 @@ func (b *simCluster) compact(leader *simNode) {
 	if err := n.raft.ReloadConfig(cfg); err != nil {
 		b.t.Error(err)
 	}
-	_ = n.raft.Snapshot().Error() // refused where there is nothing new
+	_ = n.raft.Snapshot().Error() // fails if there are no new entries
 }
 
-// client acquires, renews and releases, as well as it can.
+// client acquires, renews and releases permits despite faults.
 type client struct {
 	b        *simCluster
 	h        *history
@@ -201,7 +201,7 @@ func (c *client) attempt() {
 		a.Wait = time.Duration(c.r.Int64N(int64(4 * time.Second)))
 	}
 	first := c.now()
-	for range 3 { // again with the same holder, perhaps at another node, when the outcome is not known
+	for range 3 { // after an unknown outcome, retry with the same holder on any node
 		o, again := c.acquire(a, first)
 		if o != nil {
 			c.use(a, o)
@@ -237,7 +237,7 @@ func (c *client) acquire(a semaphore.Acquire, first time.Duration) (o *observed,
 	if !waits && !g.Replayed { // else its age is not known
 		o.validUntil = asked + least(g.Lease)
 	}
-	// A grant whose lease is shorter than a fault may have come and gone at its turn, unseen.
+	// A grant whose lease is shorter than a fault may have expired before its client saw it.
 	if waits && !left && !g.Replayed && a.Lease > longestFault {
 		p.token = g.Token
 		c.h.waited(p)
@@ -246,7 +246,7 @@ func (c *client) acquire(a semaphore.Acquire, first time.Duration) (o *observed,
 	return o, false
 }
 
-// least is how long a lease lasts at the least.
+// least returns the minimum real duration of a lease.
 func least(lease time.Duration) time.Duration {
 	return time.Duration(float64(lease) * (1 - maxClockDrift))
 }

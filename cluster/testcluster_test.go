@@ -77,14 +77,14 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// edit changes the configuration of a node that does not run.
+// edit changes the configuration of a stopped node.
 func (f *testCluster) edit(name string, by func(*Config)) {
 	c := f.cfg[name]
 	by(&c)
 	f.cfg[name] = c
 }
 
-// open starts a node and returns what Open says.
+// open starts a node and returns the error from Open.
 func (f *testCluster) open(name string) error {
 	cfg := f.cfg[name]
 	if f.logs[name] == nil {
@@ -133,10 +133,10 @@ func (f *testCluster) stopAll() {
 	}
 }
 
-// wipe gives a node that does not run an empty directory.
+// wipe gives a stopped node an empty directory.
 func (f *testCluster) wipe(name string) { f.edit(name, func(c *Config) { c.DataDir = f.t.TempDir() }) }
 
-// eventually waits for a condition, which says what is still missing.
+// eventually polls a condition, which returns the reason why it is not met yet.
 func (f *testCluster) eventually(missing func() string) {
 	f.t.Helper()
 	testutil.Await(f.t, func() error {
@@ -171,7 +171,7 @@ func (f *testCluster) members(name string) string {
 	return all
 }
 
-// letter returns which running node has an id; "?": none.
+// letter returns the name of the running node with this ID, or "?".
 func (f *testCluster) letter(id string) string {
 	for name, n := range f.nodes {
 		if n.id == id {
@@ -197,7 +197,7 @@ func (f *testCluster) wantMembers(want string) {
 	})
 }
 
-// leader returns which running node leads and can decide.
+// leader returns the running node that is the leader and is ready.
 func (f *testCluster) leader() string {
 	for name, n := range f.nodes {
 		if n.proposer.isLeader() {
@@ -231,7 +231,7 @@ func (f *testCluster) wantLogged(name, text string) {
 	})
 }
 
-// wantUnready waits until a node says why it cannot decide requests.
+// wantUnready waits until a node reports that it is not ready for the given reason.
 func (f *testCluster) wantUnready(name, text string) {
 	f.t.Helper()
 	f.eventually(func() string {
@@ -242,7 +242,7 @@ func (f *testCluster) wantUnready(name, text string) {
 	})
 }
 
-// wantFatal waits until a node gives up for a reason.
+// wantFatal waits until a node fails with the given reason.
 func (f *testCluster) wantFatal(name, text string) {
 	f.t.Helper()
 	select {
@@ -304,7 +304,7 @@ func (f *testCluster) other() *Node {
 	return nil
 }
 
-// wantCode wants one of some codes of an error.
+// wantCode checks that an error has one of the given codes.
 func wantCode(t *testing.T, what string, err error, codes ...semaphore.Code) semaphore.Code {
 	t.Helper()
 	var e *semaphore.Error

@@ -14,7 +14,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// submitted is what waiters ask the log to do.
+// submitted records the internal requests that waiters submit.
 type submitted struct {
 	mu  sync.Mutex
 	all []semaphore.Request
@@ -247,7 +247,7 @@ func TestGrantToDisconnectedWaiterIsKeptAfterRetry(t *testing.T) {
 	})
 }
 
-// The entry that marks the waiters is refused in a term that goes on: they are marked all the same.
+// The waiters are marked even if the first entry that marks them is rejected and the term does not change.
 func TestDisconnectSurvivesRejectedEntry(t *testing.T) {
 	withLeader(t, func(t *testing.T, c *fakeRaft) {
 		c.capacity(1)

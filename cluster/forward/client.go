@@ -21,7 +21,7 @@ const (
 	maxRetryPause = 200 * time.Millisecond
 )
 
-// Batches is the source of what a Client sends.
+// Batches supplies the batches that a Client sends.
 type Batches interface {
 	// Attach announces a new stream to the leader of a term. Take then starts over with the oldest
 	// outstanding batch.
@@ -31,7 +31,7 @@ type Batches interface {
 	Take(term uint64) (batch []byte, delay time.Duration)
 }
 
-// Results receives what the leader sends back. Its methods are called from one goroutine.
+// Results receives the leader's replies and events. Its methods are called from one goroutine.
 type Results interface {
 	// DeliverReplies receives the replies to a batch. An error closes the stream.
 	DeliverReplies(fsm.BatchResult) error

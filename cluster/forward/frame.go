@@ -11,7 +11,7 @@ import (
 	"github.com/semserver/semserver/fsm"
 )
 
-// frameKind says what a frame carries. A frame is its length (u32, of what follows), its kind (u8) and a
+// frameKind is the type of a frame. A frame is its length (u32, excluding itself), its kind (u8) and a
 // body. Numbers are little-endian.
 type frameKind byte
 

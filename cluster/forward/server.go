@@ -17,7 +17,7 @@ const (
 	// lostAfter is the number of ping intervals after which a silent follower is lost. The server counts ticks
 	// and not time, so that a leader that was paused does not blame its followers.
 	lostAfter = 10
-	// A follower learns of a new leader before that has called Begin. Its stream waits this long.
+	// A follower learns of a new leader before the leader has called Begin. Its stream waits up to this long.
 	beginTimeout = time.Second
 	beginPoll    = 5 * time.Millisecond
 )

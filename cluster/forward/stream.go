@@ -75,7 +75,7 @@ func (s *stream) readNumber(want frameKind) (uint64, error) {
 	return binary.LittleEndian.Uint64(body), nil
 }
 
-// flush has the queued frames written in the background.
+// flush writes the queued frames in the background.
 func (s *stream) flush() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -64,7 +64,7 @@ func (n *localNode) info() nodeInfo {
 
 func (n *localNode) cluster() string { return n.Identity.Get().Cluster }
 
-// hasState reports whether the node has stored a term or an entry, which ties it to its cluster for good.
+// hasState reports whether the node has stored a term or an entry, which ties it to its cluster permanently.
 func (n *localNode) hasState() bool {
 	if !n.started.Load() {
 		return n.HasState

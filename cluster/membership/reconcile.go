@@ -24,7 +24,7 @@ type reconciler struct {
 	started         time.Time
 	catchUp         catchUp
 	foundOwnCluster bool      // discovery has found another member since the start
-	mismatchSince   time.Time // since when discovery has found only another cluster, or zero
+	mismatchSince   time.Time // when discovery began to find only another cluster, or zero
 	nextJoinCheck   time.Time
 }
 

@@ -37,7 +37,7 @@ func (m *Manager) Members() []Member {
 		if r.Applied > 0 || member.Self {
 			member.Applied = int64(r.Applied)
 		}
-		// Raft learns of a new leader before the list does. Never show two.
+		// Raft learns of a new leader before the list does. Never report two leaders.
 		if id == leader && member.Role != RoleUnreachable {
 			member.Role = RoleLeader
 		} else if leader != "" && member.Role == RoleLeader {

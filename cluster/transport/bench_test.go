@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// BenchmarkDial is what a new connection costs, until both ends know each other.
+// BenchmarkDial measures a new connection, including the handshake.
 func BenchmarkDial(b *testing.B) {
 	for kind, security := range kinds(b) {
 		b.Run(kind, func(b *testing.B) {
@@ -21,7 +21,7 @@ func BenchmarkDial(b *testing.B) {
 	}
 }
 
-// BenchmarkRoundTrip is what a message of 4 KiB costs there and back.
+// BenchmarkRoundTrip measures the round trip of a 4 KiB message.
 func BenchmarkRoundTrip(b *testing.B) {
 	for kind, security := range kinds(b) {
 		b.Run(kind, func(b *testing.B) {

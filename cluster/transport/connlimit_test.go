@@ -201,7 +201,7 @@ func TestAcceptDoesNotSpinWhenItFails(t *testing.T) {
 		}
 
 		time.Sleep(time.Second)
-		c := d.connect("10.0.0.1") // it goes on
+		c := d.connect("10.0.0.1") // the listener still accepts connections
 		d.fail <- syscall.EMFILE
 		synctest.Wait()
 		began := time.Now()

@@ -94,8 +94,8 @@ func TestDialReportsEarlyClose(t *testing.T) {
 	wantDialError(t, a, speak(t, ""), "peer closed the connection without an answer")
 }
 
-// Each address of this machine as the place to listen, and each as the one to dial: of one family or
-// not, on one side of loopback or not.
+// Tests every pair of local addresses for listening and dialing, including pairs that mix IP families or
+// loopback and other addresses.
 func TestDialWorksFromAnyListenAddress(t *testing.T) {
 	own, err := net.InterfaceAddrs()
 	if err != nil {

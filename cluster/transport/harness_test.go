@@ -30,7 +30,7 @@ type logBuffer struct{ testutil.LogBuffer }
 
 func logTo(j *logBuffer) *slog.Logger { return slog.New(slog.NewTextHandler(j, nil)) }
 
-// await waits until the log says something.
+// await waits until the log contains the given text.
 func (j *logBuffer) await(t *testing.T, text string) {
 	t.Helper()
 	eventually(t, func() bool { return j.Count(text) > 0 }, func() any { return j.String() }, text)
@@ -148,7 +148,7 @@ func wantConnect(t *testing.T, a *node, address string) {
 	c.Close()
 }
 
-// wantDialError fails the test unless dialing fails, for a reason with such words.
+// wantDialError fails the test unless dialing fails with an error that contains the given text.
 func wantDialError(t *testing.T, a *node, address, reason string) {
 	t.Helper()
 	c, _, err := a.Dial(t.Context(), address, Forward)
@@ -182,7 +182,7 @@ func dialSilent(t *testing.T, n *node) net.Conn {
 	return c
 }
 
-// awaitClose waits until the other end has closed, and returns what it said before.
+// awaitClose waits until the other end has closed, and returns the data that it sent.
 func awaitClose(t *testing.T, c net.Conn) string {
 	t.Helper()
 	c.SetReadDeadline(time.Now().Add(timeout))

@@ -25,7 +25,7 @@ func TestCertificatesOfAnotherAuthorityAreNotTrusted(t *testing.T) {
 	}
 }
 
-// The end that dials trusts both authorities, so that the one that accepts has to decide.
+// The dialer trusts both CAs, so that any rejection comes from the listener.
 func TestServerVerifiesClientCertificate(t *testing.T) {
 	ours, theirs := newAuthority(t), newAuthority(t)
 	n := start(t, "n", Config{Security: ours.issue(t, "127.0.0.1")})

@@ -19,7 +19,7 @@ type pipeline struct {
 	wg          sync.WaitGroup
 }
 
-// WrapPipeline returns the pipeline that RaftTransport makes of inner. Simulations use it with Raft's
+// WrapPipeline wraps inner as RaftTransport does. Simulations use it with Raft's
 // in-memory transport. For limitCommit, see RaftConfig.
 func WrapPipeline(inner raft.AppendPipeline, limitCommit func(index uint64) uint64) raft.AppendPipeline {
 	p := &pipeline{AppendPipeline: inner, limitCommit: limitCommit, responses: make(chan raft.AppendFuture), closed: make(chan struct{})}

@@ -116,11 +116,11 @@ func TestCallReportsNotSent(t *testing.T) {
 	var unasked NotSentError
 	silent := b.Address()
 	if _, err := a.Call(t.Context(), silent, request{"fail", 1}, new(string)); errors.As(err, &unasked) {
-		t.Errorf("got %v of a node that was asked", err)
+		t.Errorf("got %v, but the node received the request", err)
 	}
 	b.Close()
 	if _, err := a.Call(t.Context(), silent, request{"a", 1}, new(string)); !errors.As(err, &unasked) {
-		t.Errorf("got %v, want that nobody was asked", err)
+		t.Errorf("got %v, want a NotSentError", err)
 	}
 }
 

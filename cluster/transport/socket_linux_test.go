@@ -62,7 +62,7 @@ func TestPeersSeeTheAddressThatANodeListensAt(t *testing.T) {
 	}
 }
 
-// An address that has been taken from the machine must not keep it from its peers.
+// A node must still reach its peers after its source address is removed from the machine.
 func TestASourceThatCannotBeBoundIsLeftToTheSystem(t *testing.T) {
 	b := start(t, "b", Config{})
 	for _, source := range []string{"198.51.100.1", "2001:db8::1"} {
@@ -100,7 +100,7 @@ func TestCloseCancelsPendingDial(t *testing.T) {
 	awaitNoConns(t, a)
 }
 
-// full listens at an address whose backlog is full: the system does not answer those peer connect.
+// full listens at an address whose backlog is full: the kernel ignores new connection attempts.
 func full(t *testing.T) string {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
