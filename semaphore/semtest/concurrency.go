@@ -32,7 +32,7 @@ func newObserver() *observer {
 	return &observer{slots: map[int64]string{}, tokens: map[int64]string{}}
 }
 
-// enter notes a grant; call it once the grant is known.
+// enter records a grant. Call it after the reply has arrived.
 func (o *observer) enter(g *semaphore.Grant, capacity int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -50,7 +50,7 @@ func (o *observer) enter(g *semaphore.Grant, capacity int64) {
 	}
 }
 
-// exit notes that a grant is about to be released.
+// exit records that a grant is about to be released.
 func (o *observer) exit(g *semaphore.Grant) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -161,7 +161,7 @@ func (s *sem) finishRandomly(reply semaphore.Reply, random *rand.Rand) {
 // longQueueIsServedInOrder passes one permit through a long queue.
 func longQueueIsServedInOrder(s *sem) {
 	s.create(1)
-	last := s.grant(semaphore.Acquire{Holder: "a", Lease: long}) // outlasts filling the queue
+	last := s.grant(semaphore.Acquire{Holder: "a", Lease: long}) // longer than it takes to fill the queue
 	queue := s.enqueue(500)
 	for _, w := range queue {
 		equal(s, "release", s.release(last.Holder), 1)

@@ -24,7 +24,7 @@ func inspectCases() []testCase {
 func countersAreExact(s *sem) {
 	s.create(1)
 	s.grant(semaphore.Acquire{Holder: "a"})
-	s.grant(semaphore.Acquire{Holder: "a"}) // a replay is no new grant
+	s.grant(semaphore.Acquire{Holder: "a"}) // a replay does not count as a grant
 	s.wantNoPermit(semaphore.Acquire{Holder: "x"})
 	wait, late := s.timesOut("y")
 	w := s.wait(semaphore.Acquire{Holder: "w", Lease: 100 * time.Millisecond})
