@@ -89,7 +89,7 @@ func (s *State) keepPosition(m *sem, holder string, position uint64) {
 	}
 }
 
-// evictAbsentees keeps waiters and absentees together within the queue limits, after m has got a new waiter.
+// evictAbsentees keeps waiters and absentees together within the queue limits, after a waiter is added to m.
 func (s *State) evictAbsentees(m *sem) {
 	s.absent.trim(m.rec.name, s.limits.MaxWaiters-m.waiters.len())
 	for s.absent.all.Len() > s.limits.MaxWaitersAll-int(s.stats.Waiters) {

@@ -8,7 +8,7 @@
 //  2. Open sessions, and disconnect the waiters of lost nodes (sessions.go, disconnect.go).
 //  3. Sweep a limited number of expired leases and waits (expiry.go).
 //  4. Execute each batch that is the next of its [Session], request by request (acquire.go, release.go,
-//     renew.go, inspect.go and others). A request first expires all that is due in its semaphore.
+//     renew.go, inspect.go and others). A request first processes its semaphore's overdue deadlines.
 //
 // An Acquire that cannot be granted joins a FIFO queue and is answered [Queued]. Whenever permits become free,
 // the same step grants them to the head of the queue (waitqueue.go). An [Event] reports the end of a wait.
@@ -17,6 +17,6 @@
 // Snapshots are copy-on-write, so [State.Snapshot] takes constant time. Their bytes depend only on the log,
 // which lets nodes compare checksums.
 //
-// Any change of behaviour needs a new version, or nodes diverge during a rolling upgrade. See [NewestVersion].
+// Any change of behavior needs a new version, or nodes diverge during a rolling upgrade. See [NewestVersion].
 // To add a command, encode it in request.go, dispatch it in apply.go, and add it to the tests' generator and model.
 package fsm

@@ -17,7 +17,7 @@ func (s *State) sweep() {
 
 // expireAndGet returns the semaphore for a request, or nil. It first processes all of the semaphore's deadlines
 // that have passed, so a request never sees an expired lease or wait. That changes the state: every node must
-// call lookup for every request, including reads whose reply it does not need.
+// call expireAndGet for every request, including reads whose reply it does not need.
 func (s *State) expireAndGet(key string) *sem {
 	m := s.byName[key]
 	for m != nil && m.next <= s.now {

@@ -83,7 +83,7 @@ func (s *slots) drop(first int64) {
 	}
 }
 
-// occupy initialises s with the slots in use. It sorts taken, and returns false if ranges overlap.
+// occupy initializes s with the slots in use. It sorts taken, and returns false if ranges overlap.
 func (s *slots) occupy(taken []semaphore.Range) bool {
 	slices.SortFunc(taken, func(a, b semaphore.Range) int { return cmp.Compare(a.First, b.First) })
 	for _, r := range taken {

@@ -19,7 +19,7 @@ func TestEachVersionBehavesAsRecorded(t *testing.T) {
 	for version := OldestVersion; version <= NewestVersion; version++ {
 		if got, want := fixedLogChecksums(t, version), recorded[version]; got != want {
 			t.Errorf("version %d: got %q, want %q\nA cluster that mixes this release with earlier ones would diverge. "+
-				"Keep the old behaviour and add a version; see version.go.", version, got, want)
+				"Keep the old behavior and add a version; see version.go.", version, got, want)
 		}
 	}
 }

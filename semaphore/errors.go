@@ -18,7 +18,7 @@ const (
 	CodeInUse     Code = "INUSE"     // cannot be deleted while held
 	CodeQueueFull Code = "QUEUEFULL" // the wait queue is full
 	CodeWrongType Code = "WRONGTYPE" // a Redis key has an unexpected type (Redis mode)
-	CodeBackend   Code = "BACKEND"   // Redis refused; nothing was done
+	CodeBackend   Code = "BACKEND"   // Redis rejected the request
 
 	// A wait ended without a grant.
 	CodeSuperseded Code = "SUPERSEDED" // replaced by a newer request of the same holder

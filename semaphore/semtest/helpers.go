@@ -234,7 +234,7 @@ func (s *sem) wantLargerToken(earlier, later *semaphore.Grant) {
 	}
 }
 
-// testCase checks one behaviour of a backend.
+// testCase checks one behavior of a backend.
 type testCase struct {
 	name string
 	run  func(s *sem)
