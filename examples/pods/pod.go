@@ -11,7 +11,7 @@ import (
 // runPod waits for EOF on stdin, which all pods see at once, and then loads the cache.
 func runPod(ctx context.Context, database, name string) error {
 	if _, err := io.Copy(io.Discard, os.Stdin); err != nil {
-		return fmt.Errorf("wait for the start: %w", err)
+		return fmt.Errorf("wait for the start signal: %w", err)
 	}
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+database+"/rows?pod="+name, nil)
 	if err != nil {
