@@ -101,7 +101,7 @@ linters:
       # QF1008 is off because naming an embedded field shows which layer is meant.
       checks: [all, -ST1000, -ST1003, -ST1016, -ST1020, -ST1021, -ST1022, -QF1008]
     usetesting:
-      context-background: false # t.Context is cancelled before cleanup functions run
+      context-background: false # t.Context is canceled before cleanup functions run
       context-todo: true
       os-chdir: true
       os-mkdir-temp: true
@@ -116,7 +116,7 @@ linters:
       # Package cluster owns the Raft log.
       - { linters: [forbidigo], path: '^cluster/', text: "may propose Raft entries" }
       # Commands write to standard output.
-      - { linters: [forbidigo], path: '^(cmd|tests/bench)/', text: "log, or return the error" }
+      - { linters: [forbidigo], path: '^cmd/', text: "log, or return the error" }
       # Long tables and scenarios are fine in tests.
       - { linters: [funlen, nestif], path: '_test\.go$' }
       # These directories contain test code outside _test.go files.
@@ -125,10 +125,7 @@ linters:
       - { linters: [errcheck, errorlint], path: '_test\.go$|^(semaphore/semtest|tests)/' }
       # Examples omit error handling that would distract from their point.
       - { linters: [errcheck], path: '^examples/' }
-      # Allow punctuation after the name at the start of a doc comment.
-      - { linters: [revive], text: 'should be of the form' }
-      # Read-only tables, test fixtures, and variables set by the linker.
-      - { linters: [gochecknoglobals], path: '^server/', text: "optionWords|flagWords" }
+      # Test fixtures, and variables set by the linker.
       - { linters: [gochecknoglobals], path: '_test\.go$|^(semaphore/semtest|tests)/' }
       - { linters: [gochecknoglobals], path: '^internal/version/version\.go$', text: "release" }
 

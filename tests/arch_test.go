@@ -25,7 +25,7 @@ const (
 var allowedImports = map[string][]string{
 	"semaphore":         {},
 	"fsm":               {"/semaphore", "github.com/tidwall/btree"},
-	"cluster":           {"/cluster/forward", "/cluster/membership", "/cluster/storage", "/cluster/transport", "/fsm", "/semaphore", "github.com/hashicorp", "go.etcd.io/bbolt", "github.com/prometheus/client_golang"},
+	"cluster":           {"/cluster/forward", "/cluster/membership", "/cluster/storage", "/cluster/transport", "/fsm", "/semaphore", "github.com/hashicorp", "github.com/prometheus/client_golang"},
 	"cluster/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt", "golang.org/x/sys"},
 	"cluster/forward":   {"/fsm"},
 	"cluster/transport": {"/internal/certreload", "github.com/hashicorp", "golang.org/x/sys"},

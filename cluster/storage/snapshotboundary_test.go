@@ -33,7 +33,7 @@ func TestFollowerAcceptsResentEntriesAfterSnapshot(t *testing.T) {
 		wantLog(t, s, sent)
 	}
 	for index, want := range map[uint64]error{9: raft.ErrLogNotFound, 10: nil, 12: raft.ErrLogNotFound} {
-		if err := s.Log.GetLog(index, new(raft.Log)); err != want { //nolint:errorlint // as Raft compares it
+		if err := s.Log.GetLog(index, new(raft.Log)); err != want { // Raft also compares with ==
 			t.Errorf("entry %d: got %v, want %v", index, err, want)
 		}
 	}
