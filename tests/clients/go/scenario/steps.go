@@ -64,7 +64,7 @@ func (t *runner) errors() string {
 		{"ERR unknown command", []any{"SEM.NOSUCH", key}},
 	} {
 		reply, err := t.client.Do(t.ctx, c.words...)
-		if err == nil || !t.WantError(err, c.prefix) {
+		if err == nil || !t.Refused(err, c.prefix) {
 			panic(fmt.Errorf("%v: got %v, %w, want %s", c.words, reply, err, c.prefix))
 		}
 	}
