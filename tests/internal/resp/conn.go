@@ -17,9 +17,12 @@ import (
 
 // Reply types, so that tests need only one import.
 type (
+	// Simple is a status reply.
 	Simple = resp.Simple
-	Error  = resp.Error
-	Map    = resp.Map
+	// Error is an error reply.
+	Error = resp.Error
+	// Map is a RESP3 map.
+	Map = resp.Map
 )
 
 // Timeout is the default limit for dialing and for a reply.
