@@ -33,7 +33,7 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 		ValidArgsFunction: a.complete(semaphoreNames),
 		PreRunE:           request.validate,
 		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			signal.Ignore(syscall.SIGPIPE) // a closed stdout must not kill semctl before handOver
+			signal.Ignore(syscall.SIGPIPE) // a closed stdout must not kill semctl before detachOrRelease
 			name := args[0]
 			p, err := c.Acquire(ctx, name, request.options()...)
 			switch {
