@@ -27,6 +27,8 @@ func (a *acquisition) checkWaiter(ctx context.Context) error {
 	switch {
 	case errors.Is(err, ErrNoSemaphore), errors.Is(err, errNoPerm):
 		return nil
+	case errors.Is(err, errBadArgument) && !errors.Is(err, ErrUnavailable):
+		return nil // a cluster rejects SEM.POSITION until all of its nodes are known to support it
 	case err != nil || position == 0:
 		return err
 	case a.unresolved == 0:

@@ -50,3 +50,8 @@ func TestExclusiveRetryWithoutPermissionToListWaiters(t *testing.T) {
 	s := scripted(t, zero, testutil.HangUp, one, "-NOPERM x\r\n", granted)
 	acquire(t, connect(t, s.Addr()), Holder("h"), Exclusive(), Wait(time.Minute))
 }
+
+func TestExclusiveDuringRollingUpgrade(t *testing.T) {
+	s := scripted(t, "-ERR this command is not available until all nodes are upgraded\r\n", granted)
+	acquire(t, connect(t, s.Addr()), Holder("h"), Exclusive())
+}
