@@ -26,7 +26,7 @@ func TestClusterConfig(t *testing.T) {
 }
 
 func TestRedisConfig(t *testing.T) {
-	c, _ := mustLoad(t, "--redis=redis://h --redis-username=u --hold=6s --max-waiters=7")
+	c, _ := mustLoad(t, "--redis=redis://:p@h --redis-username=u --hold=6s --max-waiters=7")
 	equal(t, "address", c.redis.Redis.Target.Addrs, []string{"h:6379"})
 	equal(t, "user", c.redis.Redis.Target.Username, "u")
 	equal(t, "hold", c.redis.Hold, 6*time.Second)

@@ -56,6 +56,8 @@ func (o Options) Validate() error {
 		return errors.New("a certificate and its key must be given together")
 	case o.PasswordFile != "" && t.Password != "":
 		return errors.New("the password is given twice, in the URL and in a file")
+	case t.Username != "" && t.Password == "" && o.PasswordFile == "":
+		return errors.New("a user requires a password; without one, Redis would use its default user")
 	case t.Mode != Sentinel && cmp.Or(o.SentinelUsername, o.SentinelPasswordFile) != "":
 		return errors.New("a Sentinel login requires a redis-sentinel:// URL")
 	case o.Timeout < 0:

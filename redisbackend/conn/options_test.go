@@ -46,6 +46,7 @@ func TestValidate(t *testing.T) {
 		"no PEM certificate":  func(o *Options) { o.Target.TLS, o.CAFile = true, tempFile(t, "text") },
 		"read certificate":    func(o *Options) { o.Target.TLS, o.CertFile, o.KeyFile = true, "missing", "missing" },
 		"given together":      func(o *Options) { o.Target.TLS, o.CertFile = true, "cert" },
+		"requires a password": func(o *Options) { o.Target.Username = "u" },
 		"given twice":         func(o *Options) { o.Target.Password, o.PasswordFile = "p", "file" },
 		"read password":       func(o *Options) { o.PasswordFile = "missing" },
 		"Sentinel login":      func(o *Options) { o.SentinelUsername = "user" },
