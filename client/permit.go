@@ -198,7 +198,7 @@ func (p *Permit) release() error {
 	case lost != nil:
 		return lost
 	case err != nil:
-		return fmt.Errorf("release the permit for %q: %w", p.Name(), err)
+		return fmt.Errorf("cannot release the permit for %q: %w", p.Name(), err)
 	case result == NotFound:
 		p.markLost(ErrNotHeld)
 		return p.lostErr()

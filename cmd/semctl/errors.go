@@ -101,7 +101,9 @@ func hint(cmd *cobra.Command, err error) string {
 		return "use another --holder, or take over with --fresh"
 	case errors.Is(err, &client.Error{Code: "NOAUTH"}):
 		return "set --password-file or SEMCTL_PASSWORD"
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case strings.Contains(err.Error(), "CONFLICT this semaphore exists"):
+		return "change it with semctl resize"
+	case errors.Is(err, syscall.ECONNREFUSED) && !strings.Contains(err.Error(), "CLUSTERDOWN"):
 		return "start semserver, or set --addr or SEMCTL_ADDR"
 	case strings.Contains(err.Error(), "HTTP/1."):
 		return "this is an HTTP port; the default client port is 7360"
