@@ -29,7 +29,7 @@ type wait struct {
 	done     chan semaphore.Reply // semaphore.Waiting.Done
 	timer    *time.Timer          // fires when the WAIT has passed
 	queued   bool                 // it is in Redis's queue, rather than pending or in flight
-	leaving  bool                 // a Leave has been added for it
+	leftAt   time.Time            // when a Leave was added for it
 	leaveErr error                // the reply to that Leave
 	position uint64               // in the queue
 	token    int64                // of the grant that the client received

@@ -43,7 +43,7 @@ func (w *worker) startWaiting(o *op) {
 // Another server can grant permits to the waiter at any moment, so the client gets its reply
 // only when Redis has removed it from the queue.
 func (w *worker) leave(o *op, keepPosition bool, err error) {
-	if o.finished || o.wait.leaving {
+	if o.finished || !o.wait.leftAt.IsZero() {
 		return
 	}
 	a, waited := o.Request.(semaphore.Acquire), time.Since(o.wait.began)
@@ -55,8 +55,7 @@ func (w *worker) leave(o *op, keepPosition bool, err error) {
 		w.abandon(o, errUnavailable)
 		return
 	}
-	o.wait.leaving, o.wait.leaveErr = true, err
-	o.deadline = o.wait.began.Add(min(waited, a.Wait) + leaveTimeout)
+	o.wait.leftAt, o.wait.leaveErr = time.Now(), err
 	w.pending = append(w.pending, internalOp(script.Leave{
 		Holder: a.Holder, Ticket: o.Ticket, Waited: waited, KeepPosition: keepPosition && !a.GeneratedHolder,
 	}))

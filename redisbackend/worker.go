@@ -151,7 +151,9 @@ func (w *worker) tick(now time.Time, heartbeat bool) {
 		if leavingWaiter := w.leavingWaiter(o); leavingWaiter != nil {
 			o = leavingWaiter
 		}
-		if now.After(o.deadline) {
+		// A canceled waiter gives up early only if Redis is failing, not because many others are leaving too.
+		stuck := w.failing && o.wait != nil && !o.wait.leftAt.IsZero() && now.Sub(o.wait.leftAt) > leaveTimeout
+		if stuck || now.After(o.deadline) {
 			w.abandon(o, errUnavailable)
 		} else if o.wait != nil && now.Sub(o.wait.began) >= maxBlocking {
 			w.startWaiting(o)
