@@ -18,7 +18,7 @@ const suspendTimeout = time.Second
 
 // terminal returns a descriptor for the controlling terminal, if there is one. Password prompts read
 // from it even if standard input is redirected.
-var terminal = sync.OnceValue(func() int {
+var terminal = sync.OnceValue(func() int { //nolint:gochecknoglobals // a process has one controlling terminal
 	fd, err := syscall.Open("/dev/tty", syscall.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {
 		return syscall.Stdin
