@@ -90,8 +90,9 @@ func TestStaleRequestDoesNotSupersedeRetry(t *testing.T) {
 }
 
 // The backend may grant the permit before the server notices the disconnect. That grant must be revoked.
+//
+// This test is not parallel. A process that another test forks would keep the closed socket open until its exec.
 func TestHangUpJustBeforeTheRelease(t *testing.T) {
-	t.Parallel()
 	withAndWithoutTLS(t, func(t *testing.T, dial func() *client) {
 		a := dial()
 		a.Want("OK", "SEM.CREATE", "pool", 1)
