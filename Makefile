@@ -23,7 +23,7 @@ build: ## Build bin/semserver and bin/semctl
 run: ## Run one node with default settings (ARGS='--flag …' adds flags)
 	$(GO) run ./cmd/semserver $(ARGS)
 
-# The tests are mostly idle, so run four packages in parallel even on two cores.
+# The tests are mostly idle, so run several packages in parallel even on two cores.
 .PHONY: test
 test: redis ## Run the tests of all packages outside tests/
 	$(GO) test -p 4 $$($(GO) list ./... | grep -v '/semserver/tests')
