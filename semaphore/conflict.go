@@ -3,6 +3,7 @@ package semaphore
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -30,27 +31,40 @@ func (r Create) Conflict(capacity int64, stored Settings) *Error {
 	if capacity != r.Capacity {
 		exists, requested = append(exists, fmt.Sprintf("CAPACITY %d", capacity)), append(requested, fmt.Sprintf("CAPACITY %d", r.Capacity))
 	}
-	for _, s := range []struct {
-		name          string
-		stored, given OptionalDuration
-	}{
-		{"LEASE", stored.Lease, r.Settings.Lease},
-		{"MAXLEASE", stored.MaxLease, r.Settings.MaxLease},
-		{"MAXHOLD", stored.MaxHold, r.Settings.MaxHold},
-		{"QUARANTINE", stored.Quarantine, r.Settings.Quarantine},
-		{"IDLE", stored.Idle, r.Settings.Idle},
-	} {
-		if s.given.Set && s.given.Value != s.stored.Value {
-			exists, requested = append(exists, s.stored.format(s.name)), append(requested, s.given.format(s.name))
+	want := r.Settings.options()
+	for i, have := range stored.options() {
+		if want[i].set && want[i].text != have.text {
+			exists, requested = append(exists, have.text), append(requested, want[i].text)
 		}
 	}
 	return Errorf(CodeConflict, "this semaphore exists with %s, not %s", strings.Join(exists, ", "), strings.Join(requested, ", "))
 }
 
-// format returns a setting as it appears on the wire, in milliseconds.
-func (s OptionalDuration) format(name string) string {
-	if s.Value == 0 {
-		return "no " + name
+// option is a setting as it appears in a command, such as "LEASE 30000", or "no LEASE" if it is off.
+type option struct {
+	set  bool
+	text string
+}
+
+func newOption(name string, set bool, values ...int64) option {
+	if slices.Contains(values, 0) {
+		return option{set, "no " + name}
 	}
-	return fmt.Sprintf("%s %d", name, s.Value.Milliseconds())
+	for _, v := range values {
+		name += fmt.Sprint(" ", v)
+	}
+	return option{set, name}
+}
+
+func (s Settings) options() []option {
+	return []option{
+		newOption("LEASE", s.Lease.Set, s.Lease.Value.Milliseconds()),
+		newOption("MAXLEASE", s.MaxLease.Set, s.MaxLease.Value.Milliseconds()),
+		newOption("MAXHOLD", s.MaxHold.Set, s.MaxHold.Value.Milliseconds()),
+		newOption("QUARANTINE", s.Quarantine.Set, s.Quarantine.Value.Milliseconds()),
+		newOption("IDLE", s.Idle.Set, s.Idle.Value.Milliseconds()),
+		newOption("GROUPLIMIT", s.GroupLimit.Set, s.GroupLimit.Value),
+		newOption("MAXWAITERS", s.MaxWaiters.Set, s.MaxWaiters.Value),
+		newOption("RATE", s.Rate.Set, s.Rate.Permits, s.Rate.Period.Milliseconds()),
+	}
 }

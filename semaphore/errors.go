@@ -14,7 +14,7 @@ const (
 	CodeInvalid   Code = "ERR"       // invalid argument for this semaphore
 	CodeNoSem     Code = "NOSEM"     // no such semaphore
 	CodeConflict  Code = "CONFLICT"  // contradicts what is stored or held
-	CodeTooMany   Code = "TOOMANY"   // more permits than the capacity
+	CodeTooMany   Code = "TOOMANY"   // more permits than the capacity, the group limit or the rate
 	CodeInUse     Code = "INUSE"     // cannot be deleted while held
 	CodeQueueFull Code = "QUEUEFULL" // the wait queue is full
 	CodeWrongType Code = "WRONGTYPE" // a Redis key has an unexpected type (Redis mode)
@@ -66,6 +66,12 @@ var (
 	ErrShutdown    = &Error{CodeShutdown, "the server is stopping; no permit was granted"}
 	ErrDown        = &Error{CodeDown, "no leader can be reached; the request was not applied"}
 )
+
+// TooManyWaiters returns the error for an Acquire that has reached its own or the semaphore's MAXWAITERS,
+// whichever is lower.
+func TooManyWaiters(limit int64) *Error {
+	return Errorf(CodeQueueFull, "the queue has reached MAXWAITERS (%d)", limit)
+}
 
 // Uncertain returns the error for a holder's request that may or may not have been applied.
 func Uncertain(holder string) *Error {

@@ -8,7 +8,7 @@ import (
 
 // Fixed limits of the protocol.
 const (
-	// MaxName is the longest key, holder ID or label, in bytes.
+	// MaxName is the longest key, holder ID, group or label, in bytes.
 	MaxName = 1024
 	// MaxCapacity is the largest capacity and the largest number of permits in one request. It keeps
 	// every count exact for clients that read numbers as doubles.
@@ -18,6 +18,12 @@ const (
 	MaxMinToken = 1 << 52
 	// MaxDuration is the longest lease, wait or setting.
 	MaxDuration = 100 * 365 * 24 * time.Hour
+	// MaxPriority is the largest head start of a waiter.
+	MaxPriority = 24 * time.Hour
+	// MaxWeight is the largest weight of a group.
+	MaxWeight = 100
+	// MaxRate is the largest number of permits per period. It bounds the memory of the sliding window.
+	MaxRate = 10_000
 	// MaxCount is the largest page size of a listing. A larger COUNT is capped.
 	MaxCount = 1000
 	// MaxBatch is the maximum number of requests in one call of Backend.Do.

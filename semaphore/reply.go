@@ -6,16 +6,18 @@ import "time"
 //
 // The value's type follows from the request:
 //
-//	Create                    nil
+//	Create, SetGroup          nil
 //	Acquire                   *Grant; nil: no permit in time; *Waiting: queued
 //	Release, Cancel, Check,   Number: 1 or 0
 //	Delete
 //	Renew                     Number: milliseconds of the lease now in force, -1 for Persist, 0: was not held
 //	Reconcile                 Number: permits put back into circulation
 //	Position                  Number: 1 for the first waiter, 0: not queued
+//	Pause                     Number: milliseconds until the pause ends
 //	Resize                    Usage
 //	Inspect                   *Info
 //	Holders, Waiters, Scan    *HolderPage, *WaiterPage, *KeyPage
+//	Groups                    *GroupPage
 type Reply struct {
 	Value any
 	Err   error
@@ -75,8 +77,11 @@ type Info struct {
 	Holders      int64
 	Waiters      int64
 	Disconnected int64            // waiters whose node was lost
-	OldestWait   time.Duration    // of the first waiter; 0 if the queue is empty
+	OldestWait   time.Duration    // of the waiter that arrived first; 0 if the queue is empty
 	NextExpiry   OptionalDuration // until the next lease expires, if any does
+	NextStart    time.Duration    // until the rate and the pause allow the next grant; 0 if they do now
+	Paused       time.Duration    // until the pause ends; 0 if there is none
+	Groups       int64            // as listed by a Groups request; 0 in Redis mode
 	LastToken    int64
 	Settings     Settings
 	Counters     Counters
@@ -105,6 +110,7 @@ type HolderRow struct {
 	Remaining time.Duration // of the lease; Persist: never expires
 	Held      time.Duration // since the grant
 	Client    string
+	Group     string
 }
 
 // WaiterRow is one waiter in a listing.
@@ -114,6 +120,19 @@ type WaiterRow struct {
 	Waited    time.Duration
 	Remaining time.Duration // until the wait ends
 	Client    string
+	Group     string
+}
+
+// NoLimit is the limit of a group that only the capacity restricts.
+const NoLimit = -1
+
+// GroupRow is one group in a listing.
+type GroupRow struct {
+	Group   string
+	InUse   int64 // permits, including quarantined ones
+	Waiters int64
+	Limit   int64 // or NoLimit
+	Weight  int64
 }
 
 // HolderPage is a page of grants. Next is the cursor of the next page, or 0 at the end.
@@ -126,6 +145,12 @@ type HolderPage struct {
 type WaiterPage struct {
 	Next uint64
 	Rows []WaiterRow
+}
+
+// GroupPage is a page of groups. Next is as in HolderPage.
+type GroupPage struct {
+	Next uint64
+	Rows []GroupRow
 }
 
 // KeyPage is a page of semaphore keys. Next is as in HolderPage.

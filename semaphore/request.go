@@ -20,13 +20,34 @@ type OptionalDuration struct {
 // Some returns an OptionalDuration that is set to d.
 func Some(d time.Duration) OptionalDuration { return OptionalDuration{Set: true, Value: d} }
 
-// Settings are the optional durations of a semaphore. In a request, an unset field keeps its current value.
+// OptionalInt is a number that may be absent.
+type OptionalInt struct {
+	Set   bool
+	Value int64
+}
+
+// SomeInt returns an OptionalInt that is set to n.
+func SomeInt(n int64) OptionalInt { return OptionalInt{Set: true, Value: n} }
+
+// OptionalRate is a start rate that may be absent: at most Permits are granted in any Period. If either is 0,
+// there is no limit.
+type OptionalRate struct {
+	Set     bool
+	Permits int64 // up to MaxRate
+	Period  time.Duration
+}
+
+// Settings are the optional properties of a semaphore. In a request, an unset field keeps its current value, and
+// the value 0 switches a setting off.
 type Settings struct {
 	Lease      OptionalDuration // default lease
 	MaxLease   OptionalDuration // longest lease that a request can have
 	MaxHold    OptionalDuration // age at which a grant ends, however often it was renewed
 	Quarantine OptionalDuration // how long an expired permit stays out of circulation
 	Idle       OptionalDuration // how long an unused semaphore is kept
+	GroupLimit OptionalInt      // permits that one group can hold, unless SetGroup overrides it
+	MaxWaiters OptionalInt      // per group
+	Rate       OptionalRate
 }
 
 // Create creates a semaphore, or confirms that it exists with the given settings. It settles the capacity of a
@@ -57,6 +78,10 @@ type Acquire struct {
 
 	Label    string // shown in listings: the client's LABEL, or its name and address
 	NewToken bool   // reissue an existing grant with a new token and lease (FRESH)
+
+	Group      string        // "" is a group like any other
+	Priority   time.Duration // head start within the group, up to MaxPriority
+	MaxWaiters int64         // do not wait if the group already has this many waiters; 0: only the other limits apply
 }
 
 // Release releases a holder's permits.
@@ -78,7 +103,7 @@ type Cancel struct {
 	Key, Holder string
 }
 
-// Position asks for a holder's place in the wait queue. An unknown semaphore counts as an empty queue.
+// Position asks for a holder's place in the queue of its group. An unknown semaphore counts as an empty queue.
 type Position struct {
 	Key, Holder string
 }
@@ -105,6 +130,20 @@ type Resize struct {
 	Settings Settings
 }
 
+// SetGroup overrides the limit or the weight of one group (SEM.GROUP). An unset field keeps its current value.
+type SetGroup struct {
+	Key, Group string
+	Reset      bool        // first remove the existing override
+	Limit      OptionalInt // replaces Settings.GroupLimit; 0 pauses the group
+	Weight     OptionalInt // 1 … MaxWeight
+}
+
+// Pause stops all grants for a while and keeps the queue. It never shortens a pause, except that 0 ends it.
+type Pause struct {
+	Key      string
+	Duration time.Duration
+}
+
 // Inspect asks for the Info of a semaphore (SEM.INFO).
 type Inspect struct {
 	Key string
@@ -117,8 +156,15 @@ type Holders struct {
 	Count  int    // 1 … MaxCount
 }
 
-// Waiters lists the wait queue in order.
+// Waiters lists the waiters of all groups by arrival time minus priority, which is the order within each group.
 type Waiters struct {
+	Key    string
+	Cursor uint64 // 0 for the first page
+	Count  int    // 1 … MaxCount
+}
+
+// Groups lists the groups that hold permits, wait, or have an override. One that exists throughout is seen exactly once.
+type Groups struct {
 	Key    string
 	Cursor uint64 // 0 for the first page
 	Count  int    // 1 … MaxCount
@@ -177,3 +223,12 @@ func (r Scan) Semaphore() string { return "" }
 
 // Semaphore returns the key.
 func (r Delete) Semaphore() string { return r.Key }
+
+// Semaphore returns the key.
+func (r SetGroup) Semaphore() string { return r.Key }
+
+// Semaphore returns the key.
+func (r Pause) Semaphore() string { return r.Key }
+
+// Semaphore returns the key.
+func (r Groups) Semaphore() string { return r.Key }
