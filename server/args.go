@@ -129,11 +129,11 @@ func (p *parser) capacity(argName string) int64 { return p.integer(argName, 0, s
 // token rejects 0, which the backend would take to mean any token.
 func (p *parser) token(argName string) int64 { return p.integer(argName, 1, semaphore.MaxCapacity) }
 
-// duration reads the current option's value in milliseconds. The hint is appended to the error.
-func (p *parser) duration(low, high time.Duration, hint string) time.Duration {
-	n, ok := parseUint(p.next(p.option))
+// duration reads a time in milliseconds. The hint is appended to the error.
+func (p *parser) duration(argName string, low, high time.Duration, hint string) time.Duration {
+	n, ok := parseUint(p.next(argName))
 	if !ok || n < uint64(low.Milliseconds()) || n > uint64(high.Milliseconds()) {
-		p.failf("%s must be a whole number of milliseconds from %d to %d%s", p.option, low.Milliseconds(), high.Milliseconds(), hint)
+		p.failf("%s must be a whole number of milliseconds from %d to %d%s", argName, low.Milliseconds(), high.Milliseconds(), hint)
 	}
 	return time.Duration(n) * time.Millisecond
 }
@@ -146,7 +146,7 @@ func (p *parser) lease(previous time.Duration) time.Duration {
 	if p.option == "PERSIST" {
 		return semaphore.Persist
 	}
-	return p.duration(time.Millisecond, p.server.cfg.MaxLease, ", the server's --max-lease")
+	return p.duration("LEASE", time.Millisecond, p.server.cfg.MaxLease, ", the server's --max-lease")
 }
 
 func (p *parser) cursor(argName string) uint64 {

@@ -3,7 +3,7 @@ package server
 import "slices"
 
 func semaphoreCommands() []*command {
-	return slices.Concat(permitCommands(), managementCommands(), []*command{
+	return slices.Concat(permitCommands(), managementCommands(), groupCommands(), []*command{
 		nodeCommand(),
 		{name: "sem.help", flags: flagFast | flagNoACL, handle: handleSemHelp,
 			summary: "Lists the semaphore commands.", reply: "One line per command."},
@@ -13,7 +13,8 @@ func semaphoreCommands() []*command {
 func permitCommands() []*command {
 	return []*command{
 		{name: "sem.acquire", flags: flagWrite | flagBlocking, parse: parseAcquire,
-			usage:      "key [HOLDER id] [PERMITS n] [LEASE ms | PERSIST] [WAIT ms] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]",
+			usage: "key [HOLDER id] [PERMITS n] [LEASE ms | PERSIST] [WAIT ms] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]" +
+				" [GROUP group] [PRIORITY ms] [MAXWAITERS n]",
 			privileged: &privilegedOption{"CAPACITY", "sem.create"},
 			summary:    "Acquires permits, and waits up to WAIT for them.",
 			reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was free in time."},
@@ -27,7 +28,7 @@ func permitCommands() []*command {
 			summary: "Removes a holder from the wait queue.",
 			reply:   "1, or 0 if it was not waiting."},
 		{name: "sem.position", usage: "key holder", flags: flagReadonly | flagFast, parse: parsePosition,
-			summary: "Returns a holder's position in the wait queue.",
+			summary: "Returns a holder's position in the wait queue of its group.",
 			reply:   "1 for the first waiter, or 0 if it is not waiting."},
 		{name: "sem.check", usage: "key holder token", flags: flagReadonly | flagFast, parse: parseCheck,
 			summary: "Checks whether the grant with this token is still held.",
@@ -36,7 +37,7 @@ func permitCommands() []*command {
 }
 
 func managementCommands() []*command {
-	const settings = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms]"
+	const settings = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms] [GROUPLIMIT n] [MAXWAITERS n] [RATE n ms]"
 	return []*command{
 		{name: "sem.create", usage: "key capacity" + settings + " [MINTOKEN token] [IFABSENT]", flags: flagWrite, parse: parseCreate,
 			privileged: &privilegedOption{"MINTOKEN", "sem.create|mintoken"}, // also raises the tokens of other semaphores
@@ -45,6 +46,9 @@ func managementCommands() []*command {
 		{name: "sem.resize", usage: "key capacity" + settings, flags: flagWrite, parse: parseResize,
 			summary: "Changes the capacity and settings of a semaphore.",
 			reply:   "`[capacity, in_use, available]`"},
+		{name: "sem.pause", usage: "key ms", flags: flagWrite | flagFast, parse: parsePause,
+			summary: "Stops all grants for a time, and keeps the queue. The latest end counts; 0 resumes.",
+			reply:   "The time until the pause ends."},
 		{name: "sem.delete", usage: "key [FORCE]", flags: flagWrite, parse: parseDelete,
 			privileged: &privilegedOption{"FORCE", "sem.delete|force"},
 			summary:    "Deletes a semaphore. FORCE deletes it even if permits are held.",
@@ -58,13 +62,24 @@ func managementCommands() []*command {
 			reply:   "A [map of fields](#seminfo-fields)."},
 		{name: "sem.holders", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseHolders,
 			summary: "Lists the holders.",
-			reply:   "`[cursor, [[holder, token, slot, permits, lease left, time held, label], ...]]`"},
+			reply:   "`[cursor, [[holder, token, slot, permits, lease left, time held, label, group], ...]]`"},
 		{name: "sem.waiters", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseWaiters,
-			summary: "Lists the waiters in queue order.",
-			reply:   "`[cursor, [[holder, permits, time waited, wait left, label], ...]]`"},
+			summary: "Lists the waiters. Those of one group are in queue order.",
+			reply:   "`[cursor, [[holder, permits, time waited, wait left, label, group], ...]]`"},
 		{name: "sem.scan", usage: "cursor [MATCH pattern] [COUNT n]", flags: flagReadonly, parse: parseScan,
 			summary: "Lists the semaphores.",
 			reply:   "`[cursor, [key, ...]]`"},
+	}
+}
+
+func groupCommands() []*command {
+	return []*command{
+		{name: "sem.group", usage: "key group [LIMIT n] [WEIGHT n] [RESET]", flags: flagWrite | flagAdmin, parse: parseGroup,
+			summary: "Overrides the limit or the weight of a group. LIMIT 0 pauses it. RESET removes the previous override.",
+			reply:   "`OK`"},
+		{name: "sem.groups", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseGroups,
+			summary: "Lists the groups that hold permits, wait, or have an override.",
+			reply:   "`[cursor, [[group, permits in use, waiters, limit or -1, weight], ...]]`"},
 	}
 }
 

@@ -86,7 +86,7 @@ func (c *conn) prepare(call *call, args [][]byte) error {
 	if p := cmd.privileged; p != nil && !c.user.CanRun(p.permission) && c.parser.has(p.option) {
 		return errNoCommandPermission(p.permission)
 	}
-	return nil
+	return authorizeGroup(c.user, call.request)
 }
 
 // authorize checks that user may run cmd, and may access its key. The args follow the command's name.
@@ -98,6 +98,23 @@ func authorize(user *acl.User, cmd *command, args [][]byte) error {
 		return errNoCommandPermission(cmd.fullName)
 	case cmd.keyAccess != 0 && !user.CanAccessKey(args[0], cmd.keyAccess):
 		return errNoKeyPermission
+	}
+	return nil
+}
+
+// authorizeGroup checks that user may name the group of a request. An Acquire without GROUP names the group "".
+func authorizeGroup(user *acl.User, request semaphore.Request) error {
+	var group string
+	switch r := request.(type) {
+	case semaphore.Acquire:
+		group = r.Group
+	case semaphore.SetGroup:
+		group = r.Group
+	default:
+		return nil
+	}
+	if !user.CanNameGroup(group) {
+		return errNoGroupPermission(group)
 	}
 	return nil
 }

@@ -106,3 +106,26 @@ func TestHelpNeedsNoPermission(t *testing.T) {
 	c.send("ACL WHOAMI").want(noCommand("acl|whoami"))
 	c.send("SEM.NODE LIST").want(noCommand("sem.node|list"))
 }
+
+func TestGroupPermissions(t *testing.T) {
+	const admin = "user admin on >sesame ~* %G~acme* +@all\n"
+	noGroup := func(name string) string {
+		return "-NOPERM this user has no permissions to use the group '" + name + "'\r\n"
+	}
+	path, users := withUsers(t, admin+"user app on >sesame ~* %G~acme* +@write -@dangerous")
+	r := start(t, users)
+	app, operator := r.login(t, "app"), r.login(t, "admin")
+	app.send("SEM.CREATE k 1").want("+OK\r\n")
+	app.send("SEM.ACQUIRE k HOLDER a").want("-NOPERM this user must name a GROUP\r\n")
+	app.send("SEM.ACQUIRE k HOLDER a GROUP other").want(noGroup("other"))
+	app.send("SEM.ACQUIRE k HOLDER a GROUP acme").want(grantOf("a", 1))
+	app.send("SEM.PAUSE k 0").want(":0\r\n")
+	app.send("SEM.GROUP k acme WEIGHT 100").want(noCommand("sem.group"))
+	operator.send("SEM.GROUP k other LIMIT 0").want(noGroup("other"))
+
+	app.send("SEM.ACQUIRE k HOLDER b GROUP acme WAIT 60000")
+	r.waitFor(t, "k", 1, 1)
+	writeFile(t, path, admin+"user app on >sesame ~* %G~other +@write")
+	operator.send("ACL LOAD").want("+OK\r\n")
+	app.want(noGroup("acme"))
+}

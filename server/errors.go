@@ -44,6 +44,13 @@ func errNoCommandPermission(command string) error {
 	return semaphore.Errorf("NOPERM", "this user has no permissions to run the '%s' command", command)
 }
 
+func errNoGroupPermission(group string) error {
+	if group == "" {
+		return semaphore.Errorf("NOPERM", "this user must name a GROUP")
+	}
+	return semaphore.Errorf("NOPERM", "this user has no permissions to use the group '%s'", escape(group))
+}
+
 func errSubscriberMode(command string) error {
 	return errorf("Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed in this context", command)
 }

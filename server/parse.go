@@ -19,7 +19,7 @@ func parseAcquire(p *parser) semaphore.Request {
 		case "LEASE", "PERSIST":
 			r.Lease = p.lease(r.Lease)
 		case "WAIT":
-			r.Wait = p.duration(0, p.server.cfg.MaxWait, ", the server's --max-wait")
+			r.Wait = p.duration("WAIT", 0, p.server.cfg.MaxWait, ", the server's --max-wait")
 		case "CAPACITY":
 			r.Capacity, r.Create = p.capacity("CAPACITY"), true
 		case "LABEL":
@@ -28,6 +28,12 @@ func parseAcquire(p *parser) semaphore.Request {
 			r.NewToken = true
 		case "SLOTS":
 			p.call.withSlots = true
+		case "GROUP":
+			r.Group = p.text("GROUP")
+		case "PRIORITY":
+			r.Priority = p.duration("PRIORITY", 0, semaphore.MaxPriority, "")
+		case "MAXWAITERS":
+			r.MaxWaiters = p.capacity("MAXWAITERS")
 		}
 	}
 	if r.Holder == "" {
@@ -110,7 +116,7 @@ func parseResize(p *parser) semaphore.Request {
 // parseSetting reads the value of the current option into s.
 func parseSetting(p *parser, s *semaphore.Settings) {
 	atLeast := func(low time.Duration) semaphore.OptionalDuration {
-		return semaphore.Some(p.duration(low, semaphore.MaxDuration, ""))
+		return semaphore.Some(p.duration(p.option, low, semaphore.MaxDuration, ""))
 	}
 	switch p.option {
 	case "LEASE":
@@ -123,10 +129,49 @@ func parseSetting(p *parser, s *semaphore.Settings) {
 		s.Quarantine = atLeast(0)
 	case "IDLE":
 		s.Idle = atLeast(time.Millisecond)
+	case "GROUPLIMIT":
+		s.GroupLimit = semaphore.SomeInt(p.capacity("GROUPLIMIT"))
+	case "MAXWAITERS":
+		s.MaxWaiters = semaphore.SomeInt(p.capacity("MAXWAITERS"))
+	case "RATE":
+		s.Rate = parseRate(p)
 	}
 	if s.Lease.Set && s.MaxLease.Set && s.Lease.Value > s.MaxLease.Value {
 		p.failf("LEASE exceeds MAXLEASE")
 	}
+}
+
+func parseRate(p *parser) semaphore.OptionalRate {
+	permits, period := p.integer("RATE", 0, semaphore.MaxRate), p.duration("the period of RATE", 0, semaphore.MaxDuration, "")
+	if permits == 0 {
+		return semaphore.OptionalRate{Set: true}
+	}
+	if period == 0 {
+		p.failf("the period of RATE must not be 0; RATE 0 0 switches the rate off")
+	}
+	return semaphore.OptionalRate{Set: true, Permits: permits, Period: period}
+}
+
+func parseGroup(p *parser) semaphore.Request {
+	r := semaphore.SetGroup{Key: p.key(), Group: p.text("group")}
+	for p.nextOption() {
+		switch p.option {
+		case "LIMIT":
+			r.Limit = semaphore.SomeInt(p.capacity("LIMIT"))
+		case "WEIGHT":
+			r.Weight = semaphore.SomeInt(p.integer("WEIGHT", 1, semaphore.MaxWeight))
+		case "RESET":
+			r.Reset = true
+		}
+	}
+	if p.seen == 0 {
+		p.failf("SEM.GROUP needs LIMIT, WEIGHT or RESET")
+	}
+	return r
+}
+
+func parsePause(p *parser) semaphore.Request {
+	return semaphore.Pause{Key: p.key(), Duration: p.duration("the pause", 0, semaphore.MaxDuration, "")}
 }
 
 func parseDelete(p *parser) semaphore.Request {
@@ -155,6 +200,12 @@ func parseHolders(p *parser) semaphore.Request {
 
 func parseWaiters(p *parser) semaphore.Request {
 	r := semaphore.Waiters{Key: p.key()}
+	r.Cursor, r.Count = parsePage(p)
+	return r
+}
+
+func parseGroups(p *parser) semaphore.Request {
+	r := semaphore.Groups{Key: p.key()}
 	r.Cursor, r.Count = parsePage(p)
 	return r
 }

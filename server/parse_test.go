@@ -55,6 +55,16 @@ func TestParse(t *testing.T) {
 		"SEM.SCAN 5 MATCH a* COUNT 2":                             semaphore.Scan{Cursor: 5, Count: 2},
 		"SEM.DELETE k":                                            semaphore.Delete{Key: "k"},
 		"SEM.DELETE k FORCE":                                      semaphore.Delete{Key: "k", Force: true},
+
+		"SEM.ACQUIRE k HOLDER h LABEL l GROUP g PRIORITY 86400000 MAXWAITERS 3": semaphore.Acquire{
+			Key: "k", Holder: "h", Permits: 1, Label: "l", Group: "g", Priority: 24 * time.Hour, MaxWaiters: 3},
+		"SEM.CREATE k 0 GROUPLIMIT 1 RATE 2 3 MAXWAITERS 0": semaphore.Create{Key: "k", Settings: semaphore.Settings{
+			GroupLimit: semaphore.SomeInt(1), MaxWaiters: semaphore.SomeInt(0), Rate: semaphore.OptionalRate{Set: true, Permits: 2, Period: 3 * ms}}},
+		"SEM.RESIZE k 0 RATE 0 0":        semaphore.Resize{Key: "k", Settings: semaphore.Settings{Rate: semaphore.OptionalRate{Set: true}}},
+		"SEM.GROUP k g LIMIT 0 WEIGHT 2": semaphore.SetGroup{Key: "k", Group: "g", Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
+		"SEM.GROUP k g RESET":            semaphore.SetGroup{Key: "k", Group: "g", Reset: true},
+		"SEM.GROUPS k CURSOR 4 COUNT 2":  semaphore.Groups{Key: "k", Cursor: 4, Count: 2},
+		"SEM.PAUSE k 7":                  semaphore.Pause{Key: "k", Duration: 7 * ms},
 	} {
 		got, err := parse(strings.Fields(line)...)
 		if err != nil || !reflect.DeepEqual(got.request, want) {
@@ -95,6 +105,14 @@ func TestParseErrors(t *testing.T) {
 		"SEM.CHECK k h 0":                            "token must be a whole number from 1 to 9007199254740991",
 		"SEM.RENEW k h LEASE 0":                      "LEASE must be a whole number of milliseconds from 1 to 86400000, the server's --max-lease",
 		"SEM.RENEW k h PERSIST LEASE 1":              "LEASE and PERSIST are mutually exclusive",
+		"SEM.ACQUIRE k PRIORITY 86400001":            "PRIORITY must be a whole number of milliseconds from 0 to 86400000",
+		"SEM.ACQUIRE k GROUP " + long:                "GROUP is longer than 1024 bytes",
+		"SEM.CREATE k 1 RATE 10001 1":                "RATE must be a whole number from 0 to 10000",
+		"SEM.CREATE k 1 RATE 5":                      "the period of RATE needs a value",
+		"SEM.CREATE k 1 RATE 5 0":                    "the period of RATE must not be 0; RATE 0 0 switches the rate off",
+		"SEM.GROUP k g":                              "SEM.GROUP needs LIMIT, WEIGHT or RESET",
+		"SEM.GROUP k g WEIGHT 0":                     "WEIGHT must be a whole number from 1 to 100",
+		"SEM.PAUSE k -1":                             "the pause must be a whole number of milliseconds from 0 to 3153600000000",
 		"SEM.SCAN x":                                 "cursor must be 0 or a cursor from an earlier reply",
 		"SEM.SCAN 0 COUNT 0":                         "COUNT must be a whole number from 1 to 4611686018427387904",
 		"SEM.HOLDERS k CURSOR -1":                    "CURSOR must be 0 or a cursor from an earlier reply",

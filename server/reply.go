@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -35,12 +36,17 @@ func (c *conn) writeReply(call *call, reply semaphore.Reply) {
 	case *semaphore.HolderPage:
 		c.writePageHeader(v.Next, len(v.Rows))
 		for _, r := range v.Rows {
-			c.out.value(array{r.Holder, r.Token, r.Slot, r.Permits, leaseMillis(r.Remaining), r.Held.Milliseconds(), r.Client})
+			c.out.value(array{r.Holder, r.Token, r.Slot, r.Permits, leaseMillis(r.Remaining), r.Held.Milliseconds(), r.Client, r.Group})
 		}
 	case *semaphore.WaiterPage:
 		c.writePageHeader(v.Next, len(v.Rows))
 		for _, r := range v.Rows {
-			c.out.value(array{r.Holder, r.Permits, r.Waited.Milliseconds(), r.Remaining.Milliseconds(), r.Client})
+			c.out.value(array{r.Holder, r.Permits, r.Waited.Milliseconds(), r.Remaining.Milliseconds(), r.Client, r.Group})
+		}
+	case *semaphore.GroupPage:
+		c.writePageHeader(v.Next, len(v.Rows))
+		for _, r := range v.Rows {
+			c.out.value(array{r.Group, r.InUse, r.Waiters, r.Limit, r.Weight})
 		}
 	case *semaphore.KeyPage:
 		c.writeKeys(v, call.match)
@@ -122,6 +128,13 @@ func (c *conn) writeInfo(i *semaphore.Info) {
 		"expirations", i.Counters.Expirations,
 		"reconciled", i.Counters.Reconciled,
 		"held_ms_total", i.Counters.HeldTotal.Milliseconds(),
+		"groups", i.Groups,
+		"next_start_ms", delayMillis(i.NextStart),
+		"paused_ms", delayMillis(i.Paused),
+		"grouplimit", cmp.Or(i.Settings.GroupLimit.Value, -1),
+		"maxwaiters", cmp.Or(i.Settings.MaxWaiters.Value, -1),
+		"rate", cmp.Or(i.Settings.Rate.Permits, -1),
+		"rate_period_ms", cmp.Or(i.Settings.Rate.Period.Milliseconds(), -1),
 	})
 }
 
@@ -153,6 +166,9 @@ func leaseMillis(d time.Duration) int64 {
 	}
 	return max(1, d.Milliseconds())
 }
+
+// delayMillis rounds a delay up, so that it is over for a client that sleeps that long.
+func delayMillis(d time.Duration) int64 { return (d + time.Millisecond - 1).Milliseconds() }
 
 func optionalMillis(d semaphore.OptionalDuration) int64 {
 	if !d.Set {

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -90,7 +91,7 @@ func (c *conn) recheckPermission(call *call) error {
 		c.abort()
 		return errNoAuth
 	}
-	return authorize(c.user, call.cmd, [][]byte{[]byte(call.request.Semaphore())})
+	return cmp.Or(authorize(c.user, call.cmd, [][]byte{[]byte(call.request.Semaphore())}), authorizeGroup(c.user, call.request))
 }
 
 // unblock ends the connection's wait, and reports whether there was one. Any goroutine may call it.

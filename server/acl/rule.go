@@ -39,12 +39,7 @@ func (u *User) apply(rule string, permissions []Permission) error {
 		}
 		return u.setPassword(PasswordHash(hash), op == '#')
 	case '~', '%':
-		prefix, pattern, ok := strings.Cut(rule, "~")
-		access := map[string]Access{"": Read | Write, "%R": Read, "%W": Write, "%RW": Read | Write, "%WR": Read | Write}[strings.ToUpper(prefix)]
-		if !ok || access == 0 {
-			return errSyntax
-		}
-		return u.allowKeys(pattern, access)
+		return u.allowPattern(rule)
 	case '+', '-':
 		return u.setCommands(strings.ToLower(arg), op == '+', permissions)
 	case '&':
@@ -91,14 +86,23 @@ func (u *User) setPassword(hash PasswordHash, add bool) error {
 	return nil
 }
 
-func (u *User) allowKeys(pattern string, access Access) error {
-	if len(pattern) > glob.MaxPattern {
+// allowPattern applies a rule for keys, such as "%R~cache-*", or for groups, such as "%G~acme*".
+func (u *User) allowPattern(rule string) error {
+	prefix, pattern, ok := strings.Cut(rule, "~")
+	prefix = strings.ToUpper(prefix)
+	access := map[string]Access{"": Read | Write, "%R": Read, "%W": Write, "%RW": Read | Write, "%WR": Read | Write}[prefix]
+	switch {
+	case !ok || access == 0 && prefix != "%G":
+		return errSyntax
+	case len(pattern) > glob.MaxPattern:
 		return fmt.Errorf("pattern is longer than %d bytes", glob.MaxPattern)
-	}
-	if u.allKeys {
+	case prefix == "%G":
+		u.groups = append(u.groups, glob.Compile(pattern))
+	case u.allKeys:
 		return errors.New("all keys are already allowed; remove ~* or add resetkeys")
+	default:
+		u.keys = append(u.keys, keyRule{glob.Compile(pattern), access})
 	}
-	u.keys = append(u.keys, keyRule{glob.Compile(pattern), access})
 	return nil
 }
 

@@ -103,3 +103,23 @@ func TestPasswordRules(t *testing.T) {
 		}
 	}
 }
+
+func TestGroupRules(t *testing.T) {
+	for _, c := range []struct {
+		rules, group string
+		want         bool
+	}{
+		{"", "any", true},
+		{"%G~acme*", "acme:batch", true},
+		{"%G~acme*", "", false},
+		{"~* %G~acme* allkeys", "other", false},
+		{"%G~a %g~b", "b", true},
+		{"%G~a %G~", "", true},
+		{"%G~*", "", true},
+		{"%G~a reset", "b", true},
+	} {
+		if got := parse(t, "user a "+c.rules).Find("a").CanNameGroup(c.group); got != c.want {
+			t.Errorf("%s on %q: got %v, want %v", c.rules, c.group, got, c.want)
+		}
+	}
+}

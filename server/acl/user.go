@@ -3,6 +3,7 @@ package acl
 import (
 	"crypto/sha256"
 	"crypto/subtle"
+	"slices"
 
 	"github.com/semserver/semserver/internal/glob"
 )
@@ -34,6 +35,7 @@ type User struct {
 	commands    map[string]bool // by Permission.Name
 	allKeys     bool
 	keys        []keyRule
+	groups      []*glob.Glob // none: all groups
 }
 
 type keyRule struct {
@@ -61,6 +63,12 @@ func (u *User) CanAccessKey(key []byte, access Access) bool {
 		}
 	}
 	return u.allKeys
+}
+
+// CanNameGroup reports whether the user may acquire permits for a group, or override its settings. A user without
+// group rules may name any group.
+func (u *User) CanNameGroup(group string) bool {
+	return len(u.groups) == 0 || slices.ContainsFunc(u.groups, func(g *glob.Glob) bool { return g.Match(group) })
 }
 
 // accepts checks a password. Its running time depends only on the number of passwords.
