@@ -14,7 +14,8 @@ import (
 // Snapshots share it. Only index changes, which they do not read.
 type absentee struct {
 	key, holderID string
-	position      uint64
+	group         string
+	arrival       uint64
 	until         Time
 	order         uint64 // key in absentees.all
 	index         int32  // in absentees.byKey
@@ -49,17 +50,12 @@ func (as *absentees) find(key, holder string) *absentee {
 	return nil
 }
 
-// remove removes a and returns its position. It returns 0 if a is nil.
-func (as *absentees) remove(a *absentee) (position uint64) {
-	if a == nil {
-		return 0
+// count returns the number of absentees of a semaphore.
+func (as *absentees) count(key string) int {
+	if set := as.byKey[key]; set != nil {
+		return set.len()
 	}
-	as.all.Delete(a.order)
-	set := as.byKey[a.key]
-	if set.remove(a); set.len() == 0 {
-		delete(as.byKey, a.key)
-	}
-	return a.position
+	return 0
 }
 
 func (as *absentees) oldest() *absentee {
@@ -67,32 +63,49 @@ func (as *absentees) oldest() *absentee {
 	return a
 }
 
-// expire removes the absentees whose time is up. That notifies no client, so it needs no entry of its own.
-func (as *absentees) expire(now Time) {
-	for a := as.oldest(); a != nil && a.until <= now; a = as.oldest() {
-		as.remove(a)
+// keepPosition makes a holder absent. It ignores an arrival that m has never assigned, such as 0.
+func (s *State) keepPosition(m *sem, holder, groupName string, arrival uint64) {
+	if s.version < versionPositions || arrival == 0 || arrival > m.rec.lastArrival {
+		return
+	}
+	s.absent.add(&absentee{
+		key: m.rec.name, holderID: strings.Clone(holder), group: strings.Clone(groupName),
+		arrival: arrival, until: s.now.add(micros(semaphore.HangUpGrace)),
+	})
+	s.updateGroup(m, groupName, func(g *group) { g.absent++ })
+}
+
+// removeAbsentee removes a, which may be nil.
+func (s *State) removeAbsentee(a *absentee) {
+	if a == nil {
+		return
+	}
+	s.absent.all.Delete(a.order)
+	set := s.absent.byKey[a.key]
+	if set.remove(a); set.len() == 0 {
+		delete(s.absent.byKey, a.key)
+	}
+	s.updateGroup(s.byName[a.key], a.group, func(g *group) { g.absent-- })
+}
+
+// expireAbsentees removes the absentees whose time is up. That notifies no client, so it needs no entry of its own.
+func (s *State) expireAbsentees() {
+	for a := s.absent.oldest(); a != nil && a.until <= s.now; a = s.absent.oldest() {
+		s.removeAbsentee(a)
 	}
 }
 
-// trim removes the oldest absentees of a semaphore until at most n remain. n must not be negative.
-func (as *absentees) trim(key string, n int) {
-	for set := as.byKey[key]; set != nil && set.len() > n; {
-		as.remove(set.first())
-	}
-}
-
-// keepPosition makes a holder absent. It ignores a position that m has never assigned, such as 0.
-func (s *State) keepPosition(m *sem, holder string, position uint64) {
-	if s.version >= versionPositions && 0 < position && position <= m.rec.enqueued {
-		until := s.now.add(micros(semaphore.HangUpGrace))
-		s.absent.add(&absentee{key: m.rec.name, holderID: strings.Clone(holder), position: position, until: until})
+// trimAbsentees removes the oldest absentees of m until at most n remain. n must not be negative.
+func (s *State) trimAbsentees(m *sem, n int) {
+	for s.absent.count(m.rec.name) > n {
+		s.removeAbsentee(s.absent.byKey[m.rec.name].first())
 	}
 }
 
 // evictAbsentees keeps waiters and absentees together within the queue limits, after a waiter is added to m.
 func (s *State) evictAbsentees(m *sem) {
-	s.absent.trim(m.rec.name, s.limits.MaxWaiters-m.waiters.len())
+	s.trimAbsentees(m, s.limits.MaxWaiters-m.waiters.len())
 	for s.absent.all.Len() > s.limits.MaxWaitersAll-int(s.stats.Waiters) {
-		s.absent.remove(s.absent.oldest())
+		s.removeAbsentee(s.absent.oldest())
 	}
 }

@@ -2,6 +2,8 @@ package fsm
 
 import "github.com/semserver/semserver/semaphore"
 
+var errOtherGroup = semaphore.Errorf(semaphore.CodeConflict, "this holder belongs to another group")
+
 // acquire grants permits, queues the request, or answers nil. It is idempotent per holder.
 func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
 	if err := checkAcquire(a); err != nil {
@@ -29,15 +31,18 @@ func (s *State) grantOrWait(m *sem, a *semaphore.Acquire, absent *absentee) sema
 	if err := m.rec.checkLease(a.Lease); err != nil {
 		return reject(err)
 	}
-	if m.tooLarge(a.Permits) {
-		return reject(tooMany(a.Permits, m.rec.capacity))
+	if err := m.checkPermits(a.Group, a.Permits); err != nil {
+		return reject(err)
 	}
-	first := m.waiters == nil || absent != nil && a.Wait > 0 && absent.position < m.head().position
-	if first && m.fits(a.Permits) {
-		return s.grantNow(m, a, s.absent.remove(absent))
+	arrival := s.nextArrival(m)
+	if absent != nil && a.Wait > 0 && !m.occupied(positionOf(absent.arrival, a.Priority)) {
+		arrival = absent.arrival
+	}
+	if m.fits(a.Permits) && m.wouldBeNext(a, m.freePosition(arrival, a.Priority)) {
+		return s.grantNow(m, a, absent)
 	}
 	if a.Wait > 0 {
-		return s.wait(m, a, absent)
+		return s.wait(m, a, arrival, absent)
 	}
 	s.mutable(m).counters.refused++
 	s.stats.Refused++
@@ -52,6 +57,9 @@ func checkAcquire(a *semaphore.Acquire) *semaphore.Error {
 	if a.Lease < 0 && a.Lease != semaphore.Persist {
 		return semaphore.Errorf(semaphore.CodeInvalid, "LEASE must not be negative")
 	}
+	if a.Priority < 0 || a.Priority > semaphore.MaxPriority {
+		return outOfRange("PRIORITY")
+	}
 	if a.Create {
 		return checkCapacity(a.Capacity)
 	}
@@ -63,8 +71,8 @@ func (s *State) acquireNew(a *semaphore.Acquire) semaphore.Reply {
 	if !a.Create {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	if a.Capacity > 0 && a.Permits > a.Capacity {
-		return reject(tooMany(a.Permits, a.Capacity))
+	if err := checkAtMost(a.Permits, a.Capacity, "capacity"); err != nil {
+		return reject(err)
 	}
 	if err := s.checkSemaphoreLimit(); err != nil {
 		return reject(err)
@@ -75,22 +83,27 @@ func (s *State) acquireNew(a *semaphore.Acquire) semaphore.Reply {
 	return s.acquire(a)
 }
 
-// grantNow grants without queueing. position is that of a returning holder, or 0.
-func (s *State) grantNow(m *sem, a *semaphore.Acquire, position uint64) semaphore.Reply {
-	g := newGrant(a.Holder, a.Label)
+// grantNow grants without queueing. absent may be nil.
+func (s *State) grantNow(m *sem, a *semaphore.Acquire, absent *absentee) semaphore.Reply {
+	s.charge(m, a.Group, a.Permits)
+	s.removeAbsentee(absent)
+	g := newGrant(a.Holder, a.Group, a.Label)
 	g.ticket = s.ticket
 	s.issue(m, g, a.Permits, m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease)))
 	s.mutable(m).counters.grantsImmediate++
-	s.schedule(m)
+	s.grantWaiters(m) // another group may be next now
 	reply := s.grantReply(g, false)
-	if granted, ok := reply.Value.(*semaphore.Grant); ok {
-		granted.Position = position
+	if granted, ok := reply.Value.(*semaphore.Grant); ok && absent != nil {
+		granted.Position = absent.arrival
 	}
 	return reply
 }
 
 // reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH.
 func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
+	if g.group() != a.Group {
+		return reject(errOtherGroup)
+	}
 	if held := g.permits(); held != a.Permits {
 		return reject(semaphore.Errorf(semaphore.CodeConflict,
 			"this holder has %d permits under token %d, not %d", held, g.token, a.Permits))
@@ -111,7 +124,7 @@ func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Repl
 // reissue replaces a grant by one with the same slots, a new token and a new lease.
 func (s *State) reissue(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
 	s.removeGrant(m, g)
-	fresh := newGrant(a.Holder, a.Label)
+	fresh := newGrant(a.Holder, a.Group, a.Label)
 	fresh.one, fresh.more = g.one, g.more
 	fresh.ticket, fresh.origin = s.ticket, originReissue
 	s.startLease(m, fresh, m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease)))
@@ -124,9 +137,27 @@ func (s *State) reissue(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply 
 	return s.grantReply(fresh, false)
 }
 
-func (s *State) checkQueueLimits(m *sem) *semaphore.Error {
-	if m.waiters != nil && m.rec.queue.Len() >= s.limits.MaxWaiters || s.limits.MaxWaiters < 1 {
+func (s *State) checkQueueLimits(m *sem, a *semaphore.Acquire) *semaphore.Error {
+	inGroup, placesLeft := 0, s.limits.MaxWaiters
+	if queue := m.queueOf(a.Group); queue != nil {
+		inGroup = queue.Len()
+	}
+	if m.waiters != nil {
+		placesLeft -= m.waiters.len()
+	}
+	limit := m.rec.policy().maxWaiters
+	if a.MaxWaiters > 0 && (limit == 0 || a.MaxWaiters < limit) {
+		limit = a.MaxWaiters
+	}
+	if limit > 0 && int64(inGroup) >= limit {
+		return semaphore.TooManyWaiters(limit)
+	}
+	if placesLeft < 1 {
 		return semaphore.Errorf(semaphore.CodeQueueFull, "the queue has reached --max-waiters (%d)", s.limits.MaxWaiters)
+	}
+	// Leave room for other groups, unless the semaphore does not use groups.
+	if sc := m.rec.scheduler; sc != nil && (sc.multiTenant || sc.groupLimit > 0) && inGroup >= placesLeft {
+		return semaphore.Errorf(semaphore.CodeQueueFull, "this group has %d waiters, its share of --max-waiters (%d)", inGroup, s.limits.MaxWaiters)
 	}
 	if s.stats.Waiters >= int64(s.limits.MaxWaitersAll) {
 		return semaphore.Errorf(semaphore.CodeQueueFull, "the total number of waiters has reached --max-waiters-all (%d)", s.limits.MaxWaitersAll)
@@ -134,36 +165,36 @@ func (s *State) checkQueueLimits(m *sem) *semaphore.Error {
 	return nil
 }
 
-// wait appends a request to the queue, or returns an absent holder to its position.
-func (s *State) wait(m *sem, a *semaphore.Acquire, absent *absentee) semaphore.Reply {
-	if err := s.checkQueueLimits(m); err != nil {
+// wait queues a request. absent may be nil.
+func (s *State) wait(m *sem, a *semaphore.Acquire, arrival uint64, absent *absentee) semaphore.Reply {
+	if err := s.checkQueueLimits(m, a); err != nil {
 		return reject(err)
 	}
-	position := s.absent.remove(absent)
-	if position == 0 || m.occupied(position) { // the state cannot verify the position in a Revoke
-		s.mutable(m).enqueued++
-		position = m.rec.enqueued
-	}
-	w := &waiter{
-		text: concat(a.Holder, a.Label), holderSize: uint16(len(a.Holder)),
-		position: position, permits: a.Permits, enqueued: s.now,
-	}
+	rec := s.mutable(m)
+	rec.lastArrival = max(rec.lastArrival, arrival)
+	w := &waiter{arrival: arrival, position: m.freePosition(arrival, a.Priority), permits: a.Permits, enqueued: s.now}
 	s.setRequest(w, a)
 	s.enqueue(m, w)
+	s.removeAbsentee(absent)
 	s.evictAbsentees(m)
-	s.schedule(m)
+	s.grantWaiters(m) // a new first waiter can make its group ineligible, which unblocks the others
 	return semaphore.Reply{Value: Queued{}}
 }
 
 // setRequest makes w wait on behalf of the current request.
 func (s *State) setRequest(w *waiter, a *semaphore.Acquire) {
+	w.setText(a.Holder, a.Group, a.Label)
+	w.priority = a.Priority
 	w.lease, w.defaultLease = leaseMicros(a.Lease), micros(s.limits.DefaultLease)
 	w.end, w.graceEnd = s.now.add(micros(a.Wait)), 0
 	w.ticket, w.generated = s.ticket, a.GeneratedHolder
 }
 
-// supersede gives a waiter's position to a newer request of the same holder.
+// supersede gives a waiter's position to a newer request of the same holder. The newer priority counts.
 func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Reply {
+	if w.group() != a.Group {
+		return reject(errOtherGroup)
+	}
 	if w.permits != a.Permits {
 		return reject(semaphore.Errorf(semaphore.CodeConflict,
 			"this holder is waiting for %d permits, not %d", w.permits, a.Permits))
@@ -176,9 +207,11 @@ func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Rep
 	}
 	s.notify(w, semaphore.Reply{Err: semaphore.ErrSuperseded})
 	s.updateWaiter(m, w, func(w *waiter) {
-		w.text = concat(a.Holder, a.Label)
+		if w.priority != a.Priority {
+			w.position = m.freePosition(w.arrival, a.Priority)
+		}
 		s.setRequest(w, a)
 	})
-	s.schedule(m)
+	s.grantWaiters(m)
 	return semaphore.Reply{Value: Queued{}}
 }

@@ -112,6 +112,10 @@ func (s *State) execute(q semaphore.Request) semaphore.Reply {
 		return s.create(&q)
 	case semaphore.Resize:
 		return s.resize(&q)
+	case semaphore.SetGroup:
+		return s.setGroup(&q)
+	case semaphore.Pause:
+		return s.pause(&q)
 	case semaphore.Check:
 		return s.checkToken(&q)
 	case semaphore.Scan:

@@ -202,18 +202,18 @@ func (s *State) checkQueue(m *sem) error {
 		switch {
 		case stored != w || m.waiter(w.holder()) != w:
 			return fmt.Errorf("waiter %q is not the one stored, or not found", w.holder())
-		case w.position > m.rec.enqueued:
+		case w.arrival > m.rec.lastArrival:
 			return fmt.Errorf("position %d does not exist yet", w.position)
 		case m.grants.find(w.holder()) != nil:
 			return fmt.Errorf("%q both waits and holds", w.holder())
-		case m.tooLarge(w.permits):
+		case m.checkPermits(w.group(), w.permits) != nil:
 			return fmt.Errorf("%q waits for more than the capacity", w.holder())
 		}
 	}
 	if disconnected != m.waiters.disconnected {
 		return fmt.Errorf("%d disconnected waiters, want %d", m.waiters.disconnected, disconnected)
 	}
-	if _, head, _ := m.rec.queue.Min(); m.fits(head.permits) {
+	if head := m.nextWaiter(); head != nil && m.fits(head.permits) {
 		return fmt.Errorf("the head of the queue waits though it fits")
 	}
 	return nil

@@ -19,7 +19,7 @@ func (s *State) create(q *semaphore.Create) semaphore.Reply {
 		if err := s.checkSemaphoreLimit(); err != nil {
 			return reject(err)
 		}
-		s.add(q.Key, q.Capacity, given)
+		s.setPolicy(s.add(q.Key, q.Capacity, given), q.Settings)
 		s.lastToken = max(s.lastToken, q.MinToken)
 		return semaphore.Reply{}
 	}
@@ -49,11 +49,11 @@ func (r *record) matches(q *semaphore.Create) bool {
 		given.Idle = semaphore.OptionalDuration{}
 	}
 	same, err := r.settings.merge(given)
-	return err == nil && same == r.settings && q.Capacity == r.capacity
+	return err == nil && same == r.settings && r.policy().merge(given) == r.policy() && q.Capacity == r.capacity
 }
 
 func (r *record) conflict(q *semaphore.Create) *semaphore.Error {
-	stored := r.settings.public()
+	stored := r.publicSettings()
 	if r.implicit {
 		stored.Idle = q.Settings.Idle
 	}

@@ -2,13 +2,14 @@ package fsm
 
 import (
 	"slices"
+	"strings"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
 // sweep processes the deadlines that have passed, earliest first, up to the limit.
 func (s *State) sweep() {
-	s.absent.expire(s.now)
+	s.expireAbsentees()
 	s.swept = 0
 	for s.swept < s.sweepLimit && len(s.due) > 0 && s.due[0].next <= s.now {
 		s.expireNext(s.due[0])
@@ -54,7 +55,9 @@ func (s *State) waiting(key, holder string) (*sem, *waiter) {
 // their order: a waiter that timed out before a permit became free does not get it.
 func (s *State) expireNext(m *sem) (removed bool) {
 	s.swept++
-	switch kind, _ := m.nextDeadline(); kind {
+	switch kind, when := m.nextDeadline(); kind {
+	case dueScheduler:
+		s.mutableScheduler(m).expire(when)
 	case dueQuarantine:
 		s.endQuarantine(m)
 	case dueGrant:
@@ -82,10 +85,10 @@ func (s *State) endGrant(m *sem, g *grant) {
 	rec.counters.heldTotal += g.end.sub(g.granted)
 	s.stats.Expired++
 	if rec.settings.quarantine == 0 {
-		m.slots.put(g.slots())
+		s.free(m, g.group(), g.slots())
 		return
 	}
-	s.addQuarantined(m, quarantined{g.end.add(rec.settings.quarantine), g.token, slices.Clone(g.slots())})
+	s.addQuarantined(m, quarantined{g.end.add(rec.settings.quarantine), g.token, slices.Clone(g.slots()), strings.Clone(g.group())})
 }
 
 // endWait removes a waiter whose WAIT or grace period is over.

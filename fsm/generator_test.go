@@ -140,7 +140,37 @@ func (g *generator) settings() (s semaphore.Settings) {
 	draw(&s.MaxHold, ms(70), ms(150))
 	draw(&s.Quarantine, ms(15), ms(40))
 	draw(&s.Idle, ms(30), ms(300))
+	if g.version >= versionGroups && g.chance(50) {
+		return g.policy(s)
+	}
 	return s
+}
+
+func (g *generator) policy(s semaphore.Settings) semaphore.Settings {
+	s.GroupLimit, s.MaxWaiters = g.optionalInt(0, 1, 2, 4), g.optionalInt(0, 1, 6)
+	if g.chance(50) {
+		s.Rate = semaphore.OptionalRate{Set: true, Permits: int64(g.n(0, 5)), Period: pick(g, ms(15), ms(50))}
+	}
+	return s
+}
+
+func (g *generator) optionalInt(values ...int64) (n semaphore.OptionalInt) {
+	if g.chance(50) {
+		n = semaphore.SomeInt(pick(g, values...))
+	}
+	return n
+}
+
+var groupNames = []string{"", "a", "b", "c", "d"}
+
+func (g *generator) priority() time.Duration {
+	return pick(g, 0, 0, ms(1), ms(20), semaphore.MaxPriority)
+}
+
+func (g *generator) setGroup(key string) semaphore.SetGroup {
+	return semaphore.SetGroup{
+		Key: key, Group: pick(g, groupNames...), Reset: g.chance(30), Limit: g.optionalInt(0, 1, 2, 6), Weight: g.optionalInt(1, 2, 3),
+	}
 }
 
 func (g *generator) acquire() semaphore.Acquire {
@@ -156,6 +186,9 @@ func (g *generator) acquire() semaphore.Acquire {
 		q.Create, q.Capacity = true, int64(g.n(0, 4))
 		q.DefaultCapacity = g.version >= versionSettledCapacity && g.chance(25)
 	}
+	if g.version >= versionGroups && g.chance(40) {
+		q.Group, q.Priority, q.MaxWaiters = pick(g, groupNames[:3]...), g.priority(), int64(g.n(0, 2))
+	}
 	return q
 }
 
@@ -167,6 +200,10 @@ func (g *generator) request() semaphore.Request {
 	}
 	if g.version >= versionPositions && g.chance(30) {
 		return g.positionRequest(earlier)
+	}
+	if g.version >= versionGroups && g.chance(8) {
+		return pick[semaphore.Request](g, g.setGroup(g.key()), semaphore.Groups{Key: g.key(), Count: 100},
+			semaphore.Pause{Key: g.key(), Duration: pick(g, 0, ms(10), ms(40))})
 	}
 	switch d := g.n(1, 110); {
 	case d <= 36:

@@ -2,14 +2,13 @@ package fsm
 
 import (
 	"strings"
-	"unsafe"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
 // grant is the permits of one holder. Snapshots share it, so modify it only through State.updateGrant.
 type grant struct {
-	text       string // the holder, then the label
+	text       string // holder, group and label
 	token      int64
 	granted    Time
 	end        Time               // of the lease, or never
@@ -21,6 +20,7 @@ type grant struct {
 	index      int32              // in sem.grants
 	epoch      uint32
 	holderSize uint16
+	groupSize  uint16
 	origin     origin
 }
 
@@ -36,24 +36,25 @@ const (
 // shortText is the longest text that is allocated together with its grant.
 const shortText = 32
 
-// newGrant returns a grant without permits. It copies holder and label, if possible into the same allocation.
-func newGrant(holder, label string) *grant {
-	size := len(holder) + len(label)
+// newGrant returns a grant without permits. It copies the texts, if possible into the same allocation.
+func newGrant(holder, group, label string) *grant {
+	size := len(holder) + len(group) + len(label)
 	if size == 0 || size > shortText {
-		return &grant{text: concat(holder, label), holderSize: uint16(len(holder))}
+		return &grant{text: concat(holder, group, label), holderSize: uint16(len(holder)), groupSize: uint16(len(group))}
 	}
 	g := new(struct {
 		grant
 		bytes [shortText]byte
 	})
-	copy(g.bytes[copy(g.bytes[:], holder):], label)
+	text := append(append(append(g.bytes[:0], holder...), group...), label...)
 	// The bytes never change again, and the string keeps g alive.
-	g.text, g.holderSize = unsafe.String(&g.bytes[0], size), uint16(len(holder))
+	g.text, g.holderSize, g.groupSize = alias(text), uint16(len(holder)), uint16(len(group))
 	return &g.grant
 }
 
 func (g *grant) holder() string { return g.text[:g.holderSize] }
-func (g *grant) label() string  { return g.text[g.holderSize:] }
+func (g *grant) label() string  { return g.text[g.holderSize:][g.groupSize:] }
+func (g *grant) group() string  { return g.text[g.holderSize:][:g.groupSize] }
 
 // deadline returns when the grant expires or is revoked.
 func (g *grant) deadline() Time {
@@ -93,18 +94,19 @@ func (g *grant) setSlots(slots []semaphore.Range) {
 }
 
 func (g *grant) clone(epoch uint32) *grant {
-	c := newGrant(g.holder(), g.label())
+	c := newGrant(g.holder(), g.group(), g.label())
 	text := c.text
 	*c = *g
 	c.text, c.epoch = text, epoch
 	return c
 }
 
-// concat returns holder+label in a new allocation, even if one of them is empty.
-func concat(holder, label string) string {
+// concat returns holder+group+label in a new allocation, even if two of them are empty.
+func concat(holder, group, label string) string {
 	var b strings.Builder
-	b.Grow(len(holder) + len(label))
+	b.Grow(len(holder) + len(group) + len(label))
 	b.WriteString(holder)
+	b.WriteString(group)
 	b.WriteString(label)
 	return b.String()
 }

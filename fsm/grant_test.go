@@ -10,7 +10,7 @@ func TestGrantCopiesTextsOfAnyLength(t *testing.T) {
 	for size := range 2*shortText + 1 {
 		for holder := range size + 1 {
 			text := strings.Repeat("h", holder) + strings.Repeat("l", size-holder)
-			g := newGrant(text[:holder], text[holder:])
+			g := newGrant(text[:holder], "group", text[holder:])
 			c := g.clone(1)
 			for _, got := range []*grant{g, c} {
 				if got.holder() != text[:holder] || got.label() != text[holder:] {

@@ -22,6 +22,8 @@ func (s *State) read(q semaphore.Request) semaphore.Reply {
 		return semaphore.Reply{Value: s.listHolders(m, q)}
 	case semaphore.Waiters:
 		return semaphore.Reply{Value: s.listWaiters(m, q)}
+	case semaphore.Groups:
+		return semaphore.Reply{Value: m.listGroups(q)}
 	default: // Reconcile has nothing to repair, because free permits are computed and not stored.
 		return semaphore.Reply{Value: semaphore.Number(0)}
 	}
@@ -35,14 +37,15 @@ func (s *State) checkToken(q *semaphore.Check) semaphore.Reply {
 	return yes()
 }
 
-// position answers a waiter's rank in the queue, by binary search over the counted B-tree.
+// position answers a waiter's rank in its group, by binary search over the counted B-tree.
 func (s *State) position(q *semaphore.Position) semaphore.Reply {
 	m, w := s.waiting(q.Key, q.Holder)
 	if w == nil || !s.wantReplies {
 		return no()
 	}
-	ahead := sort.Search(m.rec.queue.Len(), func(i int) bool {
-		position, _, _ := m.rec.queue.GetAt(i)
+	queue := m.queueOf(w.group())
+	ahead := sort.Search(queue.Len(), func(i int) bool {
+		position, _, _ := queue.GetAt(i)
 		return position >= w.position
 	})
 	return semaphore.Reply{Value: semaphore.Number(ahead + 1)}
@@ -58,7 +61,7 @@ func (s *State) info(m *sem) *semaphore.Info {
 		Rows:        max(rec.capacity, m.slots.top),
 		Holders:     int64(m.grants.len()),
 		LastToken:   rec.lastToken,
-		Settings:    rec.settings.public(),
+		Settings:    rec.publicSettings(),
 		Counters:    rec.counters.public(),
 	}
 	if m.grants.len() > 0 {
@@ -67,10 +70,31 @@ func (s *State) info(m *sem) *semaphore.Info {
 		}
 	}
 	if m.waiters != nil {
-		info.OldestWait = duration(s.now.sub(m.head().enqueued))
+		rec.queue.Scan(func(_ uint64, w *waiter) bool {
+			info.OldestWait = max(info.OldestWait, duration(s.now.sub(w.enqueued)))
+			return w.priority > 0 // only then can an earlier arrival be behind w
+		})
 		info.Waiters, info.Disconnected = int64(m.waiters.len()), int64(m.waiters.disconnected)
 	}
+	if s.version >= versionGroups {
+		s.addSchedulerInfo(m, info)
+	}
 	return info
+}
+
+func (s *State) addSchedulerInfo(m *sem, info *semaphore.Info) {
+	sc := m.rec.scheduler
+	if sc == nil {
+		info.Groups = int64(len(m.plainGroup()))
+		return
+	}
+	permits := int64(1)
+	if w := m.nextWaiter(); w != nil {
+		permits = w.permits
+	}
+	info.Groups = sc.listed
+	info.Paused = duration(max(0, sc.pausedUntil.sub(s.now)))
+	info.NextStart = duration(max(0, sc.nextStart(permits).sub(s.now)))
 }
 
 func (c counters) public() semaphore.Counters {
@@ -108,13 +132,13 @@ func (s *State) listHolders(m *sem, q semaphore.Holders) *semaphore.HolderPage {
 	page.Next = list(m.rec.grants.Ascend, int64(min(q.Cursor, semaphore.MaxCapacity)), q.Count, func(g *grant) {
 		page.Rows = append(page.Rows, semaphore.HolderRow{
 			Holder: g.holder(), Token: g.token, Slot: g.slots()[0].First, Permits: g.permits(),
-			Remaining: remaining(g.end, s.now), Held: duration(s.now.sub(g.granted)), Client: g.label(),
+			Remaining: remaining(g.end, s.now), Held: duration(s.now.sub(g.granted)), Client: g.label(), Group: g.group(),
 		})
 	})
 	return page
 }
 
-// listWaiters lists waiters in the order of the queue.
+// listWaiters lists the waiters of all groups by position.
 func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 	page := &semaphore.WaiterPage{}
 	if m.waiters == nil {
@@ -123,10 +147,41 @@ func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 	page.Next = list(m.rec.queue.Ascend, q.Cursor, q.Count, func(w *waiter) {
 		page.Rows = append(page.Rows, semaphore.WaiterRow{
 			Holder: w.holder(), Permits: w.permits, Waited: duration(s.now.sub(w.enqueued)),
-			Remaining: duration(w.deadline().sub(s.now)), Client: w.label(),
+			Remaining: duration(w.deadline().sub(s.now)), Client: w.label(), Group: w.group(),
 		})
 	})
 	return page
+}
+
+// listGroups lists groups in the order of creation.
+func (m *sem) listGroups(q semaphore.Groups) *semaphore.GroupPage {
+	page, sc := &semaphore.GroupPage{}, m.rec.scheduler
+	if sc == nil {
+		if q.Cursor == 0 {
+			page.Rows = m.plainGroup()
+		}
+		return page
+	}
+	page.Next = list(sc.groups.Ascend, q.Cursor, q.Count, func(rec groupRecord) {
+		if g := sc.byName[rec.name]; g.listed() {
+			page.Rows = append(page.Rows, semaphore.GroupRow{
+				Group: g.name, InUse: g.held, Waiters: int64(g.queue.Len()), Limit: sc.limit(g), Weight: g.effectiveWeight(),
+			})
+		}
+	})
+	return page
+}
+
+// plainGroup lists the only group of a plain semaphore, if it is in use.
+func (m *sem) plainGroup() []semaphore.GroupRow {
+	if m.unused() && m.quarantined == 0 {
+		return nil
+	}
+	row := semaphore.GroupRow{InUse: m.inUse + m.quarantined, Limit: semaphore.NoLimit, Weight: 1}
+	if m.waiters != nil {
+		row.Waiters = int64(m.waiters.len())
+	}
+	return []semaphore.GroupRow{row}
 }
 
 // scan lists semaphores in the order of creation. It expires nothing, so it can list an idle semaphore that

@@ -1,10 +1,30 @@
 package fsm
 
-// issue assigns slots, a token and a lease to g, and adds it to m.
+import "github.com/semserver/semserver/semaphore"
+
+// charge counts permits toward their group. Call it before the request leaves the queue, so that the group
+// keeps its turn.
+func (s *State) charge(m *sem, name string, permits int64) {
+	s.updateGroup(m, name, func(g *group) {
+		g.held += permits
+		g.taken += permits
+	})
+}
+
+// free returns the permits of a group to the semaphore.
+func (s *State) free(m *sem, name string, slots []semaphore.Range) {
+	m.slots.put(slots)
+	s.updateGroup(m, name, func(g *group) { g.held -= width(slots) })
+}
+
+// issue assigns slots, a token and a lease to g, and adds it to m. The caller has charged its group.
 func (s *State) issue(m *sem, g *grant, permits, length int64) {
 	g.setSlots(m.slots.take(permits, g.one[:0]))
 	s.startLease(m, g, length)
 	s.addGrant(m, g)
+	if m.rec.policy().rate > 0 {
+		s.mutableScheduler(m).addStart(g.token, start{s.now, permits})
+	}
 	s.stats.Granted++
 }
 
@@ -56,10 +76,13 @@ func (s *State) removeGrant(m *sem, g *grant) {
 	}
 }
 
-// undoGrant removes an undelivered grant, frees its slots, and reverts its counter.
+// undoGrant removes an undelivered grant, frees its slots, and reverts its start and its counter.
 func (s *State) undoGrant(m *sem, g *grant) {
 	s.removeGrant(m, g)
-	m.slots.put(g.slots())
+	s.free(m, g.group(), g.slots())
+	if m.rec.policy().rate > 0 {
+		s.mutableScheduler(m).removeStart(g.token)
+	}
 	s.stats.Revoked++
 	switch counters := &s.mutable(m).counters; g.origin {
 	case originReissue:

@@ -33,12 +33,14 @@ func (m *model) list(s *modelSem, q semaphore.Request) semaphore.Reply {
 				page.Next = uint64(page.Rows[q.Count-1].Token)
 			default:
 				page.Rows = append(page.Rows, semaphore.HolderRow{
-					Holder: g.holder, Token: g.token, Slot: g.slots[0], Permits: int64(len(g.slots)), Client: g.label,
+					Holder: g.holder, Token: g.token, Slot: g.slots[0], Permits: int64(len(g.slots)), Client: g.label, Group: g.group,
 					Remaining: m.remaining(g.end), Held: time.Duration(m.now-g.granted) * time.Microsecond,
 				})
 			}
 		}
 		return semaphore.Reply{Value: page}
+	case semaphore.Groups:
+		return semaphore.Reply{Value: &semaphore.GroupPage{Rows: s.rows()}}
 	case semaphore.Waiters:
 		return semaphore.Reply{Value: m.listWaiters(s, q)}
 	}
@@ -60,7 +62,7 @@ func (m *model) listWaiters(s *modelSem, q semaphore.Waiters) *semaphore.WaiterP
 		default:
 			last = w.position
 			page.Rows = append(page.Rows, semaphore.WaiterRow{
-				Holder: w.holder, Permits: w.permits, Client: w.label, Remaining: m.remaining(end),
+				Holder: w.holder, Permits: w.permits, Client: w.label, Group: w.group, Remaining: m.remaining(end),
 				Waited: time.Duration(m.now-w.enqueued) * time.Microsecond,
 			})
 		}
@@ -91,10 +93,17 @@ func (m *model) info(s *modelSem) *semaphore.Info {
 	if next >= 0 {
 		info.NextExpiry = semaphore.Some(m.remaining(next))
 	}
-	for i, w := range s.queue {
-		if i == 0 {
-			info.OldestWait = time.Duration(m.now-w.enqueued) * time.Microsecond
+	info.Groups, info.Paused, info.NextStart = int64(len(s.rows())), m.until(s.pausedUntil), m.until(s.nextStart(1))
+	if w := s.next(s.round); w != nil {
+		info.NextStart = m.until(s.nextStart(w.permits))
+	}
+	for _, w := range s.queue {
+		info.OldestWait = max(info.OldestWait, time.Duration(m.now-w.enqueued)*time.Microsecond)
+		if w.priority == 0 {
+			break
 		}
+	}
+	for _, w := range s.queue {
 		if w.graceEnd != 0 {
 			info.Disconnected++
 		}

@@ -16,7 +16,7 @@ func number(n int64) semaphore.Reply { return semaphore.Reply{Value: semaphore.N
 // do executes one request.
 func (m *model) do(t semaphore.Ticket, q semaphore.Request) semaphore.Reply {
 	s := m.sem(q.Semaphore())
-	m.absent = slices.DeleteFunc(m.absent, func(a modelAbsentee) bool { return a.until <= m.now || !slices.Contains(m.sems, a.sem) })
+	m.expireAbsentees()
 	switch q := q.(type) {
 	case semaphore.Acquire:
 		return m.acquire(t, s, q)
@@ -58,13 +58,20 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 			return number(0)
 		}
 		m.undo(s, g, m.now)
-		m.keepPosition(s, q.Holder, q.Position)
+		m.keepPosition(s, q.Holder, g.group, q.Position)
 		m.serve(s)
 		return number(1)
 	case semaphore.Renew:
 		return m.renew(s, q)
 	case semaphore.Position:
-		return number(int64(slices.Index(s.queue, s.waiter(q.Holder)) + 1))
+		if w := s.waiter(q.Holder); w != nil {
+			return number(int64(slices.Index(s.queueOf(w.group), w) + 1))
+		}
+		return number(0)
+	case semaphore.Pause:
+		return m.pause(s, q)
+	case semaphore.SetGroup:
+		return m.setGroup(s, q)
 	case semaphore.Cancel:
 		m.absent = without(m.absent, m.absentee(s, q.Holder))
 		return m.cancel(s, s.waiter(q.Holder))
@@ -74,7 +81,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 			w = nil
 		}
 		if w != nil && q.KeepPosition && !w.generated {
-			m.keepPosition(s, w.holder, w.position)
+			m.keepPosition(s, w.holder, w.group, w.arrival)
 		}
 		return m.cancel(s, w)
 	case semaphore.Check:
@@ -152,15 +159,21 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 		return m.supersede(t, s, w, q)
 	}
 	absent := m.absentee(s, q.Holder)
+	w := &modelWaiter{holder: q.Holder, group: q.Group, permits: q.Permits, priority: q.Priority, enqueued: m.now, arrival: absent.position}
+	if w.arrival == 0 || q.Wait == 0 || s.occupied(w.rank()) {
+		w.arrival = max(s.enqueued, uint64(m.now*1000)+uint64(24*time.Hour)) + 1
+	}
+	m.setRequest(w, t, q)
+	defer m.serve(s)
 	switch {
 	case s.provisional && absent.sem == nil && q.Create && !q.DefaultCapacity && q.Capacity < s.capacity:
 		return code(semaphore.CodeConflict)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
-	case s.capacity > 0 && q.Permits > s.capacity:
+	case s.tooMany(q.Group, q.Permits):
 		return code(semaphore.CodeTooMany)
-	case (len(s.queue) == 0 || absent.sem != nil && q.Wait > 0 && absent.position < s.queue[0].position) && s.fits(q.Permits):
-		g := &modelGrant{holder: q.Holder, label: q.Label, ticket: t}
+	case s.wouldBeNext(w) && s.fits(q.Permits):
+		g := &modelGrant{holder: q.Holder, group: q.Group, label: q.Label, ticket: t}
 		m.issue(s, g, q.Permits, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
 		s.counters.GrantsImmediate++
 		granted := m.describe(g, t, false)
@@ -169,17 +182,11 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	case q.Wait == 0:
 		s.counters.Refused++
 		return semaphore.Reply{}
-	case len(s.queue) >= m.limits.MaxWaiters || m.waiters() >= m.limits.MaxWaitersAll:
+	case m.queueFull(s, q):
 		return code(semaphore.CodeQueueFull)
 	}
-	w := &modelWaiter{holder: q.Holder, permits: q.Permits, enqueued: m.now, position: absent.position}
-	if w.position == 0 || slices.ContainsFunc(s.queue, func(o *modelWaiter) bool { return o.position == w.position }) {
-		s.enqueued++
-		w.position = s.enqueued
-	}
-	m.setRequest(w, t, q)
-	s.queue = append(s.queue, w)
-	slices.SortFunc(s.queue, func(a, b *modelWaiter) int { return int(a.position) - int(b.position) })
+	s.enqueued = max(s.enqueued, w.arrival)
+	s.place(w)
 	m.absent = without(m.absent, absent)
 	m.evictAbsentees(s)
 	return semaphore.Reply{Value: Queued{}}
@@ -198,7 +205,7 @@ func (m *model) waiters() (n int) {
 }
 
 func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q semaphore.Acquire) semaphore.Reply {
-	if int64(len(g.slots)) != q.Permits {
+	if int64(len(g.slots)) != q.Permits || g.group != q.Group {
 		return code(semaphore.CodeConflict)
 	}
 	if !q.NewToken {
@@ -218,7 +225,7 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 
 func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q semaphore.Acquire) semaphore.Reply {
 	switch {
-	case w.permits != q.Permits:
+	case w.permits != q.Permits || w.group != q.Group:
 		return code(semaphore.CodeConflict)
 	case q.Wait == 0:
 		return semaphore.Reply{}
@@ -227,6 +234,11 @@ func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sem
 	}
 	m.notify(w, code(semaphore.CodeSuperseded))
 	m.setRequest(w, t, q)
+	if w.priority != q.Priority {
+		w.priority = q.Priority
+		s.place(w)
+		m.serve(s)
+	}
 	return semaphore.Reply{Value: Queued{}}
 }
 
@@ -259,7 +271,7 @@ func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 
 func (m *model) add(key string, capacity int64, set semaphore.Settings) *modelSem {
 	m.lastID++
-	s := &modelSem{id: m.lastID, name: key, capacity: capacity, set: set, unusedSince: m.now}
+	s := &modelSem{id: m.lastID, name: key, capacity: capacity, set: merge(semaphore.Settings{}, set), unusedSince: m.now}
 	m.sems = append(m.sems, s)
 	return s
 }
@@ -277,7 +289,7 @@ func merge(have, given semaphore.Settings) semaphore.Settings {
 			*p.have = p.given
 		}
 	}
-	return have
+	return mergePolicy(have, given)
 }
 
 func contradictory(set semaphore.Settings) bool {
@@ -319,16 +331,11 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 	if s.implicit {
 		s.implicit, s.provisional, s.set.Idle = false, false, q.Settings.Idle
 	}
-	if q.Settings.Idle.Set {
+	if q.Settings.Idle.Set || q.Settings.Rate.Set {
 		s.unusedSince = m.now
 	}
-	for _, w := range s.queue {
-		if s.capacity > 0 && w.permits > s.capacity {
-			m.dropWaiter(s, w, m.now, m.now)
-			m.notify(w, code(semaphore.CodeTooMany))
-		}
-	}
-	m.serve(s)
+	s.slideWindow(m.now)
+	m.rejectTooLarge(s)
 	return semaphore.Reply{Value: s.usage()}
 }
 
@@ -359,31 +366,5 @@ func (m *model) disconnect(process uint64, grace time.Duration) {
 				w.graceEnd = m.now + us(grace)
 			}
 		}
-	}
-}
-
-func (m *model) keepPosition(s *modelSem, holder string, position uint64) {
-	if position != 0 && position <= s.enqueued {
-		m.absent = append(m.absent, modelAbsentee{s, holder, position, m.now + 5_000_000})
-	}
-}
-
-// absentee returns the zero value if the holder is not absent.
-func (m *model) absentee(s *modelSem, holder string) modelAbsentee {
-	for _, a := range m.absent {
-		if a.sem == s && a.holder == holder {
-			return a
-		}
-	}
-	return modelAbsentee{}
-}
-
-func (m *model) evictAbsentees(s *modelSem) {
-	own := slices.DeleteFunc(slices.Clone(m.absent), func(a modelAbsentee) bool { return a.sem != s })
-	for ; len(own)+len(s.queue) > m.limits.MaxWaiters; own = own[1:] {
-		m.absent = without(m.absent, own[0])
-	}
-	for len(m.absent)+m.waiters() > m.limits.MaxWaitersAll {
-		m.absent = m.absent[1:]
 	}
 }

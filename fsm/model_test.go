@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -17,14 +18,15 @@ type model struct {
 	sems                 []*modelSem // in the order of creation
 	limits               semaphore.Limits
 	events               []Event
-	absent               []modelAbsentee // oldest first
+	absent               []modelAbsentee                                     // oldest first
+	beforeGrant          func(s *modelSem, group string, permits, now int64) // may be nil
 }
 
 type modelAbsentee struct {
-	sem      *modelSem
-	holder   string
-	position uint64
-	until    int64
+	sem           *modelSem
+	holder, group string
+	position      uint64
+	until         int64
 }
 
 type modelSem struct {
@@ -41,25 +43,31 @@ type modelSem struct {
 	queue       []*modelWaiter
 	quarantine  []modelQuarantined
 	counters    semaphore.Counters
+	groups      []*modelGroup // in the order of creation
+	round       []string      // the groups that wait, in the order of their turns
+	multiTenant bool
+	starts      []modelStart
+	pausedUntil int64
 }
 
 type modelGrant struct {
-	holder, label string
-	token         int64
-	slots         []int64
-	granted, end  int64 // end -1: does not end
-	length        int64 // -1: PERSIST
-	revokeAt      int64 // 0: never
-	ticket        semaphore.Ticket
-	waited, fresh bool
+	holder, group, label string
+	token                int64
+	slots                []int64
+	granted, end         int64 // end -1: does not end
+	length               int64 // -1: PERSIST
+	revokeAt             int64 // 0: never
+	ticket               semaphore.Ticket
+	waited, fresh        bool
 }
 
 type modelWaiter struct {
-	holder, label           string
+	holder, group, label    string
+	priority                time.Duration
 	permits                 int64
 	lease, defaultLease     int64
 	enqueued, end, graceEnd int64
-	position                uint64
+	arrival, position       uint64
 	generated               bool
 	ticket                  semaphore.Ticket
 }
@@ -67,6 +75,7 @@ type modelWaiter struct {
 type modelQuarantined struct {
 	until, token int64
 	slots        []int64
+	group        string
 }
 
 func us(d time.Duration) int64 { return int64(d / time.Microsecond) }
@@ -104,7 +113,9 @@ func (s *modelSem) inUse() (n int64) {
 	return n
 }
 
-func (s *modelSem) fits(n int64) bool { return int64(len(s.taken()))+n <= s.capacity }
+func (s *modelSem) fits(n int64) bool {
+	return int64(len(s.taken()))+n <= s.capacity && s.nextStart(n) == 0
+}
 
 func (s *modelSem) grant(holder string) *modelGrant {
 	for _, g := range s.grants {
@@ -146,6 +157,7 @@ func (m *model) dropWaiter(s *modelSem, w *modelWaiter, left, at int64) {
 // advance moves the clock and processes all deadlines, earliest first.
 func (m *model) advance(now int64) {
 	m.now = max(m.now, now)
+	m.expireAbsentees()
 	for {
 		var first func()
 		best := m.now + 1
@@ -169,7 +181,14 @@ func (m *model) due(s *modelSem) (when int64, what func()) {
 			when, what = t, f
 		}
 	}
-	slices.SortStableFunc(s.quarantine, func(a, b modelQuarantined) int { return int(a.until - b.until) })
+	slide := func() { s.slideWindow(when); m.serve(s) }
+	if s.pausedUntil != 0 {
+		take(s.pausedUntil, slide)
+	}
+	for _, st := range s.starts {
+		take(st.at+us(s.set.Rate.Period), slide)
+	}
+	slices.SortStableFunc(s.quarantine, func(a, b modelQuarantined) int { return int(cmp.Or(a.until-b.until, a.token-b.token)) })
 	if len(s.quarantine) > 0 {
 		take(s.quarantine[0].until, func() { s.quarantine = s.quarantine[1:]; m.serve(s) })
 	}
@@ -194,7 +213,7 @@ func (m *model) due(s *modelSem) (when int64, what func()) {
 			m.serve(s)
 		})
 	}
-	if s.set.Idle.Set && len(s.grants)+len(s.queue)+len(s.quarantine) == 0 {
+	if s.set.Idle.Set && len(s.grants)+len(s.queue)+len(s.quarantine)+len(s.starts) == 0 && s.pausedUntil == 0 {
 		take(s.unusedSince+us(s.set.Idle.Value), func() { m.sems = without(m.sems, s) })
 	}
 	return when, what
@@ -202,6 +221,7 @@ func (m *model) due(s *modelSem) (when int64, what func()) {
 
 func (m *model) undo(s *modelSem, g *modelGrant, at int64) {
 	m.dropGrant(s, g, at)
+	s.starts = slices.DeleteFunc(s.starts, func(st modelStart) bool { return st.token == g.token })
 	switch {
 	case g.fresh:
 		s.counters.Renewals--
@@ -217,27 +237,31 @@ func (m *model) expire(s *modelSem, g *modelGrant) {
 	s.counters.Expirations++
 	s.counters.HeldTotal += time.Duration(g.end-g.granted) * time.Microsecond
 	if s.set.Quarantine.Set {
-		s.quarantine = append(s.quarantine, modelQuarantined{g.end + us(s.set.Quarantine.Value), g.token, g.slots})
+		s.quarantine = append(s.quarantine, modelQuarantined{g.end + us(s.set.Quarantine.Value), g.token, g.slots, g.group})
 	}
 }
 
 func (m *model) serve(s *modelSem) {
-	for len(s.queue) > 0 {
-		w := s.queue[0]
-		if !s.fits(w.permits) {
+	for {
+		m.updateRound(s)
+		w := s.next(s.round)
+		if w == nil || !s.fits(w.permits) {
 			return
 		}
 		m.dropWaiter(s, w, m.now, m.now)
-		g := &modelGrant{holder: w.holder, label: w.label, ticket: w.ticket, revokeAt: w.graceEnd, waited: true}
+		g := &modelGrant{holder: w.holder, group: w.group, label: w.label, ticket: w.ticket, revokeAt: w.graceEnd, waited: true}
 		m.issue(s, g, w.permits, s.leaseOf(w.lease, w.defaultLease))
 		s.counters.GrantsWaited++
 		granted := m.describe(g, w.ticket, false)
-		granted.Position = w.position
+		granted.Position = w.arrival
 		m.notify(w, semaphore.Reply{Value: granted})
 	}
 }
 
 func (m *model) issue(s *modelSem, g *modelGrant, permits, length int64) {
+	if m.beforeGrant != nil {
+		m.beforeGrant(s, g.group, permits, m.now)
+	}
 	taken := s.taken()
 	for slot := int64(0); int64(len(g.slots)) < permits; slot++ {
 		if !slices.Contains(taken, slot) {
@@ -246,6 +270,10 @@ func (m *model) issue(s *modelSem, g *modelGrant, permits, length int64) {
 	}
 	m.startLease(s, g, length)
 	s.grants = append(s.grants, g)
+	s.group(g.group).taken += permits
+	if s.set.Rate.Set {
+		s.starts = append(s.starts, modelStart{g.token, m.now, permits})
+	}
 }
 
 func (m *model) startLease(s *modelSem, g *modelGrant, length int64) {

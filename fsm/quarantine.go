@@ -20,7 +20,7 @@ func (s *State) endQuarantine(m *sem) {
 		rec.quarantine = nil
 	}
 	n := width(q.slots)
-	m.slots.put(q.slots)
+	s.free(m, q.group, q.slots)
 	m.quarantined -= n
 	s.stats.Quarantined -= n
 }

@@ -8,7 +8,7 @@ func (s *State) release(q *semaphore.Release) semaphore.Reply {
 		return no()
 	}
 	s.removeGrant(m, g)
-	m.slots.put(g.slots())
+	s.free(m, g.group(), g.slots())
 	rec := s.mutable(m)
 	rec.counters.releases++
 	rec.counters.heldTotal += s.now.sub(g.granted)
@@ -22,8 +22,8 @@ func (s *State) revoke(q *Revoke) semaphore.Reply {
 	if g == nil || !g.answers(q.Ticket) {
 		return no()
 	}
+	s.keepPosition(m, q.Holder, g.group(), q.Position)
 	s.undoGrant(m, g)
-	s.keepPosition(m, q.Holder, q.Position)
 	s.grantWaiters(m)
 	return yes()
 }
@@ -31,7 +31,7 @@ func (s *State) revoke(q *Revoke) semaphore.Reply {
 func (s *State) cancel(q *semaphore.Cancel) semaphore.Reply {
 	m, w := s.waiting(q.Key, q.Holder)
 	if w == nil {
-		s.absent.remove(s.absent.find(q.Key, q.Holder))
+		s.removeAbsentee(s.absent.find(q.Key, q.Holder))
 		return no()
 	}
 	s.cancelWaiter(m, w)
@@ -44,7 +44,7 @@ func (s *State) cancelWait(q *CancelWait) semaphore.Reply {
 		return no()
 	}
 	if q.KeepPosition && !w.generated {
-		s.keepPosition(m, q.Holder, w.position)
+		s.keepPosition(m, q.Holder, w.group(), w.arrival)
 	}
 	s.cancelWaiter(m, w)
 	return yes()

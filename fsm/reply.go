@@ -32,6 +32,10 @@ const (
 	replyKeys    = 9
 
 	replyGrantWithPosition = 10 // since versionPositions
+
+	// Since versionGroups:
+	replyGroups   = 11
+	replyExtended = 12 // another reply follows, and then its extension
 )
 
 // AppendReply appends the encoding of a reply, which the leader sends to a follower. It panics for a reply
@@ -40,7 +44,45 @@ func AppendReply(dst []byte, r semaphore.Reply) []byte {
 	if r.Err != nil {
 		return appendError(dst, r.Err)
 	}
-	switch v := r.Value.(type) {
+	numbers, texts := extension(r.Value)
+	if allZero(numbers) && allZero(texts) {
+		return appendValue(dst, r.Value)
+	}
+	dst = appendValue(append(dst, replyExtended), r.Value)
+	for _, n := range numbers {
+		dst = binary.AppendVarint(dst, *n)
+	}
+	for _, text := range texts {
+		dst = appendText(dst, *text)
+	}
+	return dst
+}
+
+// extension returns the fields that versionGroups added to a reply. They are zero, and so are not sent, until
+// every node can decode them.
+func extension(value any) (numbers []*int64, texts []*string) {
+	switch v := value.(type) {
+	case *semaphore.Info:
+		numbers = []*int64{(*int64)(&v.NextStart), (*int64)(&v.Paused), &v.Groups}
+	case *semaphore.HolderPage:
+		for i := range v.Rows {
+			texts = append(texts, &v.Rows[i].Group)
+		}
+	case *semaphore.WaiterPage:
+		for i := range v.Rows {
+			texts = append(texts, &v.Rows[i].Group)
+		}
+	}
+	return numbers, texts
+}
+
+func allZero[T comparable](fields []*T) bool {
+	var zero T
+	return !slices.ContainsFunc(fields, func(field *T) bool { return *field != zero })
+}
+
+func appendValue(dst []byte, value any) []byte {
+	switch v := value.(type) {
 	case nil:
 		return append(dst, replyNil)
 	case Queued:
@@ -56,10 +98,10 @@ func AppendReply(dst []byte, r semaphore.Reply) []byte {
 		return appendNumbers(append(dst, replyUsage), v.Capacity, v.InUse, v.Available)
 	case *semaphore.Info:
 		return appendInfo(append(dst, replyInfo), v)
-	case *semaphore.HolderPage, *semaphore.WaiterPage, *semaphore.KeyPage:
+	case *semaphore.HolderPage, *semaphore.WaiterPage, *semaphore.GroupPage, *semaphore.KeyPage:
 		return appendListing(dst, v)
 	}
-	panic(fmt.Sprintf("fsm: reply of unknown type %T", r.Value))
+	panic(fmt.Sprintf("fsm: reply of unknown type %T", value))
 }
 
 func appendError(dst []byte, err error) []byte {
@@ -111,6 +153,11 @@ func appendListing(dst []byte, page any) []byte {
 			dst = appendNumbers(appendText(dst, r.Holder), r.Permits, int64(r.Waited), int64(r.Remaining))
 			dst = appendText(dst, r.Client)
 		}
+	case *semaphore.GroupPage:
+		dst = appendPage(append(dst, replyGroups), p.Next, len(p.Rows))
+		for _, r := range p.Rows {
+			dst = appendNumbers(appendText(dst, r.Group), r.InUse, r.Waiters, r.Limit, r.Weight)
+		}
 	case *semaphore.KeyPage:
 		dst = appendPage(append(dst, replyKeys), p.Next, len(p.Keys))
 		for _, key := range p.Keys {
@@ -156,10 +203,26 @@ func DecodeReplies(data []byte, count int) ([]semaphore.Reply, error) {
 }
 
 func (r *reader) reply() semaphore.Reply {
-	var value any
 	switch kind := r.byte(); kind {
 	case replyError:
 		return semaphore.Reply{Err: &semaphore.Error{Code: semaphore.Code(r.text()), Message: r.text()}}
+	case replyExtended:
+		value := r.value(r.byte())
+		numbers, texts := extension(value)
+		for _, n := range numbers {
+			*n = r.svar()
+		}
+		for _, text := range texts {
+			*text = r.text()
+		}
+		return semaphore.Reply{Value: value}
+	default:
+		return semaphore.Reply{Value: r.value(kind)}
+	}
+}
+
+func (r *reader) value(kind byte) (value any) {
+	switch kind {
 	case replyNil:
 	case replyQueued:
 		value = Queued{}
@@ -179,12 +242,14 @@ func (r *reader) reply() semaphore.Reply {
 		value = r.holderPage()
 	case replyWaiters:
 		value = r.waiterPage()
+	case replyGroups:
+		value = r.groupPage()
 	case replyKeys:
 		value = r.keyPage()
 	default:
 		r.fail("unknown kind of reply")
 	}
-	return semaphore.Reply{Value: value}
+	return value
 }
 
 func (r *reader) grantReply() *semaphore.Grant {
@@ -239,6 +304,15 @@ func (r *reader) waiterPage() *semaphore.WaiterPage {
 			Holder: r.text(), Permits: r.svar(), Waited: r.duration(),
 			Remaining: r.duration(), Client: r.text(),
 		}
+	}
+	return p
+}
+
+func (r *reader) groupPage() *semaphore.GroupPage {
+	next, n := r.page()
+	p := &semaphore.GroupPage{Next: next, Rows: rows[semaphore.GroupRow](n)}
+	for i := range p.Rows {
+		p.Rows[i] = semaphore.GroupRow{Group: r.text(), InUse: r.svar(), Waiters: r.svar(), Limit: r.svar(), Weight: r.svar()}
 	}
 	return p
 }

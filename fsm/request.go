@@ -71,6 +71,11 @@ const (
 	kindPosition       = 18
 	kindCancelWaitKeep = 19 // with KeepPosition
 	kindRevokeKeep     = 20 // with a Position
+
+	// Since versionGroups:
+	kindSetGroup = 21
+	kindGroups   = 22
+	kindPause    = 23
 )
 
 // The flags of an encoded Acquire.
@@ -78,7 +83,8 @@ const (
 	flagGeneratedHolder = 1
 	flagCreate          = 2
 	flagNewToken        = 4
-	flagDefaultCapacity = 8 // since versionSettledCapacity
+	flagDefaultCapacity = 8  // since versionSettledCapacity
+	flagQueueOptions    = 16 // Group, Priority and MaxWaiters follow; since versionGroups
 )
 
 // AppendRequest appends the encoding of a request: its kind (u8), then its fields. It panics for an unknown
@@ -138,6 +144,13 @@ func appendAdminRequest(dst []byte, r semaphore.Request) []byte {
 		return appendPage(appendText(append(dst, kindHolders), r.Key), r.Cursor, r.Count)
 	case semaphore.Waiters:
 		return appendPage(appendText(append(dst, kindWaiters), r.Key), r.Cursor, r.Count)
+	case semaphore.Groups:
+		return appendPage(appendText(append(dst, kindGroups), r.Key), r.Cursor, r.Count)
+	case semaphore.SetGroup:
+		dst = appendBool(appendText(appendText(append(dst, kindSetGroup), r.Key), r.Group), r.Reset)
+		return appendOptionalInt(appendOptionalInt(dst, r.Limit), r.Weight)
+	case semaphore.Pause:
+		return binary.AppendVarint(appendText(append(dst, kindPause), r.Key), int64(r.Duration))
 	case semaphore.Scan:
 		return appendPage(append(dst, kindScan), r.Cursor, r.Count)
 	}
@@ -160,7 +173,11 @@ func appendAcquire(dst []byte, r *semaphore.Acquire) []byte {
 	if r.DefaultCapacity {
 		flags |= flagDefaultCapacity
 	}
-	dst = append(dst, flags)
+	if hasQueueOptions(r) {
+		dst = appendNumbers(appendText(append(dst, flags|flagQueueOptions), r.Group), int64(r.Priority), r.MaxWaiters)
+	} else {
+		dst = append(dst, flags)
+	}
 	dst = binary.AppendVarint(dst, r.Permits)
 	dst = binary.AppendVarint(dst, int64(r.Lease))
 	dst = binary.AppendVarint(dst, int64(r.Wait))
@@ -176,9 +193,18 @@ func appendPage(dst []byte, cursor uint64, count int) []byte {
 	return binary.AppendVarint(binary.AppendUvarint(dst, cursor), int64(count))
 }
 
-// settingFields returns the settings in the order of their encoding.
-func settingFields(s *semaphore.Settings) [5]*semaphore.OptionalDuration {
-	return [...]*semaphore.OptionalDuration{&s.Lease, &s.MaxLease, &s.MaxHold, &s.Quarantine, &s.Idle}
+type settingField struct {
+	set   *bool
+	value *int64
+}
+
+// settingFields returns the settings in the order of their encoding. The last three exist since versionGroups.
+func settingFields(s *semaphore.Settings) [8]settingField {
+	field := func(d *semaphore.OptionalDuration) settingField { return settingField{&d.Set, (*int64)(&d.Value)} }
+	return [...]settingField{
+		field(&s.Lease), field(&s.MaxLease), field(&s.MaxHold), field(&s.Quarantine), field(&s.Idle),
+		{&s.GroupLimit.Set, &s.GroupLimit.Value}, {&s.MaxWaiters.Set, &s.MaxWaiters.Value}, {&s.Rate.Set, &s.Rate.Permits},
+	}
 }
 
 // appendSettings appends a bit mask of the settings that are set, and then their values.
@@ -186,10 +212,13 @@ func appendSettings(dst []byte, s semaphore.Settings) []byte {
 	flags := len(dst)
 	dst = append(dst, 0)
 	for i, setting := range settingFields(&s) {
-		if setting.Set {
+		if *setting.set {
 			dst[flags] |= 1 << i
-			dst = binary.AppendVarint(dst, int64(setting.Value))
+			dst = binary.AppendVarint(dst, *setting.value)
 		}
+	}
+	if s.Rate.Set {
+		dst = binary.AppendVarint(dst, int64(s.Rate.Period))
 	}
 	return dst
 }
@@ -240,6 +269,12 @@ func (r *reader) adminRequest(kind byte) semaphore.Request {
 		return semaphore.Holders{Key: r.text(), Cursor: r.uvar(), Count: r.int()}
 	case kindWaiters:
 		return semaphore.Waiters{Key: r.text(), Cursor: r.uvar(), Count: r.int()}
+	case kindGroups:
+		return semaphore.Groups{Key: r.text(), Cursor: r.uvar(), Count: r.int()}
+	case kindSetGroup:
+		return semaphore.SetGroup{Key: r.text(), Group: r.text(), Reset: r.bool(), Limit: r.optionalInt(), Weight: r.optionalInt()}
+	case kindPause:
+		return semaphore.Pause{Key: r.text(), Duration: r.duration()}
 	case kindScan:
 		return semaphore.Scan{Cursor: r.uvar(), Count: r.int()}
 	}
@@ -250,13 +285,19 @@ func (r *reader) adminRequest(kind byte) semaphore.Request {
 func (r *reader) acquire() (a semaphore.Acquire) {
 	a.Key, a.Holder, a.Label = r.text(), r.text(), r.text()
 	flags := r.byte()
-	if flags > flagGeneratedHolder|flagCreate|flagNewToken|flagDefaultCapacity {
+	if flags > flagGeneratedHolder|flagCreate|flagNewToken|flagDefaultCapacity|flagQueueOptions {
 		r.fail("unknown flag")
 	}
 	a.GeneratedHolder = flags&flagGeneratedHolder != 0
 	a.Create = flags&flagCreate != 0
 	a.NewToken = flags&flagNewToken != 0
 	a.DefaultCapacity = flags&flagDefaultCapacity != 0
+	if flags&flagQueueOptions != 0 {
+		a.Group, a.Priority, a.MaxWaiters = r.text(), r.duration(), r.svar()
+		if !hasQueueOptions(&a) {
+			r.fail("empty queue options")
+		}
+	}
 	a.Permits = r.svar()
 	a.Lease = r.duration()
 	a.Wait = r.duration()
@@ -274,13 +315,13 @@ func (r *reader) renew() semaphore.Renew {
 
 func (r *reader) settings() (s semaphore.Settings) {
 	flags := r.byte()
-	if flags>>len(settingFields(&s)) != 0 {
-		r.fail("unknown setting")
-	}
 	for i, setting := range settingFields(&s) {
 		if flags&(1<<i) != 0 {
-			*setting = semaphore.Some(r.duration())
+			*setting.set, *setting.value = true, r.svar()
 		}
+	}
+	if s.Rate.Set {
+		s.Rate.Period = r.duration()
 	}
 	return s
 }

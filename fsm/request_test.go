@@ -14,6 +14,7 @@ func everyRequest() []semaphore.Request {
 	all := semaphore.Settings{
 		Lease: semaphore.Some(1), MaxLease: semaphore.Some(2), MaxHold: semaphore.Some(3),
 		Quarantine: semaphore.Some(0), Idle: semaphore.Some(semaphore.MaxDuration),
+		GroupLimit: semaphore.SomeInt(4), MaxWaiters: semaphore.SomeInt(5), Rate: semaphore.OptionalRate{Set: true, Permits: 6, Period: 7},
 	}
 	ticket := semaphore.Ticket{Process: 1<<64 - 1, Number: 12}
 	return []semaphore.Request{
@@ -34,6 +35,10 @@ func everyRequest() []semaphore.Request {
 		CancelWait{Key: "k", Holder: "h", Ticket: ticket},
 		Revoke{Key: "k", Holder: "h", Ticket: ticket},
 		Noop{},
+		semaphore.Acquire{Key: "m", Holder: "g", Permits: 1, Wait: time.Hour, Group: "g", Priority: time.Minute, MaxWaiters: 3},
+		semaphore.SetGroup{Key: "m", Group: "g", Reset: true, Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
+		semaphore.Groups{Key: "m", Cursor: 1, Count: 13},
+		semaphore.Pause{Key: "m", Duration: time.Second},
 		Resume{acquire("h", 1, 0, time.Minute), semaphore.Ticket{Process: 1, Number: 2}},
 	}
 }

@@ -16,17 +16,18 @@ func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
 		return reject(err)
 	}
 	rec := s.mutable(m)
-	before := rec.capacity
+	before, policyBefore := rec.capacity, rec.policy()
 	rec.capacity, rec.settings = q.Capacity, changed
+	s.setPolicy(m, q.Settings)
 	if rec.implicit && s.version >= versionSettledCapacity {
 		s.confirm(m, q.Settings)
 	}
-	if q.Settings.Idle.Set {
-		// Restart the idle time, or a new IDLE could remove the semaphore immediately.
+	if q.Settings.Idle.Set || q.Settings.Rate.Set {
+		// Restart the idle time, or a new IDLE or a shorter period could remove the semaphore immediately.
 		rec.unusedSince = s.now
 	}
-	if q.Capacity < before || before == 0 {
-		s.rejectTooLarge(m)
+	if q.Capacity < before || before == 0 || rec.policy() != policyBefore {
+		s.rejectTooLarge(m, m.queued())
 	}
 	s.grantWaiters(m)
 	return semaphore.Reply{Value: m.usage()}

@@ -21,6 +21,7 @@ func Restore(r io.Reader) (*State, error) {
 	if d.state.version >= versionPositions {
 		d.absentees()
 	}
+	d.schedulers()
 	d.fill()
 	if sum := d.checksum(); d.u32() != sum {
 		d.failWith(errChecksum)
@@ -32,7 +33,7 @@ func Restore(r io.Reader) (*State, error) {
 }
 
 // maxItemSize bounds the encoding of a list item, not counting lists inside it.
-const maxItemSize = 2*maxText + 1024
+const maxItemSize = 3*maxText + 1024
 
 // decoder reads a snapshot through a sliding window. A text that it returns is valid until the next item.
 type decoder struct {
@@ -146,7 +147,7 @@ func (d *decoder) semaphore(previousID uint64) uint64 {
 		d.skipLegacy(n == &rec.counters.heldTotal)
 		*n = d.svar()
 	}
-	rec.unusedSince, rec.enqueued = d.time(), d.uvar()
+	rec.unusedSince, rec.lastArrival = d.time(), d.uvar()
 	d.skipLegacy(true)
 	d.skipLegacy(true)
 	rec.implicit = d.bool()
@@ -166,14 +167,13 @@ func (d *decoder) semaphore(previousID uint64) uint64 {
 	d.grants(m)
 	d.require(m.slots.occupy(d.taken), "slot taken twice")
 	d.queue(m)
-	s.schedule(m)
 	return rec.id
 }
 
 func (d *decoder) quarantine(m *sem) {
 	previous := quarantined{until: -1}
 	for range d.items {
-		q := quarantined{until: d.time(), token: d.nonNegative(), slots: d.slots(nil)}
+		q := quarantined{until: d.time(), token: d.nonNegative(), group: strings.Clone(d.groupName()), slots: d.slots(nil)}
 		d.require(previous.before(q), "quarantine out of order")
 		d.state.addQuarantined(m, q)
 		previous = q
@@ -183,7 +183,7 @@ func (d *decoder) quarantine(m *sem) {
 func (d *decoder) grants(m *sem) {
 	var previous int64
 	for range d.items {
-		g := newGrant(d.holderAndLabel())
+		g := newGrant(d.texts())
 		g.token, g.granted, g.end, g.length, g.revokeAt = d.svar(), d.time(), d.time(), d.nonNegative(), d.time()
 		g.ticket, g.origin = d.ticket(), origin(d.byte())
 		g.setSlots(d.slots(g.one[:0]))
@@ -198,21 +198,24 @@ func (d *decoder) grants(m *sem) {
 func (d *decoder) queue(m *sem) {
 	var previous uint64
 	for range d.items {
-		holder, label := d.holderAndLabel()
+		holder, group, label := d.texts()
 		w := &waiter{
-			text: concat(holder, label), holderSize: uint16(len(holder)), position: d.uvar(),
-			permits: d.svar(), lease: d.nonNegative(), defaultLease: d.svar(),
+			position: d.uvar(), permits: d.svar(), lease: d.nonNegative(), defaultLease: d.svar(),
 			enqueued: d.time(), end: d.time(), graceEnd: d.time(), ticket: d.ticket(), generated: d.bool(),
+		}
+		w.setText(holder, group, label)
+		if w.arrival = w.position; d.state.version >= versionGroups {
+			w.arrival, w.priority = d.uvar(), d.duration()
 		}
 		if d.legacy {
 			continue
 		}
-		d.require(previous < w.position && w.position <= m.rec.enqueued, "queue out of order")
+		d.require(previous < w.position && 0 < w.arrival && w.arrival <= m.rec.lastArrival, "queue out of order")
 		d.require(w.enqueued <= d.state.now, "waiter from the future")
-		d.require(1 <= w.permits && w.permits <= semaphore.MaxCapacity && !m.tooLarge(w.permits), "permits out of range")
-		d.require(previous > 0 || !m.fits(w.permits), "first waiter could have been granted")
+		d.require(1 <= w.permits && w.permits <= semaphore.MaxCapacity, "permits out of range")
+		d.require(0 <= w.priority && w.priority <= semaphore.MaxPriority, "priority out of range")
 		d.require(m.waiter(holder) == nil && m.grants.find(holder) == nil, "duplicate holder")
-		d.state.enqueue(m, w)
+		d.state.addWaiter(m, w)
 		previous = w.position
 	}
 }
@@ -226,22 +229,30 @@ func (d *decoder) absentees() {
 			d.fail("absentee of an unknown semaphore")
 			return
 		}
-		a := &absentee{key: m.rec.name, holderID: holder, position: d.uvar(), until: d.time()}
+		a := &absentee{key: m.rec.name, holderID: holder, group: strings.Clone(d.groupName()), arrival: d.uvar(), until: d.time()}
 		d.require(previous <= a.until && a.until <= s.now.add(micros(semaphore.HangUpGrace)), "absentees out of order")
-		d.require(0 < a.position && a.position <= m.rec.enqueued, "position out of range")
+		d.require(0 < a.arrival && a.arrival <= m.rec.lastArrival, "position out of range")
 		d.require(m.waiter(holder) == nil && m.grants.find(holder) == nil && s.absent.find(a.key, holder) == nil, "duplicate holder")
 		s.absent.add(a)
 		previous = a.until
 	}
 }
 
-func (d *decoder) holderAndLabel() (holder, label string) {
+func (d *decoder) texts() (holder, group, label string) {
 	holderSize, size := d.uvar(), d.uvar()
 	if holderSize > min(size, maxText) || size-holderSize > maxText {
 		d.fail("text too long")
-		return "", ""
+		return "", "", ""
 	}
-	return d.take(int(holderSize)), d.take(int(size - holderSize))
+	holder, label = d.take(int(holderSize)), d.take(int(size-holderSize))
+	return holder, d.groupName(), label
+}
+
+func (d *decoder) groupName() string {
+	if d.state.version < versionGroups {
+		return ""
+	}
+	return d.text()
 }
 
 // slots appends a list of ranges to dst, and records them as taken. They must ascend and not be adjacent.

@@ -1,6 +1,8 @@
 package fsm
 
 import (
+	"cmp"
+
 	"github.com/tidwall/btree"
 
 	"github.com/semserver/semserver/semaphore"
@@ -15,13 +17,14 @@ type record struct {
 	counters    counters
 	unusedSince Time   // when the last holder or waiter left, while there is none
 	lastToken   int64  // 0: none yet
-	enqueued    uint64 // waiters so far, and the position of the last one
+	lastArrival uint64 // see position.go
 	epoch       uint32
 	implicit    bool                        // created by an Acquire, and not confirmed by a Create or Resize
 	provisional bool                        // implicit, with a capacity that a client chose
 	grants      btree.Map[int64, *grant]    // by token
-	queue       *btree.Map[uint64, *waiter] // by position; nil while empty
+	queue       *btree.Map[uint64, *waiter] // all groups, by position; nil while empty
 	quarantine  *btree.BTreeG[quarantined]  // nil while empty
+	scheduler   *scheduler                  // nil for a plain semaphore
 }
 
 // counters count from the creation of the semaphore. Times are in microseconds.
@@ -35,6 +38,7 @@ type quarantined struct {
 	until Time
 	token int64
 	slots []semaphore.Range
+	group string
 }
 
 func (q quarantined) before(other quarantined) bool {
@@ -57,6 +61,9 @@ func (r *record) clone(epoch uint32) *record {
 	if r.quarantine != nil {
 		quarantine := *r.quarantine
 		c.quarantine = quarantine.Copy()
+	}
+	if r.scheduler != nil {
+		c.scheduler = r.scheduler.clone()
 	}
 	return &c
 }
@@ -84,8 +91,10 @@ func (m *sem) heapIndex() *int32 { return &m.index }
 
 func (m *sem) unused() bool { return m.grants.len() == 0 && m.waiters == nil }
 
-// fits reports whether n permits are free.
-func (m *sem) fits(n int64) bool { return n <= m.rec.capacity-m.inUse-m.quarantined }
+// fits reports whether n permits are free and may start now.
+func (m *sem) fits(n int64) bool {
+	return n <= m.rec.capacity-m.inUse-m.quarantined && (m.rec.scheduler == nil || m.rec.scheduler.mayStart(n))
+}
 
 func (m *sem) usage() semaphore.Usage {
 	return semaphore.Usage{
@@ -93,11 +102,21 @@ func (m *sem) usage() semaphore.Usage {
 	}
 }
 
-// tooLarge reports whether n exceeds the capacity. Capacity 0 pauses a semaphore and rejects no request.
-func (m *sem) tooLarge(n int64) bool { return m.rec.capacity > 0 && n > m.rec.capacity }
+// checkPermits rejects a request that can never be granted. A capacity or limit of 0 only pauses, and rejects
+// nothing.
+func (m *sem) checkPermits(group string, n int64) *semaphore.Error {
+	err := checkAtMost(n, m.rec.capacity, "capacity")
+	if sc := m.rec.scheduler; sc != nil {
+		return cmp.Or(err, checkAtMost(n, sc.limit(sc.byName[group]), "group's limit"), checkAtMost(n, sc.rate, "rate"))
+	}
+	return err
+}
 
-func tooMany(permits, capacity int64) *semaphore.Error {
-	return semaphore.Errorf(semaphore.CodeTooMany, "%d permits requested, but the capacity is %d", permits, capacity)
+func checkAtMost(permits, limit int64, name string) *semaphore.Error {
+	if 0 < limit && limit < permits {
+		return semaphore.Errorf(semaphore.CodeTooMany, "%d permits requested, but the %s is %d", permits, name, limit)
+	}
+	return nil
 }
 
 // waiter returns the waiter of a holder, or nil.
@@ -106,23 +125,6 @@ func (m *sem) waiter(holder string) *waiter {
 		return nil
 	}
 	return m.waiters.find(holder)
-}
-
-// head returns the first waiter, or nil.
-func (m *sem) head() *waiter {
-	if m.waiters == nil {
-		return nil
-	}
-	_, w, _ := m.rec.queue.Min()
-	return w
-}
-
-// occupied reports whether a waiter has this position.
-func (m *sem) occupied(position uint64) (found bool) {
-	if m.waiters != nil {
-		_, found = m.rec.queue.Get(position)
-	}
-	return found
 }
 
 // queued returns a copy of the queue.
@@ -137,6 +139,7 @@ func (m *sem) queued() []*waiter {
 // ends.
 const (
 	dueNothing = iota
+	dueScheduler
 	dueQuarantine
 	dueGrant
 	dueWait
@@ -151,6 +154,9 @@ func (m *sem) nextDeadline() (kind int, when Time) {
 			kind, when = k, t
 		}
 	}
+	if m.rec.scheduler != nil {
+		consider(dueScheduler, m.rec.scheduler.deadline())
+	}
 	if m.rec.quarantine != nil {
 		q, _ := m.rec.quarantine.Min()
 		consider(dueQuarantine, q.until)
@@ -161,7 +167,7 @@ func (m *sem) nextDeadline() (kind int, when Time) {
 	if m.waiters != nil {
 		consider(dueWait, m.waiters.first().deadline())
 	}
-	if m.rec.settings.idle > 0 && m.unused() && m.quarantined == 0 {
+	if m.rec.settings.idle > 0 && m.unused() && m.quarantined == 0 && kind != dueScheduler {
 		consider(dueRemoval, m.rec.unusedSince.add(m.rec.settings.idle))
 	}
 	return kind, when

@@ -11,8 +11,8 @@ import (
 )
 
 // A snapshot consists of snapshotMagic, the version, the clock and totals, the nodes, the sessions, the
-// semaphores by ID, the absentees, and a CRC-32C. Each semaphore has its record, its quarantine by deadline, its
-// grants by token and its waiters by position. Derived data is omitted.
+// semaphores by ID, the absentees, the schedulers, and a CRC-32C. Each semaphore has its record, its quarantine by
+// deadline, its grants by token and its waiters by position. Derived data is omitted.
 const (
 	snapshotMagic = "semserver state\n"
 	flushSize     = 64 << 10
@@ -73,6 +73,12 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	})
 	if sn.version >= versionPositions {
 		e.absentees(sn.absent)
+	}
+	if sn.version >= versionGroups {
+		sn.records.Scan(func(_ uint64, r *record) bool {
+			e.scheduler(r.scheduler)
+			return e.err == nil
+		})
 	}
 	e.flush()
 	e.buf = binary.LittleEndian.AppendUint32(e.buf, e.sum)
@@ -150,7 +156,7 @@ func (e *encoder) record(r *record) {
 		e.svar(*n)
 	}
 	e.svar(int64(r.unusedSince))
-	e.uvar(r.enqueued)
+	e.uvar(r.lastArrival)
 	e.buf = appendBool(e.buf, r.implicit)
 	if e.version >= versionSettledCapacity {
 		e.buf = appendBool(e.buf, r.provisional)
@@ -181,6 +187,7 @@ func (e *encoder) quarantine(r *record) {
 	r.quarantine.Scan(func(q quarantined) bool {
 		e.flushIfFull()
 		e.svar(int64(q.until), q.token)
+		e.groupName(q.group)
 		e.buf = appendRanges(e.buf, q.slots)
 		return e.err == nil
 	})
@@ -188,8 +195,7 @@ func (e *encoder) quarantine(r *record) {
 
 func (e *encoder) grant(g *grant) {
 	e.flushIfFull()
-	e.uvar(uint64(g.holderSize))
-	e.buf = appendText(e.buf, g.text)
+	e.texts(g.holder(), g.group(), g.label())
 	e.svar(g.token, int64(g.granted), int64(g.end), g.length, int64(g.revokeAt))
 	e.buf = appendTicket(e.buf, g.ticket)
 	e.buf = append(e.buf, byte(g.origin))
@@ -198,12 +204,51 @@ func (e *encoder) grant(g *grant) {
 
 func (e *encoder) waiter(w *waiter) {
 	e.flushIfFull()
-	e.uvar(uint64(w.holderSize))
-	e.buf = appendText(e.buf, w.text)
+	e.texts(w.holder(), w.group(), w.label())
 	e.uvar(w.position)
 	e.svar(w.permits, w.lease, w.defaultLease, int64(w.enqueued), int64(w.end), int64(w.graceEnd))
 	e.buf = appendTicket(e.buf, w.ticket)
 	e.buf = appendBool(e.buf, w.generated)
+	if e.version >= versionGroups {
+		e.uvar(w.arrival)
+		e.svar(int64(w.priority))
+	}
+}
+
+func (e *encoder) texts(holder, group, label string) {
+	e.uvar(uint64(len(holder)), uint64(len(holder)+len(label)))
+	e.buf = append(append(e.buf, holder...), label...)
+	e.groupName(group)
+}
+
+func (e *encoder) groupName(name string) {
+	if e.version >= versionGroups {
+		e.buf = appendText(e.buf, name)
+	}
+}
+
+func (e *encoder) scheduler(sc *scheduler) {
+	e.flushIfFull()
+	if e.buf = appendBool(e.buf, sc != nil); sc == nil {
+		return
+	}
+	e.svar(sc.groupLimit, sc.maxWaiters, sc.rate, sc.period, int64(sc.pausedUntil))
+	e.uvar(sc.serial)
+	e.buf = appendBool(e.buf, sc.multiTenant)
+	e.uvar(uint64(sc.starts.Len()))
+	sc.starts.Scan(func(token int64, st start) bool {
+		e.svar(token, int64(st.at), st.permits)
+		return true
+	})
+	e.uvar(uint64(sc.groups.Len()))
+	sc.groups.Scan(func(_ uint64, g groupRecord) bool {
+		e.flushIfFull()
+		e.groupName(g.name)
+		e.uvar(g.id, g.turn)
+		e.svar(g.taken)
+		e.buf = appendOptionalInt(appendOptionalInt(e.buf, g.limit), g.weight)
+		return e.err == nil
+	})
 }
 
 func (e *encoder) absentees(all *btree.Map[uint64, *absentee]) {
@@ -211,7 +256,8 @@ func (e *encoder) absentees(all *btree.Map[uint64, *absentee]) {
 	all.Scan(func(_ uint64, a *absentee) bool {
 		e.flushIfFull()
 		e.buf = appendText(appendText(e.buf, a.key), a.holderID)
-		e.uvar(a.position)
+		e.groupName(a.group)
+		e.uvar(a.arrival)
 		e.svar(int64(a.until))
 		return e.err == nil
 	})

@@ -127,7 +127,7 @@ func (s *State) remove(m *sem) {
 	if m.index != notInHeap {
 		s.due.remove(m)
 	}
-	s.absent.trim(m.rec.name, 0)
+	s.trimAbsentees(m, 0)
 	delete(s.byName, m.rec.name)
 	s.records.Delete(m.rec.id)
 	s.stats.Semaphores--

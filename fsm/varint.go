@@ -55,6 +55,13 @@ func appendNumbers(dst []byte, numbers ...int64) []byte {
 	return dst
 }
 
+func appendOptionalInt(dst []byte, n semaphore.OptionalInt) []byte {
+	if dst = appendBool(dst, n.Set); n.Set {
+		dst = binary.AppendVarint(dst, n.Value)
+	}
+	return dst
+}
+
 func appendTicket(dst []byte, t semaphore.Ticket) []byte {
 	return binary.AppendUvarint(binary.AppendUvarint(dst, t.Process), t.Number)
 }
@@ -162,6 +169,13 @@ func (r *reader) svar() int64 {
 }
 
 func (r *reader) int() int { return int(r.svar()) }
+
+func (r *reader) optionalInt() (n semaphore.OptionalInt) {
+	if r.bool() {
+		n = semaphore.SomeInt(r.svar())
+	}
+	return n
+}
 
 func (r *reader) duration() time.Duration { return time.Duration(r.svar()) }
 

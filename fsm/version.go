@@ -17,17 +17,21 @@ import (
 // request never changes. Add a new kind or flag instead, and remove it in Downgrade.
 const (
 	OldestVersion = 3
-	NewestVersion = 4
+	NewestVersion = 5
 )
 
 // The versions that introduced a rule.
 const (
 	versionPositions       = 4 // semaphore.Position, Grant.Position and absent holders
 	versionSettledCapacity = 4 // provisional capacities, and a Resize that drops the default IDLE
+	versionGroups          = 5 // groups, priorities, rates, pauses and MAXWAITERS
 )
 
 // Downgrade returns the closest request that nodes of the given version can decode, or Noop if there is none.
 func Downgrade(request semaphore.Request, version int) semaphore.Request {
+	if version < versionGroups && needsVersionGroups(request) {
+		return Noop{}
+	}
 	if version >= max(versionPositions, versionSettledCapacity) {
 		return request
 	}
@@ -49,6 +53,26 @@ func Downgrade(request semaphore.Request, version int) semaphore.Request {
 	}
 	return request
 }
+
+func needsVersionGroups(request semaphore.Request) bool {
+	switch r := request.(type) {
+	case semaphore.Acquire:
+		return hasQueueOptions(&r)
+	case semaphore.Create:
+		return hasPolicy(r.Settings)
+	case semaphore.Resize:
+		return hasPolicy(r.Settings)
+	case semaphore.SetGroup, semaphore.Groups, semaphore.Pause:
+		return true
+	}
+	return false
+}
+
+func hasQueueOptions(a *semaphore.Acquire) bool {
+	return a.Group != "" || a.Priority != 0 || a.MaxWaiters != 0
+}
+
+func hasPolicy(s semaphore.Settings) bool { return s.GroupLimit.Set || s.MaxWaiters.Set || s.Rate.Set }
 
 func checkVersion(version int) error {
 	if version < OldestVersion || version > NewestVersion {

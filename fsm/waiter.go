@@ -1,11 +1,17 @@
 package fsm
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
 
 // waiter is a queued Acquire. Snapshots share it, so modify it only through State.updateWaiter.
 type waiter struct {
-	text         string // the holder, then the label
-	position     uint64 // in the queue
+	text         string // holder, group and label
+	position     uint64 // in the queue; see position.go
+	arrival      uint64
+	priority     time.Duration
 	permits      int64
 	lease        int64 // as requested; 0: not given; persist: does not expire
 	defaultLease int64 // if neither the request nor the semaphore has one
@@ -16,12 +22,18 @@ type waiter struct {
 	index        int32 // in sem.waiters
 	epoch        uint32
 	holderSize   uint16
+	groupSize    uint16
 	generated    bool // the client does not know the holder ID
 }
 
 func (w *waiter) holder() string     { return w.text[:w.holderSize] }
-func (w *waiter) label() string      { return w.text[w.holderSize:] }
+func (w *waiter) label() string      { return w.text[w.holderSize:][w.groupSize:] }
+func (w *waiter) group() string      { return w.text[w.holderSize:][:w.groupSize] }
 func (w *waiter) disconnected() bool { return w.graceEnd != 0 }
+
+func (w *waiter) setText(holder, group, label string) {
+	w.text, w.holderSize, w.groupSize = concat(holder, group, label), uint16(len(holder)), uint16(len(group))
+}
 
 // deadline returns when the waiter times out.
 func (w *waiter) deadline() Time {

@@ -8,6 +8,12 @@ import (
 
 // enqueue adds a waiter at its position.
 func (s *State) enqueue(m *sem, w *waiter) {
+	s.updateGroup(m, w.group(), func(g *group) { g.queue.Set(w.position, w) })
+	s.addWaiter(m, w)
+}
+
+// addWaiter adds a waiter to its semaphore, but not to its group.
+func (s *State) addWaiter(m *sem, w *waiter) {
 	rec := s.mutable(m)
 	w.epoch = s.epoch
 	if m.waiters == nil {
@@ -24,6 +30,7 @@ func (s *State) enqueue(m *sem, w *waiter) {
 func (s *State) dequeue(m *sem, w *waiter, ended Time) {
 	rec := s.mutable(m)
 	rec.queue.Delete(w.position)
+	s.updateGroup(m, w.group(), func(g *group) { g.queue.Delete(w.position) })
 	rec.counters.waitTotal += ended.sub(w.enqueued)
 	m.waiters.remove(w)
 	s.count(m, w, -1)
@@ -46,26 +53,32 @@ func (s *State) count(m *sem, w *waiter, n int) {
 	}
 }
 
-// updateWaiter applies change to w, or to a copy if a snapshot shares w. Position and holder must not change.
+// updateWaiter applies change to w, or to a copy if a snapshot shares w. Holder and group must not change.
 func (s *State) updateWaiter(m *sem, w *waiter, change func(w *waiter)) {
 	rec := s.mutable(m)
 	if w.epoch != s.epoch {
 		c := *w
 		c.epoch = s.epoch
 		m.waiters.replace(w, &c)
-		rec.queue.Set(c.position, &c)
 		w = &c
 	}
 	s.count(m, w, -1)
+	before := w.position
+	rec.queue.Delete(before)
 	change(w)
+	rec.queue.Set(w.position, w)
+	s.updateGroup(m, w.group(), func(g *group) {
+		g.queue.Delete(before)
+		g.queue.Set(w.position, w)
+	})
 	s.count(m, w, 1)
 	m.waiters.heap.fix(w)
 }
 
-// grantWaiters grants permits from the head of the queue, and reschedules m. It stops at the first waiter that does
+// grantWaiters grants permits to waiters in their order, and reschedules m. It stops at the first waiter that does
 // not fit, because letting smaller requests pass would starve large ones.
 func (s *State) grantWaiters(m *sem) {
-	for w := m.head(); w != nil && m.fits(w.permits); w = m.head() {
+	for w := m.nextWaiter(); w != nil && m.fits(w.permits); w = m.nextWaiter() {
 		s.swept++
 		s.grantWaiter(m, w)
 	}
@@ -75,26 +88,27 @@ func (s *State) grantWaiters(m *sem) {
 // grantWaiter grants permits to a waiter. The grant of a disconnected waiter is revoked at the end of the
 // grace period, unless its holder returns.
 func (s *State) grantWaiter(m *sem, w *waiter) {
+	s.charge(m, w.group(), w.permits)
 	s.dequeue(m, w, s.now)
-	g := newGrant(w.holder(), w.label())
+	g := newGrant(w.holder(), w.group(), w.label())
 	g.ticket, g.revokeAt, g.origin = w.ticket, w.graceEnd, originQueue
 	s.issue(m, g, w.permits, m.rec.leaseLength(w.lease, w.defaultLease))
 	s.mutable(m).counters.grantsWaited++
 	if !w.disconnected() && s.wants(w.ticket.Process) {
 		granted := s.describe(g, w.ticket, false)
 		if s.version >= versionPositions {
-			granted.Position = w.position
+			granted.Position = w.arrival
 		}
 		s.notify(w, semaphore.Reply{Value: granted})
 	}
 }
 
-// rejectTooLarge rejects the waiters that want more permits than the capacity.
-func (s *State) rejectTooLarge(m *sem) {
-	for _, w := range m.queued() {
-		if m.tooLarge(w.permits) {
+// rejectTooLarge rejects those of the given waiters that can no longer be granted.
+func (s *State) rejectTooLarge(m *sem, waiters []*waiter) {
+	for _, w := range waiters {
+		if err := m.checkPermits(w.group(), w.permits); err != nil {
 			s.dequeue(m, w, s.now)
-			s.notify(w, reject(tooMany(w.permits, m.rec.capacity)))
+			s.notify(w, reject(err))
 		}
 	}
 }

@@ -1,0 +1,118 @@
+package fsm
+
+import (
+	"strings"
+
+	"github.com/tidwall/btree"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// groupRecord is the part of a group that snapshots contain.
+type groupRecord struct {
+	id   uint64 // in the order of creation
+	name string
+	override
+	turn  uint64 // place in the round; among equal shares, the lowest is next
+	taken int64  // permits granted in this turn
+}
+
+// override is what a SetGroup has set.
+type override struct {
+	limit, weight semaphore.OptionalInt
+}
+
+func (o override) check() *semaphore.Error {
+	if o.limit.Value < 0 || o.limit.Value > semaphore.MaxCapacity {
+		return outOfRange("LIMIT")
+	}
+	if o.weight.Set && (o.weight.Value < 1 || o.weight.Value > semaphore.MaxWeight) {
+		return outOfRange("WEIGHT")
+	}
+	return nil
+}
+
+// group is one tenant of a semaphore. Modify it only through State.updateGroup.
+type group struct {
+	groupRecord
+	held   int64                      // permits, including quarantined ones
+	queue  btree.Map[uint64, *waiter] // by position
+	absent int                        // absentees, who keep the group's turn
+	index  int32                      // in scheduler.eligible
+}
+
+func (g *group) effectiveWeight() int64 { return max(1, g.weight.Value) }
+func (g *group) share() int64           { return g.held / g.effectiveWeight() }
+func (g *group) inRound() bool          { return g.queue.Len()+g.absent > 0 }
+func (g *group) heapIndex() *int32      { return &g.index }
+
+// listed reports whether clients see the group.
+func (g *group) listed() bool { return g.held > 0 || g.queue.Len() > 0 || g.override != override{} }
+
+func (g *group) before(other *group) bool {
+	if a, b := g.share(), other.share(); a != b {
+		return a < b
+	}
+	return g.turn < other.turn
+}
+
+// head returns the first waiter, or nil.
+func (g *group) head() *waiter {
+	_, w, _ := g.queue.Min()
+	return w
+}
+
+// updateGroup applies change to a group, and then moves the group to its place in the round. It creates the
+// group if needed, and deletes it if it is left unused. It does nothing for the only group of a plain semaphore.
+func (s *State) updateGroup(m *sem, name string, change func(g *group)) {
+	if m.rec.scheduler == nil && name == "" {
+		return
+	}
+	sc := s.mutableScheduler(m)
+	g := sc.byName[name]
+	if g == nil {
+		g = sc.addGroup(groupRecord{id: sc.nextSerial(), name: strings.Clone(name)})
+		sc.multiTenant = sc.multiTenant || name != ""
+	}
+	share, inRound := g.share(), g.inRound()
+	sc.unindex(g)
+	change(g)
+	if !g.listed() && !g.inRound() {
+		delete(sc.byName, name)
+		sc.groups.Delete(g.id)
+		return
+	}
+	if !inRound || g.share() != share || g.taken >= g.effectiveWeight() {
+		g.turn, g.taken = sc.nextSerial(), 0
+	}
+	sc.groups.Set(g.id, g.groupRecord)
+	sc.index(g)
+}
+
+// setGroup changes the override of a group. Holders keep their permits.
+func (s *State) setGroup(q *semaphore.SetGroup) semaphore.Reply {
+	if err := (override{q.Limit, q.Weight}).check(); err != nil {
+		return reject(err)
+	}
+	m := s.expireAndGet(q.Key)
+	if m == nil {
+		return reject(semaphore.ErrNoSemaphore)
+	}
+	sc := s.mutableScheduler(m)
+	s.updateGroup(m, q.Group, func(g *group) {
+		if q.Reset {
+			g.override = override{}
+		}
+		if q.Limit.Set {
+			g.limit = q.Limit
+		}
+		if q.Weight.Set {
+			g.weight = q.Weight
+		}
+	})
+	if g := sc.byName[q.Group]; g != nil {
+		s.rejectTooLarge(m, g.queue.Values())
+	}
+	s.grantWaiters(m)
+	return semaphore.Reply{}
+}

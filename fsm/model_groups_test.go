@@ -1,0 +1,229 @@
+package fsm
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+type modelGroup struct {
+	name          string
+	limit, weight semaphore.OptionalInt
+	taken         int64
+	share         int64 // as of the last call of updateRound
+}
+
+type modelStart struct{ token, at, permits int64 }
+
+// group returns a group, and creates it if needed.
+func (s *modelSem) group(name string) *modelGroup {
+	for _, g := range s.groups {
+		if g.name == name {
+			return g
+		}
+	}
+	s.groups = append(s.groups, &modelGroup{name: name})
+	return s.group(name)
+}
+
+func (s *modelSem) queueOf(group string) []*modelWaiter {
+	return slices.DeleteFunc(slices.Clone(s.queue), func(w *modelWaiter) bool { return w.group != group })
+}
+
+func (s *modelSem) row(name string) semaphore.GroupRow {
+	g := s.group(name)
+	row := semaphore.GroupRow{Group: name, Waiters: int64(len(s.queueOf(name))), Limit: -1, Weight: max(1, g.weight.Value)}
+	for _, grant := range s.grants {
+		if grant.group == name {
+			row.InUse += int64(len(grant.slots))
+		}
+	}
+	for _, q := range s.quarantine {
+		if q.group == name {
+			row.InUse += int64(len(q.slots))
+		}
+	}
+	for _, limit := range []semaphore.OptionalInt{s.set.GroupLimit, g.limit} {
+		if limit.Set {
+			row.Limit = limit.Value
+		}
+	}
+	return row
+}
+
+func (s *modelSem) rows() (rows []semaphore.GroupRow) {
+	for _, g := range s.groups {
+		if row := s.row(g.name); row.InUse+row.Waiters > 0 || g.limit.Set || g.weight.Set {
+			rows = append(rows, row)
+		}
+	}
+	return rows
+}
+
+// updateRound moves groups into, out of and to the end of the round, and forgets unused ones.
+func (m *model) updateRound(s *modelSem) {
+	for _, g := range s.groups {
+		row := s.row(g.name)
+		waits := row.Waiters > 0 || slices.ContainsFunc(m.absent, func(a modelAbsentee) bool { return a.sem == s && a.group == g.name })
+		if !waits || g.share != row.InUse/row.Weight || g.taken >= row.Weight {
+			s.round = without(s.round, g.name)
+		}
+		if waits && !slices.Contains(s.round, g.name) {
+			s.round, g.taken = append(s.round, g.name), 0
+		}
+		g.share = row.InUse / row.Weight
+		if !waits && row.InUse == 0 && !g.limit.Set && !g.weight.Set {
+			s.groups = without(s.groups, g)
+		} else if g.name != "" {
+			s.multiTenant = true
+		}
+	}
+}
+
+// next returns the waiter that is served next, if the groups take turns in the given order.
+func (s *modelSem) next(round []string) (next *modelWaiter) {
+	smallest := int64(math.MaxInt64)
+	for _, name := range round {
+		row, queue := s.row(name), s.queueOf(name)
+		if len(queue) > 0 && (row.Limit < 0 || row.InUse+queue[0].permits <= row.Limit) && row.InUse/row.Weight < smallest {
+			next, smallest = queue[0], row.InUse/row.Weight
+		}
+	}
+	return next
+}
+
+// place inserts w into the queue, or moves it.
+func (s *modelSem) place(w *modelWaiter) {
+	s.queue = without(s.queue, w)
+	for w.position = w.rank(); s.occupied(w.position); {
+		w.position++
+	}
+	s.queue = append(s.queue, w)
+	slices.SortFunc(s.queue, func(a, b *modelWaiter) int { return int(a.position) - int(b.position) })
+}
+
+func (w *modelWaiter) rank() uint64 { return uint64(max(1, int64(w.arrival)-int64(w.priority))) }
+
+func (s *modelSem) occupied(position uint64) bool {
+	return slices.ContainsFunc(s.queue, func(w *modelWaiter) bool { return w.position == position })
+}
+
+func (s *modelSem) wouldBeNext(w *modelWaiter) bool {
+	s.place(w)
+	next := s.next(append(slices.Clone(s.round), w.group))
+	s.queue = without(s.queue, w)
+	return next == w
+}
+
+func (s *modelSem) tooMany(group string, permits int64) bool {
+	limits := []int64{s.capacity, s.row(group).Limit, s.set.Rate.Permits}
+	return slices.ContainsFunc(limits, func(limit int64) bool { return 0 < limit && limit < permits })
+}
+
+func (m *model) queueFull(s *modelSem, q semaphore.Acquire) bool {
+	own, left := s.row(q.Group).Waiters, int64(m.limits.MaxWaiters-len(s.queue))
+	return left <= 0 || m.waiters() >= m.limits.MaxWaitersAll || (s.multiTenant || s.set.GroupLimit.Set) && own >= left ||
+		q.MaxWaiters > 0 && own >= q.MaxWaiters || s.set.MaxWaiters.Set && own >= s.set.MaxWaiters.Value
+}
+
+// nextStart returns when the pause and the rate allow a grant, or 0.
+func (s *modelSem) nextStart(permits int64) int64 {
+	for _, st := range slices.Backward(s.starts) {
+		if permits += st.permits; permits > s.set.Rate.Permits {
+			return max(s.pausedUntil, st.at+us(s.set.Rate.Period))
+		}
+	}
+	return s.pausedUntil
+}
+
+func (s *modelSem) slideWindow(now int64) {
+	s.starts = slices.DeleteFunc(s.starts, func(st modelStart) bool { return st.at+us(s.set.Rate.Period) <= now })
+	if s.pausedUntil <= now {
+		s.pausedUntil = 0
+	}
+}
+
+func (m *model) until(t int64) time.Duration { return m.remaining(max(t, m.now)) }
+
+func (m *model) pause(s *modelSem, q semaphore.Pause) semaphore.Reply {
+	s.pausedUntil, s.unusedSince = max(s.pausedUntil, m.now+us(q.Duration)), m.now
+	if q.Duration == 0 {
+		s.pausedUntil = 0
+	}
+	m.serve(s)
+	return number(m.until(s.pausedUntil).Milliseconds())
+}
+
+func (m *model) setGroup(s *modelSem, q semaphore.SetGroup) semaphore.Reply {
+	g := s.group(q.Group)
+	if q.Reset || q.Limit.Set {
+		g.limit = q.Limit
+	}
+	if q.Reset || q.Weight.Set {
+		g.weight = q.Weight
+	}
+	s.multiTenant = s.multiTenant || q.Group != ""
+	m.rejectTooLarge(s)
+	return semaphore.Reply{}
+}
+
+func (m *model) rejectTooLarge(s *modelSem) {
+	for _, w := range s.queue {
+		if s.tooMany(w.group, w.permits) {
+			m.dropWaiter(s, w, m.now, m.now)
+			m.notify(w, code(semaphore.CodeTooMany))
+		}
+	}
+	m.serve(s)
+}
+
+func (m *model) expireAbsentees() {
+	m.absent = slices.DeleteFunc(m.absent, func(a modelAbsentee) bool { return a.until <= m.now || !slices.Contains(m.sems, a.sem) })
+	for _, s := range m.sems {
+		m.updateRound(s)
+	}
+}
+
+func mergePolicy(have, given semaphore.Settings) semaphore.Settings {
+	if n := given.GroupLimit; n.Set {
+		have.GroupLimit = semaphore.OptionalInt{Set: n.Value > 0, Value: n.Value}
+	}
+	if n := given.MaxWaiters; n.Set {
+		have.MaxWaiters = semaphore.OptionalInt{Set: n.Value > 0, Value: n.Value}
+	}
+	if given.Rate.Set {
+		have.Rate = given.Rate
+	}
+	if have.Rate.Permits == 0 {
+		have.Rate = semaphore.OptionalRate{}
+	}
+	return have
+}
+
+func (m *model) keepPosition(s *modelSem, holder, group string, position uint64) {
+	if position != 0 && position <= s.enqueued {
+		m.absent = append(m.absent, modelAbsentee{s, holder, group, position, m.now + 5_000_000})
+	}
+}
+
+// absentee returns the zero value if the holder is not absent.
+func (m *model) absentee(s *modelSem, holder string) modelAbsentee {
+	for _, a := range m.absent {
+		if a.sem == s && a.holder == holder {
+			return a
+		}
+	}
+	return modelAbsentee{}
+}
+
+func (m *model) evictAbsentees(s *modelSem) {
+	own := slices.DeleteFunc(slices.Clone(m.absent), func(a modelAbsentee) bool { return a.sem != s })
+	for ; len(own)+len(s.queue) > m.limits.MaxWaiters; own = own[1:] {
+		m.absent = without(m.absent, own[0])
+	}
+	for len(m.absent)+m.waiters() > m.limits.MaxWaitersAll {
+		m.absent = m.absent[1:]
+	}
+}

@@ -1,0 +1,82 @@
+package fsm
+
+import "github.com/semserver/semserver/semaphore"
+
+// start is an entry of the sliding window log that enforces RATE. It leaves the window at a deadline, like a
+// lease, so the queue moves on without a request.
+type start struct {
+	at      Time
+	permits int64
+}
+
+// mayStart reports whether the pause and the rate allow a grant now.
+func (sc *scheduler) mayStart(permits int64) bool {
+	return sc.pausedUntil == 0 && (sc.rate == 0 || sc.started+permits <= sc.rate)
+}
+
+// nextStart returns when mayStart becomes true, or 0 if it already is.
+func (sc *scheduler) nextStart(permits int64) Time {
+	when, excess := sc.pausedUntil, sc.started+permits-sc.rate
+	if excess > 0 {
+		sc.starts.Scan(func(_ int64, st start) bool {
+			when, excess = max(when, st.at.add(sc.period)), excess-st.permits
+			return excess > 0
+		})
+	}
+	return when
+}
+
+func (sc *scheduler) addStart(token int64, st start) {
+	sc.starts.Load(token, st)
+	sc.started += st.permits
+}
+
+// removeStart takes a grant out of the window, if it is there.
+func (sc *scheduler) removeStart(token int64) {
+	st, _ := sc.starts.Delete(token)
+	sc.started -= st.permits
+}
+
+// deadline returns when the pause ends or the oldest start leaves the window, or never.
+func (sc *scheduler) deadline() Time {
+	when := never
+	if _, st, found := sc.starts.Min(); found {
+		when = st.at.add(sc.period)
+	}
+	if sc.pausedUntil != 0 {
+		when = min(when, sc.pausedUntil)
+	}
+	return when
+}
+
+// expire processes the deadlines up to and including t.
+func (sc *scheduler) expire(t Time) {
+	if sc.pausedUntil <= t {
+		sc.pausedUntil = 0
+	}
+	for sc.deadline() <= t {
+		token, _, _ := sc.starts.Min()
+		sc.removeStart(token)
+	}
+}
+
+// pause starts, extends or ends a pause, and answers the milliseconds that remain.
+func (s *State) pause(q *semaphore.Pause) semaphore.Reply {
+	if q.Duration < 0 || q.Duration > semaphore.MaxDuration {
+		return reject(outOfRange("the pause"))
+	}
+	m := s.expireAndGet(q.Key)
+	if m == nil {
+		return reject(semaphore.ErrNoSemaphore)
+	}
+	sc := s.mutableScheduler(m)
+	s.mutable(m).unusedSince = s.now // or resuming could remove an idle semaphore immediately
+	if q.Duration == 0 {
+		sc.pausedUntil = 0
+		s.grantWaiters(m)
+		return semaphore.Reply{Value: semaphore.Number(0)}
+	}
+	sc.pausedUntil = max(sc.pausedUntil, s.now.add(micros(q.Duration)))
+	s.schedule(m)
+	return semaphore.Reply{Value: remainingMillis(sc.pausedUntil, s.now)}
+}
