@@ -21,6 +21,8 @@ const (
 	// fullBatch is the number of requests that justifies a second entry in flight. Fewer are served as fast,
 	// and more cheaply, if they wait for the first entry.
 	fullBatch = 128
+	// catchUpPoll is how often a follower checks whether it has learned the cluster's version.
+	catchUpPoll = 5 * time.Millisecond
 	// batchHeaderSize estimates the size of a batch without its requests.
 	batchHeaderSize = 64
 )
@@ -33,6 +35,7 @@ type batch struct {
 	requests int
 	calls    []*call
 	created  time.Duration
+	version  int    // of its encoding; fixed, so that all copies have the same effect
 	term     uint64 // of the last leader that it was sent to
 	copies   int    // how often it was sent and not rejected
 }
@@ -149,6 +152,10 @@ func (b *batcher) takeEntry(term uint64, forwarded int, urgent bool) (outgoing, 
 func (b *batcher) take(urgent bool) (outgoing, bool) {
 	now := b.now()
 	if b.sent == len(b.outstanding) { // nothing to resend
+		if !b.leading && b.appliedTerm < b.term && b.version() < fsm.NewestVersion {
+			// The cluster's version may be higher than this follower has seen, so do not downgrade requests yet.
+			return outgoing{delay: catchUpPoll}, false
+		}
 		delay := b.remainingDelay(now)
 		if !b.hasRoom() || !urgent && (b.pending() == 0 || delay > 0) {
 			return outgoing{delay: delay}, false
@@ -182,7 +189,7 @@ func (b *batcher) cut(now time.Duration) *batch {
 		requests += len(c.requests)
 		size += len(c.encoded)
 	}
-	next := &batch{first: b.next, requests: requests, calls: slices.Clone(b.calls[:calls]), created: now}
+	next := &batch{first: b.next, requests: requests, calls: slices.Clone(b.calls[:calls]), created: now, version: b.version()}
 	b.calls = slices.Delete(b.calls, 0, calls)
 	b.queued -= requests
 	b.next += uint64(requests)
@@ -190,10 +197,10 @@ func (b *batcher) cut(now time.Duration) *batch {
 }
 
 func (b *batcher) encode(bt *batch, now time.Duration) []byte {
-	size, version := 0, b.version()
+	size := 0
 	for _, c := range bt.calls {
-		if now-c.encodedAt > maxEncodingAge || c.err != nil || version < fsm.NewestVersion {
-			c.encode(now, version)
+		if now-c.encodedAt > maxEncodingAge || c.err != nil || bt.version < fsm.NewestVersion {
+			c.encode(now, bt.version)
 		}
 		size += len(c.encoded)
 	}

@@ -23,7 +23,7 @@ var (
 )
 
 // errUpgradePending answers a request that fsm.Downgrade has replaced with a no-op.
-var errUpgradePending = semaphore.Errorf(semaphore.CodeInvalid, "this command is not available until all nodes are upgraded")
+var errUpgradePending = semaphore.Errorf(semaphore.CodeInvalid, "this command or option is not available until all nodes are upgraded")
 
 // call is one call of Node.Do: requests of one client that are applied in one step. While the batcher holds a
 // call, the batcher's lock guards it.

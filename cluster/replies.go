@@ -131,6 +131,7 @@ func (r *replier) finish(b *batch, replies []semaphore.Reply) {
 		n := len(c.requests)
 		switch {
 		case c.hasCaller():
+			rejectUnsupported(c.requests, replies, b.version)
 			r.reply(c, first, replies[:n:n])
 		case c.err != nil:
 			r.undo(c, first, replies[:n])
@@ -143,13 +144,20 @@ func (r *replier) finish(b *batch, replies []semaphore.Reply) {
 	}
 }
 
-// reply wakes the caller. Only the last request of a call can be queued.
-func (r *replier) reply(c *call, first uint64, replies []semaphore.Reply) {
-	for i, request := range c.requests {
-		if _, ok := request.(semaphore.Position); ok && replies[i] == (semaphore.Reply{}) {
+// rejectUnsupported sets the reply of each request that fsm.Downgrade has replaced with a no-op.
+func rejectUnsupported(requests []semaphore.Request, replies []semaphore.Reply, version int) {
+	if version == fsm.NewestVersion {
+		return
+	}
+	for i, request := range requests {
+		if fsm.Downgrade(request, version) == (fsm.Noop{}) {
 			replies[i].Err = errUpgradePending
 		}
 	}
+}
+
+// reply wakes the caller. Only the last request of a call can be queued.
+func (r *replier) reply(c *call, first uint64, replies []semaphore.Reply) {
 	last := len(replies) - 1
 	if _, queued := replies[last].Value.(fsm.Queued); queued {
 		a := c.requests[last].(semaphore.Acquire)

@@ -31,5 +31,26 @@ func TestNewRequestsWaitForTheLastUpgrade(t *testing.T) {
 		if got := c.do(position); got != semaphore.Number(2) {
 			t.Errorf("got position %v, want 2, because version 3 keeps no positions", got)
 		}
+
+		grouped := semaphore.Acquire{Key: "k", Holder: "c", Permits: 1, Group: "g"}
+		if reply := (<-c.send(grouped))[0]; reply.Err != errUpgradePending {
+			t.Errorf("GROUP with an old member: got %v, want %v", reply, errUpgradePending)
+		}
+		c.peers.version.Store(5)
+		time.Sleep(2 * maxTickInterval)
+		c.do(grouped)
 	})
+}
+
+func TestFollowerDoesNotDowngradeBeforeItHasCaughtUp(t *testing.T) {
+	b := newBatcher(7, semaphore.DefaultLimits(), func() time.Duration { return 0 }, func() int { return 3 })
+	b.add(&call{requests: []semaphore.Request{semaphore.Pause{Key: "k"}}})
+	b.Attach(2)
+	if data, delay := b.Take(2); data != nil || delay == 0 {
+		t.Errorf("got batch %x and delay %v, want only a delay", data, delay)
+	}
+	b.entryApplied(2, 0)
+	if data, _ := b.Take(2); data == nil {
+		t.Error("got no batch after an entry of the leader's term was applied")
+	}
 }
