@@ -1,0 +1,569 @@
+openapi: 3.0.3
+info:
+  title: semserver
+  version: "1"
+  description: |
+    Each operation runs the SEM command named in its summary, with the same permissions, defaults and errors.
+    Fields that end in _ms are milliseconds. Later versions may add fields to responses.
+security: [{basic: []}, {bearer: []}, {}]
+paths:
+  /v1/whoami:
+    get:
+      operationId: whoami
+      summary: Returns the user and its permissions.
+      parameters:
+        - $ref: "#/components/parameters/onKey"
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [user, anonymous, permissions]
+                properties:
+                  user: {type: string}
+                  anonymous: {type: boolean, description: "The request had no credentials."}
+                  permissions: {type: array, items: {type: string}, description: "Allowed SEM commands, such as sem.release, sem.delete|force and sem.node|list."}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/nodes:
+    get:
+      operationId: listNodes
+      summary: Lists the nodes (SEM.NODE LIST).
+      description: Returns 400 in Redis mode.
+      parameters:
+        - $ref: "#/components/parameters/cached"
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [nodes]
+                properties:
+                  nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores:
+    get:
+      operationId: listSemaphores
+      summary: Lists the semaphores that the user may read (SEM.SCAN and SEM.INFO).
+      description: The order is undefined. A page can be empty although more pages follow.
+      parameters:
+        - $ref: "#/components/parameters/match"
+        - $ref: "#/components/parameters/cursor"
+        - $ref: "#/components/parameters/count"
+        - $ref: "#/components/parameters/cached"
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [semaphores]
+                properties:
+                  semaphores: {type: array, items: {$ref: "#/components/schemas/Summary"}}
+                  next_cursor: {type: string, description: "Absent on the last page."}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}:
+    get:
+      operationId: getSemaphore
+      summary: Describes a semaphore (SEM.INFO).
+      parameters:
+        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/cached"
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Semaphore"}
+        default: {$ref: "#/components/responses/Error"}
+    put:
+      operationId: create
+      summary: Creates a semaphore, or confirms that it exists with these settings (SEM.CREATE).
+      parameters:
+        - $ref: "#/components/parameters/key"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [capacity]
+              properties:
+                capacity: {type: integer, format: int64}
+                lease_ms: {type: integer, format: int64, description: "Default lease."}
+                max_lease_ms: {type: integer, format: int64}
+                max_hold_ms: {type: integer, format: int64}
+                quarantine_ms: {type: integer, format: int64}
+                idle_ms: {type: integer, format: int64}
+                group_limit: {type: integer, format: int64}
+                max_waiters: {type: integer, format: int64}
+                rate: {$ref: "#/components/schemas/Rate"}
+                min_token: {type: integer, format: int64}
+                if_absent: {type: boolean}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+    delete:
+      operationId: delete
+      summary: Deletes a semaphore (SEM.DELETE).
+      parameters:
+        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/force"
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [deleted]
+                properties:
+                  deleted: {type: boolean, description: "False if it did not exist."}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}/acquire:
+    post:
+      operationId: acquire
+      summary: Acquires permits (SEM.ACQUIRE).
+      description: Returns 429 with the code NOPERMIT if no permit was free in time.
+      parameters:
+        - $ref: "#/components/parameters/key"
+      requestBody:
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              properties:
+                holder: {type: string, description: "Makes the request idempotent. Generated if absent."}
+                permits: {type: integer, format: int64}
+                lease_ms: {type: integer, format: int64}
+                persist: {type: boolean, description: "The lease never expires."}
+                wait_ms: {type: integer, format: int64, description: "How long to wait in the queue."}
+                capacity: {type: integer, format: int64, description: "Creates the semaphore if it does not exist."}
+                label: {type: string}
+                fresh: {type: boolean, description: "Reissues an existing grant with a new token."}
+                group: {type: string}
+                priority_ms: {type: integer, format: int64}
+                max_waiters: {type: integer, format: int64}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/Grant"}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}/renew:
+    post:
+      operationId: renew
+      summary: Restarts a lease (SEM.RENEW).
+      description: Returns 410 with the code NOTHELD if the permit is no longer held.
+      parameters:
+        - $ref: "#/components/parameters/key"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [holder]
+              properties:
+                holder: {type: string}
+                token: {type: integer, format: int64}
+                lease_ms: {type: integer, format: int64}
+                persist: {type: boolean}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [lease_ms]
+                properties:
+                  lease_ms: {type: integer, format: int64, description: "-1 if it never expires."}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}/release:
+    post:
+      operationId: release
+      summary: Releases a holder's permits (SEM.RELEASE).
+      parameters:
+        - $ref: "#/components/parameters/key"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [holder]
+              properties:
+                holder: {type: string}
+                token: {type: integer, format: int64}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [released]
+                properties:
+                  released: {type: boolean, description: "False if it held none."}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}/cancel:
+    post:
+      operationId: cancel
+      summary: Removes a holder from the queue (SEM.CANCEL).
+      parameters:
+        - $ref: "#/components/parameters/key"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [holder]
+              properties:
+                holder: {type: string}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [canceled]
+                properties:
+                  canceled: {type: boolean, description: "False if it was not waiting."}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}/resize:
+    post:
+      operationId: resize
+      summary: Changes the capacity and the given settings (SEM.RESIZE).
+      parameters:
+        - $ref: "#/components/parameters/key"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [capacity]
+              properties:
+                capacity: {type: integer, format: int64}
+                lease_ms: {type: integer, format: int64, description: "Default lease."}
+                max_lease_ms: {type: integer, format: int64}
+                max_hold_ms: {type: integer, format: int64}
+                quarantine_ms: {type: integer, format: int64}
+                idle_ms: {type: integer, format: int64}
+                group_limit: {type: integer, format: int64}
+                max_waiters: {type: integer, format: int64}
+                rate: {$ref: "#/components/schemas/Rate"}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [capacity, in_use, available]
+                properties:
+                  capacity: {type: integer, format: int64}
+                  in_use: {type: integer, format: int64}
+                  available: {type: integer, format: int64}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}/pause:
+    post:
+      operationId: pause
+      summary: Stops all grants for a while (SEM.PAUSE).
+      parameters:
+        - $ref: "#/components/parameters/key"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [duration_ms]
+              properties:
+                duration_ms: {type: integer, format: int64, description: "0 ends the pause."}
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [paused_ms]
+                properties:
+                  paused_ms: {type: integer, format: int64}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}/holders:
+    get:
+      operationId: listHolders
+      summary: Lists the holders (SEM.HOLDERS).
+      parameters:
+        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/cursor"
+        - $ref: "#/components/parameters/count"
+        - $ref: "#/components/parameters/cached"
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [holders]
+                properties:
+                  holders: {type: array, items: {$ref: "#/components/schemas/Holder"}}
+                  next_cursor: {type: string, description: "Absent on the last page."}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}/waiters:
+    get:
+      operationId: listWaiters
+      summary: Lists the waiters in queue order (SEM.WAITERS).
+      parameters:
+        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/cursor"
+        - $ref: "#/components/parameters/count"
+        - $ref: "#/components/parameters/cached"
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [waiters]
+                properties:
+                  waiters: {type: array, items: {$ref: "#/components/schemas/Waiter"}}
+                  next_cursor: {type: string, description: "Absent on the last page."}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}/groups:
+    get:
+      operationId: listGroups
+      summary: Lists the groups (SEM.GROUPS).
+      parameters:
+        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/cursor"
+        - $ref: "#/components/parameters/count"
+        - $ref: "#/components/parameters/cached"
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [groups]
+                properties:
+                  groups: {type: array, items: {$ref: "#/components/schemas/Group"}}
+                  next_cursor: {type: string, description: "Absent on the last page."}
+        default: {$ref: "#/components/responses/Error"}
+    post:
+      operationId: setGroup
+      summary: Overrides the limit or weight of a group (SEM.GROUP).
+      parameters:
+        - $ref: "#/components/parameters/key"
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [group]
+              properties:
+                group: {type: string}
+                limit: {type: integer, format: int64}
+                weight: {type: integer, format: int64}
+                reset: {type: boolean, description: "Removes the override."}
+      responses:
+        "204": {description: Done.}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{key}/overview:
+    get:
+      operationId: getOverview
+      summary: Returns a semaphore with the first page of each listing.
+      description: A listing is absent if the user may not read it. Groups are also absent if there are none.
+      parameters:
+        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/count"
+        - $ref: "#/components/parameters/cached"
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [semaphore, permissions]
+                properties:
+                  semaphore: {$ref: "#/components/schemas/Semaphore"}
+                  holders: {type: array, items: {$ref: "#/components/schemas/Holder"}}
+                  waiters: {type: array, items: {$ref: "#/components/schemas/Waiter"}}
+                  groups: {type: array, items: {$ref: "#/components/schemas/Group"}}
+                  permissions: {type: array, items: {type: string}, description: "As in whoami."}
+        default: {$ref: "#/components/responses/Error"}
+components:
+  securitySchemes:
+    basic: {type: http, scheme: basic}
+    bearer: {type: http, scheme: bearer, description: "USER:PASSWORD, or the default user's password if it has no colon."}
+  parameters:
+    key: {name: key, in: path, required: true, schema: {type: string}, description: "Percent-encoded, with %2F for a slash."}
+    onKey: {name: key, in: query, schema: {type: string}, description: Limits the permissions to those on this semaphore.}
+    match: {name: match, in: query, schema: {type: string}, description: A Redis glob pattern.}
+    cursor: {name: cursor, in: query, schema: {type: string}, description: The next_cursor of the previous page.}
+    count: {name: count, in: query, schema: {type: integer, minimum: 1}, description: "Page size: 100 by default, capped at 1000."}
+    force: {name: force, in: query, schema: {type: boolean}, description: Deletes even if permits are held.}
+    cached:
+      name: cached
+      in: query
+      schema: {type: boolean}
+      description: Accepts a response that is up to one second old. The Age-Ms header has its age.
+  responses:
+    Error:
+      description: The request failed.
+      headers:
+        Retry-After: {schema: {type: integer}, description: Seconds. Sent with 429 and 503.}
+      content:
+        application/json:
+          schema: {$ref: "#/components/schemas/Error"}
+  schemas:
+    Error:
+      type: object
+      required: [code, message]
+      properties:
+        code: {type: string, description: "As on the Redis port, such as NOSEM."}
+        message: {type: string}
+    Grant:
+      type: object
+      required: [holder, token, slot, slots, lease_ms, replayed]
+      properties:
+        holder: {type: string}
+        token: {type: integer, format: int64, description: "The fencing token."}
+        slot: {type: integer, format: int64, description: "The lowest slot, or -1."}
+        slots: {type: array, items: {$ref: "#/components/schemas/SlotRange"}}
+        lease_ms: {type: integer, format: int64, description: "-1 if it never expires."}
+        replayed: {type: boolean, description: "The holder already had this grant."}
+    SlotRange:
+      type: object
+      required: [first, last]
+      properties:
+        first: {type: integer, format: int64}
+        last: {type: integer, format: int64}
+    Summary:
+      type: object
+      required: [key, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms]
+      properties:
+        key: {type: string}
+        path: {type: string, description: "The URL path. Unlike key, it preserves bytes that are not UTF-8."}
+        capacity: {type: integer, format: int64}
+        in_use: {type: integer, format: int64}
+        available: {type: integer, format: int64}
+        holders: {type: integer, format: int64}
+        waiters: {type: integer, format: int64}
+        oldest_wait_ms: {type: integer, format: int64}
+        paused_ms: {type: integer, format: int64}
+    Semaphore:
+      type: object
+      required: [key, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, excess,
+        quarantined, groups, next_start_ms, last_token, settings, counters]
+      properties:
+        key: {type: string}
+        path: {type: string, description: "The URL path. Unlike key, it preserves bytes that are not UTF-8."}
+        capacity: {type: integer, format: int64}
+        in_use: {type: integer, format: int64}
+        available: {type: integer, format: int64}
+        holders: {type: integer, format: int64}
+        waiters: {type: integer, format: int64}
+        oldest_wait_ms: {type: integer, format: int64}
+        paused_ms: {type: integer, format: int64}
+        excess: {type: integer, format: int64}
+        quarantined: {type: integer, format: int64}
+        groups: {type: integer, format: int64}
+        next_start_ms: {type: integer, format: int64, description: "Until the rate and the pause allow a grant."}
+        last_token: {type: integer, format: int64}
+        settings: {$ref: "#/components/schemas/Settings"}
+        counters: {$ref: "#/components/schemas/Counters"}
+    Settings:
+      type: object
+      properties:
+        lease_ms: {type: integer, format: int64, description: "Default lease."}
+        max_lease_ms: {type: integer, format: int64}
+        max_hold_ms: {type: integer, format: int64}
+        quarantine_ms: {type: integer, format: int64}
+        idle_ms: {type: integer, format: int64}
+        group_limit: {type: integer, format: int64}
+        max_waiters: {type: integer, format: int64}
+        rate: {$ref: "#/components/schemas/Rate"}
+    Rate:
+      type: object
+      required: [permits, period_ms]
+      properties:
+        permits: {type: integer, format: int64}
+        period_ms: {type: integer, format: int64}
+    Counters:
+      type: object
+      required: [grants_immediate, grants_waited, refused, wait_timeouts, releases, renewals, expirations]
+      properties:
+        grants_immediate: {type: integer, format: int64}
+        grants_waited: {type: integer, format: int64}
+        refused: {type: integer, format: int64}
+        wait_timeouts: {type: integer, format: int64}
+        releases: {type: integer, format: int64}
+        renewals: {type: integer, format: int64}
+        expirations: {type: integer, format: int64}
+    Holder:
+      type: object
+      required: [holder, token, slot, permits, lease_ms, held_ms, label, group]
+      properties:
+        holder: {type: string}
+        token: {type: integer, format: int64}
+        slot: {type: integer, format: int64}
+        permits: {type: integer, format: int64}
+        lease_ms: {type: integer, format: int64, description: "The remaining time, or -1 if it never expires."}
+        held_ms: {type: integer, format: int64}
+        label: {type: string}
+        group: {type: string}
+    Waiter:
+      type: object
+      required: [holder, permits, waited_ms, remaining_ms, label, group]
+      properties:
+        holder: {type: string}
+        permits: {type: integer, format: int64}
+        waited_ms: {type: integer, format: int64}
+        remaining_ms: {type: integer, format: int64}
+        label: {type: string}
+        group: {type: string}
+    Group:
+      type: object
+      required: [group, in_use, waiters, limit, weight]
+      properties:
+        group: {type: string}
+        in_use: {type: integer, format: int64}
+        waiters: {type: integer, format: int64}
+        limit: {type: integer, format: int64, description: "-1 for none."}
+        weight: {type: integer, format: int64}
+    Node:
+      type: object
+      required: [id, label, address, role, voter, self, client_address, applied_index]
+      properties:
+        id: {type: string}
+        label: {type: string}
+        address: {type: string}
+        role: {type: string, description: "leader, follower, candidate, unreachable or unknown."}
+        voter: {type: boolean}
+        self: {type: boolean}
+        client_address: {type: string}
+        applied_index: {type: integer, format: int64, description: "-1 if unknown."}
