@@ -27,11 +27,15 @@ func nodeCommand() *command {
 	}}
 }
 
-func handleNodeList(c *conn, _ []string) (any, error) {
-	if c.server.cfg.Members == nil {
+func (s *Server) listNodes() ([]Member, error) {
+	if s.cfg.Members == nil {
 		return nil, errNoMembers
 	}
-	members, err := c.server.cfg.Members.List()
+	return s.cfg.Members.List()
+}
+
+func handleNodeList(c *conn, _ []string) (any, error) {
+	members, err := c.server.listNodes()
 	var reply array
 	for _, m := range members {
 		// Add new fields at the end, because some clients read them by position.

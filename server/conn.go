@@ -73,7 +73,6 @@ type clientInfo struct {
 func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
 	c := &conn{
 		server:     s,
-		id:         s.lastConnID.Add(1),
 		raw:        raw,
 		remoteAddr: formatAddr(raw.RemoteAddr()),
 		localAddr:  formatAddr(raw.LocalAddr()),

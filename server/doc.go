@@ -18,6 +18,8 @@
 // Other commands do not use the backend. They have a handler in one of the cmd_*.go files. Of Redis's own
 // commands, the server implements those that client libraries and redis-cli send, with Redis's error texts.
 //
+// The HTTP API takes the same path from dispatch.go to wait.go, through a [Session].
+//
 // # Disconnects
 //
 // A permit that is granted to a disconnected client would be lost until its lease expires. So the server

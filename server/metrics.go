@@ -1,6 +1,7 @@
 package server
 
 import (
+	"errors"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -58,7 +59,7 @@ func NewMetrics(reg prometheus.Registerer) *Metrics {
 	}
 }
 
-// countImmediate counts the reply to a request that did not wait. Errors are counted in writeError.
+// countImmediate counts the reply to a request that did not wait. Errors are counted in countError.
 func (m *Metrics) countImmediate(request semaphore.Request, reply semaphore.Reply) {
 	n, _ := reply.Value.(semaphore.Number)
 	switch request.(type) {
@@ -94,6 +95,16 @@ func (m *Metrics) countAcquire(reply semaphore.Reply, newGrants prometheus.Count
 	case reply.Err == nil:
 		m.errors.WithLabelValues("NULL").Inc()
 	}
+}
+
+// countError counts an error reply, and returns it as the client sees it. An error without a code gets ERR.
+func (m *Metrics) countError(err error) error {
+	var e *semaphore.Error
+	if !errors.As(err, &e) {
+		e = &semaphore.Error{Code: semaphore.CodeInvalid, Message: err.Error()}
+	}
+	m.errors.WithLabelValues(string(e.Code)).Inc()
+	return e
 }
 
 // metricValue reads a counter or a gauge.

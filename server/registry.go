@@ -86,6 +86,17 @@ func (s *Server) connByID(id uint64) *conn {
 	return s.conns[id]
 }
 
+// addTask makes Shutdown wait for a call of s.wg.Done. It returns false if the server is already shutting down.
+func (s *Server) addTask() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.shuttingDown() {
+		return false
+	}
+	s.wg.Add(1)
+	return true
+}
+
 // addListener registers l for Shutdown. It returns false if the server is already shutting down.
 func (s *Server) addListener(l net.Listener) bool {
 	s.mu.Lock()

@@ -36,7 +36,7 @@ func (c *conn) writeReply(call *call, reply semaphore.Reply) {
 	case *semaphore.HolderPage:
 		c.writePageHeader(v.Next, len(v.Rows))
 		for _, r := range v.Rows {
-			c.out.value(array{r.Holder, r.Token, r.Slot, r.Permits, leaseMillis(r.Remaining), r.Held.Milliseconds(), r.Client, r.Group})
+			c.out.value(array{r.Holder, r.Token, r.Slot, r.Permits, LeaseMillis(r.Remaining), r.Held.Milliseconds(), r.Client, r.Group})
 		}
 	case *semaphore.WaiterPage:
 		c.writePageHeader(v.Next, len(v.Rows))
@@ -62,7 +62,7 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant) {
 	w.bulk(g.Holder)
 	w.integer(g.Token)
 	w.integer(g.Slot())
-	w.integer(leaseMillis(g.Lease))
+	w.integer(LeaseMillis(g.Lease))
 	w.integer(oneIf(g.Replayed))
 	if call.withSlots {
 		w.arrayHeader(len(g.Slots))
@@ -78,15 +78,8 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant) {
 	}
 }
 
-// writeError encodes and counts an error. An error without a code gets the code ERR.
-func (c *conn) writeError(err error) {
-	var e *semaphore.Error
-	if !errors.As(err, &e) {
-		e = &semaphore.Error{Code: semaphore.CodeInvalid, Message: err.Error()}
-	}
-	c.server.metrics.errors.WithLabelValues(string(e.Code)).Inc()
-	c.out.error(e.Error())
-}
+// writeError encodes and counts an error.
+func (c *conn) writeError(err error) { c.out.error(c.server.metrics.countError(err).Error()) }
 
 // backendError marks an error without a code as UNCERTAIN. It comes from a bug, so the request may have been applied.
 func backendError(err error) error {
@@ -138,14 +131,18 @@ func (c *conn) writeInfo(i *semaphore.Info) {
 	})
 }
 
-// writeKeys encodes the keys that match and that the user may read.
-func (c *conn) writeKeys(page *semaphore.KeyPage, match *glob.Glob) {
-	var keys []string
+// visibleKeys returns the keys that match and that the user may read.
+func (c *conn) visibleKeys(page *semaphore.KeyPage, match *glob.Glob) (keys []string) {
 	for _, key := range page.Keys {
 		if (match == nil || match.Match(key)) && c.user.CanAccessKey([]byte(key), acl.Read) {
 			keys = append(keys, key)
 		}
 	}
+	return keys
+}
+
+func (c *conn) writeKeys(page *semaphore.KeyPage, match *glob.Glob) {
+	keys := c.visibleKeys(page, match)
 	c.writePageHeader(page.Next, len(keys))
 	for _, key := range keys {
 		c.out.bulk(key)
@@ -159,8 +156,8 @@ func (c *conn) writePageHeader(cursor uint64, rows int) {
 	c.out.arrayHeader(rows)
 }
 
-// leaseMillis rounds a lease down, so that clients never overestimate it. The minimum is 1, because 0 means expired.
-func leaseMillis(d time.Duration) int64 {
+// LeaseMillis rounds a lease down, so that clients never overestimate it. The minimum is 1, because 0 means expired.
+func LeaseMillis(d time.Duration) int64 {
 	if d == semaphore.Persist {
 		return -1
 	}

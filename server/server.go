@@ -41,7 +41,7 @@ type Server struct {
 	loginLog   logLimiter
 
 	shutdown chan struct{}  // closed by Shutdown, with mu held
-	wg       sync.WaitGroup // counts listeners and connections
+	wg       sync.WaitGroup // counts listeners, connections and calls of Session.Do
 
 	mu         sync.Mutex // guards the fields below
 	listeners  map[net.Listener]struct{}
@@ -133,6 +133,7 @@ func (s *Server) ServeConn(raw net.Conn) {
 // accept registers a connection, or rejects it and returns nil.
 func (s *Server) accept(raw net.Conn, tlsConfig *tls.Config) *conn {
 	c := s.newConn(raw, tlsConfig)
+	c.id = s.lastConnID.Add(1)
 	err := s.register(c)
 	if err == nil {
 		enableKeepAlive(raw)

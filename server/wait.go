@@ -18,25 +18,10 @@ type blockedCall struct {
 func (c *conn) waitForGrant(call call, waiting *semaphore.Waiting) {
 	c.flush()
 	c.releaseBuffers()
-	metrics := c.server.metrics
 	connected, stopWatching := c.watchDisconnect()
-
-	metrics.waiting.Inc()
-	reply := c.awaitReply(connected, &call, waiting)
-	metrics.waiting.Dec()
-
-	// A grant can arrive just after the user has lost its permission.
-	if grant, ok := reply.Value.(*semaphore.Grant); ok {
-		if err := c.recheckPermission(&call); err != nil {
-			c.revoke(call.request.Semaphore(), grant, false)
-			reply = semaphore.Reply{Err: err}
-		}
-	}
-	metrics.countWaited(reply, time.Since(c.blocked.Swap(nil).since))
-
+	reply := c.awaitGrant(connected, &call, waiting)
 	switch {
 	case connected.Err() != nil:
-		metrics.hangups.Inc()
 		stopWatching() // records the disconnect, so that flush revokes a grant
 	case c.peek != nil:
 		stopWatching() // with TLS, flush reads from the connection
@@ -45,6 +30,27 @@ func (c *conn) waitForGrant(call call, waiting *semaphore.Waiting) {
 	}
 	c.writeReply(&call, reply)
 	c.flush()
+}
+
+// awaitGrant blocks until a queued Acquire has a reply, and counts it. It clears c.blocked, which must be set.
+func (c *conn) awaitGrant(connected context.Context, call *call, waiting *semaphore.Waiting) semaphore.Reply {
+	metrics := c.server.metrics
+	metrics.waiting.Inc()
+	reply := c.awaitReply(connected, call, waiting)
+	metrics.waiting.Dec()
+
+	// A grant can arrive just after the user has lost its permission.
+	if grant, ok := reply.Value.(*semaphore.Grant); ok {
+		if err := c.recheckPermission(call); err != nil {
+			c.revoke(call.request.Semaphore(), grant, false)
+			reply = semaphore.Reply{Err: err}
+		}
+	}
+	metrics.countWaited(reply, time.Since(c.blocked.Swap(nil).since))
+	if connected.Err() != nil {
+		metrics.hangups.Inc()
+	}
+	return reply
 }
 
 // awaitReply returns the backend's reply, or ends the wait early. After a disconnect or a shutdown, the client
