@@ -64,7 +64,8 @@ linters:
         httpapi:
           files: ["**/httpapi/*.go", "!$test"]
           deny:
-            - { pkg: "github.com/semserver/semserver", desc: "httpapi declares the interfaces that it needs" }
+            - { pkg: "github.com/semserver/semserver/cluster", desc: "httpapi reaches backends only through server.Session" }
+            - { pkg: "github.com/semserver/semserver/redisbackend", desc: "httpapi reaches backends only through server.Session" }
     errcheck:
       exclude-functions:
         # Not actionable: the next read or write reports a broken connection.

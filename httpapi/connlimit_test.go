@@ -32,16 +32,14 @@ func (e *slowBackend) Ready() error {
 }
 
 func newLimited(e interface{ Ready() error }, limit int) *Server {
-	s := New(e.Ready, prometheus.NewRegistry(), slog.New(slog.DiscardHandler))
-	s.conns.limit = limit
-	return s
+	return New(Config{Ready: e.Ready, Metrics: prometheus.NewRegistry(), Logger: slog.New(slog.DiscardHandler), MaxConns: limit})
 }
 
 // send sends a request and returns its connection.
 func send(t *testing.T, addr, path string) net.Conn {
 	t.Helper()
 	c := dial(t, addr)
-	if _, err := fmt.Fprintf(c, "GET %s HTTP/1.1\r\nHost: x\r\n\r\n", path); err != nil {
+	if _, err := fmt.Fprintf(c, "GET %s HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n", path); err != nil {
 		t.Fatal(err)
 	}
 	return c
@@ -72,16 +70,6 @@ func wantClosed(t *testing.T, c net.Conn) {
 	}
 }
 
-func TestConnectionServesOneRequest(t *testing.T) {
-	addr := serve(t, newServer(&backend{}, prometheus.NewRegistry()))
-
-	got, err := status(send(t, addr, "/livez"))
-
-	if got != 200 || err != nil {
-		t.Errorf("got %d, %v, want 200", got, err)
-	}
-}
-
 func TestIdleConnectionsDoNotBlockProbes(t *testing.T) {
 	const limit = 4
 	addr := serve(t, newLimited(&backend{}, limit))
@@ -101,26 +89,6 @@ func TestIdleConnectionsDoNotBlockProbes(t *testing.T) {
 	}
 
 	wantClosed(t, idle[0])
-}
-
-func TestNewConnectionIsClosedIfAllOthersAreActive(t *testing.T) {
-	e := newSlowBackend()
-	addr := serve(t, newLimited(e, 2))
-	first, second := send(t, addr, "/readyz"), send(t, addr, "/readyz")
-	<-e.called
-	<-e.called
-
-	wantClosed(t, dial(t, addr))
-
-	close(e.unblock)
-	for _, c := range []net.Conn{first, second} {
-		if got, err := status(c); got != 200 || err != nil {
-			t.Errorf("active request: got %d, %v, want 200", got, err)
-		}
-	}
-	if got, err := status(send(t, addr, "/readyz")); got != 200 || err != nil {
-		t.Errorf("below the limit: got %d, %v, want 200", got, err)
-	}
 }
 
 func TestShutdownDoesNotWaitForIdleConnections(t *testing.T) {
@@ -156,5 +124,5 @@ func TestShutdownClosesSlowRequestsAtTheDeadline(t *testing.T) {
 func (l *connLimit) length() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.open)
+	return len(l.elements)
 }

@@ -1,61 +1,105 @@
 package httpapi
 
 import (
+	"container/list"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
+	"log"
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/semserver/semserver/server"
 )
 
-// These limits suit probes and scrapers, which send few and small requests.
 const (
-	maxHeaderBytes    = 8 << 10
-	maxScrapes        = 4 // concurrent; further scrapes get 503
+	maxHeaderBytes    = 16 << 10
+	maxBodyBytes      = 32 << 10 // fits the longest acquire, even with every byte escaped
 	readHeaderTimeout = 5 * time.Second
 	readTimeout       = 10 * time.Second
 	writeTimeout      = 30 * time.Second
+	idleTimeout       = 2 * time.Minute
 )
 
-// MaxConns is the maximum number of open connections. Each connection serves one request.
-const MaxConns = 256
+// DefaultMaxConns is the value for Config.MaxConns if file descriptors are plentiful.
+const DefaultMaxConns = 4096
 
-// Server serves probes and metrics. It is safe for concurrent use.
-type Server struct {
-	ready    func() error
-	draining atomic.Bool
-	conns    connLimit
-	http     http.Server
+// Config configures a Server.
+type Config struct {
+	// Ready returns nil while the backend can execute requests, and otherwise the reason. It is called
+	// concurrently and must not block.
+	Ready   func() error
+	Metrics prometheus.Gatherer
+	Logger  *slog.Logger
+	// MaxConns limits the open connections. Half of them can be long polls.
+	MaxConns int
+	// Protected defends users without a password against DNS rebinding.
+	Protected bool
+	// RequireTLS rejects API requests on unencrypted connections. Probes and metrics are exempt.
+	RequireTLS bool
 }
 
-// New returns a server. ready returns nil while the backend can execute requests, and otherwise the reason. It is
-// called concurrently and must not block.
-func New(ready func() error, metrics prometheus.Gatherer, log *slog.Logger) *Server {
-	s := &Server{ready: ready, conns: connLimit{limit: MaxConns, open: make(map[net.Conn]struct{})}}
-	errorLog := slog.NewLogLogger(log.Handler(), slog.LevelWarn)
+// Server serves the API, the console, probes and metrics. It is safe for concurrent use.
+type Server struct {
+	cfg            Config
+	commands       atomic.Pointer[server.Server] // nil until Attach
+	draining       atomic.Bool
+	conns          connLimit
+	cache          cache
+	reads, scrapes limiter
+	crossOrigin    http.CrossOriginProtection
+	http           http.Server
+}
+
+// New returns a server. Probes and metrics work at once, and the API after Attach.
+func New(cfg Config) *Server {
+	s := &Server{
+		cfg: cfg, reads: newLimiter(), scrapes: newLimiter(),
+		conns: connLimit{limit: cfg.MaxConns, elements: map[net.Conn]*list.Element{}},
+	}
 	s.http = http.Server{
-		Handler: s.routes(promhttp.HandlerFor(metrics, promhttp.HandlerOpts{
-			ErrorLog:            errorLog,
-			ErrorHandling:       promhttp.ContinueOnError,
-			MaxRequestsInFlight: maxScrapes,
-			Timeout:             writeTimeout - time.Second,
-		})),
+		Handler:           s.routes(),
 		ReadHeaderTimeout: readHeaderTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,
+		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
-		ErrorLog:          errorLog,
+		ErrorLog:          log.New(errorLog{cfg.Logger}, "", 0),
 		ConnState:         s.conns.track,
+		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
 	}
-	s.http.SetKeepAlivesEnabled(false)
 	return s
+}
+
+// errorLog receives the messages of net/http. Anyone can cause a failed handshake, so that is not a warning.
+type errorLog struct{ *slog.Logger }
+
+func (l errorLog) Write(line []byte) (int, error) {
+	if text := strings.TrimSpace(string(line)); strings.Contains(text, "TLS handshake error") {
+		l.Debug(text)
+	} else {
+		l.Warn(text)
+	}
+	return len(line), nil
+}
+
+// Attach sets the server that runs the API's commands. Its Shutdown answers the long polls.
+func (s *Server) Attach(commands *server.Server) { s.commands.Store(commands) }
+
+// ServeTLS is like Serve, but uses TLS. It calls config for each connection. The configuration must not offer
+// HTTP/2, because the limits assume one request at a time per connection.
+func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
+	return s.Serve(tls.NewListener(l, &tls.Config{
+		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return config(), nil },
+	}))
 }
 
 // Serve accepts connections on l and closes l when it returns. It returns nil after Shutdown.
@@ -82,9 +126,10 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	return nil
 }
 
-func (s *Server) routes(metrics http.Handler) http.Handler {
+func (s *Server) routes() http.Handler {
 	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", metrics)
+	mux.Handle("/v1/", s.apiRoutes())
+	mux.HandleFunc("GET /metrics", s.serveMetrics)
 	mux.Handle("GET /livez", probe(func() error { return nil }))
 	mux.Handle("GET /readyz", probe(s.checkReady))
 	return mux
@@ -96,7 +141,7 @@ func (s *Server) checkReady() error {
 	if s.draining.Load() {
 		return errDraining
 	}
-	return s.ready()
+	return s.cfg.Ready()
 }
 
 // probe returns a handler that responds with 200 if check succeeds, and otherwise with 503 and the error.

@@ -24,7 +24,7 @@ type backend struct{ err error }
 func (e *backend) Ready() error { return e.err }
 
 func newServer(e *backend, g prometheus.Gatherer) *Server {
-	return New(e.Ready, g, slog.New(slog.DiscardHandler))
+	return New(Config{Ready: e.Ready, Metrics: g, Logger: slog.New(slog.DiscardHandler), MaxConns: DefaultMaxConns})
 }
 
 func get(t *testing.T, s *Server, method, path string) (status int, body string, header http.Header) {

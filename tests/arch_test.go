@@ -37,7 +37,7 @@ var allowedImports = map[string][]string{
 	"redisbackend/conn":   {"github.com/redis/go-redis"},
 	"server":              {"/internal/glob", "/internal/filewatch", "/semaphore", "/server/acl", "github.com/tidwall/redcon", "github.com/prometheus", "golang.org/x/sys"},
 	"server/acl":          {"/internal/glob"},
-	"httpapi":             {"github.com/prometheus/client_golang"},
+	"httpapi":             {"/httpapi/console", "/semaphore", "/server", "/server/acl", "github.com/prometheus"},
 	"client":              {"/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"cmd/semserver": {
 		"/httpapi", "/cluster", "/cluster/transport", "/internal/certreload", "/internal/version", "/redisbackend", "/redisbackend/conn", "/semaphore", "/server",

@@ -24,8 +24,8 @@ var errStarting = errors.New("the server is starting")
 
 // app is a running server.
 type app struct {
-	cfg                  *config
-	tcp, tls, unix, http *listener
+	cfg                         *config
+	tcp, tls, unix, http, https *listener
 
 	api     *httpapi.Server
 	backend backend
@@ -40,10 +40,11 @@ type app struct {
 func newApp(cfg *config) *app {
 	return &app{
 		cfg: cfg, failed: make(chan error, 1),
-		tcp:  &listener{flag: "--listen", network: "tcp", addr: cfg.listen},
-		tls:  &listener{flag: "--tls-listen", network: "tcp", addr: cfg.tlsListen},
-		unix: &listener{flag: "--unix", network: "unix", addr: cfg.unix},
-		http: &listener{flag: "--http", network: "tcp", addr: cfg.http},
+		tcp:   &listener{flag: "--listen", network: "tcp", addr: cfg.listen},
+		tls:   &listener{flag: "--tls-listen", network: "tcp", addr: cfg.tlsListen},
+		unix:  &listener{flag: "--unix", network: "unix", addr: cfg.unix},
+		http:  &listener{flag: "--http", network: "tcp", addr: cfg.http},
+		https: &listener{flag: "--https", network: "tcp", addr: cfg.https},
 	}
 }
 
@@ -61,11 +62,16 @@ func start(cfg *config) (*app, error) {
 func (a *app) open() (err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	registry := httpapi.NewRegistry(version.Name())
-	a.api, a.cancel = httpapi.New(a.ready, registry, a.cfg.log), cancel
-	if err := cmp.Or(a.http.bind(), a.tcp.checkFree(), a.tls.checkFree(), a.unix.checkFree()); err != nil {
+	a.cancel = cancel
+	a.api = httpapi.New(httpapi.Config{
+		Ready: a.ready, Metrics: registry, Logger: a.cfg.log,
+		MaxConns: a.cfg.maxHTTPConns, Protected: a.cfg.server.Protected, RequireTLS: a.cfg.cert != nil,
+	})
+	if err := cmp.Or(a.http.bind(), a.https.bind(), a.tcp.checkFree(), a.tls.checkFree(), a.unix.checkFree()); err != nil {
 		return err
 	}
 	a.serve(a.http, a.api.Serve)
+	a.serve(a.https, func(l net.Listener) error { return a.api.ServeTLS(l, a.cfg.tlsConfig) })
 	if cert := a.cfg.cert; cert != nil {
 		registry.MustRegister(expiryGauge(cert))
 		a.wg.Go(func() { cert.Watch(ctx) })
@@ -83,6 +89,7 @@ func (a *app) open() (err error) {
 	}
 	cfg.Metrics, cfg.Ready = server.NewMetrics(registry), a.backend.Ready
 	a.server = server.New(a.backend, cfg)
+	a.api.Attach(a.server)
 	a.started.Store(true)
 	a.wg.Go(a.server.WatchUsers)
 	for _, l := range []*listener{a.tcp, a.tls, a.unix} {
@@ -152,7 +159,7 @@ func (a *app) run(ctx context.Context) error {
 func (a *app) logReady() {
 	c := a.cfg
 	log := c.log.With("listen", a.tcp.String(), "tls", a.tlsListener().String(), "unix", a.unix.String(),
-		"http", a.http.String(), "version", version.Name())
+		"http", a.http.String(), "https", a.https.String(), "version", version.Name())
 	if c.redisMode() {
 		log.Info("ready", "redis", c.redis.Redis.Target.String())
 	} else {
@@ -181,7 +188,7 @@ func (a *app) shutdown() (err error) {
 	httpCtx, cancelHTTP := context.WithTimeout(context.Background(), httpShutdownTimeout)
 	defer cancelHTTP()
 	err = errors.Join(err, a.api.Shutdown(httpCtx))
-	for _, l := range []*listener{a.tcp, a.tls, a.unix, a.http} {
+	for _, l := range []*listener{a.tcp, a.tls, a.unix, a.http, a.https} {
 		l.unbind()
 	}
 	a.cancel()

@@ -33,7 +33,9 @@ type config struct {
 	help, version                     bool
 	file                              string
 	logFormat, logLevel               string
-	listen, tlsListen, unix, http     string
+	listen, tlsListen, unix           string
+	http, https                       string
+	maxHTTPConns                      int // set by capClients
 	passwordFile, aclFile, secretFile string
 	tls                               certreload.Files
 	redisURL                          string
@@ -121,7 +123,8 @@ func (c *config) checkAddresses() error {
 	}
 	usedBy := map[string]string{}
 	for _, a := range []struct{ flag, addr string }{
-		{"--listen", c.listen}, {"--tls-listen", c.tlsListen}, {"--http", c.http}, {"--peer-listen", c.cluster.PeerListen},
+		{"--listen", c.listen}, {"--tls-listen", c.tlsListen}, {"--http", c.http}, {"--https", c.https},
+		{"--peer-listen", c.cluster.PeerListen},
 	} {
 		if other := usedBy[a.addr]; other != "" && a.addr != "" && !strings.HasSuffix(a.addr, ":0") {
 			return fmt.Errorf("%s and %s are both %s", other, a.flag, a.addr)

@@ -10,9 +10,13 @@ import (
 const spareFiles = 100
 
 // capClients lowers --max-clients to fit the limit on open files, so that a flood of clients cannot keep the
-// storage from opening a file. A limit of 0 means unknown.
+// storage from opening a file. HTTP gets at most an eighth of the files. A limit of 0 means unknown.
 func (c *config) capClients(limit uint64) {
-	reserved := spareFiles + httpapi.MaxConns
+	c.maxHTTPConns = httpapi.DefaultMaxConns
+	if limit > 0 {
+		c.maxHTTPConns = int(min(httpapi.DefaultMaxConns, max(1, limit/8)))
+	}
+	reserved := spareFiles + c.maxHTTPConns
 	if c.cluster.PeerListen != "" {
 		reserved += transport.DefaultMaxConns
 	}

@@ -13,7 +13,7 @@ import (
 // loadCertificate loads the certificate for client connections, if TLS is configured.
 func (c *config) loadCertificate() (err error) {
 	switch {
-	case c.tls == certreload.Files{} && c.tlsListen == "":
+	case c.tls == certreload.Files{} && c.tlsListen == "" && c.https == "":
 		return nil
 	case c.tls.Certificate == "" || c.tls.Key == "":
 		return errors.New("TLS requires both --tls-cert and --tls-key")

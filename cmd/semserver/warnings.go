@@ -28,7 +28,7 @@ func (a *app) logWarnings() {
 		}
 	}
 	const fix = "set --password-file, --acl-file or --tls-client-ca"
-	for _, l := range []*listener{a.tcp, a.tls} {
+	for _, l := range []*listener{a.tcp, a.tls, a.apiListener()} {
 		switch {
 		case !l.remote() || a.requiresAuth(l):
 		case c.server.Protected:
@@ -39,8 +39,16 @@ func (a *app) logWarnings() {
 	}
 }
 
+// apiListener returns the listener on which the JSON API accepts requests.
+func (a *app) apiListener() *listener {
+	if a.cfg.cert != nil {
+		return a.https
+	}
+	return a.http
+}
+
 // requiresAuth reports whether clients of l need a password or a certificate.
 func (a *app) requiresAuth(l *listener) bool {
 	users := a.cfg.server.Users
-	return users != nil && !users.AllowsAnonymous() || l == a.tlsListener() && a.cfg.tls.CA != ""
+	return users != nil && !users.AllowsAnonymous() || (l == a.tlsListener() || l == a.https) && a.cfg.tls.CA != ""
 }

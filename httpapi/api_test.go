@@ -1,0 +1,294 @@
+package httpapi
+
+import (
+	"bufio"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semservertest"
+	"github.com/semserver/semserver/server"
+)
+
+const (
+	sem   = "/v1/semaphores/s"
+	users = "user default on >secret ~* +@all\nuser viewer on >a:b ~s +@read\n"
+	admin = "Authorization: Bearer secret"
+	view  = "Authorization: Bearer viewer:a:b"
+)
+
+// fixture is an API server with an in-memory backend and a limit of 8 connections.
+type fixture struct {
+	*testing.T
+	semaphore.Backend
+	addr, aclFile string
+	commands      *server.Server
+	afterDo       atomic.Pointer[func()]
+}
+
+func (f *fixture) Do(requests []semaphore.Request) []semaphore.Reply {
+	if hook := f.afterDo.Swap(nil); hook != nil {
+		defer (*hook)()
+	}
+	return f.Backend.Do(requests)
+}
+
+// newFixture creates the semaphores s and t, each with one permit.
+func newFixture(t *testing.T, acl string) *fixture {
+	t.Helper()
+	cfg := server.DefaultConfig()
+	cfg.Logger = slog.New(slog.DiscardHandler)
+	f := &fixture{T: t, Backend: semservertest.NewBackend(t, cfg.Limits), aclFile: filepath.Join(t.TempDir(), "acl")}
+	if acl != "" {
+		os.WriteFile(f.aclFile, []byte(acl), 0o600)
+		var err error
+		if cfg.Users, err = server.OpenUsers(f.aclFile); err != nil {
+			t.Fatal(err)
+		}
+	}
+	registry := NewRegistry("test")
+	for _, key := range []string{"s", "t"} {
+		f.Do([]semaphore.Request{semaphore.Create{Key: key, Capacity: 1}})
+		registry.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "usage", ConstLabels: prometheus.Labels{"semaphore": key}}))
+	}
+	cfg.Metrics = server.NewMetrics(registry)
+	s := New(Config{Ready: new(backend).Ready, Metrics: registry, Logger: cfg.Logger, MaxConns: 8, Protected: true})
+	f.commands = server.New(f, cfg)
+	s.Attach(f.commands)
+	f.addr = serve(t, s)
+	t.Cleanup(func() { f.commands.Shutdown(context.Background()) })
+	return f
+}
+
+// exchange is a request on its own connection.
+type exchange struct {
+	net.Conn
+	t    *testing.T
+	line string
+}
+
+// send sends a request, given as "METHOD path [body]".
+func (f *fixture) send(line string, headers ...string) exchange {
+	c, parts := dial(f.T, f.addr), append(strings.SplitN(line, " ", 3), "")
+	c.SetDeadline(time.Now().Add(testutil.Timeout))
+	headers = append(headers, fmt.Sprint("Content-Length: ", len(parts[2])))
+	fmt.Fprintf(c, "%s %s HTTP/1.0\r\n%s\r\n\r\n%s", parts[0], parts[1], strings.Join(headers, "\r\n"), parts[2])
+	return exchange{c, f.T, fmt.Sprintf("%.100s %q", line, headers)}
+}
+
+// read returns the response's status, and its headers and body as text.
+func (e exchange) read() (int, string) {
+	e.t.Helper()
+	var text strings.Builder
+	r, err := http.ReadResponse(bufio.NewReader(io.TeeReader(e, &text)), nil)
+	if err != nil {
+		e.t.Fatalf("%s: %v", e.line, err)
+	}
+	io.Copy(io.Discard, r.Body)
+	return r.StatusCode, text.String()
+}
+
+// want checks that the response contains the parts, except those that start with "!".
+func (e exchange) want(status int, parts ...string) {
+	e.t.Helper()
+	got, text := e.read()
+	ok := got == status
+	for _, part := range parts {
+		part, absent := strings.CutPrefix(part, "!")
+		ok = ok && strings.Contains(text, part) != absent
+	}
+	if !ok {
+		e.t.Errorf("%s: got %s\nwant %d with %q", e.line, text, status, parts)
+	}
+}
+
+func (f *fixture) awaitUsage(inUse, waiters int64) {
+	f.Helper()
+	testutil.Until(f.T, fmt.Sprintf("%d in use and %d waiting", inUse, waiters), func() bool {
+		info := f.Backend.Do([]semaphore.Request{semaphore.Inspect{Key: "s"}})[0].Value.(*semaphore.Info)
+		return info.InUse == inUse && info.Waiters == waiters
+	})
+}
+
+// queue lets the holder h take the permit, and queues the holders w0, w1 and so on.
+func (f *fixture) queue(n int64) (polls []exchange) {
+	f.Helper()
+	f.send("POST "+sem+`/acquire {"holder":"h","persist":true}`, admin).want(200)
+	for i := range n {
+		polls = append(polls, f.send(fmt.Sprintf(`POST %s/acquire {"holder":"w%d","wait_ms":600000}`, sem, i), admin))
+		f.awaitUsage(1, i+1)
+	}
+	return polls
+}
+
+func TestBadRequestsChangeNothing(t *testing.T) {
+	f := newFixture(t, "")
+	for request, message := range map[string]string{
+		`/acquire {"wait":1}`:                             "unknown field",
+		`/acquire {"permits":"1"}`:                        "must be an integer",
+		`/acquire {"permits":0}`:                          "PERMITS must be",
+		`/acquire {"holder":1}`:                           "must be a string",
+		`/acquire {"fresh":1}`:                            "true or false",
+		`/acquire {} {}`:                                  "JSON object",
+		`/acquire?wait_ms=1`:                              "unknown query parameter",
+		`/release {}`:                                     "is required",
+		`/resize {"capacity":2,"rate":{}}`:                "period_ms",
+		"/acquire {}" + strings.Repeat(" ", maxBodyBytes): "longer than",
+	} {
+		f.send("POST "+sem+request).want(400, `"ERR"`, message)
+	}
+	f.send("DELETE "+sem+"?force=yes").want(400, "true or false")
+	f.send("DELETE "+sem+` {"force":true}`).want(400, "no body")
+	f.send("GET "+sem+"/acquire").want(404, "NOROUTE")
+	f.send("GET "+sem).want(200, `"in_use":0`, `"capacity":1`)
+}
+
+func TestKeysCanContainAnyBytes(t *testing.T) {
+	f := newFixture(t, "")
+	for escaped, key := range map[string]string{"a%2Fholders": "a/holders", "%2Fa%2F%2F..": "/a//..", "%2E%2E": "..", "%FF%00%20%3F": "\xff\x00 ?"} {
+		f.Do([]semaphore.Request{semaphore.Create{Key: key, Capacity: 7}})
+		f.send("GET /v1/semaphores/"+escaped).want(200, `"capacity":7`)
+	}
+	f.send("GET /v1/semaphores").want(200, "/v1/semaphores/%FF%00%20%3F")
+}
+
+func TestUsersAndPermissions(t *testing.T) {
+	f := newFixture(t, users)
+	f.send("GET "+sem).want(401, "NOAUTH", "Basic realm")
+	f.send("GET "+sem, "X-Requested-With: x").want(401, "!Basic realm")
+	f.send("GET "+sem, "Authorization: Digest x").want(401)
+	f.send("GET "+sem, "Authorization: Bearer wrong").want(401, "WRONGPASS")
+	f.send("GET "+sem, "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte("viewer:a:b"))).want(200)
+	f.send("POST "+sem+"/acquire", view).want(403, "NOPERM")
+	f.send("GET /v1/semaphores/t/overview", view).want(403)
+	f.send("GET /v1/nodes", view).want(403)
+	f.send("GET /v1/semaphores?cached=true", admin).want(200, `"key":"t"`)
+	f.send("GET /v1/semaphores?cached=true", view).want(200, `"key":"s"`, `!"key":"t"`)
+	f.send("GET /v1/whoami", admin).want(200, "sem.delete|force", "sem.node|list")
+	f.send("GET /v1/whoami", view).want(200, "viewer", "sem.info", "!sem.release")
+	f.send("GET /v1/whoami?key=t", view).want(200, "!sem.info")
+	f.send("GET /readyz").want(200)
+}
+
+func TestMetricsHideSemaphoresThatTheUserCannotRead(t *testing.T) {
+	f := newFixture(t, users)
+	f.send("GET /metrics").want(200, "semserver_build", "!semaphore=")
+	f.send("GET /metrics", view).want(200, `semaphore="s"`, `!semaphore="t"`)
+	f.send("GET /metrics", admin).want(200, `semaphore="t"`)
+	f.send("GET /metrics", "Authorization: Bearer wrong").want(401)
+}
+
+func TestWebPagesCannotUseAServerWithoutPassword(t *testing.T) {
+	f := newFixture(t, "")
+	f.send("POST "+sem+"/acquire", "Sec-Fetch-Site: cross-site").want(403)
+	f.send("POST "+sem+"/acquire", "Host: localhost", "Origin: http://evil.example").want(403)
+	f.send("GET "+sem, "Host: evil.example").want(403)
+	f.send("GET "+sem, "Host: evil.example", "Authorization: Bearer anything").want(403)
+	f.send("GET /metrics", "Host: evil.example").want(200, "!semaphore=")
+	f.send("GET "+sem, "Host: [::1]:1").want(200, `"in_use":0`)
+	f.send("POST "+sem+"/acquire", "Host: localhost:1", "Origin: http://localhost:1").want(200)
+}
+
+// remoteConn appears to come from another machine.
+type remoteConn struct{ net.Conn }
+
+func (remoteConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, 1)} }
+
+func TestRemoteClientsNeedAPassword(t *testing.T) {
+	for acl, want := range map[string]string{"": "DENIED", users: "<nil>"} {
+		f := newFixture(t, acl)
+		_, err := f.commands.Login(remoteConn{dial(t, f.addr)}, &server.Credentials{User: "default", Password: "secret"})
+		if !strings.HasPrefix(fmt.Sprint(err), want) {
+			t.Errorf("users %q: got %v, want %s", acl, err, want)
+		}
+	}
+}
+
+func TestDisconnectedLongPollLeavesTheQueue(t *testing.T) {
+	f := newFixture(t, "")
+	polls := f.queue(2)
+	polls[0].Close()
+	f.awaitUsage(1, 1)
+	f.send("POST " + sem + `/release {"holder":"h"}`).want(200)
+	polls[1].want(200, `"w1"`)
+	f.send("GET /metrics").want(200, `grants_total{kind="waited"} 1`, `commands_total{command="sem.acquire"} 3`)
+}
+
+func TestGrantToADisconnectedClientIsRevoked(t *testing.T) {
+	f := newFixture(t, "")
+	closed := make(chan struct{})
+	f.afterDo.Store(new(func() { <-closed }))
+	acquire := f.send("POST " + sem + `/acquire {"holder":"h","persist":true}`)
+	f.awaitUsage(1, 0)
+	acquire.Close()
+	f.send("GET /livez").want(200) // follows the FIN through the loopback interface
+	close(closed)
+	f.awaitUsage(0, 0)
+}
+
+func TestShutdownAnswersLongPolls(t *testing.T) {
+	f := newFixture(t, "")
+	poll := f.queue(1)[0]
+	f.commands.Shutdown(t.Context())
+	poll.want(503, "SHUTDOWN", "Retry-After: 1")
+	f.send("GET "+sem).want(503, "SHUTDOWN")
+}
+
+func TestReloadedUsersApplyToLongPollsAndTheCache(t *testing.T) {
+	f := newFixture(t, users)
+	poll := f.queue(1)[0]
+	f.send("GET "+sem+"?cached=true", admin).want(200)
+	os.WriteFile(f.aclFile, []byte("user default on >secret ~t +@all"), 0o600)
+	client, conn := net.Pipe()
+	go f.commands.ServeConn(conn)
+	go io.WriteString(client, "AUTH secret\r\nACL LOAD\r\nQUIT\r\n")
+	io.ReadAll(client)
+
+	poll.want(403, "NOPERM")
+	f.send("GET "+sem+"?cached=true", admin).want(403)
+}
+
+func TestFloodSparesLongPollsProbesAndReleases(t *testing.T) {
+	f := newFixture(t, "")
+	polls := f.queue(4)
+	f.send("POST "+sem+`/acquire {"wait_ms":1}`).want(503, "BUSY")
+	for range 50 {
+		c := dial(t, f.addr)
+		io.WriteString(c, "POST "+sem+"/acquire HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n")
+		c.Read(make([]byte, 1)) // the server now waits for the body
+	}
+	f.send("GET /readyz").want(200)
+	f.send("POST " + sem + `/release {"holder":"h"}`).want(200)
+	polls[0].want(200)
+	f.send("POST "+sem+`/acquire {"wait_ms":1}`).want(429, "NOPERMIT", "Retry-After: 1")
+}
+
+func TestCachedReadsAreSharedUntilTheyExpire(t *testing.T) {
+	f := newFixture(t, "")
+	capacity := int64(1)
+	isCurrent := func() bool {
+		_, text := f.send("GET " + sem + "?cached=true").read()
+		return strings.Contains(text, fmt.Sprintf(`"capacity":%d,`, capacity))
+	}
+	testutil.Until(t, "a response comes from the cache", func() bool {
+		capacity++
+		f.Do([]semaphore.Request{semaphore.Resize{Key: "s", Capacity: capacity}})
+		return !isCurrent()
+	})
+	f.send("GET "+sem).want(200, fmt.Sprintf(`"capacity":%d,`, capacity), "!Age-Ms")
+	testutil.Until(t, "the cache expires", isCurrent)
+}

@@ -1,0 +1,59 @@
+package httpapi
+
+import (
+	"errors"
+	"net/http"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// Errors that the Redis port does not have.
+var (
+	errNoPermit     = semaphore.Errorf("NOPERMIT", "no permit was free in time")
+	errNotHeld      = semaphore.Errorf("NOTHELD", "the permit is no longer held")
+	errNoRoute      = semaphore.Errorf("NOROUTE", "no such method and path; see /v1/openapi.yaml")
+	errTooManyPolls = semaphore.Errorf("BUSY", "too many HTTP requests are waiting for permits")
+	errTooManyReads = semaphore.Errorf("BUSY", "too many HTTP requests are reading")
+	errStarting     = semaphore.Errorf(semaphore.CodeDown, "the server is starting")
+	errAuthScheme   = semaphore.Errorf("NOAUTH", "invalid Authorization header; use Basic or Bearer")
+	errTLSRequired  = semaphore.Errorf("DENIED", "this server requires TLS; set --https and connect to that address")
+	errCrossOrigin  = semaphore.Errorf("DENIED", "cross-origin requests from browsers are not allowed")
+	errForeignHost  = semaphore.Errorf("DENIED", "without a password, protected mode requires localhost or an IP address as the host")
+)
+
+func invalidf(format string, args ...any) error {
+	return semaphore.Errorf(semaphore.CodeInvalid, format, args...)
+}
+
+func errorResponse(err error) response {
+	e, ok := errors.AsType[*semaphore.Error](err)
+	if !ok {
+		e = semaphore.Errorf(semaphore.CodeUncertain, "internal error: %v", err)
+	}
+	return encode(statusOf(e.Code), object{"code": e.Code, "message": e.Message})
+}
+
+func statusOf(code semaphore.Code) int {
+	switch code {
+	case semaphore.CodeInvalid, semaphore.CodeTooMany:
+		return http.StatusBadRequest
+	case "NOAUTH", "WRONGPASS":
+		return http.StatusUnauthorized
+	case "NOPERM", "DENIED":
+		return http.StatusForbidden
+	case semaphore.CodeNoSem, "NOROUTE":
+		return http.StatusNotFound
+	case semaphore.CodeConflict, semaphore.CodeInUse, semaphore.CodeSuperseded, semaphore.CodeWrongType:
+		return http.StatusConflict
+	case "NOTHELD":
+		return http.StatusGone
+	case "NOPERMIT", semaphore.CodeQueueFull:
+		return http.StatusTooManyRequests
+	case semaphore.CodeDown, semaphore.CodeShutdown, "BUSY":
+		return http.StatusServiceUnavailable
+	case semaphore.CodeUncertain:
+		return http.StatusGatewayTimeout
+	default:
+		return http.StatusBadGateway
+	}
+}
