@@ -70,7 +70,7 @@ func (s *Server) apiRoutes() http.Handler {
 	read(one+"/groups", s.reads.wrap(listing("groups")), "cursor", "count")
 	read(one+"/overview", s.reads.wrap(overview), "count")
 	read("/v1/nodes", newLimiter().wrap(listNodes)) // must not queue behind reads that wait for a leader
-	route("GET /v1/whoami", whoAmI, "key")
+	route("GET /v1/whoami", s.whoAmI, "key")
 
 	mux.HandleFunc("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/yaml")

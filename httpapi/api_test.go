@@ -179,7 +179,7 @@ func TestUsersAndPermissions(t *testing.T) {
 	f.send("GET /v1/semaphores?cached=true", admin).want(200, `"key":"t"`)
 	f.send("GET /v1/semaphores?cached=true", view).want(200, `"key":"s"`, `!"key":"t"`)
 	f.send("GET /v1/whoami", admin).want(200, "sem.delete|force", "sem.node|list")
-	f.send("GET /v1/whoami", view).want(200, "viewer", "sem.info", "!sem.release")
+	f.send("GET /v1/whoami", view).want(200, "viewer", `"mode":"cluster"`, "sem.info", "!sem.release")
 	f.send("GET /v1/whoami?key=t", view).want(200, "!sem.info")
 	f.send("GET /readyz").want(200)
 }

@@ -20,9 +20,10 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [user, anonymous, permissions]
+                required: [user, mode, anonymous, permissions]
                 properties:
                   user: {type: string}
+                  mode: {type: string, description: "cluster or redis."}
                   anonymous: {type: boolean, description: "The request had no credentials."}
                   permissions: {type: array, items: {type: string}, description: "Allowed SEM commands, such as sem.release, sem.delete|force and sem.node|list."}
         default: {$ref: "#/components/responses/Error"}
@@ -464,7 +465,7 @@ components:
         last: {type: integer, format: int64}
     Summary:
       type: object
-      required: [key, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms]
+      required: [key, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms]
       properties:
         key: {type: string}
         path: {type: string, description: "The URL path. Unlike key, it preserves bytes that are not UTF-8."}
@@ -475,10 +476,11 @@ components:
         waiters: {type: integer, format: int64}
         oldest_wait_ms: {type: integer, format: int64}
         paused_ms: {type: integer, format: int64}
+        next_start_ms: {type: integer, format: int64, description: "Until the rate and the pause allow a grant."}
     Semaphore:
       type: object
-      required: [key, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, excess,
-        quarantined, groups, next_start_ms, last_token, settings, counters]
+      required: [key, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms,
+        excess, quarantined, groups, last_token, settings, counters]
       properties:
         key: {type: string}
         path: {type: string, description: "The URL path. Unlike key, it preserves bytes that are not UTF-8."}
@@ -489,10 +491,10 @@ components:
         waiters: {type: integer, format: int64}
         oldest_wait_ms: {type: integer, format: int64}
         paused_ms: {type: integer, format: int64}
+        next_start_ms: {type: integer, format: int64, description: "Until the rate and the pause allow a grant."}
         excess: {type: integer, format: int64}
         quarantined: {type: integer, format: int64}
         groups: {type: integer, format: int64}
-        next_start_ms: {type: integer, format: int64, description: "Until the rate and the pause allow a grant."}
         last_token: {type: integer, format: int64}
         settings: {$ref: "#/components/schemas/Settings"}
         counters: {$ref: "#/components/schemas/Counters"}

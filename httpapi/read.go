@@ -11,8 +11,13 @@ import (
 // infoBatch is how many semaphores a listing reads at once. Acquires can run between two batches.
 const infoBatch = 100
 
-func whoAmI(r *request) (any, error) {
+func (s *Server) whoAmI(r *request) (any, error) {
+	mode := "cluster"
+	if s.cfg.RedisMode {
+		mode = "redis"
+	}
 	return object{
+		"mode":        mode,
 		"user":        r.session.User().Name,
 		"anonymous":   r.Header.Get("Authorization") == "",
 		"permissions": r.session.Permissions(r.query.Get("key")),

@@ -50,14 +50,15 @@ func summaryObject(i *semaphore.Info) object {
 	return object{
 		"key": i.Name, "path": "/v1/semaphores/" + url.PathEscape(i.Name),
 		"capacity": i.Capacity, "in_use": i.InUse, "available": i.Available, "holders": i.Holders, "waiters": i.Waiters,
-		"oldest_wait_ms": i.OldestWait.Milliseconds(), "paused_ms": i.Paused.Milliseconds(),
+		"oldest_wait_ms": i.OldestWait.Milliseconds(), "paused_ms": server.DelayMillis(i.Paused),
+		"next_start_ms": server.DelayMillis(i.NextStart),
 	}
 }
 
 func semaphoreObject(i *semaphore.Info) object {
 	o, c := summaryObject(i), i.Counters
 	maps.Copy(o, object{
-		"excess": i.Excess, "quarantined": i.Quarantined, "groups": i.Groups, "next_start_ms": i.NextStart.Milliseconds(),
+		"excess": i.Excess, "quarantined": i.Quarantined, "groups": i.Groups,
 		"last_token": i.LastToken, "settings": settingsObject(i.Settings),
 		"counters": object{
 			"grants_immediate": c.GrantsImmediate, "grants_waited": c.GrantsWaited, "refused": c.Refused,

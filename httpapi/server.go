@@ -45,6 +45,8 @@ type Config struct {
 	Protected bool
 	// RequireTLS rejects API requests on unencrypted connections. Probes and metrics are exempt.
 	RequireTLS bool
+	// RedisMode is reported to clients, so that the console can hide what needs cluster mode.
+	RedisMode bool
 }
 
 // Server serves the API, the console, probes and metrics. It is safe for concurrent use.

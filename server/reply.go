@@ -122,8 +122,8 @@ func (c *conn) writeInfo(i *semaphore.Info) {
 		"reconciled", i.Counters.Reconciled,
 		"held_ms_total", i.Counters.HeldTotal.Milliseconds(),
 		"groups", i.Groups,
-		"next_start_ms", delayMillis(i.NextStart),
-		"paused_ms", delayMillis(i.Paused),
+		"next_start_ms", DelayMillis(i.NextStart),
+		"paused_ms", DelayMillis(i.Paused),
 		"grouplimit", cmp.Or(i.Settings.GroupLimit.Value, -1),
 		"maxwaiters", cmp.Or(i.Settings.MaxWaiters.Value, -1),
 		"rate", cmp.Or(i.Settings.Rate.Permits, -1),
@@ -164,8 +164,8 @@ func LeaseMillis(d time.Duration) int64 {
 	return max(1, d.Milliseconds())
 }
 
-// delayMillis rounds a delay up, so that it is over for a client that sleeps that long.
-func delayMillis(d time.Duration) int64 { return (d + time.Millisecond - 1).Milliseconds() }
+// DelayMillis rounds a delay up, so that it is over for a client that sleeps that long.
+func DelayMillis(d time.Duration) int64 { return (d + time.Millisecond - 1).Milliseconds() }
 
 func optionalMillis(d semaphore.OptionalDuration) int64 {
 	if !d.Set {

@@ -64,7 +64,7 @@ func (a *app) open() (err error) {
 	registry := httpapi.NewRegistry(version.Name())
 	a.cancel = cancel
 	a.api = httpapi.New(httpapi.Config{
-		Ready: a.ready, Metrics: registry, Logger: a.cfg.log,
+		Ready: a.ready, Metrics: registry, Logger: a.cfg.log, RedisMode: a.cfg.redisMode(),
 		MaxConns: a.cfg.maxHTTPConns, Protected: a.cfg.server.Protected, RequireTLS: a.cfg.cert != nil,
 	})
 	if err := cmp.Or(a.http.bind(), a.https.bind(), a.tcp.checkFree(), a.tls.checkFree(), a.unix.checkFree()); err != nil {
