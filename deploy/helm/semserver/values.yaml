@@ -1,0 +1,65 @@
+# Number of servers: 1, 3 or 5 in cluster mode, any number in Redis mode.
+# Before you change it in cluster mode, read "Scale a cluster" in docs/install.md.
+replicas: 3
+
+image:
+  repository: ghcr.io/semserver/semserver
+  tag: "" # default: the chart's appVersion
+  pullPolicy: IfNotPresent
+imagePullSecrets: []
+
+auth:
+  # Secret with the keys "password" and, in cluster mode, "cluster-secret" (at least 32 characters).
+  # By default, the chart generates one. Set this with Argo CD or `helm template`, which would generate new values every time.
+  existingSecret: ""
+  # Read users from the key "users.acl" of existingSecret, instead of "password".
+  acl: false
+
+tls:
+  # Secret of type kubernetes.io/tls, which enables TLS on port 7360 and HTTPS on port 7363.
+  existingSecret: ""
+
+redis:
+  # A URL such as redis://redis:6379 selects Redis mode. Leave the password out.
+  url: ""
+  # Secret and key with the Redis password.
+  existingSecret: ""
+  passwordKey: password
+
+# Other server settings, such as `max-lease: 2h`. See docs/configuration.md. Quote "yes" and "no".
+config: {}
+
+# The volume of each node in cluster mode.
+persistence:
+  size: 2Gi
+  storageClass: "" # default: the cluster's default class
+
+# Requires the Prometheus Operator. With auth.acl, add the key "metrics-token" (USER:PASSWORD) to auth.existingSecret.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+  tlsConfig: {} # default: trust "ca.crt" of tls.existingSecret, and expect the name SERVICE.NAMESPACE.svc
+
+# If you add a memory limit, also set GOMEMLIMIT a little below it in extraEnv.
+resources:
+  requests: {cpu: 100m, memory: 256Mi}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  fsGroup: 65532
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+
+affinity: {} # default: prefer a different machine for each server
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ""
+podAnnotations: {}
+podLabels: {}
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []

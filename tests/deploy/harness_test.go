@@ -1,0 +1,125 @@
+//go:build deploy && linux
+
+package deploy
+
+import (
+	"fmt"
+	"log"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"syscall"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testutil"
+)
+
+// gateway is the address at which containers reach the test.
+const gateway = "10.0.0.1"
+
+// TestMain restarts the tests in new namespaces, where they have process ID 1.
+func TestMain(m *testing.M) {
+	if os.Getpid() == 1 {
+		os.Exit(m.Run())
+	}
+	const setup = `mount -t tmpfs run /run
+		ip link set lo up
+		ip link add br0 up address 02:00:00:00:00:01 type bridge
+		ip address add ` + gateway + `/24 dev br0
+		exec "$@"`
+	args := []string{"unshare", "--map-root-user", "--net", "--pid", "--kill-child", "--mount-proc", "sh", "-ec", setup, "sh"}
+	log.Fatal(syscall.Exec(must(exec.LookPath("unshare")), append(args, os.Args...), os.Environ()))
+}
+
+// container imitates a container of our image.
+type container struct {
+	ip, root string
+	options  []string // for bwrap
+}
+
+var containerCount int
+
+func newContainer(t *testing.T) *container {
+	containerCount++
+	c := &container{ip: fmt.Sprint("10.0.0.", 1+containerCount), root: t.TempDir()}
+	run(t, exec.Command("sh", "-ec", `ip netns add $0
+		ip link add $0 up master br0 type veth peer name eth0 netns $0
+		ip -n $0 address add $0/24 dev eth0
+		ip -n $0 link set eth0 up
+		ip -n $0 link set lo up`, c.ip))
+	c.options = []string{"--die-with-parent", "--cap-drop", "ALL", "--clearenv", "--ro-bind", c.root, "/"}
+	c.mount("--ro-bind", "../../bin", "/bin")
+	c.setenv("PATH", "/bin")
+	dockerfile := string(must(os.ReadFile("../../Dockerfile")))
+	for _, m := range regexp.MustCompile(`(?m)^(?:ENV)? +(SEMSERVER_\w+)=(\S+)`).FindAllStringSubmatch(dockerfile, -1) {
+		c.setenv(m[1], m[2])
+	}
+	return c
+}
+
+func (c *container) setenv(name, value string) {
+	c.options = append(c.options, "--setenv", name, value)
+}
+
+func (c *container) mount(option, source, target string) {
+	os.MkdirAll(c.root+target, 0o755)
+	c.options = append(c.options, option, source, target)
+}
+
+func (c *container) write(path, text string) {
+	os.MkdirAll(filepath.Dir(c.root+path), 0o755)
+	os.WriteFile(c.root+path, []byte(text), 0o600)
+}
+
+func (c *container) command(program string, args ...string) *exec.Cmd {
+	return exec.Command("nsenter", slices.Concat([]string{"--net=/run/netns/" + c.ip, "bwrap"}, c.options, []string{program}, args)...)
+}
+
+// start runs cmd until the test ends.
+func start(t *testing.T, cmd *exec.Cmd) {
+	t.Helper()
+	cmd.Stderr = t.Output()
+	if err := cmd.Start(); err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+}
+
+// run returns the standard output of a command that must succeed.
+func run(t *testing.T, cmd *exec.Cmd) string {
+	t.Helper()
+	cmd.Stderr = t.Output()
+	out, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("%s: %v\n%s", cmd, err, out)
+	}
+	return string(out)
+}
+
+// wantSharedLimit checks that the servers require a password, and grant only one permit between them.
+func wantSharedLimit(t *testing.T, addrs []string, password string, flags ...string) {
+	t.Helper()
+	acquire := func(addr, password, holder string, want int) {
+		args := []string{"acquire", "demo", "--capacity=1", "--lease=1h", "--holder", holder, "--addr", addr, "--timeout", testutil.Timeout.String()}
+		cmd := exec.Command("../../bin/semctl", append(args, flags...)...)
+		cmd.Env = []string{"SEMCTL_PASSWORD=" + password}
+		if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != want {
+			t.Fatalf("%s: got %v, want status %d\n%s", cmd, err, want, out)
+		}
+	}
+	const granted, busy, denied = 0, 75, 1
+	acquire(addrs[0], password, "first", granted)
+	for _, addr := range addrs {
+		acquire(addr, password, "second", busy)
+		acquire(addr, "", "anonymous", denied)
+	}
+}
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
