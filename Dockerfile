@@ -1,13 +1,14 @@
 # syntax=docker/dockerfile:1
 
-# Keep the Go version in sync with go.mod.
-FROM golang:1.26 AS build
+# Keep the Go version in sync with go.mod and the release workflow.
+FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download
 COPY . .
 ARG VERSION=devel
-RUN CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X github.com/semserver/semserver/internal/version.release=${VERSION}" -o /out/ ./cmd/semserver ./cmd/semctl \
+ARG TARGETARCH
+RUN CGO_ENABLED=0 GOARCH=$TARGETARCH go build -trimpath -ldflags "-s -w -X github.com/semserver/semserver/internal/version.release=${VERSION}" -o /out/ ./cmd/semserver ./cmd/semctl \
  && mkdir -p /data
 
 # The image has two static binaries, no shell, and a non-root user. Copy semctl into your job images,

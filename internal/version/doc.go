@@ -1,6 +1,6 @@
 // Package version reports the version of semserver and semctl.
 //
-// The Makefile and the Dockerfile set it at link time:
+// The Makefile, the Dockerfile and .goreleaser.yaml set it at link time:
 //
 //	go build -ldflags "-X github.com/semserver/semserver/internal/version.release=v1.2.3" ./cmd/semctl
 //

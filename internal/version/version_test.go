@@ -30,7 +30,7 @@ func TestNameFromBuildInfo(t *testing.T) {
 func TestBuildFilesSetRelease(t *testing.T) {
 	type marker struct{}
 	want := "-X " + reflect.TypeFor[marker]().PkgPath() + ".release="
-	for _, file := range []string{"../../Makefile", "../../Dockerfile"} {
+	for _, file := range []string{"../../Makefile", "../../Dockerfile", "../../.goreleaser.yaml"} {
 		if text, err := os.ReadFile(file); !strings.Contains(string(text), want) {
 			t.Errorf("%s does not contain %q (error: %v)", file, want, err)
 		}

@@ -1,0 +1,66 @@
+# Everything in a release except the image, which the release workflow builds from the Dockerfile.
+version: 2
+project_name: semserver
+
+before:
+  hooks:
+    - deploy/packaging/generate {{ .Version }}
+
+builds:
+  - &build
+    id: semserver
+    binary: semserver
+    main: ./cmd/semserver
+    goos: [linux, darwin]
+    goarch: [amd64, arm64]
+    env: [CGO_ENABLED=0]
+    flags: [-trimpath]
+    ldflags: ["-s -w -X github.com/semserver/semserver/internal/version.release=v{{ .Version }}"]
+    mod_timestamp: "{{ .CommitTimestamp }}"
+  - <<: *build
+    id: semctl
+    binary: semctl
+    main: ./cmd/semctl
+
+archives:
+  - files:
+      - LICENSE
+      - README.md
+      - CHANGELOG.md
+      - {src: .cache/release/completions/*, dst: completions}
+      - {src: .cache/release/man/*, dst: man}
+
+nfpms:
+  - formats: [deb, rpm]
+    description: Distributed semaphore that speaks the Redis protocol
+    homepage: https://github.com/semserver/semserver
+    maintainer: The semserver authors
+    license: Apache-2.0
+    section: database
+    contents:
+      - {src: deploy/systemd/semserver.service, dst: /usr/lib/systemd/system/semserver.service}
+      - {src: deploy/systemd/semserver.yaml, dst: /etc/semserver/semserver.yaml, type: config|noreplace}
+      - {src: LICENSE, dst: /usr/share/doc/semserver/copyright}
+      - {src: .cache/release/man/*, dst: /usr/share/man/man1/}
+      - {src: .cache/release/completions/semctl.bash, dst: /usr/share/bash-completion/completions/semctl}
+      - {src: .cache/release/completions/semctl.fish, dst: /usr/share/fish/vendor_completions.d/semctl.fish}
+      - {src: .cache/release/completions/semctl.zsh, dst: /usr/share/zsh/vendor-completions/_semctl, packager: deb}
+      - {src: .cache/release/completions/semctl.zsh, dst: /usr/share/zsh/site-functions/_semctl, packager: rpm}
+    scripts:
+      postinstall: deploy/packaging/postinstall
+      preremove: deploy/packaging/preremove
+      postremove: deploy/packaging/postremove
+    overrides: # for useradd
+      deb: {dependencies: [passwd]}
+      rpm: {dependencies: [/usr/sbin/useradd]}
+
+sboms:
+  - artifacts: archive
+    args: [$artifact, --output, spdx-json=$document]
+    env: [SYFT_CHECK_FOR_APP_UPDATE=false]
+
+checksum:
+  name_template: checksums.txt
+
+release:
+  prerelease: auto

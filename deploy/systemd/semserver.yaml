@@ -1,0 +1,17 @@
+# The keys are the flags of semserver(1). To apply a change: systemctl restart semserver
+# Files with secrets should belong to the user semserver and have mode 0600.
+
+data-dir: /var/lib/semserver
+
+# To serve other machines:
+#listen: 0.0.0.0:7360
+#password-file: /etc/semserver/password
+
+# To form a cluster, set these before the first start:
+#peer-listen: 10.0.0.1:7361
+#join: 10.0.0.1:7361,10.0.0.2:7361,10.0.0.3:7361
+#bootstrap-expect: 3
+#cluster-secret-file: /etc/semserver/cluster-secret
+
+# To use your Redis instead, remove data-dir and set:
+#redis: redis://127.0.0.1:6379

@@ -1,0 +1,89 @@
+#!/usr/bin/env bash
+# Usage: deb.sh PACKAGE
+#
+# Installs, starts, upgrades and removes a deb. The test runs in private namespaces, on an overlay of the root file
+# system that keeps all changes in memory. No systemd runs there, so start() applies the unit's main settings.
+set -Eeuo pipefail
+trap 'echo "deb.sh:$LINENO: failed: $BASH_COMMAND" >&2' ERR
+
+unit=/usr/lib/systemd/system/semserver.service
+config=/etc/semserver/semserver.yaml
+enabled=/etc/systemd/system/multi-user.target.wants/semserver.service
+
+setting() { sed -n "s/^$1=//p" $unit; }
+
+enter_sandbox() {
+  exec 3<"$0" 4<"$1" # the mount may hide them
+  ip link set lo up
+  mount -t tmpfs scratch /mnt
+  mkdir /mnt/{upper,work,root}
+  mount -t overlay root -o lowerdir=/,upperdir=/mnt/upper,workdir=/mnt/work /mnt/root
+  cd /mnt/root
+  mount -t proc proc proc
+  mount -t tmpfs run run
+  mount -t tmpfs dev dev
+  touch dev/null && mount --bind /dev/null dev/null
+  cat <&3 >run/deb.sh
+  cat <&4 >run/semserver.deb
+  exec chroot . env -i PATH=/usr/sbin:/usr/bin:/sbin:/bin bash /run/deb.sh
+}
+
+# start runs ExecStart as User, without capabilities, and with only StateDirectory writable.
+start() {
+  local user state
+  user=$(setting User) state=/var/lib/$(setting StateDirectory)
+  install -d -o "$user" -g "$user" -m "$(setting StateDirectoryMode)" "$state"
+  # shellcheck disable=SC2016,SC2046 # the inner shell expands $0, and ExecStart is several words
+  unshare --mount sh -ec 'mount --bind $0 $0; mount -o remount,bind,ro /; exec "$@"' "$state" \
+    setpriv --reuid "$user" --regid "$user" --init-groups --no-new-privs --bounding-set -all $(setting ExecStart) &
+  semctl --timeout 60s list
+}
+
+stop() {
+  kill $!
+  wait $!
+}
+
+test_package() {
+  echo '== install'
+  dpkg --install /run/semserver.deb
+  warnings=$(systemd-analyze verify --man=no $unit 2>&1)
+  [[ $warnings != *semserver* ]]
+  [ ! -L $enabled ]
+  systemctl enable semserver
+  start
+  semctl acquire demo --capacity 1 --holder job-1 --lease 1h
+
+  echo '== upgrade: keeps the configuration, the enabled unit and the permit'
+  echo 'max-lease: 2h' >>$config
+  dpkg-deb --raw-extract /run/semserver.deb /run/next
+  sed -i 's/^Version: .*/Version: 999/' /run/next/DEBIAN/control
+  dpkg-deb -Znone --build /run/next
+  dpkg --install /run/next.deb
+  grep -q '^max-lease' $config
+  [ -L $enabled ]
+  stop
+  start
+  semctl renew demo job-1
+  stop
+
+  echo '== remove: keeps the configuration and the data'
+  files=$(dpkg --listfiles semserver | grep -E 'semserver|semctl')
+  dpkg --remove semserver
+  [[ ! -e /usr/bin/semserver && ! -L $enabled && -f $config && -f /var/lib/semserver/node.json ]]
+
+  echo '== purge: leaves no files'
+  dpkg --purge semserver
+  for file in $files /var/lib/semserver; do [ ! -e "$file" ]; done
+  echo ok
+}
+
+if [ "$0" = /run/deb.sh ]; then
+  test_package
+elif [ $$ -eq 1 ]; then
+  enter_sandbox "$1"
+elif [ $EUID -eq 0 ]; then
+  exec unshare --net --pid --kill-child --mount-proc "$0" "$1"
+else
+  exec sudo "$0" "$1"
+fi
