@@ -9,11 +9,13 @@ VERSION     ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo 
 TOOL        := $(GO) tool -modfile=tools/go.mod
 LDFLAGS     := -s -w -X github.com/semserver/semserver/internal/version.release=$(VERSION)
 
+export PATH := $(CURDIR)/.cache/bin:$(PATH)
+
 .DEFAULT_GOAL := help
 
 .PHONY: help
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-8s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-17s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: build
 build: ## Build bin/semserver and bin/semctl
@@ -33,6 +35,20 @@ test-all: redis terminal ## Run all tests with the race detector, then test the 
 	GORACE='suppressions=$(CURDIR)/tests/race.txt' $(GO) test -race -p 3 -timeout 20m ./...
 	$(GO) -C examples/fencing test ./...
 	$(MAKE) clients-setup clients
+
+.PHONY: test-deploy
+test-deploy: build redis ## Validate the Helm chart and the compose file, and run their servers (Linux)
+	@tools/install bwrap ip python3-venv
+	@tools/install-pinned helm kubernetes-validate docker-compose
+	$(GO) test -tags deploy -count=1 ./tests/deploy
+
+.PHONY: test-release
+test-release: release-snapshot ## Check a release, and install its deb in a sandbox (Debian or Ubuntu, needs sudo)
+	@tools/install systemd-analyze
+	@tools/install-pinned actionlint
+	actionlint
+	cd dist && sha256sum --check --quiet checksums.txt
+	tests/deploy/deb.sh dist/*_$$(dpkg --print-architecture).deb
 
 .PHONY: docs
 docs: ## Regenerate the reference pages
@@ -103,3 +119,17 @@ terminal:
 .PHONY: image
 image: ## Build the container image
 	docker build --build-arg VERSION=$(VERSION) -t $(IMAGE):$(VERSION) .
+
+.PHONY: release-snapshot
+release-snapshot: release-tools ## Build archives, packages, checksums and SBOMs in dist/, without publishing
+	goreleaser release --clean --snapshot
+
+.PHONY: release
+release: release-tools # Publish the current tag; the release workflow sets NOTES and CHARTS
+	goreleaser release --clean --release-notes $(NOTES)
+	helm push .cache/release/semserver-*.tgz $(CHARTS)
+
+.PHONY: release-tools
+release-tools:
+	@tools/install help2man
+	@tools/install-pinned goreleaser helm syft
