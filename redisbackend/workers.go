@@ -55,7 +55,11 @@ func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, b
 			o.Request, o.reply, o.batch = requests[i], &replies[i], &batch
 			_, isRelease := o.Request.(semaphore.Release)
 			o.leadingRelease = isRelease && (i == 0 || ops[i-1].leadingRelease)
-			w.add(o, began)
+			if err := checkSupported(requests[i]); err != nil {
+				o.respond(semaphore.Reply{Err: err})
+			} else {
+				w.add(o, began)
+			}
 		}
 		if w.claimCall() {
 			calls = append(calls, w)

@@ -50,6 +50,10 @@ end
 
 -- wait queues a request, in the position of the holder's earlier waiter if there is one.
 local function wait(member, ticket, permits, lease, label, options, earlier)
+  local limit = min(options.max_waiters or FOREVER, sem.max_waiters > 0 and sem.max_waiters or FOREVER)
+  if sem.waiting >= limit and not options.requeued and (not earlier or earlier.parked) then
+    return reject(format('QUEUEFULL the queue has reached MAXWAITERS (%d)', limit))
+  end
   if earlier then
     displace(earlier, ticket)
   else

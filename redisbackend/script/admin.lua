@@ -8,7 +8,7 @@ local register, create, delete, reply_usage
 do
 
 -- Operations take the settings in this order. A setting that is not given is false.
-local SETTINGS = {'lease', 'max_lease', 'max_hold', 'quarantine', 'idle'}
+local SETTINGS = {'lease', 'max_lease', 'max_hold', 'quarantine', 'idle', 'max_waiters'}
 local LEASE, MAX_LEASE, IDLE = 1, 2, 5
 
 local function apply_settings(given)

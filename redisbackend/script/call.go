@@ -169,6 +169,9 @@ func appendOptions(e encoder, op *Op, r *semaphore.Acquire) encoder {
 	if r.Create && !op.Requeued {
 		options, n = options.string("capacity").int(r.Capacity), n+1
 	}
+	if r.MaxWaiters > 0 {
+		options, n = options.string("max_waiters").int(r.MaxWaiters), n+1
+	}
 	flag := func(name string, set bool) {
 		if set {
 			options, n = options.string(name).bool(true), n+1

@@ -104,6 +104,15 @@ func TestStateOfAnotherVersionIsRejected(t *testing.T) {
 	}
 }
 
+func TestStateWithoutMaxWaitersIsRead(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.want("x@0", acquire("x"))
+	state := a.raw("HGET", "k:meta", StateField).(string)
+	a.raw("HSET", "k:meta", StateField, state[:len(state)-8])
+	a.want("y@1", acquire("y"))
+	a.equal(a.info().Settings, semaphore.Settings{})
+}
+
 func TestHoldersAreListedOnceAtAnySize(t *testing.T) {
 	for _, size := range []int{50, 2500} {
 		a, _ := setup(t, int64(size))

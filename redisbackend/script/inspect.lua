@@ -37,7 +37,7 @@ function ops.info()
   reply_usage(INFO)
   reply(sem.quarantined, missing(), surplus, max(sem.capacity, slot_rows()), max(0, held - sem.extra - sem.quarantined))
   reply(sem.waiting, first and max(0, now - first.enqueued) or 0, remaining(expiry), sem.last_token)
-  reply(sem.lease, sem.max_lease, sem.max_hold, sem.quarantine, sem.idle)
+  reply_settings()
   reply(sem.grants_immediate, sem.grants_waited, sem.refused, sem.wait_timeouts, sem.wait_total)
   reply(sem.releases, sem.renewals, sem.expirations, sem.reconciled, sem.held_total)
 end

@@ -50,6 +50,9 @@ func randomRequest(random *rand.Rand) semaphore.Request {
 	holder, capacity := fmt.Sprint(random.IntN(7)), random.Int64N(6)
 	lease := pick(random, 0, 0, 150*ms, 450*ms, semaphore.Persist)
 	settings := semaphore.Settings{Lease: setting(250 * ms), MaxLease: setting(350 * ms)}
+	if random.IntN(3) == 0 {
+		settings.MaxWaiters = semaphore.SomeInt(random.Int64N(5))
+	}
 	switch random.IntN(10) {
 	case 0:
 		settings.Quarantine, settings.MaxHold = setting(200*ms), setting(550*ms)
@@ -67,6 +70,7 @@ func randomRequest(random *rand.Rand) semaphore.Request {
 	return semaphore.Acquire{
 		Key: "k", Holder: holder, Permits: pick[int64](random, 1, 1, 1, 2), Lease: lease, Wait: pick(random, 0, time.Hour),
 		Create: random.IntN(8) == 0, Capacity: capacity, NewToken: random.IntN(8) == 0, DefaultCapacity: random.IntN(4) == 0,
+		MaxWaiters: pick[int64](random, 0, 0, 0, 1, 3),
 	}
 }
 
@@ -104,7 +108,7 @@ func describe(results []Result) []string {
 		case *semaphore.Grant:
 			r.Value = []any{value.Holder, value.Lease, value.Replayed}
 		case *semaphore.Info:
-			value.LastToken, value.Rows = 0, 0
+			value.LastToken, value.Rows, value.Groups = 0, 0, 0
 		}
 		text := tokens.ReplaceAllString(fmt.Sprintf("%d %+v %v", r.Ticket, r.Value, r.Err), "")
 		if r.Event {

@@ -36,16 +36,19 @@ func (e encoder) duration(d time.Duration) encoder {
 }
 
 func (e encoder) settings(s semaphore.Settings) encoder {
-	all := []semaphore.OptionalDuration{s.Lease, s.MaxLease, s.MaxHold, s.Quarantine, s.Idle}
-	e = msgp.AppendArrayHeader(e, uint32(len(all)))
-	for _, setting := range all {
+	durations := []semaphore.OptionalDuration{s.Lease, s.MaxLease, s.MaxHold, s.Quarantine, s.Idle}
+	e = msgp.AppendArrayHeader(e, uint32(len(durations)+1))
+	for _, setting := range durations {
 		if setting.Set {
 			e = e.duration(setting.Value)
 		} else {
 			e = e.bool(false)
 		}
 	}
-	return e
+	if s.MaxWaiters.Set {
+		return e.int(s.MaxWaiters.Value)
+	}
+	return e.bool(false)
 }
 
 // decoder reads MessagePack values. After the first error it returns zero values.
@@ -89,8 +92,15 @@ func (d *decoder) optional() semaphore.OptionalDuration {
 	return semaphore.OptionalDuration{}
 }
 
+// optionalInt reads a number that is absent unless it is positive.
+func (d *decoder) optionalInt() semaphore.OptionalInt {
+	n := d.int()
+	return semaphore.OptionalInt{Set: n > 0, Value: n}
+}
+
 func (d *decoder) settings() semaphore.Settings {
 	return semaphore.Settings{
 		Lease: d.optional(), MaxLease: d.optional(), MaxHold: d.optional(), Quarantine: d.optional(), Idle: d.optional(),
+		MaxWaiters: d.optionalInt(),
 	}
 }

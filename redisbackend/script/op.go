@@ -8,7 +8,7 @@ import (
 
 // Op is one operation of a call.
 type Op struct {
-	// Request is a request of package semaphore other than Scan, or one of the types below. Nil does nothing.
+	// Request is a request of package semaphore that appendOp encodes, or one of the types below. Nil does nothing.
 	Request any
 
 	// The other fields apply to an Acquire.

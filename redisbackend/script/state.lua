@@ -2,12 +2,12 @@
 
 local NONEXISTENT = -1 -- the capacity of a semaphore that does not exist
 
--- FORMAT starts the stored state. Change it whenever the encoding of a private key changes.
+-- FORMAT starts the stored state. Change it whenever the encoding of a private key changes incompatibly.
 local FORMAT = 'sem3'
 
 -- sem is stored as doubles in the field "state" of META. probe.go reads the first four.
 --
---   capacity, lease, max_lease, max_hold, quarantine, idle   the configuration; 0 if a setting is not set
+--   capacity, lease, max_lease, max_hold, quarantine, idle, max_waiters   the configuration; 0 if a setting is not set
 --   implicit        1 if an acquire created the semaphore
 --   provisional     1 while the capacity is only that acquire's CAPACITY
 --   last_used, last_audit, last_token, last_position
@@ -24,26 +24,30 @@ local FORMAT = 'sem3'
 --
 -- The remaining fields are the counters of SEM.INFO.
 local sem = {}
-local STATE = '<dddddddddddddddddddddddddddddddddd'
+local STATE = '<ddddddddddddddddddddddddddddddddddd'
+local STATE_SIZE = #FORMAT + 8 * (#STATE - 1)
 
 local held             -- members of HOLDERS, including pending writes
 local free             -- free permits, including pending writes
 local listed, reserved -- stored lengths of PERMITS and RESERVED
 
 local exists, decode_state, encode_state, reset_state, reply_config, load_permits, fits, missing, free_permits
-local store_permits
+local store_permits, reply_settings
 
 do
 
 function exists() return sem.capacity ~= NONEXISTENT end
 
+-- decode_state reads missing fields as 0, because older versions store fewer.
 function decode_state(state)
+  if #state < STATE_SIZE then state = state .. string.rep('\0', STATE_SIZE - #state) end
   local s = sem
   s.capacity, s.idle, s.last_used, s.queue_due, s.lease, s.max_lease, s.max_hold, s.quarantine, s.implicit,
     s.provisional, s.last_audit, s.last_token, s.last_position, s.grant_count, s.granted_permits, s.extra, s.quarantined,
     s.holders_lost, s.next_slot, s.slot_gaps, s.waiting, s.parked, s.prune_from, s.streak,
     s.grants_immediate, s.grants_waited, s.refused, s.wait_timeouts, s.wait_total,
-    s.releases, s.renewals, s.expirations, s.reconciled, s.held_total = unpack_record(STATE, state, #FORMAT + 1)
+    s.releases, s.renewals, s.expirations, s.reconciled, s.held_total, s.max_waiters =
+    unpack_record(STATE, state, #FORMAT + 1)
 end
 
 function encode_state()
@@ -53,18 +57,23 @@ function encode_state()
     s.provisional, s.last_audit, s.last_token, s.last_position, s.grant_count, s.granted_permits, s.extra, s.quarantined,
     s.holders_lost, s.next_slot, s.slot_gaps, s.waiting, s.parked, s.prune_from, s.streak,
     s.grants_immediate, s.grants_waited, s.refused, s.wait_timeouts, s.wait_total,
-    s.releases, s.renewals, s.expirations, s.reconciled, s.held_total)
+    s.releases, s.renewals, s.expirations, s.reconciled, s.held_total, s.max_waiters)
 end
 
 -- reset_state empties the semaphore. Only the last token survives.
 function reset_state(last_token)
-  decode_state(FORMAT .. string.rep('\0', struct.size(STATE)))
+  decode_state(FORMAT)
   sem.capacity, sem.last_token = NONEXISTENT, last_token
+end
+
+function reply_settings()
+  reply(sem.lease, sem.max_lease, sem.max_hold, sem.quarantine, sem.idle)
+  reply(sem.max_waiters)
 end
 
 function reply_config(tag)
   reply(tag, sem.capacity, sem.implicit == 1, sem.provisional == 1)
-  reply(sem.lease, sem.max_lease, sem.max_hold, sem.quarantine, sem.idle)
+  reply_settings()
 end
 
 function load_permits()

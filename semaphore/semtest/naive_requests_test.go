@@ -96,6 +96,9 @@ func merge(stored, changes semaphore.Settings) semaphore.Settings {
 			*pair.to = *pair.from
 		}
 	}
+	if n := changes.MaxWaiters; n.Set {
+		stored.MaxWaiters = semaphore.OptionalInt{Set: n.Value > 0, Value: n.Value}
+	}
 	return stored
 }
 
@@ -150,6 +153,11 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 	if r.Wait == 0 {
 		s.counters.Refused++
 		return nil, nil
+	}
+	for _, limit := range []int64{r.MaxWaiters, s.settings.MaxWaiters.Value} {
+		if limit > 0 && int64(len(s.queue)) >= limit {
+			return nil, semaphore.TooManyWaiters(limit)
+		}
 	}
 	if len(s.queue) >= semaphore.DefaultLimits().MaxWaiters {
 		return nil, semaphore.ErrQueueFull

@@ -6,13 +6,15 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// settingsCases cover MAXLEASE, MAXHOLD and changes of settings.
+// settingsCases cover MAXLEASE, MAXHOLD, MAXWAITERS and changes of settings.
 func settingsCases() []testCase {
 	return []testCase{
 		{"LeaseAboveMaxLeaseIsRejected", leaseAboveMaxLeaseIsRejected},
 		{"MaxLeaseCapsTheDefaultLease", maxLeaseCapsTheDefaultLease},
 		{"MaxHoldCapsEveryLease", maxHoldCapsEveryLease},
 		{"MaxHoldExcludesPersist", maxHoldExcludesPersist},
+		{"LowerMaxWaitersApplies", lowerMaxWaitersApplies},
+		{"MaxWaitersIgnoresRetriesAndAbsentHolders", maxWaitersIgnoresRetriesAndAbsentHolders},
 		{"ContradictorySettingsAreRejected", contradictorySettingsAreRejected},
 		{"ResizeChangesSettingsForLaterGrants", resizeChangesSettingsForLaterGrants},
 	}
@@ -67,6 +69,33 @@ func maxHoldExcludesPersist(s *sem) {
 	s.wantUsage(1, 0, 0)
 }
 
+func lowerMaxWaitersApplies(s *sem) {
+	s.create(0, semaphore.Settings{MaxWaiters: semaphore.SomeInt(2)})
+	s.enqueue(1)
+	s.wantRejected(semaphore.CodeQueueFull, s.request(semaphore.Acquire{Holder: "b", Wait: long, MaxWaiters: 1}))
+	s.wait(semaphore.Acquire{Holder: "b", Wait: long, MaxWaiters: 2})
+	for _, limit := range []int64{0, 3} {
+		s.wantRejected(semaphore.CodeQueueFull, s.request(semaphore.Acquire{Holder: "c", Wait: long, MaxWaiters: limit}))
+	}
+	s.wantNoPermit(semaphore.Acquire{Holder: "c"})
+
+	value[semaphore.Usage](s, semaphore.Resize{Key: s.key, Settings: semaphore.Settings{MaxWaiters: semaphore.SomeInt(0)}})
+	equal(s, "settings", s.info().Settings, semaphore.Settings{})
+	s.wait(semaphore.Acquire{Holder: "c", Wait: long})
+	s.wantUsage(0, 0, 3)
+}
+
+func maxWaitersIgnoresRetriesAndAbsentHolders(s *sem) {
+	s.create(0, semaphore.Settings{MaxWaiters: semaphore.SomeInt(1)})
+	first := s.wait(semaphore.Acquire{Holder: "a", Wait: long})
+	retry := s.wait(first.request)
+	first.wantRejected(semaphore.CodeSuperseded)
+	retry.hangUp()
+	s.wait(semaphore.Acquire{Holder: "b", Wait: long})
+	s.wantRejected(semaphore.CodeQueueFull, s.request(retry.request))
+	s.wantUsage(0, 0, 1)
+}
+
 func contradictorySettingsAreRejected(s *sem) {
 	contradictory := semaphore.Settings{Lease: semaphore.Some(2 * time.Second), MaxLease: semaphore.Some(time.Second)}
 	s.wantRejected(semaphore.CodeInvalid, semaphore.Create{Key: s.key, Capacity: 1, Settings: contradictory})
@@ -84,7 +113,7 @@ func resizeChangesSettingsForLaterGrants(s *sem) {
 	before := s.grant(semaphore.Acquire{Holder: "before", Lease: 2 * long})
 	r := semaphore.Resize{Key: s.key, Capacity: 3, Settings: semaphore.Settings{
 		Lease: semaphore.Some(time.Minute), MaxLease: semaphore.Some(long), MaxHold: semaphore.Some(2 * long),
-		Quarantine: semaphore.Some(time.Second), Idle: semaphore.Some(long),
+		Quarantine: semaphore.Some(time.Second), Idle: semaphore.Some(long), MaxWaiters: semaphore.SomeInt(7),
 	}}
 	equal(s, "usage", value[semaphore.Usage](s, r), semaphore.Usage{Capacity: 3, InUse: 1, Available: 2})
 	equal(s, "settings", s.info().Settings, r.Settings)
