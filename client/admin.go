@@ -13,6 +13,17 @@ type Settings struct {
 	MaxHold    *time.Duration // age at which a grant ends, even if it is renewed
 	Quarantine *time.Duration // how long an expired permit stays unavailable
 	Idle       *time.Duration // how long an unused semaphore is kept
+
+	// Zero switches these off. GroupLimit and Rate require cluster mode.
+	GroupLimit *int64 // permits that one group can hold
+	MaxWaiters *int64 // waiters per group
+	Rate       *Rate
+}
+
+// Rate limits how many permits are granted in any period of the given length.
+type Rate struct {
+	Permits int64
+	Period  time.Duration
 }
 
 func (s Settings) appendTo(args ...any) []any {
@@ -26,7 +37,19 @@ func (s Settings) appendTo(args ...any) []any {
 	add("MAXHOLD", s.MaxHold)
 	add("QUARANTINE", s.Quarantine)
 	add("IDLE", s.Idle)
+	args = appendInt(args, "GROUPLIMIT", s.GroupLimit)
+	args = appendInt(args, "MAXWAITERS", s.MaxWaiters)
+	if s.Rate != nil {
+		args = append(args, "RATE", s.Rate.Permits, millis(s.Rate.Period))
+	}
 	return args
+}
+
+func appendInt(args []any, option string, n *int64) []any {
+	if n == nil {
+		return args
+	}
+	return append(args, option, *n)
 }
 
 // CreateOptions are the optional arguments of Create.
@@ -57,13 +80,34 @@ func (c *Client) Resize(ctx context.Context, name string, capacity int64, settin
 	return query[Usage](ctx, c, policy{}, settings.appendTo("SEM.RESIZE", name, capacity)...)
 }
 
+// GroupOverride changes the settings of one group. Nil fields keep their value.
+type GroupOverride struct {
+	Reset  bool   // first remove the previous override
+	Limit  *int64 // replaces Settings.GroupLimit; 0 pauses the group
+	Weight *int64 // 1 to 100; a group of weight 3 gets the share of three groups
+}
+
+// SetGroup overrides the limit or the weight of a group. It requires cluster mode.
+func (c *Client) SetGroup(ctx context.Context, name, group string, override GroupOverride) error {
+	args := appendInt([]any{"SEM.GROUP", name, group}, "LIMIT", override.Limit)
+	args = appendInt(args, "WEIGHT", override.Weight)
+	if override.Reset {
+		args = append(args, "RESET")
+	}
+	_, err := query[string](ctx, c, policy{}, args...)
+	return err
+}
+
+// Pause stops all grants for d, and keeps the queue. It returns the time until the pause ends. It
+// never shortens a pause, except that 0 ends it. It requires cluster mode.
+func (c *Client) Pause(ctx context.Context, name string, d time.Duration) (time.Duration, error) {
+	return query[time.Duration](ctx, c, policy{}, "SEM.PAUSE", name, millis(d))
+}
+
 // Reconcile restores permits that are missing from Redis, and returns their number.
 // If capacity is not nil, it also adopts a semaphore that was created directly in Redis.
 func (c *Client) Reconcile(ctx context.Context, name string, capacity *int64) (int64, error) {
-	args := []any{"SEM.RECONCILE", name}
-	if capacity != nil {
-		args = append(args, "CAPACITY", *capacity)
-	}
+	args := appendInt([]any{"SEM.RECONCILE", name}, "CAPACITY", capacity)
 	return query[int64](ctx, c, policy{}, args...)
 }
 

@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 	"time"
@@ -36,4 +37,27 @@ func TestNodeCommandsWorkWithoutLeader(t *testing.T) {
 	path, _ := c.Snapshot(ctx)
 	wantEqual(t, "Snapshot", path, "/file")
 	wantEqual(t, "commands", strings.ReplaceAll(fmt.Sprint(s.Commands()), "SEM.NODE ", ""), "[LIST ADD h:1 REMOVE b TRANSFER SNAPSHOT]")
+}
+
+func TestGroupsAndPause(t *testing.T) {
+	f := setup(t)
+	c, ctx := f.direct, t.Context()
+	_, err := c.Resize(ctx, "s", 5, Settings{GroupLimit: new(int64(1)), MaxWaiters: new(int64(9)), Rate: &Rate{50, time.Minute}})
+	wantErr(t, err, nil)
+	wantEqual(t, "settings", fmt.Sprint(f.info("grouplimit"), f.info("maxwaiters"), f.info("rate"), f.info("rate_period_ms")), "1 9 50 60000")
+	wantErr(t, c.SetGroup(ctx, "s", "g", GroupOverride{Limit: new(int64(3)), Weight: new(int64(4))}), nil)
+	wantEqual(t, "Pause", fmt.Sprint(c.Pause(ctx, "s", time.Hour)), "1h0m0s <nil>")
+
+	early := start(ctx, t, c, Group("g"), Wait(Forever))
+	f.await("waiters", 1)
+	urgent := start(ctx, t, c, Group("g"), Wait(Forever), Priority(time.Hour), Holder("urgent"))
+	f.await("waiters", 2)
+	wantEqual(t, "first waiter", f.head().Holder+" in "+f.head().Group, "urgent in g")
+	start(ctx, t, c, Group("g"), Wait(Forever), MaxWaiters(2))(ErrQueueFull)
+	groups := maps.Collect(c.Groups(ctx, "s"))
+	wantEqual(t, "Groups", fmt.Sprint(groups), "map[{g 0 2 3 4}:<nil>]")
+
+	wantEqual(t, "Pause", fmt.Sprint(c.Pause(ctx, "s", 0)), "0s <nil>")
+	urgent(nil)
+	early(nil)
 }

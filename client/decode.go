@@ -52,10 +52,12 @@ func assign(reply, dest any) (ok bool) {
 		ok = assign(reply, tuple{&d.First, &d.Last})
 	case *Usage:
 		ok = assign(reply, tuple{&d.Capacity, &d.InUse, &d.Available})
-	case *HolderInfo:
-		ok = assign(reply, tuple{&d.Holder, &d.Token, &d.Slot, &d.Permits, &d.Remaining, &d.Held, &d.Client})
+	case *HolderInfo: // older servers send no group
+		ok = assign(append(array, ""), tuple{&d.Holder, &d.Token, &d.Slot, &d.Permits, &d.Remaining, &d.Held, &d.Client, &d.Group})
 	case *WaiterInfo:
-		ok = assign(reply, tuple{&d.Holder, &d.Permits, &d.Waited, &d.Remaining, &d.Client})
+		ok = assign(append(array, ""), tuple{&d.Holder, &d.Permits, &d.Waited, &d.Remaining, &d.Client, &d.Group})
+	case *GroupInfo:
+		ok = assign(reply, tuple{&d.Group, &d.InUse, &d.Waiters, &d.Limit, &d.Weight})
 	case interface{ assign([]any) bool }:
 		ok = isArray && d.assign(array)
 	}

@@ -39,7 +39,7 @@ var (
 var (
 	ErrNoSemaphore = semaphore.ErrNoSemaphore
 	ErrConflict    = &Error{Code: semaphore.CodeConflict, Message: "the request conflicts with the semaphore's state"}
-	ErrTooMany     = &Error{Code: semaphore.CodeTooMany, Message: "more permits than the capacity"}
+	ErrTooMany     = &Error{Code: semaphore.CodeTooMany, Message: "more permits than the capacity, the group limit or the rate"}
 	ErrInUse       = semaphore.ErrInUse
 	ErrQueueFull   = semaphore.ErrQueueFull
 	ErrSuperseded  = semaphore.ErrSuperseded

@@ -6,6 +6,8 @@ import (
 	"iter"
 	"sync"
 	"time"
+
+	"github.com/semserver/semserver/semaphore"
 )
 
 // pageSize is the number of rows requested at a time.
@@ -51,6 +53,7 @@ type HolderInfo struct {
 	Remaining time.Duration // until the lease expires, or Forever
 	Held      time.Duration
 	Client    string // the label, or the name and address of the connection
+	Group     string
 }
 
 // WaiterInfo describes a queued request.
@@ -60,6 +63,19 @@ type WaiterInfo struct {
 	Waited    time.Duration
 	Remaining time.Duration // until the request times out
 	Client    string        // the label, or the name and address of the connection
+	Group     string
+}
+
+// NoLimit is the Limit of a group that only the capacity restricts.
+const NoLimit = semaphore.NoLimit
+
+// GroupInfo describes a group.
+type GroupInfo struct {
+	Group   string
+	InUse   int64 // permits, including quarantined ones
+	Waiters int64
+	Limit   int64 // or NoLimit
+	Weight  int64
 }
 
 // Info returns the settings and counters of a semaphore (SEM.INFO).
@@ -72,7 +88,7 @@ func (c *Client) Check(ctx context.Context, name, holder string, token int64) (b
 	return query[bool](ctx, c, policy{ignoreLostReply: true}, "SEM.CHECK", name, holder, token)
 }
 
-// Position returns the holder's place in the queue: 1 if it is next, 0 if it is not queued.
+// Position returns the holder's place in the queue of its group: 1 if it is first, 0 if it is not queued.
 func (c *Client) Position(ctx context.Context, name, holder string) (int64, error) {
 	return query[int64](ctx, c, policy{ignoreLostReply: true}, "SEM.POSITION", name, holder)
 }
@@ -85,10 +101,17 @@ func (c *Client) Holders(ctx context.Context, name string) iter.Seq2[HolderInfo,
 	})
 }
 
-// Waiters iterates over the queue of a semaphore, starting at its head.
+// Waiters iterates over the waiters of a semaphore. Those of one group are in queue order.
 func (c *Client) Waiters(ctx context.Context, name string) iter.Seq2[WaiterInfo, error] {
 	return paginate(func(cursor string) (string, []WaiterInfo, error) {
 		return fetchPage[WaiterInfo](ctx, c, "SEM.WAITERS", name, "CURSOR", cursor)
+	})
+}
+
+// Groups iterates over the groups that hold permits, wait, or have an override. It requires cluster mode.
+func (c *Client) Groups(ctx context.Context, name string) iter.Seq2[GroupInfo, error] {
+	return paginate(func(cursor string) (string, []GroupInfo, error) {
+		return fetchPage[GroupInfo](ctx, c, "SEM.GROUPS", name, "CURSOR", cursor)
 	})
 }
 

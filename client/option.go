@@ -25,6 +25,18 @@ func Permits(n int64) Option { return func(r *request) { r.permits = n } }
 // keeps its place. An outage can extend the wait by Config.RetryTimeout.
 func Wait(d time.Duration) Option { return func(r *request) { r.wait = d } }
 
+// Group names the tenant of the request. Each group has its own queue, and gets a fair share of the
+// permits. The default is the group "". Other groups require cluster mode.
+func Group(name string) Option { return func(r *request) { r.group = name } }
+
+// Priority queues the request within its group as if it had arrived d earlier. The maximum is 24 hours.
+// It requires cluster mode.
+func Priority(d time.Duration) Option { return func(r *request) { r.priority = d } }
+
+// MaxWaiters makes Acquire return ErrQueueFull if its group already has n waiters. It cannot raise the
+// limit of the semaphore, and 0 has no effect.
+func MaxWaiters(n int64) Option { return func(r *request) { r.maxWaiters = n } }
+
 // Lease sets how long the permit stays held if this process crashes. The minimum is MinLease.
 // The default comes from the semaphore or the server.
 func Lease(d time.Duration) Option { return func(r *request) { r.lease, r.hasLease = d, true } }
@@ -70,6 +82,9 @@ type request struct {
 	prefix, label     string
 	permits, capacity int64
 	wait, lease       time.Duration
+	group             string
+	priority          time.Duration
+	maxWaiters        int64
 	onWait            func(ctx context.Context, holder string)
 
 	named               bool // the caller chose the holder ID, so other processes may use it too
@@ -109,6 +124,12 @@ func (r *request) validate() error {
 		return fmt.Errorf("permits must be 1 to %d, not %d", int64(semaphore.MaxCapacity), r.permits)
 	case r.capacity < 0 || r.capacity > semaphore.MaxCapacity:
 		return fmt.Errorf("capacity must be 0 to %d, not %d", int64(semaphore.MaxCapacity), r.capacity)
+	case len(r.group) > semaphore.MaxName:
+		return fmt.Errorf("group must be at most %d bytes, not %d", semaphore.MaxName, len(r.group))
+	case r.priority < 0 || r.priority > semaphore.MaxPriority:
+		return fmt.Errorf("priority must be 0 to %v, not %v", semaphore.MaxPriority, r.priority)
+	case r.maxWaiters < 0:
+		return errors.New("max waiters must not be negative")
 	case r.wait < 0:
 		return errors.New("wait must not be negative")
 	case r.hasLease && r.lease < MinLease:
@@ -137,6 +158,15 @@ func (r *request) args(wait time.Duration) []any {
 	}
 	if r.takeover {
 		args = append(args, "FRESH")
+	}
+	if r.group != "" {
+		args = append(args, "GROUP", r.group)
+	}
+	if r.priority > 0 {
+		args = append(args, "PRIORITY", millis(r.priority))
+	}
+	if r.maxWaiters > 0 {
+		args = append(args, "MAXWAITERS", r.maxWaiters)
 	}
 	return args
 }
