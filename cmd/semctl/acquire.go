@@ -90,6 +90,9 @@ type requestFlags struct {
 	wait, lease       time.Duration
 	holder, label     string
 	fresh, persist    bool
+	group             string
+	priority          time.Duration
+	maxWaiters        int64
 }
 
 func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
@@ -101,6 +104,9 @@ func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
 	flags.StringVar(&r.holder, "holder", "", "holder `id` (default: generated)")
 	flags.BoolVar(&r.fresh, "fresh", false, "take over the permit of --holder, with a new fencing token")
 	flags.StringVar(&r.label, "label", "", "`text` to show in lists of holders and waiters")
+	flags.StringVar(&r.group, "group", "", "`name` of the tenant; groups share the permits fairly")
+	define(flags, &r.priority, "priority", "", durationAtLeast(0), "head start in the group's queue, as a `time` of up to 24h")
+	define(flags, &r.maxWaiters, "max-waiters", "", intAtLeast(1), "do not wait if the group already has `n` waiters")
 	flags.BoolVar(&r.persist, "persist", false, "never expire; requires --holder")
 }
 
@@ -115,7 +121,10 @@ func (r *requestFlags) validate(cmd *cobra.Command, _ []string) error {
 }
 
 func (r *requestFlags) options() []client.Option {
-	options := []client.Option{client.Permits(r.permits), client.Wait(r.wait), client.Label(r.label)}
+	options := []client.Option{
+		client.Permits(r.permits), client.Wait(r.wait), client.Label(r.label),
+		client.Group(r.group), client.Priority(r.priority), client.MaxWaiters(r.maxWaiters),
+	}
 	add := func(given bool, option client.Option) {
 		if given {
 			options = append(options, option)

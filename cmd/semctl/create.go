@@ -2,7 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -51,4 +54,20 @@ func defineSettings(flags *pflag.FlagSet, s *client.Settings) {
 	define(flags, &s.MaxHold, "max-hold", "", parse, "maximum `time` to hold a permit, including renewals")
 	define(flags, &s.Quarantine, "quarantine", "", parse, "`time` before an expired permit is granted again")
 	define(flags, &s.Idle, "idle", "", parse, "delete the semaphore after this much idle `time`")
+	define(flags, &s.GroupLimit, "group-limit", "", optional(intAtLeast(0)), "at most `n` permits per group; 0 for no limit")
+	define(flags, &s.MaxWaiters, "max-waiters", "", optional(intAtLeast(0)), "at most `n` waiters per group; 0 for no limit")
+	define(flags, &s.Rate, "rate", "", optional(parseRate), "grant at most `n/time` permits, such as 95/1m; 0 for no limit")
+}
+
+func parseRate(s string) (client.Rate, error) {
+	if s == "0" {
+		return client.Rate{}, nil
+	}
+	count, length, _ := strings.Cut(s, "/")
+	permits, permitsErr := intAtLeast(1)(count)
+	period, periodErr := durationAtLeast(time.Millisecond)(length)
+	if permitsErr != nil || periodErr != nil {
+		return client.Rate{}, errors.New("must be permits per period, such as 95/1m or 10/1s, or 0")
+	}
+	return client.Rate{Permits: permits, Period: period}, nil
 }

@@ -2,11 +2,13 @@ package main
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
 func (a *app) infoCommand() *cobra.Command {
@@ -60,6 +62,8 @@ func formatInfo(info client.Fields) string {
 	duration("quarantine", "quarantine", "none")
 	duration("idle timeout", "idle", "none")
 
+	rows = append(rows, schedulingRows(info)...)
+
 	count("immediate grants", "grants_immediate")
 	count("grants after waiting", "grants_waited")
 	count("refused", "refused")
@@ -71,4 +75,21 @@ func formatInfo(info client.Fields) string {
 	duration("total wait time", "wait_ms_total", "-")
 	duration("total hold time", "held_ms_total", "-")
 	return formatTable(rows...)
+}
+
+// schedulingRows describes groups, the rate and a pause, if the semaphore uses them.
+func schedulingRows(info client.Fields) (rows []row) {
+	duration := func(field string) time.Duration { return time.Duration(info.Int(field)) * time.Millisecond }
+	add := func(label, field string, value any) {
+		if info.Int(field) > 0 {
+			rows = append(rows, row{label, value})
+		}
+	}
+	add("groups", "groups", info.Int("groups"))
+	add("group limit", "grouplimit", info.Int("grouplimit"))
+	add("max waiters", "maxwaiters", info.Int("maxwaiters"))
+	add("rate", "rate", fmt.Sprintf("%d/%s", info.Int("rate"), termtext.FormatDuration(duration("rate_period_ms"))))
+	add("paused for", "paused_ms", duration("paused_ms"))
+	add("next start", "next_start_ms", duration("next_start_ms"))
+	return rows
 }

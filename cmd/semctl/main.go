@@ -50,8 +50,9 @@ Connection flags can also be set in the environment, such as SEMCTL_ADDR for
 	root.PersistentFlags().BoolVar(&a.json, "json", false, "print JSON, one object per line")
 
 	addGroup(root, "Permits", a.runCommand(), a.acquireCommand(), a.releaseCommand(), a.renewCommand(), a.checkCommand(), a.cancelCommand())
-	addGroup(root, "Inspect", a.listCommand(), a.infoCommand(), a.holdersCommand(), a.waitersCommand(), a.topCommand())
-	addGroup(root, "Manage", a.createCommand(), a.resizeCommand(), a.reconcileCommand(), a.deleteCommand(), a.nodeCommand())
+	addGroup(root, "Inspect", a.listCommand(), a.infoCommand(), a.holdersCommand(), a.waitersCommand(), a.groupsCommand(), a.topCommand())
+	addGroup(root, "Manage", a.createCommand(), a.resizeCommand(), a.groupCommand(), a.pauseCommand(),
+		a.reconcileCommand(), a.deleteCommand(), a.nodeCommand())
 	root.AddCommand(a.benchCommand(), watchdogCommand())
 	root.InitDefaultCompletionCmd()
 	applyConventions(root)

@@ -115,11 +115,17 @@ func (p *progress) describe(ctx context.Context, holder string) (e event, text s
 		return e, "", err
 	}
 	e = event{Event: "waiting", Place: position, Waiters: max(position, info.Int("waiters")), WaitedMS: waited.Milliseconds()}
-	text = fmt.Sprintf("position %d of %d in the queue, waited %s of %s",
-		position, e.Waiters, termtext.FormatDuration(waited), termtext.FormatDuration(p.cfg.Wait))
+	text = fmt.Sprintf("position %d of %d in the queue", position, e.Waiters)
+	if info.Int("groups") > 1 {
+		text = fmt.Sprintf("position %d in its group, %d waiting in total", position, e.Waiters)
+	}
+	text += fmt.Sprintf(", waited %s of %s", termtext.FormatDuration(waited), termtext.FormatDuration(p.cfg.Wait))
 	if info.Int("capacity") == 0 {
 		e.Capacity = new(int64)
 		text += "; paused (capacity 0)"
+	}
+	if ms := info.Int("next_start_ms"); ms > 0 {
+		text += "; next start in " + termtext.FormatDuration(time.Duration(ms)*time.Millisecond)
 	}
 	separator := "; held by "
 	for h, err := range p.client.Holders(ctx, name) {

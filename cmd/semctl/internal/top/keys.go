@@ -13,7 +13,7 @@ import (
 
 // keyMap holds the keys of the view. The table handles navigation.
 type keyMap struct {
-	open, back, remove, filter, sort, reverse, pause, help, quit key.Binding
+	open, back, groups, remove, filter, sort, reverse, pause, help, quit key.Binding
 }
 
 func newKeyMap() keyMap {
@@ -23,6 +23,7 @@ func newKeyMap() keyMap {
 	return keyMap{
 		open:    bind("details", "enter", "right"),
 		back:    bind("back", "esc", "left"),
+		groups:  bind("groups", "tab"),
 		remove:  bind("release or cancel", "x", "delete"),
 		filter:  bind("filter", "/"),
 		sort:    bind("sort", "s"),
@@ -36,8 +37,11 @@ func newKeyMap() keyMap {
 // ShortHelp implements help.KeyMap.
 func (m *model) ShortHelp() []key.Binding {
 	k := m.keys
+	if m.showGroups {
+		return []key.Binding{k.quit, k.help, k.back, k.pause}
+	}
 	if m.open != "" {
-		return []key.Binding{k.quit, k.help, k.back, k.remove, k.pause}
+		return []key.Binding{k.quit, k.help, k.back, k.groups, k.remove, k.pause}
 	}
 	return []key.Binding{k.quit, k.help, k.open, k.filter, k.sort, k.reverse, k.pause}
 }
@@ -67,6 +71,9 @@ func (m *model) handleKey(msg tea.KeyPressMsg) (cmd tea.Cmd) {
 		if m.paused = !m.paused; !m.paused {
 			return m.refresh()
 		}
+	case key.Matches(msg, k.groups) && m.open != "", key.Matches(msg, k.back) && m.showGroups:
+		m.showGroups, m.snapshot.open = !m.showGroups, ""
+		return m.refresh()
 	case key.Matches(msg, k.back) && m.open != "":
 		m.open, m.selected = "", m.open
 		return m.refresh()
@@ -81,9 +88,9 @@ func (m *model) handleKey(msg tea.KeyPressMsg) (cmd tea.Cmd) {
 	case len(m.rows) == 0:
 	case key.Matches(msg, k.open) && m.open == "":
 		m.open, m.selected = m.selected, ""
-		m.snapshot.holders, m.snapshot.waiters = nil, nil
+		m.snapshot.holders, m.snapshot.waiters, m.snapshot.groups = nil, nil, nil
 		return m.refresh()
-	case key.Matches(msg, k.remove) && m.open != "":
+	case key.Matches(msg, k.remove) && m.open != "" && !m.showGroups:
 		m.askToRemove(m.table.Cursor())
 	default:
 		m.table, cmd = m.table.Update(msg)

@@ -46,13 +46,14 @@ type model struct {
 	generation int   // of the latest refresh; messages of earlier ones are ignored
 	paused     bool
 
-	open     string // the semaphore whose details are shown, or ""
-	selected string // the name or holder ID under the cursor
-	rows     []row
-	order    int // index into sortOrders
-	reversed bool
-	message  string  // replaces the help line until the next key
-	confirm  tea.Cmd // runs if the next key is y
+	open       string // the semaphore whose details are shown, or ""
+	showGroups bool   // of the open semaphore, instead of its holders and waiters
+	selected   string // the name or holder ID under the cursor
+	rows       []row
+	order      int // index into sortOrders
+	reversed   bool
+	message    string  // replaces the help line until the next key
+	confirm    tea.Cmd // runs if the next key is y
 
 	width, height int
 	keys          keyMap
@@ -119,9 +120,9 @@ func (m *model) Update(msg tea.Msg) (_ tea.Model, cmd tea.Cmd) {
 // refresh takes a new snapshot, and supersedes any pending refresh or tick.
 func (m *model) refresh() tea.Cmd {
 	m.generation++
-	generation, open := m.generation, m.open
+	generation, open, groups := m.generation, m.open, m.showGroups
 	return func() tea.Msg {
-		s, err := takeSnapshot(context.Background(), m.client, m.cfg, open)
+		s, err := takeSnapshot(context.Background(), m.client, m.cfg, open, groups)
 		return snapshotMsg{generation, s, err}
 	}
 }

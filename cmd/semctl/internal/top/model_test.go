@@ -123,6 +123,20 @@ func TestCancelWaiter(t *testing.T) {
 	}
 }
 
+func TestGroups(t *testing.T) {
+	s := newSession(t)
+	s.acquire("jobs", "w", 1)
+	if _, err := s.client.Acquire(t.Context(), "jobs", client.Holder("call"), client.Group("acme"), client.Permits(2)); err != nil {
+		t.Fatal(err)
+	}
+	s.press("\r")
+	s.want("\ncall +acme +slot 1")
+	s.press("\tx") // x does nothing here
+	s.want(`WEIGHT\s+acme +2 +0 +none +1\s+- +1 +0 +none +1\s+q quit`)
+	s.press("\x1b")
+	s.want("\ncall +acme")
+}
+
 func TestSupersededSnapshotIsIgnored(t *testing.T) {
 	s := newSession(t)
 	s.acquire("jobs", "w", 1)

@@ -8,7 +8,7 @@ import (
 	"github.com/semserver/semserver/client"
 )
 
-// maxDetailRows limits how many holders, and how many waiters, a snapshot includes.
+// maxDetailRows limits how many holders, waiters and groups a snapshot includes.
 const maxDetailRows = 1000
 
 // snapshot is the result of one refresh.
@@ -16,9 +16,10 @@ type snapshot struct {
 	takenAt    time.Time
 	semaphores []semaphore
 	nodes      []client.Fields
-	open       string // the semaphore that holders and waiters belong to
+	open       string // the semaphore that holders, waiters and groups belong to
 	holders    []client.HolderInfo
 	waiters    []client.WaiterInfo
+	groups     []client.GroupInfo
 }
 
 // semaphore is the reply to SEM.INFO, with rates since the previous snapshot.
@@ -39,8 +40,8 @@ func (s semaphore) usage() float64 {
 	return float64(taken) / float64(s.Int("capacity"))
 }
 
-// takeSnapshot reads the semaphores, the nodes and, if open is not empty, its holders and waiters.
-func takeSnapshot(ctx context.Context, c *client.Client, cfg Config, open string) (s snapshot, err error) {
+// takeSnapshot reads the semaphores, the nodes and, if open is not empty, its holders and waiters, or its groups.
+func takeSnapshot(ctx context.Context, c *client.Client, cfg Config, open string, groups bool) (s snapshot, err error) {
 	infos, err := collect(c.Semaphores(ctx, cfg.Pattern), int(cfg.Limit))
 	if err != nil {
 		return s, err
@@ -52,6 +53,10 @@ func takeSnapshot(ctx context.Context, c *client.Client, cfg Config, open string
 	s.nodes, _ = c.Nodes(ctx) // optional: Redis mode has no nodes, and the user may lack permission
 	if open == "" {
 		return s, nil
+	}
+	if groups {
+		s.groups, err = collect(c.Groups(ctx, open), maxDetailRows)
+		return s, err
 	}
 	if s.holders, err = collect(c.Holders(ctx, open), maxDetailRows); err != nil {
 		return s, err

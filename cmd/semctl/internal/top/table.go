@@ -11,6 +11,7 @@ import (
 	"charm.land/lipgloss/v2"
 	"github.com/charmbracelet/x/ansi"
 
+	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
@@ -19,7 +20,7 @@ const (
 	minNameWidth = 12
 )
 
-// row is a table row, with the semaphore name or holder ID that it shows.
+// row is a table row, with the semaphore name, holder ID or group that it shows.
 type row struct {
 	id    string
 	cells table.Row
@@ -51,9 +52,12 @@ func newTable() table.Model {
 // fillTable rebuilds the table from the snapshot, and keeps the cursor on the selected row.
 func (m *model) fillTable() {
 	var columns []table.Column
-	if m.open == "" {
+	switch {
+	case m.open == "":
 		columns, m.rows = m.overview()
-	} else {
+	case m.showGroups:
+		columns, m.rows = m.groups()
+	default:
 		columns, m.rows = m.details()
 	}
 	spare := m.width
@@ -67,6 +71,9 @@ func (m *model) fillTable() {
 		if cells[i] = r.cells; r.id == m.selected {
 			cursor = i
 		}
+	}
+	if len(columns) != len(m.table.Columns()) {
+		m.table.SetRows(nil) // SetColumns renders the old rows
 	}
 	m.table.SetColumns(columns)
 	m.table.SetRows(cells)
@@ -104,23 +111,50 @@ func (m *model) overview() (_ []table.Column, rows []row) {
 
 // details lists the holders of the open semaphore, followed by its waiters.
 func (m *model) details() (_ []table.Column, rows []row) {
-	add := func(holder, state string, permits int64, age, remaining time.Duration, label string) {
+	groupWidth := 0 // hides the column unless a row has a group
+	add := func(holder, group, state string, permits int64, age, remaining time.Duration, label string) {
+		if group != "" {
+			groupWidth = m.width / 7
+		}
 		rows = append(rows, row{holder, table.Row{
-			termtext.Quote(holder), state, fmt.Sprint(permits),
+			termtext.Quote(holder), formatGroup(group), state, fmt.Sprint(permits),
 			termtext.FormatDuration(age), termtext.FormatDuration(remaining), termtext.Quote(label),
 		}})
 	}
 	for _, h := range m.snapshot.holders {
-		add(h.Holder, paint(ansi.Green, fmt.Sprint("slot ", h.Slot)), h.Permits, h.Held, h.Remaining, h.Client)
+		add(h.Holder, h.Group, paint(ansi.Green, fmt.Sprint("slot ", h.Slot)), h.Permits, h.Held, h.Remaining, h.Client)
 	}
-	for i, w := range m.snapshot.waiters {
-		add(w.Holder, paint(ansi.Yellow, fmt.Sprint("queued #", i+1)), w.Permits, w.Waited, w.Remaining, w.Client)
+	positions := map[string]int{} // by group
+	for _, w := range m.snapshot.waiters {
+		positions[w.Group]++
+		add(w.Holder, w.Group, paint(ansi.Yellow, fmt.Sprint("queued #", positions[w.Group])), w.Permits, w.Waited, w.Remaining, w.Client)
 	}
 	return []table.Column{
-		{Title: "HOLDER"}, {Title: "STATE", Width: 12}, {Title: "PERMITS", Width: 8}, {Title: "AGE", Width: 7},
-		{Title: "EXPIRES", Width: 8}, {Title: "CLIENT", Width: m.width / 4},
+		{Title: "HOLDER"}, {Title: "GROUP", Width: groupWidth}, {Title: "STATE", Width: 12}, {Title: "PERMITS", Width: 8}, {Title: "AGE", Width: 7},
+		{Title: "EXPIRES", Width: 8}, {Title: "CLIENT", Width: m.width/4 - groupWidth/2},
 	}, rows
 }
+
+// groups lists the groups of the open semaphore, the busiest first.
+func (m *model) groups() (_ []table.Column, rows []row) {
+	sorted := slices.SortedFunc(slices.Values(m.snapshot.groups), func(a, b client.GroupInfo) int {
+		return cmp.Or(cmp.Compare(b.InUse, a.InUse), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(a.Group, b.Group))
+	})
+	for _, g := range sorted {
+		limit := fmt.Sprint(g.Limit)
+		if g.Limit == client.NoLimit {
+			limit = "none"
+		} else if g.InUse >= g.Limit {
+			limit = paint(ansi.Yellow, limit)
+		}
+		rows = append(rows, row{g.Group, table.Row{formatGroup(g.Group), fmt.Sprint(g.InUse), fmt.Sprint(g.Waiters), limit, fmt.Sprint(g.Weight)}})
+	}
+	return []table.Column{
+		{Title: "GROUP"}, {Title: "IN USE", Width: 8}, {Title: "WAITERS", Width: 8}, {Title: "LIMIT", Width: 8}, {Title: "WEIGHT", Width: 8},
+	}, rows
+}
+
+func formatGroup(name string) string { return termtext.Quote(cmp.Or(name, "-")) }
 
 // formatUsage draws a bar that is green below the capacity, yellow at it, and red above it.
 func formatUsage(s semaphore) string {

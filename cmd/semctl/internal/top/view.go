@@ -32,6 +32,9 @@ func (m *model) summary() string {
 	var held, waiting int64
 	for _, s := range m.snapshot.semaphores {
 		if s.name() == m.open {
+			if ms := s.Int("next_start_ms"); ms > 0 {
+				title += paint(ansi.Yellow, "   next start in "+termtext.FormatDuration(time.Duration(ms)*time.Millisecond))
+			}
 			return fmt.Sprintf("%s   %s   waiting: %d   expired: %d", title, formatUsage(s), s.Int("waiters"), s.Int("expirations"))
 		}
 		held += s.Int("in_use")
