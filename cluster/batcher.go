@@ -35,7 +35,7 @@ type batch struct {
 	requests int
 	calls    []*call
 	created  time.Duration
-	version  int    // of its encoding; fixed, so that all copies have the same effect
+	version  int    // encoding version; resends reuse it
 	term     uint64 // of the last leader that it was sent to
 	copies   int    // how often it was sent and not rejected
 }
@@ -152,8 +152,8 @@ func (b *batcher) takeEntry(term uint64, forwarded int, urgent bool) (outgoing, 
 func (b *batcher) take(urgent bool) (outgoing, bool) {
 	now := b.now()
 	if b.sent == len(b.outstanding) { // nothing to resend
-		if !b.leading && b.appliedTerm < b.term && b.version() < fsm.NewestVersion {
-			// The cluster's version may be higher than this follower has seen, so do not downgrade requests yet.
+		if !b.leading && b.appliedTerm < b.term && b.hasUnsupportedRequest() {
+			// The cluster's version may be higher than this follower has seen, so do not reject the request yet.
 			return outgoing{delay: catchUpPoll}, false
 		}
 		delay := b.remainingDelay(now)
@@ -171,6 +171,14 @@ func (b *batcher) take(urgent bool) (outgoing, bool) {
 	next.term = b.term
 	next.copies++
 	return outgoing{batch: next, data: b.encode(next, now)}, true
+}
+
+// hasUnsupportedRequest reports whether a queued request needs a newer version than the applied state has.
+func (b *batcher) hasUnsupportedRequest() bool {
+	version := b.version()
+	return slices.ContainsFunc(b.calls, func(c *call) bool {
+		return slices.ContainsFunc(c.requests, func(r semaphore.Request) bool { return unsupported(r, version) })
+	})
 }
 
 // cut makes a batch of the oldest calls. If nothing is in flight and the calls fill two entries, it takes

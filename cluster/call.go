@@ -25,6 +25,11 @@ var (
 // errUpgradePending answers a request that fsm.Downgrade has replaced with a no-op.
 var errUpgradePending = semaphore.Errorf(semaphore.CodeInvalid, "this command or option is not available until all nodes are upgraded")
 
+// unsupported reports whether nodes of the given version cannot execute a request.
+func unsupported(request semaphore.Request, version int) bool {
+	return version < fsm.NewestVersion && fsm.Downgrade(request, version) == fsm.Noop{}
+}
+
 // call is one call of Node.Do: requests of one client that are applied in one step. While the batcher holds a
 // call, the batcher's lock guards it.
 type call struct {

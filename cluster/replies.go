@@ -146,11 +146,8 @@ func (r *replier) finish(b *batch, replies []semaphore.Reply) {
 
 // rejectUnsupported sets the reply of each request that fsm.Downgrade has replaced with a no-op.
 func rejectUnsupported(requests []semaphore.Request, replies []semaphore.Reply, version int) {
-	if version == fsm.NewestVersion {
-		return
-	}
 	for i, request := range requests {
-		if fsm.Downgrade(request, version) == (fsm.Noop{}) {
+		if unsupported(request, version) {
 			replies[i].Err = errUpgradePending
 		}
 	}
