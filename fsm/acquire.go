@@ -2,7 +2,8 @@ package fsm
 
 import "github.com/semserver/semserver/semaphore"
 
-var errOtherGroup = semaphore.Errorf(semaphore.CodeConflict, "this holder belongs to another group")
+// errOtherGroup does not name the group, which may belong to another tenant.
+var errOtherGroup = semaphore.Errorf(semaphore.CodeConflict, "this holder is in another group; use the same GROUP or a new HOLDER")
 
 // acquire grants permits, queues the request, or answers nil. It is idempotent per holder.
 func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
@@ -35,10 +36,10 @@ func (s *State) grantOrWait(m *sem, a *semaphore.Acquire, absent *absentee) sema
 		return reject(err)
 	}
 	arrival := s.nextArrival(m)
-	if absent != nil && a.Wait > 0 && !m.occupied(positionOf(absent.arrival, a.Priority)) {
+	if absent != nil && absent.group == a.Group && a.Wait > 0 && !m.occupied(positionOf(absent.arrival, a.Priority)) {
 		arrival = absent.arrival
 	}
-	if m.fits(a.Permits) && m.wouldBeNext(a, m.freePosition(arrival, a.Priority)) {
+	if m.canGrant(a.Permits) && m.wouldBeNext(a, m.vacantPosition(arrival, a.Priority)) {
 		return s.grantNow(m, a, absent)
 	}
 	if a.Wait > 0 {
@@ -172,7 +173,7 @@ func (s *State) wait(m *sem, a *semaphore.Acquire, arrival uint64, absent *absen
 	}
 	rec := s.mutable(m)
 	rec.lastArrival = max(rec.lastArrival, arrival)
-	w := &waiter{arrival: arrival, position: m.freePosition(arrival, a.Priority), permits: a.Permits, enqueued: s.now}
+	w := &waiter{arrival: arrival, position: m.vacantPosition(arrival, a.Priority), permits: a.Permits, enqueued: s.now}
 	s.setRequest(w, a)
 	s.enqueue(m, w)
 	s.removeAbsentee(absent)
@@ -208,7 +209,7 @@ func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Rep
 	s.notify(w, semaphore.Reply{Err: semaphore.ErrSuperseded})
 	s.updateWaiter(m, w, func(w *waiter) {
 		if w.priority != a.Priority {
-			w.position = m.freePosition(w.arrival, a.Priority)
+			w.position = m.vacantPosition(w.arrival, a.Priority)
 		}
 		s.setRequest(w, a)
 	})

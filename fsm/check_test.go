@@ -213,7 +213,7 @@ func (s *State) checkQueue(m *sem) error {
 	if disconnected != m.waiters.disconnected {
 		return fmt.Errorf("%d disconnected waiters, want %d", m.waiters.disconnected, disconnected)
 	}
-	if head := m.nextWaiter(); head != nil && m.fits(head.permits) {
+	if head := m.nextWaiter(); head != nil && m.canGrant(head.permits) {
 		return fmt.Errorf("the head of the queue waits though it fits")
 	}
 	return nil

@@ -75,7 +75,7 @@ func (s *State) updateGroup(m *sem, name string, change func(g *group)) {
 		sc.multiTenant = sc.multiTenant || name != ""
 	}
 	share, inRound := g.share(), g.inRound()
-	sc.unindex(g)
+	sc.untrack(g)
 	change(g)
 	if !g.listed() && !g.inRound() {
 		delete(sc.byName, name)
@@ -86,7 +86,7 @@ func (s *State) updateGroup(m *sem, name string, change func(g *group)) {
 		g.turn, g.taken = sc.nextSerial(), 0
 	}
 	sc.groups.Set(g.id, g.groupRecord)
-	sc.index(g)
+	sc.track(g)
 }
 
 // setGroup changes the override of a group. Holders keep their permits.
@@ -97,6 +97,9 @@ func (s *State) setGroup(q *semaphore.SetGroup) semaphore.Reply {
 	m := s.expireAndGet(q.Key)
 	if m == nil {
 		return reject(semaphore.ErrNoSemaphore)
+	}
+	if m.rec.implicit {
+		s.confirm(m, semaphore.Settings{}) // the default IDLE would delete the override
 	}
 	sc := s.mutableScheduler(m)
 	s.updateGroup(m, q.Group, func(g *group) {

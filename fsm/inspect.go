@@ -92,7 +92,7 @@ func (s *State) addSchedulerInfo(m *sem, info *semaphore.Info) {
 	if w := m.nextWaiter(); w != nil {
 		permits = w.permits
 	}
-	info.Groups = sc.listed
+	info.Groups = sc.listedGroups
 	info.Paused = duration(max(0, sc.pausedUntil.sub(s.now)))
 	info.NextStart = duration(max(0, sc.nextStart(permits).sub(s.now)))
 }

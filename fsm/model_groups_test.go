@@ -157,6 +157,9 @@ func (m *model) pause(s *modelSem, q semaphore.Pause) semaphore.Reply {
 }
 
 func (m *model) setGroup(s *modelSem, q semaphore.SetGroup) semaphore.Reply {
+	if s.implicit {
+		s.implicit, s.provisional, s.set.Idle = false, false, semaphore.OptionalDuration{}
+	}
 	g := s.group(q.Group)
 	if q.Reset || q.Limit.Set {
 		g.limit = q.Limit

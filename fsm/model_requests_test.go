@@ -160,7 +160,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	}
 	absent := m.absentee(s, q.Holder)
 	w := &modelWaiter{holder: q.Holder, group: q.Group, permits: q.Permits, priority: q.Priority, enqueued: m.now, arrival: absent.position}
-	if w.arrival == 0 || q.Wait == 0 || s.occupied(w.rank()) {
+	if w.arrival == 0 || absent.group != q.Group || q.Wait == 0 || s.occupied(w.rank()) {
 		w.arrival = max(s.enqueued, uint64(m.now*1000)+uint64(24*time.Hour)) + 1
 	}
 	m.setRequest(w, t, q)

@@ -9,15 +9,15 @@ import (
 // A queue is ordered by position, which is the time of arrival minus the priority, in nanoseconds. The clock
 // counts microseconds, which leaves room to give the requests of one entry distinct arrivals.
 
-// latestArrival keeps arrivals within 64 bits. After 285 years on the clock, they continue as a counter.
-const latestArrival Time = 1 << 53
+// maxArrivalTime keeps arrivals within 64 bits. After 285 years on the clock, they continue as a counter.
+const maxArrivalTime Time = 1 << 53
 
 // nextArrival returns the arrival of a new request. It is offset so that any priority can be subtracted.
 func (s *State) nextArrival(m *sem) uint64 {
 	if s.version < versionGroups {
 		return m.rec.lastArrival + 1
 	}
-	return max(m.rec.lastArrival+1, uint64(duration(int64(min(s.now, latestArrival)))+semaphore.MaxPriority)+1)
+	return max(m.rec.lastArrival+1, uint64(duration(int64(min(s.now, maxArrivalTime)))+semaphore.MaxPriority)+1)
 }
 
 // positionOf applies a priority to an arrival. The result is at least 1, even for an arrival from before
@@ -26,8 +26,8 @@ func positionOf(arrival uint64, priority time.Duration) uint64 {
 	return arrival - min(uint64(priority), arrival-1)
 }
 
-// freePosition is like positionOf, but places the request behind the waiters that it ties with.
-func (m *sem) freePosition(arrival uint64, priority time.Duration) uint64 {
+// vacantPosition is like positionOf, but places the request behind the waiters that it ties with.
+func (m *sem) vacantPosition(arrival uint64, priority time.Duration) uint64 {
 	position := positionOf(arrival, priority)
 	for m.occupied(position) {
 		position++

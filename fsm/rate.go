@@ -11,12 +11,12 @@ type start struct {
 
 // mayStart reports whether the pause and the rate allow a grant now.
 func (sc *scheduler) mayStart(permits int64) bool {
-	return sc.pausedUntil == 0 && (sc.rate == 0 || sc.started+permits <= sc.rate)
+	return sc.pausedUntil == 0 && (sc.rate == 0 || sc.permitsInWindow+permits <= sc.rate)
 }
 
 // nextStart returns when mayStart becomes true, or 0 if it already is.
 func (sc *scheduler) nextStart(permits int64) Time {
-	when, excess := sc.pausedUntil, sc.started+permits-sc.rate
+	when, excess := sc.pausedUntil, sc.permitsInWindow+permits-sc.rate
 	if excess > 0 {
 		sc.starts.Scan(func(_ int64, st start) bool {
 			when, excess = max(when, st.at.add(sc.period)), excess-st.permits
@@ -28,13 +28,13 @@ func (sc *scheduler) nextStart(permits int64) Time {
 
 func (sc *scheduler) addStart(token int64, st start) {
 	sc.starts.Load(token, st)
-	sc.started += st.permits
+	sc.permitsInWindow += st.permits
 }
 
 // removeStart takes a grant out of the window, if it is there.
 func (sc *scheduler) removeStart(token int64) {
 	st, _ := sc.starts.Delete(token)
-	sc.started -= st.permits
+	sc.permitsInWindow -= st.permits
 }
 
 // deadline returns when the pause ends or the oldest start leaves the window, or never.
@@ -70,7 +70,7 @@ func (s *State) pause(q *semaphore.Pause) semaphore.Reply {
 		return reject(semaphore.ErrNoSemaphore)
 	}
 	sc := s.mutableScheduler(m)
-	s.mutable(m).unusedSince = s.now // or resuming could remove an idle semaphore immediately
+	s.mutable(m).unusedSince = s.now // restart IDLE, so that resuming does not remove the semaphore
 	if q.Duration == 0 {
 		sc.pausedUntil = 0
 		s.grantWaiters(m)

@@ -15,7 +15,7 @@ func (d *decoder) schedulers() {
 			d.require(m.checkPermits(w.group(), w.permits) == nil, "permits out of range")
 		}
 		w := m.nextWaiter()
-		d.require(w == nil || !m.fits(w.permits), "next waiter could have been granted")
+		d.require(w == nil || !m.canGrant(w.permits), "next waiter could have been granted")
 		s.schedule(m)
 		return d.err == nil
 	})
@@ -82,6 +82,6 @@ func (d *decoder) rebuildGroups(m *sem) {
 	for _, rec := range sc.groups.Values() {
 		g := sc.byName[rec.name]
 		d.require(g.listed() || g.inRound(), "unused group")
-		sc.index(g)
+		sc.track(g)
 	}
 }

@@ -27,10 +27,10 @@ type scheduler struct {
 	multiTenant bool                           // a named group has existed
 
 	// Derived. Snapshots share these fields but do not read them.
-	started  int64 // permits in starts
-	byName   map[string]*group
-	eligible heap[*group]
-	listed   int64 // see group.listed
+	permitsInWindow int64 // the sum over starts
+	byName          map[string]*group
+	eligible        heap[*group]
+	listedGroups    int64 // see group.listed
 }
 
 // mutableScheduler returns the scheduler of m for modification, and creates it if needed.
@@ -66,23 +66,23 @@ func (sc *scheduler) addGroup(rec groupRecord) *group {
 	return g
 }
 
-// index adds g to the eligible groups and to the count of listed ones, if it qualifies.
-func (sc *scheduler) index(g *group) {
+// track adds g to the eligible groups and to the count of listed ones, if it qualifies.
+func (sc *scheduler) track(g *group) {
 	if w := g.head(); w != nil && sc.withinLimit(g, w.permits) {
 		sc.eligible.push(g)
 	}
 	if g.listed() {
-		sc.listed++
+		sc.listedGroups++
 	}
 }
 
-// unindex undoes index.
-func (sc *scheduler) unindex(g *group) {
+// untrack undoes track.
+func (sc *scheduler) untrack(g *group) {
 	if g.index != notInHeap {
 		sc.eligible.remove(g)
 	}
 	if g.listed() {
-		sc.listed--
+		sc.listedGroups--
 	}
 }
 
@@ -121,7 +121,8 @@ func (m *sem) wouldBeNext(a *semaphore.Acquire, position uint64) bool {
 		}
 	}
 	sc := m.rec.scheduler
-	if sc == nil { // a first named group holds nothing, so it goes before "" if that holds anything
+	if sc == nil {
+		// A new group has share 0. It precedes the default group if that holds permits.
 		return m.waiters == nil || a.Group == "" || m.inUse+m.quarantined > 0
 	}
 	var g group

@@ -91,8 +91,8 @@ func (m *sem) heapIndex() *int32 { return &m.index }
 
 func (m *sem) unused() bool { return m.grants.len() == 0 && m.waiters == nil }
 
-// fits reports whether n permits are free and may start now.
-func (m *sem) fits(n int64) bool {
+// canGrant reports whether n permits are free and may start now.
+func (m *sem) canGrant(n int64) bool {
 	return n <= m.rec.capacity-m.inUse-m.quarantined && (m.rec.scheduler == nil || m.rec.scheduler.mayStart(n))
 }
 

@@ -87,8 +87,8 @@ func (s *State) setPolicy(m *sem, given semaphore.Settings) {
 	sc.expire(s.now) // the period may be shorter
 	for _, rec := range sc.groups.Values() {
 		g := sc.byName[rec.name]
-		sc.unindex(g)
-		sc.index(g)
+		sc.untrack(g)
+		sc.track(g)
 	}
 }
 

@@ -78,7 +78,7 @@ func (s *State) updateWaiter(m *sem, w *waiter, change func(w *waiter)) {
 // grantWaiters grants permits to waiters in their order, and reschedules m. It stops at the first waiter that does
 // not fit, because letting smaller requests pass would starve large ones.
 func (s *State) grantWaiters(m *sem) {
-	for w := m.nextWaiter(); w != nil && m.fits(w.permits); w = m.nextWaiter() {
+	for w := m.nextWaiter(); w != nil && m.canGrant(w.permits); w = m.nextWaiter() {
 		s.swept++
 		s.grantWaiter(m, w)
 	}

@@ -131,6 +131,7 @@ type Resize struct {
 }
 
 // SetGroup overrides the limit or the weight of one group (SEM.GROUP). An unset field keeps its current value.
+// Like Create, it settles the capacity and drops the default IDLE.
 type SetGroup struct {
 	Key, Group string
 	Reset      bool        // first remove the existing override
