@@ -54,6 +54,20 @@ test-release: release-snapshot ## Check a release, and install its deb in a sand
 docs: ## Regenerate the reference pages
 	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/clients -run TestReference -update
 
+.PHONY: console
+console: httpapi/console/node_modules ## Format the web console's source and rebuild its bundle
+	cd httpapi/console && npm run -s format -- --write && npm run -s build
+
+.PHONY: test-console
+test-console: build redis httpapi/console/node_modules tests/console/node_modules ## Test the web console in Chromium
+	@tools/install "$${CHROMIUM:-chromium}"
+	cd httpapi/console && npm run -s format -- --check && npm run -s build -- --check
+	node --test --test-concurrency=2 --test-reporter=spec tests/console/*.test.js
+
+%/node_modules: %/package-lock.json
+	@tools/install node npm
+	npm ci --prefix $* --loglevel=error --no-audit --no-fund --ignore-scripts
+
 .PHONY: faults
 faults: ## Repeatedly kill a node under load (ROUNDS=200)
 	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests

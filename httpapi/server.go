@@ -17,6 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semserver/semserver/httpapi/console"
 	"github.com/semserver/semserver/server"
 )
 
@@ -134,6 +135,7 @@ func (s *Server) routes() http.Handler {
 	mux.HandleFunc("GET /metrics", s.serveMetrics)
 	mux.Handle("GET /livez", probe(func() error { return nil }))
 	mux.Handle("GET /readyz", probe(s.checkReady))
+	console.Register(mux)
 	return mux
 }
 

@@ -112,7 +112,7 @@ func TestUnknownRoutesAreRejected(t *testing.T) {
 		{"HEAD", "/livez", 200},
 		{"POST", "/livez", 405},
 		{"DELETE", "/metrics", 405},
-		{"GET", "/", 404},
+		{"GET", "/assets/", 404},
 		{"GET", "/debug/pprof/", 404},
 	} {
 		if status, _, _ := get(t, s, c.method, c.path); status != c.status {

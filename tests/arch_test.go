@@ -37,7 +37,8 @@ var allowedImports = map[string][]string{
 	"redisbackend/conn":   {"github.com/redis/go-redis"},
 	"server":              {"/internal/glob", "/internal/filewatch", "/semaphore", "/server/acl", "github.com/tidwall/redcon", "github.com/prometheus", "golang.org/x/sys"},
 	"server/acl":          {"/internal/glob"},
-	"httpapi":             {"/httpapi/console", "/semaphore", "/server", "/server/acl", "github.com/prometheus"},
+	"httpapi":             {"/httpapi/console", "/httpapi/console", "/semaphore", "/server", "/server/acl", "github.com/prometheus"},
+	"httpapi/console":     {},
 	"client":              {"/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"cmd/semserver": {
 		"/httpapi", "/cluster", "/cluster/transport", "/internal/certreload", "/internal/version", "/redisbackend", "/redisbackend/conn", "/semaphore", "/server",

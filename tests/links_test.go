@@ -40,12 +40,12 @@ func TestMarkdownLinksResolve(t *testing.T) {
 	}
 }
 
-// markdownFiles returns the paths of the repository's Markdown files. It skips hidden directories.
+// markdownFiles returns the paths of the repository's Markdown files. It skips hidden directories and npm packages.
 func markdownFiles(t *testing.T) []string {
 	t.Helper()
 	var all []string
 	err := filepath.WalkDir("..", func(path string, d fs.DirEntry, err error) error {
-		if err == nil && d.IsDir() && path != ".." && strings.HasPrefix(d.Name(), ".") {
+		if err == nil && d.IsDir() && path != ".." && (strings.HasPrefix(d.Name(), ".") || d.Name() == "node_modules") {
 			return fs.SkipDir
 		}
 		// Skip the fragments of docs/clients.md, whose links are relative to that page.

@@ -1,0 +1,76 @@
+import { useState } from "preact/hooks";
+import { formatNumber, t } from "../i18n.js";
+
+/**
+ * A paged table. A column is { label, cell, kind, compare, order }: cell renders a row, and kind is a class from
+ * table.css. A column with compare is sortable, largest first unless order is "ascending". Falsy columns are omitted.
+ * The field rowKey identifies a row, which keeps its focus and selection across updates.
+ */
+export function Table({ columns, rows, rowKey, truncated, pageSize = 10 }) {
+  columns = columns.filter(Boolean);
+  const [sortLabel, setSortLabel] = useState(columns[0].label);
+  const [requestedPage, setPage] = useState(0);
+  const sortColumn = columns.find((column) => column.compare && column.label === sortLabel);
+  const sorted = sortColumn ? rows.toSorted(sortColumn.compare) : rows;
+  const lastPage = Math.ceil(rows.length / pageSize) - 1;
+  const page = Math.min(requestedPage, lastPage);
+  const start = page * pageSize;
+  const visible = sorted.slice(start, start + pageSize);
+
+  function sortBy(column) {
+    setSortLabel(column.label);
+    setPage(0);
+  }
+
+  return (
+    <>
+      <table>
+        <thead>
+          <tr>
+            {columns.map((column) => (
+              <Header key={column.label} {...column} sorted={column === sortColumn} onSort={() => sortBy(column)} />
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {visible.map((row) => (
+            <tr key={row[rowKey]}>
+              {columns.map(({ label, kind, cell }) => (
+                <td key={label} class={kind} data-label={label}>
+                  {cell(row)}
+                </td>
+              ))}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      {lastPage > 0 && (
+        <footer class="row">
+          <span>{t.range(...[start + 1, start + visible.length, rows.length].map(formatNumber))}</span>
+          {truncated && <span>· {t.truncated(formatNumber(rows.length))}</span>}
+          <div class="row end">
+            <button class="small" aria-disabled={page === 0} onClick={() => setPage(Math.max(0, page - 1))}>
+              {t.previous}
+            </button>
+            <button
+              class="small"
+              aria-disabled={page === lastPage}
+              onClick={() => setPage(Math.min(lastPage, page + 1))}
+            >
+              {t.next}
+            </button>
+          </div>
+        </footer>
+      )}
+    </>
+  );
+}
+
+function Header({ label, kind, compare, order = "descending", sorted, onSort }) {
+  if (!compare) return <th class={kind}>{label}</th>;
+  return (
+    <th class={`sortable ${kind}`} aria-sort={sorted ? order : undefined}>
+      <button onClick={onSort}>{label}</button>
+    </th>
+  );
+}

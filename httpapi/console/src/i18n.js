@@ -1,0 +1,27 @@
+import en from "./locales/en.js";
+import zh from "./locales/zh.js";
+
+const locales = { en, zh };
+
+/** The first of the browser's languages that has a translation. */
+export const language = navigator.languages.map((tag) => tag.split("-")[0]).find((code) => code in locales) ?? "en";
+
+/** The messages in that language. */
+export const t = locales[language];
+
+export const formatNumber = new Intl.NumberFormat(language).format;
+
+/** Formats milliseconds with the two largest units, as in "3m 07s". */
+export function formatDuration(ms) {
+  const { day, hour, minute, second } = t.units;
+  const s = Math.max(0, Math.round(ms / 1000));
+  const pair = (major, majorUnit, minor, minorUnit) =>
+    `${Math.floor(major)}${majorUnit} ${String(Math.floor(minor)).padStart(2, "0")}${minorUnit}`;
+  if (s < 60) return s + second;
+  if (s < 3600) return pair(s / 60, minute, s % 60, second);
+  if (s < 86400) return pair(s / 3600, hour, (s / 60) % 60, minute);
+  return pair(s / 86400, day, (s / 3600) % 24, hour);
+}
+
+/** Like formatDuration, but keeps fractions of a second. */
+export const formatSetting = (ms) => (ms % 1000 ? formatNumber(ms) + t.units.millisecond : formatDuration(ms));

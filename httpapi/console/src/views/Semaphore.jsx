@@ -1,0 +1,126 @@
+import { useState } from "preact/hooks";
+import * as api from "../api.js";
+import { Card, Clock, Empty, Heading, PollStatus, Stat } from "../components/basics.jsx";
+import { Chart } from "../components/Chart.jsx";
+import { Confirm } from "../components/Confirm.jsx";
+import { Status } from "../components/Status.jsx";
+import { record, samplesOf } from "../history.js";
+import { usePoll } from "../hooks.js";
+import { formatNumber, formatSetting, t } from "../i18n.js";
+import * as actions from "./actions.jsx";
+import { Groups, Holders, Queue } from "./listings.jsx";
+
+async function load(path) {
+  const data = await api.overview(path);
+  record([data.semaphore]);
+  return data;
+}
+
+export function Semaphore({ path, mode }) {
+  const poll = usePoll(() => load(path));
+  if (poll.error?.code === "NOSEM") {
+    return (
+      <div class="card">
+        <Empty>
+          <Heading title={t.notFound} />
+          {t.notFoundHint}
+          <a href="#/">{t.back}</a>
+        </Empty>
+      </div>
+    );
+  }
+  return (
+    <>
+      <PollStatus poll={poll} />
+      {poll.data && <Overview {...poll.data} mode={mode} refresh={poll.refresh} />}
+    </>
+  );
+}
+
+function Overview({ semaphore, holders, waiters, groups, permissions, time, mode, refresh }) {
+  const [action, setAction] = useState();
+  const may = (command) => permissions.includes(command);
+  const grouped = [holders, waiters, groups].some((rows) => rows?.some((row) => row.group));
+  const button = (action) => (
+    <button class={action.tone} onClick={() => setAction(action)}>
+      {action.verb}
+    </button>
+  );
+  const onRelease = may("sem.release") && ((holder) => setAction(actions.release(semaphore, holder)));
+  const togglePause = semaphore.paused_ms > 0 ? actions.resume : actions.pause;
+
+  function closeDialog() {
+    setAction(null);
+    refresh();
+  }
+
+  return (
+    <>
+      <Heading title={semaphore.key}>
+        <Status semaphore={semaphore} />
+        {semaphore.next_start_ms > 0 && (
+          <span class="muted">
+            {t.resumesIn} <Clock until={time + semaphore.next_start_ms} />
+          </span>
+        )}
+        <div class="row end">
+          {may("sem.resize") && button(actions.resize(semaphore))}
+          {may("sem.pause") && mode !== "redis" && button(togglePause(semaphore))}
+          {may("sem.delete") && button(actions.remove(semaphore, may("sem.delete|force")))}
+        </div>
+      </Heading>
+      <Stats {...semaphore} time={time} />
+      <div class="split">
+        <Chart samples={samplesOf(semaphore.path)} />
+        <Details {...semaphore} />
+      </div>
+      {groups && grouped && <Groups rows={groups} total={semaphore.groups} capacity={semaphore.capacity} />}
+      {holders && (
+        <Holders rows={holders} total={semaphore.holders} time={time} grouped={grouped} onRelease={onRelease} />
+      )}
+      {waiters && <Queue rows={waiters} total={semaphore.waiters} time={time} grouped={grouped} />}
+      {action && <Confirm {...action} onClose={closeDialog} />}
+    </>
+  );
+}
+
+function Stats({ in_use, capacity, available, waiters, oldest_wait_ms, time }) {
+  return (
+    <dl class="card stats">
+      <Stat label={t.inUse}>
+        {formatNumber(in_use)} <span class="muted">/ {formatNumber(capacity)}</span>
+      </Stat>
+      <Stat label={t.available}>{formatNumber(available)}</Stat>
+      <Stat label={t.waiters}>{formatNumber(waiters)}</Stat>
+      <Stat label={t.longestWait}>{waiters ? <Clock since={time - oldest_wait_ms} /> : "–"}</Stat>
+    </dl>
+  );
+}
+
+const formatRate = (rate) => `${formatNumber(rate.permits)} / ${formatSetting(rate.period_ms)}`;
+
+function Details({ settings, counters, quarantined }) {
+  const fact = (label, value, format = formatNumber) =>
+    value !== undefined && (
+      <>
+        <dt>{label}</dt>
+        <dd>{format(value)}</dd>
+      </>
+    );
+  return (
+    <Card title={t.details}>
+      <dl class="facts">
+        {fact(t.lease, settings.lease_ms, formatSetting)}
+        {fact(t.maxLease, settings.max_lease_ms, formatSetting)}
+        {fact(t.maxHold, settings.max_hold_ms, formatSetting)}
+        {fact(t.rate, settings.rate, formatRate)}
+        {fact(t.groupLimit, settings.group_limit)}
+        {fact(t.maxWaiters, settings.max_waiters)}
+        {fact(t.grants, counters.grants_immediate + counters.grants_waited)}
+        {fact(t.timeouts, counters.wait_timeouts)}
+        {fact(t.expirations, counters.expirations)}
+        {quarantined > 0 && fact(t.quarantined, quarantined)}
+      </dl>
+    </Card>
+  );
+}
