@@ -19,7 +19,7 @@ jobs:
       - uses: actions/setup-go@v6
         with: {go-version: "1.26", check-latest: true, cache: false}
       - uses: mamba-org/setup-micromamba@v2
-      - run: make test
+      - run: make test release-snapshot # fail before anything is published
 
       - uses: docker/setup-buildx-action@v3
       - uses: docker/login-action@v3

@@ -77,9 +77,8 @@ func addExistingSecrets(m manifest, cert testutil.CertFiles) {
 		"redis":       {"redis-password": "redis-secret"},
 		"certificate": {"tls.crt": read(cert.Certificate), "tls.key": read(cert.Key), "ca.crt": read(cert.Authority)},
 		"users": {
-			"users.acl":      "user default on >acl-secret ~* +@all\nuser prometheus on >scrape ~* +@read",
-			"metrics-token":  "prometheus:scrape",
-			"cluster-secret": strings.Repeat("s", 32),
+			"users.acl":     "user default on >acl-secret ~* +@all\nuser prometheus on >scrape ~* +@read",
+			"metrics-token": "prometheus:scrape",
 		},
 	} {
 		m["Secret/"+name] = object{Data: data}

@@ -9,18 +9,25 @@ image:
 imagePullSecrets: []
 
 auth:
-  # Secret with the keys "password" and, in cluster mode, "cluster-secret" (at least 32 characters).
+  # Secret with the key "password".
   # By default, the chart generates one. Set this with Argo CD or `helm template`, which would generate new values every time.
   existingSecret: ""
   # Read users from the key "users.acl" of existingSecret, instead of "password".
   acl: false
 
+peers:
+  # Secret with the key "cluster-secret" (at least 32 characters), generated like the password by default.
+  # Keep it from clients. If its value changes, restart all pods together.
+  existingSecret: ""
+
 tls:
   # Secret of type kubernetes.io/tls, which enables TLS on port 7360 and HTTPS on port 7363.
+  # The certificate must name SERVICE.NAMESPACE.svc and, in cluster mode, *.SERVICE-peers.NAMESPACE.svc.
   existingSecret: ""
 
 redis:
   # A URL such as redis://redis:6379 selects Redis mode. Leave the password out.
+  # Changing the mode of an installed release loses all semaphores and permits.
   url: ""
   # Secret and key with the Redis password.
   existingSecret: ""
@@ -34,7 +41,8 @@ persistence:
   size: 2Gi
   storageClass: "" # default: the cluster's default class
 
-# Requires the Prometheus Operator. With auth.acl, add the key "metrics-token" (USER:PASSWORD) to auth.existingSecret.
+# Requires the Prometheus Operator. Prometheus logs in with the clients' password, which must not contain a colon.
+# To limit its access, use auth.acl with a read-only user, and add the key "metrics-token" (USER:PASSWORD) to auth.existingSecret.
 serviceMonitor:
   enabled: false
   interval: 15s

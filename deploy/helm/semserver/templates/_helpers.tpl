@@ -7,6 +7,24 @@
 {{ .Values.auth.existingSecret | default (include "semserver.name" .) }}
 {{- end }}
 
+{{- define "semserver.peerSecretName" -}}
+{{ .Values.peers.existingSecret | default (print (include "semserver.name" .) "-peers") }}
+{{- end }}
+
+{{/* A Secret with one random value, which survives upgrades and reinstalls. */}}
+{{- define "semserver.randomSecret" -}}
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ .name }}
+  namespace: {{ .root.Release.Namespace | quote }}
+  labels:
+    {{- include "semserver.labels" .root | nindent 4 }}
+  annotations: {helm.sh/resource-policy: keep}
+data:
+  {{ .key }}: {{ lookup "v1" "Secret" .root.Release.Namespace .name | dig "data" .key (randAlphaNum 40 | b64enc) | quote }}
+{{- end }}
+
 {{- define "semserver.selector" -}}
 app.kubernetes.io/name: semserver
 app.kubernetes.io/instance: {{ .Release.Name | quote }}

@@ -53,7 +53,7 @@ spec:
         - --client-advertise=$(POD_NAME).{{ $peers }}:7360
         - --peer-advertise=$(POD_NAME).{{ $peers }}:7361
         - --peer-listen=0.0.0.0:7361
-        - --cluster-secret-file=/secrets/auth/cluster-secret
+        - --cluster-secret-file=/secrets/peers/cluster-secret
         - --bootstrap-expect={{ .Values.replicas }}
         - --join={{ $peers }}:7361
         {{- end }}
@@ -76,6 +76,8 @@ spec:
         {{- if not .Values.redis.url }}
         - {name: peers, containerPort: 7361}
         {{- end }}
+      lifecycle:
+        preStop: {sleep: {seconds: 5}} # until the Service stops sending new connections
       livenessProbe:
         httpGet: {path: /livez, port: http}
         timeoutSeconds: 5
@@ -91,6 +93,9 @@ spec:
         readOnlyRootFilesystem: true
         capabilities: {drop: [ALL]}
       {{- $secrets := dict "auth" (include "semserver.secretName" .) "tls" .Values.tls.existingSecret "redis" .Values.redis.existingSecret }}
+      {{- if not .Values.redis.url }}
+      {{- $_ := set $secrets "peers" (include "semserver.peerSecretName" .) }}
+      {{- end }}
       volumeMounts:
         - {name: config, mountPath: /etc/semserver, readOnly: true}
         {{- range $volume, $secret := $secrets }}

@@ -5,6 +5,7 @@ metadata:
   {{- include "semserver.metadata" . | nindent 2 }}
 spec:
   maxUnavailable: 1
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       {{- include "semserver.selector" . | nindent 6 }}

@@ -2,13 +2,9 @@
 {{- if .Values.auth.acl }}
 {{- fail "auth.acl requires auth.existingSecret, with the key users.acl" }}
 {{- end }}
-{{- $installed := lookup "v1" "Secret" .Release.Namespace (include "semserver.name" .) }}
-apiVersion: v1
-kind: Secret
-metadata:
-  {{- include "semserver.metadata" . | nindent 2 }}
-data:
-  {{- range list "password" "cluster-secret" }}
-  {{ . }}: {{ dig "data" . (randAlphaNum 40 | b64enc) $installed | quote }}
-  {{- end }}
+{{ include "semserver.randomSecret" (dict "root" . "name" (include "semserver.secretName" .) "key" "password") }}
+{{- end }}
+{{- if not (or .Values.redis.url .Values.peers.existingSecret) }}
+---
+{{ include "semserver.randomSecret" (dict "root" . "name" (include "semserver.peerSecretName" .) "key" "cluster-secret") }}
 {{- end }}
