@@ -71,6 +71,8 @@ type Config struct {
 	// Stopped is called when the node has halted because it can no longer be a member. The owner must then call
 	// Close from another goroutine. The default is Fatal.
 	Stopped func(reason error)
+	// Expired, if set, is called for each lease that expires while this node leads. It must not block.
+	Expired func(semaphore.Expiry)
 
 	Clock   Clock
 	Logger  *slog.Logger // optional

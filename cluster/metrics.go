@@ -85,5 +85,6 @@ func (m *Metrics) observe(n *Node) {
 	}
 	flag("semserver_leader", "1 while this node is the leader.", func() bool { return n.proposer.isLeader() })
 	flag("semserver_ready", "1 while this node can serve requests.", func() bool { return n.Ready() == nil })
+	flag("semserver_disk_healthy", "0 while writes to the data directory fail or stall.", func() bool { return n.store.Health() == nil })
 	gauge("semserver_guests", "Followers that forward their requests to this node.", func() float64 { return float64(n.followers.Connected()) })
 }

@@ -77,7 +77,7 @@ func (n *Node) assemble(p peers) {
 	})
 	n.stateMachine = &stateMachine{
 		nodeID: n.id, process: process, clock: cfg.Clock, replier: replier, checksummer: n.checksummer, followers: n.followers,
-		metrics: cfg.Metrics, fatal: cfg.Fatal, wake: n.wake, beforeApply: n.store.BeforeApply,
+		metrics: cfg.Metrics, fatal: cfg.Fatal, wake: n.wake, expired: n.reportExpired, beforeApply: n.store.BeforeApply,
 	}
 	n.stateMachine.setState(fsm.New())
 	n.proposer = &proposer{
@@ -87,6 +87,17 @@ func (n *Node) assemble(p peers) {
 	}
 	if cfg.PeerListen != "" {
 		n.proposer.checksumInterval = n.checksummer.interval
+	}
+}
+
+// reportExpired reports expired leases on the leader only. A node leads only after it has applied all entries of
+// earlier terms, so replaying the log reports nothing.
+func (n *Node) reportExpired(leases []semaphore.Expiry) {
+	if len(leases) == 0 || n.cfg.Expired == nil || !n.proposer.isLeader() {
+		return
+	}
+	for _, e := range leases {
+		n.cfg.Expired(e)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/forward"
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/semaphore"
 )
 
 var errSessionReplaced = errors.New("another process has connected to the leader with this node's ID; check that no node runs on a copy of this data directory")
@@ -31,6 +32,7 @@ type stateMachine struct {
 	metrics     *Metrics
 	fatal       func(error)
 	wake        func() // called after each entry, which may have made room for the next
+	expired     func([]semaphore.Expiry)
 	// beforeApply waits until an entry is on this node's disk. It returns false if it never will be.
 	beforeApply func(index uint64) bool
 
@@ -117,6 +119,7 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	m.publish()
 	m.replier.entryApplied(l.Term, result, m.state)
 	m.followers.Publish(result)
+	m.expired(result.Expired)
 	if string(l.Extensions) == checksumMark {
 		m.checksummer.schedule(l.Index, m.state)
 	}

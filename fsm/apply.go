@@ -46,6 +46,7 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 		}
 	}
 	result.Events, s.events, s.wanted = s.events, nil, nil
+	result.Expired, s.expired = s.expired, nil
 	return result, nil
 }
 

@@ -15,6 +15,7 @@ func (s *State) delete(q *semaphore.Delete) semaphore.Reply {
 		s.dequeue(m, w, s.now)
 		s.notify(w, semaphore.Reply{Err: semaphore.ErrNoSemaphore})
 	}
+	list(m.rec.grants.Ascend, 0, semaphore.MaxCount, func(g *grant) { s.reportExpired(m, g, true) })
 	s.remove(m)
 	return yes()
 }

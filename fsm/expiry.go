@@ -84,6 +84,7 @@ func (s *State) endGrant(m *sem, g *grant) {
 	rec.counters.expirations++
 	rec.counters.heldTotal += g.end.sub(g.granted)
 	s.stats.Expired++
+	s.reportExpired(m, g, false)
 	if rec.settings.quarantine == 0 {
 		s.free(m, g.group(), g.slots())
 		return

@@ -14,7 +14,11 @@ func (s *State) release(q *semaphore.Release) semaphore.Reply {
 	rec.counters.heldTotal += s.now.sub(g.granted)
 	s.stats.Released++
 	s.grantWaiters(m)
-	return yes()
+	reply := yes()
+	if q.Token == 0 && s.wantReplies && s.version >= versionGroups {
+		reply.Released = &semaphore.Released{Token: g.token, Label: g.label()}
+	}
+	return reply
 }
 
 func (s *State) revoke(q *Revoke) semaphore.Reply {

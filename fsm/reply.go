@@ -36,6 +36,7 @@ const (
 	// Since versionGroups:
 	replyGroups   = 11
 	replyExtended = 12 // another reply follows, and then its extension
+	replyReleased = 13 // the number 1, with Reply.Released
 )
 
 // AppendReply appends the encoding of a reply, which the leader sends to a follower. It panics for a reply
@@ -43,6 +44,9 @@ const (
 func AppendReply(dst []byte, r semaphore.Reply) []byte {
 	if r.Err != nil {
 		return appendError(dst, r.Err)
+	}
+	if g := r.Released; g != nil {
+		return appendText(appendNumbers(append(dst, replyReleased), g.Token), g.Label)
 	}
 	numbers, texts := extension(r.Value)
 	if allZero(numbers) && allZero(texts) {
@@ -206,6 +210,8 @@ func (r *reader) reply() semaphore.Reply {
 	switch kind := r.byte(); kind {
 	case replyError:
 		return semaphore.Reply{Err: &semaphore.Error{Code: semaphore.Code(r.text()), Message: r.text()}}
+	case replyReleased:
+		return semaphore.Reply{Value: semaphore.Number(1), Released: &semaphore.Released{Token: r.svar(), Label: r.text()}}
 	case replyExtended:
 		value := r.value(r.byte())
 		numbers, texts := extension(value)

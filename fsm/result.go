@@ -10,6 +10,7 @@ type Result struct {
 	Batches      []BatchResult // the executed batches of wanted processes
 	Missing      []uint64      // processes with a batch that was refused because of a gap or a missing session
 	Events       []Event       // the waits of wanted processes that ended
+	Expired      []semaphore.Expiry
 }
 
 // BatchResult holds the replies to a batch. Replies[i] answers the ticket {Process, First+i}.
@@ -27,6 +28,14 @@ func (s *State) notify(w *waiter, reply semaphore.Reply) {
 	if !w.disconnected() && s.wants(w.ticket.Process) {
 		s.events = append(s.events, Event{w.ticket, reply})
 	}
+}
+
+// reportExpired adds a lease to Result.Expired.
+func (s *State) reportExpired(m *sem, g *grant, deleted bool) {
+	s.expired = append(s.expired, semaphore.Expiry{
+		Key: m.rec.name, Holder: g.holder(), Token: g.token, Permits: g.permits(),
+		Held: duration(min(s.now, g.end).sub(g.granted)), Label: g.label(), Deleted: deleted,
+	})
 }
 
 // yes and no are the replies 1 and 0.

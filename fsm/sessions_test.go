@@ -54,7 +54,7 @@ func TestBatchAfterAGapIsRefused(t *testing.T) {
 		t.Errorf("got %+v, want 4 to be next", session)
 	}
 	got = n.send(batchOf(1, 4, n.limits, Noop{}), batchOf(1, 5, n.limits, release("a")))
-	if len(got.Batches) != 2 || len(got.Missing) != 0 || got.Batches[1].Replies[0] != yes() {
+	if len(got.Batches) != 2 || len(got.Missing) != 0 || got.Batches[1].Replies[0].Value != yes().Value {
 		t.Errorf("got %+v, want both applied in order", got)
 	}
 }

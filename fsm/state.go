@@ -40,6 +40,7 @@ type State struct {
 	swept       int   // counts toward sweepLimit
 	wanted      func(process uint64) bool
 	events      []Event
+	expired     []semaphore.Expiry
 	limits      semaphore.Limits // of the current batch
 	wantReplies bool             // whether the current batch is wanted
 	ticket      semaphore.Ticket // of the current request

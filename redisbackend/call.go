@@ -61,7 +61,8 @@ func (w *worker) Done(text string, err error) {
 		w.handleFailure(err)
 		return
 	}
-	w.env.Metrics.countCall(time.Since(w.sentAt), len(w.inFlight), reply.Expirations)
+	w.env.Metrics.countCall(time.Since(w.sentAt), len(w.inFlight))
+	w.env.reportExpired(w.name, reply)
 	// A stored reply may be out of date, and replaying it does not count as a heartbeat.
 	w.callDue = w.callDue || w.unresolved && len(w.waiters) > 0
 	w.acknowledged, w.unresolved, w.failing, w.call.OutOfMemory = w.call.Number, false, false, false

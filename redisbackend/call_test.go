@@ -195,7 +195,7 @@ func TestFaultsNeitherLeakNorDuplicatePermits(t *testing.T) {
 				}
 				check := other.one(semaphore.Check{Key: "k", Holder: holder, Token: r.Value.(*semaphore.Grant).Token})
 				held.Add(-1)
-				if release := s.one(semaphore.Release{Key: "k", Holder: holder}); check.Value != semaphore.Number(1) || release != check {
+				if release := s.one(semaphore.Release{Key: "k", Holder: holder}); check.Value != semaphore.Number(1) || release.Value != check.Value {
 					t.Errorf("got check %v and release %v, want 1 and 1", check, release)
 				}
 			}

@@ -24,6 +24,8 @@ type Config struct {
 	ReconcileEvery time.Duration
 	// ReconcileGrace is how long a semaphore must stay untouched before the reconciler restores missing permits.
 	ReconcileGrace time.Duration
+	// Expired is called for each lease that a call of this server finds expired. It must not block.
+	Expired func(semaphore.Expiry)
 
 	Logger  *slog.Logger // optional
 	Metrics *Metrics     // optional
@@ -39,6 +41,7 @@ func DefaultConfig(target conn.Target) Config {
 		Hold:           5 * time.Second,
 		ReconcileEvery: 10 * time.Second,
 		ReconcileGrace: 3 * time.Second,
+		Expired:        func(semaphore.Expiry) {},
 	}
 }
 

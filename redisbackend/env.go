@@ -56,3 +56,14 @@ func (e *env) raiseTokenFloor(token int64) {
 		}
 	}
 }
+
+// reportExpired counts and reports the leases that ended in a call.
+func (e *env) reportExpired(name string, reply *script.Reply) {
+	for _, lease := range reply.Expired {
+		if !lease.Deleted {
+			e.Metrics.expired.Inc()
+		}
+		lease.Key = name
+		e.Expired(lease)
+	}
+}

@@ -65,10 +65,9 @@ func (m *Metrics) registerGauges(waiters func() int64, ready func() error) {
 	})
 }
 
-func (m *Metrics) countCall(took time.Duration, requests int, expirations int64) {
+func (m *Metrics) countCall(took time.Duration, requests int) {
 	m.callSeconds.Observe(took.Seconds())
 	m.callRequests.Observe(float64(requests))
-	m.expired.Add(float64(expirations))
 }
 
 func (m *Metrics) countPass(took time.Duration) {

@@ -173,6 +173,7 @@ func (r *reconciler) reconcile(ctx context.Context, tx *redis.Tx, name string) e
 	if err != nil {
 		return err
 	}
+	r.env.reportExpired(name, reply)
 	for _, result := range reply.Results {
 		if n, _ := result.Value.(semaphore.Number); n > 0 {
 			r.env.Metrics.reconciled.Add(float64(n))

@@ -21,6 +21,8 @@ import "time"
 type Reply struct {
 	Value any
 	Err   error
+	// Released may be set after a successful Release without a token. It is for the event log, not for clients.
+	Released *Released
 }
 
 // Number is a reply that is a count, or 1 or 0 for true or false.

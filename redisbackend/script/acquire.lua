@@ -134,6 +134,7 @@ function ops.release(member, token)
   if not g then return reply(NUMBER, 0) end
   remove_grant(g)
   sem.releases, sem.held_total, sem.last_used = sem.releases + 1, sem.held_total + now - g.granted, now
+  if token == 0 then return reply(RELEASED, g.token, g.label) end
   reply(NUMBER, 1)
 end
 

@@ -133,11 +133,22 @@ function ops.resize(_, capacity, settings)
   reply_usage(USAGE)
 end
 
+local function report_deleted_leases()
+  store_holders()
+  local members = call('ZRANGE', HOLDERS, 0, BUDGET - 1)
+  prefetch(members)
+  for _, member in ipairs(members) do
+    local g = not owner_of(member) and cached(member)
+    if g and g.origin ~= QUARANTINED then report_expired(g, true) end
+  end
+end
+
 function ops.delete(_, force)
   if not exists() then return reply(NUMBER, 0) end
   if not force and held > sem.quarantined then
     return reject('INUSE permits of this semaphore are held; add FORCE to delete it anyway')
   end
+  report_deleted_leases()
   delete()
   reply(NUMBER, 1)
 end

@@ -1,7 +1,7 @@
 -- grants.lua issues, extends, removes and expires grants.
 
 local owner_of, slots_of, add_to_totals, write_grant, remove_grant, lease_error, restart_lease, take_tokens, issue, revoke
-local reply_grant, expire, resolve_stale, find, fetch, expire_due
+local reply_grant, report_expired, expire, resolve_stale, find, fetch, expire_due
 
 do
 
@@ -135,10 +135,17 @@ function reply_grant(g, replayed)
   reply(0) -- no position: the server of a waiter already knows it
 end
 
+-- report_expired adds a lease to the end of the reply, for the event log.
+function report_expired(g, deleted)
+  expired = expired or {}
+  expired[#expired + 1] = {g.member, g.token, g.permits, max(0, min(now, g.ends) - g.granted), g.label, deleted}
+end
+
 -- expire ends a lease or a quarantine. Quarantined permits get a new name, so their holder can acquire again.
 function expire(g)
   if g.origin ~= QUARANTINED then
     sem.expirations, sem.held_total = sem.expirations + 1, sem.held_total + max(0, g.ends - g.granted)
+    report_expired(g, false)
   end
   sem.last_used = max(sem.last_used, min(now, g.score))
   if g.score < now then return remove_grant(g) end

@@ -7,6 +7,7 @@ function ops.skip() reply(NULL) end
 
 local function load(state, own_record)
   results, results_length, budget, reclaimed = {nil, nil, nil, nil, nil, nil, nil, nil}, 0, BUDGET, 0 -- preallocated
+  expired = nil
   if state then decode_state(state) else reset_state(0) end
   load_permits()
   reset_holders()
@@ -57,6 +58,13 @@ local function reply_schedule()
   reply(SCHEDULE, at_once and 0 or remaining((score or FOREVER) + 1), raw_clients)
 end
 
+local function reply_expired(leases)
+  reply(EXPIRED, reclaimed, #leases)
+  for _, values in ipairs(leases) do
+    for _, value in ipairs(values) do reply(value) end
+  end
+end
+
 -- execute runs a call for the first time and returns its reply. previous is the number of the caller's last call.
 local function execute(argv, previous)
   local meta = call('HMGET', META, 'state', server_field(caller.id))
@@ -66,7 +74,6 @@ local function execute(argv, previous)
   load(meta[1], meta[2])
   batch_members, batch_requests = {unpack_message(argv[2])}, {unpack_message(argv[3])}
   prefetch(batch_members, caller.only_acquires)
-  local expirations = sem.expirations
 
   local own, has_waiters = servers[caller.id], caller.acknowledged > 0
   if own and has_waiters then extend_heartbeats(own) end
@@ -81,8 +88,7 @@ local function execute(argv, previous)
 
   if servers[caller.id] and exists() then reply_config(CONFIG) end
   if sem.waiting > 0 or budget <= 0 then reply_schedule() end
-  local expired = sem.expirations - expirations -- negative after a delete
-  if expired > 0 or reclaimed > 0 then reply(EXPIRED, max(0, expired), reclaimed) end
+  if expired or reclaimed > 0 then reply_expired(expired or NONE) end
   return cmsgpack.pack(results)
 end
 

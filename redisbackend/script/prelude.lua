@@ -31,7 +31,9 @@ local NULL, NUMBER, GRANT, GRANT_RUN, QUEUED, USAGE, INFO, HOLDER_PAGE, WAITER_P
 local ERROR, CREATE_CONFLICT, CAPACITY_CONFLICT = 9, 10, 11
 local EVENT, REQUEUE, DELETED = 12, 13, 14               -- an EVENT precedes the result that ends a wait
 local CONFIG, RESYNC, SCHEDULE, EXPIRED = 15, 16, 17, 18 -- about the call as a whole
+local RELEASED = 19
 local results, results_length
+local expired -- the values that describe the leases that expired in this call, or nil
 
 -- reply appends up to five values to the reply.
 local function reply(a, b, c, d, e)

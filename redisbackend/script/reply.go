@@ -29,8 +29,8 @@ type Reply struct {
 	// Config is set if the server has waiters.
 	Config *Config
 
-	Expirations int64 // leases that expired in this call
-	Reclaimed   int64 // permits that they freed, unless a Reconcile has reported them
+	Expired   []semaphore.Expiry // leases that expired in this call, without their Key
+	Reclaimed int64              // permits that they freed, unless a Reconcile has reported them
 }
 
 // Result is the result of the next operation or, if Event is set, the end of a wait. In addition to the values of
@@ -71,6 +71,7 @@ const (
 	tagResync
 	tagSchedule
 	tagExpired
+	tagReleased
 )
 
 // ParseReply decodes the reply to a call with the given operations. It returns ErrLate if the call did nothing.
@@ -88,7 +89,7 @@ func ParseReply(text string, ops []*Op) (*Reply, error) {
 		case tag == tagSchedule:
 			r.NextCall, r.RawClients = d.duration(), d.bool()
 		case tag == tagExpired:
-			r.Expirations, r.Reclaimed = d.int(), d.int()
+			r.Reclaimed, r.Expired = d.int(), readRows(d, d.expiry)
 		case tag == tagConfig:
 			r.Config = d.config()
 		case tag == tagEvent:
@@ -117,6 +118,8 @@ func (d *decoder) result(tag int64, op *Op) (r semaphore.Reply) {
 	case tagNull:
 	case tagNumber:
 		r.Value = semaphore.Number(d.int())
+	case tagReleased:
+		r.Value, r.Released = semaphore.Number(1), &semaphore.Released{Token: d.int(), Label: d.string()}
 	case tagGrant:
 		r.Value = &semaphore.Grant{
 			Holder: op.Holder(), Ticket: semaphore.Ticket{Number: op.Ticket},
@@ -219,6 +222,12 @@ func (d *decoder) holder() semaphore.HolderRow {
 func (d *decoder) waiter() semaphore.WaiterRow {
 	return semaphore.WaiterRow{
 		Holder: holderOf(d.string()), Permits: d.int(), Waited: d.duration(), Remaining: d.duration(), Client: d.string(),
+	}
+}
+
+func (d *decoder) expiry() semaphore.Expiry {
+	return semaphore.Expiry{
+		Holder: holderOf(d.string()), Token: d.int(), Permits: d.int(), Held: d.duration(), Label: d.string(), Deleted: d.bool(),
 	}
 }
 
