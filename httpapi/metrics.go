@@ -29,6 +29,8 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	promhttp.HandlerFor(gathered, promhttp.HandlerOpts{
 		ErrorLog:      slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelWarn),
 		ErrorHandling: promhttp.ContinueOnError,
+		// With 1,000 semaphores, gzip would add more than half to the CPU time of a scrape.
+		DisableCompression: true,
 	}).ServeHTTP(w, r)
 }
 

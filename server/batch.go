@@ -60,5 +60,9 @@ func (c *conn) callBackend(calls []call) []semaphore.Reply {
 		return nil
 	}
 	defer clear(c.requests)
-	return c.server.backend.Do(c.requests)
+	replies := c.server.backend.Do(c.requests)
+	for i, reply := range replies {
+		c.observe(c.requests[i], reply, 0)
+	}
+	return replies
 }

@@ -55,6 +55,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Metrics receives the server's counters. If nil, they only appear in INFO.
 	Metrics *Metrics
+	// Observer, if set, is told about every reply of the backend.
+	Observer Observer
 }
 
 // CapacityRule sets the capacity of new semaphores whose key matches a Redis glob pattern.

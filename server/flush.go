@@ -70,5 +70,8 @@ func (c *conn) revoke(key string, g *semaphore.Grant, keepPosition bool) {
 		return
 	}
 	c.server.metrics.revoked.Inc()
+	if o := c.server.cfg.Observer; o != nil {
+		o.Revoked(c.identity(), key, g)
+	}
 	c.server.backend.Revoke(key, g, keepPosition)
 }

@@ -55,7 +55,9 @@ func (c *conn) awaitGrant(connected context.Context, call *call, waiting *semaph
 
 // awaitReply returns the backend's reply, or ends the wait early. After a disconnect or a shutdown, the client
 // can reclaim its queue position. A client that is unblocked or loses its permission cannot.
-func (c *conn) awaitReply(connected context.Context, call *call, w *semaphore.Waiting) semaphore.Reply {
+func (c *conn) awaitReply(connected context.Context, call *call, w *semaphore.Waiting) (result semaphore.Reply) {
+	queued := time.Now()
+	defer func() { c.observe(call.request, result, time.Since(queued)) }()
 	for {
 		select {
 		case reply := <-w.Done:

@@ -41,7 +41,7 @@ var allowedImports = map[string][]string{
 	"httpapi/console":     {},
 	"client":              {"/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"cmd/semserver": {
-		"/httpapi", "/cluster", "/cluster/transport", "/internal/certreload", "/internal/version", "/redisbackend", "/redisbackend/conn", "/semaphore", "/server",
+		"/httpapi", "/cluster", "/cluster/transport", "/internal/certreload", "/internal/version", "/monitor", "/redisbackend", "/redisbackend/conn", "/semaphore", "/server",
 		"github.com/spf13/pflag", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
 	},
 	"cmd/semctl": {
@@ -59,6 +59,7 @@ var allowedImports = map[string][]string{
 	"internal/testutil":            {},
 	"internal/transcript":          {"/internal/resp", "/internal/testutil"},
 	"internal/version":             {},
+	"monitor":                      {"/internal/glob", "/semaphore", "github.com/prometheus"},
 	"semservertest":                {"/fsm", "/semaphore", "/server"},
 	"semaphore/semtest":            {"/internal/testutil", "/semaphore"},
 }

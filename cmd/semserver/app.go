@@ -12,6 +12,7 @@ import (
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/httpapi"
 	"github.com/semserver/semserver/internal/version"
+	"github.com/semserver/semserver/monitor"
 	"github.com/semserver/semserver/server"
 )
 
@@ -29,11 +30,12 @@ type app struct {
 
 	api     *httpapi.Server
 	backend backend
+	monitor *monitor.Monitor
 	server  *server.Server
 	started atomic.Bool // backend is set and clients can connect
 
 	wg     sync.WaitGroup
-	cancel context.CancelFunc // stops the certificate watcher
+	cancel context.CancelFunc // stops the certificate watcher and the monitor
 	failed chan error         // the first fatal error
 }
 
@@ -63,8 +65,10 @@ func (a *app) open() (err error) {
 	ctx, cancel := context.WithCancel(context.Background())
 	registry := httpapi.NewRegistry(version.Name())
 	a.cancel = cancel
+	a.monitor = monitor.New(a.cfg.monitor, registry, a.ready, a.cfg.log)
+	a.wg.Go(func() { a.monitor.WriteEvents(ctx) })
 	a.api = httpapi.New(httpapi.Config{
-		Ready: a.ready, Metrics: registry, Logger: a.cfg.log, RedisMode: a.cfg.redisMode(),
+		Ready: a.ready, Metrics: a.monitor, Logger: a.cfg.log, RedisMode: a.cfg.redisMode(),
 		MaxConns: a.cfg.maxHTTPConns, Protected: a.cfg.server.Protected, RequireTLS: a.cfg.cert != nil,
 	})
 	if err := cmp.Or(a.http.bind(), a.https.bind(), a.tcp.checkFree(), a.tls.checkFree(), a.unix.checkFree()); err != nil {
@@ -87,7 +91,8 @@ func (a *app) open() (err error) {
 	if err := cmp.Or(a.tcp.bind(), a.tls.bind(), a.unix.bind()); err != nil {
 		return err
 	}
-	cfg.Metrics, cfg.Ready = server.NewMetrics(registry), a.backend.Ready
+	a.wg.Go(func() { a.monitor.ServeScrapes(ctx, a.backend) })
+	cfg.Metrics, cfg.Ready, cfg.Observer = server.NewMetrics(registry), a.backend.Ready, a.monitor
 	a.server = server.New(a.backend, cfg)
 	a.api.Attach(a.server)
 	a.started.Store(true)

@@ -31,7 +31,7 @@ type backend interface {
 func (a *app) openCluster(registry prometheus.Registerer, s *server.Config) (backend, error) {
 	cfg := a.cfg.cluster
 	cfg.ClientAdvertise = cmp.Or(cfg.ClientAdvertise, a.clientAddress())
-	cfg.Metrics, cfg.Stopped = cluster.NewMetrics(registry), a.fail
+	cfg.Metrics, cfg.Stopped, cfg.Expired = cluster.NewMetrics(registry), a.fail, a.monitor.Expired
 	cfg.Fatal = func(err error) { os.Exit(logExit(a.cfg.log, err)) }
 	node, err := cluster.Open(cfg)
 	if err != nil {
@@ -44,7 +44,7 @@ func (a *app) openCluster(registry prometheus.Registerer, s *server.Config) (bac
 // openRedis is like openCluster for Redis mode.
 func (a *app) openRedis(registry prometheus.Registerer, s *server.Config) (backend, error) {
 	cfg := a.cfg.redis
-	cfg.Metrics = redisbackend.NewMetrics(registry)
+	cfg.Metrics, cfg.Expired = redisbackend.NewMetrics(registry), a.monitor.Expired
 	engine, err := redisbackend.Open(cfg)
 	if err != nil {
 		return nil, fmt.Errorf("connect to Redis: %w%s", err, passwordHint(err))

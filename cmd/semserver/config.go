@@ -14,6 +14,7 @@ import (
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/internal/certreload"
 	"github.com/semserver/semserver/internal/version"
+	"github.com/semserver/semserver/monitor"
 	"github.com/semserver/semserver/redisbackend"
 	"github.com/semserver/semserver/redisbackend/conn"
 	"github.com/semserver/semserver/server"
@@ -29,6 +30,7 @@ type config struct {
 	server  server.Config
 	cluster cluster.Config
 	redis   redisbackend.Config
+	monitor monitor.Config
 
 	help, version                     bool
 	file                              string
@@ -50,6 +52,7 @@ type config struct {
 func defaultConfig() *config {
 	c := &config{
 		server: server.DefaultConfig(), cluster: cluster.DefaultConfig(), redis: redisbackend.DefaultConfig(conn.Target{}),
+		monitor:   monitor.DefaultConfig(),
 		logFormat: "text", logLevel: "info", listen: "127.0.0.1:7360", http: "127.0.0.1:7362", shutdownTimeout: 10 * time.Second,
 	}
 	c.cluster.DataDir, c.cluster.Label = "semserver-data", ""
@@ -66,13 +69,19 @@ func (c *config) complete(logOutput io.Writer) error {
 	if c.redisMode() {
 		completeBackend = c.completeRedis
 	}
-	return cmp.Or(completeBackend(), c.server.Validate(), c.checkAddresses(), c.loadUsers(), c.loadCertificate())
+	return cmp.Or(completeBackend(), c.server.Validate(), c.monitor.Validate(), c.checkAddresses(), c.loadUsers(), c.loadCertificate())
 }
 
 func (c *config) newLogger(w io.Writer) *slog.Logger {
-	var level slog.Level
-	_ = level.UnmarshalText([]byte(c.logLevel)) // the flag accepts only valid levels
-	options := &slog.HandlerOptions{Level: level}
+	options := &slog.HandlerOptions{Level: map[string]slog.Level{
+		"debug": slog.LevelDebug, "grant": monitor.LevelGrant, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError,
+	}[c.logLevel]}
+	options.ReplaceAttr = func(_ []string, a slog.Attr) slog.Attr {
+		if a.Key == slog.LevelKey && a.Value.Any() == monitor.LevelGrant {
+			return slog.String(a.Key, "GRANT")
+		}
+		return a
+	}
 	if c.logFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, options))
 	}

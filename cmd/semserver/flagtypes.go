@@ -95,6 +95,8 @@ func list[T any](p *[]T, placeholder string, parse func(string) ([]T, error)) fl
 	}}
 }
 
+func oneItem(s string) ([]string, error) { return []string{s}, nil }
+
 func splitCommas(s string) (items []string, _ error) {
 	for item := range strings.SplitSeq(s, ",") {
 		items = append(items, strings.TrimSpace(item))

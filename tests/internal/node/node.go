@@ -23,6 +23,7 @@ const readyTimeout = 60 * time.Second
 // Node is a running semserver.
 type Node struct {
 	Addr    string // client address; valid once the node is ready
+	HTTP    string // HTTP address; likewise
 	Process *os.Process
 
 	command *exec.Cmd
@@ -107,9 +108,9 @@ func (n *Node) follow(stderr io.Reader) {
 		n.mu.Lock()
 		n.log.WriteString(lines.Text() + "\n")
 		n.mu.Unlock()
-		var line struct{ Msg, Listen string }
+		var line struct{ Msg, Listen, HTTP string }
 		if json.Unmarshal(lines.Bytes(), &line) == nil && line.Msg == "ready" && n.Addr == "" {
-			n.Addr = line.Listen
+			n.Addr, n.HTTP = line.Listen, line.HTTP
 			close(n.ready)
 		}
 	}

@@ -1,0 +1,11 @@
+// Package monitor provides the metrics per semaphore and the event log. It works with any semaphore.Backend.
+//
+// A scrape reads the semaphores with ordinary requests (scrape.go), so a server that nobody scrapes does no work.
+// The number of exported semaphores is limited (selection.go), and so is the work per scrape.
+//
+// The server reports each reply, and the backend reports each expired lease (events.go). One goroutine writes the
+// events to the log. If it falls behind, events are dropped and counted: a slow log never delays a request.
+//
+// To add a metric, add a row to the table in metrics.go. To add an event, add a case to [Monitor.Answered].
+// Describe either in docs/monitoring.md.
+package monitor

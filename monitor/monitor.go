@@ -1,0 +1,65 @@
+package monitor
+
+import (
+	"fmt"
+	"log/slog"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/semserver/semserver/internal/glob"
+)
+
+// maxLimit keeps a scrape well within scrapeTimeout.
+const maxLimit = 10_000
+
+// Config selects the semaphores that have their own metrics.
+type Config struct {
+	Patterns []string // Redis globs; if empty, every key matches
+	Limit    int      // number of semaphores; 0 switches these metrics off
+}
+
+// DefaultConfig returns the configuration of a server that is started without flags.
+func DefaultConfig() Config { return Config{Limit: 1000} }
+
+// Validate returns an error for the first invalid setting. The error names the setting by its flag.
+func (c Config) Validate() error {
+	if c.Limit < 0 || c.Limit > maxLimit {
+		return fmt.Errorf("--metrics-limit must be between 0 and %d, not %d", maxLimit, c.Limit)
+	}
+	for _, p := range c.Patterns {
+		if p == "" || len(p) > glob.MaxPattern {
+			return fmt.Errorf("--metrics-match: a pattern must have 1 to %d bytes", glob.MaxPattern)
+		}
+		if !glob.Valid(p) {
+			return fmt.Errorf("--metrics-match: pattern %q has an unclosed [ or a trailing backslash", p)
+		}
+	}
+	return nil
+}
+
+// Monitor observes one server. It is safe for concurrent use.
+type Monitor struct {
+	registry  *prometheus.Registry
+	ready     func() error
+	selection *selection
+	scrapes   chan chan<- snapshot
+
+	log     slog.Handler
+	events  chan *slog.Record
+	dropped prometheus.Counter
+}
+
+// New returns a monitor that exports the metrics of registry along with its own. The configuration must pass
+// [Config.Validate]. ready returns nil while the backend can execute requests, and must not block.
+//
+// The caller must run [Monitor.WriteEvents] and [Monitor.ServeScrapes].
+func New(cfg Config, registry *prometheus.Registry, ready func() error, log *slog.Logger) *Monitor {
+	return &Monitor{
+		registry: registry, ready: ready, selection: newSelection(cfg), scrapes: make(chan chan<- snapshot),
+		log: log.Handler(), events: make(chan *slog.Record, eventBuffer),
+		dropped: promauto.With(registry).NewCounter(prometheus.CounterOpts{
+			Name: "semserver_events_dropped_total", Help: "Events that are missing from the log because it was too slow or failed.",
+		}),
+	}
+}

@@ -1,0 +1,201 @@
+package monitor
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semservertest"
+)
+
+// fixture is a monitor on an in-memory backend. Nothing writes its events.
+type fixture struct {
+	*Monitor
+	t       *testing.T
+	backend semaphore.Backend
+	output  testutil.LogBuffer
+}
+
+func run(t *testing.T, cfg Config, test func(f *fixture)) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{t: t, backend: semservertest.NewBackend(t, semaphore.DefaultLimits())}
+		f.Monitor = New(cfg, prometheus.NewRegistry(), func() error { return nil }, slog.New(slog.NewTextHandler(&f.output, nil)))
+		go f.ServeScrapes(t.Context(), f.backend)
+		test(f)
+	})
+}
+
+func (f *fixture) do(requests ...semaphore.Request) { f.backend.Do(requests) }
+
+func (f *fixture) create(keys ...string) {
+	for _, key := range keys {
+		f.do(semaphore.Create{Key: key, Capacity: 3})
+	}
+}
+
+// wantScrape checks the number of exported semaphores, and that lines end with the given texts.
+func (f *fixture) wantScrape(semaphores int, lines ...string) {
+	f.t.Helper()
+	w := httptest.NewRecorder()
+	promhttp.HandlerFor(f, promhttp.HandlerOpts{}).ServeHTTP(w, httptest.NewRequestWithContext(f.t.Context(), http.MethodGet, "/", nil))
+	if got := strings.Count(w.Body.String(), "_capacity{"); got != semaphores {
+		f.t.Fatalf("%d semaphores, want %d:\n%s", got, semaphores, w.Body)
+	}
+	for _, line := range lines {
+		if !strings.Contains(w.Body.String(), line+"\n") {
+			f.t.Fatalf("missing %s:\n%s", line, w.Body)
+		}
+	}
+}
+
+func TestScrapeShowsTheState(t *testing.T) {
+	run(t, DefaultConfig(), func(f *fixture) {
+		f.create("s")
+		f.do(semaphore.Acquire{Key: "s", Holder: "crashed", Permits: 1, Lease: time.Second})
+		for i, permits := range []int64{1, 1, 2} {
+			f.do(semaphore.Acquire{Key: "s", Holder: fmt.Sprint(i), Permits: permits, Wait: time.Minute})
+			time.Sleep(4 * time.Second)
+		}
+		f.wantScrape(1, `capacity{semaphore="s"} 3`, `in_use{semaphore="s"} 2`, `waiters{semaphore="s"} 1`, "scrape_success 1",
+			`oldest_wait_seconds{semaphore="s"} 4`, `oldest_grant_seconds{semaphore="s"} 12`, `expirations_total{semaphore="s"} 1`)
+	})
+}
+
+func TestScrapeShowsGroupsAndPauses(t *testing.T) {
+	run(t, DefaultConfig(), func(f *fixture) {
+		f.do(semaphore.Create{Key: "s", Capacity: 3, Settings: semaphore.Settings{Rate: semaphore.OptionalRate{Set: true, Permits: 2, Period: time.Minute}}},
+			semaphore.Acquire{Key: "s", Holder: "a", Group: "a", Permits: 1},
+			semaphore.Acquire{Key: "s", Holder: "b", Group: "b", Permits: 1},
+			semaphore.Pause{Key: "s", Duration: 20 * time.Second})
+		f.wantScrape(1, `groups{semaphore="s"} 2`, `paused_seconds{semaphore="s"} 20`, `next_start_seconds{semaphore="s"} 60`)
+	})
+}
+
+func TestWaitsAndFullQueuesAreCounted(t *testing.T) {
+	run(t, DefaultConfig(), func(f *fixture) {
+		f.create("s")
+		f.wantScrape(1)
+		for _, r := range []semaphore.Acquire{{Key: "s"}, {Key: "unknown"}} {
+			f.Answered(semaphore.Client{}, r, semaphore.Reply{}, 2*time.Second)
+			f.Answered(semaphore.Client{}, r, semaphore.Reply{Err: semaphore.Errorf(semaphore.CodeQueueFull, "full")}, 0)
+			f.Answered(semaphore.Client{}, r, semaphore.Reply{Err: semaphore.ErrDown}, 0)
+		}
+		f.wantScrape(1, `le="1"} 0`, `le="5"} 1`, `queue_full_total{semaphore="s"} 1`)
+	})
+}
+
+func TestSelectionIsBoundedAndStable(t *testing.T) {
+	run(t, Config{Limit: 2, Patterns: []string{"a*", "b*"}}, func(f *fixture) {
+		f.create("other", "b", "a2")
+		f.wantScrape(2, "omitted 0")
+		f.create("a1")
+		f.wantScrape(2, `"b"} 3`, `"a2"} 3`, "omitted 1")
+		f.do(semaphore.Delete{Key: "b"})
+		f.wantScrape(1, `"a2"} 3`)
+		f.wantScrape(2, `"a1"} 3`, "omitted 0")
+	})
+}
+
+func TestDiscoveryIsSpreadOverScrapes(t *testing.T) {
+	run(t, Config{Limit: 1, Patterns: []string{"last"}}, func(f *fixture) {
+		for i := range scanBudget {
+			f.create(fmt.Sprint(i))
+		}
+		f.create("last")
+		f.wantScrape(0)
+		f.wantScrape(1)
+		f.wantScrape(1)
+	})
+}
+
+func TestScrapesDoNotKeepIdleSemaphores(t *testing.T) {
+	run(t, DefaultConfig(), func(f *fixture) {
+		f.do(semaphore.Create{Key: "s", Settings: semaphore.Settings{Idle: semaphore.Some(time.Minute)}})
+		time.Sleep(59 * time.Second)
+		f.wantScrape(1)
+		time.Sleep(2 * time.Second)
+		f.wantScrape(0)
+	})
+}
+
+func TestBinaryKeysGetDistinctLabels(t *testing.T) {
+	run(t, DefaultConfig(), func(f *fixture) {
+		f.create("\xff", `"\xff"`)
+		f.wantScrape(2, `="\"\\xff\""} 3`, `="\"\\\"\\\\xff\\\"\""} 3`)
+	})
+}
+
+// stuckBackend answers only when done is closed.
+type stuckBackend struct {
+	semaphore.Backend
+	done <-chan struct{}
+}
+
+func (b stuckBackend) Do([]semaphore.Request) []semaphore.Reply {
+	<-b.done
+	return []semaphore.Reply{{Err: semaphore.ErrDown}}
+}
+
+func TestScrapeReturnsWhileTheBackendIsStuck(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{t: t, Monitor: New(DefaultConfig(), prometheus.NewRegistry(), func() error { return nil }, slog.Default())}
+		go f.ServeScrapes(t.Context(), stuckBackend{done: t.Context().Done()})
+		for range 2 {
+			f.wantScrape(0, "scrape_success 0", "dropped_total 0")
+		}
+	})
+}
+
+func TestSlowLogDropsEventsAndShutdownWritesTheRest(t *testing.T) {
+	run(t, Config{}, func(f *fixture) {
+		for range eventBuffer + 7 {
+			f.Expired(semaphore.Expiry{})
+		}
+		f.wantScrape(0, "dropped_total 7")
+		ctx, cancel := context.WithCancel(f.t.Context())
+		cancel()
+		f.WriteEvents(ctx)
+		if got := f.output.Count("lease expired"); got != eventBuffer {
+			f.t.Errorf("%d lines, want %d", got, eventBuffer)
+		}
+	})
+}
+
+func TestClientIsRecognizedByNameAndHost(t *testing.T) {
+	for _, c := range []struct {
+		name, address, label string
+		want                 bool
+	}{
+		{"", "10.0.0.1:1", "10.0.0.1:2", true},
+		{"app", "[::1]:1", "app [::1]:2", true},
+		{"", "unix", "unix", true},
+		{"", "10.0.0.1:1", "10.0.0.11:1", false},
+		{"", "10.0.0.1:1", "app 10.0.0.1:1", false},
+		{"app", "10.0.0.1:1", "app2 10.0.0.1:1", false},
+		{"", "10.0.0.1:1", "nightly backup", false},
+	} {
+		if got := isLabelOf(semaphore.Client{Name: c.name, Address: c.address}, c.label); got != c.want {
+			t.Errorf("%+v: got %v", c, got)
+		}
+	}
+}
+
+func TestInvalidConfigIsRejected(t *testing.T) {
+	for _, cfg := range []Config{{Limit: -1}, {Limit: maxLimit + 1}, {Patterns: []string{""}}, {Patterns: []string{"a["}}} {
+		if cfg.Validate() == nil {
+			t.Errorf("%+v was accepted", cfg)
+		}
+	}
+}

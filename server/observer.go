@@ -1,0 +1,27 @@
+package server
+
+import (
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// Observer learns what clients do. Its methods are called concurrently and must not block.
+type Observer interface {
+	// Answered reports a reply of the backend. A queued Acquire is reported again when its wait ends. Only then
+	// is waited positive.
+	Answered(c semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration)
+	// Revoked reports a grant that did not reach its client.
+	Revoked(c semaphore.Client, key string, g *semaphore.Grant)
+}
+
+func (c *conn) identity() semaphore.Client {
+	info := c.info.Load()
+	return semaphore.Client{User: info.login.user, Name: info.name, Address: c.remoteAddr}
+}
+
+func (c *conn) observe(request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
+	if o := c.server.cfg.Observer; o != nil {
+		o.Answered(c.identity(), request, reply, waited)
+	}
+}

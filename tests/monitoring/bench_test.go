@@ -1,0 +1,69 @@
+package monitoring
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/redisd"
+)
+
+const semaphores = 1000
+
+// BenchmarkScrape measures a scrape of 1,000 held semaphores, and how one scrape per second affects acquires.
+func BenchmarkScrape(b *testing.B) {
+	for mode, n := range map[string]*node.Node{
+		"cluster": startNode(b, b.TempDir()), "redis": startNode(b, "", "--redis", redisd.Run(b).URL()),
+	} {
+		c := dial(b, n)
+		for i := range semaphores {
+			do(b, c, "SEM.ACQUIRE", fmt.Sprint("customer:", i), "CAPACITY", 2, "HOLDER", "first", "PERSIST")
+		}
+		b.Run(mode+"/scrape", func(b *testing.B) {
+			for b.Loop() {
+				scrape(b, n)
+			}
+		})
+		b.Run(mode+"/acquire", func(b *testing.B) { measureAcquires(b, n) })
+		b.Run(mode+"/acquire-while-scraped", func(b *testing.B) {
+			ctx, cancel := context.WithCancel(b.Context())
+			var wg sync.WaitGroup
+			defer wg.Wait()
+			defer cancel()
+			wg.Go(func() {
+				for tick := time.Tick(time.Second); ctx.Err() == nil; <-tick {
+					scrape(b, n)
+				}
+			})
+			measureAcquires(b, n)
+		})
+	}
+}
+
+func scrape(b *testing.B, n *node.Node) {
+	b.Helper()
+	body, err := get("http://" + n.HTTP + "/metrics")
+	if got := bytes.Count(body, []byte("_capacity{")); got != semaphores {
+		b.Errorf("scraped %d semaphores: %v", got, err)
+	}
+}
+
+func measureAcquires(b *testing.B, n *node.Node) {
+	b.Helper()
+	c := dial(b, n)
+	var took []time.Duration
+	for b.Loop() {
+		start := time.Now()
+		do(b, c, "SEM.ACQUIRE", "customer:0", "HOLDER", "h")
+		took = append(took, time.Since(start))
+		do(b, c, "SEM.RELEASE", "customer:0", "h")
+	}
+	slices.Sort(took)
+	b.ReportMetric(float64(took[len(took)/2]), "p50-ns")
+	b.ReportMetric(float64(took[len(took)*99/100]), "p99-ns")
+}

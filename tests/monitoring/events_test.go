@@ -1,0 +1,78 @@
+package monitoring
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/internal/node"
+)
+
+// causeEvents uses a new semaphore, and returns parts of the lines that must be logged.
+func causeEvents(t *testing.T, n *node.Node, key string) (want []string) {
+	t.Helper()
+	worker, pooled, admin := dial(t, n), dial(t, n), dial(t, n)
+	do(t, admin, "CLIENT", "SETNAME", "admin")
+	byAdmin := fmt.Sprintf(`"user":"default","address":%q`, admin.LocalAddr())
+	label := fmt.Sprintf(`"label":%q`, worker.LocalAddr())
+	expect := func(level, message string, fields ...string) {
+		want = append(want, fmt.Sprintf(`"level":%q,"msg":%q,"semaphore":%q,%s`, level, message, key, strings.Join(fields, ",")))
+	}
+	acquire := func(holder string, lease int) string {
+		reply := do(t, worker, "SEM.ACQUIRE", key, "CAPACITY", 1, "HOLDER", holder, "LEASE", lease, "WAIT", 60000)
+		grant := fmt.Sprintf(`"holder":%q,"token":%d`, holder, reply.([]any)[1])
+		expect("GRANT", "granted", grant, label)
+		return grant
+	}
+
+	expect("INFO", "lease expired", acquire("crashed", 200), label, `"permits":1,"held_ms":200`)
+	expect("GRANT", "released", acquire("own", 60000))
+	do(t, pooled, "SEM.RELEASE", key, "own")
+	expect("INFO", "released by another client", acquire("stuck", 60000), label, byAdmin)
+	do(t, admin, "SEM.RELEASE", key, "stuck")
+	expect("INFO", "resized", `"capacity":5,"in_use":0`, byAdmin)
+	do(t, admin, "SEM.RESIZE", key, 5)
+	expect("INFO", "lease deleted", acquire("last", 60000), label)
+	expect("INFO", "deleted", `"force":true`, byAdmin)
+	do(t, admin, "SEM.DELETE", key, "FORCE")
+	do(t, admin, "SEM.DELETE", key, "FORCE") // changes nothing, so it is no event
+	return want
+}
+
+func TestEachEventIsLoggedOnce(t *testing.T) {
+	for mode, nodes := range deployments(t, "--log-level", "grant") {
+		var want []string
+		for i, n := range nodes {
+			want = append(want, causeEvents(t, n, fmt.Sprint("s", i))...)
+		}
+		var logs strings.Builder
+		for i, n := range nodes {
+			// The log is ordered, so all earlier events precede this one.
+			do(t, dial(t, n), "SEM.ACQUIRE", fmt.Sprint("end", i), "CAPACITY", 1)
+			testutil.Until(t, "the log is complete", func() bool { return strings.Contains(n.Log(), `"semaphore":"end`) })
+			logs.WriteString(n.Log())
+		}
+		for _, line := range want {
+			if got := strings.Count(logs.String(), line); got != 1 {
+				t.Fatalf("%s: logged %d times: %s\n%s", mode, got, line, &logs)
+			}
+		}
+	}
+}
+
+func TestReplayLogsNoEvents(t *testing.T) {
+	data := t.TempDir()
+	n := startNode(t, data)
+	causeEvents(t, n, "s")
+	testutil.Until(t, "the expiry is logged", func() bool { return strings.Contains(n.Log(), "lease expired") })
+	n.Kill()
+	if strings.Contains(n.Log(), "granted") {
+		t.Errorf("the default level shows grants:\n%s", n.Log())
+	}
+	n = startNode(t, data)
+	check(t, n.Stop())
+	if strings.Contains(n.Log(), `"semaphore"`) {
+		t.Errorf("events after a restart:\n%s", n.Log())
+	}
+}
