@@ -31,7 +31,7 @@ test: redis ## Run the tests of all packages outside tests/
 	$(GO) test -p 4 $$($(GO) list ./... | grep -v '/semserver/tests')
 
 .PHONY: test-all
-test-all: redis terminal ## Run all tests with the race detector, then test the client libraries
+test-all: redis terminal prometheus ## Run all tests with the race detector, then test the client libraries
 	GORACE='suppressions=$(CURDIR)/tests/race.txt' $(GO) test -race -p 3 -timeout 20m ./...
 	$(GO) -C examples/fencing test ./...
 	$(MAKE) clients-setup clients
@@ -67,6 +67,10 @@ test-console: build redis httpapi/console/node_modules tests/console/node_module
 %/node_modules: %/package-lock.json
 	@tools/install node npm
 	npm ci --prefix $* --loglevel=error --no-audit --no-fund --ignore-scripts
+
+.PHONY: monitoring
+monitoring: redis prometheus ## Test the event log, the alerts and the dashboard with a real Prometheus
+	$(GO) test -count=1 ./tests/monitoring
 
 .PHONY: faults
 faults: ## Repeatedly kill a node under load (ROUNDS=200)
@@ -117,10 +121,14 @@ lint: ## Run gofmt, go vet and golangci-lint, and check go.mod
 	$(GO) mod verify
 	$(GO) mod tidy -diff
 
-# The next three targets install missing test dependencies.
+# The next targets install missing test dependencies.
 .PHONY: redis
 redis:
 	@tools/install redis-server redis-cli
+
+.PHONY: prometheus
+prometheus:
+	@tools/install prometheus promtool
 
 .PHONY: etcd
 etcd:

@@ -1,0 +1,90 @@
+# Alerts for semserver. docs/monitoring.md says what to do about each.
+#
+# Give each deployment its own Prometheus job. All of its servers report the same semaphores, so the rules
+# combine their state with max.
+groups:
+  - name: semserver
+    rules:
+      - alert: SemserverQueueStuck
+        expr: max by (job, semaphore) (semserver_semaphore_oldest_wait_seconds) > 300
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Semaphore {{ $labels.semaphore }} has a request that has waited for more than 5 minutes."
+
+      - alert: SemserverQueueFull
+        expr: sum by (job, semaphore) (increase(semserver_semaphore_queue_full_total[5m])) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Semaphore {{ $labels.semaphore }} rejects requests because a queue is full."
+
+      - alert: SemserverPermitHeldTooLong
+        expr: max by (job, semaphore) (semserver_semaphore_oldest_grant_seconds) > 3600
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Semaphore {{ $labels.semaphore }} has a permit that has been held for more than an hour."
+
+      - alert: SemserverLeasesExpiring
+        expr: max by (job, semaphore) (increase(semserver_semaphore_expirations_total[10m])) > 3
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "Semaphore {{ $labels.semaphore }} had more than 3 expired leases in 10 minutes."
+
+      - alert: SemserverNoLeader
+        expr: max by (job) (semserver_leader) < 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "Cluster {{ $labels.job }} has no leader and cannot grant or renew permits."
+
+      - alert: SemserverDown
+        expr: (up and on (job, instance) last_over_time(semserver_ready[1d])) < 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer scrapes."
+
+      - alert: SemserverNotReady
+        expr: semserver_ready < 1
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot execute requests; /readyz gives the reason."
+
+      - alert: SemserverDiskFailing
+        expr: semserver_disk_healthy < 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot write to its data directory."
+
+      - alert: SemserverCommitsSlow
+        expr: rate(semserver_commit_seconds_sum[5m]) / rate(semserver_commit_seconds_count[5m]) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} takes more than 100 ms per commit; check disks and network."
+
+      - alert: SemserverSemaphoresOmitted
+        expr: max by (job) (semserver_semaphore_scrape_omitted) > 0
+        for: 15m
+        labels: {severity: info}
+        annotations:
+          summary: "Some semaphores of {{ $labels.job }} have no metrics; see --metrics-limit."
+
+      - alert: SemserverSemaphoresUnreadable
+        expr: max by (job) (semserver_semaphore_scrape_success) < 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "No server of {{ $labels.job }} can read all semaphores for its metrics."
+
+      - alert: SemserverEventsDropped
+        expr: increase(semserver_events_dropped_total[10m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has dropped lines of the event log."

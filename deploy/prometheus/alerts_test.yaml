@@ -1,0 +1,148 @@
+# Run with: promtool test rules alerts_test.yaml
+#
+# In each test, the deployment is healthy for 30 minutes and then fails.
+rule_files: [alerts.yaml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_semaphore_oldest_wait_seconds{job="s",instance="a",semaphore="api"}', values: 300x30 301x30}
+      - {series: 'semserver_semaphore_oldest_wait_seconds{job="s",instance="b",semaphore="api"}', values: 300x30 302x30}
+    alert_rule_test:
+      - {alertname: SemserverQueueStuck, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverQueueStuck
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, semaphore: api}
+            exp_annotations: {summary: "Semaphore api has a request that has waited for more than 5 minutes."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_semaphore_queue_full_total{job="s",instance="a",semaphore="api"}', values: 7x30 7+1x30}
+      - {series: 'semserver_semaphore_queue_full_total{job="s",instance="b",semaphore="api"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SemserverQueueFull, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverQueueFull
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, semaphore: api}
+            exp_annotations: {summary: "Semaphore api rejects requests because a queue is full."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_semaphore_oldest_grant_seconds{job="s",instance="a",semaphore="api"}', values: 1800+60x60}
+      - {series: 'semserver_semaphore_oldest_grant_seconds{job="s",instance="b",semaphore="api"}', values: 1800+60x60}
+    alert_rule_test:
+      - {alertname: SemserverPermitHeldTooLong, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverPermitHeldTooLong
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, semaphore: api}
+            exp_annotations: {summary: "Semaphore api has a permit that has been held for more than an hour."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_semaphore_expirations_total{job="s",instance="a",semaphore="api"}', values: 0x25 2x4 2+1x30}
+      - {series: 'semserver_semaphore_expirations_total{job="s",instance="b",semaphore="api"}', values: 0x25 2x4 2+1x30}
+    alert_rule_test:
+      - {alertname: SemserverLeasesExpiring, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverLeasesExpiring
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, semaphore: api}
+            exp_annotations: {summary: "Semaphore api had more than 3 expired leases in 10 minutes."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_leader{job="s",instance="a"}', values: 1x29 0x30}
+      - {series: 'semserver_leader{job="s",instance="b"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SemserverNoLeader, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverNoLeader
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: s}
+            exp_annotations: {summary: "Cluster s has no leader and cannot grant or renew permits."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'up{job="s",instance="a"}', values: 1x29 0x30}
+      - {series: 'up{job="s",instance="b"}', values: 0x60}
+      - {series: 'semserver_ready{job="s",instance="a"}', values: 1x29 stale}
+    alert_rule_test:
+      - {alertname: SemserverDown, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverDown
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: s, instance: a}
+            exp_annotations: {summary: "a does not answer scrapes."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_ready{job="s",instance="a"}', values: 1x29 0x30}
+      - {series: 'semserver_ready{job="s",instance="b"}', values: 1x60}
+    alert_rule_test:
+      - {alertname: SemserverNotReady, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverNotReady
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: s, instance: a}
+            exp_annotations: {summary: "a cannot execute requests; /readyz gives the reason."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_disk_healthy{job="s",instance="a"}', values: 1x29 0x30}
+      - {series: 'semserver_disk_healthy{job="s",instance="b"}', values: 1x60}
+    alert_rule_test:
+      - {alertname: SemserverDiskFailing, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverDiskFailing
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: s, instance: a}
+            exp_annotations: {summary: "a cannot write to its data directory."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_commit_seconds_sum{job="s",instance="a"}', values: 0+1x30 50+20x30}
+      - {series: 'semserver_commit_seconds_count{job="s",instance="a"}', values: 0+100x60}
+    alert_rule_test:
+      - {alertname: SemserverCommitsSlow, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverCommitsSlow
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, instance: a}
+            exp_annotations: {summary: "a takes more than 100 ms per commit; check disks and network."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_semaphore_scrape_omitted{job="s",instance="a"}', values: 0x29 5x30}
+      - {series: 'semserver_semaphore_scrape_omitted{job="s",instance="b"}', values: 0x29 5x30}
+    alert_rule_test:
+      - {alertname: SemserverSemaphoresOmitted, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverSemaphoresOmitted
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: info, job: s}
+            exp_annotations: {summary: "Some semaphores of s have no metrics; see --metrics-limit."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_semaphore_scrape_success{job="s",instance="a"}', values: 1x29 0x30}
+      - {series: 'semserver_semaphore_scrape_success{job="s",instance="b"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SemserverSemaphoresUnreadable, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverSemaphoresUnreadable
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s}
+            exp_annotations: {summary: "No server of s can read all semaphores for its metrics."}
+
+  - interval: 1m
+    input_series:
+      - {series: 'semserver_events_dropped_total{job="s",instance="a"}', values: 9x30 9+1x30}
+    alert_rule_test:
+      - {alertname: SemserverEventsDropped, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverEventsDropped
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, instance: a}
+            exp_annotations: {summary: "a has dropped lines of the event log."}
