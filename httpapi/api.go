@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -35,7 +36,7 @@ func (s *Server) apiRoutes() http.Handler {
 	read := func(path string, op operation, parameters ...string) {
 		route("GET "+path, s.cache.wrap(op), append(parameters, "cached")...)
 	}
-	const one = "/v1/semaphores/{key}"
+	const semaphorePath = "/v1/semaphores/{key}"
 	holder, token := field{"holder", "", text}, field{"token", "TOKEN", integer}
 	lease, persist := field{"lease_ms", "LEASE", integer}, field{"persist", "PERSIST", boolean}
 	maxWaiters := field{"max_waiters", "MAXWAITERS", integer}
@@ -45,30 +46,30 @@ func (s *Server) apiRoutes() http.Handler {
 		maxWaiters, {"rate", "RATE", rate},
 	}
 
-	route("POST "+one+"/acquire", s.longPoll(command("SEM.ACQUIRE", granted, []field{
+	route("POST "+semaphorePath+"/acquire", s.longPoll(command("SEM.ACQUIRE", renderGranted, []field{
 		{"holder", "HOLDER", text}, {"permits", "PERMITS", integer}, lease, persist, {"wait_ms", "WAIT", integer},
 		{"capacity", "CAPACITY", integer}, {"label", "LABEL", text}, {"fresh", "FRESH", boolean},
 		{"group", "GROUP", text}, {"priority_ms", "PRIORITY", integer}, maxWaiters,
 	})))
-	route("POST "+one+"/renew", command("SEM.RENEW", renewed, []field{holder, token, lease, persist}))
-	route("POST "+one+"/release", command("SEM.RELEASE", whether("released"), []field{holder, token}))
-	route("POST "+one+"/cancel", command("SEM.CANCEL", whether("canceled"), []field{holder}))
-	route("POST "+one+"/resize", command("SEM.RESIZE", resized, settings))
-	route("POST "+one+"/pause", command("SEM.PAUSE", paused, []field{{"duration_ms", "", integer}}))
-	route("POST "+one+"/groups", command("SEM.GROUP", noContent, []field{
+	route("POST "+semaphorePath+"/renew", command("SEM.RENEW", renderRenewed, []field{holder, token, lease, persist}))
+	route("POST "+semaphorePath+"/release", command("SEM.RELEASE", renderBool("released"), []field{holder, token}))
+	route("POST "+semaphorePath+"/cancel", command("SEM.CANCEL", renderBool("canceled"), []field{holder}))
+	route("POST "+semaphorePath+"/resize", command("SEM.RESIZE", renderResized, settings))
+	route("POST "+semaphorePath+"/pause", command("SEM.PAUSE", renderPaused, []field{{"duration_ms", "", integer}}))
+	route("POST "+semaphorePath+"/groups", command("SEM.GROUP", noContent, []field{
 		{"group", "", text}, {"reset", "RESET", boolean}, {"limit", "LIMIT", integer}, {"weight", "WEIGHT", integer},
 	}))
-	route("PUT "+one, command("SEM.CREATE", noContent, slices.Concat(settings, []field{
+	route("PUT "+semaphorePath, command("SEM.CREATE", noContent, slices.Concat(settings, []field{
 		{"min_token", "MINTOKEN", integer}, {"if_absent", "IFABSENT", boolean},
 	})))
-	route("DELETE "+one, deleteSemaphore, "force")
+	route("DELETE "+semaphorePath, deleteSemaphore, "force")
 
 	read("/v1/semaphores", s.reads.wrap(listSemaphores), "match", "cursor", "count")
-	read(one, s.reads.wrap(command("SEM.INFO", described, nil)))
-	read(one+"/holders", s.reads.wrap(listing("holders")), "cursor", "count")
-	read(one+"/waiters", s.reads.wrap(listing("waiters")), "cursor", "count")
-	read(one+"/groups", s.reads.wrap(listing("groups")), "cursor", "count")
-	read(one+"/overview", s.reads.wrap(overview), "count")
+	read(semaphorePath, s.reads.wrap(command("SEM.INFO", renderInfo, nil)))
+	read(semaphorePath+"/holders", s.reads.wrap(listing("holders")), "cursor", "count")
+	read(semaphorePath+"/waiters", s.reads.wrap(listing("waiters")), "cursor", "count")
+	read(semaphorePath+"/groups", s.reads.wrap(listing("groups")), "cursor", "count")
+	read(semaphorePath+"/overview", s.reads.wrap(overview), "count")
 	read("/v1/nodes", newLimiter().wrap(listNodes)) // must not queue behind reads that wait for a leader
 	route("GET /v1/whoami", s.whoAmI, "key")
 
@@ -92,11 +93,14 @@ func (s *Server) handler(op operation, parameters []string) http.HandlerFunc {
 		response := newResponse(op(req))
 		connOf(r).SetWriteDeadline(time.Now().Add(writeTimeout))
 		response.ServeHTTP(w, r)
+		if http.NewResponseController(w).Flush() != nil {
+			req.session.RevokeGrants()
+		}
 	}
 }
 
 func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []string) (*request, error) {
-	body, err := readBody(w, r) // first, so that a slow body cannot prolong an outdated login
+	body, err := readBody(w, r) // before the login, because the users can change while the body arrives
 	if err != nil {
 		return nil, err
 	}
@@ -162,10 +166,9 @@ func command(name string, render renderer, fields []field) operation {
 // longPoll pins the connection of an acquire that may wait.
 func (s *Server) longPoll(acquire operation) operation {
 	return func(r *request) (any, error) {
-		var body struct {
-			Wait int64 `json:"wait_ms"`
-		}
-		if json.Unmarshal(r.body, &body) == nil && body.Wait > 0 {
+		var body map[string]json.RawMessage
+		_ = json.Unmarshal(r.body, &body) // acquire rejects an invalid body
+		if wait, _ := strconv.ParseInt(string(body["wait_ms"]), 10, 64); wait > 0 {
 			if !s.conns.pin(connOf(r.Request)) {
 				return nil, errTooManyPolls
 			}

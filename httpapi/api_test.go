@@ -26,7 +26,7 @@ import (
 
 const (
 	sem   = "/v1/semaphores/s"
-	users = "user default on >secret ~* +@all\nuser viewer on >a:b ~s +@read\n"
+	users = "user default on >secret >x:y ~* +@all\nuser viewer on >a:b ~s +@read\n"
 	admin = "Authorization: Bearer secret"
 	view  = "Authorization: Bearer viewer:a:b"
 )
@@ -175,6 +175,7 @@ func TestUsersAndPermissions(t *testing.T) {
 	f.send("GET "+sem, "Authorization: Basic "+base64.StdEncoding.EncodeToString([]byte("viewer:a:b"))).want(200)
 	f.send("POST "+sem+"/acquire", view).want(403, "NOPERM")
 	f.send("GET /v1/semaphores/t/overview", view).want(403)
+	f.send("GET "+sem, "Authorization: Bearer x:y").want(200)
 	f.send("GET /v1/nodes", view).want(403)
 	f.send("GET /v1/semaphores?cached=true", admin).want(200, `"key":"t"`)
 	f.send("GET /v1/semaphores?cached=true", view).want(200, `"key":"s"`, `!"key":"t"`)
@@ -265,12 +266,18 @@ func TestReloadedUsersApplyToLongPollsAndTheCache(t *testing.T) {
 func TestFloodSparesLongPollsProbesAndReleases(t *testing.T) {
 	f := newFixture(t, "")
 	polls := f.queue(4)
-	f.send("POST "+sem+`/acquire {"wait_ms":1}`).want(503, "BUSY")
+	f.send("POST "+sem+`/acquire {"wait_ms":"x","wait_ms":1}`).want(503, "BUSY")
+	started, flooded := make(chan struct{}), make(chan struct{})
+	f.afterDo.Store(new(func() { close(started); <-flooded }))
+	renew := f.send("POST " + sem + `/renew {"holder":"h"}`)
+	<-started
 	for range 50 {
 		c := dial(t, f.addr)
 		io.WriteString(c, "POST "+sem+"/acquire HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\nContent-Length: 9\r\n\r\n")
 		c.Read(make([]byte, 1)) // the server now waits for the body
 	}
+	close(flooded)
+	renew.want(200)
 	f.send("GET /readyz").want(200)
 	f.send("POST " + sem + `/release {"holder":"h"}`).want(200)
 	polls[0].want(200)

@@ -14,7 +14,7 @@ type connKey struct{}
 
 func connOf(r *http.Request) net.Conn { return r.Context().Value(connKey{}).(net.Conn) }
 
-// admit is login for the API, which can change semaphores.
+// admit authenticates an API request, and enforces TLS and the same-origin rule.
 func (s *Server) admit(r *http.Request) (*server.Session, error) {
 	if s.cfg.RequireTLS && r.TLS == nil {
 		return nil, errTLSRequired
@@ -31,26 +31,30 @@ func (s *Server) login(r *http.Request) (*server.Session, error) {
 	if commands == nil {
 		return nil, errStarting
 	}
-	credentials, err := credentialsOf(r)
+	credentials, err := credentialsOf(r, commands.HasUser)
 	if err != nil {
 		return nil, err
 	}
 	session, err := commands.Login(connOf(r), credentials)
-	if err == nil && s.cfg.Protected && session.User().AllowsAnonymous() && mayBeRebound(r) {
+	if err != nil {
+		return nil, err
+	}
+	if s.cfg.Protected && session.User().AllowsAnonymous() && mayBeDNSRebinding(r) {
 		return nil, errForeignHost
 	}
-	return session, err
+	s.conns.markLoggedIn(connOf(r))
+	return session, nil
 }
 
 // credentialsOf parses the Authorization header. It returns nil if there is none.
-func credentialsOf(r *http.Request) (*server.Credentials, error) {
+func credentialsOf(r *http.Request, isUser func(string) bool) (*server.Credentials, error) {
 	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
 	user, password, ok := r.BasicAuth()
 	switch {
 	case scheme == "":
 		return nil, nil
 	case strings.EqualFold(scheme, "Bearer"):
-		if user, password, ok = strings.Cut(token, ":"); !ok {
+		if user, password, ok = strings.Cut(token, ":"); !ok || !isUser(user) {
 			user, password = "", token
 		}
 	case !ok:
@@ -62,9 +66,9 @@ func credentialsOf(r *http.Request) (*server.Credentials, error) {
 	return &server.Credentials{User: user, Password: password}, nil
 }
 
-// mayBeRebound reports whether the request could result from DNS rebinding, in which a web page points its own
+// mayBeDNSRebinding reports whether the request could result from DNS rebinding, in which a web page points its own
 // host name at this server. With TLS, the browser would reject the certificate.
-func mayBeRebound(r *http.Request) bool {
+func mayBeDNSRebinding(r *http.Request) bool {
 	host := (&url.URL{Host: r.Host}).Hostname()
 	return r.TLS == nil && host != "" && !strings.EqualFold(host, "localhost") && net.ParseIP(host) == nil
 }

@@ -13,7 +13,7 @@ var (
 	errNotHeld      = semaphore.Errorf("NOTHELD", "the permit is no longer held")
 	errNoRoute      = semaphore.Errorf("NOROUTE", "no such method and path; see /v1/openapi.yaml")
 	errTooManyPolls = semaphore.Errorf("BUSY", "too many HTTP requests are waiting for permits")
-	errTooManyReads = semaphore.Errorf("BUSY", "too many HTTP requests are reading")
+	errTooManyReads = semaphore.Errorf("BUSY", "too many concurrent reads")
 	errStarting     = semaphore.Errorf(semaphore.CodeDown, "the server is starting")
 	errAuthScheme   = semaphore.Errorf("NOAUTH", "invalid Authorization header; use Basic or Bearer")
 	errTLSRequired  = semaphore.Errorf("DENIED", "this server requires TLS; set --https and connect to that address")

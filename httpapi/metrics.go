@@ -20,8 +20,12 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 		errorResponse(err).ServeHTTP(w, r)
 		return
 	}
+	scrapes := s.scrapes
+	if session == nil {
+		scrapes = s.anonymousScrapes
+	}
 	var families []*dto.MetricFamily
-	if busy := s.scrapes.do(r.Context(), func() { families, err = s.cfg.Metrics.Gather() }); busy != nil {
+	if busy := scrapes.do(r.Context(), func() { families, err = s.cfg.Metrics.Gather() }); busy != nil {
 		errorResponse(busy).ServeHTTP(w, r)
 		return
 	}

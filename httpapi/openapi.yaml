@@ -130,7 +130,7 @@ paths:
     post:
       operationId: acquire
       summary: Acquires permits (SEM.ACQUIRE).
-      description: Returns 429 with the code NOPERMIT if no permit was free in time.
+      description: Returns 429 with the code NOPERMIT if no permit was free in time, or if the wait was canceled.
       parameters:
         - $ref: "#/components/parameters/key"
       requestBody:
@@ -419,7 +419,7 @@ paths:
 components:
   securitySchemes:
     basic: {type: http, scheme: basic}
-    bearer: {type: http, scheme: bearer, description: "USER:PASSWORD, or the default user's password if it has no colon."}
+    bearer: {type: http, scheme: bearer, description: "USER:PASSWORD, or the default user's password."}
   parameters:
     key: {name: key, in: path, required: true, schema: {type: string}, description: "Percent-encoded, with %2F for a slash."}
     onKey: {name: key, in: query, schema: {type: string}, description: Limits the permissions to those on this semaphore.}

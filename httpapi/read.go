@@ -62,7 +62,7 @@ func listing(name string) operation {
 	}
 }
 
-// overview saves the console four requests.
+// overview returns a semaphore, the first page of each listing, and the user's permissions.
 func overview(r *request) (any, error) {
 	reply, err := r.do("SEM.INFO")
 	if err != nil {

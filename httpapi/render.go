@@ -15,15 +15,15 @@ type object map[string]any
 // A renderer turns the value of a semaphore.Reply into the result of an operation.
 type renderer func(reply any) (any, error)
 
-func noContent(any) (any, error)       { return nil, nil }
-func paused(reply any) (any, error)    { return object{"paused_ms": reply}, nil }
-func described(reply any) (any, error) { return semaphoreObject(reply.(*semaphore.Info)), nil }
+func noContent(any) (any, error)          { return nil, nil }
+func renderPaused(reply any) (any, error) { return object{"paused_ms": reply}, nil }
+func renderInfo(reply any) (any, error)   { return semaphoreObject(reply.(*semaphore.Info)), nil }
 
-func whether(name string) renderer {
+func renderBool(name string) renderer {
 	return func(reply any) (any, error) { return object{name: reply == semaphore.Number(1)}, nil }
 }
 
-func granted(reply any) (any, error) {
+func renderGranted(reply any) (any, error) {
 	g, ok := reply.(*semaphore.Grant)
 	if !ok {
 		return nil, errNoPermit
@@ -34,14 +34,14 @@ func granted(reply any) (any, error) {
 	}, nil
 }
 
-func renewed(reply any) (any, error) {
+func renderRenewed(reply any) (any, error) {
 	if reply == semaphore.Number(0) {
 		return nil, errNotHeld
 	}
 	return object{"lease_ms": reply}, nil
 }
 
-func resized(reply any) (any, error) {
+func renderResized(reply any) (any, error) {
 	u := reply.(semaphore.Usage)
 	return object{"capacity": u.Capacity, "in_use": u.InUse, "available": u.Available}, nil
 }

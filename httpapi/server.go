@@ -52,20 +52,21 @@ type Config struct {
 
 // Server serves the API, the console, probes and metrics. It is safe for concurrent use.
 type Server struct {
-	cfg            Config
-	commands       atomic.Pointer[server.Server] // nil until Attach
-	draining       atomic.Bool
-	conns          connLimit
-	cache          cache
-	reads, scrapes limiter
-	crossOrigin    http.CrossOriginProtection
-	http           http.Server
+	cfg              Config
+	commands         atomic.Pointer[server.Server] // nil until Attach
+	draining         atomic.Bool
+	conns            connLimit
+	cache            cache
+	reads, scrapes   limiter
+	anonymousScrapes limiter
+	crossOrigin      http.CrossOriginProtection
+	http             http.Server
 }
 
 // New returns a server. Probes and metrics work at once, and the API after Attach.
 func New(cfg Config) *Server {
 	s := &Server{
-		cfg: cfg, reads: newLimiter(), scrapes: newLimiter(),
+		cfg: cfg, reads: newLimiter(), scrapes: newLimiter(), anonymousScrapes: make(limiter, 1),
 		conns: connLimit{limit: cfg.MaxConns, elements: map[net.Conn]*list.Element{}},
 	}
 	s.http = http.Server{

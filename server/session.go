@@ -46,6 +46,9 @@ func (s *Server) Login(client net.Conn, credentials *Credentials) (*Session, err
 	return nil, err
 }
 
+// HasUser reports whether a user with this name exists.
+func (s *Server) HasUser(name string) bool { return s.users.current.Load().Find(name) != nil }
+
 // User returns the client's user. The pointer changes when the users are reloaded.
 func (s *Session) User() *acl.User { return s.c.user }
 
@@ -109,6 +112,9 @@ func (s *Session) Do(ctx context.Context, commands ...[]string) []semaphore.Repl
 	return replies
 }
 
+// RevokeGrants revokes the new grants that Do has returned. Call it if they could not be sent to the client.
+func (s *Session) RevokeGrants() { s.c.revokeUnsent(0) }
+
 func (s *Session) prepare(call *call, words []string) error {
 	args := make([][]byte, len(words))
 	for i, word := range words {
@@ -137,8 +143,10 @@ func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply)
 	case *semaphore.KeyPage:
 		reply.Value = &semaphore.KeyPage{Next: v.Next, Keys: c.visibleKeys(v, call.match)}
 	case *semaphore.Grant:
-		if r := call.request.(semaphore.Acquire); !v.Replayed && (ctx.Err() != nil || c.disconnected()) {
-			c.revoke(r.Key, v, !r.GeneratedHolder)
+		r := call.request.(semaphore.Acquire)
+		c.unsent = append(c.unsent, unsentGrant{key: r.Key, grant: v, keepPosition: !r.GeneratedHolder})
+		if !v.Replayed && (ctx.Err() != nil || c.disconnected()) {
+			s.RevokeGrants()
 			reply.Value = nil
 		}
 	}
