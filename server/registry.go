@@ -15,6 +15,7 @@ const evictAfter = time.Second
 
 // register adds a connection to the server, or returns the reason for rejecting it.
 func (s *Server) register(c *conn) error {
+	c.id = s.lastConnID.Add(1)
 	if c.peek == nil && c.violatesProtectedMode(c.users) { // TLS connections are checked after the handshake
 		return errProtected
 	}

@@ -133,7 +133,6 @@ func (s *Server) ServeConn(raw net.Conn) {
 // accept registers a connection, or rejects it and returns nil.
 func (s *Server) accept(raw net.Conn, tlsConfig *tls.Config) *conn {
 	c := s.newConn(raw, tlsConfig)
-	c.id = s.lastConnID.Add(1)
 	err := s.register(c)
 	if err == nil {
 		enableKeepAlive(raw)
