@@ -14,7 +14,7 @@ type Settings struct {
 	Quarantine *time.Duration // how long an expired permit stays unavailable
 	Idle       *time.Duration // how long an unused semaphore is kept
 
-	// Zero switches these off. GroupLimit and Rate require cluster mode.
+	// A pointer to zero disables the limit. GroupLimit and Rate require cluster mode.
 	GroupLimit *int64 // permits that one group can hold
 	MaxWaiters *int64 // waiters per group
 	Rate       *Rate

@@ -6,7 +6,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Observer learns what clients do. Its methods are called concurrently and must not block.
+// Observer receives replies and revoked grants. Its methods are called concurrently and must not block.
 type Observer interface {
 	// Answered reports a reply of the backend. A queued Acquire is reported again when its wait ends. Only then
 	// is waited positive.

@@ -164,7 +164,7 @@ func LeaseMillis(d time.Duration) int64 {
 	return max(1, d.Milliseconds())
 }
 
-// DelayMillis rounds a delay up, so that it is over for a client that sleeps that long.
+// DelayMillis rounds a delay up, so that clients never retry too early.
 func DelayMillis(d time.Duration) int64 { return (d + time.Millisecond - 1).Milliseconds() }
 
 func optionalMillis(d semaphore.OptionalDuration) int64 {
