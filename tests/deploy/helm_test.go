@@ -41,7 +41,7 @@ func TestChartServesPermits(t *testing.T) {
 			}
 			wantSharedLimit(t, addrs, cmp.Or(m.secret(secretKey{"semserver", "password"}), "acl-secret"), flags...)
 			for _, e := range m["ServiceMonitor/semserver"].Spec.Endpoints {
-				m.awaitResponse(t, pods[0], e, "semserver_ready 1")
+				m.awaitResponse(t, pods[0], e, `semaphore="demo"`)
 			}
 		})
 	}
