@@ -44,17 +44,25 @@ func no() semaphore.Reply  { return semaphore.Reply{Value: semaphore.Number(0)} 
 
 func reject(err *semaphore.Error) semaphore.Reply { return semaphore.Reply{Err: err} }
 
-// grantSlabSize is the number of grant replies that share one allocation. It is small because one retained
+// slabSize is the number of replies that share one allocation. It is small because one retained
 // reply keeps the whole slab alive.
-const grantSlabSize = 32
+const slabSize = 32
+
+// slab allocates values in blocks.
+type slab[T any] []T
+
+func (s *slab[T]) next() *T {
+	if len(*s) == 0 {
+		*s = make([]T, slabSize)
+	}
+	first := &(*s)[0]
+	*s = (*s)[1:]
+	return first
+}
 
 // describe returns g as it is reported to its holder.
 func (s *State) describe(g *grant, ticket semaphore.Ticket, replayed bool) *semaphore.Grant {
-	if len(s.grantSlab) == 0 {
-		s.grantSlab = make([]semaphore.Grant, grantSlabSize)
-	}
-	reply := &s.grantSlab[0]
-	s.grantSlab = s.grantSlab[1:]
+	reply := s.grantSlab.next()
 	*reply = semaphore.Grant{
 		Holder: g.holder(), Token: g.token, Slots: g.slots(),
 		Lease: remaining(g.end, s.now), Replayed: replayed, Ticket: ticket,

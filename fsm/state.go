@@ -31,9 +31,10 @@ type State struct {
 	queues btree.Map[uint64, *sem] // semaphores with waiters, by ID
 
 	// Local to this replica.
-	epoch      uint32            // number of snapshots taken
-	sweepLimit int               // tests lower it
-	grantSlab  []semaphore.Grant // preallocated replies
+	epoch        uint32 // number of snapshots taken
+	sweepLimit   int    // tests lower it
+	grantSlab    slab[semaphore.Grant]
+	releasedSlab slab[semaphore.Released]
 
 	// Valid only during Apply.
 	wall        int64 // Unix microseconds
