@@ -46,6 +46,10 @@ func visibleTo(session *server.Session, families []*dto.MetricFamily) (visible [
 	}
 	for _, f := range families {
 		series := slices.DeleteFunc(slices.Clone(f.Metric), func(m *dto.Metric) bool { return slices.ContainsFunc(m.Label, hidden) })
+		if !mayInspect && f.GetName() == "semserver_semaphore_scrape_success" {
+			// Let an alert tell the operator that the scraper lacks credentials.
+			series = []*dto.Metric{{Gauge: &dto.Gauge{Value: new(0.0)}}}
+		}
 		if len(series) > 0 {
 			visible = append(visible, &dto.MetricFamily{Name: f.Name, Help: f.Help, Type: f.Type, Unit: f.Unit, Metric: series})
 		}

@@ -178,3 +178,11 @@ func TestServeReportsABrokenListener(t *testing.T) {
 		t.Errorf("got %v, want net.ErrClosed", err)
 	}
 }
+
+func TestScrapeWithoutAccessToSemaphoresReportsFailure(t *testing.T) {
+	r := prometheus.NewRegistry()
+	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "semserver_semaphore_scrape_success"}, func() float64 { return 1 }))
+	if _, body, _ := get(t, newServer(&backend{}, r), "GET", "/metrics"); !strings.Contains(body, "scrape_success 0") {
+		t.Errorf("got %q, want scrape_success 0", body)
+	}
+}
