@@ -48,7 +48,7 @@ func (f *fixture) Do(requests []semaphore.Request) []semaphore.Reply {
 }
 
 // newFixture creates the semaphores s and t, each with one permit.
-func newFixture(t *testing.T, acl string) *fixture {
+func newFixture(t *testing.T, acl string, options ...func(*Config)) *fixture {
 	t.Helper()
 	cfg := server.DefaultConfig()
 	cfg.Logger = slog.New(slog.DiscardHandler)
@@ -67,6 +67,9 @@ func newFixture(t *testing.T, acl string) *fixture {
 	}
 	cfg.Metrics = server.NewMetrics(registry)
 	s := New(Config{Ready: new(backend).Ready, Metrics: registry, Logger: cfg.Logger, MaxConns: 8, Protected: true})
+	for _, option := range options {
+		option(&s.cfg)
+	}
 	f.commands = server.New(f, cfg)
 	s.Attach(f.commands)
 	f.addr = serve(t, s)
@@ -202,6 +205,12 @@ func TestWebPagesCannotUseAServerWithoutPassword(t *testing.T) {
 	f.send("GET /metrics", "Host: evil.example").want(200, "!semaphore=")
 	f.send("GET "+sem, "Host: [::1]:1").want(200, `"in_use":0`)
 	f.send("POST "+sem+"/acquire", "Host: localhost:1", "Origin: http://localhost:1").want(200)
+}
+
+func TestServerOnAUnixSocketRequiresAPassword(t *testing.T) {
+	require := func(c *Config) { c.RequirePassword = true }
+	newFixture(t, "", require).send("GET "+sem, "Authorization: Bearer anything").want(403, "Unix socket")
+	newFixture(t, users, require).send("GET "+sem, admin).want(200)
 }
 
 // remoteConn appears to come from another machine.

@@ -39,6 +39,9 @@ func (s *Server) login(r *http.Request) (*server.Session, error) {
 	if err != nil {
 		return nil, err
 	}
+	if s.cfg.RequirePassword && session.User().AllowsAnonymous() {
+		return nil, errNoPassword
+	}
 	if s.cfg.Protected && session.User().AllowsAnonymous() && mayBeDNSRebinding(r) {
 		return nil, errForeignHost
 	}

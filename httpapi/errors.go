@@ -18,6 +18,7 @@ var (
 	errAuthScheme   = semaphore.Errorf("NOAUTH", "invalid Authorization header; use Basic or Bearer")
 	errTLSRequired  = semaphore.Errorf("DENIED", "this server requires TLS; set --https and connect to that address")
 	errCrossOrigin  = semaphore.Errorf("DENIED", "cross-origin requests from browsers are not allowed")
+	errNoPassword   = semaphore.Errorf("DENIED", "this server is restricted to its Unix socket; set a password to use HTTP")
 	errForeignHost  = semaphore.Errorf("DENIED", "without a password, protected mode requires localhost or an IP address as the host")
 )
 

@@ -40,10 +40,13 @@ type Config struct {
 	Ready   func() error
 	Metrics prometheus.Gatherer
 	Logger  *slog.Logger
-	// MaxConns limits the open connections. Half of them can be long polls.
+	// MaxConns limits the open connections, and must be positive. Half of them can be long polls.
 	MaxConns int
 	// Protected defends users without a password against DNS rebinding.
 	Protected bool
+	// RequirePassword rejects users without a password. Set it if the Redis protocol is served only on a Unix
+	// socket, whose file permissions do not protect HTTP.
+	RequirePassword bool
 	// RequireTLS rejects API requests on unencrypted connections. Probes and metrics are exempt.
 	RequireTLS bool
 	// RedisMode is reported to clients, so that the console can hide what needs cluster mode.

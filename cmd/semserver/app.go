@@ -70,6 +70,7 @@ func (a *app) open() (err error) {
 	a.api = httpapi.New(httpapi.Config{
 		Ready: a.ready, Metrics: a.monitor, Logger: a.cfg.log, RedisMode: a.cfg.redisMode(),
 		MaxConns: a.cfg.maxHTTPConns, Protected: a.cfg.server.Protected, RequireTLS: a.cfg.cert != nil,
+		RequirePassword: a.tcp.addr == "" && a.tls.addr == "",
 	})
 	if err := cmp.Or(a.http.bind(), a.https.bind(), a.tcp.checkFree(), a.tls.checkFree(), a.unix.checkFree()); err != nil {
 		return err
