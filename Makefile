@@ -83,11 +83,12 @@ chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
 	  $(GO) test -count=1 -timeout 0 -v -run TestSoak ./tests/chaos
 
 .PHONY: nightly
-nightly: ## Run the long fault and fuzz suites (about an hour)
+nightly: ## Run the long fault, fuzz and release suites (about an hour)
 	$(MAKE) chaos NODES=3
 	$(MAKE) chaos NODES=5
 	$(MAKE) faults
 	$(MAKE) fuzz
+	$(MAKE) test-release
 
 .PHONY: clients
 clients: redis ## Test Redis client libraries against one node, a cluster and Redis mode (ARGS='-only jedis')
