@@ -116,7 +116,7 @@ func parseQueue(reply any) (history.Result, error) {
 	}
 	for _, elem := range rows {
 		row, _ := elem.([]any)
-		if len(row) != 5 {
+		if len(row) != 6 {
 			return r, fmt.Errorf("not a waiter: %v", elem)
 		}
 		r.Queue = append(r.Queue, fmt.Sprint(row[0]))
