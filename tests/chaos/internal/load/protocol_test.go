@@ -25,7 +25,7 @@ func TestParseReply(t *testing.T) {
 		"null":   {acquire, nil, history.Result{Outcome: history.Null}},
 		"number": {release, int64(1), history.Result{Outcome: history.Done, Number: 1}},
 		"queue": {
-			history.Op{Kind: history.Waiters}, []any{"0", []any{[]any{"a", int64(1), int64(2), int64(3), "c"}}},
+			history.Op{Kind: history.Waiters}, []any{"0", []any{[]any{"a", int64(1), int64(2), int64(3), "c", ""}}},
 			history.Result{Outcome: history.Done, Queue: []string{"a"}},
 		},
 		"counters": {
