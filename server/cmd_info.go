@@ -66,12 +66,18 @@ func formatFields(fields []Field) string {
 	return text.String()
 }
 
+// ready returns the reason why the backend cannot execute requests, or nil.
+func (s *Server) ready() error {
+	if s.cfg.Ready == nil {
+		return nil
+	}
+	return s.cfg.Ready()
+}
+
 func (s *Server) serverInfo() []Field {
 	ready, reason := "1", ""
-	if s.cfg.Ready != nil {
-		if err := s.cfg.Ready(); err != nil {
-			ready, reason = "0", err.Error()
-		}
+	if err := s.ready(); err != nil {
+		ready, reason = "0", err.Error()
 	}
 	uptime := time.Since(s.started)
 	return []Field{

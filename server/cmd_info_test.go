@@ -34,6 +34,12 @@ func TestInfoReportsUnreadyBackend(t *testing.T) {
 	}
 }
 
+func TestSemPingReportsReadiness(t *testing.T) {
+	start(t).dial(t).send("SEM.PING").want("+PONG\r\n")
+	r := start(t, func(c *Config) { c.Ready = func() error { return errors.New("no leader\n+PONG") } })
+	r.dial(t).send("SEM.PING").want("-CLUSTERDOWN no leader +PONG\r\n")
+}
+
 func TestInfoDoesNotTakeTheServerLock(t *testing.T) {
 	r := start(t)
 	c := r.dial(t).send("PING").want("+PONG\r\n")

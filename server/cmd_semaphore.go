@@ -1,10 +1,17 @@
 package server
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/semserver/semserver/semaphore"
+)
 
 func semaphoreCommands() []*command {
 	return slices.Concat(permitCommands(), managementCommands(), groupCommands(), []*command{
 		nodeCommand(),
+		{name: "sem.ping", flags: flagFast | flagNoACL, handle: handleSemPing,
+			summary: "Checks whether this server is ready, without waiting for a leader or for Redis.",
+			reply:   "`PONG`, or `CLUSTERDOWN` with the reason."},
 		{name: "sem.help", flags: flagFast | flagNoACL, handle: handleSemHelp,
 			summary: "Lists the semaphore commands.", reply: "One line per command."},
 	})
@@ -81,6 +88,13 @@ func groupCommands() []*command {
 			summary: "Lists the groups that hold permits, wait, or have an override.",
 			reply:   "`[cursor, [[group, permits in use, waiters, limit or -1, weight], ...]]`"},
 	}
+}
+
+func handleSemPing(c *conn, _ []string) (any, error) {
+	if err := c.server.ready(); err != nil {
+		return nil, semaphore.Errorf(semaphore.CodeDown, "%v", err)
+	}
+	return status("PONG"), nil
 }
 
 func handleSemHelp(c *conn, _ []string) (any, error) {

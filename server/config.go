@@ -48,7 +48,7 @@ type Config struct {
 	Version string
 	// Report, if set, adds sections to INFO. It is called concurrently.
 	Report func() []Section
-	// Ready, if set, returns an error while the backend cannot execute requests. INFO reports it, so that
+	// Ready, if set, returns an error while the backend cannot execute requests. SEM.PING reports it, so that
 	// clients can fail over. It is called concurrently and must not block.
 	Ready func() error
 	// Logger receives events that may need an operator's attention.

@@ -94,7 +94,7 @@ user maker on >sesame ~* +sem.create +sem.acquire +sem.reconcile`)
 	app.send("SEM.ACQUIRE k HOLDER capacity LABEL capacity").want(grantOf("capacity", 2)) // values, not options
 }
 
-func TestHelpNeedsNoPermission(t *testing.T) {
+func TestHelpAndHealthCheckNeedNoPermission(t *testing.T) {
 	_, users := withUsers(t, "user none on >sesame")
 	c := start(t, users).login(t, "none")
 	for _, command := range []string{"SEM.HELP", "SEM.NODE HELP"} {
@@ -102,6 +102,7 @@ func TestHelpNeedsNoPermission(t *testing.T) {
 			t.Errorf("%s: got %q, want the commands", command, got)
 		}
 	}
+	c.send("SEM.PING").want("+PONG\r\n")
 	c.send("PING").want(noCommand("ping"))
 	c.send("ACL WHOAMI").want(noCommand("acl|whoami"))
 	c.send("SEM.NODE LIST").want(noCommand("sem.node|list"))
