@@ -28,7 +28,7 @@ func TestAdminCommands(t *testing.T) {
 
 func TestNodeCommandsWorkWithoutLeader(t *testing.T) {
 	s := scripted(t, "*1\r\n*2\r\n+id\r\n+a\r\n", "+b\r\n", one, "+OK\r\n", "+/file\r\n")
-	s.SetInfo(notReady)
+	s.SetHealth(down)
 	c, ctx := connect(t, s.Addr()), t.Context()
 	wantEqual(t, "Nodes", fmt.Sprint(c.Nodes(ctx)), "[[{id a}]] <nil>")
 	c.AddNode(ctx, "h:1")

@@ -2,9 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"strings"
 	"sync/atomic"
 	"time"
 )
@@ -16,13 +13,9 @@ const (
 	checkTimeout  = 2 * time.Second
 )
 
-// errNotReady means that a server is running, but has no leader or cannot reach Redis.
-var errNotReady = errors.New("not ready")
-
 // health is the result of a server's health checks.
 type health struct {
-	ok         atomic.Bool // the last check passed, and no request has failed since
-	infoDenied atomic.Bool // the user has no permission for INFO
+	ok atomic.Bool // the last check passed, and no request has failed since
 
 	lock      chan struct{} // a cancelable mutex for the fields below
 	nextCheck time.Duration
@@ -31,21 +24,9 @@ type health struct {
 
 // checkHealth asks s whether it is ready.
 func (c *Client) checkHealth(ctx context.Context, s *server) error {
-	args := []any{"INFO", "server"}
-	if s.health.infoDenied.Load() {
-		args = []any{"HELLO"} // always permitted, so it does not fill the server's log
-	}
-	reply, err := s.call(ctx, min(checkTimeout, c.replyTimeout()), args)
+	_, err := s.call(ctx, min(checkTimeout, c.replyTimeout()), []any{"SEM.PING"})
 	if e := asRetryable(err); e != nil {
 		return &retryableError{error: e.error} // a health check applies nothing
-	}
-	if errors.Is(err, errNoPerm) {
-		s.health.infoDenied.Store(true)
-	}
-	if info, _ := reply.(string); strings.Contains(info, "semserver_ready:0") {
-		_, reason, _ := strings.Cut(info, "semserver_unready_reason:")
-		reason, _, _ = strings.Cut(reason, "\r\n")
-		return &retryableError{error: fmt.Errorf("%w: %s", errNotReady, reason)}
 	}
 	s.health.ok.Store(true)
 	return nil

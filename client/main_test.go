@@ -126,7 +126,6 @@ const (
 	minute    = ":60000\r\n"
 	down      = "-CLUSTERDOWN no leader\r\n"
 	uncertain = "-UNCERTAIN outcome unknown\r\n"
-	notReady  = "$53\r\nsemserver_ready:0\r\nsemserver_unready_reason:no leader\r\n"
 	noReply   = ""
 )
 

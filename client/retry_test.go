@@ -11,7 +11,7 @@ import (
 
 func TestUnappliedCommandFailsOver(t *testing.T) {
 	leaderless := scripted(t, noReply)
-	leaderless.SetInfo(notReady)
+	leaderless.SetHealth(down)
 	c := connect(t, "/missing", leaderless.Addr(), scripted(t, down).Addr(), scripted(t, "-SHUTDOWN x\r\n").Addr(),
 		testutil.RejectingServer(t, "DENIED x"), scripted(t, one).Addr())
 	_, err := c.Delete(t.Context(), "s", false)

@@ -119,7 +119,7 @@ func (a *acquisition) monitor(ctx context.Context, s *server, queued bool) error
 			a.healthyAt = c.now()
 			c.inOutage.Store(false)
 			a.reportProgress(ctx)
-		case previous != nil || !errors.Is(err, errNotReady): // tolerate a brief election
+		case previous != nil || !errors.Is(err, semaphore.ErrDown): // tolerate a brief election
 			return err
 		}
 		previous = err

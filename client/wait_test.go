@@ -86,7 +86,7 @@ func TestWaiterLeavesServerWithoutLeader(t *testing.T) {
 	isolated := scripted(t, noReply)
 	waiter := start(t.Context(), t, connect(t, isolated.Addr(), f.addr), Wait(time.Hour))
 	testutil.Until(t, "the request arrives", func() bool { return len(isolated.Commands()) > 0 })
-	isolated.SetInfo(notReady)
+	isolated.SetHealth(down)
 	waiter(nil)
 }
 

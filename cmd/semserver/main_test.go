@@ -31,7 +31,7 @@ func TestEarlyExit(t *testing.T) {
 	taken, file := listenTCP(t).Addr().String(), writeFile(t, "text")
 	const noAuth = "-NOAUTH Authentication required.\r\n"
 	fake := testutil.Serve(t, testutil.Replies(noAuth))
-	fake.SetInfo(noAuth)
+	fake.SetHealth(noAuth)
 	redis := fake.Addr()
 	for _, c := range []struct {
 		args   string

@@ -20,14 +20,14 @@ const ok = "+OK\r\n"
 type Handler func(args []string) string
 
 // Server is a scripted Redis server, for replies that are hard to provoke from a real one. It rejects HELLO, replies
-// OK to AUTH, CLIENT, PING and INFO, and passes all other commands to its Handler.
+// OK to AUTH, CLIENT, PING, INFO and SEM.PING, and passes all other commands to its Handler.
 type Server struct {
 	listener net.Listener
 	handler  Handler
 	wg       sync.WaitGroup
 
 	mu       sync.Mutex
-	info     string
+	health   string
 	commands []string
 	conns    []net.Conn
 }
@@ -39,7 +39,7 @@ func Serve(t testing.TB, handler Handler) *Server {
 	if err != nil {
 		t.Fatal(err)
 	}
-	s := &Server{listener: l, handler: handler, info: ok}
+	s := &Server{listener: l, handler: handler, health: ok}
 	s.wg.Go(s.accept)
 	t.Cleanup(s.stop)
 	return s
@@ -55,11 +55,11 @@ func (s *Server) Commands() []string {
 	return slices.Clone(s.commands)
 }
 
-// SetInfo sets the reply to INFO.
-func (s *Server) SetInfo(reply string) {
+// SetHealth sets the reply to the health checks, INFO and SEM.PING.
+func (s *Server) SetHealth(reply string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.info = reply
+	s.health = reply
 }
 
 func (s *Server) accept() {
@@ -108,10 +108,10 @@ func (s *Server) reply(args []string) string {
 		return "-ERR unknown command\r\n"
 	case "AUTH", "CLIENT", "PING":
 		return ok
-	case "INFO":
+	case "INFO", "SEM.PING":
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		return s.info
+		return s.health
 	}
 	s.mu.Lock()
 	s.commands = append(s.commands, strings.Join(args, " "))

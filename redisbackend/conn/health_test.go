@@ -15,7 +15,7 @@ import (
 func fakeRedis(t *testing.T, version string) Options {
 	s := testutil.Serve(t, testutil.Replies("*2\r\n$4\r\n1000\r\n$1\r\n0\r\n"))
 	info := "# Server\r\nredis_version:" + version + "\r\nrole:master\r\n"
-	s.SetInfo(fmt.Sprintf("$%d\r\n%s\r\n", len(info), info))
+	s.SetHealth(fmt.Sprintf("$%d\r\n%s\r\n", len(info), info))
 	return options(t, "redis://"+s.Addr())
 }
 
