@@ -84,6 +84,8 @@ func (f *runFlags) validate(cmd *cobra.Command, args []string) error {
 		return errors.New("missing the command to run")
 	case f.keep && len(args) > 0:
 		return errors.New("--keep does not take a command")
+	case f.keep && f.onUnavailable == "run":
+		return errors.New("--on-unavailable run requires a command, so it does not work with --keep")
 	case f.request.persist && !f.keep:
 		return errors.New("--persist requires --keep, because a crashed job would never release its permit")
 	case lease != 0 && f.cfg.Grace > run.MaxGrace(lease):
