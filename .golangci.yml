@@ -3,7 +3,7 @@ version: "2"
 
 run:
   timeout: 10m
-  build-tags: [deploy]
+  build-tags: [deploy, sdk]
 
 linters:
   default: none

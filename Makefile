@@ -91,8 +91,16 @@ nightly: ## Run the long fault, fuzz and release suites (about an hour)
 	$(MAKE) test-release
 
 .PHONY: clients
-clients: redis ## Test Redis client libraries against one node, a cluster and Redis mode (ARGS='-only jedis')
+clients: test-clients test-sdk ## Test Redis clients and our libraries against one node, a cluster and Redis mode
+
+.PHONY: test-clients
+test-clients: redis ## Test only the Redis clients (ARGS='-only jedis')
 	$(GO) run ./tests/clients $(ARGS)
+
+# These tests mostly wait for leases and timeouts, so many run at once.
+.PHONY: test-sdk
+test-sdk: redis ## Test only the libraries in sdk/ (DRIVERS=python,asyncio,typescript,java ARGS='-run Outage')
+	$(GO) -C tests/sdk test -tags sdk -parallel 16 $(ARGS)
 
 .PHONY: clients-setup
 clients-setup: # Install and build the dependencies of the client tests

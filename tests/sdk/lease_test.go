@@ -1,0 +1,129 @@
+//go:build sdk
+
+package sdk
+
+import (
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/internal/user"
+)
+
+func TestRenewPastFirstLease(t *testing.T) {
+	run(t, allModes, func(f *fixture) {
+		c := f.client()
+		holder := c.hold("s", "capacity=1", shortLease)
+		waiter := f.enqueue(c, "s", shortLease)
+		f.await("s", "oldest_wait_ms", 5000)
+		holder.finish()
+		waiter.wantPermit().finish() // the wait must not count against its lease
+	})
+}
+
+func (f *fixture) revoke(name string, t *task) {
+	f.Helper()
+	_, err := f.admin.Release(f.Context(), name, t.holder, t.token)
+	f.must(err)
+}
+
+func TestLossByRevocation(t *testing.T) {
+	run(t, allModes, func(f *fixture) {
+		holder := f.client().hold("s", "capacity=1", "lease=9000")
+		start := time.Now()
+		f.revoke("s", holder)
+		holder.await("lost", holder.lost)
+		if took := time.Since(start); took > 8*time.Second {
+			f.Errorf("reported after %v, want it at the first renewal and not at the end of the lease", took)
+		}
+		holder.wantLost()
+	})
+}
+
+func TestLossNoticedByRelease(t *testing.T) {
+	run(t, oneNode, func(f *fixture) {
+		holder := f.client().hold("s", "capacity=1")
+		f.revoke("s", holder)
+		holder.send("finish").want("PermitLost")
+	})
+}
+
+func TestLossByMaxHold(t *testing.T) {
+	run(t, oneNode, func(f *fixture) {
+		user.Dial(f, f.addrs[0]).Want("OK", "SEM.CREATE", "s", 1, "MAXHOLD", 4500)
+		f.client().hold("s", shortLease).wantLost()
+		if got := f.info("s", "renewals"); got > 30 {
+			f.Errorf("got %d renewals, which is a busy loop", got)
+		}
+	})
+}
+
+func TestLossBeforeServerExpiresLease(t *testing.T) {
+	run(t, oneNode, func(f *fixture) {
+		network := f.proxy()
+		holder := f.client("addrs="+network.Addr).hold("s", "capacity=1", shortLease)
+		f.awaitRenewal("s")
+		network.Silence()
+
+		// The server is asked first, so a slow machine only widens the margin.
+		onServer := time.Duration(f.info("s", "next_expiry_ms")) * time.Millisecond
+		expiry := time.Now().Add(onServer)
+		if got := time.Duration(holder.inspect().remainingMS) * time.Millisecond; got > onServer-client.Margin(0) {
+			f.Errorf("%v remain in the library and %v on the server, want a margin", got, onServer)
+		}
+		holder.await("lost", holder.lost)
+		if late := time.Since(expiry); late > 2*time.Second {
+			f.Errorf("the notification came %v after the lease expired", late)
+		}
+		holder.wantLost()
+	})
+}
+
+func TestPausedProcessDoesNoMoreWork(t *testing.T) {
+	run(t, oneNode, func(f *fixture) {
+		c := f.ownProcess()
+		worker := c.hold("s", "capacity=1", shortLease, "work=1")
+		testutil.Until(f, "the work has started", func() bool { return worker.worked.Load() > 0 })
+
+		f.must(c.driver.cmd.Process.Signal(syscall.SIGSTOP))
+		successor := f.client().hold("s")
+		resumed := time.Now().UnixMilli()
+		f.must(c.driver.cmd.Process.Signal(syscall.SIGCONT))
+
+		worker.want("PermitLost")
+		if worker.worked.Load() >= resumed {
+			f.Error("check succeeded while another process held the permit")
+		}
+		successor.finish()
+		c.hold("s", "failopen=1").finish() // the pause must not look like an outage
+	})
+}
+
+func TestCloseEndsWaitsAndPermits(t *testing.T) {
+	run(t, oneNode, func(f *fixture) {
+		c := f.client()
+		holder, waiter := c.hold("s", "capacity=1"), f.enqueue(c, "s", "failopen=1")
+		c.do("close").want("OK")
+		waiter.await("ended", waiter.ended)
+		holder.await("lost", holder.lost)
+		if f.info("s", "in_use") != 1 {
+			f.Error("close released a permit whose work still runs")
+		}
+		f.revoke("s", holder)
+		holder.wantLost()
+	})
+}
+
+func TestIdleClientLetsProcessExit(t *testing.T) {
+	run(t, oneNode, func(f *fixture) {
+		c := f.ownProcess()
+		c.hold("s", "capacity=1").finish()
+		c.driver.stdin.Close()
+		testutil.Until(f, "the process exits", func() bool { return happened(c.driver.exited) })
+		if state := c.driver.cmd.ProcessState; !state.Success() {
+			f.Error(state)
+		}
+	})
+}

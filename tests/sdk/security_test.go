@@ -1,0 +1,69 @@
+//go:build sdk
+
+package sdk
+
+import (
+	"crypto/sha256"
+	"crypto/tls"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/testutil"
+)
+
+// secured describes a node that requires TLS and a login. It also returns the client option that trusts the node.
+func secured(t *testing.T) (config servers, ca string) {
+	files := testutil.NewAuthority(t).Issue(t, "127.0.0.1")
+	acl := filepath.Join(t.TempDir(), "users.acl")
+	users := fmt.Sprintf(`user default off
+user admin on #%[1]x ~* +@all
+user app on #%[1]x ~s +sem.acquire +sem.renew +sem.release +sem.cancel
+`, sha256.Sum256([]byte("hunter@2")))
+	if err := os.WriteFile(acl, []byte(users), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return servers{
+		modes: "one",
+		flags: []string{"--tls-cert", files.Certificate, "--tls-key", files.Key, "--acl-file", acl},
+		admin: client.Config{Username: "admin", Password: "hunter@2", TLS: &tls.Config{InsecureSkipVerify: true}},
+	}, "ca=" + files.Authority
+}
+
+func TestTLSAndMinimalUser(t *testing.T) {
+	config, ca := secured(t)
+	run(t, config, func(f *fixture) {
+		f.setCapacity("s", 1)
+		c := f.client("addrs=rediss://app:hunter%402@"+f.addrs[0], ca)
+		holder, waiter := c.hold("s", "lease=9000"), f.enqueue(c, "s")
+		f.awaitRenewal("s")
+		holder.finish()
+		waiter.wantPermit().finish()
+		c.start("other", "failopen=1").want("ServerError:NOPERM")
+	})
+}
+
+func TestMisconfigurationNeverFailsOpen(t *testing.T) {
+	config, ca := secured(t)
+	run(t, config, func(f *fixture) {
+		f.setCapacity("s", 1)
+		_, port, _ := strings.Cut(f.addrs[0], ":")
+		for _, c := range []struct{ options, want string }{
+			{ca + " addrs=rediss://app:hunter3@127.0.0.1", "WRONGPASS"},
+			{ca + " addrs=rediss://127.0.0.1", "NOAUTH"},
+			{ca + " addrs=rediss://app:hunter%402@localhost", "certificate"},
+			{"addrs=rediss://app:hunter%402@127.0.0.1", "certificate"},
+			{"addrs=redis://app:hunter%402@127.0.0.1", "TLS"},
+		} {
+			f.Log(c.options)
+			t := f.client(strings.Fields(c.options+":"+port)...).start("s", "failopen=1")
+			t.await("ended", t.ended)
+			if got := t.result + " " + t.message; t.result == "Unavailable" || !strings.Contains(got, c.want) || strings.Contains(got, "hunter") {
+				f.Errorf("got %s, want an error with %q and without the password", got, c.want)
+			}
+		}
+	})
+}
