@@ -80,3 +80,12 @@ func anchors(text string) []string {
 	}
 	return all
 }
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}

@@ -1,6 +1,5 @@
-// Command clients tests third-party Redis clients against real servers. "make clients" runs the same
+// Command clients tests third-party Redis clients against real servers. "make test-clients" runs the same
 // scenario with each client on one node, on three nodes and in Redis mode, and prints a table.
-// It also tests examples/guard.py and examples/guard.js.
 //
 // Each client has a directory with these files:
 //

@@ -4,17 +4,22 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/semservertest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 func TestCheckLeaks(t *testing.T) {
-	n := &node.Node{Addr: semservertest.Start(t)}
-	call(n, "SEM.CREATE", "pool", 1)
-	if err := checkLeaks(t.Context(), n.Addr); err != nil {
+	addr := semservertest.Start(t)
+	c, err := resp.Dial(addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	c.Do("SEM.CREATE", "pool", 1)
+	if err := checkLeaks(t.Context(), addr); err != nil {
 		t.Errorf("unused semaphore: %v", err)
 	}
-	call(n, "SEM.ACQUIRE", "pool")
-	if checkLeaks(t.Context(), n.Addr) == nil {
+	c.Do("SEM.ACQUIRE", "pool")
+	if checkLeaks(t.Context(), addr) == nil {
 		t.Error("a held permit was not reported")
 	}
 }

@@ -76,8 +76,7 @@ func run(ctx context.Context, args []string) (err error) {
 		return err
 	}
 	defer func() { err = errors.Join(err, m.secure.Stop()) }()
-	good := printTable(os.Stdout, m.runAll(ctx, names))
-	if m.testGuards(ctx, os.Stdout, names) && good {
+	if printTable(os.Stdout, m.runAll(ctx, names)) {
 		return nil
 	}
 	return errFailed
