@@ -68,6 +68,12 @@ test-console: build redis httpapi/console/node_modules tests/console/node_module
 	@tools/install node npm
 	npm ci --prefix $* --loglevel=error --no-audit --no-fund --ignore-scripts
 
+.PHONY: test-python
+test-python: build ## Lint, type-check and test the Python library
+	tests/sdk/python/setup
+	.cache/sdk/python/env/bin/pip install --quiet --disable-pip-version-check --no-compile -r sdk/python/requirements-dev.txt
+	. .cache/sdk/python/env/bin/activate && cd sdk/python && ruff format --check && ruff check && mypy src && pytest --quiet
+
 .PHONY: monitoring
 monitoring: redis prometheus ## Test the event log, the alerts and the dashboard with a real Prometheus
 	$(GO) test -count=1 ./tests/monitoring

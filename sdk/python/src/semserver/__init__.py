@@ -1,0 +1,20 @@
+"""Distributed semaphores for threads and asyncio. All times are in seconds."""
+
+from ._client import Client, PermitContext, permit
+from ._errors import NoPermitError, PermitLostError, QueueFullError, SemserverError, ServerError, UnavailableError
+from ._permit import Permit
+from ._request import AcquireOptions
+
+__all__ = [
+    "AcquireOptions",
+    "Client",
+    "NoPermitError",
+    "Permit",
+    "PermitContext",
+    "PermitLostError",
+    "QueueFullError",
+    "SemserverError",
+    "ServerError",
+    "UnavailableError",
+    "permit",
+]

@@ -1,0 +1,63 @@
+import asyncio
+import time
+
+import anyio
+import pytest
+
+from semserver import PermitLostError
+
+pytestmark = pytest.mark.anyio
+
+
+async def test_loss_cancels_the_block(client, sem):
+    with pytest.raises(PermitLostError):
+        async with client.permit(sem.name, lease=1.5) as permit:
+            sem.send("SEM.RELEASE", permit.holder)
+            await asyncio.sleep(30)
+            pytest.fail("the block was not canceled")
+    assert asyncio.current_task().cancelling() == 0
+
+
+async def test_loss_found_by_the_release_does_not_cancel_later_code(client, sem):
+    with pytest.raises(PermitLostError):
+        async with client.permit(sem.name) as permit:
+            sem.send("SEM.RELEASE", permit.holder)
+    await asyncio.sleep(0.05)
+
+
+async def test_loss_does_not_hide_a_timeout_in_the_block(client, sem):
+    with pytest.raises(TimeoutError):
+        async with client.permit(sem.name) as permit:
+            sem.send("SEM.RELEASE", permit.holder)
+            raise TimeoutError
+
+
+async def test_blocked_loop_does_not_stop_renewals(client, sem):
+    async with client.permit(sem.name, lease=2) as permit:
+        time.sleep(2.2)
+        assert sem.send("SEM.CHECK", permit.holder, permit.token) == 1
+
+
+async def test_repeated_cancellation_does_not_stop_the_release(client, sem):
+    with anyio.CancelScope() as scope:
+        async with client.permit(sem.name):
+            scope.cancel()
+            await anyio.sleep_forever()
+    sem.expect(holders=0, waiters=0)
+
+
+async def test_cancellation_after_the_grant_releases_it(client, sem):
+    task = asyncio.create_task(client.aacquire(sem.name))
+    await asyncio.sleep(0)
+    sem.expect(holders=1, waiters=0)  # blocks the loop, so the task cannot receive the grant
+    task.cancel()
+    with pytest.raises(asyncio.CancelledError):
+        await task
+    sem.expect(holders=0, waiters=0)
+
+
+async def test_permit_outlives_the_loop_that_acquired_it(client, sem):
+    permit = await asyncio.to_thread(asyncio.run, client.aacquire(sem.name))
+    assert sem.state() == (1, 0)
+    await permit.arelease()
+    assert sem.state() == (0, 0)
