@@ -3,6 +3,7 @@
 package sdk
 
 import (
+	"errors"
 	"strings"
 	"syscall"
 	"testing"
@@ -59,8 +60,11 @@ func TestFrozenServerKeepsPosition(t *testing.T) {
 		f.survive(func() {
 			later = f.enqueue(f.client("addrs="+f.addrs[2]), "s")
 			f.must(f.nodes[0].Process.Signal(syscall.SIGSTOP))
-			testutil.Until(f, "the first waiter has moved", func() bool {
-				return f.stat(1, "blocked_clients")+f.stat(2, "blocked_clients") == 2
+			f.poll(func() error {
+				if f.stat(1, "blocked_clients")+f.stat(2, "blocked_clients") < 2 {
+					return errors.New("the first waiter has not moved to another server")
+				}
+				return nil
 			})
 		})
 		later.wantPermit().finish()

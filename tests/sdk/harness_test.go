@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testutil"
@@ -50,6 +51,18 @@ func (f *fixture) must(err error) {
 	if err != nil {
 		f.Fatal(err)
 	}
+}
+
+// poll is a slower testutil.Await, because many tests poll their servers at once.
+func (f *fixture) poll(check func() error) {
+	f.Helper()
+	testutil.Await(f, func() error {
+		err := check()
+		if err != nil {
+			time.Sleep(50 * time.Millisecond)
+		}
+		return err
+	})
 }
 
 func (f *fixture) startServers(mode string, config servers) {
@@ -122,7 +135,7 @@ func (f *fixture) ownProcess() *sdkClient {
 // setCapacity creates or resizes a semaphore. With capacity 0, all requests wait.
 func (f *fixture) setCapacity(name string, capacity int64) {
 	f.Helper()
-	testutil.Await(f, func() error {
+	f.poll(func() error {
 		if _, err := f.admin.Resize(f.Context(), name, capacity, client.Settings{}); err == nil {
 			return nil
 		}
@@ -132,7 +145,7 @@ func (f *fixture) setCapacity(name string, capacity int64) {
 
 func (f *fixture) setLeader(id string) {
 	f.Helper()
-	testutil.Await(f, func() error { return f.admin.TransferLeadership(f.Context(), id) })
+	f.poll(func() error { return f.admin.TransferLeadership(f.Context(), id) })
 }
 
 // info returns a field of SEM.INFO.
@@ -146,7 +159,7 @@ func (f *fixture) info(name, field string) int64 {
 // await waits for a field of SEM.INFO to reach a minimum.
 func (f *fixture) await(name, field string, want int64) {
 	f.Helper()
-	testutil.Await(f, func() error {
+	f.poll(func() error {
 		if got := f.info(name, field); got < want {
 			return fmt.Errorf("%s of %q: got %d, want %d", field, name, got, want)
 		}
@@ -170,7 +183,7 @@ func (f *fixture) enqueue(c *sdkClient, name string, options ...string) *task {
 
 func (f *fixture) awaitNothingLeft() {
 	f.Helper()
-	testutil.Await(f, func() error {
+	f.poll(func() error {
 		for name, err := range f.admin.Names(f.Context(), "*") {
 			f.must(err)
 			if waiters, inUse := f.info(name, "waiters"), f.info(name, "in_use"); waiters+inUse > 0 {
