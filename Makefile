@@ -64,6 +64,10 @@ test-console: build redis httpapi/console/node_modules tests/console/node_module
 	cd httpapi/console && npm run -s format -- --check && npm run -s build -- --check
 	node --test --test-concurrency=2 --test-reporter=spec tests/console/*.test.js
 
+.PHONY: test-typescript
+test-typescript: build sdk/typescript/node_modules ## Lint and test the TypeScript library
+	cd sdk/typescript && npm run -s lint && npm test -s
+
 %/node_modules: %/package-lock.json
 	@tools/install node npm
 	npm ci --prefix $* --loglevel=error --no-audit --no-fund --ignore-scripts

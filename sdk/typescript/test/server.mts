@@ -1,0 +1,42 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtemp, rm } from "node:fs/promises";
+import { type AddressInfo, createServer } from "node:net";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { setTimeout } from "node:timers/promises";
+import { Redis } from "ioredis";
+
+/** Polls a condition, and throws if it is still false after 30 seconds. */
+export async function until(condition: () => Promise<unknown>): Promise<void> {
+  const signal = AbortSignal.timeout(30_000);
+  while (!(await condition())) await setTimeout(10, undefined, { signal });
+}
+
+/** Starts a real server. Its limits allow waits and leases that are too long for `setTimeout`. */
+export async function startServer() {
+  const listener = createServer().listen(0, "127.0.0.1");
+  await once(listener, "listening");
+  const address = `127.0.0.1:${(listener.address() as AddressInfo).port}`;
+  await once(listener.close(), "close");
+
+  const dir = await mkdtemp(join(tmpdir(), "semserver-"));
+  const flags = [`--listen=${address}`, `--data-dir=${dir}`, "--http=", "--max-wait=9000h", "--max-lease=9000h"];
+  const child = spawn(process.env.SEMSERVER_BIN ?? "../../bin/semserver", flags, { stdio: "ignore" });
+  const admin = new Redis(address, { retryStrategy: () => 20 }).on("error", () => {});
+  await until(() => admin.call("SEM.PING").catch(() => false));
+  return {
+    address,
+    admin,
+    async info(name: string, field: string): Promise<unknown> {
+      const fields = (await admin.call("SEM.INFO", name)) as unknown[];
+      return fields[fields.indexOf(field) + 1];
+    },
+    async stop(): Promise<void> {
+      admin.disconnect();
+      child.kill("SIGKILL");
+      await once(child, "exit");
+      await rm(dir, { recursive: true });
+    },
+  };
+}
