@@ -8,8 +8,9 @@ import (
 	"time"
 )
 
+// This test runs first, while the drivers load their code.
 func TestAcquireAndRelease(t *testing.T) {
-	run(t, allModes, func(f *fixture) {
+	runAlone(t, allModes, func(f *fixture) {
 		c := f.client()
 		first, second := c.hold("s", "capacity=2"), c.hold("s", "wait=0")
 		c.start("s", "wait=0").want("NoPermit")

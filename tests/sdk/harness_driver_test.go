@@ -93,6 +93,11 @@ func (c *sdkClient) do(verb string, options ...string) *task {
 		entered: make(chan struct{}), lost: make(chan struct{}), ended: make(chan struct{}), inspected: make(chan struct{}, 1),
 	}
 	c.driver.tasks.Store(t.id, t)
+	t.Cleanup(func() {
+		if t.Failed() && happened(t.ended) && t.result != "OK" && t.result != "Canceled" {
+			t.Logf("%s %v ended with %s %s", verb, options, t.result, t.message)
+		}
+	})
 	c.driver.send(verb, t.id, append([]string{"client=" + c.id}, options...)...)
 	return t
 }

@@ -59,7 +59,7 @@ func (f *fixture) poll(check func() error) {
 	testutil.Await(f, func() error {
 		err := check()
 		if err != nil {
-			time.Sleep(50 * time.Millisecond)
+			time.Sleep(100 * time.Millisecond)
 		}
 		return err
 	})

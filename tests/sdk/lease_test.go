@@ -117,7 +117,7 @@ func TestCloseEndsWaitsAndPermits(t *testing.T) {
 }
 
 func TestIdleClientLetsProcessExit(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+	runAlone(t, oneNode, func(f *fixture) {
 		c := f.ownProcess()
 		c.hold("s", "capacity=1").finish()
 		c.driver.stdin.Close()

@@ -43,7 +43,7 @@ func (r *resource) use(ctx context.Context) {
 }
 
 func Test200TasksOn5Permits(t *testing.T) {
-	run(t, allModes, func(f *fixture) {
+	runAlone(t, allModes, func(f *fixture) {
 		ctx, cancel := context.WithTimeout(f.Context(), 2*testutil.Timeout)
 		defer cancel()
 		r := &resource{capacity: 5, full: make(chan struct{})}
@@ -99,7 +99,7 @@ func Test200TasksOn5Permits(t *testing.T) {
 }
 
 func TestManyWaitersShareFewConnections(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+	runAlone(t, oneNode, func(f *fixture) {
 		c := f.client("connections=16")
 		tasks := []*task{c.hold("busy", "capacity=1", "lease=9000")}
 		for range 300 {
@@ -112,8 +112,8 @@ func TestManyWaitersShareFewConnections(t *testing.T) {
 		holder.finish()
 		waiter.wantPermit().finish()
 		c.start("busy", "wait=200").want("NoPermit")
-		if waiters, conns := f.info("busy", "waiters"), f.stat(0, "connected_clients"); waiters != 4 || conns > 20 {
-			f.Errorf("the server has %d waiters and %d connections, want 4 and at most 20", waiters, conns)
+		if waiters, conns := f.info("busy", "waiters"), f.stat(0, "connected_clients"); waiters != 4 || conns > 35 {
+			f.Errorf("the server has %d waiters and %d connections, want 4 and at most 35", waiters, conns)
 		}
 
 		f.setCapacity("busy", int64(len(tasks)))

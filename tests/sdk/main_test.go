@@ -69,6 +69,11 @@ func TestMain(m *testing.M) {
 // run runs a test with each driver in each mode. Afterwards, no permit and no waiter may be left.
 func run(t *testing.T, config servers, test func(*fixture)) {
 	t.Parallel()
+	runAlone(t, config, test)
+}
+
+// runAlone is like run, for a test that needs enough CPU time to make others miss their renewals.
+func runAlone(t *testing.T, config servers, test func(*fixture)) {
 	for mode := range strings.FieldsSeq(config.modes) {
 		row := strings.TrimPrefix(t.Name(), "Test") + "\t" + mode
 		for _, d := range drivers {
