@@ -78,6 +78,11 @@ test-python: build ## Lint, type-check and test the Python library
 	.cache/sdk/python/env/bin/pip install --quiet --disable-pip-version-check --no-compile -r sdk/python/requirements-dev.txt
 	. .cache/sdk/python/env/bin/activate && cd sdk/python && ruff format --check && ruff check && mypy src && pytest --quiet
 
+.PHONY: test-java
+test-java: build ## Lint, test and package the Java library
+	@tools/install javac mvn
+	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java spotless:check verify
+
 .PHONY: monitoring
 monitoring: redis prometheus ## Test the event log, the alerts and the dashboard with a real Prometheus
 	$(GO) test -count=1 ./tests/monitoring

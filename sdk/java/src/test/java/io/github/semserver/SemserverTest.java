@@ -1,0 +1,226 @@
+package io.github.semserver;
+
+import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
+import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertSame;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
+
+import io.lettuce.core.ClientOptions;
+import io.lettuce.core.RedisClient;
+import io.lettuce.core.TimeoutOptions;
+import java.io.IOException;
+import java.net.ServerSocket;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import org.junit.jupiter.api.AfterAll;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.TestInfo;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+import org.springframework.context.annotation.AnnotationConfigApplicationContext;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+
+/** Tests what is particular to Java. The behavior that all libraries share is tested in tests/sdk. */
+@Timeout(60)
+class SemserverTest {
+    private static Process server;
+    private static String address;
+    private static Semserver client;
+    private DistributedSemaphore mutex;
+
+    @BeforeAll
+    static void startServer(@TempDir Path data) throws Exception {
+        try (var socket = new ServerSocket(0)) {
+            address = "127.0.0.1:" + socket.getLocalPort();
+        }
+        String binary = System.getenv().getOrDefault("SEMSERVER_BIN", "../../bin/semserver");
+        server = new ProcessBuilder(binary, "--listen=" + address, "--http=", "--data-dir=" + data, "--log-level=error")
+                .redirectError(ProcessBuilder.Redirect.INHERIT)
+                .start();
+        client = Semserver.builder()
+                .addresses(address)
+                .retryTimeout(Duration.ofMinutes(1))
+                .build();
+        client.semaphore("ready").capacity(1).acquire().close();
+    }
+
+    @AfterAll
+    static void stopServer() throws Exception {
+        server.destroyForcibly().waitFor();
+        client.close();
+    }
+
+    @BeforeEach
+    void createMutex(TestInfo test) {
+        mutex = client.semaphore(test.getDisplayName()).capacity(1);
+    }
+
+    @Test
+    void tryAcquireIsEmptyUntilPermitIsClosed() throws Exception {
+        Permit permit = mutex.tryAcquire().orElseThrow();
+        assertEquals(Optional.empty(), mutex.tryAcquire());
+        assertEquals(Optional.empty(), mutex.tryAcquire(Duration.ofMillis(20)));
+        permit.close();
+        permit.close();
+        assertEquals(Duration.ZERO, permit.remaining());
+        assertTrue(mutex.tryAcquire().isPresent());
+    }
+
+    @Test
+    void optionsReturnCopies() throws Exception {
+        assertEquals(
+                "TOOMANY",
+                assertThrows(ServerException.class, mutex.permits(2)::acquire).code());
+        assertTrue(mutex.tryAcquire().isPresent());
+    }
+
+    @Test
+    void namesOutsideAsciiStayDistinct() throws Exception {
+        client.semaphore("\u0141").capacity(1).acquire();
+        assertTrue(client.semaphore("\u0241").capacity(1).tryAcquire().isPresent());
+    }
+
+    @Test
+    void longestDurationDoesNotOverflow() throws Exception {
+        client.pause(createOnServer(), Duration.ofMillis(200));
+        assertTrue(mutex.tryAcquire(Duration.ofSeconds(Long.MAX_VALUE)).isPresent());
+    }
+
+    @Test
+    void acquireThrowsOnInterruptedThread() throws Exception {
+        Thread.currentThread().interrupt();
+        assertThrows(InterruptedException.class, mutex::acquire);
+        assertFalse(Thread.interrupted());
+        assertTrue(mutex.tryAcquire().isPresent());
+    }
+
+    @Test
+    void closeWorksOnInterruptedThread() throws Exception {
+        try (var other = Semserver.create(address);
+                Permit permit = other.semaphore(createOnServer()).acquire()) {
+            assertTrue(permit.isGranted());
+            Thread.currentThread().interrupt();
+        }
+        assertTrue(Thread.interrupted());
+        assertTrue(mutex.tryAcquire().isPresent());
+    }
+
+    @Test
+    void lossDoesNotHideExceptionOfBody() {
+        var e = assertThrows(IOException.class, () -> {
+            try (Permit permit = mutex.acquire()) {
+                revoke(permit);
+                throw new IOException();
+            }
+        });
+        assertInstanceOf(PermitLostException.class, e.getSuppressed()[0]);
+    }
+
+    @Test
+    void blockedCallbackDoesNotStopRenewals() throws Exception {
+        var unblock = new CompletableFuture<Void>();
+        // Only a renewal can find the second loss, while the first callback still blocks.
+        for (int i = 0; i < 2; i++) {
+            Permit permit = mutex.lease(Duration.ofSeconds(2)).acquire();
+            var thread = new CompletableFuture<String>();
+            permit.onLost().thenRun(() -> {
+                thread.complete(Thread.currentThread().getName());
+                unblock.join();
+            });
+            revoke(permit);
+            assertTrue(thread.get().startsWith("semserver"), thread.get());
+            assertTrue(permit.toString().contains(permit.holder()));
+        }
+        unblock.complete(null);
+    }
+
+    @Test
+    void badInputIsRejectedWithoutShowingPassword() {
+        assertThrows(IllegalArgumentException.class, () -> mutex.acquire(Duration.ofNanos(-1)));
+        assertThrows(IllegalArgumentException.class, () -> mutex.lease(Duration.ofMillis(199)));
+        assertThrows(IllegalArgumentException.class, () -> Semserver.builder().maxConnections(0));
+        for (String bad : List.of("", "host:port", "host:70000", "http://:secret@host", "redis://:secret @host")) {
+            var e = assertThrows(IllegalArgumentException.class, () -> Semserver.create(bad));
+            assertFalse(e.getMessage().contains("secret") || e.getCause() != null, bad);
+        }
+    }
+
+    @Test
+    void everyAddressFormHasDefaultPort() {
+        for (String form : List.of("host", "redis://user:secret@host", "rediss://host")) {
+            try (var other = Semserver.create(form)) {
+                assertEquals("host:7360", other.servers.current.address);
+            }
+        }
+    }
+
+    @Test
+    void redisClientIsNeitherChangedNorShutDown() throws Exception {
+        String name = mutex.acquire().name();
+        try (RedisClient redis = RedisClient.create("redis://" + address);
+                var connection = redis.connect()) {
+            var options = ClientOptions.builder()
+                    .timeoutOptions(TimeoutOptions.enabled(Duration.ofMillis(1)))
+                    .build();
+            redis.setOptions(options);
+            try (var other =
+                    Semserver.builder().addresses(address).redisClient(redis).build()) {
+                assertEquals(Optional.empty(), other.semaphore(name).tryAcquire(Duration.ofMillis(300)));
+            }
+            assertSame(options, redis.getOptions());
+            assertEquals("PONG", connection.sync().ping());
+        }
+    }
+
+    @Configuration
+    static class Limits {
+        @Bean
+        Semserver semserver() {
+            return Semserver.create(address);
+        }
+
+        @Bean
+        DistributedSemaphore api(Semserver semserver) {
+            return semserver.semaphore("api").capacity(5);
+        }
+    }
+
+    @Test
+    void springClosesBeanAndItsThreads() throws Exception {
+        Set<Thread> before = Thread.getAllStackTraces().keySet();
+        var context = new AnnotationConfigApplicationContext(Limits.class);
+        var api = context.getBean(DistributedSemaphore.class);
+        Permit permit = api.acquire();
+        assertFalse(permit.isLost());
+        context.close();
+        assertTrue(permit.isLost());
+        assertThrows(IllegalStateException.class, api.failOpen(true)::acquire);
+        for (Thread thread : Thread.getAllStackTraces().keySet()) {
+            if (!before.contains(thread) && thread.getName().startsWith("semserver")) {
+                thread.join();
+            }
+        }
+    }
+
+    private String createOnServer() throws InterruptedException {
+        try (Permit permit = mutex.acquire()) {
+            return permit.name();
+        }
+    }
+
+    private static void revoke(Permit permit) {
+        client.servers
+                .current
+                .call(Command.RELEASE, permit.name(), permit.holder())
+                .join();
+    }
+}
