@@ -148,4 +148,5 @@ class Request:
                 with suppress(ServerError):  # an ACL may allow SEM.RELEASE but not SEM.CANCEL
                     await self.servers.call("SEM.CANCEL", self.name, self.holder, retry_for=retry_for)
                 await self.servers.call("SEM.RELEASE", self.name, self.holder, retry_for=retry_for)
+        self._unresolved = 0
         return True

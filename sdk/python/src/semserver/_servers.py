@@ -33,7 +33,8 @@ class Server:
         self._connection_class: type[Connection] = self._options.pop("connection_class", default)
         if self._connection_class is SSLConnection:
             self._options.setdefault("ssl_check_hostname", True)  # off by default before redis-py 6
-        if isinstance(probe := self._connection_class(**self._options), SSLConnection):
+        self._tls_expiry = 0.0
+        if isinstance(probe := self._new_connection(), SSLConnection):
             probe.ssl_context.get()  # a bad option or file fails here, and does not look like an outage later
         self.max_wait = 86400.0
         self._limits = defaultdict[str, asyncio.Semaphore](lambda: asyncio.Semaphore(COMMAND_CONNECTIONS))
@@ -54,8 +55,16 @@ class Server:
         finally:
             self._calls.discard(scope)
 
+    def _new_connection(self) -> Connection:
+        connection = self._connection_class(**self._options)
+        if isinstance(connection, SSLConnection):  # loading certificates blocks the loop, so do it once a minute
+            if time.monotonic() >= self._tls_expiry:
+                self._tls, self._tls_expiry = connection.ssl_context, time.monotonic() + 60
+            connection.ssl_context = self._tls
+        return connection
+
     async def _round_trip(self, idle: list[Connection], *args: str | int) -> Any:
-        connection = idle.pop() if idle else self._connection_class(**self._options)
+        connection = idle.pop() if idle else self._new_connection()
         try:
             await connection.send_command(*args)
             return await connection.read_response()
