@@ -42,6 +42,10 @@ test-deploy: build redis ## Validate the Helm chart and the compose file, and ru
 	@tools/install-pinned helm kubernetes-validate docker-compose
 	$(GO) test -tags deploy -count=1 ./tests/deploy
 
+.PHONY: test-litellm
+test-litellm: build ## Test the LiteLLM example with four proxies (ARGS='-k outage')
+	examples/litellm/tests/run $(ARGS)
+
 .PHONY: test-release
 test-release: release-snapshot ## Check a release, and install its deb in a sandbox (Debian or Ubuntu, needs sudo)
 	@tools/install systemd-analyze

@@ -1,0 +1,18 @@
+model_list:
+  - model_name: chat
+    litellm_params:
+      model: openai/gpt-4o
+      api_base: http://127.0.0.1:4100/v1 # provider.py
+      api_key: unused
+    model_info:
+      semaphore:
+        name: "litellm:chat:{key}" # {key} is a hash of the caller's API key
+        capacity: 5 # parallel requests across all replicas
+        wait: 60 # seconds in the queue before a 429
+        fail_open: false # if semserver is unavailable: false returns 503, true runs without a limit
+
+litellm_settings:
+  callbacks: [semserver_limit.limiter]
+
+general_settings:
+  cancel_on_disconnect: true # a caller that disconnects leaves the queue
