@@ -48,7 +48,7 @@ func TestTLSAndMinimalUser(t *testing.T) {
 
 func TestMisconfigurationNeverFailsOpen(t *testing.T) {
 	config, ca := secured(t)
-	run(t, config, func(f *fixture) {
+	runAlone(t, config, func(f *fixture) {
 		f.setCapacity("s", 1)
 		_, port, _ := strings.Cut(f.addrs[0], ":")
 		for _, c := range []struct{ options, want string }{
@@ -58,11 +58,10 @@ func TestMisconfigurationNeverFailsOpen(t *testing.T) {
 			{"addrs=rediss://app:hunter%402@127.0.0.1", "certificate"},
 			{"addrs=redis://app:hunter%402@127.0.0.1", "TLS"},
 		} {
-			f.Log(c.options)
 			t := f.client(strings.Fields(c.options+":"+port)...).start("s", "failopen=1")
 			t.await("ended", t.ended)
 			if got := t.result + " " + t.message; t.result == "Unavailable" || !strings.Contains(got, c.want) || strings.Contains(got, "hunter") {
-				f.Errorf("got %s, want an error with %q and without the password", got, c.want)
+				f.Errorf("%s: got %s, want an error with %q and without the password", c.options, got, c.want)
 			}
 		}
 	})
