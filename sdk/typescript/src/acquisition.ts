@@ -1,4 +1,4 @@
-import { randomBytes } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { type Command, isRetryable } from "./connection.js";
 import { NoPermitError } from "./errors.js";
@@ -6,19 +6,19 @@ import { type Failover, retryFor, unavailable } from "./failover.js";
 import type { AcquireOptions } from "./options.js";
 import { type Grant, lease } from "./permit.js";
 import type { Server } from "./server.js";
-import { type Limiter, onAbort, race, sleep } from "./wait.js";
+import { Latch, type Limiter, onAbort, sleep } from "./wait.js";
 
 type Reply = [holder: string, token: number, slot: number, leaseMs: number, replayed: number] | null;
 
 /** One call to `Client.acquire`. All attempts use the same holder, so a retry never takes a second permit. */
 export class Acquisition {
-  readonly holder = `${hostname()}-${process.pid}-${randomBytes(8).toString("hex")}`;
-  /** Aborts when the caller cancels, the client closes, or an outage begins. */
-  readonly #stop = new AbortController();
-  /** Aborts at the end, which frees the connection and the places in the local queues. */
-  readonly #done = new AbortController();
+  readonly holder = `${hostname()}-${process.pid}-${randomUUID().slice(-12)}`;
+  /** Opens when the caller cancels, the client closes, or an outage begins. */
+  readonly #stop = new Latch();
+  /** Opens at the end, which frees the connection and the places in the local queues. */
+  readonly #done = new Latch();
   readonly #start = performance.now();
-  #pending?: Promise<unknown>;
+  #answered?: Latch;
   #needsCleanup = false;
 
   constructor(
@@ -30,7 +30,7 @@ export class Acquisition {
   /** Returns a grant with a fresh lease. After a failure, the cleanup continues in the background. */
   run(queues: Limiter, pool: Limiter): Promise<Grant> {
     const grant = this.#queue(queues, pool);
-    void this.failover.track(grant.catch(() => this.#cleanUp()).finally(() => this.#done.abort(null)));
+    void this.failover.track(grant.catch(() => this.#cleanUp()).finally(() => this.#done.open()));
     return grant;
   }
 
@@ -38,43 +38,42 @@ export class Acquisition {
     return Math.ceil(this.#start + (this.options.waitMs ?? Infinity) - performance.now());
   }
 
-  #stopOn(signal: AbortSignal): void {
-    const unsubscribe = onAbort([signal], (reason) => this.#stop.abort(reason));
-    onAbort([this.#done.signal], unsubscribe);
-  }
-
   async #queue(queues: Limiter, pool: Limiter): Promise<Grant> {
     const { signal, group = "", priorityMs = 0, maxWaiters } = this.options;
-    if (signal) this.#stopOn(signal);
-    this.#stopOn(this.failover.closing.signal);
-    if (this.failover.outage.signal.aborted) await this.failover.ready(this.#stop.signal);
-    this.#stopOn(this.failover.outage.signal);
+    const stop = (reason: unknown) => this.#stop.open(reason);
+    const untilDone = (unsubscribe: () => void) => this.#done.onOpen(unsubscribe);
+    if (signal) untilDone(onAbort(signal, stop));
+    untilDone(this.failover.closing.onOpen(stop));
+    if (this.failover.outage.isOpen) await this.failover.ready(this.#stop);
+    untilDone(this.failover.outage.onOpen(stop));
     // The server can enforce maxWaiters only if it sees every request.
     if (this.#waitLeftMs > 0 && !maxWaiters) {
-      const turn = queues.join(this.#done.signal, JSON.stringify([this.name, group, priorityMs]));
-      await sleep(this.#waitLeftMs, turn, this.#stop.signal);
+      const turn = queues.join(this.#done, JSON.stringify([this.name, group, priorityMs]));
+      await sleep(this.#waitLeftMs, turn, this.#stop);
     }
-    return this.#retry(this.#waitLeftMs > 0 ? pool.join(this.#done.signal) : AbortSignal.abort(null));
+    return this.#retry(this.#waitLeftMs > 0 ? pool.join(this.#done) : new Latch());
   }
 
-  async #retry(hasConnection: AbortSignal): Promise<Grant> {
-    const { signal } = this.#stop;
+  async #retry(hasConnection: Latch): Promise<Grant> {
     for (let failures = 0; ; ) {
-      await this.failover.ready(signal);
-      signal.throwIfAborted();
+      await this.failover.ready(this.#stop);
+      if (this.#stop.isOpen) throw this.#stop.reason;
       const server = this.failover.current;
       try {
-        const attempt = this.#attempt(server, hasConnection.aborted ? server.maxWaitMs : 0);
-        this.#pending = Promise.allSettled([attempt]).then(() => (this.#pending = undefined));
-        const grant = await race(attempt, signal);
+        const attempt = this.#attempt(server, hasConnection.isOpen ? server.maxWaitMs : 0);
+        const answered = new Latch();
+        this.#answered = answered;
+        void Promise.allSettled([attempt]).then(() => answered.open());
+        await sleep(Infinity, answered, this.#stop);
+        const grant = !this.#stop.isOpen && (await attempt);
         if (grant) return grant;
-        await sleep(Math.min(1000, this.#waitLeftMs), hasConnection, signal);
+        await sleep(Math.min(1000, this.#waitLeftMs), hasConnection, this.#stop);
       } catch (error) {
         if (!isRetryable(error)) throw error;
         this.failover.checkNow();
         // Always retry once: a process that was paused may only have a stale connection.
         if (++failures > 1 && this.#waitLeftMs < -this.failover.retryTimeoutMs) throw unavailable([[server, error]]);
-        await sleep(50 + Math.random() * 50, signal);
+        await sleep(50 + Math.random() * 50, this.#stop);
       }
     }
   }
@@ -87,7 +86,7 @@ export class Acquisition {
     const sentAt = performance.now();
     let reply: Reply;
     try {
-      reply = await (waitMs ? server.wait<Reply>(command, waitMs, this.#done.signal) : server.call<Reply>(command));
+      reply = await (waitMs ? server.wait<Reply>(command, waitMs, this.#done) : server.call<Reply>(command));
     } catch (error) {
       this.#needsCleanup ||= isRetryable(error);
       const limit = Number(/^ERR WAIT .*?(\d+)\D*--max-wait/.exec((error as Error).message)?.[1]);
@@ -118,14 +117,14 @@ export class Acquisition {
 
   /** Leaves the queue and releases any grant. It ignores errors, because waits and leases expire anyway. */
   async #cleanUp(): Promise<void> {
-    if (!this.#pending && !this.#needsCleanup) return;
+    if (!this.#answered || (this.#answered.isOpen && !this.#needsCleanup)) return;
     const end = performance.now() + 3000;
     // SEM.CANCEL can overtake the request, so repeat it until the request is answered.
     do {
       await this.failover.send(["SEM.CANCEL", this.name, this.holder], retryFor(3000)).catch(() => {});
-      await Promise.race([this.#pending, sleep(50)]);
-    } while (this.#pending && performance.now() < end);
-    this.#done.abort(null);
+      await sleep(50, this.#answered);
+    } while (!this.#answered.isOpen && performance.now() < end);
+    this.#done.open();
     await this.failover.send(["SEM.RELEASE", this.name, this.holder], retryFor(5000)).catch(() => {});
   }
 }

@@ -26,14 +26,14 @@ export class Client {
   async acquire(name: string, options: AcquireOptions = {}): Promise<Permit> {
     if (typeof name !== "string") throw new TypeError("name must be of type string");
     validate(options, ACQUIRE_RULES);
+    options.signal?.throwIfAborted();
     const acquisition = new Acquisition(this.#failover, name, { ...options });
     const grant = await acquisition.run(this.#queues, this.#pool).catch((error) => {
-      options.signal?.throwIfAborted();
       if (options.failOpen && error instanceof UnavailableError) return undefined;
       throw error;
     });
     const permit = new Permit(name, acquisition.holder, this.#failover, grant);
-    if (permit.lost) await permit[Symbol.asyncDispose]();
+    if (permit.lost) await permit[Symbol.asyncDispose](); // releases and throws
     return permit;
   }
 
@@ -52,7 +52,7 @@ export class Client {
   /** Stops all grants of a semaphore for a time, as after HTTP 429. 0 resumes. Requires cluster mode. */
   async pause(name: string, durationMs: number): Promise<void> {
     validate({ name, durationMs }, { name: "string", durationMs: 0 });
-    const retry = retryFor(this.#failover.outage.signal.aborted ? 0 : this.#failover.retryTimeoutMs);
+    const retry = retryFor(this.#failover.outage.isOpen ? 0 : this.#failover.retryTimeoutMs);
     await this.#failover.track(this.#failover.send(["SEM.PAUSE", name, Math.ceil(durationMs)], retry));
   }
 

@@ -2,7 +2,7 @@ import { type Command, isRetryable } from "./connection.js";
 import { SemserverError, UnavailableError } from "./errors.js";
 import type { ClientOptions } from "./options.js";
 import { Server } from "./server.js";
-import { MAX_TIMER_MS, sleep } from "./wait.js";
+import { Latch, MAX_TIMER_MS, sleep } from "./wait.js";
 
 /** Returns a policy for `Failover.send` that retries temporary errors for `ms` from now. */
 export function retryFor(ms: number): (error: unknown) => boolean {
@@ -13,14 +13,14 @@ export function retryFor(ms: number): (error: unknown) => boolean {
 /** The servers of a client, with the health check that chooses among them. */
 export class Failover {
   readonly retryTimeoutMs: number;
-  readonly closing = new AbortController();
-  /** Aborted during an outage, with the error for acquires as its reason. */
-  outage = new AbortController();
+  readonly closing = new Latch();
+  /** Open during an outage, with the error for acquires as its reason. */
+  outage = new Latch();
   current: Server;
   readonly #servers: Server[];
   readonly #tasks = new Set<Promise<unknown>>();
-  #healthy = new AbortController();
-  #wake?: AbortController;
+  #healthy = new Latch();
+  #wake?: Latch;
   #closed = false;
 
   constructor(options: ClientOptions) {
@@ -33,14 +33,14 @@ export class Failover {
 
   /** Starts the health check, or ends its pause. */
   checkNow(): void {
-    if (this.#wake) this.#wake.abort();
+    if (this.#wake) this.#wake.open();
     else void this.#monitor();
   }
 
-  /** Resolves when `current` is healthy, or when `signal` aborts. During an outage, it waits only briefly. */
-  async ready(signal: AbortSignal): Promise<void> {
-    if (!this.#wake || this.outage.signal.aborted) this.checkNow();
-    await sleep(this.outage.signal.aborted ? 100 : Infinity, this.#healthy.signal, signal);
+  /** Resolves when `current` is healthy, or when `stop` opens. During an outage, it waits only briefly. */
+  async ready(stop: Latch): Promise<void> {
+    if (!this.#wake || this.outage.isOpen) this.checkNow();
+    await sleep(this.outage.isOpen ? 100 : Infinity, this.#healthy, stop);
   }
 
   /** Sends a short command to each server in turn, for as long as `retry` accepts the errors. */
@@ -54,7 +54,7 @@ export class Failover {
         await sleep(retryDelayMs);
       }
     }
-    throw this.closing.signal.reason;
+    throw this.closing.reason;
   }
 
   /** Keeps the process alive, and delays `close`, until `task` settles. */
@@ -68,7 +68,7 @@ export class Failover {
   }
 
   async close(): Promise<void> {
-    this.closing.abort(new SemserverError("the client is closed"));
+    this.closing.open(new SemserverError("the client is closed"));
     await Promise.race([Promise.allSettled(this.#tasks), sleep(2000)]);
     this.#closed = true;
     for (const server of this.#servers) server.close();
@@ -79,15 +79,15 @@ export class Failover {
     let failures = 0;
     let firstFailure = 0;
     while (!this.#closed) {
-      this.#wake = new AbortController();
+      this.#wake = new Latch();
       try {
         await this.current.call(["SEM.PING"], 2000);
         failures = 0;
-        if (this.outage.signal.aborted) this.outage = new AbortController();
-        this.#healthy.abort();
+        if (this.outage.isOpen) this.outage = new Latch();
+        this.#healthy.open();
       } catch (error) {
         if (failures++ === 0) firstFailure = performance.now();
-        if (this.#healthy.signal.aborted) this.#healthy = new AbortController();
+        if (this.#healthy.isOpen) this.#healthy = new Latch();
         errors.set(this.current, error);
         this.current.disconnectAcquires();
         this.current = this.#after(this.current);
@@ -95,14 +95,14 @@ export class Failover {
         if (failures % this.#servers.length !== 0) continue;
       }
       await sleep(20); // limits the rate of checks that requests can trigger
-      await sleep(failures > 0 && !this.outage.signal.aborted ? 150 : 1000, this.#wake.signal);
+      await sleep(failures > 0 && !this.outage.isOpen ? 150 : 1000, this.#wake);
     }
   }
 
   #allFailed(errors: Map<Server, unknown>, elapsedMs: number): void {
     const rejection = [...errors.values()].find((error) => !isRetryable(error)); // such as a wrong password
-    if (this.outage.signal.aborted) this.outage = new AbortController();
-    if (rejection || elapsedMs >= this.retryTimeoutMs) this.outage.abort(rejection ?? unavailable([...errors]));
+    if (this.outage.isOpen) this.outage = new Latch();
+    if (rejection || elapsedMs >= this.retryTimeoutMs) this.outage.open(rejection ?? unavailable([...errors]));
   }
 
   #after(server: Server): Server {

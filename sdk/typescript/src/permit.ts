@@ -1,7 +1,7 @@
 import { PermitLostError } from "./errors.js";
 import { type Failover, retryFor } from "./failover.js";
 import { REPLY_TIMEOUT_MS } from "./server.js";
-import { sleep } from "./wait.js";
+import { Latch, sleep } from "./wait.js";
 
 const clamp = (value: number, min: number, max: number) => Math.min(Math.max(value, min), max);
 
@@ -27,7 +27,7 @@ export class Permit {
   readonly #failover: Failover;
   readonly #grant: Grant;
   readonly #loss = new AbortController();
-  #timers = new AbortController();
+  #stopTimers = new Latch();
   #release?: Promise<void>;
   #renewalError: unknown;
 
@@ -53,7 +53,7 @@ export class Permit {
   /** Aborts with a `PermitLostError` when the permit is lost. */
   get signal(): AbortSignal {
     if (this.granted && !this.#release) {
-      if (this.#failover.closing.signal.aborted) this.#lose("the client is closed");
+      if (this.#failover.closing.isOpen) this.#lose("the client is closed");
       if (performance.now() >= this.#grant.lease.deadline) this.#lose("its lease expired");
     }
     return this.#loss.signal;
@@ -90,17 +90,16 @@ export class Permit {
 
   async #sendRelease(retryMs: number): Promise<void> {
     if (!this.granted) return;
-    this.#timers.abort(null);
+    this.#stopTimers.open();
     const { reply, retried } = await this.#send("SEM.RELEASE", retryFor(retryMs));
     if (reply === 0 && !retried) this.#lose("it expired or was revoked");
   }
 
   async #keepAlive(): Promise<void> {
     while (this.remainingMs > 0) {
-      const { signal } = this.#timers;
       // Reading `lost` aborts the permit's signal on time, even while a renewal hangs.
-      void sleep(this.remainingMs, signal, this.#failover.closing.signal).then(() => this.lost);
-      await sleep(this.#grant.lease.renewAt - performance.now(), signal);
+      void sleep(this.remainingMs, this.#stopTimers, this.#failover.closing).then(() => this.lost);
+      await sleep(this.#grant.lease.renewAt - performance.now(), this.#stopTimers);
       if (this.remainingMs === 0) return;
       const renewal = await this.#send("SEM.RENEW", (error) => {
         this.#renewalError = error;
@@ -110,8 +109,8 @@ export class Permit {
       this.#renewalError = undefined;
       if (renewal.reply === 0) return this.#lose("it expired or was revoked");
       this.#grant.lease = lease(renewal.sentAt, renewal.reply);
-      this.#timers.abort(null);
-      this.#timers = new AbortController();
+      this.#stopTimers.open();
+      this.#stopTimers = new Latch();
     }
   }
 
@@ -120,7 +119,7 @@ export class Permit {
   }
 
   #lose(reason: string): void {
-    this.#timers.abort(null);
+    this.#stopTimers.open();
     const cause = this.#renewalError;
     this.#loss.abort(new PermitLostError(`lost the permit for "${this.name}": ${reason}`, cause ? { cause } : {}));
   }

@@ -1,7 +1,7 @@
 import type { RedisOptions } from "ioredis";
 import { type Command, Connection } from "./connection.js";
 import type { ClientOptions } from "./options.js";
-import { MAX_TIMER_MS, onAbort } from "./wait.js";
+import { type Latch, MAX_TIMER_MS } from "./wait.js";
 
 export const REPLY_TIMEOUT_MS = 6000;
 
@@ -40,10 +40,10 @@ export class Server {
     return connection.call(command, timeoutMs);
   }
 
-  /** Sends a command with WAIT on a pooled connection. Aborting `disconnect` closes that connection. */
-  async wait<T>(command: Command, waitMs: number, disconnect: AbortSignal): Promise<T> {
+  /** Sends a command with WAIT on a pooled connection. The connection closes if `giveUp` opens first. */
+  async wait<T>(command: Command, waitMs: number, giveUp: Latch): Promise<T> {
     const connection = this.#reuse(this.#idle.pop());
-    const unsubscribe = onAbort([disconnect], () => connection.close());
+    const unsubscribe = giveUp.onOpen(() => connection.close());
     this.#waiting.add(connection);
     try {
       return await connection.call([...command, "WAIT", waitMs], waitMs + REPLY_TIMEOUT_MS);

@@ -1,43 +1,54 @@
 /** Node.js fires longer timers immediately. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
-// All subscribers of a signal share one listener. Node.js warns about more than ten, and adds each in linear time.
-const subscribers = new WeakMap<AbortSignal, Set<(reason: unknown) => void>>();
+/** An event that happens once. It is much cheaper than an AbortSignal, and unlike a promise, it can drop listeners. */
+export class Latch {
+  isOpen = false;
+  reason: unknown;
+  readonly listeners = new Set<(reason: unknown) => void>();
 
-function notify(this: AbortSignal): void {
-  for (const callback of subscribers.get(this) ?? []) callback(this.reason);
+  open(reason?: unknown): void {
+    if (this.isOpen) return;
+    this.isOpen = true;
+    this.reason = reason;
+    for (const listener of this.listeners) listener(reason);
+  }
+
+  /** Calls `listener` as soon as the latch is open. Returns a function that unsubscribes. */
+  onOpen(listener: (reason: unknown) => void): () => void {
+    if (this.isOpen) listener(this.reason);
+    else this.listeners.add(listener);
+    return () => this.listeners.delete(listener);
+  }
 }
 
-/** Calls back for each signal that aborts or has aborted. Returns a function that unsubscribes. */
-export function onAbort(signals: AbortSignal[], callback: (reason: unknown) => void): () => void {
-  for (const signal of signals) {
-    signal.addEventListener("abort", notify);
-    subscribers.set(signal, (subscribers.get(signal) ?? new Set()).add(callback));
-    if (signal.aborted) callback(signal.reason);
-  }
+const signalLatches = new WeakMap<AbortSignal, Latch>();
+
+function forwardAbort(this: AbortSignal): void {
+  signalLatches.get(this)?.open(this.reason);
+}
+
+/** Subscribes to a future abort. All callers share one listener, because Node.js warns about more than ten. */
+export function onAbort(signal: AbortSignal, listener: (reason: unknown) => void): () => void {
+  const latch = signalLatches.get(signal) ?? new Latch();
+  signalLatches.set(signal, latch);
+  signal.addEventListener("abort", forwardAbort);
+  const unsubscribe = latch.onOpen(listener);
   return () => {
-    for (const signal of signals) {
-      subscribers.get(signal)?.delete(callback);
-      if (!subscribers.get(signal)?.size) signal.removeEventListener("abort", notify);
-    }
+    unsubscribe();
+    if (latch.listeners.size === 0) signal.removeEventListener("abort", forwardAbort);
   };
 }
 
-/** Settles like `promise`, or resolves to undefined as soon as a signal aborts. */
-export function race<T>(promise: Promise<T>, ...signals: AbortSignal[]): Promise<T | undefined> {
-  let unsubscribe: () => void;
-  return new Promise<T | undefined>((resolve, reject) => {
-    unsubscribe = onAbort(signals, () => resolve(undefined));
-    promise.then(resolve, reject);
-  }).finally(() => unsubscribe());
-}
-
-/** Resolves after `ms`, or as soon as a signal aborts. It does not keep the process alive. */
-export async function sleep(ms: number, ...signals: AbortSignal[]): Promise<void> {
+/** Resolves after `ms`, or as soon as a latch is open. It does not keep the process alive. */
+export async function sleep(ms: number, ...latches: Latch[]): Promise<void> {
   const end = performance.now() + ms;
-  for (let left = ms; left > 0 && !signals.some((signal) => signal.aborted); left = end - performance.now()) {
-    let timer: NodeJS.Timeout | undefined;
-    await race(new Promise((wake) => (timer = setTimeout(wake, Math.min(left, MAX_TIMER_MS)).unref())), ...signals);
+  for (let left = ms; left > 0 && !latches.some((latch) => latch.isOpen); left = end - performance.now()) {
+    const wake = new Latch();
+    const timer = setTimeout(() => wake.open(), Math.min(left, MAX_TIMER_MS)).unref();
+    const subscriptions = latches.map((latch) => latch.onOpen(() => wake.open()));
+    await new Promise((resolve) => wake.onOpen(resolve));
+    for (const unsubscribe of subscriptions) unsubscribe();
     clearTimeout(timer);
   }
 }
@@ -45,27 +56,27 @@ export async function sleep(ms: number, ...signals: AbortSignal[]): Promise<void
 /** A FIFO semaphore per key, within the process. */
 export class Limiter {
   readonly #limit: number;
-  readonly #queues = new Map<string, Set<AbortController>>();
+  readonly #queues = new Map<string, Set<Latch>>();
 
   constructor(limit: number) {
     this.#limit = limit;
   }
 
-  /** Joins a queue until `done` aborts. The result aborts once the caller is among the first `limit`. */
-  join(done: AbortSignal, key = ""): AbortSignal {
-    const turn = new AbortController();
+  /** Joins a queue until `done` opens. The result opens once the caller is among the first `limit`. */
+  join(done: Latch, key = ""): Latch {
+    const turn = new Latch();
     const queue = this.#queues.get(key) ?? new Set();
     this.#queues.set(key, queue.add(turn));
-    if (queue.size <= this.#limit) turn.abort(null);
-    onAbort([done], () => {
+    if (queue.size <= this.#limit) turn.open();
+    done.onOpen(() => {
       queue.delete(turn);
       if (queue.size === 0) this.#queues.delete(key);
       let position = 0;
       for (const waiter of queue) {
         if (++position > this.#limit) break;
-        waiter.abort(null);
+        waiter.open();
       }
     });
-    return turn.signal;
+    return turn;
   }
 }

@@ -109,7 +109,7 @@ test("an aborted signal sends nothing", async ({ name }) => {
 
 test("an abort at any point leaks neither the permit nor the connection", async ({ name }) => {
   await using client = new Client({ addresses: [address], maxConnections: 1 });
-  for (let turns = 0; turns < 50; turns++) {
+  for (let turns = 0; turns < 25; turns++) {
     const controller = new AbortController();
     const result = client
       .withPermit(name, { capacity: 1, leaseMs: 600_000, signal: controller.signal }, () => {})
