@@ -26,10 +26,13 @@ public class SemserverException extends RuntimeException {
                     case "UNBLOCKED" -> new NoPermitException(message, cause);
                     default -> new ServerException(message, cause);
                 };
+            } else if (message.startsWith("DENIED ")) { // Lettuce reports it as a connection failure
+                return new ServerException(message, cause);
+            } else if (cause instanceof NotSslRecordException) {
+                return new SemserverException("this port does not use TLS; connect with redis://", cause);
             } else if (cause instanceof GeneralSecurityException
-                    || cause instanceof NotSslRecordException
                     || (cause instanceof SSLException && message.contains("fatal alert"))) {
-                return new SemserverException("TLS failed; check the port and the certificates: " + message, cause);
+                return new SemserverException("TLS failed; check the certificates: " + message, cause);
             } else if (cause.getCause() == null) {
                 return new UnavailableException(message, cause);
             }

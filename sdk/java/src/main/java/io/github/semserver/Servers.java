@@ -83,7 +83,7 @@ final class Servers {
             }
         } catch (InterruptedException e) {
             current.down.completeExceptionally(e);
-            fail(e);
+            fail(new IOException(Semserver.CLOSED));
         }
     }
 

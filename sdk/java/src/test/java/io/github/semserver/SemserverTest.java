@@ -12,12 +12,15 @@ import io.lettuce.core.RedisClient;
 import io.lettuce.core.TimeoutOptions;
 import java.io.IOException;
 import java.net.ServerSocket;
+import java.nio.charset.StandardCharsets;
 import java.nio.file.Path;
 import java.time.Duration;
 import java.util.List;
 import java.util.Optional;
 import java.util.Set;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.FutureTask;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
@@ -178,6 +181,25 @@ class SemserverTest {
             }
             assertSame(options, redis.getOptions());
             assertEquals("PONG", connection.sync().ping());
+        }
+    }
+
+    @Test
+    void protectedModeDoesNotFailOpen() throws Exception {
+        try (var listener = new ServerSocket(0);
+                var other = Semserver.create("127.0.0.1:" + listener.getLocalPort())) {
+            Callable<Void> deny = () -> {
+                while (true) {
+                    try (var socket = listener.accept()) {
+                        socket.getOutputStream().write("-DENIED protected mode\r\n".getBytes(StandardCharsets.UTF_8));
+                        socket.shutdownOutput();
+                        socket.getInputStream().readAllBytes();
+                    }
+                }
+            };
+            new Thread(new FutureTask<>(deny)).start();
+            var e = assertThrows(ServerException.class, other.semaphore("api").failOpen(true)::acquire);
+            assertEquals("DENIED", e.code());
         }
     }
 
