@@ -46,7 +46,10 @@ final class Servers {
         current = all.get(0);
     }
 
-    private CompletableFuture<StatefulRedisConnection<String, String>> connect(RedisURI uri) {
+    private CompletableFuture<StatefulRedisConnection<String, String>> connect(RedisURI address) {
+        RedisURI uri = RedisURI.builder(address).build();
+        uri.setLibraryName(""); // otherwise Lettuce 6.3 fails if the user may not run CLIENT SETINFO
+        uri.setLibraryVersion("");
         return shutDown
                 ? CompletableFuture.failedFuture(new IOException(Semserver.CLOSED))
                 : CompletableFuture.completedFuture(uri).thenCompose(u -> redis.connectAsync(StringCodec.UTF8, u));
