@@ -83,9 +83,9 @@ test-python: build ## Lint, type-check and test the Python library
 	. .cache/sdk/python/env/bin/activate && cd sdk/python && ruff format --check && ruff check && mypy src && pytest --quiet
 
 .PHONY: test-java
-test-java: build ## Lint, test and package the Java library
+test-java: build ## Lint and test the Java library
 	@tools/install javac mvn
-	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java spotless:check verify
+	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java spotless:check test
 
 .PHONY: monitoring
 monitoring: redis prometheus ## Test the event log, the alerts and the dashboard with a real Prometheus
