@@ -148,6 +148,7 @@ def test_wait_ends_with_429_for_this_key_and_model_only(fleet):
         assert fleet.call("quick", model="broken", fallbacks=["single"], num_retries=0, port=port)[0] != 200
     assert fleet.call("quick", model="single", key="secret-b", port=port)[0] == 200
     assert fleet.call("quick", model="chat", port=port)[0] == 200
+    assert fleet.call("quick", model="single", fallbacks=["chat"], port=port)[0] == 200
     assert "secret" not in str(fleet.names())
 
 
