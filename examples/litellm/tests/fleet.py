@@ -1,6 +1,7 @@
 """The processes under test: semserver, the stub provider and LiteLLM replicas."""
 
 import contextlib
+import faulthandler
 import gc
 import http.client
 import json
@@ -56,6 +57,7 @@ def fetch(port, path, method="GET"):
 def run_replica(config, port, semserver_port):
     from litellm import run_server
 
+    faulthandler.enable(2)
     gc.freeze()  # Garbage collection would copy the memory that the replicas share.
     log = os.open(config.with_name(f"replica-{port}.log"), os.O_WRONLY | os.O_CREAT)
     os.dup2(log, 1)
