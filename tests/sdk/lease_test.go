@@ -82,7 +82,7 @@ func TestLossBeforeServerExpiresLease(t *testing.T) {
 }
 
 func TestPausedProcessDoesNoMoreWork(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+	runAlone(t, oneNode, func(f *fixture) {
 		c := f.ownProcess()
 		worker := c.hold("s", "capacity=1", shortLease, "work=1")
 		testutil.Until(f, "the work has started", func() bool { return worker.worked.Load() > 0 })
