@@ -2,129 +2,131 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { type Command, isRetryable } from "./connection.js";
 import { NoPermitError } from "./errors.js";
-import { type Failover, retryFor, unavailable } from "./failover.js";
-import type { AcquireOptions } from "./options.js";
-import { type Grant, lease } from "./permit.js";
-import type { Server } from "./server.js";
-import { Latch, type Limiter, onAbort, sleep } from "./wait.js";
+import { type Failover, unavailable } from "./failover.js";
+import type { Limiter } from "./limiter.js";
+import { type AcquireOptions, acquireArguments } from "./options.js";
+import type { Grant } from "./permit.js";
+import { type Server, WaitTooLongError } from "./server.js";
+import { onAbort, raceFor, sleep } from "./wait.js";
+
+const POLL_INTERVAL_MS = 1000;
+const RETRY_DELAY_MS = 50;
+const CANCEL_DELAYS_MS = [0, 50, 250, 1000, 2000];
+const CLEANUP_RETRY_MS = 4000;
 
 type Reply = [holder: string, token: number, slot: number, leaseMs: number, replayed: number] | null;
 
 /** One call to `Client.acquire`. All attempts use the same holder, so a retry never takes a second permit. */
 export class Acquisition {
   readonly holder = `${hostname()}-${process.pid}-${randomUUID().slice(-12)}`;
-  /** Opens when the caller cancels, the client closes, or an outage begins. */
-  readonly #stop = new Latch();
-  /** Opens at the end, which frees the connection and the places in the local queues. */
-  readonly #done = new Latch();
+  readonly #command: Command;
   readonly #start = performance.now();
-  #answered?: Latch;
+  readonly #disconnect = new AbortController();
+  #stop!: (reason: unknown) => void;
+  /** Rejects when the caller cancels, the client closes, or an outage begins. */
+  readonly #stopped = new Promise<never>((_, reject) => {
+    this.#stop = reject;
+  });
+  /** Whether an attempt may have left a grant or a queue position on the server. */
   #needsCleanup = false;
 
   constructor(
     readonly failover: Failover,
     readonly name: string,
     readonly options: AcquireOptions,
-  ) {}
-
-  /** Returns a grant with a fresh lease. After a failure, the cleanup continues in the background. */
-  run(queues: Limiter, pool: Limiter): Promise<Grant> {
-    const grant = this.#queue(queues, pool);
-    void this.failover.track(grant.catch(() => this.#cleanUp()).finally(() => this.#done.open()));
-    return grant;
+  ) {
+    this.#command = ["SEM.ACQUIRE", name, "HOLDER", this.holder, ...acquireArguments(options)];
   }
 
+  /** Returns a grant with a fresh lease. After a failure, the cleanup continues in the background. */
+  async run(queues: Limiter, pool: Limiter): Promise<Grant> {
+    using _canceled = this.options.signal && onAbort(this.options.signal, this.#stop);
+    using _closed = onAbort(this.failover.closing, this.#stop);
+    using _outage = onAbort(this.failover.nextOutage, this.#stop);
+    const attempts = this.#acquire(queues, pool);
+    const grant = Promise.race([this.#stopped, attempts]);
+    void this.failover.track(grant.catch(() => this.#cleanUp(attempts)));
+    return await grant;
+  }
+
+  /** Negative once the wait has run out. */
   get #waitLeftMs(): number {
     return Math.ceil(this.#start + (this.options.waitMs ?? Infinity) - performance.now());
   }
 
-  async #queue(queues: Limiter, pool: Limiter): Promise<Grant> {
-    const { signal, group = "", priorityMs = 0, maxWaiters } = this.options;
-    const stop = (reason: unknown) => this.#stop.open(reason);
-    const untilDone = (unsubscribe: () => void) => this.#done.onOpen(unsubscribe);
-    if (signal) untilDone(onAbort(signal, stop));
-    untilDone(this.failover.closing.onOpen(stop));
-    if (this.failover.outage.isOpen) await this.failover.ready(this.#stop);
-    untilDone(this.failover.outage.onOpen(stop));
-    // The server can enforce maxWaiters only if it sees every request.
-    if (this.#waitLeftMs > 0 && !maxWaiters) {
-      const turn = queues.join(this.#done, JSON.stringify([this.name, group, priorityMs]));
-      await sleep(this.#waitLeftMs, turn, this.#stop);
-    }
-    return this.#retry(this.#waitLeftMs > 0 ? pool.join(this.#done) : new Latch());
+  async #acquire(queues: Limiter, pool: Limiter): Promise<Grant> {
+    const { group = "", priorityMs = 0, maxWaiters, waitMs } = this.options;
+    await Promise.race([this.#stopped, this.failover.ready()]); // during an outage, fail before queuing
+    if (waitMs === 0) return this.#retry();
+    if (maxWaiters) return this.#retry(pool); // the server must see every request to count it
+    using ticket = queues.join(JSON.stringify([this.name, group, priorityMs]));
+    await raceFor(this.#waitLeftMs, [this.#stopped, ticket.turn]);
+    return await this.#retry(ticket.isAdmitted() ? pool : undefined);
   }
 
-  async #retry(hasConnection: Latch): Promise<Grant> {
-    for (let failures = 0; ; ) {
-      await this.failover.ready(this.#stop);
-      if (this.#stop.isOpen) throw this.#stop.reason;
-      const server = this.failover.current;
+  /** Waits on the server while it has a connection from `pool`, and polls otherwise. */
+  async #retry(pool?: Limiter): Promise<Grant> {
+    using ticket = pool?.join();
+    let failures = 0;
+    while (true) {
+      const server = await Promise.race([this.#stopped, this.failover.ready()]);
       try {
-        const attempt = this.#attempt(server, hasConnection.isOpen ? server.maxWaitMs : 0);
-        const answered = new Latch();
-        this.#answered = answered;
-        void Promise.allSettled([attempt]).then(() => answered.open());
-        await sleep(Infinity, answered, this.#stop);
-        const grant = !this.#stop.isOpen && (await attempt);
+        const grant = await this.#attempt(server, ticket?.isAdmitted() ? server.maxWaitMs : 0);
         if (grant) return grant;
-        await sleep(Math.min(1000, this.#waitLeftMs), hasConnection, this.#stop);
       } catch (error) {
+        if (error instanceof WaitTooLongError) continue;
         if (!isRetryable(error)) throw error;
-        this.failover.checkNow();
+        this.#needsCleanup = true;
+        void this.failover.check();
+        const overdue = this.#waitLeftMs + this.failover.retryTimeoutMs < 0;
         // Always retry once: a process that was paused may only have a stale connection.
-        if (++failures > 1 && this.#waitLeftMs < -this.failover.retryTimeoutMs) throw unavailable([[server, error]]);
-        await sleep(50 + Math.random() * 50, this.#stop);
+        if (++failures > 1 && overdue) throw unavailable([[server, error]]);
+        await sleep(RETRY_DELAY_MS * (1 + Math.random()));
+        continue;
       }
+      if (!ticket || this.#waitLeftMs <= 0) throw this.#noPermit();
+      await raceFor(Math.min(POLL_INTERVAL_MS, this.#waitLeftMs), [this.#stopped, ticket.turn]);
     }
   }
 
-  /** Sends one SEM.ACQUIRE. Returns undefined if the request has to be sent again. */
+  /** Sends one SEM.ACQUIRE. Returns undefined if `maxWaitMs` ran out, or the grant expired before it arrived. */
   async #attempt(server: Server, maxWaitMs: number): Promise<Grant | undefined> {
-    const wantedMs = Math.max(0, this.#waitLeftMs);
-    const waitMs = Math.min(wantedMs, maxWaitMs);
-    const command = this.#command();
+    const waitMs = Math.min(this.#waitLeftMs, maxWaitMs);
     const sentAt = performance.now();
-    let reply: Reply;
-    try {
-      reply = await (waitMs ? server.wait<Reply>(command, waitMs, this.#done) : server.call<Reply>(command));
-    } catch (error) {
-      this.#needsCleanup ||= isRetryable(error);
-      const limit = Number(/^ERR WAIT .*?(\d+)\D*--max-wait/.exec((error as Error).message)?.[1]);
-      if (!(limit > 0 && limit < waitMs)) throw error;
-      server.maxWaitMs = limit;
-      return;
-    }
+    const reply = await (waitMs > 0
+      ? server.wait<Reply>(this.#command, waitMs, this.#disconnect.signal)
+      : server.call<Reply>(this.#command));
     const now = performance.now();
-    if (reply) {
-      this.#needsCleanup = true;
-      const [, token, slot, leaseMs, replayed] = reply;
-      if (!replayed && now - sentAt < leaseMs / 10) return { token, slot, lease: lease(sentAt, leaseMs) };
-      const renewedMs = await server.call<number>(["SEM.RENEW", this.name, this.holder, "TOKEN", token]);
-      if (renewedMs !== 0) return { token, slot, lease: lease(now, renewedMs) };
-      if (this.#waitLeftMs > -this.failover.retryTimeoutMs) return;
-    } else if (waitMs < wantedMs && now - sentAt >= waitMs * 0.99 - 10) {
-      return; // The capped wait ran out. An earlier reply means that an operator canceled it.
+    if (!reply) {
+      const canceled = now - sentAt < waitMs * 0.99 - 10; // too early, even with clock drift
+      if (canceled || waitMs < maxWaitMs) throw this.#noPermit();
+      return undefined;
     }
-    throw new NoPermitError(`no permit for "${this.name}" after ${Math.round(now - this.#start)} ms`);
+    this.#needsCleanup = true;
+    const [, token, slot, leaseMs, replayed] = reply;
+    if (!replayed && now - sentAt < leaseMs / 10) return { token, slot, sentAt, leaseMs };
+    // The lease started at an unknown time during the wait, so restart it.
+    const renewedMs = await server.call<number>(["SEM.RENEW", this.name, this.holder, "TOKEN", token]);
+    return renewedMs === 0 ? undefined : { token, slot, sentAt: now, leaseMs: renewedMs };
   }
 
-  #command(): Command {
-    const { capacity, leaseMs, permits, group, priorityMs, maxWaiters, label } = this.options;
-    const times = { lease: leaseMs && Math.ceil(leaseMs), priority: priorityMs && Math.ceil(priorityMs) };
-    const args = Object.entries({ holder: this.holder, capacity, permits, group, maxWaiters, label, ...times });
-    return ["SEM.ACQUIRE", this.name, ...args.flatMap(([key, value]) => (value === undefined ? [] : [key, value]))];
+  #noPermit(): NoPermitError {
+    return new NoPermitError(`no permit for "${this.name}" after ${Math.round(performance.now() - this.#start)} ms`);
   }
 
   /** Leaves the queue and releases any grant. It ignores errors, because waits and leases expire anyway. */
-  async #cleanUp(): Promise<void> {
-    if (!this.#answered || (this.#answered.isOpen && !this.#needsCleanup)) return;
-    const end = performance.now() + 3000;
+  async #cleanUp(attempts: Promise<Grant>): Promise<void> {
+    const send = (verb: string) => this.failover.send([verb, this.name, this.holder], CLEANUP_RETRY_MS).catch(() => {});
+    const settled = Promise.allSettled([attempts]);
     // SEM.CANCEL can overtake the request, so repeat it until the request is answered.
-    do {
-      await this.failover.send(["SEM.CANCEL", this.name, this.holder], retryFor(3000)).catch(() => {});
-      await sleep(50, this.#answered);
-    } while (!this.#answered.isOpen && performance.now() < end);
-    this.#done.open();
-    await this.failover.send(["SEM.RELEASE", this.name, this.holder], retryFor(5000)).catch(() => {});
+    for (const delayMs of CANCEL_DELAYS_MS) {
+      if (await raceFor(delayMs, [settled])) break;
+      await Promise.race([settled, send("SEM.CANCEL")]);
+    }
+    this.#disconnect.abort();
+    await settled;
+    if (!this.#needsCleanup) return;
+    await send("SEM.CANCEL");
+    await send("SEM.RELEASE");
   }
 }

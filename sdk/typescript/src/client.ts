@@ -1,22 +1,29 @@
 import { Acquisition } from "./acquisition.js";
 import { UnavailableError } from "./errors.js";
-import { Failover, retryFor } from "./failover.js";
-import { ACQUIRE_RULES, type AcquireOptions, CLIENT_RULES, type ClientOptions, validate } from "./options.js";
+import { Failover } from "./failover.js";
+import { Limiter } from "./limiter.js";
+import { type AcquireOptions, type ClientOptions, checkMinimum, rejectUnknown } from "./options.js";
 import { Permit } from "./permit.js";
-import { Limiter } from "./wait.js";
+import { Server } from "./server.js";
+
+const defaultAddresses = () => (process.env.SEMSERVER_ADDR || "127.0.0.1").split(",");
 
 /** A client to share within a process. It connects on first use, and does not keep an idle process alive. */
 export class Client {
   readonly #failover: Failover;
   readonly #pool: Limiter;
   readonly #queues: Limiter;
+  #warned = false;
 
   constructor(options: ClientOptions = {}) {
-    validate(options, CLIENT_RULES);
-    const { maxConnections = 128 } = options;
-    this.#failover = new Failover(options);
+    const { addresses, retryTimeoutMs = 10_000, maxConnections = 128, username, password, tls, ...rest } = options;
+    rejectUnknown(rest);
+    checkMinimum("retryTimeoutMs", retryTimeoutMs, 0);
+    checkMinimum("maxConnections", maxConnections, 1);
+    const servers = (addresses ?? defaultAddresses()).map((address) => new Server(address.trim(), options));
+    this.#failover = new Failover(servers, retryTimeoutMs);
     this.#pool = new Limiter(maxConnections);
-    this.#queues = new Limiter(Math.max(1, maxConnections / 4));
+    this.#queues = new Limiter(Math.max(1, maxConnections / 4)); // so one busy queue cannot take the whole pool
   }
 
   /**
@@ -24,14 +31,16 @@ export class Client {
    * @throws `NoPermitError`, `UnavailableError`, `ServerError`, or the reason of `options.signal`.
    */
   async acquire(name: string, options: AcquireOptions = {}): Promise<Permit> {
-    if (typeof name !== "string") throw new TypeError("name must be of type string");
-    validate(options, ACQUIRE_RULES);
-    options.signal?.throwIfAborted();
+    if (typeof name !== "string") throw new TypeError("name must be a string");
+    if (typeof options !== "object") throw new TypeError("options must be an object");
     const acquisition = new Acquisition(this.#failover, name, { ...options });
     const grant = await acquisition.run(this.#queues, this.#pool).catch((error) => {
-      if (options.failOpen && error instanceof UnavailableError) return undefined;
-      throw error;
+      if (!(options.failOpen && error instanceof UnavailableError)) throw error;
+      if (!this.#warned) process.emitWarning(`running without permits: ${error.message}`, "SemserverWarning");
+      this.#warned = true;
+      return undefined;
     });
+    if (grant) this.#warned = false;
     const permit = new Permit(name, acquisition.holder, this.#failover, grant);
     if (permit.lost) await permit[Symbol.asyncDispose](); // releases and throws
     return permit;
@@ -51,9 +60,9 @@ export class Client {
 
   /** Stops all grants of a semaphore for a time, as after HTTP 429. 0 resumes. Requires cluster mode. */
   async pause(name: string, durationMs: number): Promise<void> {
-    validate({ name, durationMs }, { name: "string", durationMs: 0 });
-    const retry = retryFor(this.#failover.outage.isOpen ? 0 : this.#failover.retryTimeoutMs);
-    await this.#failover.track(this.#failover.send(["SEM.PAUSE", name, Math.ceil(durationMs)], retry));
+    checkMinimum("durationMs", durationMs, 0);
+    const retryMs = this.#failover.outage ? 0 : this.#failover.retryTimeoutMs;
+    await this.#failover.track(this.#failover.send(["SEM.PAUSE", name, Math.ceil(durationMs)], retryMs));
   }
 
   /** Fails pending acquires and disconnects. Held permits are lost but not released, as their work may still run. */

@@ -1,57 +1,78 @@
 import { type Command, isRetryable } from "./connection.js";
 import { SemserverError, UnavailableError } from "./errors.js";
-import type { ClientOptions } from "./options.js";
-import { Server } from "./server.js";
-import { Latch, MAX_TIMER_MS, sleep } from "./wait.js";
+import type { Server } from "./server.js";
+import { MAX_TIMER_MS, raceFor, sleep } from "./wait.js";
 
-/** Returns a policy for `Failover.send` that retries temporary errors for `ms` from now. */
-export function retryFor(ms: number): (error: unknown) => boolean {
-  const end = performance.now() + ms;
-  return (error) => isRetryable(error) && performance.now() < end;
-}
+const CHECK_INTERVAL_MS = 1000;
+const ATTEMPT_TIMEOUT_MS = 2000;
+const RETRY_DELAY_MS = 100;
+/** How long a new request waits for a health check during an outage. */
+const OUTAGE_WAIT_MS = 100;
+const CLOSE_TIMEOUT_MS = 2000;
 
 /** The servers of a client, with the health check that chooses among them. */
 export class Failover {
-  readonly retryTimeoutMs: number;
-  readonly closing = new Latch();
-  /** Open during an outage, with the error for acquires as its reason. */
-  outage = new Latch();
   current: Server;
-  readonly #servers: Server[];
+  /** The error for new requests during an outage. */
+  outage?: unknown;
+  /** The last error of each server since the last successful health check. */
+  readonly #errors = new Map<Server, unknown>();
   readonly #tasks = new Set<Promise<unknown>>();
-  #healthy = new Latch();
-  #wake?: Latch;
+  readonly #closing = new AbortController();
+  readonly closing: AbortSignal = this.#closing.signal;
+  #nextOutage = new AbortController();
+  #failingSince = 0;
+  #check?: Promise<void>;
+  #checkTimer?: NodeJS.Timeout;
+  #healthy = false;
   #closed = false;
 
-  constructor(options: ClientOptions) {
-    const addresses = options.addresses ?? (process.env.SEMSERVER_ADDR || "127.0.0.1").split(",");
-    this.#servers = addresses.map((address) => new Server(address.trim(), options));
-    if (!this.#servers[0]) throw new TypeError("addresses must not be empty");
-    this.current = this.#servers[0];
-    this.retryTimeoutMs = options.retryTimeoutMs ?? 10_000;
+  constructor(
+    readonly servers: Server[],
+    readonly retryTimeoutMs: number,
+  ) {
+    if (!servers[0]) throw new TypeError("addresses must not be empty");
+    this.current = servers[0];
   }
 
-  /** Starts the health check, or ends its pause. */
-  checkNow(): void {
-    if (this.#wake) this.#wake.open();
-    else void this.#monitor();
+  /** Aborts when the next outage begins. */
+  get nextOutage(): AbortSignal {
+    return this.#nextOutage.signal;
   }
 
-  /** Resolves when `current` is healthy, or when `stop` opens. During an outage, it waits only briefly. */
-  async ready(stop: Latch): Promise<void> {
-    if (!this.#wake || this.outage.isOpen) this.checkNow();
-    await sleep(this.outage.isOpen ? 100 : Infinity, this.#healthy, stop);
+  after(server: Server): Server {
+    return this.servers[(this.servers.indexOf(server) + 1) % this.servers.length] as Server;
   }
 
-  /** Sends a short command to each server in turn, for as long as `retry` accepts the errors. */
-  async send(command: Command, retry: (error: unknown) => boolean, { timeoutMs = 2000, retryDelayMs = 100 } = {}) {
-    for (let server = this.current, retried = false; !this.#closed; server = this.#after(server), retried = true) {
+  /** Waits for a healthy server. Throws during an outage. */
+  async ready(): Promise<Server> {
+    if (!this.#healthy) await raceFor(this.outage ? OUTAGE_WAIT_MS : Infinity, [this.check()]);
+    if (this.outage) throw this.outage;
+    return this.current;
+  }
+
+  /** Starts a health check, or joins the one in progress. After the first call, it repeats by itself. */
+  check(): Promise<void> {
+    clearTimeout(this.#checkTimer);
+    this.#check ??= this.#findServer().then(() => {
+      this.#check = undefined;
+      if (!this.#closed) this.#checkTimer = setTimeout(() => this.check(), CHECK_INTERVAL_MS).unref();
+    });
+    return this.#check;
+  }
+
+  /** Sends a short command. It retries temporary errors on each server in turn, for up to `retryMs`. */
+  async send(command: Command, retryMs: number): Promise<{ reply: number; retried: boolean }> {
+    const deadline = performance.now() + retryMs;
+    let retried = false;
+    for (let server = this.current; !this.#closed; server = this.after(server)) {
       try {
-        return { sentAt: performance.now(), reply: await server.call<number>(command, timeoutMs), retried };
+        return { reply: await server.call<number>(command, ATTEMPT_TIMEOUT_MS), retried };
       } catch (error) {
-        if (!retry(error)) throw isRetryable(error) ? unavailable([[server, error]]) : error;
-        this.checkNow();
-        await sleep(retryDelayMs);
+        if (!isRetryable(error)) throw error;
+        if (performance.now() >= deadline) throw unavailable([[server, error]]);
+        retried = true;
+        await sleep(RETRY_DELAY_MS);
       }
     }
     throw this.closing.reason;
@@ -68,45 +89,48 @@ export class Failover {
   }
 
   async close(): Promise<void> {
-    this.closing.open(new SemserverError("the client is closed"));
-    await Promise.race([Promise.allSettled(this.#tasks), sleep(2000)]);
+    this.#closing.abort(new SemserverError("the client is closed"));
+    await raceFor(CLOSE_TIMEOUT_MS, [Promise.allSettled(this.#tasks)]);
     this.#closed = true;
-    for (const server of this.#servers) server.close();
+    for (const server of this.servers) server.close();
   }
 
-  async #monitor(): Promise<void> {
-    const errors = new Map<Server, unknown>();
-    let failures = 0;
-    let firstFailure = 0;
+  /** Pings the servers in turn until one is ready. During an outage, it stops after one round. */
+  async #findServer(): Promise<void> {
+    if (this.outage) await sleep(OUTAGE_WAIT_MS / 5); // limits the rate of checks that requests can trigger
+    const first = this.current;
     while (!this.#closed) {
-      this.#wake = new Latch();
       try {
-        await this.current.call(["SEM.PING"], 2000);
-        failures = 0;
-        if (this.outage.isOpen) this.outage = new Latch();
-        this.#healthy.open();
+        await this.current.call(["SEM.PING"], ATTEMPT_TIMEOUT_MS);
+        this.#healthy = true;
+        this.#errors.clear();
+        this.outage = undefined;
+        return;
       } catch (error) {
-        if (failures++ === 0) firstFailure = performance.now();
-        if (this.#healthy.isOpen) this.#healthy = new Latch();
-        errors.set(this.current, error);
-        this.current.disconnectAcquires();
-        this.current = this.#after(this.current);
-        if (failures >= this.#servers.length) this.#allFailed(errors, performance.now() - firstFailure);
-        if (failures % this.#servers.length !== 0) continue;
+        this.#failOver(error);
+        if (this.current !== first) continue;
+        if (this.outage) return;
+        await sleep(RETRY_DELAY_MS);
       }
-      await sleep(20); // limits the rate of checks that requests can trigger
-      await sleep(failures > 0 && !this.outage.isOpen ? 150 : 1000, this.#wake);
     }
   }
 
-  #allFailed(errors: Map<Server, unknown>, elapsedMs: number): void {
-    const rejection = [...errors.values()].find((error) => !isRetryable(error)); // such as a wrong password
-    if (this.outage.isOpen) this.outage = new Latch();
-    if (rejection || elapsedMs >= this.retryTimeoutMs) this.outage.open(rejection ?? unavailable([...errors]));
-  }
+  #failOver(error: unknown): void {
+    if (this.#errors.size === 0) this.#failingSince = performance.now();
+    this.#healthy = false;
+    this.#errors.set(this.current, error);
+    this.current.disconnectAcquires();
+    this.current = this.after(this.current);
+    if (this.#errors.size < this.servers.length) return;
 
-  #after(server: Server): Server {
-    return this.#servers[(this.#servers.indexOf(server) + 1) % this.#servers.length] as Server;
+    const rejection = [...this.#errors.values()].find((error) => !isRetryable(error)); // such as a wrong password
+    const overdue = performance.now() - this.#failingSince >= this.retryTimeoutMs;
+    const outage = rejection ?? (overdue ? unavailable([...this.#errors]) : undefined);
+    if (outage && !this.outage) {
+      this.#nextOutage.abort(outage);
+      this.#nextOutage = new AbortController();
+    }
+    this.outage = outage;
   }
 }
 

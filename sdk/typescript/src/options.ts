@@ -30,46 +30,33 @@ export interface AcquireOptions {
   maxWaiters?: number;
   /** Appears in the listings of holders and waiters. */
   label?: string;
-  /** Returns a placeholder whose `granted` is false, instead of throwing `UnavailableError`. */
+  /** Returns a placeholder whose `granted` is false, instead of throwing `UnavailableError`. Warns once per outage. */
   failOpen?: boolean;
   /** Cancels the wait. It has no effect on a permit that is already held. */
   signal?: AbortSignal;
 }
 
-/** The type of each option, or its minimum if it is a number. */
-type Rules<T> = Record<keyof T, "string" | "boolean" | "object" | number>;
+/** Returns the options as arguments of SEM.ACQUIRE. It checks only what the server cannot check. */
+export function acquireArguments(options: AcquireOptions): (string | number)[] {
+  const { capacity, permits, group, maxWaiters, label, leaseMs, priorityMs, waitMs, failOpen, signal, ...rest } =
+    options;
+  rejectUnknown(rest);
+  checkMinimum("waitMs", waitMs, 0);
+  checkMinimum("leaseMs", leaseMs, 200);
+  if (failOpen && failOpen !== true) throw new TypeError("failOpen must be a boolean");
+  const times = { lease: leaseMs && Math.ceil(leaseMs), priority: priorityMs && Math.ceil(priorityMs) };
+  const pairs = Object.entries({ capacity, permits, group, maxWaiters, label, ...times });
+  return pairs.flatMap(([key, value]) => (value === undefined ? [] : [key, value]));
+}
 
-export const CLIENT_RULES: Rules<ClientOptions> = {
-  addresses: "object",
-  retryTimeoutMs: 0,
-  maxConnections: 1,
-  username: "string",
-  password: "string",
-  tls: "object",
-};
+/** In plain JavaScript, a misspelled `waitMs` would otherwise wait forever. */
+export function rejectUnknown(options: object): void {
+  const [key] = Object.keys(options);
+  if (key) throw new TypeError(`unknown option "${key}"`);
+}
 
-export const ACQUIRE_RULES: Rules<AcquireOptions> = {
-  capacity: 0,
-  waitMs: 0,
-  leaseMs: 200,
-  permits: 1,
-  group: "string",
-  priorityMs: 0,
-  maxWaiters: 0,
-  label: "string",
-  failOpen: "boolean",
-  signal: "object",
-};
-
-/** Checks options at run time. In plain JavaScript, a misspelled `waitMs` would otherwise wait forever. */
-export function validate<T>(options: T, rules: Rules<T>): void {
-  if (typeof options !== "object" || options === null) throw new TypeError("options must be an object");
-  for (const [key, value] of Object.entries(options)) {
-    const rule = rules[key as keyof T];
-    if (rule === undefined) throw new TypeError(`unknown option "${key}" (valid: ${Object.keys(rules).join(", ")})`);
-    if (value === undefined) continue;
-    const type = typeof rule === "number" ? "number" : rule;
-    if (typeof value !== type) throw new TypeError(`${key} must be of type ${type}`);
-    if (type === "number" && !(value >= rule)) throw new RangeError(`${key} must be at least ${rule}, not ${value}`);
-  }
+export function checkMinimum(name: string, value: number | undefined, min: number): void {
+  if (value === undefined) return;
+  if (typeof value !== "number" || Number.isNaN(value)) throw new TypeError(`${name} must be a number`);
+  if (value < min) throw new RangeError(`${name} must be at least ${min}, not ${value}`);
 }

@@ -1,22 +1,16 @@
+import type { Command } from "./connection.js";
 import { PermitLostError } from "./errors.js";
-import { type Failover, retryFor } from "./failover.js";
+import type { Failover } from "./failover.js";
 import { REPLY_TIMEOUT_MS } from "./server.js";
-import { Latch, sleep } from "./wait.js";
+import { MAX_TIMER_MS, onAbort, sleep } from "./wait.js";
+
+const MIN_RELEASE_RETRY_MS = 1000;
 
 const clamp = (value: number, min: number, max: number) => Math.min(Math.max(value, min), max);
+const runAt = (time: number, task: () => void) => setTimeout(task, Math.max(0, time - performance.now())).unref();
 
-/** Returns the schedule for a lease. It counts from before the request, so it never ends later than on the server. */
-export function lease(sentAt: number, grantedMs: number) {
-  const ms = grantedMs < 0 ? Infinity : grantedMs;
-  return {
-    deadline: sentAt + ms * 0.99 - 50, // 1% for clock drift, and 50 ms for the work to react
-    renewAt: sentAt + ms / 3,
-    timeoutMs: clamp(ms / 6, 50, REPLY_TIMEOUT_MS),
-    retryDelayMs: clamp(ms / 50, 20, 1000),
-  };
-}
-
-export type Grant = { token: number; slot: number; lease: ReturnType<typeof lease> };
+/** The lease counts from `sentAt`, the time of the request, so it never ends later than on the server. */
+export type Grant = { token: number; slot: number; sentAt: number; leaseMs: number };
 
 /** A permit that is renewed until it is released or lost. Its getters read the clock, so they are never stale. */
 export class Permit {
@@ -25,9 +19,12 @@ export class Permit {
   /** A number from 0 that no other current holder has. */
   readonly slot: number;
   readonly #failover: Failover;
-  readonly #grant: Grant;
+  readonly #token: number;
   readonly #loss = new AbortController();
-  #stopTimers = new Latch();
+  readonly #closeListener?: Disposable;
+  #deadline = Infinity;
+  #expiryTimer?: NodeJS.Timeout;
+  #renewalTimer?: NodeJS.Timeout;
   #release?: Promise<void>;
   #renewalError: unknown;
 
@@ -38,24 +35,23 @@ export class Permit {
     grant?: Grant,
   ) {
     this.#failover = failover;
-    this.#grant = grant ?? { token: 0, slot: -1, lease: lease(0, Infinity) };
     this.granted = grant !== undefined;
-    this.slot = this.#grant.slot;
-    if (grant) void this.#keepAlive();
+    this.#token = grant?.token ?? 0;
+    this.slot = grant?.slot ?? -1;
+    if (!grant) return;
+    this.#startLease(grant.sentAt, grant.leaseMs);
+    this.#closeListener = onAbort(failover.closing, () => this.#lose("the client is closed"));
   }
 
   /** The fencing token, always a safe integer. Throws `PermitLostError` if the permit is lost. */
   get token(): number {
     this.signal.throwIfAborted();
-    return this.#grant.token;
+    return this.#token;
   }
 
   /** Aborts with a `PermitLostError` when the permit is lost. */
   get signal(): AbortSignal {
-    if (this.granted && !this.#release) {
-      if (this.#failover.closing.isOpen) this.#lose("the client is closed");
-      if (performance.now() >= this.#grant.lease.deadline) this.#lose("its lease expired");
-    }
+    if (!this.#release && performance.now() >= this.#deadline) this.#lose("its lease expired");
     return this.#loss.signal;
   }
 
@@ -66,7 +62,7 @@ export class Permit {
 
   /** How long the permit is safe to use without another renewal. */
   get remainingMs(): number {
-    return this.lost || this.#release ? 0 : Math.max(0, this.#grant.lease.deadline - performance.now());
+    return this.lost || this.#release ? 0 : Math.max(0, this.#deadline - performance.now());
   }
 
   /** Throws `PermitLostError` if the permit is lost or released. */
@@ -77,8 +73,7 @@ export class Permit {
 
   /** Releases the permit. It is idempotent and never rejects: if no server answers, the lease expires. */
   release(): Promise<void> {
-    const retryMs = clamp(this.remainingMs, 1000, this.#failover.retryTimeoutMs);
-    this.#release ??= this.#failover.track(this.#sendRelease(retryMs)).catch(() => {});
+    this.#release ??= this.#sendRelease().catch(() => {});
     return this.#release;
   }
 
@@ -88,39 +83,54 @@ export class Permit {
     this.signal.throwIfAborted();
   }
 
-  async #sendRelease(retryMs: number): Promise<void> {
+  async #sendRelease(): Promise<void> {
     if (!this.granted) return;
-    this.#stopTimers.open();
-    const { reply, retried } = await this.#send("SEM.RELEASE", retryFor(retryMs));
+    this.#stop();
+    const retryMs = clamp(this.remainingMs, MIN_RELEASE_RETRY_MS, this.#failover.retryTimeoutMs);
+    const { reply, retried } = await this.#failover.track(this.#failover.send(this.#command("SEM.RELEASE"), retryMs));
+    // After a retry, 0 can mean that the first attempt succeeded.
     if (reply === 0 && !retried) this.#lose("it expired or was revoked");
   }
 
-  async #keepAlive(): Promise<void> {
-    while (this.remainingMs > 0) {
-      // Reading `lost` aborts the permit's signal on time, even while a renewal hangs.
-      void sleep(this.remainingMs, this.#stopTimers, this.#failover.closing).then(() => this.lost);
-      await sleep(this.#grant.lease.renewAt - performance.now(), this.#stopTimers);
-      if (this.remainingMs === 0) return;
-      const renewal = await this.#send("SEM.RENEW", (error) => {
+  #startLease(sentAt: number, grantedMs: number): void {
+    const leaseMs = grantedMs < 0 ? MAX_TIMER_MS : Math.min(grantedMs, MAX_TIMER_MS); // -1 means no expiry
+    this.#deadline = sentAt + leaseMs * 0.99 - 50; // 1% for clock drift, and 50 ms for the work to react
+    this.#renewalError = undefined;
+    clearTimeout(this.#expiryTimer);
+    this.#expiryTimer = runAt(this.#deadline, () => this.#lose("its lease expired"));
+    this.#renewalTimer = runAt(sentAt + leaseMs / 3, () => this.#renew(leaseMs));
+  }
+
+  /** Tries each server in turn, without waiting for the health check. The timeout leaves room for four attempts. */
+  async #renew(leaseMs: number): Promise<void> {
+    for (let server = this.#failover.current; this.remainingMs > 0; server = this.#failover.after(server)) {
+      try {
+        const sentAt = performance.now();
+        const reply = await server.call<number>(this.#command("SEM.RENEW"), clamp(leaseMs / 6, 50, REPLY_TIMEOUT_MS));
+        if (this.remainingMs === 0) return; // released or lost in the meantime
+        if (reply === 0) this.#lose("it expired or was revoked");
+        else this.#startLease(sentAt, reply);
+        return;
+      } catch (error) {
         this.#renewalError = error;
-        return this.remainingMs > 0;
-      }).catch(() => {});
-      if (!renewal || this.remainingMs === 0) return;
-      this.#renewalError = undefined;
-      if (renewal.reply === 0) return this.#lose("it expired or was revoked");
-      this.#grant.lease = lease(renewal.sentAt, renewal.reply);
-      this.#stopTimers.open();
-      this.#stopTimers = new Latch();
+        await sleep(clamp(leaseMs / 50, 20, 1000));
+      }
     }
   }
 
-  #send(verb: string, retry: (error: unknown) => boolean) {
-    return this.#failover.send([verb, this.name, this.holder, "TOKEN", this.#grant.token], retry, this.#grant.lease);
+  #command(verb: string): Command {
+    return [verb, this.name, this.holder, "TOKEN", this.#token];
   }
 
   #lose(reason: string): void {
-    this.#stopTimers.open();
+    this.#stop();
     const cause = this.#renewalError;
     this.#loss.abort(new PermitLostError(`lost the permit for "${this.name}": ${reason}`, cause ? { cause } : {}));
+  }
+
+  #stop(): void {
+    clearTimeout(this.#expiryTimer);
+    clearTimeout(this.#renewalTimer);
+    this.#closeListener?.[Symbol.dispose]();
   }
 }

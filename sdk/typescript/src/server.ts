@@ -1,9 +1,14 @@
 import type { RedisOptions } from "ioredis";
 import { type Command, Connection } from "./connection.js";
 import type { ClientOptions } from "./options.js";
-import { type Latch, MAX_TIMER_MS } from "./wait.js";
+import { MAX_TIMER_MS, onAbort } from "./wait.js";
 
 export const REPLY_TIMEOUT_MS = 6000;
+const SHORT_TIMEOUT_MS = 1000;
+const DEFAULT_PORT = 7360;
+
+/** The server rejected a WAIT above its --max-wait. `Server.maxWaitMs` now holds that limit. */
+export class WaitTooLongError extends Error {}
 
 /** One server and the connections to it. */
 export class Server {
@@ -23,7 +28,7 @@ export class Server {
     const url = new URL(text);
     this.#options = {
       host: url.hostname.replace(/^\[|\]$/g, ""),
-      port: Number(url.port || 7360),
+      port: Number(url.port || DEFAULT_PORT),
       family: 0, // ioredis 5 defaults to IPv4
       username: decodeURIComponent(url.username) || username,
       password: decodeURIComponent(url.password) || password,
@@ -32,23 +37,30 @@ export class Server {
     this.address = `${url.hostname}:${this.#options.port}`;
   }
 
-  /** Sends a short command. Pings, renewals and acquires each have a connection, so none can delay the others. */
+  /**
+   * Sends a command that does not wait. Each verb has its own connection, so a flood of acquires cannot delay renewals.
+   * So do renewals of short leases, whose early timeouts would disconnect the others.
+   */
   call<T>(command: Command, timeoutMs = REPLY_TIMEOUT_MS): Promise<T> {
-    const key = ["SEM.PING", "SEM.RENEW", "SEM.ACQUIRE"].includes(command[0]) ? command[0] : "other";
+    const key = timeoutMs < SHORT_TIMEOUT_MS ? "short" : command[0];
     const connection = this.#reuse(this.#shared.get(key));
     this.#shared.set(key, connection);
     return connection.call(command, timeoutMs);
   }
 
-  /** Sends a command with WAIT on a pooled connection. The connection closes if `giveUp` opens first. */
-  async wait<T>(command: Command, waitMs: number, giveUp: Latch): Promise<T> {
+  /** Sends a command with WAIT on a pooled connection. The connection closes if `signal` aborts first. */
+  async wait<T>(command: Command, waitMs: number, signal: AbortSignal): Promise<T> {
     const connection = this.#reuse(this.#idle.pop());
-    const unsubscribe = giveUp.onOpen(() => connection.close());
+    using _aborted = onAbort(signal, () => connection.close());
     this.#waiting.add(connection);
     try {
       return await connection.call([...command, "WAIT", waitMs], waitMs + REPLY_TIMEOUT_MS);
+    } catch (error) {
+      const limit = Number(/ERR WAIT .*?(\d+)\D*--max-wait/.exec(String(error))?.[1]);
+      if (!limit || limit >= waitMs) throw error;
+      this.maxWaitMs = limit;
+      throw new WaitTooLongError();
     } finally {
-      unsubscribe();
       this.#waiting.delete(connection);
       this.#idle.push(connection);
     }

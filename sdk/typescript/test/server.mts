@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
-import { type AddressInfo, createServer } from "node:net";
+import { type AddressInfo, connect, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
@@ -39,4 +39,19 @@ export async function startServer() {
       await rm(dir, { recursive: true });
     },
   };
+}
+
+/** Forwards to a server. While `broken` is set, a request closes its connection instead. */
+export async function startProxy(target: string, { replyDelayMs = 0 } = {}) {
+  const listener = createServer((client) => {
+    const server = connect(Number(target.split(":")[1]), "127.0.0.1");
+    const close = () => [client, server].map((socket) => socket.destroy());
+    for (const socket of [client, server]) socket.on("error", close).on("close", close);
+    client.on("data", (data) => (proxy.broken ? close() : server.write(data)));
+    server.on("data", (data) => setTimeout(replyDelayMs).then(() => client.write(data)));
+  });
+  await once(listener.listen(0, "127.0.0.1"), "listening");
+  const address = `127.0.0.1:${(listener.address() as AddressInfo).port}`;
+  const proxy = { address, broken: false, [Symbol.dispose]: () => void listener.close() };
+  return proxy;
 }
