@@ -7,12 +7,14 @@ import type { Limiter } from "./limiter.js";
 import { type AcquireOptions, acquireArguments } from "./options.js";
 import type { Grant } from "./permit.js";
 import { type Server, WaitTooLongError } from "./server.js";
-import { onAbort, raceFor, sleep } from "./wait.js";
+import { onAbort, raceFor } from "./wait.js";
 
 const POLL_INTERVAL_MS = 1000;
-const RETRY_DELAY_MS = 50;
 const CANCEL_DELAYS_MS = [0, 50, 250, 1000, 2000];
 const CLEANUP_RETRY_MS = 4000;
+
+/** Grows to at most a second, well within the 5 seconds for which the server keeps a queue position. */
+const backoffMs = (failures: number) => Math.min(50 * failures, 500) * (1 + Math.random());
 
 type Reply = [holder: string, token: number, slot: number, leaseMs: number, replayed: number] | null;
 
@@ -81,7 +83,7 @@ export class Acquisition {
         const overdue = this.#waitLeftMs + this.failover.retryTimeoutMs < 0;
         // Always retry once: a process that was paused may only have a stale connection.
         if (++failures > 1 && overdue) throw unavailable([[server, error]]);
-        await sleep(RETRY_DELAY_MS * (1 + Math.random()));
+        await raceFor(backoffMs(failures), [this.#stopped]);
         continue;
       }
       if (!ticket || this.#waitLeftMs <= 0) throw this.#noPermit();
@@ -123,7 +125,7 @@ export class Acquisition {
       if (await raceFor(delayMs, [settled])) break;
       await Promise.race([settled, send("SEM.CANCEL")]);
     }
-    this.#disconnect.abort();
+    this.#disconnect.abort("gave up"); // the default reason costs a stack trace
     await settled;
     if (!this.#needsCleanup) return;
     await send("SEM.CANCEL");

@@ -6,8 +6,6 @@ import { type AcquireOptions, type ClientOptions, checkMinimum, rejectUnknown } 
 import { Permit } from "./permit.js";
 import { Server } from "./server.js";
 
-const defaultAddresses = () => (process.env.SEMSERVER_ADDR || "127.0.0.1").split(",");
-
 /** A client to share within a process. It connects on first use, and does not keep an idle process alive. */
 export class Client {
   readonly #failover: Failover;
@@ -20,7 +18,9 @@ export class Client {
     rejectUnknown(rest);
     checkMinimum("retryTimeoutMs", retryTimeoutMs, 0);
     checkMinimum("maxConnections", maxConnections, 1);
-    const servers = (addresses ?? defaultAddresses()).map((address) => new Server(address.trim(), options));
+    const given = addresses ?? (process.env.SEMSERVER_ADDR || "127.0.0.1");
+    const list = typeof given === "string" ? given.split(",") : given;
+    const servers = list.map((address) => new Server(address.trim(), options));
     this.#failover = new Failover(servers, retryTimeoutMs);
     this.#pool = new Limiter(maxConnections);
     this.#queues = new Limiter(Math.max(1, maxConnections / 4)); // so one busy queue cannot take the whole pool
@@ -61,8 +61,8 @@ export class Client {
   /** Stops all grants of a semaphore for a time, as after HTTP 429. 0 resumes. Requires cluster mode. */
   async pause(name: string, durationMs: number): Promise<void> {
     checkMinimum("durationMs", durationMs, 0);
-    const retryMs = this.#failover.outage ? 0 : this.#failover.retryTimeoutMs;
-    await this.#failover.track(this.#failover.send(["SEM.PAUSE", name, Math.ceil(durationMs)], retryMs));
+    await this.#failover.track(this.#failover.ready());
+    await this.#failover.track(this.#failover.send(["SEM.PAUSE", name, Math.ceil(durationMs)]));
   }
 
   /** Fails pending acquires and disconnects. Held permits are lost but not released, as their work may still run. */

@@ -4,7 +4,11 @@ import { QueueFullError, SemserverError, ServerError } from "./errors.js";
 
 export type Command = [name: string, ...args: (string | number)[]];
 
+/** Load balancers drop idle connections silently, usually after a minute or more. */
+const IDLE_TIMEOUT_MS = 30_000;
 const TICKS_PER_TIMEOUT = 10;
+const WRONG_PROTOCOL = /^(Protocol error|Unknown RESP type|ERR_SSL_WRONG_VERSION)/; // ioredis 5, ioredis 6, OpenSSL
+const TLS_FAILURE = /^ERR_(O?SSL|TLS|INVALID_ARG)_/;
 const RETRYABLE = /^(CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED|ERR max number of clients)/;
 
 /** Reports whether another attempt can succeed. Network errors are the ones that are not a `SemserverError`. */
@@ -22,7 +26,10 @@ export class Connection {
     // The handshake is only AUTH, because ioredis ignores errors such as DENIED in its other steps.
     const handshake = { protocol: 2, enableReadyCheck: false, disableClientInfo: true } as const;
     this.#redis = new Redis({ ...options, ...handshake, retryStrategy: null, disconnectTimeout: 0, keepAlive: 10_000 });
-    this.#redis.on("connect", () => this.#redis.stream.unref());
+    this.#redis.on("connect", () => {
+      const socket = this.#redis.stream.unref().setTimeout(IDLE_TIMEOUT_MS);
+      socket.on("timeout", () => this.#redis.commandQueue.length === 0 && this.close());
+    });
     this.#redis.on("error", (error) => this.close(error));
   }
 
@@ -53,10 +60,14 @@ export class Connection {
 
   // The original is not kept as the cause, because ioredis attaches the arguments of AUTH to it.
   #translate({ name, message, code = message }: NodeJS.ErrnoException): Error {
-    if (name === "ReplyError") return new (message.startsWith("QUEUEFULL") ? QueueFullError : ServerError)(message);
+    const { host, port } = this.#redis.options;
+    const from = (text: string) => `${text} (${host}:${port})`;
+    if (message.startsWith("QUEUEFULL")) return new QueueFullError(message);
+    if (name === "ReplyError") return new ServerError(from(message));
+    if (WRONG_PROTOCOL.test(code)) return new SemserverError(from("wrong protocol; check the port and the use of TLS"));
     // Certificate errors, such as CERT_HAS_EXPIRED, have no common prefix. The socket records their code.
     const untrusted = String((this.#redis.stream as TLSSocket | undefined)?.authorizationError) === code;
-    if (untrusted || /^ERR_(O?SSL|TLS|INVALID_ARG)_/.test(code)) return new SemserverError(`TLS failed: ${message}`);
+    if (untrusted || TLS_FAILURE.test(code)) return new SemserverError(from(`TLS failed: ${message}`));
     return new Error(message || code);
   }
 }

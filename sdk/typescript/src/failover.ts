@@ -4,7 +4,6 @@ import type { Server } from "./server.js";
 import { MAX_TIMER_MS, raceFor, sleep } from "./wait.js";
 
 const CHECK_INTERVAL_MS = 1000;
-const ATTEMPT_TIMEOUT_MS = 2000;
 const RETRY_DELAY_MS = 100;
 /** How long a new request waits for a health check during an outage. */
 const OUTAGE_WAIT_MS = 100;
@@ -14,7 +13,7 @@ const CLOSE_TIMEOUT_MS = 2000;
 export class Failover {
   current: Server;
   /** The error for new requests during an outage. */
-  outage?: unknown;
+  #outage?: unknown;
   /** The last error of each server since the last successful health check. */
   readonly #errors = new Map<Server, unknown>();
   readonly #tasks = new Set<Promise<unknown>>();
@@ -46,8 +45,8 @@ export class Failover {
 
   /** Waits for a healthy server. Throws during an outage. */
   async ready(): Promise<Server> {
-    if (!this.#healthy) await raceFor(this.outage ? OUTAGE_WAIT_MS : Infinity, [this.check()]);
-    if (this.outage) throw this.outage;
+    if (!this.#healthy) await raceFor(this.#outage ? OUTAGE_WAIT_MS : Infinity, [this.check()]);
+    if (this.#outage) throw this.#outage;
     return this.current;
   }
 
@@ -61,16 +60,17 @@ export class Failover {
     return this.#check;
   }
 
-  /** Sends a short command. It retries temporary errors on each server in turn, for up to `retryMs`. */
-  async send(command: Command, retryMs: number): Promise<{ reply: number; retried: boolean }> {
+  /** Sends a short command. It retries temporary errors on each server in turn, at least once and for `retryMs`. */
+  async send(command: Command, retryMs = this.retryTimeoutMs): Promise<{ reply: number; retried: boolean }> {
     const deadline = performance.now() + retryMs;
     let retried = false;
     for (let server = this.current; !this.#closed; server = this.after(server)) {
       try {
-        return { reply: await server.call<number>(command, ATTEMPT_TIMEOUT_MS), retried };
+        return { reply: await server.call<number>(command), retried };
       } catch (error) {
-        if (!isRetryable(error)) throw error;
-        if (performance.now() >= deadline) throw unavailable([[server, error]]);
+        // A server that has not passed the health check may be misconfigured, so its rejection is not final.
+        if (!isRetryable(error) && this.#healthy && server === this.current) throw error;
+        if (retried && performance.now() >= deadline) throw unavailable([[server, error]]);
         retried = true;
         await sleep(RETRY_DELAY_MS);
       }
@@ -97,19 +97,19 @@ export class Failover {
 
   /** Pings the servers in turn until one is ready. During an outage, it stops after one round. */
   async #findServer(): Promise<void> {
-    if (this.outage) await sleep(OUTAGE_WAIT_MS / 5); // limits the rate of checks that requests can trigger
+    if (this.#outage) await sleep(OUTAGE_WAIT_MS / 5); // limits the rate of checks that requests can trigger
     const first = this.current;
     while (!this.#closed) {
       try {
-        await this.current.call(["SEM.PING"], ATTEMPT_TIMEOUT_MS);
+        await this.current.ping();
         this.#healthy = true;
         this.#errors.clear();
-        this.outage = undefined;
+        this.#outage = undefined;
         return;
       } catch (error) {
         this.#failOver(error);
         if (this.current !== first) continue;
-        if (this.outage) return;
+        if (this.#outage) return;
         await sleep(RETRY_DELAY_MS);
       }
     }
@@ -123,14 +123,15 @@ export class Failover {
     this.current = this.after(this.current);
     if (this.#errors.size < this.servers.length) return;
 
-    const rejection = [...this.#errors.values()].find((error) => !isRetryable(error)); // such as a wrong password
+    const rejections = [...this.#errors.values()].filter((error) => !isRetryable(error)); // such as a wrong password
     const overdue = performance.now() - this.#failingSince >= this.retryTimeoutMs;
-    const outage = rejection ?? (overdue ? unavailable([...this.#errors]) : undefined);
-    if (outage && !this.outage) {
+    const giveUp = overdue || rejections.length === this.servers.length;
+    const outage = giveUp ? (rejections[0] ?? unavailable([...this.#errors])) : undefined;
+    if (outage && !this.#outage) {
       this.#nextOutage.abort(outage);
       this.#nextOutage = new AbortController();
     }
-    this.outage = outage;
+    this.#outage = outage;
   }
 }
 

@@ -2,7 +2,7 @@ import type { ConnectionOptions } from "node:tls";
 
 export interface ClientOptions {
   /** `host[:port]` or `redis[s]://[user:password@]host[:port]`. Default: `$SEMSERVER_ADDR`, or 127.0.0.1:7360. */
-  addresses?: readonly string[];
+  addresses?: string | readonly string[];
   /** How long to retry while no server is available. Default: 10 seconds. */
   retryTimeoutMs?: number;
   /** Limits the connections for waiting requests. Further requests wait in the process. Default: 128. */

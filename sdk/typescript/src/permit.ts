@@ -1,10 +1,10 @@
 import type { Command } from "./connection.js";
 import { PermitLostError } from "./errors.js";
 import type { Failover } from "./failover.js";
-import { REPLY_TIMEOUT_MS } from "./server.js";
-import { MAX_TIMER_MS, onAbort, sleep } from "./wait.js";
+import type { Server } from "./server.js";
+import { MAX_TIMER_MS, onAbort, raceFor, sleep } from "./wait.js";
 
-const MIN_RELEASE_RETRY_MS = 1000;
+const MIN_RELEASE_RETRY_MS = 2000;
 
 const clamp = (value: number, min: number, max: number) => Math.min(Math.max(value, min), max);
 const runAt = (time: number, task: () => void) => setTimeout(task, Math.max(0, time - performance.now())).unref();
@@ -86,10 +86,11 @@ export class Permit {
   async #sendRelease(): Promise<void> {
     if (!this.granted) return;
     this.#stop();
-    const retryMs = clamp(this.remainingMs, MIN_RELEASE_RETRY_MS, this.#failover.retryTimeoutMs);
-    const { reply, retried } = await this.#failover.track(this.#failover.send(this.#command("SEM.RELEASE"), retryMs));
+    const retryMs = Math.max(MIN_RELEASE_RETRY_MS, Math.min(this.remainingMs, this.#failover.retryTimeoutMs));
+    const sending = this.#failover.track(this.#failover.send(this.#command("SEM.RELEASE"), retryMs));
+    const result = await raceFor(retryMs, [sending]);
     // After a retry, 0 can mean that the first attempt succeeded.
-    if (reply === 0 && !retried) this.#lose("it expired or was revoked");
+    if (result?.reply === 0 && !result.retried) this.#lose("it expired or was revoked");
   }
 
   #startLease(sentAt: number, grantedMs: number): void {
@@ -101,20 +102,24 @@ export class Permit {
     this.#renewalTimer = runAt(sentAt + leaseMs / 3, () => this.#renew(leaseMs));
   }
 
-  /** Tries each server in turn, without waiting for the health check. The timeout leaves room for four attempts. */
+  /** Tries the next server after an error, or after a sixth of the lease. The first reply counts, even a late one. */
   async #renew(leaseMs: number): Promise<void> {
-    for (let server = this.#failover.current; this.remainingMs > 0; server = this.#failover.after(server)) {
+    const timer = this.#renewalTimer;
+    const isDue = () => this.#renewalTimer === timer && this.remainingMs > 0; // not yet renewed, released or lost
+    const attempt = async (server: Server) => {
       try {
         const sentAt = performance.now();
-        const reply = await server.call<number>(this.#command("SEM.RENEW"), clamp(leaseMs / 6, 50, REPLY_TIMEOUT_MS));
-        if (this.remainingMs === 0) return; // released or lost in the meantime
+        const reply = await server.call<number>(this.#command("SEM.RENEW"));
+        if (!isDue()) return;
         if (reply === 0) this.#lose("it expired or was revoked");
         else this.#startLease(sentAt, reply);
-        return;
       } catch (error) {
-        this.#renewalError = error;
+        if (isDue()) this.#renewalError = error;
         await sleep(clamp(leaseMs / 50, 20, 1000));
       }
+    };
+    for (let server = this.#failover.current; isDue(); server = this.#failover.after(server)) {
+      await raceFor(leaseMs / 6, [attempt(server)]);
     }
   }
 
@@ -125,7 +130,8 @@ export class Permit {
   #lose(reason: string): void {
     this.#stop();
     const cause = this.#renewalError;
-    this.#loss.abort(new PermitLostError(`lost the permit for "${this.name}": ${reason}`, cause ? { cause } : {}));
+    const detail = cause ? `${reason} (${cause})` : reason;
+    this.#loss.abort(new PermitLostError(`lost the permit for "${this.name}": ${detail}`, cause ? { cause } : {}));
   }
 
   #stop(): void {

@@ -3,8 +3,8 @@ import { type Command, Connection } from "./connection.js";
 import type { ClientOptions } from "./options.js";
 import { MAX_TIMER_MS, onAbort } from "./wait.js";
 
-export const REPLY_TIMEOUT_MS = 6000;
-const SHORT_TIMEOUT_MS = 1000;
+const REPLY_TIMEOUT_MS = 6000;
+const PING_TIMEOUT_MS = 2000;
 const DEFAULT_PORT = 7360;
 
 /** The server rejected a WAIT above its --max-wait. `Server.maxWaitMs` now holds that limit. */
@@ -16,14 +16,14 @@ export class Server {
   /** The server's --max-wait, once known. */
   maxWaitMs = MAX_TIMER_MS;
   readonly #options: RedisOptions;
-  readonly #shared = new Map<string, Connection>();
+  readonly #shared: Record<string, Connection> = {};
   readonly #waiting = new Set<Connection>();
   readonly #idle: Connection[] = [];
 
   constructor(address: string, { username, password, tls }: ClientOptions) {
     const text = address.includes("://") ? address : `redis://${address}`;
     if (!/^rediss?:\/\/[^/?#]+(\/0?)?$/.test(text) || !URL.canParse(text)) {
-      throw new TypeError("invalid address (examples: host, host:7360, rediss://user:password@host)");
+      throw new TypeError("invalid address (examples: host, host:7360, rediss://user:url-encoded-password@host)");
     }
     const url = new URL(text);
     this.#options = {
@@ -37,15 +37,15 @@ export class Server {
     this.address = `${url.hostname}:${this.#options.port}`;
   }
 
-  /**
-   * Sends a command that does not wait. Each verb has its own connection, so a flood of acquires cannot delay renewals.
-   * So do renewals of short leases, whose early timeouts would disconnect the others.
-   */
-  call<T>(command: Command, timeoutMs = REPLY_TIMEOUT_MS): Promise<T> {
-    const key = timeoutMs < SHORT_TIMEOUT_MS ? "short" : command[0];
-    const connection = this.#reuse(this.#shared.get(key));
-    this.#shared.set(key, connection);
-    return connection.call(command, timeoutMs);
+  ping(): Promise<unknown> {
+    // Also keep the connection for renewals open: a server at --max-clients would refuse it later.
+    this.call(["SEM.PING"]).catch(() => {});
+    return this.#connection("ping").call(["SEM.PING"], PING_TIMEOUT_MS);
+  }
+
+  /** Sends a command that does not wait. Acquires have their own connection, so a flood cannot delay renewals. */
+  call<T>(command: Command): Promise<T> {
+    return this.#connection(command[0] === "SEM.ACQUIRE" ? "acquire" : "other").call(command, REPLY_TIMEOUT_MS);
   }
 
   /** Sends a command with WAIT on a pooled connection. The connection closes if `signal` aborts first. */
@@ -69,11 +69,16 @@ export class Server {
   /** Fails the pending acquires, so that they retry elsewhere. */
   disconnectAcquires(): void {
     for (const connection of [...this.#waiting, ...this.#idle.splice(0)]) connection.close();
-    this.#shared.get("SEM.ACQUIRE")?.close();
+    this.#shared.acquire?.close();
   }
 
   close(): void {
-    for (const connection of [...this.#waiting, ...this.#idle, ...this.#shared.values()]) connection.close();
+    for (const connection of [...this.#waiting, ...this.#idle, ...Object.values(this.#shared)]) connection.close();
+  }
+
+  #connection(purpose: "ping" | "acquire" | "other"): Connection {
+    this.#shared[purpose] = this.#reuse(this.#shared[purpose]);
+    return this.#shared[purpose];
   }
 
   #reuse(connection?: Connection): Connection {

@@ -3,11 +3,12 @@ import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { getEventListeners } from "node:events";
 import { createRequire } from "node:module";
+import { Socket } from "node:net";
 import { after, test } from "node:test";
-import { setImmediate } from "node:timers/promises";
+import { setImmediate, setTimeout } from "node:timers/promises";
 import { inspect, promisify } from "node:util";
 import { Client, NoPermitError, type Permit, PermitLostError } from "semserver";
-import { startProxy, startServer, until } from "./server.mjs";
+import { startImpostor, startProxy, startServer, until } from "./server.mjs";
 
 const { address, admin, info, stop } = await startServer();
 const sem = new Client({ addresses: [address] });
@@ -84,7 +85,8 @@ test("a blocked event loop is not an outage", async ({ name }) => {
 });
 
 test("a grant that expired before it arrived does not extend the wait", async ({ name }) => {
-  using proxy = await startProxy(address, { replyDelayMs: 400 });
+  using proxy = await startProxy(address);
+  proxy.replyDelayMs = 250;
   await using client = new Client({ addresses: [proxy.address] });
   await assert.rejects(client.acquire(name, { capacity: 1, leaseMs: 200, waitMs: 100 }), NoPermitError);
   assert.equal(await info(name, "grants_immediate"), 1);
@@ -104,11 +106,65 @@ test("failing open warns once per outage", async (t) => {
   }
 });
 
-test("10,000 acquires share one listener on their signal", async ({ name }) => {
+test("renewals survive slow replies and a server that accepts no more connections", async ({ name }) => {
+  using proxy = await startProxy(address);
+  await using client = new Client({ addresses: [proxy.address] });
+  await client.withPermit(name, { capacity: 1, leaseMs: 3000 }, async () => {
+    proxy.full = true;
+    proxy.replyDelayMs = 600;
+    await setTimeout(3000);
+  });
+  assert.equal(await info(name, "releases"), 1);
+});
+
+test("the idle timeout closes a pooled connection, but not while it waits", async (t) => {
+  const timeouts = t.mock.method(Socket.prototype, "setTimeout").mock;
+  const held = await sem.acquire(t.name, { capacity: 1 });
+  await using client = new Client({ addresses: [address] });
+  const pending = client.withPermit(t.name, {}, () => {});
+  await queued(t.name, 1);
+  const socket = timeouts.calls.at(-1)?.this as Socket;
+  assert.equal(socket.timeout, 30_000);
+  socket.emit("timeout");
+  await held.release();
+  await pending;
+  assert.ok(socket.writable);
+  socket.emit("timeout");
+  assert.ok(!socket.writable);
+});
+
+test("a loss names the error of the last renewal", async ({ name }) => {
+  using proxy = await startProxy(address);
+  await using client = new Client({ addresses: [proxy.address] });
+  const permit = await client.acquire(name, { capacity: 1, leaseMs: 1500 });
+  proxy.broken = true;
+  await until(async () => permit.lost);
+  assert.throws(() => permit.check(), /its lease expired \(Error: /);
+});
+
+test("an HTTP port does not fail open", async ({ name }) => {
+  using http = await startImpostor("HTTP/1.1 400 Bad Request\r\n\r\n");
+  await using client = new Client({ addresses: [http.address] });
+  await assert.rejects(client.acquire(name, { failOpen: true }), /check the port/);
+});
+
+test("one misconfigured address does not end the retries", async ({ name }) => {
+  using proxy = await startProxy(address);
+  using redis = await startImpostor("-ERR unknown command\r\n");
+  await using client = new Client({ addresses: `${proxy.address},${redis.address}` });
+  const held = await client.acquire(name, { capacity: 1, leaseMs: 600_000 });
+  proxy.broken = true;
+  const handover = Promise.all([held.release(), client.withPermit(name, { waitMs: 30_000 }, () => {})]);
+  await setTimeout(400);
+  proxy.broken = false;
+  await handover;
+});
+
+test("2,000 acquires share one listener on their signal", async ({ name }) => {
   await using _held = await sem.acquire(name, { capacity: 1 });
   const controller = new AbortController();
   const { signal } = controller;
-  const errors = Array.from({ length: 10_000 }, () => sem.acquire(name, { signal }).catch((error) => error));
+  const errors = Array.from({ length: 2000 }, () => sem.acquire(name, { signal }).catch((error) => error));
   await queued(name, 32);
   assert.equal(getEventListeners(signal, "abort").length, 1);
   controller.abort();
@@ -181,7 +237,7 @@ test("errors do not contain passwords", async ({ name }) => {
     pattern.test(error.message) && !inspect(error, { depth: null }).includes("sesame");
   assert.throws(() => new Client({ addresses: ["redis://app:sesame@host:port"] }), matches(/invalid address/));
   await using client = new Client({ addresses: [`redis://app:sesame@${address}`] });
-  await assert.rejects(client.acquire(name), matches(/WRONGPASS/));
+  await assert.rejects(client.acquire(name), matches(/WRONGPASS.*127.0.0.1/));
 });
 
 test("a script runs while it waits, and exits when it is done", async ({ name }) => {

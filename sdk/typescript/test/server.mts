@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
-import { type AddressInfo, connect, createServer } from "node:net";
+import { type AddressInfo, connect, createServer, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
@@ -41,17 +41,27 @@ export async function startServer() {
   };
 }
 
-/** Forwards to a server. While `broken` is set, a request closes its connection instead. */
-export async function startProxy(target: string, { replyDelayMs = 0 } = {}) {
-  const listener = createServer((client) => {
+/** Forwards to a server. While `broken` is set, a request closes its connection. While `full`, new ones close. */
+export async function startProxy(target: string) {
+  const listener: Server = createServer((client) => {
+    if (proxy.full) return void client.destroy();
     const server = connect(Number(target.split(":")[1]), "127.0.0.1");
     const close = () => [client, server].map((socket) => socket.destroy());
     for (const socket of [client, server]) socket.on("error", close).on("close", close);
     client.on("data", (data) => (proxy.broken ? close() : server.write(data)));
-    server.on("data", (data) => setTimeout(replyDelayMs).then(() => client.write(data)));
+    server.on("data", (data) => setTimeout(proxy.replyDelayMs).then(() => client.write(data)));
   });
+  const proxy = { ...(await listen(listener)), broken: false, full: false, replyDelayMs: 0 };
+  return proxy;
+}
+
+/** Starts a server that answers everything with `reply`. */
+export function startImpostor(reply: string) {
+  return listen(createServer((socket) => socket.on("error", () => {}).on("data", () => socket.write(reply))));
+}
+
+async function listen(listener: Server) {
   await once(listener.listen(0, "127.0.0.1"), "listening");
   const address = `127.0.0.1:${(listener.address() as AddressInfo).port}`;
-  const proxy = { address, broken: false, [Symbol.dispose]: () => void listener.close() };
-  return proxy;
+  return { address, [Symbol.dispose]: () => void listener.close() };
 }
