@@ -4,153 +4,155 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import java.net.InetAddress;
 import java.net.UnknownHostException;
-import java.util.ArrayList;
+import java.time.Duration;
+import java.time.temporal.ChronoUnit;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Semaphore;
+import java.util.concurrent.Executor;
 import java.util.regex.Matcher;
 import java.util.regex.Pattern;
 
 /** One call to acquire, on the caller's thread. Every attempt has the same holder, so nothing is granted twice. */
 final class Acquisition {
-    private static final Pattern MAX_WAIT = Pattern.compile("^ERR WAIT .*?([1-9]\\d*)\\D*--max-wait");
+    private static final Duration POLL_INTERVAL = Duration.ofSeconds(1);
+    private static final Duration CLEANUP_WAIT = Duration.ofSeconds(1);
+    // Gives the reply of a canceled request time to arrive on its own connection.
+    private static final Executor AFTER_CANCEL_DELAY =
+            CompletableFuture.delayedExecutor(20, MILLISECONDS, Runnable::run);
+    private static final Pattern MAX_WAIT_ERROR = Pattern.compile("^ERR WAIT .*?([1-9]\\d*)\\D*--max-wait");
     private static final String PROCESS =
             hostName() + "-" + ProcessHandle.current().pid();
 
-    final String holder = PROCESS + "-" + Long.toHexString(UUID.randomUUID().getLeastSignificantBits());
-    private final Semserver client;
-    private final String name;
-    private final Map<String, Object> options;
-    private final long deadline;
-    private Connection pooled;
-    private CompletableFuture<List<Object>> reply;
-    private int unresolved; // requests that may have left a waiter or a grant on the server
+    private final String holder =
+            PROCESS + "-" + Long.toHexString(UUID.randomUUID().getLeastSignificantBits());
+    private final Failover failover;
+    private final Lifecycle lifecycle;
+    private final WaitLimiter.Ticket ticket;
+    private final Request request;
+    private final Deadline deadline;
+    private CompletableFuture<List<Object>> lastReply = CompletableFuture.completedFuture(List.of());
+    private int unresolved; // attempts that may have left a waiter or a grant on the server
 
-    Acquisition(Semserver client, String name, Map<String, Object> options, long wait) {
-        this.client = client;
-        this.name = name;
-        this.options = options;
-        this.deadline = Lease.now() + wait;
+    Acquisition(Failover failover, Lifecycle lifecycle, WaitLimiter limiter, Request request, Deadline deadline) {
+        this.failover = failover;
+        this.lifecycle = lifecycle;
+        this.ticket = limiter.newTicket(request.queueId());
+        this.request = request;
+        this.deadline = deadline;
     }
 
     Permit run() throws InterruptedException {
-        // The server must count the requests that have MAXWAITERS, so they do not queue in this process.
-        boolean counted = !options.getOrDefault("MAXWAITERS", 0).equals(0);
-        Object queue = List.of(name, options.getOrDefault("GROUP", ""), options.getOrDefault("PRIORITY", 0L));
-        Semaphore turns = client.pool.join(queue);
-        CompletableFuture<Void> done = client.track();
-        boolean hasTurn = false;
+        lifecycle.beginOperation();
         try {
-            client.checkOpen();
-            client.servers.admit();
-            hasTurn = !counted && remainingWait() > 0 && turns.tryAcquire(remainingWait(), MILLISECONDS);
-            return client.retry(deadline, this::attempt);
+            return acquire();
         } finally {
+            lastReply.whenComplete((reply, failure) -> ticket.release());
             if (unresolved > 0) {
-                long giveUpAt = Lease.now() + 3000;
-                client.cleaner.execute(() -> cleanUp(giveUpAt, done));
-            } else {
-                returnConnection();
-                done.complete(null);
+                cleanUp();
             }
-            turns.release(hasTurn ? 1 : 0);
-            client.pool.leave(queue);
+            lifecycle.endOperation();
         }
     }
 
-    private long remainingWait() {
-        return Math.max(deadline - Lease.now(), 0);
+    /** Returns what the caller gets instead of a permit if it fails open. */
+    Permit placeholder() {
+        return new Permit(failover, lifecycle, Grant.placeholder(request.name(), holder));
     }
 
+    private Permit acquire() throws InterruptedException {
+        failover.awaitAvailable();
+        if (!deadline.hasPassed()) {
+            if (!request.hasMaxWaiters()) { // the server cannot count a request that waits here
+                ticket.awaitTurn(deadline.remaining());
+            }
+            ticket.awaitConnection(Duration.ZERO);
+        }
+        while (true) {
+            Optional<Permit> permit = failover.retry(deadline, this::attempt);
+            if (permit.isPresent()) {
+                return permit.get();
+            }
+            // A request without a connection polls, so that busy semaphores cannot block a free one.
+            ticket.awaitConnection(Durations.min(deadline.remaining(), POLL_INTERVAL));
+        }
+    }
+
+    /** Sends one SEM.ACQUIRE. The result is empty if there is no permit yet, but time for another attempt. */
     private Optional<Permit> attempt(Server server) throws InterruptedException {
-        if (pooled == null && remainingWait() > 0) {
-            // Without a connection, try now and every second, so that busy semaphores cannot block a free one.
-            pooled = client.pool.idle.poll(reply == null ? 0 : Math.min(remainingWait(), 1000), MILLISECONDS);
-        }
-        long start = Lease.now();
-        long wanted = remainingWait();
-        long wait = pooled == null ? 0 : Math.min(wanted, server.maxWait);
-        List<Object> grant;
+        Duration remaining = deadline.remaining().truncatedTo(ChronoUnit.MILLIS);
+        Duration wait = ticket.hasConnection() ? Durations.min(remaining, server.maxWait()) : Duration.ZERO;
+        Deadline earliestTimeout = Deadline.after(wait.minus(wait.dividedBy(100))); // allows for 1% clock drift
+        long start = System.nanoTime();
+        lastReply = server.acquire(request, holder, wait);
+        unresolved++;
+        Optional<Grant> grant;
         try {
-            grant = send(server, wait);
+            grant = Grant.parse(request.name(), start, lifecycle.await(lastReply));
         } catch (NoPermitException | ServerException e) {
             unresolved--;
-            Matcher limit = MAX_WAIT.matcher(e.getMessage());
-            if (!limit.find() || Long.parseLong(limit.group(1)) >= wait) {
-                throw e;
-            }
-            server.maxWait = Long.parseLong(limit.group(1));
+            server.setMaxWait(
+                    parseMaxWait(e).filter(max -> max.compareTo(wait) < 0).orElseThrow(() -> e));
             return Optional.empty();
         }
-        if (grant.size() > 1) {
-            return accept(server, start, grant);
+        if (grant.isPresent()) {
+            return accept(server, grant.get());
         }
         unresolved--;
-        boolean canceled = Lease.now() - start < wait * 99 / 100;
-        if (wait == wanted || canceled) {
-            throw new NoPermitException("no permit of semaphore \"" + name + "\" was granted", null);
+        if (!earliestTimeout.hasPassed()) {
+            throw noPermit("the wait was canceled");
+        }
+        if (wait.equals(remaining)) {
+            throw noPermit("the wait timed out");
         }
         return Optional.empty();
     }
 
-    private List<Object> send(Server server, long wait) throws InterruptedException {
-        client.checkOpen();
-        List<Object> args = new ArrayList<>(List.of(name, "HOLDER", holder, "WAIT", wait));
-        options.forEach((option, value) -> args.addAll(List.of(option, value)));
-        Connection connection = wait > 0 ? pooled : server.requests;
-        reply = connection.send(server, wait + Server.REPLY_TIMEOUT, Command.ACQUIRE, args.toArray());
-        unresolved++;
-        try {
-            Connection.await(CompletableFuture.anyOf(reply, server.down));
-            return reply.join();
-        } catch (UnavailableException e) {
-            client.checkOpen(); // if the client is closing, the cleanup still needs the reply
-            if (wait > 0) {
-                pooled.disconnect();
+    /** Turns a grant into a permit, unless it has already expired. */
+    private Optional<Permit> accept(Server server, Grant grant) throws InterruptedException {
+        // After a wait or a retry, only a renewal tells how much of the lease is left.
+        Lease lease =
+                grant.lease().isFresh() && !grant.replayed() ? grant.lease() : lifecycle.await(server.renew(grant));
+        if (lease.expiry().hasPassed()) {
+            if (deadline.hasPassed()) {
+                throw noPermit("the grant expired before it arrived");
             }
-            throw e;
-        }
-    }
-
-    /** Takes a grant, which is [holder, token, slot, lease, replayed], unless it has already expired. */
-    private Optional<Permit> accept(Server server, long start, List<Object> grant) throws InterruptedException {
-        long token = (Long) grant.get(1);
-        Lease lease = new Lease(start, (Long) grant.get(3));
-        if (grant.get(4).equals(1L) || lease.age() >= lease.length() / 10) {
-            lease = Connection.await(server.renew(name, holder, token));
-        }
-        if (lease.length() == 0 && start >= deadline) {
-            throw new NoPermitException("the permit of semaphore \"" + name + "\" expired before it arrived", null);
-        } else if (lease.length() == 0) {
             return Optional.empty();
         }
-        Permit permit = new Permit(client, name, holder, token, Math.toIntExact((Long) grant.get(2)), lease);
-        permit.keepAlive();
+        var permit = new Permit(failover, lifecycle, grant);
+        permit.startRenewing(lease);
         unresolved = 0;
         return Optional.of(permit);
     }
 
-    /** Leaves the queue and releases any grant. SEM.CANCEL can overtake the request, so it may have to be repeated. */
-    private void cleanUp(long giveUpAt, CompletableFuture<Void> done) {
-        do {
-            client.servers.deliver(giveUpAt, 1000, Command.CANCEL, name, holder);
-            Servers.awaitQuietly(reply, 50);
-        } while (!reply.isDone() && Lease.now() < giveUpAt);
-        if (pooled != null && !reply.isDone()) {
-            pooled.disconnect();
-        }
-        returnConnection();
-        client.servers.deliver(giveUpAt + 3000, 1000, Command.RELEASE, name, holder);
-        done.complete(null);
+    /** Leaves the queue and releases any grant. The JVM may be about to exit, so the caller waits briefly for it. */
+    private void cleanUp() {
+        lastReply.orTimeout(Server.REPLY_TIMEOUT.toMillis(), MILLISECONDS); // in case its connection is dead
+        CompletableFuture<Void> cleanup = cancelAndRelease();
+        lifecycle.track(cleanup);
+        cleanup.copy()
+                .completeOnTimeout(null, CLEANUP_WAIT.toMillis(), MILLISECONDS)
+                .join();
     }
 
-    private void returnConnection() {
-        if (pooled != null) {
-            client.pool.idle.push(pooled);
-        }
+    /** Repeats SEM.CANCEL until the request has ended, because it can overtake the request. */
+    private CompletableFuture<Void> cancelAndRelease() {
+        return failover.deliver(Command.CANCEL, request.name(), holder)
+                .thenComposeAsync(
+                        ignored -> lastReply.isDone()
+                                ? failover.deliver(Command.RELEASE, request.name(), holder)
+                                : cancelAndRelease(),
+                        AFTER_CANCEL_DELAY);
+    }
+
+    private NoPermitException noPermit(String reason) {
+        return new NoPermitException("no permit of semaphore \"" + request.name() + "\": " + reason, null);
+    }
+
+    private static Optional<Duration> parseMaxWait(SemserverException error) {
+        Matcher matcher = MAX_WAIT_ERROR.matcher(error.getMessage());
+        return matcher.find() ? Optional.of(Duration.ofMillis(Long.parseLong(matcher.group(1)))) : Optional.empty();
     }
 
     private static String hostName() {

@@ -6,52 +6,63 @@ import io.lettuce.core.api.StatefulRedisConnection;
 import io.lettuce.core.codec.StringCodec;
 import io.lettuce.core.output.ArrayOutput;
 import io.lettuce.core.protocol.CommandArgs;
+import java.time.Duration;
+import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicBoolean;
 
-/** A Lettuce connection that is opened on demand. It never blocks and never resends a command. */
+/** One socket, which may still be connecting. It never blocks, reconnects or resends. Its Server's lock guards it. */
 final class Connection {
-    private Server server;
-    private CompletableFuture<StatefulRedisConnection<String, String>> opening;
-    private CompletableFuture<StatefulRedisConnection<String, String>> ready; // canceling it drops unsent commands
+    // A NAT or load balancer can drop an idle socket silently.
+    private static final Duration MAX_IDLE_TIME = Duration.ofSeconds(10);
 
-    /** Sends a command, and disconnects if it times out. A scalar reply becomes a list of one element. */
-    synchronized CompletableFuture<List<Object>> send(Server target, long timeout, Command command, Object... values) {
-        if (server != target
-                || (ready.isDone()
-                        && (ready.isCompletedExceptionally() || !ready.join().isOpen()))) {
-            disconnect();
-            opening = target.connector.get();
-            ready = opening.copy();
-            server = target;
-        }
-        var args = new CommandArgs<>(StringCodec.UTF8);
-        List.of(values).forEach(value -> args.addValue(value.toString()));
-        return ready.thenCompose(c -> c.async().dispatch(command, new ArrayOutput<>(StringCodec.UTF8), args))
-                .orTimeout(timeout, MILLISECONDS)
-                .whenComplete((reply, failure) -> {
-                    if (failure instanceof TimeoutException) {
-                        disconnect();
-                    }
-                });
+    private final CompletableFuture<StatefulRedisConnection<String, String>> connecting;
+    private final CompletableFuture<StatefulRedisConnection<String, String>> connected;
+    private final AtomicBoolean closed = new AtomicBoolean();
+    private Future<?> lastReply;
+    private Deadline idleLimit = Deadline.after(MAX_IDLE_TIME);
+
+    Connection(CompletableFuture<StatefulRedisConnection<String, String>> connecting) {
+        this.connecting = connecting;
+        this.connected = connecting.copy(); // canceling the copy drops unsent commands, but does not leak the socket
     }
 
-    /** Fails all pending commands. The next command connects again. */
-    synchronized void disconnect() {
-        if (server != null) {
-            server = null;
-            ready.cancel(false);
-            opening.thenAccept(StatefulRedisConnection::closeAsync);
-        }
+    /** Sends a command, and closes the socket if the result times out. A scalar reply becomes a list of one element. */
+    CompletableFuture<List<Object>> send(Duration timeout, Command command, Object... arguments) {
+        var args = new CommandArgs<>(StringCodec.UTF8)
+                .addValues(Arrays.stream(arguments).map(Object::toString).toList());
+        CompletableFuture<List<Object>> reply = connected
+                .thenCompose(redis -> redis.async().dispatch(command, new ArrayOutput<>(StringCodec.UTF8), args))
+                .orTimeout(timeout.toMillis(), MILLISECONDS);
+        reply.whenComplete((result, failure) -> {
+            if (failure instanceof TimeoutException) {
+                close();
+            }
+        });
+        lastReply = reply;
+        idleLimit = Deadline.after(MAX_IDLE_TIME);
+        return reply;
     }
 
-    static <T> T await(CompletableFuture<T> reply) throws InterruptedException {
-        try {
-            return reply.get();
-        } catch (ExecutionException e) {
-            throw SemserverException.of(e);
+    boolean isIdle() {
+        return lastReply == null || lastReply.isDone();
+    }
+
+    /** Returns whether the socket is closed, or was idle for too long to be trusted. */
+    boolean isStale() {
+        boolean broken = connected.isDone()
+                && (connected.isCompletedExceptionally() || !connected.join().isOpen());
+        return closed.get() || broken || (isIdle() && idleLimit.hasPassed());
+    }
+
+    /** Closes the socket, which fails all pending commands. Any thread may call it. */
+    void close() {
+        if (closed.compareAndSet(false, true)) {
+            connected.cancel(false);
+            connecting.thenAccept(StatefulRedisConnection::closeAsync);
         }
     }
 }

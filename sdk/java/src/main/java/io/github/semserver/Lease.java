@@ -1,42 +1,31 @@
 package io.github.semserver;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
 import java.time.Duration;
 
-/** A lease, counted from before its request was sent. Like all times in this package, it is in milliseconds. */
-record Lease(long start, long length) {
-    static final long FOREVER = Duration.ofDays(36_500).toMillis(); // small enough to add without overflow
+/** A lease, counted from before its request was sent, so that it never outlasts the lease on the server. */
+record Lease(long startNanos, Duration length) {
+    private static final Duration REACTION_TIME = Duration.ofMillis(50);
 
-    Lease {
-        length = length < 0 ? FOREVER : length;
+    /** Converts the server's reply, which is 0 if the permit is not held and negative if it never expires. */
+    static Lease of(long startNanos, long millis) {
+        return new Lease(startNanos, millis < 0 ? Durations.FOREVER : Duration.ofMillis(millis));
     }
 
-    static long now() {
-        return System.nanoTime() / 1_000_000;
+    /** Returns when the permit counts as lost. The margin is 1% for clock drift, plus time for the work to stop. */
+    Deadline expiry() {
+        return after(length.minus(length.dividedBy(100)).minus(REACTION_TIME));
     }
 
-    static long millis(String what, Duration duration, long minimum) {
-        if (duration.compareTo(Duration.ofMillis(minimum)) < 0) {
-            throw new IllegalArgumentException(what + " must be at least " + minimum + " ms, not " + duration);
-        }
-        return Math.min(MILLISECONDS.convert(duration), FOREVER);
+    Deadline nextRenewal() {
+        return after(length.dividedBy(3));
     }
 
-    long age() {
-        return now() - start;
+    /** Returns whether less than a tenth of the lease has passed. */
+    boolean isFresh() {
+        return !after(length.dividedBy(10)).hasPassed();
     }
 
-    /** Leaves a margin of 1% for clock drift, plus 50 ms for the work to react. */
-    long remaining() {
-        return Math.max(length - length / 100 - 50 - age(), 0);
-    }
-
-    long attemptTimeout() {
-        return Math.min(Math.max(length / 6, 50), Server.REPLY_TIMEOUT);
-    }
-
-    long retryDelay() {
-        return Math.min(Math.max(length / 50, 20), 1000);
+    private Deadline after(Duration elapsed) {
+        return new Deadline(startNanos).plus(elapsed);
     }
 }

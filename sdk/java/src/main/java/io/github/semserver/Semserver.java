@@ -1,25 +1,11 @@
 package io.github.semserver;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
 import io.lettuce.core.RedisClient;
 import io.lettuce.core.RedisURI;
-import io.netty.util.concurrent.DefaultThreadFactory;
-import java.net.URI;
-import java.net.URISyntaxException;
 import java.time.Duration;
-import java.util.Arrays;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.Optional;
-import java.util.Set;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.LinkedBlockingQueue;
-import java.util.concurrent.ScheduledThreadPoolExecutor;
-import java.util.concurrent.ThreadFactory;
-import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
@@ -32,24 +18,21 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * }</pre>
  */
 public final class Semserver implements AutoCloseable {
-    static final String CLOSED = "the client is closed";
-    static final ThreadFactory DAEMONS = new DefaultThreadFactory("semserver", true);
+    private static final System.Logger LOG = System.getLogger("io.github.semserver");
 
-    final Servers servers;
-    final Pool pool;
-    final Set<Permit> permits = ConcurrentHashMap.newKeySet();
-    final AtomicBoolean warned = new AtomicBoolean();
-    final ScheduledThreadPoolExecutor scheduler = new ScheduledThreadPoolExecutor(1, DAEMONS);
-    // Its threads delay the JVM's exit until the cleanups are done, and end when they are idle.
-    final ThreadPoolExecutor cleaner = new ThreadPoolExecutor(64, 64, 100, MILLISECONDS, new LinkedBlockingQueue<>());
-    private final Set<CompletableFuture<Void>> pending = ConcurrentHashMap.newKeySet();
-    private volatile boolean closed;
+    private final Lifecycle lifecycle = new Lifecycle();
+    private final AtomicBoolean outageLogged = new AtomicBoolean();
+    private final Connector connector;
+    private final Failover failover;
+    private final WaitLimiter limiter;
 
     private Semserver(Builder builder) {
-        servers = new Servers(builder.redisClient, builder.uris, builder.retryTimeout);
-        pool = new Pool(builder.maxConnections);
-        scheduler.setRemoveOnCancelPolicy(true);
-        cleaner.allowCoreThreadTimeOut(true);
+        List<RedisURI> uris = builder.uris.isEmpty() ? Addresses.fromEnvironment() : builder.uris;
+        connector = new Connector(builder.redisClient);
+        List<Server> servers =
+                uris.stream().map(uri -> new Server(connector, uri)).toList();
+        failover = new Failover(servers, builder.retryTimeout, lifecycle);
+        limiter = new WaitLimiter(builder.maxConnections);
     }
 
     /** Creates a client with default settings for these {@linkplain Builder#addresses addresses}. */
@@ -64,16 +47,17 @@ public final class Semserver implements AutoCloseable {
 
     /** Returns the semaphore with this name, without contacting the server. */
     public DistributedSemaphore semaphore(String name) {
-        return new DistributedSemaphore(this, name, Map.of(), false);
+        return new DistributedSemaphore(this, new Request(Objects.requireNonNull(name, "name"), Map.of()), false);
     }
 
     /** Stops a semaphore's grants for a time, and returns the time until they resume. Zero resumes them now. */
     public Duration pause(String name, Duration duration) throws InterruptedException {
-        long millis = Lease.millis("duration", duration, 0);
-        checkOpen();
-        servers.admit();
-        Attempt<Long> attempt = server -> Optional.of(Connection.await(server.call(Command.PAUSE, name, millis)));
-        return Duration.ofMillis(retry(Lease.now(), attempt));
+        long millis =
+                Durations.requireAtLeast(Duration.ZERO, duration, "duration").toMillis();
+        failover.awaitAvailable();
+        long remaining = failover.retry(
+                Deadline.after(Duration.ZERO), server -> lifecycle.await(server.call(Command.PAUSE, name, millis)));
+        return Duration.ofMillis(remaining);
     }
 
     /**
@@ -82,56 +66,33 @@ public final class Semserver implements AutoCloseable {
      */
     @Override
     public void close() {
-        closed = true;
-        permits.forEach(permit -> permit.lose(CLOSED));
-        servers.close(CompletableFuture.allOf(pending.toArray(CompletableFuture<?>[]::new)));
-        scheduler.shutdownNow();
+        lifecycle.close();
+        failover.close();
+        connector.close();
     }
 
-    void checkOpen() {
-        if (closed) {
-            throw new IllegalStateException(CLOSED);
-        }
-    }
-
-    /** Returns a future that close waits for. */
-    CompletableFuture<Void> track() {
-        var done = new CompletableFuture<Void>();
-        pending.add(done);
-        done.thenRun(() -> pending.remove(done));
-        return done;
-    }
-
-    interface Attempt<T> {
-        Optional<T> run(Server server) throws InterruptedException;
-    }
-
-    /** Repeats an attempt until it has a result. One failure is always retried, because the JVM may have paused. */
-    <T> T retry(long deadline, Attempt<T> attempt) throws InterruptedException {
-        int failures = 0;
-        while (!Thread.interrupted()) {
-            Server server = servers.awaitHealthy();
-            try {
-                Optional<T> result = attempt.run(server);
-                if (result.isPresent()) {
-                    warned.set(false);
-                    return result.get();
-                }
-            } catch (UnavailableException e) {
-                if (++failures > 1 && Lease.now() > deadline + servers.retryTimeout) {
-                    throw e;
-                }
-                servers.backOff();
+    Permit acquire(Request request, Duration wait, boolean failOpen) throws InterruptedException {
+        var acquisition = new Acquisition(failover, lifecycle, limiter, request, Deadline.after(wait));
+        try {
+            Permit permit = acquisition.run();
+            outageLogged.set(false);
+            return permit;
+        } catch (UnavailableException e) {
+            if (!failOpen) {
+                throw e;
             }
+            if (outageLogged.compareAndSet(false, true)) {
+                LOG.log(System.Logger.Level.WARNING, "running without permits: " + e.getMessage());
+            }
+            return acquisition.placeholder();
         }
-        throw new InterruptedException();
     }
 
     /** The settings of a client. */
     public static final class Builder {
         private List<RedisURI> uris = List.of();
         private RedisClient redisClient;
-        private long retryTimeout = 10_000;
+        private Duration retryTimeout = Duration.ofSeconds(10);
         private int maxConnections = 128;
 
         private Builder() {}
@@ -141,10 +102,8 @@ public final class Semserver implements AutoCloseable {
          * The default is the comma-separated {@code SEMSERVER_ADDR}, or else 127.0.0.1. The default port is 7360.
          */
         public Builder addresses(String... addresses) {
-            return uris(Arrays.stream(addresses)
-                    .map(String::strip)
-                    .map(Builder::parse)
-                    .toArray(RedisURI[]::new));
+            this.uris = Addresses.parseAll(addresses);
+            return this;
         }
 
         /** Sets the servers as Lettuce URIs, for example with a credentials provider. Each needs its port. */
@@ -161,14 +120,14 @@ public final class Semserver implements AutoCloseable {
 
         /** Sets how long all servers may fail before requests get {@link UnavailableException}; by default 10 s. */
         public Builder retryTimeout(Duration retryTimeout) {
-            this.retryTimeout = Lease.millis("retryTimeout", retryTimeout, 0);
+            this.retryTimeout = Durations.requireAtLeast(Duration.ZERO, retryTimeout, "retryTimeout");
             return this;
         }
 
         /** Limits the connections for waiting requests; by default 128. Further requests wait in this process. */
         public Builder maxConnections(int maxConnections) {
-            if (maxConnections < 1 || maxConnections > 65_535) {
-                throw new IllegalArgumentException("maxConnections must be 1 to 65535, not " + maxConnections);
+            if (maxConnections < 1) {
+                throw new IllegalArgumentException("maxConnections must be at least 1, not " + maxConnections);
             }
             this.maxConnections = maxConnections;
             return this;
@@ -176,23 +135,7 @@ public final class Semserver implements AutoCloseable {
 
         /** Creates the client. */
         public Semserver build() {
-            if (uris.isEmpty()) {
-                String list = System.getenv().getOrDefault("SEMSERVER_ADDR", "");
-                addresses((list.isBlank() ? "127.0.0.1" : list).split(",", -1));
-            }
             return new Semserver(this);
-        }
-
-        private static RedisURI parse(String address) {
-            try {
-                URI url = new URI(address.contains("://") ? address : "redis://" + address).parseServerAuthority();
-                RedisURI uri = RedisURI.create(url);
-                uri.setPort(url.getPort() < 0 ? 7360 : url.getPort());
-                return uri;
-            } catch (URISyntaxException | IllegalArgumentException e) { // its message can contain the password
-                throw new IllegalArgumentException(
-                        "invalid address (examples: host:7360, rediss://user:password@host)");
-            }
         }
     }
 }

@@ -1,12 +1,13 @@
 package io.github.semserver;
 
 import io.lettuce.core.RedisCommandExecutionException;
+import io.lettuce.core.protocol.RedisProtocolException;
 import io.netty.handler.ssl.NotSslRecordException;
 import java.security.GeneralSecurityException;
 import java.util.Objects;
 import javax.net.ssl.SSLException;
 
-/** The base of this library's exceptions. It is thrown directly if TLS is misconfigured. */
+/** The base of this library's exceptions. It is thrown directly for a wrong port or TLS configuration. */
 public class SemserverException extends RuntimeException {
     private static final long serialVersionUID = 1L;
 
@@ -14,10 +15,16 @@ public class SemserverException extends RuntimeException {
         super(message, cause);
     }
 
-    /** Translates a failed command. The result is an UnavailableException if a retry can help. */
+    /** Returns whether a retry can help. */
+    boolean isTransient() {
+        return false;
+    }
+
+    /** Translates the failure of a command by the first known exception among its causes. */
     static SemserverException of(Throwable failure) {
         for (Throwable cause = failure; ; cause = cause.getCause()) {
-            String message = Objects.toString(cause.getMessage(), cause.toString());
+            String message =
+                    Objects.toString(cause.getMessage(), cause.getClass().getSimpleName());
             if (cause instanceof RedisCommandExecutionException && !message.startsWith("ERR max number of clients")) {
                 return switch (message.split(" ", 2)[0]) {
                     case "CLUSTERDOWN", "UNCERTAIN", "SHUTDOWN", "SUPERSEDED" ->
@@ -28,6 +35,8 @@ public class SemserverException extends RuntimeException {
                 };
             } else if (message.startsWith("DENIED ")) { // Lettuce reports it as a connection failure
                 return new ServerException(message, cause);
+            } else if (cause instanceof RedisProtocolException) {
+                return new SemserverException("this port does not use the Redis protocol; check the address", cause);
             } else if (cause instanceof NotSslRecordException) {
                 return new SemserverException("this port does not use TLS; connect with redis://", cause);
             } else if (cause instanceof GeneralSecurityException

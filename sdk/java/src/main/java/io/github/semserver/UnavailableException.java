@@ -7,4 +7,9 @@ public class UnavailableException extends SemserverException {
     UnavailableException(String message, Throwable cause) {
         super(message, cause);
     }
+
+    @Override
+    boolean isTransient() {
+        return true;
+    }
 }

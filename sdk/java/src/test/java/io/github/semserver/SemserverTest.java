@@ -20,7 +20,9 @@ import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executors;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.AfterAll;
 import org.junit.jupiter.api.BeforeAll;
 import org.junit.jupiter.api.BeforeEach;
@@ -28,6 +30,8 @@ import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestInfo;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.api.parallel.Execution;
+import org.junit.jupiter.api.parallel.ExecutionMode;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
@@ -36,14 +40,18 @@ import org.springframework.context.annotation.Configuration;
 @Timeout(60)
 class SemserverTest {
     private static Process server;
+    private static int port;
     private static String address;
     private static Semserver client;
+    private static Connector connector;
+    private static Server admin;
     private DistributedSemaphore mutex;
 
     @BeforeAll
     static void startServer(@TempDir Path data) throws Exception {
         try (var socket = new ServerSocket(0)) {
-            address = "127.0.0.1:" + socket.getLocalPort();
+            port = socket.getLocalPort();
+            address = "127.0.0.1:" + port;
         }
         String binary = System.getenv().getOrDefault("SEMSERVER_BIN", "../../bin/semserver");
         server = new ProcessBuilder(binary, "--listen=" + address, "--http=", "--data-dir=" + data, "--log-level=error")
@@ -53,6 +61,8 @@ class SemserverTest {
                 .addresses(address)
                 .retryTimeout(Duration.ofMinutes(1))
                 .build();
+        connector = new Connector(null);
+        admin = new Server(connector, Addresses.parseAll(address).get(0));
         client.semaphore("ready").capacity(1).acquire().close();
     }
 
@@ -60,6 +70,7 @@ class SemserverTest {
     static void stopServer() throws Exception {
         server.destroyForcibly().waitFor();
         client.close();
+        connector.close();
     }
 
     @BeforeEach
@@ -74,6 +85,8 @@ class SemserverTest {
         assertEquals(Optional.empty(), mutex.tryAcquire(Duration.ofMillis(20)));
         permit.close();
         permit.close();
+        assertThrows(PermitLostException.class, permit::check);
+        assertFalse(permit.isLost());
         assertEquals(Duration.ZERO, permit.remaining());
         assertTrue(mutex.tryAcquire().isPresent());
     }
@@ -158,10 +171,15 @@ class SemserverTest {
     }
 
     @Test
-    void everyAddressFormHasDefaultPort() {
-        for (String form : List.of("host", "redis://user:secret@host", "rediss://host")) {
-            try (var other = Semserver.create(form)) {
-                assertEquals("host:7360", other.servers.current.address);
+    void addressesHaveDefaultPortAndMayContainUnderscores() {
+        for (String host : List.of("host", "app_sem_1", "[::1]")) {
+            for (String prefix : List.of("", "redis://user:secret@", "rediss://")) {
+                var uris = Addresses.parseAll(prefix + host, prefix + host + ":1234");
+                assertEquals(
+                        List.of(host + ":7360", host + ":1234"),
+                        uris.stream()
+                                .map(uri -> uri.getHost() + ":" + uri.getPort())
+                                .toList());
             }
         }
     }
@@ -186,20 +204,101 @@ class SemserverTest {
 
     @Test
     void protectedModeDoesNotFailOpen() throws Exception {
-        try (var listener = new ServerSocket(0);
+        try (var listener = alwaysReply("-DENIED protected mode");
                 var other = Semserver.create("127.0.0.1:" + listener.getLocalPort())) {
-            Callable<Void> deny = () -> {
-                while (true) {
-                    try (var socket = listener.accept()) {
-                        socket.getOutputStream().write("-DENIED protected mode\r\n".getBytes(StandardCharsets.UTF_8));
-                        socket.shutdownOutput();
-                        socket.getInputStream().readAllBytes();
-                    }
-                }
-            };
-            new Thread(new FutureTask<>(deny)).start();
             var e = assertThrows(ServerException.class, other.semaphore("api").failOpen(true)::acquire);
             assertEquals("DENIED", e.code());
+        }
+    }
+
+    @Test
+    void httpPortDoesNotFailOpen() throws Exception {
+        try (var listener = alwaysReply("HTTP/1.1 400 Bad Request");
+                var other = Semserver.create("127.0.0.1:" + listener.getLocalPort())) {
+            var e = assertThrows(
+                    SemserverException.class, other.semaphore("api").failOpen(true)::acquire);
+            assertTrue(e.getMessage().contains("Redis protocol"), e.getMessage());
+        }
+    }
+
+    @Test
+    void oneRejectingServerDoesNotCutRetriesShort() throws Exception {
+        try (var rejecting = alwaysReply("-DENIED protected mode");
+                var starting = alwaysReply("-CLUSTERDOWN no leader");
+                var other = Semserver.builder()
+                        .addresses("127.0.0.1:" + rejecting.getLocalPort(), "127.0.0.1:" + starting.getLocalPort())
+                        .retryTimeout(Duration.ofSeconds(1))
+                        .build()) {
+            Deadline retryTimeout = Deadline.after(Duration.ofSeconds(1));
+            assertThrows(ServerException.class, other.semaphore("api").failOpen(true)::acquire);
+            assertTrue(retryTimeout.hasPassed());
+        }
+    }
+
+    @Test
+    @Execution(ExecutionMode.CONCURRENT)
+    void failedHealthCheckDropsIdleConnections() throws Exception {
+        try (var proxy = new Proxy(port);
+                var other = Semserver.create(proxy.address())) {
+            var semaphore = other.semaphore(createOnServer());
+            semaphore.acquire().close();
+            proxy.silence();
+            proxy.awaitNewConnections(1);
+            semaphore.acquire().close(); // on a silenced connection, this would hang
+        }
+    }
+
+    @Test
+    @Execution(ExecutionMode.CONCURRENT)
+    void slowRenewalCounts() throws Exception {
+        Duration lease = Duration.ofSeconds(3);
+        try (var proxy = new Proxy(port);
+                var other = Semserver.create(proxy.address());
+                Permit permit = other.semaphore(createOnServer()).lease(lease).acquire()) {
+            proxy.setRoundTrip(lease.dividedBy(5));
+            Thread.sleep(lease.toMillis());
+            assertFalse(permit.isLost());
+        }
+    }
+
+    @Test
+    @Execution(ExecutionMode.CONCURRENT)
+    void grantsThatExpireInTransitDoNotExtendWait() throws Exception {
+        Duration lease = Duration.ofMillis(200);
+        try (var proxy = new Proxy(port);
+                var other = Semserver.create(proxy.address())) {
+            proxy.setRoundTrip(lease);
+            assertEquals(
+                    Optional.empty(),
+                    other.semaphore(createOnServer()).lease(lease).tryAcquire(lease));
+        }
+    }
+
+    @Test
+    @Execution(ExecutionMode.CONCURRENT)
+    void massCancellationLeavesNothing() throws Exception {
+        int tasks = 200;
+        try (var proxy = new Proxy(port);
+                var other = Semserver.builder()
+                        .addresses(proxy.address())
+                        .maxConnections(4 * tasks)
+                        .build()) {
+            var semaphore = other.semaphore("many").capacity(tasks).lease(Duration.ofHours(1));
+            semaphore.acquire().close(); // learns --max-wait, so that the tasks queue on their first attempt
+            Permit all = client.semaphore("many").capacity(tasks).permits(tasks).acquire();
+            var executor = Executors.newCachedThreadPool();
+            for (int i = 0; i < tasks; i++) {
+                executor.submit(() -> {
+                    semaphore.acquire().close();
+                    return null;
+                });
+            }
+            proxy.awaitNewConnections(tasks);
+            proxy.setRoundTrip(Duration.ofSeconds(1));
+            executor.shutdownNow();
+            all.close(); // the grants cross the cancellations
+            assertTrue(executor.awaitTermination(1, TimeUnit.MINUTES));
+            client.semaphore("many").permits(tasks).acquire().close();
         }
     }
 
@@ -239,10 +338,22 @@ class SemserverTest {
         }
     }
 
+    private static ServerSocket alwaysReply(String line) throws IOException {
+        var listener = new ServerSocket(0);
+        Callable<Void> serve = () -> {
+            while (true) {
+                try (var socket = listener.accept()) {
+                    socket.getOutputStream().write((line + "\r\n").getBytes(StandardCharsets.UTF_8));
+                    socket.shutdownOutput();
+                    socket.getInputStream().readAllBytes();
+                }
+            }
+        };
+        new Thread(new FutureTask<>(serve)).start();
+        return listener;
+    }
+
     private static void revoke(Permit permit) {
-        client.servers
-                .current
-                .call(Command.RELEASE, permit.name(), permit.holder())
-                .join();
+        admin.call(Command.RELEASE, permit.name(), permit.holder()).join();
     }
 }
