@@ -66,3 +66,19 @@ func TestMisconfigurationNeverFailsOpen(t *testing.T) {
 		}
 	})
 }
+
+func TestExpiredCertificateNeverFailsOpen(t *testing.T) {
+	files := testutil.NewAuthority(t).IssueAs(t, t.TempDir(), testutil.Expired, "127.0.0.1")
+	config := servers{
+		modes: "one",
+		flags: []string{"--tls-cert", files.Certificate, "--tls-key", files.Key},
+		admin: client.Config{TLS: &tls.Config{InsecureSkipVerify: true}},
+	}
+	runAlone(t, config, func(f *fixture) {
+		t := f.client("addrs=rediss://"+f.addrs[0], "ca="+files.Authority).start("s", "capacity=1", "failopen=1")
+		t.await("ended", t.ended)
+		if t.result == "Unavailable" || !strings.Contains(t.message, "certificate") {
+			f.Errorf("got %s %s, want an error about the certificate", t.result, t.message)
+		}
+	})
+}
