@@ -6,10 +6,14 @@ import (
 	"crypto/sha256"
 	"crypto/tls"
 	"fmt"
+	"io"
+	"net"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testutil"
@@ -81,4 +85,34 @@ func TestExpiredCertificateNeverFailsOpen(t *testing.T) {
 			f.Errorf("got %s %s, want an error about the certificate", t.result, t.message)
 		}
 	})
+}
+
+// A real server denies only remote clients, so a listener sends its reply.
+func TestProtectedModeNeverFailsOpen(t *testing.T) {
+	runAlone(t, oneNode, func(f *fixture) {
+		listener, err := net.Listen("tcp", "127.0.0.1:0")
+		f.must(err)
+		var wg sync.WaitGroup
+		defer wg.Wait()
+		defer listener.Close()
+		wg.Go(func() {
+			for {
+				conn, err := listener.Accept()
+				if err != nil {
+					return
+				}
+				wg.Go(func() { deny(conn.(*net.TCPConn)) })
+			}
+		})
+		f.client("addrs="+listener.Addr().String()).start("s", "failopen=1").want("ServerError:DENIED")
+	})
+}
+
+// deny replies without waiting for a request. It then drains the connection, because a reset could discard the reply.
+func deny(conn *net.TCPConn) {
+	defer conn.Close()
+	_ = conn.SetDeadline(time.Now().Add(time.Second))
+	_, _ = io.WriteString(conn, "-DENIED protected mode\r\n")
+	_ = conn.CloseWrite()
+	_, _ = io.Copy(io.Discard, conn)
 }
