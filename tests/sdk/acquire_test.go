@@ -4,8 +4,11 @@ package sdk
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
+
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // This test runs first, while the drivers load their code.
@@ -102,10 +105,36 @@ func TestOptionsReachServer(t *testing.T) {
 
 func TestQueueFull(t *testing.T) {
 	run(t, oneNode, func(f *fixture) {
-		c := f.client("connections=4") // without maxwaiters, only one request would wait on the server
+		c := f.client()
 		tasks := []*task{c.hold("s", "capacity=1"), f.enqueue(c, "s", "maxwaiters=2"), f.enqueue(c, "s", "maxwaiters=2")}
 		c.start("s", "maxwaiters=2", "failopen=1").want("QueueFull")
 		for _, t := range tasks {
+			t.wantPermit().finish()
+		}
+	})
+}
+
+func TestQueueFullInProcess(t *testing.T) {
+	run(t, oneNode, func(f *fixture) {
+		f.setCapacity("s", 0)
+		c := f.client("connections=4") // one request waits on the server, and five in the process
+		burst := func() (tasks []*task) {
+			for range 10 {
+				tasks = append(tasks, c.start("s", "maxwaiters=5"))
+			}
+			return tasks
+		}
+		waiters := burst()
+		testutil.Until(f, "four requests are rejected", func() bool {
+			waiters = slices.DeleteFunc(waiters, func(t *task) bool { return happened(t.ended) && t.result == "QueueFull" })
+			return len(waiters) == 6
+		})
+
+		f.setCapacity("s", 10)
+		for _, t := range waiters {
+			t.wantPermit().finish()
+		}
+		for _, t := range burst() { // the limit does not apply while permits are free
 			t.wantPermit().finish()
 		}
 	})

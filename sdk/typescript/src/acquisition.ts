@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { type Command, isRetryable } from "./connection.js";
-import { NoPermitError } from "./errors.js";
+import { NoPermitError, QueueFullError } from "./errors.js";
 import { type Failover, unavailable } from "./failover.js";
 import type { Limiter } from "./limiter.js";
 import { type AcquireOptions, acquireArguments } from "./options.js";
@@ -60,13 +60,19 @@ export class Acquisition {
     const { group = "", priorityMs = 0, maxWaiters, waitMs } = this.options;
     await Promise.race([this.#stopped, this.failover.ready()]); // during an outage, fail before queuing
     if (waitMs === 0) return this.#retry();
-    if (maxWaiters) return this.#retry(pool); // the server must see every request to count it
-    using ticket = queues.join(JSON.stringify([this.name, group, priorityMs]));
+    const queue = JSON.stringify([this.name, group, priorityMs]);
+    if (maxWaiters && queues.waiting(queue) >= maxWaiters) {
+      // Try once, because a burst can fill the local queue of a semaphore that has free permits.
+      return this.#retry().catch((error) => {
+        throw error instanceof NoPermitError ? new QueueFullError(`too many waiters for "${this.name}"`) : error;
+      });
+    }
+    using ticket = queues.join(queue);
     await raceFor(this.#waitLeftMs, [this.#stopped, ticket.turn]);
     return await this.#retry(ticket.isAdmitted() ? pool : undefined);
   }
 
-  /** Waits on the server while it has a connection from `pool`, and polls otherwise. */
+  /** Polls until it has a connection from `pool`, and then waits on the server. Without a pool, it tries once. */
   async #retry(pool?: Limiter): Promise<Grant> {
     using ticket = pool?.join();
     let failures = 0;

@@ -4,6 +4,10 @@ export class Limiter {
 
   constructor(readonly limit: number) {}
 
+  waiting(key: string): number {
+    return this.#queues.get(key)?.waiting.size ?? 0;
+  }
+
   /** Returns a ticket whose `turn` resolves when it is admitted. Disposing of the ticket leaves the queue. */
   join(key = "") {
     const queue = this.#queues.get(key) ?? { size: 0, waiting: new Set() };

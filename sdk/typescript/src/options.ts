@@ -26,7 +26,7 @@ export interface AcquireOptions {
   group?: string;
   /** Queues the request as if it had arrived this much earlier. */
   priorityMs?: number;
-  /** Throws `QueueFullError` if this many requests of the group are already waiting. */
+  /** Throws `QueueFullError` if this many requests of the group already wait on the server, or in this process. */
   maxWaiters?: number;
   /** Appears in the listings of holders and waiters. */
   label?: string;
