@@ -31,16 +31,18 @@ final class Acquisition {
     private final Lifecycle lifecycle;
     private final WaitLimiter.Ticket ticket;
     private final Request request;
+    private final Duration timeout;
     private final Deadline deadline;
     private CompletableFuture<List<Object>> lastReply = CompletableFuture.completedFuture(List.of());
     private int unresolved; // attempts that may have left a waiter or a grant on the server
 
-    Acquisition(Failover failover, Lifecycle lifecycle, WaitLimiter limiter, Request request, Deadline deadline) {
+    Acquisition(Failover failover, Lifecycle lifecycle, WaitLimiter limiter, Request request, Duration timeout) {
         this.failover = failover;
         this.lifecycle = lifecycle;
         this.ticket = limiter.newTicket(request.queueId());
         this.request = request;
-        this.deadline = deadline;
+        this.timeout = timeout;
+        this.deadline = Deadline.after(timeout);
     }
 
     Permit run() throws InterruptedException {
@@ -64,9 +66,7 @@ final class Acquisition {
     private Permit acquire() throws InterruptedException {
         failover.awaitAvailable();
         if (!deadline.hasPassed()) {
-            if (!request.hasMaxWaiters()) { // the server cannot count a request that waits here
-                ticket.awaitTurn(deadline.remaining());
-            }
+            ticket.awaitTurn(deadline.remaining(), request.maxWaiters());
             ticket.awaitConnection(Duration.ZERO);
         }
         while (true) {
@@ -100,11 +100,15 @@ final class Acquisition {
             return accept(server, grant.get());
         }
         unresolved--;
+        if (ticket.foundQueueFull()) {
+            throw new QueueFullException(
+                    "semaphore \"" + request.name() + "\" has too many waiters in this process", null);
+        }
         if (!earliestTimeout.hasPassed()) {
             throw noPermit("the wait was canceled");
         }
         if (wait.equals(remaining)) {
-            throw noPermit("the wait timed out");
+            throw noPermit("timed out after " + timeout.toMillis() + " ms");
         }
         return Optional.empty();
     }

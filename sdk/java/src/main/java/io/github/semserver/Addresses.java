@@ -12,17 +12,22 @@ final class Addresses {
     private static final int DEFAULT_PORT = 7360;
     // java.net.URI finds no host in a name with an underscore, which is common with Docker Compose.
     private static final Pattern AUTHORITY = Pattern.compile("(.*@)?(?<host>[\\w.-]+|\\[.+])(:(?<port>\\d+))?");
-    private static final String INVALID = "invalid address (examples: host:7360, rediss://user:password@host)";
+    private static final String INVALID =
+            "invalid address (examples: host:7360, rediss://user:password@host); percent-encode the password";
 
     private Addresses() {}
 
     static List<RedisURI> fromEnvironment() {
         String list = System.getenv().getOrDefault("SEMSERVER_ADDR", "");
-        return list.isBlank() ? parseAll("127.0.0.1") : parseAll(list.split(",", -1));
+        return parseAll(list.isBlank() ? "127.0.0.1" : list);
     }
 
     static List<RedisURI> parseAll(String... addresses) {
-        return Arrays.stream(addresses).map(String::strip).map(Addresses::parse).toList();
+        return Arrays.stream(addresses)
+                .flatMap(list -> Arrays.stream(list.split(",", -1)))
+                .map(String::strip)
+                .map(Addresses::parse)
+                .toList();
     }
 
     private static RedisURI parse(String address) {

@@ -46,7 +46,7 @@ public final class DistributedSemaphore {
                 Durations.requireAtLeast(Duration.ZERO, priority, "priority").toMillis());
     }
 
-    /** Rejects a request with {@link QueueFullException} if its group already has this many waiters. */
+    /** Rejects a request if this many of its group already wait on the server, or in this process. */
     public DistributedSemaphore maxWaiters(int maxWaiters) {
         return with(Request.Option.MAXWAITERS, maxWaiters);
     }

@@ -58,7 +58,7 @@ public final class Permit implements AutoCloseable {
         return grant.slot();
     }
 
-    /** Returns false for the placeholder of {@link DistributedSemaphore#failOpen}, which is never lost. */
+    /** Returns false for the placeholder of {@link DistributedSemaphore#failOpen}, whose lease lasts for decades. */
     public boolean isGranted() {
         return grant.token() != 0;
     }
@@ -198,7 +198,7 @@ public final class Permit implements AutoCloseable {
 
     private void loseIfExpired() {
         if (!released && lease.expiry().hasPassed()) {
-            lose("its lease expired");
+            lose("its lease expired" + (renewalFailure == null ? "" : ": " + renewalFailure.getMessage()));
         }
     }
 

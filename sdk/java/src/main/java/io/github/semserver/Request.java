@@ -5,6 +5,7 @@ import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Objects;
 
 /** A semaphore's name and the options of SEM.ACQUIRE. */
 record Request(String name, Map<Option, String> options) {
@@ -23,7 +24,7 @@ record Request(String name, Map<Option, String> options) {
 
     Request with(Option option, Object value) {
         var copy = new HashMap<>(options);
-        copy.put(option, value.toString());
+        copy.put(option, Objects.requireNonNull(value, option.name()).toString());
         return new Request(name, copy);
     }
 
@@ -31,8 +32,8 @@ record Request(String name, Map<Option, String> options) {
         return new QueueId(name, options.getOrDefault(Option.GROUP, ""), options.getOrDefault(Option.PRIORITY, "0"));
     }
 
-    boolean hasMaxWaiters() {
-        return !options.getOrDefault(Option.MAXWAITERS, "0").equals("0");
+    int maxWaiters() {
+        return Integer.parseInt(options.getOrDefault(Option.MAXWAITERS, "0"));
     }
 
     Object[] arguments(String holder, Duration wait) {

@@ -72,7 +72,7 @@ public final class Semserver implements AutoCloseable {
     }
 
     Permit acquire(Request request, Duration wait, boolean failOpen) throws InterruptedException {
-        var acquisition = new Acquisition(failover, lifecycle, limiter, request, Deadline.after(wait));
+        var acquisition = new Acquisition(failover, lifecycle, limiter, request, wait);
         try {
             Permit permit = acquisition.run();
             outageLogged.set(false);
@@ -99,7 +99,8 @@ public final class Semserver implements AutoCloseable {
 
         /**
          * Sets the servers, as {@code host[:port]} or {@code redis[s]://user:password@host[:port]}.
-         * The default is the comma-separated {@code SEMSERVER_ADDR}, or else 127.0.0.1. The default port is 7360.
+         * The default port is 7360, and each argument can be a comma-separated list.
+         * Without addresses, the client uses {@code SEMSERVER_ADDR}, or else 127.0.0.1.
          */
         public Builder addresses(String... addresses) {
             this.uris = Addresses.parseAll(addresses);

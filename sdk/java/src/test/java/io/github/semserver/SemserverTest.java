@@ -174,7 +174,7 @@ class SemserverTest {
     void addressesHaveDefaultPortAndMayContainUnderscores() {
         for (String host : List.of("host", "app_sem_1", "[::1]")) {
             for (String prefix : List.of("", "redis://user:secret@", "rediss://")) {
-                var uris = Addresses.parseAll(prefix + host, prefix + host + ":1234");
+                var uris = Addresses.parseAll(prefix + host + ", " + prefix + host + ":1234");
                 assertEquals(
                         List.of(host + ":7360", host + ":1234"),
                         uris.stream()
