@@ -46,7 +46,16 @@ def test_keyboard_interrupt_leaves_the_queue_before_exit(script, client, sem):
 
 
 def test_exit_finishes_a_release(script, sem):
-    with script("semserver.Client().acquire(NAME).release(wait=False)") as process:
+    code = """
+        async def main():
+            async with semserver.permit(NAME):
+                asyncio.current_task().cancel()  # interrupts the wait for the release
+        try:
+            asyncio.run(main())
+        except asyncio.CancelledError:
+            pass
+    """
+    with script(code) as process:
         process.wait(30)
     assert sem.state() == (0, 0)
 

@@ -1,19 +1,20 @@
+import asyncio
+import math
 import pickle
 import queue
-import time
 import traceback
 
 import pytest
 
-from semserver import Client, PermitLostError, ServerError
+from semserver import Client, NoPermitError, PermitLostError, SemserverError, ServerError
+from semserver._server import Server
 
 
 def test_callback_can_call_the_library(client, sem):
     permit, errors = client.acquire(sem.name, lease=1.5), queue.Queue()
     permit.on_lost(lambda error: (permit.release(), errors.put(error)))
-    assert not permit.wait_lost(0)
+    assert not permit.lost
     sem.send("SEM.RELEASE", permit.holder)
-    assert permit.wait_lost(30)
     assert isinstance(errors.get(timeout=30), PermitLostError)
     assert "lost=True" in repr(permit)
 
@@ -22,7 +23,7 @@ def test_early_release_is_not_a_loss(client, sem):
     with client.permit(sem.name) as permit:
         permit.release()
         assert sem.state() == (0, 0)
-    assert not permit.wait_lost()
+    assert not permit.lost
     with pytest.raises(PermitLostError, match="was released"):
         permit.check()
 
@@ -38,13 +39,17 @@ def test_fail_open_warns_once_and_is_never_lost(caplog):
     with Client("127.0.0.1:1", retry_timeout=0) as client:
         for _ in range(2):
             with client.permit("api", fail_open=True) as permit:
-                start = time.monotonic()
-                assert not permit.granted and not permit.wait_lost(0.06)
-                assert time.monotonic() - start > 0.05
+                assert (permit.granted, permit.token, permit.remaining) == (False, 0, math.inf)
+                permit.check()
+            with pytest.raises(PermitLostError, match="was released"):
+                permit.check()
     assert len(caplog.records) == 1
 
 
-@pytest.mark.parametrize("options", [{"wait": -1}, {"wait": float("nan")}, {"lease": 0.1}, {"timeout": None}])
+@pytest.mark.parametrize(
+    "options",
+    [{"wait": -1}, {"wait": float("nan")}, {"lease": 0.1}, {"timeout": None}, {"wait": "5"}, {"fail_open": "no"}],
+)
 def test_bad_option_is_named(client, options):
     with pytest.raises((TypeError, ValueError), match=next(iter(options))):
         client.acquire("api", **options)
@@ -67,3 +72,36 @@ def test_error_code_survives_pickling(client, sem, permits, code):
     with pytest.raises(ServerError) as caught:
         client.acquire(sem.name, permits=permits)
     assert pickle.loads(pickle.dumps(caught.value)).code == code
+
+
+@pytest.mark.parametrize("wait", [0, 0.3])
+def test_grants_that_arrive_expired_do_not_extend_the_wait(client, sem, monkeypatch, wait):
+    call, attempts = Server.call, []
+
+    async def delay_grants(server, command, *args, **kwargs):
+        reply = await call(server, command, *args, **kwargs)
+        if command == "SEM.ACQUIRE":
+            attempts.append(reply)
+            assert len(attempts) <= 2
+            await asyncio.sleep(0.25)
+        return reply
+
+    monkeypatch.setattr(Server, "call", delay_grants)
+    with pytest.raises(NoPermitError):
+        client.acquire(sem.name, lease=0.2, wait=wait)
+
+
+def test_closed_client_does_not_fail_open(client, sem):
+    client.close()
+    with pytest.raises(SemserverError, match="closed"):
+        client.acquire(sem.name, fail_open=True)
+
+
+def test_host_and_port_are_not_ignored():
+    with pytest.raises(TypeError, match="address"):
+        Client(host="sem-1", port=7360)
+
+
+def test_unknown_semaphore_is_named(client):
+    with pytest.raises(ServerError, match="'typo'; pass capacity"):
+        client.acquire("typo")

@@ -23,7 +23,9 @@ output = threading.Lock()
 def parse(key, value):
     if key in ("retry", "wait", "lease", "priority", "for"):
         return int(value) / 1000
-    return int(value) if key in ("capacity", "connections", "permits", "maxwaiters", "failopen") else value
+    if key == "failopen":
+        return True
+    return int(value) if key in ("capacity", "connections", "permits", "maxwaiters") else value
 
 
 class Task:

@@ -1,8 +1,8 @@
 """Distributed semaphores for threads and asyncio. All times are in seconds."""
 
-from ._client import Client, PermitContext, permit
+from ._client import Client, permit
 from ._errors import NoPermitError, PermitLostError, QueueFullError, SemserverError, ServerError, UnavailableError
-from ._permit import Permit
+from ._permit import Permit, PermitContext
 from ._request import AcquireOptions
 
 __all__ = [

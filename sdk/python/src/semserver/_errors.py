@@ -9,7 +9,7 @@ class SemserverError(Exception):
 
 
 class NoPermitError(SemserverError):
-    """The wait ran out, or an operator canceled it."""
+    """The wait timed out, or an operator canceled it."""
 
 
 class QueueFullError(NoPermitError):
@@ -33,18 +33,17 @@ class ServerError(SemserverError):
         return str(self).partition(" ")[0]
 
 
-def translate(error: exceptions.RedisError, address: str) -> SemserverError:
+def translate(error: Exception, address: str) -> SemserverError:
     """Restore the code that redis-py strips. Every failure that is worth a retry becomes an UnavailableError."""
-    text = f"{error} (server {address})"
+    text = f"{str(error) or 'no reply'} (server {address})"
     if isinstance(error, exceptions.AuthenticationError):
-        return ServerError(f"{'WRONGPASS' if 'invalid' in str(error) else 'NOAUTH'} {text}")
+        return ServerError(f"WRONGPASS {text}" if "invalid" in str(error) else f"NOAUTH {address} requires a password")
     if isinstance(error, exceptions.NoPermissionError):
         return ServerError(f"NOPERM {text}")
     if type(error.__context__) in (ssl.SSLError, ssl.SSLCertVerificationError):  # other subclasses are disconnects
         return ServerError(f"TLS handshake with {address} failed: {error.__context__}")
-    if isinstance(error, exceptions.ConnectionError | exceptions.TimeoutError | exceptions.ClusterDownError):
-        return UnavailableError(text)
-    if re.match("CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED", text):
+    transient = (TimeoutError, exceptions.ConnectionError, exceptions.TimeoutError, exceptions.ClusterDownError)
+    if isinstance(error, transient) or re.match("CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED", text):
         return UnavailableError(text)
     if text.startswith("QUEUEFULL"):
         return QueueFullError(text)

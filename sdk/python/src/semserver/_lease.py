@@ -1,9 +1,6 @@
 import math
 import sys
 import time
-from dataclasses import dataclass
-
-MIN_LEASE = 0.2
 
 
 def now() -> float:
@@ -13,22 +10,19 @@ def now() -> float:
     return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
 
 
-@dataclass(frozen=True)
+def minus_margin(seconds: float) -> float:
+    """Shorten a time that the server measures, by 1% for clock drift and 50 ms to react."""
+    return seconds * 0.99 - 0.05
+
+
 class Lease:
-    """The client's conservative view of a lease."""
+    """A lease that counts from before its request was sent, so it ends earlier here than on the server."""
 
-    start: float  # read before the request was sent, so never later than on the server
-    millis: int  # as in the reply: 0 if the permit is not held, -1 if it never expires
-
-    @property
-    def length(self) -> float:
-        return math.inf if self.millis < 0 else self.millis / 1000
+    def __init__(self, sent: float, millis: float) -> None:
+        self.length = math.inf if millis < 0 else millis / 1000
+        self.renew_at = sent + self.length / 3
+        self.expires_at = sent + minus_margin(self.length)
 
     @property
     def remaining(self) -> float:
-        """The time left, less 1% for clock drift and 50 ms for the work to react."""
-        return max(self.start + self.length * 0.99 - 0.05 - now(), 0)
-
-    @property
-    def attempt_timeout(self) -> float:
-        return min(max(self.length / 6, 0.05), 6)
+        return max(self.expires_at - now(), 0)

@@ -2,44 +2,34 @@
 
 import asyncio
 import atexit
+import functools
 import os
 import socket
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from concurrent import futures
-from typing import Any, Generic, TypeVar
+from typing import Any, TypeVar
 
 T = TypeVar("T")
 CLEANUP_TIMEOUT = 5
 
 
-class PerProcess(Generic[T]):
-    """A lazy value that a forked child creates anew. It keeps the parent's, whose finalizers must not run."""
+def per_process(create: Callable[[], T]) -> Callable[[], T]:
+    """Cache a value for each process. A forked child also keeps the parent's, whose finalizers must not run."""
+    value_of = functools.cache(lambda pid: create())
+    locks: dict[int, threading.RLock] = {}  # a child can inherit a lock that is held
 
-    def __init__(self, create: Callable[[], T]) -> None:
-        self._create = create
-        self._locks: dict[int, threading.Lock] = {}
-        self._values: dict[int, T] = {}
+    def get() -> T:
+        with locks.setdefault(os.getpid(), threading.RLock()):  # reentrant for signal handlers
+            return value_of(os.getpid())
 
-    def get(self) -> T:
-        pid = os.getpid()
-        with self._locks.setdefault(pid, threading.Lock()):
-            if pid not in self._values:
-                self._values[pid] = self._create()
-            return self._values[pid]
+    return get
 
 
 class BackgroundLoop(asyncio.SelectorEventLoop):
     def __init__(self) -> None:
         super().__init__()
-        self.pid = os.getpid()
-        self.cleanups: set[futures.Future[None]] = set()
         threading.Thread(target=self.run_forever, name="semserver", daemon=True).start()
-        atexit.register(self._finish_cleanups)
-
-    def _finish_cleanups(self) -> None:
-        if os.getpid() == self.pid:
-            futures.wait(self.cleanups.copy(), CLEANUP_TIMEOUT)
 
     async def getaddrinfo(self, *args: Any, **kwargs: Any) -> Any:
         try:
@@ -48,4 +38,15 @@ class BackgroundLoop(asyncio.SelectorEventLoop):
             return socket.getaddrinfo(*args, **kwargs)
 
 
-background = PerProcess(BackgroundLoop)
+background_loop = per_process(BackgroundLoop)
+_cleanups = per_process(set[futures.Future[None]])
+atexit.register(lambda: futures.wait(_cleanups().copy(), CLEANUP_TIMEOUT))
+
+
+def submit(coroutine: Coroutine[Any, Any, T]) -> futures.Future[T]:
+    return asyncio.run_coroutine_threadsafe(coroutine, background_loop())
+
+
+def finish_before_exit(cleanup: futures.Future[None]) -> None:
+    _cleanups().add(cleanup)
+    cleanup.add_done_callback(_cleanups().discard)

@@ -1,21 +1,19 @@
-"""The commands of one holder: acquire, renew, cancel and release."""
-
 import asyncio
 import math
-import os
-import random
 import re
-import secrets
-import socket
-from contextlib import ExitStack, nullcontext, suppress
-from typing import Any, TypedDict
+from collections.abc import Mapping
+from contextlib import ExitStack, suppress
+from typing import Any, TypedDict, get_type_hints
 
 from ._errors import NoPermitError, QueueFullError, SemserverError, ServerError, UnavailableError
-from ._lease import MIN_LEASE, Lease, now
-from ._servers import COMMAND_TIMEOUT, Server, Servers
+from ._lease import Lease, minus_margin, now
+from ._server import Server
+from ._session import RETRY_DELAY, Session, backoff
 
-REPLY_TIMEOUT = 6
+REPLY_TIMEOUT = 6  # in addition to the wait
 CANCEL_TIMEOUT = 3
+POLL_INTERVAL = 1  # for a request that has no connection to wait on
+RESOLUTION = 0.001  # of times on the server
 
 
 class AcquireOptions(TypedDict, total=False):
@@ -29,124 +27,114 @@ class AcquireOptions(TypedDict, total=False):
     priority: float | None  # queues the request as if it had arrived this much earlier
     max_waiters: int | None  # raises QueueFullError if this many are already waiting
     label: str | None  # appears in listings
-    fail_open: bool  # runs without a permit instead of raising UnavailableError
+    fail_open: bool | None  # runs without a permit instead of raising UnavailableError
+
+
+OPTION_TYPES = get_type_hints(AcquireOptions)
+SECONDS = {"wait": (0, math.inf), "priority": (0, 24 * 3600), "lease": (0.2, math.inf)}  # the valid ranges
+
+
+def encode(options: Mapping[str, Any]) -> list[str | int]:
+    """Validate the options, and return the arguments that all attempts share."""
+    args: list[str | int] = []
+    for key, value in options.items():
+        if key not in OPTION_TYPES:
+            raise TypeError(f"unknown option {key!r} (options: {', '.join(OPTION_TYPES)})")
+        if value is None:
+            continue
+        if key in SECONDS:
+            low, high = SECONDS[key]
+            if isinstance(value, bool) or not (isinstance(value, int | float) and low <= value <= high):
+                raise ValueError(f"{key} must be a number of seconds from {low} to {high}, not {value!r}")
+        elif not isinstance(value, OPTION_TYPES[key]):
+            raise TypeError(f"{key} must be {OPTION_TYPES[key]}, not {value!r}")
+        if key not in ("wait", "fail_open"):
+            args += [key.replace("_", "").upper(), round(value * 1000) if key in SECONDS else value]
+    return args
 
 
 class Request:
-    def __init__(self, servers: Servers, name: str, options: AcquireOptions) -> None:
-        self.servers, self.name, self.options = servers, name, options
-        self.holder = f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(8)}"
-        self.token, self.slot = 0, -1
-        self._args: list[str | int] = [name, "HOLDER", self.holder]
-        self._deadline = math.inf
-        self._unresolved = 0  # attempts that may have left a waiter or a grant on the server
-        for key, value in dict[str, Any](options).items():
-            if key not in AcquireOptions.__annotations__:
-                raise TypeError(f"unexpected keyword argument {key!r}")
-            if value is None or key == "fail_open":
-                continue
-            if (least := {"wait": 0, "priority": 0, "lease": MIN_LEASE}.get(key)) is not None and not value >= least:
-                raise ValueError(f"{key} must be at least {least} seconds, not {value}")
-            if key == "wait":
-                self._deadline = now() + value
-            else:
-                self._args += [key.replace("_", "").upper(), value if least is None else round(value * 1000)]
+    """The attempts to acquire a permit. They share a holder ID, which makes them idempotent."""
 
-    async def acquire(self) -> Lease:
-        """Retry with the same holder until there is a grant with a fresh lease."""
-        servers, options = self.servers, self.options
-        await servers.healthy(recheck=True)
-        with ExitStack() as slots:
-            if not options.get("max_waiters"):  # otherwise the server has to count this waiter
-                await self._take(slots, servers.queue(self.name, options.get("group"), options.get("priority")))
-            can_wait, retried = await self._take(slots, servers.waiting, timeout=0), False
+    def __init__(self, session: Session, name: str, holder: str, options: AcquireOptions) -> None:
+        self._session, self._name, self._holder, self._options = session, name, holder, options
+        self._args = [name, "HOLDER", holder, *encode(options)]
+        self._needs_cleanup = False  # whether the server may have a waiter or a grant
+
+    async def acquire(self) -> tuple[int, int, Lease]:
+        """Return the token, the slot and a fresh lease. After any exception, call `withdraw`."""
+        session, options = self._session, self._options
+        wait = options.get("wait")
+        deadline = math.inf if wait is None else now() + wait
+        await session.start_request()
+        queue = session.queue_limit(self._name, options.get("group"), options.get("priority"))
+        refusal = NoPermitError(f"no permit of {self._name!r} was free within {wait} s")
+        if wait != 0 and queue.waiting >= (options.get("max_waiters") or math.inf):  # try once, without waiting
+            deadline, refusal = now(), QueueFullError(f"too many requests wait for {self._name!r} in this process")
+        with ExitStack() as held:
+            if now() < deadline:
+                await queue.enter(held, deadline - now())
+            can_wait, failures = await session.wait_limit.enter(held, timeout=0), 0
             while True:
-                async with nullcontext() if can_wait else servers.trying:
-                    server = await servers.healthy()
-                    try:
-                        if lease := await self._attempt(server, can_wait):
-                            return lease
-                    except UnavailableError:
-                        servers.failed(server)
-                        if retried and now() > self._deadline + servers.retry_timeout:
-                            raise
-                        retried = True
-                        await asyncio.sleep(random.uniform(0.02, 0.1))
-                can_wait = can_wait or await self._take(slots, servers.waiting, timeout=1)
+                server = await session.healthy_server()
+                try:
+                    if grant := await self._attempt(server, max(deadline - now(), 0) if can_wait else 0):
+                        return grant
+                    if now() >= deadline - RESOLUTION:
+                        raise refusal
+                except UnavailableError:
+                    session.check_soon()
+                    self._needs_cleanup = True
+                    failures += 1
+                    if failures > 1 and now() > deadline + session.retry_timeout:
+                        raise
+                    await asyncio.sleep(backoff(failures))
+                can_wait = can_wait or await session.wait_limit.enter(held, min(deadline - now(), POLL_INTERVAL))
 
-    async def _take(self, slots: ExitStack, limit: asyncio.Semaphore, timeout: float = math.inf) -> bool:
-        """Wait in this process for a slot. Return False if the timeout or the request's wait ends first."""
-        if (left := self._deadline - now()) > 0:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(min(timeout, left)):
-                    await limit.acquire()
-                    slots.callback(limit.release)
-                    return True
-        return False
+    async def withdraw(self) -> None:
+        """Leave the queue, and release a grant that never reached the caller."""
+        if self._needs_cleanup:
+            for command in ("SEM.CANCEL", "SEM.RELEASE"):
+                with suppress(SemserverError):  # waits and leases expire
+                    await self._session.call(command, self._name, self._holder)
 
-    async def _attempt(self, server: Server, can_wait: bool) -> Lease | None:
-        """Send one SEM.ACQUIRE. Return None if it has to be sent again."""
-        sent = now()
-        wanted = max(self._deadline - sent, 0)
-        wait = min(wanted, server.max_wait) if can_wait else 0
-        self._unresolved += 1
+    async def _attempt(self, server: Server, wait: float) -> tuple[int, int, Lease] | None:
+        """Send one SEM.ACQUIRE, and return its grant if there is one that has not expired."""
+        sent, wait = now(), min(wait, server.max_wait)
         try:
-            grant = await self._send(server, wait)
-        except (QueueFullError, ServerError) as error:
-            self._unresolved -= 1
+            reply = await self._send(server, wait)
+        except ServerError as error:
+            if error.code == "NOSEM":
+                raise ServerError(f"NOSEM no such semaphore {self._name!r}; pass capacity to create it") from None
             limit = re.match(r"ERR WAIT .*?(\d+)\D*--max-wait", str(error))
             if not limit or not 0 < int(limit[1]) / 1000 < wait:
                 raise
             server.max_wait = int(limit[1]) / 1000
+            return await self._attempt(server, wait)
+        if reply is None:
+            if now() - sent < minus_margin(wait):
+                raise NoPermitError(f"the wait for {self._name!r} was canceled on the server")
             return None
-        if grant is None:
-            self._unresolved -= 1
-            if now() - sent < wait * 0.99 - 0.05:
-                raise NoPermitError(f"the wait for {self.name!r} was canceled on the server")
-            if wait == wanted:
-                raise NoPermitError(f"no permit of {self.name!r} was free within {self.options['wait']} s")
-            return None
-        _, token, slot, millis, replayed = grant[:5]
-        lease = Lease(sent, millis)
-        if replayed or now() - sent > lease.length / 10:
-            lease = await self.renew(server, token, REPLY_TIMEOUT)
-            if not lease.length:
-                return None
-        self.token, self.slot = token, slot
-        return lease
+        self._needs_cleanup = True
+        _, token, slot, millis, replayed = reply[:5]
+        if replayed or now() - sent > Lease(sent, millis).length / 10:  # much of the lease may be gone
+            sent = now()
+            millis = await server.call("SEM.RENEW", self._name, self._holder, "TOKEN", token, timeout=REPLY_TIMEOUT)
+        return (token, slot, Lease(sent, millis)) if millis else None
 
     async def _send(self, server: Server, wait: float) -> Any:
+        """If canceled, end the wait and read the reply, so that `withdraw` cannot overtake the request."""
         args = [*self._args, "WAIT", round(wait * 1000)] if wait else self._args
-        reply = asyncio.create_task(server.call("SEM.ACQUIRE", *args, timeout=wait + REPLY_TIMEOUT))
+        reply = asyncio.create_task(server.call("SEM.ACQUIRE", *args, timeout=wait + REPLY_TIMEOUT, blocking=wait > 0))
         try:
             await asyncio.wait([reply])
         except asyncio.CancelledError:
-            give_up = now() + CANCEL_TIMEOUT
-            while not reply.done() and now() < give_up:  # SEM.CANCEL can overtake the SEM.ACQUIRE
+            self._needs_cleanup = True
+            asyncio.get_running_loop().call_later(CANCEL_TIMEOUT, reply.cancel)
+            while not reply.done():  # SEM.CANCEL has no effect if it arrives first
                 with suppress(SemserverError):
-                    await server.call("SEM.CANCEL", self.name, self.holder)
-                await asyncio.wait([reply], timeout=0.05)
-            reply.cancel()
+                    await server.call("SEM.CANCEL", self._name, self._holder)
+                await asyncio.wait([reply], timeout=RETRY_DELAY)
             await asyncio.gather(reply, return_exceptions=True)
             raise
         return reply.result()
-
-    async def renew(self, server: Server, token: int, timeout: float) -> Lease:
-        sent = now()
-        return Lease(sent, await server.call("SEM.RENEW", self.name, self.holder, "TOKEN", token, timeout=timeout))
-
-    async def release(self, lease: Lease) -> bool:
-        """Release the grant, or anything that a failed acquire left behind. Return False if the grant was gone."""
-        retry_for = self.servers.retry_timeout
-        with suppress(SemserverError):  # the lease will expire
-            if self.token:
-                args = (self.name, self.holder, "TOKEN", self.token)
-                retry_for = min(max(lease.remaining, 1), retry_for)
-                timeout = min(lease.attempt_timeout, COMMAND_TIMEOUT)
-                return bool(await self.servers.call("SEM.RELEASE", *args, retry_for=retry_for, timeout=timeout) != 0)
-            if self._unresolved:
-                with suppress(ServerError):  # an ACL may allow SEM.RELEASE but not SEM.CANCEL
-                    await self.servers.call("SEM.CANCEL", self.name, self.holder, retry_for=retry_for)
-                await self.servers.call("SEM.RELEASE", self.name, self.holder, retry_for=retry_for)
-        self._unresolved = 0
-        return True

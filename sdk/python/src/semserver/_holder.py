@@ -1,0 +1,150 @@
+import asyncio
+import math
+import os
+import secrets
+import socket
+import threading
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, InvalidStateError
+from contextlib import contextmanager, suppress
+from typing import Self
+
+from ._errors import PermitLostError, SemserverError, UnavailableError
+from ._lease import Lease, now
+from ._loop import background_loop, finish_before_exit
+from ._request import AcquireOptions, Request
+from ._server import COMMAND_TIMEOUT
+from ._session import Session
+
+MAX_SLEEP = 1  # timers stop while the machine is suspended, so renewals poll the clock
+NOTHING_TO_RELEASE: Future[None] = Future()
+NOTHING_TO_RELEASE.set_result(None)
+
+
+class Holder:
+    """One holder ID, from its request to its release.
+
+    Any thread can call the public methods. The work runs on the background loop, where callers cannot interrupt it.
+    """
+
+    def __init__(self, session: Session, name: str, options: AcquireOptions) -> None:
+        self.name, self.id = name, f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(8)}"
+        self.token, self.slot, self.lease = 0, -1, Lease(now(), math.inf)
+        self.granted = self.released = False
+        self._session, self._pid = session, os.getpid()
+        self._request = Request(session, name, self.id, options)
+        self._fail_open = options.get("fail_open")
+        self._expiry_reason = "its lease expired"
+        self._used = threading.Lock()  # an atomic flag, never released
+        self._stop = asyncio.Event()  # set by a release, a failed request, or closing the client
+        self._loss: Future[str] = Future()
+        self._acquired: Future[None] = Future()
+        self._finished: Future[None] = Future()
+        self._acquired.set_running_or_notify_cancel()  # a task that awaits a running future cannot cancel it
+        self._finished.set_running_or_notify_cancel()
+
+    def acquire(self) -> Self:
+        with self._acquiring():
+            self._acquired.result()
+        return self
+
+    async def aacquire(self) -> Self:
+        with self._acquiring():
+            await asyncio.wrap_future(self._acquired)
+        return self
+
+    @contextmanager
+    def _acquiring(self) -> Iterator[None]:
+        """Start the request, and undo it if the caller's wait fails or is interrupted."""
+        if not self._used.acquire(blocking=False) or self._pid != os.getpid():
+            raise RuntimeError("call permit() again for each block")
+        try:
+            background_loop().call_soon_threadsafe(self._session.spawn, self._run(), self._stop)
+            yield
+            self.raise_if_lost()
+        except BaseException:
+            self.release()
+            raise
+
+    def release(self) -> Future[None]:
+        """Start to release the grant, or to withdraw the request. The future only waits for a release."""
+        if self._pid != os.getpid():  # the permit belongs to the parent process
+            return NOTHING_TO_RELEASE
+        self.detect_loss()
+        self.released = True
+        background_loop().call_soon_threadsafe(self._stop.set)
+        finish_before_exit(self._finished)
+        return self._finished if self.granted else NOTHING_TO_RELEASE
+
+    def detect_loss(self) -> bool:
+        """Compare the lease with the clock, and return whether the permit is lost."""
+        if self.lease.remaining == 0 and not self.released:
+            self._lose(self._expiry_reason)
+        return self._loss.done()
+
+    def raise_if_lost(self) -> None:
+        if self.detect_loss():
+            raise PermitLostError(self._loss.result())
+
+    def on_lost(self, callback: Callable[[PermitLostError], object]) -> None:
+        self._loss.add_done_callback(lambda loss: callback(PermitLostError(loss.result())))
+
+    def _lose(self, reason: str) -> None:
+        with suppress(InvalidStateError):  # the first reason counts
+            self._loss.set_result(f"lost the permit of {self.name!r}: {reason}")
+
+    async def _run(self) -> None:
+        hold = asyncio.create_task(self._hold())
+        try:
+            await self._stop.wait()
+            hold.cancel()
+            if not self._acquired.done():  # after a release, no caller waits for this
+                self._acquired.set_exception(SemserverError("the client is closed"))
+            await asyncio.wait([hold])
+            if not self.granted:
+                await self._request.withdraw()
+            elif self.released:
+                await self._send_release()
+            else:  # the work may still run, so the permit must not go to another holder yet
+                self._lose("the client was closed")
+        finally:
+            self._finished.set_result(None)
+
+    async def _hold(self) -> None:
+        try:
+            self.token, self.slot, self.lease = await self._request.acquire()
+        except Exception as error:
+            if self._fail_open and isinstance(error, UnavailableError):
+                self._session.log_fail_open(error)
+                self._acquired.set_result(None)
+            else:
+                self._acquired.set_exception(error)
+            self._stop.set()
+            return
+        self.granted = True
+        self._acquired.set_result(None)
+        while not self.released and not self.detect_loss():
+            if now() >= self.lease.renew_at:
+                await self._renew()
+            else:
+                await asyncio.sleep(min(self.lease.renew_at - now(), self.lease.remaining, MAX_SLEEP))
+
+    async def _renew(self) -> None:
+        command = ("SEM.RENEW", self.name, self.id, "TOKEN", self.token)
+        try:
+            reply = await self._session.call(*command, within=self.lease.remaining)
+        except SemserverError as error:
+            self._expiry_reason = f"its lease expired; last renewal error: {error}"
+            await asyncio.sleep(min(self.lease.remaining, MAX_SLEEP))
+            return
+        if reply.value == 0:
+            self._lose("the server no longer has it")
+        elif not self.detect_loss():
+            self.lease = Lease(reply.sent, reply.value)
+
+    async def _send_release(self) -> None:
+        within = max(min(self.lease.remaining, self._session.retry_timeout), COMMAND_TIMEOUT)
+        with suppress(SemserverError):  # the lease will expire
+            reply = await self._session.call("SEM.RELEASE", self.name, self.id, "TOKEN", self.token, within=within)
+            if reply.value == 0 and not reply.retried:  # an earlier attempt may have released it
+                self._lose("the server no longer has it")
