@@ -21,7 +21,7 @@ from litellm.router_utils.cooldown_handlers import mark_advisor_orchestration_fa
 
 @dataclass
 class Request:
-    """What one request to the proxy holds."""
+    """The permits and provider streams of one request to the proxy."""
 
     key: str = "anonymous"
     permits: list[semserver.Permit] = field(default_factory=list)
@@ -31,7 +31,7 @@ class Request:
 
 
 client = semserver.Client()  # Reads SEMSERVER_ADDR.
-current: ContextVar[Request | None] = ContextVar("request", default=None)
+current_request: ContextVar[Request | None] = ContextVar("request", default=None)
 
 
 class Rejection(HTTPException):
@@ -44,12 +44,20 @@ class Rejection(HTTPException):
         mark_advisor_orchestration_failure(self)  # Otherwise one key could start a cooldown for all keys.
 
 
+def active_request():
+    """Return the current request. Reject a call outside of one, because nothing would release its permit."""
+    request = current_request.get()
+    if request is None or request.ended:
+        raise Rejection(400, "a model with a semaphore cannot be called in the background")
+    return request
+
+
 class Limiter(CustomLogger):
     async def async_pre_call_hook(self, user_api_key_dict, cache, data, call_type):
         """Record the caller's key. LiteLLM calls this after authentication."""
         if "," in str(data.get("model")):  # "a,a,a" would make three parallel calls with one permit.
             raise Rejection(400, "comma-separated models are not supported; send one request per model")
-        if (request := current.get()) and user_api_key_dict.api_key:
+        if (request := current_request.get()) and user_api_key_dict.api_key:
             # LiteLLM has hashed its own keys, but not all keys from custom authentication.
             request.key = hashlib.sha256(user_api_key_dict.api_key.encode()).hexdigest()[:16]
 
@@ -57,21 +65,25 @@ class Limiter(CustomLogger):
         """Acquire a permit. The router calls this before each attempt, with the model_list entry that it chose."""
         if not (settings := deployment["model_info"].get("semaphore")):
             return
-        request = current.get() or Request(ended=True)
-        options = {k: v.format(key=request.key) if isinstance(v, str) else v for k, v in settings.items()}
-        if any(permit.name == options["name"] for permit in request.permits):
-            return  # A retry keeps its permit.
-        if request.permits:
-            options["wait"] = 0  # Two models that fall back to each other must not deadlock.
+        request = active_request()
         try:
+            options = {k: v.format(key=request.key) if isinstance(v, str) else v for k, v in dict(settings).items()}
+            if any(permit.name == options["name"] for permit in request.permits):
+                return  # A retry keeps its permit.
+            if request.permits:
+                options["wait"] = 0  # Two models that fall back to each other must not deadlock.
             permit = await client.aacquire(**options)
         except semserver.NoPermitError as error:
             raise Rejection(429, "too many parallel requests; try again later") from error
+        except semserver.ServerError as error:  # Only the log gets the full text, which has internal addresses.
+            raise Rejection(500, f"the concurrency limiter rejected the request with {error.code}") from error
         except semserver.SemserverError as error:
             raise Rejection(503, "the concurrency limiter is unavailable") from error
+        except (LookupError, TypeError, ValueError) as error:
+            raise Rejection(500, f"invalid model_info.semaphore of {deployment['model_name']}: {error!r}") from error
         if request.ended:
             await permit.arelease()
-            raise Rejection(400, "a model with a semaphore cannot be called in the background")
+            raise Rejection(400, "the request ended while its call waited for a permit")
         request.permits.append(permit)
         loop = asyncio.get_running_loop()
         permit.on_lost(lambda _: loop.call_soon_threadsafe(request.cancel_scope.cancel))
@@ -82,14 +94,15 @@ def release_permits(inner):
 
     async def middleware(scope, receive, send):
         request = Request()
-        token = current.set(request)
+        token = current_request.set(request)
         try:
             with request.cancel_scope:
-                return await inner(scope, receive, send)
-            raise Rejection(503, "the request lost its permit; try again")
+                await inner(scope, receive, send)
+            if request.cancel_scope.cancelled_caught:
+                raise Rejection(503, "the request lost its permit; try again")
         finally:
             request.ended = True
-            current.reset(token)
+            current_request.reset(token)
             try:
                 while request.streams:
                     await request.streams.pop().aclose()
@@ -105,7 +118,8 @@ def record_streams(inner):
 
     async def handle(transport, call):
         response = await inner(transport, call)
-        if (request := current.get()) and request.permits and "stream" in response.headers.get("content-type", ""):
+        request = current_request.get()
+        if request and request.permits and "stream" in response.headers.get("content-type", ""):
             request.streams.append(response)
         return response
 

@@ -87,6 +87,8 @@ def make_config(provider_port):
         variant("shared", name="provider", group="{key}", capacity=1),
         variant("short-lease", lease=6),
         variant("fail-open", fail_open=True),
+        variant("typo", capcity=1),
+        variant("no-capacity", capacity=None),
         variant("broken", {"api_base": "http://127.0.0.1:1"}),
     ]
     config["router_settings"] = {"model_group_alias": {"alias": "single"}}

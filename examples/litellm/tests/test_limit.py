@@ -169,6 +169,13 @@ def test_caller_cannot_dodge_the_limit_or_create_semaphores(fleet):
     assert (fleet.stats()["calls"], fleet.names()) == (1, names)
 
 
+@pytest.mark.parametrize(("model", "cause"), [("typo", b"model_info.semaphore of typo"), ("no-capacity", b"NOSEM")])
+def test_bad_settings_do_not_look_like_an_outage(fleet, model, cause):
+    response = fleet.send("quick", model=model).getresponse()
+    assert response.status == 500
+    assert cause in response.read()
+
+
 def test_lost_permit_aborts_the_call(fleet):
     plain = fleet.send("stall-at-start", model="short-lease")
     stream = fleet.send("stall-after-chunk", model="short-lease", stream=True).getresponse()
