@@ -28,6 +28,12 @@ def test_early_release_is_not_a_loss(client, sem):
         permit.check()
 
 
+def test_acquired_permit_is_a_context_manager(client, sem):
+    with client.acquire(sem.name):
+        assert sem.state() == (1, 0)
+    assert sem.state() == (0, 0)
+
+
 def test_context_manager_cannot_be_shared(client, sem):
     context = client.permit(sem.name, wait=0)
     with context, pytest.raises(RuntimeError), context:

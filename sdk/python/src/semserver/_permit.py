@@ -2,7 +2,7 @@ import asyncio
 import threading
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any
+from typing import Any, Self
 
 from ._errors import PermitLostError
 from ._holder import Holder
@@ -10,6 +10,9 @@ from ._holder import Holder
 
 class Permit:
     """A permit whose lease is renewed until it is released or lost. Any thread or event loop can use it.
+
+    As a context manager, it is released when the block ends, and raises PermitLostError if it was lost.
+    In `async with`, a loss also cancels the block, as `asyncio.timeout` does.
 
     Attributes:
         name: The semaphore's name.
@@ -59,30 +62,19 @@ class Permit:
         """Like `release`. The release continues if the task is canceled."""
         await asyncio.wrap_future(self._holder.release())
 
-
-class PermitContext:
-    """A single-use context manager that raises PermitLostError if the permit was lost during the block.
-
-    In `async with`, a loss also cancels the block, as `asyncio.timeout` does.
-    """
-
-    def __init__(self, holder: Holder) -> None:
-        self._holder = holder
-
-    def __enter__(self) -> Permit:
-        return Permit(self._holder.acquire())
+    def __enter__(self) -> Self:
+        return self
 
     def __exit__(self, exc_type: type[BaseException] | None, *_: object) -> None:
         self._holder.release().result()
         if exc_type is None:
             self._holder.raise_if_lost()
 
-    async def __aenter__(self) -> Permit:
-        await self._holder.aacquire()
+    async def __aenter__(self) -> Self:
         self._scope = await asyncio.timeout(None).__aenter__()
         loop = asyncio.get_running_loop()
         self._holder.on_lost(lambda _: loop.call_soon_threadsafe(self._cancel_block))
-        return Permit(self._holder)
+        return self
 
     async def __aexit__(self, exc_type: type[BaseException] | None, *exc_info: Any) -> None:
         try:
@@ -96,3 +88,24 @@ class PermitContext:
     def _cancel_block(self) -> None:
         with suppress(RuntimeError):  # the block has ended
             self._scope.reschedule(0)
+
+
+class PermitContext:
+    """A single-use context manager that acquires a Permit and enters it."""
+
+    def __init__(self, holder: Holder) -> None:
+        self._holder = holder
+
+    def __enter__(self) -> Permit:
+        self._permit = Permit(self._holder.acquire())
+        return self._permit
+
+    def __exit__(self, *exc_info: Any) -> None:
+        self._permit.__exit__(*exc_info)
+
+    async def __aenter__(self) -> Permit:
+        self._permit = Permit(await self._holder.aacquire())
+        return await self._permit.__aenter__()
+
+    async def __aexit__(self, *exc_info: Any) -> None:
+        await self._permit.__aexit__(*exc_info)
