@@ -1,162 +1,150 @@
 package io.github.semserver;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
 import java.net.InetAddress;
 import java.net.UnknownHostException;
-import java.time.Duration;
-import java.time.temporal.ChronoUnit;
+import java.util.ArrayList;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.UUID;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executor;
-import java.util.regex.Matcher;
-import java.util.regex.Pattern;
 
 /** One call to acquire, on the caller's thread. Every attempt has the same holder, so nothing is granted twice. */
 final class Acquisition {
-    private static final Duration POLL_INTERVAL = Duration.ofSeconds(1);
-    private static final Duration CLEANUP_WAIT = Duration.ofSeconds(1);
-    // Gives the reply of a canceled request time to arrive on its own connection.
-    private static final Executor AFTER_CANCEL_DELAY =
-            CompletableFuture.delayedExecutor(20, MILLISECONDS, Runnable::run);
-    private static final Pattern MAX_WAIT_ERROR = Pattern.compile("^ERR WAIT .*?([1-9]\\d*)\\D*--max-wait");
+    private static final long POLL_INTERVAL_MS = 1000;
+    private static final Object ALL_QUEUES = new Object();
     private static final String PROCESS =
             hostName() + "-" + ProcessHandle.current().pid();
 
     private final String holder =
             PROCESS + "-" + Long.toHexString(UUID.randomUUID().getLeastSignificantBits());
     private final Failover failover;
-    private final Lifecycle lifecycle;
-    private final WaitLimiter.Ticket ticket;
-    private final Request request;
-    private final Duration timeout;
-    private final Deadline deadline;
-    private CompletableFuture<List<Object>> lastReply = CompletableFuture.completedFuture(List.of());
+    private final Timers timers;
+    private final String name;
+    private final Map<Option, Object> options;
+    private final long timeout;
+    private final long deadline;
     private int unresolved; // attempts that may have left a waiter or a grant on the server
 
-    Acquisition(Failover failover, Lifecycle lifecycle, WaitLimiter limiter, Request request, Duration timeout) {
-        this.failover = failover;
-        this.lifecycle = lifecycle;
-        this.ticket = limiter.newTicket(request.queueId());
-        this.request = request;
-        this.timeout = timeout;
-        this.deadline = Deadline.after(timeout);
+    enum Option {
+        CAPACITY,
+        LEASE,
+        PERMITS,
+        GROUP,
+        PRIORITY,
+        MAXWAITERS,
+        LABEL
     }
 
-    Permit run() throws InterruptedException {
-        lifecycle.beginOperation();
+    Acquisition(Failover failover, Timers timers, String name, Map<Option, Object> options, long timeout) {
+        this.failover = failover;
+        this.timers = timers;
+        this.name = name;
+        this.options = options;
+        this.timeout = timeout;
+        this.deadline = Millis.now() + timeout;
+    }
+
+    /** Returns a permit, or else leaves the queue and releases any grant. */
+    Permit run(Limiter queues, Limiter pool) throws InterruptedException {
         try {
-            return acquire();
-        } finally {
-            lastReply.whenComplete((reply, failure) -> ticket.release());
+            return timeout == 0 ? request(false).orElseThrow(this::timedOut) : enqueue(queues, pool);
+        } catch (InterruptedException | RuntimeException e) {
             if (unresolved > 0) {
-                cleanUp();
+                failover.cleanUp(Millis.FOREVER, server -> {
+                    server.call(Command.CANCEL, name, holder);
+                    return server.call(Command.RELEASE, name, holder);
+                });
             }
-            lifecycle.endOperation();
+            throw e;
         }
     }
 
     /** Returns what the caller gets instead of a permit if it fails open. */
     Permit placeholder() {
-        return new Permit(failover, lifecycle, Grant.placeholder(request.name(), holder));
+        return new Permit(failover, timers, name, holder, Permit.NO_TOKEN, Permit.NO_SLOT);
     }
 
-    private Permit acquire() throws InterruptedException {
-        failover.awaitAvailable();
-        if (!deadline.hasPassed()) {
-            ticket.awaitTurn(deadline.remaining(), request.maxWaiters());
-            ticket.awaitConnection(Duration.ZERO);
-        }
-        while (true) {
-            Optional<Permit> permit = failover.retry(deadline, this::attempt);
-            if (permit.isPresent()) {
-                return permit.get();
+    private Permit enqueue(Limiter queues, Limiter pool) throws InterruptedException {
+        var queue = List.of(name, options.getOrDefault(Option.GROUP, ""), options.getOrDefault(Option.PRIORITY, 0L));
+        int maxWaiters = (Integer) options.getOrDefault(Option.MAXWAITERS, 0);
+        try (var turn = queues.join(queue)) {
+            if (maxWaiters == 0 || turn.position() <= maxWaiters) {
+                turn.await(Millis.until(deadline)); // after a timeout, one attempt without a wait remains
+                return awaitGrant(pool);
             }
-            // A request without a connection polls, so that busy semaphores cannot block a free one.
-            ticket.awaitConnection(Durations.min(deadline.remaining(), POLL_INTERVAL));
+        }
+        // Try once, because a burst can fill the local queue of a semaphore that has free permits.
+        String message = describe("too many waiters in this process");
+        return request(false).orElseThrow(() -> new QueueFullException(message, null));
+    }
+
+    /** Waits on the server. Until it has a connection it polls, so that busy semaphores cannot block a free one. */
+    private Permit awaitGrant(Limiter pool) throws InterruptedException {
+        try (var connection = pool.join(ALL_QUEUES)) {
+            Optional<Permit> permit = request(connection.await(0));
+            while (permit.isEmpty() && Millis.now() < deadline) {
+                permit = request(connection.await(Math.min(Millis.until(deadline), POLL_INTERVAL_MS)));
+            }
+            return permit.orElseThrow(this::timedOut);
         }
     }
 
-    /** Sends one SEM.ACQUIRE. The result is empty if there is no permit yet, but time for another attempt. */
-    private Optional<Permit> attempt(Server server) throws InterruptedException {
-        Duration remaining = deadline.remaining().truncatedTo(ChronoUnit.MILLIS);
-        Duration wait = ticket.hasConnection() ? Durations.min(remaining, server.maxWait()) : Duration.ZERO;
-        Deadline earliestTimeout = Deadline.after(wait.minus(wait.dividedBy(100))); // allows for 1% clock drift
-        long start = System.nanoTime();
-        lastReply = server.acquire(request, holder, wait);
+    private Optional<Permit> request(boolean mayWait) throws InterruptedException {
+        return failover.retry(deadline, server -> attempt(server, mayWait));
+    }
+
+    /** Sends one SEM.ACQUIRE. */
+    private Optional<Permit> attempt(Server server, boolean mayWait) throws InterruptedException {
+        failover.checkOpen();
+        long sentAt = Millis.now();
+        long wait = mayWait ? Math.min(Millis.until(deadline), server.maxWait()) : 0;
+        List<Object> arguments = new ArrayList<>(List.of(name, "HOLDER", holder, "WAIT", wait));
+        options.forEach((option, value) -> arguments.addAll(List.of(option, value)));
+        List<Object> reply;
         unresolved++;
-        Optional<Grant> grant;
         try {
-            grant = Grant.parse(request.name(), start, lifecycle.await(lastReply));
+            reply = server.acquire(wait, arguments.toArray());
         } catch (NoPermitException | ServerException e) {
             unresolved--;
-            server.setMaxWait(
-                    parseMaxWait(e).filter(max -> max.compareTo(wait) < 0).orElseThrow(() -> e));
-            return Optional.empty();
+            server.learnMaxWait(e);
+            if (wait > server.maxWait()) {
+                return attempt(server, mayWait);
+            }
+            throw e;
         }
-        if (grant.isPresent()) {
-            return accept(server, grant.get());
+        if (reply.size() > 1) { // a null reply has at most one element
+            return accept(server, sentAt, reply);
         }
         unresolved--;
-        if (ticket.foundQueueFull()) {
-            throw new QueueFullException(
-                    "semaphore \"" + request.name() + "\" has too many waiters in this process", null);
-        }
-        if (!earliestTimeout.hasPassed()) {
-            throw noPermit("the wait was canceled");
-        }
-        if (wait.equals(remaining)) {
-            throw noPermit("timed out after " + timeout.toMillis() + " ms");
+        if (Millis.now() - sentAt < Millis.minusDrift(wait)) {
+            throw new NoPermitException(describe("the wait was canceled"), null);
         }
         return Optional.empty();
     }
 
     /** Turns a grant into a permit, unless it has already expired. */
-    private Optional<Permit> accept(Server server, Grant grant) throws InterruptedException {
-        // After a wait or a retry, only a renewal tells how much of the lease is left.
-        Lease lease =
-                grant.lease().isFresh() && !grant.replayed() ? grant.lease() : lifecycle.await(server.renew(grant));
-        if (lease.expiry().hasPassed()) {
-            if (deadline.hasPassed()) {
-                throw noPermit("the grant expired before it arrived");
-            }
-            return Optional.empty();
+    private Optional<Permit> accept(Server server, long sentAt, List<Object> grant) throws InterruptedException {
+        long token = (Long) grant.get(1);
+        int slot = Math.toIntExact((Long) grant.get(2));
+        long lease = (Long) grant.get(3);
+        boolean replayed = (Long) grant.get(4) == 1;
+        var permit = new Permit(failover, timers, name, holder, token, slot);
+        long now = Millis.now();
+        // After a retry, or a wait of a tenth of the lease, only a renewal tells how much is left.
+        if (replayed || now - sentAt >= lease / 10) {
+            permit.startLease(now, Blocking.await(server.renew(name, holder, token)));
+        } else {
+            permit.startLease(sentAt, lease);
         }
-        var permit = new Permit(failover, lifecycle, grant);
-        permit.startRenewing(lease);
-        unresolved = 0;
-        return Optional.of(permit);
+        return permit.isLost() ? Optional.empty() : Optional.of(permit);
     }
 
-    /** Leaves the queue and releases any grant. The JVM may be about to exit, so the caller waits briefly for it. */
-    private void cleanUp() {
-        lastReply.orTimeout(Server.REPLY_TIMEOUT.toMillis(), MILLISECONDS); // in case its connection is dead
-        CompletableFuture<Void> cleanup = cancelAndRelease();
-        lifecycle.track(cleanup);
-        cleanup.copy()
-                .completeOnTimeout(null, CLEANUP_WAIT.toMillis(), MILLISECONDS)
-                .join();
+    private NoPermitException timedOut() {
+        return new NoPermitException(describe("timed out after " + timeout + " ms"), null);
     }
 
-    /** Repeats SEM.CANCEL until the request has ended, because it can overtake the request. */
-    private CompletableFuture<Void> cancelAndRelease() {
-        return failover.deliver(Command.CANCEL, request.name(), holder)
-                .thenComposeAsync(
-                        ignored -> lastReply.isDone()
-                                ? failover.deliver(Command.RELEASE, request.name(), holder)
-                                : cancelAndRelease(),
-                        AFTER_CANCEL_DELAY);
-    }
-
-    private NoPermitException noPermit(String reason) {
-        return new NoPermitException("no permit of semaphore \"" + request.name() + "\": " + reason, null);
-    }
-
-    private static Optional<Duration> parseMaxWait(SemserverException error) {
-        Matcher matcher = MAX_WAIT_ERROR.matcher(error.getMessage());
-        return matcher.find() ? Optional.of(Duration.ofMillis(Long.parseLong(matcher.group(1)))) : Optional.empty();
+    private String describe(String reason) {
+        return "no permit of semaphore \"" + name + "\": " + reason;
     }
 
     private static String hostName() {

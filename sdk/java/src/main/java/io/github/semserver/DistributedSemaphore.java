@@ -1,69 +1,71 @@
 package io.github.semserver;
 
+import io.github.semserver.Acquisition.Option;
 import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Objects;
 import java.util.Optional;
 
 /** A semaphore's name and the options for acquiring it. It is immutable: each option returns a copy. */
 public final class DistributedSemaphore {
-    private static final Duration MIN_LEASE = Duration.ofMillis(200);
+    private static final long MIN_LEASE_MS = 200;
 
     private final Semserver client;
-    private final Request request;
+    private final String name;
+    private final Map<Option, Object> options;
     private final boolean failOpen;
 
-    DistributedSemaphore(Semserver client, Request request, boolean failOpen) {
+    DistributedSemaphore(Semserver client, String name, Map<Option, Object> options, boolean failOpen) {
         this.client = client;
-        this.request = request;
+        this.name = name;
+        this.options = options;
         this.failOpen = failOpen;
     }
 
     /** Creates the semaphore with this capacity if it does not exist. */
     public DistributedSemaphore capacity(int capacity) {
-        return with(Request.Option.CAPACITY, capacity);
+        return with(Option.CAPACITY, capacity);
     }
 
     /** Sets how long a permit outlives a crashed holder: at least 200 ms, and by default the server's setting. */
     public DistributedSemaphore lease(Duration lease) {
-        return with(
-                Request.Option.LEASE,
-                Durations.requireAtLeast(MIN_LEASE, lease, "lease").toMillis());
+        return with(Option.LEASE, Millis.atLeast(MIN_LEASE_MS, lease, "lease"));
     }
 
     /** Acquires this many permits at once, all or none. */
     public DistributedSemaphore permits(int permits) {
-        return with(Request.Option.PERMITS, permits);
+        return with(Option.PERMITS, permits);
     }
 
     /** Names the tenant. Groups share the capacity fairly. */
     public DistributedSemaphore group(String group) {
-        return with(Request.Option.GROUP, group);
+        return with(Option.GROUP, group);
     }
 
     /** Queues a request within its group as if it had arrived this much earlier. */
     public DistributedSemaphore priority(Duration priority) {
-        return with(
-                Request.Option.PRIORITY,
-                Durations.requireAtLeast(Duration.ZERO, priority, "priority").toMillis());
+        return with(Option.PRIORITY, Millis.atLeast(0, priority, "priority"));
     }
 
     /** Rejects a request if this many of its group already wait on the server, or in this process. */
     public DistributedSemaphore maxWaiters(int maxWaiters) {
-        return with(Request.Option.MAXWAITERS, maxWaiters);
+        return with(Option.MAXWAITERS, maxWaiters);
     }
 
     /** Sets the text that appears in listings. */
     public DistributedSemaphore label(String label) {
-        return with(Request.Option.LABEL, label);
+        return with(Option.LABEL, label);
     }
 
     /** Sets whether an outage gives a {@linkplain Permit#isGranted placeholder} instead of an exception. */
     public DistributedSemaphore failOpen(boolean failOpen) {
-        return new DistributedSemaphore(client, request, failOpen);
+        return new DistributedSemaphore(client, name, options, failOpen);
     }
 
     /** Like {@link #acquire(Duration)}, but waits without a limit. */
     public Permit acquire() throws InterruptedException {
-        return acquire(Durations.FOREVER);
+        return acquire(Duration.ofMillis(Millis.FOREVER));
     }
 
     /**
@@ -75,7 +77,7 @@ public final class DistributedSemaphore {
      * @throws InterruptedException if the thread is interrupted; the request then leaves the queue
      */
     public Permit acquire(Duration wait) throws InterruptedException {
-        return client.acquire(request, Durations.requireAtLeast(Duration.ZERO, wait, "wait"), failOpen);
+        return client.acquire(name, options, Millis.atLeast(0, wait, "wait"), failOpen);
     }
 
     /** Acquires a permit if one is free now. */
@@ -92,7 +94,9 @@ public final class DistributedSemaphore {
         }
     }
 
-    private DistributedSemaphore with(Request.Option option, Object value) {
-        return new DistributedSemaphore(client, request.with(option, value), failOpen);
+    private DistributedSemaphore with(Option option, Object value) {
+        var copy = new HashMap<>(options);
+        copy.put(option, Objects.requireNonNull(value, option.name()));
+        return new DistributedSemaphore(client, name, copy, failOpen);
     }
 }

@@ -2,50 +2,41 @@ package io.github.semserver;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
-import java.time.Duration;
-import java.util.ArrayList;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutionException;
-import java.util.concurrent.Executor;
 import java.util.concurrent.Semaphore;
 
 /** Selects a healthy server and retries commands on it. The health check tells a dead server from a long queue. */
 final class Failover {
-    private static final Duration CHECK_INTERVAL = Duration.ofSeconds(1);
-    private static final Duration SEARCH_INTERVAL = Duration.ofMillis(200);
-    private static final Duration MIN_CHECK_INTERVAL = Duration.ofMillis(20);
-    private static final Duration DELIVERY_TIMEOUT = Duration.ofMinutes(1);
-    private static final Duration RETRY_DELAY = Duration.ofMillis(100);
-    private static final Executor AFTER_RETRY_DELAY =
-            CompletableFuture.delayedExecutor(RETRY_DELAY.toMillis(), MILLISECONDS, Runnable::run);
+    private static final long CHECK_INTERVAL_MS = 1000;
+    private static final long SEARCH_INTERVAL_MS = 200;
+    private static final long MIN_CHECK_INTERVAL_MS = 20;
+    private static final long RETRY_DELAY_MS = 100;
+    private static final long MIN_CLEANUP_MS = 1000;
+    private static final long CLOSE_TIMEOUT_MS = 2000;
 
     private final List<Server> servers;
-    private final Duration retryTimeout;
-    private final Lifecycle lifecycle;
-    private final Thread checker = Lifecycle.DAEMON_THREADS.newThread(this::checkHealth);
+    private final long retryTimeout;
+    private final Thread checker = Semserver.THREADS.newThread(this::checkHealth);
     private final Semaphore checkRequests = new Semaphore(0);
+    private final Semaphore calls = new Semaphore(Integer.MAX_VALUE); // each call takes one, and close waits for all
     // The result of the latest search: pending during a failover, and failed during an outage.
     private volatile CompletableFuture<Server> search = new CompletableFuture<>();
     private volatile Server current;
     private volatile boolean closed;
 
-    @FunctionalInterface
     interface Attempt<T> {
         T run(Server server) throws InterruptedException;
     }
 
-    Failover(List<Server> servers, Duration retryTimeout, Lifecycle lifecycle) {
+    Failover(List<Server> servers, long retryTimeout) {
         this.servers = servers;
         this.retryTimeout = retryTimeout;
-        this.lifecycle = lifecycle;
         this.current = servers.get(0);
-    }
-
-    Duration retryTimeout() {
-        return retryTimeout;
     }
 
     /** Returns the healthy server or, during a search, the next candidate. */
@@ -57,130 +48,146 @@ final class Failover {
         return servers.get((servers.indexOf(server) + 1) % servers.size());
     }
 
-    /** Waits until a new request can start. During an outage, the health check gets a moment to find a server. */
-    void awaitAvailable() throws InterruptedException {
-        start();
-        if (search.isCompletedExceptionally()) {
-            backOff();
+    /** Runs a new request once a server is healthy. During an outage, the health check gets a moment to find one. */
+    <T> T admit(Blocking<T> request) throws InterruptedException {
+        calls.acquire();
+        try {
+            start();
+            if (search.isCompletedExceptionally()) {
+                backOff();
+            }
+            Blocking.await(search);
+            return request.run();
+        } catch (UnavailableException e) {
+            checkOpen(); // a closed client must not fail open
+            throw e;
+        } finally {
+            calls.release();
         }
-        lifecycle.await(search);
     }
 
     /** Repeats an attempt until a server answers, an outage begins, or the deadline plus the retry timeout passes. */
-    <T> T retry(Deadline deadline, Attempt<T> attempt) throws InterruptedException {
-        for (int retries = 0; !Thread.interrupted(); retries++) {
-            Server server = lifecycle.await(search);
+    <T> T retry(long deadline, Attempt<T> attempt) throws InterruptedException {
+        return retry(deadline + retryTimeout, Millis.FOREVER, attempt);
+    }
+
+    /** Retries for about this time, at most the retry timeout, and despite interrupts. Any failure gives no result. */
+    <T> Optional<T> cleanUp(long time, Attempt<T> attempt) {
+        long end = Millis.now() + Math.max(Math.min(time, retryTimeout), MIN_CLEANUP_MS);
+        calls.acquireUninterruptibly();
+        try {
+            return Optional.of(Blocking.uninterruptibly(() -> retry(end, Millis.until(end), attempt)));
+        } catch (SemserverException e) {
+            return Optional.empty(); // waits and leases expire anyway
+        } finally {
+            calls.release();
+        }
+    }
+
+    void checkOpen() {
+        if (closed) {
+            throw new IllegalStateException(Semserver.CLOSED);
+        }
+    }
+
+    /** Ends the pending requests, gives them a short time to clean up, and stops the health check. */
+    void close() {
+        closed = true;
+        servers.forEach(Server::closeWaitingConnections);
+        if (Blocking.uninterruptibly(() -> calls.tryAcquire(Integer.MAX_VALUE, CLOSE_TIMEOUT_MS, MILLISECONDS))) {
+            calls.release(Integer.MAX_VALUE);
+        }
+        checker.interrupt();
+        Blocking.uninterruptibly(() -> {
+            checker.join(CLOSE_TIMEOUT_MS);
+            return null;
+        });
+    }
+
+    private synchronized void start() {
+        checkOpen();
+        if (checker.getState() == Thread.State.NEW) {
+            checker.start();
+        }
+    }
+
+    private <T> T retry(long end, long searchTimeout, Attempt<T> attempt) throws InterruptedException {
+        for (int retries = 0; ; retries++) {
+            Server server = Blocking.await(search.copy().orTimeout(searchTimeout, MILLISECONDS));
             try {
                 return attempt.run(server);
             } catch (UnavailableException e) {
                 // Retry at least once, because a pause of the JVM may have used up the time.
-                if (retries > 0 && deadline.plus(retryTimeout).hasPassed()) {
+                if (retries > 0 && Millis.now() >= end) {
                     throw e;
                 }
                 server.closeIdleConnections(); // they may be broken too
                 backOff();
             }
         }
-        throw new InterruptedException();
-    }
-
-    /** Repeats an idempotent command in the background until a server answers. Giving up is not a failure. */
-    CompletableFuture<Void> deliver(Command command, Object... arguments) {
-        return deliver(Deadline.after(DELIVERY_TIMEOUT), command, arguments);
-    }
-
-    private CompletableFuture<Void> deliver(Deadline deadline, Command command, Object... arguments) {
-        return search.thenCompose(server -> server.call(command, arguments))
-                .thenAccept(ignored -> {})
-                .exceptionallyComposeAsync(
-                        failure -> {
-                            if (closed
-                                    || deadline.hasPassed()
-                                    || !SemserverException.of(failure).isTransient()) {
-                                return CompletableFuture.completedFuture(null);
-                            }
-                            checkRequests.release();
-                            return deliver(deadline, command, arguments);
-                        },
-                        AFTER_RETRY_DELAY);
-    }
-
-    synchronized void close() {
-        closed = true;
-        checker.interrupt();
-    }
-
-    private synchronized void start() {
-        if (!closed && checker.getState() == Thread.State.NEW) {
-            checker.start();
-        }
     }
 
     private void backOff() throws InterruptedException {
         checkRequests.release();
-        Thread.sleep(RETRY_DELAY.toMillis());
+        Thread.sleep(RETRY_DELAY_MS);
     }
 
     private void checkHealth() {
         try {
             while (true) {
                 findHealthyServer();
-                awaitNextCheck(CHECK_INTERVAL);
+                awaitNextCheck(CHECK_INTERVAL_MS);
             }
         } catch (InterruptedException e) {
-            failSearch(new UnavailableException(Lifecycle.CLOSED, null));
+            reopenSearch().completeExceptionally(new UnavailableException(Semserver.CLOSED, null));
         }
     }
 
     /** Pings the servers in turn until one is healthy. Only a failed ping starts an outage, never the clock alone. */
     private void findHealthyServer() throws InterruptedException {
-        Map<Server, SemserverException> errors = new LinkedHashMap<>();
-        Deadline outage = null;
+        Map<Server, String> reasons = new LinkedHashMap<>();
+        Map<Server, SemserverException> rejections = new HashMap<>(); // such as a wrong password
+        long outageStart = 0;
         for (int pings = 1; ; pings++) {
             try {
-                current.ping().get();
-                search.complete(current);
-                search = CompletableFuture.completedFuture(current);
+                Blocking.await(current.ping());
+                reopenSearch().complete(current);
                 return;
-            } catch (ExecutionException e) {
-                errors.merge(current, SemserverException.of(e), (old, latest) -> old.isTransient() ? latest : old);
+            } catch (UnavailableException e) {
+                reasons.put(current, current + ": " + e.getMessage());
+            } catch (SemserverException e) {
+                rejections.putIfAbsent(current, e);
             }
-            if (outage == null) {
-                outage = Deadline.after(retryTimeout);
-                if (search.isDone()) {
-                    search = new CompletableFuture<>();
-                }
+            if (pings == 1) {
+                outageStart = Millis.now() + retryTimeout;
+                reopenSearch();
             }
             current.disconnect();
             current = after(current);
-            boolean allRejected = errors.values().stream().noneMatch(SemserverException::isTransient);
-            if (pings >= servers.size() && (allRejected || outage.hasPassed())) {
-                failSearch(summarize(errors));
+            if (rejections.size() == servers.size() || (pings >= servers.size() && Millis.now() >= outageStart)) {
+                // Prefer a rejection, because it must never fail open.
+                var outage = new UnavailableException("no server is available: " + reasons.values(), null);
+                SemserverException reason =
+                        rejections.values().stream().findAny().orElse(outage);
+                reopenSearch().completeExceptionally(reason);
             }
             if (pings % servers.size() == 0) {
-                awaitNextCheck(SEARCH_INTERVAL);
+                awaitNextCheck(SEARCH_INTERVAL_MS);
             }
         }
     }
 
-    /** Prefers a rejection, so that a wrong password or certificate never fails open. */
-    private static SemserverException summarize(Map<Server, SemserverException> errors) {
-        List<String> reasons = new ArrayList<>();
-        errors.forEach((server, error) -> reasons.add(server + ": " + error.getMessage()));
-        return errors.values().stream()
-                .filter(error -> !error.isTransient())
-                .findFirst()
-                .orElse(new UnavailableException("no server is available: " + String.join("; ", reasons), null));
+    /** Discards the previous result, so that requests wait for the next one. */
+    private CompletableFuture<Server> reopenSearch() {
+        if (search.isDone()) {
+            search = new CompletableFuture<>();
+        }
+        return search;
     }
 
-    private void failSearch(SemserverException reason) {
-        search.completeExceptionally(reason);
-        search = CompletableFuture.failedFuture(reason);
-    }
-
-    private void awaitNextCheck(Duration interval) throws InterruptedException {
-        Thread.sleep(MIN_CHECK_INTERVAL.toMillis());
-        checkRequests.tryAcquire(interval.toMillis(), MILLISECONDS);
+    private void awaitNextCheck(long interval) throws InterruptedException {
+        Thread.sleep(MIN_CHECK_INTERVAL_MS);
+        checkRequests.tryAcquire(interval, MILLISECONDS);
         checkRequests.drainPermits();
     }
 }

@@ -1,11 +1,18 @@
 package io.github.semserver;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import io.github.semserver.Acquisition.Option;
+import io.lettuce.core.ClientOptions;
 import io.lettuce.core.RedisClient;
 import io.lettuce.core.RedisURI;
+import io.lettuce.core.TimeoutOptions;
+import io.netty.util.concurrent.DefaultThreadFactory;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
@@ -18,21 +25,24 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * }</pre>
  */
 public final class Semserver implements AutoCloseable {
+    static final String CLOSED = "the client is closed";
+    static final ThreadFactory THREADS = new DefaultThreadFactory("semserver", true);
+    private static final long SHUTDOWN_TIMEOUT_MS = 2000;
     private static final System.Logger LOG = System.getLogger("io.github.semserver");
 
-    private final Lifecycle lifecycle = new Lifecycle();
+    private final Timers timers = new Timers();
     private final AtomicBoolean outageLogged = new AtomicBoolean();
-    private final Connector connector;
+    private final RedisClient redis;
     private final Failover failover;
-    private final WaitLimiter limiter;
+    private final Limiter pool;
+    private final Limiter queues;
 
     private Semserver(Builder builder) {
         List<RedisURI> uris = builder.uris.isEmpty() ? Addresses.fromEnvironment() : builder.uris;
-        connector = new Connector(builder.redisClient);
-        List<Server> servers =
-                uris.stream().map(uri -> new Server(connector, uri)).toList();
-        failover = new Failover(servers, builder.retryTimeout, lifecycle);
-        limiter = new WaitLimiter(builder.maxConnections);
+        redis = newRedisClient(builder.redisClient);
+        failover = new Failover(uris.stream().map(uri -> new Server(redis, uri)).toList(), builder.retryTimeout);
+        pool = new Limiter(builder.maxConnections);
+        queues = new Limiter(Math.max(builder.maxConnections / 4, 1)); // so one queue cannot take the whole pool
     }
 
     /** Creates a client with default settings for these {@linkplain Builder#addresses addresses}. */
@@ -47,17 +57,14 @@ public final class Semserver implements AutoCloseable {
 
     /** Returns the semaphore with this name, without contacting the server. */
     public DistributedSemaphore semaphore(String name) {
-        return new DistributedSemaphore(this, new Request(Objects.requireNonNull(name, "name"), Map.of()), false);
+        return new DistributedSemaphore(this, Objects.requireNonNull(name, "name"), Map.of(), false);
     }
 
     /** Stops a semaphore's grants for a time, and returns the time until they resume. Zero resumes them now. */
     public Duration pause(String name, Duration duration) throws InterruptedException {
-        long millis =
-                Durations.requireAtLeast(Duration.ZERO, duration, "duration").toMillis();
-        failover.awaitAvailable();
-        long remaining = failover.retry(
-                Deadline.after(Duration.ZERO), server -> lifecycle.await(server.call(Command.PAUSE, name, millis)));
-        return Duration.ofMillis(remaining);
+        long millis = Millis.atLeast(0, duration, "duration");
+        return Duration.ofMillis(
+                failover.admit(() -> failover.retry(Millis.now(), server -> server.call(Command.PAUSE, name, millis))));
     }
 
     /**
@@ -66,15 +73,19 @@ public final class Semserver implements AutoCloseable {
      */
     @Override
     public void close() {
-        lifecycle.close();
+        timers.stop().forEach(permit -> permit.lose(CLOSED));
         failover.close();
-        connector.close();
+        // Unlike shutdown(), this works on an interrupted thread.
+        redis.shutdownAsync(0, SHUTDOWN_TIMEOUT_MS, MILLISECONDS)
+                .orTimeout(SHUTDOWN_TIMEOUT_MS, MILLISECONDS)
+                .exceptionally(failure -> null)
+                .join();
     }
 
-    Permit acquire(Request request, Duration wait, boolean failOpen) throws InterruptedException {
-        var acquisition = new Acquisition(failover, lifecycle, limiter, request, wait);
+    Permit acquire(String name, Map<Option, Object> options, long wait, boolean failOpen) throws InterruptedException {
+        var acquisition = new Acquisition(failover, timers, name, options, wait);
         try {
-            Permit permit = acquisition.run();
+            Permit permit = failover.admit(() -> acquisition.run(queues, pool));
             outageLogged.set(false);
             return permit;
         } catch (UnavailableException e) {
@@ -88,11 +99,24 @@ public final class Semserver implements AutoCloseable {
         }
     }
 
+    /** Uses the threads and options of the template, if any, but turns off Lettuce's reconnects and timeouts. */
+    private static RedisClient newRedisClient(RedisClient template) {
+        RedisClient redis = template == null ? RedisClient.create() : RedisClient.create(template.getResources());
+        ClientOptions options = template == null ? ClientOptions.create() : template.getOptions();
+        redis.setOptions(options.mutate()
+                .autoReconnect(false)
+                .disconnectedBehavior(ClientOptions.DisconnectedBehavior.REJECT_COMMANDS)
+                .requestQueueSize(Integer.MAX_VALUE)
+                .timeoutOptions(TimeoutOptions.create())
+                .build());
+        return redis;
+    }
+
     /** The settings of a client. */
     public static final class Builder {
         private List<RedisURI> uris = List.of();
         private RedisClient redisClient;
-        private Duration retryTimeout = Duration.ofSeconds(10);
+        private long retryTimeout = 10_000;
         private int maxConnections = 128;
 
         private Builder() {}
@@ -121,7 +145,7 @@ public final class Semserver implements AutoCloseable {
 
         /** Sets how long all servers may fail before requests get {@link UnavailableException}; by default 10 s. */
         public Builder retryTimeout(Duration retryTimeout) {
-            this.retryTimeout = Durations.requireAtLeast(Duration.ZERO, retryTimeout, "retryTimeout");
+            this.retryTimeout = Millis.atLeast(0, retryTimeout, "retryTimeout");
             return this;
         }
 

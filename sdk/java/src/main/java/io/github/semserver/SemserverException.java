@@ -15,11 +15,6 @@ public class SemserverException extends RuntimeException {
         super(message, cause);
     }
 
-    /** Returns whether a retry can help. */
-    boolean isTransient() {
-        return false;
-    }
-
     /** Translates the failure of a command by the first known exception among its causes. */
     static SemserverException of(Throwable failure) {
         for (Throwable cause = failure; ; cause = cause.getCause()) {

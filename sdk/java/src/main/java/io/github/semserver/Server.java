@@ -1,71 +1,108 @@
 package io.github.semserver;
 
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import io.lettuce.core.RedisClient;
 import io.lettuce.core.RedisURI;
 import java.time.Duration;
-import java.util.ArrayList;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.HashSet;
 import java.util.List;
+import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.function.Predicate;
+import java.util.concurrent.Future;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
 
-/** One server's commands and connections. No method blocks. */
+/** One server and the connections to it. */
 final class Server {
-    static final Duration REPLY_TIMEOUT = Duration.ofSeconds(6); // a server holds a request for 5 s without a leader
-    private static final Duration PING_TIMEOUT = Duration.ofSeconds(2);
+    private static final long REPLY_TIMEOUT_MS = 6000; // a server holds a request for 5 s without a leader
+    private static final long PING_TIMEOUT_MS = 2000;
+    private static final Pattern MAX_WAIT_ERROR = Pattern.compile("^ERR WAIT .*?([1-9]\\d*)\\D*--max-wait");
 
-    private final Connector connector;
+    private final RedisClient redis;
     private final RedisURI uri;
-    private final List<Connection> pool = new ArrayList<>(); // for waiting requests, which WaitLimiter bounds
+    private final Set<Connection> waiting = new HashSet<>();
+    private final Deque<Connection> idle = new ArrayDeque<>();
     private Connection control; // for pings and renewals, which a flood of requests must not delay
-    private Connection shared; // for all other commands
-    private volatile Duration maxWait = Durations.FOREVER;
+    private Connection shared; // for all other commands that do not wait
+    private volatile long maxWait = Millis.FOREVER;
 
-    Server(Connector connector, RedisURI uri) {
-        this.connector = connector;
-        this.uri = uri;
+    Server(RedisClient redis, RedisURI address) {
+        this.redis = redis;
+        uri = RedisURI.builder(address).build();
+        uri.setTimeout(Duration.ofMillis(REPLY_TIMEOUT_MS));
+        uri.setLibraryName(""); // otherwise Lettuce 6.3 fails if the user may not run CLIENT SETINFO
+        uri.setLibraryVersion("");
     }
 
-    synchronized CompletableFuture<?> ping() {
-        evict(Connection::isStale);
-        control = ensureOpen(control);
-        return control.send(PING_TIMEOUT, Command.PING);
+    synchronized Future<?> ping() {
+        idle.removeIf(Connection::closeIfStale);
+        control = reuse(control);
+        send(Command.PING); // keeps the connection for releases open, in case the server reaches --max-clients
+        return control.send(PING_TIMEOUT_MS, Command.PING);
     }
 
-    synchronized CompletableFuture<Lease> renew(Grant grant) {
-        long start = System.nanoTime();
-        control = ensureOpen(control);
-        return control.send(REPLY_TIMEOUT, Command.RENEW, grant.name(), grant.holder(), "TOKEN", grant.token())
-                .thenApply(reply -> Lease.of(start, (Long) reply.get(0)));
+    /** Returns the new lease, which is 0 if the permit is not held. */
+    synchronized CompletableFuture<Long> renew(String name, String holder, long token) {
+        control = reuse(control);
+        return control.send(REPLY_TIMEOUT_MS, Command.RENEW, name, holder, "TOKEN", token)
+                .thenApply(reply -> (Long) reply.get(0));
     }
 
-    synchronized CompletableFuture<List<Object>> acquire(Request request, String holder, Duration wait) {
-        Connection connection = wait.isZero() ? sharedConnection() : idleConnection();
-        return connection.send(wait.plus(REPLY_TIMEOUT), Command.ACQUIRE, request.arguments(holder, wait));
+    /** Runs a command that does not wait and returns an integer. */
+    long call(Command command, Object... arguments) throws InterruptedException {
+        return (Long) Blocking.await(send(command, arguments)).get(0);
     }
 
-    /** Sends a command that does not wait and returns an integer. */
-    synchronized CompletableFuture<Long> call(Command command, Object... arguments) {
-        return sharedConnection().send(REPLY_TIMEOUT, command, arguments).thenApply(reply -> (Long) reply.get(0));
-    }
-
-    /** Returns the server's --max-wait, which is unknown until it has rejected a longer wait. */
-    Duration maxWait() {
-        return maxWait;
-    }
-
-    void setMaxWait(Duration maxWait) {
-        this.maxWait = maxWait;
-    }
-
-    /** Fails all pending commands except pings and renewals, so that they move to another server. */
-    synchronized void disconnect() {
-        evict(connection -> true);
-        if (shared != null) {
-            shared.close();
+    /** Runs SEM.ACQUIRE. An interrupt closes a waiting connection, so that the server revokes any later grant. */
+    List<Object> acquire(long wait, Object... arguments) throws InterruptedException {
+        if (wait == 0) {
+            return Blocking.await(send(Command.ACQUIRE, arguments));
+        }
+        Connection connection = borrow();
+        var reply = connection.send(wait + REPLY_TIMEOUT_MS, Command.ACQUIRE, arguments);
+        try {
+            return Blocking.await(reply);
+        } catch (InterruptedException e) {
+            connection.close();
+            // The reply fails once the socket is closed. The caller's cleanup must not overtake that.
+            reply.orTimeout(REPLY_TIMEOUT_MS, MILLISECONDS)
+                    .exceptionally(failure -> null)
+                    .join();
+            throw e;
+        } finally {
+            returnToPool(connection);
         }
     }
 
+    /** Returns the server's --max-wait, which is unknown until it has rejected a longer wait. */
+    long maxWait() {
+        return maxWait;
+    }
+
+    void learnMaxWait(SemserverException rejection) {
+        Matcher matcher = MAX_WAIT_ERROR.matcher(rejection.getMessage());
+        if (matcher.find()) {
+            maxWait = Long.parseLong(matcher.group(1));
+        }
+    }
+
+    /** Fails all pending commands except pings and renewals. */
+    synchronized void disconnect() {
+        closeIdleConnections();
+        closeWaitingConnections();
+        Optional.ofNullable(shared).ifPresent(Connection::close);
+    }
+
+    synchronized void closeWaitingConnections() {
+        waiting.forEach(Connection::close);
+    }
+
     synchronized void closeIdleConnections() {
-        evict(Connection::isIdle);
+        idle.forEach(Connection::close);
     }
 
     @Override
@@ -73,36 +110,23 @@ final class Server {
         return uri.getHost() + ":" + uri.getPort();
     }
 
-    private Connection sharedConnection() {
-        shared = ensureOpen(shared);
-        return shared;
+    private synchronized Future<List<Object>> send(Command command, Object... arguments) {
+        shared = reuse(shared);
+        return shared.send(REPLY_TIMEOUT_MS, command, arguments);
     }
 
-    private Connection idleConnection() {
-        evict(Connection::isStale);
-        for (Connection connection : pool) {
-            if (connection.isIdle()) {
-                return connection;
-            }
-        }
-        Connection connection = connector.connect(uri);
-        pool.add(connection);
+    private synchronized Connection borrow() {
+        Connection connection = reuse(idle.poll());
+        waiting.add(connection);
         return connection;
     }
 
-    private Connection ensureOpen(Connection connection) {
-        if (connection != null) {
-            if (!connection.isStale()) {
-                return connection;
-            }
-            connection.close();
-        }
-        return connector.connect(uri);
+    private synchronized void returnToPool(Connection connection) {
+        waiting.remove(connection);
+        idle.push(connection);
     }
 
-    private void evict(Predicate<Connection> condition) {
-        List<Connection> evicted = pool.stream().filter(condition).toList();
-        pool.removeAll(evicted);
-        evicted.forEach(Connection::close);
+    private Connection reuse(Connection connection) {
+        return connection == null || connection.closeIfStale() ? new Connection(redis, uri) : connection;
     }
 }

@@ -7,9 +7,4 @@ public class UnavailableException extends SemserverException {
     UnavailableException(String message, Throwable cause) {
         super(message, cause);
     }
-
-    @Override
-    boolean isTransient() {
-        return true;
-    }
 }

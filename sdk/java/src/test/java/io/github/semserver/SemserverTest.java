@@ -43,7 +43,7 @@ class SemserverTest {
     private static int port;
     private static String address;
     private static Semserver client;
-    private static Connector connector;
+    private static RedisClient adminClient;
     private static Server admin;
     private DistributedSemaphore mutex;
 
@@ -61,8 +61,8 @@ class SemserverTest {
                 .addresses(address)
                 .retryTimeout(Duration.ofMinutes(1))
                 .build();
-        connector = new Connector(null);
-        admin = new Server(connector, Addresses.parseAll(address).get(0));
+        adminClient = RedisClient.create();
+        admin = new Server(adminClient, Addresses.parseAll(address).get(0));
         client.semaphore("ready").capacity(1).acquire().close();
     }
 
@@ -70,7 +70,7 @@ class SemserverTest {
     static void stopServer() throws Exception {
         server.destroyForcibly().waitFor();
         client.close();
-        connector.close();
+        adminClient.close();
     }
 
     @BeforeEach
@@ -229,9 +229,9 @@ class SemserverTest {
                         .addresses("127.0.0.1:" + rejecting.getLocalPort(), "127.0.0.1:" + starting.getLocalPort())
                         .retryTimeout(Duration.ofSeconds(1))
                         .build()) {
-            Deadline retryTimeout = Deadline.after(Duration.ofSeconds(1));
+            long start = Millis.now();
             assertThrows(ServerException.class, other.semaphore("api").failOpen(true)::acquire);
-            assertTrue(retryTimeout.hasPassed());
+            assertTrue(Millis.now() - start >= 1000);
         }
     }
 
@@ -353,7 +353,7 @@ class SemserverTest {
         return listener;
     }
 
-    private static void revoke(Permit permit) {
-        admin.call(Command.RELEASE, permit.name(), permit.holder()).join();
+    private static void revoke(Permit permit) throws InterruptedException {
+        admin.call(Command.RELEASE, permit.name(), permit.holder());
     }
 }
