@@ -61,7 +61,7 @@ export class Client {
   /** Stops all grants of a semaphore for a time, as after HTTP 429. 0 resumes. Requires cluster mode. */
   async pause(name: string, durationMs: number): Promise<void> {
     checkMinimum("durationMs", durationMs, 0);
-    await this.#failover.track(this.#failover.ready());
+    await this.#failover.track(this.#failover.admit());
     await this.#failover.track(this.#failover.send(["SEM.PAUSE", name, Math.ceil(durationMs)]));
   }
 

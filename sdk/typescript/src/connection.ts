@@ -1,9 +1,11 @@
 import type { TLSSocket } from "node:tls";
 import Redis, { type RedisOptions } from "ioredis";
-import { QueueFullError, SemserverError, ServerError } from "./errors.js";
+import { NoPermitError, QueueFullError, SemserverError, ServerError, UnavailableError } from "./errors.js";
 
 export type Command = [name: string, ...args: (string | number)[]];
 
+/** Longer than the 5 seconds for which a server holds a request while it has no leader. */
+export const REPLY_TIMEOUT_MS = 6000;
 /** Load balancers drop idle connections silently, usually after a minute or more. */
 const IDLE_TIMEOUT_MS = 30_000;
 const TICKS_PER_TIMEOUT = 10;
@@ -11,16 +13,12 @@ const WRONG_PROTOCOL = /^(Protocol error|Unknown RESP type|ERR_SSL_WRONG_VERSION
 const TLS_FAILURE = /^ERR_(O?SSL|TLS|INVALID_ARG)_/;
 const RETRYABLE = /^(CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED|ERR max number of clients)/;
 
-/** Reports whether another attempt can succeed. Network errors are the ones that are not a `SemserverError`. */
-export function isRetryable(error: unknown): boolean {
-  return !(error instanceof SemserverError) || RETRYABLE.test(error.message);
-}
-
 /** One socket. It never reconnects, resends a command or keeps the process alive. */
 export class Connection {
   readonly #redis: Redis;
   /** The first failure. ioredis itself only tells pending commands that the connection is closed. */
   #error?: Error;
+  #pending = 0;
 
   constructor(options: RedisOptions) {
     // The handshake is only AUTH, because ioredis ignores errors such as DENIED in its other steps.
@@ -28,7 +26,7 @@ export class Connection {
     this.#redis = new Redis({ ...options, ...handshake, retryStrategy: null, disconnectTimeout: 0, keepAlive: 10_000 });
     this.#redis.on("connect", () => {
       const socket = this.#redis.stream.unref().setTimeout(IDLE_TIMEOUT_MS);
-      socket.on("timeout", () => this.#redis.commandQueue.length === 0 && this.close());
+      socket.on("timeout", () => this.busy || this.close());
     });
     this.#redis.on("error", (error) => this.close(error));
   }
@@ -37,18 +35,27 @@ export class Connection {
     return !this.#error && this.#redis.status !== "end";
   }
 
-  /** A timeout closes the connection, because later replies would queue behind the missing one. */
-  async call<T>(command: Command, timeoutMs: number): Promise<T> {
+  get busy(): boolean {
+    return this.#pending > 0;
+  }
+
+  /**
+   * Sends a command. Every failure that is worth a retry becomes an `UnavailableError`.
+   * A timeout closes the connection, because later replies would queue behind the missing one.
+   */
+  async call<T>(command: Command, timeoutMs = REPLY_TIMEOUT_MS): Promise<T> {
     // After a blocked event loop, timers fire before replies are read. Counting ticks discounts the blocked time.
     let ticks = 0;
     const timer = setInterval(() => {
       if (++ticks === TICKS_PER_TIMEOUT) this.close(new Error(`no reply within ${Math.round(timeoutMs)} ms`));
     }, timeoutMs / TICKS_PER_TIMEOUT).unref();
+    this.#pending++;
     try {
       return (await this.#redis.call(...command)) as T;
     } catch (error) {
       throw this.#translate(this.#error ?? (error as Error));
     } finally {
+      this.#pending--;
       clearInterval(timer);
     }
   }
@@ -59,15 +66,16 @@ export class Connection {
   }
 
   // The original is not kept as the cause, because ioredis attaches the arguments of AUTH to it.
-  #translate({ name, message, code = message }: NodeJS.ErrnoException): Error {
+  #translate({ name, message, code = message }: NodeJS.ErrnoException): SemserverError {
     const { host, port } = this.#redis.options;
     const from = (text: string) => `${text} (${host}:${port})`;
     if (message.startsWith("QUEUEFULL")) return new QueueFullError(message);
-    if (name === "ReplyError") return new ServerError(from(message));
+    if (message.startsWith("UNBLOCKED")) return new NoPermitError(message);
+    if (name === "ReplyError" && !RETRYABLE.test(message)) return new ServerError(from(message));
     if (WRONG_PROTOCOL.test(code)) return new SemserverError(from("wrong protocol; check the port and the use of TLS"));
     // Certificate errors, such as CERT_HAS_EXPIRED, have no common prefix. The socket records their code.
     const untrusted = String((this.#redis.stream as TLSSocket | undefined)?.authorizationError) === code;
     if (untrusted || TLS_FAILURE.test(code)) return new SemserverError(from(`TLS failed: ${message}`));
-    return new Error(message || code);
+    return new UnavailableError(from(message || code));
   }
 }

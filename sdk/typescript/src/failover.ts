@@ -1,81 +1,100 @@
-import { type Command, isRetryable } from "./connection.js";
+import type { Command } from "./connection.js";
 import { SemserverError, UnavailableError } from "./errors.js";
 import type { Server } from "./server.js";
-import { MAX_TIMER_MS, raceFor, sleep } from "./wait.js";
+import { deferred, MAX_TIMER_MS, raceFor, sleep } from "./wait.js";
 
 const CHECK_INTERVAL_MS = 1000;
-const RETRY_DELAY_MS = 100;
+const SEARCH_INTERVAL_MS = 100;
 /** How long a new request waits for a health check during an outage. */
 const OUTAGE_WAIT_MS = 100;
+const MIN_RETRY_WINDOW_MS = 2000;
 const CLOSE_TIMEOUT_MS = 2000;
 
-/** The servers of a client, with the health check that chooses among them. */
+type Reply = { value: number; sentAt: number; retried: boolean };
+
+/** Selects a healthy server and retries commands. The health check tells a dead server from a long queue. */
 export class Failover {
-  current: Server;
-  /** The error for new requests during an outage. */
-  #outage?: unknown;
+  /** The first one is the healthy server or, during a search, the next candidate. */
+  readonly #servers: Server[];
   /** The last error of each server since the last successful health check. */
-  readonly #errors = new Map<Server, unknown>();
+  readonly #errors = new Map<Server, Error>();
   readonly #tasks = new Set<Promise<unknown>>();
   readonly #closing = new AbortController();
   readonly closing: AbortSignal = this.#closing.signal;
-  #nextOutage = new AbortController();
+  /** The error of the latest attempt of `send`, if it failed. */
+  lastError?: Error;
+  #outage?: Error;
   #failingSince = 0;
-  #check?: Promise<void>;
-  #checkTimer?: NodeJS.Timeout;
-  #healthy = false;
+  #search?: Promise<void>;
+  #nextCheck?: NodeJS.Timeout;
   #closed = false;
 
   constructor(
-    readonly servers: Server[],
+    servers: Server[],
     readonly retryTimeoutMs: number,
   ) {
-    if (!servers[0]) throw new TypeError("addresses must not be empty");
-    this.current = servers[0];
+    if (servers.length === 0) throw new TypeError("addresses must not be empty");
+    this.#servers = servers;
   }
 
-  /** Aborts when the next outage begins. */
-  get nextOutage(): AbortSignal {
-    return this.#nextOutage.signal;
-  }
-
-  after(server: Server): Server {
-    return this.servers[(this.servers.indexOf(server) + 1) % this.servers.length] as Server;
-  }
-
-  /** Waits for a healthy server. Throws during an outage. */
-  async ready(): Promise<Server> {
-    if (!this.#healthy) await raceFor(this.#outage ? OUTAGE_WAIT_MS : Infinity, [this.check()]);
+  /** Waits for the end of a failover. Throws during an outage, and once the client is closed. */
+  async healthyServer(): Promise<Server> {
+    if (!this.#nextCheck || (this.#errors.size > 0 && !this.#outage)) await this.check();
+    this.closing.throwIfAborted();
     if (this.#outage) throw this.#outage;
-    return this.current;
+    return this.#servers[0] as Server;
   }
 
-  /** Starts a health check, or joins the one in progress. After the first call, it repeats by itself. */
+  /** Like `healthyServer`, for a new request. During an outage, it gives the health check a moment to find a server. */
+  async admit(): Promise<void> {
+    if (this.#outage) await raceFor(OUTAGE_WAIT_MS, [this.check()]);
+    await this.healthyServer();
+  }
+
+  /** Starts a health check, or joins the one in progress. After the first call, it repeats automatically. */
   check(): Promise<void> {
-    clearTimeout(this.#checkTimer);
-    this.#check ??= this.#findServer().then(() => {
-      this.#check = undefined;
-      if (!this.#closed) this.#checkTimer = setTimeout(() => this.check(), CHECK_INTERVAL_MS).unref();
+    this.#search ??= this.#findServer().then(() => {
+      this.#search = undefined;
+      clearTimeout(this.#nextCheck);
+      if (!this.closing.aborted) this.#nextCheck = setTimeout(() => this.check(), CHECK_INTERVAL_MS).unref();
     });
-    return this.#check;
+    return this.#search;
   }
 
-  /** Sends a short command. It retries temporary errors on each server in turn, at least once and for `retryMs`. */
-  async send(command: Command, retryMs = this.retryTimeoutMs): Promise<{ reply: number; retried: boolean }> {
-    const deadline = performance.now() + retryMs;
-    let retried = false;
-    for (let server = this.current; !this.#closed; server = this.after(server)) {
+  /** Returns how long to retry a command that is pointless after `limitMs`. */
+  retryWindowMs(limitMs = Infinity): number {
+    return Math.max(Math.min(limitMs, this.retryTimeoutMs), MIN_RETRY_WINDOW_MS);
+  }
+
+  /**
+   * Sends an idempotent command to each server in turn, until one answers or `withinMs` has passed.
+   * A late reply still counts, because after a blocked event loop every reply is late.
+   */
+  async send(command: Command, withinMs = this.retryWindowMs()): Promise<Reply> {
+    const deadline = performance.now() + withinMs;
+    const servers = [...this.#servers];
+    const answered = deferred<Reply>();
+    let attempts = 0;
+    const attempt = async (): Promise<undefined> => {
+      const server = servers[attempts++ % servers.length] as Server;
       try {
-        return { reply: await server.call<number>(command), retried };
+        const sentAt = performance.now();
+        const value = await server.connection("control").call<number>(command);
+        this.lastError = undefined;
+        answered.resolve({ value, sentAt, retried: attempts > 1 });
       } catch (error) {
+        this.lastError = error as Error;
         // A server that has not passed the health check may be misconfigured, so its rejection is not final.
-        if (!isRetryable(error) && this.#healthy && server === this.current) throw error;
-        if (retried && performance.now() >= deadline) throw unavailable([[server, error]]);
-        retried = true;
-        await sleep(RETRY_DELAY_MS);
+        const healthy = this.#errors.size === 0 && server === this.#servers[0];
+        if (healthy && !(error instanceof UnavailableError)) throw error;
+        await sleep(Math.min(Math.max(withinMs / 40, 20), 1000));
       }
+    };
+    while (!this.#closed && performance.now() < deadline) {
+      const reply = await raceFor(Math.min(withinMs / 4, deadline - performance.now()), [answered.promise, attempt()]);
+      if (reply) return reply;
     }
-    throw this.closing.reason;
+    throw new UnavailableError(`no server answered ${command[0]}`, { cause: this.lastError });
   }
 
   /** Keeps the process alive, and delays `close`, until `task` settles. */
@@ -88,54 +107,43 @@ export class Failover {
     });
   }
 
+  /** Ends the pending requests, gives them a short time to clean up, and disconnects. */
   async close(): Promise<void> {
     this.#closing.abort(new SemserverError("the client is closed"));
     await raceFor(CLOSE_TIMEOUT_MS, [Promise.allSettled(this.#tasks)]);
     this.#closed = true;
-    for (const server of this.servers) server.close();
+    for (const server of this.#servers) server.disconnect("wait", "try", "control");
   }
 
-  /** Pings the servers in turn until one is ready. During an outage, it stops after one round. */
+  /** Pings the servers in turn until one is ready, or until a whole round has failed in an outage. */
   async #findServer(): Promise<void> {
     if (this.#outage) await sleep(OUTAGE_WAIT_MS / 5); // limits the rate of checks that requests can trigger
-    const first = this.current;
-    while (!this.#closed) {
+    for (let pings = 1; !this.closing.aborted; pings++) {
       try {
-        await this.current.ping();
-        this.#healthy = true;
+        await this.#servers[0]?.ping();
         this.#errors.clear();
         this.#outage = undefined;
         return;
       } catch (error) {
-        this.#failOver(error);
-        if (this.current !== first) continue;
-        if (this.#outage) return;
-        await sleep(RETRY_DELAY_MS);
+        this.#failOver(error as Error);
+        const roundEnded = pings % this.#servers.length === 0;
+        if (roundEnded && this.#outage) return;
+        if (roundEnded) await sleep(SEARCH_INTERVAL_MS);
       }
     }
   }
 
-  #failOver(error: unknown): void {
+  #failOver(error: Error): void {
+    const server = this.#servers.shift() as Server;
+    this.#servers.push(server);
+    server.disconnect("wait", "try"); // the acquires retry on the next server
     if (this.#errors.size === 0) this.#failingSince = performance.now();
-    this.#healthy = false;
-    this.#errors.set(this.current, error);
-    this.current.disconnectAcquires();
-    this.current = this.after(this.current);
-    if (this.#errors.size < this.servers.length) return;
-
-    const rejections = [...this.#errors.values()].filter((error) => !isRetryable(error)); // such as a wrong password
+    const errors = [...this.#errors.set(server, error).values()];
+    const rejections = errors.filter((error) => !(error instanceof UnavailableError)); // such as a wrong password
     const overdue = performance.now() - this.#failingSince >= this.retryTimeoutMs;
-    const giveUp = overdue || rejections.length === this.servers.length;
-    const outage = giveUp ? (rejections[0] ?? unavailable([...this.#errors])) : undefined;
-    if (outage && !this.#outage) {
-      this.#nextOutage.abort(outage);
-      this.#nextOutage = new AbortController();
+    if (errors.length === this.#servers.length && (overdue || rejections.length === errors.length)) {
+      const reasons = errors.map(({ message }) => message).join("; ");
+      this.#outage = rejections[0] ?? new UnavailableError(`no server is available: ${reasons}`); // only this fails open
     }
-    this.#outage = outage;
   }
-}
-
-export function unavailable(errors: [Server, unknown][]): UnavailableError {
-  const details = errors.map(([server, error]) => `${server.address}: ${(error as Error).message}`);
-  return new UnavailableError(`no server is available (${details.join("; ")})`);
 }

@@ -1,13 +1,9 @@
 import type { Command } from "./connection.js";
 import { PermitLostError } from "./errors.js";
 import type { Failover } from "./failover.js";
-import type { Server } from "./server.js";
-import { MAX_TIMER_MS, onAbort, raceFor, sleep } from "./wait.js";
+import { MAX_TIMER_MS, onAbort } from "./wait.js";
 
-const MIN_RELEASE_RETRY_MS = 2000;
-
-const clamp = (value: number, min: number, max: number) => Math.min(Math.max(value, min), max);
-const runAt = (time: number, task: () => void) => setTimeout(task, Math.max(0, time - performance.now())).unref();
+const REJECTED_RENEWAL_DELAY_MS = 1000;
 
 /** The lease counts from `sentAt`, the time of the request, so it never ends later than on the server. */
 export type Grant = { token: number; slot: number; sentAt: number; leaseMs: number };
@@ -23,10 +19,8 @@ export class Permit {
   readonly #loss = new AbortController();
   readonly #closeListener?: Disposable;
   #deadline = Infinity;
-  #expiryTimer?: NodeJS.Timeout;
-  #renewalTimer?: NodeJS.Timeout;
+  #timer?: NodeJS.Timeout;
   #release?: Promise<void>;
-  #renewalError: unknown;
 
   constructor(
     readonly name: string,
@@ -51,7 +45,8 @@ export class Permit {
 
   /** Aborts with a `PermitLostError` when the permit is lost. */
   get signal(): AbortSignal {
-    if (!this.#release && performance.now() >= this.#deadline) this.#lose("its lease expired");
+    if (!this.#release && performance.now() >= this.#deadline)
+      this.#lose("its lease expired", this.#failover.lastError);
     return this.#loss.signal;
   }
 
@@ -62,13 +57,14 @@ export class Permit {
 
   /** How long the permit is safe to use without another renewal. */
   get remainingMs(): number {
-    return this.lost || this.#release ? 0 : Math.max(0, this.#deadline - performance.now());
+    const remainingMs = this.#deadline - performance.now(); // read first, so that 0 always implies a loss or a release
+    return this.lost || this.#release ? 0 : remainingMs;
   }
 
   /** Throws `PermitLostError` if the permit is lost or released. */
   check(): void {
     this.signal.throwIfAborted();
-    if (this.#release) throw new PermitLostError(`the permit for "${this.name}" was released`);
+    if (this.#release) throw new PermitLostError(`the permit of "${this.name}" was released`);
   }
 
   /** Releases the permit. It is idempotent and never rejects: if no server answers, the lease expires. */
@@ -86,40 +82,33 @@ export class Permit {
   async #sendRelease(): Promise<void> {
     if (!this.granted) return;
     this.#stop();
-    const retryMs = Math.max(MIN_RELEASE_RETRY_MS, Math.min(this.remainingMs, this.#failover.retryTimeoutMs));
-    const sending = this.#failover.track(this.#failover.send(this.#command("SEM.RELEASE"), retryMs));
-    const result = await raceFor(retryMs, [sending]);
+    const sending = this.#failover.send(this.#command("SEM.RELEASE"), this.#failover.retryWindowMs(this.remainingMs));
+    const { value, retried } = await this.#failover.track(sending);
     // After a retry, 0 can mean that the first attempt succeeded.
-    if (result?.reply === 0 && !result.retried) this.#lose("it expired or was revoked");
+    if (value === 0 && !retried) this.#lose("it expired or was revoked");
   }
 
   #startLease(sentAt: number, grantedMs: number): void {
     const leaseMs = grantedMs < 0 ? MAX_TIMER_MS : Math.min(grantedMs, MAX_TIMER_MS); // -1 means no expiry
     this.#deadline = sentAt + leaseMs * 0.99 - 50; // 1% for clock drift, and 50 ms for the work to react
-    this.#renewalError = undefined;
-    clearTimeout(this.#expiryTimer);
-    this.#expiryTimer = runAt(this.#deadline, () => this.#lose("its lease expired"));
-    this.#renewalTimer = runAt(sentAt + leaseMs / 3, () => this.#renew(leaseMs));
+    this.#renewAt(sentAt + leaseMs / 3);
   }
 
-  /** Tries the next server after an error, or after a sixth of the lease. The first reply counts, even a late one. */
-  async #renew(leaseMs: number): Promise<void> {
-    const timer = this.#renewalTimer;
-    const isDue = () => this.#renewalTimer === timer && this.remainingMs > 0; // not yet renewed, released or lost
-    const attempt = async (server: Server) => {
-      try {
-        const sentAt = performance.now();
-        const reply = await server.call<number>(this.#command("SEM.RENEW"));
-        if (!isDue()) return;
-        if (reply === 0) this.#lose("it expired or was revoked");
-        else this.#startLease(sentAt, reply);
-      } catch (error) {
-        if (isDue()) this.#renewalError = error;
-        await sleep(clamp(leaseMs / 50, 20, 1000));
-      }
-    };
-    for (let server = this.#failover.current; isDue(); server = this.#failover.after(server)) {
-      await raceFor(leaseMs / 6, [attempt(server)]);
+  /** The timer fires no later than the deadline, so a loss is reported on time. */
+  #renewAt(time: number): void {
+    const delayMs = Math.max(0, Math.min(time, this.#deadline) - performance.now());
+    this.#timer = setTimeout(() => this.#renew(), delayMs).unref();
+  }
+
+  async #renew(): Promise<void> {
+    if (this.remainingMs === 0) return;
+    try {
+      const { value, sentAt } = await this.#failover.send(this.#command("SEM.RENEW"), this.remainingMs);
+      if (this.remainingMs === 0) return;
+      if (value === 0) this.#lose("it expired or was revoked");
+      else this.#startLease(sentAt, value);
+    } catch {
+      if (this.remainingMs > 0) this.#renewAt(performance.now() + REJECTED_RENEWAL_DELAY_MS);
     }
   }
 
@@ -127,16 +116,14 @@ export class Permit {
     return [verb, this.name, this.holder, "TOKEN", this.#token];
   }
 
-  #lose(reason: string): void {
+  #lose(reason: string, cause?: Error): void {
     this.#stop();
-    const cause = this.#renewalError;
-    const detail = cause ? `${reason} (${cause})` : reason;
-    this.#loss.abort(new PermitLostError(`lost the permit for "${this.name}": ${detail}`, cause ? { cause } : {}));
+    const detail = cause ? `${reason}; last error: ${cause.message}` : reason;
+    this.#loss.abort(new PermitLostError(`lost the permit of "${this.name}": ${detail}`, cause ? { cause } : {}));
   }
 
   #stop(): void {
-    clearTimeout(this.#expiryTimer);
-    clearTimeout(this.#renewalTimer);
+    clearTimeout(this.#timer);
     this.#closeListener?.[Symbol.dispose]();
   }
 }

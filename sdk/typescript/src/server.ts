@@ -1,24 +1,23 @@
 import type { RedisOptions } from "ioredis";
-import { type Command, Connection } from "./connection.js";
+import { Connection } from "./connection.js";
 import type { ClientOptions } from "./options.js";
-import { MAX_TIMER_MS, onAbort } from "./wait.js";
+import { MAX_TIMER_MS } from "./wait.js";
 
-const REPLY_TIMEOUT_MS = 6000;
-const PING_TIMEOUT_MS = 2000;
 const DEFAULT_PORT = 7360;
+const PING_TIMEOUT_MS = 2000;
 
-/** The server rejected a WAIT above its --max-wait. `Server.maxWaitMs` now holds that limit. */
-export class WaitTooLongError extends Error {}
+/**
+ * What a connection is for. Each waiting acquire has its own. Acquires that do not wait share one, and all other
+ * commands share another, so a flood of acquires cannot delay a renewal.
+ */
+type Purpose = "wait" | "try" | "control";
 
 /** One server and the connections to it. */
 export class Server {
-  readonly address: string;
   /** The server's --max-wait, once known. */
   maxWaitMs = MAX_TIMER_MS;
   readonly #options: RedisOptions;
-  readonly #shared: Record<string, Connection> = {};
-  readonly #waiting = new Set<Connection>();
-  readonly #idle: Connection[] = [];
+  readonly #pools: Record<Purpose, Connection[]> = { wait: [], try: [], control: [] };
 
   constructor(address: string, { username, password, tls }: ClientOptions) {
     const text = address.includes("://") ? address : `redis://${address}`;
@@ -34,54 +33,34 @@ export class Server {
       password: decodeURIComponent(url.password) || password,
       tls: tls ?? (url.protocol === "rediss:" ? {} : undefined),
     };
-    this.address = `${url.hostname}:${this.#options.port}`;
   }
 
-  ping(): Promise<unknown> {
-    // Also keep the connection for renewals open: a server at --max-clients would refuse it later.
-    this.call(["SEM.PING"]).catch(() => {});
-    return this.#connection("ping").call(["SEM.PING"], PING_TIMEOUT_MS);
-  }
-
-  /** Sends a command that does not wait. Acquires have their own connection, so a flood cannot delay renewals. */
-  call<T>(command: Command): Promise<T> {
-    return this.#connection(command[0] === "SEM.ACQUIRE" ? "acquire" : "other").call(command, REPLY_TIMEOUT_MS);
-  }
-
-  /** Sends a command with WAIT on a pooled connection. The connection closes if `signal` aborts first. */
-  async wait<T>(command: Command, waitMs: number, signal: AbortSignal): Promise<T> {
-    const connection = this.#reuse(this.#idle.pop());
-    using _aborted = onAbort(signal, () => connection.close());
-    this.#waiting.add(connection);
-    try {
-      return await connection.call([...command, "WAIT", waitMs], waitMs + REPLY_TIMEOUT_MS);
-    } catch (error) {
-      const limit = Number(/ERR WAIT .*?(\d+)\D*--max-wait/.exec(String(error))?.[1]);
-      if (!limit || limit >= waitMs) throw error;
-      this.maxWaitMs = limit;
-      throw new WaitTooLongError();
-    } finally {
-      this.#waiting.delete(connection);
-      this.#idle.push(connection);
+  /** Returns a connection that can take a command now. The caller limits the number of waiting acquires. */
+  connection(purpose: Purpose): Connection {
+    const pool = this.#pools[purpose];
+    let connection = pool.find(({ usable, busy }) => usable && !(busy && purpose === "wait"));
+    if (!connection) {
+      connection = new Connection(this.#options);
+      this.#pools[purpose] = [...pool.filter(({ usable }) => usable), connection];
     }
+    return connection;
   }
 
-  /** Fails the pending acquires, so that they retry elsewhere. */
-  disconnectAcquires(): void {
-    for (const connection of [...this.#waiting, ...this.#idle.splice(0)]) connection.close();
-    this.#shared.acquire?.close();
+  /** Checks that the server is ready. It keeps both shared connections open, in case the server reaches --max-clients. */
+  async ping(): Promise<void> {
+    await this.connection("control").call(["SEM.PING"], PING_TIMEOUT_MS);
+    void Promise.allSettled([this.connection("try").call(["SEM.PING"])]);
   }
 
-  close(): void {
-    for (const connection of [...this.#waiting, ...this.#idle, ...Object.values(this.#shared)]) connection.close();
+  /** Records the limit and returns true if `error` rejects a wait above --max-wait. */
+  learnMaxWait(error: unknown, waitMs: number): boolean {
+    const limit = Number(/ERR WAIT .*?([1-9]\d*)\D*--max-wait/.exec(String(error))?.[1] ?? Infinity);
+    this.maxWaitMs = Math.min(this.maxWaitMs, limit);
+    return limit < waitMs;
   }
 
-  #connection(purpose: "ping" | "acquire" | "other"): Connection {
-    this.#shared[purpose] = this.#reuse(this.#shared[purpose]);
-    return this.#shared[purpose];
-  }
-
-  #reuse(connection?: Connection): Connection {
-    return connection?.usable ? connection : new Connection(this.#options);
+  /** Closes connections, which fails their pending commands. */
+  disconnect(...purposes: Purpose[]): void {
+    for (const connection of purposes.flatMap((purpose) => this.#pools[purpose])) connection.close();
   }
 }

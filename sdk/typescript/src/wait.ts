@@ -1,6 +1,14 @@
 /** Node.js fires longer timers immediately. */
 export const MAX_TIMER_MS = 2 ** 31 - 1;
 
+/** Like `Promise.withResolvers`, which Node.js 20 lacks. */
+export function deferred<T>() {
+  let resolve!: (value: T) => void;
+  let reject!: (reason: unknown) => void;
+  const promise = new Promise<T>((...resolvers) => ([resolve, reject] = resolvers));
+  return { promise, resolve, reject };
+}
+
 /** Like `Promise.race`, but resolves to undefined after `ms`. It does not keep the process alive. */
 export function raceFor<T>(ms: number, promises: Promise<T>[]): Promise<T | undefined> {
   let timer: NodeJS.Timeout;

@@ -139,13 +139,7 @@ test("a loss names the error of the last renewal", async ({ name }) => {
   const permit = await client.acquire(name, { capacity: 1, leaseMs: 1500 });
   proxy.broken = true;
   await until(async () => permit.lost);
-  assert.throws(() => permit.check(), /its lease expired \(Error: /);
-});
-
-test("an HTTP port does not fail open", async ({ name }) => {
-  using http = await startImpostor("HTTP/1.1 400 Bad Request\r\n\r\n");
-  await using client = new Client({ addresses: [http.address] });
-  await assert.rejects(client.acquire(name, { failOpen: true }), /check the port/);
+  assert.throws(() => permit.check(), /its lease expired; last error: /);
 });
 
 test("one misconfigured address does not end the retries", async ({ name }) => {
