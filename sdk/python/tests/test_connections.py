@@ -9,10 +9,10 @@ pytestmark = pytest.mark.anyio
 
 
 class Proxy:
-    """Forwards connections to the server. A test can refuse new ones, and hold back replies."""
+    """Forwards connections to the server. A test can refuse new ones, delay traffic, and hold back replies."""
 
     def __init__(self, port):
-        self.port, self.accepting, self.connections = port, True, 0
+        self.port, self.accepting, self.connections, self.delay = port, True, 0, 0
         self.replies = asyncio.Lock()
 
     async def serve(self, reader, writer):
@@ -28,6 +28,7 @@ class Proxy:
     async def copy(self, reader, writer, gate):
         with suppress(ConnectionError):
             while data := await reader.read(65536):
+                await asyncio.sleep(self.delay)
                 async with gate:
                     writer.write(data)
         writer.close()
@@ -61,7 +62,7 @@ async def test_short_commands_are_pipelined(client, proxy, sem):
         releases = asyncio.gather(*(permit.arelease() for permit in permits))
         await until(lambda: sem.state() == (0, 0))
     await releases
-    assert proxy.connections == 1
+    assert proxy.connections == 2
 
 
 async def test_refused_connections_neither_lose_permits_nor_fail_open(client, proxy, sem):
@@ -73,8 +74,16 @@ async def test_refused_connections_neither_lose_permits_nor_fail_open(client, pr
     assert sem.state() == (0, 0)
 
 
+@pytest.mark.parametrize("wait", [0, 0.2])
+async def test_grants_that_arrive_expired_do_not_extend_the_wait(client, proxy, sem, wait):
+    proxy.delay = 0.125
+    with pytest.raises(NoPermitError):
+        await client.aacquire(sem.name, lease=0.2, wait=wait)
+    assert sem.send("SEM.INFO")["grants_immediate"] == 1
+
+
 async def test_idle_connection_is_closed(client, proxy, sem, monkeypatch):
-    monkeypatch.setattr("semserver._server.IDLE_TIMEOUT", 0.1)
+    monkeypatch.setattr("semserver._connection.IDLE_TIMEOUT", 0.1)
     async with client.permit(sem.name):
         await until(lambda: proxy.connections == 0)
 

@@ -1,4 +1,3 @@
-import asyncio
 import math
 import pickle
 import queue
@@ -6,8 +5,7 @@ import traceback
 
 import pytest
 
-from semserver import Client, NoPermitError, PermitLostError, SemserverError, ServerError
-from semserver._server import Server
+from semserver import Client, PermitLostError, SemserverError, ServerError
 
 
 def test_callback_can_call_the_library(client, sem):
@@ -78,23 +76,6 @@ def test_error_code_survives_pickling(client, sem, permits, code):
     with pytest.raises(ServerError) as caught:
         client.acquire(sem.name, permits=permits)
     assert pickle.loads(pickle.dumps(caught.value)).code == code
-
-
-@pytest.mark.parametrize("wait", [0, 0.3])
-def test_grants_that_arrive_expired_do_not_extend_the_wait(client, sem, monkeypatch, wait):
-    call, attempts = Server.call, []
-
-    async def delay_grants(server, command, *args, **kwargs):
-        reply = await call(server, command, *args, **kwargs)
-        if command == "SEM.ACQUIRE":
-            attempts.append(reply)
-            assert len(attempts) <= 2
-            await asyncio.sleep(0.25)
-        return reply
-
-    monkeypatch.setattr(Server, "call", delay_grants)
-    with pytest.raises(NoPermitError):
-        client.acquire(sem.name, lease=0.2, wait=wait)
 
 
 def test_closed_client_does_not_fail_open(client, sem):

@@ -2,8 +2,8 @@
 
 from ._client import Client, permit
 from ._errors import NoPermitError, PermitLostError, QueueFullError, SemserverError, ServerError, UnavailableError
+from ._options import AcquireOptions
 from ._permit import Permit, PermitContext
-from ._request import AcquireOptions
 
 __all__ = [
     "AcquireOptions",

@@ -2,12 +2,12 @@ import asyncio
 import os
 from typing import Any, Self, Unpack
 
+from ._failover import Failover
 from ._holder import Holder
 from ._loop import per_process, submit
+from ._options import AcquireOptions
 from ._permit import Permit, PermitContext
-from ._request import AcquireOptions
 from ._server import Server
-from ._session import Session
 
 
 class Client:
@@ -27,38 +27,38 @@ class Client:
         if "host" in options or "port" in options or not all(isinstance(address, str) for address in addresses):
             raise TypeError('pass each address as a string, as in Client("sem-1:7360", "sem-2:7360")')
         hosts = ",".join(addresses or [os.environ.get("SEMSERVER_ADDR") or "127.0.0.1"]).split(",")
-        self._session = per_process(
-            lambda: Session([Server(host.strip(), options) for host in hosts], retry_timeout, max_connections)
+        self._failover = per_process(
+            lambda: Failover([Server(host.strip(), options) for host in hosts], retry_timeout, max_connections)
         )
-        self._session()  # validates the addresses and options
+        self._failover()  # validates the addresses and options
 
     def permit(self, name: str, **options: Unpack[AcquireOptions]) -> PermitContext:
         """Hold a permit for the duration of a `with` or `async with` block."""
-        return PermitContext(Holder(self._session(), name, options))
+        return PermitContext(Holder(self._failover(), name, options))
 
     def acquire(self, name: str, **options: Unpack[AcquireOptions]) -> Permit:
         """Wait for a permit, which the caller must release. Raises NoPermitError, UnavailableError or ServerError."""
-        return Permit(Holder(self._session(), name, options).acquire())
+        return Permit(Holder(self._failover(), name, options).acquire())
 
     async def aacquire(self, name: str, **options: Unpack[AcquireOptions]) -> Permit:
         """Like `acquire`. A canceled call leaves nothing behind."""
-        return Permit(await Holder(self._session(), name, options).aacquire())
+        return Permit(await Holder(self._failover(), name, options).aacquire())
 
     def pause(self, name: str, seconds: float) -> None:
         """Stop all grants of a semaphore for a time. 0 resumes them."""
-        submit(self._session().pause(name, seconds)).result()
+        submit(self._failover().pause(name, seconds)).result()
 
     async def apause(self, name: str, seconds: float) -> None:
         """Like `pause`."""
-        await asyncio.wrap_future(submit(self._session().pause(name, seconds)))
+        await asyncio.wrap_future(submit(self._failover().pause(name, seconds)))
 
     def close(self) -> None:
         """Fail pending acquires and disconnect. Held permits are lost, and expire on the server."""
-        submit(self._session().close()).result()
+        submit(self._failover().close()).result()
 
     async def aclose(self) -> None:
         """Like `close`."""
-        await asyncio.shield(asyncio.wrap_future(submit(self._session().close())))
+        await asyncio.shield(asyncio.wrap_future(submit(self._failover().close())))
 
     def __enter__(self) -> Self:
         return self

@@ -1,44 +1,24 @@
 import asyncio
 import copy
 import itertools
-import logging
-import random
+import math
 from collections import deque
 from collections.abc import Coroutine
-from contextlib import ExitStack, suppress
+from contextlib import suppress
 from typing import Any, NamedTuple
 from weakref import WeakValueDictionary
 
-from ._errors import SemserverError, ServerError, UnavailableError
+from ._errors import SemserverError, UnavailableError
 from ._lease import now
+from ._limiter import Limiter
 from ._loop import CLEANUP_TIMEOUT
-from ._server import COMMAND_TIMEOUT, Server
+from ._server import PING_TIMEOUT, Server
 
 CHECK_INTERVAL = 1
-RECHECK_TIME = 0.1
-RETRY_DELAY = 0.02
+SEARCH_INTERVAL = 0.1
+OUTAGE_WAIT = 0.1  # how long a new request waits for a health check during an outage
+MIN_RETRY_WINDOW = 2
 PAUSE_THRESHOLD = 0.5  # a timeout that fires this late means that the process was paused or overloaded
-
-
-def backoff(failures: int) -> float:
-    return min(RETRY_DELAY * failures**2, CHECK_INTERVAL) * random.uniform(0.5, 1)
-
-
-class Limit(asyncio.Semaphore):
-    waiting = 0
-
-    async def enter(self, stack: ExitStack, timeout: float) -> bool:
-        """Hold the semaphore until `stack` closes. Return False if the timeout ends first."""
-        self.waiting += 1
-        try:
-            async with asyncio.timeout(timeout):
-                await self.acquire()
-                stack.callback(self.release)
-                return True
-        except TimeoutError:
-            return False
-        finally:
-            self.waiting -= 1
 
 
 class Reply(NamedTuple):
@@ -47,21 +27,24 @@ class Reply(NamedTuple):
     retried: bool
 
 
-class Session:
-    """A client's state in one process: health check, failover and limits. It runs on the background loop."""
+class Failover:
+    """Selects a healthy server and retries commands. It belongs to one process, and runs on the background loop."""
 
     def __init__(self, servers: list[Server], retry_timeout: float, max_connections: int) -> None:
         self.retry_timeout = retry_timeout
-        self.wait_limit = Limit(max_connections)
-        self._servers = deque(servers)  # the first is the current one
-        self._queue_share = max(max_connections // 4, 1)
-        self._queues: WeakValueDictionary[object, Limit] = WeakValueDictionary()
+        self.pool = Limiter(max_connections)
+        self.check_requested = asyncio.Event()  # brings the next health check forward
+        self.last_error: SemserverError | None = None  # of the latest attempt of `send`, if it failed
+        self.warned = False  # about failing open in this outage
+        self._queue_limit = max(max_connections // 4, 1)  # so one busy queue cannot take the whole pool
+        self._queues: WeakValueDictionary[object, Limiter] = WeakValueDictionary()
+        self._servers = deque(servers)  # the first is the healthy server or, during a search, the next candidate
+        self._errors: dict[Server, SemserverError] = {}  # since the last successful health check
+        self._outage: SemserverError | None = None
+        self._settled = asyncio.Event()  # healthy or in an outage, as opposed to failing over
         self._tasks: dict[asyncio.Task[None], asyncio.Event] = {}
         self._health_check: asyncio.Task[None] | None = None
-        self._check_requested = asyncio.Event()
-        self._settled = asyncio.Event()  # healthy or in an outage, as opposed to failing over
-        self._outage: SemserverError | None = None
-        self._closed = self._warned = False
+        self._closed = self._disconnected = False
 
     def spawn(self, coroutine: Coroutine[Any, Any, None], stop: asyncio.Event) -> None:
         """Start a task. `close` sets its stop event and waits for it."""
@@ -69,26 +52,18 @@ class Session:
         self._tasks[task] = stop
         task.add_done_callback(self._tasks.pop)
 
-    def queue_limit(self, *queue: object) -> Limit:
-        """Return one queue's share of `wait_limit`."""
-        return self._queues.setdefault(queue, Limit(self._queue_share))
+    def queue(self, *key: object) -> Limiter:
+        """Return one queue's share of the pool."""
+        return self._queues.setdefault(key, Limiter(self._queue_limit))
 
-    def log_fail_open(self, error: UnavailableError) -> None:
-        if not self._warned:
-            self._warned = True
-            logging.getLogger("semserver").warning("running without permits: %s", error)
-
-    def check_soon(self) -> None:
-        self._check_requested.set()
-
-    async def start_request(self) -> None:
-        """Wait for a healthy server. In an outage, give the health check a moment to find one."""
+    async def admit(self) -> None:
+        """Like `healthy_server`, for a new request. During an outage, give the health check a moment to find one."""
         if self._closed:
             raise SemserverError("the client is closed")
         self._health_check = self._health_check or asyncio.create_task(self._check_health())
         if self._outage:
-            self.check_soon()
-            await asyncio.sleep(RECHECK_TIME)
+            self.check_requested.set()
+            await asyncio.sleep(OUTAGE_WAIT)
         await self.healthy_server()
 
     async def healthy_server(self) -> Server:
@@ -98,81 +73,82 @@ class Session:
             raise copy.copy(self._outage)  # each caller needs its own traceback
         return self._servers[0]
 
-    async def call(self, *command: str | int, within: float | None = None) -> Reply:
+    def retry_window(self, limit: float = math.inf) -> float:
+        """Return how long to retry a command that is pointless after `limit` seconds."""
+        return max(min(limit, self.retry_timeout), MIN_RETRY_WINDOW)
+
+    async def send(self, *command: str | int, within: float) -> Reply:
         """Send an idempotent command to each server in turn, until one answers or `within` seconds have passed."""
-        within = max(self.retry_timeout, COMMAND_TIMEOUT) if within is None else within
         deadline = now() + within
-        servers, failures = itertools.cycle(list(self._servers)), 0
-        while True:
-            sent = now()
+        for attempt, server in enumerate(itertools.cycle(list(self._servers))):
+            if (sent := now()) >= deadline or self._disconnected:
+                break
             try:
-                value = await next(servers).call(*command, timeout=min(COMMAND_TIMEOUT, within / 2, deadline - sent))
-                return Reply(value, sent, retried=failures > 0)
+                async with asyncio.timeout(min(within / 2, deadline - sent)):
+                    value, self.last_error = await server.connection("control").call(*command), None
+                return Reply(value, sent, retried=attempt > 0)
+            except TimeoutError:
+                continue
             except SemserverError as error:
-                if isinstance(error, ServerError) and failures == 0:  # only trust the current server's rejection
+                self.last_error = error
+                # A server that has not passed the health check may be misconfigured, so its rejection is not final.
+                if not isinstance(error, UnavailableError) and not self._errors and server is self._servers[0]:
                     raise
-                failures += 1
-                self.check_soon()
-                await asyncio.sleep(min(backoff(failures), deadline - now()))
-                if now() >= deadline:
-                    raise
+            await asyncio.sleep(min(max(within / 40, 0.02), 1, deadline - now()))
+        raise UnavailableError(f"no server answered {command[0]}") from self.last_error
 
     async def pause(self, name: str, seconds: float) -> None:
-        await self.start_request()
-        await self.call("SEM.PAUSE", name, round(float(seconds) * 1000))
+        await self.admit()
+        await self.send("SEM.PAUSE", name, round(float(seconds) * 1000), within=self.retry_window())
 
     async def close(self) -> None:
+        """End the pending requests, give them a short time to clean up, and disconnect."""
         self._closed = True
         for stop in self._tasks.values():
             stop.set()
-        with suppress(TimeoutError):
-            await asyncio.wait_for(asyncio.gather(*self._tasks, return_exceptions=True), CLEANUP_TIMEOUT)
+        if self._tasks:
+            await asyncio.wait(self._tasks, timeout=CLEANUP_TIMEOUT)
         if self._health_check:
             self._health_check.cancel()
-            await asyncio.wait([self._health_check])
         self._settle(SemserverError("the client is closed"))
         for server in self._servers:
-            server.disconnect()
+            server.disconnect("wait", "try", "control")
+        self._disconnected = True
 
     def _settle(self, outage: SemserverError | None) -> None:
         self._outage = outage
         self._settled.set()
 
     async def _check_health(self) -> None:
+        """Ping the servers in turn until one is ready. This tells a dead server from a long queue."""
         while True:
-            await self._find_server()
-            self._settle(outage=None)
-            self._warned = False
-            await self._rest(CHECK_INTERVAL)
+            for server in list(self._servers):
+                sent = now()
+                try:
+                    await server.ping()
+                    self._errors, self.warned = {}, False
+                    self._settle(outage=None)
+                    break
+                except SemserverError as error:
+                    if now() - sent > PING_TIMEOUT + PAUSE_THRESHOLD:
+                        break
+                    self._fail_over(error)
+            self.check_requested.clear()
+            await asyncio.sleep(OUTAGE_WAIT / 5)  # limits the rate of checks that requests can trigger
+            with suppress(TimeoutError):
+                async with asyncio.timeout(CHECK_INTERVAL if self._settled.is_set() else SEARCH_INTERVAL):
+                    await self.check_requested.wait()
 
-    async def _find_server(self) -> None:
-        """Ping the servers in turn until one is ready. Declare an outage if that takes too long."""
-        errors: dict[Server, SemserverError] = {}
-        for attempt in itertools.count(1):
-            server, sent = self._servers[0], now()
-            try:
-                await server.call("SEM.PING")
-                return
-            except SemserverError as error:
-                if now() - sent > COMMAND_TIMEOUT + PAUSE_THRESHOLD:
-                    continue
-                if not errors:
-                    deadline = now() + self.retry_timeout
-                    self._settled.clear()
-                errors[server] = error
-            rejections = [error for error in errors.values() if isinstance(error, ServerError)]
-            if len(errors) == len(self._servers) and (now() >= deadline or len(rejections) == len(errors)):
-                unavailable = UnavailableError(f"no server is available: {'; '.join(map(str, errors.values()))}")
-                self._settle(rejections[0] if rejections else unavailable)  # a rejection must not fail open
-            self._servers.rotate(-1)
-            server.disconnect()
-            if attempt % len(self._servers) == 0:
-                await self._rest(CHECK_INTERVAL if self._outage else RECHECK_TIME)
-
-    async def _rest(self, seconds: float) -> None:
-        """Sleep until the next health check, which `check_soon` brings forward."""
-        self._check_requested.clear()
-        await asyncio.sleep(RETRY_DELAY)
-        with suppress(TimeoutError):
-            async with asyncio.timeout(seconds):  # in Python 3.11, wait_for can swallow a cancellation
-                await self._check_requested.wait()
+    def _fail_over(self, error: SemserverError) -> None:
+        if not self._errors:
+            self._failing_since = now()
+            self._settled.clear()
+        self._errors[self._servers[0]] = error
+        self._servers[0].disconnect("wait", "try")  # the acquires retry on the next server
+        self._servers.rotate(-1)
+        errors = self._errors.values()
+        rejections = [error for error in errors if not isinstance(error, UnavailableError)]  # such as a wrong password
+        overdue = now() - self._failing_since >= self.retry_timeout
+        if len(errors) == len(self._servers) and (overdue or len(rejections) == len(errors)):
+            unavailable = UnavailableError(f"no server is available: {'; '.join(map(str, errors))}")
+            self._settle(rejections[0] if rejections else unavailable)  # a rejection must not fail open

@@ -1,4 +1,5 @@
 import asyncio
+import logging
 import math
 import os
 import secrets
@@ -9,12 +10,12 @@ from concurrent.futures import Future, InvalidStateError
 from contextlib import contextmanager, suppress
 from typing import Self
 
+from ._acquisition import Acquisition
 from ._errors import PermitLostError, SemserverError, UnavailableError
+from ._failover import Failover, Reply
 from ._lease import Lease, now
 from ._loop import background_loop, finish_before_exit
-from ._request import AcquireOptions, Request
-from ._server import COMMAND_TIMEOUT
-from ._session import Session
+from ._options import AcquireOptions
 
 MAX_SLEEP = 1  # timers stop while the machine is suspended, so renewals poll the clock
 NOTHING_TO_RELEASE: Future[None] = Future()
@@ -27,14 +28,13 @@ class Holder:
     Any thread can call the public methods. The work runs on the background loop, where callers cannot interrupt it.
     """
 
-    def __init__(self, session: Session, name: str, options: AcquireOptions) -> None:
+    def __init__(self, failover: Failover, name: str, options: AcquireOptions) -> None:
         self.name, self.id = name, f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(8)}"
         self.token, self.slot, self.lease = 0, -1, Lease(now(), math.inf)
         self.granted = self.released = False
-        self._session, self._pid = session, os.getpid()
-        self._request = Request(session, name, self.id, options)
+        self._failover, self._pid = failover, os.getpid()
+        self._acquisition = Acquisition(failover, name, self.id, options)
         self._fail_open = options.get("fail_open")
-        self._expiry_reason = "its lease expired"
         self._used = threading.Lock()  # an atomic flag, never released
         self._stop = asyncio.Event()  # set by a release, a failed request, or closing the client
         self._loss: Future[str] = Future()
@@ -59,7 +59,7 @@ class Holder:
         if not self._used.acquire(blocking=False) or self._pid != os.getpid():
             raise RuntimeError("call permit() again for each block")
         try:
-            background_loop().call_soon_threadsafe(self._session.spawn, self._run(), self._stop)
+            background_loop().call_soon_threadsafe(self._failover.spawn, self._run(), self._stop)
             yield
             self.raise_if_lost()
         except BaseException:
@@ -79,7 +79,8 @@ class Holder:
     def detect_loss(self) -> bool:
         """Compare the lease with the clock, and return whether the permit is lost."""
         if self.lease.remaining == 0 and not self.released:
-            self._lose(self._expiry_reason)
+            error = self._failover.last_error
+            self._lose(f"its lease expired; last error: {error}" if error else "its lease expired")
         return self._loss.done()
 
     def raise_if_lost(self) -> None:
@@ -102,7 +103,7 @@ class Holder:
                 self._acquired.set_exception(SemserverError("the client is closed"))
             await asyncio.wait([hold])
             if not self.granted:
-                await self._request.withdraw()
+                await self._acquisition.withdraw()
             elif self.released:
                 await self._send_release()
             else:  # the work may still run, so the permit must not go to another holder yet
@@ -112,10 +113,12 @@ class Holder:
 
     async def _hold(self) -> None:
         try:
-            self.token, self.slot, self.lease = await self._request.acquire()
+            self.token, self.slot, self.lease = await self._acquisition.run()
         except Exception as error:
             if self._fail_open and isinstance(error, UnavailableError):
-                self._session.log_fail_open(error)
+                if not self._failover.warned:
+                    self._failover.warned = True
+                    logging.getLogger("semserver").warning("running without permits: %s", error)
                 self._acquired.set_result(None)
             else:
                 self._acquired.set_exception(error)
@@ -130,21 +133,21 @@ class Holder:
                 await asyncio.sleep(min(self.lease.renew_at - now(), self.lease.remaining, MAX_SLEEP))
 
     async def _renew(self) -> None:
-        command = ("SEM.RENEW", self.name, self.id, "TOKEN", self.token)
         try:
-            reply = await self._session.call(*command, within=self.lease.remaining)
-        except SemserverError as error:
-            self._expiry_reason = f"its lease expired; last renewal error: {error}"
+            reply = await self._send("SEM.RENEW", self.lease.remaining)
+        except SemserverError:
             await asyncio.sleep(min(self.lease.remaining, MAX_SLEEP))
             return
         if reply.value == 0:
-            self._lose("the server no longer has it")
+            self._lose("it expired or was revoked")
         elif not self.detect_loss():
             self.lease = Lease(reply.sent, reply.value)
 
     async def _send_release(self) -> None:
-        within = max(min(self.lease.remaining, self._session.retry_timeout), COMMAND_TIMEOUT)
         with suppress(SemserverError):  # the lease will expire
-            reply = await self._session.call("SEM.RELEASE", self.name, self.id, "TOKEN", self.token, within=within)
+            reply = await self._send("SEM.RELEASE", self._failover.retry_window(self.lease.remaining))
             if reply.value == 0 and not reply.retried:  # an earlier attempt may have released it
-                self._lose("the server no longer has it")
+                self._lose("it expired or was revoked")
+
+    async def _send(self, verb: str, within: float) -> Reply:
+        return await self._failover.send(verb, self.name, self.id, "TOKEN", self.token, within=within)
