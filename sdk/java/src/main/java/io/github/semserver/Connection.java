@@ -9,7 +9,6 @@ import io.lettuce.core.codec.StringCodec;
 import io.lettuce.core.output.ArrayOutput;
 import io.lettuce.core.protocol.CommandArgs;
 import java.io.IOException;
-import java.util.Arrays;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeoutException;
@@ -17,10 +16,11 @@ import java.util.concurrent.atomic.AtomicBoolean;
 
 /** One socket, which may still be connecting. It never blocks, reconnects or resends. */
 final class Connection {
-    private static final long MAX_IDLE_MS = 10_000; // a NAT or load balancer can drop an idle socket silently
+    private static final long IDLE_TIMEOUT_MS = 30_000; // load balancers drop idle connections silently
 
     private final CompletableFuture<StatefulRedisConnection<String, String>> socket = new CompletableFuture<>();
     private final AtomicBoolean closed = new AtomicBoolean();
+    private volatile CompletableFuture<?> lastReply = socket;
     private volatile long lastUsed = Millis.now();
 
     Connection(RedisClient redis, RedisURI uri) {
@@ -35,25 +35,34 @@ final class Connection {
                 });
     }
 
-    /** Sends a command, and closes the socket if the result times out. A scalar reply becomes a list of one element. */
-    CompletableFuture<List<Object>> send(long timeout, Command command, Object... arguments) {
-        lastUsed = Millis.now();
-        var args = new CommandArgs<>(StringCodec.UTF8)
-                .addValues(Arrays.stream(arguments).map(Object::toString).toList());
-        return socket.thenCompose(redis -> redis.async().dispatch(command, new ArrayOutput<>(StringCodec.UTF8), args))
-                .orTimeout(timeout, MILLISECONDS)
-                .whenComplete((reply, failure) -> {
-                    if (failure instanceof TimeoutException) {
-                        close();
-                    }
-                });
+    /**
+     * Sends a command. A scalar reply becomes a list of one element.
+     * If the result times out or is canceled, the socket closes, because later replies would queue behind it.
+     */
+    CompletableFuture<List<Object>> call(long timeout, Command command, List<?> arguments) {
+        var args = new CommandArgs<>(StringCodec.UTF8);
+        arguments.forEach(argument -> args.addValue(argument.toString()));
+        var reply =
+                socket.thenCompose(redis -> redis.async().dispatch(command, new ArrayOutput<>(StringCodec.UTF8), args));
+        lastReply = reply;
+        reply.orTimeout(timeout, MILLISECONDS).whenComplete((result, failure) -> {
+            lastUsed = Millis.now();
+            if (failure instanceof TimeoutException || reply.isCancelled()) {
+                close();
+            }
+        });
+        return reply;
+    }
+
+    boolean isBusy() {
+        return !lastReply.isDone();
     }
 
     /** Closes the socket and returns true if it is broken, or was unused for too long to be trusted. */
     boolean closeIfStale() {
-        boolean broken = socket.handle((redis, failure) -> failure != null || !redis.isOpen())
-                .getNow(false);
-        if (broken || Millis.now() - lastUsed > MAX_IDLE_MS) {
+        var broken = socket.isDone()
+                && (socket.isCompletedExceptionally() || !socket.join().isOpen());
+        if (broken || (!isBusy() && Millis.now() - lastUsed > IDLE_TIMEOUT_MS)) {
             close();
         }
         return closed.get();

@@ -2,36 +2,41 @@ package io.github.semserver;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
-import java.util.HashMap;
+import io.github.semserver.Server.Purpose;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Optional;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.Semaphore;
 
-/** Selects a healthy server and retries commands on it. The health check tells a dead server from a long queue. */
+/** Selects a healthy server and retries commands. The health check tells a dead server from a long queue. */
 final class Failover {
     private static final long CHECK_INTERVAL_MS = 1000;
-    private static final long SEARCH_INTERVAL_MS = 200;
-    private static final long MIN_CHECK_INTERVAL_MS = 20;
-    private static final long RETRY_DELAY_MS = 100;
-    private static final long MIN_CLEANUP_MS = 1000;
+    private static final long SEARCH_INTERVAL_MS = 100;
+    private static final long OUTAGE_WAIT_MS = 100; // how long a new request waits for a health check in an outage
+    private static final long MIN_RETRY_WINDOW_MS = 2000;
     private static final long CLOSE_TIMEOUT_MS = 2000;
 
     private final List<Server> servers;
     private final long retryTimeout;
     private final Thread checker = Semserver.THREADS.newThread(this::checkHealth);
     private final Semaphore checkRequests = new Semaphore(0);
-    private final Semaphore calls = new Semaphore(Integer.MAX_VALUE); // each call takes one, and close waits for all
+    private final Set<CompletableFuture<?>> tasks = ConcurrentHashMap.newKeySet();
+    // The last error of each server since the last successful health check. Only the checker uses it.
+    private final Map<Server, SemserverException> errors = new LinkedHashMap<>();
+    private long failingSince;
     // The result of the latest search: pending during a failover, and failed during an outage.
     private volatile CompletableFuture<Server> search = new CompletableFuture<>();
-    private volatile Server current;
+    private volatile Server current; // the healthy server or, during a search, the next candidate
+    private volatile SemserverException lastError;
     private volatile boolean closed;
+    private volatile boolean disconnected;
 
-    interface Attempt<T> {
-        T run(Server server) throws InterruptedException;
-    }
+    record Reply(long value, long sentAt, boolean retried) {}
+
+    private record Request(Command command, List<?> args, long within, long deadline) {}
 
     Failover(List<Server> servers, long retryTimeout) {
         this.servers = servers;
@@ -39,49 +44,42 @@ final class Failover {
         this.current = servers.get(0);
     }
 
-    /** Returns the healthy server or, during a search, the next candidate. */
-    Server current() {
-        return current;
+    long retryTimeout() {
+        return retryTimeout;
     }
 
-    Server after(Server server) {
-        return servers.get((servers.indexOf(server) + 1) % servers.size());
+    /** Returns how long to retry a command that is pointless after the limit. */
+    long retryWindow(long limit) {
+        return Math.max(Math.min(limit, retryTimeout), MIN_RETRY_WINDOW_MS);
     }
 
-    /** Runs a new request once a server is healthy. During an outage, the health check gets a moment to find one. */
-    <T> T admit(Blocking<T> request) throws InterruptedException {
-        calls.acquire();
-        try {
-            start();
-            if (search.isCompletedExceptionally()) {
-                backOff();
+    /** Returns the error of the latest attempt of {@link #send}, or null if it succeeded. */
+    SemserverException lastError() {
+        return lastError;
+    }
+
+    /** Waits for the end of a failover. Throws during an outage, and once the client is closed. */
+    Server healthyServer() throws InterruptedException {
+        checkOpen();
+        return Futures.await(search);
+    }
+
+    /** Like {@link #healthyServer}, for a new request. In an outage, the health check gets a moment to find one. */
+    void admit() throws InterruptedException {
+        synchronized (this) {
+            if (!closed && checker.getState() == Thread.State.NEW) {
+                checker.start();
             }
-            Blocking.await(search);
-            return request.run();
-        } catch (UnavailableException e) {
-            checkOpen(); // a closed client must not fail open
-            throw e;
-        } finally {
-            calls.release();
         }
+        if (search.isCompletedExceptionally()) {
+            checkSoon();
+            Thread.sleep(OUTAGE_WAIT_MS);
+        }
+        healthyServer();
     }
 
-    /** Repeats an attempt until a server answers, an outage begins, or the deadline plus the retry timeout passes. */
-    <T> T retry(long deadline, Attempt<T> attempt) throws InterruptedException {
-        return retry(deadline + retryTimeout, Millis.FOREVER, attempt);
-    }
-
-    /** Retries for about this time, at most the retry timeout, and despite interrupts. Any failure gives no result. */
-    <T> Optional<T> cleanUp(long time, Attempt<T> attempt) {
-        long end = Millis.now() + Math.max(Math.min(time, retryTimeout), MIN_CLEANUP_MS);
-        calls.acquireUninterruptibly();
-        try {
-            return Optional.of(Blocking.uninterruptibly(() -> retry(end, Millis.until(end), attempt)));
-        } catch (SemserverException e) {
-            return Optional.empty(); // waits and leases expire anyway
-        } finally {
-            calls.release();
-        }
+    void checkSoon() {
+        checkRequests.release();
     }
 
     void checkOpen() {
@@ -90,104 +88,109 @@ final class Failover {
         }
     }
 
-    /** Ends the pending requests, gives them a short time to clean up, and stops the health check. */
+    /** Sends an idempotent command to each server in turn, until one answers or the time has passed. */
+    CompletableFuture<Reply> send(long within, Command command, Object... args) {
+        return send(new Request(command, List.of(args), within, Millis.now() + within), current, false);
+    }
+
+    /** Delays {@link #close} until the task completes. */
+    <T> CompletableFuture<T> track(CompletableFuture<T> task) {
+        tasks.add(task);
+        task.whenComplete((result, failure) -> tasks.remove(task));
+        return task;
+    }
+
+    /** Ends the pending requests, gives them a short time to clean up, and stops all retries. */
     void close() {
-        closed = true;
-        servers.forEach(Server::closeWaitingConnections);
-        if (Blocking.uninterruptibly(() -> calls.tryAcquire(Integer.MAX_VALUE, CLOSE_TIMEOUT_MS, MILLISECONDS))) {
-            calls.release(Integer.MAX_VALUE);
+        synchronized (this) {
+            closed = true;
+            checker.interrupt();
         }
-        checker.interrupt();
-        Blocking.uninterruptibly(() -> {
-            checker.join(CLOSE_TIMEOUT_MS);
-            return null;
-        });
+        servers.forEach(Server::endWaits);
+        Futures.settle(CompletableFuture.allOf(tasks.toArray(CompletableFuture[]::new)), CLOSE_TIMEOUT_MS);
+        disconnected = true;
     }
 
-    private synchronized void start() {
-        checkOpen();
-        if (checker.getState() == Thread.State.NEW) {
-            checker.start();
+    private CompletableFuture<Reply> send(Request request, Server server, boolean retried) {
+        if (disconnected) {
+            return CompletableFuture.failedFuture(new UnavailableException(Semserver.CLOSED, null));
         }
+        long sentAt = Millis.now();
+        return server.call(Purpose.CONTROL, 0, request.command, request.args)
+                .thenApply(reply -> new Reply((Long) reply.get(0), sentAt, retried))
+                .orTimeout(Math.min(request.within / 2, request.deadline - sentAt), MILLISECONDS)
+                .whenComplete((reply, failure) -> lastError = reply == null ? SemserverException.of(failure) : null)
+                .exceptionallyCompose(failure -> retry(request, server, SemserverException.of(failure)));
     }
 
-    private <T> T retry(long end, long searchTimeout, Attempt<T> attempt) throws InterruptedException {
-        for (int retries = 0; ; retries++) {
-            Server server = Blocking.await(search.copy().orTimeout(searchTimeout, MILLISECONDS));
-            try {
-                return attempt.run(server);
-            } catch (UnavailableException e) {
-                // Retry at least once, because a pause of the JVM may have used up the time.
-                if (retries > 0 && Millis.now() >= end) {
-                    throw e;
-                }
-                server.closeIdleConnections(); // they may be broken too
-                backOff();
-            }
+    private CompletableFuture<Reply> retry(Request request, Server tried, SemserverException error) {
+        // A server that has not passed the health check may be misconfigured, so its rejection is not final.
+        boolean healthy = tried == search.exceptionally(outage -> null).getNow(null);
+        long delay = Math.min(Math.max(request.within / 40, 20), 1000);
+        if ((healthy && !(error instanceof UnavailableException)) || Millis.until(request.deadline) <= delay) {
+            return CompletableFuture.failedFuture(error);
         }
+        return Futures.delay(delay).thenCompose(unused -> send(request, after(tried), true));
     }
 
-    private void backOff() throws InterruptedException {
-        checkRequests.release();
-        Thread.sleep(RETRY_DELAY_MS);
+    private Server after(Server server) {
+        return servers.get((servers.indexOf(server) + 1) % servers.size());
     }
 
     private void checkHealth() {
         try {
             while (true) {
-                findHealthyServer();
-                awaitNextCheck(CHECK_INTERVAL_MS);
+                findServer();
+                checkRequests.drainPermits();
+                Thread.sleep(OUTAGE_WAIT_MS / 5); // limits the rate of checks that requests can trigger
+                checkRequests.tryAcquire(search.isDone() ? CHECK_INTERVAL_MS : SEARCH_INTERVAL_MS, MILLISECONDS);
             }
         } catch (InterruptedException e) {
-            reopenSearch().completeExceptionally(new UnavailableException(Semserver.CLOSED, null));
+            search.completeExceptionally(new UnavailableException(Semserver.CLOSED, null));
         }
     }
 
-    /** Pings the servers in turn until one is healthy. Only a failed ping starts an outage, never the clock alone. */
-    private void findHealthyServer() throws InterruptedException {
-        Map<Server, String> reasons = new LinkedHashMap<>();
-        Map<Server, SemserverException> rejections = new HashMap<>(); // such as a wrong password
-        long outageStart = 0;
-        for (int pings = 1; ; pings++) {
+    /** Pings the servers in turn until one is ready, each at most once. */
+    private void findServer() throws InterruptedException {
+        for (int i = 0; i < servers.size(); i++) {
             try {
-                Blocking.await(current.ping());
-                reopenSearch().complete(current);
+                current.ping();
+                errors.clear();
+                pendingSearch().complete(current);
                 return;
-            } catch (UnavailableException e) {
-                reasons.put(current, current + ": " + e.getMessage());
             } catch (SemserverException e) {
-                rejections.putIfAbsent(current, e);
+                failOver(e);
             }
-            if (pings == 1) {
-                outageStart = Millis.now() + retryTimeout;
-                reopenSearch();
-            }
-            current.disconnect();
-            current = after(current);
-            if (rejections.size() == servers.size() || (pings >= servers.size() && Millis.now() >= outageStart)) {
-                // Prefer a rejection, because it must never fail open.
-                var outage = new UnavailableException("no server is available: " + reasons.values(), null);
-                SemserverException reason =
-                        rejections.values().stream().findAny().orElse(outage);
-                reopenSearch().completeExceptionally(reason);
-            }
-            if (pings % servers.size() == 0) {
-                awaitNextCheck(SEARCH_INTERVAL_MS);
-            }
+        }
+    }
+
+    private void failOver(SemserverException error) {
+        if (errors.isEmpty()) {
+            failingSince = Millis.now();
+            pendingSearch();
+        }
+        errors.put(current, error);
+        current.disconnectAcquires(); // the acquires retry on the next server
+        current = after(current);
+        var rejections = errors.values().stream()
+                .filter(e -> !(e instanceof UnavailableException))
+                .toList();
+        boolean overdue = Millis.now() - failingSince >= retryTimeout;
+        if (errors.size() == servers.size() && (overdue || rejections.size() == errors.size())) {
+            var reasons = errors.entrySet().stream()
+                    .map(e -> e.getKey() + ": " + e.getValue().getMessage());
+            var unavailable = new UnavailableException("no server is available: " + reasons.toList(), null);
+            pendingSearch()
+                    .completeExceptionally(
+                            rejections.isEmpty() ? unavailable : rejections.get(0)); // a rejection must not fail open
         }
     }
 
     /** Discards the previous result, so that requests wait for the next one. */
-    private CompletableFuture<Server> reopenSearch() {
+    private CompletableFuture<Server> pendingSearch() {
         if (search.isDone()) {
             search = new CompletableFuture<>();
         }
         return search;
-    }
-
-    private void awaitNextCheck(long interval) throws InterruptedException {
-        Thread.sleep(MIN_CHECK_INTERVAL_MS);
-        checkRequests.tryAcquire(interval, MILLISECONDS);
-        checkRequests.drainPermits();
     }
 }

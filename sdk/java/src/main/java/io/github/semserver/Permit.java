@@ -1,10 +1,8 @@
 package io.github.semserver;
 
 import java.time.Duration;
-import java.util.Optional;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executor;
-import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Function;
 
 /**
@@ -15,9 +13,8 @@ public final class Permit implements AutoCloseable {
     static final long NO_TOKEN = 0;
     static final int NO_SLOT = -1;
     private static final long REACTION_TIME_MS = 50; // for the work to stop before the server expires the lease
-    private static final long MIN_RETRY_DELAY_MS = 20;
-    private static final long MAX_RETRY_DELAY_MS = 1000;
-    private static final String NOT_HELD = "the server no longer holds it";
+    private static final long REJECTED_RENEWAL_DELAY_MS = 1000;
+    private static final String NOT_HELD = "it expired or was revoked";
 
     private final Failover failover;
     private final Timers timers;
@@ -28,9 +25,7 @@ public final class Permit implements AutoCloseable {
     private final CompletableFuture<PermitLostException> loss = new CompletableFuture<>();
 
     // Guarded by this.
-    private long leaseStart = Millis.now();
-    private long lease = Millis.FOREVER;
-    private SemserverException renewalFailure;
+    private long deadline = Millis.now() + Millis.FOREVER;
     private boolean released;
 
     Permit(Failover failover, Timers timers, String name, String holder, long token, int slot) {
@@ -70,13 +65,13 @@ public final class Permit implements AutoCloseable {
 
     /** Returns how long the permit is safe to use without another renewal; zero once it is lost or released. */
     public synchronized Duration remaining() {
-        return isHeld() ? Duration.ofMillis(timeLeft()) : Duration.ZERO;
+        return Duration.ofMillis(isHeld() ? Millis.until(deadline) : 0);
     }
 
     /** Returns whether the permit was lost. A loss is final. */
     public synchronized boolean isLost() {
-        if (!released && timeLeft() == 0) {
-            lose("its lease expired" + (renewalFailure == null ? "" : ": " + renewalFailure.getMessage()));
+        if (!released && Millis.now() >= deadline) {
+            lose("its lease expired", failover.lastError());
         }
         return loss.isDone();
     }
@@ -107,14 +102,11 @@ public final class Permit implements AutoCloseable {
             timers.cancel(this);
         }
         if (isGranted()) {
-            // Only the first attempt can prove a loss. A retry also gets 0 if the first attempt released the permit.
-            var attempts = new AtomicInteger();
-            Optional<Long> count = failover.cleanUp(remaining, server -> {
-                attempts.incrementAndGet();
-                return server.call(Command.RELEASE, name, holder, "TOKEN", token);
-            });
-            if (count.isPresent() && count.get() == 0 && attempts.get() == 1) {
-                lose(NOT_HELD);
+            var sending = failover.track(send(failover.retryWindow(remaining), Command.RELEASE));
+            // After a retry, 0 can mean that the first attempt succeeded.
+            if (sending.handle((reply, failure) -> reply != null && reply.value() == 0 && !reply.retried())
+                    .join()) {
+                lose(NOT_HELD, null);
             }
         }
     }
@@ -133,59 +125,47 @@ public final class Permit implements AutoCloseable {
 
     /** Counts a lease from before its request was sent, so that it never outlasts the lease on the server. */
     synchronized void startLease(long sentAt, long granted) {
-        leaseStart = sentAt;
-        lease = granted < 0 ? Millis.FOREVER : granted;
-        renewalFailure = null;
-        setTimer(Millis.until(sentAt + lease / 3), () -> renew(failover.current()));
+        long lease = granted < 0 ? Millis.FOREVER : granted;
+        deadline = sentAt + Millis.minusDrift(lease) - REACTION_TIME_MS;
+        renewAt(sentAt + lease / 3);
     }
 
-    synchronized void lose(String reason) {
+    synchronized void lose(String reason, Throwable cause) {
         timers.cancel(this);
-        loss.complete(new PermitLostException(this + " was lost: " + reason, renewalFailure));
+        String detail = cause == null ? "" : "; last error: " + cause.getMessage();
+        loss.complete(new PermitLostException(this + " was lost: " + reason + detail, cause));
     }
 
-    /** Sends a renewal, and asks the next server too if it takes a sixth of the lease. A late reply still counts. */
-    private void renew(Server server) {
-        synchronized (this) {
-            if (!isHeld()) {
-                return;
-            }
-            retryAfter(lease / 6, server);
+    /** The timer fires no later than the deadline, so a loss is reported on time. */
+    private void renewAt(long time) {
+        timers.set(this, Millis.until(Math.min(time, deadline)), this::renew);
+    }
+
+    /** Sends without the lock, because a server holds its own when it fails other renewals. */
+    private void renew() {
+        if (isHeld()) {
+            send(remaining().toMillis(), Command.RENEW).whenComplete((reply, failure) -> finishRenewal(reply));
         }
-        // Send without the lock, because the server holds its own when it fails other renewals.
-        long sentAt = Millis.now();
-        server.renew(name, holder, token)
-                .whenComplete((granted, failure) -> finishRenewal(server, sentAt, granted, failure));
     }
 
-    private synchronized void finishRenewal(Server server, long sentAt, Long granted, Throwable failure) {
-        if (!isHeld() || sentAt < leaseStart) {
+    private synchronized void finishRenewal(Failover.Reply reply) {
+        if (!isHeld()) {
             return;
         }
-        if (failure != null) {
-            renewalFailure = SemserverException.of(failure);
-            retryAfter(Math.min(lease / 50, MAX_RETRY_DELAY_MS), server);
-        } else if (granted == 0) {
-            lose(NOT_HELD);
+        if (reply == null) {
+            renewAt(Millis.now() + REJECTED_RENEWAL_DELAY_MS);
+        } else if (reply.value() == 0) {
+            lose(NOT_HELD, null);
         } else {
-            startLease(sentAt, granted);
+            startLease(reply.sentAt(), reply.value());
         }
     }
 
-    private void retryAfter(long delay, Server tried) {
-        setTimer(Math.max(delay, MIN_RETRY_DELAY_MS), () -> renew(failover.after(tried)));
+    private CompletableFuture<Failover.Reply> send(long within, Command command) {
+        return failover.send(within, command, name, holder, "TOKEN", token);
     }
 
-    /** Replaces the only timer. It fires no later than the lease expires, so that a loss is reported on time. */
-    private void setTimer(long delay, Runnable task) {
-        timers.set(this, Math.min(delay, timeLeft()), task);
-    }
-
-    private long timeLeft() {
-        return Millis.until(leaseStart + Millis.minusDrift(lease) - REACTION_TIME_MS);
-    }
-
-    private boolean isHeld() {
+    private synchronized boolean isHeld() {
         return !released && !isLost();
     }
 

@@ -63,8 +63,9 @@ public final class Semserver implements AutoCloseable {
     /** Stops a semaphore's grants for a time, and returns the time until they resume. Zero resumes them now. */
     public Duration pause(String name, Duration duration) throws InterruptedException {
         long millis = Millis.atLeast(0, duration, "duration");
-        return Duration.ofMillis(
-                failover.admit(() -> failover.retry(Millis.now(), server -> server.call(Command.PAUSE, name, millis))));
+        failover.admit();
+        var reply = failover.send(failover.retryWindow(Millis.FOREVER), Command.PAUSE, name, millis);
+        return Duration.ofMillis(Futures.await(reply).value());
     }
 
     /**
@@ -73,22 +74,20 @@ public final class Semserver implements AutoCloseable {
      */
     @Override
     public void close() {
-        timers.stop().forEach(permit -> permit.lose(CLOSED));
+        timers.stop().forEach(permit -> permit.lose(CLOSED, null));
         failover.close();
         // Unlike shutdown(), this works on an interrupted thread.
-        redis.shutdownAsync(0, SHUTDOWN_TIMEOUT_MS, MILLISECONDS)
-                .orTimeout(SHUTDOWN_TIMEOUT_MS, MILLISECONDS)
-                .exceptionally(failure -> null)
-                .join();
+        Futures.settle(redis.shutdownAsync(0, SHUTDOWN_TIMEOUT_MS, MILLISECONDS), SHUTDOWN_TIMEOUT_MS);
     }
 
     Permit acquire(String name, Map<Option, Object> options, long wait, boolean failOpen) throws InterruptedException {
         var acquisition = new Acquisition(failover, timers, name, options, wait);
         try {
-            Permit permit = failover.admit(() -> acquisition.run(queues, pool));
+            Permit permit = acquisition.run(queues, pool);
             outageLogged.set(false);
             return permit;
         } catch (UnavailableException e) {
+            failover.checkOpen(); // a closed client must not fail open
             if (!failOpen) {
                 throw e;
             }

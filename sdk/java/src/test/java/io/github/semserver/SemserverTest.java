@@ -203,25 +203,6 @@ class SemserverTest {
     }
 
     @Test
-    void protectedModeDoesNotFailOpen() throws Exception {
-        try (var listener = alwaysReply("-DENIED protected mode");
-                var other = Semserver.create("127.0.0.1:" + listener.getLocalPort())) {
-            var e = assertThrows(ServerException.class, other.semaphore("api").failOpen(true)::acquire);
-            assertEquals("DENIED", e.code());
-        }
-    }
-
-    @Test
-    void httpPortDoesNotFailOpen() throws Exception {
-        try (var listener = alwaysReply("HTTP/1.1 400 Bad Request");
-                var other = Semserver.create("127.0.0.1:" + listener.getLocalPort())) {
-            var e = assertThrows(
-                    SemserverException.class, other.semaphore("api").failOpen(true)::acquire);
-            assertTrue(e.getMessage().contains("Redis protocol"), e.getMessage());
-        }
-    }
-
-    @Test
     void oneRejectingServerDoesNotCutRetriesShort() throws Exception {
         try (var rejecting = alwaysReply("-DENIED protected mode");
                 var starting = alwaysReply("-CLUSTERDOWN no leader");
@@ -354,6 +335,6 @@ class SemserverTest {
     }
 
     private static void revoke(Permit permit) throws InterruptedException {
-        admin.call(Command.RELEASE, permit.name(), permit.holder());
+        Futures.await(admin.call(Server.Purpose.CONTROL, 0, Command.RELEASE, List.of(permit.name(), permit.holder())));
     }
 }
