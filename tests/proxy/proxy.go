@@ -3,6 +3,7 @@
 package proxy
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
@@ -17,6 +18,7 @@ type state int
 const (
 	forwarding      state = iota
 	holding               // both directions stall, but connections stay open
+	holdingAcquires       // a connection stalls when it sends SEM.ACQUIRE
 	droppingReplies       // only requests are forwarded
 	rejecting             // new connections are closed at once
 )
@@ -30,6 +32,7 @@ type Proxy struct {
 	wg       sync.WaitGroup
 
 	roundTrips atomic.Int64
+	held       atomic.Int64
 
 	mu      sync.Mutex
 	state   state
@@ -59,6 +62,12 @@ func Start(target string) (*Proxy, error) {
 // Silence holds all traffic without closing connections, like an unplugged cable.
 func (p *Proxy) Silence() { p.set(holding) }
 
+// HoldAcquires holds SEM.ACQUIRE requests, so that commands on other connections overtake them.
+func (p *Proxy) HoldAcquires() { p.set(holdingAcquires) }
+
+// Held returns how often the proxy has started to hold traffic.
+func (p *Proxy) Held() int64 { return p.held.Load() }
+
 // DropReplies forwards requests but discards replies.
 func (p *Proxy) DropReplies() { p.set(droppingReplies) }
 
@@ -80,23 +89,23 @@ func (p *Proxy) Break() {
 	}
 }
 
-// BreakAfter calls Break after the given number of request bytes, or reply bytes if replies is set.
-func (p *Proxy) BreakAfter(bytes int, replies bool) {
+// BreakAfter calls Break after n request bytes, or reply bytes if replies is set.
+func (p *Proxy) BreakAfter(n int, replies bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.limit = byteLimit{true, replies, bytes}
+	p.limit = byteLimit{true, replies, n}
 }
 
 // consume counts bytes against the limit. It returns how many may pass and whether the limit was reached.
-func (p *Proxy) consume(bytes int, replies bool) (int, bool) {
+func (p *Proxy) consume(size int, replies bool) (int, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.limit.set || p.limit.replies != replies {
-		return bytes, false
+		return size, false
 	}
-	if bytes < p.limit.remaining {
-		p.limit.remaining -= bytes
-		return bytes, false
+	if size < p.limit.remaining {
+		p.limit.remaining -= size
+		return size, false
 	}
 	p.limit.set = false
 	return p.limit.remaining, true
@@ -200,11 +209,12 @@ func (p *Proxy) forward(from io.Reader, to io.Writer, replies bool, awaitingRepl
 }
 
 // deliver writes, holds or drops bytes according to the state. It reports whether to continue.
-func (p *Proxy) deliver(to io.Writer, bytes []byte, replies bool) bool {
+func (p *Proxy) deliver(to io.Writer, data []byte, replies bool) bool {
 	for {
 		s, changed := p.currentState()
 		switch {
-		case s == holding:
+		case s == holding, s == holdingAcquires && bytes.Contains(data, []byte("SEM.ACQUIRE")):
+			p.held.Add(1)
 			<-changed
 			continue
 		case s == droppingReplies && replies:
@@ -212,8 +222,8 @@ func (p *Proxy) deliver(to io.Writer, bytes []byte, replies bool) bool {
 		case s == rejecting:
 			return false
 		}
-		n, breaks := p.consume(len(bytes), replies)
-		_, err := to.Write(bytes[:n])
+		n, breaks := p.consume(len(data), replies)
+		_, err := to.Write(data[:n])
 		if breaks {
 			p.Break()
 		}

@@ -4,11 +4,13 @@ package sdk
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/internal/user"
 )
 
 // This test runs first, while the drivers load their code.
@@ -76,9 +78,19 @@ func TestCancelWhileWaiting(t *testing.T) {
 func TestOperatorCancelsWait(t *testing.T) {
 	run(t, oneNode, func(f *fixture) {
 		f.setCapacity("s", 0)
-		waiter := f.enqueue(f.client(), "s")
+		c := f.client()
+		waiter := f.enqueue(c, "s")
 		_, err := f.admin.Cancel(f.Context(), "s", only(f, f.admin.Waiters(f.Context(), "s")).Holder)
 		f.must(err)
+		waiter.want("NoPermit")
+
+		waiter = f.enqueue(c, "s")
+		operator := user.Dial(f, f.addrs[0])
+		blocked := regexp.MustCompile(`(?m)^id=(\d+) .* flags=b `).FindStringSubmatch(fmt.Sprint(operator.MustDo("CLIENT", "LIST")))
+		if blocked == nil {
+			f.Fatal("CLIENT LIST has no blocked client")
+		}
+		operator.MustDo("CLIENT", "UNBLOCK", blocked[1], "ERROR")
 		waiter.want("NoPermit")
 	})
 }

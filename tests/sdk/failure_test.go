@@ -98,6 +98,22 @@ func TestCancelAfterLostReply(t *testing.T) {
 	})
 }
 
+func TestCancelOvertakesRequest(t *testing.T) {
+	run(t, oneNode, func(f *fixture) {
+		network := f.proxy()
+		c := f.client("addrs=" + network.Addr)
+		c.hold("s", "capacity=1").finish() // learns --max-wait, so that the next attempt is granted
+		network.HoldAcquires()
+		waiter := c.start("s")
+		testutil.Until(f, "the proxy holds the request", func() bool { return network.Held() > 0 })
+		waiter.send("cancel")
+		time.Sleep(300 * time.Millisecond) // for the library's cleanup, which the server receives first
+		network.Restore()
+		waiter.want("Canceled")
+		f.await("s", "grants_immediate", 2)
+	})
+}
+
 // outage checks a client during and after a time in which its only server cannot serve.
 func (f *fixture) outage(addr string, begin, end func()) {
 	const retry = 3 * time.Second

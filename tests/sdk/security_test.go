@@ -90,29 +90,46 @@ func TestExpiredCertificateNeverFailsOpen(t *testing.T) {
 // A real server denies only remote clients, so a listener sends its reply.
 func TestProtectedModeNeverFailsOpen(t *testing.T) {
 	runAlone(t, oneNode, func(f *fixture) {
-		listener, err := net.Listen("tcp", "127.0.0.1:0")
-		f.must(err)
-		var wg sync.WaitGroup
-		defer wg.Wait()
-		defer listener.Close()
-		wg.Go(func() {
-			for {
-				conn, err := listener.Accept()
-				if err != nil {
-					return
-				}
-				wg.Go(func() { deny(conn.(*net.TCPConn)) })
-			}
-		})
-		f.client("addrs="+listener.Addr().String()).start("s", "failopen=1").want("ServerError:DENIED")
+		f.client("addrs="+f.impostor("-DENIED protected mode")).start("s", "failopen=1").want("ServerError:DENIED")
 	})
 }
 
-// deny replies without waiting for a request. It then drains the connection, because a reset could discard the reply.
-func deny(conn *net.TCPConn) {
+func TestHTTPPortNeverFailsOpen(t *testing.T) {
+	runAlone(t, oneNode, func(f *fixture) {
+		t := f.client("addrs="+f.impostor("HTTP/1.1 400 Bad Request"), "retry=1000").start("s", "failopen=1")
+		t.await("ended", t.ended)
+		if t.result == "Unavailable" || !strings.Contains(t.message, "protocol") {
+			f.Errorf("got %s %s, want an error about the protocol", t.result, t.message)
+		}
+	})
+}
+
+// impostor returns the address of a listener that sends one line to each client.
+func (f *fixture) impostor(line string) string {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	f.must(err)
+	var wg sync.WaitGroup
+	f.Cleanup(func() {
+		listener.Close()
+		wg.Wait()
+	})
+	wg.Go(func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			wg.Go(func() { greet(conn.(*net.TCPConn), line) })
+		}
+	})
+	return listener.Addr().String()
+}
+
+// greet replies without waiting for a request. It then drains the connection, because a reset could discard the reply.
+func greet(conn *net.TCPConn, line string) {
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(time.Second))
-	_, _ = io.WriteString(conn, "-DENIED protected mode\r\n")
+	_, _ = io.WriteString(conn, line+"\r\n")
 	_ = conn.CloseWrite()
 	_, _ = io.Copy(io.Discard, conn)
 }
