@@ -24,7 +24,8 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <lettuce.version>7.7.0.RELEASE</lettuce.version>
+    <!-- Lettuce 7 needs Netty 4.2, and fails if another dependency, such as Redisson 3, selects Netty 4.1. -->
+    <lettuce.version>6.8.1.RELEASE</lettuce.version>
   </properties>
 
   <dependencies>

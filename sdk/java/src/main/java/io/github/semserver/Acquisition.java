@@ -1,8 +1,8 @@
 package io.github.semserver;
 
-import io.github.semserver.Server.Purpose;
 import java.net.InetAddress;
 import java.net.UnknownHostException;
+import java.nio.channels.ClosedChannelException;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
@@ -15,33 +15,32 @@ import java.util.concurrent.ThreadLocalRandom;
 final class Acquisition {
     private static final long POLL_INTERVAL_MS = 1000;
     private static final long[] CANCEL_DELAYS_MS = {20, 200, 1000, 2000};
-    private static final Object ALL_QUEUES = new Object();
     private static final String PROCESS =
             hostName() + "-" + ProcessHandle.current().pid();
 
     private final String holder =
             PROCESS + "-" + Long.toHexString(UUID.randomUUID().getLeastSignificantBits());
     private final Failover failover;
-    private final Timers timers;
+    private final Limiters limiters;
     private final String name;
-    private final Map<Option, Object> options;
+    private final Map<String, Object> options;
     private final long timeout;
     private final long deadline;
+    private int failures;
     private boolean needsCleanup; // whether an attempt may have left a grant or a queue position on the server
 
-    enum Option {
-        CAPACITY,
-        LEASE,
-        PERMITS,
-        GROUP,
-        PRIORITY,
-        MAXWAITERS,
-        LABEL
-    }
+    /**
+     * A client's limits on concurrent requests.
+     *
+     * @param queues each queue's share of the pool, so that one busy queue cannot take all connections
+     * @param pool the connections for waiting acquires
+     * @param tries the other acquires in flight, so that a flood cannot delay a renewal on the shared connection
+     */
+    record Limiters(Limiter queues, Limiter pool, Limiter tries) {}
 
-    Acquisition(Failover failover, Timers timers, String name, Map<Option, Object> options, long timeout) {
+    Acquisition(Failover failover, Limiters limiters, String name, Map<String, Object> options, long timeout) {
         this.failover = failover;
-        this.timers = timers;
+        this.limiters = limiters;
         this.name = name;
         this.options = options;
         this.timeout = timeout;
@@ -49,17 +48,17 @@ final class Acquisition {
     }
 
     /** Returns a permit, or else leaves the queue and releases any grant. */
-    Permit run(Limiter queues, Limiter pool) throws InterruptedException {
+    Permit run() throws InterruptedException {
         var done = failover.track(new CompletableFuture<Void>());
         try {
-            failover.admit();
-            Permit permit = (timeout == 0 ? request(null) : enqueue(queues, pool)).orElseThrow(this::timedOut);
+            failover.awaitReady();
+            Permit permit = (timeout == 0 ? tryOnce() : enqueue()).orElseThrow(this::timedOut);
             done.complete(null);
             return permit;
         } catch (InterruptedException | RuntimeException e) {
             withdraw().thenRun(() -> done.complete(null));
             if (e instanceof InterruptedException) { // the JVM may be about to exit
-                Futures.settle(done, failover.retryWindow(Millis.FOREVER));
+                Background.awaitUninterruptibly(done, failover.retryWindow());
             }
             throw e;
         }
@@ -67,48 +66,68 @@ final class Acquisition {
 
     /** Returns what the caller gets instead of a permit if it fails open. */
     Permit placeholder() {
-        return new Permit(failover, timers, name, holder, Permit.NO_TOKEN, Permit.NO_SLOT);
+        return new Permit(failover, name, holder, Permit.NO_TOKEN, Permit.NO_SLOT);
     }
 
-    private Optional<Permit> enqueue(Limiter queues, Limiter pool) throws InterruptedException {
-        var queue = List.of(name, options.getOrDefault(Option.GROUP, ""), options.getOrDefault(Option.PRIORITY, 0L));
-        int maxWaiters = (Integer) options.getOrDefault(Option.MAXWAITERS, 0);
-        try (var turn = queues.join(queue)) {
+    private Optional<Permit> enqueue() throws InterruptedException {
+        var queue = List.of(name, options.getOrDefault("GROUP", ""), options.getOrDefault("PRIORITY", 0L));
+        int maxWaiters = (Integer) options.getOrDefault("MAXWAITERS", 0);
+        try (var turn = limiters.queues().join(queue)) {
             if (maxWaiters == 0 || turn.position() <= maxWaiters) {
-                turn.await(Millis.until(deadline)); // after a timeout, one attempt without a wait remains
-                try (var connection = pool.join(ALL_QUEUES)) {
-                    return request(connection);
-                }
+                turn.tryAdmit(Millis.until(deadline)); // after a timeout, one attempt without a wait remains
+                return poll();
             }
         }
         // Try once, because a burst can fill the local queue of a semaphore that has free permits.
         String message = "too many requests wait for \"" + name + "\" in this process";
-        return Optional.of(request(null).orElseThrow(() -> new QueueFullException(message, null)));
+        return Optional.of(tryOnce().orElseThrow(() -> new QueueFullException(message, null)));
     }
 
-    /** Polls until the pool admits the ticket, and then waits on the server. Without a ticket, it tries once. */
-    private Optional<Permit> request(Limiter.Ticket ticket) throws InterruptedException {
-        for (int failures = 0; ; ) {
-            Server server = failover.healthyServer();
-            long wait = ticket != null && ticket.await(0) ? Math.min(Millis.until(deadline), server.maxWait()) : 0;
-            try {
-                Optional<Permit> permit = attempt(server, wait);
-                if (permit.isPresent() || ticket == null || Millis.now() >= deadline) {
+    /** Tries once a second until a connection is free, and then waits on the server. */
+    private Optional<Permit> poll() throws InterruptedException {
+        try (var reservation = limiters.pool().join()) {
+            while (true) {
+                Optional<Permit> permit =
+                        Millis.now() < deadline && reservation.tryAdmit(0) ? request(true) : tryOnce();
+                if (permit.isPresent() || Millis.now() >= deadline) {
                     return permit;
                 }
-                ticket.await(Math.min(Millis.until(deadline), POLL_INTERVAL_MS));
+                reservation.tryAdmit(Math.min(Millis.until(deadline), POLL_INTERVAL_MS));
+            }
+        }
+    }
+
+    private Optional<Permit> tryOnce() throws InterruptedException {
+        try (var reservation = limiters.tries().join()) {
+            reservation.tryAdmit(Millis.FOREVER);
+            return request(false);
+        }
+    }
+
+    /** Repeats an attempt until a server answers. */
+    private Optional<Permit> request(boolean mayWait) throws InterruptedException {
+        boolean overdue = false;
+        while (true) {
+            Server server = failover.healthyServer();
+            long wait = mayWait ? Math.min(Millis.until(deadline), server.maxWait()) : 0;
+            try {
+                return attempt(server, wait);
             } catch (ServerException e) {
-                if (!server.learnMaxWait(e, wait)) {
+                if (e.code().equals("NOSEM")) {
+                    throw new ServerException("NOSEM no such semaphore \"" + name + "\"; set a capacity", e);
+                } else if (!server.learnMaxWait(e, wait)) {
                     throw e;
                 }
             } catch (UnavailableException e) {
                 needsCleanup = true;
                 failover.checkSoon();
-                // Always retry once: a JVM that was paused may only have a stale connection.
-                if (++failures > 1 && Millis.now() > deadline + failover.retryTimeout()) {
+                if (overdue) {
                     throw e;
                 }
-                long backoff = Math.min(50L * failures, 500);
+                // One more attempt follows, because a JVM that was paused may only have a stale connection.
+                overdue = Millis.now() > deadline + failover.retryTimeout();
+                mayWait &= !e.getMessage().contains("max number of clients"); // the shared connection still works
+                long backoff = Math.min(50L * ++failures, 500);
                 Thread.sleep(ThreadLocalRandom.current().nextLong(backoff, 2 * backoff));
             }
         }
@@ -117,7 +136,7 @@ final class Acquisition {
     /** Sends one SEM.ACQUIRE. The result is empty if the wait ran out, or the grant expired before it arrived. */
     private Optional<Permit> attempt(Server server, long wait) throws InterruptedException {
         long sentAt = Millis.now();
-        List<Object> grant = sendAcquire(server, wait);
+        List<Object> grant = sendAcquire(server, wait); // holder, token, slot, lease, replayed
         long now = Millis.now();
         if (grant.size() <= 1) { // a null reply
             if (now - sentAt < Millis.minusDrift(wait)) {
@@ -132,43 +151,52 @@ final class Acquisition {
         if (replayed || now - sentAt >= lease / 10) { // the lease started at an unknown time, so restart it
             var args = List.of(name, holder, "TOKEN", token);
             sentAt = now;
-            lease = (Long) Futures.await(server.call(Purpose.CONTROL, 0, Command.RENEW, args))
-                    .get(0);
+            lease = (Long) Background.await(server.call(Command.RENEW, args)).get(0);
         }
-        var permit = new Permit(failover, timers, name, holder, token, Math.toIntExact((Long) grant.get(2)));
-        permit.startLease(sentAt, lease);
+        var permit = new Permit(failover, name, holder, token, Math.toIntExact((Long) grant.get(2)));
+        permit.start(sentAt, lease);
         return permit.isLost() ? Optional.empty() : Optional.of(permit);
     }
 
     private List<Object> sendAcquire(Server server, long wait) throws InterruptedException {
         List<Object> args = new ArrayList<>(List.of(name, "HOLDER", holder, "WAIT", wait));
         options.forEach((option, value) -> args.addAll(List.of(option, value)));
-        var reply = server.call(wait > 0 ? Purpose.WAIT : Purpose.TRY, wait, Command.ACQUIRE, args);
+        var reply = wait > 0 ? server.callWaiting(wait, args) : server.call(Command.ACQUIRE, args);
+        var replyOrClose = reply.copy();
+        Runnable removeListener =
+                failover.onClose(() -> replyOrClose.completeExceptionally(new ClosedChannelException()));
         try {
-            return Futures.await(reply);
-        } catch (InterruptedException e) {
+            return Background.await(replyOrClose);
+        } catch (InterruptedException | UnavailableException e) {
             needsCleanup = true;
-            // SEM.CANCEL can overtake the request, so repeat it until the request is answered. In the end, disconnect.
-            for (int i = 0; i < CANCEL_DELAYS_MS.length && !reply.isDone(); i++) {
-                send(Command.CANCEL);
-                Futures.settle(reply, CANCEL_DELAYS_MS[i]);
+            if (wait > 0) { // otherwise the cleanup follows the request on the shared connection
+                endWait(reply);
             }
-            reply.cancel(false);
             throw e;
+        } finally {
+            removeListener.run();
         }
+    }
+
+    /** Repeats SEM.CANCEL until the request is answered, because it can overtake the request. In the end, it disconnects. */
+    private void endWait(CompletableFuture<?> reply) {
+        for (int i = 0; i < CANCEL_DELAYS_MS.length && !reply.isDone(); i++) {
+            sendQuietly(Command.CANCEL);
+            Background.awaitUninterruptibly(reply, CANCEL_DELAYS_MS[i]);
+        }
+        reply.cancel(false);
     }
 
     /** Leaves the queue, and releases a grant that never reached the caller. */
     private CompletableFuture<Void> withdraw() {
         return needsCleanup
-                ? send(Command.CANCEL).thenCompose(unused -> send(Command.RELEASE))
+                ? sendQuietly(Command.CANCEL).thenCompose(unused -> sendQuietly(Command.RELEASE))
                 : CompletableFuture.completedFuture(null);
     }
 
     /** Ignores errors, because waits and leases expire anyway. */
-    private CompletableFuture<Void> send(Command command) {
-        return failover.send(failover.retryWindow(Millis.FOREVER), command, name, holder)
-                .handle((reply, failure) -> null);
+    private CompletableFuture<Void> sendQuietly(Command command) {
+        return failover.send(failover.retryWindow(), command, name, holder).handle((reply, failure) -> null);
     }
 
     private NoPermitException timedOut() {

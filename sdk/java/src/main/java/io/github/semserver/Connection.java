@@ -1,7 +1,5 @@
 package io.github.semserver;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
 import io.lettuce.core.RedisClient;
 import io.lettuce.core.RedisURI;
 import io.lettuce.core.api.StatefulRedisConnection;
@@ -45,7 +43,7 @@ final class Connection {
         var reply =
                 socket.thenCompose(redis -> redis.async().dispatch(command, new ArrayOutput<>(StringCodec.UTF8), args));
         lastReply = reply;
-        reply.orTimeout(timeout, MILLISECONDS).whenComplete((result, failure) -> {
+        Background.orTimeout(reply, timeout).whenComplete((result, failure) -> {
             lastUsed = Millis.now();
             if (failure instanceof TimeoutException || reply.isCancelled()) {
                 close();

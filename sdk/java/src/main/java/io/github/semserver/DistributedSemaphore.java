@@ -1,6 +1,5 @@
 package io.github.semserver;
 
-import io.github.semserver.Acquisition.Option;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
@@ -13,10 +12,10 @@ public final class DistributedSemaphore {
 
     private final Semserver client;
     private final String name;
-    private final Map<Option, Object> options;
+    private final Map<String, Object> options;
     private final boolean failOpen;
 
-    DistributedSemaphore(Semserver client, String name, Map<Option, Object> options, boolean failOpen) {
+    DistributedSemaphore(Semserver client, String name, Map<String, Object> options, boolean failOpen) {
         this.client = client;
         this.name = name;
         this.options = options;
@@ -25,37 +24,37 @@ public final class DistributedSemaphore {
 
     /** Creates the semaphore with this capacity if it does not exist. */
     public DistributedSemaphore capacity(int capacity) {
-        return with(Option.CAPACITY, capacity);
+        return with("CAPACITY", capacity);
     }
 
     /** Sets how long a permit outlives a crashed holder: at least 200 ms, and by default the server's setting. */
     public DistributedSemaphore lease(Duration lease) {
-        return with(Option.LEASE, Millis.atLeast(MIN_LEASE_MS, lease, "lease"));
+        return with("LEASE", Millis.requireAtLeast(MIN_LEASE_MS, lease, "lease"));
     }
 
     /** Acquires this many permits at once, all or none. */
     public DistributedSemaphore permits(int permits) {
-        return with(Option.PERMITS, permits);
+        return with("PERMITS", permits);
     }
 
     /** Names the tenant. Groups share the capacity fairly. */
     public DistributedSemaphore group(String group) {
-        return with(Option.GROUP, group);
+        return with("GROUP", group);
     }
 
     /** Queues a request within its group as if it had arrived this much earlier. */
     public DistributedSemaphore priority(Duration priority) {
-        return with(Option.PRIORITY, Millis.atLeast(0, priority, "priority"));
+        return with("PRIORITY", Millis.requireAtLeast(0, priority, "priority"));
     }
 
     /** Rejects a request if this many of its group already wait on the server, or in this process. */
     public DistributedSemaphore maxWaiters(int maxWaiters) {
-        return with(Option.MAXWAITERS, maxWaiters);
+        return with("MAXWAITERS", maxWaiters);
     }
 
     /** Sets the text that appears in listings. */
     public DistributedSemaphore label(String label) {
-        return with(Option.LABEL, label);
+        return with("LABEL", label);
     }
 
     /** Sets whether an outage gives a {@linkplain Permit#isGranted placeholder} instead of an exception. */
@@ -77,7 +76,7 @@ public final class DistributedSemaphore {
      * @throws InterruptedException if the thread is interrupted; the request then leaves the queue
      */
     public Permit acquire(Duration wait) throws InterruptedException {
-        return client.acquire(name, options, Millis.atLeast(0, wait, "wait"), failOpen);
+        return client.acquire(name, options, Millis.requireAtLeast(0, wait, "wait"), failOpen);
     }
 
     /** Acquires a permit if one is free now. */
@@ -94,9 +93,9 @@ public final class DistributedSemaphore {
         }
     }
 
-    private DistributedSemaphore with(Option option, Object value) {
+    private DistributedSemaphore with(String option, Object value) {
         var copy = new HashMap<>(options);
-        copy.put(option, Objects.requireNonNull(value, option.name()));
+        copy.put(option, Objects.requireNonNull(value, option));
         return new DistributedSemaphore(client, name, copy, failOpen);
     }
 }

@@ -2,28 +2,36 @@ package io.github.semserver;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
-import io.github.semserver.Server.Purpose;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.Future;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.concurrent.atomic.AtomicInteger;
 
 /** Selects a healthy server and retries commands. The health check tells a dead server from a long queue. */
 final class Failover {
+    static final String CLOSED_MESSAGE = "the client is closed";
     private static final long CHECK_INTERVAL_MS = 1000;
     private static final long SEARCH_INTERVAL_MS = 100;
+    private static final long MIN_CHECK_INTERVAL_MS = 20; // limits the rate of checks that requests can trigger
     private static final long OUTAGE_WAIT_MS = 100; // how long a new request waits for a health check in an outage
     private static final long MIN_RETRY_WINDOW_MS = 2000;
-    private static final long CLOSE_TIMEOUT_MS = 2000;
+    private static final long CLOSE_TIMEOUT_MS = 5000;
+    private static final System.Logger LOG = System.getLogger("io.github.semserver");
 
     private final List<Server> servers;
     private final long retryTimeout;
-    private final Thread checker = Semserver.THREADS.newThread(this::checkHealth);
+    private final Thread checker = Background.THREAD_FACTORY.newThread(this::checkHealth);
+    private final CompletableFuture<Void> checkerStopped = new CompletableFuture<>();
     private final Semaphore checkRequests = new Semaphore(0);
     private final Set<CompletableFuture<?>> tasks = ConcurrentHashMap.newKeySet();
+    private final Set<Runnable> closeListeners = ConcurrentHashMap.newKeySet();
+    private final AtomicBoolean warned = new AtomicBoolean();
     // The last error of each server since the last successful health check. Only the checker uses it.
     private final Map<Server, SemserverException> errors = new LinkedHashMap<>();
     private long failingSince;
@@ -32,11 +40,9 @@ final class Failover {
     private volatile Server current; // the healthy server or, during a search, the next candidate
     private volatile SemserverException lastError;
     private volatile boolean closed;
-    private volatile boolean disconnected;
+    private volatile boolean retriesStopped;
 
     record Reply(long value, long sentAt, boolean retried) {}
-
-    private record Request(Command command, List<?> args, long within, long deadline) {}
 
     Failover(List<Server> servers, long retryTimeout) {
         this.servers = servers;
@@ -46,6 +52,11 @@ final class Failover {
 
     long retryTimeout() {
         return retryTimeout;
+    }
+
+    /** Returns how long to retry a command. */
+    long retryWindow() {
+        return retryWindow(retryTimeout);
     }
 
     /** Returns how long to retry a command that is pointless after the limit. */
@@ -61,13 +72,14 @@ final class Failover {
     /** Waits for the end of a failover. Throws during an outage, and once the client is closed. */
     Server healthyServer() throws InterruptedException {
         checkOpen();
-        return Futures.await(search);
+        return Background.await(search);
     }
 
-    /** Like {@link #healthyServer}, for a new request. In an outage, the health check gets a moment to find one. */
-    void admit() throws InterruptedException {
+    /** Starts the health check, and waits for a server. In an outage, the check gets a moment to find one. */
+    void awaitReady() throws InterruptedException {
         synchronized (this) {
             if (!closed && checker.getState() == Thread.State.NEW) {
+                track(checkerStopped);
                 checker.start();
             }
         }
@@ -82,15 +94,24 @@ final class Failover {
         checkRequests.release();
     }
 
-    void checkOpen() {
-        if (closed) {
-            throw new IllegalStateException(Semserver.CLOSED);
+    /** Logs once per outage. */
+    void warnOfFailingOpen(UnavailableException reason) {
+        if (warned.compareAndSet(false, true)) {
+            LOG.log(System.Logger.Level.WARNING, "running without permits: " + reason.getMessage());
         }
     }
 
-    /** Sends an idempotent command to each server in turn, until one answers or the time has passed. */
-    CompletableFuture<Reply> send(long within, Command command, Object... args) {
-        return send(new Request(command, List.of(args), within, Millis.now() + within), current, false);
+    void checkOpen() {
+        if (closed) {
+            throw new IllegalStateException(CLOSED_MESSAGE);
+        }
+    }
+
+    /** Sends an idempotent command to each server in turn, until one answers or the window ends. */
+    CompletableFuture<Reply> send(long window, Command command, Object... args) {
+        var call = new Call(window, command, List.of(args));
+        call.attempt(current);
+        return call.result;
     }
 
     /** Delays {@link #close} until the task completes. */
@@ -100,37 +121,29 @@ final class Failover {
         return task;
     }
 
+    /** Runs the listener when the client closes, or now if it is closed. Returns an action that removes it. */
+    Runnable onClose(Runnable listener) {
+        closeListeners.add(listener);
+        if (closed) {
+            listener.run();
+        }
+        return () -> closeListeners.remove(listener);
+    }
+
     /** Ends the pending requests, gives them a short time to clean up, and stops all retries. */
     void close() {
         synchronized (this) {
             closed = true;
             checker.interrupt();
         }
-        servers.forEach(Server::endWaits);
-        Futures.settle(CompletableFuture.allOf(tasks.toArray(CompletableFuture[]::new)), CLOSE_TIMEOUT_MS);
-        disconnected = true;
+        closeListeners.forEach(Runnable::run);
+        Background.awaitUninterruptibly(
+                CompletableFuture.allOf(tasks.toArray(CompletableFuture[]::new)), CLOSE_TIMEOUT_MS);
+        retriesStopped = true;
     }
 
-    private CompletableFuture<Reply> send(Request request, Server server, boolean retried) {
-        if (disconnected) {
-            return CompletableFuture.failedFuture(new UnavailableException(Semserver.CLOSED, null));
-        }
-        long sentAt = Millis.now();
-        return server.call(Purpose.CONTROL, 0, request.command, request.args)
-                .thenApply(reply -> new Reply((Long) reply.get(0), sentAt, retried))
-                .orTimeout(Math.min(request.within / 2, request.deadline - sentAt), MILLISECONDS)
-                .whenComplete((reply, failure) -> lastError = reply == null ? SemserverException.of(failure) : null)
-                .exceptionallyCompose(failure -> retry(request, server, SemserverException.of(failure)));
-    }
-
-    private CompletableFuture<Reply> retry(Request request, Server tried, SemserverException error) {
-        // A server that has not passed the health check may be misconfigured, so its rejection is not final.
-        boolean healthy = tried == search.exceptionally(outage -> null).getNow(null);
-        long delay = Math.min(Math.max(request.within / 40, 20), 1000);
-        if ((healthy && !(error instanceof UnavailableException)) || Millis.until(request.deadline) <= delay) {
-            return CompletableFuture.failedFuture(error);
-        }
-        return Futures.delay(delay).thenCompose(unused -> send(request, after(tried), true));
+    private boolean isHealthy(Server server) {
+        return server == search.exceptionally(outage -> null).getNow(null);
     }
 
     private Server after(Server server) {
@@ -142,11 +155,12 @@ final class Failover {
             while (true) {
                 findServer();
                 checkRequests.drainPermits();
-                Thread.sleep(OUTAGE_WAIT_MS / 5); // limits the rate of checks that requests can trigger
+                Thread.sleep(MIN_CHECK_INTERVAL_MS);
                 checkRequests.tryAcquire(search.isDone() ? CHECK_INTERVAL_MS : SEARCH_INTERVAL_MS, MILLISECONDS);
             }
         } catch (InterruptedException e) {
-            search.completeExceptionally(new UnavailableException(Semserver.CLOSED, null));
+            search.completeExceptionally(new UnavailableException(CLOSED_MESSAGE, null));
+            checkerStopped.complete(null);
         }
     }
 
@@ -154,9 +168,10 @@ final class Failover {
     private void findServer() throws InterruptedException {
         for (int i = 0; i < servers.size(); i++) {
             try {
-                current.ping();
+                Background.await(current.ping());
                 errors.clear();
-                pendingSearch().complete(current);
+                warned.set(false);
+                restartSearch().complete(current);
                 return;
             } catch (SemserverException e) {
                 failOver(e);
@@ -167,10 +182,10 @@ final class Failover {
     private void failOver(SemserverException error) {
         if (errors.isEmpty()) {
             failingSince = Millis.now();
-            pendingSearch();
+            restartSearch();
         }
         errors.put(current, error);
-        current.disconnectAcquires(); // the acquires retry on the next server
+        current.closePool(); // the waiters retry on the next server
         current = after(current);
         var rejections = errors.values().stream()
                 .filter(e -> !(e instanceof UnavailableException))
@@ -180,17 +195,59 @@ final class Failover {
             var reasons = errors.entrySet().stream()
                     .map(e -> e.getKey() + ": " + e.getValue().getMessage());
             var unavailable = new UnavailableException("no server is available: " + reasons.toList(), null);
-            pendingSearch()
+            restartSearch()
                     .completeExceptionally(
                             rejections.isEmpty() ? unavailable : rejections.get(0)); // a rejection must not fail open
         }
     }
 
     /** Discards the previous result, so that requests wait for the next one. */
-    private CompletableFuture<Server> pendingSearch() {
+    private CompletableFuture<Server> restartSearch() {
         if (search.isDone()) {
             search = new CompletableFuture<>();
         }
         return search;
+    }
+
+    /** The attempts of one {@link #send}. A slow attempt overlaps with the next one, and the first reply counts. */
+    private final class Call {
+        private final CompletableFuture<Reply> result = new CompletableFuture<>();
+        private final AtomicInteger attempts = new AtomicInteger();
+        private final long start = Millis.now();
+        private final long window;
+        private final Command command;
+        private final List<?> args;
+
+        Call(long window, Command command, List<?> args) {
+            this.window = window;
+            this.command = command;
+            this.args = args;
+        }
+
+        void attempt(Server server) {
+            long sentAt = Millis.now();
+            if (result.isDone() || retriesStopped || sentAt >= start + window) {
+                result.completeExceptionally(new UnavailableException("no server answered SEM." + command, null));
+                return;
+            }
+            attempts.incrementAndGet();
+            Future<?> overlap = retryAfter(window / 4, server);
+            server.call(command, args).whenComplete((reply, failure) -> {
+                SemserverException error = failure == null ? null : SemserverException.of(failure);
+                lastError = error;
+                boolean isLatest = overlap.cancel(false);
+                if (error == null) {
+                    result.complete(new Reply((Long) reply.get(0), sentAt, attempts.get() > 1));
+                } else if (!(error instanceof UnavailableException) && isHealthy(server)) {
+                    result.completeExceptionally(error); // other servers may be misconfigured, so only this is final
+                } else if (isLatest) {
+                    retryAfter(Math.min(Math.max(window / 40, 20), 1000), server); // about 40 attempts per window
+                }
+            });
+        }
+
+        private Future<?> retryAfter(long delay, Server tried) {
+            return Background.schedule(Math.min(delay, Millis.until(start + window)), () -> attempt(after(tried)));
+        }
     }
 }

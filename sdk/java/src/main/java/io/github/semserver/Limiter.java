@@ -9,11 +9,11 @@ import java.util.concurrent.Semaphore;
 /** A fair semaphore per key, within the process. */
 final class Limiter {
     private final int limit;
-    private final Map<Object, Queue> queues = new ConcurrentHashMap<>();
+    private final Map<Object, KeyState> states = new ConcurrentHashMap<>();
 
-    private record Queue(Semaphore turns, int tickets) {
-        Queue plus(int delta) {
-            return new Queue(turns, tickets + delta);
+    private record KeyState(Semaphore turns, int size) {
+        KeyState plus(int delta) {
+            return new KeyState(turns, size + delta);
         }
     }
 
@@ -21,38 +21,42 @@ final class Limiter {
         this.limit = limit;
     }
 
-    Ticket join(Object key) {
-        return new Ticket(key);
+    Reservation join() {
+        return join("");
+    }
+
+    Reservation join(Object key) {
+        return new Reservation(key);
     }
 
     /** One thread's claim to a turn. */
-    final class Ticket implements AutoCloseable {
+    final class Reservation implements AutoCloseable {
         private final Object key;
-        private final Queue queue;
+        private final KeyState state;
         private boolean admitted;
 
-        private Ticket(Object key) {
+        private Reservation(Object key) {
             this.key = key;
-            this.queue = queues.merge(key, new Queue(new Semaphore(limit, true), 1), (old, unused) -> old.plus(1));
+            this.state = states.merge(key, new KeyState(new Semaphore(limit, true), 1), (old, unused) -> old.plus(1));
         }
 
-        /** Returns the ticket's position among the waiters when it joined, or 0 if a turn was free. */
+        /** Returns the reservation's position among the waiters when it joined, or 0 if a turn was free. */
         int position() {
-            return Math.max(queue.tickets() - limit, 0);
+            return Math.max(state.size() - limit, 0);
         }
 
-        /** Returns whether the ticket has a turn, which it keeps until it is closed. */
-        boolean await(long timeout) throws InterruptedException {
-            admitted = admitted || queue.turns().tryAcquire(timeout, MILLISECONDS);
+        /** Returns whether the reservation has a turn, which it keeps until it is closed. */
+        boolean tryAdmit(long timeout) throws InterruptedException {
+            admitted = admitted || state.turns().tryAcquire(timeout, MILLISECONDS);
             return admitted;
         }
 
         @Override
         public void close() {
             if (admitted) {
-                queue.turns().release();
+                state.turns().release();
             }
-            queues.compute(key, (unused, latest) -> latest.tickets() == 1 ? null : latest.plus(-1));
+            states.compute(key, (unused, latest) -> latest.size() == 1 ? null : latest.plus(-1));
         }
     }
 }

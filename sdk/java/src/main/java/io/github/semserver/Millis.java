@@ -25,7 +25,7 @@ final class Millis {
     }
 
     /** Validates and converts a caller's argument. */
-    static long atLeast(long minimum, Duration value, String name) {
+    static long requireAtLeast(long minimum, Duration value, String name) {
         if (value.compareTo(Duration.ofMillis(minimum)) < 0) {
             throw new IllegalArgumentException(name + " must be at least " + minimum + " ms, not " + value);
         }

@@ -2,7 +2,7 @@ package io.github.semserver;
 
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executor;
+import java.util.concurrent.Future;
 import java.util.function.Function;
 
 /**
@@ -17,7 +17,6 @@ public final class Permit implements AutoCloseable {
     private static final String NOT_HELD = "it expired or was revoked";
 
     private final Failover failover;
-    private final Timers timers;
     private final String name;
     private final String holder;
     private final long token;
@@ -27,10 +26,11 @@ public final class Permit implements AutoCloseable {
     // Guarded by this.
     private long deadline = Millis.now() + Millis.FOREVER;
     private boolean released;
+    private Future<?> timer = CompletableFuture.completedFuture(null);
+    private Runnable removeCloseListener = () -> {};
 
-    Permit(Failover failover, Timers timers, String name, String holder, long token, int slot) {
+    Permit(Failover failover, String name, String holder, long token, int slot) {
         this.failover = failover;
-        this.timers = timers;
         this.name = name;
         this.holder = holder;
         this.token = token;
@@ -84,10 +84,12 @@ public final class Permit implements AutoCloseable {
         }
     }
 
-    /** Returns a future that completes if the permit is lost. It gets its own thread, so its actions may block. */
+    /**
+     * Returns a new future that completes if the permit is lost. It gets its own thread, so its actions may block.
+     * To poll, use {@link #isLost}.
+     */
     public CompletableFuture<PermitLostException> onLost() {
-        Executor newThread = task -> Semserver.THREADS.newThread(task).start();
-        return loss.thenApplyAsync(Function.identity(), newThread);
+        return loss.thenApplyAsync(Function.identity(), Background.CALLBACKS);
     }
 
     /** Releases the permit, even on an interrupted thread. It is idempotent and never throws. */
@@ -99,13 +101,13 @@ public final class Permit implements AutoCloseable {
             }
             remaining = remaining().toMillis();
             released = true;
-            timers.cancel(this);
+            stop();
         }
         if (isGranted()) {
             var sending = failover.track(send(failover.retryWindow(remaining), Command.RELEASE));
+            Failover.Reply reply = sending.exceptionally(failure -> null).join(); // after a failure, the lease expires
             // After a retry, 0 can mean that the first attempt succeeded.
-            if (sending.handle((reply, failure) -> reply != null && reply.value() == 0 && !reply.retried())
-                    .join()) {
+            if (reply != null && reply.value() == 0 && !reply.retried()) {
                 lose(NOT_HELD, null);
             }
         }
@@ -123,36 +125,42 @@ public final class Permit implements AutoCloseable {
         return "permit " + holder() + " of semaphore \"" + name() + "\"";
     }
 
+    /** Starts the renewals of a grant. */
+    synchronized void start(long sentAt, long lease) {
+        startLease(sentAt, lease);
+        removeCloseListener = failover.onClose(() -> lose(Failover.CLOSED_MESSAGE, null));
+    }
+
     /** Counts a lease from before its request was sent, so that it never outlasts the lease on the server. */
-    synchronized void startLease(long sentAt, long granted) {
+    private void startLease(long sentAt, long granted) {
         long lease = granted < 0 ? Millis.FOREVER : granted;
         deadline = sentAt + Millis.minusDrift(lease) - REACTION_TIME_MS;
         renewAt(sentAt + lease / 3);
     }
 
-    synchronized void lose(String reason, Throwable cause) {
-        timers.cancel(this);
+    private synchronized void lose(String reason, Throwable cause) {
+        stop();
         String detail = cause == null ? "" : "; last error: " + cause.getMessage();
         loss.complete(new PermitLostException(this + " was lost: " + reason + detail, cause));
     }
 
     /** The timer fires no later than the deadline, so a loss is reported on time. */
     private void renewAt(long time) {
-        timers.set(this, Millis.until(Math.min(time, deadline)), this::renew);
+        timer = Background.schedule(Millis.until(Math.min(time, deadline)), this::renew);
     }
 
-    /** Sends without the lock, because a server holds its own when it fails other renewals. */
+    /** Sends without the lock, because a server can hold its own lock while it completes a reply. */
     private void renew() {
         if (isHeld()) {
-            send(remaining().toMillis(), Command.RENEW).whenComplete((reply, failure) -> finishRenewal(reply));
+            send(remaining().toMillis(), Command.RENEW).whenComplete(this::finishRenewal);
         }
     }
 
-    private synchronized void finishRenewal(Failover.Reply reply) {
+    private synchronized void finishRenewal(Failover.Reply reply, Throwable failure) {
         if (!isHeld()) {
             return;
         }
-        if (reply == null) {
+        if (failure != null) {
             renewAt(Millis.now() + REJECTED_RENEWAL_DELAY_MS);
         } else if (reply.value() == 0) {
             lose(NOT_HELD, null);
@@ -161,8 +169,13 @@ public final class Permit implements AutoCloseable {
         }
     }
 
-    private CompletableFuture<Failover.Reply> send(long within, Command command) {
-        return failover.send(within, command, name, holder, "TOKEN", token);
+    private CompletableFuture<Failover.Reply> send(long window, Command command) {
+        return failover.send(window, command, name, holder, "TOKEN", token);
+    }
+
+    private void stop() {
+        timer.cancel(false);
+        removeCloseListener.run();
     }
 
     private synchronized boolean isHeld() {

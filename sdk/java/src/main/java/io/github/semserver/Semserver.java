@@ -2,18 +2,14 @@ package io.github.semserver;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
-import io.github.semserver.Acquisition.Option;
 import io.lettuce.core.ClientOptions;
 import io.lettuce.core.RedisClient;
 import io.lettuce.core.RedisURI;
 import io.lettuce.core.TimeoutOptions;
-import io.netty.util.concurrent.DefaultThreadFactory;
 import java.time.Duration;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
-import java.util.concurrent.ThreadFactory;
-import java.util.concurrent.atomic.AtomicBoolean;
 
 /**
  * A thread-safe client, which connects on first use. Share one in your application.
@@ -25,24 +21,19 @@ import java.util.concurrent.atomic.AtomicBoolean;
  * }</pre>
  */
 public final class Semserver implements AutoCloseable {
-    static final String CLOSED = "the client is closed";
-    static final ThreadFactory THREADS = new DefaultThreadFactory("semserver", true);
+    private static final int MAX_TRIES = 128;
     private static final long SHUTDOWN_TIMEOUT_MS = 2000;
-    private static final System.Logger LOG = System.getLogger("io.github.semserver");
 
-    private final Timers timers = new Timers();
-    private final AtomicBoolean outageLogged = new AtomicBoolean();
     private final RedisClient redis;
     private final Failover failover;
-    private final Limiter pool;
-    private final Limiter queues;
+    private final Acquisition.Limiters limiters;
 
     private Semserver(Builder builder) {
         List<RedisURI> uris = builder.uris.isEmpty() ? Addresses.fromEnvironment() : builder.uris;
         redis = newRedisClient(builder.redisClient);
         failover = new Failover(uris.stream().map(uri -> new Server(redis, uri)).toList(), builder.retryTimeout);
-        pool = new Limiter(builder.maxConnections);
-        queues = new Limiter(Math.max(builder.maxConnections / 4, 1)); // so one queue cannot take the whole pool
+        var queues = new Limiter(Math.max(builder.maxConnections / 4, 1));
+        limiters = new Acquisition.Limiters(queues, new Limiter(builder.maxConnections), new Limiter(MAX_TRIES));
     }
 
     /** Creates a client with default settings for these {@linkplain Builder#addresses addresses}. */
@@ -62,10 +53,10 @@ public final class Semserver implements AutoCloseable {
 
     /** Stops a semaphore's grants for a time, and returns the time until they resume. Zero resumes them now. */
     public Duration pause(String name, Duration duration) throws InterruptedException {
-        long millis = Millis.atLeast(0, duration, "duration");
-        failover.admit();
-        var reply = failover.send(failover.retryWindow(Millis.FOREVER), Command.PAUSE, name, millis);
-        return Duration.ofMillis(Futures.await(reply).value());
+        long millis = Millis.requireAtLeast(0, duration, "duration");
+        failover.awaitReady();
+        var reply = failover.send(failover.retryWindow(), Command.PAUSE, name, millis);
+        return Duration.ofMillis(Background.await(reply).value());
     }
 
     /**
@@ -74,26 +65,21 @@ public final class Semserver implements AutoCloseable {
      */
     @Override
     public void close() {
-        timers.stop().forEach(permit -> permit.lose(CLOSED, null));
         failover.close();
         // Unlike shutdown(), this works on an interrupted thread.
-        Futures.settle(redis.shutdownAsync(0, SHUTDOWN_TIMEOUT_MS, MILLISECONDS), SHUTDOWN_TIMEOUT_MS);
+        Background.awaitUninterruptibly(redis.shutdownAsync(0, SHUTDOWN_TIMEOUT_MS, MILLISECONDS), SHUTDOWN_TIMEOUT_MS);
     }
 
-    Permit acquire(String name, Map<Option, Object> options, long wait, boolean failOpen) throws InterruptedException {
-        var acquisition = new Acquisition(failover, timers, name, options, wait);
+    Permit acquire(String name, Map<String, Object> options, long wait, boolean failOpen) throws InterruptedException {
+        var acquisition = new Acquisition(failover, limiters, name, options, wait);
         try {
-            Permit permit = acquisition.run(queues, pool);
-            outageLogged.set(false);
-            return permit;
+            return acquisition.run();
         } catch (UnavailableException e) {
             failover.checkOpen(); // a closed client must not fail open
             if (!failOpen) {
                 throw e;
             }
-            if (outageLogged.compareAndSet(false, true)) {
-                LOG.log(System.Logger.Level.WARNING, "running without permits: " + e.getMessage());
-            }
+            failover.warnOfFailingOpen(e);
             return acquisition.placeholder();
         }
     }
@@ -144,7 +130,7 @@ public final class Semserver implements AutoCloseable {
 
         /** Sets how long all servers may fail before requests get {@link UnavailableException}; by default 10 s. */
         public Builder retryTimeout(Duration retryTimeout) {
-            this.retryTimeout = Millis.atLeast(0, retryTimeout, "retryTimeout");
+            this.retryTimeout = Millis.requireAtLeast(0, retryTimeout, "retryTimeout");
             return this;
         }
 

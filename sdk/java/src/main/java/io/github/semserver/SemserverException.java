@@ -7,7 +7,7 @@ import java.security.GeneralSecurityException;
 import java.util.Objects;
 import javax.net.ssl.SSLException;
 
-/** The base of this library's exceptions. It is thrown directly for a wrong port or TLS configuration. */
+/** The base of this library's exceptions. It is thrown directly for another protocol or a TLS failure. */
 public class SemserverException extends RuntimeException {
     private static final long serialVersionUID = 1L;
 
@@ -20,7 +20,12 @@ public class SemserverException extends RuntimeException {
         for (Throwable cause = failure; ; cause = cause.getCause()) {
             String message =
                     Objects.toString(cause.getMessage(), cause.getClass().getSimpleName());
-            if (cause instanceof RedisCommandExecutionException && !message.startsWith("ERR max number of clients")) {
+            if (cause instanceof RedisProtocolException || message.startsWith("ERR unknown command")) {
+                return new SemserverException("this port does not use semserver's protocol; check the address", cause);
+            } else if (cause instanceof LinkageError) {
+                return new SemserverException("the versions of Lettuce and Netty do not match: " + cause, cause);
+            } else if (cause instanceof RedisCommandExecutionException
+                    && !message.startsWith("ERR max number of clients")) {
                 return switch (message.split(" ", 2)[0]) {
                     case "CLUSTERDOWN", "UNCERTAIN", "SHUTDOWN", "SUPERSEDED" ->
                         new UnavailableException(message, cause);
@@ -30,8 +35,6 @@ public class SemserverException extends RuntimeException {
                 };
             } else if (message.startsWith("DENIED ")) { // Lettuce reports it as a connection failure
                 return new ServerException(message, cause);
-            } else if (cause instanceof RedisProtocolException) {
-                return new SemserverException("this port does not use the Redis protocol; check the address", cause);
             } else if (cause instanceof NotSslRecordException) {
                 return new SemserverException("this port does not use TLS; connect with redis://", cause);
             } else if (cause instanceof GeneralSecurityException

@@ -1,18 +1,14 @@
 package io.github.semserver;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
 import io.lettuce.core.RedisClient;
 import io.lettuce.core.RedisURI;
 import java.time.Duration;
 import java.util.ArrayList;
-import java.util.EnumMap;
 import java.util.List;
-import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.regex.Pattern;
 
-/** One server and the connections to it. */
+/** One server and the connections to it. Each waiting acquire has its own, and all other commands share one. */
 final class Server {
     private static final long REPLY_TIMEOUT_MS = 6000; // a server holds a request for 5 s while it has no leader
     private static final long PING_TIMEOUT_MS = 2000;
@@ -20,18 +16,9 @@ final class Server {
 
     private final RedisClient redis;
     private final RedisURI uri;
-    private final Map<Purpose, List<Connection>> pools = new EnumMap<>(Purpose.class);
+    private final List<Connection> pool = new ArrayList<>();
+    private Connection shared;
     private volatile long maxWait = Millis.FOREVER;
-
-    /**
-     * What a connection is for. Each waiting acquire has its own. Acquires that do not wait share one, and all other
-     * commands share another, so a flood of acquires cannot delay a renewal.
-     */
-    enum Purpose {
-        WAIT,
-        TRY,
-        CONTROL
-    }
 
     Server(RedisClient redis, RedisURI address) {
         this.redis = redis;
@@ -41,16 +28,29 @@ final class Server {
         uri.setLibraryVersion("");
     }
 
-    /** Sends a command that may wait this long on the server. The caller limits the number of waiting acquires. */
-    synchronized CompletableFuture<List<Object>> call(Purpose purpose, long wait, Command command, List<?> args) {
-        return connection(purpose).call(wait + REPLY_TIMEOUT_MS, command, args);
+    /** Sends a command that does not wait. */
+    synchronized CompletableFuture<List<Object>> call(Command command, List<?> args) {
+        if (shared == null || shared.closeIfStale()) {
+            shared = new Connection(redis, uri);
+        }
+        return shared.call(REPLY_TIMEOUT_MS, command, args);
     }
 
-    /** Checks that the server is ready. It keeps both shared connections open, in case of --max-clients. */
-    void ping() throws InterruptedException {
-        Futures.await(call(Purpose.CONTROL, 0, Command.PING, List.of()).orTimeout(PING_TIMEOUT_MS, MILLISECONDS));
-        call(Purpose.TRY, 0, Command.PING, List.of());
-        pruned(Purpose.WAIT);
+    /** Sends an acquire that waits this long. Canceling it disconnects. The caller limits the number of these calls. */
+    synchronized CompletableFuture<List<Object>> callWaiting(long wait, List<?> args) {
+        pool.removeIf(Connection::closeIfStale);
+        var idle = pool.stream().filter(connection -> !connection.isBusy()).findFirst();
+        Connection connection = idle.orElseGet(() -> new Connection(redis, uri));
+        if (idle.isEmpty()) {
+            pool.add(connection);
+        }
+        return connection.call(wait + REPLY_TIMEOUT_MS, Command.ACQUIRE, args);
+    }
+
+    /** Checks that the server is ready, and closes idle connections. */
+    synchronized CompletableFuture<?> ping() {
+        pool.removeIf(Connection::closeIfStale);
+        return Background.orTimeout(call(Command.PING, List.of()), PING_TIMEOUT_MS);
     }
 
     /** Returns the server's --max-wait, which is unknown until it has rejected a longer wait. */
@@ -67,38 +67,13 @@ final class Server {
         return maxWait < wait;
     }
 
-    /** Closes the connections for acquires, which fails the pending ones. */
-    synchronized void disconnectAcquires() {
-        pruned(Purpose.WAIT).forEach(Connection::close);
-        pruned(Purpose.TRY).forEach(Connection::close);
-    }
-
-    /** Fails the waiting acquires. It leaves idle connections to Lettuce's shutdown, which warns about closing ones. */
-    synchronized void endWaits() {
-        pruned(Purpose.WAIT).stream().filter(Connection::isBusy).forEach(Connection::close);
+    /** Fails the waiting acquires. */
+    synchronized void closePool() {
+        pool.forEach(Connection::close);
     }
 
     @Override
     public String toString() {
         return uri.getHost() + ":" + uri.getPort();
-    }
-
-    private Connection connection(Purpose purpose) {
-        List<Connection> pool = pruned(purpose);
-        for (Connection connection : pool) {
-            if (purpose != Purpose.WAIT || !connection.isBusy()) {
-                return connection;
-            }
-        }
-        var connection = new Connection(redis, uri);
-        pool.add(connection);
-        return connection;
-    }
-
-    /** Closes the stale connections of a pool, and returns the others. */
-    private synchronized List<Connection> pruned(Purpose purpose) {
-        List<Connection> pool = pools.computeIfAbsent(purpose, unused -> new ArrayList<>());
-        pool.removeIf(Connection::closeIfStale);
-        return pool;
     }
 }

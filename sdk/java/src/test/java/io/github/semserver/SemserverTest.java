@@ -9,6 +9,7 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import io.lettuce.core.ClientOptions;
 import io.lettuce.core.RedisClient;
+import io.lettuce.core.RedisConnectionException;
 import io.lettuce.core.TimeoutOptions;
 import java.io.IOException;
 import java.net.ServerSocket;
@@ -160,6 +161,30 @@ class SemserverTest {
     }
 
     @Test
+    void lossIsReportedWhileTimerThreadOfJdkIsBlocked() throws Exception {
+        var unblock = new CompletableFuture<Void>();
+        try (var proxy = new Proxy(port);
+                var other = Semserver.create(proxy.address())) {
+            Permit permit = other.semaphore(createOnServer())
+                    .lease(Duration.ofSeconds(1))
+                    .acquire();
+            CompletableFuture.delayedExecutor(0, TimeUnit.SECONDS, Runnable::run)
+                    .execute(unblock::join);
+            proxy.setRoundTrip(Duration.ofMinutes(10));
+            permit.onLost().get();
+            permit.release();
+        } finally {
+            unblock.complete(null);
+        }
+    }
+
+    @Test
+    void classpathErrorIsNotAnOutage() {
+        var failure = new RedisConnectionException("unable to connect", new NoClassDefFoundError("io/netty/Missing"));
+        assertEquals(SemserverException.class, SemserverException.of(failure).getClass());
+    }
+
+    @Test
     void badInputIsRejectedWithoutShowingPassword() {
         assertThrows(IllegalArgumentException.class, () -> mutex.acquire(Duration.ofNanos(-1)));
         assertThrows(IllegalArgumentException.class, () -> mutex.lease(Duration.ofMillis(199)));
@@ -236,7 +261,7 @@ class SemserverTest {
         try (var proxy = new Proxy(port);
                 var other = Semserver.create(proxy.address());
                 Permit permit = other.semaphore(createOnServer()).lease(lease).acquire()) {
-            proxy.setRoundTrip(lease.dividedBy(5));
+            proxy.setRoundTrip(lease.multipliedBy(7).dividedBy(20));
             Thread.sleep(lease.toMillis());
             assertFalse(permit.isLost());
         }
@@ -335,6 +360,6 @@ class SemserverTest {
     }
 
     private static void revoke(Permit permit) throws InterruptedException {
-        Futures.await(admin.call(Server.Purpose.CONTROL, 0, Command.RELEASE, List.of(permit.name(), permit.holder())));
+        Background.await(admin.call(Command.RELEASE, List.of(permit.name(), permit.holder())));
     }
 }
