@@ -4,7 +4,7 @@ import time
 import anyio
 import pytest
 
-from semserver import PermitLostError
+from semserver import PermitLostError, SemserverError
 
 pytestmark = pytest.mark.anyio
 
@@ -52,6 +52,23 @@ async def test_cancellation_after_the_grant_releases_it(client, sem):
     sem.expect(holders=1, waiters=0)  # blocks the loop, so the task cannot receive the grant
     task.cancel()
     with pytest.raises(asyncio.CancelledError):
+        await task
+    sem.expect(holders=0, waiters=0)
+
+
+async def test_blocking_call_warns(client, sem):
+    with pytest.warns(RuntimeWarning, match="async with") as caught, client.permit(sem.name):
+        pass
+    assert caught[0].filename == __file__
+
+
+async def test_close_releases_a_grant_that_the_caller_has_not_received(client, sem):
+    task = asyncio.create_task(client.aacquire(sem.name))
+    await asyncio.sleep(0)
+    sem.expect(holders=1, waiters=0)  # blocks the loop, so the task cannot receive the grant
+    time.sleep(0.1)  # lets the background thread receive it
+    client.close()
+    with pytest.raises(SemserverError, match="closed"):
         await task
     sem.expect(holders=0, waiters=0)
 

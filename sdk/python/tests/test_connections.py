@@ -62,7 +62,7 @@ async def test_short_commands_are_pipelined(client, proxy, sem):
         releases = asyncio.gather(*(permit.arelease() for permit in permits))
         await until(lambda: sem.state() == (0, 0))
     await releases
-    assert proxy.connections == 2
+    assert proxy.connections == 1
 
 
 async def test_refused_connections_neither_lose_permits_nor_fail_open(client, proxy, sem):
@@ -80,6 +80,23 @@ async def test_grants_that_arrive_expired_do_not_extend_the_wait(client, proxy, 
     with pytest.raises(NoPermitError):
         await client.aacquire(sem.name, lease=0.2, wait=wait)
     assert sem.send("SEM.INFO")["grants_immediate"] == 1
+
+
+async def test_grant_is_not_renewed_behind_another_wait(client, sem):
+    sem.send("SEM.RESIZE", 2)
+    first, second = await client.aacquire(sem.name), await client.aacquire(sem.name)
+    waiter = asyncio.create_task(client.aacquire(sem.name, lease=2))
+    await until(lambda: sem.state() == (2, 1))
+    await asyncio.sleep(0.3)  # after a tenth of the lease, a grant needs a renewal
+
+    # Another request takes the waiter's connection as soon as the grant has arrived.
+    server = client._get_failover()._servers[0]
+    [connection] = [connection for connection in server._waiting if connection.pending]
+    [(grant, _)] = connection.pending
+    grant.add_done_callback(lambda _: connection.call("SEM.ACQUIRE", sem.name, "WAIT", 60_000).cancel())
+    await first.arelease()
+    async with await asyncio.wait_for(waiter, 5), second:
+        pass
 
 
 async def test_idle_connection_is_closed(client, proxy, sem, monkeypatch):

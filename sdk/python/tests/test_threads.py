@@ -52,7 +52,16 @@ def test_fail_open_warns_once_and_is_never_lost(caplog):
 
 @pytest.mark.parametrize(
     "options",
-    [{"wait": -1}, {"wait": float("nan")}, {"lease": 0.1}, {"timeout": None}, {"wait": "5"}, {"fail_open": "no"}],
+    [
+        {"wait": -1},
+        {"wait": float("nan")},
+        {"lease": 0.1},
+        {"timeout": None},
+        {"wait": "5"},
+        {"lease": math.inf},
+        {"capacity": True},
+        {"fail_open": "no"},
+    ],
 )
 def test_bad_option_is_named(client, options):
     with pytest.raises((TypeError, ValueError), match=next(iter(options))):
@@ -90,5 +99,5 @@ def test_host_and_port_are_not_ignored():
 
 
 def test_unknown_semaphore_is_named(client):
-    with pytest.raises(ServerError, match="'typo'; pass capacity"):
+    with pytest.raises(ServerError, match="'typo'; pass a capacity"):
         client.acquire("typo")

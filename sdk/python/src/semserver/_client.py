@@ -27,38 +27,38 @@ class Client:
         if "host" in options or "port" in options or not all(isinstance(address, str) for address in addresses):
             raise TypeError('pass each address as a string, as in Client("sem-1:7360", "sem-2:7360")')
         hosts = ",".join(addresses or [os.environ.get("SEMSERVER_ADDR") or "127.0.0.1"]).split(",")
-        self._failover = per_process(
+        self._get_failover = per_process(
             lambda: Failover([Server(host.strip(), options) for host in hosts], retry_timeout, max_connections)
         )
-        self._failover()  # validates the addresses and options
+        self._get_failover()  # validates the addresses and options
 
     def permit(self, name: str, **options: Unpack[AcquireOptions]) -> PermitContext:
         """Hold a permit for the duration of a `with` or `async with` block."""
-        return PermitContext(Holder(self._failover(), name, options))
+        return PermitContext(Holder(self._get_failover(), name, options))
 
     def acquire(self, name: str, **options: Unpack[AcquireOptions]) -> Permit:
         """Wait for a permit, which the caller must release. Raises NoPermitError, UnavailableError or ServerError."""
-        return Permit(Holder(self._failover(), name, options).acquire())
+        return Permit(Holder(self._get_failover(), name, options).acquire())
 
     async def aacquire(self, name: str, **options: Unpack[AcquireOptions]) -> Permit:
-        """Like `acquire`. A canceled call leaves nothing behind."""
-        return Permit(await Holder(self._failover(), name, options).aacquire())
+        """Like `acquire`. A canceled call leaves the queue, and releases a grant that was on its way."""
+        return Permit(await Holder(self._get_failover(), name, options).aacquire())
 
     def pause(self, name: str, seconds: float) -> None:
         """Stop all grants of a semaphore for a time. 0 resumes them."""
-        submit(self._failover().pause(name, seconds)).result()
+        submit(self._get_failover().pause(name, seconds)).result()
 
     async def apause(self, name: str, seconds: float) -> None:
         """Like `pause`."""
-        await asyncio.wrap_future(submit(self._failover().pause(name, seconds)))
+        await asyncio.wrap_future(submit(self._get_failover().pause(name, seconds)))
 
     def close(self) -> None:
         """Fail pending acquires and disconnect. Held permits are lost, and expire on the server."""
-        submit(self._failover().close()).result()
+        submit(self._get_failover().close()).result()
 
     async def aclose(self) -> None:
         """Like `close`."""
-        await asyncio.shield(asyncio.wrap_future(submit(self._failover().close())))
+        await asyncio.shield(asyncio.wrap_future(submit(self._get_failover().close())))
 
     def __enter__(self) -> Self:
         return self

@@ -1,5 +1,5 @@
 class SemserverError(Exception):
-    """The base class of this package's errors. A closed client, a wrong port and a TLS failure raise it directly."""
+    """The base of this package's errors. A closed client, another protocol and a TLS failure raise it directly."""
 
 
 class NoPermitError(SemserverError):

@@ -5,6 +5,7 @@ import os
 import secrets
 import socket
 import threading
+import warnings
 from collections.abc import Callable, Iterator
 from concurrent.futures import Future, InvalidStateError
 from contextlib import contextmanager, suppress
@@ -31,10 +32,10 @@ class Holder:
     def __init__(self, failover: Failover, name: str, options: AcquireOptions) -> None:
         self.name, self.id = name, f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(8)}"
         self.token, self.slot, self.lease = 0, -1, Lease(now(), math.inf)
-        self.granted = self.released = False
+        self.granted = self.released = self._delivered = False
         self._failover, self._pid = failover, os.getpid()
         self._acquisition = Acquisition(failover, name, self.id, options)
-        self._fail_open = options.get("fail_open")
+        self._fail_open, self._may_wait = options.get("fail_open"), options.get("wait") != 0
         self._used = threading.Lock()  # an atomic flag, never released
         self._stop = asyncio.Event()  # set by a release, a failed request, or closing the client
         self._loss: Future[str] = Future()
@@ -44,6 +45,9 @@ class Holder:
         self._finished.set_running_or_notify_cancel()
 
     def acquire(self) -> Self:
+        # Two tasks that block their loop can deadlock. With gevent, every greenlet sees the background loop.
+        if self._may_wait and asyncio._get_running_loop() not in (None, background_loop()):
+            warnings.warn("this blocks the event loop; use `async with` or aacquire", RuntimeWarning, stacklevel=3)
         with self._acquiring():
             self._acquired.result()
         return self
@@ -57,17 +61,18 @@ class Holder:
     def _acquiring(self) -> Iterator[None]:
         """Start the request, and undo it if the caller's wait fails or is interrupted."""
         if not self._used.acquire(blocking=False) or self._pid != os.getpid():
-            raise RuntimeError("call permit() again for each block")
+            raise RuntimeError("permit() is for one block in one process; call it again")
         try:
             background_loop().call_soon_threadsafe(self._failover.spawn, self._run(), self._stop)
             yield
+            self._delivered = True
             self.raise_if_lost()
         except BaseException:
             self.release()
             raise
 
     def release(self) -> Future[None]:
-        """Start to release the grant, or to withdraw the request. The future only waits for a release."""
+        """Start the release or the withdrawal. The future is already done unless a grant is held."""
         if self._pid != os.getpid():  # the permit belongs to the parent process
             return NOTHING_TO_RELEASE
         self.detect_loss()
@@ -99,15 +104,15 @@ class Holder:
         try:
             await self._stop.wait()
             hold.cancel()
-            if not self._acquired.done():  # after a release, no caller waits for this
+            if not self._acquired.done():  # only `Client.close` leaves a caller waiting here
                 self._acquired.set_exception(SemserverError("the client is closed"))
             await asyncio.wait([hold])
+            if self.granted and not self.released:
+                self._lose("the client is closed")
             if not self.granted:
                 await self._acquisition.withdraw()
-            elif self.released:
+            elif self.released or not self._delivered:  # otherwise the work may still run, so the lease must expire
                 await self._send_release()
-            else:  # the work may still run, so the permit must not go to another holder yet
-                self._lose("the client was closed")
         finally:
             self._finished.set_result(None)
 

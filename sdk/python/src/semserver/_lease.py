@@ -18,8 +18,8 @@ def minus_margin(seconds: float) -> float:
 class Lease:
     """A lease that counts from before its request was sent, so it ends earlier here than on the server."""
 
-    def __init__(self, sent: float, millis: float) -> None:
-        self.length = math.inf if millis < 0 else millis / 1000
+    def __init__(self, sent: float, lease_ms: float) -> None:
+        self.length = math.inf if lease_ms < 0 else lease_ms / 1000
         self.renew_at = sent + self.length / 3
         self.expires_at = sent + minus_margin(self.length)
 

@@ -18,7 +18,7 @@ class AcquireOptions(TypedDict, total=False):
 
 
 OPTION_TYPES = get_type_hints(AcquireOptions)
-SECONDS = {"wait": (0, math.inf), "priority": (0, 24 * 3600), "lease": (0.2, math.inf)}  # the valid ranges
+SECONDS = {"wait": (0, math.inf), "priority": (0, 24 * 3600), "lease": (0.2, 100 * 365 * 24 * 3600)}  # valid ranges
 
 
 def encode(options: Mapping[str, Any]) -> list[str | int]:
@@ -29,12 +29,11 @@ def encode(options: Mapping[str, Any]) -> list[str | int]:
             raise TypeError(f"unknown option {key!r} (options: {', '.join(OPTION_TYPES)})")
         if value is None:
             continue
-        if key in SECONDS:
-            low, high = SECONDS[key]
-            if isinstance(value, bool) or not (isinstance(value, int | float) and low <= value <= high):
-                raise ValueError(f"{key} must be a number of seconds from {low} to {high}, not {value!r}")
-        elif not isinstance(value, OPTION_TYPES[key]):
-            raise TypeError(f"{key} must be {OPTION_TYPES[key]}, not {value!r}")
+        expected = int | float if key in SECONDS else OPTION_TYPES[key]
+        if not isinstance(value, expected) or (isinstance(value, bool) and key != "fail_open"):
+            raise TypeError(f"{key} must be {expected}, not {value!r}")
+        if key in SECONDS and not SECONDS[key][0] <= value <= SECONDS[key][1]:
+            raise ValueError(f"{key} must be from {SECONDS[key][0]} to {SECONDS[key][1]} seconds, not {value!r}")
         if key not in ("wait", "fail_open"):
             args += [key.replace("_", "").upper(), round(value * 1000) if key in SECONDS else value]
     return args
