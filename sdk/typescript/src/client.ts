@@ -1,19 +1,20 @@
-import { Acquisition } from "./acquisition.js";
+import { Acquisition, type Limiters } from "./acquisition.js";
 import { UnavailableError } from "./errors.js";
 import { Failover } from "./failover.js";
 import { Limiter } from "./limiter.js";
-import { type AcquireOptions, type ClientOptions, checkMinimum, rejectUnknown } from "./options.js";
+import { type AcquireOptions, type ClientOptions, checkMinimum, checkObject, rejectUnknown } from "./options.js";
 import { Permit } from "./permit.js";
 import { Server } from "./server.js";
+
+const MAX_TRIES = 128;
 
 /** A client to share within a process. It connects on first use, and does not keep an idle process alive. */
 export class Client {
   readonly #failover: Failover;
-  readonly #pool: Limiter;
-  readonly #queues: Limiter;
-  #warned = false;
+  readonly #limiters: Limiters;
 
   constructor(options: ClientOptions = {}) {
+    checkObject(options);
     const { addresses, retryTimeoutMs = 10_000, maxConnections = 128, username, password, tls, ...rest } = options;
     rejectUnknown(rest);
     checkMinimum("retryTimeoutMs", retryTimeoutMs, 0);
@@ -22,8 +23,12 @@ export class Client {
     const list = typeof given === "string" ? given.split(",") : given;
     const servers = list.map((address) => new Server(address.trim(), options));
     this.#failover = new Failover(servers, retryTimeoutMs);
-    this.#pool = new Limiter(maxConnections);
-    this.#queues = new Limiter(Math.max(1, maxConnections / 4)); // so one busy queue cannot take the whole pool
+    const perQueue = Math.max(1, maxConnections / 4);
+    this.#limiters = {
+      queues: new Limiter(perQueue),
+      pool: new Limiter(maxConnections),
+      tries: new Limiter(MAX_TRIES),
+    };
   }
 
   /**
@@ -32,15 +37,14 @@ export class Client {
    */
   async acquire(name: string, options: AcquireOptions = {}): Promise<Permit> {
     if (typeof name !== "string") throw new TypeError("name must be a string");
-    if (typeof options !== "object") throw new TypeError("options must be an object");
-    const acquisition = new Acquisition(this.#failover, name, { ...options });
-    const grant = await acquisition.run(this.#queues, this.#pool).catch((error) => {
+    checkObject(options);
+    const acquisition = new Acquisition(this.#failover, this.#limiters, name, { ...options });
+    const grant = await acquisition.run().catch((error) => {
       if (!(options.failOpen && error instanceof UnavailableError)) throw error;
-      if (!this.#warned) process.emitWarning(`running without permits: ${error.message}`, "SemserverWarning");
-      this.#warned = true;
+      if (!this.#failover.warned) process.emitWarning(`running without permits: ${error.message}`, "SemserverWarning");
+      this.#failover.warned = true;
       return undefined;
     });
-    if (grant) this.#warned = false;
     const permit = new Permit(name, acquisition.holder, this.#failover, grant);
     if (permit.lost) await permit[Symbol.asyncDispose](); // releases and throws
     return permit;
@@ -61,7 +65,7 @@ export class Client {
   /** Stops all grants of a semaphore for a time, as after HTTP 429. 0 resumes. Requires cluster mode. */
   async pause(name: string, durationMs: number): Promise<void> {
     checkMinimum("durationMs", durationMs, 0);
-    await this.#failover.track(this.#failover.admit());
+    await this.#failover.track(this.#failover.waitUntilReady());
     await this.#failover.track(this.#failover.send(["SEM.PAUSE", name, Math.ceil(durationMs)]));
   }
 

@@ -9,7 +9,8 @@ export const REPLY_TIMEOUT_MS = 6000;
 /** Load balancers drop idle connections silently, usually after a minute or more. */
 const IDLE_TIMEOUT_MS = 30_000;
 const TICKS_PER_TIMEOUT = 10;
-const WRONG_PROTOCOL = /^(Protocol error|Unknown RESP type|ERR_SSL_WRONG_VERSION)/; // ioredis 5, ioredis 6, OpenSSL
+/** From ioredis 5, ioredis 6, OpenSSL and a Redis server. */
+const WRONG_PROTOCOL = /^(Protocol error|Unknown RESP type|ERR_SSL_WRONG_VERSION|ERR unknown command)/;
 const TLS_FAILURE = /^ERR_(O?SSL|TLS|INVALID_ARG)_/;
 const RETRYABLE = /^(CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED|ERR max number of clients)/;
 
@@ -26,7 +27,9 @@ export class Connection {
     this.#redis = new Redis({ ...options, ...handshake, retryStrategy: null, disconnectTimeout: 0, keepAlive: 10_000 });
     this.#redis.on("connect", () => {
       const socket = this.#redis.stream.unref().setTimeout(IDLE_TIMEOUT_MS);
-      socket.on("timeout", () => this.busy || this.close());
+      socket.on("timeout", () => {
+        if (!this.busy) this.close();
+      });
     });
     this.#redis.on("error", (error) => this.close(error));
   }
@@ -68,14 +71,15 @@ export class Connection {
   // The original is not kept as the cause, because ioredis attaches the arguments of AUTH to it.
   #translate({ name, message, code = message }: NodeJS.ErrnoException): SemserverError {
     const { host, port } = this.#redis.options;
-    const from = (text: string) => `${text} (${host}:${port})`;
+    const withAddress = (text: string) => `${text} (${host}:${port})`;
+    if (WRONG_PROTOCOL.test(code))
+      return new SemserverError(withAddress("not semserver's protocol; check port and TLS"));
     if (message.startsWith("QUEUEFULL")) return new QueueFullError(message);
     if (message.startsWith("UNBLOCKED")) return new NoPermitError(message);
-    if (name === "ReplyError" && !RETRYABLE.test(message)) return new ServerError(from(message));
-    if (WRONG_PROTOCOL.test(code)) return new SemserverError(from("wrong protocol; check the port and the use of TLS"));
+    if (name === "ReplyError" && !RETRYABLE.test(message)) return new ServerError(withAddress(message));
     // Certificate errors, such as CERT_HAS_EXPIRED, have no common prefix. The socket records their code.
     const untrusted = String((this.#redis.stream as TLSSocket | undefined)?.authorizationError) === code;
-    if (untrusted || TLS_FAILURE.test(code)) return new SemserverError(from(`TLS failed: ${message}`));
-    return new UnavailableError(from(message || code));
+    if (untrusted || TLS_FAILURE.test(code)) return new SemserverError(withAddress(`TLS failed: ${message}`));
+    return new UnavailableError(withAddress(message || code));
   }
 }

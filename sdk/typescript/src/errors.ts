@@ -1,4 +1,4 @@
-/** The base class of this library's errors. A closed client, a wrong port and a TLS failure throw it directly. */
+/** The base class of this library's errors. A closed client, another protocol and a TLS failure throw it directly. */
 export class SemserverError extends Error {
   override name = "SemserverError";
 }

@@ -3,12 +3,15 @@ import { SemserverError, UnavailableError } from "./errors.js";
 import type { Server } from "./server.js";
 import { deferred, MAX_TIMER_MS, raceFor, sleep } from "./wait.js";
 
+const PING_TIMEOUT_MS = 2000;
 const CHECK_INTERVAL_MS = 1000;
+/** Limits the rate of checks that requests can trigger during an outage. */
+const MIN_CHECK_INTERVAL_MS = 20;
 const SEARCH_INTERVAL_MS = 100;
 /** How long a new request waits for a health check during an outage. */
 const OUTAGE_WAIT_MS = 100;
 const MIN_RETRY_WINDOW_MS = 2000;
-const CLOSE_TIMEOUT_MS = 2000;
+const CLOSE_TIMEOUT_MS = 5000;
 
 type Reply = { value: number; sentAt: number; retried: boolean };
 
@@ -23,6 +26,8 @@ export class Failover {
   readonly closing: AbortSignal = this.#closing.signal;
   /** The error of the latest attempt of `send`, if it failed. */
   lastError?: Error;
+  /** Whether the client has warned about failing open in this outage. */
+  warned = false;
   #outage?: Error;
   #failingSince = 0;
   #search?: Promise<void>;
@@ -45,8 +50,8 @@ export class Failover {
     return this.#servers[0] as Server;
   }
 
-  /** Like `healthyServer`, for a new request. During an outage, it gives the health check a moment to find a server. */
-  async admit(): Promise<void> {
+  /** Like `healthyServer`, but during an outage, the health check gets a moment to find a server. */
+  async waitUntilReady(): Promise<void> {
     if (this.#outage) await raceFor(OUTAGE_WAIT_MS, [this.check()]);
     await this.healthyServer();
   }
@@ -68,7 +73,7 @@ export class Failover {
 
   /**
    * Sends an idempotent command to each server in turn, until one answers or `withinMs` has passed.
-   * A late reply still counts, because after a blocked event loop every reply is late.
+   * A slow attempt overlaps with the next one, and the first reply counts.
    */
   async send(command: Command, withinMs = this.retryWindowMs()): Promise<Reply> {
     const deadline = performance.now() + withinMs;
@@ -79,7 +84,7 @@ export class Failover {
       const server = servers[attempts++ % servers.length] as Server;
       try {
         const sentAt = performance.now();
-        const value = await server.connection("control").call<number>(command);
+        const value = await server.sharedConnection().call<number>(command);
         this.lastError = undefined;
         answered.resolve({ value, sentAt, retried: attempts > 1 });
       } catch (error) {
@@ -87,7 +92,7 @@ export class Failover {
         // A server that has not passed the health check may be misconfigured, so its rejection is not final.
         const healthy = this.#errors.size === 0 && server === this.#servers[0];
         if (healthy && !(error instanceof UnavailableError)) throw error;
-        await sleep(Math.min(Math.max(withinMs / 40, 20), 1000));
+        await sleep(Math.min(Math.max(withinMs / 40, 20), 1000)); // about 40 attempts per window
       }
     };
     while (!this.#closed && performance.now() < deadline) {
@@ -112,17 +117,18 @@ export class Failover {
     this.#closing.abort(new SemserverError("the client is closed"));
     await raceFor(CLOSE_TIMEOUT_MS, [Promise.allSettled(this.#tasks)]);
     this.#closed = true;
-    for (const server of this.#servers) server.disconnect("wait", "try", "control");
+    for (const server of this.#servers) server.close();
   }
 
   /** Pings the servers in turn until one is ready, or until a whole round has failed in an outage. */
   async #findServer(): Promise<void> {
-    if (this.#outage) await sleep(OUTAGE_WAIT_MS / 5); // limits the rate of checks that requests can trigger
+    if (this.#outage) await sleep(MIN_CHECK_INTERVAL_MS);
     for (let pings = 1; !this.closing.aborted; pings++) {
       try {
-        await this.#servers[0]?.ping();
+        await this.#servers[0]?.sharedConnection().call(["SEM.PING"], PING_TIMEOUT_MS);
         this.#errors.clear();
         this.#outage = undefined;
+        this.warned = false;
         return;
       } catch (error) {
         this.#failOver(error as Error);
@@ -136,14 +142,16 @@ export class Failover {
   #failOver(error: Error): void {
     const server = this.#servers.shift() as Server;
     this.#servers.push(server);
-    server.disconnect("wait", "try"); // the acquires retry on the next server
+    server.closePool(); // the waiters retry on the next server
     if (this.#errors.size === 0) this.#failingSince = performance.now();
-    const errors = [...this.#errors.set(server, error).values()];
-    const rejections = errors.filter((error) => !(error instanceof UnavailableError)); // such as a wrong password
+    this.#errors.set(server, error);
+    const errors = [...this.#errors.values()];
+    const rejections = errors.filter((failure) => !(failure instanceof UnavailableError)); // such as a wrong password
     const overdue = performance.now() - this.#failingSince >= this.retryTimeoutMs;
     if (errors.length === this.#servers.length && (overdue || rejections.length === errors.length)) {
       const reasons = errors.map(({ message }) => message).join("; ");
-      this.#outage = rejections[0] ?? new UnavailableError(`no server is available: ${reasons}`); // only this fails open
+      // A rejection must not fail open.
+      this.#outage = rejections[0] ?? new UnavailableError(`no server is available: ${reasons}`);
     }
   }
 }

@@ -1,7 +1,7 @@
 import { deferred } from "./wait.js";
 
-/** A place in a queue of a `Limiter`. Disposing of it leaves the queue, or admits the next ticket. */
-export type Ticket = Disposable & { admission: Promise<void>; isAdmitted(): boolean };
+/** A place in a queue of a `Limiter`. Disposing of it leaves the queue, or admits the next one. */
+type Reservation = Disposable & { admission: Promise<void>; isAdmitted(): boolean };
 
 /** A FIFO semaphore per key, within the process. */
 export class Limiter {
@@ -13,7 +13,7 @@ export class Limiter {
     return this.#queues.get(key)?.waiting.size ?? 0;
   }
 
-  join(key = ""): Ticket {
+  join(key = ""): Reservation {
     const queue = this.#queues.get(key) ?? { size: 0, waiting: new Set() };
     this.#queues.set(key, queue);
     const { promise: admission, resolve: admit } = deferred<void>();

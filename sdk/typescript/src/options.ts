@@ -43,7 +43,7 @@ export function acquireArguments(options: AcquireOptions): (string | number)[] {
   rejectUnknown(rest);
   checkMinimum("waitMs", waitMs, 0);
   checkMinimum("leaseMs", leaseMs, 200);
-  if (failOpen && failOpen !== true) throw new TypeError("failOpen must be a boolean");
+  if (failOpen !== undefined && typeof failOpen !== "boolean") throw new TypeError("failOpen must be a boolean");
   const times = { lease: leaseMs && Math.ceil(leaseMs), priority: priorityMs && Math.ceil(priorityMs) };
   const pairs = Object.entries({ capacity, permits, group, maxWaiters, label, ...times });
   return pairs.flatMap(([key, value]) => (value === undefined ? [] : [key, value]));
@@ -53,6 +53,10 @@ export function acquireArguments(options: AcquireOptions): (string | number)[] {
 export function rejectUnknown(options: object): void {
   const [key] = Object.keys(options);
   if (key) throw new TypeError(`unknown option "${key}"`);
+}
+
+export function checkObject(options: unknown): void {
+  if (typeof options !== "object" || options === null) throw new TypeError("options must be an object");
 }
 
 export function checkMinimum(name: string, value: number | undefined, min: number): void {

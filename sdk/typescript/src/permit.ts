@@ -1,4 +1,3 @@
-import type { Command } from "./connection.js";
 import { PermitLostError } from "./errors.js";
 import type { Failover } from "./failover.js";
 import { MAX_TIMER_MS, onAbort } from "./wait.js";
@@ -20,7 +19,7 @@ export class Permit {
   readonly #closeListener?: Disposable;
   #deadline = Infinity;
   #timer?: NodeJS.Timeout;
-  #release?: Promise<void>;
+  #releasing?: Promise<void>;
 
   constructor(
     readonly name: string,
@@ -45,8 +44,9 @@ export class Permit {
 
   /** Aborts with a `PermitLostError` when the permit is lost. */
   get signal(): AbortSignal {
-    if (!this.#release && performance.now() >= this.#deadline)
+    if (!this.#releasing && performance.now() >= this.#deadline) {
       this.#lose("its lease expired", this.#failover.lastError);
+    }
     return this.#loss.signal;
   }
 
@@ -58,19 +58,19 @@ export class Permit {
   /** How long the permit is safe to use without another renewal. */
   get remainingMs(): number {
     const remainingMs = this.#deadline - performance.now(); // read first, so that 0 always implies a loss or a release
-    return this.lost || this.#release ? 0 : remainingMs;
+    return this.lost || this.#releasing ? 0 : remainingMs;
   }
 
   /** Throws `PermitLostError` if the permit is lost or released. */
   check(): void {
     this.signal.throwIfAborted();
-    if (this.#release) throw new PermitLostError(`the permit of "${this.name}" was released`);
+    if (this.#releasing) throw new PermitLostError(`the permit of "${this.name}" was released`);
   }
 
   /** Releases the permit. It is idempotent and never rejects: if no server answers, the lease expires. */
   release(): Promise<void> {
-    this.#release ??= this.#sendRelease().catch(() => {});
-    return this.#release;
+    this.#releasing ??= this.#sendRelease().catch(() => {});
+    return this.#releasing;
   }
 
   /** Releases the permit, and throws `PermitLostError` if it was lost. */
@@ -82,8 +82,9 @@ export class Permit {
   async #sendRelease(): Promise<void> {
     if (!this.granted) return;
     this.#stop();
-    const sending = this.#failover.send(this.#command("SEM.RELEASE"), this.#failover.retryWindowMs(this.remainingMs));
-    const { value, retried } = await this.#failover.track(sending);
+    // Read remainingMs before any await: it detects an expired lease only until #releasing is set.
+    const withinMs = this.#failover.retryWindowMs(this.remainingMs);
+    const { value, retried } = await this.#failover.track(this.#send("SEM.RELEASE", withinMs));
     // After a retry, 0 can mean that the first attempt succeeded.
     if (value === 0 && !retried) this.#lose("it expired or was revoked");
   }
@@ -103,7 +104,7 @@ export class Permit {
   async #renew(): Promise<void> {
     if (this.remainingMs === 0) return;
     try {
-      const { value, sentAt } = await this.#failover.send(this.#command("SEM.RENEW"), this.remainingMs);
+      const { value, sentAt } = await this.#send("SEM.RENEW", this.remainingMs);
       if (this.remainingMs === 0) return;
       if (value === 0) this.#lose("it expired or was revoked");
       else this.#startLease(sentAt, value);
@@ -112,8 +113,8 @@ export class Permit {
     }
   }
 
-  #command(verb: string): Command {
-    return [verb, this.name, this.holder, "TOKEN", this.#token];
+  #send(verb: string, withinMs: number) {
+    return this.#failover.send([verb, this.name, this.holder, "TOKEN", this.#token], withinMs);
   }
 
   #lose(reason: string, cause?: Error): void {

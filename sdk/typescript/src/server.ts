@@ -4,20 +4,14 @@ import type { ClientOptions } from "./options.js";
 import { MAX_TIMER_MS } from "./wait.js";
 
 const DEFAULT_PORT = 7360;
-const PING_TIMEOUT_MS = 2000;
 
-/**
- * What a connection is for. Each waiting acquire has its own. Acquires that do not wait share one, and all other
- * commands share another, so a flood of acquires cannot delay a renewal.
- */
-type Purpose = "wait" | "try" | "control";
-
-/** One server and the connections to it. */
+/** One server and the connections to it. Each waiting acquire has its own, and all other commands share one. */
 export class Server {
   /** The server's --max-wait, once known. */
   maxWaitMs = MAX_TIMER_MS;
   readonly #options: RedisOptions;
-  readonly #pools: Record<Purpose, Connection[]> = { wait: [], try: [], control: [] };
+  #shared?: Connection;
+  #pool: Connection[] = [];
 
   constructor(address: string, { username, password, tls }: ClientOptions) {
     const text = address.includes("://") ? address : `redis://${address}`;
@@ -35,21 +29,18 @@ export class Server {
     };
   }
 
-  /** Returns a connection that can take a command now. The caller limits the number of waiting acquires. */
-  connection(purpose: Purpose): Connection {
-    const pool = this.#pools[purpose];
-    let connection = pool.find(({ usable, busy }) => usable && !(busy && purpose === "wait"));
-    if (!connection) {
-      connection = new Connection(this.#options);
-      this.#pools[purpose] = [...pool.filter(({ usable }) => usable), connection];
-    }
-    return connection;
+  sharedConnection(): Connection {
+    if (!this.#shared?.usable) this.#shared = new Connection(this.#options);
+    return this.#shared;
   }
 
-  /** Checks that the server is ready. It keeps both shared connections open, in case the server reaches --max-clients. */
-  async ping(): Promise<void> {
-    await this.connection("control").call(["SEM.PING"], PING_TIMEOUT_MS);
-    void Promise.allSettled([this.connection("try").call(["SEM.PING"])]);
+  /** Returns an idle connection for a waiting acquire. The caller limits their number. */
+  pooledConnection(): Connection {
+    const idle = this.#pool.find(({ usable, busy }) => usable && !busy);
+    if (idle) return idle;
+    const connection = new Connection(this.#options);
+    this.#pool = [...this.#pool.filter(({ usable }) => usable), connection];
+    return connection;
   }
 
   /** Records the limit and returns true if `error` rejects a wait above --max-wait. */
@@ -59,8 +50,13 @@ export class Server {
     return limit < waitMs;
   }
 
-  /** Closes connections, which fails their pending commands. */
-  disconnect(...purposes: Purpose[]): void {
-    for (const connection of purposes.flatMap((purpose) => this.#pools[purpose])) connection.close();
+  /** Fails the waiting acquires. */
+  closePool(): void {
+    for (const connection of this.#pool) connection.close();
+  }
+
+  close(): void {
+    this.closePool();
+    this.#shared?.close();
   }
 }

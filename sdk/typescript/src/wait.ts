@@ -9,7 +9,7 @@ export function deferred<T>() {
   return { promise, resolve, reject };
 }
 
-/** Like `Promise.race`, but resolves to undefined after `ms`. It does not keep the process alive. */
+/** Like `Promise.race`, but resolves to undefined after `ms`, up to MAX_TIMER_MS. It does not keep the process alive. */
 export function raceFor<T>(ms: number, promises: Promise<T>[]): Promise<T | undefined> {
   let timer: NodeJS.Timeout;
   const timeout = new Promise<undefined>((resolve) => {
@@ -26,7 +26,7 @@ function forwardAbort(this: AbortSignal): void {
   for (const listener of abortListeners.get(this) ?? []) listener(this.reason);
 }
 
-/** Like `events.addAbortListener`, which warns about more than ten listeners and is slow with thousands. */
+/** Replaces `events.addAbortListener`, which warns above ten listeners and is slow with thousands. */
 export function onAbort(signal: AbortSignal, listener: (reason: unknown) => void): Disposable {
   const listeners = abortListeners.get(signal) ?? new Set();
   abortListeners.set(signal, listeners.add(listener));

@@ -219,10 +219,12 @@ test("invalid options are rejected", async ({ name }) => {
     [{ failOpen: "false" }, /failOpen must be a boolean/],
     [{ capacity: -1 }, /CAPACITY/i],
     [5000, /options must be an object/],
+    [null, /options must be an object/],
   ];
   for (const [options, message] of cases) await assert.rejects(sem.acquire(name, options as never), message);
   await assert.rejects(sem.acquire(undefined as never), /name must be/);
   assert.throws(() => new Client({ host: "sem1" } as never), /unknown option "host"/);
+  assert.throws(() => new Client("sem1" as never), /options must be an object/);
   assert.throws(() => new Client({ addresses: [] }), /must not be empty/);
 });
 
