@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -155,7 +156,10 @@ func TestQueueFullInProcess(t *testing.T) {
 func TestServerErrorsHaveCodes(t *testing.T) {
 	run(t, oneNode, func(f *fixture) {
 		c := f.client()
-		c.start("s", "failopen=1").want("ServerError:NOSEM")
+		t := c.start("typo", "failopen=1")
+		if t.want("ServerError:NOSEM"); !strings.Contains(t.message, "typo") || !strings.Contains(t.message, "capacity") {
+			f.Errorf("got %q, want the name and the fix", t.message)
+		}
 		c.start("s", "capacity=1", "permits=2").want("ServerError:TOOMANY")
 	})
 }

@@ -71,6 +71,18 @@ func TestFrozenServerKeepsPosition(t *testing.T) {
 	})
 }
 
+func TestRenewalSkipsSilentServers(t *testing.T) {
+	run(t, oneNode, func(f *fixture) {
+		first, second := f.proxy(), f.proxy()
+		holder := f.client("addrs="+first.Addr+","+second.Addr+","+f.addrs[0]).hold("s", "capacity=1", shortLease)
+		f.awaitRenewal("s")
+		first.Silence()
+		second.Silence()
+		f.awaitRenewal("s")
+		holder.finish()
+	})
+}
+
 // loseGrant returns a task whose grant was dropped by the proxy. A second permit is free.
 func (f *fixture) loseGrant(network *proxy.Proxy) *task {
 	f.setCapacity("s", 0)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/internal/user"
 )
 
 // resource is what the permits guard. It counts its users without asking the server.
@@ -144,5 +145,44 @@ func TestFullPoolDoesNotBlockFreeSemaphore(t *testing.T) {
 		for _, t := range tasks {
 			t.wantPermit().finish()
 		}
+	})
+}
+
+func TestTriesInFlightAreLimited(t *testing.T) {
+	runAlone(t, oneNode, func(f *fixture) {
+		network := f.proxy()
+		c := f.client("addrs=" + network.Addr)
+		c.hold("s", "capacity=300", "wait=0").finish()
+		network.DropReplies()
+		var tasks []*task
+		for range 200 {
+			tasks = append(tasks, c.start("s", "wait=0"))
+		}
+		f.await("s", "in_use", 128)
+		time.Sleep(200 * time.Millisecond)
+		if got := f.info("s", "in_use"); got != 128 {
+			f.Errorf("the server got %d requests without answering one, want 128", got)
+		}
+		network.Shut()
+		network.Restore()
+		for _, t := range tasks {
+			t.wantPermit().send("finish")
+		}
+		for _, t := range tasks {
+			t.want("OK")
+		}
+	})
+}
+
+func TestFullServerDoesNotBlockFreeSemaphore(t *testing.T) {
+	run(t, servers{modes: "one", flags: []string{"--max-clients", "10"}}, func(f *fixture) {
+		c := f.client()
+		c.hold("s", "capacity=1", "wait=0").finish() // connects, but opens no connection for waiting
+		for range 10 {
+			other := user.Dial(f, f.addrs[0])
+			defer other.Close()
+			_, _ = other.Do("PING") // the last ones are rejected
+		}
+		c.hold("s").finish()
 	})
 }

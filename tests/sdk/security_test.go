@@ -17,6 +17,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/redisd"
 )
 
 // secured describes a node that requires TLS and a login. It also returns the client option that trusts the node.
@@ -94,12 +95,14 @@ func TestProtectedModeNeverFailsOpen(t *testing.T) {
 	})
 }
 
-func TestHTTPPortNeverFailsOpen(t *testing.T) {
+func TestWrongPortNeverFailsOpen(t *testing.T) {
 	runAlone(t, oneNode, func(f *fixture) {
-		t := f.client("addrs="+f.impostor("HTTP/1.1 400 Bad Request"), "retry=1000").start("s", "failopen=1")
-		t.await("ended", t.ended)
-		if t.result == "Unavailable" || !strings.Contains(t.message, "protocol") {
-			f.Errorf("got %s %s, want an error about the protocol", t.result, t.message)
+		for _, addr := range []string{f.impostor("HTTP/1.1 400 Bad Request"), redisd.Run(f).Addr} {
+			t := f.client("addrs="+addr, "retry=1000").start("s", "failopen=1")
+			t.await("ended", t.ended)
+			if t.result == "Unavailable" || !strings.Contains(t.message, "semserver's protocol") {
+				f.Errorf("got %s %s, want an error about the protocol", t.result, t.message)
+			}
 		}
 	})
 }
