@@ -20,10 +20,10 @@ from litellm.router_utils.cooldown_handlers import mark_advisor_orchestration_fa
 
 
 @dataclass
-class Request:
+class RequestState:
     """The permits and provider streams of one request to the proxy."""
 
-    key: str = "anonymous"
+    key_hash: str = "anonymous"
     permits: list[semserver.Permit] = field(default_factory=list)
     streams: list[httpx.Response] = field(default_factory=list)
     cancel_scope: anyio.CancelScope = field(default_factory=anyio.CancelScope)
@@ -31,7 +31,7 @@ class Request:
 
 
 client = semserver.Client()  # Reads SEMSERVER_ADDR.
-current_request: ContextVar[Request | None] = ContextVar("request", default=None)
+current_request: ContextVar[RequestState | None] = ContextVar("request", default=None)
 
 
 class Rejection(HTTPException):
@@ -41,7 +41,8 @@ class Rejection(HTTPException):
 
     def __init__(self, status, message):
         super().__init__(status, message)
-        mark_advisor_orchestration_failure(self)  # Otherwise one key could start a cooldown for all keys.
+        # This is LiteLLM's marker for errors that must not start a cooldown, which would affect all keys.
+        mark_advisor_orchestration_failure(self)
 
 
 def active_request():
@@ -59,7 +60,7 @@ class Limiter(CustomLogger):
             raise Rejection(400, "comma-separated models are not supported; send one request per model")
         if (request := current_request.get()) and user_api_key_dict.api_key:
             # LiteLLM has hashed its own keys, but not all keys from custom authentication.
-            request.key = hashlib.sha256(user_api_key_dict.api_key.encode()).hexdigest()[:16]
+            request.key_hash = hashlib.sha256(user_api_key_dict.api_key.encode()).hexdigest()[:16]
 
     async def async_pre_call_check(self, deployment, parent_otel_span):
         """Acquire a permit. The router calls this before each attempt, with the model_list entry that it chose."""
@@ -67,7 +68,8 @@ class Limiter(CustomLogger):
             return
         request = active_request()
         try:
-            options = {k: v.format(key=request.key) if isinstance(v, str) else v for k, v in dict(settings).items()}
+            key = request.key_hash
+            options = {k: v.format(key=key) if isinstance(v, str) else v for k, v in dict(settings).items()}
             if any(permit.name == options["name"] for permit in request.permits):
                 return  # A retry keeps its permit.
             if request.permits:
@@ -75,7 +77,7 @@ class Limiter(CustomLogger):
             permit = await client.aacquire(**options)
         except semserver.NoPermitError as error:
             raise Rejection(429, "too many parallel requests; try again later") from error
-        except semserver.ServerError as error:  # Only the log gets the full text, which has internal addresses.
+        except semserver.ServerError as error:  # Send only the code, because the message has internal addresses.
             raise Rejection(500, f"the concurrency limiter rejected the request with {error.code}") from error
         except semserver.SemserverError as error:
             raise Rejection(503, "the concurrency limiter is unavailable") from error
@@ -93,8 +95,8 @@ def release_permits(inner):
     """Wrap an ASGI application, so that every request closes its provider streams and then releases its permits."""
 
     async def middleware(scope, receive, send):
-        request = Request()
-        token = current_request.set(request)
+        request = RequestState()
+        context_token = current_request.set(request)
         try:
             with request.cancel_scope:
                 await inner(scope, receive, send)
@@ -102,12 +104,13 @@ def release_permits(inner):
                 raise Rejection(503, "the request lost its permit; try again")
         finally:
             request.ended = True
-            current_request.reset(token)
+            current_request.reset(context_token)
             try:
                 while request.streams:
                     await request.streams.pop().aclose()
             finally:
                 permits, request.permits = request.permits, []
+                # Without the shield, a cancellation could end the tasks before they start to release.
                 await asyncio.shield(asyncio.gather(*(permit.arelease() for permit in permits)))
 
     return middleware
@@ -116,8 +119,8 @@ def release_permits(inner):
 def record_streams(inner):
     """Wrap LiteLLM's HTTP transport. LiteLLM leaves some streams open, and the provider would still count them."""
 
-    async def handle(transport, call):
-        response = await inner(transport, call)
+    async def handle(transport, http_request):
+        response = await inner(transport, http_request)
         request = current_request.get()
         if request and request.permits and "stream" in response.headers.get("content-type", ""):
             request.streams.append(response)
