@@ -7,7 +7,7 @@ import type { Limiter } from "./limiter.js";
 import { type AcquireOptions, acquireArguments } from "./options.js";
 import type { Grant } from "./permit.js";
 import type { Server } from "./server.js";
-import { deferred, onAbort, raceFor } from "./wait.js";
+import { deferred, onAbort, raceFor, sleep } from "./wait.js";
 
 const POLL_INTERVAL_MS = 1000;
 /** SEM.CANCEL follows each delay except the last, which ends with a disconnect. */
@@ -32,8 +32,8 @@ export class Acquisition {
   readonly holder = `${hostname()}-${process.pid}-${randomUUID().slice(-12)}`;
   readonly #command: Command;
   readonly #deadline: number;
-  /** Rejects when the caller cancels or the client closes. */
-  readonly #stop = deferred<never>();
+  /** Aborts when the caller cancels or the client closes. */
+  readonly #stop = new AbortController();
   /** The connection on which the latest attempt waits, if it does. */
   #pooled?: Connection;
   #failures = 0;
@@ -52,10 +52,11 @@ export class Acquisition {
 
   /** Returns a grant with a fresh lease. After a failure, the cleanup continues in the background. */
   async run(): Promise<Grant> {
-    using _canceled = this.options.signal && onAbort(this.options.signal, this.#stop.reject);
-    using _closed = onAbort(this.failover.closing, this.#stop.reject);
+    const stop = (reason: unknown) => this.#stop.abort(reason);
+    using _canceled = this.options.signal && onAbort(this.options.signal, stop);
+    using _closed = onAbort(this.failover.closing, stop);
     const attempts = this.#enqueue();
-    const grant = Promise.race([this.#stop.promise, attempts]);
+    const grant = this.#until(attempts);
     void this.failover.track(grant.catch(() => this.#withdraw(attempts)));
     return await grant;
   }
@@ -65,17 +66,24 @@ export class Acquisition {
     return Math.ceil(this.#deadline - performance.now());
   }
 
+  /** Waits for `promise`, and rejects if the request is stopped. Only a promise without a value may have a timeout. */
+  async #until<T>(promise: Promise<T>, timeoutMs = Infinity): Promise<T> {
+    const stopped = deferred<never>();
+    using _listener = onAbort(this.#stop.signal, stopped.reject);
+    return (await raceFor(timeoutMs, [stopped.promise, promise])) as T;
+  }
+
   async #enqueue(): Promise<Grant> {
     const { group = "", priorityMs = 0, maxWaiters, waitMs } = this.options;
     const queue = JSON.stringify([this.name, group, priorityMs]);
-    await Promise.race([this.#stop.promise, this.failover.waitUntilReady()]);
+    await this.#until(this.failover.waitUntilReady());
     let grant: Grant | undefined;
     if (waitMs === 0 || (maxWaiters && this.limiters.queues.waiting(queue) >= maxWaiters)) {
       grant = await this.#request(false); // a burst can fill the local queue while permits are free
       if (!grant && waitMs !== 0) throw new QueueFullError(`too many requests wait for "${this.name}" in this process`);
     } else {
       using turn = this.limiters.queues.join(queue);
-      await raceFor(this.#waitLeftMs, [this.#stop.promise, turn.admission]); // after a timeout, it still tries once
+      await this.#until(turn.admission(), this.#waitLeftMs); // after a timeout, it still tries once
       grant = await this.#poll();
     }
     if (!grant) throw new NoPermitError(`no permit of "${this.name}" was free within ${waitMs} ms`);
@@ -88,17 +96,20 @@ export class Acquisition {
     while (true) {
       const grant = await this.#request(reservation.isAdmitted() && this.#waitLeftMs > 0);
       if (grant || this.#waitLeftMs <= 0) return grant;
-      await raceFor(Math.min(POLL_INTERVAL_MS, this.#waitLeftMs), [this.#stop.promise, reservation.admission]);
+      await this.#until(reservation.admission(), Math.min(POLL_INTERVAL_MS, this.#waitLeftMs));
     }
   }
 
   /** Repeats an attempt until a server answers. */
   async #request(mayWait: boolean): Promise<Grant | undefined> {
     using reservation = mayWait ? undefined : this.limiters.tries.join();
-    await Promise.race([this.#stop.promise, reservation?.admission]);
+    if (reservation) await this.#until(reservation.admission());
+    if (this.failover.gaveUpAt > this.#deadline + this.failover.retryTimeoutMs) {
+      throw new UnavailableError("no server answered SEM.ACQUIRE"); // the retry time passed behind failing requests
+    }
     let overdue = false;
     while (true) {
-      const server = await Promise.race([this.#stop.promise, this.failover.healthyServer()]);
+      const server = await this.#until(this.failover.healthyServer());
       const waitMs = mayWait ? Math.min(Math.max(this.#waitLeftMs, 0), server.maxWaitMs) : 0;
       try {
         return await this.#attempt(server, waitMs);
@@ -110,11 +121,14 @@ export class Acquisition {
         if (!(error instanceof UnavailableError)) throw error;
         this.#needsCleanup = true;
         void this.failover.check();
-        if (overdue) throw error;
+        if (overdue) {
+          this.failover.gaveUpAt = performance.now();
+          throw error;
+        }
         // One more attempt follows, because a process that was paused may only have a stale connection.
         overdue = this.#waitLeftMs + this.failover.retryTimeoutMs < 0;
         if (error.message.includes("max number of clients")) mayWait = false; // the shared connection still works
-        await raceFor(backoffMs(++this.#failures), [this.#stop.promise]);
+        await this.#until(sleep(backoffMs(++this.#failures)));
       }
     }
   }

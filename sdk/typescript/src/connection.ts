@@ -72,8 +72,9 @@ export class Connection {
   #translate({ name, message, code = message }: NodeJS.ErrnoException): SemserverError {
     const { host, port } = this.#redis.options;
     const withAddress = (text: string) => `${text} (${host}:${port})`;
-    if (WRONG_PROTOCOL.test(code))
-      return new SemserverError(withAddress("not semserver's protocol; check port and TLS"));
+    if (WRONG_PROTOCOL.test(code)) {
+      return new SemserverError(`${host}:${port} does not use semserver's protocol; check the port and the use of TLS`);
+    }
     if (message.startsWith("QUEUEFULL")) return new QueueFullError(message);
     if (message.startsWith("UNBLOCKED")) return new NoPermitError(message);
     if (name === "ReplyError" && !RETRYABLE.test(message)) return new ServerError(withAddress(message));

@@ -28,10 +28,13 @@ export class Failover {
   lastError?: Error;
   /** Whether the client has warned about failing open in this outage. */
   warned = false;
+  /** When an acquire last ran out of retries. */
+  gaveUpAt = -Infinity;
   #outage?: Error;
   #failingSince = 0;
   #search?: Promise<void>;
   #nextCheck?: NodeJS.Timeout;
+  /** Set after the time that `close` allows for cleanups. */
   #closed = false;
 
   constructor(

@@ -1,11 +1,9 @@
-import { deferred } from "./wait.js";
-
 /** A place in a queue of a `Limiter`. Disposing of it leaves the queue, or admits the next one. */
-type Reservation = Disposable & { admission: Promise<void>; isAdmitted(): boolean };
+type Reservation = Disposable & { admission(): Promise<void>; isAdmitted(): boolean };
 
 /** A FIFO semaphore per key, within the process. */
 export class Limiter {
-  readonly #queues = new Map<string, { size: number; waiting: Set<() => void> }>();
+  readonly #queues = new Map<string, { size: number; waiting: Set<{ admit?(): void }> }>();
 
   constructor(readonly limit: number) {}
 
@@ -16,15 +14,17 @@ export class Limiter {
   join(key = ""): Reservation {
     const queue = this.#queues.get(key) ?? { size: 0, waiting: new Set() };
     this.#queues.set(key, queue);
-    const { promise: admission, resolve: admit } = deferred<void>();
-    if (++queue.size <= this.limit) admit();
-    else queue.waiting.add(admit);
+    const waiter: { admit?(): void } = {};
+    if (++queue.size > this.limit) queue.waiting.add(waiter);
+    const isAdmitted = () => !queue.waiting.has(waiter);
+    // Each call returns a new promise, because racing the same one repeatedly leaks memory.
+    const admission = () => (isAdmitted() ? Promise.resolve() : new Promise<void>((admit) => (waiter.admit = admit)));
     const leave = () => {
       if (--queue.size === 0) this.#queues.delete(key);
-      if (queue.waiting.delete(admit)) return; // it was never admitted
-      const [admitNext] = queue.waiting;
-      if (admitNext && queue.waiting.delete(admitNext)) admitNext();
+      if (queue.waiting.delete(waiter)) return; // it was never admitted
+      const [next] = queue.waiting;
+      if (next && queue.waiting.delete(next)) next.admit?.();
     };
-    return { admission, isAdmitted: () => !queue.waiting.has(admit), [Symbol.dispose]: leave };
+    return { admission, isAdmitted, [Symbol.dispose]: leave };
   }
 }
