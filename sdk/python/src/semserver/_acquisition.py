@@ -62,6 +62,8 @@ class Acquisition:
         """Repeat an attempt until a server answers."""
         failover, overdue = self._failover, False
         async with nullcontext() if may_wait and now() < deadline else failover.try_limiter:
+            if failover.gave_up_at > deadline + failover.retry_timeout:  # the retry time passed behind failing requests
+                raise UnavailableError("no server answered SEM.ACQUIRE")
             while True:
                 server = await failover.healthy_server()
                 wait = min(max(deadline - now(), 0), server.max_wait) if may_wait else 0
@@ -76,6 +78,7 @@ class Acquisition:
                     self._needs_cleanup = True
                     failover.check_requested.set()
                     if overdue:
+                        failover.gave_up_at = now()
                         raise
                     # One more attempt follows, because a process that was paused may only have a stale connection.
                     overdue = now() > deadline + failover.retry_timeout

@@ -38,6 +38,7 @@ class Failover:
         self.connection_limiter, self.try_limiter = Limiter(max_connections), asyncio.Semaphore(MAX_TRIES)
         self.check_requested = asyncio.Event()  # brings the next health check forward
         self.last_error: BaseException | None = None  # of the latest attempt of `send`, if it failed
+        self.gave_up_at = -math.inf  # when an acquire last ran out of retries
         self.warned = False  # about failing open in this outage
         self._queue_limit = max(max_connections // 4, 1)  # so one busy queue cannot take all connections
         self._queues: WeakValueDictionary[object, Limiter] = WeakValueDictionary()
