@@ -100,6 +100,9 @@ final class Acquisition {
     private Optional<Permit> tryOnce() throws InterruptedException {
         try (var reservation = limiters.tries().join()) {
             reservation.tryAdmit(Millis.FOREVER);
+            if (failover.gaveUpAfter(deadline + failover.retryTimeout())) { // the time passed behind failing requests
+                throw new UnavailableException("no server answered SEM.ACQUIRE", null);
+            }
             return request(false);
         }
     }
@@ -122,6 +125,7 @@ final class Acquisition {
                 needsCleanup = true;
                 failover.checkSoon();
                 if (overdue) {
+                    failover.recordGivingUp();
                     throw e;
                 }
                 // One more attempt follows, because a JVM that was paused may only have a stale connection.
@@ -178,7 +182,7 @@ final class Acquisition {
         }
     }
 
-    /** Repeats SEM.CANCEL until the request is answered, because it can overtake the request. In the end, it disconnects. */
+    /** SEM.CANCEL can overtake the request, so repeat it until the request is answered, or else disconnect. */
     private void endWait(CompletableFuture<?> reply) {
         for (int i = 0; i < CANCEL_DELAYS_MS.length && !reply.isDone(); i++) {
             sendQuietly(Command.CANCEL);

@@ -58,7 +58,7 @@ final class Connection {
 
     /** Closes the socket and returns true if it is broken, or was unused for too long to be trusted. */
     boolean closeIfStale() {
-        var broken = socket.isDone()
+        boolean broken = socket.isDone()
                 && (socket.isCompletedExceptionally() || !socket.join().isOpen());
         if (broken || (!isBusy() && Millis.now() - lastUsed > IDLE_TIMEOUT_MS)) {
             close();

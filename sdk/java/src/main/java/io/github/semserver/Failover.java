@@ -20,6 +20,7 @@ final class Failover {
     private static final long SEARCH_INTERVAL_MS = 100;
     private static final long MIN_CHECK_INTERVAL_MS = 20; // limits the rate of checks that requests can trigger
     private static final long OUTAGE_WAIT_MS = 100; // how long a new request waits for a health check in an outage
+    private static final long STALLED_PING_MS = 2500; // a timeout this late means that the JVM was paused
     private static final long MIN_RETRY_WINDOW_MS = 2000;
     private static final long CLOSE_TIMEOUT_MS = 5000;
     private static final System.Logger LOG = System.getLogger("io.github.semserver");
@@ -39,6 +40,7 @@ final class Failover {
     private volatile CompletableFuture<Server> search = new CompletableFuture<>();
     private volatile Server current; // the healthy server or, during a search, the next candidate
     private volatile SemserverException lastError;
+    private volatile long gaveUpAt = Long.MIN_VALUE; // when an acquire last ran out of retries
     private volatile boolean closed;
     private volatile boolean retriesStopped;
 
@@ -67,6 +69,14 @@ final class Failover {
     /** Returns the error of the latest attempt of {@link #send}, or null if it succeeded. */
     SemserverException lastError() {
         return lastError;
+    }
+
+    void recordGivingUp() {
+        gaveUpAt = Millis.now();
+    }
+
+    boolean gaveUpAfter(long time) {
+        return gaveUpAt > time;
     }
 
     /** Waits for the end of a failover. Throws during an outage, and once the client is closed. */
@@ -167,14 +177,18 @@ final class Failover {
     /** Pings the servers in turn until one is ready, each at most once. */
     private void findServer() throws InterruptedException {
         for (int i = 0; i < servers.size(); i++) {
+            var pong = current.ping();
+            long sentAt = Millis.now();
             try {
-                Background.await(current.ping());
+                Background.await(pong);
                 errors.clear();
                 warned.set(false);
                 restartSearch().complete(current);
                 return;
             } catch (SemserverException e) {
-                failOver(e);
+                if (Millis.now() - sentAt < STALLED_PING_MS) {
+                    failOver(e);
+                }
             }
         }
     }
@@ -195,9 +209,8 @@ final class Failover {
             var reasons = errors.entrySet().stream()
                     .map(e -> e.getKey() + ": " + e.getValue().getMessage());
             var unavailable = new UnavailableException("no server is available: " + reasons.toList(), null);
-            restartSearch()
-                    .completeExceptionally(
-                            rejections.isEmpty() ? unavailable : rejections.get(0)); // a rejection must not fail open
+            // A rejection, such as a wrong password, must not fail open.
+            restartSearch().completeExceptionally(rejections.isEmpty() ? unavailable : rejections.get(0));
         }
     }
 
