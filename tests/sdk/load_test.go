@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -184,5 +185,26 @@ func TestFullServerDoesNotBlockFreeSemaphore(t *testing.T) {
 			_, _ = other.Do("PING") // the last ones are rejected
 		}
 		c.hold("s").finish()
+	})
+}
+
+// The server passes its health checks, so there is no outage that would end all requests at once.
+func TestQueuedTriesGiveUpTogether(t *testing.T) {
+	runAlone(t, oneNode, func(f *fixture) {
+		f.setCapacity("s", 0)
+		network := f.proxy()
+		network.HoldAcquires()
+		defer network.Restore()
+		c := f.client("addrs="+network.Addr, "retry=4000")
+		var tasks []*task
+		for range 1000 {
+			tasks = append(tasks, c.start("s", "wait=0"))
+		}
+		testutil.Until(f, "all requests have ended", func() bool {
+			return !slices.ContainsFunc(tasks, func(t *task) bool { return !happened(t.ended) })
+		})
+		for _, t := range tasks {
+			t.want("Unavailable")
+		}
 	})
 }
