@@ -10,6 +10,7 @@ const MIN_CHECK_INTERVAL_MS = 20;
 const SEARCH_INTERVAL_MS = 100;
 /** How long a new request waits for a health check during an outage. */
 const OUTAGE_WAIT_MS = 100;
+const MIN_ATTEMPT_MS = 50;
 const MIN_RETRY_WINDOW_MS = 2000;
 const CLOSE_TIMEOUT_MS = 5000;
 
@@ -99,7 +100,8 @@ export class Failover {
       }
     };
     while (!this.#closed && performance.now() < deadline) {
-      const reply = await raceFor(Math.min(withinMs / 4, deadline - performance.now()), [answered.promise, attempt()]);
+      const attemptMs = Math.min(Math.max(withinMs / 4, MIN_ATTEMPT_MS), deadline - performance.now());
+      const reply = await raceFor(attemptMs, [answered.promise, attempt()]);
       if (reply) return reply;
     }
     throw new UnavailableError(`no server answered ${command[0]}`, { cause: this.lastError });

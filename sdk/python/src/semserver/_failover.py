@@ -19,6 +19,7 @@ CHECK_INTERVAL = 1
 MIN_CHECK_INTERVAL = 0.02  # limits the rate of checks that requests can trigger
 SEARCH_INTERVAL = 0.1
 OUTAGE_WAIT = 0.1  # how long a new request waits for a health check during an outage
+MIN_ATTEMPT = 0.05
 MIN_RETRY_WINDOW = 2
 STALL_THRESHOLD = 0.5  # a timeout that fires this late means that the process was paused or overloaded
 MAX_TRIES = 128  # acquires in flight on the shared connection, so that a flood cannot delay a renewal
@@ -94,7 +95,7 @@ class Failover:
                 if self._closed or (sent := now()) >= deadline:
                     break
                 pending[server.connection().call(*command)] = server, sent
-                timeout = min(within / 4, deadline - sent)
+                timeout = min(max(within / 4, MIN_ATTEMPT), deadline - sent)
                 done, _ = await asyncio.wait(pending, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
                 for reply in done:
                     replier, sent = pending.pop(reply)

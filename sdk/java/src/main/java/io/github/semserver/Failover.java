@@ -21,6 +21,7 @@ final class Failover {
     private static final long MIN_CHECK_INTERVAL_MS = 20; // limits the rate of checks that requests can trigger
     private static final long OUTAGE_WAIT_MS = 100; // how long a new request waits for a health check in an outage
     private static final long STALLED_PING_MS = 2500; // a timeout this late means that the JVM was paused
+    private static final long MIN_ATTEMPT_MS = 50;
     private static final long MIN_RETRY_WINDOW_MS = 2000;
     private static final long CLOSE_TIMEOUT_MS = 5000;
     private static final System.Logger LOG = System.getLogger("io.github.semserver");
@@ -244,7 +245,7 @@ final class Failover {
                 return;
             }
             attempts.incrementAndGet();
-            Future<?> overlap = retryAfter(window / 4, server);
+            Future<?> overlap = retryAfter(Math.max(window / 4, MIN_ATTEMPT_MS), server);
             server.call(command, args).whenComplete((reply, failure) -> {
                 SemserverException error = failure == null ? null : SemserverException.of(failure);
                 lastError = error;

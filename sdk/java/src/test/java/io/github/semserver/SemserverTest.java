@@ -10,7 +10,12 @@ import static org.junit.jupiter.api.Assertions.assertTrue;
 import io.lettuce.core.ClientOptions;
 import io.lettuce.core.RedisClient;
 import io.lettuce.core.RedisConnectionException;
+import io.lettuce.core.RedisURI;
 import io.lettuce.core.TimeoutOptions;
+import io.lettuce.core.codec.StringCodec;
+import io.lettuce.core.output.ArrayOutput;
+import io.lettuce.core.protocol.CommandArgs;
+import io.lettuce.core.protocol.ProtocolKeyword;
 import java.io.IOException;
 import java.net.ServerSocket;
 import java.nio.charset.StandardCharsets;
@@ -40,6 +45,8 @@ import org.springframework.context.annotation.Configuration;
 /** Tests what is particular to Java. The behavior that all libraries share is tested in tests/sdk. */
 @Timeout(60)
 class SemserverTest {
+    private static final ProtocolKeyword SEM_INFO = () -> "SEM.INFO".getBytes(StandardCharsets.US_ASCII);
+
     private static Process server;
     private static int port;
     private static String address;
@@ -175,6 +182,25 @@ class SemserverTest {
             permit.release();
         } finally {
             unblock.complete(null);
+        }
+    }
+
+    @Test
+    void shortRetryWindowAllowsOneAttempt() throws Exception {
+        try (Permit permit = mutex.acquire()) {
+            var failover = new Failover(List.of(admin), 0);
+            for (int i = 0; i < 10; i++) {
+                Background.awaitUninterruptibly(failover.send(3, Command.RENEW, permit.name(), permit.holder()), 1000);
+            }
+            admin.ping().get(); // its reply follows those of the renewals
+            try (var redis = adminClient.connect(RedisURI.create("redis://" + address))) {
+                var info = redis.sync()
+                        .dispatch(
+                                SEM_INFO,
+                                new ArrayOutput<>(StringCodec.UTF8),
+                                new CommandArgs<>(StringCodec.UTF8).addKey(permit.name()));
+                assertTrue((Long) info.get(info.indexOf("renewals") + 1) <= 10, info.toString());
+            }
         }
     }
 
