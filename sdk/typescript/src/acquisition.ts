@@ -104,8 +104,9 @@ export class Acquisition {
   async #request(mayWait: boolean): Promise<Grant | undefined> {
     using reservation = mayWait ? undefined : this.limiters.tries.join();
     if (reservation) await this.#until(reservation.admission());
+    // This request is overdue, and the ones before it have failed. Retrying each in turn would take minutes.
     if (this.failover.gaveUpAt > this.#deadline + this.failover.retryTimeoutMs) {
-      throw new UnavailableError("no server answered SEM.ACQUIRE"); // the retry time passed behind failing requests
+      throw new UnavailableError("no server answered SEM.ACQUIRE");
     }
     let overdue = false;
     while (true) {

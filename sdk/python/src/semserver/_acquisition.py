@@ -62,7 +62,8 @@ class Acquisition:
         """Repeat an attempt until a server answers."""
         failover, overdue = self._failover, False
         async with nullcontext() if may_wait and now() < deadline else failover.try_limiter:
-            if failover.gave_up_at > deadline + failover.retry_timeout:  # the retry time passed behind failing requests
+            # This request is overdue, and the ones before it have failed. Retrying each in turn would take minutes.
+            if failover.gave_up_at > deadline + failover.retry_timeout:
                 raise UnavailableError("no server answered SEM.ACQUIRE")
             while True:
                 server = await failover.healthy_server()

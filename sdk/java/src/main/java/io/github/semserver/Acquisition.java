@@ -100,7 +100,8 @@ final class Acquisition {
     private Optional<Permit> tryOnce() throws InterruptedException {
         try (var reservation = limiters.tries().join()) {
             reservation.tryAdmit(Millis.FOREVER);
-            if (failover.gaveUpAfter(deadline + failover.retryTimeout())) { // the time passed behind failing requests
+            // This request is overdue, and the ones before it have failed. Retrying each in turn would take minutes.
+            if (failover.gaveUpAfter(deadline + failover.retryTimeout())) {
                 throw new UnavailableException("no server answered SEM.ACQUIRE", null);
             }
             return request(false);
