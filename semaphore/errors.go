@@ -25,6 +25,9 @@ const (
 	CodeUnblocked  Code = "UNBLOCKED"  // CLIENT UNBLOCK … ERROR
 	CodeShutdown   Code = "SHUTDOWN"   // the server is shutting down
 
+	// The server closes the connection without reading a request.
+	CodeMaxClients Code = "MAXCLIENTS" // too many connections; retry later or on another server
+
 	// The backend is unavailable.
 	CodeDown      Code = "CLUSTERDOWN" // certainly not applied; safe to retry
 	CodeUncertain Code = "UNCERTAIN"   // possibly applied; retry with the same holder

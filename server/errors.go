@@ -17,7 +17,6 @@ var (
 	errNoProto         = semaphore.Errorf("NOPROTO", "unsupported protocol version")
 	errExecAborted     = semaphore.Errorf("EXECABORT", "Transaction discarded because of previous errors.")
 	errNoPassword      = errorf("AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
-	errMaxClients      = errorf("max number of clients reached")
 	errSyntax          = errorf("syntax error")
 	errNotInteger      = errorf("value is not an integer or out of range")
 	errClusterDisabled = errorf("This instance has cluster support disabled")
@@ -27,6 +26,7 @@ var (
 var (
 	errProtected = semaphore.Errorf("DENIED", "semserver is running in protected mode: without a password, it only accepts "+
 		"local clients. Start it with --password-file or --acl-file, or with --protected-mode no on a trusted network.")
+	errMaxClients  = semaphore.Errorf(semaphore.CodeMaxClients, "max number of clients reached")
 	errTLSRequired = errorf("this port requires TLS; enable it in the client, as in redis-cli --tls")
 	errNoMembers   = errorf("SEM.NODE is only available in cluster mode")
 )

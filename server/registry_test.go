@@ -18,7 +18,7 @@ func TestMaxClients(t *testing.T) {
 	a, b := r.dial(t), r.dial(t)
 	a.send("PING").want("+PONG\r\n")
 	b.send("PING").want("+PONG\r\n")
-	if got, want := r.dial(t).readToEOF(), "-ERR max number of clients reached\r\n"; got != want {
+	if got, want := r.dial(t).readToEOF(), "-MAXCLIENTS max number of clients reached\r\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 	b.Close()
@@ -70,7 +70,7 @@ func TestProtectedModeRejectsRemoteClients(t *testing.T) {
 func TestMaxClientsPerAddress(t *testing.T) {
 	r := startRemote(t, withPassword, func(c *Config) { c.MaxClientsPerAddress = 1 })
 	r.dial(t).send("AUTH sesame").want("+OK\r\n")
-	if got, want := r.dial(t).readToEOF(), "-ERR max number of clients reached\r\n"; got != want {
+	if got, want := r.dial(t).readToEOF(), "-MAXCLIENTS max number of clients reached\r\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

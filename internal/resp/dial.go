@@ -72,7 +72,7 @@ func (d Dialer) handshake(conn *Conn) error {
 
 // RejectsConnection reports whether a server sends e before it closes a new connection.
 func (e Error) RejectsConnection() bool {
-	return e.Misconfigured() || e.Code() == "SHUTDOWN" || strings.HasPrefix(string(e), "ERR max number of clients")
+	return e.Misconfigured() || e.Code() == "SHUTDOWN" || e.Code() == "MAXCLIENTS"
 }
 
 // Misconfigured reports whether e rejects a connection because of protected mode or missing TLS.

@@ -12,7 +12,7 @@ const TICKS_PER_TIMEOUT = 10;
 /** From ioredis 5, ioredis 6, OpenSSL and a Redis server. */
 const WRONG_PROTOCOL = /^(Protocol error|Unknown RESP type|ERR_SSL_WRONG_VERSION|ERR unknown command)/;
 const TLS_FAILURE = /^ERR_(O?SSL|TLS|INVALID_ARG)_/;
-const RETRYABLE = /^(CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED|ERR max number of clients)/;
+const RETRYABLE = /^(CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED|MAXCLIENTS)/;
 
 /** One socket. It never reconnects, resends a command or keeps the process alive. */
 export class Connection {

@@ -88,7 +88,7 @@ def translate(error: Exception, address: str) -> SemserverError:
     if type(error.__context__) in (ssl.SSLError, ssl.SSLCertVerificationError):  # other subclasses are disconnects
         return SemserverError(f"TLS handshake with {address} failed: {error.__context__}")
     is_reply = isinstance(error, exceptions.ResponseError) and not isinstance(error, exceptions.ClusterDownError)
-    if not is_reply or re.match("CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED", text):
+    if not is_reply or re.match("CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED|MAXCLIENTS", text):
         return UnavailableError(text)
     if text.startswith(("QUEUEFULL", "UNBLOCKED")):
         return QueueFullError(text) if text.startswith("QUEUEFULL") else NoPermitError(text)

@@ -24,8 +24,7 @@ public class SemserverException extends RuntimeException {
                 return new SemserverException("this port does not use semserver's protocol; check the address", cause);
             } else if (cause instanceof LinkageError) {
                 return new SemserverException("the versions of Lettuce and Netty do not match: " + cause, cause);
-            } else if (cause instanceof RedisCommandExecutionException
-                    && !message.startsWith("ERR max number of clients")) {
+            } else if (cause instanceof RedisCommandExecutionException && !message.startsWith("MAXCLIENTS ")) {
                 return switch (message.split(" ", 2)[0]) {
                     case "CLUSTERDOWN", "UNCERTAIN", "SHUTDOWN", "SUPERSEDED" ->
                         new UnavailableException(message, cause);
