@@ -1,6 +1,8 @@
 package server
 
 import (
+	"errors"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -28,6 +30,21 @@ func gatherMetrics(t *testing.T, reg *prometheus.Registry) map[string]float64 {
 	return all
 }
 
+// waitForMetrics waits until the metrics have all the wanted values at once.
+func waitForMetrics(t *testing.T, reg *prometheus.Registry, want map[string]float64) {
+	t.Helper()
+	testutil.Await(t, func() error {
+		got := gatherMetrics(t, reg)
+		var mismatches []error
+		for name, value := range want {
+			if got[name] != value {
+				mismatches = append(mismatches, fmt.Errorf("%s: got %v, want %v", name, got[name], value))
+			}
+		}
+		return errors.Join(mismatches...)
+	})
+}
+
 func TestMetrics(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	r := start(t, func(c *Config) { c.Metrics = NewMetrics(reg) })
@@ -40,25 +57,20 @@ func TestMetrics(t *testing.T) {
 	}
 	b := r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
 	r.waitFor(t, "k", 1, 1)
-	testutil.Until(t, "b is seen waiting", func() bool { return gatherMetrics(t, reg)["waiting_clients"] == 1 })
+	waitForMetrics(t, reg, map[string]float64{"waiting_clients": 1})
 	gone := r.dial(t).send("SEM.ACQUIRE k HOLDER gone WAIT 60000")
 	r.waitFor(t, "k", 1, 2)
 	gone.Close()
 	r.waitFor(t, "k", 1, 1)
 	a.do("SEM.RELEASE k a")
 	b.reply()
-	testutil.Until(t, "the hang-up is counted", func() bool { return gatherMetrics(t, reg)["hangups_total"] == 1 })
 
-	got := gatherMetrics(t, reg)
-	for name, want := range map[string]float64{
+	// No reply tells when the server has finished with the closed connection, so wait for the metrics to settle.
+	waitForMetrics(t, reg, map[string]float64{
 		"grants_total immediate": 1, "grants_total replayed": 1, "grants_total waited": 1,
 		"refusals_total NULL": 3, "refusals_total NOSEM": 1, "refusals_total ERR": 2,
 		"releases_total": 1, "renewals_total": 1, "waiting_clients": 0, "hangups_total": 1, "grants_given_back_total": 0,
 		"acquire_wait_seconds granted": 1, "acquire_wait_seconds none": 2, "connections": 2,
 		"commands_total sem.acquire": 8, "commands_total sem.release": 2, "commands_total ping": 0,
-	} {
-		if got[name] != want {
-			t.Errorf("%s: got %v, want %v", name, got[name], want)
-		}
-	}
+	})
 }
