@@ -1,0 +1,2 @@
+// Package tools tests the scripts in the repository's tools directory.
+package tools
