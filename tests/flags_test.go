@@ -45,7 +45,7 @@ func TestLimitsAreEnforced(t *testing.T) {
 
 	c.Want("PONG", "PING")
 	dial(t, n).Want("PONG", "PING")
-	dial(t, n).WantError("ERR") // exceeds --max-clients
+	dial(t, n).WantError("MAXCLIENTS") // exceeds --max-clients
 }
 
 func TestChangedPasswordNeedsNoRestart(t *testing.T) {
