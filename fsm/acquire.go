@@ -47,7 +47,7 @@ func (s *State) grantOrWait(m *sem, a *semaphore.Acquire, absent *absentee) sema
 	}
 	s.mutable(m).counters.refused++
 	s.stats.Refused++
-	return semaphore.Reply{}
+	return s.noPermit(m, a.Permits)
 }
 
 // checkAcquire rejects arguments that would corrupt the state. The server never sends them.
@@ -201,7 +201,7 @@ func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Rep
 			"this holder is waiting for %d permits, not %d", w.permits, a.Permits))
 	}
 	if a.Wait <= 0 {
-		return semaphore.Reply{}
+		return s.noPermit(m, a.Permits)
 	}
 	if err := m.rec.checkLease(a.Lease); err != nil {
 		return reject(err)

@@ -48,7 +48,7 @@ func (s *State) resume(q *Resume) semaphore.Reply {
 	case g != nil || w != nil:
 		return reject(semaphore.ErrSuperseded)
 	case q.Wait <= 0:
-		return semaphore.Reply{}
+		return s.noPermit(m, q.Permits)
 	case q.GeneratedHolder:
 		s.ticket = q.Ticket
 		return s.acquire(&q.Acquire)

@@ -3,8 +3,6 @@ package fsm
 import (
 	"slices"
 	"strings"
-
-	"github.com/semserver/semserver/semaphore"
 )
 
 // sweep processes the deadlines that have passed, earliest first, up to the limit.
@@ -100,5 +98,5 @@ func (s *State) endWait(m *sem, w *waiter) {
 	}
 	s.mutable(m).counters.waitTimeouts++
 	s.stats.TimedOut++
-	s.notify(w, semaphore.Reply{})
+	s.notify(w, s.noPermit(m, w.permits))
 }

@@ -252,7 +252,7 @@ func sameReply(a, b semaphore.Reply) bool {
 	if a.Err != nil || b.Err != nil {
 		return a.Value == nil && b.Value == nil && errors.Is(a.Err, b.Err)
 	}
-	return reflect.DeepEqual(a.Value, b.Value)
+	return a.RetryAfter == b.RetryAfter && reflect.DeepEqual(a.Value, b.Value)
 }
 
 func sameEvents(a, b []Event) bool {
@@ -268,6 +268,9 @@ func sameEvents(a, b []Event) bool {
 }
 
 func show(r semaphore.Reply) string {
+	if r.RetryAfter != 0 {
+		return fmt.Sprint("nil, retry after ", r.RetryAfter)
+	}
 	if r.Value == nil && r.Err == nil {
 		return "nil"
 	}

@@ -94,7 +94,7 @@ func (s *State) addSchedulerInfo(m *sem, info *semaphore.Info) {
 	}
 	info.Groups = sc.listedGroups
 	info.Paused = duration(max(0, sc.pausedUntil.sub(s.now)))
-	info.NextStart = duration(max(0, sc.nextStart(permits).sub(s.now)))
+	info.NextStart = duration(max(0, sc.nextStart(permits, semaphore.MaxRate).sub(s.now)))
 }
 
 func (c counters) public() semaphore.Counters {

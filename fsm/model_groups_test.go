@@ -147,6 +147,10 @@ func (s *modelSem) slideWindow(now int64) {
 
 func (m *model) until(t int64) time.Duration { return m.remaining(max(t, m.now)) }
 
+func (m *model) noPermit(s *modelSem, permits int64) semaphore.Reply {
+	return semaphore.Reply{RetryAfter: m.until(s.nextStart(permits))}
+}
+
 func (m *model) pause(s *modelSem, q semaphore.Pause) semaphore.Reply {
 	s.pausedUntil, s.unusedSince = max(s.pausedUntil, m.now+us(q.Duration)), m.now
 	if q.Duration == 0 {

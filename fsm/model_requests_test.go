@@ -104,7 +104,7 @@ func (m *model) cancel(s *modelSem, w *modelWaiter) semaphore.Reply {
 		return number(0)
 	}
 	m.dropWaiter(s, w, m.now, m.now)
-	m.notify(w, semaphore.Reply{})
+	m.notify(w, m.noPermit(s, w.permits))
 	m.serve(s)
 	return number(1)
 }
@@ -132,7 +132,7 @@ func (m *model) resume(s *modelSem, q Resume) semaphore.Reply {
 		w.graceEnd = 0
 		return semaphore.Reply{Value: Queued{}}
 	case q.Wait == 0:
-		return semaphore.Reply{}
+		return m.noPermit(s, q.Permits)
 	case q.GeneratedHolder:
 		return m.acquire(q.Ticket, s, q.Acquire)
 	}
@@ -181,7 +181,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 		return semaphore.Reply{Value: granted}
 	case q.Wait == 0:
 		s.counters.Refused++
-		return semaphore.Reply{}
+		return m.noPermit(s, q.Permits)
 	case m.queueFull(s, q):
 		return code(semaphore.CodeQueueFull)
 	}
@@ -228,7 +228,7 @@ func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sem
 	case w.permits != q.Permits || w.group != q.Group:
 		return code(semaphore.CodeConflict)
 	case q.Wait == 0:
-		return semaphore.Reply{}
+		return m.noPermit(s, q.Permits)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
 	}

@@ -209,7 +209,7 @@ func (m *model) due(s *modelSem) (when int64, what func()) {
 			if !w.generated || w.graceEnd == 0 {
 				s.counters.WaitTimeouts++
 			}
-			m.notify(w, semaphore.Reply{})
+			m.notify(w, m.noPermit(s, w.permits))
 			m.serve(s)
 		})
 	}

@@ -14,9 +14,11 @@ func (sc *scheduler) mayStart(permits int64) bool {
 	return sc.pausedUntil == 0 && (sc.rate == 0 || sc.permitsInWindow+permits <= sc.rate)
 }
 
-// nextStart returns when mayStart becomes true, or 0 if it already is.
-func (sc *scheduler) nextStart(permits int64) Time {
-	when, excess := sc.pausedUntil, sc.permitsInWindow+permits-sc.rate
+// nextStart returns when mayStart becomes true, or 0 if it already is. If more than maxExcess permits must leave
+// the window first, it returns when that many have left.
+func (sc *scheduler) nextStart(permits, maxExcess int64) Time {
+	when := sc.pausedUntil
+	excess := min(sc.permitsInWindow+permits-sc.rate, maxExcess)
 	if excess > 0 {
 		sc.starts.Scan(func(_ int64, st start) bool {
 			when, excess = max(when, st.at.add(sc.period)), excess-st.permits
@@ -24,6 +26,20 @@ func (sc *scheduler) nextStart(permits int64) Time {
 		})
 	}
 	return when
+}
+
+// maxRetryExcess bounds the work for one retry time, because a whole queue can time out in one step. A request
+// that exceeds the rate by more permits is told a time that is too early.
+const maxRetryExcess = 100
+
+// noPermit returns the reply to a request that ends without a grant.
+func (s *State) noPermit(m *sem, permits int64) semaphore.Reply {
+	sc := m.rec.scheduler
+	if sc == nil {
+		return semaphore.Reply{}
+	}
+	next := sc.nextStart(permits, maxRetryExcess)
+	return semaphore.Reply{RetryAfter: duration(max(0, next.sub(s.now)))}
 }
 
 func (sc *scheduler) addStart(token int64, st start) {

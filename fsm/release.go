@@ -58,6 +58,6 @@ func (s *State) cancelWait(q *CancelWait) semaphore.Reply {
 // cancelWaiter removes a waiter and answers it with nil.
 func (s *State) cancelWaiter(m *sem, w *waiter) {
 	s.dequeue(m, w, s.now)
-	s.notify(w, semaphore.Reply{})
+	s.notify(w, s.noPermit(m, w.permits))
 	s.grantWaiters(m)
 }

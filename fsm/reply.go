@@ -37,6 +37,7 @@ const (
 	replyGroups   = 11
 	replyExtended = 12 // another reply follows, and then its extension
 	replyReleased = 13 // the number 1, with Reply.Released
+	replyRetry    = 14 // nil, with Reply.RetryAfter
 )
 
 // AppendReply appends the encoding of a reply, which the leader sends to a follower. It panics for a reply
@@ -47,6 +48,9 @@ func AppendReply(dst []byte, r semaphore.Reply) []byte {
 	}
 	if g := r.Released; g != nil {
 		return appendText(appendNumbers(append(dst, replyReleased), g.Token), g.Label)
+	}
+	if r.RetryAfter != 0 {
+		return appendNumbers(append(dst, replyRetry), int64(r.RetryAfter))
 	}
 	numbers, texts := extension(r.Value)
 	if allZero(numbers) && allZero(texts) {
@@ -212,6 +216,8 @@ func (r *reader) reply() semaphore.Reply {
 		return semaphore.Reply{Err: &semaphore.Error{Code: semaphore.Code(r.text()), Message: r.text()}}
 	case replyReleased:
 		return semaphore.Reply{Value: semaphore.Number(1), Released: &semaphore.Released{Token: r.svar(), Label: r.text()}}
+	case replyRetry:
+		return semaphore.Reply{RetryAfter: r.duration()}
 	case replyExtended:
 		value := r.value(r.byte())
 		numbers, texts := extension(value)

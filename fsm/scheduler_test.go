@@ -246,3 +246,21 @@ func TestWaitersOfVersion4KeepTheirPlacesAfterAnUpgrade(t *testing.T) {
 		t.Errorf("got %v, want %v", got, want)
 	}
 }
+
+// The model's rates are too low to reach maxRetryExcess.
+func TestRetryTimeOfALargeRequestIsALowerBound(t *testing.T) {
+	const rate = 3 * maxRetryExcess
+	n := newNode(t)
+	settings := semaphore.Settings{Rate: semaphore.OptionalRate{Set: true, Permits: rate, Period: ms(1000)}}
+	n.at(0, semaphore.Create{Key: "k", Capacity: 2 * rate, Settings: settings})
+	for i := range int64(rate) {
+		n.grant(n.at(i+1, acquire(fmt.Sprint(i), 1, 0, 0)))
+	}
+
+	for permits, lastToLeave := range map[int64]int64{1: 1, maxRetryExcess: maxRetryExcess, rate: maxRetryExcess} {
+		got := n.at(1000, acquire("late", permits, 0, 0))[0].RetryAfter
+		if want := ms(lastToLeave); got != want {
+			t.Errorf("%d permits: got %v, want %v", permits, got, want)
+		}
+	}
+}

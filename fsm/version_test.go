@@ -13,7 +13,7 @@ import (
 var recorded = map[int]string{
 	3: "entries a01ecd1a3524, replies 839505950fb4, snapshots 380092dac06b",
 	4: "entries d509b287d095, replies 5bcd8ef7b0a7, snapshots 79d95b435e3c",
-	5: "entries b10654bf2759, replies 87abc3325c4c, snapshots 9605c70a60df",
+	5: "entries b10654bf2759, replies 29c315b5aba5, snapshots 9605c70a60df",
 }
 
 func TestEachVersionBehavesAsRecorded(t *testing.T) {

@@ -124,9 +124,8 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []stri
 }
 
 // do runs a command on the semaphore in the request's path.
-func (r *request) do(name string, args ...string) (any, error) {
-	reply := r.session.Do(r.Context(), append([]string{name, r.PathValue("key")}, args...))[0]
-	return reply.Value, reply.Err
+func (r *request) do(name string, args ...string) semaphore.Reply {
+	return r.session.Do(r.Context(), append([]string{name, r.PathValue("key")}, args...))[0]
 }
 
 // options returns the given query parameters as the command options of the same name.
@@ -155,9 +154,9 @@ func command(name string, render renderer, fields []field) operation {
 		if err != nil {
 			return nil, err
 		}
-		reply, err := r.do(name, args...)
-		if err != nil {
-			return nil, err
+		reply := r.do(name, args...)
+		if reply.Err != nil {
+			return nil, reply.Err
 		}
 		return render(reply)
 	}
@@ -187,6 +186,6 @@ func deleteSemaphore(r *request) (any, error) {
 	if force {
 		args = []string{"FORCE"}
 	}
-	reply, err := r.do("SEM.DELETE", args...)
-	return object{"deleted": reply == semaphore.Number(1)}, err
+	reply := r.do("SEM.DELETE", args...)
+	return object{"deleted": reply.Value == semaphore.Number(1)}, reply.Err
 }

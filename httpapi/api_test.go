@@ -11,6 +11,8 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -290,7 +292,24 @@ func TestFloodSparesLongPollsProbesAndReleases(t *testing.T) {
 	f.send("GET /readyz").want(200)
 	f.send("POST " + sem + `/release {"holder":"h"}`).want(200)
 	polls[0].want(200)
-	f.send("POST "+sem+`/acquire {"wait_ms":1}`).want(429, "NOPERMIT", "Retry-After: 1")
+	f.send("POST "+sem+`/acquire {"wait_ms":1}`).want(429, "NOPERMIT", "Retry-After: 1\r", "!retry_after_ms")
+}
+
+func TestNoPermitTellsWhenThePauseEnds(t *testing.T) {
+	f := newFixture(t, "")
+	f.Do([]semaphore.Request{semaphore.Pause{Key: "s", Duration: time.Hour}})
+	for _, body := range []string{`{}`, `{"wait_ms":20}`} {
+		_, text := f.send("POST " + sem + "/acquire " + body).read()
+		match := regexp.MustCompile(`(?s)Retry-After: (\d+).*"NOPERMIT".*"retry_after_ms":(\d+)`).FindStringSubmatch(text)
+		if match == nil {
+			t.Fatalf("%s: got %s, want NOPERMIT with a retry time", body, text)
+		}
+		seconds, _ := strconv.Atoi(match[1])
+		millis, _ := strconv.Atoi(match[2])
+		if millis < 3_000_000 || millis > 3_600_000 || seconds != (millis+999)/1000 {
+			t.Errorf("%s: got %d s and %d ms, want almost an hour, rounded up", body, seconds, millis)
+		}
+	}
 }
 
 func TestCachedReadsAreSharedUntilTheyExpire(t *testing.T) {

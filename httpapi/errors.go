@@ -3,8 +3,10 @@ package httpapi
 import (
 	"errors"
 	"net/http"
+	"time"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/server"
 )
 
 // Errors that the Redis port does not have.
@@ -31,7 +33,18 @@ func errorResponse(err error) response {
 	if !ok {
 		e = semaphore.Errorf(semaphore.CodeUncertain, "internal error: %v", err)
 	}
-	return encode(statusOf(e.Code), object{"code": e.Code, "message": e.Message})
+	return retryResponse(e, 0)
+}
+
+// retryResponse encodes an error, and the time before which a retry would fail too. That time is 0 if it is unknown.
+func retryResponse(e *semaphore.Error, retryAfter time.Duration) response {
+	body := object{"code": e.Code, "message": e.Message}
+	if retryAfter > 0 {
+		body["retry_after_ms"] = server.DelayMillis(retryAfter)
+	}
+	p := encode(statusOf(e.Code), body)
+	p.retryAfter = retryAfter
+	return p
 }
 
 func statusOf(code semaphore.Code) int {

@@ -436,7 +436,7 @@ components:
     Error:
       description: The request failed.
       headers:
-        Retry-After: {schema: {type: integer}, description: Seconds. Sent with 429 and 503.}
+        Retry-After: {schema: {type: integer}, description: "Seconds: retry_after_ms rounded up, or 1. Sent with 429 and 503."}
       content:
         application/json:
           schema: {$ref: "#/components/schemas/Error"}
@@ -447,6 +447,7 @@ components:
       properties:
         code: {type: string, description: "As on the Redis port, such as NOSEM."}
         message: {type: string}
+        retry_after_ms: {type: integer, format: int64, description: "With NOPERMIT, if a pause or the rate allows no such grant for this long."}
     Grant:
       type: object
       required: [holder, token, slot, slots, lease_ms, replayed]

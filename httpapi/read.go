@@ -56,19 +56,19 @@ func listSemaphores(r *request) (any, error) {
 // listing returns the operation that lists holders, waiters or groups.
 func listing(name string) operation {
 	return func(r *request) (any, error) {
-		reply, err := r.do("sem."+name, r.options("cursor", "count")...)
-		rows, next := rowsOf(reply)
-		return page(name, rows, next), err
+		reply := r.do("sem."+name, r.options("cursor", "count")...)
+		rows, next := rowsOf(reply.Value)
+		return page(name, rows, next), reply.Err
 	}
 }
 
 // overview returns a semaphore, the first page of each listing, and the user's permissions.
 func overview(r *request) (any, error) {
-	reply, err := r.do("SEM.INFO")
-	if err != nil {
-		return nil, err
+	reply := r.do("SEM.INFO")
+	if reply.Err != nil {
+		return nil, reply.Err
 	}
-	info, key := reply.(*semaphore.Info), r.PathValue("key")
+	info, key := reply.Value.(*semaphore.Info), r.PathValue("key")
 	permissions := r.session.Permissions(key)
 	names := slices.DeleteFunc([]string{"holders", "waiters", "groups"}, func(name string) bool {
 		return !slices.Contains(permissions, "sem."+name) || name == "groups" && info.Groups == 0 // Redis mode rejects SEM.GROUPS

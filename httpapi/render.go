@@ -12,21 +12,25 @@ import (
 // object is a JSON object. Its schema is in openapi.yaml.
 type object map[string]any
 
-// A renderer turns the value of a semaphore.Reply into the result of an operation.
-type renderer func(reply any) (any, error)
+// A renderer turns a reply without an error into the result of an operation.
+type renderer func(reply semaphore.Reply) (any, error)
 
-func noContent(any) (any, error)          { return nil, nil }
-func renderPaused(reply any) (any, error) { return object{"paused_ms": reply}, nil }
-func renderInfo(reply any) (any, error)   { return semaphoreObject(reply.(*semaphore.Info)), nil }
+func noContent(semaphore.Reply) (any, error) { return nil, nil }
 
-func renderBool(name string) renderer {
-	return func(reply any) (any, error) { return object{name: reply == semaphore.Number(1)}, nil }
+func renderPaused(reply semaphore.Reply) (any, error) { return object{"paused_ms": reply.Value}, nil }
+
+func renderInfo(reply semaphore.Reply) (any, error) {
+	return semaphoreObject(reply.Value.(*semaphore.Info)), nil
 }
 
-func renderGranted(reply any) (any, error) {
-	g, ok := reply.(*semaphore.Grant)
+func renderBool(name string) renderer {
+	return func(reply semaphore.Reply) (any, error) { return object{name: reply.Value == semaphore.Number(1)}, nil }
+}
+
+func renderGranted(reply semaphore.Reply) (any, error) {
+	g, ok := reply.Value.(*semaphore.Grant)
 	if !ok {
-		return nil, errNoPermit
+		return retryResponse(errNoPermit, reply.RetryAfter), nil
 	}
 	return object{
 		"holder": g.Holder, "token": g.Token, "lease_ms": server.LeaseMillis(g.Lease), "replayed": g.Replayed, "slot": g.Slot(),
@@ -34,15 +38,15 @@ func renderGranted(reply any) (any, error) {
 	}, nil
 }
 
-func renderRenewed(reply any) (any, error) {
-	if reply == semaphore.Number(0) {
+func renderRenewed(reply semaphore.Reply) (any, error) {
+	if reply.Value == semaphore.Number(0) {
 		return nil, errNotHeld
 	}
-	return object{"lease_ms": reply}, nil
+	return object{"lease_ms": reply.Value}, nil
 }
 
-func renderResized(reply any) (any, error) {
-	u := reply.(semaphore.Usage)
+func renderResized(reply semaphore.Reply) (any, error) {
+	u := reply.Value.(semaphore.Usage)
 	return object{"capacity": u.Capacity, "in_use": u.InUse, "available": u.Available}, nil
 }
 

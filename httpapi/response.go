@@ -2,6 +2,7 @@ package httpapi
 
 import (
 	"encoding/json"
+	"math"
 	"net/http"
 	"strconv"
 	"time"
@@ -9,9 +10,10 @@ import (
 
 // response is an encoded response of the API. It can be sent any number of times.
 type response struct {
-	status   int
-	body     []byte
-	cachedAt time.Time // zero if it is not cached
+	status     int
+	body       []byte
+	cachedAt   time.Time     // zero if it is not cached
+	retryAfter time.Duration // for the header Retry-After; 0 if unknown
 }
 
 // newResponse encodes the result of an operation: an error, nil for no content, a response, or a JSON value.
@@ -48,7 +50,8 @@ func (p response) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	switch p.status {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
-		h.Set("Retry-After", "1")
+		seconds := max(1, int64(math.Ceil(p.retryAfter.Seconds())))
+		h.Set("Retry-After", strconv.FormatInt(seconds, 10))
 	case http.StatusUnauthorized:
 		if r.Header.Get("X-Requested-With") == "" { // a browser would cover the console with its own login dialog
 			h.Add("WWW-Authenticate", `Basic realm="semserver", charset="UTF-8"`)

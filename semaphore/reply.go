@@ -21,6 +21,9 @@ import "time"
 type Reply struct {
 	Value any
 	Err   error
+	// RetryAfter may be set if an Acquire got no permit. It is the time for which a pause or the rate will still
+	// allow no such grant. It is 0 if they allow one now, and it does not promise that a permit is free afterwards.
+	RetryAfter time.Duration
 	// Released may be set after a successful Release without a token. It is for the event log, not for clients.
 	Released *Released
 }

@@ -21,7 +21,7 @@ func permitCommands() []*command {
 	return []*command{
 		{name: "sem.acquire", flags: flagWrite | flagBlocking, parse: parseAcquire,
 			usage: "key [HOLDER id] [PERMITS n] [LEASE ms | PERSIST] [WAIT ms] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]" +
-				" [GROUP group] [PRIORITY ms] [MAXWAITERS n]",
+				" [GROUP group] [PRIORITY ms] [MAXWAITERS n] [RETRYAFTER]",
 			privileged: &privilegedOption{"CAPACITY", "sem.create"},
 			summary:    "Acquires permits, and waits up to WAIT for them.",
 			reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was free in time."},

@@ -13,11 +13,12 @@ type call struct {
 	cmd  *command
 	args []string // for cmd.handle
 
-	request   semaphore.Request // for the backend
-	mayBlock  bool              // an Acquire with WAIT
-	rows      int               // page size of a listing
-	withSlots bool              // SLOTS of SEM.ACQUIRE
-	match     *glob.Glob        // MATCH of SEM.SCAN, or nil
+	request        semaphore.Request // for the backend
+	mayBlock       bool              // an Acquire with WAIT
+	rows           int               // page size of a listing
+	withSlots      bool              // SLOTS of SEM.ACQUIRE
+	withRetryAfter bool              // SEM.ACQUIRE has RETRYAFTER
+	match          *glob.Glob        // MATCH of SEM.SCAN, or nil
 }
 
 // dispatch executes a command, or adds it to the current batch or transaction.

@@ -28,6 +28,8 @@ func parseAcquire(p *parser) semaphore.Request {
 			r.NewToken = true
 		case "SLOTS":
 			p.call.withSlots = true
+		case "RETRYAFTER":
+			p.call.withRetryAfter = true
 		case "GROUP":
 			r.Group = p.text("GROUP")
 		case "PRIORITY":

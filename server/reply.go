@@ -21,7 +21,7 @@ func (c *conn) writeReply(call *call, reply semaphore.Reply) {
 	switch v := reply.Value.(type) {
 	case nil:
 		if _, ok := call.request.(semaphore.Acquire); ok {
-			c.out.nullArray()
+			c.writeNoPermit(call, reply.RetryAfter)
 		} else {
 			c.out.value(statusOK)
 		}
@@ -53,6 +53,16 @@ func (c *conn) writeReply(call *call, reply semaphore.Reply) {
 	default:
 		c.writeError(backendError(fmt.Errorf("unexpected reply type %T", v)))
 	}
+}
+
+// writeNoPermit encodes the reply to an Acquire that got no permit. Only a client that asks for the retry time
+// gets it, because others would take any reply but null for a grant.
+func (c *conn) writeNoPermit(call *call, retryAfter time.Duration) {
+	if call.withRetryAfter && retryAfter > 0 {
+		c.out.integer(DelayMillis(retryAfter))
+		return
+	}
+	c.out.nullArray()
 }
 
 // writeGrant encodes a grant, and records its place in the buffer so that flush can revoke it.
