@@ -2,10 +2,11 @@
 // in the style of Jepsen. Its internal packages are:
 //
 //	testcluster  starts, kills and pauses nodes, and breaks their disks
-//	netfault     partitions and slows the network between nodes
 //	load         runs the clients
 //	history      records requests, replies and faults
 //	check        verifies invariants and linearizability
+//
+// Package tests/internal/netfault partitions and slows the network between nodes.
 //
 // A round runs one cluster under a random fault schedule. The seed determines the schedule and the clients'
 // choices, but not the timing of processes, so reproducing a failure may take several runs. Pass -artifacts

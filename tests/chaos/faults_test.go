@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/semserver/semserver/tests/chaos/internal/netfault"
+	"github.com/semserver/semserver/tests/internal/netfault"
 )
 
 // fault injects a failure, waits, and undoes it. The runner heals the network afterwards. A fault returns its

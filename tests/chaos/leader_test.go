@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/chaos/internal/netfault"
 	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
+	"github.com/semserver/semserver/tests/internal/netfault"
 	"github.com/semserver/semserver/tests/internal/user"
 )
 

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/chaos/internal/netfault"
 	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
+	"github.com/semserver/semserver/tests/internal/netfault"
 )
 
 // A partitioned leader appends entries that never commit, and truncates them when it rejoins. The truncation

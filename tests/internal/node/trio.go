@@ -21,28 +21,44 @@ type nodeArgs struct {
 	flags      []string
 }
 
+// Peer holds the addresses on which a node talks to the other nodes. They differ if a proxy stands in between.
+type Peer struct {
+	Listen    string
+	Advertise string
+}
+
 // StartTrio starts a cluster with its data in dir and waits until it is ready. Every node gets the flags.
 func StartTrio(binary, dir string, flags ...string) (*Trio, error) {
-	t := &Trio{binary: binary, Nodes: make([]*Node, 3)}
-	var peers []string
-	for i := range t.Nodes {
-		// Each node has its own IP address, so outgoing connections cannot take its ports while it is down.
-		ip := fmt.Sprintf("127.0.6.%d", i+1)
-		addr, err := FreeAddrOn(ip)
+	var peers [3]Peer
+	for i := range peers {
+		addr, err := FreeAddrOn(trioIP(i))
 		if err != nil {
 			return nil, err
 		}
-		peer, err := FreeAddrOn(ip)
+		peers[i] = Peer{Listen: addr, Advertise: addr}
+	}
+	return StartTrioWithPeers(binary, dir, peers, flags...)
+}
+
+// trioIP gives each node its own IP address, so outgoing connections cannot take its ports while it is down.
+func trioIP(i int) string { return fmt.Sprintf("127.0.6.%d", i+1) }
+
+// StartTrioWithPeers is like StartTrio, with the given peer addresses.
+func StartTrioWithPeers(binary, dir string, peers [3]Peer, flags ...string) (*Trio, error) {
+	t := &Trio{binary: binary, Nodes: make([]*Node, len(peers))}
+	var join []string
+	for i, peer := range peers {
+		addr, err := FreeAddrOn(trioIP(i))
 		if err != nil {
 			return nil, err
 		}
-		peers = append(peers, peer)
+		join = append(join, peer.Advertise)
 		t.args = append(t.args, nodeArgs{addr: addr, data: filepath.Join(dir, fmt.Sprint("n", i))})
 	}
-	for i := range t.Nodes {
+	for i, peer := range peers {
 		t.args[i].flags = append([]string{
-			"--node-id", fmt.Sprint("n", i), "--peer-listen", peers[i],
-			"--bootstrap-expect", "3", "--join", strings.Join(peers, ","),
+			"--node-id", fmt.Sprint("n", i), "--peer-listen", peer.Listen, "--peer-advertise", peer.Advertise,
+			"--bootstrap-expect", "3", "--join", strings.Join(join, ","),
 		}, flags...)
 		if err := t.Launch(i); err != nil {
 			t.Kill()

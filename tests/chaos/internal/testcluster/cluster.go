@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/semserver/semserver/tests/chaos/internal/netfault"
+	"github.com/semserver/semserver/tests/internal/netfault"
 	"github.com/semserver/semserver/tests/internal/node"
 )
 
