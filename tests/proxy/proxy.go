@@ -1,5 +1,5 @@
-// Package proxy is a TCP proxy that injects network faults between test clients and one server. For faults
-// between the nodes of a cluster, see tests/chaos/internal/netfault.
+// Package proxy is a TCP proxy that injects network faults between test clients and their servers. With several
+// servers, it is a round-robin load balancer. For faults between the nodes of a cluster, see tests/internal/netfault.
 package proxy
 
 import (
@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 )
@@ -23,18 +24,21 @@ const (
 	rejecting             // new connections are closed at once
 )
 
-// Proxy forwards connections from Addr to a server. It is safe for concurrent use.
+// Proxy forwards connections from Addr to its targets in turn. It has no health checks: if a target refuses a
+// connection, the proxy closes the client's. It is safe for concurrent use.
 type Proxy struct {
 	Addr string
 
-	target   string
 	listener net.Listener
 	wg       sync.WaitGroup
 
 	roundTrips atomic.Int64
 	held       atomic.Int64
+	accepted   atomic.Int64
+	open       atomic.Int64
 
 	mu      sync.Mutex
+	targets []string // never empty; the first one gets the next connection
 	state   state
 	changed chan struct{} // closed when the state changes
 	conns   map[net.Conn]bool
@@ -48,21 +52,46 @@ type byteLimit struct {
 	remaining int
 }
 
-// Start starts a proxy for target on a free loopback port.
-func Start(target string) (*Proxy, error) {
+// Start starts a proxy on a free loopback port.
+func Start(targets ...string) (*Proxy, error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, fmt.Errorf("start proxy: %w", err)
 	}
-	p := &Proxy{Addr: l.Addr().String(), target: target, listener: l, changed: make(chan struct{}), conns: map[net.Conn]bool{}}
-	p.wg.Go(p.accept)
-	return p, nil
+	return Serve(l, targets...), nil
 }
+
+// Serve starts a proxy on a listener, which it takes over. It needs at least one target.
+func Serve(l net.Listener, targets ...string) *Proxy {
+	p := &Proxy{
+		Addr:     l.Addr().String(),
+		listener: l,
+		targets:  slices.Clone(targets),
+		changed:  make(chan struct{}),
+		conns:    map[net.Conn]bool{},
+	}
+	p.wg.Go(p.accept)
+	return p
+}
+
+// TakeOut sends no more connections to a target, which must not be the last one. Its connections stay open, as they
+// do when a Kubernetes pod stops being ready.
+func (p *Proxy) TakeOut(target string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.targets = slices.DeleteFunc(p.targets, func(t string) bool { return t == target })
+}
+
+// Accepted returns how many connections clients have opened so far.
+func (p *Proxy) Accepted() int64 { return p.accepted.Load() }
+
+// Open returns how many connections of clients are open.
+func (p *Proxy) Open() int64 { return p.open.Load() }
 
 // Silence holds all traffic without closing connections, like an unplugged cable.
 func (p *Proxy) Silence() { p.set(holding) }
 
-// HoldAcquires holds SEM.ACQUIRE requests, so that commands on other connections overtake them.
+// HoldAcquires stalls each connection when it sends SEM.ACQUIRE. New connections still pass their handshake.
 func (p *Proxy) HoldAcquires() { p.set(holdingAcquires) }
 
 // Held returns how often the proxy has started to hold traffic.
@@ -146,8 +175,19 @@ func (p *Proxy) accept() {
 		if err != nil {
 			return
 		}
-		p.wg.Go(func() { p.serve(c) })
+		p.accepted.Add(1)
+		target := p.nextTarget()
+		p.wg.Go(func() { p.serve(c, target) })
 	}
+}
+
+// nextTarget returns the target whose turn it is, and moves it to the end.
+func (p *Proxy) nextTarget() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	target := p.targets[0]
+	p.targets = append(p.targets[1:], target)
+	return target
 }
 
 // track registers c for Break. If the proxy is rejecting connections, it closes c and returns false.
@@ -169,12 +209,14 @@ func (p *Proxy) untrack(c net.Conn) {
 	delete(p.conns, c)
 }
 
-func (p *Proxy) serve(client net.Conn) {
+func (p *Proxy) serve(client net.Conn, target string) {
+	p.open.Add(1)
+	defer p.open.Add(-1)
 	if !p.track(client) {
 		return
 	}
 	defer p.untrack(client)
-	server, err := net.Dial("tcp", p.target)
+	server, err := net.Dial("tcp", target)
 	if err != nil || !p.track(server) {
 		return
 	}
