@@ -118,8 +118,8 @@ test-clients: redis ## Test only the Redis clients (ARGS='-only jedis')
 
 # These tests mostly wait for leases and timeouts, so many run at once.
 .PHONY: test-sdk
-test-sdk: redis ## Test only the libraries in sdk/ (DRIVERS=python,asyncio,typescript,java ARGS='-run Outage')
-	$(GO) -C tests/sdk test -tags sdk -parallel 16 $(ARGS)
+test-sdk: redis ## Test only our libraries (DRIVERS=go,python,asyncio,typescript,java MODES=one ARGS='-run Outage')
+	$(GO) -C tests/sdk test -tags sdk -parallel 16 -timeout 30m $(ARGS)
 
 .PHONY: clients-setup
 clients-setup: # Install and build the dependencies of the client tests

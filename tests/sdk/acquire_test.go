@@ -4,31 +4,30 @@ package sdk
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
 )
 
 // This test runs first, while the drivers load their code.
 func TestAcquireAndRelease(t *testing.T) {
 	runAlone(t, allModes, func(f *fixture) {
 		c := f.client()
-		first, second := c.hold("s", "capacity=2"), c.hold("s", "wait=0")
+		first := c.hold("s", "capacity=2")
+		second := c.hold("s", "wait=0")
 		c.start("s", "wait=0").want("NoPermit")
 		first.send("cancel").want("Canceled")
 		c.hold("s").finish()
 
-		h := only(f, f.admin.Holders(f.Context(), "s"))
-		if second.holder != h.Holder || second.token != h.Token || second.slot != h.Slot {
+		h := f.onlyHolder("s")
+		if second.holder != h.holder || second.token != h.token || second.slot != h.slot {
 			f.Errorf("got holder %s, token %d and slot %d, want %+v", second.holder, second.token, second.slot, h)
 		}
-		if s := second.inspect(); s.lost || s.token != fmt.Sprint(h.Token) || s.remainingMS < 3e6 || s.remainingMS > 3.6e6 {
-			f.Errorf("got %+v, want token %d and almost an hour", s, h.Token)
+		if s := second.inspect(); s.lost || s.token != fmt.Sprint(h.token) || s.remainingMS < 3e6 || s.remainingMS > 3.6e6 {
+			f.Errorf("got %+v, want token %d and almost an hour", s, h.token)
 		}
 		second.finish()
 	})
@@ -45,14 +44,21 @@ func TestWaitInOrder(t *testing.T) {
 	})
 }
 
-func TestWaitAboveMaxWait(t *testing.T) {
-	run(t, servers{modes: "one", flags: []string{"--max-wait", "1s"}}, func(f *fixture) {
+func TestWaitBeyondMaxWaitKeepsPosition(t *testing.T) {
+	run(t, allModes.with("--max-wait", "4s"), func(f *fixture) {
 		c := f.client()
-		holder, waiter := c.hold("s", "capacity=1"), c.start("s")
+		holder := c.hold("s", "capacity=1")
+		waiter := f.enqueue(c, "s")
+
 		start := time.Now()
-		c.start("s", "wait=2500").want("NoPermit")
-		if waited := time.Since(start); waited < 2400*time.Millisecond {
-			f.Errorf("gave up after %v, want 2.5s", waited)
+		c.start("s", "wait=5000").want("NoPermit")
+		if waited := time.Since(start); waited < 4900*time.Millisecond {
+			f.Errorf("gave up after %v, want 5s", waited)
+		}
+
+		// A request that rejoins the queue starts to count again.
+		if got := f.info("s", "oldest_wait_ms"); got < 4500 {
+			f.Errorf("the first waiter has waited for %d ms, want its whole time", got)
 		}
 		holder.finish()
 		waiter.wantPermit().finish()
@@ -64,11 +70,11 @@ func TestCancelWhileWaiting(t *testing.T) {
 		f.setCapacity("s", 0)
 		c := f.client()
 		waiter := f.enqueue(c, "s")
-		if f.driver.name == "python" { // Python cannot interrupt another thread
-			c.do("close").want("OK")
-			waiter.await("ended", waiter.ended)
-		} else {
+		if f.driver.cancelsWait {
 			waiter.send("cancel").want("Canceled")
+		} else {
+			c.do("close").want("OK")
+			waiter.wantRejected()
 		}
 		f.awaitNothingLeft()
 		f.setCapacity("s", 1)
@@ -77,89 +83,113 @@ func TestCancelWhileWaiting(t *testing.T) {
 }
 
 func TestOperatorCancelsWait(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+	run(t, commonModes, func(f *fixture) {
 		f.setCapacity("s", 0)
-		c := f.client()
-		waiter := f.enqueue(c, "s")
-		_, err := f.admin.Cancel(f.Context(), "s", only(f, f.admin.Waiters(f.Context(), "s")).Holder)
-		f.must(err)
-		waiter.want("NoPermit")
-
-		waiter = f.enqueue(c, "s")
-		operator := user.Dial(f, f.addrs[0])
-		blocked := regexp.MustCompile(`(?m)^id=(\d+) .* flags=b `).FindStringSubmatch(fmt.Sprint(operator.MustDo("CLIENT", "LIST")))
-		if blocked == nil {
-			f.Fatal("CLIENT LIST has no blocked client")
-		}
-		operator.MustDo("CLIENT", "UNBLOCK", blocked[1], "ERROR")
+		waiter := f.enqueue(f.client(), "s")
+		f.do("SEM.CANCEL", "s", f.queue("s")[0])
 		waiter.want("NoPermit")
 	})
 }
 
 func TestOptionsReachServer(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+	run(t, commonModes, func(f *fixture) {
 		c := f.client()
 		holder := c.hold("s", "capacity=3", "permits=3", "lease=7200000", "group=acme", "label=report")
-		h := only(f, f.admin.Holders(f.Context(), "s"))
-		if h.Permits != 3 || h.Remaining.Round(time.Hour) != 2*time.Hour || h.Group != "acme" || h.Client != "report" {
+		if h := f.onlyHolder("s"); h.permits != 3 || h.leaseMS < 7e6 || h.leaseMS > 7.3e6 || h.group != "acme" || h.label != "report" {
 			f.Errorf("got %+v", h)
 		}
-		normal, urgent := f.enqueue(c, "s", "permits=3"), f.enqueue(c, "s", "permits=3", "priority=600000")
+
+		normal := f.enqueue(c, "s", "permits=3")
+		urgent := f.enqueue(c, "s", "permits=3", "priority=600000")
 		holder.finish()
 		urgent.wantPermit().finish()
 		normal.wantPermit().finish()
+	})
+}
 
-		c.do("pause", "name=s", "for=600000").want("OK")
-		if got := f.info("s", "paused_ms"); got < 500_000 || got > 600_000 {
-			f.Errorf("paused for %d ms, want almost 600000", got)
+func TestPermitHasAllSlots(t *testing.T) {
+	run(t, allModes, func(f *fixture) {
+		f.setCapacity("s", 5)
+		holders := map[int64]string{}
+		for _, holder := range []string{"a", "b", "c", "d", "e"} {
+			holders[f.acquire("s", holder).Slot] = holder
+		}
+		c := f.client()
+		waiter := f.enqueue(c, "s", "permits=3")
+		for _, slot := range []int64{0, 1, 3} {
+			f.do("SEM.RELEASE", "s", holders[slot])
+		}
+		waiter.wantPermit().finish()
+		immediate := c.hold("s", "permits=3", "wait=0")
+		immediate.finish()
+		for _, t := range []*task{waiter, immediate} {
+			if t.slot != 0 || t.slots != "0-1,3-3" {
+				f.Errorf("%s: got slot %d and the slots %s, want 0 and 0-1,3-3", t.command, t.slot, t.slots)
+			}
+		}
+
+		single := c.hold("s")
+		single.finish()
+		if want := fmt.Sprintf("%d-%[1]d", single.slot); single.slots != want {
+			f.Errorf("got the slots %s, want %s", single.slots, want)
+		}
+		f.do("SEM.DELETE", "s", "FORCE")
+	})
+}
+
+func TestNoPermitSaysWhenToRetry(t *testing.T) {
+	run(t, commonModes, func(f *fixture) {
+		c := f.client()
+		f.setCapacity("closed", 0)
+		f.setCapacity("paused", 1)
+		f.do("SEM.PAUSE", "paused", 600_000)
+		f.do("SEM.CREATE", "rated", 5, "RATE", 1, 1_200_000)
+		c.hold("rated").finish()
+
+		// Nobody knows when a closed semaphore opens.
+		for name, want := range map[string]time.Duration{"closed": 0, "paused": 10 * time.Minute, "rated": 20 * time.Minute} {
+			for _, wait := range []string{"wait=0", "wait=200"} {
+				t := c.start(name, wait)
+				t.want("NoPermit")
+				if t.retryAfter < want*8/10 || t.retryAfter > want*11/10 {
+					f.Errorf("%s: retry after %v, want about %v", t.command, t.retryAfter, want)
+				}
+			}
 		}
 	})
 }
 
 func TestQueueFull(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
-		c := f.client()
-		tasks := []*task{c.hold("s", "capacity=1"), f.enqueue(c, "s", "maxwaiters=2"), f.enqueue(c, "s", "maxwaiters=2")}
-		c.start("s", "maxwaiters=2", "failopen=1").want("QueueFull")
-		for _, t := range tasks {
-			t.wantPermit().finish()
-		}
-	})
-}
-
-func TestQueueFullInProcess(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+	run(t, commonModes, func(f *fixture) {
 		f.setCapacity("s", 0)
-		c := f.client("connections=4") // one request waits on the server, and five in the process
-		burst := func() (tasks []*task) {
-			for range 10 {
-				tasks = append(tasks, c.start("s", "maxwaiters=5"))
-			}
-			return tasks
-		}
-		waiters := burst()
-		testutil.Until(f, "four requests are rejected", func() bool {
+		c := f.client()
+		waiters := c.startMany(50, "s", "maxwaiters=40", "failopen=1")
+		testutil.Until(f, "ten requests are rejected", func() bool {
 			waiters = slices.DeleteFunc(waiters, func(t *task) bool { return happened(t.ended) && t.result == "QueueFull" })
-			return len(waiters) == 6
+			return len(waiters) == 40
 		})
+		f.wantInfo("s", "waiters", 40)
 
-		f.setCapacity("s", 10)
-		for _, t := range waiters {
-			t.wantPermit().finish()
-		}
-		for _, t := range burst() { // the limit does not apply while permits are free
-			t.wantPermit().finish()
-		}
+		f.setCapacity("s", 50)
+		f.finishAll(waiters)
+		f.finishAll(c.startMany(50, "s", "maxwaiters=1")) // the limit does not apply while permits are free
 	})
 }
 
 func TestServerErrorsHaveCodes(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+	run(t, commonModes, func(f *fixture) {
 		c := f.client()
 		t := c.start("typo", "failopen=1")
-		if t.want("ServerError:NOSEM"); !strings.Contains(t.message, "typo") || !strings.Contains(t.message, "capacity") {
+		t.want("ServerError:NOSEM")
+		if !strings.Contains(t.message, "typo") || !strings.Contains(t.message, "capacity") {
 			f.Errorf("got %q, want the name and the fix", t.message)
 		}
 		c.start("s", "capacity=1", "permits=2").want("ServerError:TOOMANY")
+
+		// An error that ends a wait arrives as a result of SEM.POLL.
+		f.setCapacity("deleted", 0)
+		waiter := f.enqueue(c, "deleted", "failopen=1")
+		f.do("SEM.DELETE", "deleted", "FORCE")
+		waiter.want("ServerError:NOSEM")
 	})
 }

@@ -3,9 +3,6 @@
 package sdk
 
 import (
-	"errors"
-	"strings"
-	"syscall"
 	"testing"
 	"time"
 
@@ -13,69 +10,124 @@ import (
 	"github.com/semserver/semserver/tests/proxy"
 )
 
-// survive checks that a holder and a waiter carry on after a fault.
-func (f *fixture) survive(fault func()) {
+// surviveRestart checks that a holder and a waiter carry on after their servers were down.
+func (f *fixture) surviveRestart(stop func()) {
 	c := f.client()
-	holder, waiter := c.hold("s", "capacity=1", "lease=18000"), f.enqueue(c, "s", "failopen=1")
-	fault()
+	holder := c.hold("s", "capacity=1", "lease=18000")
+	waiter := f.enqueue(c, "s", "failopen=1")
+
+	stop()
+	f.must(f.restart())
 	f.awaitRenewal("s")
+
 	holder.finish()
 	waiter.wantPermit().finish()
-	if f.info("s", "expirations") > 0 {
-		f.Error("the permit expired, want it released")
-	}
+	f.wantInfo("s", "expirations", 0)
 }
 
 func TestServerRestart(t *testing.T) {
-	run(t, allModes, func(f *fixture) {
-		f.survive(func() {
-			f.must(f.nodes[0].Stop())
-			f.must(f.restart())
-		})
+	run(t, allHealthyModes, func(f *fixture) {
+		f.surviveRestart(func() { f.must(f.nodes[0].Stop()) })
 	})
 }
 
 func TestAllServersKilled(t *testing.T) {
-	run(t, allModes, func(f *fixture) {
-		f.survive(func() {
-			for _, n := range f.nodes {
-				n.Kill()
-			}
-			f.must(f.restart())
-		})
-	})
+	run(t, allHealthyModes, func(f *fixture) { f.surviveRestart(f.killAll) })
+}
+
+// The longer grace keeps these tests about order, and not about the speed of the machine.
+var nodeFaults = setup{modes: "three balancer", flags: []string{"--waiter-grace", "10s"}}
+
+// surviveNodeFault checks that a holder keeps its permit, and waiters keep their positions, when their node fails for good.
+func (f *fixture) surviveNodeFault(leader string, fault func()) {
+	f.setLeader(leader)
+	c := f.client()
+	holder := c.hold("s", "capacity=1", "lease=15000")
+	waiters := f.enqueueMany(c, 5, "s", "failopen=1")
+	waiters = append(waiters, f.enqueue(f.client("addrs="+f.lastNodeAddr()), "s"))
+	queue := f.queue("s")
+
+	fault()
+	waiters = append(waiters, c.start("s"))
+	f.awaitRenewal("s")
+	f.await("s", "waiters", int64(len(waiters)))
+
+	holder.finish()
+	f.finishAll(waiters)
+	f.wantOrder(grantOrder(waiters)[:len(queue)], queue)
+	f.wantInfo("s", "expirations", 0)
+}
+
+func TestFollowerKilled(t *testing.T) {
+	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault("n2", f.kill) })
 }
 
 func TestLeaderKilled(t *testing.T) {
-	run(t, threeNodes, func(f *fixture) {
-		f.setLeader("n0")
-		f.survive(f.nodes[0].Kill)
-	})
+	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault("n0", f.kill) })
 }
 
-func TestFrozenServerKeepsPosition(t *testing.T) {
-	run(t, servers{modes: "three", flags: []string{"--waiter-grace", "10s"}}, func(f *fixture) {
-		f.setLeader("n2")
-		var later *task
-		f.survive(func() {
-			later = f.enqueue(f.client("addrs="+f.addrs[2]), "s")
-			f.must(f.nodes[0].Process.Signal(syscall.SIGSTOP))
-			f.poll(func() error {
-				if f.stat(1, "blocked_clients")+f.stat(2, "blocked_clients") < 2 {
-					return errors.New("the first waiter has not moved to another server")
-				}
-				return nil
-			})
+func TestFollowerFrozen(t *testing.T) {
+	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault("n2", f.freeze) })
+}
+
+func TestLeaderFrozen(t *testing.T) {
+	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault("n0", f.freeze) })
+}
+
+func TestFollowerCutOff(t *testing.T) {
+	s := nodeFaults
+	s.partitions = true
+	run(t, s, func(f *fixture) { f.surviveNodeFault("n2", f.cutOff) })
+}
+
+func TestLeaderCutOff(t *testing.T) {
+	s := nodeFaults
+	s.partitions = true
+	run(t, s, func(f *fixture) { f.surviveNodeFault("n0", f.cutOff) })
+}
+
+// wantPromptGrant checks that a waiter gets a permit within 5 seconds after its node has failed. It sends nothing
+// meanwhile, so only the health check can notice the fault.
+func (f *fixture) wantPromptGrant(fault func()) {
+	f.setLeader("n2")
+	f.setCapacity("s", 1)
+	f.acquire("s", "outside")
+	c := f.client()
+	waiter := f.enqueue(c, "s")
+
+	start := time.Now()
+	fault()
+	f.do("SEM.RELEASE", "s", "outside")
+	if took := waiter.wantPermit().enteredAt.Sub(start); took > 5*time.Second {
+		f.Errorf("the grant came after %v, want it within 5s", took)
+	}
+
+	waiter.finish()
+	c.hold("s", "wait=0").finish()
+}
+
+func TestPromptGrantAfterFreeze(t *testing.T) {
+	runAlone(t, setup{modes: "balancer"}, func(f *fixture) { f.wantPromptGrant(f.freeze) })
+}
+
+func TestPromptGrantAfterKill(t *testing.T) {
+	runAlone(t, setup{modes: "balancer"}, func(f *fixture) { f.wantPromptGrant(f.kill) })
+}
+
+func TestPromptGrantAfterNodeLeavesBalancer(t *testing.T) {
+	runAlone(t, setup{modes: "balancer", partitions: true}, func(f *fixture) {
+		f.wantPromptGrant(func() {
+			f.cutOff()
+			f.balancer.TakeOut(f.nodeAddrs[0])
 		})
-		later.wantPermit().finish()
 	})
 }
 
 func TestRenewalSkipsSilentServers(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
-		first, second := f.proxy(), f.proxy()
-		holder := f.client("addrs="+first.Addr+","+second.Addr+","+f.addrs[0]).hold("s", "capacity=1", shortLease)
-		f.awaitRenewal("s")
+	run(t, commonHealthyModes, func(f *fixture) {
+		first := f.proxy()
+		second := f.proxy()
+		holder := f.client("addrs="+first.Addr+","+second.Addr+","+f.addrs[0]).hold("s", "capacity=1", "lease=12000")
 		first.Silence()
 		second.Silence()
 		f.awaitRenewal("s")
@@ -89,7 +141,7 @@ func (f *fixture) loseGrant(network *proxy.Proxy) *task {
 	waiter := f.enqueue(f.client("addrs="+network.Addr+","+f.addrs[0]), "s")
 	network.DropReplies()
 	f.setCapacity("s", 2)
-	f.await("s", "in_use", 1)
+	f.await("s", "grants_waited", 1)
 	return waiter
 }
 
@@ -99,86 +151,31 @@ func TestLostReplyTakesNothingTwice(t *testing.T) {
 		waiter := f.loseGrant(network)
 		network.Shut()
 		waiter.wantPermit()
-		only(f, f.admin.Holders(f.Context(), "s"))
+		f.onlyHolder("s")
 		waiter.finish()
 	})
 }
 
 func TestCancelAfterLostReply(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+	run(t, commonModes, func(f *fixture) {
 		f.loseGrant(f.proxy()).send("cancel").want("Canceled")
 	})
 }
 
-func TestCancelOvertakesRequest(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+func TestCancelWhileRequestIsOnItsWay(t *testing.T) {
+	runAlone(t, commonHealthyModes, func(f *fixture) {
 		network := f.proxy()
 		c := f.client("addrs=" + network.Addr)
-		c.hold("s", "capacity=1").finish() // learns --max-wait, so that the next attempt is granted
+		c.hold("s", "capacity=1").finish()
+
 		network.HoldAcquires()
 		waiter := c.start("s")
 		testutil.Until(f, "the proxy holds the request", func() bool { return network.Held() > 0 })
 		waiter.send("cancel")
-		time.Sleep(300 * time.Millisecond) // for the library's cleanup, which the server receives first
+		time.Sleep(300 * time.Millisecond) // lets the library start its cleanup before the grant exists
 		network.Restore()
+
 		waiter.want("Canceled")
 		f.await("s", "grants_immediate", 2)
-	})
-}
-
-// outage checks a client during and after a time in which its only server cannot serve.
-func (f *fixture) outage(addr string, begin, end func()) {
-	const retry = 3 * time.Second
-	f.setCapacity("s", 0)
-	c := f.client("addrs="+addr, "retry=3000")
-	strict, lenient := f.enqueue(c, "s"), f.enqueue(c, "s", "failopen=1")
-
-	start := time.Now()
-	begin()
-	strict.want("Unavailable")
-	if took := time.Since(start); took < retry*9/10 || !strings.Contains(strict.message, addr) {
-		f.Errorf("got %q after %v, want the server's address after %v", strict.message, took, retry)
-	}
-	lenient.wantFailOpen()
-
-	start = time.Now()
-	for range 5 {
-		c.start("s").want("Unavailable")
-		c.start("s", "failopen=1").wantFailOpen()
-	}
-	if took := time.Since(start); took > 3*retry {
-		f.Errorf("10 requests took %v, want them to fail without waiting for a timeout", took)
-	}
-
-	end()
-	testutil.Until(f, "the client gets permits again", func() bool {
-		t := c.start("free", "capacity=1", "failopen=1")
-		defer t.finish()
-		return t.granted()
-	})
-}
-
-func TestOutageOfServer(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
-		f.outage(f.addrs[0], f.nodes[0].Kill, func() { f.must(f.restart()) })
-	})
-}
-
-func TestOutageOfNetwork(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
-		network := f.proxy()
-		f.outage(network.Addr, network.Silence, network.Restore)
-	})
-}
-
-func TestOutageOfQuorum(t *testing.T) {
-	run(t, threeNodes, func(f *fixture) {
-		f.outage(f.addrs[0], func() { f.nodes[1].Kill(); f.nodes[2].Kill() }, func() { f.must(f.restart()) })
-	})
-}
-
-func TestOutageOfRedis(t *testing.T) {
-	run(t, servers{modes: "redis"}, func(f *fixture) {
-		f.outage(f.addrs[0], f.redis.Kill, func() { f.must(f.redis.Start()) })
 	})
 }

@@ -20,6 +20,7 @@ import (
 
 // driver is a running driver process. It is safe for concurrent use.
 type driver struct {
+	library
 	name   string
 	cmd    *exec.Cmd
 	stdin  io.WriteCloser
@@ -29,8 +30,13 @@ type driver struct {
 	tasks  sync.Map // *task by ID
 }
 
-func startDriver(name string, env ...string) (*driver, error) {
-	d := &driver{name: name, cmd: exec.Command(commands[name][0], commands[name][1:]...), exited: make(chan struct{})}
+func startDriver(name string, command []string, env ...string) (*driver, error) {
+	d := &driver{
+		library: libraries[name],
+		name:    name,
+		cmd:     exec.Command(command[0], command[1:]...),
+		exited:  make(chan struct{}),
+	}
 	d.cmd.Env = append(os.Environ(), env...)
 	d.cmd.Stderr = &d.stderr
 	stdout, err := d.cmd.StdoutPipe()
@@ -67,10 +73,32 @@ func (d *driver) kill() {
 	<-d.exited
 }
 
-func (d *driver) newID() string { return fmt.Sprint(d.lastID.Add(1)) }
+// logTail returns the end of the driver's standard error. Thousands of failing tasks can make the whole very long.
+func (d *driver) logTail() string {
+	log := d.stderr.String()
+	return log[max(0, len(log)-8000):]
+}
 
 func (d *driver) send(verb, id string, options ...string) {
 	fmt.Fprintln(d.stdin, strings.Join(append([]string{verb, id}, options...), " "))
+}
+
+// do sends a command that starts a task.
+func (d *driver) do(t *testing.T, verb string, options ...string) *task {
+	task := &task{
+		T:           t,
+		driver:      d,
+		id:          fmt.Sprint(d.lastID.Add(1)),
+		command:     verb + " " + strings.Join(options, " "),
+		entered:     make(chan struct{}),
+		inspected:   make(chan struct{}, 1),
+		lost:        make(chan struct{}),
+		interrupted: make(chan struct{}),
+		ended:       make(chan struct{}),
+	}
+	d.tasks.Store(task.id, task)
+	d.send(verb, task.id, options...)
+	return task
 }
 
 // sdkClient is a client inside a driver.
@@ -80,32 +108,53 @@ type sdkClient struct {
 	id     string
 }
 
+// newClient creates a client with exactly these options.
 func (d *driver) newClient(t *testing.T, options ...string) *sdkClient {
-	c := &sdkClient{t, d, d.newID()}
-	d.send("client", c.id, options...)
-	return c
+	t.Helper()
+	created := d.do(t, "client", options...)
+	created.want("OK")
+	return &sdkClient{t: t, driver: d, id: created.id}
 }
 
-// do sends a command that starts a task.
+// do starts a task that uses the client.
 func (c *sdkClient) do(verb string, options ...string) *task {
-	t := &task{
-		T: c.t, driver: c.driver, id: c.driver.newID(),
-		entered: make(chan struct{}), lost: make(chan struct{}), ended: make(chan struct{}), inspected: make(chan struct{}, 1),
+	return c.driver.do(c.t, verb, append([]string{"client=" + c.id}, options...)...)
+}
+
+// call makes an administrative call that must succeed, and returns the fields of its result.
+func (c *sdkClient) call(verb, name string, options ...string) map[string]string {
+	c.t.Helper()
+	t := c.do(verb, append([]string{"name=" + name}, options...)...)
+	t.want("OK")
+	return parseFields(t.message)
+}
+
+// parseFields parses "key=value ...".
+func parseFields(text string) map[string]string {
+	fields := map[string]string{}
+	for field := range strings.FieldsSeq(text) {
+		key, value, _ := strings.Cut(field, "=")
+		fields[key] = value
 	}
-	c.driver.tasks.Store(t.id, t)
-	t.Cleanup(func() {
-		if t.Failed() && happened(t.ended) && t.result != "OK" && t.result != "Canceled" {
-			t.Logf("%s %v ended with %s %s", verb, options, t.result, t.message)
-		}
-	})
-	c.driver.send(verb, t.id, append([]string{"client=" + c.id}, options...)...)
-	return t
+	return fields
 }
 
 // start starts a task that asks for a permit.
 func (c *sdkClient) start(name string, options ...string) *task {
 	return c.do("start", append([]string{"name=" + name}, options...)...)
 }
+
+// startMany starts n tasks without waiting for any of them. The label of each names its index.
+func (c *sdkClient) startMany(n int, name string, options ...string) []*task {
+	tasks := make([]*task, n)
+	for i := range tasks {
+		tasks[i] = c.start(name, append([]string{"async=1", "label=" + label(i)}, options...)...)
+	}
+	return tasks
+}
+
+// label returns the label that startMany gives to a task.
+func label(index int) string { return fmt.Sprint("task-", index) }
 
 // hold is like start, but waits for the permit.
 func (c *sdkClient) hold(name string, options ...string) *task {
@@ -116,21 +165,26 @@ func (c *sdkClient) hold(name string, options ...string) *task {
 // task is a task inside a driver. Each channel guards the fields below it.
 type task struct {
 	*testing.T
-	driver *driver
-	id     string
-	worked atomic.Int64 // Unix time in ms
+	driver  *driver
+	id      string
+	command string       // for failure messages
+	worked  atomic.Int64 // Unix time in ms
 
 	entered     chan struct{}
+	enteredAt   time.Time
 	holder      string // empty without a permit
 	token, slot int64
+	slots       string
 
 	inspected chan struct{}
 	state     state
 
-	lost chan struct{}
+	lost        chan struct{}
+	interrupted chan struct{}
 
 	ended           chan struct{}
 	result, message string
+	retryAfter      time.Duration // 0 unless NoPermit came with a time
 }
 
 // state is the library's view of a permit.
@@ -143,7 +197,8 @@ type state struct {
 func (t *task) handle(event, rest string) {
 	switch event {
 	case "entered":
-		fmt.Sscan(rest, &t.holder, &t.token, &t.slot)
+		fmt.Sscan(rest, &t.holder, &t.token, &t.slot, &t.slots)
+		t.enteredAt = time.Now()
 		close(t.entered)
 	case "worked":
 		var at int64
@@ -154,8 +209,14 @@ func (t *task) handle(event, rest string) {
 		t.inspected <- struct{}{}
 	case "lost":
 		close(t.lost)
+	case "interrupted":
+		close(t.interrupted)
 	case "ended":
 		t.result, t.message, _ = strings.Cut(rest, " ")
+		if ms, found := strings.CutPrefix(t.result, "NoPermit:"); found {
+			t.result = "NoPermit"
+			t.retryAfter, _ = time.ParseDuration(ms + "ms")
+		}
 		close(t.ended)
 	}
 }
@@ -182,9 +243,9 @@ func (t *task) await(name string, event <-chan struct{}) {
 	switch {
 	case happened(event):
 	case happened(t.ended):
-		t.Fatalf("got %s %s, want the event %q", t.result, t.message, name)
+		t.Fatalf("%s: got %s %s, want the event %q", t.command, t.result, t.message, name)
 	default:
-		t.Fatalf("no event %q (entered: %v, driver exited: %v)", name, happened(t.entered), happened(t.driver.exited))
+		t.Fatalf("%s: no event %q (entered: %v, driver exited: %v)", t.command, name, happened(t.entered), happened(t.driver.exited))
 	}
 }
 
@@ -198,8 +259,21 @@ func (t *task) want(results ...string) {
 	t.Helper()
 	t.await("ended", t.ended)
 	if !slices.Contains(results, t.result) {
-		t.Fatalf("got %s %s, want %s", t.result, t.message, strings.Join(results, " or "))
+		t.Fatalf("%s: got %s %s, want %s", t.command, t.result, t.message, strings.Join(results, " or "))
 	}
+}
+
+// wantRejected waits for the task to end with an error, and fails at once if its body runs.
+func (t *task) wantRejected() *task {
+	t.Helper()
+	select {
+	case <-t.entered:
+		t.Fatalf("%s: the body runs (holder %q), want an error", t.command, t.holder)
+	case <-t.ended:
+	case <-time.After(testutil.Timeout):
+		t.Fatalf("%s: the task still waits, want an error", t.command)
+	}
+	return t
 }
 
 // finish leaves the block, which must succeed.
@@ -218,17 +292,17 @@ func (t *task) granted() bool {
 func (t *task) wantPermit() *task {
 	t.Helper()
 	if !t.granted() {
-		t.Fatal("the body runs without a permit")
+		t.Fatalf("%s: the body runs without a permit", t.command)
 	}
 	return t
 }
 
-func (t *task) wantFailOpen() {
+func (t *task) wantFailOpen() *task {
 	t.Helper()
 	if t.granted() {
-		t.Fatal("the body has a permit, want none")
+		t.Fatalf("%s: the body has a permit, want none", t.command)
 	}
-	t.finish()
+	return t
 }
 
 func (t *task) inspect() state {
@@ -237,12 +311,21 @@ func (t *task) inspect() state {
 	return t.state
 }
 
-// wantLost checks every way in which a library reports a loss, and leaves the block.
-func (t *task) wantLost() {
+// wantReportedLost checks every way in which a permit reports that it is lost.
+func (t *task) wantReportedLost() {
 	t.Helper()
 	t.await("lost", t.lost)
 	if got, want := t.inspect(), (state{lost: true, token: "-"}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+// wantLost checks that the permit is lost and that this ends the work. It leaves the block.
+func (t *task) wantLost() {
+	t.Helper()
+	t.wantReportedLost()
+	if t.driver.cancelsWork {
+		t.await("interrupted", t.interrupted)
 	}
 	t.send("finish").want("PermitLost")
 }

@@ -3,17 +3,19 @@
 package sdk
 
 import (
-	"fmt"
-	"iter"
+	"cmp"
+	"net"
 	"slices"
 	"strings"
+	"sync"
+	"syscall"
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/internal/netfault"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/user"
+	"github.com/semserver/semserver/tests/internal/resp"
 	"github.com/semserver/semserver/tests/proxy"
 	"github.com/semserver/semserver/tests/redisd"
 )
@@ -22,28 +24,140 @@ import (
 // cannot hide a leak.
 const shortLease = "lease=4000"
 
-// servers describes the servers that a test needs.
-type servers struct {
-	modes string
-	flags []string
-	admin client.Config // TLS and login
+// setup describes what a test needs.
+type setup struct {
+	modes      string
+	flags      []string           // for every server
+	tls        bool               // the flags turn TLS on
+	acl        bool               // the flags require a login
+	partitions bool               // the test calls cutOff
+	serial     bool               // one driver runs at a time, because it needs the whole machine
+	only       func(library) bool // selects the drivers; nil for all
 }
 
+// balanced lists the modes with a balancer for a test that tolerates a broken node.
+const balanced = "balancer frozen cutoff killed"
+
 var (
-	oneNode    = servers{modes: "one"}
-	threeNodes = servers{modes: "three"}
-	allModes   = servers{modes: "one three redis"}
+	allModes    = setup{modes: "one three redis " + balanced}
+	commonModes = setup{modes: "one " + balanced} // for behavior that does not depend on the backend
+
+	// A test cannot start with a broken node if it breaks nodes itself, counts connections or has short timeouts.
+	allHealthyModes    = setup{modes: "one three redis balancer"}
+	commonHealthyModes = setup{modes: "one balancer"}
 )
 
+// with returns the setup with more flags for the servers.
+func (s setup) with(flags ...string) setup {
+	s.flags = slices.Concat(s.flags, flags)
+	return s
+}
+
 // fixture is one test with one driver and its own servers.
+//
+// A client connects to the first node first, also through the balancer. So the tests break that node, and the
+// operator observes through the last one.
 type fixture struct {
 	*testing.T
-	driver  *driver
-	nodes   []*node.Node
-	addrs   []string
-	redis   *redisd.Server // in Redis mode
-	restart func() error   // starts the nodes that have stopped
-	admin   *client.Client
+	setup  setup
+	driver *driver
+
+	nodes     []*node.Node
+	nodeAddrs []string
+	addrs     []string     // what a client is given: nodeAddrs, or the address of the balancer
+	restart   func() error // starts the nodes that have stopped
+
+	redis    *redisd.Server    // in Redis mode
+	balancer *proxy.Proxy      // in the modes with a balancer
+	peers    *netfault.Network // with setup.partitions
+	operator *resp.Conn        // nil while it is not connected
+}
+
+func newFixture(t *testing.T, d *driver, mode string, s setup) *fixture {
+	f := &fixture{T: t, setup: s, driver: d}
+	f.Cleanup(f.disconnectOperator)
+
+	flags := append([]string{"--default-lease", "1h"}, s.flags...)
+	switch mode {
+	case "one":
+		f.startSingle(f.TempDir(), flags)
+	case "redis":
+		f.redis = redisd.Run(f, redisd.Durable()...)
+		f.startSingle("", append(flags, "--redis", f.redis.URL(), "--redis-timeout", "5s"))
+	default:
+		f.startTrio(flags, s.partitions || mode == "cutoff")
+	}
+
+	f.addrs = f.nodeAddrs
+	if slices.Contains(strings.Fields(balanced), mode) {
+		f.balancer = f.serve(f.listen("tcp", "127.0.0.1:0"), f.nodeAddrs...)
+		f.addrs = []string{f.balancer.Addr}
+	}
+
+	faults := map[string]func(){"frozen": f.freeze, "cutoff": f.cutOff, "killed": f.kill}
+	if fault := faults[mode]; fault != nil {
+		f.setLeader("n2")
+		fault()
+	}
+	return f
+}
+
+func (f *fixture) startSingle(data string, flags []string) {
+	addr, err := node.FreeAddr()
+	f.must(err)
+	f.nodes = make([]*node.Node, 1)
+	f.nodeAddrs = []string{addr}
+	f.restart = func() error {
+		n, err := node.Start(binary, addr, data, flags...)
+		if err != nil {
+			return err
+		}
+		f.Cleanup(n.Kill)
+		f.nodes[0] = n
+		return nil
+	}
+	f.must(f.restart())
+}
+
+func (f *fixture) startTrio(flags []string, partitions bool) {
+	var trio *node.Trio
+	var err error
+	if partitions {
+		trio, err = node.StartTrioWithPeers(binary, f.TempDir(), f.startPeerNetwork(), flags...)
+	} else {
+		trio, err = node.StartTrio(binary, f.TempDir(), flags...)
+	}
+	f.must(err)
+	f.Cleanup(trio.Kill)
+	f.nodes = trio.Nodes
+	f.nodeAddrs = trio.Addrs()
+	f.restart = trio.Complete
+}
+
+func (f *fixture) startPeerNetwork() (peers [3]node.Peer) {
+	var err error
+	f.peers, err = netfault.New(len(peers))
+	f.must(err)
+	f.Cleanup(f.peers.Close)
+	for i := range peers {
+		peers[i] = node.Peer{Listen: f.peers.Listen(i + 1), Advertise: f.peers.Advertise(i + 1)}
+	}
+	return peers
+}
+
+// freeze stops the first node. Its kernel still accepts connections, but nothing answers them.
+func (f *fixture) freeze() { f.must(f.nodes[0].Process.Signal(syscall.SIGSTOP)) }
+
+// cutOff separates the first node from its peers. Clients can still reach it.
+func (f *fixture) cutOff() { f.peers.Set(netfault.Rule{Hold: true}, netfault.Partition(3, 1)...) }
+
+// kill kills the first node.
+func (f *fixture) kill() { f.nodes[0].Kill() }
+
+func (f *fixture) killAll() {
+	for _, n := range f.nodes {
+		n.Kill()
+	}
 }
 
 func (f *fixture) must(err error) {
@@ -59,117 +173,65 @@ func (f *fixture) poll(check func() error) {
 	testutil.Await(f, func() error {
 		err := check()
 		if err != nil {
-			time.Sleep(100 * time.Millisecond)
+			time.Sleep(50 * time.Millisecond)
 		}
 		return err
 	})
 }
 
-func (f *fixture) startServers(mode string, config servers) {
-	flags := append([]string{"--default-lease", "1h"}, config.flags...)
-	switch mode {
-	case "one":
-		f.startSingle(f.TempDir(), flags)
-	case "redis":
-		f.redis = redisd.Run(f, redisd.Durable()...)
-		f.startSingle("", append(flags, "--redis", f.redis.URL(), "--redis-timeout", "5s"))
-	case "three":
-		trio, err := node.StartTrio(binary, f.TempDir(), flags...)
-		f.must(err)
-		f.Cleanup(trio.Kill)
-		f.nodes, f.addrs, f.restart = trio.Nodes, trio.Addrs(), trio.Complete
-	}
-	// The libraries start with the first node, so the tests break that one and observe through the last.
-	config.admin.Addrs, config.admin.RetryTimeout = f.addrs[len(f.addrs)-1:], testutil.Timeout
-	var err error
-	f.admin, err = client.New(config.admin)
+func (f *fixture) listen(network, addr string) net.Listener {
+	f.Helper()
+	l, err := net.Listen(network, addr)
 	f.must(err)
-	f.Cleanup(func() { f.admin.Close() })
+	return l
 }
 
-func (f *fixture) startSingle(data string, flags []string) {
-	addr, err := node.FreeAddr()
-	f.must(err)
-	f.nodes, f.addrs = make([]*node.Node, 1), []string{addr}
-	f.restart = func() (err error) {
-		if f.nodes[0], err = node.Start(binary, addr, data, flags...); err == nil {
-			f.Cleanup(f.nodes[0].Kill)
-		}
-		return err
-	}
-	f.must(f.restart())
-}
-
-// proxy starts a proxy for the first node.
-func (f *fixture) proxy() *proxy.Proxy {
-	p, err := proxy.Start(f.addrs[0])
-	f.must(err)
+// serve starts a proxy that ends with the test.
+func (f *fixture) serve(l net.Listener, targets ...string) *proxy.Proxy {
+	p := proxy.Serve(l, targets...)
 	f.Cleanup(func() { p.Close() })
 	return p
 }
 
-// client creates a client that is closed when the test ends. By default, it knows all servers and retries for longer
+// proxy starts a proxy for the first node, or for the balancer.
+func (f *fixture) proxy() *proxy.Proxy {
+	return f.serve(f.listen("tcp", "127.0.0.1:0"), f.addrs[0])
+}
+
+// client creates a client that is closed when the test ends. By default, it knows all addresses and retries for longer
 // than any test waits.
 func (f *fixture) client(options ...string) *sdkClient {
-	for key, value := range map[string]string{"addrs=": strings.Join(f.addrs, ","), "retry=": "60000"} {
-		if !slices.ContainsFunc(options, func(o string) bool { return strings.HasPrefix(o, key) }) {
-			options = append(options, key+value)
-		}
+	f.Helper()
+	given := parseFields(strings.Join(options, " "))
+	if given["addrs"] == "" {
+		options = append(options, "addrs="+strings.Join(f.addrs, ","))
+	}
+	if given["retry"] == "" {
+		options = append(options, "retry=60000")
 	}
 	c := f.driver.newClient(f.T, options...)
 	f.Cleanup(func() { c.do("close").want("OK") })
 	return c
 }
 
-// ownProcess starts a driver for this test alone, and returns a client that is configured by the environment.
-func (f *fixture) ownProcess() *sdkClient {
-	d, err := startDriver(f.driver.name, "SEMSERVER_ADDR="+strings.Join(f.addrs, ","))
+// lastNodeAddr returns an address that the faults of the first node do not touch.
+func (f *fixture) lastNodeAddr() string { return f.nodeAddrs[len(f.nodeAddrs)-1] }
+
+// ownProcess starts a driver for this test alone. Unless env says otherwise, SEMSERVER_ADDR lists all addresses.
+func (f *fixture) ownProcess(env ...string) *driver {
+	return f.startProcess(f.driver.command, append([]string{"SEMSERVER_ADDR=" + strings.Join(f.addrs, ",")}, env...)...)
+}
+
+func (f *fixture) startProcess(command []string, env ...string) *driver {
+	d, err := startDriver(f.driver.name, command, env...)
 	f.must(err)
 	f.Cleanup(func() {
 		d.kill()
-		f.Logf("standard error:\n%s", &d.stderr)
-	})
-	return d.newClient(f.T)
-}
-
-// setCapacity creates or resizes a semaphore. With capacity 0, all requests wait.
-func (f *fixture) setCapacity(name string, capacity int64) {
-	f.Helper()
-	f.poll(func() error {
-		if _, err := f.admin.Resize(f.Context(), name, capacity, client.Settings{}); err == nil {
-			return nil
+		if f.Failed() {
+			f.Logf("standard error:\n%s", d.logTail())
 		}
-		return f.admin.Create(f.Context(), name, capacity, client.CreateOptions{})
 	})
-}
-
-func (f *fixture) setLeader(id string) {
-	f.Helper()
-	f.poll(func() error { return f.admin.TransferLeadership(f.Context(), id) })
-}
-
-// info returns a field of SEM.INFO.
-func (f *fixture) info(name, field string) int64 {
-	f.Helper()
-	fields, err := f.admin.Info(f.Context(), name)
-	f.must(err)
-	return fields.Int(field)
-}
-
-// await waits for a field of SEM.INFO to reach a minimum.
-func (f *fixture) await(name, field string, want int64) {
-	f.Helper()
-	f.poll(func() error {
-		if got := f.info(name, field); got < want {
-			return fmt.Errorf("%s of %q: got %d, want %d", field, name, got, want)
-		}
-		return nil
-	})
-}
-
-func (f *fixture) awaitRenewal(name string) {
-	f.Helper()
-	f.await(name, "renewals", f.info(name, "renewals")+1)
+	return d
 }
 
 // enqueue starts a task and waits until the server has queued it.
@@ -181,40 +243,53 @@ func (f *fixture) enqueue(c *sdkClient, name string, options ...string) *task {
 	return t
 }
 
-func (f *fixture) awaitNothingLeft() {
+// enqueueMany is like enqueue for n tasks, which start at once.
+func (f *fixture) enqueueMany(c *sdkClient, n int, name string, options ...string) []*task {
 	f.Helper()
-	f.poll(func() error {
-		for name, err := range f.admin.Names(f.Context(), "*") {
-			f.must(err)
-			if waiters, inUse := f.info(name, "waiters"), f.info(name, "in_use"); waiters+inUse > 0 {
-				return fmt.Errorf("%q still has %d permits in use and %d waiters", name, inUse, waiters)
+	before := f.info(name, "waiters")
+	tasks := c.startMany(n, name, options...)
+	f.await(name, "waiters", before+int64(n))
+	return tasks
+}
+
+// finishAll lets each task finish as soon as it runs. All must get a permit.
+func (f *fixture) finishAll(tasks []*task) {
+	f.Helper()
+	var wg sync.WaitGroup
+	f.Cleanup(wg.Wait)
+	for _, t := range tasks {
+		wg.Go(func() {
+			select {
+			case <-t.entered:
+				t.send("finish")
+			case <-f.Context().Done():
 			}
+		})
+	}
+	for _, t := range tasks {
+		t.wantPermit().want("OK")
+	}
+}
+
+// grantOrder returns the holder IDs of tasks that have run, in the order of their grants.
+func grantOrder(tasks []*task) []string {
+	byToken := func(a, b *task) int { return cmp.Compare(a.token, b.token) }
+	var holders []string
+	for _, t := range slices.SortedFunc(slices.Values(tasks), byToken) {
+		holders = append(holders, t.holder)
+	}
+	return holders
+}
+
+// wantOrder compares two long lists, and reports the first difference.
+func (f *fixture) wantOrder(got, want []string) {
+	f.Helper()
+	if len(got) != len(want) {
+		f.Fatalf("got %d requests, want %d", len(got), len(want))
+	}
+	for i := range want {
+		if got[i] != want[i] {
+			f.Fatalf("position %d of %d has %s, which belongs at %d", i, len(want), got[i], slices.Index(want, got[i]))
 		}
-		return nil
-	})
-}
-
-// stat returns a field of a node's INFO.
-func (f *fixture) stat(node int, field string) (n int) {
-	f.Helper()
-	c := user.Dial(f, f.addrs[node])
-	defer c.Close()
-	_, value, _ := strings.Cut(fmt.Sprint(c.MustDo("INFO")), "\n"+field+":")
-	_, err := fmt.Sscan(value, &n)
-	f.must(err)
-	return n
-}
-
-// only returns the row of a listing that must have exactly one.
-func only[T any](f *fixture, listing iter.Seq2[T, error]) T {
-	f.Helper()
-	var rows []T
-	for row, err := range listing {
-		f.must(err)
-		rows = append(rows, row)
 	}
-	if len(rows) != 1 {
-		f.Fatalf("got %+v, want one row", rows)
-	}
-	return rows[0]
 }

@@ -7,9 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
 )
 
 func TestRenewPastFirstLease(t *testing.T) {
@@ -23,15 +21,10 @@ func TestRenewPastFirstLease(t *testing.T) {
 	})
 }
 
-func (f *fixture) revoke(name string, t *task) {
-	f.Helper()
-	_, err := f.admin.Release(f.Context(), name, t.holder, t.token)
-	f.must(err)
-}
-
+// A loss that the server reports ends the work, even with fail_open.
 func TestLossByRevocation(t *testing.T) {
 	run(t, allModes, func(f *fixture) {
-		holder := f.client().hold("s", "capacity=1", "lease=9000")
+		holder := f.client().hold("s", "capacity=1", "lease=9000", "failopen=1")
 		start := time.Now()
 		f.revoke("s", holder)
 		holder.await("lost", holder.lost)
@@ -43,17 +36,19 @@ func TestLossByRevocation(t *testing.T) {
 }
 
 func TestLossNoticedByRelease(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
-		holder := f.client().hold("s", "capacity=1")
-		f.revoke("s", holder)
-		holder.send("finish").want("PermitLost")
+	run(t, commonModes, func(f *fixture) {
+		c := f.client()
+		for _, holder := range []*task{c.hold("s", "capacity=2"), c.hold("s", "failopen=1")} {
+			f.revoke("s", holder)
+			holder.send("finish").want("PermitLost")
+		}
 	})
 }
 
 func TestLossByMaxHold(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
-		user.Dial(f, f.addrs[0]).Want("OK", "SEM.CREATE", "s", 1, "MAXHOLD", 4500)
-		f.client().hold("s", shortLease).wantLost()
+	run(t, commonModes, func(f *fixture) {
+		f.do("SEM.CREATE", "s", 1, "MAXHOLD", 4500)
+		f.client().hold("s", shortLease, "failopen=1").wantLost()
 		if got := f.info("s", "renewals"); got > 30 {
 			f.Errorf("got %d renewals, which is a busy loop", got)
 		}
@@ -61,7 +56,7 @@ func TestLossByMaxHold(t *testing.T) {
 }
 
 func TestLossBeforeServerExpiresLease(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+	run(t, commonModes, func(f *fixture) {
 		network := f.proxy()
 		holder := f.client("addrs="+network.Addr).hold("s", "capacity=1", shortLease)
 		f.awaitRenewal("s")
@@ -70,7 +65,7 @@ func TestLossBeforeServerExpiresLease(t *testing.T) {
 		// The server is asked first, so a slow machine only widens the margin.
 		onServer := time.Duration(f.info("s", "next_expiry_ms")) * time.Millisecond
 		expiry := time.Now().Add(onServer)
-		if got := time.Duration(holder.inspect().remainingMS) * time.Millisecond; got > onServer-client.Margin(0) {
+		if got := time.Duration(holder.inspect().remainingMS) * time.Millisecond; got > onServer-50*time.Millisecond {
 			f.Errorf("%v remain in the library and %v on the server, want a margin", got, onServer)
 		}
 		holder.await("lost", holder.lost)
@@ -82,13 +77,15 @@ func TestLossBeforeServerExpiresLease(t *testing.T) {
 }
 
 func TestPausedProcessDoesNoMoreWork(t *testing.T) {
-	runAlone(t, oneNode, func(f *fixture) {
-		c := f.ownProcess()
+	runAlone(t, commonModes, func(f *fixture) {
+		c := f.ownProcess().newClient(f.T)
+		lenient := c.hold("other", "capacity=1", shortLease, "failopen=1")
 		worker := c.hold("s", "capacity=1", shortLease, "work=1")
 		testutil.Until(f, "the work has started", func() bool { return worker.worked.Load() > 0 })
 
 		f.must(c.driver.cmd.Process.Signal(syscall.SIGSTOP))
 		successor := f.client().hold("s")
+		f.await("other", "expirations", 1)
 		resumed := time.Now().UnixMilli()
 		f.must(c.driver.cmd.Process.Signal(syscall.SIGCONT))
 
@@ -97,16 +94,20 @@ func TestPausedProcessDoesNoMoreWork(t *testing.T) {
 			f.Error("check succeeded while another process held the permit")
 		}
 		successor.finish()
-		c.hold("s", "failopen=1").finish() // the pause must not look like an outage
+
+		// The pause must not look like an outage.
+		lenient.wantLost()
+		c.hold("s", "failopen=1").finish()
 	})
 }
 
 func TestCloseEndsWaitsAndPermits(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
+	run(t, commonModes, func(f *fixture) {
 		c := f.client()
-		holder, waiter := c.hold("s", "capacity=1"), f.enqueue(c, "s", "failopen=1")
+		holder := c.hold("s", "capacity=1")
+		waiter := f.enqueue(c, "s", "failopen=1")
 		c.do("close").want("OK")
-		waiter.await("ended", waiter.ended)
+		waiter.wantRejected()
 		holder.await("lost", holder.lost)
 		if f.info("s", "in_use") != 1 {
 			f.Error("close released a permit whose work still runs")
@@ -117,8 +118,8 @@ func TestCloseEndsWaitsAndPermits(t *testing.T) {
 }
 
 func TestIdleClientLetsProcessExit(t *testing.T) {
-	runAlone(t, oneNode, func(f *fixture) {
-		c := f.ownProcess()
+	runAlone(t, setup{modes: "one"}, func(f *fixture) {
+		c := f.ownProcess().newClient(f.T)
 		c.hold("s", "capacity=1").finish()
 		c.driver.stdin.Close()
 		testutil.Until(f, "the process exits", func() bool { return happened(c.driver.exited) })

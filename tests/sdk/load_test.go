@@ -6,13 +6,14 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"slices"
+	"os/exec"
+	"regexp"
 	"sync"
 	"testing"
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
+	"github.com/semserver/semserver/tests/internal/node"
 )
 
 // resource is what the permits guard. It counts its users without asking the server.
@@ -49,7 +50,7 @@ func Test200TasksOn5Permits(t *testing.T) {
 		ctx, cancel := context.WithTimeout(f.Context(), 2*testutil.Timeout)
 		defer cancel()
 		r := &resource{capacity: 5, full: make(chan struct{})}
-		clients := []*sdkClient{f.client(), f.client("addrs="+f.addrs[len(f.addrs)-1], "connections=16")}
+		clients := []*sdkClient{f.client(), f.client("addrs=" + f.addrs[len(f.addrs)-1])}
 		tasks, allowed := make([]*task, 200), make([][]string, 200)
 		handover := make(chan struct{}, len(tasks)) // cancels the oldest waiter while a permit is on its way to it
 		var wg sync.WaitGroup
@@ -100,111 +101,85 @@ func Test200TasksOn5Permits(t *testing.T) {
 	})
 }
 
-func TestManyWaitersShareFewConnections(t *testing.T) {
-	runAlone(t, oneNode, func(f *fixture) {
-		c := f.client("connections=16")
-		tasks := []*task{c.hold("busy", "capacity=1", "lease=9000")}
-		for range 300 {
-			tasks = append(tasks, c.start("busy"))
-		}
-		f.await("busy", "waiters", 4)
-
-		f.awaitRenewal("busy")
-		holder, waiter := c.hold("other", "capacity=1"), f.enqueue(c, "other")
-		holder.finish()
-		waiter.wantPermit().finish()
-		c.start("busy", "wait=200").want("NoPermit")
-		if waiters, conns := f.info("busy", "waiters"), f.stat(0, "connected_clients"); waiters != 4 || conns > 35 {
-			f.Errorf("the server has %d waiters and %d connections, want 4 and at most 35", waiters, conns)
-		}
-
-		f.setCapacity("busy", int64(len(tasks)))
-		for _, t := range tasks {
-			t.wantPermit().send("finish")
-		}
-		for _, t := range tasks {
-			t.want("OK")
-		}
-	})
+// cancelAll cancels tasks that wait for a semaphore with capacity 0.
+func (f *fixture) cancelAll(name string, tasks []*task) {
+	f.Helper()
+	for _, t := range tasks {
+		t.send("cancel")
+	}
+	if !f.driver.cancelsWait {
+		// The tasks end as soon as they run, so the flood consists of releases.
+		f.setCapacity(name, len(tasks))
+	}
+	for _, t := range tasks {
+		t.want("Canceled")
+	}
 }
 
-func TestFullPoolDoesNotBlockFreeSemaphore(t *testing.T) {
-	run(t, oneNode, func(f *fixture) {
-		f.setCapacity("busy", 0)
-		c := f.client("connections=4")
-		var tasks []*task
-		for i := range 4 {
-			tasks = append(tasks, f.enqueue(c, "busy", fmt.Sprint("group=", i)))
-		}
-
-		holder, waiter := c.hold("free", "capacity=1"), c.start("free")
-		f.await("free", "refused", 1) // it polls, because it has no connection to wait on
-		holder.finish()
-		waiter.wantPermit().finish()
-
-		f.setCapacity("busy", 4)
-		for _, t := range tasks {
-			t.wantPermit().finish()
-		}
-	})
-}
-
-func TestTriesInFlightAreLimited(t *testing.T) {
-	runAlone(t, oneNode, func(f *fixture) {
-		network := f.proxy()
-		c := f.client("addrs=" + network.Addr)
-		c.hold("s", "capacity=300", "wait=0").finish()
-		network.DropReplies()
-		var tasks []*task
-		for range 200 {
-			tasks = append(tasks, c.start("s", "wait=0"))
-		}
-		f.await("s", "in_use", 128)
-		time.Sleep(200 * time.Millisecond)
-		if got := f.info("s", "in_use"); got != 128 {
-			f.Errorf("the server got %d requests without answering one, want 128", got)
-		}
-		network.Shut()
-		network.Restore()
-		for _, t := range tasks {
-			t.wantPermit().send("finish")
-		}
-		for _, t := range tasks {
-			t.want("OK")
-		}
-	})
-}
-
-func TestFullServerDoesNotBlockFreeSemaphore(t *testing.T) {
-	run(t, servers{modes: "one", flags: []string{"--max-clients", "10"}}, func(f *fixture) {
-		c := f.client()
-		c.hold("s", "capacity=1", "wait=0").finish() // connects, but opens no connection for waiting
-		for range 10 {
-			other := user.Dial(f, f.addrs[0])
-			defer other.Close()
-			_, _ = other.Do("PING") // the last ones are rejected
-		}
-		c.hold("s").finish()
-	})
-}
-
-// The server passes its health checks, so there is no outage that would end all requests at once.
-func TestQueuedTriesGiveUpTogether(t *testing.T) {
-	runAlone(t, oneNode, func(f *fixture) {
+func Test10000WaitersOnOneConnection(t *testing.T) {
+	semctl, err := node.Program(t.TempDir(), "cmd/semctl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	runAlone(t, setup{modes: "one balancer", serial: true}, func(f *fixture) {
 		f.setCapacity("s", 0)
 		network := f.proxy()
-		network.HoldAcquires()
-		defer network.Restore()
-		c := f.client("addrs="+network.Addr, "retry=4000")
+		c := f.ownProcess("SEMSERVER_ADDR=" + network.Addr).newClient(f.T)
+		tasks := f.enqueueMany(c, 10_000, "s")
+		if got := network.Accepted(); got != 1 {
+			f.Errorf("the client opened %d connections, want 1", got)
+		}
+
+		out, err := exec.Command(semctl, "--addr", f.addrs[0], "waiters", "s").Output()
+		f.must(err)
+		listed := map[string]bool{}
+		for _, label := range regexp.MustCompile(`task-\d+`).FindAllString(string(out), -1) {
+			listed[label] = true
+		}
+		if len(listed) != len(tasks) {
+			f.Errorf("semctl lists %d waiters, want %d", len(listed), len(tasks))
+		}
+
+		// Ending them one by one is slow, and the next test covers it.
+		c.driver.kill()
+		f.do("SEM.DELETE", "s", "FORCE")
+	})
+}
+
+// keepShortLease checks that a permit with a 3 s lease survives a flood of other commands on its connection.
+func (f *fixture) keepShortLease(c *sdkClient, flood func()) {
+	f.Helper()
+	holder := c.hold("short", "capacity=1", "lease=3000")
+	flood()
+	if holder.inspect().lost {
+		f.Fatal("the permit was lost during the flood")
+	}
+	f.awaitRenewal("short")
+	holder.finish()
+}
+
+func Test5000WaitersSurviveLeaderKill(t *testing.T) {
+	runAlone(t, setup{modes: "three balancer", serial: true}, func(f *fixture) {
+		f.setLeader("n0")
+		f.setCapacity("s", 0)
+		c := f.ownProcess().newClient(f.T)
 		var tasks []*task
-		for range 1000 {
-			tasks = append(tasks, c.start("s", "wait=0"))
-		}
-		testutil.Until(f, "all requests have ended", func() bool {
-			return !slices.ContainsFunc(tasks, func(t *task) bool { return !happened(t.ended) })
+		f.keepShortLease(c, func() { tasks = f.enqueueMany(c, 5000, "s") })
+
+		// This waiter stays connected, so it overtakes any request that loses its position.
+		tasks = append(tasks, f.enqueue(f.client("addrs="+f.lastNodeAddr()), "s"))
+		before := f.queue("s")
+
+		// The client sends a new request after those that it has to resend.
+		f.kill()
+		tasks = append(tasks, c.start("s"))
+		f.await("s", "waiters", int64(len(tasks)))
+		f.wantOrder(f.queue("s")[:len(before)], before)
+		f.wantInfo("s", "orphans", 0)
+
+		f.keepShortLease(c, func() {
+			f.cancelAll("s", tasks)
+			f.awaitIdle("s")
 		})
-		for _, t := range tasks {
-			t.want("Unavailable")
-		}
 	})
 }

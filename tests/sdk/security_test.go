@@ -15,35 +15,71 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
-// secured describes a node that requires TLS and a login. It also returns the client option that trusts the node.
-func secured(t *testing.T) (config servers, ca string) {
-	files := testutil.NewAuthority(t).Issue(t, "127.0.0.1")
-	acl := filepath.Join(t.TempDir(), "users.acl")
+// Every password in these tests, right or wrong, contains the secret. No library may ever print it.
+const (
+	secret          = "hunter"
+	password        = secret + "@2"
+	encodedPassword = secret + "%402"
+	wrongPassword   = secret + "3"
+)
+
+// wantNoSecret checks the error of a task that has ended, and everything that its driver has logged.
+func (t *task) wantNoSecret() {
+	t.Helper()
+	if strings.Contains(t.message, secret) {
+		t.Errorf("%s: the error shows the password: %s", t.command, t.message)
+	}
+	if t.driver.stderr.Count(secret) > 0 {
+		t.Errorf("%s: the log shows a password", t.command)
+	}
+}
+
+// wantMisconfigured checks that a request with fail_open ends with an error that is not an outage, and names the cause.
+func wantMisconfigured(c *sdkClient, cause string) {
+	c.t.Helper()
+	t := c.start("s", "capacity=1", "failopen=1").wantRejected()
+	if got := t.result + " " + t.message; t.result == "Unavailable" || !strings.Contains(got, cause) {
+		t.Errorf("got %s, want an error with %q that is not Unavailable", got, cause)
+	}
+	t.wantNoSecret()
+}
+
+// writeFile writes a file that lasts until the test ends, and returns its path.
+func writeFile(t *testing.T, content string) string {
+	path := filepath.Join(t.TempDir(), "file")
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
+}
+
+// withLogin returns the setup with servers that require a login. The user "app" has only the documented permissions.
+func (s setup) withLogin(t *testing.T) setup {
 	users := fmt.Sprintf(`user default off
 user admin on #%[1]x ~* +@all
 user app on #%[1]x ~s +sem.acquire +sem.renew +sem.release +sem.cancel
-`, sha256.Sum256([]byte("hunter@2")))
-	if err := os.WriteFile(acl, []byte(users), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	return servers{
-		modes: "one",
-		flags: []string{"--tls-cert", files.Certificate, "--tls-key", files.Key, "--acl-file", acl},
-		admin: client.Config{Username: "admin", Password: "hunter@2", TLS: &tls.Config{InsecureSkipVerify: true}},
-	}, "ca=" + files.Authority
+`, sha256.Sum256([]byte(password)))
+	s.acl = true
+	return s.with("--acl-file", writeFile(t, users))
+}
+
+// withTLS returns the setup with servers that require TLS.
+func (s setup) withTLS(files testutil.CertFiles) setup {
+	s.tls = true
+	return s.with("--tls-cert", files.Certificate, "--tls-key", files.Key)
 }
 
 func TestTLSAndMinimalUser(t *testing.T) {
-	config, ca := secured(t)
-	run(t, config, func(f *fixture) {
+	files := testutil.NewAuthority(t).Issue(t, "127.0.0.1")
+	run(t, commonModes.withLogin(t).withTLS(files), func(f *fixture) {
 		f.setCapacity("s", 1)
-		c := f.client("addrs=rediss://app:hunter%402@"+f.addrs[0], ca)
-		holder, waiter := c.hold("s", "lease=9000"), f.enqueue(c, "s")
+		c := f.client("addrs=rediss://app:"+encodedPassword+"@"+f.addrs[0], "ca="+files.Authority)
+		holder := c.hold("s", "lease=9000")
+		waiter := f.enqueue(c, "s")
 		f.awaitRenewal("s")
 		holder.finish()
 		waiter.wantPermit().finish()
@@ -51,58 +87,142 @@ func TestTLSAndMinimalUser(t *testing.T) {
 	})
 }
 
-func TestMisconfigurationNeverFailsOpen(t *testing.T) {
-	config, ca := secured(t)
-	runAlone(t, config, func(f *fixture) {
-		f.setCapacity("s", 1)
-		_, port, _ := strings.Cut(f.addrs[0], ":")
-		for _, c := range []struct{ options, want string }{
-			{ca + " addrs=rediss://app:hunter3@127.0.0.1", "WRONGPASS"},
-			{ca + " addrs=rediss://127.0.0.1", "NOAUTH"},
-			{ca + " addrs=rediss://app:hunter%402@localhost", "certificate"},
-			{"addrs=rediss://app:hunter%402@127.0.0.1", "certificate"},
-			{"addrs=redis://app:hunter%402@127.0.0.1", "TLS"},
-		} {
-			t := f.client(strings.Fields(c.options+":"+port)...).start("s", "failopen=1")
-			t.await("ended", t.ended)
-			if got := t.result + " " + t.message; t.result == "Unavailable" || !strings.Contains(got, c.want) || strings.Contains(got, "hunter") {
-				f.Errorf("%s: got %s, want an error with %q and without the password", c.options, got, c.want)
+// A proxy that routes by the server name (SNI) rejects a client that sends none.
+func TestTLSServerName(t *testing.T) {
+	files := testutil.NewAuthority(t).Issue(t, "localhost")
+	run(t, commonModes, func(f *fixture) {
+		certificate, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
+		f.must(err)
+		config := &tls.Config{GetCertificate: func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+			if hello.ServerName != "localhost" {
+				return nil, fmt.Errorf("unknown server name %q", hello.ServerName)
 			}
+			return &certificate, nil
+		}}
+		router := f.serve(tls.NewListener(f.listen("tcp", "127.0.0.1:0"), config), f.addrs[0])
+
+		f.client("addrs=rediss://localhost:"+port(router.Addr), "ca="+files.Authority).hold("s", "capacity=1").finish()
+	})
+}
+
+func TestLoginFromConstructor(t *testing.T) {
+	run(t, commonModes.withLogin(t), func(f *fixture) {
+		f.setCapacity("s", 1)
+		for _, options := range [][]string{
+			{"user=app", "password=" + password},
+			{"user=app", "passwordfile=" + writeFile(f.T, password+"\nonly the first line counts\n")},
+			{"user=nobody", "password=" + wrongPassword, "addrs=redis://app:" + encodedPassword + "@" + f.addrs[0]},
+		} {
+			f.client(options...).hold("s").finish()
+		}
+		f.driver.do(f.T, "client", "user=app", "passwordfile="+filepath.Join(f.TempDir(), "missing")).want("Invalid")
+	})
+}
+
+func TestLoginFromEnvironment(t *testing.T) {
+	runAlone(t, setup{modes: "one"}.withLogin(t), func(f *fixture) {
+		f.setCapacity("s", 1)
+		variable := "SEMSERVER_PASSWORD=" + password
+		file := "SEMSERVER_PASSWORD_FILE=" + writeFile(f.T, password+"\n")
+
+		// An empty variable counts as unset.
+		f.ownProcess("SEMSERVER_USER=app", file, "SEMSERVER_PASSWORD=").newClient(f.T).hold("s").finish()
+		d := f.ownProcess("SEMSERVER_USER=app", variable, "SEMSERVER_PASSWORD_FILE=")
+		d.newClient(f.T).hold("s").finish()
+
+		// The constructor wins over the environment.
+		wantMisconfigured(d.newClient(f.T, "user=app", "password="+wrongPassword), "WRONGPASS")
+
+		both := f.ownProcess("SEMSERVER_USER=app", variable, file).do(f.T, "client")
+		both.want("Invalid")
+		both.wantNoSecret()
+	})
+}
+
+func TestPasswordFileIsReadForEachConnection(t *testing.T) {
+	run(t, commonHealthyModes.withLogin(t), func(f *fixture) {
+		f.setCapacity("s", 1)
+		network := f.proxy()
+		file := writeFile(f.T, password)
+		c := f.client("addrs="+network.Addr, "user=app", "passwordfile="+file)
+		holder := c.hold("s", shortLease, "failopen=1")
+
+		// A rejected login is not an outage, so the loss ends the work.
+		f.must(os.WriteFile(file, []byte(wrongPassword), 0o600))
+		network.Break()
+		holder.wantLost()
+		holder.wantNoSecret()
+
+		f.must(os.WriteFile(file, []byte(password), 0o600))
+		f.awaitIdle("s")
+		f.poll(func() error {
+			t := c.do("info", "name=s")
+			t.await("ended", t.ended)
+			if t.result != "ServerError:NOPERM" { // only a user that has logged in gets this error
+				return fmt.Errorf("got %s %s, want a new login", t.result, t.message)
+			}
+			return nil
+		})
+		c.hold("s").finish()
+	})
+}
+
+// A balancer without servers accepts a connection and closes it. That is an outage, even during a TLS handshake.
+func TestOutageShowsNoPassword(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		network := f.proxy()
+		network.Shut()
+		for _, scheme := range []string{"redis", "rediss"} {
+			c := f.client("addrs="+scheme+"://app:"+encodedPassword+"@"+network.Addr, "retry=1000")
+			c.start("s", "failopen=1").wantFailOpen().finish()
+			t := c.start("s")
+			t.want("Unavailable")
+			t.wantNoSecret()
+		}
+	})
+}
+
+func TestMisconfigurationNeverFailsOpen(t *testing.T) {
+	files := testutil.NewAuthority(t).Issue(t, "127.0.0.1")
+	runAlone(t, commonHealthyModes.withLogin(t).withTLS(files), func(f *fixture) {
+		ca := "ca=" + files.Authority
+		login := "app:" + encodedPassword
+		for _, c := range []struct{ options, cause string }{
+			{ca + " addrs=rediss://app:" + wrongPassword + "@127.0.0.1", "WRONGPASS"},
+			{ca + " addrs=rediss://127.0.0.1", "NOAUTH"},
+			{ca + " addrs=rediss://" + login + "@localhost", "certificate"},
+			{"addrs=rediss://" + login + "@127.0.0.1", "certificate"},
+			{"addrs=redis://" + login + "@127.0.0.1", "TLS"},
+		} {
+			wantMisconfigured(f.client(strings.Fields(c.options+":"+port(f.addrs[0]))...), c.cause)
 		}
 	})
 }
 
 func TestExpiredCertificateNeverFailsOpen(t *testing.T) {
 	files := testutil.NewAuthority(t).IssueAs(t, t.TempDir(), testutil.Expired, "127.0.0.1")
-	config := servers{
-		modes: "one",
-		flags: []string{"--tls-cert", files.Certificate, "--tls-key", files.Key},
-		admin: client.Config{TLS: &tls.Config{InsecureSkipVerify: true}},
-	}
-	runAlone(t, config, func(f *fixture) {
-		t := f.client("addrs=rediss://"+f.addrs[0], "ca="+files.Authority).start("s", "capacity=1", "failopen=1")
-		t.await("ended", t.ended)
-		if t.result == "Unavailable" || !strings.Contains(t.message, "certificate") {
-			f.Errorf("got %s %s, want an error about the certificate", t.result, t.message)
-		}
+	run(t, commonHealthyModes.withTLS(files), func(f *fixture) {
+		wantMisconfigured(f.client("addrs=rediss://"+f.addrs[0], "ca="+files.Authority), "certificate")
+	})
+}
+
+func TestPortWithoutTLSNeverFailsOpen(t *testing.T) {
+	run(t, commonHealthyModes, func(f *fixture) {
+		wantMisconfigured(f.client("addrs=rediss://"+f.addrs[0]), "TLS")
 	})
 }
 
 // A real server denies only remote clients, so a listener sends its reply.
 func TestProtectedModeNeverFailsOpen(t *testing.T) {
-	runAlone(t, oneNode, func(f *fixture) {
+	runAlone(t, setup{modes: "one"}, func(f *fixture) {
 		f.client("addrs="+f.impostor("-DENIED protected mode")).start("s", "failopen=1").want("ServerError:DENIED")
 	})
 }
 
 func TestWrongPortNeverFailsOpen(t *testing.T) {
-	runAlone(t, oneNode, func(f *fixture) {
+	runAlone(t, setup{modes: "one"}, func(f *fixture) {
 		for _, addr := range []string{f.impostor("HTTP/1.1 400 Bad Request"), redisd.Run(f).Addr} {
-			t := f.client("addrs="+addr, "retry=1000").start("s", "failopen=1")
-			t.await("ended", t.ended)
-			if t.result == "Unavailable" || !strings.Contains(t.message, "semserver's protocol") {
-				f.Errorf("got %s %s, want an error about the protocol", t.result, t.message)
-			}
+			wantMisconfigured(f.client("addrs="+addr), addr)
 		}
 	})
 }

@@ -1,0 +1,130 @@
+//go:build sdk
+
+package sdk
+
+import (
+	"fmt"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/semserver/semserver/tests/internal/user"
+)
+
+// wantFields checks the fields that want names, as in "capacity=1 in_use=0".
+func (f *fixture) wantFields(got map[string]string, want string) {
+	f.Helper()
+	for key, value := range parseFields(want) {
+		if got[key] != value {
+			f.Errorf("%s: got %q, want %s", key, got[key], value)
+		}
+	}
+}
+
+func TestCreateAndResize(t *testing.T) {
+	run(t, allModes, func(f *fixture) {
+		c := f.client()
+		c.do("info", "name=s").want("ServerError:NOSEM")
+		c.do("resize", "name=s", "capacity=1").want("ServerError:NOSEM")
+
+		c.call("create", "s", "capacity=3")
+		c.call("create", "s", "capacity=3")
+		c.do("create", "name=s", "capacity=4").want("ServerError:CONFLICT")
+		c.call("create", "s", "capacity=4", "ifabsent=1")
+		f.wantFields(c.call("info", "s"), `capacity=3 in_use=0 available=3 holders=0 waiters=0
+			lease=-1 maxlease=-1 maxhold=-1 quarantine=-1 idle=-1 grouplimit=-1 maxwaiters=-1 rate=-1 rateperiod=-1`)
+
+		holder := c.hold("s", "permits=2")
+		waiter := f.enqueue(c, "s", "permits=3")
+		f.wantFields(c.call("info", "s"), "capacity=3 in_use=2 available=1 holders=1 waiters=1")
+		holder.finish()
+		waiter.wantPermit()
+		f.wantFields(c.call("resize", "s", "capacity=7"), "capacity=7 in_use=3 available=4")
+		waiter.finish()
+		f.wantFields(c.call("resize", "s", "capacity=0"), "capacity=0 in_use=0 available=0")
+	})
+}
+
+func TestSettings(t *testing.T) {
+	const settings = "lease=11000 maxlease=12000 maxhold=13000 quarantine=1500 idle=900000 grouplimit=2 maxwaiters=7 rate=9 rateperiod=60000"
+	run(t, commonModes, func(f *fixture) {
+		c := f.client()
+		options := append(strings.Fields(settings), "capacity=5")
+		c.call("create", "created", options...)
+		f.setCapacity("resized", 1)
+		c.call("resize", "resized", options...)
+
+		for _, name := range []string{"created", "resized"} {
+			// The server is asked too, because two opposite mistakes in the library would cancel out.
+			for key, value := range parseFields(strings.Replace(settings, "rateperiod", "rate_period_ms", 1)) {
+				if got := f.info(name, key); fmt.Sprint(got) != value {
+					f.Errorf("%s of %q: got %d, want %s", key, name, got, value)
+				}
+			}
+			f.wantFields(c.call("info", name), settings)
+		}
+
+		c.call("resize", "created", "capacity=6", "maxwaiters=8")
+		f.wantFields(c.call("info", "created"), settings+" capacity=6 maxwaiters=8")
+	})
+}
+
+func TestSetGroup(t *testing.T) {
+	run(t, commonModes, func(f *fixture) {
+		f.setCapacity("s", 5)
+		c := f.client()
+		for _, step := range []struct{ options, want string }{
+			{"limit=3 weight=2", "[[acme 0 0 3 2]]"},
+			{"limit=0", "[[acme 0 0 0 2]]"},
+			{"reset=1", "[]"},
+		} {
+			c.call("setgroup", "s", strings.Fields("group=acme "+step.options)...)
+			if got := fmt.Sprint(f.rows("SEM.GROUPS", "s")); got != step.want {
+				f.Errorf("after %s: got the groups %s, want %s", step.options, got, step.want)
+			}
+		}
+	})
+}
+
+func TestPause(t *testing.T) {
+	run(t, commonModes, func(f *fixture) {
+		f.setCapacity("s", 1)
+		c := f.client()
+		c.call("pause", "s", "for=600000")
+		reported, err := strconv.ParseFloat(c.call("info", "s")["paused"], 64)
+		f.must(err)
+		for _, got := range []int64{f.info("s", "paused_ms"), int64(reported)} {
+			if got < 500_000 || got > 610_000 {
+				f.Errorf("paused for %d ms, want about 600000", got)
+			}
+		}
+
+		waiter := f.enqueue(c, "s")
+		c.call("pause", "s", "for=0")
+		waiter.wantPermit().finish()
+	})
+}
+
+func TestListings(t *testing.T) {
+	const holders = 1100 // more than the largest page
+	run(t, allModes, func(f *fixture) {
+		f.setCapacity("s", holders)
+		c := f.client()
+		f.wantFields(c.call("holders", "s"), "count=0 first=-")
+		f.wantFields(c.call("waiters", "s"), "count=0 first=-")
+
+		// One pipeline, because a round trip for each would take seconds.
+		pipeline := user.Dial(f, f.lastNodeAddr())
+		for range holders {
+			pipeline.MustSend("SEM.ACQUIRE", "s")
+		}
+		f.await("s", "holders", holders)
+		waiters := []*task{f.enqueue(c, "s"), f.enqueue(c, "s")}
+		f.wantFields(c.call("holders", "s"), fmt.Sprintf("count=%d first=%s", holders, f.rows("SEM.HOLDERS", "s")[0][0]))
+		f.wantFields(c.call("waiters", "s"), "count=2 first="+f.queue("s")[0])
+
+		f.setCapacity("s", holders+len(waiters))
+		f.finishAll(waiters)
+		f.do("SEM.DELETE", "s", "FORCE")
+	})
+}
