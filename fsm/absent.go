@@ -15,6 +15,7 @@ import (
 type absentee struct {
 	key, holderID string
 	group         string
+	owner         string // restricts only a Cancel; any Acquire of the holder can take the position
 	arrival       uint64
 	until         Time
 	order         uint64 // key in absentees.all
@@ -64,12 +65,12 @@ func (as *absentees) oldest() *absentee {
 }
 
 // keepPosition makes a holder absent. It ignores an arrival that m has never assigned, such as 0.
-func (s *State) keepPosition(m *sem, holder, groupName string, arrival uint64) {
+func (s *State) keepPosition(m *sem, holder, groupName, owner string, arrival uint64) {
 	if s.version < versionPositions || arrival == 0 || arrival > m.rec.lastArrival {
 		return
 	}
 	s.absent.add(&absentee{
-		key: m.rec.name, holderID: strings.Clone(holder), group: strings.Clone(groupName),
+		key: m.rec.name, holderID: strings.Clone(holder), group: strings.Clone(groupName), owner: strings.Clone(owner),
 		arrival: arrival, until: s.now.add(micros(semaphore.HangUpGrace)),
 	})
 	s.updateGroup(m, groupName, func(g *group) { g.absent++ })

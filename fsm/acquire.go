@@ -88,7 +88,7 @@ func (s *State) acquireNew(a *semaphore.Acquire) semaphore.Reply {
 func (s *State) grantNow(m *sem, a *semaphore.Acquire, absent *absentee) semaphore.Reply {
 	s.charge(m, a.Group, a.Permits)
 	s.removeAbsentee(absent)
-	g := newGrant(a.Holder, a.Group, a.Label)
+	g := newGrant(a.Holder, a.Group, a.Owner, a.Label)
 	g.ticket = s.ticket
 	s.issue(m, g, a.Permits, m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease)))
 	s.mutable(m).counters.grantsImmediate++
@@ -100,8 +100,14 @@ func (s *State) grantNow(m *sem, a *semaphore.Acquire, absent *absentee) semapho
 	return reply
 }
 
+// matchesOwner reports whether a request may act on a wait or grant. A request without an owner always may.
+func matchesOwner(requested, stored string) bool { return requested == "" || requested == stored }
+
 // reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH.
 func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
+	if !a.NewToken && !matchesOwner(a.Owner, g.owner()) {
+		return reject(semaphore.ErrHolderInUse)
+	}
 	if g.group() != a.Group {
 		return reject(errOtherGroup)
 	}
@@ -125,7 +131,7 @@ func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Repl
 // reissue replaces a grant by one with the same slots, a new token and a new lease.
 func (s *State) reissue(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
 	s.removeGrant(m, g)
-	fresh := newGrant(a.Holder, a.Group, a.Label)
+	fresh := newGrant(a.Holder, a.Group, a.Owner, a.Label)
 	fresh.one, fresh.more = g.one, g.more
 	fresh.ticket, fresh.origin = s.ticket, originReissue
 	s.startLease(m, fresh, m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease)))
@@ -184,7 +190,7 @@ func (s *State) wait(m *sem, a *semaphore.Acquire, arrival uint64, absent *absen
 
 // setRequest makes w wait on behalf of the current request.
 func (s *State) setRequest(w *waiter, a *semaphore.Acquire) {
-	w.setText(a.Holder, a.Group, a.Label)
+	w.setText(a.Holder, a.Group, a.Owner, a.Label)
 	w.priority = a.Priority
 	w.lease, w.defaultLease = leaseMicros(a.Lease), micros(s.limits.DefaultLease)
 	w.end, w.graceEnd = s.now.add(micros(a.Wait)), 0
@@ -193,6 +199,9 @@ func (s *State) setRequest(w *waiter, a *semaphore.Acquire) {
 
 // supersede gives a waiter's position to a newer request of the same holder. The newer priority counts.
 func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Reply {
+	if !a.NewToken && !matchesOwner(a.Owner, w.owner()) {
+		return reject(semaphore.ErrHolderInUse)
+	}
 	if w.group() != a.Group {
 		return reject(errOtherGroup)
 	}

@@ -97,6 +97,8 @@ func (s *State) applyRequest(r *reader) semaphore.Reply {
 
 func (s *State) execute(q semaphore.Request) semaphore.Reply {
 	switch q := q.(type) {
+	case semaphore.Release: // with an owner
+		return s.release(&q)
 	case semaphore.Cancel:
 		return s.cancel(&q)
 	case CancelWait:

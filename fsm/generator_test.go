@@ -125,6 +125,13 @@ func (e *step) apply(t fataler, s *State, wanted func(uint64) bool) Result {
 func (g *generator) key() string    { return fmt.Sprintf("k%d", g.n(1, 3)) }
 func (g *generator) holder() string { return fmt.Sprintf("h%d", g.n(1, 5)) }
 
+func (g *generator) owner() string {
+	if g.version < versionGroups {
+		return ""
+	}
+	return pick(g, "", "", "p1", "p2")
+}
+
 func (g *generator) lease() time.Duration {
 	return pick(g, 0, ms(10), ms(25), ms(60), ms(200), semaphore.Persist)
 }
@@ -177,7 +184,7 @@ func (g *generator) acquire() semaphore.Acquire {
 	q := semaphore.Acquire{
 		Key: g.key(), Holder: g.holder(), Permits: int64(g.n(1, 3)), Lease: g.lease(),
 		Label:           fmt.Sprintf("client %d", g.n(1, 9)),
-		GeneratedHolder: g.chance(20), NewToken: g.chance(15),
+		GeneratedHolder: g.chance(20), NewToken: g.chance(15), Owner: g.owner(),
 	}
 	if g.chance(70) {
 		q.Wait = ms(int64(g.n(1, 150)))
@@ -212,11 +219,11 @@ func (g *generator) request() semaphore.Request {
 		earlier.Wait = pick(g, earlier.Wait, 0)
 		return earlier
 	case d <= 56:
-		return semaphore.Release{Key: g.key(), Holder: g.holder(), Token: token}
+		return semaphore.Release{Key: g.key(), Holder: g.holder(), Token: token, Owner: g.owner()}
 	case d <= 66:
 		return semaphore.Renew{Key: g.key(), Holder: g.holder(), Lease: g.lease(), Token: token}
 	case d <= 70:
-		return semaphore.Cancel{Key: g.key(), Holder: g.holder()}
+		return semaphore.Cancel{Key: g.key(), Holder: g.holder(), Owner: g.owner()}
 	case d <= 74:
 		return CancelWait{Key: earlier.Key, Holder: earlier.Holder, Ticket: earlier.Ticket}
 	case d <= 79:

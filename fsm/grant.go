@@ -8,7 +8,7 @@ import (
 
 // grant is the permits of one holder. Snapshots share it, so modify it only through State.updateGrant.
 type grant struct {
-	text       string // holder, group and label
+	text       string // holder, group, owner and label
 	token      int64
 	granted    Time
 	end        Time               // of the lease, or never
@@ -21,6 +21,7 @@ type grant struct {
 	epoch      uint32
 	holderSize uint16
 	groupSize  uint16
+	ownerSize  uint16
 	origin     origin
 }
 
@@ -37,24 +38,34 @@ const (
 const shortText = 32
 
 // newGrant returns a grant without permits. It copies the texts, if possible into the same allocation.
-func newGrant(holder, group, label string) *grant {
-	size := len(holder) + len(group) + len(label)
+func newGrant(holder, group, owner, label string) *grant {
+	var g *grant
+	size := len(holder) + len(group) + len(owner) + len(label)
 	if size == 0 || size > shortText {
-		return &grant{text: concat(holder, group, label), holderSize: uint16(len(holder)), groupSize: uint16(len(group))}
+		g = &grant{text: concat(holder, group, owner, label)}
+	} else {
+		block := new(struct {
+			grant
+			bytes [shortText]byte
+		})
+		text := append(block.bytes[:0], holder...)
+		text = append(text, group...)
+		text = append(text, owner...)
+		text = append(text, label...)
+		g = &block.grant
+		g.text = alias(text) // the bytes never change again, and the string keeps the block alive
 	}
-	g := new(struct {
-		grant
-		bytes [shortText]byte
-	})
-	text := append(append(append(g.bytes[:0], holder...), group...), label...)
-	// The bytes never change again, and the string keeps g alive.
-	g.text, g.holderSize, g.groupSize = alias(text), uint16(len(holder)), uint16(len(group))
-	return &g.grant
+
+	g.holderSize = uint16(len(holder))
+	g.groupSize = uint16(len(group))
+	g.ownerSize = uint16(len(owner))
+	return g
 }
 
 func (g *grant) holder() string { return g.text[:g.holderSize] }
-func (g *grant) label() string  { return g.text[g.holderSize:][g.groupSize:] }
 func (g *grant) group() string  { return g.text[g.holderSize:][:g.groupSize] }
+func (g *grant) owner() string  { return g.text[g.holderSize:][g.groupSize:][:g.ownerSize] }
+func (g *grant) label() string  { return g.text[g.holderSize:][g.groupSize:][g.ownerSize:] }
 
 // deadline returns when the grant expires or is revoked.
 func (g *grant) deadline() Time {
@@ -94,19 +105,20 @@ func (g *grant) setSlots(slots []semaphore.Range) {
 }
 
 func (g *grant) clone(epoch uint32) *grant {
-	c := newGrant(g.holder(), g.group(), g.label())
+	c := newGrant(g.holder(), g.group(), g.owner(), g.label())
 	text := c.text
 	*c = *g
 	c.text, c.epoch = text, epoch
 	return c
 }
 
-// concat returns holder+group+label in a new allocation, even if two of them are empty.
-func concat(holder, group, label string) string {
+// concat returns holder+group+owner+label in a new allocation, even if three of them are empty.
+func concat(holder, group, owner, label string) string {
 	var b strings.Builder
-	b.Grow(len(holder) + len(group) + len(label))
+	b.Grow(len(holder) + len(group) + len(owner) + len(label))
 	b.WriteString(holder)
 	b.WriteString(group)
+	b.WriteString(owner)
 	b.WriteString(label)
 	return b.String()
 }

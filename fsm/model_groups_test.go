@@ -209,9 +209,9 @@ func mergePolicy(have, given semaphore.Settings) semaphore.Settings {
 	return have
 }
 
-func (m *model) keepPosition(s *modelSem, holder, group string, position uint64) {
+func (m *model) keepPosition(s *modelSem, holder, group, owner string, position uint64) {
 	if position != 0 && position <= s.enqueued {
-		m.absent = append(m.absent, modelAbsentee{s, holder, group, position, m.now + 5_000_000})
+		m.absent = append(m.absent, modelAbsentee{s, holder, group, owner, position, m.now + 5_000_000})
 	}
 }
 

@@ -44,7 +44,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 	switch q := q.(type) {
 	case semaphore.Release:
 		g := s.grant(q.Holder)
-		if g == nil || q.Token != 0 && g.token != q.Token {
+		if g == nil || q.Token != 0 && g.token != q.Token || otherOwner(q.Owner, g.owner) {
 			return number(0)
 		}
 		m.dropGrant(s, g, m.now)
@@ -58,7 +58,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 			return number(0)
 		}
 		m.undo(s, g, m.now)
-		m.keepPosition(s, q.Holder, g.group, q.Position)
+		m.keepPosition(s, q.Holder, g.group, g.owner, q.Position)
 		m.serve(s)
 		return number(1)
 	case semaphore.Renew:
@@ -73,15 +73,14 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 	case semaphore.SetGroup:
 		return m.setGroup(s, q)
 	case semaphore.Cancel:
-		m.absent = without(m.absent, m.absentee(s, q.Holder))
-		return m.cancel(s, s.waiter(q.Holder))
+		return m.cancelHolder(s, q)
 	case CancelWait:
 		w := s.waiter(q.Holder)
 		if w != nil && w.ticket != q.Ticket {
 			w = nil
 		}
 		if w != nil && q.KeepPosition && !w.generated {
-			m.keepPosition(s, w.holder, w.group, w.arrival)
+			m.keepPosition(s, w.holder, w.group, w.owner, w.arrival)
 		}
 		return m.cancel(s, w)
 	case semaphore.Check:
@@ -97,6 +96,19 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		return m.delete(s, q)
 	}
 	return m.list(s, q)
+}
+
+func otherOwner(requested, stored string) bool { return requested != "" && requested != stored }
+
+func (m *model) cancelHolder(s *modelSem, q semaphore.Cancel) semaphore.Reply {
+	if absent := m.absentee(s, q.Holder); !otherOwner(q.Owner, absent.owner) {
+		m.absent = without(m.absent, absent)
+	}
+	w := s.waiter(q.Holder)
+	if w != nil && otherOwner(q.Owner, w.owner) {
+		return number(0)
+	}
+	return m.cancel(s, w)
 }
 
 func (m *model) cancel(s *modelSem, w *modelWaiter) semaphore.Reply {
@@ -173,7 +185,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	case s.tooMany(q.Group, q.Permits):
 		return code(semaphore.CodeTooMany)
 	case s.wouldBeNext(w) && s.fits(q.Permits):
-		g := &modelGrant{holder: q.Holder, group: q.Group, label: q.Label, ticket: t}
+		g := &modelGrant{holder: q.Holder, group: q.Group, label: q.Label, owner: q.Owner, ticket: t}
 		m.issue(s, g, q.Permits, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
 		s.counters.GrantsImmediate++
 		granted := m.describe(g, t, false)
@@ -194,6 +206,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 
 func (m *model) setRequest(w *modelWaiter, t semaphore.Ticket, q semaphore.Acquire) {
 	w.label, w.lease, w.defaultLease = q.Label, askedLease(q.Lease), us(m.limits.DefaultLease)
+	w.owner = q.Owner
 	w.end, w.graceEnd, w.ticket, w.generated = m.now+us(q.Wait), 0, t, q.GeneratedHolder
 }
 
@@ -205,6 +218,9 @@ func (m *model) waiters() (n int) {
 }
 
 func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q semaphore.Acquire) semaphore.Reply {
+	if otherOwner(q.Owner, g.owner) && !q.NewToken {
+		return code(semaphore.CodeInUse)
+	}
 	if int64(len(g.slots)) != q.Permits || g.group != q.Group {
 		return code(semaphore.CodeConflict)
 	}
@@ -218,6 +234,7 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 	s.counters.Renewals++
 	s.counters.HeldTotal += time.Duration(m.now-g.granted) * time.Microsecond
 	s.grants = append(without(s.grants, g), g)
+	g.owner = q.Owner
 	g.label, g.ticket, g.revokeAt, g.fresh = q.Label, t, 0, true
 	m.startLease(s, g, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
 	return semaphore.Reply{Value: m.describe(g, t, false)}
@@ -225,6 +242,8 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 
 func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q semaphore.Acquire) semaphore.Reply {
 	switch {
+	case otherOwner(q.Owner, w.owner) && !q.NewToken:
+		return code(semaphore.CodeInUse)
 	case w.permits != q.Permits || w.group != q.Group:
 		return code(semaphore.CodeConflict)
 	case q.Wait == 0:

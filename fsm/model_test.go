@@ -25,6 +25,7 @@ type model struct {
 type modelAbsentee struct {
 	sem           *modelSem
 	holder, group string
+	owner         string
 	position      uint64
 	until         int64
 }
@@ -52,6 +53,7 @@ type modelSem struct {
 
 type modelGrant struct {
 	holder, group, label string
+	owner                string
 	token                int64
 	slots                []int64
 	granted, end         int64 // end -1: does not end
@@ -63,6 +65,7 @@ type modelGrant struct {
 
 type modelWaiter struct {
 	holder, group, label    string
+	owner                   string
 	priority                time.Duration
 	permits                 int64
 	lease, defaultLease     int64
@@ -249,7 +252,7 @@ func (m *model) serve(s *modelSem) {
 			return
 		}
 		m.dropWaiter(s, w, m.now, m.now)
-		g := &modelGrant{holder: w.holder, group: w.group, label: w.label, ticket: w.ticket, revokeAt: w.graceEnd, waited: true}
+		g := &modelGrant{holder: w.holder, group: w.group, label: w.label, owner: w.owner, ticket: w.ticket, revokeAt: w.graceEnd, waited: true}
 		m.issue(s, g, w.permits, s.leaseOf(w.lease, w.defaultLease))
 		s.counters.GrantsWaited++
 		granted := m.describe(g, w.ticket, false)

@@ -4,7 +4,7 @@ import "github.com/semserver/semserver/semaphore"
 
 func (s *State) release(q *semaphore.Release) semaphore.Reply {
 	m, g := s.held(q.Key, q.Holder, q.Token)
-	if g == nil {
+	if g == nil || !matchesOwner(q.Owner, g.owner()) {
 		return no()
 	}
 	s.removeGrant(m, g)
@@ -27,7 +27,7 @@ func (s *State) revoke(q *Revoke) semaphore.Reply {
 	if g == nil || !g.answers(q.Ticket) {
 		return no()
 	}
-	s.keepPosition(m, q.Holder, g.group(), q.Position)
+	s.keepPosition(m, q.Holder, g.group(), g.owner(), q.Position)
 	s.undoGrant(m, g)
 	s.grantWaiters(m)
 	return yes()
@@ -36,7 +36,12 @@ func (s *State) revoke(q *Revoke) semaphore.Reply {
 func (s *State) cancel(q *semaphore.Cancel) semaphore.Reply {
 	m, w := s.waiting(q.Key, q.Holder)
 	if w == nil {
-		s.removeAbsentee(s.absent.find(q.Key, q.Holder))
+		if a := s.absent.find(q.Key, q.Holder); a != nil && matchesOwner(q.Owner, a.owner) {
+			s.removeAbsentee(a)
+		}
+		return no()
+	}
+	if !matchesOwner(q.Owner, w.owner()) {
 		return no()
 	}
 	s.cancelWaiter(m, w)
@@ -49,7 +54,7 @@ func (s *State) cancelWait(q *CancelWait) semaphore.Reply {
 		return no()
 	}
 	if q.KeepPosition && !w.generated {
-		s.keepPosition(m, q.Holder, w.group(), w.arrival)
+		s.keepPosition(m, q.Holder, w.group(), w.owner(), w.arrival)
 	}
 	s.cancelWaiter(m, w)
 	return yes()

@@ -73,9 +73,11 @@ const (
 	kindRevokeKeep     = 20 // with a Position
 
 	// Since versionGroups:
-	kindSetGroup = 21
-	kindGroups   = 22
-	kindPause    = 23
+	kindSetGroup     = 21
+	kindGroups       = 22
+	kindPause        = 23
+	kindReleaseOwned = 24 // with an Owner
+	kindCancelOwned  = 25 // with an Owner
 )
 
 // The flags of an encoded Acquire.
@@ -85,6 +87,7 @@ const (
 	flagNewToken        = 4
 	flagDefaultCapacity = 8  // since versionSettledCapacity
 	flagQueueOptions    = 16 // Group, Priority and MaxWaiters follow; since versionGroups
+	flagOwner           = 32 // Owner follows; since versionGroups
 )
 
 // AppendRequest appends the encoding of a request: its kind (u8), then its fields. It panics for an unknown
@@ -94,12 +97,20 @@ func AppendRequest(dst []byte, r semaphore.Request) []byte {
 	case semaphore.Acquire:
 		return appendAcquire(append(dst, kindAcquire), &r)
 	case semaphore.Release:
+		if r.Owner != "" {
+			dst = appendText(appendText(append(dst, kindReleaseOwned), r.Key), r.Holder)
+			return appendText(binary.AppendVarint(dst, r.Token), r.Owner)
+		}
 		dst = appendText(appendText(append(dst, kindRelease), r.Key), r.Holder)
 		return binary.AppendVarint(dst, r.Token)
 	case semaphore.Renew:
 		dst = appendText(appendText(append(dst, kindRenew), r.Key), r.Holder)
 		return binary.AppendVarint(binary.AppendVarint(dst, int64(r.Lease)), r.Token)
 	case semaphore.Cancel:
+		if r.Owner != "" {
+			dst = appendText(appendText(append(dst, kindCancelOwned), r.Key), r.Holder)
+			return appendText(dst, r.Owner)
+		}
 		return appendText(appendText(append(dst, kindCancel), r.Key), r.Holder)
 	case semaphore.Check:
 		dst = appendText(appendText(append(dst, kindCheck), r.Key), r.Holder)
@@ -174,9 +185,18 @@ func appendAcquire(dst []byte, r *semaphore.Acquire) []byte {
 		flags |= flagDefaultCapacity
 	}
 	if hasQueueOptions(r) {
-		dst = appendNumbers(appendText(append(dst, flags|flagQueueOptions), r.Group), int64(r.Priority), r.MaxWaiters)
-	} else {
-		dst = append(dst, flags)
+		flags |= flagQueueOptions
+	}
+	if r.Owner != "" {
+		flags |= flagOwner
+	}
+	dst = append(dst, flags)
+
+	if flags&flagQueueOptions != 0 {
+		dst = appendNumbers(appendText(dst, r.Group), int64(r.Priority), r.MaxWaiters)
+	}
+	if flags&flagOwner != 0 {
+		dst = appendText(dst, r.Owner)
 	}
 	dst = binary.AppendVarint(dst, r.Permits)
 	dst = binary.AppendVarint(dst, int64(r.Lease))
@@ -230,10 +250,14 @@ func (r *reader) request(kind byte) semaphore.Request {
 		return r.acquire()
 	case kindRelease:
 		return r.release()
+	case kindReleaseOwned:
+		return semaphore.Release{Key: r.text(), Holder: r.text(), Token: r.svar(), Owner: r.owner()}
 	case kindRenew:
 		return r.renew()
 	case kindCancel:
 		return semaphore.Cancel{Key: r.text(), Holder: r.text()}
+	case kindCancelOwned:
+		return semaphore.Cancel{Key: r.text(), Holder: r.text(), Owner: r.owner()}
 	case kindCheck:
 		return semaphore.Check{Key: r.text(), Holder: r.text(), Token: r.svar()}
 	case kindCancelWait, kindCancelWaitKeep:
@@ -285,7 +309,7 @@ func (r *reader) adminRequest(kind byte) semaphore.Request {
 func (r *reader) acquire() (a semaphore.Acquire) {
 	a.Key, a.Holder, a.Label = r.text(), r.text(), r.text()
 	flags := r.byte()
-	if flags > flagGeneratedHolder|flagCreate|flagNewToken|flagDefaultCapacity|flagQueueOptions {
+	if flags > flagGeneratedHolder|flagCreate|flagNewToken|flagDefaultCapacity|flagQueueOptions|flagOwner {
 		r.fail("unknown flag")
 	}
 	a.GeneratedHolder = flags&flagGeneratedHolder != 0
@@ -298,11 +322,24 @@ func (r *reader) acquire() (a semaphore.Acquire) {
 			r.fail("empty queue options")
 		}
 	}
+	if flags&flagOwner != 0 {
+		a.Owner = r.owner()
+	}
 	a.Permits = r.svar()
 	a.Lease = r.duration()
 	a.Wait = r.duration()
 	a.Capacity = r.svar()
 	return a
+}
+
+// owner reads an owner that a kind or a flag has announced. It rejects an empty one, so that each request has
+// one encoding.
+func (r *reader) owner() string {
+	owner := r.text()
+	if owner == "" {
+		r.fail("empty owner")
+	}
+	return owner
 }
 
 func (r *reader) release() semaphore.Release {

@@ -33,7 +33,7 @@ func Restore(r io.Reader) (*State, error) {
 }
 
 // maxItemSize bounds the encoding of a list item, not counting lists inside it.
-const maxItemSize = 3*maxText + 1024
+const maxItemSize = 4*maxText + 1024
 
 // decoder reads a snapshot through a sliding window. A text that it returns is valid until the next item.
 type decoder struct {
@@ -173,7 +173,7 @@ func (d *decoder) semaphore(previousID uint64) uint64 {
 func (d *decoder) quarantine(m *sem) {
 	previous := quarantined{until: -1}
 	for range d.items {
-		q := quarantined{until: d.time(), token: d.nonNegative(), group: strings.Clone(d.groupName()), slots: d.slots(nil)}
+		q := quarantined{until: d.time(), token: d.nonNegative(), group: strings.Clone(d.name()), slots: d.slots(nil)}
 		d.require(previous.before(q), "quarantine out of order")
 		d.state.addQuarantined(m, q)
 		previous = q
@@ -198,12 +198,12 @@ func (d *decoder) grants(m *sem) {
 func (d *decoder) queue(m *sem) {
 	var previous uint64
 	for range d.items {
-		holder, group, label := d.texts()
+		holder, group, owner, label := d.texts()
 		w := &waiter{
 			position: d.uvar(), permits: d.svar(), lease: d.nonNegative(), defaultLease: d.svar(),
 			enqueued: d.time(), end: d.time(), graceEnd: d.time(), ticket: d.ticket(), generated: d.bool(),
 		}
-		w.setText(holder, group, label)
+		w.setText(holder, group, owner, label)
 		if w.arrival = w.position; d.state.version >= versionGroups {
 			w.arrival, w.priority = d.uvar(), d.duration()
 		}
@@ -229,7 +229,10 @@ func (d *decoder) absentees() {
 			d.fail("absentee of an unknown semaphore")
 			return
 		}
-		a := &absentee{key: m.rec.name, holderID: holder, group: strings.Clone(d.groupName()), arrival: d.uvar(), until: d.time()}
+		a := &absentee{
+			key: m.rec.name, holderID: holder, group: strings.Clone(d.name()), owner: strings.Clone(d.name()),
+			arrival: d.uvar(), until: d.time(),
+		}
 		d.require(previous <= a.until && a.until <= s.now.add(micros(semaphore.HangUpGrace)), "absentees out of order")
 		d.require(0 < a.arrival && a.arrival <= m.rec.lastArrival, "position out of range")
 		d.require(m.waiter(holder) == nil && m.grants.find(holder) == nil && s.absent.find(a.key, holder) == nil, "duplicate holder")
@@ -238,17 +241,18 @@ func (d *decoder) absentees() {
 	}
 }
 
-func (d *decoder) texts() (holder, group, label string) {
+func (d *decoder) texts() (holder, group, owner, label string) {
 	holderSize, size := d.uvar(), d.uvar()
 	if holderSize > min(size, maxText) || size-holderSize > maxText {
 		d.fail("text too long")
-		return "", "", ""
+		return "", "", "", ""
 	}
 	holder, label = d.take(int(holderSize)), d.take(int(size-holderSize))
-	return holder, d.groupName(), label
+	return holder, d.name(), d.name(), label
 }
 
-func (d *decoder) groupName() string {
+// name reads a group or an owner.
+func (d *decoder) name() string {
 	if d.state.version < versionGroups {
 		return ""
 	}

@@ -25,8 +25,8 @@ func sampleState(t testing.TB) *State {
 	rate := semaphore.OptionalRate{Set: true, Permits: 1, Period: time.Minute}
 	applyAll(t, s, 1_500_000, semaphore.Resize{Key: "m", Capacity: 3, Settings: semaphore.Settings{Rate: rate}},
 		semaphore.SetGroup{Key: "m", Group: "g", Limit: semaphore.SomeInt(2), Weight: semaphore.SomeInt(2)},
-		semaphore.Acquire{Key: "m", Holder: "a", Group: "g", Permits: 1},
-		semaphore.Acquire{Key: "m", Holder: "b", Group: "g", Permits: 1, Wait: time.Hour, Priority: time.Second})
+		semaphore.Acquire{Key: "m", Holder: "a", Owner: "p1", Group: "g", Permits: 1},
+		semaphore.Acquire{Key: "m", Holder: "b", Owner: "p2", Group: "g", Permits: 1, Wait: time.Hour, Priority: time.Second})
 	b := NewEntry(NewestVersion, testTerm)
 	b.Disconnect(1, time.Minute)
 	b.Connect("n2", 2, time.Second)

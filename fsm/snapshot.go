@@ -187,7 +187,7 @@ func (e *encoder) quarantine(r *record) {
 	r.quarantine.Scan(func(q quarantined) bool {
 		e.flushIfFull()
 		e.svar(int64(q.until), q.token)
-		e.groupName(q.group)
+		e.name(q.group)
 		e.buf = appendRanges(e.buf, q.slots)
 		return e.err == nil
 	})
@@ -195,7 +195,7 @@ func (e *encoder) quarantine(r *record) {
 
 func (e *encoder) grant(g *grant) {
 	e.flushIfFull()
-	e.texts(g.holder(), g.group(), g.label())
+	e.texts(g.holder(), g.group(), g.owner(), g.label())
 	e.svar(g.token, int64(g.granted), int64(g.end), g.length, int64(g.revokeAt))
 	e.buf = appendTicket(e.buf, g.ticket)
 	e.buf = append(e.buf, byte(g.origin))
@@ -204,7 +204,7 @@ func (e *encoder) grant(g *grant) {
 
 func (e *encoder) waiter(w *waiter) {
 	e.flushIfFull()
-	e.texts(w.holder(), w.group(), w.label())
+	e.texts(w.holder(), w.group(), w.owner(), w.label())
 	e.uvar(w.position)
 	e.svar(w.permits, w.lease, w.defaultLease, int64(w.enqueued), int64(w.end), int64(w.graceEnd))
 	e.buf = appendTicket(e.buf, w.ticket)
@@ -215,13 +215,15 @@ func (e *encoder) waiter(w *waiter) {
 	}
 }
 
-func (e *encoder) texts(holder, group, label string) {
+func (e *encoder) texts(holder, group, owner, label string) {
 	e.uvar(uint64(len(holder)), uint64(len(holder)+len(label)))
 	e.buf = append(append(e.buf, holder...), label...)
-	e.groupName(group)
+	e.name(group)
+	e.name(owner)
 }
 
-func (e *encoder) groupName(name string) {
+// name writes a group or an owner.
+func (e *encoder) name(name string) {
 	if e.version >= versionGroups {
 		e.buf = appendText(e.buf, name)
 	}
@@ -243,7 +245,7 @@ func (e *encoder) scheduler(sc *scheduler) {
 	e.uvar(uint64(sc.groups.Len()))
 	sc.groups.Scan(func(_ uint64, g groupRecord) bool {
 		e.flushIfFull()
-		e.groupName(g.name)
+		e.name(g.name)
 		e.uvar(g.id, g.turn)
 		e.svar(g.taken)
 		e.buf = appendOptionalInt(appendOptionalInt(e.buf, g.limit), g.weight)
@@ -256,7 +258,8 @@ func (e *encoder) absentees(all *btree.Map[uint64, *absentee]) {
 	all.Scan(func(_ uint64, a *absentee) bool {
 		e.flushIfFull()
 		e.buf = appendText(appendText(e.buf, a.key), a.holderID)
-		e.groupName(a.group)
+		e.name(a.group)
+		e.name(a.owner)
 		e.uvar(a.arrival)
 		e.svar(int64(a.until))
 		return e.err == nil

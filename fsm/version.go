@@ -24,7 +24,7 @@ const (
 const (
 	versionPositions       = 4 // semaphore.Position, Grant.Position and absent holders
 	versionSettledCapacity = 4 // provisional capacities, and a Resize that drops the default IDLE
-	versionGroups          = 5 // groups, priorities, rates, pauses and MAXWAITERS
+	versionGroups          = 5 // groups, priorities, rates, pauses, owners and MAXWAITERS
 )
 
 // Downgrade returns the closest request that nodes of the given version can decode, or Noop if there is none.
@@ -57,7 +57,11 @@ func Downgrade(request semaphore.Request, version int) semaphore.Request {
 func needsVersionGroups(request semaphore.Request) bool {
 	switch r := request.(type) {
 	case semaphore.Acquire:
-		return hasQueueOptions(&r)
+		return hasQueueOptions(&r) || r.Owner != ""
+	case semaphore.Release:
+		return r.Owner != ""
+	case semaphore.Cancel:
+		return r.Owner != ""
 	case semaphore.Create:
 		return hasPolicy(r.Settings)
 	case semaphore.Resize:

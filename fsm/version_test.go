@@ -13,7 +13,7 @@ import (
 var recorded = map[int]string{
 	3: "entries a01ecd1a3524, replies 839505950fb4, snapshots 380092dac06b",
 	4: "entries d509b287d095, replies 5bcd8ef7b0a7, snapshots 79d95b435e3c",
-	5: "entries b10654bf2759, replies 29c315b5aba5, snapshots 9605c70a60df",
+	5: "entries aebf823926a3, replies f1d20f836ae9, snapshots 9ab5176a6b2d",
 }
 
 func TestEachVersionBehavesAsRecorded(t *testing.T) {
@@ -111,6 +111,15 @@ func TestDowngradeUsesOnlyOldEncodings(t *testing.T) {
 	} {
 		if old, current := Downgrade(request, 3), Downgrade(request, 4); old != want || current != request {
 			t.Errorf("%#v: got %#v for version 3 and %#v for version 4", request, old, current)
+		}
+	}
+}
+
+// Without its owner, a request could act on the grant of another process.
+func TestDowngradeDropsARequestWithAnOwner(t *testing.T) {
+	for _, request := range []semaphore.Request{semaphore.Acquire{Owner: "p"}, semaphore.Release{Owner: "p"}, semaphore.Cancel{Owner: "p"}} {
+		if got := Downgrade(request, versionGroups-1); got != (Noop{}) {
+			t.Errorf("%#v: got %#v, want a Noop", request, got)
 		}
 	}
 }

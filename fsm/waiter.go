@@ -8,7 +8,7 @@ import (
 
 // waiter is a queued Acquire. Snapshots share it, so modify it only through State.updateWaiter.
 type waiter struct {
-	text         string // holder, group and label
+	text         string // holder, group, owner and label
 	position     uint64 // in the queue; see position.go
 	arrival      uint64
 	priority     time.Duration
@@ -23,16 +23,21 @@ type waiter struct {
 	epoch        uint32
 	holderSize   uint16
 	groupSize    uint16
+	ownerSize    uint16
 	generated    bool // the client does not know the holder ID
 }
 
 func (w *waiter) holder() string     { return w.text[:w.holderSize] }
-func (w *waiter) label() string      { return w.text[w.holderSize:][w.groupSize:] }
 func (w *waiter) group() string      { return w.text[w.holderSize:][:w.groupSize] }
+func (w *waiter) owner() string      { return w.text[w.holderSize:][w.groupSize:][:w.ownerSize] }
+func (w *waiter) label() string      { return w.text[w.holderSize:][w.groupSize:][w.ownerSize:] }
 func (w *waiter) disconnected() bool { return w.graceEnd != 0 }
 
-func (w *waiter) setText(holder, group, label string) {
-	w.text, w.holderSize, w.groupSize = concat(holder, group, label), uint16(len(holder)), uint16(len(group))
+func (w *waiter) setText(holder, group, owner, label string) {
+	w.text = concat(holder, group, owner, label)
+	w.holderSize = uint16(len(holder))
+	w.groupSize = uint16(len(group))
+	w.ownerSize = uint16(len(owner))
 }
 
 // deadline returns when the waiter times out.

@@ -90,7 +90,7 @@ func (s *State) grantWaiters(m *sem) {
 func (s *State) grantWaiter(m *sem, w *waiter) {
 	s.charge(m, w.group(), w.permits)
 	s.dequeue(m, w, s.now)
-	g := newGrant(w.holder(), w.group(), w.label())
+	g := newGrant(w.holder(), w.group(), w.owner(), w.label())
 	g.ticket, g.revokeAt, g.origin = w.ticket, w.graceEnd, originQueue
 	s.issue(m, g, w.permits, m.rec.leaseLength(w.lease, w.defaultLease))
 	s.mutable(m).counters.grantsWaited++

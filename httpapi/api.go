@@ -38,6 +38,7 @@ func (s *Server) apiRoutes() http.Handler {
 	}
 	const semaphorePath = "/v1/semaphores/{key}"
 	holder, token := field{"holder", "", text}, field{"token", "TOKEN", integer}
+	owner := field{"owner", "OWNER", text}
 	lease, persist := field{"lease_ms", "LEASE", integer}, field{"persist", "PERSIST", boolean}
 	maxWaiters := field{"max_waiters", "MAXWAITERS", integer}
 	settings := []field{
@@ -49,11 +50,11 @@ func (s *Server) apiRoutes() http.Handler {
 	route("POST "+semaphorePath+"/acquire", s.longPoll(command("SEM.ACQUIRE", renderGranted, []field{
 		{"holder", "HOLDER", text}, {"permits", "PERMITS", integer}, lease, persist, {"wait_ms", "WAIT", integer},
 		{"capacity", "CAPACITY", integer}, {"label", "LABEL", text}, {"fresh", "FRESH", boolean},
-		{"group", "GROUP", text}, {"priority_ms", "PRIORITY", integer}, maxWaiters,
+		{"group", "GROUP", text}, {"priority_ms", "PRIORITY", integer}, maxWaiters, owner,
 	})))
 	route("POST "+semaphorePath+"/renew", command("SEM.RENEW", renderRenewed, []field{holder, token, lease, persist}))
-	route("POST "+semaphorePath+"/release", command("SEM.RELEASE", renderBool("released"), []field{holder, token}))
-	route("POST "+semaphorePath+"/cancel", command("SEM.CANCEL", renderBool("canceled"), []field{holder}))
+	route("POST "+semaphorePath+"/release", command("SEM.RELEASE", renderBool("released"), []field{holder, token, owner}))
+	route("POST "+semaphorePath+"/cancel", command("SEM.CANCEL", renderBool("canceled"), []field{holder, owner}))
 	route("POST "+semaphorePath+"/resize", command("SEM.RESIZE", renderResized, settings))
 	route("POST "+semaphorePath+"/pause", command("SEM.PAUSE", renderPaused, []field{{"duration_ms", "", integer}}))
 	route("POST "+semaphorePath+"/groups", command("SEM.GROUP", noContent, []field{

@@ -295,6 +295,20 @@ func TestFloodSparesLongPollsProbesAndReleases(t *testing.T) {
 	f.send("POST "+sem+`/acquire {"wait_ms":1}`).want(429, "NOPERMIT", "Retry-After: 1\r", "!retry_after_ms")
 }
 
+func TestOwnerKeepsAnotherProcessOut(t *testing.T) {
+	f := newFixture(t, "")
+	f.send("POST " + sem + `/acquire {"holder":"h","owner":"p1"}`).want(200)
+	f.send("POST "+sem+`/acquire {"holder":"h","owner":"p2"}`).want(409, "INUSE")
+	f.send("POST "+sem+`/release {"holder":"h","owner":"p2"}`).want(200, `"released":false`)
+
+	poll := f.send("POST " + sem + `/acquire {"holder":"w","owner":"p1","wait_ms":60000}`)
+	f.awaitUsage(1, 1)
+	f.send("POST "+sem+`/cancel {"holder":"w","owner":"p2"}`).want(200, `"canceled":false`)
+	f.send("POST "+sem+`/cancel {"holder":"w","owner":"p1"}`).want(200, `"canceled":true`)
+	poll.want(429, "NOPERMIT")
+	f.send("POST "+sem+`/release {"holder":"h","owner":"p1"}`).want(200, `"released":true`)
+}
+
 func TestNoPermitTellsWhenThePauseEnds(t *testing.T) {
 	f := newFixture(t, "")
 	f.Do([]semaphore.Request{semaphore.Pause{Key: "s", Duration: time.Hour}})

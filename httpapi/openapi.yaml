@@ -141,6 +141,7 @@ paths:
               additionalProperties: false
               properties:
                 holder: {type: string, description: "Makes the request idempotent. Generated if absent."}
+                owner: {type: string, description: "Identifies the process. If another one uses the holder, the request gets INUSE, unless it is fresh."}
                 permits: {type: integer, format: int64}
                 lease_ms: {type: integer, format: int64}
                 persist: {type: boolean, description: "The lease never expires."}
@@ -206,6 +207,7 @@ paths:
               properties:
                 holder: {type: string}
                 token: {type: integer, format: int64}
+                owner: {type: string, description: "Releases only a grant with this owner."}
       responses:
         "200":
           description: Success.
@@ -233,6 +235,7 @@ paths:
               required: [holder]
               properties:
                 holder: {type: string}
+                owner: {type: string, description: "Cancels only a wait with this owner."}
       responses:
         "200":
           description: Success.

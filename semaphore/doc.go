@@ -5,6 +5,7 @@
 //
 //   - A semaphore has a key and a capacity, the number of permits that can be held at once.
 //   - A holder is the ID under which permits are held. It identifies one attempt, not a machine.
+//   - An owner is an optional ID of the process that uses a holder ID. It keeps two processes from sharing a grant.
 //   - A [Grant] is a successful acquire. It lasts until it is released or its lease expires.
 //   - A token is a fencing token. It increases with every grant, so a resource can reject a stale holder.
 //   - A slot is the number of a permit, from 0 to capacity-1.

@@ -15,7 +15,7 @@ const (
 	CodeNoSem     Code = "NOSEM"     // no such semaphore
 	CodeConflict  Code = "CONFLICT"  // contradicts what is stored or held
 	CodeTooMany   Code = "TOOMANY"   // more permits than the capacity, the group limit or the rate
-	CodeInUse     Code = "INUSE"     // cannot be deleted while held
+	CodeInUse     Code = "INUSE"     // the semaphore cannot be deleted while held, or the holder has another owner
 	CodeQueueFull Code = "QUEUEFULL" // the wait queue is full
 	CodeWrongType Code = "WRONGTYPE" // a Redis key has an unexpected type (Redis mode)
 	CodeBackend   Code = "BACKEND"   // Redis rejected the request
@@ -63,6 +63,7 @@ func Errorf(code Code, format string, args ...any) *Error {
 var (
 	ErrNoSemaphore = &Error{CodeNoSem, "no such semaphore"}
 	ErrInUse       = &Error{CodeInUse, "permits of this semaphore are held; add FORCE to delete it anyway"}
+	ErrHolderInUse = &Error{CodeInUse, "another process uses this holder ID; use a new HOLDER, or add FRESH to take it over"}
 	ErrQueueFull   = &Error{CodeQueueFull, "the queue has reached --max-waiters"}
 	ErrSuperseded  = &Error{CodeSuperseded, "a newer request from the same holder has replaced this one in the queue"}
 	ErrUnblocked   = &Error{CodeUnblocked, "client unblocked via CLIENT UNBLOCK"}

@@ -8,7 +8,7 @@ import (
 
 // Fixed limits of the protocol.
 const (
-	// MaxName is the longest key, holder ID, group or label, in bytes.
+	// MaxName is the longest key, holder ID, owner, group or label, in bytes.
 	MaxName = 1024
 	// MaxCapacity is the largest capacity and the largest number of permits in one request. It keeps
 	// every count exact for clients that read numbers as doubles.

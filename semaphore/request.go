@@ -78,6 +78,10 @@ type Acquire struct {
 
 	Label    string // shown in listings: the client's LABEL, or its name and address
 	NewToken bool   // reissue an existing grant with a new token and lease (FRESH)
+	// Owner tells a retry from another process that uses the same Holder. If it is set, and the holder waits or
+	// holds with another owner or none, the request gets ErrHolderInUse, unless it has NewToken. A wait or grant
+	// has the owner of the request that created, superseded or reissued it. No reply reveals it.
+	Owner string
 
 	Group      string        // "" is a group like any other
 	Priority   time.Duration // head start within the group, up to MaxPriority
@@ -87,7 +91,8 @@ type Acquire struct {
 // Release releases a holder's permits.
 type Release struct {
 	Key, Holder string
-	Token       int64 // 0 matches any token
+	Token       int64  // 0 matches any token
+	Owner       string // "" matches any owner
 }
 
 // Renew sets the lease of a grant, counted from now.
@@ -101,6 +106,7 @@ type Renew struct {
 // (see Waiting.HangUp), Cancel drops the position and answers 0.
 type Cancel struct {
 	Key, Holder string
+	Owner       string // "" matches any owner
 }
 
 // Position asks for a holder's place in the queue of its group. An unknown semaphore counts as an empty queue.

@@ -14,6 +14,8 @@ func parseAcquire(p *parser) semaphore.Request {
 		switch p.option {
 		case "HOLDER":
 			r.Holder = p.name("HOLDER")
+		case "OWNER":
+			r.Owner = p.name("OWNER")
 		case "PERMITS":
 			r.Permits = p.integer("PERMITS", 1, semaphore.MaxCapacity)
 		case "LEASE", "PERSIST":
@@ -42,6 +44,9 @@ func parseAcquire(p *parser) semaphore.Request {
 		if r.Lease == semaphore.Persist {
 			p.failf("PERSIST needs a HOLDER, so that the permit can be released if the reply is lost")
 		}
+		if r.Owner != "" {
+			p.failf("OWNER needs a HOLDER")
+		}
 		r.Holder, r.GeneratedHolder = rand.Text(), true
 	}
 	for _, rule := range p.server.capacityRules {
@@ -62,7 +67,12 @@ type capacityRule struct {
 func parseRelease(p *parser) semaphore.Request {
 	r := semaphore.Release{Key: p.key(), Holder: p.name("holder")}
 	for p.nextOption() {
-		r.Token = p.token("TOKEN")
+		switch p.option {
+		case "TOKEN":
+			r.Token = p.token("TOKEN")
+		case "OWNER":
+			r.Owner = p.name("OWNER")
+		}
 	}
 	return r
 }
@@ -81,7 +91,11 @@ func parseRenew(p *parser) semaphore.Request {
 }
 
 func parseCancel(p *parser) semaphore.Request {
-	return semaphore.Cancel{Key: p.key(), Holder: p.name("holder")}
+	r := semaphore.Cancel{Key: p.key(), Holder: p.name("holder")}
+	for p.nextOption() {
+		r.Owner = p.name("OWNER")
+	}
+	return r
 }
 
 func parsePosition(p *parser) semaphore.Request {

@@ -3,10 +3,12 @@
 do
 
 local SUPERSEDED = 'SUPERSEDED a newer request from the same holder has replaced this one in the queue'
+local HOLDER_IN_USE = 'INUSE another process uses this holder ID; use a new HOLDER, or add FRESH to take it over'
 
 -- reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH. A raw
 -- holder gets a token and a slot.
-local function reacquire(g, ticket, permits, lease, label, fresh)
+local function reacquire(g, ticket, permits, lease, label, owner, fresh)
+  if not fresh and not matches_owner(owner, g.owner) then return reject(HOLDER_IN_USE) end
   if g.permits ~= permits then
     return reject(format('CONFLICT this holder has %d permits under token %d, not %d', g.permits, g.token, permits))
   end
@@ -27,6 +29,7 @@ local function reacquire(g, ticket, permits, lease, label, fresh)
     g.origin, sem.renewals, sem.held_total = REISSUED, sem.renewals + 1, sem.held_total + now - g.granted
   end
   g.token, g.granted, g.ticket, g.label = take_tokens(1), now, ticket, label
+  g.owner = owner
   restart_lease(g, lease)
   reply_grant(g, false)
 end
@@ -49,7 +52,7 @@ local function queue_error(options)
 end
 
 -- wait queues a request, in the position of the holder's earlier waiter if there is one.
-local function wait(member, ticket, permits, lease, label, options, earlier)
+local function wait(member, ticket, permits, lease, label, owner, options, earlier)
   local limit = min(options.max_waiters or FOREVER, sem.max_waiters > 0 and sem.max_waiters or FOREVER)
   if sem.waiting >= limit and not options.requeued and (not earlier or earlier.parked) then
     return reject(format('QUEUEFULL the queue has reached MAXWAITERS (%d)', limit))
@@ -64,7 +67,7 @@ local function wait(member, ticket, permits, lease, label, options, earlier)
   end
   local position = earlier and earlier.position or sem.last_position
   enqueue({
-    member = member, server = caller.id, ticket = ticket, permits = permits, label = label,
+    member = member, server = caller.id, ticket = ticket, permits = permits, label = label, owner = owner,
     lease = lease, default_lease = caller.default_lease, deadline = now - options.waited + options.wait,
     position = position, enqueued = earlier and earlier.enqueued or now - options.waited,
   })
@@ -105,11 +108,13 @@ function ops.acquire(member, permits, lease, options, _, index, last)
     if err then return reject(err) end
   end
 
-  local _, ticket, label = unpack_record(REQUEST_RECORD, batch_requests[index])
+  local _, ticket, label, rest = unpack_record(REQUEST_RECORD, batch_requests[index])
+  local owner = decode_owner(batch_requests[index], rest)
   local g = find(member, 0)
-  if g then return reacquire(g, ticket, permits, lease, label, options.fresh) end
+  if g then return reacquire(g, ticket, permits, lease, label, owner, options.fresh) end
   local earlier = get_waiter(member)
   local queued = earlier and not earlier.parked
+  if queued and not options.fresh and not matches_owner(owner, earlier.owner) then return reject(HOLDER_IN_USE) end
   if queued and earlier.permits ~= permits then
     return reject(format('CONFLICT this holder is waiting for %d permits, not %d', earlier.permits, permits))
   end
@@ -124,14 +129,14 @@ function ops.acquire(member, permits, lease, options, _, index, last)
     if earlier then displace(earlier, ticket) end
     return grant_run(index, earlier and index or last, permits, lease, earlier and earlier.position or 0)
   end
-  if options.wait then return wait(member, ticket, permits, lease, label, options, earlier) end
+  if options.wait then return wait(member, ticket, permits, lease, label, owner, options, earlier) end
   sem.refused = sem.refused + 1
   reply(NULL)
 end
 
-function ops.release(member, token)
+function ops.release(member, token, owner)
   local g = find(member, token)
-  if not g then return reply(NUMBER, 0) end
+  if not g or not matches_owner(owner, g.owner) then return reply(NUMBER, 0) end
   remove_grant(g)
   sem.releases, sem.held_total, sem.last_used = sem.releases + 1, sem.held_total + now - g.granted, now
   if token == 0 then return reply(RELEASED, g.token, g.label) end
@@ -164,7 +169,7 @@ function ops.revoke(member, ticket, position)
   if g then revoke(g) end
   if g and position > 0 then
     park({
-      member = member, server = '', ticket = ticket, permits = g.permits, label = '',
+      member = member, server = '', ticket = ticket, permits = g.permits, label = '', owner = g.owner,
       lease = 0, default_lease = 0, deadline = now, position = position, enqueued = now,
     })
   end

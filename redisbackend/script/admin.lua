@@ -138,7 +138,7 @@ local function report_deleted_leases()
   local members = call('ZRANGE', HOLDERS, 0, BUDGET - 1)
   prefetch(members)
   for _, member in ipairs(members) do
-    local g = not owner_of(member) and cached(member)
+    local g = not first_member_of(member) and cached(member)
     if g and g.origin ~= QUARANTINED then report_expired(g, true) end
   end
 end

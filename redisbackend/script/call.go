@@ -105,7 +105,11 @@ func (s *Session) encodeRuns(ops []*Op) {
 	}
 }
 
-// appendRequest encodes the ticket and label of an Acquire as they are stored: a REQUEST_RECORD of holders.lua.
+// ownerMark is OWNER_MARK of holders.lua.
+const ownerMark = 0xC1
+
+// appendRequest encodes the ticket, label and owner of an Acquire as they are stored: a REQUEST_RECORD of
+// holders.lua, and an OWNER_RECORD if there is an owner.
 func appendRequest(e encoder, index int, op *Op) encoder {
 	r, ok := op.Request.(semaphore.Acquire)
 	if !ok {
@@ -114,7 +118,13 @@ func appendRequest(e encoder, index int, op *Op) encoder {
 	record := binary.LittleEndian.AppendUint16(make([]byte, 0, 64), uint16(index))
 	record = binary.LittleEndian.AppendUint64(record, math.Float64bits(float64(op.Ticket)))
 	record = binary.LittleEndian.AppendUint16(record, uint16(len(r.Label)))
-	return e.bytes(append(record, r.Label...))
+	record = append(record, r.Label...)
+	if r.Owner != "" {
+		record = append(record, ownerMark)
+		record = binary.LittleEndian.AppendUint16(record, uint16(len(r.Owner)))
+		record = append(record, r.Owner...)
+	}
+	return e.bytes(record)
 }
 
 // appendOp encodes the name of a function in the Lua table ops, and four arguments.
@@ -123,13 +133,13 @@ func appendOp(e encoder, op *Op) encoder {
 	case semaphore.Acquire:
 		return appendOptions(e.string("acquire").int(r.Permits).duration(r.Lease), op, &r).unused(1)
 	case semaphore.Release:
-		return e.string("release").int(r.Token).unused(3)
+		return e.string("release").int(r.Token).string(r.Owner).unused(2)
 	case semaphore.Renew:
 		return e.string("renew").int(r.Token).duration(r.Lease).unused(2)
 	case semaphore.Check:
 		return e.string("check").int(r.Token).unused(3)
 	case semaphore.Cancel:
-		return e.string("cancel").unused(4)
+		return e.string("cancel").string(r.Owner).unused(3)
 	case semaphore.Create:
 		return e.string("create").int(r.Capacity).settings(r.Settings).int(r.MinToken).bool(r.IfAbsent)
 	case semaphore.Resize:

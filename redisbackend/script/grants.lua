@@ -1,7 +1,7 @@
 -- grants.lua issues, extends, removes and expires grants.
 
-local owner_of, slots_of, add_to_totals, write_grant, remove_grant, lease_error, restart_lease, take_tokens, issue, revoke
-local reply_grant, report_expired, expire, resolve_stale, find, fetch, expire_due
+local first_member_of, slots_of, add_to_totals, write_grant, remove_grant, lease_error, restart_lease, take_tokens, issue
+local revoke, reply_grant, report_expired, expire, resolve_stale, find, fetch, expire_due
 
 do
 
@@ -20,8 +20,8 @@ local function extra_members(member, permits, score)
   return list
 end
 
--- owner_of returns the first member of the grant that an extra member belongs to, or nil for other members.
-function owner_of(member) return string.match(member, '^%zsemserver:%+%d+:(.*)$') end
+-- first_member_of returns the first member of the grant that an extra member belongs to, or nil for other members.
+function first_member_of(member) return string.match(member, '^%zsemserver:%+%d+:(.*)$') end
 
 function slots_of(g) return {g.slot, unpack_message(g.more_slots or '')} end
 
@@ -195,10 +195,10 @@ function expire_due(key)
   for i = 1, #due do
     if budget <= 0 then return end
     budget = budget - 1
-    local member, owner = due[i], owner_of(due[i])
-    fetch(owner or member)
+    local member, first = due[i], first_member_of(due[i])
+    fetch(first or member)
     -- These entries can outlive their grant.
-    if owner then free_permits(call('ZREM', HOLDERS, member)) end
+    if first then free_permits(call('ZREM', HOLDERS, member)) end
     if key == LEASES then call('ZREM', LEASES, member) end
   end
 end

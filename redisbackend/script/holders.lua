@@ -7,6 +7,7 @@
 --   score    when its permits become free: the end of the lease plus QUARANTINE
 --   ends, lease, granted   the end and the length of the lease, and the time of the grant
 --   token, permits, label
+--   owner    the OWNER of its request, or ''
 --   slot, more_slots       the lowest slot, and the others in MessagePack
 --   ticket   the request that may still revoke it; 0 once a client is known to have it
 --   origin   one of the constants below
@@ -16,18 +17,25 @@
 
 local IMMEDIATE, WAITED, REISSUED, QUARANTINED, RAW = 1, 2, 3, 4, 5
 
--- A record has three parts, followed by more_slots. Go encodes the last part, and grants that are issued together
--- share the first. They usually share the second too, because it is relative to the request's index in its batch.
+-- A record has three parts, followed by its owner and more_slots. Go encodes the last part and the owner. Grants that
+-- are issued together share the first part. They usually share the second too, because it is relative to the request's
+-- index in its batch.
 local TERMS_RECORD = '<ddddHB'  -- score, ends, lease, granted, permits, origin
 local FENCE_RECORD = '<di'      -- token - index, slot - index
 local REQUEST_RECORD = '<HdHc0' -- index, ticket, label
 local GRANT_RECORD = TERMS_RECORD .. FENCE_RECORD .. REQUEST_RECORD
+
+-- Most records have no owner, and spend no byte on it. OWNER_MARK never starts a value in MessagePack, so more_slots
+-- cannot be mistaken for an owner.
+local OWNER_MARK = 0xC1
+local OWNER_RECORD = '<BHc0' -- OWNER_MARK, owner
 
 -- cache maps a member to its grant, to its record if this call has written it, or to false if this call has
 -- removed it.
 local cache
 
 local reset_holders, raw_grant, encode_grant, prefetch, cached, put_member, remove_member, store_holders
+local encode_owner, decode_owner, matches_owner
 
 do
 
@@ -40,23 +48,39 @@ function reset_holders() cache, written, removed = {}, 0, 0 end
 function raw_grant(member, score)
   return {
     member = member, score = score, ends = score, lease = 0, granted = now, permits = 1, origin = RAW,
-    ticket = 0, label = '', token = 0, slot = -1,
+    ticket = 0, label = '', owner = '', token = 0, slot = -1,
   }
 end
+
+function encode_owner(owner)
+  if owner == '' then return '' end
+  return pack_record(OWNER_RECORD, OWNER_MARK, #owner, owner)
+end
+
+-- decode_owner returns the owner at a position of a record, or '', and the position after it.
+function decode_owner(record, position)
+  if position > #record or string.byte(record, position) ~= OWNER_MARK then return '', position end
+  local _, owner, following = unpack_record(OWNER_RECORD, record, position)
+  return owner, following
+end
+
+-- matches_owner reports whether a request may act on a grant or waiter. A request without an owner always may.
+function matches_owner(requested, stored) return requested == '' or requested == stored end
 
 local function decode_grant(member, record)
   local score, ends, lease, granted, permits, origin, token, slot, index, ticket, label, rest =
     unpack_record(GRANT_RECORD, record)
+  local owner, slots_start = decode_owner(record, rest)
   return {
     member = member, score = score, ends = ends, lease = lease, granted = granted, permits = permits, origin = origin,
-    ticket = ticket, label = label, token = token + index, slot = slot + index,
-    more_slots = permits > 1 and string.sub(record, rest),
+    ticket = ticket, label = label, owner = owner, token = token + index, slot = slot + index,
+    more_slots = permits > 1 and string.sub(record, slots_start),
   }
 end
 
 function encode_grant(g)
   return pack_record(GRANT_RECORD, g.score, g.ends, g.lease, g.granted, g.permits, g.origin,
-    g.token, g.slot, 0, g.ticket, #g.label, g.label) .. (g.more_slots or '')
+    g.token, g.slot, 0, g.ticket, #g.label, g.label) .. encode_owner(g.owner) .. (g.more_slots or '')
 end
 
 local function any(list)

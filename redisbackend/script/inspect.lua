@@ -7,7 +7,7 @@ local function live_grants(members)
   prefetch(members)
   local list = {}
   for _, member in ipairs(members) do
-    local g = not owner_of(member) and find(member, 0)
+    local g = not first_member_of(member) and find(member, 0)
     if g and g.origin ~= QUARANTINED then list[#list + 1] = g end
   end
   return list
@@ -19,7 +19,7 @@ local function next_expiry()
   budget = budget - sem.quarantined
   for _, key in ipairs({HOLDERS, LEASES}) do
     for _, member in ipairs(call('ZRANGE', key, 0, min(sem.quarantined, BUDGET))) do
-      local g = fetch(owner_of(member) or member)
+      local g = fetch(first_member_of(member) or member)
       if g and g.origin ~= QUARANTINED then
         first = min(first, g.ends)
         break

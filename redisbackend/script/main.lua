@@ -53,7 +53,7 @@ local function reply_schedule()
   local at_once = budget <= 0 or sem.prune_from > 0 or left_for_raw > 0 and free > 0
   local raw_clients = held > sem.granted_permits or missing() > 0
   if not raw_clients and member and sem.last_audit == now then -- a stale record can hide a raw holder
-    raw_clients = not call('HGET', GRANTS, owner_of(member) or member)
+    raw_clients = not call('HGET', GRANTS, first_member_of(member) or member)
   end
   reply(SCHEDULE, at_once and 0 or remaining((score or FOREVER) + 1), raw_clients)
 end

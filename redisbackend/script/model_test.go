@@ -48,6 +48,7 @@ func randomRequest(random *rand.Rand) semaphore.Request {
 		return pick(random, semaphore.OptionalDuration{}, semaphore.OptionalDuration{}, semaphore.Some(d))
 	}
 	holder, capacity := fmt.Sprint(random.IntN(7)), random.Int64N(6)
+	owner := pick(random, "", "", "p1", "p2")
 	lease := pick(random, 0, 0, 150*ms, 450*ms, semaphore.Persist)
 	settings := semaphore.Settings{Lease: setting(250 * ms), MaxLease: setting(350 * ms)}
 	if random.IntN(3) == 0 {
@@ -59,18 +60,18 @@ func randomRequest(random *rand.Rand) semaphore.Request {
 		return semaphore.Create{Key: "k", Capacity: capacity, Settings: settings, IfAbsent: pick(random, false, true)}
 	case 1:
 		return pick[semaphore.Request](random, semaphore.Resize{Key: "k", Capacity: capacity, Settings: settings},
-			semaphore.Delete{Key: "k", Force: pick(random, false, true)}, semaphore.Cancel{Key: "k", Holder: holder})
+			semaphore.Delete{Key: "k", Force: pick(random, false, true)}, semaphore.Cancel{Key: "k", Holder: holder, Owner: owner})
 	case 2:
 		return pick[semaphore.Request](random, semaphore.Inspect{Key: "k"}, semaphore.Position{Key: "k", Holder: holder})
 	case 3:
 		return semaphore.Renew{Key: "k", Holder: holder, Lease: lease}
 	case 4, 5:
-		return semaphore.Release{Key: "k", Holder: holder}
+		return semaphore.Release{Key: "k", Holder: holder, Owner: owner}
 	}
 	return semaphore.Acquire{
 		Key: "k", Holder: holder, Permits: pick[int64](random, 1, 1, 1, 2), Lease: lease, Wait: pick(random, 0, time.Hour),
 		Create: random.IntN(8) == 0, Capacity: capacity, NewToken: random.IntN(8) == 0, DefaultCapacity: random.IntN(4) == 0,
-		MaxWaiters: pick[int64](random, 0, 0, 0, 1, 3),
+		MaxWaiters: pick[int64](random, 0, 0, 0, 1, 3), Owner: owner,
 	}
 }
 

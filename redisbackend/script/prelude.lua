@@ -23,7 +23,7 @@ local PERMITS, HOLDERS, META, GRANTS, SLOTS, LEASES, QUEUE, WAITERS, PARKED, RES
 -- The current call. Variables outlive a call, so main.lua resets them.
 local now
 local caller = {} -- the header of the call; see call.go
-local batch_members, batch_requests -- per operation: its holder, and for an acquire a REQUEST_RECORD
+local batch_members, batch_requests -- per operation: its holder, and for an acquire a REQUEST_RECORD and its owner
 local budget      -- what is left of BUDGET
 
 -- The reply is a flat list of results. Each is a tag followed by its values; see reply.go.

@@ -13,20 +13,21 @@ local size_error, prune_queue, grant_waiters, drop_oldest_parked
 
 do
 
-local WAITER_RECORD = '<ddddddHBHc0Hc0'
+local WAITER_RECORD = '<ddddddHBHc0Hc0' -- the owner follows
 
 local function decode_waiter(member, record)
-  local position, enqueued, deadline, ticket, lease, default_lease, permits, parked, server, label =
+  local position, enqueued, deadline, ticket, lease, default_lease, permits, parked, server, label, rest =
     unpack_record(WAITER_RECORD, record)
+  local owner = decode_owner(record, rest)
   return {
     member = member, position = position, enqueued = enqueued, deadline = deadline, ticket = ticket, lease = lease,
-    default_lease = default_lease, permits = permits, parked = parked == 1, server = server, label = label,
+    default_lease = default_lease, permits = permits, parked = parked == 1, server = server, label = label, owner = owner,
   }
 end
 
 local function encode_waiter(w)
   return pack_record(WAITER_RECORD, w.position, w.enqueued, w.deadline, w.ticket, w.lease, w.default_lease,
-    w.permits, w.parked and 1 or 0, #w.server, w.server, #w.label, w.label)
+    w.permits, w.parked and 1 or 0, #w.server, w.server, #w.label, w.label) .. encode_owner(w.owner)
 end
 
 -- get_waiter returns the queued or parked waiter of a member, or false.
@@ -142,7 +143,8 @@ function grant_waiters()
       end_wait(w)
       ensure_slots(w.permits)
       local lease = w.lease == 0 and sem.lease == 0 and w.default_lease or w.lease
-      issue({w.member}, {pack_record(REQUEST_RECORD, 1, w.ticket, #w.label, w.label)}, 1, 1, w.permits, lease, WAITED)
+      local request = pack_record(REQUEST_RECORD, 1, w.ticket, #w.label, w.label) .. encode_owner(w.owner)
+      issue({w.member}, {request}, 1, 1, w.permits, lease, WAITED)
       sem.grants_waited, sem.streak = sem.grants_waited + 1, sem.streak + 1
       notify(w, GRANT, encode_waiter(w))
     end
@@ -164,9 +166,9 @@ function ops.leave(member, ticket, waited, keep_position)
   reply(NULL)
 end
 
-function ops.cancel(member)
+function ops.cancel(member, owner)
   local w = get_waiter(member)
-  if not w then return reply(NUMBER, 0) end
+  if not w or not matches_owner(owner, w.owner) then return reply(NUMBER, 0) end
   end_wait(w)
   notify(w, NULL)
   reply(NUMBER, w.parked and 0 or 1)

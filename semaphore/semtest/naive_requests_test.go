@@ -30,6 +30,9 @@ func (n *naive) execute(r semaphore.Request, now time.Time) (any, error) {
 	case semaphore.Position:
 		return semaphore.Number(s.waiting(r.Holder) + 1), nil
 	case semaphore.Cancel:
+		if s.hasOtherOwner(r.Holder, r.Owner) {
+			return semaphore.Number(0), nil
+		}
 		s.dropPosition(r.Holder)
 		return n.cancel(s, s.waiting(r.Holder), now), nil
 	case semaphore.Check:
@@ -130,6 +133,9 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 	if err := s.checkLease(r.Lease); err != nil {
 		return nil, err
 	}
+	if !r.NewToken && s.keptPosition(r.Holder) == 0 && s.hasOtherOwner(r.Holder, r.Owner) {
+		return nil, semaphore.ErrHolderInUse
+	}
 	n.ticket++
 	ticket := semaphore.Ticket{Process: 1, Number: n.ticket}
 	if i := s.holding(r.Holder, 0); i >= 0 && n.flaw != "a repeat takes another permit" {
@@ -180,6 +186,7 @@ func (n *naive) repeat(s *naiveSem, g *naiveGrant, r semaphore.Acquire, ticket s
 	answer.Replayed = !r.NewToken
 	if r.NewToken {
 		g.Token, g.Ticket, g.at = n.nextToken(s, now), ticket, now
+		g.owner = r.Owner
 		g.lease(s, r.Lease, now)
 		s.counters.GrantsImmediate++
 		answer = g.Grant
@@ -219,7 +226,7 @@ func (n *naive) waiting(s *naiveSem, w *naiveWaiter, ticket semaphore.Ticket) *s
 		n.mu.Lock()
 		defer n.mu.Unlock()
 		if n.cancel(s, position(), time.Now()) == 1 && !w.request.GeneratedHolder {
-			s.keepPosition(w.request.Holder, w.id)
+			s.keepPosition(w.request.Holder, w.request.Owner, w.id)
 		}
 	}
 	return &semaphore.Waiting{Done: w.done, Cancel: cancel, HangUp: hangUp, Detach: detach}
@@ -252,7 +259,7 @@ func (n *naive) cancel(s *naiveSem, i int, now time.Time) semaphore.Number {
 
 func (n *naive) release(s *naiveSem, r semaphore.Release, now time.Time) semaphore.Number {
 	i := s.holding(r.Holder, r.Token)
-	if i < 0 {
+	if i < 0 || s.hasOtherOwner(r.Holder, r.Owner) {
 		return 0
 	}
 	s.counters.Releases++

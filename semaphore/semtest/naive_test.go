@@ -41,6 +41,7 @@ type naiveSem struct {
 type naiveGrant struct {
 	semaphore.Grant
 	label  string
+	owner  string
 	at     time.Time
 	end    time.Time // of the lease; of the quarantine, once that has ended. Zero: never
 	length time.Duration
@@ -106,9 +107,10 @@ func (n *naive) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	if i < 0 || s.grants[i].Ticket != g.Ticket && n.flaw != "revoke ignores the ticket" {
 		return
 	}
+	owner := s.grants[i].owner
 	s.grants = slices.Delete(s.grants, i, i+1)
 	if keepPosition && g.Position != 0 {
-		s.keepPosition(g.Holder, g.Position)
+		s.keepPosition(g.Holder, owner, g.Position)
 	}
 	n.serve(s, time.Now())
 }
@@ -208,7 +210,7 @@ func (n *naive) nextToken(s *naiveSem, now time.Time) int64 {
 }
 
 func (n *naive) grant(s *naiveSem, r semaphore.Acquire, ticket semaphore.Ticket, now time.Time) *semaphore.Grant {
-	g := &naiveGrant{at: now, label: r.Label}
+	g := &naiveGrant{at: now, label: r.Label, owner: r.Owner}
 	if n.flaw == "leases start at the request" && r.Wait > 0 {
 		now = now.Add(-150 * time.Millisecond)
 	}
@@ -296,8 +298,9 @@ func (s *naiveSem) lowest(permits int64) []semaphore.Range {
 	return free
 }
 
-func (s *naiveSem) keepPosition(holder string, id uint64) {
-	s.absent = append(s.absent, &naiveWaiter{id: id, request: semaphore.Acquire{Holder: holder}, end: time.Now().Add(semaphore.HangUpGrace)})
+func (s *naiveSem) keepPosition(holder, owner string, id uint64) {
+	request := semaphore.Acquire{Holder: holder, Owner: owner}
+	s.absent = append(s.absent, &naiveWaiter{id: id, request: request, end: time.Now().Add(semaphore.HangUpGrace)})
 }
 
 // keptPosition returns 0 unless the holder is absent.
@@ -312,4 +315,17 @@ func (s *naiveSem) keptPosition(holder string) uint64 {
 
 func (s *naiveSem) dropPosition(holder string) {
 	s.absent = slices.DeleteFunc(s.absent, func(w *naiveWaiter) bool { return w.request.Holder == holder })
+}
+
+// hasOtherOwner reports whether the holder holds, waits or is absent with another owner than the given one.
+func (s *naiveSem) hasOtherOwner(holder, owner string) bool {
+	if owner == "" {
+		return false
+	}
+	if i := s.holding(holder, 0); i >= 0 {
+		return s.grants[i].owner != owner
+	}
+	return slices.ContainsFunc(slices.Concat(s.queue, s.absent), func(w *naiveWaiter) bool {
+		return w.request.Holder == holder && w.request.Owner != owner
+	})
 }

@@ -26,7 +26,7 @@ func RunWithin(t *testing.T, bounds Bounds, open func(t *testing.T) semaphore.Ba
 	for _, group := range [][]testCase{
 		batchCases(), inspectCases(), capacityCases(), createCases(), fencingCases(), leaseCases(), settingsCases(),
 		waitCases(), fairnessCases(), concurrencyCases(), idempotencyCases(), revokeCases(),
-		provisionalCases(), hangUpCases(),
+		provisionalCases(), hangUpCases(), ownerCases(),
 	} {
 		for _, c := range group {
 			t.Run(c.name, func(t *testing.T) {
