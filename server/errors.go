@@ -27,7 +27,7 @@ var (
 	errProtected = semaphore.Errorf("DENIED", "semserver is running in protected mode: without a password, it only accepts "+
 		"local clients. Start it with --password-file or --acl-file, or with --protected-mode no on a trusted network.")
 	errMaxClients  = semaphore.Errorf(semaphore.CodeMaxClients, "max number of clients reached")
-	errTLSRequired = errorf("this port requires TLS; enable it in the client, as in redis-cli --tls")
+	errTLSRequired = semaphore.Errorf("DENIED", "this port requires TLS; enable it in the client, as in redis-cli --tls")
 	errNoMembers   = errorf("SEM.NODE is only available in cluster mode")
 )
 

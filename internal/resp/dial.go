@@ -77,5 +77,5 @@ func (e Error) RejectsConnection() bool {
 
 // Misconfigured reports whether e rejects a connection because of protected mode or missing TLS.
 func (e Error) Misconfigured() bool {
-	return e.Code() == "DENIED" || strings.HasPrefix(string(e), "ERR this port ")
+	return e.Code() == "DENIED"
 }
