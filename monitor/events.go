@@ -58,12 +58,13 @@ func (m *Monitor) countAcquire(key string, err error, waited time.Duration) {
 }
 
 // released logs a release. grant is nil if the client has identified itself as the holder with the token.
+// An owner identifies it too.
 func (m *Monitor) released(c semaphore.Client, r semaphore.Release, grant *semaphore.Released) {
 	if grant != nil {
 		r.Token = grant.Token
 	}
 	switch {
-	case grant != nil && !isLabelOf(c, grant.Label):
+	case grant != nil && r.Owner == "" && !isLabelOf(c, grant.Label):
 		m.emitFor(c, slog.LevelInfo, "released by another client", "semaphore", r.Key, "holder", r.Holder, "token", r.Token, "label", grant.Label)
 	case m.enabled(LevelGrant):
 		m.emitFor(c, LevelGrant, "released", "semaphore", r.Key, "holder", r.Holder, "token", r.Token)

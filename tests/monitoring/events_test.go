@@ -20,7 +20,7 @@ func causeEvents(t *testing.T, n *node.Node, key string) (want []string) {
 		want = append(want, fmt.Sprintf(`"level":%q,"msg":%q,"semaphore":%q,%s`, level, message, key, strings.Join(fields, ",")))
 	}
 	acquire := func(holder string, lease int) string {
-		reply := do(t, worker, "SEM.ACQUIRE", key, "CAPACITY", 1, "HOLDER", holder, "LEASE", lease, "WAIT", 60000)
+		reply := do(t, worker, "SEM.ACQUIRE", key, "CAPACITY", 1, "HOLDER", holder, "OWNER", "p1", "LEASE", lease, "WAIT", 60000)
 		grant := fmt.Sprintf(`"holder":%q,"token":%d`, holder, reply.([]any)[1])
 		expect("GRANT", "granted", grant, label)
 		return grant
@@ -29,6 +29,8 @@ func causeEvents(t *testing.T, n *node.Node, key string) (want []string) {
 	expect("INFO", "lease expired", acquire("crashed", 200), label, `"permits":1,"held_ms":200`)
 	expect("GRANT", "released", acquire("own", 60000))
 	do(t, pooled, "SEM.RELEASE", key, "own")
+	expect("GRANT", "released", acquire("owned", 60000))
+	do(t, admin, "SEM.RELEASE", key, "owned", "OWNER", "p1")
 	expect("INFO", "released by another client", acquire("stuck", 60000), label, byAdmin)
 	do(t, admin, "SEM.RELEASE", key, "stuck")
 	expect("INFO", "resized", `"capacity":5,"in_use":0`, byAdmin)
