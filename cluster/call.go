@@ -87,14 +87,22 @@ func (c *call) abandon(err error) {
 	}
 }
 
-// deadline returns when the call is abandoned: after hold, or after its WAIT if that is shorter. A single
-// Acquire that may already be in a queue gets its whole WAIT.
-func (c *call) deadline(hold time.Duration, maybeApplied bool) time.Duration {
+// blockingWait returns how long the call's connection is blocked if its last request is queued, or 0.
+func (c *call) blockingWait() time.Duration {
 	last, ok := c.requests[len(c.requests)-1].(semaphore.Acquire)
-	if !ok || last.Wait == 0 {
+	if !ok || last.Async {
+		return 0
+	}
+	return last.Wait
+}
+
+// deadline returns when the call is abandoned: after hold, or after its blocking WAIT if that is shorter. A
+// single blocking Acquire that may already be in a queue gets its whole WAIT.
+func (c *call) deadline(hold time.Duration, maybeApplied bool) time.Duration {
+	if c.blockingWait() == 0 {
 		return c.started + hold
 	}
-	wait := last.Wait + uncertainAfter
+	wait := c.blockingWait() + uncertainAfter
 	if !maybeApplied || len(c.requests) > 1 {
 		wait = min(hold, wait)
 	}

@@ -108,7 +108,7 @@ func exhaust(t *testing.T, n *Node) {
 func granted(t *testing.T, w *semaphore.Waiting) *semaphore.Grant {
 	t.Helper()
 	select {
-	case reply := <-w.Done:
+	case reply := <-semtest.Done(w):
 		g, ok := reply.Value.(*semaphore.Grant)
 		if !ok {
 			t.Fatalf("got %+v, want a grant", reply)
@@ -221,7 +221,7 @@ func TestWaiterOfAStoppingNodeKeepsItsPlaceElsewhere(t *testing.T) {
 		first := enqueue(t, stopping, "first")
 		enqueue(t, followers[1], "second")
 		first.Detach()
-		if reply := <-first.Done; !errors.Is(reply.Err, semaphore.ErrShutdown) {
+		if reply := <-semtest.Done(first); !errors.Is(reply.Err, semaphore.ErrShutdown) {
 			t.Fatalf("got %+v, want SHUTDOWN", reply)
 		}
 		again := enqueue(t, followers[1], "first")
@@ -237,7 +237,7 @@ func TestCancelOnFollower(t *testing.T) {
 	exhaust(t, leader)
 	w := enqueue(t, followers[0], "first")
 	w.Cancel()
-	if reply := <-w.Done; reply != (semaphore.Reply{}) {
+	if reply := <-semtest.Done(w); reply != (semaphore.Reply{}) {
 		t.Errorf("got %+v, want no permit", reply)
 	}
 	if got := inspect(t, leader).Waiters; got != 0 {

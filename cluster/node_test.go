@@ -158,11 +158,11 @@ func TestRestartKeepsTheQueue(t *testing.T) {
 	defer closeNode(t, n)
 	second, first := line("second"), line("first")
 	do(t, n, semaphore.Release{Key: "k", Holder: "a"})
-	if reply := <-first.Done; reply.Err != nil || reply.Value == nil {
+	if reply := <-semtest.Done(first); reply.Err != nil || reply.Value == nil {
 		t.Errorf("the first waiter got %v, want a grant", reply)
 	}
 	second.Cancel()
-	if reply := <-second.Done; reply.Err != nil || reply.Value != nil {
+	if reply := <-semtest.Done(second); reply.Err != nil || reply.Value != nil {
 		t.Errorf("the second waiter got %v, want no permit", reply)
 	}
 }
@@ -182,7 +182,7 @@ func TestClosedNodeAnswers(t *testing.T) {
 	do(t, n, semaphore.Create{Key: "k", Capacity: 0})
 	w := do(t, n, semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Wait: time.Minute}).(*semaphore.Waiting)
 	closeNode(t, n)
-	if reply := <-w.Done; !errors.Is(reply.Err, semaphore.ErrShutdown) {
+	if reply := <-semtest.Done(w); !errors.Is(reply.Err, semaphore.ErrShutdown) {
 		t.Errorf("the waiter got %v, want SHUTDOWN", reply)
 	}
 	if reply := n.Do([]semaphore.Request{semaphore.Inspect{Key: "k"}})[0]; !errors.Is(reply.Err, semaphore.ErrShutdown) {

@@ -9,6 +9,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 func TestRejectedEntryIsRetried(t *testing.T) {
@@ -124,6 +125,22 @@ func TestUnresolvedEntryIsRetriedInTheNextTerm(t *testing.T) {
 	})
 }
 
+// A connection with asynchronous waits has other work to do, so it must not be held for a whole WAIT.
+func TestUnresolvedAsyncAcquireIsHeldLikeOtherRequests(t *testing.T) {
+	const hold = 5 * time.Second
+	request := forHolder("h", time.Hour)
+	blocking := call{requests: []semaphore.Request{request}}
+	if got := blocking.deadline(hold, true); got < time.Hour {
+		t.Errorf("a blocking request is abandoned after %v, want its whole WAIT", got)
+	}
+
+	request.Async = true
+	async := call{requests: []semaphore.Request{request}}
+	if got := async.deadline(hold, true); got != hold {
+		t.Errorf("an asynchronous request is abandoned after %v, want %v", got, hold)
+	}
+}
+
 func TestUnresolvedEntryTimesOutAsUncertain(t *testing.T) {
 	unresolved(t, func(t *testing.T, c *fakeRaft, _ *fakeEntry, replies <-chan []semaphore.Reply) {
 		if got := (<-replies)[0].Err; !errors.Is(got, semaphore.Uncertain("h")) {
@@ -151,7 +168,7 @@ func TestInternalRequestsSurviveLeaderChange(t *testing.T) {
 			c.hold()
 			w.Cancel()
 			lose(c)
-			if reply := <-w.Done; reply.Err != nil || reply.Value != nil {
+			if reply := <-semtest.Done(w); reply.Err != nil || reply.Value != nil {
 				t.Errorf("got %v, want no permit", reply)
 			}
 			c.want("in the end", 1, 0, 0)
@@ -211,8 +228,8 @@ func TestDeadlineBetweenTicksIsMet(t *testing.T) {
 		began := time.Now()
 		w := c.enqueue("b")
 		time.Sleep(lease - time.Millisecond)
-		wantNoReply(t, w.Done)
-		c.granted(<-w.Done)
+		wantNoReply(t, semtest.Done(w))
+		c.granted(<-semtest.Done(w))
 		if took := time.Since(began); took > lease+minTickInterval+time.Millisecond {
 			t.Errorf("granted after %v, want when the lease of %v is over", took, lease)
 		}

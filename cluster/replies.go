@@ -153,12 +153,13 @@ func rejectUnsupported(requests []semaphore.Request, replies []semaphore.Reply, 
 	}
 }
 
-// reply wakes the caller. Only the last request of a call can be queued.
+// reply registers the requests that were queued, and wakes the caller.
 func (r *replier) reply(c *call, first uint64, replies []semaphore.Reply) {
-	last := len(replies) - 1
-	if _, queued := replies[last].Value.(fsm.Queued); queued {
-		a := c.requests[last].(semaphore.Acquire)
-		replies[last].Value = r.waiters.add(r.ticket(first+uint64(last)), a, c.started+a.Wait)
+	for i := range replies {
+		if _, queued := replies[i].Value.(fsm.Queued); queued {
+			a := c.requests[i].(semaphore.Acquire)
+			replies[i].Value = r.waiters.add(r.ticket(first+uint64(i)), a, c.started+a.Wait)
+		}
 	}
 	c.replies = replies
 	c.done <- struct{}{}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 // justBefore and justAfter are slightly shorter and longer than the grace period. A moment is the time
@@ -85,7 +86,7 @@ func TestUncertainWaiterKeepsItsPlaceAfterRetry(t *testing.T) {
 		c.want("after the grace", 1, 2, 0)
 		c.do(semaphore.Release{Key: "k", Holder: "a"})
 		synctest.Wait()
-		if g := c.granted(<-h.Done); g.Holder != "h" {
+		if g := c.granted(<-semtest.Done(h)); g.Holder != "h" {
 			t.Errorf("granted to %s, want h", g.Holder)
 		}
 		time.Sleep(10 * time.Second)
@@ -161,7 +162,7 @@ func TestClientIsAnsweredFromAnInstalledSnapshot(t *testing.T) {
 		}
 		c.reelect()
 		c.do(semaphore.Release{Key: "k", Holder: "a"})
-		c.granted(<-w.Done)
+		c.granted(<-semtest.Done(w))
 		time.Sleep(time.Minute)
 		c.want("long after", 1, 0, 0)
 	})
@@ -214,7 +215,7 @@ func TestWaiterIsGrantedByAnInstalledSnapshot(t *testing.T) {
 		c.send(semaphore.Release{Key: "k", Holder: "a"})
 		c.install()
 		c.reelect()
-		if g := c.granted(<-w.Done); g.Holder != "b" {
+		if g := c.granted(<-semtest.Done(w)); g.Holder != "b" {
 			t.Errorf("granted to %s, want b", g.Holder)
 		}
 		time.Sleep(time.Minute)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 func TestHaltUnblocksAllClients(t *testing.T) {
@@ -28,7 +29,7 @@ func TestHaltUnblocksAllClients(t *testing.T) {
 	}
 	line.Cancel()
 	n.Halt()
-	if r := <-line.Done; !errors.Is(r.Err, semaphore.ErrShutdown) {
+	if r := <-semtest.Done(line); !errors.Is(r.Err, semaphore.ErrShutdown) {
 		t.Errorf("the waiter got %v, want SHUTDOWN", r)
 	}
 	if r := <-undecided; !errors.Is(r.Err, semaphore.ErrShutdown) && !errors.Is(r.Err, semaphore.Uncertain("b")) {

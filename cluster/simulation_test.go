@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 var (
@@ -223,7 +224,7 @@ func (c *client) acquire(a semaphore.Acquire, first time.Duration) (o *observed,
 		if left = c.r.IntN(10) == 0; left {
 			line.Cancel()
 		}
-		reply = <-line.Done
+		reply = <-semtest.Done(line)
 		if late := c.now() - asked - a.Wait; late > time.Second {
 			c.h.fault("%s: a wait of %v was answered %v late: %+v", a.Holder, a.Wait, late, reply)
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 func TestNewRequestsWaitForTheLastUpgrade(t *testing.T) {
@@ -21,7 +22,7 @@ func TestNewRequestsWaitForTheLastUpgrade(t *testing.T) {
 		}
 		w := c.enqueue("a")
 		w.HangUp()
-		<-w.Done
+		<-semtest.Done(w)
 
 		c.peers.version.Store(4)
 		time.Sleep(2 * maxTickInterval) // the cluster switches without traffic

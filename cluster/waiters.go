@@ -18,7 +18,7 @@ const cancelAfter = 50 * time.Millisecond
 type waiter struct {
 	acquire   semaphore.Acquire
 	ticket    semaphore.Ticket
-	done      chan semaphore.Reply
+	waiting   semaphore.Waiting
 	deadline  time.Duration // end of its WAIT
 	timer     *time.Timer
 	canceled  bool // a CancelWait was submitted
@@ -26,7 +26,7 @@ type waiter struct {
 	resuming  bool // a Resume is outstanding, and its reply replaces any event
 }
 
-// waiters connects this node's blocked clients with the wait queues in the state machine. A waiter is added
+// waiters connects this node's waiting clients with the wait queues in the state machine. A waiter is added
 // when its request is queued, and removed by the event for its ticket. It is safe for concurrent use.
 type waiters struct {
 	submit  func(semaphore.Request) // queues an internal request without blocking
@@ -52,19 +52,20 @@ func newWaiters(cfg Config, submit func(semaphore.Request), leave func()) *waite
 
 // add registers a queued request.
 func (ws *waiters) add(t semaphore.Ticket, a semaphore.Acquire, deadline time.Duration) *semaphore.Waiting {
-	w := &waiter{ticket: t, acquire: a, done: make(chan semaphore.Reply, 1), deadline: deadline}
+	w := &waiter{ticket: t, acquire: a, deadline: deadline}
+	w.waiting.Cancel = ws.whileWaiting(w, (*waiters).cancel)
+	w.waiting.HangUp = ws.whileWaiting(w, (*waiters).hangUp)
+	w.waiting.Detach = ws.whileWaiting(w, (*waiters).detach)
+
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.closed {
-		w.done <- semaphore.Reply{Err: semaphore.ErrShutdown}
-		return &semaphore.Waiting{Done: w.done, Cancel: func() {}}
+		w.waiting.Finish(semaphore.Reply{Err: semaphore.ErrShutdown})
+		return &w.waiting
 	}
 	ws.byTicket[t.Number] = w
 	w.timer = time.AfterFunc(deadline+cancelAfter-ws.now(), ws.whileWaiting(w, (*waiters).timeOut))
-	return &semaphore.Waiting{
-		Done: w.done, Cancel: ws.whileWaiting(w, (*waiters).cancel), Detach: ws.whileWaiting(w, (*waiters).detach),
-		HangUp: ws.whileWaiting(w, (*waiters).hangUp),
-	}
+	return &w.waiting
 }
 
 // addAbandoned registers a request that was queued after its client got UNCERTAIN. It keeps its place for the
@@ -112,7 +113,7 @@ func (ws *waiters) timeOut(w *waiter) {
 func (ws *waiters) abandon(w *waiter) {
 	w.abandoned = true
 	ws.metrics.uncertain.Inc()
-	w.done <- semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)}
+	w.waiting.Finish(semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)})
 }
 
 // detach ends a wait because the node shuts down. Disconnecting the process keeps the places of all its
@@ -140,7 +141,7 @@ func (ws *waiters) finish(w *waiter, reply semaphore.Reply) {
 	delete(ws.byTicket, w.ticket.Number)
 	w.timer.Stop()
 	if !w.abandoned {
-		w.done <- reply
+		w.waiting.Finish(reply)
 	} else if g, ok := reply.Value.(*semaphore.Grant); ok {
 		ws.revokeLaterLocked(w.acquire.Key, g)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 // submitted records the internal requests that waiters submit.
@@ -58,7 +59,7 @@ func TestWaitEndsAsTheLogSays(t *testing.T) {
 	withWaiters(t, func(t *testing.T, ws *waiters, s *submitted) {
 		w := ws.add(testTicket, testAcquire, time.Second)
 		ws.notify(fsm.Event{Ticket: testTicket, Reply: semaphore.Reply{Value: testGrant}})
-		if got := <-w.Done; got.Value != testGrant {
+		if got := <-semtest.Done(w); got.Value != testGrant {
 			t.Errorf("got %v, want the grant", got)
 		}
 		time.Sleep(time.Minute)
@@ -73,7 +74,7 @@ func TestOverdueWaitIsCanceledAndThenUncertain(t *testing.T) {
 		w := ws.add(testTicket, testAcquire, testAcquire.Wait)
 		time.Sleep(testAcquire.Wait + cancelAfter - time.Millisecond)
 		s.want(t)
-		got := <-w.Done
+		got := <-semtest.Done(w)
 		if took := time.Since(began); took < testAcquire.Wait || took > testAcquire.Wait+time.Second {
 			t.Errorf("answered after %v, with a WAIT of %v", took, testAcquire.Wait)
 		}
@@ -100,7 +101,7 @@ func TestWaitsAreResumedInOrderWhenTheProcessWasDeclaredLost(t *testing.T) {
 		ws.resumed(second, semaphore.Reply{Value: fsm.Queued{}})
 		s.want(t)
 		ws.resumed(second, semaphore.Reply{Value: testGrant})
-		if got := <-w.Done; got.Value != testGrant {
+		if got := <-semtest.Done(w); got.Value != testGrant {
 			t.Errorf("got %v, want the grant that was made meanwhile", got)
 		}
 		ws.close()
@@ -114,7 +115,7 @@ func TestClosingEndsEveryWait(t *testing.T) {
 		ws.close()
 		late := ws.add(semaphore.Ticket{Process: 7, Number: 2}, testAcquire, time.Minute)
 		for _, w := range []*semaphore.Waiting{w, late} {
-			if got := <-w.Done; !errors.Is(got.Err, semaphore.ErrShutdown) {
+			if got := <-semtest.Done(w); !errors.Is(got.Err, semaphore.ErrShutdown) {
 				t.Errorf("got %v, want SHUTDOWN", got)
 			}
 		}
@@ -132,7 +133,7 @@ func TestOnlyTheReplyEndsAResumingWait(t *testing.T) {
 		ws.resume(noEvent)
 		ws.notify(fsm.Event{Ticket: testTicket})
 		ws.resumed(testTicket, semaphore.Reply{Value: testGrant})
-		if got := <-w.Done; got.Value != testGrant {
+		if got := <-semtest.Done(w); got.Value != testGrant {
 			t.Errorf("got %v, want the grant", got)
 		}
 	})
@@ -185,7 +186,7 @@ func TestRetryWithinGraceKeepsThePlace(t *testing.T) {
 		c.want("after the grace", 1, 2, 0)
 		c.do(semaphore.Release{Key: "k", Holder: "a"})
 		synctest.Wait()
-		if g := c.granted(<-second.Done); g.Holder != "second" {
+		if g := c.granted(<-semtest.Done(second)); g.Holder != "second" {
 			t.Errorf("granted to %s, want second", g.Holder)
 		}
 		time.Sleep(10 * time.Second)
@@ -202,7 +203,7 @@ func TestWaitersSurviveReelection(t *testing.T) {
 		c.want("after the change", 1, 1, 0)
 		time.Sleep(10 * time.Second)
 		c.do(semaphore.Release{Key: "k", Holder: "a"})
-		c.granted(<-w.Done)
+		c.granted(<-semtest.Done(w))
 	})
 }
 
@@ -226,9 +227,9 @@ func TestGrantToDisconnectedWaiterIsRevokedAfterGrace(t *testing.T) {
 		c.do(semaphore.Release{Key: "k", Holder: "a"})
 		time.Sleep(justBefore)
 		c.want("within the grace", 1, 2, 1)
-		wantNoReply(t, third.Done)
+		wantNoReply(t, semtest.Done(third))
 		time.Sleep(justAfter)
-		if g := c.granted(<-third.Done); g.Holder != "third" {
+		if g := c.granted(<-semtest.Done(third)); g.Holder != "third" {
 			t.Errorf("granted to %s, want third", g.Holder)
 		}
 		c.want("after the grace", 1, 0, 0)

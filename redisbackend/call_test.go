@@ -18,6 +18,7 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/redisbackend/conn"
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
 	"github.com/semserver/semserver/tests/redisd"
 )
 
@@ -110,7 +111,7 @@ func acquire(holder string, wait time.Duration) semaphore.Acquire {
 
 func outcome(r semaphore.Reply) semaphore.Reply {
 	if waiting, ok := r.Value.(*semaphore.Waiting); ok {
-		return <-waiting.Done
+		return <-semtest.Done(waiting)
 	}
 	return r
 }

@@ -26,13 +26,13 @@ type op struct {
 // wait is the part of an op that outlives Do.
 type wait struct {
 	began    time.Time
-	done     chan semaphore.Reply // semaphore.Waiting.Done
-	timer    *time.Timer          // fires when the WAIT has passed
-	queued   bool                 // it is in Redis's queue, rather than pending or in flight
-	leftAt   time.Time            // when a Leave was added for it
-	leaveErr error                // the reply to that Leave
-	position uint64               // in the queue
-	token    int64                // of the grant that the client received
+	waiting  *semaphore.Waiting // nil until Do has returned it
+	timer    *time.Timer        // fires when the WAIT has passed
+	queued   bool               // it is in Redis's queue, rather than pending or in flight
+	leftAt   time.Time          // when a Leave was added for it
+	leaveErr error              // the reply to that Leave
+	position uint64             // in the queue
+	token    int64              // of the grant that the client received
 }
 
 // respond lets Do return this reply.

@@ -31,11 +31,9 @@ func (w *worker) startWaiting(o *op) {
 		}
 	}
 	cancel := leave(false, nil)
-	o.wait.done = make(chan semaphore.Reply, 1)
+	o.wait.waiting = &semaphore.Waiting{Cancel: cancel, HangUp: leave(true, nil), Detach: leave(true, semaphore.ErrShutdown)}
 	o.wait.timer = time.AfterFunc(time.Until(o.deadline)-leaveTimeout, cancel)
-	o.respond(semaphore.Reply{Value: &semaphore.Waiting{
-		Done: o.wait.done, Cancel: cancel, HangUp: leave(true, nil), Detach: leave(true, semaphore.ErrShutdown),
-	}})
+	o.respond(semaphore.Reply{Value: o.wait.waiting})
 }
 
 // leave ends a wait with err, which may be nil.

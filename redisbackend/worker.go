@@ -125,7 +125,7 @@ func (w *worker) finish(o *op, r semaphore.Reply) {
 		o.respond(r)
 	} else if o.wait != nil {
 		o.wait.timer.Stop()
-		o.wait.done <- r
+		o.wait.waiting.Finish(r)
 	}
 }
 

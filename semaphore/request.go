@@ -68,6 +68,7 @@ type Acquire struct {
 	Permits         int64         // 1 or more
 	Lease           time.Duration // 0: the semaphore's own or the default; Persist: never expires
 	Wait            time.Duration // counted from the call of Backend.Do; 0: do not wait
+	Async           bool          // the client's connection is not blocked while the request waits
 	Create          bool          // create the semaphore with Capacity if it does not exist
 	// Capacity is used only with Create. It is provisional until a Create or Resize settles it. Until then, an
 	// Acquire with a smaller Capacity gets CapacityConflict, unless its holder already holds, waits or is absent.

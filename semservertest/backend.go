@@ -24,7 +24,7 @@ type Backend struct {
 	mu      sync.Mutex
 	state   *fsm.State
 	next    uint64 // sequence number of the next request
-	waiters map[semaphore.Ticket]chan<- semaphore.Reply
+	waiters map[semaphore.Ticket]*semaphore.Waiting
 	expiry  *time.Timer // fires at the state's next deadline
 }
 
@@ -32,7 +32,7 @@ type Backend struct {
 func NewBackend(t testing.TB, limits semaphore.Limits) *Backend {
 	b := &Backend{
 		limits: limits, started: time.Now(), state: fsm.New(), next: 1,
-		waiters: make(map[semaphore.Ticket]chan<- semaphore.Reply), expiry: time.NewTimer(0),
+		waiters: make(map[semaphore.Ticket]*semaphore.Waiting), expiry: time.NewTimer(0),
 	}
 	b.apply(fsm.EncodeTermStart(fsm.TermStart{Version: fsm.NewestVersion, Term: term, Node: "test", Process: process}))
 	stop := make(chan struct{})
@@ -70,7 +70,7 @@ func (b *Backend) Do(requests []semaphore.Request) []semaphore.Reply {
 		b.next++
 	}
 	for _, e := range result.Events {
-		b.waiters[e.Ticket] <- e.Reply
+		b.waiters[e.Ticket].Finish(e.Reply)
 		delete(b.waiters, e.Ticket)
 	}
 	if deadline, ok := b.state.NextDeadline(); ok {
@@ -91,11 +91,10 @@ func (b *Backend) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 func (b *Backend) submit(request semaphore.Request) { b.Do([]semaphore.Request{request}) }
 
 func (b *Backend) addWaiter(a semaphore.Acquire, t semaphore.Ticket) *semaphore.Waiting {
-	done := make(chan semaphore.Reply, 1)
-	b.waiters[t] = done
 	cancel := func() { b.submit(fsm.CancelWait{Key: a.Key, Holder: a.Holder, Ticket: t}) }
 	hangUp := func() { b.submit(fsm.CancelWait{Key: a.Key, Holder: a.Holder, Ticket: t, KeepPosition: true}) }
-	return &semaphore.Waiting{Done: done, Cancel: cancel, HangUp: hangUp, Detach: hangUp}
+	b.waiters[t] = &semaphore.Waiting{Cancel: cancel, HangUp: hangUp, Detach: hangUp}
+	return b.waiters[t]
 }
 
 // encode returns a log entry with one batch.

@@ -24,8 +24,10 @@ func (b *instantBackend) Do(requests []semaphore.Request) []semaphore.Reply {
 		a, ok := q.(semaphore.Acquire)
 		switch {
 		case ok && a.Wait > 0:
-			done := make(chan semaphore.Reply, 1)
-			replies[i].Value = &semaphore.Waiting{Done: done, Cancel: sync.OnceFunc(func() { done <- semaphore.Reply{} })}
+			w := &semaphore.Waiting{}
+			leave := sync.OnceFunc(func() { w.Finish(semaphore.Reply{}) })
+			w.Cancel, w.HangUp, w.Detach = leave, leave, leave
+			replies[i].Value = w
 		case ok:
 			replies[i].Value = &semaphore.Grant{Holder: a.Holder, Token: 1796060785225900, Slots: []semaphore.Range{{}}, Lease: 30 * time.Second}
 		default:

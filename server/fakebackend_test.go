@@ -16,7 +16,7 @@ type fakeBackend struct {
 	calls     [][]semaphore.Request
 	revoked   []string
 	absent    []string // holders that keep their queue position
-	canDetach bool     // set Waiting.Detach
+	canDetach bool     // a detached waiter stays in the queue
 	before    func()   // called before each Do, without the lock
 }
 
@@ -29,7 +29,7 @@ type fakeSem struct {
 
 type fakeWaiter struct {
 	request semaphore.Acquire
-	done    chan semaphore.Reply
+	waiting *semaphore.Waiting
 	timer   *time.Timer
 }
 
@@ -137,11 +137,12 @@ func (f *fakeBackend) acquire(s *fakeSem, q semaphore.Acquire) (any, error) {
 	if q.Wait == 0 {
 		return nil, nil
 	}
-	w := &fakeWaiter{request: q, done: make(chan semaphore.Reply, 1)}
+	w := &fakeWaiter{request: q}
 	leave := func() { f.leave(s, w) }
 	w.timer = time.AfterFunc(q.Wait, leave)
 	s.queue = append(s.queue, w)
-	waiting := &semaphore.Waiting{Done: w.done, Cancel: leave}
+	waiting := &semaphore.Waiting{Cancel: leave, Detach: leave}
+	w.waiting = waiting
 	waiting.HangUp = func() {
 		f.mu.Lock()
 		f.absent = append(f.absent, q.Holder)
@@ -164,7 +165,7 @@ func (f *fakeBackend) detach(w *fakeWaiter) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	w.timer.Stop()
-	w.done <- semaphore.Reply{Err: semaphore.ErrShutdown}
+	w.waiting.Finish(semaphore.Reply{Err: semaphore.ErrShutdown})
 }
 
 func (f *fakeBackend) grant(s *fakeSem, q semaphore.Acquire) *semaphore.Grant {
@@ -185,7 +186,7 @@ func (f *fakeBackend) free(s *fakeSem, holder string) {
 		w := s.queue[0]
 		s.queue = s.queue[1:]
 		w.timer.Stop()
-		w.done <- semaphore.Reply{Value: f.grant(s, w.request)}
+		w.waiting.Finish(semaphore.Reply{Value: f.grant(s, w.request)})
 	}
 }
 
@@ -195,7 +196,7 @@ func (f *fakeBackend) leave(s *fakeSem, w *fakeWaiter) {
 	if i := slices.Index(s.queue, w); i >= 0 {
 		s.queue = slices.Delete(s.queue, i, i+1)
 		w.timer.Stop()
-		w.done <- semaphore.Reply{}
+		w.waiting.Finish(semaphore.Reply{})
 	}
 }
 

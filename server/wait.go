@@ -58,22 +58,24 @@ func (c *conn) awaitGrant(connected context.Context, call *call, waiting *semaph
 func (c *conn) awaitReply(connected context.Context, call *call, w *semaphore.Waiting) (result semaphore.Reply) {
 	queued := time.Now()
 	defer func() { c.observe(call.request, result, time.Since(queued)) }()
+	done := make(chan semaphore.Reply, 1)
+	w.OnFinish(func(reply semaphore.Reply) { done <- reply })
 	for {
 		select {
-		case reply := <-w.Done:
+		case reply := <-done:
 			return reply
 		case <-connected.Done():
 			if c.recheckPermission(call) != nil { // the server itself has closed the connection
-				return leaveQueue(w, w.Cancel, nil)
+				return leaveQueue(done, w.Cancel, nil)
 			}
-			return leaveQueue(w, w.HangUp, nil)
+			return leaveQueue(done, w.HangUp, nil)
 		case <-c.server.shutdown:
-			return leaveQueue(w, w.Detach, semaphore.ErrShutdown)
+			return leaveQueue(done, w.Detach, semaphore.ErrShutdown)
 		case err := <-c.blocked.Load().unblock:
-			return leaveQueue(w, w.Cancel, err)
+			return leaveQueue(done, w.Cancel, err)
 		case <-c.users.replaced:
 			if err := c.recheckPermission(call); err != nil {
-				return leaveQueue(w, w.Cancel, err)
+				return leaveQueue(done, w.Cancel, err)
 			}
 		}
 	}
@@ -81,12 +83,9 @@ func (c *conn) awaitReply(connected context.Context, call *call, w *semaphore.Wa
 
 // leaveQueue ends a wait with one of w's functions. It returns reason as the reply, unless a grant or an error
 // came first.
-func leaveQueue(w *semaphore.Waiting, leave func(), reason error) semaphore.Reply {
-	if leave == nil {
-		leave = w.Cancel
-	}
+func leaveQueue(done <-chan semaphore.Reply, leave func(), reason error) semaphore.Reply {
 	leave()
-	reply := <-w.Done
+	reply := <-done
 	if reply.Value == nil && reply.Err == nil {
 		reply.Err = reason
 	}

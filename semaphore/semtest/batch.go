@@ -12,6 +12,8 @@ func batchCases() []testCase {
 		{"BatchIsAnsweredInOrder", batchIsAnsweredInOrder},
 		{"LargeBatchIsAnsweredInOrder", largeBatchIsAnsweredInOrder},
 		{"LastOfABatchMayWait", lastOfABatchMayWait},
+		{"AnyAsyncRequestOfABatchMayWait", anyAsyncRequestOfABatchMayWait},
+		{"BatchEndsItsOwnWaits", batchEndsItsOwnWaits},
 		{"BatchSpansSemaphores", batchSpansSemaphores},
 		{"ListingsWorkAnywhereInABatch", listingsWorkAnywhereInABatch},
 		{"BackendRetainsNeitherSlice", backendRetainsNeitherSlice},
@@ -73,6 +75,48 @@ func lastOfABatchMayWait(s *sem) {
 	s.wantUsage(1, 0, 1)
 	equal(s, "release", s.release("a"), 1)
 	w.granted()
+}
+
+func (s *sem) asyncRequest(holder string) semaphore.Acquire {
+	return s.request(semaphore.Acquire{Holder: holder, Wait: long, Async: true})
+}
+
+func anyAsyncRequestOfABatchMayWait(s *sem) {
+	s.create(2)
+	var batch []semaphore.Request
+	for i := range 20 {
+		batch = append(batch, s.asyncRequest(fmt.Sprint(i)))
+	}
+	replies := s.backend.Do(append(batch, semaphore.Position{Key: s.key, Holder: "19"}))
+	equal(s, "position of the last", replies[20].Value, any(semaphore.Number(18)))
+
+	var queue []*waiter
+	for i, request := range batch[2:] {
+		queue = append(queue, s.wantQueued(replies[2+i], request.(semaphore.Acquire)))
+	}
+	for i, w := range queue {
+		wantNoReplies(queue[i:])
+		equal(s, "release", s.release(fmt.Sprint(i)), 1)
+		w.granted()
+	}
+}
+
+func batchEndsItsOwnWaits(s *sem) {
+	s.create(1)
+	s.grant(semaphore.Acquire{Holder: "a"})
+	canceled := s.asyncRequest("canceled")
+	retried := s.asyncRequest("retried")
+	replies := s.backend.Do([]semaphore.Request{
+		canceled,
+		retried,
+		semaphore.Cancel{Key: s.key, Holder: "canceled"},
+		retried,
+		semaphore.Release{Key: s.key, Holder: "a"},
+	})
+	s.wantQueued(replies[0], canceled).wantNoPermit()
+	s.wantQueued(replies[1], retried).wantRejected(semaphore.CodeSuperseded)
+	s.wantQueued(replies[3], retried).granted()
+	s.wantUsage(1, 0, 0)
 }
 
 func batchSpansSemaphores(s *sem) {

@@ -76,7 +76,7 @@ func manyClientsNeverExceedCapacity(s *sem) {
 				r := s.request(semaphore.Acquire{Holder: fmt.Sprint(c, "-", round), Permits: 1 + int64(c%3), Lease: long, Wait: long})
 				reply := s.do(r)
 				if w, waits := reply.Value.(*semaphore.Waiting); waits {
-					reply = (&waiter{s: s, request: r, Waiting: w}).outcome()
+					reply = s.newWaiter(r, w).outcome()
 				}
 				g, ok := reply.Value.(*semaphore.Grant)
 				if !ok {
@@ -147,7 +147,7 @@ func (s *sem) finishRandomly(reply semaphore.Reply, random *rand.Rand) {
 			w.Cancel()
 		}
 		select {
-		case reply = <-w.Done:
+		case reply = <-Done(w):
 		case <-time.After(timeout):
 			s.Errorf("no reply within %v", timeout)
 			return
@@ -187,7 +187,7 @@ func tenThousandWaitsLeaveNothingBehind(s *sem) {
 			for i := c; i < n; i += clients {
 				r := s.request(semaphore.Acquire{Holder: fmt.Sprint("w", i), Wait: long})
 				if w, waits := s.do(r).Value.(*semaphore.Waiting); waits {
-					queue[i] = &waiter{s: s, request: r, Waiting: w}
+					queue[i] = s.newWaiter(r, w)
 				}
 			}
 		})

@@ -19,10 +19,6 @@ func detachCases() []testCase {
 
 // detach ends a wait like a server that shuts down.
 func (w *waiter) detach() {
-	if w.Detach == nil {
-		w.Cancel()
-		return
-	}
 	w.Detach()
 }
 
@@ -95,7 +91,7 @@ func (s *sem) awaitGrant(r semaphore.Acquire) {
 	r.Wait = long
 	reply := s.do(s.request(r))
 	if w, ok := reply.Value.(*semaphore.Waiting); ok {
-		reply = <-w.Done
+		reply = <-Done(w)
 	}
 	s.wantGrant(reply, s.request(r))
 }

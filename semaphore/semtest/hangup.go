@@ -33,9 +33,6 @@ func (s *sem) position(holder string) int64 {
 // hangUp disconnects the waiter's client, and returns a time just before that.
 func (w *waiter) hangUp() time.Time {
 	w.s.Helper()
-	if w.HangUp == nil {
-		w.s.Fatal("Waiting.HangUp is nil")
-	}
 	before := time.Now()
 	w.HangUp()
 	w.wantNoPermit()

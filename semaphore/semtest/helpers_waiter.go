@@ -12,6 +12,18 @@ type waiter struct {
 	s       *sem
 	request semaphore.Acquire
 	*semaphore.Waiting
+	done <-chan semaphore.Reply
+}
+
+func (s *sem) newWaiter(r semaphore.Acquire, w *semaphore.Waiting) *waiter {
+	return &waiter{s: s, request: r, Waiting: w, done: Done(w)}
+}
+
+// Done returns a channel that receives the reply to a wait. It replaces the channel of an earlier call.
+func Done(w *semaphore.Waiting) <-chan semaphore.Reply {
+	done := make(chan semaphore.Reply, 1)
+	w.OnFinish(func(reply semaphore.Reply) { done <- reply })
+	return done
 }
 
 // wait executes an Acquire that must be queued. Wait defaults to long. On a slow machine, a short wait may
@@ -66,9 +78,10 @@ func (s *sem) waitUnlessFree(r semaphore.Acquire) *waiter {
 
 // finished returns a waiter that already has its reply.
 func (s *sem) finished(reply semaphore.Reply, r semaphore.Acquire) *waiter {
-	done := make(chan semaphore.Reply, 1)
-	done <- reply
-	return &waiter{s: s, request: r, Waiting: &semaphore.Waiting{Done: done, Cancel: func() {}}}
+	nothing := func() {}
+	w := &semaphore.Waiting{Cancel: nothing, HangUp: nothing, Detach: nothing}
+	w.Finish(reply)
+	return s.newWaiter(r, w)
 }
 
 // wantQueued checks that the request was queued.
@@ -78,17 +91,14 @@ func (s *sem) wantQueued(reply semaphore.Reply, r semaphore.Acquire) *waiter {
 	if reply.Err != nil || !ok {
 		s.Fatalf("%+v got %v, %v, want to wait", r, reply.Value, reply.Err)
 	}
-	return &waiter{s: s, request: r, Waiting: w}
+	return s.newWaiter(r, w)
 }
 
 // outcome waits for the reply.
 func (w *waiter) outcome() semaphore.Reply {
 	w.s.Helper()
 	select {
-	case reply, ok := <-w.Done:
-		if !ok {
-			w.s.Fatalf("%s got no reply, want one", w.request.Holder)
-		}
+	case reply := <-w.done:
 		return reply
 	case <-time.After(timeout):
 		w.s.Fatalf("%s still waits after %v", w.request.Holder, timeout)
@@ -122,10 +132,8 @@ func (w *waiter) wantRejected(code semaphore.Code) {
 func (w *waiter) wantNoReply() {
 	w.s.Helper()
 	select {
-	case reply, ok := <-w.Done:
-		if ok {
-			w.s.Fatalf("%s got %v, %v, want nothing", w.request.Holder, reply.Value, reply.Err)
-		}
+	case reply := <-w.done:
+		w.s.Fatalf("%s got %v, %v, want nothing", w.request.Holder, reply.Value, reply.Err)
 	default:
 	}
 }

@@ -168,13 +168,14 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 	if len(s.queue) >= semaphore.DefaultLimits().MaxWaiters {
 		return nil, semaphore.ErrQueueFull
 	}
-	w := &naiveWaiter{id: cmp.Or(kept, n.ticket), request: r, since: now, end: now.Add(r.Wait), ticket: ticket, done: make(chan semaphore.Reply, 1)}
+	w := &naiveWaiter{id: cmp.Or(kept, n.ticket), request: r, since: now, end: now.Add(r.Wait), ticket: ticket}
 	i, _ := slices.BinarySearchFunc(s.queue, w, func(a, b *naiveWaiter) int { return cmp.Compare(a.id, b.id) })
 	s.queue = slices.Insert(s.queue, i, w)
 	s.dropPosition(r.Holder)
 	s.absent = s.absent[max(0, len(s.absent)+len(s.queue)-semaphore.DefaultLimits().MaxWaiters):]
+	waiting := n.waiting(s, w, ticket)
 	n.serve(s, now)
-	return n.waiting(s, w, ticket), nil
+	return waiting, nil
 }
 
 func (n *naive) repeat(s *naiveSem, g *naiveGrant, r semaphore.Acquire, ticket semaphore.Ticket, now time.Time) (any, error) {
@@ -205,8 +206,8 @@ func (n *naive) supersede(w *naiveWaiter, r semaphore.Acquire, ticket semaphore.
 	if n.flaw == "a repeat keeps the older lease" {
 		r.Lease = w.request.Lease
 	}
-	w.done <- semaphore.Reply{Err: semaphore.ErrSuperseded}
-	w.request, w.ticket, w.end, w.done = r, ticket, now.Add(r.Wait), make(chan semaphore.Reply, 1)
+	w.waiting.Finish(semaphore.Reply{Err: semaphore.ErrSuperseded})
+	w.request, w.ticket, w.end = r, ticket, now.Add(r.Wait)
 	return n.waiting(n.find(r.Key), w, ticket), nil
 }
 
@@ -229,7 +230,8 @@ func (n *naive) waiting(s *naiveSem, w *naiveWaiter, ticket semaphore.Ticket) *s
 			s.keepPosition(w.request.Holder, w.request.Owner, w.id)
 		}
 	}
-	return &semaphore.Waiting{Done: w.done, Cancel: cancel, HangUp: hangUp, Detach: detach}
+	w.waiting = &semaphore.Waiting{Cancel: cancel, HangUp: hangUp, Detach: detach}
+	return w.waiting
 }
 
 // detach keeps the queue position for a retry until the wait ends.
@@ -238,8 +240,9 @@ func (n *naive) detach(s *naiveSem, i int) {
 		return
 	}
 	w := s.queue[i]
-	w.done <- semaphore.Reply{Err: semaphore.ErrShutdown}
-	w.ticket, w.done = semaphore.Ticket{}, make(chan semaphore.Reply, 1)
+	w.waiting.Finish(semaphore.Reply{Err: semaphore.ErrShutdown})
+	w.ticket = semaphore.Ticket{}
+	w.waiting = &semaphore.Waiting{} // nobody receives its reply
 	if n.flaw == "a detached waiter loses its holder ID" {
 		s.queue[i].request.Holder = "unknown"
 	}
@@ -252,7 +255,7 @@ func (n *naive) cancel(s *naiveSem, i int, now time.Time) semaphore.Number {
 	w := s.queue[i]
 	s.queue = slices.Delete(s.queue, i, i+1)
 	s.counters.WaitTotal += now.Sub(w.since)
-	w.done <- semaphore.Reply{}
+	w.waiting.Finish(semaphore.Reply{})
 	n.serve(s, now)
 	return 1
 }
@@ -311,7 +314,7 @@ func (n *naive) remove(s *naiveSem, r semaphore.Delete) (any, error) {
 		return nil, semaphore.ErrInUse
 	}
 	for _, w := range s.queue {
-		w.done <- semaphore.Reply{Err: semaphore.ErrNoSemaphore}
+		w.waiting.Finish(semaphore.Reply{Err: semaphore.ErrNoSemaphore})
 	}
 	s.queue = nil
 	n.sems = slices.DeleteFunc(n.sems, func(o *naiveSem) bool { return o == s })

@@ -53,7 +53,7 @@ type naiveWaiter struct {
 	since   time.Time
 	end     time.Time
 	ticket  semaphore.Ticket
-	done    chan semaphore.Reply
+	waiting *semaphore.Waiting
 }
 
 func newNaive(f flaw) *naive {
@@ -165,7 +165,7 @@ func (n *naive) expireOne(s *naiveSem, now time.Time) {
 		s.counters.WaitTimeouts++
 		s.counters.WaitTotal += now.Sub(w.since)
 		s.used = now
-		w.done <- semaphore.Reply{}
+		w.waiting.Finish(semaphore.Reply{})
 		return true
 	})
 	n.serve(s, now)
@@ -180,7 +180,7 @@ func (n *naive) serve(s *naiveSem, now time.Time) {
 	for i := 0; i < len(s.queue); {
 		w := s.queue[i]
 		if s.capacity > 0 && w.request.Permits > s.capacity {
-			w.done <- semaphore.Reply{Err: semaphore.Errorf(semaphore.CodeTooMany, "more than the capacity %d", s.capacity)}
+			w.waiting.Finish(semaphore.Reply{Err: semaphore.Errorf(semaphore.CodeTooMany, "more than the capacity %d", s.capacity)})
 			s.queue = slices.Delete(s.queue, i, i+1)
 			continue
 		}
@@ -196,7 +196,7 @@ func (n *naive) serve(s *naiveSem, now time.Time) {
 		s.counters.WaitTotal += now.Sub(w.since)
 		g := n.grant(s, w.request, w.ticket, now)
 		g.Position = w.id
-		w.done <- semaphore.Reply{Value: g}
+		w.waiting.Finish(semaphore.Reply{Value: g})
 	}
 }
 
