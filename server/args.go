@@ -131,7 +131,12 @@ func (p *parser) token(argName string) int64 { return p.integer(argName, 1, sema
 
 // duration reads a time in milliseconds. The hint is appended to the error.
 func (p *parser) duration(argName string, low, high time.Duration, hint string) time.Duration {
-	n, ok := parseUint(p.next(argName))
+	return p.parseDuration(p.next(argName), argName, low, high, hint)
+}
+
+// parseDuration is like duration, for an argument that has already been read.
+func (p *parser) parseDuration(arg []byte, argName string, low, high time.Duration, hint string) time.Duration {
+	n, ok := parseUint(arg)
 	if !ok || n < uint64(low.Milliseconds()) || n > uint64(high.Milliseconds()) {
 		p.failf("%s must be a whole number of milliseconds from %d to %d%s", argName, low.Milliseconds(), high.Milliseconds(), hint)
 	}

@@ -37,7 +37,8 @@ func (c *conn) logOut(users *userSet) {
 	c.updateInfo(func(i *clientInfo) { i.login = login{user: c.user.Name, authenticated: c.user.AllowsAnonymous()} })
 }
 
-// refreshUser picks up reloaded users. It returns false if the client must be disconnected.
+// refreshUser picks up reloaded users, and applies their permissions to the open waits. It returns false if the
+// client must be disconnected.
 func (c *conn) refreshUser() bool {
 	switch users := c.server.users.current.Load(); {
 	case users == c.users:
@@ -47,6 +48,7 @@ func (c *conn) refreshUser() bool {
 		c.logOut(users) // the default user may no longer need a password
 	default:
 		c.users, c.user = users, users.Find(c.user.Name)
+		c.cancelForbiddenWaits()
 	}
 	return true
 }

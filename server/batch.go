@@ -1,51 +1,80 @@
 package server
 
 import (
-	"time"
+	"slices"
+	"strconv"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// addToBatch adds a request to the batch, and executes the batch if it must end here. A blocking request ends
-// it because later commands must wait for its reply. A listing ends it so that only one page is in memory.
+// addToBatch adds a request or a poll to the batch, and executes the batch if it must end here. A blocking request
+// ends it because later commands must wait for its reply. A listing ends it so that only one page is in memory.
 func (c *conn) addToBatch(call *call) {
 	c.batch = append(c.batch, *call)
 	switch {
-	case call.mayBlock:
-		c.execBlockingBatch()
+	case call.mayWait && !call.async():
+		// Set this first, so that CLIENT UNBLOCK works as soon as the request appears in the queue.
+		c.blocked.Store(&blockedCall{unblock: make(chan error, 1)})
+		c.execBatch()
+		c.blocked.Store(nil)
 	case call.rows > 0 || len(c.batch) == semaphore.MaxBatch:
 		c.execBatch()
 	}
 }
 
-// execBlockingBatch executes a batch whose last request may have to wait.
-func (c *conn) execBlockingBatch() {
-	if c.disconnected() {
-		// Skip that request. The client may already have retried on a new connection, and this stale request
-		// would supersede the retry.
-		c.batch = c.batch[:len(c.batch)-1]
-		c.execBatch()
-		c.out.nullArray()
-		return
-	}
-	// Set this first, so that CLIENT UNBLOCK works as soon as the request appears in the queue.
-	c.blocked.Store(&blockedCall{since: time.Now(), unblock: make(chan error, 1)})
-	c.execBatch()
-	c.blocked.Store(nil)
-}
-
 // execBatch passes the batch to the backend and encodes the replies.
 func (c *conn) execBatch() {
-	for i, reply := range c.callBackend(c.batch) {
-		if waiting, ok := reply.Value.(*semaphore.Waiting); ok { // only the last request can wait
-			c.waitForGrant(c.batch[i], waiting)
-			break
+	c.dropStaleRequests()
+	replies := c.callBackend(c.batch)
+	for i := range c.batch {
+		call := &c.batch[i]
+		switch {
+		case call.isPoll:
+			c.writeResults()
+			c.flushIfFull()
+		case call.request == nil: // dropped
+			c.out.nullArray()
+		default:
+			reply := replies[0]
+			replies = replies[1:]
+			c.answer(call, reply)
 		}
-		c.server.metrics.countImmediate(c.batch[i].request, reply)
-		c.writeReply(&c.batch[i], reply)
 	}
 	clear(c.batch)
 	c.batch = c.batch[:0]
+}
+
+// dropStaleRequests keeps a client that has disconnected out of the queues. It may already have retried on a new
+// connection, and a stale request would supersede the retry.
+func (c *conn) dropStaleRequests() {
+	mayWait := slices.ContainsFunc(c.batch, func(call call) bool { return call.mayWait })
+	if !mayWait || !c.disconnected() {
+		return
+	}
+	for i := range c.batch {
+		if c.batch[i].mayWait {
+			c.batch[i].request = nil
+		}
+	}
+}
+
+// answer encodes the backend's reply to a call. If that has been queued without ASYNC, answer blocks.
+func (c *conn) answer(call *call, reply semaphore.Reply) {
+	waiting, queued := reply.Value.(*semaphore.Waiting)
+	if !queued {
+		c.server.metrics.countImmediate(call.request, reply)
+		c.writeReply(call, reply)
+		return
+	}
+
+	w := c.startWait(call, waiting)
+	if !call.async() {
+		c.blockOn(w)
+		return
+	}
+	// Not QUEUED, which Lettuce takes for part of a transaction.
+	limit := call.request.(semaphore.Acquire).Wait
+	c.out.value(status("WAITING " + strconv.FormatInt(limit.Milliseconds(), 10)))
 }
 
 // callBackend returns a reply for each call that has a request.

@@ -101,6 +101,7 @@ func handleQuit(c *conn, _ []string) (any, error) {
 }
 
 func handleReset(c *conn, _ []string) (any, error) {
+	c.discardWaits()
 	c.reset()
 	return status("RESET"), nil
 }

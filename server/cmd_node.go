@@ -53,9 +53,11 @@ func withClusterAdmin(operation func(*Server, context.Context, []string) (any, e
 			return nil, errNoMembers
 		}
 		c.flush()
-		ctx, stop := c.watchDisconnect()
-		defer stop()
-		return operation(c.server, ctx, args)
+
+		var reply any
+		var err error
+		c.whileConnected(func(ctx context.Context) { reply, err = operation(c.server, ctx, args) })
+		return reply, err
 	}
 }
 

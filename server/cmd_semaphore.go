@@ -20,11 +20,14 @@ func semaphoreCommands() []*command {
 func permitCommands() []*command {
 	return []*command{
 		{name: "sem.acquire", flags: flagWrite | flagBlocking, parse: parseAcquire,
-			usage: "key [HOLDER id] [PERMITS n] [LEASE ms | PERSIST] [WAIT ms] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]" +
+			usage: "key [HOLDER id] [PERMITS n] [LEASE ms | PERSIST] [WAIT ms] [ASYNC tag] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]" +
 				" [GROUP group] [PRIORITY ms] [MAXWAITERS n] [OWNER id] [RETRYAFTER]",
 			privileged: &privilegedOption{"CAPACITY", "sem.create"},
 			summary:    "Acquires permits, and waits up to WAIT for them.",
 			reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was free in time."},
+		{name: "sem.poll", usage: "ms", flags: flagBlocking | flagNoACL | flagNoMulti, parse: parsePoll,
+			summary: "Fetches the results of this connection's ASYNC waits, and waits up to ms for the first.",
+			reply:   "`[left, [[tag, result], ...]]`; see [Many waits on one connection](#many-waits-on-one-connection)."},
 		{name: "sem.release", usage: "key holder [TOKEN token] [OWNER id]", flags: flagWrite | flagFast, parse: parseRelease,
 			summary: "Releases a holder's permits.",
 			reply:   "1, or 0 if it held none."},

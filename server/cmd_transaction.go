@@ -92,7 +92,7 @@ func handleExec(c *conn, _ []string) (any, error) {
 	for i, args := range tx.commands {
 		if errs[i] = c.prepare(&calls[i], args); errs[i] != nil {
 			calls[i].request = nil
-		} else if calls[i].mayBlock {
+		} else if calls[i].mayWait {
 			r := calls[i].request.(semaphore.Acquire)
 			r.Wait = 0
 			calls[i].request = r

@@ -23,6 +23,9 @@ const (
 	closeTimeout = 200 * time.Millisecond
 )
 
+// errWoken ends a read that a wake-up has interrupted.
+var errWoken = errors.New("woken")
+
 // conn is a client connection.
 type conn struct {
 	// These fields never change.
@@ -56,7 +59,9 @@ type conn struct {
 	tx       *transaction // nil outside MULTI
 	channels []string     // subscriptions
 
-	// These fields are also read by other goroutines.
+	// These fields are also used by other goroutines.
+	waker       waker
+	waits       waitSet
 	info        atomic.Pointer[clientInfo]
 	blocked     atomic.Pointer[blockedCall]
 	lastCommand atomic.Pointer[command]
@@ -83,7 +88,10 @@ func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
 		out:        writer{pool: &s.buffers},
 		parser:     parser{server: s},
 		users:      s.users.current.Load(),
+		waker:      waker{socket: raw, woken: make(chan struct{}, 1)},
 	}
+	c.waits.onEnd = c.waker.wake
+	c.waits.onOverdue = c.closeOverdue
 	if tcp, ok := raw.RemoteAddr().(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
 		c.remoteIP = tcp.IP.String()
 	}
@@ -98,6 +106,7 @@ func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
 // serve runs the connection until it is closed. A pipeline takes one read, one call to the backend and one write.
 func (c *conn) serve() {
 	defer c.server.unregister(c)
+	defer c.discardWaits() // after close, so that the client need not wait for the backend
 	defer c.close()
 	if c.peek != nil && !c.handshake() {
 		return
@@ -153,14 +162,36 @@ func (c *conn) read() error {
 	return c.readUntil(deadline)
 }
 
-// readUntil reads from the socket once.
+// readUntil blocks until there is new input, or the deadline passes.
 func (c *conn) readUntil(deadline time.Time) error {
+	for {
+		if err := c.readOrWake(deadline); !errors.Is(err, errWoken) {
+			return err
+		}
+	}
+}
+
+// readOrWake reads from the socket once. It returns errWoken if a wake-up comes before any input.
+func (c *conn) readOrWake(deadline time.Time) error {
 	// Shutdown does these two steps in reverse order, so either we see it or it interrupts the read.
 	c.setReadDeadline(deadline)
 	if c.server.shuttingDown() {
 		return semaphore.ErrShutdown
 	}
+
+	c.waker.beginRead()
 	n, err := c.in.fill(c.stream)
+	woken := c.waker.endRead()
+
+	if woken {
+		c.timeouts.read = longAgo() // or the next read might skip setting its deadline
+		if !c.refreshUser() {
+			return errNoAuth
+		}
+	}
+	if n == 0 && woken && errors.Is(err, os.ErrDeadlineExceeded) {
+		return errWoken
+	}
 	if n == 0 {
 		return err
 	}

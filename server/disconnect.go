@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"time"
+
+	"github.com/semserver/semserver/semaphore"
 )
 
 // disconnectPollInterval is how often the socket of a blocked client is polled once its read buffer is full.
@@ -22,54 +24,56 @@ func (c *conn) disconnected() bool {
 	return c.socket.peerClosed()
 }
 
-// watchDisconnect returns a context that is canceled when the client disconnects. It starts a goroutine that
-// owns the read buffer until stop returns. The caller must call stop exactly once.
-func (c *conn) watchDisconnect() (connected context.Context, stop func()) {
+// whileConnected runs a slow operation, and cancels its context if the client disconnects. It returns when the
+// operation has returned.
+func (c *conn) whileConnected(operation func(context.Context)) {
 	ctx, cancel := context.WithCancel(context.Background())
-	if c.readErr != nil || c.writeErr != nil {
-		cancel()
-		return ctx, cancel
-	}
-	c.setReadDeadline(time.Time{})
-	result := make(chan error)
+	done := make(chan struct{})
 	go func() {
-		err := c.readAhead(ctx)
-		if err != nil {
+		defer close(done)
+		operation(ctx)
+		cancel()
+		c.waker.wake()
+	}()
+
+	for ctx.Err() == nil && !c.server.shuttingDown() {
+		if connected := c.readAhead(); !connected {
 			cancel()
 		}
-		result <- err
-	}()
-	return ctx, func() {
-		cancel()
-		c.setReadDeadline(longAgo())
-		c.readErr = <-result
 	}
+	<-done
 }
 
-// readAhead buffers input until the client disconnects, and returns the read error. It returns nil if it is
-// interrupted.
-func (c *conn) readAhead(ctx context.Context) error {
-	for c.in.buffered() < maxReadAhead {
-		_, err := c.in.fill(c.stream)
-		if errors.Is(err, os.ErrDeadlineExceeded) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
+// readAhead buffers input while a command blocks, because only a read notices a disconnect at once. It returns
+// after one read or wake-up, and reports whether the client is still connected.
+func (c *conn) readAhead() (connected bool) {
+	if c.readErr != nil || c.writeErr != nil {
+		return false
+	}
+	if c.in.buffered() >= maxReadAhead {
+		return c.sleepWithFullBuffer()
 	}
 
-	socket := newSocket(c.raw) // flush may use c.socket concurrently
-	ticker := time.NewTicker(c.server.pollInterval)
-	defer ticker.Stop()
-	for !socket.peerClosed() {
-		select {
-		case <-ctx.Done():
-			return nil
-		case <-ticker.C:
-		}
+	// The read has no deadline, so a timeout means that Shutdown has interrupted it.
+	err := c.readOrWake(time.Time{})
+	interrupted := errors.Is(err, errWoken) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, semaphore.ErrShutdown)
+	if err != nil && !interrupted {
+		c.readErr = err
 	}
-	return io.EOF
+	return c.readErr == nil
+}
+
+// sleepWithFullBuffer is readAhead for a connection that must not read more.
+func (c *conn) sleepWithFullBuffer() (connected bool) {
+	select {
+	case <-c.waker.woken:
+	case <-c.server.shutdown:
+	case <-time.After(c.server.pollInterval):
+	}
+	if c.socket.peerClosed() {
+		c.readErr = io.EOF
+	}
+	return c.readErr == nil && c.refreshUser()
 }
 
 // peekTLS buffers the available input without blocking, and reports whether the client has disconnected. Polling

@@ -8,18 +8,25 @@ import (
 	"github.com/semserver/semserver/server/acl"
 )
 
-// call is a command that has been looked up, authorized and parsed. It has either a request or args.
+// call is a command that has been looked up, authorized and parsed. It has a request, is a poll, or has args.
 type call struct {
 	cmd  *command
 	args []string // for cmd.handle
 
 	request        semaphore.Request // for the backend
-	mayBlock       bool              // an Acquire with WAIT
+	mayWait        bool              // an Acquire with WAIT
+	tag            string            // ASYNC of SEM.ACQUIRE, or empty
 	rows           int               // page size of a listing
 	withSlots      bool              // SLOTS of SEM.ACQUIRE
 	withRetryAfter bool              // SEM.ACQUIRE has RETRYAFTER
 	match          *glob.Glob        // MATCH of SEM.SCAN, or nil
+
+	isPoll      bool // SEM.POLL
+	pollTimeout time.Duration
 }
+
+// async reports whether the call is a SEM.ACQUIRE with ASYNC.
+func (c *call) async() bool { return c.tag != "" }
 
 // dispatch executes a command, or adds it to the current batch or transaction.
 func (c *conn) dispatch(args [][]byte) {
@@ -46,6 +53,8 @@ func (c *conn) dispatch(args [][]byte) {
 		c.writeError(c.failTransaction(call.cmd, err))
 	case c.tx != nil && !call.cmd.has(flagNoQueue):
 		c.queueInTransaction(&call, args)
+	case call.isPoll:
+		c.poll(&call)
 	case call.request != nil:
 		c.addToBatch(&call)
 	default:
@@ -83,6 +92,9 @@ func (c *conn) prepare(call *call, args [][]byte) error {
 	}
 	if err := c.parser.parse(call, args); err != nil {
 		return err
+	}
+	if c.tx != nil && call.async() {
+		return errorf("ASYNC is not allowed inside a transaction")
 	}
 	if p := cmd.privileged; p != nil && !c.user.CanRun(p.permission) && c.parser.has(p.option) {
 		return errNoCommandPermission(p.permission)

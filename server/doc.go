@@ -12,6 +12,7 @@
 //	parse.go     turn the arguments into a semaphore.Request
 //	batch.go     pass pipelined requests to the backend in one call
 //	wait.go      if the request was queued, block until it is granted
+//	poll.go      or, with ASYNC, go on and deliver the result to SEM.POLL
 //	reply.go     encode the reply
 //	flush.go     write it, or revoke the grant if the client is gone
 //
@@ -19,6 +20,13 @@
 // commands, the server implements those that client libraries and redis-cli send, with Redis's error texts.
 //
 // The HTTP API takes the same path from dispatch.go to wait.go, through a [Session].
+//
+// # Waits
+//
+// Blocking waits, ASYNC waits and HTTP long polls share one mechanism. Each connection has a set of waits
+// (waitset.go). The backend ends a wait with a callback, which stores the reply and wakes the connection's
+// goroutine (waker.go). That goroutine usually sits in a read, which the wake-up interrupts through the read
+// deadline. So a wait needs no goroutine of its own, and a disconnect is noticed at once.
 //
 // # Disconnects
 //

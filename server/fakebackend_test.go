@@ -231,3 +231,14 @@ func (f *fakeBackend) batchSizes() []int {
 	}
 	return lengths
 }
+
+// failLastWaiter ends the newest wait with an error.
+func (f *fakeBackend) failLastWaiter(key string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s := f.sems[key]
+	w := s.queue[len(s.queue)-1]
+	s.queue = s.queue[:len(s.queue)-1]
+	w.timer.Stop()
+	w.waiting.Finish(semaphore.Reply{Err: semaphore.ErrNoSemaphore})
+}

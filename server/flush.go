@@ -25,10 +25,14 @@ func (c *conn) flush() {
 	}
 	if len(c.unsent) > 0 && c.disconnected() {
 		c.replaceGrantsWithNull() // a client that has only closed its sending side still reads replies
+		c.hangUpWaits()           // first, or the revoked permits would go to them
 		c.revokeUnsent(0)
 	}
 	c.extendWriteDeadline()
 	n, err := c.stream.Write(c.out.buf)
+	if err != nil {
+		c.hangUpWaits()
+	}
 	c.revokeUnsent(n)
 	c.out.release()
 	if err == nil || c.writeErr != nil {

@@ -10,6 +10,7 @@ import (
 
 func parseAcquire(p *parser) semaphore.Request {
 	r := semaphore.Acquire{Key: p.key(), Permits: 1, Label: p.label}
+	var wait []byte // parsed last, because its limit depends on ASYNC
 	for p.nextOption() {
 		switch p.option {
 		case "HOLDER":
@@ -21,7 +22,10 @@ func parseAcquire(p *parser) semaphore.Request {
 		case "LEASE", "PERSIST":
 			r.Lease = p.lease(r.Lease)
 		case "WAIT":
-			r.Wait = p.duration("WAIT", 0, p.server.cfg.MaxWait, ", the server's --max-wait")
+			wait = p.next("WAIT")
+		case "ASYNC":
+			p.call.tag = p.name("ASYNC")
+			r.Async = true
 		case "CAPACITY":
 			r.Capacity, r.Create = p.capacity("CAPACITY"), true
 		case "LABEL":
@@ -40,6 +44,9 @@ func parseAcquire(p *parser) semaphore.Request {
 			r.MaxWaiters = p.capacity("MAXWAITERS")
 		}
 	}
+	if p.has("WAIT") {
+		r.Wait = parseWait(p, wait, r.Async)
+	}
 	if r.Holder == "" {
 		if r.Lease == semaphore.Persist {
 			p.failf("PERSIST needs a HOLDER, so that the permit can be released if the reply is lost")
@@ -54,8 +61,25 @@ func parseAcquire(p *parser) semaphore.Request {
 			r.Capacity, r.Create, r.DefaultCapacity = rule.capacity, true, true
 		}
 	}
-	p.call.mayBlock = r.Wait > 0
+	p.call.mayWait = r.Wait > 0
 	return r
+}
+
+// parseWait parses the value of WAIT. With ASYNC it lowers the value to --max-wait, because the reply tells the
+// client so. A blocking client would take an early null for the end of its wait, so it gets an error.
+func parseWait(p *parser, arg []byte, async bool) time.Duration {
+	limit := p.server.cfg.MaxWait
+	if async {
+		return min(limit, p.parseDuration(arg, "WAIT", 0, semaphore.MaxDuration, ""))
+	}
+	return p.parseDuration(arg, "WAIT", 0, limit, ", the server's --max-wait")
+}
+
+// parsePoll returns no request, because SEM.POLL does not use the backend.
+func parsePoll(p *parser) semaphore.Request {
+	p.call.isPoll = true
+	p.call.pollTimeout = p.duration("the timeout", 0, maxPollTimeout, "")
+	return nil
 }
 
 // capacityRule is a compiled CapacityRule.

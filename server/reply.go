@@ -26,7 +26,7 @@ func (c *conn) writeReply(call *call, reply semaphore.Reply) {
 			c.out.value(statusOK)
 		}
 	case *semaphore.Grant:
-		c.writeGrant(call, v)
+		c.writeGrant(call, v, v.Lease)
 	case semaphore.Number:
 		c.out.integer(int64(v))
 	case semaphore.Usage:
@@ -65,14 +65,14 @@ func (c *conn) writeNoPermit(call *call, retryAfter time.Duration) {
 	c.out.nullArray()
 }
 
-// writeGrant encodes a grant, and records its place in the buffer so that flush can revoke it.
-func (c *conn) writeGrant(call *call, g *semaphore.Grant) {
+// writeGrant encodes a grant with its remaining lease, and records its place in the buffer so that flush can revoke it.
+func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 	w, start := &c.out, len(c.out.buf)
 	w.arrayHeader(5 + int(oneIf(call.withSlots)))
 	w.bulk(g.Holder)
 	w.integer(g.Token)
 	w.integer(g.Slot())
-	w.integer(LeaseMillis(g.Lease))
+	w.integer(LeaseMillis(lease))
 	w.integer(oneIf(g.Replayed))
 	if call.withSlots {
 		w.arrayHeader(len(g.Slots))

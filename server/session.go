@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"net"
 	"slices"
-	"time"
 
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server/acl"
@@ -100,11 +99,12 @@ func (s *Session) Do(ctx context.Context, commands ...[]string) []semaphore.Repl
 			return fail(err)
 		case calls[i].request == nil:
 			return fail(errorf("'%s' is only available on the Redis port", calls[i].cmd.fullName))
-		case calls[i].mayBlock && c.disconnected(): // see execBlockingBatch
+		case calls[i].async():
+			return fail(errorf("ASYNC is only available on the Redis port"))
+		case calls[i].mayWait && c.disconnected(): // see dropStaleRequests
 			return fail(errorf("the client has closed the connection"))
 		}
 	}
-	c.blocked.Store(&blockedCall{since: time.Now()})
 	replies := c.callBackend(calls)
 	for i := range replies {
 		replies[i] = s.finish(ctx, &calls[i], replies[i])
@@ -127,12 +127,29 @@ func (s *Session) prepare(call *call, words []string) error {
 	return err
 }
 
+// sleep blocks until something happens that concerns a wait, and reports whether the client is still connected.
+func (s *Session) sleep(ctx context.Context) (connected bool) {
+	c := s.c
+	select {
+	case <-c.waker.woken:
+	case <-c.server.shutdown:
+	case <-c.users.replaced:
+	case <-ctx.Done():
+		return false
+	}
+	if !c.refreshUser() {
+		c.abort()
+		return false
+	}
+	return true
+}
+
 // finish turns the backend's reply into the client's.
 func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply) semaphore.Reply {
 	c := s.c
 	if waiting, ok := reply.Value.(*semaphore.Waiting); ok {
 		enableKeepAlive(c.raw)
-		reply = c.awaitGrant(ctx, call, waiting)
+		reply = c.awaitReply(c.startWait(call, waiting), nil, func() bool { return s.sleep(ctx) })
 	} else {
 		c.server.metrics.countImmediate(call.request, reply)
 	}

@@ -90,7 +90,7 @@ func (s *Server) pollUsers() {
 }
 
 // usersReloaded closes the connections whose login is no longer valid. It skips caller, which still has to
-// receive the reply to its ACL LOAD. The other connections pick up their new permissions in refreshUser.
+// receive the reply to its ACL LOAD. It wakes all connections, so that refreshUser applies the new permissions.
 func (s *Server) usersReloaded(caller *conn) {
 	users, closed := s.users.current.Load(), 0
 	for _, c := range s.allConns() {
@@ -98,6 +98,7 @@ func (s *Server) usersReloaded(caller *conn) {
 			c.abort()
 			closed++
 		}
+		c.waker.wake()
 	}
 	s.cfg.Logger.Info("users reloaded", "file", s.users.path, "users", users.Len(), "connections_closed", closed)
 }

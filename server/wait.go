@@ -1,114 +1,158 @@
 package server
 
 import (
-	"cmp"
-	"context"
+	"math"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// blockedCall lets CLIENT UNBLOCK interrupt a waiting SEM.ACQUIRE.
+// blockedCall lets CLIENT UNBLOCK interrupt a blocking SEM.ACQUIRE.
 type blockedCall struct {
-	since   time.Time
 	unblock chan error // receives the error to reply with, or nil for a null reply
 }
 
-// waitForGrant blocks until a queued Acquire has a reply, and sends it.
-func (c *conn) waitForGrant(call call, waiting *semaphore.Waiting) {
-	c.flush()
-	c.releaseBuffers()
-	connected, stopWatching := c.watchDisconnect()
-	reply := c.awaitGrant(connected, &call, waiting)
-	switch {
-	case connected.Err() != nil:
-		stopWatching() // records the disconnect, so that flush revokes a grant
-	case c.peek != nil:
-		stopWatching() // with TLS, flush reads from the connection
-	default:
-		defer stopWatching() // takes a goroutine switch, which should not delay the grant
-	}
-	c.writeReply(&call, reply)
-	c.flush()
+// startWait registers an Acquire that the backend has queued. Each wait must be passed to finishWait once it has ended.
+func (c *conn) startWait(call *call, waiting *semaphore.Waiting) *wait {
+	w := &wait{call: *call, backend: waiting, began: time.Now()}
+	c.server.metrics.waiting.Inc()
+	c.waits.add(w)
+	return w
 }
 
-// awaitGrant blocks until a queued Acquire has a reply, and counts it. It clears c.blocked, which must be set.
-func (c *conn) awaitGrant(connected context.Context, call *call, waiting *semaphore.Waiting) semaphore.Reply {
-	metrics := c.server.metrics
-	metrics.waiting.Inc()
-	reply := c.awaitReply(connected, call, waiting)
-	metrics.waiting.Dec()
+// finishWait counts and reports a wait that has ended, and returns the reply for its client.
+func (c *conn) finishWait(w *wait) semaphore.Reply {
+	reply := w.reply
+	if reply.Value == nil && reply.Err == nil {
+		reply.Err = w.reason
+	}
+	waited := w.ended.Sub(w.began)
+	c.observe(w.call.request, reply, max(waited, time.Nanosecond)) // 0 would mean that it did not wait
 
 	// A grant can arrive just after the user has lost its permission.
 	if grant, ok := reply.Value.(*semaphore.Grant); ok {
-		if err := c.recheckPermission(call); err != nil {
-			c.revoke(call.request.Semaphore(), grant, false)
+		if err := c.recheckPermission(&w.call); err != nil {
+			c.revoke(w.call.request.Semaphore(), grant, false)
 			reply = semaphore.Reply{Err: err}
 		}
 	}
-	metrics.countWaited(reply, time.Since(c.blocked.Swap(nil).since))
-	if connected.Err() != nil {
-		metrics.hangups.Inc()
-	}
+
+	c.server.metrics.waiting.Dec()
+	c.server.metrics.countWaited(reply, waited)
 	return reply
 }
 
-// awaitReply returns the backend's reply, or ends the wait early. After a disconnect or a shutdown, the client
-// can reclaim its queue position. A client that is unblocked or loses its permission cannot.
-func (c *conn) awaitReply(connected context.Context, call *call, w *semaphore.Waiting) (result semaphore.Reply) {
-	queued := time.Now()
-	defer func() { c.observe(call.request, result, time.Since(queued)) }()
-	done := make(chan semaphore.Reply, 1)
-	w.OnFinish(func(reply semaphore.Reply) { done <- reply })
-	for {
-		select {
-		case reply := <-done:
-			return reply
-		case <-connected.Done():
-			if c.recheckPermission(call) != nil { // the server itself has closed the connection
-				return leaveQueue(done, w.Cancel, nil)
+// blockOn blocks the connection until a wait has ended, and sends its reply.
+func (c *conn) blockOn(w *wait) {
+	c.flush()
+	c.releaseBuffers()
+	reply := c.awaitReply(w, c.blocked.Load().unblock, c.readAhead)
+	c.blocked.Store(nil) // before the client can see the reply
+	c.writeReply(&w.call, reply)
+	c.flush()
+}
+
+// awaitReply blocks until a wait has ended, and returns the reply for its client. It cancels the wait if
+// unblock, which may be nil, holds a reason.
+//
+// It passes the time in sleep, which must return after a wake-up and at shutdown, and reports whether the client
+// is still connected.
+func (c *conn) awaitReply(w *wait, unblock <-chan error, sleep func() (connected bool)) semaphore.Reply {
+	for !c.waits.hasEnded(w) {
+		switch {
+		case w.leaving:
+			<-c.waker.woken // the backend may have granted the permits first, so its reply is needed
+		case len(unblock) > 0:
+			w.leave(w.backend.Cancel, <-unblock)
+		case c.server.shuttingDown():
+			w.leave(w.backend.Detach, semaphore.ErrShutdown)
+		default:
+			if connected := sleep(); !connected {
+				c.hangUpWaits()
 			}
-			return leaveQueue(done, w.HangUp, nil)
-		case <-c.server.shutdown:
-			return leaveQueue(done, w.Detach, semaphore.ErrShutdown)
-		case err := <-c.blocked.Load().unblock:
-			return leaveQueue(done, w.Cancel, err)
-		case <-c.users.replaced:
-			if err := c.recheckPermission(call); err != nil {
-				return leaveQueue(done, w.Cancel, err)
-			}
+		}
+	}
+	return c.finishWait(w)
+}
+
+// unblock ends the connection's blocking wait, and reports whether there was one. Any goroutine may call it.
+func (c *conn) unblock(reason error) bool {
+	blocked := c.blocked.Load()
+	if blocked == nil {
+		return false
+	}
+	select {
+	case blocked.unblock <- reason:
+		c.waker.wake()
+		return true
+	default:
+		return false
+	}
+}
+
+// hangUpWaits makes all open waits leave their queues, because the client is gone. It can reclaim their positions,
+// unless the server has closed the connection because the login is no longer valid.
+func (c *conn) hangUpWaits() {
+	loginValid := c.refreshUser()
+	for _, w := range c.waits.newestFirst() {
+		switch {
+		case w.leaving:
+		case !loginValid:
+			w.leave(w.backend.Cancel, errNoAuth)
+		case c.server.shuttingDown():
+			w.leave(w.backend.Detach, semaphore.ErrShutdown)
+		default:
+			c.server.metrics.hangups.Inc()
+			w.leave(w.backend.HangUp, nil)
 		}
 	}
 }
 
-// leaveQueue ends a wait with one of w's functions. It returns reason as the reply, unless a grant or an error
-// came first.
-func leaveQueue(done <-chan semaphore.Reply, leave func(), reason error) semaphore.Reply {
-	leave()
-	reply := <-done
-	if reply.Value == nil && reply.Err == nil {
-		reply.Err = reason
+// discardWaits hangs up the ASYNC waits, blocks until they have ended, and revokes the unfetched grants.
+func (c *conn) discardWaits() {
+	c.hangUpWaits()
+
+	// Revoke only when all waits have ended. Otherwise each revoked permit would go to the next of them.
+	var ended []*wait
+	for {
+		results, left := c.waits.fetch(math.MaxInt)
+		ended = append(ended, results...)
+		if left == 0 {
+			break
+		}
+		<-c.waker.woken
 	}
-	return reply
+
+	for _, w := range ended {
+		if grant, ok := c.finishWait(w).Value.(*semaphore.Grant); ok {
+			request := w.call.request.(semaphore.Acquire)
+			c.revoke(request.Key, grant, !request.GeneratedHolder)
+		}
+	}
 }
 
-// recheckPermission authorizes a waiting call again, in case the users have been reloaded.
+// cancelForbiddenWaits ends the waits that the user's current permissions do not allow.
+func (c *conn) cancelForbiddenWaits() {
+	for _, w := range c.waits.newestFirst() {
+		if err := c.authorizeWait(&w.call); err != nil {
+			w.leave(w.backend.Cancel, err)
+		}
+	}
+}
+
+// recheckPermission authorizes a call again after its wait, in case the users have been reloaded.
 func (c *conn) recheckPermission(call *call) error {
 	if !c.refreshUser() {
 		c.abort()
 		return errNoAuth
 	}
-	return cmp.Or(authorize(c.user, call.cmd, [][]byte{[]byte(call.request.Semaphore())}), authorizeGroup(c.user, call.request))
+	return c.authorizeWait(call)
 }
 
-// unblock ends the connection's wait, and reports whether there was one. Any goroutine may call it.
-func (c *conn) unblock(reason error) bool {
-	if blocked := c.blocked.Load(); blocked != nil {
-		select {
-		case blocked.unblock <- reason:
-			return true
-		default:
-		}
+func (c *conn) authorizeWait(call *call) error {
+	key := []byte(call.request.Semaphore())
+	if err := authorize(c.user, call.cmd, [][]byte{key}); err != nil {
+		return err
 	}
-	return false
+	return authorizeGroup(c.user, call.request)
 }

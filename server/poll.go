@@ -1,0 +1,106 @@
+package server
+
+import (
+	"errors"
+	"os"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+const (
+	// maxPollTimeout is the longest time that a client may give to SEM.POLL.
+	maxPollTimeout = time.Minute
+	// maxPollResults limits the reply to one SEM.POLL.
+	maxPollResults = 1000
+)
+
+// poll executes SEM.POLL, which fetches the results of the connection's ASYNC waits.
+func (c *conn) poll(call *call) {
+	if !c.in.empty() {
+		// More input has arrived, so the poll does not wait. It must not end the batch either: clients send a
+		// poll with every write, and each would cost a round trip to the backend.
+		c.addToBatch(call)
+		return
+	}
+
+	c.execBatch()
+	c.awaitResult(call.pollTimeout)
+	fetched := c.writeResults()
+	if fetched > 0 {
+		c.flush() // commands that have arrived meanwhile must not delay a grant
+	}
+}
+
+// awaitResult blocks until a result is ready, more input arrives, the timeout passes, or the connection ends.
+func (c *conn) awaitResult(timeout time.Duration) {
+	if timeout == 0 || !c.expectsResult() {
+		return
+	}
+	c.flush()
+
+	deadline := time.Now().Add(timeout)
+	for c.expectsResult() && c.in.empty() && c.readErr == nil && c.writeErr == nil {
+		err := c.readOrWake(deadline)
+		if errors.Is(err, os.ErrDeadlineExceeded) {
+			return
+		}
+		if err != nil && !errors.Is(err, errWoken) {
+			c.readErr = err
+		}
+	}
+}
+
+// expectsResult reports whether the connection has open waits, and no result yet.
+func (c *conn) expectsResult() bool {
+	open, results := c.waits.count()
+	return open > 0 && results == 0
+}
+
+// writeResults encodes the reply to SEM.POLL, and returns the number of results in it.
+func (c *conn) writeResults() int {
+	if c.server.shuttingDown() {
+		c.writeError(semaphore.ErrShutdown)
+		return 0
+	}
+
+	results, left := c.waits.fetch(maxPollResults)
+	c.out.arrayHeader(2)
+	c.out.integer(int64(left))
+	c.out.arrayHeader(len(results))
+	for _, w := range results {
+		c.out.arrayHeader(2)
+		c.out.bulk(w.call.tag)
+		c.writeResult(w)
+	}
+	return len(results)
+}
+
+func (c *conn) writeResult(w *wait) {
+	reply := c.finishWait(w)
+	if reply.Err != nil {
+		// A string, because some clients fail a whole reply if it contains an error, and would lose its grants.
+		c.out.bulk(c.server.metrics.countError(backendError(reply.Err)).Error())
+		return
+	}
+	if grant, ok := reply.Value.(*semaphore.Grant); ok {
+		c.writeGrant(&w.call, grant, leaseAfter(grant.Lease, time.Since(w.ended)))
+		return
+	}
+	c.writeReply(&w.call, reply)
+}
+
+// leaseAfter returns what remains of a lease after some time.
+func leaseAfter(lease, elapsed time.Duration) time.Duration {
+	if lease == semaphore.Persist {
+		return lease
+	}
+	return max(0, lease-elapsed)
+}
+
+// closeOverdue closes a connection that does not fetch its results. Any goroutine may call it.
+func (c *conn) closeOverdue() {
+	c.server.cfg.Logger.Warn("client is not fetching the results of its waits with SEM.POLL; connection closed",
+		"client", c.remoteAddr, "id", c.id, "timeout", fetchTimeout)
+	c.abort()
+}

@@ -1,0 +1,137 @@
+package server
+
+import (
+	"container/list"
+	"sync"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// fetchTimeout is how long the result of an ASYNC wait may stay unfetched. Without a limit, the waiters of a
+// stopped process would take the permit in turn, each for a full lease.
+const fetchTimeout = 5 * time.Second
+
+// wait is a queued SEM.ACQUIRE: a blocking one, one with ASYNC, or an HTTP long poll.
+type wait struct {
+	call    call
+	backend *semaphore.Waiting
+	began   time.Time
+
+	// These fields belong to the connection's goroutine.
+	leaving bool  // the server has asked the backend to end the wait
+	reason  error // why; it replaces a null reply
+
+	// These fields are guarded by waitSet.mu, and do not change once the wait has ended.
+	element *list.Element // in waitSet.open; nil once the wait has ended
+	reply   semaphore.Reply
+	ended   time.Time
+}
+
+// leave ends the wait with one of the backend's functions, unless it is already leaving. The client gets reason,
+// unless a grant or an error comes first.
+func (w *wait) leave(leave func(), reason error) {
+	if w.leaving {
+		return
+	}
+	w.leaving = true
+	w.reason = reason
+	leave()
+}
+
+// waitSet holds the waits of one connection. The backend ends them, on any goroutine, and the connection's
+// goroutine collects them. The backend holds its own locks when it takes mu, so never call it with mu held.
+type waitSet struct {
+	onEnd     func() // called after a wait has ended; must not block
+	onOverdue func() // called when a result has stayed unfetched for fetchTimeout
+
+	mu      sync.Mutex
+	open    list.List   // of *wait, oldest first
+	results []*wait     // ASYNC waits that have ended and are unfetched, in the order in which they ended
+	overdue *time.Timer // runs whenever results is not empty; nil before the first result
+}
+
+// add registers a wait, which may end at once.
+func (s *waitSet) add(w *wait) {
+	s.mu.Lock()
+	w.element = s.open.PushBack(w)
+	s.mu.Unlock()
+
+	w.backend.OnFinish(func(reply semaphore.Reply) {
+		s.end(w, reply)
+		s.onEnd()
+	})
+}
+
+func (s *waitSet) end(w *wait, reply semaphore.Reply) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.open.Remove(w.element)
+	w.element = nil
+	w.reply = reply
+	w.ended = time.Now()
+
+	if w.call.async() {
+		s.results = append(s.results, w)
+		if len(s.results) == 1 {
+			s.resetOverdueLocked()
+		}
+	}
+}
+
+// hasEnded reports whether the wait has its reply.
+func (s *waitSet) hasEnded(w *wait) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return w.element == nil
+}
+
+// count returns the number of open waits, and of unfetched results.
+func (s *waitSet) count() (open, results int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.open.Len(), len(s.results)
+}
+
+// newestFirst returns the open waits in the order in which to end them. If the oldest left first, the backend
+// could grant permits to those behind it, which are about to leave too.
+func (s *waitSet) newestFirst() []*wait {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	waits := make([]*wait, 0, s.open.Len())
+	for e := s.open.Back(); e != nil; e = e.Prev() {
+		waits = append(waits, e.Value.(*wait))
+	}
+	return waits
+}
+
+// fetch removes up to limit results, oldest first. It also returns how many waits remain, open or unfetched.
+func (s *waitSet) fetch(limit int) (fetched []*wait, left int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if len(s.results) <= limit {
+		fetched = s.results
+		s.results = nil
+	} else {
+		fetched = s.results[:limit:limit]
+		s.results = s.results[limit:]
+	}
+	if len(fetched) > 0 {
+		s.resetOverdueLocked()
+	}
+	return fetched, s.open.Len() + len(s.results)
+}
+
+// resetOverdueLocked sets the timer for the oldest result, or stops it if there is none.
+func (s *waitSet) resetOverdueLocked() {
+	if len(s.results) == 0 {
+		s.overdue.Stop()
+		return
+	}
+	remaining := fetchTimeout - time.Since(s.results[0].ended)
+	if s.overdue == nil {
+		s.overdue = time.AfterFunc(remaining, s.onOverdue)
+		return
+	}
+	s.overdue.Reset(remaining)
+}

@@ -1,0 +1,53 @@
+package server
+
+import (
+	"net"
+	"sync"
+)
+
+// waker lets other goroutines get the attention of a connection's goroutine, whether that reads from the socket
+// or sleeps. A wake-up carries no information: the goroutine checks everything that may have changed.
+type waker struct {
+	socket net.Conn
+	woken  chan struct{} // capacity 1; holds a wake-up until the goroutine takes it
+
+	mu      sync.Mutex
+	reading bool // between beginRead and endRead. Only then may wake change the read deadline.
+}
+
+// wake interrupts the current or the next read or sleep. It does not block, and any goroutine may call it.
+func (w *waker) wake() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	select {
+	case w.woken <- struct{}{}:
+	default:
+		return // an earlier wake-up has done the rest
+	}
+	if w.reading {
+		w.socket.SetReadDeadline(longAgo())
+	}
+}
+
+// beginRead lets wake interrupt the read that follows. Call it after setting the read deadline.
+func (w *waker) beginRead() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reading = true
+	if len(w.woken) > 0 {
+		w.socket.SetReadDeadline(longAgo())
+	}
+}
+
+// endRead takes the wake-up, and reports whether there was one. If so, the read deadline is now longAgo.
+func (w *waker) endRead() (woken bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.reading = false
+	select {
+	case <-w.woken:
+		return true
+	default:
+		return false
+	}
+}
