@@ -74,6 +74,7 @@ func TestBackendContractOnFollower(t *testing.T) {
 		// On a busy machine, a slow leader must not be mistaken for a dead one. During an election, a short wait
 		// would end with UNCERTAIN.
 		_, followers := roles(t, openClusterWith(t, 3, func(cfg Config) (*Node, error) {
+			cfg.Limits = semtest.Limits()
 			cfg.ElectionTimeout = 2 * time.Second
 			return Open(cfg)
 		}))

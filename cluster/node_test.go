@@ -264,7 +264,9 @@ func TestDiskThatStaysBrokenIsReported(t *testing.T) {
 func TestBackendContractOnStandaloneNode(t *testing.T) {
 	t.Parallel()
 	semtest.Run(t, func(t *testing.T) semaphore.Backend {
-		n := openNode(t, testConfig(t.TempDir()))
+		cfg := testConfig(t.TempDir())
+		cfg.Limits = semtest.Limits()
+		n := openNode(t, cfg)
 		t.Cleanup(func() { closeNode(t, n) })
 		return n
 	})

@@ -10,18 +10,22 @@ import (
 	"github.com/semserver/semserver/tests/redisd"
 )
 
+func openForContract(t *testing.T, url string) *Engine {
+	return open(t, url, func(cfg *Config) { cfg.Limits = semtest.Limits() })
+}
+
 func TestContract(t *testing.T) {
 	for name, backend := range map[string]func(*testing.T) semaphore.Backend{
-		"standalone": func(t *testing.T) semaphore.Backend { return open(t, redisd.Run(t).URL()) },
+		"standalone": func(t *testing.T) semaphore.Backend { return openForContract(t, redisd.Run(t).URL()) },
 		"sentinel": func(t *testing.T) semaphore.Backend {
-			return open(t, redisd.RunSentinels(t).URL())
+			return openForContract(t, redisd.RunSentinels(t).URL())
 		},
 		"cluster": func(t *testing.T) semaphore.Backend {
-			return open(t, redisd.RunCluster(t).URL())
+			return openForContract(t, redisd.RunCluster(t).URL())
 		},
 		"three servers": func(t *testing.T) semaphore.Backend {
 			url := redisd.Run(t).URL()
-			return &roundRobin{engines: []*Engine{open(t, url), open(t, url), open(t, url)}}
+			return &roundRobin{engines: []*Engine{openForContract(t, url), openForContract(t, url), openForContract(t, url)}}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -52,7 +52,7 @@ func DefaultLimits() Limits {
 	return Limits{
 		DefaultLease:  30 * time.Second,
 		DefaultIdle:   24 * time.Hour,
-		MaxWaiters:    10_000,
+		MaxWaiters:    100_000,
 		MaxWaitersAll: 1_000_000,
 		MaxSemaphores: 1_000_000,
 	}

@@ -12,5 +12,5 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestContract(t *testing.T) {
-	semtest.Run(t, func(t *testing.T) semaphore.Backend { return NewBackend(t, semaphore.DefaultLimits()) })
+	semtest.Run(t, func(t *testing.T) semaphore.Backend { return NewBackend(t, semtest.Limits()) })
 }

@@ -178,7 +178,7 @@ func tenThousandWaitsLeaveNothingBehind(s *sem) {
 	s.grant(semaphore.Acquire{Holder: "a", Lease: semaphore.Persist})
 	before := runtime.NumGoroutine()
 
-	n := semaphore.DefaultLimits().MaxWaiters
+	n := Limits().MaxWaiters
 	queue := make([]*waiter, n)
 	const clients = 100
 	var all sync.WaitGroup

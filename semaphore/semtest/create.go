@@ -91,7 +91,7 @@ func acquireCreates(s *sem) {
 
 func acquiredSemaphoreIsTemporaryUntilCreated(s *sem) {
 	s.grant(semaphore.Acquire{Holder: "a", Create: true, Capacity: 2})
-	equal(s, "idle", s.info().Settings.Idle, semaphore.Some(semaphore.DefaultLimits().DefaultIdle))
+	equal(s, "idle", s.info().Settings.Idle, semaphore.Some(Limits().DefaultIdle))
 	reply := s.do(semaphore.Create{Key: s.key, Capacity: 3, Settings: semaphore.Settings{Idle: semaphore.Some(time.Hour)}})
 	s.wantCode(semaphore.CodeConflict, reply) // its default IDLE is not a conflict
 	equal(s, "error", reply.Err.Error(), "CONFLICT this semaphore exists with CAPACITY 2, not CAPACITY 3")

@@ -183,7 +183,7 @@ func deleteDropsThePositions(s *sem) {
 }
 
 func fullQueueEvictsTheOldestAbsentHolder(s *sem) {
-	limit := semaphore.DefaultLimits().MaxWaiters
+	limit := Limits().MaxWaiters
 	s.create(0)
 	defer s.do(semaphore.Delete{Key: s.key})
 	queue := s.enqueue(2)

@@ -125,7 +125,7 @@ func persistNeverExpires(s *sem) {
 
 func leaseComesFromTheSemaphoreOrTheDefault(s *sem) {
 	s.create(1)
-	fallback := semaphore.DefaultLimits().DefaultLease
+	fallback := Limits().DefaultLease
 	began := time.Now()
 	g := s.grant(semaphore.Acquire{Holder: "a"})
 	if g.Lease > fallback || g.Lease < fallback-time.Since(began)-time.Second {

@@ -127,7 +127,7 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 		}
 		n.lastID++
 		s = &naiveSem{id: n.lastID, key: r.Key, capacity: r.Capacity, implicit: true, provisional: !r.DefaultCapacity, used: now}
-		s.settings.Idle = semaphore.Some(semaphore.DefaultLimits().DefaultIdle)
+		s.settings.Idle = semaphore.Some(Limits().DefaultIdle)
 		n.sems = append(n.sems, s)
 	}
 	if err := s.checkLease(r.Lease); err != nil {
@@ -165,14 +165,14 @@ func (n *naive) acquire(s *naiveSem, r semaphore.Acquire, now time.Time) (any, e
 			return nil, semaphore.TooManyWaiters(limit)
 		}
 	}
-	if len(s.queue) >= semaphore.DefaultLimits().MaxWaiters {
+	if len(s.queue) >= Limits().MaxWaiters {
 		return nil, semaphore.ErrQueueFull
 	}
 	w := &naiveWaiter{id: cmp.Or(kept, n.ticket), request: r, since: now, end: now.Add(r.Wait), ticket: ticket}
 	i, _ := slices.BinarySearchFunc(s.queue, w, func(a, b *naiveWaiter) int { return cmp.Compare(a.id, b.id) })
 	s.queue = slices.Insert(s.queue, i, w)
 	s.dropPosition(r.Holder)
-	s.absent = s.absent[max(0, len(s.absent)+len(s.queue)-semaphore.DefaultLimits().MaxWaiters):]
+	s.absent = s.absent[max(0, len(s.absent)+len(s.queue)-Limits().MaxWaiters):]
 	waiting := n.waiting(s, w, ticket)
 	n.serve(s, now)
 	return waiting, nil

@@ -225,7 +225,7 @@ func (n *naive) grant(s *naiveSem, r semaphore.Acquire, ticket semaphore.Ticket,
 // lease sets the end of a grant, counted from now.
 func (g *naiveGrant) lease(s *naiveSem, length time.Duration, now time.Time) {
 	if length == 0 {
-		length = semaphore.DefaultLimits().DefaultLease
+		length = Limits().DefaultLease
 		if s.settings.Lease.Set {
 			length = s.settings.Lease.Value
 		}

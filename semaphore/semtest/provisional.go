@@ -73,7 +73,7 @@ func createAndResizeSettleTheSemaphore(s *sem) {
 func defaultCapacityIsSettled(s *sem) {
 	s.grant(semaphore.Acquire{Holder: "a", Create: true, Capacity: 2, DefaultCapacity: true})
 	s.grant(withCapacity("b", 1))
-	equal(s, "IDLE", s.info().Settings.Idle, semaphore.Some(semaphore.DefaultLimits().DefaultIdle))
+	equal(s, "IDLE", s.info().Settings.Idle, semaphore.Some(Limits().DefaultIdle))
 	s.resize(2)
 	equal(s, "IDLE is set after Resize", s.info().Settings.Idle.Set, false)
 }

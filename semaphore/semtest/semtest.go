@@ -7,7 +7,14 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Run runs the contract tests. It calls open once, which must return a backend with [semaphore.DefaultLimits]
+// Limits returns the limits that the contract tests expect: the defaults, but with a queue that is quick to fill.
+func Limits() semaphore.Limits {
+	limits := semaphore.DefaultLimits()
+	limits.MaxWaiters = 10_000
+	return limits
+}
+
+// Run runs the contract tests. It calls open once, which must return a backend with these [Limits]
 // and close it with t.Cleanup.
 func Run(t *testing.T, open func(t *testing.T) semaphore.Backend) {
 	RunWithin(t, Bounds{Capacity: semaphore.MaxCapacity, Permits: semaphore.MaxCapacity}, open)
