@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/cluster/forward"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -34,6 +35,7 @@ type batch struct {
 	first    uint64 // sequence number of the first request
 	requests int
 	calls    []*call
+	callers  forward.Callers
 	created  time.Duration
 	version  int    // encoding version; resends reuse it
 	term     uint64 // of the last leader that it was sent to
@@ -57,6 +59,7 @@ type batcher struct {
 	mu          sync.Mutex
 	calls       []*call  // not in a batch yet, oldest first
 	queued      int      // requests in calls
+	connections int      // calls in calls that have a caller
 	next        uint64   // sequence number of the first of them
 	outstanding []*batch // without replies, oldest first
 	sent        int      // how many of those were sent to the current leader
@@ -67,8 +70,8 @@ type batcher struct {
 
 	// On the leader:
 	leading   bool
-	entries   int // in flight, with or without a batch of this node
-	forwarded int // requests of followers that wait for the next entry
+	entries   int             // in flight, with or without a batch of this node
+	forwarded forward.Backlog // of followers, for the next entry
 }
 
 func newBatcher(process uint64, limits semaphore.Limits, now func() time.Duration, version func() int) *batcher {
@@ -85,13 +88,19 @@ func (b *batcher) add(c *call) (ready bool) {
 	}
 	b.calls = append(b.calls, c)
 	b.queued += len(c.requests)
+	if c.hasCaller() {
+		b.connections++
+	}
 	return b.hasRoom() && b.remainingDelay(c.started) == 0
 }
 
 func (b *batcher) inFlight() int { return max(b.entries, b.sent) }
 
 // pending returns the number of requests that wait for the next entry.
-func (b *batcher) pending() int { return b.queued + b.forwarded }
+func (b *batcher) pending() int { return b.queued + b.forwarded.Requests }
+
+// pendingConnections returns the number of client connections that wait for the next entry.
+func (b *batcher) pendingConnections() int { return b.connections + b.forwarded.Connections }
 
 func (b *batcher) hasRoom() bool {
 	return b.inFlight() == 0 || b.inFlight() < maxInFlight && b.pending() >= fullBatch
@@ -101,7 +110,7 @@ func (b *batcher) remainingDelay(now time.Duration) time.Duration {
 	if b.inFlight() > 0 || b.pending() >= fullBatch {
 		return 0
 	}
-	return b.delay.remaining(b.pending(), now)
+	return b.delay.remaining(b.pendingConnections(), now)
 }
 
 // Attach implements forward.Batches. The proposer calls it too.
@@ -110,19 +119,24 @@ func (b *batcher) Attach(term uint64) {
 	defer b.mu.Unlock()
 	if term >= b.term {
 		b.term, b.sent = term, 0
-		b.leading, b.entries, b.forwarded = false, 0, 0
+		b.leading = false
+		b.entries = 0
+		b.forwarded = forward.Backlog{}
 	}
 }
 
 // Take implements forward.Batches.
-func (b *batcher) Take(term uint64) (data []byte, delay time.Duration) {
+func (b *batcher) Take(term uint64) (data []byte, callers forward.Callers, delay time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if term != b.term {
-		return nil, 0
+		return nil, callers, 0
 	}
 	next, _ := b.take(false)
-	return next.data, next.delay
+	if next.batch != nil {
+		callers = next.batch.callers
+	}
+	return next.data, callers, next.delay
 }
 
 // outgoing is the next batch to send, if there is one, or the commit delay that holds it back.
@@ -134,7 +148,7 @@ type outgoing struct {
 
 // takeEntry reports whether the leader should propose an entry now, and returns this node's part of it. The
 // entry also carries the forwarded requests. An urgent entry is not delayed and may be empty.
-func (b *batcher) takeEntry(term uint64, forwarded int, urgent bool) (outgoing, bool) {
+func (b *batcher) takeEntry(term uint64, forwarded forward.Backlog, urgent bool) (outgoing, bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if term != b.term {
@@ -144,7 +158,7 @@ func (b *batcher) takeEntry(term uint64, forwarded int, urgent bool) (outgoing, 
 	next, ok := b.take(urgent)
 	if ok {
 		b.entries++
-		b.forwarded = 0
+		b.forwarded = forward.Backlog{}
 	}
 	return next, ok
 }
@@ -160,7 +174,7 @@ func (b *batcher) take(urgent bool) (outgoing, bool) {
 		if !b.hasRoom() || !urgent && (b.pending() == 0 || delay > 0) {
 			return outgoing{delay: delay}, false
 		}
-		b.delay.sent(b.pending(), now)
+		b.delay.sent(b.pendingConnections(), now)
 		if b.queued == 0 {
 			return outgoing{}, true
 		}
@@ -198,10 +212,26 @@ func (b *batcher) cut(now time.Duration) *batch {
 		size += len(c.encoded)
 	}
 	next := &batch{first: b.next, requests: requests, calls: slices.Clone(b.calls[:calls]), created: now, version: b.version()}
+	next.callers = countCallers(next.calls)
 	b.calls = slices.Delete(b.calls, 0, calls)
+	b.connections -= next.callers.Connections
 	b.queued -= requests
 	b.next += uint64(requests)
 	return next
+}
+
+// countCallers counts connections. Each has at most one call at a time.
+func countCallers(calls []*call) (callers forward.Callers) {
+	for _, c := range calls {
+		if !c.hasCaller() {
+			continue
+		}
+		callers.Connections++
+		if c.blockingWait() > 0 {
+			callers.Blocking++
+		}
+	}
+	return callers
 }
 
 func (b *batcher) encode(bt *batch, now time.Duration) []byte {
@@ -234,28 +264,45 @@ func (b *batcher) rejected(bt *batch) {
 	bt.copies--
 }
 
-// entryApplied records an applied entry that answers the given number of requests, on all nodes.
-func (b *batcher) entryApplied(term uint64, requests int) {
+// entryApplied records an applied entry. On the leader, results has the batches of all nodes, and forwardedSenders
+// is the number of the followers' connections that can now send again.
+func (b *batcher) entryApplied(term uint64, results []fsm.BatchResult, forwardedSenders int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.appliedTerm = term
-	if term == b.term && b.entries > 0 {
-		b.entries--
-		b.answered(requests)
+	if term != b.term || b.entries == 0 {
+		return
+	}
+	b.entries--
+
+	requests := 0
+	senders := forwardedSenders
+	for _, result := range results {
+		requests += len(result.Replies)
+		if i := b.indexOf(result); i >= 0 && result.Process == b.process {
+			senders += b.outstanding[i].callers.Senders(result.Replies)
+		}
+	}
+	b.answered(requests, senders)
+}
+
+// answered starts the commit delay. A full batch needs none, because it already spreads the cost of its entry.
+func (b *batcher) answered(requests, senders int) {
+	if senders > 0 && requests < fullBatch {
+		b.delay.answered(senders, b.pendingConnections(), b.now())
 	}
 }
 
-func (b *batcher) answered(requests int) {
-	if 0 < requests && requests < fullBatch {
-		b.delay.answered(requests, b.pending(), b.now())
-	}
+// indexOf returns the index of the outstanding batch that has these replies, or -1.
+func (b *batcher) indexOf(result fsm.BatchResult) int {
+	return slices.IndexFunc(b.outstanding, func(bt *batch) bool { return bt.first == result.First })
 }
 
 // complete removes and returns the batch that has these replies. It returns nil for a duplicate.
 func (b *batcher) complete(result fsm.BatchResult) (*batch, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	i := slices.IndexFunc(b.outstanding, func(bt *batch) bool { return bt.first == result.First })
+	i := b.indexOf(result)
 	if i < 0 {
 		return nil, nil
 	}
@@ -263,7 +310,7 @@ func (b *batcher) complete(result fsm.BatchResult) (*batch, error) {
 		return nil, errReplyCount
 	}
 	if !b.leading {
-		b.answered(len(result.Replies))
+		b.answered(len(result.Replies), b.outstanding[i].callers.Senders(result.Replies))
 	}
 	return b.remove(i), nil
 }
@@ -310,6 +357,7 @@ func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied 
 			return false
 		}
 		b.queued -= len(c.requests)
+		b.connections--
 		c.abandon(notApplied)
 		return true
 	})

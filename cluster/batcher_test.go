@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/cluster/forward"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -52,7 +54,7 @@ func repliesTo(first uint64, count int) fsm.BatchResult {
 // takes returns the header of the next entry's batch, or nil if none is due.
 func (b *testBatcher) takes(t *testing.T, term uint64) []fsm.BatchHeader {
 	t.Helper()
-	own, ok := b.takeEntry(term, 0, false)
+	own, ok := b.takeEntry(term, forward.Backlog{}, false)
 	if !ok {
 		return nil
 	}
@@ -102,7 +104,7 @@ func TestSecondEntryIsSentOnlyIfItIsFull(t *testing.T) {
 	if b.takes(t, testTerm) != nil {
 		t.Error("a third entry is sent while two are in flight")
 	}
-	b.entryApplied(testTerm, 1)
+	b.entryApplied(testTerm, nil, 0)
 	b.complete(repliesTo(1, 1))
 	if b.takes(t, testTerm) == nil {
 		t.Error("nothing is sent although one entry was applied")
@@ -141,7 +143,7 @@ func TestBatchThatIsSentAgainWaitsOnlyForWhatIsLeft(t *testing.T) {
 func TestCallersGetAnAnswerInTime(t *testing.T) {
 	const hold = 5 * time.Second
 	waiting := []semaphore.Request{semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Wait: time.Second}}
-	sent := func(b *testBatcher) { b.takeEntry(testTerm, 0, false) }
+	sent := func(b *testBatcher) { b.takeEntry(testTerm, forward.Backlog{}, false) }
 	for _, c := range []struct {
 		name     string
 		requests []semaphore.Request
@@ -155,10 +157,10 @@ func TestCallersGetAnAnswerInTime(t *testing.T) {
 		{"sent, with WAIT", waiting, sent, 2 * time.Second, errUnresolved},
 		{"sent to a leader whose term is over", releases(1, 0).requests, func(b *testBatcher) {
 			sent(b)
-			b.entryApplied(testTerm+1, 0)
+			b.entryApplied(testTerm+1, nil, 0)
 		}, hold, errNotApplied},
 		{"refused", releases(1, 0).requests, func(b *testBatcher) {
-			own, _ := b.takeEntry(testTerm, 0, false)
+			own, _ := b.takeEntry(testTerm, forward.Backlog{}, false)
 			b.rejected(own.batch)
 		}, hold, errNotApplied},
 	} {
@@ -178,7 +180,7 @@ func TestCallersGetAnAnswerInTime(t *testing.T) {
 				t.Errorf("got %q, want %q", got, c.want)
 			}
 			b.Attach(testTerm + 1)
-			if own, ok := b.takeEntry(testTerm+1, 0, false); ok && !bytes.HasSuffix(own.data, fsm.AppendRequest(nil, fsm.Noop{})) {
+			if own, ok := b.takeEntry(testTerm+1, forward.Backlog{}, false); ok && !bytes.HasSuffix(own.data, fsm.AppendRequest(nil, fsm.Noop{})) {
 				t.Errorf("an abandoned request is sent again as %q, want a no-op", one.encoded)
 			}
 		})
@@ -233,23 +235,64 @@ func TestFollowerSendsAgainAfterSnapshotCompletesItsBatch(t *testing.T) {
 	b.Take(testTerm)
 	b.add(releases(1, 0))
 	b.completeBefore(2)
-	if data, _ := b.Take(testTerm); data == nil {
+	if data, _, _ := b.Take(testTerm); data == nil {
 		t.Error("got no batch, want the next one")
 	}
 }
 
-func TestCommitDelayCountsForwardedRequests(t *testing.T) {
+func TestCommitDelayCountsForwardedConnections(t *testing.T) {
 	b := newTestBatcher(t)
-	b.takeEntry(testTerm, 16, false)
-	b.entryApplied(testTerm, 16)
-	if own, ok := b.takeEntry(testTerm, 8, false); ok || own.delay != maxCommitDelay {
+	all := forward.Backlog{Requests: 16, Connections: 16}
+	b.takeEntry(testTerm, all, false)
+	b.entryApplied(testTerm, nil, 16)
+	if own, ok := b.takeEntry(testTerm, forward.Backlog{Requests: 16, Connections: 8}, false); ok || own.delay != maxCommitDelay {
 		t.Errorf("with 8 of 16 clients: got a delay of %v, want %v", own.delay, maxCommitDelay)
 	}
-	if _, ok := b.takeEntry(testTerm, 16, false); !ok {
+	if _, ok := b.takeEntry(testTerm, all, false); !ok {
 		t.Error("with all clients: got a delay, want an entry")
 	}
-	b.entryApplied(testTerm, 16)
-	if _, ok := b.takeEntry(testTerm, 0, true); !ok {
+	b.entryApplied(testTerm, nil, 16)
+	if _, ok := b.takeEntry(testTerm, forward.Backlog{}, true); !ok {
 		t.Error("an urgent entry is delayed")
+	}
+}
+
+func TestCommitDelayWaitsOnlyForConnectionsThatCanSend(t *testing.T) {
+	blocking := forHolder("h", time.Minute)
+	async := blocking
+	async.Async = true
+	queued := semaphore.Reply{Value: fsm.Queued{}}
+	granted := semaphore.Reply{Value: &semaphore.Grant{}}
+
+	for _, test := range []struct {
+		name                  string
+		connections, requests int // requests per connection
+		request               semaphore.Request
+		reply                 semaphore.Reply
+		wantDelay             bool
+	}{
+		{"one connection with many requests", 1, 16, async, granted, false},
+		{"connections that were granted", 16, 1, blocking, granted, true},
+		{"connections that are blocked", 16, 1, blocking, queued, false},
+		{"connections that got WAITING", 16, 1, async, queued, true},
+	} {
+		for _, role := range []string{"leader", "follower"} {
+			b := newTestBatcher(t)
+			for range test.connections {
+				b.add(newCall(slices.Repeat([]semaphore.Request{test.request}, test.requests), 0))
+			}
+			result := fsm.BatchResult{Process: b.process, First: 1, Replies: slices.Repeat([]semaphore.Reply{test.reply}, 16)}
+			if role == "leader" {
+				b.takes(t, testTerm)
+				b.entryApplied(testTerm, []fsm.BatchResult{result}, 0)
+			} else {
+				b.Take(testTerm)
+			}
+			b.complete(result)
+
+			if delayed := !b.add(releases(1, 0)); delayed != test.wantDelay {
+				t.Errorf("%s, %s: the next request is delayed: %t, want %t", role, test.name, delayed, test.wantDelay)
+			}
+		}
 	}
 }

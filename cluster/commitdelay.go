@@ -12,23 +12,27 @@ const (
 // commitDelay decides how long a batch waits for more requests, like PostgreSQL's commit_delay. Clients that
 // were answered together send their next requests together. If the next batch left at once, it would carry
 // only those that arrived meanwhile, and from then on two groups of clients would take turns, with twice as
-// many entries for the same requests. So the next batch waits for about as many requests as were just
+// many entries for the same requests. So the next batch waits for most of the clients that were just
 // answered. If they do not come, the following 1, 2, 4 … batches are not delayed. With 16 clients the median
-// latency goes from 4.1 to 2.5 ms. A single client never waits.
+// latency goes from 4.1 to 2.5 ms.
+//
+// It counts connections, not requests. The server reads nothing from a connection that has a call queued, or
+// that blocks in a wait queue, so it is useless to wait for more from it. A single connection is never delayed,
+// however many threads share it.
 type commitDelay struct {
-	expected int           // requests to wait for. 0: none
+	expected int           // connections to wait for. 0: none
 	until    time.Duration // when the delay ends in any case
 	skip     int           // batches that are not delayed
 	backoff  int           // number of delays to skip after the next unsuccessful one
 }
 
-// answered starts a delay for the clients that were just answered and those already queued.
-func (d *commitDelay) answered(requests, queued int, now time.Duration) {
+// answered starts a delay for the connections that can now send again, and those that already have a call queued.
+func (d *commitDelay) answered(senders, queued int, now time.Duration) {
 	if d.skip > 0 {
 		d.skip--
 		return
 	}
-	d.expected = (requests + queued) * 7 / 8 // do not wait for the slowest
+	d.expected = (senders + queued) * 7 / 8 // do not wait for the slowest
 	d.until = now + maxCommitDelay
 }
 
@@ -40,7 +44,7 @@ func (d *commitDelay) remaining(queued int, now time.Duration) time.Duration {
 	return max(0, d.until-now)
 }
 
-// sent records that the queued requests were sent as a batch.
+// sent records that the calls of the queued connections were sent as a batch.
 func (d *commitDelay) sent(queued int, now time.Duration) {
 	switch {
 	case d.expected == 0:

@@ -70,7 +70,10 @@ func (n *Node) assemble(p peers) {
 	n.batcher = newBatcher(process, cfg.Limits, cfg.Clock.Monotonic, n.stateVersion)
 	n.waiters = newWaiters(cfg, n.submit, n.leave)
 	n.followers = forward.NewServer(forward.ServerConfig{NodeID: n.id, IsMember: p.IsMember, Wake: n.wake, Logger: cfg.Logger})
-	replier := &replier{process: process, batcher: n.batcher, waiters: n.waiters, now: cfg.Clock.Monotonic, metrics: cfg.Metrics}
+	replier := &replier{
+		process: process, batcher: n.batcher, waiters: n.waiters, followers: n.followers,
+		now: cfg.Clock.Monotonic, metrics: cfg.Metrics,
+	}
 	n.forwarder = forward.NewClient(forward.ClientConfig{
 		NodeID: n.id, Process: process, Batches: n.batcher, Results: replier,
 		Leader: p.Leader, Dial: p.DialForward, LeaderTimeout: cfg.ElectionTimeout, Logger: cfg.Logger,

@@ -98,10 +98,10 @@ func (p *proposer) step() time.Duration {
 		return leaderPoll
 	}
 	for lead := p.leadership(); lead != nil; lead = p.leadership() {
-		forwarded, sessionsChanged := p.followers.Pending()
+		forwarded := p.followers.Pending()
 		leave := p.leaving.Load() && !lead.left
 		untilTick := p.untilTick(lead)
-		own, ok := p.batcher.takeEntry(lead.term, forwarded, sessionsChanged || leave || untilTick <= 0)
+		own, ok := p.batcher.takeEntry(lead.term, forwarded, forwarded.SessionChanges || leave || untilTick <= 0)
 		switch {
 		case ok:
 			p.propose(lead, own, leave)

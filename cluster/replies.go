@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/cluster/forward"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -12,11 +13,12 @@ import (
 // replier delivers results to this node's calls and waiters. Results come from the applied log, from an
 // installed snapshot and, on a follower, from the leader. The first to arrive counts.
 type replier struct {
-	process uint64
-	batcher *batcher
-	waiters *waiters
-	now     func() time.Duration
-	metrics *Metrics
+	process   uint64
+	batcher   *batcher
+	waiters   *waiters
+	followers *forward.Server
+	now       func() time.Duration
+	metrics   *Metrics
 
 	// mu serializes the sources, so that a waiter is registered before its event is delivered.
 	mu sync.Mutex
@@ -40,11 +42,7 @@ func (r *replier) DeliverEvents(events []fsm.Event) {
 func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	requests := 0
-	for _, b := range result.Batches {
-		requests += len(b.Replies)
-	}
-	r.batcher.entryApplied(term, requests)
+	r.batcher.entryApplied(term, result.Batches, r.followers.Applied(result.Batches))
 	for _, b := range result.Batches {
 		if b.Process == r.process {
 			_ = r.complete(b) // the state machine returns one reply per request

@@ -47,11 +47,11 @@ func TestFollowerDoesNotDowngradeBeforeItHasCaughtUp(t *testing.T) {
 	b := newBatcher(7, semaphore.DefaultLimits(), func() time.Duration { return 0 }, func() int { return 3 })
 	b.add(&call{requests: []semaphore.Request{semaphore.Pause{Key: "k"}}})
 	b.Attach(2)
-	if data, delay := b.Take(2); data != nil || delay == 0 {
+	if data, _, delay := b.Take(2); data != nil || delay == 0 {
 		t.Errorf("got batch %x and delay %v, want only a delay", data, delay)
 	}
-	b.entryApplied(2, 0)
-	if data, _ := b.Take(2); data == nil {
+	b.entryApplied(2, nil, 0)
+	if data, _, _ := b.Take(2); data == nil {
 		t.Error("got no batch after an entry of the leader's term was applied")
 	}
 }

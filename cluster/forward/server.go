@@ -61,11 +61,20 @@ type follower struct {
 	stream      *stream // nil while it is not connected
 	silentTicks int
 	batches     []batch // not proposed yet, oldest first
+	proposed    []batch // not applied yet, oldest first
 }
 
 type batch struct {
-	requests int
-	data     []byte
+	header  fsm.BatchHeader
+	callers Callers
+	data    []byte
+}
+
+// Backlog describes what waits to be proposed.
+type Backlog struct {
+	Requests       int
+	Connections    int // of clients, on all followers, that have sent those requests
+	SessionChanges bool
 }
 
 // drop aborts the follower's stream and discards its batches, which it will resend.
@@ -73,7 +82,9 @@ func (f *follower) drop() {
 	if f.stream != nil {
 		f.stream.abort()
 	}
-	f.stream, f.batches = nil, nil
+	f.stream = nil
+	f.batches = nil
+	f.proposed = nil
 }
 
 // NewServer returns a server that accepts no followers until Begin.
@@ -121,16 +132,18 @@ func (s *Server) Wants(process uint64) bool {
 	return slices.ContainsFunc(s.followers, func(f *follower) bool { return f.process == process && f.stream != nil })
 }
 
-// Pending returns the number of requests that wait to be proposed, and whether session changes wait too.
-func (s *Server) Pending() (requests int, changes bool) {
+// Pending returns what waits to be proposed.
+func (s *Server) Pending() Backlog {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	backlog := Backlog{SessionChanges: len(s.changes) > 0}
 	for _, f := range s.followers {
 		for _, b := range f.batches {
-			requests += b.requests
+			backlog.Requests += b.header.Requests
+			backlog.Connections += b.callers.Connections
 		}
 	}
-	return requests, len(s.changes) > 0
+	return backlog
 }
 
 // Take returns the content of the next entry: all session changes and the oldest batch of each follower.
@@ -141,10 +154,36 @@ func (s *Server) Take() (changes []SessionChange, batches [][]byte) {
 	for _, f := range s.followers {
 		if len(f.batches) > 0 {
 			batches = append(batches, f.batches[0].data)
+			f.proposed = append(f.proposed, f.batches[0])
 			f.batches = slices.Delete(f.batches, 0, 1)
 		}
 	}
 	return changes, batches
+}
+
+// Applied forgets the batches of an applied entry, and returns how many of their connections can now send again.
+func (s *Server) Applied(results []fsm.BatchResult) (senders int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, result := range results {
+		for _, f := range s.followers {
+			if f.process == result.Process {
+				senders += f.applied(result)
+			}
+		}
+	}
+	return senders
+}
+
+// applied is Server.Applied for one batch. It also forgets older batches, which were skipped as duplicates.
+func (f *follower) applied(result fsm.BatchResult) (senders int) {
+	i := slices.IndexFunc(f.proposed, func(b batch) bool { return b.header.First == result.First })
+	if i < 0 {
+		return 0
+	}
+	senders = f.proposed[i].callers.Senders(result.Replies)
+	f.proposed = slices.Delete(f.proposed, 0, i+1)
+	return senders
 }
 
 // Publish sends each follower its part of an applied entry's result. It does not wait for the network.
@@ -268,15 +307,25 @@ func (s *Server) receive(f *follower, st *stream) error {
 		case frameLeave:
 			s.ifConnected(f, func() { s.changes = append(s.changes, SessionChange{Node: f.node, Process: f.process}) })
 		case frameBatch:
-			header, err := fsm.CheckBatch(body)
-			if err != nil || header.Process != f.process {
+			b, err := decodeBatch(body)
+			if err != nil || b.header.Process != f.process {
 				return errors.Join(errMalformed, err)
 			}
-			s.ifConnected(f, func() { f.batches = append(f.batches, batch{header.Requests, body}) })
+			s.ifConnected(f, func() { f.batches = append(f.batches, b) })
 		default:
 			return errMalformed
 		}
 	}
+}
+
+// decodeBatch checks the body of a frameBatch.
+func decodeBatch(body []byte) (batch, error) {
+	callers, data, err := decodeCallers(body)
+	if err != nil {
+		return batch{}, err
+	}
+	header, err := fsm.CheckBatch(data)
+	return batch{header: header, callers: callers, data: data}, err
 }
 
 // ifConnected calls update under the lock, unless the follower was dropped.

@@ -1,0 +1,48 @@
+package forward
+
+import (
+	"encoding/binary"
+
+	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// callersSize is the size of encoded Callers.
+const callersSize = 8
+
+// Callers counts the client connections that have requests in a batch. The commit delay needs it, so a follower
+// sends it along with the batch. It is not part of the log.
+type Callers struct {
+	Connections int
+	Blocking    int // how many of them end with an Acquire that blocks the connection if it is queued
+}
+
+// Senders returns how many of the connections can send again once they have these replies. It errs on the low
+// side if the batch has both blocking and asynchronous waits.
+func (c Callers) Senders(replies []semaphore.Reply) int {
+	if c.Blocking == 0 {
+		return c.Connections
+	}
+	queued := 0
+	for _, r := range replies {
+		if _, ok := r.Value.(fsm.Queued); ok {
+			queued++
+		}
+	}
+	return c.Connections - min(c.Blocking, queued)
+}
+
+func appendCallers(dst []byte, c Callers) []byte {
+	dst = binary.LittleEndian.AppendUint32(dst, uint32(c.Connections))
+	return binary.LittleEndian.AppendUint32(dst, uint32(c.Blocking))
+}
+
+// decodeCallers decodes the start of body, and returns the rest.
+func decodeCallers(body []byte) (c Callers, rest []byte, err error) {
+	if len(body) < callersSize {
+		return c, nil, errMalformed
+	}
+	c.Connections = int(binary.LittleEndian.Uint32(body))
+	c.Blocking = int(binary.LittleEndian.Uint32(body[4:]))
+	return c, body[callersSize:], nil
+}
