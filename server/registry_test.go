@@ -67,6 +67,17 @@ func TestProtectedModeRejectsRemoteClients(t *testing.T) {
 	startRemote(t, closed).login(t, "app")
 }
 
+func TestFullServerSaysSoWithTLS(t *testing.T) {
+	r := startTLS(t, func(c *Config) { c.MaxClients = 1 })
+	r.dial(t).send("PING").want("+PONG\r\n")
+	testutil.Until(t, "a client gets MAXCLIENTS", func() bool { // on a busy machine, a handshake can time out
+		c := r.dial(t)
+		defer c.Close()
+		line, _ := c.r.ReadString('\n')
+		return line == "-MAXCLIENTS max number of clients reached\r\n"
+	})
+}
+
 func TestMaxClientsPerAddress(t *testing.T) {
 	r := startRemote(t, withPassword, func(c *Config) { c.MaxClientsPerAddress = 1 })
 	r.dial(t).send("AUTH sesame").want("+OK\r\n")

@@ -36,12 +36,13 @@ type Server struct {
 	runID         string
 	pollInterval  time.Duration // disconnectPollInterval, except in tests
 
-	lastConnID atomic.Uint64
-	buffers    bufferPool
-	loginLog   logLimiter
+	lastConnID    atomic.Uint64
+	buffers       bufferPool
+	loginLog      logLimiter
+	tlsRejections chan struct{} // has an element for each goroutine of rejectTLS
 
 	shutdown chan struct{}  // closed by Shutdown, with mu held
-	wg       sync.WaitGroup // counts listeners, connections and calls of Session.Do
+	wg       sync.WaitGroup // counts listeners, connections, rejections and calls of Session.Do
 
 	mu         sync.Mutex // guards the fields below
 	listeners  map[net.Listener]struct{}
@@ -53,18 +54,19 @@ type Server struct {
 // New returns a server for backend. The configuration must pass [Config.Validate].
 func New(backend semaphore.Backend, cfg Config) *Server {
 	s := &Server{
-		backend:      backend,
-		cfg:          cfg,
-		metrics:      cfg.Metrics,
-		commands:     newCommandTable(),
-		users:        cfg.Users,
-		started:      time.Now(),
-		runID:        rand.Text(),
-		pollInterval: disconnectPollInterval,
-		shutdown:     make(chan struct{}),
-		listeners:    map[net.Listener]struct{}{},
-		conns:        map[uint64]*conn{},
-		connsPerIP:   map[string]int{},
+		backend:       backend,
+		cfg:           cfg,
+		metrics:       cfg.Metrics,
+		commands:      newCommandTable(),
+		users:         cfg.Users,
+		started:       time.Now(),
+		runID:         rand.Text(),
+		pollInterval:  disconnectPollInterval,
+		tlsRejections: make(chan struct{}, maxTLSRejections),
+		shutdown:      make(chan struct{}),
+		listeners:     map[net.Listener]struct{}{},
+		conns:         map[uint64]*conn{},
+		connsPerIP:    map[string]int{},
 	}
 	if s.metrics == nil {
 		s.metrics = NewMetrics(nil)
@@ -139,10 +141,12 @@ func (s *Server) accept(raw net.Conn, tlsConfig *tls.Config) *conn {
 		return c
 	}
 	s.metrics.rejected.Inc()
-	if tlsConfig == nil { // a TLS client could only read the error after a handshake
-		raw.SetWriteDeadline(time.Now().Add(closeTimeout))
-		_, _ = io.WriteString(raw, "-"+err.Error()+"\r\n") // best effort
+	if tlsConfig != nil {
+		s.rejectTLS(c, err)
+		return nil
 	}
+	raw.SetWriteDeadline(time.Now().Add(closeTimeout))
+	_, _ = io.WriteString(raw, "-"+err.Error()+"\r\n") // best effort
 	c.abort()
 	return nil
 }

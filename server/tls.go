@@ -16,6 +16,9 @@ const (
 	maxHandshakeBytes = 32 << 10
 	// plaintextTimeout is how long a plaintext client on a TLS port receives errors before it is disconnected.
 	plaintextTimeout = 5 * time.Second
+	// maxTLSRejections and rejectionTimeout limit the handshakes with clients that the server has no room for.
+	maxTLSRejections = 32
+	rejectionTimeout = time.Second
 )
 
 var (
@@ -111,6 +114,35 @@ func (c *conn) handshakeFailed(err error) {
 	if errors.Is(err, errPlaintext) {
 		c.rejectPlaintext()
 	}
+}
+
+// rejectTLS tells a client why its connection is rejected, which takes a handshake. Otherwise a full server would
+// look like one that is down, and the client might start its work without a permit. rejectTLS does not block.
+// During a flood, it only closes the connection.
+func (s *Server) rejectTLS(c *conn, reason error) {
+	select {
+	case s.tlsRejections <- struct{}{}:
+	default:
+		c.abort()
+		return
+	}
+	if !s.addTask() {
+		<-s.tlsRejections
+		c.abort()
+		return
+	}
+
+	go func() {
+		defer s.wg.Done()
+		defer func() { <-s.tlsRejections }()
+		defer c.abort()
+
+		c.stream.SetDeadline(time.Now().Add(rejectionTimeout))
+		if _, err := io.WriteString(c.stream, "-"+reason.Error()+"\r\n"); err == nil { // the write starts with the handshake
+			c.closing = true
+			c.close()
+		}
+	}()
 }
 
 // rejectPlaintext answers every command with errTLSRequired. One error would not be enough, because some client
