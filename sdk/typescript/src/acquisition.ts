@@ -1,175 +1,194 @@
 import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
-import { type Command, type Connection, REPLY_TIMEOUT_MS } from "./connection.js";
-import { NoPermitError, QueueFullError, ServerError, UnavailableError } from "./errors.js";
-import type { Failover } from "./failover.js";
-import type { Limiter } from "./limiter.js";
-import { type AcquireOptions, acquireArguments } from "./options.js";
-import type { Grant } from "./permit.js";
-import type { Server } from "./server.js";
-import { deferred, onAbort, raceFor, sleep } from "./wait.js";
+import { onAbort } from "./async.js";
+import type { Context } from "./context.js";
+import { isUnreachable, NoPermitError, QueueFullError, ServerError } from "./errors.js";
+import { Lease } from "./lease.js";
+import { type AcquireOptions, keywordArguments } from "./options.js";
+import { Permit, type SlotRange } from "./permit.js";
+import { type Command, ErrorReply } from "./resp.js";
+import type { Outcome } from "./waits.js";
 
-const POLL_INTERVAL_MS = 1000;
-/** SEM.CANCEL follows each delay except the last, which ends with a disconnect. */
-const CANCEL_DELAYS_MS = [0, 20, 200, 1000, 2000];
+const HOLDER_PREFIX = `${hostname()}-${process.pid}`;
 
-/** Grows to at most a second, well within the 5 seconds for which the server keeps a queue position. */
-const backoffMs = (failures: number) => Math.min(50 * failures, 500) * (1 + Math.random());
-
-type Reply = [holder: string, token: number, slot: number, leaseMs: number, replayed: number] | null;
-
-export type Limiters = {
-  /** Each queue's share of `pool`, so that one busy queue cannot take all connections. */
-  queues: Limiter;
-  /** The connections for waiting acquires. */
-  pool: Limiter;
-  /** The other acquires in flight, so that a flood cannot delay a renewal on the shared connection. */
-  tries: Limiter;
-};
+type GrantReply = [holder: string, token: number, slot: number, leaseMs: number, replayed: number, slots?: SlotRange[]];
 
 /** One call to `Client.acquire`. All attempts use the same holder, so a retry never takes a second permit. */
 export class Acquisition {
-  readonly holder = `${hostname()}-${process.pid}-${randomUUID().slice(-12)}`;
-  readonly #command: Command;
+  readonly #context: Context;
+  readonly #name: string;
+  readonly #options: AcquireOptions;
+  readonly #holder = `${HOLDER_PREFIX}-${randomUUID().slice(-12)}`;
   readonly #deadline: number;
-  /** Aborts when the caller cancels or the client closes. */
-  readonly #stop = new AbortController();
-  /** The connection on which the latest attempt waits, if it does. */
-  #pooled?: Connection;
-  #failures = 0;
-  /** Whether an attempt may have left a grant or a queue position on the server. */
+  /** Whether the server may have a grant or a queue position for the holder that no `Permit` takes care of. */
   #needsCleanup = false;
+  /** Set once the caller cancels or the client closes. */
+  #stopped: { reason: unknown } | undefined;
+  /** Rejects the step that `#until` is waiting for. */
+  #interrupt: ((reason: unknown) => void) | undefined;
 
-  constructor(
-    readonly failover: Failover,
-    readonly limiters: Limiters,
-    readonly name: string,
-    readonly options: AcquireOptions,
-  ) {
-    this.#command = ["SEM.ACQUIRE", name, "HOLDER", this.holder, ...acquireArguments(options)];
+  constructor(context: Context, name: string, options: AcquireOptions) {
+    this.#context = context;
+    this.#name = name;
+    this.#options = options;
     this.#deadline = performance.now() + (options.waitMs ?? Infinity);
   }
 
-  /** Returns a grant with a fresh lease. After a failure, the cleanup continues in the background. */
-  async run(): Promise<Grant> {
-    const stop = (reason: unknown) => this.#stop.abort(reason);
-    using _canceled = this.options.signal && onAbort(this.options.signal, stop);
-    using _closed = onAbort(this.failover.closing, stop);
-    const attempts = this.#enqueue();
-    const grant = this.#until(attempts);
-    void this.failover.track(grant.catch(() => this.#withdraw(attempts)));
-    return await grant;
-  }
+  /** Returns a permit or a placeholder. Any cleanup on the server continues in the background. */
+  async run(): Promise<Permit> {
+    const { lifetime } = this.#context;
+    const { signal } = this.#options;
+    const stop = (reason: unknown) => {
+      this.#stopped ??= { reason };
+      this.#interrupt?.(reason);
+    };
+    const ignoreClose = lifetime.onClose(stop);
+    const ignoreSignal = signal && onAbort(signal, stop);
 
-  /** Negative once the wait has run out. */
-  get #waitLeftMs(): number {
-    return Math.ceil(this.#deadline - performance.now());
-  }
-
-  /** Waits for `promise`, and rejects if the request is stopped. Only a promise without a value may have a timeout. */
-  async #until<T>(promise: Promise<T>, timeoutMs = Infinity): Promise<T> {
-    const stopped = deferred<never>();
-    using _listener = onAbort(this.#stop.signal, stopped.reject);
-    return (await raceFor(timeoutMs, [stopped.promise, promise])) as T;
-  }
-
-  async #enqueue(): Promise<Grant> {
-    const { group = "", priorityMs = 0, maxWaiters, waitMs } = this.options;
-    const queue = JSON.stringify([this.name, group, priorityMs]);
-    await this.#until(this.failover.waitUntilReady());
-    let grant: Grant | undefined;
-    if (waitMs === 0 || (maxWaiters && this.limiters.queues.waiting(queue) >= maxWaiters)) {
-      grant = await this.#request(false); // a burst can fill the local queue while permits are free
-      if (!grant && waitMs !== 0) throw new QueueFullError(`too many requests wait for "${this.name}" in this process`);
-    } else {
-      using turn = this.limiters.queues.join(queue);
-      await this.#until(turn.admission(), this.#waitLeftMs); // after a timeout, it still tries once
-      grant = await this.#poll();
-    }
-    if (!grant) throw new NoPermitError(`no permit of "${this.name}" was free within ${waitMs} ms`);
-    return grant;
-  }
-
-  /** Tries once a second until a connection is free, and then waits on the server. */
-  async #poll(): Promise<Grant | undefined> {
-    using reservation = this.limiters.pool.join();
-    while (true) {
-      const grant = await this.#request(reservation.isAdmitted() && this.#waitLeftMs > 0);
-      if (grant || this.#waitLeftMs <= 0) return grant;
-      await this.#until(reservation.admission(), Math.min(POLL_INTERVAL_MS, this.#waitLeftMs));
-    }
-  }
-
-  /** Repeats an attempt until a server answers. */
-  async #request(mayWait: boolean): Promise<Grant | undefined> {
-    using reservation = mayWait ? undefined : this.limiters.tries.join();
-    if (reservation) await this.#until(reservation.admission());
-    // This request is overdue, and the ones before it have failed. Retrying each in turn would take minutes.
-    if (this.failover.gaveUpAt > this.#deadline + this.failover.retryTimeoutMs) {
-      throw new UnavailableError("no server answered SEM.ACQUIRE");
-    }
-    let overdue = false;
-    while (true) {
-      const server = await this.#until(this.failover.healthyServer());
-      const waitMs = mayWait ? Math.min(Math.max(this.#waitLeftMs, 0), server.maxWaitMs) : 0;
-      try {
-        return await this.#attempt(server, waitMs);
-      } catch (error) {
-        if (server.learnMaxWait(error, waitMs)) continue;
-        if (error instanceof ServerError && error.code === "NOSEM") {
-          throw new ServerError(`NOSEM no such semaphore "${this.name}"; pass a capacity`);
+    try {
+      let permit: Permit | undefined;
+      while (!permit) {
+        try {
+          permit = await this.#request();
+        } catch (error) {
+          if (this.#stopped || !this.#options.failOpen || !isUnreachable(error)) throw error;
+          permit = await this.#failOpen(error);
         }
-        if (!(error instanceof UnavailableError)) throw error;
-        this.#needsCleanup = true;
-        void this.failover.check();
-        if (overdue) {
-          this.failover.gaveUpAt = performance.now();
-          throw error;
-        }
-        // One more attempt follows, because a process that was paused may only have a stale connection.
-        overdue = this.#waitLeftMs + this.failover.retryTimeoutMs < 0;
-        if (error.message.includes("max number of clients")) mayWait = false; // the shared connection still works
-        await this.#until(sleep(backoffMs(++this.#failures)));
       }
+      return permit;
+    } finally {
+      ignoreClose();
+      ignoreSignal?.();
+      // The cleanup comes last, because it would also undo a later attempt.
+      if (this.#needsCleanup) void lifetime.track(this.#cleanUp());
     }
   }
 
-  /** Sends one SEM.ACQUIRE. Returns undefined if the wait ran out, or the grant expired before it arrived. */
-  async #attempt(server: Server, waitMs: number): Promise<Grant | undefined> {
-    const sentAt = performance.now();
-    this.#pooled = waitMs > 0 ? server.pooledConnection() : undefined;
-    const connection = this.#pooled ?? server.sharedConnection();
-    const reply = await connection.call<Reply>([...this.#command, "WAIT", waitMs], waitMs + REPLY_TIMEOUT_MS);
-    const now = performance.now();
-    if (!reply) {
-      const early = now - sentAt < waitMs * 0.99 - 50; // even with clock drift
-      if (early) throw new NoPermitError(`the wait for "${this.name}" was canceled on the server`);
-      return undefined;
-    }
-    this.#needsCleanup = true;
-    this.#pooled = undefined; // another request can take it now
-    const [, token, slot, leaseMs, replayed] = reply;
-    if (!replayed && now - sentAt < leaseMs / 10) return { token, slot, sentAt, leaseMs };
-    // The lease started at an unknown time during the wait, so restart it.
-    const renewedMs = await server
-      .sharedConnection()
-      .call<number>(["SEM.RENEW", this.name, this.holder, "TOKEN", token]);
-    return renewedMs === 0 ? undefined : { token, slot, sentAt: now, leaseMs: renewedMs };
+  /** Waits for a step, but rejects as soon as the request is stopped. */
+  #until<T>(step: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      if (this.#stopped) reject(this.#stopped.reason);
+      this.#interrupt = reject;
+      step.then(resolve, reject);
+    });
   }
 
-  /** Leaves the queue and releases any grant. It ignores errors, because waits and leases expire anyway. */
-  async #withdraw(attempts: Promise<Grant>): Promise<void> {
-    const send = (verb: string) => this.failover.send([verb, this.name, this.holder]).catch(() => {});
-    const settled = Promise.allSettled([attempts]);
-    // SEM.CANCEL can overtake the request, so repeat it until the request is answered.
-    for (const delayMs of CANCEL_DELAYS_MS) {
-      if (await raceFor(delayMs, [settled])) break;
-      if (delayMs === CANCEL_DELAYS_MS.at(-1)) this.#pooled?.close();
-      else void send("SEM.CANCEL");
+  /** Waits in the server's queue. Returns undefined if the grant has expired on its way. */
+  async #request(): Promise<Permit | undefined> {
+    const { failover, waits } = this.#context;
+    if (failover.outage) await this.#until(failover.probe());
+
+    const wait = waits.add(this.#command(), this.#deadline);
+    let outcome: Outcome;
+    try {
+      outcome = await this.#until(wait.outcome.promise);
+    } finally {
+      waits.remove(wait);
+      if (wait.needsCleanup) this.#needsCleanup = true;
     }
-    await settled;
-    if (!this.#needsCleanup) return;
-    await send("SEM.CANCEL");
-    await send("SEM.RELEASE");
+
+    if (!Array.isArray(outcome.reply)) throw this.#refusal(outcome);
+    return await this.#accept(outcome.reply as unknown as GrantReply, outcome.sentAt);
+  }
+
+  #command(): Command {
+    const { capacity, permits = 1, leaseMs, group, priorityMs, maxWaiters, label } = this.#options;
+    const options = keywordArguments({
+      CAPACITY: capacity,
+      LEASE: leaseMs,
+      GROUP: group,
+      PRIORITY: priorityMs,
+      MAXWAITERS: maxWaiters,
+      LABEL: label,
+    });
+    if (permits > 1) options.push("PERMITS", permits, "SLOTS");
+    return ["SEM.ACQUIRE", this.#name, "HOLDER", this.#holder, "RETRYAFTER", ...options];
+  }
+
+  /** Turns a grant into a permit with a fresh lease. Returns undefined if the grant has expired on its way. */
+  async #accept(reply: GrantReply, requestedAt: number): Promise<Permit | undefined> {
+    const [, token, slot, leaseMs, replayed, slots = [[slot, slot] as const]] = reply;
+    const grant = { name: this.#name, holder: this.#holder, token, sentAt: requestedAt, leaseMs };
+
+    // After a long wait, the lease has started at an unknown time. A renewal restarts it.
+    const fresh = !replayed && performance.now() - requestedAt < leaseMs / 10;
+    if (!fresh) {
+      const { failover } = this.#context;
+      const command = ["SEM.RENEW", this.#name, this.#holder, "TOKEN", token];
+      const options = { withinMs: failover.retryWindowMs(), urgent: true, failFast: true };
+      const renewal = await this.#until(failover.send<number>(command, options));
+      if (renewal.value === 0) {
+        if (performance.now() >= this.#deadline) throw this.#timeout();
+        return undefined;
+      }
+      grant.sentAt = renewal.sentAt;
+      grant.leaseMs = renewal.value;
+    }
+
+    // The stop may have come between the last step and now. A closed client must not start a lease.
+    if (this.#stopped) throw this.#stopped.reason;
+    this.#needsCleanup = false;
+    const lease = new Lease(this.#context, grant, this.#options.failOpen ?? false);
+    return new Permit(this.#name, this.#holder, { lease, slots });
+  }
+
+  /** Returns the error for a reply that is not a grant. */
+  #refusal({ reply, early }: Outcome): Error {
+    if (!(reply instanceof ErrorReply)) {
+      const retryAfterMs = typeof reply === "number" ? reply : undefined;
+      if (!early) return this.#timeout(retryAfterMs);
+      return new NoPermitError(`the wait for "${this.#name}" was canceled on the server`, { retryAfterMs });
+    }
+
+    switch (reply.code) {
+      case "QUEUEFULL":
+        return new QueueFullError(reply.text);
+      case "UNBLOCKED":
+        return new NoPermitError(reply.text);
+      case "NOSEM":
+        return new ServerError(`NOSEM no such semaphore "${this.#name}"; pass a capacity`);
+      default:
+        return new ServerError(reply.text);
+    }
+  }
+
+  #timeout(retryAfterMs?: number): NoPermitError {
+    const message = `no permit of "${this.#name}" was free within ${this.#options.waitMs} ms`;
+    return new NoPermitError(message, { retryAfterMs });
+  }
+
+  /** Waits for a place to run without a permit. Returns undefined if a server is back first. */
+  async #failOpen(cause: Error): Promise<Permit | undefined> {
+    const { failOpen } = this.#context;
+    const { failOpenLimit = Infinity, failOpenDelayMs = 0 } = this.#options;
+    const ticket = failOpen.join({
+      name: this.#name,
+      limit: failOpenLimit,
+      maxDelayMs: failOpenDelayMs,
+      deadline: this.#deadline,
+      cause,
+    });
+
+    try {
+      const decision = await this.#until(ticket.decision.promise);
+      if (decision === "retry") return undefined;
+    } catch (error) {
+      failOpen.leave(ticket);
+      throw error;
+    }
+    return new Permit(this.#name, this.#holder, { freePlace: () => failOpen.leave(ticket) });
+  }
+
+  /** Leaves the queue, and then releases a grant that may have come first. */
+  async #cleanUp(): Promise<void> {
+    const { failover } = this.#context;
+    // During an outage, the retries would only delay the exit of a script that has already failed.
+    const withinMs = failover.retryWindowMs(failover.outage ? 0 : Infinity);
+    try {
+      await failover.send(["SEM.CANCEL", this.#name, this.#holder], { withinMs });
+      await failover.send(["SEM.RELEASE", this.#name, this.#holder], { withinMs });
+    } catch {
+      // The wait and the lease expire on the server.
+    }
   }
 }

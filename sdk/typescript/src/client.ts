@@ -1,33 +1,57 @@
-import { Acquisition, type Limiters } from "./acquisition.js";
-import { UnavailableError } from "./errors.js";
+import { Acquisition } from "./acquisition.js";
+import { parseAddresses } from "./address.js";
+import {
+  type CreateOptions,
+  createArguments,
+  type GroupOptions,
+  groupArguments,
+  type Holder,
+  type Info,
+  parseHolder,
+  parseInfo,
+  parseUsage,
+  parseWaiter,
+  resizeArguments,
+  type Settings,
+  type Usage,
+  type Waiter,
+} from "./admin.js";
+import type { Context } from "./context.js";
+import { FailOpen } from "./failopen.js";
 import { Failover } from "./failover.js";
-import { Limiter } from "./limiter.js";
-import { type AcquireOptions, type ClientOptions, checkMinimum, checkObject, rejectUnknown } from "./options.js";
-import { Permit } from "./permit.js";
-import { Server } from "./server.js";
+import { Lifetime } from "./lifetime.js";
+import {
+  type AcquireOptions,
+  type ClientOptions,
+  checkAcquireOptions,
+  checkClientOptions,
+  checkCount,
+  checkDuration,
+  checkString,
+} from "./options.js";
+import type { Permit } from "./permit.js";
+import type { Command, Reply } from "./resp.js";
+import { Waits } from "./waits.js";
 
-const MAX_TRIES = 128;
+const DEFAULT_RETRY_TIMEOUT_MS = 10_000;
+/** The most rows that the server returns at once. */
+const PAGE_SIZE = 1000;
 
 /** A client to share within a process. It connects on first use, and does not keep an idle process alive. */
 export class Client {
-  readonly #failover: Failover;
-  readonly #limiters: Limiters;
+  readonly #context: Context;
 
+  /** @throws `TypeError` or `RangeError` if an option, an address or the login is invalid. */
   constructor(options: ClientOptions = {}) {
-    checkObject(options);
-    const { addresses, retryTimeoutMs = 10_000, maxConnections = 128, username, password, tls, ...rest } = options;
-    rejectUnknown(rest);
-    checkMinimum("retryTimeoutMs", retryTimeoutMs, 0);
-    checkMinimum("maxConnections", maxConnections, 1);
-    const given = addresses ?? (process.env.SEMSERVER_ADDR || "127.0.0.1");
-    const list = typeof given === "string" ? given.split(",") : given;
-    const servers = list.map((address) => new Server(address.trim(), options));
-    this.#failover = new Failover(servers, retryTimeoutMs);
-    const perQueue = Math.max(1, maxConnections / 4);
-    this.#limiters = {
-      queues: new Limiter(perQueue),
-      pool: new Limiter(maxConnections),
-      tries: new Limiter(MAX_TRIES),
+    checkClientOptions(options);
+    const addresses = parseAddresses(options, process.env);
+
+    const failover = new Failover(addresses, options.retryTimeoutMs ?? DEFAULT_RETRY_TIMEOUT_MS);
+    this.#context = {
+      failover,
+      waits: new Waits(failover),
+      failOpen: new FailOpen(failover),
+      lifetime: new Lifetime(),
     };
   }
 
@@ -36,45 +60,111 @@ export class Client {
    * @throws `NoPermitError`, `UnavailableError`, `ServerError`, or the reason of `options.signal`.
    */
   async acquire(name: string, options: AcquireOptions = {}): Promise<Permit> {
-    if (typeof name !== "string") throw new TypeError("name must be a string");
-    checkObject(options);
-    const acquisition = new Acquisition(this.#failover, this.#limiters, name, { ...options });
-    const grant = await acquisition.run().catch((error) => {
-      if (!(options.failOpen && error instanceof UnavailableError)) throw error;
-      if (!this.#failover.warned) process.emitWarning(`running without permits: ${error.message}`, "SemserverWarning");
-      this.#failover.warned = true;
-      return undefined;
-    });
-    const permit = new Permit(name, acquisition.holder, this.#failover, grant);
-    if (permit.lost) await permit[Symbol.asyncDispose](); // releases and throws
+    checkString("name", name);
+    checkAcquireOptions(options);
+    options.signal?.throwIfAborted();
+    const { lifetime } = this.#context;
+    lifetime.checkOpen();
+
+    const acquisition = new Acquisition(this.#context, name, { ...options });
+    const permit = await lifetime.track(acquisition.run());
+
+    // The work must not start if the lease ran out on its way here.
+    if (permit.lost) {
+      await permit.release();
+      permit.check();
+    }
     return permit;
   }
 
-  /** Runs `work` with a permit. Throws the error of `work`, or else `PermitLostError` if the permit was lost. */
+  /** Runs `work` with a permit. Throws the error of `work`, or else the reason of {@link Permit.signal}. */
   async withPermit<T>(name: string, options: AcquireOptions, work: (permit: Permit) => T | PromiseLike<T>): Promise<T> {
     const permit = await this.acquire(name, options);
+
+    let result: T;
     try {
-      const result = await work(permit);
-      await permit[Symbol.asyncDispose]();
-      return result;
-    } finally {
+      result = await work(permit);
+    } catch (error) {
       await permit.release();
+      throw error;
     }
+    await permit[Symbol.asyncDispose]();
+    return result;
+  }
+
+  /** Creates a semaphore. Throws a `ServerError` with the code `CONFLICT` if it exists with other settings. */
+  async create(name: string, capacity: number, options: CreateOptions = {}): Promise<void> {
+    checkCount("capacity", capacity);
+    await this.#call("SEM.CREATE", name, [capacity, ...createArguments(options)]);
+  }
+
+  /** Changes the capacity of a semaphore, and the settings that are given. Shrinking revokes no permit. */
+  async resize(name: string, capacity: number, settings: Settings = {}): Promise<Usage> {
+    checkCount("capacity", capacity);
+    return parseUsage(await this.#call("SEM.RESIZE", name, [capacity, ...resizeArguments(settings)]));
+  }
+
+  /** Overrides the limit or the weight of one group. Requires cluster mode. */
+  async setGroup(name: string, group: string, options: GroupOptions): Promise<void> {
+    checkString("group", group);
+    await this.#call("SEM.GROUP", name, [group, ...groupArguments(options)]);
   }
 
   /** Stops all grants of a semaphore for a time, as after HTTP 429. 0 resumes. Requires cluster mode. */
   async pause(name: string, durationMs: number): Promise<void> {
-    checkMinimum("durationMs", durationMs, 0);
-    await this.#failover.track(this.#failover.waitUntilReady());
-    await this.#failover.track(this.#failover.send(["SEM.PAUSE", name, Math.ceil(durationMs)]));
+    checkDuration("durationMs", durationMs);
+    await this.#call("SEM.PAUSE", name, [Math.ceil(durationMs)]);
+  }
+
+  /** Returns the state and the settings of a semaphore. */
+  async info(name: string): Promise<Info> {
+    return parseInfo(await this.#call("SEM.INFO", name));
+  }
+
+  /** Lists the holders of a semaphore. A list of more than 1,000 is read in pages, so it is not a snapshot. */
+  async holders(name: string): Promise<Holder[]> {
+    const rows = await this.#list("SEM.HOLDERS", name);
+    return rows.map(parseHolder);
+  }
+
+  /** Lists the waiters, like {@link holders}. Those of one group are in queue order. */
+  async waiters(name: string): Promise<Waiter[]> {
+    const rows = await this.#list("SEM.WAITERS", name);
+    return rows.map(parseWaiter);
   }
 
   /** Fails pending acquires and disconnects. Held permits are lost but not released, as their work may still run. */
-  close(): Promise<void> {
-    return this.#failover.close();
+  async close(): Promise<void> {
+    await this.#context.lifetime.close();
+    this.#context.failover.close();
   }
 
+  /** Closes the client at the end of an `await using` block. */
   [Symbol.asyncDispose](): Promise<void> {
     return this.close();
+  }
+
+  /** Sends an administrative command. During an outage, it fails like an acquire. */
+  async #call(verb: string, name: string, args: Command = []): Promise<Reply> {
+    checkString("name", name);
+    const { failover, lifetime } = this.#context;
+    lifetime.checkOpen();
+
+    if (failover.outage) await lifetime.track(failover.probe());
+    const options = { withinMs: failover.retryWindowMs(), failFast: true };
+    const { value } = await lifetime.track(failover.send([verb, name, ...args], options));
+    return value;
+  }
+
+  async #list(verb: string, name: string): Promise<Reply[]> {
+    const rows: Reply[] = [];
+    let cursor = "0";
+    do {
+      const reply = await this.#call(verb, name, ["CURSOR", cursor, "COUNT", PAGE_SIZE]);
+      const [next, page] = reply as [cursor: string | number, page: Reply[]];
+      rows.push(...page);
+      cursor = String(next);
+    } while (cursor !== "0");
+    return rows;
   }
 }

@@ -1,86 +1,176 @@
-import type { TLSSocket } from "node:tls";
-import Redis, { type RedisOptions } from "ioredis";
-import { NoPermitError, QueueFullError, SemserverError, ServerError, UnavailableError } from "./errors.js";
+import net from "node:net";
+import tls from "node:tls";
+import type { Address, Endpoint } from "./address.js";
+import { deferred, Watchdog } from "./async.js";
+import { MaxClientsError, SemserverError, ServerError, UnavailableError } from "./errors.js";
+import { type Command, Decoder, ErrorReply, encode, type Reply } from "./resp.js";
 
-export type Command = [name: string, ...args: (string | number)[]];
+/** A connection has failed if a reply is due and nothing arrives for this long. It also limits the handshake. */
+export const SILENCE_TIMEOUT_MS = 2000;
+const TCP_KEEPALIVE_MS = 10_000;
+/** The codes that Node.js gives to errors from OpenSSL, and to invalid TLS options. */
+const TLS_ERROR_CODE = /^(ERR_(O?SSL|TLS|INVALID_ARG)_|EPROTO$)/;
 
-/** Longer than the 5 seconds for which a server holds a request while it has no leader. */
-export const REPLY_TIMEOUT_MS = 6000;
-/** Load balancers drop idle connections silently, usually after a minute or more. */
-const IDLE_TIMEOUT_MS = 30_000;
-const TICKS_PER_TIMEOUT = 10;
-/** From ioredis 5, ioredis 6, OpenSSL and a Redis server. */
-const WRONG_PROTOCOL = /^(Protocol error|Unknown RESP type|ERR_SSL_WRONG_VERSION|ERR unknown command)/;
-const TLS_FAILURE = /^ERR_(O?SSL|TLS|INVALID_ARG)_/;
-const RETRYABLE = /^(CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED|MAXCLIENTS)/;
-
-/** One socket. It never reconnects, resends a command or keeps the process alive. */
+/**
+ * One socket with pipelined commands. It never reconnects or resends, and does not keep the process alive.
+ * When it closes, it drops the callbacks of the unanswered commands. Their senders learn of that from `closed`.
+ */
 export class Connection {
-  readonly #redis: Redis;
-  /** The first failure. ioredis itself only tells pending commands that the connection is closed. */
-  #error?: Error;
-  #pending = 0;
-
-  constructor(options: RedisOptions) {
-    // The handshake is only AUTH, because ioredis ignores errors such as DENIED in its other steps.
-    const handshake = { protocol: 2, enableReadyCheck: false, disableClientInfo: true } as const;
-    this.#redis = new Redis({ ...options, ...handshake, retryStrategy: null, disconnectTimeout: 0, keepAlive: 10_000 });
-    this.#redis.on("connect", () => {
-      const socket = this.#redis.stream.unref().setTimeout(IDLE_TIMEOUT_MS);
-      socket.on("timeout", () => {
-        if (!this.busy) this.close();
-      });
-    });
-    this.#redis.on("error", (error) => this.close(error));
-  }
-
-  get usable(): boolean {
-    return !this.#error && this.#redis.status !== "end";
-  }
-
-  get busy(): boolean {
-    return this.#pending > 0;
-  }
+  readonly #label: string;
+  readonly #socket: net.Socket;
+  readonly #decoder = new Decoder();
+  readonly #closed = deferred<SemserverError>();
+  readonly #watchdog = new Watchdog(SILENCE_TIMEOUT_MS, () => this.fail(`no reply within ${SILENCE_TIMEOUT_MS} ms`));
+  /** One for each unanswered command, in the order of the commands. */
+  readonly #callbacks: ((reply: Reply) => void)[] = [];
+  /** The commands since the last `flush`. */
+  #output = "";
 
   /**
-   * Sends a command. Every failure that is worth a retry becomes an `UnavailableError`.
-   * A timeout closes the connection, because later replies would queue behind the missing one.
+   * Connects to one endpoint of an address, logs in, and checks that the server is ready. It throws an
+   * `UnavailableError` if a later attempt can succeed, and another `SemserverError` for a wrong configuration.
    */
-  async call<T>(command: Command, timeoutMs = REPLY_TIMEOUT_MS): Promise<T> {
-    // After a blocked event loop, timers fire before replies are read. Counting ticks discounts the blocked time.
-    let ticks = 0;
-    const timer = setInterval(() => {
-      if (++ticks === TICKS_PER_TIMEOUT) this.close(new Error(`no reply within ${Math.round(timeoutMs)} ms`));
-    }, timeoutMs / TICKS_PER_TIMEOUT).unref();
-    this.#pending++;
+  static async open(address: Address, endpoint: Endpoint): Promise<Connection> {
+    let auth: Command | undefined;
+    let socket: net.Socket;
     try {
-      return (await this.#redis.call(...command)) as T;
+      auth = address.login?.command();
+      socket = createSocket(address, endpoint);
     } catch (error) {
-      throw this.#translate(this.#error ?? (error as Error));
-    } finally {
-      this.#pending--;
-      clearInterval(timer);
+      throw new SemserverError(`${(error as Error).message} (${address.label})`);
+    }
+
+    const connection = new Connection(address.label, socket);
+    await connection.#handshake(auth);
+    return connection;
+  }
+
+  private constructor(label: string, socket: net.Socket) {
+    this.#label = label;
+    this.#socket = socket;
+    socket.setNoDelay(true);
+    socket.setKeepAlive(true, TCP_KEEPALIVE_MS);
+    socket.unref();
+    socket.on("data", (chunk: Buffer) => this.#receive(chunk));
+    socket.on("error", (error) => this.#close(this.#socketError(error)));
+    socket.on("close", () => this.fail("the server closed the connection"));
+  }
+
+  /** Resolves to the reason once the connection is closed. */
+  get closed(): Promise<SemserverError> {
+    return this.#closed.promise;
+  }
+
+  /** Whether a command waits for `flush`. */
+  get hasOutput(): boolean {
+    return this.#output !== "";
+  }
+
+  /** Adds a command to the next write. */
+  send(command: Command, callback: (reply: Reply) => void): void {
+    if (this.#callbacks.length === 0) this.#watchdog.reset();
+    this.#callbacks.push(callback);
+    this.#output += encode(command);
+  }
+
+  /** Writes the commands with one system call. */
+  flush(): void {
+    if (!this.hasOutput) return;
+    this.#socket.write(this.#output);
+    this.#output = "";
+  }
+
+  /** Closes the connection with an `UnavailableError`. Only the first reason counts. */
+  fail(reason: string): void {
+    this.#close(new UnavailableError(this.describe(reason)));
+  }
+
+  /** Adds the server's address to a message. */
+  describe(message: string): string {
+    return `${message} (${this.#label})`;
+  }
+
+  #close(reason: SemserverError): void {
+    this.#watchdog.stop();
+    this.#socket.destroy();
+    this.#closed.resolve(reason);
+  }
+
+  #handshake(auth: Command | undefined): Promise<void> {
+    const ready = deferred();
+    void this.closed.then(ready.reject);
+
+    if (auth) {
+      this.send(auth, (reply) => {
+        if (reply !== "OK") this.#close(this.#handshakeError(reply));
+      });
+    }
+    this.send(["SEM.PING"], (reply) => {
+      if (reply === "PONG") ready.resolve();
+      else this.#close(this.#handshakeError(reply));
+    });
+
+    // The password must not leave before the certificate is verified.
+    const connected = this.#socket instanceof tls.TLSSocket ? "secureConnect" : "connect";
+    this.#socket.once(connected, () => this.flush());
+    return ready.promise;
+  }
+
+  #receive(chunk: Buffer): void {
+    this.#watchdog.reset();
+    this.#decoder.push(chunk);
+
+    while (!this.#socket.destroyed) {
+      const reply = this.#nextReply();
+      if (reply === undefined) return;
+
+      const callback = this.#callbacks.shift();
+      if (!callback) this.#close(this.#protocolError());
+      else if (reply instanceof ErrorReply && reply.code === "SHUTDOWN") this.fail(reply.text);
+      else callback(reply);
     }
   }
 
-  close(reason = new Error("connection closed")): void {
-    if (this.usable) this.#redis.disconnect();
-    this.#error ??= reason;
+  #nextReply(): Reply | undefined {
+    try {
+      return this.#decoder.next();
+    } catch {
+      this.#close(this.#protocolError());
+      return undefined;
+    }
   }
 
-  // The original is not kept as the cause, because ioredis attaches the arguments of AUTH to it.
-  #translate({ name, message, code = message }: NodeJS.ErrnoException): SemserverError {
-    const { host, port } = this.#redis.options;
-    const withAddress = (text: string) => `${text} (${host}:${port})`;
-    if (WRONG_PROTOCOL.test(code)) {
-      return new SemserverError(`${host}:${port} does not use semserver's protocol; check the port and the use of TLS`);
-    }
-    if (message.startsWith("QUEUEFULL")) return new QueueFullError(message);
-    if (message.startsWith("UNBLOCKED")) return new NoPermitError(message);
-    if (name === "ReplyError" && !RETRYABLE.test(message)) return new ServerError(withAddress(message));
+  #handshakeError(reply: Reply): SemserverError {
+    // The text of an ERR is left out. A server that does not know AUTH quotes the password in it.
+    if (!(reply instanceof ErrorReply) || reply.code === "ERR") return this.#protocolError();
+
+    const message = this.describe(reply.text);
+    if (reply.code === "MAXCLIENTS") return new MaxClientsError(message);
+    return reply.transient ? new UnavailableError(message) : new ServerError(message);
+  }
+
+  #protocolError(): SemserverError {
+    return new SemserverError(
+      `${this.#label} does not use semserver's protocol, or has other settings; ` +
+        "check the port, the use of TLS, and whether the server has a password",
+    );
+  }
+
+  #socketError({ code = "", message }: NodeJS.ErrnoException): SemserverError {
+    if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return this.#protocolError();
+
     // Certificate errors, such as CERT_HAS_EXPIRED, have no common prefix. The socket records their code.
-    const untrusted = String((this.#redis.stream as TLSSocket | undefined)?.authorizationError) === code;
-    if (untrusted || TLS_FAILURE.test(code)) return new SemserverError(withAddress(`TLS failed: ${message}`));
-    return new UnavailableError(withAddress(message || code));
+    const untrusted = this.#socket instanceof tls.TLSSocket && String(this.#socket.authorizationError) === code;
+    if (untrusted || TLS_ERROR_CODE.test(code)) return new SemserverError(this.describe(`TLS failed: ${message}`));
+    return new UnavailableError(this.describe(message));
   }
+}
+
+function createSocket(address: Address, endpoint: Endpoint): net.Socket {
+  if (!address.tls) return net.connect(endpoint);
+
+  // The certificate must match the configured name, not the IP address that it resolved to.
+  const name = "host" in address.endpoint ? address.endpoint.host : undefined;
+  const servername = address.tls.servername ?? (name && !net.isIP(name) ? name : undefined);
+  return tls.connect({ ...address.tls, ...endpoint, servername });
 }

@@ -1,73 +1,85 @@
-import type { Command } from "./connection.js";
-import { SemserverError, UnavailableError } from "./errors.js";
-import type { Server } from "./server.js";
-import { deferred, MAX_TIMER_MS, raceFor, sleep } from "./wait.js";
+import { EventEmitter } from "node:events";
+import type { Address } from "./address.js";
+import { type Deferred, deferred, sleep, startTimer, Watchdog } from "./async.js";
+import { Commands, type Result, type SendOptions } from "./commands.js";
+import type { Connection } from "./connection.js";
+import { Dialer, MIN_PAUSE_MS, summarize } from "./dialer.js";
+import { isUnreachable, type SemserverError, UnavailableError } from "./errors.js";
+import { closedError } from "./lifetime.js";
+import { type Command, ErrorReply, type Reply } from "./resp.js";
 
-const PING_TIMEOUT_MS = 2000;
-const CHECK_INTERVAL_MS = 1000;
-/** Limits the rate of checks that requests can trigger during an outage. */
-const MIN_CHECK_INTERVAL_MS = 20;
-const SEARCH_INTERVAL_MS = 100;
-/** How long a new request waits for a health check during an outage. */
+const PING_INTERVAL_MS = 1000;
+const FIRST_BACKOFF_MS = 50;
+/** Well within the 5 seconds for which a server keeps the queue position of a disconnected waiter. */
+const MAX_BACKOFF_MS = 500;
+/** How long a new request waits for a connection during an outage. */
 const OUTAGE_WAIT_MS = 100;
-const MIN_ATTEMPT_MS = 50;
 const MIN_RETRY_WINDOW_MS = 2000;
-const CLOSE_TIMEOUT_MS = 5000;
 
-type Reply = { value: number; sentAt: number; retried: boolean };
+interface Events {
+  /** The connection is about to write. Listeners add their commands, which come last. */
+  write: [connection: Connection];
+  /** The connection has failed, and its unanswered commands will get no reply. */
+  disconnect: [error: SemserverError];
+  /** An outage has begun, or goes on with this error. */
+  outage: [error: SemserverError];
+  /** An outage has ended. */
+  recovery: [];
+}
 
-/** Selects a healthy server and retries commands. The health check tells a dead server from a long queue. */
-export class Failover {
-  /** The first one is the healthy server or, during a search, the next candidate. */
-  readonly #servers: Server[];
-  /** The last error of each server since the last successful health check. */
-  readonly #errors = new Map<Server, Error>();
-  readonly #tasks = new Set<Promise<unknown>>();
+/** Keeps one healthy connection open from the first request on, and declares an outage if it finds none. */
+export class Failover extends EventEmitter<Events> {
+  readonly retryTimeoutMs: number;
+  /** In the order of the next attempts. */
+  readonly #dialers: Dialer[];
+  readonly #commands = new Commands(() => this.requestWrite());
   readonly #closing = new AbortController();
-  readonly closing: AbortSignal = this.#closing.signal;
-  /** The error of the latest attempt of `send`, if it failed. */
-  lastError?: Error;
-  /** Whether the client has warned about failing open in this outage. */
-  warned = false;
-  /** When an acquire last ran out of retries. */
-  gaveUpAt = -Infinity;
-  #outage?: Error;
-  #failingSince = 0;
-  #search?: Promise<void>;
-  #nextCheck?: NodeJS.Timeout;
-  /** Set after the time that `close` allows for cleanups. */
-  #closed = false;
+  #started = false;
+  #connection: Connection | undefined;
+  #writeScheduled = false;
 
-  constructor(
-    servers: Server[],
-    readonly retryTimeoutMs: number,
-  ) {
-    if (servers.length === 0) throw new TypeError("addresses must not be empty");
-    this.#servers = servers;
+  /** How the attempts on each address have failed. It is empty while there is a connection. */
+  readonly #failures = new Map<Dialer, { error: SemserverError; at: number }>();
+  /** Whether there has been no connection for `retryTimeoutMs`. */
+  #overdue = false;
+  /** It is never set while there is a connection. */
+  #outage: SemserverError | undefined;
+  /** Doubles with each round of attempts. Only a health check resets it, so a flapping server causes no busy loop. */
+  #backoffMs = 0;
+  #endBackoff: (() => void) | undefined;
+  /** Shared by the requests that wait for a connection during an outage, which keeps them in order. */
+  #probe: Deferred<void> | undefined;
+
+  constructor(addresses: Address[], retryTimeoutMs: number) {
+    super();
+    this.retryTimeoutMs = retryTimeoutMs;
+    this.#dialers = addresses.map((address) => new Dialer(address));
   }
 
-  /** Waits for the end of a failover. Throws during an outage, and once the client is closed. */
-  async healthyServer(): Promise<Server> {
-    if (!this.#nextCheck || (this.#errors.size > 0 && !this.#outage)) await this.check();
-    this.closing.throwIfAborted();
+  /** The error with which requests fail, during an outage. */
+  get outage(): SemserverError | undefined {
+    return this.#outage;
+  }
+
+  /** Why there is no connection. It is undefined while there is one, and until an attempt to connect has failed. */
+  get failure(): SemserverError | undefined {
+    if (this.#failures.size === 0) return undefined;
+    return summarize([...this.#failures.values()].map(({ error }) => error));
+  }
+
+  /** During an outage, gives the client a moment to find a server, and throws if it does not. */
+  async probe(): Promise<void> {
+    if (!this.#outage) return;
+
+    if (!this.#probe) {
+      const probe = deferred();
+      const timer = startTimer(OUTAGE_WAIT_MS, () => this.#endProbe());
+      void probe.promise.then(() => clearTimeout(timer));
+      this.#probe = probe;
+      this.#endBackoff?.();
+    }
+    await this.#probe.promise;
     if (this.#outage) throw this.#outage;
-    return this.#servers[0] as Server;
-  }
-
-  /** Like `healthyServer`, but during an outage, the health check gets a moment to find a server. */
-  async waitUntilReady(): Promise<void> {
-    if (this.#outage) await raceFor(OUTAGE_WAIT_MS, [this.check()]);
-    await this.healthyServer();
-  }
-
-  /** Starts a health check, or joins the one in progress. After the first call, it repeats automatically. */
-  check(): Promise<void> {
-    this.#search ??= this.#findServer().then(() => {
-      this.#search = undefined;
-      clearTimeout(this.#nextCheck);
-      if (!this.closing.aborted) this.#nextCheck = setTimeout(() => this.check(), CHECK_INTERVAL_MS).unref();
-    });
-    return this.#search;
   }
 
   /** Returns how long to retry a command that is pointless after `limitMs`. */
@@ -75,88 +87,176 @@ export class Failover {
     return Math.max(Math.min(limitMs, this.retryTimeoutMs), MIN_RETRY_WINDOW_MS);
   }
 
-  /**
-   * Sends an idempotent command to each server in turn, until one answers or `withinMs` has passed.
-   * A slow attempt overlaps with the next one, and the first reply counts.
-   */
-  async send(command: Command, withinMs = this.retryWindowMs()): Promise<Reply> {
-    const deadline = performance.now() + withinMs;
-    const servers = [...this.#servers];
-    const answered = deferred<Reply>();
-    let attempts = 0;
-    const attempt = async (): Promise<undefined> => {
-      const server = servers[attempts++ % servers.length] as Server;
-      try {
-        const sentAt = performance.now();
-        const value = await server.sharedConnection().call<number>(command);
-        this.lastError = undefined;
-        answered.resolve({ value, sentAt, retried: attempts > 1 });
-      } catch (error) {
-        this.lastError = error as Error;
-        // A server that has not passed the health check may be misconfigured, so its rejection is not final.
-        const healthy = this.#errors.size === 0 && server === this.#servers[0];
-        if (healthy && !(error instanceof UnavailableError)) throw error;
-        await sleep(Math.min(Math.max(withinMs / 40, 20), 1000)); // about 40 attempts per window
-      }
-    };
-    while (!this.#closed && performance.now() < deadline) {
-      const attemptMs = Math.min(Math.max(withinMs / 4, MIN_ATTEMPT_MS), deadline - performance.now());
-      const reply = await raceFor(attemptMs, [answered.promise, attempt()]);
-      if (reply) return reply;
-    }
-    throw new UnavailableError(`no server answered ${command[0]}`, { cause: this.lastError });
+  /** Sends an idempotent command until a server answers it. `T` is the reply that the protocol specifies. */
+  send<T extends Reply>(command: Command, options: SendOptions): Promise<Result<T>> {
+    if (this.#closing.signal.aborted) return Promise.reject(closedError());
+    return this.#commands.send(command, options) as Promise<Result<T>>;
   }
 
-  /** Keeps the process alive, and delays `close`, until `task` settles. */
-  track<T>(task: Promise<T>): Promise<T> {
-    const keepAlive = setInterval(() => {}, MAX_TIMER_MS);
-    this.#tasks.add(task);
-    return task.finally(() => {
-      clearInterval(keepAlive);
-      this.#tasks.delete(task);
+  /** Schedules a write. All commands from one turn of the event loop share it. */
+  requestWrite(): void {
+    if (!this.#started) {
+      this.#started = true;
+      void this.#run();
+    }
+    if (this.#writeScheduled || !this.#connection) return;
+
+    this.#writeScheduled = true;
+    setImmediate(() => this.#write());
+  }
+
+  /** Disconnects for good, and fails the unanswered commands. */
+  close(): void {
+    this.#closing.abort();
+    this.#commands.failAll(closedError());
+    this.#connection?.fail("the client is closed");
+  }
+
+  #write(): void {
+    this.#writeScheduled = false;
+    const connection = this.#connection;
+    if (!connection) return;
+
+    this.#commands.write(connection);
+    this.emit("write", connection);
+    connection.flush();
+  }
+
+  async #run(): Promise<void> {
+    while (!this.#closing.signal.aborted) {
+      const connection = await this.#connect();
+      if (connection) await this.#use(connection);
+    }
+  }
+
+  /** Tries the addresses in turn until a server is ready. Returns undefined if the client closes first. */
+  async #connect(): Promise<Connection | undefined> {
+    const watchdog = new Watchdog(this.retryTimeoutMs, () => {
+      this.#overdue = true;
+      this.#checkOutage();
+    });
+
+    let connection: Connection | undefined;
+    while (!connection && !this.#closing.signal.aborted) {
+      await this.#backOff();
+      connection = await this.#tryEachAddress();
+      if (!connection) this.#endProbe();
+    }
+    watchdog.stop();
+    return connection;
+  }
+
+  /** Pauses before a round of attempts. A request that arrives during an outage ends the pause. */
+  async #backOff(): Promise<void> {
+    // The jitter spreads the clients of a server that has restarted.
+    const delayMs = this.#backoffMs * (0.5 + Math.random() / 2);
+    this.#backoffMs = Math.min(Math.max(2 * this.#backoffMs, FIRST_BACKOFF_MS), MAX_BACKOFF_MS);
+    if (delayMs === 0 || this.#probe) return;
+
+    await new Promise<void>((resolve) => {
+      this.#endBackoff = resolve;
+      startTimer(delayMs, resolve);
     });
   }
 
-  /** Ends the pending requests, gives them a short time to clean up, and disconnects. */
-  async close(): Promise<void> {
-    this.#closing.abort(new SemserverError("the client is closed"));
-    await raceFor(CLOSE_TIMEOUT_MS, [Promise.allSettled(this.#tasks)]);
-    this.#closed = true;
-    for (const server of this.#servers) server.close();
-  }
+  async #tryEachAddress(): Promise<Connection | undefined> {
+    const { signal } = this.#closing;
+    for (const dialer of [...this.#dialers]) {
+      if (signal.aborted) break;
 
-  /** Pings the servers in turn until one is ready, or until a whole round has failed in an outage. */
-  async #findServer(): Promise<void> {
-    if (this.#outage) await sleep(MIN_CHECK_INTERVAL_MS);
-    for (let pings = 1; !this.closing.aborted; pings++) {
+      // Whether this attempt fails now or its connection fails later, the other addresses come first then.
+      this.#dialers.shift();
+      this.#dialers.push(dialer);
       try {
-        await this.#servers[0]?.sharedConnection().call(["SEM.PING"], PING_TIMEOUT_MS);
-        this.#errors.clear();
-        this.#outage = undefined;
-        this.warned = false;
-        return;
+        return await dialer.dial(signal);
       } catch (error) {
-        this.#failOver(error as Error);
-        const roundEnded = pings % this.#servers.length === 0;
-        if (roundEnded && this.#outage) return;
-        if (roundEnded) await sleep(SEARCH_INTERVAL_MS);
+        if (!signal.aborted) this.#recordFailure(dialer, error as SemserverError);
       }
+      await sleep(MIN_PAUSE_MS);
     }
+    return undefined;
   }
 
-  #failOver(error: Error): void {
-    const server = this.#servers.shift() as Server;
-    this.#servers.push(server);
-    server.closePool(); // the waiters retry on the next server
-    if (this.#errors.size === 0) this.#failingSince = performance.now();
-    this.#errors.set(server, error);
-    const errors = [...this.#errors.values()];
-    const rejections = errors.filter((failure) => !(failure instanceof UnavailableError)); // such as a wrong password
-    const overdue = performance.now() - this.#failingSince >= this.retryTimeoutMs;
-    if (errors.length === this.#servers.length && (overdue || rejections.length === errors.length)) {
-      const reasons = errors.map(({ message }) => message).join("; ");
-      // A rejection must not fail open.
-      this.#outage = rejections[0] ?? new UnavailableError(`no server is available: ${reasons}`);
+  #recordFailure(dialer: Dialer, error: SemserverError): void {
+    // Behind a balancer, one address can lead to a dead server and to one that is full or rejects the login. The answer
+    // of the live one counts for `retryTimeoutMs`, so that the client does not fail open in between.
+    const now = performance.now();
+    const previous = this.#failures.get(dialer);
+    const answeredRecently = previous && !isUnreachable(previous.error) && now - previous.at < this.retryTimeoutMs;
+    if (!answeredRecently || !isUnreachable(error)) this.#failures.set(dialer, { error, at: now });
+
+    this.#checkOutage();
+    this.#commands.dialFailed(error);
+  }
+
+  /** Declares an outage once every address has failed, and either the time is up or a retry cannot help. */
+  #checkOutage(): void {
+    if (this.#failures.size < this.#dialers.length) return;
+
+    const errors = [...this.#failures.values()].map(({ error }) => error);
+    const retryCanHelp = errors.some((error) => error instanceof UnavailableError);
+    if (retryCanHelp && !this.#overdue) return;
+
+    const error = summarize(errors);
+    this.#outage = isUnreachable(error) ? new UnavailableError(`no server is available: ${error.message}`) : error;
+    this.#commands.failFast(this.#outage);
+    this.emit("outage", this.#outage);
+  }
+
+  #endProbe(): void {
+    this.#probe?.resolve();
+    this.#probe = undefined;
+  }
+
+  /** Sends all commands on a connection until it fails. */
+  async #use(connection: Connection): Promise<void> {
+    if (this.#closing.signal.aborted) {
+      connection.fail("the client is closed");
+      return;
     }
+
+    const recovered = this.#outage !== undefined;
+    this.#connection = connection;
+    this.#failures.clear();
+    this.#overdue = false;
+    this.#outage = undefined;
+    if (recovered) this.emit("recovery");
+    this.#endProbe();
+    this.requestWrite();
+
+    const healthCheck = this.#startHealthCheck(connection);
+    const error = await connection.closed;
+    clearInterval(healthCheck);
+
+    this.#connection = undefined;
+    this.#commands.disconnected(error);
+    this.emit("disconnect", error);
+  }
+
+  /** Pings the server. If it does not answer at all, the connection notices that itself. */
+  #startHealthCheck(connection: Connection): NodeJS.Timeout {
+    let unanswered = false;
+    let failedBefore = false;
+
+    const onReply = (reply: Reply) => {
+      unanswered = false;
+      if (!(reply instanceof ErrorReply)) {
+        failedBefore = false;
+        this.#backoffMs = 0;
+      } else if (reply.code === "CLUSTERDOWN" && !failedBefore) {
+        // An election is shorter than the interval, and not worth resending thousands of waits.
+        failedBefore = true;
+      } else {
+        connection.fail(reply.text);
+      }
+    };
+
+    const ping = () => {
+      if (unanswered) return;
+      unanswered = true;
+      connection.send(["SEM.PING"], onReply);
+      this.requestWrite();
+    };
+    return setInterval(ping, PING_INTERVAL_MS).unref();
   }
 }

@@ -1,4 +1,12 @@
+export type { CreateOptions, GroupOptions, Holder, Info, Rate, Settings, Usage, Waiter } from "./admin.js";
 export { Client } from "./client.js";
-export * from "./errors.js";
+export {
+  NoPermitError,
+  PermitLostError,
+  QueueFullError,
+  SemserverError,
+  ServerError,
+  UnavailableError,
+} from "./errors.js";
 export type { AcquireOptions, ClientOptions } from "./options.js";
-export type { Permit } from "./permit.js";
+export type { Permit, SlotRange } from "./permit.js";

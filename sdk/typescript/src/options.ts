@@ -1,66 +1,147 @@
 import type { ConnectionOptions } from "node:tls";
 
+/** Where the servers are, and how to log in. */
 export interface ClientOptions {
-  /** `host[:port]` or `redis[s]://[user:password@]host[:port]`. Default: `$SEMSERVER_ADDR`, or 127.0.0.1:7360. */
-  addresses?: string | readonly string[];
+  /**
+   * An array or a comma-separated string of `host[:port]`, `redis[s]://[user:password@]host[:port]` or the path of a
+   * Unix socket. Default: `$SEMSERVER_ADDR`, or 127.0.0.1:7360.
+   */
+  addresses?: string | readonly string[] | undefined;
   /** How long to retry while no server is available. Default: 10 seconds. */
-  retryTimeoutMs?: number;
-  /** Limits the connections for waiting requests. Further requests wait in the process. Default: 128. */
-  maxConnections?: number;
-  username?: string;
-  password?: string;
+  retryTimeoutMs?: number | undefined;
+  /** The ACL user, for addresses without a login. Default: `$SEMSERVER_USER`. */
+  username?: string | undefined;
+  /** The password, for addresses without a login. Default: `$SEMSERVER_PASSWORD`. */
+  password?: string | undefined;
+  /** A file whose first line is the password. It is read for each connection. Default: `$SEMSERVER_PASSWORD_FILE`. */
+  passwordFile?: string | undefined;
   /** Enables TLS for all addresses. */
-  tls?: ConnectionOptions;
+  tls?: ConnectionOptions | undefined;
 }
 
+/** What to acquire, and how long to wait for it. */
 export interface AcquireOptions {
   /** Creates the semaphore with this capacity if it does not exist. */
-  capacity?: number;
+  capacity?: number | undefined;
   /** How long to wait for a permit. 0 tries once. Default: no limit. */
-  waitMs?: number;
+  waitMs?: number | undefined;
   /** How long the permit outlives a crashed process, at least 200. Default: the server's. */
-  leaseMs?: number;
+  leaseMs?: number | undefined;
   /** Acquires this many permits, all or none. Default: 1. */
-  permits?: number;
+  permits?: number | undefined;
   /** The tenant. Groups share the capacity fairly. */
-  group?: string;
+  group?: string | undefined;
   /** Queues the request as if it had arrived this much earlier. */
-  priorityMs?: number;
-  /** Throws `QueueFullError` if this many requests of the group already wait on the server, or in this process. */
-  maxWaiters?: number;
+  priorityMs?: number | undefined;
+  /** Throws `QueueFullError` if this many requests of the group already wait. */
+  maxWaiters?: number | undefined;
   /** Appears in the listings of holders and waiters. */
-  label?: string;
-  /** Returns a placeholder whose `granted` is false, instead of throwing `UnavailableError`. Warns once per outage. */
-  failOpen?: boolean;
+  label?: string | undefined;
+  /**
+   * Lets the work run while no server can be reached. A request then gets a placeholder whose `granted` is false, and
+   * a permit that runs out does not abort its signal.
+   */
+  failOpen?: boolean | undefined;
+  /** How many tasks of this client may use the semaphore without a permit at once. Default: no limit. */
+  failOpenLimit?: number | undefined;
+  /** Delays each start without a permit by a random time up to this, even beyond `waitMs`. Default: 0. */
+  failOpenDelayMs?: number | undefined;
   /** Cancels the wait. It has no effect on a permit that is already held. */
-  signal?: AbortSignal;
+  signal?: AbortSignal | undefined;
 }
 
-/** Returns the options as arguments of SEM.ACQUIRE. It checks only what the server cannot check. */
-export function acquireArguments(options: AcquireOptions): (string | number)[] {
-  const { capacity, permits, group, maxWaiters, label, leaseMs, priorityMs, waitMs, failOpen, signal, ...rest } =
-    options;
-  rejectUnknown(rest);
-  checkMinimum("waitMs", waitMs, 0);
-  checkMinimum("leaseMs", leaseMs, 200);
-  if (failOpen !== undefined && typeof failOpen !== "boolean") throw new TypeError("failOpen must be a boolean");
-  const times = { lease: leaseMs && Math.ceil(leaseMs), priority: priorityMs && Math.ceil(priorityMs) };
-  const pairs = Object.entries({ capacity, permits, group, maxWaiters, label, ...times });
-  return pairs.flatMap(([key, value]) => (value === undefined ? [] : [key, value]));
+/** Throws a `TypeError` or a `RangeError` if the value of an option is invalid. */
+export type Check = (name: string, value: unknown) => void;
+
+/** One check for each option of `T`. */
+export type Checks<T> = Record<keyof T, Check>;
+
+/** Returns a check for a value of `typeof`. */
+export function ofType(type: "string" | "boolean" | "object"): Check {
+  return (name, value) => {
+    if (typeof value === type && value !== null) return;
+    throw new TypeError(`${name} must be ${type === "object" ? "an" : "a"} ${type}`);
+  };
 }
 
-/** In plain JavaScript, a misspelled `waitMs` would otherwise wait forever. */
-export function rejectUnknown(options: object): void {
-  const [key] = Object.keys(options);
-  if (key) throw new TypeError(`unknown option "${key}"`);
+/** Returns a check for a number with a minimum. */
+export function atLeast(min: number): Check {
+  return (name, value) => {
+    if (typeof value !== "number" || Number.isNaN(value)) throw new TypeError(`${name} must be a number`);
+    if (value < min) throw new RangeError(`${name} must be at least ${min}, not ${value}`);
+  };
 }
 
-export function checkObject(options: unknown): void {
-  if (typeof options !== "object" || options === null) throw new TypeError("options must be an object");
+/** Returns a check for an integer with a minimum. */
+export function integerFrom(min: number): Check {
+  const checkMinimum = atLeast(min);
+  return (name, value) => {
+    checkMinimum(name, value);
+    if (!Number.isInteger(value)) throw new RangeError(`${name} must be an integer, not ${value}`);
+  };
 }
 
-export function checkMinimum(name: string, value: number | undefined, min: number): void {
-  if (value === undefined) return;
-  if (typeof value !== "number" || Number.isNaN(value)) throw new TypeError(`${name} must be a number`);
-  if (value < min) throw new RangeError(`${name} must be at least ${min}, not ${value}`);
+export const checkString = ofType("string");
+export const checkBoolean = ofType("boolean");
+export const checkObject = ofType("object");
+export const checkDuration = atLeast(0);
+export const checkCount = integerFrom(0);
+
+/** Checks the options that are set, and rejects unknown ones. A misspelled `waitMs` would otherwise wait forever. */
+export function checkOptions<T extends object>(options: T, checks: Checks<T>): void {
+  checkObject("options", options);
+  for (const [name, value] of Object.entries(options)) {
+    if (!Object.hasOwn(checks, name)) throw new TypeError(`unknown option "${name}"`);
+    if (value !== undefined) checks[name as keyof T](name, value);
+  }
+}
+
+const CLIENT_CHECKS: Checks<ClientOptions> = {
+  addresses(name, value) {
+    for (const address of [value].flat()) checkString(`each of ${name}`, address);
+  },
+  retryTimeoutMs: checkDuration,
+  username: checkString,
+  password: checkString,
+  passwordFile: checkString,
+  tls: checkObject,
+};
+
+/** Throws if the options of a client are invalid. */
+export function checkClientOptions(options: ClientOptions): void {
+  checkOptions(options, CLIENT_CHECKS);
+}
+
+const ACQUIRE_CHECKS: Checks<AcquireOptions> = {
+  capacity: checkCount,
+  waitMs: checkDuration,
+  leaseMs: atLeast(200),
+  permits: integerFrom(1),
+  group: checkString,
+  priorityMs: checkDuration,
+  maxWaiters: checkCount,
+  label: checkString,
+  failOpen: checkBoolean,
+  failOpenLimit: integerFrom(1),
+  failOpenDelayMs: checkDuration,
+  signal: checkObject,
+};
+
+/** Throws if the options of an acquire are invalid. */
+export function checkAcquireOptions(options: AcquireOptions): void {
+  checkOptions(options, ACQUIRE_CHECKS);
+
+  if (options.failOpen) return;
+  if (options.failOpenLimit !== undefined) throw new TypeError("failOpenLimit requires failOpen");
+  if (options.failOpenDelayMs !== undefined) throw new TypeError("failOpenDelayMs requires failOpen");
+}
+
+/** Returns the keywords that have a value as arguments of a command. It rounds fractions of a millisecond up. */
+export function keywordArguments(values: Record<string, string | number | undefined>): (string | number)[] {
+  const args: (string | number)[] = [];
+  for (const [keyword, value] of Object.entries(values)) {
+    if (value === undefined) continue;
+    args.push(keyword, typeof value === "number" ? Math.ceil(value) : value);
+  }
+  return args;
 }

@@ -1,130 +1,119 @@
-import { PermitLostError } from "./errors.js";
-import type { Failover } from "./failover.js";
-import { MAX_TIMER_MS, onAbort } from "./wait.js";
+import { PermitLostError, warn } from "./errors.js";
+import type { Lease } from "./lease.js";
 
-const REJECTED_RENEWAL_DELAY_MS = 1000;
+/** Consecutive slots, including both ends. */
+export type SlotRange = readonly [first: number, last: number];
 
-/** The lease counts from `sentAt`, the time of the request, so it never ends later than on the server. */
-export type Grant = { token: number; slot: number; sentAt: number; leaseMs: number };
+/** What stands behind a permit: a grant, or a place for work that fails open. */
+export type Source = { lease: Lease; slots: readonly SlotRange[] } | { freePlace(): void };
+
+/** Only warns. The work may still be running, so releasing the permit could break the limit. */
+const unreleased = new FinalizationRegistry<string>((name) => {
+  warn(`a permit of "${name}" was garbage-collected without a release; use withPermit or "await using"`);
+});
 
 /** A permit that is renewed until it is released or lost. Its getters read the clock, so they are never stale. */
 export class Permit {
-  /** False for the placeholder from `failOpen`, which has token 0 and slot -1, and is never lost. */
+  /** The name of the semaphore. */
+  readonly name: string;
+  /** The ID under which the server lists this permit. */
+  readonly holder: string;
+  /** False for the placeholder from `failOpen`, which has token 0, slot -1 and no slots, and is never lost. */
   readonly granted: boolean;
-  /** A number from 0 that no other current holder has. */
+  /** The first slot: a number from 0 that no other current holder has. */
   readonly slot: number;
-  readonly #failover: Failover;
-  readonly #token: number;
-  readonly #loss = new AbortController();
-  readonly #closeListener?: Disposable;
-  #deadline = Infinity;
-  #timer?: NodeJS.Timeout;
-  #releasing?: Promise<void>;
+  /** All slots of the grant, one for each of its `permits`. */
+  readonly slots: readonly SlotRange[];
 
-  constructor(
-    readonly name: string,
-    readonly holder: string,
-    failover: Failover,
-    grant?: Grant,
-  ) {
-    this.#failover = failover;
-    this.granted = grant !== undefined;
-    this.#token = grant?.token ?? 0;
-    this.slot = grant?.slot ?? -1;
-    if (!grant) return;
-    this.#startLease(grant.sentAt, grant.leaseMs);
-    this.#closeListener = onAbort(failover.closing, () => this.#lose("the client is closed"));
+  readonly #lease: Lease | undefined;
+  readonly #freePlace: (() => void) | undefined;
+  /** Created on first use, because it costs more than the rest of the permit. */
+  #signal: AbortSignal | undefined;
+  #releasing: Promise<void> | undefined;
+
+  /** Permits come from `Client.acquire`. */
+  constructor(name: string, holder: string, source: Source) {
+    this.name = name;
+    this.holder = holder;
+    if ("lease" in source) {
+      this.#lease = source.lease;
+      this.slots = source.slots;
+    } else {
+      this.#freePlace = source.freePlace;
+      this.slots = [];
+    }
+    this.granted = this.#lease !== undefined;
+    this.slot = this.slots[0]?.[0] ?? -1;
+    unreleased.register(this, name, this);
   }
 
   /** The fencing token, always a safe integer. Throws `PermitLostError` if the permit is lost. */
   get token(): number {
-    this.signal.throwIfAborted();
-    return this.#token;
+    this.#throwIfLost();
+    return this.#lease?.token ?? 0;
   }
 
-  /** Aborts with a `PermitLostError` when the permit is lost. */
+  /**
+   * Aborts with a `PermitLostError` when the work must stop. That is every loss, except that of a permit with
+   * `failOpen` that ran out because no server could be reached.
+   */
   get signal(): AbortSignal {
-    if (!this.#releasing && performance.now() >= this.#deadline) {
-      this.#lose("its lease expired", this.#failover.lastError);
-    }
-    return this.#loss.signal;
+    this.#signal ??= signalOf(this.#lease);
+    this.#lease?.currentLoss(); // aborts the signal if the deadline has passed
+    return this.#signal;
   }
 
   /** Whether the permit was lost before its release. A loss is final. */
   get lost(): boolean {
-    return this.signal.aborted;
+    return this.#lease?.currentLoss() !== undefined;
   }
 
   /** How long the permit is safe to use without another renewal. */
   get remainingMs(): number {
-    const remainingMs = this.#deadline - performance.now(); // read first, so that 0 always implies a loss or a release
-    return this.lost || this.#releasing ? 0 : remainingMs;
+    if (this.#releasing) return 0;
+    return this.#lease?.remainingMs() ?? Infinity;
   }
 
   /** Throws `PermitLostError` if the permit is lost or released. */
   check(): void {
-    this.signal.throwIfAborted();
+    this.#throwIfLost();
     if (this.#releasing) throw new PermitLostError(`the permit of "${this.name}" was released`);
+  }
+
+  /** Calls `listener` once if the permit is or gets lost, also if that does not abort `signal`. */
+  onLost(listener: (error: PermitLostError) => void): void {
+    // In a microtask, an exception from the listener cannot disturb the client.
+    this.#lease?.onLoss(({ error }) => queueMicrotask(() => listener(error)));
   }
 
   /** Releases the permit. It is idempotent and never rejects: if no server answers, the lease expires. */
   release(): Promise<void> {
-    this.#releasing ??= this.#sendRelease().catch(() => {});
+    if (this.#releasing) return this.#releasing;
+
+    unreleased.unregister(this);
+    this.#freePlace?.();
+    this.#releasing = this.#lease?.release() ?? Promise.resolve();
     return this.#releasing;
   }
 
-  /** Releases the permit, and throws `PermitLostError` if it was lost. */
+  /** Releases the permit, and throws `PermitLostError` after a loss that aborts `signal`. */
   async [Symbol.asyncDispose](): Promise<void> {
     await this.release();
-    this.signal.throwIfAborted();
+
+    const loss = this.#lease?.currentLoss();
+    if (loss?.cancelsWork) throw loss.error;
   }
 
-  async #sendRelease(): Promise<void> {
-    if (!this.granted) return;
-    this.#stop();
-    // Read remainingMs before any await: it detects an expired lease only until #releasing is set.
-    const withinMs = this.#failover.retryWindowMs(this.remainingMs);
-    const { value, retried } = await this.#failover.track(this.#send("SEM.RELEASE", withinMs));
-    // After a retry, 0 can mean that the first attempt succeeded.
-    if (value === 0 && !retried) this.#lose("it expired or was revoked");
+  #throwIfLost(): void {
+    const loss = this.#lease?.currentLoss();
+    if (loss) throw loss.error;
   }
+}
 
-  #startLease(sentAt: number, grantedMs: number): void {
-    const leaseMs = grantedMs < 0 ? MAX_TIMER_MS : Math.min(grantedMs, MAX_TIMER_MS); // -1 means no expiry
-    this.#deadline = sentAt + leaseMs * 0.99 - 50; // 1% for clock drift, and 50 ms for the work to react
-    this.#renewAt(sentAt + leaseMs / 3);
-  }
-
-  /** The timer fires no later than the deadline, so a loss is reported on time. */
-  #renewAt(time: number): void {
-    const delayMs = Math.max(0, Math.min(time, this.#deadline) - performance.now());
-    this.#timer = setTimeout(() => this.#renew(), delayMs).unref();
-  }
-
-  async #renew(): Promise<void> {
-    if (this.remainingMs === 0) return;
-    try {
-      const { value, sentAt } = await this.#send("SEM.RENEW", this.remainingMs);
-      if (this.remainingMs === 0) return;
-      if (value === 0) this.#lose("it expired or was revoked");
-      else this.#startLease(sentAt, value);
-    } catch {
-      if (this.remainingMs > 0) this.#renewAt(performance.now() + REJECTED_RENEWAL_DELAY_MS);
-    }
-  }
-
-  #send(verb: string, withinMs: number) {
-    return this.#failover.send([verb, this.name, this.holder, "TOKEN", this.#token], withinMs);
-  }
-
-  #lose(reason: string, cause?: Error): void {
-    this.#stop();
-    const detail = cause ? `${reason}; last error: ${cause.message}` : reason;
-    this.#loss.abort(new PermitLostError(`lost the permit of "${this.name}": ${detail}`, cause ? { cause } : {}));
-  }
-
-  #stop(): void {
-    clearTimeout(this.#timer);
-    this.#closeListener?.[Symbol.dispose]();
-  }
+function signalOf(lease: Lease | undefined): AbortSignal {
+  const controller = new AbortController();
+  lease?.onLoss(({ error, cancelsWork }) => {
+    if (cancelsWork) controller.abort(error);
+  });
+  return controller.signal;
 }

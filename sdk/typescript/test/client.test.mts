@@ -1,13 +1,12 @@
 // What is particular to JavaScript. tests/sdk covers the behavior that all libraries share.
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
+import dns from "node:dns";
 import { getEventListeners } from "node:events";
-import { createRequire } from "node:module";
-import { Socket } from "node:net";
 import { after, test } from "node:test";
 import { setImmediate, setTimeout } from "node:timers/promises";
 import { inspect, promisify } from "node:util";
-import { Client, NoPermitError, type Permit, PermitLostError } from "semserver";
+import { Client, NoPermitError, type Permit, PermitLostError, UnavailableError } from "semserver";
 import { startImpostor, startProxy, startServer, until } from "./server.mjs";
 
 const { address, admin, info, stop } = await startServer();
@@ -22,15 +21,11 @@ const revoke = (permit: Permit) => admin.call("SEM.RELEASE", permit.name, permit
 const queued = (name: string, count: number) => until(async () => (await info(name, "waiters")) === count);
 
 async function runScript(code: string): Promise<string> {
-  const args = ["-e", `const sem = new (require("semserver").Client)(); ${code}`];
+  const args = ["--expose-gc", "-e", `const sem = new (require("semserver").Client)(); ${code}`];
   const env = { ...process.env, SEMSERVER_ADDR: address };
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { env, timeout: 30_000 });
   return (stdout + stderr).trim();
 }
-
-test("import and require return the same classes", () => {
-  assert.equal(createRequire(import.meta.url)("semserver").PermitLostError, PermitLostError);
-});
 
 test("await using releases the permit", async ({ name }) => {
   {
@@ -73,15 +68,100 @@ test("each getter notices a loss before any timer runs", async ({ name }) => {
   assert.throws(() => c.token, PermitLostError);
   assert.throws(() => d.check(), PermitLostError);
   assert.ok(inspect(c).includes(c.holder));
+  await Promise.all([a, b, c, d].map((permit) => permit.release()));
 });
 
-test("a blocked event loop is not an outage", async ({ name }) => {
+test("an event loop that is blocked during the handshake is not an outage", async ({ name }) => {
   await using client = new Client({ addresses: [address], retryTimeoutMs: 0 });
   const pending = client.acquire(name, { capacity: 1, waitMs: 0, failOpen: true });
-  await new Promise((resolve) => process.nextTick(resolve));
-  block(2200); // longer than the timeout of the first health check
+  await setImmediate();
+  block(2200); // longer than the timeout of the handshake
   await using permit = await pending;
   assert.ok(permit.granted);
+});
+
+test("an event loop that is blocked while a reply is due does not close the connection", async ({ name }) => {
+  using proxy = await startProxy(address);
+  await using client = new Client({ addresses: [proxy.address] });
+  const held = await client.acquire(name, { capacity: 1 });
+  const pending = client.withPermit(name, {}, () => {});
+  await queued(name, 1);
+
+  block(2500); // a poll is unanswered, and the proxy is blocked too
+  await held.release();
+  await pending;
+  assert.equal(proxy.connections, 1);
+});
+
+test("with failOpen, a permit that runs out in an outage is lost, but its signal does not abort", async (t) => {
+  const warnings = t.mock.method(process, "emitWarning", () => {}).mock;
+  using proxy = await startProxy(address);
+  await using client = new Client({ addresses: [proxy.address] });
+
+  await client.withPermit(t.name, { capacity: 1, leaseMs: 1500, failOpen: true }, async (permit) => {
+    proxy.broken = true;
+    const error = await new Promise((resolve) => permit.onLost(resolve));
+    assert.ok(error instanceof PermitLostError);
+    assert.deepEqual([permit.lost, permit.remainingMs, permit.signal.aborted], [true, 0, false]);
+    assert.throws(() => permit.token, PermitLostError);
+    proxy.broken = false;
+  });
+  assert.equal(warnings.callCount(), 1);
+});
+
+test("with failOpen, a permit that runs out in a blocked event loop aborts its signal", async ({ name }) => {
+  const permit = await sem.acquire(name, { capacity: 1, leaseMs: 1500, failOpen: true });
+  const afterRenewalTimer = setTimeout(550);
+  block(600);
+  await afterRenewalTimer; // the renewal has started, and the event loop does not get to finish it
+  block(1000);
+  assert.ok(permit.signal.aborted);
+  await permit.release();
+});
+
+test("an abort frees a place in the queue for failing open", async (t) => {
+  t.mock.method(process, "emitWarning", () => {});
+  using proxy = await startProxy(address);
+  proxy.broken = true;
+  await using client = new Client({ addresses: [proxy.address], retryTimeoutMs: 0 });
+  const options = { failOpen: true, failOpenLimit: 1 };
+
+  const first = await client.acquire(t.name, options);
+  const signal = AbortSignal.timeout(300);
+  const aborted = client.acquire(t.name, { ...options, signal });
+  const last = client.acquire(t.name, options);
+  await assert.rejects(aborted, { name: "TimeoutError" });
+  await assert.rejects(client.acquire(t.name, { ...options, waitMs: 0 }), UnavailableError);
+
+  await first.release();
+  await using permit = await last;
+  assert.deepEqual([permit.granted, permit.token, permit.slot, permit.slots], [false, 0, -1, []]);
+});
+
+test("the IP addresses of a name are tried in turn, starting after the one that failed", async (t) => {
+  using first = await startProxy(address);
+  const port = Number(first.address.split(":")[1]);
+  using second = await startProxy(address, { host: "::1", port });
+  const results = [{ address: "127.0.0.1" }, { address: "::1" }];
+  t.mock.method(dns, "lookup", (_host: string, _options: object, done: (...args: unknown[]) => void) => {
+    done(null, results);
+  });
+  await using client = new Client({ addresses: [`sem.test:${port}`] });
+
+  await client.create(t.name, 1);
+  first.broken = true;
+  await client.info(t.name);
+  assert.deepEqual([first.connections, second.connections], [1, 1]);
+});
+
+test("listings are read to their end", async ({ name }) => {
+  await sem.create(name, 1100);
+  const permits = await Promise.all(Array.from({ length: 1100 }, () => sem.acquire(name, { label: "größe" })));
+
+  const holders = await sem.holders(name);
+  assert.deepEqual(new Set(holders.map((row) => row.holder)), new Set(permits.map((permit) => permit.holder)));
+  assert.ok(holders.every((row) => row.label === "größe"));
+  await Promise.all(permits.map((permit) => permit.release()));
 });
 
 test("a grant that expired before it arrived does not extend the wait", async ({ name }) => {
@@ -117,22 +197,6 @@ test("renewals survive slow replies and a server that accepts no more connection
   assert.equal(await info(name, "releases"), 1);
 });
 
-test("the idle timeout closes a pooled connection, but not while it waits", async (t) => {
-  const timeouts = t.mock.method(Socket.prototype, "setTimeout").mock;
-  const held = await sem.acquire(t.name, { capacity: 1 });
-  await using client = new Client({ addresses: [address] });
-  const pending = client.withPermit(t.name, {}, () => {});
-  await queued(t.name, 1);
-  const socket = timeouts.calls.at(-1)?.this as Socket;
-  assert.equal(socket.timeout, 30_000);
-  socket.emit("timeout");
-  await held.release();
-  await pending;
-  assert.ok(socket.writable);
-  socket.emit("timeout");
-  assert.ok(!socket.writable);
-});
-
 test("a loss names the error of the last renewal", async ({ name }) => {
   using proxy = await startProxy(address);
   await using client = new Client({ addresses: [proxy.address] });
@@ -140,6 +204,8 @@ test("a loss names the error of the last renewal", async ({ name }) => {
   proxy.broken = true;
   await until(async () => permit.lost);
   assert.throws(() => permit.check(), /its lease expired; last error: /);
+  proxy.broken = false;
+  await permit.release();
 });
 
 test("one misconfigured address does not end the retries", async ({ name }) => {
@@ -159,7 +225,7 @@ test("2,000 acquires share one listener on their signal", async ({ name }) => {
   const controller = new AbortController();
   const { signal } = controller;
   const errors = Array.from({ length: 2000 }, () => sem.acquire(name, { signal }).catch((error) => error));
-  await queued(name, 32);
+  await queued(name, 2000);
   assert.equal(getEventListeners(signal, "abort").length, 1);
   controller.abort();
   assert.ok((await Promise.all(errors)).every((error) => error === signal.reason));
@@ -178,8 +244,16 @@ test("an aborted signal sends nothing", async ({ name }) => {
   await assert.rejects(info(name, "in_use"), /NOSEM/);
 });
 
-test("an abort at any point leaks neither the permit nor the connection", async ({ name }) => {
-  await using client = new Client({ addresses: [address], maxConnections: 1 });
+test("a request that is aborted before the next write sends nothing", async ({ name }) => {
+  const controller = new AbortController();
+  const pending = sem.acquire(name, { capacity: 1, signal: controller.signal });
+  controller.abort();
+  await assert.rejects(pending, { name: "AbortError" });
+  await assert.rejects(sem.info(name), { code: "NOSEM" });
+});
+
+test("an abort at any point leaks no permit", async ({ name }) => {
+  await using client = new Client({ addresses: [address] });
   for (let turns = 0; turns < 25; turns++) {
     const controller = new AbortController();
     const result = client
@@ -217,7 +291,11 @@ test("invalid options are rejected", async ({ name }) => {
     [{ waitMs: "5" }, /waitMs must be a number/],
     [{ leaseMs: 30 }, /leaseMs must be at least 200/],
     [{ failOpen: "false" }, /failOpen must be a boolean/],
-    [{ capacity: -1 }, /CAPACITY/i],
+    [{ capacity: -1 }, /capacity must be at least 0/],
+    [{ permits: 1.5 }, /permits must be an integer/],
+    [{ failOpenLimit: 1 }, /failOpenLimit requires failOpen/],
+    [{ failOpenDelayMs: 1, failOpen: false }, /failOpenDelayMs requires failOpen/],
+    [{ failOpenLimit: 0, failOpen: true }, /failOpenLimit must be at least 1/],
     [5000, /options must be an object/],
     [null, /options must be an object/],
   ];
@@ -226,6 +304,8 @@ test("invalid options are rejected", async ({ name }) => {
   assert.throws(() => new Client({ host: "sem1" } as never), /unknown option "host"/);
   assert.throws(() => new Client("sem1" as never), /options must be an object/);
   assert.throws(() => new Client({ addresses: [] }), /must not be empty/);
+  await assert.rejects(sem.create(name, 1, { lease: 5 } as never), /unknown option "lease"/);
+  await assert.rejects(sem.resize(name, 1, { rate: { permits: 5 } } as never), /rate.periodMs must be a number/);
 });
 
 test("errors do not contain passwords", async ({ name }) => {
@@ -234,6 +314,11 @@ test("errors do not contain passwords", async ({ name }) => {
   assert.throws(() => new Client({ addresses: ["redis://app:sesame@host:port"] }), matches(/invalid address/));
   await using client = new Client({ addresses: [`redis://app:sesame@${address}`] });
   await assert.rejects(client.acquire(name), matches(/WRONGPASS.*127.0.0.1/));
+  assert.doesNotMatch(inspect(client, { depth: null, showHidden: true }), /sesame/);
+
+  using echo = await startImpostor("-ERR unknown command 'AUTH', with args beginning with: 'sesame'\r\n");
+  await using misdirected = new Client({ addresses: [echo.address], password: "sesame" });
+  await assert.rejects(misdirected.acquire(name), matches(/semserver's protocol/));
 });
 
 test("a script runs while it waits, and exits when it is done", async ({ name }) => {
@@ -248,7 +333,29 @@ test("a script cleans up before it exits", async ({ name }) => {
   const output = await runScript(`sem.withPermit("${name}", { capacity: 1 }, () => {}).then(() => {
     const controller = new AbortController();
     sem.acquire("${name}", { signal: controller.signal }).catch((error) => console.log(error.name));
-    process.nextTick(() => controller.abort()); // after the request, before its reply
+    setImmediate(() => controller.abort()); // after the request, before its reply
   })`);
   assert.deepEqual([output, await info(name, "releases"), await info(name, "in_use")], ["AbortError", 2, 0]);
+});
+
+test("a script exits while its client looks for a server", async () => {
+  using proxy = await startProxy(address);
+  proxy.broken = true;
+  const output = await runScript(`new sem.constructor({ addresses: "${proxy.address}", retryTimeoutMs: 200 })
+    .acquire("unreachable").catch((error) => console.log(error.name))`);
+  assert.equal(output, "UnavailableError");
+});
+
+test("a permit that is garbage-collected unreleased causes a warning, and is still renewed", async ({ name }) => {
+  const output = await runScript(`(async () => {
+    await sem.withPermit("released", { capacity: 1 }, () => {});
+    await sem.acquire("${name}", { capacity: 1, leaseMs: 3000 }).then(() => {});
+    const collector = setInterval(gc, 50);
+    await require("node:events").once(process, "warning");
+    await require("node:timers/promises").setTimeout(3200);
+    clearInterval(collector);
+    console.log("in use:", (await sem.info("${name}")).inUse);
+  })()`);
+  assert.match(output, /in use: 1/);
+  assert.deepEqual(output.match(/SemserverWarning: a permit of ".*?"/g), [`SemserverWarning: a permit of "${name}"`]);
 });

@@ -1,7 +1,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
-import { type AddressInfo, connect, createServer, type Server } from "node:net";
+import { type AddressInfo, connect, createServer, type ListenOptions, type Server } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
@@ -42,8 +42,9 @@ export async function startServer() {
 }
 
 /** Forwards to a server. While `broken` is set, a request closes its connection. While `full`, new ones close. */
-export async function startProxy(target: string) {
+export async function startProxy(target: string, at?: ListenOptions) {
   const listener: Server = createServer((client) => {
+    proxy.connections++;
     if (proxy.full) return void client.destroy();
     const server = connect(Number(target.split(":")[1]), "127.0.0.1");
     const close = () => [client, server].map((socket) => socket.destroy());
@@ -51,7 +52,7 @@ export async function startProxy(target: string) {
     client.on("data", (data) => (proxy.broken ? close() : server.write(data)));
     server.on("data", (data) => setTimeout(proxy.replyDelayMs).then(() => client.write(data)));
   });
-  const proxy = { ...(await listen(listener)), broken: false, full: false, replyDelayMs: 0 };
+  const proxy = { ...(await listen(listener, at)), connections: 0, broken: false, full: false, replyDelayMs: 0 };
   return proxy;
 }
 
@@ -60,8 +61,8 @@ export function startImpostor(reply: string) {
   return listen(createServer((socket) => socket.on("error", () => {}).on("data", () => socket.write(reply))));
 }
 
-async function listen(listener: Server) {
-  await once(listener.listen(0, "127.0.0.1"), "listening");
+async function listen(listener: Server, at: ListenOptions = { host: "127.0.0.1", port: 0 }) {
+  await once(listener.listen(at), "listening");
   const address = `127.0.0.1:${(listener.address() as AddressInfo).port}`;
   return { address, [Symbol.dispose]: () => void listener.close() };
 }

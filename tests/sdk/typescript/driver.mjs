@@ -1,18 +1,20 @@
 // Calls the library on command. ../doc.go describes the protocol.
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { Client, PermitLostError, ServerError } from "semserver";
+import { Client, NoPermitError, PermitLostError, ServerError } from "semserver";
 
 const clients = new Map();
 const tasks = new Map();
 
 const report = (...words) => console.log(words.join(" ").replaceAll("\n", " "));
 const number = (text) => text && Number(text);
+const flag = (text) => text && text === "1";
 
-async function reportEnd(id, promise) {
+/** Runs a task, and reports how it has ended. The task may return an object with the fields of its result. */
+async function runTask(id, task) {
   try {
-    await promise;
-    report("ended", id, "OK");
+    const fields = Object.entries((await task()) ?? {});
+    report("ended", id, "OK", ...fields.map(([key, value]) => `${key}=${value ?? -1}`));
   } catch (error) {
     report("ended", id, resultOf(error), error.message);
   }
@@ -21,8 +23,42 @@ async function reportEnd(id, promise) {
 
 function resultOf(error) {
   if (error instanceof ServerError) return `ServerError:${error.code}`;
+  if (error instanceof NoPermitError && error.retryAfterMs !== undefined) return `NoPermit:${error.retryAfterMs}`;
+  if (error instanceof TypeError || error instanceof RangeError) return "Invalid";
   if (error.name === "AbortError") return "Canceled";
   return error.name.replace(/^(NoPermit|QueueFull|Unavailable|PermitLost)Error$/, "$1");
+}
+
+/** Returns a command that starts a task on a client. */
+function clientTask(task) {
+  return (id, args) => runTask(id, () => task(clients.get(args.client), args));
+}
+
+function settingsOf(args) {
+  return {
+    leaseMs: number(args.lease),
+    maxLeaseMs: number(args.maxlease),
+    maxHoldMs: number(args.maxhold),
+    quarantineMs: number(args.quarantine),
+    idleMs: number(args.idle),
+    groupLimit: number(args.grouplimit),
+    maxWaiters: number(args.maxwaiters),
+    rate: args.rate && { permits: number(args.rate), periodMs: number(args.rateperiod) },
+  };
+}
+
+function usageFields({ capacity, inUse, available }) {
+  return { capacity, in_use: inUse, available };
+}
+
+function listingFields(rows) {
+  return { count: rows.length, first: rows[0]?.holder ?? "-" };
+}
+
+function reportEntered(id, permit) {
+  if (!permit.granted) return report("entered", id);
+  const slots = permit.slots.map((range) => range.join("-")).join(",");
+  report("entered", id, permit.holder, permit.token, permit.slot, slots || "-");
 }
 
 function workUntilLost(id, permit) {
@@ -36,13 +72,17 @@ function workUntilLost(id, permit) {
 
 const commands = {
   client(id, args) {
-    const client = new Client({
-      addresses: args.addrs?.split(","),
-      retryTimeoutMs: number(args.retry),
-      maxConnections: number(args.connections),
-      tls: args.ca && { ca: readFileSync(args.ca) },
+    runTask(id, () => {
+      const client = new Client({
+        addresses: args.addrs,
+        retryTimeoutMs: number(args.retry),
+        username: args.user,
+        password: args.password,
+        passwordFile: args.passwordfile,
+        tls: args.ca && { ca: readFileSync(args.ca) },
+      });
+      clients.set(id, client);
     });
-    clients.set(id, client);
   },
 
   start(id, args) {
@@ -57,14 +97,17 @@ const commands = {
       priorityMs: number(args.priority),
       maxWaiters: number(args.maxwaiters),
       label: args.label,
-      failOpen: args.failopen === "1",
+      failOpen: flag(args.failopen),
+      failOpenLimit: number(args.failopenlimit),
+      failOpenDelayMs: number(args.failopendelay),
       signal,
     };
     const body = (permit) => {
       signal.throwIfAborted();
       task.permit = permit;
-      permit.signal.addEventListener("abort", () => report("lost", id));
-      report("entered", id, ...(permit.granted ? [permit.holder, permit.token, permit.slot] : []));
+      permit.onLost(() => report("lost", id));
+      permit.signal.addEventListener("abort", () => report("interrupted", id));
+      reportEntered(id, permit);
       if (args.work) workUntilLost(id, permit);
       return new Promise((resolve, reject) => {
         task.finish = resolve;
@@ -72,7 +115,7 @@ const commands = {
       });
     };
     tasks.set(id, task);
-    reportEnd(id, clients.get(args.client).withPermit(args.name, options, body));
+    runTask(id, () => clients.get(args.client).withPermit(args.name, options, body));
   },
 
   inspect(id) {
@@ -88,8 +131,42 @@ const commands = {
 
   finish: (id) => tasks.get(id)?.finish(),
   cancel: (id) => tasks.get(id)?.controller.abort(),
-  pause: (id, args) => reportEnd(id, clients.get(args.client).pause(args.name, number(args.for))),
-  close: (id, args) => reportEnd(id, clients.get(args.client).close()),
+  pause: clientTask((client, args) => client.pause(args.name, number(args.for))),
+  close: clientTask((client) => client.close()),
+  holders: clientTask(async (client, args) => listingFields(await client.holders(args.name))),
+  waiters: clientTask(async (client, args) => listingFields(await client.waiters(args.name))),
+
+  create: clientTask((client, args) => {
+    return client.create(args.name, number(args.capacity), { ...settingsOf(args), ifAbsent: flag(args.ifabsent) });
+  }),
+
+  resize: clientTask(async (client, args) => {
+    return usageFields(await client.resize(args.name, number(args.capacity), settingsOf(args)));
+  }),
+
+  setgroup: clientTask((client, args) => {
+    const options = { limit: number(args.limit), weight: number(args.weight), reset: flag(args.reset) };
+    return client.setGroup(args.name, args.group, options);
+  }),
+
+  info: clientTask(async (client, args) => {
+    const info = await client.info(args.name);
+    return {
+      ...usageFields(info),
+      holders: info.holders,
+      waiters: info.waiters,
+      paused: info.pausedMs,
+      lease: info.leaseMs,
+      maxlease: info.maxLeaseMs,
+      maxhold: info.maxHoldMs,
+      quarantine: info.quarantineMs,
+      idle: info.idleMs,
+      grouplimit: info.groupLimit,
+      maxwaiters: info.maxWaiters,
+      rate: info.rate?.permits,
+      rateperiod: info.rate?.periodMs,
+    };
+  }),
 };
 
 for await (const line of createInterface({ input: process.stdin })) {

@@ -1,0 +1,222 @@
+// The options and results of the administrative calls, and their form in the protocol.
+import {
+  type Checks,
+  checkBoolean,
+  checkCount,
+  checkDuration,
+  checkObject,
+  checkOptions,
+  integerFrom,
+  keywordArguments,
+} from "./options.js";
+import type { Command, Reply } from "./resp.js";
+
+/** At most `permits` grants in any period of `periodMs`. */
+export interface Rate {
+  permits: number;
+  periodMs: number;
+}
+
+/** The settings of a semaphore. */
+export interface Settings {
+  /** The lease of a request that names none. */
+  leaseMs?: number | undefined;
+  /** The longest lease that a request may ask for. */
+  maxLeaseMs?: number | undefined;
+  /** Ends a grant at this age, even if it is renewed. */
+  maxHoldMs?: number | undefined;
+  /** Keeps a permit out of circulation for this long after its lease expires. */
+  quarantineMs?: number | undefined;
+  /** Deletes the semaphore after this long without holders or waiters. */
+  idleMs?: number | undefined;
+  /** How many permits one group can hold. 0 switches it off. */
+  groupLimit?: number | undefined;
+  /** How many requests of one group can wait. 0 switches it off. */
+  maxWaiters?: number | undefined;
+  /** Limits the grants per period. 0 permits in 0 ms switches it off. */
+  rate?: Rate | undefined;
+}
+
+/** The options of `Client.create`. */
+export interface CreateOptions extends Settings {
+  /** Makes later fencing tokens exceed this one. */
+  minToken?: number | undefined;
+  /** Accepts an existing semaphore regardless of its capacity and settings. */
+  ifAbsent?: boolean | undefined;
+}
+
+/** The options of `Client.setGroup`. */
+export interface GroupOptions {
+  /** How many permits the group can hold. 0 pauses it. */
+  limit?: number | undefined;
+  /** The group's share of the permits, from 1 to 100. */
+  weight?: number | undefined;
+  /** Removes the previous override first. */
+  reset?: boolean | undefined;
+}
+
+/** The permits of a semaphore. */
+export interface Usage {
+  capacity: number;
+  /** It exceeds the capacity for a while after the semaphore has shrunk. */
+  inUse: number;
+  available: number;
+}
+
+/** The state of a semaphore, and its settings. A setting that is not set is undefined. */
+export interface Info extends Usage, Settings {
+  name: string;
+  /** Permits that are out of circulation because their lease has expired. */
+  quarantined: number;
+  /** The number of holders. */
+  holders: number;
+  /** The number of waiters. */
+  waiters: number;
+  /** The number of groups that hold permits, wait, or have an override. */
+  groups: number;
+  /** The latest fencing token. */
+  lastToken: number;
+  /** How long the first waiter has waited. */
+  oldestWaitMs: number | undefined;
+  /** The time until the next lease expires. */
+  nextExpiryMs: number | undefined;
+  /** The time until the rate and the pause allow the next grant, or 0. */
+  nextStartMs: number;
+  /** The time until the pause ends, or 0. */
+  pausedMs: number;
+}
+
+/** A row of `Client.holders`. */
+export interface Holder {
+  holder: string;
+  token: number;
+  /** The first slot of the grant. */
+  slot: number;
+  permits: number;
+  /** The time until the lease expires, or undefined if the grant has no lease. */
+  remainingMs: number | undefined;
+  heldMs: number;
+  label: string;
+  group: string;
+}
+
+/** A row of `Client.waiters`. */
+export interface Waiter {
+  holder: string;
+  permits: number;
+  waitedMs: number;
+  /** The time until the wait ends on the server. */
+  remainingMs: number | undefined;
+  label: string;
+  group: string;
+}
+
+const SETTINGS_CHECKS: Checks<Settings> = {
+  leaseMs: checkDuration,
+  maxLeaseMs: checkDuration,
+  maxHoldMs: checkDuration,
+  quarantineMs: checkDuration,
+  idleMs: checkDuration,
+  groupLimit: checkCount,
+  maxWaiters: checkCount,
+  rate(name, value) {
+    checkObject(name, value);
+    checkCount(`${name}.permits`, (value as Rate).permits);
+    checkDuration(`${name}.periodMs`, (value as Rate).periodMs);
+  },
+};
+
+const CREATE_CHECKS: Checks<CreateOptions> = { ...SETTINGS_CHECKS, minToken: checkCount, ifAbsent: checkBoolean };
+
+const GROUP_CHECKS: Checks<GroupOptions> = { limit: checkCount, weight: integerFrom(1), reset: checkBoolean };
+
+/** Checks the options, and returns them as arguments of SEM.CREATE. */
+export function createArguments(options: CreateOptions): Command {
+  checkOptions(options, CREATE_CHECKS);
+  const args = [...settingsArguments(options), ...keywordArguments({ MINTOKEN: options.minToken })];
+  return options.ifAbsent ? [...args, "IFABSENT"] : args;
+}
+
+/** Checks the settings, and returns them as arguments of SEM.RESIZE. */
+export function resizeArguments(settings: Settings): Command {
+  checkOptions(settings, SETTINGS_CHECKS);
+  return settingsArguments(settings);
+}
+
+/** Checks the options, and returns them as arguments of SEM.GROUP. */
+export function groupArguments(options: GroupOptions): Command {
+  checkOptions(options, GROUP_CHECKS);
+  const args = keywordArguments({ LIMIT: options.limit, WEIGHT: options.weight });
+  return options.reset ? [...args, "RESET"] : args;
+}
+
+function settingsArguments(settings: Settings): Command {
+  const args = keywordArguments({
+    LEASE: settings.leaseMs,
+    MAXLEASE: settings.maxLeaseMs,
+    MAXHOLD: settings.maxHoldMs,
+    QUARANTINE: settings.quarantineMs,
+    IDLE: settings.idleMs,
+    GROUPLIMIT: settings.groupLimit,
+    MAXWAITERS: settings.maxWaiters,
+  });
+  if (settings.rate) args.push("RATE", settings.rate.permits, Math.ceil(settings.rate.periodMs));
+  return args;
+}
+
+/** The server reports a missing value as -1. */
+function optional(value: number): number | undefined {
+  return value < 0 ? undefined : value;
+}
+
+/** Parses the reply to SEM.RESIZE. */
+export function parseUsage(reply: Reply): Usage {
+  const [capacity, inUse, available] = reply as [number, number, number];
+  return { capacity, inUse, available };
+}
+
+/** Parses the reply to SEM.INFO, in which names and values alternate. */
+export function parseInfo(reply: Reply): Info {
+  const list = reply as Reply[];
+  const fields = new Map<unknown, unknown>();
+  for (let i = 0; i < list.length; i += 2) fields.set(list[i], list[i + 1]);
+  const number = (name: string) => Number(fields.get(name) ?? -1);
+
+  return {
+    name: String(fields.get("name")),
+    capacity: number("capacity"),
+    inUse: number("in_use"),
+    available: number("available"),
+    quarantined: number("quarantined"),
+    holders: number("holders"),
+    waiters: number("waiters"),
+    groups: number("groups"),
+    lastToken: number("last_token"),
+    oldestWaitMs: optional(number("oldest_wait_ms")),
+    nextExpiryMs: optional(number("next_expiry_ms")),
+    nextStartMs: number("next_start_ms"),
+    pausedMs: number("paused_ms"),
+    leaseMs: optional(number("lease")),
+    maxLeaseMs: optional(number("maxlease")),
+    maxHoldMs: optional(number("maxhold")),
+    quarantineMs: optional(number("quarantine")),
+    idleMs: optional(number("idle")),
+    groupLimit: optional(number("grouplimit")),
+    maxWaiters: optional(number("maxwaiters")),
+    rate: number("rate") < 0 ? undefined : { permits: number("rate"), periodMs: number("rate_period_ms") },
+  };
+}
+
+/** Parses a row of SEM.HOLDERS. */
+export function parseHolder(row: Reply): Holder {
+  type Row = [string, number, number, number, number, number, string, string];
+  const [holder, token, slot, permits, remainingMs, heldMs, label, group] = row as Row;
+  return { holder, token, slot, permits, remainingMs: optional(remainingMs), heldMs, label, group };
+}
+
+/** Parses a row of SEM.WAITERS. */
+export function parseWaiter(row: Reply): Waiter {
+  type Row = [string, number, number, number, string, string];
+  const [holder, permits, waitedMs, remainingMs, label, group] = row as Row;
+  return { holder, permits, waitedMs, remainingMs: optional(remainingMs), label, group };
+}

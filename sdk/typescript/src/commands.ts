@@ -1,0 +1,169 @@
+import { startTimer } from "./async.js";
+import type { Connection } from "./connection.js";
+import { ServerError, UnavailableError } from "./errors.js";
+import { type Command, ErrorReply, type Reply } from "./resp.js";
+
+/** Limits the unanswered commands, so that a flood of releases or cancels cannot delay a renewal. */
+const WINDOW = 256;
+/** The pause before a command is sent again on the same connection. */
+export const RETRY_DELAY_MS = 50;
+
+/** How a command is queued and retried. */
+export interface SendOptions {
+  /** The retries end after this long. */
+  withinMs: number;
+  /** Bypasses the window. */
+  urgent?: boolean;
+  /** While there is no connection, the retries end exactly when an outage begins, and with its error. */
+  failFast?: boolean;
+}
+
+/** The reply to a command. */
+export interface Result<T> {
+  value: T;
+  /** A time before the answered attempt was sent. */
+  sentAt: number;
+  /** Whether an earlier attempt may have been applied. */
+  retried: boolean;
+}
+
+/** Decides when the retries of a request end. */
+export class RetryDeadline {
+  #passed = false;
+
+  constructor(readonly time: number) {}
+
+  /**
+   * Records a failure, and reports whether to give up. The first failure after the deadline is forgiven, because a
+   * process that was paused may only have a stale connection.
+   */
+  giveUp(): boolean {
+    if (this.#passed) return true;
+    this.#passed = performance.now() >= this.time;
+    return false;
+  }
+}
+
+interface Call {
+  command: Command;
+  options: SendOptions;
+  deadline: RetryDeadline;
+  attempts: number;
+  resolve(result: Result<Reply>): void;
+  reject(error: Error): void;
+}
+
+/** Queues and retries the idempotent commands that do not wait, which is all but SEM.ACQUIRE. */
+export class Commands {
+  readonly #requestWrite: () => void;
+  /** The calls that have not ended, oldest first. Each is in one of the two queues, in flight, or about to retry. */
+  readonly #calls = new Set<Call>();
+  readonly #urgentQueue = new Set<Call>();
+  readonly #queue = new Set<Call>();
+  /** The calls in flight on the current connection. */
+  readonly #unanswered = new Set<Call>();
+
+  constructor(requestWrite: () => void) {
+    this.#requestWrite = requestWrite;
+  }
+
+  /** Sends a command until a server answers it. Throws `ServerError` or `UnavailableError`. */
+  send(command: Command, options: SendOptions): Promise<Result<Reply>> {
+    return new Promise((resolve, reject) => {
+      const deadline = new RetryDeadline(performance.now() + options.withinMs);
+      const call = { command, options, deadline, attempts: 0, resolve, reject };
+      this.#calls.add(call);
+      this.#enqueue(call);
+    });
+  }
+
+  /** Adds the urgent commands to the next write, and as many others as the window allows. */
+  write(connection: Connection): void {
+    for (const call of this.#urgentQueue) this.#attempt(connection, call);
+    for (const call of this.#queue) {
+      if (this.#unanswered.size >= WINDOW) break;
+      this.#attempt(connection, call);
+    }
+  }
+
+  /** Handles a failed attempt to connect. */
+  dialFailed(cause: Error): void {
+    for (const call of this.#calls) {
+      if (!call.options.failFast && call.deadline.giveUp()) this.#expire(call, cause.message);
+    }
+  }
+
+  /** Queues the calls for the next connection, in their original order. */
+  disconnected(cause: Error): void {
+    this.#unanswered.clear();
+    this.#urgentQueue.clear();
+    this.#queue.clear();
+    for (const call of this.#calls) {
+      if (call.deadline.giveUp()) this.#expire(call, cause.message);
+      else this.#enqueue(call);
+    }
+  }
+
+  /** Fails the calls that do not retry during an outage. */
+  failFast(error: Error): void {
+    for (const call of this.#calls) {
+      if (call.options.failFast) this.#fail(call, error);
+    }
+  }
+
+  /** Fails all calls. */
+  failAll(error: Error): void {
+    for (const call of this.#calls) this.#fail(call, error);
+  }
+
+  #queueOf(call: Call): Set<Call> {
+    return call.options.urgent ? this.#urgentQueue : this.#queue;
+  }
+
+  #enqueue(call: Call): void {
+    this.#queueOf(call).add(call);
+    this.#requestWrite();
+  }
+
+  #attempt(connection: Connection, call: Call): void {
+    this.#queueOf(call).delete(call);
+    this.#unanswered.add(call);
+    call.attempts++;
+
+    const sentAt = performance.now();
+    connection.send(call.command, (reply) => {
+      this.#unanswered.delete(call);
+      if (this.#queue.size > 0) this.#requestWrite();
+
+      if (!(reply instanceof ErrorReply)) {
+        this.#calls.delete(call);
+        call.resolve({ value: reply, sentAt, retried: call.attempts > 1 });
+      } else if (reply.transient) {
+        this.#retryLater(call, connection.describe(reply.text));
+      } else {
+        this.#fail(call, new ServerError(connection.describe(reply.text)));
+      }
+    });
+  }
+
+  #retryLater(call: Call, reason: string): void {
+    if (call.deadline.giveUp()) {
+      this.#expire(call, reason);
+      return;
+    }
+    startTimer(RETRY_DELAY_MS, () => {
+      // A new connection may have taken the call meanwhile.
+      if (this.#calls.has(call) && !this.#unanswered.has(call)) this.#enqueue(call);
+    });
+  }
+
+  #expire(call: Call, reason: string): void {
+    this.#fail(call, new UnavailableError(`no server answered ${call.command[0]}: ${reason}`));
+  }
+
+  #fail(call: Call, error: Error): void {
+    this.#calls.delete(call);
+    this.#queueOf(call).delete(call);
+    call.reject(error);
+  }
+}

@@ -1,0 +1,188 @@
+import { MAX_TIMER_MS, startTimer, Watchdog } from "./async.js";
+import type { SendOptions } from "./commands.js";
+import type { Context } from "./context.js";
+import { isUnreachable, PermitLostError, warn } from "./errors.js";
+
+const REJECTED_RENEWAL_DELAY_MS = 1000;
+/** A renewal that stays unanswered for this long, or for a quarter of the remaining lease, has stalled. */
+const MAX_STALL_MS = 1000;
+
+/** What the server has granted. */
+export interface Grant {
+  name: string;
+  holder: string;
+  token: number;
+  /** The time of the request. The lease counts from it, so it never ends later than on the server. */
+  sentAt: number;
+  /** -1 means no expiry. */
+  leaseMs: number;
+}
+
+/** How a permit was lost. */
+export interface Loss {
+  error: PermitLostError;
+  /** False if the permit fails open, and ran out because no server could be reached. */
+  cancelsWork: boolean;
+}
+
+/**
+ * Renews a grant until it is released or lost. Its timer keeps it alive, so it must not refer to the `Permit`, which
+ * could then never be garbage-collected.
+ */
+export class Lease {
+  readonly #context: Context;
+  readonly #grant: Grant;
+  readonly #failOpen: boolean;
+  readonly #unsubscribe: () => void;
+  readonly #lossListeners: ((loss: Loss) => void)[] = [];
+
+  /** When the permit ends on the client. */
+  #deadline = 0;
+  /** The length of the current lease. */
+  #leaseMs = 0;
+  /** Whether the latest renewal has shortened the lease, which means that the grant is about to reach MAXHOLD. */
+  #capped = false;
+  /** Fires at the next renewal or, while one is under way, at the deadline. */
+  #timer: NodeJS.Timeout | undefined;
+  /** Whether the renewal that is under way has waited for a server while this process was running. */
+  #stalled = false;
+  /** The error of the latest renewal, if it failed. */
+  #renewalError: Error | undefined;
+
+  /** It never changes once it is set. */
+  #loss: Loss | undefined;
+  #released = false;
+  #freePlace: (() => void) | undefined;
+
+  constructor(context: Context, grant: Grant, failOpen: boolean) {
+    this.#context = context;
+    this.#grant = grant;
+    this.#failOpen = failOpen;
+    this.#unsubscribe = context.lifetime.onClose((error) => this.#lose(error.message));
+    this.#restart(grant.sentAt, grant.leaseMs);
+  }
+
+  /** The fencing token. */
+  get token(): number {
+    return this.#grant.token;
+  }
+
+  /** Reads the clock, and returns the loss if there is one. */
+  currentLoss(): Loss | undefined {
+    this.remainingMs();
+    return this.#loss;
+  }
+
+  /** Reads the clock, and returns how long the permit is safe to use. 0 always implies a loss or a release. */
+  remainingMs(): number {
+    if (this.#loss || this.#released) return 0;
+
+    const remainingMs = this.#deadline - performance.now();
+    if (remainingMs > 0) return remainingMs;
+    this.#expire();
+    return 0;
+  }
+
+  /** Calls `listener` at the loss, or now if it has happened. */
+  onLoss(listener: (loss: Loss) => void): void {
+    const loss = this.currentLoss();
+    if (loss) listener(loss);
+    else this.#lossListeners.push(listener);
+  }
+
+  /** Releases the grant. Call it once. It never rejects: if no server answers, the lease expires. */
+  async release(): Promise<void> {
+    const { failover, lifetime } = this.#context;
+    const withinMs = failover.retryWindowMs(this.remainingMs());
+    this.#released = true;
+    this.#stop();
+    this.#freePlace?.();
+
+    try {
+      const { value, retried } = await lifetime.track(this.#send("SEM.RELEASE", { withinMs }));
+      // After a retry, 0 can mean that the first attempt succeeded.
+      if (value === 0 && !retried) this.#lose("it expired or was revoked");
+    } catch {
+      // The work is done, and the caller could do nothing about this error.
+    }
+  }
+
+  #restart(sentAt: number, grantedMs: number): void {
+    const leaseMs = grantedMs < 0 ? MAX_TIMER_MS : Math.min(grantedMs, MAX_TIMER_MS);
+    this.#capped = leaseMs < this.#leaseMs;
+    this.#leaseMs = leaseMs;
+    // The margin is 1% for clock drift, and 50 ms for the work to react.
+    this.#deadline = sentAt + leaseMs * 0.99 - 50;
+    this.#renewAt(sentAt + leaseMs / 3);
+  }
+
+  /** The timer fires no later than the deadline, so a loss is reported on time. */
+  #renewAt(time: number): void {
+    clearTimeout(this.#timer);
+    this.#timer = startTimer(Math.min(time, this.#deadline) - performance.now(), () => this.#renew());
+  }
+
+  /** Reports the loss at the deadline. It checks again, because a timer can fire a millisecond early. */
+  #watchDeadline(): void {
+    const remainingMs = this.remainingMs();
+    if (remainingMs > 0) this.#timer = startTimer(remainingMs, () => this.#watchDeadline());
+  }
+
+  async #renew(): Promise<void> {
+    const withinMs = this.remainingMs();
+    if (withinMs === 0) return;
+    this.#watchDeadline();
+
+    const watchdog = new Watchdog(Math.min(withinMs / 4, MAX_STALL_MS), () => {
+      this.#stalled = true;
+    });
+    try {
+      const { value, sentAt } = await this.#send("SEM.RENEW", { withinMs, urgent: true });
+      this.#renewalError = undefined;
+      if (this.remainingMs() === 0) return;
+
+      if (value === 0) this.#lose("it expired or was revoked");
+      else this.#restart(sentAt, value);
+    } catch (error) {
+      this.#renewalError = error as Error;
+      if (this.remainingMs() > 0) this.#renewAt(performance.now() + REJECTED_RENEWAL_DELAY_MS);
+    } finally {
+      watchdog.stop();
+      this.#stalled = false;
+    }
+  }
+
+  #send(verb: string, options: SendOptions) {
+    const { name, holder, token } = this.#grant;
+    return this.#context.failover.send<number>([verb, name, holder, "TOKEN", token], options);
+  }
+
+  /** Handles the deadline. With `failOpen`, the work goes on if the only reason is that no server could be reached. */
+  #expire(): void {
+    const cause = this.#context.failover.failure ?? this.#renewalError;
+    const reason = cause ? `its lease expired; last error: ${cause.message}` : "its lease expired";
+
+    // Without an error, either the server is silent, or this process was paused.
+    const unreachable = cause ? isUnreachable(cause) : this.#stalled;
+    const keepsRunning = this.#failOpen && unreachable && !this.#capped;
+    if (keepsRunning) {
+      warn(`running without a permit of "${this.#grant.name}": ${reason}`);
+      this.#freePlace = this.#context.failOpen.occupy(this.#grant.name);
+    }
+    this.#lose(reason, { cause, cancelsWork: !keepsRunning });
+  }
+
+  #lose(reason: string, { cause, cancelsWork = true }: { cause?: Error; cancelsWork?: boolean } = {}): void {
+    if (this.#loss) return;
+    this.#stop();
+
+    const error = new PermitLostError(`lost the permit of "${this.#grant.name}": ${reason}`, cause && { cause });
+    this.#loss = { error, cancelsWork };
+    for (const listener of this.#lossListeners) listener(this.#loss);
+  }
+
+  #stop(): void {
+    clearTimeout(this.#timer);
+    this.#unsubscribe();
+  }
+}

@@ -1,0 +1,113 @@
+// The part of the Redis protocol (RESP2) that a client needs.
+
+/** The name of a command and its arguments. */
+export type Command = readonly (string | number)[];
+
+/** A status and a bulk string are both strings. */
+export type Reply = string | number | null | ErrorReply | Reply[];
+
+const TRANSIENT_CODES = new Set(["CLUSTERDOWN", "UNCERTAIN", "SHUTDOWN", "SUPERSEDED"]);
+
+/** An error that the server has sent. It is a value, because most are handled without throwing. */
+export class ErrorReply {
+  /** The first word. The rest of the text is for people. */
+  readonly code: string;
+
+  constructor(readonly text: string) {
+    this.code = text.replace(/ .*/s, "");
+  }
+
+  /** Whether the same command can succeed later. */
+  get transient(): boolean {
+    return TRANSIENT_CODES.has(this.code);
+  }
+}
+
+/** Returns a command as an array of bulk strings. */
+export function encode(command: Command): string {
+  let encoded = `*${command.length}\r\n`;
+  for (const argument of command) {
+    const text = String(argument);
+    encoded += `$${Buffer.byteLength(text)}\r\n${text}\r\n`;
+  }
+  return encoded;
+}
+
+const STATUS = "+".charCodeAt(0);
+const ERROR = "-".charCodeAt(0);
+const INTEGER = ":".charCodeAt(0);
+const BULK = "$".charCodeAt(0);
+const ARRAY = "*".charCodeAt(0);
+const LINE_FEED = "\n".charCodeAt(0);
+const CRLF_LENGTH = 2;
+
+/** Splits a stream of bytes into replies. */
+export class Decoder {
+  #buffer: Buffer = Buffer.alloc(0);
+  /** Between calls, this is the start of the first reply that has not been returned. */
+  #offset = 0;
+
+  /** Appends bytes from the socket. */
+  push(chunk: Buffer): void {
+    const rest = this.#buffer.subarray(this.#offset);
+    this.#buffer = rest.length === 0 ? chunk : Buffer.concat([rest, chunk]);
+    this.#offset = 0;
+  }
+
+  /** Returns the next reply, or undefined if it is incomplete. Throws if the bytes are not RESP. */
+  next(): Reply | undefined {
+    const start = this.#offset;
+    const reply = this.#readReply();
+    // Starting over is cheap, because the server limits a reply to 1,000 rows.
+    if (reply === undefined) this.#offset = start;
+    return reply;
+  }
+
+  #readReply(): Reply | undefined {
+    const type = this.#buffer[this.#offset];
+    if (type === undefined) return undefined;
+    if (type !== STATUS && type !== ERROR && type !== INTEGER && type !== BULK && type !== ARRAY) {
+      throw new SyntaxError("unknown type of reply");
+    }
+
+    const line = this.#readLine();
+    if (line === undefined) return undefined;
+    if (type === STATUS) return line;
+    if (type === ERROR) return new ErrorReply(line);
+
+    const number = Number(line);
+    if (!Number.isInteger(number)) throw new SyntaxError("invalid integer");
+    if (type === INTEGER) return number;
+    if (number < 0) return null;
+    return type === BULK ? this.#readBulk(number) : this.#readArray(number);
+  }
+
+  /** Returns the rest of the line after its type. */
+  #readLine(): string | undefined {
+    const lineFeed = this.#buffer.indexOf(LINE_FEED, this.#offset);
+    if (lineFeed < 0) return undefined;
+
+    const line = this.#buffer.toString("utf8", this.#offset + 1, lineFeed - 1);
+    this.#offset = lineFeed + 1;
+    return line;
+  }
+
+  #readBulk(length: number): string | undefined {
+    const end = this.#offset + length;
+    if (end + CRLF_LENGTH > this.#buffer.length) return undefined;
+
+    const text = this.#buffer.toString("utf8", this.#offset, end);
+    this.#offset = end + CRLF_LENGTH;
+    return text;
+  }
+
+  #readArray(length: number): Reply[] | undefined {
+    const elements: Reply[] = [];
+    while (elements.length < length) {
+      const element = this.#readReply();
+      if (element === undefined) return undefined;
+      elements.push(element);
+    }
+    return elements;
+  }
+}

@@ -1,0 +1,235 @@
+import { deferred, startTimer } from "./async.js";
+import { RETRY_DELAY_MS, RetryDeadline } from "./commands.js";
+import type { Connection } from "./connection.js";
+import { UnavailableError } from "./errors.js";
+import type { Failover } from "./failover.js";
+import { type Command, ErrorReply, type Reply } from "./resp.js";
+
+/** Limits the unanswered acquires, so that a flood of them cannot delay a renewal. */
+const WINDOW = 128;
+const POLL: Command = ["SEM.POLL", 1000];
+const WAITING = "WAITING ";
+/** The longest WAIT that the server accepts is 100 years. */
+const MAX_WAIT_MS = 99 * 365 * 24 * 3600 * 1000;
+
+type PollReply = [left: number, results: [tag: string, result: Reply][]];
+
+/** How the server has ended a wait. */
+export interface Outcome {
+  /** A grant, an error that is final, null, or the number of milliseconds after which a retry makes sense. */
+  reply: Reply;
+  /** A time before the answered attempt was sent. */
+  sentAt: number;
+  /** Whether the reply came before the attempt could have timed out. */
+  early: boolean;
+}
+
+/** One SEM.ACQUIRE on the current connection. */
+interface Attempt {
+  readonly tag: string;
+  readonly wait: Wait;
+  readonly sentAt: number;
+  /** The WAIT that was sent, or the lower one that the server has confirmed. */
+  waitMs: number;
+  /** Set if the server has lowered the WAIT. It sends the next attempt. */
+  extension?: NodeJS.Timeout;
+}
+
+/** A request for a permit. All its attempts name the same holder, so they share one position and one grant. */
+export class Wait {
+  readonly outcome = deferred<Outcome>();
+  /** Whether an attempt may have left a grant or a queue position on the server. */
+  needsCleanup = false;
+  /** The only attempt whose reply counts. */
+  attempt: Attempt | undefined;
+
+  constructor(
+    /** SEM.ACQUIRE without WAIT and ASYNC. */
+    readonly command: Command,
+    /** When the caller stops waiting for a permit. */
+    readonly deadline: number,
+    readonly retryDeadline: RetryDeadline,
+  ) {}
+}
+
+/** Keeps all waits of a client in the server's queues, through one connection, and fetches their results. */
+export class Waits {
+  readonly #failover: Failover;
+  /** The waits that have not ended, oldest first. */
+  readonly #waits = new Set<Wait>();
+  /** The waits that are due to be sent. None of them has an attempt. */
+  #queue = new Set<Wait>();
+  /** The current attempt of each wait, by its tag. Replies for other tags are ignored. */
+  readonly #attempts = new Map<string, Attempt>();
+  #lastTag = 0;
+  #retryTimer: NodeJS.Timeout | undefined;
+
+  // These count what is outstanding on the current connection, including attempts that we have abandoned.
+  #unansweredAcquires = 0;
+  #unansweredPolls = 0;
+  /** The server closes a connection that does not fetch its results, even unwanted ones. */
+  #unfetchedResults = 0;
+
+  constructor(failover: Failover) {
+    this.#failover = failover;
+    failover.on("write", (connection) => this.#write(connection));
+    failover.on("disconnect", (error) => this.#disconnected(error));
+    failover.on("outage", (error) => {
+      for (const wait of this.#waits) this.#fail(wait, error);
+    });
+  }
+
+  /** Starts a wait. Its outcome rejects if no server answers. */
+  add(command: Command, deadline: number): Wait {
+    const wait = new Wait(command, deadline, new RetryDeadline(deadline + this.#failover.retryTimeoutMs));
+    this.#waits.add(wait);
+    this.#enqueue(wait);
+    return wait;
+  }
+
+  /** Forgets a wait, unless it has ended. It sends nothing, so the caller must check `needsCleanup` afterwards. */
+  remove(wait: Wait): void {
+    this.#abandonAttempt(wait);
+    this.#waits.delete(wait);
+    this.#queue.delete(wait);
+  }
+
+  #enqueue(wait: Wait): void {
+    this.#queue.add(wait);
+    this.#failover.requestWrite();
+  }
+
+  /** Queues all waits that have no attempt, in their original order. */
+  #requeue(): void {
+    this.#queue = new Set([...this.#waits].filter((wait) => !wait.attempt));
+    this.#failover.requestWrite();
+  }
+
+  #write(connection: Connection): void {
+    for (const wait of this.#queue) {
+      if (this.#unansweredAcquires >= WINDOW) break;
+      this.#queue.delete(wait);
+      this.#sendAttempt(connection, wait);
+    }
+
+    // Any command ends the poll before it, so each write needs a new one. Otherwise a grant takes two round trips.
+    const stillPolling = this.#unansweredPolls > 0 && !connection.hasOutput;
+    if (this.#unfetchedResults > 0 && !stillPolling) this.#sendPoll(connection);
+  }
+
+  #sendAttempt(connection: Connection, wait: Wait): void {
+    this.#lastTag++;
+    const tag = String(this.#lastTag);
+    const sentAt = performance.now();
+    // A wait whose time has passed still tries once.
+    const waitMs = Math.min(Math.max(Math.ceil(wait.deadline - sentAt), 0), MAX_WAIT_MS);
+    wait.attempt = { tag, wait, sentAt, waitMs };
+    this.#attempts.set(tag, wait.attempt);
+
+    this.#unansweredAcquires++;
+    connection.send([...wait.command, "WAIT", waitMs, "ASYNC", tag], (reply) => {
+      this.#unansweredAcquires--;
+      if (this.#queue.size > 0) this.#failover.requestWrite();
+
+      if (typeof reply === "string") this.#onWaiting(tag, Number(reply.slice(WAITING.length)));
+      else this.#onResult(connection, tag, reply);
+    });
+  }
+
+  #sendPoll(connection: Connection): void {
+    this.#unansweredPolls++;
+    connection.send(POLL, (reply) => {
+      this.#unansweredPolls--;
+      if (reply instanceof ErrorReply) {
+        connection.fail(reply.text);
+        return;
+      }
+
+      const [left, results] = reply as PollReply;
+      for (const [tag, result] of results) {
+        this.#onResult(connection, tag, typeof result === "string" ? new ErrorReply(result) : result);
+      }
+      this.#unfetchedResults = left;
+      if (left > 0) this.#failover.requestWrite();
+    });
+  }
+
+  #onWaiting(tag: string, confirmedMs: number): void {
+    this.#unfetchedResults++;
+    this.#failover.requestWrite();
+
+    const attempt = this.#attempts.get(tag);
+    if (!attempt || confirmedMs >= attempt.waitMs) return;
+
+    // The server has lowered the wait to its --max-wait. A new attempt before that runs out takes over the position.
+    attempt.waitMs = confirmedMs;
+    attempt.extension = startTimer(confirmedMs / 2, () => {
+      this.#abandonAttempt(attempt.wait);
+      this.#enqueue(attempt.wait);
+    });
+  }
+
+  #onResult(connection: Connection, tag: string, reply: Reply): void {
+    const attempt = this.#attempts.get(tag);
+    if (!attempt) return;
+    const { wait, sentAt, waitMs } = attempt;
+
+    if (reply instanceof ErrorReply && reply.transient) {
+      this.#attemptFailed(wait, connection.describe(reply.text));
+      this.#retryTimer ??= startTimer(RETRY_DELAY_MS, () => {
+        this.#retryTimer = undefined;
+        this.#requeue();
+      });
+      return;
+    }
+
+    this.#endAttempt(attempt);
+
+    // The tolerance covers the drift between the two clocks.
+    const early = performance.now() - sentAt < waitMs * 0.99 - 50;
+    const noPermit = reply === null || typeof reply === "number";
+    if (noPermit && !early && attempt.extension) {
+      // Only the lowered wait has run out, because this process was too slow to extend it.
+      this.#enqueue(wait);
+      return;
+    }
+
+    if (Array.isArray(reply)) wait.needsCleanup = true;
+    this.#waits.delete(wait);
+    wait.outcome.resolve({ reply, sentAt, early });
+  }
+
+  #disconnected(error: Error): void {
+    this.#unansweredAcquires = 0;
+    this.#unansweredPolls = 0;
+    this.#unfetchedResults = 0;
+
+    // This includes the waits behind the window. If a server passes its health checks but never answers an acquire,
+    // there is no outage, and they would fail one window at a time.
+    for (const wait of this.#waits) this.#attemptFailed(wait, error.message);
+    this.#requeue();
+  }
+
+  #attemptFailed(wait: Wait, reason: string): void {
+    this.#abandonAttempt(wait);
+    if (wait.retryDeadline.giveUp())
+      this.#fail(wait, new UnavailableError(`no server answered SEM.ACQUIRE: ${reason}`));
+  }
+
+  #abandonAttempt(wait: Wait): void {
+    if (!wait.attempt) return;
+    wait.needsCleanup = true;
+    this.#endAttempt(wait.attempt);
+  }
+
+  #endAttempt(attempt: Attempt): void {
+    clearTimeout(attempt.extension);
+    this.#attempts.delete(attempt.tag);
+    attempt.wait.attempt = undefined;
+  }
+
+  #fail(wait: Wait, error: Error): void {
+    this.remove(wait);
+    wait.outcome.reject(error);
+  }
+}
