@@ -1,3 +1,20 @@
+/**
+ * Makes `instanceof` work in a program that loads this package twice, with `import` and with `require`. Each form has
+ * its own classes, but they share the symbols of the global registry.
+ */
+function brand(errorClass: { prototype: Error }, name: string): void {
+  const mark = Symbol.for(`@semserver/client.${name}`);
+
+  function hasInstance(this: unknown, value: unknown): boolean {
+    // An application's subclass inherits this method, and needs the usual check.
+    if (this !== errorClass) return Function.prototype[Symbol.hasInstance].call(this, value);
+    return typeof value === "object" && value !== null && mark in value;
+  }
+
+  Object.defineProperty(errorClass.prototype, mark, { value: true });
+  Object.defineProperty(errorClass, Symbol.hasInstance, { value: hasInstance });
+}
+
 /** The base class of this library's errors. A closed client, another protocol and a TLS failure throw it directly. */
 export class SemserverError extends Error {
   override name = "SemserverError";
@@ -36,6 +53,13 @@ export class ServerError extends SemserverError {
   /** The first word of the message, such as `NOSEM` or `WRONGPASS`. */
   readonly code: string = this.message.replace(/ .*/s, "");
 }
+
+brand(SemserverError, "SemserverError");
+brand(NoPermitError, "NoPermitError");
+brand(QueueFullError, "QueueFullError");
+brand(UnavailableError, "UnavailableError");
+brand(PermitLostError, "PermitLostError");
+brand(ServerError, "ServerError");
 
 /** The server is at --max-clients. Applications see an `UnavailableError`. */
 export class MaxClientsError extends UnavailableError {}

@@ -1,7 +1,7 @@
 // Calls the library on command. ../doc.go describes the protocol.
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { Client, NoPermitError, PermitLostError, ServerError } from "semserver";
+import { Client, NoPermitError, PermitLostError, ServerError } from "@semserver/client";
 
 const clients = new Map();
 const tasks = new Map();

@@ -5,9 +5,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { parseAddresses } from "../dist/address.js";
-import type { ClientOptions } from "../dist/options.js";
-import { Decoder, ErrorReply, encode, type Reply } from "../dist/resp.js";
+import { parseAddresses } from "../dist/esm/address.js";
+import type { ClientOptions } from "../dist/esm/options.js";
+import { Decoder, ErrorReply, encode, type Reply } from "../dist/esm/resp.js";
 
 test("replies are decoded wherever the stream is split", () => {
   const stream = Buffer.from("+OK\r\n-NOSEM no\r\n*4\r\n:-1\r\n$-1\r\n*0\r\n*2\r\n$4\r\nö\r\n\r\n$0\r\n\r\n*-1\r\n");

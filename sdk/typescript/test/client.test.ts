@@ -6,8 +6,8 @@ import { getEventListeners } from "node:events";
 import { after, test } from "node:test";
 import { setImmediate, setTimeout } from "node:timers/promises";
 import { inspect, promisify } from "node:util";
-import { Client, NoPermitError, type Permit, PermitLostError, UnavailableError } from "semserver";
-import { startImpostor, startProxy, startServer, until } from "./server.mjs";
+import { Client, NoPermitError, type Permit, PermitLostError, UnavailableError } from "@semserver/client";
+import { startImpostor, startProxy, startServer, until } from "./server.js";
 
 const { address, admin, info, stop } = await startServer();
 const sem = new Client({ addresses: [address] });
@@ -21,7 +21,7 @@ const revoke = (permit: Permit) => admin.call("SEM.RELEASE", permit.name, permit
 const queued = (name: string, count: number) => until(async () => (await info(name, "waiters")) === count);
 
 async function runScript(code: string): Promise<string> {
-  const args = ["--expose-gc", "-e", `const sem = new (require("semserver").Client)(); ${code}`];
+  const args = ["--expose-gc", "-e", `const sem = new (require("@semserver/client").Client)(); ${code}`];
   const env = { ...process.env, SEMSERVER_ADDR: address };
   const { stdout, stderr } = await promisify(execFile)(process.execPath, args, { env, timeout: 30_000 });
   return (stdout + stderr).trim();
