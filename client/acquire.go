@@ -1,169 +1,308 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"time"
 )
 
-// cleanupTimeout is how long a caller waits for best-effort cleanup after a failure.
-const cleanupTimeout = time.Second
+const (
+	// cleanupTimeout is how long a caller waits for best-effort cleanup after a failure.
+	cleanupTimeout = time.Second
 
-// errResend means that the request should be sent again to the same server, without backoff.
-var errResend = errors.New("resend the request")
+	// The first call of OnWait is delayed, so that short waits cost nothing extra.
+	firstProgress    = 300 * time.Millisecond
+	progressInterval = time.Second
+)
 
 // Do runs work while holding a permit, and releases the permit afterwards, even if work panics.
-// It passes the permit's context to work.
+// ctx covers the whole job: work gets a context that ends with ctx, or when the permit is lost.
+// To limit only the time in the queue, use [Wait].
 //
-// Do returns the error of Acquire or of work. If the permit was lost before work returned, the
+// Do returns the error of Acquire or of work. If a loss of the permit canceled the work, the
 // error includes a *LostError. A failed release is not reported, because the lease will expire.
 func (c *Client) Do(ctx context.Context, name string, work func(context.Context, *Permit) error, options ...Option) (err error) {
-	p, err := c.Acquire(ctx, name, options...)
+	p, err := c.acquire(ctx, ctx, name, options)
 	if err != nil {
 		return err
 	}
 	defer func() {
-		if lost, ok := errors.AsType[*LostError](p.Release()); ok && !errors.Is(err, lost) {
+		releaseErr := p.Release()
+		if lost, ok := errors.AsType[*LostError](releaseErr); ok && !errors.Is(err, lost) {
 			err = errors.Join(err, lost)
 		}
 	}()
 	return work(p.Context(), p)
 }
 
-// Acquire acquires a permit from the named semaphore, and renews it until [Permit.Release].
-// The permit's context derives from ctx, so limit the waiting time with [Wait], not with a deadline.
+// Acquire waits for a permit from the named semaphore, and renews it until [Permit.Release].
+// It waits until ctx ends, or as long as [Wait] allows. ctx limits only the wait: the permit's
+// context has the values of ctx, but not its deadline or cancellation.
 //
-// In addition to the errors listed at [Client], Acquire returns ErrInvalid, ErrNoPermit,
-// ErrHolderInUse, or a *LostError if the lease expired before the grant arrived. After an error,
-// it leaves the queue and releases any late grant, provided that a server is reachable.
+// In addition to the errors listed at [Client], Acquire returns ErrInvalid, a *NoPermitError or
+// ErrHolderInUse. After an error, it leaves the queue and releases any late grant, provided that
+// a server is reachable. That can delay its return by up to a second.
 func (c *Client) Acquire(ctx context.Context, name string, options ...Option) (*Permit, error) {
+	return c.acquire(ctx, context.WithoutCancel(ctx), name, options)
+}
+
+// acquire waits until ctx ends, and derives the permit's context from workCtx.
+func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Option) (*Permit, error) {
 	r, err := newRequest(name, options)
 	if err != nil {
 		return nil, err
 	}
-	a := &acquisition{request: r, client: c, start: c.now()}
-	a.connCtx, a.disconnect = context.WithCancel(c.ctx)
-	var g grant
-	_, err = c.retry(ctx, policy{ignoreLostReply: true}, func(s *server) (err error) {
-		for err = errResend; errors.Is(err, errResend); {
-			g, err = a.attempt(ctx, s)
-		}
-		if failure := asRetryable(err); failure != nil {
-			return &retryableError{error: failure.error, healthyAt: a.healthyAt}
-		}
-		return err
-	})
-	if err == nil {
-		a.disconnect()
-		return c.newPermit(ctx, r, g, nil)
+	if ctx.Err() != nil {
+		return nil, context.Cause(ctx)
 	}
-	a.displaced = errors.Is(err, ErrSuperseded) || errors.Is(err, ErrHolderInUse)
-	a.abandon()
-	if r.failOpen && errors.Is(err, ErrUnavailable) {
-		return c.newPermit(ctx, r, grant{lease: lease{length: Forever}}, err)
+	if !c.begin(&c.acquisitions) {
+		return nil, ErrClosed
+	}
+	defer c.acquisitions.Done()
+
+	w := &wait{request: r, deadline: Forever, outcome: make(chan outcome, 1)}
+	if now := c.now(); r.timeout < Forever-now {
+		w.deadline = now + r.timeout
+	}
+	a := &acquisition{wait: w, client: c}
+
+	g, err := a.run(ctx)
+	if err == nil {
+		return c.newPermit(workCtx, r, g, nil)
+	}
+	a.abandon(err)
+	if a.unguarded {
+		c.failOpen.warn(name, err)
+		return c.newPermit(workCtx, r, grant{lease: lease{length: Forever}}, err)
 	}
 	return nil, err
 }
 
+// grant is a successful reply to SEM.ACQUIRE.
+type grant struct {
+	token    int64
+	slots    list[Slots]
+	lease    lease
+	replayed bool
+}
+
 // acquisition is the state of one call to Acquire.
 type acquisition struct {
-	*request
-	client    *Client
-	start     time.Duration
-	healthyAt time.Duration // when a health check last passed during the wait
+	*wait
+	client *Client
 
-	// Unanswered requests stay connected until disconnect is called. They hold the place in the
-	// queue until a newer request supersedes them.
-	connCtx    context.Context
-	disconnect context.CancelFunc
-
-	last       *pendingAcquire
-	unresolved int   // requests that may have been queued or granted without our knowledge
-	superseded int   // SUPERSEDED replies attributed to those requests
-	token      int64 // of a grant that certainly belongs to this call, or 0
-	displaced  bool  // the holder ID now belongs to another caller, whose wait must not be canceled
+	open      bool  // the wait was withdrawn, and the server has yet to end it
+	token     int64 // of a grant that certainly belongs to this call, or 0
+	unguarded bool  // the work may start without a permit
 }
 
-func (a *acquisition) remainingWait() time.Duration { return max(0, a.wait-(a.client.now()-a.start)) }
+// run returns a grant that is safe to use.
+func (a *acquisition) run(ctx context.Context) (grant, error) {
+	for {
+		a.client.waits.add(a.wait)
+		o, err := a.await(ctx)
+		if err != nil {
+			a.withdraw()
+			return grant{}, err
+		}
+		a.unguarded = o.unguarded
+		g, err := a.accept(o)
+		if err != nil {
+			return grant{}, err
+		}
+		if !g.replayed && g.lease.fresh(a.client.now()) {
+			return g, nil
+		}
 
-// attempt sends one SEM.ACQUIRE to s and returns a grant that is safe to use.
-func (a *acquisition) attempt(ctx context.Context, s *server) (grant, error) {
-	if err := cmp.Or(context.Cause(ctx), a.checkWaiter(ctx)); err != nil {
+		// The lease began at an unknown time during the wait, so restart it.
+		g.replayed = g.token != a.token
+		g.lease, err = a.restartLease(ctx, g.token)
+		switch {
+		case a.failOpen && mayFailOpen(err):
+			continue // the next attempt fails open, or gets the same grant again
+		case err != nil:
+			return grant{}, err
+		case g.lease.length > 0:
+			return g, nil
+		}
+
+		// The grant ended before it could be used.
+		a.token = 0
+		if a.client.now() >= a.deadline {
+			return grant{}, &NoPermitError{Name: a.name, Reason: ErrNoPermit}
+		}
+	}
+}
+
+// await returns the outcome of the wait, or an error if the caller or the client gives up first.
+func (a *acquisition) await(ctx context.Context) (outcome, error) {
+	var progress <-chan time.Time
+	if a.onWait != nil {
+		progress = time.After(firstProgress)
+	}
+	for {
+		select {
+		case o := <-a.outcome:
+			return o, nil
+		case <-ctx.Done():
+			return outcome{}, context.Cause(ctx)
+		case <-a.client.ctx.Done():
+			return outcome{}, ErrClosed
+		case <-progress:
+			if o, ended := a.reportProgress(ctx); ended {
+				return o, nil
+			}
+			progress = time.After(progressInterval)
+		}
+	}
+}
+
+// reportProgress calls OnWait if the client is connected. If the wait ends meanwhile, it interrupts
+// that call and returns the outcome.
+func (a *acquisition) reportProgress(ctx context.Context) (o outcome, ended bool) {
+	if state, _ := a.client.failover.current(); state.conn == nil {
+		return outcome{}, false
+	}
+	ctx, cancel := context.WithTimeout(ctx, progressInterval)
+	watched := make(chan struct{})
+	go func() {
+		defer close(watched)
+		select {
+		case o = <-a.outcome:
+			ended = true
+			cancel()
+		case <-ctx.Done():
+		}
+	}()
+
+	a.onWait(ctx, a.holder)
+	cancel()
+	<-watched
+	return o, ended
+}
+
+// accept converts an outcome to a grant or to an error of Acquire, and notes a grant that is ours.
+func (a *acquisition) accept(o outcome) (grant, error) {
+	if o.err != nil {
+		return grant{}, o.err
+	}
+	if reply, ok := o.reply.(*Error); ok {
+		return grant{}, a.explain(reply)
+	}
+	if isRefusal(o.reply) {
+		ms, _ := o.reply.(int64)
+		return grant{}, &NoPermitError{Name: a.name, RetryAfter: time.Duration(ms) * time.Millisecond, Reason: ErrNoPermit}
+	}
+
+	g := grant{lease: lease{start: a.sentAt}}
+	var slot int64
+	fields := tuple{new(string), &g.token, &slot, &g.lease.length, &g.replayed}
+	if a.permits > 1 {
+		fields = append(fields, &g.slots)
+	}
+	if err := decode(o.reply, fields); err != nil {
 		return grant{}, err
 	}
-	g, err := a.sendAndWait(ctx, s)
-	switch superseded := errors.Is(err, ErrSuperseded); {
-	case superseded && a.superseded < a.unresolved && (!a.named || a.exclusive):
-		a.superseded++ // probably by one of our earlier requests, delayed in the network
-		return g, errResend
-	case superseded && a.exclusive:
-		return g, ErrHolderInUse
-	case err != nil:
-		return g, err
-	case !g.replayed || !a.named:
+	if a.permits == 1 && slot >= 0 {
+		g.slots = []Slots{{First: slot, Last: slot}}
+	}
+
+	if !g.replayed || !a.shared() {
 		a.token = g.token
-	case a.exclusive && g.token != a.token:
-		if a.token, err = a.findOwnToken(ctx); a.token != g.token {
-			return g, cmp.Or(err, ErrHolderInUse)
-		}
 	}
-	if !g.replayed && g.lease.fresh(a.client.now()) {
-		return g, nil
-	}
-	g.replayed = g.token != a.token
-	return a.refreshLease(ctx, s, g)
+	return g, nil
 }
 
-// refreshLease renews a grant of unknown age, so that the caller starts with a full lease.
-func (a *acquisition) refreshLease(ctx context.Context, s *server, g grant) (_ grant, err error) {
-	g.lease, err = a.client.renewOn(ctx, s, maxReplyTimeout, renewArgs(a.name, a.holder, g.token, a.lease))
-	if err != nil || g.lease.length > 0 {
-		return g, err
-	}
-	if a.token = 0; a.remainingWait() > 0 {
-		return g, errResend
-	}
-	return g, &LostError{Name: a.name, Holder: a.holder, Token: g.token, Reason: ErrNotHeld}
+// isRefusal reports whether a reply means "no permit". It is null, or the time until a retry makes sense.
+func isRefusal(reply any) bool {
+	_, isDelay := reply.(int64)
+	return reply == nil || isDelay
 }
 
-// abandon undoes a failed acquisition. After cleanupTimeout, that continues in the background.
-func (a *acquisition) abandon() {
-	if a.unresolved == 0 && a.token == 0 {
-		a.disconnect()
+// explain converts an error reply to the error that Acquire documents for it.
+func (a *acquisition) explain(reply *Error) error {
+	switch {
+	case errors.Is(reply, errQueueFull):
+		return &NoPermitError{Name: a.name, Reason: fmt.Errorf("%w: %w", ErrQueueFull, reply)}
+	case errors.Is(reply, ErrUnblocked):
+		return &NoPermitError{Name: a.name, Reason: fmt.Errorf("%w: %w", ErrNoPermit, reply)}
+	case errors.Is(reply, ErrInUse), errors.Is(reply, ErrSuperseded) && a.exclusive:
+		return ErrHolderInUse
+	case errors.Is(reply, ErrNoSemaphore) && !a.create:
+		return fmt.Errorf("%w %q; create it, or pass a capacity", reply, a.name)
+	}
+	return reply
+}
+
+// restartLease renews a grant. The length of the result is 0 if the grant is no longer held.
+func (a *acquisition) restartLease(ctx context.Context, token int64) (lease, error) {
+	answer, err := a.client.failover.exec(ctx, reads, renewArgs(a.name, a.holder, token, a.lease))
+	if err != nil {
+		return lease{}, err
+	}
+	l := lease{start: answer.sentAt}
+	err = decode(answer.replies[0], &l.length)
+	return l, err
+}
+
+// withdraw stops the wait after its caller has given up.
+func (a *acquisition) withdraw() {
+	a.client.waits.withdraw(a.wait)
+	select {
+	case o := <-a.outcome:
+		a.discard(o)
+	default:
+		a.open = true
+	}
+}
+
+// discard takes note of an outcome that nobody wants anymore, so that cleanUp can undo it.
+func (a *acquisition) discard(o outcome) {
+	if o.unguarded {
+		a.client.failOpen.leave(a.name)
+	}
+	_, _ = a.accept(o)
+}
+
+// abandon undoes an acquisition that has failed with err. After cleanupTimeout, that continues in the background.
+func (a *acquisition) abandon(err error) {
+	if !a.open && a.unresolved == 0 && a.token == 0 {
 		return
 	}
-	ctx, done := context.WithTimeout(a.client.ctx, 2*maxReplyTimeout)
-	if !a.client.spawn(func() { defer done(); a.cleanUp(ctx) }) {
-		done()
+	// If another process has taken over the holder ID, the wait in the queue is no longer ours.
+	mayBeQueued := a.timeout > 0 && !errors.Is(err, ErrSuperseded)
+
+	done := make(chan struct{})
+	a.client.acquisitions.Go(func() {
+		defer close(done)
+		a.cleanUp(mayBeQueued)
+	})
+	if errors.Is(err, ErrUnavailable) || errors.Is(err, ErrRejected) {
+		return // waiting for a server is pointless
 	}
-	_ = a.client.sleep(ctx, cleanupTimeout)
+	select {
+	case <-done:
+	case <-time.After(cleanupTimeout):
+	}
 }
 
-// cleanUp leaves the queue and releases any grant. It ignores errors, because waits and
-// leases expire anyway. It never releases a grant that may belong to another process.
-func (a *acquisition) cleanUp(ctx context.Context) {
-	c := a.client
-	if a.wait > 0 {
-		// Disconnect soon in any case. A late SEM.CANCEL could hit the next user of the holder ID.
-		ctx, cancel := context.WithTimeout(ctx, cleanupTimeout/2)
-		defer cancel()
-		context.AfterFunc(ctx, a.disconnect)
-		if !a.displaced && a.checkWaiter(ctx) == nil {
-			_, _ = c.Cancel(ctx, a.name, a.holder)
-		}
+// cleanUp leaves the queue and releases any grant. It ignores errors, because waits and leases expire
+// anyway. It never releases a grant that may belong to another process.
+func (a *acquisition) cleanUp(mayBeQueued bool) {
+	ctx := context.Background() // the retry timeout and Close end the commands
+	if mayBeQueued {
+		_, _ = a.client.remove(ctx, a.appendOwner([]any{"SEM.CANCEL", a.name, a.holder}))
 	}
-	<-a.last.done // otherwise the release could overtake the request
-	a.disconnect()
+	if a.open {
+		a.discard(<-a.outcome)
+	}
+
+	release := []any{"SEM.RELEASE", a.name, a.holder}
 	switch {
-	case !a.named:
-		a.token = AnyToken
-	case a.last.err == nil && !a.last.grant.replayed:
-		a.token = a.last.grant.token
-	case a.exclusive && a.token == 0:
-		a.token, _ = a.findOwnToken(ctx)
-	}
-	if a.token != 0 {
-		_, _ = c.Release(ctx, a.name, a.holder, a.token)
+	case a.unresolved > 0 && !a.shared():
+		_, _ = a.client.remove(ctx, a.appendOwner(release))
+	case a.token != 0:
+		_, _ = a.client.remove(ctx, appendToken(release, a.token))
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -13,19 +15,20 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semservertest"
+	semserver "github.com/semserver/semserver/server"
 )
 
 func TestAcquireErrors(t *testing.T) {
 	f := setup(t)
 	acquire(t, f.direct, Holder("h"))
-	start(t.Context(), t, f.direct)(ErrNoPermit)
+	start(t.Context(), t, f.direct, Wait(0))(ErrNoPermit)
 	start(t.Context(), t, f.direct, Wait(time.Millisecond))(ErrNoPermit)
 	start(t.Context(), t, f.direct, Permits(2))(ErrTooMany)
 	start(t.Context(), t, f.direct, Permits(2), Holder("h"))(ErrConflict)
 }
 
 func TestAcquireRejectsMalformedGrant(t *testing.T) {
-	for _, reply := range []string{"+OK\r\n", "*0\r\n", one, strings.Replace(granted, ":7", "+7", 1)} {
+	for _, reply := range []string{"+OK\r\n", "*0\r\n", strings.Replace(granted, ":7", "+7", 1)} {
 		if _, err := connect(t, scripted(t, reply).Addr()).Acquire(t.Context(), "s", FailOpen()); err == nil {
 			t.Errorf("Acquire accepted %q", reply)
 		}
@@ -36,8 +39,8 @@ func TestGrantIsRenewedOnlyAfterLongWait(t *testing.T) {
 	for waited, renewals := range map[time.Duration]int64{time.Minute: 0, 7 * time.Minute: 1} {
 		t.Run(waited.String(), func(t *testing.T) {
 			f := setup(t)
-			first, c := acquire(t, f.direct, Persist()), connect(t, f.addr)
-			advance := fakeClock(c)
+			first := acquire(t, f.direct, Persist())
+			c, advance := connectWithClock(t, f.addr)
 			waiter := start(t.Context(), t, c, Wait(time.Hour), Lease(time.Hour))
 			f.await("waiters", 1)
 			advance(waited)
@@ -53,11 +56,11 @@ func TestGrantIsRenewedOnlyAfterLongWait(t *testing.T) {
 func TestExpiredGrantIsNotReturned(t *testing.T) {
 	p := acquire(t, connect(t, scripted(t, replayed, zero, granted).Addr()), Wait(time.Minute))
 	wantEqual(t, "token", p.Token(), 7)
-	start(t.Context(), t, connect(t, scripted(t, replayed, zero).Addr()))(ErrNotHeld)
+	start(t.Context(), t, connect(t, scripted(t, replayed, zero).Addr()), Wait(0))(ErrNoPermit)
 }
 
 func TestAcquireRecoversLostGrant(t *testing.T) {
-	for name, options := range map[string][]Option{"random ID": nil, "waiting": {Wait(time.Minute)}} {
+	for name, options := range map[string][]Option{"one try": {Wait(0)}, "waiting": nil, "exclusive": {Holder("h"), Exclusive()}} {
 		t.Run(name, func(t *testing.T) {
 			f := setup(t)
 			network := f.proxy()
@@ -119,26 +122,79 @@ func TestCancelRacingWithGrantLeaksNothing(t *testing.T) {
 
 func TestFailedAcquireDoesNotReleaseSharedHolder(t *testing.T) {
 	s := scripted(t, uncertain, zero)
-	start(t.Context(), t, open(t, Config{Addrs: []string{s.Addr()}, RetryTimeout: -1}), Holder("h"))(ErrUnavailable)
-	wantEqual(t, "commands", fmt.Sprint(s.Commands()), "[SEM.ACQUIRE s HOLDER h]")
+	c := open(t, Config{Addrs: []string{s.Addr()}, RetryTimeout: -1})
+	start(t.Context(), t, c, Holder("h"), Wait(0))(ErrUnavailable)
+	c.Close() // waits for the cleanup
+	wantEqual(t, "commands", fmt.Sprint(s.Commands()), "[SEM.ACQUIRE s HOLDER h RETRYAFTER]")
 }
 
-func TestFailOpenAppliesOnlyToOutages(t *testing.T) {
-	try := func(addr string, want error) *Permit {
-		return start(t.Context(), t, open(t, Config{Addrs: []string{addr}, RetryTimeout: -1}), FailOpen())(want)
-	}
-	try(testutil.RejectingServer(t, "DENIED protected mode"), ErrRejected)
-	try(scripted(t, "-NOAUTH log in\r\n").Addr(), &Error{Code: "NOAUTH"})
+func TestContextOfAcquireLimitsOnlyTheWait(t *testing.T) {
+	type key struct{}
+	f := setup(t)
+	ctx, cancel := context.WithCancel(context.WithValue(t.Context(), key{}, "value"))
+	p := start(ctx, t, f.direct)(nil)
+	waiter := start(ctx, t, f.direct)
+	f.await("waiters", 1)
 
-	p := try("/missing", nil)
-	wantEqual(t, "Held, Token, Slot, Err", fmt.Sprint(p.Held(), p.Token(), p.Slot(), p.Err()), "false 0 -1 <nil>")
-	wantErr(t, p.Outage(), ErrUnavailable)
-	wantErr(t, p.Release(), nil)
+	cancel()
+
+	waiter(context.Canceled)
+	wantEqual(t, "waiters", f.info("waiters"), 0)
+	wantErr(t, p.Err(), nil)
+	wantEqual(t, "value", p.Context().Value(key{}), "value")
+}
+
+func TestContextOfDoCoversTheWork(t *testing.T) {
+	f := setup(t)
+	ctx, cancel := context.WithCancel(t.Context())
+	err := f.direct.Do(ctx, "s", func(ctx context.Context, _ *Permit) error {
+		cancel()
+		return ctx.Err()
+	})
+	wantErr(t, err, context.Canceled)
+	wantEqual(t, "in_use", f.info("in_use"), 0)
+}
+
+func TestNoPermitSaysWhenToRetry(t *testing.T) {
+	f := setup(t)
+	f.direct.Pause(t.Context(), "s", time.Hour)
+	for _, wait := range []time.Duration{0, time.Millisecond} {
+		_, err := f.direct.Acquire(t.Context(), "s", Wait(wait))
+		noPermit, ok := errors.AsType[*NoPermitError](err)
+		if !ok || noPermit.RetryAfter.Round(time.Hour) != time.Hour {
+			t.Errorf("Wait(%v): error = %v, want a retry in an hour", wait, err)
+		}
+	}
+}
+
+func TestQueueFullIsAKindOfNoPermit(t *testing.T) {
+	_, err := connect(t, scripted(t, "-QUEUEFULL x\r\n").Addr()).Acquire(t.Context(), "s")
+	wantErr(t, err, ErrQueueFull)
+	wantErr(t, err, ErrNoPermit)
+}
+
+// Without permission for SEM.CANCEL, the wait stays in the queue until it is granted.
+func TestWaitThatCannotBeCanceledReleasesItsGrant(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "users.acl")
+	wantErr(t, os.WriteFile(file, []byte("user default on nopass ~* +@all -sem.cancel\n"), 0o600), nil)
+	users, err := semserver.OpenUsers(file)
+	wantErr(t, err, nil)
+	f := setup(t, func(c *semserver.Config) { c.Users = users })
+	p := acquire(t, f.direct)
+	ctx, cancel := context.WithCancel(t.Context())
+	waiter := start(ctx, t, f.direct, Persist())
+	f.await("waiters", 1)
+
+	cancel()
+	waiter(context.Canceled)
+	p.Release()
+
+	f.await("releases", 2)
 }
 
 func TestDoLimitsConcurrency(t *testing.T) {
 	f := setup(t)
-	c := open(t, Config{Addrs: []string{f.addr}, MaxConns: 1})
+	c := connect(t, f.addr)
 	var running atomic.Int64
 	var wg sync.WaitGroup
 	for range 100 {

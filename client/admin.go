@@ -68,7 +68,7 @@ func (c *Client) Create(ctx context.Context, name string, capacity int64, option
 	if options.IfAbsent {
 		args = append(args, "IFABSENT")
 	}
-	_, err := query[string](ctx, c, policy{}, args...)
+	_, err := query[string](ctx, c, idempotent, args...)
 	return err
 }
 
@@ -77,7 +77,7 @@ type Usage struct{ Capacity, InUse, Available int64 }
 
 // Resize changes the capacity and the given settings. It never revokes permits.
 func (c *Client) Resize(ctx context.Context, name string, capacity int64, settings Settings) (Usage, error) {
-	return query[Usage](ctx, c, policy{}, settings.appendTo("SEM.RESIZE", name, capacity)...)
+	return query[Usage](ctx, c, idempotent, settings.appendTo("SEM.RESIZE", name, capacity)...)
 }
 
 // GroupOverride changes the settings of one group. Nil fields keep their value.
@@ -94,21 +94,21 @@ func (c *Client) SetGroup(ctx context.Context, name, group string, override Grou
 	if override.Reset {
 		args = append(args, "RESET")
 	}
-	_, err := query[string](ctx, c, policy{}, args...)
+	_, err := query[string](ctx, c, idempotent, args...)
 	return err
 }
 
 // Pause stops all grants for d, and keeps the queue. It returns the time until the pause ends. It
 // never shortens a pause, except that 0 ends it. It requires cluster mode.
 func (c *Client) Pause(ctx context.Context, name string, d time.Duration) (time.Duration, error) {
-	return query[time.Duration](ctx, c, policy{}, "SEM.PAUSE", name, millis(d))
+	return query[time.Duration](ctx, c, idempotent, "SEM.PAUSE", name, millis(d))
 }
 
 // Reconcile restores permits that are missing from Redis, and returns their number.
 // If capacity is not nil, it also adopts a semaphore that was created directly in Redis.
 func (c *Client) Reconcile(ctx context.Context, name string, capacity *int64) (int64, error) {
 	args := appendInt([]any{"SEM.RECONCILE", name}, "CAPACITY", capacity)
-	return query[int64](ctx, c, policy{}, args...)
+	return querySlow[int64](ctx, c, idempotent, probeReady, args...)
 }
 
 // Delete deletes a semaphore and reports whether it existed. Without force, it returns ErrInUse
@@ -118,7 +118,7 @@ func (c *Client) Delete(ctx context.Context, name string, force bool) (bool, err
 	if force {
 		args = append(args, "FORCE")
 	}
-	return query[bool](ctx, c, policy{once: true}, args...)
+	return querySlow[bool](ctx, c, once, probeReady, args...)
 }
 
 // AnyToken makes Release and Renew match the holder's grant regardless of its token.
@@ -144,22 +144,24 @@ const (
 
 // Release releases the grant of any holder. To release your own permit, use [Permit.Release].
 func (c *Client) Release(ctx context.Context, name, holder string, token int64) (Removal, error) {
-	return c.remove(ctx, appendToken([]any{"SEM.RELEASE", name, holder}, token)...)
+	return c.remove(ctx, appendToken([]any{"SEM.RELEASE", name, holder}, token))
 }
 
 // Cancel removes a waiter from the queue. Its Acquire returns ErrNoPermit.
 func (c *Client) Cancel(ctx context.Context, name, holder string) (Removal, error) {
-	return c.remove(ctx, "SEM.CANCEL", name, holder)
+	return c.remove(ctx, []any{"SEM.CANCEL", name, holder})
 }
 
-// remove fails over early, because other clients may be waiting for the permit.
-func (c *Client) remove(ctx context.Context, args ...any) (Removal, error) {
+func (c *Client) remove(ctx context.Context, args []any) (Removal, error) {
+	answer, err := c.failover.exec(ctx, idempotent, args)
 	var removed bool
-	repeated, err := c.exec(ctx, policy{timeout: min(c.replyTimeout(), maxReplyTimeout/2)}, &removed, args...)
+	if err == nil {
+		err = decode(answer.replies[0], &removed)
+	}
 	switch {
 	case removed:
 		return Removed, err
-	case repeated:
+	case answer.repeated:
 		return MaybeRemoved, err
 	}
 	return NotFound, err
@@ -168,7 +170,7 @@ func (c *Client) remove(ctx context.Context, args ...any) (Removal, error) {
 // Renew restarts the lease of any holder's grant. A lease of 0 keeps the previous duration, and
 // Forever disables expiry. Renew returns the new lease, or 0 if the grant is not held.
 func (c *Client) Renew(ctx context.Context, name, holder string, token int64, lease time.Duration) (time.Duration, error) {
-	return query[time.Duration](ctx, c, policy{}, renewArgs(name, holder, token, lease)...)
+	return query[time.Duration](ctx, c, idempotent, renewArgs(name, holder, token, lease)...)
 }
 
 func renewArgs(name, holder string, token int64, lease time.Duration) []any {
@@ -178,13 +180,13 @@ func renewArgs(name, holder string, token int64, lease time.Duration) []any {
 // AddNode adds the empty node at a peer address to the cluster, and returns its ID.
 // It is not repeated after a lost reply.
 func (c *Client) AddNode(ctx context.Context, peerAddr string) (string, error) {
-	return query[string](ctx, c, policy{once: true, local: true}, "SEM.NODE", "ADD", peerAddr)
+	return querySlow[string](ctx, c, once, probeAlive, "SEM.NODE", "ADD", peerAddr)
 }
 
 // RemoveNode removes the node with the given ID or label, and reports whether it was a member.
 // It is not repeated after a lost reply.
 func (c *Client) RemoveNode(ctx context.Context, node string) (bool, error) {
-	return query[bool](ctx, c, policy{once: true, local: true}, "SEM.NODE", "REMOVE", node)
+	return querySlow[bool](ctx, c, once, probeAlive, "SEM.NODE", "REMOVE", node)
 }
 
 // TransferLeadership makes the node with the given ID or label the leader. If node is empty, the
@@ -194,12 +196,12 @@ func (c *Client) TransferLeadership(ctx context.Context, node string) error {
 	if node != "" {
 		args = append(args, node)
 	}
-	_, err := query[string](ctx, c, policy{once: true, local: true}, args...)
+	_, err := querySlow[string](ctx, c, once, probeAlive, args...)
 	return err
 }
 
 // Snapshot makes the current server write a snapshot, and returns the path of the file on that
 // server. It is not repeated after a lost reply.
 func (c *Client) Snapshot(ctx context.Context) (string, error) {
-	return query[string](ctx, c, policy{once: true, local: true}, "SEM.NODE", "SNAPSHOT")
+	return querySlow[string](ctx, c, once, probeAlive, "SEM.NODE", "SNAPSHOT")
 }

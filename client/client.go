@@ -4,142 +4,138 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
-	"net"
-	"runtime"
-	"strconv"
-	"strings"
+	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
+
+	"github.com/semserver/semserver/internal/resp"
 )
 
 // Defaults for Config.
 const (
-	DefaultAddr         = "127.0.0.1:" + defaultPort
+	DefaultAddr         = "127.0.0.1:" + resp.DefaultPort
 	DefaultRetryTimeout = 10 * time.Second
-
-	defaultPort = "7360"
 )
 
-// Config configures a Client. The zero value connects to DefaultAddr.
+// Config configures a Client. The zero value takes the addresses and the login from the environment.
 type Config struct {
-	// Addrs lists the servers of one deployment, in any form that ParseAddr accepts.
-	Addrs    []string
-	Username string // empty for the default user
-	Password string
-	TLS      *tls.Config // nil disables TLS
+	// Addrs lists the servers of one deployment. The default is $SEMSERVER_ADDR, or else DefaultAddr.
+	// An element can be a comma-separated list. An address has one of these forms:
+	//
+	//	host, host:port, [::1]:port
+	//	redis://[user:password@]host[:port], or rediss:// for TLS
+	//	/path, unix:/path
+	Addrs []string
+
+	// The login for addresses that do not contain one. If all three fields are empty, they are read from
+	// $SEMSERVER_USER, $SEMSERVER_PASSWORD and $SEMSERVER_PASSWORD_FILE.
+	Username     string // empty for the default user
+	Password     string
+	PasswordFile string // has the password on its first line, and is read again for each connection
+
+	// TLS, if not nil, enables TLS for all TCP addresses. The server name defaults to the address's host.
+	TLS *tls.Config
+
 	// Name identifies this client in lists of holders and waiters, unless a request has a Label.
 	Name string
-	// RetryTimeout is how long a request is retried while no server is available.
+
+	// RetryTimeout is how long the client looks for a server before it declares an outage.
 	// Zero means DefaultRetryTimeout. If it is negative, each server is tried once.
 	RetryTimeout time.Duration
-	// MaxConns limits the concurrent commands per server. Each waiting Acquire uses one more
-	// connection. Zero means 10 per CPU.
-	MaxConns int
-	// OnOutage, if set, is called once per outage, when a request has been retried for a second.
-	// It runs on the goroutine of that request and must not block.
+
+	// OnOutage, if set, is called when no server has been ready for a second and the client keeps
+	// trying. It must not block or call the client.
 	OnOutage func(err error)
+
+	// Logger receives warnings about failing open and about permits that were never released.
+	// The default is slog.Default().
+	Logger *slog.Logger
 }
 
-// Client acquires permits and manages semaphores. It is safe for concurrent use;
-// most programs need only one.
+// Client acquires permits and manages semaphores. It is safe for concurrent use. Most programs need
+// only one, because all its requests share one connection.
 //
 // Any method that contacts a server can return an [*Error], [ErrUnavailable], [ErrRejected],
 // [ErrClosed] or the cause of its context. Administrative changes can also return [ErrUncertain].
 type Client struct {
-	config   Config
-	servers  []*server
-	current  atomic.Int64         // index of the server in use
-	inOutage atomic.Bool          // OnOutage was called, and no server has been healthy since
+	failover *failover
+	waits    *waits
+	failOpen *failOpen
+	logger   *slog.Logger
 	now      func() time.Duration // monotonic, and keeps running during suspend
 
-	mu         sync.Mutex      // orders spawn and Close
-	ctx        context.Context // canceled by Close
-	cancel     context.CancelCauseFunc
-	goroutines sync.WaitGroup
+	mu           sync.Mutex      // orders begin and Close
+	ctx          context.Context // canceled by Close
+	cancel       context.CancelCauseFunc
+	acquisitions sync.WaitGroup // calls of Acquire, and their cleanup
+	renewers     sync.WaitGroup
 }
 
-// New validates config and returns a client. The client connects on first use.
-func New(config Config) (*Client, error) {
-	if config.Username != "" && config.Password == "" {
-		return nil, errors.New("a username requires a password")
+// New returns a client, or ErrInvalid if config is invalid. The client connects on first use.
+// The caller must close it.
+func New(config Config) (*Client, error) { return newClient(config, uptime) }
+
+func newClient(config Config, now func() time.Duration) (*Client, error) {
+	servers, err := newServers(config)
+	if err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	if config.MaxConns < 0 {
-		return nil, errors.New("MaxConns must not be negative")
-	}
-	if len(config.Addrs) == 0 {
-		config.Addrs = []string{DefaultAddr}
-	}
-	config.RetryTimeout = cmp.Or(config.RetryTimeout, DefaultRetryTimeout)
-	config.MaxConns = cmp.Or(config.MaxConns, 10*runtime.GOMAXPROCS(0))
-	c := &Client{config: config, now: uptime}
-	for _, addr := range config.Addrs {
-		addr, err := ParseAddr(addr)
-		if err != nil {
-			return nil, err
-		}
-		c.servers = append(c.servers, newServer(addr, config))
-	}
+	limit := retryLimit{now: now, timeout: cmp.Or(config.RetryTimeout, DefaultRetryTimeout), attempts: len(servers)}
+	demand := make(chan struct{}, 1)
+
+	c := &Client{logger: cmp.Or(config.Logger, slog.Default()), now: now}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
+	c.failOpen = newFailOpen(now, c.logger)
+	c.waits = &waits{limit: limit, demand: demand, failOpen: c.failOpen, sent: map[string]*wait{}}
+	c.failover = &failover{
+		servers:  servers,
+		limit:    limit,
+		onOutage: config.OnOutage,
+		waits:    c.waits,
+		demand:   demand,
+		done:     make(chan struct{}),
+		changed:  make(chan struct{}),
+	}
+	c.failover.ctx, c.failover.cancel = context.WithCancelCause(context.Background())
+	go c.failover.run()
 	return c, nil
 }
 
-// ParseAddr normalizes "host", "host:port", "/path" or "unix:/path" to host:port or the path of a
-// Unix socket. The default port is 7360.
-func ParseAddr(addr string) (string, error) {
-	addr = strings.TrimSpace(addr)
-	if path := strings.TrimPrefix(addr, "unix:"); strings.HasPrefix(path, "/") {
-		return path, nil
+// Addrs returns the servers as host:port or as the path of a socket. It omits logins, so it is safe to log.
+func (c *Client) Addrs() []string {
+	addrs := make([]string, len(c.failover.servers))
+	for i, s := range c.failover.servers {
+		addrs[i] = s.addr
 	}
-	if _, err := strconv.ParseUint(addr, 10, 16); err == nil {
-		return "", fmt.Errorf("address %q has no host; did you mean 127.0.0.1:%[1]s?", addr)
-	}
-	host, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		host, port = strings.Trim(addr, "[]"), defaultPort
-	}
-	badHost := host == "" || strings.ContainsAny(host, "/ ") || err != nil && strings.Contains(host, ":") && net.ParseIP(host) == nil
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || badHost {
-		return "", fmt.Errorf("invalid address %q (examples: sem1, 10.0.0.1:7360, /run/semserver.sock)", addr)
-	}
-	return net.JoinHostPort(host, port), nil
+	return addrs
 }
 
-// Close aborts pending requests and closes all connections. It does not release permits, because
-// their work may still be running: it cancels their contexts with ErrClosed and lets their leases
-// expire. Close is idempotent and always returns nil.
+// Close ends pending requests and disconnects. Waiting requests get up to a second to leave the queue.
+// Close does not release permits, because their work may still be running. They are lost with the reason
+// ErrClosed, and their leases expire. Close is idempotent and always returns nil.
 func (c *Client) Close() error {
 	c.mu.Lock()
 	c.cancel(ErrClosed)
 	c.mu.Unlock()
-	for _, s := range c.servers {
-		s.close()
-	}
-	c.goroutines.Wait()
+
+	// The cleanup needs the connection. If it takes too long, disconnecting ends it.
+	timer := time.AfterFunc(cleanupTimeout, c.failover.close)
+	c.acquisitions.Wait()
+	timer.Stop()
+
+	c.failover.close()
+	c.renewers.Wait()
 	return nil
 }
 
-// spawn runs f in a goroutine that Close waits for. It returns false if the client is closed.
-func (c *Client) spawn(f func()) bool {
+// begin adds a task to a group that Close waits for. It returns false if the client is closed.
+func (c *Client) begin(group *sync.WaitGroup) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() != nil {
 		return false
 	}
-	c.goroutines.Go(f)
+	group.Add(1)
 	return true
-}
-
-// sleep waits for d. It returns an error if ctx ends or the client is closed first.
-func (c *Client) sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-time.After(d):
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	case <-c.ctx.Done():
-		return ErrClosed
-	}
 }

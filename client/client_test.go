@@ -1,25 +1,15 @@
 package client
 
 import (
+	"errors"
 	"testing"
 	"time"
 )
 
-func TestParseAddr(t *testing.T) {
-	for addr, want := range map[string]string{
-		"sem1": "sem1:7360", " sem1:1 ": "sem1:1", "::1": "[::1]:7360", "[::1]": "[::1]:7360", "/s": "/s", "unix:/s": "/s",
-		"": "", "7360": "", ":1": "", "h:0": "", "h:x": "", "unix:s": "", "redis://h:1": "",
-	} {
-		if got, err := ParseAddr(addr); got != want || (err != nil) != (want == "") {
-			t.Errorf("ParseAddr(%q) = %q, %v; want %q", addr, got, err, want)
-		}
-	}
-}
-
 func TestNewRejectsInvalidConfig(t *testing.T) {
-	for _, config := range []Config{{Addrs: []string{""}}, {Username: "u"}, {MaxConns: -1}} {
-		if _, err := New(config); err == nil {
-			t.Errorf("New(%+v) succeeded", config)
+	for _, config := range []Config{{Addrs: []string{""}}, {Username: "u"}, {PasswordFile: "/missing"}, {Password: "p", PasswordFile: "client.go"}} {
+		if _, err := New(config); !errors.Is(err, ErrInvalid) {
+			t.Errorf("New(%+v) = %v, want ErrInvalid", config, err)
 		}
 	}
 }
@@ -35,6 +25,7 @@ func TestCloseEndsPermitsAndWaits(t *testing.T) {
 
 	waiter(ErrClosed)
 	wantErr(t, p.Err(), ErrClosed)
+	<-p.Lost()
 	start(t.Context(), t, c)(ErrClosed)
 	f.await("waiters", 0)
 	wantEqual(t, "in_use", f.info("in_use"), 1)

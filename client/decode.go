@@ -5,17 +5,40 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // tuple lists the destinations for the elements of an array reply. Extra elements are ignored.
 type tuple []any
 
+// pollResult is one row of the reply to SEM.POLL.
+type pollResult struct {
+	tag   string
+	reply any // as if SEM.ACQUIRE had returned it
+}
+
 // decode stores a reply in dest, which is a pointer or a tuple, like Scan in database/sql.
+// If the reply is an error, decode returns it.
 func decode(reply, dest any) error {
+	if err, ok := reply.(*Error); ok {
+		return err
+	}
 	if !assign(reply, dest) {
-		return fmt.Errorf("unexpected reply from the server: %.200q", fmt.Sprint(reply))
+		return unexpectedReply(reply)
 	}
 	return nil
+}
+
+func unexpectedReply(reply any) error {
+	return fmt.Errorf("unexpected reply from the server: %.200q", fmt.Sprint(reply))
+}
+
+// fromMillis converts a duration of the protocol, in which -1 means "never".
+func fromMillis(ms int64) time.Duration {
+	if ms < 0 {
+		return Forever
+	}
+	return time.Duration(ms) * time.Millisecond
 }
 
 func assign(reply, dest any) (ok bool) {
@@ -34,10 +57,7 @@ func assign(reply, dest any) (ok bool) {
 	case *bool:
 		*d, ok = n == 1, isInt
 	case *time.Duration:
-		*d, ok = time.Duration(n)*time.Millisecond, isInt
-		if n < 0 {
-			*d = Forever
-		}
+		*d, ok = fromMillis(n), isInt
 	case tuple:
 		ok = len(array) >= len(d)
 		for i := 0; ok && i < len(d); i++ {
@@ -48,14 +68,23 @@ func assign(reply, dest any) (ok bool) {
 		for i := 0; ok && i < len(*d); i++ {
 			ok = assign(array[2*i], &(*d)[i].Name) && assign(array[2*i+1], &(*d)[i].Value)
 		}
+	case *Info:
+		var fields Fields
+		ok = assign(reply, &fields)
+		*d = newInfo(fields)
+	case *pollResult:
+		ok = assign(reply, tuple{&d.tag, &d.reply})
+		if text, failed := d.reply.(string); failed {
+			d.reply = semaphore.ParseError(text)
+		}
 	case *Slots:
 		ok = assign(reply, tuple{&d.First, &d.Last})
 	case *Usage:
 		ok = assign(reply, tuple{&d.Capacity, &d.InUse, &d.Available})
-	case *HolderInfo: // older servers send no group
-		ok = assign(append(array, ""), tuple{&d.Holder, &d.Token, &d.Slot, &d.Permits, &d.Remaining, &d.Held, &d.Client, &d.Group})
+	case *HolderInfo:
+		ok = assign(reply, tuple{&d.Holder, &d.Token, &d.Slot, &d.Permits, &d.Remaining, &d.Held, &d.Client, &d.Group})
 	case *WaiterInfo:
-		ok = assign(append(array, ""), tuple{&d.Holder, &d.Permits, &d.Waited, &d.Remaining, &d.Client, &d.Group})
+		ok = assign(reply, tuple{&d.Holder, &d.Permits, &d.Waited, &d.Remaining, &d.Client, &d.Group})
 	case *GroupInfo:
 		ok = assign(reply, tuple{&d.Group, &d.InUse, &d.Waiters, &d.Limit, &d.Weight})
 	case interface{ assign([]any) bool }:

@@ -16,16 +16,28 @@
 //
 // # Failover
 //
-// The client uses one server until it fails, then retries on the next, for up to
-// [Config].RetryTimeout. An acquire is idempotent per holder ID, so a retry keeps its place in the
-// queue and never takes a second permit. A method that is unsafe to repeat says so, and returns
+// All requests of a client share one connection, however many of them wait. The client checks the
+// server's health every second. If that fails, it connects to the next server, and resends the waiting
+// requests in their order. An acquire is idempotent per holder ID, so it keeps its place in the queue
+// and never takes a second permit. A method that is unsafe to repeat says so, and returns
 // [ErrUncertain] if its reply is lost.
+//
+// An outage begins when no server has been ready for [Config].RetryTimeout. Requests then return
+// [ErrUnavailable], or proceed with [FailOpen].
 //
 // # Implementation
 //
-// A command passes through retry.go, which picks a server, and server.go, which pools connections.
-// Each permit has a renewer goroutine, and each pending SEM.ACQUIRE has a goroutine that reads its
-// reply. [Client.Close] stops them all and waits.
+//	address.go     resolves and dials one server, and tells a rejection from an outage
+//	connection.go  pipelines commands on one socket, and checks its health
+//	failover.go    replaces a failed connection, and declares outages
+//	command.go     retries all commands other than SEM.ACQUIRE
+//	waits.go       sends and resends SEM.ACQUIRE, and matches the results of SEM.POLL
+//	acquire.go     turns the outcome of a wait into a permit, or cleans up
+//	failopen.go    applies the limit and the delay of FailOpen
+//	holding.go     renews a permit, detects its loss, and releases it
+//
+// The failover has one goroutine, its connection has a reader and a writer, and each permit has a
+// renewer. [Client.Close] stops them all and waits.
 //
 // To add a command, write a method in inspect.go or admin.go. Options of Acquire are in option.go.
 package client

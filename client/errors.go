@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
@@ -10,18 +11,18 @@ import (
 // Error is an error reply from a server. errors.Is compares only the code.
 type Error = semaphore.Error
 
-// Errors of any request. The first three also wrap the error of each server that was tried,
+// Errors of any request. The first two also wrap the error of each server that was tried,
 // so test for them before testing for an *Error.
 var (
 	// ErrUnavailable means that no server was reachable and ready within Config.RetryTimeout.
 	ErrUnavailable = errors.New("no server is available")
-	// ErrRejected means that protected mode or a TLS problem prevents every connection.
-	// This is a configuration error, so the client does not retry.
-	ErrRejected = errors.New("all servers rejected the connection")
+	// ErrRejected means that the login, protected mode, TLS or the protocol prevents a connection.
+	// This is a configuration error, so it never fails open.
+	ErrRejected = errors.New("the connection was rejected")
 	// ErrUncertain means that a change was sent but its reply was lost.
 	ErrUncertain = errors.New("the request may or may not have been applied")
-	// ErrInvalid means that the arguments are invalid. Nothing was sent.
-	ErrInvalid = errors.New("invalid request")
+	// ErrInvalid means that the arguments or the Config are invalid. Nothing was sent.
+	ErrInvalid = errors.New("invalid argument")
 	// ErrClosed means that Client.Close was called.
 	ErrClosed = errors.New("client is closed")
 )
@@ -29,8 +30,10 @@ var (
 // Errors of Acquire and Do.
 var (
 	// ErrNoPermit means that no permit became free within Wait, or that the wait was canceled
-	// with SEM.CANCEL.
+	// on the server. The error is a *NoPermitError.
 	ErrNoPermit = errors.New("no permit available")
+	// ErrQueueFull is a kind of ErrNoPermit. The queue has reached its limit, so the request did not wait.
+	ErrQueueFull = fmt.Errorf("%w without waiting", ErrNoPermit)
 	// ErrHolderInUse means that another process is using the holder ID of an Exclusive request.
 	ErrHolderInUse = errors.New("the holder ID is in use by another process")
 )
@@ -41,13 +44,49 @@ var (
 	ErrConflict    = &Error{Code: semaphore.CodeConflict, Message: "the request conflicts with the semaphore's state"}
 	ErrTooMany     = &Error{Code: semaphore.CodeTooMany, Message: "more permits than the capacity, the group limit or the rate"}
 	ErrInUse       = semaphore.ErrInUse
-	ErrQueueFull   = semaphore.ErrQueueFull
 	ErrSuperseded  = semaphore.ErrSuperseded
 	ErrUnblocked   = semaphore.ErrUnblocked
 
-	errBadArgument = &Error{Code: semaphore.CodeInvalid}
-	errNoPerm      = &Error{Code: "NOPERM"}
+	errBadArgument    = &Error{Code: semaphore.CodeInvalid}
+	errQueueFull      = &Error{Code: semaphore.CodeQueueFull}
+	errUnknownOutcome = &Error{Code: semaphore.CodeUncertain}
+	errMaxClients     = &Error{Code: "MAXCLIENTS"}
 )
+
+// isTemporary reports whether err is an error reply that is worth a retry, here or on another server.
+func isTemporary(err error) bool {
+	return errors.Is(err, semaphore.ErrDown) || errors.Is(err, semaphore.ErrShutdown) || errors.Is(err, errUnknownOutcome)
+}
+
+// isBadArgument reports whether the server has rejected a command with ERR. A failed connection can wrap that code too.
+func isBadArgument(err error) bool {
+	return errors.Is(err, errBadArgument) && !errors.Is(err, ErrRejected) && !errors.Is(err, ErrUnavailable)
+}
+
+// mayBeApplied reports whether a command that was sent and failed with err may have had an effect.
+func mayBeApplied(err error) bool {
+	return !errors.Is(err, semaphore.ErrDown) && !errors.Is(err, semaphore.ErrShutdown)
+}
+
+// NoPermitError reports that a request ended without a permit. It matches ErrNoPermit.
+type NoPermitError struct {
+	Name string // of the semaphore
+	// RetryAfter is how long a pause or the rate allows no grant. It is 0 if the server does not know
+	// when a retry makes sense.
+	RetryAfter time.Duration
+	Reason     error // is or wraps ErrNoPermit or ErrQueueFull
+}
+
+// Error returns the reason and, if it is known, the time until a retry.
+func (e *NoPermitError) Error() string {
+	if e.RetryAfter > 0 {
+		return fmt.Sprintf("%v; retry in %v", e.Reason, e.RetryAfter)
+	}
+	return e.Reason.Error()
+}
+
+// Unwrap returns the reason.
+func (e *NoPermitError) Unwrap() error { return e.Reason }
 
 // Reasons why a permit ended. Use errors.Is on Permit.Err or on the cause of the permit's context.
 var (
@@ -66,7 +105,7 @@ type LostError struct {
 	Name   string // of the semaphore
 	Holder string
 	Token  int64
-	Reason error // wraps ErrNotHeld, ErrNotRenewed or ErrMaxHold
+	Reason error // wraps ErrNotHeld, ErrNotRenewed, ErrMaxHold or ErrClosed
 }
 
 // Error names the semaphore and the reason.

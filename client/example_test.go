@@ -30,6 +30,26 @@ func ExampleClient_Do() {
 	}
 }
 
+func ExampleClient_Acquire() {
+	c, err := client.New(client.Config{}) // reads SEMSERVER_ADDR
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer c.Close()
+
+	// The timeout limits the wait. It does not cancel the work.
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	p, err := c.Acquire(ctx, "cache-loader", client.Capacity(8))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer p.Release()
+	fmt.Println(load(p.Context()))
+}
+
 // During an outage, this program starts with an empty cache instead of failing.
 func ExampleFailOpen() {
 	c, err := client.New(client.Config{})

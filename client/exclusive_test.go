@@ -25,33 +25,29 @@ func TestExclusiveLeavesOtherWaiterAlone(t *testing.T) {
 	first(nil)
 }
 
-func TestExclusiveRetryAcceptsOnlyItsOwnGrant(t *testing.T) {
-	for name, want := range map[string]error{"own": nil, "foreign": ErrHolderInUse} {
-		t.Run(name, func(t *testing.T) {
-			f := setup(t)
-			// This server forwards the request and loses the reply.
-			lossy := testutil.Serve(t, func(args []string) string {
-				if args[0] == "SEM.POSITION" {
-					return zero
-				}
-				f.direct.Acquire(t.Context(), "s", Holder("h"), Label(args[len(args)-1]))
-				return testutil.HangUp
-			})
-			if want != nil {
-				acquire(t, f.direct, Holder("h"), Exclusive())
-			}
-			start(t.Context(), t, connect(t, lossy.Addr(), f.addr), Holder("h"), Exclusive())(want)
-			wantEqual(t, "in_use", f.info("in_use"), 1)
-		})
-	}
+func TestExclusiveRetryLeavesOtherGrantAlone(t *testing.T) {
+	f := setup(t)
+	p := acquire(t, f.direct, Holder("h"), Exclusive())
+	lossy := scripted(t, testutil.HangUp)
+	start(t.Context(), t, connect(t, lossy.Addr(), f.addr), Holder("h"), Exclusive())(ErrHolderInUse)
+	wantErr(t, p.Release(), nil)
 }
 
-func TestExclusiveRetryWithoutPermissionToListWaiters(t *testing.T) {
-	s := scripted(t, zero, testutil.HangUp, one, "-NOPERM x\r\n", granted)
-	acquire(t, connect(t, s.Addr()), Holder("h"), Exclusive(), Wait(time.Minute))
+func TestExclusiveKeepsLabel(t *testing.T) {
+	f := setup(t)
+	acquire(t, f.direct)
+	start(t.Context(), t, f.direct, Holder("h"), Exclusive(), Label("backup"))
+	f.await("waiters", 1)
+	wantEqual(t, "label", f.head().Client, "backup")
 }
 
-func TestExclusiveDuringRollingUpgrade(t *testing.T) {
-	s := scripted(t, "-ERR this command is not available until all nodes are upgraded\r\n", granted)
-	acquire(t, connect(t, s.Addr()), Holder("h"), Exclusive())
+func TestTakeoverEndsExclusiveWait(t *testing.T) {
+	f := setup(t)
+	p := acquire(t, f.direct)
+	first := start(t.Context(), t, f.direct, Holder("h"), Exclusive())
+	f.await("waiters", 1)
+	second := start(t.Context(), t, f.direct, Holder("h"), Takeover())
+	first(ErrHolderInUse)
+	p.Release()
+	second(nil)
 }

@@ -78,19 +78,19 @@ type GroupInfo struct {
 	Weight  int64
 }
 
-// Info returns the settings and counters of a semaphore (SEM.INFO).
-func (c *Client) Info(ctx context.Context, name string) (Fields, error) {
-	return query[Fields](ctx, c, policy{ignoreLostReply: true}, "SEM.INFO", name)
+// Info returns the state, the settings and the counters of a semaphore.
+func (c *Client) Info(ctx context.Context, name string) (Info, error) {
+	return query[Info](ctx, c, reads, "SEM.INFO", name)
 }
 
 // Check reports whether holder currently holds the grant with the given token.
 func (c *Client) Check(ctx context.Context, name, holder string, token int64) (bool, error) {
-	return query[bool](ctx, c, policy{ignoreLostReply: true}, "SEM.CHECK", name, holder, token)
+	return query[bool](ctx, c, reads, "SEM.CHECK", name, holder, token)
 }
 
 // Position returns the holder's place in the queue of its group: 1 if it is first, 0 if it is not queued.
 func (c *Client) Position(ctx context.Context, name, holder string) (int64, error) {
-	return query[int64](ctx, c, policy{ignoreLostReply: true}, "SEM.POSITION", name, holder)
+	return query[int64](ctx, c, reads, "SEM.POSITION", name, holder)
 }
 
 // Holders iterates over the grants of a semaphore. Like the other iterators, it fetches pages on
@@ -123,8 +123,8 @@ func (c *Client) Names(ctx context.Context, pattern string) iter.Seq2[string, er
 }
 
 // Semaphores is like Names, but yields the Info of each semaphore.
-func (c *Client) Semaphores(ctx context.Context, pattern string) iter.Seq2[Fields, error] {
-	return paginate(func(cursor string) (string, []Fields, error) {
+func (c *Client) Semaphores(ctx context.Context, pattern string) iter.Seq2[Info, error] {
+	return paginate(func(cursor string) (string, []Info, error) {
 		next, names, err := fetchPage[string](ctx, c, "SEM.SCAN", cursor, "MATCH", pattern)
 		if err != nil || len(names) == 0 {
 			return next, nil, err
@@ -135,33 +135,34 @@ func (c *Client) Semaphores(ctx context.Context, pattern string) iter.Seq2[Field
 }
 
 // infos pipelines SEM.INFO for all names, and skips semaphores that no longer exist.
-func (c *Client) infos(ctx context.Context, names []string) (list[Fields], error) {
+func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 	var commands [][]any
 	for _, name := range names {
 		commands = append(commands, []any{"SEM.INFO", name})
 	}
-	var infos list[Fields]
-	_, err := c.retry(ctx, policy{ignoreLostReply: true}, func(s *server) error {
-		replies, err := s.pipeline(ctx, c.replyTimeout(), commands...)
+	answer, err := c.failover.exec(ctx, reads, commands...)
+	if err != nil {
+		return nil, err
+	}
+
+	var infos []Info
+	for _, reply := range answer.replies {
+		var info Info
+		err := decode(reply, &info)
+		if errors.Is(err, ErrNoSemaphore) {
+			continue
+		}
 		if err != nil {
-			return err
+			return nil, err
 		}
-		var found []any
-		for _, reply := range replies {
-			if err, failed := reply.(error); !failed {
-				found = append(found, reply)
-			} else if !errors.Is(err, ErrNoSemaphore) {
-				return err
-			}
-		}
-		return decode(found, &infos)
-	})
-	return infos, err
+		infos = append(infos, info)
+	}
+	return infos, nil
 }
 
 // Nodes lists the members of the cluster (SEM.NODE LIST). It works without a leader.
 func (c *Client) Nodes(ctx context.Context) ([]Fields, error) {
-	return query[list[Fields]](ctx, c, policy{ignoreLostReply: true, local: true}, "SEM.NODE", "LIST")
+	return querySlow[list[Fields]](ctx, c, reads, probeAlive, "SEM.NODE", "LIST")
 }
 
 // PingResult is the result of pinging one server.
@@ -172,11 +173,14 @@ type PingResult struct {
 
 // Ping pings all servers concurrently, without retries. Results are in the order of Config.Addrs.
 func (c *Client) Ping(ctx context.Context) []PingResult {
-	results := make([]PingResult, len(c.servers))
+	results := make([]PingResult, len(c.failover.servers))
 	var wg sync.WaitGroup
-	for i, s := range c.servers {
+	for i, s := range c.failover.servers {
 		wg.Go(func() {
-			_, err := s.call(ctx, checkTimeout, []any{"PING"})
+			socket, _, err := s.dial(ctx, probeAlive)
+			if err == nil {
+				socket.Abort()
+			}
 			results[i] = PingResult{s.addr, err}
 		})
 	}
@@ -185,7 +189,11 @@ func (c *Client) Ping(ctx context.Context) []PingResult {
 }
 
 func fetchPage[T any](ctx context.Context, c *Client, args ...any) (next string, rows list[T], err error) {
-	_, err = c.exec(ctx, policy{ignoreLostReply: true}, tuple{&next, &rows}, append(args, "COUNT", pageSize)...)
+	answer, err := c.failover.exec(ctx, reads, append(args, "COUNT", pageSize))
+	if err != nil {
+		return "", nil, err
+	}
+	err = decode(answer.replies[0], tuple{&next, &rows})
 	return next, rows, err
 }
 

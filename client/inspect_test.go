@@ -3,6 +3,7 @@ package client
 import (
 	"fmt"
 	"testing"
+	"time"
 )
 
 func TestHoldersPaginates(t *testing.T) {
@@ -27,9 +28,25 @@ func TestSemaphoresSkipsDeleted(t *testing.T) {
 	var names []string
 	for info, err := range connect(t, s.Addr()).Semaphores(t.Context(), "*") {
 		wantErr(t, err, nil)
-		names = append(names, info.Text("name"))
+		names = append(names, info.Name)
 	}
 	wantEqual(t, "names", fmt.Sprint(names), "[b]")
+}
+
+func TestInfo(t *testing.T) {
+	f := setup(t)
+	f.direct.Resize(t.Context(), "s", 3, Settings{MaxLease: new(time.Hour), Rate: &Rate{Permits: 5, Period: time.Minute}})
+	acquire(t, f.direct).Release()
+
+	info, err := f.direct.Info(t.Context(), "s")
+
+	wantErr(t, err, nil)
+	wantEqual(t, "Usage", info.Usage, Usage{Capacity: 3, Available: 3})
+	wantEqual(t, "NextExpiry", info.NextExpiry, Forever)
+	wantEqual(t, "Releases", info.Counters.Releases, 1)
+	wantEqual(t, "MaxLease", *info.Settings.MaxLease, time.Hour)
+	wantEqual(t, "Rate", *info.Settings.Rate, Rate{Permits: 5, Period: time.Minute})
+	wantEqual(t, "Lease", info.Settings.Lease, nil)
 }
 
 func TestPing(t *testing.T) {

@@ -35,9 +35,9 @@ func (l lease) after(d time.Duration) time.Duration {
 	return l.start + d
 }
 
-// attemptTimeout limits one renewal, so that several attempts fit before the deadline.
+// attemptTimeout is how long one renewal waits for a connection before it reports an error.
 func (l lease) attemptTimeout() time.Duration {
-	return min(max(l.length/6, 50*time.Millisecond), maxReplyTimeout)
+	return min(max(l.length/6, 50*time.Millisecond), time.Second)
 }
 
 // retryDelay is the pause after a failed renewal.

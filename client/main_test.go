@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -36,10 +37,25 @@ func connect(t testing.TB, addrs ...string) *Client { return open(t, Config{Addr
 
 func open(t testing.TB, config Config) *Client {
 	t.Helper()
-	c, err := New(config)
+	c, _ := openWithClock(t, config)
+	return c
+}
+
+// openWithClock also returns a function that moves the client's clock forward, as a suspend would.
+func openWithClock(t testing.TB, config Config) (c *Client, advance func(time.Duration)) {
+	t.Helper()
+	if config.Logger == nil {
+		config.Logger = slog.New(slog.DiscardHandler)
+	}
+	var offset atomic.Int64
+	c, err := newClient(config, func() time.Duration { return uptime() + time.Duration(offset.Load()) })
 	wantErr(t, err, nil)
 	t.Cleanup(func() { c.Close() })
-	return c
+	return c, func(d time.Duration) { offset.Add(int64(d)) }
+}
+
+func connectWithClock(t testing.TB, addrs ...string) (c *Client, advance func(time.Duration)) {
+	return openWithClock(t, Config{Addrs: addrs})
 }
 
 // proxy returns a proxy to the server that can inject network faults.
@@ -55,7 +71,7 @@ func (f *fixture) info(field string) int64 {
 	f.Helper()
 	info, err := f.direct.Info(f.Context(), "s")
 	wantErr(f, err, nil)
-	return info.Int(field)
+	return info.Fields.Int(field)
 }
 
 // await waits until a field of SEM.INFO has the given value.
@@ -110,13 +126,6 @@ func wantEqual[T comparable](t testing.TB, what string, got, want T) {
 	}
 }
 
-// fakeClock returns a function that moves the client's clock forward, as a suspend would.
-func fakeClock(c *Client) (advance func(time.Duration)) {
-	var offset atomic.Int64
-	c.now = func() time.Duration { return uptime() + time.Duration(offset.Load()) }
-	return func(d time.Duration) { offset.Add(int64(d)) }
-}
-
 // Replies for scripted servers.
 const (
 	granted   = "*5\r\n$1\r\nh\r\n:7\r\n:0\r\n:60000\r\n:0\r\n"
@@ -126,7 +135,6 @@ const (
 	minute    = ":60000\r\n"
 	down      = "-CLUSTERDOWN no leader\r\n"
 	uncertain = "-UNCERTAIN outcome unknown\r\n"
-	noReply   = ""
 )
 
 // scripted starts a server that sends the given replies in order, and then repeats the last one.

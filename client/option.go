@@ -20,10 +20,10 @@ func Capacity(n int64) Option { return func(r *request) { r.capacity, r.create =
 // Permits acquires n permits at once, all or nothing. The default is 1.
 func Permits(n int64) Option { return func(r *request) { r.permits = n } }
 
-// Wait waits in the queue for up to d. Wait(Forever) waits until the context ends. By default,
-// Acquire does not wait. If d exceeds the server's --max-wait, the client repeats the request and
-// keeps its place. An outage can extend the wait by Config.RetryTimeout.
-func Wait(d time.Duration) Option { return func(r *request) { r.wait = d } }
+// Wait limits the time in the queue. After d, Acquire returns ErrNoPermit. Wait(0) tries once.
+// By default, Acquire waits until its context ends. If d exceeds the server's --max-wait, the client
+// repeats the request and keeps its place. An outage can extend the wait by Config.RetryTimeout.
+func Wait(d time.Duration) Option { return func(r *request) { r.timeout = d } }
 
 // Group names the tenant of the request. Each group has its own queue, and gets a fair share of the
 // permits. The default is the group "". Other groups require cluster mode.
@@ -52,9 +52,8 @@ func Holder(id string) Option { return func(r *request) { r.holder, r.named = id
 // HolderPrefix adds a recognizable prefix to the random holder ID.
 func HolderPrefix(prefix string) Option { return func(r *request) { r.prefix = prefix } }
 
-// Exclusive makes Acquire return ErrHolderInUse if another holder or waiter has the same
-// Holder. The client appends a random tag to the Label to recognize its own retries, which
-// requires permission for SEM.HOLDERS. Exclusive has no effect without Holder, or with Takeover.
+// Exclusive makes Acquire return ErrHolderInUse if another holder or waiter has the same Holder.
+// It has no effect without Holder, or with Takeover.
 func Exclusive() Option { return func(r *request) { r.exclusive = true } }
 
 // Takeover reissues an existing grant of the same Holder with a new token and lease (FRESH).
@@ -65,36 +64,59 @@ func Takeover() Option { return func(r *request) { r.takeover = true } }
 func Label(text string) Option { return func(r *request) { r.label = text } }
 
 // OnWait calls f after Acquire has waited for 300 ms, and then about once per second. Use it to
-// report progress with [Client.Position]. It runs on the goroutine of Acquire between health checks
-// and reuses their connection. It must return when ctx ends: after a second, or when the wait is over.
+// report progress with [Client.Position]. It runs on the goroutine of Acquire while the client is
+// connected, and must not call Close. It must return when ctx ends: after a second, or when the wait is over.
 func OnWait(f func(ctx context.Context, holder string)) Option {
 	return func(r *request) { r.onWait = f }
 }
 
 // FailOpen lets work proceed during an outage. Instead of ErrUnavailable, Acquire returns a
-// placeholder permit whose Held method reports false. Other errors are returned as usual, so that
-// a wrong password cannot silently disable the limit.
+// placeholder permit whose Held method reports false. A permit whose lease runs out during an outage
+// is lost, but its context is not canceled.
+//
+// Other errors are returned as usual, so that a wrong password or certificate cannot silently disable
+// the limit. The same goes for a server that has reached --max-clients.
 func FailOpen() Option { return func(r *request) { r.failOpen = true } }
+
+// FailOpenLimit lets at most n jobs of this client and semaphore run without a permit. Further requests
+// wait in order until one of them ends or a server is back. If their Wait passes first, they return
+// ErrUnavailable. It requires FailOpen. By default, there is no limit.
+func FailOpenLimit(n int) Option { return func(r *request) { r.failOpenLimit = &n } }
+
+// FailOpenDelay delays each start without a permit by a random time of up to d, even beyond Wait, so
+// that many processes do not start at once. If a server is back meanwhile, the request queues as usual.
+// It requires FailOpen.
+func FailOpenDelay(d time.Duration) Option { return func(r *request) { r.failOpenDelay = d } }
 
 // request holds the validated arguments of Acquire.
 type request struct {
-	name, holder      string
-	prefix, label     string
-	permits, capacity int64
-	wait, lease       time.Duration
-	group             string
-	priority          time.Duration
-	maxWaiters        int64
-	onWait            func(ctx context.Context, holder string)
+	name       string
+	permits    int64
+	capacity   int64
+	create     bool // capacity was given
+	timeout    time.Duration
+	lease      time.Duration
+	hasLease   bool
+	label      string
+	group      string
+	priority   time.Duration
+	maxWaiters int64
+	onWait     func(ctx context.Context, holder string)
 
-	named               bool // the caller chose the holder ID, so other processes may use it too
-	create, hasLease    bool
-	exclusive, takeover bool
-	failOpen            bool
+	holder    string
+	prefix    string
+	named     bool // the caller chose the holder ID, so other processes may use it too
+	exclusive bool
+	takeover  bool
+	owner     string // tells our retries from those processes; set with exclusive or takeover
+
+	failOpen      bool
+	failOpenLimit *int // nil for no limit
+	failOpenDelay time.Duration
 }
 
 func newRequest(name string, options []Option) (*request, error) {
-	r := &request{name: name, permits: 1}
+	r := &request{name: name, permits: 1, timeout: Forever}
 	for _, option := range options {
 		if option != nil {
 			option(r)
@@ -106,11 +128,16 @@ func newRequest(name string, options []Option) (*request, error) {
 	if err := r.validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	if r.exclusive = r.exclusive && r.named && !r.takeover; r.exclusive {
-		r.label = tagLabel(r.label)
+
+	r.exclusive = r.exclusive && r.named && !r.takeover
+	if r.exclusive || r.takeover {
+		r.owner = rand.Text()
 	}
 	return r, nil
 }
+
+// shared reports whether a grant or a wait of this holder ID may belong to another process.
+func (r *request) shared() bool { return r.named && r.owner == "" }
 
 func (r *request) validate() error {
 	switch {
@@ -130,25 +157,34 @@ func (r *request) validate() error {
 		return fmt.Errorf("priority must be 0 to %v, not %v", semaphore.MaxPriority, r.priority)
 	case r.maxWaiters < 0:
 		return errors.New("max waiters must not be negative")
-	case r.wait < 0:
+	case r.timeout < 0:
 		return errors.New("wait must not be negative")
 	case r.hasLease && r.lease < MinLease:
 		return fmt.Errorf("lease must be at least %v, not %v", MinLease, r.lease)
 	case r.takeover && !r.named:
 		return errors.New("a takeover requires a holder ID")
+	case !r.failOpen && (r.failOpenLimit != nil || r.failOpenDelay != 0):
+		return errors.New("FailOpenLimit and FailOpenDelay require FailOpen")
+	case r.failOpenLimit != nil && *r.failOpenLimit < 1:
+		return fmt.Errorf("the fail-open limit must be at least 1, not %d", *r.failOpenLimit)
+	case r.failOpenDelay < 0:
+		return errors.New("the fail-open delay must not be negative")
 	}
 	return nil
 }
 
 // args returns the SEM.ACQUIRE command. It omits options that the caller did not set, so that the
 // defaults of the semaphore apply.
-func (r *request) args(wait time.Duration) []any {
-	args := appendLease([]any{"SEM.ACQUIRE", r.name, "HOLDER", r.holder}, r.lease)
+func (r *request) args(wait time.Duration, tag string) []any {
+	args := make([]any, 0, 16) // enough for most requests
+	args = append(args, "SEM.ACQUIRE", r.name, "HOLDER", r.holder, "RETRYAFTER")
+	args = r.appendOwner(args)
+	args = appendLease(args, r.lease)
 	if r.permits > 1 {
 		args = append(args, "PERMITS", r.permits, "SLOTS")
 	}
 	if wait > 0 {
-		args = append(args, "WAIT", millis(wait))
+		args = append(args, "WAIT", millis(wait), "ASYNC", tag)
 	}
 	if r.create {
 		args = append(args, "CAPACITY", r.capacity)
@@ -169,6 +205,13 @@ func (r *request) args(wait time.Duration) []any {
 		args = append(args, "MAXWAITERS", r.maxWaiters)
 	}
 	return args
+}
+
+func (r *request) appendOwner(args []any) []any {
+	if r.owner == "" {
+		return args
+	}
+	return append(args, "OWNER", r.owner)
 }
 
 func appendLease(args []any, lease time.Duration) []any {

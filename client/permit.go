@@ -2,17 +2,13 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"runtime"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
-
-// releaseTimeout is the longest time that Permit.Release tries to reach a server.
-const releaseTimeout = 10 * time.Second
 
 // Slots is an inclusive range of slot numbers.
 type Slots = semaphore.Range
@@ -21,114 +17,101 @@ type Slots = semaphore.Range
 //
 // The caller must end it with Release, ReleaseAt or Detach, even if its context has ended.
 // Only the first of these calls has an effect; later calls return the same result.
+// If a permit is garbage-collected without such a call, the client logs a warning. It keeps
+// renewing the lease, because the work may still be running.
 type Permit struct {
-	client  *Client
-	request *request
-	grant   grant
-	outage  error // set for a FailOpen placeholder
-
-	ctx         context.Context
-	cancel      context.CancelCauseFunc
-	stopRenewer context.CancelFunc
-	renewerDone chan struct{}
-
-	mu       sync.Mutex
-	lease    lease
-	renewErr error
-	lost     error // nil or a *LostError
-
-	endOnce sync.Once
-	endErr  error
+	// The renewer refers only to the holding, so it does not keep the Permit alive.
+	holding *holding
+	cleanup runtime.Cleanup
 }
 
-// newPermit wraps a grant and starts its renewer.
+// newPermit wraps a grant and starts its renewer. If outage is not nil, it returns a placeholder.
 func (c *Client) newPermit(ctx context.Context, r *request, g grant, outage error) (*Permit, error) {
-	renewing, stop := context.WithCancel(c.ctx)
-	p := &Permit{client: c, request: r, grant: g, lease: g.lease, outage: outage, stopRenewer: stop, renewerDone: make(chan struct{})}
-	p.ctx, p.cancel = context.WithCancelCause(ctx)
-	if !c.spawn(func() { p.keepAlive(renewing) }) {
-		p.cancel(ErrClosed)
-		return nil, ErrClosed
+	h, err := c.hold(ctx, r, g, outage)
+	if err != nil {
+		return nil, err
 	}
+	p := &Permit{holding: h}
+	p.cleanup = runtime.AddCleanup(p, (*holding).warnUnreleased, h)
 	return p, nil
 }
 
 // Name returns the name of the semaphore.
-func (p *Permit) Name() string { return p.request.name }
+func (p *Permit) Name() string { return p.holding.request.name }
 
 // Holder returns the holder ID.
-func (p *Permit) Holder() string { return p.request.holder }
+func (p *Permit) Holder() string { return p.holding.request.holder }
 
 // Token returns the fencing token, which increases with every grant. It is 0 if Held is false.
-func (p *Permit) Token() int64 { return p.grant.token }
+// The token is valid only while Err returns nil.
+func (p *Permit) Token() int64 { return p.holding.grant.token }
 
 // Slot returns the lowest slot that the permit occupies, counting from 0, or -1 if it has none.
 func (p *Permit) Slot() int64 {
-	if len(p.grant.slots) == 0 {
+	if len(p.holding.grant.slots) == 0 {
 		return -1
 	}
-	return p.grant.slots[0].First
+	return p.holding.grant.slots[0].First
 }
 
 // Slots returns all occupied slots in ascending order. Fencing must check the token for each slot.
-func (p *Permit) Slots() []Slots { return slices.Clone(p.grant.slots) }
+func (p *Permit) Slots() []Slots { return slices.Clone(p.holding.grant.slots) }
 
 // Replayed reports whether the ID passed to Holder already had this grant.
-func (p *Permit) Replayed() bool { return p.grant.replayed }
+func (p *Permit) Replayed() bool { return p.holding.grant.replayed }
 
 // Held reports whether a server granted the permit. It is false only for a FailOpen placeholder.
 // Use Err to find out whether the permit is still valid.
-func (p *Permit) Held() bool { return p.outage == nil }
+func (p *Permit) Held() bool { return p.holding.outage == nil }
 
 // Outage returns the error that FailOpen suppressed, or nil.
-func (p *Permit) Outage() error { return p.outage }
+func (p *Permit) Outage() error { return p.holding.outage }
 
 // Context returns a context that is canceled when the work must stop. Its cause is a *LostError,
-// ErrReleased, ErrClosed, or the cause of the context passed to Acquire.
-func (p *Permit) Context() context.Context { return p.ctx }
+// ErrReleased, or the cause of the context passed to Do.
+//
+// With FailOpen, a lease that runs out during an outage does not cancel it. Lost and Err still report that loss.
+func (p *Permit) Context() context.Context { return p.holding.ctx }
 
-// Err returns nil while the work may continue, and the cause of Context afterwards.
-// It reads the clock, so it is accurate immediately after the process resumes from a pause.
+// Lost returns a channel that is closed when the permit is lost. A release does not close it.
+func (p *Permit) Lost() <-chan struct{} { return p.holding.lostSignal }
+
+// Err returns a *LostError if the permit is lost. Otherwise, it returns the cause of Context, which
+// is nil while the work may continue. It reads the clock, so it is accurate immediately after the
+// process resumes from a pause.
 func (p *Permit) Err() error {
-	if p.ctx.Err() == nil && p.Remaining() == 0 {
-		p.markLost(ErrNotRenewed)
+	if lost := p.holding.checkLease(); lost != nil {
+		return lost
 	}
-	return context.Cause(p.ctx)
+	return context.Cause(p.holding.ctx)
 }
 
 // Remaining returns how long the permit stays valid without another renewal.
 // It is 0 if the permit is lost, and Forever if it does not expire.
-func (p *Permit) Remaining() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	switch {
-	case p.lost != nil:
-		return 0
-	case p.lease.length == Forever:
-		return Forever
-	}
-	return max(0, p.lease.deadline()-p.client.now())
-}
+func (p *Permit) Remaining() time.Duration { return p.holding.remaining() }
 
 // Lease returns the lease duration that the server last granted, or Forever.
 func (p *Permit) Lease() time.Duration {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.lease.length
+	h := p.holding
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.lease.length
 }
 
 // RenewErr returns the error of the latest renewal, or nil if it succeeded.
 // The client keeps retrying, and the permit stays valid, until Remaining reaches 0.
 func (p *Permit) RenewErr() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.renewErr
+	h := p.holding
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.renewErr
 }
 
 // Release releases the permit. It takes no context, because it must also run after cancellation,
-// and gives up after 10 seconds. It returns a *LostError if the permit was lost earlier.
-// After any other error, the server releases the permit when its lease expires.
-func (p *Permit) Release() error { return p.end(p.release) }
+// and gives up after 10 seconds. It returns a *LostError if the permit was lost earlier, unless
+// FailOpen let the work continue. After any other error, the server releases the permit when its
+// lease expires.
+func (p *Permit) Release() error { return p.end(p.holding.release) }
 
 // ReleaseAt stops renewing and sets the lease to expire at t, so that the permit stays held until
 // then, even if this process exits. If t has passed, it is the same as Release.
@@ -136,27 +119,33 @@ func (p *Permit) Release() error { return p.end(p.release) }
 // If t is further away than the longest allowed lease, ReleaseAt blocks and keeps renewing until
 // one lease covers the rest, or ctx ends. MAXHOLD and QUARANTINE apply as for any lease.
 func (p *Permit) ReleaseAt(ctx context.Context, t time.Time) error {
+	h := p.holding
 	return p.end(func() error {
-		<-p.renewerDone
-		for rest := time.Until(t); rest > 0 && p.lostErr() == nil; rest = time.Until(t) {
-			granted, err := p.client.Renew(ctx, p.Name(), p.Holder(), p.Token(), rest)
-			tooLong := errors.Is(err, errBadArgument)
+		for rest := time.Until(t); rest > 0 && h.lostErr() == nil; rest = time.Until(t) {
+			<-h.renewerDone // a late renewal would overwrite this lease
+			granted, err := h.client.Renew(ctx, p.Name(), p.Holder(), p.Token(), rest)
+			tooLong := isBadArgument(err)
 			if tooLong {
-				granted, err = p.client.Renew(ctx, p.Name(), p.Holder(), p.Token(), 0)
+				granted, err = h.client.Renew(ctx, p.Name(), p.Holder(), p.Token(), 0)
 			}
 			switch {
 			case err != nil:
 				return fmt.Errorf("extend the permit for %q: %w", p.Name(), err)
 			case granted == 0:
-				p.markLost(ErrNotHeld)
+				h.markLost(ErrNotHeld)
 			case !tooLong:
 				return nil
 			}
-			if err := p.client.sleep(ctx, min(granted, rest)/3); err != nil {
-				return err
+
+			select {
+			case <-time.After(min(granted, rest) / 3):
+			case <-ctx.Done():
+				return context.Cause(ctx)
+			case <-h.client.ctx.Done():
+				return ErrClosed
 			}
 		}
-		return p.release()
+		return h.release()
 	})
 }
 
@@ -164,67 +153,13 @@ func (p *Permit) ReleaseAt(ctx context.Context, t time.Time) error {
 // renew or release it by its holder ID. Detach returns a *LostError if the permit was lost earlier.
 func (p *Permit) Detach() error {
 	return p.end(func() error {
-		<-p.renewerDone // a late renewal would overwrite the lease that the next owner sets
-		return p.lostErr()
+		<-p.holding.renewerDone // a late renewal would overwrite the lease that the next owner sets
+		return p.holding.lostErr()
 	})
 }
 
-// end stops the renewer, cancels the context and calls finish, all at most once.
 func (p *Permit) end(finish func() error) error {
-	p.endOnce.Do(func() {
-		if p.Remaining() == 0 { // after a pause, the renewer may not have noticed yet
-			p.markLost(ErrNotRenewed)
-		}
-		p.stopRenewer()
-		p.cancel(ErrReleased)
-		if p.Held() {
-			p.endErr = finish()
-		}
-	})
-	return p.endErr
-}
-
-func (p *Permit) release() error {
-	lost := p.lostErr()
-	if errors.Is(lost, ErrNotHeld) {
-		return lost
-	}
-	// Release an expired permit too: a renewal whose reply was lost may have extended it.
-	timeout := min(max(p.Remaining(), cleanupTimeout), releaseTimeout)
-	ctx, cancel := context.WithTimeoutCause(context.Background(), timeout, ErrUnavailable)
-	defer cancel()
-	result, err := p.client.Release(ctx, p.Name(), p.Holder(), p.Token())
-	switch {
-	case lost != nil:
-		return lost
-	case err != nil:
-		return fmt.Errorf("cannot release the permit for %q: %w", p.Name(), err)
-	case result == NotFound:
-		p.markLost(ErrNotHeld)
-		return p.lostErr()
-	}
-	return nil
-}
-
-func (p *Permit) setLease(l lease, renewErr error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.lease, p.renewErr = l, renewErr
-}
-
-// markLost ends the permit. The first reason wins.
-func (p *Permit) markLost(reason error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.lost == nil {
-		p.lost = &LostError{Name: p.Name(), Holder: p.Holder(), Token: p.Token(), Reason: reason}
-		p.stopRenewer()
-		p.cancel(p.lost)
-	}
-}
-
-func (p *Permit) lostErr() error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.lost
+	p.cleanup.Stop()
+	runtime.KeepAlive(p) // Stop requires that p is still reachable
+	return p.holding.end(finish)
 }

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,9 +29,8 @@ func TestPermitMatchesServerState(t *testing.T) {
 
 func TestPermitExpiresDuringPause(t *testing.T) {
 	for _, check := range []func(*Permit) error{(*Permit).Err, (*Permit).Release, (*Permit).Detach} {
-		c := connect(t, scripted(t, granted, one).Addr())
-		advance := fakeClock(c)
-		p := acquire(t, c)
+		c, advance := connectWithClock(t, scripted(t, granted, one).Addr())
+		p := acquire(t, c, FailOpen()) // a pause is not an outage
 		advance(time.Minute - Margin(time.Minute))
 		wantErr(t, check(p), ErrNotRenewed)
 		wantErr(t, context.Cause(p.Context()), ErrNotRenewed)
@@ -63,7 +64,7 @@ func TestDetachWaitsForPendingRenewal(t *testing.T) {
 	t.Parallel()
 	renewing := make(chan struct{})
 	var replied atomic.Bool
-	c := connect(t, testutil.Serve(t, func(args []string) string {
+	c, advance := connectWithClock(t, testutil.Serve(t, func(args []string) string {
 		if args[0] == "SEM.ACQUIRE" {
 			return granted
 		}
@@ -72,7 +73,6 @@ func TestDetachWaitsForPendingRenewal(t *testing.T) {
 		replied.Store(true)
 		return minute
 	}).Addr())
-	advance := fakeClock(c)
 	p := acquire(t, c)
 	advance(20 * time.Second)
 	<-renewing
@@ -95,4 +95,22 @@ func TestReleaseAtRenewsWhileLeaseIsTooLong(t *testing.T) {
 	if got := s.Commands(); len(got) != 4 || got[2] != "SEM.RENEW s h TOKEN 7" {
 		t.Errorf("commands = %q, want a plain renewal between two with LEASE", got)
 	}
+}
+
+func TestForgottenPermitIsReportedAndRenewed(t *testing.T) {
+	f := setup(t)
+	var log testutil.LogBuffer
+	c, advance := openWithClock(t, Config{Addrs: []string{f.addr}, Logger: slog.New(slog.NewTextHandler(&log, nil))})
+	acquire(t, c, Holder("released")).Release()
+	work := acquire(t, c, Holder("forgotten"), Lease(time.Minute)).Context()
+
+	testutil.Until(t, "the client warns", func() bool {
+		runtime.GC()
+		return log.Count("semaphore=s holder=forgotten") > 0
+	})
+	advance(20 * time.Second)
+
+	f.await("renewals", 1)
+	wantErr(t, work.Err(), nil)
+	wantEqual(t, "warnings", log.Count("WARN"), 1)
 }

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -66,38 +65,4 @@ func (r *renewer) run(ctx context.Context, current lease) error {
 			r.report(current, lastErr)
 		}
 	}
-}
-
-// keepAlive is the goroutine of a permit.
-func (p *Permit) keepAlive(ctx context.Context) {
-	defer close(p.renewerDone)
-	c := p.client
-	length := p.request.lease // sent every time, in case another client has changed it
-	r := renewer{now: c.now, report: p.setLease, renew: func(timeout time.Duration) (lease, error) {
-		i := int(c.current.Load())
-		l, err := c.renewOn(c.ctx, c.servers[i], timeout, renewArgs(p.Name(), p.Holder(), p.Token(), length))
-		if asRetryable(err) == nil && errors.Is(err, errBadArgument) {
-			length = 0 // MAXLEASE was lowered, so accept what the server allows
-		} else if err != nil {
-			c.failOver(i) // even after WRONGPASS: another server may still accept the password
-		}
-		return l, err
-	}}
-	if reason := r.run(ctx, p.grant.lease); reason != nil {
-		p.markLost(reason)
-	}
-	if c.ctx.Err() != nil {
-		p.cancel(ErrClosed)
-	}
-	r.inFlight.Wait()
-}
-
-// renewOn sends one SEM.RENEW to s.
-func (c *Client) renewOn(ctx context.Context, s *server, timeout time.Duration, args []any) (lease, error) {
-	l := lease{start: c.now()}
-	reply, err := s.call(ctx, timeout, args)
-	if err == nil {
-		err = decode(reply, &l.length)
-	}
-	return l, err
 }

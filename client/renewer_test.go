@@ -2,9 +2,7 @@ package client
 
 import (
 	"context"
-	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -28,7 +26,7 @@ func TestRenewer(t *testing.T) {
 	}{
 		"renews at a third": {reply: always(length), from: hour - 1, to: hour, attempts: 359},
 		"server fails":      {reply: always(fail), want: ErrNotRenewed, from: usable, to: usable, attempts: 33},
-		"server hangs":      {reply: always(hang), want: ErrNotRenewed, from: usable, to: usable, attempts: 4},
+		"server hangs":      {reply: always(hang), want: ErrNotRenewed, from: usable, to: usable, attempts: 13},
 		"not held":          {reply: always(0), want: ErrNotHeld, from: length / 3, to: length / 3},
 		"short suspend":     {reply: always(length), suspend: 27 * time.Second, from: hour, to: 2 * hour},
 		"long suspend":      {reply: always(length), suspend: usable - time.Second, want: ErrNotRenewed, from: usable, to: length - 1},
@@ -80,28 +78,39 @@ func TestRenewer(t *testing.T) {
 
 func TestRenewalRecoversFromErrorReply(t *testing.T) {
 	for reply, want := range map[string]string{
-		"-WRONGPASS x\r\n":    "[] [SEM.RENEW s h LEASE 60000 TOKEN 7]", // tries the next server
-		"-ERR MAXLEASE x\r\n": "[SEM.RENEW s h TOKEN 7] []",             // omits LEASE
+		down:                  "SEM.RENEW s h LEASE 60000 TOKEN 7",
+		"-ERR MAXLEASE x\r\n": "SEM.RENEW s h TOKEN 7",
 	} {
 		t.Run(strings.Fields(reply[1:])[0], func(t *testing.T) {
 			t.Parallel()
-			first, second := scripted(t, granted, reply, ":50000\r\n"), scripted(t, ":50000\r\n")
-			c := connect(t, first.Addr(), second.Addr())
-			advance := fakeClock(c)
-			ctx, cancel := context.WithCancel(t.Context())
-			p := start(ctx, t, c, Holder("h"), Lease(time.Minute))(nil)
-			cancel() // renewal continues while the work shuts down
+			s := scripted(t, granted, reply, ":50000\r\n")
+			c, advance := connectWithClock(t, s.Addr())
+			p := acquire(t, c, Holder("h"), Lease(time.Minute))
 			advance(20 * time.Second)
 			testutil.Until(t, "the lease is renewed", func() bool { return p.Lease() == 50*time.Second })
-			wantEqual(t, "retries", fmt.Sprint(first.Commands()[2:], second.Commands()), want)
+			wantEqual(t, "retry", s.Commands()[2], want)
 		})
 	}
 }
 
 func TestRenewedLeaseStartsBeforeRequest(t *testing.T) {
-	var clock atomic.Int64
-	c := connect(t, testutil.Serve(t, func([]string) string { clock.Add(1); return minute }).Addr())
-	c.now = func() time.Duration { return time.Duration(clock.Load()) }
-	l, _ := c.renewOn(t.Context(), c.servers[0], time.Minute, []any{"SEM.RENEW"})
-	wantEqual(t, "lease", l, lease{start: 0, length: time.Minute})
+	var advance func(time.Duration)
+	ready := make(chan struct{})
+	replies := testutil.Replies(granted, ":3600000\r\n")
+	c, advance := connectWithClock(t, testutil.Serve(t, func(args []string) string {
+		<-ready
+		if args[0] == "SEM.RENEW" {
+			advance(10 * time.Second)
+		}
+		return replies(args)
+	}).Addr())
+	close(ready)
+	p := acquire(t, c)
+
+	advance(20 * time.Second)
+
+	testutil.Until(t, "the lease is renewed", func() bool { return p.Lease() == time.Hour })
+	if got, limit := p.Remaining(), time.Hour-Margin(time.Hour)-10*time.Second; got > limit {
+		t.Errorf("Remaining = %v, want at most %v", got, limit)
+	}
 }

@@ -60,12 +60,7 @@ func (c *connectionFlags) config() (cfg client.Config, err error) {
 		return cfg, err
 	}
 	cfg = client.Config{Name: "semctl", Username: c.user, RetryTimeout: c.timeout}
-	for _, addr := range c.addrs {
-		if addr, err = client.ParseAddr(addr); err != nil {
-			return cfg, fmt.Errorf("--addr: %w", err)
-		}
-		cfg.Addrs = append(cfg.Addrs, addr)
-	}
+	cfg.Addrs = c.addrs
 	if cfg.Password, err = c.password(); err != nil {
 		return cfg, fmt.Errorf("--password-file: %w", err)
 	}

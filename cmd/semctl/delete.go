@@ -52,5 +52,5 @@ func confirmDelete(ctx context.Context, c *client.Client, name string, confirm c
 		return err
 	}
 	return confirm.ask(ctx, fmt.Sprintf("delete %s (%d of %d permits held, %d waiting)",
-		termtext.Quote(name), info.Int("in_use"), info.Int("capacity"), info.Int("waiters")))
+		termtext.Quote(name), info.InUse, info.Capacity, info.Waiters))
 }

@@ -21,75 +21,85 @@ func (a *app) infoCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.print(fieldsObject(info), formatInfo(info))
+			return a.print(fieldsObject(info.Fields), formatInfo(info))
 		}),
 	}
 }
 
-func formatInfo(info client.Fields) string {
-	rows := []row{{"name", info.Text("name")}}
-	count := func(label, field string) { rows = append(rows, row{label, info.Int(field)}) }
-	unlessZero := func(label, field string) {
-		if info.Int(field) != 0 {
-			count(label, field)
-		}
+func formatInfo(info client.Info) string {
+	rows := []row{
+		{"name", info.Name},
+		{"capacity", info.Capacity},
+		{"in use", info.InUse},
+		{"available", info.Available},
 	}
-	duration := func(label, field, unset string) {
-		if ms := info.Int(field); ms < 0 {
-			rows = append(rows, row{label, unset})
-		} else {
-			rows = append(rows, row{label, time.Duration(ms) * time.Millisecond})
-		}
+	rows = appendNonZero(rows, "over capacity", info.Excess)
+	rows = appendNonZero(rows, "quarantined", info.Quarantined)
+	rows = appendNonZero(rows, "missing permits", info.Missing)
+	rows = appendNonZero(rows, "surplus permits", info.Surplus)
+	rows = append(rows, row{"holders", info.Holders}, row{"waiters", info.Waiters})
+	rows = appendNonZero(rows, "disconnected waiters", info.Orphans)
+
+	var nextExpiry any = info.NextExpiry
+	if info.NextExpiry == client.Forever {
+		nextExpiry = "-"
 	}
-	count("capacity", "capacity")
-	count("in use", "in_use")
-	count("available", "available")
-	unlessZero("over capacity", "excess")
-	unlessZero("quarantined", "quarantined")
-	unlessZero("missing permits", "missing")
-	unlessZero("surplus permits", "surplus")
-	count("holders", "holders")
-	count("waiters", "waiters")
-	unlessZero("disconnected waiters", "orphans")
-	duration("oldest wait", "oldest_wait_ms", "-")
-	duration("next expiry", "next_expiry_ms", "-")
-	count("last token", "last_token")
-	count("fencing rows", "rows")
-
-	duration("default lease", "lease", "server default")
-	duration("max lease", "maxlease", "server default")
-	duration("max hold", "maxhold", "none")
-	duration("quarantine", "quarantine", "none")
-	duration("idle timeout", "idle", "none")
-
+	rows = append(rows,
+		row{"oldest wait", info.OldestWait},
+		row{"next expiry", nextExpiry},
+		row{"last token", info.LastToken},
+		row{"fencing rows", info.Rows},
+		settingRow("default lease", info.Settings.Lease, "server default"),
+		settingRow("max lease", info.Settings.MaxLease, "server default"),
+		settingRow("max hold", info.Settings.MaxHold, "none"),
+		settingRow("quarantine", info.Settings.Quarantine, "none"),
+		settingRow("idle timeout", info.Settings.Idle, "none"),
+	)
 	rows = append(rows, schedulingRows(info)...)
-
-	count("immediate grants", "grants_immediate")
-	count("grants after waiting", "grants_waited")
-	count("refused", "refused")
-	count("wait timeouts", "wait_timeouts")
-	count("releases", "releases")
-	count("renewals", "renewals")
-	count("expirations", "expirations")
-	unlessZero("reconciled", "reconciled")
-	duration("total wait time", "wait_ms_total", "-")
-	duration("total hold time", "held_ms_total", "-")
+	rows = append(rows, counterRows(info.Counters)...)
 	return formatTable(rows...)
 }
 
 // schedulingRows describes groups, the rate and a pause, if the semaphore uses them.
-func schedulingRows(info client.Fields) (rows []row) {
-	duration := func(field string) time.Duration { return time.Duration(info.Int(field)) * time.Millisecond }
-	add := func(label, field string, value any) {
-		if info.Int(field) > 0 {
-			rows = append(rows, row{label, value})
-		}
+func schedulingRows(info client.Info) []row {
+	rows := appendNonZero(nil, "groups", info.Groups)
+	if limit := info.Settings.GroupLimit; limit != nil {
+		rows = append(rows, row{"group limit", *limit})
 	}
-	add("groups", "groups", info.Int("groups"))
-	add("group limit", "grouplimit", info.Int("grouplimit"))
-	add("max waiters", "maxwaiters", info.Int("maxwaiters"))
-	add("rate", "rate", fmt.Sprintf("%d/%s", info.Int("rate"), termtext.FormatDuration(duration("rate_period_ms"))))
-	add("paused for", "paused_ms", duration("paused_ms"))
-	add("next start", "next_start_ms", duration("next_start_ms"))
-	return rows
+	if limit := info.Settings.MaxWaiters; limit != nil {
+		rows = append(rows, row{"max waiters", *limit})
+	}
+	if rate := info.Settings.Rate; rate != nil {
+		rows = append(rows, row{"rate", fmt.Sprintf("%d/%s", rate.Permits, termtext.FormatDuration(rate.Period))})
+	}
+	rows = appendNonZero(rows, "paused for", info.Paused)
+	return appendNonZero(rows, "next start", info.NextStart)
+}
+
+func counterRows(c client.Counters) []row {
+	rows := []row{
+		{"immediate grants", c.GrantsImmediate},
+		{"grants after waiting", c.GrantsWaited},
+		{"refused", c.Refused},
+		{"wait timeouts", c.WaitTimeouts},
+		{"releases", c.Releases},
+		{"renewals", c.Renewals},
+		{"expirations", c.Expirations},
+	}
+	rows = appendNonZero(rows, "reconciled", c.Reconciled)
+	return append(rows, row{"total wait time", c.WaitTotal}, row{"total hold time", c.HeldTotal})
+}
+
+func appendNonZero[T ~int64](rows []row, label string, value T) []row {
+	if value == 0 {
+		return rows
+	}
+	return append(rows, row{label, value})
+}
+
+func settingRow(label string, value *time.Duration, unset string) row {
+	if value == nil {
+		return row{label, unset}
+	}
+	return row{label, *value}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -17,17 +16,17 @@ func (a *app) listCommand() *cobra.Command {
 		Example:           "  semctl list 'customer:*'",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			list := listing[client.Fields]{
+			list := listing[client.Info]{
 				header: row{"NAME", "CAPACITY", "IN USE", "AVAILABLE", "HOLDERS", "WAITERS", "OLDEST WAIT"},
 				empty:  "no semaphores",
 				sorted: true,
-				format: func(f client.Fields) (object, row) {
+				format: func(info client.Info) (object, row) {
 					var oldest any = "-"
-					if f.Int("waiters") > 0 {
-						oldest = time.Duration(f.Int("oldest_wait_ms")) * time.Millisecond
+					if info.Waiters > 0 {
+						oldest = info.OldestWait
 					}
-					return fieldsObject(f),
-						row{f.Text("name"), f.Int("capacity"), f.Int("in_use"), f.Int("available"), f.Int("holders"), f.Int("waiters"), oldest}
+					return fieldsObject(info.Fields),
+						row{info.Name, info.Capacity, info.InUse, info.Available, info.Holders, info.Waiters, oldest}
 				},
 			}
 			return list.print(a, c.Semaphores(ctx, optionalArg(args, "*")))

@@ -2,6 +2,7 @@ package resp
 
 import (
 	"bufio"
+	"crypto/tls"
 	"net"
 	"strconv"
 )
@@ -19,6 +20,15 @@ func NewConn(conn net.Conn) *Conn { return &Conn{Conn: conn, in: bufio.NewReader
 
 // Reader returns the read buffer, for callers that need the raw bytes of a reply.
 func (c *Conn) Reader() *bufio.Reader { return c.in }
+
+// Abort closes the connection at once. Close would wait up to five seconds to send a TLS alert.
+func (c *Conn) Abort() {
+	socket := c.Conn
+	if secure, ok := socket.(*tls.Conn); ok {
+		socket = secure.NetConn()
+	}
+	socket.Close()
+}
 
 // Queue buffers a command until the next Flush. See [Append] for the argument types.
 func (c *Conn) Queue(args ...any) { c.out = Append(c.out, args...) }

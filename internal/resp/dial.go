@@ -4,34 +4,81 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"fmt"
 	"net"
+	"os"
 	"strings"
 	"time"
 )
 
-// dialTimeout limits connecting and the handshake, so that a dead host leaves time to try others.
-const dialTimeout = 2 * time.Second
+// DialTimeout limits connecting and the handshake, so that a dead host leaves time to try others.
+const DialTimeout = 2 * time.Second
 
 // Dialer opens authenticated RESP2 connections. The zero value uses neither TLS nor a password.
 type Dialer struct {
-	TLS      *tls.Config // ignored for Unix sockets
-	Username string      // empty for the default user
-	Password string
-	Name     string // connection name, as in CLIENT LIST
+	TLS          *tls.Config // ignored for Unix sockets
+	Username     string      // empty for the default user
+	Password     string
+	PasswordFile string // replaces Password; read for each connection
+	Name         string // connection name, as in CLIENT LIST
+	Probe        string // the command that tests a new connection; empty means PING
+}
+
+// For returns a copy of d with the TLS setting and the login of an address. The copy verifies the
+// certificate against the address's host name, even if it dials an IP address.
+func (d Dialer) For(address Address) Dialer {
+	if address.Password != "" {
+		d.Username = address.Username
+		d.Password = address.Password
+		d.PasswordFile = ""
+	}
+	if address.TLS && d.TLS == nil {
+		d.TLS = &tls.Config{}
+	}
+	if d.TLS != nil && d.TLS.ServerName == "" {
+		d.TLS = d.TLS.Clone()
+		d.TLS.ServerName, _, _ = net.SplitHostPort(address.Addr)
+	}
+	return d
+}
+
+// ReadPassword returns the first line of a file, which must not be empty.
+func ReadPassword(path string) (string, error) {
+	text, err := os.ReadFile(path)
+	if err != nil {
+		return "", fmt.Errorf("read the password file: %w", err)
+	}
+	line, _, _ := strings.Cut(string(text), "\n")
+	line = strings.TrimSuffix(line, "\r")
+	if line == "" {
+		return "", fmt.Errorf("the first line of the password file %s is empty", path)
+	}
+	return line, nil
 }
 
 // Dial connects to host:port, or to a Unix socket if addr starts with a slash.
-// If the server rejects the connection or the password, the error is an [Error].
+// If the server rejects the connection, the password or the probe, the error is an [Error].
 func (d Dialer) Dial(ctx context.Context, addr string) (*Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	if d.PasswordFile != "" {
+		password, err := ReadPassword(d.PasswordFile)
+		if err != nil {
+			return nil, err
+		}
+		d.Password = password
+	}
+
+	ctx, cancel := context.WithTimeout(ctx, DialTimeout)
 	defer cancel()
 	socket, err := d.connect(ctx, addr)
 	if err != nil {
 		return nil, err
 	}
+
 	conn := NewConn(socket)
 	stop := context.AfterFunc(ctx, func() { socket.SetDeadline(time.Now()) })
-	if err := d.handshake(conn); !stop() || err != nil {
+	err = d.handshake(conn)
+	timedOut := !stop()
+	if err != nil || timedOut {
 		socket.Close()
 		return nil, cmp.Or(err, ctx.Err())
 	}
@@ -42,7 +89,7 @@ func (d Dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
 	if strings.HasPrefix(addr, "/") {
 		return new(net.Dialer).DialContext(ctx, "unix", addr)
 	}
-	tcp := &net.Dialer{
+	tcp := &net.Dialer{ // package net sets TCP_NODELAY
 		KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 10 * time.Second, Interval: 5 * time.Second, Count: 2},
 	}
 	if d.TLS != nil {
@@ -51,31 +98,51 @@ func (d Dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
 	return tcp.DialContext(ctx, "tcp", addr)
 }
 
-// handshake always makes a round trip. A server that is frozen or rejects the connection is
-// therefore detected before the first command, whose outcome would otherwise be unknown.
+// handshake makes one round trip. A server that is frozen or rejects the connection is therefore
+// detected before the first command, whose outcome would otherwise be unknown.
 func (d Dialer) handshake(conn *Conn) error {
 	if d.Password != "" {
 		conn.Queue("AUTH", cmp.Or(d.Username, "default"), d.Password)
 	}
-	conn.Queue("HELLO", 2, "SETNAME", d.Name) // unlike CLIENT SETNAME, HELLO needs no permission
-	_ = conn.Flush()                          // if the server has hung up, reading yields its reason
+	conn.Queue(cmp.Or(d.Probe, "PING"))
+	if d.Name != "" {
+		conn.Queue("HELLO", 2, "SETNAME", d.Name) // unlike CLIENT SETNAME, HELLO needs no permission
+	}
+	_ = conn.Flush() // if the server has hung up, reading yields its reason
 
-	reply, err := conn.ReceiveShallow()
-	if e, ok := reply.(Error); ok && (d.Password != "" || e.RejectsConnection()) {
-		return e
+	if d.Password != "" {
+		err := conn.receiveStatus()
+		if hasCode(err, "ERR") { // "unknown command" would quote the password
+			return Error("ERR the server rejected AUTH; check whether it requires TLS and has a password")
+		}
+		if err != nil {
+			return err
+		}
 	}
-	if err == nil && d.Password != "" {
-		_, err = conn.ReceiveShallow()
+
+	// A user without permission for the probe has still reached the server.
+	if err := conn.receiveStatus(); err != nil && !hasCode(err, "NOPERM") {
+		return err
 	}
-	return err
+
+	if d.Name != "" {
+		_, err := conn.ReceiveShallow() // the name is optional, so any reply will do
+		return err
+	}
+	return nil
 }
 
-// RejectsConnection reports whether a server sends e before it closes a new connection.
-func (e Error) RejectsConnection() bool {
-	return e.Misconfigured() || e.Code() == "SHUTDOWN" || e.Code() == "MAXCLIENTS"
-}
-
-// Misconfigured reports whether e rejects a connection because of protected mode or missing TLS.
-func (e Error) Misconfigured() bool {
-	return e.Code() == "DENIED"
+// receiveStatus reads a reply, and returns an error unless it is a status such as OK.
+func (c *Conn) receiveStatus() error {
+	reply, err := c.ReceiveShallow()
+	if err != nil {
+		return err
+	}
+	switch reply := reply.(type) {
+	case Simple:
+		return nil
+	case Error:
+		return reply
+	}
+	return fmt.Errorf("%w: expected a status", ErrProtocol)
 }

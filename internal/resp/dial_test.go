@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
@@ -13,5 +14,12 @@ func TestDialReturnsRejection(t *testing.T) {
 				t.Errorf("Dial = %v, want %v", err, want)
 			}
 		}
+	}
+}
+
+func TestDialDoesNotRepeatEchoedPassword(t *testing.T) {
+	addr := testutil.RejectingServer(t, "ERR unknown command 'AUTH', with args beginning with: 'default' 'secret'")
+	if _, err := (Dialer{Password: "secret"}).Dial(t.Context(), addr); err == nil || strings.Contains(err.Error(), "secret") {
+		t.Errorf("Dial = %v, want an error without the password", err)
 	}
 }

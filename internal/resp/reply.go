@@ -36,6 +36,11 @@ func (e Error) Code() string {
 	return code
 }
 
+func hasCode(err error, code string) bool {
+	reply, ok := errors.AsType[Error](err)
+	return ok && reply.Code() == code
+}
+
 // Receive reads one reply.
 func (c *Conn) Receive() (any, error) { return c.read(0, false) }
 

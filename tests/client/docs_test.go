@@ -22,6 +22,7 @@ func TestDocs(t *testing.T) {
 	wantErr(t, err, nil)
 	blocks := regexp.MustCompile("(?ms)^```go\n(.*?)^```$").FindAllStringSubmatch(string(page), -1)
 	program := strings.Replace(blocks[0][1], client.DefaultAddr, semservertest.Start(t), 1)
+	program = strings.Replace(program, `"fmt"`, `"errors"; "fmt"`, 1) // for the other blocks
 	for _, block := range blocks[1:] {
 		program += fmt.Sprintf("\nfunc _(ctx context.Context, c *client.Client) error {\n%s}\n", block[1])
 	}

@@ -18,8 +18,8 @@ func checkLeaks(ctx context.Context, addr string) error {
 		if err != nil {
 			return fmt.Errorf("check for leaks: %w", err)
 		}
-		if info.Int("in_use") != 0 || info.Int("waiters") != 0 {
-			return fmt.Errorf("%s leaked %d permits and %d waiters", info.Text("name"), info.Int("in_use"), info.Int("waiters"))
+		if info.InUse != 0 || info.Waiters != 0 {
+			return fmt.Errorf("%s leaked %d permits and %d waiters", info.Name, info.InUse, info.Waiters)
 		}
 	}
 	return nil

@@ -19,7 +19,7 @@ const replyTimeout = 10 * time.Second // on top of Config.Wait
 
 // Config describes a workload.
 type Config struct {
-	Servers      client.Config // only Addrs, Username, Password and TLS are used
+	Servers      client.Config // only the addresses, the login and TLS are used
 	Redis        bool          // the servers are plain Redis
 	Clients      int           // connections, spread over the servers and semaphores
 	Pipeline     int           // requests per batch
@@ -67,9 +67,9 @@ func (c Config) capacity() int64 {
 type run struct {
 	Config
 	target   target
-	dialer   resp.Dialer
 	prefix   string // of all keys and holder IDs
 	addrs    []string
+	dialers  []resp.Dialer // per address
 	keys     []string
 	held     []gauge      // per key
 	issued   atomic.Int64 // acquires, which are numbered to make holder IDs
@@ -84,18 +84,24 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	}
 	r := &run{
 		Config: cfg, target: semserver{}, held: make([]gauge, cfg.Semaphores),
-		dialer: resp.Dialer{TLS: cfg.Servers.TLS, Username: cfg.Servers.Username, Password: cfg.Servers.Password},
 		prefix: "semctl-bench-" + strings.ToLower(rand.Text()[:8]) + "-",
 	}
 	if cfg.Redis {
 		r.target = newRedis()
 	}
-	for _, addr := range cfg.Servers.Addrs {
-		addr, err := client.ParseAddr(addr)
-		if err != nil {
-			return Report{}, err
-		}
-		r.addrs = append(r.addrs, addr)
+	addresses, err := resp.ParseAddresses(cfg.Servers.Addrs)
+	if err != nil {
+		return Report{}, err
+	}
+	dialer := resp.Dialer{
+		TLS:          cfg.Servers.TLS,
+		Username:     cfg.Servers.Username,
+		Password:     cfg.Servers.Password,
+		PasswordFile: cfg.Servers.PasswordFile,
+	}
+	for _, address := range addresses {
+		r.addrs = append(r.addrs, address.Addr)
+		r.dialers = append(r.dialers, dialer.For(address))
 	}
 	var setup, teardown [][]any
 	for i := range cfg.Semaphores {
@@ -118,8 +124,8 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 
 // exec runs commands on the first server where they all succeed.
 func (r *run) exec(ctx context.Context, commands [][]any) (errs error) {
-	for _, addr := range r.addrs {
-		conn, err := r.dialer.Dial(ctx, addr)
+	for server, addr := range r.addrs {
+		conn, err := r.dialers[server].Dial(ctx, addr)
 		if err == nil {
 			for i := 0; i < len(commands) && err == nil; i++ {
 				err = call(conn, commands[i]...)

@@ -42,7 +42,7 @@ func (w *worker) loop(ctx context.Context) {
 
 // session runs batches on one connection. It returns nil when all requests have been issued.
 func (w *worker) session(ctx context.Context) error {
-	conn, err := w.dialer.Dial(ctx, w.addrs[w.server])
+	conn, err := w.dialers[w.server].Dial(ctx, w.addrs[w.server])
 	if err != nil {
 		sleep(ctx, redialDelay)
 		return err

@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/semserver/semserver/client"
@@ -26,15 +25,11 @@ const (
 // Acquire waits for the permit and reports progress on stderr. It returns one of three results: the
 // permit, the exit status for a signal that ended the wait, or the client's error.
 func (r *Runner) Acquire() (p *client.Permit, status int, err error) {
-	// The permit's context derives from ctx, so only a signal may cancel it.
 	ctx, cancel := context.WithCancel(context.Background())
 	progress := &progress{Runner: r, start: time.Now(), disabled: r.cfg.Quiet}
 	options := append(slices.Clone(r.cfg.Options), client.OnWait(progress.poll))
 	sig := interruptible(r.signals, cancel, func() {
 		p, err = r.client.Acquire(ctx, r.cfg.Semaphore, options...)
-		if err != nil && strings.HasPrefix(err.Error(), "ERR WAIT ") { // the server has --max-wait 0
-			p, err = r.client.Acquire(ctx, r.cfg.Semaphore, append(options, client.Wait(0))...)
-		}
 	})
 	r.acquired.Store(true)
 	if statusWidth() > 0 {
@@ -114,18 +109,18 @@ func (p *progress) describe(ctx context.Context, holder string) (e event, text s
 	if err != nil {
 		return e, "", err
 	}
-	e = event{Event: "waiting", Place: position, Waiters: max(position, info.Int("waiters")), WaitedMS: waited.Milliseconds()}
+	e = event{Event: "waiting", Place: position, Waiters: max(position, info.Waiters), WaitedMS: waited.Milliseconds()}
 	text = fmt.Sprintf("position %d of %d in the queue", position, e.Waiters)
-	if info.Int("groups") > 1 {
+	if info.Groups > 1 {
 		text = fmt.Sprintf("position %d in its group, %d waiting in total", position, e.Waiters)
 	}
 	text += fmt.Sprintf(", waited %s of %s", termtext.FormatDuration(waited), termtext.FormatDuration(p.cfg.Wait))
-	if info.Int("capacity") == 0 {
+	if info.Capacity == 0 {
 		e.Capacity = new(int64)
 		text += "; paused (capacity 0)"
 	}
-	if ms := info.Int("next_start_ms"); ms > 0 {
-		text += "; next start in " + termtext.FormatDuration(time.Duration(ms)*time.Millisecond)
+	if info.NextStart > 0 {
+		text += "; next start in " + termtext.FormatDuration(info.NextStart)
 	}
 	separator := "; held by "
 	for h, err := range p.client.Holders(ctx, name) {
@@ -133,7 +128,7 @@ func (p *progress) describe(ctx context.Context, holder string) (e event, text s
 			return e, "", err
 		}
 		if len(e.Holders) == shownHolders {
-			text += fmt.Sprintf(" and %d more", max(1, info.Int("holders")-shownHolders))
+			text += fmt.Sprintf(" and %d more", max(1, info.Holders-shownHolders))
 			break
 		}
 		e.Holders = append(e.Holders, eventHolder{termtext.Bytes(h.Holder), termtext.Bytes(h.Client), h.Held.Milliseconds()})

@@ -128,6 +128,9 @@ func (r *Runner) release(p *client.Permit, at time.Time) {
 	if !slow.Stop() {
 		<-warned
 	}
+	if lost, ok := errors.AsType[*client.LostError](p.Err()); ok && err == nil {
+		err = lost // with FailOpen, a release does not report a lease that ran out during an outage
+	}
 	if err == nil {
 		r.report.emit(event{Event: "released", LeftMS: max(0, time.Until(at)).Milliseconds()})
 	} else if !r.report.lost(err) {

@@ -73,7 +73,7 @@ func (r *Runner) supervise(p *client.Permit, path string, args []string) (status
 }
 
 func (s *supervisor) loop() {
-	lost := s.permit.Context().Done()
+	lost := s.permit.Lost() // not its context, which outlasts an outage with FailOpen
 	for s.job.reap(); !s.job.done(); s.job.reap() {
 		if s.job.exited() && !s.stopLeftovers() {
 			return

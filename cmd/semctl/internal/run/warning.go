@@ -21,10 +21,10 @@ func CapacityWarning(ctx context.Context, c *client.Client, name string, request
 	ctx, cancel := context.WithTimeout(ctx, capacityTimeout)
 	defer cancel()
 	info, err := c.Info(ctx, name)
-	if actual = info.Int("capacity"); err != nil || actual == requested {
+	if err != nil || info.Capacity == requested {
 		return 0, ""
 	}
-	return actual, fmt.Sprintf(`warning: capacity is %d, not %d; change it with "semctl resize"`, actual, requested)
+	return info.Capacity, fmt.Sprintf(`warning: capacity is %d, not %d; change it with "semctl resize"`, info.Capacity, requested)
 }
 
 // OutageWarning returns the message that semctl prints while it retries after err.

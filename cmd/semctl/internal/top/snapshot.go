@@ -24,20 +24,18 @@ type snapshot struct {
 
 // semaphore is the reply to SEM.INFO, with rates since the previous snapshot.
 type semaphore struct {
-	client.Fields
+	client.Info
 	grantRate float64 // per second
 	meanWait  time.Duration
 }
 
-func (s semaphore) name() string { return s.Text("name") }
-
 // usage returns the share of the capacity that is unavailable. It can exceed 1 after a resize.
 func (s semaphore) usage() float64 {
-	taken := s.Int("in_use") + s.Int("quarantined")
-	if s.Int("capacity") == 0 {
-		return float64(min(1, taken+s.Int("waiters")))
+	taken := s.InUse + s.Quarantined
+	if s.Capacity == 0 {
+		return float64(min(1, taken+s.Waiters))
 	}
-	return float64(taken) / float64(s.Int("capacity"))
+	return float64(taken) / float64(s.Capacity)
 }
 
 // takeSnapshot reads the semaphores, the nodes and, if open is not empty, its holders and waiters, or its groups.
@@ -48,7 +46,7 @@ func takeSnapshot(ctx context.Context, c *client.Client, cfg Config, open string
 	}
 	s.takenAt, s.open = time.Now(), open
 	for _, info := range infos {
-		s.semaphores = append(s.semaphores, semaphore{Fields: info})
+		s.semaphores = append(s.semaphores, semaphore{Info: info})
 	}
 	s.nodes, _ = c.Nodes(ctx) // optional: Redis mode has no nodes, and the user may lack permission
 	if open == "" {
@@ -81,19 +79,24 @@ func collect[T any](items iter.Seq2[T, error], limit int) (all []T, _ error) {
 func (s *snapshot) computeRates(previous snapshot) {
 	before := make(map[string]semaphore, len(previous.semaphores))
 	for _, old := range previous.semaphores {
-		before[old.name()] = old
+		before[old.Name] = old
 	}
 	for i := range s.semaphores {
 		sem := &s.semaphores[i]
-		old, ok := before[sem.name()]
+		old, ok := before[sem.Name]
 		if !ok {
 			continue
 		}
 		// Counters restart when a semaphore is deleted and created again.
-		delta := func(field string) int64 { return max(0, sem.Int(field)-old.Int(field)) }
-		sem.grantRate = float64(delta("grants_immediate")+delta("grants_waited")) / s.takenAt.Sub(previous.takenAt).Seconds()
-		if waits := delta("grants_waited") + delta("wait_timeouts"); waits > 0 {
-			sem.meanWait = time.Duration(delta("wait_ms_total")/waits) * time.Millisecond
+		now := sem.Counters
+		then := old.Counters
+		grants := max(0, now.GrantsImmediate-then.GrantsImmediate) + max(0, now.GrantsWaited-then.GrantsWaited)
+		sem.grantRate = float64(grants) / s.takenAt.Sub(previous.takenAt).Seconds()
+
+		waits := max(0, now.GrantsWaited-then.GrantsWaited) + max(0, now.WaitTimeouts-then.WaitTimeouts)
+		if waits > 0 {
+			waited := max(0, now.WaitTotal-then.WaitTotal)
+			sem.meanWait = (waited / time.Duration(waits)).Truncate(time.Millisecond)
 		}
 	}
 }

@@ -9,9 +9,9 @@ import (
 
 func TestComputeRates(t *testing.T) {
 	at := func(second, grants, waitedMS int64) snapshot {
-		return snapshot{takenAt: time.Unix(second, 0), semaphores: []semaphore{{Fields: client.Fields{
-			{Name: "name", Value: "jobs"}, {Name: "grants_waited", Value: grants}, {Name: "wait_ms_total", Value: waitedMS},
-		}}}}
+		counters := client.Counters{GrantsWaited: grants, WaitTotal: time.Duration(waitedMS) * time.Millisecond}
+		info := client.Info{Name: "jobs", Counters: counters}
+		return snapshot{takenAt: time.Unix(second, 0), semaphores: []semaphore{{Info: info}}}
 	}
 	for name, tc := range map[string]struct {
 		previous snapshot

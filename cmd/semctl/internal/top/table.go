@@ -35,8 +35,8 @@ type sortOrder struct {
 func sortOrders() []sortOrder {
 	return []sortOrder{
 		{"usage", semaphore.usage},
-		{"waiters", func(s semaphore) float64 { return float64(s.Int("waiters")) }},
-		{"oldest wait", func(s semaphore) float64 { return float64(s.Int("oldest_wait_ms")) }},
+		{"waiters", func(s semaphore) float64 { return float64(s.Waiters) }},
+		{"oldest wait", func(s semaphore) float64 { return float64(s.OldestWait) }},
 		{"grants", func(s semaphore) float64 { return s.grantRate }},
 		{"name", func(semaphore) float64 { return 0 }},
 	}
@@ -88,19 +88,19 @@ func (m *model) fillTable() {
 func (m *model) overview() (_ []table.Column, rows []row) {
 	filter, weight := strings.ToLower(m.filter.Value()), sortOrders()[m.order].weight
 	shown := slices.DeleteFunc(slices.Clone(m.snapshot.semaphores), func(s semaphore) bool {
-		return !strings.Contains(strings.ToLower(s.name()), filter)
+		return !strings.Contains(strings.ToLower(s.Name), filter)
 	})
 	slices.SortFunc(shown, func(a, b semaphore) int {
-		return cmp.Or(cmp.Compare(weight(b), weight(a)), cmp.Compare(a.name(), b.name()))
+		return cmp.Or(cmp.Compare(weight(b), weight(a)), cmp.Compare(a.Name, b.Name))
 	})
 	if m.reversed {
 		slices.Reverse(shown)
 	}
 	for _, s := range shown {
-		rows = append(rows, row{s.name(), table.Row{
-			termtext.Quote(s.name()), formatUsage(s), fmt.Sprint(s.Int("waiters")),
-			formatWait(time.Duration(s.Int("oldest_wait_ms")) * time.Millisecond), formatWait(s.meanWait),
-			fmt.Sprintf("%.1f", s.grantRate), fmt.Sprint(s.Int("expirations")),
+		rows = append(rows, row{s.Name, table.Row{
+			termtext.Quote(s.Name), formatUsage(s), fmt.Sprint(s.Waiters),
+			formatWait(s.OldestWait), formatWait(s.meanWait),
+			fmt.Sprintf("%.1f", s.grantRate), fmt.Sprint(s.Counters.Expirations),
 		}})
 	}
 	return []table.Column{
@@ -166,8 +166,8 @@ func formatUsage(s semaphore) string {
 	}
 	filled := int(min(1, usage)*barWidth + 0.5)
 	text := fmt.Sprintf("%s%s %d/%d", paint(color, strings.Repeat("█", filled)), strings.Repeat("░", barWidth-filled),
-		s.Int("in_use"), s.Int("capacity"))
-	if n := s.Int("quarantined"); n > 0 {
+		s.InUse, s.Capacity)
+	if n := s.Quarantined; n > 0 {
 		text += fmt.Sprintf("+%dq", n)
 	}
 	return text

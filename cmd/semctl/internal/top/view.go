@@ -31,14 +31,14 @@ func (m *model) summary() string {
 	}
 	var held, waiting int64
 	for _, s := range m.snapshot.semaphores {
-		if s.name() == m.open {
-			if ms := s.Int("next_start_ms"); ms > 0 {
-				title += paint(ansi.Yellow, "   next start in "+termtext.FormatDuration(time.Duration(ms)*time.Millisecond))
+		if s.Name == m.open {
+			if s.NextStart > 0 {
+				title += paint(ansi.Yellow, "   next start in "+termtext.FormatDuration(s.NextStart))
 			}
-			return fmt.Sprintf("%s   %s   waiting: %d   expired: %d", title, formatUsage(s), s.Int("waiters"), s.Int("expirations"))
+			return fmt.Sprintf("%s   %s   waiting: %d   expired: %d", title, formatUsage(s), s.Waiters, s.Counters.Expirations)
 		}
-		held += s.Int("in_use")
-		waiting += s.Int("waiters")
+		held += s.InUse
+		waiting += s.Waiters
 	}
 	return fmt.Sprintf("%s   semaphores: %d   held: %d   waiting: %d   sort: %s",
 		title, len(m.snapshot.semaphores), held, waiting, sortOrders()[m.order].title)
@@ -57,7 +57,7 @@ func (m *model) servers() string {
 		}
 		parts = append(parts, text)
 	}
-	return strings.Join(append(parts, strings.Join(m.cfg.Client.Addrs, ",")), "   ")
+	return strings.Join(append(parts, strings.Join(m.client.Addrs(), ",")), "   ")
 }
 
 // notice explains why the table is stale, filtered, empty or incomplete.

@@ -1,0 +1,157 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/semserver/semserver/internal/resp"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// The commands that test a new connection.
+const (
+	probeReady = "SEM.PING" // the server can grant permits
+	probeAlive = "PING"     // the server answers, even if it has no leader
+)
+
+// server is one entry of the address list. Several machines can be behind it.
+type server struct {
+	addr       string // host:port or a path, without the login
+	dialer     resp.Dialer
+	lookup     func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	lastFailed atomic.Pointer[string] // the IP address and port that failed last
+}
+
+// newServers parses the addresses and the login of config, with the environment as their default.
+func newServers(config Config) ([]*server, error) {
+	if len(config.Addrs) == 0 {
+		config.Addrs = []string{cmp.Or(os.Getenv("SEMSERVER_ADDR"), DefaultAddr)}
+	}
+	addresses, err := resp.ParseAddresses(config.Addrs)
+	if err != nil {
+		return nil, err
+	}
+
+	dialer := resp.Dialer{TLS: config.TLS, Name: config.Name}
+	if config.Username != "" || config.Password != "" || config.PasswordFile != "" {
+		dialer.Username = config.Username
+		dialer.Password = config.Password
+		dialer.PasswordFile = config.PasswordFile
+	} else {
+		dialer.Username = os.Getenv("SEMSERVER_USER")
+		dialer.Password = os.Getenv("SEMSERVER_PASSWORD")
+		dialer.PasswordFile = os.Getenv("SEMSERVER_PASSWORD_FILE")
+	}
+
+	servers := make([]*server, len(addresses))
+	for i, address := range addresses {
+		servers[i] = &server{addr: address.Addr, dialer: dialer.For(address), lookup: net.DefaultResolver.LookupNetIP}
+		if err := checkLogin(servers[i].dialer); err != nil {
+			return nil, err
+		}
+	}
+	return servers, nil
+}
+
+func checkLogin(d resp.Dialer) error {
+	switch {
+	case d.Password != "" && d.PasswordFile != "":
+		return errors.New("both a password and a password file are set; remove one")
+	case d.PasswordFile != "":
+		_, err := resp.ReadPassword(d.PasswordFile)
+		return err
+	case d.Username != "" && d.Password == "":
+		return errors.New("a username requires a password or a password file")
+	}
+	return nil
+}
+
+// dial tries each IP address of the server in turn. It also returns the one that it connected to.
+func (s *server) dial(ctx context.Context, probe string) (*resp.Conn, string, error) {
+	targets, err := s.resolve(ctx)
+	if err != nil {
+		return nil, "", err
+	}
+
+	dialer := s.dialer
+	dialer.Probe = probe
+	var failure error
+	for _, target := range targets {
+		conn, err := dialer.Dial(ctx, target)
+		if err == nil {
+			return conn, target, nil
+		}
+		s.lastFailed.Store(&target)
+
+		// An address that is merely down must not hide one that forbids failing open.
+		if !isRejection(failure) && !errors.Is(failure, errMaxClients) {
+			failure = dialError(err)
+		}
+	}
+	return nil, "", failure
+}
+
+// resolve returns what to dial, starting after the target that failed last.
+func (s *server) resolve(ctx context.Context) ([]string, error) {
+	if strings.HasPrefix(s.addr, "/") {
+		return []string{s.addr}, nil
+	}
+	host, port, _ := net.SplitHostPort(s.addr) // validated by newServers
+
+	ctx, cancel := context.WithTimeout(ctx, resp.DialTimeout)
+	defer cancel()
+	ips, err := s.lookup(ctx, "ip", host)
+	if err != nil {
+		return nil, err
+	}
+
+	targets := make([]string, len(ips))
+	for i, ip := range ips {
+		targets[i] = net.JoinHostPort(ip.Unmap().String(), port)
+	}
+	first := 0
+	if failed := s.lastFailed.Load(); failed != nil {
+		first = slices.Index(targets, *failed) + 1
+	}
+	return slices.Concat(targets[first:], targets[:first]), nil
+}
+
+// rejection is a failure to connect that a retry would repeat, such as a wrong password.
+type rejection struct{ error }
+
+func (r rejection) Unwrap() error { return r.error }
+
+func isRejection(err error) bool { return errors.As(err, new(rejection)) }
+
+// dialError converts an error of resp.Dialer. Only the failures that are known to be temporary count
+// as an outage. All others are rejections, so that an unforeseen one never disables the limit.
+func dialError(err error) error {
+	if reply, ok := errors.AsType[resp.Error](err); ok {
+		err = semaphore.ParseError(string(reply))
+	}
+	switch {
+	case isNetworkError(err), isTemporary(err), errors.Is(err, errMaxClients):
+		return err
+	case errors.Is(err, errBadArgument), errors.Is(err, resp.ErrProtocol):
+		return rejection{fmt.Errorf("the port does not speak semserver's protocol, or needs other settings: %w", err)}
+	}
+	return rejection{err}
+}
+
+// isNetworkError reports whether the peer could not be reached, hung up or stayed silent.
+func isNetworkError(err error) bool {
+	if op, ok := errors.AsType[*net.OpError](err); ok {
+		return op.Op == "dial" || op.Op == "read" || op.Op == "write" // crypto/tls reports alerts with other values
+	}
+	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+}

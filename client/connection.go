@@ -1,0 +1,309 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/semserver/semserver/internal/resp"
+	"github.com/semserver/semserver/semaphore"
+)
+
+const (
+	// window is how many acquires may be unanswered, and also how many ordinary commands. It bounds
+	// the time that a renewal spends behind a flood of them.
+	window = 128
+
+	// pollTimeout is the argument of SEM.POLL, in milliseconds.
+	pollTimeout = 1000
+
+	// A dead server is detected within three seconds. That leaves time to reclaim the positions in
+	// the queue, which the other servers keep for five.
+	pingInterval   = time.Second
+	silenceTimeout = 2 * time.Second
+
+	// healthTick is the unit in which the health check measures time.
+	healthTick = 250 * time.Millisecond
+)
+
+var errSilent = fmt.Errorf("no reply for %v", silenceTimeout)
+
+// class says how a connection schedules a command.
+type class int
+
+const (
+	ordinary  class = iota // waits while the window is full
+	immediate              // a renewal, a health check, or an acquire, which has a window of its own
+	poll                   // SEM.POLL, which the server may leave unanswered for a while
+)
+
+// call is a command with the function that receives its reply. That function runs on the reading
+// goroutine and must not block. It is not called if the connection fails first.
+type call struct {
+	args    []any
+	class   class
+	onReply func(reply any)
+}
+
+// connection pipelines the commands of many goroutines on one socket, and checks the server's health.
+// It never reconnects and never resends.
+type connection struct {
+	addr     string // of the server, for errors
+	socket   *resp.Conn
+	onPoll   func(reply any) // receives the replies to SEM.POLL
+	writable chan struct{}   // wakes the writer
+
+	ctx    context.Context // ends when the connection has failed; the cause is the reason
+	cancel context.CancelCauseFunc
+
+	silentTicks atomic.Int64 // consecutive ticks in which a reply was due and nothing arrived
+	notReady    atomic.Bool  // the latest health check returned CLUSTERDOWN
+
+	mu         sync.Mutex
+	out        []byte  // encoded commands that the writer has yet to take
+	unanswered []*call // the commands that were written or are in out, oldest first
+	backlog    []*call // ordinary commands; empty unless the window is full
+	inWindow   int     // ordinary commands in unanswered
+	due        int     // commands in unanswered, other than polls
+	received   uint64  // replies so far
+	polling    bool    // the server has open waits, so each write ends with a poll
+}
+
+func newConnection(ctx context.Context, addr string, socket *resp.Conn, onPoll func(reply any)) *connection {
+	c := &connection{addr: addr, socket: socket, onPoll: onPoll, writable: make(chan struct{}, 1)}
+	c.ctx, c.cancel = context.WithCancelCause(ctx)
+	return c
+}
+
+// run serves the connection until it fails, and returns the reason. No reply is delivered afterwards.
+func (c *connection) run() error {
+	var wg sync.WaitGroup
+	wg.Go(c.read)
+	wg.Go(c.write)
+	c.checkHealth()
+
+	c.socket.Abort()
+	wg.Wait()
+	return context.Cause(c.ctx)
+}
+
+// fail ends the connection. The first reason wins.
+func (c *connection) fail(reason error) {
+	c.cancel(fmt.Errorf("%s: %w", c.addr, reason))
+}
+
+// send queues a command. It does not block.
+func (c *connection) send(call *call) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if call.class == ordinary && c.inWindow == window {
+		c.backlog = append(c.backlog, call)
+		return
+	}
+	c.encode(call)
+	notify(c.writable)
+}
+
+// roundTrip sends commands in order, and returns a value or an *Error for each. If it fails,
+// the server may still have received them.
+func (c *connection) roundTrip(ctx context.Context, class class, commands ...[]any) ([]any, error) {
+	replies := make([]any, 0, len(commands))
+	done := make(chan struct{})
+	collect := func(reply any) {
+		replies = append(replies, reply)
+		if len(replies) == len(commands) {
+			close(done)
+		}
+	}
+	for _, args := range commands {
+		c.send(&call{args: args, class: class, onReply: collect})
+	}
+
+	select {
+	case <-done:
+		return replies, nil
+	case <-ctx.Done():
+		return nil, context.Cause(ctx)
+	case <-c.ctx.Done():
+		return nil, context.Cause(c.ctx)
+	}
+}
+
+// setPolling tells the connection whether the server has results to deliver, now or later.
+func (c *connection) setPolling(polling bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.polling = polling
+	if c.needsPoll() {
+		notify(c.writable)
+	}
+}
+
+// needsPoll reports whether the server would have no way to deliver a result. Any command ends the
+// poll before it, so only a poll at the very end counts. The caller holds c.mu.
+func (c *connection) needsPoll() bool {
+	n := len(c.unanswered)
+	return c.polling && (n == 0 || c.unanswered[n-1].class != poll)
+}
+
+// encode appends a command to the next write. The caller holds c.mu.
+func (c *connection) encode(call *call) {
+	c.out = resp.Append(c.out, call.args...)
+	c.unanswered = append(c.unanswered, call)
+	if call.class == ordinary {
+		c.inWindow++
+	}
+	if call.class != poll {
+		c.due++
+	}
+}
+
+// write sends everything that has accumulated since the previous write.
+func (c *connection) write() {
+	pollCall := &call{args: []any{"SEM.POLL", pollTimeout}, class: poll, onReply: c.onPoll}
+	var batch []byte
+	for {
+		select {
+		case <-c.writable:
+		case <-c.ctx.Done():
+			return
+		}
+		// One read wakes many callers. Let them add their commands to this write.
+		runtime.Gosched()
+
+		c.mu.Lock()
+		if c.needsPoll() {
+			c.encode(pollCall)
+		}
+		batch, c.out = c.out, batch[:0]
+		c.mu.Unlock()
+
+		if len(batch) == 0 {
+			continue
+		}
+		if _, err := c.socket.Write(batch); err != nil {
+			c.fail(err)
+			return
+		}
+	}
+}
+
+// read passes each reply to the oldest unanswered command.
+func (c *connection) read() {
+	for {
+		reply, err := c.socket.Receive()
+		if err != nil {
+			c.fail(err)
+			return
+		}
+		if text, ok := reply.(resp.Error); ok {
+			reply = semaphore.ParseError(string(text))
+		}
+
+		call := c.takeOldest()
+		if call == nil {
+			c.fail(unexpectedReply(reply))
+			return
+		}
+		if err, ok := reply.(*Error); ok && err.Code == semaphore.CodeShutdown {
+			c.fail(err)
+		}
+		call.onReply(reply)
+	}
+}
+
+// takeOldest removes the oldest unanswered command, and gives its place in the window to the backlog.
+// It returns nil if there is none.
+func (c *connection) takeOldest() *call {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if len(c.unanswered) == 0 {
+		return nil
+	}
+	call := popFront(&c.unanswered)
+	c.received++
+	if call.class != poll {
+		c.due--
+	}
+	if call.class == ordinary {
+		c.inWindow--
+		if len(c.backlog) > 0 {
+			c.encode(popFront(&c.backlog))
+			notify(c.writable)
+		}
+	}
+	return call
+}
+
+// checkHealth pings the server until the connection fails. Without it, a dead server would look the
+// same as a long queue.
+//
+// It counts ticks instead of reading the clock. A ticker drops the ticks that this process misses,
+// so a pause of our own is not mistaken for the server's silence.
+func (c *connection) checkHealth() {
+	ticker := time.NewTicker(healthTick)
+	defer ticker.Stop()
+	ping := &call{args: []any{"SEM.PING"}, class: immediate, onReply: c.onPing}
+
+	for elapsed := healthTick; ; elapsed += healthTick {
+		wasDue, receivedBefore := c.progress()
+		select {
+		case <-ticker.C:
+		case <-c.ctx.Done():
+			return
+		}
+
+		if _, received := c.progress(); wasDue && received == receivedBefore {
+			c.silentTicks.Add(1)
+		} else {
+			c.silentTicks.Store(0)
+		}
+		if c.silentTicks.Load() >= int64(silenceTimeout/healthTick) {
+			c.fail(errSilent)
+		}
+		if elapsed%pingInterval == 0 {
+			c.send(ping)
+		}
+	}
+}
+
+// progress returns whether a reply is due, and how many have arrived.
+func (c *connection) progress() (due bool, received uint64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.due > 0, c.received
+}
+
+// onPing tolerates one CLUSTERDOWN, because an election is over sooner than thousands of waits have moved.
+func (c *connection) onPing(reply any) {
+	err, failed := reply.(error)
+	failedBefore := c.notReady.Swap(failed)
+	if failed && (failedBefore || !errors.Is(err, semaphore.ErrDown)) {
+		c.fail(err)
+	}
+}
+
+// stalled reports whether the health check has begun to doubt the server.
+func (c *connection) stalled() bool {
+	return c.silentTicks.Load() > 0 || c.notReady.Load()
+}
+
+// notify sends on a channel of capacity 1, unless a notification is already pending.
+func notify(ch chan<- struct{}) {
+	select {
+	case ch <- struct{}{}:
+	default:
+	}
+}
+
+// popFront removes the first element of a queue, which must not be empty.
+func popFront(queue *[]*call) *call {
+	first := (*queue)[0]
+	(*queue)[0] = nil // for the garbage collector
+	*queue = (*queue)[1:]
+	return first
+}

@@ -1,0 +1,185 @@
+package client
+
+import (
+	"log/slog"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+)
+
+// failOpen decides when requests start without a permit during an outage. It applies FailOpenLimit
+// and FailOpenDelay. Its lock may be taken while waits.mu is held, but not the other way round.
+type failOpen struct {
+	now    func() time.Duration
+	logger *slog.Logger
+
+	mu      sync.Mutex
+	running map[string]int        // by semaphore: work without a permit, and admitted standbys; never 0
+	queues  map[string][]*standby // by semaphore: standbys that are not admitted, oldest first; never empty
+	parked  map[*wait]*standby    // all standbys
+	warned  bool                  // in this outage
+}
+
+// standby is a wait that may fail open. It queues until the limit admits it, and then sleeps for its delay.
+type standby struct {
+	wait     *wait
+	outage   error
+	admitted bool
+	timer    *time.Timer // ends the wait, or after admission the delay; may be nil
+}
+
+func newFailOpen(now func() time.Duration, logger *slog.Logger) *failOpen {
+	return &failOpen{
+		now:     now,
+		logger:  logger,
+		running: map[string]int{},
+		queues:  map[string][]*standby{},
+		parked:  map[*wait]*standby{},
+	}
+}
+
+// park takes over a wait. It delivers the outcome, unless the wait is unparked first.
+func (f *failOpen) park(w *wait, outage error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s := &standby{wait: w, outage: outage}
+	f.parked[w] = s
+	if f.hasRoom(w) {
+		f.admit(s)
+		return
+	}
+
+	f.queues[w.name] = append(f.queues[w.name], s)
+	if w.deadline != Forever {
+		s.timer = time.AfterFunc(w.deadline-f.now(), func() { f.timeOut(s) })
+	}
+}
+
+func (f *failOpen) hasRoom(w *wait) bool {
+	return w.failOpenLimit == nil || f.running[w.name] < *w.failOpenLimit
+}
+
+// admit counts a standby as running, and lets it start after its delay.
+func (f *failOpen) admit(s *standby) {
+	s.stopTimer()
+	s.admitted = true
+	f.running[s.wait.name]++
+
+	if s.wait.failOpenDelay == 0 {
+		f.start(s)
+		return
+	}
+	s.timer = time.AfterFunc(rand.N(s.wait.failOpenDelay), func() {
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		if f.parked[s.wait] == s {
+			f.start(s)
+		}
+	})
+}
+
+// start lets the work begin. The receiver of the outcome must call leave.
+func (f *failOpen) start(s *standby) {
+	delete(f.parked, s.wait)
+	s.wait.outcome <- outcome{err: s.outage, unguarded: true}
+}
+
+// timeOut fails a standby whose wait has passed in the queue.
+func (f *failOpen) timeOut(s *standby) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.parked[s.wait] == s && !s.admitted {
+		f.remove(s)
+		s.wait.outcome <- outcome{err: s.outage}
+	}
+}
+
+// unpark returns a wait to the caller, and reports whether it was parked.
+func (f *failOpen) unpark(w *wait) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	s, ok := f.parked[w]
+	if ok {
+		f.remove(s)
+	}
+	return ok
+}
+
+// unparkAll returns all parked waits to the caller, because the outage is over.
+func (f *failOpen) unparkAll() []*wait {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.warned = false
+	clear(f.queues)
+
+	var all []*wait
+	for w, s := range f.parked {
+		f.remove(s)
+		all = append(all, w)
+	}
+	return all
+}
+
+// remove forgets a standby, and passes on its place in the queue or under the limit.
+func (f *failOpen) remove(s *standby) {
+	name := s.wait.name
+	s.stopTimer()
+	delete(f.parked, s.wait)
+	if s.admitted {
+		f.running[name]--
+	} else {
+		f.queues[name] = slices.DeleteFunc(f.queues[name], func(other *standby) bool { return other == s })
+	}
+	f.admitQueued(name)
+}
+
+// admitQueued admits standbys in order, as far as their limits allow.
+func (f *failOpen) admitQueued(name string) {
+	queue := f.queues[name]
+	for len(queue) > 0 && f.hasRoom(queue[0].wait) {
+		f.admit(queue[0])
+		queue = queue[1:]
+	}
+
+	f.queues[name] = queue
+	if len(queue) == 0 {
+		delete(f.queues, name)
+	}
+	if f.running[name] == 0 {
+		delete(f.running, name)
+	}
+}
+
+// enter counts work that has lost its permit and keeps running, even if that exceeds a limit.
+func (f *failOpen) enter(name string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.running[name]++
+}
+
+// leave records that work without a permit has ended.
+func (f *failOpen) leave(name string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.running[name]--
+	f.admitQueued(name)
+}
+
+// warn logs the first start without a permit in each outage.
+func (f *failOpen) warn(name string, outage error) {
+	f.mu.Lock()
+	first := !f.warned
+	f.warned = true
+	f.mu.Unlock()
+
+	if first {
+		f.logger.Warn("semserver: running without a permit", "semaphore", name, "error", outage)
+	}
+}
+
+func (s *standby) stopTimer() {
+	if s.timer != nil {
+		s.timer.Stop()
+	}
+}

@@ -1,0 +1,134 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/semserver/semserver/internal/testutil"
+)
+
+func TestFailOpenAppliesOnlyToOutages(t *testing.T) {
+	try := func(want error, addrs ...string) *Permit {
+		t.Helper()
+		return start(t.Context(), t, open(t, Config{Addrs: addrs, RetryTimeout: -1}), FailOpen())(want)
+	}
+	try(ErrRejected, testutil.RejectingServer(t, "DENIED protected mode"))
+	try(ErrRejected, "/missing", testutil.RejectingServer(t, "ERR unknown command"))
+	try(ErrUnavailable, "/missing", testutil.RejectingServer(t, "MAXCLIENTS full"))
+	try(&Error{Code: "NOAUTH"}, scripted(t, "-NOAUTH log in\r\n").Addr())
+
+	p := try(nil, "/missing")
+	wantEqual(t, "Held, Token, Slot, Err", fmt.Sprint(p.Held(), p.Token(), p.Slot(), p.Err()), "false 0 -1 <nil>")
+	wantErr(t, p.Outage(), ErrUnavailable)
+	wantErr(t, p.Release(), nil)
+}
+
+func TestFailOpenLimitAdmitsInOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openInBubble(t, Config{Addrs: []string{"/missing"}})
+		begin := time.Now()
+		starts := make([]time.Duration, 5)
+		for i := range starts {
+			go c.Do(t.Context(), "s", func(context.Context, *Permit) error {
+				starts[i] = time.Since(begin) - DefaultRetryTimeout
+				time.Sleep(time.Minute)
+				return nil
+			}, FailOpen(), FailOpenLimit(2))
+			synctest.Wait()
+		}
+
+		_, err := c.Acquire(t.Context(), "s", FailOpen(), FailOpenLimit(2), Wait(30*time.Second))
+		wantErr(t, err, ErrUnavailable)
+		wantEqual(t, "wait", time.Since(begin), 30*time.Second)
+		acquire(t, c, FailOpen()).Release() // it has no limit
+
+		time.Sleep(5 * time.Minute)
+		synctest.Wait()
+		wantEqual(t, "starts", fmt.Sprint(starts), "[0s 0s 1m0s 1m0s 2m0s]")
+		wantEqual(t, "entries left", len(c.failOpen.running)+len(c.failOpen.queues)+len(c.failOpen.parked), 0)
+	})
+}
+
+func TestFailOpenDelaySpreadsStarts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openInBubble(t, Config{Addrs: []string{"/missing"}, RetryTimeout: -1})
+		var delays []time.Duration
+		for range 50 {
+			begin := time.Now()
+			acquire(t, c, FailOpen(), FailOpenDelay(10*time.Second), Wait(0)).Release()
+			delays = append(delays, time.Since(begin))
+		}
+		if slices.Max(delays)-slices.Min(delays) < 5*time.Second || slices.Max(delays) > 10*time.Second+outageGrace {
+			t.Errorf("delays = %v, want them spread over 10s", delays)
+		}
+	})
+}
+
+func TestCanceledDelayFreesItsPlace(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := openInBubble(t, Config{Addrs: []string{"/missing"}, RetryTimeout: -1})
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		_, err := c.Acquire(ctx, "s", FailOpen(), FailOpenLimit(1), FailOpenDelay(Forever))
+		wantErr(t, err, context.DeadlineExceeded)
+		acquire(t, c, FailOpen(), FailOpenLimit(1), Wait(0)).Release()
+	})
+}
+
+func TestRequestsQueueAsUsualAfterOutage(t *testing.T) {
+	f := setup(t)
+	network := f.proxy()
+	network.Shut()
+	c := open(t, Config{Addrs: []string{network.Addr}, RetryTimeout: -1})
+	defer acquire(t, c, FailOpen()).Release()
+	limited := start(t.Context(), t, c, FailOpen(), FailOpenLimit(1))
+	delayed := start(t.Context(), t, c, FailOpen(), FailOpenDelay(Forever))
+	testutil.Until(t, "both are parked", func() bool {
+		c.failOpen.mu.Lock()
+		defer c.failOpen.mu.Unlock()
+		return len(c.failOpen.parked) == 2
+	})
+	f.direct.Resize(t.Context(), "s", 2, Settings{})
+
+	network.Restore()
+
+	wantEqual(t, "limited request holds a permit", limited(nil).Held(), true)
+	wantEqual(t, "delayed request holds a permit", delayed(nil).Held(), true)
+}
+
+func TestFailOpenWorkOutlastsLease(t *testing.T) {
+	f := setup(t)
+	network := f.proxy()
+	c, advance := openWithClock(t, Config{Addrs: []string{network.Addr}, RetryTimeout: -1})
+	p := acquire(t, c, Lease(time.Minute), FailOpen())
+	network.Shut()
+	advance(20 * time.Second)
+	testutil.Until(t, "a renewal fails", func() bool { return p.RenewErr() != nil })
+
+	advance(time.Minute)
+
+	<-p.Lost()
+	wantErr(t, p.Err(), ErrNotRenewed)
+	wantErr(t, p.Context().Err(), nil)
+	start(t.Context(), t, c, FailOpen(), FailOpenLimit(1), Wait(0))(ErrUnavailable)
+	wantErr(t, p.Release(), nil)
+	acquire(t, c, FailOpen(), FailOpenLimit(1), Wait(0)).Release()
+}
+
+func TestFailOpenWorkIsCanceledByOtherLosses(t *testing.T) {
+	for reply, want := range map[string]error{zero: ErrNotHeld, "-NOPERM x\r\n": ErrNotRenewed} {
+		c, advance := connectWithClock(t, scripted(t, granted, reply).Addr())
+		p := acquire(t, c, FailOpen())
+		advance(20 * time.Second)
+		testutil.Until(t, "the server answers the renewal", func() bool { return p.RenewErr() != nil || p.Err() != nil })
+
+		advance(time.Minute)
+
+		<-p.Context().Done()
+		wantErr(t, p.Release(), want)
+	}
+}

@@ -1,0 +1,300 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/semserver/semserver/internal/resp"
+)
+
+const (
+	// The pause after a round of failed servers. The maximum is short, because the positions in
+	// the queue are kept for only five seconds.
+	minBackoff = 25 * time.Millisecond
+	maxBackoff = 500 * time.Millisecond
+
+	// outageGrace is how long a new request waits for a server during an outage.
+	outageGrace = 100 * time.Millisecond
+
+	// outageThreshold delays Config.OnOutage, so that a normal election is not reported.
+	outageThreshold = time.Second
+)
+
+// failover keeps one connection to a healthy server, and declares an outage if there is none.
+type failover struct {
+	servers  []*server
+	limit    retryLimit
+	onOutage func(error) // may be nil
+	waits    *waits
+	demand   chan struct{} // a request wants a connection
+
+	ctx    context.Context // ends when the client is closed
+	cancel context.CancelCauseFunc
+	done   chan struct{} // closed when run has returned
+
+	mu      sync.Mutex
+	state   failoverState
+	changed chan struct{} // closed and replaced when state changes
+}
+
+// failoverState is the result of the latest attempt to connect.
+type failoverState struct {
+	index   int         // of the server in use, or the next one to try
+	conn    *connection // nil while searching
+	failure error       // why the search has not succeeded so far, or nil
+	outage  bool        // requests fail with failure
+}
+
+// run connects on first demand, and from then on whenever the connection fails.
+func (f *failover) run() {
+	defer close(f.done)
+	defer f.waits.close()
+
+	select {
+	case <-f.demand:
+	case <-f.ctx.Done():
+		return
+	}
+
+	search := f.newSearch(0)
+	for f.ctx.Err() == nil {
+		socket, target, err := search.server().dial(f.ctx, probeReady)
+		if err == nil {
+			search = f.serve(search.index, socket, target)
+			continue
+		}
+		if f.ctx.Err() != nil {
+			return
+		}
+
+		outage := search.fail(fmt.Errorf("%s: %w", search.server().addr, err))
+		failure := search.summary()
+		f.setState(failoverState{index: search.index, failure: failure, outage: outage})
+		if outage {
+			f.waits.declareOutage(failure)
+		}
+		f.pause(search.backoff())
+	}
+}
+
+// serve uses a new connection until it fails, and returns the search for the next one. That search
+// may come back to the same address, which can be a load balancer.
+func (f *failover) serve(index int, socket *resp.Conn, target string) *search {
+	server := f.servers[index]
+	conn := newConnection(f.ctx, server.addr, socket, f.waits.onPoll)
+	f.waits.connected(conn)
+	f.setState(failoverState{index: index, conn: conn})
+
+	connectedAt := f.limit.now()
+	err := conn.run()
+	server.lastFailed.Store(&target)
+
+	search := f.newSearch((index + 1) % len(f.servers))
+	f.setState(failoverState{index: search.index})
+	f.waits.disconnected(err)
+	if f.limit.now()-connectedAt < pingInterval { // do not spin on a server that accepts and hangs up
+		f.pause(minBackoff)
+	}
+	return search
+}
+
+// pause sleeps for d. A new request cuts it short, but not below minBackoff.
+func (f *failover) pause(d time.Duration) {
+	if err := sleep(f.ctx, min(d, minBackoff)); err != nil {
+		return
+	}
+	select {
+	case <-time.After(d - minBackoff):
+	case <-f.demand:
+	case <-f.ctx.Done():
+	}
+}
+
+func (f *failover) setState(state failoverState) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.state = state
+	close(f.changed)
+	f.changed = make(chan struct{})
+}
+
+// current returns the state, and a channel that is closed when it changes.
+func (f *failover) current() (failoverState, <-chan struct{}) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.state, f.changed
+}
+
+// connection waits for a healthy connection. It fails when an outage begins, or after outageGrace
+// if one has already begun.
+func (f *failover) connection(ctx context.Context) (*connection, error) {
+	state, changed := f.current()
+	if state.conn == nil {
+		notify(f.demand)
+	}
+	var grace <-chan time.Time
+	if state.outage {
+		grace = time.After(outageGrace)
+	}
+
+	for state.conn == nil || state.conn.ctx.Err() != nil {
+		select {
+		case <-changed:
+		case <-grace:
+			return nil, state.failure
+		case <-ctx.Done():
+			return nil, context.Cause(ctx)
+		case <-f.ctx.Done():
+			return nil, ErrClosed
+		}
+		state, changed = f.current()
+		if state.outage && grace == nil {
+			return nil, state.failure
+		}
+		if !state.outage {
+			grace = nil
+		}
+	}
+	return state.conn, nil
+}
+
+// unreachable reports whether the client is out of contact with the servers, for a reason that
+// allows failing open. It does not wait for an outage to be declared.
+func (f *failover) unreachable() bool {
+	state, _ := f.current()
+	if state.conn != nil {
+		return state.conn.stalled() || state.conn.ctx.Err() != nil
+	}
+	return state.failure == nil || mayFailOpen(state.failure)
+}
+
+// close disconnects, and waits until every request has been told.
+func (f *failover) close() {
+	f.cancel(ErrClosed)
+	<-f.done
+}
+
+// retryLimit says how long failures are retried.
+type retryLimit struct {
+	now      func() time.Duration
+	timeout  time.Duration // Config.RetryTimeout
+	attempts int           // the minimum, which is one per server
+}
+
+// retries counts consecutive failures. The zero value has seen none.
+type retries struct {
+	count int
+	since time.Duration // of the first failure
+}
+
+// fail records a failure, and reports whether it is time to give up.
+func (r *retries) fail(limit retryLimit) bool {
+	now := limit.now()
+	if r.count == 0 {
+		r.since = now
+	}
+	r.count++
+	return r.count >= limit.attempts && now-r.since >= limit.timeout
+}
+
+// search goes through the servers in turn, and remembers why each one failed.
+type search struct {
+	failover *failover
+	index    int           // of the server to try next
+	start    time.Duration // when the search began
+	failures int
+	errs     []error // the latest one of each server; nil if it has not been tried
+	delay    time.Duration
+	reported bool // Config.OnOutage was called
+}
+
+func (f *failover) newSearch(index int) *search {
+	return &search{failover: f, index: index, start: f.limit.now(), errs: make([]error, len(f.servers)), delay: minBackoff}
+}
+
+func (s *search) server() *server { return s.failover.servers[s.index] }
+
+func (s *search) elapsed() time.Duration { return s.failover.limit.now() - s.start }
+
+// fail records the error of the current server and moves on. It reports whether requests should give up.
+func (s *search) fail(err error) (outage bool) {
+	s.errs[s.index] = err
+	s.index = (s.index + 1) % len(s.errs)
+	s.failures++
+	if s.failures < len(s.errs) {
+		return false
+	}
+
+	worthRetrying := slices.ContainsFunc(s.errs, func(err error) bool { return !isRejection(err) })
+	if !worthRetrying || s.elapsed() >= s.failover.limit.timeout {
+		return true
+	}
+	if s.failover.onOutage != nil && !s.reported && s.elapsed() >= outageThreshold {
+		s.reported = true
+		s.failover.onOutage(s.summary())
+	}
+	return false
+}
+
+// backoff returns the pause before the next attempt, which is zero within a round.
+func (s *search) backoff() time.Duration {
+	if s.failures%len(s.errs) != 0 {
+		return 0
+	}
+	s.delay = min(2*s.delay, maxBackoff)
+	jittered := s.delay/2 + rand.N(s.delay/2)
+	if untilOutage := s.failover.limit.timeout - s.elapsed(); untilOutage > 0 {
+		return min(jittered, untilOutage)
+	}
+	return jittered
+}
+
+// summary wraps the errors in ErrUnavailable. One rejection makes it ErrRejected instead, because
+// that server may be working well.
+func (s *search) summary() error {
+	var all, rejections []error
+	for _, err := range s.errs {
+		if err != nil {
+			all = append(all, err)
+		}
+		if isRejection(err) {
+			rejections = append(rejections, err)
+		}
+	}
+	if len(rejections) > 0 {
+		return wrapAll(ErrRejected, rejections)
+	}
+	return wrapAll(ErrUnavailable, all)
+}
+
+// wrapAll returns an error that matches kind and each cause, and fits on one line.
+func wrapAll(kind error, causes []error) error {
+	err := kind
+	separator := ":"
+	for _, cause := range causes {
+		err = fmt.Errorf("%w%s %w", err, separator, cause)
+		separator = ";"
+	}
+	return err
+}
+
+// mayFailOpen reports whether err is an outage. A server at --max-clients is alive, and that is when
+// the limit matters most.
+func mayFailOpen(err error) bool {
+	return errors.Is(err, ErrUnavailable) && !errors.Is(err, errMaxClients)
+}
+
+// sleep waits for d. It returns an error if ctx ends first.
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-time.After(d):
+		return nil
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+}

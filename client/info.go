@@ -1,0 +1,109 @@
+package client
+
+import "time"
+
+// Info is the state of a semaphore, as reported by SEM.INFO.
+type Info struct {
+	Name string
+	Usage
+	Excess      int64 // permits in use beyond the capacity, after shrinking
+	Quarantined int64 // permits that are out of circulation after their lease expired
+	Missing     int64 // permits that were lost in Redis
+	Surplus     int64 // permits that were duplicated in Redis
+
+	Holders int64
+	Waiters int64
+	Orphans int64 // waiters whose node has stopped or failed
+	Groups  int64
+
+	Rows      int64 // that a fencing table needs
+	LastToken int64
+
+	OldestWait time.Duration // of the first waiter; 0 if there is none
+	NextExpiry time.Duration // until the next lease expires, or Forever
+	NextStart  time.Duration // until the rate and the pause allow the next grant
+	Paused     time.Duration // until the pause ends
+
+	Settings Settings // nil fields are unset
+	Counters Counters
+
+	// Fields is the reply as it was sent, including fields that this package does not know.
+	Fields Fields
+}
+
+// Counters count what has happened to a semaphore since it was created.
+type Counters struct {
+	GrantsImmediate int64 // grants without waiting
+	GrantsWaited    int64 // grants to waiters
+	Refused         int64 // requests that got no permit and did not wait
+	WaitTimeouts    int64 // waits that ended without a grant
+	Releases        int64
+	Renewals        int64
+	Expirations     int64 // leases that ended while held
+	Reconciled      int64 // permits restored by Reconcile
+
+	WaitTotal time.Duration // time spent in the queue, with or without a grant
+	HeldTotal time.Duration
+}
+
+func newInfo(f Fields) Info {
+	return Info{
+		Name:        f.Text("name"),
+		Usage:       Usage{Capacity: f.Int("capacity"), InUse: f.Int("in_use"), Available: f.Int("available")},
+		Excess:      f.Int("excess"),
+		Quarantined: f.Int("quarantined"),
+		Missing:     f.Int("missing"),
+		Surplus:     f.Int("surplus"),
+		Holders:     f.Int("holders"),
+		Waiters:     f.Int("waiters"),
+		Orphans:     f.Int("orphans"),
+		Groups:      f.Int("groups"),
+		Rows:        f.Int("rows"),
+		LastToken:   f.Int("last_token"),
+		OldestWait:  f.duration("oldest_wait_ms"),
+		NextExpiry:  f.duration("next_expiry_ms"),
+		NextStart:   f.duration("next_start_ms"),
+		Paused:      f.duration("paused_ms"),
+		Settings:    newSettings(f),
+		Counters: Counters{
+			GrantsImmediate: f.Int("grants_immediate"),
+			GrantsWaited:    f.Int("grants_waited"),
+			Refused:         f.Int("refused"),
+			WaitTimeouts:    f.Int("wait_timeouts"),
+			Releases:        f.Int("releases"),
+			Renewals:        f.Int("renewals"),
+			Expirations:     f.Int("expirations"),
+			Reconciled:      f.Int("reconciled"),
+			WaitTotal:       f.duration("wait_ms_total"),
+			HeldTotal:       f.duration("held_ms_total"),
+		},
+		Fields: f,
+	}
+}
+
+func newSettings(f Fields) Settings {
+	s := Settings{
+		Lease:      setting(f, "lease", time.Millisecond),
+		MaxLease:   setting(f, "maxlease", time.Millisecond),
+		MaxHold:    setting(f, "maxhold", time.Millisecond),
+		Quarantine: setting(f, "quarantine", time.Millisecond),
+		Idle:       setting(f, "idle", time.Millisecond),
+		GroupLimit: setting(f, "grouplimit", int64(1)),
+		MaxWaiters: setting(f, "maxwaiters", int64(1)),
+	}
+	if permits := f.Int("rate"); permits > 0 {
+		s.Rate = &Rate{Permits: permits, Period: f.duration("rate_period_ms")}
+	}
+	return s
+}
+
+// setting returns a field in the given unit, or nil if it is missing or -1.
+func setting[T ~int64](f Fields, name string, unit T) *T {
+	n, ok := f.Value(name).(int64)
+	if !ok || n < 0 {
+		return nil
+	}
+	return new(T(n) * unit)
+}
+
+func (f Fields) duration(name string) time.Duration { return fromMillis(f.Int(name)) }

@@ -1,0 +1,369 @@
+package client
+
+import (
+	"cmp"
+	"container/heap"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/semserver/semserver/internal/resp"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// errWithdrawn is the outcome of a wait that was withdrawn before the server had decided it.
+var errWithdrawn = errors.New("the request was withdrawn")
+
+// wait is a SEM.ACQUIRE that is resent until it has an outcome. After waits.add, it is in exactly one
+// place: unsent, delayed, sent, or parked by failOpen. It leaves with exactly one outcome.
+type wait struct {
+	*request
+	deadline time.Duration // when the request stops waiting, or Forever
+	outcome  chan outcome  // has room for one
+
+	// These fields are guarded by waits.mu until the outcome is delivered.
+	order      uint64        // of arrival, from 1; kept if the wait is added again
+	tag        string        // of the open attempt; empty unless the wait is in waits.sent
+	sentAt     time.Duration // of the latest attempt
+	lowered    time.Duration // the server's --max-wait, if it shortened the latest attempt
+	extension  *time.Timer   // resends a shortened attempt; may be nil
+	retries    retries       // failures since the server last queued the request
+	unresolved int           // attempts that may have been queued or granted without our knowledge
+	superseded int           // SUPERSEDED replies that were blamed on those attempts
+	withdrawn  bool          // the caller has left, so nothing is resent
+}
+
+// outcome ends a wait.
+type outcome struct {
+	reply     any // from the server; valid if err is nil
+	err       error
+	unguarded bool // err is an outage, and failOpen lets the work start
+}
+
+// waits sends the acquires of a client on its connection, in the order of their arrival, and matches
+// the results of SEM.POLL to them.
+type waits struct {
+	limit    retryLimit
+	demand   chan<- struct{} // asks the failover for a connection
+	failOpen *failOpen
+
+	mu         sync.Mutex
+	conn       *connection      // nil while there is none
+	outage     error            // not nil during an outage, and after close
+	unsent     waitHeap         // empty unless conn is nil or the window is full
+	delayed    []*wait          // to be resent after retryDelay
+	sent       map[string]*wait // by tag
+	unanswered int              // acquires on conn without a reply; at most window
+	arrivals   uint64
+	attempts   uint64
+	grace      *time.Timer // gives up on unsent waits during an outage; nil if not running
+}
+
+// add sends a wait as soon as possible. Its outcome arrives on w.outcome.
+func (ws *waits) add(w *wait) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if w.order == 0 {
+		ws.arrivals++
+		w.order = ws.arrivals
+	}
+	heap.Push(&ws.unsent, w)
+	if ws.conn != nil {
+		ws.flush()
+		return
+	}
+
+	notify(ws.demand)
+	switch {
+	case errors.Is(ws.outage, ErrClosed):
+		ws.giveUpUnsent()
+	case ws.outage != nil && ws.grace == nil:
+		ws.grace = time.AfterFunc(outageGrace, ws.endGrace)
+	}
+}
+
+// withdraw stops resending a wait. If an attempt is open, the outcome arrives when the server ends it.
+// Otherwise, the outcome is available when withdraw returns.
+func (ws *waits) withdraw(w *wait) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	w.withdrawn = true
+	if w.tag != "" {
+		return
+	}
+	if ws.unsent.remove(w) || ws.removeDelayed(w) || ws.failOpen.unpark(w) {
+		w.outcome <- outcome{err: errWithdrawn}
+	}
+}
+
+func (ws *waits) removeDelayed(w *wait) bool {
+	i := slices.Index(ws.delayed, w)
+	if i >= 0 {
+		ws.delayed = slices.Delete(ws.delayed, i, i+1)
+	}
+	return i >= 0
+}
+
+// flush sends unsent waits until the window is full.
+func (ws *waits) flush() {
+	for ws.conn != nil && ws.unanswered < window && len(ws.unsent) > 0 {
+		w := heap.Pop(&ws.unsent).(*wait)
+
+		// Each attempt has a new tag, so the result of an earlier one is ignored.
+		ws.attempts++
+		tag := strconv.FormatUint(ws.attempts, 10)
+		w.tag = tag
+		w.sentAt = ws.limit.now()
+		w.lowered = 0
+		ws.sent[tag] = w
+		ws.unanswered++
+
+		timeout := min(max(0, w.deadline-w.sentAt), semaphore.MaxDuration)
+		onReply := func(reply any) { ws.onReply(tag, timeout, reply) }
+		ws.conn.send(&call{args: w.args(timeout, tag), class: immediate, onReply: onReply})
+	}
+}
+
+// onReply handles the reply to an attempt that asked to wait for timeout.
+func (ws *waits) onReply(tag string, timeout time.Duration, reply any) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	defer ws.flush()
+	ws.unanswered--
+
+	w := ws.sent[tag] // only a reply or a disconnect removes an unanswered attempt
+	allowed, queued := parseWaiting(reply)
+	if !queued {
+		ws.settle(w, reply)
+		return
+	}
+
+	ws.conn.setPolling(true)
+	w.retries = retries{}
+	if 0 < allowed && allowed < timeout {
+		// A request that times out loses its position, so supersede it well before that.
+		w.lowered = allowed
+		w.extension = time.AfterFunc(allowed/2, func() { ws.extend(tag) })
+	}
+}
+
+// parseWaiting parses the status "WAITING ms".
+func parseWaiting(reply any) (time.Duration, bool) {
+	status, _ := reply.(resp.Simple)
+	text, ok := strings.CutPrefix(string(status), "WAITING ")
+	if !ok {
+		return 0, false
+	}
+	ms, err := strconv.ParseInt(text, 10, 64)
+	return time.Duration(ms) * time.Millisecond, err == nil
+}
+
+// onPoll handles a reply to SEM.POLL.
+func (ws *waits) onPoll(reply any) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+
+	var left int64
+	var results list[pollResult]
+	if err := decode(reply, tuple{&left, &results}); err != nil {
+		ws.conn.fail(err)
+		return
+	}
+	ws.conn.setPolling(left > 0)
+
+	for _, result := range results {
+		if w := ws.sent[result.tag]; w != nil {
+			ws.settle(w, result.reply)
+		}
+	}
+	ws.flush()
+}
+
+// settle ends the open attempt of w with the server's result, and either delivers that or tries again.
+func (ws *waits) settle(w *wait, reply any) {
+	ws.closeAttempt(w)
+	err, _ := reply.(error)
+	switch {
+	case isTemporary(err):
+		if !errors.Is(err, semaphore.ErrDown) { // a server that shuts down leaves its waiters queued
+			w.unresolved++
+		}
+		ws.retryLater(w, fmt.Errorf("%s: %w", ws.conn.addr, err))
+
+	case errors.Is(err, ErrSuperseded) && w.superseded < w.unresolved && (!w.named || w.exclusive):
+		// One of our earlier attempts was delayed in the network, and has now taken the position.
+		w.superseded++
+		ws.resend(w)
+
+	case isRefusal(reply) && w.lowered > 0 && ws.limit.now()-w.sentAt >= w.lowered:
+		// This process was paused, and missed the time to extend the wait.
+		ws.resend(w)
+
+	default:
+		w.outcome <- outcome{reply: reply}
+	}
+}
+
+// extend replaces an attempt that the server has shortened. The new one takes over its position.
+func (ws *waits) extend(tag string) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	w := ws.sent[tag]
+	if w == nil || w.withdrawn {
+		return
+	}
+	ws.closeAttempt(w)
+	w.unresolved++
+	ws.resend(w)
+	ws.flush()
+}
+
+func (ws *waits) closeAttempt(w *wait) {
+	delete(ws.sent, w.tag)
+	w.tag = ""
+	if w.extension != nil {
+		w.extension.Stop()
+		w.extension = nil
+	}
+}
+
+// resend queues another attempt, ahead of all waits that arrived later.
+func (ws *waits) resend(w *wait) {
+	if w.withdrawn {
+		w.outcome <- outcome{err: errWithdrawn}
+		return
+	}
+	heap.Push(&ws.unsent, w)
+}
+
+// retryLater resends a wait after a temporary error. All such waits share one timer, which keeps their order.
+func (ws *waits) retryLater(w *wait, err error) {
+	if w.withdrawn || w.retries.fail(ws.limit) {
+		ws.giveUp(w, fmt.Errorf("%w: %w", ErrUnavailable, err))
+		return
+	}
+	if len(ws.delayed) == 0 {
+		time.AfterFunc(retryDelay, ws.resendDelayed)
+	}
+	ws.delayed = append(ws.delayed, w)
+}
+
+func (ws *waits) resendDelayed() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	for _, w := range ws.delayed {
+		ws.resend(w)
+	}
+	ws.delayed = nil
+	ws.flush()
+}
+
+// connected sends all waits on a new connection, including those that were about to fail open.
+func (ws *waits) connected(conn *connection) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.conn = conn
+	ws.outage = nil
+	for _, w := range ws.failOpen.unparkAll() {
+		w.retries = retries{}
+		ws.resend(w)
+	}
+	ws.flush()
+}
+
+// disconnected prepares all waits for the next connection.
+func (ws *waits) disconnected(reason error) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+
+	all := slices.Concat(ws.unsent, ws.delayed, slices.Collect(maps.Values(ws.sent)))
+	slices.SortFunc(all, func(a, b *wait) int { return cmp.Compare(a.order, b.order) })
+	ws.conn = nil
+	ws.unanswered = 0
+	ws.unsent = nil
+	ws.delayed = nil
+
+	// If every new connection fails before it answers, there is no outage. So each wait counts too.
+	unavailable := fmt.Errorf("%w: %w", ErrUnavailable, reason)
+	for _, w := range all {
+		if w.tag != "" {
+			ws.closeAttempt(w)
+			w.unresolved++
+		}
+		if w.retries.fail(ws.limit) && !errors.Is(reason, ErrClosed) {
+			ws.giveUp(w, unavailable)
+		} else {
+			ws.resend(w)
+		}
+	}
+}
+
+// declareOutage ends all waits with err, or lets them fail open. There must be no connection.
+func (ws *waits) declareOutage(err error) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.outage = err
+	if !mayFailOpen(err) {
+		for _, w := range ws.failOpen.unparkAll() {
+			ws.resend(w)
+		}
+	}
+	ws.giveUpUnsent()
+}
+
+// close ends all current and future waits. There must be no connection.
+func (ws *waits) close() { ws.declareOutage(ErrClosed) }
+
+// endGrace ends the waits that arrived during an outage, unless a server has come back.
+func (ws *waits) endGrace() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.grace = nil
+	if ws.outage != nil {
+		ws.giveUpUnsent()
+	}
+}
+
+func (ws *waits) giveUpUnsent() {
+	for len(ws.unsent) > 0 {
+		ws.giveUp(heap.Pop(&ws.unsent).(*wait), ws.outage)
+	}
+}
+
+// giveUp ends a wait that no server has answered, or hands it to failOpen.
+func (ws *waits) giveUp(w *wait, err error) {
+	if w.failOpen && !w.withdrawn && mayFailOpen(err) {
+		ws.failOpen.park(w, err)
+		return
+	}
+	w.outcome <- outcome{err: err}
+}
+
+// waitHeap is a priority queue of waits by order of arrival. It implements heap.Interface.
+type waitHeap []*wait
+
+func (h waitHeap) Len() int           { return len(h) }
+func (h waitHeap) Less(i, j int) bool { return h[i].order < h[j].order }
+func (h waitHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
+func (h *waitHeap) Push(w any)        { *h = append(*h, w.(*wait)) }
+
+func (h *waitHeap) Pop() any {
+	last := len(*h) - 1
+	w := (*h)[last]
+	*h = slices.Delete(*h, last, last+1)
+	return w
+}
+
+// remove takes w out of the heap, and reports whether it was there.
+func (h *waitHeap) remove(w *wait) bool {
+	i := slices.Index(*h, w)
+	if i >= 0 {
+		heap.Remove(h, i)
+	}
+	return i >= 0
+}

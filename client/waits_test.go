@@ -1,0 +1,188 @@
+package client
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/semservertest"
+	semserver "github.com/semserver/semserver/server"
+	"github.com/semserver/semserver/tests/proxy"
+)
+
+func TestWaitBeyondMaxWaitKeepsPlace(t *testing.T) {
+	const limit = 3 * time.Second
+	f := setup(t, func(c *semserver.Config) { c.MaxWait = limit })
+	p := acquire(t, f.direct)
+	first := start(t.Context(), t, f.direct, Wait(Forever), Holder("h"), Exclusive())
+	f.await("waiters", 1)
+	second := start(t.Context(), t, f.direct, Wait(3*time.Hour))
+	f.await("waiters", 2)
+
+	testutil.Until(t, "the wait exceeds --max-wait", func() bool { return f.head().Waited > limit+100*time.Millisecond })
+
+	p.Release()
+	first(nil).Release()
+	second(nil)
+}
+
+func TestAcquireTriesOnceIfServerForbidsWaiting(t *testing.T) {
+	f := setup(t, func(c *semserver.Config) { c.MaxWait = 0 })
+	acquire(t, f.direct)
+	start(t.Context(), t, f.direct)(ErrNoPermit)
+}
+
+func TestCancelEndsUnlimitedWait(t *testing.T) {
+	f := setup(t)
+	acquire(t, f.direct)
+	waiter := start(t.Context(), t, f.direct, Wait(Forever), Holder("h"))
+	f.await("waiters", 1)
+	f.direct.Cancel(t.Context(), "s", "h")
+	waiter(ErrNoPermit)
+}
+
+func TestOnWaitEndsWithTheWait(t *testing.T) {
+	f := setup(t)
+	p := acquire(t, f.direct)
+	acquire(t, f.direct, OnWait(func(ctx context.Context, holder string) {
+		if position, _ := f.direct.Position(ctx, "s", holder); position == 1 {
+			p.Release()
+			<-ctx.Done()
+		}
+	}))
+}
+
+// enqueue adds n waits, whose holder IDs are their indexes. Calls of Acquire would race for their order.
+func enqueue(t *testing.T, c *Client, n int) []*wait {
+	all := make([]*wait, n)
+	for i := range all {
+		r, err := newRequest("s", []Option{Holder(fmt.Sprint(i))})
+		wantErr(t, err, nil)
+		all[i] = &wait{request: r, deadline: Forever, outcome: make(chan outcome, 1)}
+		c.waits.add(all[i])
+	}
+	return all
+}
+
+func TestWaitsAreResentInOrder(t *testing.T) {
+	const n = 3 * window
+	first := setup(t)
+	acquire(t, first.direct)
+	network := first.proxy()
+	// This server knows no positions, so its queue shows the order of sending.
+	second := &fixture{T: t, addr: semservertest.Start(t)}
+	second.direct = connect(t, second.addr)
+	acquire(t, second.direct, Capacity(1))
+	enqueue(t, connect(t, network.Addr, second.addr), n)
+	first.await("waiters", n)
+
+	network.Shut()
+
+	second.await("waiters", n)
+	position := 0
+	for w, err := range second.direct.Waiters(t.Context(), "s") {
+		wantErr(t, err, nil)
+		wantEqual(t, "holder", w.Holder, fmt.Sprint(position))
+		position++
+	}
+}
+
+func TestWaitBehindWindowIsWithdrawnWithoutSending(t *testing.T) {
+	t.Parallel()
+	answer := make(chan struct{})
+	s := testutil.Serve(t, func([]string) string {
+		<-answer
+		return "*-1\r\n"
+	})
+	c := connect(t, s.Addr())
+	all := enqueue(t, c, window+2)
+	testutil.Until(t, "the first request arrives", func() bool { return len(s.Commands()) > 0 })
+
+	c.waits.withdraw(all[window])
+	close(answer)
+
+	wantErr(t, (<-all[window].outcome).err, errWithdrawn)
+	wantErr(t, (<-all[window+1].outcome).err, nil)
+	if withdrawn := fmt.Sprintf("HOLDER %d ", window); strings.Contains(fmt.Sprint(s.Commands()), withdrawn) {
+		t.Error("the withdrawn request was sent")
+	}
+}
+
+func TestWaiterKeepsPlaceAcrossFailover(t *testing.T) {
+	for name, fail := range map[string]func(*proxy.Proxy){"silent": (*proxy.Proxy).Silence, "closed": (*proxy.Proxy).Shut} {
+		t.Run(name, func(t *testing.T) {
+			f := setup(t)
+			p, network := acquire(t, f.direct), f.proxy()
+			first := start(t.Context(), t, connect(t, network.Addr, f.addr), Wait(time.Minute))
+			f.await("waiters", 1)
+			before := f.head()
+			second := start(t.Context(), t, f.direct, Wait(time.Minute))
+			f.await("waiters", 2)
+
+			fail(network)
+
+			testutil.Until(t, "the first waiter reconnects", func() bool {
+				head := f.head()
+				return head.Holder == before.Holder && head.Client != before.Client
+			})
+			p.Release()
+			first(nil).Release()
+			second(nil)
+		})
+	}
+}
+
+func TestWaiterLeavesServerWithoutLeader(t *testing.T) {
+	f := setup(t)
+	acquire(t, f.direct)
+	isolated := testutil.Serve(t, func(args []string) string {
+		if args[0] == "SEM.ACQUIRE" {
+			return "+WAITING 3600000\r\n"
+		}
+		time.Sleep(10 * time.Millisecond)
+		return "*2\r\n:1\r\n*0\r\n"
+	})
+	start(t.Context(), t, connect(t, isolated.Addr(), f.addr), Wait(time.Hour))
+	testutil.Until(t, "the request arrives", func() bool { return len(isolated.Commands()) > 0 })
+	isolated.SetHealth(down)
+	f.await("waiters", 1)
+}
+
+func TestRetryTimeoutExcludesHealthyWait(t *testing.T) {
+	f := setup(t)
+	p := acquire(t, f.direct)
+	network := f.proxy()
+	c, advance := connectWithClock(t, network.Addr)
+	waiter := start(t.Context(), t, c)
+	for range 3 {
+		testutil.Until(t, "the server has confirmed the wait", func() bool {
+			c.waits.mu.Lock()
+			defer c.waits.mu.Unlock()
+			return len(c.waits.sent) == 1 && c.waits.unanswered == 0
+		})
+		state, _ := c.failover.current()
+		advance(time.Minute)
+		network.Break()
+		testutil.Until(t, "the client reconnects", func() bool {
+			now, _ := c.failover.current()
+			return now.conn != nil && now.conn != state.conn
+		})
+	}
+	p.Release()
+	waiter(nil)
+}
+
+func TestWaiterSupersededByItsDelayedRequestRetries(t *testing.T) {
+	acquire(t, connect(t, scripted(t, testutil.HangUp, "-SUPERSEDED x\r\n", granted).Addr()), Wait(time.Minute))
+}
+
+func TestSupersededWaiterDoesNotCancelItsSuccessor(t *testing.T) {
+	s := scripted(t, testutil.HangUp, "-SUPERSEDED x\r\n")
+	start(t.Context(), t, connect(t, s.Addr()), Holder("h"), Wait(time.Minute))(ErrSuperseded)
+	if got := s.Commands(); len(got) != 2 {
+		t.Errorf("commands = %q, want only two of SEM.ACQUIRE", got)
+	}
+}
