@@ -44,9 +44,10 @@ type config struct {
 	shutdownTimeout                   time.Duration
 
 	// Derived by loadConfig.
-	log        *slog.Logger
-	cert       *certreload.Watcher // nil without TLS
-	unknownEnv []string
+	log           *slog.Logger
+	cert          *certreload.Watcher // nil without TLS
+	unknownEnv    []string
+	passwordInEnv bool // SEMSERVER_PASSWORD is set, which only clients read
 }
 
 func defaultConfig() *config {

@@ -33,10 +33,13 @@ func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
 	}
 	dataDir := flags.Lookup("data-dir")
 	dataDirInArgs := dataDir.Changed
+	passwordFile := flags.Lookup("password-file")
+	passwordFileInArgs := passwordFile.Changed
 	if err := c.loadEnv(flags, env); err != nil {
 		return nil, err
 	}
 	dataDirInEnv := dataDir.Changed && !dataDirInArgs
+	passwordFileInEnv := passwordFile.Changed && !passwordFileInArgs
 	if c.file != "" {
 		if err := loadFile(flags, c.file); err != nil {
 			return nil, fmt.Errorf("--config %s: %w", c.file, err)
@@ -44,6 +47,9 @@ func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
 	}
 	if dataDirInEnv { // the container image sets it, even for Redis mode
 		dataDir.Changed = false
+	}
+	if passwordFileInEnv && c.aclFile != "" { // clients read that variable too, so it is meant for them
+		c.passwordFile = ""
 	}
 	if err := c.checkMode(sections); err != nil {
 		return nil, err
@@ -96,6 +102,10 @@ func (c *config) loadEnv(flags *pflag.FlagSet, env []string) error {
 		name, value, _ := strings.Cut(variable, "=")
 		suffix, ours := strings.CutPrefix(name, envPrefix)
 		if !ours || kubernetesVariable.MatchString(name) {
+			continue
+		}
+		if suffix == "ADDR" || suffix == "USER" || suffix == "PASSWORD" { // these configure clients
+			c.passwordInEnv = c.passwordInEnv || suffix == "PASSWORD" && value != ""
 			continue
 		}
 		f := lookupSetting(flags, strings.ToLower(strings.ReplaceAll(suffix, "_", "-")))

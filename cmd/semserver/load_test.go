@@ -106,3 +106,13 @@ func TestSettingsOfTheOtherModeAreRejected(t *testing.T) {
 	wantError(t, "--reconcile-grace requires --redis", "--reconcile-grace=5s")
 	wantError(t, "--redis must not be empty", "", "SEMSERVER_REDIS=")
 }
+
+func TestClientVariablesDoNotDisturbServer(t *testing.T) {
+	aclFile := writeFile(t, "user default on >secret ~* +@all\n")
+	c, _ := mustLoad(t, "--acl-file="+aclFile, "SEMSERVER_ADDR=redis://app:secret@sem", "SEMSERVER_USER=app",
+		"SEMSERVER_PASSWORD=secret", "SEMSERVER_PASSWORD_FILE=/of/a/client")
+	equal(t, "unknown variables", len(c.unknownEnv), 0)
+	equal(t, "password file", c.passwordFile, "")
+
+	wantError(t, "cannot be combined", "--password-file=/of/the/server --acl-file="+aclFile)
+}

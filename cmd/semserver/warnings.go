@@ -11,6 +11,9 @@ func (a *app) logWarnings() {
 	if len(c.unknownEnv) > 0 {
 		log.Warn("ignoring unknown environment variables", "names", c.unknownEnv)
 	}
+	if c.passwordInEnv && c.server.Users == nil {
+		log.Warn("SEMSERVER_PASSWORD is for clients, and does not protect this server; set --password-file")
+	}
 	if n := c.cluster.BootstrapExpect; n > 0 && n%2 == 0 {
 		log.Warn("an even number of nodes adds no fault tolerance; use 3 or 5", "bootstrap_expect", n)
 	}

@@ -25,6 +25,7 @@ func TestWarnings(t *testing.T) {
 		{args: "--join=a:1 --plain-peers", want: "--plain-peers"},
 		{args: tlsArgs(readable), want: readable.Key},
 		{args: tlsArgs(ca.IssueAs(t, t.TempDir(), testutil.Expired, "a")), want: "expired"},
+		{env: "SEMSERVER_PASSWORD=secret", want: "does not protect this server"},
 		{env: "SEMSERVER_TYPO=1", want: "SEMSERVER_TYPO"},
 	} {
 		cfg, log := mustLoad(t, c.args, c.env)
