@@ -45,10 +45,10 @@ var allowedImports = map[string][]string{
 		"github.com/spf13/pflag", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
 	},
 	"cmd/semctl": {
-		"/client", "/cmd/semctl/internal/bench", "/cmd/semctl/internal/run", "/cmd/semctl/internal/termtext", "/cmd/semctl/internal/top", "/internal/version",
+		"/client", "/cmd/semctl/internal/bench", "/cmd/semctl/internal/run", "/cmd/semctl/internal/termtext", "/cmd/semctl/internal/top", "/internal/resp", "/internal/version",
 		"github.com/spf13", "github.com/charmbracelet/x/term", "github.com/muesli/cancelreader", "golang.org/x/sys",
 	},
-	"cmd/semctl/internal/run":      {"/client", "/cmd/semctl/internal/termtext", "github.com/charmbracelet/x/ansi", "golang.org/x/sys"},
+	"cmd/semctl/internal/run":      {"/client", "/cmd/semctl/internal/termtext", "/internal/resp", "github.com/charmbracelet/x/ansi", "golang.org/x/sys"},
 	"cmd/semctl/internal/termtext": {},
 	"cmd/semctl/internal/top":      {"/client", "/cmd/semctl/internal/termtext", "charm.land", "github.com/charmbracelet/x/ansi"},
 	"cmd/semctl/internal/bench":    {"/client", "/internal/resp", "github.com/HdrHistogram"},

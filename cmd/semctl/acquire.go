@@ -36,11 +36,12 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 			signal.Ignore(syscall.SIGPIPE) // a closed stdout must not kill semctl before detachOrRelease
 			name := args[0]
 			p, err := c.Acquire(ctx, name, request.options()...)
+			noPermit, refused := errors.AsType[*client.NoPermitError](err)
 			switch {
 			case err == nil:
 				err = detachOrRelease(p, a.printGrant(p, request.permits, showSlots))
-			case errors.Is(err, client.ErrNoPermit):
-				err = a.printNegative(exitNoPermit, object{{"semaphore", name}, {"granted", false}}, err.Error())
+			case refused && !errors.Is(err, client.ErrQueueFull):
+				err = a.printNoPermit(noPermit)
 			default:
 				return err
 			}
@@ -72,6 +73,14 @@ func (a *app) printGrant(p *client.Permit, permits int64, showSlots bool) error 
 		o, rows = append(o, member{"slots", ranges}), append(rows, row{"slots", run.FormatSlots(p)})
 	}
 	return a.print(o, formatTable(rows...))
+}
+
+func (a *app) printNoPermit(err *client.NoPermitError) error {
+	o := object{{"semaphore", err.Name}, {"granted", false}}
+	if err.RetryAfter > 0 {
+		o = append(o, member{"retry_after_ms", err.RetryAfter})
+	}
+	return a.printNegative(exitNoPermit, o, err.Error())
 }
 
 // detachOrRelease leaves a permit held after it has been printed. If printing failed, it releases a

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/resp"
 )
 
 // connectionFlags select the servers and the credentials. The password has no flag, because other
@@ -28,10 +30,10 @@ type connectionFlags struct {
 
 func (c *connectionFlags) flags() *pflag.FlagSet {
 	c.set = pflag.NewFlagSet("connection", pflag.ContinueOnError)
-	c.set.StringSliceVar(&c.addrs, "addr", []string{client.DefaultAddr}, "comma-separated `list` of servers, each host[:port] or a socket path")
+	c.set.StringArrayVar(&c.addrs, "addr", []string{client.DefaultAddr}, "comma-separated `list` of servers, each host[:port], a URL or a socket path")
 	c.set.Lookup("addr").DefValue = client.DefaultAddr // without brackets
 	c.set.StringVar(&c.user, "user", "", "ACL user `name`")
-	c.set.StringVar(&c.passwordFile, "password-file", "", "password `file`; overrides SEMCTL_PASSWORD")
+	c.set.StringVar(&c.passwordFile, "password-file", "", "password `file`; overrides SEMSERVER_PASSWORD")
 	define(c.set, &c.timeout, "timeout", client.DefaultRetryTimeout.String(), durationAtLeast(10*time.Millisecond),
 		"maximum `time` to keep retrying while no server is available")
 	c.set.BoolVar(&c.useTLS, "tls", false, "use TLS; implied by the other TLS flags")
@@ -41,14 +43,26 @@ func (c *connectionFlags) flags() *pflag.FlagSet {
 	return c.set
 }
 
-// readEnvironment sets the flags that were not given from variables such as SEMCTL_TLS_CA.
+// variableFor returns the environment variable of a flag. The address and the login use the same
+// variables as the libraries.
+func variableFor(flag string) string {
+	suffix := strings.ToUpper(strings.ReplaceAll(flag, "-", "_"))
+	if flag == "addr" || flag == "user" || flag == "password-file" {
+		return "SEMSERVER_" + suffix
+	}
+	return "SEMCTL_" + suffix
+}
+
+// readEnvironment sets the flags that were not given from their variables. An empty one counts as unset.
 func (c *connectionFlags) readEnvironment() (err error) {
 	c.set.VisitAll(func(f *pflag.Flag) {
-		name := "SEMCTL_" + strings.ToUpper(strings.ReplaceAll(f.Name, "-", "_"))
-		if value, ok := os.LookupEnv(name); ok && !f.Changed {
-			if invalid := f.Value.Set(value); invalid != nil {
-				err = fmt.Errorf("invalid %s %q: %w", name, value, invalid)
-			}
+		name := variableFor(f.Name)
+		value := os.Getenv(name)
+		if value == "" || f.Changed {
+			return
+		}
+		if invalid := f.Value.Set(value); invalid != nil {
+			err = fmt.Errorf("invalid %s %q: %w", name, value, invalid)
 		}
 	})
 	return err
@@ -59,37 +73,79 @@ func (c *connectionFlags) config() (cfg client.Config, err error) {
 	if err := c.readEnvironment(); err != nil {
 		return cfg, err
 	}
-	cfg = client.Config{Name: "semctl", Username: c.user, RetryTimeout: c.timeout}
-	cfg.Addrs = c.addrs
-	if cfg.Password, err = c.password(); err != nil {
-		return cfg, fmt.Errorf("--password-file: %w", err)
+	needsLogin, err := c.checkAddrs()
+	if err != nil {
+		return cfg, err
 	}
-	switch {
-	case len(c.addrs) == 0:
-		return cfg, errors.New("--addr or SEMCTL_ADDR is empty")
-	case c.user != "" && cfg.Password == "":
-		return cfg, errors.New("--user requires --password-file or SEMCTL_PASSWORD")
-	case (c.tlsCert == "") != (c.tlsKey == ""):
+
+	cfg = client.Config{
+		Addrs:        c.addrs,
+		Username:     c.user,
+		Name:         "semctl",
+		RetryTimeout: c.timeout,
+		Logger:       slog.New(slog.DiscardHandler), // semctl reports events in its own format
+	}
+	if needsLogin {
+		if err := c.setPassword(&cfg); err != nil {
+			return cfg, err
+		}
+	}
+
+	if (c.tlsCert == "") != (c.tlsKey == "") {
 		return cfg, errors.New("--tls-cert and --tls-key must be used together")
-	case c.useTLS || c.tlsCA != "" || c.tlsCert != "":
+	}
+	if c.useTLS || c.tlsCA != "" || c.tlsCert != "" {
 		cfg.TLS, err = c.tlsConfig()
 	}
 	return cfg, err
 }
 
-func (c *connectionFlags) password() (string, error) {
-	if c.passwordFile == "" {
-		return os.Getenv("SEMCTL_PASSWORD"), nil
+// checkAddrs rejects invalid addresses, and a password on the command line. It reports whether any
+// address lacks a login of its own.
+func (c *connectionFlags) checkAddrs() (needsLogin bool, err error) {
+	onCommandLine := c.set.Changed("addr")
+	addresses, err := resp.ParseAddresses(c.addrs)
+	switch {
+	case err != nil && onCommandLine:
+		return false, fmt.Errorf("--addr: %w", err)
+	case err != nil:
+		return false, fmt.Errorf("SEMSERVER_ADDR: %w", err)
 	}
-	text, err := os.ReadFile(c.passwordFile)
+	for _, address := range addresses {
+		if address.Password == "" {
+			needsLogin = true
+		} else if onCommandLine {
+			return false, errors.New("other users can read a password in --addr; put the URL into SEMSERVER_ADDR, or use --password-file")
+		}
+	}
+	return needsLogin, nil
+}
+
+// setPassword sets the password or the password file of cfg.
+func (c *connectionFlags) setPassword(cfg *client.Config) error {
+	variable := os.Getenv("SEMSERVER_PASSWORD")
+	switch {
+	case c.passwordFile == "" && variable == "" && c.user != "":
+		return errors.New("--user requires --password-file or SEMSERVER_PASSWORD")
+	case c.passwordFile == "":
+		cfg.Password = variable
+		return nil
+	case variable != "" && !c.set.Changed("password-file"):
+		return errors.New("SEMSERVER_PASSWORD and SEMSERVER_PASSWORD_FILE are both set; unset one")
+	}
+
+	password, err := resp.ReadPassword(c.passwordFile)
 	if err != nil {
-		return "", err
+		return fmt.Errorf("--password-file: %w", err)
 	}
-	line, _, _ := strings.Cut(string(text), "\n")
-	if line = strings.TrimSuffix(line, "\r"); line == "" {
-		return "", fmt.Errorf("the first line of %s is empty", c.passwordFile)
+	// The client reads a file for each connection, because a job can outlive its password.
+	// A pipe can be read only once.
+	if info, err := os.Stat(c.passwordFile); err == nil && info.Mode().IsRegular() {
+		cfg.PasswordFile = c.passwordFile
+	} else {
+		cfg.Password = password
 	}
-	return line, nil
+	return nil
 }
 
 func (c *connectionFlags) tlsConfig() (*tls.Config, error) {

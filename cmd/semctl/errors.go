@@ -12,6 +12,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/resp"
 )
 
 // Exit statuses. Most come from sysexits.h, so that they rarely collide with those of a job.
@@ -48,6 +49,9 @@ func nameError(name string, err error) error {
 	if err == nil {
 		return nil
 	}
+	if errors.Is(err, client.ErrNoSemaphore) {
+		err = client.ErrNoSemaphore // the client adds the name and a fix for Go programs; hint has ours
+	}
 	return fmt.Errorf("%s: %w", termtext.Quote(name), err)
 }
 
@@ -64,7 +68,7 @@ func withStatus(err error) error {
 		status = exitInterrupted
 	case is(client.ErrUnavailable, client.ErrUncertain): // these may wrap a *client.Error
 		status = exitUnavailable
-	case is(client.ErrNoPermit, client.ErrQueueFull, client.ErrHolderInUse), errors.As(err, new(*client.LostError)):
+	case is(client.ErrNoPermit, client.ErrHolderInUse), errors.As(err, new(*client.LostError)):
 		status = exitNoPermit
 	case is(client.ErrRejected), errors.As(err, new(*client.Error)):
 		status = exitRejected
@@ -100,15 +104,13 @@ func hint(cmd *cobra.Command, err error) string {
 	case errors.Is(err, client.ErrHolderInUse):
 		return "use another --holder, or take over with --fresh"
 	case errors.Is(err, &client.Error{Code: "NOAUTH"}):
-		return "set --password-file or SEMCTL_PASSWORD"
-	case strings.Contains(err.Error(), "CONFLICT this semaphore exists"):
+		return "set --password-file or SEMSERVER_PASSWORD"
+	case errors.Is(err, client.ErrConflict) && cmd.Name() == "create":
 		return "change it with semctl resize"
-	case errors.Is(err, syscall.ECONNREFUSED) && !strings.Contains(err.Error(), "CLUSTERDOWN"):
-		return "start semserver, or set --addr or SEMCTL_ADDR"
-	case strings.Contains(err.Error(), "HTTP/1."):
-		return "this is an HTTP port; the default client port is 7360"
-	case strings.Contains(err.Error(), "unknown command 'SEM."):
-		return "this looks like Redis, not semserver"
+	case errors.Is(err, syscall.ECONNREFUSED) && !errors.As(err, new(*client.Error)): // no server has replied
+		return "start semserver, or set --addr or SEMSERVER_ADDR"
+	case errors.Is(err, resp.ErrProtocol), errors.Is(err, client.ErrRejected) && errors.Is(err, &client.Error{Code: "ERR"}):
+		return "this may be an HTTP or Redis port; semserver's client port is 7360 by default"
 	}
 	return ""
 }

@@ -36,8 +36,9 @@ func (a *app) rootCommand() *cobra.Command {
 		Short: "Run jobs under a distributed semaphore, and manage semserver",
 		Long: `Run jobs under a distributed semaphore, and manage semserver.
 
-Connection flags can also be set in the environment, such as SEMCTL_ADDR for
---addr. Durations need a unit: 300ms, 5s, 1h30m.`,
+Connection flags can also be set in the environment: SEMSERVER_ADDR,
+SEMSERVER_USER and SEMSERVER_PASSWORD_FILE as for the libraries, and the others
+like SEMCTL_TLS_CA for --tls-ca. Durations need a unit: 300ms, 5s, 1h30m.`,
 		Example: `  semctl run --sem backup --capacity 3 -- ./backup.sh
   semctl holders backup`,
 		Version:       version.Name(),

@@ -34,7 +34,7 @@ func TestScripts(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir: "testdata",
 		Setup: func(env *testscript.Env) error {
-			env.Setenv("SEMCTL_ADDR", semservertest.Start(t))
+			env.Setenv("SEMSERVER_ADDR", semservertest.Start(t))
 			env.Setenv("PROTECTED_ADDR", testutil.RejectingServer(t, "DENIED protected mode"))
 			env.Setenv("BINARY", "a\x1b[2J\xff")
 			env.Setenv("GORACE", "atexit_sleep_ms=0")
@@ -64,7 +64,7 @@ func await(ts *testscript.TestScript, _ bool, args []string) {
 }
 
 func connections(ts *testscript.TestScript, _ bool, _ []string) {
-	conn, err := resp.Dialer{}.Dial(context.Background(), ts.Getenv("SEMCTL_ADDR"))
+	conn, err := resp.Dialer{}.Dial(context.Background(), ts.Getenv("SEMSERVER_ADDR"))
 	ts.Check(err)
 	defer conn.Close()
 	reply, err := conn.Do("CLIENT", "LIST")
@@ -74,7 +74,7 @@ func connections(ts *testscript.TestScript, _ bool, _ []string) {
 
 func newServer(t *testing.T) func(*testscript.TestScript, bool, []string) {
 	return func(ts *testscript.TestScript, _ bool, args []string) {
-		ts.Setenv("SEMCTL_ADDR", semservertest.Start(t, func(cfg *server.Config) {
+		ts.Setenv("SEMSERVER_ADDR", semservertest.Start(t, func(cfg *server.Config) {
 			flags := flag.NewFlagSet("server", flag.ContinueOnError)
 			flags.DurationVar(&cfg.MaxWait, "max-wait", cfg.MaxWait, "")
 			flags.Func("acl-file", "", func(file string) (err error) {

@@ -10,6 +10,7 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -31,10 +32,11 @@ The exit status is that of the command, or:
    75  no permit available`
 
 type runFlags struct {
-	request       requestFlags
-	cfg           run.Config
-	try, keep     bool
-	onUnavailable string
+	request          requestFlags
+	cfg              run.Config
+	try, keep        bool
+	onUnavailable    string
+	unavailableDelay time.Duration
 }
 
 func (a *app) runCommand() *cobra.Command {
@@ -64,6 +66,7 @@ func (a *app) runCommand() *cobra.Command {
 	define(flags, &f.cfg.Signal, "signal", "TERM", parseSignal, "`name` or number of the signal that asks the command to stop")
 	define(flags, &f.cfg.Grace, "grace", "", durationAtLeast(0), "`time` between --signal and SIGKILL (default: a sixth of the lease, at most 10s)")
 	defineChoice(cmd, &f.onUnavailable, "on-unavailable", "`action` if no server is available: fail, or run without a permit", "fail", "run")
+	define(flags, &f.unavailableDelay, "unavailable-delay", "", durationAtLeast(0), "maximum random `time` to sleep before running without a permit")
 	flags.BoolVarP(&f.cfg.Quiet, "quiet", "q", false, `omit the queue position and "no permit available"`)
 	cobra.CheckErr(cmd.RegisterFlagCompletionFunc("sem", a.complete(semaphoreNames)))
 	return cmd
@@ -86,6 +89,8 @@ func (f *runFlags) validate(cmd *cobra.Command, args []string) error {
 		return errors.New("--keep does not take a command")
 	case f.keep && f.onUnavailable == "run":
 		return errors.New("--on-unavailable run requires a command, so it does not work with --keep")
+	case f.unavailableDelay > 0 && f.onUnavailable != "run":
+		return errors.New("--unavailable-delay requires --on-unavailable run")
 	case f.request.persist && !f.keep:
 		return errors.New("--persist requires --keep, because a crashed job would never release its permit")
 	case lease != 0 && f.cfg.Grace > run.MaxGrace(lease):
@@ -104,7 +109,7 @@ func (f *runFlags) config(command []string) run.Config {
 		request.label = cmp.Or(request.label, filepath.Base(command[0])) // the arguments may be secret
 		cfg.Options = append(cfg.Options, client.Exclusive())
 		if f.onUnavailable == "run" {
-			cfg.Options = append(cfg.Options, client.FailOpen())
+			cfg.Options = append(cfg.Options, client.FailOpen(), client.FailOpenDelay(f.unavailableDelay))
 		}
 	}
 	cfg.Options = append(cfg.Options, request.options()...)
@@ -135,7 +140,7 @@ func (a *app) run(f runFlags, command []string) (err error) {
 		return exitErrorf(status, "%w (to run a shell command, use: sh -c %s)", err, shellQuote(command[0]))
 	case status != 0:
 		return &exitError{status, cmp.Or(err, errSilent)}
-	case cfg.Quiet && errors.Is(err, client.ErrNoPermit):
+	case cfg.Quiet && errors.Is(err, client.ErrNoPermit) && !errors.Is(err, client.ErrQueueFull):
 		return &exitError{exitNoPermit, errSilent}
 	}
 	return withStatus(nameError(cfg.Semaphore, err))

@@ -7,8 +7,8 @@ jobs:
   deploy:
     runs-on: [self-hosted, deploy]
     env:
-      SEMCTL_ADDR: semserver-1:7360,semserver-2:7360,semserver-3:7360
-      SEMCTL_PASSWORD: ${{ secrets.SEMSERVER_PASSWORD }}
+      SEMSERVER_ADDR: semserver-1:7360,semserver-2:7360,semserver-3:7360
+      SEMSERVER_PASSWORD: ${{ secrets.SEMSERVER_PASSWORD }}
     steps:
       - uses: actions/checkout@v5
       - name: Wait for a permit and deploy

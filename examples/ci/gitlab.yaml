@@ -2,8 +2,8 @@
 integration:
   stage: test
   variables:
-    SEMCTL_ADDR: semserver-1:7360,semserver-2:7360,semserver-3:7360
-    # Set SEMCTL_PASSWORD as a masked group variable.
+    SEMSERVER_ADDR: semserver-1:7360,semserver-2:7360,semserver-3:7360
+    # Set SEMSERVER_PASSWORD as a masked group variable.
   script:
     # SEM_SLOT (0 to 3) selects the license.
     - semctl run --sem simulator --capacity 4 --wait 30m --label "$CI_PROJECT_PATH job $CI_JOB_ID"

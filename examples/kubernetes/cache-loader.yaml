@@ -29,9 +29,9 @@ spec:
               [ $status -ne 69 ] || exit 0
               exit $status
           env:
-            - name: SEMCTL_ADDR
+            - name: SEMSERVER_ADDR
               value: semserver:7360
-            - name: SEMCTL_PASSWORD
+            - name: SEMSERVER_PASSWORD
               valueFrom:
                 secretKeyRef: {name: semserver, key: password}
             - name: POD_NAME

@@ -104,7 +104,7 @@ func wantSharedLimit(t *testing.T, addrs []string, password string, flags ...str
 	acquire := func(addr, password, holder string, want int) {
 		args := []string{"acquire", "demo", "--capacity=1", "--lease=1h", "--holder", holder, "--addr", addr, "--timeout", testutil.Timeout.String()}
 		cmd := exec.Command("../../bin/semctl", append(args, flags...)...)
-		cmd.Env = []string{"SEMCTL_PASSWORD=" + password}
+		cmd.Env = []string{"SEMSERVER_PASSWORD=" + password}
 		if out, err := cmd.CombinedOutput(); cmd.ProcessState.ExitCode() != want {
 			t.Fatalf("%s: got %v, want status %d\n%s", cmd, err, want, out)
 		}

@@ -76,7 +76,7 @@ func TestExampleUsers(t *testing.T) {
 		{"monitor", "acquire other", 1, "NOPERM"},
 		{"operator", "bench -n 100 -c 2", 0, ""},
 	} {
-		p := command(t, s.Addr, "env SEMCTL_PASSWORD=$0 semctl --user $0 "+tc.args, tc.user)
+		p := command(t, s.Addr, "env SEMSERVER_PASSWORD=$0 semctl --user $0 "+tc.args, tc.user)
 		p.start().wantExit(tc.status).awaitOutput(tc.output)
 	}
 }
@@ -91,6 +91,6 @@ func TestMinimalPermissions(t *testing.T) {
 	}
 	s := start(t, "--acl-file", file)
 	s.do("SEM.ACQUIRE", "jobs", "LEASE", 3000)
-	p := command(t, s.Addr, "env SEMCTL_PASSWORD=secret semctl run --user job --sem jobs --holder w -- echo working")
+	p := command(t, s.Addr, "env SEMSERVER_PASSWORD=secret semctl run --user job --sem jobs --holder w -- echo working")
 	p.start().wantExit(0).awaitOutput(`\Aworking\n\z`)
 }

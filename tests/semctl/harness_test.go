@@ -40,8 +40,10 @@ func must[T any](v T, err error) T {
 
 // environment puts semctl in the PATH and points it at addr.
 func environment(addr string) []string {
-	env := slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "SEMCTL_") })
-	return append(env, "SEMCTL_ADDR="+addr, "PATH="+filepath.Dir(semctl)+":"+os.Getenv("PATH"))
+	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
+		return strings.HasPrefix(v, "SEMCTL_") || strings.HasPrefix(v, "SEMSERVER_")
+	})
+	return append(env, "SEMSERVER_ADDR="+addr, "PATH="+filepath.Dir(semctl)+":"+os.Getenv("PATH"))
 }
 
 // server is a semserver process. Its helpers refer to the semaphore "jobs".

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/resp"
 )
 
 // PermitEnv describes a permit as NAME=value pairs. A placeholder permit has only SEM_NAME.
@@ -19,14 +20,38 @@ func PermitEnv(p *client.Permit) []string {
 		fmt.Sprint("SEM_SLOT=", p.Slot()), "SEM_SLOTS="+FormatSlots(p))
 }
 
-// jobEnv returns the job's environment. It omits the password and the permit of an outer semctl.
+// jobEnv returns the job's environment. It omits passwords and the permit of an outer semctl.
 func jobEnv(p *client.Permit) []string {
-	omit := []string{"SEMCTL_PASSWORD", "SEM_NAME", "SEM_HOLDER", "SEM_TOKEN", "SEM_SLOT", "SEM_SLOTS"}
+	omit := []string{"SEMSERVER_PASSWORD", "SEM_NAME", "SEM_HOLDER", "SEM_TOKEN", "SEM_SLOT", "SEM_SLOTS"}
 	env := slices.DeleteFunc(os.Environ(), func(pair string) bool {
 		name, _, _ := strings.Cut(pair, "=")
 		return slices.Contains(omit, name)
 	})
+	for i, pair := range env {
+		if list, ok := strings.CutPrefix(pair, "SEMSERVER_ADDR="); ok {
+			env[i] = "SEMSERVER_ADDR=" + withoutLogins(list)
+		}
+	}
 	return append(env, PermitEnv(p)...)
+}
+
+// withoutLogins removes the users and passwords from a list of addresses. An invalid list becomes
+// empty, because a password could be anywhere in it.
+func withoutLogins(list string) string {
+	addresses, err := resp.ParseAddresses([]string{list})
+	if err != nil {
+		return ""
+	}
+	entries := strings.Split(list, ",")
+	for i, address := range addresses {
+		switch {
+		case address.Password != "" && address.TLS:
+			entries[i] = "rediss://" + address.Addr
+		case address.Password != "":
+			entries[i] = "redis://" + address.Addr
+		}
+	}
+	return strings.Join(entries, ",")
 }
 
 // FormatSlots lists the slots of a permit, as in "0,2-4".

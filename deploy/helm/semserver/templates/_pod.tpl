@@ -62,7 +62,7 @@ spec:
           valueFrom:
             fieldRef: {fieldPath: metadata.name}
         {{- if not .Values.auth.acl }}
-        - {name: SEMCTL_PASSWORD_FILE, value: /secrets/auth/password}
+        - {name: SEMSERVER_PASSWORD_FILE, value: /secrets/auth/password}
         {{- end }}
         {{- with .Values.extraEnv }}
         {{- toYaml . | nindent 8 }}
