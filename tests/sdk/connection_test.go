@@ -3,7 +3,11 @@
 package sdk
 
 import (
+	"bytes"
+	"net"
 	"slices"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -34,6 +38,87 @@ func TestOneConnectionCarriesEverything(t *testing.T) {
 		f.await("s", "oldest_wait_ms", 3500)
 		c.call("resize", "s", "capacity=5")
 		f.finishAll(append(waiters, holder))
+		if got := network.Accepted(); got != 1 {
+			f.Errorf("the client opened %d connections, want 1", got)
+		}
+	})
+}
+
+// leaderless is a listener whose connections turn the next replies to SEM.PING into CLUSTERDOWN.
+type leaderless struct {
+	net.Listener
+	failures atomic.Int64 // how many replies are still to be replaced, if above 0
+}
+
+func (l *leaderless) Accept() (net.Conn, error) {
+	conn, err := l.Listener.Accept()
+	if err != nil {
+		return nil, err
+	}
+	return leaderlessConn{Conn: conn, listener: l}, nil
+}
+
+type leaderlessConn struct {
+	net.Conn
+	listener *leaderless
+}
+
+func (c leaderlessConn) Write(replies []byte) (int, error) {
+	pong := []byte("+PONG\r\n")
+	if !bytes.Contains(replies, pong) {
+		return c.Conn.Write(replies)
+	}
+	if left := c.listener.failures.Add(-1); left < 0 {
+		return c.Conn.Write(replies)
+	}
+	_, err := c.Conn.Write(bytes.Replace(replies, pong, []byte("-CLUSTERDOWN no leader\r\n"), 1))
+	return len(replies), err
+}
+
+// Every election causes one CLUSTERDOWN, which must not make all clients resend all their waits.
+func TestSecondClusterDownEndsConnection(t *testing.T) {
+	runAlone(t, setup{modes: "one"}, func(f *fixture) {
+		f.setCapacity("s", 0)
+		server := &leaderless{Listener: f.listen("tcp", "127.0.0.1:0")}
+		network := f.serve(server, f.addrs[0])
+		waiter := f.enqueue(f.client("addrs="+network.Addr), "s")
+		failHealthChecks := func(n int64) {
+			server.failures.Store(n)
+			testutil.Until(f, "a health check succeeds again", func() bool { return server.failures.Load() < 0 })
+		}
+
+		failHealthChecks(1)
+		failHealthChecks(1)
+		if got := network.Accepted(); got != 1 {
+			f.Errorf("got %d connections after single failures, want 1", got)
+		}
+		failHealthChecks(2)
+		if got := network.Accepted(); got != 2 {
+			f.Errorf("got %d connections after two failures in a row, want 2", got)
+		}
+
+		f.setCapacity("s", 1)
+		waiter.wantPermit().finish()
+	})
+}
+
+func TestOwnPauseIsNotSilence(t *testing.T) {
+	runAlone(t, setup{modes: "one"}, func(f *fixture) {
+		f.setCapacity("s", 0)
+		network := f.proxy()
+		d := f.ownProcess("SEMSERVER_ADDR=" + network.Addr)
+		waiter := f.enqueue(d.newClient(f.T), "s")
+
+		// A reply is due when the process stops. It arrives at once, and lies unread for longer than the timeout.
+		network.Silence()
+		testutil.Until(f, "the proxy holds a command or its reply", func() bool { return network.Held() > 0 })
+		f.must(d.cmd.Process.Signal(syscall.SIGSTOP))
+		network.Restore()
+		time.Sleep(3 * time.Second)
+		f.must(d.cmd.Process.Signal(syscall.SIGCONT))
+
+		f.setCapacity("s", 1)
+		waiter.wantPermit().finish()
 		if got := network.Accepted(); got != 1 {
 			f.Errorf("the client opened %d connections, want 1", got)
 		}

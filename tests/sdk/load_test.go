@@ -158,6 +158,17 @@ func (f *fixture) keepShortLease(c *sdkClient, flood func()) {
 	holder.finish()
 }
 
+func TestShortLeaseSurvives5000Releases(t *testing.T) {
+	runAlone(t, setup{modes: "one", serial: true}, func(f *fixture) {
+		c := f.ownProcess().newClient(f.T)
+		tasks := c.startMany(5000, "s", "capacity=5000")
+		for _, t := range tasks {
+			t.wantPermit()
+		}
+		f.keepShortLease(c, func() { f.finishAll(tasks) })
+	})
+}
+
 func Test5000WaitersSurviveLeaderKill(t *testing.T) {
 	runAlone(t, setup{modes: "three balancer", serial: true}, func(f *fixture) {
 		f.setLeader("n0")
