@@ -16,7 +16,7 @@ func TestBenchAgainstRedis(t *testing.T) {
 	if keys := must(redis.Do("DBSIZE")); keys != int64(0) {
 		t.Errorf("%v keys left behind", keys)
 	}
-	command(t, redis.Addr, "semctl list").start().wantExit(1).awaitOutput("not semserver")
+	command(t, redis.Addr, "semctl list").start().wantExit(1).awaitOutput("HTTP or Redis port")
 }
 
 func TestBenchFailsOver(t *testing.T) {

@@ -41,6 +41,26 @@ func TestJobEndsBeforeLeaseWhenServerIsUnreachable(t *testing.T) {
 	p.wantExit(76).awaitOutput("got TERM")
 }
 
+// The library lets such work continue. For semctl, only --on-lost decides.
+func TestOnLostAppliesToJobThatMayRunWithoutPermit(t *testing.T) {
+	t.Parallel()
+	for policy, status := range map[string]int{"kill": 76, "keep": 0} {
+		t.Run(policy, func(t *testing.T) {
+			t.Parallel()
+			network := startProxy(t, start(t).Addr)
+			p := job(t, network.Addr, "--lease 6s --on-unavailable run --json --on-lost "+policy, untilDone).start()
+			p.readPID("pid")
+			network.Shut()
+			p.awaitOutput(`"lost"|"ended"`)
+			p.finish()
+			p.wantExit(status)
+			if p.output.Count(`"released"`) > 0 {
+				t.Errorf("got %q, want no release of a lost permit", &p.output)
+			}
+		})
+	}
+}
+
 func TestJobEndsBeforeLeaseWhenSemctlIsStopped(t *testing.T) {
 	t.Parallel()
 	s := start(t)
