@@ -8,7 +8,7 @@
   <version>0.1.0</version>
 
   <name>semserver</name>
-  <description>Distributed semaphores with leases and fencing tokens, on Lettuce</description>
+  <description>Distributed semaphores with leases and fencing tokens</description>
   <url>https://github.com/semserver/semserver</url>
   <licenses>
     <license>
@@ -24,16 +24,9 @@
   <properties>
     <maven.compiler.release>17</maven.compiler.release>
     <project.build.sourceEncoding>UTF-8</project.build.sourceEncoding>
-    <!-- Lettuce 7 needs Netty 4.2, and fails if another dependency, such as Redisson 3, selects Netty 4.1. -->
-    <lettuce.version>6.8.1.RELEASE</lettuce.version>
   </properties>
 
   <dependencies>
-    <dependency>
-      <groupId>io.lettuce</groupId>
-      <artifactId>lettuce-core</artifactId>
-      <version>${lettuce.version}</version>
-    </dependency>
     <dependency>
       <groupId>org.junit.jupiter</groupId>
       <artifactId>junit-jupiter-engine</artifactId>

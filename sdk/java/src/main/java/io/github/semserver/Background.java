@@ -2,58 +2,49 @@ package io.github.semserver;
 
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
-import io.netty.util.concurrent.DefaultThreadFactory;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Executor;
-import java.util.concurrent.Future;
-import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.SynchronousQueue;
-import java.util.concurrent.ThreadFactory;
 import java.util.concurrent.ThreadPoolExecutor;
-import java.util.concurrent.TimeoutException;
 
-/** The library's daemon threads, which exit when they are idle, and ways to wait for their results. */
+/** The threads for work that may block, which the {@link EventLoop} must not do. They exit when they are idle. */
 final class Background {
-    static final ThreadFactory THREAD_FACTORY = new DefaultThreadFactory("semserver", true);
-    private static final long KEEP_ALIVE_MS = 5000;
-    /** Runs the application's callbacks, which may block. */
-    static final Executor CALLBACKS = new ThreadPoolExecutor(
-            0, Integer.MAX_VALUE, KEEP_ALIVE_MS, MILLISECONDS, new SynchronousQueue<>(), THREAD_FACTORY);
+    private static final long WORKER_KEEP_ALIVE_MS = 5000;
+    private static final long LOGGER_KEEP_ALIVE_MS = 100;
 
-    private static final ScheduledThreadPoolExecutor TIMERS = new ScheduledThreadPoolExecutor(1, THREAD_FACTORY);
+    /** Connects, and runs the application's callbacks. It has no limit, because one callback may wait for another. */
+    static final Executor WORKERS = new ThreadPoolExecutor(
+            0,
+            Integer.MAX_VALUE,
+            WORKER_KEEP_ALIVE_MS,
+            MILLISECONDS,
+            new SynchronousQueue<>(),
+            task -> newDaemon("semserver-worker", task));
 
-    static {
-        TIMERS.setRemoveOnCancelPolicy(true);
-        TIMERS.setKeepAliveTime(KEEP_ALIVE_MS, MILLISECONDS);
-        TIMERS.allowCoreThreadTimeOut(true);
-    }
+    /** Its thread is not a daemon, so that a short program does not exit before its warning is written. */
+    private static final Executor LOGGER = new ThreadPoolExecutor(
+            0,
+            1,
+            LOGGER_KEEP_ALIVE_MS,
+            MILLISECONDS,
+            new LinkedBlockingQueue<>(),
+            task -> newThread("semserver-logger", task, false));
 
     private Background() {}
 
-    /** All tasks share one thread, so they must not block. */
-    static Future<?> schedule(long delay, Runnable task) {
-        return TIMERS.schedule(task, delay, MILLISECONDS);
+    static Thread newDaemon(String name, Runnable task) {
+        return newThread(name, task, true);
     }
 
-    /** Like {@link CompletableFuture#orTimeout}, whose thread any code in the JVM can block. */
-    static <T> CompletableFuture<T> orTimeout(CompletableFuture<T> future, long timeout) {
-        Future<?> timer = schedule(timeout, () -> future.completeExceptionally(new TimeoutException("no reply")));
-        future.whenComplete((result, failure) -> timer.cancel(false));
-        return future;
+    /** Logs on another thread, because a log handler is the application's code. The cause may be null. */
+    static void warn(String message, Throwable cause) {
+        LOGGER.execute(() -> System.getLogger("io.github.semserver").log(System.Logger.Level.WARNING, message, cause));
     }
 
-    /** Waits for a result, and translates its failure. */
-    static <T> T await(Future<T> future) throws InterruptedException {
-        try {
-            return future.get();
-        } catch (ExecutionException e) {
-            throw SemserverException.of(e);
-        }
-    }
-
-    /** Waits until the future completes, with or without a failure, or the timeout ends. */
-    static void awaitUninterruptibly(CompletableFuture<?> future, long timeout) {
-        orTimeout(future.copy(), timeout).exceptionally(failure -> null).join();
+    private static Thread newThread(String name, Runnable task, boolean daemon) {
+        // It inherits no thread-local values, which belong to whichever request happened to start it.
+        var thread = new Thread(null, task, name, 0, false);
+        thread.setDaemon(daemon);
+        return thread;
     }
 }

@@ -1,76 +1,120 @@
 package io.github.semserver;
 
-import io.lettuce.core.RedisClient;
-import io.lettuce.core.RedisURI;
-import io.lettuce.core.api.StatefulRedisConnection;
-import io.lettuce.core.codec.StringCodec;
-import io.lettuce.core.output.ArrayOutput;
-import io.lettuce.core.protocol.CommandArgs;
 import java.io.IOException;
+import java.net.ProtocolException;
+import java.nio.ByteBuffer;
+import java.nio.channels.SocketChannel;
+import java.util.ArrayDeque;
+import java.util.Deque;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.TimeoutException;
-import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
 
-/** One socket, which may still be connecting. It never blocks, reconnects or resends. */
+/**
+ * One socket with pipelined commands, whose replies arrive in order. It never blocks, reconnects or resends.
+ * The {@link Dialer} uses it for the handshake, and then hands it to the {@link EventLoop}.
+ */
 final class Connection {
-    private static final long IDLE_TIMEOUT_MS = 30_000; // load balancers drop idle connections silently
+    /** Several times the largest reply of a semserver, which is a page of 1,000 holders. */
+    private static final int MAX_REPLY_BYTES = 16 * 1024 * 1024;
 
-    private final CompletableFuture<StatefulRedisConnection<String, String>> socket = new CompletableFuture<>();
-    private final AtomicBoolean closed = new AtomicBoolean();
-    private volatile CompletableFuture<?> lastReply = socket;
-    private volatile long lastUsed = Millis.now();
+    private final Transport transport;
 
-    Connection(RedisClient redis, RedisURI uri) {
-        CompletableFuture.completedFuture(uri)
-                .thenCompose(address -> redis.connectAsync(StringCodec.UTF8, address)) // which can also throw
-                .whenComplete((opened, failure) -> {
-                    if (failure != null) {
-                        socket.completeExceptionally(failure);
-                    } else if (!socket.complete(opened)) { // closed while it was connecting
-                        opened.closeAsync();
-                    }
-                });
+    /** The handlers of the commands that have no reply yet, oldest first. */
+    private final Deque<Consumer<Object>> unanswered = new ArrayDeque<>();
+
+    // Both buffers hold their data from 0 to the position.
+    private ByteBuffer input = ByteBuffer.allocate(2 * Transport.READ_BYTES);
+    private ByteBuffer output = ByteBuffer.allocate(16 * 1024);
+
+    /** Whether the server has a command to answer. One that was not flushed yet does not count. */
+    private boolean replyDue;
+
+    /** When the last byte arrived, or when a reply became due if that was later. */
+    private long silentSince;
+
+    Connection(Transport transport) {
+        this.transport = transport;
     }
 
-    /**
-     * Sends a command. A scalar reply becomes a list of one element.
-     * If the result times out or is canceled, the socket closes, because later replies would queue behind it.
-     */
-    CompletableFuture<List<Object>> call(long timeout, Command command, List<?> arguments) {
-        var args = new CommandArgs<>(StringCodec.UTF8);
-        arguments.forEach(argument -> args.addValue(argument.toString()));
-        var reply =
-                socket.thenCompose(redis -> redis.async().dispatch(command, new ArrayOutput<>(StringCodec.UTF8), args));
-        lastReply = reply;
-        Background.orTimeout(reply, timeout).whenComplete((result, failure) -> {
-            lastUsed = Millis.now();
-            if (failure instanceof TimeoutException || reply.isCancelled()) {
-                close();
-            }
-        });
-        return reply;
+    SocketChannel socket() {
+        return transport.socket();
     }
 
-    boolean isBusy() {
-        return !lastReply.isDone();
+    /** Adds a command to the next {@link #flush}. The handler gets the reply, unless the connection ends first. */
+    void send(List<?> command, Consumer<Object> handler) {
+        output = Resp.encode(command, output);
+        unanswered.add(handler);
     }
 
-    /** Closes the socket and returns true if it is broken, or was unused for too long to be trusted. */
-    boolean closeIfStale() {
-        boolean broken = socket.isDone()
-                && (socket.isCompletedExceptionally() || !socket.join().isOpen());
-        if (broken || (!isBusy() && Millis.now() - lastUsed > IDLE_TIMEOUT_MS)) {
-            close();
+    /** Returns whether the latest command has this handler, and is still unanswered. */
+    boolean endsWith(Consumer<Object> handler) {
+        return unanswered.peekLast() == handler;
+    }
+
+    /** Writes the commands. Returns false if the socket is full, and must become writable first. */
+    boolean flush() throws IOException {
+        boolean written = transport.write(output.flip());
+        output.compact();
+
+        if (!replyDue && !unanswered.isEmpty()) {
+            replyDue = true;
+            silentSince = Millis.now();
         }
-        return closed.get();
+        return written;
     }
 
-    /** Closes the socket, which fails all pending commands. */
+    /** Passes the replies that have arrived to their handlers. A handler may close the connection. */
+    void read() throws IOException {
+        if (input.position() > MAX_REPLY_BYTES) {
+            throw new ProtocolException("reply too large");
+        }
+
+        input = Resp.withRoom(input, Transport.READ_BYTES);
+        int before = input.position();
+        transport.read(input);
+        if (input.position() == before) {
+            return;
+        }
+        silentSince = Millis.now();
+
+        input.flip();
+        try {
+            dispatchReplies();
+        } finally {
+            input.compact();
+        }
+    }
+
+    /** Returns for how long, at the given time, a reply had been due without any byte arriving. */
+    long silenceAt(long time) {
+        return replyDue ? Math.max(time - silentSince, 0) : 0;
+    }
+
+    /** Closes the socket. The handlers of unanswered commands are never called. */
     void close() {
-        if (closed.compareAndSet(false, true)) {
-            socket.completeExceptionally(new IOException("connection closed"));
-            socket.thenAccept(StatefulRedisConnection::closeAsync);
+        try {
+            socket().close();
+        } catch (IOException ignored) {
+            // The socket is released nevertheless.
+        }
+    }
+
+    private void dispatchReplies() throws IOException {
+        while (socket().isOpen()) {
+            Object reply = Resp.decode(input);
+            if (reply == Resp.INCOMPLETE) {
+                return;
+            }
+            if (reply instanceof Resp.ErrorReply error && error.code().equals("SHUTDOWN")) {
+                throw new IOException("the server is shutting down");
+            }
+
+            Consumer<Object> handler = unanswered.poll();
+            if (handler == null) {
+                throw new ProtocolException("reply without a command");
+            }
+            replyDue = !unanswered.isEmpty();
+            handler.accept(reply);
         }
     }
 }

@@ -1,25 +1,27 @@
 package io.github.semserver;
 
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 
 /** A semaphore's name and the options for acquiring it. It is immutable: each option returns a copy. */
 public final class DistributedSemaphore {
     private static final long MIN_LEASE_MS = 200;
 
-    private final Semserver client;
-    private final String name;
+    private final Session session;
     private final Map<String, Object> options;
-    private final boolean failOpen;
+    private final Request request;
 
-    DistributedSemaphore(Semserver client, String name, Map<String, Object> options, boolean failOpen) {
-        this.client = client;
-        this.name = name;
+    DistributedSemaphore(Session session, String name, Map<String, Object> options, FailOpen.Policy failOpen) {
+        this.session = session;
         this.options = options;
-        this.failOpen = failOpen;
+        this.request = new Request(name, arguments(options), failOpen);
     }
 
     /** Creates the semaphore with this capacity if it does not exist. */
@@ -47,7 +49,7 @@ public final class DistributedSemaphore {
         return with("PRIORITY", Millis.requireAtLeast(0, priority, "priority"));
     }
 
-    /** Rejects a request if this many of its group already wait on the server, or in this process. */
+    /** Rejects a request if this many of its group already wait. */
     public DistributedSemaphore maxWaiters(int maxWaiters) {
         return with("MAXWAITERS", maxWaiters);
     }
@@ -57,9 +59,36 @@ public final class DistributedSemaphore {
         return with("LABEL", label);
     }
 
-    /** Sets whether an outage gives a {@linkplain Permit#isGranted placeholder} instead of an exception. */
+    /**
+     * Sets whether work runs without a permit during an outage. A request then gets a
+     * {@linkplain Permit#isGranted placeholder} instead of an exception, and a permit that runs out can be closed
+     * without one.
+     */
     public DistributedSemaphore failOpen(boolean failOpen) {
-        return new DistributedSemaphore(client, name, options, failOpen);
+        FailOpen.Policy policy = request.failOpen();
+        return with(new FailOpen.Policy(failOpen, policy.limit(), policy.delay()));
+    }
+
+    /**
+     * Limits how many of this client's requests for this semaphore run without a permit at once. Further requests
+     * wait, in order, until one of those ends or a server is back. It needs {@link #failOpen}.
+     */
+    public DistributedSemaphore failOpenLimit(int limit) {
+        if (limit < 1) {
+            throw new IllegalArgumentException("failOpenLimit must be at least 1, not " + limit);
+        }
+        FailOpen.Policy policy = request.failOpen();
+        return with(new FailOpen.Policy(policy.enabled(), limit, policy.delay()));
+    }
+
+    /**
+     * Delays each start without a permit by a random time up to this, even beyond the wait. If a server is back
+     * meanwhile, the request queues as usual. It needs {@link #failOpen}.
+     */
+    public DistributedSemaphore failOpenDelay(Duration maxDelay) {
+        long delay = Millis.requireAtLeast(0, maxDelay, "failOpenDelay");
+        FailOpen.Policy policy = request.failOpen();
+        return with(new FailOpen.Policy(policy.enabled(), policy.limit(), delay));
     }
 
     /** Like {@link #acquire(Duration)}, but waits without a limit. */
@@ -76,7 +105,23 @@ public final class DistributedSemaphore {
      * @throws InterruptedException if the thread is interrupted; the request then leaves the queue
      */
     public Permit acquire(Duration wait) throws InterruptedException {
-        return client.acquire(name, options, Millis.requireAtLeast(0, wait, "wait"), failOpen);
+        return session.acquire(request, Millis.requireAtLeast(0, wait, "wait"));
+    }
+
+    /** Like {@link #acquireAsync(Duration)}, but waits without a limit. */
+    public CompletableFuture<Permit> acquireAsync() {
+        return acquireAsync(Duration.ofMillis(Millis.FOREVER));
+    }
+
+    /**
+     * Like {@link #acquire(Duration)}, but does not block. Requests reach the server in the order of these calls.
+     *
+     * <p>If you cancel the returned future, or complete it as {@link CompletableFuture#orTimeout} does, the request
+     * leaves the queue and a late grant is released. Canceling a stage that depends on it has no such effect.
+     * The future never completes on the client's I/O thread, so its actions may block.
+     */
+    public CompletableFuture<Permit> acquireAsync(Duration wait) {
+        return session.acquireAsync(request, Millis.requireAtLeast(0, wait, "wait"));
     }
 
     /** Acquires a permit if one is free now. */
@@ -96,6 +141,21 @@ public final class DistributedSemaphore {
     private DistributedSemaphore with(String option, Object value) {
         var copy = new HashMap<>(options);
         copy.put(option, Objects.requireNonNull(value, option));
-        return new DistributedSemaphore(client, name, copy, failOpen);
+        return new DistributedSemaphore(session, request.name(), copy, request.failOpen());
+    }
+
+    private DistributedSemaphore with(FailOpen.Policy failOpen) {
+        return new DistributedSemaphore(session, request.name(), options, failOpen);
+    }
+
+    private static List<Object> arguments(Map<String, Object> options) {
+        var arguments = new ArrayList<>();
+        options.forEach((option, value) -> Collections.addAll(arguments, option, value));
+
+        // The slot of a single permit is in every grant.
+        if (options.get("PERMITS") instanceof Integer permits && permits > 1) {
+            arguments.add("SLOTS");
+        }
+        return List.copyOf(arguments);
     }
 }

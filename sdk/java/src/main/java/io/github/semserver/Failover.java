@@ -1,267 +1,290 @@
 package io.github.semserver;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
+import io.github.semserver.EventLoop.Timer;
+import io.github.semserver.Resp.ErrorReply;
+import java.io.IOException;
+import java.nio.channels.SelectionKey;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
-import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Future;
-import java.util.concurrent.Semaphore;
-import java.util.concurrent.atomic.AtomicBoolean;
-import java.util.concurrent.atomic.AtomicInteger;
+import java.util.concurrent.ThreadLocalRandom;
+import java.util.stream.Collectors;
 
-/** Selects a healthy server and retries commands. The health check tells a dead server from a long queue. */
+/**
+ * Keeps one connection to a ready server: it connects, checks the connection's health, replaces it, and declares
+ * outages. Once started, it is always connected, dialing, or waiting for {@code dialTimer}.
+ */
 final class Failover {
-    static final String CLOSED_MESSAGE = "the client is closed";
-    private static final long CHECK_INTERVAL_MS = 1000;
-    private static final long SEARCH_INTERVAL_MS = 100;
-    private static final long MIN_CHECK_INTERVAL_MS = 20; // limits the rate of checks that requests can trigger
-    private static final long OUTAGE_WAIT_MS = 100; // how long a new request waits for a health check in an outage
-    private static final long STALLED_PING_MS = 2500; // a timeout this late means that the JVM was paused
-    private static final long MIN_ATTEMPT_MS = 50;
-    private static final long MIN_RETRY_WINDOW_MS = 2000;
-    private static final long CLOSE_TIMEOUT_MS = 5000;
-    private static final System.Logger LOG = System.getLogger("io.github.semserver");
+    private static final List<String> PING = List.of("SEM.PING");
+    private static final long PING_INTERVAL_MS = 1000;
+    private static final long MAX_SILENCE_MS = 2000;
+    private static final long MIN_BACKOFF_MS = 25;
+    private static final long MAX_BACKOFF_MS = 500;
 
-    private final List<Server> servers;
+    /** How long a new request waits in an outage, in case a server has just come back. */
+    private static final long OUTAGE_WAIT_MS = 100;
+
+    /** Is told what happens to the connection. */
+    interface Listener {
+        void connected();
+
+        /** Called before each write, to send what is due. */
+        void sendTo(Connection connection);
+
+        /** The connection has ended, and its commands will get no reply. */
+        void disconnected(Failure reason);
+
+        /** An attempt to connect has failed. */
+        void dialFailed(Failure reason);
+
+        /** There is an outage, so the requests that wait for a server must end. */
+        void unavailable(Failure outage);
+    }
+
+    private final EventLoop loop;
+    private final List<Dialer> dialers;
     private final long retryTimeout;
-    private final Thread checker = Background.THREAD_FACTORY.newThread(this::checkHealth);
-    private final CompletableFuture<Void> checkerStopped = new CompletableFuture<>();
-    private final Semaphore checkRequests = new Semaphore(0);
-    private final Set<CompletableFuture<?>> tasks = ConcurrentHashMap.newKeySet();
-    private final Set<Runnable> closeListeners = ConcurrentHashMap.newKeySet();
-    private final AtomicBoolean warned = new AtomicBoolean();
-    // The last error of each server since the last successful health check. Only the checker uses it.
-    private final Map<Server, SemserverException> errors = new LinkedHashMap<>();
-    private long failingSince;
-    // The result of the latest search: pending during a failover, and failed during an outage.
-    private volatile CompletableFuture<Server> search = new CompletableFuture<>();
-    private volatile Server current; // the healthy server or, during a search, the next candidate
-    private volatile SemserverException lastError;
-    private volatile long gaveUpAt = Long.MIN_VALUE; // when an acquire last ran out of retries
-    private volatile boolean closed;
-    private volatile boolean retriesStopped;
+    private final Listener listener;
+    private final Timer dialTimer;
+    private final Timer pingTimer;
+    private final Timer silenceTimer;
+    private final Timer outageTimer;
 
-    record Reply(long value, long sentAt, boolean retried) {}
+    private boolean started;
+    private boolean closed;
 
-    Failover(List<Server> servers, long retryTimeout) {
-        this.servers = servers;
+    /** The index of the dialer that made the connection, or else of the one whose turn it is. */
+    private int current;
+
+    // Both are null while there is no connection.
+    private Connection connection;
+    private SelectionKey key;
+
+    private boolean lastPingFailed;
+
+    /** The latest failure of each address since the last connection. It is empty while there is a connection. */
+    private final Map<Dialer, Failure> failures = new LinkedHashMap<>();
+
+    private long searchingSince;
+    private long lastDialAt;
+
+    /** It is reset by a health check and not by a handshake, so that a server that drops each connection is spared. */
+    private long backoff;
+
+    /** Null unless there is an outage, or all servers reject this client. */
+    private Failure outage;
+
+    Failover(EventLoop loop, List<Dialer> dialers, long retryTimeout, Listener listener) {
+        this.loop = loop;
+        this.dialers = dialers;
         this.retryTimeout = retryTimeout;
-        this.current = servers.get(0);
+        this.listener = listener;
+        dialTimer = loop.newTimer(this::dial);
+        pingTimer = loop.newTimer(this::ping);
+        silenceTimer = loop.newTimer(this::checkSilence);
+        outageTimer = loop.newTimer(() -> listener.unavailable(outage));
     }
 
-    long retryTimeout() {
-        return retryTimeout;
-    }
+    /** Announces a new request. The first one connects. In an outage, the listener soon hears of it again. */
+    void demand() {
+        if (!started) {
+            started = true;
+            searchingSince = Millis.now();
+            dial();
+        }
 
-    /** Returns how long to retry a command. */
-    long retryWindow() {
-        return retryWindow(retryTimeout);
-    }
-
-    /** Returns how long to retry a command that is pointless after the limit. */
-    long retryWindow(long limit) {
-        return Math.max(Math.min(limit, retryTimeout), MIN_RETRY_WINDOW_MS);
-    }
-
-    /** Returns the error of the latest attempt of {@link #send}, or null if it succeeded. */
-    SemserverException lastError() {
-        return lastError;
-    }
-
-    void recordGivingUp() {
-        gaveUpAt = Millis.now();
-    }
-
-    boolean gaveUpAfter(long time) {
-        return gaveUpAt > time;
-    }
-
-    /** Waits for the end of a failover. Throws during an outage, and once the client is closed. */
-    Server healthyServer() throws InterruptedException {
-        checkOpen();
-        return Background.await(search);
-    }
-
-    /** Starts the health check, and waits for a server. In an outage, the check gets a moment to find one. */
-    void awaitReady() throws InterruptedException {
-        synchronized (this) {
-            if (!closed && checker.getState() == Thread.State.NEW) {
-                track(checkerStopped);
-                checker.start();
+        if (outage != null && !outageTimer.isSet()) {
+            outageTimer.setAfter(OUTAGE_WAIT_MS);
+            if (dialTimer.isSet()) {
+                dialTimer.setAt(lastDialAt + MIN_BACKOFF_MS);
             }
         }
-        if (search.isCompletedExceptionally()) {
-            checkSoon();
-            Thread.sleep(OUTAGE_WAIT_MS);
+    }
+
+    boolean isInOutage() {
+        return outage != null;
+    }
+
+    /** Returns the most telling reason why there is no connection, or null if none is known. */
+    Failure worstFailure() {
+        return failures.values().stream().reduce(Failure::worse).orElse(null);
+    }
+
+    /** Writes everything that is due, in one piece. */
+    void flush() {
+        if (connection == null) {
+            return;
         }
-        healthyServer();
-    }
 
-    void checkSoon() {
-        checkRequests.release();
-    }
-
-    /** Logs once per outage. */
-    void warnOfFailingOpen(UnavailableException reason) {
-        if (warned.compareAndSet(false, true)) {
-            LOG.log(System.Logger.Level.WARNING, "running without permits: " + reason.getMessage());
-        }
-    }
-
-    void checkOpen() {
-        if (closed) {
-            throw new IllegalStateException(CLOSED_MESSAGE);
-        }
-    }
-
-    /** Sends an idempotent command to each server in turn, until one answers or the window ends. */
-    CompletableFuture<Reply> send(long window, Command command, Object... args) {
-        var call = new Call(window, command, List.of(args));
-        call.attempt(current);
-        return call.result;
-    }
-
-    /** Delays {@link #close} until the task completes. */
-    <T> CompletableFuture<T> track(CompletableFuture<T> task) {
-        tasks.add(task);
-        task.whenComplete((result, failure) -> tasks.remove(task));
-        return task;
-    }
-
-    /** Runs the listener when the client closes, or now if it is closed. Returns an action that removes it. */
-    Runnable onClose(Runnable listener) {
-        closeListeners.add(listener);
-        if (closed) {
-            listener.run();
-        }
-        return () -> closeListeners.remove(listener);
-    }
-
-    /** Ends the pending requests, gives them a short time to clean up, and stops all retries. */
-    void close() {
-        synchronized (this) {
-            closed = true;
-            checker.interrupt();
-        }
-        closeListeners.forEach(Runnable::run);
-        Background.awaitUninterruptibly(
-                CompletableFuture.allOf(tasks.toArray(CompletableFuture[]::new)), CLOSE_TIMEOUT_MS);
-        retriesStopped = true;
-    }
-
-    private boolean isHealthy(Server server) {
-        return server == search.exceptionally(outage -> null).getNow(null);
-    }
-
-    private Server after(Server server) {
-        return servers.get((servers.indexOf(server) + 1) % servers.size());
-    }
-
-    private void checkHealth() {
+        listener.sendTo(connection);
         try {
-            while (true) {
-                findServer();
-                checkRequests.drainPermits();
-                Thread.sleep(MIN_CHECK_INTERVAL_MS);
-                checkRequests.tryAcquire(search.isDone() ? CHECK_INTERVAL_MS : SEARCH_INTERVAL_MS, MILLISECONDS);
+            boolean written = connection.flush();
+            key.interestOps(written ? SelectionKey.OP_READ : SelectionKey.OP_READ | SelectionKey.OP_WRITE);
+        } catch (IOException e) {
+            reconnect(Failure.down(e));
+        }
+    }
+
+    /** Replaces the connection. Even the same address gets a new one, because it can be a load balancer. */
+    void reconnect(Failure reason) {
+        disconnect();
+        searchingSince = Millis.now();
+        current = (current + 1) % dialers.size();
+        dialAfterBackoff();
+        listener.disconnected(reason);
+    }
+
+    void close() {
+        closed = true;
+        if (connection != null) {
+            disconnect();
+        }
+    }
+
+    private void disconnect() {
+        connection.close();
+        connection = null;
+        key = null;
+        pingTimer.cancel();
+        silenceTimer.cancel();
+    }
+
+    private void dialAfterBackoff() {
+        dialTimer.setAfter(ThreadLocalRandom.current().nextLong(backoff / 2, backoff + 1));
+        backoff = Math.min(Math.max(2 * backoff, MIN_BACKOFF_MS), MAX_BACKOFF_MS);
+    }
+
+    private void dial() {
+        lastDialAt = Millis.now();
+        Dialer dialer = dialers.get(current);
+        Background.WORKERS.execute(() -> dialInBackground(dialer));
+    }
+
+    private void dialInBackground(Dialer dialer) {
+        try {
+            Connection opened = dialer.dial();
+            if (!loop.execute(() -> onConnected(opened))) {
+                opened.close();
             }
-        } catch (InterruptedException e) {
-            search.completeExceptionally(new UnavailableException(CLOSED_MESSAGE, null));
-            checkerStopped.complete(null);
+        } catch (Failure failure) {
+            loop.execute(() -> onDialFailed(failure));
+        } catch (RuntimeException | Error e) { // from a trust manager, for example; the search must go on
+            var failure = new Failure(Failure.Kind.MISCONFIGURED, "cannot connect to " + dialer + ": " + e, e);
+            loop.execute(() -> onDialFailed(failure));
         }
     }
 
-    /** Pings the servers in turn until one is ready, each at most once. */
-    private void findServer() throws InterruptedException {
-        for (int i = 0; i < servers.size(); i++) {
-            var pong = current.ping();
-            long sentAt = Millis.now();
-            try {
-                Background.await(pong);
-                errors.clear();
-                warned.set(false);
-                restartSearch().complete(current);
-                return;
-            } catch (SemserverException e) {
-                if (Millis.now() - sentAt < STALLED_PING_MS) {
-                    failOver(e);
-                }
+    private void onConnected(Connection opened) {
+        if (closed) {
+            opened.close();
+            return;
+        }
+        try {
+            key = loop.register(opened.socket(), this::read);
+        } catch (IOException e) {
+            onDialFailed(Failure.down(e));
+            return;
+        }
+
+        connection = opened;
+        lastPingFailed = false;
+        pingTimer.setAfter(PING_INTERVAL_MS);
+        silenceTimer.setAfter(MAX_SILENCE_MS);
+
+        failures.clear();
+        outage = null;
+        outageTimer.cancel();
+        listener.connected();
+    }
+
+    private void onDialFailed(Failure failure) {
+        if (closed) {
+            return;
+        }
+
+        failures.put(dialers.get(current), failure);
+        current = (current + 1) % dialers.size();
+        if (failures.size() < dialers.size()) {
+            dial(); // each address gets one attempt without a delay, and before an outage is declared
+        } else {
+            dialAfterBackoff();
+            updateOutage();
+        }
+        listener.dialFailed(failure);
+    }
+
+    private void updateOutage() {
+        boolean overdue = Millis.now() - searchingSince >= retryTimeout;
+        boolean hopeless = failures.values().stream().noneMatch(Failure::isTemporary);
+        if (!overdue && !hopeless) {
+            outage = null;
+            outageTimer.cancel();
+            return;
+        }
+
+        Failure previous = outage;
+        outage = describeOutage();
+        if (previous == null || previous.kind() != outage.kind()) {
+            listener.unavailable(outage);
+        }
+    }
+
+    /** One server that is full or rejects the client decides the kind, so that the requests do not fail open. */
+    private Failure describeOutage() {
+        Failure worst = worstFailure();
+        if (!worst.isTemporary()) {
+            return worst;
+        }
+
+        String reasons = failures.entrySet().stream()
+                .map(entry -> entry.getKey() + ": " + entry.getValue().getMessage())
+                .collect(Collectors.joining("; "));
+        return new Failure(worst.kind(), "no server is available: " + reasons, worst.getCause());
+    }
+
+    private void read() {
+        try {
+            connection.read();
+        } catch (IOException | RuntimeException e) { // a reply of the wrong shape throws the latter
+            if (connection != null) {
+                reconnect(Failure.down(e));
             }
         }
     }
 
-    private void failOver(SemserverException error) {
-        if (errors.isEmpty()) {
-            failingSince = Millis.now();
-            restartSearch();
-        }
-        errors.put(current, error);
-        current.closePool(); // the waiters retry on the next server
-        current = after(current);
-        var rejections = errors.values().stream()
-                .filter(e -> !(e instanceof UnavailableException))
-                .toList();
-        boolean overdue = Millis.now() - failingSince >= retryTimeout;
-        if (errors.size() == servers.size() && (overdue || rejections.size() == errors.size())) {
-            var reasons = errors.entrySet().stream()
-                    .map(e -> e.getKey() + ": " + e.getValue().getMessage());
-            var unavailable = new UnavailableException("no server is available: " + reasons.toList(), null);
-            // A rejection, such as a wrong password, must not fail open.
-            restartSearch().completeExceptionally(rejections.isEmpty() ? unavailable : rejections.get(0));
-        }
+    private void ping() {
+        connection.send(PING, this::onPong);
+        pingTimer.setAfter(PING_INTERVAL_MS);
     }
 
-    /** Discards the previous result, so that requests wait for the next one. */
-    private CompletableFuture<Server> restartSearch() {
-        if (search.isDone()) {
-            search = new CompletableFuture<>();
+    private void onPong(Object reply) {
+        if (!(reply instanceof ErrorReply error)) {
+            lastPingFailed = false;
+            backoff = 0;
+            return;
         }
-        return search;
+
+        // One CLUSTERDOWN may be an election, which is no reason to move thousands of waits.
+        if (error.code().equals("CLUSTERDOWN") && !lastPingFailed) {
+            lastPingFailed = true;
+            return;
+        }
+        reconnect(Failure.down(error.text()));
     }
 
-    /** The attempts of one {@link #send}. A slow attempt overlaps with the next one, and the first reply counts. */
-    private final class Call {
-        private final CompletableFuture<Reply> result = new CompletableFuture<>();
-        private final AtomicInteger attempts = new AtomicInteger();
-        private final long start = Millis.now();
-        private final long window;
-        private final Command command;
-        private final List<?> args;
-
-        Call(long window, Command command, List<?> args) {
-            this.window = window;
-            this.command = command;
-            this.args = args;
+    private void checkSilence() {
+        // The clock is read before the socket, so that a pause of the JVM is never taken for the server's silence.
+        long now = Millis.now();
+        read();
+        if (connection == null) {
+            return;
         }
 
-        void attempt(Server server) {
-            long sentAt = Millis.now();
-            if (result.isDone() || retriesStopped || sentAt >= start + window) {
-                result.completeExceptionally(new UnavailableException("no server answered SEM." + command, null));
-                return;
-            }
-            attempts.incrementAndGet();
-            Future<?> overlap = retryAfter(Math.max(window / 4, MIN_ATTEMPT_MS), server);
-            server.call(command, args).whenComplete((reply, failure) -> {
-                SemserverException error = failure == null ? null : SemserverException.of(failure);
-                lastError = error;
-                boolean isLatest = overlap.cancel(false);
-                if (error == null) {
-                    result.complete(new Reply((Long) reply.get(0), sentAt, attempts.get() > 1));
-                } else if (!(error instanceof UnavailableException) && isHealthy(server)) {
-                    result.completeExceptionally(error); // other servers may be misconfigured, so only this is final
-                } else if (isLatest) {
-                    retryAfter(Math.min(Math.max(window / 40, 20), 1000), server); // about 40 attempts per window
-                }
-            });
-        }
-
-        private Future<?> retryAfter(long delay, Server tried) {
-            return Background.schedule(Math.min(delay, Millis.until(start + window)), () -> attempt(after(tried)));
+        long silence = connection.silenceAt(now);
+        if (silence >= MAX_SILENCE_MS) {
+            reconnect(Failure.down("no reply within " + MAX_SILENCE_MS + " ms"));
+        } else {
+            silenceTimer.setAt(now + MAX_SILENCE_MS - silence);
         }
     }
 }

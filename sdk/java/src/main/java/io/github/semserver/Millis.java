@@ -4,6 +4,7 @@ import static java.util.concurrent.TimeUnit.MILLISECONDS;
 import static java.util.concurrent.TimeUnit.NANOSECONDS;
 
 import java.time.Duration;
+import java.util.Optional;
 
 /** Inside the library, times are milliseconds, and deadlines refer to the monotonic clock. */
 final class Millis {
@@ -22,6 +23,11 @@ final class Millis {
     /** Subtracts 1%, because the server's clock may run faster. */
     static long minusDrift(long time) {
         return time - time / 100;
+    }
+
+    /** Converts a time in a reply, where -1 means none. */
+    static Optional<Duration> toOptional(long time) {
+        return time < 0 ? Optional.empty() : Optional.of(Duration.ofMillis(time));
     }
 
     /** Validates and converts a caller's argument. */

@@ -1,86 +1,87 @@
 package io.github.semserver;
 
+import java.lang.ref.Cleaner;
+import java.lang.ref.Reference;
 import java.time.Duration;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Future;
 import java.util.function.Function;
 
 /**
  * A permit whose lease is renewed in the background until it is closed. It is thread-safe.
  * Its methods read the clock, so they report a loss immediately after a pause of the JVM.
+ *
+ * <p>A permit that is garbage-collected without being closed logs a warning. It stays held, because its work may
+ * still be running.
  */
 public final class Permit implements AutoCloseable {
-    static final long NO_TOKEN = 0;
-    static final int NO_SLOT = -1;
-    private static final long REACTION_TIME_MS = 50; // for the work to stop before the server expires the lease
-    private static final long REJECTED_RENEWAL_DELAY_MS = 1000;
-    private static final String NOT_HELD = "it expired or was revoked";
+    private static final Cleaner CLEANER = Cleaner.create();
 
-    private final Failover failover;
-    private final String name;
-    private final String holder;
-    private final long token;
-    private final int slot;
-    private final CompletableFuture<PermitLostException> loss = new CompletableFuture<>();
+    private final Lease lease;
+    private final Cleaner.Cleanable leakCheck;
 
-    // Guarded by this.
-    private long deadline = Millis.now() + Millis.FOREVER;
-    private boolean released;
-    private Future<?> timer = CompletableFuture.completedFuture(null);
-    private Runnable removeCloseListener = () -> {};
-
-    Permit(Failover failover, String name, String holder, long token, int slot) {
-        this.failover = failover;
-        this.name = name;
-        this.holder = holder;
-        this.token = token;
-        this.slot = slot;
+    Permit(Lease lease) {
+        this.lease = lease;
+        this.leakCheck = CLEANER.register(this, () -> warnUnlessReleased(lease));
     }
 
     /** Returns the name of the semaphore. */
     public String name() {
-        return name;
+        return lease.name();
     }
 
     /** Returns the generated holder ID. */
     public String holder() {
-        return holder;
+        return lease.holder();
     }
 
     /** Calls {@link #check} and returns the fencing token, or 0 if no permit {@linkplain #isGranted was granted}. */
     public long token() {
         check();
-        return token;
+        return lease.grant().token();
     }
 
-    /** Returns the permit's number, counted from 0, or -1 if it has none. */
+    /** Returns the lowest of the {@link #slots}, or -1 if there are none. */
     public int slot() {
-        return slot;
+        return slots().isEmpty() ? -1 : Math.toIntExact(slots().get(0).first());
+    }
+
+    /** Returns the numbers of all permits of this grant, counted from 0, in ascending order. */
+    public List<SlotRange> slots() {
+        return lease.grant().slots();
     }
 
     /** Returns false for the placeholder of {@link DistributedSemaphore#failOpen}, whose lease lasts for decades. */
     public boolean isGranted() {
-        return token != NO_TOKEN;
+        return lease.grant() != Grant.NONE;
+    }
+
+    /**
+     * Returns whether {@link DistributedSemaphore#failOpen} lets the work run without a permit. That is true of a
+     * placeholder, and of a permit that ran out because no server could be reached. The answer for a lost permit is
+     * final once {@link #onLost} has completed.
+     */
+    public boolean isFailingOpen() {
+        return lease.isFailingOpen();
     }
 
     /** Returns how long the permit is safe to use without another renewal; zero once it is lost or released. */
-    public synchronized Duration remaining() {
-        return Duration.ofMillis(isHeld() ? Millis.until(deadline) : 0);
+    public Duration remaining() {
+        return Duration.ofMillis(lease.remaining());
     }
 
     /** Returns whether the permit was lost. A loss is final. */
-    public synchronized boolean isLost() {
-        if (!released && Millis.now() >= deadline) {
-            lose("its lease expired", failover.lastError());
-        }
-        return loss.isDone();
+    public boolean isLost() {
+        return lease.isLost();
     }
 
     /** Throws {@link PermitLostException} if the permit was lost or released. It does not contact the server. */
-    public synchronized void check() {
-        throwIfLost();
-        if (released) {
-            throw new PermitLostException(this + " was released", null);
+    public void check() {
+        if (lease.isLost()) {
+            throw lease.lossException();
+        }
+        if (lease.isReleased()) {
+            throw new PermitLostException(this + " was released");
         }
     }
 
@@ -89,104 +90,50 @@ public final class Permit implements AutoCloseable {
      * To poll, use {@link #isLost}.
      */
     public CompletableFuture<PermitLostException> onLost() {
-        return loss.thenApplyAsync(Function.identity(), Background.CALLBACKS);
+        return lease.loss().thenApplyAsync(Function.identity(), Background.WORKERS);
     }
 
     /** Releases the permit, even on an interrupted thread. It is idempotent and never throws. */
     public void release() {
-        long remaining;
-        synchronized (this) {
-            if (released) {
-                return;
-            }
-            remaining = remaining().toMillis();
-            released = true;
-            stop();
-        }
-        if (isGranted()) {
-            var sending = failover.track(send(failover.retryWindow(remaining), Command.RELEASE));
-            Failover.Reply reply = sending.exceptionally(failure -> null).join(); // after a failure, the lease expires
-            // After a retry, 0 can mean that the first attempt succeeded.
-            if (reply != null && reply.value() == 0 && !reply.retried()) {
-                lose(NOT_HELD, null);
-            }
-        }
+        startRelease().join();
     }
 
-    /** Releases the permit, and then throws {@link PermitLostException} if it was lost. */
+    /** Like {@link #release}, but does not block. The future never fails, and canceling it has no effect. */
+    public CompletableFuture<Void> releaseAsync() {
+        return startRelease().thenApplyAsync(Function.identity(), Background.WORKERS);
+    }
+
+    /**
+     * Releases the permit, and then throws {@link PermitLostException} if it was lost, unless it
+     * {@linkplain #isFailingOpen is failing open}.
+     */
     @Override
     public void close() {
         release();
-        throwIfLost();
+        if (lease.isLost() && !lease.isFailingOpen()) {
+            throw lease.lossException();
+        }
     }
 
     @Override
     public String toString() {
-        return "permit " + holder() + " of semaphore \"" + name() + "\"";
+        return lease.toString();
     }
 
-    /** Starts the renewals of a grant. */
-    synchronized void start(long sentAt, long lease) {
-        startLease(sentAt, lease);
-        removeCloseListener = failover.onClose(() -> lose(Failover.CLOSED_MESSAGE, null));
+    Lease lease() {
+        return lease;
     }
 
-    /** Counts a lease from before its request was sent, so that it never outlasts the lease on the server. */
-    private void startLease(long sentAt, long granted) {
-        long lease = granted < 0 ? Millis.FOREVER : granted;
-        deadline = sentAt + Millis.minusDrift(lease) - REACTION_TIME_MS;
-        renewAt(sentAt + lease / 3);
+    private CompletableFuture<Void> startRelease() {
+        CompletableFuture<Void> released = lease.requestRelease();
+        leakCheck.clean();
+        Reference.reachabilityFence(this); // or the check could run just before the release
+        return released;
     }
 
-    private synchronized void lose(String reason, Throwable cause) {
-        stop();
-        String detail = cause == null ? "" : "; last error: " + cause.getMessage();
-        loss.complete(new PermitLostException(this + " was lost: " + reason + detail, cause));
-    }
-
-    /** The timer fires no later than the deadline, so a loss is reported on time. */
-    private void renewAt(long time) {
-        timer = Background.schedule(Millis.until(Math.min(time, deadline)), this::renew);
-    }
-
-    /** Sends without the lock, because a server can hold its own lock while it completes a reply. */
-    private void renew() {
-        if (isHeld()) {
-            send(remaining().toMillis(), Command.RENEW).whenComplete(this::finishRenewal);
-        }
-    }
-
-    private synchronized void finishRenewal(Failover.Reply reply, Throwable failure) {
-        if (!isHeld()) {
-            return;
-        }
-        if (failure != null) {
-            renewAt(Millis.now() + REJECTED_RENEWAL_DELAY_MS);
-        } else if (reply.value() == 0) {
-            lose(NOT_HELD, null);
-        } else {
-            startLease(reply.sentAt(), reply.value());
-        }
-    }
-
-    private CompletableFuture<Failover.Reply> send(long window, Command command) {
-        return failover.send(window, command, name, holder, "TOKEN", token);
-    }
-
-    private void stop() {
-        timer.cancel(false);
-        removeCloseListener.run();
-    }
-
-    private synchronized boolean isHeld() {
-        return !released && !isLost();
-    }
-
-    /** Throws a new exception each time, because try-with-resources cannot suppress an exception with itself. */
-    private void throwIfLost() {
-        if (isLost()) {
-            PermitLostException reason = loss.join();
-            throw new PermitLostException(reason.getMessage(), reason.getCause());
+    private static void warnUnlessReleased(Lease lease) {
+        if (!lease.isReleased()) {
+            Background.warn(lease + " was garbage-collected but never closed; use try-with-resources", null);
         }
     }
 }

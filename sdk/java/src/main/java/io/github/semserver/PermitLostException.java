@@ -4,7 +4,13 @@ package io.github.semserver;
 public class PermitLostException extends SemserverException {
     private static final long serialVersionUID = 1L;
 
-    PermitLostException(String message, Throwable cause) {
+    /** Creates an exception with this message. */
+    public PermitLostException(String message) {
+        super(message);
+    }
+
+    /** Creates an exception with this message and cause. */
+    public PermitLostException(String message, Throwable cause) {
         super(message, cause);
     }
 }

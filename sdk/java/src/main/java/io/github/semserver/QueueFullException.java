@@ -4,7 +4,13 @@ package io.github.semserver;
 public class QueueFullException extends NoPermitException {
     private static final long serialVersionUID = 1L;
 
-    QueueFullException(String message, Throwable cause) {
+    /** Creates an exception with this message. */
+    public QueueFullException(String message) {
+        super(message);
+    }
+
+    /** Creates an exception with this message and cause. */
+    public QueueFullException(String message, Throwable cause) {
         super(message, cause);
     }
 }

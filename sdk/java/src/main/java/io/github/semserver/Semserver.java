@@ -1,39 +1,35 @@
 package io.github.semserver;
 
-import static java.util.concurrent.TimeUnit.MILLISECONDS;
-
-import io.lettuce.core.ClientOptions;
-import io.lettuce.core.RedisClient;
-import io.lettuce.core.RedisURI;
-import io.lettuce.core.TimeoutOptions;
+import java.io.IOException;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
 import java.time.Duration;
+import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
 import java.util.Objects;
+import java.util.function.Function;
+import javax.net.ssl.SSLContext;
 
 /**
- * A thread-safe client, which connects on first use. Share one in your application.
+ * A thread-safe client with one connection, which it opens on first use. Share one in your application.
  *
  * <pre>{@code
  * try (Permit permit = semserver.semaphore("api").capacity(5).acquire(Duration.ofSeconds(60))) {
  *     callApi(permit.token());
  * }
  * }</pre>
+ *
+ * <p>The methods that contact a server throw {@link ServerException} if it rejects them, and
+ * {@link UnavailableException} if none is available. An interrupt ends the call, but does not take the command back.
  */
 public final class Semserver implements AutoCloseable {
-    private static final int MAX_TRIES = 128;
-    private static final long SHUTDOWN_TIMEOUT_MS = 2000;
+    private static final int PAGE_SIZE = 1000;
 
-    private final RedisClient redis;
-    private final Failover failover;
-    private final Acquisition.Limiters limiters;
+    private final Session session;
 
-    private Semserver(Builder builder) {
-        List<RedisURI> uris = builder.uris.isEmpty() ? Addresses.fromEnvironment() : builder.uris;
-        redis = newRedisClient(builder.redisClient);
-        failover = new Failover(uris.stream().map(uri -> new Server(redis, uri)).toList(), builder.retryTimeout);
-        var queues = new Limiter(Math.max(builder.maxConnections / 4, 1));
-        limiters = new Acquisition.Limiters(queues, new Limiter(builder.maxConnections), new Limiter(MAX_TRIES));
+    private Semserver(Session session) {
+        this.session = session;
     }
 
     /** Creates a client with default settings for these {@linkplain Builder#addresses addresses}. */
@@ -48,15 +44,65 @@ public final class Semserver implements AutoCloseable {
 
     /** Returns the semaphore with this name, without contacting the server. */
     public DistributedSemaphore semaphore(String name) {
-        return new DistributedSemaphore(this, Objects.requireNonNull(name, "name"), Map.of(), false);
+        return new DistributedSemaphore(session, Objects.requireNonNull(name, "name"), Map.of(), FailOpen.Policy.OFF);
+    }
+
+    /** Creates a semaphore, or confirms that it exists with this capacity. Otherwise the code is CONFLICT. */
+    public void createSemaphore(String name, int capacity) throws InterruptedException {
+        createSemaphore(name, capacity, Settings.NONE);
+    }
+
+    /** Creates a semaphore, or confirms that it exists with these values. Otherwise the code is CONFLICT. */
+    public void createSemaphore(String name, int capacity, Settings settings, CreateOption... options)
+            throws InterruptedException {
+        List<Object> command = command("SEM.CREATE", name, capacity);
+        command.addAll(settings.arguments());
+        for (CreateOption option : options) {
+            command.addAll(option.arguments());
+        }
+        session.call(command);
+    }
+
+    /** Changes the capacity of a semaphore. A smaller capacity revokes no permit. */
+    public Usage resize(String name, int capacity) throws InterruptedException {
+        return resize(name, capacity, Settings.NONE);
+    }
+
+    /** Changes the capacity of a semaphore, and those of its settings that are given. */
+    public Usage resize(String name, int capacity, Settings settings) throws InterruptedException {
+        List<Object> command = command("SEM.RESIZE", name, capacity);
+        command.addAll(settings.arguments());
+        return Usage.parse((List<?>) session.call(command));
+    }
+
+    /** Overrides the limit or the weight of one group of a semaphore. */
+    public void setGroup(String name, String group, GroupOption... options) throws InterruptedException {
+        List<Object> command = command("SEM.GROUP", name, group);
+        for (GroupOption option : options) {
+            command.addAll(option.arguments());
+        }
+        session.call(command);
     }
 
     /** Stops a semaphore's grants for a time, and returns the time until they resume. Zero resumes them now. */
     public Duration pause(String name, Duration duration) throws InterruptedException {
         long millis = Millis.requireAtLeast(0, duration, "duration");
-        failover.awaitReady();
-        var reply = failover.send(failover.retryWindow(), Command.PAUSE, name, millis);
-        return Duration.ofMillis(Background.await(reply).value());
+        return Duration.ofMillis((Long) session.call(command("SEM.PAUSE", name, millis)));
+    }
+
+    /** Returns the state and the settings of a semaphore. */
+    public SemaphoreInfo info(String name) throws InterruptedException {
+        return SemaphoreInfo.parse((List<?>) session.call(command("SEM.INFO", name)));
+    }
+
+    /** Lists the holders of a semaphore. A long list is read in pages, so it is not a snapshot. */
+    public List<HolderInfo> holders(String name) throws InterruptedException {
+        return list("SEM.HOLDERS", name, HolderInfo::parse);
+    }
+
+    /** Lists the waiters of a semaphore, those of each group in queue order. A long list is read in pages. */
+    public List<WaiterInfo> waiters(String name) throws InterruptedException {
+        return list("SEM.WAITERS", name, WaiterInfo::parse);
     }
 
     /**
@@ -65,67 +111,89 @@ public final class Semserver implements AutoCloseable {
      */
     @Override
     public void close() {
-        failover.close();
-        // Unlike shutdown(), this works on an interrupted thread.
-        Background.awaitUninterruptibly(redis.shutdownAsync(0, SHUTDOWN_TIMEOUT_MS, MILLISECONDS), SHUTDOWN_TIMEOUT_MS);
+        session.close();
     }
 
-    Permit acquire(String name, Map<String, Object> options, long wait, boolean failOpen) throws InterruptedException {
-        var acquisition = new Acquisition(failover, limiters, name, options, wait);
-        try {
-            return acquisition.run();
-        } catch (UnavailableException e) {
-            failover.checkOpen(); // a closed client must not fail open
-            if (!failOpen) {
-                throw e;
+    private <T> List<T> list(String listing, String name, Function<List<?>, T> parser) throws InterruptedException {
+        var rows = new ArrayList<T>();
+        String cursor = "0";
+        do {
+            List<?> page = (List<?>) session.call(command(listing, name, "CURSOR", cursor, "COUNT", PAGE_SIZE));
+            for (Object row : (List<?>) page.get(1)) {
+                rows.add(parser.apply((List<?>) row));
             }
-            failover.warnOfFailingOpen(e);
-            return acquisition.placeholder();
-        }
+            cursor = page.get(0).toString();
+        } while (!cursor.equals("0"));
+        return List.copyOf(rows);
     }
 
-    /** Uses the threads and options of the template, if any, but turns off Lettuce's reconnects and timeouts. */
-    private static RedisClient newRedisClient(RedisClient template) {
-        RedisClient redis = template == null ? RedisClient.create() : RedisClient.create(template.getResources());
-        ClientOptions options = template == null ? ClientOptions.create() : template.getOptions();
-        redis.setOptions(options.mutate()
-                .autoReconnect(false)
-                .disconnectedBehavior(ClientOptions.DisconnectedBehavior.REJECT_COMMANDS)
-                .requestQueueSize(Integer.MAX_VALUE)
-                .timeoutOptions(TimeoutOptions.create())
-                .build());
-        return redis;
+    /** Returns a list that can be extended. It rejects null, which must not reach the event loop. */
+    private static List<Object> command(Object... arguments) {
+        return new ArrayList<>(List.of(arguments));
     }
 
     /** The settings of a client. */
     public static final class Builder {
-        private List<RedisURI> uris = List.of();
-        private RedisClient redisClient;
+        private List<Address> addresses = List.of();
+        private String username = "";
+        private String password = "";
+        private Path passwordFile;
+        private SSLContext sslContext;
         private long retryTimeout = 10_000;
-        private int maxConnections = 128;
 
         private Builder() {}
 
         /**
-         * Sets the servers, as {@code host[:port]} or {@code redis[s]://user:password@host[:port]}.
-         * The default port is 7360, and each argument can be a comma-separated list.
+         * Sets the servers, as {@code host[:port]}, {@code redis[s]://user:password@host[:port]} or the path of a Unix
+         * socket. The default port is 7360, and each argument can be a comma-separated list.
          * Without addresses, the client uses {@code SEMSERVER_ADDR}, or else 127.0.0.1.
+         *
+         * @throws IllegalArgumentException if an address is invalid
          */
         public Builder addresses(String... addresses) {
-            this.uris = Addresses.parseAll(addresses);
+            this.addresses =
+                    addresses.length == 0 ? List.of() : Address.parseList(String.join(",", List.of(addresses)));
             return this;
         }
 
-        /** Sets the servers as Lettuce URIs, for example with a credentials provider. Each needs its port. */
-        public Builder uris(RedisURI... uris) {
-            this.uris = List.of(uris);
+        /**
+         * Sets the user for addresses that contain no login. Without a user and a password, the client uses
+         * {@code SEMSERVER_USER}, and {@code SEMSERVER_PASSWORD} or {@code SEMSERVER_PASSWORD_FILE}.
+         */
+        public Builder username(String username) {
+            this.username = Objects.requireNonNull(username, "username");
             return this;
         }
 
-        /** Shares this client's threads and copies its options, such as TLS. It is neither changed nor shut down. */
-        public Builder redisClient(RedisClient redisClient) {
-            this.redisClient = Objects.requireNonNull(redisClient, "redisClient");
+        /** Sets the password for addresses that contain no login. */
+        public Builder password(String password) {
+            this.password = Objects.requireNonNull(password, "password");
             return this;
+        }
+
+        /** Sets a file whose first line is the password. It is read again for each connection. */
+        public Builder passwordFile(Path passwordFile) {
+            this.passwordFile = Objects.requireNonNull(passwordFile, "passwordFile");
+            return this;
+        }
+
+        /** Sets the keys and the trust for {@code rediss://} addresses; by default {@link SSLContext#getDefault}. */
+        public Builder sslContext(SSLContext sslContext) {
+            this.sslContext = Objects.requireNonNull(sslContext, "sslContext");
+            return this;
+        }
+
+        /**
+         * Sets an {@link #sslContext} that trusts only the certificates in this PEM file.
+         *
+         * @throws IllegalArgumentException if the file cannot be read, or has no certificates
+         */
+        public Builder trustedCertificates(Path pemFile) {
+            try {
+                return sslContext(TlsTransport.trusting(pemFile));
+            } catch (IOException | GeneralSecurityException e) {
+                throw new IllegalArgumentException("cannot read certificates from " + pemFile, e);
+            }
         }
 
         /** Sets how long all servers may fail before requests get {@link UnavailableException}; by default 10 s. */
@@ -134,18 +202,25 @@ public final class Semserver implements AutoCloseable {
             return this;
         }
 
-        /** Limits the connections for waiting requests; by default 128. Further requests wait in this process. */
-        public Builder maxConnections(int maxConnections) {
-            if (maxConnections < 1) {
-                throw new IllegalArgumentException("maxConnections must be at least 1, not " + maxConnections);
-            }
-            this.maxConnections = maxConnections;
-            return this;
-        }
-
-        /** Creates the client. */
+        /**
+         * Creates the client.
+         *
+         * @throws IllegalArgumentException if {@code SEMSERVER_ADDR} is invalid, if there is both a password and a
+         *     password file, or if that file cannot be read
+         */
         public Semserver build() {
-            return new Semserver(this);
+            Map<String, String> environment = System.getenv();
+            List<Address> servers = addresses;
+            if (servers.isEmpty()) {
+                String list = environment.getOrDefault("SEMSERVER_ADDR", "");
+                servers = Address.parseList(list.isBlank() ? "127.0.0.1" : list);
+            }
+
+            Login login = Login.choose(username, password, passwordFile, environment);
+            List<Dialer> dialers = servers.stream()
+                    .map(address -> new Dialer(address, login, sslContext))
+                    .toList();
+            return new Semserver(new Session(dialers, retryTimeout));
         }
     }
 }

@@ -1,10 +1,16 @@
 package io.github.semserver;
 
-/** The server rejected the request or the login. */
+/** The server rejected the request or the login. The first word of the message is the error code. */
 public class ServerException extends SemserverException {
     private static final long serialVersionUID = 1L;
 
-    ServerException(String message, Throwable cause) {
+    /** Creates an exception with this message. */
+    public ServerException(String message) {
+        super(message);
+    }
+
+    /** Creates an exception with this message and cause. */
+    public ServerException(String message, Throwable cause) {
         super(message, cause);
     }
 

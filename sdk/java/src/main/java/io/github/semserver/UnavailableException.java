@@ -4,7 +4,13 @@ package io.github.semserver;
 public class UnavailableException extends SemserverException {
     private static final long serialVersionUID = 1L;
 
-    UnavailableException(String message, Throwable cause) {
+    /** Creates an exception with this message. */
+    public UnavailableException(String message) {
+        super(message);
+    }
+
+    /** Creates an exception with this message and cause. */
+    public UnavailableException(String message, Throwable cause) {
         super(message, cause);
     }
 }

@@ -13,7 +13,6 @@ import java.util.concurrent.ConcurrentHashMap;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
-import java.util.concurrent.Semaphore;
 
 /** A faulty network in front of a local port. */
 final class Proxy implements AutoCloseable {
@@ -21,19 +20,24 @@ final class Proxy implements AutoCloseable {
     private final ExecutorService readers = Executors.newCachedThreadPool();
     private final ScheduledExecutorService writer = Executors.newSingleThreadScheduledExecutor();
     private final Set<Socket> sockets = ConcurrentHashMap.newKeySet();
-    private final Set<Socket> silenced = ConcurrentHashMap.newKeySet();
-    private final Semaphore accepted = new Semaphore(0);
     private volatile Duration roundTrip = Duration.ZERO;
+    private volatile boolean disconnected;
+    private volatile boolean refused;
 
     Proxy(int port) throws IOException {
         readers.submit(() -> {
             while (true) {
                 Socket client = listener.accept();
+                if (disconnected) {
+                    client.close();
+                    refused = true;
+                    continue;
+                }
+
                 Socket server = new Socket("127.0.0.1", port);
                 sockets.addAll(Set.of(client, server));
                 readers.submit(() -> forward(client, server));
                 readers.submit(() -> forward(server, client));
-                accepted.release();
             }
         });
     }
@@ -46,22 +50,26 @@ final class Proxy implements AutoCloseable {
         this.roundTrip = roundTrip;
     }
 
-    /** Drops all further traffic of the open connections. New connections work. */
-    void silence() {
-        accepted.drainPermits();
-        silenced.addAll(sockets);
+    /** Closes the open connections, and new ones until {@link #reconnect}. */
+    void disconnect() throws IOException {
+        disconnected = true;
+        for (Socket socket : sockets) {
+            socket.close();
+        }
     }
 
-    void awaitNewConnections(int count) throws InterruptedException {
-        accepted.acquire(count);
+    boolean hasRefused() {
+        return refused;
+    }
+
+    void reconnect() {
+        disconnected = false;
     }
 
     @Override
     public void close() throws IOException {
         listener.close();
-        for (Socket socket : sockets) {
-            socket.close();
-        }
+        disconnect();
         readers.shutdownNow();
         writer.shutdownNow();
     }
@@ -69,7 +77,7 @@ final class Proxy implements AutoCloseable {
     private Void forward(Socket from, Socket to) throws IOException {
         byte[] buffer = new byte[8192];
         int length;
-        while ((length = from.getInputStream().read(buffer)) > 0 && !silenced.contains(from)) {
+        while ((length = from.getInputStream().read(buffer)) > 0) {
             byte[] data = Arrays.copyOf(buffer, length);
             Callable<Void> write = () -> {
                 to.getOutputStream().write(data);

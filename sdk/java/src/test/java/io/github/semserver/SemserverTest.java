@@ -3,39 +3,32 @@ package io.github.semserver;
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
-import static org.junit.jupiter.api.Assertions.assertSame;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
-import io.lettuce.core.ClientOptions;
-import io.lettuce.core.RedisClient;
-import io.lettuce.core.RedisConnectionException;
-import io.lettuce.core.RedisURI;
-import io.lettuce.core.TimeoutOptions;
-import io.lettuce.core.codec.StringCodec;
-import io.lettuce.core.output.ArrayOutput;
-import io.lettuce.core.protocol.CommandArgs;
-import io.lettuce.core.protocol.ProtocolKeyword;
 import java.io.IOException;
 import java.net.ServerSocket;
 import java.nio.charset.StandardCharsets;
-import java.nio.file.Path;
 import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Arrays;
 import java.util.List;
 import java.util.Optional;
+import java.util.OptionalLong;
 import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.Executors;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.LinkedBlockingQueue;
 import java.util.concurrent.TimeUnit;
-import org.junit.jupiter.api.AfterAll;
-import org.junit.jupiter.api.BeforeAll;
+import java.util.logging.Handler;
+import java.util.logging.LogRecord;
+import java.util.logging.Logger;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.TestInfo;
 import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.io.TempDir;
+import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.api.parallel.Execution;
 import org.junit.jupiter.api.parallel.ExecutionMode;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
@@ -45,45 +38,18 @@ import org.springframework.context.annotation.Configuration;
 /** Tests what is particular to Java. The behavior that all libraries share is tested in tests/sdk. */
 @Timeout(60)
 class SemserverTest {
-    private static final ProtocolKeyword SEM_INFO = () -> "SEM.INFO".getBytes(StandardCharsets.US_ASCII);
+    @RegisterExtension
+    static final TestServer server = new TestServer();
 
-    private static Process server;
-    private static int port;
-    private static String address;
-    private static Semserver client;
-    private static RedisClient adminClient;
-    private static Server admin;
+    private final Semserver client = server.client();
+    private String name;
     private DistributedSemaphore mutex;
 
-    @BeforeAll
-    static void startServer(@TempDir Path data) throws Exception {
-        try (var socket = new ServerSocket(0)) {
-            port = socket.getLocalPort();
-            address = "127.0.0.1:" + port;
-        }
-        String binary = System.getenv().getOrDefault("SEMSERVER_BIN", "../../bin/semserver");
-        server = new ProcessBuilder(binary, "--listen=" + address, "--http=", "--data-dir=" + data, "--log-level=error")
-                .redirectError(ProcessBuilder.Redirect.INHERIT)
-                .start();
-        client = Semserver.builder()
-                .addresses(address)
-                .retryTimeout(Duration.ofMinutes(1))
-                .build();
-        adminClient = RedisClient.create();
-        admin = new Server(adminClient, Addresses.parseAll(address).get(0));
-        client.semaphore("ready").capacity(1).acquire().close();
-    }
-
-    @AfterAll
-    static void stopServer() throws Exception {
-        server.destroyForcibly().waitFor();
-        client.close();
-        adminClient.close();
-    }
-
     @BeforeEach
-    void createMutex(TestInfo test) {
-        mutex = client.semaphore(test.getDisplayName()).capacity(1);
+    void createMutex(TestInfo test) throws InterruptedException {
+        name = test.getDisplayName();
+        client.createSemaphore(name, 1);
+        mutex = client.semaphore(name);
     }
 
     @Test
@@ -96,7 +62,7 @@ class SemserverTest {
         assertThrows(PermitLostException.class, permit::check);
         assertFalse(permit.isLost());
         assertEquals(Duration.ZERO, permit.remaining());
-        assertTrue(mutex.tryAcquire().isPresent());
+        mutex.tryAcquire().orElseThrow().close();
     }
 
     @Test
@@ -104,19 +70,21 @@ class SemserverTest {
         assertEquals(
                 "TOOMANY",
                 assertThrows(ServerException.class, mutex.permits(2)::acquire).code());
-        assertTrue(mutex.tryAcquire().isPresent());
+        mutex.tryAcquire().orElseThrow().close();
     }
 
     @Test
     void namesOutsideAsciiStayDistinct() throws Exception {
-        client.semaphore("\u0141").capacity(1).acquire();
-        assertTrue(client.semaphore("\u0241").capacity(1).tryAcquire().isPresent());
+        try (Permit first = client.semaphore("\u0141").capacity(1).acquire()) {
+            client.semaphore("\u0241").capacity(1).tryAcquire().orElseThrow().close();
+            assertEquals(first.name(), client.info(first.name()).name());
+        }
     }
 
     @Test
     void longestDurationDoesNotOverflow() throws Exception {
-        client.pause(createOnServer(), Duration.ofMillis(200));
-        assertTrue(mutex.tryAcquire(Duration.ofSeconds(Long.MAX_VALUE)).isPresent());
+        client.pause(name, Duration.ofMillis(200));
+        mutex.acquire(Duration.ofSeconds(Long.MAX_VALUE)).close();
     }
 
     @Test
@@ -124,25 +92,25 @@ class SemserverTest {
         Thread.currentThread().interrupt();
         assertThrows(InterruptedException.class, mutex::acquire);
         assertFalse(Thread.interrupted());
-        assertTrue(mutex.tryAcquire().isPresent());
+        mutex.tryAcquire().orElseThrow().close();
     }
 
     @Test
     void closeWorksOnInterruptedThread() throws Exception {
-        try (var other = Semserver.create(address);
-                Permit permit = other.semaphore(createOnServer()).acquire()) {
+        try (var other = Semserver.create(server.address());
+                Permit permit = other.semaphore(name).acquire()) {
             assertTrue(permit.isGranted());
             Thread.currentThread().interrupt();
         }
         assertTrue(Thread.interrupted());
-        assertTrue(mutex.tryAcquire().isPresent());
+        mutex.tryAcquire().orElseThrow().close();
     }
 
     @Test
     void lossDoesNotHideExceptionOfBody() {
         var e = assertThrows(IOException.class, () -> {
             try (Permit permit = mutex.acquire()) {
-                revoke(permit);
+                server.revoke(permit);
                 throw new IOException();
             }
         });
@@ -160,9 +128,10 @@ class SemserverTest {
                 thread.complete(Thread.currentThread().getName());
                 unblock.join();
             });
-            revoke(permit);
+            server.revoke(permit);
             assertTrue(thread.get().startsWith("semserver"), thread.get());
             assertTrue(permit.toString().contains(permit.holder()));
+            permit.release();
         }
         unblock.complete(null);
     }
@@ -170,11 +139,9 @@ class SemserverTest {
     @Test
     void lossIsReportedWhileTimerThreadOfJdkIsBlocked() throws Exception {
         var unblock = new CompletableFuture<Void>();
-        try (var proxy = new Proxy(port);
+        try (var proxy = new Proxy(server.port());
                 var other = Semserver.create(proxy.address())) {
-            Permit permit = other.semaphore(createOnServer())
-                    .lease(Duration.ofSeconds(1))
-                    .acquire();
+            Permit permit = other.semaphore(name).lease(Duration.ofSeconds(1)).acquire();
             CompletableFuture.delayedExecutor(0, TimeUnit.SECONDS, Runnable::run)
                     .execute(unblock::join);
             proxy.setRoundTrip(Duration.ofMinutes(10));
@@ -186,70 +153,126 @@ class SemserverTest {
     }
 
     @Test
-    void shortRetryWindowAllowsOneAttempt() throws Exception {
-        try (Permit permit = mutex.acquire()) {
-            var failover = new Failover(List.of(admin), 0);
-            for (int i = 0; i < 10; i++) {
-                Background.awaitUninterruptibly(failover.send(3, Command.RENEW, permit.name(), permit.holder()), 1000);
-            }
-            admin.ping().get(); // its reply follows those of the renewals
-            try (var redis = adminClient.connect(RedisURI.create("redis://" + address))) {
-                var info = redis.sync()
-                        .dispatch(
-                                SEM_INFO,
-                                new ArrayOutput<>(StringCodec.UTF8),
-                                new CommandArgs<>(StringCodec.UTF8).addKey(permit.name()));
-                assertTrue((Long) info.get(info.indexOf("renewals") + 1) <= 10, info.toString());
-            }
-        }
-    }
-
-    @Test
-    void classpathErrorIsNotAnOutage() {
-        var failure = new RedisConnectionException("unable to connect", new NoClassDefFoundError("io/netty/Missing"));
-        assertEquals(SemserverException.class, SemserverException.of(failure).getClass());
-    }
-
-    @Test
-    void badInputIsRejectedWithoutShowingPassword() {
+    void badInputIsRejected() {
         assertThrows(IllegalArgumentException.class, () -> mutex.acquire(Duration.ofNanos(-1)));
         assertThrows(IllegalArgumentException.class, () -> mutex.lease(Duration.ofMillis(199)));
-        assertThrows(IllegalArgumentException.class, () -> Semserver.builder().maxConnections(0));
-        for (String bad : List.of("", "host:port", "host:70000", "http://:secret@host", "redis://:secret @host")) {
-            var e = assertThrows(IllegalArgumentException.class, () -> Semserver.create(bad));
-            assertFalse(e.getMessage().contains("secret") || e.getCause() != null, bad);
+        assertThrows(IllegalArgumentException.class, mutex.failOpenLimit(1)::acquireAsync);
+        assertThrows(NullPointerException.class, () -> client.setGroup(name, null));
+
+        Settings tooShort = Settings.builder().maxHold(Duration.ofNanos(1)).build();
+        assertThrows(IllegalArgumentException.class, () -> client.resize(name, 1, tooShort));
+    }
+
+    @Test
+    void exceptionShowsStackOfCaller() {
+        var e = assertThrows(ServerException.class, client.semaphore("missing")::acquire);
+        assertTrue(Arrays.stream(e.getStackTrace())
+                .anyMatch(frame -> frame.getMethodName().equals("exceptionShowsStackOfCaller")));
+    }
+
+    @Test
+    void applicationsCanConstructExceptions() throws Exception {
+        for (var type : List.of(
+                SemserverException.class,
+                NoPermitException.class,
+                QueueFullException.class,
+                UnavailableException.class,
+                PermitLostException.class,
+                ServerException.class)) {
+            var cause = new IOException();
+            assertEquals(
+                    "text",
+                    type.getConstructor(String.class).newInstance("text").getMessage());
+            assertEquals(
+                    cause,
+                    type.getConstructor(String.class, Throwable.class)
+                            .newInstance("text", cause)
+                            .getCause());
+        }
+
+        Duration second = Duration.ofSeconds(1);
+        assertEquals(Optional.of(second), new NoPermitException("busy", second).retryAfter());
+        assertEquals("CONFLICT", new ServerException("CONFLICT another capacity").code());
+    }
+
+    @Test
+    void infoReturnsSettingsThatWereSet() throws Exception {
+        Settings settings = Settings.builder()
+                .maxHold(Duration.ofMinutes(5))
+                .groupLimit(2)
+                .rate(new Rate(10, Duration.ofSeconds(1)))
+                .build();
+        client.createSemaphore("configured", 3, settings, CreateOption.minToken(5000));
+        try (Permit permit = client.semaphore("configured").acquire()) {
+            assertTrue(permit.token() > 5000);
+            SemaphoreInfo info = client.info("configured");
+            assertEquals(settings, info.settings());
+            assertEquals("configured", info.name());
+            assertEquals(permit.token(), info.lastToken());
+            assertEquals(1, info.counters().grantsImmediate());
+        }
+
+        client.resize(
+                "configured",
+                3,
+                Settings.builder().rate(Rate.UNLIMITED).groupLimit(0).build());
+        Settings changed = client.info("configured").settings();
+        assertEquals(Optional.empty(), changed.rate());
+        assertEquals(OptionalLong.empty(), changed.groupLimit());
+        assertEquals(settings.maxHold(), changed.maxHold());
+    }
+
+    @Test
+    void forgottenPermitLogsWarningAndStaysHeld() throws Exception {
+        var warnings = new LinkedBlockingQueue<String>();
+        Logger logger = Logger.getLogger("io.github.semserver");
+        var handler = new Handler() {
+            @Override
+            public void publish(LogRecord record) {
+                if (record.getMessage().contains(name)) {
+                    warnings.add(record.getMessage());
+                }
+            }
+
+            @Override
+            public void flush() {}
+
+            @Override
+            public void close() {}
+        };
+
+        logger.addHandler(handler);
+        try {
+            mutex.acquire().close();
+            String holder = mutex.lease(Duration.ofSeconds(3)).acquire().holder();
+            TestServer.await(() -> {
+                System.gc();
+                return !warnings.isEmpty();
+            });
+
+            long renewals = client.info(name).counters().renewals();
+            TestServer.await(() -> client.info(name).counters().renewals() > renewals);
+            assertEquals(1, warnings.size());
+            assertTrue(warnings.remove().contains(holder));
+        } finally {
+            logger.removeHandler(handler);
         }
     }
 
     @Test
-    void addressesHaveDefaultPortAndMayContainUnderscores() {
-        for (String host : List.of("host", "app_sem_1", "[::1]")) {
-            for (String prefix : List.of("", "redis://user:secret@", "rediss://")) {
-                var uris = Addresses.parseAll(prefix + host + ", " + prefix + host + ":1234");
-                assertEquals(
-                        List.of(host + ":7360", host + ":1234"),
-                        uris.stream()
-                                .map(uri -> uri.getHost() + ":" + uri.getPort())
-                                .toList());
-            }
-        }
-    }
-
-    @Test
-    void redisClientIsNeitherChangedNorShutDown() throws Exception {
-        String name = mutex.acquire().name();
-        try (RedisClient redis = RedisClient.create("redis://" + address);
-                var connection = redis.connect()) {
-            var options = ClientOptions.builder()
-                    .timeoutOptions(TimeoutOptions.enabled(Duration.ofMillis(1)))
-                    .build();
-            redis.setOptions(options);
-            try (var other =
-                    Semserver.builder().addresses(address).redisClient(redis).build()) {
-                assertEquals(Optional.empty(), other.semaphore(name).tryAcquire(Duration.ofMillis(300)));
-            }
-            assertSame(options, redis.getOptions());
-            assertEquals("PONG", connection.sync().ping());
+    @Execution(ExecutionMode.CONCURRENT)
+    void permitThatRunsOutInOutageIsFailingOpen() throws Exception {
+        try (var proxy = new Proxy(server.port());
+                var other = Semserver.create(proxy.address());
+                Permit permit = other.semaphore(name)
+                        .lease(Duration.ofSeconds(2))
+                        .failOpen(true)
+                        .acquire()) {
+            assertFalse(permit.isFailingOpen());
+            proxy.setRoundTrip(Duration.ofMinutes(10));
+            permit.onLost().get();
+            assertTrue(permit.isFailingOpen());
+            assertThrows(PermitLostException.class, permit::token);
         }
     }
 
@@ -269,14 +292,18 @@ class SemserverTest {
 
     @Test
     @Execution(ExecutionMode.CONCURRENT)
-    void failedHealthCheckDropsIdleConnections() throws Exception {
-        try (var proxy = new Proxy(port);
+    void releaseThatOutlastsTheLeaseIsNoLoss() throws Exception {
+        try (var proxy = new Proxy(server.port());
                 var other = Semserver.create(proxy.address())) {
-            var semaphore = other.semaphore(createOnServer());
-            semaphore.acquire().close();
-            proxy.silence();
-            proxy.awaitNewConnections(1);
-            semaphore.acquire().close(); // on a silenced connection, this would hang
+            Permit permit = other.semaphore(name).lease(Duration.ofSeconds(2)).acquire();
+            proxy.disconnect();
+            TestServer.await(proxy::hasRefused);
+
+            CompletableFuture<Void> released = permit.releaseAsync();
+            TestServer.await(() -> client.info(name).inUse() == 0);
+            proxy.reconnect();
+            released.get();
+            assertFalse(permit.isLost());
         }
     }
 
@@ -284,9 +311,9 @@ class SemserverTest {
     @Execution(ExecutionMode.CONCURRENT)
     void slowRenewalCounts() throws Exception {
         Duration lease = Duration.ofSeconds(3);
-        try (var proxy = new Proxy(port);
+        try (var proxy = new Proxy(server.port());
                 var other = Semserver.create(proxy.address());
-                Permit permit = other.semaphore(createOnServer()).lease(lease).acquire()) {
+                Permit permit = other.semaphore(name).lease(lease).acquire()) {
             proxy.setRoundTrip(lease.multipliedBy(7).dividedBy(20));
             Thread.sleep(lease.toMillis());
             assertFalse(permit.isLost());
@@ -297,40 +324,34 @@ class SemserverTest {
     @Execution(ExecutionMode.CONCURRENT)
     void grantsThatExpireInTransitDoNotExtendWait() throws Exception {
         Duration lease = Duration.ofMillis(200);
-        try (var proxy = new Proxy(port);
+        try (var proxy = new Proxy(server.port());
                 var other = Semserver.create(proxy.address())) {
             proxy.setRoundTrip(lease);
-            assertEquals(
-                    Optional.empty(),
-                    other.semaphore(createOnServer()).lease(lease).tryAcquire(lease));
+            assertEquals(Optional.empty(), other.semaphore(name).lease(lease).tryAcquire(lease));
         }
     }
 
     @Test
     @Execution(ExecutionMode.CONCURRENT)
-    void massCancellationLeavesNothing() throws Exception {
+    void grantsThatCrossCancellationsAreReleased() throws Exception {
         int tasks = 200;
-        try (var proxy = new Proxy(port);
-                var other = Semserver.builder()
-                        .addresses(proxy.address())
-                        .maxConnections(4 * tasks)
-                        .build()) {
-            var semaphore = other.semaphore("many").capacity(tasks).lease(Duration.ofHours(1));
-            semaphore.acquire().close(); // learns --max-wait, so that the tasks queue on their first attempt
-            Permit all = client.semaphore("many").capacity(tasks).permits(tasks).acquire();
-            var executor = Executors.newCachedThreadPool();
+        client.resize(name, 0);
+        try (var proxy = new Proxy(server.port());
+                var other = Semserver.create(proxy.address())) {
+            var futures = new ArrayList<CompletableFuture<Permit>>();
             for (int i = 0; i < tasks; i++) {
-                executor.submit(() -> {
-                    semaphore.acquire().close();
-                    return null;
-                });
+                futures.add(other.semaphore(name).acquireAsync());
             }
-            proxy.awaitNewConnections(tasks);
+            TestServer.await(() -> client.info(name).waiters() == tasks);
+
             proxy.setRoundTrip(Duration.ofSeconds(1));
-            executor.shutdownNow();
-            all.close(); // the grants cross the cancellations
-            assertTrue(executor.awaitTermination(1, TimeUnit.MINUTES));
-            client.semaphore("many").permits(tasks).acquire().close();
+            client.resize(name, tasks);
+            for (var future : futures) {
+                if (!future.cancel(false)) {
+                    future.join().releaseAsync();
+                }
+            }
+            TestServer.await(() -> client.info(name).inUse() == 0);
         }
     }
 
@@ -338,7 +359,7 @@ class SemserverTest {
     static class Limits {
         @Bean
         Semserver semserver() {
-            return Semserver.create(address);
+            return Semserver.create(server.address());
         }
 
         @Bean
@@ -348,25 +369,19 @@ class SemserverTest {
     }
 
     @Test
-    void springClosesBeanAndItsThreads() throws Exception {
+    void springClosesBeanAndItsThread() throws Exception {
         Set<Thread> before = Thread.getAllStackTraces().keySet();
         var context = new AnnotationConfigApplicationContext(Limits.class);
         var api = context.getBean(DistributedSemaphore.class);
         Permit permit = api.acquire();
         assertFalse(permit.isLost());
         context.close();
-        assertTrue(permit.isLost());
+        assertThrows(PermitLostException.class, permit::close);
         assertThrows(IllegalStateException.class, api.failOpen(true)::acquire);
         for (Thread thread : Thread.getAllStackTraces().keySet()) {
-            if (!before.contains(thread) && thread.getName().startsWith("semserver")) {
+            if (!before.contains(thread) && thread.getName().equals("semserver-io")) {
                 thread.join();
             }
-        }
-    }
-
-    private String createOnServer() throws InterruptedException {
-        try (Permit permit = mutex.acquire()) {
-            return permit.name();
         }
     }
 
@@ -383,9 +398,5 @@ class SemserverTest {
         };
         new Thread(new FutureTask<>(serve)).start();
         return listener;
-    }
-
-    private static void revoke(Permit permit) throws InterruptedException {
-        Background.await(admin.call(Command.RELEASE, List.of(permit.name(), permit.holder())));
     }
 }

@@ -1,0 +1,87 @@
+package io.github.semserver;
+
+import static java.util.concurrent.TimeUnit.MILLISECONDS;
+
+import io.github.semserver.Failure.Kind;
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.net.SocketAddress;
+import java.net.UnixDomainSocketAddress;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeoutException;
+import javax.net.ssl.SSLContext;
+
+/** Connects to one address, which can stand for several servers. It blocks, and serves one thread at a time. */
+final class Dialer {
+    private static final long RESOLVE_TIMEOUT_MS = 2000;
+
+    private final Address address;
+    private final Login login;
+    private final SSLContext sslContext;
+
+    /** Where the latest attempt went, or null. */
+    private SocketAddress latest;
+
+    /** The login is for an address without its own, and may be null. So may the context, for the JVM's default. */
+    Dialer(Address address, Login login, SSLContext sslContext) {
+        this.address = address;
+        this.login = address instanceof Address.Tcp tcp && tcp.login() != null ? tcp.login() : login;
+        this.sslContext = sslContext;
+    }
+
+    /** Returns a connection to the first IP address that has a ready server. */
+    Connection dial() throws Failure {
+        List<SocketAddress> targets = resolve();
+
+        // The latest one has failed, or there would be no need to dial. It goes last.
+        Collections.rotate(targets, -(targets.indexOf(latest) + 1));
+
+        Failure worst = null;
+        for (SocketAddress target : targets) {
+            latest = target;
+            try {
+                return Handshake.perform(address, target, login, sslContext);
+            } catch (Failure failure) {
+                worst = Failure.worse(worst, failure);
+            }
+        }
+        throw worst;
+    }
+
+    @Override
+    public String toString() {
+        return address.toString();
+    }
+
+    private List<SocketAddress> resolve() throws Failure {
+        var targets = new ArrayList<SocketAddress>();
+        if (address instanceof Address.Unix unix) {
+            targets.add(UnixDomainSocketAddress.of(unix.path()));
+        } else if (address instanceof Address.Tcp tcp) {
+            for (InetAddress ip : lookUp(tcp.host())) {
+                targets.add(new InetSocketAddress(ip, tcp.port()));
+            }
+        }
+        return targets;
+    }
+
+    /** Uses another thread, because the resolver has no timeout. The JVM caches a late answer for the next attempt. */
+    private static InetAddress[] lookUp(String host) throws Failure {
+        var lookup = new FutureTask<>(() -> InetAddress.getAllByName(host));
+        Background.WORKERS.execute(lookup);
+        try {
+            return lookup.get(RESOLVE_TIMEOUT_MS, MILLISECONDS);
+        } catch (ExecutionException e) {
+            throw new Failure(Kind.DOWN, "cannot resolve the name", e.getCause());
+        } catch (TimeoutException e) {
+            throw Failure.down("cannot resolve the name within " + RESOLVE_TIMEOUT_MS + " ms");
+        } catch (InterruptedException e) {
+            Thread.currentThread().interrupt();
+            throw Failure.down(e);
+        }
+    }
+}

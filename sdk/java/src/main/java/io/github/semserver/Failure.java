@@ -1,0 +1,62 @@
+package io.github.semserver;
+
+import java.util.Objects;
+
+/** Why a server cannot be used. One failure can end many requests, and each gets an exception of its own. */
+final class Failure extends Exception {
+    private static final long serialVersionUID = 1L;
+
+    /** In ascending order of what they tell the user. Only DOWN may fail open. */
+    enum Kind {
+        /** The server cannot be reached, or is not ready. */
+        DOWN,
+        /** The server is alive, but has reached --max-clients. */
+        FULL,
+        /** TLS failed, the password file is unreadable, or the port has another protocol. */
+        MISCONFIGURED,
+        /** The server rejected the login. The message starts with its error code. */
+        REJECTED
+    }
+
+    private final Kind kind;
+
+    Failure(Kind kind, String message, Throwable cause) {
+        super(message, cause, false, false);
+        this.kind = kind;
+    }
+
+    static Failure down(String message) {
+        return new Failure(Kind.DOWN, message, null);
+    }
+
+    static Failure down(Throwable cause) {
+        String message = Objects.toString(cause.getMessage(), cause.getClass().getSimpleName());
+        return new Failure(Kind.DOWN, message, cause);
+    }
+
+    /** Returns the failure that tells more, or the first if they are of one kind. The first may be null. */
+    static Failure worse(Failure first, Failure second) {
+        return first == null || second.kind.compareTo(first.kind) > 0 ? second : first;
+    }
+
+    Kind kind() {
+        return kind;
+    }
+
+    boolean mayFailOpen() {
+        return kind == Kind.DOWN;
+    }
+
+    /** Returns whether it can end without a change of the configuration. */
+    boolean isTemporary() {
+        return kind == Kind.DOWN || kind == Kind.FULL;
+    }
+
+    SemserverException toException() {
+        return switch (kind) {
+            case DOWN, FULL -> new UnavailableException(getMessage(), getCause());
+            case MISCONFIGURED -> new SemserverException(getMessage(), getCause());
+            case REJECTED -> new ServerException(getMessage(), getCause());
+        };
+    }
+}

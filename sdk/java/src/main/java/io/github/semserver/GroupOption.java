@@ -1,0 +1,31 @@
+package io.github.semserver;
+
+import java.util.List;
+
+/** An option of {@link Semserver#setGroup}. */
+public final class GroupOption {
+    private final List<Object> arguments;
+
+    private GroupOption(Object... arguments) {
+        this.arguments = List.of(arguments);
+    }
+
+    /** Sets how many permits the group can hold. Zero pauses the group. */
+    public static GroupOption limit(long permits) {
+        return new GroupOption("LIMIT", permits);
+    }
+
+    /** Sets the group's share of the capacity, from 1 to 100. Other groups have the weight 1. */
+    public static GroupOption weight(int weight) {
+        return new GroupOption("WEIGHT", weight);
+    }
+
+    /** Removes the group's previous limit and weight. */
+    public static GroupOption reset() {
+        return new GroupOption("RESET");
+    }
+
+    List<Object> arguments() {
+        return arguments;
+    }
+}

@@ -1,0 +1,274 @@
+package io.github.semserver;
+
+import io.github.semserver.EventLoop.Timer;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+
+/**
+ * The inside of a {@link Permit}: it renews the grant, detects its loss, and releases it. It has no reference to the
+ * permit, so that the garbage collector can find a permit that the application has forgotten.
+ */
+final class Lease {
+    /** Lets the work stop before the server expires the lease. */
+    private static final long REACTION_TIME_MS = 50;
+
+    /** A timer that is this late means that the JVM was paused. */
+    private static final long PAUSE_MS = 1000;
+
+    private static final long REJECTED_RENEWAL_DELAY_MS = 1000;
+    private static final String EXPIRED = "its lease expired";
+    private static final String NOT_HELD = "it expired or was revoked";
+
+    private final Session session;
+    private final Request request;
+    private final String holder;
+    private final Grant grant;
+
+    // Any thread may read the following fields.
+
+    /** Completes on the event loop, with the reason. */
+    private final CompletableFuture<PermitLostException> loss = new CompletableFuture<>();
+
+    private volatile long deadline;
+
+    /** Set by the first thread that sees the deadline pass before the release. A late renewal cannot undo it. */
+    private volatile boolean expired;
+
+    /** Set by the thread that closes the permit. */
+    private volatile boolean released;
+
+    /** Whether the work may run without a permit. Until its release, it then counts in {@link FailOpen}. */
+    private volatile boolean failingOpen;
+
+    // Only the event loop uses the following fields.
+
+    /** Fires at the next renewal, and never later than the deadline. */
+    private final Timer timer;
+
+    /** The length that the server granted last. */
+    private long length;
+
+    /** Whether the last renewal got less than the one before, as it does when the grant approaches MAXHOLD. */
+    private boolean shrinking;
+
+    /** Whether a renewal was submitted that no server has answered. */
+    private boolean renewing;
+
+    /** The error with which the server answered the last renewal, or null. */
+    private ServerException rejection;
+
+    /** Null until the release has started. */
+    private CompletableFuture<?> release;
+
+    private Lease(Session session, Request request, String holder, Grant grant) {
+        this.session = session;
+        this.request = request;
+        this.holder = holder;
+        this.grant = grant;
+        timer = session.loop().newTimer(this::onTimer);
+    }
+
+    /** Starts to renew a grant, whose current lease was requested at {@code sentAt}. */
+    static Lease start(Session session, Request request, String holder, Grant grant, long sentAt, long length) {
+        var lease = new Lease(session, request, holder, grant);
+        lease.extend(sentAt, length);
+        session.leases().add(lease);
+        return lease;
+    }
+
+    /** Returns the lease of work that {@link FailOpen} has admitted. It is never lost. */
+    static Lease placeholder(Session session, Request request, String holder) {
+        var lease = new Lease(session, request, holder, Grant.NONE);
+        lease.deadline = Millis.now() + Millis.FOREVER;
+        lease.failingOpen = true;
+        return lease;
+    }
+
+    /** Counts a lease from before its request was sent, so that it never outlasts the lease on the server. */
+    static long deadline(long sentAt, long length) {
+        return sentAt + Millis.minusDrift(length) - REACTION_TIME_MS;
+    }
+
+    // Any thread may call the following methods.
+
+    String name() {
+        return request.name();
+    }
+
+    String holder() {
+        return holder;
+    }
+
+    Grant grant() {
+        return grant;
+    }
+
+    CompletableFuture<PermitLostException> loss() {
+        return loss;
+    }
+
+    boolean isReleased() {
+        return released;
+    }
+
+    boolean isFailingOpen() {
+        return failingOpen;
+    }
+
+    long remaining() {
+        return released || isLost() ? 0 : Millis.until(deadline);
+    }
+
+    /** Reads the clock, so it is right even if the event loop has not run since a pause of the JVM. */
+    boolean isLost() {
+        if (!released && !expired && Millis.now() >= deadline) {
+            expired = true;
+            session.loop().execute(this::expire);
+        }
+        return expired || loss.isDone();
+    }
+
+    /** Returns a new exception each time, because try-with-resources cannot suppress an exception with itself. */
+    PermitLostException lossException() {
+        PermitLostException reason = loss.getNow(null);
+        return reason == null ? lost(EXPIRED, null) : new PermitLostException(reason.getMessage(), reason.getCause());
+    }
+
+    /** Starts the release. The returned future completes on the event loop, and never fails. */
+    CompletableFuture<Void> requestRelease() {
+        markReleased();
+        return session.runCleanup(this::release);
+    }
+
+    @Override
+    public String toString() {
+        return "permit " + holder + " of semaphore \"" + name() + "\"";
+    }
+
+    // Only the event loop calls the following methods.
+
+    /** Releases the grant, unless that has been done. */
+    CompletableFuture<?> release() {
+        if (release == null) {
+            markReleased();
+            release = sendRelease();
+        }
+        return release;
+    }
+
+    void lose(String reason, Throwable cause) {
+        stopRenewing();
+        loss.complete(lost(reason, cause));
+    }
+
+    private void markReleased() {
+        isLost(); // after the release, the deadline no longer counts
+        released = true;
+    }
+
+    private CompletableFuture<?> sendRelease() {
+        if (expired) {
+            expire();
+        }
+        stopRenewing();
+        if (failingOpen) {
+            session.failOpen().finished(name());
+        }
+        if (grant == Grant.NONE) {
+            return CompletableFuture.completedFuture(null);
+        }
+
+        long timeout = session.commandTimeout(Millis.until(deadline));
+        return session.commands()
+                .submit(Commands.Kind.CLEANUP, timeout, command("SEM.RELEASE"))
+                .thenAccept(this::onReleased);
+    }
+
+    private void onReleased(Commands.Reply reply) {
+        // 0 proves nothing if an earlier attempt may have succeeded, or if the lease ended while no server answered.
+        boolean conclusive = !reply.retried() && reply.sentAt() < deadline;
+        if (conclusive && (Long) reply.value() == 0) {
+            lose(NOT_HELD, null);
+        }
+    }
+
+    private void extend(long sentAt, long granted) {
+        shrinking = granted < length;
+        length = granted;
+        deadline = deadline(sentAt, granted);
+        timer.setAt(Math.min(sentAt + granted / 3, deadline));
+    }
+
+    private void onTimer() {
+        if (released || isLost()) {
+            return;
+        }
+
+        timer.setAt(deadline);
+        renewing = true;
+        session.commands()
+                .submit(Commands.Kind.RENEWAL, Millis.until(deadline), command("SEM.RENEW"))
+                .whenComplete(this::onRenewal);
+    }
+
+    private void onRenewal(Commands.Reply reply, Throwable failure) {
+        if (failure != null && !(failure instanceof ServerException)) {
+            return; // no server has answered before the deadline, to which the timer is set
+        }
+
+        renewing = false;
+        rejection = (ServerException) failure;
+        if (released || isLost()) {
+            return;
+        }
+
+        if (rejection != null) {
+            timer.setAt(Math.min(Millis.now() + REJECTED_RENEWAL_DELAY_MS, deadline));
+        } else if ((Long) reply.value() == 0) {
+            lose(NOT_HELD, null);
+        } else {
+            extend(reply.sentAt(), Grant.parseLease((Long) reply.value()));
+        }
+    }
+
+    private void expire() {
+        if (loss.isDone()) {
+            return;
+        }
+
+        Failure failure = session.failover().worstFailure();
+        if (request.failOpen().enabled() && release == null && ranOutInOutage(failure)) {
+            failingOpen = true;
+            session.failOpen().adopt(name());
+            Background.warn(this + " ran out while no server was available; its work goes on without it", null);
+        }
+
+        SemserverException cause = failure == null ? rejection : failure.toException();
+        lose(EXPIRED, cause);
+    }
+
+    /** Returns whether the only reason for the expiry is that no server could be reached. */
+    private boolean ranOutInOutage(Failure failure) {
+        boolean refused = rejection != null || (failure != null && !failure.mayFailOpen());
+        if (refused || shrinking) {
+            return false;
+        }
+
+        boolean paused = Millis.now() - deadline >= PAUSE_MS;
+        return session.failover().isInOutage() || (renewing && !paused);
+    }
+
+    private void stopRenewing() {
+        timer.cancel();
+        session.leases().remove(this);
+    }
+
+    private List<Object> command(String command) {
+        return List.of(command, name(), holder, "TOKEN", grant.token());
+    }
+
+    private PermitLostException lost(String reason, Throwable cause) {
+        String detail = cause == null ? "" : "; last error: " + cause.getMessage();
+        return new PermitLostException(this + " was lost: " + reason + detail, cause);
+    }
+}

@@ -1,0 +1,78 @@
+package io.github.semserver;
+
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.Map;
+
+/** A user and the source of its password. It is not a record, whose string form would show the password. */
+final class Login {
+    /** Empty for the default user. */
+    private final String user;
+
+    // Exactly one of these is null.
+    private final String password;
+    private final Path passwordFile;
+
+    private Login(String user, String password, Path passwordFile) {
+        this.user = user;
+        this.password = password;
+        this.passwordFile = passwordFile;
+    }
+
+    static Login withPassword(String user, String password) {
+        return new Login(user, password, null);
+    }
+
+    /** Returns the login of the builder, or else that of the environment, or else null. Empty strings are unset. */
+    static Login choose(String user, String password, Path passwordFile, Map<String, String> environment) {
+        if (!user.isEmpty() || !password.isEmpty() || passwordFile != null) {
+            return of(user, password, passwordFile, "password or passwordFile");
+        }
+
+        String file = environment.getOrDefault("SEMSERVER_PASSWORD_FILE", "");
+        return of(
+                environment.getOrDefault("SEMSERVER_USER", ""),
+                environment.getOrDefault("SEMSERVER_PASSWORD", ""),
+                file.isEmpty() ? null : Path.of(file),
+                "SEMSERVER_PASSWORD or SEMSERVER_PASSWORD_FILE");
+    }
+
+    private static Login of(String user, String password, Path passwordFile, String choices) {
+        if (passwordFile == null) {
+            return user.isEmpty() && password.isEmpty() ? null : withPassword(user, password);
+        }
+        if (!password.isEmpty()) {
+            throw new IllegalArgumentException("set either " + choices + ", but not both");
+        }
+
+        try {
+            readPassword(passwordFile);
+        } catch (Failure e) {
+            throw new IllegalArgumentException(e.getMessage(), e.getCause());
+        }
+        return new Login(user, null, passwordFile);
+    }
+
+    /** Returns the AUTH command. It reads the password file each time, so that the password can be rotated. */
+    List<String> command() throws Failure {
+        String secret = passwordFile == null ? password : readPassword(passwordFile);
+        return user.isEmpty() ? List.of("AUTH", secret) : List.of("AUTH", user, secret);
+    }
+
+    private static String readPassword(Path file) throws Failure {
+        String line;
+        try (BufferedReader reader = Files.newBufferedReader(file)) {
+            line = reader.readLine();
+        } catch (IOException e) {
+            throw new Failure(Failure.Kind.MISCONFIGURED, "cannot read the password file " + file, e);
+        }
+
+        if (line == null || line.isEmpty()) {
+            throw new Failure(Failure.Kind.MISCONFIGURED, "the password file " + file + " is empty", null);
+        }
+        return line;
+    }
+}

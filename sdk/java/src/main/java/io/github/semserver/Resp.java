@@ -1,0 +1,163 @@
+package io.github.semserver;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import java.net.ProtocolException;
+import java.nio.ByteBuffer;
+import java.util.ArrayList;
+import java.util.List;
+
+/**
+ * The Redis protocol, version 2. A reply is a Long, a String, a {@link Status}, an {@link ErrorReply}, null, or a List
+ * of these. All buffers are heap buffers.
+ */
+final class Resp {
+    /** What {@link #decode} returns until a whole reply has arrived. */
+    static final Object INCOMPLETE = new Object();
+
+    private static final int MAX_DEPTH = 16;
+    private static final int MAX_HEADER_BYTES = 16;
+
+    record Status(String text) {}
+
+    record ErrorReply(String text) {
+        /** Returns the first word, the only part that a program may depend on. */
+        String code() {
+            return text.split(" ", 2)[0];
+        }
+
+        /** Returns whether the same request may succeed a moment later. */
+        boolean isTemporary() {
+            return switch (code()) {
+                case "CLUSTERDOWN", "UNCERTAIN", "SHUTDOWN", "SUPERSEDED" -> true;
+                default -> false;
+            };
+        }
+    }
+
+    private Resp() {}
+
+    /** Appends a command to the buffer, and returns the buffer or a larger copy of it. */
+    static ByteBuffer encode(List<?> command, ByteBuffer buffer) {
+        ByteBuffer out = withRoom(buffer, MAX_HEADER_BYTES);
+        putHeader(out, '*', command.size());
+
+        for (Object argument : command) {
+            byte[] bytes = argument.toString().getBytes(UTF_8);
+            out = withRoom(out, MAX_HEADER_BYTES + bytes.length + 2);
+            putHeader(out, '$', bytes.length);
+            out.put(bytes);
+            putLineEnd(out);
+        }
+        return out;
+    }
+
+    /** Consumes and returns the next reply, or else consumes nothing and returns {@link #INCOMPLETE}. */
+    static Object decode(ByteBuffer in) throws ProtocolException {
+        int start = in.position();
+        Object reply = decode(in, 0);
+        if (reply == INCOMPLETE) {
+            in.position(start);
+        }
+        return reply;
+    }
+
+    /** Returns the buffer that is being filled, or a larger copy of it if it cannot take this many more bytes. */
+    static ByteBuffer withRoom(ByteBuffer buffer, int bytes) {
+        if (buffer.remaining() >= bytes) {
+            return buffer;
+        }
+        return ByteBuffer.allocate(2 * buffer.capacity() + bytes).put(buffer.flip());
+    }
+
+    private static void putHeader(ByteBuffer out, char type, int length) {
+        out.put((byte) type);
+        out.put(Integer.toString(length).getBytes(UTF_8));
+        putLineEnd(out);
+    }
+
+    private static void putLineEnd(ByteBuffer out) {
+        out.put((byte) '\r');
+        out.put((byte) '\n');
+    }
+
+    private static Object decode(ByteBuffer in, int depth) throws ProtocolException {
+        if (!in.hasRemaining()) {
+            return INCOMPLETE;
+        }
+
+        // The type is checked first, because another protocol may never send a line end.
+        byte type = in.get();
+        if ("+-:$*".indexOf(type) < 0 || depth > MAX_DEPTH) {
+            throw malformed();
+        }
+
+        String line = readLine(in);
+        if (line == null) {
+            return INCOMPLETE;
+        }
+        return switch (type) {
+            case '+' -> new Status(line);
+            case '-' -> new ErrorReply(line);
+            case ':' -> parseLong(line);
+            case '$' -> readString(in, parseLong(line));
+            default -> readList(in, parseLong(line), depth);
+        };
+    }
+
+    /** Returns null if the line is incomplete. */
+    private static String readLine(ByteBuffer in) {
+        for (int i = in.position(); i + 1 < in.limit(); i++) {
+            if (in.get(i) == '\r') {
+                return readText(in, i - in.position());
+            }
+        }
+        return null;
+    }
+
+    private static Object readString(ByteBuffer in, long length) {
+        if (length < 0) {
+            return null;
+        }
+        if (length > in.remaining() - 2) {
+            return INCOMPLETE;
+        }
+        return readText(in, (int) length);
+    }
+
+    /** Consumes the text and the line end that follows it. */
+    private static String readText(ByteBuffer in, int length) {
+        var text = new String(in.array(), in.position(), length, UTF_8);
+        in.position(in.position() + length + 2);
+        return text;
+    }
+
+    private static Object readList(ByteBuffer in, long length, int depth) throws ProtocolException {
+        if (length < 0) {
+            return null;
+        }
+
+        var list = new ArrayList<>();
+        for (long i = 0; i < length; i++) {
+            Object element = decode(in, depth + 1);
+            if (element == INCOMPLETE) {
+                return INCOMPLETE;
+            }
+            list.add(element);
+        }
+        return list;
+    }
+
+    private static long parseLong(String line) throws ProtocolException {
+        try {
+            return Long.parseLong(line);
+        } catch (NumberFormatException e) {
+            throw malformed();
+        }
+    }
+
+    /** It quotes nothing, because a peer that echoes its input would put the password there. */
+    private static ProtocolException malformed() {
+        return new ProtocolException("malformed reply");
+    }
+}

@@ -1,0 +1,271 @@
+package io.github.semserver;
+
+import java.net.InetAddress;
+import java.net.UnknownHostException;
+import java.security.SecureRandom;
+import java.util.ArrayList;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutionException;
+import java.util.function.Supplier;
+
+/**
+ * The inside of a {@link Semserver}. It connects the parts that run on the event loop, and is the way in for the
+ * application's threads. These post a task and wait for a future. They take no lock, so no virtual thread is pinned.
+ */
+final class Session implements Failover.Listener {
+    private static final String CLOSED_MESSAGE = "the client is closed";
+    private static final long MIN_COMMAND_TIMEOUT_MS = 2000;
+    private static final long CLOSE_TIMEOUT_MS = 5000;
+
+    private final String holderPrefix =
+            hostName() + "-" + ProcessHandle.current().pid() + "-";
+    private final SecureRandom random = new SecureRandom();
+    private final CompletableFuture<Void> stopped = new CompletableFuture<>();
+    private final long retryTimeout;
+
+    // Only the event loop uses the following fields.
+    private final EventLoop loop = new EventLoop();
+    private final Commands commands = new Commands(loop);
+    private final FailOpen failOpen = new FailOpen(loop);
+    private final Failover failover;
+    private final Waits waits;
+
+    /** The leases that are being renewed. */
+    private final Set<Lease> leases = new HashSet<>();
+
+    private long acquisitionCount;
+
+    /** Once it is set, no request starts, and the loop stops as soon as the cleanup is done. */
+    private boolean closing;
+
+    Session(List<Dialer> dialers, long retryTimeout) {
+        this.retryTimeout = retryTimeout;
+        failover = new Failover(loop, dialers, retryTimeout, this);
+        waits = new Waits(loop, failover);
+        loop.start(this::endTurn);
+    }
+
+    static IllegalStateException closedException() {
+        return new IllegalStateException(CLOSED_MESSAGE);
+    }
+
+    // Any thread but the event loop may call the following methods.
+
+    Permit acquire(Request request, long timeout) throws InterruptedException {
+        if (Thread.interrupted()) {
+            throw new InterruptedException();
+        }
+
+        Acquisition acquisition = start(request, timeout);
+        try {
+            return new Permit(await(acquisition.result()));
+        } catch (InterruptedException e) {
+            runCleanup(acquisition::cancel).join(); // the JVM may be about to exit
+            throw e;
+        }
+    }
+
+    CompletableFuture<Permit> acquireAsync(Request request, long timeout) {
+        Acquisition acquisition = start(request, timeout);
+        var future = new CompletableFuture<Permit>();
+
+        // A worker completes the future, because that runs the application's actions.
+        acquisition.result().whenCompleteAsync((lease, failure) -> deliver(lease, failure, future), Background.WORKERS);
+
+        // The application can complete it too: by cancel, orTimeout or complete.
+        future.whenComplete((permit, failure) -> {
+            if (permit == null || !acquisition.resultedIn(permit.lease())) {
+                runCleanup(acquisition::cancel);
+            }
+        });
+        return future;
+    }
+
+    /** Sends a command, and returns its reply. */
+    Object call(List<?> command) throws InterruptedException {
+        var result = new CompletableFuture<Commands.Reply>();
+        startRequest(result, () -> commands.submit(Commands.Kind.REQUEST, commandTimeout(Millis.FOREVER), command)
+                .whenComplete((reply, failure) -> {
+                    if (failure == null) {
+                        result.complete(reply);
+                    } else {
+                        result.completeExceptionally(failure);
+                    }
+                }));
+        return await(result).value();
+    }
+
+    /** Runs a cleanup on the event loop. The returned future completes when it has ended, and never fails. */
+    CompletableFuture<Void> runCleanup(Supplier<CompletableFuture<?>> cleanup) {
+        var done = new CompletableFuture<Void>();
+        boolean accepted = loop.execute(() -> cleanup.get().whenComplete((result, failure) -> done.complete(null)));
+        if (!accepted) {
+            done.complete(null);
+        }
+        return done;
+    }
+
+    void close() {
+        loop.execute(this::beginClosing);
+        stopped.join();
+    }
+
+    private Acquisition start(Request request, long timeout) {
+        request.failOpen().validate();
+        var acquisition = new Acquisition(this, request, timeout);
+        startRequest(acquisition.result(), () -> {
+            acquisitionCount++;
+            acquisition.start(acquisitionCount, holderPrefix + Long.toHexString(random.nextLong()));
+        });
+        return acquisition;
+    }
+
+    /** Runs the action on the event loop, or fails the result if the client is closed. */
+    private void startRequest(CompletableFuture<?> result, Runnable action) {
+        boolean accepted = loop.execute(() -> {
+            if (closing) {
+                result.completeExceptionally(closedException());
+                return;
+            }
+            action.run();
+            failover.demand();
+        });
+        if (!accepted) {
+            result.completeExceptionally(closedException());
+        }
+    }
+
+    private static void deliver(Lease lease, Throwable failure, CompletableFuture<Permit> future) {
+        if (failure != null) {
+            future.completeExceptionally(failure);
+            return;
+        }
+
+        var permit = new Permit(lease);
+        if (!future.complete(permit)) {
+            permit.releaseAsync();
+        }
+    }
+
+    private static <T> T await(CompletableFuture<T> future) throws InterruptedException {
+        try {
+            return future.get();
+        } catch (ExecutionException e) {
+            // The exception belongs to this call alone. The stack of the event loop would tell the caller nothing.
+            throw (RuntimeException) e.getCause().fillInStackTrace();
+        }
+    }
+
+    private static String hostName() {
+        try {
+            return InetAddress.getLocalHost().getHostName();
+        } catch (UnknownHostException e) {
+            return "unknown";
+        }
+    }
+
+    // Only the event loop calls the following methods.
+
+    EventLoop loop() {
+        return loop;
+    }
+
+    Failover failover() {
+        return failover;
+    }
+
+    Commands commands() {
+        return commands;
+    }
+
+    Waits waits() {
+        return waits;
+    }
+
+    FailOpen failOpen() {
+        return failOpen;
+    }
+
+    Set<Lease> leases() {
+        return leases;
+    }
+
+    long retryTimeout() {
+        return retryTimeout;
+    }
+
+    /** Returns how long to retry a command that is pointless after the limit. */
+    long commandTimeout(long limit) {
+        return Math.max(Math.min(limit, retryTimeout), MIN_COMMAND_TIMEOUT_MS);
+    }
+
+    @Override
+    public void connected() {
+        failOpen.outageEnded();
+        failOpen.removeAll().forEach(waits::add);
+    }
+
+    @Override
+    public void sendTo(Connection connection) {
+        commands.sendTo(connection);
+        waits.sendTo(connection);
+    }
+
+    @Override
+    public void disconnected(Failure reason) {
+        commands.disconnected(reason);
+        waits.disconnected(reason);
+    }
+
+    @Override
+    public void dialFailed(Failure reason) {
+        commands.failOverdue(reason);
+    }
+
+    @Override
+    public void unavailable(Failure outage) {
+        commands.failRequests(outage);
+
+        var acquisitions = new ArrayList<>(waits.removeAll());
+        if (!outage.mayFailOpen()) {
+            acquisitions.addAll(failOpen.removeAll());
+        }
+        acquisitions.forEach(acquisition -> acquisition.onUnavailable(outage));
+    }
+
+    private void endTurn() {
+        failover.flush();
+        if (closing && (commands.isIdle() || failover.isInOutage())) {
+            stop();
+        }
+    }
+
+    private void beginClosing() {
+        if (closing) {
+            return;
+        }
+        closing = true;
+
+        var acquisitions = new ArrayList<>(waits.removeAll());
+        acquisitions.addAll(failOpen.removeAll());
+        acquisitions.forEach(acquisition -> acquisition.fail(closedException()));
+
+        // They are not released, because their work may still be running.
+        for (Lease lease : List.copyOf(leases)) {
+            if (!lease.isReleased()) {
+                lease.lose(CLOSED_MESSAGE, null);
+            }
+        }
+        loop.newTimer(this::stop).setAfter(CLOSE_TIMEOUT_MS);
+    }
+
+    private void stop() {
+        failover.close();
+        commands.close();
+        loop.stop();
+        stopped.complete(null);
+    }
+}

@@ -1,0 +1,184 @@
+package io.github.semserver;
+
+import io.github.semserver.EventLoop.Timer;
+import io.github.semserver.Resp.ErrorReply;
+import java.util.Comparator;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.NavigableSet;
+import java.util.TreeSet;
+import java.util.function.Consumer;
+
+/**
+ * Carries all acquisitions on the one connection. The server answers an acquire that has to wait with WAITING, and
+ * later returns its result, under the acquire's tag, in the reply to a SEM.POLL.
+ */
+final class Waits {
+    /** The limit of unanswered commands, which bounds how long a flood of acquires can delay a renewal. */
+    private static final int WINDOW = 128;
+
+    private static final List<String> POLL = List.of("SEM.POLL", "1000");
+    private static final long RETRY_DELAY_MS = 100;
+
+    private final EventLoop loop;
+    private final Failover failover;
+    private final Consumer<Object> pollHandler = this::onPollReply;
+
+    /** Ordered by arrival, so that a request that is sent again keeps its place before newer ones. */
+    private final NavigableSet<Acquisition> unsent = new TreeSet<>(Comparator.comparingLong(Acquisition::sequence));
+
+    /** The current attempt of each acquisition that is not in {@code unsent}. Results of other attempts are ignored. */
+    private final Map<Acquisition, Attempt> sent = new HashMap<>();
+
+    /**
+     * The attempts that got WAITING, by tag. An abandoned attempt stays until its result arrives, because the server
+     * closes a connection that leaves a result unfetched.
+     */
+    private final Map<String, Attempt> waiting = new HashMap<>();
+
+    /** While it is set, nothing is sent, so that no request overtakes one that got a temporary error. */
+    private final Timer retryTimer;
+
+    private Failure retryReason;
+    private int unanswered;
+    private long lastTag;
+
+    Waits(EventLoop loop, Failover failover) {
+        this.loop = loop;
+        this.failover = failover;
+        retryTimer = loop.newTimer(() -> reportFailure(retryReason));
+    }
+
+    /** Sends the acquisition's next command in its turn, and abandons its current attempt. */
+    void add(Acquisition acquisition) {
+        abandonAttempt(acquisition);
+        unsent.add(acquisition);
+    }
+
+    void remove(Acquisition acquisition) {
+        abandonAttempt(acquisition);
+        unsent.remove(acquisition);
+    }
+
+    /** Removes all acquisitions, and returns them in order of arrival. */
+    List<Acquisition> removeAll() {
+        List.copyOf(sent.keySet()).forEach(this::add);
+        var all = List.copyOf(unsent);
+        unsent.clear();
+        return all;
+    }
+
+    /** Must be the last to send before a write, because any further command would end the poll. */
+    void sendTo(Connection connection) {
+        while (!unsent.isEmpty() && unanswered < WINDOW && !retryTimer.isSet()) {
+            send(unsent.pollFirst(), connection);
+        }
+        if (!waiting.isEmpty() && !connection.endsWith(pollHandler)) {
+            connection.send(POLL, pollHandler);
+        }
+    }
+
+    /** Prepares all acquisitions for the next connection, where they return to their positions in the queue. */
+    void disconnected(Failure reason) {
+        List.copyOf(sent.keySet()).forEach(this::add);
+        waiting.clear();
+        unanswered = 0;
+        retryTimer.cancel();
+        reportFailure(reason);
+    }
+
+    private void send(Acquisition acquisition, Connection connection) {
+        lastTag++;
+        var attempt = new Attempt(acquisition, Long.toString(lastTag));
+        sent.put(acquisition, attempt);
+        unanswered++;
+        connection.send(acquisition.nextCommand(attempt.tag), reply -> onReply(attempt, reply));
+    }
+
+    private void onReply(Attempt attempt, Object reply) {
+        unanswered--;
+        if (!(reply instanceof Resp.Status status)) {
+            onResult(attempt, reply);
+            return;
+        }
+
+        // Replies are handled in order and on one thread, so the tag is known before a poll can return it.
+        waiting.put(attempt.tag, attempt);
+        if (!isCurrent(attempt)) {
+            return;
+        }
+
+        long allowed = Long.parseLong(status.text().substring("WAITING ".length()));
+        boolean lowered = attempt.acquisition.onWaiting(allowed);
+        if (lowered) {
+            // A new request takes over the position of one that still waits, so it must come before the timeout.
+            attempt.resendTimer = loop.newTimer(() -> add(attempt.acquisition));
+            attempt.resendTimer.setAfter(allowed / 2);
+        }
+    }
+
+    private void onPollReply(Object reply) {
+        if (reply instanceof ErrorReply error) {
+            failover.reconnect(Failure.down(error.text()));
+            return;
+        }
+
+        // The reply is [left, [[tag, result], ...]]. A result that is a string is an error.
+        for (Object element : (List<?>) ((List<?>) reply).get(1)) {
+            List<?> row = (List<?>) element;
+            Attempt attempt = waiting.remove((String) row.get(0));
+            if (attempt != null) {
+                onResult(attempt, row.get(1) instanceof String text ? new ErrorReply(text) : row.get(1));
+            }
+        }
+    }
+
+    private void onResult(Attempt attempt, Object result) {
+        if (!isCurrent(attempt)) {
+            return;
+        }
+
+        if (result instanceof ErrorReply error && error.isTemporary()) {
+            add(attempt.acquisition);
+            retryReason = Failure.down(error.text());
+            if (!retryTimer.isSet()) {
+                retryTimer.setAfter(RETRY_DELAY_MS);
+            }
+        } else {
+            attempt.acquisition.onResult(result);
+        }
+    }
+
+    /** Also tells those that were never sent. If each had to fail in its turn, a long queue would take minutes. */
+    private void reportFailure(Failure reason) {
+        for (Acquisition acquisition : List.copyOf(unsent)) {
+            acquisition.onAttemptFailed(reason);
+        }
+    }
+
+    private boolean isCurrent(Attempt attempt) {
+        return sent.get(attempt.acquisition) == attempt;
+    }
+
+    private void abandonAttempt(Acquisition acquisition) {
+        Attempt attempt = sent.remove(acquisition);
+        if (attempt != null && attempt.resendTimer != null) {
+            attempt.resendTimer.cancel();
+        }
+    }
+
+    /** One command of an acquisition. */
+    private static final class Attempt {
+        final Acquisition acquisition;
+        final String tag;
+
+        /** Null unless the server has lowered the wait to its --max-wait. */
+        Timer resendTimer;
+
+        Attempt(Acquisition acquisition, String tag) {
+            this.acquisition = acquisition;
+            this.tag = tag;
+        }
+    }
+}
