@@ -85,7 +85,8 @@ test-python: build ## Lint, type-check and test the Python library
 .PHONY: test-java
 test-java: build ## Lint and test the Java library
 	@tools/install javac mvn
-	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java spotless:check test
+	@tools/install-pinned java21
+	MAVEN_OPTS="-XX:TieredStopAtLevel=1 $${MAVEN_OPTS:-}" mvn --batch-mode --quiet --file sdk/java -Djava21=java21 spotless:check test
 
 .PHONY: monitoring
 monitoring: redis prometheus ## Test the event log, the alerts and the dashboard with a real Prometheus
