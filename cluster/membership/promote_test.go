@@ -38,6 +38,11 @@ func TestMovedNonVoterIsPromoted(t *testing.T) {
 		n, j := s.newCluster(3), s.newNode()
 		s.start(j)
 		s.must(errOf(n[0].Add(s.Context(), j.listen)))
+
+		// Add does not wait for the log to reach the node. Without it, the node would not know whom to tell that it moved.
+		s.waitFor("the node to receive the log", func() bool { return j.IsMember(j.id()) })
+		equal(s, "voter before the move", n[0].describe(j).Voter, false)
+
 		s.stop(j, n[2])
 		j.listen = n[2].listen // Raft rejects this address while the dead member is listed at it
 		s.start(j)
