@@ -24,16 +24,12 @@ func TestPlainDoesNotLeaveLoopback(t *testing.T) {
 }
 
 func TestUnreachablePeerIsNotLogged(t *testing.T) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	l.Close()
+	const closed = "127.0.0.1:1" // unlike a port that was free a moment ago, no other listener can be given this one
 	a := start(t, "a", Config{})
-	wantDialError(t, a, l.Addr().String(), "connection refused")
+	wantDialError(t, a, closed, "connection refused")
 	wantDialError(t, a, "nobody.invalid:7361", "nobody.invalid")
 	wantDialError(t, a, "127.0.0.1", "missing port")
-	if got := a.log.String(); strings.Contains(got, l.Addr().String()) || strings.Contains(got, "nobody") {
+	if got := a.log.String(); strings.Contains(got, closed) || strings.Contains(got, "nobody") {
 		t.Errorf("got %q, want nothing about peers that are not there", got)
 	}
 	awaitNoConns(t, a)
