@@ -29,7 +29,6 @@ type Server struct {
 	mu       sync.Mutex
 	health   string
 	commands []string
-	conns    []net.Conn
 }
 
 // Serve starts a server on a loopback port. It stops when the test ends.
@@ -62,26 +61,21 @@ func (s *Server) SetHealth(reply string) {
 	s.health = reply
 }
 
+// accept serves connections until the listener is closed, and then closes them. No other goroutine can do that,
+// because it could miss a connection that has just been accepted.
 func (s *Server) accept() {
 	for {
 		c, err := s.listener.Accept()
 		if err != nil {
 			return
 		}
-		s.mu.Lock()
-		s.conns = append(s.conns, c)
-		s.mu.Unlock()
+		defer c.Close()
 		s.wg.Go(func() { s.serve(c) })
 	}
 }
 
 func (s *Server) stop() {
 	s.listener.Close()
-	s.mu.Lock()
-	for _, c := range s.conns {
-		c.Close()
-	}
-	s.mu.Unlock()
 	s.wg.Wait()
 }
 
