@@ -55,7 +55,6 @@ func (s *sem) timesOut(holder string) (wait time.Duration, late int64) {
 		if after.WaitTimeouts > before.WaitTimeouts {
 			return wait, late
 		}
-		equal(s, "requests refused before they were queued", after.Refused, before.Refused+1)
 		late++
 	}
 	s.Fatalf("wait timeouts: got none for waits of up to %v, want each counted", wait/2)

@@ -27,13 +27,16 @@ func countersAreExact(s *sem) {
 	s.grant(semaphore.Acquire{Holder: "a"}) // a replay does not count as a grant
 	s.wantNoPermit(semaphore.Acquire{Holder: "x"})
 	wait, late := s.timesOut("y")
-	w := s.wait(semaphore.Acquire{Holder: "w", Lease: 100 * time.Millisecond})
-	s.renew("a", long)
+	w := s.wait(semaphore.Acquire{Holder: "w", Lease: long})
 	s.renew("unknown", long)
+	s.release("a")
+	s.release("a")
+
+	// Shorten the lease only now. On a slow machine it could have expired before the grant was delivered.
+	g := w.granted()
 	began := time.Now()
-	s.release("a")
-	s.release("a")
-	s.awaitExpiry(w.granted(), began, 100*time.Millisecond)
+	s.renew("w", 100*time.Millisecond)
+	s.awaitExpiry(g, began, 100*time.Millisecond)
 
 	got := s.info().Counters
 	waited, held := got.WaitTotal, got.HeldTotal
