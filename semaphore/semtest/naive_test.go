@@ -124,8 +124,7 @@ func (n *naive) find(key string) *naiveSem {
 	return nil
 }
 
-// early returns how much too early leases and waits end. The flaw is large so that a slow machine cannot hide
-// it.
+// early returns how much too early leases and waits end.
 func (n *naive) early() time.Duration {
 	if n.flaw == "leases end early" {
 		return 140 * time.Millisecond

@@ -30,18 +30,20 @@ func RunWithin(t *testing.T, bounds Bounds, open func(t *testing.T) semaphore.Ba
 	for _, c := range slices.Concat(serialCases(), detachCases()) {
 		t.Run(c.name, func(t *testing.T) { c.run(newSem(t)) })
 	}
-	for _, group := range [][]testCase{
+	for _, c := range parallelCases() {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			c.run(newSem(t))
+		})
+	}
+}
+
+func parallelCases() []testCase {
+	return slices.Concat(
 		batchCases(), inspectCases(), capacityCases(), createCases(), fencingCases(), leaseCases(), settingsCases(),
 		waitCases(), fairnessCases(), concurrencyCases(), idempotencyCases(), revokeCases(),
 		provisionalCases(), hangUpCases(), ownerCases(),
-	} {
-		for _, c := range group {
-			t.Run(c.name, func(t *testing.T) {
-				t.Parallel()
-				c.run(newSem(t))
-			})
-		}
-	}
+	)
 }
 
 // Bounds are the largest values that a backend supports.

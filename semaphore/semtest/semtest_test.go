@@ -3,8 +3,10 @@ package semtest
 import (
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"go.uber.org/goleak"
 
@@ -19,12 +21,18 @@ const flawVariable = "SEMTEST_FLAW"
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
+// TestNaiveBackendConforms runs in virtual time. In real time, a stalled machine would hide a lease that ends early.
 func TestNaiveBackendConforms(t *testing.T) {
-	Run(t, func(t *testing.T) semaphore.Backend {
-		n := newNaive(flaw(os.Getenv(flawVariable)))
-		t.Cleanup(n.close)
-		return n
-	})
+	bounds := Bounds{Capacity: semaphore.MaxCapacity, Permits: semaphore.MaxCapacity}
+	for _, c := range slices.Concat(serialCases(), detachCases(), parallelCases()) {
+		t.Run(c.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				n := newNaive(flaw(os.Getenv(flawVariable)))
+				defer n.close()
+				c.run(&sem{T: t, backend: n, bounds: bounds, key: t.Name()})
+			})
+		})
+	}
 }
 
 // TestFlawsAreFound runs single cases against backends with a fault, each of which they must find.
