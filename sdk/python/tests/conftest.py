@@ -1,8 +1,10 @@
 import os
 import socket
 import subprocess
+import sys
+import textwrap
 import time
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import pytest
@@ -10,13 +12,14 @@ import redis
 
 import semserver
 
-BINARY = os.environ.get("SEMSERVER_BIN", Path(__file__).parents[3] / "bin" / "semserver")
+ROOT = Path(__file__).parents[3]
+BINARY = os.environ.get("SEMSERVER_BIN", ROOT / "bin" / "semserver")
 
 
-def eventually(condition):
+def eventually(condition, ignore=redis.RedisError):
     deadline = time.monotonic() + 30
     while time.monotonic() < deadline:
-        with suppress(redis.RedisError):
+        with suppress(ignore):
             if condition():
                 return
         time.sleep(0.01)
@@ -27,7 +30,8 @@ class Semaphore:
     """The server's view of a semaphore with one permit. Its leases outlast the test, so a leak cannot expire."""
 
     def __init__(self, connection, name):
-        self.connection, self.name = connection, name
+        self.connection = connection
+        self.name = name
         eventually(lambda: self.send("SEM.CREATE", 1, "LEASE", 600_000))
 
     def send(self, command, *args):
@@ -41,14 +45,74 @@ class Semaphore:
         eventually(lambda: self.state() == (holders, waiters))
 
 
+def free_port():
+    with socket.create_server(("127.0.0.1", 0)) as listener:
+        return listener.getsockname()[1]
+
+
+@contextmanager
+def running(command, **options):
+    """Run a process, and kill it when the block ends."""
+    with subprocess.Popen(command, **options) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def accepts_connections(port):
+    with socket.socket() as probe:
+        return probe.connect_ex(("127.0.0.1", port)) == 0
+
+
+@contextmanager
+def running_server(directory, *flags):
+    """Run a server, and return its port."""
+    port = free_port()
+    with running([BINARY, "--listen", f"127.0.0.1:{port}", "--http", "", *flags], cwd=directory):
+        eventually(lambda: accepts_connections(port))
+        yield port
+
+
 @pytest.fixture(scope="session")
 def port(tmp_path_factory):
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        port = listener.getsockname()[1]
-    command = [BINARY, "--listen", f"127.0.0.1:{port}", "--http", ""]
-    with subprocess.Popen(command, cwd=tmp_path_factory.mktemp("server")) as server:
+    with running_server(tmp_path_factory.mktemp("server")) as port:
         yield port
-        server.kill()
+
+
+@pytest.fixture(autouse=True)
+def clean_environment(monkeypatch):
+    for name in ("SEMSERVER_ADDR", "SEMSERVER_USER", "SEMSERVER_PASSWORD", "SEMSERVER_PASSWORD_FILE"):
+        monkeypatch.delenv(name, raising=False)
+
+
+@pytest.fixture
+def script(port, sem):
+    """Runs code in a new interpreter, which must succeed and print no error. NAME is the test's semaphore."""
+
+    @contextmanager
+    def run(code, first=""):
+        prelude = f"{first}\nimport asyncio, gc, os, sys, threading, time, semserver\nNAME = {sem.name!r}\n"
+        warnings = ["-W", "default::ResourceWarning", "-W", "ignore:This process"]  # the latter is about fork
+        command = [sys.executable, *warnings, "-c", prelude + textwrap.dedent(code)]
+        env = {**os.environ, "SEMSERVER_ADDR": f"localhost:{port}"}
+        with running(command, env=env, stdin=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
+            yield process
+            assert process.communicate(timeout=60)[1] == ""
+            assert process.returncode == 0
+
+    return run
+
+
+@pytest.fixture
+def run_script(script):
+    """Like `script`, and waits for its end."""
+
+    def run(code, first=""):
+        with script(code, first):
+            pass
+
+    return run
 
 
 @pytest.fixture

@@ -1,9 +1,12 @@
 import asyncio
+import queue
+import socket
 from contextlib import suppress
 
 import pytest
 
-from semserver import Client, NoPermitError, ServerError
+from semserver import Client, NoPermitError, SemserverError, ServerError, UnavailableError
+from semserver._resp import ErrorReply, IncompleteReplyError, parse
 
 pytestmark = pytest.mark.anyio
 
@@ -12,7 +15,11 @@ class Proxy:
     """Forwards connections to the server. A test can refuse new ones, delay traffic, and hold back replies."""
 
     def __init__(self, port):
-        self.port, self.accepting, self.connections, self.delay = port, True, 0, 0
+        self.port = port
+        self.accepting = True
+        self.connections = 0
+        self.delay = 0
+        self.requests = bytearray()  # all that clients have sent
         self.replies = asyncio.Lock()
 
     async def serve(self, reader, writer):
@@ -20,14 +27,16 @@ class Proxy:
         if self.accepting:
             upstream_reader, upstream_writer = await asyncio.open_connection("127.0.0.1", self.port)
             await asyncio.gather(
-                self.copy(reader, upstream_writer, asyncio.Lock()), self.copy(upstream_reader, writer, self.replies)
+                self.copy(reader, upstream_writer, asyncio.Lock(), self.requests),
+                self.copy(upstream_reader, writer, self.replies, bytearray()),
             )
         writer.close()
         self.connections -= 1
 
-    async def copy(self, reader, writer, gate):
+    async def copy(self, reader, writer, gate, record):
         with suppress(ConnectionError):
             while data := await reader.read(65536):
+                record += data
                 await asyncio.sleep(self.delay)
                 async with gate:
                     writer.write(data)
@@ -44,7 +53,8 @@ async def until(condition):
 async def proxy(port):
     proxy = Proxy(port)
     async with await asyncio.start_server(proxy.serve, "127.0.0.1") as server:
-        proxy.address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        proxy.listen_port = server.sockets[0].getsockname()[1]
+        proxy.address = f"127.0.0.1:{proxy.listen_port}"
         yield proxy
         await until(lambda: proxy.connections == 0)
 
@@ -65,13 +75,32 @@ async def test_short_commands_are_pipelined(client, proxy, sem):
     assert proxy.connections == 1
 
 
-async def test_refused_connections_neither_lose_permits_nor_fail_open(client, proxy, sem):
-    async with client.permit(sem.name, lease=3, wait=0):
-        proxy.accepting = False
-        with pytest.raises(NoPermitError):
-            await client.aacquire(sem.name, wait=0.2, fail_open=True)
-        await until(lambda: sem.send("SEM.INFO")["renewals"] > 0)
-    assert sem.state() == (0, 0)
+async def test_waits_share_the_connection_and_keep_their_order(client, proxy, sem):
+    order = []
+
+    async def job(number):
+        async with client.permit(sem.name):
+            order.append(number)
+
+    async with client.permit(sem.name):
+        jobs = asyncio.gather(*map(job, range(300)))
+        await until(lambda: sem.state() == (1, 300))
+        assert proxy.connections == 1
+    await jobs
+    assert order == list(range(300))
+
+
+async def test_request_that_is_canceled_before_it_is_sent_sends_nothing(client, proxy, sem):
+    await client.ainfo(sem.name)
+    async with client.permit(sem.name), proxy.replies:
+        tasks = [asyncio.create_task(client.aacquire(sem.name)) for _ in range(200)]
+        await until(lambda: sem.state() == (1, 128))
+        for task in reversed(tasks):
+            task.cancel()
+        await asyncio.wait(tasks)
+    await client.aclose()
+    assert proxy.requests.count(b"SEM.ACQUIRE") == 1 + 128
+    assert proxy.requests.count(b"SEM.CANCEL") == 128
 
 
 @pytest.mark.parametrize("wait", [0, 0.2])
@@ -82,27 +111,59 @@ async def test_grants_that_arrive_expired_do_not_extend_the_wait(client, proxy, 
     assert sem.send("SEM.INFO")["grants_immediate"] == 1
 
 
-async def test_grant_is_not_renewed_behind_another_wait(client, sem):
-    sem.send("SEM.RESIZE", 2)
-    first, second = await client.aacquire(sem.name), await client.aacquire(sem.name)
-    waiter = asyncio.create_task(client.aacquire(sem.name, lease=2))
-    await until(lambda: sem.state() == (2, 1))
-    await asyncio.sleep(0.3)  # after a tenth of the lease, a grant needs a renewal
-
-    # Another request takes the waiter's connection as soon as the grant has arrived.
-    server = client._get_failover()._servers[0]
-    [connection] = [connection for connection in server._waiting if connection.pending]
-    [(grant, _)] = connection.pending
-    grant.add_done_callback(lambda _: connection.call("SEM.ACQUIRE", sem.name, "WAIT", 60_000).cancel())
-    await first.arelease()
-    async with await asyncio.wait_for(waiter, 5), second:
-        pass
+async def test_loss_in_an_outage_says_that_the_work_may_go_on(client, proxy, sem):
+    losses = queue.Queue()
+    async with client.permit(sem.name, lease=1.5, fail_open=True) as permit:
+        permit.on_lost(losses.put)
+        async with proxy.replies:
+            loss = await asyncio.to_thread(losses.get, timeout=30)
+    assert loss.failed_open
 
 
-async def test_idle_connection_is_closed(client, proxy, sem, monkeypatch):
-    monkeypatch.setattr("semserver._connection.IDLE_TIMEOUT", 0.1)
-    async with client.permit(sem.name):
-        await until(lambda: proxy.connections == 0)
+def resolve_to(monkeypatch, *ports):
+    """Make every name resolve to these ports of 127.0.0.1, which stand for several IP addresses."""
+    rows = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port)) for port in ports]
+    monkeypatch.setattr(socket, "getaddrinfo", lambda *args, **kwargs: rows)
+
+
+async def test_name_is_tried_address_by_address(monkeypatch, proxy, port, sem):
+    resolve_to(monkeypatch, 1, proxy.listen_port, port)
+    async with Client("sem.example", retry_timeout=0) as client:
+        await client.ainfo(sem.name)
+        assert proxy.connections == 1
+
+        async with proxy.replies:
+            await client.ainfo(sem.name)
+        assert proxy.requests.count(b"SEM.INFO") == 2  # the retry went to the next address
+
+
+async def test_socket_has_keepalive_and_no_delay(client, proxy, sem):
+    await client.ainfo(sem.name)
+    sock = client._engine.get().failover.connection._transport.get_extra_info("socket")
+    assert sock.getsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE)
+    assert sock.getsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY)
+
+
+async def test_error_does_not_show_a_password_that_the_peer_quotes():
+    async def quote(reader, writer):
+        request = await reader.read(1000)
+        writer.write(b"-ERR unknown command, with args: " + request.replace(b"\r\n", b" ") + b"\r\n")
+        writer.close()
+
+    async with await asyncio.start_server(quote, "127.0.0.1") as server:
+        address = f"127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        async with Client(address, password="hunter2") as client:
+            with pytest.raises(SemserverError, match="semserver's protocol") as caught:
+                await client.aacquire("api", fail_open=True)
+    assert "hunter2" not in str(caught.value)
+
+
+def test_reply_can_be_split_anywhere():
+    data = b"*4\r\n:-1\r\n$4\r\na\r\nb\r\n*-1\r\n*2\r\n+OK\r\n-ERR no\r\n"
+    for length in range(len(data)):
+        with pytest.raises(IncompleteReplyError):
+            parse(data[:length], 0)
+    assert parse(data + b":1", 0) == ([-1, "a\r\nb", None, ["OK", ErrorReply("ERR no")]], len(data))
 
 
 async def test_one_rejecting_server_does_not_end_a_failover(proxy, port, sem):
@@ -115,5 +176,17 @@ async def test_one_rejecting_server_does_not_end_a_failover(proxy, port, sem):
 
 async def test_one_rejecting_server_prevents_failing_open(port, sem):
     async with Client(f"127.0.0.1:1, redis://nobody:wrong@127.0.0.1:{port}", retry_timeout=0) as client:
+        with pytest.raises(ServerError, match="WRONGPASS"):
+            await client.aacquire(sem.name, fail_open=True)
+
+
+async def test_restart_of_a_rejecting_server_does_not_fail_open(proxy, sem):
+    async with Client(proxy.address, username="nobody", password="wrong") as client:
+        with pytest.raises(ServerError, match="WRONGPASS"):
+            await client.aacquire(sem.name)
+
+        proxy.accepting = False
+        await until(lambda: isinstance(client._engine.get().failover.failure, UnavailableError))
+        asyncio.get_running_loop().call_later(0.3, setattr, proxy, "accepting", True)
         with pytest.raises(ServerError, match="WRONGPASS"):
             await client.aacquire(sem.name, fail_open=True)

@@ -1,31 +1,6 @@
-import os
+"""Signals, exit and fork."""
+
 import signal
-import subprocess
-import sys
-import textwrap
-from contextlib import contextmanager
-
-import pytest
-
-
-@pytest.fixture
-def script(port, sem):
-    """Runs code in a new interpreter, which must succeed and print nothing."""
-
-    @contextmanager
-    def run(code):
-        code = f"import asyncio, gc, os, sys, threading, semserver\nNAME = {sem.name!r}\n{textwrap.dedent(code)}"
-        command = [sys.executable, "-W", "default::ResourceWarning", "-W", "ignore:This process", "-c", code]
-        env = {**os.environ, "SEMSERVER_ADDR": f"localhost:{port}"}
-        with subprocess.Popen(command, env=env, stderr=subprocess.PIPE, text=True) as process:
-            try:
-                yield process
-                assert process.communicate(timeout=30)[1] == ""
-                assert process.returncode == 0
-            finally:
-                process.kill()
-
-    return run
 
 
 def test_keyboard_interrupt_leaves_the_queue_before_exit(script, client, sem):
@@ -45,7 +20,7 @@ def test_keyboard_interrupt_leaves_the_queue_before_exit(script, client, sem):
         assert sem.state() == (1, 0)
 
 
-def test_exit_finishes_a_release(script, sem):
+def test_exit_finishes_a_release(run_script, sem):
     code = """
         async def main():
             async with semserver.permit(NAME):
@@ -55,28 +30,25 @@ def test_exit_finishes_a_release(script, sem):
         except asyncio.CancelledError:
             pass
     """
-    with script(code) as process:
-        process.wait(30)
+    run_script(code)
     assert sem.state() == (0, 0)
 
 
-def test_exit_leaves_a_held_permit_to_expire(script, sem):
-    with script("semserver.Client().acquire(NAME); gc.collect()") as process:
-        process.wait(30)
+def test_exit_leaves_a_held_permit_to_expire(run_script, sem):
+    run_script("permit = semserver.Client().acquire(NAME)")
     assert sem.state() == (1, 0)
 
 
-def test_thread_can_connect_after_the_main_thread_ends(script, sem):
+def test_thread_can_connect_after_the_main_thread_ends(run_script, sem):
     code = """
         permit = semserver.Client().acquire(NAME)
         threading.Thread(target=lambda: (threading.main_thread().join(), permit.release())).start()
     """
-    with script(code) as process:
-        process.wait(30)
+    run_script(code)
     assert sem.state() == (0, 0)
 
 
-def test_forked_child_works_and_leaves_the_parent_alone(script, sem):
+def test_forked_child_works_and_leaves_the_parent_alone(run_script, sem):
     code = """
         client = semserver.Client(retry_timeout=0)
         with client.permit(NAME):
@@ -88,7 +60,76 @@ def test_forked_child_works_and_leaves_the_parent_alone(script, sem):
             assert os.wait()[1] == 0
         client.acquire(NAME, wait=0).release()
     """
-    with script(code) as process:
-        process.wait(30)
+    run_script(code)
     assert sem.state() == (0, 0)
     assert sem.send("SEM.INFO")["renewals"] == 0  # a broken connection would cause a replayed grant and a renewal
+
+
+def test_forked_child_does_not_keep_the_waits_of_a_dead_parent(script, client, sem):
+    code = """
+        client = semserver.Client()
+        threading.Thread(target=client.acquire, args=[NAME], daemon=True).start()
+        while client.info(NAME).waiters == 0:
+            time.sleep(0.01)
+        if os.fork() == 0:
+            sys.stdin.read()  # until the test ends
+        os._exit(0)
+    """
+    with client.permit(sem.name), script(code) as process:
+        process.wait(30)
+        sem.expect(holders=1, waiters=0)
+
+
+def test_exit_handler_can_acquire_and_release(run_script, sem):
+    first = "import atexit; atexit.register(lambda: (permit.release(), client.acquire(NAME).release()))"
+    code = """
+        client = semserver.Client()
+        permit = client.acquire(NAME)
+    """
+    run_script(code, first)  # registered before the library's own handler, so it runs after that
+    assert sem.send("SEM.INFO")["releases"] == 2
+
+
+def test_finalizer_does_not_hold_up_the_exit(run_script):
+    code = """
+        class Job:
+            def __init__(self):
+                self.client = semserver.Client(retry_timeout=600)
+                self.permit = self.client.acquire(NAME)
+            def __del__(self):  # runs when the background thread no longer does
+                self.permit.release()
+                self.client.close()
+        job = Job()
+    """
+    run_script(code)
+
+
+def test_signal_handler_can_interrupt_the_library_anywhere(run_script, sem):
+    code = """
+        import signal
+        client = semserver.Client()
+        client.create(NAME + "-handler", 1)
+        permit = client.acquire(NAME)
+        handled = 0
+
+        def handle(*_):
+            global handled
+            permit.release()
+            client.acquire(NAME + "-handler").release()
+            handled += 1
+
+        def signal_at_each_line(frame, event, arg):
+            if os.path.dirname(frame.f_code.co_filename) != os.path.dirname(semserver.__file__):
+                return None
+            signal.raise_signal(signal.SIGUSR1)
+            return signal_at_each_line
+
+        signal.signal(signal.SIGUSR1, handle)
+        sys.settrace(signal_at_each_line)
+        permit.release()
+        client.acquire(NAME).release()
+        sys.settrace(None)
+        assert handled > 100, handled
+    """
+    run_script(code)
+    assert sem.state() == (0, 0)

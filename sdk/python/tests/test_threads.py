@@ -1,16 +1,25 @@
+import enum
+import gc
 import math
 import pickle
 import queue
-import traceback
 
 import pytest
+from conftest import eventually
 
-from semserver import Client, PermitLostError, SemserverError, ServerError
+from semserver import Client, NoPermitError, PermitLostError, SemserverError, ServerError
 
 
 def test_callback_can_call_the_library(client, sem):
-    permit, errors = client.acquire(sem.name, lease=1.5), queue.Queue()
-    permit.on_lost(lambda error: (permit.release(), errors.put(error)))
+    permit = client.acquire(sem.name, lease=1.5)
+    errors = queue.Queue()
+
+    def replace(error):
+        permit.release()
+        client.acquire(sem.name).release()
+        errors.put(error)
+
+    permit.on_lost(replace)
     assert not permit.lost
     sem.send("SEM.RELEASE", permit.holder)
     assert isinstance(errors.get(timeout=30), PermitLostError)
@@ -61,6 +70,9 @@ def test_fail_open_warns_once_and_is_never_lost(caplog):
         {"lease": math.inf},
         {"capacity": True},
         {"fail_open": "no"},
+        {"fail_open_limit": 1},
+        {"fail_open_delay": 1},
+        {"fail_open_limit": 0, "fail_open": True},
     ],
 )
 def test_bad_option_is_named(client, options):
@@ -68,16 +80,45 @@ def test_bad_option_is_named(client, options):
         client.acquire("api", **options)
 
 
-@pytest.mark.parametrize("address", ["", "redis://user:hunter2/@host", "http://:hunter2@host"])
-def test_bad_address_does_not_show_the_password(address):
-    with pytest.raises(ValueError, match="invalid address") as caught:
-        Client(address)
-    assert "hunter2" not in "".join(traceback.format_exception(caught.value))
+def test_name_can_be_an_enum(client, sem):
+    name = enum.Enum("Name", {"API": sem.name}, type=str).API
+    with client.permit(name):
+        assert sem.state() == (1, 0)
 
 
-def test_missing_ca_file_is_not_an_outage(tmp_path):
-    with pytest.raises(FileNotFoundError):
-        Client("rediss://host", ssl_ca_certs=str(tmp_path / "ca.pem"))
+def test_retry_after_survives_pickling(client, sem):
+    client.pause(sem.name, 600)
+    with pytest.raises(NoPermitError) as caught:
+        client.acquire(sem.name, wait=0)
+    assert 500 < pickle.loads(pickle.dumps(caught.value)).retry_after <= 600
+
+
+def test_leaked_permit_warns_and_is_still_renewed(client, sem, caplog):
+    client.acquire(sem.name, lease=3)
+    eventually(lambda: caplog.records)
+    assert sem.name in caplog.text
+    assert "garbage-collected" in caplog.text
+
+    renewals = sem.send("SEM.INFO")["renewals"]
+    eventually(lambda: sem.send("SEM.INFO")["renewals"] > renewals)
+
+
+def test_permit_that_is_collected_with_its_generator_does_not_warn(client, sem, caplog):
+    def stream(permit):
+        try:
+            yield
+        finally:
+            permit.release()
+
+    cycle = [stream(client.acquire(sem.name))]  # the permit is older, so its finalizer runs first
+    cycle.append(cycle)
+    next(cycle[0])
+    del cycle
+    gc.collect()
+
+    client.acquire(sem.name + "-leaked", capacity=1)  # its warning comes later than a wrong one would
+    eventually(lambda: "-leaked" in caplog.text)
+    assert len(caplog.records) == 1
 
 
 @pytest.mark.parametrize(("permits", "code"), [(2, "TOOMANY"), (-1, "ERR")])
@@ -91,11 +132,6 @@ def test_closed_client_does_not_fail_open(client, sem):
     client.close()
     with pytest.raises(SemserverError, match="closed"):
         client.acquire(sem.name, fail_open=True)
-
-
-def test_host_and_port_are_not_ignored():
-    with pytest.raises(TypeError, match="address"):
-        Client(host="sem-1", port=7360)
 
 
 def test_unknown_semaphore_is_named(client):

@@ -1,6 +1,7 @@
 """Calls the Python library on command, from threads or from asyncio. The protocol is in ../doc.go."""
 
 import asyncio
+import queue
 import sys
 import threading
 import time
@@ -10,57 +11,139 @@ import semserver
 
 KEYWORDS = {
     "ca": "ssl_ca_certs",
-    "connections": "max_connections",
     "failopen": "fail_open",
+    "failopendelay": "fail_open_delay",
+    "failopenlimit": "fail_open_limit",
+    "for": "seconds",
+    "grouplimit": "group_limit",
+    "ifabsent": "if_absent",
+    "maxhold": "max_hold",
+    "maxlease": "max_lease",
     "maxwaiters": "max_waiters",
+    "passwordfile": "password_file",
     "retry": "retry_timeout",
+    "user": "username",
 }
+TIMES = {"failopendelay", "for", "idle", "lease", "maxhold", "maxlease", "priority", "quarantine"}
+TIMES |= {"rateperiod", "retry", "wait"}
+COUNTS = {"capacity", "failopenlimit", "grouplimit", "limit", "maxwaiters", "permits", "rate", "weight"}
+FLAGS = {"async", "failopen", "ifabsent", "reset", "work"}
+
 clients = {}
 tasks = {}
-output = threading.Lock()
+events = queue.SimpleQueue()  # one thread prints them, because thousands that share a lock are slow
 
 
-def parse(key, value):
-    if key in ("retry", "wait", "lease", "priority", "for"):
-        return int(value) / 1000
-    if key == "failopen":
-        return True
-    return int(value) if key in ("capacity", "connections", "permits", "maxwaiters") else value
+def parse_options(pairs):
+    options = {}
+    for pair in pairs:
+        key, value = pair.split("=", 1)
+        if key in TIMES:
+            value = int(value) / 1000
+        elif key in COUNTS:
+            value = int(value)
+        elif key in FLAGS:
+            value = value == "1"
+        options[KEYWORDS.get(key, key)] = value
+
+    options.pop("async", None)
+    if "rate" in options:
+        options["rate"] = semserver.Rate(options["rate"], options.pop("rateperiod", 0))
+    return options
+
+
+def report(*fields):
+    events.put(" ".join(map(str, fields)))
+
+
+def print_events():
+    for line in iter(events.get, None):
+        print(line, flush=events.empty())
+    sys.stdout.flush()
+
+
+def ms(seconds):
+    return -1 if seconds is None else round(seconds * 1000)
+
+
+def describe_error(error):
+    match error:
+        case semserver.ServerError():
+            return f"ServerError:{error.code}"
+        case semserver.NoPermitError() if error.retry_after is not None:
+            return f"NoPermit:{ms(error.retry_after)}"
+        case semserver.UnavailableError():
+            return "Unavailable"
+        case ValueError() | TypeError():
+            return "Invalid"
+        case _:
+            return type(error).__name__.removesuffix("Error")
+
+
+def describe_result(result):
+    match result:
+        case semserver.Usage():
+            return {"capacity": result.capacity, "in_use": result.in_use, "available": result.available}
+        case semserver.SemaphoreInfo():
+            return {
+                "capacity": result.capacity,
+                "in_use": result.in_use,
+                "available": result.available,
+                "holders": result.holders,
+                "waiters": result.waiters,
+                "paused": ms(result.paused),
+                "lease": ms(result.lease),
+                "maxlease": ms(result.max_lease),
+                "maxhold": ms(result.max_hold),
+                "quarantine": ms(result.quarantine),
+                "idle": ms(result.idle),
+                "grouplimit": -1 if result.group_limit is None else result.group_limit,
+                "maxwaiters": -1 if result.max_waiters is None else result.max_waiters,
+                "rate": result.rate.permits if result.rate else -1,
+                "rateperiod": ms(result.rate.period) if result.rate else -1,
+            }
+        case list():
+            return {"count": len(result), "first": result[0].holder if result else "-"}
+        case _:
+            return {}
+
+
+@contextmanager
+def reporting_end(task_id):
+    """Report how the block ends. It can add fields to the dictionary that it gets."""
+    fields = {}
+    try:
+        yield fields
+    except asyncio.CancelledError:
+        report("ended", task_id, "Canceled")
+    except Exception as error:
+        report("ended", task_id, describe_error(error), error)
+    else:
+        report("ended", task_id, "OK", *(f"{key}={value}" for key, value in fields.items()))
 
 
 class Task:
-    def __init__(self, task_id, options):
+    def __init__(self, task_id, verb, options):
         self.id = task_id
+        self.method = "set_group" if verb == "setgroup" else verb
         self.client = clients[options.pop("client")]
         self.works = options.pop("work", False)
         self.options = options
         self.canceled = False
 
-    def report(self, event, *fields):
-        with output:
-            print(event, self.id, *fields, flush=True)
-
-    @contextmanager
-    def reporting_end(self):
-        try:
-            yield
-        except asyncio.CancelledError:
-            self.report("ended", "Canceled")
-        except semserver.ServerError as error:
-            self.report("ended", f"ServerError:{error.code}", error)
-        except Exception as error:
-            self.report("ended", type(error).__name__.removesuffix("Error"), error)
-        else:
-            self.report("ended", "OK")
-
     def enter(self, permit):
         self.permit = permit
-        permit.on_lost(lambda _: self.report("lost"))
-        self.report("entered", *([permit.holder, permit.token, permit.slot] if permit.granted else []))
+        permit.on_lost(lambda _: report("lost", self.id))
+        if permit.granted:
+            slots = ",".join(f"{first}-{last}" for first, last in permit.slots)
+            report("entered", self.id, permit.holder, permit.token, permit.slot, slots or "-")
+        else:
+            report("entered", self.id)
+
         while self.works:
             before = time.time_ns() // 1_000_000
             permit.check()
-            self.report("worked", before)
+            report("worked", self.id, before)
             time.sleep(0.005)
 
     def inspect(self):
@@ -68,29 +151,30 @@ class Task:
             token = self.permit.token
         except semserver.PermitLostError:
             token = "-"
-        self.report("state", str(self.permit.lost).lower(), int(min(self.permit.remaining, 1e9) * 1000), token)
+        report("state", self.id, str(self.permit.lost).lower(), int(min(self.permit.remaining, 1e9) * 1000), token)
 
     def finish(self):
         self.finished.set()
 
 
 class ThreadTask(Task):
-    def spawn(self, verb):
+    def spawn(self):
         self.finished = threading.Event()
-        threading.Thread(target=self.run, args=[verb], daemon=True).start()
+        threading.Thread(target=self.run, daemon=True).start()
 
-    def run(self, verb):
-        with self.reporting_end():
-            if verb == "pause":
-                self.client.pause(self.options["name"], self.options["for"])
-            elif verb == "close":
-                self.client.close()
+    def run(self):
+        with reporting_end(self.id) as fields:
+            if self.method == "start":
+                self.hold()
             else:
-                with self.client.permit(**self.options) as permit:
-                    self.enter(permit)
-                    self.finished.wait()
-                    if self.canceled:
-                        raise asyncio.CancelledError
+                fields.update(describe_result(getattr(self.client, self.method)(**self.options)))
+
+    def hold(self):
+        with self.client.permit(**self.options) as permit:
+            self.enter(permit)
+            self.finished.wait()
+            if self.canceled:
+                raise asyncio.CancelledError
 
     def cancel(self):
         """Python cannot interrupt a thread, so only the body reacts."""
@@ -99,28 +183,28 @@ class ThreadTask(Task):
 
 
 class AsyncTask(Task):
-    def spawn(self, verb):
+    def spawn(self):
         self.finished = asyncio.Event()
-        self.task = asyncio.create_task(self.run(verb))
+        if self.method == "start":
+            self.task = asyncio.create_task(self.hold())
+        else:
+            self.task = asyncio.create_task(getattr(self.client, "a" + self.method)(**self.options))
         self.task.add_done_callback(self.report_end)
 
     def report_end(self, task):
-        with self.reporting_end():
-            task.result()
+        with reporting_end(self.id) as fields:
+            fields.update(describe_result(task.result()))
 
-    async def run(self, verb):
-        if verb == "pause":
-            await self.client.apause(self.options["name"], self.options["for"])
-        elif verb == "close":
-            await self.client.aclose()
-        else:
-            async with self.client.permit(**self.options) as permit:
-                self.enter(permit)
-                try:
+    async def hold(self):
+        async with self.client.permit(**self.options) as permit:
+            self.enter(permit)
+            try:
+                await self.finished.wait()
+            except asyncio.CancelledError:
+                if not self.canceled:  # the tests inspect a lost permit inside the block
+                    report("interrupted", self.id)
                     await self.finished.wait()
-                finally:
-                    if permit.lost and not self.canceled:  # the story inspects a lost permit inside the block
-                        await self.finished.wait()
+                raise
 
     def cancel(self):
         self.canceled = True
@@ -129,24 +213,41 @@ class AsyncTask(Task):
 
 def dispatch(line, task_class):
     verb, task_id, *pairs = line.split()
-    options = {KEYWORDS.get(key, key): parse(key, value) for key, value in (pair.split("=", 1) for pair in pairs)}
+    options = parse_options(pairs)
     if verb == "client":
-        addresses = options.pop("addrs").split(",") if "addrs" in options else []
-        clients[task_id] = semserver.Client(*addresses, **options)
-    elif verb in ("start", "pause", "close"):
-        tasks[task_id] = task_class(task_id, options)
-        tasks[task_id].spawn(verb)
-    else:
+        addresses = [options.pop("addrs")] if "addrs" in options else []
+        with reporting_end(task_id):
+            clients[task_id] = semserver.Client(*addresses, **options)
+    elif verb in ("cancel", "finish", "inspect"):
         getattr(tasks[task_id], verb)()
+    else:
+        tasks[task_id] = task_class(task_id, verb, options)
+        tasks[task_id].spawn()
 
 
-async def main():
-    while line := await asyncio.to_thread(sys.stdin.readline):
-        dispatch(line, AsyncTask)
+async def run_tasks():
+    commands = asyncio.StreamReader()
+    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(commands), sys.stdin)
+    async for line in commands:
+        dispatch(line.decode(), AsyncTask)
 
 
-if sys.argv[1] == "asyncio":
-    asyncio.run(main())
-else:
+def run_threads():
+    threading.stack_size(512 * 1024)
     for line in sys.stdin:
         dispatch(line, ThreadTask)
+
+
+def main():
+    printer = threading.Thread(target=print_events, daemon=True)
+    printer.start()
+    if sys.argv[1] == "asyncio":
+        asyncio.run(run_tasks())
+    else:
+        run_threads()
+    events.put(None)
+    printer.join()
+
+
+if __name__ == "__main__":
+    main()

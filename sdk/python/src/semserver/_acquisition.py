@@ -1,123 +1,112 @@
-import asyncio
-import math
-import random
-from contextlib import ExitStack, nullcontext, suppress
-from typing import Any
+"""One acquire, from its first attempt to its grant or its cleanup."""
 
-from ._connection import REPLY_TIMEOUT
-from ._errors import NoPermitError, QueueFullError, SemserverError, ServerError, UnavailableError
-from ._failover import Failover
+from contextlib import suppress
+from typing import Any, NamedTuple
+
+from ._engine import Engine
+from ._errors import NoPermitError, SemserverError, ServerError, UnavailableError, may_fail_open
 from ._lease import Lease, minus_margin, now
-from ._options import AcquireOptions, encode
-from ._server import Server
+from ._options import Plan
+from ._waits import Request
 
-POLL_INTERVAL = 1  # for a request that has no connection to wait on
-CANCEL_DELAYS = (0.02, 0.2, 1, 2)
 
-Grant = tuple[int, int, Lease]  # token, slot and lease
+class Grant(NamedTuple):
+    """The permits that a holder got."""
+
+    token: int
+    slot: int
+    slots: tuple[tuple[int, int], ...]
+    lease: Lease
 
 
 class Acquisition:
-    """The attempts to acquire a permit. They use the same holder, so a retry never takes a second permit."""
+    """The attempts to acquire a permit. They use the same holder ID, so a retry never takes a second permit."""
 
-    def __init__(self, failover: Failover, name: str, holder: str, options: AcquireOptions) -> None:
-        self._failover, self._name, self._holder, self._options = failover, name, holder, options
-        self._command = ["SEM.ACQUIRE", name, "HOLDER", holder, *encode(options)]
-        self._failures = 0
-        self._needs_cleanup = False  # whether an attempt may have left a grant or a queue position on the server
+    def __init__(self, engine: Engine, plan: Plan, holder_id: str) -> None:
+        self._engine = engine
+        self._plan = plan
+        self._holder_id = holder_id
+        self._request = Request(
+            name=plan.name,
+            command=("SEM.ACQUIRE", plan.name, "HOLDER", holder_id, *plan.arguments),
+            deadline=now() + plan.wait,
+            sequence=next(engine.sequence),
+        )
 
-    async def run(self) -> Grant:
-        """Return a grant with a fresh lease. After any exception, call `withdraw`."""
-        wait, max_waiters = self._options.get("wait"), self._options.get("max_waiters") or math.inf
-        deadline = math.inf if wait is None else now() + wait
-        await self._failover.wait_until_ready()
-        queue = self._failover.queue(self._name, self._options.get("group"), self._options.get("priority"))
-        if wait == 0 or queue.waiting >= max_waiters:
-            grant = await self._request(deadline, may_wait=False)  # a burst can fill the queue while permits are free
-            if not grant and wait != 0:
-                raise QueueFullError(f"too many requests wait for {self._name!r} in this process")
-        else:
-            with ExitStack() as stack:
-                await queue.enter(stack, deadline - now())  # after a timeout, the request still tries once
-                grant = await self._poll(stack, deadline)
-        if grant:
-            return grant
-        raise NoPermitError(f"no permit of {self._name!r} was free within {wait} s")
+    async def run(self) -> Grant | UnavailableError:
+        """Return a grant with a fresh lease, or the error in spite of which the work may start without one.
 
-    async def withdraw(self) -> None:
-        """Leave the queue, and release a grant that never reached the caller."""
-        if self._needs_cleanup:
-            await self._send_quietly("SEM.CANCEL")
-            await self._send_quietly("SEM.RELEASE")
+        Call `withdraw` unless the result is a grant, also after a cancellation.
+        """
+        while True:
+            try:
+                return await self._wait_for_grant()
+            except UnavailableError as error:
+                if not (self._plan.fail_open and may_fail_open(error)):
+                    raise
+                outage = error
 
-    async def _poll(self, stack: ExitStack, deadline: float) -> Grant | None:
-        """Try once a second until a connection is free, and then wait on the server."""
-        limiter = self._failover.connection_limiter
-        may_wait = await limiter.enter(stack, timeout=0)
-        while not (grant := await self._request(deadline, may_wait)) and now() < deadline:
-            may_wait = may_wait or await limiter.enter(stack, min(deadline - now(), POLL_INTERVAL))
-        return grant
+            try:
+                admitted = await self._engine.fail_open.admit(self._plan, self._holder_id, self._request.deadline)
+            except TimeoutError:
+                raise UnavailableError(f"fail_open_limit of {self._plan.name!r} is reached, and {outage}") from None
+            if admitted:
+                return outage
 
-    async def _request(self, deadline: float, may_wait: bool) -> Grant | None:
-        """Repeat an attempt until a server answers."""
-        failover, overdue = self._failover, False
-        async with nullcontext() if may_wait and now() < deadline else failover.try_limiter:
-            # This request is overdue, and the ones before it have failed. Retrying each in turn would take minutes.
-            if failover.gave_up_at > deadline + failover.retry_timeout:
-                raise UnavailableError("no server answered SEM.ACQUIRE")
-            while True:
-                server = await failover.healthy_server()
-                wait = min(max(deadline - now(), 0), server.max_wait) if may_wait else 0
-                try:
-                    return await self._attempt(server, wait)
-                except ServerError as error:
-                    if error.code == "NOSEM":
-                        raise ServerError(f"NOSEM no such semaphore {self._name!r}; pass a capacity") from None
-                    if not server.learn_max_wait(error, wait):
-                        raise
-                except UnavailableError as error:
-                    self._needs_cleanup = True
-                    failover.check_requested.set()
-                    if overdue:
-                        failover.gave_up_at = now()
-                        raise
-                    # One more attempt follows, because a process that was paused may only have a stale connection.
-                    overdue = now() > deadline + failover.retry_timeout
-                    may_wait &= "max number of clients" not in str(error)  # the shared connection still works
-                    self._failures += 1
-                    await asyncio.sleep(min(0.05 * self._failures, 0.5) * random.uniform(1, 2))
+    def withdraw(self) -> None:
+        """Start to leave the queue, and to release a grant that was on its way. Idempotent."""
+        if self._request.unrefused > 0:
+            self._request.unrefused = 0
+            self._engine.clean_up(self._cancel_and_release())
 
-    async def _attempt(self, server: Server, wait: float) -> Grant | None:
-        """Send one SEM.ACQUIRE. Return None if the wait ran out, or the grant expired before it arrived."""
-        sent = now()
-        if (reply := await self._send_acquire(server, wait)) is None:
-            if now() - sent < minus_margin(wait):
-                raise NoPermitError(f"the wait for {self._name!r} was canceled on the server")
-            return None
-        self._needs_cleanup = True
-        _, token, slot, lease_ms, replayed = reply
-        if replayed or now() - sent > lease_ms / 1000 / 10:  # the lease started at an unknown time, so restart it
-            sent = now()
-            lease_ms = await server.connection().call("SEM.RENEW", self._name, self._holder, "TOKEN", token)
-        return (token, slot, Lease(sent, lease_ms)) if lease_ms else None
+    async def _wait_for_grant(self) -> Grant:
+        request = self._request
+        while True:
+            await self._engine.failover.ready()
+            try:
+                answer = await self._engine.waits.submit(request)
+            except ServerError as error:
+                if error.code == "NOSEM":
+                    raise ServerError(f"NOSEM no such semaphore {request.name!r}; pass a capacity") from None
+                raise
 
-    async def _send_acquire(self, server: Server, wait: float) -> Any:
-        """If canceled, repeat SEM.CANCEL until the request is answered, because it can overtake the request."""
-        connection = server.connection(waits=wait > 0)
-        reply = connection.call(*self._command, "WAIT", math.ceil(wait * 1000), timeout=wait + REPLY_TIMEOUT)
-        try:
-            await asyncio.wait([reply])
-        except asyncio.CancelledError:
-            self._needs_cleanup = True
-            for delay in CANCEL_DELAYS:
-                if not reply.done():
-                    await self._send_quietly("SEM.CANCEL")
-                    await asyncio.wait([reply], timeout=delay)
-            if reply.cancel() and wait > 0:  # still unanswered
-                connection.close()
-            raise
-        return reply.result()
+            retry_after = answer / 1000 if isinstance(answer, int) else None
+            if isinstance(answer, list):
+                grant = await self._accept(answer)
+                if grant is not None:
+                    return grant
+            elif now() - request.sent_at < minus_margin(request.wait_ms / 1000):
+                message = f"the wait for {request.name!r} was canceled on the server"
+                raise NoPermitError(message, retry_after=retry_after)
 
-    async def _send_quietly(self, verb: str) -> None:
-        with suppress(SemserverError):  # waits and leases expire anyway
-            await self._failover.send(verb, self._name, self._holder, within=self._failover.retry_window())
+            # There can be time left if the grant had expired, or if the process slept through a lowered WAIT.
+            if now() >= request.deadline:
+                message = f"no permit of {request.name!r} was free within {self._plan.wait} s"
+                raise NoPermitError(message, retry_after=retry_after)
+
+    async def _accept(self, reply: list[Any]) -> Grant | None:
+        """Date the lease of a grant. Return None if it has already expired."""
+        _, token, slot, lease_ms, replayed = reply[:5]
+        ranges = reply[5] if len(reply) > 5 else [(slot, slot)]
+        slots = tuple((first, last) for first, last in ranges)
+        lease = Lease(self._request.sent_at, lease_ms)
+
+        # After a long wait or a lost reply, the lease started at an unknown time. A renewal restarts it.
+        if replayed or now() - self._request.sent_at > lease.length / 10:
+            failover = self._engine.failover
+            command = ("SEM.RENEW", self._plan.name, self._holder_id, "TOKEN", token)
+            renewal = await failover.call(command, within=failover.retry_window(), urgent=True)
+            if renewal.value == 0:
+                return None
+            lease = Lease(renewal.sent_at, renewal.value)
+
+        return Grant(token, slot, slots, lease)
+
+    async def _cancel_and_release(self) -> None:
+        failover = self._engine.failover
+        for verb in ("SEM.CANCEL", "SEM.RELEASE"):
+            try:
+                with suppress(ServerError):  # a user who may not cancel may still release
+                    await failover.call((verb, self._plan.name, self._holder_id), within=failover.retry_window())
+            except SemserverError:
+                return  # waits and leases expire anyway

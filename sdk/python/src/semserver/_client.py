@@ -1,64 +1,177 @@
-import asyncio
-import os
-from typing import Any, Self, Unpack
+"""The public entry points."""
 
-from ._failover import Failover
-from ._holder import Holder
-from ._loop import per_process, submit
-from ._options import AcquireOptions
-from ._permit import Permit, PermitContext
+import math
+from collections.abc import Callable, Coroutine
+from ssl import SSLContext
+from typing import Any, Self, TypeVar, Unpack
+
+from . import _admin, _context
+from ._address import Address, StrPath, find_login, parse_addresses
+from ._admin import HolderInfo, SemaphoreInfo, Settings, Usage, WaiterInfo
+from ._context import PermitContext
+from ._engine import Engine
+from ._loop import PerProcess
+from ._options import AcquireOptions, make_plan, seconds
+from ._permit import Permit
 from ._server import Server
+from ._tls import Certificates
+
+T = TypeVar("T")
 
 
 class Client:
-    """A client that threads, event loops and forked processes can share. It connects on first use.
+    """A client that threads, event loops and forked processes can share. It opens one connection, on first use.
 
     Args:
-        addresses: `host`, `host:port` or `redis[s]://user:password@host`, or comma-separated lists of them.
-            Default: $SEMSERVER_ADDR, or 127.0.0.1.
+        addresses: `host`, `host:port`, `redis[s]://user:password@host:port` or `/path/to/socket`, or comma-separated
+            lists of them. Default: $SEMSERVER_ADDR, or 127.0.0.1.
         retry_timeout: Seconds without a healthy server before requests raise UnavailableError.
-        max_connections: Limit on connections that wait for a permit. Further requests wait in this process.
-        options: Connection options of redis-py, such as `password` and `ssl_ca_certs`.
+        username: The user for addresses without a login. If this and the next two are not given, the client reads
+            $SEMSERVER_USER, and $SEMSERVER_PASSWORD or $SEMSERVER_PASSWORD_FILE.
+        password: The user's password.
+        password_file: A file with the password in its first line. Each new connection reads it again.
+        ssl: True uses TLS for all TCP addresses, and not only for `rediss://`. So does an SSLContext, which then
+            replaces the next three arguments.
+        ssl_ca_certs: A PEM file with the authorities to trust. Default: those of the system.
+        ssl_certfile: A PEM file with the client's certificate.
+        ssl_keyfile: A PEM file with its key, unless that is in `ssl_certfile`.
+
+    Raises:
+        ValueError: An address or the login is invalid.
+        OSError: A certificate cannot be loaded.
     """
 
-    def __init__(self, *addresses: str, retry_timeout: float = 10, max_connections: int = 128, **options: Any) -> None:
-        if not (retry_timeout >= 0 and max_connections >= 1):
-            raise ValueError("retry_timeout must be at least 0, and max_connections at least 1")
-        if "host" in options or "port" in options or not all(isinstance(address, str) for address in addresses):
-            raise TypeError('pass each address as a string, as in Client("sem-1:7360", "sem-2:7360")')
-        hosts = ",".join(addresses or [os.environ.get("SEMSERVER_ADDR") or "127.0.0.1"]).split(",")
-        self._get_failover = per_process(
-            lambda: Failover([Server(host.strip(), options) for host in hosts], retry_timeout, max_connections)
-        )
-        self._get_failover()  # validates the addresses and options
+    def __init__(
+        self,
+        *addresses: str,
+        retry_timeout: float = 10,
+        username: str | None = None,
+        password: str | None = None,
+        password_file: StrPath | None = None,
+        ssl: bool | SSLContext = False,
+        ssl_ca_certs: StrPath | None = None,
+        ssl_certfile: StrPath | None = None,
+        ssl_keyfile: StrPath | None = None,
+    ) -> None:
+        retry_timeout = seconds("retry_timeout", retry_timeout, maximum=math.inf)
+        parsed = parse_addresses(addresses)
+
+        login = None
+        if any(address.login is None for address in parsed):
+            login = find_login(username, password, password_file)
+
+        def uses_tls(address: Address) -> bool:
+            return address.tls or (bool(ssl) and not address.path)
+
+        get_tls = _tls_source(any(map(uses_tls, parsed)), ssl, ssl_ca_certs, ssl_certfile, ssl_keyfile)
+
+        def new_server(address: Address) -> Server:
+            return Server(address, address.login or login, get_tls if uses_tls(address) else None)
+
+        self._engine = PerProcess(lambda: Engine([new_server(address) for address in parsed], retry_timeout))
 
     def permit(self, name: str, **options: Unpack[AcquireOptions]) -> PermitContext:
-        """Hold a permit for the duration of a `with` or `async with` block."""
-        return PermitContext(Holder(self._get_failover(), name, options))
+        """Hold a permit during a `with` or `async with` block, or during each call of a decorated function."""
+        return PermitContext(self._engine.get, make_plan(name, options))
 
     def acquire(self, name: str, **options: Unpack[AcquireOptions]) -> Permit:
         """Wait for a permit, which the caller must release. Raises NoPermitError, UnavailableError or ServerError."""
-        return Permit(Holder(self._get_failover(), name, options).acquire())
+        return _context.acquire(self._engine.get(), make_plan(name, options))
 
     async def aacquire(self, name: str, **options: Unpack[AcquireOptions]) -> Permit:
         """Like `acquire`. A canceled call leaves the queue, and releases a grant that was on its way."""
-        return Permit(await Holder(self._get_failover(), name, options).aacquire())
+        return await _context.aacquire(self._engine.get(), make_plan(name, options))
+
+    def create(
+        self,
+        name: str,
+        capacity: int,
+        *,
+        min_token: int | None = None,
+        if_absent: bool = False,
+        **settings: Unpack[Settings],
+    ) -> None:
+        """Create a semaphore, or confirm that it exists with this capacity and these settings.
+
+        If it differs, this raises a ServerError with the code CONFLICT, unless `if_absent` is set.
+        Later fencing tokens exceed `min_token`.
+        """
+        self._run(_admin.create, name, capacity, min_token, if_absent, settings)
+
+    async def acreate(
+        self,
+        name: str,
+        capacity: int,
+        *,
+        min_token: int | None = None,
+        if_absent: bool = False,
+        **settings: Unpack[Settings],
+    ) -> None:
+        """Like `create`."""
+        await self._arun(_admin.create, name, capacity, min_token, if_absent, settings)
+
+    def resize(self, name: str, capacity: int, **settings: Unpack[Settings]) -> Usage:
+        """Change the capacity of a semaphore, and the settings that are given. Shrinking it revokes nothing."""
+        return self._run(_admin.resize, name, capacity, settings)
+
+    async def aresize(self, name: str, capacity: int, **settings: Unpack[Settings]) -> Usage:
+        """Like `resize`."""
+        return await self._arun(_admin.resize, name, capacity, settings)
+
+    def set_group(
+        self, name: str, group: str, *, limit: int | None = None, weight: int | None = None, reset: bool = False
+    ) -> None:
+        """Override the limit or the weight of a group. `reset` first removes its previous override."""
+        self._run(_admin.set_group, name, group, limit, weight, reset)
+
+    async def aset_group(
+        self, name: str, group: str, *, limit: int | None = None, weight: int | None = None, reset: bool = False
+    ) -> None:
+        """Like `set_group`."""
+        await self._arun(_admin.set_group, name, group, limit, weight, reset)
 
     def pause(self, name: str, seconds: float) -> None:
         """Stop all grants of a semaphore for a time. 0 resumes them."""
-        submit(self._get_failover().pause(name, seconds)).result()
+        self._run(_admin.pause, name, seconds)
 
     async def apause(self, name: str, seconds: float) -> None:
         """Like `pause`."""
-        await asyncio.wrap_future(submit(self._get_failover().pause(name, seconds)))
+        await self._arun(_admin.pause, name, seconds)
+
+    def info(self, name: str) -> SemaphoreInfo:
+        """Return the state and the settings of a semaphore."""
+        return self._run(_admin.info, name)
+
+    async def ainfo(self, name: str) -> SemaphoreInfo:
+        """Like `info`."""
+        return await self._arun(_admin.info, name)
+
+    def holders(self, name: str) -> list[HolderInfo]:
+        """List the grants of a semaphore. A list of more than 1,000 is not a snapshot of one moment."""
+        return self._run(_admin.holders, name)
+
+    async def aholders(self, name: str) -> list[HolderInfo]:
+        """Like `holders`."""
+        return await self._arun(_admin.holders, name)
+
+    def waiters(self, name: str) -> list[WaiterInfo]:
+        """List the waiters of a semaphore. Those of one group are in queue order."""
+        return self._run(_admin.waiters, name)
+
+    async def awaiters(self, name: str) -> list[WaiterInfo]:
+        """Like `waiters`."""
+        return await self._arun(_admin.waiters, name)
 
     def close(self) -> None:
         """Fail pending acquires and disconnect. Held permits are lost, and expire on the server."""
-        submit(self._get_failover().close()).result()
+        engine = self._engine.get()
+        closed = engine.loop.submit(engine.close)
+        if engine.loop.can_wait():
+            engine.loop.wait(closed)
 
     async def aclose(self) -> None:
         """Like `close`."""
-        await asyncio.shield(asyncio.wrap_future(submit(self._get_failover().close())))
+        await self._arun(Engine.close)
 
     def __enter__(self) -> Self:
         return self
@@ -72,10 +185,44 @@ class Client:
     async def __aexit__(self, *exc_info: object) -> None:
         await self.aclose()
 
+    def _run(self, function: Callable[..., Coroutine[Any, Any, T]], *args: object) -> T:
+        """Run `function(engine, *args)` on the background loop, and wait for its result."""
+        engine = self._engine.get()
+        engine.loop.require_can_wait()
+        promise = engine.loop.submit(lambda: function(engine, *args))
+        engine.loop.wait(promise)
+        return promise.result()
 
-_default_client = per_process(Client)
+    async def _arun(self, function: Callable[..., Coroutine[Any, Any, T]], *args: object) -> T:
+        """Like `_run`. If the caller is canceled, the function goes on."""
+        engine = self._engine.get()
+        promise = engine.loop.submit(lambda: function(engine, *args))
+        await promise.await_done()
+        return promise.result()
+
+
+def _tls_source(
+    needed: bool, ssl: bool | SSLContext, ca_certs: StrPath | None, certfile: StrPath | None, keyfile: StrPath | None
+) -> Callable[[], SSLContext] | None:
+    """Check the TLS arguments, and return a function that provides the context for each new connection."""
+    has_files = any(file is not None for file in (ca_certs, certfile, keyfile))
+    if has_files and isinstance(ssl, SSLContext):
+        raise ValueError("pass either an SSLContext or the files of certificates, but not both")
+    if has_files and not needed:
+        raise ValueError("certificates are given, but no address uses TLS; write rediss://host, or pass ssl=True")
+
+    if isinstance(ssl, SSLContext):
+        return lambda: ssl
+    return Certificates(ca_certs, certfile, keyfile).context if needed else None
+
+
+_default_client = PerProcess(Client)
+
+
+def _default_engine() -> Engine:
+    return _default_client.get()._engine.get()
 
 
 def permit(name: str, **options: Unpack[AcquireOptions]) -> PermitContext:
-    """Hold a permit for the duration of a `with` or `async with` block. Uses the servers in $SEMSERVER_ADDR."""
-    return _default_client().permit(name, **options)
+    """Like `Client.permit`, with a client that reads $SEMSERVER_ADDR and the login from the environment."""
+    return PermitContext(_default_engine, make_plan(name, options))

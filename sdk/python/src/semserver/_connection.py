@@ -1,95 +1,168 @@
+"""One socket to one server."""
+
 import asyncio
-import re
 import ssl
 from collections import deque
-from typing import Any
+from collections.abc import Callable
+from functools import partial
+from typing import Any, cast
 
-import redis.asyncio
-from redis import exceptions
+from ._errors import SemserverError, UnavailableError
+from ._resp import Command, ErrorReply, IncompleteReplyError, encode, parse
 
-from ._errors import NoPermitError, QueueFullError, SemserverError, ServerError, UnavailableError
+SILENCE_TIMEOUT = 2  # the connection has failed if a reply is due and nothing arrives for this long
+TICK = 0.25  # how often the silence is checked
+WINDOW = 128  # unanswered calls that are not urgent, so that a flood of releases cannot delay a renewal
 
-REPLY_TIMEOUT = 6  # longer than the 5 seconds for which a server holds a request while it has no leader
-IDLE_TIMEOUT = 30  # load balancers drop idle connections without notice
 
+class Connection(asyncio.Protocol):
+    """Pipelines commands, and hands out their replies in order. It never reconnects or resends.
 
-class Connection:
-    """One socket that pipelines concurrent calls, which redis-py's client cannot do. It never reconnects or resends."""
+    The commands of one turn of the event loop share one write. Those from before the socket is connected wait for it.
+    """
 
-    def __init__(self, redis_connection: redis.asyncio.Connection) -> None:
-        self.closed = False
-        self.pending: deque[tuple[asyncio.Future[Any], asyncio.TimerHandle]] = deque()
-        self._redis = redis_connection
-        self._unsent: asyncio.Queue[list[bytes]] = asyncio.Queue()
-        self._reader = asyncio.create_task(self._read())
+    def __init__(self, server: str) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._transport: asyncio.Transport | None = None
 
-    def call(self, *command: str | int, timeout: float = REPLY_TIMEOUT) -> asyncio.Future[Any]:
-        """Send a command. A timeout closes the connection, because later replies would queue behind the missing one."""
-        loop = asyncio.get_running_loop()
-        self._unsent.put_nowait(self._redis.pack_command(*command))
-        reply, timer = loop.create_future(), loop.call_later(timeout, self.close, TimeoutError("no reply"))
-        self.pending.append((reply, timer))
-        return reply
+        self.server = server  # for messages
+        self.closed: asyncio.Future[SemserverError] = self._loop.create_future()  # its result is the reason
+        self.before_write: Callable[[], None] = lambda: None  # can send commands, which then end the write
 
-    def close(self, error: Exception | None = None) -> None:
-        """Disconnect, and fail the pending calls."""
-        self.closed = True
-        self._reader.cancel()
-        while self.pending:
-            self._deliver(error or ConnectionError("connection closed"))
+        self._output: list[bytes] = []
+        self._write_scheduled = False
+        self._input = b""  # the start of an incomplete reply
+        self._handlers: deque[Callable[[Any], None]] = deque()  # one for each unanswered command, oldest first
+        self._silent_ticks = 0
 
-    def _deliver(self, value: object) -> None:
-        reply, timer = self.pending.popleft()
-        timer.cancel()
-        if reply.cancelled():
-            return
-        if isinstance(value, Exception):
-            reply.set_exception(translate(value, f"{self._redis.host}:{self._redis.port}"))
+        self._calls: dict[asyncio.Future[Any], None] = {}  # the unanswered ones, including the backlog, in order
+        self._backlog: deque[tuple[Command, asyncio.Future[Any]]] = deque()  # calls that wait for the window
+        self._in_window = 0
+
+    def send(self, command: Command, handler: Callable[[Any], None]) -> None:
+        """Send a command, and pass its reply to `handler`. If the connection closes first, that never happens."""
+        self._output.append(encode(command))
+        self._handlers.append(handler)
+        self.write_soon()
+
+    def call(self, command: Command, *, urgent: bool = False) -> asyncio.Future[Any]:
+        """Send a command. The future gets its reply, which can be an ErrorReply, or fails with UnavailableError."""
+        future = self._loop.create_future()
+        if self.closed.done():
+            future.set_exception(UnavailableError(str(self.closed.result())))
+            return future
+
+        self._calls[future] = None
+        if urgent:
+            self.send(command, partial(self._answer, future))
         else:
-            reply.set_result(value)
+            self._backlog.append((command, future))
+            self.write_soon()
+        return future
 
-    async def _read(self) -> None:
-        try:
-            await self._redis.connect()
-            writer = asyncio.create_task(self._write())
-            self._reader.add_done_callback(lambda _: writer.cancel())
-            while not self.closed:
-                try:
-                    self._deliver(await self._redis.read_response())
-                except exceptions.ResponseError as error:
-                    self._deliver(error)
-        except Exception as error:
-            self.close(error)
-        finally:
-            await self._redis.disconnect(nowait=True)
+    def write_soon(self) -> None:
+        """Schedule a write, and with it a call of `before_write`."""
+        if not self._write_scheduled:
+            self._write_scheduled = True
+            self._loop.call_soon(self._write)
 
-    async def _write(self) -> None:
-        while not self.closed:
+    def close(self, reason: SemserverError) -> None:
+        """Disconnect, and fail the unanswered calls. Only the first reason counts."""
+        if self.closed.done():
+            return
+        self.closed.set_result(reason)
+        if self._transport is not None:
+            self._transport.abort()
+
+        for future in self._calls:
+            if not future.done():
+                future.set_exception(UnavailableError(str(reason)))
+        self._calls.clear()
+        self._backlog.clear()
+        self._handlers.clear()
+
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = cast(asyncio.Transport, transport)
+        if self.closed.done():
+            self._transport.abort()
+            return
+        self.write_soon()
+        self._loop.call_later(TICK, self._check_silence)
+
+    def connection_lost(self, error: Exception | None) -> None:
+        self.close(io_failure(self.server, error or ConnectionError("the server closed the connection")))
+
+    def data_received(self, data: bytes) -> None:
+        self._silent_ticks = 0
+        data = self._input + data
+
+        offset = 0
+        while offset < len(data) and not self.closed.done():
             try:
-                async with asyncio.timeout(IDLE_TIMEOUT):
-                    command = await self._unsent.get()
-                await self._redis.send_packed_command(command, check_health=False)
-            except TimeoutError:
-                if not self.pending:
-                    self.close()
-            except exceptions.RedisError as error:
-                self.close(error)
+                reply, offset = parse(data, offset)
+            except IncompleteReplyError:
+                break
+            except ValueError:
+                self.close(wrong_protocol(self.server))
+                break
+            self._dispatch(reply)
+        self._input = data[offset:]
+
+    def _dispatch(self, reply: Any) -> None:
+        if isinstance(reply, ErrorReply) and reply.code == "SHUTDOWN":
+            self.close(reply.to_exception(self.server))
+        elif not self._handlers:
+            self.close(wrong_protocol(self.server))
+        else:
+            handler = self._handlers.popleft()
+            handler(reply)
+
+    def _answer(self, future: asyncio.Future[Any], reply: Any) -> None:
+        del self._calls[future]
+        if not future.done():
+            future.set_result(reply)
+
+    def _answer_in_window(self, future: asyncio.Future[Any], reply: Any) -> None:
+        self._in_window -= 1
+        if self._backlog:
+            self.write_soon()
+        self._answer(future, reply)
+
+    def _write(self) -> None:
+        if self._transport is None or self.closed.done():
+            self._write_scheduled = False
+            return
+
+        while self._backlog and self._in_window < WINDOW:
+            command, future = self._backlog.popleft()
+            self._in_window += 1
+            self.send(command, partial(self._answer_in_window, future))
+        self.before_write()
+
+        data = b"".join(self._output)
+        self._output.clear()
+        self._write_scheduled = False
+        self._transport.write(data)
+
+    def _check_silence(self) -> None:
+        # This counts ticks instead of reading the clock. A pause of our own process is then a single tick, and the
+        # loop reads what has arrived before the next one.
+        if self._handlers:
+            self._silent_ticks += 1
+        if self._silent_ticks * TICK > SILENCE_TIMEOUT:
+            self.close(UnavailableError(f"{self.server}: no reply for {SILENCE_TIMEOUT} s"))
+        if not self.closed.done():
+            self._loop.call_later(TICK, self._check_silence)
 
 
-def translate(error: Exception, address: str) -> SemserverError:
-    """Restore the code that redis-py strips. Every failure that is worth a retry becomes an UnavailableError."""
-    text = f"{error} (server {address})"
-    if isinstance(error, exceptions.AuthenticationError):
-        return ServerError(f"WRONGPASS {text}" if "invalid" in str(error) else f"NOAUTH {address} requires a password")
-    if isinstance(error, exceptions.NoPermissionError):
-        return ServerError(f"NOPERM {text}")
-    if isinstance(error, exceptions.InvalidResponse) or text.startswith("unknown command"):
-        return SemserverError(f"{address} does not use semserver's protocol; check the port")
-    if type(error.__context__) in (ssl.SSLError, ssl.SSLCertVerificationError):  # other subclasses are disconnects
-        return SemserverError(f"TLS handshake with {address} failed: {error.__context__}")
-    is_reply = isinstance(error, exceptions.ResponseError) and not isinstance(error, exceptions.ClusterDownError)
-    if not is_reply or re.match("CLUSTERDOWN|UNCERTAIN|SHUTDOWN|SUPERSEDED|MAXCLIENTS", text):
-        return UnavailableError(text)
-    if text.startswith(("QUEUEFULL", "UNBLOCKED")):
-        return QueueFullError(text) if text.startswith("QUEUEFULL") else NoPermitError(text)
-    return ServerError(text if re.match("BACKEND|CONFLICT|DENIED|NOSEM|TOOMANY|WRONGTYPE", text) else f"ERR {text}")
+def io_failure(server: str, error: Exception) -> SemserverError:
+    """Translate an error of a socket. A failure of TLS is a matter of configuration, and must not fail open."""
+    if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):  # the other subclasses are disconnects
+        return SemserverError(f"TLS handshake with {server} failed: {error}")
+    return UnavailableError(f"{server}: {str(error) or type(error).__name__}")
+
+
+def wrong_protocol(server: str, detail: str = "") -> SemserverError:
+    """Return the error for a peer that is not a semserver, or that is set up differently."""
+    message = f"{server} does not use semserver's protocol as configured; check the port, TLS and the login"
+    return SemserverError(f"{message} ({detail})" if detail else message)

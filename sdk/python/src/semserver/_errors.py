@@ -1,9 +1,20 @@
+"""The errors that the library raises."""
+
+
 class SemserverError(Exception):
     """The base of this package's errors. A closed client, another protocol and a TLS failure raise it directly."""
 
 
 class NoPermitError(SemserverError):
-    """The wait timed out, or an operator canceled it."""
+    """The wait timed out, or an operator canceled it.
+
+    Attributes:
+        retry_after: The seconds for which a pause or the rate allows no grant, or None if the server knows of none.
+    """
+
+    def __init__(self, *args: object, retry_after: float | None = None) -> None:
+        super().__init__(*args)
+        self.retry_after = retry_after
 
 
 class QueueFullError(NoPermitError):
@@ -14,8 +25,21 @@ class UnavailableError(SemserverError):
     """No server was able to answer within the retry timeout."""
 
 
+class ServerFullError(UnavailableError):
+    """A server is at --max-clients. It is alive and the limit matters most then, so this never fails open."""
+
+
 class PermitLostError(SemserverError):
-    """The permit is no longer held, so its work must stop."""
+    """The permit is no longer held.
+
+    Attributes:
+        failed_open: True if the lease ran out during an outage, and `fail_open` lets the work go on.
+            Otherwise the work must stop.
+    """
+
+    def __init__(self, *args: object, failed_open: bool = False) -> None:
+        super().__init__(*args)
+        self.failed_open = failed_open
 
 
 class ServerError(SemserverError):
@@ -25,3 +49,8 @@ class ServerError(SemserverError):
     def code(self) -> str:
         """The first word of the message, such as CONFLICT or WRONGPASS."""
         return str(self).partition(" ")[0]
+
+
+def may_fail_open(error: BaseException | None) -> bool:
+    """Return whether `error` means that no server could be reached, as opposed to one that turned us away."""
+    return isinstance(error, UnavailableError) and not isinstance(error, ServerFullError)

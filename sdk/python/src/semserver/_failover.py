@@ -1,170 +1,207 @@
+"""Keeping one healthy connection."""
+
 import asyncio
 import copy
-import itertools
 import math
+import random
 from collections import deque
-from collections.abc import Coroutine
+from collections.abc import Callable
 from contextlib import suppress
 from typing import Any, NamedTuple
-from weakref import WeakValueDictionary
 
-from ._errors import SemserverError, UnavailableError
+from ._connection import Connection
+from ._errors import SemserverError, ServerFullError, UnavailableError
 from ._lease import now
-from ._limiter import Limiter
-from ._loop import CLEANUP_TIMEOUT
-from ._server import Server
+from ._loop import background
+from ._resp import Command, ErrorReply
+from ._server import Server, most_telling
 
-PING_TIMEOUT = 2
-CHECK_INTERVAL = 1
-MIN_CHECK_INTERVAL = 0.02  # limits the rate of checks that requests can trigger
-SEARCH_INTERVAL = 0.1
-OUTAGE_WAIT = 0.1  # how long a new request waits for a health check during an outage
-MIN_ATTEMPT = 0.05
-MIN_RETRY_WINDOW = 2
-STALL_THRESHOLD = 0.5  # a timeout that fires this late means that the process was paused or overloaded
-MAX_TRIES = 128  # acquires in flight on the shared connection, so that a flood cannot delay a renewal
+PING_INTERVAL = 1
+MIN_BACKOFF = 0.02  # between two rounds through the addresses
+MAX_BACKOFF = 0.5  # waiters keep their positions for only 5 seconds
+OUTAGE_WAIT = 0.1  # how long a new request waits for a connection during an outage
+RETRY_DELAY = 0.05  # between two attempts of a short command
+MIN_RETRY_WINDOW = 5  # long enough to give up on a silent connection and to open another
+
+# The application may seed `random` alike in all its processes, and they must not act in step.
+jitter = random.SystemRandom()
 
 
 class Reply(NamedTuple):
-    value: int
-    sent: float
+    """The answer to a short command."""
+
+    value: Any
+    sent_at: float  # before the attempt that was answered
     retried: bool
 
 
 class Failover:
-    """Selects a healthy server and retries commands. It belongs to one process, and runs on the background loop."""
+    """Connects, checks the connection's health, declares outages, and retries short commands. It runs on the loop."""
 
-    def __init__(self, servers: list[Server], retry_timeout: float, max_connections: int) -> None:
+    def __init__(self, servers: list[Server], retry_timeout: float) -> None:
         self.retry_timeout = retry_timeout
-        self.connection_limiter, self.try_limiter = Limiter(max_connections), asyncio.Semaphore(MAX_TRIES)
-        self.check_requested = asyncio.Event()  # brings the next health check forward
-        self.last_error: BaseException | None = None  # of the latest attempt of `send`, if it failed
-        self.gave_up_at = -math.inf  # when an acquire last ran out of retries
-        self.warned = False  # about failing open in this outage
-        self._queue_limit = max(max_connections // 4, 1)  # so one busy queue cannot take all connections
-        self._queues: WeakValueDictionary[object, Limiter] = WeakValueDictionary()
-        self._servers = deque(servers)  # the first is the healthy server or, during a search, the next candidate
-        self._errors: dict[Server, SemserverError] = {}  # since the last successful health check
-        self._failing_since = 0.0
-        self._outage: SemserverError | None = None
-        self._settled = asyncio.Event()  # healthy or in an outage, as opposed to failing over
-        self._tasks: dict[asyncio.Task[None], asyncio.Event] = {}
-        self._health_check: asyncio.Task[None] | None = None
-        self._closing = self._closed = False
+        self.listeners: list[Callable[[], None]] = []  # called after each change of the next three fields
 
-    def spawn(self, coroutine: Coroutine[Any, Any, None], stop: asyncio.Event) -> None:
-        """Start a task. `close` sets its stop event and waits for it."""
-        task = asyncio.create_task(coroutine)
-        self._tasks[task] = stop
-        task.add_done_callback(self._tasks.pop)
+        self.connection: Connection | None = None
+        self.failure: SemserverError | None = None  # why there is no connection; other threads read it too
+        self.outage: SemserverError | None = None  # the failure, once requests have to give up
 
-    def queue(self, *key: object) -> Limiter:
-        """Return one queue's share of `connection_limiter`."""
-        return self._queues.setdefault(key, Limiter(self._queue_limit))
+        self._servers = deque(servers)  # the next candidate is first
+        self._failing_since = 0.0  # `retry_timeout` counts from here
+        self._full_at = -math.inf  # when a server last answered MAXCLIENTS
+        self._task: asyncio.Task[None] | None = None
+        self._closed = False
 
-    async def wait_until_ready(self) -> None:
-        """Start the health check, and wait for a server. In an outage, the check gets a moment to find one."""
-        if self._closing:
-            raise SemserverError("the client is closed")
-        self._health_check = self._health_check or asyncio.create_task(self._check_health())
-        if self._outage:
-            self.check_requested.set()
-            await asyncio.sleep(OUTAGE_WAIT)
-        await self.healthy_server()
+        self._connected = asyncio.Event()  # set with a connection, and after `close`
+        self._settled = asyncio.Event()  # set with a connection, and during an outage
+        self._skip_backoff = asyncio.Event()
 
-    async def healthy_server(self) -> Server:
-        """Wait for the end of a failover, and raise if it ends in an outage."""
+    async def ready(self) -> None:
+        """Wait for a connection, or raise the error of the outage. The first call starts to connect."""
+        if self.connection is not None:
+            return
+        if self._task is None and not self._closed:
+            self._task = background.get().spawn(self._run())
+
+        if self.outage is not None:  # a server may be back already
+            self._skip_backoff.set()
+            await self._wait_for_connection(OUTAGE_WAIT)
+
         await self._settled.wait()
-        if self._outage:
-            raise copy.copy(self._outage)  # each caller needs its own traceback
-        return self._servers[0]
+        if self.outage is not None:
+            raise copy.copy(self.outage)  # each caller needs its own traceback
 
     def retry_window(self, limit: float = math.inf) -> float:
         """Return how long to retry a command that is pointless after `limit` seconds."""
         return max(min(limit, self.retry_timeout), MIN_RETRY_WINDOW)
 
-    async def send(self, *command: str | int, within: float) -> Reply:
-        """Send an idempotent command to each server in turn, until one answers or `within` seconds have passed.
-
-        A slow attempt overlaps with the next one, and the first reply counts.
-        """
+    async def call(self, command: Command, *, within: float, urgent: bool = False) -> Reply:
+        """Send an idempotent command until a server answers it. No attempt starts after `within` seconds."""
         deadline = now() + within
-        pending: dict[asyncio.Future[int], tuple[Server, float]] = {}
-        try:
-            for attempt, server in enumerate(itertools.cycle(list(self._servers))):
-                if self._closed or (sent := now()) >= deadline:
-                    break
-                pending[server.connection().call(*command)] = server, sent
-                timeout = min(max(within / 4, MIN_ATTEMPT), deadline - sent)
-                done, _ = await asyncio.wait(pending, timeout=timeout, return_when=asyncio.FIRST_COMPLETED)
-                for reply in done:
-                    replier, sent = pending.pop(reply)
-                    self.last_error = reply.exception()
-                    # A server that has not passed the health check may be misconfigured, so its rejection is not final.
-                    healthy = not self._errors and replier is self._servers[0]
-                    if not self.last_error or (healthy and not isinstance(self.last_error, UnavailableError)):
-                        return Reply(reply.result(), sent, retried=attempt > 0)  # or raises the rejection
-                if done:  # about 40 attempts per window
-                    await asyncio.sleep(min(max(within / 40, 0.02), 1, deadline - now()))
-        finally:
-            for reply in pending:
-                reply.cancel()
-        raise UnavailableError(f"no server answered {command[0]}") from self.last_error
+        retried = False
+        while True:
+            while self.connection is None and not self._closed and now() < deadline:
+                await self._wait_for_connection(deadline - now())
+            connection = self.connection
+            if connection is None:
+                raise copy.copy(self.failure or UnavailableError(f"no server answered {command[0]}"))
 
-    async def pause(self, name: str, seconds: float) -> None:
-        if not 0 <= seconds < math.inf:
-            raise ValueError(f"seconds must be finite and at least 0, not {seconds!r}")
-        await self.wait_until_ready()
-        await self.send("SEM.PAUSE", name, round(seconds * 1000), within=self.retry_window())
+            sent_at = now()
+            try:
+                value = await connection.call(command, urgent=urgent)
+                if isinstance(value, ErrorReply):
+                    raise value.to_exception(connection.server)
+                return Reply(value, sent_at, retried)
+            except UnavailableError:
+                if now() >= deadline and not self._closed:
+                    raise
 
-    async def close(self) -> None:
-        """End the pending requests, give them a short time to clean up, and disconnect."""
-        self._closing = True
-        for stop in self._tasks.values():
-            stop.set()
-        if self._tasks:
-            await asyncio.wait(self._tasks, timeout=CLEANUP_TIMEOUT)
-        if self._health_check:
-            self._health_check.cancel()
-        self._settle(SemserverError("the client is closed"))
-        for server in self._servers:
-            server.disconnect()
+            retried = True
+            await asyncio.sleep(RETRY_DELAY)
+
+    def close(self) -> None:
+        """Disconnect for good, and fail all that waits for a server."""
         self._closed = True
+        if self._task is not None:
+            self._task.cancel()
 
-    def _settle(self, outage: SemserverError | None) -> None:
-        self._outage = outage
-        self._settled.set()
+        error = SemserverError("the client is closed")
+        if self.connection is not None:
+            self.connection.close(error)
+        self._publish(failure=error, outage=error)
 
-    async def _check_health(self) -> None:
-        """Ping the servers in turn until one is ready. This tells a dead server from a long queue."""
+    async def _wait_for_connection(self, timeout: float) -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(timeout):
+                await self._connected.wait()
+
+    def _publish(
+        self,
+        *,
+        connection: Connection | None = None,
+        failure: SemserverError | None = None,
+        outage: SemserverError | None = None,
+    ) -> None:
+        self.connection = connection
+        self.failure = failure
+        self.outage = outage
+
+        _set_event(self._connected, connection is not None or self._closed)
+        _set_event(self._settled, connection is not None or outage is not None)
+        for listener in self.listeners:
+            listener()
+
+    async def _run(self) -> None:
+        while True:
+            connection = await self._search()
+            self._publish(connection=connection)
+
+            # A new connection follows even with a single address, because that can be a load balancer.
+            reason = await self._check_health(connection)
+            self._publish(failure=UnavailableError(str(reason)))
+            await asyncio.sleep(MIN_BACKOFF)
+
+    async def _check_health(self, connection: Connection) -> SemserverError:
+        """Ping the server until the connection has failed, and return the reason."""
+        failed_before = False  # a single CLUSTERDOWN is normal during an election
+        while not connection.closed.done():
+            await asyncio.wait([connection.closed], timeout=PING_INTERVAL)
+            try:
+                reply = await connection.call(("SEM.PING",), urgent=True)
+            except UnavailableError:
+                break
+
+            failed = isinstance(reply, ErrorReply)
+            if failed and failed_before:
+                connection.close(reply.to_exception(connection.server))
+            failed_before = failed
+        return connection.closed.result()
+
+    async def _search(self) -> Connection:
+        """Try the addresses in turn until one has a server that is ready."""
+        self._failing_since = now()
+        errors: dict[Server, SemserverError] = {}
+        backoff = MIN_BACKOFF
         while True:
             for server in list(self._servers):
-                sent = now()
+                self._servers.rotate(-1)
                 try:
-                    await server.connection().call("SEM.PING", timeout=PING_TIMEOUT)
-                    self._errors, self.warned = {}, False
-                    self._settle(outage=None)
-                    break
+                    return await server.connect()
                 except SemserverError as error:
-                    if now() - sent > PING_TIMEOUT + STALL_THRESHOLD:
-                        break  # do not blame the server
-                    self._fail_over(error)
-            self.check_requested.clear()
-            await asyncio.sleep(MIN_CHECK_INTERVAL)
-            with suppress(TimeoutError):
-                async with asyncio.timeout(CHECK_INTERVAL if self._settled.is_set() else SEARCH_INTERVAL):
-                    await self.check_requested.wait()
+                    errors[server] = error
+                    if isinstance(error, ServerFullError):
+                        self._full_at = now()
+                self._report(list(errors.values()))
 
-    def _fail_over(self, error: SemserverError) -> None:
-        if not self._errors:
+            self._skip_backoff.clear()
+            await asyncio.sleep(MIN_BACKOFF)
+            with suppress(TimeoutError):
+                async with asyncio.timeout(jitter.uniform(backoff / 2, backoff)):
+                    await self._skip_backoff.wait()
+            backoff = min(backoff * 2, MAX_BACKOFF)
+
+    def _report(self, errors: list[SemserverError]) -> None:
+        """Publish the latest error of each address that was tried, and decide whether this is an outage."""
+        failure = most_telling(errors)
+        if isinstance(failure, UnavailableError):
+            # A full server counts for a while, because a load balancer can alternate between it and a dead one.
+            full = isinstance(failure, ServerFullError) or now() - self._full_at < self.retry_window()
+            kind = ServerFullError if full else UnavailableError
+            failure = kind("no server is available: " + "; ".join(map(str, errors)))
+
+        if len(errors) < len(self._servers):
+            give_up = False
+        elif any(isinstance(error, UnavailableError) for error in errors):
+            give_up = now() - self._failing_since >= self.retry_timeout
+        else:
+            # All servers are alive and reject us. If one restarts now, that must not fail open at once.
+            give_up = True
             self._failing_since = now()
-            self._settled.clear()
-        self._errors[self._servers[0]] = error
-        self._servers[0].disconnect(only_waiters=True)  # they retry on the next server
-        self._servers.rotate(-1)
-        errors = self._errors.values()
-        rejections = [e for e in errors if not isinstance(e, UnavailableError)]  # such as a wrong password
-        overdue = now() - self._failing_since >= self.retry_timeout
-        if len(errors) == len(self._servers) and (overdue or len(rejections) == len(errors)):
-            unavailable = UnavailableError(f"no server is available: {'; '.join(map(str, errors))}")
-            self._settle(rejections[0] if rejections else unavailable)  # a rejection must not fail open
+        self._publish(failure=failure, outage=failure if give_up else None)
+
+
+def _set_event(event: asyncio.Event, value: bool) -> None:
+    if value:
+        event.set()
+    else:
+        event.clear()

@@ -1,158 +1,259 @@
+"""The state behind a Permit."""
+
 import asyncio
-import logging
 import math
 import os
 import secrets
-import socket
-import threading
-import warnings
-from collections.abc import Callable, Iterator
-from concurrent.futures import Future, InvalidStateError
-from contextlib import contextmanager, suppress
-from typing import Self
+from contextlib import suppress
+from typing import NamedTuple
 
-from ._acquisition import Acquisition
-from ._errors import PermitLostError, SemserverError, UnavailableError
-from ._failover import Failover, Reply
+from ._acquisition import Acquisition, Grant
+from ._engine import Engine
+from ._errors import PermitLostError, SemserverError, UnavailableError, may_fail_open
 from ._lease import Lease, now
-from ._loop import background_loop, finish_before_exit
-from ._options import AcquireOptions
+from ._loop import CLEANUP_TIMEOUT
+from ._options import Plan
+from ._promise import Promise
+from ._threads import logger, warn
 
 MAX_SLEEP = 1  # timers stop while the machine is suspended, so renewals poll the clock
-NOTHING_TO_RELEASE: Future[None] = Future()
-NOTHING_TO_RELEASE.set_result(None)
+LEAK_WARNING_DELAY = 0.5  # a generator that is collected together with its permit may still release it
+
+NO_GRANT = Grant(token=0, slot=-1, slots=(), lease=Lease(0, math.inf))
+
+
+class Loss(NamedTuple):
+    """Why a permit was lost."""
+
+    message: str
+    failed_open: bool  # the work may go on
+
+    def to_exception(self) -> PermitLostError:
+        return PermitLostError(self.message, failed_open=self.failed_open)
 
 
 class Holder:
     """One holder ID, from its request to its release.
 
-    Any thread can call the public methods. The work runs on the background loop, where callers cannot interrupt it.
+    Any thread can call the public methods. The private ones run on the loop, where callers cannot interrupt them,
+    unless they say otherwise. A holder has no reference to its Permit, so the garbage collector can find a leaked one.
     """
 
-    def __init__(self, failover: Failover, name: str, options: AcquireOptions) -> None:
-        self.name, self.id = name, f"{socket.gethostname()}-{os.getpid()}-{secrets.token_hex(8)}"
-        self.token, self.slot, self.lease = 0, -1, Lease(now(), math.inf)
-        self.granted = self.released = self._delivered = False
-        self._failover, self._pid = failover, os.getpid()
-        self._acquisition = Acquisition(failover, name, self.id, options)
-        self._fail_open, self._may_wait = options.get("fail_open"), options.get("wait") != 0
-        self._used = threading.Lock()  # an atomic flag, never released
-        self._stop = asyncio.Event()  # set by a release, a failed request, or closing the client
-        self._loss: Future[str] = Future()
-        self._acquired: Future[None] = Future()
-        self._finished: Future[None] = Future()
-        self._acquired.set_running_or_notify_cancel()  # a task that awaits a running future cannot cancel it
-        self._finished.set_running_or_notify_cancel()
+    def __init__(self, engine: Engine, plan: Plan) -> None:
+        self.name = plan.name
+        self.id = engine.holder_prefix + secrets.token_hex(8)
+        self.grant = NO_GRANT  # each renewal replaces it
+        self.loss: Promise[Loss] = Promise()
+        self.released = False  # by the caller; the server may not know yet
 
-    def acquire(self) -> Self:
-        # Two tasks that block their loop can deadlock. With gevent, every greenlet sees the background loop.
-        if self._may_wait and asyncio._get_running_loop() not in (None, background_loop()):
-            warnings.warn("this blocks the event loop; use `async with` or aacquire", RuntimeWarning, stacklevel=3)
-        with self._acquiring():
-            self._acquired.result()
-        return self
+        self._engine = engine
+        self._plan = plan
+        self._acquisition = Acquisition(engine, plan, self.id)
+        self._task: asyncio.Task[None] | None = None  # acquires, and then renews
 
-    async def aacquire(self) -> Self:
-        with self._acquiring():
-            await asyncio.wrap_future(self._acquired)
-        return self
+        self._acquired: Promise[str | None] = Promise()  # its value is a warning for the caller to log
+        self._delivered = False  # the caller has taken the result, so its work may be running
+        self._release_started = False
+        self._release_ended: Promise[None] = Promise()
 
-    @contextmanager
-    def _acquiring(self) -> Iterator[None]:
-        """Start the request, and undo it if the caller's wait fails or is interrupted."""
-        if not self._used.acquire(blocking=False) or self._pid != os.getpid():
-            raise RuntimeError("permit() is for one block in one process; call it again")
+        self._renewal_overdue = False  # a renewal has been unanswered for a while, and our process was running
+        self._at_max_hold = False  # the last renewal got a shorter lease, so no other one can extend it
+        self._renewal_error: SemserverError | None = None  # since the last successful renewal
+
+    @property
+    def granted(self) -> bool:
+        return self.grant is not NO_GRANT
+
+    def acquire(self) -> None:
+        """Block until the work may start. After any exception, nothing is left to release."""
         try:
-            background_loop().call_soon_threadsafe(self._failover.spawn, self._run(), self._stop)
-            yield
-            self._delivered = True
-            self.raise_if_lost()
+            self._engine.loop.call(self._start)
+            self._engine.loop.wait(self._acquired)
+            self._deliver()
         except BaseException:
-            self.release()
+            self.start_release()
             raise
 
-    def release(self) -> Future[None]:
-        """Start the release or the withdrawal. The future is already done unless a grant is held."""
-        if self._pid != os.getpid():  # the permit belongs to the parent process
-            return NOTHING_TO_RELEASE
-        self.detect_loss()
+    async def aacquire(self) -> None:
+        """Like `acquire`."""
+        try:
+            self._engine.loop.call(self._start)
+            await self._acquired.await_done()
+            self._deliver()
+        except BaseException:
+            self.start_release()
+            raise
+
+    def start_release(self) -> bool:
+        """Start the release or the withdrawal. Return whether the outcome is worth waiting for."""
+        if self._engine.pid != os.getpid():  # the permit belongs to the parent process
+            return False
+        lost = self.detect_loss()
         self.released = True
-        background_loop().call_soon_threadsafe(self._stop.set)
-        finish_before_exit(self._finished)
-        return self._finished if self.granted else NOTHING_TO_RELEASE
+        self._engine.loop.call(self._release)
+        return self.granted and not lost
+
+    def release(self) -> None:
+        """Release the permit, and wait for the server if that is safe."""
+        if self.start_release() and self._engine.loop.can_wait():
+            # The release gives up sooner. This timeout is for a finalizer of the application that blocks our thread.
+            self._engine.loop.wait(self._release_ended, self._release_window() + CLEANUP_TIMEOUT)
+
+    async def arelease(self) -> None:
+        """Like `release`."""
+        if self.start_release():
+            await self._release_ended.await_done()
 
     def detect_loss(self) -> bool:
         """Compare the lease with the clock, and return whether the permit is lost."""
-        if self.lease.remaining == 0 and not self.released:
-            error = self._failover.last_error
-            self._lose(f"its lease expired; last error: {error}" if error else "its lease expired")
-        return self._loss.done()
+        if self.grant.lease.remaining == 0 and not self.released and not self.loss.done:
+            self._expire()
+        return self.loss.done
 
     def raise_if_lost(self) -> None:
         if self.detect_loss():
-            raise PermitLostError(self._loss.result())
+            raise self.loss.result().to_exception()
 
-    def on_lost(self, callback: Callable[[PermitLostError], object]) -> None:
-        self._loss.add_done_callback(lambda loss: callback(PermitLostError(loss.result())))
+    def raise_if_work_must_stop(self) -> None:
+        """Like `raise_if_lost`, but not for a loss that `fail_open` tolerates."""
+        if self.detect_loss() and not self.loss.result().failed_open:
+            raise self.loss.result().to_exception()
 
-    def _lose(self, reason: str) -> None:
-        with suppress(InvalidStateError):  # the first reason counts
-            self._loss.set_result(f"lost the permit of {self.name!r}: {reason}")
+    def report_leak(self) -> None:
+        """Warn soon, unless the permit is released by then. Renewals go on, because the work may still be running."""
+
+        def warn_unless_released() -> None:
+            if not self.released and not self.loss.done:
+                warn("a permit of %r was garbage-collected without a release (holder %s)", self.name, self.id)
+
+        if self._engine.pid == os.getpid():
+            self._engine.loop.call(
+                lambda: asyncio.get_running_loop().call_later(LEAK_WARNING_DELAY, warn_unless_released)
+            )
+
+    def _deliver(self) -> None:
+        """Take the result of the acquire. It runs in the caller's thread."""
+        warning = self._acquired.result()
+
+        # `_close` reports the loss and then reads this flag. So either it leaves the grant alone, or we see the loss.
+        self._delivered = True
+        self.raise_if_work_must_stop()
+        if warning is not None:
+            logger.warning("running without permits: %s", warning)
+
+    def _expire(self) -> None:
+        """Report that the lease has run out. It runs in whichever thread notices that first."""
+        error = self._engine.failover.failure or self._renewal_error
+        unreachable = self._renewal_overdue and (error is None or may_fail_open(error))
+        failed_open = self._plan.fail_open and unreachable and not self._at_max_hold
+        self._lose(f"its lease expired; last error: {error}" if error else "its lease expired", failed_open)
+
+    def _lose(self, reason: str, failed_open: bool = False) -> None:
+        loss = Loss(f"lost the permit of {self.name!r}: {reason}", failed_open)
+        is_first = self.loss.set(loss)
+        if is_first and failed_open:
+            warn("the work goes on without a permit: %s", loss.message)
+
+    def _start(self) -> None:
+        if self._engine.closing:
+            self._acquired.set(SemserverError("the client is closed"))
+            return
+        self._engine.on_close[self.id] = self._close
+        self._task = self._engine.loop.spawn(self._run())
 
     async def _run(self) -> None:
-        hold = asyncio.create_task(self._hold())
         try:
-            await self._stop.wait()
-            hold.cancel()
-            if not self._acquired.done():  # only `Client.close` leaves a caller waiting here
-                self._acquired.set_exception(SemserverError("the client is closed"))
-            await asyncio.wait([hold])
-            if self.granted and not self.released:
-                self._lose("the client is closed")
-            if not self.granted:
-                await self._acquisition.withdraw()
-            elif self.released or not self._delivered:  # otherwise the work may still run, so the lease must expire
-                await self._send_release()
-        finally:
-            self._finished.set_result(None)
-
-    async def _hold(self) -> None:
-        try:
-            self.token, self.slot, self.lease = await self._acquisition.run()
+            outcome = await self._acquisition.run()
         except Exception as error:
-            if self._fail_open and isinstance(error, UnavailableError):
-                if not self._failover.warned:
-                    self._failover.warned = True
-                    logging.getLogger("semserver").warning("running without permits: %s", error)
-                self._acquired.set_result(None)
-            else:
-                self._acquired.set_exception(error)
-            self._stop.set()
+            self._acquired.set(error)
+            self._release()
             return
-        self.granted = True
-        self._acquired.set_result(None)
-        while not self.released and not self.detect_loss():
-            if now() >= self.lease.renew_at:
-                await self._renew()
-            else:
-                await asyncio.sleep(min(self.lease.renew_at - now(), self.lease.remaining, MAX_SLEEP))
 
-    async def _renew(self) -> None:
-        try:
-            reply = await self._send("SEM.RENEW", self.lease.remaining)
-        except SemserverError:
-            await asyncio.sleep(min(self.lease.remaining, MAX_SLEEP))
+        if isinstance(outcome, UnavailableError):
+            self._acquisition.withdraw()
+            self._acquired.set(str(outcome) if self._engine.fail_open.should_warn() else None)
             return
+
+        self.grant = outcome
+        self._acquired.set(None)
+        await self._keep_renewing()
+        if self.loss.done and self.loss.result().failed_open:
+            self._engine.fail_open.add(self.name, self.id)
+
+    async def _keep_renewing(self) -> None:
+        while not self.released and not self.detect_loss():
+            lease = self.grant.lease
+            if now() >= lease.renew_at:
+                await self._renew(lease)
+            else:
+                await asyncio.sleep(min(lease.renew_at - now(), lease.remaining, MAX_SLEEP))
+
+    async def _renew(self, lease: Lease) -> None:
+        def note_overdue() -> None:
+            if lease.remaining > 0:  # otherwise our process was paused, and the reply may be waiting to be read
+                self._renewal_overdue = True
+
+        command = ("SEM.RENEW", self.name, self.id, "TOKEN", self.grant.token)
+        timer = asyncio.get_running_loop().call_later(lease.length / 6, note_overdue)
+        try:
+            async with asyncio.timeout(lease.remaining):
+                reply = await self._engine.failover.call(command, within=lease.remaining, urgent=True)
+        except TimeoutError:
+            return
+        except SemserverError as error:
+            self._renewal_error = error
+            await asyncio.sleep(min(lease.remaining, MAX_SLEEP))
+            return
+        finally:
+            timer.cancel()
+
         if reply.value == 0:
             self._lose("it expired or was revoked")
         elif not self.detect_loss():
-            self.lease = Lease(reply.sent, reply.value)
+            renewed = Lease(reply.sent_at, reply.value)
+            self.grant = self.grant._replace(lease=renewed)
+            self._at_max_hold = renewed.length < lease.length
+            self._renewal_overdue = False
+            self._renewal_error = None
+
+    def _close(self) -> None:
+        """End the acquire or the permit, because the client is closing."""
+        self._acquired.set(SemserverError("the client is closed"))
+        if self.granted and not self.released:
+            self._lose("the client is closed")
+
+        if self.granted and self._delivered and not self.released:
+            self._stop()  # the work may still be running, so the lease has to expire
+        else:
+            self._release()
+
+    def _stop(self) -> None:
+        if self._task is not None:
+            self._task.cancel()
+            self._task = None
+        self._engine.on_close.pop(self.id, None)
+        self._engine.fail_open.leave(self.name, self.id)
+
+    def _release(self) -> None:
+        if self._release_started:
+            return
+        self._release_started = True
+
+        self._stop()
+        if self.granted:
+            self._engine.clean_up(self._send_release())
+        else:
+            self._acquisition.withdraw()
+
+    def _release_window(self) -> float:
+        return self._engine.failover.retry_window(self.grant.lease.remaining)
 
     async def _send_release(self) -> None:
-        with suppress(SemserverError):  # the lease will expire
-            reply = await self._send("SEM.RELEASE", self._failover.retry_window(self.lease.remaining))
-            if reply.value == 0 and not reply.retried:  # an earlier attempt may have released it
-                self._lose("it expired or was revoked")
-
-    async def _send(self, verb: str, within: float) -> Reply:
-        return await self._failover.send(verb, self.name, self.id, "TOKEN", self.token, within=within)
+        command = ("SEM.RELEASE", self.name, self.id, "TOKEN", self.grant.token)
+        try:
+            with suppress(SemserverError):  # the lease will expire
+                reply = await self._engine.failover.call(command, within=self._release_window())
+                if reply.value == 0 and not reply.retried:  # an earlier attempt may have released it
+                    self._lose("it expired or was revoked")
+        finally:
+            self._release_ended.set(None)

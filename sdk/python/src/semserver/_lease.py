@@ -1,13 +1,17 @@
+"""The clock, and the arithmetic of leases."""
+
 import math
 import sys
 import time
+
+_CLOCK = getattr(time, "CLOCK_BOOTTIME", getattr(time, "CLOCK_MONOTONIC", 0))
 
 
 def now() -> float:
     """Read a monotonic clock that keeps running while the machine is suspended."""
     if sys.platform == "win32":
         return time.monotonic()
-    return time.clock_gettime(getattr(time, "CLOCK_BOOTTIME", time.CLOCK_MONOTONIC))
+    return time.clock_gettime(_CLOCK)
 
 
 def minus_margin(seconds: float) -> float:
@@ -18,10 +22,10 @@ def minus_margin(seconds: float) -> float:
 class Lease:
     """A lease that counts from before its request was sent, so it ends earlier here than on the server."""
 
-    def __init__(self, sent: float, lease_ms: float) -> None:
+    def __init__(self, sent_at: float, lease_ms: float) -> None:
         self.length = math.inf if lease_ms < 0 else lease_ms / 1000
-        self.renew_at = sent + self.length / 3
-        self.expires_at = sent + minus_margin(self.length)
+        self.renew_at = sent_at + self.length / 3
+        self.expires_at = sent_at + minus_margin(self.length)
 
     @property
     def remaining(self) -> float:

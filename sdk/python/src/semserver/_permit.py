@@ -1,43 +1,59 @@
+"""The permit, as the application sees it."""
+
 import asyncio
-import threading
+import sys
 from collections.abc import Callable
-from contextlib import suppress
-from typing import Any, Self
+from types import TracebackType
+from typing import Self
 
 from ._errors import PermitLostError
 from ._holder import Holder
+from ._promise import call_in_loop
+from ._threads import callback_runner, logger
 
 
 class Permit:
     """A permit whose lease is renewed until it is released or lost. Any thread or event loop can use it.
 
     As a context manager, it is released when the block ends, and raises PermitLostError if it was lost.
-    In `async with`, a loss also cancels the block, as `asyncio.timeout` does.
+    In `async with`, a loss also cancels the block, as `asyncio.timeout` does. With `fail_open`, neither happens if the
+    lease runs out because no server can be reached.
 
     Attributes:
         name: The semaphore's name.
         holder: The generated ID under which the server lists the permit.
         slot: A number from 0 up that no other current holder has.
-        granted: False if `fail_open` let the work run without a permit. The token is then 0, and the slot -1.
+        slots: All slots of the grant, as inclusive ranges `(first, last)`.
+        granted: False if `fail_open` let the work start without a permit. The token is then 0, and the slot -1.
     """
 
     def __init__(self, holder: Holder) -> None:
-        self.name, self.holder, self.slot, self.granted = holder.name, holder.id, holder.slot, holder.granted
         self._holder = holder
+        self.name = holder.name
+        self.holder = holder.id
+        self.slot = holder.grant.slot
+        self.slots = holder.grant.slots
+        self.granted = holder.granted
 
     def __repr__(self) -> str:
         return f"<Permit name={self.name!r} holder={self.holder!r} granted={self.granted} lost={self.lost}>"
+
+    def __del__(self, is_finalizing: Callable[[], bool] = sys.is_finalizing) -> None:  # globals can be gone at exit
+        if not self._holder.released and not is_finalizing():
+            self._holder.report_leak()
 
     @property
     def token(self) -> int:
         """The fencing token. Raises PermitLostError if the permit is lost."""
         self._holder.raise_if_lost()
-        return self._holder.token
+        return self._holder.grant.token
 
     @property
     def remaining(self) -> float:
         """The seconds for which the permit is safe to use without another renewal."""
-        return 0 if self.lost or self._holder.released else self._holder.lease.remaining
+        if self.lost or self._holder.released:
+            return 0
+        return self._holder.grant.lease.remaining
 
     @property
     def lost(self) -> bool:
@@ -51,61 +67,91 @@ class Permit:
             raise PermitLostError(f"the permit of {self.name!r} was released")
 
     def on_lost(self, callback: Callable[[PermitLostError], object]) -> None:
-        """Call `callback` on a new thread when the permit is lost, or now if it already is."""
-        self._holder.on_lost(lambda error: threading.Thread(target=callback, args=[error], daemon=True).start())
+        """Call `callback` on a new thread or greenlet when the permit is lost, or now if it already is."""
+        loss = self._holder.loss
+        run = callback_runner()
+
+        def notify() -> None:
+            try:
+                callback(loss.result().to_exception())
+            except Exception:
+                logger.exception("a callback of on_lost failed")
+
+        loss.subscribe(lambda: run(notify))
 
     def release(self) -> None:
-        """Release the permit. Idempotent, and never raises. If no server answers, the lease expires."""
-        self._holder.release().result()
+        """Release the permit. Idempotent, and never raises. If no server answers, the lease expires.
+
+        It is safe in callbacks, signal handlers and finalizers. Where it cannot wait, the release goes on without it.
+        """
+        self._holder.release()
 
     async def arelease(self) -> None:
         """Like `release`. The release continues if the task is canceled."""
-        await asyncio.wrap_future(self._holder.release())
+        await self._holder.arelease()
 
     def __enter__(self) -> Self:
         return self
 
-    def __exit__(self, exc_type: type[BaseException] | None, *_: object) -> None:
-        self._holder.release().result()
+    def __exit__(
+        self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        if exc_type is GeneratorExit:  # often from the garbage collector, which can hold up any thread
+            self._holder.start_release()
+            return
+
+        self._holder.release()
         if exc_type is None:
-            self._holder.raise_if_lost()
+            self._holder.raise_if_work_must_stop()
 
     async def __aenter__(self) -> Self:
-        self._scope = await asyncio.timeout(None).__aenter__()
-        loop = asyncio.get_running_loop()
-        self._holder.on_lost(lambda _: loop.call_soon_threadsafe(self._cancel_block))
+        self._cancel_on_loss = CancelOnLoss(self._holder)
+        await self._cancel_on_loss.__aenter__()
         return self
 
-    async def __aexit__(self, exc_type: type[BaseException] | None, *exc_info: Any) -> None:
+    async def __aexit__(
+        self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
+    ) -> None:
         try:
-            await self._scope.__aexit__(exc_type, *exc_info)
-        except TimeoutError:  # the cancellation came from _cancel_block, and not from the caller
-            exc_type = None
-        await asyncio.wrap_future(self._holder.release())
+            await self._cancel_on_loss.__aexit__(exc_type, exc, traceback)
+        finally:
+            if exc_type is GeneratorExit:  # a coroutine that is being destroyed cannot await
+                self._holder.start_release()
+            else:
+                await self._holder.arelease()
+
         if exc_type is None:
-            self._holder.raise_if_lost()
-
-    def _cancel_block(self) -> None:
-        with suppress(RuntimeError):  # the block has ended
-            self._scope.reschedule(0)
+            self._holder.raise_if_work_must_stop()
 
 
-class PermitContext:
-    """A single-use context manager that acquires a Permit and enters it."""
+class CancelOnLoss:
+    """A single-use context manager that cancels its block if the work must stop, and then raises PermitLostError."""
 
     def __init__(self, holder: Holder) -> None:
         self._holder = holder
+        self._loop = asyncio.get_running_loop()
+        self._scope = asyncio.timeout(None)  # tells our cancellation from those of the caller
+        self._inside = False
 
-    def __enter__(self) -> Permit:
-        self._permit = Permit(self._holder.acquire())
-        return self._permit
+    async def __aenter__(self) -> None:
+        await self._scope.__aenter__()
+        self._inside = True
+        self._holder.loss.subscribe(self._on_loss)
 
-    def __exit__(self, *exc_info: Any) -> None:
-        self._permit.__exit__(*exc_info)
+    async def __aexit__(
+        self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self._inside = False
+        self._holder.loss.unsubscribe(self._on_loss)
+        try:
+            await self._scope.__aexit__(exc_type, exc, traceback)
+        except TimeoutError:
+            raise self._holder.loss.result().to_exception() from exc
 
-    async def __aenter__(self) -> Permit:
-        self._permit = Permit(await self._holder.aacquire())
-        return await self._permit.__aenter__()
+    def _on_loss(self) -> None:
+        if not self._holder.loss.result().failed_open:
+            call_in_loop(self._loop, self._cancel)
 
-    async def __aexit__(self, *exc_info: Any) -> None:
-        await self._permit.__aexit__(*exc_info)
+    def _cancel(self) -> None:
+        if self._inside:
+            self._scope.reschedule(0)

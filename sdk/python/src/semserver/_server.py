@@ -1,68 +1,193 @@
-import re
+"""Connecting to one address: the lookup, TCP, TLS and the handshake."""
+
+import asyncio
+import math
+import os
+import socket
+import ssl
+from collections.abc import Callable, Iterable
 from contextlib import suppress
-from typing import Any
+from typing import Any, NamedTuple
+from weakref import WeakSet
 
-import redis.asyncio
-from redis.asyncio.connection import SSLConnection, parse_url
-
-from ._connection import Connection
+from ._address import Address, Login
+from ._connection import Connection, io_failure, wrong_protocol
+from ._errors import SemserverError, ServerFullError, UnavailableError
 from ._lease import now
+from ._promise import Promise
+from ._resp import Command, ErrorReply
+from ._threads import run_aside, unpatched
 
-TLS_RELOAD_INTERVAL = 60  # loading certificates blocks the loop, so connections share them for this long
+HANDSHAKE_TIMEOUT = 2  # for one IP address, from the start of TCP to the reply to SEM.PING
+LOOKUP_TIMEOUT = 2
+STALL_THRESHOLD = 0.5  # a timeout that fires this late means that our process was paused or overloaded
+KEEPALIVE_INTERVAL = 15
+
+_sockets: WeakSet[socket.socket] = WeakSet()
+
+
+class Endpoint(NamedTuple):
+    """One IP address and port, or the path of a Unix socket."""
+
+    family: int
+    address: Any
+
+
+class Lookup(NamedTuple):
+    """What a new connection needs, and only a blocking call can provide."""
+
+    endpoints: list[Endpoint]
+    tls: ssl.SSLContext | None
 
 
 class Server:
-    """One server and the connections to it. Each waiting acquire has its own, and all other commands share one."""
+    """One entry of the address list. Its name can stand for several IP addresses, and each for several servers."""
 
-    def __init__(self, address: str, options: dict[str, Any]) -> None:
+    def __init__(self, address: Address, login: Login | None, get_tls: Callable[[], ssl.SSLContext] | None) -> None:
+        self._address = address
+        self._login = login
+        self._get_tls = get_tls
+        self._lookup: Promise[Lookup] | None = None  # outlives an attempt that it was too slow for
+        self._tried_at: dict[Endpoint, float] = {}
+
+    async def connect(self) -> Connection:
+        """Return a connection to a server that is ready, or raise the most telling error of all IP addresses."""
+        lookup = await self._look_up()
+
+        # The endpoint that was tried last has failed since, so it goes to the end.
+        self._tried_at = {endpoint: self._tried_at.get(endpoint, -math.inf) for endpoint in lookup.endpoints}
+        errors = []
+        for endpoint in sorted(self._tried_at, key=self._tried_at.__getitem__):
+            self._tried_at[endpoint] = now()
+            try:
+                return await self._connect_in_time(endpoint, lookup.tls)
+            except SemserverError as error:
+                errors.append(error)
+        raise most_telling(errors)
+
+    async def _look_up(self) -> Lookup:
+        if self._lookup is None:
+            self._lookup = Promise()
+            run_aside(self._run_lookup, self._lookup)
+
+        lookup = self._lookup
+        with suppress(TimeoutError):
+            async with asyncio.timeout(LOOKUP_TIMEOUT):
+                await lookup.await_done()
+        if not lookup.done:
+            raise UnavailableError(f"{self._address}: the name was not resolved within {LOOKUP_TIMEOUT} s")
+
+        self._lookup = None
+        return lookup.result()
+
+    def _run_lookup(self, promise: Promise[Lookup]) -> None:
+        """Resolve the name, and read the password and the certificates again. It blocks."""
+        if self._login is not None:
+            with suppress(OSError):  # keep the old password, because a bad file must not look like an outage
+                self._login.reload()
+        tls = self._get_tls() if self._get_tls else None
+
+        if self._address.path:
+            promise.set(Lookup([Endpoint(socket.AF_UNIX, self._address.path)], tls))
+            return
         try:
-            url: dict[str, Any] = dict(parse_url(address if "://" in address else f"redis://{address}"))
-            self._options = {"socket_keepalive": True, "port": 7360, **options, **url, "host": url["host"]}
-        except (KeyError, ValueError):  # the original message can contain the password
-            raise ValueError("invalid address (examples: host:7360, rediss://user:url-encoded-password@host)") from None
-        # RESP3 starts with HELLO. In RESP2, redis-py ignores the first reply, which may be a rejection such as DENIED.
-        self._options |= {"protocol": 3, "socket_timeout": None}
-        default = SSLConnection if self._options.pop("ssl", False) else redis.asyncio.Connection
-        self._connection_class: type[redis.asyncio.Connection] = self._options.pop("connection_class", default)
-        if self._connection_class is SSLConnection:
-            self._options.setdefault("ssl_check_hostname", True)  # off by default before redis-py 6
-        if isinstance(probe := self._connection_class(**self._options), SSLConnection):  # bad options fail here
-            self._load_certificates(probe)
-        self.max_wait = 24 * 3600.0  # lowered when the server reports its --max-wait
-        self._shared: list[Connection] = []
-        self._waiting: list[Connection] = []
+            rows = unpatched(socket, "getaddrinfo")(self._address.host, self._address.port, type=socket.SOCK_STREAM)
+        except Exception as error:
+            promise.set(io_failure(str(self._address), error))
+        else:
+            promise.set(Lookup([Endpoint(family, address) for family, *_, address in rows], tls))
 
-    def connection(self, waits: bool = False) -> Connection:
-        """Return a connection that can take a command now. The caller limits the number of waiting acquires."""
-        pool = self._waiting if waits else self._shared
-        pool[:] = [connection for connection in pool if not connection.closed]
-        for connection in pool:
-            if not (waits and connection.pending):
-                return connection
-        pool.append(Connection(self._new_redis_connection()))
-        return pool[-1]
+    async def _connect_in_time(self, endpoint: Endpoint, tls: ssl.SSLContext | None) -> Connection:
+        for _ in range(2):
+            started = now()
+            try:
+                async with asyncio.timeout(HANDSHAKE_TIMEOUT):
+                    return await self._connect(endpoint, tls)
+            except TimeoutError:
+                # If our own process stood still, the server is not to blame and gets a second attempt.
+                if now() - started < HANDSHAKE_TIMEOUT + STALL_THRESHOLD:
+                    break
+            except OSError as error:
+                raise io_failure(str(self._address), error) from None
+        raise UnavailableError(f"{self._address}: no reply within {HANDSHAKE_TIMEOUT} s")
 
-    def learn_max_wait(self, error: Exception, wait: float) -> bool:
-        """Record the limit and return True if `error` rejects a wait above --max-wait."""
-        if limit := re.match(r"ERR WAIT .*?([1-9]\d*)\D*--max-wait", str(error)):
-            self.max_wait = int(limit[1]) / 1000
-        return bool(limit) and self.max_wait < wait
+    async def _connect(self, endpoint: Endpoint, tls: ssl.SSLContext | None) -> Connection:
+        connection = Connection(str(self._address))
 
-    def disconnect(self, only_waiters: bool = False) -> None:
-        """Close connections, which fails their pending commands."""
-        for connection in self._waiting if only_waiters else self._waiting + self._shared:
-            connection.close()
-
-    def _load_certificates(self, connection: SSLConnection) -> None:
-        self._tls_expiry = now() + TLS_RELOAD_INTERVAL
-        connection.ssl_context.get()
-        self._tls = connection.ssl_context
-
-    def _new_redis_connection(self) -> redis.asyncio.Connection:
-        connection = self._connection_class(**self._options)
-        if isinstance(connection, SSLConnection):
-            if now() >= self._tls_expiry:
-                with suppress(OSError):  # keep the old ones, because a bad file must not look like an outage
-                    self._load_certificates(connection)
-            connection.ssl_context = self._tls
+        # The first command is queued before the socket opens, because a server can send a rejection unasked.
+        first_reply = connection.call(self._auth_command() or ("SEM.PING",), urgent=True)
+        try:
+            sock = await _open_socket(endpoint)
+            await asyncio.get_running_loop().create_connection(
+                lambda: connection, sock=sock, ssl=tls, server_hostname=self._address.host if tls else None
+            )
+            if self._login is None:
+                await _expect(connection, first_reply, "PONG")
+            else:
+                await _expect(connection, first_reply, "OK")
+                await _expect(connection, connection.call(("SEM.PING",), urgent=True), "PONG")
+        except BaseException:
+            first_reply.cancel()
+            connection.close(UnavailableError("the handshake failed"))
+            raise
         return connection
+
+    def _auth_command(self) -> Command | None:
+        if self._login is None:
+            return None
+        if self._login.username:
+            return ("AUTH", self._login.username, self._login.password)
+        return ("AUTH", self._login.password)
+
+
+def most_telling(errors: Iterable[SemserverError]) -> SemserverError:
+    """Prefer a rejection, such as a wrong password, to a full server, and that to a server that is down."""
+    return min(errors, key=lambda error: (isinstance(error, UnavailableError), not isinstance(error, ServerFullError)))
+
+
+async def _expect(connection: Connection, future: asyncio.Future[Any], expected: str) -> None:
+    """Check one reply of the handshake."""
+    try:
+        reply = await future
+    except UnavailableError:
+        raise connection.closed.result() from None  # tells a TLS alert or another protocol from a disconnect
+
+    if reply == expected:
+        return
+    if not isinstance(reply, ErrorReply):
+        raise wrong_protocol(connection.server)
+    if reply.code == "MAXCLIENTS":
+        raise ServerFullError(f"{reply.text} (server {connection.server})")
+    if reply.code in ("CLUSTERDOWN", "DENIED", "NOAUTH", "NOPERM", "WRONGPASS"):
+        raise reply.to_exception(connection.server)
+
+    # A server that does not know AUTH may quote its arguments, so only the error of SEM.PING is safe to show.
+    raise wrong_protocol(connection.server, reply.text if expected == "PONG" else "it does not accept AUTH")
+
+
+async def _open_socket(endpoint: Endpoint) -> socket.socket:
+    sock = socket.socket(endpoint.family, socket.SOCK_STREAM)
+    _sockets.add(sock)
+    try:
+        sock.setblocking(False)
+        if endpoint.family in (socket.AF_INET, socket.AF_INET6):
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            sock.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            for option in ("TCP_KEEPIDLE", "TCP_KEEPINTVL"):
+                if hasattr(socket, option):
+                    sock.setsockopt(socket.IPPROTO_TCP, getattr(socket, option), KEEPALIVE_INTERVAL)
+        await asyncio.get_running_loop().sock_connect(sock, endpoint.address)
+    except BaseException:
+        sock.close()
+        raise
+    return sock
+
+
+def _close_inherited_sockets() -> None:
+    """Close a forked child's copies. They would hide the parent's death from the server, which then keeps its waits."""
+    for sock in list(_sockets):
+        sock.close()
+
+
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_close_inherited_sockets)

@@ -1,0 +1,230 @@
+"""Administration: the settings, the typed results, and the commands behind them. The coroutines run on the loop."""
+
+from dataclasses import dataclass
+from typing import Any, NamedTuple, TypedDict
+
+from ._engine import Engine
+from ._options import integer, milliseconds, text, without_none
+
+PAGE_SIZE = 1000  # the most that the server lists at once
+
+
+class Rate(NamedTuple):
+    """At most `permits` are granted in any `period` of seconds. `Rate(0, 0)` switches the limit off."""
+
+    permits: int
+    period: float
+
+
+class Settings(TypedDict, total=False):
+    """The keyword arguments of `create` and `resize`. Times are in seconds, and None leaves a setting as it is."""
+
+    lease: float | None  # for requests that name none
+    max_lease: float | None  # the longest lease that a request may ask for
+    max_hold: float | None  # ends a grant at this age, even if it is renewed
+    quarantine: float | None  # keeps a permit out of circulation after its lease has expired
+    idle: float | None  # deletes the semaphore after this long without holders or waiters
+    group_limit: int | None  # the permits that one group can hold
+    max_waiters: int | None  # the waiters that one group can have
+    rate: Rate | tuple[int, float] | None
+
+
+@dataclass(frozen=True, kw_only=True)
+class Usage:
+    """The permits of a semaphore. After it has shrunk, `in_use` can exceed `capacity`."""
+
+    capacity: int
+    in_use: int
+    available: int
+
+
+@dataclass(frozen=True, kw_only=True)
+class SemaphoreInfo:
+    """The state and the settings of a semaphore. Times are in seconds, and a setting that is not set is None."""
+
+    name: str
+    capacity: int
+    in_use: int
+    available: int
+    quarantined: int
+    holders: int
+    waiters: int
+    last_token: int
+    oldest_wait: float  # how long the first waiter has waited
+    next_expiry: float | None  # until the next lease expires
+    next_start: float  # until the rate and the pause allow the next grant
+    paused: float  # until the pause ends
+
+    lease: float | None
+    max_lease: float | None
+    max_hold: float | None
+    quarantine: float | None
+    idle: float | None
+    group_limit: int | None
+    max_waiters: int | None
+    rate: Rate | None
+
+
+@dataclass(frozen=True, kw_only=True)
+class HolderInfo:
+    """One grant. Times are in seconds."""
+
+    holder: str
+    token: int
+    slot: int
+    permits: int
+    remaining: float | None  # of the lease; None without one
+    held: float
+    label: str
+    group: str
+
+
+@dataclass(frozen=True, kw_only=True)
+class WaiterInfo:
+    """One request in the queue. Times are in seconds."""
+
+    holder: str
+    permits: int
+    waited: float
+    remaining: float | None  # of the wait on the server
+    label: str
+    group: str
+
+
+async def create(
+    engine: Engine, name: str, capacity: int, min_token: int | None, if_absent: bool, settings: Settings
+) -> None:
+    command = ["SEM.CREATE", text("name", name), integer("capacity", capacity), *_encode_settings(settings)]
+    if min_token is not None:
+        command += ["MINTOKEN", integer("min_token", min_token)]
+    if if_absent:
+        command.append("IFABSENT")
+    await engine.call(tuple(command))
+
+
+async def resize(engine: Engine, name: str, capacity: int, settings: Settings) -> Usage:
+    command = ("SEM.RESIZE", text("name", name), integer("capacity", capacity), *_encode_settings(settings))
+    capacity, in_use, available, *_ = await engine.call(command)
+    return Usage(capacity=capacity, in_use=in_use, available=available)
+
+
+async def set_group(engine: Engine, name: str, group: str, limit: int | None, weight: int | None, reset: bool) -> None:
+    command: list[str | int] = ["SEM.GROUP", text("name", name), text("group", group)]
+    if limit is not None:
+        command += ["LIMIT", integer("limit", limit)]
+    if weight is not None:
+        command += ["WEIGHT", integer("weight", weight)]
+    if reset:
+        command.append("RESET")
+    await engine.call(tuple(command))
+
+
+async def pause(engine: Engine, name: str, seconds: float) -> None:
+    await engine.call(("SEM.PAUSE", text("name", name), milliseconds("seconds", seconds)))
+
+
+async def info(engine: Engine, name: str) -> SemaphoreInfo:
+    reply = await engine.call(("SEM.INFO", text("name", name)))
+    fields = dict(zip(reply[::2], reply[1::2], strict=True))
+
+    rate = None
+    if fields["rate"] > 0:
+        rate = Rate(fields["rate"], fields["rate_period_ms"] / 1000)
+
+    return SemaphoreInfo(
+        name=fields["name"],
+        capacity=fields["capacity"],
+        in_use=fields["in_use"],
+        available=fields["available"],
+        quarantined=fields["quarantined"],
+        holders=fields["holders"],
+        waiters=fields["waiters"],
+        last_token=fields["last_token"],
+        oldest_wait=fields["oldest_wait_ms"] / 1000,
+        next_expiry=_optional_seconds(fields["next_expiry_ms"]),
+        next_start=fields["next_start_ms"] / 1000,
+        paused=fields["paused_ms"] / 1000,
+        lease=_optional_seconds(fields["lease"]),
+        max_lease=_optional_seconds(fields["maxlease"]),
+        max_hold=_optional_seconds(fields["maxhold"]),
+        quarantine=_optional_seconds(fields["quarantine"]),
+        idle=_optional_seconds(fields["idle"]),
+        group_limit=_optional_count(fields["grouplimit"]),
+        max_waiters=_optional_count(fields["maxwaiters"]),
+        rate=rate,
+    )
+
+
+async def holders(engine: Engine, name: str) -> list[HolderInfo]:
+    rows = await _list(engine, "SEM.HOLDERS", name)
+    return [
+        HolderInfo(
+            holder=holder,
+            token=token,
+            slot=slot,
+            permits=permits,
+            remaining=_optional_seconds(remaining_ms),
+            held=held_ms / 1000,
+            label=label,
+            group=group,
+        )
+        for holder, token, slot, permits, remaining_ms, held_ms, label, group, *_ in rows
+    ]
+
+
+async def waiters(engine: Engine, name: str) -> list[WaiterInfo]:
+    rows = await _list(engine, "SEM.WAITERS", name)
+    return [
+        WaiterInfo(
+            holder=holder,
+            permits=permits,
+            waited=waited_ms / 1000,
+            remaining=_optional_seconds(remaining_ms),
+            label=label,
+            group=group,
+        )
+        for holder, permits, waited_ms, remaining_ms, label, group, *_ in rows
+    ]
+
+
+async def _list(engine: Engine, verb: str, name: str) -> list[list[Any]]:
+    """Fetch a listing page by page, so that renewals get through in between."""
+    rows = []
+    cursor = "0"
+    while True:
+        cursor, page = await engine.call((verb, text("name", name), "CURSOR", cursor, "COUNT", PAGE_SIZE))
+        rows += page
+        if str(cursor) == "0":
+            return rows
+
+
+_TIME_SETTINGS = {
+    "lease": "LEASE",
+    "max_lease": "MAXLEASE",
+    "max_hold": "MAXHOLD",
+    "quarantine": "QUARANTINE",
+    "idle": "IDLE",
+}
+_COUNT_SETTINGS = {"group_limit": "GROUPLIMIT", "max_waiters": "MAXWAITERS"}
+
+
+def _encode_settings(settings: Settings) -> list[str | int]:
+    arguments: list[str | int] = []
+    for name, value in without_none(settings, Settings.__annotations__).items():
+        if name in _TIME_SETTINGS:
+            arguments += [_TIME_SETTINGS[name], milliseconds(name, value)]
+        elif name in _COUNT_SETTINGS:
+            arguments += [_COUNT_SETTINGS[name], integer(name, value)]
+        elif isinstance(value, tuple) and len(value) == 2:
+            arguments += ["RATE", integer("rate.permits", value[0]), milliseconds("rate.period", value[1])]
+        else:
+            raise TypeError(f"rate must be a Rate(permits, period), not {value!r}")
+    return arguments
+
+
+def _optional_seconds(ms: int) -> float | None:
+    return None if ms < 0 else ms / 1000
+
+
+def _optional_count(count: int) -> int | None:
+    return None if count < 0 else count

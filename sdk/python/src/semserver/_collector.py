@@ -1,0 +1,83 @@
+"""Finding abandoned generators that hold permits.
+
+When a caller hangs up, Starlette drops the generator of a StreamingResponse without closing it, and leaves it in a
+reference cycle. Only the garbage collector can then run its `finally` blocks. But Python collects in proportion to what
+the process allocates, so a process whose requests all wait for those permits would never do it.
+"""
+
+import asyncio
+import gc
+import inspect
+import sys
+import time
+from types import FrameType
+
+from ._holder import Holder
+from ._loop import PerProcess, background
+from ._promise import Promise
+from ._threads import run_aside
+
+MIN_INTERVAL = 1
+CPU_SHARE = 0.01  # the interval grows with the cost of a collection
+
+
+class Collector:
+    """Runs the garbage collector now and then, as long as a generator holds a permit. It runs on the loop."""
+
+    def __init__(self) -> None:
+        self._holders: set[Holder] = set()
+        self._running = False
+        self._interval: float = MIN_INTERVAL
+
+    def watch(self, holder: Holder) -> None:
+        self._holders.add(holder)
+        if not self._running:
+            self._running = True
+            background.get().spawn(self._run())
+
+    async def _run(self) -> None:
+        while self._holders:
+            earlier = self._holders.copy()
+            await asyncio.sleep(self._interval)
+            self._holders = {holder for holder in self._holders if not holder.released and not holder.loss.done}
+
+            # Generators that end within one interval cause no collection.
+            if earlier & self._holders and gc.isenabled():
+                cost: Promise[float] = Promise()
+                run_aside(_collect, cost)
+                await cost.await_done()
+                self._interval = max(cost.result() / CPU_SHARE, MIN_INTERVAL)
+        self._running = False
+
+
+_collector = PerProcess(Collector)
+
+
+def watch_if_in_generator(holder: Holder) -> None:
+    """Make sure that the permit is released if the code that has just acquired it is a generator, and is abandoned."""
+    if _is_generator(sys._getframe(1)):
+        background.get().call(lambda: _collector.get().watch(holder))
+
+
+def _is_generator(frame: FrameType | None) -> bool:
+    """Return whether the first frame that is not just part of a context manager belongs to a generator."""
+    while frame is not None:
+        if frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR):
+            if _package(frame.f_back) != "contextlib":  # @contextmanager always finishes its generator
+                return True
+        elif _package(frame) not in ("contextlib", "semserver"):
+            return False
+        frame = frame.f_back
+    return False
+
+
+def _package(frame: FrameType | None) -> str:
+    if frame is None:
+        return ""
+    return str(frame.f_globals.get("__name__")).partition(".")[0]
+
+
+def _collect(cost: Promise[float]) -> None:
+    started = time.thread_time()
+    gc.collect()
+    cost.set(time.thread_time() - started)

@@ -1,0 +1,143 @@
+"""What `permit()` returns: a context manager that is also a decorator."""
+
+import asyncio
+import functools
+import inspect
+import itertools
+import warnings
+from collections.abc import AsyncGenerator, Callable, Generator
+from contextlib import aclosing
+from types import TracebackType
+from typing import Any, TypeVar, cast
+
+from ._collector import watch_if_in_generator
+from ._engine import Engine
+from ._holder import Holder
+from ._options import Plan
+from ._permit import CancelOnLoss, Permit
+
+F = TypeVar("F", bound=Callable[..., Any])
+
+
+def acquire(engine: Engine, plan: Plan) -> Permit:
+    """Block until there is a permit. The application must be the caller's caller."""
+    engine.loop.require_can_wait()
+    if plan.wait > 0 and asyncio._get_running_loop() is not None:  # two tasks that block their loop can deadlock
+        warnings.warn("this blocks the event loop; use `async with` or aacquire", RuntimeWarning, stacklevel=3)
+
+    holder = Holder(engine, plan)
+    holder.acquire()
+    watch_if_in_generator(holder)
+    return Permit(holder)
+
+
+async def aacquire(engine: Engine, plan: Plan) -> Permit:
+    """Like `acquire`."""
+    holder = Holder(engine, plan)
+    await holder.aacquire()
+    watch_if_in_generator(holder)
+    return Permit(holder)
+
+
+class PermitContext:
+    """Holds a permit during one `with` or `async with` block, or during each call of a function that it decorates.
+
+    A decorated generator holds its permit from the first item until it ends or is closed.
+    """
+
+    def __init__(self, get_engine: Callable[[], Engine], plan: Plan) -> None:
+        self._get_engine = get_engine  # called late, because a decorator is created on import and before a fork
+        self._plan = plan
+        self._entries = itertools.count()  # atomic
+
+    def __enter__(self) -> Permit:
+        self._claim()
+        self._permit = acquire(self._get_engine(), self._plan)
+        return self._permit
+
+    def __exit__(
+        self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        self._permit.__exit__(exc_type, exc, traceback)
+
+    async def __aenter__(self) -> Permit:
+        self._claim()
+        self._permit = await aacquire(self._get_engine(), self._plan)
+        return await self._permit.__aenter__()
+
+    async def __aexit__(
+        self, exc_type: type[BaseException] | None, exc: BaseException | None, traceback: TracebackType | None
+    ) -> None:
+        await self._permit.__aexit__(exc_type, exc, traceback)
+
+    def __call__(self, function: F) -> F:
+        if inspect.isasyncgenfunction(function):
+            wrapper = self._wrap_async_generator(function)
+        elif inspect.isgeneratorfunction(function):
+            wrapper = self._wrap_generator(function)
+        elif inspect.iscoroutinefunction(function):
+            wrapper = self._wrap_coroutine(function)
+        else:
+            wrapper = self._wrap_function(function)
+        return cast(F, functools.wraps(function)(wrapper))
+
+    def _claim(self) -> None:
+        earlier_entries = next(self._entries)
+        if earlier_entries > 0:
+            raise RuntimeError("permit() is for one block; call it again")
+
+    def _wrap_function(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        def wrapper(*args: Any, **kwargs: Any) -> Any:
+            with acquire(self._get_engine(), self._plan):
+                result = function(*args, **kwargs)
+            if inspect.iscoroutine(result):
+                result.close()
+                raise TypeError(f"{function!r} returns a coroutine, which would run without the permit; use async def")
+            return result
+
+        return wrapper
+
+    def _wrap_coroutine(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        async def wrapper(*args: Any, **kwargs: Any) -> Any:
+            async with await aacquire(self._get_engine(), self._plan):
+                return await function(*args, **kwargs)
+
+        return wrapper
+
+    def _wrap_generator(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        def wrapper(*args: Any, **kwargs: Any) -> Generator[Any, Any, Any]:
+            with acquire(self._get_engine(), self._plan):
+                return (yield from function(*args, **kwargs))
+
+        return wrapper
+
+    def _wrap_async_generator(self, function: Callable[..., Any]) -> Callable[..., Any]:
+        # This is `yield from`, which async generators lack. A loss cancels only the generator's own steps. Around a
+        # `yield`, the cancellation would hit the consumer's code instead.
+        async def wrapper(*args: Any, **kwargs: Any) -> AsyncGenerator[Any, Any]:
+            permit = await aacquire(self._get_engine(), self._plan)
+            holder = permit._holder
+            try:
+                async with aclosing(function(*args, **kwargs)) as generator:
+                    resume = functools.partial(generator.asend, None)
+                    while True:
+                        holder.raise_if_work_must_stop()
+                        try:
+                            async with CancelOnLoss(holder):
+                                item = await resume()
+                        except StopAsyncIteration:
+                            break
+
+                        try:
+                            sent = yield item
+                        except GeneratorExit:
+                            raise
+                        except BaseException as error:
+                            resume = functools.partial(generator.athrow, error)
+                        else:
+                            resume = functools.partial(generator.asend, sent)
+            finally:
+                await permit.arelease()
+            holder.raise_if_work_must_stop()
+
+        return wrapper

@@ -1,0 +1,58 @@
+"""The parts of a client that belong to one process."""
+
+import asyncio
+import itertools
+import os
+import socket
+from collections.abc import Callable, Coroutine
+from typing import Any
+
+from ._errors import SemserverError
+from ._fail_open import FailOpen
+from ._failover import Failover
+from ._loop import CLEANUP_TIMEOUT, background
+from ._resp import Command
+from ._server import Server
+from ._waits import Waits
+
+
+class Engine:
+    """A client's connection and all that depends on it. Any thread can create one, but its methods run on the loop."""
+
+    def __init__(self, servers: list[Server], retry_timeout: float) -> None:
+        self.pid = os.getpid()
+        self.holder_prefix = f"{socket.gethostname()}-{self.pid}-"
+        self.loop = background.get()
+        self.sequence = itertools.count()  # numbers the acquires
+
+        self.failover = Failover(servers, retry_timeout)
+        self.waits = Waits(self.failover)
+        self.fail_open = FailOpen(self.failover)
+
+        self.closing = False
+        self.on_close: dict[str, Callable[[], None]] = {}  # by holder ID, for each one that waits or holds
+        self._cleanups: set[asyncio.Task[None]] = set()
+
+    async def call(self, command: Command) -> Any:
+        """Send an administrative command, which must be idempotent, and return its reply."""
+        if self.closing:
+            raise SemserverError("the client is closed")
+        await self.failover.ready()
+        reply = await self.failover.call(command, within=self.failover.retry_window())
+        return reply.value
+
+    def clean_up(self, coroutine: Coroutine[Any, Any, None]) -> None:
+        """Start a release or a withdrawal. Closing the client and exiting the process wait for it."""
+        task = self.loop.spawn_cleanup(coroutine)
+        self._cleanups.add(task)
+        task.add_done_callback(self._cleanups.discard)
+
+    async def close(self) -> None:
+        """End all acquires and permits, give them a short time to clean up, and disconnect."""
+        self.closing = True
+        for callback in list(self.on_close.values()):
+            callback()
+
+        if self._cleanups:
+            await asyncio.wait(self._cleanups, timeout=CLEANUP_TIMEOUT)
+        self.failover.close()
