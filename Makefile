@@ -77,10 +77,8 @@ test-typescript: build sdk/typescript/node_modules ## Lint and test the TypeScri
 	npm ci --prefix $* --loglevel=error --no-audit --no-fund --ignore-scripts
 
 .PHONY: test-python
-test-python: build ## Lint, type-check and test the Python library
-	tests/sdk/python/setup
-	.cache/sdk/python/env/bin/pip install --quiet --disable-pip-version-check --no-compile -r sdk/python/requirements-dev.txt
-	. .cache/sdk/python/env/bin/activate && cd sdk/python && ruff format --check && ruff check && mypy src && pytest --quiet
+test-python: build ## Lint and type-check the Python library, and test it on python3 and on 3.13 (ARGS='-k gevent')
+	sdk/python/tests/run $(ARGS)
 
 .PHONY: test-java
 test-java: build ## Lint and test the Java library
