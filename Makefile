@@ -105,6 +105,7 @@ nightly: ## Run the long fault, fuzz and release suites (about an hour)
 	$(MAKE) chaos NODES=3
 	$(MAKE) chaos NODES=5
 	$(MAKE) faults
+	$(MAKE) test-sdk MODES=frozen,cutoff,killed
 	$(MAKE) fuzz
 	$(MAKE) test-release
 
