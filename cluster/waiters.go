@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/timers"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -20,7 +21,7 @@ type waiter struct {
 	ticket    semaphore.Ticket
 	waiting   semaphore.Waiting
 	deadline  time.Duration // end of its WAIT
-	timer     *time.Timer
+	timer     *timers.Timer
 	canceled  bool // a CancelWait was submitted
 	abandoned bool // the client got UNCERTAIN, so a late grant must be revoked
 	resuming  bool // a Resume is outstanding, and its reply replaces any event
@@ -34,10 +35,11 @@ type waiters struct {
 	now     func() time.Duration
 	grace   time.Duration
 	metrics *Metrics
+	timers  timers.Queue
 
 	mu       sync.Mutex
 	byTicket map[uint64]*waiter
-	revokes  map[*time.Timer]struct{}
+	revokes  map[*timers.Timer]struct{}
 	leaving  bool // leave was called
 	left     bool // the disconnect that leave requested has been applied
 	closed   bool
@@ -46,7 +48,7 @@ type waiters struct {
 func newWaiters(cfg Config, submit func(semaphore.Request), leave func()) *waiters {
 	return &waiters{
 		submit: submit, leave: leave, now: cfg.Clock.Monotonic, grace: cfg.WaiterGrace, metrics: cfg.Metrics,
-		byTicket: make(map[uint64]*waiter), revokes: make(map[*time.Timer]struct{}),
+		byTicket: make(map[uint64]*waiter), revokes: make(map[*timers.Timer]struct{}),
 	}
 }
 
@@ -64,7 +66,7 @@ func (ws *waiters) add(t semaphore.Ticket, a semaphore.Acquire, deadline time.Du
 		return &w.waiting
 	}
 	ws.byTicket[t.Number] = w
-	w.timer = time.AfterFunc(deadline+cancelAfter-ws.now(), ws.whileWaiting(w, (*waiters).timeOut))
+	w.timer = ws.timers.AfterFunc(deadline+cancelAfter-ws.now(), ws.whileWaiting(w, (*waiters).timeOut))
 	return &w.waiting
 }
 
@@ -75,7 +77,7 @@ func (ws *waiters) addAbandoned(t semaphore.Ticket, a semaphore.Acquire) {
 	defer ws.mu.Unlock()
 	if !ws.closed {
 		w := &waiter{ticket: t, acquire: a, abandoned: true}
-		w.timer = time.AfterFunc(ws.grace, ws.whileWaiting(w, (*waiters).cancel))
+		w.timer = ws.timers.AfterFunc(ws.grace, ws.whileWaiting(w, (*waiters).cancel))
 		ws.byTicket[t.Number] = w
 	}
 }
@@ -107,7 +109,7 @@ func (ws *waiters) submitCancel(w *waiter, keepPosition bool) {
 // timeOut cancels an overdue wait. If that is not applied in time either, the client gets UNCERTAIN.
 func (ws *waiters) timeOut(w *waiter) {
 	ws.cancel(w)
-	w.timer = time.AfterFunc(w.deadline+uncertainAfter-ws.now(), ws.whileWaiting(w, (*waiters).abandon))
+	w.timer = ws.timers.AfterFunc(w.deadline+uncertainAfter-ws.now(), ws.whileWaiting(w, (*waiters).abandon))
 }
 
 func (ws *waiters) abandon(w *waiter) {
@@ -209,8 +211,8 @@ func (ws *waiters) revokeLaterLocked(key string, g *semaphore.Grant) {
 	if ws.closed || g.Replayed {
 		return
 	}
-	var timer *time.Timer
-	timer = time.AfterFunc(ws.grace, func() {
+	var timer *timers.Timer
+	timer = ws.timers.AfterFunc(ws.grace, func() {
 		ws.mu.Lock()
 		defer ws.mu.Unlock()
 		delete(ws.revokes, timer)

@@ -4,6 +4,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/internal/timers"
 	"github.com/semserver/semserver/redisbackend/script"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -27,7 +28,7 @@ type op struct {
 type wait struct {
 	began    time.Time
 	waiting  *semaphore.Waiting // nil until Do has returned it
-	timer    *time.Timer        // fires when the WAIT has passed
+	timer    *timers.Timer      // fires when the WAIT has passed
 	queued   bool               // it is in Redis's queue, rather than pending or in flight
 	leftAt   time.Time          // when a Leave was added for it
 	leaveErr error              // the reply to that Leave

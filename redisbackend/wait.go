@@ -32,7 +32,7 @@ func (w *worker) startWaiting(o *op) {
 	}
 	cancel := leave(false, nil)
 	o.wait.waiting = &semaphore.Waiting{Cancel: cancel, HangUp: leave(true, nil), Detach: leave(true, semaphore.ErrShutdown)}
-	o.wait.timer = time.AfterFunc(time.Until(o.deadline)-leaveTimeout, cancel)
+	o.wait.timer = w.timeouts.AfterFunc(time.Until(o.deadline)-leaveTimeout, cancel)
 	o.respond(semaphore.Reply{Value: o.wait.waiting})
 }
 

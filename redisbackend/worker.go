@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/internal/timers"
 	"github.com/semserver/semserver/redisbackend/script"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -18,7 +19,8 @@ const cleanupTimeout = time.Hour
 type worker struct {
 	env        *env
 	name       string
-	routingKey string // a Redis key of the semaphore
+	routingKey string       // a Redis key of the semaphore
+	timeouts   timers.Queue // of the waits
 
 	mu      sync.Mutex // guards the fields below and all ops; methods expect it to be held unless they lock it
 	removed bool       // from workers

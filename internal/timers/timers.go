@@ -1,0 +1,110 @@
+// Package timers runs many timers on one goroutine.
+//
+// [time.AfterFunc] starts a goroutine for each timer that fires. If 100,000 waits time out together, those
+// goroutines fill the run queue and line up at one mutex, and every other request waits behind them for seconds.
+package timers
+
+import (
+	"container/heap"
+	"sync"
+	"time"
+)
+
+// Queue is a set of timers whose functions run one at a time, earliest first. The zero value is an empty queue.
+// It is safe for concurrent use, also from those functions.
+type Queue struct {
+	mu      sync.Mutex
+	pending timerHeap
+	running bool        // a goroutine is in run, and will set alarm when it is done
+	alarm   *time.Timer // unless running, fires no later than the first pending timer; nil before the first use
+}
+
+// Timer is a function that is scheduled in a Queue.
+type Timer struct {
+	queue *Queue
+	when  time.Time
+	f     func()
+	index int // in queue.pending, or notPending
+}
+
+const notPending = -1
+
+// AfterFunc calls f after d has passed. f must not block for long, because it delays the other timers.
+func (q *Queue) AfterFunc(d time.Duration, f func()) *Timer {
+	t := &Timer{queue: q, when: time.Now().Add(d), f: f}
+
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	heap.Push(&q.pending, t)
+	switch {
+	case q.running || t.index > 0:
+	case q.alarm == nil:
+		q.alarm = time.AfterFunc(d, q.run)
+	default:
+		q.alarm.Reset(d)
+	}
+	return t
+}
+
+// Stop cancels the timer. As with a [time.Timer], its function may have started already.
+func (t *Timer) Stop() {
+	q := t.queue
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if t.index == notPending {
+		return
+	}
+	heap.Remove(&q.pending, t.index)
+	if len(q.pending) == 0 {
+		q.alarm.Stop() // it would keep the queue's owner in memory
+	}
+}
+
+// run calls the functions that are due, and sets the alarm for the next one.
+func (q *Queue) run() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.running {
+		return // the alarm was reset just after it had fired
+	}
+
+	q.running = true
+	for len(q.pending) > 0 && time.Until(q.pending[0].when) <= 0 {
+		t := heap.Pop(&q.pending).(*Timer)
+		q.mu.Unlock()
+		t.f()
+		q.mu.Lock()
+	}
+	q.running = false
+
+	if len(q.pending) > 0 {
+		q.alarm.Reset(time.Until(q.pending[0].when))
+	}
+}
+
+// timerHeap implements [heap.Interface], and keeps Timer.index up to date.
+type timerHeap []*Timer
+
+func (h timerHeap) Len() int           { return len(h) }
+func (h timerHeap) Less(i, j int) bool { return h[i].when.Before(h[j].when) }
+
+func (h timerHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].index = i
+	h[j].index = j
+}
+
+func (h *timerHeap) Push(x any) {
+	t := x.(*Timer)
+	t.index = len(*h)
+	*h = append(*h, t)
+}
+
+func (h *timerHeap) Pop() any {
+	last := len(*h) - 1
+	t := (*h)[last]
+	t.index = notPending
+	(*h)[last] = nil
+	*h = (*h)[:last]
+	return t
+}
