@@ -34,6 +34,7 @@ var errReplyCount = errors.New("wrong number of replies to a batch")
 type batch struct {
 	first    uint64 // sequence number of the first request
 	requests int
+	size     int // of the encoded calls when the batch was cut
 	calls    []*call
 	callers  forward.Callers
 	created  time.Duration
@@ -57,10 +58,10 @@ type batcher struct {
 	now     func() time.Duration
 
 	mu          sync.Mutex
-	calls       []*call  // not in a batch yet, oldest first
-	queued      int      // requests in calls
-	connections int      // calls in calls that have a caller
-	next        uint64   // sequence number of the first of them
+	calls       []*call  // of clients, and not in a batch yet; oldest first. Each has a caller.
+	internal    []*call  // likewise, of the node itself. Each has one request.
+	queued      int      // requests in calls and internal
+	next        uint64   // sequence number of the next batch
 	outstanding []*batch // without replies, oldest first
 	sent        int      // how many of those were sent to the current leader
 	term        uint64   // of the current leader
@@ -86,11 +87,12 @@ func (b *batcher) add(c *call) (ready bool) {
 		c.abandon(semaphore.ErrShutdown)
 		return false
 	}
-	b.calls = append(b.calls, c)
-	b.queued += len(c.requests)
 	if c.hasCaller() {
-		b.connections++
+		b.calls = append(b.calls, c)
+	} else {
+		b.internal = append(b.internal, c)
 	}
+	b.queued += len(c.requests)
 	return b.hasRoom() && b.remainingDelay(c.started) == 0
 }
 
@@ -100,7 +102,7 @@ func (b *batcher) inFlight() int { return max(b.entries, b.sent) }
 func (b *batcher) pending() int { return b.queued + b.forwarded.Requests }
 
 // pendingConnections returns the number of client connections that wait for the next entry.
-func (b *batcher) pendingConnections() int { return b.connections + b.forwarded.Connections }
+func (b *batcher) pendingConnections() int { return len(b.calls) + b.forwarded.Connections }
 
 func (b *batcher) hasRoom() bool {
 	return b.inFlight() == 0 || b.inFlight() < maxInFlight && b.pending() >= fullBatch
@@ -187,7 +189,7 @@ func (b *batcher) take(urgent bool) (outgoing, bool) {
 	return outgoing{batch: next, data: b.encode(next, now)}, true
 }
 
-// hasUnsupportedRequest reports whether a queued request needs a newer version than the applied state has.
+// hasUnsupportedRequest reports whether a client's request needs a newer version than the applied state has.
 func (b *batcher) hasUnsupportedRequest() bool {
 	version := b.version()
 	return slices.ContainsFunc(b.calls, func(c *call) bool {
@@ -202,22 +204,38 @@ func (b *batcher) cut(now time.Duration) *batch {
 	if b.inFlight() == 0 && b.queued >= 2*fullBatch {
 		limit = min(limit, b.queued/2)
 	}
-	calls, requests, size := 0, 0, 0
-	for _, c := range b.calls {
-		if calls > 0 && (requests+len(c.requests) > limit || size+len(c.encoded) > maxBatchBytes) {
+	next := &batch{first: b.next, created: now, version: b.version()}
+
+	// Internal calls go first, so that a client sees their effect unless there is a backlog. They leave up to
+	// half of the batch to clients, because one disconnect can add 100,000 of them.
+	forClients := min(b.queued-len(b.internal), limit/2)
+	taken := next.fill(b.internal, limit-forClients)
+	clear(b.internal[:taken])
+	b.internal = b.internal[taken:] // moving the rest to the front would take quadratic time
+
+	taken = next.fill(b.calls, limit)
+	b.calls = slices.Delete(b.calls, 0, taken)
+
+	next.callers = countCallers(next.calls)
+	b.queued -= next.requests
+	b.next += uint64(next.requests)
+	return next
+}
+
+// fill adds calls from the front of a queue, until the batch would exceed limit requests or maxBatchBytes. It
+// always takes the first call, so that no queue can starve. It returns the number of calls that it took.
+func (bt *batch) fill(queue []*call, limit int) (taken int) {
+	for _, c := range queue {
+		fits := bt.requests+len(c.requests) <= limit && bt.size+len(c.encoded) <= maxBatchBytes
+		if taken > 0 && !fits {
 			break
 		}
-		calls++
-		requests += len(c.requests)
-		size += len(c.encoded)
+		taken++
+		bt.requests += len(c.requests)
+		bt.size += len(c.encoded)
 	}
-	next := &batch{first: b.next, requests: requests, calls: slices.Clone(b.calls[:calls]), created: now, version: b.version()}
-	next.callers = countCallers(next.calls)
-	b.calls = slices.Delete(b.calls, 0, calls)
-	b.connections -= next.callers.Connections
-	b.queued -= requests
-	b.next += uint64(requests)
-	return next
+	bt.calls = append(bt.calls, queue[:taken]...)
+	return taken
 }
 
 // countCallers counts connections. Each has at most one call at a time.
@@ -353,11 +371,10 @@ func (b *batcher) close() {
 // abandon fails the selected calls: with errUnresolved if they may be applied, and otherwise with notApplied.
 func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied bool) bool) {
 	b.calls = slices.DeleteFunc(b.calls, func(c *call) bool {
-		if !c.hasCaller() || !selected(c, false) {
+		if !selected(c, false) {
 			return false
 		}
 		b.queued -= len(c.requests)
-		b.connections--
 		c.abandon(notApplied)
 		return true
 	})
@@ -379,7 +396,7 @@ func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied 
 func (b *batcher) idle() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.closed || len(b.calls) == 0 && len(b.outstanding) == 0
+	return b.closed || b.queued == 0 && len(b.outstanding) == 0
 }
 
 // load returns the number of queued requests, and of entries or batches in flight.

@@ -79,6 +79,40 @@ func TestBatchCarriesWholeCallsUpToItsLimit(t *testing.T) {
 	wantBatches(t, "second", b.takes(t, testTerm), fsm.BatchHeader{Process: 7, First: 2 * full, Requests: full + 2})
 }
 
+func TestClientDoesNotWaitForABacklogOfInternalCalls(t *testing.T) {
+	const backlog = 10 * maxBatchRequests
+	b := newTestBatcher(t)
+	for i := range uint64(backlog) {
+		c := &call{}
+		c.reset([]semaphore.Request{fsm.CancelWait{Ticket: semaphore.Ticket{Number: i}}}, 0)
+		b.add(c)
+	}
+	busy := releases(semaphore.MaxBatch, 0)
+	b.add(busy)
+
+	var canceled uint64
+	for batches := 0; canceled < backlog; batches++ {
+		next := b.cut(0)
+		if next.requests > maxBatchRequests || batches < 9 && next.requests < maxBatchRequests {
+			t.Fatalf("batch %d has %d requests, want a full batch of %d", batches, next.requests, maxBatchRequests)
+		}
+		if last := next.calls[len(next.calls)-1]; (last == busy) != (batches == 0) {
+			t.Fatalf("batch %d: want the client's call at the end of batch 0", batches)
+		}
+		for _, c := range next.calls {
+			if cancel, ok := c.requests[0].(fsm.CancelWait); ok {
+				if cancel.Ticket.Number != canceled {
+					t.Fatalf("got internal call %d, want %d", cancel.Ticket.Number, canceled)
+				}
+				canceled++
+			}
+		}
+	}
+	if !b.idle() {
+		t.Error("calls are left")
+	}
+}
+
 func TestManyRequestsAreSplitIntoTwoEntries(t *testing.T) {
 	b := newTestBatcher(t)
 	for range 2 * fullBatch {

@@ -45,7 +45,7 @@ func TestNewRequestsWaitForTheLastUpgrade(t *testing.T) {
 
 func TestFollowerDoesNotDowngradeBeforeItHasCaughtUp(t *testing.T) {
 	b := newBatcher(7, semaphore.DefaultLimits(), func() time.Duration { return 0 }, func() int { return 3 })
-	b.add(&call{requests: []semaphore.Request{semaphore.Pause{Key: "k"}}})
+	b.add(newCall([]semaphore.Request{semaphore.Pause{Key: "k"}}, 0))
 	b.Attach(2)
 	if data, _, delay := b.Take(2); data != nil || delay == 0 {
 		t.Errorf("got batch %x and delay %v, want only a delay", data, delay)
