@@ -21,9 +21,7 @@ func (w *worker) Args(now int64) []any {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if !w.unresolved {
-		n := min(len(w.pending), script.MaxOps)
-		w.inFlight = append(w.inFlight, w.pending[:n]...)
-		w.pending = slices.Delete(w.pending, 0, n)
+		w.takeOps()
 		releasesFirst(w.inFlight)
 		w.call.Number, w.call.Acknowledged, w.callDue = w.env.sequence.Add(1), 0, false
 		if len(w.waiters) > 0 {
@@ -42,6 +40,23 @@ func (w *worker) Args(now int64) []any {
 		w.call.Ops = append(w.call.Ops, &o.Op)
 	}
 	return w.session.Command(&w.call)
+}
+
+// takeOps moves the ops of the next call to inFlight. The cleanup goes first, so that a client sees its effect unless
+// there is a backlog. It leaves up to half of the call to clients, because one disconnect can add 100,000 Leaves.
+func (w *worker) takeOps() {
+	forClients := min(len(w.pending), script.MaxOps/2)
+	n := min(len(w.cleanup), script.MaxOps-forClients)
+	w.inFlight = append(w.inFlight, w.cleanup[:n]...)
+	clear(w.cleanup[:n])
+	w.cleanup = w.cleanup[n:] // moving the rest to the front would take quadratic time
+	if len(w.cleanup) > 0 {
+		w.backlogAt = time.Now()
+	}
+
+	n = min(len(w.pending), script.MaxOps-n)
+	w.inFlight = append(w.inFlight, w.pending[:n]...)
+	w.pending = slices.Delete(w.pending, 0, n)
 }
 
 // Done implements conn.Call.

@@ -94,7 +94,7 @@ func (e *Engine) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	if keepPosition {
 		revoke.Position = g.Position
 	}
-	w.pending = append(w.pending, internalOp(revoke))
+	w.cleanup = append(w.cleanup, internalOp(revoke))
 }
 
 // Ready returns nil if Redis is usable, and the reason otherwise.

@@ -54,9 +54,14 @@ func (w *worker) leave(o *op, keepPosition bool, err error) {
 		return
 	}
 	o.wait.leftAt, o.wait.leaveErr = time.Now(), err
-	w.pending = append(w.pending, internalOp(script.Leave{
+	leave := internalOp(script.Leave{
 		Holder: a.Holder, Ticket: o.Ticket, Waited: waited, KeepPosition: keepPosition && !a.GeneratedHolder,
-	}))
+	})
+	if o.wait.queued {
+		w.cleanup = append(w.cleanup, leave)
+	} else {
+		w.pending = append(w.pending, leave) // it must not overtake its Acquire
+	}
 }
 
 // leavingWaiter returns the waiter that o removes, or nil if o is not a Leave or the wait has ended.

@@ -22,11 +22,13 @@ type worker struct {
 	routingKey string       // a Redis key of the semaphore
 	timeouts   timers.Queue // of the waits
 
-	mu      sync.Mutex // guards the fields below and all ops; methods expect it to be held unless they lock it
-	removed bool       // from workers
-	pending []*op
-	waiters map[uint64]*op // unfinished acquires that Redis has queued, by ticket
-	config  *script.Config // as last seen while there were waiters
+	mu        sync.Mutex // guards the fields below and all ops; methods expect it to be held unless they lock it
+	removed   bool       // from workers
+	pending   []*op
+	cleanup   []*op          // Leaves and Revokes that need no order with pending; see takeOps
+	backlogAt time.Time      // when a call last had no room for all of cleanup
+	waiters   map[uint64]*op // unfinished acquires that Redis has queued, by ticket
+	config    *script.Config // as last seen while there were waiters
 
 	session      *script.Session
 	call         script.Call
@@ -51,9 +53,12 @@ func newWorker(env *env, name string) *worker {
 	}
 }
 
+// hasUnsent reports whether ops are waiting for a call.
+func (w *worker) hasUnsent() bool { return len(w.pending)+len(w.cleanup) > 0 }
+
 // claimCall reports whether a call is due. If so, the caller must submit the worker.
 func (w *worker) claimCall() bool {
-	due := len(w.pending) > 0 || w.callDue || w.unresolved
+	due := w.hasUnsent() || w.callDue || w.unresolved
 	if !due || w.submitted || w.backoff || w.removed || w.env.halted.Load() {
 		return false
 	}
@@ -79,7 +84,7 @@ func (w *worker) wake() {
 
 // idle reports whether the worker can be removed.
 func (w *worker) idle() bool {
-	return len(w.pending) == 0 && len(w.waiters) == 0 && !w.submitted && !w.reserving && w.wakeTimer == nil &&
+	return !w.hasUnsent() && len(w.waiters) == 0 && !w.submitted && !w.reserving && w.wakeTimer == nil &&
 		!slices.ContainsFunc(w.inFlight, func(o *op) bool { return !o.finished })
 }
 
@@ -98,7 +103,7 @@ func (w *worker) add(o *op, began time.Time) {
 		return
 	}
 	// Backoff delays retries. If there is nothing to retry, a new request is sent at once.
-	w.backoff = w.backoff && len(w.pending)+len(w.inFlight) > 0
+	w.backoff = w.backoff && (w.hasUnsent() || len(w.inFlight) > 0)
 	w.pending = append(w.pending, o)
 }
 
@@ -109,7 +114,7 @@ func internalOp(request any) *op {
 
 // revoke undoes an Acquire whose outcome its client will never see.
 func (w *worker) revoke(holder string, ticket uint64) {
-	w.pending = append(w.pending, internalOp(script.Revoke{Holder: holder, Ticket: ticket}))
+	w.cleanup = append(w.cleanup, internalOp(script.Revoke{Holder: holder, Ticket: ticket}))
 }
 
 // finish gives an op its final reply. Only the first one counts.
@@ -149,11 +154,20 @@ func (w *worker) abandon(o *op, notApplied error) {
 
 // tick enforces deadlines, ends the backoff and sends heartbeats.
 func (w *worker) tick(now time.Time, heartbeat bool) {
-	for _, o := range slices.Concat(w.inFlight, w.pending) {
+	// A waiter does not give up just because many others are leaving too, as long as Redis keeps answering.
+	draining := !w.failing && now.Sub(w.backlogAt) < leaveTimeout
+	ops := slices.Concat(w.inFlight, w.pending)
+	if !draining {
+		ops = append(ops, w.cleanup...)
+	}
+
+	for _, o := range ops {
 		if leavingWaiter := w.leavingWaiter(o); leavingWaiter != nil {
+			if draining {
+				continue
+			}
 			o = leavingWaiter
 		}
-		// A canceled waiter gives up early only if Redis is failing, not because many others are leaving too.
 		stuck := w.failing && o.wait != nil && !o.wait.leftAt.IsZero() && now.Sub(o.wait.leftAt) > leaveTimeout
 		if stuck || now.After(o.deadline) {
 			w.abandon(o, errUnavailable)
@@ -162,19 +176,21 @@ func (w *worker) tick(now time.Time, heartbeat bool) {
 		}
 	}
 	w.dropFinished()
-	if heartbeat || len(w.pending)+len(w.inFlight) > 0 {
+	if heartbeat || w.hasUnsent() || len(w.inFlight) > 0 {
 		w.backoff = false
 	}
 	w.callDue = w.callDue || heartbeat && len(w.waiters) > 0
 }
 
 func (w *worker) dropFinished() {
-	w.pending = slices.DeleteFunc(w.pending, func(o *op) bool { return o.finished })
+	finished := func(o *op) bool { return o.finished }
+	w.pending = slices.DeleteFunc(w.pending, finished)
+	w.cleanup = slices.DeleteFunc(w.cleanup, finished)
 }
 
 // halt fails all requests.
 func (w *worker) halt() {
-	for _, o := range slices.AppendSeq(slices.Concat(w.inFlight, w.pending), maps.Values(w.waiters)) {
+	for _, o := range slices.AppendSeq(slices.Concat(w.inFlight, w.pending, w.cleanup), maps.Values(w.waiters)) {
 		w.abandon(o, semaphore.ErrShutdown)
 	}
 }

@@ -116,7 +116,7 @@ func (ws *workers) drain(ctx context.Context) {
 			for _, o := range w.waiters {
 				w.leave(o, true, semaphore.ErrShutdown)
 			}
-			busy = busy || !w.failing && (w.submitted || len(w.pending) > 0)
+			busy = busy || !w.failing && (w.submitted || w.hasUnsent())
 		})
 		if !busy || !sleep(ctx, 5*time.Millisecond) {
 			return

@@ -1,0 +1,60 @@
+package redisbackend
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// timedOutWorker returns a worker whose waiters have all timed out an hour ago, and wait for Redis to remove them.
+// It makes no call by itself.
+func timedOutWorker(waiters int) *worker {
+	cfg := DefaultConfig(conn.Target{})
+	cfg.Metrics = NewMetrics(nil)
+	cfg.Logger = slog.Default()
+	env, _ := newEnv(cfg)
+	w := newWorker(env, "k")
+	for i := range waiters {
+		o := &op{Op: script.Op{Request: acquire(fmt.Sprint(i), time.Second)}, batch: new(sync.WaitGroup), sent: true}
+		w.add(o, time.Now().Add(-time.Hour))
+		o.wait.waiting = new(semaphore.Waiting)
+		o.wait.timer = w.timeouts.AfterFunc(0, func() {})
+		w.handleAcquire(o, semaphore.Reply{Value: script.Queued{}}, 0)
+		w.pending = nil
+		w.leave(o, false, nil)
+	}
+	return w
+}
+
+func TestClientDoesNotWaitForABacklogOfLeaves(t *testing.T) {
+	w := timedOutWorker(3 * script.MaxOps)
+	renew := &op{Op: script.Op{Request: semaphore.Renew{Key: "k", Holder: "h"}}}
+	w.add(renew, time.Now())
+	w.Args(0)
+	if got := slices.Index(w.inFlight, renew); got != script.MaxOps-1 || len(w.inFlight) != script.MaxOps {
+		t.Errorf("got the renewal at index %d of %d ops, want it at the end of a full call", got, len(w.inFlight))
+	}
+}
+
+func TestBacklogOfLeavesIsUncertainOnlyIfRedisStopsAnswering(t *testing.T) {
+	const waiters = 3 * script.MaxOps
+	w := timedOutWorker(waiters)
+	w.Args(0)
+
+	w.tick(w.backlogAt.Add(leaveTimeout/2), false)
+	if got := len(w.waiters); got != waiters {
+		t.Errorf("%d waiters are left while the backlog drains, want all %d", got, waiters)
+	}
+
+	w.tick(w.backlogAt.Add(leaveTimeout), false)
+	if got := len(w.waiters); got != 0 {
+		t.Errorf("%d waiters are left although Redis is silent, want none", got)
+	}
+}
