@@ -7,7 +7,7 @@ function ops.skip() reply(NULL) end
 
 local function load(state, own_record)
   results, results_length, budget, reclaimed = {nil, nil, nil, nil, nil, nil, nil, nil}, 0, BUDGET, 0 -- preallocated
-  expired = nil
+  expired, more_parked_due = nil, false
   if state then decode_state(state) else reset_state(0) end
   load_permits()
   reset_holders()
@@ -50,7 +50,7 @@ end
 local function reply_schedule()
   local member, score = unpack(call('ZRANGE', HOLDERS, '0', '0', 'WITHSCORES'))
   -- After leaving a permit to raw clients, the next call takes it back if none of them wanted it.
-  local at_once = budget <= 0 or sem.prune_from > 0 or left_for_raw > 0 and free > 0
+  local at_once = budget <= 0 or more_parked_due or sem.prune_from > 0 or left_for_raw > 0 and free > 0
   local raw_clients = held > sem.granted_permits or missing() > 0
   if not raw_clients and member and sem.last_audit == now then -- a stale record can hide a raw holder
     raw_clients = not call('HGET', GRANTS, first_member_of(member) or member)
@@ -87,7 +87,7 @@ local function execute(argv, previous)
   store(meta[1])
 
   if servers[caller.id] and exists() then reply_config(CONFIG) end
-  if sem.waiting > 0 or budget <= 0 then reply_schedule() end
+  if sem.waiting > 0 or budget <= 0 or more_parked_due then reply_schedule() end
   if expired or reclaimed > 0 then reply_expired(expired or NONE) end
   return cmsgpack.pack(results)
 end

@@ -7,6 +7,7 @@
 -- After MAX_STREAK grants to waiters, one permit is left in PERMITS, or raw clients in BRPOP would starve.
 local MAX_STREAK = 16
 local left_for_raw -- permits that this call leaves to raw clients: 0 or 1
+local more_parked_due -- whether this call may have left parked waiters whose time is up
 
 local get_waiter, first_waiter, list_waiters, enqueue, park, remove_waiter, end_wait, expire_parked, alive_or_evict
 local size_error, prune_queue, grant_waiters, drop_oldest_parked
@@ -82,8 +83,11 @@ function drop_oldest_parked()
   if member then remove_waiter({member = member, parked = true}) end
 end
 
+-- expire_parked leaves most of the budget to the operations, which must not wait until a whole queue has expired.
 function expire_parked()
-  local due = call('ZRANGEBYSCORE', PARKED, '-inf', now, 'LIMIT', 0, BUDGET)
+  local limit = BUDGET / 4
+  local due = call('ZRANGEBYSCORE', PARKED, '-inf', now, 'LIMIT', 0, limit)
+  more_parked_due = #due == limit
   sem.parked, budget = sem.parked - call_with('ZREM', PARKED, due), budget - #due
   call_with('HDEL', WAITERS, due)
 end

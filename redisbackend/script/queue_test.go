@@ -136,3 +136,48 @@ func TestRevokedGrantOfAReturningHolderKeepsItsPosition(t *testing.T) {
 	b.want("1 Queued", Revoke{Holder: "x", Ticket: g.Ticket.Number, Position: g.Position}, wait("x"))
 	b.wantQueue("x", "z")
 }
+
+// forMany sends one request for each of n holders, in as many calls as that takes. Tickets count from 1.
+func (s *server) forMany(n int, request func(holder string, ticket uint64) any) {
+	for first := 0; first < n; first += MaxOps {
+		var batch []any
+		for i := first; i < min(n, first+MaxOps); i++ {
+			batch = append(batch, request(fmt.Sprint(i), uint64(i+1)))
+		}
+		s.do(batch...)
+	}
+}
+
+func waitAs(holder string, _ uint64) any { return wait(holder) }
+
+func TestExpiryOfManyPositionsDelaysNoOperation(t *testing.T) {
+	const waiters = 3 * MaxOps
+	a, _ := setup(t, 0)
+	a.tickets = 0
+	a.forMany(waiters, waitAs)
+	a.forMany(waiters, func(holder string, ticket uint64) any {
+		return Leave{Holder: holder, Ticket: ticket, KeepPosition: true}
+	})
+	a.equal(a.raw("ZCARD", "k:parked"), int64(waiters))
+
+	a.advance(semaphore.HangUpGrace)
+	a.want("0", release("x"))
+	for a.reply.NextCall == 0 {
+		a.do()
+	}
+	a.equal(a.raw("ZCARD", "k:parked"), int64(0))
+}
+
+func TestLargeOutboxOfAnEvictedServerIsDropped(t *testing.T) {
+	const waiters = 8 * MaxOps
+	a, b := setup(t, 0)
+	b.forMany(waiters, waitAs)
+	a.forMany(waiters, waitAs) // each retry adds SUPERSEDED to b's outbox
+	for range 3 {
+		a.equal(a.raw("HEXISTS", "k:meta", "server:b"), int64(1))
+		a.advance(time.Second)
+		a.want("")
+	}
+	a.equal(a.raw("HEXISTS", "k:meta", "server:b"), int64(0))
+	a.equal(a.info().Waiters, int64(waiters))
+}

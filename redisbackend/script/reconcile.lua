@@ -2,6 +2,7 @@
 
 local AUDIT_INTERVAL = 1000
 local EVICTED_TTL = 60000 -- how long the outbox of an evicted server is kept, in case it was only paused
+local MAX_EVICTED_OUTBOX = 256 * 1024 -- in bytes; each new event rewrites the whole outbox
 local TOMBSTONE_TTL = 7 * 24 * 3600 * 1000
 
 local reclaimed -- permits that expiry has freed in this call, and that no reconcile has reported yet
@@ -10,8 +11,12 @@ local housekeep
 
 do
 
+-- obsolete reports whether to forget an evicted server. Its outbox grows large when its clients retry elsewhere, and
+-- then they no longer need the events.
 local function obsolete(evicted)
-  return now > evicted.heartbeat + EVICTED_TTL or sem.waiting + sem.parked == 0 and table.concat(evicted.outbox) == ''
+  local size = #table.concat(evicted.outbox)
+  if now > evicted.heartbeat + EVICTED_TTL or size > MAX_EVICTED_OUTBOX then return true end
+  return size == 0 and sem.waiting + sem.parked == 0
 end
 
 -- audit evicts silent servers and repairs deleted keys.
