@@ -124,10 +124,15 @@ func (s *State) insert(rec *record) *sem {
 	return m
 }
 
-// remove deletes a semaphore, which must have no waiters.
+// remove deletes a semaphore. The caller has notified its waiters.
 func (s *State) remove(m *sem) {
 	if m.index != notInHeap {
 		s.due.remove(m)
+	}
+	if m.waiters != nil {
+		s.queues.Delete(m.rec.id)
+		s.stats.Waiters -= int64(m.waiters.len())
+		s.stats.Disconnected -= int64(m.waiters.disconnected)
 	}
 	s.trimAbsentees(m, 0)
 	delete(s.byName, m.rec.name)
