@@ -199,9 +199,7 @@ func (w *worker) handleEvent(event script.Result, age time.Duration) {
 	o := w.waiters[event.Ticket]
 	switch value := event.Value.(type) {
 	case script.Deleted:
-		for _, o := range w.waiters {
-			w.finish(o, semaphore.Reply{Err: semaphore.ErrNoSemaphore})
-		}
+		w.rejectWaiters()
 	case script.Requeue:
 		if o != nil {
 			w.requeue(o)

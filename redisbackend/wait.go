@@ -72,6 +72,29 @@ func (w *worker) leavingWaiter(o *op) *op {
 	return nil
 }
 
+// rejectWaiters ends all waits, because the semaphore was deleted. It leaves most of that work to the timers'
+// goroutine, since the calls of other semaphores wait for the caller.
+func (w *worker) rejectWaiters() {
+	reply := semaphore.Reply{Err: semaphore.ErrNoSemaphore}
+
+	// A waiter that is being requeued must end now, or it could enter a new semaphore with the same name.
+	for _, o := range slices.Concat(w.inFlight, w.pending) {
+		if w.waiters[o.Ticket] == o {
+			w.finish(o, reply)
+		}
+	}
+
+	rejected := w.waiters
+	w.waiters = map[uint64]*op{}
+	w.timeouts.AfterFunc(0, func() {
+		for _, o := range rejected {
+			w.mu.Lock()
+			w.finish(o, reply)
+			w.mu.Unlock()
+		}
+	})
+}
+
 // requeue sends waiters to Redis again, ahead of all other requests. Redis recognizes them by their tickets, and
 // returns their grant or their position if it still has one.
 func (w *worker) requeue(waiters ...*op) {

@@ -3,6 +3,7 @@ package redisbackend
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"github.com/semserver/semserver/redisbackend/conn"
 	"github.com/semserver/semserver/redisbackend/script"
 	"github.com/semserver/semserver/semaphore"
+	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 // timedOutWorker returns a worker whose waiters have all timed out an hour ago, and wait for Redis to remove them.
@@ -56,5 +58,23 @@ func TestBacklogOfLeavesIsUncertainOnlyIfRedisStopsAnswering(t *testing.T) {
 	w.tick(w.backlogAt.Add(leaveTimeout), false)
 	if got := len(w.waiters); got != 0 {
 		t.Errorf("%d waiters are left although Redis is silent, want none", got)
+	}
+}
+
+func TestDeleteEndsWaitsWithoutHoldingUpTheConnection(t *testing.T) {
+	w := timedOutWorker(2)
+	waiters := slices.Collect(maps.Values(w.waiters))
+	requeued, queued := waiters[0], waiters[1]
+
+	w.mu.Lock()
+	w.requeue(requeued)
+	w.handleEvent(script.Result{Reply: semaphore.Reply{Value: script.Deleted{}}, Event: true}, 0)
+	if !requeued.finished || queued.finished {
+		t.Errorf("ended at once: got %v for the requeued waiter and %v for the other, want only the first", requeued.finished, queued.finished)
+	}
+	w.mu.Unlock()
+
+	for _, o := range waiters {
+		wantCode(t, <-semtest.Done(o.wait.waiting), semaphore.CodeNoSem)
 	}
 }
