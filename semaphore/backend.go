@@ -24,7 +24,8 @@ type Backend interface {
 }
 
 // Waiting is a queued Acquire. It ends with exactly one reply: a *Grant, nil after a timeout or cancellation, or
-// an error. It ends at most one second after the request's Wait has passed, even if the backend fails.
+// an error. It ends at most one second after the request's Wait has passed, even if the backend fails. Only a
+// working backend may take longer, while it removes many thousands of waiters.
 //
 // Cancel, HangUp and Detach do not block, and can be called at any time, repeatedly and from any goroutine.
 type Waiting struct {
