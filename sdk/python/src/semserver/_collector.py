@@ -13,12 +13,13 @@ import time
 from types import FrameType
 
 from ._holder import Holder
+from ._lease import now
 from ._loop import PerProcess, background
 from ._promise import Promise
 from ._threads import run_aside
 
-MIN_INTERVAL = 1
-CPU_SHARE = 0.01  # the interval grows with the cost of a collection
+CHECK_INTERVAL = 1  # a generator that ends sooner causes no collection
+CPU_SHARE = 0.01  # the pause after a collection grows with its cost
 
 
 class Collector:
@@ -27,7 +28,7 @@ class Collector:
     def __init__(self) -> None:
         self._holders: set[Holder] = set()
         self._running = False
-        self._interval: float = MIN_INTERVAL
+        self._paused_until = 0.0
 
     def watch(self, holder: Holder) -> None:
         self._holders.add(holder)
@@ -38,15 +39,14 @@ class Collector:
     async def _run(self) -> None:
         while self._holders:
             earlier = self._holders.copy()
-            await asyncio.sleep(self._interval)
+            await asyncio.sleep(CHECK_INTERVAL)
             self._holders = {holder for holder in self._holders if not holder.released and not holder.loss.done}
 
-            # Generators that end within one interval cause no collection.
-            if earlier & self._holders and gc.isenabled():
+            if earlier & self._holders and now() >= self._paused_until and gc.isenabled():
                 cost: Promise[float] = Promise()
                 run_aside(_collect, cost)
                 await cost.await_done()
-                self._interval = max(cost.result() / CPU_SHARE, MIN_INTERVAL)
+                self._paused_until = now() + cost.result() / CPU_SHARE
         self._running = False
 
 
