@@ -248,7 +248,12 @@ func (f *fixture) enqueueMany(c *sdkClient, n int, name string, options ...strin
 	f.Helper()
 	before := f.info(name, "waiters")
 	tasks := c.startMany(n, name, options...)
-	f.await(name, "waiters", before+int64(n))
+
+	// Each thousand gets its own timeout, because Python takes long to start 10,000 threads on a busy machine.
+	for queued := 0; queued < n; {
+		queued = min(queued+1000, n)
+		f.await(name, "waiters", before+int64(queued))
+	}
 	return tasks
 }
 
