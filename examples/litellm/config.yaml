@@ -9,7 +9,7 @@ model_list:
         name: "litellm:chat:{key}" # {key} is a hash of the caller's API key
         capacity: 5 # parallel requests across all replicas
         wait: 60 # seconds in the queue before a 429
-        fail_open: false # if semserver is unavailable: false returns 503, true runs without a limit
+        fail_open: false # if semserver is unavailable: false returns 503, true runs without a permit
 
 litellm_settings:
   callbacks: [semserver_limit.limiter]

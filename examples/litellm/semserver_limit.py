@@ -53,6 +53,18 @@ def active_request():
     return request
 
 
+def cancel_on_loss(request, permit):
+    """Abort the request if it loses the permit, unless `fail_open` lets it go on during an outage."""
+    loop = asyncio.get_running_loop()
+    cancel_scope = request.cancel_scope
+
+    def on_lost(error):
+        if not error.failed_open:
+            loop.call_soon_threadsafe(cancel_scope.cancel)
+
+    permit.on_lost(on_lost)
+
+
 class Limiter(CustomLogger):
     async def async_pre_call_hook(self, user_api_key_dict, cache, data, call_type):
         """Record the caller's key. LiteLLM calls this after authentication."""
@@ -87,8 +99,7 @@ class Limiter(CustomLogger):
             await permit.arelease()
             raise Rejection(400, "the request ended while its call waited for a permit")
         request.permits.append(permit)
-        loop = asyncio.get_running_loop()
-        permit.on_lost(lambda _: loop.call_soon_threadsafe(request.cancel_scope.cancel))
+        cancel_on_loss(request, permit)
 
 
 def release_permits(inner):

@@ -87,6 +87,7 @@ def make_config(provider_port):
         variant("shared", name="provider", group="{key}", capacity=1),
         variant("short-lease", lease=6),
         variant("fail-open", fail_open=True),
+        variant("bounded", fail_open=True, fail_open_limit=1, lease=3, wait=0.2),
         variant("typo", capcity=1),
         variant("no-capacity", capacity=None),
         variant("broken", {"api_base": "http://127.0.0.1:1"}),

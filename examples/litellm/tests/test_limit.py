@@ -198,6 +198,22 @@ def test_permits_of_a_killed_replica_expire(fleet):
     wait_for(lambda: fleet.total("expirations"), LIMIT)
 
 
+def test_fail_open_lets_a_running_call_go_on_and_counts_it(fleet):
+    target = {"model": "bounded", "port": fleet.ports[0]}  # The limit is per process.
+    running = fleet.send("stall-at-start", **target)
+    fleet.expect(calls=1, permits=1)
+    fleet.semserver.kill()
+    fleet.semserver.wait()
+    try:
+        assert fleet.call("quick", **target)[0] == 503  # This takes 10 seconds, so the lease has run out.
+        assert fleet.stats()["active"] == 1
+        running.close()
+        wait_for(lambda: fleet.call("quick", **target)[0], 200)
+    finally:
+        fleet.start_semserver()
+    wait_for(lambda: [fleet.call("quick", port=port)[0] for port in fleet.ports], [200] * 4)
+
+
 def test_outage_follows_the_operators_choice(fleet):
     fleet.semserver.kill()
     fleet.semserver.wait()
