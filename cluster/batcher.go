@@ -255,7 +255,7 @@ func (b *batcher) entryApplied(term uint64, results []fsm.BatchResult, forwarded
 	for _, result := range results {
 		requests += len(result.Replies)
 		if i := b.indexOf(result); i >= 0 && result.Process == b.process {
-			senders += b.outstanding[i].callers.Senders(result.Replies)
+			senders += b.outstanding[i].callers.Senders(result)
 		}
 	}
 	b.answered(requests, senders)
@@ -285,7 +285,7 @@ func (b *batcher) complete(result fsm.BatchResult) (*batch, error) {
 		return nil, errReplyCount
 	}
 	if !b.leading {
-		b.answered(len(result.Replies), b.outstanding[i].callers.Senders(result.Replies))
+		b.answered(len(result.Replies), b.outstanding[i].callers.Senders(result))
 	}
 	return b.remove(i), nil
 }

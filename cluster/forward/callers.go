@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"github.com/semserver/semserver/fsm"
-	"github.com/semserver/semserver/semaphore"
 )
 
 // callersSize is the size of encoded Callers.
@@ -17,14 +16,14 @@ type Callers struct {
 	Blocking    int // how many of them end with an Acquire that blocks the connection if it is queued
 }
 
-// Senders returns how many of the connections can send again once they have these replies. It errs on the low
+// Senders returns how many of the connections can send again once they have their replies. It errs on the low
 // side if the batch has both blocking and asynchronous waits.
-func (c Callers) Senders(replies []semaphore.Reply) int {
+func (c Callers) Senders(result fsm.BatchResult) int {
 	if c.Blocking == 0 {
 		return c.Connections
 	}
 	queued := 0
-	for _, r := range replies {
+	for _, r := range result.Replies {
 		if _, ok := r.Value.(fsm.Queued); ok {
 			queued++
 		}

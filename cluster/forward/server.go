@@ -181,7 +181,7 @@ func (f *follower) applied(result fsm.BatchResult) (senders int) {
 	if i < 0 {
 		return 0
 	}
-	senders = f.proposed[i].callers.Senders(result.Replies)
+	senders = f.proposed[i].callers.Senders(result)
 	f.proposed = slices.Delete(f.proposed, 0, i+1)
 	return senders
 }
