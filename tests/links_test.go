@@ -14,9 +14,11 @@ import (
 // TestMarkdownLinksResolve checks that relative links point to existing files and headings.
 func TestMarkdownLinksResolve(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)\s]+)\)`)
+	codeBlock := regexp.MustCompile("(?ms)^```.*?^```") // a call of a generic function looks like a link
 	links := 0
 	for _, document := range markdownFiles(t) {
-		for _, match := range link.FindAllStringSubmatch(read(t, document), -1) {
+		prose := codeBlock.ReplaceAllString(read(t, document), "")
+		for _, match := range link.FindAllStringSubmatch(prose, -1) {
 			if strings.Contains(match[1], "://") {
 				continue
 			}
