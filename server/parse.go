@@ -56,11 +56,7 @@ func parseAcquire(p *parser) semaphore.Request {
 		}
 		r.Holder, r.GeneratedHolder = rand.Text(), true
 	}
-	for _, rule := range p.server.capacityRules {
-		if !r.Create && rule.pattern.Match(r.Key) {
-			r.Capacity, r.Create, r.DefaultCapacity = rule.capacity, true, true
-		}
-	}
+	applyDefaultCapacity(&r, p.server.capacityRules)
 	p.call.mayWait = r.Wait > 0
 	return r
 }
@@ -86,6 +82,21 @@ func parsePoll(p *parser) semaphore.Request {
 type capacityRule struct {
 	pattern  *glob.Glob
 	capacity int64
+}
+
+// applyDefaultCapacity gives a request without CAPACITY the capacity of the first rule that matches its key.
+func applyDefaultCapacity(r *semaphore.Acquire, rules []capacityRule) {
+	if r.Create {
+		return
+	}
+	for _, rule := range rules {
+		if rule.pattern.Match(r.Key) {
+			r.Capacity = rule.capacity
+			r.Create = true
+			r.DefaultCapacity = true
+			return
+		}
+	}
 }
 
 func parseRelease(p *parser) semaphore.Request {
