@@ -170,7 +170,7 @@ func (t *task) inspect() {
 
 // report writes an event with a single write, so that concurrent events do not mix.
 func report(words ...any) {
-	if _, err := os.Stdout.WriteString(fmt.Sprintln(words...)); err != nil {
+	if _, err := fmt.Fprintln(os.Stdout, words...); err != nil {
 		log.Fatal(err)
 	}
 }
