@@ -57,7 +57,7 @@ func TestRedisCLIStartsWithoutAWarning(t *testing.T) {
 func TestRedisCLICompletesAndHints(t *testing.T) {
 	t.Parallel()
 	n := start(t)
-	const hint = "SEM.ACQUIRE key [HOLDER id] [PERMITS n] [LEASE ms|PERSIST] [WAIT ms] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]"
+	const hint = "SEM.ACQUIRE key [HOLDER id] [PERMITS n] [LEASE ms|PERSIST] [WAIT ms] [ASYNC tag] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]"
 	for _, flags := range []string{"", "-3"} {
 		cli := startRedisCLI(t, n, flags)
 
