@@ -45,19 +45,19 @@ linters:
           deny:
             - { pkg: "github.com/semserver/semserver/cluster", desc: "the server uses backends only through semaphore.Backend" }
             - { pkg: "github.com/semserver/semserver/fsm", desc: "the server uses backends only through semaphore.Backend" }
-            - { pkg: "github.com/semserver/semserver/httpapi", desc: "only cmd/semserver connects these packages" }
+            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "only cmd/semserver connects these packages" }
             - { pkg: "github.com/hashicorp", desc: "the server must not depend on Raft" }
         cluster:
           files: ["**/cluster/*.go", "!$test"]
           deny:
             - { pkg: "github.com/semserver/semserver/server", desc: "backends must not depend on a client protocol" }
-            - { pkg: "github.com/semserver/semserver/httpapi", desc: "only cmd/semserver connects these packages" }
+            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "only cmd/semserver connects these packages" }
         redisbackend:
           files: ["**/redisbackend/**/*.go", "!$test"]
           deny:
             - { pkg: "github.com/semserver/semserver/cluster", desc: "backends must not depend on each other" }
             - { pkg: "github.com/semserver/semserver/server", desc: "backends must not depend on a client protocol" }
-            - { pkg: "github.com/semserver/semserver/httpapi", desc: "backends must not depend on a client protocol" }
+            - { pkg: "github.com/semserver/semserver/internal/httpapi", desc: "backends must not depend on a client protocol" }
         client: # imported by users, so keep its dependencies minimal
           files: ["**/client/*.go", "!$test"]
           list-mode: strict
@@ -122,13 +122,13 @@ linters:
       # Long tables and scenarios are fine in tests.
       - { linters: [funlen, nestif], path: '_test\.go$' }
       # These directories contain test code outside _test.go files.
-      - { linters: [funlen], path: '^(semaphore/semtest|tests)/' }
+      - { linters: [funlen], path: '^(internal/semtest|tests)/' }
       # In tests, an ignored error fails a later assertion, and errors are compared exactly.
-      - { linters: [errcheck, errorlint], path: '_test\.go$|^(semaphore/semtest|tests)/' }
+      - { linters: [errcheck, errorlint], path: '_test\.go$|^(internal/semtest|tests)/' }
       # Examples omit error handling that would distract from their point.
       - { linters: [errcheck], path: '^examples/' }
       # Test fixtures, and variables set by the linker.
-      - { linters: [gochecknoglobals], path: '_test\.go$|^(semaphore/semtest|tests)/' }
+      - { linters: [gochecknoglobals], path: '_test\.go$|^(internal/semtest|tests)/' }
       - { linters: [gochecknoglobals], path: '^internal/version/version\.go$', text: "release" }
 
 formatters:

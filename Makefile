@@ -59,13 +59,13 @@ docs: ## Regenerate the reference pages
 	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/clients -run TestReference -update
 
 .PHONY: console
-console: httpapi/console/node_modules ## Format the web console's source and rebuild its bundle
-	cd httpapi/console && npm run -s format -- --write && npm run -s build
+console: internal/httpapi/console/node_modules ## Format the web console's source and rebuild its bundle
+	cd internal/httpapi/console && npm run -s format -- --write && npm run -s build
 
 .PHONY: test-console
-test-console: build redis httpapi/console/node_modules tests/console/node_modules ## Test the web console in Chromium
+test-console: build redis internal/httpapi/console/node_modules tests/console/node_modules ## Test the web console in Chromium
 	@tools/install "$${CHROMIUM:-chromium}"
-	cd httpapi/console && npm run -s format -- --check && npm run -s build -- --check
+	cd internal/httpapi/console && npm run -s format -- --check && npm run -s build -- --check
 	node --test --test-concurrency=2 --test-reporter=spec tests/console/*.test.js
 
 .PHONY: test-typescript

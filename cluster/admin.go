@@ -3,7 +3,7 @@ package cluster
 import (
 	"context"
 
-	"github.com/semserver/semserver/cluster/membership"
+	"github.com/semserver/semserver/cluster/internal/membership"
 )
 
 // Members returns the members of the cluster, sorted by ID. It does not block.

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )

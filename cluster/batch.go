@@ -3,7 +3,7 @@ package cluster
 import (
 	"time"
 
-	"github.com/semserver/semserver/cluster/forward"
+	"github.com/semserver/semserver/cluster/internal/forward"
 )
 
 // batch is a group of calls that are sent together. Its sequence numbers and its calls never change.

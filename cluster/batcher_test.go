@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/cluster/forward"
+	"github.com/semserver/semserver/cluster/internal/forward"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/semserver/semserver/cluster/membership"
+	"github.com/semserver/semserver/cluster/internal/membership"
 	"github.com/semserver/semserver/fsm"
 )
 

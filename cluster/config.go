@@ -8,9 +8,15 @@ import (
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/cluster/internal/transport"
 	"github.com/semserver/semserver/semaphore"
 )
+
+// MaxPeerConns is how many connections from other nodes a node accepts. Each takes a file descriptor.
+const MaxPeerConns = transport.DefaultMaxConns
+
+// PeerSecurity selects how nodes authenticate each other: with a shared secret, with mutual TLS, or not at all.
+type PeerSecurity = transport.Security
 
 // MinElectionTimeout is the lower limit of Config.ElectionTimeout. Below it, a slow disk looks like a dead leader.
 const MinElectionTimeout = 100 * time.Millisecond
@@ -47,7 +53,7 @@ type Config struct {
 	// BootstrapExpect is the number of empty nodes that form a new cluster. With 0 the node only joins.
 	BootstrapExpect int
 	// PeerSecurity selects how nodes authenticate each other.
-	PeerSecurity transport.Security
+	PeerSecurity PeerSecurity
 	// ElectionTimeout is how long the leader may be silent before a follower starts an election.
 	ElectionTimeout time.Duration
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/internal/storage"
 )
 
 // openStorage opens the data directory. It checks the backup first, so that a bad file leaves the

@@ -6,9 +6,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/semserver/semserver/cluster/membership"
-	"github.com/semserver/semserver/cluster/storage"
-	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/cluster/internal/membership"
+	"github.com/semserver/semserver/cluster/internal/storage"
+	"github.com/semserver/semserver/cluster/internal/transport"
 )
 
 const (

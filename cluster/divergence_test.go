@@ -10,8 +10,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/cluster/membership"
-	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/internal/membership"
+	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/internal/testutil"
 )

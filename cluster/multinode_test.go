@@ -7,11 +7,11 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/semtest"
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 // openCluster opens a cluster on loopback, without discovery.

@@ -15,10 +15,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/semtest"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

@@ -9,9 +9,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/cluster/membership"
-	"github.com/semserver/semserver/cluster/storage"
-	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/cluster/internal/membership"
+	"github.com/semserver/semserver/cluster/internal/storage"
+	"github.com/semserver/semserver/cluster/internal/transport"
 	"github.com/semserver/semserver/fsm"
 )
 

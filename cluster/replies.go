@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/cluster/forward"
+	"github.com/semserver/semserver/cluster/internal/forward"
 	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/semtest"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 // justBefore and justAfter are slightly shorter and longer than the grace period. A moment is the time

@@ -5,7 +5,7 @@ import (
 	"errors"
 	"time"
 
-	"github.com/semserver/semserver/cluster/membership"
+	"github.com/semserver/semserver/cluster/internal/membership"
 )
 
 // drainTimeout limits each step of a shutdown that depends on other nodes.

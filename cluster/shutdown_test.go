@@ -8,9 +8,9 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/internal/semtest"
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 func TestHaltUnblocksAllClients(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/cluster/storage"
-	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/cluster/internal/storage"
+	"github.com/semserver/semserver/cluster/internal/transport"
 )
 
 // simCluster is a cluster in a synctest bubble, where time passes only while nothing happens: minutes of

@@ -10,8 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/semserver/semserver/internal/semtest"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 var (

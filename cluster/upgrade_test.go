@@ -5,8 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/semtest"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 func TestNewRequestsWaitForTheLastUpgrade(t *testing.T) {

@@ -11,8 +11,8 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/semtest"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 // submitted records the internal requests that waiters submit.

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/semserver/semserver/redisbackend/conn"
-	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/redisbackend/internal/conn"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -31,8 +31,14 @@ type Config struct {
 	Metrics *Metrics     // optional
 }
 
+// Target says where Redis is: one server, the Sentinels of a master, or the nodes of a Redis Cluster.
+type Target = conn.Target
+
+// ParseURL parses the value of --redis. Its errors never contain the password.
+func ParseURL(url string) (Target, error) { return conn.ParseURL(url) }
+
 // DefaultConfig returns the configuration of a server that is started with only --redis.
-func DefaultConfig(target conn.Target) Config {
+func DefaultConfig(target Target) Config {
 	return Config{
 		Redis:          conn.Options{Target: target, Timeout: conn.DefaultTimeout},
 		Prefix:         "sem:",

@@ -4,9 +4,9 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/internal/semtest"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semaphore/semtest"
 	"github.com/semserver/semserver/tests/redisd"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/redisbackend/conn"
-	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/redisbackend/internal/conn"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
 

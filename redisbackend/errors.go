@@ -4,9 +4,12 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/semaphore"
 )
+
+// ErrSentinel marks an error of Open that came from the Sentinels, not from the master.
+var ErrSentinel = conn.ErrSentinel
 
 var errUnavailable = semaphore.Errorf(semaphore.CodeDown, "Redis is unavailable; the request was not applied")
 
@@ -20,6 +23,15 @@ func rejection(err error) error {
 		return semaphore.ParseError(rejected.Reply)
 	}
 	return semaphore.Errorf(semaphore.CodeBackend, "Redis rejected the request: %s", rejected.Reply)
+}
+
+// IsAuthFailure reports whether an error of Open means that a password is wrong or missing.
+func IsAuthFailure(err error) bool {
+	rejected, ok := errors.AsType[*conn.RejectedError](err)
+	if !ok {
+		return false
+	}
+	return strings.HasPrefix(rejected.Reply, "WRONGPASS") || strings.HasPrefix(rejected.Reply, "NOAUTH")
 }
 
 func isOutOfMemory(err error) bool {

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/timers"
-	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
 

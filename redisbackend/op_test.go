@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
 

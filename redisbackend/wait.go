@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
 

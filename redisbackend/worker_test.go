@@ -9,10 +9,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/redisbackend/conn"
-	"github.com/semserver/semserver/redisbackend/script"
+	"github.com/semserver/semserver/internal/semtest"
+	"github.com/semserver/semserver/redisbackend/internal/conn"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semaphore/semtest"
 )
 
 // timedOutWorker returns a worker whose waiters have all timed out an hour ago, and wait for Redis to remove them.

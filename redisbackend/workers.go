@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/redisbackend/conn"
+	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/semaphore"
 )
 

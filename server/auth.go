@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/server/acl"
+	"github.com/semserver/semserver/internal/acl"
 )
 
 // login records how a client authenticated, so that it can be checked again when the users are reloaded.

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/server/acl"
 )
 
 // withPassword requires the password "sesame".

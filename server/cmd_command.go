@@ -3,7 +3,7 @@ package server
 import (
 	"strings"
 
-	"github.com/semserver/semserver/server/acl"
+	"github.com/semserver/semserver/internal/acl"
 )
 
 // commandCommand describes COMMAND. Cluster clients use it to find the key in a command, and redis-cli uses it

@@ -6,8 +6,8 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server/acl"
 )
 
 // command is an entry in the command table.

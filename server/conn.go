@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server/acl"
 )
 
 const (

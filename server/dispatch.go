@@ -3,9 +3,9 @@ package server
 import (
 	"time"
 
+	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server/acl"
 )
 
 // call is a command that has been looked up, authorized and parsed. It has a request, is a poll, or has args.

@@ -7,9 +7,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server/acl"
 )
 
 // writeReply encodes the backend's reply to a call.

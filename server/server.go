@@ -13,9 +13,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server/acl"
 )
 
 // Backoff after Accept fails, for example because the process is out of file descriptors.

@@ -6,8 +6,8 @@ import (
 	"net"
 	"slices"
 
+	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server/acl"
 )
 
 // Session runs SEM commands for a client that speaks another protocol. The commands are authorized, parsed,

@@ -5,8 +5,8 @@ import (
 	"os"
 	"sync/atomic"
 
+	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/filewatch"
-	"github.com/semserver/semserver/server/acl"
 )
 
 // Users is a reloadable set of users. It must not be shared between servers.

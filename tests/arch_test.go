@@ -23,25 +23,25 @@ const (
 // with a slash is a package of this module. Any other entry is an import path prefix. An unlisted package may import
 // only the standard library.
 var allowedImports = map[string][]string{
-	"semaphore":         {},
-	"fsm":               {"/semaphore", "github.com/tidwall/btree"},
-	"cluster":           {"/cluster/forward", "/cluster/membership", "/cluster/storage", "/cluster/transport", "/fsm", "/internal/timers", "/semaphore", "github.com/hashicorp", "github.com/prometheus/client_golang"},
-	"cluster/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt", "golang.org/x/sys"},
-	"cluster/forward":   {"/fsm"},
-	"cluster/transport": {"/internal/certreload", "github.com/hashicorp", "golang.org/x/sys"},
-	"cluster/membership": {
-		"/cluster/storage", "/cluster/transport", "/semaphore", "github.com/hashicorp/raft",
+	"semaphore":                  {},
+	"fsm":                        {"/semaphore", "github.com/tidwall/btree"},
+	"cluster":                    {"/cluster/internal/forward", "/cluster/internal/membership", "/cluster/internal/storage", "/cluster/internal/transport", "/fsm", "/internal/timers", "/semaphore", "github.com/hashicorp", "github.com/prometheus/client_golang"},
+	"cluster/internal/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt", "golang.org/x/sys"},
+	"cluster/internal/forward":   {"/fsm"},
+	"cluster/internal/transport": {"/internal/certreload", "github.com/hashicorp", "golang.org/x/sys"},
+	"cluster/internal/membership": {
+		"/cluster/internal/storage", "/cluster/internal/transport", "/semaphore", "github.com/hashicorp/raft",
 	},
-	"redisbackend":        {"/internal/timers", "/redisbackend/conn", "/redisbackend/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/redis/go-redis"},
-	"redisbackend/script": {"/semaphore", "github.com/tinylib/msgp"},
-	"redisbackend/conn":   {"github.com/redis/go-redis"},
-	"server":              {"/internal/glob", "/internal/filewatch", "/semaphore", "/server/acl", "github.com/tidwall/redcon", "github.com/prometheus", "golang.org/x/sys"},
-	"server/acl":          {"/internal/glob"},
-	"httpapi":             {"/httpapi/console", "/httpapi/console", "/semaphore", "/server", "/server/acl", "github.com/prometheus"},
-	"httpapi/console":     {},
-	"client":              {"/internal/resp", "/semaphore", "golang.org/x/sys"},
+	"redisbackend":                 {"/internal/timers", "/redisbackend/internal/conn", "/redisbackend/internal/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/redis/go-redis"},
+	"redisbackend/internal/script": {"/semaphore", "github.com/tinylib/msgp"},
+	"redisbackend/internal/conn":   {"github.com/redis/go-redis"},
+	"server":                       {"/internal/glob", "/internal/filewatch", "/semaphore", "/internal/acl", "github.com/tidwall/redcon", "github.com/prometheus", "golang.org/x/sys"},
+	"internal/acl":                 {"/internal/glob"},
+	"internal/httpapi":             {"/internal/httpapi/console", "/semaphore", "/server", "/internal/acl", "github.com/prometheus"},
+	"internal/httpapi/console":     {},
+	"client":                       {"/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"cmd/semserver": {
-		"/httpapi", "/cluster", "/cluster/transport", "/internal/certreload", "/internal/version", "/monitor", "/redisbackend", "/redisbackend/conn", "/semaphore", "/server",
+		"/internal/httpapi", "/cluster", "/internal/certreload", "/internal/version", "/internal/monitor", "/redisbackend", "/semaphore", "/server",
 		"github.com/spf13/pflag", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
 	},
 	"cmd/semctl": {
@@ -60,9 +60,9 @@ var allowedImports = map[string][]string{
 	"internal/timers":              {},
 	"internal/transcript":          {"/internal/resp", "/internal/testutil"},
 	"internal/version":             {},
-	"monitor":                      {"/internal/glob", "/semaphore", "github.com/prometheus"},
+	"internal/monitor":             {"/internal/glob", "/semaphore", "github.com/prometheus"},
 	"semservertest":                {"/fsm", "/semaphore", "/server"},
-	"semaphore/semtest":            {"/internal/testutil", "/semaphore"},
+	"internal/semtest":             {"/internal/testutil", "/semaphore"},
 }
 
 // packageInfo is the output of "go list" for one package.

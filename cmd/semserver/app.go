@@ -10,9 +10,9 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/cluster"
-	"github.com/semserver/semserver/httpapi"
+	"github.com/semserver/semserver/internal/httpapi"
+	"github.com/semserver/semserver/internal/monitor"
 	"github.com/semserver/semserver/internal/version"
-	"github.com/semserver/semserver/monitor"
 	"github.com/semserver/semserver/server"
 )
 

@@ -6,13 +6,11 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/redisbackend"
-	"github.com/semserver/semserver/redisbackend/conn"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
 )
@@ -55,11 +53,10 @@ func (a *app) openRedis(registry prometheus.Registerer, s *server.Config) (backe
 
 // passwordHint names the flag to check if err is an authentication failure.
 func passwordHint(err error) string {
-	rejected, ok := errors.AsType[*conn.RejectedError](err)
-	switch {
-	case !ok || !strings.HasPrefix(rejected.Reply, "WRONGPASS") && !strings.HasPrefix(rejected.Reply, "NOAUTH"):
+	if !redisbackend.IsAuthFailure(err) {
 		return ""
-	case errors.Is(err, conn.ErrSentinel):
+	}
+	if errors.Is(err, redisbackend.ErrSentinel) {
 		return " (check --redis-sentinel-password-file)"
 	}
 	return " (check --redis-password-file)"

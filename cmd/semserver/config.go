@@ -13,10 +13,9 @@ import (
 
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/internal/certreload"
+	"github.com/semserver/semserver/internal/monitor"
 	"github.com/semserver/semserver/internal/version"
-	"github.com/semserver/semserver/monitor"
 	"github.com/semserver/semserver/redisbackend"
-	"github.com/semserver/semserver/redisbackend/conn"
 	"github.com/semserver/semserver/server"
 )
 
@@ -52,7 +51,7 @@ type config struct {
 
 func defaultConfig() *config {
 	c := &config{
-		server: server.DefaultConfig(), cluster: cluster.DefaultConfig(), redis: redisbackend.DefaultConfig(conn.Target{}),
+		server: server.DefaultConfig(), cluster: cluster.DefaultConfig(), redis: redisbackend.DefaultConfig(redisbackend.Target{}),
 		monitor:   monitor.DefaultConfig(),
 		logFormat: "text", logLevel: "info", listen: "127.0.0.1:7360", http: "127.0.0.1:7362", shutdownTimeout: 10 * time.Second,
 	}
@@ -115,7 +114,7 @@ func (c *config) completeCluster() (err error) {
 
 func (c *config) completeRedis() error {
 	r := &c.redis
-	target, err := conn.ParseURL(c.redisURL)
+	target, err := redisbackend.ParseURL(c.redisURL)
 	if err != nil {
 		return fmt.Errorf("--redis: %w", err)
 	}

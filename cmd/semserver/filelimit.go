@@ -1,8 +1,8 @@
 package main
 
 import (
-	"github.com/semserver/semserver/cluster/transport"
-	"github.com/semserver/semserver/httpapi"
+	"github.com/semserver/semserver/cluster"
+	"github.com/semserver/semserver/internal/httpapi"
 	"github.com/semserver/semserver/server"
 )
 
@@ -18,7 +18,7 @@ func (c *config) capClients(limit uint64) {
 	}
 	reserved := spareFiles + c.maxHTTPConns
 	if c.cluster.PeerListen != "" {
-		reserved += transport.DefaultMaxConns
+		reserved += cluster.MaxPeerConns
 	}
 	wanted := c.server.MaxClients
 	if limit == 0 || limit >= uint64(wanted+reserved) {

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import axe from "axe-core";
-import en from "../../httpapi/console/src/locales/en.js";
-import zh from "../../httpapi/console/src/locales/zh.js";
+import en from "../../internal/httpapi/console/src/locales/en.js";
+import zh from "../../internal/httpapi/console/src/locales/zh.js";
 import { browserTest, button, section, signIn } from "./browser.js";
 import { startCluster } from "./servers.js";
 

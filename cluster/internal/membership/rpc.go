@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/cluster/internal/transport"
 )
 
 // op names an RPC. The caller's cluster ID, node ID and address come from the connection's handshake.

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"net"
 
-	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/cluster/internal/transport"
 )
 
 // ServeRPC answers the request on a connection with purpose [transport.RPC] and closes the connection.

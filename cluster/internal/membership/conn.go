@@ -7,7 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/cluster/internal/transport"
 )
 
 // Introduce returns this node's side of the handshake. See [transport.Handler].

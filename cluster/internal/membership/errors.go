@@ -3,7 +3,7 @@ package membership
 import (
 	"errors"
 
-	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/internal/storage"
 )
 
 var (

@@ -1,6 +1,6 @@
 package membership
 
-import "github.com/semserver/semserver/cluster/storage"
+import "github.com/semserver/semserver/cluster/internal/storage"
 
 // Roles of a [Member], in addition to Raft's "follower" and "candidate".
 const (

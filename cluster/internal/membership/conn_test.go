@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/cluster/internal/transport"
 )
 
 func TestAdmitPinsReservation(t *testing.T) {

@@ -4,7 +4,7 @@ import (
 	"context"
 	"testing"
 
-	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/semaphore"
 )
 

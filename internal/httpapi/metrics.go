@@ -9,8 +9,8 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 
+	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/server"
-	"github.com/semserver/semserver/server/acl"
 )
 
 // serveMetrics needs no login, but shows a semaphore's series only to a user who may run SEM.INFO on it.

@@ -13,7 +13,7 @@ import (
 )
 
 func TestReviewedVersions(t *testing.T) {
-	goMod := string(readFile(t, "../../go.mod"))
+	goMod := string(readFile(t, "../../../go.mod"))
 	for _, c := range []struct{ module, version, files string }{
 		{"github.com/hashicorp/raft", "v1.7.3", "parallellog.go, logstore.go, snapshotboundary.go and ../transport/raft*.go"},
 		{"github.com/hashicorp/raft-wal", "v0.4.2", "integrity.go, wal.go and walformat.go"},

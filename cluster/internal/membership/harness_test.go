@@ -16,8 +16,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
-	"github.com/semserver/semserver/cluster/storage"
-	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/cluster/internal/storage"
+	"github.com/semserver/semserver/cluster/internal/transport"
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 )

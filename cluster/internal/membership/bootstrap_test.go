@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/internal/storage"
 )
 
 func TestBootstrapWaitsForExpectedNodes(t *testing.T) {

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"syscall"
 
-	"github.com/semserver/semserver/cluster/transport"
+	"github.com/semserver/semserver/cluster/internal/transport"
 )
 
 // simNetwork connects nodes in memory, so that tests can run on synctest's clock.

@@ -17,7 +17,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/semserver/semserver/httpapi/console"
+	"github.com/semserver/semserver/internal/httpapi/console"
 	"github.com/semserver/semserver/server"
 )
 

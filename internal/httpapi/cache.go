@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/server/acl"
+	"github.com/semserver/semserver/internal/acl"
 )
 
 const cacheLifetime = time.Second

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/semserver/semserver/cluster/storage"
+	"github.com/semserver/semserver/cluster/internal/storage"
 )
 
 const memberFileName = "members.json"
