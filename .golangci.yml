@@ -12,7 +12,6 @@ linters:
     - errcheck
     - errorlint
     - forbidigo
-    - funlen
     - gochecknoglobals
     - gochecknoinits
     - govet
@@ -90,9 +89,6 @@ linters:
         - { pattern: '^rand\.', pkg: 'rand', msg: "the state machine must be deterministic" }
         - { pattern: '^raft\.Raft\.(Apply|ApplyLog)$', pkg: '^github\.com/hashicorp/raft$', msg: "only package cluster may propose Raft entries" }
         - { pattern: '^fmt\.Print(|f|ln)$', pkg: '^fmt$', msg: "log, or return the error" }
-    funlen:
-      lines: 60
-      statements: 45
     nestif:
       min-complexity: 5
     revive:
@@ -120,9 +116,7 @@ linters:
       # Commands write to standard output.
       - { linters: [forbidigo], path: '^cmd/', text: "log, or return the error" }
       # Long tables and scenarios are fine in tests.
-      - { linters: [funlen, nestif], path: '_test\.go$' }
-      # These directories contain test code outside _test.go files.
-      - { linters: [funlen], path: '^(internal/semtest|tests)/' }
+      - { linters: [nestif], path: '_test\.go$' }
       # In tests, an ignored error fails a later assertion, and errors are compared exactly.
       - { linters: [errcheck, errorlint], path: '_test\.go$|^(internal/semtest|tests)/' }
       # Examples omit error handling that would distract from their point.

@@ -38,6 +38,4 @@
 //
 // The failover has one goroutine, its connection has a reader and a writer, and each permit has a
 // renewer. [Client.Close] stops them all and waits.
-//
-// To add a command, write a method in inspect.go or admin.go. Options of Acquire are in option.go.
 package client

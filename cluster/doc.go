@@ -19,6 +19,4 @@
 //
 // open.go connects the node with its other parts: package storage owns the data directory, package membership
 // forms and changes the cluster, and package transport connects the nodes. docs/design.md gives an overview.
-//
-// To add a command, change package fsm. This package passes requests through.
 package cluster

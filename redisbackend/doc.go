@@ -23,6 +23,4 @@
 //
 // Raw clients are programs that use the List of permits and the ZSET of holders directly. rawclients.go keeps them
 // from starving the queue, and reconciler.go restores the permits that they lose.
-//
-// To add a command, extend package script. If the command only reads, also list it in op.go.
 package redisbackend

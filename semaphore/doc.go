@@ -15,7 +15,4 @@
 // Requests are plain values, such as [Acquire] and [Release]. The server validates their arguments, so a
 // backend checks only what depends on the semaphore's state. A backend takes a batch of requests at once, so a
 // pipeline of commands costs one round trip.
-//
-// To add a command, define it in request.go and reply.go. Then extend the backends, the server's command table
-// and the contract tests in semtest.
 package semaphore

@@ -6,6 +6,4 @@
 // in about a millisecond, so every test can have its own. It has no cluster, so SEM.NODE is not available.
 //
 // To test failover, call [Backend.Serve] several times on one [Backend]. The servers share their semaphores.
-//
-// To add a setting to a test server, pass an [Option].
 package semservertest

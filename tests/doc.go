@@ -5,6 +5,4 @@
 // -race, the server is built with the race detector too, and a race in it fails the test.
 //
 // The subdirectories test Redis mode, semctl, client libraries and fault injection. "make test-all" runs them all.
-//
-// To add a test, call start (harness_test.go) for one node or startCluster (harness_cluster_test.go) for three.
 package tests

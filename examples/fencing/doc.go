@@ -6,6 +6,4 @@
 // Two writers share one permit. The first is paused until its lease expires, and the second
 // acquires the permit and writes. When the first resumes and writes, the database rejects its older
 // token. The check is in fence.go and works for any capacity.
-//
-// To add a protected table, write to it through [Fence.Write].
 package main

@@ -6,6 +6,4 @@
 // 121 processes load their caches from a simulated database that can handle 8 concurrent loads.
 // They run three times: without a limit, under "semctl run", and under "semctl run" while a third
 // of them crash. The exit status is 1 if a result is unexpected.
-//
-// To add a scenario, edit demo in main.go.
 package main

@@ -4,6 +4,4 @@
 // There are four differences from Redis. The default user is disabled unless the file defines it. Selectors
 // (rules in parentheses) are rejected. Channel rules are ignored, because the server publishes nothing. The rule
 // %G~pattern limits the groups that a user may name.
-//
-// To add a rule, extend User.apply and the table in docs/security.md.
 package acl

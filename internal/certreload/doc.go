@@ -1,5 +1,3 @@
 // Package certreload holds a TLS certificate, its key and the trusted CAs, and reloads them when their files
 // change. Build the tls.Config of each handshake from [Watcher.Current]. Existing connections are not affected.
-//
-// To add a file, extend [Files] and [Bundle].
 package certreload

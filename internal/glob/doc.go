@@ -2,6 +2,4 @@
 //
 // It uses the Shift-And algorithm, which takes linear time for every pattern. With backtracking, a client
 // could occupy a CPU with a pattern that has many stars.
-//
-// To add a kind of wildcard, extend Compile.
 package glob

@@ -5,7 +5,4 @@
 //
 // The server reports each reply, and the backend reports each expired lease (events.go). One goroutine writes the
 // events to the log. If it falls behind, events are dropped and counted: a slow log never delays a request.
-//
-// To add a metric, add a row to the table in metrics.go. To add an event, add a case to [Monitor.Answered].
-// Describe either in docs/monitoring.md.
 package monitor

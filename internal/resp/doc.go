@@ -3,6 +3,4 @@
 //
 // A reply is decoded as nil, int64, bool, float64, string (a bulk string), [Simple], [Error],
 // []any or [Map]. An error reply is a value, because the connection remains usable after it.
-//
-// To add a reply type, extend [Conn.Receive] in reply.go.
 package resp

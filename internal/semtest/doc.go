@@ -6,6 +6,4 @@
 // The tests use real time, because each backend has its own clock. Two rules keep them reliable on a slow
 // machine. A lower bound is measured from before the request until after the reply, so delays only add to it.
 // An upper bound is a generous timeout.
-//
-// To add a case, write a func(*sem) and list it at the top of its file.
 package semtest

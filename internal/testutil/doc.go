@@ -3,6 +3,4 @@
 //
 // Tests should not sleep, because a fixed delay fails on a slow machine. In order of preference, use a
 // testing/synctest bubble, receive from a channel, or poll with [Await].
-//
-// To add a helper, first check that the tests of at least two packages need it.
 package testutil

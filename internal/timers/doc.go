@@ -2,6 +2,4 @@
 //
 // [time.AfterFunc] starts a goroutine for each timer that fires. If 100,000 waits time out together, those
 // goroutines fill the run queue and line up at one mutex, and every other request waits behind them for seconds.
-//
-// To add a feature, follow the method of [time.Timer] that has it, so that one can replace the other.
 package timers

@@ -19,6 +19,4 @@
 //	*                                  any value except an error
 //	$name                              a variable: set by its first match, and usable in commands
 //	~30000                             a remaining time: positive, at most this, and not much less
-//
-// To add a directive, extend player.step. To add a pattern, extend variables.matchWord.
 package transcript

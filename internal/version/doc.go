@@ -5,6 +5,4 @@
 //	go build -ldflags "-X github.com/semserver/semserver/internal/version.release=v1.2.3" ./cmd/semctl
 //
 // Other builds, such as those of go install, report the module version or the commit.
-//
-// To add a --version flag to a program, print [Name].
 package version

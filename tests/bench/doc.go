@@ -8,6 +8,4 @@
 // and the baseline and reports the median ratio. The nodes of a cluster share one machine's CPUs and disk.
 //
 // The output is a table of results and targets. A missed target does not affect the exit status.
-//
-// To add a measurement, write a function in a new file and list it in measurements in main.go.
 package main

@@ -1,5 +1,3 @@
 // Package client tests the Go client against real server processes: restarts, elections, TLS and
 // authentication. Everything that works in memory is tested in the client package itself.
-//
-// To add a test, use the helpers in main_test.go.
 package client

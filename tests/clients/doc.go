@@ -8,7 +8,4 @@
 //     each step it prints the name, "ok", "failed" or "n/a", and a note, separated by tabs. To restart
 //     the server, it prints "restart" and waits for "restarted" on standard input.
 //   - notes.md goes into docs/clients.md, along with the code between "doc: begin NAME" and "doc: end".
-//
-// To add a client, create such a directory and list it in document.go. To add a step, list it in
-// table.go and implement it in every scenario.
 package main

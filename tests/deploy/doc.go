@@ -3,6 +3,4 @@
 //
 // Each server runs with its rendered arguments, environment and mounts, on a read-only root and with its own IP
 // address. The tests use private Linux namespaces, so they do not change the machine's network.
-//
-// To add a variant of the chart, add a values file to deploy/helm/semserver/ci.
 package deploy

@@ -14,7 +14,4 @@
 // On Linux, servers exit with the test process even if it is killed.
 //
 // A server persists nothing unless it is started with [Durable].
-//
-// To add a fault, add a method to Server. To add a deployment, add a file like cluster.go that starts the
-// servers and waits until they are healthy.
 package redisd

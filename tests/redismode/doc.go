@@ -7,7 +7,4 @@
 //
 // The harness files provide servers and clients, direct access to Redis, and a background load that checks
 // the capacity. Every other file tests the subject in its name.
-//
-// To add a fault, start from newFixture or startLoad, inject the fault, and end with awaitPermits to show
-// that no permit was lost. Describe the outcome in docs/redis.md.
 package redismode

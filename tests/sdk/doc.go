@@ -82,6 +82,4 @@
 // RESULT is OK, Canceled, NoPermit, QueueFull, Unavailable, PermitLost, ServerError:CODE, or Invalid for the language's
 // invalid-argument error. It is NoPermit:MS if the error says when to retry. For any other error it is the name of the
 // type. MESSAGE is the error's text, on one line.
-//
-// To add a library, create a directory with the executables "setup" and "driver", and list it in main_test.go.
 package sdk

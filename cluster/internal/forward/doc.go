@@ -16,6 +16,4 @@
 //
 // The stream is also the leader's failure detector. After a second of silence it declares the
 // follower's process lost, and the waiters of that process keep their places only for a grace period.
-//
-// To add a message, define a frameKind. Older nodes close the stream on a kind that they do not know.
 package forward

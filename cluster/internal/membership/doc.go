@@ -19,7 +19,4 @@
 // random cluster ID, and both are checked on each Raft connection (conn.go). A node that loses its disk
 // therefore returns as a new node and cannot vote in place of the old one. Two clusters never exchange
 // log entries, whatever addresses they are given.
-//
-// To add a value that every node should know about every member, add a field to nodeInfo and set it in
-// localNode.info. To add an RPC, add an op in rpc.go and a case in rpcserver.go.
 package membership

@@ -18,7 +18,4 @@
 //
 // Raft assumes that a node never forgets what it has flushed. Open therefore repairs what a crash or a
 // power cut can leave behind, and refuses everything else. integrity.go explains the difference.
-//
-// To add a fact that must survive a restart, add a field to [Identity]. If older versions cannot
-// safely ignore a change, increment formatVersion.
 package storage

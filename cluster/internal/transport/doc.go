@@ -21,6 +21,4 @@
 // Connections that have not completed the handshake have a limit of their own, and a new one evicts an old
 // one (connlimit.go). They can neither exhaust memory nor lock out the members. The warnings that they cause
 // are rate-limited (loglimiter.go).
-//
-// To add a kind of connection, define a Purpose and give Network.Serve a handler for it.
 package transport

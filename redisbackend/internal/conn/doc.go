@@ -24,6 +24,4 @@
 //
 // The Redis user needs CLIENT SETNAME, INFO, TIME, FCALL, FUNCTION LOAD and SUBSCRIBE. It also needs
 // SELECT for a database other than 0, and CLUSTER SLOTS on a Redis Cluster.
-//
-// To add a Redis error that means "try again later", list it in [Classify].
 package conn

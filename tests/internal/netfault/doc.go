@@ -5,6 +5,4 @@
 // both ends of every connection, and applies the [Rule] of each directed [Link].
 //
 //	node 1, 127.0.1.1  --dials-->  127.0.2.2, proxy  --dials-->  127.0.1.2, node 2
-//
-// To add a fault, add a field to Rule and apply it in conn.go. To add a partition shape, edit links.go.
 package netfault

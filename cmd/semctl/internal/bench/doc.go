@@ -6,6 +6,4 @@
 // Without a rate, a client sends its next batch when the previous one completes, so a server stall
 // counts once per client. With a rate, latency is measured from the scheduled send time, which
 // avoids coordinated omission.
-//
-// To add a system to compare with, implement the target interface in target.go.
 package bench

@@ -11,6 +11,4 @@
 //
 // The supervisor cannot act if semctl is stopped or killed, so a second process backs it up. This
 // watchdog (watchdog.go) kills the job when semctl dies, or halfway through the lead.
-//
-// To add a policy for lost permits, extend [OnLost] and supervisor.enforce.
 package run

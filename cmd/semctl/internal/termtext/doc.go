@@ -3,6 +3,4 @@
 // Semaphore names, holder IDs and labels are arbitrary bytes chosen by other clients. Printed
 // unchanged, they could move the cursor or forge a line of output. Pass them through [Quote] for a
 // terminal, or convert them to [Bytes] for JSON.
-//
-// To add a format, write a function whose result contains only printable characters.
 package termtext

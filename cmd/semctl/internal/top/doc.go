@@ -5,6 +5,4 @@
 // commands, so the view stays responsive during an outage.
 //
 // The selection follows a row's name, not its index, because rows move with every refresh.
-//
-// To add a column, edit table.go. To add a key, edit keys.go.
 package top

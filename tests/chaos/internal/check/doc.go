@@ -12,6 +12,4 @@
 //
 // The checks assume two properties of the clients in package load: each attempt uses a new holder ID, and a
 // renewal never shortens a lease.
-//
-// To add a check, list it in Invariants and add a history that violates it to invalid_test.go.
 package check

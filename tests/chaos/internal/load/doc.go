@@ -4,6 +4,4 @@
 // then releases it or lets it expire. It follows the documented client rules: it renews after a wait, and
 // after an unknown outcome it either retries on another node or cancels and releases. A [Watcher] samples
 // queues, counters and leadership.
-//
-// To add a client action, add a method to client.go and call it from acquire or hold.
 package load

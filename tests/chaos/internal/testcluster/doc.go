@@ -6,6 +6,4 @@
 // cluster covers them.
 //
 // Only Size, Addr and Addrs are safe for concurrent use.
-//
-// To add a process fault, add a method to member.go and call it from tests/chaos/faults_test.go.
 package testcluster
