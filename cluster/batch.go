@@ -14,7 +14,6 @@ type batch struct {
 	calls    []*call
 	callers  forward.Callers
 	created  time.Duration
-	version  int    // encoding version; resends reuse it
 	term     uint64 // of the last leader that it was sent to
 	copies   int    // how often it was sent and not rejected
 }

@@ -22,8 +22,6 @@ const (
 	// fullBatch is the number of requests that justifies a second entry in flight. Fewer are served as fast,
 	// and more cheaply, if they wait for the first entry.
 	fullBatch = 128
-	// catchUpPoll is how often a follower checks whether it has learned the cluster's version.
-	catchUpPoll = 5 * time.Millisecond
 	// batchHeaderSize estimates the size of a batch without its requests.
 	batchHeaderSize = 64
 )
@@ -41,7 +39,6 @@ var errReplyCount = errors.New("wrong number of replies to a batch")
 type batcher struct {
 	process uint64
 	limits  semaphore.Limits
-	version func() int // that all members can decode
 	now     func() time.Duration
 
 	mu          sync.Mutex
@@ -62,8 +59,8 @@ type batcher struct {
 	forwarded forward.Backlog // of followers, for the next entry
 }
 
-func newBatcher(process uint64, limits semaphore.Limits, now func() time.Duration, version func() int) *batcher {
-	return &batcher{process: process, limits: limits, version: version, now: now, next: 1}
+func newBatcher(process uint64, limits semaphore.Limits, now func() time.Duration) *batcher {
+	return &batcher{process: process, limits: limits, now: now, next: 1}
 }
 
 // add queues a call, and reports whether a batch can be sent now. After close it fails the call.
@@ -155,10 +152,6 @@ func (b *batcher) takeEntry(term uint64, forwarded forward.Backlog, urgent bool)
 func (b *batcher) take(urgent bool) (outgoing, bool) {
 	now := b.now()
 	if b.sent == len(b.outstanding) { // nothing to resend
-		if !b.leading && b.appliedTerm < b.term && b.hasUnsupportedRequest() {
-			// The cluster's version may be higher than this follower has seen, so do not reject the request yet.
-			return outgoing{delay: catchUpPoll}, false
-		}
 		delay := b.remainingDelay(now)
 		if !b.hasRoom() || !urgent && (b.pending() == 0 || delay > 0) {
 			return outgoing{delay: delay}, false
@@ -176,14 +169,6 @@ func (b *batcher) take(urgent bool) (outgoing, bool) {
 	return outgoing{batch: next, data: b.encode(next, now)}, true
 }
 
-// hasUnsupportedRequest reports whether a client's request needs a newer version than the applied state has.
-func (b *batcher) hasUnsupportedRequest() bool {
-	version := b.version()
-	return slices.ContainsFunc(b.calls, func(c *call) bool {
-		return slices.ContainsFunc(c.requests, func(r semaphore.Request) bool { return unsupported(r, version) })
-	})
-}
-
 // cut makes a batch of the oldest calls. If nothing is in flight and the calls fill two entries, it takes
 // half of them, so that one entry is flushed while the other is applied.
 func (b *batcher) cut(now time.Duration) *batch {
@@ -191,7 +176,7 @@ func (b *batcher) cut(now time.Duration) *batch {
 	if b.inFlight() == 0 && b.queued >= 2*fullBatch {
 		limit = min(limit, b.queued/2)
 	}
-	next := &batch{first: b.next, created: now, version: b.version()}
+	next := &batch{first: b.next, created: now}
 
 	// Internal calls go first, so that a client sees their effect unless there is a backlog. They leave up to
 	// half of the batch to clients, because one disconnect can add 100,000 of them.
@@ -212,8 +197,8 @@ func (b *batcher) cut(now time.Duration) *batch {
 func (b *batcher) encode(bt *batch, now time.Duration) []byte {
 	size := 0
 	for _, c := range bt.calls {
-		if now-c.encodedAt > maxEncodingAge || c.err != nil || bt.version < fsm.NewestVersion {
-			c.encode(now, bt.version)
+		if now-c.encodedAt > maxEncodingAge || c.err != nil {
+			c.encode(now)
 		}
 		size += len(c.encoded)
 	}

@@ -24,7 +24,7 @@ type testBatcher struct {
 func newTestBatcher(t *testing.T, calls ...*call) *testBatcher {
 	t.Helper()
 	b := &testBatcher{}
-	b.batcher = newBatcher(7, semaphore.DefaultLimits(), func() time.Duration { return b.time }, fakePeers{}.EntryVersion)
+	b.batcher = newBatcher(7, semaphore.DefaultLimits(), func() time.Duration { return b.time })
 	b.Attach(testTerm)
 	for _, c := range calls {
 		b.add(c)

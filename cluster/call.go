@@ -22,14 +22,6 @@ var (
 	errUnresolved = errors.New("outcome unknown")
 )
 
-// errUpgradePending answers a request that fsm.Downgrade has replaced with a no-op.
-var errUpgradePending = semaphore.Errorf(semaphore.CodeInvalid, "this command or option is not available until all nodes are upgraded")
-
-// unsupported reports whether nodes of the given version cannot execute a request.
-func unsupported(request semaphore.Request, version int) bool {
-	return version < fsm.NewestVersion && fsm.Downgrade(request, version) == fsm.Noop{}
-}
-
 // call is one call of Node.Do: requests of one client that are applied in one step. While the batcher holds a
 // call, the batcher's lock guards it.
 type call struct {
@@ -46,12 +38,12 @@ type call struct {
 // reset prepares the call for new requests, and reuses its buffer.
 func (c *call) reset(requests []semaphore.Request, now time.Duration) {
 	c.requests, c.started = requests, now
-	c.encode(now, fsm.NewestVersion)
+	c.encode(now)
 }
 
 // encode encodes the requests for the log, each with the rest of its WAIT. An abandoned call becomes no-ops
 // that keep its sequence numbers: either an earlier copy was applied, or the requests never will be.
-func (c *call) encode(now time.Duration, version int) {
+func (c *call) encode(now time.Duration) {
 	c.encoded, c.encodedAt = c.encoded[:0], now
 	for _, r := range c.requests {
 		if c.err != nil {
@@ -59,7 +51,7 @@ func (c *call) encode(now time.Duration, version int) {
 		} else if now > c.started {
 			r = shortenWait(r, now-c.started)
 		}
-		c.encoded = fsm.AppendRequest(c.encoded, fsm.Downgrade(r, version))
+		c.encoded = fsm.AppendRequest(c.encoded, r)
 	}
 }
 

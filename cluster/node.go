@@ -67,7 +67,7 @@ func (n *Node) assemble(p peers) {
 	n.peers = p
 	n.checksummer = newChecksummer()
 	n.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
-	n.batcher = newBatcher(process, cfg.Limits, cfg.Clock.Monotonic, n.stateVersion)
+	n.batcher = newBatcher(process, cfg.Limits, cfg.Clock.Monotonic)
 	n.waiters = newWaiters(cfg, n.submit, n.leave)
 	n.followers = forward.NewServer(forward.ServerConfig{NodeID: n.id, IsMember: p.IsMember, Wake: n.wake, Logger: cfg.Logger})
 	replier := &replier{
@@ -104,15 +104,10 @@ func (n *Node) reportExpired(leases []semaphore.Expiry) {
 	}
 }
 
-// stateVersion returns the version of the applied state, which all members support.
-func (n *Node) stateVersion() int { return n.stateMachine.view.Load().version }
-
-// entryVersion returns the version for a new log entry. It asks the member list only during an upgrade.
+// entryVersion returns the version for a new log entry: the newest that all members support. All of them support
+// the version of the applied state, even while the member list is incomplete.
 func (n *Node) entryVersion() int {
-	if n.stateVersion() == fsm.NewestVersion {
-		return fsm.NewestVersion
-	}
-	return n.peers.EntryVersion()
+	return max(n.stateMachine.view.Load().version, n.peers.EntryVersion())
 }
 
 // Do implements semaphore.Backend. The requests are applied atomically.

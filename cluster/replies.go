@@ -129,7 +129,6 @@ func (r *replier) finish(b *batch, replies []semaphore.Reply) {
 		n := len(c.requests)
 		switch {
 		case c.hasCaller():
-			rejectUnsupported(c.requests, replies, b.version)
 			r.reply(c, first, replies[:n:n])
 		case c.err != nil:
 			r.undo(c, first, replies[:n])
@@ -139,15 +138,6 @@ func (r *replier) finish(b *batch, replies []semaphore.Reply) {
 			}
 		}
 		first, replies = first+uint64(n), replies[n:]
-	}
-}
-
-// rejectUnsupported sets the reply of each request that fsm.Downgrade has replaced with a no-op.
-func rejectUnsupported(requests []semaphore.Request, replies []semaphore.Reply, version int) {
-	for i, request := range requests {
-		if unsupported(request, version) {
-			replies[i].Err = errUpgradePending
-		}
 	}
 }
 

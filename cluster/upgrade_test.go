@@ -5,53 +5,50 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/semtest"
+	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/semaphore"
 )
 
-func TestNewRequestsWaitForTheLastUpgrade(t *testing.T) {
+// withMembersAt runs a test on a leader whose member list reports the version that the test stores.
+func withMembersAt(t *testing.T, test func(t *testing.T, c *fakeRaft, members *atomic.Int64)) {
 	withLeader(t, func(t *testing.T, c *fakeRaft) {
-		c.log, c.peers.version = nil, new(atomic.Int64)
-		c.peers.version.Store(3)
+		c.peers.version = new(atomic.Int64)
+		c.peers.version.Store(fsm.NewestVersion)
 		c.restart()
 		c.elect()
-		c.capacity(0)
-		position := semaphore.Position{Key: "k", Holder: "a"}
-		if reply := (<-c.send(position))[0]; reply.Err != errUpgradePending {
-			t.Errorf("Position with an old member: got %v, want %v", reply, errUpgradePending)
-		}
-		w := c.enqueue("a")
-		w.HangUp()
-		<-semtest.Done(w)
-
-		c.peers.version.Store(4)
-		time.Sleep(2 * maxTickInterval) // the cluster switches without traffic
-		c.do(position)
-		c.enqueue("b")
-		c.enqueue("a")
-		if got := c.do(position); got != semaphore.Number(2) {
-			t.Errorf("got position %v, want 2, because version 3 keeps no positions", got)
-		}
-
-		grouped := semaphore.Acquire{Key: "k", Holder: "c", Permits: 1, Group: "g"}
-		if reply := (<-c.send(grouped))[0]; reply.Err != errUpgradePending {
-			t.Errorf("GROUP with an old member: got %v, want %v", reply, errUpgradePending)
-		}
-		c.peers.version.Store(5)
-		time.Sleep(2 * maxTickInterval)
-		c.do(grouped)
+		test(t, c, c.peers.version)
 	})
 }
 
-func TestFollowerDoesNotDowngradeBeforeItHasCaughtUp(t *testing.T) {
-	b := newBatcher(7, semaphore.DefaultLimits(), func() time.Duration { return 0 }, func() int { return 3 })
-	b.add(newCall([]semaphore.Request{semaphore.Pause{Key: "k"}}, 0))
-	b.Attach(2)
-	if data, _, delay := b.Take(2); data != nil || delay == 0 {
-		t.Errorf("got batch %x and delay %v, want only a delay", data, delay)
-	}
-	b.entryApplied(2, nil, 0)
-	if data, _, _ := b.Take(2); data == nil {
-		t.Error("got no batch after an entry of the leader's term was applied")
-	}
+// versionOf returns the version of an entry, which is its first byte.
+func versionOf(e *fakeEntry) int { return int(e.data[0]) }
+
+func TestLeaderSwitchesToANewVersionWithoutTraffic(t *testing.T) {
+	withMembersAt(t, func(t *testing.T, c *fakeRaft, members *atomic.Int64) {
+		c.hold()
+		members.Store(fsm.NewestVersion + 1)
+		time.Sleep(2 * maxTickInterval)
+		entry := c.next()
+		if got, want := versionOf(entry), fsm.NewestVersion+1; got != want {
+			t.Errorf("got version %d, want %d", got, want)
+		}
+
+		// The state machine does not implement that version, so the entry must not commit.
+		members.Store(fsm.NewestVersion)
+		c.lose(entry)
+		c.release()
+	})
+}
+
+func TestEntryVersionNeverDecreases(t *testing.T) {
+	withMembersAt(t, func(t *testing.T, c *fakeRaft, members *atomic.Int64) {
+		c.hold()
+		members.Store(fsm.OldestVersion - 1)
+		replies := c.send(semaphore.Inspect{Key: "k"})
+		if got, want := versionOf(c.next()), fsm.NewestVersion; got != want {
+			t.Fatalf("got version %d, want %d", got, want)
+		}
+		c.release()
+		<-replies
+	})
 }

@@ -66,7 +66,7 @@ func (as *absentees) oldest() *absentee {
 
 // keepPosition makes a holder absent. It ignores an arrival that m has never assigned, such as 0.
 func (s *State) keepPosition(m *sem, holder, groupName, owner string, arrival uint64) {
-	if s.version < versionPositions || arrival == 0 || arrival > m.rec.lastArrival {
+	if arrival == 0 || arrival > m.rec.lastArrival {
 		return
 	}
 	s.absent.add(&absentee{

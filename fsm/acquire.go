@@ -80,7 +80,7 @@ func (s *State) acquireNew(a *semaphore.Acquire) semaphore.Reply {
 	}
 	m := s.add(a.Key, a.Capacity, settings{idle: max(0, micros(s.limits.DefaultIdle))})
 	m.rec.implicit = true
-	m.rec.provisional = s.version >= versionSettledCapacity && !a.DefaultCapacity
+	m.rec.provisional = !a.DefaultCapacity
 	return s.acquire(a)
 }
 

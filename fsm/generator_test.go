@@ -53,7 +53,7 @@ type drawnBatch struct {
 // step draws the next step for s. It includes restarts, lost nodes, duplicates and gaps.
 func (g *generator) step(s *State) *step {
 	g.clock += Time(pick(g, 0, 1, 999, 1000, 1000*g.n(0, 40), 5000*g.n(0, 8)))
-	if g.version >= versionPositions && g.chance(3) {
+	if g.chance(3) {
 		g.clock += Time(micros(semaphore.HangUpGrace - ms(int64(g.n(0, 60)))))
 	}
 	e := &step{decodedEntry: decodedEntry{version: g.version, clock: g.clock - pick[Time](g, 0, 0, 0, 2000), wall: int64(g.n(0, 50))}}
@@ -126,9 +126,6 @@ func (g *generator) key() string    { return fmt.Sprintf("k%d", g.n(1, 3)) }
 func (g *generator) holder() string { return fmt.Sprintf("h%d", g.n(1, 5)) }
 
 func (g *generator) owner() string {
-	if g.version < versionGroups {
-		return ""
-	}
 	return pick(g, "", "", "p1", "p2")
 }
 
@@ -147,7 +144,7 @@ func (g *generator) settings() (s semaphore.Settings) {
 	draw(&s.MaxHold, ms(70), ms(150))
 	draw(&s.Quarantine, ms(15), ms(40))
 	draw(&s.Idle, ms(30), ms(300))
-	if g.version >= versionGroups && g.chance(50) {
+	if g.chance(50) {
 		return g.policy(s)
 	}
 	return s
@@ -191,9 +188,9 @@ func (g *generator) acquire() semaphore.Acquire {
 	}
 	if g.chance(30) {
 		q.Create, q.Capacity = true, int64(g.n(0, 4))
-		q.DefaultCapacity = g.version >= versionSettledCapacity && g.chance(25)
+		q.DefaultCapacity = g.chance(25)
 	}
-	if g.version >= versionGroups && g.chance(40) {
+	if g.chance(40) {
 		q.Group, q.Priority, q.MaxWaiters = pick(g, groupNames[:3]...), g.priority(), int64(g.n(0, 2))
 	}
 	return q
@@ -205,10 +202,10 @@ func (g *generator) request() semaphore.Request {
 	if len(g.acquires) > 0 {
 		earlier = pick(g, g.acquires...)
 	}
-	if g.version >= versionPositions && g.chance(30) {
+	if g.chance(30) {
 		return g.positionRequest(earlier)
 	}
-	if g.version >= versionGroups && g.chance(8) {
+	if g.chance(8) {
 		return pick[semaphore.Request](g, g.setGroup(g.key()), semaphore.Groups{Key: g.key(), Count: 100},
 			semaphore.Pause{Key: g.key(), Duration: pick(g, 0, ms(10), ms(40))})
 	}

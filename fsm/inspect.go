@@ -76,9 +76,7 @@ func (s *State) info(m *sem) *semaphore.Info {
 		})
 		info.Waiters, info.Disconnected = int64(m.waiters.len()), int64(m.waiters.disconnected)
 	}
-	if s.version >= versionGroups {
-		s.addSchedulerInfo(m, info)
-	}
+	s.addSchedulerInfo(m, info)
 	return info
 }
 

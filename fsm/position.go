@@ -14,14 +14,10 @@ const maxArrivalTime Time = 1 << 53
 
 // nextArrival returns the arrival of a new request. It is offset so that any priority can be subtracted.
 func (s *State) nextArrival(m *sem) uint64 {
-	if s.version < versionGroups {
-		return m.rec.lastArrival + 1
-	}
 	return max(m.rec.lastArrival+1, uint64(duration(int64(min(s.now, maxArrivalTime)))+semaphore.MaxPriority)+1)
 }
 
-// positionOf applies a priority to an arrival. The result is at least 1, even for an arrival from before
-// versionGroups.
+// positionOf applies a priority to an arrival. The result is at least 1.
 func positionOf(arrival uint64, priority time.Duration) uint64 {
 	return arrival - min(uint64(priority), arrival-1)
 }

@@ -31,9 +31,8 @@ const (
 	replyWaiters = 8
 	replyKeys    = 9
 
-	replyGrantWithPosition = 10 // since versionPositions
+	replyGrantWithPosition = 10
 
-	// Since versionGroups:
 	replyGroups   = 11
 	replyExtended = 12 // another reply follows, and then its extension
 	replyReleased = 13 // the number 1, with Reply.Released
@@ -66,8 +65,7 @@ func AppendReply(dst []byte, r semaphore.Reply) []byte {
 	return dst
 }
 
-// extension returns the fields that versionGroups added to a reply. They are zero, and so are not sent, until
-// every node can decode them.
+// extension returns the fields of a reply that are sent only if one of them is set.
 func extension(value any) (numbers []*int64, texts []*string) {
 	switch v := value.(type) {
 	case *semaphore.Info:

@@ -49,35 +49,31 @@ func (r Revoke) Semaphore() string { return r.Key }
 
 // The encoded kinds of requests. Never reuse a number.
 const (
-	kindCreate     = 1
-	kindAcquire    = 2
-	kindRelease    = 3
-	kindRenew      = 4
-	kindCancel     = 5
-	kindCheck      = 6
-	kindReconcile  = 7
-	kindResize     = 8
-	kindInspect    = 9
-	kindHolders    = 10
-	kindWaiters    = 11
-	kindScan       = 12
-	kindDelete     = 13
-	kindCancelWait = 14
-	kindRevoke     = 15
-	kindResume     = 16
-	kindNoop       = 17
-
-	// Since versionPositions:
+	kindCreate         = 1
+	kindAcquire        = 2
+	kindRelease        = 3
+	kindRenew          = 4
+	kindCancel         = 5
+	kindCheck          = 6
+	kindReconcile      = 7
+	kindResize         = 8
+	kindInspect        = 9
+	kindHolders        = 10
+	kindWaiters        = 11
+	kindScan           = 12
+	kindDelete         = 13
+	kindCancelWait     = 14
+	kindRevoke         = 15
+	kindResume         = 16
+	kindNoop           = 17
 	kindPosition       = 18
 	kindCancelWaitKeep = 19 // with KeepPosition
 	kindRevokeKeep     = 20 // with a Position
-
-	// Since versionGroups:
-	kindSetGroup     = 21
-	kindGroups       = 22
-	kindPause        = 23
-	kindReleaseOwned = 24 // with an Owner
-	kindCancelOwned  = 25 // with an Owner
+	kindSetGroup       = 21
+	kindGroups         = 22
+	kindPause          = 23
+	kindReleaseOwned   = 24 // with an Owner
+	kindCancelOwned    = 25 // with an Owner
 )
 
 // The flags of an encoded Acquire.
@@ -85,9 +81,9 @@ const (
 	flagGeneratedHolder = 1
 	flagCreate          = 2
 	flagNewToken        = 4
-	flagDefaultCapacity = 8  // since versionSettledCapacity
-	flagQueueOptions    = 16 // Group, Priority and MaxWaiters follow; since versionGroups
-	flagOwner           = 32 // Owner follows; since versionGroups
+	flagDefaultCapacity = 8
+	flagQueueOptions    = 16 // Group, Priority and MaxWaiters follow
+	flagOwner           = 32 // Owner follows
 )
 
 // AppendRequest appends the encoding of a request: its kind (u8), then its fields. It panics for an unknown
@@ -168,6 +164,10 @@ func appendAdminRequest(dst []byte, r semaphore.Request) []byte {
 	panic(fmt.Sprintf("fsm: request of unknown type %T", r))
 }
 
+func hasQueueOptions(a *semaphore.Acquire) bool {
+	return a.Group != "" || a.Priority != 0 || a.MaxWaiters != 0
+}
+
 func appendAcquire(dst []byte, r *semaphore.Acquire) []byte {
 	dst = appendText(appendText(dst, r.Key), r.Holder)
 	dst = appendText(dst, r.Label)
@@ -218,7 +218,7 @@ type settingField struct {
 	value *int64
 }
 
-// settingFields returns the settings in the order of their encoding. The last three exist since versionGroups.
+// settingFields returns the settings in the order of their encoding.
 func settingFields(s *semaphore.Settings) [8]settingField {
 	field := func(d *semaphore.OptionalDuration) settingField { return settingField{&d.Set, (*int64)(&d.Value)} }
 	return [...]settingField{

@@ -19,7 +19,7 @@ func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
 	before, policyBefore := rec.capacity, rec.policy()
 	rec.capacity, rec.settings = q.Capacity, changed
 	s.setPolicy(m, q.Settings)
-	if rec.implicit && s.version >= versionSettledCapacity {
+	if rec.implicit {
 		s.confirm(m, q.Settings)
 	}
 	if q.Settings.Idle.Set || q.Settings.Rate.Set {

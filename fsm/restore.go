@@ -18,9 +18,7 @@ func Restore(r io.Reader) (*State, error) {
 	for range d.items {
 		id = d.semaphore(id)
 	}
-	if d.state.version >= versionPositions {
-		d.absentees()
-	}
+	d.absentees()
 	d.schedulers()
 	d.fill()
 	if sum := d.checksum(); d.u32() != sum {
@@ -42,7 +40,6 @@ type decoder struct {
 	buf    []byte
 	sum    uint32 // of the bytes before buf
 	state  *State
-	legacy bool              // the snapshot has legacyVersion
 	taken  []semaphore.Range // the slots of the current semaphore
 }
 
@@ -89,41 +86,23 @@ func (d *decoder) nonNegative() int64 {
 
 func (d *decoder) time() Time { return Time(d.nonNegative()) }
 
-// legacyVersion is a snapshot format that can still seed a new cluster. It has a few extra numbers and no
-// sessions, so its waiters are dropped.
-const legacyVersion = 2
-
-// skipLegacy skips a number if the legacy format has one here.
-func (d *decoder) skipLegacy(here bool) {
-	if d.legacy && here {
-		d.uvar()
-	}
-}
-
 // header reads everything before the semaphores.
 func (d *decoder) header() {
 	s := d.state
 	d.fill()
 	d.require(d.take(len(snapshotMagic)) == snapshotMagic, "not a semserver snapshot")
 	s.version = int(d.byte())
-	if s.version == legacyVersion {
-		d.legacy, s.version = true, legacyVersion+1
-	}
 	if err := checkVersion(s.version); err != nil {
 		d.failWith(err)
 	}
 	s.now, s.lastToken, s.lastID = d.time(), d.nonNegative(), d.uvar()
 	d.require(s.now != never, "clock out of range")
 	for _, total := range s.stats.totals() {
-		d.skipLegacy(total == &s.stats.Granted || total == &s.stats.Removed)
 		*total = d.svar()
 	}
 	s.nodes = Nodes{Present: d.names(), Removed: d.names()}
 	if err := s.nodes.check(); err != nil {
 		d.failWith(err)
-	}
-	if d.legacy {
-		return
 	}
 	for range d.items {
 		c := session{Session{strings.Clone(d.text()), d.uvar(), d.uvar()}, d.duration()}
@@ -144,14 +123,11 @@ func (d *decoder) semaphore(previousID uint64) uint64 {
 	s := d.state
 	rec := &record{id: d.uvar(), name: strings.Clone(d.text())}
 	for _, n := range rec.numbers() {
-		d.skipLegacy(n == &rec.counters.heldTotal)
 		*n = d.svar()
 	}
 	rec.unusedSince, rec.lastArrival = d.time(), d.uvar()
-	d.skipLegacy(true)
-	d.skipLegacy(true)
 	rec.implicit = d.bool()
-	rec.provisional = s.version >= versionSettledCapacity && d.bool()
+	rec.provisional = d.bool()
 	d.require(rec.implicit || !rec.provisional, "provisional capacity of a confirmed semaphore")
 	d.require(previousID < rec.id && rec.id <= s.lastID, "semaphore ID out of order")
 	d.require(s.byName[rec.name] == nil, "duplicate semaphore")
@@ -173,7 +149,7 @@ func (d *decoder) semaphore(previousID uint64) uint64 {
 func (d *decoder) quarantine(m *sem) {
 	previous := quarantined{until: -1}
 	for range d.items {
-		q := quarantined{until: d.time(), token: d.nonNegative(), group: strings.Clone(d.name()), slots: d.slots(nil)}
+		q := quarantined{until: d.time(), token: d.nonNegative(), group: strings.Clone(d.text()), slots: d.slots(nil)}
 		d.require(previous.before(q), "quarantine out of order")
 		d.state.addQuarantined(m, q)
 		previous = q
@@ -204,12 +180,8 @@ func (d *decoder) queue(m *sem) {
 			enqueued: d.time(), end: d.time(), graceEnd: d.time(), ticket: d.ticket(), generated: d.bool(),
 		}
 		w.setText(holder, group, owner, label)
-		if w.arrival = w.position; d.state.version >= versionGroups {
-			w.arrival, w.priority = d.uvar(), d.duration()
-		}
-		if d.legacy {
-			continue
-		}
+		w.arrival = d.uvar()
+		w.priority = d.duration()
 		d.require(previous < w.position && 0 < w.arrival && w.arrival <= m.rec.lastArrival, "queue out of order")
 		d.require(w.enqueued <= d.state.now, "waiter from the future")
 		d.require(1 <= w.permits && w.permits <= semaphore.MaxCapacity, "permits out of range")
@@ -230,7 +202,7 @@ func (d *decoder) absentees() {
 			return
 		}
 		a := &absentee{
-			key: m.rec.name, holderID: holder, group: strings.Clone(d.name()), owner: strings.Clone(d.name()),
+			key: m.rec.name, holderID: holder, group: strings.Clone(d.text()), owner: strings.Clone(d.text()),
 			arrival: d.uvar(), until: d.time(),
 		}
 		d.require(previous <= a.until && a.until <= s.now.add(micros(semaphore.HangUpGrace)), "absentees out of order")
@@ -248,15 +220,7 @@ func (d *decoder) texts() (holder, group, owner, label string) {
 		return "", "", "", ""
 	}
 	holder, label = d.take(int(holderSize)), d.take(int(size-holderSize))
-	return holder, d.name(), d.name(), label
-}
-
-// name reads a group or an owner.
-func (d *decoder) name() string {
-	if d.state.version < versionGroups {
-		return ""
-	}
-	return d.text()
+	return holder, d.text(), d.text(), label
 }
 
 // slots appends a list of ranges to dst, and records them as taken. They must ascend and not be adjacent.

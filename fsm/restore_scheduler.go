@@ -7,7 +7,7 @@ func (d *decoder) schedulers() {
 	s := d.state
 	s.records.Scan(func(_ uint64, rec *record) bool {
 		m := s.byName[rec.name]
-		if d.fill(); s.version >= versionGroups && d.bool() {
+		if d.fill(); d.bool() {
 			rec.scheduler = d.scheduler(rec)
 		}
 		d.rebuildGroups(m)

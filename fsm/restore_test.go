@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 	"testing"
 	"testing/iotest"
@@ -132,21 +131,5 @@ func TestRestoreReturnsReadErrors(t *testing.T) {
 		if _, err := Restore(io.MultiReader(bytes.NewReader(data[:n]), iotest.ErrReader(want))); !errors.Is(err, want) {
 			t.Errorf("after %d bytes: got %v, want %v", n, err, want)
 		}
-	}
-}
-
-func TestLegacySnapshotIsRestoredWithoutWaiters(t *testing.T) {
-	data, err := os.ReadFile("testdata/version2.snapshot")
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := newNode(t)
-	n.s = restored(t, snapshotOf(t, restored(t, data)))
-	want := Stats{Semaphores: 2, Holders: 3, InUse: 3, Quarantined: 3, Granted: 4, Expired: 1, TimedOut: 1}
-	if got := n.s.Stats(); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
-	if info := n.info(0, "k"); info.Capacity != 5 || info.LastToken != 4 || info.Counters.HeldTotal != time.Second {
-		t.Errorf("got %+v, want capacity 5, last token 4 and 1s held", info)
 	}
 }

@@ -235,18 +235,6 @@ func TestUnusedGroupsAreForgotten(t *testing.T) {
 	}
 }
 
-func TestWaitersOfVersion4KeepTheirPlacesAfterAnUpgrade(t *testing.T) {
-	n, e := newNode(t), NewEntry(4, testTerm)
-	e.Connect(nodeOf(1), 1, testGrace)
-	e.Add(batchOf(1, 1, n.limits, semaphore.Create{Key: "k"}, inGroup("", "a"), inGroup("", "b")))
-	n.apply(e.Seal(0, 0))
-	n.s = restored(t, snapshotOf(t, n.s))
-	n.at(1, inGroup("", "c"), inGroup("new", "d"), semaphore.Resize{Key: "k", Capacity: 4})
-	if got, want := n.granted(), []string{"a", "d", "b", "c"}; !slices.Equal(got, want) {
-		t.Errorf("got %v, want %v", got, want)
-	}
-}
-
 // The model's rates are too low to reach maxRetryExcess.
 func TestRetryTimeOfALargeRequestIsALowerBound(t *testing.T) {
 	const rate = 3 * maxRetryExcess

@@ -51,7 +51,7 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	if sn.records == nil {
 		return 0, errReleased
 	}
-	e := &encoder{w: w, version: sn.version}
+	e := &encoder{w: w}
 	e.buf = append(append(e.buf, snapshotMagic...), byte(sn.version))
 	e.svar(int64(sn.now), sn.lastToken)
 	e.uvar(sn.lastID)
@@ -71,15 +71,11 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 		e.record(r)
 		return e.err == nil
 	})
-	if sn.version >= versionPositions {
-		e.absentees(sn.absent)
-	}
-	if sn.version >= versionGroups {
-		sn.records.Scan(func(_ uint64, r *record) bool {
-			e.scheduler(r.scheduler)
-			return e.err == nil
-		})
-	}
+	e.absentees(sn.absent)
+	sn.records.Scan(func(_ uint64, r *record) bool {
+		e.scheduler(r.scheduler)
+		return e.err == nil
+	})
 	e.flush()
 	e.buf = binary.LittleEndian.AppendUint32(e.buf, e.sum)
 	e.flush()
@@ -112,12 +108,11 @@ func (r *record) numbers() [16]*int64 {
 
 // encoder buffers and checksums the output. After an error it writes nothing.
 type encoder struct {
-	w       io.Writer
-	version int
-	buf     []byte
-	sum     uint32
-	n       int64
-	err     error
+	w   io.Writer
+	buf []byte
+	sum uint32
+	n   int64
+	err error
 }
 
 func (e *encoder) flush() {
@@ -158,9 +153,7 @@ func (e *encoder) record(r *record) {
 	e.svar(int64(r.unusedSince))
 	e.uvar(r.lastArrival)
 	e.buf = appendBool(e.buf, r.implicit)
-	if e.version >= versionSettledCapacity {
-		e.buf = appendBool(e.buf, r.provisional)
-	}
+	e.buf = appendBool(e.buf, r.provisional)
 	e.quarantine(r)
 	e.uvar(uint64(r.grants.Len()))
 	r.grants.Scan(func(_ int64, g *grant) bool {
@@ -209,10 +202,8 @@ func (e *encoder) waiter(w *waiter) {
 	e.svar(w.permits, w.lease, w.defaultLease, int64(w.enqueued), int64(w.end), int64(w.graceEnd))
 	e.buf = appendTicket(e.buf, w.ticket)
 	e.buf = appendBool(e.buf, w.generated)
-	if e.version >= versionGroups {
-		e.uvar(w.arrival)
-		e.svar(int64(w.priority))
-	}
+	e.uvar(w.arrival)
+	e.svar(int64(w.priority))
 }
 
 func (e *encoder) texts(holder, group, owner, label string) {
@@ -224,9 +215,7 @@ func (e *encoder) texts(holder, group, owner, label string) {
 
 // name writes a group or an owner.
 func (e *encoder) name(name string) {
-	if e.version >= versionGroups {
-		e.buf = appendText(e.buf, name)
-	}
+	e.buf = appendText(e.buf, name)
 }
 
 func (e *encoder) scheduler(sc *scheduler) {

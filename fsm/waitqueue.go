@@ -96,9 +96,7 @@ func (s *State) grantWaiter(m *sem, w *waiter) {
 	s.mutable(m).counters.grantsWaited++
 	if !w.disconnected() && s.wants(w.ticket.Process) {
 		granted := s.describe(g, w.ticket, false)
-		if s.version >= versionPositions {
-			granted.Position = w.arrival
-		}
+		granted.Position = w.arrival
 		s.notify(w, semaphore.Reply{Value: granted})
 	}
 }

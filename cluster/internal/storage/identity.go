@@ -16,7 +16,7 @@ import (
 const (
 	identityFile = "node.json"
 	// formatVersion covers the layout of the directory and of the log files. Entries have their own version.
-	formatVersion = 2
+	formatVersion = 1
 )
 
 // ErrRemoved is the reason why a removed node stops and refuses to start again.
@@ -81,7 +81,7 @@ func ReadIdentity(dir string) (Identity, error) {
 	switch {
 	case id.Format != formatVersion:
 		return Identity{}, fmt.Errorf("data directory %s has format %d, but this version reads only format %d; "+
-			"to keep the state, run SEM.NODE SNAPSHOT with the version that wrote it, stop all nodes, and start one on an empty directory with --restore", dir, id.Format, formatVersion)
+			"use the version that wrote it", dir, id.Format, formatVersion)
 	case id.ID == "":
 		return Identity{}, fmt.Errorf("%s: no id", path)
 	}

@@ -14,10 +14,9 @@ func TestOpenRefusesUnsuitableDirectory(t *testing.T) {
 	t.Parallel()
 	s := newStore(t)
 	for want, identity := range map[string]string{
-		"has format 1, but this version reads only format 2": `{"format": 1, "id": "a", "log_store": "wal"}`,
-		"has format 3":                    `{"format": 3, "id": "a"}`,
-		"was removed":                     `{"format": 2, "id": "a", "removed": true}`,
-		"same version as the other nodes": `{"format": 2, "id": "a", "diverged": true}`,
+		"has format 9, but this version reads only format 1": `{"format": 9, "id": "a"}`,
+		"was removed":                     `{"format": 1, "id": "a", "removed": true}`,
+		"same version as the other nodes": `{"format": 1, "id": "a", "diverged": true}`,
 		"read identity":                   `{"format"`,
 	} {
 		dir := crashCopy(t, s)

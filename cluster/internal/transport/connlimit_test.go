@@ -149,7 +149,7 @@ func TestSlowHandshakeTimesOut(t *testing.T) {
 				n := d.serve(t, Config{Security: creds(t)})
 				defer n.Close()
 				c := d.connect("10.0.0.1")
-				words := "semp\x02f\x0f\x00{                 "
+				words := "semp\x01f\x0f\x00{                 "
 				if kind != "plain" {
 					words = "\x16\x03\x01\x01\x00\x01\x00\x00\xfc\x03\x03              "
 				}
@@ -265,7 +265,7 @@ func TestGarbageFloodLeaksNothing(t *testing.T) {
 							words[j] = byte(random.Uint32())
 						}
 						if random.IntN(2) == 0 {
-							copy(words, "semp\x02f\x00")
+							copy(words, "semp\x01f\x00")
 						}
 						_, _ = c.Write(words)
 						c.Close()

@@ -30,7 +30,7 @@ type Peer struct {
 // replyReject and a reason. Peers and reasons are JSON with a 16-bit length prefix.
 const (
 	magic       = "semp"
-	version     = 2
+	version     = 1
 	replyAccept = 'y'
 	replyReject = 'n'
 	maxHello    = 4 << 10

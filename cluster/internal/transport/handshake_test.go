@@ -16,12 +16,12 @@ func TestMalformedHellos(t *testing.T) {
 		"http":          {"GET / HTTP/1.1", "another protocol"},
 		"TLS":           {"\x16\x03\x01\x02\x00\x01", "the peer uses TLS"},
 		"other version": {"semp\x09f", "peer speaks version 9"},
-		"no length":     {"semp\x02f", "EOF"},
-		"too long":      {"semp\x02f\xff\xff", "handshake message has 65535 bytes; the limit is 4096"},
-		"cut":           {"semp\x02f\x00\x09{}", "unexpected EOF"},
-		"no JSON":       {"semp\x02f\x00\x02xx", "decode hello"},
-		"another JSON":  {"semp\x02f\x00\x02[]", "decode hello"},
-		"no text":       {"semp\x02f\x00\x00", "decode hello"},
+		"no length":     {"semp\x01f", "EOF"},
+		"too long":      {"semp\x01f\xff\xff", "handshake message has 65535 bytes; the limit is 4096"},
+		"cut":           {"semp\x01f\x00\x09{}", "unexpected EOF"},
+		"no JSON":       {"semp\x01f\x00\x02xx", "decode hello"},
+		"another JSON":  {"semp\x01f\x00\x02[]", "decode hello"},
+		"no text":       {"semp\x01f\x00\x00", "decode hello"},
 	} {
 		if _, _, err := readHello(strings.NewReader(c.text)); err == nil || !strings.Contains(err.Error(), c.want) {
 			t.Errorf("%s: got %v, want %s", name, err, c.want)

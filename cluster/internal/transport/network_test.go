@@ -107,7 +107,7 @@ func TestOtherProtocolVersionIsRejected(t *testing.T) {
 
 	_, err := readHelloReply(strings.NewReader(awaitClose(t, c)))
 
-	if want := "peer speaks version 9 of the protocol, this node version 2"; err == nil || !strings.Contains(err.Error(), want) {
+	if want := "peer speaks version 9 of the protocol, this node version 1"; err == nil || !strings.Contains(err.Error(), want) {
 		t.Errorf("got %v, want %s", err, want)
 	}
 }
