@@ -37,6 +37,7 @@ const maxSeenPeers = 64
 type bootstrapper struct {
 	self   *localNode
 	client client
+	list   *memberList
 
 	// Used only by step.
 	gossip    []string  // addresses that other empty nodes reported in the previous round
@@ -199,8 +200,13 @@ func (b *bootstrapper) bootstrap(ctx context.Context, voters []nodeInfo) error {
 	if err := b.self.reserve(cluster, &storage.NodeAddr{Node: b.self.id, Address: b.self.address}); err != nil {
 		return err
 	}
+	var members []metadata
+	for _, node := range voters {
+		members = append(members, node.metadata)
+	}
+	b.list.seed(members)
 	for _, node := range voters[1:] {
-		if err := b.client.reserve(ctx, node, len(voters)); err != nil {
+		if err := b.client.reserve(ctx, node, members); err != nil {
 			b.self.release(cluster)
 			return err
 		}
@@ -228,7 +234,11 @@ func (b *bootstrapper) handleReserve(from transport.Peer, req request) error {
 	case req.Expect != 0 && req.Expect != b.self.BootstrapExpect:
 		return fmt.Errorf("node %s has --bootstrap-expect %d, not %d", b.self.id, b.self.BootstrapExpect, req.Expect)
 	}
-	return b.self.reserve(from.Cluster, &storage.NodeAddr{Node: from.Node, Address: from.Address})
+	if err := b.self.reserve(from.Cluster, &storage.NodeAddr{Node: from.Node, Address: from.Address}); err != nil {
+		return err
+	}
+	b.list.seed(req.Voters)
+	return nil
 }
 
 // expireReservation releases the reservation if its founder has abandoned the attempt, or if there has

@@ -40,7 +40,7 @@ func (c *changer) add(ctx context.Context, address string) (string, error) {
 		return "", err
 	}
 	return j.ID, c.locked(ctx, func() error {
-		if err := c.client.reserve(ctx, j.nodeInfo, 0); err != nil {
+		if err := c.client.reserve(ctx, j.nodeInfo, nil); err != nil {
 			return err
 		}
 		err := c.addOrUpdate(ctx, j)

@@ -42,7 +42,7 @@ func New(cfg Config) *Manager {
 		self: self, client: client, list: list,
 		health:       &peerHealth{self: self, list: list, outages: make(map[string]outage)},
 		changer:      &changer{self: self, client: client, list: list, lock: make(chan struct{}, 1)},
-		bootstrapper: &bootstrapper{self: self, client: client, seen: make(map[string]time.Time)},
+		bootstrapper: &bootstrapper{self: self, client: client, list: list, seen: make(map[string]time.Time)},
 	}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	return m

@@ -60,6 +60,16 @@ func (l *memberList) update(info nodeInfo, at time.Time) {
 	}
 }
 
+// seed stores the metadata of the nodes that are about to form a cluster, in place of what an earlier attempt left.
+// Any of them can become the first leader, which must know the versions of all to choose that of its first entry.
+func (l *memberList) seed(members []metadata) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, m := range members {
+		l.records[m.ID] = record{nodeInfo: nodeInfo{metadata: m}, updated: time.Now()}
+	}
+}
+
 // recordProbe stores a probe result. It reports whether the node is a member.
 func (l *memberList) recordProbe(node probeResult) bool {
 	s, member := l.self.server(node.ID)

@@ -29,6 +29,8 @@ type request struct {
 	Op     op     `json:"op"`
 	Target string `json:"target,omitempty"`
 	Expect int    `json:"expect,omitempty"` // for opReserve during bootstrap: the caller's BootstrapExpect
+	// Voters is set for opReserve during bootstrap. It lists the nodes that will form the cluster.
+	Voters []metadata `json:"voters,omitempty"`
 	// Timeout is how long the caller will wait. The server starts no change after that.
 	Timeout time.Duration `json:"timeout"`
 }
@@ -84,8 +86,9 @@ func (c client) callLeader(ctx context.Context, address string, req request, tim
 
 // reserve reserves an empty node for this node's cluster. Calling the advertised address also proves
 // that the address works.
-func (c client) reserve(ctx context.Context, node nodeInfo, expect int) error {
-	if _, err := c.call(ctx, node.Address, request{Op: opReserve, Target: node.ID, Expect: expect}, probeTimeout); err != nil {
+func (c client) reserve(ctx context.Context, node nodeInfo, voters []metadata) error {
+	req := request{Op: opReserve, Target: node.ID, Expect: len(voters), Voters: voters}
+	if _, err := c.call(ctx, node.Address, req, probeTimeout); err != nil {
 		return fmt.Errorf("reserve the node at %s: %w", node.Address, err)
 	}
 	return nil

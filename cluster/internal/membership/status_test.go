@@ -51,6 +51,28 @@ func TestEntryVersionRisesWithLastUpgrade(t *testing.T) {
 	})
 }
 
+func TestNewClusterStartsAtTheNewestCommonVersion(t *testing.T) {
+	simulate(t, func(s *sim) {
+		nodes := s.newNodes(3, 3)
+		for i, newest := range []int{3, 2, 4} {
+			nodes[i].cfg.Versions = VersionRange{1, newest}
+		}
+		s.start(nodes...)
+
+		// A node can be elected as soon as it has the configuration, before it has polled any member.
+		checked := make(map[*node]bool)
+		s.waitFor("all nodes to have the configuration", func() bool {
+			for _, n := range nodes {
+				if !checked[n] && n.IsMember(n.id()) {
+					checked[n] = true
+					equal(s, "the first EntryVersion of "+n.cfg.Label, n.EntryVersion(), 2)
+				}
+			}
+			return len(checked) == len(nodes)
+		})
+	})
+}
+
 func TestEntryVersionWithUnknownMember(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newCluster(2, func(c *Config) { c.Versions = VersionRange{1, 2} })
