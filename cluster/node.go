@@ -148,7 +148,7 @@ func (n *Node) errorReplies(requests []semaphore.Request, err error) []semaphore
 func (n *Node) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	r := revoke(key, g)
 	if keepPosition {
-		r.Position = g.Position
+		r.Arrival = g.Arrival
 	}
 	n.submit(r)
 }

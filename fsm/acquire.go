@@ -36,10 +36,10 @@ func (s *State) grantOrWait(m *sem, a *semaphore.Acquire, absent *absentee) sema
 		return reject(err)
 	}
 	arrival := s.nextArrival(m)
-	if absent != nil && absent.group == a.Group && a.Wait > 0 && !m.occupied(positionOf(absent.arrival, a.Priority)) {
+	if absent != nil && absent.group == a.Group && a.Wait > 0 && !m.occupied(sortKeyOf(absent.arrival, a.Priority)) {
 		arrival = absent.arrival
 	}
-	if m.canGrant(a.Permits) && m.wouldBeNext(a, m.vacantPosition(arrival, a.Priority)) {
+	if m.canGrant(a.Permits) && m.wouldBeNext(a, m.vacantSortKey(arrival, a.Priority)) {
 		return s.grantNow(m, a, absent)
 	}
 	if a.Wait > 0 {
@@ -95,7 +95,7 @@ func (s *State) grantNow(m *sem, a *semaphore.Acquire, absent *absentee) semapho
 	s.grantWaiters(m) // another group may be next now
 	reply := s.grantReply(g, false)
 	if granted, ok := reply.Value.(*semaphore.Grant); ok && absent != nil {
-		granted.Position = absent.arrival
+		granted.Arrival = absent.arrival
 	}
 	return reply
 }
@@ -179,7 +179,7 @@ func (s *State) wait(m *sem, a *semaphore.Acquire, arrival uint64, absent *absen
 	}
 	rec := s.mutable(m)
 	rec.lastArrival = max(rec.lastArrival, arrival)
-	w := &waiter{arrival: arrival, position: m.vacantPosition(arrival, a.Priority), permits: a.Permits, enqueued: s.now}
+	w := &waiter{arrival: arrival, sortKey: m.vacantSortKey(arrival, a.Priority), permits: a.Permits, enqueued: s.now}
 	s.setRequest(w, a)
 	s.enqueue(m, w)
 	s.removeAbsentee(absent)
@@ -218,7 +218,7 @@ func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Rep
 	s.notify(w, semaphore.Reply{Err: semaphore.ErrSuperseded})
 	s.updateWaiter(m, w, func(w *waiter) {
 		if w.priority != a.Priority {
-			w.position = m.vacantPosition(w.arrival, a.Priority)
+			w.sortKey = m.vacantSortKey(w.arrival, a.Priority)
 		}
 		s.setRequest(w, a)
 	})

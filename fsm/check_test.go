@@ -195,7 +195,7 @@ func (s *State) checkQueue(m *sem) error {
 		return fmt.Errorf("%d in the queue, %d found", n, m.waiters.len())
 	}
 	for _, w := range m.waiters.heap {
-		stored, _ := m.rec.queue.Get(w.position)
+		stored, _ := m.rec.queue.Get(w.sortKey)
 		if w.disconnected() {
 			disconnected++
 		}
@@ -203,7 +203,7 @@ func (s *State) checkQueue(m *sem) error {
 		case stored != w || m.waiter(w.holder()) != w:
 			return fmt.Errorf("waiter %q is not the one stored, or not found", w.holder())
 		case w.arrival > m.rec.lastArrival:
-			return fmt.Errorf("position %d does not exist yet", w.position)
+			return fmt.Errorf("position %d does not exist yet", w.sortKey)
 		case m.grants.find(w.holder()) != nil:
 			return fmt.Errorf("%q both waits and holds", w.holder())
 		case m.checkPermits(w.group(), w.permits) != nil:

@@ -12,7 +12,7 @@
 //
 // An Acquire that cannot be granted joins the queue of its group and is answered [Queued]. Whenever permits
 // become free, the same step grants them to waiters (waitqueue.go). scheduler.go decides which group is next,
-// position.go orders the waiters of a group, and rate.go decides when they may start. An [Event] ends a wait.
+// sortkey.go orders the waiters of a group, and rate.go decides when they may start. An [Event] ends a wait.
 // A client that hangs up leaves the queue, but can return to its position for a few seconds (absent.go).
 //
 // Snapshots are copy-on-write, so [State.Snapshot] takes constant time. Their bytes depend only on the log,

@@ -246,7 +246,7 @@ func (g *generator) positionRequest(q Resume) semaphore.Request {
 	hangUp := CancelWait{Key: q.Key, Holder: q.Holder, Ticket: q.Ticket, KeepPosition: true}
 	q.Permits = max(1, q.Permits) // there may be no earlier Acquire
 	return pick[semaphore.Request](g, hangUp, hangUp, q.Acquire, semaphore.Position{Key: q.Key, Holder: q.Holder},
-		Revoke{Key: q.Key, Holder: q.Holder, Ticket: q.Ticket, Position: uint64(g.n(1, 8))})
+		Revoke{Key: q.Key, Holder: q.Holder, Ticket: q.Ticket, Arrival: uint64(g.n(1, 8))})
 }
 
 // reads returns requests whose replies show the whole state.

@@ -46,7 +46,7 @@ func (s *State) position(q *semaphore.Position) semaphore.Reply {
 	queue := m.queueOf(w.group())
 	ahead := sort.Search(queue.Len(), func(i int) bool {
 		position, _, _ := queue.GetAt(i)
-		return position >= w.position
+		return position >= w.sortKey
 	})
 	return semaphore.Reply{Value: semaphore.Number(ahead + 1)}
 }

@@ -97,17 +97,17 @@ func (s *modelSem) next(round []string) (next *modelWaiter) {
 // place inserts w into the queue, or moves it.
 func (s *modelSem) place(w *modelWaiter) {
 	s.queue = without(s.queue, w)
-	for w.position = w.rank(); s.occupied(w.position); {
-		w.position++
+	for w.sortKey = w.rank(); s.occupied(w.sortKey); {
+		w.sortKey++
 	}
 	s.queue = append(s.queue, w)
-	slices.SortFunc(s.queue, func(a, b *modelWaiter) int { return int(a.position) - int(b.position) })
+	slices.SortFunc(s.queue, func(a, b *modelWaiter) int { return int(a.sortKey) - int(b.sortKey) })
 }
 
 func (w *modelWaiter) rank() uint64 { return uint64(max(1, int64(w.arrival)-int64(w.priority))) }
 
-func (s *modelSem) occupied(position uint64) bool {
-	return slices.ContainsFunc(s.queue, func(w *modelWaiter) bool { return w.position == position })
+func (s *modelSem) occupied(sortKey uint64) bool {
+	return slices.ContainsFunc(s.queue, func(w *modelWaiter) bool { return w.sortKey == sortKey })
 }
 
 func (s *modelSem) wouldBeNext(w *modelWaiter) bool {
@@ -209,9 +209,9 @@ func mergePolicy(have, given semaphore.Settings) semaphore.Settings {
 	return have
 }
 
-func (m *model) keepPosition(s *modelSem, holder, group, owner string, position uint64) {
-	if position != 0 && position <= s.enqueued {
-		m.absent = append(m.absent, modelAbsentee{s, holder, group, owner, position, m.now + 5_000_000})
+func (m *model) keepPosition(s *modelSem, holder, group, owner string, arrival uint64) {
+	if arrival != 0 && arrival <= s.enqueued {
+		m.absent = append(m.absent, modelAbsentee{s, holder, group, owner, arrival, m.now + 5_000_000})
 	}
 }
 

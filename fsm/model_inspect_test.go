@@ -56,11 +56,11 @@ func (m *model) listWaiters(s *modelSem, q semaphore.Waiters) *semaphore.WaiterP
 			end = min(end, w.graceEnd)
 		}
 		switch {
-		case w.position <= q.Cursor:
+		case w.sortKey <= q.Cursor:
 		case len(page.Rows) == q.Count:
 			page.Next = last
 		default:
-			last = w.position
+			last = w.sortKey
 			page.Rows = append(page.Rows, semaphore.WaiterRow{
 				Holder: w.holder, Permits: w.permits, Client: w.label, Group: w.group, Remaining: m.remaining(end),
 				Waited: time.Duration(m.now-w.enqueued) * time.Microsecond,

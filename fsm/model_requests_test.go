@@ -58,7 +58,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 			return number(0)
 		}
 		m.undo(s, g, m.now)
-		m.keepPosition(s, q.Holder, g.group, g.owner, q.Position)
+		m.keepPosition(s, q.Holder, g.group, g.owner, q.Arrival)
 		m.serve(s)
 		return number(1)
 	case semaphore.Renew:
@@ -171,7 +171,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 		return m.supersede(t, s, w, q)
 	}
 	absent := m.absentee(s, q.Holder)
-	w := &modelWaiter{holder: q.Holder, group: q.Group, permits: q.Permits, priority: q.Priority, enqueued: m.now, arrival: absent.position}
+	w := &modelWaiter{holder: q.Holder, group: q.Group, permits: q.Permits, priority: q.Priority, enqueued: m.now, arrival: absent.arrival}
 	if w.arrival == 0 || absent.group != q.Group || q.Wait == 0 || s.occupied(w.rank()) {
 		w.arrival = max(s.enqueued, uint64(m.now*1000)+uint64(24*time.Hour)) + 1
 	}
@@ -189,7 +189,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 		m.issue(s, g, q.Permits, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
 		s.counters.GrantsImmediate++
 		granted := m.describe(g, t, false)
-		granted.Position, m.absent = absent.position, without(m.absent, absent)
+		granted.Arrival, m.absent = absent.arrival, without(m.absent, absent)
 		return semaphore.Reply{Value: granted}
 	case q.Wait == 0:
 		s.counters.Refused++

@@ -26,7 +26,7 @@ type modelAbsentee struct {
 	sem           *modelSem
 	holder, group string
 	owner         string
-	position      uint64
+	arrival       uint64
 	until         int64
 }
 
@@ -70,7 +70,7 @@ type modelWaiter struct {
 	permits                 int64
 	lease, defaultLease     int64
 	enqueued, end, graceEnd int64
-	arrival, position       uint64
+	arrival, sortKey        uint64
 	generated               bool
 	ticket                  semaphore.Ticket
 }
@@ -256,7 +256,7 @@ func (m *model) serve(s *modelSem) {
 		m.issue(s, g, w.permits, s.leaseOf(w.lease, w.defaultLease))
 		s.counters.GrantsWaited++
 		granted := m.describe(g, w.ticket, false)
-		granted.Position = w.arrival
+		granted.Arrival = w.arrival
 		m.notify(w, semaphore.Reply{Value: granted})
 	}
 }

@@ -27,7 +27,7 @@ func (s *State) revoke(q *Revoke) semaphore.Reply {
 	if g == nil || !g.answers(q.Ticket) {
 		return no()
 	}
-	s.keepPosition(m, q.Holder, g.group(), g.owner(), q.Position)
+	s.keepPosition(m, q.Holder, g.group(), g.owner(), q.Arrival)
 	s.undoGrant(m, g)
 	s.grantWaiters(m)
 	return yes()

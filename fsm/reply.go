@@ -31,7 +31,7 @@ const (
 	replyWaiters = 8
 	replyKeys    = 9
 
-	replyGrantWithPosition = 10
+	replyGrantWithArrival = 10
 
 	replyGroups   = 11
 	replyExtended = 12 // another reply follows, and then its extension
@@ -96,8 +96,8 @@ func appendValue(dst []byte, value any) []byte {
 	case semaphore.Number:
 		return binary.AppendVarint(append(dst, replyNumber), int64(v))
 	case *semaphore.Grant:
-		if v.Position != 0 {
-			return binary.AppendUvarint(appendGrant(append(dst, replyGrantWithPosition), v), v.Position)
+		if v.Arrival != 0 {
+			return binary.AppendUvarint(appendGrant(append(dst, replyGrantWithArrival), v), v.Arrival)
 		}
 		return appendGrant(append(dst, replyGrant), v)
 	case semaphore.Usage:
@@ -240,9 +240,9 @@ func (r *reader) value(kind byte) (value any) {
 		value = semaphore.Number(r.svar())
 	case replyGrant:
 		value = r.grantReply()
-	case replyGrantWithPosition:
+	case replyGrantWithArrival:
 		g := r.grantReply()
-		g.Position = r.uvar()
+		g.Arrival = r.uvar()
 		value = g
 	case replyUsage:
 		value = semaphore.Usage{Capacity: r.svar(), InUse: r.svar(), Available: r.svar()}

@@ -20,7 +20,7 @@ type CancelWait struct {
 type Revoke struct {
 	Key, Holder string
 	Ticket      semaphore.Ticket // of the Acquire
-	Position    uint64           // the Grant.Position to keep for the holder, or 0
+	Arrival     uint64           // the Grant.Arrival to keep for the holder, or 0
 }
 
 // Resume continues a wait after its process was declared lost but turned out to be alive. The wait keeps its
@@ -68,7 +68,7 @@ const (
 	kindNoop           = 17
 	kindPosition       = 18
 	kindCancelWaitKeep = 19 // with KeepPosition
-	kindRevokeKeep     = 20 // with a Position
+	kindRevokeKeep     = 20 // with an Arrival
 	kindSetGroup       = 21
 	kindGroups         = 22
 	kindPause          = 23
@@ -117,8 +117,8 @@ func AppendRequest(dst []byte, r semaphore.Request) []byte {
 		}
 		return appendTarget(append(dst, kindCancelWait), r.Key, r.Holder, r.Ticket)
 	case Revoke:
-		if r.Position != 0 {
-			return binary.AppendUvarint(appendTarget(append(dst, kindRevokeKeep), r.Key, r.Holder, r.Ticket), r.Position)
+		if r.Arrival != 0 {
+			return binary.AppendUvarint(appendTarget(append(dst, kindRevokeKeep), r.Key, r.Holder, r.Ticket), r.Arrival)
 		}
 		return appendTarget(append(dst, kindRevoke), r.Key, r.Holder, r.Ticket)
 	case semaphore.Position:
@@ -265,7 +265,7 @@ func (r *reader) request(kind byte) semaphore.Request {
 	case kindRevoke:
 		return Revoke{Key: r.text(), Holder: r.text(), Ticket: r.ticket()}
 	case kindRevokeKeep:
-		return Revoke{Key: r.text(), Holder: r.text(), Ticket: r.ticket(), Position: r.uvar()}
+		return Revoke{Key: r.text(), Holder: r.text(), Ticket: r.ticket(), Arrival: r.uvar()}
 	case kindPosition:
 		return semaphore.Position{Key: r.text(), Holder: r.text()}
 	case kindNoop:

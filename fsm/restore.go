@@ -176,19 +176,19 @@ func (d *decoder) queue(m *sem) {
 	for range d.items {
 		holder, group, owner, label := d.texts()
 		w := &waiter{
-			position: d.uvar(), permits: d.svar(), lease: d.nonNegative(), defaultLease: d.svar(),
+			sortKey: d.uvar(), permits: d.svar(), lease: d.nonNegative(), defaultLease: d.svar(),
 			enqueued: d.time(), end: d.time(), graceEnd: d.time(), ticket: d.ticket(), generated: d.bool(),
 		}
 		w.setText(holder, group, owner, label)
 		w.arrival = d.uvar()
 		w.priority = d.duration()
-		d.require(previous < w.position && 0 < w.arrival && w.arrival <= m.rec.lastArrival, "queue out of order")
+		d.require(previous < w.sortKey && 0 < w.arrival && w.arrival <= m.rec.lastArrival, "queue out of order")
 		d.require(w.enqueued <= d.state.now, "waiter from the future")
 		d.require(1 <= w.permits && w.permits <= semaphore.MaxCapacity, "permits out of range")
 		d.require(0 <= w.priority && w.priority <= semaphore.MaxPriority, "priority out of range")
 		d.require(m.waiter(holder) == nil && m.grants.find(holder) == nil, "duplicate holder")
 		d.state.addWaiter(m, w)
-		previous = w.position
+		previous = w.sortKey
 	}
 }
 

@@ -69,7 +69,7 @@ func (d *decoder) rebuildGroups(m *sem) {
 		}
 	}
 	for _, w := range m.queued() {
-		update(w.group(), func(g *group) { g.queue.Load(w.position, w) })
+		update(w.group(), func(g *group) { g.queue.Load(w.sortKey, w) })
 	}
 	if set := d.state.absent.byKey[m.rec.name]; set != nil {
 		for _, a := range set.heap {

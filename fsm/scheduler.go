@@ -41,7 +41,7 @@ func (s *State) mutableScheduler(m *sem) *scheduler {
 		s.updateGroup(m, "", func(g *group) {
 			g.held, g.absent = m.inUse+m.quarantined, s.absent.count(rec.name)
 			for _, w := range m.queued() {
-				g.queue.Load(w.position, w)
+				g.queue.Load(w.sortKey, w)
 			}
 		})
 	}

@@ -198,7 +198,7 @@ func (e *encoder) grant(g *grant) {
 func (e *encoder) waiter(w *waiter) {
 	e.flushIfFull()
 	e.texts(w.holder(), w.group(), w.owner(), w.label())
-	e.uvar(w.position)
+	e.uvar(w.sortKey)
 	e.svar(w.permits, w.lease, w.defaultLease, int64(w.enqueued), int64(w.end), int64(w.graceEnd))
 	e.buf = appendTicket(e.buf, w.ticket)
 	e.buf = appendBool(e.buf, w.generated)

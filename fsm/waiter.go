@@ -9,7 +9,7 @@ import (
 // waiter is a queued Acquire. Snapshots share it, so modify it only through State.updateWaiter.
 type waiter struct {
 	text         string // holder, group, owner and label
-	position     uint64 // in the queue; see position.go
+	sortKey      uint64 // in the queue; see sortkey.go
 	arrival      uint64
 	priority     time.Duration
 	permits      int64
@@ -53,7 +53,7 @@ func (w *waiter) before(other *waiter) bool {
 	if a != b {
 		return a < b
 	}
-	return w.position < other.position
+	return w.sortKey < other.sortKey
 }
 
 func (w *waiter) heapIndex() *int32 { return &w.index }

@@ -8,7 +8,7 @@ import (
 
 // enqueue adds a waiter at its position.
 func (s *State) enqueue(m *sem, w *waiter) {
-	s.updateGroup(m, w.group(), func(g *group) { g.queue.Set(w.position, w) })
+	s.updateGroup(m, w.group(), func(g *group) { g.queue.Set(w.sortKey, w) })
 	s.addWaiter(m, w)
 }
 
@@ -21,7 +21,7 @@ func (s *State) addWaiter(m *sem, w *waiter) {
 		rec.queue = new(btree.Map[uint64, *waiter])
 		s.queues.Set(rec.id, m)
 	}
-	rec.queue.Set(w.position, w)
+	rec.queue.Set(w.sortKey, w)
 	m.waiters.add(w)
 	s.count(m, w, 1)
 }
@@ -29,8 +29,8 @@ func (s *State) addWaiter(m *sem, w *waiter) {
 // dequeue removes a waiter whose wait ended at the given time. The caller notifies it and serves the queue.
 func (s *State) dequeue(m *sem, w *waiter, ended Time) {
 	rec := s.mutable(m)
-	rec.queue.Delete(w.position)
-	s.updateGroup(m, w.group(), func(g *group) { g.queue.Delete(w.position) })
+	rec.queue.Delete(w.sortKey)
+	s.updateGroup(m, w.group(), func(g *group) { g.queue.Delete(w.sortKey) })
 	rec.counters.waitTotal += ended.sub(w.enqueued)
 	m.waiters.remove(w)
 	s.count(m, w, -1)
@@ -63,13 +63,13 @@ func (s *State) updateWaiter(m *sem, w *waiter, change func(w *waiter)) {
 		w = &c
 	}
 	s.count(m, w, -1)
-	before := w.position
+	before := w.sortKey
 	rec.queue.Delete(before)
 	change(w)
-	rec.queue.Set(w.position, w)
+	rec.queue.Set(w.sortKey, w)
 	s.updateGroup(m, w.group(), func(g *group) {
 		g.queue.Delete(before)
-		g.queue.Set(w.position, w)
+		g.queue.Set(w.sortKey, w)
 	})
 	s.count(m, w, 1)
 	m.waiters.heap.fix(w)
@@ -96,7 +96,7 @@ func (s *State) grantWaiter(m *sem, w *waiter) {
 	s.mutable(m).counters.grantsWaited++
 	if !w.disconnected() && s.wants(w.ticket.Process) {
 		granted := s.describe(g, w.ticket, false)
-		granted.Position = w.arrival
+		granted.Arrival = w.arrival
 		s.notify(w, semaphore.Reply{Value: granted})
 	}
 }

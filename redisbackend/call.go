@@ -234,7 +234,7 @@ func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
 		return
 	}
 	if o.wait != nil {
-		o.wait.token, g.Position = g.Token, cmp.Or(g.Position, o.wait.position)
+		o.wait.token, g.Arrival = g.Token, cmp.Or(g.Arrival, o.wait.position)
 	}
 	w.finish(o, semaphore.Reply{Value: g})
 }

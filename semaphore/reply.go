@@ -52,9 +52,9 @@ type Grant struct {
 	Lease    time.Duration // remaining time, or Persist
 	Replayed bool          // the holder already had this grant
 	Ticket   Ticket        // of the request that this grant answers
-	// Position is private to the backend, which uses it in Revoke to restore the holder's queue position. It
-	// is 0 if the request did not wait.
-	Position uint64
+	// Arrival orders the request among the other waiters, and is 0 if it did not wait. It is private to the
+	// backend, which needs it in Revoke to keep the holder's position.
+	Arrival uint64
 }
 
 // Slot returns the lowest slot, or -1 if the permits have no slots.

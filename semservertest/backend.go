@@ -83,7 +83,7 @@ func (b *Backend) Do(requests []semaphore.Request) []semaphore.Reply {
 func (b *Backend) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	r := fsm.Revoke{Key: key, Holder: g.Holder, Ticket: g.Ticket}
 	if keepPosition {
-		r.Position = g.Position
+		r.Arrival = g.Arrival
 	}
 	b.submit(r)
 }

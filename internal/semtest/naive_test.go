@@ -109,8 +109,8 @@ func (n *naive) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	}
 	owner := s.grants[i].owner
 	s.grants = slices.Delete(s.grants, i, i+1)
-	if keepPosition && g.Position != 0 {
-		s.keepPosition(g.Holder, owner, g.Position)
+	if keepPosition && g.Arrival != 0 {
+		s.keepPosition(g.Holder, owner, g.Arrival)
 	}
 	n.serve(s, time.Now())
 }
@@ -194,7 +194,7 @@ func (n *naive) serve(s *naiveSem, now time.Time) {
 		s.counters.GrantsWaited++
 		s.counters.WaitTotal += now.Sub(w.since)
 		g := n.grant(s, w.request, w.ticket, now)
-		g.Position = w.id
+		g.Arrival = w.id
 		w.waiting.Finish(semaphore.Reply{Value: g})
 	}
 }

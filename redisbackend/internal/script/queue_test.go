@@ -133,7 +133,7 @@ func TestRevokedGrantOfAReturningHolderKeepsItsPosition(t *testing.T) {
 	a.do(Leave{Holder: "x", Ticket: a.tickets, KeepPosition: true}, semaphore.Resize{Capacity: 1})
 	g := b.grant(wait("x"))
 	a.do(wait("y"), wait("z"))
-	b.want("1 Queued", Revoke{Holder: "x", Ticket: g.Ticket.Number, Position: g.Position}, wait("x"))
+	b.want("1 Queued", Revoke{Holder: "x", Ticket: g.Ticket.Number, Position: g.Arrival}, wait("x"))
 	b.wantQueue("x", "z")
 }
 

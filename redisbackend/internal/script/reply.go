@@ -123,7 +123,7 @@ func (d *decoder) result(tag int64, op *Op) (r semaphore.Reply) {
 	case tagGrant:
 		r.Value = &semaphore.Grant{
 			Holder: op.Holder(), Ticket: semaphore.Ticket{Number: op.Ticket},
-			Token: d.int(), Lease: d.duration(), Replayed: d.bool(), Slots: d.slots(), Position: uint64(d.int()),
+			Token: d.int(), Lease: d.duration(), Replayed: d.bool(), Slots: d.slots(), Arrival: uint64(d.int()),
 		}
 	case tagQueued:
 		r.Value = Queued{Position: uint64(d.int())}

@@ -6,7 +6,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// A queue is ordered by position, which is the time of arrival minus the priority, in nanoseconds. The clock
+// A queue is ordered by sort key, which is the time of arrival minus the priority, in nanoseconds. The clock
 // counts microseconds, which leaves room to give the requests of one entry distinct arrivals.
 
 // maxArrivalTime keeps arrivals within 64 bits. After 285 years on the clock, they continue as a counter.
@@ -17,24 +17,24 @@ func (s *State) nextArrival(m *sem) uint64 {
 	return max(m.rec.lastArrival+1, uint64(duration(int64(min(s.now, maxArrivalTime)))+semaphore.MaxPriority)+1)
 }
 
-// positionOf applies a priority to an arrival. The result is at least 1.
-func positionOf(arrival uint64, priority time.Duration) uint64 {
+// sortKeyOf applies a priority to an arrival. The result is at least 1.
+func sortKeyOf(arrival uint64, priority time.Duration) uint64 {
 	return arrival - min(uint64(priority), arrival-1)
 }
 
-// vacantPosition is like positionOf, but places the request behind the waiters that it ties with.
-func (m *sem) vacantPosition(arrival uint64, priority time.Duration) uint64 {
-	position := positionOf(arrival, priority)
-	for m.occupied(position) {
-		position++
+// vacantSortKey is like sortKeyOf, but places the request behind the waiters that it ties with.
+func (m *sem) vacantSortKey(arrival uint64, priority time.Duration) uint64 {
+	sortKey := sortKeyOf(arrival, priority)
+	for m.occupied(sortKey) {
+		sortKey++
 	}
-	return position
+	return sortKey
 }
 
-// occupied reports whether a waiter has this position.
-func (m *sem) occupied(position uint64) (found bool) {
+// occupied reports whether a waiter has this sort key.
+func (m *sem) occupied(sortKey uint64) (found bool) {
 	if m.waiters != nil {
-		_, found = m.rec.queue.Get(position)
+		_, found = m.rec.queue.Get(sortKey)
 	}
 	return found
 }
