@@ -27,12 +27,12 @@ run: ## Run one node with default settings (ARGS='--flag …' adds flags)
 
 # The tests are mostly idle, so run several packages in parallel even on two cores.
 .PHONY: test
-test: redis ## Run the tests of all packages outside tests/
-	$(GO) test -p 4 $$($(GO) list ./... | grep -v '/semserver/tests')
+test: redis ## Run the tests of all packages outside tests/ and check the repository
+	$(GO) test -p 4 $$($(GO) list ./... | grep -v '/semserver/tests') ./tests/repository
 
 .PHONY: test-all
 test-all: redis terminal prometheus ## Run all tests with the race detector, then test the client libraries
-	GORACE='suppressions=$(CURDIR)/tests/race.txt' $(GO) test -race -p 3 -timeout 20m ./...
+	GORACE='suppressions=$(CURDIR)/tools/race-suppressions.txt' $(GO) test -race -p 3 -timeout 20m ./...
 	$(GO) -C examples/fencing test ./...
 	$(MAKE) clients-setup clients
 
@@ -56,7 +56,7 @@ test-release: release-snapshot ## Check a release, and install its deb in a sand
 
 .PHONY: docs
 docs: ## Regenerate the reference pages
-	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/clients -run TestReference -update
+	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/redisclients -run TestReference -update
 
 .PHONY: console
 console: internal/httpapi/console/node_modules ## Format the web console's source and rebuild its bundle
@@ -92,7 +92,7 @@ monitoring: redis prometheus ## Test the event log, the alerts and the dashboard
 
 .PHONY: faults
 faults: ## Repeatedly kill a node under load (ROUNDS=200)
-	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests
+	SEMSERVER_CRASH_ROUNDS=$(or $(ROUNDS),200) $(GO) test -race -timeout 60m -count=1 -v -run TestCrashLosesNothingAcknowledged ./tests/crash
 
 .PHONY: chaos
 chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
@@ -114,7 +114,7 @@ clients: test-clients test-sdk ## Test Redis clients and our libraries against o
 
 .PHONY: test-clients
 test-clients: redis ## Test only the Redis clients (ARGS='-only jedis')
-	$(GO) run ./tests/clients $(ARGS)
+	$(GO) run ./tests/redisclients $(ARGS)
 
 # These tests mostly wait for leases and timeouts, so many run at once.
 .PHONY: test-sdk
@@ -123,7 +123,7 @@ test-sdk: redis ## Test only our libraries (DRIVERS=go,python,asyncio,typescript
 
 .PHONY: clients-setup
 clients-setup: # Install and build the dependencies of the client tests
-	$(GO) run ./tests/clients -setup $(ARGS)
+	$(GO) run ./tests/redisclients -setup $(ARGS)
 
 .PHONY: fuzz
 fuzz: ## Run every fuzz target (FUZZTIME=30s each)
@@ -144,7 +144,7 @@ lint: ## Run gofmt, go vet and golangci-lint, and check go.mod
 	$(GO) vet ./...
 	$(GO) -C examples/fencing vet ./...
 	$(GO) -C tests/bench/etcd vet ./...
-	$(GO) -C tests/clients/go vet ./...
+	$(GO) -C tests/redisclients/go vet ./...
 	$(TOOL) golangci-lint run ./...
 	$(GO) mod verify
 	$(GO) mod tidy -diff

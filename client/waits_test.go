@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/proxy"
 	"github.com/semserver/semserver/semservertest"
 	semserver "github.com/semserver/semserver/server"
-	"github.com/semserver/semserver/tests/proxy"
 )
 
 func TestWaitBeyondMaxWaitKeepsPlace(t *testing.T) {

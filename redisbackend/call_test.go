@@ -17,9 +17,9 @@ import (
 
 	"github.com/semserver/semserver/internal/semtest"
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 	"github.com/semserver/semserver/redisbackend/internal/conn"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/tests/redisd"
 )
 
 // A fault is what the network does to a call.

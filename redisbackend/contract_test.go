@@ -5,9 +5,9 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/semtest"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/tests/redisd"
 )
 
 func openForContract(t *testing.T, url string) *Engine {

@@ -9,8 +9,8 @@ import (
 	metrics "github.com/prometheus/client_golang/prometheus/testutil"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/tests/redisd"
 )
 
 func one(e *Engine, request semaphore.Request) semaphore.Reply {

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/redisd"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/tests/redisd"
 )
 
 func TestClusterFeaturesAreRejectedAndChangeNothing(t *testing.T) {

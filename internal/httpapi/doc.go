@@ -12,5 +12,5 @@
 // In a graceful shutdown, call [Server.Drain] first, so that load balancers stop sending clients. Call
 // [Server.Shutdown] last, so that metrics stay available until the end.
 //
-// To add a route to the API, extend Server.apiRoutes, openapi.yaml and the test in tests/http_test.go.
+// To add a route to the API, extend Server.apiRoutes, openapi.yaml and the test in tests/httpapi.
 package httpapi

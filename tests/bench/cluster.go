@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 // cluster is a local semserver cluster.
@@ -64,7 +64,7 @@ func (c *cluster) stop() {
 
 // leader waits for a leader and returns its index.
 func (c *cluster) leader() (int, error) {
-	for deadline := time.Now().Add(resp.Timeout); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(resptest.Timeout); time.Now().Before(deadline); {
 		for i, n := range c.nodes {
 			if isLeader(n.Addr) {
 				return i, nil
@@ -76,7 +76,7 @@ func (c *cluster) leader() (int, error) {
 
 // isLeader reports whether the node at addr is reachable and is the leader.
 func isLeader(addr string) bool {
-	conn, err := resp.Dial(addr)
+	conn, err := resptest.Dial(addr)
 	if err != nil {
 		return false
 	}

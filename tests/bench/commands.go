@@ -4,23 +4,23 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/resp"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // pipeline sends n commands in batches and passes each reply to check.
-func pipeline(conn *resp.Conn, n int, command func(i int) []any, check func(any, error) error) error {
+func pipeline(conn *resptest.Conn, n int, command func(i int) []any, check func(any, error) error) error {
 	const batch = 200
 	for first := 0; first < n; first += batch {
 		var buf []byte
 		last := min(first+batch, n)
 		for i := first; i < last; i++ {
-			buf = resp.Encode(buf, command(i)...)
+			buf = resptest.Encode(buf, command(i)...)
 		}
 		if _, err := conn.Write(buf); err != nil {
 			return fmt.Errorf("send pipeline: %w", err)
 		}
 		for i := first; i < last; i++ {
-			if err := check(conn.Receive(resp.Timeout)); err != nil {
+			if err := check(conn.Receive(resptest.Timeout)); err != nil {
 				return fmt.Errorf("%v: %w", command(i), err)
 			}
 		}
@@ -29,7 +29,7 @@ func pipeline(conn *resp.Conn, n int, command func(i int) []any, check func(any,
 }
 
 // info returns the numeric fields of SEM.INFO.
-func info(conn *resp.Conn, key string) (map[string]int64, error) {
+func info(conn *resptest.Conn, key string) (map[string]int64, error) {
 	reply, err := conn.Do("SEM.INFO", key)
 	if err != nil {
 		return nil, fmt.Errorf("SEM.INFO %s: %w", key, err)
@@ -48,8 +48,8 @@ func info(conn *resp.Conn, key string) (map[string]int64, error) {
 }
 
 // awaitWaiters waits until the semaphore has n waiters.
-func awaitWaiters(conn *resp.Conn, key string, n int64) error {
-	for deadline := time.Now().Add(resp.Timeout); time.Now().Before(deadline); {
+func awaitWaiters(conn *resptest.Conn, key string, n int64) error {
+	for deadline := time.Now().Add(resptest.Timeout); time.Now().Before(deadline); {
 		fields, err := info(conn, key)
 		if err != nil {
 			return err
@@ -58,7 +58,7 @@ func awaitWaiters(conn *resp.Conn, key string, n int64) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("queue did not reach %d waiters within %v", n, resp.Timeout)
+	return fmt.Errorf("queue did not reach %d waiters within %v", n, resptest.Timeout)
 }
 
 func expectGrant(reply any, err error) error {
@@ -84,9 +84,9 @@ func expectString(reply any, err error) error {
 		return err
 	}
 	switch reply := reply.(type) {
-	case string, resp.Simple:
+	case string, resptest.Simple:
 		return nil
-	case resp.Error:
+	case resptest.Error:
 		return reply
 	default:
 		return fmt.Errorf("got %v, want a string", reply)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/resp"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // failovers is the number of times the leader is killed.
@@ -48,7 +48,7 @@ func (c *cluster) killLeader(round int) (seconds float64, err error) {
 	if err != nil {
 		return 0, err
 	}
-	conn, err := resp.Dial(c.nodes[(leader+1)%len(c.nodes)].Addr)
+	conn, err := resptest.Dial(c.nodes[(leader+1)%len(c.nodes)].Addr)
 	if err != nil {
 		return 0, err
 	}
@@ -63,7 +63,7 @@ func (c *cluster) killLeader(round int) (seconds float64, err error) {
 		if err == nil {
 			break
 		}
-		if time.Since(began) > resp.Timeout {
+		if time.Since(began) > resptest.Timeout {
 			return 0, errors.Join(errors.New("no grant"), err)
 		}
 	}

@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 // handoverSamples is the number of handovers per round.
@@ -19,7 +19,7 @@ func handover(ctx context.Context, b *bench) error {
 		return err
 	}
 	defer s.stop()
-	next, err := resp.Dial(s.address())
+	next, err := resptest.Dial(s.address())
 	if err != nil {
 		return err
 	}
@@ -37,7 +37,7 @@ func handover(ctx context.Context, b *bench) error {
 
 // measureHandovers times handovers from holder to next. The baseline is an uncontended acquire by the slower
 // of the two clients.
-func (b *bench) measureHandovers(ctx context.Context, where string, holder, next *resp.Conn) (row, error) {
+func (b *bench) measureHandovers(ctx context.Context, where string, holder, next *resptest.Conn) (row, error) {
 	var handovers, acquires []float64
 	for round := range b.rounds {
 		if err := ctx.Err(); err != nil {
@@ -69,7 +69,7 @@ func (b *bench) measureHandovers(ctx context.Context, where string, holder, next
 type handoverTimes struct{ holder, next, handover time.Duration }
 
 // timeHandover takes one sample.
-func timeHandover(holder, next *resp.Conn) (t handoverTimes, err error) {
+func timeHandover(holder, next *resptest.Conn) (t handoverTimes, err error) {
 	if t.next, err = timeAcquire(next, "b"); err != nil {
 		return t, err
 	}
@@ -89,18 +89,18 @@ func timeHandover(holder, next *resp.Conn) (t handoverTimes, err error) {
 	if err := holder.Send("SEM.RELEASE", "pool", "a"); err != nil {
 		return t, err
 	}
-	if err := expectGrant(next.Receive(resp.Timeout)); err != nil {
+	if err := expectGrant(next.Receive(resptest.Timeout)); err != nil {
 		return t, err
 	}
 	t.handover = time.Since(began)
-	if err := expectReleased(holder.Receive(resp.Timeout)); err != nil {
+	if err := expectReleased(holder.Receive(resptest.Timeout)); err != nil {
 		return t, err
 	}
 	return t, expectReleased(next.Do("SEM.RELEASE", "pool", "b"))
 }
 
 // timeAcquire times an uncontended acquire.
-func timeAcquire(conn *resp.Conn, holder string) (time.Duration, error) {
+func timeAcquire(conn *resptest.Conn, holder string) (time.Duration, error) {
 	began := time.Now()
 	err := expectGrant(conn.Do("SEM.ACQUIRE", "pool", "HOLDER", holder))
 	return time.Since(began), err
@@ -118,7 +118,7 @@ func clusterHandover(ctx context.Context, b *bench) error {
 		return err
 	}
 	leader, follower, other := c.nodes[i], c.nodes[(i+1)%3], c.nodes[(i+2)%3]
-	conn, err := resp.Dial(leader.Addr)
+	conn, err := resptest.Dial(leader.Addr)
 	if err != nil {
 		return err
 	}
@@ -146,12 +146,12 @@ func clusterHandover(ctx context.Context, b *bench) error {
 }
 
 func (b *bench) handoversBetween(ctx context.Context, where string, from, to *node.Node) (row, error) {
-	holder, err := resp.Dial(from.Addr)
+	holder, err := resptest.Dial(from.Addr)
 	if err != nil {
 		return row{}, err
 	}
 	defer holder.Close()
-	next, err := resp.Dial(to.Addr)
+	next, err := resptest.Dial(to.Addr)
 	if err != nil {
 		return row{}, err
 	}

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/resp"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 func TestParseBenchResult(t *testing.T) {
@@ -66,12 +66,12 @@ func TestSummarize(t *testing.T) {
 }
 
 func TestExpectString(t *testing.T) {
-	for _, reply := range []any{resp.Error("CLUSTERDOWN no leader"), nil, int64(1)} {
+	for _, reply := range []any{resptest.Error("CLUSTERDOWN no leader"), nil, int64(1)} {
 		if err := expectString(reply, nil); err == nil {
 			t.Errorf("%v: got no error, want one", reply)
 		}
 	}
-	for _, reply := range []any{"/data/snapshots/1/state.bin", resp.Simple("OK")} {
+	for _, reply := range []any{"/data/snapshots/1/state.bin", resptest.Simple("OK")} {
 		if err := expectString(reply, nil); err != nil {
 			t.Errorf("%v: got %v, want no error", reply, err)
 		}

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/resp"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // memory measures the resident memory per waiting connection.
@@ -49,7 +49,7 @@ func (b *bench) waiterBytes() (int64, error) {
 		return 0, err
 	}
 	for i := range b.waiters {
-		conn, err := resp.Dial(s.address())
+		conn, err := resptest.Dial(s.address())
 		if err != nil {
 			return 0, err
 		}

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/resp"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // probes are clients that acquire and release, one request at a time, and time every acquire.
@@ -42,7 +42,7 @@ func startProbes(key string, count int, addrs ...string) *probes {
 }
 
 func (p *probes) probe(addr, holder string) ([]sample, error) {
-	conn, err := resp.Dial(addr)
+	conn, err := resptest.Dial(addr)
 	if err != nil {
 		return nil, err
 	}

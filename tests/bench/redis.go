@@ -6,15 +6,15 @@ import (
 	"os/exec"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 // redisServer is a running redis-server.
 type redisServer struct {
 	addr    string
 	command *exec.Cmd
-	conn    *resp.Conn
+	conn    *resptest.Conn
 }
 
 // startRedis starts a redis-server with a new data directory and the given extra flags.
@@ -23,7 +23,7 @@ func (b *bench) startRedis(flags ...string) (*redisServer, error) {
 	if err != nil {
 		return nil, err
 	}
-	port, err := resp.Port(addr)
+	port, err := resptest.Port(addr)
 	if err != nil {
 		return nil, err
 	}
@@ -46,7 +46,7 @@ func (b *bench) startRedis(flags ...string) (*redisServer, error) {
 func (r *redisServer) connect() error {
 	var err error
 	for range 200 {
-		if r.conn, err = resp.Dial(r.addr); err == nil {
+		if r.conn, err = resptest.Dial(r.addr); err == nil {
 			break
 		}
 		<-time.After(20 * time.Millisecond)

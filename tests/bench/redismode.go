@@ -8,8 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 // redisCapacity is the largest capacity in Redis mode. It limits the number of acquires in one run.
@@ -37,7 +37,7 @@ func redisMode(ctx context.Context, b *bench) error {
 type redisModeServer struct {
 	redis *redisServer
 	node  *node.Node
-	conn  *resp.Conn // to the semserver
+	conn  *resptest.Conn // to the semserver
 }
 
 func (b *bench) startRedisMode() (*redisModeServer, error) {
@@ -50,7 +50,7 @@ func (b *bench) startRedisMode() (*redisModeServer, error) {
 		r.stop()
 		return nil, err
 	}
-	conn, err := resp.Dial(n.Addr)
+	conn, err := resptest.Dial(n.Addr)
 	if err != nil {
 		n.Kill()
 		r.stop()
@@ -171,7 +171,7 @@ func (b *bench) redisMultiKey(_ context.Context, s *redisModeServer) error {
 
 // redisHandOvers measures the time from a release to the next waiter's grant, on one server.
 func (b *bench) redisHandovers(ctx context.Context, s *redisModeServer) error {
-	next, err := resp.Dial(s.address())
+	next, err := resptest.Dial(s.address())
 	if err != nil {
 		return err
 	}
@@ -193,7 +193,7 @@ func (b *bench) redisWaiters(ctx context.Context, s *redisModeServer) error {
 		return err
 	}
 	for i := range b.waiters {
-		conn, err := resp.Dial(s.address())
+		conn, err := resptest.Dial(s.address())
 		if err != nil {
 			return err
 		}

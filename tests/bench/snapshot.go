@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 const (
@@ -64,7 +64,7 @@ func (c *cluster) fill(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	conn, err := resp.Dial(leader.address())
+	conn, err := resptest.Dial(leader.address())
 	if err != nil {
 		return err
 	}
@@ -107,7 +107,7 @@ func writeSnapshots(nodes ...*node.Node) error {
 	var writing sync.WaitGroup
 	for i, n := range nodes {
 		writing.Go(func() {
-			conn, err := resp.Dial(n.Addr)
+			conn, err := resptest.Dial(n.Addr)
 			if err != nil {
 				errs[i] = err
 				return

@@ -9,8 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 const (
@@ -31,7 +31,7 @@ type server interface {
 // semserver is a single node with a control connection.
 type semserver struct {
 	node *node.Node
-	conn *resp.Conn
+	conn *resptest.Conn
 }
 
 func (b *bench) startSemserver() (*semserver, error) {
@@ -39,7 +39,7 @@ func (b *bench) startSemserver() (*semserver, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, err := resp.Dial(n.Addr)
+	conn, err := resptest.Dial(n.Addr)
 	if err != nil {
 		return nil, errors.Join(err, n.Stop())
 	}

@@ -6,15 +6,15 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // client is a connection to one node.
-type client struct{ *user.Client }
+type client struct{ *resptest.Client }
 
 func dial(t testing.TB, addr string) client {
 	t.Helper()
-	return client{user.Dial(t, addr)}
+	return client{resptest.NewClient(t, addr)}
 }
 
 // waiters returns the holder IDs in queue order.

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
 	"github.com/semserver/semserver/tests/internal/netfault"
-	"github.com/semserver/semserver/tests/internal/user"
 )
 
 const (
@@ -117,7 +117,7 @@ func TestMinorityLeaderDoesNotGrant(t *testing.T) {
 			g := c.Acquire("lock", "HOLDER", "majority", "LEASE", 60_000)
 			tc.Net.Heal()
 
-			if got, err := user.AsGrant(oldClient.MustReceive()); err == nil {
+			if got, err := resptest.AsGrant(oldClient.MustReceive()); err == nil {
 				t.Errorf("in the minority: got %+v, want no grant", got)
 			}
 			oldClient.Want(1, "SEM.CHECK", "lock", "majority", g.Token)
@@ -149,7 +149,7 @@ func TestLeaseExpiryAcrossLeaderChanges(t *testing.T) {
 
 	changes := 0
 	granted := make(chan error, 1)
-	go func() { _, err := user.AsGrant(c.MustReceive()); granted <- err }()
+	go func() { _, err := resptest.AsGrant(c.MustReceive()); granted <- err }()
 	for moving := true; moving; {
 		select {
 		case err := <-granted:

@@ -4,8 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 func TestRequestsFailPromptlyWithoutQuorum(t *testing.T) {
@@ -79,7 +79,7 @@ func (r pendingRequest) expectFailure() {
 		r.Errorf("%s: got %v after %v, want a reply", r.desc, err, took)
 		return
 	}
-	replyErr, isError := got.(resp.Error)
+	replyErr, isError := got.(resptest.Error)
 	if got != nil && (!isError || replyErr.Code() != "CLUSTERDOWN" && replyErr.Code() != "UNCERTAIN") {
 		r.Errorf("%s: got %v, want CLUSTERDOWN, UNCERTAIN or null", r.desc, got)
 	}

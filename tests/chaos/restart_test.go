@@ -9,9 +9,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
-	"github.com/semserver/semserver/tests/internal/resp"
-	"github.com/semserver/semserver/tests/internal/user"
 )
 
 func TestStateSurvivesFullClusterCrash(t *testing.T) {
@@ -20,7 +19,7 @@ func TestStateSurvivesFullClusterCrash(t *testing.T) {
 	const holders, lease = 30, 2 * time.Minute
 	dial(t, tc.Addr(1)).Want("OK", "SEM.CREATE", "pool", holders)
 	type timedGrant struct {
-		user.Grant
+		resptest.Grant
 		since time.Time
 	}
 	var kept, released []timedGrant
@@ -111,7 +110,7 @@ func TestRollingRestart(t *testing.T) {
 type retrier struct {
 	addrs         []string
 	node          int
-	conn          *resp.Conn
+	conn          *resptest.Conn
 	sent, retried *atomic.Int64
 }
 
@@ -123,7 +122,7 @@ func (r *retrier) run(ctx context.Context, name string) error {
 		if err != nil {
 			return err
 		}
-		g, err := user.AsGrant(reply)
+		g, err := resptest.AsGrant(reply)
 		if err != nil {
 			return err
 		}
@@ -156,14 +155,14 @@ func (r *retrier) do(args ...any) (any, error) {
 
 func (r *retrier) once(args ...any) (any, error) {
 	if r.conn == nil {
-		conn, err := resp.Dial(r.addrs[r.node])
+		conn, err := resptest.Dial(r.addrs[r.node])
 		if err != nil {
 			return nil, err
 		}
 		r.conn = conn
 	}
 	reply, err := r.conn.Do(args...)
-	if replyErr, ok := reply.(resp.Error); ok && err == nil {
+	if replyErr, ok := reply.(resptest.Error); ok && err == nil {
 		return nil, replyErr
 	}
 	return reply, err

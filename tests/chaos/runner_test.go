@@ -12,11 +12,11 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/chaos/internal/check"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 	"github.com/semserver/semserver/tests/chaos/internal/load"
 	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
-	"github.com/semserver/semserver/tests/internal/user"
 )
 
 const (
@@ -26,7 +26,7 @@ const (
 	// searchTimeout limits a linearizability check, which usually takes less than a second.
 	searchTimeout = 2 * time.Minute
 	// timeout limits the wait for an expected reply.
-	timeout = user.Timeout
+	timeout = resptest.Timeout
 	// maxFaultGap is the longest pause between two faults.
 	maxFaultGap = time.Second
 	// Limits on the output of a failed round.

@@ -9,8 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/redisd"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/redisd"
 )
 
 const semaphores = 1000

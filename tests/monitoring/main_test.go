@@ -7,9 +7,9 @@ import (
 	"os"
 	"testing"
 
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
-	"github.com/semserver/semserver/tests/redisd"
 )
 
 // binary is the path of semserver, built once for all tests.
@@ -53,19 +53,19 @@ func deployments(t testing.TB, flags ...string) map[string][]*node.Node {
 	return map[string][]*node.Node{"cluster": trio.Nodes, "redis": {startNode(t, "", flags...), startNode(t, "", flags...)}}
 }
 
-func dial(t testing.TB, n *node.Node) *resp.Conn {
+func dial(t testing.TB, n *node.Node) *resptest.Conn {
 	t.Helper()
-	c, err := resp.Dial(n.Addr)
+	c, err := resptest.Dial(n.Addr)
 	check(t, err)
 	t.Cleanup(func() { c.Close() })
 	return c
 }
 
-func do(t testing.TB, c *resp.Conn, args ...any) any {
+func do(t testing.TB, c *resptest.Conn, args ...any) any {
 	t.Helper()
 	reply, err := c.Do(args...)
 	check(t, err)
-	if rejected, ok := reply.(resp.Error); ok {
+	if rejected, ok := reply.(resptest.Error); ok {
 		t.Fatalf("%v: %v", args, rejected)
 	}
 	return reply

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 func TestRedisCostDoesNotGrowWithWaiters(t *testing.T) {
@@ -66,7 +66,7 @@ func TestPipelineOverManyKeysTakesOneRoundTrip(t *testing.T) {
 		must(t, err)
 		roundTrips[i] = p.RoundTrips() - before
 		for _, reply := range replies {
-			_, err := user.AsGrant(reply)
+			_, err := resptest.AsGrant(reply)
 			must(t, err)
 		}
 	}

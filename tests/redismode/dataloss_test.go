@@ -4,7 +4,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 )
 
 // forEachDataLoss runs a subtest for each way in which Redis can lose all its keys.

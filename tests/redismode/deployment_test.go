@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 )
 
 func TestStandaloneDeployment(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 func TestWaiterSurvivesSentinelFailover(t *testing.T) {
@@ -105,7 +105,7 @@ func TestLoadSurvivesReshardingAndManualFailover(t *testing.T) {
 // awaitReplication waits until the replicas have all writes made so far to the master of k.
 func awaitReplication(t *testing.T, master *redisd.Server, replicas int) {
 	t.Helper()
-	c := user.Dial(t, master.Addr)
+	c := resptest.NewClient(t, master.Addr)
 	c.Want("OK", "SET", "{k}marker", 1) // WAIT covers only the writes up to this connection's last one
 	c.Want(replicas, "WAIT", replicas, 0)
 }

@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/resp"
-	"github.com/semserver/semserver/tests/internal/user"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // loadConfig describes clients that acquire and release k in a loop.
@@ -119,7 +118,7 @@ func (l *load) stop() {
 // loadClient is one client of a load, with a connection to each server.
 type loadClient struct {
 	*load
-	conns []*resp.Conn
+	conns []*resptest.Conn
 	next  int
 }
 
@@ -130,7 +129,7 @@ func (c *loadClient) acquireAndRelease(holder string) error {
 	}
 	reply, _, err := c.do("SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", c.permits, "WAIT", forever, "LEASE", lease)
 	if err == nil {
-		_, err = user.AsGrant(reply)
+		_, err = resptest.AsGrant(reply)
 	}
 	if err != nil {
 		return fmt.Errorf("acquire %s: %w", holder, err)
@@ -147,13 +146,13 @@ func (c *loadClient) acquireAndRelease(holder string) error {
 // do runs a command, with retries if the load allows them. It reports whether an earlier attempt may have
 // taken effect.
 func (c *loadClient) do(command ...any) (reply any, uncertain bool, err error) {
-	deadline := time.Now().Add(resp.Timeout)
+	deadline := time.Now().Add(resptest.Timeout)
 	for {
 		c.next++
 		reply, err = c.conns[c.next%len(c.conns)].Do(command...)
 		if err == nil && !unavailable(reply) || !c.retry || c.t.Failed() || time.Now().After(deadline) {
 			return reply, uncertain, err
 		}
-		uncertain = uncertain || !user.IsError(reply, "CLUSTERDOWN")
+		uncertain = uncertain || !resptest.IsError(reply, "CLUSTERDOWN")
 	}
 }

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
-	"github.com/semserver/semserver/tests/proxy"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/proxy"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // redisDo runs a Redis command that must succeed.
@@ -58,7 +58,7 @@ func startProxy(t *testing.T, r *redisd.Server) (*proxy.Proxy, string) {
 
 // rawClient uses the List and the ZSET of k directly, as docs/redis.md describes.
 type rawClient struct {
-	*user.Client
+	*resptest.Client
 	permits, holders string // key names
 }
 
@@ -68,7 +68,7 @@ func dialRaw(t *testing.T, r *redisd.Server) *rawClient {
 	if r.Field("cluster_enabled") == "1" {
 		prefix = "sem:{k}:"
 	}
-	return &rawClient{user.Dial(t, r.Addr), prefix + "permits", prefix + "holders"}
+	return &rawClient{resptest.NewClient(t, r.Addr), prefix + "permits", prefix + "holders"}
 }
 
 // acquire waits for a permit and records its holder.

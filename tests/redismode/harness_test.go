@@ -8,9 +8,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
-	"github.com/semserver/semserver/tests/internal/user"
 )
 
 const (
@@ -81,7 +80,7 @@ func (s *server) kill() {
 
 func (s *server) dial() *client {
 	s.t.Helper()
-	return &client{user.Dial(s.t, s.Addr)}
+	return &client{resptest.NewClient(s.t, s.Addr)}
 }
 
 // enqueue sends a waiting acquire for k on a new connection, and returns once the holder is in the queue.
@@ -100,13 +99,13 @@ func acquireCommand(holder string) []any {
 }
 
 // client is a connection to a server. Its methods fail the test, so only the test's goroutine may call them.
-type client struct{ *user.Client }
+type client struct{ *resptest.Client }
 
 // wantError runs a command that must fail with the given code, and returns the message.
 func (c *client) wantError(code string, command ...any) string {
 	c.Helper()
 	reply := c.MustDo(command...)
-	if !user.IsError(reply, code) {
+	if !resptest.IsError(reply, code) {
 		c.Fatalf("%v: got %v, want %s", command, reply, code)
 	}
 	return fmt.Sprint(reply)
@@ -126,7 +125,7 @@ func (c *client) retry(command ...any) (reply any) {
 
 // unavailable reports whether a reply is one of the errors that clients get during a Redis outage.
 func unavailable(reply any) bool {
-	return user.IsError(reply, "CLUSTERDOWN") || user.IsError(reply, "UNCERTAIN")
+	return resptest.IsError(reply, "CLUSTERDOWN") || resptest.IsError(reply, "UNCERTAIN")
 }
 
 // waiters returns the holders on the first page of SEM.WAITERS.
@@ -155,15 +154,15 @@ func (c *client) awaitInfo(section, want string) {
 }
 
 // pipeline sends commands in one write and returns their replies.
-func pipeline(conn *resp.Conn, commands ...[]any) ([]any, error) {
+func pipeline(conn *resptest.Conn, commands ...[]any) ([]any, error) {
 	var buf []byte
 	for _, command := range commands {
-		buf = resp.Encode(buf, command...)
+		buf = resptest.Encode(buf, command...)
 	}
 	_, err := conn.Write(buf)
 	replies := make([]any, len(commands))
 	for i := 0; i < len(replies) && err == nil; i++ {
-		replies[i], err = conn.Receive(user.Timeout)
+		replies[i], err = conn.Receive(resptest.Timeout)
 	}
 	return replies, err
 }
@@ -197,7 +196,7 @@ func (f *fixture) handOver() {
 	f.waiter.Want(1, "SEM.RELEASE", "k", "b")
 }
 
-func wantNewerToken(t *testing.T, g user.Grant, previous int64) {
+func wantNewerToken(t *testing.T, g resptest.Grant, previous int64) {
 	t.Helper()
 	if g.Token <= previous {
 		t.Errorf("token of %s: got %d, want more than %d", g.Holder, g.Token, previous)

@@ -6,9 +6,8 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/resp"
-	"github.com/semserver/semserver/tests/internal/user"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 func TestDroppedConnectionsAreInvisibleToClients(t *testing.T) {
@@ -46,7 +45,7 @@ func TestPipelinesSurviveTruncatedCalls(t *testing.T) {
 }
 
 // acquireAndReleasePipelined tries ten acquires in one pipeline, and releases the grants in another.
-func acquireAndReleasePipelined(l *load, conn *resp.Conn, prefix string) error {
+func acquireAndReleasePipelined(l *load, conn *resptest.Conn, prefix string) error {
 	var acquires, releases [][]any
 	for i := range 10 {
 		acquires = append(acquires, []any{"SEM.ACQUIRE", "k", "HOLDER", fmt.Sprint(prefix, ".", i), "LEASE", forever})
@@ -56,7 +55,7 @@ func acquireAndReleasePipelined(l *load, conn *resp.Conn, prefix string) error {
 		return err
 	}
 	for _, reply := range replies {
-		if g, err := user.AsGrant(reply); err == nil {
+		if g, err := resptest.AsGrant(reply); err == nil {
 			releases = append(releases, []any{"SEM.RELEASE", "k", g.Holder})
 		} else if reply != nil {
 			return err

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 func TestRequestsFailWhileRedisIsDown(t *testing.T) {
@@ -47,7 +47,7 @@ func (f *fixture) wantClusterDown(commands [][]any) {
 		clients[i].MustSend(command...)
 	}
 	for i, c := range clients {
-		if got := c.MustReceive(); !user.IsError(got, "CLUSTERDOWN") {
+		if got := c.MustReceive(); !resptest.IsError(got, "CLUSTERDOWN") {
 			f.t.Errorf("%v: got %v, want CLUSTERDOWN", commands[i], got)
 		}
 	}
@@ -109,12 +109,12 @@ func TestRetryResolvesRequestsToPausedRedis(t *testing.T) {
 	if got := f.holder.MustDo(release...); !unavailable(got) {
 		t.Errorf("release: got %v, want CLUSTERDOWN or UNCERTAIN", got)
 	}
-	if got := c.MustReceive(); !user.IsError(got, "CLUSTERDOWN") && !strings.HasPrefix(fmt.Sprint(got), "UNCERTAIN holder x") {
+	if got := c.MustReceive(); !resptest.IsError(got, "CLUSTERDOWN") && !strings.HasPrefix(fmt.Sprint(got), "UNCERTAIN holder x") {
 		t.Errorf("acquire: got %v, want CLUSTERDOWN or UNCERTAIN holder x", got)
 	}
 	must(t, r.Resume())
 
-	_, err := user.AsGrant(c.retry(acquire...))
+	_, err := resptest.AsGrant(c.retry(acquire...))
 	must(t, err)
 	c.Want(1, "SEM.RELEASE", "other", "x")
 	must(t, c.CheckUsage("other", 0, 1, 0))

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 )
 
 // awaitQueue waits until the queue of k in Redis consists of these holders, in this order.

@@ -8,9 +8,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/resp"
-	"github.com/semserver/semserver/tests/internal/user"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // Clients renew, abandon permits and disconnect at random, while Redis goes through one fault after another.
@@ -52,7 +51,7 @@ func TestRandomClientsUnderRedisFaults(t *testing.T) {
 
 // grantRecord is a grant with the interval in which its client certainly held it.
 type grantRecord struct {
-	user.Grant
+	resptest.Grant
 	requested, from, until time.Time
 }
 
@@ -80,21 +79,21 @@ func checkHistory(t *testing.T, history []grantRecord, capacity int) {
 type randomClient struct {
 	*rand.Rand
 	t       *testing.T
-	conn    *resp.Conn
+	conn    *resptest.Conn
 	grants  *atomic.Int64
 	history []grantRecord
 }
 
 // session connects, acquires once and disconnects.
 func (c *randomClient) session(addr, holder string) (err error) {
-	if c.conn, err = resp.Dial(addr); err != nil {
+	if c.conn, err = resptest.Dial(addr); err != nil {
 		return err
 	}
 	defer c.conn.Close()
 	permits, wait := 1+c.IntN(2), 200*c.Int64N(4)
 	command := []any{"SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", permits, "LEASE", 200 + c.IntN(800), "WAIT", wait, "SLOTS"}
 	if c.IntN(5) == 0 { // send all or part of the command, and never read the reply
-		buf := resp.Encode(nil, command...)
+		buf := resptest.Encode(nil, command...)
 		_, err := c.conn.Write(buf[:len(buf)-c.IntN(2)*c.IntN(len(buf))])
 		time.Sleep(millis(c.Int64N(200)))
 		return err
@@ -103,10 +102,10 @@ func (c *randomClient) session(addr, holder string) (err error) {
 	if took := time.Since(sent); reply == nil && took < millis(wait) {
 		return fmt.Errorf("%v: got null after only %v", command, took)
 	}
-	if reply == nil || unavailable(reply) || user.IsError(reply, "BACKEND") {
+	if reply == nil || unavailable(reply) || resptest.IsError(reply, "BACKEND") {
 		return nil
 	}
-	g, err := user.AsGrant(reply)
+	g, err := resptest.AsGrant(reply)
 	if err != nil || g.Replayed || len(g.Slots) != permits {
 		return fmt.Errorf("%v: got %v, want a new grant", command, reply)
 	}
@@ -119,7 +118,7 @@ func (c *randomClient) session(addr, holder string) (err error) {
 
 // hold uses a grant whose lease lasts at least until expiry. It returns the earliest time at which the grant
 // may have ended.
-func (c *randomClient) hold(g user.Grant, expiry time.Time) time.Time {
+func (c *randomClient) hold(g resptest.Grant, expiry time.Time) time.Time {
 	send := func(command string) (int64, time.Time) {
 		reply, sent := c.do(command, "k", g.Holder, "TOKEN", g.Token)
 		if reply == int64(0) && time.Now().Before(expiry) {

@@ -4,7 +4,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 )
 
 func TestReconcilerRepairsAfterRawClientCrash(t *testing.T) {

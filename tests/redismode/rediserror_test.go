@@ -5,8 +5,8 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 func TestRedisThatRejectsWritesCountsAsDown(t *testing.T) {
@@ -76,7 +76,7 @@ func TestKeyOfWrongTypeIsNeverModified(t *testing.T) {
 			{"SEM.DELETE", name},
 			{"SEM.DELETE", name, "FORCE"},
 		} {
-			if got := c.MustDo(command...); alwaysNeeded && !user.IsError(got, "WRONGTYPE") {
+			if got := c.MustDo(command...); alwaysNeeded && !resptest.IsError(got, "WRONGTYPE") {
 				t.Errorf("%v: got %v, want WRONGTYPE", command, got)
 			}
 			if got := redisDo(t, r, "GET", key); got != "foreign" {
@@ -112,7 +112,7 @@ func TestWaiterSurvivesBusyRedis(t *testing.T) {
 
 	redisDo(t, r, "SCRIPT", "KILL")
 	raw.WantError("ERR")
-	testutil.Until(t, "the next health check has passed", func() bool { return !user.IsError(f.holder.MustDo("SEM.INFO", "k"), "BACKEND") })
+	testutil.Until(t, "the next health check has passed", func() bool { return !resptest.IsError(f.holder.MustDo("SEM.INFO", "k"), "BACKEND") })
 	f.handOver()
 	awaitPermits(t, r, 1, 0)
 }

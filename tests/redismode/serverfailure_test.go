@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 )
 
 func TestGrantOutlivesItsServer(t *testing.T) {

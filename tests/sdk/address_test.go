@@ -10,8 +10,8 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/proxy"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/proxy"
 )
 
 func port(addr string) string {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/user"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // wantFields checks the fields that want names, as in "capacity=1 in_use=0".
@@ -114,7 +114,7 @@ func TestListings(t *testing.T) {
 		f.wantFields(c.call("waiters", "s"), "count=0 first=-")
 
 		// One pipeline, because a round trip for each would take seconds.
-		pipeline := user.Dial(f, f.lastNodeAddr())
+		pipeline := resptest.NewClient(f, f.lastNodeAddr())
 		for range holders {
 			pipeline.MustSend("SEM.ACQUIRE", "s")
 		}

@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
-	"github.com/semserver/semserver/tests/proxy"
+	"github.com/semserver/semserver/internal/testutil/proxy"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // awaitNewConnection waits until a client connects to the proxy once more.
@@ -156,7 +156,7 @@ func TestCancelBeforeSendSendsNothing(t *testing.T) {
 
 		network.Restore()
 		c.hold("s", "capacity=1").finish()
-		if reply := f.try("SEM.INFO", "canceled"); !user.IsError(reply, "NOSEM") {
+		if reply := f.try("SEM.INFO", "canceled"); !resptest.IsError(reply, "NOSEM") {
 			f.Errorf("the canceled request has created its semaphore: %v", reply)
 		}
 	})
@@ -195,13 +195,13 @@ func TestWaitersDoNotUseUpMaxClients(t *testing.T) {
 
 // fillServers takes all connections that the nodes allow. It returns a function that closes them.
 func (f *fixture) fillServers() (free func()) {
-	var conns []*user.Client
+	var conns []*resptest.Client
 	for _, addr := range f.nodeAddrs {
 		testutil.Until(f, "the server is full", func() bool {
-			conn := user.Dial(f, addr)
+			conn := resptest.NewClient(f, addr)
 			conns = append(conns, conn)
 			reply, _ := conn.Do("PING")
-			return user.IsError(reply, "MAXCLIENTS")
+			return resptest.IsError(reply, "MAXCLIENTS")
 		})
 	}
 	return func() {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/proxy"
+	"github.com/semserver/semserver/internal/testutil/proxy"
 )
 
 // surviveRestart checks that a holder and a waiter carry on after their servers were down.

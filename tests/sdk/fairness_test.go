@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/user"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // These tests fail if a library keeps requests in a queue of its own, where the server cannot see them.
@@ -60,7 +60,7 @@ func TestGroupsAtTheirLimitDoNotBlockAnother(t *testing.T) {
 		// Outside clients pass the last permit on, so it is never free for a request that is not in the queue.
 		f.acquire("s", "outside-1", "GROUP", "outside-1")
 		fifth := f.enqueue(c, "s", "group=fifth", "wait=10000")
-		outside := user.Dial(f, f.lastNodeAddr())
+		outside := resptest.NewClient(f, f.lastNodeAddr())
 		outside.MustSend("SEM.ACQUIRE", "s", "HOLDER", "outside-2", "GROUP", "outside-2", "WAIT", 60_000)
 		f.await("s", "waiters", 4*32+2)
 

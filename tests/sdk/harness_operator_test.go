@@ -7,13 +7,12 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/semserver/semserver/tests/internal/resp"
-	"github.com/semserver/semserver/tests/internal/user"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // The operator prepares and observes the servers. It sends raw commands, because the Go client is under test.
 
-// try sends a command to the last node, and repeats it until that node can serve it. An error reply is a resp.Error.
+// try sends a command to the last node, and repeats it until that node can serve it. An error reply is a resptest.Error.
 func (f *fixture) try(args ...any) (reply any) {
 	f.Helper()
 	f.poll(func() error {
@@ -39,7 +38,7 @@ func (f *fixture) sendOnce(args []any) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	rejection, rejected := reply.(resp.Error)
+	rejection, rejected := reply.(resptest.Error)
 	if rejected && slices.Contains([]string{"CLUSTERDOWN", "UNCERTAIN", "SHUTDOWN"}, rejection.Code()) {
 		return nil, rejection
 	}
@@ -49,9 +48,9 @@ func (f *fixture) sendOnce(args []any) (any, error) {
 func (f *fixture) connectOperator() (err error) {
 	addr := f.lastNodeAddr()
 	if f.setup.tls {
-		f.operator, err = resp.DialTLS(addr, &tls.Config{InsecureSkipVerify: true})
+		f.operator, err = resptest.DialTLS(addr, &tls.Config{InsecureSkipVerify: true})
 	} else {
-		f.operator, err = resp.Dial(addr)
+		f.operator, err = resptest.Dial(addr)
 	}
 	if err != nil {
 		return err
@@ -73,7 +72,7 @@ func (f *fixture) disconnectOperator() {
 func (f *fixture) do(args ...any) any {
 	f.Helper()
 	reply := f.try(args...)
-	if err, rejected := reply.(resp.Error); rejected {
+	if err, rejected := reply.(resptest.Error); rejected {
 		f.Fatalf("%v: %v", args, err)
 	}
 	return reply
@@ -82,7 +81,7 @@ func (f *fixture) do(args ...any) any {
 // setCapacity creates or resizes a semaphore. With capacity 0, all requests wait.
 func (f *fixture) setCapacity(name string, capacity int) {
 	f.Helper()
-	if user.IsError(f.try("SEM.RESIZE", name, capacity), "NOSEM") {
+	if resptest.IsError(f.try("SEM.RESIZE", name, capacity), "NOSEM") {
 		f.do("SEM.CREATE", name, capacity)
 	}
 }
@@ -90,7 +89,7 @@ func (f *fixture) setCapacity(name string, capacity int) {
 func (f *fixture) setLeader(id string) {
 	f.Helper()
 	f.poll(func() error {
-		if err, rejected := f.try("SEM.NODE", "TRANSFER", id).(resp.Error); rejected {
+		if err, rejected := f.try("SEM.NODE", "TRANSFER", id).(resptest.Error); rejected {
 			return err
 		}
 		return nil
@@ -98,9 +97,9 @@ func (f *fixture) setLeader(id string) {
 }
 
 // acquire takes a free permit for the operator.
-func (f *fixture) acquire(name, holder string, options ...any) user.Grant {
+func (f *fixture) acquire(name, holder string, options ...any) resptest.Grant {
 	f.Helper()
-	grant, err := user.AsGrant(f.do(append([]any{"SEM.ACQUIRE", name, "HOLDER", holder}, options...)...))
+	grant, err := resptest.AsGrant(f.do(append([]any{"SEM.ACQUIRE", name, "HOLDER", holder}, options...)...))
 	f.must(err)
 	return grant
 }

@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/proxy"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/netfault"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
-	"github.com/semserver/semserver/tests/proxy"
-	"github.com/semserver/semserver/tests/redisd"
 )
 
 // shortLease is for tests that outlast a lease. All others use the servers' default of one hour, so that expiry
@@ -70,7 +70,7 @@ type fixture struct {
 	redis    *redisd.Server    // in Redis mode
 	balancer *proxy.Proxy      // in the modes with a balancer
 	peers    *netfault.Network // with setup.partitions
-	operator *resp.Conn        // nil while it is not connected
+	operator *resptest.Conn    // nil while it is not connected
 }
 
 func newFixture(t *testing.T, d *driver, mode string, s setup) *fixture {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/proxy"
+	"github.com/semserver/semserver/internal/testutil/proxy"
 )
 
 // outage checks a client during and after a time in which its only address cannot serve.

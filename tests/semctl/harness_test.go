@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/proxy"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/user"
-	"github.com/semserver/semserver/tests/proxy"
 )
 
 // The binaries under test, built once.
@@ -71,7 +71,7 @@ func start(t *testing.T, flags ...string) *server {
 func (s *server) restart() { s.Node = must(node.Start(semserver, s.Addr, s.dataDir)) }
 
 func (s *server) do(args ...any) any {
-	c := user.Dial(s.t, s.Addr)
+	c := resptest.NewClient(s.t, s.Addr)
 	defer c.Close()
 	return c.MustDo(args...)
 }
@@ -83,7 +83,7 @@ func (s *server) occupy() (release func()) {
 }
 
 func (s *server) info() map[string]int64 {
-	c := user.Dial(s.t, s.Addr)
+	c := resptest.NewClient(s.t, s.Addr)
 	defer c.Close()
 	return c.Info("jobs")
 }

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/user"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 func TestSignalsReachEveryProcessOfTheJob(t *testing.T) {
@@ -153,7 +153,7 @@ func TestInterruptedBenchReportsAndCleansUp(t *testing.T) {
 	names := func() []any { return s.do("SEM.SCAN", 0).([]any)[1].([]any) }
 	p := command(t, s.Addr, "semctl bench --for 1h --warmup 0s -c 2 --capacity 1 --wait 1m --hold 50ms --json").start()
 	testutil.Until(t, "the benchmark runs", func() bool {
-		return len(names()) > 0 && user.Dial(t, s.Addr).Info(names()[0].(string))["releases"] > 2
+		return len(names()) > 0 && resptest.NewClient(t, s.Addr).Info(names()[0].(string))["releases"] > 2
 	})
 	p.Process.Signal(os.Interrupt)
 	p.wantExit(0).awaitOutput(`"granted":[1-9]`)

@@ -8,7 +8,7 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 )
 
 func TestRedisKilledUnderLoad(t *testing.T) {

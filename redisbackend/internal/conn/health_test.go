@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 )
 
 // fakeRedis returns options for a server that reports the given version, and 1000 s as its Unix time.

@@ -15,8 +15,8 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/proxy"
-	"github.com/semserver/semserver/tests/redisd"
+	"github.com/semserver/semserver/internal/testutil/proxy"
+	"github.com/semserver/semserver/internal/testutil/redisd"
 )
 
 func TestMain(m *testing.M) {

@@ -10,8 +10,8 @@ import (
 
 	"github.com/redis/go-redis/v9"
 
+	"github.com/semserver/semserver/internal/testutil/redisd"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/tests/redisd"
 )
 
 // fixture is a real Redis with the library, whose clock the test controls. Its semaphore is called "k".

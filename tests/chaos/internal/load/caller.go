@@ -5,9 +5,9 @@ import (
 	"os"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/chaos/internal/check"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 const (
@@ -29,7 +29,7 @@ type Caller struct {
 	Random  *rand.Rand
 
 	node int // numbered from 1; 0 until a node is chosen
-	conn *resp.Conn
+	conn *resptest.Conn
 }
 
 // UseNode directs later requests to the given node.
@@ -89,7 +89,7 @@ func (c *Caller) connect() bool {
 	if c.node == 0 {
 		c.node = 1 + c.Random.IntN(len(c.Addrs))
 	}
-	conn, err := resp.Dial(c.Addrs[c.node-1])
+	conn, err := resptest.Dial(c.Addrs[c.node-1])
 	if err != nil {
 		c.SwitchNode()
 		<-time.After(redialDelay)

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 // commandArgs returns the command for o.
@@ -46,7 +46,7 @@ func uncertainCodes() []string { return []string{"UNCERTAIN", "SHUTDOWN"} }
 
 // parseReply converts the reply to o into a result.
 func parseReply(o history.Op, reply any) history.Result {
-	if replyErr, ok := reply.(resp.Error); ok {
+	if replyErr, ok := reply.(resptest.Error); ok {
 		r := history.Result{Outcome: history.Rejected, Code: replyErr.Code(), Text: replyErr.Error()}
 		if slices.Contains(uncertainCodes(), r.Code) {
 			r.Outcome = history.Unknown

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 func TestParseReply(t *testing.T) {
@@ -33,9 +33,9 @@ func TestParseReply(t *testing.T) {
 			[]any{"name", "k", "capacity", int64(5), "in_use", int64(2), "available", int64(3), "holders", int64(1), "waiters", int64(4)},
 			history.Result{Outcome: history.Done, Counters: history.Counters{Capacity: 5, InUse: 2, Available: 3, Holders: 1, Waiters: 4}},
 		},
-		"not applied":           {acquire, resp.Error("CLUSTERDOWN x"), history.Result{Outcome: history.Rejected, Code: "CLUSTERDOWN", Text: "CLUSTERDOWN x"}},
-		"possibly applied":      {acquire, resp.Error("UNCERTAIN holder h"), history.Result{Outcome: history.Unknown, Code: "UNCERTAIN", Text: "UNCERTAIN holder h"}},
-		"possibly still queued": {acquire, resp.Error("SHUTDOWN x"), history.Result{Outcome: history.Unknown, Code: "SHUTDOWN", Text: "SHUTDOWN x"}},
+		"not applied":           {acquire, resptest.Error("CLUSTERDOWN x"), history.Result{Outcome: history.Rejected, Code: "CLUSTERDOWN", Text: "CLUSTERDOWN x"}},
+		"possibly applied":      {acquire, resptest.Error("UNCERTAIN holder h"), history.Result{Outcome: history.Unknown, Code: "UNCERTAIN", Text: "UNCERTAIN holder h"}},
+		"possibly still queued": {acquire, resptest.Error("SHUTDOWN x"), history.Result{Outcome: history.Unknown, Code: "SHUTDOWN", Text: "SHUTDOWN x"}},
 	} {
 		if got := parseReply(c.op, c.reply); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)

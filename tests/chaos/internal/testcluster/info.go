@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/resp"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 const infoTimeout = time.Second
@@ -39,7 +39,7 @@ func Applied(addr string) (int64, error) {
 
 // raftInfo returns the fields of INFO raft.
 func raftInfo(addr string) (map[string]string, error) {
-	conn, err := resp.Dial(addr)
+	conn, err := resptest.Dial(addr)
 	if err != nil {
 		return nil, err
 	}

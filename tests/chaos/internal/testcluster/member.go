@@ -9,8 +9,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/node"
-	"github.com/semserver/semserver/tests/internal/resp"
 )
 
 // member is one node across restarts.
@@ -133,13 +133,13 @@ func (c *Cluster) Transfer() error {
 	if leader == 0 {
 		return fmt.Errorf("no leader")
 	}
-	conn, err := resp.Dial(c.Addr(leader))
+	conn, err := resptest.Dial(c.Addr(leader))
 	if err != nil {
 		return err
 	}
 	defer conn.Close()
 	reply, err := conn.Do("SEM.NODE", "TRANSFER")
-	if replyErr, ok := reply.(resp.Error); ok && err == nil {
+	if replyErr, ok := reply.(resptest.Error); ok && err == nil {
 		return replyErr
 	}
 	return err

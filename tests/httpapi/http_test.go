@@ -1,0 +1,192 @@
+package httpapi
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"io"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/getkin/kin-openapi/openapi3filter"
+	"github.com/getkin/kin-openapi/routers"
+	"github.com/getkin/kin-openapi/routers/legacy"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/tests/internal/node"
+)
+
+// apiClient validates its requests and their responses against the server's OpenAPI description.
+type apiClient struct {
+	*testing.T
+	url    string
+	router routers.Router
+	unused map[string]bool // operation IDs
+}
+
+func newAPIClient(t *testing.T, n *node.Node) *apiClient {
+	t.Helper()
+	c := &apiClient{T: t, url: "http://" + n.HTTP + "/v1", unused: map[string]bool{}}
+	r, err := http.Get(c.url + "/openapi.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Body.Close()
+	doc, err := openapi3.NewLoader().LoadFromIoReader(r.Body)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, schema := range doc.Components.Schemas {
+		schema.Value.WithoutAdditionalProperties() // detects undocumented fields
+	}
+	for _, path := range doc.Paths.Map() {
+		for _, op := range path.Operations() {
+			c.unused[op.OperationID] = true
+			if ok := op.Responses.Status(200); ok != nil {
+				ok.Value.Content.Get("application/json").Schema.Value.WithoutAdditionalProperties()
+			}
+		}
+	}
+	if c.router, err = legacy.NewRouter(doc); err != nil { // also validates doc
+		t.Fatal(err)
+	}
+	return c
+}
+
+// want sends "METHOD path [body]", matches the response against a regular expression, and returns the submatches.
+func (c *apiClient) want(request string, status int, pattern string) []string {
+	c.Helper()
+	must := func(err error) {
+		c.Helper()
+		if err != nil {
+			c.Fatalf("%s: %v", request, err)
+		}
+	}
+	parts := append(strings.SplitN(request, " ", 3), "")
+	req, err := http.NewRequest(parts[0], c.url+parts[1], strings.NewReader(parts[2]))
+	must(err)
+	req.Header.Set("Content-Type", "application/json")
+	in := &openapi3filter.RequestValidationInput{Request: req, Options: &openapi3filter.Options{AuthenticationFunc: openapi3filter.NoopAuthenticationFunc}}
+	in.Route, in.PathParams, err = c.router.FindRoute(req)
+	must(err)
+	must(openapi3filter.ValidateRequest(c.Context(), in))
+	delete(c.unused, in.Route.Operation.OperationID)
+
+	r, err := http.DefaultClient.Do(req)
+	must(err)
+	defer r.Body.Close()
+	body, err := io.ReadAll(r.Body)
+	must(err)
+	out := &openapi3filter.ResponseValidationInput{RequestValidationInput: in, Status: r.StatusCode, Header: r.Header}
+	must(openapi3filter.ValidateResponse(c.Context(), out.SetBodyBytes(body)))
+	match := regexp.MustCompile(pattern).FindStringSubmatch(string(body))
+	if r.StatusCode != status || match == nil {
+		c.Fatalf("%s: got %d %s, want %d %s", request, r.StatusCode, body, status, pattern)
+	}
+	return match
+}
+
+func TestOpenAPIDescribesClusterMode(t *testing.T) {
+	checkOpenAPI(t, start(t), func(c *apiClient) {
+		c.want(`GET /nodes`, 200, `"role":"leader"`)
+		c.want(`POST /semaphores/s/resize {"capacity":9,"group_limit":3,"rate":{"permits":50,"period_ms":1000}}`, 200, "")
+		c.want(`POST /semaphores/s/groups {"group":"g","limit":4,"weight":2,"reset":true}`, 204, "")
+		c.want(`POST /semaphores/s/acquire {"group":"g","priority_ms":5}`, 200, "")
+		c.want(`GET /semaphores/s/groups`, 200, `"group":"g","in_use":1,"limit":4,"waiters":0,"weight":2`)
+		c.want(`POST /semaphores/s/pause {"duration_ms":600000}`, 200, `"paused_ms":\d{6}`)
+		c.want(`GET /semaphores/s/overview`, 200, `"weight":2.*"paused_ms":\d{6}.*"group_limit":3.*"period_ms":1000,"permits":50`)
+	})
+}
+
+func TestOpenAPIDescribesRedisMode(t *testing.T) {
+	n := startOn(t, "127.0.0.1:0", "", "--redis", redisd.Run(t).URL())
+	defer stop(t, n)
+	checkOpenAPI(t, n, func(c *apiClient) {
+		c.want(`GET /whoami`, 200, `"mode":"redis"`)
+		c.want(`GET /nodes`, 400, "cluster mode")
+		c.want(`POST /semaphores/s/groups {"group":"g","limit":4}`, 400, "cluster mode")
+		c.want(`GET /semaphores/s/groups`, 400, "cluster mode")
+		c.want(`POST /semaphores/s/pause {"duration_ms":1}`, 400, "cluster mode")
+	})
+}
+
+// checkOpenAPI runs every operation. Those that depend on the mode are left to inMode.
+func checkOpenAPI(t *testing.T, n *node.Node, inMode func(*apiClient)) {
+	c := newAPIClient(t, n)
+	const settings = `"idle_ms":900001,"lease_ms":600000,"max_hold_ms":900002,"max_lease_ms":900003,"max_waiters":5,"quarantine_ms":7`
+	c.want(`GET /whoami?key=s`, 200, `"user":"default"`)
+	c.want(`GET /semaphores`, 200, `"semaphores":\[\]`)
+	c.want(`GET /semaphores/s`, 404, "NOSEM")
+	c.want(`PUT /semaphores/s {"capacity":3,"min_token":9,`+settings+`}`, 204, "")
+	c.want(`PUT /semaphores/s {"capacity":4}`, 409, "CONFLICT")
+	c.want(`PUT /semaphores/s {"capacity":4,"if_absent":true}`, 204, "")
+	c.want(`GET /semaphores/s`, 200, settings)
+
+	c.want(`POST /semaphores/s/acquire {}`, 200, `"replayed":false`)
+	token := c.want(`POST /semaphores/s/acquire {"holder":"h","permits":2,"label":"job","fresh":true}`, 200, `"token":(\d+)`)[1]
+	c.want(`POST /semaphores/s/acquire {"holder":"h","permits":2}`, 200, `"replayed":true`)
+	c.want(`POST /semaphores/s/acquire {"wait_ms":10,"lease_ms":1000}`, 429, "NOPERMIT")
+	c.want(`POST /semaphores/other/acquire {"holder":"h","capacity":1,"persist":true}`, 200, `"lease_ms":-1`)
+	c.want(`POST /semaphores/s/renew {"holder":"h","lease_ms":500000,"token":`+token+`}`, 200, `"lease_ms":500000`)
+
+	for _, queue := range [][]string{{"w1"}, {"w1", "w2"}} {
+		dial(t, n).MustSend("SEM.ACQUIRE", "s", "HOLDER", queue[len(queue)-1], "WAIT", 600000)
+		dial(t, n).awaitQueue("s", queue...)
+	}
+	c.want(`POST /semaphores/s/acquire {"wait_ms":1000,"max_waiters":1}`, 429, "QUEUEFULL")
+	cursor := c.want(`GET /semaphores/s/waiters?count=1`, 200, `"next_cursor":"(\d+)".*"w1"`)[1]
+	c.want(`GET /semaphores/s/waiters?count=1&cursor=`+cursor, 200, `"w2"`)
+	c.want(`GET /semaphores/s/holders`, 200, `"holder":"h","label":"job"`)
+	c.want(`GET /semaphores/s/overview?cached=true`, 200, `"job".*"sem.release".*"w1".*"w2"`)
+	c.want(`GET /semaphores?match=s*`, 200, `\[\{[^{]*"in_use":3,"key":"s"[^{]*"waiters":2\}\]`)
+
+	c.want(`POST /semaphores/s/cancel {"holder":"w1"}`, 200, `"canceled":true`)
+	c.want(`POST /semaphores/s/release {"holder":"h","token":1}`, 200, `"released":false`)
+	c.want(`POST /semaphores/s/release {"holder":"h"}`, 200, `"released":true`)
+	c.want(`POST /semaphores/s/renew {"holder":"h"}`, 410, "NOTHELD")
+	c.want(`POST /semaphores/s/resize {"capacity":8}`, 200, `"capacity":8`)
+	inMode(c)
+	c.want(`DELETE /semaphores/s`, 409, "INUSE")
+	c.want(`DELETE /semaphores/s?force=true`, 200, `"deleted":true`)
+	if len(c.unused) > 0 {
+		t.Errorf("untested operations: %v", c.unused)
+	}
+}
+
+func TestHTTPCannotBypassClientCertificates(t *testing.T) {
+	ca := testutil.NewAuthority(t)
+	files := ca.Issue(t, "127.0.0.1")
+	https, err := node.FreeAddr()
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := start(t, "--https", https, "--tls-cert", files.Certificate, "--tls-key", files.Key, "--tls-client-ca", files.Authority)
+	cert, _ := tls.LoadX509KeyPair(files.Certificate, files.Key)
+	roots := x509.NewCertPool()
+	roots.AddCert(ca.Certificate)
+	for _, c := range []struct {
+		url    string
+		certs  []tls.Certificate
+		status int // 0 if the handshake fails
+	}{
+		{"https://" + https + "/v1/semaphores", []tls.Certificate{cert}, 200},
+		{"https://" + https + "/v1/semaphores", nil, 0},
+		{"http://" + n.HTTP + "/v1/semaphores", nil, 403},
+		{"http://" + n.HTTP + "/readyz", nil, 200},
+		{"http://" + n.HTTP + "/metrics", nil, 200},
+	} {
+		client := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots, Certificates: c.certs}}}
+		status := 0
+		r, err := client.Get(c.url)
+		if err == nil {
+			status = r.StatusCode
+			r.Body.Close()
+		}
+		if status != c.status {
+			t.Errorf("%s with %d certificates: got %d, %v, want %d", c.url, len(c.certs), status, err, c.status)
+		}
+	}
+}

@@ -1,0 +1,70 @@
+package singlenode
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/resptest"
+)
+
+func TestLimitsAreEnforced(t *testing.T) {
+	t.Parallel()
+	n := start(t, "--max-waiters", "1", "--max-semaphores", "2", "--max-wait", "50s", "--max-lease", "40s",
+		"--default-lease", "7s", "--default-idle", "1h", "--max-clients", "4", "--default-capacity", "api:*=2")
+	a, b, c := dial(t, n), dial(t, n), dial(t, n)
+	a.Want("OK", "SEM.CREATE", "pool", 1)
+
+	if g := a.Acquire("pool", "HOLDER", "a"); g.Leased > 7000 {
+		t.Errorf("default lease: got %d, want 7000", g.Leased)
+	}
+	refuse := func(code string, args ...any) {
+		t.Helper()
+		a.MustSend(args...)
+		a.WantError(code)
+	}
+	refuse("ERR", "SEM.ACQUIRE", "pool", "LEASE", 40001)
+	refuse("ERR", "SEM.RENEW", "pool", "a", "LEASE", 40001)
+	refuse("ERR", "SEM.ACQUIRE", "pool", "WAIT", 50001)
+
+	b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 50000)
+	awaitWaiters(t, a, "pool", 1)
+	refuse("QUEUEFULL", "SEM.ACQUIRE", "pool", "HOLDER", "c", "WAIT", 50000)
+	if got := a.MustDo("SEM.ACQUIRE", "pool", "HOLDER", "c"); got != nil {
+		t.Errorf("without WAIT: got %v, want none", got)
+	}
+
+	a.Acquire("api:x", "HOLDER", "a")
+	if i := a.Info("api:x"); i["capacity"] != 2 || i["idle"] != 3600000 {
+		t.Errorf("semaphore by rule: got %v, want capacity 2 and idle 3600000", i)
+	}
+	refuse("NOSEM", "SEM.ACQUIRE", "other")
+	refuse("ERR", "SEM.CREATE", "third", 1)
+	refuse("ERR", "SEM.ACQUIRE", "api:y")
+
+	c.Want("PONG", "PING")
+	dial(t, n).Want("PONG", "PING")
+	dial(t, n).WantError("MAXCLIENTS") // exceeds --max-clients
+}
+
+func TestChangedPasswordNeedsNoRestart(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "password")
+	write := func(password string) {
+		if err := os.WriteFile(file, []byte(password+"\n"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write("old")
+	n := start(t, "--password-file", file)
+	dial(t, n).Want("OK", "AUTH", "old")
+	write("secret")
+	c := dial(t, n)
+	testutil.Until(t, "the new password is accepted", func() bool {
+		reply, err := c.Do("AUTH", "secret")
+		return err == nil && reply == resptest.Simple("OK")
+	})
+	c.MustSend("AUTH", "old")
+	c.WantError("WRONGPASS")
+}

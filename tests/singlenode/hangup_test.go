@@ -1,0 +1,133 @@
+package singlenode
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/testutil"
+)
+
+func hangUps() []func(c *client) error {
+	return []func(c *client) error{
+		func(c *client) error { return c.Close() },
+		func(c *client) error { return c.Reset() },
+		func(c *client) error { return c.CloseWrite() },
+	}
+}
+
+func TestReleaseWakesExactlyOneInOrder(t *testing.T) {
+	t.Parallel()
+	const clients = 300
+	n := start(t)
+	a := dial(t, n)
+	a.Want("OK", "SEM.CREATE", "pool", 1)
+	last := a.Acquire("pool", "HOLDER", "a", "PERSIST")
+	queue := make([]*client, clients)
+	for i := range queue {
+		queue[i] = dial(t, n)
+		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
+		awaitWaiters(t, a, "pool", int64(i+1))
+	}
+
+	for i, w := range queue[:20] {
+		a.Want(1, "SEM.RELEASE", "pool", last.Holder)
+		g := w.Granted()
+		if g.Holder != fmt.Sprint("w", i) || g.Token <= last.Token {
+			t.Fatalf("after %+v: got %+v, want w%d with a larger token", last, g, i)
+		}
+		last = g
+	}
+	if err := a.CheckUsage("pool", 1, 0, clients-20); err != nil {
+		t.Fatal(err)
+	}
+	for i, w := range queue[20:] {
+		if !w.Silent(time.Millisecond) {
+			t.Fatalf("waiter %d got a reply too early", 20+i)
+		}
+	}
+}
+
+// Holder b has two requests: a stale one in the pipeline of a closed connection, and a retry that is waiting.
+func TestStaleRequestDoesNotSupersedeRetry(t *testing.T) {
+	t.Parallel()
+	withAndWithoutTLS(t, func(t *testing.T, dial func() *client) {
+		a := dial()
+		a.Want("OK", "SEM.CREATE", "pool", 1)
+		for _, hangUp := range hangUps() {
+			a.Acquire("pool", "HOLDER", "a")
+			old := dial()
+			old.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "x", "WAIT", 600000)
+			old.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
+			awaitWaiters(t, a, "pool", 1)
+			b := dial()
+			b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
+			awaitWaiters(t, a, "pool", 2)
+
+			if err := hangUp(old); err != nil {
+				t.Fatal(err)
+			}
+
+			awaitWaiters(t, a, "pool", 1)
+			a.Want(1, "SEM.RELEASE", "pool", "a")
+			if g := b.Granted(); g.Holder != "b" {
+				t.Errorf("got %+v, want a grant for b", g)
+			}
+			a.Want(1, "SEM.RELEASE", "pool", "b")
+		}
+	})
+}
+
+// The backend may grant the permit before the server notices the disconnect. That grant must be revoked.
+//
+// This test is not parallel. A process that another test forks would keep the closed socket open until its exec.
+func TestHangUpJustBeforeTheRelease(t *testing.T) {
+	withAndWithoutTLS(t, func(t *testing.T, dial func() *client) {
+		a := dial()
+		a.Want("OK", "SEM.CREATE", "pool", 1)
+		for round := range 300 {
+			a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
+			b := dial()
+			b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("b", round), "WAIT", 600000, "LEASE", 600000)
+			awaitWaiters(t, a, "pool", 1)
+			if err := hangUps()[round%3](b); err != nil {
+				t.Fatal(err)
+			}
+			a.Want(1, "SEM.RELEASE", "pool", "a")
+			testutil.Await(t, func() error { return a.CheckUsage("pool", 0, 1, 0) })
+		}
+	})
+}
+
+// The grant may or may not be delivered, but no permit is lost and no waiter remains.
+func TestHangUpRacesWithTheRelease(t *testing.T) {
+	t.Parallel()
+	n := start(t)
+	a, observer := dial(t, n), dial(t, n)
+	a.Want("OK", "SEM.CREATE", "pool", 1)
+	kept := 0
+	for round := range 1000 {
+		holder := fmt.Sprint("b", round)
+		a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
+		b := dial(t, n)
+		b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", 600000, "LEASE", 600000)
+		awaitWaiters(t, observer, "pool", 1)
+		closed := make(chan error)
+		go func() { closed <- hangUps()[round%2](b) }()
+		a.Want(1, "SEM.RELEASE", "pool", "a")
+		if err := <-closed; err != nil {
+			t.Fatal(err)
+		}
+		testutil.Await(t, func() error {
+			if i := observer.Info("pool"); i["waiters"] != 0 || i["in_use"]+i["available"] != 1 {
+				return fmt.Errorf("round %d: got %v, want no waiters and one permit", round, i)
+			}
+			return nil
+		})
+		if a.MustDo("SEM.RELEASE", "pool", holder) == int64(1) {
+			kept++
+		}
+		testutil.Await(t, func() error { return observer.CheckUsage("pool", 0, 1, 0) })
+	}
+	t.Logf("the grant was delivered in %d of 1000 rounds", kept)
+}

@@ -1,2 +1,0 @@
-// Package tools tests the scripts in the repository's tools directory.
-package tools
