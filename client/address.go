@@ -14,7 +14,6 @@ import (
 	"sync/atomic"
 
 	"github.com/semserver/semserver/internal/resp"
-	"github.com/semserver/semserver/semaphore"
 )
 
 // The commands that test a new connection.
@@ -136,7 +135,7 @@ func isRejection(err error) bool { return errors.As(err, new(rejection)) }
 // as an outage. All others are rejections, so that an unforeseen one never disables the limit.
 func dialError(err error) error {
 	if reply, ok := errors.AsType[resp.Error](err); ok {
-		err = semaphore.ParseError(string(reply))
+		err = parseError(string(reply))
 	}
 	switch {
 	case isNetworkError(err), isTemporary(err), errors.Is(err, errMaxClients):

@@ -8,13 +8,11 @@ import (
 	"log/slog"
 	"sync"
 	"time"
-
-	"github.com/semserver/semserver/internal/resp"
 )
 
 // Defaults for Config.
 const (
-	DefaultAddr         = "127.0.0.1:" + resp.DefaultPort
+	DefaultAddr         = "127.0.0.1:7360"
 	DefaultRetryTimeout = 10 * time.Second
 )
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
-	"github.com/semserver/semserver/semaphore"
 )
 
 const (
@@ -131,7 +130,7 @@ func callOnce(ctx context.Context, socket *resp.Conn, timeout time.Duration, arg
 	if !failed {
 		return reply, err
 	}
-	rejected := semaphore.ParseError(string(text))
+	rejected := parseError(string(text))
 	if isTemporary(rejected) {
 		return nil, rejected
 	}

@@ -10,7 +10,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
-	"github.com/semserver/semserver/semaphore"
 )
 
 const (
@@ -201,7 +200,7 @@ func (c *connection) read() {
 			return
 		}
 		if text, ok := reply.(resp.Error); ok {
-			reply = semaphore.ParseError(string(text))
+			reply = parseError(string(text))
 		}
 
 		call := c.takeOldest()
@@ -209,7 +208,7 @@ func (c *connection) read() {
 			c.fail(unexpectedReply(reply))
 			return
 		}
-		if err, ok := reply.(*Error); ok && err.Code == semaphore.CodeShutdown {
+		if err, ok := reply.(*Error); ok && errors.Is(err, errShutdown) {
 			c.fail(err)
 		}
 		call.onReply(reply)
@@ -282,7 +281,7 @@ func (c *connection) progress() (due bool, received uint64) {
 func (c *connection) onPing(reply any) {
 	err, failed := reply.(error)
 	failedBefore := c.notReady.Swap(failed)
-	if failed && (failedBefore || !errors.Is(err, semaphore.ErrDown)) {
+	if failed && (failedBefore || !errors.Is(err, errClusterDown)) {
 		c.fail(err)
 	}
 }

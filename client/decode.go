@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
-	"github.com/semserver/semserver/semaphore"
 )
 
 // tuple lists the destinations for the elements of an array reply. Extra elements are ignored.
@@ -75,7 +74,7 @@ func assign(reply, dest any) (ok bool) {
 	case *pollResult:
 		ok = assign(reply, tuple{&d.tag, &d.reply})
 		if text, failed := d.reply.(string); failed {
-			d.reply = semaphore.ParseError(text)
+			d.reply = parseError(text)
 		}
 	case *Slots:
 		ok = assign(reply, tuple{&d.First, &d.Last})

@@ -3,13 +3,33 @@ package client
 import (
 	"errors"
 	"fmt"
+	"strings"
 	"time"
-
-	"github.com/semserver/semserver/semaphore"
 )
 
-// Error is an error reply from a server. errors.Is compares only the code.
-type Error = semaphore.Error
+// Error is an error reply from a server. errors.Is compares only the code, so a program can test for
+// any code of the command reference:
+//
+//	errors.Is(err, &client.Error{Code: "NOPERM"})
+type Error struct {
+	Code    string // the first word of the reply, such as NOSEM
+	Message string // the rest, whose wording may change in any release
+}
+
+// Error returns the reply as the server sent it.
+func (e *Error) Error() string { return e.Code + " " + e.Message }
+
+// Is reports whether target is an *Error with the same code.
+func (e *Error) Is(target error) bool {
+	other, ok := target.(*Error)
+	return ok && other.Code == e.Code
+}
+
+// parseError parses the text of an error reply.
+func parseError(text string) *Error {
+	code, message, _ := strings.Cut(text, " ")
+	return &Error{Code: code, Message: message}
+}
 
 // Errors of any request. The first two also wrap the error of each server that was tried,
 // so test for them before testing for an *Error.
@@ -38,24 +58,35 @@ var (
 	ErrHolderInUse = errors.New("the holder ID is in use by another process")
 )
 
-// Common error replies, for use with errors.Is.
+// Common error replies, for use with errors.Is. The reply itself has a more specific message.
 var (
-	ErrNoSemaphore = semaphore.ErrNoSemaphore
-	ErrConflict    = &Error{Code: semaphore.CodeConflict, Message: "the request conflicts with the semaphore's state"}
-	ErrTooMany     = &Error{Code: semaphore.CodeTooMany, Message: "more permits than the capacity, the group limit or the rate"}
-	ErrInUse       = semaphore.ErrInUse
-	ErrSuperseded  = semaphore.ErrSuperseded
-	ErrUnblocked   = semaphore.ErrUnblocked
+	// ErrNoSemaphore means that the semaphore does not exist.
+	ErrNoSemaphore = &Error{Code: "NOSEM", Message: "no such semaphore"}
+	// ErrConflict means that the request contradicts the semaphore's settings, or what the holder already has.
+	ErrConflict = &Error{Code: "CONFLICT", Message: "the request conflicts with the semaphore's state"}
+	// ErrTooMany means that the request is too large to ever be granted.
+	ErrTooMany = &Error{Code: "TOOMANY", Message: "more permits than the capacity, the group limit or the rate"}
+	// ErrInUse means that Delete has found permits that are held.
+	ErrInUse = &Error{Code: "INUSE", Message: "permits of this semaphore are held"}
+	// ErrSuperseded means that a newer request with the same holder ID has replaced this one in the queue.
+	ErrSuperseded = &Error{Code: "SUPERSEDED", Message: "a newer request from the same holder has replaced this one"}
+	// ErrUnblocked means that an operator has ended the wait with CLIENT UNBLOCK.
+	ErrUnblocked = &Error{Code: "UNBLOCKED", Message: "the wait was ended by CLIENT UNBLOCK"}
+)
 
-	errBadArgument    = &Error{Code: semaphore.CodeInvalid}
-	errQueueFull      = &Error{Code: semaphore.CodeQueueFull}
-	errUnknownOutcome = &Error{Code: semaphore.CodeUncertain}
+// Error replies that the client handles itself.
+var (
+	errBadArgument    = &Error{Code: "ERR"}
+	errQueueFull      = &Error{Code: "QUEUEFULL"}
 	errMaxClients     = &Error{Code: "MAXCLIENTS"}
+	errClusterDown    = &Error{Code: "CLUSTERDOWN"} // the command was not applied
+	errShutdown       = &Error{Code: "SHUTDOWN"}    // the command was not applied
+	errUnknownOutcome = &Error{Code: "UNCERTAIN"}   // the command may have been applied
 )
 
 // isTemporary reports whether err is an error reply that is worth a retry, here or on another server.
 func isTemporary(err error) bool {
-	return errors.Is(err, semaphore.ErrDown) || errors.Is(err, semaphore.ErrShutdown) || errors.Is(err, errUnknownOutcome)
+	return errors.Is(err, errClusterDown) || errors.Is(err, errShutdown) || errors.Is(err, errUnknownOutcome)
 }
 
 // isBadArgument reports whether the server has rejected a command with ERR. A failed connection can wrap that code too.
@@ -65,7 +96,7 @@ func isBadArgument(err error) bool {
 
 // mayBeApplied reports whether a command that was sent and failed with err may have had an effect.
 func mayBeApplied(err error) bool {
-	return !errors.Is(err, semaphore.ErrDown) && !errors.Is(err, semaphore.ErrShutdown)
+	return !errors.Is(err, errClusterDown) && !errors.Is(err, errShutdown)
 }
 
 // NoPermitError reports that a request ended without a permit. It matches ErrNoPermit.

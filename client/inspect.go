@@ -6,8 +6,6 @@ import (
 	"iter"
 	"sync"
 	"time"
-
-	"github.com/semserver/semserver/semaphore"
 )
 
 // pageSize is the number of rows requested at a time.
@@ -67,7 +65,7 @@ type WaiterInfo struct {
 }
 
 // NoLimit is the Limit of a group that only the capacity restricts.
-const NoLimit = semaphore.NoLimit
+const NoLimit = -1
 
 // GroupInfo describes a group.
 type GroupInfo struct {

@@ -6,12 +6,13 @@ import (
 	"runtime"
 	"slices"
 	"time"
-
-	"github.com/semserver/semserver/semaphore"
 )
 
-// Slots is an inclusive range of slot numbers.
-type Slots = semaphore.Range
+// Slots is a range of slot numbers that includes both ends. A semaphore of capacity n has the slots 0 to n-1.
+type Slots struct {
+	First int64
+	Last  int64
+}
 
 // Permit is the result of Acquire. It is safe for concurrent use.
 //

@@ -190,7 +190,7 @@ func (ws *waits) settle(w *wait, reply any) {
 	err, _ := reply.(error)
 	switch {
 	case isTemporary(err):
-		if !errors.Is(err, semaphore.ErrDown) { // a server that shuts down leaves its waiters queued
+		if !errors.Is(err, errClusterDown) { // a server that shuts down leaves its waiters queued
 			w.unresolved++
 		}
 		ws.retryLater(w, fmt.Errorf("%s: %w", ws.conn.addr, err))
