@@ -15,7 +15,6 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semservertest"
-	semserver "github.com/semserver/semserver/server"
 )
 
 func TestAcquireErrors(t *testing.T) {
@@ -177,9 +176,7 @@ func TestQueueFullIsAKindOfNoPermit(t *testing.T) {
 func TestWaitThatCannotBeCanceledReleasesItsGrant(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "users.acl")
 	wantErr(t, os.WriteFile(file, []byte("user default on nopass ~* +@all -sem.cancel\n"), 0o600), nil)
-	users, err := semserver.OpenUsers(file)
-	wantErr(t, err, nil)
-	f := setup(t, func(c *semserver.Config) { c.Users = users })
+	f := setup(t, semservertest.ACLFile(file))
 	p := acquire(t, f.direct)
 	ctx, cancel := context.WithCancel(t.Context())
 	waiter := start(ctx, t, f.direct, Persist())

@@ -10,12 +10,11 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/proxy"
 	"github.com/semserver/semserver/semservertest"
-	semserver "github.com/semserver/semserver/server"
 )
 
 func TestWaitBeyondMaxWaitKeepsPlace(t *testing.T) {
 	const limit = 3 * time.Second
-	f := setup(t, func(c *semserver.Config) { c.MaxWait = limit })
+	f := setup(t, semservertest.MaxWait(limit))
 	p := acquire(t, f.direct)
 	first := start(t.Context(), t, f.direct, Wait(Forever), Holder("h"), Exclusive())
 	f.await("waiters", 1)
@@ -30,7 +29,7 @@ func TestWaitBeyondMaxWaitKeepsPlace(t *testing.T) {
 }
 
 func TestAcquireTriesOnceIfServerForbidsWaiting(t *testing.T) {
-	f := setup(t, func(c *semserver.Config) { c.MaxWait = 0 })
+	f := setup(t, semservertest.MaxWait(0))
 	acquire(t, f.direct)
 	start(t.Context(), t, f.direct)(ErrNoPermit)
 }

@@ -4,6 +4,4 @@
 //
 // The server runs the production protocol code and state machine, but without Raft and without a disk. It starts
 // in about a millisecond, so every test can have its own. It has no cluster, so SEM.NODE is not available.
-//
-// To test failover, call [Backend.Serve] several times on one [Backend]. The servers share their semaphores.
 package semservertest

@@ -16,7 +16,6 @@ import (
 	"github.com/semserver/semserver/internal/resp"
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semservertest"
-	"github.com/semserver/semserver/server"
 )
 
 func TestMain(m *testing.M) {
@@ -74,14 +73,15 @@ func connections(ts *testscript.TestScript, _ bool, _ []string) {
 
 func newServer(t *testing.T) func(*testscript.TestScript, bool, []string) {
 	return func(ts *testscript.TestScript, _ bool, args []string) {
-		ts.Setenv("SEMSERVER_ADDR", semservertest.Start(t, func(cfg *server.Config) {
-			flags := flag.NewFlagSet("server", flag.ContinueOnError)
-			flags.DurationVar(&cfg.MaxWait, "max-wait", cfg.MaxWait, "")
-			flags.Func("acl-file", "", func(file string) (err error) {
-				cfg.Users, err = server.OpenUsers(ts.MkAbs(file))
-				return err
-			})
-			ts.Check(flags.Parse(args))
-		}))
+		flags := flag.NewFlagSet("server", flag.ContinueOnError)
+		maxWait := flags.Duration("max-wait", time.Hour, "")
+		aclFile := flags.String("acl-file", "", "")
+		ts.Check(flags.Parse(args))
+
+		options := []semservertest.Option{semservertest.MaxWait(*maxWait)}
+		if *aclFile != "" {
+			options = append(options, semservertest.ACLFile(ts.MkAbs(*aclFile)))
+		}
+		ts.Setenv("SEMSERVER_ADDR", semservertest.Start(t, options...))
 	}
 }

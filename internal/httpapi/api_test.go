@@ -20,9 +20,9 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semserver/semserver/internal/membackend"
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semservertest"
 	"github.com/semserver/semserver/server"
 )
 
@@ -54,7 +54,7 @@ func newFixture(t *testing.T, acl string, options ...func(*Config)) *fixture {
 	t.Helper()
 	cfg := server.DefaultConfig()
 	cfg.Logger = slog.New(slog.DiscardHandler)
-	f := &fixture{T: t, Backend: semservertest.NewBackend(t, cfg.Limits), aclFile: filepath.Join(t.TempDir(), "acl")}
+	f := &fixture{T: t, Backend: membackend.New(t, cfg.Limits), aclFile: filepath.Join(t.TempDir(), "acl")}
 	if acl != "" {
 		os.WriteFile(f.aclFile, []byte(acl), 0o600)
 		var err error

@@ -14,9 +14,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
+	"github.com/semserver/semserver/internal/membackend"
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/semservertest"
 )
 
 // fixture is a monitor on an in-memory backend. Nothing writes its events.
@@ -30,7 +30,7 @@ type fixture struct {
 func run(t *testing.T, cfg Config, test func(f *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{t: t, backend: semservertest.NewBackend(t, semaphore.DefaultLimits())}
+		f := &fixture{t: t, backend: membackend.New(t, semaphore.DefaultLimits())}
 		f.Monitor = New(cfg, prometheus.NewRegistry(), func() error { return nil }, slog.New(slog.NewTextHandler(&f.output, nil)))
 		go f.ServeScrapes(t.Context(), f.backend)
 		test(f)

@@ -64,7 +64,8 @@ var allowedImports = map[string][]string{
 	"internal/transcript":          {"/internal/resp", "/internal/testutil"},
 	"internal/version":             {},
 	"internal/monitor":             {"/internal/glob", "/semaphore", "github.com/prometheus"},
-	"semservertest":                {"/fsm", "/semaphore", "/server"},
+	"internal/membackend":          {"/fsm", "/semaphore"},
+	"semservertest":                {"/internal/membackend", "/server"},
 	"internal/semtest":             {"/internal/testutil", "/semaphore"},
 }
 

@@ -1,4 +1,4 @@
-package semservertest
+package membackend
 
 import (
 	"sync"
@@ -28,8 +28,8 @@ type Backend struct {
 	expiry  *time.Timer // fires at the state's next deadline
 }
 
-// NewBackend returns an empty backend, which stops when the test ends.
-func NewBackend(t testing.TB, limits semaphore.Limits) *Backend {
+// New returns an empty backend, which stops when the test ends.
+func New(t testing.TB, limits semaphore.Limits) *Backend {
 	b := &Backend{
 		limits: limits, started: time.Now(), state: fsm.New(), next: 1,
 		waiters: make(map[semaphore.Ticket]*semaphore.Waiting), expiry: time.NewTimer(0),

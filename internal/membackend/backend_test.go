@@ -1,4 +1,4 @@
-package semservertest
+package membackend
 
 import (
 	"testing"
@@ -12,5 +12,5 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 func TestContract(t *testing.T) {
-	semtest.Run(t, func(t *testing.T) semaphore.Backend { return NewBackend(t, semtest.Limits()) })
+	semtest.Run(t, func(t *testing.T) semaphore.Backend { return New(t, semtest.Limits()) })
 }
