@@ -11,24 +11,40 @@ const tempSuffix = ".new"
 // WriteFileAtomic replaces the file at path and flushes it. After a crash, the file has either its
 // old or its new content. Calls for the same path must not overlap.
 func WriteFileAtomic(path string, data []byte) error {
-	f, err := os.OpenFile(path+tempSuffix, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
+	temp := path + tempSuffix
+	f, err := os.OpenFile(temp, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o600)
 	if err != nil {
 		return err
 	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+	if _, err := f.Write(data); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	if err := syncAndClose(f); err != nil {
 		return err
 	}
-	if err := os.Rename(path+tempSuffix, path); err != nil {
+
+	if err := os.Rename(temp, path); err != nil {
 		return err
 	}
 	return syncDir(filepath.Dir(path))
 }
 
+// syncDir makes the creation, renaming and removal of files in dir durable.
 func syncDir(dir string) error {
 	d, err := os.Open(dir)
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.Sync(), d.Close())
+	return syncAndClose(d)
+}
+
+type syncCloser interface {
+	Sync() error
+	Close() error
+}
+
+// syncAndClose flushes a file, and closes it even if the flush fails.
+func syncAndClose(f syncCloser) error {
+	syncErr := f.Sync()
+	return errors.Join(syncErr, f.Close())
 }

@@ -1,7 +1,6 @@
 package storage
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -21,10 +20,10 @@ const (
 type diskOp int
 
 const (
-	opAppend diskOp = iota
-	opReserve
-	opTerm
-	opLowerBound
+	opAppend     diskOp = iota // appending entries to the log
+	opReserve                  // allocating the spare segment
+	opTerm                     // saving the term or the vote
+	opLowerBound               // saving the log's lower bound
 	numDiskOps
 )
 
@@ -35,10 +34,12 @@ type diskHealth struct {
 
 	mu      sync.Mutex
 	started [numDiskOps]time.Time // zero unless a write is in progress
-	result  [numDiskOps]error
+	result  [numDiskOps]error     // of the last write that has finished
 
-	logMu         sync.Mutex // separate from mu, because the logger may write to the stalled disk
-	since, logged time.Time  // zero while the disk is healthy
+	// logMu guards the fields below. It is separate from mu, because the logger may write to the stalled disk.
+	logMu       sync.Mutex
+	outageStart time.Time // zero while the disk is healthy
+	lastLogged  time.Time // zero while the disk is healthy
 }
 
 // track runs write and records its progress and result.
@@ -46,16 +47,21 @@ func (h *diskHealth) track(op diskOp, write func() error) error {
 	h.mu.Lock()
 	h.started[op] = time.Now()
 	h.mu.Unlock()
+
 	err := write()
+
 	h.mu.Lock()
-	h.started[op], h.result[op] = time.Time{}, err
+	h.started[op] = time.Time{}
+	h.result[op] = err
 	h.mu.Unlock()
+
 	if err != nil {
 		h.report()
 	}
 	return err
 }
 
+// err returns an error while a write is stalled, or the last one of its kind has failed.
 func (h *diskHealth) err() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -70,12 +76,15 @@ func (h *diskHealth) err() error {
 	return nil
 }
 
+// run reports stalls and recoveries until ctx is canceled.
 func (h *diskHealth) run(ctx context.Context) {
-	for tick := time.Tick(healthCheckInterval); ; {
+	ticker := time.NewTicker(healthCheckInterval)
+	defer ticker.Stop()
+	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-tick:
+		case <-ticker.C:
 			h.report()
 		}
 	}
@@ -85,13 +94,24 @@ func (h *diskHealth) run(ctx context.Context) {
 func (h *diskHealth) report() {
 	h.logMu.Lock()
 	defer h.logMu.Unlock()
-	switch err, now := h.err(), time.Now(); {
-	case err != nil && now.Sub(h.logged) >= healthLogInterval:
-		h.since, h.logged = cmp.Or(h.since, now), now
-		h.logger.Error("cannot flush to disk", "error", err, "duration", now.Sub(h.since).Round(time.Second))
-	case err == nil && !h.since.IsZero():
-		h.logger.Info("disk recovered", "duration", now.Sub(h.since).Round(time.Millisecond))
-		h.since, h.logged = time.Time{}, time.Time{}
+	err := h.err()
+	now := time.Now()
+
+	if err == nil {
+		if !h.outageStart.IsZero() {
+			h.logger.Info("disk recovered", "duration", now.Sub(h.outageStart).Round(time.Millisecond))
+		}
+		h.outageStart = time.Time{}
+		h.lastLogged = time.Time{}
+		return
+	}
+
+	if h.outageStart.IsZero() {
+		h.outageStart = now
+	}
+	if now.Sub(h.lastLogged) >= healthLogInterval {
+		h.lastLogged = now
+		h.logger.Error("cannot flush to disk", "error", err, "duration", now.Sub(h.outageStart).Round(time.Second))
 	}
 }
 

@@ -21,14 +21,18 @@ func flushData(f *os.File) error {
 // dataEnd returns an offset after which f contains only zeros. It spares the integrity check from
 // reading the preallocated part of a segment. It moves the file position.
 func dataEnd(f *os.File, size int64) int64 {
-	for end := int64(0); ; {
+	// Skip from one range of data to the next. If the file system cannot do that, the whole file counts.
+	var end int64
+	for {
 		start, err := f.Seek(end, unix.SEEK_DATA)
-		if errors.Is(err, syscall.ENXIO) {
+		if errors.Is(err, syscall.ENXIO) { // no more data
 			return end
 		}
-		if err == nil {
-			end, err = f.Seek(start, unix.SEEK_HOLE)
+		if err != nil {
+			return size
 		}
+
+		end, err = f.Seek(start, unix.SEEK_HOLE)
 		if err != nil || end <= start {
 			return size
 		}

@@ -42,10 +42,11 @@ type Identity struct {
 	// Diverged is set when the node's state checksum differed from the majority's. Its snapshots may
 	// contain the wrong state, so the directory can only be opened to recover from it.
 	Diverged bool `json:"diverged,omitempty"`
-	// Recovering and Restoring are set while that operation runs. If it is interrupted, the
-	// directory can only be opened to repeat it.
+	// Recovering is set while Store.Recover runs. If it is interrupted, the directory can only be
+	// opened to repeat it.
 	Recovering bool `json:"recovering,omitempty"`
-	Restoring  bool `json:"restoring,omitempty"`
+	// Restoring is the same for Store.Restore.
+	Restoring bool `json:"restoring,omitempty"`
 	// Recovered is set if the last start was with --recover-single.
 	Recovered bool `json:"recovered,omitempty"`
 }
@@ -123,10 +124,15 @@ func (s *IdentityStore) Get() Identity { return *s.current.Load() }
 func (s *IdentityStore) Update(change func(*Identity) error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+
 	id := s.Get()
-	if err := change(&id); err != nil || id == s.Get() {
+	if err := change(&id); err != nil {
 		return err
 	}
+	if id == s.Get() {
+		return nil
+	}
+
 	if err := WriteIdentity(s.dir, id); err != nil {
 		return err
 	}
@@ -136,25 +142,30 @@ func (s *IdentityStore) Update(change func(*Identity) error) error {
 
 // set is Update for a change that cannot fail.
 func (s *IdentityStore) set(change func(*Identity)) error {
-	return s.Update(func(id *Identity) error { change(id); return nil })
+	return s.Update(func(id *Identity) error {
+		change(id)
+		return nil
+	})
 }
 
 // loadIdentity reads the identity in dir, or creates one. The caller holds the directory's lock.
 func loadIdentity(opts Options) (*IdentityStore, error) {
-	dir := opts.Dir
-	id, err := ReadIdentity(dir)
-	switch {
-	case err != nil:
+	id, err := ReadIdentity(opts.Dir)
+	if err != nil {
 		return nil, err
-	case id.Diverged && !opts.Recover:
-		return nil, fmt.Errorf("%s: %w", dir, ErrDiverged)
-	case id.Removed:
-		return nil, fmt.Errorf("%s: %w", dir, ErrRemoved)
-	case id.ID == "":
+	}
+	if id.Diverged && !opts.Recover {
+		return nil, fmt.Errorf("%s: %w", opts.Dir, ErrDiverged)
+	}
+	if id.Removed {
+		return nil, fmt.Errorf("%s: %w", opts.Dir, ErrRemoved)
+	}
+
+	if id.ID == "" {
 		id = Identity{Format: formatVersion, ID: NewID(), LogSalt: NewID(), Restoring: opts.Restore}
-		if err := WriteIdentity(dir, id); err != nil {
+		if err := WriteIdentity(opts.Dir, id); err != nil {
 			return nil, err
 		}
 	}
-	return NewIdentityStore(dir, id), nil
+	return NewIdentityStore(opts.Dir, id), nil
 }

@@ -16,7 +16,6 @@ package storage
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -33,33 +32,42 @@ const scanBufferBytes = 64 << 10
 
 // logScan describes the intact part of the log.
 type logScan struct {
-	state       types.PersistentState
-	first, last uint64 // both 0 if the log is empty
-	term        uint64 // highest term of any entry
-	tail        segmentScan
+	state types.PersistentState // raft-wal's list of segments
+	first uint64                // index of the first entry, or 0 if the log is empty
+	last  uint64                // index of the last entry, or 0 if the log is empty
+	term  uint64                // highest term of any entry
+	tail  segmentScan           // the last segment
 }
 
 // segmentScan describes the complete batches at the start of a segment.
 type segmentScan struct {
 	end        int64  // offset after the last batch
 	next       uint64 // index after the last entry
-	term       uint64
-	indexStart int64 // 0 unless the last batch seals the segment
-	tornBytes  int   // only zeros follow end+tornBytes
+	term       uint64 // highest term of any entry
+	indexStart int64  // offset of the index that seals the segment, or 0
+	tornBytes  int    // remains of an incomplete write; only zeros follow end+tornBytes
 }
 
+// sealed reports whether the last batch has closed the segment for writes.
+func (s segmentScan) sealed() bool { return s.indexStart > 0 }
+
 // scanLog verifies every segment. It writes nothing.
-func scanLog(dir string, state types.PersistentState, salt []byte) (scan logScan, err error) {
-	scan.state = state
+func scanLog(dir string, state types.PersistentState, salt []byte) (logScan, error) {
+	scan := logScan{state: state}
 	for _, info := range state.Segments {
 		name := segment.FileName(info)
-		if scan.tail, err = scanSegment(filepath.Join(dir, name), info, salt); err != nil {
-			return scan, fmt.Errorf("log segment %s: %w", name, err)
+		s, err := scanSegment(filepath.Join(dir, name), info, salt)
+		if err != nil {
+			return logScan{}, fmt.Errorf("log segment %s: %w", name, err)
 		}
-		scan.term = max(scan.term, scan.tail.term)
+		scan.term = max(scan.term, s.term)
+		scan.tail = s
 	}
-	if len(state.Segments) > 0 && scan.tail.next > state.Segments[0].MinIndex {
-		scan.first, scan.last = state.Segments[0].MinIndex, scan.tail.next-1
+
+	hasEntries := len(state.Segments) > 0 && scan.tail.next > state.Segments[0].MinIndex
+	if hasEntries {
+		scan.first = state.Segments[0].MinIndex
+		scan.last = scan.tail.next - 1
 	}
 	return scan, checkUnlisted(dir, state.NextSegmentID)
 }
@@ -68,38 +76,52 @@ func scanLog(dir string, state types.PersistentState, salt []byte) (scan logScan
 // them. bbolt silently reverts the list by one transaction if its latest meta page is corrupt.
 func checkUnlisted(dir string, nextID uint64) error {
 	baseIndexes, err := segment.NewFiler(dir, walfs.New()).List()
+	if err != nil {
+		return err
+	}
 	for id, base := range baseIndexes {
 		if id < nextID {
 			continue
 		}
 		info := types.SegmentInfo{ID: id, BaseIndex: base}
-		s, err := scanSegment(filepath.Join(dir, segment.FileName(info)), info, nil)
-		if err != nil || s.end > 0 {
-			return fmt.Errorf("log segment %s: %w", segment.FileName(info), cmp.Or(err, errors.New("missing from the segment list")))
+		name := segment.FileName(info)
+		s, err := scanSegment(filepath.Join(dir, name), info, nil)
+		if err != nil {
+			return fmt.Errorf("log segment %s: %w", name, err)
+		}
+		if s.end > 0 {
+			return fmt.Errorf("log segment %s: missing from the segment list", name)
 		}
 	}
-	return err
+	return nil
 }
 
 // checkAgainst verifies that the log is consistent with the snapshot and the stable store.
 func (s logScan) checkAgainst(snapshot raft.SnapshotMeta, term, bound uint64) error {
-	switch last, lastTerm := max(s.last, snapshot.Index), max(s.term, snapshot.Term); {
-	case last < bound:
+	last := max(s.last, snapshot.Index)
+	if last < bound {
 		return fmt.Errorf("log and snapshots end at entry %d, but the node had applied entry %d", last, bound)
-	case s.first > snapshot.Index+1:
+	}
+	if s.first > snapshot.Index+1 {
 		return fmt.Errorf("the log starts at entry %d, and no intact snapshot covers the entries before it", s.first)
-	case term < lastTerm:
+	}
+
+	// Raft saves a term before it stores an entry of that term.
+	lastTerm := max(s.term, snapshot.Term)
+	if term < lastTerm {
 		return fmt.Errorf("%s has term %d, but the log has term %d, so votes are lost", stableFile, term, lastTerm)
 	}
 	return nil
 }
 
+// scanSegment verifies one segment. It accepts a torn write at the end, and returns an error for damage.
 func scanSegment(path string, info types.SegmentInfo, salt []byte) (segmentScan, error) {
 	f, err := os.Open(path)
 	if err != nil {
 		return segmentScan{}, err
 	}
 	defer f.Close() //nolint:errcheck // read-only
+
 	stat, err := f.Stat()
 	if err != nil {
 		return segmentScan{}, err
@@ -107,19 +129,27 @@ func scanSegment(path string, info types.SegmentInfo, salt []byte) (segmentScan,
 	if want := allocatedSize(info.SizeLimit); stat.Size() < want {
 		return segmentScan{}, fmt.Errorf("truncated to %d of %d bytes", stat.Size(), want)
 	}
+
 	size := dataEnd(f, stat.Size())
 	s, err := scanBatches(io.NewSectionReader(f, 0, size), info.BaseIndex)
-	if err != nil || s.indexStart > 0 {
+	if err != nil {
 		return s, err
 	}
+	if s.sealed() {
+		return s, nil
+	}
+
 	rest, err := readUntilZeros(f, s.end, size)
 	if err != nil {
 		return s, err
 	}
 	s.tornBytes = len(rest)
-	// The segment list, too, can prove that the broken batch was once flushed.
-	sealed, compacted := !info.SealTime.IsZero(), info.MinIndex > info.BaseIndex
-	if sealed || compacted && s.next <= info.MinIndex || hasBatchAfter(rest, s.next, salt) {
+
+	// The scan stopped at a torn write, unless something proves that entry s.next was once flushed: a later
+	// batch, or what the segment list says about this segment.
+	listedAsSealed := !info.SealTime.IsZero()
+	compactedPastScan := info.MinIndex > info.BaseIndex && info.MinIndex >= s.next
+	if listedAsSealed || compactedPastScan || hasBatchAfter(rest, s.next, salt) {
 		return s, fmt.Errorf("corrupt at offset %d (entry %d)", s.end, s.next)
 	}
 	return s, nil
@@ -127,26 +157,34 @@ func scanSegment(path string, info types.SegmentInfo, salt []byte) (segmentScan,
 
 // scanBatches reads a segment up to its seal or its first broken batch.
 func scanBatches(f io.Reader, baseIndex uint64) (segmentScan, error) {
+	r := bufio.NewReaderSize(f, scanBufferBytes)
 	s := segmentScan{next: baseIndex}
-	for r := bufio.NewReaderSize(f, scanBufferBytes); s.indexStart == 0; {
+	for !s.sealed() {
 		b, err := readBatch(r, s.end == 0)
-		if err != nil && !errors.Is(err, errBrokenBatch) {
-			return s, err
-		}
-		if err != nil || b.entries > 0 && b.firstIndex != s.next {
+		if errors.Is(err, errBrokenBatch) {
 			break
 		}
+		if err != nil {
+			return s, err
+		}
+		if b.entries > 0 && b.firstIndex != s.next {
+			break // intact, but left over from an earlier write that failed
+		}
+
 		if b.indexStart > 0 {
 			s.indexStart = s.end + b.indexStart
 		}
-		s.end, s.next, s.term = s.end+b.size, s.next+b.entries, max(s.term, b.lastTerm)
+		s.end += b.size
+		s.next += b.entries
+		s.term = max(s.term, b.lastTerm)
 	}
 	return s, nil
 }
 
 // readUntilZeros reads f from start to size, but omits trailing blocks of zeros.
 func readUntilZeros(f io.ReaderAt, start, size int64) ([]byte, error) {
-	block, zeros := make([]byte, scanBufferBytes), make([]byte, scanBufferBytes)
+	block := make([]byte, scanBufferBytes)
+	zeros := make([]byte, scanBufferBytes)
 	end := start
 	for offset := start; offset < size; offset += scanBufferBytes {
 		n, err := f.ReadAt(block[:min(scanBufferBytes, size-offset)], offset)
@@ -164,11 +202,14 @@ func readUntilZeros(f io.ReaderAt, start, size int64) ([]byte, error) {
 
 // hasBatchAfter reports whether data contains a complete batch whose entries come after index.
 func hasBatchAfter(data []byte, index uint64, salt []byte) bool {
-	for ; len(data) >= frameHeaderLen; data = data[frameHeaderLen:] {
-		if !startsBatch(data, salt) {
+	// Frames are aligned to the length of their header.
+	for offset := 0; offset+frameHeaderLen <= len(data); offset += frameHeaderLen {
+		candidate := data[offset:]
+		if !startsBatch(candidate, salt) {
 			continue
 		}
-		if b, err := readBatch(bufio.NewReader(bytes.NewReader(data)), false); err == nil && b.firstIndex > index {
+		b, err := readBatch(bufio.NewReader(bytes.NewReader(candidate)), false)
+		if err == nil && b.firstIndex > index {
 			return true
 		}
 	}

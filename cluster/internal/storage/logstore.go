@@ -16,7 +16,7 @@ type logStore struct {
 	boundaryLog
 	reserve func() error // allocates space for the next write
 	bound   *lowerBound
-	fatal   func(error)
+	fatal   func(error) // see Options.Fatal; may be nil
 
 	truncated atomic.Bool // the end of the log was deleted, and nothing was appended since
 }
@@ -31,7 +31,10 @@ func (l *logStore) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.
 // StoreLogs implements raft.LogStore.
 func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	err := l.append(entries)
-	if l.truncated.Swap(false) {
+
+	// The first append after a truncation completes the replacement of the log's end.
+	afterTruncation := l.truncated.Swap(false)
+	if afterTruncation {
 		return l.fatalOnError(err)
 	}
 	return err
@@ -50,7 +53,7 @@ func (l *logStore) DeleteRange(from, to uint64) error {
 	if err != nil {
 		return err
 	}
-	if to < last {
+	if to < last { // compaction after a snapshot
 		return l.boundaryLog.DeleteRange(from, to)
 	}
 	l.truncated.Store(true)

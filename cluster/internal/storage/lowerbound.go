@@ -8,26 +8,31 @@ import (
 )
 
 const (
-	lowerBoundKey      = "LogLowerBound"
-	lowerBoundInterval = 10 * time.Second
+	lowerBoundKey           = "LogLowerBound"
+	lowerBoundInterval      = 10 * time.Second
+	lowerBoundRetryInterval = time.Second
 )
 
 // lowerBound records in the stable store an index that the log or a snapshot is known to reach. It
 // reveals a log that has lost its end. The index must be flushed on this node, and it must be committed,
 // because followers legitimately delete uncommitted entries.
 type lowerBound struct {
-	write func(index uint64) error
-	index atomic.Uint64
+	write func(index uint64) error // stores the bound durably
+	index atomic.Uint64            // the bound in memory, which may be ahead of the one on disk
 
-	mu     sync.Mutex // serializes save
-	saved  uint64
+	mu     sync.Mutex  // serializes save
+	saved  uint64      // argument of the last write
 	failed atomic.Bool // the last write failed, so the value on disk is unknown
 }
 
 // raise moves the bound up in memory and returns its previous value.
 func (b *lowerBound) raise(index uint64) uint64 {
 	for {
-		if old := b.index.Load(); old >= index || b.index.CompareAndSwap(old, index) {
+		old := b.index.Load()
+		if old >= index {
+			return old
+		}
+		if b.index.CompareAndSwap(old, index) {
 			return old
 		}
 	}
@@ -59,7 +64,9 @@ func (b *lowerBound) trySave() { _ = b.save() }
 // run saves the bound periodically. It retries a failed write sooner, because the node is not ready
 // until the write succeeds.
 func (b *lowerBound) run(ctx context.Context) {
-	for periodic, retry := time.Tick(lowerBoundInterval), time.Tick(time.Second); ; {
+	periodic := time.Tick(lowerBoundInterval)
+	retry := time.Tick(lowerBoundRetryInterval)
+	for {
 		select {
 		case <-ctx.Done():
 			return

@@ -21,10 +21,14 @@ var ErrDamaged = errors.New("damaged")
 // Open locks the data directory, checks its integrity and cleans up after a crash. It leaves the data in
 // a damaged directory unchanged and returns ErrDamaged. The caller must call Close.
 func Open(opts Options) (_ *Store, err error) {
-	opts.LibraryLogger = cmp.Or(opts.LibraryLogger, hclog.NewNullLogger())
+	if opts.LibraryLogger == nil {
+		opts.LibraryLogger = hclog.NewNullLogger()
+	}
 	s := &Store{dir: opts.Dir}
-	// bbolt panics on corrupt pages and faults on a truncated file.
-	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
+
+	// bbolt panics on corrupt pages and faults on a truncated file. Report both as damage.
+	previous := debug.SetPanicOnFault(true)
+	defer debug.SetPanicOnFault(previous)
 	defer func() {
 		if p := recover(); p != nil {
 			err = damaged(opts.Dir, fmt.Errorf("unreadable database file: %v", p))
@@ -33,15 +37,20 @@ func Open(opts Options) (_ *Store, err error) {
 			err = errors.Join(err, s.Close())
 		}
 	}()
+
 	if err := prepareDir(opts); err != nil {
 		return nil, err
 	}
+
+	// The stable store comes first, because it holds the directory's lock.
 	stable, err := openStable(opts.Dir)
 	if err != nil {
 		return nil, damaged(opts.Dir, err)
 	}
 	s.files = append(s.files, stable)
-	if s.Identity, err = loadIdentity(opts); err != nil {
+
+	s.Identity, err = loadIdentity(opts)
+	if err != nil {
 		return nil, err
 	}
 	if err := s.openLog(stable, opts); err != nil {
@@ -56,7 +65,11 @@ func Open(opts Options) (_ *Store, err error) {
 // damaged adds advice to an error from reading the directory. Errors that say nothing about the data,
 // such as a missing permission, are returned unchanged.
 func damaged(dir string, err error) error {
-	if _, system := errors.AsType[syscall.Errno](err); system && !errors.Is(err, fs.ErrNotExist) || errors.Is(err, errLocked) {
+	if errors.Is(err, errLocked) {
+		return err
+	}
+	_, isSystemError := errors.AsType[syscall.Errno](err)
+	if isSystemError && !errors.Is(err, fs.ErrNotExist) { // a missing file is damage
 		return err
 	}
 	return fmt.Errorf("data directory %s is %w: %w; acknowledged grants may be lost. Move the directory aside. "+
@@ -66,40 +79,61 @@ func damaged(dir string, err error) error {
 
 // prepareDir runs the checks that must precede the creation of any file, and creates the directory.
 func prepareDir(opts Options) error {
-	switch id, err := ReadIdentity(opts.Dir); {
-	case err != nil:
+	id, err := ReadIdentity(opts.Dir)
+	if err != nil {
 		return err
-	case id.ID != "": // the stable store is created before the identity
+	}
+	if id.ID != "" {
+		// The stable store is created before the identity, so it must exist.
 		if err := requireFile(filepath.Join(opts.Dir, stableFile)); err != nil {
 			return damaged(opts.Dir, err)
 		}
 		return nil
-	case opts.Recover:
+	}
+
+	if opts.Recover {
 		return errNothingToRecover(opts.Dir)
 	}
 	if err := os.MkdirAll(opts.Dir, 0o700); err != nil {
 		return fmt.Errorf("create data directory (--data-dir): %w", err)
 	}
-	entries, err := os.ReadDir(opts.Dir)
+	return checkNoForeignFiles(opts.Dir)
+}
+
+// checkNoForeignFiles verifies that a directory without an identity is not in use for something else.
+func checkNoForeignFiles(dir string) error {
+	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
+
+	var foreign string
 	for _, e := range entries {
 		switch e.Name() {
-		case identityFile: // another process has just created it
-			return nil
+		case identityFile:
+			return nil // another process has just created it, and holds the lock
 		case stableFile, identityFile + tempSuffix, "lost+found":
+			// Left by an interrupted first start, or by mkfs.
 		default:
-			err = fmt.Errorf("data directory %s contains %q but no %s; choose an empty directory (--data-dir)", opts.Dir, e.Name(), identityFile)
+			foreign = e.Name()
 		}
 	}
-	return err
+	if foreign != "" {
+		return fmt.Errorf("data directory %s contains %q but no %s; choose an empty directory (--data-dir)", dir, foreign, identityFile)
+	}
+	return nil
 }
 
 // requireFile keeps bbolt from silently initializing a database that is missing or empty.
 func requireFile(path string) error {
 	stat, err := os.Stat(path)
-	if err == nil && stat.Size() == 0 {
+	if err != nil {
+		return err
+	}
+	if stat.Size() == 0 {
 		return fmt.Errorf("%s is empty", path)
 	}
-	return err
+	return nil
 }
 
 // openLog checks, repairs and opens the log and the snapshots.
@@ -108,17 +142,28 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	if err != nil {
 		return fmt.Errorf("open snapshot store: %w", err)
 	}
-	s.Snapshots = snapshotStore{snapshots, s.dir, func(index uint64) {
-		s.bound.raise(index)
-		s.bound.trySave()
-	}}
+	s.Snapshots = snapshotStore{
+		SnapshotStore: snapshots,
+		dataDir:       s.dir,
+		finished: func(index uint64) {
+			s.bound.raise(index)
+			s.bound.trySave()
+		},
+	}
 	snapshot, err := usableSnapshot(snapshots)
 	if err != nil {
 		return damaged(s.dir, err)
 	}
-	files := &segmentFS{dir: filepath.Join(s.dir, walDir), segmentBytes: cmp.Or(opts.SegmentBytes, defaultSegmentBytes)}
+
+	files := &segmentFS{
+		dir:          filepath.Join(s.dir, walDir),
+		segmentBytes: cmp.Or(opts.SegmentBytes, defaultSegmentBytes),
+	}
+	s.reserve = files.reserve
 	list := &segmentList{files: files}
-	s.files, s.reserve = append(s.files, list), files.reserve
+	s.files = append(s.files, list)
+
+	// Verify first, so that a damaged directory is left as it is.
 	scan, err := s.verify(stable, list, snapshot)
 	if err != nil {
 		return damaged(s.dir, err)
@@ -127,13 +172,15 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 		opts.Logger.Warn("discarding an incomplete write at the end of the log; this is normal after a power cut",
 			"last_index", scan.last, "bytes", scan.tail.tornBytes)
 	}
+
 	log, err := openWAL(list, scan, []byte(s.Identity.Get().LogSalt), opts.LibraryLogger)
 	if err != nil {
 		return fmt.Errorf("open log: %w", err)
 	}
 	s.files = append(s.files, log)
 	s.start(log, stable, opts)
-	if err := errors.Join(s.finishInterrupted(scan, snapshot), removePartialSnapshots(s.dir), syncDir(files.dir), syncDir(s.dir)); err != nil {
+
+	if err := s.cleanUp(scan, snapshot); err != nil {
 		return fmt.Errorf("clean up data directory: %w", err)
 	}
 	return nil
@@ -141,13 +188,17 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 
 // verify loads the lower bound and runs the integrity check.
 func (s *Store) verify(stable raft.StableStore, list *segmentList, snapshot raft.SnapshotMeta) (logScan, error) {
-	term, termErr := getUint64(stable, termKey)
+	term, err := getUint64(stable, termKey)
+	if err != nil {
+		return logScan{}, err
+	}
 	bound, err := getUint64(stable, lowerBoundKey)
-	if err := errors.Join(termErr, err); err != nil {
+	if err != nil {
 		return logScan{}, err
 	}
 	s.bound.saved = bound
 	s.bound.raise(bound)
+
 	dir := list.files.dir
 	if term == 0 { // Raft has not used the directory yet
 		err = os.MkdirAll(dir, 0o700)
@@ -157,6 +208,7 @@ func (s *Store) verify(stable raft.StableStore, list *segmentList, snapshot raft
 	if err != nil {
 		return logScan{}, err
 	}
+
 	state, err := list.Load(dir)
 	if err != nil {
 		return logScan{}, err
@@ -168,23 +220,55 @@ func (s *Store) verify(stable raft.StableStore, list *segmentList, snapshot raft
 	return scan, scan.checkAgainst(snapshot, term, bound)
 }
 
-// finishInterrupted handles a crash between the two writes of a bootstrap or of a snapshot install.
-func (s *Store) finishInterrupted(scan logScan, snapshot raft.SnapshotMeta) error {
-	switch {
-	case scan.last == 0 && snapshot.Index == 0:
-		// Bootstrap and Restore write term 1 first. It is safe to undo, because elections start at term 2.
-		if term, err := getUint64(s.Stable, termKey); err != nil || term != 1 {
-			return err
-		}
-		return s.Stable.SetUint64([]byte(termKey), 0)
-	case scan.last == 0 || scan.first > snapshot.Index:
-		return nil
-	case scan.last >= snapshot.Index:
-		var entry raft.Log
-		if err := s.Log.GetLog(snapshot.Index, &entry); err != nil || entry.Term == snapshot.Term {
+// cleanUp finishes or undoes the operations that a crash has interrupted.
+func (s *Store) cleanUp(scan logScan, snapshot raft.SnapshotMeta) error {
+	if scan.last == 0 && snapshot.Index == 0 {
+		if err := s.undoInterruptedBootstrap(); err != nil {
 			return err
 		}
 	}
-	// The log ends before the snapshot or conflicts with it (Raft paper, figure 13, step 7).
+	if err := s.finishInterruptedInstall(scan, snapshot); err != nil {
+		return err
+	}
+	if err := removePartialSnapshots(s.dir); err != nil {
+		return err
+	}
+
+	// A killed process may have left directory entries in the page cache.
+	if err := syncDir(filepath.Join(s.dir, walDir)); err != nil {
+		return err
+	}
+	return syncDir(s.dir)
+}
+
+// undoInterruptedBootstrap resets the term of a directory that has neither entries nor a snapshot. Bootstrap and
+// Restore write term 1 first. That is safe to undo, because elections start at term 2.
+func (s *Store) undoInterruptedBootstrap() error {
+	term, err := getUint64(s.Stable, termKey)
+	if err != nil {
+		return err
+	}
+	if term != 1 {
+		return nil
+	}
+	return s.Stable.SetUint64([]byte(termKey), 0)
+}
+
+// finishInterruptedInstall deletes a log that ends before the snapshot or conflicts with it (Raft paper, figure 13,
+// step 7). Raft installs a snapshot first and deletes the log afterwards, so a crash can leave such a log behind.
+func (s *Store) finishInterruptedInstall(scan logScan, snapshot raft.SnapshotMeta) error {
+	if scan.last == 0 || scan.first > snapshot.Index {
+		return nil // no entry is covered by the snapshot
+	}
+
+	if scan.last >= snapshot.Index {
+		var entry raft.Log
+		if err := s.Log.GetLog(snapshot.Index, &entry); err != nil {
+			return err
+		}
+		if entry.Term == snapshot.Term {
+			return nil
+		}
+	}
 	return s.Log.DeleteRange(scan.first, scan.last)
 }

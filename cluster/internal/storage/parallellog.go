@@ -57,12 +57,15 @@ type Raft interface {
 type parallelLog struct {
 	raft.LogStore
 
-	mu        sync.Mutex
-	changed   sync.Cond
-	raft      Raft        // nil: all writes are synchronous
-	pending   []*raft.Log // accepted but not flushed; flushLoop runs while there are any
-	flushErr  error       // result of the last attempt to flush pending
-	firstLost uint64      // first entry that stop had to discard, or 0
+	mu      sync.Mutex
+	changed sync.Cond // signaled after each attempt to flush
+	raft    Raft      // nil: all writes are synchronous
+
+	// pending are the entries that were accepted but not flushed, in order.
+	// Invariant: exactly one flushLoop runs while there are any, and nothing else appends to LogStore.
+	pending   []*raft.Log
+	flushErr  error  // result of the last attempt to flush pending
+	firstLost uint64 // first entry that stop had to discard, or 0
 }
 
 func newParallelLog(disk raft.LogStore) *parallelLog {
@@ -88,8 +91,12 @@ func (l *parallelLog) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*ra
 
 // StoreLogs implements raft.LogStore.
 func (l *parallelLog) StoreLogs(entries []*raft.Log) error {
-	if queued, err := l.enqueue(entries); queued || err != nil {
+	queued, err := l.enqueue(entries)
+	if err != nil {
 		return err
+	}
+	if queued {
+		return nil
 	}
 	return l.LogStore.StoreLogs(entries)
 }
@@ -98,14 +105,18 @@ func (l *parallelLog) StoreLogs(entries []*raft.Log) error {
 func (l *parallelLog) enqueue(entries []*raft.Log) (queued bool, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	background := l.raft != nil && l.raft.State() == raft.Leader &&
-		!slices.ContainsFunc(entries, func(e *raft.Log) bool { return e.Type != raft.LogCommand })
-	for !background && len(l.pending) > 0 && l.flushErr == nil {
-		l.changed.Wait()
-	}
-	if !background || l.flushErr != nil {
+
+	leading := l.raft != nil && l.raft.State() == raft.Leader
+	if !leading || !onlyCommands(entries) { // rule 3
+		for len(l.pending) > 0 && l.flushErr == nil {
+			l.changed.Wait()
+		}
 		return false, l.flushErr
 	}
+	if l.flushErr != nil { // rule 4
+		return false, l.flushErr
+	}
+
 	if len(l.pending) == 0 {
 		go l.flushLoop(l.raft)
 	}
@@ -113,6 +124,16 @@ func (l *parallelLog) enqueue(entries []*raft.Log) (queued bool, err error) {
 	return true, nil
 }
 
+func onlyCommands(entries []*raft.Log) bool {
+	for _, e := range entries {
+		if e.Type != raft.LogCommand {
+			return false
+		}
+	}
+	return true
+}
+
+// flushLoop writes the pending entries until there are none. It releases the lock while it waits.
 func (l *parallelLog) flushLoop(r Raft) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -121,14 +142,16 @@ func (l *parallelLog) flushLoop(r Raft) {
 		l.mu.Unlock()
 		err := l.LogStore.StoreLogs(batch)
 		l.mu.Lock()
+
 		l.flushErr = err
 		l.changed.Broadcast()
 		switch {
 		case err == nil:
 			l.pending = slices.Delete(l.pending, 0, len(batch))
-		case l.raft == nil: // stopped
-			l.firstLost, l.pending = l.pending[0].Index, nil
-		default:
+		case l.raft == nil: // stop was called, so give up
+			l.firstLost = l.pending[0].Index
+			l.pending = nil
+		default: // rule 4
 			l.mu.Unlock()
 			r.Barrier(flushRetryInterval) // enqueue rejects the barrier, so a leader steps down
 			time.Sleep(flushRetryInterval)
@@ -158,6 +181,7 @@ func (l *parallelLog) drain() {
 	l.waitFlushed(last)
 }
 
+// limitCommit caps a commit index at the last entry that is flushed (rule 1).
 func (l *parallelLog) limitCommit(index uint64) uint64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()

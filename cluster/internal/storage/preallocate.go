@@ -29,7 +29,7 @@ type segmentFS struct {
 	segmentBytes uint32
 
 	mu        sync.Mutex
-	haveSpare bool
+	haveSpare bool // this process has allocated and flushed the spare
 }
 
 // reserve ensures that the spare exists. One is enough, because a write never fills a whole segment.
@@ -53,9 +53,11 @@ func (f *segmentFS) reserveLocked() error {
 		_ = os.Remove(path) // frees a partial allocation, if there is one
 		return err
 	}
-	err = errors.Join(file.Sync(), file.Close())
-	f.haveSpare = err == nil
-	return err
+	if err := syncAndClose(file); err != nil {
+		return err
+	}
+	f.haveSpare = true
+	return nil
 }
 
 // ensure durably turns the spare into the named segment, unless that segment exists.
@@ -63,9 +65,14 @@ func (f *segmentFS) ensure(name string) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	path := filepath.Join(f.dir, name)
-	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+	_, err := os.Lstat(path)
+	if err == nil {
+		return nil
+	}
+	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+
 	if err := f.reserveLocked(); err != nil {
 		return err
 	}

@@ -15,9 +15,12 @@ func errNothingToRecover(dir string) error {
 // checkRestoreOptions verifies that opts.Restore and opts.Recover suit the directory.
 func (s *Store) checkRestoreOptions(opts Options) error {
 	id := s.Identity.Get()
-	switch hasState, err := s.HasState(); {
-	case err != nil:
+	hasState, err := s.HasState()
+	if err != nil {
 		return err
+	}
+
+	switch {
 	case hasState && opts.Restore:
 		return fmt.Errorf("--restore needs an empty data directory, but %s has state; to keep that state, start without --restore", s.dir)
 	case !hasState && opts.Recover:
@@ -33,7 +36,11 @@ func (s *Store) checkRestoreOptions(opts Options) error {
 // Bootstrap creates a single-node cluster in a directory without state, and drops any reservation for
 // another cluster. Call it before Raft starts.
 func (s *Store) Bootstrap(cfg *raft.Config, trans raft.Transport) error {
-	if err := s.Identity.set(func(id *Identity) { id.Cluster, id.Founder = "", nil }); err != nil {
+	err := s.Identity.set(func(id *Identity) {
+		id.Cluster = ""
+		id.Founder = nil
+	})
+	if err != nil {
 		return err
 	}
 	return raft.BootstrapCluster(cfg, s.Log, s.Stable, s.Snapshots, trans, s.singleNode(trans))
@@ -42,14 +49,24 @@ func (s *Store) Bootstrap(cfg *raft.Config, trans raft.Transport) error {
 // Restore is like Bootstrap, but the cluster starts from a backup, which becomes its first snapshot. The
 // snapshot appears atomically and last, so an interrupted Restore can be repeated.
 func (s *Store) Restore(backup io.Reader, trans raft.Transport) error {
-	if err := s.Identity.set(func(id *Identity) { id.Cluster, id.Founder, id.Restoring = "", nil, true }); err != nil {
+	const (
+		term               = 1
+		configurationIndex = 1
+		snapshotIndex      = 2 // boundaryLog cannot answer for index 1
+	)
+	err := s.Identity.set(func(id *Identity) {
+		id.Cluster = ""
+		id.Founder = nil
+		id.Restoring = true
+	})
+	if err != nil {
 		return err
 	}
-	const index, term = 2, 1 // boundaryLog cannot answer for index 1
 	if err := s.Stable.SetUint64([]byte(termKey), term); err != nil {
 		return err
 	}
-	sink, err := s.Snapshots.Create(raft.SnapshotVersionMax, index, term, s.singleNode(trans), 1, trans)
+
+	sink, err := s.Snapshots.Create(raft.SnapshotVersionMax, snapshotIndex, term, s.singleNode(trans), configurationIndex, trans)
 	if err != nil {
 		return err
 	}
@@ -59,6 +76,7 @@ func (s *Store) Restore(backup io.Reader, trans raft.Transport) error {
 	if err := sink.Close(); err != nil {
 		return err
 	}
+
 	return s.Identity.set(func(id *Identity) { id.Restoring = false })
 }
 
@@ -66,7 +84,11 @@ func (s *Store) Restore(backup io.Reader, trans raft.Transport) error {
 // --force-new-cluster. It replays the whole log, committed or not, into scratch and takes a snapshot. The
 // cluster gets a new ID, so former members are rejected if they return. Call it before Raft starts.
 func (s *Store) Recover(cfg *raft.Config, scratch raft.FSM, trans raft.Transport) error {
-	err := s.Identity.set(func(id *Identity) { id.Cluster, id.Founder, id.Recovering = NewID(), nil, true })
+	err := s.Identity.set(func(id *Identity) {
+		id.Cluster = NewID()
+		id.Founder = nil
+		id.Recovering = true
+	})
 	if err != nil {
 		return err
 	}
@@ -76,6 +98,8 @@ func (s *Store) Recover(cfg *raft.Config, scratch raft.FSM, trans raft.Transport
 	return s.Identity.set(func(id *Identity) { id.Recovering = false })
 }
 
+// singleNode returns a configuration with this node as the only voter.
 func (s *Store) singleNode(trans raft.Transport) raft.Configuration {
-	return raft.Configuration{Servers: []raft.Server{{ID: raft.ServerID(s.Identity.Get().ID), Address: trans.LocalAddr()}}}
+	self := raft.Server{ID: raft.ServerID(s.Identity.Get().ID), Address: trans.LocalAddr()}
+	return raft.Configuration{Servers: []raft.Server{self}}
 }

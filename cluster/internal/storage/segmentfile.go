@@ -18,9 +18,9 @@ const (
 // from 0.20 to 0.12 ms on ext4 without a journal, and saves more than half with one.
 type segmentFile struct {
 	*os.File
-	zeros  []byte
-	size   int64 // allocated bytes
-	zeroed int64 // end of the range that this process has zeroed
+	zeros  []byte // zeroAheadBytes of them
+	size   int64  // allocated bytes
+	zeroed int64  // end of the range that this process has zeroed
 }
 
 func openSegment(dir, name string) (*segmentFile, error) {
@@ -38,14 +38,20 @@ func openSegment(dir, name string) (*segmentFile, error) {
 
 // WriteAt implements io.WriterAt. It may erase data after the written range.
 func (f *segmentFile) WriteAt(p []byte, at int64) (int, error) {
-	if end := at + int64(len(p)); end > f.zeroed && len(p) < largeWrite {
-		f.zeroed = min(end+zeroAheadBytes, f.size)
-		if end < f.zeroed {
-			// Zeroing is only an optimization, so its failure does not matter.
-			_, _ = f.File.WriteAt(f.zeros[:f.zeroed-end], end)
-		}
+	end := at + int64(len(p))
+	if end > f.zeroed && len(p) < largeWrite {
+		f.zeroAfter(end)
 	}
 	return f.File.WriteAt(p, at)
+}
+
+// zeroAfter writes up to zeroAheadBytes of zeros from an offset on. It does not grow the file.
+func (f *segmentFile) zeroAfter(offset int64) {
+	f.zeroed = min(offset+zeroAheadBytes, f.size)
+	if offset < f.zeroed {
+		// Zeroing is only an optimization, so its failure does not matter.
+		_, _ = f.File.WriteAt(f.zeros[:f.zeroed-offset], offset)
+	}
 }
 
 // Sync implements types.WritableFile.

@@ -21,16 +21,24 @@ type boundaryLog struct {
 // replicated. A leader first reads the preceding entry, fails, and sends the snapshot instead. Entry 1
 // has no predecessor and is therefore excluded.
 func (l boundaryLog) GetLog(index uint64, entry *raft.Log) error {
-	missing := l.LogStore.GetLog(index, entry)
-	if !errors.Is(missing, raft.ErrLogNotFound) || index == 1 {
-		return missing
+	err := l.LogStore.GetLog(index, entry)
+	if !errors.Is(err, raft.ErrLogNotFound) {
+		return err
 	}
-	if first, err := l.FirstIndex(); err != nil || index+1 != first {
-		return missing
+	notFound := err
+
+	first, err := l.FirstIndex()
+	if err != nil {
+		return notFound
 	}
+	precedesLog := index+1 == first
+	if !precedesLog || index == 1 {
+		return notFound
+	}
+
 	snapshots, err := l.snapshots.List()
 	if err != nil {
-		return fmt.Errorf("find the snapshot before entry %d: %w", index+1, err)
+		return fmt.Errorf("find the snapshot before entry %d: %w", first, err)
 	}
 	for _, s := range snapshots {
 		if s.Index == index {
@@ -38,5 +46,5 @@ func (l boundaryLog) GetLog(index uint64, entry *raft.Log) error {
 			return nil
 		}
 	}
-	return missing
+	return notFound
 }

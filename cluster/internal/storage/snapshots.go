@@ -28,7 +28,7 @@ const (
 type snapshotStore struct {
 	raft.SnapshotStore
 	dataDir  string
-	finished func(index uint64)
+	finished func(index uint64) // called when a snapshot is durable
 }
 
 // Create implements raft.SnapshotStore.
@@ -37,25 +37,33 @@ func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, member
 	if err != nil {
 		return nil, err
 	}
-	f, err := os.OpenFile(filepath.Join(s.dataDir, snapshotsDir, sink.ID()+partialSuffix, stateFile), os.O_WRONLY, 0)
+
+	// Raft's sink has no way to flush, so open its file a second time.
+	path := filepath.Join(s.dataDir, snapshotsDir, sink.ID()+partialSuffix, stateFile)
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("open snapshot for flushing: %w", err), sink.Cancel())
 	}
 	return &snapshotSink{SnapshotSink: sink, file: f, finished: func() { s.finished(index) }}, nil
 }
 
+// snapshotSink is a snapshot that is being written.
 type snapshotSink struct {
 	raft.SnapshotSink
 	file      *os.File // second handle to the sink's file, only for flushing
-	unflushed int
+	unflushed int      // bytes
 	finished  func()
 }
 
 // Write implements raft.SnapshotSink.
 func (s *snapshotSink) Write(p []byte) (int, error) {
 	n, err := s.SnapshotSink.Write(p)
-	if s.unflushed += n; err != nil || s.unflushed < snapshotFlushBytes {
+	s.unflushed += n
+	if err != nil {
 		return n, err
+	}
+	if s.unflushed < snapshotFlushBytes {
+		return n, nil
 	}
 	s.unflushed = 0
 	return n, s.file.Sync()
@@ -63,7 +71,7 @@ func (s *snapshotSink) Write(p []byte) (int, error) {
 
 // Close implements raft.SnapshotSink.
 func (s *snapshotSink) Close() error {
-	if errors.Is(s.file.Close(), os.ErrClosed) {
+	if err := s.file.Close(); errors.Is(err, os.ErrClosed) {
 		return nil // Raft also closes a sink that the FSM has closed or canceled
 	}
 	if err := s.SnapshotSink.Close(); err != nil {
@@ -82,27 +90,38 @@ func (s *snapshotSink) Cancel() error {
 // usableSnapshot returns the snapshot that Raft will start from: the newest with a valid checksum. Its
 // index is 0 if there are no snapshots.
 func usableSnapshot(store raft.SnapshotStore) (raft.SnapshotMeta, error) {
-	all, err := store.List()
-	for _, meta := range all {
-		_, r, openErr := store.Open(meta.ID)
-		if openErr == nil {
+	newestFirst, err := store.List()
+	if err != nil {
+		return raft.SnapshotMeta{}, err
+	}
+
+	var lastErr error
+	for _, meta := range newestFirst {
+		_, r, err := store.Open(meta.ID) // verifies the checksum
+		if err == nil {
 			return *meta, r.Close()
 		}
-		err = fmt.Errorf("snapshot %s: %w", meta.ID, openErr)
+		lastErr = fmt.Errorf("snapshot %s: %w", meta.ID, err)
 	}
-	return raft.SnapshotMeta{}, err
+	return raft.SnapshotMeta{}, lastErr
 }
 
 // removePartialSnapshots deletes snapshots that a crash interrupted. Raft only warns about them.
 func removePartialSnapshots(dataDir string) error {
 	dir := filepath.Join(dataDir, snapshotsDir)
 	entries, err := os.ReadDir(dir)
+	if err != nil {
+		return err
+	}
 	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), partialSuffix) {
-			err = errors.Join(err, os.RemoveAll(filepath.Join(dir, e.Name())))
+		if !strings.HasSuffix(e.Name(), partialSuffix) {
+			continue
+		}
+		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 // latestSnapshot returns the newest snapshot without reading its state. Its index is 0 if there is none.

@@ -15,15 +15,17 @@ import (
 	"github.com/hashicorp/raft"
 )
 
+// cachedEntries is how many recent entries are kept in memory, for replication.
 const cachedEntries = 64
 
 // Options configure a Store. Open requires only Dir.
 type Options struct {
 	// Dir is the data directory. Open creates it if necessary.
 	Dir string
-	// Restore and Recover announce a call of the Store method of that name. Open refuses a
-	// directory that is unsuitable for it.
-	Restore, Recover bool
+	// Restore announces a call of Store.Restore. Open then refuses a directory that has state.
+	Restore bool
+	// Recover announces a call of Store.Recover. Open then refuses a directory that has no state.
+	Recover bool
 	// Fatal is called after a disk error from which Raft cannot recover. It should end the process.
 	Fatal func(error)
 	// Logger receives reports of disk outages.
@@ -47,11 +49,11 @@ type Store struct {
 
 	dir      string
 	parallel *parallelLog
-	reserve  func() error
+	reserve  func() error // allocates disk space for the next write to the log
 	bound    lowerBound
 	health   diskHealth
-	files    []io.Closer // in the order of opening
-	cancel   context.CancelFunc
+	files    []io.Closer        // in the order of opening
+	cancel   context.CancelFunc // stops the background work
 	wg       sync.WaitGroup
 }
 
@@ -65,21 +67,32 @@ func New(log raft.LogStore, stable raft.StableStore, snapshots raft.SnapshotStor
 
 // start stacks the layers on log and stable, and starts the background work.
 func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) {
+	s.health.logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
+
+	// From the disk upward; the package comment lists the layers.
 	if opts.WrapLog != nil {
 		log = opts.WrapLog(log)
 	}
-	s.health.logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	s.parallel = newParallelLog(trackedLog{log, &s.health})
+	s.parallel = newParallelLog(trackedLog{LogStore: log, health: &s.health})
 	cache, _ := raft.NewLogCache(cachedEntries, s.parallel) // fails only for a size below 1
-	reserve := func() error { return s.health.track(opReserve, s.reserve) }
-	s.Log = &logStore{boundaryLog: boundaryLog{cache, s.Snapshots}, reserve: reserve, bound: &s.bound, fatal: opts.Fatal}
-	s.Stable = stableStore{stable, s.parallel, &s.health, opts.Fatal}
-	s.bound.write = func(index uint64) error {
-		return s.health.track(opLowerBound, func() error { return stable.SetUint64([]byte(lowerBoundKey), index) })
+	s.Log = &logStore{
+		boundaryLog: boundaryLog{LogStore: cache, snapshots: s.Snapshots},
+		reserve:     func() error { return s.health.track(opReserve, s.reserve) },
+		bound:       &s.bound,
+		fatal:       opts.Fatal,
 	}
 
-	var ctx context.Context
-	ctx, s.cancel = context.WithCancel(context.Background())
+	s.Stable = stableStore{StableStore: stable, log: s.parallel, health: &s.health, fatal: opts.Fatal}
+
+	// The bound bypasses s.Stable, because a failure to save it is not fatal.
+	s.bound.write = func(index uint64) error {
+		return s.health.track(opLowerBound, func() error {
+			return stable.SetUint64([]byte(lowerBoundKey), index)
+		})
+	}
+
+	ctx, cancel := context.WithCancel(context.Background())
+	s.cancel = cancel
 	s.wg.Go(func() { s.bound.run(ctx) })
 	s.wg.Go(func() { s.health.run(ctx) })
 }
@@ -99,7 +112,8 @@ func (s *Store) BeforeApply(index uint64) bool {
 	if !s.parallel.waitFlushed(index) {
 		return false
 	}
-	if s.bound.raise(index) == 0 {
+	previous := s.bound.raise(index)
+	if previous == 0 {
 		s.bound.trySave() // from now on, an empty log is damage
 	}
 	return true
@@ -122,15 +136,19 @@ func (s *Store) Configuration() (raft.Configuration, error) {
 	if err != nil {
 		return raft.Configuration{}, err
 	}
-	index, err := s.Log.LastIndex()
-	for ; err == nil && index > snapshot.Index; index-- {
-		var entry raft.Log
-		if err = s.Log.GetLog(index, &entry); err == nil && entry.Type == raft.LogConfiguration {
-			return raft.DecodeConfiguration(entry.Data), nil
-		}
-	}
+	last, err := s.Log.LastIndex()
 	if err != nil {
 		return raft.Configuration{}, fmt.Errorf("read configuration from the log: %w", err)
+	}
+
+	for index := last; index > snapshot.Index; index-- {
+		var entry raft.Log
+		if err := s.Log.GetLog(index, &entry); err != nil {
+			return raft.Configuration{}, fmt.Errorf("read configuration from the log: %w", err)
+		}
+		if entry.Type == raft.LogConfiguration {
+			return raft.DecodeConfiguration(entry.Data), nil
+		}
 	}
 	return snapshot.Configuration, nil
 }

@@ -51,9 +51,13 @@ func (w *wal) StoreLogs(entries []*raft.Log) error {
 	if len(entries) == 0 {
 		return nil
 	}
+
+	// Salt a copy, because Raft replicates the original at the same time.
 	w.first = *entries[0]
 	w.first.Extensions = slices.Concat(w.first.Extensions, w.salt)
-	w.batch = append(append(w.batch[:0], &w.first), entries[1:]...)
+
+	w.batch = append(w.batch[:0], &w.first)
+	w.batch = append(w.batch, entries[1:]...)
 	defer clear(w.batch)
 	return w.WAL.StoreLogs(w.batch)
 }
@@ -74,7 +78,8 @@ type segmentList struct {
 
 // CommitState implements types.MetaStore.
 func (l *segmentList) CommitState(state types.PersistentState) error {
-	if err := l.files.ensure(segment.FileName(state.Segments[len(state.Segments)-1])); err != nil {
+	tail := state.Segments[len(state.Segments)-1]
+	if err := l.files.ensure(segment.FileName(tail)); err != nil {
 		return err
 	}
 	return l.BoltMetaDB.CommitState(state)
@@ -84,24 +89,48 @@ func (l *segmentList) CommitState(state types.PersistentState) error {
 // raft-wal's own recovery verifies at most one checksum, so it can accept a torn batch that is followed
 // by the remains of an older one. It also never finishes an interrupted rotation.
 func (l *segmentList) repairTail(scan logScan) error {
-	state, next := scan.state, uint64(1)
-	if n := len(state.Segments); n > 0 {
-		tail := &state.Segments[n-1]
-		f, err := openSegment(l.files.dir, segment.FileName(*tail))
-		if err != nil {
-			return err
-		}
-		_, err = f.File.WriteAt(make([]byte, scan.tail.tornBytes), scan.tail.end)
-		// Always flush: a killed process may have left its last batch in the page cache.
-		if err := errors.Join(err, f.Sync(), f.Close()); err != nil || scan.tail.indexStart == 0 {
-			return err
-		}
-		next = scan.tail.next
-		tail.SealTime, tail.MaxIndex, tail.IndexStart = time.Now(), next-1, uint64(scan.tail.indexStart)
+	state := scan.state
+	if len(state.Segments) == 0 {
+		return l.addSegment(state, 1)
 	}
+
+	tail := &state.Segments[len(state.Segments)-1]
+	if err := l.eraseTornWrite(*tail, scan.tail); err != nil {
+		return err
+	}
+	if !scan.tail.sealed() {
+		return nil
+	}
+
+	// The file is sealed but has no successor in the list, so finish the rotation.
+	tail.SealTime = time.Now()
+	tail.MaxIndex = scan.tail.next - 1
+	tail.IndexStart = uint64(scan.tail.indexStart)
+	return l.addSegment(state, scan.tail.next)
+}
+
+// eraseTornWrite overwrites what follows the last complete batch of a segment with zeros.
+func (l *segmentList) eraseTornWrite(info types.SegmentInfo, scan segmentScan) error {
+	f, err := openSegment(l.files.dir, segment.FileName(info))
+	if err != nil {
+		return err
+	}
+	if _, err := f.File.WriteAt(make([]byte, scan.tornBytes), scan.end); err != nil {
+		return errors.Join(err, f.Close())
+	}
+	// Flush even if nothing was torn: a killed process may have left its last batch in the page cache.
+	return syncAndClose(f)
+}
+
+// addSegment appends an empty segment that starts at baseIndex to state, and commits the result.
+func (l *segmentList) addSegment(state types.PersistentState, baseIndex uint64) error {
 	state.Segments = append(state.Segments, types.SegmentInfo{
-		ID: state.NextSegmentID, BaseIndex: next, MinIndex: next,
-		Codec: raftwal.CodecBinaryV1, SizeLimit: l.files.segmentBytes, CreateTime: time.Now(),
+		ID:         state.NextSegmentID,
+		BaseIndex:  baseIndex,
+		MinIndex:   baseIndex,
+		Codec:      raftwal.CodecBinaryV1,
+		SizeLimit:  l.files.segmentBytes,
+		CreateTime: time.Now(),
 	})
 	state.NextSegmentID++
 	return l.CommitState(state)
