@@ -12,7 +12,7 @@ const callersSize = 8
 // Callers counts the client connections that have requests in a batch. The commit delay needs it, so a follower
 // sends it along with the batch. It is not part of the log.
 type Callers struct {
-	Connections int
+	Connections int // that have requests in the batch
 	Blocking    int // how many of them end with an Acquire that blocks the connection if it is queued
 }
 

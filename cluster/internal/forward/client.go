@@ -57,8 +57,8 @@ type ClientConfig struct {
 type Client struct {
 	cfg       ClientConfig
 	wake      chan struct{} // capacity 1
-	connected atomic.Bool
-	leaving   atomic.Bool
+	connected atomic.Bool   // a stream has completed its handshake
+	leaving   atomic.Bool   // Leave was called, which each new stream repeats
 }
 
 // NewClient returns a client that does nothing until Run.
@@ -84,6 +84,8 @@ func (c *Client) Run(ctx context.Context) {
 			sleep(ctx, leaderPoll)
 			continue
 		}
+
+		// Follow this leader in the background, until there is another one.
 		leaderCtx, cancel := context.WithCancel(ctx)
 		var wg sync.WaitGroup
 		wg.Go(func() { c.follow(leaderCtx, id, address) })
@@ -93,28 +95,38 @@ func (c *Client) Run(ctx context.Context) {
 	}
 }
 
+// awaitLeaderChange returns when there is another leader, or when none has been known for LeaderTimeout.
 func (c *Client) awaitLeaderChange(ctx context.Context, id, address string) {
-	for seen := time.Now(); ctx.Err() == nil && time.Since(seen) <= c.cfg.LeaderTimeout; sleep(ctx, leaderPoll) {
-		if newID, newAddress := c.cfg.Leader(); newID == id && newAddress == address {
-			seen = time.Now()
-		} else if newID != "" {
+	lastSeen := time.Now()
+	for ctx.Err() == nil && time.Since(lastSeen) <= c.cfg.LeaderTimeout {
+		currentID, currentAddress := c.cfg.Leader()
+		if currentID == id && currentAddress == address {
+			lastSeen = time.Now()
+		} else if currentID != "" {
 			return
 		}
+		sleep(ctx, leaderPoll)
 	}
 }
 
 // follow connects and reconnects to one leader until ctx is canceled.
 func (c *Client) follow(ctx context.Context, id, address string) {
-	for pause := minRetryPause; ctx.Err() == nil; sleep(ctx, pause) {
+	pause := minRetryPause
+	for ctx.Err() == nil {
 		err := c.connect(ctx, id, address)
-		if err == nil || ctx.Err() != nil {
+		if ctx.Err() != nil {
+			return
+		}
+
+		if err == nil {
 			pause = minRetryPause
-			continue
+		} else {
+			if pause == minRetryPause { // log only the first of a series of failures
+				c.cfg.Logger.Info("cannot forward requests to the leader", "leader", id, "address", address, "error", err)
+			}
+			pause = min(2*pause, maxRetryPause)
 		}
-		if pause == minRetryPause {
-			c.cfg.Logger.Info("cannot forward requests to the leader", "leader", id, "address", address, "error", err)
-		}
-		pause = min(2*pause, maxRetryPause)
+		sleep(ctx, pause)
 	}
 }
 
@@ -128,15 +140,19 @@ func (c *Client) connect(ctx context.Context, id, address string) error {
 	}
 	s := newStream(conn)
 	defer s.close()
-	defer context.AfterFunc(ctx, s.abort)()
+	stop := context.AfterFunc(ctx, s.abort)
+	defer stop()
+
 	term, err := s.readNumber(frameTerm)
 	if err != nil {
 		return fmt.Errorf("read the leader's term: %w", err)
 	}
 	s.queueNumber(frameProcess, c.cfg.Process)
+
 	c.cfg.Batches.Attach(term)
 	c.connected.Store(true)
 	defer c.connected.Store(false)
+
 	s.wg.Go(func() { c.send(s, term) })
 	err = c.receive(s)
 	c.cfg.Logger.Debug("stream to the leader ended", "leader", id, "error", err)
@@ -147,18 +163,24 @@ func (c *Client) connect(ctx context.Context, id, address string) error {
 func (c *Client) send(s *stream, term uint64) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	left := false
+	leaveSent := false
 	for {
-		if c.leaving.Load() && !left {
-			left = true
+		if c.leaving.Load() && !leaveSent {
+			leaveSent = true
 			s.queue(frameLeave, nil)
 		}
+
+		// Queue all batches that are due, so that they share one write.
 		batch, callers, delay := c.cfg.Batches.Take(term)
 		if batch != nil {
-			s.queue(frameBatch, func(dst []byte) []byte { return append(appendCallers(dst, callers), batch...) })
+			s.queue(frameBatch, func(dst []byte) []byte {
+				dst = appendCallers(dst, callers)
+				return append(dst, batch...)
+			})
 			continue
 		}
 		s.writeQueued()
+
 		if delay > 0 {
 			timer.Reset(delay)
 		}
@@ -184,10 +206,11 @@ func (c *Client) receive(s *stream) error {
 		if err := c.deliver(kind, body); err != nil {
 			return err
 		}
-		buffer = body
+		buffer = body // the decoded results do not refer to it
 	}
 }
 
+// deliver decodes one frame of the leader, and passes it to Results.
 func (c *Client) deliver(kind frameKind, body []byte) error {
 	switch kind {
 	case frameReplies:
@@ -195,16 +218,19 @@ func (c *Client) deliver(kind frameKind, body []byte) error {
 		if err != nil {
 			return err
 		}
-		defer c.Wake() // there is room for the next batch
-		return c.cfg.Results.DeliverReplies(result)
+		err = c.cfg.Results.DeliverReplies(result)
+		c.Wake() // there is room for the next batch
+		return err
 	case frameEvents:
 		events, err := fsm.DecodeEvents(body, c.cfg.Process)
-		if err == nil {
-			c.cfg.Results.DeliverEvents(events)
+		if err != nil {
+			return err
 		}
-		return err
+		c.cfg.Results.DeliverEvents(events)
+		return nil
+	default:
+		return errMalformed
 	}
-	return errMalformed
 }
 
 func sleep(ctx context.Context, d time.Duration) {

@@ -15,5 +15,5 @@
 // all outstanding batches in order, and the state machine skips duplicates (fsm.Session).
 //
 // The stream is also the leader's failure detector. After a second of silence it declares the
-// follower's process lost, and the waiters of that process keep their places only for a grace period.
+// follower's process lost, and the waiters of that process keep their positions only for a grace period.
 package forward

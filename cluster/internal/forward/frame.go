@@ -26,7 +26,11 @@ const (
 )
 
 const (
-	frameHeader = 5
+	// frameLength is the size of a frame's length field, and frameHeader that of the length and the kind.
+	frameLength = 4
+	frameHeader = frameLength + 1
+	// repliesHeader is the size of the numbers that precede the replies in a frameReplies.
+	repliesHeader = 8 + 4
 	// maxFrame is the longest frame that is accepted. Memory is allocated as the bytes arrive.
 	maxFrame = 64 << 20
 	// maxReplies is the longest frame of replies that is sent. The follower finds longer ones in its log.
@@ -40,21 +44,24 @@ var errMalformed = errors.New("malformed frame")
 // appendFrame appends a frame to dst. appendBody is nil for an empty body.
 func appendFrame(dst []byte, kind frameKind, appendBody func(dst []byte) []byte) []byte {
 	start := len(dst)
-	dst = append(dst, 0, 0, 0, 0, byte(kind))
+	dst = append(dst, 0, 0, 0, 0, byte(kind)) // the length is not known yet
 	if appendBody != nil {
 		dst = appendBody(dst)
 	}
-	binary.LittleEndian.PutUint32(dst[start:], uint32(len(dst)-start-4))
+	binary.LittleEndian.PutUint32(dst[start:], uint32(len(dst)-start-frameLength))
 	return dst
 }
 
+// appendReplies appends the body of a frameReplies. It stops once the body exceeds maxReplies, because
+// stream.queue drops such a frame.
 func appendReplies(dst []byte, b fsm.BatchResult) []byte {
 	dst = binary.LittleEndian.AppendUint64(dst, b.First)
 	dst = binary.LittleEndian.AppendUint32(dst, uint32(len(b.Replies)))
 	limit := len(dst) + maxReplies
 	for _, r := range b.Replies {
-		if dst = fsm.AppendReply(dst, r); len(dst) > limit {
-			break // the frame will be dropped
+		dst = fsm.AppendReply(dst, r)
+		if len(dst) > limit {
+			break
 		}
 	}
 	return dst
@@ -72,27 +79,35 @@ func readFrame(r *bufio.Reader, buffer []byte, progress func()) (frameKind, []by
 		if length < 1 || length > maxFrame {
 			return 0, nil, fmt.Errorf("%w: %d bytes", errMalformed, length)
 		}
+		kind := frameKind(head[frameLength])
+		bodySize := int(length) - 1 // the length includes the kind
+
+		// Read in chunks, so that a wrong length allocates nothing and a long frame does not time out.
 		body := buffer[:0]
-		for size := int(length) - 1; len(body) < size; {
+		for len(body) < bodySize {
 			progress()
-			at, n := len(body), min(size-len(body), chunkBytes)
-			body = slices.Grow(body, n)[:at+n]
-			if _, err := io.ReadFull(r, body[at:]); err != nil {
+			start := len(body)
+			chunk := min(bodySize-start, chunkBytes)
+			body = slices.Grow(body, chunk)[:start+chunk]
+			if _, err := io.ReadFull(r, body[start:]); err != nil {
 				return 0, nil, err
 			}
 		}
-		if kind := frameKind(head[4]); kind != framePing {
+
+		if kind != framePing {
 			return kind, body, nil
 		}
 		progress()
 	}
 }
 
+// decodeReplies decodes the body of a frameReplies for a process.
 func decodeReplies(body []byte, process uint64) (fsm.BatchResult, error) {
-	if len(body) < 12 {
+	if len(body) < repliesHeader {
 		return fsm.BatchResult{}, errMalformed
 	}
-	first, count := binary.LittleEndian.Uint64(body), binary.LittleEndian.Uint32(body[8:])
-	replies, err := fsm.DecodeReplies(body[12:], int(count))
+	first := binary.LittleEndian.Uint64(body)
+	count := binary.LittleEndian.Uint32(body[8:])
+	replies, err := fsm.DecodeReplies(body[repliesHeader:], int(count))
 	return fsm.BatchResult{Process: process, First: first, Replies: replies}, err
 }

@@ -49,9 +49,9 @@ type Server struct {
 	cfg ServerConfig
 
 	mu        sync.Mutex
-	term      uint64      // 0 while this node does not lead
-	followers []*follower // at most one per node
-	changes   []SessionChange
+	term      uint64          // 0 while this node does not lead
+	followers []*follower     // Invariant: at most one per node, and none while term is 0.
+	changes   []SessionChange // not proposed yet, oldest first
 }
 
 // follower is the current process of another node. Its fields are guarded by Server.mu.
@@ -59,22 +59,25 @@ type follower struct {
 	node        string
 	process     uint64
 	stream      *stream // nil while it is not connected
-	silentTicks int
-	batches     []batch // not proposed yet, oldest first
-	proposed    []batch // not applied yet, oldest first
+	silentTicks int     // ping intervals since it last sent anything
+
+	// Invariant: both lists are empty while stream is nil.
+	batches  []batch // not proposed yet, oldest first
+	proposed []batch // not applied yet, oldest first
 }
 
+// batch is a follower's batch. The leader does not decode its requests.
 type batch struct {
 	header  fsm.BatchHeader
 	callers Callers
-	data    []byte
+	data    []byte // encoded as in a log entry
 }
 
 // Backlog describes what waits to be proposed.
 type Backlog struct {
-	Requests       int
-	Connections    int // of clients, on all followers, that have sent those requests
-	SessionChanges bool
+	Requests       int  // of all followers
+	Connections    int  // of the clients that have sent those requests
+	SessionChanges bool // a process has connected or is gone
 }
 
 // drop aborts the follower's stream and discards its batches, which it will resend.
@@ -110,7 +113,9 @@ func (s *Server) End() {
 	for _, f := range s.followers {
 		f.drop()
 	}
-	s.term, s.followers, s.changes = 0, nil, nil
+	s.term = 0
+	s.followers = nil
+	s.changes = nil
 }
 
 // Connected returns the number of connected followers.
@@ -150,13 +155,18 @@ func (s *Server) Pending() Backlog {
 func (s *Server) Take() (changes []SessionChange, batches [][]byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	changes, s.changes = s.changes, nil
+
+	changes = s.changes
+	s.changes = nil
+
 	for _, f := range s.followers {
-		if len(f.batches) > 0 {
-			batches = append(batches, f.batches[0].data)
-			f.proposed = append(f.proposed, f.batches[0])
-			f.batches = slices.Delete(f.batches, 0, 1)
+		if len(f.batches) == 0 {
+			continue
 		}
+		oldest := f.batches[0]
+		f.batches = slices.Delete(f.batches, 0, 1)
+		f.proposed = append(f.proposed, oldest)
+		batches = append(batches, oldest.data)
 	}
 	return changes, batches
 }
@@ -217,26 +227,37 @@ func (s *Server) Run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case <-ticker.C:
-			if s.tick() {
+			lost := s.tick()
+			if lost {
 				s.cfg.Wake()
 			}
 		}
 	}
 }
 
+// tick counts one ping interval, and reports whether a follower has now been silent for too long.
 func (s *Server) tick() (lost bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.followers = slices.DeleteFunc(s.followers, func(f *follower) bool {
-		if f.silentTicks++; f.silentTicks < lostAfter {
-			return false
+
+	var remaining []*follower
+	for _, f := range s.followers {
+		f.silentTicks++
+		if f.silentTicks < lostAfter {
+			remaining = append(remaining, f)
+			continue
 		}
 		f.drop()
-		s.changes = append(s.changes, SessionChange{Node: f.node, Process: f.process})
+		s.disconnect(f)
 		lost = true
-		return true
-	})
+	}
+	s.followers = remaining
 	return lost
+}
+
+// disconnect makes the next entry disconnect the follower's process. The lock must be held.
+func (s *Server) disconnect(f *follower) {
+	s.changes = append(s.changes, SessionChange{Node: f.node, Process: f.process, Connected: false})
 }
 
 // Serve serves the stream of the follower with the given node ID until it ends. It closes conn.
@@ -246,7 +267,7 @@ func (s *Server) Serve(conn net.Conn, node string) {
 	f, err := s.handshake(st, node)
 	if err == nil {
 		err = s.receive(f, st)
-		s.ifConnected(f, f.drop)
+		s.ifConnected(f, f.drop) // f stays listed, and tick declares it lost unless it reconnects
 	}
 	s.cfg.Logger.Debug("stream from a follower ended", "node", node, "error", err)
 }
@@ -261,18 +282,23 @@ func (s *Server) handshake(st *stream, node string) (*follower, error) {
 	if term == 0 {
 		return nil, errNotLeader
 	}
+
 	st.queueNumber(frameTerm, term)
 	st.flush()
 	process, err := st.readNumber(frameProcess)
 	if err != nil {
 		return nil, fmt.Errorf("read the follower's process: %w", err)
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.term != term {
+	if s.term != term { // the leadership ended during the handshake
 		return nil, errNotLeader
 	}
-	if i := slices.IndexFunc(s.followers, func(f *follower) bool { return f.node == node }); i >= 0 {
+
+	// The new stream replaces the node's previous one, which may belong to an earlier process.
+	i := slices.IndexFunc(s.followers, func(f *follower) bool { return f.node == node })
+	if i >= 0 {
 		s.followers[i].drop()
 		s.followers = slices.Delete(s.followers, i, i+1)
 	}
@@ -284,32 +310,42 @@ func (s *Server) handshake(st *stream, node string) (*follower, error) {
 
 // awaitTerm returns the term in which this node leads, or 0 after beginTimeout.
 func (s *Server) awaitTerm() uint64 {
-	for deadline := time.Now().Add(beginTimeout); ; time.Sleep(beginPoll) {
+	deadline := time.Now().Add(beginTimeout)
+	for {
 		s.mu.Lock()
 		term := s.term
 		s.mu.Unlock()
 		if term != 0 || time.Now().After(deadline) {
 			return term
 		}
+		time.Sleep(beginPoll)
 	}
 }
 
 // receive reads a follower's frames until the stream ends.
 func (s *Server) receive(f *follower, st *stream) error {
-	alive := func() { s.ifConnected(f, func() { f.silentTicks = 0 }) }
+	alive := func() {
+		s.ifConnected(f, func() { f.silentTicks = 0 })
+	}
 	for {
-		s.cfg.Wake()
-		kind, body, err := readFrame(st.in, nil, alive) // a batch keeps its buffer until it is proposed
+		s.cfg.Wake() // the handshake or the previous frame has added something to propose
+
+		// Pass no buffer for reuse, because a batch keeps its own until it is applied.
+		kind, body, err := readFrame(st.in, nil, alive)
 		if err != nil {
 			return err
 		}
+
 		switch kind {
 		case frameLeave:
-			s.ifConnected(f, func() { s.changes = append(s.changes, SessionChange{Node: f.node, Process: f.process}) })
+			s.ifConnected(f, func() { s.disconnect(f) })
 		case frameBatch:
 			b, err := decodeBatch(body)
-			if err != nil || b.header.Process != f.process {
+			if err != nil {
 				return errors.Join(errMalformed, err)
+			}
+			if b.header.Process != f.process {
+				return errMalformed
 			}
 			s.ifConnected(f, func() { f.batches = append(f.batches, b) })
 		default:

@@ -26,20 +26,22 @@ type stream struct {
 	in   *bufio.Reader
 	wake chan struct{} // capacity 1: frames are queued
 	done chan struct{} // closed by abort
-	once sync.Once
+	once sync.Once     // for abort
 	wg   sync.WaitGroup
 
 	mu     sync.Mutex
-	unsent []byte
+	unsent []byte // queued frames
 
-	writeMu sync.Mutex // held while writing
+	writeMu sync.Mutex // held while writing; taken before mu
 	spare   []byte     // the next buffer for unsent
 }
 
 func newStream(conn net.Conn) *stream {
 	s := &stream{
-		conn: conn, in: bufio.NewReaderSize(conn, chunkBytes),
-		wake: make(chan struct{}, 1), done: make(chan struct{}),
+		conn: conn,
+		in:   bufio.NewReaderSize(conn, chunkBytes),
+		wake: make(chan struct{}, 1),
+		done: make(chan struct{}),
 	}
 	s.wg.Go(s.writeLoop)
 	return s
@@ -49,9 +51,14 @@ func newStream(conn net.Conn) *stream {
 func (s *stream) queue(kind frameKind, appendBody func(dst []byte) []byte) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if longer := appendFrame(s.unsent, kind, appendBody); kind != frameReplies || len(longer)-len(s.unsent) <= maxReplies {
-		s.unsent = longer
+
+	withFrame := appendFrame(s.unsent, kind, appendBody)
+	frameSize := len(withFrame) - len(s.unsent)
+	if kind == frameReplies && frameSize > maxReplies {
+		return // the follower finds these replies in its log
 	}
+
+	s.unsent = withFrame
 	if len(s.unsent) > maxUnsent {
 		s.abort()
 	}
@@ -103,10 +110,14 @@ func (s *stream) writeLoop() {
 func (s *stream) writeQueued() {
 	s.writeMu.Lock()
 	defer s.writeMu.Unlock()
+
+	// Swap the buffers, so that frames can be queued during the write.
 	s.mu.Lock()
 	out := s.unsent
-	s.unsent, s.spare = s.spare, nil
+	s.unsent = s.spare
 	s.mu.Unlock()
+	s.spare = nil
+
 	for chunk := range slices.Chunk(out, chunkBytes) {
 		s.conn.SetWriteDeadline(time.Now().Add(ioTimeout))
 		if _, err := s.conn.Write(chunk); err != nil {
@@ -114,7 +125,8 @@ func (s *stream) writeQueued() {
 			return
 		}
 	}
-	if cap(out) <= chunkBytes {
+
+	if cap(out) <= chunkBytes { // do not keep the memory of a burst
 		s.spare = out[:0]
 	}
 }
