@@ -49,16 +49,17 @@ func (m *Manager) dial(ctx context.Context, purpose transport.Purpose, id, addre
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s at %s: %w", id, address, err)
 	}
-	if cluster := m.self.cluster(); peer.Node != id || peer.Cluster != cluster {
+
+	cluster := m.self.cluster()
+	if peer.Node != id || peer.Cluster != cluster {
 		conn.Close()
 		return nil, fmt.Errorf("connect to %s of cluster %s at %s: reached node %s of cluster %q", id, cluster, address, peer.Node, peer.Cluster)
 	}
 	return conn, nil
 }
 
-// Observe records the result of a Raft RPC to a member and returns err. It logs when the member becomes
-// unreachable and when it recovers.
-func (m *Manager) Observe(id raft.ServerID, address raft.ServerAddress, err error) error {
+// Observe records the result of a Raft RPC to a member. It logs when the member becomes unreachable and when it
+// recovers.
+func (m *Manager) Observe(id raft.ServerID, address raft.ServerAddress, err error) {
 	m.health.observe(string(id), string(address), err)
-	return err
 }

@@ -33,7 +33,7 @@ func TestFlappingAndReconnectsAreNotLogged(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newNode()
 		s.listen(n)
-		observe := func(err error) { equal(s, "Observe", n.Observe("b", "b:1", err), err) }
+		observe := func(err error) { n.Observe("b", "b:1", err) }
 		for _, err := range []error{io.EOF, errStarting, raft.ErrTransportShutdown} {
 			observe(fmt.Errorf("call: %w", err))
 		}

@@ -46,8 +46,10 @@ func (n *Network) acceptLoop() {
 			continue
 		}
 		pause = minAcceptPause
+
 		c := n.conns.wrap(socket)
-		if evicted := n.conns.addHandshake(c); evicted != nil {
+		evicted := n.conns.addHandshake(c)
+		if evicted != nil {
 			n.logRejection(evicted, errEvicted)
 			_ = evicted.Close()
 		}
@@ -55,8 +57,10 @@ func (n *Network) acceptLoop() {
 	}
 }
 
+// handleConn authenticates an accepted connection, and passes it to the handler of its purpose.
 func (n *Network) handleConn(c *conn) {
 	setKeepalive(c.socket)
+
 	c.SetDeadline(time.Now().Add(n.timeout))
 	purpose, peer, err := n.serverHandshake(c)
 	if err != nil {
@@ -66,43 +70,50 @@ func (n *Network) handleConn(c *conn) {
 		return
 	}
 	c.SetDeadline(time.Time{})
+
 	n.handler.Handle[purpose](c, peer)
 }
 
+// serverHandshake reads the peer's hello, and answers it with this node's identity or the reason for a rejection.
 func (n *Network) serverHandshake(c *conn) (Purpose, Peer, error) {
 	if n.creds != nil {
 		if err := n.acceptTLS(c); err != nil {
 			return 0, Peer{}, err
 		}
 	}
+
 	purpose, peer, err := readHello(c)
-	switch {
-	case err == nil:
-		err = n.admit(c, purpose, peer)
-	case isDisconnect(err):
+	if isDisconnect(err) {
 		return 0, Peer{}, err
-	default:
-		err = explain(err, n.creds)
 	}
 	if err != nil {
-		_ = writeReject(c, err.Error()) // best effort
-		return 0, Peer{}, err
+		return 0, Peer{}, reject(c, explain(err, n.creds))
+	}
+
+	if err := n.admit(c, purpose, peer); err != nil {
+		return 0, Peer{}, reject(c, err)
 	}
 	return purpose, peer, writeAccept(c, n.handler.Introduce())
 }
 
+// reject tries to send the reason for a rejection to the peer, and returns it.
+func reject(c *conn, reason error) error {
+	_ = writeReject(c, reason.Error()) // the connection is closed either way
+	return reason
+}
+
+// acceptTLS runs the TLS handshake, and makes c use TLS from then on.
 func (n *Network) acceptTLS(c *conn) error {
 	tlsConn := tls.Server(c.socket, n.creds.serverConfig())
-	err := tlsConn.HandshakeContext(n.ctx)
-	if err == nil {
-		c.Conn = tlsConn
-		return nil
+	if err := tlsConn.HandshakeContext(n.ctx); err != nil {
+		err = explain(err, n.creds)
+		if errors.Is(err, errPlain) { // such a peer cannot read a TLS alert
+			_ = writeReject(c.socket, "this node requires TLS")
+		}
+		return err
 	}
-	err = explain(err, n.creds)
-	if errors.Is(err, errPlain) {
-		_ = writeReject(c.socket, "this node requires TLS")
-	}
-	return err
+	c.Conn = tlsConn
+	return nil
 }
 
 func (n *Network) admit(c *conn, p Purpose, peer Peer) error {
@@ -118,10 +129,15 @@ func (n *Network) admit(c *conn, p Purpose, peer Peer) error {
 // drain lets the peer read the reason for a rejection. Closing a socket with unread data resets the
 // connection, which discards what was written.
 func drain(socket net.Conn) {
-	if tcp, ok := socket.(*net.TCPConn); ok && tcp.CloseWrite() == nil {
-		socket.SetReadDeadline(time.Now().Add(drainTimeout))
-		_, _ = io.CopyN(io.Discard, socket, drainBytes)
+	tcp, ok := socket.(*net.TCPConn)
+	if !ok {
+		return
 	}
+	if err := tcp.CloseWrite(); err != nil {
+		return
+	}
+	socket.SetReadDeadline(time.Now().Add(drainTimeout))
+	_, _ = io.CopyN(io.Discard, socket, drainBytes)
 }
 
 func (n *Network) logRejection(c *conn, err error) {

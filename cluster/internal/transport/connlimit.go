@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -19,7 +20,7 @@ var errFull = errors.New("too many connections between peers")
 type conn struct {
 	net.Conn // the socket, or TLS on top of it
 	socket   net.Conn
-	source   netip.Addr
+	source   netip.Addr // the peer's IPv4 address or IPv6 network
 	table    *connTable
 }
 
@@ -35,13 +36,14 @@ func (c *conn) Close() error {
 // members and so prevent an election. Instead, a new handshake evicts the oldest one of the source that has
 // the most. If a peer has authenticated from a source, its first knownAllowance handshakes do not count.
 type connTable struct {
-	maxConns, maxHandshakes int
+	maxConns      int // limits established and known
+	maxHandshakes int // limits handshakes
 
 	mu          sync.Mutex
 	closed      bool
-	handshakes  []*conn // accepted and not yet authenticated, oldest first
-	established map[*conn]struct{}
-	known       []netip.Addr // sources of authenticated peers, most recent last
+	handshakes  []*conn            // accepted and not yet authenticated, oldest first
+	established map[*conn]struct{} // authenticated, whether accepted or dialed
+	known       []netip.Addr       // sources of authenticated peers, most recent last
 }
 
 func newConnTable(maxConns, maxHandshakes int) *connTable {
@@ -72,6 +74,7 @@ func (t *connTable) addHandshake(c *conn) (evicted *conn) {
 	return evicted
 }
 
+// victim returns the oldest handshake of the source that has the most. The lock must be held.
 func (t *connTable) victim() *conn {
 	load := make(map[netip.Addr]int)
 	for _, source := range t.known {
@@ -80,7 +83,8 @@ func (t *connTable) victim() *conn {
 	for _, c := range t.handshakes {
 		load[c.source]++
 	}
-	return slices.MaxFunc(t.handshakes, func(a, b *conn) int { return load[a.source] - load[b.source] })
+	// MaxFunc returns the first of equal elements, which is the oldest.
+	return slices.MaxFunc(t.handshakes, func(a, b *conn) int { return cmp.Compare(load[a.source], load[b.source]) })
 }
 
 // establish adds a connection, dialed or accepted, whose peer has authenticated.
@@ -95,7 +99,11 @@ func (t *connTable) establish(c *conn) error {
 	}
 	t.handshakes = without(t.handshakes, c)
 	t.established[c] = struct{}{}
-	if t.known = append(without(t.known, c.source), c.source); len(t.known) > t.maxConns {
+
+	// Make the source the most recent one, and forget the least recent.
+	t.known = without(t.known, c.source)
+	t.known = append(t.known, c.source)
+	if len(t.known) > t.maxConns {
 		t.known = t.known[1:]
 	}
 	return nil
@@ -112,13 +120,17 @@ func (t *connTable) remove(c *conn) {
 func (t *connTable) close() {
 	t.mu.Lock()
 	t.closed = true
-	open := slices.AppendSeq(slices.Clone(t.handshakes), maps.Keys(t.established))
+	open := slices.Clone(t.handshakes)
+	open = slices.AppendSeq(open, maps.Keys(t.established))
 	t.mu.Unlock()
+
+	// Close takes the lock itself.
 	for _, c := range open {
 		_ = c.Close()
 	}
 }
 
+// without removes an item from a list, in place.
 func without[T comparable](list []T, item T) []T {
 	return slices.DeleteFunc(list, func(other T) bool { return other == item })
 }

@@ -33,23 +33,29 @@ func (n *Network) dial(ctx context.Context, address string, p Purpose) (*conn, P
 	if err != nil {
 		return nil, Peer{}, err
 	}
+
+	// Close cancels the dial too.
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(n.ctx, cancel)()
+	stop := context.AfterFunc(n.ctx, cancel)
+	defer stop()
+
 	dialer := net.Dialer{Timeout: n.timeout, ControlContext: n.control}
 	socket, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, Peer{}, err
 	}
 	setKeepalive(socket)
+
 	c := n.conns.wrap(socket)
 	peer, err := n.clientHandshake(ctx, c, host, p)
-	if err == nil {
-		err = n.conns.establish(c)
-	}
 	if err != nil {
 		socket.Close()
 		return nil, Peer{}, explain(err, n.creds)
+	}
+	if err := n.conns.establish(c); err != nil {
+		socket.Close()
+		return nil, Peer{}, err
 	}
 	return c, peer, nil
 }
@@ -61,7 +67,7 @@ func (n *Network) control(_ context.Context, _, address string, socket syscall.R
 		return err
 	}
 	target := to.Addr().Unmap()
-	if n.creds == nil && !n.cfg.Security.Plain && !target.IsLoopback() {
+	if n.cfg.Security.loopbackOnly() && !target.IsLoopback() {
 		return needsAuth(address)
 	}
 	if !canBind(n.source, target) {
@@ -70,10 +76,12 @@ func (n *Network) control(_ context.Context, _, address string, socket syscall.R
 	return socket.Control(func(fd uintptr) { bindSource(fd, n.source) })
 }
 
+// clientHandshake starts TLS if this node uses it, sends the hello, and returns the peer's identity.
 func (n *Network) clientHandshake(ctx context.Context, c *conn, host string, p Purpose) (Peer, error) {
 	c.SetDeadline(time.Now().Add(n.timeout))
-	stop := context.AfterFunc(ctx, func() { c.socket.SetDeadline(time.Unix(1, 0)) })
+	stop := context.AfterFunc(ctx, func() { interrupt(c.socket) })
 	defer stop()
+
 	if n.creds != nil {
 		tlsConn := tls.Client(c.socket, n.creds.clientConfig(host))
 		if err := tlsConn.HandshakeContext(ctx); err != nil {
@@ -81,6 +89,7 @@ func (n *Network) clientHandshake(ctx context.Context, c *conn, host string, p P
 		}
 		c.Conn = tlsConn
 	}
+
 	if err := writeHello(c, p, n.handler.Introduce()); err != nil {
 		return Peer{}, fmt.Errorf("write hello: %w", err)
 	}
@@ -88,7 +97,10 @@ func (n *Network) clientHandshake(ctx context.Context, c *conn, host string, p P
 	if err != nil {
 		return Peer{}, err
 	}
-	if !stop() {
+
+	// If the interrupt has started, it could still set a deadline after we have cleared it.
+	stopped := stop()
+	if !stopped {
 		return Peer{}, ctx.Err()
 	}
 	c.SetDeadline(time.Time{})
@@ -105,6 +117,7 @@ func (n *Network) logDialError(address string, err error) {
 	case errors.Is(err, errFull), errors.Is(err, errUnauthenticated):
 		n.warn("cannot connect to peer", address, err)
 	case errors.As(err, &netErr), isDisconnect(err):
+		// The peer is unreachable.
 	default:
 		n.warn("handshake with peer failed", address, err)
 	}

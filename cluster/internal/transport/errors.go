@@ -25,17 +25,18 @@ func explain(err error, creds credentials) error {
 	var unverified *tls.CertificateVerificationError
 	var host x509.HostnameError
 	switch {
-	case errors.As(err, &record) && string(record.RecordHeader[:len(magic)]) == magic:
-		return errPlain
-	case errors.As(err, &record):
+	case errors.As(err, &record): // the peer's first bytes are not TLS
+		if string(record.RecordHeader[:len(magic)]) == magic {
+			return errPlain
+		}
 		return fmt.Errorf("%w, or is a peer without TLS", errProtocol)
-	case errors.As(err, &alert) && alert.Op == "remote error":
+	case errors.As(err, &alert) && alert.Op == "remote error": // how crypto/tls reports an alert
 		return fmt.Errorf("peer does not accept our %s: %w", creds.name(), alert.Err)
 	case errors.As(err, &host):
 		return fmt.Errorf("peer has a certificate for another host: %w", err)
 	case errors.As(err, &unverified):
 		return fmt.Errorf("peer has an untrusted certificate: %w", err)
-	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
+	case closedByPeer(err):
 		return fmt.Errorf("%w: %w", errNoReply, err)
 	case errors.Is(err, os.ErrDeadlineExceeded):
 		return fmt.Errorf("%w: %w", errTimeout, err)
@@ -45,6 +46,12 @@ func explain(err error, creds credentials) error {
 
 // isDisconnect reports whether err only means that the connection ended, as after a restart or a port scan.
 func isDisconnect(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, net.ErrClosed) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, context.Canceled)
+	return closedByPeer(err) || errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled)
+}
+
+func closedByPeer(err error) bool {
+	return errors.Is(err, io.EOF) ||
+		errors.Is(err, io.ErrUnexpectedEOF) ||
+		errors.Is(err, syscall.ECONNRESET) ||
+		errors.Is(err, syscall.EPIPE)
 }

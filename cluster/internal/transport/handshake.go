@@ -33,7 +33,8 @@ const (
 	version     = 1
 	replyAccept = 'y'
 	replyReject = 'n'
-	maxHello    = 4 << 10
+	// maxHello limits the JSON of a hello or a reply, in bytes.
+	maxHello = 4 << 10
 	// maxReason limits a reason, in bytes, so that it fits into maxHello after JSON escaping.
 	maxReason = maxHello / 8
 )
@@ -58,20 +59,24 @@ func readHello(r io.Reader) (Purpose, Peer, error) {
 	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return 0, Peer{}, fmt.Errorf("read hello: %w", err)
 	}
-	switch {
-	case string(head[:len(magic)]) == magic:
-	case head[0] == tlsHandshake:
+	if head[0] == tlsHandshake {
 		return 0, Peer{}, errTLS
-	default:
+	}
+	if string(head[:len(magic)]) != magic {
 		return 0, Peer{}, errProtocol
 	}
-	if v := head[len(magic)]; v != version {
-		return 0, Peer{}, fmt.Errorf("peer speaks version %d of the protocol, this node version %d", v, version)
+
+	peerVersion := head[len(magic)]
+	if peerVersion != version {
+		return 0, Peer{}, fmt.Errorf("peer speaks version %d of the protocol, this node version %d", peerVersion, version)
 	}
+
+	purpose := Purpose(head[len(magic)+1])
 	peer, err := readPeer(r)
-	return Purpose(head[len(magic)+1]), peer, err
+	return purpose, peer, err
 }
 
+// writeJSON sends head, a length and v in one write.
 func writeJSON(w io.Writer, head []byte, v any) error {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -129,23 +134,25 @@ func truncate(text string, limit int) string {
 	return strings.ToValidUTF8(text, "")
 }
 
+// readHelloReply returns the peer's identity, or a *RejectedError.
 func readHelloReply(r io.Reader) (Peer, error) {
 	var kind [1]byte
 	if _, err := io.ReadFull(r, kind[:]); err != nil {
 		return Peer{}, fmt.Errorf("read answer to hello: %w", err)
 	}
+
 	switch kind[0] {
 	case replyAccept:
 		return readPeer(r)
 	case replyReject:
+		rejected := &RejectedError{}
+		if err := readJSON(r, rejected); err != nil {
+			return Peer{}, err
+		}
+		return Peer{}, rejected
 	case tlsAlert, tlsHandshake:
 		return Peer{}, errTLS
 	default:
 		return Peer{}, errProtocol
 	}
-	rejected := &RejectedError{}
-	if err := readJSON(r, rejected); err != nil {
-		return Peer{}, err
-	}
-	return Peer{}, rejected
 }

@@ -3,6 +3,7 @@ package transport
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 )
@@ -16,7 +17,7 @@ type LogLimiter struct {
 	interval time.Duration
 
 	mu   sync.Mutex
-	last map[logKey]time.Time
+	last map[logKey]time.Time // when each message was logged; at most maxLogKeys
 }
 
 type logKey struct{ key, message string }
@@ -39,12 +40,10 @@ func (l *LogLimiter) allow(key logKey, now time.Time) bool {
 	if last, ok := l.last[key]; ok && now.Sub(last) < l.interval {
 		return false
 	}
+
+	// Make room by forgetting the messages that may be repeated anyway.
 	if len(l.last) >= maxLogKeys {
-		for old, last := range l.last {
-			if now.Sub(last) >= l.interval {
-				delete(l.last, old)
-			}
-		}
+		maps.DeleteFunc(l.last, func(_ logKey, last time.Time) bool { return now.Sub(last) >= l.interval })
 	}
 	if len(l.last) >= maxLogKeys {
 		return false

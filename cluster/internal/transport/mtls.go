@@ -3,6 +3,7 @@ package transport
 import (
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -20,15 +21,16 @@ type mutualTLS struct {
 
 func openMutualTLS(s Security, host string, log *slog.Logger) (*mutualTLS, error) {
 	if s.CertFile == "" || s.KeyFile == "" || s.CAFile == "" {
-		return nil, fmt.Errorf("--peer-cert, --peer-key and --peer-ca must be set together")
+		return nil, errors.New("--peer-cert, --peer-key and --peer-ca must be set together")
 	}
+
 	m := &mutualTLS{files: s, host: withoutZone(host)}
-	var err error
-	m.Watcher, err = certreload.Open(certreload.Files{Certificate: s.CertFile, Key: s.KeyFile, CA: s.CAFile},
-		certreload.Options{Purpose: "peers", Check: m.check, Logger: log})
+	files := certreload.Files{Certificate: s.CertFile, Key: s.KeyFile, CA: s.CAFile}
+	watcher, err := certreload.Open(files, certreload.Options{Purpose: "peers", Check: m.check, Logger: log})
 	if err != nil {
 		return nil, err
 	}
+	m.Watcher = watcher
 	return m, m.check(m.Current())
 }
 
@@ -52,7 +54,9 @@ func verifyOwnCertificate(bundle *certreload.Bundle, host string) error {
 	}
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		_, err := bundle.Certificate.Leaf.Verify(x509.VerifyOptions{
-			Roots: bundle.CAs, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{usage},
+			Roots:         bundle.CAs,
+			Intermediates: intermediates,
+			KeyUsages:     []x509.ExtKeyUsage{usage},
 		})
 		if err != nil {
 			return err

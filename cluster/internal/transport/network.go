@@ -73,7 +73,10 @@ func Listen(cfg Config) (*Network, error) {
 	if err != nil {
 		return nil, fmt.Errorf("listen for peers (--peer-listen): %w", err)
 	}
-	if bound := l.Addr().String(); creds == nil && !cfg.Security.Plain && !isLoopback(bound) {
+
+	// The name localhost passed the check above, but it may resolve to any address.
+	bound := l.Addr().String()
+	if cfg.Security.loopbackOnly() && !isLoopback(bound) {
 		l.Close()
 		return nil, needsAuth(bound)
 	}
@@ -92,9 +95,13 @@ func withBoundPort(listen string, l net.Listener) string {
 
 func newNetwork(cfg Config, creds credentials, l net.Listener) *Network {
 	n := &Network{
-		cfg: cfg, listener: l, source: ipOf(l.Addr()), creds: creds,
-		log: NewLogLimiter(cfg.Logger, warnInterval), timeout: handshakeTimeout,
-		conns: newConnTable(cmp.Or(cfg.MaxConns, DefaultMaxConns), maxHandshakes),
+		cfg:      cfg,
+		listener: l,
+		source:   ipOf(l.Addr()),
+		creds:    creds,
+		log:      NewLogLimiter(cfg.Logger, warnInterval),
+		timeout:  handshakeTimeout,
+		conns:    newConnTable(cmp.Or(cfg.MaxConns, DefaultMaxConns), maxHandshakes),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n

@@ -27,9 +27,8 @@ type RaftConfig struct {
 	Address string
 	// Dial opens a connection with the purpose Raft. It must fail unless the node with this ID answers.
 	Dial func(ctx context.Context, id, address string) (net.Conn, error)
-	// Observe receives the outcome of each RPC except TimeoutNow and pipelined appends. It returns the error
-	// that Raft gets.
-	Observe func(id raft.ServerID, address raft.ServerAddress, err error) error
+	// Observe receives the outcome of each RPC except TimeoutNow and pipelined appends.
+	Observe func(id raft.ServerID, address raft.ServerAddress, err error)
 	// LimitCommit returns the commit index to send to followers in place of Raft's. The parallel log write
 	// uses it to hide entries that the leader has not flushed.
 	LimitCommit func(index uint64) uint64
@@ -50,7 +49,10 @@ type RaftTransport struct {
 func NewRaft(cfg RaftConfig) *RaftTransport {
 	stream := &streamLayer{cfg: cfg, accepted: make(chan net.Conn), closed: make(chan struct{})}
 	inner := raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-		Stream: stream, MaxPool: raftPoolSize, Timeout: raftTimeout, Logger: cfg.Logger,
+		Stream:  stream,
+		MaxPool: raftPoolSize,
+		Timeout: raftTimeout,
+		Logger:  cfg.Logger,
 	})
 	return &RaftTransport{NetworkTransport: inner, cfg: cfg, stream: stream}
 }
@@ -72,7 +74,8 @@ func (*RaftTransport) SetHeartbeatHandler(func(raft.RPC)) {}
 // AppendEntriesPipeline implements raft.Transport.
 func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAddress) (raft.AppendPipeline, error) {
 	p, err := t.NetworkTransport.AppendEntriesPipeline(id, withID(id, at))
-	if err = t.cfg.Observe(id, at, err); err != nil {
+	t.cfg.Observe(id, at, err)
+	if err != nil {
 		return nil, err
 	}
 	return WrapPipeline(p, t.cfg.LimitCommit), nil
@@ -80,26 +83,47 @@ func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAd
 
 // AppendEntries implements raft.Transport.
 func (t *RaftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
-	return t.cfg.Observe(id, at, t.NetworkTransport.AppendEntries(id, withID(id, at), WithSafeCommit(args, t.cfg.LimitCommit), resp))
+	args = WithSafeCommit(args, t.cfg.LimitCommit)
+	err := t.NetworkTransport.AppendEntries(id, withID(id, at), args, resp)
+	t.cfg.Observe(id, at, err)
+	return err
 }
 
 // RequestVote implements raft.Transport.
 func (t *RaftTransport) RequestVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestVoteRequest, resp *raft.RequestVoteResponse) error {
-	return t.cfg.Observe(id, at, retryStale(func() error { return t.NetworkTransport.RequestVote(id, withID(id, at), args, resp) }))
+	err := retryStale(func() error {
+		return t.NetworkTransport.RequestVote(id, withID(id, at), args, resp)
+	})
+	t.cfg.Observe(id, at, err)
+	return err
 }
 
 // RequestPreVote implements raft.WithPreVote.
 func (t *RaftTransport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, args *raft.RequestPreVoteRequest, resp *raft.RequestPreVoteResponse) error {
-	return t.cfg.Observe(id, at, retryStale(func() error { return t.NetworkTransport.RequestPreVote(id, withID(id, at), args, resp) }))
+	err := retryStale(func() error {
+		return t.NetworkTransport.RequestPreVote(id, withID(id, at), args, resp)
+	})
+	t.cfg.Observe(id, at, err)
+	return err
 }
 
-// InstallSnapshot implements raft.Transport.
+// InstallSnapshot implements raft.Transport. It sends the snapshot only if the follower needs it; see
+// HasSnapshotEntry.
 func (t *RaftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if has, err := HasSnapshotEntry(t, id, at, args); has || err != nil {
-		resp.Term, resp.Success = args.Term, has
+	has, err := HasSnapshotEntry(t, id, at, args)
+	if err != nil {
 		return err
 	}
-	return t.cfg.Observe(id, at, t.NetworkTransport.InstallSnapshot(id, withID(id, at), args, resp, data))
+	if has {
+		// Answer for the follower, so that Raft continues with the entries after the snapshot.
+		resp.Term = args.Term
+		resp.Success = true
+		return nil
+	}
+
+	err = t.NetworkTransport.InstallSnapshot(id, withID(id, at), args, resp, data)
+	t.cfg.Observe(id, at, err)
+	return err
 }
 
 // TimeoutNow implements raft.Transport.
@@ -125,7 +149,7 @@ func withID(id raft.ServerID, address raft.ServerAddress) raft.ServerAddress {
 // streamLayer implements raft.StreamLayer.
 type streamLayer struct {
 	cfg       RaftConfig
-	accepted  chan net.Conn
+	accepted  chan net.Conn // from RaftTransport.Handle to Accept
 	closed    chan struct{}
 	closeOnce sync.Once
 }
@@ -133,7 +157,7 @@ type streamLayer struct {
 func (s *streamLayer) Dial(target raft.ServerAddress, timeout time.Duration) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(context.Background(), timeout)
 	defer cancel()
-	id, address, _ := strings.Cut(string(target), "@")
+	id, address, _ := strings.Cut(string(target), "@") // see withID
 	c, err := s.cfg.Dial(ctx, id, address)
 	if err != nil {
 		return nil, err

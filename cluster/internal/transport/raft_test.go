@@ -32,7 +32,7 @@ func TestVoteSkipsStaleConnections(t *testing.T) {
 					c, _, err := a.Dial(ctx, b.Address(), Raft)
 					return resetConn{c}, err
 				},
-				Observe: func(_ raft.ServerID, _ raft.ServerAddress, err error) error { return err },
+				Observe: func(raft.ServerID, raft.ServerAddress, error) {},
 				Logger:  hclog.NewNullLogger(),
 			})
 			defer candidate.Close()

@@ -9,8 +9,9 @@ import "github.com/hashicorp/raft"
 // hashicorp/raft 1.7.3 commits up to the end of the follower's log instead, which can include entries of a
 // deposed leader that are about to be overwritten. The follower would apply them and diverge.
 func WithSafeCommit(args *raft.AppendEntriesRequest, limitCommit func(index uint64) uint64) *raft.AppendEntriesRequest {
+	lastInRequest := args.PrevLogEntry + uint64(len(args.Entries))
 	safe := *args
-	safe.LeaderCommitIndex = min(limitCommit(args.LeaderCommitIndex), args.PrevLogEntry+uint64(len(args.Entries)))
+	safe.LeaderCommitIndex = min(limitCommit(args.LeaderCommitIndex), lastInRequest)
 	return &safe
 }
 
@@ -22,7 +23,10 @@ func WithSafeCommit(args *raft.AppendEntriesRequest, limitCommit func(index uint
 func HasSnapshotEntry(t raft.Transport, id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest) (bool, error) {
 	var resp raft.AppendEntriesResponse
 	err := t.AppendEntries(id, at, &raft.AppendEntriesRequest{
-		RPCHeader: args.RPCHeader, Term: args.Term, PrevLogEntry: args.LastLogIndex, PrevLogTerm: args.LastLogTerm,
+		RPCHeader:    args.RPCHeader,
+		Term:         args.Term,
+		PrevLogEntry: args.LastLogIndex,
+		PrevLogTerm:  args.LastLogTerm,
 	}, &resp)
 	return resp.Success, err
 }

@@ -30,7 +30,7 @@ func startFollower(t *testing.T) (*raft.Raft, raft.LogStore, *RaftTransport) {
 			inbound.Handle(server, Peer{})
 			return client, nil
 		},
-		Observe:     func(_ raft.ServerID, _ raft.ServerAddress, err error) error { return err },
+		Observe:     func(raft.ServerID, raft.ServerAddress, error) {},
 		LimitCommit: func(index uint64) uint64 { return index },
 		Logger:      cfg.Logger,
 	})

@@ -14,7 +14,7 @@ import (
 type pipeline struct {
 	raft.AppendPipeline
 	limitCommit func(index uint64) uint64
-	responses   chan raft.AppendFuture
+	responses   chan raft.AppendFuture // from relay to Raft
 	closed      chan struct{}
 	wg          sync.WaitGroup
 }
@@ -22,7 +22,12 @@ type pipeline struct {
 // WrapPipeline wraps inner as RaftTransport does. Simulations use it with Raft's
 // in-memory transport. For limitCommit, see RaftConfig.
 func WrapPipeline(inner raft.AppendPipeline, limitCommit func(index uint64) uint64) raft.AppendPipeline {
-	p := &pipeline{AppendPipeline: inner, limitCommit: limitCommit, responses: make(chan raft.AppendFuture), closed: make(chan struct{})}
+	p := &pipeline{
+		AppendPipeline: inner,
+		limitCommit:    limitCommit,
+		responses:      make(chan raft.AppendFuture),
+		closed:         make(chan struct{}),
+	}
 	p.wg.Go(p.relay)
 	return p
 }
@@ -44,7 +49,8 @@ func (p *pipeline) Close() error {
 
 // relay passes responses on up to the first rejection, and discards the rest.
 func (p *pipeline) relay() {
-	for rejected := false; ; {
+	rejected := false
+	for {
 		select {
 		case <-p.closed:
 			return

@@ -26,8 +26,9 @@ func (n *Network) Call(ctx context.Context, address string, request, response an
 		return Peer{}, NotSentError{err}
 	}
 	defer c.Close()
-	stop := context.AfterFunc(ctx, func() { c.SetDeadline(time.Unix(1, 0)) })
+	stop := context.AfterFunc(ctx, func() { interrupt(c) })
 	defer stop()
+
 	m, err := exchange(c, request)
 	switch {
 	case err != nil && ctx.Err() != nil:
@@ -60,32 +61,40 @@ func exchange(c net.Conn, request any) (message, error) {
 // ServeCall serves one call on a connection with the purpose RPC, and closes it. The timeout limits reading the
 // request and writing the response. The context of handle is canceled when the caller disconnects.
 func ServeCall(c net.Conn, timeout time.Duration, handle func(ctx context.Context, request json.RawMessage) (any, error)) {
-	var watch sync.WaitGroup
-	defer watch.Wait()
+	// Closing the connection ends the watcher, so it must come before the wait.
+	var watcher sync.WaitGroup
+	defer watcher.Wait()
 	defer c.Close()
+
 	c.SetReadDeadline(time.Now().Add(timeout))
-	m, err := readMessage(c)
+	request, err := readMessage(c)
 	if err != nil {
 		return
 	}
 	c.SetReadDeadline(time.Time{})
+
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	watch.Go(func() {
+	watcher.Go(func() {
 		defer cancel()
-		_, _ = c.Read(make([]byte, 1)) // returns when the connection ends
+		_, _ = c.Read(make([]byte, 1)) // the caller sends nothing more, so this returns when the connection ends
 	})
-	reply, err := handle(ctx, m.Body)
-	m = message{Body: encode(reply)}
+
+	var response message
+	result, err := handle(ctx, request.Body)
 	if err != nil {
-		m = message{Error: err.Error()}
+		response.Error = err.Error()
+	} else {
+		response.Body = encode(result)
 	}
+
 	c.SetWriteDeadline(time.Now().Add(timeout))
-	if err := writeMessage(c, m); errors.Is(err, errTooLong) {
+	if err := writeMessage(c, response); errors.Is(err, errTooLong) {
 		_ = writeMessage(c, message{Error: truncate(err.Error(), maxReason)})
 	}
 }
 
+// message is a request or a response. It is sent as JSON with a 32-bit length prefix.
 type message struct {
 	Error string          `json:"error,omitempty"`
 	Body  json.RawMessage `json:"body,omitempty"`
@@ -104,7 +113,8 @@ func writeMessage(w io.Writer, m message) error {
 	if len(text) > maxMessage {
 		return fmt.Errorf("%w: %d bytes; the limit is %d", errTooLong, len(text), maxMessage)
 	}
-	_, err := w.Write(append(binary.BigEndian.AppendUint32(nil, uint32(len(text))), text...))
+	prefix := binary.BigEndian.AppendUint32(nil, uint32(len(text)))
+	_, err := w.Write(append(prefix, text...))
 	return err
 }
 

@@ -48,14 +48,31 @@ func (s Security) String() string {
 
 func (s Security) hasFiles() bool { return s.CertFile != "" || s.KeyFile != "" || s.CAFile != "" }
 
+// loopbackOnly reports whether no kind is selected, so that all peers must be on this machine.
+func (s Security) loopbackOnly() bool { return s.kinds() == 0 }
+
+// kinds returns how many kinds of authentication are selected.
+func (s Security) kinds() int {
+	n := 0
+	for _, selected := range []bool{s.hasFiles(), s.Secret != nil, s.Plain} {
+		if selected {
+			n++
+		}
+	}
+	return n
+}
+
 // open validates the settings and returns the credentials, or nil for plain connections.
 func (s Security) open(listen, advertise string, log *slog.Logger) (credentials, error) {
 	host, err := advertisedHost(listen, advertise)
-	switch {
-	case err != nil:
+	if err != nil {
 		return nil, err
-	case s.hasFiles() && s.Secret != nil, s.hasFiles() && s.Plain, s.Secret != nil && s.Plain:
+	}
+	if s.kinds() > 1 {
 		return nil, errors.New("choose one of --peer-cert, --cluster-secret-file and --plain-peers")
+	}
+
+	switch {
 	case s.hasFiles():
 		return openMutualTLS(s, host, log)
 	case s.Secret != nil:
@@ -78,23 +95,31 @@ func advertisedHost(listen, advertise string) (string, error) {
 		return "", fmt.Errorf("invalid --peer-listen: %w", err)
 	}
 	if advertise != "" {
-		if host, _, err = net.SplitHostPort(advertise); err != nil {
+		host, _, err = net.SplitHostPort(advertise)
+		if err != nil {
 			return "", fmt.Errorf("invalid --peer-advertise: %w", err)
 		}
 	}
-	if ip, err := netip.ParseAddr(host); host == "" || err == nil && ip.IsUnspecified() {
+
+	ip, err := netip.ParseAddr(host)
+	wildcard := err == nil && ip.IsUnspecified()
+	if host == "" || wildcard {
 		return "", fmt.Errorf("peers cannot connect to %q: set --peer-advertise to the address at which they reach this node", host)
 	}
 	return host, nil
 }
 
+// isLoopback reports whether a host:port names this machine. It resolves no names.
 func isLoopback(address string) bool {
 	host, _, err := net.SplitHostPort(address)
 	if err != nil {
 		return false
 	}
+	if host == "localhost" {
+		return true
+	}
 	ip, err := netip.ParseAddr(host)
-	return host == "localhost" || err == nil && ip.Unmap().IsLoopback()
+	return err == nil && ip.Unmap().IsLoopback()
 }
 
 var errUnauthenticated = errors.New("remote peers must authenticate")

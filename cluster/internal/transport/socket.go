@@ -21,11 +21,19 @@ func setKeepalive(c net.Conn) {
 	if !ok {
 		return
 	}
-	tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: keepaliveIdle, Interval: keepaliveInterval, Count: keepaliveCount})
+	tcp.SetKeepAliveConfig(net.KeepAliveConfig{
+		Enable:   true,
+		Idle:     keepaliveIdle,
+		Interval: keepaliveInterval,
+		Count:    keepaliveCount,
+	})
 	if raw, err := tcp.SyscallConn(); err == nil {
 		raw.Control(func(fd uintptr) { setUserTimeout(fd, userTimeout) })
 	}
 }
+
+// interrupt makes the pending and future reads and writes of c fail, by setting a deadline in the past.
+func interrupt(c net.Conn) { c.SetDeadline(time.Unix(1, 0)) }
 
 // ipOf returns the IP address of a TCP endpoint, or the zero Addr.
 func ipOf(end net.Addr) netip.Addr {
@@ -39,6 +47,10 @@ func ipOf(end net.Addr) netip.Addr {
 // canBind reports whether source can be the local address of a connection to target. A link-local source is
 // left to the system, which knows the interface.
 func canBind(source, target netip.Addr) bool {
-	return source.IsValid() && !source.IsUnspecified() && source.Zone() == "" &&
-		source.Is4() == target.Is4() && source.IsLoopback() == target.IsLoopback()
+	if !source.IsValid() || source.IsUnspecified() || source.Zone() != "" {
+		return false
+	}
+	sameFamily := source.Is4() == target.Is4()
+	sameScope := source.IsLoopback() == target.IsLoopback()
+	return sameFamily && sameScope
 }
