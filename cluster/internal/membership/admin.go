@@ -17,18 +17,27 @@ import (
 // safe to repeat, except for Transfer without a name and Remove by a label that a new node has reused.
 func (m *Manager) Add(ctx context.Context, address string) (string, error) {
 	id, err := m.admin(ctx, request{Op: opAdd, Target: address})
-	if err == nil {
-		m.list.refresh(m.ctx) // so that Members describes the new node right away
+	if err != nil {
+		return "", err
 	}
-	return id, err
+	m.list.refresh(m.ctx) // so that Members describes the new node right away
+	return id, nil
 }
 
 // Remove removes the member with the given ID or unambiguous label, and reports whether it existed. It
 // rejects a removal that would leave no reachable quorum. A leader transfers leadership before it is removed.
 func (m *Manager) Remove(ctx context.Context, name string) (bool, error) {
-	known, _ := m.changer.lookup(name) // a retry does not find a member that a lost leader has removed
+	idBefore, _ := m.changer.lookup(name) // the leader reports an ambiguous name
 	id, err := m.admin(ctx, request{Op: opRemove, Target: name})
-	return err == nil && (id != "" || known != "" && !m.IsMember(known)), err
+	if err != nil {
+		return false, err
+	}
+	if id != "" {
+		return true, nil
+	}
+
+	// The leader found no such member. But an earlier attempt, whose leader was lost, may have removed it.
+	return idBefore != "" && !m.IsMember(idBefore), nil
 }
 
 // Transfer transfers leadership to the voter with the given ID or label, or to the most up-to-date one
@@ -51,18 +60,22 @@ func (m *Manager) HandOver(ctx context.Context, id string) error {
 
 // admin runs an operator's request and translates the error for clients.
 func (m *Manager) admin(ctx context.Context, req request) (id string, err error) {
-	if m.self.Network == nil {
+	if m.self.standalone() {
 		return "", errStandalone
 	}
+
 	// A leader elected at the last moment may still have to probe a dead member.
 	ctx, cancel := context.WithTimeout(ctx, m.self.Hold+probeTimeout)
 	defer cancel()
-	defer context.AfterFunc(m.ctx, cancel)()
-	switch id, err = m.runOnLeader(ctx, req); {
-	case codeOf(err) == errUncertain:
-		err = semaphore.Errorf(semaphore.CodeUncertain, "outcome unknown; check SEM.NODE LIST, and repeat the command if nothing has changed")
-	case temporary(err):
-		err = semaphore.Errorf(semaphore.CodeDown, "%v; nothing was changed, so you can retry", codeOf(err))
+	stop := context.AfterFunc(m.ctx, cancel)
+	defer stop()
+
+	id, err = m.runOnLeader(ctx, req)
+	if codeOf(err) == errUncertain {
+		return "", semaphore.Errorf(semaphore.CodeUncertain, "outcome unknown; check SEM.NODE LIST, and repeat the command if nothing has changed")
+	}
+	if temporary(err) {
+		return "", semaphore.Errorf(semaphore.CodeDown, "%v; nothing was changed, so you can retry", codeOf(err))
 	}
 	return id, err
 }
@@ -70,28 +83,39 @@ func (m *Manager) admin(ctx context.Context, req request) (id string, err error)
 // runOnLeader runs req on the leader, which may be this node, and retries across leader changes. After
 // an uncertain attempt, the result is either success or errUncertain.
 func (m *Manager) runOnLeader(ctx context.Context, req request) (id string, err error) {
+	// Repeating a transfer to any voter would move leadership a second time.
 	idempotent := req.Op != opTransfer || req.Target != ""
-	failure := errTimeout
+
+	uncertain := false   // an attempt may have taken effect
+	result := errTimeout // if ctx ends, and no attempt is uncertain
 	for ctx.Err() == nil {
-		var resp response
-		if m.self.leading() {
-			resp, err = m.handleAsLeader(ctx, m.Introduce(), req)
-		} else {
-			resp, err = m.client.callLeader(ctx, m.list.findLeader(ctx), req, changeTimeout)
-		}
-		c := codeOf(err)
-		retry := c == errNoLeader || c == errUncertain && idempotent
+		resp, err := m.tryOnLeader(ctx, req)
 		switch {
 		case err == nil:
 			return resp.ID, nil
-		case !retry && failure == errUncertain:
-			return "", failure
-		case !retry:
+		case codeOf(err) == errNoLeader:
+			result = errNoLeader
+		case codeOf(err) == errUncertain && idempotent:
+			uncertain = true
+		case uncertain:
+			return "", errUncertain // the rejection may be a consequence of the earlier attempt
+		default:
 			return "", err
-		case failure != errUncertain:
-			failure = c
 		}
 		sleepJittered(ctx, 2*m.self.retryInterval())
 	}
-	return "", failure
+
+	if uncertain {
+		return "", errUncertain
+	}
+	return "", result
+}
+
+// tryOnLeader makes one attempt to run req on the leader.
+func (m *Manager) tryOnLeader(ctx context.Context, req request) (response, error) {
+	if m.self.leading() {
+		return m.handleAsLeader(ctx, m.Introduce(), req)
+	}
+	leader := m.list.findLeader(ctx)
+	return m.client.callLeader(ctx, leader, req, changeTimeout)
 }

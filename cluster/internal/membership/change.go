@@ -20,8 +20,11 @@ type changer struct {
 	client client
 	list   *memberList
 
-	lock    chan struct{} // a mutex that supports cancellation; held until a change commits or its caller gives up
-	pending <-chan error  // result of the last change submitted to Raft; guarded by lock
+	// lock is a mutex that supports cancellation. It is held until a change commits or its caller gives up.
+	lock chan struct{}
+	// pending delivers the result of the last change that was submitted to Raft. It is guarded by lock.
+	// Invariant: every earlier change is complete.
+	pending <-chan error
 }
 
 // locked runs f with the lock held, once Raft has completed the previous change, so f sees a committed
@@ -33,16 +36,19 @@ func (c *changer) locked(ctx context.Context, f func() error) error {
 	case <-ctx.Done():
 		return errBusy
 	}
+
+	// The previous holder may have given up while Raft was still working on its change.
 	if c.pending != nil {
 		select {
 		case <-c.pending: //nolint:errcheck // only completion matters
 		case <-ctx.Done():
 		}
 	}
-	switch {
-	case ctx.Err() != nil:
+
+	if ctx.Err() != nil {
 		return errBusy
-	case !c.self.leading():
+	}
+	if !c.self.leading() {
 		return errNoLeader
 	}
 	return f()
@@ -54,13 +60,16 @@ func (c *changer) commit(ctx context.Context, submit func(timeout time.Duration)
 		return errTimeout
 	}
 	deadline, _ := ctx.Deadline()
-	c.pending = resultOf(submit(max(time.Millisecond, time.Until(deadline))))
+	timeout := max(time.Millisecond, time.Until(deadline)) // to Raft, 0 means no timeout
+	c.pending = resultOf(submit(timeout))
+
 	var err error
 	select {
 	case err = <-c.pending:
 	case <-ctx.Done():
 		return errUncertain
 	}
+
 	switch {
 	case err == nil:
 		return nil
@@ -68,8 +77,10 @@ func (c *changer) commit(ctx context.Context, submit func(timeout time.Duration)
 		return errBusy
 	case errors.Is(err, raft.ErrNotLeader), errors.Is(err, raft.ErrLeadershipTransferInProgress):
 		return errNoLeader
-	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown), c.self.raft.State() != raft.Leader:
+	case errors.Is(err, raft.ErrLeadershipLost), errors.Is(err, raft.ErrRaftShutdown):
 		return errUncertain // the entry may be in the log
+	case c.self.raft.State() != raft.Leader:
+		return errUncertain // for example, the leader has stepped down because its write failed
 	}
 	return err
 }
@@ -96,7 +107,7 @@ func (c *changer) lookup(name string) (string, error) {
 
 // lookupFresh is like lookup, but first polls the members unless name is an ID. Cached labels can be stale.
 func (c *changer) lookupFresh(ctx context.Context, name string) (string, error) {
-	if _, isID := c.self.server(name); !isID {
+	if !c.self.isMember(name) {
 		if _, err := c.list.poll(ctx); err != nil {
 			return "", err
 		}

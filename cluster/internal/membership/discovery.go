@@ -28,12 +28,17 @@ func (c client) probe(ctx context.Context, address string) (nodeInfo, error) {
 // discover probes the join addresses, the members, the founder and any extra addresses.
 func (c client) discover(ctx context.Context, extra ...string) []probeResult {
 	addresses := slices.Concat(c.self.Join, extra)
+
+	// If this node has moved, its old address is among them, where a duplicate may be running.
 	for _, s := range c.self.servers() {
-		if string(s.Address) != c.self.address { // includes this node's old address, to find a duplicate
+		if string(s.Address) != c.self.address {
 			addresses = append(addresses, string(s.Address))
 		}
 	}
-	if founder := c.self.Identity.Get().Founder; founder != nil && !c.self.listedAt(c.self.id, c.self.address) {
+
+	// Until the configuration has this node, the founder may be the only member that it knows.
+	founder := c.self.Identity.Get().Founder
+	if founder != nil && !c.self.listedAtOwnAddress() {
 		addresses = append(addresses, founder.Address)
 	}
 	return c.probeAll(ctx, addresses)
@@ -44,23 +49,26 @@ func (c client) discover(ctx context.Context, extra ...string) []probeResult {
 func (c client) probeAll(ctx context.Context, addresses []string) []probeResult {
 	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
+
 	var mu sync.Mutex
-	found := make(map[string]probeResult)
+	found := make(map[string]probeResult) // by node ID
 	probe := func(address string) {
-		switch info, err := c.probe(ctx, address); {
-		case err != nil || info.ID == "" || info.Process == c.self.process:
-		case info.ID == c.self.id:
-			c.duplicateFound(address)
-		default:
-			mu.Lock()
-			defer mu.Unlock()
-			if _, ok := found[info.ID]; !ok || address == info.Address {
-				found[info.ID] = probeResult{info, address}
-			}
+		info, ok := c.probeOther(ctx, address)
+		if !ok {
+			return
+		}
+		mu.Lock()
+		defer mu.Unlock()
+		_, answeredBefore := found[info.ID]
+		if !answeredBefore || address == info.Address {
+			found[info.ID] = probeResult{nodeInfo: info, dialed: address}
 		}
 	}
+
+	// Names are resolved in parallel too, so that a slow one delays no other.
+	distinct := slices.Compact(slices.Sorted(slices.Values(addresses)))
 	var wg sync.WaitGroup
-	for _, address := range slices.Compact(slices.Sorted(slices.Values(addresses))) {
+	for _, address := range distinct {
 		wg.Go(func() {
 			for _, resolved := range expandDNS(ctx, address) {
 				wg.Go(func() { probe(resolved) })
@@ -68,14 +76,31 @@ func (c client) probeAll(ctx context.Context, addresses []string) []probeResult 
 		})
 	}
 	wg.Wait()
+
 	return slices.SortedFunc(maps.Values(found), func(a, b probeResult) int { return cmp.Compare(a.ID, b.ID) })
+}
+
+// probeOther is like probe, but reports false unless a node other than this one answers.
+func (c client) probeOther(ctx context.Context, address string) (nodeInfo, bool) {
+	info, err := c.probe(ctx, address)
+	if err != nil || info.ID == "" {
+		return nodeInfo{}, false
+	}
+	if info.Process == c.self.process {
+		return nodeInfo{}, false
+	}
+	if info.ID == c.self.id {
+		c.duplicateFound(address)
+		return nodeInfo{}, false
+	}
+	return info, true
 }
 
 // duplicateFound handles another process with this node's ID. This node stops unless its own
 // configuration lists it at its address. Each copy decides alone, so both may stop, or neither.
 func (c client) duplicateFound(address string) {
 	c.self.logLimited(slog.LevelError, "another process runs on a copy of this node's data directory", "address", address)
-	if !c.self.listedAt(c.self.id, c.self.address) {
+	if !c.self.listedAtOwnAddress() {
 		c.self.stop(errDuplicate)
 	}
 }
@@ -88,7 +113,8 @@ func expandDNS(ctx context.Context, address string) []string {
 		return nil
 	}
 	addresses := []string{address}
-	if ips, _ := net.DefaultResolver.LookupHost(ctx, host); len(ips) > 1 {
+	ips, _ := net.DefaultResolver.LookupHost(ctx, host) // if this fails, so does the probe of the name
+	if len(ips) > 1 {
 		for _, ip := range ips {
 			addresses = append(addresses, net.JoinHostPort(ip, port))
 		}
@@ -98,15 +124,18 @@ func expandDNS(ctx context.Context, address string) []string {
 
 // leaderAmong returns the address of the cluster's leader according to the given nodes.
 // It returns "" if they know of no leader other than this node.
-func (c client) leaderAmong(nodes []probeResult, cluster string) (address string) {
+func (c client) leaderAmong(nodes []probeResult, cluster string) string {
+	var hearsay string // used unless the leader itself has answered
 	for _, node := range nodes {
-		switch {
-		case node.Cluster != cluster:
-		case node.Role == RoleLeader:
+		if node.Cluster != cluster {
+			continue
+		}
+		if node.Role == RoleLeader {
 			return node.dialed
-		case node.Leader.Node != c.self.id:
-			address = cmp.Or(address, node.Leader.Address)
+		}
+		if hearsay == "" && node.Leader.Node != c.self.id {
+			hearsay = node.Leader.Address
 		}
 	}
-	return address
+	return hearsay
 }

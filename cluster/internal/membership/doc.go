@@ -8,7 +8,8 @@
 //     members, and followers copy the leader's list.
 //   - changer (change.go, join.go, promote.go, remove.go, transfer.go) runs on the leader. It changes
 //     the Raft configuration and transfers leadership.
-//   - bootstrapper (bootstrap.go) runs on an empty node until the node has formed or joined a cluster.
+//   - bootstrapper (bootstrap.go, form.go, reservation.go) runs on an empty node until the node has
+//     formed or joined a cluster.
 //   - reconciler (reconcile.go) runs from then on. It promotes nodes that have caught up, updates
 //     addresses, and stops a node that was removed.
 //

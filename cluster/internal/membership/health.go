@@ -3,8 +3,8 @@ package membership
 import (
 	"errors"
 	"io"
+	"log/slog"
 	"net"
-	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -25,47 +25,67 @@ type peerHealth struct {
 	outages map[string]outage // the latest outage of each member
 }
 
+// outage is a period in which the RPCs to a member fail.
 type outage struct {
-	start, lastFailure time.Time
-	ongoing            bool
+	start       time.Time // when the warning was logged
+	lastFailure time.Time
+	ongoing     bool // the recovery has not been logged
 }
 
 // observe records the result of a Raft RPC.
 func (h *peerHealth) observe(id, address string, err error) {
-	if err != nil && inconclusive(err) {
-		return
-	}
-	h.mu.Lock()
-	before := h.outages[id]
-	o := before
 	if err == nil {
-		o.ongoing = false
-	} else {
-		o.lastFailure = time.Now()
-		if !o.ongoing && time.Since(o.start) >= flapInterval {
-			o.start, o.ongoing = o.lastFailure, true
-		}
+		h.succeeded(id, address)
+	} else if !inconclusive(err) {
+		h.failed(id, address, err)
+	}
+}
+
+// failed starts an outage, unless one is ongoing or has started within flapInterval.
+func (h *peerHealth) failed(id, address string, err error) {
+	h.mu.Lock()
+	o := h.outages[id]
+	o.lastFailure = time.Now()
+	starts := !o.ongoing && time.Since(o.start) >= flapInterval
+	if starts {
+		o.start = o.lastFailure
+		o.ongoing = true
 	}
 	h.outages[id] = o
 	h.mu.Unlock()
 
-	if o.ongoing == before.ongoing {
-		return
+	if starts {
+		h.logger(id, address).Warn("node is unreachable", "error", err)
 	}
-	log := h.self.Logger.With("node", id, "label", h.list.get(id).Label, "address", address)
-	if o.ongoing {
-		log.Warn("node is unreachable", "error", err)
-	} else {
-		log.Info("node is reachable again", "after", time.Since(o.start).Round(time.Millisecond))
+}
+
+// succeeded ends the member's outage, if there is one.
+func (h *peerHealth) succeeded(id, address string) {
+	h.mu.Lock()
+	o := h.outages[id]
+	ends := o.ongoing
+	o.ongoing = false
+	h.outages[id] = o
+	h.mu.Unlock()
+
+	if ends {
+		h.logger(id, address).Info("node is reachable again", "after", time.Since(o.start).Round(time.Millisecond))
 	}
+}
+
+func (h *peerHealth) logger(id, address string) *slog.Logger {
+	return h.self.Logger.With("node", id, "label", h.list.get(id).Label, "address", address)
 }
 
 // inconclusive reports whether err only means that this node is starting or stopping, or that a
 // connection has to be reopened.
 func inconclusive(err error) bool {
-	return slices.ContainsFunc(
-		[]error{errStarting, raft.ErrTransportShutdown, net.ErrClosed, io.EOF, syscall.ECONNRESET, syscall.EPIPE},
-		func(target error) bool { return errors.Is(err, target) })
+	return errors.Is(err, errStarting) ||
+		errors.Is(err, raft.ErrTransportShutdown) ||
+		errors.Is(err, net.ErrClosed) ||
+		errors.Is(err, io.EOF) ||
+		errors.Is(err, syscall.ECONNRESET) ||
+		errors.Is(err, syscall.EPIPE)
 }
 
 // sweep drops former members and ends the outages that the member list shows to be over. A follower
@@ -74,15 +94,19 @@ func (h *peerHealth) sweep() {
 	var recovered []record
 	h.mu.Lock()
 	for id, o := range h.outages {
-		r := h.list.get(id)
-		if _, member := h.self.server(id); !member {
+		if !h.self.isMember(id) {
 			delete(h.outages, id)
-		} else if o.ongoing && r.running() && r.updated.Sub(o.lastFailure) > unreachableAfter {
+			continue
+		}
+		r := h.list.get(id)
+		heardFromSince := r.running() && r.updated.Sub(o.lastFailure) > unreachableAfter
+		if o.ongoing && heardFromSince {
 			recovered = append(recovered, r)
 		}
 	}
 	h.mu.Unlock()
+
 	for _, r := range recovered {
-		h.observe(r.ID, r.Address, nil)
+		h.succeeded(r.ID, r.Address)
 	}
 }

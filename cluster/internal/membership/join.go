@@ -17,12 +17,13 @@ type joiner struct {
 // join makes sure that a node is a member at the given address. It is idempotent, so a node uses the
 // same request to join, to report a new address, and to learn that it was removed.
 func (c *changer) join(ctx context.Context, id, address string) error {
-	switch {
-	case c.self.WasRemoved(id):
+	if c.self.WasRemoved(id) {
 		return errRemoved
-	case c.self.listedAt(id, address):
+	}
+	if c.self.listedAt(id, address) {
 		return nil
 	}
+
 	j, err := c.checkJoiner(ctx, id, address)
 	if err != nil {
 		return err
@@ -55,73 +56,99 @@ func (c *changer) add(ctx context.Context, address string) (string, error) {
 // id is set, the node must have that ID. The lock is not held, so a slow node delays no other change.
 func (c *changer) checkJoiner(ctx context.Context, id, address string) (joiner, error) {
 	info, err := c.client.probe(ctx, address)
-	switch {
-	case ctx.Err() != nil:
+	if ctx.Err() != nil {
 		return joiner{}, errTimeout
-	case err != nil:
+	}
+	if err != nil {
 		return joiner{}, fmt.Errorf("the leader cannot reach the node at %s: %w", address, err)
-	case id != "" && info.ID != id:
+	}
+	if id != "" && info.ID != id {
 		return joiner{}, fmt.Errorf("node %s advertises %s, the address of node %s; give each its own --peer-advertise", id, address, info.ID)
-	case info.Address != address:
+	}
+	if info.Address != address {
+		// The members will dial the advertised address, so it must lead to the same node.
 		return c.checkJoiner(ctx, info.ID, info.Address)
 	}
-	s, member := c.self.server(info.ID)
+
+	listed, member := c.self.server(info.ID)
 	if !member {
-		_, _, err = c.conflicts(ctx, info)
-	} else if string(s.Address) != address {
-		if old, _ := c.client.probe(ctx, string(s.Address)); old.ID == info.ID && old.Process != info.Process {
-			err = errDuplicate
+		if _, _, err := c.replaceable(ctx, info); err != nil {
+			return joiner{}, err
+		}
+		return joiner{nodeInfo: info}, nil
+	}
+
+	if string(listed.Address) != address {
+		// The member has moved, unless it still runs at its old address and this one is a copy.
+		old, err := c.client.probe(ctx, string(listed.Address))
+		if err == nil && old.ID == info.ID && old.Process != info.Process {
+			return joiner{}, errDuplicate
 		}
 	}
-	return joiner{info, s}, err
+	return joiner{nodeInfo: info, listed: listed}, nil
 }
 
-// conflicts returns the members that have a new node's address or unique label, and the poll that
+// replaceable returns the members that have a new node's address or unique label, and the poll that
 // showed them to be dead. It fails if one of them is alive.
-func (c *changer) conflicts(ctx context.Context, node nodeInfo) (ids []string, live map[string]nodeInfo, err error) {
+func (c *changer) replaceable(ctx context.Context, node nodeInfo) (ids []string, live map[string]nodeInfo, err error) {
 	for _, s := range c.self.servers() {
-		if string(s.ID) == node.ID {
+		id := string(s.ID)
+		if id == node.ID {
 			continue // a concurrent request has just added it
 		}
-		if string(s.Address) == node.Address || sameLabel(c.list.get(string(s.ID)).metadata, node.metadata) {
-			ids = append(ids, string(s.ID))
+		if string(s.Address) == node.Address || sameLabel(c.list.get(id).metadata, node.metadata) {
+			ids = append(ids, id)
 		}
 	}
-	if len(ids) > 0 {
-		live, err = c.list.poll(ctx)
+	if len(ids) == 0 {
+		return nil, nil, nil
+	}
+
+	live, err = c.list.poll(ctx)
+	if err != nil {
+		return nil, nil, err
 	}
 	for _, id := range ids {
-		switch other, alive := live[id]; {
-		case alive && c.self.listedAt(id, node.Address):
-			return nil, nil, fmt.Errorf("node %s has moved but is still listed at %s; try again later", id, node.Address)
-		case alive:
-			return nil, nil, fmt.Errorf("label %q is in use by node %s at %s; give each node its own --node-id", node.Label, id, other.Address)
+		other, alive := live[id]
+		if !alive {
+			continue
 		}
+		if c.self.listedAt(id, node.Address) {
+			return nil, nil, fmt.Errorf("node %s has moved but is still listed at %s; try again later", id, node.Address)
+		}
+		return nil, nil, fmt.Errorf("label %q is in use by node %s at %s; give each node its own --node-id", node.Label, id, other.Address)
 	}
-	return ids, live, err
+	return ids, live, nil
 }
 
 // addOrUpdate adds a new node as a non-voter, or updates a member's address. The lock must be held.
 func (c *changer) addOrUpdate(ctx context.Context, j joiner) error {
-	s, member := c.self.server(j.ID)
-	switch common, _ := c.list.commonVersions(); {
-	case c.self.listedAt(j.ID, j.Address):
+	// The configuration may have changed while checkJoiner ran without the lock.
+	listed, member := c.self.server(j.ID)
+	if member && string(listed.Address) == j.Address {
 		return nil
-	case s != j.listed:
-		return errBusy // the checks are out of date
-	case member:
+	}
+	if listed != j.listed {
+		return errBusy
+	}
+	if member {
 		return c.updateAddress(ctx, j.ID, j.Address)
-	case c.self.WasRemoved(j.ID):
+	}
+	if c.self.WasRemoved(j.ID) {
 		return errRemoved
-	case common.empty():
+	}
+
+	common, _ := c.list.commonVersions()
+	if common.empty() {
 		return errNoCommonVersion
-	case !j.Versions.contains(common.Newest):
+	}
+	if !j.Versions.contains(common.Newest) {
 		return fmt.Errorf("node %s supports entry versions %d to %d, but the cluster uses %d", j.ID, j.Versions.Oldest, j.Versions.Newest, common.Newest)
 	}
 
 	// A node that lost its disk returns with a new ID. Remove the old ID first, or it would count toward
 	// the quorum size without ever voting again.
-	replaced, live, err := c.conflicts(ctx, j.nodeInfo)
+	replaced, live, err := c.replaceable(ctx, j.nodeInfo)
 	if err != nil {
 		return err
 	}
@@ -132,6 +159,7 @@ func (c *changer) addOrUpdate(ctx context.Context, j joiner) error {
 		c.self.Logger.Info("node replaced", "node", id, "replaced_by", j.ID)
 	}
 
+	// Record the node first, so that its versions are known from the moment that it is a member.
 	c.list.update(j.nodeInfo, time.Now())
 	if err := c.putServer(ctx, j.ID, j.Address); err != nil {
 		return fmt.Errorf("add node %s: %w", j.ID, err)

@@ -124,7 +124,7 @@ func TestLeaderRejectsDuplicateOfMember(t *testing.T) {
 func TestNodeDoesNotConflictWithItself(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n := s.newCluster(2, uniqueLabels)
-		ids, _, err := n[0].changer.conflicts(s.Context(), n[1].self.info())
+		ids, _, err := n[0].changer.replaceable(s.Context(), n[1].self.info())
 		s.must(err)
 		equal(s, "conflicts", len(ids), 0)
 	})

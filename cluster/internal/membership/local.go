@@ -1,9 +1,7 @@
 package membership
 
 import (
-	"fmt"
 	"log/slog"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,44 +15,63 @@ import (
 // localNode is this node's identity and its view of Raft. It is safe for concurrent use.
 type localNode struct {
 	Config
-	id, address, process string
-	limiter              *transport.LogLimiter
+	id      string // Raft server ID
+	address string // advertised peer address; empty for a standalone node
+	process string // random for each start; see nodeInfo.Process
+	limiter *transport.LogLimiter
 
 	raft    *raft.Raft // valid once started is set
 	started atomic.Bool
 
-	draining   atomic.Bool
-	stopReason atomic.Pointer[error]
+	draining   atomic.Bool           // HandOver was called
+	stopReason atomic.Pointer[error] // the first argument of stop
 
-	mu     sync.Mutex // orders pin and release
-	pinned atomic.Bool
+	pinMu  sync.Mutex  // orders pin and release
+	pinned atomic.Bool // Invariant: once it is set, the cluster ID does not change.
 }
 
 func newLocalNode(cfg Config) *localNode {
 	n := &localNode{
-		Config: cfg, id: cfg.Identity.Get().ID, process: storage.NewID(),
+		Config:  cfg,
+		id:      cfg.Identity.Get().ID,
+		process: storage.NewID(),
 		limiter: transport.NewLogLimiter(cfg.Logger, logInterval),
 	}
-	if cfg.Network != nil {
+	if !n.standalone() {
 		n.address = cfg.Network.Address()
 	}
 	return n
 }
 
+// info returns what this node reports when it is probed.
 func (n *localNode) info() nodeInfo {
-	// Read HasState first: once it is true, the cluster ID no longer changes.
+	// Read hasState first: once it is true, the cluster ID no longer changes.
+	hasState := n.hasState()
+	cluster := n.cluster()
+
 	info := nodeInfo{
 		metadata: metadata{
-			ID: n.id, Label: n.Label, UniqueLabel: n.UniqueLabel,
-			Address: n.address, ClientAddress: n.ClientAddress, Versions: n.Versions,
+			ID:            n.id,
+			Label:         n.Label,
+			UniqueLabel:   n.UniqueLabel,
+			Address:       n.address,
+			ClientAddress: n.ClientAddress,
+			Versions:      n.Versions,
 		},
-		Process: n.process, HasState: n.hasState(), Cluster: n.cluster(), Expect: n.BootstrapExpect,
-		Role: roleStarting, Draining: n.draining.Load(), Pinned: n.pinned.Load(),
+		Process:  n.process,
+		HasState: hasState,
+		Cluster:  cluster,
+		Expect:   n.BootstrapExpect,
+		Role:     roleStarting,
+		Draining: n.draining.Load(),
+		Pinned:   n.pinned.Load(),
 	}
 	if !n.started.Load() {
 		return info
 	}
-	info.Role, info.Applied = strings.ToLower(n.raft.State().String()), n.raft.AppliedIndex()
+
+	info.Role = strings.ToLower(n.raft.State().String())
+	info.Applied = n.raft.AppliedIndex()
 	info.Leader.Node, info.Leader.Address = n.leader()
 	if n.Checksum != nil {
 		info.Checksum = n.Checksum()
@@ -62,6 +79,10 @@ func (n *localNode) info() nodeInfo {
 	return info
 }
 
+// standalone reports whether the node runs without peers.
+func (n *localNode) standalone() bool { return n.Network == nil }
+
+// cluster returns the node's cluster ID or reservation, or "".
 func (n *localNode) cluster() string { return n.Identity.Get().Cluster }
 
 // hasState reports whether the node has stored a term or an entry, which ties it to its cluster permanently.
@@ -75,9 +96,10 @@ func (n *localNode) hasState() bool {
 // leading is Config.IsLeader, which may lag behind when Raft steps down, checked against Raft.
 func (n *localNode) leading() bool { return n.IsLeader() && n.raft.State() == raft.Leader }
 
+// leader returns the leader as Raft knows it, or empty strings.
 func (n *localNode) leader() (id, address string) {
-	a, i := n.raft.LeaderWithID()
-	return string(i), string(a)
+	raftAddress, raftID := n.raft.LeaderWithID()
+	return string(raftID), string(raftAddress)
 }
 
 // servers returns the latest Raft configuration, which may be uncommitted. Callers must not modify it.
@@ -88,12 +110,19 @@ func (n *localNode) servers() []raft.Server {
 	return n.raft.GetConfiguration().Configuration().Servers // never blocks or fails
 }
 
+// server returns a member's entry in the configuration.
 func (n *localNode) server(id string) (raft.Server, bool) {
-	servers := n.servers()
-	if i := slices.IndexFunc(servers, func(s raft.Server) bool { return string(s.ID) == id }); i >= 0 {
-		return servers[i], true
+	for _, s := range n.servers() {
+		if string(s.ID) == id {
+			return s, true
+		}
 	}
 	return raft.Server{}, false
+}
+
+func (n *localNode) isMember(id string) bool {
+	_, ok := n.server(id)
+	return ok
 }
 
 // listedAt reports whether the configuration has the member at the given address.
@@ -101,6 +130,9 @@ func (n *localNode) listedAt(id, address string) bool {
 	s, ok := n.server(id)
 	return ok && string(s.Address) == address
 }
+
+// listedAtOwnAddress is false for a node that has moved, was removed, or has not received the configuration yet.
+func (n *localNode) listedAtOwnAddress() bool { return n.listedAt(n.id, n.address) }
 
 func (n *localNode) voters() []string {
 	var ids []string
@@ -112,68 +144,19 @@ func (n *localNode) voters() []string {
 	return ids
 }
 
-// reserve durably reserves this empty node for a cluster. It is idempotent. The founder is the node
-// that asked for the reservation, or nil if this node is joining on its own initiative.
-func (n *localNode) reserve(cluster string, founder *storage.NodeAddr) error {
-	return n.Identity.Update(func(id *storage.Identity) error {
-		switch {
-		case id.Removed:
-			return errRemoved
-		case id.Cluster == cluster:
-			return nil
-		case n.hasState():
-			return fmt.Errorf("node %s is not empty: it belongs to cluster %s", n.id, id.Cluster)
-		case id.Cluster != "":
-			return fmt.Errorf("node %s is reserved for another cluster (%s)", n.id, id.Cluster)
-		}
-		id.Cluster, id.Founder = cluster, founder
-		return nil
-	})
-}
-
-// release cancels the reservation for cluster, unless it is pinned.
-func (n *localNode) release(cluster string) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	err := n.Identity.Update(func(id *storage.Identity) error {
-		switch {
-		case id.Cluster != cluster || n.hasState():
-			return nil
-		case n.pinned.Load():
-			return fmt.Errorf("cluster %s has already connected to this node; restart the node", cluster)
-		}
-		id.Cluster, id.Founder = "", nil
-		return nil
-	})
-	n.logIfError(slog.LevelError, "cannot release reservation", err)
-}
-
-// pin checks that cluster is this node's cluster and prevents release until the process exits. Once a
-// Raft connection is accepted, a message can arrive at any time, and it must not arrive after the node
-// has moved on to another cluster.
-func (n *localNode) pin(cluster string) error {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	switch id := n.Identity.Get(); {
-	case id.Removed:
-		return errRemoved
-	case id.Cluster == "":
-		return errNoCluster
-	case id.Cluster != cluster:
-		return fmt.Errorf("this node belongs to cluster %s, not to %q", id.Cluster, cluster)
-	}
-	n.pinned.Store(true)
-	return nil
-}
-
 // stop records why the node must stop serving. Before Raft starts, Manager.Preflight reports the reason.
 func (n *localNode) stop(reason error) {
 	if codeOf(reason) == errRemoved {
 		reason = storage.ErrRemoved
-		err := n.Identity.Update(func(id *storage.Identity) error { id.Removed = true; return nil })
+		err := n.Identity.Update(func(id *storage.Identity) error {
+			id.Removed = true
+			return nil
+		})
 		n.logIfError(slog.LevelError, "cannot record this node's removal", err)
 	}
-	if n.stopReason.CompareAndSwap(nil, &reason) && n.started.Load() {
+
+	first := n.stopReason.CompareAndSwap(nil, &reason)
+	if first && n.started.Load() {
 		n.Stop(reason)
 	}
 }

@@ -3,6 +3,7 @@ package membership
 import (
 	"context"
 	"log/slog"
+	"math/rand/v2"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -37,9 +38,11 @@ func New(cfg Config) *Manager {
 	self := newLocalNode(cfg)
 	client := client{self}
 	list := &memberList{self: self, client: client, records: make(map[string]record)}
-	list.synced.Store(cfg.Network == nil)
+	list.synced.Store(self.standalone()) // there is nobody to ask
 	m := &Manager{
-		self: self, client: client, list: list,
+		self:         self,
+		client:       client,
+		list:         list,
 		health:       &peerHealth{self: self, list: list, outages: make(map[string]outage)},
 		changer:      &changer{self: self, client: client, list: list, lock: make(chan struct{}, 1)},
 		bootstrapper: &bootstrapper{self: self, client: client, list: list, seen: make(map[string]time.Time)},
@@ -53,26 +56,31 @@ func New(cfg Config) *Manager {
 // member needs votes first, so its checks can run in the background. Preflight writes nothing,
 // ignores addresses that do not answer, and takes at most a second.
 func (m *Manager) Preflight() error {
-	if !m.self.HasState || !slices.Equal(m.self.voters(), []string{m.self.id}) {
+	onlyVoter := slices.Equal(m.self.voters(), []string{m.self.id})
+	if !m.self.HasState || !onlyVoter {
 		return nil
 	}
+
 	for _, node := range m.client.probeAll(m.ctx, m.self.Join) {
 		if err := checkClusterID(m.self, node); err != nil {
 			return err
 		}
 	}
-	return m.self.stopped()
+	return m.self.stopped() // set if probeAll has found a copy
 }
 
 // Start starts the background work. It must be called at most once.
 func (m *Manager) Start(r *raft.Raft) {
 	m.self.raft = r
 	m.self.started.Store(true)
-	if m.self.Network == nil {
+	if m.self.standalone() {
 		return
 	}
+
 	file := &memberFile{path: filepath.Join(m.self.Dir, memberFileName)}
-	m.self.logIfError(slog.LevelWarn, "cannot read the cached member list", file.load(m.list))
+	err := file.load(m.list)
+	m.self.logIfError(slog.LevelWarn, "cannot read the cached member list", err)
+
 	// Two goroutines, so that the member list stays current during a slow change.
 	m.wg.Go(m.reconcileLoop)
 	m.wg.Go(func() { m.refreshLoop(file) })
@@ -86,35 +94,64 @@ func (m *Manager) Close() {
 	m.wg.Wait()
 }
 
+// reconcileLoop runs the bootstrapper while the node is empty, and the reconciler afterwards.
 func (m *Manager) reconcileLoop() {
 	r := &reconciler{self: m.self, client: m.client, list: m.list, changer: m.changer, started: time.Now()}
-	// Only a node that is not at its configured address can be a copy; see duplicateFound.
-	if m.self.hasState() && !m.self.listedAt(m.self.id, m.self.address) {
+
+	// Only a node that is not at its configured address can be a copy. Discovery stops it if it finds the original.
+	if m.self.hasState() && !m.self.listedAtOwnAddress() {
 		m.client.discover(m.ctx)
 	}
-	m.duplicateCheckPassed.Store(m.self.stopped() == nil && m.ctx.Err() == nil)
-	for m.self.stopped() == nil {
-		step := m.bootstrapper.step
+	if !m.running() {
+		return
+	}
+	m.duplicateCheckPassed.Store(true)
+
+	for m.running() {
+		var pause time.Duration
 		if m.self.hasState() {
-			step = r.step
+			pause = r.step(m.ctx)
+		} else {
+			pause = m.bootstrapper.step(m.ctx)
 		}
-		if !sleepJittered(m.ctx, step(m.ctx)) {
-			return
-		}
+		sleepJittered(m.ctx, pause)
 	}
 }
 
+// refreshLoop keeps the member list and its file up to date.
 func (m *Manager) refreshLoop(file *memberFile) {
-	for m.self.stopped() == nil {
+	for m.running() {
 		m.list.refresh(m.ctx)
 		m.health.sweep()
-		m.self.logIfError(slog.LevelWarn, "cannot write the cached member list", file.save(m.list))
+		err := file.save(m.list)
+		m.self.logIfError(slog.LevelWarn, "cannot write the cached member list", err)
+
 		pause := m.self.interval()
 		if !m.list.synced.Load() {
 			pause = m.self.retryInterval() // readiness is waiting for the list
 		}
-		if !sleepJittered(m.ctx, pause) {
-			return
-		}
+		sleepJittered(m.ctx, pause)
 	}
+}
+
+// running reports whether the background work should go on.
+func (m *Manager) running() bool { return m.ctx.Err() == nil && m.self.stopped() == nil }
+
+// sleepJittered waits for d ± 50%, so that nodes do not act in lockstep. It returns early if ctx ends.
+func sleepJittered(ctx context.Context, d time.Duration) {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d/2 + rand.N(d)):
+	}
+}
+
+// resultOf returns a channel that delivers the result of f and is then closed. Raft futures cannot be
+// canceled, so the goroutine lives until Raft completes f. It touches no other state.
+func resultOf(f raft.Future) <-chan error {
+	result := make(chan error, 1)
+	go func() {
+		result <- f.Error()
+		close(result)
+	}()
+	return result
 }

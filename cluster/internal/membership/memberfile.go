@@ -17,14 +17,16 @@ const memberFileName = "members.json"
 // removed and replaced by its label. The file is a cache; the node starts without it.
 type memberFile struct {
 	path  string
-	saved []metadata
+	saved []metadata // the file's content
 }
 
+// load adds the file's members to the list. A missing file is not an error.
 func (f *memberFile) load(list *memberList) error {
 	data, err := os.ReadFile(f.path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	if err := json.Unmarshal(data, &f.saved); err != nil {

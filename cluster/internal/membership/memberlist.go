@@ -19,13 +19,19 @@ type memberList struct {
 	records map[string]record // by node ID
 }
 
+// record is what this node knows about a member.
 type record struct {
 	nodeInfo // zero if unknown; only the metadata if loaded from disk
 	// updated is the time of the last contact. Until there is one, it is when the record was created.
 	updated time.Time
-	// A member that is configured at movedFrom was found at movedTo. Changing the configuration takes a
-	// leader, so without this override a cluster whose addresses all changed could never elect one.
-	movedFrom, movedTo string
+	moved   move // zero unless the member was found at another address than the configured one
+}
+
+// move overrides the address at which the configuration lists a member. Changing the configuration takes a
+// leader, so without it a cluster whose addresses have all changed could never elect one.
+type move struct {
+	from string // the configured address; the move no longer applies once that changes
+	to   string
 }
 
 // role returns the member's Raft role, RoleUnknown or RoleUnreachable.
@@ -54,10 +60,17 @@ func (l *memberList) get(id string) record {
 func (l *memberList) update(info nodeInfo, at time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r := l.records[info.ID]; r.ID == "" || info.running() && (!r.running() || !at.Before(r.updated)) {
-		r.nodeInfo, r.updated = info, at
-		l.records[info.ID] = r
+
+	r := l.records[info.ID]
+	if r.ID != "" && !info.running() {
+		return
 	}
+	if r.running() && at.Before(r.updated) {
+		return
+	}
+	r.nodeInfo = info
+	r.updated = at
+	l.records[info.ID] = r
 }
 
 // seed stores the metadata of the nodes that are about to form a cluster, in place of what an earlier attempt left.
@@ -79,13 +92,16 @@ func (l *memberList) recordProbe(node probeResult) bool {
 	if node.running() {
 		l.update(node.nodeInfo, time.Now())
 	}
+
+	var moved move
+	if node.dialed != string(s.Address) {
+		moved = move{from: string(s.Address), to: node.Address}
+	}
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	r := l.records[node.ID]
-	r.movedFrom, r.movedTo = "", ""
-	if node.dialed != string(s.Address) {
-		r.movedFrom, r.movedTo = string(s.Address), node.Address
-	}
+	r.moved = moved
 	l.records[node.ID] = r
 	return true
 }
@@ -94,8 +110,8 @@ func (l *memberList) recordProbe(node probeResult) bool {
 func (l *memberList) address(id, configured string) string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if r := l.records[id]; r.movedFrom == configured {
-		return r.movedTo
+	if moved := l.records[id].moved; moved.from == configured {
+		return moved.to
 	}
 	return configured
 }
@@ -106,16 +122,16 @@ func (l *memberList) prune() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	maps.DeleteFunc(l.records, func(id string, r record) bool {
-		_, member := l.self.server(id)
-		return !member && time.Since(r.updated) > changeTimeout
+		return !l.self.isMember(id) && time.Since(r.updated) > changeTimeout
 	})
+
 	for _, s := range l.self.servers() {
 		r := l.records[string(s.ID)]
 		if r.updated.IsZero() {
-			r.updated = time.Now()
+			r.updated = time.Now() // so that a member that never answers becomes unreachable
 		}
-		if r.movedFrom != string(s.Address) {
-			r.movedFrom, r.movedTo = "", ""
+		if r.moved.from != string(s.Address) {
+			r.moved = move{}
 		}
 		l.records[string(s.ID)] = r
 	}
@@ -124,15 +140,21 @@ func (l *memberList) prune() {
 // poll probes all members and returns the info of those that answered, including this node, by ID. If
 // ctx ends first it returns errTimeout, because a missing answer then says nothing about the member.
 func (l *memberList) poll(ctx context.Context) (map[string]nodeInfo, error) {
+	// Probe both addresses of a member that has moved, because it may have moved back.
 	var addresses []string
 	for _, s := range l.self.servers() {
-		if id, configured := string(s.ID), string(s.Address); id != l.self.id {
-			addresses = append(addresses, configured, l.address(id, configured))
+		id := string(s.ID)
+		if id == l.self.id {
+			continue
 		}
+		configured := string(s.Address)
+		addresses = append(addresses, configured, l.address(id, configured))
 	}
+
 	live := map[string]nodeInfo{l.self.id: l.self.info()}
 	for _, node := range l.client.probeAll(ctx, addresses) {
-		if l.recordProbe(node) {
+		member := l.recordProbe(node)
+		if member {
 			live[node.ID] = node.nodeInfo
 		}
 	}
@@ -145,23 +167,35 @@ func (l *memberList) poll(ctx context.Context) (map[string]nodeInfo, error) {
 // refresh polls the members on the leader, and copies the leader's list on a follower.
 func (l *memberList) refresh(ctx context.Context) {
 	l.prune()
+
 	var err error
-	switch id, address := l.self.leader(); {
-	case l.self.leading():
+	if l.self.leading() {
 		_, err = l.poll(ctx)
-	case id == "" || id == l.self.id:
-		return
-	default:
-		var resp response
-		resp, err = l.client.call(ctx, l.address(id, address), request{Op: opMembers}, probeTimeout)
-		for _, m := range resp.Members {
-			l.update(m.Info, time.Now().Add(-m.Age))
-		}
+	} else {
+		err = l.copyFromLeader(ctx)
 	}
+
 	// A new node hears from the leader before it receives the configuration.
-	if _, member := l.self.server(l.self.id); member && err == nil {
+	if err == nil && l.self.isMember(l.self.id) {
 		l.synced.Store(true)
 	}
+}
+
+// copyFromLeader updates the records from the leader's list.
+func (l *memberList) copyFromLeader(ctx context.Context) error {
+	id, address := l.self.leader()
+	if id == "" || id == l.self.id { // this node may be elected, but not leading yet
+		return errNoLeader
+	}
+
+	resp, err := l.client.call(ctx, l.address(id, address), request{Op: opMembers}, probeTimeout)
+	if err != nil {
+		return err
+	}
+	for _, m := range resp.Members {
+		l.update(m.Info, time.Now().Add(-m.Age))
+	}
+	return nil
 }
 
 // report returns the known members in configuration order.
@@ -169,7 +203,7 @@ func (l *memberList) report() []memberReport {
 	var members []memberReport
 	for _, s := range l.self.servers() {
 		if r := l.get(string(s.ID)); r.ID != "" {
-			members = append(members, memberReport{r.nodeInfo, time.Since(r.updated)})
+			members = append(members, memberReport{Info: r.nodeInfo, Age: time.Since(r.updated)})
 		}
 	}
 	return members
@@ -178,12 +212,14 @@ func (l *memberList) report() []memberReport {
 // findLeader returns the leader's address, or "" if there is none or it is this node. If Raft knows of no
 // leader, findLeader runs discovery: a node that has moved or was removed receives no heartbeats.
 func (l *memberList) findLeader(ctx context.Context) string {
-	switch id, address := l.self.leader(); {
-	case id == l.self.id:
+	id, address := l.self.leader()
+	if id == l.self.id {
 		return ""
-	case id != "":
+	}
+	if id != "" {
 		return l.address(id, address)
 	}
+
 	nodes := l.client.discover(ctx)
 	for _, node := range nodes {
 		l.recordProbe(node)
@@ -194,16 +230,18 @@ func (l *memberList) findLeader(ctx context.Context) string {
 // commonVersions returns the entry versions that all known members support, and whether every member
 // is known.
 func (l *memberList) commonVersions() (common VersionRange, complete bool) {
-	common, complete = l.self.Versions, true
+	common = l.self.Versions
+	complete = true
 	for _, s := range l.self.servers() {
 		if string(s.ID) == l.self.id {
 			continue
 		}
-		if r := l.get(string(s.ID)); r.ID != "" {
-			common = common.intersect(r.Versions)
-		} else {
+		r := l.get(string(s.ID))
+		if r.ID == "" {
 			complete = false
+			continue
 		}
+		common = common.intersect(r.Versions)
 	}
 	return common, complete
 }

@@ -42,10 +42,10 @@ type nodeInfo struct {
 	Peers       []string `json:"peers,omitempty"`        // addresses that recently contacted this empty node
 	ListsCaller bool     `json:"lists_caller,omitempty"` // its configuration includes the probing node
 
-	Role     string           `json:"role"`
-	Leader   storage.NodeAddr `json:"leader"`
+	Role     string           `json:"role"`               // its Raft role, or roleStarting
+	Leader   storage.NodeAddr `json:"leader"`             // zero if it knows of none
 	Draining bool             `json:"draining,omitempty"` // about to stop
-	Applied  uint64           `json:"applied"`
+	Applied  uint64           `json:"applied"`            // index of the last applied entry
 	Checksum Checksum         `json:"checksum,omitzero"`
 }
 
@@ -54,3 +54,17 @@ func (i nodeInfo) running() bool { return i.Role != "" && i.Role != roleStarting
 
 // available reports whether the node can count toward a new quorum or take over leadership.
 func (i nodeInfo) available() bool { return i.running() && !i.Draining }
+
+// VersionRange is an inclusive range of log entry versions.
+type VersionRange struct {
+	Oldest int `json:"oldest"`
+	Newest int `json:"newest"`
+}
+
+func (r VersionRange) empty() bool { return r.Oldest > r.Newest }
+
+func (r VersionRange) contains(version int) bool { return r.Oldest <= version && version <= r.Newest }
+
+func (r VersionRange) intersect(other VersionRange) VersionRange {
+	return VersionRange{max(r.Oldest, other.Oldest), min(r.Newest, other.Newest)}
+}

@@ -20,12 +20,13 @@ type catchUp struct {
 func (c *catchUp) round(commit uint64, applied map[string]uint64) (ready []string) {
 	keptUp := make(map[string]bool)
 	for id, index := range applied {
-		keptUp[id] = c.commit > 0 && index >= c.commit
+		keptUp[id] = c.commit > 0 && index >= c.commit // the first round has nothing to compare with
 		if keptUp[id] && c.keptUp[id] {
 			ready = append(ready, id)
 		}
 	}
-	c.commit, c.keptUp = commit, keptUp
+	c.commit = commit
+	c.keptUp = keptUp
 	return ready
 }
 
@@ -37,10 +38,17 @@ func (c *changer) promote(ctx context.Context, id string) error {
 		if !member || s.Suffrage == raft.Voter {
 			return nil
 		}
+
 		live, err := c.list.poll(ctx)
-		if err != nil || !live[id].available() || checkQuorum(append(c.self.voters(), id), live) != nil {
+		if err != nil {
 			return err
 		}
+		newVoters := append(c.self.voters(), id)
+		hasQuorum := checkQuorum(newVoters, live) == nil
+		if !hasQuorum || !live[id].available() {
+			return nil // a later round tries again
+		}
+
 		err = c.commit(ctx, func(timeout time.Duration) raft.IndexFuture {
 			return c.self.raft.AddVoter(s.ID, s.Address, 0, timeout)
 		})

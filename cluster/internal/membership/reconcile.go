@@ -21,17 +21,20 @@ type reconciler struct {
 	list    *memberList
 	changer *changer
 
-	started         time.Time
-	catchUp         catchUp
+	started time.Time
+	catchUp catchUp // zero while this node does not lead
+
+	// For checkJoinAddresses.
 	foundOwnCluster bool      // discovery has found another member since the start
 	mismatchSince   time.Time // when discovery began to find only another cluster, or zero
-	nextJoinCheck   time.Time
+	nextJoinCheck   time.Time // earlier rounds skip the check
 }
 
 // step runs one round and returns how long to wait before the next.
 func (r *reconciler) step(ctx context.Context) time.Duration {
 	if r.self.leading() {
-		if err := r.lead(ctx); ctx.Err() == nil {
+		err := r.lead(ctx)
+		if ctx.Err() == nil { // a shutdown is no failure
 			r.self.logIfError(slog.LevelWarn, "membership change failed; retrying", err)
 		}
 	} else {
@@ -46,27 +49,40 @@ func (r *reconciler) step(ctx context.Context) time.Duration {
 func (r *reconciler) lead(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, changeTimeout)
 	defer cancel()
-	if !r.self.listedAt(r.self.id, r.self.address) {
-		err := r.changer.locked(ctx, func() error { return r.changer.updateAddress(ctx, r.self.id, r.self.address) })
-		if ctx.Err() == nil { // a dead member may still be listed at the address; carry on regardless
+
+	if !r.self.listedAtOwnAddress() {
+		err := r.changer.locked(ctx, func() error {
+			return r.changer.updateAddress(ctx, r.self.id, r.self.address)
+		})
+		// Go on after a failure, which lasts for as long as a dead member is listed at that address.
+		if ctx.Err() == nil {
 			r.self.logIfError(slog.LevelWarn, "cannot update this node's address; retrying", err)
 		}
 	}
-	if common, _ := r.list.commonVersions(); common.empty() {
+
+	common, _ := r.list.commonVersions()
+	if common.empty() {
 		r.self.logIfError(slog.LevelError, "incompatible members", errNoCommonVersion)
 		return r.transferToCompatible(ctx)
 	}
-	var nonVoters []string
+	return r.promoteCaughtUp(ctx)
+}
+
+// promoteCaughtUp probes the non-voters, and promotes those that keep up with the log.
+func (r *reconciler) promoteCaughtUp(ctx context.Context) error {
+	var addresses []string
 	for _, s := range r.self.servers() {
 		if s.Suffrage != raft.Voter {
-			nonVoters = append(nonVoters, r.list.address(string(s.ID), string(s.Address)))
+			addresses = append(addresses, r.list.address(string(s.ID), string(s.Address)))
 		}
 	}
 	applied := make(map[string]uint64)
-	for _, node := range r.client.probeAll(ctx, nonVoters) {
+	for _, node := range r.client.probeAll(ctx, addresses) {
 		applied[node.ID] = node.Applied
 	}
-	for _, id := range r.catchUp.round(r.self.raft.CommitIndex(), applied) {
+
+	ready := r.catchUp.round(r.self.raft.CommitIndex(), applied)
+	for _, id := range ready {
 		if err := r.changer.promote(ctx, id); err != nil {
 			return err
 		}
@@ -77,39 +93,57 @@ func (r *reconciler) lead(ctx context.Context) error {
 // transferToCompatible transfers leadership to the voter that shares an entry version with the most
 // members. The target must be strictly better than this node, so leadership cannot go in circles.
 func (r *reconciler) transferToCompatible(ctx context.Context) error {
-	compatible := func(leader nodeInfo) (n int) {
-		for _, m := range r.list.report() {
-			if !leader.Versions.intersect(m.Info.Versions).empty() {
-				n++
-			}
-		}
-		return n
-	}
 	targets, err := r.changer.transferTargets(ctx)
+	if err != nil {
+		return err
+	}
+
 	best := r.self.info()
 	for _, target := range targets {
-		if compatible(target) > compatible(best) {
+		if r.compatibleMembers(target) > r.compatibleMembers(best) {
 			best = target
 		}
 	}
 	if best.ID == r.self.id {
-		return err
+		return nil
 	}
 	return r.changer.transferTo(ctx, best.ID)
+}
+
+// compatibleMembers counts the members that share an entry version with a node.
+func (r *reconciler) compatibleMembers(node nodeInfo) int {
+	n := 0
+	for _, m := range r.list.report() {
+		shared := node.Versions.intersect(m.Info.Versions)
+		if !shared.empty() {
+			n++
+		}
+	}
+	return n
 }
 
 // rejoin repeats the join request if this node has no leader or is not listed at its address. The node
 // may have moved or been removed, or the entry that added it may have been lost with a leader.
 func (r *reconciler) rejoin(ctx context.Context) {
-	if id, _ := r.self.leader(); id != "" && r.self.listedAt(r.self.id, r.self.address) {
+	leaderID, _ := r.self.leader()
+	if leaderID != "" && r.self.listedAtOwnAddress() {
 		return
 	}
-	if leader := r.list.findLeader(ctx); leader != "" {
-		if err := r.client.join(ctx, leader, rejoinTimeout); !temporary(err) {
-			r.self.logIfError(slog.LevelWarn, "join rejected", err)
+
+	leader := r.list.findLeader(ctx)
+	if leader == "" {
+		// A node with a term and no entries can never become leader, and can join no other cluster.
+		if r.self.raft.LastIndex() == 0 && time.Since(r.started) > discoveryTimeout {
+			r.self.logLimited(slog.LevelError,
+				"this node has voted but never received the log: if the node that formed the cluster is lost, empty the data directory",
+				"cluster", r.self.cluster())
 		}
-	} else if r.self.raft.LastIndex() == 0 && time.Since(r.started) > discoveryTimeout {
-		r.self.logLimited(slog.LevelError, "this node has voted but never received the log: if the node that formed the cluster is lost, empty the data directory", "cluster", r.self.cluster())
+		return
+	}
+
+	err := r.client.join(ctx, leader, rejoinTimeout)
+	if !temporary(err) {
+		r.self.logIfError(slog.LevelWarn, "join rejected", err)
 	}
 }
 
@@ -123,17 +157,24 @@ func (r *reconciler) checkJoinAddresses(ctx context.Context) {
 	for _, node := range r.client.discover(ctx) {
 		if err := checkClusterID(r.self, node); err != nil {
 			mismatch = err
-			r.self.logLimited(slog.LevelError, "a join address belongs to another cluster", "address", node.dialed, "its_cluster", node.Cluster, "our_cluster", r.self.cluster())
+			r.self.logLimited(slog.LevelError, "a join address belongs to another cluster",
+				"address", node.dialed, "its_cluster", node.Cluster, "our_cluster", r.self.cluster())
 		} else if node.HasState {
 			r.foundOwnCluster = true
 		}
 	}
-	switch {
-	case mismatch == nil || r.foundOwnCluster:
-		r.mismatchSince, r.nextJoinCheck = time.Time{}, time.Now().Add(logInterval)
-	case r.mismatchSince.IsZero():
+
+	if mismatch == nil || r.foundOwnCluster {
+		r.mismatchSince = time.Time{}
+		r.nextJoinCheck = time.Now().Add(logInterval)
+		return
+	}
+
+	// Keep checking in every round, because this node's own cluster may only be slow to start.
+	if r.mismatchSince.IsZero() {
 		r.mismatchSince = time.Now()
-	case time.Since(r.mismatchSince) > discoveryTimeout:
+	}
+	if time.Since(r.mismatchSince) > discoveryTimeout {
 		r.self.stop(mismatch)
 	}
 }
@@ -142,7 +183,8 @@ func (r *reconciler) checkJoinAddresses(ctx context.Context) {
 // cluster ID has been standalone so far, and is a cluster of its own.
 func checkClusterID(self *localNode, node probeResult) error {
 	own := self.cluster()
-	if !node.HasState || own != "" && node.Cluster == own {
+	sameCluster := own != "" && node.Cluster == own
+	if sameCluster || !node.HasState {
 		return nil
 	}
 	return fmt.Errorf("--join leads to cluster %s at %s, but the data in %s belongs to cluster %s: correct --join, or start on an empty directory",

@@ -14,18 +14,22 @@ import (
 // the caller retry at the new leader.
 func (c *changer) remove(ctx context.Context, name string) (string, error) {
 	id, err := c.lookupFresh(ctx, name)
-	switch id {
-	case "":
-		if err != nil {
-			return "", err
-		}
-		return "", c.locked(ctx, func() error { return nil }) // an earlier removal may be uncommitted
-	case c.self.id:
+	if err != nil {
+		return "", err
+	}
+
+	if id == "" {
+		// The member may be missing because of a removal that is not committed yet. Taking the lock waits for it.
+		return "", c.locked(ctx, func() error { return nil })
+	}
+
+	if id == c.self.id {
 		if err := c.transferTo(ctx, ""); err != nil {
 			return "", fmt.Errorf("cannot remove the leader: %w", err)
 		}
 		return "", errNoLeader
 	}
+
 	return id, c.locked(ctx, func() error {
 		live, err := c.list.poll(ctx)
 		if err != nil {
@@ -37,13 +41,16 @@ func (c *changer) remove(ctx context.Context, name string) (string, error) {
 
 // removeServer removes a member if a quorum of the remaining voters is live. The lock must be held.
 func (c *changer) removeServer(ctx context.Context, id string, live map[string]nodeInfo) error {
-	label := c.list.get(id).Label
-	err := checkQuorum(slices.DeleteFunc(c.self.voters(), func(voter string) bool { return voter == id }), live)
-	if err == nil {
-		err = c.commit(ctx, func(timeout time.Duration) raft.IndexFuture {
-			return c.self.raft.RemoveServer(raft.ServerID(id), 0, timeout)
-		})
+	label := c.list.get(id).Label // the record may be gone after the removal
+
+	remaining := slices.DeleteFunc(c.self.voters(), func(voter string) bool { return voter == id })
+	if err := checkQuorum(remaining, live); err != nil {
+		return fmt.Errorf("cannot remove node %s: %w", id, err)
 	}
+
+	err := c.commit(ctx, func(timeout time.Duration) raft.IndexFuture {
+		return c.self.raft.RemoveServer(raft.ServerID(id), 0, timeout)
+	})
 	if err != nil {
 		return fmt.Errorf("cannot remove node %s: %w", id, err)
 	}

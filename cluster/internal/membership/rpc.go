@@ -27,7 +27,7 @@ const (
 
 type request struct {
 	Op     op     `json:"op"`
-	Target string `json:"target,omitempty"`
+	Target string `json:"target,omitempty"` // its meaning depends on Op
 	Expect int    `json:"expect,omitempty"` // for opReserve during bootstrap: the caller's BootstrapExpect
 	// Voters is set for opReserve during bootstrap. It lists the nodes that will form the cluster.
 	Voters []metadata `json:"voters,omitempty"`
@@ -36,7 +36,7 @@ type request struct {
 }
 
 type response struct {
-	Code    code           `json:"code,omitempty"`
+	Code    code           `json:"code,omitempty"` // set if the request has failed
 	ID      string         `json:"id,omitempty"`
 	Info    nodeInfo       `json:"info,omitzero"`
 	Members []memberReport `json:"members,omitempty"`
@@ -58,18 +58,28 @@ func (c client) call(ctx context.Context, address string, req request, timeout t
 	defer cancel()
 	deadline, _ := ctx.Deadline()
 	req.Timeout = time.Until(deadline) * 9 / 10 // leave time for the response
+
 	var resp response
-	var rejected *transport.RejectedError
-	switch _, err := c.self.Network.Call(ctx, address, req, &resp); {
-	case err == nil && resp.Code != "":
-		return resp, resp.Code
-	case err == nil, errors.As(err, new(transport.NotSentError)):
-		return resp, err
-	case errors.As(err, &rejected):
-		return resp, errors.New(rejected.Reason)
-	default:
-		return resp, fmt.Errorf("%w: %w", errUncertain, err)
+	_, err := c.self.Network.Call(ctx, address, req, &resp)
+	if notSent(err) {
+		return response{}, err
 	}
+	if rejected, ok := errors.AsType[*transport.RejectedError](err); ok {
+		return response{}, errors.New(rejected.Reason)
+	}
+	if err != nil {
+		return response{}, fmt.Errorf("%w: %w", errUncertain, err)
+	}
+	if resp.Code != "" {
+		return response{}, resp.Code
+	}
+	return resp, nil
+}
+
+// notSent reports whether a call has failed before the peer got the request.
+func notSent(err error) bool {
+	_, ok := errors.AsType[transport.NotSentError](err)
+	return ok
 }
 
 // callLeader is like call, but returns errNoLeader if address is empty or cannot be reached.
@@ -78,8 +88,8 @@ func (c client) callLeader(ctx context.Context, address string, req request, tim
 		return response{}, errNoLeader
 	}
 	resp, err := c.call(ctx, address, req, timeout)
-	if errors.As(err, new(transport.NotSentError)) {
-		err = fmt.Errorf("%w: %w", errNoLeader, err)
+	if notSent(err) {
+		return response{}, fmt.Errorf("%w: %w", errNoLeader, err)
 	}
 	return resp, err
 }

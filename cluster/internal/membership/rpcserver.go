@@ -22,9 +22,13 @@ func (m *Manager) serve(ctx context.Context, from transport.Peer, body []byte) (
 	if err := json.Unmarshal(body, &req); err != nil {
 		return response{}, fmt.Errorf("decode request: %w", err)
 	}
+
+	// The request ends when its caller stops waiting, or when the Manager is closed.
 	ctx, cancel := context.WithTimeout(ctx, min(req.Timeout, changeTimeout))
 	defer cancel()
-	defer context.AfterFunc(m.ctx, cancel)()
+	stop := context.AfterFunc(m.ctx, cancel)
+	defer stop()
+
 	resp, err := m.handle(ctx, from, req)
 	if c := codeOf(err); c != "" {
 		return response{Code: c}, nil
@@ -32,38 +36,43 @@ func (m *Manager) serve(ctx context.Context, from transport.Peer, body []byte) (
 	return resp, err
 }
 
-func (m *Manager) handle(ctx context.Context, from transport.Peer, req request) (resp response, err error) {
+func (m *Manager) handle(ctx context.Context, from transport.Peer, req request) (response, error) {
 	if req.Op == opInfo {
-		resp.Info = m.self.info()
-		_, resp.Info.ListsCaller = m.self.server(from.Node)
-		if !resp.Info.HasState && from.Node != m.self.id {
-			resp.Info.Peers = m.bootstrapper.seenPeers()
-			if from.Cluster == "" {
-				m.bootstrapper.sawPeer(from.Address)
-			} else {
-				m.bootstrapper.clusterCaller.Store(&from.Address)
-			}
-		}
-		return resp, nil
+		return response{Info: m.handleInfo(from)}, nil
 	}
-	for !m.self.started.Load() { // a restore may still change the identity
-		if !sleepJittered(ctx, m.self.retryInterval()) {
-			return resp, errTimeout
+
+	// Everything else waits until Raft runs, because a restore may still change the identity.
+	for !m.self.started.Load() {
+		sleepJittered(ctx, m.self.retryInterval())
+		if ctx.Err() != nil {
+			return response{}, errTimeout
 		}
 	}
-	switch {
-	case req.Op == opReserve:
-		return resp, m.bootstrapper.handleReserve(from, req)
-	case from.Cluster != m.self.cluster() || !m.self.leading():
-		return resp, errNoLeader
+
+	if req.Op == opReserve {
+		return response{}, m.bootstrapper.handleReserve(from, req)
+	}
+	if from.Cluster != m.self.cluster() || !m.self.leading() {
+		return response{}, errNoLeader
 	}
 	return m.handleAsLeader(ctx, from, req)
 }
 
+// handleInfo answers a probe.
+func (m *Manager) handleInfo(from transport.Peer) nodeInfo {
+	info := m.self.info()
+	info.ListsCaller = m.self.isMember(from.Node)
+	if !info.HasState && from.Node != m.self.id {
+		info.Peers = m.bootstrapper.probed(from)
+	}
+	return info
+}
+
+// handleAsLeader serves a request of a node of this cluster, which may be this node.
 func (m *Manager) handleAsLeader(ctx context.Context, from transport.Peer, req request) (resp response, err error) {
 	switch req.Op {
 	case opMembers:
-		if !m.list.synced.Load() {
+		if !m.list.synced.Load() { // the caller would report itself ready with an incomplete list
 			return resp, errNoLeader
 		}
 		resp.Members = m.list.report()

@@ -11,11 +11,12 @@ import (
 
 // Member describes one node of the cluster.
 type Member struct {
-	ID, Label     string
+	ID            string // Raft server ID
+	Label         string // empty if unknown
 	Address       string // peer address; empty for a standalone node
 	Role          string // RoleLeader, "follower", "candidate", RoleUnreachable or RoleUnknown
 	Voter         bool
-	Self          bool
+	Self          bool   // it is the node that was asked
 	ClientAddress string // empty if unknown
 	Applied       int64  // last applied log index; -1 if unknown
 }
@@ -28,15 +29,21 @@ func (m *Manager) Members() []Member {
 		id := string(s.ID)
 		r := m.list.get(id)
 		member := Member{
-			ID: id, Label: r.Label, ClientAddress: r.ClientAddress, Role: r.role(),
-			Voter: s.Suffrage == raft.Voter, Self: id == m.self.id, Applied: -1,
+			ID:            id,
+			Label:         r.Label,
+			ClientAddress: r.ClientAddress,
+			Role:          r.role(),
+			Voter:         s.Suffrage == raft.Voter,
+			Self:          id == m.self.id,
+			Applied:       -1,
 		}
-		if m.self.Network != nil {
+		if !m.self.standalone() {
 			member.Address = string(s.Address)
 		}
 		if r.Applied > 0 || member.Self {
 			member.Applied = int64(r.Applied)
 		}
+
 		// Raft learns of a new leader before the list does. Never report two leaders.
 		if id == leader && member.Role != RoleUnreachable {
 			member.Role = RoleLeader
@@ -50,10 +57,7 @@ func (m *Manager) Members() []Member {
 }
 
 // IsMember reports whether the node is a voter or non-voter in the latest configuration.
-func (m *Manager) IsMember(id string) bool {
-	_, ok := m.self.server(id)
-	return ok
-}
+func (m *Manager) IsMember(id string) bool { return m.self.isMember(id) }
 
 // Leader returns the leader's ID and current peer address. Both are empty if no leader is known.
 func (m *Manager) Leader() (id, address string) {
@@ -91,23 +95,29 @@ func (m *Manager) Checksums() map[string]Checksum {
 // Ready returns nil if the node can serve requests, and otherwise the reason. The caller sets hasLeader if
 // this node leads or can forward requests to the leader.
 func (m *Manager) Ready(hasLeader bool) error {
-	switch err := m.self.stopped(); {
-	case err != nil:
+	if err := m.self.stopped(); err != nil {
 		return err
-	case hasLeader && m.list.synced.Load():
+	}
+	if hasLeader {
+		if !m.list.synced.Load() {
+			return errors.New("waiting for the member list")
+		}
 		return nil
-	case hasLeader:
-		return errors.New("waiting for the member list")
-	case m.self.Network != nil && !m.self.hasState():
+	}
+	if !m.self.standalone() && !m.self.hasState() {
 		return m.bootstrapper.status()
 	}
-	voters, found := m.self.voters(), 0
+
+	// There is no leader. Tell the operator if that is for lack of a quorum.
+	voters := m.self.voters()
+	found := 0
 	for _, id := range voters {
 		if m.list.get(id).role() != RoleUnreachable {
 			found++
 		}
 	}
-	if quorum := len(voters)/2 + 1; len(voters) > 0 && found < quorum {
+	quorum := len(voters)/2 + 1
+	if len(voters) > 0 && found < quorum {
 		return fmt.Errorf("%w: %d of %d voting nodes found, %d needed", errNoLeader, found, len(voters), quorum)
 	}
 	return errNoLeader

@@ -19,16 +19,21 @@ func (c *changer) transfer(ctx context.Context, name string) error {
 	if name == "" {
 		return c.transferTo(ctx, "")
 	}
+
 	id, err := c.lookupFresh(ctx, name)
 	switch {
-	case err != nil, id == c.self.id:
+	case err != nil:
 		return err
 	case id == "":
 		return fmt.Errorf("no member has the ID or label %q", name)
+	case id == c.self.id:
+		return nil
 	case !slices.Contains(c.self.voters(), id):
 		return fmt.Errorf("node %s is not a voter yet", id)
 	}
-	if err = c.transferTo(ctx, id); errors.Is(err, ErrNoTarget) {
+
+	err = c.transferTo(ctx, id)
+	if errors.Is(err, ErrNoTarget) {
 		return fmt.Errorf("node %s cannot be reached", id)
 	}
 	return err
@@ -38,47 +43,78 @@ func (c *changer) transfer(ctx context.Context, name string) error {
 // up-to-date one if id is empty. It retries until ctx ends, because Raft gives up quickly if the target
 // is behind, and because this node may win the election again.
 func (c *changer) transferTo(ctx context.Context, id string) error {
-	for attempted := false; ; attempted = true {
-		targets, err := c.transferTargets(ctx)
-		i := slices.IndexFunc(targets, func(t nodeInfo) bool { return id == "" || t.ID == id })
-		switch {
-		case i < 0 && attempted:
-			return errUncertain // the previous target may still take over
-		case i < 0:
-			return cmp.Or(err, ErrNoTarget)
-		}
-		target, _ := c.self.server(targets[i].ID)
-		select {
-		case err := <-resultOf(c.self.raft.LeadershipTransferToServer(raft.ServerID(targets[i].ID), target.Address)):
-			c.self.logIfError(slog.LevelDebug, "leadership transfer attempt failed", err) // the target may win anyway
-		case <-ctx.Done():
-		}
-		leader, _ := c.self.leader()
-		for leader == "" && sleepJittered(ctx, c.self.retryInterval()) {
-			leader, _ = c.self.leader()
-		}
-		switch {
-		case leader == "" || leader == c.self.id:
-			if !sleepJittered(ctx, c.self.retryInterval()) {
-				return fmt.Errorf("node %s did not take over in time: %w", target.ID, errUncertain)
+	target, err := c.chooseTarget(ctx, id)
+	if err != nil {
+		return err
+	}
+
+	for {
+		leader := c.tryTransfer(ctx, target)
+		if leader != "" && leader != c.self.id {
+			if id != "" && leader != id {
+				return fmt.Errorf("node %s was elected instead of node %s", leader, id)
 			}
-		case id == "" || leader == id:
 			return nil
-		default:
-			return fmt.Errorf("node %s was elected instead of node %s", leader, id)
 		}
+
+		sleepJittered(ctx, c.self.retryInterval())
+		if ctx.Err() != nil {
+			return fmt.Errorf("node %s did not take over in time: %w", target, errUncertain)
+		}
+		target, err = c.chooseTarget(ctx, id)
+		if err != nil {
+			return errUncertain // the previous target may still take over
+		}
+	}
+}
+
+// chooseTarget returns id if that voter can take over, or the most up-to-date voter if id is empty.
+func (c *changer) chooseTarget(ctx context.Context, id string) (string, error) {
+	targets, err := c.transferTargets(ctx)
+	if err != nil {
+		return "", err
+	}
+	for _, target := range targets {
+		if id == "" || target.ID == id {
+			return target.ID, nil
+		}
+	}
+	return "", ErrNoTarget
+}
+
+// tryTransfer makes one attempt, and waits for the election that it causes. It returns the ID of the leader
+// afterwards, or "" if ctx ends while there is none.
+func (c *changer) tryTransfer(ctx context.Context, target string) string {
+	server, _ := c.self.server(target)
+	future := c.self.raft.LeadershipTransferToServer(raft.ServerID(target), server.Address)
+	select {
+	case err := <-resultOf(future):
+		c.self.logIfError(slog.LevelDebug, "leadership transfer attempt failed", err) // the target may win anyway
+	case <-ctx.Done():
+	}
+
+	for {
+		leader, _ := c.self.leader()
+		if leader != "" || ctx.Err() != nil {
+			return leader
+		}
+		sleepJittered(ctx, c.self.retryInterval())
 	}
 }
 
 // transferTargets polls the members and returns the voters that can take over, most up-to-date first.
 func (c *changer) transferTargets(ctx context.Context) ([]nodeInfo, error) {
 	live, err := c.list.poll(ctx)
+	if err != nil {
+		return nil, err
+	}
+
 	var targets []nodeInfo
 	for _, id := range c.self.voters() {
-		if info := live[id]; id != c.self.id && info.available() {
-			targets = append(targets, info)
+		if id != c.self.id && live[id].available() {
+			targets = append(targets, live[id])
 		}
 	}
 	slices.SortStableFunc(targets, func(a, b nodeInfo) int { return cmp.Compare(b.Applied, a.Applied) })
-	return targets, err
+	return targets, nil
 }

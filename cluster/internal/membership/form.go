@@ -1,0 +1,124 @@
+package membership
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/internal/storage"
+)
+
+// form founds a new cluster, like Consul's -bootstrap-expect, if it is this node's turn. The first BootstrapExpect
+// empty nodes by ID become the voters, and the first of those is the founder.
+//
+// Disjoint groups of BootstrapExpect nodes that cannot see each other can each form a cluster.
+func (b *bootstrapper) form(ctx context.Context, nodes []probeResult) error {
+	empty, err := b.emptyNodes(nodes)
+	if err != nil {
+		return err
+	}
+	expect := b.self.BootstrapExpect
+	if len(empty) < expect {
+		b.self.logLimited(slog.LevelInfo, "waiting for nodes to form a cluster", "expected", expect, "seen", len(empty), "join", b.self.Join)
+		return fmt.Errorf("found %d of %d expected nodes", len(empty), expect)
+	}
+
+	voters := empty[:expect]
+	if err := checkDistinct(voters); err != nil {
+		b.self.logIfError(slog.LevelError, "cannot form a cluster", err)
+		return err
+	}
+	if voters[0].ID != b.self.id {
+		return nil // another node is the founder
+	}
+
+	err = b.found(ctx, voters)
+	b.self.logIfError(slog.LevelInfo, "bootstrap failed; retrying", err)
+	return err
+}
+
+// emptyNodes returns the nodes that are free to form a cluster, including this one, sorted by ID. It fails if they
+// disagree about its size, or if another attempt is in progress.
+func (b *bootstrapper) emptyNodes(nodes []probeResult) ([]nodeInfo, error) {
+	empty := []nodeInfo{b.self.info()}
+	for _, node := range nodes {
+		if node.HasState || node.Expect == 0 {
+			continue // it takes no part in forming a cluster
+		}
+		if node.Expect != b.self.BootstrapExpect {
+			err := fmt.Errorf("nodes disagree on --bootstrap-expect: %d here, %d at %s", b.self.BootstrapExpect, node.Expect, node.Address)
+			b.self.logIfError(slog.LevelError, "cannot form a cluster", err)
+			return nil, err
+		}
+		if node.Cluster == "" {
+			empty = append(empty, node.nodeInfo)
+			continue
+		}
+
+		// The node is reserved. Wait until its reservation expires or leads to a cluster to join. A pinned
+		// reservation never expires, so go on without that node.
+		if !node.Pinned {
+			return nil, fmt.Errorf("the node at %s is reserved for a cluster that is forming", node.Address)
+		}
+	}
+	slices.SortFunc(empty, func(a, b nodeInfo) int { return cmp.Compare(a.ID, b.ID) })
+	return empty, nil
+}
+
+// checkDistinct returns an error if two nodes share an address or a unique label.
+func checkDistinct(nodes []nodeInfo) error {
+	for i, a := range nodes {
+		for _, b := range nodes[i+1:] {
+			if a.Address == b.Address {
+				return fmt.Errorf("nodes %s and %s both advertise %s; give each its own --peer-advertise", a.ID, b.ID, a.Address)
+			}
+			if sameLabel(a.metadata, b.metadata) {
+				return fmt.Errorf("the nodes at %s and %s both have the label %q; give each its own --node-id", a.Address, b.Address, a.Label)
+			}
+		}
+	}
+	return nil
+}
+
+// found makes one attempt to create a cluster of voters, the first of which is this node. It works like a
+// two-phase commit: reserve every voter for a new cluster ID, then write the first configuration.
+func (b *bootstrapper) found(ctx context.Context, voters []nodeInfo) error {
+	cluster := storage.NewID()
+	founder := &storage.NodeAddr{Node: b.self.id, Address: b.self.address}
+	if err := b.self.reserve(cluster, founder); err != nil {
+		return err
+	}
+
+	var members []metadata
+	for _, node := range voters {
+		members = append(members, node.metadata)
+	}
+	b.list.seed(members)
+
+	for _, node := range voters[1:] {
+		if err := b.client.reserve(ctx, node, members); err != nil {
+			// The nodes that are reserved already will see this release, and follow it.
+			b.self.release(cluster)
+			return err
+		}
+	}
+
+	var config raft.Configuration
+	for _, node := range voters {
+		config.Servers = append(config.Servers, raft.Server{
+			ID:      raft.ServerID(node.ID),
+			Address: raft.ServerAddress(node.Address),
+		})
+	}
+	if err := b.self.raft.BootstrapCluster(config).Error(); err != nil {
+		// The first entry may be on disk, so the reservation must stay. The next start finds out.
+		b.self.stop(fmt.Errorf("bootstrap raft: %w", err))
+		return nil
+	}
+	b.self.Logger.Info("cluster formed", "cluster", cluster, "nodes", len(voters))
+	return nil
+}

@@ -1,0 +1,149 @@
+package membership
+
+// A reservation is a cluster ID in the identity of a node that has no Raft state yet. It is the node's promise to
+// accept Raft connections from that cluster and from no other. A node is in one of these states:
+//
+//	free      no cluster ID
+//	reserved  by a founder, by a leader that adds the node, or by the node itself before it asks to join
+//	pinned    reserved, and the cluster has connected; only a restart makes it merely reserved again
+//	member    it has Raft state, and its cluster ID never changes again
+//
+// Only a reserved node can become free again.
+//
+// Nodes can crash at any step, and nodes with different views can found clusters at the same time. Two rules keep
+// the logs of such attempts apart:
+//
+//   - Every attempt has a new cluster ID. Only its founder bootstraps Raft with that ID, and only once.
+//   - Raft connections require the same cluster ID on both ends, and the ID is on disk before the first one.
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"github.com/semserver/semserver/cluster/internal/storage"
+	"github.com/semserver/semserver/cluster/internal/transport"
+)
+
+// reserve durably reserves this empty node for a cluster. It is idempotent. The founder is the node
+// that asked for the reservation, or nil if this node is joining on its own initiative.
+func (n *localNode) reserve(cluster string, founder *storage.NodeAddr) error {
+	return n.Identity.Update(func(id *storage.Identity) error {
+		switch {
+		case id.Removed:
+			return errRemoved
+		case id.Cluster == cluster:
+			return nil
+		case n.hasState():
+			return fmt.Errorf("node %s is not empty: it belongs to cluster %s", n.id, id.Cluster)
+		case id.Cluster != "":
+			return fmt.Errorf("node %s is reserved for another cluster (%s)", n.id, id.Cluster)
+		}
+		id.Cluster = cluster
+		id.Founder = founder
+		return nil
+	})
+}
+
+// handleReserve serves opReserve for a founder, or for a leader that is adding this node.
+func (b *bootstrapper) handleReserve(from transport.Peer, req request) error {
+	switch {
+	case from.Cluster == "":
+		return errors.New("the caller has no cluster ID")
+	case req.Target != b.self.id:
+		return fmt.Errorf("reached node %s instead of node %s: check --peer-advertise", b.self.id, req.Target)
+	case req.Expect != 0 && req.Expect != b.self.BootstrapExpect:
+		return fmt.Errorf("node %s has --bootstrap-expect %d, not %d", b.self.id, b.self.BootstrapExpect, req.Expect)
+	}
+
+	founder := &storage.NodeAddr{Node: from.Node, Address: from.Address}
+	if err := b.self.reserve(from.Cluster, founder); err != nil {
+		return err
+	}
+	b.list.seed(req.Voters)
+	return nil
+}
+
+// release cancels the reservation for cluster, unless it is pinned.
+func (n *localNode) release(cluster string) {
+	n.pinMu.Lock()
+	defer n.pinMu.Unlock()
+	err := n.Identity.Update(func(id *storage.Identity) error {
+		if id.Cluster != cluster || n.hasState() {
+			return nil // there is no such reservation
+		}
+		if n.pinned.Load() {
+			return fmt.Errorf("cluster %s has already connected to this node; restart the node", cluster)
+		}
+		id.Cluster = ""
+		id.Founder = nil
+		return nil
+	})
+	n.logIfError(slog.LevelError, "cannot release reservation", err)
+}
+
+// pin checks that cluster is this node's cluster and prevents release until the process exits. Once a
+// Raft connection is accepted, a message can arrive at any time, and it must not arrive after the node
+// has moved on to another cluster.
+func (n *localNode) pin(cluster string) error {
+	n.pinMu.Lock()
+	defer n.pinMu.Unlock()
+	id := n.Identity.Get()
+	switch {
+	case id.Removed:
+		return errRemoved
+	case id.Cluster == "":
+		return errNoCluster
+	case id.Cluster != cluster:
+		return fmt.Errorf("this node belongs to cluster %s, not to %q", id.Cluster, cluster)
+	}
+	n.pinned.Store(true)
+	return nil
+}
+
+// reservationWatch frees a node that is reserved for a cluster that will never form.
+type reservationWatch struct {
+	cluster  string    // the reservation in the previous round, or ""
+	lastSign time.Time // when a round last found a sign of that cluster
+}
+
+// expire takes the nodes that a round has found. It releases the reservation if its founder has abandoned the
+// attempt, or if there has been no sign of the cluster for discoveryTimeout.
+func (w *reservationWatch) expire(self *localNode, nodes []probeResult) {
+	id := self.Identity.Get()
+	if id.Cluster != w.cluster {
+		// A new reservation may be younger than the probes, so judge it in the next round.
+		w.cluster = id.Cluster
+		w.lastSign = time.Now()
+		return
+	}
+	if id.Cluster == "" {
+		return
+	}
+
+	var founder storage.NodeAddr // zero if this node has reserved itself in order to join
+	if id.Founder != nil {
+		founder = *id.Founder
+	}
+
+	// The attempt is alive while the cluster has a member, or its founder is still reserved for it.
+	alive := slices.ContainsFunc(nodes, func(node probeResult) bool {
+		return node.Cluster == id.Cluster && (node.HasState || node.ID == founder.Node)
+	})
+	if alive {
+		w.lastSign = time.Now()
+		return
+	}
+
+	// So a founder that answers has given up, and another node at its address means that it has lost its disk.
+	founderMovedOn := slices.ContainsFunc(nodes, func(node probeResult) bool {
+		return node.ID == founder.Node || node.dialed == founder.Address || node.Address == founder.Address
+	})
+	// An attempt of this node starts and ends within one round, unless the node restarts.
+	ownAttempt := founder.Node == self.id
+	if founderMovedOn || ownAttempt || time.Since(w.lastSign) > discoveryTimeout {
+		self.release(id.Cluster)
+	}
+}
