@@ -26,7 +26,10 @@ func (u *User) apply(rule string, permissions []Permission) error {
 	if u.applyKeyword(strings.ToLower(rule)) {
 		return nil
 	}
-	switch op, arg := rule[0], rule[1:]; op {
+
+	op := rule[0]
+	arg := rule[1:]
+	switch op {
 	case '>', '<':
 		if arg == "" {
 			return errors.New("empty password")
@@ -43,7 +46,7 @@ func (u *User) apply(rule string, permissions []Permission) error {
 	case '+', '-':
 		return u.setCommands(strings.ToLower(arg), op == '+', permissions)
 	case '&':
-		return nil
+		return nil // a channel pattern; nothing is ever published
 	case '(':
 		return errors.New("selectors are not supported")
 	}
@@ -56,17 +59,24 @@ func (u *User) applyKeyword(rule string) bool {
 	case "on", "off":
 		u.enabled = rule == "on"
 	case "nopass", "resetpass":
-		u.noPass, u.passwords = rule == "nopass", nil
-	case "allkeys", "~*", "resetkeys":
-		u.allKeys, u.keys = rule != "resetkeys", nil
+		u.noPass = rule == "nopass"
+		u.passwords = nil
+	case "allkeys", "~*":
+		u.allKeys = true
+		u.keys = nil
+	case "resetkeys":
+		u.allKeys = false
+		u.keys = nil
 	case "allcommands", "+@all":
-		u.allCommands, u.commands = true, nil
+		u.allCommands = true
+		u.commands = nil
 	case "nocommands", "-@all":
-		u.allCommands, u.commands = false, nil
+		u.allCommands = false
+		u.commands = nil
 	case "reset":
 		*u = User{Name: u.Name}
 	case "allchannels", "resetchannels", "sanitize-payload", "skip-sanitize-payload", "clearselectors":
-	// Accepted because Redis writes them to its ACL files.
+		// Accepted because Redis writes them to its ACL files.
 	default:
 		return false
 	}
@@ -77,7 +87,8 @@ func (u *User) applyKeyword(rule string) bool {
 func (u *User) setPassword(hash PasswordHash, add bool) error {
 	switch {
 	case add:
-		u.noPass, u.passwords = false, append(u.passwords, hash)
+		u.noPass = false
+		u.passwords = append(u.passwords, hash)
 	case slices.Contains(u.passwords, hash):
 		u.passwords = slices.DeleteFunc(u.passwords, func(p PasswordHash) bool { return p == hash })
 	default:
@@ -89,20 +100,32 @@ func (u *User) setPassword(hash PasswordHash, add bool) error {
 // allowPattern applies a rule for keys, such as "%R~cache-*", or for groups, such as "%G~acme*".
 func (u *User) allowPattern(rule string) error {
 	prefix, pattern, ok := strings.Cut(rule, "~")
-	prefix = strings.ToUpper(prefix)
-	access := map[string]Access{"": Read | Write, "%R": Read, "%W": Write, "%RW": Read | Write, "%WR": Read | Write}[prefix]
-	switch {
-	case !ok || access == 0 && prefix != "%G":
+	if !ok {
 		return errSyntax
-	case len(pattern) > glob.MaxPattern:
-		return fmt.Errorf("pattern is longer than %d bytes", glob.MaxPattern)
-	case prefix == "%G":
-		u.groups = append(u.groups, glob.Compile(pattern))
-	case u.allKeys:
-		return errors.New("all keys are already allowed; remove ~* or add resetkeys")
-	default:
-		u.keys = append(u.keys, keyRule{glob.Compile(pattern), access})
 	}
+	if len(pattern) > glob.MaxPattern {
+		return fmt.Errorf("pattern is longer than %d bytes", glob.MaxPattern)
+	}
+
+	switch strings.ToUpper(prefix) {
+	case "", "%RW", "%WR":
+		return u.allowKeys(pattern, Read|Write)
+	case "%R":
+		return u.allowKeys(pattern, Read)
+	case "%W":
+		return u.allowKeys(pattern, Write)
+	case "%G":
+		u.groups = append(u.groups, glob.Compile(pattern))
+		return nil
+	}
+	return errSyntax
+}
+
+func (u *User) allowKeys(pattern string, access Access) error {
+	if u.allKeys {
+		return errors.New("all keys are already allowed; remove ~* or add resetkeys")
+	}
+	u.keys = append(u.keys, keyRule{pattern: glob.Compile(pattern), access: access})
 	return nil
 }
 
@@ -111,11 +134,18 @@ func (u *User) setCommands(name string, allow bool, permissions []Permission) er
 	if u.commands == nil {
 		u.commands = map[string]bool{}
 	}
+
 	found := false
 	for _, p := range permissions {
-		inherits := strings.HasPrefix(p.Name, name+"|") && (!allow || !p.Option)
+		// Denying a command denies all that is below it. Allowing it does not allow its privileged options.
+		inherits := strings.HasPrefix(p.Name, name+"|")
+		if allow && p.Option {
+			inherits = false
+		}
+
 		if p.Name == name || inherits || slices.Contains(p.Categories, name) {
-			u.commands[p.Name], found = allow, true
+			u.commands[p.Name] = allow
+			found = true
 		}
 	}
 	if !found {

@@ -51,8 +51,10 @@ func (u *User) CanRun(name string) bool {
 	if len(u.commands) == 0 { // fast path for servers without an ACL file
 		return u.allCommands
 	}
-	allowed, ok := u.commands[name]
-	return allowed || !ok && u.allCommands
+	if allowed, ok := u.commands[name]; ok {
+		return allowed
+	}
+	return u.allCommands
 }
 
 // CanAccessKey reports whether the user has the given access to key.

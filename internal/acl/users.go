@@ -23,8 +23,12 @@ type Users struct {
 // DefaultOnly returns only the default user, with all permissions. If password is empty, none is required.
 func DefaultOnly(password string) *Users {
 	u := &User{
-		Name: defaultName, enabled: true, allCommands: true, allKeys: true,
-		noPass: password == "", passwords: []PasswordHash{Hash(password)},
+		Name:        defaultName,
+		enabled:     true,
+		noPass:      password == "",
+		passwords:   []PasswordHash{Hash(password)},
+		allCommands: true,
+		allKeys:     true,
 	}
 	return &Users{Default: u, byName: map[string]*User{defaultName: u}}
 }
@@ -50,6 +54,8 @@ func Parse(filename, text string, permissions []Permission) (*Users, error) {
 	if len(byName) == 0 {
 		return nil, fmt.Errorf("%s: no users defined", filename)
 	}
+
+	// A file that does not mention the default user disables it.
 	if byName[defaultName] == nil {
 		byName[defaultName] = &User{Name: defaultName}
 	}
@@ -60,7 +66,9 @@ func parseUser(words []string, permissions []Permission) (*User, error) {
 	if words[0] != "user" || len(words) < 2 {
 		return nil, errors.New(`expected "user NAME RULE..."`)
 	}
-	u, rules := &User{Name: words[1]}, words[2:]
+	u := &User{Name: words[1]}
+	rules := words[2:]
+
 	if strings.ContainsRune(u.Name, 0) {
 		return nil, errors.New("user name contains a NUL byte")
 	}
@@ -69,13 +77,19 @@ func parseUser(words []string, permissions []Permission) (*User, error) {
 	}
 	for _, rule := range rules {
 		if err := u.apply(rule, permissions); err != nil {
-			if !strings.Contains("+-~%(", rule[:1]) {
-				rule = rule[:1] + "..." // it could be a password, and errors are logged
-			}
-			return nil, fmt.Errorf("user %.64q: rule %.64q: %w", u.Name, rule, err)
+			return nil, fmt.Errorf("user %.64q: rule %.64q: %w", u.Name, redact(rule), err)
 		}
 	}
 	return u, nil
+}
+
+// redact shortens a rule that could be a password, because errors are logged.
+func redact(rule string) string {
+	switch rule[0] {
+	case '+', '-', '~', '%', '(':
+		return rule
+	}
+	return rule[:1] + "..."
 }
 
 // Len returns the number of users, including the default user.

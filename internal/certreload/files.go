@@ -21,7 +21,8 @@ type Bundle struct {
 
 // CheckValidity returns an error if the certificate has expired or is not yet valid.
 func (b *Bundle) CheckValidity(now time.Time) error {
-	switch leaf := b.Certificate.Leaf; {
+	leaf := b.Certificate.Leaf
+	switch {
 	case now.After(leaf.NotAfter):
 		return fmt.Errorf("the certificate expired at %s", leaf.NotAfter.Format(time.RFC3339))
 	case now.Before(leaf.NotBefore):

@@ -28,21 +28,27 @@ type Options struct {
 // Open loads the files for the first time.
 func Open(files Files, opts Options) (*Watcher, error) {
 	w := &Watcher{files: files, opts: opts}
-	var err error
-	if w.source, err = filewatch.Open(files.paths(), w.apply); err != nil {
+	source, err := filewatch.Open(files.paths(), w.apply)
+	if err != nil {
 		return nil, fmt.Errorf("read certificate for %s: %w", opts.Purpose, err)
 	}
+	w.source = source
 	return w, nil
 }
 
 func (w *Watcher) apply(contents [][]byte) error {
 	b, err := w.files.parse(contents)
-	if err == nil && w.Current() != nil {
-		err = w.opts.Check(b)
-	}
 	if err != nil {
 		return err
 	}
+
+	isReload := w.Current() != nil
+	if isReload {
+		if err := w.opts.Check(b); err != nil {
+			return err
+		}
+	}
+
 	w.current.Store(b)
 	return nil
 }

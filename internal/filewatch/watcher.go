@@ -48,7 +48,8 @@ func (w *Watcher) load(contents [][]byte, found hash) error {
 	if err := w.apply(contents); err != nil {
 		return err
 	}
-	w.applied, w.lastFailed = found, hash{}
+	w.applied = found
+	w.lastFailed = hash{}
 	return nil
 }
 
@@ -57,21 +58,28 @@ func (w *Watcher) load(contents [][]byte, found hash) error {
 func (w *Watcher) Poll() (changed bool, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
+
 	contents, found, err := w.read()
 	stable := found == w.lastSeen
 	w.lastSeen = found
+
 	if found == w.applied {
 		w.lastFailed = hash{}
 		return false, nil
 	}
 	if !stable {
-		return false, nil
+		return false, nil // someone may still be writing the files
 	}
+
 	if err == nil {
 		err = w.load(contents, found)
 	}
-	if err == nil || found == w.lastFailed {
-		return err == nil, nil
+	if err == nil {
+		return true, nil
+	}
+
+	if found == w.lastFailed {
+		return false, nil // already reported
 	}
 	w.lastFailed = found
 	return false, err
@@ -100,7 +108,8 @@ func (w *Watcher) read() (contents [][]byte, found hash, err error) {
 			return nil, sha256.Sum256([]byte(err.Error())), err
 		}
 		sum := sha256.Sum256(text)
-		contents, hashes = append(contents, text), append(hashes, sum[:]...)
+		contents = append(contents, text)
+		hashes = append(hashes, sum[:]...)
 	}
 	return contents, sha256.Sum256(hashes), nil
 }

@@ -13,18 +13,22 @@ const MaxPattern = semaphore.MaxName
 // Glob is a compiled pattern. It is safe for concurrent use.
 type Glob struct {
 	// Fast path for "name" and "prefix*".
-	literal, trailingStar bool
-	prefix                string
+	literal      bool
+	trailingStar bool
+	prefix       string
 
-	// Other patterns become an automaton with one bit per state.
+	// Other patterns become an automaton with one bit per state (Shift-And; Baeza-Yates and Gonnet, 1992).
+	// State i is active if the text so far matches the first i elements of the pattern, not counting stars.
 	size    int      // number of states, not counting the final one
 	words   int      // length of a state set
 	advance []uint64 // for each byte, the set of states that it advances
 	stars   []uint64 // states that loop on any byte
 }
 
+// bits is the number of states in one word of a state set.
 const bits = 64
 
+// set adds state i to a state set.
 func set(in []uint64, i int) { in[i/bits] |= 1 << (i % bits) }
 
 // Compile prepares a pattern of at most MaxPattern bytes.
@@ -33,17 +37,19 @@ func Compile(pattern string) *Glob {
 	if !strings.ContainsAny(prefix, `*?[\`) {
 		return &Glob{literal: true, trailingStar: prefix != pattern, prefix: prefix}
 	}
+
 	words := len(pattern)/bits + 1
 	g := &Glob{words: words, advance: make([]uint64, 256*words), stars: make([]uint64, words)}
 	for i := 0; i < len(pattern); {
-		switch c := pattern[i]; {
+		c := pattern[i]
+		switch {
 		case c == '*':
 			set(g.stars, g.size)
 			i++
-			continue
+			continue // a star adds a loop to the current state, not a new state
 		case c == '?':
-			for c := range 256 {
-				g.accept(byte(c))
+			for b := range 256 {
+				g.accept(byte(b))
 			}
 			i++
 		case c == '[':
@@ -79,8 +85,10 @@ func (g *Glob) class(pattern string, i int) int {
 			member[pattern[i+1]] = true
 			i += 2
 		case i+2 < len(pattern) && pattern[i+1] == '-':
-			from, to := pattern[i], pattern[i+2]
-			for c := int(min(from, to)); c <= int(max(from, to)); c++ {
+			// As in Redis, [z-a] is the same as [a-z].
+			first := int(min(pattern[i], pattern[i+2]))
+			last := int(max(pattern[i], pattern[i+2]))
+			for c := first; c <= last; c++ {
 				member[c] = true
 			}
 			i += 3
@@ -106,24 +114,33 @@ func (g *Glob) MatchBytes(text []byte) bool { return match(g, text) }
 func match[T string | []byte](g *Glob, text T) bool {
 	if g.literal {
 		n := len(g.prefix)
-		return len(text) >= n && (g.trailingStar || len(text) == n) && string(text[:n]) == g.prefix
+		if g.trailingStar && len(text) > n {
+			text = text[:n]
+		}
+		return string(text) == g.prefix
 	}
+
 	var states [MaxPattern/bits + 1]uint64
 	active := states[:g.words]
-	active[0] = 1
+	set(active, 0)
+
 	for i := 0; i < len(text); i++ {
-		carry, alive := uint64(0), uint64(0)
+		var carry uint64 // the state that advances into the next word
+		var anyActive uint64
 		for w, mask := range g.advancedBy(text[i]) {
-			moved := active[w] & mask
-			active[w] = moved<<1 | carry | active[w]&g.stars[w]
-			carry = moved >> (bits - 1)
-			alive |= active[w]
+			advancing := active[w] & mask
+			looping := active[w] & g.stars[w]
+			active[w] = advancing<<1 | carry | looping
+			carry = advancing >> (bits - 1)
+			anyActive |= active[w]
 		}
-		if alive == 0 {
+		if anyActive == 0 {
 			return false
 		}
 	}
-	return active[g.size/bits]&(1<<(g.size%bits)) != 0
+
+	final := g.size
+	return active[final/bits]&(1<<(final%bits)) != 0
 }
 
 // wellFormed matches patterns without a trailing backslash or an unterminated class.

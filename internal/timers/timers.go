@@ -32,11 +32,14 @@ func (q *Queue) AfterFunc(d time.Duration, f func()) *Timer {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	heap.Push(&q.pending, t)
-	switch {
-	case q.running || t.index > 0:
-	case q.alarm == nil:
+
+	// The alarm needs to change only for a new first timer, and run sets it when it is done.
+	if q.running || t.index > 0 {
+		return t
+	}
+	if q.alarm == nil {
 		q.alarm = time.AfterFunc(d, q.run)
-	default:
+	} else {
 		q.alarm.Reset(d)
 	}
 	return t
