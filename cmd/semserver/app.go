@@ -1,13 +1,14 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/cluster"
 	"github.com/semserver/semserver/internal/httpapi"
@@ -25,82 +26,138 @@ var errStarting = errors.New("the server is starting")
 
 // app is a running server.
 type app struct {
-	cfg                         *config
-	tcp, tls, unix, http, https *listener
+	cfg *config
 
+	// A listener without an address is disabled.
+	tcp   *listener
+	tls   *listener
+	unix  *listener
+	http  *listener
+	https *listener
+
+	// open sets these in turn. If it fails, shutdown stops those that are not nil.
+	monitor *monitor.Monitor
 	api     *httpapi.Server
 	backend backend
-	monitor *monitor.Monitor
 	server  *server.Server
-	started atomic.Bool // backend is set and clients can connect
 
-	wg     sync.WaitGroup
+	// started is true once clients can connect. Invariant: the HTTP handlers, which run from the beginning,
+	// read backend only after that.
+	started atomic.Bool
+
+	wg     sync.WaitGroup     // counts all goroutines of the app
 	cancel context.CancelFunc // stops the certificate watcher and the monitor
-	failed chan error         // the first fatal error
+	failed chan error         // holds the first fatal error
 }
 
 func newApp(cfg *config) *app {
 	return &app{
-		cfg: cfg, failed: make(chan error, 1),
-		tcp:   &listener{flag: "--listen", network: "tcp", addr: cfg.listen},
-		tls:   &listener{flag: "--tls-listen", network: "tcp", addr: cfg.tlsListen},
-		unix:  &listener{flag: "--unix", network: "unix", addr: cfg.unix},
-		http:  &listener{flag: "--http", network: "tcp", addr: cfg.http},
-		https: &listener{flag: "--https", network: "tcp", addr: cfg.https},
+		cfg:    cfg,
+		failed: make(chan error, 1),
+		tcp:    &listener{flag: "--listen", network: "tcp", addr: cfg.listen},
+		tls:    &listener{flag: "--tls-listen", network: "tcp", addr: cfg.tlsListen},
+		unix:   &listener{flag: "--unix", network: "unix", addr: cfg.unix},
+		http:   &listener{flag: "--http", network: "tcp", addr: cfg.http},
+		https:  &listener{flag: "--https", network: "tcp", addr: cfg.https},
 	}
 }
 
 // start returns once clients can connect, which may be before the backend is ready. The caller must call run.
 func start(cfg *config) (*app, error) {
 	cfg.capClients(fileLimit())
+
 	a := newApp(cfg)
 	if err := a.open(); err != nil {
 		return nil, errors.Join(err, a.shutdown())
 	}
+
 	a.logWarnings()
 	return a, nil
 }
 
-func (a *app) open() (err error) {
+// open takes the four steps that doc.go describes.
+func (a *app) open() error {
 	ctx, cancel := context.WithCancel(context.Background())
-	registry := httpapi.NewRegistry(version.Name())
 	a.cancel = cancel
+
+	registry := httpapi.NewRegistry(version.Name())
 	a.monitor = monitor.New(a.cfg.monitor, registry, a.ready, a.cfg.log)
 	a.wg.Go(func() { a.monitor.WriteEvents(ctx) })
-	a.api = httpapi.New(httpapi.Config{
-		Ready: a.ready, Metrics: a.monitor, Logger: a.cfg.log, RedisMode: a.cfg.redisMode(),
-		MaxConns: a.cfg.maxHTTPConns, Protected: a.cfg.server.Protected, RequireTLS: a.cfg.cert != nil,
-		RequirePassword: a.tcp.addr == "" && a.tls.addr == "",
-	})
-	if err := cmp.Or(a.http.bind(), a.https.bind(), a.tcp.checkFree(), a.tls.checkFree(), a.unix.checkFree()); err != nil {
-		return err
-	}
-	a.serve(a.http, a.api.Serve)
-	a.serve(a.https, func(l net.Listener) error { return a.api.ServeTLS(l, a.cfg.tlsConfig) })
 	if cert := a.cfg.cert; cert != nil {
 		registry.MustRegister(expiryGauge(cert))
 		a.wg.Go(func() { cert.Watch(ctx) })
 	}
 
-	cfg, openBackend := a.cfg.server, a.openCluster
-	if a.cfg.redisMode() {
-		openBackend = a.openRedis
-	}
-	if a.backend, err = openBackend(registry, &cfg); err != nil {
+	if err := a.claimAddresses(); err != nil {
 		return err
 	}
-	if err := cmp.Or(a.tcp.bind(), a.tls.bind(), a.unix.bind()); err != nil {
+	a.serveHTTP()
+
+	serverConfig := a.cfg.server
+	if err := a.openBackend(registry, &serverConfig); err != nil {
 		return err
 	}
 	a.wg.Go(func() { a.monitor.ServeScrapes(ctx, a.backend) })
-	cfg.Metrics, cfg.Ready, cfg.Observer = server.NewMetrics(registry), a.backend.Ready, a.monitor
+
+	return a.serveClients(registry, serverConfig)
+}
+
+// clientListeners returns the listeners for the Redis protocol.
+func (a *app) clientListeners() []*listener { return []*listener{a.tcp, a.tls, a.unix} }
+
+// claimAddresses binds the HTTP addresses, and checks that those for clients are free.
+func (a *app) claimAddresses() error {
+	for _, l := range []*listener{a.http, a.https} {
+		if err := l.bind(); err != nil {
+			return err
+		}
+	}
+	for _, l := range a.clientListeners() {
+		if err := l.checkFree(); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// serveHTTP starts the HTTP server. It answers only probes and metrics until serveClients attaches the server.
+func (a *app) serveHTTP() {
+	// If all clients use the Unix socket, its file mode is their access control, and HTTP must not bypass that.
+	onlyUnixClients := a.tcp.addr == "" && a.tls.addr == ""
+	a.api = httpapi.New(httpapi.Config{
+		Ready:           a.ready,
+		Metrics:         a.monitor,
+		Logger:          a.cfg.log,
+		RedisMode:       a.cfg.redisMode(),
+		MaxConns:        a.cfg.maxHTTPConns,
+		Protected:       a.cfg.server.Protected,
+		RequireTLS:      a.cfg.cert != nil,
+		RequirePassword: onlyUnixClients,
+	})
+
+	a.serve(a.http, a.api.Serve)
+	a.serve(a.https, func(socket net.Listener) error { return a.api.ServeTLS(socket, a.cfg.tlsConfig) })
+}
+
+// serveClients starts the server for the Redis protocol, and lets the HTTP API use it.
+func (a *app) serveClients(registry prometheus.Registerer, cfg server.Config) error {
+	for _, l := range a.clientListeners() {
+		if err := l.bind(); err != nil {
+			return err
+		}
+	}
+
+	cfg.Metrics = server.NewMetrics(registry)
+	cfg.Ready = a.backend.Ready
+	cfg.Observer = a.monitor
 	a.server = server.New(a.backend, cfg)
+	a.wg.Go(a.server.WatchUsers)
 	a.api.Attach(a.server)
 	a.started.Store(true)
-	a.wg.Go(a.server.WatchUsers)
-	for _, l := range []*listener{a.tcp, a.tls, a.unix} {
+
+	for _, l := range a.clientListeners() {
 		if l == a.tlsListener() {
-			a.serve(l, func(l net.Listener) error { return a.server.ServeTLS(l, a.cfg.tlsConfig) })
+			a.serve(l, func(socket net.Listener) error { return a.server.ServeTLS(socket, a.cfg.tlsConfig) })
 		} else {
 			a.serve(l, a.server.Serve)
 		}
@@ -108,7 +165,8 @@ func (a *app) open() (err error) {
 	return nil
 }
 
-// tlsListener returns the listener for TLS clients. Without TLS, that listener is disabled.
+// tlsListener returns the listener for TLS clients: --tls-listen, or --listen if there is a certificate but no
+// separate address. Without TLS, the result is disabled.
 func (a *app) tlsListener() *listener {
 	if a.cfg.cert != nil && a.tls.addr == "" {
 		return a.tcp
@@ -118,15 +176,19 @@ func (a *app) tlsListener() *listener {
 
 // serve runs an accept loop in the background, unless l is disabled.
 func (a *app) serve(l *listener, loop func(net.Listener) error) {
-	if socket := l.Listener; socket != nil {
-		a.wg.Go(func() {
-			if err := loop(socket); err != nil {
-				a.fail(err)
-			}
-		})
+	socket := l.Listener
+	if socket == nil {
+		return
 	}
+
+	a.wg.Go(func() {
+		if err := loop(socket); err != nil {
+			a.fail(err)
+		}
+	})
 }
 
+// ready returns nil if requests can succeed, and otherwise the reason. Any goroutine may call it.
 func (a *app) ready() error {
 	if !a.started.Load() {
 		return errStarting
@@ -164,8 +226,15 @@ func (a *app) run(ctx context.Context) error {
 
 func (a *app) logReady() {
 	c := a.cfg
-	log := c.log.With("listen", a.tcp.String(), "tls", a.tlsListener().String(), "unix", a.unix.String(),
-		"http", a.http.String(), "https", a.https.String(), "version", version.Name())
+	log := c.log.With(
+		"listen", a.tcp.String(),
+		"tls", a.tlsListener().String(),
+		"unix", a.unix.String(),
+		"http", a.http.String(),
+		"https", a.https.String(),
+		"version", version.Name(),
+	)
+
 	if c.redisMode() {
 		log.Info("ready", "redis", c.redis.Redis.Target.String())
 	} else {
@@ -175,12 +244,22 @@ func (a *app) logReady() {
 
 // shutdown stops the components that open has started. The backend outlives the client connections, so that
 // pending requests get their real replies.
-func (a *app) shutdown() (err error) {
-	ctx, cancel := context.WithTimeout(context.Background(), a.cfg.shutdownTimeout)
-	defer cancel()
-	a.api.Drain()
+func (a *app) shutdown() error {
+	var errs []error
+
+	// Fail the readiness probe first, so that load balancers stop sending new clients.
+	if a.api != nil {
+		a.api.Drain()
+	}
+
 	if a.server != nil {
-		defer context.AfterFunc(ctx, a.backend.Halt)()
+		ctx, cancel := context.WithTimeout(context.Background(), a.cfg.shutdownTimeout)
+		defer cancel()
+
+		// A request that waits for a leader or for Redis would outlast the timeout.
+		stopHalt := context.AfterFunc(ctx, a.backend.Halt)
+		defer stopHalt()
+
 		if node, ok := a.backend.(*cluster.Node); ok {
 			node.HandOver()
 		}
@@ -188,16 +267,23 @@ func (a *app) shutdown() (err error) {
 			a.cfg.log.Warn("--shutdown-timeout expired; closed the remaining connections", "error", err)
 		}
 	}
+
 	if a.backend != nil {
-		err = wrap("close backend", a.backend.Close())
+		errs = append(errs, wrap("close backend", a.backend.Close()))
 	}
-	httpCtx, cancelHTTP := context.WithTimeout(context.Background(), httpShutdownTimeout)
-	defer cancelHTTP()
-	err = errors.Join(err, a.api.Shutdown(httpCtx))
+
+	if a.api != nil {
+		ctx, cancel := context.WithTimeout(context.Background(), httpShutdownTimeout)
+		defer cancel()
+		errs = append(errs, a.api.Shutdown(ctx))
+	}
+
+	// After a failed start, some sockets are bound but not served.
 	for _, l := range []*listener{a.tcp, a.tls, a.unix, a.http, a.https} {
 		l.unbind()
 	}
+
 	a.cancel()
 	a.wg.Wait()
-	return err
+	return errors.Join(errs...)
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,30 +24,49 @@ type backend interface {
 	Close() error
 }
 
-// openCluster starts a cluster node and adds its hooks to the server's configuration.
-func (a *app) openCluster(registry prometheus.Registerer, s *server.Config) (backend, error) {
-	cfg := a.cfg.cluster
-	cfg.ClientAdvertise = cmp.Or(cfg.ClientAdvertise, a.clientAddress())
-	cfg.Metrics, cfg.Stopped, cfg.Expired = cluster.NewMetrics(registry), a.fail, a.monitor.Expired
-	cfg.Fatal = func(err error) { os.Exit(logExit(a.cfg.log, err)) }
-	node, err := cluster.Open(cfg)
-	if err != nil {
-		return nil, fmt.Errorf("start node: %w", err)
+// openBackend sets a.backend, and adds the backend's hooks to the server's configuration.
+func (a *app) openBackend(registry prometheus.Registerer, serverConfig *server.Config) error {
+	if a.cfg.redisMode() {
+		return a.openRedis(registry, serverConfig)
 	}
-	s.Report, s.Members, s.ClusterAdmin = infoSection("Raft", node.Report), clusterAdapter{node}, clusterAdapter{node}
-	return node, nil
+	return a.openCluster(registry, serverConfig)
 }
 
-// openRedis is like openCluster for Redis mode.
-func (a *app) openRedis(registry prometheus.Registerer, s *server.Config) (backend, error) {
+func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.Config) error {
+	cfg := a.cfg.cluster
+	if cfg.ClientAdvertise == "" {
+		cfg.ClientAdvertise = a.clientAddress()
+	}
+	cfg.Metrics = cluster.NewMetrics(registry)
+	cfg.Expired = a.monitor.Expired
+	cfg.Stopped = a.fail
+	cfg.Fatal = func(err error) { os.Exit(logExit(a.cfg.log, err)) }
+
+	node, err := cluster.Open(cfg)
+	if err != nil {
+		return fmt.Errorf("start node: %w", err)
+	}
+	a.backend = node
+
+	serverConfig.Report = infoSection("Raft", node.Report)
+	serverConfig.Members = clusterAdapter{node}
+	serverConfig.ClusterAdmin = clusterAdapter{node}
+	return nil
+}
+
+func (a *app) openRedis(registry prometheus.Registerer, serverConfig *server.Config) error {
 	cfg := a.cfg.redis
-	cfg.Metrics, cfg.Expired = redisbackend.NewMetrics(registry), a.monitor.Expired
+	cfg.Metrics = redisbackend.NewMetrics(registry)
+	cfg.Expired = a.monitor.Expired
+
 	engine, err := redisbackend.Open(cfg)
 	if err != nil {
-		return nil, fmt.Errorf("connect to Redis: %w%s", err, passwordHint(err))
+		return fmt.Errorf("connect to Redis: %w%s", err, passwordHint(err))
 	}
-	s.Report = infoSection("Redisbackend", engine.Report)
-	return engine, nil
+	a.backend = engine
+
+	serverConfig.Report = infoSection("Redisbackend", engine.Report)
+	return nil
 }
 
 // passwordHint names the flag to check if err is an authentication failure.

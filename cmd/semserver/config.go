@@ -2,13 +2,11 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"log/slog"
 	"os"
-	"strings"
 	"time"
 
 	"github.com/semserver/semserver/cluster"
@@ -26,36 +24,54 @@ const (
 
 // config holds all settings. flags.go describes them.
 type config struct {
+	// Most flags write directly into these.
 	server  server.Config
 	cluster cluster.Config
 	redis   redisbackend.Config
 	monitor monitor.Config
 
-	help, version                     bool
-	file                              string
-	logFormat, logLevel               string
-	listen, tlsListen, unix           string
-	http, https                       string
-	maxHTTPConns                      int // set by capClients
-	passwordFile, aclFile, secretFile string
-	tls                               certreload.Files
-	redisURL                          string
-	shutdownTimeout                   time.Duration
+	// The other flags, which this package uses itself.
+	help            bool
+	version         bool
+	file            string // --config
+	logFormat       string
+	logLevel        string
+	listen          string
+	tlsListen       string
+	unix            string
+	http            string
+	https           string
+	passwordFile    string
+	aclFile         string
+	secretFile      string // --cluster-secret-file
+	tls             certreload.Files
+	redisURL        string // empty in cluster mode
+	shutdownTimeout time.Duration
 
 	// Derived by loadConfig.
 	log           *slog.Logger
 	cert          *certreload.Watcher // nil without TLS
-	unknownEnv    []string
-	passwordInEnv bool // SEMSERVER_PASSWORD is set, which only clients read
+	unknownEnv    []string            // SEMSERVER_ variables that name no setting
+	passwordInEnv bool                // SEMSERVER_PASSWORD is set, which only clients read
+
+	// Set by capClients.
+	maxHTTPConns int
 }
 
 func defaultConfig() *config {
 	c := &config{
-		server: server.DefaultConfig(), cluster: cluster.DefaultConfig(), redis: redisbackend.DefaultConfig(redisbackend.Target{}),
-		monitor:   monitor.DefaultConfig(),
-		logFormat: "text", logLevel: "info", listen: "127.0.0.1:7360", http: "127.0.0.1:7362", shutdownTimeout: 10 * time.Second,
+		server:          server.DefaultConfig(),
+		cluster:         cluster.DefaultConfig(),
+		redis:           redisbackend.DefaultConfig(redisbackend.Target{}),
+		monitor:         monitor.DefaultConfig(),
+		logFormat:       "text",
+		logLevel:        "info",
+		listen:          "127.0.0.1:7360",
+		http:            "127.0.0.1:7362",
+		shutdownTimeout: 10 * time.Second,
 	}
-	c.cluster.DataDir, c.cluster.Label = "semserver-data", ""
+	c.cluster.DataDir = "semserver-data"
+	c.cluster.Label = "" // completeCluster must see whether --node-id was given
 	return c
 }
 
@@ -64,78 +80,133 @@ func (c *config) redisMode() bool { return c.redisURL != "" }
 // complete derives the remaining fields, reads the credential files, and returns the first validation error.
 func (c *config) complete(logOutput io.Writer) error {
 	c.log = c.newLogger(logOutput)
-	c.server.Logger, c.server.Version = c.log, version.Name()
-	completeBackend := c.completeCluster
-	if c.redisMode() {
-		completeBackend = c.completeRedis
+	c.server.Logger = c.log
+	c.server.Version = version.Name()
+
+	steps := []func() error{
+		c.completeBackend,
+		c.server.Validate,
+		c.monitor.Validate,
+		c.checkAddresses,
+		c.loadUsers,
+		c.loadCertificate,
 	}
-	return cmp.Or(completeBackend(), c.server.Validate(), c.monitor.Validate(), c.checkAddresses(), c.loadUsers(), c.loadCertificate())
+	for _, step := range steps {
+		if err := step(); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (c *config) newLogger(w io.Writer) *slog.Logger {
-	options := &slog.HandlerOptions{Level: map[string]slog.Level{
-		"debug": slog.LevelDebug, "grant": monitor.LevelGrant, "info": slog.LevelInfo, "warn": slog.LevelWarn, "error": slog.LevelError,
-	}[c.logLevel]}
-	options.ReplaceAttr = func(_ []string, a slog.Attr) slog.Attr {
-		if a.Key == slog.LevelKey && a.Value.Any() == monitor.LevelGrant {
-			return slog.String(a.Key, "GRANT")
-		}
-		return a
+	levels := map[string]slog.Level{
+		"debug": slog.LevelDebug,
+		"grant": monitor.LevelGrant,
+		"info":  slog.LevelInfo,
+		"warn":  slog.LevelWarn,
+		"error": slog.LevelError,
 	}
+	options := &slog.HandlerOptions{Level: levels[c.logLevel], ReplaceAttr: nameGrantLevel}
+
 	if c.logFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, options))
 	}
 	return slog.New(slog.NewTextHandler(w, options))
 }
 
-func (c *config) completeCluster() (err error) {
-	n := &c.cluster
-	n.Limits, n.Logger, n.UniqueLabel = c.server.Limits, c.log, n.Label != ""
-	if n.Label == "" {
-		if n.Label, err = os.Hostname(); err != nil {
+// nameGrantLevel prints monitor.LevelGrant by its name. slog would print it as an offset from DEBUG.
+func nameGrantLevel(_ []string, a slog.Attr) slog.Attr {
+	if a.Key == slog.LevelKey && a.Value.Any() == monitor.LevelGrant {
+		return slog.String(a.Key, "GRANT")
+	}
+	return a
+}
+
+func (c *config) completeBackend() error {
+	if c.redisMode() {
+		return c.completeRedis()
+	}
+	return c.completeCluster()
+}
+
+func (c *config) completeCluster() error {
+	node := &c.cluster
+	node.Limits = c.server.Limits
+	node.Logger = c.log
+
+	// Only a name that the operator chose identifies a node. Several nodes may run on one host.
+	node.UniqueLabel = node.Label != ""
+	if node.Label == "" {
+		host, err := os.Hostname()
+		if err != nil {
 			return fmt.Errorf("cannot read the host name; set --node-id: %w", err)
 		}
+		node.Label = host
 	}
-	if len(n.Join) > 0 || n.BootstrapExpect > 0 {
-		n.PeerListen = cmp.Or(n.PeerListen, defaultPeerListen)
+
+	// A single node opens no peer port.
+	hasPeers := len(node.Join) > 0 || node.BootstrapExpect > 0
+	if hasPeers && node.PeerListen == "" {
+		node.PeerListen = defaultPeerListen
 	}
+
 	if c.secretFile != "" {
 		secret, err := readSecret(c.secretFile)
 		if err != nil {
 			return fmt.Errorf("--cluster-secret-file: %w", err)
 		}
-		n.PeerSecurity.Secret = []byte(secret)
+		node.PeerSecurity.Secret = []byte(secret)
 	}
-	if n.ClientAdvertise != "" { // only a derived address may have a wildcard host
-		err = cluster.CheckAddress("--client-advertise", n.ClientAdvertise)
+
+	// Validate cannot check this, because an address that is derived later may have a wildcard host.
+	if node.ClientAdvertise != "" {
+		if err := cluster.CheckAddress("--client-advertise", node.ClientAdvertise); err != nil {
+			return err
+		}
 	}
-	return cmp.Or(err, n.Validate())
+	return node.Validate()
 }
 
 func (c *config) completeRedis() error {
-	r := &c.redis
 	target, err := redisbackend.ParseURL(c.redisURL)
 	if err != nil {
 		return fmt.Errorf("--redis: %w", err)
 	}
-	if target.Username != "" && r.Redis.Target.Username != "" {
-		return errors.New("--redis-username cannot be combined with a user in the --redis URL")
+
+	if usernameFlag := c.redis.Redis.Target.Username; usernameFlag != "" {
+		if target.Username != "" {
+			return errors.New("--redis-username cannot be combined with a user in the --redis URL")
+		}
+		target.Username = usernameFlag
 	}
-	target.Username = cmp.Or(target.Username, r.Redis.Target.Username)
-	r.Redis.Target, r.Limits, r.Hold, r.Logger = target, c.server.Limits, c.cluster.Hold, c.log
-	return r.Validate()
+
+	c.redis.Redis.Target = target
+	c.redis.Limits = c.server.Limits
+	c.redis.Hold = c.cluster.Hold // --hold applies to both modes
+	c.redis.Logger = c.log
+	return c.redis.Validate()
 }
 
+// checkAddresses checks that clients can connect, and that no two flags have the same address.
 func (c *config) checkAddresses() error {
-	if cmp.Or(c.listen, c.tlsListen, c.unix) == "" {
+	if c.listen == "" && c.tlsListen == "" && c.unix == "" {
 		return errors.New("no address for clients; set --listen, --tls-listen or --unix")
 	}
-	usedBy := map[string]string{}
-	for _, a := range []struct{ flag, addr string }{
-		{"--listen", c.listen}, {"--tls-listen", c.tlsListen}, {"--http", c.http}, {"--https", c.https},
+
+	addresses := []struct{ flag, addr string }{
+		{"--listen", c.listen},
+		{"--tls-listen", c.tlsListen},
+		{"--http", c.http},
+		{"--https", c.https},
 		{"--peer-listen", c.cluster.PeerListen},
-	} {
-		if other := usedBy[a.addr]; other != "" && a.addr != "" && !strings.HasSuffix(a.addr, ":0") {
+	}
+	usedBy := map[string]string{}
+	for _, a := range addresses {
+		if a.addr == "" || hasEphemeralPort(a.addr) {
+			continue
+		}
+		if other, used := usedBy[a.addr]; used {
 			return fmt.Errorf("%s and %s are both %s", other, a.flag, a.addr)
 		}
 		usedBy[a.addr] = a.flag
@@ -164,12 +235,18 @@ func readSecret(path string) (string, error) {
 		return "", err
 	}
 	defer func() { _ = f.Close() }()
-	lines := bufio.NewScanner(io.LimitReader(f, maxSecretBytes+2))
+
+	lines := bufio.NewScanner(io.LimitReader(f, int64(maxSecretBytes+len("\r\n"))))
 	lines.Scan()
-	if n := len(lines.Text()); lines.Err() == nil && (n == 0 || n > maxSecretBytes) {
+	if err := lines.Err(); err != nil {
+		return "", err
+	}
+
+	secret := lines.Text()
+	if secret == "" || len(secret) > maxSecretBytes {
 		return "", fmt.Errorf("the first line of %s must have 1 to %d bytes", path, maxSecretBytes)
 	}
-	return lines.Text(), lines.Err()
+	return secret, nil
 }
 
 // wrap adds a prefix to err. It returns nil if err is nil.

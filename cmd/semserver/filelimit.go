@@ -16,6 +16,7 @@ func (c *config) capClients(limit uint64) {
 	if limit > 0 {
 		c.maxHTTPConns = int(min(httpapi.DefaultMaxConns, max(1, limit/8)))
 	}
+
 	reserved := spareFiles + c.maxHTTPConns
 	if c.cluster.PeerListen != "" {
 		reserved += cluster.MaxPeerConns
@@ -24,7 +25,11 @@ func (c *config) capClients(limit uint64) {
 	if limit == 0 || limit >= uint64(wanted+reserved) {
 		return
 	}
-	c.server.MaxClients = min(wanted, max(1, int(limit)/2, int(limit)-reserved))
+
+	// With a very low limit the reserve would leave nothing, so clients get at least half.
+	available := max(int(limit)-reserved, int(limit)/2, 1)
+	c.server.MaxClients = min(wanted, available)
+
 	log := c.log.Warn
 	if wanted == server.DefaultConfig().MaxClients && c.server.MaxClients >= wanted/2 {
 		log = c.log.Debug // the operator did not ask for more, and plenty remain

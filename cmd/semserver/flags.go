@@ -26,7 +26,14 @@ const (
 
 // flags returns all flags by section. They write to c, and their defaults are the current values of c.
 func (c *config) flags() []*pflag.FlagSet {
-	return []*pflag.FlagSet{c.generalFlags(), c.connectionFlags(), c.securityFlags(), c.semaphoreFlags(), c.clusterFlags(), c.redisFlags()}
+	return []*pflag.FlagSet{
+		c.generalFlags(),
+		c.connectionFlags(),
+		c.securityFlags(),
+		c.semaphoreFlags(),
+		c.clusterFlags(),
+		c.redisFlags(),
+	}
 }
 
 func newSection(title string) *pflag.FlagSet {
@@ -50,7 +57,8 @@ func (c *config) generalFlags() *pflag.FlagSet {
 }
 
 func (c *config) connectionFlags() *pflag.FlagSet {
-	f, s := newSection("Connections"), &c.server
+	f := newSection("Connections")
+	s := &c.server
 	f.Var(address(&c.listen), "listen", "Address for clients; empty to disable")
 	f.Var(address(&c.tlsListen), "tls-listen", "Separate address for TLS clients; --listen then stays unencrypted")
 	f.Var(text(&c.unix, "PATH"), "unix", "Unix socket for clients, created with mode 0660")
@@ -76,7 +84,8 @@ func (c *config) securityFlags() *pflag.FlagSet {
 }
 
 func (c *config) semaphoreFlags() *pflag.FlagSet {
-	f, s := newSection("Semaphores"), &c.server
+	f := newSection("Semaphores")
+	s := &c.server
 	f.Var(list(&s.DefaultCapacity, "PATTERN=N", parseCapacityRule), "default-capacity", "Create semaphores that match a glob on first use, with capacity N; repeatable, first match wins")
 	f.Var(duration(&s.Limits.DefaultLease), "default-lease", "Lease duration if neither the request nor the semaphore sets one")
 	f.Var(duration(&s.Limits.DefaultIdle), "default-idle", "How long to keep an unused semaphore that SEM.ACQUIRE created")
@@ -89,7 +98,8 @@ func (c *config) semaphoreFlags() *pflag.FlagSet {
 }
 
 func (c *config) clusterFlags() *pflag.FlagSet {
-	f, n := newSection(clusterSection), &c.cluster
+	f := newSection(clusterSection)
+	n := &c.cluster
 	f.Var(text(&n.DataDir, "DIR"), "data-dir", "Directory for the Raft log and snapshots, created if missing")
 	f.Var(text(&n.Label, "NAME"), "node-id", "Name of this node (default: the host name)")
 	f.Var(list(&n.Join, "HOST:PORT,...", splitCommas), "join", "Peer addresses of the cluster's nodes; repeatable; a DNS name may resolve to several nodes")
@@ -112,7 +122,8 @@ func (c *config) clusterFlags() *pflag.FlagSet {
 }
 
 func (c *config) redisFlags() *pflag.FlagSet {
-	f, r := newSection(redisSection), &c.redis
+	f := newSection(redisSection)
+	r := &c.redis
 	// The URL is parsed later, because an error from a flag would print the password.
 	f.Var(text(&c.redisURL, "URL"), "redis", "Redis 7.0 or later that stores the semaphores: redis://user:password@host:port/db, unix:/path?db=N, "+
 		"redis-sentinel://host:port,.../MASTER?db=N or redis-cluster://host:port,...; use the rediss schemes for TLS")

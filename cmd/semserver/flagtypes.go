@@ -33,19 +33,22 @@ func isRepeatable(f *pflag.Flag) bool {
 
 // scalar returns a flag that stores the result of parse in p. expected describes the valid values.
 func scalar[T any](p *T, placeholder, expected string, parse func(string) (T, bool)) flagValue {
-	return flagValue{placeholder: placeholder, defaultText: fmt.Sprint(*p), set: func(s string) error {
+	set := func(s string) error {
 		v, ok := parse(s)
 		if !ok {
 			return errors.New("expected " + expected)
 		}
 		*p = v
 		return nil
-	}}
+	}
+	return flagValue{placeholder: placeholder, defaultText: fmt.Sprint(*p), set: set}
 }
 
 // text rejects a value that looks like a flag, which usually means that a shell variable was empty.
 func text(p *string, placeholder string) flagValue {
-	return scalar(p, placeholder, "a value, not another flag", func(s string) (string, bool) { return s, !strings.HasPrefix(s, "--") })
+	return scalar(p, placeholder, "a value, not another flag", func(s string) (string, bool) {
+		return s, !strings.HasPrefix(s, "--")
+	})
 }
 
 func integer[T int | int64](p *T) flagValue {
@@ -60,7 +63,7 @@ func duration(p *time.Duration) flagValue {
 		d, err := time.ParseDuration(s)
 		return d, err == nil && d >= 0
 	})
-	v.defaultText = strings.Replace(v.defaultText, "h0m0s", "h", 1)
+	v.defaultText = strings.Replace(v.defaultText, "h0m0s", "h", 1) // 24h, not 24h0m0s
 	return v
 }
 
@@ -81,18 +84,27 @@ func choice[T ~string](p *T, choices ...string) flagValue {
 
 // yesNo is a boolean in the style of redis.conf.
 func yesNo(p *bool) flagValue {
-	v := scalar(p, "yes|no", "yes or no", func(s string) (bool, bool) { return s == "yes", s == "yes" || s == "no" })
-	v.defaultText = map[bool]string{true: "yes", false: "no"}[*p]
+	v := scalar(p, "yes|no", "yes or no", func(s string) (value, ok bool) {
+		return s == "yes", s == "yes" || s == "no"
+	})
+	v.defaultText = "no"
+	if *p {
+		v.defaultText = "yes"
+	}
 	return v
 }
 
 // list returns a repeatable flag that appends the results of parse to p.
 func list[T any](p *[]T, placeholder string, parse func(string) ([]T, error)) flagValue {
-	return flagValue{placeholder: placeholder, repeatable: true, set: func(s string) error {
+	set := func(s string) error {
 		items, err := parse(s)
+		if err != nil {
+			return err
+		}
 		*p = append(*p, items...)
-		return err
-	}}
+		return nil
+	}
+	return flagValue{placeholder: placeholder, repeatable: true, set: set}
 }
 
 func oneItem(s string) ([]string, error) { return []string{s}, nil }

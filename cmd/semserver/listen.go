@@ -15,18 +15,22 @@ const socketMode = 0o660
 
 // listener is a configured address and its socket.
 type listener struct {
-	net.Listener  // nil while not bound
-	flag, network string
-	addr          string // empty if disabled
+	net.Listener // nil while not bound
+
+	flag    string // for errors
+	network string // "tcp" or "unix"
+	addr    string // empty if disabled
 }
 
 // bind opens the socket, unless it is disabled or already open.
 func (l *listener) bind() (err error) {
-	switch {
-	case l.addr == "" || l.Listener != nil:
-	case l.network == "unix":
+	if l.addr == "" || l.Listener != nil {
+		return nil
+	}
+
+	if l.network == "unix" {
 		l.Listener, err = listenUnix(l.addr)
-	default:
+	} else {
 		l.Listener, err = net.Listen(l.network, l.addr)
 	}
 	return wrap(l.flag, err)
@@ -36,12 +40,17 @@ func (l *listener) bind() (err error) {
 // socket, so clients would wait for a slow start instead of trying another node. A port that the system chooses
 // stays open, because no client knows it yet.
 func (l *listener) checkFree() error {
-	err := l.bind()
-	if !strings.HasSuffix(l.addr, ":0") {
+	if err := l.bind(); err != nil {
+		return err
+	}
+	if !hasEphemeralPort(l.addr) {
 		l.unbind()
 	}
-	return err
+	return nil
 }
+
+// hasEphemeralPort reports whether an address lets the system choose the port.
+func hasEphemeralPort(addr string) bool { return strings.HasSuffix(addr, ":0") }
 
 func (l *listener) unbind() {
 	if l.Listener != nil {
@@ -60,24 +69,19 @@ func (l *listener) String() string {
 
 // remote reports whether other machines can connect to a TCP listener.
 func (l *listener) remote() bool {
+	if l.addr == "" {
+		return false
+	}
 	addr, err := net.ResolveTCPAddr("tcp", l.String())
-	return l.addr != "" && (err != nil || !addr.IP.IsLoopback())
+	return err != nil || !addr.IP.IsLoopback()
 }
 
-// listenUnix listens on a Unix socket. It replaces a socket file that a killed process left behind.
+// listenUnix listens on a Unix socket.
 func listenUnix(path string) (net.Listener, error) {
-	if info, err := os.Lstat(path); err == nil {
-		if info.Mode().Type() != fs.ModeSocket {
-			return nil, fmt.Errorf("%s exists and is not a socket", path)
-		}
-		if c, err := net.Dial("unix", path); err == nil {
-			c.Close()
-			return nil, fmt.Errorf("%s is in use by another process", path)
-		}
-		if err := os.Remove(path); err != nil {
-			return nil, err
-		}
+	if err := removeStaleSocket(path); err != nil {
+		return nil, err
 	}
+
 	l, err := net.Listen("unix", path)
 	if err != nil {
 		return nil, err
@@ -88,6 +92,23 @@ func listenUnix(path string) (net.Listener, error) {
 	return l, nil
 }
 
+// removeStaleSocket removes a socket file that a killed process left behind. It fails if path is anything else.
+func removeStaleSocket(path string) error {
+	info, err := os.Lstat(path)
+	if err != nil {
+		return nil // usually there is no such file; Listen reports any other problem
+	}
+	if info.Mode().Type() != fs.ModeSocket {
+		return fmt.Errorf("%s exists and is not a socket", path)
+	}
+
+	if c, err := net.Dial("unix", path); err == nil {
+		c.Close()
+		return fmt.Errorf("%s is in use by another process", path)
+	}
+	return os.Remove(path)
+}
+
 // peerAddress returns the address at which other nodes reach this one, or "".
 func (c *config) peerAddress() string { return cmp.Or(c.cluster.PeerAdvertise, c.cluster.PeerListen) }
 
@@ -95,15 +116,21 @@ func (c *config) peerAddress() string { return cmp.Or(c.cluster.PeerAdvertise, c
 // and replaces a wildcard host with that of the peer address.
 func (a *app) clientAddress() string {
 	l := a.tcp
-	if l.addr == "" || !l.remote() && a.tls.remote() {
+	onlyTLSIsRemote := a.tls.remote() && !a.tcp.remote()
+	if a.tcp.addr == "" || onlyTLSIsRemote {
 		l = a.tls
 	}
 	if l.addr == "" {
 		return ""
 	}
+
+	// The host as the operator wrote it, but the port as the system chose it.
 	host, _, _ := net.SplitHostPort(l.addr)
 	_, port, _ := net.SplitHostPort(l.String())
-	if peerHost, _, err := net.SplitHostPort(a.cfg.peerAddress()); err == nil && (host == "" || net.ParseIP(host).IsUnspecified()) {
+
+	isWildcard := host == "" || net.ParseIP(host).IsUnspecified()
+	peerHost, _, err := net.SplitHostPort(a.cfg.peerAddress())
+	if isWildcard && err == nil {
 		host = peerHost
 	}
 	return net.JoinHostPort(host, port)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -24,33 +23,38 @@ var kubernetesVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_.+)?|P
 // validates the result. The first source that has a setting wins. It returns early for --help and --version.
 func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
 	c := defaultConfig()
-	sections, flags := c.flags(), pflag.NewFlagSet("semserver", pflag.ContinueOnError)
+	sections := c.flags()
+	flags := pflag.NewFlagSet("semserver", pflag.ContinueOnError)
 	for _, section := range sections {
 		flags.AddFlagSet(section)
 	}
-	if err := parseArgs(flags, args); err != nil || c.help || c.version {
-		return c, err
-	}
-	dataDir := flags.Lookup("data-dir")
-	dataDirInArgs := dataDir.Changed
-	passwordFile := flags.Lookup("password-file")
-	passwordFileInArgs := passwordFile.Changed
-	if err := c.loadEnv(flags, env); err != nil {
+
+	if err := parseArgs(flags, args); err != nil {
 		return nil, err
 	}
-	dataDirInEnv := dataDir.Changed && !dataDirInArgs
-	passwordFileInEnv := passwordFile.Changed && !passwordFileInArgs
+	if c.help || c.version {
+		return c, nil
+	}
+
+	setByEnv, err := c.loadEnv(flags, env)
+	if err != nil {
+		return nil, err
+	}
 	if c.file != "" {
 		if err := loadFile(flags, c.file); err != nil {
 			return nil, fmt.Errorf("--config %s: %w", c.file, err)
 		}
 	}
-	if dataDirInEnv { // the container image sets it, even for Redis mode
-		dataDir.Changed = false
+
+	// The container image sets SEMSERVER_DATA_DIR, which must not keep it from running in Redis mode.
+	if setByEnv["data-dir"] {
+		flags.Lookup("data-dir").Changed = false
 	}
-	if passwordFileInEnv && c.aclFile != "" { // clients read that variable too, so it is meant for them
+	// Clients read SEMSERVER_PASSWORD_FILE too. Next to an ACL file, it is meant for them.
+	if setByEnv["password-file"] && c.aclFile != "" {
 		c.passwordFile = ""
 	}
+
 	if err := c.checkMode(sections); err != nil {
 		return nil, err
 	}
@@ -60,18 +64,32 @@ func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
 func parseArgs(flags *pflag.FlagSet, args []string) error {
 	err := flags.Parse(args)
 	if unknown, ok := errors.AsType[*pflag.NotExistError](err); ok {
-		if name, _, _ := strings.Cut(unknown.GetSpecifiedShortnames(), "="); name != "" { // the value may be a password
-			return fmt.Errorf("unknown flag -%s; flags start with two dashes, see semserver --help", name)
-		}
-		if name := unknown.GetSpecifiedName(); name == "port" || name == "bind" { // as in redis-server
-			return fmt.Errorf("%w; use --listen HOST:PORT", err)
-		}
-		return fmt.Errorf("%w; see semserver --help", err)
+		return explainUnknownFlag(unknown)
 	}
-	if err == nil && flags.NArg() > 0 {
+	if err != nil {
+		return err
+	}
+
+	if flags.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q; see semserver --help", flags.Arg(0))
 	}
-	return err
+	return nil
+}
+
+// explainUnknownFlag adds a hint for the likely mistake.
+func explainUnknownFlag(err *pflag.NotExistError) error {
+	// pflag's own error for -flag=value would repeat the value, which may be a password.
+	if withOneDash := err.GetSpecifiedShortnames(); withOneDash != "" {
+		name, _, _ := strings.Cut(withOneDash, "=")
+		return fmt.Errorf("unknown flag -%s; flags start with two dashes, see semserver --help", name)
+	}
+
+	switch err.GetSpecifiedName() {
+	case "port", "bind": // as in redis-server
+		return fmt.Errorf("%w; use --listen HOST:PORT", err)
+	default:
+		return fmt.Errorf("%w; see semserver --help", err)
+	}
 }
 
 // lookupSetting returns the flag with this name, or nil if there is none or it is not a setting.
@@ -96,32 +114,44 @@ func setIfUnset(f *pflag.Flag, values []string) error {
 	return nil
 }
 
-// loadEnv applies the SEMSERVER_ variables. An unknown one is not an error, because other tools set them too.
-func (c *config) loadEnv(flags *pflag.FlagSet, env []string) error {
+// loadEnv applies the SEMSERVER_ variables, and returns the names of the flags that it has set. An unknown variable
+// is not an error, because other tools set them too.
+func (c *config) loadEnv(flags *pflag.FlagSet, env []string) (map[string]bool, error) {
+	setByEnv := map[string]bool{}
 	for _, variable := range env {
 		name, value, _ := strings.Cut(variable, "=")
 		suffix, ours := strings.CutPrefix(name, envPrefix)
 		if !ours || kubernetesVariable.MatchString(name) {
 			continue
 		}
-		if suffix == "ADDR" || suffix == "USER" || suffix == "PASSWORD" { // these configure clients
-			c.passwordInEnv = c.passwordInEnv || suffix == "PASSWORD" && value != ""
+
+		// These configure clients.
+		switch suffix {
+		case "ADDR", "USER":
+			continue
+		case "PASSWORD":
+			c.passwordInEnv = value != ""
 			continue
 		}
+
 		f := lookupSetting(flags, strings.ToLower(strings.ReplaceAll(suffix, "_", "-")))
 		if f == nil {
 			c.unknownEnv = append(c.unknownEnv, name)
 			continue
 		}
+		if !f.Changed {
+			setByEnv[f.Name] = true
+		}
+
 		values := []string{value}
 		if isRepeatable(f) {
 			values = strings.Fields(value)
 		}
 		if err := setIfUnset(f, values); err != nil {
-			return fmt.Errorf("%s: %w", name, err)
+			return nil, fmt.Errorf("%s: %w", name, err)
 		}
 	}
-	return nil
+	return setByEnv, nil
 }
 
 // loadFile applies a YAML or JSON file whose keys are flag names.
@@ -131,6 +161,7 @@ func loadFile(flags *pflag.FlagSet, path string) error {
 		return err
 	}
 	defer func() { _ = file.Close() }()
+
 	var settings map[string]yaml.Node
 	decoder := yaml.NewDecoder(file)
 	if err := decoder.Decode(&settings); err != nil && !errors.Is(err, io.EOF) {
@@ -139,8 +170,11 @@ func loadFile(flags *pflag.FlagSet, path string) error {
 	if err := decoder.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
 		return errors.New("expected a single YAML document")
 	}
+
+	// Sorted, so that a file with several mistakes always reports the same one.
 	for _, name := range slices.Sorted(maps.Keys(settings)) {
-		node, f := settings[name], lookupSetting(flags, name)
+		node := settings[name]
+		f := lookupSetting(flags, name)
 		if f == nil || name == "config" {
 			return fmt.Errorf("line %d: unknown setting %q", node.Line, name)
 		}
@@ -168,19 +202,33 @@ func setFromYAML(f *pflag.Flag, node *yaml.Node) error {
 }
 
 // checkMode rejects settings that would have no effect in the selected mode.
-func (c *config) checkMode(sections []*pflag.FlagSet) (err error) {
+func (c *config) checkMode(sections []*pflag.FlagSet) error {
 	for _, section := range sections {
-		section.VisitAll(func(f *pflag.Flag) {
-			switch {
-			case !f.Changed:
-			case f.Name == "redis" && !c.redisMode():
-				err = errors.New("--redis must not be empty")
-			case section.Name() == redisSection && !c.redisMode():
-				err = cmp.Or(err, fmt.Errorf("--%s requires --redis", f.Name))
-			case section.Name() == clusterSection && c.redisMode():
-				err = cmp.Or(err, fmt.Errorf("--%s applies to cluster mode and cannot be combined with --redis", f.Name))
+		given := givenFlags(section)
+		if len(given) == 0 {
+			continue
+		}
+
+		if section.Name() == clusterSection && c.redisMode() {
+			return fmt.Errorf("--%s applies to cluster mode and cannot be combined with --redis", given[0])
+		}
+		if section.Name() == redisSection && !c.redisMode() {
+			if slices.Contains(given, "redis") {
+				return errors.New("--redis must not be empty")
 			}
-		})
+			return fmt.Errorf("--%s requires --redis", given[0])
+		}
 	}
-	return err
+	return nil
+}
+
+// givenFlags returns the names of the flags that any source has set. FlagSet.Visit knows only the command line.
+func givenFlags(section *pflag.FlagSet) []string {
+	var names []string
+	section.VisitAll(func(f *pflag.Flag) {
+		if f.Changed {
+			names = append(names, f.Name)
+		}
+	})
+	return names
 }

@@ -31,6 +31,7 @@ func main() {
 	if _, set := os.LookupEnv("GOGC"); !set {
 		debug.SetGCPercent(gcPercent)
 	}
+
 	signals := []os.Signal{syscall.SIGTERM}
 	for _, s := range []os.Signal{os.Interrupt, syscall.SIGHUP} {
 		if !signal.Ignored(s) { // respect nohup and a shell's &
@@ -39,6 +40,7 @@ func main() {
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	context.AfterFunc(ctx, stop) // a second signal kills the process
+
 	os.Exit(run(ctx, os.Args[1:], os.Environ(), os.Stdout, os.Stderr))
 }
 
@@ -56,11 +58,12 @@ func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int 
 		_, _ = fmt.Fprintln(stdout, "semserver", version.Name())
 		return exitOK
 	}
+
 	a, err := start(cfg)
-	if err == nil {
-		err = a.run(ctx)
+	if err != nil {
+		return logExit(cfg.log, err)
 	}
-	return logExit(cfg.log, err)
+	return logExit(cfg.log, a.run(ctx))
 }
 
 // logExit writes the last log line and returns the exit status.

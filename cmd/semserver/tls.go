@@ -20,8 +20,11 @@ func (c *config) loadCertificate() (err error) {
 	case c.listen == "" && c.tlsListen == "":
 		return errors.New("--tls-cert requires --listen or --tls-listen")
 	}
+
 	c.cert, err = certreload.Open(c.tls, certreload.Options{
-		Purpose: "clients", Logger: c.log, Check: func(bundle *certreload.Bundle) error { return bundle.CheckValidity(time.Now()) },
+		Purpose: "clients",
+		Logger:  c.log,
+		Check:   func(bundle *certreload.Bundle) error { return bundle.CheckValidity(time.Now()) },
 	})
 	return err
 }
@@ -36,7 +39,8 @@ func (c *config) tlsConfig() *tls.Config {
 		DynamicRecordSizingDisabled: true, // clients need whole replies, so small records only add system calls
 	}
 	if bundle.CAs != nil {
-		cfg.ClientAuth, cfg.ClientCAs = tls.RequireAndVerifyClientCert, bundle.CAs
+		cfg.ClientAuth = tls.RequireAndVerifyClientCert
+		cfg.ClientCAs = bundle.CAs
 	}
 	return cfg
 }

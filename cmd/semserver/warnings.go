@@ -7,21 +7,27 @@ import (
 
 // logWarnings reports settings that are valid but probably a mistake.
 func (a *app) logWarnings() {
-	c, log := a.cfg, a.cfg.log
+	c := a.cfg
+	log := c.log
+
 	if len(c.unknownEnv) > 0 {
 		log.Warn("ignoring unknown environment variables", "names", c.unknownEnv)
 	}
 	if c.passwordInEnv && c.server.Users == nil {
 		log.Warn("SEMSERVER_PASSWORD is for clients, and does not protect this server; set --password-file")
 	}
+
 	if n := c.cluster.BootstrapExpect; n > 0 && n%2 == 0 {
 		log.Warn("an even number of nodes adds no fault tolerance; use 3 or 5", "bootstrap_expect", n)
 	}
 	if c.cluster.PeerSecurity.Plain && c.cluster.PeerListen != "" {
 		log.Warn("--plain-peers gives full control to anyone who can reach the peer port", "peer_listen", c.cluster.PeerListen)
 	}
+
+	const readableByOthers = 0o044
 	for _, path := range []string{c.secretFile, c.cluster.PeerSecurity.KeyFile, c.tls.Key} {
-		if info, err := os.Stat(path); err == nil && info.Mode().Perm()&0o044 != 0 {
+		info, err := os.Stat(path)
+		if err == nil && info.Mode().Perm()&readableByOthers != 0 {
 			log.Warn("other users can read a secret file; set its mode to 0600", "file", path)
 		}
 	}
@@ -30,13 +36,15 @@ func (a *app) logWarnings() {
 			log.Warn("clients will reject the TLS certificate", "error", err, "file", c.tls.Certificate)
 		}
 	}
+
 	const fix = "set --password-file, --acl-file or --tls-client-ca"
 	for _, l := range []*listener{a.tcp, a.tls, a.apiListener()} {
-		switch {
-		case !l.remote() || a.requiresAuth(l):
-		case c.server.Protected:
+		if !l.remote() || a.requiresAuth(l) {
+			continue
+		}
+		if c.server.Protected {
 			log.Warn("protected mode rejects remote clients; "+fix+", or --protected-mode no", "address", l.String())
-		default:
+		} else {
 			log.Warn("remote clients have full access without authentication; "+fix, "address", l.String())
 		}
 	}
@@ -53,5 +61,10 @@ func (a *app) apiListener() *listener {
 // requiresAuth reports whether clients of l need a password or a certificate.
 func (a *app) requiresAuth(l *listener) bool {
 	users := a.cfg.server.Users
-	return users != nil && !users.AllowsAnonymous() || (l == a.tlsListener() || l == a.https) && a.cfg.tls.CA != ""
+	needsPassword := users != nil && !users.AllowsAnonymous()
+
+	usesTLS := l == a.tlsListener() || l == a.https
+	needsCertificate := usesTLS && a.cfg.tls.CA != ""
+
+	return needsPassword || needsCertificate
 }
