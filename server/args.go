@@ -14,25 +14,33 @@ type parser struct {
 	label   string // the default LABEL: client name and address
 	lastKey string // saves an allocation when a client repeats its key
 
-	call   call
+	// These fields describe the current command.
+	call   call     // a copy, so that the caller's can stay on its stack
 	args   [][]byte // not yet read
 	option string   // set by nextOption, in upper case
-	seen   uint32   // bit set over call.cmd.options
-	err    error
+	seen   uint32   // bit i is set once call.cmd.options[i] has been read
+	err    error    // the first error
 }
 
 // parse fills in c from the arguments after the command's name. c.cmd must be set.
 func (p *parser) parse(c *call, args [][]byte) error {
-	p.call, p.args, p.seen, p.err = *c, args, 0, nil
+	p.call = *c
+	p.args = args
+	p.seen = 0
+	p.err = nil
+
 	request := c.cmd.parse(p)
-	p.args = nil // points into the read buffer
-	if p.err == nil {
-		*c = p.call
-		c.request = request
+	p.args = nil // it points into the read buffer, which may be released
+	if p.err != nil {
+		return p.err
 	}
-	return p.err
+
+	*c = p.call
+	c.request = request
+	return nil
 }
 
+// failf records an error, unless there is an earlier one.
 func (p *parser) failf(format string, args ...any) {
 	if p.err == nil {
 		p.err = errorf(format, args...)
@@ -44,6 +52,7 @@ func (p *parser) nextOption() bool {
 	if p.err != nil || len(p.args) == 0 {
 		return false
 	}
+
 	word := p.next("option")
 	for i, option := range p.call.cmd.options {
 		if !isKeyword(word, option) {
@@ -51,10 +60,13 @@ func (p *parser) nextOption() bool {
 		}
 		if p.seen&(1<<i) != 0 {
 			p.failf("%s is given twice", option)
+			return false
 		}
-		p.option, p.seen = option, p.seen|1<<i
-		return p.err == nil
+		p.seen |= 1 << i
+		p.option = option
+		return true
 	}
+
 	p.failf("unknown option '%s'", escape(string(word)))
 	return false
 }
@@ -64,8 +76,10 @@ func isKeyword(word []byte, keyword string) bool {
 	if len(word) != len(keyword) {
 		return false
 	}
+
+	const lowerCaseBit = 'a' - 'A'
 	for i, b := range word {
-		if b&^0x20 != keyword[i] {
+		if b&^lowerCaseBit != keyword[i] {
 			return false
 		}
 	}
@@ -107,6 +121,7 @@ func (p *parser) name(argName string) string {
 	return s
 }
 
+// key reads the first argument, which the arity check guarantees.
 func (p *parser) key() string {
 	if p.lastKey != "" && string(p.args[0]) == p.lastKey {
 		p.args = p.args[1:]
@@ -116,6 +131,7 @@ func (p *parser) key() string {
 	return p.lastKey
 }
 
+// integer reads a number from low to high, inclusive. low must not be negative.
 func (p *parser) integer(argName string, low, high int64) int64 {
 	n, ok := parseUint(p.next(argName))
 	if !ok || n < uint64(low) || n > uint64(high) {

@@ -15,11 +15,13 @@ type argSpec struct {
 // parseUsage parses a usage line such as "key [LEASE ms | PERSIST] [id...]". Upper-case words are keywords, and
 // other words are values. Brackets enclose an optional part. Keywords and alternatives must be in brackets.
 func parseUsage(usage string) []argSpec {
-	words := usageWords(strings.Fields(strings.ReplaceAll(strings.ReplaceAll(usage, "[", "[ "), "]", " ]") + " ]"))
+	spaced := strings.NewReplacer("[", "[ ", "]", " ]").Replace(usage)
+	words := usageWords(strings.Fields(spaced + " ]"))
 	return words.sequence()
 }
 
-// usageWords is the unparsed rest of a usage line. It ends with an extra "]".
+// usageWords is the unparsed rest of a usage line. It ends with an extra "]", so the whole line parses like the
+// inside of a bracket, and peek always has a word to return.
 type usageWords []string
 
 func (u *usageWords) peek() string { return (*u)[0] }
@@ -33,7 +35,8 @@ func (u *usageWords) next() string {
 // sequence parses arguments up to the next "]" or "|".
 func (u *usageWords) sequence() (specs []argSpec) {
 	for u.peek() != "]" && u.peek() != "|" {
-		switch word := u.next(); {
+		word := u.next()
+		switch {
 		case word == "[":
 			specs = append(specs, u.optional())
 		case isValue(word):
@@ -60,6 +63,7 @@ func (u *usageWords) optional() argSpec {
 
 func isValue(word string) bool { return word != strings.ToUpper(word) }
 
+// groupSpec returns a block or a oneof, or its only child.
 func groupSpec(kind string, children []argSpec) argSpec {
 	if len(children) == 1 {
 		return children[0]
@@ -67,6 +71,7 @@ func groupSpec(kind string, children []argSpec) argSpec {
 	return argSpec{name: children[0].name, kind: kind, children: children}
 }
 
+// valueSpec describes a value, whose type follows from its name. keyword may be empty.
 func valueSpec(keyword, word string) argSpec {
 	spec := argSpec{kind: "string", keyword: keyword}
 	spec.name, spec.multiple = strings.CutSuffix(word, "...")

@@ -22,8 +22,11 @@ func (c *conn) authenticate(name, password string) error {
 		c.logFailedLogin(name)
 		return errWrongPass
 	}
+
 	c.user = user
-	c.updateInfo(func(i *clientInfo) { i.login = login{user: name, authenticated: true, password: &hash} })
+	c.updateInfo(func(i *clientInfo) {
+		i.login = login{user: name, authenticated: true, password: &hash}
+	})
 	c.server.markEstablished(c)
 	return nil
 }
@@ -33,38 +36,50 @@ func (c *conn) logOut(users *userSet) {
 	if !c.in.unauthenticated { // repeating RESET must not extend the timeout
 		c.timeouts.loggedOut = time.Now()
 	}
-	c.users, c.user = users, users.Default
-	c.updateInfo(func(i *clientInfo) { i.login = login{user: c.user.Name, authenticated: c.user.AllowsAnonymous()} })
+
+	c.users = users
+	c.user = users.Default
+	c.updateInfo(func(i *clientInfo) {
+		i.login = login{user: c.user.Name, authenticated: c.user.AllowsAnonymous()}
+	})
 }
 
 // refreshUser picks up reloaded users, and applies their permissions to the open waits. It returns false if the
 // client must be disconnected.
 func (c *conn) refreshUser() bool {
-	switch users := c.server.users.current.Load(); {
-	case users == c.users:
-	case !c.acceptedBy(users):
-		return false
-	case c.in.unauthenticated:
-		c.logOut(users) // the default user may no longer need a password
-	default:
-		c.users, c.user = users, users.Find(c.user.Name)
-		c.cancelForbiddenWaits()
+	users := c.server.users.current.Load()
+	if users == c.users {
+		return true
 	}
+	if !c.acceptedBy(users) {
+		return false
+	}
+
+	if c.in.unauthenticated {
+		c.logOut(users) // the default user may no longer need a password
+		return true
+	}
+
+	c.users = users
+	c.user = users.Find(c.user.Name)
+	c.cancelForbiddenWaits()
 	return true
 }
 
 // acceptedBy reports whether the client could still connect and log in as it did. Any goroutine may call it.
 func (c *conn) acceptedBy(users *userSet) bool {
-	switch l := c.info.Load().login; {
-	case c.violatesProtectedMode(users):
+	if c.violatesProtectedMode(users) {
 		return false
-	case !l.authenticated:
-		return true
-	case l.password == nil:
-		return users.Default.AllowsAnonymous()
-	default:
-		return users.Authenticate(l.user, *l.password) != nil
 	}
+
+	login := c.info.Load().login
+	if !login.authenticated {
+		return true // it has no rights to lose
+	}
+	if login.password == nil {
+		return users.Default.AllowsAnonymous()
+	}
+	return users.Authenticate(login.user, *login.password) != nil
 }
 
 // violatesProtectedMode reports whether the client is remote and would need neither a password nor a certificate.
@@ -76,7 +91,9 @@ func (c *conn) logFailedLogin(name string) {
 	if c.users.Find(name) == nil {
 		name = "(unknown)" // it could be a misplaced password
 	}
-	if suppressed, ok := c.server.loginLog.allow(); ok {
+
+	suppressed, ok := c.server.loginLog.allow()
+	if ok {
 		c.server.cfg.Logger.Warn("authentication failed", "client", c.remoteAddr, "user", name, "suppressed", suppressed)
 	}
 }
@@ -98,6 +115,9 @@ func (l *logLimiter) allow() (suppressed int, ok bool) {
 		l.suppressed++
 		return 0, false
 	}
-	suppressed, l.suppressed, l.last = l.suppressed, 0, time.Now()
+
+	suppressed = l.suppressed
+	l.suppressed = 0
+	l.last = time.Now()
 	return suppressed, true
 }

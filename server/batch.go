@@ -26,6 +26,8 @@ func (c *conn) addToBatch(call *call) {
 func (c *conn) execBatch() {
 	c.dropStaleRequests()
 	replies := c.callBackend(c.batch)
+
+	// Polls and dropped requests have no reply in replies.
 	for i := range c.batch {
 		call := &c.batch[i]
 		switch {
@@ -40,6 +42,7 @@ func (c *conn) execBatch() {
 			c.answer(call, reply)
 		}
 	}
+
 	clear(c.batch)
 	c.batch = c.batch[:0]
 }
@@ -88,7 +91,8 @@ func (c *conn) callBackend(calls []call) []semaphore.Reply {
 	if len(c.requests) == 0 {
 		return nil
 	}
-	defer clear(c.requests)
+	defer clear(c.requests) // keep the array, but not the requests' strings
+
 	replies := c.server.backend.Do(c.requests)
 	for i, reply := range replies {
 		c.observe(c.requests[i], reply, 0)

@@ -82,56 +82,83 @@ func handleClientInfo(c *conn, _ []string) (any, error) { return verbatim(c.desc
 
 // describe returns the connection's line in CLIENT LIST. Any goroutine may call it.
 func (c *conn) describe() string {
-	info, flags, lastCommand := c.info.Load(), "N", ""
+	info := c.info.Load()
+	age := time.Since(c.created)
+	idle := max(0, time.Since(time.UnixMilli(c.lastRead.Load())))
+
+	flags := "N" // Redis's letters for no flag, and for blocked
 	if c.blocked.Load() != nil {
 		flags = "b"
 	}
+
+	lastCommand := ""
 	if cmd := c.lastCommand.Load(); cmd != nil {
 		lastCommand = cmd.fullName
 	}
-	age, idle := time.Since(c.created), max(0, time.Since(time.UnixMilli(c.lastRead.Load())))
-	return fmt.Sprintf("id=%d addr=%s laddr=%s name=%s age=%d idle=%d flags=%s db=0 sub=%d psub=0 ssub=0 cmd=%s "+
-		"user=%s redir=-1 lib-name=%s lib-ver=%s resp=%d\n",
-		c.id, c.remoteAddr, c.localAddr, info.name, age/time.Second, idle/time.Second, flags, info.subscriptions, lastCommand,
-		info.login.user, info.libName, info.libVersion, info.protocol)
+
+	var line strings.Builder
+	fmt.Fprintf(&line, "id=%d addr=%s laddr=%s name=%s ", c.id, c.remoteAddr, c.localAddr, info.name)
+	fmt.Fprintf(&line, "age=%d idle=%d flags=%s ", age/time.Second, idle/time.Second, flags)
+	fmt.Fprintf(&line, "db=0 sub=%d psub=0 ssub=0 cmd=%s ", info.subscriptions, lastCommand)
+	fmt.Fprintf(&line, "user=%s redir=-1 ", info.login.user)
+	fmt.Fprintf(&line, "lib-name=%s lib-ver=%s resp=%d\n", info.libName, info.libVersion, info.protocol)
+	return line.String()
 }
 
 // filterConns returns the connections that match all filters, ordered by ID. A filter is a name and a value.
 func (s *Server) filterConns(filters []string) ([]*conn, error) {
-	fields := map[string]func(*conn) string{
-		"ID":    func(c *conn) string { return strconv.FormatUint(c.id, 10) },
-		"ADDR":  func(c *conn) string { return c.remoteAddr },
-		"LADDR": func(c *conn) string { return c.localAddr },
-		"USER":  func(c *conn) string { return c.info.Load().login.user },
-		"TYPE": func(c *conn) string {
-			if c.info.Load().subscriptions > 0 {
-				return "pubsub"
-			}
-			return "normal"
-		},
-	}
 	conns := s.allConns()
 	for filter := range slices.Chunk(filters, 2) {
-		name := strings.ToUpper(filter[0])
-		if fields[name] == nil || len(filter) != 2 {
+		if len(filter) != 2 {
 			return nil, errSyntax
 		}
-		if name == "TYPE" {
-			filter[1] = strings.ToLower(filter[1])
+		matches, err := connFilter(filter[0], filter[1])
+		if err != nil {
+			return nil, err
 		}
-		conns = slices.DeleteFunc(conns, func(c *conn) bool { return fields[name](c) != filter[1] })
+		conns = slices.DeleteFunc(conns, func(c *conn) bool { return !matches(c) })
 	}
+
 	slices.SortFunc(conns, func(a, b *conn) int { return cmp.Compare(a.id, b.id) })
 	return conns, nil
 }
 
+// connFilter returns the test for one filter of CLIENT LIST and CLIENT KILL.
+func connFilter(name, value string) (func(*conn) bool, error) {
+	switch strings.ToUpper(name) {
+	case "ID":
+		return func(c *conn) bool { return strconv.FormatUint(c.id, 10) == value }, nil
+	case "ADDR":
+		return func(c *conn) bool { return c.remoteAddr == value }, nil
+	case "LADDR":
+		return func(c *conn) bool { return c.localAddr == value }, nil
+	case "USER":
+		return func(c *conn) bool { return c.info.Load().login.user == value }, nil
+	case "TYPE":
+		return func(c *conn) bool { return strings.EqualFold(c.clientType(), value) }, nil
+	}
+	return nil, errSyntax
+}
+
+// clientType returns the connection's type in Redis's terms. Any goroutine may call it.
+func (c *conn) clientType() string {
+	if c.info.Load().subscriptions > 0 {
+		return "pubsub"
+	}
+	return "normal"
+}
+
 func handleClientList(c *conn, args []string) (any, error) {
 	conns, err := c.server.filterConns(args)
+	if err != nil {
+		return nil, err
+	}
+
 	var text strings.Builder
 	for _, other := range conns {
 		text.WriteString(other.describe())
 	}
-	return verbatim(text.String()), err
+	return verbatim(text.String()), nil
 }
 
 func handleClientKill(c *conn, args []string) (any, error) {
@@ -140,14 +167,19 @@ func handleClientKill(c *conn, args []string) (any, error) {
 		args = []string{"ADDR", args[0]}
 	}
 	conns, err := c.server.filterConns(args)
+	if err != nil {
+		return nil, err
+	}
+
 	conns = slices.DeleteFunc(conns, func(other *conn) bool { return other == c })
 	for _, other := range conns {
 		other.abort()
 	}
-	switch {
-	case !byAddress:
-		return len(conns), err
-	case len(conns) == 0:
+
+	if !byAddress {
+		return len(conns), nil
+	}
+	if len(conns) == 0 {
 		return nil, errorf("No such client")
 	}
 	return statusOK, nil
@@ -158,6 +190,7 @@ func handleClientUnblock(c *conn, args []string) (any, error) {
 	if err != nil {
 		return nil, errNotInteger
 	}
+
 	var reason error
 	switch strings.ToUpper(strings.Join(args[1:], " ")) {
 	case "", "TIMEOUT":
@@ -166,6 +199,10 @@ func handleClientUnblock(c *conn, args []string) (any, error) {
 	default:
 		return nil, errorf("CLIENT UNBLOCK reason should be TIMEOUT or ERROR")
 	}
+
 	other := c.server.connByID(uint64(id))
-	return other != nil && other.unblock(reason), nil
+	if other == nil {
+		return false, nil
+	}
+	return other.unblock(reason), nil
 }

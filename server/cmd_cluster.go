@@ -35,10 +35,12 @@ type shard struct {
 
 type shardNode struct {
 	Member
-	id, host string
-	port     int
+	id   string // Member.ID, padded
+	host string // of the client address
+	port int
 }
 
+// withShard returns a handler that replies from the current topology.
 func withShard(reply func(shard) (any, error)) handler {
 	return func(c *conn, _ []string) (any, error) {
 		if !c.server.cfg.ClusterCommands || c.server.cfg.Members == nil {
@@ -52,15 +54,17 @@ func newShard(t Topology, localAddr string) shard {
 	if !slices.ContainsFunc(t.Nodes, func(m Member) bool { return m.Role == RoleLeader }) {
 		return shard{Topology: t, err: semaphore.ErrDown}
 	}
+
 	var nodes []shardNode
 	for _, m := range t.Nodes {
 		if m.Self {
 			m.ClientAddress = resolveWildcard(m.ClientAddress, localAddr)
 		}
 		if host, port, ok := splitAddress(m.ClientAddress); ok {
-			nodes = append(nodes, shardNode{m, clusterNodeID(m.ID), host, port})
+			nodes = append(nodes, shardNode{Member: m, id: clusterNodeID(m.ID), host: host, port: port})
 		}
 	}
+
 	master := slices.IndexFunc(nodes, func(n shardNode) bool { return n.Role == RoleLeader })
 	if master < 0 { // clients cannot reach the leader, but this node forwards to it
 		master = slices.IndexFunc(nodes, func(n shardNode) bool { return n.Self })
@@ -68,6 +72,7 @@ func newShard(t Topology, localAddr string) shard {
 	if master < 0 {
 		return shard{Topology: t, err: errorf("no node has a client address")}
 	}
+
 	nodes[0], nodes[master] = nodes[master], nodes[0]
 	slices.SortFunc(nodes[1:], func(a, b shardNode) int { return strings.Compare(a.id, b.id) })
 	return shard{Topology: t, nodes: nodes}
@@ -76,10 +81,15 @@ func newShard(t Topology, localAddr string) shard {
 // resolveWildcard replaces a host such as 0.0.0.0 with the one that the client connected to.
 func resolveWildcard(address, localAddr string) string {
 	host, port, err := net.SplitHostPort(address)
-	if err != nil || host != "" && !net.ParseIP(host).IsUnspecified() {
+	if err != nil {
 		return address
 	}
-	if host, _, err = net.SplitHostPort(localAddr); err != nil {
+	if host != "" && !net.ParseIP(host).IsUnspecified() {
+		return address
+	}
+
+	host, _, err = net.SplitHostPort(localAddr)
+	if err != nil {
 		host = "127.0.0.1" // the client uses a Unix socket
 	}
 	return net.JoinHostPort(host, port)
@@ -103,15 +113,24 @@ func clusterSlotsReply(s shard) (any, error) {
 func clusterShardsReply(s shard) (any, error) {
 	var nodes array
 	for i, n := range s.nodes {
-		role, health := "replica", "online"
+		role := "replica"
 		if i == 0 {
 			role = "master"
 		}
+		health := "online"
 		if n.Role == RoleUnreachable {
 			health = "fail"
 		}
-		nodes = append(nodes, pairs{"id", n.id, "port", n.port, "ip", n.host, "endpoint", n.host,
-			"role", role, "replication-offset", max(0, n.Applied), "health", health})
+
+		nodes = append(nodes, pairs{
+			"id", n.id,
+			"port", n.port,
+			"ip", n.host,
+			"endpoint", n.host,
+			"role", role,
+			"replication-offset", max(0, n.Applied),
+			"health", health,
+		})
 	}
 	return array{pairs{"slots", array{0, clusterSlots - 1}, "nodes", nodes}}, s.err
 }
@@ -119,27 +138,40 @@ func clusterShardsReply(s shard) (any, error) {
 func clusterNodesReply(s shard) (any, error) {
 	var text strings.Builder
 	for i, n := range s.nodes {
-		flags, master, link, slots := "slave", s.nodes[0].id, "connected", ""
+		flags := "slave"
+		master := s.nodes[0].id
+		slots := ""
 		if i == 0 {
-			flags, master, slots = "master", "-", fmt.Sprintf(" 0-%d", clusterSlots-1)
+			flags = "master"
+			master = "-"
+			slots = fmt.Sprintf(" 0-%d", clusterSlots-1)
 		}
 		if n.Self {
 			flags = "myself," + flags
 		}
+
+		link := "connected"
 		if n.Role == RoleUnreachable {
-			flags, link = flags+",fail", "disconnected"
+			flags += ",fail"
+			link = "disconnected"
 		}
+
+		// The zeros are the times of the last ping and pong, and the term serves as the epoch.
 		_, peerPort, _ := splitAddress(n.Address)
-		fmt.Fprintf(&text, "%s %s:%d@%d %s %s 0 0 %d %s%s\n", n.id, n.host, n.port, peerPort, flags, master, s.Term, link, slots)
+		address := fmt.Sprintf("%s:%d@%d", n.host, n.port, peerPort)
+		fmt.Fprintf(&text, "%s %s %s %s 0 0 %d %s%s\n", n.id, address, flags, master, s.Term, link, slots)
 	}
 	return verbatim(text.String()), s.err
 }
 
 func clusterInfoReply(s shard) (any, error) {
-	state, served := "ok", clusterSlots
+	state := "ok"
+	served := clusterSlots
 	if s.err != nil {
-		state, served = "fail", 0
+		state = "fail"
+		served = 0
 	}
+
 	return verbatim(formatFields([]Field{
 		field("cluster_state", state),
 		field("cluster_slots_assigned", clusterSlots),

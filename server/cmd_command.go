@@ -28,11 +28,8 @@ func handleCommandDocs(c *conn, names []string) (any, error) {
 }
 
 func handleCommandGetKeys(c *conn, words []string) (any, error) {
-	var args [][]byte
-	for _, word := range words {
-		args = append(args, []byte(word))
-	}
-	switch cmd, rest, err := c.server.commands.lookup(args); {
+	cmd, rest, err := c.server.commands.lookup(toArgs(words))
+	switch {
 	case cmd == nil:
 		return nil, errorf("Invalid command specified")
 	case cmd.keyAccess == 0:
@@ -55,33 +52,59 @@ func (t *commandTable) named(names []string) (commands []*command) {
 	return commands
 }
 
+// commandInfos returns the reply to COMMAND INFO, which has null for a nil command.
 func commandInfos(commands []*command) array {
 	infos := make(array, len(commands))
 	for i, c := range commands {
 		if c == nil {
 			continue
 		}
+
+		// A negative arity means "at least".
 		arity := c.minArgs
 		if c.variadic {
 			arity = -arity
 		}
 		flags := namesIf([]condition{
-			{"write", c.has(flagWrite)}, {"readonly", c.has(flagReadonly)}, {"blocking", c.has(flagBlocking)},
-			{"fast", c.has(flagFast)}, {"admin", c.has(flagAdmin)}, {"pubsub", c.has(flagPubsub)},
-			{"no_auth", c.has(flagNoAuth)}, {"no_multi", c.has(flagNoMulti)},
+			{"write", c.has(flagWrite)},
+			{"readonly", c.has(flagReadonly)},
+			{"blocking", c.has(flagBlocking)},
+			{"fast", c.has(flagFast)},
+			{"admin", c.has(flagAdmin)},
+			{"pubsub", c.has(flagPubsub)},
+			{"no_auth", c.has(flagNoAuth)},
+			{"no_multi", c.has(flagNoMulti)},
 		})
-		key := oneIf(c.keyAccess != 0) // the first key, the last key and the step
-		infos[i] = array{c.fullName, arity, statusSet(flags), key, key, key, statusSet(c.categories()),
-			array{}, keySpecs(c.keyAccess), commandInfos(c.subcommands)}
+		keyIndex := oneIf(c.keyAccess != 0)
+
+		infos[i] = array{
+			c.fullName,
+			arity,
+			statusSet(flags),
+			keyIndex, // the first key
+			keyIndex, // the last key
+			keyIndex, // the step between keys
+			statusSet(c.categories()),
+			array{}, // tips
+			keySpecs(c.keyAccess),
+			commandInfos(c.subcommands),
+		}
 	}
 	return infos
 }
 
+// keySpecs says in Redis 7's format that the first argument is the only key, or that there is none.
 func keySpecs(access acl.Access) array {
-	flags := map[acl.Access][]string{acl.Read: {"RO", "ACCESS"}, acl.Write: {"RW", "UPDATE"}}[access]
-	if flags == nil {
+	var flags []string
+	switch access {
+	case acl.Read:
+		flags = []string{"RO", "ACCESS"}
+	case acl.Write:
+		flags = []string{"RW", "UPDATE"}
+	default:
 		return nil
 	}
+
 	return array{pairs{
 		"flags", statusSet(flags),
 		"begin_search", pairs{"type", "index", "spec", pairs{"index", 1}},
@@ -120,7 +143,8 @@ func argDocs(specs []argSpec) (docs array) {
 		if s.kind == "key" {
 			doc = append(doc, "key_spec_index", 0)
 		}
-		if flags := namesIf([]condition{{"optional", s.optional}, {"multiple", s.multiple}}); flags != nil {
+		flags := namesIf([]condition{{"optional", s.optional}, {"multiple", s.multiple}})
+		if flags != nil {
 			doc = append(doc, "flags", statusSet(flags))
 		}
 		docs = append(docs, doc)

@@ -39,45 +39,73 @@ func handleAuth(c *conn, args []string) (any, error) {
 	return statusOK, c.authenticate(c.users.Default.Name, args[0])
 }
 
-// handleHello changes nothing if any part of the command fails.
-func handleHello(c *conn, args []string) (_ any, err error) {
-	info := c.info.Load()
-	protocol, name := info.protocol, info.name
-	if len(args) > 0 {
-		if protocol, err = strconv.Atoi(args[0]); err != nil {
-			return nil, errorf("Protocol version is not an integer or out of range")
-		}
-		args = args[1:]
+// helloRequest holds the arguments of HELLO.
+type helloRequest struct {
+	protocol    int
+	name        string
+	credentials *Credentials // nil without AUTH
+}
+
+// parseHello takes the values that the client has omitted from current.
+func parseHello(args []string, current *clientInfo) (helloRequest, error) {
+	hello := helloRequest{protocol: current.protocol, name: current.name}
+	if len(args) == 0 {
+		return hello, nil
+	}
+
+	protocol, err := strconv.Atoi(args[0])
+	if err != nil {
+		return hello, errorf("Protocol version is not an integer or out of range")
 	}
 	if protocol != 2 && protocol != 3 {
-		return nil, errNoProto
+		return hello, errNoProto
 	}
-	var credentials []string
-	for len(args) > 0 {
+	hello.protocol = protocol
+
+	options := args[1:]
+	for len(options) > 0 {
 		switch {
-		case strings.EqualFold(args[0], "AUTH") && len(args) >= 3:
-			credentials, args = args[1:3], args[3:]
-		case strings.EqualFold(args[0], "SETNAME") && len(args) >= 2:
-			name, args = args[1], args[2:]
+		case strings.EqualFold(options[0], "AUTH") && len(options) >= 3:
+			hello.credentials = &Credentials{User: options[1], Password: options[2]}
+			options = options[3:]
+		case strings.EqualFold(options[0], "SETNAME") && len(options) >= 2:
+			hello.name = options[1]
+			options = options[2:]
 		default:
-			return nil, errorf("Syntax error in HELLO option '%s'", truncate(args[0]))
+			return hello, errorf("Syntax error in HELLO option '%s'", truncate(options[0]))
 		}
 	}
-	if err := checkClientName("Client names", name); err != nil {
+	return hello, checkClientName("Client names", hello.name)
+}
+
+// handleHello changes nothing if any part of the command fails.
+func handleHello(c *conn, args []string) (any, error) {
+	hello, err := parseHello(args, c.info.Load())
+	if err != nil {
 		return nil, err
 	}
-	if credentials != nil {
-		if err := c.authenticate(credentials[0], credentials[1]); err != nil {
+
+	if hello.credentials != nil {
+		if err := c.authenticate(hello.credentials.User, hello.credentials.Password); err != nil {
 			return nil, err
 		}
 	}
 	if c.in.unauthenticated {
 		return nil, errHelloNoAuth
 	}
-	c.updateInfo(func(i *clientInfo) { i.protocol, i.name = protocol, name })
+
+	c.updateInfo(func(i *clientInfo) {
+		i.protocol = hello.protocol
+		i.name = hello.name
+	})
 	return pairs{
-		"server", "semserver", "version", redisVersion, "proto", protocol, "id", int64(c.id),
-		"mode", c.server.redisMode(), "role", "master", "modules", array{},
+		"server", "semserver",
+		"version", redisVersion,
+		"proto", hello.protocol,
+		"id", int64(c.id),
+		"mode", c.server.redisMode(),
+		"role", "master",
+		"modules", array{},
 	}, nil
 }
 
@@ -108,10 +136,11 @@ func handleReset(c *conn, _ []string) (any, error) {
 
 // handleSelect rejects other databases, because a client would expect them to have separate semaphores.
 func handleSelect(_ *conn, args []string) (any, error) {
-	switch n, err := strconv.Atoi(args[0]); {
-	case err != nil:
+	database, err := strconv.Atoi(args[0])
+	if err != nil {
 		return nil, errNotInteger
-	case n != 0:
+	}
+	if database != 0 {
 		return nil, errorf("DB index is out of range")
 	}
 	return statusOK, nil

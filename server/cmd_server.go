@@ -40,14 +40,17 @@ func handleConfigGet(c *conn, args []string) (any, error) {
 		{"slave-read-only", "no"},
 		field("timeout", int(c.server.cfg.IdleTimeout.Seconds())),
 	}
+
 	var reply pairs
 	for _, arg := range args {
-		if arg = strings.ToLower(arg); len(arg) > glob.MaxPattern {
+		arg = strings.ToLower(arg)
+		if len(arg) > glob.MaxPattern {
 			return nil, errorf("pattern is longer than %d bytes", glob.MaxPattern)
 		}
 		pattern := glob.Compile(arg)
 		for _, p := range parameters {
-			if pattern.Match(p.Name) && !slices.Contains(reply, any(p.Name)) {
+			listed := slices.Contains(reply, any(p.Name)) // by an earlier pattern
+			if pattern.Match(p.Name) && !listed {
 				reply = append(reply, p.Name, p.Value)
 			}
 		}
@@ -62,6 +65,8 @@ func handleACLLoad(c *conn, _ []string) (any, error) {
 		return nil, errorf("users not reloaded: %v", err)
 	}
 	c.server.usersReloaded(c)
+
+	// The caller may have lost its own login. It still gets the reply.
 	if !c.refreshUser() {
 		c.closing = true
 	}

@@ -21,18 +21,23 @@ func transactionCommands() []*command {
 
 // transaction holds the commands between MULTI and EXEC.
 type transaction struct {
-	commands    [][][]byte
-	bytes, rows int
-	failed      bool // a command was rejected, so EXEC fails
+	commands [][][]byte // each as the reader returned it
+	bytes    int        // of all arguments
+	rows     int        // that the listings may return
+	failed   bool       // a command was rejected, so EXEC fails
 }
 
 func (c *conn) queueInTransaction(call *call, args [][]byte) {
-	tx, copied := c.tx, make([][]byte, len(args))
+	tx := c.tx
+
+	// The next read overwrites args.
+	copied := make([][]byte, len(args))
 	for i, arg := range args {
 		copied[i] = bytes.Clone(arg)
 		tx.bytes += len(arg)
 	}
 	tx.rows += call.rows
+
 	switch {
 	case len(tx.commands) == semaphore.MaxBatch || tx.bytes > maxCommandBytes:
 		tx.failed = true
@@ -51,7 +56,8 @@ func (c *conn) queueInTransaction(call *call, args [][]byte) {
 func (c *conn) failTransaction(cmd *command, err error) error {
 	if cmd != nil && cmd.name == "exec" {
 		c.tx = nil
-		return semaphore.Errorf(errExecAborted.Code, "Transaction discarded because of: %s", strings.TrimPrefix(err.Error(), "ERR "))
+		reason := strings.TrimPrefix(err.Error(), "ERR ")
+		return semaphore.Errorf(errExecAborted.Code, "Transaction discarded because of: %s", reason)
 	}
 	if c.tx != nil {
 		c.tx.failed = true
@@ -88,22 +94,31 @@ func handleExec(c *conn, _ []string) (any, error) {
 	}
 
 	// Prepare the commands again, because permissions may have changed since they were queued.
-	calls, errs := make([]call, len(tx.commands)), make([]error, len(tx.commands))
+	calls := make([]call, len(tx.commands))
+	errs := make([]error, len(tx.commands))
 	for i, args := range tx.commands {
-		if errs[i] = c.prepare(&calls[i], args); errs[i] != nil {
-			calls[i].request = nil
-		} else if calls[i].mayWait {
-			r := calls[i].request.(semaphore.Acquire)
-			r.Wait = 0
-			calls[i].request = r
+		call := &calls[i]
+		errs[i] = c.prepare(call, args)
+		if errs[i] != nil {
+			call.request = nil // callBackend skips it
+			continue
+		}
+
+		// Like Redis's blocking commands, SEM.ACQUIRE does not block inside a transaction.
+		if call.mayWait {
+			acquire := call.request.(semaphore.Acquire)
+			acquire.Wait = 0
+			call.request = acquire
 		}
 	}
+
 	replies := c.callBackend(calls)
 
 	// Encode every reply even after a write has failed, so that flush revokes the grants.
 	c.out.arrayHeader(len(calls))
 	for i := range calls {
-		switch call := &calls[i]; {
+		call := &calls[i]
+		switch {
 		case errs[i] != nil:
 			c.writeError(errs[i])
 		case call.request != nil:

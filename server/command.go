@@ -65,7 +65,9 @@ const (
 // has reports whether the command has any of the flags.
 func (c *command) has(flags commandFlags) bool { return c.flags&flags != 0 }
 
-// commandTable holds all commands.
+func (c *command) isSubcommand() bool { return c.name != c.fullName }
+
+// commandTable holds all commands. It does not change after newCommandTable.
 type commandTable struct {
 	list   []*command          // without subcommands
 	byName map[string]*command // by fullName
@@ -90,49 +92,76 @@ func newCommandTable() *commandTable {
 // add indexes a command and its subcommands, and sets their derived fields.
 func (t *commandTable) add(c *command, group, fullName string) {
 	t.byName[fullName] = c
-	c.fullName, c.group, c.args = fullName, group, parseUsage(c.usage)
+	c.fullName = fullName
+	c.group = group
+	c.args = parseUsage(c.usage)
 	c.options = keywords(c.args)
+
+	// As in Redis, the arity counts the command's name and the subcommand's.
 	c.minArgs = 1 + strings.Count(fullName, "|")
 	for _, arg := range c.args {
-		c.minArgs += int(oneIf(!arg.optional))
-		c.variadic = c.variadic || arg.optional || arg.multiple
+		if !arg.optional {
+			c.minArgs++
+		}
+		if arg.optional || arg.multiple {
+			c.variadic = true
+		}
 	}
+
 	if len(c.args) > 0 && c.args[0].kind == "key" {
 		c.keyAccess = acl.Read
 		if c.has(flagWrite) {
 			c.keyAccess = acl.Write
 		}
 	}
+
 	if c.subcommands == nil {
 		return
 	}
 	c.variadic = true
 	if c.handle == nil {
-		c.minArgs++
+		c.minArgs++ // CLIENT needs a subcommand, but COMMAND also works alone
 	}
-	c.subcommands = append(c.subcommands, &command{name: "help", summary: "Lists the subcommands.", flags: flagNoACL,
-		handle: func(*conn, []string) (any, error) { return helpLines(c.subcommands), nil }})
+	c.subcommands = append(c.subcommands, helpSubcommand(c))
 	for _, sub := range c.subcommands {
 		t.add(sub, group, fullName+"|"+sub.name)
+	}
+}
+
+func helpSubcommand(parent *command) *command {
+	return &command{
+		name:    "help",
+		summary: "Lists the subcommands.",
+		flags:   flagNoACL,
+		handle:  func(*conn, []string) (any, error) { return helpLines(parent.subcommands), nil },
 	}
 }
 
 // lookup finds the command or subcommand that args start with, and checks its arity. It returns the arguments
 // after the name. With an error, it still returns the command if it exists.
 func (t *commandTable) lookup(args [][]byte) (cmd *command, rest [][]byte, err error) {
+	// The buffer has a constant size, so it stays on the stack.
 	name := appendLower(make([]byte, 0, 2*maxKeywordBytes), args[0])
-	cmd, rest = t.byName[string(name)], args[1:]
-	if cmd == nil || cmd.name != cmd.fullName {
+	cmd = t.byName[string(name)]
+	if cmd == nil || cmd.isSubcommand() { // a client cannot send "client|id" as one word
 		return nil, nil, errUnknownCommand(args)
 	}
+	rest = args[1:]
+
 	if cmd.subcommands != nil && len(rest) > 0 {
-		sub := t.byName[string(appendLower(append(name, '|'), rest[0]))]
+		name = append(name, '|')
+		name = appendLower(name, rest[0])
+		sub := t.byName[string(name)]
 		if sub == nil {
 			return cmd, nil, errorf("unknown subcommand '%s'. Try %s HELP.", truncate(rest[0]), strings.ToUpper(cmd.name))
 		}
-		cmd, rest = sub, rest[1:]
+		cmd = sub
+		rest = rest[1:]
 	}
-	if len(args) < cmd.minArgs || len(args) > cmd.minArgs && !cmd.variadic {
+
+	tooFew := len(args) < cmd.minArgs
+	tooMany := len(args) > cmd.minArgs && !cmd.variadic
+	if tooFew || tooMany {
 		return cmd, nil, errWrongArity(cmd.fullName)
 	}
 	return cmd, rest, nil
@@ -161,12 +190,23 @@ func (t *commandTable) permissions() []acl.Permission {
 	var all []acl.Permission
 	for name, c := range t.byName {
 		all = append(all, acl.Permission{Name: name, Categories: c.categories()})
-		if p := c.privileged; p != nil && t.byName[p.permission] == nil {
-			option := command{group: c.group, flags: flagAdmin}
-			all = append(all, acl.Permission{Name: p.permission, Categories: option.categories(), Option: true})
+
+		if permission, ok := t.optionPermission(c); ok {
+			// The option is in the categories that an administrative command of its group would have.
+			asCommand := command{group: c.group, flags: flagAdmin}
+			all = append(all, acl.Permission{Name: permission, Categories: asCommand.categories(), Option: true})
 		}
 	}
 	return all
+}
+
+// optionPermission returns the permission for a command's privileged option, such as "sem.delete|force". It returns
+// false if there is no such option, or if the option needs the permission of another command.
+func (t *commandTable) optionPermission(c *command) (string, bool) {
+	if c.privileged == nil || t.byName[c.privileged.permission] != nil {
+		return "", false
+	}
+	return c.privileged.permission, true
 }
 
 // categories returns the command's ACL categories, in Redis's order.
@@ -209,7 +249,8 @@ func (c *command) syntax() string {
 // runnable returns commands and their subcommands, without HELP subcommands and without containers such as CLIENT.
 func runnable(commands []*command) (all []*command) {
 	for _, c := range commands {
-		if c.name != "help" && (c.parse != nil || c.handle != nil) {
+		isContainer := c.parse == nil && c.handle == nil
+		if !isContainer && c.name != "help" {
 			all = append(all, c)
 		}
 		all = append(all, runnable(c.subcommands)...)

@@ -82,7 +82,7 @@ func DefaultConfig() Config {
 
 // Validate returns an error for the first invalid setting. The error names the setting by its flag.
 func (c Config) Validate() error {
-	err := cmp.Or(
+	rangeChecks := []error{
 		checkRange("--max-wait", c.MaxWait, 0, semaphore.MaxDuration),
 		checkRange("--max-lease", c.MaxLease, time.Millisecond, semaphore.MaxDuration),
 		checkRange("--max-clients", c.MaxClients, 1, 1<<30),
@@ -90,27 +90,39 @@ func (c Config) Validate() error {
 		checkRange("--idle-timeout", c.IdleTimeout, 0, semaphore.MaxDuration),
 		checkRange("--handshake-timeout", c.HandshakeTimeout, 0, semaphore.MaxDuration),
 		checkRange("--write-timeout", c.WriteTimeout, 0, semaphore.MaxDuration),
-	)
-	if err != nil {
-		return err
 	}
+	for _, err := range rangeChecks {
+		if err != nil {
+			return err
+		}
+	}
+
 	if c.Limits.DefaultLease > c.MaxLease {
 		return fmt.Errorf("--default-lease %v is longer than --max-lease %v", c.Limits.DefaultLease, c.MaxLease)
 	}
+
 	seen := map[string]bool{}
-	for _, r := range c.DefaultCapacity {
-		if seen[r.Pattern] {
-			return fmt.Errorf("--default-capacity: pattern %q is given twice", r.Pattern)
+	for _, rule := range c.DefaultCapacity {
+		if seen[rule.Pattern] {
+			return fmt.Errorf("--default-capacity: pattern %q is given twice", rule.Pattern)
 		}
-		if !glob.Valid(r.Pattern) {
-			return fmt.Errorf("--default-capacity: pattern %q has an unclosed [ or a trailing backslash", r.Pattern)
+		seen[rule.Pattern] = true
+
+		if err := rule.validate(); err != nil {
+			return err
 		}
-		seen[r.Pattern] = true
-		err = cmp.Or(err,
-			checkRange("--default-capacity: pattern length", len(r.Pattern), 1, glob.MaxPattern),
-			checkRange("--default-capacity", r.Capacity, 0, semaphore.MaxCapacity))
 	}
-	return err
+	return nil
+}
+
+func (r CapacityRule) validate() error {
+	if !glob.Valid(r.Pattern) {
+		return fmt.Errorf("--default-capacity: pattern %q has an unclosed [ or a trailing backslash", r.Pattern)
+	}
+	if err := checkRange("--default-capacity: pattern length", len(r.Pattern), 1, glob.MaxPattern); err != nil {
+		return err
+	}
+	return checkRange("--default-capacity", r.Capacity, 0, semaphore.MaxCapacity)
 }
 
 func checkRange[T cmp.Ordered](name string, value, low, high T) error {

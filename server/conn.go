@@ -26,7 +26,7 @@ const (
 // errWoken ends a read that a wake-up has interrupted.
 var errWoken = errors.New("woken")
 
-// conn is a client connection.
+// conn is a client connection. One goroutine serves it.
 type conn struct {
 	// These fields never change.
 	server        *Server
@@ -39,8 +39,8 @@ type conn struct {
 	created       time.Time
 
 	// These fields belong to the connection's goroutine.
-	stream   net.Conn // raw, or TLS on top of it
-	socket   *socket
+	stream   net.Conn  // raw, or TLS on top of it
+	socket   *socket   // for system calls that do not block
 	peek     *peekConn // nil without TLS
 	in       reader
 	out      writer
@@ -50,29 +50,40 @@ type conn struct {
 	peeked   bool  // peekTLS has buffered input since the last read
 	timeouts timeouts
 	pending  *list.Element // in Server.pending; nil once the connection is established
-	users    *userSet      // the version that user belongs to
-	user     *acl.User
+	users    *userSet      // the version of the users that was current at the last check
+	user     *acl.User     // Invariant: it is one of users.
 	parser   parser
-	batch    []call
 	requests []semaphore.Request // reused by callBackend
-	unsent   []unsentGrant
-	tx       *transaction // nil outside MULTI
-	channels []string     // subscriptions
+	tx       *transaction        // nil outside MULTI
+	channels []string            // subscriptions
+
+	// batch holds the pipelined requests that the backend has not seen yet.
+	//
+	// Invariant: it is executed before any later command writes a reply, so replies keep the order of commands.
+	batch []call
+
+	// unsent lists the new grants in out.buf, in the order of their offsets.
+	//
+	// Invariant: each new grant is either written, at least in part, or revoked.
+	unsent []unsentGrant
 
 	// These fields are also used by other goroutines.
 	waker       waker
 	waits       waitSet
 	info        atomic.Pointer[clientInfo]
-	blocked     atomic.Pointer[blockedCall]
+	blocked     atomic.Pointer[blockedCall] // nil unless a blocking SEM.ACQUIRE is running
 	lastCommand atomic.Pointer[command]
 	lastRead    atomic.Int64 // Unix milliseconds
 }
 
 // clientInfo is the state that CLIENT LIST shows. It is copied on write.
 type clientInfo struct {
-	name, libName, libVersion string
-	protocol, subscriptions   int
-	login                     login
+	name          string
+	libName       string
+	libVersion    string
+	protocol      int // 2 or 3
+	subscriptions int
+	login         login
 }
 
 func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
@@ -92,12 +103,14 @@ func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
 	}
 	c.waits.onEnd = c.waker.wake
 	c.waits.onOverdue = c.closeOverdue
+
 	if tcp, ok := raw.RemoteAddr().(*net.TCPAddr); ok && !tcp.IP.IsLoopback() {
 		c.remoteIP = tcp.IP.String()
 	}
 	if tlsConfig != nil {
 		c.useTLS(tlsConfig)
 	}
+
 	c.lastRead.Store(c.created.UnixMilli())
 	c.reset()
 	return c
@@ -108,13 +121,18 @@ func (c *conn) serve() {
 	defer c.server.unregister(c)
 	defer c.discardWaits() // after close, so that the client need not wait for the backend
 	defer c.close()
+
 	if c.peek != nil && !c.handshake() {
 		return
 	}
+
 	for {
 		c.execBuffered()
 		c.flush()
-		if c.closing || c.writeErr != nil || c.read() != nil {
+		if c.closing || c.writeErr != nil {
+			return
+		}
+		if err := c.read(); err != nil {
 			return
 		}
 	}
@@ -125,13 +143,16 @@ func (c *conn) execBuffered() {
 	for !c.closing && c.writeErr == nil {
 		args, err := c.in.readCommand()
 		if err != nil {
+			// The input cannot be parsed any further. The commands before the error still get their replies.
 			c.execBatch()
 			c.writeError(err)
 			c.closing = true
+			return
 		}
 		if args == nil {
 			break
 		}
+
 		c.dispatch(args)
 		c.flushIfFull()
 	}
@@ -147,25 +168,31 @@ func (c *conn) read() error {
 	if c.readErr != nil {
 		return c.readErr
 	}
+
 	c.in.shrink()
 	now := time.Now()
 	deadline := c.nextReadDeadline(now)
+
+	// Between commands, keep the buffers only for a moment. Most connections then stay idle for long.
 	if c.in.buf != nil && c.in.empty() {
 		soon := coarseDeadline(c.timeouts.read, now, releaseBuffersAfter)
 		if deadline.IsZero() || soon.Before(deadline) {
-			if err := c.readUntil(soon); !errors.Is(err, os.ErrDeadlineExceeded) {
+			err := c.readUntil(soon)
+			if !errors.Is(err, os.ErrDeadlineExceeded) {
 				return err
 			}
 		}
 		c.releaseBuffers()
 	}
+
 	return c.readUntil(deadline)
 }
 
 // readUntil blocks until there is new input, or the deadline passes.
 func (c *conn) readUntil(deadline time.Time) error {
 	for {
-		if err := c.readOrWake(deadline); !errors.Is(err, errWoken) {
+		err := c.readOrWake(deadline)
+		if !errors.Is(err, errWoken) {
 			return err
 		}
 	}
@@ -195,6 +222,8 @@ func (c *conn) readOrWake(deadline time.Time) error {
 	if n == 0 {
 		return err
 	}
+
+	// A read can return input together with an error. The input is executed first.
 	c.lastRead.Store(time.Now().UnixMilli())
 	c.readErr = err
 	return nil
@@ -203,21 +232,38 @@ func (c *conn) readOrWake(deadline time.Time) error {
 // releaseBuffers frees the memory that an idle or blocked connection does not need.
 func (c *conn) releaseBuffers() {
 	c.in.release()
-	c.batch, c.requests = nil, nil
+	c.batch = nil
+	c.requests = nil
 }
 
-// close closes the connection. If the server ends it, close first drains the input: closing a socket with unread
-// data sends a reset, and the client could lose the last reply.
+// close closes the connection.
 func (c *conn) close() {
-	if c.server.shuttingDown() && !c.closing {
-		unread, _ := c.socket.readNow(make([]byte, 1))
-		c.closing = unread > 0 // idle clients should not delay the shutdown
-	}
-	if half, ok := c.stream.(interface{ CloseWrite() error }); c.closing && ok && half.CloseWrite() == nil {
-		c.setReadDeadline(time.Now().Add(closeTimeout))
-		_, _ = io.CopyN(io.Discard, c.raw, maxCommandBytes) // best effort
+	// At shutdown, a client may be in the middle of sending. Idle ones should not delay the shutdown.
+	if c.closing || (c.server.shuttingDown() && c.hasUnreadInput()) {
+		c.drain()
 	}
 	c.stream.Close()
+}
+
+// hasUnreadInput reports whether the socket has data. It consumes one byte of that.
+func (c *conn) hasUnreadInput() bool {
+	n, _ := c.socket.readNow(make([]byte, 1))
+	return n > 0
+}
+
+// drain ends the output and discards the input for a moment. Closing a socket with unread data sends a reset,
+// and the client could lose the last reply.
+func (c *conn) drain() {
+	stream, ok := c.stream.(interface{ CloseWrite() error })
+	if !ok {
+		return
+	}
+	if err := stream.CloseWrite(); err != nil {
+		return
+	}
+
+	c.setReadDeadline(time.Now().Add(closeTimeout))
+	_, _ = io.CopyN(io.Discard, c.raw, maxCommandBytes) // ends with the deadline or the client's close
 }
 
 // abort closes the socket without TLS's close_notify, which could block. Any goroutine may call it.
@@ -225,7 +271,8 @@ func (c *conn) abort() { unwrap(c.raw).Close() }
 
 // reset restores the state of a new connection.
 func (c *conn) reset() {
-	c.tx, c.channels = nil, nil
+	c.tx = nil
+	c.channels = nil
 	c.info.Store(&clientInfo{protocol: 2})
 	c.logOut(c.users)
 }
@@ -235,6 +282,7 @@ func (c *conn) updateInfo(change func(*clientInfo)) {
 	info := *c.info.Load()
 	change(&info)
 	c.info.Store(&info)
+
 	c.in.unauthenticated = !info.login.authenticated
 	c.out.resp3 = info.protocol == 3
 	c.parser.label = strings.TrimSpace(info.name + " " + c.remoteAddr)

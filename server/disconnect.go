@@ -37,7 +37,8 @@ func (c *conn) whileConnected(operation func(context.Context)) {
 	}()
 
 	for ctx.Err() == nil && !c.server.shuttingDown() {
-		if connected := c.readAhead(); !connected {
+		connected := c.readAhead()
+		if !connected {
 			cancel()
 		}
 	}
@@ -70,10 +71,12 @@ func (c *conn) sleepWithFullBuffer() (connected bool) {
 	case <-c.server.shutdown:
 	case <-time.After(c.server.pollInterval):
 	}
+
 	if c.socket.peerClosed() {
 		c.readErr = io.EOF
+		return false
 	}
-	return c.readErr == nil && c.refreshUser()
+	return c.refreshUser()
 }
 
 // peekTLS buffers the available input without blocking, and reports whether the client has disconnected. Polling
@@ -81,9 +84,12 @@ func (c *conn) sleepWithFullBuffer() (connected bool) {
 func (c *conn) peekTLS() bool {
 	c.peek.nonblocking = true
 	defer func() { c.peek.nonblocking = false }()
+
 	for c.in.buffered() < maxReadAhead {
 		n, err := c.in.fill(c.stream)
-		c.peeked = c.peeked || n > 0
+		if n > 0 {
+			c.peeked = true
+		}
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return false
 		}

@@ -8,20 +8,24 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// call is a command that has been looked up, authorized and parsed. It has a request, is a poll, or has args.
+// call is a command that has been looked up, authorized and parsed. It is of one of three kinds.
 type call struct {
-	cmd  *command
-	args []string // for cmd.handle
+	cmd *command
 
-	request        semaphore.Request // for the backend
-	mayWait        bool              // an Acquire with WAIT
-	tag            string            // ASYNC of SEM.ACQUIRE, or empty
-	rows           int               // page size of a listing
-	withSlots      bool              // SLOTS of SEM.ACQUIRE
-	withRetryAfter bool              // SEM.ACQUIRE has RETRYAFTER
-	match          *glob.Glob        // MATCH of SEM.SCAN, or nil
+	// A command that the server executes itself has these arguments for cmd.handle.
+	args []string
 
-	isPoll      bool // SEM.POLL
+	// A command that the backend executes has a request.
+	request        semaphore.Request
+	mayWait        bool       // an Acquire with WAIT
+	tag            string     // ASYNC of SEM.ACQUIRE, or empty
+	rows           int        // page size of a listing
+	withSlots      bool       // SEM.ACQUIRE has SLOTS
+	withRetryAfter bool       // SEM.ACQUIRE has RETRYAFTER
+	match          *glob.Glob // MATCH of SEM.SCAN, or nil
+
+	// SEM.POLL has neither.
+	isPoll      bool
 	pollTimeout time.Duration
 }
 
@@ -47,6 +51,7 @@ func (c *conn) dispatch(args [][]byte) {
 			c.lastCommand.Store(call.cmd)
 		}
 	}
+
 	switch {
 	case err != nil:
 		c.execBatch() // replies keep the order of the commands
@@ -68,12 +73,17 @@ func (c *conn) dispatch(args [][]byte) {
 func (c *conn) prepare(call *call, args [][]byte) error {
 	cmd, args, err := c.server.commands.lookup(args)
 	call.cmd = cmd
-	switch {
-	case c.in.unauthenticated && (cmd == nil || !cmd.has(flagNoAuth)):
+
+	// NOAUTH comes first, so that a stranger learns nothing about the commands.
+	allowedBeforeAuth := cmd != nil && cmd.has(flagNoAuth)
+	if c.in.unauthenticated && !allowedBeforeAuth {
 		return errNoAuth
-	case err != nil:
+	}
+	if err != nil {
 		return err
-	case c.tx != nil && cmd.has(flagNoMulti):
+	}
+
+	if c.tx != nil && cmd.has(flagNoMulti) {
 		return errorf("Command '%s' not allowed inside a transaction", cmd.fullName)
 	}
 	if err := authorize(c.user, cmd, args); err != nil {
@@ -90,14 +100,17 @@ func (c *conn) prepare(call *call, args [][]byte) error {
 		}
 		return nil
 	}
+
+	// The remaining checks depend on the arguments.
 	if err := c.parser.parse(call, args); err != nil {
 		return err
 	}
 	if c.tx != nil && call.async() {
 		return errorf("ASYNC is not allowed inside a transaction")
 	}
-	if p := cmd.privileged; p != nil && !c.user.CanRun(p.permission) && c.parser.has(p.option) {
-		return errNoCommandPermission(p.permission)
+	privileged := cmd.privileged
+	if privileged != nil && !c.user.CanRun(privileged.permission) && c.parser.has(privileged.option) {
+		return errNoCommandPermission(privileged.permission)
 	}
 	return authorizeGroup(c.user, call.request)
 }

@@ -10,11 +10,18 @@ import (
 
 // unsentGrant is a new grant in the write buffer. It can be revoked until its first byte is written.
 type unsentGrant struct {
-	start, end   int // offsets in the buffer
-	resp3        bool
 	key          string
 	grant        *semaphore.Grant
 	keepPosition bool // the client chose the holder ID, so it can reclaim its position
+
+	// The encoded reply is conn.out.buf[start:end]. A Session encodes nothing, and leaves these fields zero.
+	start, end int
+	resp3      bool
+}
+
+func newUnsentGrant(call *call, grant *semaphore.Grant) unsentGrant {
+	request := call.request.(semaphore.Acquire)
+	return unsentGrant{key: request.Key, grant: grant, keepPosition: !request.GeneratedHolder}
 }
 
 // flush writes the buffered replies, and revokes the grants that cannot reach the client. If the write fails,
@@ -23,23 +30,36 @@ func (c *conn) flush() {
 	if len(c.out.buf) == 0 {
 		return
 	}
+
+	// The first write after a disconnect still succeeds, so ask the socket before a grant goes out. In both
+	// cases below the waits hang up first, or the revoked permits would go to them.
 	if len(c.unsent) > 0 && c.disconnected() {
 		c.replaceGrantsWithNull() // a client that has only closed its sending side still reads replies
-		c.hangUpWaits()           // first, or the revoked permits would go to them
+		c.hangUpWaits()
 		c.revokeUnsent(0)
 	}
+
 	c.extendWriteDeadline()
-	n, err := c.stream.Write(c.out.buf)
+	written, err := c.stream.Write(c.out.buf)
 	if err != nil {
 		c.hangUpWaits()
 	}
-	c.revokeUnsent(n)
+	c.revokeUnsent(written)
 	c.out.release()
-	if err == nil || c.writeErr != nil {
+
+	if err != nil {
+		c.failWrites(err)
+	}
+}
+
+// failWrites closes the socket after the first failed write.
+func (c *conn) failWrites(err error) {
+	if c.writeErr != nil {
 		return
 	}
 	c.writeErr = err
 	c.abort()
+
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		c.server.cfg.Logger.Warn("client is not reading its replies; connection closed", "client", c.remoteAddr, "id", c.id)
 	}
@@ -47,12 +67,18 @@ func (c *conn) flush() {
 
 // flushIfFull flushes a full buffer, which limits the memory used by a long pipeline.
 func (c *conn) flushIfFull() {
-	if n := len(c.out.buf); n >= maxOutputBytes || c.in.unauthenticated && n >= bufferSize/2 {
+	limit := maxOutputBytes
+	if c.in.unauthenticated {
+		limit = bufferSize / 2 // a stranger's replies stay within one pooled buffer
+	}
+	if len(c.out.buf) >= limit {
 		c.flush()
 	}
 }
 
+// replaceGrantsWithNull makes the buffered replies say that nothing was granted.
 func (c *conn) replaceGrantsWithNull() {
+	// From the end, so that the offsets of the others stay valid.
 	for _, u := range slices.Backward(c.unsent) {
 		c.out.buf = slices.Replace(c.out.buf, u.start, u.end, []byte(nullArray(u.resp3))...)
 	}
@@ -69,6 +95,7 @@ func (c *conn) revokeUnsent(written int) {
 	c.unsent = c.unsent[:0]
 }
 
+// revoke frees the permits of a grant that has not reached the client.
 func (c *conn) revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	if g.Replayed { // the holder may know it from an earlier reply
 		return

@@ -1,5 +1,7 @@
 package server
 
+import "sync"
+
 // Limits of one connection. They are checked before memory is allocated.
 const (
 	maxArgs          = 1024      // arguments of a command
@@ -14,3 +16,26 @@ const (
 	maxUnauthenticatedArgs  = 16
 	maxUnauthenticatedBytes = 7 << 10
 )
+
+// bufferSize is the size of pooled read and write buffers. One holds a pipeline of about 60 commands.
+const bufferSize = 8 << 10
+
+// bufferPool shares buffers among connections, so that idle connections need none.
+type bufferPool struct {
+	pool sync.Pool
+}
+
+// get returns an empty buffer.
+func (p *bufferPool) get() []byte {
+	if b, ok := p.pool.Get().(*[bufferSize]byte); ok {
+		return b[:0]
+	}
+	return make([]byte, 0, bufferSize)
+}
+
+// put returns a buffer to the pool, unless it has grown.
+func (p *bufferPool) put(b []byte) {
+	if cap(b) == bufferSize {
+		p.pool.Put((*[bufferSize]byte)(b[:bufferSize]))
+	}
+}

@@ -27,7 +27,8 @@ func parseAcquire(p *parser) semaphore.Request {
 			p.call.tag = p.name("ASYNC")
 			r.Async = true
 		case "CAPACITY":
-			r.Capacity, r.Create = p.capacity("CAPACITY"), true
+			r.Capacity = p.capacity("CAPACITY")
+			r.Create = true
 		case "LABEL":
 			r.Label = p.text("LABEL")
 		case "FRESH":
@@ -44,9 +45,12 @@ func parseAcquire(p *parser) semaphore.Request {
 			r.MaxWaiters = p.capacity("MAXWAITERS")
 		}
 	}
+
 	if p.has("WAIT") {
 		r.Wait = parseWait(p, wait, r.Async)
 	}
+	p.call.mayWait = r.Wait > 0
+
 	if r.Holder == "" {
 		if r.Lease == semaphore.Persist {
 			p.failf("PERSIST needs a HOLDER, so that the permit can be released if the reply is lost")
@@ -54,10 +58,11 @@ func parseAcquire(p *parser) semaphore.Request {
 		if r.Owner != "" {
 			p.failf("OWNER needs a HOLDER")
 		}
-		r.Holder, r.GeneratedHolder = rand.Text(), true
+		r.Holder = rand.Text()
+		r.GeneratedHolder = true
 	}
+
 	applyDefaultCapacity(&r, p.server.capacityRules)
-	p.call.mayWait = r.Wait > 0
 	return r
 }
 
@@ -193,7 +198,8 @@ func parseSetting(p *parser, s *semaphore.Settings) {
 }
 
 func parseRate(p *parser) semaphore.OptionalRate {
-	permits, period := p.integer("RATE", 0, semaphore.MaxRate), p.duration("the period of RATE", 0, semaphore.MaxDuration, "")
+	permits := p.integer("RATE", 0, semaphore.MaxRate)
+	period := p.duration("the period of RATE", 0, semaphore.MaxDuration, "")
 	if permits == 0 {
 		return semaphore.OptionalRate{Set: true}
 	}
@@ -236,7 +242,8 @@ func parseDelete(p *parser) semaphore.Request {
 func parseReconcile(p *parser) semaphore.Request {
 	r := semaphore.Reconcile{Key: p.key()}
 	for p.nextOption() {
-		r.Capacity, r.Adopt = p.capacity("CAPACITY"), true
+		r.Capacity = p.capacity("CAPACITY")
+		r.Adopt = true
 	}
 	return r
 }
@@ -275,7 +282,9 @@ func parsePage(p *parser) (cursor uint64, count int) {
 		case "CURSOR":
 			cursor = p.cursor("CURSOR")
 		case "COUNT":
-			count = int(min(p.integer("COUNT", 1, 1<<62), semaphore.MaxCount))
+			// As in Redis's SCAN, COUNT is a hint, so a large one is lowered rather than rejected.
+			requested := p.integer("COUNT", 1, 1<<62)
+			count = int(min(requested, semaphore.MaxCount))
 		case "MATCH":
 			p.call.match = glob.Compile(p.text("MATCH"))
 		}

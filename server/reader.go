@@ -9,6 +9,9 @@ import (
 // maxHeaderBytes limits a line such as "$5\r\n".
 const maxHeaderBytes = 32
 
+// noLength is reader.bulkLen while the header of the next argument has not been read.
+const noLength = -1
+
 // protocolError reports malformed input, in Redis's wording. It closes the connection.
 type protocolError string
 
@@ -20,15 +23,16 @@ type reader struct {
 	pool            *bufferPool
 	unauthenticated bool // apply the stricter limits
 
+	// Invariant: start <= pos <= len(buf). The bytes before start have been executed, and fill may drop them.
 	buf     []byte // nil while the connection is idle
 	start   int    // offset of the current command
 	pos     int    // offset at which parsing resumes
 	scanned int    // an inline command has no newline before this offset
 
-	argsLeft int    // 0 between commands
-	bulkLen  int    // length of the next argument, or -1 before its header
-	spans    []span // arguments so far, relative to start
-	args     [][]byte
+	argsLeft int      // 0 between commands
+	bulkLen  int      // length of the next argument, or noLength before its header
+	spans    []span   // arguments so far, relative to start, because fill moves the command
+	args     [][]byte // reused for the result of readCommand
 
 	idleBuf [16]byte // receives the first bytes while buf is nil
 }
@@ -38,28 +42,37 @@ type span struct{ from, to int }
 // readCommand returns the next command in the buffer, or nil if it is incomplete. The result is valid until the
 // next call of any method.
 func (r *reader) readCommand() ([][]byte, error) {
-	for r.argsLeft == 0 { // skips empty commands, as Redis does
-		r.start, r.scanned = r.pos, max(r.scanned, r.pos)
-		switch {
-		case r.pos == len(r.buf):
+	// Find the start of a command. The loop skips empty commands, as Redis does.
+	for r.argsLeft == 0 {
+		r.start = r.pos
+		r.scanned = max(r.scanned, r.pos)
+		if r.pos == len(r.buf) {
 			return nil, nil
-		case r.buf[r.pos] == '*':
-			if ok, err := r.readArrayHeader(); !ok {
+		}
+
+		switch r.buf[r.pos] {
+		case '*':
+			complete, err := r.readArrayHeader()
+			if !complete {
 				return nil, err
 			}
-		case r.buf[r.pos] == tlsHandshakeByte:
+		case tlsHandshakeByte:
 			return nil, protocolError("this port does not use TLS")
 		default:
-			if args, ok, err := r.readInline(); !ok || len(args) > 0 {
+			args, complete, err := r.readInline()
+			if !complete || len(args) > 0 {
 				return args, err
 			}
 		}
 	}
+
 	for r.argsLeft > 0 {
-		if ok, err := r.readBulk(); !ok {
+		complete, err := r.readBulk()
+		if !complete {
 			return nil, err
 		}
 	}
+
 	r.args = r.args[:0]
 	for _, s := range r.spans {
 		r.args = append(r.args, r.buf[r.start+s.from:r.start+s.to])
@@ -68,7 +81,7 @@ func (r *reader) readCommand() ([][]byte, error) {
 }
 
 // readArrayHeader starts a command. Like the other steps, it returns false for incomplete or invalid input.
-func (r *reader) readArrayHeader() (bool, error) {
+func (r *reader) readArrayHeader() (complete bool, err error) {
 	n, ok, err := r.readLength("invalid multibulk length", "too big mbulk count string")
 	if !ok {
 		return false, err
@@ -76,7 +89,10 @@ func (r *reader) readArrayHeader() (bool, error) {
 	if err := r.checkArgCount(n); err != nil {
 		return false, err
 	}
-	r.argsLeft, r.bulkLen, r.spans = int(max(n, 0)), -1, r.spans[:0]
+
+	r.argsLeft = int(max(n, 0)) // a null array is an empty command
+	r.bulkLen = noLength
+	r.spans = r.spans[:0]
 	return true, nil
 }
 
@@ -91,39 +107,58 @@ func (r *reader) checkArgCount(n int64) error {
 }
 
 // readBulk reads one argument.
-func (r *reader) readBulk() (bool, error) {
-	if r.bulkLen < 0 {
-		if r.pos == len(r.buf) {
-			return false, nil
-		}
-		if r.buf[r.pos] != '$' {
-			return false, protocolError("expected '$', got '" + escape(string(r.buf[r.pos:r.pos+1])) + "'")
-		}
-		n, ok, err := r.readLength("invalid bulk length", "too big bulk count string")
-		switch size := int64(r.pos - r.start); {
-		case !ok:
+func (r *reader) readBulk() (complete bool, err error) {
+	if r.bulkLen == noLength {
+		complete, err := r.readBulkHeader()
+		if !complete {
 			return false, err
-		case n < 0 || n > maxCommandBytes-size:
-			return false, protocolError("invalid bulk length")
-		case n > maxUnauthenticatedBytes-size && r.unauthenticated:
-			return false, protocolError("unauthenticated bulk length")
 		}
-		r.bulkLen = int(n)
 	}
+
 	end := r.pos + r.bulkLen
-	if len(r.buf) < end+2 {
+	if len(r.buf) < end+len("\r\n") {
 		return false, nil
 	}
 	if r.buf[end] != '\r' || r.buf[end+1] != '\n' {
 		return false, protocolError("expected CRLF after bulk string")
 	}
-	r.spans = append(r.spans, span{r.pos - r.start, end - r.start})
-	r.pos, r.bulkLen, r.argsLeft = end+2, -1, r.argsLeft-1
+
+	r.spans = append(r.spans, span{from: r.pos - r.start, to: end - r.start})
+	r.pos = end + len("\r\n")
+	r.bulkLen = noLength
+	r.argsLeft--
 	return true, nil
 }
 
-// readLength reads a line that consists of a type byte and a number.
-func (r *reader) readLength(invalid, tooLong protocolError) (int64, bool, error) {
+// readBulkHeader reads the length of an argument into bulkLen.
+func (r *reader) readBulkHeader() (complete bool, err error) {
+	if r.pos == len(r.buf) {
+		return false, nil
+	}
+	if r.buf[r.pos] != '$' {
+		return false, protocolError("expected '$', got '" + escape(string(r.buf[r.pos:r.pos+1])) + "'")
+	}
+	n, ok, err := r.readLength("invalid bulk length", "too big bulk count string")
+	if !ok {
+		return false, err
+	}
+
+	// The limits apply to the whole command. Subtracting from them avoids an overflow of n.
+	soFar := int64(r.pos - r.start)
+	if n < 0 || n > maxCommandBytes-soFar {
+		return false, protocolError("invalid bulk length")
+	}
+	if r.unauthenticated && n > maxUnauthenticatedBytes-soFar {
+		return false, protocolError("unauthenticated bulk length")
+	}
+
+	r.bulkLen = int(n)
+	return true, nil
+}
+
+// readLength reads a line that consists of a type byte and a number. The caller chooses the errors, because Redis
+// words them differently for arrays and for strings.
+func (r *reader) readLength(invalid, tooLong protocolError) (n int64, complete bool, err error) {
 	line := r.buf[r.pos:]
 	end := bytes.IndexByte(line[:min(len(line), maxHeaderBytes)], '\r')
 	switch {
@@ -132,16 +167,18 @@ func (r *reader) readLength(invalid, tooLong protocolError) (int64, bool, error)
 	case end < 0 || end+1 == len(line):
 		return 0, false, nil
 	}
+
 	n, ok := parseInt(line[1:end])
 	if !ok || line[end+1] != '\n' {
 		return 0, false, invalid
 	}
-	r.pos += end + 2
+	r.pos += end + len("\r\n")
 	return n, true, nil
 }
 
 // fill reads from src once, and appends to the buffer.
 func (r *reader) fill(src io.Reader) (int, error) {
+	// An idle connection may block here for hours, so it takes a buffer only when input has arrived.
 	if r.buf == nil {
 		n, err := src.Read(r.idleBuf[:])
 		if n > 0 {
@@ -149,13 +186,18 @@ func (r *reader) fill(src io.Reader) (int, error) {
 		}
 		return n, err
 	}
-	if r.start > 0 { // move the current command to the front
+
+	// Make room: move the current command to the front, and double the buffer if it is still full.
+	if r.start > 0 {
 		r.buf = append(r.buf[:0], r.buf[r.start:]...)
-		r.start, r.pos, r.scanned = 0, r.pos-r.start, r.scanned-r.start
+		r.pos -= r.start
+		r.scanned -= r.start
+		r.start = 0
 	}
 	if len(r.buf) == cap(r.buf) {
 		r.buf = append(make([]byte, 0, 2*cap(r.buf)), r.buf...)
 	}
+
 	n, err := src.Read(r.buf[len(r.buf):cap(r.buf)])
 	r.buf = r.buf[:len(r.buf)+n]
 	return n, err
@@ -185,11 +227,14 @@ func (r *reader) shrink() {
 // parseUint parses decimal digits. It is on the hot path, where strconv would need a string.
 func parseUint(b []byte) (n uint64, ok bool) {
 	for _, c := range b {
-		d := uint64(c - '0')
-		if d > 9 || n > math.MaxUint64/10 || 10*n > math.MaxUint64-d {
+		if c < '0' || c > '9' {
 			return 0, false
 		}
-		n = 10*n + d
+		digit := uint64(c - '0')
+		if n > math.MaxUint64/10 || 10*n > math.MaxUint64-digit {
+			return 0, false // overflow
+		}
+		n = 10*n + digit
 	}
 	return n, len(b) > 0
 }

@@ -19,17 +19,24 @@ func (s *Server) register(c *conn) error {
 	if c.peek == nil && c.violatesProtectedMode(c.users) { // TLS connections are checked after the handshake
 		return errProtected
 	}
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	limit := s.cfg.MaxClientsPerAddress
-	switch {
-	case s.shuttingDown():
+	if s.shuttingDown() {
 		return semaphore.ErrShutdown
-	case c.remoteIP != "" && limit > 0 && s.connsPerIP[c.remoteIP] >= limit:
-		return errMaxClients
-	case len(s.conns) >= s.cfg.MaxClients && !s.evictOldestLocked():
+	}
+
+	perIP := s.cfg.MaxClientsPerAddress
+	if perIP > 0 && c.remoteIP != "" && s.connsPerIP[c.remoteIP] >= perIP {
 		return errMaxClients
 	}
+	if len(s.conns) >= s.cfg.MaxClients {
+		evicted := s.evictOldestLocked()
+		if !evicted {
+			return errMaxClients
+		}
+	}
+
 	s.wg.Add(1)
 	s.conns[c.id] = c
 	s.connsPerIP[c.remoteIP]++
@@ -39,11 +46,13 @@ func (s *Server) register(c *conn) error {
 }
 
 func (s *Server) unregister(c *conn) {
-	s.markEstablished(c)
+	s.markEstablished(c) // removes it from the pending connections
+
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	delete(s.conns, c.id)
-	if s.connsPerIP[c.remoteIP]--; s.connsPerIP[c.remoteIP] == 0 {
+	s.connsPerIP[c.remoteIP]--
+	if s.connsPerIP[c.remoteIP] == 0 {
 		delete(s.connsPerIP, c.remoteIP)
 	}
 	s.metrics.connections.Dec()
@@ -63,11 +72,18 @@ func (s *Server) markEstablished(c *conn) {
 
 // evictOldestLocked closes the oldest pending connection. It returns false if none is old enough.
 func (s *Server) evictOldestLocked() bool {
-	oldest := s.pending.Front()
-	if oldest == nil || time.Since(oldest.Value.(*conn).created) < evictAfter {
+	front := s.pending.Front()
+	if front == nil {
 		return false
 	}
-	s.pending.Remove(oldest).(*conn).abort()
+	oldest := front.Value.(*conn)
+	if time.Since(oldest.created) < evictAfter {
+		return false
+	}
+
+	// Its goroutine notices the closed socket and unregisters it.
+	s.pending.Remove(front)
+	oldest.abort()
 	s.metrics.rejected.Inc()
 	return true
 }

@@ -65,10 +65,16 @@ func (c *conn) writeNoPermit(call *call, retryAfter time.Duration) {
 	c.out.nullArray()
 }
 
-// writeGrant encodes a grant with its remaining lease, and records its place in the buffer so that flush can revoke it.
+// writeGrant encodes a grant with its remaining lease, and records its offsets so that flush can revoke it.
 func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
-	w, start := &c.out, len(c.out.buf)
-	w.arrayHeader(5 + int(oneIf(call.withSlots)))
+	w := &c.out
+	start := len(w.buf)
+
+	elements := 5
+	if call.withSlots {
+		elements++
+	}
+	w.arrayHeader(elements)
 	w.bulk(g.Holder)
 	w.integer(g.Token)
 	w.integer(g.Slot())
@@ -80,11 +86,13 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 			w.value(array{s.First, s.Last})
 		}
 	}
+
 	if !g.Replayed {
-		r := call.request.(semaphore.Acquire)
-		c.unsent = append(c.unsent, unsentGrant{
-			start: start, end: len(w.buf), resp3: w.resp3, key: r.Key, grant: g, keepPosition: !r.GeneratedHolder,
-		})
+		unsent := newUnsentGrant(call, g)
+		unsent.start = start
+		unsent.end = len(w.buf)
+		unsent.resp3 = w.resp3
+		c.unsent = append(c.unsent, unsent)
 	}
 }
 
@@ -144,7 +152,10 @@ func (c *conn) writeInfo(i *semaphore.Info) {
 // visibleKeys returns the keys that match and that the user may read.
 func (c *conn) visibleKeys(page *semaphore.KeyPage, match *glob.Glob) (keys []string) {
 	for _, key := range page.Keys {
-		if (match == nil || match.Match(key)) && c.user.CanAccessKey([]byte(key), acl.Read) {
+		if match != nil && !match.Match(key) {
+			continue
+		}
+		if c.user.CanAccessKey([]byte(key), acl.Read) {
 			keys = append(keys, key)
 		}
 	}

@@ -41,7 +41,8 @@ type Server struct {
 	loginLog      logLimiter
 	tlsRejections chan struct{} // has an element for each goroutine of rejectTLS
 
-	shutdown chan struct{}  // closed by Shutdown, with mu held
+	// Invariant: nothing is added to wg once shutdown is closed. Both happen with mu held.
+	shutdown chan struct{}  // closed by Shutdown
 	wg       sync.WaitGroup // counts listeners, connections, rejections and calls of Session.Do
 
 	mu         sync.Mutex // guards the fields below
@@ -75,14 +76,17 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 		s.users = &Users{}
 		s.users.store(acl.DefaultOnly(""))
 	}
+
+	// Subcommands count as their command, which keeps the number of metrics small.
 	for _, cmd := range s.commands.list {
 		cmd.calls = s.metrics.commands.WithLabelValues(cmd.name)
 		for _, sub := range cmd.subcommands {
 			sub.calls = cmd.calls
 		}
 	}
+
 	for _, r := range cfg.DefaultCapacity {
-		s.capacityRules = append(s.capacityRules, capacityRule{glob.Compile(r.Pattern), r.Capacity})
+		s.capacityRules = append(s.capacityRules, capacityRule{pattern: glob.Compile(r.Pattern), capacity: r.Capacity})
 	}
 	return s
 }
@@ -101,21 +105,35 @@ func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
 		return nil
 	}
 	defer s.removeListener(l)
+
+	for {
+		raw, err := s.acceptWithRetry(l)
+		if err != nil {
+			if s.shuttingDown() {
+				return nil
+			}
+			return err
+		}
+
+		c := s.admit(raw, config())
+		if c != nil {
+			go c.serve()
+		}
+	}
+}
+
+// acceptWithRetry returns the next connection. It fails only if l is closed or the server is shutting down.
+func (s *Server) acceptWithRetry(l net.Listener) (net.Conn, error) {
 	backoff := minAcceptBackoff
 	for {
 		raw, err := l.Accept()
-		switch {
-		case err == nil:
-			backoff = minAcceptBackoff
-			if c := s.accept(raw, config()); c != nil {
-				go c.serve()
-			}
-			continue
-		case s.shuttingDown():
-			return nil
-		case errors.Is(err, net.ErrClosed):
-			return err
+		if err == nil {
+			return raw, nil
 		}
+		if s.shuttingDown() || errors.Is(err, net.ErrClosed) {
+			return nil, err
+		}
+
 		s.cfg.Logger.Warn("accept failed", "address", l.Addr().String(), "error", err, "retry_in", backoff)
 		select {
 		case <-time.After(backoff):
@@ -127,19 +145,21 @@ func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
 
 // ServeConn serves a single connection and returns when it is closed.
 func (s *Server) ServeConn(raw net.Conn) {
-	if c := s.accept(raw, nil); c != nil {
+	c := s.admit(raw, nil)
+	if c != nil {
 		c.serve()
 	}
 }
 
-// accept registers a connection, or rejects it and returns nil.
-func (s *Server) accept(raw net.Conn, tlsConfig *tls.Config) *conn {
+// admit registers a connection, or rejects it and returns nil.
+func (s *Server) admit(raw net.Conn, tlsConfig *tls.Config) *conn {
 	c := s.newConn(raw, tlsConfig)
 	err := s.register(c)
 	if err == nil {
 		enableKeepAlive(raw)
 		return c
 	}
+
 	s.metrics.rejected.Inc()
 	if tlsConfig != nil {
 		s.rejectTLS(c, err)
@@ -161,9 +181,12 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	}
 	listeners := maps.Clone(s.listeners)
 	s.mu.Unlock()
+
 	for l := range listeners {
 		l.Close()
 	}
+
+	// Interrupt the reads. Each connection then notices the shutdown, and closes itself.
 	for _, c := range s.allConns() {
 		c.raw.SetReadDeadline(longAgo())
 	}
@@ -178,6 +201,7 @@ func (s *Server) Shutdown(ctx context.Context) error {
 		return nil
 	case <-ctx.Done():
 	}
+
 	for _, c := range s.allConns() {
 		c.abort()
 	}

@@ -13,7 +13,10 @@ import (
 // Session runs SEM commands for a client that speaks another protocol. The commands are authorized, parsed,
 // counted and logged like those of a Redis client, but their replies are not encoded. A Session needs no cleanup,
 // and is not safe for concurrent use.
-type Session struct{ c *conn }
+type Session struct {
+	// c has the user and the waits. It is not registered with the server, and has no goroutine of its own.
+	c *conn
+}
 
 // Credentials are the arguments of AUTH.
 type Credentials struct{ User, Password string }
@@ -27,22 +30,31 @@ func (s *Server) Login(client net.Conn, credentials *Credentials) (*Session, err
 	if secure, ok := client.(*tls.Conn); ok {
 		c.hasClientCert = len(secure.ConnectionState().VerifiedChains) > 0
 	}
-	var err error
-	switch {
-	case c.violatesProtectedMode(c.users):
-		err = errProtected
-	case credentials != nil:
-		err = c.authenticate(credentials.User, credentials.Password)
-	case c.in.unauthenticated:
-		err = errNoAuth
-	}
+
+	err := c.logIn(credentials)
 	if err == nil {
-		return &Session{c}, nil
+		return &Session{c: c}, nil
 	}
-	if credentials != nil { // many clients first try without credentials, which is not a failure
-		err = s.metrics.countError(err)
+
+	// Many clients first try without credentials. That is not worth an error in the metrics.
+	if credentials == nil {
+		return nil, err
 	}
-	return nil, err
+	return nil, s.metrics.countError(err)
+}
+
+// logIn makes the checks of a new connection and of its AUTH in one step. credentials may be nil.
+func (c *conn) logIn(credentials *Credentials) error {
+	if c.violatesProtectedMode(c.users) {
+		return errProtected
+	}
+	if credentials != nil {
+		return c.authenticate(credentials.User, credentials.Password)
+	}
+	if c.in.unauthenticated {
+		return errNoAuth
+	}
+	return nil
 }
 
 // HasUser reports whether a user with this name exists.
@@ -53,27 +65,44 @@ func (s *Session) User() *acl.User { return s.c.user }
 
 // Permissions returns the SEM commands and privileged options that the user may use on key. If key is empty, it
 // ignores the user's key patterns.
-func (s *Session) Permissions(key string) (names []string) {
-	user, commands := s.c.user, s.c.server.commands
+func (s *Session) Permissions(key string) []string {
+	user := s.c.user
+	commands := s.c.server.commands
+
+	var names []string
 	for _, cmd := range runnable(commands.inGroup("semaphore")) {
-		if allowed := key == "" && user.CanRun(cmd.fullName) || authorize(user, cmd, [][]byte{[]byte(key)}) == nil; !allowed {
+		if !s.mayRun(cmd, key) {
 			continue
 		}
 		names = append(names, cmd.fullName)
-		if p := cmd.privileged; p != nil && commands.byName[p.permission] == nil && user.CanRun(p.permission) {
-			names = append(names, p.permission)
+
+		if permission, ok := commands.optionPermission(cmd); ok && user.CanRun(permission) {
+			names = append(names, permission)
 		}
 	}
 	return names
 }
 
-// Nodes runs SEM.NODE LIST.
-func (s *Session) Nodes() (members []Member, err error) {
-	if err = s.prepare(new(call), []string{"SEM.NODE", "LIST"}); err == nil {
-		members, err = s.c.server.listNodes()
+// mayRun reports whether the user may run cmd on key. If key is empty, it ignores the user's key patterns.
+func (s *Session) mayRun(cmd *command, key string) bool {
+	if key == "" && s.c.user.CanRun(cmd.fullName) {
+		return true
 	}
+	return authorize(s.c.user, cmd, [][]byte{[]byte(key)}) == nil
+}
+
+// Nodes runs SEM.NODE LIST.
+func (s *Session) Nodes() ([]Member, error) {
+	server := s.c.server
+
+	// Only for the permission check and the command counter.
+	if err := s.prepare(new(call), []string{"SEM.NODE", "LIST"}); err != nil {
+		return nil, server.metrics.countError(err)
+	}
+
+	members, err := server.listNodes()
 	if err != nil {
-		return nil, s.c.server.metrics.countError(err)
+		return nil, server.metrics.countError(err)
 	}
 	return members, nil
 }
@@ -84,28 +113,26 @@ func (s *Session) Nodes() (members []Member, err error) {
 //
 // Cancel ctx when the client disconnects. That ends a wait, and revokes a grant that has not been returned.
 func (s *Session) Do(ctx context.Context, commands ...[]string) []semaphore.Reply {
-	c := s.c
-	fail := func(err error) []semaphore.Reply {
-		return slices.Repeat([]semaphore.Reply{{Err: c.server.metrics.countError(err)}}, len(commands))
+	server := s.c.server
+	failAll := func(err error) []semaphore.Reply {
+		reply := semaphore.Reply{Err: server.metrics.countError(err)}
+		return slices.Repeat([]semaphore.Reply{reply}, len(commands))
 	}
-	if !c.server.addTask() {
-		return fail(semaphore.ErrShutdown)
+
+	// Shutdown must not return while the backend is in use.
+	if !server.addTask() {
+		return failAll(semaphore.ErrShutdown)
 	}
-	defer c.server.wg.Done()
+	defer server.wg.Done()
+
 	calls := make([]call, len(commands))
 	for i, words := range commands {
-		switch err := s.prepare(&calls[i], words); {
-		case err != nil:
-			return fail(err)
-		case calls[i].request == nil:
-			return fail(errorf("'%s' is only available on the Redis port", calls[i].cmd.fullName))
-		case calls[i].async():
-			return fail(errorf("ASYNC is only available on the Redis port"))
-		case calls[i].mayWait && c.disconnected(): // see dropStaleRequests
-			return fail(errorf("the client has closed the connection"))
+		if err := s.prepareRequest(&calls[i], words); err != nil {
+			return failAll(err)
 		}
 	}
-	replies := c.callBackend(calls)
+
+	replies := s.c.callBackend(calls)
 	for i := range replies {
 		replies[i] = s.finish(ctx, &calls[i], replies[i])
 	}
@@ -115,16 +142,41 @@ func (s *Session) Do(ctx context.Context, commands ...[]string) []semaphore.Repl
 // RevokeGrants revokes the new grants that Do has returned. Call it if they could not be sent to the client.
 func (s *Session) RevokeGrants() { s.c.revokeUnsent(0) }
 
-func (s *Session) prepare(call *call, words []string) error {
-	args := make([][]byte, len(words))
-	for i, word := range words {
-		args[i] = []byte(word)
+// prepareRequest is prepare for a command that Do passes to the backend.
+func (s *Session) prepareRequest(call *call, words []string) error {
+	if err := s.prepare(call, words); err != nil {
+		return err
 	}
-	err := s.c.prepare(call, args)
+	if call.request == nil {
+		return errorf("'%s' is only available on the Redis port", call.cmd.fullName)
+	}
+	if call.async() {
+		return errorf("ASYNC is only available on the Redis port")
+	}
+
+	// A client that has disconnected may already have retried, and this request would supersede the retry.
+	if call.mayWait && s.c.disconnected() {
+		return errorf("the client has closed the connection")
+	}
+	return nil
+}
+
+// prepare looks up, authorizes, parses and counts a command.
+func (s *Session) prepare(call *call, words []string) error {
+	err := s.c.prepare(call, toArgs(words))
 	if call.cmd != nil {
 		call.cmd.calls.Inc()
 	}
 	return err
+}
+
+// toArgs converts words to the form in which the reader returns a command.
+func toArgs(words []string) [][]byte {
+	args := make([][]byte, len(words))
+	for i, word := range words {
+		args[i] = []byte(word)
+	}
+	return args
 }
 
 // sleep blocks until something happens that concerns a wait, and reports whether the client is still connected.
@@ -137,6 +189,7 @@ func (s *Session) sleep(ctx context.Context) (connected bool) {
 	case <-ctx.Done():
 		return false
 	}
+
 	if !c.refreshUser() {
 		c.abort()
 		return false
@@ -144,25 +197,30 @@ func (s *Session) sleep(ctx context.Context) (connected bool) {
 	return true
 }
 
-// finish turns the backend's reply into the client's.
+// finish turns the backend's reply into the client's. If the request was queued, it blocks until the wait has ended.
 func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply) semaphore.Reply {
 	c := s.c
-	if waiting, ok := reply.Value.(*semaphore.Waiting); ok {
-		enableKeepAlive(c.raw)
-		reply = c.awaitReply(c.startWait(call, waiting), nil, func() bool { return s.sleep(ctx) })
+	if waiting, queued := reply.Value.(*semaphore.Waiting); queued {
+		enableKeepAlive(c.raw) // or a client whose machine has failed would stay in the queue
+		w := c.startWait(call, waiting)
+		reply = c.awaitReply(w, nil, func() bool { return s.sleep(ctx) })
 	} else {
 		c.server.metrics.countImmediate(call.request, reply)
 	}
 	if reply.Err != nil {
 		return semaphore.Reply{Err: c.server.metrics.countError(backendError(reply.Err))}
 	}
-	switch v := reply.Value.(type) {
+
+	switch value := reply.Value.(type) {
 	case *semaphore.KeyPage:
-		reply.Value = &semaphore.KeyPage{Next: v.Next, Keys: c.visibleKeys(v, call.match)}
+		reply.Value = &semaphore.KeyPage{Next: value.Next, Keys: c.visibleKeys(value, call.match)}
+
 	case *semaphore.Grant:
-		r := call.request.(semaphore.Acquire)
-		c.unsent = append(c.unsent, unsentGrant{key: r.Key, grant: v, keepPosition: !r.GeneratedHolder})
-		if !v.Replayed && (ctx.Err() != nil || c.disconnected()) {
+		if value.Replayed {
+			break // the holder may know it from an earlier reply, so it is never revoked
+		}
+		c.unsent = append(c.unsent, newUnsentGrant(call, value))
+		if ctx.Err() != nil || c.disconnected() {
 			s.RevokeGrants()
 			reply.Value = nil
 		}

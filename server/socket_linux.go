@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"errors"
 	"io"
 	"net"
@@ -33,6 +32,7 @@ func newSocket(c net.Conn) *socket {
 	if err != nil {
 		return nil
 	}
+
 	s := &socket{raw: raw}
 	s.read = func(fd uintptr) { s.n, s.err = unix.Read(int(fd), s.buf) }
 	s.poll = func(fd uintptr) {
@@ -45,15 +45,24 @@ func newSocket(c net.Conn) *socket {
 // control runs a callback and retries it after EINTR. It fails if the connection is closed.
 func (s *socket) control(callback func(uintptr)) error {
 	for {
-		if err := s.raw.Control(callback); err != nil || !errors.Is(s.err, unix.EINTR) {
+		if err := s.raw.Control(callback); err != nil {
 			return err
+		}
+		if !errors.Is(s.err, unix.EINTR) {
+			return nil
 		}
 	}
 }
 
 // peerClosed reports whether the connection is closed, reset or half-closed, even if it has unread data.
 func (s *socket) peerClosed() bool {
-	return s != nil && (s.control(s.poll) != nil || s.fds[0].Revents&(unix.POLLRDHUP|unix.POLLHUP|unix.POLLERR) != 0)
+	if s == nil {
+		return false
+	}
+	if err := s.control(s.poll); err != nil {
+		return true // closed on our side
+	}
+	return s.fds[0].Revents&(unix.POLLRDHUP|unix.POLLHUP|unix.POLLERR) != 0
 }
 
 // readNow reads without blocking. If there is no data, it returns os.ErrDeadlineExceeded, which crypto/tls
@@ -65,11 +74,15 @@ func (s *socket) readNow(b []byte) (int, error) {
 	s.buf = b
 	err := s.control(s.read)
 	s.buf = nil
-	switch err = cmp.Or(err, s.err); {
-	case errors.Is(err, unix.EAGAIN):
-		return 0, os.ErrDeadlineExceeded
-	case err != nil:
+	if err != nil {
 		return 0, err
+	}
+
+	switch {
+	case errors.Is(s.err, unix.EAGAIN):
+		return 0, os.ErrDeadlineExceeded
+	case s.err != nil:
+		return 0, s.err
 	case s.n == 0:
 		return 0, io.EOF
 	}

@@ -12,12 +12,15 @@ type timeouts struct {
 
 // nextReadDeadline returns the time at which a silent client is disconnected, or zero for never.
 func (c *conn) nextReadDeadline(now time.Time) time.Time {
-	cfg, t := &c.server.cfg, &c.timeouts
+	cfg := &c.server.cfg
+	t := &c.timeouts
+
 	if c.in.empty() { // a blank line does not reach dispatch
 		t.partialCommand = time.Time{}
 	} else if t.partialCommand.IsZero() {
 		t.partialCommand = now
 	}
+
 	switch {
 	case cfg.HandshakeTimeout > 0 && c.in.unauthenticated:
 		return t.loggedOut.Add(cfg.HandshakeTimeout)
@@ -42,18 +45,21 @@ func (c *conn) extendWriteDeadline() {
 	if timeout == 0 {
 		return
 	}
-	if deadline := coarseDeadline(c.timeouts.write, time.Now(), timeout); deadline != c.timeouts.write {
+
+	deadline := coarseDeadline(c.timeouts.write, time.Now(), timeout)
+	if deadline != c.timeouts.write {
 		c.timeouts.write = deadline
 		c.stream.SetWriteDeadline(deadline)
 	}
 }
 
-// coarseDeadline returns now+timeout, or current if that is less than timeout/8 earlier.
+// coarseDeadline returns now+timeout. It keeps the current deadline instead if that is at most an eighth too early.
 func coarseDeadline(current, now time.Time, timeout time.Duration) time.Time {
-	if left := current.Sub(now); left > timeout || left <= timeout-timeout/8 {
-		return now.Add(timeout)
+	left := current.Sub(now)
+	if timeout-timeout/8 < left && left <= timeout {
+		return current
 	}
-	return current
+	return now.Add(timeout)
 }
 
 // longAgo returns a deadline that interrupts a blocked read.

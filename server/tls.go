@@ -57,7 +57,9 @@ func (p *peekConn) readHandshake(b []byte) (int, error) {
 	if p.handshakeBytes == maxHandshakeBytes {
 		return 0, errHandshakeTooLarge
 	}
-	n, err := p.Conn.Read(b[:min(len(b), maxHandshakeBytes-p.handshakeBytes)])
+
+	room := min(len(b), maxHandshakeBytes-p.handshakeBytes)
+	n, err := p.Conn.Read(b[:room])
 	if p.handshakeBytes == 0 && n > 0 && b[0] != tlsHandshakeByte {
 		p.plaintext = bytes.Clone(b[:n])
 		return 0, errPlaintext
@@ -81,9 +83,10 @@ func (c *conn) handshake() bool {
 	}
 	c.stream.SetWriteDeadline(deadline)
 	c.setReadDeadline(deadline)
-	if c.server.shuttingDown() { // see readUntil
+	if c.server.shuttingDown() { // after setting the deadline, as in readOrWake
 		return false
 	}
+
 	// The handshake needs a large stack, which this long-lived goroutine would keep.
 	done := make(chan error)
 	go func() { done <- c.stream.(*tls.Conn).Handshake() }()
@@ -94,13 +97,15 @@ func (c *conn) handshake() bool {
 		return false
 	}
 	c.peek.handshakeDone = true
+
 	if c.violatesProtectedMode(c.users) {
 		c.server.metrics.rejected.Inc()
 		c.writeError(errProtected)
 		c.flush()
 		c.closing = true
+		return false
 	}
-	return !c.closing
+	return true
 }
 
 func (c *conn) handshakeFailed(err error) {
@@ -148,15 +153,23 @@ func (s *Server) rejectTLS(c *conn, reason error) {
 // rejectPlaintext answers every command with errTLSRequired. One error would not be enough, because some client
 // libraries ignore the replies to their first commands.
 func (c *conn) rejectPlaintext() {
-	c.in.buf, c.in.unauthenticated = c.peek.plaintext, true
-	c.stream, c.peek = c.raw, nil
+	// Continue as a plain connection, with the bytes that the handshake has consumed.
+	c.in.buf = c.peek.plaintext
+	c.in.unauthenticated = true
+	c.stream = c.raw
+	c.peek = nil
+
 	for !c.closing && c.writeErr == nil {
-		if args, err := c.in.readCommand(); args != nil || err != nil {
-			c.writeError(errTLSRequired)
-			c.flush()
-			c.closing = err != nil
-		} else if c.readUntil(c.created.Add(plaintextTimeout)) != nil {
-			return
+		args, parseErr := c.in.readCommand()
+		if args == nil && parseErr == nil {
+			if err := c.readUntil(c.created.Add(plaintextTimeout)); err != nil {
+				return
+			}
+			continue
 		}
+
+		c.writeError(errTLSRequired)
+		c.flush()
+		c.closing = parseErr != nil
 	}
 }

@@ -55,7 +55,7 @@ func (r *testServer) listenTLS(t testing.TB, wrap func(net.Listener) net.Listene
 // pipeTLS connects with TLS in memory. It also returns the connection under TLS.
 func (r *testServer) pipeTLS(t *testing.T, serverConfig, clientConfig *tls.Config) (*client, net.Conn) {
 	clientEnd, serverEnd := net.Pipe()
-	go r.accept(serverEnd, serverConfig).serve()
+	go r.admit(serverEnd, serverConfig).serve()
 	return newClient(t, tls.Client(clientEnd, clientConfig)), clientEnd
 }
 
@@ -96,7 +96,7 @@ func TestPlaintextClientTimesOut(t *testing.T) {
 	serverConfig, _ := tlsConfigs(t)
 	inBubble(t, func(t *testing.T, r *testServer) {
 		clientEnd, serverEnd := net.Pipe()
-		go r.accept(serverEnd, serverConfig).serve()
+		go r.admit(serverEnd, serverConfig).serve()
 		started := time.Now()
 		newClient(t, clientEnd).noTimeout().raw("PING\r\n").readToEOF()
 		if took := time.Since(started); took != plaintextTimeout {
@@ -202,7 +202,7 @@ func TestTLSReadExtendsWriteDeadline(t *testing.T) {
 	inBubble(t, func(t *testing.T, r *testServer) {
 		clientEnd, serverEnd := net.Pipe()
 		watched := &deadlineRecorder{Conn: serverEnd}
-		go r.accept(watched, serverConfig).serve()
+		go r.admit(watched, serverConfig).serve()
 		newClient(t, tls.Client(clientEnd, clientConfig)).noTimeout().send("PING").want("+PONG\r\n")
 		time.Sleep(time.Hour)
 
@@ -242,7 +242,7 @@ func TestTLSHandshakeTimeout(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inBubble(t, func(t *testing.T, r *testServer) {
 				clientEnd, serverEnd := net.Pipe()
-				go r.accept(serverEnd, serverConfig).serve()
+				go r.admit(serverEnd, serverConfig).serve()
 				started := time.Now()
 				for i := range drip {
 					time.Sleep(time.Second)
@@ -261,7 +261,7 @@ func TestTLSHandshakeSizeIsLimited(t *testing.T) {
 	serverConfig, _ := tlsConfigs(t)
 	inBubble(t, func(t *testing.T, r *testServer) {
 		clientEnd, serverEnd := net.Pipe()
-		go r.accept(serverEnd, serverConfig).serve()
+		go r.admit(serverEnd, serverConfig).serve()
 		record := append([]byte{0x16, 3, 1, 0x40, 0}, bytes.Repeat([]byte{0}, 0x4000)...)
 		copy(record[5:], []byte{1, 0, 0xff, 0xff}) // a ClientHello of 64 KiB
 		sent := 0

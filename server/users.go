@@ -24,15 +24,19 @@ type userSet struct {
 
 // OpenUsers loads an ACL file; see package acl. [Server.WatchUsers] and ACL LOAD reload it.
 func OpenUsers(path string) (*Users, error) {
-	u, permissions := &Users{path: path}, newCommandTable().permissions()
-	var err error
-	u.file, err = filewatch.Open([]string{path}, func(contents [][]byte) error {
+	u := &Users{path: path}
+	permissions := newCommandTable().permissions()
+	load := func(contents [][]byte) error {
 		users, err := acl.Parse(path, string(contents[0]), permissions)
-		if err == nil {
-			u.store(users)
+		if err != nil {
+			return err
 		}
-		return err
-	})
+		u.store(users)
+		return nil
+	}
+
+	var err error
+	u.file, err = filewatch.Open([]string{path}, load)
 	return u, err
 }
 
@@ -42,11 +46,13 @@ func OpenPassword(path string, read func(path string) (string, error)) (*Users, 
 	u := &Users{path: path}
 	load := func([][]byte) error {
 		password, err := read(path)
-		if err == nil {
-			u.store(acl.DefaultOnly(password))
+		if err != nil {
+			return err
 		}
-		return err
+		u.store(acl.DefaultOnly(password))
+		return nil
 	}
+
 	info, err := os.Stat(path)
 	if err == nil && !info.Mode().IsRegular() {
 		return u, load(nil)
@@ -59,7 +65,8 @@ func OpenPassword(path string, read func(path string) (string, error)) (*Users, 
 func (u *Users) AllowsAnonymous() bool { return u.current.Load().Default.AllowsAnonymous() }
 
 func (u *Users) store(users *acl.Users) {
-	if old := u.current.Swap(&userSet{users, make(chan struct{})}); old != nil {
+	old := u.current.Swap(&userSet{Users: users, replaced: make(chan struct{})})
+	if old != nil {
 		close(old.replaced)
 	}
 }
@@ -92,7 +99,8 @@ func (s *Server) pollUsers() {
 // usersReloaded closes the connections whose login is no longer valid. It skips caller, which still has to
 // receive the reply to its ACL LOAD. It wakes all connections, so that refreshUser applies the new permissions.
 func (s *Server) usersReloaded(caller *conn) {
-	users, closed := s.users.current.Load(), 0
+	users := s.users.current.Load()
+	closed := 0
 	for _, c := range s.allConns() {
 		if c != caller && !c.acceptedBy(users) {
 			c.abort()

@@ -32,7 +32,7 @@ func (c *conn) finishWait(w *wait) semaphore.Reply {
 	// A grant can arrive just after the user has lost its permission.
 	if grant, ok := reply.Value.(*semaphore.Grant); ok {
 		if err := c.recheckPermission(&w.call); err != nil {
-			c.revoke(w.call.request.Semaphore(), grant, false)
+			c.revoke(w.call.request.Semaphore(), grant, false) // and its position is lost too
 			reply = semaphore.Reply{Err: err}
 		}
 	}
@@ -44,10 +44,12 @@ func (c *conn) finishWait(w *wait) semaphore.Reply {
 
 // blockOn blocks the connection until a wait has ended, and sends its reply.
 func (c *conn) blockOn(w *wait) {
-	c.flush()
+	c.flush() // earlier replies must not wait for this one
 	c.releaseBuffers()
+
 	reply := c.awaitReply(w, c.blocked.Load().unblock, c.readAhead)
 	c.blocked.Store(nil) // before the client can see the reply
+
 	c.writeReply(&w.call, reply)
 	c.flush()
 }
@@ -63,11 +65,13 @@ func (c *conn) awaitReply(w *wait, unblock <-chan error, sleep func() (connected
 		case w.leaving:
 			<-c.waker.woken // the backend may have granted the permits first, so its reply is needed
 		case len(unblock) > 0:
-			w.leave(w.backend.Cancel, <-unblock)
+			reason := <-unblock
+			w.leave(w.backend.Cancel, reason)
 		case c.server.shuttingDown():
 			w.leave(w.backend.Detach, semaphore.ErrShutdown)
 		default:
-			if connected := sleep(); !connected {
+			connected := sleep()
+			if !connected {
 				c.hangUpWaits()
 			}
 		}
@@ -97,6 +101,7 @@ func (c *conn) hangUpWaits() {
 	for _, w := range c.waits.newestFirst() {
 		switch {
 		case w.leaving:
+			continue
 		case !loginValid:
 			w.leave(w.backend.Cancel, errNoAuth)
 		case c.server.shuttingDown():
@@ -124,7 +129,8 @@ func (c *conn) discardWaits() {
 	}
 
 	for _, w := range ended {
-		if grant, ok := c.finishWait(w).Value.(*semaphore.Grant); ok {
+		reply := c.finishWait(w)
+		if grant, ok := reply.Value.(*semaphore.Grant); ok {
 			request := w.call.request.(semaphore.Acquire)
 			c.revoke(request.Key, grant, !request.GeneratedHolder)
 		}

@@ -45,6 +45,7 @@ type waitSet struct {
 	onEnd     func() // called after a wait has ended; must not block
 	onOverdue func() // called when a result has stayed unfetched for fetchTimeout
 
+	// Invariant: a wait is in open until it ends. An ASYNC wait is then in results until it is fetched.
 	mu      sync.Mutex
 	open    list.List   // of *wait, oldest first
 	results []*wait     // ASYNC waits that have ended and are unfetched, in the order in which they ended
@@ -63,6 +64,7 @@ func (s *waitSet) add(w *wait) {
 	})
 }
 
+// end stores the backend's reply to a wait.
 func (s *waitSet) end(w *wait, reply semaphore.Reply) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

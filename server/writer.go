@@ -58,9 +58,11 @@ func (w *writer) value(v any) {
 	}
 }
 
+// aggregate encodes a RESP3 type with the given first byte and length, or else a flat array.
 func (w *writer) aggregate(kind byte, n int, elements []any) {
 	if !w.resp3 {
-		kind, n = '*', len(elements)
+		kind = '*'
+		n = len(elements)
 	}
 	w.header(kind, int64(n))
 	for _, e := range elements {
@@ -106,13 +108,18 @@ func nullArray(resp3 bool) string {
 }
 
 func (w *writer) header(kind byte, n int64) {
-	w.buf = append(strconv.AppendInt(append(w.buffer(), kind), n, 10), '\r', '\n')
+	w.buf = append(w.buffer(), kind)
+	w.buf = strconv.AppendInt(w.buf, n, 10)
+	w.buf = append(w.buf, "\r\n"...)
 }
 
 func (w *writer) line(prefix, s string) {
-	w.buf = append(append(append(w.buffer(), prefix...), s...), '\r', '\n')
+	w.buf = append(w.buffer(), prefix...)
+	w.buf = append(w.buf, s...)
+	w.buf = append(w.buf, "\r\n"...)
 }
 
+// buffer returns the buffer to append to. The first reply after a flush takes one from the pool.
 func (w *writer) buffer() []byte {
 	if w.buf == nil {
 		return w.pool.get()
