@@ -13,7 +13,7 @@ const (
 
 	// Before authentication, a command must fit into one pooled buffer. The longest SEM.ACQUIRE still fits, so
 	// a client that forgot its password gets NOAUTH rather than a protocol error.
-	maxUnauthenticatedArgs  = 16
+	maxUnauthenticatedArgs  = 32
 	maxUnauthenticatedBytes = 7 << 10
 )
 

@@ -73,7 +73,7 @@ func TestUnauthenticatedClientHoldsAtMostTwoBuffers(t *testing.T) {
 
 func TestLimitsAreStricterBeforeAuthentication(t *testing.T) {
 	r := start(t, withPassword)
-	c := r.dial(t).raw("*17\r\n")
+	c := r.dial(t).raw("*33\r\n")
 	if got, want := c.readToEOF(), "-ERR Protocol error: unauthenticated multibulk length\r\n"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
@@ -82,14 +82,32 @@ func TestLimitsAreStricterBeforeAuthentication(t *testing.T) {
 	c.send("ECHO", strings.Repeat("x", 20<<10)).want("$20480\r\n")
 }
 
+// A client that has no password must learn that, whatever its first command is.
 func TestLongestCommandsGetNoAuth(t *testing.T) {
-	c := start(t, withPassword).dial(t)
-	for _, longest := range []string{
-		"SEM.ACQUIRE k HOLDER h PERMITS 1 LEASE 1000 WAIT 0 CAPACITY 1 LABEL me FRESH SLOTS",
-		"SEM.CREATE k 1 LEASE 1000 MAXLEASE 1000 MAXHOLD 1000 QUARANTINE 0 IDLE 1000 MINTOKEN 1 IFABSENT",
-	} {
-		c.send(longest).want("-NOAUTH Authentication required.\r\n")
+	r := start(t, withPassword)
+	c := r.dial(t)
+	for _, cmd := range runnable(r.commands.inGroup("semaphore")) {
+		words := append(strings.Split(cmd.fullName, "|"), longestArgs(cmd.args)...)
+		c.send(words...).want("-NOAUTH Authentication required.\r\n")
 	}
+}
+
+// longestArgs returns every option in specs, each with its longest value.
+func longestArgs(specs []argSpec) []string {
+	var words []string
+	for _, spec := range specs {
+		if spec.keyword != "" {
+			words = append(words, spec.keyword)
+		}
+		switch spec.kind {
+		case "integer":
+			words = append(words, strings.Repeat("9", 20))
+		case "key", "string", "pattern":
+			words = append(words, strings.Repeat("x", semaphore.MaxName))
+		}
+		words = append(words, longestArgs(spec.children)...)
+	}
+	return words
 }
 
 func TestSubscriptionsAreLimited(t *testing.T) {

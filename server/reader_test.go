@@ -108,9 +108,9 @@ func TestReadCommand(t *testing.T) {
 
 func TestReaderIsStricterBeforeAuthentication(t *testing.T) {
 	for in, want := range map[string]string{
-		"*17\r\n":                       "Protocol error: unauthenticated multibulk length",
-		strings.Repeat("a ", 17) + "\n": "Protocol error: unauthenticated multibulk length",
-		strings.Repeat("a ", 16) + "\n": "EOF",
+		"*33\r\n":                       "Protocol error: unauthenticated multibulk length",
+		strings.Repeat("a ", 33) + "\n": "Protocol error: unauthenticated multibulk length",
+		strings.Repeat("a ", 32) + "\n": "EOF",
 		"*1\r\n$7158\r\n":               "Protocol error: unauthenticated bulk length",
 		strings.Repeat("x", 7169):       "Protocol error: too big inline request",
 		"*10\r\n$7155\r\n":              "EOF",
