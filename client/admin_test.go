@@ -15,7 +15,7 @@ func TestAdminCommands(t *testing.T) {
 	wantErr(t, c.Create(ctx, "s", 2, CreateOptions{}), ErrConflict)
 	wantErr(t, c.Create(ctx, "s", 2, CreateOptions{IfAbsent: true}), nil)
 	wantEqual(t, "Resize", fmt.Sprint(c.Resize(ctx, "s", 3, Settings{Idle: new(time.Minute)})), "{3 1 2} <nil>")
-	wantEqual(t, "idle", f.info("idle"), 60000)
+	wantEqual(t, "idle", f.info("idle_ms"), 60000)
 	wantEqual(t, "Reconcile", fmt.Sprint(c.Reconcile(ctx, "s", nil)), "0 <nil>")
 	wantEqual(t, "Renew", fmt.Sprint(c.Renew(ctx, "s", "h", p.Token(), Forever)), fmt.Sprint(Forever, nil))
 
@@ -44,7 +44,7 @@ func TestGroupsAndPause(t *testing.T) {
 	c, ctx := f.direct, t.Context()
 	_, err := c.Resize(ctx, "s", 5, Settings{GroupLimit: new(int64(1)), MaxWaiters: new(int64(9)), Rate: &Rate{50, time.Minute}})
 	wantErr(t, err, nil)
-	wantEqual(t, "settings", fmt.Sprint(f.info("grouplimit"), f.info("maxwaiters"), f.info("rate"), f.info("rate_period_ms")), "1 9 50 60000")
+	wantEqual(t, "settings", fmt.Sprint(f.info("group_limit"), f.info("max_waiters"), f.info("rate"), f.info("rate_period_ms")), "1 9 50 60000")
 	wantErr(t, c.SetGroup(ctx, "s", "g", GroupOverride{Limit: new(int64(3)), Weight: new(int64(4))}), nil)
 	wantEqual(t, "Pause", fmt.Sprint(c.Pause(ctx, "s", time.Hour)), "1h0m0s <nil>")
 

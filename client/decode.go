@@ -81,9 +81,9 @@ func assign(reply, dest any) (ok bool) {
 	case *Usage:
 		ok = assign(reply, tuple{&d.Capacity, &d.InUse, &d.Available})
 	case *HolderInfo:
-		ok = assign(reply, tuple{&d.Holder, &d.Token, &d.Slot, &d.Permits, &d.Remaining, &d.Held, &d.Client, &d.Group})
+		ok = assign(reply, tuple{&d.Holder, &d.Token, &d.Slot, &d.Permits, &d.Remaining, &d.Held, &d.Label, &d.Group})
 	case *WaiterInfo:
-		ok = assign(reply, tuple{&d.Holder, &d.Permits, &d.Waited, &d.Remaining, &d.Client, &d.Group})
+		ok = assign(reply, tuple{&d.Holder, &d.Permits, &d.Waited, &d.Remaining, &d.Label, &d.Group})
 	case *GroupInfo:
 		ok = assign(reply, tuple{&d.Group, &d.InUse, &d.Waiters, &d.Limit, &d.Weight})
 	case interface{ assign([]any) bool }:

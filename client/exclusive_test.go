@@ -38,7 +38,7 @@ func TestExclusiveKeepsLabel(t *testing.T) {
 	acquire(t, f.direct)
 	start(t.Context(), t, f.direct, Holder("h"), Exclusive(), Label("backup"))
 	f.await("waiters", 1)
-	wantEqual(t, "label", f.head().Client, "backup")
+	wantEqual(t, "label", f.head().Label, "backup")
 }
 
 func TestTakeoverEndsExclusiveWait(t *testing.T) {

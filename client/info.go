@@ -11,13 +11,13 @@ type Info struct {
 	Missing     int64 // permits that were lost in Redis
 	Surplus     int64 // permits that were duplicated in Redis
 
-	Holders int64
-	Waiters int64
-	Orphans int64 // waiters whose node has stopped or failed
-	Groups  int64
+	Holders         int64
+	Waiters         int64
+	LostNodeWaiters int64 // waiters whose node has stopped or failed
+	Groups          int64
 
-	Rows      int64 // that a fencing table needs
-	LastToken int64
+	FencingRows int64 // that a fencing table needs
+	LastToken   int64
 
 	OldestWait time.Duration // of the first waiter; 0 if there is none
 	NextExpiry time.Duration // until the next lease expires, or Forever
@@ -48,23 +48,23 @@ type Counters struct {
 
 func newInfo(f Fields) Info {
 	return Info{
-		Name:        f.Text("name"),
-		Usage:       Usage{Capacity: f.Int("capacity"), InUse: f.Int("in_use"), Available: f.Int("available")},
-		Excess:      f.Int("excess"),
-		Quarantined: f.Int("quarantined"),
-		Missing:     f.Int("missing"),
-		Surplus:     f.Int("surplus"),
-		Holders:     f.Int("holders"),
-		Waiters:     f.Int("waiters"),
-		Orphans:     f.Int("orphans"),
-		Groups:      f.Int("groups"),
-		Rows:        f.Int("rows"),
-		LastToken:   f.Int("last_token"),
-		OldestWait:  f.duration("oldest_wait_ms"),
-		NextExpiry:  f.duration("next_expiry_ms"),
-		NextStart:   f.duration("next_start_ms"),
-		Paused:      f.duration("paused_ms"),
-		Settings:    newSettings(f),
+		Name:            f.Text("name"),
+		Usage:           Usage{Capacity: f.Int("capacity"), InUse: f.Int("in_use"), Available: f.Int("available")},
+		Excess:          f.Int("excess"),
+		Quarantined:     f.Int("quarantined"),
+		Missing:         f.Int("missing"),
+		Surplus:         f.Int("surplus"),
+		Holders:         f.Int("holders"),
+		Waiters:         f.Int("waiters"),
+		LostNodeWaiters: f.Int("lost_node_waiters"),
+		Groups:          f.Int("groups"),
+		FencingRows:     f.Int("fencing_rows"),
+		LastToken:       f.Int("last_token"),
+		OldestWait:      f.duration("oldest_wait_ms"),
+		NextExpiry:      f.duration("next_expiry_ms"),
+		NextStart:       f.duration("next_start_ms"),
+		Paused:          f.duration("paused_ms"),
+		Settings:        newSettings(f),
 		Counters: Counters{
 			GrantsImmediate: f.Int("grants_immediate"),
 			GrantsWaited:    f.Int("grants_waited"),
@@ -83,13 +83,13 @@ func newInfo(f Fields) Info {
 
 func newSettings(f Fields) Settings {
 	s := Settings{
-		Lease:      setting(f, "lease", time.Millisecond),
-		MaxLease:   setting(f, "maxlease", time.Millisecond),
-		MaxHold:    setting(f, "maxhold", time.Millisecond),
-		Quarantine: setting(f, "quarantine", time.Millisecond),
-		Idle:       setting(f, "idle", time.Millisecond),
-		GroupLimit: setting(f, "grouplimit", int64(1)),
-		MaxWaiters: setting(f, "maxwaiters", int64(1)),
+		Lease:      setting(f, "lease_ms", time.Millisecond),
+		MaxLease:   setting(f, "max_lease_ms", time.Millisecond),
+		MaxHold:    setting(f, "max_hold_ms", time.Millisecond),
+		Quarantine: setting(f, "quarantine_ms", time.Millisecond),
+		Idle:       setting(f, "idle_ms", time.Millisecond),
+		GroupLimit: setting(f, "group_limit", int64(1)),
+		MaxWaiters: setting(f, "max_waiters", int64(1)),
 	}
 	if permits := f.Int("rate"); permits > 0 {
 		s.Rate = &Rate{Permits: permits, Period: f.duration("rate_period_ms")}

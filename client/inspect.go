@@ -50,7 +50,7 @@ type HolderInfo struct {
 	Permits   int64
 	Remaining time.Duration // until the lease expires, or Forever
 	Held      time.Duration
-	Client    string // the label, or the name and address of the connection
+	Label     string // by default the name and address of the connection
 	Group     string
 }
 
@@ -60,7 +60,7 @@ type WaiterInfo struct {
 	Permits   int64
 	Waited    time.Duration
 	Remaining time.Duration // until the request times out
-	Client    string        // the label, or the name and address of the connection
+	Label     string        // by default the name and address of the connection
 	Group     string
 }
 

@@ -12,7 +12,7 @@ func TestHoldersPaginates(t *testing.T) {
 	want := map[string]HolderInfo{}
 	for range pageSize + 1 {
 		p := acquire(t, f.direct, Persist(), Label("x"))
-		want[p.Holder()] = HolderInfo{Holder: p.Holder(), Token: p.Token(), Slot: p.Slot(), Permits: 1, Remaining: Forever, Client: "x"}
+		want[p.Holder()] = HolderInfo{Holder: p.Holder(), Token: p.Token(), Slot: p.Slot(), Permits: 1, Remaining: Forever, Label: "x"}
 	}
 	for h, err := range f.direct.Holders(t.Context(), "s") {
 		wantErr(t, err, nil)

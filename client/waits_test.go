@@ -125,7 +125,7 @@ func TestWaiterKeepsPlaceAcrossFailover(t *testing.T) {
 
 			testutil.Until(t, "the first waiter reconnects", func() bool {
 				head := f.head()
-				return head.Holder == before.Holder && head.Client != before.Client
+				return head.Holder == before.Holder && head.Label != before.Label
 			})
 			p.Release()
 			first(nil).Release()

@@ -277,9 +277,9 @@ func (c *fakeRaft) uncertain(requests ...semaphore.Request) {
 func (c *fakeRaft) want(when string, holders, waiters, disconnected int64) {
 	c.t.Helper()
 	info := c.do(semaphore.Inspect{Key: "k"}).(*semaphore.Info)
-	if info.Holders != holders || info.Waiters != waiters || info.Disconnected != disconnected {
+	if info.Holders != holders || info.Waiters != waiters || info.LostNodeWaiters != disconnected {
 		c.t.Fatalf("%s: %d holders, %d waiters, %d of them disconnected; want %d, %d, %d",
-			when, info.Holders, info.Waiters, info.Disconnected, holders, waiters, disconnected)
+			when, info.Holders, info.Waiters, info.LostNodeWaiters, holders, waiters, disconnected)
 	}
 }
 

@@ -172,7 +172,7 @@ func TestWaitersOfLostNodeKeepTheirPlaces(t *testing.T) {
 		t.Fatal(err)
 	}
 	followers[0].network.Close()
-	testutil.Until(t, "waiter disconnected", func() bool { return inspect(t, leader).Disconnected == 1 })
+	testutil.Until(t, "waiter disconnected", func() bool { return inspect(t, leader).LostNodeWaiters == 1 })
 	first := enqueue(t, leader, "first")
 	do(t, leader, semaphore.Release{Key: "k", Holder: "a"})
 	if g := granted(t, first); g.Replayed {
@@ -195,7 +195,7 @@ func TestWaitersOfANodeThatIsWronglyDeclaredLostNoticeNothing(t *testing.T) {
 	declareLost(t, leader, followers[0])
 	testutil.Until(t, "resumed", func() bool {
 		info := inspect(t, leader)
-		return info.Waiters == 2 && info.Disconnected == 0
+		return info.Waiters == 2 && info.LostNodeWaiters == 0
 	})
 	do(t, leader, semaphore.Release{Key: "k", Holder: "a"})
 	granted(t, named)

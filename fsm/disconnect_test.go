@@ -19,8 +19,8 @@ func withDisconnectedWaiter(t *testing.T) *node {
 	wantQueued(t, n.at(0, acquire("b", 1, ms(500), time.Minute)))
 	n.process = 1
 	n.disconnect(0, 2, ms(50))
-	if info := n.info(0, "k"); info.Waiters != 1 || info.Disconnected != 1 {
-		t.Fatalf("got %d waiters and %d disconnected, want 1 and 1", info.Waiters, info.Disconnected)
+	if info := n.info(0, "k"); info.Waiters != 1 || info.LostNodeWaiters != 1 {
+		t.Fatalf("got %d waiters and %d disconnected, want 1 and 1", info.Waiters, info.LostNodeWaiters)
 	}
 	return n
 }
@@ -33,8 +33,8 @@ func TestDisconnectedWaiterKeepsItsPlaceForTheGrace(t *testing.T) {
 		t.Fatalf("got %d waiters, want 2", info.Waiters)
 	}
 	n.at(50)
-	if info := n.info(50, "k"); info.Waiters != 1 || info.Disconnected != 0 {
-		t.Errorf("got %d waiters and %d disconnected, want 1 and 0", info.Waiters, info.Disconnected)
+	if info := n.info(50, "k"); info.Waiters != 1 || info.LostNodeWaiters != 0 {
+		t.Errorf("got %d waiters and %d disconnected, want 1 and 0", info.Waiters, info.LostNodeWaiters)
 	}
 }
 
@@ -43,8 +43,8 @@ func TestAcquireOfTheSameHolderTakesTheDisconnectedPlace(t *testing.T) {
 	n.at(10, acquire("c", 1, 0, time.Minute))
 	wantQueued(t, n.at(40, acquire("b", 1, ms(500), time.Minute)))
 	n.at(60)
-	if info := n.info(60, "k"); info.Waiters != 2 || info.Disconnected != 0 {
-		t.Fatalf("got %d waiters and %d disconnected, want 2 and 0", info.Waiters, info.Disconnected)
+	if info := n.info(60, "k"); info.Waiters != 2 || info.LostNodeWaiters != 0 {
+		t.Fatalf("got %d waiters and %d disconnected, want 2 and 0", info.Waiters, info.LostNodeWaiters)
 	}
 	n.at(100)
 	if got := n.granted(); len(got) != 1 || got[0] != "b" {
@@ -178,7 +178,7 @@ func TestResumeGetsTheGrantThatWasMadeMeanwhile(t *testing.T) {
 		t.Errorf("got %+v, want a grant that is not replayed", g)
 	}
 	n.at(60)
-	if info := n.info(60, "k"); info.Holders != 1 || info.Disconnected != 0 {
+	if info := n.info(60, "k"); info.Holders != 1 || info.LostNodeWaiters != 0 {
 		t.Errorf("got %+v, want the grant to stay", info)
 	}
 }

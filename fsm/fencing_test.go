@@ -186,7 +186,7 @@ func (f *fencing) resize(capacity int64) {
 
 // trim deletes the rows that are not needed any more.
 func (f *fencing) trim() {
-	if rows := f.info().Rows; rows < int64(len(f.rows.rows)) {
+	if rows := f.info().FencingRows; rows < int64(len(f.rows.rows)) {
 		f.rows.resize(rows, 0)
 	}
 }

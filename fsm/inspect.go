@@ -58,7 +58,7 @@ func (s *State) info(m *sem) *semaphore.Info {
 		Usage:       m.usage(),
 		Excess:      max(0, m.inUse-rec.capacity),
 		Quarantined: m.quarantined,
-		Rows:        max(rec.capacity, m.slots.top),
+		FencingRows: max(rec.capacity, m.slots.top),
 		Holders:     int64(m.grants.len()),
 		LastToken:   rec.lastToken,
 		Settings:    rec.publicSettings(),
@@ -74,7 +74,7 @@ func (s *State) info(m *sem) *semaphore.Info {
 			info.OldestWait = max(info.OldestWait, duration(s.now.sub(w.enqueued)))
 			return w.priority > 0 // only then can an earlier arrival be behind w
 		})
-		info.Waiters, info.Disconnected = int64(m.waiters.len()), int64(m.waiters.disconnected)
+		info.Waiters, info.LostNodeWaiters = int64(m.waiters.len()), int64(m.waiters.disconnected)
 	}
 	s.addSchedulerInfo(m, info)
 	return info
@@ -130,7 +130,7 @@ func (s *State) listHolders(m *sem, q semaphore.Holders) *semaphore.HolderPage {
 	page.Next = list(m.rec.grants.Ascend, int64(min(q.Cursor, semaphore.MaxCapacity)), q.Count, func(g *grant) {
 		page.Rows = append(page.Rows, semaphore.HolderRow{
 			Holder: g.holder(), Token: g.token, Slot: g.slots()[0].First, Permits: g.permits(),
-			Remaining: remaining(g.end, s.now), Held: duration(s.now.sub(g.granted)), Client: g.label(), Group: g.group(),
+			Remaining: remaining(g.end, s.now), Held: duration(s.now.sub(g.granted)), Label: g.label(), Group: g.group(),
 		})
 	})
 	return page
@@ -145,7 +145,7 @@ func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 	page.Next = list(m.rec.queue.Ascend, q.Cursor, q.Count, func(w *waiter) {
 		page.Rows = append(page.Rows, semaphore.WaiterRow{
 			Holder: w.holder(), Permits: w.permits, Waited: duration(s.now.sub(w.enqueued)),
-			Remaining: duration(w.deadline().sub(s.now)), Client: w.label(), Group: w.group(),
+			Remaining: duration(w.deadline().sub(s.now)), Label: w.label(), Group: w.group(),
 		})
 	})
 	return page

@@ -47,7 +47,7 @@ func TestHoldersAndWaitersAreListedInPages(t *testing.T) {
 		page := n.one(n.at(100, semaphore.Holders{Key: "k", Cursor: cursor, Count: 10})).(*semaphore.HolderPage)
 		for _, row := range page.Rows {
 			holders = append(holders, row.Holder)
-			if row.Client != "client" || row.Permits != 1 || row.Held+row.Remaining != time.Hour {
+			if row.Label != "client" || row.Permits != 1 || row.Held+row.Remaining != time.Hour {
 				t.Errorf("got %+v, want held and remaining to make an hour", row)
 			}
 		}

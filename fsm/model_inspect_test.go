@@ -33,7 +33,7 @@ func (m *model) list(s *modelSem, q semaphore.Request) semaphore.Reply {
 				page.Next = uint64(page.Rows[q.Count-1].Token)
 			default:
 				page.Rows = append(page.Rows, semaphore.HolderRow{
-					Holder: g.holder, Token: g.token, Slot: g.slots[0], Permits: int64(len(g.slots)), Client: g.label, Group: g.group,
+					Holder: g.holder, Token: g.token, Slot: g.slots[0], Permits: int64(len(g.slots)), Label: g.label, Group: g.group,
 					Remaining: m.remaining(g.end), Held: time.Duration(m.now-g.granted) * time.Microsecond,
 				})
 			}
@@ -62,7 +62,7 @@ func (m *model) listWaiters(s *modelSem, q semaphore.Waiters) *semaphore.WaiterP
 		default:
 			last = w.sortKey
 			page.Rows = append(page.Rows, semaphore.WaiterRow{
-				Holder: w.holder, Permits: w.permits, Client: w.label, Group: w.group, Remaining: m.remaining(end),
+				Holder: w.holder, Permits: w.permits, Label: w.label, Group: w.group, Remaining: m.remaining(end),
 				Waited: time.Duration(m.now-w.enqueued) * time.Microsecond,
 			})
 		}
@@ -73,12 +73,12 @@ func (m *model) listWaiters(s *modelSem, q semaphore.Waiters) *semaphore.WaiterP
 func (m *model) info(s *modelSem) *semaphore.Info {
 	info := &semaphore.Info{
 		Name: s.name, Usage: s.usage(), Holders: int64(len(s.grants)), Waiters: int64(len(s.queue)),
-		LastToken: s.lastToken, Settings: s.set, Counters: s.counters, Rows: s.capacity,
+		LastToken: s.lastToken, Settings: s.set, Counters: s.counters, FencingRows: s.capacity,
 	}
 	info.Excess = max(0, info.InUse-info.Capacity)
 	info.Quarantined = int64(len(s.taken())) - info.InUse
 	for _, slot := range s.taken() {
-		info.Rows = max(info.Rows, slot+1)
+		info.FencingRows = max(info.FencingRows, slot+1)
 	}
 	next := int64(-1)
 	for _, g := range s.grants {
@@ -105,7 +105,7 @@ func (m *model) info(s *modelSem) *semaphore.Info {
 	}
 	for _, w := range s.queue {
 		if w.graceEnd != 0 {
-			info.Disconnected++
+			info.LostNodeWaiters++
 		}
 	}
 	return info

@@ -138,8 +138,8 @@ func appendInfo(dst []byte, i *semaphore.Info) []byte {
 func infoNumbers(i *semaphore.Info) []*int64 {
 	c := &i.Counters
 	return []*int64{
-		&i.Capacity, &i.InUse, &i.Available, &i.Excess, &i.Quarantined, &i.Missing, &i.Surplus, &i.Rows,
-		&i.Holders, &i.Waiters, &i.Disconnected, (*int64)(&i.OldestWait), &i.LastToken,
+		&i.Capacity, &i.InUse, &i.Available, &i.Excess, &i.Quarantined, &i.Missing, &i.Surplus, &i.FencingRows,
+		&i.Holders, &i.Waiters, &i.LostNodeWaiters, (*int64)(&i.OldestWait), &i.LastToken,
 		&c.GrantsImmediate, &c.GrantsWaited, &c.Refused, &c.WaitTimeouts, (*int64)(&c.WaitTotal),
 		&c.Releases, &c.Renewals, &c.Expirations, &c.Reconciled, (*int64)(&c.HeldTotal),
 	}
@@ -151,13 +151,13 @@ func appendListing(dst []byte, page any) []byte {
 		dst = appendPage(append(dst, replyHolders), p.Next, len(p.Rows))
 		for _, r := range p.Rows {
 			dst = appendNumbers(appendText(dst, r.Holder), r.Token, r.Slot, r.Permits, int64(r.Remaining), int64(r.Held))
-			dst = appendText(dst, r.Client)
+			dst = appendText(dst, r.Label)
 		}
 	case *semaphore.WaiterPage:
 		dst = appendPage(append(dst, replyWaiters), p.Next, len(p.Rows))
 		for _, r := range p.Rows {
 			dst = appendNumbers(appendText(dst, r.Holder), r.Permits, int64(r.Waited), int64(r.Remaining))
-			dst = appendText(dst, r.Client)
+			dst = appendText(dst, r.Label)
 		}
 	case *semaphore.GroupPage:
 		dst = appendPage(append(dst, replyGroups), p.Next, len(p.Rows))
@@ -300,7 +300,7 @@ func (r *reader) holderPage() *semaphore.HolderPage {
 	for i := range p.Rows {
 		p.Rows[i] = semaphore.HolderRow{
 			Holder: r.text(), Token: r.svar(), Slot: r.svar(), Permits: r.svar(),
-			Remaining: r.duration(), Held: r.duration(), Client: r.text(),
+			Remaining: r.duration(), Held: r.duration(), Label: r.text(),
 		}
 	}
 	return p
@@ -312,7 +312,7 @@ func (r *reader) waiterPage() *semaphore.WaiterPage {
 	for i := range p.Rows {
 		p.Rows[i] = semaphore.WaiterRow{
 			Holder: r.text(), Permits: r.svar(), Waited: r.duration(),
-			Remaining: r.duration(), Client: r.text(),
+			Remaining: r.duration(), Label: r.text(),
 		}
 	}
 	return p

@@ -18,8 +18,8 @@ func TestShrinkingKeepsExistingGrants(t *testing.T) {
 	if want := (semaphore.Usage{Capacity: 2, InUse: 5}); got != want {
 		t.Errorf("got %+v, want %+v", got, want)
 	}
-	if info := n.info(1, "k"); info.Excess != 3 || info.Rows != 5 {
-		t.Errorf("got excess %d and %d rows, want 3 and 5", info.Excess, info.Rows)
+	if info := n.info(1, "k"); info.Excess != 3 || info.FencingRows != 5 {
+		t.Errorf("got excess %d and %d rows, want 3 and 5", info.Excess, info.FencingRows)
 	}
 	for _, holder := range []string{"a", "b", "c"} {
 		n.at(2, release(holder))

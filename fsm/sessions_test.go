@@ -96,7 +96,7 @@ func TestNewProcessReplacesTheSession(t *testing.T) {
 	if got := n.s.Sessions(); !slices.Equal(got, want) {
 		t.Errorf("got sessions %+v, want %+v", got, want)
 	}
-	if info := n.info(0, "k"); info.Waiters != 1 || info.Disconnected != 1 {
+	if info := n.info(0, "k"); info.Waiters != 1 || info.LostNodeWaiters != 1 {
 		t.Errorf("got %+v, want the waiter disconnected", info)
 	}
 }
@@ -153,7 +153,7 @@ func TestRemovingANodeClosesItsSession(t *testing.T) {
 		t.Errorf("got %+v, want the batch of process 1 refused", got)
 	}
 	n.process = 2
-	if info := n.info(testGrace.Milliseconds()-1, "k"); info.Disconnected != 1 {
+	if info := n.info(testGrace.Milliseconds()-1, "k"); info.LostNodeWaiters != 1 {
 		t.Errorf("got %+v, want the waiter disconnected", info)
 	}
 	if info := n.info(testGrace.Milliseconds(), "k"); info.Waiters != 0 {

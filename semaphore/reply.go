@@ -74,22 +74,22 @@ type Usage struct {
 type Info struct {
 	Name string
 	Usage
-	Excess       int64 // permits in use beyond the capacity, after a Resize down
-	Quarantined  int64 // permits out of circulation after their lease expired
-	Missing      int64 // permits that are neither free nor held (Redis mode)
-	Surplus      int64 // free and held permits beyond the capacity (Redis mode)
-	Rows         int64 // slot rows that the guarded resource needs now: max(capacity, highest slot in use + 1)
-	Holders      int64
-	Waiters      int64
-	Disconnected int64            // waiters whose node was lost
-	OldestWait   time.Duration    // of the waiter that arrived first; 0 if the queue is empty
-	NextExpiry   OptionalDuration // until the next lease expires, if any does
-	NextStart    time.Duration    // until the rate and the pause allow the next grant; 0 if they do now
-	Paused       time.Duration    // until the pause ends; 0 if there is none
-	Groups       int64            // as listed by a Groups request; 0 in Redis mode
-	LastToken    int64
-	Settings     Settings
-	Counters     Counters
+	Excess          int64 // permits in use beyond the capacity, after a Resize down
+	Quarantined     int64 // permits out of circulation after their lease expired
+	Missing         int64 // permits that are neither free nor held (Redis mode)
+	Surplus         int64 // free and held permits beyond the capacity (Redis mode)
+	FencingRows     int64 // slot rows that the guarded resource needs now: max(capacity, highest slot in use + 1)
+	Holders         int64
+	Waiters         int64
+	LostNodeWaiters int64            // waiters whose node was lost
+	OldestWait      time.Duration    // of the waiter that arrived first; 0 if the queue is empty
+	NextExpiry      OptionalDuration // until the next lease expires, if any does
+	NextStart       time.Duration    // until the rate and the pause allow the next grant; 0 if they do now
+	Paused          time.Duration    // until the pause ends; 0 if there is none
+	Groups          int64            // as listed by a Groups request; 0 in Redis mode
+	LastToken       int64
+	Settings        Settings
+	Counters        Counters
 }
 
 // Counters count what happened to a semaphore since it was created.
@@ -114,7 +114,7 @@ type HolderRow struct {
 	Permits   int64
 	Remaining time.Duration // of the lease; Persist: never expires
 	Held      time.Duration // since the grant
-	Client    string
+	Label     string
 	Group     string
 }
 
@@ -124,7 +124,7 @@ type WaiterRow struct {
 	Permits   int64
 	Waited    time.Duration
 	Remaining time.Duration // until the wait ends
-	Client    string
+	Label     string
 	Group     string
 }
 

@@ -5,6 +5,8 @@ import (
 	"net"
 	"strconv"
 	"strings"
+
+	"github.com/semserver/semserver/internal/wire"
 )
 
 func nodeCommand() *command {
@@ -38,9 +40,7 @@ func handleNodeList(c *conn, _ []string) (any, error) {
 	members, err := c.server.listNodes()
 	var reply array
 	for _, m := range members {
-		// Add new fields at the end, because some clients read them by position.
-		reply = append(reply, pairs{"id", m.ID, "label", m.Label, "address", m.Address, "role", m.Role,
-			"voter", m.Voter, "self", m.Self, "client_address", m.ClientAddress, "applied_index", m.Applied})
+		reply = append(reply, asMap(wire.Node(m)))
 	}
 	return reply, err
 }

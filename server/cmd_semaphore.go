@@ -72,10 +72,10 @@ func managementCommands() []*command {
 			reply:   "A [map of fields](#seminfo-fields)."},
 		{name: "sem.holders", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseHolders,
 			summary: "Lists the holders.",
-			reply:   "`[cursor, [[holder, token, slot, permits, lease left, time held, label, group], ...]]`"},
+			reply:   "`[cursor, [[holder, token, slot, permits, remaining_ms, held_ms, label, group], ...]]`"},
 		{name: "sem.waiters", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseWaiters,
 			summary: "Lists the waiters. Those of one group are in queue order.",
-			reply:   "`[cursor, [[holder, permits, time waited, wait left, label, group], ...]]`"},
+			reply:   "`[cursor, [[holder, permits, waited_ms, remaining_ms, label, group], ...]]`"},
 		{name: "sem.scan", usage: "cursor [MATCH pattern] [COUNT n]", flags: flagReadonly, parse: parseScan,
 			summary: "Lists the semaphores.",
 			reply:   "`[cursor, [key, ...]]`"},
@@ -89,7 +89,7 @@ func groupCommands() []*command {
 			reply:   "`OK`"},
 		{name: "sem.groups", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseGroups,
 			summary: "Lists the groups that hold permits, wait, or have an override.",
-			reply:   "`[cursor, [[group, permits in use, waiters, limit or -1, weight], ...]]`"},
+			reply:   "`[cursor, [[group, in_use, waiters, limit or -1, weight], ...]]`"},
 	}
 }
 

@@ -110,7 +110,7 @@ func (f *fakeBackend) executeOn(s *fakeSem, q semaphore.Request) (any, error) {
 	case semaphore.Waiters:
 		page := &semaphore.WaiterPage{}
 		for _, w := range s.queue {
-			page.Rows = append(page.Rows, semaphore.WaiterRow{Holder: w.request.Holder, Permits: 1, Client: w.request.Label})
+			page.Rows = append(page.Rows, semaphore.WaiterRow{Holder: w.request.Holder, Permits: 1, Label: w.request.Label})
 		}
 		return page, nil
 	case semaphore.Delete:

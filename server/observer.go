@@ -8,9 +8,9 @@ import (
 
 // Observer receives replies and revoked grants. Its methods are called concurrently and must not block.
 type Observer interface {
-	// Answered reports a reply of the backend. A queued Acquire is reported again when its wait ends. Only then
+	// Replied reports a reply of the backend. A queued Acquire is reported again when its wait ends. Only then
 	// is waited positive.
-	Answered(c semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration)
+	Replied(c semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration)
 	// Revoked reports a grant that did not reach its client.
 	Revoked(c semaphore.Client, key string, g *semaphore.Grant)
 }
@@ -22,6 +22,6 @@ func (c *conn) identity() semaphore.Client {
 
 func (c *conn) observe(request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
 	if o := c.server.cfg.Observer; o != nil {
-		o.Answered(c.identity(), request, reply, waited)
+		o.Replied(c.identity(), request, reply, waited)
 	}
 }

@@ -1,7 +1,6 @@
 package server
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strconv"
@@ -9,6 +8,7 @@ import (
 
 	"github.com/semserver/semserver/internal/acl"
 	"github.com/semserver/semserver/internal/glob"
+	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -30,23 +30,23 @@ func (c *conn) writeReply(call *call, reply semaphore.Reply) {
 	case semaphore.Number:
 		c.out.integer(int64(v))
 	case semaphore.Usage:
-		c.out.value(array{v.Capacity, v.InUse, v.Available})
+		c.out.value(asArray(wire.Usage(v)))
 	case *semaphore.Info:
-		c.writeInfo(v)
+		c.out.value(asMap(wire.NewSemaphore(v)))
 	case *semaphore.HolderPage:
 		c.writePageHeader(v.Next, len(v.Rows))
 		for _, r := range v.Rows {
-			c.out.value(array{r.Holder, r.Token, r.Slot, r.Permits, LeaseMillis(r.Remaining), r.Held.Milliseconds(), r.Client, r.Group})
+			c.out.value(asArray(wire.NewHolder(r)))
 		}
 	case *semaphore.WaiterPage:
 		c.writePageHeader(v.Next, len(v.Rows))
 		for _, r := range v.Rows {
-			c.out.value(array{r.Holder, r.Permits, r.Waited.Milliseconds(), r.Remaining.Milliseconds(), r.Client, r.Group})
+			c.out.value(asArray(wire.NewWaiter(r)))
 		}
 	case *semaphore.GroupPage:
 		c.writePageHeader(v.Next, len(v.Rows))
 		for _, r := range v.Rows {
-			c.out.value(array{r.Group, r.InUse, r.Waiters, r.Limit, r.Weight})
+			c.out.value(asArray(wire.NewGroup(r)))
 		}
 	case *semaphore.KeyPage:
 		c.writeKeys(v, call.match)
@@ -59,7 +59,7 @@ func (c *conn) writeReply(call *call, reply semaphore.Reply) {
 // gets it, because others would take any reply but null for a grant.
 func (c *conn) writeNoPermit(call *call, retryAfter time.Duration) {
 	if call.withRetryAfter && retryAfter > 0 {
-		c.out.integer(DelayMillis(retryAfter))
+		c.out.integer(wire.DelayMillis(retryAfter))
 		return
 	}
 	c.out.nullArray()
@@ -78,7 +78,7 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 	w.bulk(g.Holder)
 	w.integer(g.Token)
 	w.integer(g.Slot())
-	w.integer(LeaseMillis(lease))
+	w.integer(wire.LeaseMillis(lease))
 	w.integer(oneIf(g.Replayed))
 	if call.withSlots {
 		w.arrayHeader(len(g.Slots))
@@ -107,46 +107,22 @@ func backendError(err error) error {
 	return semaphore.Errorf(semaphore.CodeUncertain, "internal error: %v", err)
 }
 
-func (c *conn) writeInfo(i *semaphore.Info) {
-	c.out.value(pairs{
-		"name", i.Name,
-		"capacity", i.Capacity,
-		"in_use", i.InUse,
-		"available", i.Available,
-		"excess", i.Excess,
-		"quarantined", i.Quarantined,
-		"missing", i.Missing,
-		"surplus", i.Surplus,
-		"rows", i.Rows,
-		"holders", i.Holders,
-		"waiters", i.Waiters,
-		"orphans", i.Disconnected,
-		"oldest_wait_ms", i.OldestWait.Milliseconds(),
-		"next_expiry_ms", optionalMillis(i.NextExpiry),
-		"last_token", i.LastToken,
-		"lease", optionalMillis(i.Settings.Lease),
-		"maxlease", optionalMillis(i.Settings.MaxLease),
-		"maxhold", optionalMillis(i.Settings.MaxHold),
-		"quarantine", optionalMillis(i.Settings.Quarantine),
-		"idle", optionalMillis(i.Settings.Idle),
-		"grants_immediate", i.Counters.GrantsImmediate,
-		"grants_waited", i.Counters.GrantsWaited,
-		"refused", i.Counters.Refused,
-		"wait_timeouts", i.Counters.WaitTimeouts,
-		"wait_ms_total", i.Counters.WaitTotal.Milliseconds(),
-		"releases", i.Counters.Releases,
-		"renewals", i.Counters.Renewals,
-		"expirations", i.Counters.Expirations,
-		"reconciled", i.Counters.Reconciled,
-		"held_ms_total", i.Counters.HeldTotal.Milliseconds(),
-		"groups", i.Groups,
-		"next_start_ms", DelayMillis(i.NextStart),
-		"paused_ms", DelayMillis(i.Paused),
-		"grouplimit", cmp.Or(i.Settings.GroupLimit.Value, -1),
-		"maxwaiters", cmp.Or(i.Settings.MaxWaiters.Value, -1),
-		"rate", cmp.Or(i.Settings.Rate.Permits, -1),
-		"rate_period_ms", cmp.Or(i.Settings.Rate.Period.Milliseconds(), -1),
-	})
+// asMap returns the names and values of a struct of package wire.
+func asMap(reply any) pairs {
+	var encoded pairs
+	for _, f := range wire.Fields(reply) {
+		encoded = append(encoded, f.Name, f.Value)
+	}
+	return encoded
+}
+
+// asArray returns only the values of a struct of package wire.
+func asArray(reply any) array {
+	var encoded array
+	for _, f := range wire.Fields(reply) {
+		encoded = append(encoded, f.Value)
+	}
+	return encoded
 }
 
 // visibleKeys returns the keys that match and that the user may read.
@@ -175,22 +151,4 @@ func (c *conn) writePageHeader(cursor uint64, rows int) {
 	c.out.arrayHeader(2)
 	c.out.bulk(strconv.FormatUint(cursor, 10))
 	c.out.arrayHeader(rows)
-}
-
-// LeaseMillis rounds a lease down, so that clients never overestimate it. The minimum is 1, because 0 means expired.
-func LeaseMillis(d time.Duration) int64 {
-	if d == semaphore.Persist {
-		return -1
-	}
-	return max(1, d.Milliseconds())
-}
-
-// DelayMillis rounds a delay up, so that clients never retry too early.
-func DelayMillis(d time.Duration) int64 { return (d + time.Millisecond - 1).Milliseconds() }
-
-func optionalMillis(d semaphore.OptionalDuration) int64 {
-	if !d.Set {
-		return -1
-	}
-	return d.Value.Milliseconds()
 }

@@ -57,20 +57,13 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 }
 
 func (a *app) printGrant(p *client.Permit, permits int64, showSlots bool) error {
-	o := object{
-		{"semaphore", p.Name()}, {"granted", true}, {"holder", p.Holder()}, {"token", p.Token()},
-		{"slot", p.Slot()}, {"permits", permits}, {"lease_ms", p.Lease()}, {"replayed", p.Replayed()},
-	}
+	o := object{{"semaphore", p.Name()}, {"granted", true}, {"permits", permits}}.with(wireGrant(p))
 	rows := []row{{"holder", p.Holder()}, {"token", p.Token()}, {"slot", p.Slot()}, {"permits", permits}, {"expires", p.Lease()}}
 	if p.Replayed() {
 		rows = append(rows, row{"replayed", "yes (already held)"})
 	}
 	if showSlots {
-		ranges := [][2]int64{}
-		for _, s := range p.Slots() {
-			ranges = append(ranges, [2]int64{s.First, s.Last})
-		}
-		o, rows = append(o, member{"slots", ranges}), append(rows, row{"slots", run.FormatSlots(p)})
+		rows = append(rows, row{"slots", run.FormatSlots(p)})
 	}
 	return a.print(o, formatTable(rows...))
 }
@@ -78,7 +71,7 @@ func (a *app) printGrant(p *client.Permit, permits int64, showSlots bool) error 
 func (a *app) printNoPermit(err *client.NoPermitError) error {
 	o := object{{"semaphore", err.Name}, {"granted", false}}
 	if err.RetryAfter > 0 {
-		o = append(o, member{"retry_after_ms", err.RetryAfter})
+		o = append(o, member{"retry_after_ms", millis(err.RetryAfter)})
 	}
 	return a.printNegative(exitNoPermit, o, err.Error())
 }

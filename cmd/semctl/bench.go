@@ -91,24 +91,40 @@ func formatReport(r bench.Report) string {
 }
 
 func reportObject(r bench.Report) object {
-	addrs := []object{}
+	servers := []object{}
 	for _, s := range r.Addrs {
-		addrs = append(addrs, append(object{{"addr", s.Addr}}, statsObject(s)...))
+		servers = append(servers, append(object{{"address", s.Addr}}, statsObject(s)...))
 	}
-	return slices.Concat(object{{"elapsed_ms", r.Elapsed}}, statsObject(r.Total),
-		object{{"most_at_once", r.PeakHeld}, {"capacity", r.Capacity}, {"addrs", addrs}})
+	return slices.Concat(
+		object{{"elapsed_ms", millis(r.Elapsed)}},
+		statsObject(r.Total),
+		object{{"peak_in_use", r.PeakHeld}, {"capacity", r.Capacity}, {"servers", servers}},
+	)
 }
 
 func statsObject(s bench.Stats) object {
 	return object{
-		{"granted", s.Granted}, {"per_second", s.PerSecond}, {"refused", s.Refused}, {"errors", s.Errors},
-		{"longest_gap_us", s.Gap.Microseconds()}, {"acquire", latencyObject(s.Acquire)}, {"release", latencyObject(s.Release)},
+		{"granted", s.Granted},
+		{"per_second", s.PerSecond},
+		{"refused", s.Refused},
+		{"errors", s.Errors},
+		{"longest_gap_ms", fractionalMillis(s.Gap)},
+		{"acquire", latencyObject(s.Acquire)},
+		{"release", latencyObject(s.Release)},
 	}
 }
 
 func latencyObject(l bench.Latency) object {
 	return object{
-		{"count", l.Count}, {"mean_us", l.Mean.Microseconds()}, {"p50_us", l.P50.Microseconds()}, {"p90_us", l.P90.Microseconds()},
-		{"p99_us", l.P99.Microseconds()}, {"p999_us", l.P999.Microseconds()}, {"worst_us", l.Worst.Microseconds()},
+		{"count", l.Count},
+		{"mean_ms", fractionalMillis(l.Mean)},
+		{"p50_ms", fractionalMillis(l.P50)},
+		{"p90_ms", fractionalMillis(l.P90)},
+		{"p99_ms", fractionalMillis(l.P99)},
+		{"p999_ms", fractionalMillis(l.P999)},
+		{"max_ms", fractionalMillis(l.Worst)},
 	}
 }
+
+// fractionalMillis keeps three decimals, because most latencies are below a millisecond.
+func fractionalMillis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 func (a *app) cancelCommand() *cobra.Command {
@@ -24,11 +25,11 @@ Exits with status 1 if the holder is not in the queue.`,
 			case err != nil:
 				return err
 			case result == client.NotFound:
-				return a.printNegative(exitRejected, append(o, member{"cancelled", false}), termtext.Quote(holder)+" is not in the queue")
+				return a.printNegative(exitRejected, o.with(wire.Cancellation{Canceled: new(false)}), termtext.Quote(holder)+" is not in the queue")
 			case result == client.MaybeRemoved:
-				return a.print(append(o, member{"cancelled", nil}), "no longer in the queue")
+				return a.print(o.with(wire.Cancellation{Canceled: nil}), "no longer in the queue")
 			}
-			return a.print(append(o, member{"cancelled", true}), "removed from the queue")
+			return a.print(o.with(wire.Cancellation{Canceled: new(true)}), "removed from the queue")
 		}),
 	}
 }

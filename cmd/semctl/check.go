@@ -21,7 +21,7 @@ func (a *app) checkCommand() *cobra.Command {
 				return err
 			}
 			held, err := c.Check(ctx, name, holder, token)
-			o := object{{"semaphore", name}, {"holder", holder}, {"token", token}, {"live", held}}
+			o := object{{"semaphore", name}, {"holder", holder}, {"token", token}, {"held", held}}
 			switch {
 			case err != nil:
 				return err

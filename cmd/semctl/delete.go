@@ -9,6 +9,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 func (a *app) deleteCommand() *cobra.Command {
@@ -26,7 +27,7 @@ semaphore does not exist, or if permits are held and --force is not set.`,
 			if err == nil {
 				deleted, err = c.Delete(ctx, name, force)
 			}
-			o := object{{"semaphore", name}, {"deleted", deleted}}
+			o := object{{"semaphore", name}}.with(wire.Deletion{Deleted: deleted})
 			switch {
 			case errors.Is(err, client.ErrInUse):
 				return exitErrorf(exitRejected, "INUSE permits are held; add --force to delete it anyway")

@@ -7,7 +7,8 @@
 //	main.go        the command tree
 //	connection.go  connection flags and environment variables
 //	flags.go       parsing of flags and arguments
-//	output.go      tables and JSON
+//	output.go      tables and messages
+//	json.go        the objects of --json
 //	errors.go      error messages and exit statuses
 //	confirm.go     confirmation prompts
 //	completion.go  shell completion of names

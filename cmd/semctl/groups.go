@@ -18,14 +18,13 @@ func (a *app) groupsCommand() *cobra.Command {
 				header: row{"GROUP", "IN USE", "WAITERS", "LIMIT", "WEIGHT"},
 				empty:  "no groups",
 				sorted: true,
-				format: func(g client.GroupInfo) (object, row) {
+				object: groupObject,
+				row: func(g client.GroupInfo) row {
 					var limit any = g.Limit
 					if g.Limit == client.NoLimit {
 						limit = "none"
 					}
-					return object{
-						{"group", g.Group}, {"in_use", g.InUse}, {"waiters", g.Waiters}, {"limit", g.Limit}, {"weight", g.Weight},
-					}, row{g.Group, g.InUse, g.Waiters, limit, g.Weight}
+					return row{g.Group, g.InUse, g.Waiters, limit, g.Weight}
 				},
 			}
 			return list.print(a, c.Groups(ctx, args[0]))

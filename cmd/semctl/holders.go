@@ -15,13 +15,11 @@ func (a *app) holdersCommand() *cobra.Command {
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
 			list := listing[client.HolderInfo]{
-				header: row{"HOLDER", "TOKEN", "SLOT", "PERMITS", "EXPIRES", "HELD", "CLIENT", "GROUP"},
+				header: row{"HOLDER", "TOKEN", "SLOT", "PERMITS", "EXPIRES", "HELD", "LABEL", "GROUP"},
 				empty:  "no holders",
-				format: func(h client.HolderInfo) (object, row) {
-					return object{
-						{"holder", h.Holder}, {"token", h.Token}, {"slot", h.Slot}, {"permits", h.Permits},
-						{"remaining_ms", h.Remaining}, {"held_ms", h.Held}, {"client", h.Client}, {"group", h.Group},
-					}, row{h.Holder, h.Token, h.Slot, h.Permits, h.Remaining, h.Held, h.Client, h.Group}
+				object: holderObject,
+				row: func(h client.HolderInfo) row {
+					return row{h.Holder, h.Token, h.Slot, h.Permits, h.Remaining, h.Held, h.Label, h.Group}
 				},
 			}
 			return list.print(a, c.Holders(ctx, args[0]))

@@ -21,7 +21,7 @@ func (a *app) infoCommand() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return a.print(fieldsObject(info.Fields), formatInfo(info))
+			return a.print(infoObject(info), formatInfo(info))
 		}),
 	}
 }
@@ -38,7 +38,7 @@ func formatInfo(info client.Info) string {
 	rows = appendNonZero(rows, "missing permits", info.Missing)
 	rows = appendNonZero(rows, "surplus permits", info.Surplus)
 	rows = append(rows, row{"holders", info.Holders}, row{"waiters", info.Waiters})
-	rows = appendNonZero(rows, "disconnected waiters", info.Orphans)
+	rows = appendNonZero(rows, "waiters of lost nodes", info.LostNodeWaiters)
 
 	var nextExpiry any = info.NextExpiry
 	if info.NextExpiry == client.Forever {
@@ -48,7 +48,7 @@ func formatInfo(info client.Info) string {
 		row{"oldest wait", info.OldestWait},
 		row{"next expiry", nextExpiry},
 		row{"last token", info.LastToken},
-		row{"fencing rows", info.Rows},
+		row{"fencing rows", info.FencingRows},
 		settingRow("default lease", info.Settings.Lease, "server default"),
 		settingRow("max lease", info.Settings.MaxLease, "server default"),
 		settingRow("max hold", info.Settings.MaxHold, "none"),

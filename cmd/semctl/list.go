@@ -20,13 +20,13 @@ func (a *app) listCommand() *cobra.Command {
 				header: row{"NAME", "CAPACITY", "IN USE", "AVAILABLE", "HOLDERS", "WAITERS", "OLDEST WAIT"},
 				empty:  "no semaphores",
 				sorted: true,
-				format: func(info client.Info) (object, row) {
+				object: infoObject,
+				row: func(info client.Info) row {
 					var oldest any = "-"
 					if info.Waiters > 0 {
 						oldest = info.OldestWait
 					}
-					return fieldsObject(info.Fields),
-						row{info.Name, info.Capacity, info.InUse, info.Available, info.Holders, info.Waiters, oldest}
+					return row{info.Name, info.Capacity, info.InUse, info.Available, info.Holders, info.Waiters, oldest}
 				},
 			}
 			return list.print(a, c.Semaphores(ctx, optionalArg(args, "*")))

@@ -2,8 +2,6 @@ package main
 
 import (
 	"context"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -30,7 +28,7 @@ func (a *app) nodeCommand() *cobra.Command {
 	cmd.AddCommand(&cobra.Command{
 		Use:   "list",
 		Short: "List the nodes",
-		Long:  "List the nodes of the cluster. SELF marks the node that answered.",
+		Long:  "List the nodes of the cluster. SELF marks the node that replied.",
 		RunE:  a.withClient(a.listNodes),
 	}, &cobra.Command{
 		Use:     "add ADDRESS",
@@ -58,39 +56,20 @@ func (a *app) listNodes(ctx context.Context, c *client.Client, _ []string) error
 	if err != nil {
 		return err
 	}
-	// The most useful columns come first, followed by all others that the server sends.
-	columns := []string{"label", "role", "voter", "self", "address"}
-	for _, f := range slices.Concat(nodes...) {
-		if !slices.Contains(columns, f.Name) {
-			columns = append(columns, f.Name)
-		}
-	}
 	list := listing[client.Fields]{
-		empty: "this node has not joined a cluster yet",
-		format: func(node client.Fields) (_ object, r row) {
-			for _, name := range columns {
-				r = append(r, nodeCell(node, name))
+		header: row{"LABEL", "ROLE", "VOTER", "SELF", "ADDRESS", "ID", "CLIENT ADDRESS", "APPLIED INDEX"},
+		empty:  "this node has not joined a cluster yet",
+		object: func(node client.Fields) object { return objectOf(wireNode(node)) },
+		row: func(node client.Fields) row {
+			n := wireNode(node)
+			var applied any = n.Applied
+			if n.Applied < 0 {
+				applied = "-"
 			}
-			return fieldsObject(node), r
+			return row{n.Label, n.Role, n.Voter, n.Self, n.Address, n.ID, n.ClientAddress, applied}
 		},
 	}
-	for _, name := range columns {
-		list.header = append(list.header, strings.ToUpper(strings.ReplaceAll(name, "_", " ")))
-	}
 	return list.print(a, listOf(nodes))
-}
-
-func nodeCell(node client.Fields, name string) any {
-	isBool := name == "voter" || name == "self"
-	switch {
-	case isBool && node.Int(name) == 1:
-		return "yes"
-	case isBool:
-		return "no"
-	case node.Value(name) == nil || node.Int(name) < 0:
-		return "-"
-	}
-	return node.Value(name)
 }
 
 func (a *app) addNode(ctx context.Context, c *client.Client, args []string) error {
@@ -98,7 +77,7 @@ func (a *app) addNode(ctx context.Context, c *client.Client, args []string) erro
 	if err != nil {
 		return err
 	}
-	return a.print(object{{"added", true}, {"answer", id}}, termtext.Quote(id))
+	return a.print(object{{"added", true}, {"id", id}}, termtext.Quote(id))
 }
 
 func (a *app) removeNode(ctx context.Context, c *client.Client, node string) error {
@@ -124,5 +103,5 @@ func (a *app) snapshot(ctx context.Context, c *client.Client, _ []string) error 
 	if err != nil {
 		return err
 	}
-	return a.print(object{{"written", true}, {"answer", path}}, termtext.Quote(path))
+	return a.print(object{{"written", true}, {"path", path}}, termtext.Quote(path))
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"iter"
@@ -13,47 +12,8 @@ import (
 
 	"github.com/charmbracelet/x/term"
 
-	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
-
-// object is a JSON object whose members keep their order. Strings may hold arbitrary bytes.
-// Durations are encoded as milliseconds, and client.Forever as -1.
-type object []member
-
-type member struct {
-	Name  string
-	Value any
-}
-
-func fieldsObject(fields client.Fields) object {
-	o := make(object, len(fields))
-	for i, f := range fields {
-		o[i] = member(f)
-	}
-	return o
-}
-
-// MarshalJSON implements [json.Marshaler].
-func (o object) MarshalJSON() ([]byte, error) {
-	members := make([]string, len(o))
-	for i, m := range o {
-		switch v := m.Value.(type) {
-		case string:
-			m.Value = termtext.Bytes(v)
-		case time.Duration:
-			if m.Value = v.Milliseconds(); v == client.Forever {
-				m.Value = -1
-			}
-		}
-		value, err := json.Marshal(m.Value)
-		if err != nil {
-			return nil, err
-		}
-		members[i] = fmt.Sprintf("%q:%s", m.Name, value)
-	}
-	return []byte("{" + strings.Join(members, ",") + "}"), nil
-}
 
 // row is one line of a table.
 type row []any
@@ -76,7 +36,15 @@ func formatTable(rows ...row) string {
 func formatCell(value any) string {
 	switch v := value.(type) {
 	case string:
-		return termtext.Quote(cmp.Or(v, "-"))
+		if v == "" {
+			return "-"
+		}
+		return termtext.Quote(v)
+	case bool:
+		if v {
+			return "yes"
+		}
+		return "no"
 	case time.Duration:
 		return termtext.FormatDuration(v)
 	}
@@ -86,27 +54,29 @@ func formatCell(value any) string {
 // print writes a result to stdout: o with --json, and text otherwise.
 func (a *app) print(o object, text string) error {
 	if a.json {
-		return json.NewEncoder(os.Stdout).Encode(o)
+		return printJSON(o)
 	}
 	_, err := fmt.Println(text)
 	return err
 }
 
+func printJSON(o object) error { return json.NewEncoder(os.Stdout).Encode(o) }
+
 // log writes a message to stderr: o with --json, and text otherwise.
 func (a *app) log(o object, text string) {
 	if a.json {
-		_ = json.NewEncoder(os.Stderr).Encode(o)
-	} else {
-		fmt.Fprintln(os.Stderr, termtext.Quote("semctl: "+text))
+		_ = json.NewEncoder(os.Stderr).Encode(o) // a failure of stderr cannot be reported
+		return
 	}
+	fmt.Fprintln(os.Stderr, termtext.Quote("semctl: "+text))
 }
 
-// printNegative reports a negative answer, such as "not held". With --json, o replaces the error message.
+// printNegative reports a negative result, such as "not held". With --json, o replaces the error message.
 func (a *app) printNegative(status int, o object, message string) error {
 	if !a.json {
 		return exitErrorf(status, "%s", message)
 	}
-	if err := a.print(o, ""); err != nil {
+	if err := printJSON(o); err != nil {
 		return err
 	}
 	return &exitError{status, errSilent}
@@ -114,34 +84,53 @@ func (a *app) printNegative(status int, o object, message string) error {
 
 // listing prints items as a table, or as a stream of JSON objects.
 type listing[T any] struct {
-	header row
-	empty  string // printed on stderr instead of an empty table
-	sorted bool   // sort the table by its first column, which must be a string
-	format func(T) (object, row)
+	header row            // of the table
+	empty  string         // printed on stderr instead of an empty table
+	sorted bool           // sort the table by its first column, which must be a string
+	row    func(T) row    // formats an item for the table; called in the order of the items
+	object func(T) object // formats an item for --json
 }
 
 func (l listing[T]) print(a *app, items iter.Seq2[T, error]) error {
-	rows := []row{l.header}
+	if a.json {
+		return l.printObjects(items)
+	}
+	return l.printTable(items)
+}
+
+// printObjects prints each item as it arrives.
+func (l listing[T]) printObjects(items iter.Seq2[T, error]) error {
 	for item, err := range items {
 		if err != nil {
 			return err
 		}
-		if o, r := l.format(item); !a.json {
-			rows = append(rows, r)
-		} else if err := a.print(o, ""); err != nil {
+		if err := printJSON(l.object(item)); err != nil {
 			return err
 		}
 	}
-	switch {
-	case a.json:
-		return nil
-	case len(rows) == 1:
+	return nil
+}
+
+// printTable first reads all items, because they determine the widths of the columns.
+func (l listing[T]) printTable(items iter.Seq2[T, error]) error {
+	var rows []row
+	for item, err := range items {
+		if err != nil {
+			return err
+		}
+		rows = append(rows, l.row(item))
+	}
+	if len(rows) == 0 {
 		fmt.Fprintln(os.Stderr, l.empty)
 		return nil
-	case l.sorted:
-		slices.SortFunc(rows[1:], func(a, b row) int { return cmp.Compare(a[0].(string), b[0].(string)) })
 	}
-	return a.print(nil, formatTable(rows...))
+
+	if l.sorted {
+		slices.SortFunc(rows, func(a, b row) int { return strings.Compare(a[0].(string), b[0].(string)) })
+	}
+	rows = slices.Insert(rows, 0, l.header)
+	_, err := fmt.Println(formatTable(rows...))
+	return err
 }
 
 // listOf turns a slice into an iterator like those of package client.

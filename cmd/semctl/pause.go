@@ -7,6 +7,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 func (a *app) pauseCommand() *cobra.Command {
@@ -30,7 +31,7 @@ their positions. If pauses overlap, the latest end counts. A time of 0 resumes.`
 			if left > 0 {
 				text = "paused for " + termtext.FormatDuration(left)
 			}
-			return a.print(object{{"semaphore", args[0]}, {"paused_ms", left}}, text)
+			return a.print(object{{"semaphore", args[0]}}.with(wire.Pause{PausedMS: millis(left)}), text)
 		}),
 	}
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 func (a *app) releaseCommand() *cobra.Command {
@@ -26,11 +27,11 @@ renewal. Exits with status 1 if the holder has no permit.`,
 			case err != nil:
 				return err
 			case result == client.NotFound:
-				return a.printNegative(exitRejected, append(o, member{"released", false}), notHeld(holder, token))
+				return a.printNegative(exitRejected, o.with(wire.Release{Released: new(false)}), notHeld(holder, token))
 			case result == client.MaybeRemoved:
-				return a.print(append(o, member{"released", nil}), "no longer held")
+				return a.print(o.with(wire.Release{Released: nil}), "no longer held")
 			}
-			return a.print(append(o, member{"released", true}), "released")
+			return a.print(o.with(wire.Release{Released: new(true)}), "released")
 		}),
 	}
 	define(cmd.Flags(), &token, "token", "", intAtLeast(1), "release only if the fencing token is `n`")

@@ -8,6 +8,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 func (a *app) renewCommand() *cobra.Command {
@@ -26,7 +27,7 @@ func (a *app) renewCommand() *cobra.Command {
 				lease = client.Forever
 			}
 			granted, err := c.Renew(ctx, name, holder, token, lease)
-			o := object{{"semaphore", name}, {"holder", holder}, {"renewed", granted != 0}, {"lease_ms", granted}}
+			o := object{{"semaphore", name}, {"holder", holder}, {"renewed", granted != 0}}.with(wire.Renewal{LeaseMS: millis(granted)})
 			switch {
 			case err != nil:
 				return err

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 func (a *app) resizeCommand() *cobra.Command {
@@ -29,7 +30,7 @@ Capacity 0 pauses the semaphore and keeps its queue.`,
 			if err != nil {
 				return err
 			}
-			return a.print(object{{"semaphore", args[0]}, {"capacity", u.Capacity}, {"in_use", u.InUse}, {"available", u.Available}},
+			return a.print(object{{"semaphore", args[0]}}.with(wire.Usage(u)),
 				fmt.Sprintf("capacity %d, in use %d, available %d", u.Capacity, u.InUse, u.Available))
 		}),
 	}

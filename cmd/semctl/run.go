@@ -158,10 +158,8 @@ func (a *app) keep(runner *run.Runner) (status int, err error) {
 			lines[i] = name + "=" + shellQuote(value)
 		}
 	}
-	return 0, detachOrRelease(p, a.print(object{
-		{"semaphore", p.Name()}, {"holder", p.Holder()}, {"token", p.Token()},
-		{"slot", p.Slot()}, {"slots", run.FormatSlots(p)}, {"replayed", p.Replayed()},
-	}, strings.Join(lines, "\n")))
+	printErr := a.print(object{{"semaphore", p.Name()}}.with(wireGrant(p)), strings.Join(lines, "\n"))
+	return 0, detachOrRelease(p, printErr)
 }
 
 // parseSignal accepts TERM, SIGTERM or 15.

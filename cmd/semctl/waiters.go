@@ -14,16 +14,14 @@ func (a *app) waitersCommand() *cobra.Command {
 		Short:             "List the queue of a semaphore",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			positions := map[string]int{} // by group
+			positions := map[string]int{} // of the latest waiter of each group
 			list := listing[client.WaiterInfo]{
-				header: row{"POSITION", "HOLDER", "PERMITS", "WAITED", "TIMEOUT", "CLIENT", "GROUP"},
+				header: row{"POSITION", "HOLDER", "PERMITS", "WAITED", "TIMEOUT", "LABEL", "GROUP"},
 				empty:  "no waiters",
-				format: func(w client.WaiterInfo) (object, row) {
+				object: waiterObject,
+				row: func(w client.WaiterInfo) row {
 					positions[w.Group]++
-					return object{
-						{"holder", w.Holder}, {"permits", w.Permits}, {"waited_ms", w.Waited},
-						{"remaining_wait_ms", w.Remaining}, {"client", w.Client}, {"group", w.Group},
-					}, row{positions[w.Group], w.Holder, w.Permits, w.Waited, w.Remaining, w.Client, w.Group}
+					return row{positions[w.Group], w.Holder, w.Permits, w.Waited, w.Remaining, w.Label, w.Group}
 				},
 			}
 			return list.print(a, c.Waiters(ctx, args[0]))

@@ -2,12 +2,11 @@ package httpapi
 
 import (
 	_ "embed"
-	"encoding/json"
+	"errors"
 	"io"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -17,62 +16,41 @@ import (
 //go:embed openapi.yaml
 var openAPI string
 
-// request is an authenticated request to the API.
-type request struct {
-	*http.Request
-	session *server.Session
-	query   url.Values
-	body    []byte
-}
-
-// An operation returns a value for newResponse.
-type operation func(*request) (any, error)
+// An operation implements one route of the API.
+type operation func(*request) response
 
 func (s *Server) apiRoutes() http.Handler {
 	mux := http.NewServeMux()
+
+	// Each route lists the query parameters that it accepts.
 	route := func(pattern string, op operation, parameters ...string) {
 		mux.Handle(pattern, s.handler(op, parameters))
 	}
-	read := func(path string, op operation, parameters ...string) {
-		route("GET "+path, s.cache.wrap(op), append(parameters, "cached")...)
-	}
-	const semaphorePath = "/v1/semaphores/{key}"
-	holder, token := field{"holder", "", text}, field{"token", "TOKEN", integer}
-	owner := field{"owner", "OWNER", text}
-	lease, persist := field{"lease_ms", "LEASE", integer}, field{"persist", "PERSIST", boolean}
-	maxWaiters := field{"max_waiters", "MAXWAITERS", integer}
-	settings := []field{
-		{"capacity", "", integer}, lease, {"max_lease_ms", "MAXLEASE", integer}, {"max_hold_ms", "MAXHOLD", integer},
-		{"quarantine_ms", "QUARANTINE", integer}, {"idle_ms", "IDLE", integer}, {"group_limit", "GROUPLIMIT", integer},
-		maxWaiters, {"rate", "RATE", rate},
-	}
+	route("PUT /v1/semaphores/{name}", create)
+	route("DELETE /v1/semaphores/{name}", deleteSemaphore, "force")
+	route("POST /v1/semaphores/{name}/acquire", s.acquire)
+	route("POST /v1/semaphores/{name}/renew", renew)
+	route("POST /v1/semaphores/{name}/release", release)
+	route("POST /v1/semaphores/{name}/cancel", cancelWait)
+	route("POST /v1/semaphores/{name}/resize", resize)
+	route("POST /v1/semaphores/{name}/pause", pause)
+	route("POST /v1/semaphores/{name}/groups", setGroup)
+	route("GET /v1/whoami", s.whoAmI, "semaphore")
 
-	route("POST "+semaphorePath+"/acquire", s.longPoll(command("SEM.ACQUIRE", renderGranted, []field{
-		{"holder", "HOLDER", text}, {"permits", "PERMITS", integer}, lease, persist, {"wait_ms", "WAIT", integer},
-		{"capacity", "CAPACITY", integer}, {"label", "LABEL", text}, {"fresh", "FRESH", boolean},
-		{"group", "GROUP", text}, {"priority_ms", "PRIORITY", integer}, maxWaiters, owner,
-	})))
-	route("POST "+semaphorePath+"/renew", command("SEM.RENEW", renderRenewed, []field{holder, token, lease, persist}))
-	route("POST "+semaphorePath+"/release", command("SEM.RELEASE", renderBool("released"), []field{holder, token, owner}))
-	route("POST "+semaphorePath+"/cancel", command("SEM.CANCEL", renderBool("canceled"), []field{holder, owner}))
-	route("POST "+semaphorePath+"/resize", command("SEM.RESIZE", renderResized, settings))
-	route("POST "+semaphorePath+"/pause", command("SEM.PAUSE", renderPaused, []field{{"duration_ms", "", integer}}))
-	route("POST "+semaphorePath+"/groups", command("SEM.GROUP", noContent, []field{
-		{"group", "", text}, {"reset", "RESET", boolean}, {"limit", "LIMIT", integer}, {"weight", "WEIGHT", integer},
-	}))
-	route("PUT "+semaphorePath, command("SEM.CREATE", noContent, slices.Concat(settings, []field{
-		{"min_token", "MINTOKEN", integer}, {"if_absent", "IFABSENT", boolean},
-	})))
-	route("DELETE "+semaphorePath, deleteSemaphore, "force")
+	// The cache comes before the limiter, so that a cached response needs no slot.
+	read := func(path string, l limiter, op operation, parameters ...string) {
+		route("GET "+path, s.cache.wrap(l.wrap(op)), append(parameters, "cached")...)
+	}
+	reads := newLimiter(maxConcurrentReads)
+	read("/v1/semaphores", reads, listSemaphores, "match", "cursor", "count")
+	read("/v1/semaphores/{name}", reads, getSemaphore)
+	read("/v1/semaphores/{name}/holders", reads, listHolders, "cursor", "count")
+	read("/v1/semaphores/{name}/waiters", reads, listWaiters, "cursor", "count")
+	read("/v1/semaphores/{name}/groups", reads, listGroups, "cursor", "count")
+	read("/v1/semaphores/{name}/overview", reads, getOverview, "count")
 
-	read("/v1/semaphores", s.reads.wrap(listSemaphores), "match", "cursor", "count")
-	read(semaphorePath, s.reads.wrap(command("SEM.INFO", renderInfo, nil)))
-	read(semaphorePath+"/holders", s.reads.wrap(listing("holders")), "cursor", "count")
-	read(semaphorePath+"/waiters", s.reads.wrap(listing("waiters")), "cursor", "count")
-	read(semaphorePath+"/groups", s.reads.wrap(listing("groups")), "cursor", "count")
-	read(semaphorePath+"/overview", s.reads.wrap(overview), "count")
-	read("/v1/nodes", newLimiter().wrap(listNodes)) // must not queue behind reads that wait for a leader
-	route("GET /v1/whoami", s.whoAmI, "key")
+	// The list of nodes is needed most when there is no leader. It must not queue behind reads that wait for one.
+	read("/v1/nodes", newLimiter(maxConcurrentReads), listNodes)
 
 	mux.HandleFunc("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/yaml")
@@ -90,18 +68,33 @@ func (s *Server) handler(op operation, parameters []string) http.HandlerFunc {
 			errorResponse(err).ServeHTTP(w, r)
 			return
 		}
-		connOf(r).SetWriteDeadline(time.Time{}) // a long poll can outlast the timeout
-		response := newResponse(op(req))
-		connOf(r).SetWriteDeadline(time.Now().Add(writeTimeout))
-		response.ServeHTTP(w, r)
-		if http.NewResponseController(w).Flush() != nil {
+
+		// net/http counts the write timeout from the start of the request, which a long poll can outlast.
+		conn := connOf(r)
+		conn.SetWriteDeadline(time.Time{})
+		resp := op(req)
+		conn.SetWriteDeadline(time.Now().Add(writeTimeout))
+
+		// Nobody would release a grant that its client has not received.
+		resp.ServeHTTP(w, r)
+		if err := http.NewResponseController(w).Flush(); err != nil {
 			req.session.RevokeGrants()
 		}
 	}
 }
 
+// request is an authenticated request to the API.
+type request struct {
+	*http.Request
+	session *server.Session
+	query   url.Values // has only parameters that the route accepts
+	body    []byte
+}
+
+// parse reads and authenticates a request.
 func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []string) (*request, error) {
-	body, err := readBody(w, r) // before the login, because the users can change while the body arrives
+	// Read the body before the login, because the users can change while it arrives.
+	body, err := readBody(w, r)
 	if err != nil {
 		return nil, err
 	}
@@ -109,6 +102,7 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []stri
 	if err != nil {
 		return nil, err
 	}
+
 	query, err := url.ParseQuery(r.URL.RawQuery)
 	if err != nil {
 		return nil, invalidf("invalid query: %v", err)
@@ -118,19 +112,47 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []stri
 			return nil, invalidf("unknown query parameter %.64q", name)
 		}
 	}
-	if len(body) > 0 && r.Method != http.MethodPost && r.Method != http.MethodPut {
+
+	takesBody := r.Method == http.MethodPost || r.Method == http.MethodPut
+	if len(body) > 0 && !takesBody {
 		return nil, invalidf("%s takes no body", r.Method)
 	}
-	return &request{r, session, query, body}, nil
+	return &request{Request: r, session: session, query: query, body: body}, nil
 }
 
-// do runs a command on the semaphore in the request's path.
-func (r *request) do(name string, args ...string) semaphore.Reply {
-	return r.session.Do(r.Context(), append([]string{name, r.PathValue("key")}, args...))[0]
+// readBody reads the whole body. Until then, net/http does not notice a disconnect.
+func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
+	if _, tooLong := errors.AsType[*http.MaxBytesError](err); tooLong {
+		return nil, invalidf("the body is longer than %d bytes", maxBodyBytes)
+	}
+	if err != nil {
+		return nil, invalidf("cannot read the body: %v", err)
+	}
+	return body, nil
+}
+
+// key returns the name of the semaphore in the path.
+func (r *request) key() string { return r.PathValue("name") }
+
+// do runs a command on the semaphore in the path.
+func (r *request) do(command string, args ...string) semaphore.Reply {
+	words := append([]string{command, r.key()}, args...)
+	return r.session.Do(r.Context(), words)[0]
+}
+
+// doWithBody is like do, but takes the arguments from the body.
+func (r *request) doWithBody(command string, fields ...field) semaphore.Reply {
+	args, err := arguments(r.body, fields)
+	if err != nil {
+		return semaphore.Reply{Err: err}
+	}
+	return r.do(command, args...)
 }
 
 // options returns the given query parameters as the command options of the same name.
-func (r *request) options(names ...string) (args []string) {
+func (r *request) options(names ...string) []string {
+	var args []string
 	for _, name := range names {
 		if r.query.Has(name) {
 			args = append(args, name, r.query.Get(name))
@@ -139,54 +161,14 @@ func (r *request) options(names ...string) (args []string) {
 	return args
 }
 
-// flag returns a boolean query parameter.
+// flag returns a boolean query parameter, or false if it is absent.
 func (r *request) flag(name string) (bool, error) {
+	if !r.query.Has(name) {
+		return false, nil
+	}
 	value := r.query.Get(name)
-	if r.query.Has(name) && value != "true" && value != "false" {
+	if value != "true" && value != "false" {
 		return false, invalidf("query parameter %q must be true or false", name)
 	}
 	return value == "true", nil
-}
-
-// command returns an operation that runs one command with arguments from the body.
-func command(name string, render renderer, fields []field) operation {
-	return func(r *request) (any, error) {
-		args, err := arguments(r.body, fields)
-		if err != nil {
-			return nil, err
-		}
-		reply := r.do(name, args...)
-		if reply.Err != nil {
-			return nil, reply.Err
-		}
-		return render(reply)
-	}
-}
-
-// longPoll pins the connection of an acquire that may wait.
-func (s *Server) longPoll(acquire operation) operation {
-	return func(r *request) (any, error) {
-		var body map[string]json.RawMessage
-		_ = json.Unmarshal(r.body, &body) // acquire rejects an invalid body
-		if wait, _ := strconv.ParseInt(string(body["wait_ms"]), 10, 64); wait > 0 {
-			if !s.conns.pin(connOf(r.Request)) {
-				return nil, errTooManyPolls
-			}
-			defer s.conns.unpin(connOf(r.Request))
-		}
-		return acquire(r)
-	}
-}
-
-func deleteSemaphore(r *request) (any, error) {
-	force, err := r.flag("force")
-	if err != nil {
-		return nil, err
-	}
-	var args []string
-	if force {
-		args = []string{"FORCE"}
-	}
-	reply := r.do("SEM.DELETE", args...)
-	return object{"deleted": reply.Value == semaphore.Number(1)}, reply.Err
 }

@@ -151,7 +151,8 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 		`/acquire {} {}`:                                  "JSON object",
 		`/acquire?wait_ms=1`:                              "unknown query parameter",
 		`/release {}`:                                     "is required",
-		`/resize {"capacity":2,"rate":{}}`:                "period_ms",
+		`/resize {"capacity":2,"rate":5}`:                 "given together",
+		`/resize {"capacity":2,"rate_period_ms":5}`:       "given together",
 		"/acquire {}" + strings.Repeat(" ", maxBodyBytes): "longer than",
 	} {
 		f.send("POST "+sem+request).want(400, `"ERR"`, message)
@@ -182,17 +183,17 @@ func TestUsersAndPermissions(t *testing.T) {
 	f.send("GET /v1/semaphores/t/overview", view).want(403)
 	f.send("GET "+sem, "Authorization: Bearer x:y").want(200)
 	f.send("GET /v1/nodes", view).want(403)
-	f.send("GET /v1/semaphores?cached=true", admin).want(200, `"key":"t"`)
-	f.send("GET /v1/semaphores?cached=true", view).want(200, `"key":"s"`, `!"key":"t"`)
+	f.send("GET /v1/semaphores?cached=true", admin).want(200, `"name":"t"`)
+	f.send("GET /v1/semaphores?cached=true", view).want(200, `"name":"s"`, `!"name":"t"`)
 	f.send("GET /v1/whoami", admin).want(200, "sem.delete|force", "sem.node|list")
 	f.send("GET /v1/whoami", view).want(200, "viewer", `"mode":"cluster"`, "sem.info", "!sem.release")
-	f.send("GET /v1/whoami?key=t", view).want(200, "!sem.info")
+	f.send("GET /v1/whoami?semaphore=t", view).want(200, "!sem.info")
 	f.send("GET /readyz").want(200)
 }
 
 func TestMetricsHideSemaphoresThatTheUserCannotRead(t *testing.T) {
 	f := newFixture(t, users)
-	f.send("GET /metrics").want(200, "semserver_build", "!semaphore=")
+	f.send("GET /metrics").want(200, "semserver_build_info", "!semaphore=")
 	f.send("GET /metrics", view).want(200, `semaphore="s"`, `!semaphore="t"`)
 	f.send("GET /metrics", admin).want(200, `semaphore="t"`)
 	f.send("GET /metrics", "Authorization: Bearer wrong").want(401)

@@ -9,17 +9,15 @@ import (
 	"github.com/semserver/semserver/server"
 )
 
-// connKey is the context key of a request's connection.
-type connKey struct{}
-
-func connOf(r *http.Request) net.Conn { return r.Context().Value(connKey{}).(net.Conn) }
+// defaultUser is the user of credentials that name none, as in Redis.
+const defaultUser = "default"
 
 // admit authenticates an API request, and enforces TLS and the same-origin rule.
 func (s *Server) admit(r *http.Request) (*server.Session, error) {
 	if s.cfg.RequireTLS && r.TLS == nil {
 		return nil, errTLSRequired
 	}
-	if s.crossOrigin.Check(r) != nil {
+	if err := s.crossOrigin.Check(r); err != nil {
 		return nil, errCrossOrigin
 	}
 	return s.login(r)
@@ -31,6 +29,7 @@ func (s *Server) login(r *http.Request) (*server.Session, error) {
 	if commands == nil {
 		return nil, errStarting
 	}
+
 	credentials, err := credentialsOf(r, commands.HasUser)
 	if err != nil {
 		return nil, err
@@ -39,39 +38,59 @@ func (s *Server) login(r *http.Request) (*server.Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	if s.cfg.RequirePassword && session.User().AllowsAnonymous() {
-		return nil, errNoPassword
+
+	// A user without a password accepts any credentials, so this login has proved nothing.
+	if session.User().AllowsAnonymous() {
+		if s.cfg.RequirePassword {
+			return nil, errNoPassword
+		}
+		if s.cfg.Protected && mayBeDNSRebinding(r) {
+			return nil, errForeignHost
+		}
 	}
-	if s.cfg.Protected && session.User().AllowsAnonymous() && mayBeDNSRebinding(r) {
-		return nil, errForeignHost
-	}
+
 	s.conns.markLoggedIn(connOf(r))
 	return session, nil
 }
 
+func hasCredentials(r *http.Request) bool { return r.Header.Get("Authorization") != "" }
+
 // credentialsOf parses the Authorization header. It returns nil if there is none.
 func credentialsOf(r *http.Request, isUser func(string) bool) (*server.Credentials, error) {
-	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
-	user, password, ok := r.BasicAuth()
-	switch {
-	case scheme == "":
+	if !hasCredentials(r) {
 		return nil, nil
-	case strings.EqualFold(scheme, "Bearer"):
-		if user, password, ok = strings.Cut(token, ":"); !ok || !isUser(user) {
-			user, password = "", token
+	}
+
+	if user, password, isBasic := r.BasicAuth(); isBasic {
+		if user == "" {
+			user = defaultUser
 		}
-	case !ok:
+		return &server.Credentials{User: user, Password: password}, nil
+	}
+
+	scheme, token, _ := strings.Cut(r.Header.Get("Authorization"), " ")
+	if !strings.EqualFold(scheme, "Bearer") {
 		return nil, errAuthScheme
 	}
-	if user == "" {
-		user = "default"
+
+	// The token is USER:PASSWORD, or the default user's password, which can contain a colon too.
+	user, password, hasColon := strings.Cut(token, ":")
+	if hasColon && isUser(user) {
+		return &server.Credentials{User: user, Password: password}, nil
 	}
-	return &server.Credentials{User: user, Password: password}, nil
+	return &server.Credentials{User: defaultUser, Password: token}, nil
 }
 
 // mayBeDNSRebinding reports whether the request could result from DNS rebinding, in which a web page points its own
-// host name at this server. With TLS, the browser would reject the certificate.
+// host name at this server.
 func mayBeDNSRebinding(r *http.Request) bool {
+	if r.TLS != nil {
+		return false // the browser would have rejected the certificate
+	}
 	host := (&url.URL{Host: r.Host}).Hostname()
-	return r.TLS == nil && host != "" && !strings.EqualFold(host, "localhost") && net.ParseIP(host) == nil
+	if host == "" {
+		return false // a browser always sends a host
+	}
+	isIPAddress := net.ParseIP(host) != nil
+	return !isIPAddress && !strings.EqualFold(host, "localhost")
 }

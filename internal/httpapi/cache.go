@@ -13,7 +13,7 @@ const cacheLifetime = time.Second
 // cache shares responses between requests with cached=true. In cluster mode every read goes through the Raft
 // log, so the load must not grow with the number of open consoles. The zero cache is ready to use.
 type cache struct {
-	entries sync.Map // from cacheKey to func() response
+	entries sync.Map // from cacheKey to *cacheEntry
 }
 
 // cacheKey includes the user, because responses depend on permissions. A reload creates new users, and so
@@ -23,22 +23,35 @@ type cacheKey struct {
 	uri  string
 }
 
+// cacheEntry is filled by the first request for it. Later requests wait for that one.
+type cacheEntry struct {
+	fill     sync.Once
+	response response
+}
+
+// wrap returns an operation that uses the cache if the request asks for it.
 func (c *cache) wrap(op operation) operation {
-	return func(r *request) (any, error) {
-		switch cached, err := r.flag("cached"); {
-		case err != nil:
-			return nil, err
-		case !cached:
+	return func(r *request) response {
+		cached, err := r.flag("cached")
+		if err != nil {
+			return errorResponse(err)
+		}
+		if !cached {
 			return op(r)
 		}
-		key := cacheKey{r.session.User(), r.RequestURI}
-		load, _ := c.entries.LoadOrStore(key, sync.OnceValue(func() response {
+
+		key := cacheKey{user: r.session.User(), uri: r.RequestURI}
+		stored, _ := c.entries.LoadOrStore(key, new(cacheEntry))
+		entry := stored.(*cacheEntry)
+		entry.fill.Do(func() {
+			// The lifetime starts when the read has ended, even if it panics.
 			defer time.AfterFunc(cacheLifetime, func() { c.entries.Delete(key) })
-			r.Request = r.WithContext(context.WithoutCancel(r.Context())) // other requests wait for the result
-			result := newResponse(op(r))
-			result.cachedAt = time.Now()
-			return result
-		}))
-		return load.(func() response)(), nil
+
+			// Other requests wait for the result, so the read must go on if this client disconnects.
+			r.Request = r.WithContext(context.WithoutCancel(r.Context()))
+			entry.response = op(r)
+			entry.response.cachedAt = time.Now()
+		})
+		return entry.response
 	}
 }

@@ -8,58 +8,91 @@ import (
 	"sync"
 )
 
-// connLimit limits the number of connections, so that HTTP clients cannot use up the file descriptors. At the
-// limit it evicts the least recently used connection. Connections without a login go first, so an anonymous flood
-// cannot interrupt users. They keep a quarter of the limit, so users cannot lock out a probe. Long polls are
-// pinned, and can take half.
+// connLimit limits the number of connections, so that HTTP clients cannot use up the file descriptors. At the limit
+// it evicts the least recently used connection, by these rules:
+//
+//   - Connections without a login go first, so that an anonymous flood cannot interrupt users.
+//   - They keep a quarter of the limit, so that users cannot lock out a probe.
+//   - Long polls are pinned and never evicted. They can take half of the limit.
 type connLimit struct {
 	limit int
 
-	mu                  sync.Mutex
-	anonymous, loggedIn list.List // of trackedConn that are not pinned, oldest first
-	elements            map[net.Conn]*list.Element
-	pinned              int
+	mu sync.Mutex
+	// evictable has the open connections that are not pinned.
+	// Invariant: each of them is in exactly one of the two lists.
+	evictable map[net.Conn]*trackedConn
+	anonymous list.List // of net.Conn, least recently used first
+	loggedIn  list.List // likewise
+	// pinned counts the long polls.
+	// Invariant: pinned <= limit/2, and pinned + len(evictable) <= limit.
+	pinned int
 }
 
+// trackedConn is what connLimit knows about a connection.
 type trackedConn struct {
-	net.Conn
-	state http.ConnState
-	list  *list.List
+	state   http.ConnState
+	list    *list.List    // anonymous or loggedIn
+	element *list.Element // in list
+}
+
+func newConnLimit(limit int) *connLimit {
+	return &connLimit{limit: limit, evictable: map[net.Conn]*trackedConn{}}
 }
 
 // track is an http.Server.ConnState hook.
 func (l *connLimit) track(c net.Conn, state http.ConnState) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
+
 	if state == http.StateNew {
 		l.add(c, state, &l.anonymous)
-	} else if from := l.remove(c); from != nil && state != http.StateClosed {
-		l.add(c, state, from)
-	}
-	if len(l.elements)+l.pinned > l.limit {
-		oldest := l.loggedIn.Front()
-		if l.anonymous.Len() > l.limit/4 {
-			oldest = l.anonymous.Front()
+		if l.pinned+len(l.evictable) > l.limit {
+			l.evict(l.nextToEvict())
 		}
-		l.evict(oldest.Value.(trackedConn).Conn)
+		return
 	}
+
+	tracked := l.evictable[c]
+	if tracked == nil {
+		return // already evicted
+	}
+	if state == http.StateClosed {
+		l.remove(c)
+		return
+	}
+	tracked.state = state
+	tracked.list.MoveToBack(tracked.element)
 }
 
+// nextToEvict chooses a connection when the limit is exceeded.
+func (l *connLimit) nextToEvict() net.Conn {
+	if l.anonymous.Len() > l.limit/4 {
+		return l.anonymous.Front().Value.(net.Conn)
+	}
+	// Anonymous and pinned connections are at most three quarters of the limit, so this list is not empty.
+	return l.loggedIn.Front().Value.(net.Conn)
+}
+
+// markLoggedIn records that a request on c has been authenticated.
 func (l *connLimit) markLoggedIn(c net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.remove(c) != nil {
-		l.add(c, http.StateActive, &l.loggedIn)
+	if l.evictable[c] == nil {
+		return // already evicted
 	}
+	l.remove(c)
+	l.add(c, http.StateActive, &l.loggedIn)
 }
 
-// pin protects c from eviction until unpin. It returns false if too many connections are pinned.
+// pin protects c from eviction until unpin. It returns false if too many connections are pinned, or if c has
+// already been evicted.
 func (l *connLimit) pin(c net.Conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pinned >= l.limit/2 || l.remove(c) == nil {
+	if l.pinned >= l.limit/2 || l.evictable[c] == nil {
 		return false
 	}
+	l.remove(c)
 	l.pinned++
 	return true
 }
@@ -75,27 +108,26 @@ func (l *connLimit) unpin(c net.Conn) {
 func (l *connLimit) closePending() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for c, e := range l.elements {
-		if e.Value.(trackedConn).state == http.StateNew {
+	for c, tracked := range l.evictable {
+		if tracked.state == http.StateNew {
 			l.evict(c)
 		}
 	}
 }
 
+// add makes c evictable, as the most recently used connection of a list.
 func (l *connLimit) add(c net.Conn, state http.ConnState, to *list.List) {
-	l.elements[c] = to.PushBack(trackedConn{c, state, to})
+	l.evictable[c] = &trackedConn{state: state, list: to, element: to.PushBack(c)}
 }
 
-// remove returns the list that c was in, or nil.
-func (l *connLimit) remove(c net.Conn) (from *list.List) {
-	if e, ok := l.elements[c]; ok {
-		from = e.Value.(trackedConn).list
-		from.Remove(e)
-		delete(l.elements, c)
-	}
-	return from
+// remove forgets an evictable connection.
+func (l *connLimit) remove(c net.Conn) {
+	tracked := l.evictable[c]
+	tracked.list.Remove(tracked.element)
+	delete(l.evictable, c)
 }
 
+// evict closes an evictable connection.
 func (l *connLimit) evict(c net.Conn) {
 	l.remove(c)
 	if secure, ok := c.(*tls.Conn); ok {

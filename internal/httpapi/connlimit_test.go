@@ -124,5 +124,5 @@ func TestShutdownClosesSlowRequestsAtTheDeadline(t *testing.T) {
 func (l *connLimit) length() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.elements)
+	return len(l.evictable)
 }

@@ -6,11 +6,9 @@
 //	/readyz   200 while the backend can execute requests, otherwise 503 and the reason
 //	/metrics  Prometheus metrics
 //
-// The API only translates. It turns a request into a SEM command (command.go), runs that in a [server.Session],
-// and encodes the reply (render.go). Validation, defaults and permissions are those of the Redis port.
+// The API only translates. It turns a request into a SEM command (body.go), runs that in a [server.Session], and
+// encodes the reply as a struct of package wire. Validation, defaults and permissions are those of the Redis port.
 //
 // In a graceful shutdown, call [Server.Drain] first, so that load balancers stop sending clients. Call
 // [Server.Shutdown] last, so that metrics stay available until the end.
-//
-// To add a route to the API, extend Server.apiRoutes, openapi.yaml and the test in tests/httpapi.
 package httpapi

@@ -1,12 +1,9 @@
 package httpapi
 
 import (
-	"errors"
 	"net/http"
-	"time"
 
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server"
 )
 
 // Errors that the Redis port does not have.
@@ -28,25 +25,7 @@ func invalidf(format string, args ...any) error {
 	return semaphore.Errorf(semaphore.CodeInvalid, format, args...)
 }
 
-func errorResponse(err error) response {
-	e, ok := errors.AsType[*semaphore.Error](err)
-	if !ok {
-		e = semaphore.Errorf(semaphore.CodeUncertain, "internal error: %v", err)
-	}
-	return retryResponse(e, 0)
-}
-
-// retryResponse encodes an error, and the time before which a retry would fail too. That time is 0 if it is unknown.
-func retryResponse(e *semaphore.Error, retryAfter time.Duration) response {
-	body := object{"code": e.Code, "message": e.Message}
-	if retryAfter > 0 {
-		body["retry_after_ms"] = server.DelayMillis(retryAfter)
-	}
-	p := encode(statusOf(e.Code), body)
-	p.retryAfter = retryAfter
-	return p
-}
-
+// statusOf returns the HTTP status for an error code. docs/http.md lists them.
 func statusOf(code semaphore.Code) int {
 	switch code {
 	case semaphore.CodeInvalid, semaphore.CodeTooMany:
@@ -67,7 +46,7 @@ func statusOf(code semaphore.Code) int {
 		return http.StatusServiceUnavailable
 	case semaphore.CodeUncertain:
 		return http.StatusGatewayTimeout
-	default:
+	default: // BACKEND: Redis has rejected the request
 		return http.StatusBadGateway
 	}
 }

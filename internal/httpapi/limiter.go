@@ -11,27 +11,32 @@ const (
 )
 
 // limiter bounds the concurrency of expensive reads, so that they cannot crowd out acquires. It does not cover
-// writing the response, so a slow client holds no slot.
+// writing the response, so a slow client holds no slot. The channel has one element for each running read.
 type limiter chan struct{}
 
-func newLimiter() limiter { return make(limiter, maxConcurrentReads) }
+func newLimiter(slots int) limiter { return make(limiter, slots) }
 
-// do calls read when a slot is free.
-func (l limiter) do(ctx context.Context, read func()) error {
+// acquire waits for a free slot. If it returns nil, the caller must call release.
+func (l limiter) acquire(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, readQueueTimeout)
+	defer cancel()
 	select {
 	case l <- struct{}{}:
-		defer func() { <-l }()
-		read()
 		return nil
 	case <-ctx.Done():
-	case <-time.After(readQueueTimeout):
+		return errTooManyReads
 	}
-	return errTooManyReads
 }
 
+func (l limiter) release() { <-l }
+
+// wrap returns an operation that runs op in a slot.
 func (l limiter) wrap(op operation) operation {
-	return func(r *request) (result any, err error) {
-		err = l.do(r.Context(), func() { result = newResponse(op(r)) })
-		return result, err
+	return func(r *request) response {
+		if err := l.acquire(r.Context()); err != nil {
+			return errorResponse(err)
+		}
+		defer l.release()
+		return op(r)
 	}
 }

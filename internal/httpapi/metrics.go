@@ -3,33 +3,62 @@ package httpapi
 import (
 	"log/slog"
 	"net/http"
-	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 	dto "github.com/prometheus/client_model/go"
 
 	"github.com/semserver/semserver/internal/acl"
-	"github.com/semserver/semserver/server"
 )
+
+// NewRegistry returns a registry with the Go runtime metrics, the process metrics and semserver_build_info.
+func NewRegistry(version string) *prometheus.Registry {
+	buildInfo := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name:        "semserver_build_info",
+		Help:        "Always 1; the label is the version of the program.",
+		ConstLabels: prometheus.Labels{"version": version},
+	})
+	buildInfo.Set(1)
+
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(
+		collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		buildInfo,
+	)
+	return registry
+}
 
 // serveMetrics needs no login, but shows a semaphore's series only to a user who may run SEM.INFO on it.
 func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	session, err := s.login(r)
-	if err != nil && r.Header.Get("Authorization") != "" { // a wrong password must not silently disable alerts
+	if err != nil && hasCredentials(r) {
+		// Serving fewer metrics for a wrong password would silently disable alerts.
 		errorResponse(err).ServeHTTP(w, r)
 		return
 	}
-	scrapes := s.scrapes
-	if session == nil {
-		scrapes = s.anonymousScrapes
+
+	// Scrapers without a login have their own limiter, so that they cannot keep the others waiting.
+	var user *acl.User
+	scrapes := s.anonymousScrapes
+	if err == nil {
+		user = session.User()
+		scrapes = s.scrapes
 	}
-	var families []*dto.MetricFamily
-	if busy := scrapes.do(r.Context(), func() { families, err = s.cfg.Metrics.Gather() }); busy != nil {
-		errorResponse(busy).ServeHTTP(w, r)
+
+	if err := scrapes.acquire(r.Context()); err != nil {
+		errorResponse(err).ServeHTTP(w, r)
 		return
 	}
-	gathered := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) { return visibleTo(session, families), err })
+	families, gatherErr := func() ([]*dto.MetricFamily, error) {
+		defer scrapes.release()
+		return s.cfg.Metrics.Gather()
+	}()
+
+	gathered := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		return visibleTo(user, families), gatherErr
+	})
 	promhttp.HandlerFor(gathered, promhttp.HandlerOpts{
 		ErrorLog:      slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelWarn),
 		ErrorHandling: promhttp.ContinueOnError,
@@ -38,20 +67,32 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	}).ServeHTTP(w, r)
 }
 
-// visibleTo returns the series that session may read. A nil session may read no semaphore.
-func visibleTo(session *server.Session, families []*dto.MetricFamily) (visible []*dto.MetricFamily) {
-	mayInspect := session != nil && session.User().CanRun("sem.info")
-	hidden := func(l *dto.LabelPair) bool {
-		return l.GetName() == "semaphore" && (!mayInspect || !session.User().CanAccessKey([]byte(l.GetValue()), acl.Read))
-	}
-	for _, f := range families {
-		series := slices.DeleteFunc(slices.Clone(f.Metric), func(m *dto.Metric) bool { return slices.ContainsFunc(m.Label, hidden) })
-		if !mayInspect && f.GetName() == "semserver_semaphore_scrape_success" {
-			// Let an alert tell the operator that the scraper lacks credentials.
-			series = []*dto.Metric{{Gauge: &dto.Gauge{Value: new(0.0)}}}
+// visibleTo returns the series that user may read. A nil user may read no semaphore.
+func visibleTo(user *acl.User, families []*dto.MetricFamily) []*dto.MetricFamily {
+	mayInspect := user != nil && user.CanRun("sem.info")
+	mayRead := func(series *dto.Metric) bool {
+		for _, label := range series.Label {
+			if label.GetName() == "semaphore" {
+				return mayInspect && user.CanAccessKey([]byte(label.GetValue()), acl.Read)
+			}
 		}
-		if len(series) > 0 {
-			visible = append(visible, &dto.MetricFamily{Name: f.Name, Help: f.Help, Type: f.Type, Unit: f.Unit, Metric: series})
+		return true
+	}
+
+	var visible []*dto.MetricFamily
+	for _, family := range families {
+		filtered := &dto.MetricFamily{Name: family.Name, Help: family.Help, Type: family.Type, Unit: family.Unit}
+		for _, series := range family.Metric {
+			if mayRead(series) {
+				filtered.Metric = append(filtered.Metric, series)
+			}
+		}
+		if !mayInspect && family.GetName() == "semserver_semaphore_scrape_success" {
+			// Let an alert tell the operator that the scraper lacks credentials.
+			filtered.Metric = []*dto.Metric{{Gauge: &dto.Gauge{Value: new(0.0)}}}
+		}
+		if len(filtered.Metric) > 0 {
+			visible = append(visible, filtered)
 		}
 	}
 	return visible

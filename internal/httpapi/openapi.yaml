@@ -4,7 +4,7 @@ info:
   version: "1"
   description: |
     Each operation runs the SEM command named in its summary, with the same permissions, defaults and errors.
-    Fields that end in _ms are milliseconds. Later versions may add fields to responses.
+    Fields that end in _ms are milliseconds, and -1 means "off" or "never". Later versions may add fields to responses.
 security: [{basic: []}, {bearer: []}, {}]
 paths:
   /v1/whoami:
@@ -12,7 +12,7 @@ paths:
       operationId: whoami
       summary: Returns the user and its permissions.
       parameters:
-        - $ref: "#/components/parameters/onKey"
+        - $ref: "#/components/parameters/semaphore"
       responses:
         "200":
           description: Success.
@@ -67,12 +67,12 @@ paths:
                   semaphores: {type: array, items: {$ref: "#/components/schemas/Summary"}}
                   next_cursor: {type: string, description: "Absent on the last page."}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}:
+  /v1/semaphores/{name}:
     get:
       operationId: getSemaphore
       summary: Describes a semaphore (SEM.INFO).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
         - $ref: "#/components/parameters/cached"
       responses:
         "200":
@@ -85,7 +85,7 @@ paths:
       operationId: create
       summary: Creates a semaphore, or confirms that it exists with these settings (SEM.CREATE).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
       requestBody:
         required: true
         content:
@@ -103,7 +103,8 @@ paths:
                 idle_ms: {type: integer, format: int64}
                 group_limit: {type: integer, format: int64}
                 max_waiters: {type: integer, format: int64}
-                rate: {$ref: "#/components/schemas/Rate"}
+                rate: {type: integer, format: int64, description: "Permits per period. Requires rate_period_ms."}
+                rate_period_ms: {type: integer, format: int64}
                 min_token: {type: integer, format: int64}
                 if_absent: {type: boolean}
       responses:
@@ -113,7 +114,7 @@ paths:
       operationId: delete
       summary: Deletes a semaphore (SEM.DELETE).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
         - $ref: "#/components/parameters/force"
       responses:
         "200":
@@ -126,13 +127,13 @@ paths:
                 properties:
                   deleted: {type: boolean, description: "False if it did not exist."}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}/acquire:
+  /v1/semaphores/{name}/acquire:
     post:
       operationId: acquire
       summary: Acquires permits (SEM.ACQUIRE).
       description: Returns 429 with the code NOPERMIT if no permit was free in time, or if the wait was canceled.
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
       requestBody:
         content:
           application/json:
@@ -159,13 +160,13 @@ paths:
             application/json:
               schema: {$ref: "#/components/schemas/Grant"}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}/renew:
+  /v1/semaphores/{name}/renew:
     post:
       operationId: renew
       summary: Restarts a lease (SEM.RENEW).
       description: Returns 410 with the code NOTHELD if the permit is no longer held.
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
       requestBody:
         required: true
         content:
@@ -190,12 +191,12 @@ paths:
                 properties:
                   lease_ms: {type: integer, format: int64, description: "-1 if it never expires."}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}/release:
+  /v1/semaphores/{name}/release:
     post:
       operationId: release
       summary: Releases a holder's permits (SEM.RELEASE).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
       requestBody:
         required: true
         content:
@@ -219,12 +220,12 @@ paths:
                 properties:
                   released: {type: boolean, description: "False if it held none."}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}/cancel:
+  /v1/semaphores/{name}/cancel:
     post:
       operationId: cancel
       summary: Removes a holder from the queue (SEM.CANCEL).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
       requestBody:
         required: true
         content:
@@ -247,12 +248,12 @@ paths:
                 properties:
                   canceled: {type: boolean, description: "False if it was not waiting."}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}/resize:
+  /v1/semaphores/{name}/resize:
     post:
       operationId: resize
       summary: Changes the capacity and the given settings (SEM.RESIZE).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
       requestBody:
         required: true
         content:
@@ -270,7 +271,8 @@ paths:
                 idle_ms: {type: integer, format: int64}
                 group_limit: {type: integer, format: int64}
                 max_waiters: {type: integer, format: int64}
-                rate: {$ref: "#/components/schemas/Rate"}
+                rate: {type: integer, format: int64, description: "Permits per period. Requires rate_period_ms."}
+                rate_period_ms: {type: integer, format: int64}
       responses:
         "200":
           description: Success.
@@ -284,12 +286,12 @@ paths:
                   in_use: {type: integer, format: int64}
                   available: {type: integer, format: int64}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}/pause:
+  /v1/semaphores/{name}/pause:
     post:
       operationId: pause
       summary: Stops all grants for a while (SEM.PAUSE).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
       requestBody:
         required: true
         content:
@@ -311,12 +313,12 @@ paths:
                 properties:
                   paused_ms: {type: integer, format: int64}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}/holders:
+  /v1/semaphores/{name}/holders:
     get:
       operationId: listHolders
       summary: Lists the holders (SEM.HOLDERS).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
         - $ref: "#/components/parameters/cursor"
         - $ref: "#/components/parameters/count"
         - $ref: "#/components/parameters/cached"
@@ -332,12 +334,12 @@ paths:
                   holders: {type: array, items: {$ref: "#/components/schemas/Holder"}}
                   next_cursor: {type: string, description: "Absent on the last page."}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}/waiters:
+  /v1/semaphores/{name}/waiters:
     get:
       operationId: listWaiters
       summary: Lists the waiters in queue order (SEM.WAITERS).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
         - $ref: "#/components/parameters/cursor"
         - $ref: "#/components/parameters/count"
         - $ref: "#/components/parameters/cached"
@@ -353,12 +355,12 @@ paths:
                   waiters: {type: array, items: {$ref: "#/components/schemas/Waiter"}}
                   next_cursor: {type: string, description: "Absent on the last page."}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}/groups:
+  /v1/semaphores/{name}/groups:
     get:
       operationId: listGroups
       summary: Lists the groups (SEM.GROUPS).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
         - $ref: "#/components/parameters/cursor"
         - $ref: "#/components/parameters/count"
         - $ref: "#/components/parameters/cached"
@@ -378,7 +380,7 @@ paths:
       operationId: setGroup
       summary: Overrides the limit or weight of a group (SEM.GROUP).
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
       requestBody:
         required: true
         content:
@@ -395,13 +397,13 @@ paths:
       responses:
         "204": {description: Done.}
         default: {$ref: "#/components/responses/Error"}
-  /v1/semaphores/{key}/overview:
+  /v1/semaphores/{name}/overview:
     get:
       operationId: getOverview
       summary: Returns a semaphore with the first page of each listing.
       description: A listing is absent if the user may not read it. Groups are also absent if there are none.
       parameters:
-        - $ref: "#/components/parameters/key"
+        - $ref: "#/components/parameters/name"
         - $ref: "#/components/parameters/count"
         - $ref: "#/components/parameters/cached"
       responses:
@@ -424,8 +426,8 @@ components:
     basic: {type: http, scheme: basic}
     bearer: {type: http, scheme: bearer, description: "USER:PASSWORD, or the default user's password."}
   parameters:
-    key: {name: key, in: path, required: true, schema: {type: string}, description: "Percent-encoded, with %2F for a slash."}
-    onKey: {name: key, in: query, schema: {type: string}, description: Limits the permissions to those on this semaphore.}
+    name: {name: name, in: path, required: true, schema: {type: string}, description: "Percent-encoded, with %2F for a slash."}
+    semaphore: {name: semaphore, in: query, schema: {type: string}, description: Limits the permissions to those on this semaphore.}
     match: {name: match, in: query, schema: {type: string}, description: A Redis glob pattern.}
     cursor: {name: cursor, in: query, schema: {type: string}, description: The next_cursor of the previous page.}
     count: {name: count, in: query, schema: {type: integer, minimum: 1}, description: "Page size: 100 by default, capped at 1000."}
@@ -453,7 +455,7 @@ components:
         retry_after_ms: {type: integer, format: int64, description: "With NOPERMIT, if a pause or the rate allows no such grant for this long."}
     Grant:
       type: object
-      required: [holder, token, slot, slots, lease_ms, replayed]
+      required: [holder, token, slot, lease_ms, replayed, slots]
       properties:
         holder: {type: string}
         token: {type: integer, format: int64, description: "The fencing token."}
@@ -469,76 +471,73 @@ components:
         last: {type: integer, format: int64}
     Summary:
       type: object
-      required: [key, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms]
+      required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms]
       properties:
-        key: {type: string}
-        path: {type: string, description: "The URL path. Unlike key, it preserves bytes that are not UTF-8."}
+        name: {type: string}
+        path: {type: string, description: "The URL path. Unlike name, it preserves bytes that are not UTF-8."}
         capacity: {type: integer, format: int64}
         in_use: {type: integer, format: int64}
         available: {type: integer, format: int64}
         holders: {type: integer, format: int64}
         waiters: {type: integer, format: int64}
         oldest_wait_ms: {type: integer, format: int64}
-        paused_ms: {type: integer, format: int64}
+        paused_ms: {type: integer, format: int64, description: "Until the pause ends."}
         next_start_ms: {type: integer, format: int64, description: "Until the rate and the pause allow a grant."}
     Semaphore:
       type: object
-      required: [key, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms,
-        excess, quarantined, groups, last_token, settings, counters]
+      required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms,
+        excess, quarantined, missing, surplus, groups, lost_node_waiters, next_expiry_ms, last_token, fencing_rows,
+        lease_ms, max_lease_ms, max_hold_ms, quarantine_ms, idle_ms, group_limit, max_waiters, rate, rate_period_ms,
+        grants_immediate, grants_waited, refused, wait_timeouts, releases, renewals, expirations, reconciled,
+        wait_ms_total, held_ms_total]
       properties:
-        key: {type: string}
-        path: {type: string, description: "The URL path. Unlike key, it preserves bytes that are not UTF-8."}
+        name: {type: string}
+        path: {type: string, description: "The URL path. Unlike name, it preserves bytes that are not UTF-8."}
         capacity: {type: integer, format: int64}
         in_use: {type: integer, format: int64}
         available: {type: integer, format: int64}
         holders: {type: integer, format: int64}
         waiters: {type: integer, format: int64}
         oldest_wait_ms: {type: integer, format: int64}
-        paused_ms: {type: integer, format: int64}
+        paused_ms: {type: integer, format: int64, description: "Until the pause ends."}
         next_start_ms: {type: integer, format: int64, description: "Until the rate and the pause allow a grant."}
-        excess: {type: integer, format: int64}
+        excess: {type: integer, format: int64, description: "Permits held beyond the capacity after shrinking."}
         quarantined: {type: integer, format: int64}
+        missing: {type: integer, format: int64, description: "Permits that were lost in Redis."}
+        surplus: {type: integer, format: int64, description: "Permits that were duplicated in Redis."}
         groups: {type: integer, format: int64}
+        lost_node_waiters: {type: integer, format: int64, description: "Waiters whose node has stopped or failed."}
+        next_expiry_ms: {type: integer, format: int64, description: "Until the next lease expires, or -1."}
         last_token: {type: integer, format: int64}
-        settings: {$ref: "#/components/schemas/Settings"}
-        counters: {$ref: "#/components/schemas/Counters"}
-    Settings:
-      type: object
-      properties:
-        lease_ms: {type: integer, format: int64, description: "Default lease."}
+        fencing_rows: {type: integer, format: int64, description: "Rows that a fencing table needs."}
+        lease_ms: {type: integer, format: int64, description: "Default lease. This and the next settings are -1 if they are off."}
         max_lease_ms: {type: integer, format: int64}
         max_hold_ms: {type: integer, format: int64}
         quarantine_ms: {type: integer, format: int64}
         idle_ms: {type: integer, format: int64}
         group_limit: {type: integer, format: int64}
         max_waiters: {type: integer, format: int64}
-        rate: {$ref: "#/components/schemas/Rate"}
-    Rate:
-      type: object
-      required: [permits, period_ms]
-      properties:
-        permits: {type: integer, format: int64}
-        period_ms: {type: integer, format: int64}
-    Counters:
-      type: object
-      required: [grants_immediate, grants_waited, refused, wait_timeouts, releases, renewals, expirations]
-      properties:
-        grants_immediate: {type: integer, format: int64}
+        rate: {type: integer, format: int64}
+        rate_period_ms: {type: integer, format: int64}
+        grants_immediate: {type: integer, format: int64, description: "This and the next counters start when the semaphore is created."}
         grants_waited: {type: integer, format: int64}
         refused: {type: integer, format: int64}
         wait_timeouts: {type: integer, format: int64}
         releases: {type: integer, format: int64}
         renewals: {type: integer, format: int64}
         expirations: {type: integer, format: int64}
+        reconciled: {type: integer, format: int64}
+        wait_ms_total: {type: integer, format: int64}
+        held_ms_total: {type: integer, format: int64}
     Holder:
       type: object
-      required: [holder, token, slot, permits, lease_ms, held_ms, label, group]
+      required: [holder, token, slot, permits, remaining_ms, held_ms, label, group]
       properties:
         holder: {type: string}
         token: {type: integer, format: int64}
         slot: {type: integer, format: int64}
         permits: {type: integer, format: int64}
-        lease_ms: {type: integer, format: int64, description: "The remaining time, or -1 if it never expires."}
+        remaining_ms: {type: integer, format: int64, description: "Until the lease expires, or -1 if it never does."}
         held_ms: {type: integer, format: int64}
         label: {type: string}
         group: {type: string}
@@ -549,7 +548,7 @@ components:
         holder: {type: string}
         permits: {type: integer, format: int64}
         waited_ms: {type: integer, format: int64}
-        remaining_ms: {type: integer, format: int64}
+        remaining_ms: {type: integer, format: int64, description: "Until the wait times out."}
         label: {type: string}
         group: {type: string}
     Group:

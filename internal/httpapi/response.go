@@ -2,62 +2,88 @@ package httpapi
 
 import (
 	"encoding/json"
+	"errors"
 	"math"
 	"net/http"
 	"strconv"
 	"time"
+
+	"github.com/semserver/semserver/internal/wire"
+	"github.com/semserver/semserver/semaphore"
 )
 
-// response is an encoded response of the API. It can be sent any number of times.
+// response is an encoded response of the API. It is a value, so that the cache can send it any number of times.
 type response struct {
 	status     int
-	body       []byte
+	body       []byte        // JSON; nil for status 204
 	cachedAt   time.Time     // zero if it is not cached
-	retryAfter time.Duration // for the header Retry-After; 0 if unknown
+	retryAfter time.Duration // until a retry can succeed; 0 if that is unknown
 }
 
-// newResponse encodes the result of an operation: an error, nil for no content, a response, or a JSON value.
-func newResponse(value any, err error) response {
-	switch encoded, ok := value.(response); {
-	case err != nil:
-		return errorResponse(err)
-	case ok:
-		return encoded
-	case value == nil:
-		return response{status: http.StatusNoContent}
+func okResponse(body any) response { return jsonResponse(http.StatusOK, body) }
+
+func emptyResponse() response { return response{status: http.StatusNoContent} }
+
+// errorResponse encodes an error. One without a code comes from a bug, so the request may have been applied.
+func errorResponse(err error) response {
+	coded, ok := errors.AsType[*semaphore.Error](err)
+	if !ok {
+		coded = semaphore.Errorf(semaphore.CodeUncertain, "internal error: %v", err)
 	}
-	return encode(http.StatusOK, value)
+	return retryResponse(coded, 0)
 }
 
-func encode(status int, value any) response {
-	body, err := json.Marshal(value)
+type errorBody struct {
+	Code         semaphore.Code `json:"code"`
+	Message      string         `json:"message"`
+	RetryAfterMS int64          `json:"retry_after_ms,omitempty"`
+}
+
+// retryResponse encodes an error, and the time before which a retry would fail too.
+func retryResponse(err *semaphore.Error, retryAfter time.Duration) response {
+	body := errorBody{Code: err.Code, Message: err.Message, RetryAfterMS: wire.DelayMillis(retryAfter)}
+	resp := jsonResponse(statusOf(err.Code), body)
+	resp.retryAfter = retryAfter
+	return resp
+}
+
+func jsonResponse(status int, body any) response {
+	encoded, err := json.Marshal(body)
 	if err != nil {
 		return errorResponse(err)
 	}
-	return response{status: status, body: append(body, '\n')}
+	return response{status: status, body: append(encoded, '\n')}
 }
 
-func (p response) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	h := w.Header()
-	h.Set("Cache-Control", "no-store")
-	if p.body != nil {
-		h.Set("Content-Type", "application/json")
-		h.Set("Content-Length", strconv.Itoa(len(p.body)))
-		h.Set("X-Content-Type-Options", "nosniff")
+// ServeHTTP sends the response.
+func (resp response) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	header := w.Header()
+	header.Set("Cache-Control", "no-store")
+	if resp.body != nil {
+		header.Set("Content-Type", "application/json")
+		header.Set("Content-Length", strconv.Itoa(len(resp.body)))
+		header.Set("X-Content-Type-Options", "nosniff")
 	}
-	if !p.cachedAt.IsZero() {
-		h.Set("Age-Ms", strconv.FormatInt(time.Since(p.cachedAt).Milliseconds(), 10))
+
+	// The standard header Age counts in seconds, which is too coarse for the console's running clocks.
+	if !resp.cachedAt.IsZero() {
+		age := time.Since(resp.cachedAt)
+		header.Set("Age-Ms", strconv.FormatInt(age.Milliseconds(), 10))
 	}
-	switch p.status {
+
+	switch resp.status {
 	case http.StatusTooManyRequests, http.StatusServiceUnavailable:
-		seconds := max(1, int64(math.Ceil(p.retryAfter.Seconds())))
-		h.Set("Retry-After", strconv.FormatInt(seconds, 10))
+		seconds := int64(math.Ceil(resp.retryAfter.Seconds()))
+		header.Set("Retry-After", strconv.FormatInt(max(1, seconds), 10))
 	case http.StatusUnauthorized:
-		if r.Header.Get("X-Requested-With") == "" { // a browser would cover the console with its own login dialog
-			h.Add("WWW-Authenticate", `Basic realm="semserver", charset="UTF-8"`)
+		// A Basic challenge would make the browser cover the console with its own login dialog.
+		fromConsole := r.Header.Get("X-Requested-With") != ""
+		if !fromConsole {
+			header.Add("WWW-Authenticate", `Basic realm="semserver", charset="UTF-8"`)
 		}
-		h.Add("WWW-Authenticate", `Bearer realm="semserver"`)
+		header.Add("WWW-Authenticate", `Bearer realm="semserver"`)
 	}
-	w.WriteHeader(p.status)
-	_, _ = w.Write(p.body) // fails only if the client is gone
+
+	w.WriteHeader(resp.status)
+	_, _ = w.Write(resp.body) // fails only if the client is gone
 }

@@ -1,7 +1,6 @@
 package httpapi
 
 import (
-	"container/list"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -37,9 +36,11 @@ const DefaultMaxConns = 4096
 type Config struct {
 	// Ready returns nil while the backend can execute requests, and otherwise the reason. It is called
 	// concurrently and must not block.
-	Ready   func() error
+	Ready func() error
+	// Metrics is served at /metrics.
 	Metrics prometheus.Gatherer
-	Logger  *slog.Logger
+	// Logger receives the errors of net/http and of scrapes.
+	Logger *slog.Logger
 	// MaxConns limits the open connections, and must be positive. Half of them can be long polls.
 	MaxConns int
 	// Protected defends users without a password against DNS rebinding.
@@ -55,22 +56,26 @@ type Config struct {
 
 // Server serves the API, the console, probes and metrics. It is safe for concurrent use.
 type Server struct {
-	cfg              Config
-	commands         atomic.Pointer[server.Server] // nil until Attach
-	draining         atomic.Bool
-	conns            connLimit
+	cfg         Config
+	http        http.Server
+	crossOrigin http.CrossOriginProtection
+
+	commands atomic.Pointer[server.Server] // runs the API's commands; nil until Attach
+	draining atomic.Bool                   // set by Drain
+
+	conns            *connLimit
 	cache            cache
-	reads, scrapes   limiter
-	anonymousScrapes limiter
-	crossOrigin      http.CrossOriginProtection
-	http             http.Server
+	scrapes          limiter // of /metrics, with a login
+	anonymousScrapes limiter // of /metrics, without one
 }
 
 // New returns a server. Probes and metrics work at once, and the API after Attach.
 func New(cfg Config) *Server {
 	s := &Server{
-		cfg: cfg, reads: newLimiter(), scrapes: newLimiter(), anonymousScrapes: make(limiter, 1),
-		conns: connLimit{limit: cfg.MaxConns, elements: map[net.Conn]*list.Element{}},
+		cfg:              cfg,
+		conns:            newConnLimit(cfg.MaxConns),
+		scrapes:          newLimiter(maxConcurrentReads),
+		anonymousScrapes: newLimiter(1),
 	}
 	s.http = http.Server{
 		Handler:           s.routes(),
@@ -81,24 +86,34 @@ func New(cfg Config) *Server {
 		MaxHeaderBytes:    maxHeaderBytes,
 		ErrorLog:          log.New(errorLog{cfg.Logger}, "", 0),
 		ConnState:         s.conns.track,
-		ConnContext:       func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) },
+		ConnContext:       withConn,
 	}
 	return s
 }
+
+// connKey is the context key of a request's connection.
+type connKey struct{}
+
+func withConn(ctx context.Context, c net.Conn) context.Context {
+	return context.WithValue(ctx, connKey{}, c)
+}
+
+func connOf(r *http.Request) net.Conn { return r.Context().Value(connKey{}).(net.Conn) }
 
 // errorLog receives the messages of net/http. Anyone can cause a failed handshake, so that is not a warning.
 type errorLog struct{ *slog.Logger }
 
 func (l errorLog) Write(line []byte) (int, error) {
-	if text := strings.TrimSpace(string(line)); strings.Contains(text, "TLS handshake error") {
-		l.Debug(text)
+	message := strings.TrimSpace(string(line))
+	if strings.Contains(message, "TLS handshake error") {
+		l.Debug(message)
 	} else {
-		l.Warn(text)
+		l.Warn(message)
 	}
 	return len(line), nil
 }
 
-// Attach sets the server that runs the API's commands. Its Shutdown answers the long polls.
+// Attach sets the server that runs the API's commands. Its Shutdown ends the long polls.
 func (s *Server) Attach(commands *server.Server) { s.commands.Store(commands) }
 
 // ServeTLS is like Serve, but uses TLS. It calls config for each connection. The configuration must not offer
@@ -111,10 +126,11 @@ func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
 
 // Serve accepts connections on l and closes l when it returns. It returns nil after Shutdown.
 func (s *Server) Serve(l net.Listener) error {
-	if err := s.http.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("serve http: %w", err)
+	err := s.http.Serve(l)
+	if errors.Is(err, http.ErrServerClosed) {
+		return nil
 	}
-	return nil
+	return fmt.Errorf("serve http: %w", err)
 }
 
 // Drain makes /readyz fail from now on.
@@ -123,8 +139,10 @@ func (s *Server) Drain() { s.draining.Store(true) }
 // Shutdown closes the listener, waits for active requests until ctx ends, and closes all connections.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.conns.closePending() // net/http would wait five seconds for them
+
 	err := s.http.Shutdown(ctx)
-	if err != nil && errors.Is(err, ctx.Err()) {
+	timedOut := err != nil && errors.Is(err, ctx.Err())
+	if timedOut {
 		err = s.http.Close()
 	}
 	if err != nil {

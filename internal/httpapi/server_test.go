@@ -95,7 +95,7 @@ func TestMetricsShowTheGivenRegistry(t *testing.T) {
 		t.Fatalf("got %d, want 200", status)
 	}
 	for _, want := range []string{
-		"\ntest_grants_total 3\n", `semserver_build{version="v9.8.7"} 1`, "\ngo_goroutines ", "\nprocess_open_fds ",
+		"\ntest_grants_total 3\n", `semserver_build_info{version="v9.8.7"} 1`, "\ngo_goroutines ", "\nprocess_open_fds ",
 	} {
 		if !strings.Contains(body, want) {
 			t.Errorf("/metrics lacks %q", want)

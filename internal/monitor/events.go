@@ -16,8 +16,8 @@ const LevelGrant = slog.LevelInfo - 2
 // eventBuffer is the number of events that can wait for the log.
 const eventBuffer = 1 << 16
 
-// Answered records the reply to a request. waited is 0 unless the request was queued. It does not block.
-func (m *Monitor) Answered(c semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
+// Replied records the reply to a request. waited is 0 unless the request was queued. It does not block.
+func (m *Monitor) Replied(c semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
 	switch r := request.(type) {
 	case semaphore.Acquire:
 		m.countAcquire(r.Key, reply.Err, waited)

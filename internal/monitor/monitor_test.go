@@ -88,9 +88,9 @@ func TestWaitsAndFullQueuesAreCounted(t *testing.T) {
 		f.create("s")
 		f.wantScrape(1)
 		for _, r := range []semaphore.Acquire{{Key: "s"}, {Key: "unknown"}} {
-			f.Answered(semaphore.Client{}, r, semaphore.Reply{}, 2*time.Second)
-			f.Answered(semaphore.Client{}, r, semaphore.Reply{Err: semaphore.Errorf(semaphore.CodeQueueFull, "full")}, 0)
-			f.Answered(semaphore.Client{}, r, semaphore.Reply{Err: semaphore.ErrDown}, 0)
+			f.Replied(semaphore.Client{}, r, semaphore.Reply{}, 2*time.Second)
+			f.Replied(semaphore.Client{}, r, semaphore.Reply{Err: semaphore.Errorf(semaphore.CodeQueueFull, "full")}, 0)
+			f.Replied(semaphore.Client{}, r, semaphore.Reply{Err: semaphore.ErrDown}, 0)
 		}
 		f.wantScrape(1, `le="1"} 0`, `le="5"} 1`, `queue_full_total{semaphore="s"} 1`)
 	})

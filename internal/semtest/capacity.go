@@ -90,11 +90,11 @@ func shrinkKeepsExistingGrants(s *sem) {
 		s.wantUsage(int64(4-i), 0, 1)
 	}
 	equal(s, "excess", s.info().Excess, 0)
-	equal(s, "rows while a high slot is in use", s.info().Rows, 5)
+	equal(s, "rows while a high slot is in use", s.info().FencingRows, 5)
 	equal(s, "release", s.release("3"), 1)
 	equal(s, "slot", w.granted().Slot(), 0)
 	equal(s, "release", s.release("4"), 1)
-	equal(s, "rows", s.info().Rows, 2)
+	equal(s, "rows", s.info().FencingRows, 2)
 	s.wantUsage(1, 1, 0)
 }
 

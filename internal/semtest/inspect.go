@@ -53,7 +53,7 @@ func infoReportsTheState(s *sem) {
 	settings := semaphore.Settings{Lease: semaphore.Some(time.Minute), Quarantine: semaphore.Some(time.Second)}
 	s.create(3, settings)
 	i := s.info()
-	equal(s, "empty", *i, semaphore.Info{Name: s.key, Usage: semaphore.Usage{Capacity: 3, Available: 3}, Rows: 3,
+	equal(s, "empty", *i, semaphore.Info{Name: s.key, Usage: semaphore.Usage{Capacity: 3, Available: 3}, FencingRows: 3,
 		LastToken: i.LastToken, Settings: settings})
 
 	s.grant(semaphore.Acquire{Holder: "a", Permits: 2, Lease: long})
@@ -91,7 +91,7 @@ func holdersAreListedInPages(s *sem) {
 		for _, row := range page.Rows {
 			equal(s, "token of "+row.Holder, row.Token, tokens[row.Holder])
 			equal(s, "permits", row.Permits, 2)
-			equal(s, "label", row.Client, "pod "+row.Holder)
+			equal(s, "label", row.Label, "pod "+row.Holder)
 			if row.Remaining <= 0 || row.Remaining > long || row.Held < 0 || row.Slot < 0 {
 				s.Fatalf("row: got %+v, want one of a live lease of %v", row, long)
 			}
@@ -117,7 +117,7 @@ func waitersAreListedInQueueOrder(s *sem) {
 		for _, row := range page.Rows {
 			got = append(got, row.Holder)
 			equal(s, "permits", row.Permits, 2)
-			equal(s, "label", row.Client, "label")
+			equal(s, "label", row.Label, "label")
 			if row.Remaining <= 0 || row.Remaining > long || row.Waited < 0 {
 				s.Fatalf("row: got %+v, want one of a wait of %v", row, long)
 			}

@@ -8,13 +8,13 @@ import (
 
 func (s *naiveSem) info(now time.Time) *semaphore.Info {
 	i := &semaphore.Info{
-		Name: s.key, Usage: s.usage(), Quarantined: s.held(s.quarantined), Rows: s.capacity,
+		Name: s.key, Usage: s.usage(), Quarantined: s.held(s.quarantined), FencingRows: s.capacity,
 		Holders: int64(len(s.grants)), Waiters: int64(len(s.queue)),
 		LastToken: s.lastToken, Settings: s.settings, Counters: s.counters,
 	}
 	i.Excess = max(0, i.InUse-i.Capacity)
 	for _, t := range s.taken() {
-		i.Rows = max(i.Rows, t.Last+1)
+		i.FencingRows = max(i.FencingRows, t.Last+1)
 	}
 	if len(s.queue) > 0 {
 		i.OldestWait = now.Sub(s.queue[0].since)
@@ -39,7 +39,7 @@ func (s *naiveSem) holders(r semaphore.Holders, now time.Time) *semaphore.Holder
 		}
 		page.Rows = append(page.Rows, semaphore.HolderRow{
 			Holder: g.Holder, Token: g.Token, Slot: g.Slot(), Permits: slotCount(g.Slots),
-			Remaining: g.remaining(now), Held: now.Sub(g.at), Client: g.label,
+			Remaining: g.remaining(now), Held: now.Sub(g.at), Label: g.label,
 		})
 	}
 	return page
@@ -57,7 +57,7 @@ func (s *naiveSem) waiters(r semaphore.Waiters, now time.Time) *semaphore.Waiter
 		}
 		last = w.id
 		page.Rows = append(page.Rows, semaphore.WaiterRow{
-			Holder: w.request.Holder, Permits: w.request.Permits, Waited: now.Sub(w.since), Remaining: w.end.Sub(now), Client: w.request.Label,
+			Holder: w.request.Holder, Permits: w.request.Permits, Waited: now.Sub(w.since), Remaining: w.end.Sub(now), Label: w.request.Label,
 		})
 	}
 	return page

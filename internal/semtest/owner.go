@@ -160,7 +160,7 @@ func ownerIsNotListed(s *sem) {
 	s.wait(semaphore.Acquire{Holder: "b", Owner: "p2", Label: "second"})
 
 	holder := value[*semaphore.HolderPage](s, semaphore.Holders{Key: s.key, Count: 1}).Rows[0]
-	equal(s, "texts of the holder", [3]string{holder.Holder, holder.Client, holder.Group}, [3]string{"a", "first", ""})
+	equal(s, "texts of the holder", [3]string{holder.Holder, holder.Label, holder.Group}, [3]string{"a", "first", ""})
 	waiter := value[*semaphore.WaiterPage](s, semaphore.Waiters{Key: s.key, Count: 1}).Rows[0]
-	equal(s, "texts of the waiter", [3]string{waiter.Holder, waiter.Client, waiter.Group}, [3]string{"b", "second", ""})
+	equal(s, "texts of the waiter", [3]string{waiter.Holder, waiter.Label, waiter.Group}, [3]string{"b", "second", ""})
 }

@@ -9,7 +9,7 @@ import (
 )
 
 func TestParseBenchResult(t *testing.T) {
-	out := `{"elapsed_ms":59,"granted":1000,"per_second":16811.5,"refused":0,"errors":{},"addrs":[]}`
+	out := `{"elapsed_ms":59,"granted":1000,"per_second":16811.5,"refused":0,"errors":{},"servers":[]}`
 	if got, err := parseBenchResult([]byte(out)); got.Granted != 1000 || got.PerSecond != 16811.5 || err != nil {
 		t.Errorf("got %+v, %v, want 1000 grants at 16811.5", got, err)
 	}

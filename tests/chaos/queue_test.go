@@ -72,19 +72,19 @@ func TestWaiterKeepsPositionAfterNodeCrash(t *testing.T) {
 
 			tc.Kill(victim)
 
-			awaitOrphans := func(want int64) {
+			awaitLostNodeWaiters := func(want int64) {
 				t.Helper()
 				testutil.Await(t, func() error {
-					if got := c.info("lock"); got["orphans"] != want || got["waiters"] != 3 {
-						return fmt.Errorf("got %v, want 3 waiters and %d orphans", got, want)
+					if got := c.info("lock"); got["lost_node_waiters"] != want || got["waiters"] != 3 {
+						return fmt.Errorf("got %v, want 3 waiters and %d of a lost node", got, want)
 					}
 					return nil
 				})
 			}
-			awaitOrphans(1)
+			awaitLostNodeWaiters(1)
 			reconnected := dial(t, tc.Addr(rest[1]))
 			reconnected.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "w1", "LEASE", 60_000, "WAIT", 120_000)
-			awaitOrphans(0)
+			awaitLostNodeWaiters(0)
 			c.awaitQueue("lock", "w0", "w1", "w2")
 			waiters[1] = reconnected
 			expectGrantOrder(t, c, waiters, "w0", "w1", "w2")

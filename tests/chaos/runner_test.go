@@ -171,7 +171,7 @@ func (r *runner) drain() {
 		for _, s := range semaphores() {
 			testutil.Await(r.T, func() error {
 				got := c.info(s.Key)
-				if got["in_use"] != 0 || got["available"] != s.Capacity || got["waiters"] != 0 || got["orphans"] != 0 {
+				if got["in_use"] != 0 || got["available"] != s.Capacity || got["waiters"] != 0 || got["lost_node_waiters"] != 0 {
 					return fmt.Errorf("node %d still has holders or waiters: %v", i, got)
 				}
 				return nil

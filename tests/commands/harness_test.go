@@ -109,7 +109,7 @@ func (c *client) awaitQueue(key string, holders ...string) {
 // awaitReconnects waits until the semaphore has no disconnected waiters.
 func (c *client) awaitReconnects(key string) {
 	c.Helper()
-	testutil.Until(c.TB, "all waiters have reconnected", func() bool { return c.Info(key)["orphans"] == 0 })
+	testutil.Until(c.TB, "all waiters have reconnected", func() bool { return c.Info(key)["lost_node_waiters"] == 0 })
 }
 
 // awaitWaiters waits until key has n waiters.

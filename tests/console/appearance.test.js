@@ -26,7 +26,7 @@ async function populate(server) {
   await server.create("backups", 2);
   await server.create("deploy/production", 1);
   await server.post("deploy/production", "pause", { duration_ms: 900_000 });
-  await server.create("geocoder", 20, { rate: { permits: 5, period_ms: 900_000 } });
+  await server.create("geocoder", 20, { rate: 5, rate_period_ms: 900_000 });
   await server.acquire("geocoder", "import", { permits: 5 });
 }
 

@@ -92,12 +92,12 @@ func (c *apiClient) want(request string, status int, pattern string) []string {
 func TestOpenAPIDescribesClusterMode(t *testing.T) {
 	checkOpenAPI(t, start(t), func(c *apiClient) {
 		c.want(`GET /nodes`, 200, `"role":"leader"`)
-		c.want(`POST /semaphores/s/resize {"capacity":9,"group_limit":3,"rate":{"permits":50,"period_ms":1000}}`, 200, "")
+		c.want(`POST /semaphores/s/resize {"capacity":9,"group_limit":3,"rate":50,"rate_period_ms":1000}`, 200, "")
 		c.want(`POST /semaphores/s/groups {"group":"g","limit":4,"weight":2,"reset":true}`, 204, "")
 		c.want(`POST /semaphores/s/acquire {"group":"g","priority_ms":5}`, 200, "")
-		c.want(`GET /semaphores/s/groups`, 200, `"group":"g","in_use":1,"limit":4,"waiters":0,"weight":2`)
+		c.want(`GET /semaphores/s/groups`, 200, `"group":"g","in_use":1,"waiters":0,"limit":4,"weight":2`)
 		c.want(`POST /semaphores/s/pause {"duration_ms":600000}`, 200, `"paused_ms":\d{6}`)
-		c.want(`GET /semaphores/s/overview`, 200, `"weight":2.*"paused_ms":\d{6}.*"group_limit":3.*"period_ms":1000,"permits":50`)
+		c.want(`GET /semaphores/s/overview`, 200, `"paused_ms":\d{6}.*"group_limit":3.*"rate":50,"rate_period_ms":1000.*"weight":2`)
 	})
 }
 
@@ -116,14 +116,14 @@ func TestOpenAPIDescribesRedisMode(t *testing.T) {
 // checkOpenAPI runs every operation. Those that depend on the mode are left to inMode.
 func checkOpenAPI(t *testing.T, n *node.Node, inMode func(*apiClient)) {
 	c := newAPIClient(t, n)
-	const settings = `"idle_ms":900001,"lease_ms":600000,"max_hold_ms":900002,"max_lease_ms":900003,"max_waiters":5,"quarantine_ms":7`
-	c.want(`GET /whoami?key=s`, 200, `"user":"default"`)
+	const settings = `"lease_ms":600000,"max_lease_ms":900003,"max_hold_ms":900002,"quarantine_ms":7,"idle_ms":900001`
+	c.want(`GET /whoami?semaphore=s`, 200, `"user":"default"`)
 	c.want(`GET /semaphores`, 200, `"semaphores":\[\]`)
 	c.want(`GET /semaphores/s`, 404, "NOSEM")
-	c.want(`PUT /semaphores/s {"capacity":3,"min_token":9,`+settings+`}`, 204, "")
+	c.want(`PUT /semaphores/s {"capacity":3,"min_token":9,"max_waiters":5,`+settings+`}`, 204, "")
 	c.want(`PUT /semaphores/s {"capacity":4}`, 409, "CONFLICT")
 	c.want(`PUT /semaphores/s {"capacity":4,"if_absent":true}`, 204, "")
-	c.want(`GET /semaphores/s`, 200, settings)
+	c.want(`GET /semaphores/s`, 200, settings+`,"group_limit":-1,"max_waiters":5,`)
 
 	c.want(`POST /semaphores/s/acquire {}`, 200, `"replayed":false`)
 	token := c.want(`POST /semaphores/s/acquire {"holder":"h","permits":2,"label":"job","fresh":true}`, 200, `"token":(\d+)`)[1]
@@ -137,11 +137,11 @@ func checkOpenAPI(t *testing.T, n *node.Node, inMode func(*apiClient)) {
 		dial(t, n).awaitQueue("s", queue...)
 	}
 	c.want(`POST /semaphores/s/acquire {"wait_ms":1000,"max_waiters":1}`, 429, "QUEUEFULL")
-	cursor := c.want(`GET /semaphores/s/waiters?count=1`, 200, `"next_cursor":"(\d+)".*"w1"`)[1]
+	cursor := c.want(`GET /semaphores/s/waiters?count=1`, 200, `"w1".*"next_cursor":"(\d+)"`)[1]
 	c.want(`GET /semaphores/s/waiters?count=1&cursor=`+cursor, 200, `"w2"`)
-	c.want(`GET /semaphores/s/holders`, 200, `"holder":"h","label":"job"`)
-	c.want(`GET /semaphores/s/overview?cached=true`, 200, `"job".*"sem.release".*"w1".*"w2"`)
-	c.want(`GET /semaphores?match=s*`, 200, `\[\{[^{]*"in_use":3,"key":"s"[^{]*"waiters":2\}\]`)
+	c.want(`GET /semaphores/s/holders`, 200, `"holder":"h",[^{]*"label":"job"`)
+	c.want(`GET /semaphores/s/overview?cached=true`, 200, `"job".*"w1".*"w2".*"sem.release"`)
+	c.want(`GET /semaphores?match=s*`, 200, `\[\{"name":"s"[^{]*"in_use":3[^{]*"waiters":2[^{]*\}\]`)
 
 	c.want(`POST /semaphores/s/cancel {"holder":"w1"}`, 200, `"canceled":true`)
 	c.want(`POST /semaphores/s/release {"holder":"h","token":1}`, 200, `"released":false`)

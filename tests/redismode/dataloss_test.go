@@ -94,7 +94,7 @@ func TestWaiterWithCapacityRecreatesSemaphore(t *testing.T) {
 		wantNewerToken(t, first.Granted(), lost.Token)
 		second.Granted()
 		after := c.Info("k")
-		for _, field := range []string{"capacity", "lease", "maxlease", "maxhold", "quarantine", "idle"} {
+		for _, field := range []string{"capacity", "lease_ms", "max_lease_ms", "max_hold_ms", "quarantine_ms", "idle_ms"} {
 			if after[field] != before[field] {
 				t.Errorf("%s: got %d, want %d", field, after[field], before[field])
 			}

@@ -186,7 +186,7 @@ func Test5000WaitersSurviveLeaderKill(t *testing.T) {
 		tasks = append(tasks, c.start("s"))
 		f.await("s", "waiters", int64(len(tasks)))
 		f.wantOrder(f.queue("s")[:len(before)], before)
-		f.wantInfo("s", "orphans", 0)
+		f.wantInfo("s", "lost_node_waiters", 0)
 
 		f.keepShortLease(c, func() {
 			f.cancelAll("s", tasks)

@@ -25,5 +25,5 @@ func TestBenchFailsOver(t *testing.T) {
 	network := startProxy(t, s.Addr)
 	network.BreakAfter(10_000, true)
 	p := command(t, network.Addr+","+s.Addr, "semctl bench -c 4 -n 4000 --json")
-	p.start().wantExit(0).awaitOutput(`"addrs":.*"errors":{"connection":\d+}.*"errors":{}`)
+	p.start().wantExit(0).awaitOutput(`"servers":.*"errors":{"connection":\d+}.*"errors":{}`)
 }

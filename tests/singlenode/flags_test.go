@@ -36,7 +36,7 @@ func TestLimitsAreEnforced(t *testing.T) {
 	}
 
 	a.Acquire("api:x", "HOLDER", "a")
-	if i := a.Info("api:x"); i["capacity"] != 2 || i["idle"] != 3600000 {
+	if i := a.Info("api:x"); i["capacity"] != 2 || i["idle_ms"] != 3600000 {
 		t.Errorf("semaphore by rule: got %v, want capacity 2 and idle 3600000", i)
 	}
 	refuse("NOSEM", "SEM.ACQUIRE", "other")

@@ -109,7 +109,7 @@ func describe(results []Result) []string {
 		case *semaphore.Grant:
 			r.Value = []any{value.Holder, value.Lease, value.Replayed}
 		case *semaphore.Info:
-			value.LastToken, value.Rows, value.Groups = 0, 0, 0
+			value.LastToken, value.FencingRows, value.Groups = 0, 0, 0
 		}
 		text := tokens.ReplaceAllString(fmt.Sprintf("%d %+v %v", r.Ticket, r.Value, r.Err), "")
 		if r.Event {
@@ -135,7 +135,7 @@ func (s *server) checkInvariants() {
 	held, taken := info.InUse+info.Quarantined, map[int64]bool{}
 	s.wantPermits(max(0, info.Capacity-held), held)
 	for _, row := range results[1].Value.(*semaphore.HolderPage).Rows {
-		if taken[row.Slot] || row.Slot >= min(info.Rows, 5) {
+		if taken[row.Slot] || row.Slot >= min(info.FencingRows, 5) {
 			s.Fatalf("invalid slot in %+v", results[1].Value)
 		}
 		taken[row.Slot] = true

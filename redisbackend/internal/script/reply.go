@@ -202,7 +202,7 @@ func (d *decoder) info(name string) *semaphore.Info {
 	usage := d.usage()
 	return &semaphore.Info{
 		Name: name, Usage: usage, Excess: max(0, usage.InUse-usage.Capacity),
-		Quarantined: d.int(), Missing: d.int(), Surplus: d.int(), Rows: d.int(), Holders: d.int(),
+		Quarantined: d.int(), Missing: d.int(), Surplus: d.int(), FencingRows: d.int(), Holders: d.int(),
 		Waiters: d.int(), OldestWait: d.duration(), NextExpiry: d.optional(), LastToken: d.int(),
 		Settings: d.settings(),
 		Counters: semaphore.Counters{
@@ -215,13 +215,13 @@ func (d *decoder) info(name string) *semaphore.Info {
 func (d *decoder) holder() semaphore.HolderRow {
 	return semaphore.HolderRow{
 		Holder: holderOf(d.string()), Token: d.int(), Slot: d.int(), Permits: d.int(),
-		Remaining: d.duration(), Held: d.duration(), Client: d.string(),
+		Remaining: d.duration(), Held: d.duration(), Label: d.string(),
 	}
 }
 
 func (d *decoder) waiter() semaphore.WaiterRow {
 	return semaphore.WaiterRow{
-		Holder: holderOf(d.string()), Permits: d.int(), Waited: d.duration(), Remaining: d.duration(), Client: d.string(),
+		Holder: holderOf(d.string()), Permits: d.int(), Waited: d.duration(), Remaining: d.duration(), Label: d.string(),
 	}
 }
 

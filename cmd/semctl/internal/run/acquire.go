@@ -83,7 +83,7 @@ func (p *progress) poll(ctx context.Context, holder string) {
 	}
 	e, text, err := p.describe(ctx, holder)
 	p.disabled = errors.Is(err, &client.Error{Code: "NOPERM"})
-	if err != nil || e.Place == 0 {
+	if err != nil || e.Position == 0 {
 		return
 	}
 	p.next = time.Now().Add(min(max(time.Since(p.start), minProgressInterval), maxProgressInterval))
@@ -92,8 +92,8 @@ func (p *progress) poll(ctx context.Context, holder string) {
 		p.report.emit(e)
 	case width > 0:
 		p.report.status(text, width)
-	case e.Place != p.position:
-		p.position = e.Place
+	case e.Position != p.position:
+		p.position = e.Position
 		p.report.printf(e, "%s", text)
 	}
 }
@@ -109,7 +109,7 @@ func (p *progress) describe(ctx context.Context, holder string) (e event, text s
 	if err != nil {
 		return e, "", err
 	}
-	e = event{Event: "waiting", Place: position, Waiters: max(position, info.Waiters), WaitedMS: waited.Milliseconds()}
+	e = event{Event: "waiting", Position: position, Waiters: max(position, info.Waiters), WaitedMS: waited.Milliseconds()}
 	text = fmt.Sprintf("position %d of %d in the queue", position, e.Waiters)
 	if info.Groups > 1 {
 		text = fmt.Sprintf("position %d in its group, %d waiting in total", position, e.Waiters)
@@ -131,8 +131,8 @@ func (p *progress) describe(ctx context.Context, holder string) (e event, text s
 			text += fmt.Sprintf(" and %d more", max(1, info.Holders-shownHolders))
 			break
 		}
-		e.Holders = append(e.Holders, eventHolder{termtext.Bytes(h.Holder), termtext.Bytes(h.Client), h.Held.Milliseconds()})
-		text += fmt.Sprintf("%s%s (%s) for %s", separator, termtext.Quote(h.Holder), termtext.Quote(h.Client), termtext.FormatDuration(h.Held))
+		e.Holders = append(e.Holders, eventHolder{termtext.Bytes(h.Holder), termtext.Bytes(h.Label), h.Held.Milliseconds()})
+		text += fmt.Sprintf("%s%s (%s) for %s", separator, termtext.Quote(h.Holder), termtext.Quote(h.Label), termtext.FormatDuration(h.Held))
 		separator = ", "
 	}
 	return e, text, nil

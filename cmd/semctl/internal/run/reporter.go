@@ -14,6 +14,7 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/wire"
 )
 
 // flushTimeout bounds the wait for a blocked stderr.
@@ -21,26 +22,26 @@ const flushTimeout = time.Second
 
 // event is one message on stderr. The JSON form is a public interface, described in docs/semctl.md.
 type event struct {
-	Event     string         `json:"event"`
-	Semaphore termtext.Bytes `json:"semaphore"`
-	Holder    termtext.Bytes `json:"holder,omitempty"`
-	Token     int64          `json:"token,omitempty"`
-	Slots     string         `json:"slots,omitempty"`
-	LeftMS    int64          `json:"left_ms,omitempty"`
-	PID       int            `json:"pid,omitempty"`
-	Place     int64          `json:"place,omitempty"`
-	Waiters   int64          `json:"waiters,omitempty"`
-	WaitedMS  int64          `json:"waited_ms,omitempty"`
-	Holders   []eventHolder  `json:"holders,omitempty"`
-	Guarded   *bool          `json:"guarded,omitempty"`
-	Status    *int           `json:"status,omitempty"`
-	Capacity  *int64         `json:"capacity,omitempty"`
-	Error     string         `json:"error,omitempty"`
+	Event       string           `json:"event"`
+	Semaphore   termtext.Bytes   `json:"semaphore"`
+	Holder      termtext.Bytes   `json:"holder,omitempty"`
+	Token       int64            `json:"token,omitempty"`
+	Slots       []wire.SlotRange `json:"slots,omitempty"`
+	RemainingMS int64            `json:"remaining_ms,omitempty"`
+	PID         int              `json:"pid,omitempty"`
+	Position    int64            `json:"position,omitempty"`
+	Waiters     int64            `json:"waiters,omitempty"`
+	WaitedMS    int64            `json:"waited_ms,omitempty"`
+	Holders     []eventHolder    `json:"holders,omitempty"`
+	Guarded     *bool            `json:"guarded,omitempty"`
+	Status      *int             `json:"status,omitempty"`
+	Capacity    *int64           `json:"capacity,omitempty"`
+	Error       string           `json:"error,omitempty"`
 }
 
 type eventHolder struct {
 	Holder termtext.Bytes `json:"holder"`
-	Client termtext.Bytes `json:"client"`
+	Label  termtext.Bytes `json:"label"`
 	HeldMS int64          `json:"held_ms"`
 }
 
@@ -127,7 +128,11 @@ func (r *reporter) started(p *client.Permit, pid int) {
 		r.printf(e, "running without a permit: %s", e.Error)
 		return
 	}
-	e.Holder, e.Token, e.Slots = termtext.Bytes(p.Holder()), p.Token(), FormatSlots(p)
+	e.Holder = termtext.Bytes(p.Holder())
+	e.Token = p.Token()
+	for _, slots := range p.Slots() {
+		e.Slots = append(e.Slots, wire.SlotRange(slots))
+	}
 	r.emit(e)
 }
 

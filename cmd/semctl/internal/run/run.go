@@ -132,7 +132,7 @@ func (r *Runner) release(p *client.Permit, at time.Time) {
 		err = lost // with FailOpen, a release does not report a lease that ran out during an outage
 	}
 	if err == nil {
-		r.report.emit(event{Event: "released", LeftMS: max(0, time.Until(at)).Milliseconds()})
+		r.report.emit(event{Event: "released", RemainingMS: max(0, time.Until(at)).Milliseconds()})
 	} else if !r.report.lost(err) {
 		r.report.printf(event{Event: "unreleased", Error: err.Error()}, "%v; the permit stays held until its lease expires", err)
 	}

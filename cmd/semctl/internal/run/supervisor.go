@@ -138,7 +138,7 @@ func (s *supervisor) enforce(next phase) {
 		s.send(s.cfg.Signal, syscall.SIGCONT) // a stopped process cannot handle the signal
 		if left := s.permit.Remaining(); left > 0 {
 			s.warned = true
-			s.report.printf(event{Event: "ending", LeftMS: left.Milliseconds()},
+			s.report.printf(event{Event: "ending", RemainingMS: left.Milliseconds()},
 				"lease expires in %s; asking the command to stop", termtext.FormatDuration(left))
 		}
 	}
@@ -158,7 +158,7 @@ func (s *supervisor) warnRenewal() {
 	case !s.warned && time.Since(s.failingSince) >= warnAfter:
 		s.warned = true
 		left := s.permit.Remaining()
-		s.report.printf(event{Event: "unrenewed", LeftMS: left.Milliseconds(), Error: err.Error()},
+		s.report.printf(event{Event: "unrenewed", RemainingMS: left.Milliseconds(), Error: err.Error()},
 			"cannot renew the lease, which expires in %s: %v", termtext.FormatDuration(left), err)
 	}
 }

@@ -122,16 +122,16 @@ func (m *model) details() (_ []table.Column, rows []row) {
 		}})
 	}
 	for _, h := range m.snapshot.holders {
-		add(h.Holder, h.Group, paint(ansi.Green, fmt.Sprint("slot ", h.Slot)), h.Permits, h.Held, h.Remaining, h.Client)
+		add(h.Holder, h.Group, paint(ansi.Green, fmt.Sprint("slot ", h.Slot)), h.Permits, h.Held, h.Remaining, h.Label)
 	}
 	positions := map[string]int{} // by group
 	for _, w := range m.snapshot.waiters {
 		positions[w.Group]++
-		add(w.Holder, w.Group, paint(ansi.Yellow, fmt.Sprint("queued #", positions[w.Group])), w.Permits, w.Waited, w.Remaining, w.Client)
+		add(w.Holder, w.Group, paint(ansi.Yellow, fmt.Sprint("queued #", positions[w.Group])), w.Permits, w.Waited, w.Remaining, w.Label)
 	}
 	return []table.Column{
 		{Title: "HOLDER"}, {Title: "GROUP", Width: groupWidth}, {Title: "STATE", Width: 12}, {Title: "PERMITS", Width: 8}, {Title: "AGE", Width: 7},
-		{Title: "EXPIRES", Width: 8}, {Title: "CLIENT", Width: m.width/4 - groupWidth/2},
+		{Title: "EXPIRES", Width: 8}, {Title: "LABEL", Width: m.width/4 - groupWidth/2},
 	}, rows
 }
 

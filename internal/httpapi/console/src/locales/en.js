@@ -62,7 +62,7 @@ export default {
   expirations: "Expired leases",
   holders: "Holders",
   holder: "Holder",
-  client: "Client",
+  label: "Label",
   token: "Fencing token",
   permits: "Permits",
   held: "Held for",

@@ -62,7 +62,7 @@ export default {
   expirations: "租约过期次数",
   holders: "持有者",
   holder: "持有者",
-  client: "客户端",
+  label: "标签",
   token: "Fencing 令牌",
   permits: "许可数",
   held: "已持有",

@@ -56,7 +56,7 @@ function Overview({ semaphore, holders, waiters, groups, permissions, time, mode
 
   return (
     <>
-      <Heading title={semaphore.key}>
+      <Heading title={semaphore.name}>
         <Status semaphore={semaphore} />
         {semaphore.next_start_ms > 0 && (
           <span class="muted">
@@ -72,7 +72,7 @@ function Overview({ semaphore, holders, waiters, groups, permissions, time, mode
       <Stats {...semaphore} time={time} />
       <div class="split">
         <Chart samples={samplesOf(semaphore.path)} />
-        <Details {...semaphore} />
+        <Details semaphore={semaphore} />
       </div>
       {groups && grouped && <Groups rows={groups} total={semaphore.groups} capacity={semaphore.capacity} />}
       {holders && (
@@ -97,11 +97,11 @@ function Stats({ in_use, capacity, available, waiters, oldest_wait_ms, time }) {
   );
 }
 
-const formatRate = (rate) => `${formatNumber(rate.permits)} / ${formatSetting(rate.period_ms)}`;
-
-function Details({ settings, counters, quarantined }) {
+function Details({ semaphore }) {
+  const formatRate = (rate) => `${formatNumber(rate)} / ${formatSetting(semaphore.rate_period_ms)}`;
+  // A setting that is off is -1.
   const fact = (label, value, format = formatNumber) =>
-    value !== undefined && (
+    value >= 0 && (
       <>
         <dt>{label}</dt>
         <dd>{format(value)}</dd>
@@ -110,16 +110,16 @@ function Details({ settings, counters, quarantined }) {
   return (
     <Card title={t.details}>
       <dl class="facts">
-        {fact(t.lease, settings.lease_ms, formatSetting)}
-        {fact(t.maxLease, settings.max_lease_ms, formatSetting)}
-        {fact(t.maxHold, settings.max_hold_ms, formatSetting)}
-        {fact(t.rate, settings.rate, formatRate)}
-        {fact(t.groupLimit, settings.group_limit)}
-        {fact(t.maxWaiters, settings.max_waiters)}
-        {fact(t.grants, counters.grants_immediate + counters.grants_waited)}
-        {fact(t.timeouts, counters.wait_timeouts)}
-        {fact(t.expirations, counters.expirations)}
-        {quarantined > 0 && fact(t.quarantined, quarantined)}
+        {fact(t.lease, semaphore.lease_ms, formatSetting)}
+        {fact(t.maxLease, semaphore.max_lease_ms, formatSetting)}
+        {fact(t.maxHold, semaphore.max_hold_ms, formatSetting)}
+        {fact(t.rate, semaphore.rate, formatRate)}
+        {fact(t.groupLimit, semaphore.group_limit)}
+        {fact(t.maxWaiters, semaphore.max_waiters)}
+        {fact(t.grants, semaphore.grants_immediate + semaphore.grants_waited)}
+        {fact(t.timeouts, semaphore.wait_timeouts)}
+        {fact(t.expirations, semaphore.expirations)}
+        {semaphore.quarantined > 0 && fact(t.quarantined, semaphore.quarantined)}
       </dl>
     </Card>
   );

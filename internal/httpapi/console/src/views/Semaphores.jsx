@@ -16,10 +16,10 @@ const COLUMNS = [
     kind: "name",
     cell: (s) => (
       <a href={s.path.replace("/v1", "#")}>
-        <Name text={s.key} />
+        <Name text={s.name} />
       </a>
     ),
-    compare: (a, b) => collator.compare(a.key, b.key),
+    compare: (a, b) => collator.compare(a.name, b.name),
     order: "ascending",
   },
   {
@@ -77,7 +77,7 @@ function List({ semaphores, filter }) {
       </div>
     );
   }
-  const rows = semaphores.filter((s) => s.key.toLowerCase().includes(filter));
+  const rows = semaphores.filter((s) => s.name.toLowerCase().includes(filter));
   const total = (field) => formatNumber(rows.reduce((sum, s) => sum + s[field], 0));
   const longestWait = Math.max(0, ...rows.map((s) => s.oldest_wait_ms));
   return (

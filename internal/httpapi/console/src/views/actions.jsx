@@ -13,32 +13,32 @@ export const release = ({ path }, holder) => ({
   },
 });
 
-export const resize = ({ key, path, capacity }) => ({
+export const resize = ({ name, path, capacity }) => ({
   verb: t.resize,
-  title: t.resizeTitle(key),
+  title: t.resizeTitle(name),
   hint: t.resizeHint,
   fields: <NumberField label={t.capacity} name="capacity" min="0" defaultValue={capacity} />,
   run: (form) => api.resize(path, Number(form.capacity)),
 });
 
-export const pause = ({ key, path }) => ({
+export const pause = ({ name, path }) => ({
   verb: t.pause,
-  title: t.pauseTitle(key),
+  title: t.pauseTitle(name),
   hint: t.pauseHint,
   fields: <NumberField label={t.seconds} name="seconds" min="1" defaultValue="60" />,
   run: (form) => api.pause(path, form.seconds * 1000),
 });
 
-export const resume = ({ key, path }) => ({
+export const resume = ({ name, path }) => ({
   verb: t.resume,
-  title: t.resumeTitle(key),
+  title: t.resumeTitle(name),
   hint: t.resumeHint,
   run: () => api.pause(path, 0),
 });
 
-export const remove = ({ key, path }, mayForce) => ({
+export const remove = ({ name, path }, mayForce) => ({
   verb: t.delete,
-  title: t.deleteTitle(key),
+  title: t.deleteTitle(name),
   hint: t.deleteHint,
   tone: "danger",
   fields: mayForce && (

@@ -4,7 +4,7 @@ import { Table } from "../components/Table.jsx";
 import { formatNumber, t } from "../i18n.js";
 
 const HOLDER = { label: t.holder, kind: "name", cell: (row) => <Name text={row.holder} /> };
-const CLIENT = { label: t.client, kind: "wide muted", cell: (row) => <Name text={row.label} /> };
+const LABEL = { label: t.label, kind: "wide muted", cell: (row) => <Name text={row.label} /> };
 const GROUP = { label: t.group, cell: (row) => <Name text={row.group || t.defaultGroup} /> };
 const PERMITS = { label: t.permits, kind: "number", cell: (row) => formatNumber(row.permits) };
 
@@ -16,7 +16,7 @@ export function Holders({ rows, total, time, grouped, onRelease }) {
   );
   const columns = [
     HOLDER,
-    CLIENT,
+    LABEL,
     grouped && GROUP,
     { label: t.token, kind: "wide medium muted", cell: (row) => <code>{row.token}</code> },
     PERMITS,
@@ -24,7 +24,7 @@ export function Holders({ rows, total, time, grouped, onRelease }) {
     {
       label: t.expiresIn,
       kind: "number",
-      cell: (row) => (row.lease_ms < 0 ? t.never : <Clock until={time + row.lease_ms} />),
+      cell: (row) => (row.remaining_ms < 0 ? t.never : <Clock until={time + row.remaining_ms} />),
     },
     onRelease && { label: t.actions, kind: "action", cell: releaseButton },
   ];
@@ -42,7 +42,7 @@ export function Queue({ rows, total, time, grouped }) {
   const columns = [
     { label: t.position, kind: "position muted", cell: (row) => row.position },
     HOLDER,
-    CLIENT,
+    LABEL,
     grouped && GROUP,
     PERMITS,
     { label: t.waited, kind: "number", cell: (row) => <Clock since={time - row.waited_ms} /> },

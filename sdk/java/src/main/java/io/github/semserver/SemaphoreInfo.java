@@ -102,13 +102,13 @@ public record SemaphoreInfo(
 
         Settings settings() {
             return new Settings(
-                    duration("lease"),
-                    duration("maxlease"),
-                    duration("maxhold"),
-                    duration("quarantine"),
-                    duration("idle"),
-                    limit("grouplimit"),
-                    limit("maxwaiters"),
+                    duration("lease_ms"),
+                    duration("max_lease_ms"),
+                    duration("max_hold_ms"),
+                    duration("quarantine_ms"),
+                    duration("idle_ms"),
+                    limit("group_limit"),
+                    limit("max_waiters"),
                     duration("rate_period_ms").map(period -> new Rate(number("rate"), period)));
         }
 

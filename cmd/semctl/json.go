@@ -1,0 +1,122 @@
+package main
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+	"github.com/semserver/semserver/internal/wire"
+)
+
+// object is a JSON object whose members keep their order. Unlike in a struct, its strings may hold arbitrary bytes.
+//
+// Whatever the HTTP API reports too must come from a struct of package wire, so that both use the same names.
+type object []member
+
+type member struct {
+	Name  string
+	Value any
+}
+
+// objectOf returns the fields of a struct of package wire.
+func objectOf(reply any) object {
+	var o object
+	for _, field := range wire.Fields(reply) {
+		o = append(o, member(field))
+	}
+	return o
+}
+
+// with returns o, followed by the fields of a struct of package wire.
+func (o object) with(reply any) object { return slices.Concat(o, objectOf(reply)) }
+
+// MarshalJSON implements [json.Marshaler].
+func (o object) MarshalJSON() ([]byte, error) {
+	members := make([]string, len(o))
+	for i, m := range o {
+		if text, ok := m.Value.(string); ok {
+			m.Value = termtext.Bytes(text)
+		}
+		value, err := json.Marshal(m.Value)
+		if err != nil {
+			return nil, err
+		}
+		members[i] = fmt.Sprintf("%q:%s", m.Name, value)
+	}
+	return []byte("{" + strings.Join(members, ",") + "}"), nil
+}
+
+// millis converts a duration for a field that ends in _ms.
+func millis(d time.Duration) int64 {
+	if d == client.Forever {
+		return wire.None
+	}
+	return d.Milliseconds()
+}
+
+// infoObject passes on the server's [wire.Semaphore], including fields that are newer than this program.
+func infoObject(info client.Info) object {
+	var o object
+	for _, field := range info.Fields {
+		o = append(o, member(field))
+	}
+	return o
+}
+
+func holderObject(h client.HolderInfo) object {
+	return objectOf(wire.Holder{
+		Holder:      h.Holder,
+		Token:       h.Token,
+		Slot:        h.Slot,
+		Permits:     h.Permits,
+		RemainingMS: millis(h.Remaining),
+		HeldMS:      millis(h.Held),
+		Label:       h.Label,
+		Group:       h.Group,
+	})
+}
+
+func waiterObject(w client.WaiterInfo) object {
+	return objectOf(wire.Waiter{
+		Holder:      w.Holder,
+		Permits:     w.Permits,
+		WaitedMS:    millis(w.Waited),
+		RemainingMS: millis(w.Remaining),
+		Label:       w.Label,
+		Group:       w.Group,
+	})
+}
+
+func groupObject(g client.GroupInfo) object { return objectOf(wire.Group(g)) }
+
+func wireNode(node client.Fields) wire.Node {
+	return wire.Node{
+		ID:            node.Text("id"),
+		Label:         node.Text("label"),
+		Address:       node.Text("address"),
+		Role:          node.Text("role"),
+		Voter:         node.Int("voter") == 1,
+		Self:          node.Int("self") == 1,
+		ClientAddress: node.Text("client_address"),
+		Applied:       node.Int("applied_index"),
+	}
+}
+
+func wireGrant(p *client.Permit) wire.Grant {
+	slots := []wire.SlotRange{}
+	for _, r := range p.Slots() {
+		slots = append(slots, wire.SlotRange(r))
+	}
+	return wire.Grant{
+		Holder:   p.Holder(),
+		Token:    p.Token(),
+		Slot:     p.Slot(),
+		LeaseMS:  millis(p.Lease()),
+		Replayed: p.Replayed(),
+		Slots:    slots,
+	}
+}

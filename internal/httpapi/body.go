@@ -1,0 +1,114 @@
+package httpapi
+
+import (
+	"bytes"
+	"encoding/json"
+	"maps"
+	"slices"
+	"strconv"
+)
+
+// A field maps a member of a JSON body to arguments of a SEM command. Only its type is checked here. Its range is
+// left to the command.
+type field struct {
+	name    string
+	keyword string // the command's option, or positional
+	kind    kind
+}
+
+// positional is the keyword of an argument that has none. Such a field is required.
+const positional = ""
+
+// kind is the JSON type of a field.
+type kind int
+
+const (
+	text    kind = iota // a string
+	integer             // a whole number
+	boolean             // true sends the keyword alone, and false omits it
+	// secondInteger is the second argument of the option before it, as in RATE n ms. A body has both or neither.
+	secondInteger
+)
+
+// arguments translates a JSON object. An empty body counts as an empty object, and null as an absent member.
+func arguments(body []byte, fields []field) ([]string, error) {
+	members, err := parseObject(body, fields)
+	if err != nil {
+		return nil, err
+	}
+
+	var args []string
+	for i, f := range fields {
+		value, given := members[f.name]
+		if f.kind == secondInteger {
+			first := fields[i-1].name
+			if _, firstGiven := members[first]; given != firstGiven {
+				return nil, invalidf("fields %q and %q must be given together", first, f.name)
+			}
+		}
+		if !given && f.keyword == positional {
+			return nil, invalidf("field %q is required", f.name)
+		}
+		if !given {
+			continue
+		}
+
+		words, err := f.translate(value)
+		if err != nil {
+			return nil, err
+		}
+		args = append(args, words...)
+	}
+	return args, nil
+}
+
+// parseObject returns the members of a JSON object that are not null. It rejects those that are not in fields.
+func parseObject(body []byte, fields []field) (map[string]json.RawMessage, error) {
+	if len(bytes.TrimSpace(body)) == 0 {
+		return nil, nil
+	}
+	var members map[string]json.RawMessage
+	if err := json.Unmarshal(body, &members); err != nil {
+		return nil, invalidf("the body must be a valid JSON object")
+	}
+
+	// Sorted, so that the same request always gets the same error.
+	for _, name := range slices.Sorted(maps.Keys(members)) {
+		known := slices.ContainsFunc(fields, func(f field) bool { return f.name == name })
+		if !known {
+			return nil, invalidf("unknown field %.64q", name)
+		}
+		if string(members[name]) == "null" {
+			delete(members, name)
+		}
+	}
+	return members, nil
+}
+
+// translate returns the words that stand for value in a command.
+func (f field) translate(value json.RawMessage) ([]string, error) {
+	argument := string(value)
+	switch f.kind {
+	case boolean:
+		if argument == "true" {
+			return []string{f.keyword}, nil
+		}
+		if argument == "false" {
+			return nil, nil
+		}
+		return nil, invalidf("field %q must be true or false", f.name)
+	case text:
+		if err := json.Unmarshal(value, &argument); err != nil {
+			return nil, invalidf("field %q must be a string", f.name)
+		}
+	case integer, secondInteger:
+		if _, err := strconv.ParseInt(argument, 10, 64); err != nil {
+			return nil, invalidf("field %q must be an integer", f.name)
+		}
+	}
+
+	if f.keyword == positional || f.kind == secondInteger {
+		return []string{argument}, nil
+	}
+	return []string{f.keyword, argument}, nil
+}

@@ -1,0 +1,173 @@
+package httpapi
+
+import (
+	"encoding/json"
+	"strconv"
+
+	"github.com/semserver/semserver/internal/wire"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// acquire is a long poll if the request may wait.
+func (s *Server) acquire(r *request) response {
+	if mayWait(r.body) {
+		conn := connOf(r.Request)
+		pinned := s.conns.pin(conn)
+		if !pinned {
+			return errorResponse(errTooManyPolls)
+		}
+		defer s.conns.unpin(conn)
+	}
+
+	reply := r.doWithBody("SEM.ACQUIRE",
+		field{"holder", "HOLDER", text},
+		field{"owner", "OWNER", text},
+		field{"permits", "PERMITS", integer},
+		field{"lease_ms", "LEASE", integer},
+		field{"persist", "PERSIST", boolean},
+		field{"wait_ms", "WAIT", integer},
+		field{"capacity", "CAPACITY", integer},
+		field{"label", "LABEL", text},
+		field{"fresh", "FRESH", boolean},
+		field{"group", "GROUP", text},
+		field{"priority_ms", "PRIORITY", integer},
+		field{"max_waiters", "MAXWAITERS", integer},
+	)
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	grant, granted := reply.Value.(*semaphore.Grant)
+	if !granted {
+		return retryResponse(errNoPermit, reply.RetryAfter)
+	}
+	return okResponse(wire.NewGrant(grant))
+}
+
+// mayWait reports whether the body of an acquire has a positive wait_ms. It decodes into a map, as parseObject does.
+// With a struct, the two could disagree about a repeated member, and a client could wait without being counted.
+func mayWait(body []byte) bool {
+	var members map[string]json.RawMessage
+	if err := json.Unmarshal(body, &members); err != nil {
+		return false
+	}
+	wait, err := strconv.ParseInt(string(members["wait_ms"]), 10, 64)
+	return err == nil && wait > 0
+}
+
+func renew(r *request) response {
+	reply := r.doWithBody("SEM.RENEW",
+		field{"holder", positional, text},
+		field{"token", "TOKEN", integer},
+		field{"lease_ms", "LEASE", integer},
+		field{"persist", "PERSIST", boolean},
+	)
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	lease := reply.Value.(semaphore.Number)
+	if lease == 0 {
+		return errorResponse(errNotHeld)
+	}
+	return okResponse(wire.Renewal{LeaseMS: int64(lease)})
+}
+
+func release(r *request) response {
+	reply := r.doWithBody("SEM.RELEASE",
+		field{"holder", positional, text},
+		field{"token", "TOKEN", integer},
+		field{"owner", "OWNER", text},
+	)
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	return okResponse(wire.Release{Released: new(isTrue(reply))})
+}
+
+func cancelWait(r *request) response {
+	reply := r.doWithBody("SEM.CANCEL",
+		field{"holder", positional, text},
+		field{"owner", "OWNER", text},
+	)
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	return okResponse(wire.Cancellation{Canceled: new(isTrue(reply))})
+}
+
+// settingFields returns the fields that create and resize share.
+func settingFields() []field {
+	return []field{
+		{"capacity", positional, integer},
+		{"lease_ms", "LEASE", integer},
+		{"max_lease_ms", "MAXLEASE", integer},
+		{"max_hold_ms", "MAXHOLD", integer},
+		{"quarantine_ms", "QUARANTINE", integer},
+		{"idle_ms", "IDLE", integer},
+		{"group_limit", "GROUPLIMIT", integer},
+		{"max_waiters", "MAXWAITERS", integer},
+		{"rate", "RATE", integer},
+		{"rate_period_ms", "RATE", secondInteger},
+	}
+}
+
+func create(r *request) response {
+	fields := append(settingFields(),
+		field{"min_token", "MINTOKEN", integer},
+		field{"if_absent", "IFABSENT", boolean},
+	)
+	reply := r.doWithBody("SEM.CREATE", fields...)
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	return emptyResponse()
+}
+
+func resize(r *request) response {
+	reply := r.doWithBody("SEM.RESIZE", settingFields()...)
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	return okResponse(wire.Usage(reply.Value.(semaphore.Usage)))
+}
+
+func pause(r *request) response {
+	reply := r.doWithBody("SEM.PAUSE", field{"duration_ms", positional, integer})
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	remaining := reply.Value.(semaphore.Number)
+	return okResponse(wire.Pause{PausedMS: int64(remaining)})
+}
+
+func setGroup(r *request) response {
+	reply := r.doWithBody("SEM.GROUP",
+		field{"group", positional, text},
+		field{"reset", "RESET", boolean},
+		field{"limit", "LIMIT", integer},
+		field{"weight", "WEIGHT", integer},
+	)
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	return emptyResponse()
+}
+
+func deleteSemaphore(r *request) response {
+	force, err := r.flag("force")
+	if err != nil {
+		return errorResponse(err)
+	}
+	var args []string
+	if force {
+		args = []string{"FORCE"}
+	}
+
+	reply := r.do("SEM.DELETE", args...)
+	if reply.Err != nil {
+		return errorResponse(reply.Err)
+	}
+	return okResponse(wire.Deletion{Deleted: isTrue(reply)})
+}
+
+// isTrue converts a reply that is 1 or 0.
+func isTrue(reply semaphore.Reply) bool { return reply.Value == semaphore.Number(1) }

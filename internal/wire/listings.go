@@ -1,0 +1,75 @@
+package wire
+
+import "github.com/semserver/semserver/semaphore"
+
+// Holder is a row of SEM.HOLDERS.
+type Holder struct {
+	Holder      string `json:"holder"`
+	Token       int64  `json:"token"`
+	Slot        int64  `json:"slot"`
+	Permits     int64  `json:"permits"`
+	RemainingMS int64  `json:"remaining_ms"` // until the lease expires, or None
+	HeldMS      int64  `json:"held_ms"`
+	Label       string `json:"label"`
+	Group       string `json:"group"`
+}
+
+// NewHolder converts a backend's row.
+func NewHolder(row semaphore.HolderRow) Holder {
+	return Holder{
+		Holder:      row.Holder,
+		Token:       row.Token,
+		Slot:        row.Slot,
+		Permits:     row.Permits,
+		RemainingMS: LeaseMillis(row.Remaining),
+		HeldMS:      row.Held.Milliseconds(),
+		Label:       row.Label,
+		Group:       row.Group,
+	}
+}
+
+// Waiter is a row of SEM.WAITERS.
+type Waiter struct {
+	Holder      string `json:"holder"`
+	Permits     int64  `json:"permits"`
+	WaitedMS    int64  `json:"waited_ms"`
+	RemainingMS int64  `json:"remaining_ms"` // until the wait times out
+	Label       string `json:"label"`
+	Group       string `json:"group"`
+}
+
+// NewWaiter converts a backend's row.
+func NewWaiter(row semaphore.WaiterRow) Waiter {
+	return Waiter{
+		Holder:      row.Holder,
+		Permits:     row.Permits,
+		WaitedMS:    row.Waited.Milliseconds(),
+		RemainingMS: row.Remaining.Milliseconds(),
+		Label:       row.Label,
+		Group:       row.Group,
+	}
+}
+
+// Group is a row of SEM.GROUPS.
+type Group struct {
+	Group   string `json:"group"`
+	InUse   int64  `json:"in_use"`
+	Waiters int64  `json:"waiters"`
+	Limit   int64  `json:"limit"` // or None
+	Weight  int64  `json:"weight"`
+}
+
+// NewGroup converts a backend's row.
+func NewGroup(row semaphore.GroupRow) Group { return Group(row) }
+
+// Node is an element of SEM.NODE LIST. server.Member explains the fields.
+type Node struct {
+	ID            string `json:"id"`
+	Label         string `json:"label"`
+	Address       string `json:"address"`
+	Role          string `json:"role"`
+	Voter         bool   `json:"voter"`
+	Self          bool   `json:"self"`
+	ClientAddress string `json:"client_address"`
+	Applied       int64  `json:"applied_index"`
+}

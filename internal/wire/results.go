@@ -1,0 +1,64 @@
+package wire
+
+import "github.com/semserver/semserver/semaphore"
+
+// The types in this file are the JSON forms of replies that have no field names in RESP.
+
+// Grant is the result of a successful acquire.
+type Grant struct {
+	Holder   string      `json:"holder"`
+	Token    int64       `json:"token"`
+	Slot     int64       `json:"slot"`     // the lowest slot, or None
+	LeaseMS  int64       `json:"lease_ms"` // or None
+	Replayed bool        `json:"replayed"`
+	Slots    []SlotRange `json:"slots"` // never nil, which JSON would show as null
+}
+
+// SlotRange is an inclusive range of slots.
+type SlotRange struct {
+	First int64 `json:"first"`
+	Last  int64 `json:"last"`
+}
+
+// NewGrant converts a backend's reply.
+func NewGrant(grant *semaphore.Grant) Grant {
+	slots := make([]SlotRange, len(grant.Slots))
+	for i, r := range grant.Slots {
+		slots[i] = SlotRange(r)
+	}
+	return Grant{
+		Holder:   grant.Holder,
+		Token:    grant.Token,
+		Slot:     grant.Slot(),
+		LeaseMS:  LeaseMillis(grant.Lease),
+		Replayed: grant.Replayed,
+		Slots:    slots,
+	}
+}
+
+// Renewal is the result of a renewal.
+type Renewal struct {
+	LeaseMS int64 `json:"lease_ms"` // or None
+}
+
+// Release is the result of a release.
+type Release struct {
+	// Released is nil if semctl had to retry, and cannot tell whether its first attempt released the permit.
+	Released *bool `json:"released"`
+}
+
+// Cancellation is the result of canceling a wait.
+type Cancellation struct {
+	// Canceled can be nil, like [Release.Released].
+	Canceled *bool `json:"canceled"`
+}
+
+// Deletion is the result of deleting a semaphore.
+type Deletion struct {
+	Deleted bool `json:"deleted"`
+}
+
+// Pause is the result of pausing a semaphore.
+type Pause struct {
+	PausedMS int64 `json:"paused_ms"` // until the pause ends
+}

@@ -1,0 +1,137 @@
+package wire
+
+import (
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// Usage is the reply to SEM.RESIZE.
+type Usage struct {
+	Capacity  int64 `json:"capacity"`
+	InUse     int64 `json:"in_use"`
+	Available int64 `json:"available"`
+}
+
+// Summary is the part of a [Semaphore] that a list of thousands can afford.
+type Summary struct {
+	Name string `json:"name"`
+	Usage
+	Holders      int64 `json:"holders"`
+	Waiters      int64 `json:"waiters"`
+	OldestWaitMS int64 `json:"oldest_wait_ms"`
+	PausedMS     int64 `json:"paused_ms"`
+	NextStartMS  int64 `json:"next_start_ms"`
+}
+
+// Semaphore is the reply to SEM.INFO. [semaphore.Info] explains the fields.
+type Semaphore struct {
+	Summary
+	Excess          int64 `json:"excess"`
+	Quarantined     int64 `json:"quarantined"`
+	Missing         int64 `json:"missing"`
+	Surplus         int64 `json:"surplus"`
+	Groups          int64 `json:"groups"`
+	LostNodeWaiters int64 `json:"lost_node_waiters"`
+	NextExpiryMS    int64 `json:"next_expiry_ms"` // or None
+	LastToken       int64 `json:"last_token"`
+	FencingRows     int64 `json:"fencing_rows"`
+	Settings
+	Counters
+}
+
+// Settings are the options of SEM.CREATE. A setting that is off is None.
+type Settings struct {
+	LeaseMS      int64 `json:"lease_ms"`
+	MaxLeaseMS   int64 `json:"max_lease_ms"`
+	MaxHoldMS    int64 `json:"max_hold_ms"`
+	QuarantineMS int64 `json:"quarantine_ms"`
+	IdleMS       int64 `json:"idle_ms"`
+	GroupLimit   int64 `json:"group_limit"`
+	MaxWaiters   int64 `json:"max_waiters"`
+	Rate         int64 `json:"rate"`
+	RatePeriodMS int64 `json:"rate_period_ms"`
+}
+
+// Counters count what has happened to a semaphore since it was created.
+type Counters struct {
+	GrantsImmediate int64 `json:"grants_immediate"`
+	GrantsWaited    int64 `json:"grants_waited"`
+	Refused         int64 `json:"refused"`
+	WaitTimeouts    int64 `json:"wait_timeouts"`
+	Releases        int64 `json:"releases"`
+	Renewals        int64 `json:"renewals"`
+	Expirations     int64 `json:"expirations"`
+	Reconciled      int64 `json:"reconciled"`
+	WaitMSTotal     int64 `json:"wait_ms_total"`
+	HeldMSTotal     int64 `json:"held_ms_total"`
+}
+
+// NewSemaphore converts a backend's reply.
+func NewSemaphore(info *semaphore.Info) Semaphore {
+	nextExpiry := int64(None)
+	if info.NextExpiry.Set {
+		nextExpiry = info.NextExpiry.Value.Milliseconds()
+	}
+	return Semaphore{
+		Summary: Summary{
+			Name:         info.Name,
+			Usage:        Usage(info.Usage),
+			Holders:      info.Holders,
+			Waiters:      info.Waiters,
+			OldestWaitMS: info.OldestWait.Milliseconds(),
+			PausedMS:     DelayMillis(info.Paused),
+			NextStartMS:  DelayMillis(info.NextStart),
+		},
+		Excess:          info.Excess,
+		Quarantined:     info.Quarantined,
+		Missing:         info.Missing,
+		Surplus:         info.Surplus,
+		Groups:          info.Groups,
+		LostNodeWaiters: info.LostNodeWaiters,
+		NextExpiryMS:    nextExpiry,
+		LastToken:       info.LastToken,
+		FencingRows:     info.FencingRows,
+		Settings:        newSettings(info.Settings),
+		Counters:        newCounters(info.Counters),
+	}
+}
+
+func newSettings(s semaphore.Settings) Settings {
+	return Settings{
+		LeaseMS:      durationSetting(s.Lease.Value),
+		MaxLeaseMS:   durationSetting(s.MaxLease.Value),
+		MaxHoldMS:    durationSetting(s.MaxHold.Value),
+		QuarantineMS: durationSetting(s.Quarantine.Value),
+		IdleMS:       durationSetting(s.Idle.Value),
+		GroupLimit:   setting(s.GroupLimit.Value),
+		MaxWaiters:   setting(s.MaxWaiters.Value),
+		Rate:         setting(s.Rate.Permits),
+		RatePeriodMS: durationSetting(s.Rate.Period),
+	}
+}
+
+// setting returns None for a setting that is off, which a backend reports as 0.
+func setting(value int64) int64 {
+	if value == 0 {
+		return None
+	}
+	return value
+}
+
+func durationSetting(value time.Duration) int64 { return setting(value.Milliseconds()) }
+
+func newCounters(c semaphore.Counters) Counters {
+	return Counters{
+		GrantsImmediate: c.GrantsImmediate,
+		GrantsWaited:    c.GrantsWaited,
+		Refused:         c.Refused,
+		WaitTimeouts:    c.WaitTimeouts,
+		Releases:        c.Releases,
+		Renewals:        c.Renewals,
+		Expirations:     c.Expirations,
+		Reconciled:      c.Reconciled,
+		WaitMSTotal:     c.WaitTotal.Milliseconds(),
+		HeldMSTotal:     c.HeldTotal.Milliseconds(),
+	}
+}
