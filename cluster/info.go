@@ -25,7 +25,6 @@ func (n *Node) Report() []InfoField {
 		{"raft_applied_index", strconv.FormatUint(n.raft.AppliedIndex(), 10)},
 		{"raft_last_index", strconv.FormatUint(n.raft.LastIndex(), 10)},
 		{"raft_peers", strconv.Itoa(max(0, len(n.Members())-1))},
-		{"raft_log_store", "wal"},
 		{"raft_entries_in_flight", strconv.Itoa(inFlight)},
 		{"raft_requests_queued", strconv.Itoa(queued)},
 		{"raft_semaphores", strconv.FormatInt(stats.Semaphores, 10)},

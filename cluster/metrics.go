@@ -2,12 +2,15 @@ package cluster
 
 import (
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"github.com/semserver/semserver/fsm"
 )
 
-// Metrics holds a node's Prometheus metrics.
+// Metrics holds a node's Prometheus metrics. The help texts in NewMetrics describe the fields.
 type Metrics struct {
+	factory promauto.Factory // registers the metrics that need the node; see observe
+
 	commit          prometheus.Histogram
 	snapshotSeconds prometheus.Histogram
 	snapshotBytes   prometheus.Gauge
@@ -15,76 +18,91 @@ type Metrics struct {
 	staleEntries    prometheus.Counter
 	uncertain       prometheus.Counter
 	lostNodes       prometheus.Counter
-	registerer      prometheus.Registerer
 }
 
 // NewMetrics creates and registers the metrics for one node.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
-	m := &Metrics{
-		commit: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "semserver_commit_seconds", Help: "Time from forming a batch to receiving its replies.",
+	factory := promauto.With(reg)
+	counter := func(name, help string) prometheus.Counter {
+		return factory.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
+	}
+	return &Metrics{
+		factory: factory,
+		commit: factory.NewHistogram(prometheus.HistogramOpts{
+			Name:    "semserver_commit_duration_seconds",
+			Help:    "Time from forming a batch to receiving its replies.",
 			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
 		}),
-		snapshotSeconds: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "semserver_snapshot_seconds", Help: "Time to write a snapshot.",
+		snapshotSeconds: factory.NewHistogram(prometheus.HistogramOpts{
+			Name:    "semserver_snapshot_duration_seconds",
+			Help:    "Time to write a snapshot.",
 			Buckets: prometheus.ExponentialBuckets(0.001, 4, 10),
 		}),
-		snapshotBytes: prometheus.NewGauge(prometheus.GaugeOpts{
-			Name: "semserver_snapshot_bytes", Help: "Size of the last snapshot written.",
+		snapshotBytes: factory.NewGauge(prometheus.GaugeOpts{
+			Name: "semserver_snapshot_size_bytes",
+			Help: "Size of the last snapshot written.",
 		}),
-		leaderships: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "semserver_leaderships_total", Help: "How often this node became leader.",
-		}),
-		staleEntries: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "semserver_void_entries_total", Help: "Entries that had no effect because the term changed while they were proposed.",
-		}),
-		uncertain: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "semserver_uncertain_total", Help: "Requests that were answered UNCERTAIN: their outcome was not known in time.",
-		}),
-		lostNodes: prometheus.NewCounter(prometheus.CounterOpts{
-			Name: "semserver_lost_nodes_total", Help: "Node processes that this leader declared lost or stopped.",
-		}),
-		registerer: reg,
+		leaderships:  counter("semserver_elections_won_total", "How often this node became leader."),
+		staleEntries: counter("semserver_stale_entries_total", "Entries that had no effect because the term changed while they were proposed."),
+		uncertain:    counter("semserver_uncertain_requests_total", "Requests that got UNCERTAIN, because their outcome was not known in time."),
+		lostNodes:    counter("semserver_lost_nodes_total", "Node processes that this leader declared lost or stopped."),
 	}
-	reg.MustRegister(m.commit, m.snapshotSeconds, m.snapshotBytes, m.leaderships, m.staleEntries, m.uncertain, m.lostNodes)
-	return m
 }
 
 // observe registers the metrics that are read from the node at scrape time.
 func (m *Metrics) observe(n *Node) {
-	gauge := func(name, help string, read func() float64) {
-		m.registerer.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read))
-	}
-	counter := func(name, help string, read func(fsm.Stats) int64) {
-		m.registerer.MustRegister(prometheus.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help},
-			func() float64 { return float64(read(n.stateMachine.view.Load().stats)) }))
-	}
-	state := func(name, help string, read func(fsm.Stats) int64) {
-		gauge(name, help, func() float64 { return float64(read(n.stateMachine.view.Load().stats)) })
-	}
-	state("semserver_semaphores", "Semaphores.", func(s fsm.Stats) int64 { return s.Semaphores })
-	state("semserver_holders", "Live grants.", func(s fsm.Stats) int64 { return s.Holders })
-	state("semserver_permits_in_use", "Permits in live grants.", func(s fsm.Stats) int64 { return s.InUse })
-	state("semserver_waiters", "Requests in wait queues.", func(s fsm.Stats) int64 { return s.Waiters })
-	state("semserver_permits_quarantined", "Permits out of circulation after their lease expired.", func(s fsm.Stats) int64 { return s.Quarantined })
-	state("semserver_orphans", "Waiters whose node was lost.", func(s fsm.Stats) int64 { return s.Disconnected })
-	counter("semserver_state_grants_total", "Grants that this state machine has made.", func(s fsm.Stats) int64 { return s.Granted })
-	counter("semserver_state_releases_total", "Grants that were released.", func(s fsm.Stats) int64 { return s.Released })
-	counter("semserver_state_wait_timeouts_total", "Waits that reached their deadline.", func(s fsm.Stats) int64 { return s.TimedOut })
-	counter("semserver_semaphores_removed_total", "Semaphores removed because they were idle.", func(s fsm.Stats) int64 { return s.Removed })
-	counter("semserver_expirations_total", "Leases that expired.", func(s fsm.Stats) int64 { return s.Expired })
-	counter("semserver_reconciled_total", "Permits restored by SEM.RECONCILE.", func(fsm.Stats) int64 { return 0 })
-	gauge("semserver_proposals_queued", "Requests waiting to be proposed.", func() float64 { queued, _ := n.batcher.load(); return float64(queued) })
-	flag := func(name, help string, read func() bool) {
-		gauge(name, help, func() float64 {
-			if read() {
-				return 1
-			}
-			return 0
+	stats := func() fsm.Stats { return n.stateMachine.view.Load().stats }
+
+	m.gaugeFunc("semserver_semaphores", "Semaphores that exist.",
+		func() int64 { return stats().Semaphores })
+	m.gaugeFunc("semserver_holders", "Live grants.",
+		func() int64 { return stats().Holders })
+	m.gaugeFunc("semserver_permits_in_use", "Permits in live grants.",
+		func() int64 { return stats().InUse })
+	m.gaugeFunc("semserver_permits_quarantined", "Permits out of circulation after their lease expired.",
+		func() int64 { return stats().Quarantined })
+	m.gaugeFunc("semserver_waiters", "Requests in wait queues.",
+		func() int64 { return stats().Waiters })
+	m.gaugeFunc("semserver_lost_node_waiters", "Waiters whose node has stopped or failed.",
+		func() int64 { return stats().Disconnected })
+
+	m.counterFunc("semserver_backend_grants_total", "Grants made in the whole cluster.",
+		func() int64 { return stats().Granted })
+	m.counterFunc("semserver_backend_releases_total", "Grants released in the whole cluster.",
+		func() int64 { return stats().Released })
+	m.counterFunc("semserver_backend_wait_timeouts_total", "Waits in the whole cluster that reached their deadline.",
+		func() int64 { return stats().TimedOut })
+	m.counterFunc("semserver_expirations_total", "Leases that expired.",
+		func() int64 { return stats().Expired })
+	m.counterFunc("semserver_idle_semaphores_deleted_total", "Semaphores deleted because they were idle.",
+		func() int64 { return stats().Removed })
+
+	m.gaugeFunc("semserver_leader", "1 while this node is the leader.",
+		func() int64 { return oneIf(n.proposer.isLeader()) })
+	m.gaugeFunc("semserver_ready", "1 while this node can serve requests.",
+		func() int64 { return oneIf(n.Ready() == nil) })
+	m.gaugeFunc("semserver_disk_healthy", "0 while writes to the data directory fail or stall.",
+		func() int64 { return oneIf(n.store.Health() == nil) })
+	m.gaugeFunc("semserver_forwarding_followers", "Followers that forward their requests to this node.",
+		func() int64 { return int64(n.followers.Connected()) })
+	m.gaugeFunc("semserver_requests_queued", "Requests waiting to be proposed.",
+		func() int64 {
+			queued, _ := n.batcher.load()
+			return int64(queued)
 		})
+}
+
+func (m *Metrics) gaugeFunc(name, help string, read func() int64) {
+	m.factory.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, func() float64 { return float64(read()) })
+}
+
+func (m *Metrics) counterFunc(name, help string, read func() int64) {
+	m.factory.NewCounterFunc(prometheus.CounterOpts{Name: name, Help: help}, func() float64 { return float64(read()) })
+}
+
+func oneIf(b bool) int64 {
+	if b {
+		return 1
 	}
-	flag("semserver_leader", "1 while this node is the leader.", func() bool { return n.proposer.isLeader() })
-	flag("semserver_ready", "1 while this node can serve requests.", func() bool { return n.Ready() == nil })
-	flag("semserver_disk_healthy", "0 while writes to the data directory fail or stall.", func() bool { return n.store.Health() == nil })
-	gauge("semserver_guests", "Followers that forward their requests to this node.", func() float64 { return float64(n.followers.Connected()) })
+	return 0
 }

@@ -11,53 +11,79 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Metrics holds the Prometheus metrics of one server. They do not include other servers on the same Redis.
+// Metrics holds the Prometheus metrics of one server. They do not include other servers on the same Redis. The help
+// texts in NewMetrics describe the fields.
 type Metrics struct {
-	factory promauto.Factory
+	factory promauto.Factory // registers the metrics that need the engine; see registerGauges
 
-	callSeconds, callRequests, passSeconds prometheus.Histogram
-	repeated                               *prometheus.CounterVec
+	callSeconds  prometheus.Histogram
+	callRequests prometheus.Histogram
+	repeated     *prometheus.CounterVec // by reason
 
-	granted, released, timedOut, expired, revoked, uncertain prometheus.Counter
-	reconciled, removed, passes                              prometheus.Counter
+	granted   prometheus.Counter
+	released  prometheus.Counter
+	timedOut  prometheus.Counter
+	expired   prometheus.Counter
+	revoked   prometheus.Counter
+	uncertain prometheus.Counter
+
+	passes      prometheus.Counter
+	passSeconds prometheus.Histogram
+	reconciled  prometheus.Counter
+	removed     prometheus.Counter
 }
 
 // NewMetrics creates and registers the metrics of one Engine.
 func NewMetrics(reg prometheus.Registerer) *Metrics {
-	f := promauto.With(reg)
+	factory := promauto.With(reg)
 	counter := func(name, help string) prometheus.Counter {
-		return f.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
-	}
-	histogram := func(name, help string, buckets []float64) prometheus.Histogram {
-		return f.NewHistogram(prometheus.HistogramOpts{Name: name, Help: help, Buckets: buckets})
+		return factory.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
 	}
 	return &Metrics{
-		factory: f,
-		callSeconds: histogram("semserver_redis_call_seconds", "Round-trip time of a function call.",
-			prometheus.ExponentialBuckets(0.0001, 2, 16)),
-		callRequests: histogram("semserver_redis_call_requests", "Requests per function call.",
-			[]float64{0, 1, 2, 4, 8, 16, 32, 64, 128, 256, script.MaxOps}),
-		passSeconds: histogram("semserver_reconcile_pass_seconds", "Duration of a reconciler pass.",
-			prometheus.ExponentialBuckets(0.01, 2, 16)),
-		repeated: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "semserver_redis_repeated_calls_total", Help: "Retried function calls, by reason: down, late or unknown.",
-		}, []string{"why"}),
-		granted:    counter("semserver_state_grants_total", "Grants issued."),
-		released:   counter("semserver_state_releases_total", "Grants released."),
-		timedOut:   counter("semserver_state_wait_timeouts_total", "Waits that ended without a grant."),
-		expired:    counter("semserver_expirations_total", "Leases that expired."),
-		revoked:    counter("semserver_redis_given_back_total", "Grants revoked because they never reached their client."),
-		uncertain:  counter("semserver_uncertain_total", "Requests answered UNCERTAIN."),
-		reconciled: counter("semserver_reconciled_total", "Permits restored by SEM.RECONCILE and the reconciler."),
-		removed:    counter("semserver_semaphores_removed_total", "Idle semaphores removed by the reconciler."),
-		passes:     counter("semserver_reconcile_passes_total", "Reconciler passes completed."),
+		factory: factory,
+
+		callSeconds: factory.NewHistogram(prometheus.HistogramOpts{
+			Name:    "semserver_redis_call_duration_seconds",
+			Help:    "Round-trip time of a function call.",
+			Buckets: prometheus.ExponentialBuckets(0.0001, 2, 16),
+		}),
+		callRequests: factory.NewHistogram(prometheus.HistogramOpts{
+			Name:    "semserver_redis_call_requests",
+			Help:    "Requests per function call.",
+			Buckets: []float64{0, 1, 2, 4, 8, 16, 32, 64, 128, 256, script.MaxOps},
+		}),
+		repeated: factory.NewCounterVec(prometheus.CounterOpts{
+			Name: "semserver_redis_call_retries_total",
+			Help: "Retried function calls, by reason: Redis was down, the call arrived late, or its outcome is unknown.",
+		}, []string{"reason"}),
+
+		granted:   counter("semserver_backend_grants_total", "Grants made through this server."),
+		released:  counter("semserver_backend_releases_total", "Grants released through this server."),
+		timedOut:  counter("semserver_backend_wait_timeouts_total", "Waits at this server that ended without a grant."),
+		expired:   counter("semserver_expirations_total", "Leases that expired."),
+		revoked:   counter("semserver_backend_grants_revoked_total", "Grants revoked because they never reached their client."),
+		uncertain: counter("semserver_uncertain_requests_total", "Requests that got UNCERTAIN, because their outcome was not known in time."),
+
+		passes: counter("semserver_reconcile_passes_total", "Reconciler passes completed."),
+		passSeconds: factory.NewHistogram(prometheus.HistogramOpts{
+			Name:    "semserver_reconcile_pass_duration_seconds",
+			Help:    "Duration of a reconciler pass.",
+			Buckets: prometheus.ExponentialBuckets(0.01, 2, 16),
+		}),
+		reconciled: counter("semserver_permits_reconciled_total", "Permits restored by SEM.RECONCILE and the reconciler."),
+		removed:    counter("semserver_idle_semaphores_deleted_total", "Semaphores deleted because they were idle."),
 	}
 }
 
+// registerGauges registers the metrics that are read from the engine at scrape time.
 func (m *Metrics) registerGauges(waiters func() int64, ready func() error) {
-	m.factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "semserver_waiters", Help: "Requests waiting at this server."},
-		func() float64 { return float64(waiters()) })
-	m.factory.NewGaugeFunc(prometheus.GaugeOpts{Name: "semserver_ready", Help: "1 while Redis is usable."}, func() float64 {
+	gauge := func(name, help string, read func() float64) {
+		m.factory.NewGaugeFunc(prometheus.GaugeOpts{Name: name, Help: help}, read)
+	}
+	gauge("semserver_waiters", "Requests waiting at this server.", func() float64 {
+		return float64(waiters())
+	})
+	gauge("semserver_ready", "1 while Redis is usable.", func() float64 {
 		if ready() != nil {
 			return 0
 		}
@@ -82,19 +108,22 @@ func (m *Metrics) countReply(request any, r semaphore.Reply) {
 		}
 		return
 	}
-	n, _ := r.Value.(semaphore.Number)
+
+	count, _ := r.Value.(semaphore.Number)
 	switch request := request.(type) {
 	case semaphore.Acquire:
-		if g, granted := r.Value.(*semaphore.Grant); granted && !g.Replayed {
+		grant, granted := r.Value.(*semaphore.Grant)
+		if granted && !grant.Replayed {
 			m.granted.Inc()
-		} else if !granted && request.Wait > 0 {
+		}
+		if !granted && request.Wait > 0 {
 			m.timedOut.Inc()
 		}
 	case semaphore.Release:
-		m.released.Add(float64(n))
+		m.released.Add(float64(count))
 	case semaphore.Reconcile:
-		m.reconciled.Add(float64(n))
+		m.reconciled.Add(float64(count))
 	case script.Revoke:
-		m.revoked.Add(float64(n))
+		m.revoked.Add(float64(count))
 	}
 }

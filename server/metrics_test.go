@@ -57,7 +57,7 @@ func TestMetrics(t *testing.T) {
 	}
 	b := r.dial(t).send("SEM.ACQUIRE k HOLDER b WAIT 60000")
 	r.waitFor(t, "k", 1, 1)
-	waitForMetrics(t, reg, map[string]float64{"waiting_clients": 1})
+	waitForMetrics(t, reg, map[string]float64{"waiting_requests": 1})
 	gone := r.dial(t).send("SEM.ACQUIRE k HOLDER gone WAIT 60000")
 	r.waitFor(t, "k", 1, 2)
 	gone.Close()
@@ -68,9 +68,9 @@ func TestMetrics(t *testing.T) {
 	// No reply tells when the server has finished with the closed connection, so wait for the metrics to settle.
 	waitForMetrics(t, reg, map[string]float64{
 		"grants_total immediate": 1, "grants_total replayed": 1, "grants_total waited": 1,
-		"refusals_total NULL": 3, "refusals_total NOSEM": 1, "refusals_total ERR": 2,
-		"releases_total": 1, "renewals_total": 1, "waiting_clients": 0, "hangups_total": 1, "grants_given_back_total": 0,
-		"acquire_wait_seconds granted": 1, "acquire_wait_seconds none": 2, "connections": 2,
+		"errors_total NOPERMIT": 3, "errors_total NOSEM": 1, "errors_total ERR": 2,
+		"releases_total": 1, "renewals_total": 1, "waiting_requests": 0, "waiter_disconnects_total": 1, "grants_revoked_total": 0,
+		"acquire_wait_seconds granted": 1, "acquire_wait_seconds not_granted": 2, "connections": 2,
 		"commands_total sem.acquire": 8, "commands_total sem.release": 2, "commands_total ping": 0,
 	})
 }

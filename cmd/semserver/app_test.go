@@ -61,7 +61,7 @@ func TestStartServeAndStop(t *testing.T) {
 	wantResponse(t, "tcp", ready.Listen, "SEM.NODE LIST\r\nINFO\r\nQUIT\r\n", ready.Listen, "# Raft")
 	wantResponse(t, "unix", ready.Unix, "PING\r\nQUIT\r\n", "+PONG")
 	wantResponse(t, "tcp", ready.HTTP, "GET /readyz HTTP/1.0\r\n\r\n", "200 OK")
-	wantResponse(t, "tcp", ready.HTTP, "GET /metrics HTTP/1.0\r\n\r\n", "semserver_build", "semserver_commit_seconds", "semserver_connections")
+	wantResponse(t, "tcp", ready.HTTP, "GET /metrics HTTP/1.0\r\n\r\n", "semserver_build_info", "semserver_commit_duration_seconds", "semserver_connections")
 	equal(t, "exit status on a locked directory", run(ctx, strings.Fields(freePorts), nil, io.Discard, io.Discard), exitFailure)
 
 	stop()

@@ -65,7 +65,7 @@ func (a *app) openRedis(registry prometheus.Registerer, serverConfig *server.Con
 	}
 	a.backend = engine
 
-	serverConfig.Report = infoSection("Redisbackend", engine.Report)
+	serverConfig.Report = infoSection("Redis", engine.Report)
 	return nil
 }
 

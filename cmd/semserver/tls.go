@@ -47,6 +47,6 @@ func (c *config) tlsConfig() *tls.Config {
 
 func expiryGauge(cert *certreload.Watcher) prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
-		Name: "semserver_tls_certificate_expiry_seconds", Help: "Expiry of the --tls-cert certificate, in Unix time.",
+		Name: "semserver_tls_certificate_expiry_timestamp_seconds", Help: "Expiry of the --tls-cert certificate, in Unix time.",
 	}, func() float64 { return float64(cert.Current().Certificate.Leaf.NotAfter.Unix()) })
 }

@@ -62,7 +62,7 @@ groups:
           summary: "{{ $labels.instance }} cannot write to its data directory."
 
       - alert: SemserverCommitsSlow
-        expr: rate(semserver_commit_seconds_sum[5m]) / rate(semserver_commit_seconds_count[5m]) > 0.1
+        expr: rate(semserver_commit_duration_seconds_sum[5m]) / rate(semserver_commit_duration_seconds_count[5m]) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:

@@ -102,8 +102,8 @@ tests:
 
   - interval: 1m
     input_series:
-      - {series: 'semserver_commit_seconds_sum{job="s",instance="a"}', values: 0+1x30 50+20x30}
-      - {series: 'semserver_commit_seconds_count{job="s",instance="a"}', values: 0+100x60}
+      - {series: 'semserver_commit_duration_seconds_sum{job="s",instance="a"}', values: 0+1x30 50+20x30}
+      - {series: 'semserver_commit_duration_seconds_count{job="s",instance="a"}', values: 0+100x60}
     alert_rule_test:
       - {alertname: SemserverCommitsSlow, eval_time: 30m, exp_alerts: []}
       - alertname: SemserverCommitsSlow

@@ -45,8 +45,8 @@ func testDeployment(t *testing.T, kind, url string, master *redisd.Server, nodes
 	testRawClients(t, servers, master)
 
 	c := f.holder
-	c.awaitInfo("redisbackend", "redis_deployment:"+kind)
-	c.awaitInfo("redisbackend", "redis_state:up")
+	c.awaitInfo("redis", "redis_deployment:"+kind)
+	c.awaitInfo("redis", "redis_state:up")
 	c.wantError("ERR", "SEM.NODE", "LIST")
 	c.wantError("ERR", "SEM.NODE", "SNAPSHOT")
 	c.Want(1, "SEM.DELETE", "k")
