@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 )
 
@@ -61,30 +62,27 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	}
 	defer c.acquisitions.Done()
 
-	w := &wait{request: r, deadline: Forever, outcome: make(chan outcome, 1)}
-	if now := c.now(); r.timeout < Forever-now {
-		w.deadline = now + r.timeout
-	}
-	a := &acquisition{wait: w, client: c}
-
+	a := &acquisition{wait: newWait(r, c.now()), client: c}
 	g, err := a.run(ctx)
 	if err == nil {
 		return c.newPermit(workCtx, r, g, nil)
 	}
+
 	a.abandon(err)
-	if a.unguarded {
-		c.failOpen.warn(name, err)
-		return c.newPermit(workCtx, r, grant{lease: lease{length: Forever}}, err)
+	if !a.unguarded {
+		return nil, err
 	}
-	return nil, err
+	c.failOpen.warn(name, err)
+	placeholder := grant{lease: lease{length: Forever}}
+	return c.newPermit(workCtx, r, placeholder, err)
 }
 
 // grant is a successful reply to SEM.ACQUIRE.
 type grant struct {
 	token    int64
-	slots    list[Slots]
+	slots    list[Slots] // empty if the permits have no slots
 	lease    lease
-	replayed bool
+	replayed bool // the holder already had this grant
 }
 
 // acquisition is the state of one call to Acquire.
@@ -92,8 +90,8 @@ type acquisition struct {
 	*wait
 	client *Client
 
-	open      bool  // the wait was withdrawn, and the server has yet to end it
-	token     int64 // of a grant that certainly belongs to this call, or 0
+	pending   bool  // the wait was withdrawn, but its outcome has not arrived yet
+	ownToken  int64 // of a grant that certainly belongs to this call, or 0
 	unguarded bool  // the work may start without a permit
 }
 
@@ -106,6 +104,7 @@ func (a *acquisition) run(ctx context.Context) (grant, error) {
 			a.withdraw()
 			return grant{}, err
 		}
+
 		a.unguarded = o.unguarded
 		g, err := a.accept(o)
 		if err != nil {
@@ -115,8 +114,12 @@ func (a *acquisition) run(ctx context.Context) (grant, error) {
 			return g, nil
 		}
 
+		// The server also replays a grant whose first reply we lost. To the caller, that grant is new.
+		if g.token == a.ownToken {
+			g.replayed = false
+		}
+
 		// The lease began at an unknown time during the wait, so restart it.
-		g.replayed = g.token != a.token
 		g.lease, err = a.restartLease(ctx, g.token)
 		switch {
 		case a.failOpen && mayFailOpen(err):
@@ -127,8 +130,8 @@ func (a *acquisition) run(ctx context.Context) (grant, error) {
 			return g, nil
 		}
 
-		// The grant ended before it could be used.
-		a.token = 0
+		// The grant ended before it could be used, so queue again if there is time left.
+		a.ownToken = 0
 		if a.client.now() >= a.deadline {
 			return grant{}, &NoPermitError{Name: a.name, Reason: ErrNoPermit}
 		}
@@ -150,36 +153,33 @@ func (a *acquisition) await(ctx context.Context) (outcome, error) {
 		case <-a.client.ctx.Done():
 			return outcome{}, ErrClosed
 		case <-progress:
-			if o, ended := a.reportProgress(ctx); ended {
-				return o, nil
-			}
+			a.reportProgress(ctx)
 			progress = time.After(progressInterval)
 		}
 	}
 }
 
-// reportProgress calls OnWait if the client is connected. If the wait ends meanwhile, it interrupts
-// that call and returns the outcome.
-func (a *acquisition) reportProgress(ctx context.Context) (o outcome, ended bool) {
-	if state, _ := a.client.failover.current(); state.conn == nil {
-		return outcome{}, false
+// reportProgress calls OnWait if the client is connected. If the wait ends meanwhile, it interrupts that call.
+func (a *acquisition) reportProgress(ctx context.Context) {
+	state, _ := a.client.failover.current()
+	if !state.connected() {
+		return
 	}
+
 	ctx, cancel := context.WithTimeout(ctx, progressInterval)
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
+	var watcher sync.WaitGroup
+	watcher.Go(func() {
 		select {
-		case o = <-a.outcome:
-			ended = true
+		case o := <-a.outcome:
+			a.outcome <- o // leave it for await; no other outcome can take the room
 			cancel()
 		case <-ctx.Done():
 		}
-	}()
+	})
 
 	a.onWait(ctx, a.holder)
 	cancel()
-	<-watched
-	return o, ended
+	watcher.Wait()
 }
 
 // accept converts an outcome to a grant or to an error of Acquire, and notes a grant that is ours.
@@ -192,13 +192,15 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 	}
 	if isRefusal(o.reply) {
 		ms, _ := o.reply.(int64)
-		return grant{}, &NoPermitError{Name: a.name, RetryAfter: time.Duration(ms) * time.Millisecond, Reason: ErrNoPermit}
+		retryAfter := time.Duration(ms) * time.Millisecond
+		return grant{}, &NoPermitError{Name: a.name, RetryAfter: retryAfter, Reason: ErrNoPermit}
 	}
 
 	g := grant{lease: lease{start: a.sentAt}}
+	var holder string
 	var slot int64
-	fields := tuple{new(string), &g.token, &slot, &g.lease.length, &g.replayed}
-	if a.permits > 1 {
+	fields := tuple{&holder, &g.token, &slot, &g.lease.length, &g.replayed}
+	if a.permits > 1 { // only then did the request ask for SLOTS
 		fields = append(fields, &g.slots)
 	}
 	if err := decode(o.reply, fields); err != nil {
@@ -208,8 +210,9 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 		g.slots = []Slots{{First: slot, Last: slot}}
 	}
 
-	if !g.replayed || !a.shared() {
-		a.token = g.token
+	mayBelongToOther := g.replayed && a.shared()
+	if !mayBelongToOther {
+		a.ownToken = g.token
 	}
 	return g, nil
 }
@@ -227,9 +230,11 @@ func (a *acquisition) explain(reply *Error) error {
 		return &NoPermitError{Name: a.name, Reason: fmt.Errorf("%w: %w", ErrQueueFull, reply)}
 	case errors.Is(reply, ErrUnblocked):
 		return &NoPermitError{Name: a.name, Reason: fmt.Errorf("%w: %w", ErrNoPermit, reply)}
-	case errors.Is(reply, ErrInUse), errors.Is(reply, ErrSuperseded) && a.exclusive:
+	case errors.Is(reply, ErrInUse):
 		return ErrHolderInUse
-	case errors.Is(reply, ErrNoSemaphore) && !a.create:
+	case errors.Is(reply, ErrSuperseded) && a.exclusive:
+		return ErrHolderInUse // another process has taken over the ID
+	case errors.Is(reply, ErrNoSemaphore) && a.capacity == nil:
 		return fmt.Errorf("%w %q; create it, or pass a capacity", reply, a.name)
 	}
 	return reply
@@ -237,12 +242,12 @@ func (a *acquisition) explain(reply *Error) error {
 
 // restartLease renews a grant. The length of the result is 0 if the grant is no longer held.
 func (a *acquisition) restartLease(ctx context.Context, token int64) (lease, error) {
-	answer, err := a.client.failover.exec(ctx, reads, renewArgs(a.name, a.holder, token, a.lease))
+	result, err := a.client.failover.exec(ctx, readOnly, renewArgs(a.name, a.holder, token, a.lease))
 	if err != nil {
 		return lease{}, err
 	}
-	l := lease{start: answer.sentAt}
-	err = decode(answer.replies[0], &l.length)
+	l := lease{start: result.sentAt}
+	err = decode(result.replies[0], &l.length)
 	return l, err
 }
 
@@ -253,7 +258,7 @@ func (a *acquisition) withdraw() {
 	case o := <-a.outcome:
 		a.discard(o)
 	default:
-		a.open = true
+		a.pending = true
 	}
 }
 
@@ -262,14 +267,17 @@ func (a *acquisition) discard(o outcome) {
 	if o.unguarded {
 		a.client.failOpen.leave(a.name)
 	}
-	_, _ = a.accept(o)
+	_, _ = a.accept(o) // sets ownToken
 }
 
 // abandon undoes an acquisition that has failed with err. After cleanupTimeout, that continues in the background.
 func (a *acquisition) abandon(err error) {
-	if !a.open && a.unresolved == 0 && a.token == 0 {
+	// The order matters: unresolved may be read only after the outcome has arrived.
+	needsCleanup := a.pending || a.unresolved > 0 || a.ownToken != 0
+	if !needsCleanup {
 		return
 	}
+
 	// If another process has taken over the holder ID, the wait in the queue is no longer ours.
 	mayBeQueued := a.timeout > 0 && !errors.Is(err, ErrSuperseded)
 
@@ -278,7 +286,7 @@ func (a *acquisition) abandon(err error) {
 		defer close(done)
 		a.cleanUp(mayBeQueued)
 	})
-	if errors.Is(err, ErrUnavailable) || errors.Is(err, ErrRejected) {
+	if isConnectionError(err) {
 		return // waiting for a server is pointless
 	}
 	select {
@@ -294,15 +302,16 @@ func (a *acquisition) cleanUp(mayBeQueued bool) {
 	if mayBeQueued {
 		_, _ = a.client.remove(ctx, a.appendOwner([]any{"SEM.CANCEL", a.name, a.holder}))
 	}
-	if a.open {
+	if a.pending {
 		a.discard(<-a.outcome)
 	}
 
 	release := []any{"SEM.RELEASE", a.name, a.holder}
 	switch {
 	case a.unresolved > 0 && !a.shared():
+		// There may be a grant whose token we never saw.
 		_, _ = a.client.remove(ctx, a.appendOwner(release))
-	case a.token != 0:
-		_, _ = a.client.remove(ctx, appendToken(release, a.token))
+	case a.ownToken != 0:
+		_, _ = a.client.remove(ctx, appendToken(release, a.ownToken))
 	}
 }

@@ -26,8 +26,8 @@ const (
 type server struct {
 	addr       string // host:port or a path, without the login
 	dialer     resp.Dialer
-	lookup     func(ctx context.Context, network, host string) ([]netip.Addr, error)
-	lastFailed atomic.Pointer[string] // the IP address and port that failed last
+	lookup     func(ctx context.Context, network, host string) ([]netip.Addr, error) // the resolver
+	lastFailed atomic.Pointer[string]                                                // the IP address and port that failed last
 }
 
 // newServers parses the addresses and the login of config, with the environment as their default.
@@ -53,7 +53,11 @@ func newServers(config Config) ([]*server, error) {
 
 	servers := make([]*server, len(addresses))
 	for i, address := range addresses {
-		servers[i] = &server{addr: address.Addr, dialer: dialer.For(address), lookup: net.DefaultResolver.LookupNetIP}
+		servers[i] = &server{
+			addr:   address.Addr,
+			dialer: dialer.For(address),
+			lookup: net.DefaultResolver.LookupNetIP,
+		}
 		if err := checkLogin(servers[i].dialer); err != nil {
 			return nil, err
 		}
@@ -61,6 +65,7 @@ func newServers(config Config) ([]*server, error) {
 	return servers, nil
 }
 
+// checkLogin finds the mistakes in a login that need no server to detect.
 func checkLogin(d resp.Dialer) error {
 	switch {
 	case d.Password != "" && d.PasswordFile != "":
@@ -92,7 +97,8 @@ func (s *server) dial(ctx context.Context, probe string) (*resp.Conn, string, er
 		s.lastFailed.Store(&target)
 
 		// An address that is merely down must not hide one that forbids failing open.
-		if !isRejection(failure) && !errors.Is(failure, errMaxClients) {
+		forbidsFailOpen := isRejection(failure) || errors.Is(failure, errMaxClients)
+		if !forbidsFailOpen {
 			failure = dialError(err)
 		}
 	}
@@ -117,9 +123,10 @@ func (s *server) resolve(ctx context.Context) ([]string, error) {
 	for i, ip := range ips {
 		targets[i] = net.JoinHostPort(ip.Unmap().String(), port)
 	}
+
 	first := 0
 	if failed := s.lastFailed.Load(); failed != nil {
-		first = slices.Index(targets, *failed) + 1
+		first = slices.Index(targets, *failed) + 1 // 0 if the name no longer has that address
 	}
 	return slices.Concat(targets[first:], targets[:first]), nil
 }

@@ -73,7 +73,11 @@ func (c *Client) Create(ctx context.Context, name string, capacity int64, option
 }
 
 // Usage counts the permits of a semaphore.
-type Usage struct{ Capacity, InUse, Available int64 }
+type Usage struct {
+	Capacity  int64
+	InUse     int64
+	Available int64
+}
 
 // Resize changes the capacity and the given settings. It never revokes permits.
 func (c *Client) Resize(ctx context.Context, name string, capacity int64, settings Settings) (Usage, error) {
@@ -118,7 +122,7 @@ func (c *Client) Delete(ctx context.Context, name string, force bool) (bool, err
 	if force {
 		args = append(args, "FORCE")
 	}
-	return querySlow[bool](ctx, c, once, probeReady, args...)
+	return querySlow[bool](ctx, c, atMostOnce, probeReady, args...)
 }
 
 // AnyToken makes Release and Renew match the holder's grant regardless of its token.
@@ -135,7 +139,7 @@ func appendToken(args []any, token int64) []any {
 // Removal is the result of Release or Cancel.
 type Removal int
 
-// In all three cases, the grant or waiter no longer exists.
+// Unless there is an error, the grant or waiter no longer exists in all three cases.
 const (
 	NotFound     Removal = iota // there was nothing to remove
 	Removed                     // this call removed it
@@ -152,19 +156,22 @@ func (c *Client) Cancel(ctx context.Context, name, holder string) (Removal, erro
 	return c.remove(ctx, []any{"SEM.CANCEL", name, holder})
 }
 
+// remove runs SEM.RELEASE or SEM.CANCEL.
 func (c *Client) remove(ctx context.Context, args []any) (Removal, error) {
-	answer, err := c.failover.exec(ctx, idempotent, args)
+	result, err := c.failover.exec(ctx, idempotent, args)
 	var removed bool
 	if err == nil {
-		err = decode(answer.replies[0], &removed)
+		err = decode(result.replies[0], &removed)
 	}
+
 	switch {
 	case removed:
-		return Removed, err
-	case answer.repeated:
+		return Removed, nil
+	case result.repeated:
 		return MaybeRemoved, err
+	default:
+		return NotFound, err
 	}
-	return NotFound, err
 }
 
 // Renew restarts the lease of any holder's grant. A lease of 0 keeps the previous duration, and
@@ -180,13 +187,13 @@ func renewArgs(name, holder string, token int64, lease time.Duration) []any {
 // AddNode adds the empty node at a peer address to the cluster, and returns its ID.
 // It is not repeated after a lost reply.
 func (c *Client) AddNode(ctx context.Context, peerAddr string) (string, error) {
-	return querySlow[string](ctx, c, once, probeAlive, "SEM.NODE", "ADD", peerAddr)
+	return querySlow[string](ctx, c, atMostOnce, probeAlive, "SEM.NODE", "ADD", peerAddr)
 }
 
 // RemoveNode removes the node with the given ID or label, and reports whether it was a member.
 // It is not repeated after a lost reply.
 func (c *Client) RemoveNode(ctx context.Context, node string) (bool, error) {
-	return querySlow[bool](ctx, c, once, probeAlive, "SEM.NODE", "REMOVE", node)
+	return querySlow[bool](ctx, c, atMostOnce, probeAlive, "SEM.NODE", "REMOVE", node)
 }
 
 // TransferLeadership makes the node with the given ID or label the leader. If node is empty, the
@@ -196,12 +203,12 @@ func (c *Client) TransferLeadership(ctx context.Context, node string) error {
 	if node != "" {
 		args = append(args, node)
 	}
-	_, err := querySlow[string](ctx, c, once, probeAlive, args...)
+	_, err := querySlow[string](ctx, c, atMostOnce, probeAlive, args...)
 	return err
 }
 
 // Snapshot makes the current server write a snapshot, and returns the path of the file on that
 // server. It is not repeated after a lost reply.
 func (c *Client) Snapshot(ctx context.Context) (string, error) {
-	return querySlow[string](ctx, c, once, probeAlive, "SEM.NODE", "SNAPSHOT")
+	return querySlow[string](ctx, c, atMostOnce, probeAlive, "SEM.NODE", "SNAPSHOT")
 }

@@ -43,7 +43,7 @@ type Config struct {
 	RetryTimeout time.Duration
 
 	// OnOutage, if set, is called when no server has been ready for a second and the client keeps
-	// trying. It must not block or call the client.
+	// trying. It must be safe for concurrent use, and must not block or call the client.
 	OnOutage func(err error)
 
 	// Logger receives warnings about failing open and about permits that were never released.
@@ -63,9 +63,11 @@ type Client struct {
 	logger   *slog.Logger
 	now      func() time.Duration // monotonic, and keeps running during suspend
 
-	mu           sync.Mutex      // orders begin and Close
-	ctx          context.Context // canceled by Close
-	cancel       context.CancelCauseFunc
+	ctx    context.Context // canceled by Close
+	cancel context.CancelCauseFunc
+
+	// Invariant: once ctx is canceled, nothing new begins. mu makes checking ctx and joining a group one step.
+	mu           sync.Mutex
 	acquisitions sync.WaitGroup // calls of Acquire, and their cleanup
 	renewers     sync.WaitGroup
 }
@@ -79,24 +81,17 @@ func newClient(config Config, now func() time.Duration) (*Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
-	limit := retryLimit{now: now, timeout: cmp.Or(config.RetryTimeout, DefaultRetryTimeout), attempts: len(servers)}
-	demand := make(chan struct{}, 1)
+	limit := retryLimit{
+		now:      now,
+		timeout:  cmp.Or(config.RetryTimeout, DefaultRetryTimeout),
+		attempts: len(servers),
+	}
 
 	c := &Client{logger: cmp.Or(config.Logger, slog.Default()), now: now}
 	c.ctx, c.cancel = context.WithCancelCause(context.Background())
 	c.failOpen = newFailOpen(now, c.logger)
-	c.waits = &waits{limit: limit, demand: demand, failOpen: c.failOpen, sent: map[string]*wait{}}
-	c.failover = &failover{
-		servers:  servers,
-		limit:    limit,
-		onOutage: config.OnOutage,
-		waits:    c.waits,
-		demand:   demand,
-		done:     make(chan struct{}),
-		changed:  make(chan struct{}),
-	}
-	c.failover.ctx, c.failover.cancel = context.WithCancelCause(context.Background())
-	go c.failover.run()
+	c.waits = newWaits(limit, c.failOpen)
+	c.failover = startFailover(servers, limit, c.waits, config.OnOutage)
 	return c, nil
 }
 

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -22,54 +21,58 @@ const (
 type effect int
 
 const (
-	reads      effect = iota // nothing
-	idempotent               // it may have been applied, and is safe to repeat
-	once                     // it may have been applied, and must not be repeated
+	readOnly   effect = iota // nothing was changed
+	idempotent               // the command may have been applied, and is safe to repeat
+	atMostOnce               // the command may have been applied, and must not be repeated
 )
 
-// answer is the result of exec.
-type answer struct {
+// execResult is the result of exec.
+type execResult struct {
 	replies  []any         // a value or an *Error for each command
 	sentAt   time.Duration // of the attempt that was answered
-	repeated bool          // an earlier attempt may have been applied
+	repeated bool          // an earlier attempt may have changed something
 }
 
 // exec sends short commands on the shared connection, and repeats all of them until a server answers.
-// They must be safe to repeat.
-func (f *failover) exec(ctx context.Context, effect effect, commands ...[]any) (answer, error) {
-	var a answer
+// Their effect must not be atMostOnce.
+func (f *failover) exec(ctx context.Context, effect effect, commands ...[]any) (execResult, error) {
+	var result execResult
 	var retries retries
 	for ctx.Err() == nil {
 		conn, err := f.connection(ctx)
 		if err != nil {
-			return a, giveUp(err, a.repeated && effect != reads)
+			return result, giveUp(err, result.repeated)
 		}
 
-		a.sentAt = f.limit.now()
-		a.replies, err = conn.roundTrip(ctx, ordinary, commands...)
-		lost := err != nil
-		if !lost {
-			err = firstTemporary(conn, a.replies)
+		result.sentAt = f.limit.now()
+		result.replies, err = conn.roundTrip(ctx, ordinary, commands...)
+		replyLost := err != nil
+		if !replyLost {
+			err = firstTemporary(conn, result.replies)
 		}
-		if err == nil {
-			return a, nil
-		}
-		if ctx.Err() != nil {
-			break
-		}
-		if f.ctx.Err() != nil {
-			return a, ErrClosed
+		switch {
+		case err == nil:
+			return result, nil
+		case ctx.Err() != nil:
+			return result, context.Cause(ctx)
+		case f.ctx.Err() != nil:
+			return result, ErrClosed
 		}
 
-		a.repeated = a.repeated || lost || mayBeApplied(err)
+		// If the reply is lost, err says why the connection failed, and nothing about these commands.
+		if effect != readOnly && (replyLost || mayBeApplied(err)) {
+			result.repeated = true
+		}
 		if retries.fail(f.limit) {
-			return a, giveUp(fmt.Errorf("%w: %w", ErrUnavailable, err), a.repeated && effect != reads)
+			return result, giveUp(unavailable(err), result.repeated)
 		}
+
+		// After a disconnect, the failover paces the attempts.
 		if conn.ctx.Err() == nil {
 			_ = sleep(ctx, retryDelay) // the loop checks ctx
 		}
 	}
-	return a, context.Cause(ctx)
+	return result, context.Cause(ctx)
 }
 
 // firstTemporary returns the first reply that is worth a retry, or nil.
@@ -92,23 +95,28 @@ func (f *failover) execSlow(ctx context.Context, effect effect, probe string, ar
 
 	state, _ := f.current()
 	search := f.newSearch(state.index)
-	uncertain := false
+	timeout := max(slowTimeout, f.limit.timeout)
+	uncertain := false // an attempt may have changed something
 	for f.ctx.Err() == nil {
 		socket, _, err := search.server().dial(ctx, probe)
+		sent := err == nil
+		var reply any
+		if sent {
+			reply, err = callOnce(ctx, socket, timeout, args)
+		}
 		if err == nil {
-			var reply any
-			reply, err = callOnce(ctx, socket, max(slowTimeout, f.limit.timeout), args)
-			if err == nil {
-				return reply, nil
-			}
-			uncertain = uncertain || effect != reads && mayBeApplied(err)
+			return reply, nil
 		}
 		if ctx.Err() != nil {
 			return nil, context.Cause(ctx)
 		}
 
-		outage := search.fail(fmt.Errorf("%s: %w", search.server().addr, err))
-		if outage || uncertain && effect == once {
+		if sent && effect != readOnly && mayBeApplied(err) {
+			uncertain = true
+		}
+		unsafeToRepeat := uncertain && effect == atMostOnce
+		outage := search.fail(err)
+		if outage || unsafeToRepeat {
 			return nil, giveUp(search.summary(), uncertain)
 		}
 		if err := sleep(ctx, search.backoff()); err != nil {
@@ -126,20 +134,24 @@ func callOnce(ctx context.Context, socket *resp.Conn, timeout time.Duration, arg
 
 	socket.SetDeadline(time.Now().Add(timeout))
 	reply, err := socket.Do(args...)
+	if err != nil {
+		return nil, err
+	}
 	text, failed := reply.(resp.Error)
 	if !failed {
-		return reply, err
+		return reply, nil
 	}
-	rejected := parseError(string(text))
-	if isTemporary(rejected) {
-		return nil, rejected
+
+	errorReply := parseError(string(text))
+	if isTemporary(errorReply) {
+		return nil, errorReply
 	}
-	return rejected, nil
+	return errorReply, nil
 }
 
 // giveUp returns the error for a command that no server has answered.
 func giveUp(err error, uncertain bool) error {
-	if uncertain && (errors.Is(err, ErrUnavailable) || errors.Is(err, ErrRejected)) {
+	if uncertain && isConnectionError(err) {
 		// Do not wrap err. A caller may take ErrUnavailable to mean that nothing was changed.
 		return fmt.Errorf("%w: %s", ErrUncertain, err.Error())
 	}
@@ -148,22 +160,22 @@ func giveUp(err error, uncertain bool) error {
 
 // query runs a short command and decodes its reply.
 func query[T any](ctx context.Context, c *Client, effect effect, args ...any) (T, error) {
-	var result T
-	a, err := c.failover.exec(ctx, effect, args)
+	var value T
+	result, err := c.failover.exec(ctx, effect, args)
 	if err != nil {
-		return result, err
+		return value, err
 	}
-	err = decode(a.replies[0], &result)
-	return result, err
+	err = decode(result.replies[0], &value)
+	return value, err
 }
 
 // querySlow is like query, for a command that can take seconds. The probe selects the servers that qualify.
 func querySlow[T any](ctx context.Context, c *Client, effect effect, probe string, args ...any) (T, error) {
-	var result T
+	var value T
 	reply, err := c.failover.execSlow(ctx, effect, probe, args)
 	if err != nil {
-		return result, err
+		return value, err
 	}
-	err = decode(reply, &result)
-	return result, err
+	err = decode(reply, &value)
+	return value, err
 }

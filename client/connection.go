@@ -62,14 +62,21 @@ type connection struct {
 	silentTicks atomic.Int64 // consecutive ticks in which a reply was due and nothing arrived
 	notReady    atomic.Bool  // the latest health check returned CLUSTERDOWN
 
-	mu         sync.Mutex
-	out        []byte  // encoded commands that the writer has yet to take
-	unanswered []*call // the commands that were written or are in out, oldest first
-	backlog    []*call // ordinary commands; empty unless the window is full
-	inWindow   int     // ordinary commands in unanswered
-	due        int     // commands in unanswered, other than polls
-	received   uint64  // replies so far
-	polling    bool    // the server has open waits, so each write ends with a poll
+	mu  sync.Mutex
+	out []byte // encoded commands that the writer has yet to take
+
+	// unanswered holds the commands that were written or are in out.
+	// Invariant: it has the order of the wire, so the next reply belongs to its first element.
+	unanswered []*call
+
+	// backlog holds ordinary commands that wait for room in the window.
+	// Invariant: it is empty unless inWindow == window.
+	backlog []*call
+
+	inWindow int    // ordinary commands in unanswered
+	due      int    // commands in unanswered, other than polls
+	received uint64 // replies so far
+	polling  bool   // the server has open waits, so each write ends with a poll
 }
 
 func newConnection(ctx context.Context, addr string, socket *resp.Conn, onPoll func(reply any)) *connection {
@@ -83,9 +90,9 @@ func (c *connection) run() error {
 	var wg sync.WaitGroup
 	wg.Go(c.read)
 	wg.Go(c.write)
-	c.checkHealth()
+	c.checkHealth() // returns when the connection has failed
 
-	c.socket.Abort()
+	c.socket.Abort() // unblocks the reader and the writer
 	wg.Wait()
 	return context.Cause(c.ctx)
 }
@@ -146,7 +153,8 @@ func (c *connection) setPolling(polling bool) {
 // poll before it, so only a poll at the very end counts. The caller holds c.mu.
 func (c *connection) needsPoll() bool {
 	n := len(c.unanswered)
-	return c.polling && (n == 0 || c.unanswered[n-1].class != poll)
+	endsWithPoll := n > 0 && c.unanswered[n-1].class == poll
+	return c.polling && !endsWithPoll
 }
 
 // encode appends a command to the next write. The caller holds c.mu.
@@ -178,7 +186,10 @@ func (c *connection) write() {
 		if c.needsPoll() {
 			c.encode(pollCall)
 		}
-		batch, c.out = c.out, batch[:0]
+		// The two buffers take turns, so that senders can append during the write.
+		spare := batch[:0]
+		batch = c.out
+		c.out = spare
 		c.mu.Unlock()
 
 		if len(batch) == 0 {
@@ -208,6 +219,7 @@ func (c *connection) read() {
 			c.fail(unexpectedReply(reply))
 			return
 		}
+		// The connection fails first, so that whoever gets this reply retries on another one.
 		if err, ok := reply.(*Error); ok && errors.Is(err, errShutdown) {
 			c.fail(err)
 		}
@@ -215,7 +227,7 @@ func (c *connection) read() {
 	}
 }
 
-// takeOldest removes the oldest unanswered command, and gives its place in the window to the backlog.
+// takeOldest removes the oldest unanswered command, and moves one from the backlog into the window.
 // It returns nil if there is none.
 func (c *connection) takeOldest() *call {
 	c.mu.Lock()
@@ -223,6 +235,7 @@ func (c *connection) takeOldest() *call {
 	if len(c.unanswered) == 0 {
 		return nil
 	}
+
 	call := popFront(&c.unanswered)
 	c.received++
 	if call.class != poll {
@@ -256,14 +269,17 @@ func (c *connection) checkHealth() {
 			return
 		}
 
-		if _, received := c.progress(); wasDue && received == receivedBefore {
+		_, received := c.progress()
+		if wasDue && received == receivedBefore {
 			c.silentTicks.Add(1)
 		} else {
 			c.silentTicks.Store(0)
 		}
 		if c.silentTicks.Load() >= int64(silenceTimeout/healthTick) {
 			c.fail(errSilent)
+			return
 		}
+
 		if elapsed%pingInterval == 0 {
 			c.send(ping)
 		}
@@ -281,7 +297,10 @@ func (c *connection) progress() (due bool, received uint64) {
 func (c *connection) onPing(reply any) {
 	err, failed := reply.(error)
 	failedBefore := c.notReady.Swap(failed)
-	if failed && (failedBefore || !errors.Is(err, errClusterDown)) {
+	if !failed {
+		return
+	}
+	if failedBefore || !errors.Is(err, errClusterDown) {
 		c.fail(err)
 	}
 }

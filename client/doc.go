@@ -18,7 +18,7 @@
 //
 // All requests of a client share one connection, however many of them wait. The client checks the
 // server's health every second. If that fails, it connects to the next server, and resends the waiting
-// requests in their order. An acquire is idempotent per holder ID, so it keeps its place in the queue
+// requests in their order. An acquire is idempotent per holder ID, so it keeps its position in the queue
 // and never takes a second permit. A method that is unsafe to repeat says so, and returns
 // [ErrUncertain] if its reply is lost.
 //

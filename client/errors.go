@@ -89,9 +89,17 @@ func isTemporary(err error) bool {
 	return errors.Is(err, errClusterDown) || errors.Is(err, errShutdown) || errors.Is(err, errUnknownOutcome)
 }
 
+// isConnectionError reports whether err means that no server has answered the request.
+func isConnectionError(err error) bool {
+	return errors.Is(err, ErrUnavailable) || errors.Is(err, ErrRejected)
+}
+
+// unavailable wraps the latest failure of a request in ErrUnavailable.
+func unavailable(cause error) error { return fmt.Errorf("%w: %w", ErrUnavailable, cause) }
+
 // isBadArgument reports whether the server has rejected a command with ERR. A failed connection can wrap that code too.
 func isBadArgument(err error) bool {
-	return errors.Is(err, errBadArgument) && !errors.Is(err, ErrRejected) && !errors.Is(err, ErrUnavailable)
+	return errors.Is(err, errBadArgument) && !isConnectionError(err)
 }
 
 // mayBeApplied reports whether a command that was sent and failed with err may have had an effect.

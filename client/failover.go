@@ -33,7 +33,7 @@ type failover struct {
 	waits    *waits
 	demand   chan struct{} // a request wants a connection
 
-	ctx    context.Context // ends when the client is closed
+	ctx    context.Context // ends at close, which comes after the client's cleanup
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed when run has returned
 
@@ -43,11 +43,29 @@ type failover struct {
 }
 
 // failoverState is the result of the latest attempt to connect.
+//
+// Invariant: failure is nil if conn is set, and is not nil if outage is set.
 type failoverState struct {
 	index   int         // of the server in use, or the next one to try
 	conn    *connection // nil while searching
 	failure error       // why the search has not succeeded so far, or nil
 	outage  bool        // requests fail with failure
+}
+
+// startFailover returns a running failover, which the caller must close.
+func startFailover(servers []*server, limit retryLimit, waits *waits, onOutage func(error)) *failover {
+	f := &failover{
+		servers:  servers,
+		limit:    limit,
+		onOutage: onOutage,
+		waits:    waits,
+		demand:   waits.demand,
+		done:     make(chan struct{}),
+		changed:  make(chan struct{}),
+	}
+	f.ctx, f.cancel = context.WithCancelCause(context.Background())
+	go f.run()
+	return f
 }
 
 // run connects on first demand, and from then on whenever the connection fails.
@@ -72,7 +90,7 @@ func (f *failover) run() {
 			return
 		}
 
-		outage := search.fail(fmt.Errorf("%s: %w", search.server().addr, err))
+		outage := search.fail(err)
 		failure := search.summary()
 		f.setState(failoverState{index: search.index, failure: failure, outage: outage})
 		if outage {
@@ -97,7 +115,9 @@ func (f *failover) serve(index int, socket *resp.Conn, target string) *search {
 	search := f.newSearch((index + 1) % len(f.servers))
 	f.setState(failoverState{index: search.index})
 	f.waits.disconnected(err)
-	if f.limit.now()-connectedAt < pingInterval { // do not spin on a server that accepts and hangs up
+
+	// Do not spin on a server that accepts connections and then hangs up.
+	if f.limit.now()-connectedAt < pingInterval {
 		f.pause(minBackoff)
 	}
 	return search
@@ -130,47 +150,58 @@ func (f *failover) current() (failoverState, <-chan struct{}) {
 	return f.state, f.changed
 }
 
-// connection waits for a healthy connection. It fails when an outage begins, or after outageGrace
-// if one has already begun.
+// connected reports whether the state has a connection that has not failed.
+func (s failoverState) connected() bool { return s.conn != nil && s.conn.ctx.Err() == nil }
+
+// connection waits for a connection. It fails when an outage begins, or after outageGrace if one has
+// already begun.
 func (f *failover) connection(ctx context.Context) (*connection, error) {
 	state, changed := f.current()
-	if state.conn == nil {
-		notify(f.demand)
+	if state.connected() {
+		return state.conn, nil
 	}
-	var grace <-chan time.Time
+	notify(f.demand)
+
+	// A server may be back since the latest attempt, so the demand gets time to find out.
+	var graceOver <-chan time.Time // nil unless the outage of this call's beginning still lasts
 	if state.outage {
-		grace = time.After(outageGrace)
+		graceOver = time.After(outageGrace)
 	}
 
-	for state.conn == nil || state.conn.ctx.Err() != nil {
+	for {
 		select {
 		case <-changed:
-		case <-grace:
+		case <-graceOver:
 			return nil, state.failure
 		case <-ctx.Done():
 			return nil, context.Cause(ctx)
 		case <-f.ctx.Done():
 			return nil, ErrClosed
 		}
+
 		state, changed = f.current()
-		if state.outage && grace == nil {
-			return nil, state.failure
-		}
-		if !state.outage {
-			grace = nil
+		switch {
+		case state.connected():
+			return state.conn, nil
+		case !state.outage:
+			graceOver = nil
+		case graceOver == nil:
+			return nil, state.failure // an outage has just begun
 		}
 	}
-	return state.conn, nil
 }
 
 // unreachable reports whether the client is out of contact with the servers, for a reason that
 // allows failing open. It does not wait for an outage to be declared.
 func (f *failover) unreachable() bool {
 	state, _ := f.current()
-	if state.conn != nil {
-		return state.conn.stalled() || state.conn.ctx.Err() != nil
+	if state.connected() {
+		return state.conn.stalled()
 	}
-	return state.failure == nil || mayFailOpen(state.failure)
+	if state.failure == nil {
+		return true // the connection is lost, and the first attempt to replace it has not ended
+	}
+	return mayFailOpen(state.failure)
 }
 
 // close disconnects, and waits until every request has been told.
@@ -181,9 +212,9 @@ func (f *failover) close() {
 
 // retryLimit says how long failures are retried.
 type retryLimit struct {
-	now      func() time.Duration
-	timeout  time.Duration // Config.RetryTimeout
-	attempts int           // the minimum, which is one per server
+	now      func() time.Duration // the client's clock
+	timeout  time.Duration        // Config.RetryTimeout
+	attempts int                  // the minimum, which is one per server
 }
 
 // retries counts consecutive failures. The zero value has seen none.
@@ -207,14 +238,20 @@ type search struct {
 	failover *failover
 	index    int           // of the server to try next
 	start    time.Duration // when the search began
-	failures int
-	errs     []error // the latest one of each server; nil if it has not been tried
-	delay    time.Duration
-	reported bool // Config.OnOutage was called
+	failures int           // attempts so far
+	errs     []error       // the latest one of each server; nil if it has not been tried
+	delay    time.Duration // the latest backoff, without jitter
+	reported bool          // Config.OnOutage was called
 }
 
 func (f *failover) newSearch(index int) *search {
-	return &search{failover: f, index: index, start: f.limit.now(), errs: make([]error, len(f.servers)), delay: minBackoff}
+	return &search{
+		failover: f,
+		index:    index,
+		start:    f.limit.now(),
+		errs:     make([]error, len(f.servers)),
+		delay:    minBackoff,
+	}
 }
 
 func (s *search) server() *server { return s.failover.servers[s.index] }
@@ -223,17 +260,18 @@ func (s *search) elapsed() time.Duration { return s.failover.limit.now() - s.sta
 
 // fail records the error of the current server and moves on. It reports whether requests should give up.
 func (s *search) fail(err error) (outage bool) {
-	s.errs[s.index] = err
+	s.errs[s.index] = fmt.Errorf("%s: %w", s.server().addr, err)
 	s.index = (s.index + 1) % len(s.errs)
 	s.failures++
 	if s.failures < len(s.errs) {
-		return false
+		return false // some servers have not been tried yet
 	}
 
 	worthRetrying := slices.ContainsFunc(s.errs, func(err error) bool { return !isRejection(err) })
 	if !worthRetrying || s.elapsed() >= s.failover.limit.timeout {
 		return true
 	}
+
 	if s.failover.onOutage != nil && !s.reported && s.elapsed() >= outageThreshold {
 		s.reported = true
 		s.failover.onOutage(s.summary())
@@ -248,7 +286,10 @@ func (s *search) backoff() time.Duration {
 	}
 	s.delay = min(2*s.delay, maxBackoff)
 	jittered := s.delay/2 + rand.N(s.delay/2)
-	if untilOutage := s.failover.limit.timeout - s.elapsed(); untilOutage > 0 {
+
+	// Only a failed attempt declares the outage, so one must happen on time.
+	untilOutage := s.failover.limit.timeout - s.elapsed()
+	if untilOutage > 0 {
 		return min(jittered, untilOutage)
 	}
 	return jittered
@@ -257,7 +298,8 @@ func (s *search) backoff() time.Duration {
 // summary wraps the errors in ErrUnavailable. One rejection makes it ErrRejected instead, because
 // that server may be working well.
 func (s *search) summary() error {
-	var all, rejections []error
+	var all []error
+	var rejections []error
 	for _, err := range s.errs {
 		if err != nil {
 			all = append(all, err)

@@ -78,17 +78,17 @@ type GroupInfo struct {
 
 // Info returns the state, the settings and the counters of a semaphore.
 func (c *Client) Info(ctx context.Context, name string) (Info, error) {
-	return query[Info](ctx, c, reads, "SEM.INFO", name)
+	return query[Info](ctx, c, readOnly, "SEM.INFO", name)
 }
 
 // Check reports whether holder currently holds the grant with the given token.
 func (c *Client) Check(ctx context.Context, name, holder string, token int64) (bool, error) {
-	return query[bool](ctx, c, reads, "SEM.CHECK", name, holder, token)
+	return query[bool](ctx, c, readOnly, "SEM.CHECK", name, holder, token)
 }
 
-// Position returns the holder's place in the queue of its group: 1 if it is first, 0 if it is not queued.
+// Position returns the holder's position in the queue of its group: 1 if it is first, 0 if it is not queued.
 func (c *Client) Position(ctx context.Context, name, holder string) (int64, error) {
-	return query[int64](ctx, c, reads, "SEM.POSITION", name, holder)
+	return query[int64](ctx, c, readOnly, "SEM.POSITION", name, holder)
 }
 
 // Holders iterates over the grants of a semaphore. Like the other iterators, it fetches pages on
@@ -138,13 +138,13 @@ func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 	for _, name := range names {
 		commands = append(commands, []any{"SEM.INFO", name})
 	}
-	answer, err := c.failover.exec(ctx, reads, commands...)
+	result, err := c.failover.exec(ctx, readOnly, commands...)
 	if err != nil {
 		return nil, err
 	}
 
 	var infos []Info
-	for _, reply := range answer.replies {
+	for _, reply := range result.replies {
 		var info Info
 		err := decode(reply, &info)
 		if errors.Is(err, ErrNoSemaphore) {
@@ -160,7 +160,7 @@ func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 
 // Nodes lists the members of the cluster (SEM.NODE LIST). It works without a leader.
 func (c *Client) Nodes(ctx context.Context) ([]Fields, error) {
-	return querySlow[list[Fields]](ctx, c, reads, probeAlive, "SEM.NODE", "LIST")
+	return querySlow[list[Fields]](ctx, c, readOnly, probeAlive, "SEM.NODE", "LIST")
 }
 
 // PingResult is the result of pinging one server.
@@ -179,29 +179,32 @@ func (c *Client) Ping(ctx context.Context) []PingResult {
 			if err == nil {
 				socket.Abort()
 			}
-			results[i] = PingResult{s.addr, err}
+			results[i] = PingResult{Addr: s.addr, Err: err}
 		})
 	}
 	wg.Wait()
 	return results
 }
 
+// fetchPage runs a command that replies with a cursor and a list of rows.
 func fetchPage[T any](ctx context.Context, c *Client, args ...any) (next string, rows list[T], err error) {
-	answer, err := c.failover.exec(ctx, reads, append(args, "COUNT", pageSize))
+	result, err := c.failover.exec(ctx, readOnly, append(args, "COUNT", pageSize))
 	if err != nil {
 		return "", nil, err
 	}
-	err = decode(answer.replies[0], tuple{&next, &rows})
+	err = decode(result.replies[0], tuple{&next, &rows})
 	return next, rows, err
 }
 
 // paginate yields the rows of all pages. As in Redis, the first and last cursors are "0".
 func paginate[T any](fetch func(cursor string) (next string, rows []T, err error)) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		for cursor := "0"; ; {
+		cursor := "0"
+		for {
 			next, rows, err := fetch(cursor)
 			if err != nil {
-				yield(*new(T), err)
+				var none T
+				yield(none, err)
 				return
 			}
 			for _, row := range rows {
@@ -209,9 +212,10 @@ func paginate[T any](fetch func(cursor string) (next string, rows []T, err error
 					return
 				}
 			}
-			if cursor = next; cursor == "0" {
+			if next == "0" {
 				return
 			}
+			cursor = next
 		}
 	}
 }

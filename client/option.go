@@ -15,14 +15,14 @@ type Option func(*request)
 
 // Capacity creates the semaphore with n permits if it does not exist. It never resizes one.
 // Acquire returns ErrConflict if another Acquire created the semaphore with a larger capacity.
-func Capacity(n int64) Option { return func(r *request) { r.capacity, r.create = n, true } }
+func Capacity(n int64) Option { return func(r *request) { r.capacity = &n } }
 
 // Permits acquires n permits at once, all or nothing. The default is 1.
 func Permits(n int64) Option { return func(r *request) { r.permits = n } }
 
 // Wait limits the time in the queue. After d, Acquire returns ErrNoPermit. Wait(0) tries once.
 // By default, Acquire waits until its context ends. If d exceeds the server's --max-wait, the client
-// repeats the request and keeps its place. An outage can extend the wait by Config.RetryTimeout.
+// repeats the request and keeps its position. An outage can extend the wait by Config.RetryTimeout.
 func Wait(d time.Duration) Option { return func(r *request) { r.timeout = d } }
 
 // Group names the tenant of the request. Each group has its own queue, and gets a fair share of the
@@ -39,7 +39,12 @@ func MaxWaiters(n int64) Option { return func(r *request) { r.maxWaiters = n } }
 
 // Lease sets how long the permit stays held if this process crashes. The minimum is MinLease.
 // The default comes from the semaphore or the server.
-func Lease(d time.Duration) Option { return func(r *request) { r.lease, r.hasLease = d, true } }
+func Lease(d time.Duration) Option {
+	return func(r *request) {
+		r.lease = d
+		r.hasLease = true
+	}
+}
 
 // Persist acquires a permit that never expires, even if this process crashes.
 // It is the same as Lease(Forever).
@@ -47,7 +52,12 @@ func Persist() Option { return Lease(Forever) }
 
 // Holder sets the holder ID, which is random by default. Callers that use the same ID share one
 // permit, unless they pass Exclusive or Takeover.
-func Holder(id string) Option { return func(r *request) { r.holder, r.named = id, true } }
+func Holder(id string) Option {
+	return func(r *request) {
+		r.holder = id
+		r.named = true
+	}
+}
 
 // HolderPrefix adds a recognizable prefix to the random holder ID.
 func HolderPrefix(prefix string) Option { return func(r *request) { r.prefix = prefix } }
@@ -88,27 +98,26 @@ func FailOpenLimit(n int) Option { return func(r *request) { r.failOpenLimit = &
 // It requires FailOpen.
 func FailOpenDelay(d time.Duration) Option { return func(r *request) { r.failOpenDelay = d } }
 
-// request holds the validated arguments of Acquire.
+// request holds the validated arguments of Acquire. It does not change after newRequest.
 type request struct {
-	name       string
+	name       string // of the semaphore
 	permits    int64
-	capacity   int64
-	create     bool // capacity was given
-	timeout    time.Duration
-	lease      time.Duration
-	hasLease   bool
+	capacity   *int64        // nil if the semaphore must exist
+	timeout    time.Duration // the longest time in the queue, or Forever
+	lease      time.Duration // 0 for the default
+	hasLease   bool          // tells Lease(0), which is invalid, from the default
 	label      string
 	group      string
 	priority   time.Duration
-	maxWaiters int64
-	onWait     func(ctx context.Context, holder string)
+	maxWaiters int64                                    // 0 for the semaphore's limit
+	onWait     func(ctx context.Context, holder string) // may be nil
 
 	holder    string
-	prefix    string
-	named     bool // the caller chose the holder ID, so other processes may use it too
-	exclusive bool
-	takeover  bool
-	owner     string // tells our retries from those processes; set with exclusive or takeover
+	prefix    string // of a random holder ID
+	named     bool   // the caller chose the holder ID, so other processes may use it too
+	exclusive bool   // Invariant: implies named, and excludes takeover.
+	takeover  bool   // Invariant: implies named.
+	owner     string // tells our retries from those processes; empty unless exclusive or takeover is set
 
 	failOpen      bool
 	failOpenLimit *int // nil for no limit
@@ -129,7 +138,10 @@ func newRequest(name string, options []Option) (*request, error) {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 
-	r.exclusive = r.exclusive && r.named && !r.takeover
+	// A random ID is exclusive anyway, and a takeover is meant for an ID that is in use.
+	if !r.named || r.takeover {
+		r.exclusive = false
+	}
 	if r.exclusive || r.takeover {
 		r.owner = rand.Text()
 	}
@@ -149,8 +161,8 @@ func (r *request) validate() error {
 		return fmt.Errorf("label must be at most %d bytes, not %d", semaphore.MaxName, len(r.label))
 	case r.permits < 1 || r.permits > semaphore.MaxCapacity:
 		return fmt.Errorf("permits must be 1 to %d, not %d", int64(semaphore.MaxCapacity), r.permits)
-	case r.capacity < 0 || r.capacity > semaphore.MaxCapacity:
-		return fmt.Errorf("capacity must be 0 to %d, not %d", int64(semaphore.MaxCapacity), r.capacity)
+	case r.capacity != nil && (*r.capacity < 0 || *r.capacity > semaphore.MaxCapacity):
+		return fmt.Errorf("capacity must be 0 to %d, not %d", int64(semaphore.MaxCapacity), *r.capacity)
 	case len(r.group) > semaphore.MaxName:
 		return fmt.Errorf("group must be at most %d bytes, not %d", semaphore.MaxName, len(r.group))
 	case r.priority < 0 || r.priority > semaphore.MaxPriority:
@@ -186,9 +198,7 @@ func (r *request) args(wait time.Duration, tag string) []any {
 	if wait > 0 {
 		args = append(args, "WAIT", millis(wait), "ASYNC", tag)
 	}
-	if r.create {
-		args = append(args, "CAPACITY", r.capacity)
-	}
+	args = appendInt(args, "CAPACITY", r.capacity)
 	if r.label != "" {
 		args = append(args, "LABEL", r.label)
 	}
@@ -214,6 +224,7 @@ func (r *request) appendOwner(args []any) []any {
 	return append(args, "OWNER", r.owner)
 }
 
+// appendLease appends the option for a lease. 0 leaves the choice to the server.
 func appendLease(args []any, lease time.Duration) []any {
 	switch lease {
 	case 0:

@@ -19,23 +19,33 @@ import (
 // errWithdrawn is the outcome of a wait that was withdrawn before the server had decided it.
 var errWithdrawn = errors.New("the request was withdrawn")
 
-// wait is a SEM.ACQUIRE that is resent until it has an outcome. After waits.add, it is in exactly one
-// place: unsent, delayed, sent, or parked by failOpen. It leaves with exactly one outcome.
+// wait is a SEM.ACQUIRE that is resent until it has an outcome. Each sending is an attempt.
+//
+// Invariant: after waits.add, a wait is in exactly one of waits.unsent, waits.delayed, waits.sent and
+// failOpen.parked. It leaves them with exactly one outcome, so sending that never blocks.
 type wait struct {
 	*request
 	deadline time.Duration // when the request stops waiting, or Forever
 	outcome  chan outcome  // has room for one
 
-	// These fields are guarded by waits.mu until the outcome is delivered.
+	// The remaining fields are guarded by waits.mu until the outcome is delivered.
 	order      uint64        // of arrival, from 1; kept if the wait is added again
 	tag        string        // of the open attempt; empty unless the wait is in waits.sent
 	sentAt     time.Duration // of the latest attempt
-	lowered    time.Duration // the server's --max-wait, if it shortened the latest attempt
+	lowered    time.Duration // the server's --max-wait if it shortened the latest attempt, or 0
 	extension  *time.Timer   // resends a shortened attempt; may be nil
 	retries    retries       // failures since the server last queued the request
 	unresolved int           // attempts that may have been queued or granted without our knowledge
 	superseded int           // SUPERSEDED replies that were blamed on those attempts
 	withdrawn  bool          // the caller has left, so nothing is resent
+}
+
+func newWait(r *request, now time.Duration) *wait {
+	w := &wait{request: r, deadline: Forever, outcome: make(chan outcome, 1)}
+	if r.timeout < Forever-now { // otherwise the sum would overflow
+		w.deadline = now + r.timeout
+	}
+	return w
 }
 
 // outcome ends a wait.
@@ -47,21 +57,40 @@ type outcome struct {
 
 // waits sends the acquires of a client on its connection, in the order of their arrival, and matches
 // the results of SEM.POLL to them.
+//
+// The acquisitions call add and withdraw. The failover calls connected, disconnected, declareOutage and
+// close. The connection calls onReply and onPoll, and only between connected and disconnected.
 type waits struct {
 	limit    retryLimit
-	demand   chan<- struct{} // asks the failover for a connection
+	demand   chan struct{} // asks the failover for a connection
 	failOpen *failOpen
 
-	mu         sync.Mutex
-	conn       *connection      // nil while there is none
-	outage     error            // not nil during an outage, and after close
-	unsent     waitHeap         // empty unless conn is nil or the window is full
+	mu   sync.Mutex
+	conn *connection // nil while there is none
+
+	// outage is the error for new waits during an outage, and after close.
+	// Invariant: it is nil while there is a connection.
+	outage error
+
+	// unsent holds the waits that need an attempt.
+	// Invariant: it is empty unless conn is nil or unanswered == window.
+	unsent waitHeap
+
 	delayed    []*wait          // to be resent after retryDelay
 	sent       map[string]*wait // by tag
 	unanswered int              // acquires on conn without a reply; at most window
-	arrivals   uint64
-	attempts   uint64
-	grace      *time.Timer // gives up on unsent waits during an outage; nil if not running
+	arrivals   uint64           // the latest wait.order
+	attempts   uint64           // the latest wait.tag
+	grace      *time.Timer      // gives up on unsent waits during an outage; nil if not running
+}
+
+func newWaits(limit retryLimit, failOpen *failOpen) *waits {
+	return &waits{
+		limit:    limit,
+		demand:   make(chan struct{}, 1),
+		failOpen: failOpen,
+		sent:     map[string]*wait{},
+	}
 }
 
 // add sends a wait as soon as possible. Its outcome arrives on w.outcome.
@@ -78,6 +107,7 @@ func (ws *waits) add(w *wait) {
 		return
 	}
 
+	// During an outage, the failover gets a moment to find out whether a server is back.
 	notify(ws.demand)
 	switch {
 	case errors.Is(ws.outage, ErrClosed):
@@ -96,7 +126,10 @@ func (ws *waits) withdraw(w *wait) {
 	if w.tag != "" {
 		return
 	}
-	if ws.unsent.remove(w) || ws.removeDelayed(w) || ws.failOpen.unpark(w) {
+
+	// If the wait is in none of these places, it already has its outcome.
+	removed := ws.unsent.remove(w) || ws.removeDelayed(w) || ws.failOpen.unpark(w)
+	if removed {
 		w.outcome <- outcome{err: errWithdrawn}
 	}
 }
@@ -133,8 +166,8 @@ func (ws *waits) flush() {
 func (ws *waits) onReply(tag string, timeout time.Duration, reply any) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	defer ws.flush()
 	ws.unanswered--
+	defer ws.flush() // after settle, so that a resent wait keeps its order
 
 	w := ws.sent[tag] // only a reply or a disconnect removes an unanswered attempt
 	allowed, queued := parseWaiting(reply)
@@ -187,26 +220,34 @@ func (ws *waits) onPoll(reply any) {
 // settle ends the open attempt of w with the server's result, and either delivers that or tries again.
 func (ws *waits) settle(w *wait, reply any) {
 	ws.closeAttempt(w)
+
 	err, _ := reply.(error)
-	switch {
-	case isTemporary(err):
-		if !errors.Is(err, errClusterDown) { // a server that shuts down leaves its waiters queued
+	if isTemporary(err) {
+		// Only CLUSTERDOWN leaves nothing behind. A server that shuts down keeps its waiters queued.
+		if !errors.Is(err, errClusterDown) {
 			w.unresolved++
 		}
 		ws.retryLater(w, fmt.Errorf("%s: %w", ws.conn.addr, err))
+		return
+	}
 
-	case errors.Is(err, ErrSuperseded) && w.superseded < w.unresolved && (!w.named || w.exclusive):
-		// One of our earlier attempts was delayed in the network, and has now taken the position.
+	// An earlier attempt of ours may have been delayed in the network, and has now replaced this one.
+	// If the holder ID is exclusive and another process took it instead, the retry fails with INUSE.
+	retryIsHarmless := !w.named || w.exclusive
+	if errors.Is(err, ErrSuperseded) && retryIsHarmless && w.superseded < w.unresolved {
 		w.superseded++
 		ws.resend(w)
-
-	case isRefusal(reply) && w.lowered > 0 && ws.limit.now()-w.sentAt >= w.lowered:
-		// This process was paused, and missed the time to extend the wait.
-		ws.resend(w)
-
-	default:
-		w.outcome <- outcome{reply: reply}
+		return
 	}
+
+	// A shortened attempt times out only if this process was paused, and missed the time to extend it.
+	missedExtension := w.lowered > 0 && ws.limit.now()-w.sentAt >= w.lowered
+	if isRefusal(reply) && missedExtension {
+		ws.resend(w)
+		return
+	}
+
+	w.outcome <- outcome{reply: reply}
 }
 
 // extend replaces an attempt that the server has shortened. The new one takes over its position.
@@ -217,12 +258,14 @@ func (ws *waits) extend(tag string) {
 	if w == nil || w.withdrawn {
 		return
 	}
+
 	ws.closeAttempt(w)
-	w.unresolved++
+	w.unresolved++ // it may be granted before the new attempt arrives
 	ws.resend(w)
 	ws.flush()
 }
 
+// closeAttempt forgets the open attempt of w, so that a later result for it is ignored.
 func (ws *waits) closeAttempt(w *wait) {
 	delete(ws.sent, w.tag)
 	w.tag = ""
@@ -308,6 +351,8 @@ func (ws *waits) declareOutage(err error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.outage = err
+
+	// The outage may have turned into a rejection. The waits that were going to fail open then fail too.
 	if !mayFailOpen(err) {
 		for _, w := range ws.failOpen.unparkAll() {
 			ws.resend(w)
@@ -329,6 +374,7 @@ func (ws *waits) endGrace() {
 	}
 }
 
+// giveUpUnsent applies the outage to all unsent waits, oldest first.
 func (ws *waits) giveUpUnsent() {
 	for len(ws.unsent) > 0 {
 		ws.giveUp(heap.Pop(&ws.unsent).(*wait), ws.outage)

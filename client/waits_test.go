@@ -12,7 +12,7 @@ import (
 	"github.com/semserver/semserver/semservertest"
 )
 
-func TestWaitBeyondMaxWaitKeepsPlace(t *testing.T) {
+func TestWaitBeyondMaxWaitKeepsPosition(t *testing.T) {
 	const limit = 3 * time.Second
 	f := setup(t, semservertest.MaxWait(limit))
 	p := acquire(t, f.direct)
@@ -60,7 +60,7 @@ func enqueue(t *testing.T, c *Client, n int) []*wait {
 	for i := range all {
 		r, err := newRequest("s", []Option{Holder(fmt.Sprint(i))})
 		wantErr(t, err, nil)
-		all[i] = &wait{request: r, deadline: Forever, outcome: make(chan outcome, 1)}
+		all[i] = newWait(r, c.now())
 		c.waits.add(all[i])
 	}
 	return all
@@ -110,7 +110,7 @@ func TestWaitBehindWindowIsWithdrawnWithoutSending(t *testing.T) {
 	}
 }
 
-func TestWaiterKeepsPlaceAcrossFailover(t *testing.T) {
+func TestWaiterKeepsPositionAcrossFailover(t *testing.T) {
 	for name, fail := range map[string]func(*proxy.Proxy){"silent": (*proxy.Proxy).Silence, "closed": (*proxy.Proxy).Shut} {
 		t.Run(name, func(t *testing.T) {
 			f := setup(t)
