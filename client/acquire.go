@@ -80,7 +80,7 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 // grant is a successful reply to SEM.ACQUIRE.
 type grant struct {
 	token    int64
-	slots    list[Slots] // empty if the permits have no slots
+	slots    arrayOf[Slots] // empty if the permits have no slots
 	lease    lease
 	replayed bool // the holder already had this grant
 }

@@ -92,11 +92,11 @@ func assign(reply, dest any) (ok bool) {
 	return ok
 }
 
-// list is the destination for an array whose elements all have the same type.
-type list[T any] []T
+// arrayOf is the destination for an array whose elements all have the same type.
+type arrayOf[T any] []T
 
-func (l *list[T]) assign(array []any) bool {
-	*l = make(list[T], len(array))
+func (l *arrayOf[T]) assign(array []any) bool {
+	*l = make(arrayOf[T], len(array))
 	for i, element := range array {
 		if !assign(element, &(*l)[i]) {
 			return false

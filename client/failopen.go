@@ -1,9 +1,9 @@
 package client
 
 import (
+	"container/list"
 	"log/slog"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"time"
 )
@@ -14,19 +14,26 @@ type failOpen struct {
 	now    func() time.Duration
 	logger *slog.Logger
 
-	mu      sync.Mutex
-	running map[string]int        // by semaphore: work without a permit, and admitted standbys; never 0
-	queues  map[string][]*standby // by semaphore: standbys that are not admitted, oldest first; never empty
-	parked  map[*wait]*standby    // all standbys
-	warned  bool                  // in this outage
+	mu sync.Mutex
+
+	// running counts, by semaphore, the work without a permit and the admitted standbys.
+	// Invariant: no entry is 0.
+	running map[string]int
+
+	// queues holds, by semaphore, the standbys that are not admitted, oldest first.
+	// Invariant: no queue is empty.
+	queues map[string]*list.List
+
+	parked map[*wait]*standby // all standbys, admitted or not
+	warned bool               // a start without a permit was logged in this outage
 }
 
 // standby is a wait that may fail open. It queues until the limit admits it, and then sleeps for its delay.
 type standby struct {
-	wait     *wait
-	outage   error
-	admitted bool
-	timer    *time.Timer // ends the wait, or after admission the delay; may be nil
+	wait   *wait
+	outage error
+	queued *list.Element // in failOpen.queues; nil once the standby is admitted
+	timer  *time.Timer   // ends the wait, or after admission the delay; may be nil
 }
 
 func newFailOpen(now func() time.Duration, logger *slog.Logger) *failOpen {
@@ -34,7 +41,7 @@ func newFailOpen(now func() time.Duration, logger *slog.Logger) *failOpen {
 		now:     now,
 		logger:  logger,
 		running: map[string]int{},
-		queues:  map[string][]*standby{},
+		queues:  map[string]*list.List{},
 		parked:  map[*wait]*standby{},
 	}
 }
@@ -50,7 +57,10 @@ func (f *failOpen) park(w *wait, outage error) {
 		return
 	}
 
-	f.queues[w.name] = append(f.queues[w.name], s)
+	if f.queues[w.name] == nil {
+		f.queues[w.name] = list.New()
+	}
+	s.queued = f.queues[w.name].PushBack(s)
 	if w.deadline != Forever {
 		s.timer = time.AfterFunc(w.deadline-f.now(), func() { f.timeOut(s) })
 	}
@@ -63,7 +73,6 @@ func (f *failOpen) hasRoom(w *wait) bool {
 // admit counts a standby as running, and lets it start after its delay.
 func (f *failOpen) admit(s *standby) {
 	s.stopTimer()
-	s.admitted = true
 	f.running[s.wait.name]++
 
 	if s.wait.failOpenDelay == 0 {
@@ -73,7 +82,7 @@ func (f *failOpen) admit(s *standby) {
 	s.timer = time.AfterFunc(rand.N(s.wait.failOpenDelay), func() {
 		f.mu.Lock()
 		defer f.mu.Unlock()
-		if f.parked[s.wait] == s {
+		if f.parked[s.wait] == s { // otherwise it was unparked while the timer fired
 			f.start(s)
 		}
 	})
@@ -89,8 +98,9 @@ func (f *failOpen) start(s *standby) {
 func (f *failOpen) timeOut(s *standby) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.parked[s.wait] == s && !s.admitted {
+	if f.parked[s.wait] == s && s.queued != nil {
 		f.remove(s)
+		f.admitQueued(s.wait.name) // the next one may have a higher limit
 		s.wait.outcome <- outcome{err: s.outage}
 	}
 }
@@ -100,10 +110,12 @@ func (f *failOpen) unpark(w *wait) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s, ok := f.parked[w]
-	if ok {
-		f.remove(s)
+	if !ok {
+		return false
 	}
-	return ok
+	f.remove(s)
+	f.admitQueued(w.name)
+	return true
 }
 
 // unparkAll returns all parked waits to the caller, because the outage is over.
@@ -111,7 +123,6 @@ func (f *failOpen) unparkAll() []*wait {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.warned = false
-	clear(f.queues)
 
 	var all []*wait
 	for w, s := range f.parked {
@@ -121,31 +132,40 @@ func (f *failOpen) unparkAll() []*wait {
 	return all
 }
 
-// remove forgets a standby, and passes on its place in the queue or under the limit.
+// remove forgets a standby that has not started.
 func (f *failOpen) remove(s *standby) {
-	name := s.wait.name
 	s.stopTimer()
 	delete(f.parked, s.wait)
-	if s.admitted {
-		f.running[name]--
+	if s.queued != nil {
+		f.dequeue(s)
 	} else {
-		f.queues[name] = slices.DeleteFunc(f.queues[name], func(other *standby) bool { return other == s })
+		f.decrement(s.wait.name)
 	}
-	f.admitQueued(name)
 }
 
 // admitQueued admits standbys in order, as far as their limits allow.
 func (f *failOpen) admitQueued(name string) {
-	queue := f.queues[name]
-	for len(queue) > 0 && f.hasRoom(queue[0].wait) {
-		f.admit(queue[0])
-		queue = queue[1:]
+	for f.queues[name] != nil {
+		first := f.queues[name].Front().Value.(*standby)
+		if !f.hasRoom(first.wait) {
+			return
+		}
+		f.dequeue(first)
+		f.admit(first)
 	}
+}
 
-	f.queues[name] = queue
-	if len(queue) == 0 {
-		delete(f.queues, name)
+func (f *failOpen) dequeue(s *standby) {
+	queue := f.queues[s.wait.name]
+	queue.Remove(s.queued)
+	s.queued = nil
+	if queue.Len() == 0 {
+		delete(f.queues, s.wait.name)
 	}
+}
+
+func (f *failOpen) decrement(name string) {
+	f.running[name]--
 	if f.running[name] == 0 {
 		delete(f.running, name)
 	}
@@ -162,7 +182,7 @@ func (f *failOpen) enter(name string) {
 func (f *failOpen) leave(name string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.running[name]--
+	f.decrement(name)
 	f.admitQueued(name)
 }
 

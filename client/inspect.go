@@ -160,7 +160,7 @@ func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 
 // Nodes lists the members of the cluster (SEM.NODE LIST). It works without a leader.
 func (c *Client) Nodes(ctx context.Context) ([]Fields, error) {
-	return querySlow[list[Fields]](ctx, c, readOnly, probeAlive, "SEM.NODE", "LIST")
+	return querySlow[arrayOf[Fields]](ctx, c, readOnly, probeAlive, "SEM.NODE", "LIST")
 }
 
 // PingResult is the result of pinging one server.
@@ -187,7 +187,7 @@ func (c *Client) Ping(ctx context.Context) []PingResult {
 }
 
 // fetchPage runs a command that replies with a cursor and a list of rows.
-func fetchPage[T any](ctx context.Context, c *Client, args ...any) (next string, rows list[T], err error) {
+func fetchPage[T any](ctx context.Context, c *Client, args ...any) (next string, rows arrayOf[T], err error) {
 	result, err := c.failover.exec(ctx, readOnly, append(args, "COUNT", pageSize))
 	if err != nil {
 		return "", nil, err

@@ -37,6 +37,7 @@ type wait struct {
 	retries    retries       // failures since the server last queued the request
 	unresolved int           // attempts that may have been queued or granted without our knowledge
 	superseded int           // SUPERSEDED replies that were blamed on those attempts
+	heapIndex  int           // in waits.unsent; stale while the wait is elsewhere
 	withdrawn  bool          // the caller has left, so nothing is resent
 }
 
@@ -76,12 +77,12 @@ type waits struct {
 	// Invariant: it is empty unless conn is nil or unanswered == window.
 	unsent waitHeap
 
-	delayed    []*wait          // to be resent after retryDelay
-	sent       map[string]*wait // by tag
-	unanswered int              // acquires on conn without a reply; at most window
-	arrivals   uint64           // the latest wait.order
-	attempts   uint64           // the latest wait.tag
-	grace      *time.Timer      // gives up on unsent waits during an outage; nil if not running
+	delayed    map[*wait]struct{} // to be resent after retryDelay
+	sent       map[string]*wait   // by tag
+	unanswered int                // acquires on conn without a reply; at most window
+	arrivals   uint64             // the latest wait.order
+	attempts   uint64             // the latest wait.tag
+	grace      *time.Timer        // gives up on unsent waits during an outage; nil if not running
 }
 
 func newWaits(limit retryLimit, failOpen *failOpen) *waits {
@@ -89,6 +90,7 @@ func newWaits(limit retryLimit, failOpen *failOpen) *waits {
 		limit:    limit,
 		demand:   make(chan struct{}, 1),
 		failOpen: failOpen,
+		delayed:  map[*wait]struct{}{},
 		sent:     map[string]*wait{},
 	}
 }
@@ -135,11 +137,9 @@ func (ws *waits) withdraw(w *wait) {
 }
 
 func (ws *waits) removeDelayed(w *wait) bool {
-	i := slices.Index(ws.delayed, w)
-	if i >= 0 {
-		ws.delayed = slices.Delete(ws.delayed, i, i+1)
-	}
-	return i >= 0
+	_, found := ws.delayed[w]
+	delete(ws.delayed, w)
+	return found
 }
 
 // flush sends unsent waits until the window is full.
@@ -202,7 +202,7 @@ func (ws *waits) onPoll(reply any) {
 	defer ws.mu.Unlock()
 
 	var left int64
-	var results list[pollResult]
+	var results arrayOf[pollResult]
 	if err := decode(reply, tuple{&left, &results}); err != nil {
 		ws.conn.fail(err)
 		return
@@ -293,16 +293,16 @@ func (ws *waits) retryLater(w *wait, err error) {
 	if len(ws.delayed) == 0 {
 		time.AfterFunc(retryDelay, ws.resendDelayed)
 	}
-	ws.delayed = append(ws.delayed, w)
+	ws.delayed[w] = struct{}{}
 }
 
 func (ws *waits) resendDelayed() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	for _, w := range ws.delayed {
+	for w := range ws.delayed {
 		ws.resend(w)
 	}
-	ws.delayed = nil
+	clear(ws.delayed)
 	ws.flush()
 }
 
@@ -324,12 +324,12 @@ func (ws *waits) disconnected(reason error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 
-	all := slices.Concat(ws.unsent, ws.delayed, slices.Collect(maps.Values(ws.sent)))
+	all := slices.Concat(ws.unsent, slices.Collect(maps.Keys(ws.delayed)), slices.Collect(maps.Values(ws.sent)))
 	slices.SortFunc(all, func(a, b *wait) int { return cmp.Compare(a.order, b.order) })
 	ws.conn = nil
 	ws.unanswered = 0
 	ws.unsent = nil
-	ws.delayed = nil
+	clear(ws.delayed)
 
 	// If every new connection fails before it answers, there is no outage. So each wait counts too.
 	unavailable := fmt.Errorf("%w: %w", ErrUnavailable, reason)
@@ -395,8 +395,18 @@ type waitHeap []*wait
 
 func (h waitHeap) Len() int           { return len(h) }
 func (h waitHeap) Less(i, j int) bool { return h[i].order < h[j].order }
-func (h waitHeap) Swap(i, j int)      { h[i], h[j] = h[j], h[i] }
-func (h *waitHeap) Push(w any)        { *h = append(*h, w.(*wait)) }
+
+func (h waitHeap) Swap(i, j int) {
+	h[i], h[j] = h[j], h[i]
+	h[i].heapIndex = i
+	h[j].heapIndex = j
+}
+
+func (h *waitHeap) Push(element any) {
+	w := element.(*wait)
+	w.heapIndex = len(*h)
+	*h = append(*h, w)
+}
 
 func (h *waitHeap) Pop() any {
 	last := len(*h) - 1
@@ -407,9 +417,9 @@ func (h *waitHeap) Pop() any {
 
 // remove takes w out of the heap, and reports whether it was there.
 func (h *waitHeap) remove(w *wait) bool {
-	i := slices.Index(*h, w)
-	if i >= 0 {
-		heap.Remove(h, i)
+	found := w.heapIndex < len(*h) && (*h)[w.heapIndex] == w
+	if found {
+		heap.Remove(h, w.heapIndex)
 	}
-	return i >= 0
+	return found
 }

@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -183,5 +184,35 @@ func TestSupersededWaiterDoesNotCancelItsSuccessor(t *testing.T) {
 	start(t.Context(), t, connect(t, s.Addr()), Holder("h"), Wait(time.Minute))(ErrSuperseded)
 	if got := s.Commands(); len(got) != 2 {
 		t.Errorf("commands = %q, want only two of SEM.ACQUIRE", got)
+	}
+}
+
+// A search through the other waits would make the cancellation of a flood quadratic.
+func TestWithdrawingManyWaitsTakesLinearTime(t *testing.T) {
+	const n = 100_000
+	r, err := newRequest("s", []Option{FailOpen(), FailOpenLimit(1)})
+	wantErr(t, err, nil)
+	for _, place := range []string{"unsent", "parked"} {
+		ws := newWaits(retryLimit{now: uptime}, newFailOpen(uptime, nil))
+		ws.failOpen.enter("s")
+		all := make([]*wait, n)
+		begin := time.Now()
+		for i := range all {
+			all[i] = newWait(r, 0)
+			ws.add(all[i])
+		}
+		if place == "parked" {
+			ws.declareOutage(ErrUnavailable)
+		}
+		adding := time.Since(begin)
+
+		for _, w := range slices.Backward(all) {
+			ws.withdraw(w)
+			wantErr(t, (<-w.outcome).err, errWithdrawn)
+		}
+
+		if withdrawing := time.Since(begin) - adding; withdrawing > 10*adding+2*time.Second {
+			t.Errorf("%s: adding took %v, but withdrawing took %v", place, adding, withdrawing)
+		}
 	}
 }
