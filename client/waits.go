@@ -77,12 +77,19 @@ type waits struct {
 	// Invariant: it is empty unless conn is nil or unanswered == window.
 	unsent waitHeap
 
-	delayed    map[*wait]struct{} // to be resent after retryDelay
-	sent       map[string]*wait   // by tag
-	unanswered int                // acquires on conn without a reply; at most window
-	arrivals   uint64             // the latest wait.order
-	attempts   uint64             // the latest wait.tag
-	grace      *time.Timer        // gives up on unsent waits during an outage; nil if not running
+	delayed    map[string]*backoff // by semaphore
+	sent       map[string]*wait    // by tag
+	unanswered int                 // acquires on conn without a reply; at most window
+	arrivals   uint64              // the latest wait.order
+	attempts   uint64              // the latest wait.tag
+	grace      *time.Timer         // gives up on unsent waits during an outage; nil if not running
+}
+
+// backoff holds back the waits of one semaphore for retryDelay after a temporary error. Other semaphores
+// go on, because in Redis mode they may be on another shard.
+type backoff struct {
+	cause error
+	waits map[*wait]struct{}
 }
 
 func newWaits(limit retryLimit, failOpen *failOpen) *waits {
@@ -90,7 +97,7 @@ func newWaits(limit retryLimit, failOpen *failOpen) *waits {
 		limit:    limit,
 		demand:   make(chan struct{}, 1),
 		failOpen: failOpen,
-		delayed:  map[*wait]struct{}{},
+		delayed:  map[string]*backoff{},
 		sent:     map[string]*wait{},
 	}
 }
@@ -137,8 +144,12 @@ func (ws *waits) withdraw(w *wait) {
 }
 
 func (ws *waits) removeDelayed(w *wait) bool {
-	_, found := ws.delayed[w]
-	delete(ws.delayed, w)
+	b := ws.delayed[w.name]
+	if b == nil {
+		return false
+	}
+	_, found := b.waits[w]
+	delete(b.waits, w)
 	return found
 }
 
@@ -146,6 +157,12 @@ func (ws *waits) removeDelayed(w *wait) bool {
 func (ws *waits) flush() {
 	for ws.conn != nil && ws.unanswered < window && len(ws.unsent) > 0 {
 		w := heap.Pop(&ws.unsent).(*wait)
+
+		// The wait must not overtake those that have failed.
+		if b := ws.delayed[w.name]; b != nil {
+			ws.retryLater(w, b.cause)
+			continue
+		}
 
 		// Each attempt has a new tag, so the result of an earlier one is ignored.
 		ws.attempts++
@@ -284,25 +301,34 @@ func (ws *waits) resend(w *wait) {
 	heap.Push(&ws.unsent, w)
 }
 
-// retryLater resends a wait after a temporary error. All such waits share one timer, which keeps their order.
-func (ws *waits) retryLater(w *wait, err error) {
+// retryLater resends a wait after a temporary error, together with the others of its semaphore.
+func (ws *waits) retryLater(w *wait, cause error) {
 	if w.withdrawn || w.retries.fail(ws.limit) {
-		ws.giveUp(w, fmt.Errorf("%w: %w", ErrUnavailable, err))
+		ws.giveUp(w, unavailable(cause))
 		return
 	}
-	if len(ws.delayed) == 0 {
-		time.AfterFunc(retryDelay, ws.resendDelayed)
+
+	b := ws.delayed[w.name]
+	if b == nil {
+		b = &backoff{cause: cause, waits: map[*wait]struct{}{}}
+		ws.delayed[w.name] = b
+		time.AfterFunc(retryDelay, func() { ws.endBackoff(w.name, b) })
 	}
-	ws.delayed[w] = struct{}{}
+	b.waits[w] = struct{}{}
 }
 
-func (ws *waits) resendDelayed() {
+// endBackoff resends the waits of b, unless a disconnect has already done that.
+func (ws *waits) endBackoff(name string, b *backoff) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	for w := range ws.delayed {
+	if ws.delayed[name] != b {
+		return
+	}
+
+	delete(ws.delayed, name)
+	for w := range b.waits {
 		ws.resend(w)
 	}
-	clear(ws.delayed)
 	ws.flush()
 }
 
@@ -324,22 +350,25 @@ func (ws *waits) disconnected(reason error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 
-	all := slices.Concat(ws.unsent, slices.Collect(maps.Keys(ws.delayed)), slices.Collect(maps.Values(ws.sent)))
+	all := slices.AppendSeq([]*wait(ws.unsent), maps.Values(ws.sent))
+	for _, b := range ws.delayed {
+		all = slices.AppendSeq(all, maps.Keys(b.waits))
+	}
 	slices.SortFunc(all, func(a, b *wait) int { return cmp.Compare(a.order, b.order) })
+
 	ws.conn = nil
 	ws.unanswered = 0
 	ws.unsent = nil
 	clear(ws.delayed)
 
 	// If every new connection fails before it answers, there is no outage. So each wait counts too.
-	unavailable := fmt.Errorf("%w: %w", ErrUnavailable, reason)
 	for _, w := range all {
 		if w.tag != "" {
 			ws.closeAttempt(w)
 			w.unresolved++
 		}
 		if w.retries.fail(ws.limit) && !errors.Is(reason, ErrClosed) {
-			ws.giveUp(w, unavailable)
+			ws.giveUp(w, unavailable(reason))
 		} else {
 			ws.resend(w)
 		}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
@@ -215,4 +216,38 @@ func TestWithdrawingManyWaitsTakesLinearTime(t *testing.T) {
 			t.Errorf("%s: adding took %v, but withdrawing took %v", place, adding, withdrawing)
 		}
 	}
+}
+
+// connectToPeer connects waits to a server that the test plays. It must be called in a synctest bubble.
+func connectToPeer(t *testing.T) (*waits, *peer) {
+	begin := time.Now()
+	now := func() time.Duration { return time.Since(begin) }
+	ws := newWaits(retryLimit{now: now, timeout: DefaultRetryTimeout, attempts: 1}, newFailOpen(now, nil))
+	conn, server := pipe(t)
+	ws.connected(conn)
+	return ws, server
+}
+
+// tryOnce adds a request that does not wait.
+func tryOnce(t *testing.T, ws *waits, name, holder string) {
+	r, err := newRequest(name, []Option{Holder(holder), Wait(0)})
+	wantErr(t, err, nil)
+	ws.add(newWait(r, ws.limit.now()))
+}
+
+func TestNewRequestDoesNotOvertakeRetry(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ws, server := connectToPeer(t)
+		tryOnce(t, ws, "s", "first")
+		server.received()
+		server.reply(down)
+
+		tryOnce(t, ws, "s", "second")
+		tryOnce(t, ws, "other", "third")
+
+		wantEqual(t, "during the backoff", fmt.Sprint(server.received()), "[[SEM.ACQUIRE other HOLDER third RETRYAFTER]]")
+		time.Sleep(retryDelay)
+		wantEqual(t, "after it", fmt.Sprint(server.received()),
+			"[[SEM.ACQUIRE s HOLDER first RETRYAFTER] [SEM.ACQUIRE s HOLDER second RETRYAFTER]]")
+	})
 }
