@@ -66,6 +66,20 @@ func (f *failOpen) park(w *wait, outage error) {
 	}
 }
 
+// tryAdmit is like park, but does nothing if the wait would have to queue. It reports whether it took the wait.
+func (f *failOpen) tryAdmit(w *wait, outage error) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if !f.hasRoom(w) {
+		return false
+	}
+
+	s := &standby{wait: w, outage: outage}
+	f.parked[w] = s
+	f.admit(s)
+	return true
+}
+
 func (f *failOpen) hasRoom(w *wait) bool {
 	return w.failOpenLimit == nil || f.running[w.name] < *w.failOpenLimit
 }

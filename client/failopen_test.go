@@ -132,3 +132,16 @@ func TestFailOpenWorkIsCanceledByOtherLosses(t *testing.T) {
 		wantErr(t, p.Release(), want)
 	}
 }
+
+// The server passes all health checks, so no new connection marks its recovery.
+func TestLimitedRequestGetsPermitWhenServerRecovers(t *testing.T) {
+	t.Parallel()
+	s := scripted(t, down, down, granted)
+	c := open(t, Config{Addrs: []string{s.Addr()}, RetryTimeout: -1})
+	unguarded := acquire(t, c, FailOpen(), FailOpenLimit(1))
+	wantEqual(t, "first request holds a permit", unguarded.Held(), false)
+
+	limited := start(t.Context(), t, c, FailOpen(), FailOpenLimit(1))
+
+	wantEqual(t, "second request holds a permit", limited(nil).Held(), true)
+}

@@ -301,10 +301,40 @@ func (ws *waits) resend(w *wait) {
 	heap.Push(&ws.unsent, w)
 }
 
+// recordFailure counts a failed attempt. It either ends the wait, or reports that the caller must retry it.
+//
+// Each wait counts for itself, because a server can pass its health checks and still fail every acquire.
+// The failover then declares no outage.
+func (ws *waits) recordFailure(w *wait, cause error) (retry bool) {
+	if w.withdrawn {
+		w.outcome <- outcome{err: errWithdrawn}
+		return false
+	}
+	exhausted := w.retries.fail(ws.limit)
+	if !exhausted {
+		return true
+	}
+
+	err := unavailable(cause)
+	if w.failOpen && mayFailOpen(err) {
+		admitted := ws.failOpen.tryAdmit(w, err)
+		if admitted {
+			return false
+		}
+		// FailOpenLimit is reached. A parked wait would not learn that the server has recovered, because
+		// no new connection marks that. So it keeps asking.
+		if ws.limit.now() < w.deadline {
+			return true
+		}
+	}
+	w.outcome <- outcome{err: err}
+	return false
+}
+
 // retryLater resends a wait after a temporary error, together with the others of its semaphore.
 func (ws *waits) retryLater(w *wait, cause error) {
-	if w.withdrawn || w.retries.fail(ws.limit) {
-		ws.giveUp(w, unavailable(cause))
+	retry := ws.recordFailure(w, cause)
+	if !retry {
 		return
 	}
 
@@ -361,15 +391,17 @@ func (ws *waits) disconnected(reason error) {
 	ws.unsent = nil
 	clear(ws.delayed)
 
-	// If every new connection fails before it answers, there is no outage. So each wait counts too.
 	for _, w := range all {
 		if w.tag != "" {
 			ws.closeAttempt(w)
 			w.unresolved++
 		}
-		if w.retries.fail(ws.limit) && !errors.Is(reason, ErrClosed) {
-			ws.giveUp(w, unavailable(reason))
-		} else {
+		if errors.Is(reason, ErrClosed) {
+			w.outcome <- outcome{err: ErrClosed}
+			continue
+		}
+		retry := ws.recordFailure(w, reason)
+		if retry {
 			ws.resend(w)
 		}
 	}
@@ -403,20 +435,16 @@ func (ws *waits) endGrace() {
 	}
 }
 
-// giveUpUnsent applies the outage to all unsent waits, oldest first.
+// giveUpUnsent ends all unsent waits with the outage, or hands them to failOpen, oldest first.
 func (ws *waits) giveUpUnsent() {
 	for len(ws.unsent) > 0 {
-		ws.giveUp(heap.Pop(&ws.unsent).(*wait), ws.outage)
+		w := heap.Pop(&ws.unsent).(*wait)
+		if w.failOpen && mayFailOpen(ws.outage) {
+			ws.failOpen.park(w, ws.outage)
+		} else {
+			w.outcome <- outcome{err: ws.outage}
+		}
 	}
-}
-
-// giveUp ends a wait that no server has answered, or hands it to failOpen.
-func (ws *waits) giveUp(w *wait, err error) {
-	if w.failOpen && !w.withdrawn && mayFailOpen(err) {
-		ws.failOpen.park(w, err)
-		return
-	}
-	w.outcome <- outcome{err: err}
 }
 
 // waitHeap is a priority queue of waits by order of arrival. It implements heap.Interface.
