@@ -186,7 +186,10 @@ func (ws *waits) onReply(tag string, timeout time.Duration, reply any) {
 	ws.unanswered--
 	defer ws.flush() // after settle, so that a resent wait keeps its order
 
-	w := ws.sent[tag] // only a reply or a disconnect removes an unanswered attempt
+	w := ws.sent[tag]
+	if w == nil {
+		return // a faulty server has sent the result before the reply
+	}
 	allowed, queued := parseWaiting(reply)
 	if !queued {
 		ws.settle(w, reply)

@@ -251,3 +251,16 @@ func TestNewRequestDoesNotOvertakeRetry(t *testing.T) {
 			"[[SEM.ACQUIRE s HOLDER first RETRYAFTER] [SEM.ACQUIRE s HOLDER second RETRYAFTER]]")
 	})
 }
+
+func TestResultBeforeItsReplyIsTolerated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ws, server := connectToPeer(t)
+		tryOnce(t, ws, "s", "h")
+		server.received()
+
+		ws.onPoll([]any{int64(0), []any{[]any{"1", nil}}})
+		server.reply("+WAITING 1000\r\n")
+
+		wantEqual(t, "unanswered", ws.unanswered, 0)
+	})
+}
