@@ -27,14 +27,15 @@
 //
 // # Implementation
 //
-//	address.go     resolves and dials one server, and tells a rejection from an outage
-//	connection.go  pipelines commands on one socket, and checks its health
-//	failover.go    replaces a failed connection, and declares outages
-//	command.go     retries all commands other than SEM.ACQUIRE
-//	waits.go       sends and resends SEM.ACQUIRE, and matches the results of SEM.POLL
-//	acquire.go     turns the outcome of a wait into a permit, or cleans up
-//	failopen.go    applies the limit and the delay of FailOpen
-//	holding.go     renews a permit, detects its loss, and releases it
+//	address.go      resolves and dials one server, and tells a rejection from an outage
+//	connection.go   pipelines commands on one socket, and checks its health
+//	failover.go     replaces a failed connection, and declares outages
+//	command.go      retries all commands other than SEM.ACQUIRE
+//	waits.go        sends and resends SEM.ACQUIRE, and matches the results of SEM.POLL
+//	acquire.go      turns the outcome of a wait into a permit, or cleans up
+//	failopen.go     applies the limit and the delay of FailOpen
+//	renewer.go      decides when to renew a lease, and when it has run out
+//	permitstate.go  sends the renewals of a permit, handles its loss, and releases it
 //
 // The failover has one goroutine, its connection has a reader and a writer, and each permit has a
 // renewer. [Client.Close] stops them all and waits.

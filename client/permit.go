@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"fmt"
 	"runtime"
 	"slices"
 	"time"
@@ -21,98 +20,89 @@ type Slots struct {
 // If a permit is garbage-collected without such a call, the client logs a warning. It keeps
 // renewing the lease, because the work may still be running.
 type Permit struct {
-	// The renewer refers only to the holding, so it does not keep the Permit alive.
-	holding *holding
-	cleanup runtime.Cleanup
+	// The renewer refers only to the state, so it does not keep the Permit alive.
+	state   *permitState
+	cleanup runtime.Cleanup // warns if the Permit is garbage-collected before it ends
 }
 
 // newPermit wraps a grant and starts its renewer. If outage is not nil, it returns a placeholder.
 func (c *Client) newPermit(ctx context.Context, r *request, g grant, outage error) (*Permit, error) {
-	h, err := c.hold(ctx, r, g, outage)
+	state, err := newPermitState(ctx, c, r, g, outage)
 	if err != nil {
 		return nil, err
 	}
-	p := &Permit{holding: h}
-	p.cleanup = runtime.AddCleanup(p, (*holding).warnUnreleased, h)
+	p := &Permit{state: state}
+	p.cleanup = runtime.AddCleanup(p, (*permitState).warnUnreleased, state)
 	return p, nil
 }
 
 // Name returns the name of the semaphore.
-func (p *Permit) Name() string { return p.holding.request.name }
+func (p *Permit) Name() string { return p.state.request.name }
 
 // Holder returns the holder ID.
-func (p *Permit) Holder() string { return p.holding.request.holder }
+func (p *Permit) Holder() string { return p.state.request.holder }
 
 // Token returns the fencing token, which increases with every grant. It is 0 if Held is false.
 // The token is valid only while Err returns nil.
-func (p *Permit) Token() int64 { return p.holding.grant.token }
+func (p *Permit) Token() int64 { return p.state.grant.token }
 
 // Slot returns the lowest slot that the permit occupies, counting from 0, or -1 if it has none.
 func (p *Permit) Slot() int64 {
-	if len(p.holding.grant.slots) == 0 {
+	if len(p.state.grant.slots) == 0 {
 		return -1
 	}
-	return p.holding.grant.slots[0].First
+	return p.state.grant.slots[0].First
 }
 
 // Slots returns all occupied slots in ascending order. Fencing must check the token for each slot.
-func (p *Permit) Slots() []Slots { return slices.Clone(p.holding.grant.slots) }
+func (p *Permit) Slots() []Slots { return slices.Clone(p.state.grant.slots) }
 
 // Replayed reports whether the ID passed to Holder already had this grant.
-func (p *Permit) Replayed() bool { return p.holding.grant.replayed }
+func (p *Permit) Replayed() bool { return p.state.grant.replayed }
 
 // Held reports whether a server granted the permit. It is false only for a FailOpen placeholder.
 // Use Err to find out whether the permit is still valid.
-func (p *Permit) Held() bool { return p.holding.outage == nil }
+func (p *Permit) Held() bool { return p.state.outage == nil }
 
 // Outage returns the error that FailOpen suppressed, or nil.
-func (p *Permit) Outage() error { return p.holding.outage }
+func (p *Permit) Outage() error { return p.state.outage }
 
 // Context returns a context that is canceled when the work must stop. Its cause is a *LostError,
 // ErrReleased, or the cause of the context passed to Do.
 //
 // With FailOpen, a lease that runs out during an outage does not cancel it. Lost and Err still report that loss.
-func (p *Permit) Context() context.Context { return p.holding.ctx }
+func (p *Permit) Context() context.Context { return p.state.ctx }
 
 // Lost returns a channel that is closed when the permit is lost. A release does not close it.
-func (p *Permit) Lost() <-chan struct{} { return p.holding.lostSignal }
+func (p *Permit) Lost() <-chan struct{} { return p.state.lostSignal }
 
 // Err returns a *LostError if the permit is lost. Otherwise, it returns the cause of Context, which
 // is nil while the work may continue. It reads the clock, so it is accurate immediately after the
 // process resumes from a pause.
 func (p *Permit) Err() error {
-	if lost := p.holding.checkLease(); lost != nil {
+	p.state.checkLease()
+	if lost := p.state.lostErr(); lost != nil {
 		return lost
 	}
-	return context.Cause(p.holding.ctx)
+	return context.Cause(p.state.ctx)
 }
 
 // Remaining returns how long the permit stays valid without another renewal.
 // It is 0 if the permit is lost, and Forever if it does not expire.
-func (p *Permit) Remaining() time.Duration { return p.holding.remaining() }
+func (p *Permit) Remaining() time.Duration { return p.state.remaining() }
 
 // Lease returns the lease duration that the server last granted, or Forever.
-func (p *Permit) Lease() time.Duration {
-	h := p.holding
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.lease.length
-}
+func (p *Permit) Lease() time.Duration { return p.state.renewer.current().lease.length }
 
 // RenewErr returns the error of the latest renewal, or nil if it succeeded.
 // The client keeps retrying, and the permit stays valid, until Remaining reaches 0.
-func (p *Permit) RenewErr() error {
-	h := p.holding
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	return h.renewErr
-}
+func (p *Permit) RenewErr() error { return p.state.renewer.current().err }
 
 // Release releases the permit. It takes no context, because it must also run after cancellation,
 // and gives up after 10 seconds. It returns a *LostError if the permit was lost earlier, unless
 // FailOpen let the work continue. After any other error, the server releases the permit when its
 // lease expires.
-func (p *Permit) Release() error { return p.end(p.holding.release) }
+func (p *Permit) Release() error { return p.end(p.state.release) }
 
 // ReleaseAt stops renewing and sets the lease to expire at t, so that the permit stays held until
 // then, even if this process exits. If t has passed, it is the same as Release.
@@ -120,47 +110,15 @@ func (p *Permit) Release() error { return p.end(p.holding.release) }
 // If t is further away than the longest allowed lease, ReleaseAt blocks and keeps renewing until
 // one lease covers the rest, or ctx ends. MAXHOLD and QUARANTINE apply as for any lease.
 func (p *Permit) ReleaseAt(ctx context.Context, t time.Time) error {
-	h := p.holding
-	return p.end(func() error {
-		for rest := time.Until(t); rest > 0 && h.lostErr() == nil; rest = time.Until(t) {
-			<-h.renewerDone // a late renewal would overwrite this lease
-			granted, err := h.client.Renew(ctx, p.Name(), p.Holder(), p.Token(), rest)
-			tooLong := isBadArgument(err)
-			if tooLong {
-				granted, err = h.client.Renew(ctx, p.Name(), p.Holder(), p.Token(), 0)
-			}
-			switch {
-			case err != nil:
-				return fmt.Errorf("extend the permit for %q: %w", p.Name(), err)
-			case granted == 0:
-				h.markLost(ErrNotHeld)
-			case !tooLong:
-				return nil
-			}
-
-			select {
-			case <-time.After(min(granted, rest) / 3):
-			case <-ctx.Done():
-				return context.Cause(ctx)
-			case <-h.client.ctx.Done():
-				return ErrClosed
-			}
-		}
-		return h.release()
-	})
+	return p.end(func() error { return p.state.releaseAt(ctx, t) })
 }
 
 // Detach stops renewing the permit without releasing it. Until the lease expires, any process can
 // renew or release it by its holder ID. Detach returns a *LostError if the permit was lost earlier.
-func (p *Permit) Detach() error {
-	return p.end(func() error {
-		<-p.holding.renewerDone // a late renewal would overwrite the lease that the next owner sets
-		return p.holding.lostErr()
-	})
-}
+func (p *Permit) Detach() error { return p.end(p.state.detach) }
 
 func (p *Permit) end(finish func() error) error {
 	p.cleanup.Stop()
 	runtime.KeepAlive(p) // Stop requires that p is still reachable
-	return p.holding.end(finish)
+	return p.state.end(finish)
 }

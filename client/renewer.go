@@ -7,62 +7,128 @@ import (
 	"time"
 )
 
-// renewer keeps one lease alive.
+// renewer keeps one lease alive. Its status may be read from any goroutine.
 type renewer struct {
-	now    func() time.Duration
-	renew  func(timeout time.Duration) (lease, error) // one attempt; length 0 means not held
-	report func(current lease, err error)             // called after each attempt
+	now func() time.Duration
 
-	inFlight sync.WaitGroup // an attempt can outlast run
+	// renew makes one attempt. ctx limits the wait for a connection. A lease of length 0 means that
+	// the permit is not held. Invariant: calls do not overlap.
+	renew    func(ctx context.Context) (lease, error)
+	attempts sync.WaitGroup // an attempt can outlast run
+
+	mu     sync.Mutex
+	status leaseStatus
 }
 
-// run renews the lease until ctx ends, and then returns nil. If the lease is lost first, it returns
-// the reason. Attempts run in their own goroutine, so that a slow one cannot delay the deadline.
-func (r *renewer) run(ctx context.Context, current lease) error {
-	var (
-		next    = current.renewAt() // Forever while an attempt is in flight
-		longest = current.length
-		results = make(chan error, 1)
-		renewed lease // valid after a nil result
-		lastErr error
-	)
-	for {
-		// The server shortens the lease as the grant approaches MAXHOLD.
-		shortened := current.length < longest-longest/100
-		now, deadline := r.now(), current.deadline()
+// leaseStatus is what the client knows about a lease.
+type leaseStatus struct {
+	lease    lease         // from the grant or the latest successful renewal
+	longest  time.Duration // of all lengths that the server has granted
+	renewing bool          // a renewal was started, and none has succeeded since
+	err      error         // of the latest renewal. Invariant: nil unless renewing is set.
+}
+
+// renewal is the result of one attempt.
+type renewal struct {
+	lease lease
+	err   error
+}
+
+func newRenewer(granted lease, now func() time.Duration, renew func(context.Context) (lease, error)) *renewer {
+	return &renewer{now: now, renew: renew, status: leaseStatus{lease: granted, longest: granted.length}}
+}
+
+// current returns the status.
+func (r *renewer) current() leaseStatus {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.status
+}
+
+// run renews the lease until ctx ends, and then returns nil. If the lease is lost first, it returns the reason.
+func (r *renewer) run(ctx context.Context) error {
+	results := make(chan renewal, 1)
+	nextAttempt := r.current().lease.renewAt() // Forever while an attempt is in flight
+
+	for ctx.Err() == nil {
+		status := r.current()
+		now := r.now()
+		if reason := status.expired(now); reason != nil {
+			return reason
+		}
+
+		remaining := status.lease.deadline() - now
+		if now >= nextAttempt {
+			r.startAttempt(ctx, min(status.lease.attemptTimeout(), remaining), results)
+			nextAttempt = Forever
+		}
+
+		var result renewal
+		select {
+		case result = <-results:
+		case <-time.After(min(nextAttempt-now, remaining, status.lease.pollInterval())):
+			continue
+		case <-ctx.Done():
+		}
+
 		switch {
 		case ctx.Err() != nil:
+			// The result may be a "not held" that our own release has caused.
 			return nil
-		case now >= deadline && lastErr != nil:
-			return fmt.Errorf("%w: %w", ErrNotRenewed, lastErr)
-		case now >= deadline && shortened:
+		case result.err != nil:
+			r.recordFailure(result.err)
+			nextAttempt = r.now() + status.lease.retryDelay()
+		case result.lease.length > 0:
+			r.recordSuccess(result.lease)
+			nextAttempt = result.lease.renewAt()
+		case status.shortened():
 			return ErrMaxHold
-		case now >= deadline:
-			return ErrNotRenewed
-		case now >= next:
-			next = Forever
-			timeout := min(current.attemptTimeout(), deadline-now)
-			r.inFlight.Go(func() {
-				var err error
-				renewed, err = r.renew(timeout)
-				results <- err
-			})
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(min(next-now, deadline-now, current.pollInterval())):
-		case lastErr = <-results:
-			switch {
-			case lastErr != nil:
-				next = r.now() + current.retryDelay()
-			case renewed.length > 0:
-				current, next, longest = renewed, renewed.renewAt(), max(longest, renewed.length)
-			case shortened:
-				return ErrMaxHold
-			default:
-				return ErrNotHeld
-			}
-			r.report(current, lastErr)
+		default:
+			return ErrNotHeld
 		}
 	}
+	return nil
 }
+
+// startAttempt renews in a goroutine of its own, so that a slow server cannot delay the deadline.
+func (r *renewer) startAttempt(ctx context.Context, timeout time.Duration, results chan<- renewal) {
+	r.mu.Lock()
+	r.status.renewing = true
+	r.mu.Unlock()
+
+	r.attempts.Go(func() {
+		ctx, cancel := context.WithTimeoutCause(ctx, timeout, ErrUnavailable)
+		defer cancel()
+		renewed, err := r.renew(ctx)
+		results <- renewal{lease: renewed, err: err}
+	})
+}
+
+func (r *renewer) recordFailure(err error) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.status.err = err
+}
+
+func (r *renewer) recordSuccess(renewed lease) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.status = leaseStatus{lease: renewed, longest: max(r.status.longest, renewed.length)}
+}
+
+// expired returns why the lease has run out, or nil if it has not.
+func (s leaseStatus) expired(now time.Duration) error {
+	switch {
+	case now < s.lease.deadline():
+		return nil
+	case s.err != nil:
+		return fmt.Errorf("%w: %w", ErrNotRenewed, s.err)
+	case s.shortened():
+		return ErrMaxHold
+	default:
+		return ErrNotRenewed
+	}
+}
+
+// shortened reports whether the server has cut the lease by more than 1%, as it does near MAXHOLD.
+func (s leaseStatus) shortened() bool { return s.lease.length < s.longest-s.longest/100 }

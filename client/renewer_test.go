@@ -49,26 +49,27 @@ func TestRenewer(t *testing.T) {
 					}
 					return time.Since(begin) + tt.suspend
 				}
-				r := renewer{now: now, report: func(lease, error) {}, renew: func(timeout time.Duration) (lease, error) {
+				r := newRenewer(lease{length: length}, now, func(ctx context.Context) (lease, error) {
 					attempts++
 					l := lease{now(), tt.reply(now())}
 					if l.length == hang {
-						time.Sleep(timeout)
+						<-ctx.Done()
 					}
 					if l.length < 0 {
 						return lease{}, ErrUnavailable
 					}
 					return l, nil
-				}}
+				})
 				ctx, cancel := context.WithTimeout(t.Context(), hour-1)
 				defer cancel()
 
-				wantErr(t, r.run(ctx, lease{length: length}), tt.want)
+				wantErr(t, r.run(ctx), tt.want)
 
 				if now() < tt.from || now() > tt.to {
 					t.Errorf("run returned at %v, want %v to %v", now(), tt.from, tt.to)
 				}
-				if r.inFlight.Wait(); tt.attempts != 0 {
+				r.attempts.Wait()
+				if tt.attempts != 0 {
 					wantEqual(t, "attempts", attempts, tt.attempts)
 				}
 			})
@@ -112,5 +113,19 @@ func TestRenewedLeaseStartsBeforeRequest(t *testing.T) {
 	testutil.Until(t, "the lease is renewed", func() bool { return p.Lease() == time.Hour })
 	if got, limit := p.Remaining(), time.Hour-Margin(time.Hour)-10*time.Second; got > limit {
 		t.Errorf("Remaining = %v, want at most %v", got, limit)
+	}
+}
+
+// The work may poll Err, and so see the end of the lease before the renewer does.
+func TestErrGivesTheSameReasonAsTheRenewer(t *testing.T) {
+	for reply, want := range map[string]error{":50000\r\n": ErrMaxHold, "-NOPERM x\r\n": &Error{Code: "NOPERM"}} {
+		c, advance := connectWithClock(t, scripted(t, granted, reply).Addr())
+		p := acquire(t, c)
+		advance(20 * time.Second)
+		testutil.Until(t, "the server answers the renewal", func() bool { return p.Lease() < time.Minute || p.RenewErr() != nil })
+
+		advance(time.Minute)
+
+		wantErr(t, p.Err(), want)
 	}
 }

@@ -1,0 +1,289 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// releaseTimeout is the longest time that Permit.Release tries to reach a server.
+const releaseTimeout = 10 * time.Second
+
+// permitState is the state behind a Permit.
+type permitState struct {
+	client  *Client
+	request *request
+	grant   grant
+	outage  error // set for a FailOpen placeholder
+
+	ctx        context.Context // of the work
+	cancel     context.CancelCauseFunc
+	lostSignal chan struct{} // closed when lost is set
+
+	renewer      *renewer
+	renewalLease time.Duration // what a renewal asks for, or 0; only renew uses it
+	stopRenewer  context.CancelFunc
+	renewerDone  chan struct{} // closed when no renewal is in flight, and none will follow
+
+	mu    sync.Mutex
+	lost  error // nil or a *LostError
+	ended bool  // end was called
+
+	// unguarded means that the work runs without a valid permit, and counts toward FailOpenLimit.
+	// Invariant: it does not change after ended is set, so end undoes that count exactly once.
+	unguarded bool
+
+	endOnce sync.Once
+	endErr  error
+}
+
+// newPermitState starts to renew a grant. If outage is not nil, the grant is a placeholder.
+func newPermitState(ctx context.Context, c *Client, r *request, g grant, outage error) (*permitState, error) {
+	if !c.begin(&c.renewers) {
+		return nil, ErrClosed
+	}
+	s := &permitState{
+		client:       c,
+		request:      r,
+		grant:        g,
+		outage:       outage,
+		lostSignal:   make(chan struct{}),
+		renewalLease: r.lease, // sent every time, in case another client has changed it
+		renewerDone:  make(chan struct{}),
+		unguarded:    outage != nil,
+	}
+	s.ctx, s.cancel = context.WithCancelCause(ctx)
+	s.renewer = newRenewer(g.lease, c.now, s.renew)
+
+	renewerCtx, stop := context.WithCancel(c.ctx)
+	s.stopRenewer = stop
+	go func() { defer c.renewers.Done(); s.keepAlive(renewerCtx) }()
+	return s, nil
+}
+
+// keepAlive renews the lease until ctx ends or the permit is lost.
+func (s *permitState) keepAlive(ctx context.Context) {
+	defer close(s.renewerDone)
+	defer s.renewer.attempts.Wait()
+
+	if reason := s.renewer.run(ctx); reason != nil {
+		s.markLost(reason)
+		return
+	}
+	stoppedByClose := errors.Is(context.Cause(ctx), ErrClosed)
+	if stoppedByClose && s.outage == nil { // a placeholder has nothing to lose
+		s.markLost(ErrClosed)
+	}
+}
+
+// renew sends one SEM.RENEW, if there is a connection before ctx ends.
+func (s *permitState) renew(ctx context.Context) (lease, error) {
+	conn, err := s.client.failover.connection(ctx)
+	if err != nil {
+		state, _ := s.client.failover.current()
+		if state.failure != nil {
+			return lease{}, state.failure // unlike a timeout, it says what is wrong with each server
+		}
+		return lease{}, err
+	}
+
+	// There is no timeout, because a second attempt would only queue behind this one.
+	// If the server does not answer, the connection fails.
+	renewed := lease{start: s.client.now()}
+	args := renewArgs(s.request.name, s.request.holder, s.grant.token, s.renewalLease)
+	replies, err := conn.roundTrip(context.Background(), immediate, args)
+	if err != nil {
+		return lease{}, unavailable(err)
+	}
+	if err := firstTemporary(conn, replies); err != nil {
+		return lease{}, unavailable(err)
+	}
+
+	err = decode(replies[0], &renewed.length)
+	if isBadArgument(err) {
+		s.renewalLease = 0 // MAXLEASE was lowered, so accept what the server allows
+	}
+	return renewed, err
+}
+
+// remaining returns the time until the lease runs out, or 0 if the permit is lost.
+func (s *permitState) remaining() time.Duration {
+	if s.lostErr() != nil {
+		return 0
+	}
+	current := s.renewer.current().lease
+	if current.length == Forever {
+		return Forever
+	}
+	return max(0, current.deadline()-s.client.now())
+}
+
+// checkLease marks the permit as lost if its lease has run out. After a pause of the process, the
+// renewer may not have noticed that yet.
+func (s *permitState) checkLease() {
+	if s.hasEnded() {
+		return
+	}
+	if reason := s.renewer.current().expired(s.client.now()); reason != nil {
+		s.markLost(reason)
+	}
+}
+
+func (s *permitState) hasEnded() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.ended
+}
+
+func (s *permitState) lostErr() error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.lost
+}
+
+// markLost ends the permit, and cancels the work unless it fails open. The first reason wins.
+func (s *permitState) markLost(reason error) {
+	name := s.request.name
+
+	s.mu.Lock()
+	if s.lost != nil {
+		s.mu.Unlock()
+		return
+	}
+	s.lost = &LostError{Name: name, Holder: s.request.holder, Token: s.grant.token, Reason: reason}
+	s.stopRenewer()
+
+	workContinues := s.request.failOpen && !s.ended && s.lostToOutage(reason)
+	if workContinues {
+		s.unguarded = true
+		s.client.failOpen.enter(name)
+	} else {
+		s.cancel(s.lost)
+	}
+	close(s.lostSignal)
+	s.mu.Unlock()
+
+	if workContinues {
+		s.client.logger.Warn("semserver: the lease ran out during an outage; the work continues without a permit",
+			"semaphore", name, "error", reason)
+	}
+}
+
+// lostToOutage reports whether the lease ran out because no server could be reached.
+func (s *permitState) lostToOutage(reason error) bool {
+	if !errors.Is(reason, ErrNotRenewed) {
+		return false
+	}
+
+	status := s.renewer.current()
+	if !status.renewing {
+		return false // this process was paused, and has not even tried to renew
+	}
+	if status.err != nil && !mayFailOpen(status.err) {
+		return false
+	}
+	return s.client.failover.unreachable()
+}
+
+// end stops the renewer, cancels the context and calls finish, all at most once. A placeholder has
+// nothing to finish.
+func (s *permitState) end(finish func() error) error {
+	s.endOnce.Do(func() {
+		s.checkLease() // so that finish reports the loss
+
+		s.mu.Lock()
+		s.ended = true
+		s.mu.Unlock()
+
+		s.stopRenewer()
+		s.cancel(ErrReleased)
+		if s.unguarded {
+			s.client.failOpen.leave(s.request.name)
+		}
+		if s.outage == nil {
+			s.endErr = finish()
+		}
+	})
+	return s.endErr
+}
+
+// release finishes Permit.Release.
+func (s *permitState) release() error {
+	lost := s.lostErr()
+	if errors.Is(lost, ErrNotHeld) {
+		return lost
+	}
+
+	// Release an expired permit too: a renewal whose reply was lost may have extended it.
+	timeout := min(max(s.remaining(), cleanupTimeout), releaseTimeout)
+	ctx, cancel := context.WithTimeoutCause(context.Background(), timeout, ErrUnavailable)
+	defer cancel()
+	result, err := s.client.Release(ctx, s.request.name, s.request.holder, s.grant.token)
+
+	switch {
+	case s.unguarded:
+		return nil // FailOpen has let the work finish, so the loss is not its error
+	case lost != nil:
+		return lost
+	case err != nil:
+		return fmt.Errorf("cannot release the permit for %q: %w", s.request.name, err)
+	case result == NotFound:
+		s.markLost(ErrNotHeld)
+		return s.lostErr()
+	default:
+		return nil
+	}
+}
+
+// releaseAt finishes Permit.ReleaseAt.
+func (s *permitState) releaseAt(ctx context.Context, t time.Time) error {
+	renew := func(length time.Duration) (time.Duration, error) {
+		return s.client.Renew(ctx, s.request.name, s.request.holder, s.grant.token, length)
+	}
+
+	for {
+		rest := time.Until(t)
+		if rest <= 0 || s.lostErr() != nil {
+			return s.release()
+		}
+
+		<-s.renewerDone // a late renewal would overwrite this lease
+		granted, err := renew(rest)
+		tooLong := isBadArgument(err)
+		if tooLong {
+			granted, err = renew(0)
+		}
+		if err != nil {
+			return fmt.Errorf("extend the permit for %q: %w", s.request.name, err)
+		}
+		if granted == 0 {
+			s.markLost(ErrNotHeld)
+			return s.lostErr()
+		}
+		if !tooLong {
+			return nil
+		}
+
+		// No allowed lease reaches t yet. Try again when the next renewal is due.
+		select {
+		case <-time.After(min(granted, rest) / 3):
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		case <-s.client.ctx.Done():
+			return ErrClosed
+		}
+	}
+}
+
+// detach finishes Permit.Detach.
+func (s *permitState) detach() error {
+	<-s.renewerDone // a late renewal would overwrite the lease that the next owner sets
+	return s.lostErr()
+}
+
+func (s *permitState) warnUnreleased() {
+	s.client.logger.Warn("semserver: a permit was garbage-collected without a release; call Release, or use Do",
+		"semaphore", s.request.name, "holder", s.request.holder)
+}
