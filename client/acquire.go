@@ -57,15 +57,18 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	if !c.begin(&c.acquisitions) {
-		return nil, ErrClosed
+	if err := c.beginAcquisition(); err != nil {
+		return nil, err
 	}
 	defer c.acquisitions.Done()
 
 	a := &acquisition{wait: newWait(r, c.now()), client: c}
 	g, err := a.run(ctx)
+	if err == nil && c.ctx.Err() != nil {
+		err = ErrClosed // nobody would renew or release the grant
+	}
 	if err == nil {
-		return c.newPermit(workCtx, r, g, nil)
+		return c.newPermit(workCtx, r, g, nil), nil
 	}
 
 	a.abandon(err)
@@ -74,7 +77,7 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	}
 	c.failOpen.warn(name, err)
 	placeholder := grant{lease: lease{length: Forever}}
-	return c.newPermit(workCtx, r, placeholder, err)
+	return c.newPermit(workCtx, r, placeholder, err), nil
 }
 
 // grant is a successful reply to SEM.ACQUIRE.

@@ -66,10 +66,12 @@ type Client struct {
 	ctx    context.Context // canceled by Close
 	cancel context.CancelCauseFunc
 
-	// Invariant: once ctx is canceled, nothing new begins. mu makes checking ctx and joining a group one step.
+	// Invariant: no call of Acquire begins after ctx is canceled. mu orders the two.
 	mu           sync.Mutex
 	acquisitions sync.WaitGroup // calls of Acquire, and their cleanup
-	renewers     sync.WaitGroup
+
+	// Invariant: only a member of acquisitions starts a renewer, so Close waits for that group first.
+	renewers sync.WaitGroup
 }
 
 // New returns a client, or ErrInvalid if config is invalid. The client connects on first use.
@@ -122,13 +124,13 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// begin adds a task to a group that Close waits for. It returns false if the client is closed.
-func (c *Client) begin(group *sync.WaitGroup) bool {
+// beginAcquisition adds the caller to c.acquisitions, or returns ErrClosed.
+func (c *Client) beginAcquisition() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.ctx.Err() != nil {
-		return false
+		return ErrClosed
 	}
-	group.Add(1)
-	return true
+	c.acquisitions.Add(1)
+	return nil
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"errors"
 	"testing"
 	"time"
@@ -29,4 +30,20 @@ func TestCloseEndsPermitsAndWaits(t *testing.T) {
 	start(t.Context(), t, c)(ErrClosed)
 	f.await("waiters", 0)
 	wantEqual(t, "in_use", f.info("in_use"), 1)
+}
+
+func TestCloseReleasesGrantThatWasOnItsWay(t *testing.T) {
+	f := setup(t)
+	first := acquire(t, f.direct)
+	c := connect(t, f.addr)
+	closeAfterGrant := func(ctx context.Context, _ string) {
+		first.Release()
+		<-ctx.Done()
+		go c.Close()
+		<-c.ctx.Done()
+	}
+
+	start(t.Context(), t, c, Persist(), OnWait(closeAfterGrant))(ErrClosed)
+
+	f.await("in_use", 0)
 }

@@ -26,14 +26,10 @@ type Permit struct {
 }
 
 // newPermit wraps a grant and starts its renewer. If outage is not nil, it returns a placeholder.
-func (c *Client) newPermit(ctx context.Context, r *request, g grant, outage error) (*Permit, error) {
-	state, err := newPermitState(ctx, c, r, g, outage)
-	if err != nil {
-		return nil, err
-	}
-	p := &Permit{state: state}
-	p.cleanup = runtime.AddCleanup(p, (*permitState).warnUnreleased, state)
-	return p, nil
+func (c *Client) newPermit(ctx context.Context, r *request, g grant, outage error) *Permit {
+	p := &Permit{state: newPermitState(ctx, c, r, g, outage)}
+	p.cleanup = runtime.AddCleanup(p, (*permitState).warnUnreleased, p.state)
+	return p
 }
 
 // Name returns the name of the semaphore.

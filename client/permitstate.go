@@ -40,10 +40,7 @@ type permitState struct {
 }
 
 // newPermitState starts to renew a grant. If outage is not nil, the grant is a placeholder.
-func newPermitState(ctx context.Context, c *Client, r *request, g grant, outage error) (*permitState, error) {
-	if !c.begin(&c.renewers) {
-		return nil, ErrClosed
-	}
+func newPermitState(ctx context.Context, c *Client, r *request, g grant, outage error) *permitState {
 	s := &permitState{
 		client:       c,
 		request:      r,
@@ -59,8 +56,8 @@ func newPermitState(ctx context.Context, c *Client, r *request, g grant, outage 
 
 	renewerCtx, stop := context.WithCancel(c.ctx)
 	s.stopRenewer = stop
-	go func() { defer c.renewers.Done(); s.keepAlive(renewerCtx) }()
-	return s, nil
+	c.renewers.Go(func() { s.keepAlive(renewerCtx) })
+	return s
 }
 
 // keepAlive renews the lease until ctx ends or the permit is lost.
