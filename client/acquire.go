@@ -34,6 +34,11 @@ func (c *Client) Do(ctx context.Context, name string, work func(context.Context,
 			err = errors.Join(err, lost)
 		}
 	}()
+
+	// A pause or a slow reply can use up the lease before the work has begun.
+	if err := p.Err(); err != nil {
+		return err
+	}
 	return work(p.Context(), p)
 }
 

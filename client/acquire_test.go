@@ -233,3 +233,24 @@ func BenchmarkAcquireRelease(b *testing.B) {
 		acquire(b, c, Capacity(1)).Release()
 	}
 }
+
+func TestDoDoesNotStartWorkAfterItsLease(t *testing.T) {
+	var advance func(time.Duration)
+	ready := make(chan struct{})
+	replies := testutil.Replies(replayed, minute, one)
+	c, advance := connectWithClock(t, testutil.Serve(t, func(args []string) string {
+		<-ready
+		if args[0] == "SEM.RENEW" {
+			advance(time.Minute)
+		}
+		return replies(args)
+	}).Addr())
+	close(ready)
+
+	err := c.Do(t.Context(), "s", func(context.Context, *Permit) error {
+		t.Error("the work started")
+		return nil
+	})
+
+	wantErr(t, err, ErrNotRenewed)
+}

@@ -19,6 +19,9 @@ type Slots struct {
 // Only the first of these calls has an effect; later calls return the same result.
 // If a permit is garbage-collected without such a call, the client logs a warning. It keeps
 // renewing the lease, because the work may still be running.
+//
+// Token, Context, Lost, Err and Remaining read the clock. If the process was paused past its lease,
+// the first of these calls marks the permit as lost, and cancels its context.
 type Permit struct {
 	// The renewer refers only to the state, so it does not keep the Permit alive.
 	state   *permitState
@@ -40,7 +43,10 @@ func (p *Permit) Holder() string { return p.state.request.holder }
 
 // Token returns the fencing token, which increases with every grant. It is 0 if Held is false.
 // The token is valid only while Err returns nil.
-func (p *Permit) Token() int64 { return p.state.grant.token }
+func (p *Permit) Token() int64 {
+	p.state.checkLease()
+	return p.state.grant.token
+}
 
 // Slot returns the lowest slot that the permit occupies, counting from 0, or -1 if it has none.
 func (p *Permit) Slot() int64 {
@@ -67,14 +73,19 @@ func (p *Permit) Outage() error { return p.state.outage }
 // ErrReleased, or the cause of the context passed to Do.
 //
 // With FailOpen, a lease that runs out during an outage does not cancel it. Lost and Err still report that loss.
-func (p *Permit) Context() context.Context { return p.state.ctx }
+func (p *Permit) Context() context.Context {
+	p.state.checkLease()
+	return p.state.ctx
+}
 
 // Lost returns a channel that is closed when the permit is lost. A release does not close it.
-func (p *Permit) Lost() <-chan struct{} { return p.state.lostSignal }
+func (p *Permit) Lost() <-chan struct{} {
+	p.state.checkLease()
+	return p.state.lostSignal
+}
 
 // Err returns a *LostError if the permit is lost. Otherwise, it returns the cause of Context, which
-// is nil while the work may continue. It reads the clock, so it is accurate immediately after the
-// process resumes from a pause.
+// is nil while the work may continue.
 func (p *Permit) Err() error {
 	p.state.checkLease()
 	if lost := p.state.lostErr(); lost != nil {
@@ -84,8 +95,14 @@ func (p *Permit) Err() error {
 }
 
 // Remaining returns how long the permit stays valid without another renewal.
-// It is 0 if the permit is lost, and Forever if it does not expire.
-func (p *Permit) Remaining() time.Duration { return p.state.remaining() }
+// It is 0 if the permit is lost or has ended, and Forever if it does not expire.
+func (p *Permit) Remaining() time.Duration {
+	p.state.checkLease()
+	if p.state.hasEnded() {
+		return 0
+	}
+	return p.state.remaining()
+}
 
 // Lease returns the lease duration that the server last granted, or Forever.
 func (p *Permit) Lease() time.Duration { return p.state.renewer.current().lease.length }

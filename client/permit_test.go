@@ -114,3 +114,27 @@ func TestForgottenPermitIsReportedAndRenewed(t *testing.T) {
 	wantErr(t, work.Err(), nil)
 	wantEqual(t, "warnings", log.Count("WARN"), 1)
 }
+
+func TestFirstCallAfterPauseCancelsTheWork(t *testing.T) {
+	for name, call := range map[string]func(*Permit){
+		"Token":     func(p *Permit) { p.Token() },
+		"Context":   func(p *Permit) { p.Context() },
+		"Lost":      func(p *Permit) { p.Lost() },
+		"Remaining": func(p *Permit) { p.Remaining() },
+	} {
+		c, advance := connectWithClock(t, scripted(t, granted).Addr())
+		p := acquire(t, c)
+		work := p.Context()
+		advance(time.Minute)
+
+		call(p)
+
+		wantEqual(t, "work is canceled after "+name, work.Err() != nil, true)
+	}
+}
+
+func TestNoTimeRemainsAfterRelease(t *testing.T) {
+	p := acquire(t, setup(t).direct, Persist())
+	wantErr(t, p.Release(), nil)
+	wantEqual(t, "Remaining", p.Remaining(), 0)
+}
