@@ -250,7 +250,9 @@ func (a *acquisition) explain(reply *Error) error {
 
 // restartLease renews a grant. The length of the result is 0 if the grant is no longer held.
 func (a *acquisition) restartLease(ctx context.Context, token int64) (lease, error) {
-	result, err := a.client.failover.exec(ctx, readOnly, renewArgs(a.name, a.holder, token, a.lease))
+	// If the renewal fails, it does not matter whether it was applied.
+	args := renewArgs(a.name, a.holder, token, a.lease)
+	result, err := a.client.failover.exec(ctx, immediate, readOnly, args)
 	if err != nil {
 		return lease{}, err
 	}

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
@@ -253,4 +254,20 @@ func TestDoDoesNotStartWorkAfterItsLease(t *testing.T) {
 	})
 
 	wantErr(t, err, ErrNotRenewed)
+}
+
+func TestFirstRenewalOvertakesFloodOfCommands(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		conn, server := pipe(t)
+		for range 2 * window {
+			send(conn, ordinary, "SEM.CANCEL")
+		}
+		server.received()
+		f := &failover{ctx: t.Context(), limit: retryLimit{now: uptime}, state: failoverState{conn: conn}}
+		a := &acquisition{wait: newWait(&request{name: "s", holder: "h"}, 0), client: &Client{failover: f}}
+
+		go a.restartLease(t.Context(), 7)
+
+		wantEqual(t, "next command", fmt.Sprint(server.received()), "[[SEM.RENEW s h TOKEN 7]]")
+	})
 }

@@ -158,7 +158,7 @@ func (c *Client) Cancel(ctx context.Context, name, holder string) (Removal, erro
 
 // remove runs SEM.RELEASE or SEM.CANCEL.
 func (c *Client) remove(ctx context.Context, args []any) (Removal, error) {
-	result, err := c.failover.exec(ctx, idempotent, args)
+	result, err := c.failover.exec(ctx, ordinary, idempotent, args)
 	var removed bool
 	if err == nil {
 		err = decode(result.replies[0], &removed)

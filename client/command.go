@@ -21,7 +21,7 @@ const (
 type effect int
 
 const (
-	readOnly   effect = iota // nothing was changed
+	readOnly   effect = iota // nothing was changed that matters to the caller
 	idempotent               // the command may have been applied, and is safe to repeat
 	atMostOnce               // the command may have been applied, and must not be repeated
 )
@@ -35,7 +35,7 @@ type execResult struct {
 
 // exec sends short commands on the shared connection, and repeats all of them until a server answers.
 // Their effect must not be atMostOnce.
-func (f *failover) exec(ctx context.Context, effect effect, commands ...[]any) (execResult, error) {
+func (f *failover) exec(ctx context.Context, class class, effect effect, commands ...[]any) (execResult, error) {
 	var result execResult
 	var retries retries
 	for ctx.Err() == nil {
@@ -45,7 +45,7 @@ func (f *failover) exec(ctx context.Context, effect effect, commands ...[]any) (
 		}
 
 		result.sentAt = f.limit.now()
-		result.replies, err = conn.roundTrip(ctx, ordinary, commands...)
+		result.replies, err = conn.roundTrip(ctx, class, commands...)
 		replyLost := err != nil
 		if !replyLost {
 			err = firstTemporary(conn, result.replies)
@@ -161,7 +161,7 @@ func giveUp(err error, uncertain bool) error {
 // query runs a short command and decodes its reply.
 func query[T any](ctx context.Context, c *Client, effect effect, args ...any) (T, error) {
 	var value T
-	result, err := c.failover.exec(ctx, effect, args)
+	result, err := c.failover.exec(ctx, ordinary, effect, args)
 	if err != nil {
 		return value, err
 	}

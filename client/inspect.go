@@ -138,7 +138,7 @@ func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 	for _, name := range names {
 		commands = append(commands, []any{"SEM.INFO", name})
 	}
-	result, err := c.failover.exec(ctx, readOnly, commands...)
+	result, err := c.failover.exec(ctx, ordinary, readOnly, commands...)
 	if err != nil {
 		return nil, err
 	}
@@ -188,7 +188,7 @@ func (c *Client) Ping(ctx context.Context) []PingResult {
 
 // fetchPage runs a command that replies with a cursor and a list of rows.
 func fetchPage[T any](ctx context.Context, c *Client, args ...any) (next string, rows arrayOf[T], err error) {
-	result, err := c.failover.exec(ctx, readOnly, append(args, "COUNT", pageSize))
+	result, err := c.failover.exec(ctx, ordinary, readOnly, append(args, "COUNT", pageSize))
 	if err != nil {
 		return "", nil, err
 	}
