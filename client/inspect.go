@@ -160,7 +160,20 @@ func (c *Client) infos(ctx context.Context, names []string) ([]Info, error) {
 
 // Nodes lists the members of the cluster (SEM.NODE LIST). It works without a leader.
 func (c *Client) Nodes(ctx context.Context) ([]Fields, error) {
-	return querySlow[arrayOf[Fields]](ctx, c, readOnly, probeAlive, "SEM.NODE", "LIST")
+	args := []any{"SEM.NODE", "LIST"}
+
+	state, _ := c.failover.current()
+	if state.connected() {
+		replies, err := state.conn.roundTrip(ctx, ordinary, args)
+		if err == nil {
+			var nodes arrayOf[Fields]
+			err = decode(replies[0], &nodes)
+			return nodes, err
+		}
+	}
+
+	// The shared connection needs a leader, so do not wait for it.
+	return querySlow[arrayOf[Fields]](ctx, c, readOnly, probeAlive, args...)
 }
 
 // PingResult is the result of pinging one server.
