@@ -25,7 +25,7 @@ type Address struct {
 // ParseAddresses parses addresses, each of which may be a comma-separated list. An entry is host,
 // host:port, redis://[user:password@]host[:port][/0], the same with rediss, /path or unix:/path.
 //
-// An error names the entry by its position and never quotes it. Any part of an invalid list may be
+// An error names the entry by its number and never quotes it. Any part of an invalid list may be
 // a piece of a password.
 func ParseAddresses(lists []string) ([]Address, error) {
 	entries := strings.Split(strings.Join(lists, ","), ",")
@@ -85,7 +85,8 @@ func parseHostPort(text string) (string, error) {
 	if isIPv6(text) {
 		return net.JoinHostPort(text, DefaultPort), nil
 	}
-	if !strings.Contains(text, ":") || strings.HasSuffix(text, "]") {
+	hasPort := strings.Contains(text, ":") && !strings.HasSuffix(text, "]")
+	if !hasPort {
 		text += ":" + DefaultPort
 	}
 
@@ -97,7 +98,9 @@ func parseHostPort(text string) (string, error) {
 	if err != nil || !validHost {
 		return "", errors.New("it has no valid host (examples: sem1, 10.0.0.1:7360, [::1]:7360, /run/semserver.sock)")
 	}
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 {
+
+	n, err := strconv.ParseUint(port, 10, 16)
+	if err != nil || n == 0 {
 		return "", errors.New("the port must be 1 to 65535")
 	}
 	return net.JoinHostPort(host, port), nil
@@ -110,7 +113,7 @@ func isIPv6(text string) bool {
 
 // isHostName reports whether text can be a host name or an IPv4 address. A number alone is most likely a port.
 func isHostName(text string) bool {
-	const digits = "0123456789"
-	const allowed = digits + "abcdefghijklmnopqrstuvwxyz.-_"
-	return strings.Trim(text, digits) != "" && strings.Trim(strings.ToLower(text), allowed) == ""
+	isInvalid := func(r rune) bool { return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyz0123456789.-_", r) }
+	isNotDigit := func(r rune) bool { return r < '0' || r > '9' }
+	return !strings.ContainsFunc(strings.ToLower(text), isInvalid) && strings.ContainsFunc(text, isNotDigit)
 }

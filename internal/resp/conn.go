@@ -12,7 +12,7 @@ import (
 type Conn struct {
 	net.Conn
 	in  *bufio.Reader
-	out []byte
+	out []byte // queued commands
 }
 
 // NewConn wraps an established connection.
@@ -69,10 +69,14 @@ func Append(buf []byte, args ...any) []byte {
 	return buf
 }
 
-func appendHeader(buf []byte, kind byte, n int) []byte {
-	return append(strconv.AppendInt(append(buf, kind), int64(n), 10), "\r\n"...)
+func appendHeader(buf []byte, kind byte, length int) []byte {
+	buf = append(buf, kind)
+	buf = strconv.AppendInt(buf, int64(length), 10)
+	return append(buf, crlf...)
 }
 
 func appendBulk[T string | []byte](buf []byte, s T) []byte {
-	return append(append(appendHeader(buf, '$', len(s)), s...), "\r\n"...)
+	buf = appendHeader(buf, '$', len(s))
+	buf = append(buf, s...)
+	return append(buf, crlf...)
 }

@@ -78,9 +78,12 @@ func (d Dialer) Dial(ctx context.Context, addr string) (*Conn, error) {
 	stop := context.AfterFunc(ctx, func() { socket.SetDeadline(time.Now()) })
 	err = d.handshake(conn)
 	timedOut := !stop()
-	if err != nil || timedOut {
-		socket.Close()
-		return nil, cmp.Or(err, ctx.Err())
+	if err == nil && timedOut {
+		err = ctx.Err() // the handshake was just in time, but the deadline has spoiled the socket
+	}
+	if err != nil {
+		conn.Abort()
+		return nil, err
 	}
 	return conn, nil
 }
@@ -121,7 +124,8 @@ func (d Dialer) handshake(conn *Conn) error {
 	}
 
 	// A user without permission for the probe has still reached the server.
-	if err := conn.receiveStatus(); err != nil && !hasCode(err, "NOPERM") {
+	err := conn.receiveStatus()
+	if err != nil && !hasCode(err, "NOPERM") {
 		return err
 	}
 

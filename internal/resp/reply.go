@@ -15,6 +15,8 @@ const (
 	maxDepth  = 32
 )
 
+const crlf = "\r\n"
+
 // ErrProtocol means that the peer sent something other than RESP.
 var ErrProtocol = errors.New("invalid RESP reply")
 
@@ -47,67 +49,90 @@ func (c *Conn) Receive() (any, error) { return c.read(0, false) }
 // ReceiveShallow is like Receive, but returns every array as empty, which avoids allocations.
 func (c *Conn) ReceiveShallow() (any, error) { return c.read(0, true) }
 
+// read reads a value that is nested in depth arrays.
 func (c *Conn) read(depth int, shallow bool) (any, error) {
-	kind, n, text, err := c.readHeader()
+	h, err := c.readHeader()
 	if err != nil {
 		return nil, err
 	}
-	switch kind {
+
+	switch h.kind {
 	case '+':
-		return Simple(text), nil
+		return Simple(h.text), nil
 	case '-':
-		return Error(text), nil
+		return Error(h.text), nil
 	case ':':
-		return n, nil
+		return h.number, nil
 	case '_':
 		return nil, nil
 	case '#':
-		return string(text) == "t", nil
+		return string(h.text) == "t", nil
 	case ',':
-		return strconv.ParseFloat(string(text), 64)
+		return strconv.ParseFloat(string(h.text), 64)
 	case '$', '=':
-		buf := make([]byte, n+2)
+		buf := make([]byte, h.number+int64(len(crlf)))
 		_, err := io.ReadFull(c.in, buf)
-		return string(buf[:n]), err
+		return string(buf[:h.number]), err
 	case '%':
-		pairs, err := c.readArray(2*n, depth)
+		pairs, err := c.readArray(2*h.number, depth)
 		return Map(pairs), err
+	default: // an array, a set or a push
+		if shallow {
+			return []any(nil), c.discard(h.number)
+		}
+		return c.readArray(h.number, depth)
 	}
-	if shallow {
-		return []any(nil), c.discard(n)
-	}
-	return c.readArray(n, depth)
 }
 
-// readHeader reads the first line of a value, which holds either a number or a text.
-// It reports the null values of RESP2 as kind '_'. The text is valid until the next read.
-func (c *Conn) readHeader() (kind byte, n int64, text []byte, err error) {
+// header is the first line of a value. It holds either a number or a text.
+type header struct {
+	kind   byte   // the first byte; '_' also for the null values of RESP2
+	number int64  // an integer, or the length of a string, an array or a map
+	text   []byte // valid until the next read
+}
+
+func (c *Conn) readHeader() (header, error) {
 	line, err := c.in.ReadSlice('\n')
 	if err != nil {
-		return 0, 0, nil, err
+		return header{}, err
 	}
-	if text, ok := bytes.CutSuffix(line[1:], []byte("\r\n")); ok {
-		switch kind = line[0]; kind {
-		case '+', '-', '_', '#', ',':
-			return kind, 0, text, nil
-		case ':', '$', '=', '*', '~', '>', '%':
-			n, err := strconv.ParseInt(string(text), 10, 64)
-			if err == nil && (kind == ':' || 0 <= n && n <= maxLength) {
-				return kind, n, nil, nil
-			}
-			if n == -1 {
-				return '_', 0, nil, nil
-			}
+	h, ok := parseHeader(line)
+	if !ok {
+		return header{}, fmt.Errorf("%w: %.80q", ErrProtocol, line)
+	}
+	return h, nil
+}
+
+// parseHeader parses a line, which must not be empty.
+func parseHeader(line []byte) (h header, ok bool) {
+	kind := line[0]
+	text, ok := bytes.CutSuffix(line[1:], []byte(crlf))
+	if !ok {
+		return header{}, false
+	}
+
+	switch kind {
+	case '+', '-', '_', '#', ',':
+		return header{kind: kind, text: text}, true
+	case ':':
+		n, err := strconv.ParseInt(string(text), 10, 64)
+		return header{kind: kind, number: n}, err == nil
+	case '$', '=', '*', '~', '>', '%':
+		length, err := strconv.ParseInt(string(text), 10, 64)
+		if length == -1 {
+			return header{kind: '_'}, true
 		}
+		return header{kind: kind, number: length}, err == nil && 0 <= length && length <= maxLength
+	default:
+		return header{}, false
 	}
-	return 0, 0, nil, fmt.Errorf("%w: %.80q", ErrProtocol, line)
 }
 
 func (c *Conn) readArray(n int64, depth int) ([]any, error) {
 	if depth == maxDepth {
 		return nil, fmt.Errorf("%w: nested too deeply", ErrProtocol)
 	}
-	values := make([]any, 0, min(n, 1024))
+	values := make([]any, 0, min(n, 1024)) // n may be corrupt
 	for range n {
 		v, err := c.read(depth+1, false)
 		if err != nil {
@@ -118,20 +143,23 @@ func (c *Conn) readArray(n int64, depth int) ([]any, error) {
 	return values, nil
 }
 
-// discard skips count values.
+// discard skips count values. The elements of a nested value are added to the count, so it needs no recursion.
 func (c *Conn) discard(count int64) error {
 	for ; count > 0; count-- {
-		kind, n, _, err := c.readHeader()
-		switch kind {
-		case '$', '=':
-			_, err = c.in.Discard(int(n) + 2)
-		case '*', '~', '>':
-			count += n
-		case '%':
-			count += 2 * n
-		}
+		h, err := c.readHeader()
 		if err != nil {
 			return err
+		}
+
+		switch h.kind {
+		case '$', '=':
+			if _, err := c.in.Discard(int(h.number) + len(crlf)); err != nil {
+				return err
+			}
+		case '*', '~', '>':
+			count += h.number
+		case '%':
+			count += 2 * h.number
 		}
 	}
 	return nil
