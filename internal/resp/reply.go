@@ -1,6 +1,7 @@
 package resp
 
 import (
+	"bufio"
 	"bytes"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 // These limits keep a corrupt reply from exhausting memory or the stack.
 const (
 	maxLength = 64 << 20 // bytes in a string, or elements in an array
+	maxLine   = 64 << 10 // bytes in a status or an error
 	maxDepth  = 32
 )
 
@@ -92,7 +94,7 @@ type header struct {
 }
 
 func (c *Conn) readHeader() (header, error) {
-	line, err := c.in.ReadSlice('\n')
+	line, err := c.readLine()
 	if err != nil {
 		return header{}, err
 	}
@@ -101,6 +103,23 @@ func (c *Conn) readHeader() (header, error) {
 		return header{}, fmt.Errorf("%w: %.80q", ErrProtocol, line)
 	}
 	return h, nil
+}
+
+// readLine returns the next line with its ending. It allocates only if the line exceeds the read buffer.
+func (c *Conn) readLine() ([]byte, error) {
+	var start []byte
+	for len(start) < maxLine {
+		part, err := c.in.ReadSlice('\n')
+		switch {
+		case errors.Is(err, bufio.ErrBufferFull):
+			start = append(start, part...)
+		case start == nil:
+			return part, err
+		default:
+			return append(start, part...), err
+		}
+	}
+	return nil, fmt.Errorf("%w: a line exceeds %d bytes", ErrProtocol, maxLine)
 }
 
 // parseHeader parses a line, which must not be empty.

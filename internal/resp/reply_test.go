@@ -2,6 +2,7 @@ package resp
 
 import (
 	"bufio"
+	"errors"
 	"reflect"
 	"strings"
 	"testing"
@@ -46,5 +47,16 @@ func TestReceiveShallowDoesNotAllocate(t *testing.T) {
 	})
 	if allocs != 0 {
 		t.Errorf("got %v allocations, want 0", allocs)
+	}
+}
+
+// An error can quote a name of 1,024 bytes, which grows to four times that if it is binary.
+func TestLineMayExceedTheReadBuffer(t *testing.T) {
+	want := Error("ERR " + strings.Repeat("x", 10_000))
+	if got, err := reading("-" + string(want) + "\r\n").Receive(); got != want {
+		t.Errorf("got %.20v, %v; want the whole error", got, err)
+	}
+	if _, err := reading("-" + strings.Repeat("x", maxLine) + "\r\n").Receive(); !errors.Is(err, ErrProtocol) {
+		t.Errorf("error for an endless line = %v, want ErrProtocol", err)
 	}
 }
