@@ -1,12 +1,29 @@
 package semaphore
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Client identifies the sender of a request.
 type Client struct {
 	User    string
 	Name    string // from CLIENT SETNAME; may be empty
 	Address string // host:port, or "unix"
+}
+
+// Label returns the label of the client's requests that do not set one.
+func (c Client) Label() string { return strings.TrimSpace(c.Name + " " + c.Address) }
+
+// MatchesLabel reports whether label is the [Client.Label] of a client with the same name on the same host. The port
+// does not count, because a client with a connection pool can release on any of its connections.
+func (c Client) MatchesLabel(label string) bool {
+	own := c.Label()
+	if !strings.Contains(c.Address, ":") {
+		return label == own // a Unix socket has no port
+	}
+	upToPort := strings.TrimRight(own, "0123456789")
+	return strings.HasPrefix(label, upToPort)
 }
 
 // Expiry describes a grant whose lease has expired.

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"os"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -285,7 +284,7 @@ func (c *conn) updateInfo(change func(*clientInfo)) {
 
 	c.in.unauthenticated = !info.login.authenticated
 	c.out.resp3 = info.protocol == 3
-	c.parser.label = strings.TrimSpace(info.name + " " + c.remoteAddr)
+	c.parser.label = c.identity().Label()
 }
 
 // formatAddr returns host:port, or "unix" for the unnamed end of a Unix socket.

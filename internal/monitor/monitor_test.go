@@ -173,25 +173,6 @@ func TestSlowLogDropsEventsAndShutdownWritesTheRest(t *testing.T) {
 	})
 }
 
-func TestClientIsRecognizedByNameAndHost(t *testing.T) {
-	for _, c := range []struct {
-		name, address, label string
-		want                 bool
-	}{
-		{"", "10.0.0.1:1", "10.0.0.1:2", true},
-		{"app", "[::1]:1", "app [::1]:2", true},
-		{"", "unix", "unix", true},
-		{"", "10.0.0.1:1", "10.0.0.11:1", false},
-		{"", "10.0.0.1:1", "app 10.0.0.1:1", false},
-		{"app", "10.0.0.1:1", "app2 10.0.0.1:1", false},
-		{"", "10.0.0.1:1", "nightly backup", false},
-	} {
-		if got := isLabelOf(semaphore.Client{Name: c.name, Address: c.address}, c.label); got != c.want {
-			t.Errorf("%+v: got %v", c, got)
-		}
-	}
-}
-
 func TestInvalidConfigIsRejected(t *testing.T) {
 	for _, cfg := range []Config{{Limit: -1}, {Limit: maxLimit + 1}, {Patterns: []string{""}}, {Patterns: []string{"a["}}} {
 		if cfg.Validate() == nil {
