@@ -10,43 +10,24 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
+// prefix starts the name of every metric in this file.
 const prefix = "semserver_semaphore_"
 
-// definition describes a gauge or, if its name ends in _total, a counter.
-type definition struct {
-	name, help string
-	value      func(sample) float64
-}
-
-func definitions() []definition {
-	return []definition{
-		{"capacity", "Permits that can be held at once.", func(s sample) float64 { return float64(s.Capacity) }},
-		{"permits_in_use", "Permits in live grants.", func(s sample) float64 { return float64(s.InUse) }},
-		{"waiters", "Requests in the queue.", func(s sample) float64 { return float64(s.Waiters) }},
-		{"groups", "Groups that hold permits, wait, or have an override.", func(s sample) float64 { return float64(s.Groups) }},
-		{"oldest_wait_seconds", "Age of the oldest waiter.", func(s sample) float64 { return s.OldestWait.Seconds() }},
-		{"oldest_grant_seconds", "Age of the oldest live grant.", func(s sample) float64 { return s.oldestGrant.Seconds() }},
-		{"next_start_seconds", "Time until the rate and the pause allow a grant.", func(s sample) float64 { return s.NextStart.Seconds() }},
-		{"paused_seconds", "Time until the pause ends.", func(s sample) float64 { return s.Paused.Seconds() }},
-		{"releases_total", "Grants that were released.", func(s sample) float64 { return float64(s.Counters.Releases) }},
-		{"expirations_total", "Leases that expired.", func(s sample) float64 { return float64(s.Counters.Expirations) }},
-		{"queue_full_total", "Requests that this server answered QUEUEFULL.", func(s sample) float64 { return float64(s.queueFull.Load()) }},
-	}
-}
-
-// series holds what this server counts for a selected semaphore.
+// series holds what this server counts for a selected semaphore. The other metrics are read from the backend.
 type series struct {
 	key       string
-	labels    []*dto.LabelPair
-	waits     prometheus.Histogram
-	queueFull atomic.Int64
+	labels    []*dto.LabelPair     // shared by all its metrics, and never changed
+	waits     prometheus.Histogram // time in the queue
+	queueFull atomic.Int64         // requests that got QUEUEFULL
 }
 
 func newSeries(key string) *series {
 	return &series{
-		key: key, labels: []*dto.LabelPair{{Name: new("semaphore"), Value: new(labelValue(key))}},
+		key:    key,
+		labels: []*dto.LabelPair{{Name: new("semaphore"), Value: new(labelValue(key))}},
 		waits: prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: prefix + "wait_seconds", Buckets: []float64{0.01, 0.1, 1, 5, 15, 60, 300, 1800},
+			Name:    prefix + "wait_seconds",
+			Buckets: []float64{0.01, 0.1, 1, 5, 15, 60, 300, 1800},
 		}),
 	}
 }
@@ -60,59 +41,86 @@ func labelValue(key string) string {
 	return key
 }
 
-func (s snapshot) families() []*dto.MetricFamily {
-	complete := 0.0
-	if s.complete {
-		complete = 1
+// families returns the metrics of a scrape.
+func (snap snapshot) families() []*dto.MetricFamily {
+	success := 0.0
+	if snap.complete {
+		success = 1
 	}
 	families := []*dto.MetricFamily{
-		gauge("scrape_success", "1 if this scrape could read all selected semaphores.", complete),
-		gauge("scrape_omitted", "Matching semaphores that have no metrics because of --metrics-limit.", float64(s.omitted)),
+		singleGauge("scrape_success", "1 if this scrape could read all selected semaphores.", success),
+		singleGauge("scrape_omitted", "Matching semaphores that have no metrics because of --metrics-limit.", float64(snap.omitted)),
 	}
-	if len(s.samples) == 0 { // a family must not be empty
-		return families
+	if len(snap.samples) == 0 {
+		return families // the encoder rejects a family without series
 	}
-	for _, d := range definitions() {
-		families = append(families, d.family(s.samples))
+
+	return append(families,
+		snap.gauges("capacity", "Permits that can be held at once.",
+			func(s sample) float64 { return float64(s.info.Capacity) }),
+		snap.gauges("permits_in_use", "Permits in live grants.",
+			func(s sample) float64 { return float64(s.info.InUse) }),
+		snap.gauges("waiters", "Requests in the queue.",
+			func(s sample) float64 { return float64(s.info.Waiters) }),
+		snap.gauges("groups", "Groups that hold permits, wait, or have an override.",
+			func(s sample) float64 { return float64(s.info.Groups) }),
+		snap.gauges("oldest_wait_seconds", "Age of the oldest waiter.",
+			func(s sample) float64 { return s.info.OldestWait.Seconds() }),
+		snap.gauges("oldest_grant_seconds", "Age of the oldest live grant.",
+			func(s sample) float64 { return s.oldestGrant.Seconds() }),
+		snap.gauges("next_start_seconds", "Time until the rate and the pause allow a grant.",
+			func(s sample) float64 { return s.info.NextStart.Seconds() }),
+		snap.gauges("paused_seconds", "Time until the pause ends.",
+			func(s sample) float64 { return s.info.Paused.Seconds() }),
+		snap.counters("releases_total", "Grants that were released.",
+			func(s sample) int64 { return s.info.Counters.Releases }),
+		snap.counters("expirations_total", "Leases that expired.",
+			func(s sample) int64 { return s.info.Counters.Expirations }),
+		snap.counters("queue_full_total", "Requests that got QUEUEFULL from this server.",
+			func(s sample) int64 { return s.series.queueFull.Load() }),
+		snap.waitHistograms(),
+	)
+}
+
+// gauges returns a family with one gauge per semaphore.
+func (snap snapshot) gauges(name, help string, value func(sample) float64) *dto.MetricFamily {
+	family := newFamily(name, help, dto.MetricType_GAUGE)
+	for _, s := range snap.samples {
+		gauge := &dto.Gauge{Value: new(value(s))}
+		family.Metric = append(family.Metric, &dto.Metric{Label: s.series.labels, Gauge: gauge})
 	}
-	return append(families, waitHistograms(s.samples))
+	return family
+}
+
+// counters returns a family with one counter per semaphore.
+func (snap snapshot) counters(name, help string, value func(sample) int64) *dto.MetricFamily {
+	family := newFamily(name, help, dto.MetricType_COUNTER)
+	for _, s := range snap.samples {
+		counter := &dto.Counter{Value: new(float64(value(s)))}
+		family.Metric = append(family.Metric, &dto.Metric{Label: s.series.labels, Counter: counter})
+	}
+	return family
+}
+
+func (snap snapshot) waitHistograms() *dto.MetricFamily {
+	const help = "Time that this server's clients spent in the queue. Excludes immediate grants."
+	family := newFamily("wait_seconds", help, dto.MetricType_HISTOGRAM)
+	for _, s := range snap.samples {
+		metric := &dto.Metric{}
+		_ = s.series.waits.Write(metric) // never fails for a histogram
+		metric.Label = s.series.labels   // after Write, which overwrites it
+		family.Metric = append(family.Metric, metric)
+	}
+	return family
+}
+
+// singleGauge returns a family with one gauge and no labels.
+func singleGauge(name, help string, value float64) *dto.MetricFamily {
+	family := newFamily(name, help, dto.MetricType_GAUGE)
+	family.Metric = []*dto.Metric{{Gauge: &dto.Gauge{Value: &value}}}
+	return family
 }
 
 func newFamily(name, help string, kind dto.MetricType) *dto.MetricFamily {
 	return &dto.MetricFamily{Name: new(prefix + name), Help: &help, Type: &kind}
-}
-
-func gauge(name, help string, value float64) *dto.MetricFamily {
-	f := newFamily(name, help, dto.MetricType_GAUGE)
-	f.Metric = []*dto.Metric{{Gauge: &dto.Gauge{Value: &value}}}
-	return f
-}
-
-func (d definition) family(samples []sample) *dto.MetricFamily {
-	kind := dto.MetricType_GAUGE
-	if strings.HasSuffix(d.name, "_total") {
-		kind = dto.MetricType_COUNTER
-	}
-	f := newFamily(d.name, d.help, kind)
-	for _, s := range samples {
-		metric := &dto.Metric{Label: s.labels}
-		if kind == dto.MetricType_COUNTER {
-			metric.Counter = &dto.Counter{Value: new(d.value(s))}
-		} else {
-			metric.Gauge = &dto.Gauge{Value: new(d.value(s))}
-		}
-		f.Metric = append(f.Metric, metric)
-	}
-	return f
-}
-
-func waitHistograms(samples []sample) *dto.MetricFamily {
-	f := newFamily("wait_seconds", "Time that this server's clients spent in the queue. Excludes immediate grants.", dto.MetricType_HISTOGRAM)
-	for _, s := range samples {
-		metric := &dto.Metric{}
-		_ = s.waits.Write(metric) // never fails for a histogram
-		metric.Label = s.labels
-		f.Metric = append(f.Metric, metric)
-	}
-	return f
 }

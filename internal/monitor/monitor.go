@@ -40,14 +40,14 @@ func (c Config) Validate() error {
 
 // Monitor observes one server. It is safe for concurrent use.
 type Monitor struct {
-	registry  *prometheus.Registry
-	ready     func() error
-	selection *selection
-	scrapes   chan chan<- snapshot
+	registry  *prometheus.Registry // the metrics of the rest of the server
+	ready     func() error         // see New
+	selection *selection           // the semaphores that have their own metrics
+	scrapes   chan chan<- snapshot // requests to ServeScrapes, each with the channel for its result
 
-	log     slog.Handler
-	events  chan *slog.Record
-	dropped prometheus.Counter
+	log     slog.Handler       // used only by WriteEvents, apart from its level
+	events  chan *slog.Record  // the queue of WriteEvents
+	dropped prometheus.Counter // events that are missing from the log
 }
 
 // New returns a monitor that exports the metrics of registry along with its own. The configuration must pass
@@ -56,10 +56,15 @@ type Monitor struct {
 // The caller must run [Monitor.WriteEvents] and [Monitor.ServeScrapes].
 func New(cfg Config, registry *prometheus.Registry, ready func() error, log *slog.Logger) *Monitor {
 	return &Monitor{
-		registry: registry, ready: ready, selection: newSelection(cfg), scrapes: make(chan chan<- snapshot),
-		log: log.Handler(), events: make(chan *slog.Record, eventBuffer),
+		registry:  registry,
+		ready:     ready,
+		selection: newSelection(cfg),
+		scrapes:   make(chan chan<- snapshot),
+		log:       log.Handler(),
+		events:    make(chan *slog.Record, eventBuffer),
 		dropped: promauto.With(registry).NewCounter(prometheus.CounterOpts{
-			Name: "semserver_events_dropped_total", Help: "Events that are missing from the log because it was too slow or failed.",
+			Name: "semserver_events_dropped_total",
+			Help: "Events that are missing from the log because it was too slow or failed.",
 		}),
 	}
 }

@@ -1,7 +1,6 @@
 package monitor
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -17,42 +16,48 @@ import (
 // need most during an outage.
 const scrapeTimeout = 2 * time.Second
 
-// snapshot is the result of reading the selected semaphores.
+// snapshot is the result of reading the selected semaphores. The zero snapshot stands for a failed scrape.
 type snapshot struct {
 	samples  []sample
-	omitted  int
-	complete bool
+	omitted  int  // matching semaphores that did not fit
+	complete bool // every selected semaphore could be read
 }
 
 // sample is the state of one semaphore.
 type sample struct {
-	*series
-	*semaphore.Info
-	oldestGrant time.Duration
+	series      *series
+	info        *semaphore.Info
+	oldestGrant time.Duration // 0 if there is none
 }
 
 // Gather implements prometheus.Gatherer. Monitor is not a Collector, because a registry would validate and sort
 // thousands of series on every scrape.
 func (m *Monitor) Gather() ([]*dto.MetricFamily, error) {
 	families, err := m.registry.Gather()
-	if m.selection.limit > 0 {
-		families = append(families, m.scrape().families()...)
-		slices.SortFunc(families, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
+	if m.selection.limit == 0 {
+		return families, err
 	}
+
+	// A Gatherer returns what it has even after an error, sorted by name.
+	families = append(families, m.scrape().families()...)
+	slices.SortFunc(families, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
 	return families, err
 }
 
-// scrape asks ServeScrapes for a snapshot. It returns an empty one if the backend is unavailable.
+// scrape asks ServeScrapes for a snapshot. A call of the backend cannot be canceled, so another goroutine makes it.
 func (m *Monitor) scrape() snapshot {
-	if m.ready() != nil {
+	if err := m.ready(); err != nil {
 		return snapshot{}
 	}
-	result, timeout := make(chan snapshot, 1), time.After(scrapeTimeout)
+
+	timeout := time.After(scrapeTimeout)
+	result := make(chan snapshot, 1) // buffered, so that ServeScrapes can deliver after the timeout
 	select {
 	case m.scrapes <- result:
 	case <-timeout:
 		return snapshot{}
 	}
+
 	select {
 	case s := <-result:
 		return s
@@ -73,36 +78,50 @@ func (m *Monitor) ServeScrapes(ctx context.Context, backend semaphore.Backend) {
 	}
 }
 
+// read updates the selection, and reads the selected semaphores.
 func (m *Monitor) read(backend semaphore.Backend) snapshot {
-	if m.selection.discover(backend) != nil {
+	if err := m.selection.discover(backend); err != nil {
 		return snapshot{}
 	}
-	s := snapshot{omitted: m.selection.omitted, complete: true}
-	for batch := range slices.Chunk(slices.Clone(m.selection.list), semaphore.MaxBatch/2) {
+
+	result := snapshot{omitted: m.selection.omitted, complete: true}
+	selected := slices.Clone(m.selection.list) // the loop removes deleted semaphores from the list
+	for batch := range slices.Chunk(selected, semaphore.MaxBatch/2) {
+		// Each semaphore takes two requests. Holders are listed by token, so the first is the oldest.
 		requests := make([]semaphore.Request, 0, 2*len(batch))
-		for _, sem := range batch {
-			// Holders are listed by token, so the first is the oldest.
-			requests = append(requests, semaphore.Inspect{Key: sem.key}, semaphore.Holders{Key: sem.key, Count: 1})
+		for _, s := range batch {
+			requests = append(requests, semaphore.Inspect{Key: s.key}, semaphore.Holders{Key: s.key, Count: 1})
 		}
 		replies := backend.Do(requests)
-		for i, sem := range batch {
-			info, holders := replies[2*i], replies[2*i+1]
-			switch err := cmp.Or(info.Err, holders.Err); {
-			case err == nil:
-				s.samples = append(s.samples, sample{sem, info.Value.(*semaphore.Info), longestHeld(holders.Value.(*semaphore.HolderPage))})
+
+		for i, s := range batch {
+			sample, err := newSample(s, replies[2*i], replies[2*i+1])
+			switch {
 			case errors.Is(err, semaphore.ErrNoSemaphore):
-				m.selection.remove(sem)
+				m.selection.remove(s)
+			case err != nil:
+				result.complete = false
 			default:
-				s.complete = false
+				result.samples = append(result.samples, sample)
 			}
 		}
 	}
-	return s
+	return result
 }
 
-func longestHeld(page *semaphore.HolderPage) (held time.Duration) {
-	for _, row := range page.Rows {
-		held = max(held, row.Held)
+// newSample combines the replies to an Inspect and a Holders request.
+func newSample(s *series, info, holders semaphore.Reply) (sample, error) {
+	if info.Err != nil {
+		return sample{}, info.Err
 	}
-	return held
+	if holders.Err != nil {
+		return sample{}, holders.Err
+	}
+
+	// In Redis mode, the page can have more rows than were requested, in any order.
+	var oldest time.Duration
+	for _, row := range holders.Value.(*semaphore.HolderPage).Rows {
+		oldest = max(oldest, row.Held)
+	}
+	return sample{series: s, info: info.Value.(*semaphore.Info), oldestGrant: oldest}, nil
 }

@@ -15,15 +15,16 @@ const scanBudget = 5000
 // selection is the set of exported semaphores. A semaphore stays selected until it is deleted, so its series have
 // no gaps. Any goroutine may call find. The other methods belong to Monitor.ServeScrapes.
 type selection struct {
-	patterns []*glob.Glob
-	limit    int
+	patterns []*glob.Glob // if empty, every key matches
+	limit    int          // of len(list)
 
-	list  []*series
-	byKey sync.Map // of *series
+	// Invariant: list and byKey have the same elements.
+	list  []*series // in the order of discovery
+	byKey sync.Map  // from key to *series
 
-	cursor  uint64
-	skipped int // matching semaphores that did not fit, in the current pass over all keys
-	omitted int // the same for the last complete pass, or skipped if that is higher
+	cursor  uint64 // where the current pass over all keys continues
+	skipped int    // matching semaphores that did not fit, so far in the current pass
+	omitted int    // the same for the last complete pass, or skipped if that is higher
 }
 
 func newSelection(cfg Config) *selection {
@@ -43,28 +44,36 @@ func (s *selection) find(key string) *series {
 
 // discover continues the pass over all keys, and selects those that match and fit.
 func (s *selection) discover(backend semaphore.Backend) error {
-	for scanned := 0; scanned < scanBudget; {
-		reply := backend.Do([]semaphore.Request{semaphore.Scan{Cursor: s.cursor, Count: semaphore.MaxCount}})[0]
+	scanned := 0
+	for scanned < scanBudget {
+		scan := semaphore.Scan{Cursor: s.cursor, Count: semaphore.MaxCount}
+		reply := backend.Do([]semaphore.Request{scan})[0]
 		if reply.Err != nil {
 			return reply.Err
 		}
 		page := reply.Value.(*semaphore.KeyPage)
+
 		for _, key := range page.Keys {
 			s.offer(key)
 		}
 		scanned += len(page.Keys)
-		if s.cursor = page.Next; s.cursor == 0 {
-			s.omitted, s.skipped = s.skipped, 0
-			break
+		s.cursor = page.Next
+
+		if page.Next == 0 { // the pass is complete
+			s.omitted = s.skipped
+			s.skipped = 0
+			return nil
 		}
 	}
+
+	// A partial pass can only show that more are omitted, not fewer.
 	s.omitted = max(s.omitted, s.skipped)
 	return nil
 }
 
+// offer selects a semaphore if it matches and fits.
 func (s *selection) offer(key string) {
-	matches := len(s.patterns) == 0 || slices.ContainsFunc(s.patterns, func(p *glob.Glob) bool { return p.Match(key) })
-	if !matches || s.find(key) != nil {
+	if !s.matches(key) || s.find(key) != nil {
 		return
 	}
 	if len(s.list) == s.limit {
@@ -74,6 +83,13 @@ func (s *selection) offer(key string) {
 	added := newSeries(strings.Clone(key)) // key may share its memory with the whole page
 	s.list = append(s.list, added)
 	s.byKey.Store(added.key, added)
+}
+
+func (s *selection) matches(key string) bool {
+	if len(s.patterns) == 0 {
+		return true
+	}
+	return slices.ContainsFunc(s.patterns, func(pattern *glob.Glob) bool { return pattern.Match(key) })
 }
 
 func (s *selection) remove(deleted *series) {
