@@ -27,28 +27,35 @@ func field(name string, value any) Field { return Field{name, fmt.Sprint(value)}
 // handleInfo computes only the requested sections and does not take the server's lock, because every waiting
 // client may send INFO as a health check.
 func handleInfo(c *conn, args []string) (any, error) {
-	wanted := map[string]bool{}
+	s := c.server
+
+	// pending has the requested sections that are not in the reply yet.
+	pending := map[string]bool{}
 	for _, arg := range args {
-		wanted[strings.ToLower(arg)] = true
+		pending[strings.ToLower(arg)] = true
 	}
-	all := len(args) == 0 || wanted["all"] || wanted["everything"] || wanted["default"]
+	all := len(args) == 0 || pending["all"] || pending["everything"] || pending["default"]
+
 	var sections []string
 	add := func(name string, fields func() []Field) {
-		if key := strings.ToLower(name); all || wanted[key] {
+		key := strings.ToLower(name)
+		if all || pending[key] {
 			sections = append(sections, "# "+name+"\r\n"+formatFields(fields()))
-			delete(wanted, key)
+			delete(pending, key)
 		}
 	}
-	s := c.server
 	add("Server", s.serverInfo)
 	add("Clients", s.clientsInfo)
 	add("Memory", memoryInfo)
-	add("Persistence", func() []Field { return []Field{{"loading", "0"}} }) // ioredis waits for this
+	add("Persistence", persistenceInfo)
 	add("Stats", s.statsInfo)
-	add("Replication", func() []Field { return []Field{{"role", "master"}, {"connected_slaves", "0"}} })
-	add("Cluster", func() []Field { return []Field{field("cluster_enabled", oneIf(s.cfg.ClusterCommands))} })
+	add("Replication", replicationInfo)
+	add("Cluster", s.clusterInfo)
 	add("Semaphores", s.semaphoresInfo)
-	if s.cfg.Report != nil && (all || len(wanted) > 0) {
+
+	// Only the backend knows the names of its sections, so ask it unless all requested ones have been found.
+	mayWantBackend := all || len(pending) > 0
+	if mayWantBackend && s.cfg.Report != nil {
 		for _, section := range s.cfg.Report() {
 			add(section.Name, func() []Field { return section.Fields })
 		}
@@ -58,10 +65,12 @@ func handleInfo(c *conn, args []string) (any, error) {
 
 // formatFields returns "name:value" lines. In values, it replaces anything that a client could mistake for a line break.
 func formatFields(fields []Field) string {
+	isSeparator := func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }
+
 	var text strings.Builder
 	for _, f := range fields {
-		words := strings.FieldsFunc(f.Value, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) })
-		text.WriteString(f.Name + ":" + strings.Join(words, " ") + "\r\n")
+		value := strings.Join(strings.FieldsFunc(f.Value, isSeparator), " ")
+		text.WriteString(f.Name + ":" + value + "\r\n")
 	}
 	return text.String()
 }
@@ -75,16 +84,18 @@ func (s *Server) ready() error {
 }
 
 func (s *Server) serverInfo() []Field {
-	ready, reason := "1", ""
-	if err := s.ready(); err != nil {
-		ready, reason = "0", err.Error()
+	unreadyReason := ""
+	err := s.ready()
+	if err != nil {
+		unreadyReason = err.Error()
 	}
+
 	uptime := time.Since(s.started)
 	return []Field{
 		{"redis_version", redisVersion},
 		{"semserver_version", s.cfg.Version},
-		{"semserver_ready", ready},
-		{"semserver_unready_reason", reason},
+		field("semserver_ready", oneIf(err == nil)),
+		{"semserver_unready_reason", unreadyReason},
 		{"redis_mode", s.redisMode()},
 		{"os", runtime.GOOS},
 		field("arch_bits", strconv.IntSize),
@@ -119,12 +130,26 @@ func memoryInfo() []Field {
 		{Name: "/memory/classes/heap/released:bytes"},
 	}
 	rtmetrics.Read(samples)
+	heapObjects := samples[0].Value.Uint64()
+	mapped := samples[1].Value.Uint64()
+	released := samples[2].Value.Uint64()
+
 	return []Field{
-		field("used_memory", samples[0].Value.Uint64()),
-		field("used_memory_rss", samples[1].Value.Uint64()-samples[2].Value.Uint64()),
+		field("used_memory", heapObjects),
+		field("used_memory_rss", mapped-released),
 		{"maxmemory", "0"},
 		{"maxmemory_policy", "noeviction"},
 	}
+}
+
+// persistenceInfo exists because ioredis waits for loading:0 before it sends commands.
+func persistenceInfo() []Field { return []Field{{"loading", "0"}} }
+
+// replicationInfo presents every node as a master, because every node accepts writes.
+func replicationInfo() []Field { return []Field{{"role", "master"}, {"connected_slaves", "0"}} }
+
+func (s *Server) clusterInfo() []Field {
+	return []Field{field("cluster_enabled", oneIf(s.cfg.ClusterCommands))}
 }
 
 func (s *Server) statsInfo() []Field {
@@ -140,7 +165,8 @@ func (s *Server) statsInfo() []Field {
 }
 
 func (s *Server) semaphoresInfo() []Field {
-	m, limits := s.metrics, s.cfg.Limits
+	m := s.metrics
+	limits := s.cfg.Limits
 	return []Field{
 		field("grants_immediate", metricValue(m.grantsImmediate)),
 		field("grants_waited", metricValue(m.grantsWaited)),
