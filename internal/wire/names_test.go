@@ -1,0 +1,126 @@
+package wire
+
+import (
+	"os"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+func names(reply any) []string {
+	var all []string
+	for _, f := range Fields(reply) {
+		all = append(all, f.Name)
+	}
+	return all
+}
+
+func TestNamesFollowTheRules(t *testing.T) {
+	snakeCase := regexp.MustCompile(`^[a-z]+(_[a-z]+)*$`)
+	for _, reply := range []any{
+		Semaphore{}, Holder{}, Waiter{}, Group{}, Node{}, Grant{}, SlotRange{},
+		Renewal{}, Release{}, Cancellation{}, Deletion{}, Pause{},
+	} {
+		seen := map[string]bool{}
+		for _, field := range reflect.VisibleFields(reflect.TypeOf(reply)) {
+			if field.Anonymous {
+				continue
+			}
+			name := field.Tag.Get("json")
+			if !snakeCase.MatchString(name) || seen[name] {
+				t.Errorf("%T.%s: got the name %q, want a unique one in snake_case", reply, field.Name, name)
+			}
+			seen[name] = true
+			if strings.Contains(field.Name, "MS") != strings.Contains(name, "_ms") {
+				t.Errorf("%T.%s: got the name %q, want _ms exactly for durations", reply, field.Name, name)
+			}
+		}
+	}
+}
+
+func readDoc(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile("../../docs/" + name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return string(text)
+}
+
+func TestGlossaryListsTheFieldsInOrder(t *testing.T) {
+	glossary := readDoc(t, "glossary.md")
+	for thing, reply := range map[string]any{"grant": Grant{}, "holder": Holder{}, "waiter": Waiter{}, "group": Group{}, "node": Node{}} {
+		row := "| " + thing + " | `" + strings.Join(names(reply), "`, `") + "` |"
+		if !strings.Contains(glossary, row) {
+			t.Errorf("docs/glossary.md lacks the row %s", row)
+		}
+	}
+}
+
+func TestReferenceExplainsEveryFieldOfInfo(t *testing.T) {
+	_, section, _ := strings.Cut(readDoc(t, "commands.md"), "## SEM.INFO fields")
+	section, _, _ = strings.Cut(section, "\n## ")
+	for _, name := range names(Semaphore{}) {
+		if !strings.Contains(section, "`"+name+"`") {
+			t.Errorf("docs/commands.md does not explain %s", name)
+		}
+	}
+}
+
+// fill gives every number in v its own value, counted from *last, and sets every flag.
+func fill(v reflect.Value, last *int64) {
+	switch v.Kind() {
+	case reflect.Struct:
+		for _, field := range v.Fields() {
+			fill(field, last)
+		}
+	case reflect.Bool:
+		v.SetBool(true)
+	case reflect.Int64:
+		*last++
+		v.SetInt(*last)
+		if v.Type() == reflect.TypeFor[time.Duration]() {
+			v.SetInt(*last * int64(time.Millisecond))
+		}
+	default:
+	}
+}
+
+func TestSemaphoreHasEveryNumberOfInfoOnce(t *testing.T) {
+	var info semaphore.Info
+	var count int64
+	fill(reflect.ValueOf(&info).Elem(), &count)
+
+	var got []int64
+	for _, f := range Fields(NewSemaphore(&info)) {
+		if n, ok := f.Value.(int64); ok {
+			got = append(got, n)
+		}
+	}
+
+	var want []int64
+	for n := range count {
+		want = append(want, n+1)
+	}
+	if sorted := slices.Sorted(slices.Values(got)); !slices.Equal(sorted, want) {
+		t.Errorf("got %v, want each of 1 to %d once", got, count)
+	}
+}
+
+func TestRoundingFavorsSafety(t *testing.T) {
+	for lease, want := range map[time.Duration]int64{semaphore.Persist: None, time.Microsecond: 1, 2999 * time.Microsecond: 2} {
+		if got := LeaseMillis(lease); got != want {
+			t.Errorf("LeaseMillis(%v): got %d, want %d", lease, got, want)
+		}
+	}
+	for delay, want := range map[time.Duration]int64{0: 0, time.Nanosecond: 1, 2 * time.Millisecond: 2} {
+		if got := DelayMillis(delay); got != want {
+			t.Errorf("DelayMillis(%v): got %d, want %d", delay, got, want)
+		}
+	}
+}
