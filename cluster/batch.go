@@ -4,18 +4,32 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/cluster/internal/forward"
+	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/semaphore"
 )
 
-// batch is a group of calls that are sent together. Its sequence numbers and its calls never change.
+const (
+	// maxBatchRequests and maxBatchBytes limit a batch. A call is never split, which makes transactions
+	// atomic, so a batch can exceed the limits by one call.
+	maxBatchRequests = 2 * semaphore.MaxBatch
+	maxBatchBytes    = 256 << 10
+	// batchHeaderSize estimates the size of a batch without its requests.
+	batchHeaderSize = 64
+)
+
+// batch is a group of calls that are sent together.
 type batch struct {
-	first    uint64 // sequence number of the first request
-	requests int
-	size     int // of the encoded calls when the batch was cut
+	// These fields do not change once the batch is outstanding.
 	calls    []*call
-	callers  forward.Callers
+	first    uint64          // sequence number of the first request
+	requests int             // in all calls
+	size     int             // of the encoded calls when the batch was cut
+	callers  forward.Callers // when the batch was cut
 	created  time.Duration
-	term     uint64 // of the last leader that it was sent to
-	copies   int    // how often it was sent and not rejected
+
+	// These fields record its attempts.
+	term   uint64 // of the last leader that it was sent to
+	copies int    // how often it was sent and not rejected
 }
 
 // fill adds calls from the front of a queue, until the batch would exceed limit requests or maxBatchBytes. It
@@ -32,6 +46,26 @@ func (bt *batch) fill(queue []*call, limit int) (taken int) {
 	}
 	bt.calls = append(bt.calls, queue[:taken]...)
 	return taken
+}
+
+// encode returns the batch as it appears in a log entry.
+func (bt *batch) encode(process uint64, limits semaphore.Limits, now time.Duration) []byte {
+	size := 0
+	for _, c := range bt.calls {
+		// Each call was encoded by its caller, outside the lock. Repeat that only if the result is out of date.
+		if c.isAbandoned() || now-c.encodedAt > maxEncodingAge {
+			c.encode(now)
+		}
+		size += len(c.encoded)
+	}
+
+	header := fsm.BatchHeader{Process: process, First: bt.first, Requests: bt.requests}
+	data := make([]byte, 0, batchHeaderSize+size)
+	data = fsm.AppendBatch(data, header, limits, size)
+	for _, c := range bt.calls {
+		data = append(data, c.encoded...)
+	}
+	return data
 }
 
 // countCallers counts connections. Each has at most one call at a time.

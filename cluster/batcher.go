@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -12,18 +11,12 @@ import (
 )
 
 const (
-	// maxBatchRequests and maxBatchBytes limit a batch. A call is never split, which makes transactions
-	// atomic, so a larger call is a batch of its own.
-	maxBatchRequests = 2 * semaphore.MaxBatch
-	maxBatchBytes    = 256 << 10
 	// maxInFlight limits the entries in flight, or a follower's batches. The second keeps the disk busy while
 	// the first is applied. More would only make batches smaller.
 	maxInFlight = 2
 	// fullBatch is the number of requests that justifies a second entry in flight. Fewer are served as fast,
 	// and more cheaply, if they wait for the first entry.
 	fullBatch = 128
-	// batchHeaderSize estimates the size of a batch without its requests.
-	batchHeaderSize = 64
 )
 
 var errReplyCount = errors.New("wrong number of replies to a batch")
@@ -31,36 +24,51 @@ var errReplyCount = errors.New("wrong number of replies to a batch")
 // batcher groups calls into batches (group commit), and keeps each batch until its replies are known. It is
 // safe for concurrent use.
 //
-// It is the client side of a client session (Raft thesis 6.3; see fsm.Session). Requests are numbered without
-// gaps, and the state machine applies only the next number. After a leader change or a broken connection the
-// batcher simply resends all outstanding batches in order.
+// A call takes these steps:
 //
-// On the leader the proposer takes the batches, on a follower the forward.Client.
+//	add                 puts it into the queue (callqueue.go)
+//	Take or takeEntry   cuts a batch from the queue, and numbers it in the session (session.go)
+//	complete            removes the batch from the session when its replies arrive
+//
+// The batcher sends nothing itself. On a follower the forward.Client calls Take, and on the leader the proposer
+// calls takeEntry. What the batcher decides is when they get a batch:
+//
+//   - Batches that have to be resent leave at once.
+//   - If nothing is in flight, a new batch leaves after the commit delay (commitdelay.go).
+//   - If one entry is in flight, a new batch leaves only if it is full.
+//   - If two are in flight, the calls stay in the queue.
 type batcher struct {
-	process uint64
-	limits  semaphore.Limits
+	process uint64           // identifies the session; see fsm.Session
+	limits  semaphore.Limits // sent with each batch, so that all nodes apply it alike
 	now     func() time.Duration
 
-	mu          sync.Mutex
-	calls       []*call  // of clients, and not in a batch yet; oldest first. Each has a caller.
-	internal    []*call  // likewise, of the node itself. Each has one request.
-	queued      int      // requests in calls and internal
-	next        uint64   // sequence number of the next batch
-	outstanding []*batch // without replies, oldest first
-	sent        int      // how many of those were sent to the current leader
-	term        uint64   // of the current leader
-	appliedTerm uint64   // of the last applied entry
-	delay       commitDelay
-	closed      bool
+	// mu guards the fields below, and the calls and batches in them.
+	// Invariant: a call is in the queue or in one outstanding batch, never in both.
+	mu      sync.Mutex
+	queue   callQueue
+	session clientSession
+	delay   commitDelay
+	leader  leaderLoad // zero on a follower
+	closed  bool
+}
 
-	// On the leader:
-	leading   bool
+// leaderLoad is what a leader has to consider besides its own calls, because its entries also carry the batches of
+// the followers.
+type leaderLoad struct {
+	active    bool            // the proposer has called takeEntry since the last Attach
 	entries   int             // in flight, with or without a batch of this node
-	forwarded forward.Backlog // of followers, for the next entry
+	forwarded forward.Backlog // what the followers have for the next entry, as of the last takeEntry
+}
+
+// outgoing is the next batch to send, or the commit delay that holds it back.
+type outgoing struct {
+	batch *batch        // nil if this node has nothing to send
+	data  []byte        // the encoded batch
+	delay time.Duration // if positive, ask again after this time
 }
 
 func newBatcher(process uint64, limits semaphore.Limits, now func() time.Duration) *batcher {
-	return &batcher{process: process, limits: limits, now: now, next: 1}
+	return &batcher{process: process, limits: limits, now: now, session: clientSession{next: 1}}
 }
 
 // add queues a call, and reports whether a batch can be sent now. After close it fails the call.
@@ -71,150 +79,194 @@ func (b *batcher) add(c *call) (ready bool) {
 		c.abandon(semaphore.ErrShutdown)
 		return false
 	}
-	if c.hasCaller() {
-		b.calls = append(b.calls, c)
-	} else {
-		b.internal = append(b.internal, c)
-	}
-	b.queued += len(c.requests)
+	b.queue.push(c)
 	return b.hasRoom() && b.remainingDelay(c.started) == 0
 }
 
-func (b *batcher) inFlight() int { return max(b.entries, b.sent) }
-
-// pending returns the number of requests that wait for the next entry.
-func (b *batcher) pending() int { return b.queued + b.forwarded.Requests }
-
-// pendingConnections returns the number of client connections that wait for the next entry.
-func (b *batcher) pendingConnections() int { return len(b.calls) + b.forwarded.Connections }
-
-func (b *batcher) hasRoom() bool {
-	return b.inFlight() == 0 || b.inFlight() < maxInFlight && b.pending() >= fullBatch
-}
-
-func (b *batcher) remainingDelay(now time.Duration) time.Duration {
-	if b.inFlight() > 0 || b.pending() >= fullBatch {
-		return 0
-	}
-	return b.delay.remaining(b.pendingConnections(), now)
-}
-
-// Attach implements forward.Batches. The proposer calls it too.
+// Attach implements forward.Batches. The proposer calls it too, when its leadership starts or fails.
 func (b *batcher) Attach(term uint64) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if term >= b.term {
-		b.term, b.sent = term, 0
-		b.leading = false
-		b.entries = 0
-		b.forwarded = forward.Backlog{}
+	if term < b.session.term {
+		return // a late stream to a former leader
 	}
+	b.session.term = term
+	b.session.rewind()
+	b.leader = leaderLoad{}
 }
 
 // Take implements forward.Batches.
 func (b *batcher) Take(term uint64) (data []byte, callers forward.Callers, delay time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if term != b.term {
-		return nil, callers, 0
+	if term != b.session.term {
+		return nil, forward.Callers{}, 0
 	}
-	next, _ := b.take(false)
-	if next.batch != nil {
-		callers = next.batch.callers
-	}
-	return next.data, callers, next.delay
-}
 
-// outgoing is the next batch to send, if there is one, or the commit delay that holds it back.
-type outgoing struct {
-	batch *batch
-	data  []byte
-	delay time.Duration
+	next, _ := b.take(false)
+	if next.batch == nil {
+		return nil, forward.Callers{}, next.delay
+	}
+	return next.data, next.batch.callers, 0
 }
 
 // takeEntry reports whether the leader should propose an entry now, and returns this node's part of it. The
 // entry also carries the forwarded requests. An urgent entry is not delayed and may be empty.
-func (b *batcher) takeEntry(term uint64, forwarded forward.Backlog, urgent bool) (outgoing, bool) {
+func (b *batcher) takeEntry(term uint64, forwarded forward.Backlog, urgent bool) (own outgoing, due bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	if term != b.term {
+	if term != b.session.term {
 		return outgoing{}, false
 	}
-	b.leading, b.forwarded = true, forwarded
-	next, ok := b.take(urgent)
-	if ok {
-		b.entries++
-		b.forwarded = forward.Backlog{}
+	b.leader.active = true
+	b.leader.forwarded = forwarded
+
+	own, due = b.take(urgent)
+	if due {
+		b.leader.entries++
+		b.leader.forwarded = forward.Backlog{}
 	}
-	return next, ok
+	return own, due
 }
 
-func (b *batcher) take(urgent bool) (outgoing, bool) {
+// take reports whether something should be sent now, and returns this node's batch if it has one.
+func (b *batcher) take(urgent bool) (next outgoing, due bool) {
 	now := b.now()
-	if b.sent == len(b.outstanding) { // nothing to resend
-		delay := b.remainingDelay(now)
-		if !b.hasRoom() || !urgent && (b.pending() == 0 || delay > 0) {
+	if b.session.hasUnsent() {
+		return b.send(now), true
+	}
+
+	if !b.hasRoom() {
+		return outgoing{}, false
+	}
+	if !urgent {
+		if delay := b.remainingDelay(now); delay > 0 {
 			return outgoing{delay: delay}, false
 		}
-		b.delay.sent(b.pendingConnections(), now)
-		if b.queued == 0 {
-			return outgoing{}, true
+		if b.pendingRequests() == 0 {
+			return outgoing{}, false
 		}
-		b.outstanding = append(b.outstanding, b.cut(now))
 	}
-	next := b.outstanding[b.sent]
-	b.sent++
-	next.term = b.term
-	next.copies++
-	return outgoing{batch: next, data: b.encode(next, now)}, true
+
+	b.delay.sent(b.pendingConnections(), now)
+	if b.queue.requests == 0 {
+		return outgoing{}, true // the leader's entry is urgent, or has only forwarded requests
+	}
+	b.session.add(b.cut(now))
+	return b.send(now), true
 }
 
-// cut makes a batch of the oldest calls. If nothing is in flight and the calls fill two entries, it takes
-// half of them, so that one entry is flushed while the other is applied.
+// cut takes the next batch out of the queue.
 func (b *batcher) cut(now time.Duration) *batch {
 	limit := maxBatchRequests
-	if b.inFlight() == 0 && b.queued >= 2*fullBatch {
-		limit = min(limit, b.queued/2)
+	if b.inFlight() == 0 && b.queue.requests >= 2*fullBatch {
+		// Make two entries, so that one is flushed while the other is applied.
+		limit = min(limit, b.queue.requests/2)
 	}
-	next := &batch{first: b.next, created: now}
-
-	// Internal calls go first, so that a client sees their effect unless there is a backlog. They leave up to
-	// half of the batch to clients, because one disconnect can add 100,000 of them.
-	forClients := min(b.queued-len(b.internal), limit/2)
-	taken := next.fill(b.internal, limit-forClients)
-	clear(b.internal[:taken])
-	b.internal = b.internal[taken:] // moving the rest to the front would take quadratic time
-
-	taken = next.fill(b.calls, limit)
-	b.calls = slices.Delete(b.calls, 0, taken)
-
-	next.callers = countCallers(next.calls)
-	b.queued -= next.requests
-	b.next += uint64(next.requests)
-	return next
+	return b.queue.cut(limit, now)
 }
 
-func (b *batcher) encode(bt *batch, now time.Duration) []byte {
-	size := 0
-	for _, c := range bt.calls {
-		if now-c.encodedAt > maxEncodingAge || c.err != nil {
-			c.encode(now)
+// send encodes the oldest unsent batch, and records it as sent.
+func (b *batcher) send(now time.Duration) outgoing {
+	next := b.session.sendNext()
+	return outgoing{batch: next, data: next.encode(b.process, b.limits, now)}
+}
+
+// inFlight returns the number of the leader's entries, or of a follower's batches, that await their result.
+func (b *batcher) inFlight() int { return max(b.leader.entries, b.session.sent) }
+
+// pendingRequests returns the number of requests that wait for the next entry.
+func (b *batcher) pendingRequests() int { return b.queue.requests + b.leader.forwarded.Requests }
+
+// pendingConnections returns the number of client connections that wait for the next entry.
+func (b *batcher) pendingConnections() int {
+	return b.queue.connections() + b.leader.forwarded.Connections
+}
+
+// hasRoom reports whether what is in flight allows a new batch.
+func (b *batcher) hasRoom() bool {
+	inFlight := b.inFlight()
+	if inFlight == 0 {
+		return true
+	}
+	return inFlight < maxInFlight && b.pendingRequests() >= fullBatch
+}
+
+// remainingDelay returns how long the commit delay still holds a new batch back.
+func (b *batcher) remainingDelay(now time.Duration) time.Duration {
+	if b.inFlight() > 0 || b.pendingRequests() >= fullBatch {
+		return 0
+	}
+	return b.delay.remaining(b.pendingConnections(), now)
+}
+
+// startDelay starts the commit delay after replies have arrived. senders is the number of connections that can now
+// send again. A full batch needs no delay, because it already spreads the cost of its entry.
+func (b *batcher) startDelay(replies, senders int) {
+	if senders > 0 && replies < fullBatch {
+		b.delay.answered(senders, b.pendingConnections(), b.now())
+	}
+}
+
+// entryApplied records an applied entry. On the leader, results has the batches of all nodes, and forwardedSenders
+// is the number of the followers' connections that can now send again. Call it before complete.
+func (b *batcher) entryApplied(term uint64, results []fsm.BatchResult, forwardedSenders int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.session.appliedTerm = term
+
+	proposedHere := term == b.session.term && b.leader.entries > 0
+	if !proposedHere {
+		return
+	}
+	b.leader.entries--
+
+	// The leader delays whole entries, so it counts the clients of all nodes.
+	replies := 0
+	senders := forwardedSenders
+	for _, result := range results {
+		replies += len(result.Replies)
+		if result.Process != b.process {
+			continue
 		}
-		size += len(c.encoded)
+		if own := b.session.find(result.First); own != nil {
+			senders += own.callers.Senders(result)
+		}
 	}
-	header := fsm.BatchHeader{Process: b.process, First: bt.first, Requests: bt.requests}
-	data := fsm.AppendBatch(make([]byte, 0, batchHeaderSize+size), header, b.limits, size)
-	for _, c := range bt.calls {
-		data = append(data, c.encoded...)
+	b.startDelay(replies, senders)
+}
+
+// complete removes and returns the batch that has these replies. It returns nil for a duplicate.
+func (b *batcher) complete(result fsm.BatchResult) (*batch, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	done := b.session.find(result.First)
+	if done == nil {
+		return nil, nil
 	}
-	return data
+	if done.requests != len(result.Replies) {
+		return nil, errReplyCount
+	}
+
+	b.session.remove(done)
+	if !b.leader.active { // on the leader, entryApplied has done this
+		b.startDelay(len(result.Replies), done.callers.Senders(result))
+	}
+	return done, nil
+}
+
+// completeBefore removes and returns the batches whose sequence numbers are below next.
+func (b *batcher) completeBefore(next uint64) []*batch {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.session.removeBefore(next)
 }
 
 // resend marks all outstanding batches as unsent, because the state machine has found a gap.
 func (b *batcher) resend() {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.sent = 0
+	b.session.rewind()
 }
 
 // rejected records that one copy of a batch will never be applied.
@@ -224,82 +276,14 @@ func (b *batcher) rejected(bt *batch) {
 	bt.copies--
 }
 
-// entryApplied records an applied entry. On the leader, results has the batches of all nodes, and forwardedSenders
-// is the number of the followers' connections that can now send again.
-func (b *batcher) entryApplied(term uint64, results []fsm.BatchResult, forwardedSenders int) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.appliedTerm = term
-	if term != b.term || b.entries == 0 {
-		return
-	}
-	b.entries--
-
-	requests := 0
-	senders := forwardedSenders
-	for _, result := range results {
-		requests += len(result.Replies)
-		if i := b.indexOf(result); i >= 0 && result.Process == b.process {
-			senders += b.outstanding[i].callers.Senders(result)
-		}
-	}
-	b.answered(requests, senders)
-}
-
-// answered starts the commit delay. A full batch needs none, because it already spreads the cost of its entry.
-func (b *batcher) answered(requests, senders int) {
-	if senders > 0 && requests < fullBatch {
-		b.delay.answered(senders, b.pendingConnections(), b.now())
-	}
-}
-
-// indexOf returns the index of the outstanding batch that has these replies, or -1.
-func (b *batcher) indexOf(result fsm.BatchResult) int {
-	return slices.IndexFunc(b.outstanding, func(bt *batch) bool { return bt.first == result.First })
-}
-
-// complete removes and returns the batch that has these replies. It returns nil for a duplicate.
-func (b *batcher) complete(result fsm.BatchResult) (*batch, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	i := b.indexOf(result)
-	if i < 0 {
-		return nil, nil
-	}
-	if b.outstanding[i].requests != len(result.Replies) {
-		return nil, errReplyCount
-	}
-	if !b.leading {
-		b.answered(len(result.Replies), b.outstanding[i].callers.Senders(result))
-	}
-	return b.remove(i), nil
-}
-
-// completeBefore removes and returns the batches whose sequence numbers are below next.
-func (b *batcher) completeBefore(next uint64) (done []*batch) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	for len(b.outstanding) > 0 && b.outstanding[0].first < next {
-		done = append(done, b.remove(0))
-	}
-	return done
-}
-
-func (b *batcher) remove(i int) *batch {
-	bt := b.outstanding[i]
-	b.outstanding = slices.Delete(b.outstanding, i, i+1)
-	if i < b.sent {
-		b.sent--
-	}
-	return bt
-}
-
 // abandonOverdue fails the calls whose deadline has passed.
 func (b *batcher) abandonOverdue(hold time.Duration) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	now := b.now()
-	b.abandon(errNotApplied, func(c *call, maybeApplied bool) bool { return now >= c.deadline(hold, maybeApplied) })
+	b.abandon(errNotApplied, func(c *call, maybeApplied bool) bool {
+		return now >= c.deadline(hold, maybeApplied)
+	})
 }
 
 // close fails all calls, present and future.
@@ -312,23 +296,23 @@ func (b *batcher) close() {
 
 // abandon fails the selected calls: with errUnresolved if they may be applied, and otherwise with notApplied.
 func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied bool) bool) {
-	b.calls = slices.DeleteFunc(b.calls, func(c *call) bool {
-		if !selected(c, false) {
-			return false
-		}
-		b.queued -= len(c.requests)
+	// A queued call was never sent, so it can simply be dropped.
+	dropped := b.queue.removeClients(func(c *call) bool { return selected(c, false) })
+	for _, c := range dropped {
 		c.abandon(notApplied)
-		return true
-	})
-	for _, bt := range b.outstanding {
-		// A copy is applied only in the term in which it was sent, so a later term rules it out.
-		maybeApplied, err := bt.copies > 0 && bt.term >= b.appliedTerm, notApplied
-		if maybeApplied {
-			err = errUnresolved
-		}
+	}
+
+	// A call in a batch has sequence numbers, so it has to stay there. Later copies carry no-ops in its place.
+	for _, bt := range b.session.outstanding {
+		maybeApplied := b.session.maybeApplied(bt)
 		for _, c := range bt.calls {
-			if selected(c, maybeApplied) {
-				c.abandon(err)
+			if !selected(c, maybeApplied) {
+				continue
+			}
+			if maybeApplied {
+				c.abandon(errUnresolved)
+			} else {
+				c.abandon(notApplied)
 			}
 		}
 	}
@@ -338,12 +322,15 @@ func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied 
 func (b *batcher) idle() bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.closed || b.queued == 0 && len(b.outstanding) == 0
+	if b.closed {
+		return true
+	}
+	return b.queue.requests == 0 && len(b.session.outstanding) == 0
 }
 
 // load returns the number of queued requests, and of entries or batches in flight.
 func (b *batcher) load() (queued, inFlight int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	return b.queued, b.inFlight()
+	return b.queue.requests, b.inFlight()
 }

@@ -22,31 +22,39 @@ var (
 	errUnresolved = errors.New("outcome unknown")
 )
 
-// call is one call of Node.Do: requests of one client that are applied in one step. While the batcher holds a
-// call, the batcher's lock guards it.
+// call is a list of requests that are applied in one step. While the batcher holds a call, the batcher's lock
+// guards it. A call is in one of three states:
+//
+//	has a caller   a client is blocked on it in Node.Do
+//	abandoned      the caller has returned with an error, so a late grant must be undone
+//	internal       the node has submitted it, and nobody waits for it
 type call struct {
-	requests  []semaphore.Request
-	started   time.Duration
-	encoded   []byte
+	requests  []semaphore.Request // never empty
+	started   time.Duration       // when the node got the requests; their WAIT counts from then
+	encoded   []byte              // the requests as they appear in the log
 	encodedAt time.Duration
 
-	done    chan struct{} // receives once replies or err is set; nil for the node's internal requests
+	// done receives once, when replies or err is set. It is nil for an internal call.
+	// Invariant: after the caller is woken with replies, only the caller touches the call, and reuses it.
+	done    chan struct{}
 	replies []semaphore.Reply
-	err     error // the call is abandoned: its caller has returned, and a late grant must be undone
+	err     error // why the call was abandoned
 }
 
 // reset prepares the call for new requests, and reuses its buffer.
 func (c *call) reset(requests []semaphore.Request, now time.Duration) {
-	c.requests, c.started = requests, now
+	c.requests = requests
+	c.started = now
 	c.encode(now)
 }
 
 // encode encodes the requests for the log, each with the rest of its WAIT. An abandoned call becomes no-ops
 // that keep its sequence numbers: either an earlier copy was applied, or the requests never will be.
 func (c *call) encode(now time.Duration) {
-	c.encoded, c.encodedAt = c.encoded[:0], now
+	c.encoded = c.encoded[:0]
+	c.encodedAt = now
 	for _, r := range c.requests {
-		if c.err != nil {
+		if c.isAbandoned() {
 			r = fsm.Noop{}
 		} else if now > c.started {
 			r = shortenWait(r, now-c.started)
@@ -55,6 +63,7 @@ func (c *call) encode(now time.Duration) {
 	}
 }
 
+// shortenWait returns the request with the time that has passed deducted from its WAIT, if it has one.
 func shortenWait(request semaphore.Request, waited time.Duration) semaphore.Request {
 	switch r := request.(type) {
 	case semaphore.Acquire:
@@ -67,16 +76,21 @@ func shortenWait(request semaphore.Request, waited time.Duration) semaphore.Requ
 	return request
 }
 
+func (c *call) isInternal() bool { return c.done == nil }
+
+func (c *call) isAbandoned() bool { return c.err != nil }
+
 // hasCaller reports whether a client is blocked on the call.
-func (c *call) hasCaller() bool { return c.done != nil && c.err == nil }
+func (c *call) hasCaller() bool { return !c.isInternal() && !c.isAbandoned() }
 
 // abandon fails the call, if a client is blocked on it.
 func (c *call) abandon(err error) {
-	if c.hasCaller() {
-		c.requests = slices.Clone(c.requests) // the caller reuses its slice
-		c.err = err
-		c.done <- struct{}{}
+	if !c.hasCaller() {
+		return
 	}
+	c.requests = slices.Clone(c.requests) // the caller reuses its slice
+	c.err = err
+	c.done <- struct{}{}
 }
 
 // blockingWait returns how long the call's connection is blocked if its last request is queued, or 0.
@@ -88,17 +102,19 @@ func (c *call) blockingWait() time.Duration {
 	return last.Wait
 }
 
-// deadline returns when the call is abandoned: after hold, or after its blocking WAIT if that is shorter. A
-// single blocking Acquire that may already be in a queue gets its whole WAIT.
+// deadline returns when the call is abandoned. That is normally after hold.
 func (c *call) deadline(hold time.Duration, maybeApplied bool) time.Duration {
-	if c.blockingWait() == 0 {
+	wait := c.blockingWait()
+	if wait == 0 {
 		return c.started + hold
 	}
-	wait := c.blockingWait() + uncertainAfter
-	if !maybeApplied || len(c.requests) > 1 {
-		wait = min(hold, wait)
+
+	// A single Acquire that may already be in a wait queue gets its whole WAIT, so that it keeps its position.
+	endOfWait := c.started + wait + uncertainAfter
+	if maybeApplied && len(c.requests) == 1 {
+		return endOfWait
 	}
-	return c.started + wait
+	return min(endOfWait, c.started+hold)
 }
 
 // uncertain returns the UNCERTAIN error for a request.

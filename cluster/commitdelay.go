@@ -22,8 +22,8 @@ const (
 type commitDelay struct {
 	expected int           // connections to wait for. 0: none
 	until    time.Duration // when the delay ends in any case
-	skip     int           // batches that are not delayed
-	backoff  int           // number of delays to skip after the next unsuccessful one
+	skip     int           // how many of the next batches are not delayed
+	backoff  int           // the value of skip after the next useless delay; 0 counts as 1
 }
 
 // answered starts a delay for the connections that can now send again, and those that already have a call queued.
@@ -46,12 +46,15 @@ func (d *commitDelay) remaining(queued int, now time.Duration) time.Duration {
 
 // sent records that the calls of the queued connections were sent as a batch.
 func (d *commitDelay) sent(queued int, now time.Duration) {
-	switch {
-	case d.expected == 0:
-	case queued >= d.expected:
+	if d.expected == 0 {
+		return // the batch was not delayed
+	}
+
+	if queued >= d.expected { // the clients came
 		d.backoff = 1
-	case now >= d.until:
-		d.skip, d.backoff = max(1, d.backoff), min(2*max(1, d.backoff), maxUndelayed)
+	} else if now >= d.until { // the delay was useless, and not just cut short by an urgent or a full batch
+		d.skip = max(1, d.backoff)
+		d.backoff = min(2*d.skip, maxUndelayed)
 	}
 	d.expected = 0
 }

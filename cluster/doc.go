@@ -4,7 +4,7 @@
 // A request passes through these files:
 //
 //	node.go          Do wraps a client's requests in a call (call.go) and blocks
-//	batcher.go       calls are grouped into numbered batches (group commit)
+//	batcher.go       calls wait in a queue (callqueue.go), and leave in numbered batches (session.go)
 //	forward/         a follower sends its batches to the leader
 //	proposer.go      the leader puts one batch per node into a log entry
 //	statemachine.go  every node applies the committed entry to its fsm.State
