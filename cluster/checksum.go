@@ -28,7 +28,7 @@ type checksummer struct {
 }
 
 type checksumJob struct {
-	index    uint64
+	index    uint64 // of the last entry in the snapshot
 	snapshot *fsm.Snapshot
 }
 
@@ -56,14 +56,22 @@ func (c *checksummer) run(ctx context.Context) {
 		case <-ctx.Done():
 			return
 		case job := <-c.jobs:
-			// Not Castagnoli: a snapshot contains its own CRC-32C, which would cancel out the data.
-			start, hash := time.Now(), crc32.NewIEEE()
-			size, _ := job.snapshot.WriteTo(hash) // a hash never fails
-			job.snapshot.Release()
-			c.last.Store(&membership.Checksum{Index: job.index, Sum: uint64(size)<<32 | uint64(hash.Sum32())})
-			c.cost.Store(int64(time.Since(start)))
+			c.compute(job)
 		}
 	}
+}
+
+func (c *checksummer) compute(job checksumJob) {
+	start := time.Now()
+
+	// Not Castagnoli: a snapshot contains its own CRC-32C, which would cancel out the data.
+	hash := crc32.NewIEEE()
+	size, _ := job.snapshot.WriteTo(hash) // a hash never fails
+	job.snapshot.Release()
+
+	sum := uint64(size)<<32 | uint64(hash.Sum32())
+	c.last.Store(&membership.Checksum{Index: job.index, Sum: sum})
+	c.cost.Store(int64(time.Since(start)))
 }
 
 // latest returns the most recent checksum, or the zero value.

@@ -56,11 +56,17 @@ func (n *Node) takeSnapshot() error {
 	return nil
 }
 
+// retryDuringChange calls take until no change prevents it, or ctx ends.
 func retryDuringChange(ctx context.Context, take func() error) error {
 	for {
-		if err := take(); err == nil || !isChangeInProgress(err) {
+		err := take()
+		if err == nil {
+			return nil
+		}
+		if !isChangeInProgress(err) {
 			return err
 		}
+
 		select {
 		case <-ctx.Done():
 			return errChangeInProgress

@@ -66,7 +66,7 @@ type Config struct {
 	Limits semaphore.Limits
 	// Hold is how long a request waits to be applied, for example during an election.
 	Hold time.Duration
-	// WaiterGrace is how long a waiter keeps its place after its node is lost.
+	// WaiterGrace is how long a waiter keeps its position after its node is lost.
 	WaiterGrace time.Duration
 	// SnapshotBytes is the amount of log that triggers a snapshot.
 	SnapshotBytes int64
@@ -100,6 +100,9 @@ func DefaultConfig() Config {
 	}
 }
 
+// hasPeers is false for a standalone node.
+func (c Config) hasPeers() bool { return c.PeerListen != "" }
+
 func (c Config) withDefaults() Config {
 	if c.Logger == nil {
 		c.Logger = slog.New(slog.DiscardHandler)
@@ -122,18 +125,21 @@ func (c Config) withDefaults() Config {
 // raftConfig returns the settings of hashicorp/raft for the node with this ID.
 func (c Config) raftConfig(id string) *raft.Config {
 	timeout := c.ElectionTimeout
-	if c.PeerListen == "" {
+	if !c.hasPeers() {
 		timeout = standaloneElectionTimeout
 	}
+
 	cfg := raft.DefaultConfig()
 	cfg.LocalID = raft.ServerID(id)
 	cfg.Logger = raftLogger(c.Logger)
-	cfg.HeartbeatTimeout, cfg.ElectionTimeout, cfg.LeaderLeaseTimeout = timeout, timeout, timeout
+	cfg.HeartbeatTimeout = timeout
+	cfg.ElectionTimeout = timeout
+	cfg.LeaderLeaseTimeout = timeout
 	cfg.CommitTimeout = commitTimeout
 	cfg.MaxAppendEntries = maxAppendEntries
 	cfg.TrailingLogs = minTrailingLogs
 	cfg.SnapshotThreshold = math.MaxUint64 // see compactLog
-	cfg.ShutdownOnRemove = false
+	cfg.ShutdownOnRemove = false           // package membership stops a removed node
 	cfg.NoLegacyTelemetry = true
 	return cfg
 }

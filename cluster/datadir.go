@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"fmt"
 
 	"github.com/hashicorp/raft"
@@ -18,49 +17,65 @@ func openStorage(cfg Config) (*storage.Store, error) {
 		}
 	}
 	return storage.Open(storage.Options{
-		Dir: cfg.DataDir, Restore: cfg.Restore != "", Recover: cfg.RecoverSingle,
-		Fatal: cfg.Fatal, Logger: cfg.Logger, LibraryLogger: raftLogger(cfg.Logger), WrapLog: cfg.wrapLog,
+		Dir:           cfg.DataDir,
+		Restore:       cfg.Restore != "",
+		Recover:       cfg.RecoverSingle,
+		Fatal:         cfg.Fatal,
+		Logger:        cfg.Logger,
+		LibraryLogger: raftLogger(cfg.Logger),
+		WrapLog:       cfg.wrapLog,
 	})
 }
 
 // prepareStorage restores, recovers or bootstraps the directory as configured, before Raft starts.
 func (n *Node) prepareStorage(cfg *raft.Config, trans raft.Transport) error {
-	hasPeers := n.cfg.PeerListen != ""
 	hasState, err := n.store.HasState()
+	if err != nil {
+		return err
+	}
+
 	switch {
-	case err != nil:
 	case n.cfg.Restore != "":
 		err = n.restore(trans)
 	case n.cfg.RecoverSingle:
 		err = n.recoverSingle(cfg, trans)
-	case !hasState && hasPeers:
+	case !hasState && n.cfg.hasPeers():
 		return nil // the node will bootstrap with its peers or join them
 	case !hasState:
 		err = n.store.Bootstrap(cfg, trans)
-	case !hasPeers:
+	case !n.cfg.hasPeers():
 		err = n.checkOnlyMember(cfg.LocalID)
 	}
 	if err != nil {
 		return err
 	}
+
+	// The node now has state, so it is a member.
 	return n.store.Identity.Update(func(id *storage.Identity) error {
 		id.Recovered = n.cfg.RecoverSingle
 		id.Diverged = false // only a recovery can open a diverged directory
-		if hasPeers {       // a cluster gets its ID when it first listens for peers
-			id.Cluster, id.Founder = cmp.Or(id.Cluster, storage.NewID()), nil
+		if !n.cfg.hasPeers() {
+			return nil
 		}
+		if id.Cluster == "" { // a cluster gets its ID when it first listens for peers
+			id.Cluster = storage.NewID()
+		}
+		id.Founder = nil
 		return nil
 	})
 }
 
 // checkOnlyMember verifies that a node without peers can elect itself.
 func (n *Node) checkOnlyMember(self raft.ServerID) error {
-	switch members, err := n.store.Configuration(); {
-	case err != nil:
+	members, err := n.store.Configuration()
+	if err != nil {
 		return err
-	case len(members.Servers) > 1:
-		return fmt.Errorf("%s belongs to a cluster of %d nodes; start it with --peer-listen, or with --recover-single if the others are permanently lost", n.cfg.DataDir, len(members.Servers))
-	case !onlyMember(members, self):
+	}
+	if len(members.Servers) > 1 {
+		return fmt.Errorf("%s belongs to a cluster of %d nodes; start it with --peer-listen, or with --recover-single if the others are permanently lost",
+			n.cfg.DataDir, len(members.Servers))
+	}
+	if !onlyMember(members, self) {
 		return fmt.Errorf("the log in %s belongs to a cluster without this node (%s)", n.cfg.DataDir, self)
 	}
 	return nil

@@ -30,10 +30,14 @@ func (n *Node) watchDivergence(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	log := transport.NewLogLimiter(n.cfg.Logger, minChecksumInterval)
-	var splitFor time.Duration
+
+	var splitFor time.Duration // how long the checksums have differed without a majority
 	every(ctx, divergencePoll, func() {
-		own, voters := n.checksummer.latest(), n.membership.Checksums()
-		switch winner, differ := majorityAt(own.Index, voters); {
+		own := n.checksummer.latest()
+		voters := n.membership.Checksums()
+		winner, differ := majorityAt(own.Index, voters)
+
+		switch {
 		case winner != "" && voters[winner] == own:
 			splitFor = 0
 			n.divergenceErr.Store(nil)
@@ -42,7 +46,8 @@ func (n *Node) watchDivergence(ctx context.Context) {
 			n.stopDiverged(winner)
 			cancel()
 		case differ:
-			if splitFor += divergencePoll; splitFor >= splitDelay {
+			splitFor += divergencePoll
+			if splitFor >= splitDelay {
 				n.divergenceErr.Store(&errSplit)
 				log.Log(slog.LevelError, errSplit.Error(), "", "index", own.Index, "checksums", voters)
 			}
@@ -51,14 +56,19 @@ func (n *Node) watchDivergence(ctx context.Context) {
 }
 
 // majorityAt compares the voters' checksums of one log index. winner is a voter whose checksum has a majority
-// of all voters, or empty.
+// of all voters, or empty. differ reports whether any two of the checksums differ.
 func majorityAt(index uint64, voters map[string]membership.Checksum) (winner string, differ bool) {
+	if index == 0 {
+		return "", false // there is no checksum yet
+	}
+
 	votes := make(map[uint64]int)
 	for id, c := range voters {
-		if index == 0 || c.Index != index {
+		if c.Index != index {
 			continue
 		}
-		if votes[c.Sum]++; votes[c.Sum] > len(voters)/2 {
+		votes[c.Sum]++
+		if votes[c.Sum] > len(voters)/2 {
 			winner = id
 		}
 	}

@@ -35,8 +35,8 @@ type Node struct {
 	peers        peers
 	callPool     sync.Pool // of *call
 	batcher      *batcher
-	forwarder    *forward.Client
-	followers    *forward.Server
+	forwarder    *forward.Client // active while this node follows
+	followers    *forward.Server // active while this node leads
 	proposer     *proposer
 	stateMachine *stateMachine
 	waiters      *waiters
@@ -44,7 +44,7 @@ type Node struct {
 	checksummer   *checksummer
 	divergenceErr atomic.Pointer[error] // see watchDivergence
 
-	cancel     context.CancelFunc
+	cancel     context.CancelFunc // stops the goroutines in wg and compaction
 	wg         sync.WaitGroup
 	compaction sync.WaitGroup // may block until Raft shuts down
 }
@@ -69,26 +69,62 @@ func (n *Node) assemble(p peers) {
 	n.callPool.New = func() any { return &call{done: make(chan struct{}, 1)} }
 	n.batcher = newBatcher(process, cfg.Limits, cfg.Clock.Monotonic)
 	n.waiters = newWaiters(cfg, n.submit, n.leave)
-	n.followers = forward.NewServer(forward.ServerConfig{NodeID: n.id, IsMember: p.IsMember, Wake: n.wake, Logger: cfg.Logger})
+
+	n.followers = forward.NewServer(forward.ServerConfig{
+		NodeID:   n.id,
+		IsMember: p.IsMember,
+		Wake:     n.wake,
+		Logger:   cfg.Logger,
+	})
 	replier := &replier{
-		process: process, batcher: n.batcher, waiters: n.waiters, followers: n.followers,
-		now: cfg.Clock.Monotonic, metrics: cfg.Metrics,
+		process:   process,
+		batcher:   n.batcher,
+		waiters:   n.waiters,
+		followers: n.followers,
+		now:       cfg.Clock.Monotonic,
+		metrics:   cfg.Metrics,
 	}
 	n.forwarder = forward.NewClient(forward.ClientConfig{
-		NodeID: n.id, Process: process, Batches: n.batcher, Results: replier,
-		Leader: p.Leader, Dial: p.DialForward, LeaderTimeout: cfg.ElectionTimeout, Logger: cfg.Logger,
+		NodeID:        n.id,
+		Process:       process,
+		Batches:       n.batcher,
+		Results:       replier,
+		Leader:        p.Leader,
+		Dial:          p.DialForward,
+		LeaderTimeout: cfg.ElectionTimeout,
+		Logger:        cfg.Logger,
 	})
+
 	n.stateMachine = &stateMachine{
-		nodeID: n.id, process: process, clock: cfg.Clock, replier: replier, checksummer: n.checksummer, followers: n.followers,
-		metrics: cfg.Metrics, fatal: cfg.Fatal, wake: n.wake, expired: n.reportExpired, beforeApply: n.store.BeforeApply,
+		nodeID:      n.id,
+		process:     process,
+		clock:       cfg.Clock,
+		replier:     replier,
+		checksummer: n.checksummer,
+		followers:   n.followers,
+		metrics:     cfg.Metrics,
+		fatal:       cfg.Fatal,
+		wake:        n.wake,
+		expired:     n.reportExpired,
+		beforeApply: n.store.BeforeApply,
 	}
 	n.stateMachine.setState(fsm.New())
+
 	n.proposer = &proposer{
-		nodeID: n.id, process: process, clock: cfg.Clock, batcher: n.batcher, followers: n.followers,
-		view: n.stateMachine.view.Load, version: n.entryVersion, grace: cfg.WaiterGrace, timeout: cfg.Hold,
-		metrics: cfg.Metrics, log: cfg.Logger, wakeCh: make(chan struct{}, 1),
+		nodeID:    n.id,
+		process:   process,
+		clock:     cfg.Clock,
+		batcher:   n.batcher,
+		followers: n.followers,
+		view:      n.stateMachine.view.Load,
+		version:   n.entryVersion,
+		grace:     cfg.WaiterGrace,
+		timeout:   cfg.Hold,
+		metrics:   cfg.Metrics,
+		log:       cfg.Logger,
+		wakeCh:    make(chan struct{}, 1),
 	}
-	if cfg.PeerListen != "" {
+	if cfg.hasPeers() {
 		n.proposer.checksumInterval = n.checksummer.interval
 	}
 }
@@ -116,32 +152,44 @@ func (n *Node) Do(requests []semaphore.Request) []semaphore.Reply {
 	c.reset(requests, n.cfg.Clock.Monotonic())
 	n.enqueue(c)
 	<-c.done
-	if c.err != nil { // the batcher may still hold the call, so it is not reused
+
+	if c.isAbandoned() { // the batcher may still hold the call, so it is not reused
 		return n.errorReplies(requests, c.err)
 	}
+
 	replies := c.replies
-	c.requests, c.replies = nil, nil
+	c.requests = nil
+	c.replies = nil
 	n.callPool.Put(c)
 	return replies
 }
 
 // errorReplies returns the replies to an abandoned call.
 func (n *Node) errorReplies(requests []semaphore.Request, err error) []semaphore.Reply {
-	if errors.Is(err, errNotApplied) {
-		err = semaphore.ErrDown
-		if reason := n.Ready(); reason != nil {
-			err = semaphore.Errorf(semaphore.CodeDown, "%v; the request was not applied", reason)
-		}
-	}
 	replies := make([]semaphore.Reply, len(requests))
-	for i, r := range requests {
-		replies[i].Err = err
-		if errors.Is(err, errUnresolved) {
+	if errors.Is(err, errUnresolved) {
+		for i, r := range requests {
 			replies[i].Err = uncertain(r)
-			n.cfg.Metrics.uncertain.Inc()
 		}
+		n.cfg.Metrics.uncertain.Add(float64(len(requests)))
+		return replies
+	}
+
+	if errors.Is(err, errNotApplied) {
+		err = n.downError()
+	}
+	for i := range replies {
+		replies[i].Err = err
 	}
 	return replies
+}
+
+// downError returns a CLUSTERDOWN error, which names the reason if the node knows it.
+func (n *Node) downError() error {
+	if reason := n.Ready(); reason != nil {
+		return semaphore.Errorf(semaphore.CodeDown, "%v; the request was not applied", reason)
+	}
+	return semaphore.ErrDown
 }
 
 // Revoke implements semaphore.Backend.
@@ -161,7 +209,8 @@ func (n *Node) submit(request semaphore.Request) {
 }
 
 func (n *Node) enqueue(c *call) {
-	if n.batcher.add(c) {
+	ready := n.batcher.add(c)
+	if ready {
 		n.wake()
 	}
 }
@@ -195,5 +244,24 @@ func (n *Node) Ready() error {
 	if err := n.divergenceErr.Load(); err != nil {
 		return *err
 	}
-	return n.peers.Ready(n.proposer.isLeader() || n.forwarder.Connected())
+	hasLeader := n.proposer.isLeader() || n.forwarder.Connected()
+	return n.peers.Ready(hasLeader)
+}
+
+// Members returns the members of the cluster, sorted by ID. It does not block.
+func (n *Node) Members() []membership.Member { return n.membership.Members() }
+
+// Add adds the empty node at a peer address and returns its ID. See [membership.Manager.Add].
+func (n *Node) Add(ctx context.Context, address string) (string, error) {
+	return n.membership.Add(ctx, address)
+}
+
+// Remove removes a member by ID or label and reports whether it existed. See [membership.Manager.Remove].
+func (n *Node) Remove(ctx context.Context, node string) (bool, error) {
+	return n.membership.Remove(ctx, node)
+}
+
+// Transfer transfers leadership to a voter. See [membership.Manager.Transfer].
+func (n *Node) Transfer(ctx context.Context, node string) error {
+	return n.membership.Transfer(ctx, node)
 }

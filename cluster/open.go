@@ -46,37 +46,56 @@ func start(cfg Config, store *storage.Store) (*Node, error) {
 }
 
 // listen binds the peer port, unless the node is standalone, and creates the membership manager.
-func (n *Node) listen() (err error) {
+func (n *Node) listen() error {
 	cfg := n.membershipConfig()
-	if n.cfg.PeerListen == "" {
+	if !n.cfg.hasPeers() {
 		n.membership = membership.New(cfg)
 		return nil
 	}
-	var stored raft.Configuration
-	if cfg.HasState, err = n.store.HasState(); err == nil && cfg.HasState && len(cfg.Join) > 0 {
-		stored, err = n.store.Configuration()
-	}
+
+	// The manager answers probes and runs its preflight check before Raft can tell it these.
+	hasState, err := n.store.HasState()
 	if err != nil {
 		return err
 	}
+	cfg.HasState = hasState
+	if hasState && len(cfg.Join) > 0 {
+		stored, err := n.store.Configuration()
+		if err != nil {
+			return err
+		}
+		cfg.StoredServers = stored.Servers
+	}
+
 	n.network, err = transport.Listen(transport.Config{
-		Listen: n.cfg.PeerListen, Advertise: n.cfg.PeerAdvertise,
-		Security: n.cfg.PeerSecurity, Logger: n.cfg.Logger,
+		Listen:    n.cfg.PeerListen,
+		Advertise: n.cfg.PeerAdvertise,
+		Security:  n.cfg.PeerSecurity,
+		Logger:    n.cfg.Logger,
 	})
 	if err != nil {
 		return err
 	}
-	cfg.Network, cfg.StoredServers = n.network, stored.Servers
+	cfg.Network = n.network
 	n.membership = membership.New(cfg)
 	return nil
 }
 
 func (n *Node) membershipConfig() membership.Config {
 	return membership.Config{
-		Identity: n.store.Identity, Dir: n.cfg.DataDir, Logger: n.cfg.Logger,
-		Label: n.cfg.Label, UniqueLabel: n.cfg.UniqueLabel, ClientAddress: n.cfg.ClientAdvertise,
-		Join: n.cfg.Join, BootstrapExpect: n.cfg.BootstrapExpect, ElectionTimeout: n.cfg.ElectionTimeout, Hold: n.cfg.Hold,
-		Versions:   membership.VersionRange{Oldest: fsm.OldestVersion, Newest: fsm.NewestVersion},
+		Identity:        n.store.Identity,
+		Dir:             n.cfg.DataDir,
+		Logger:          n.cfg.Logger,
+		Label:           n.cfg.Label,
+		UniqueLabel:     n.cfg.UniqueLabel,
+		ClientAddress:   n.cfg.ClientAdvertise,
+		Join:            n.cfg.Join,
+		BootstrapExpect: n.cfg.BootstrapExpect,
+		ElectionTimeout: n.cfg.ElectionTimeout,
+		Hold:            n.cfg.Hold,
+		Versions:        membership.VersionRange{Oldest: fsm.OldestVersion, Newest: fsm.NewestVersion},
+
+		// These are closures, because assemble creates the parts that they use later.
 		IsLeader:   func() bool { return n.proposer.isLeader() },
 		WasRemoved: func(id string) bool { return slices.Contains(n.stateMachine.view.Load().nodes.Removed, id) },
 		Checksum:   func() membership.Checksum { return n.checksummer.latest() },
@@ -104,8 +123,11 @@ func (n *Node) servePeers() closableTransport {
 		return trans
 	}
 	trans := transport.NewRaft(transport.RaftConfig{
-		Address: n.network.Address(), Dial: n.membership.DialRaft, Observe: n.membership.Observe,
-		LimitCommit: n.store.LimitCommit, Logger: raftLogger(n.cfg.Logger),
+		Address:     n.network.Address(),
+		Dial:        n.membership.DialRaft,
+		Observe:     n.membership.Observe,
+		LimitCommit: n.store.LimitCommit,
+		Logger:      raftLogger(n.cfg.Logger),
 	})
 	n.network.Serve(transport.Handler{
 		Introduce: n.membership.Introduce,
@@ -119,6 +141,7 @@ func (n *Node) servePeers() closableTransport {
 	return trans
 }
 
+// startRaft prepares the data directory, starts Raft, and connects it with the parts that depend on it.
 func (n *Node) startRaft(trans raft.Transport) (err error) {
 	cfg := n.cfg.raftConfig(n.id)
 	if err := n.membership.Preflight(); err != nil {
@@ -127,12 +150,13 @@ func (n *Node) startRaft(trans raft.Transport) (err error) {
 	if err := n.prepareStorage(cfg, trans); err != nil {
 		return err
 	}
+
 	n.raft, err = raft.NewRaft(cfg, n.stateMachine, n.store.Log, n.store.Stable, n.store.Snapshots, trans)
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	n.proposer.raft = n.raft
-	if n.network != nil {
+	if n.network != nil { // a standalone node has no replication to overlap with its flush
 		n.store.StartParallelWrites(n.raft)
 	}
 	n.membership.Start(n.raft)
@@ -141,8 +165,9 @@ func (n *Node) startRaft(trans raft.Transport) (err error) {
 
 // startWorkers starts the node's goroutines. Close stops them.
 func (n *Node) startWorkers() {
-	var ctx context.Context
-	ctx, n.cancel = context.WithCancel(context.Background())
+	ctx, cancel := context.WithCancel(context.Background())
+	n.cancel = cancel
+
 	n.wg.Go(func() { n.proposer.run(ctx) })
 	n.wg.Go(func() { n.followers.Run(ctx) })
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })

@@ -51,8 +51,8 @@ type proposer struct {
 	batcher   *batcher
 	followers *forward.Server
 	view      func() *stateView
-	version   func() int // newest entry version that all members support
-	grace     time.Duration
+	version   func() int    // newest entry version that all members support
+	grace     time.Duration // see Config.WaiterGrace
 	timeout   time.Duration // for Raft to accept an entry
 	metrics   *Metrics
 	log       *slog.Logger
@@ -60,13 +60,17 @@ type proposer struct {
 	// checksumInterval is nil for a standalone node, which has no peers to compare with.
 	checksumInterval func() time.Duration
 
+	// lead is set once a TermStart entry is applied, and cleared when an entry fails. It may be of a past term.
+	// Invariant: no other entry is proposed unless it is set and of the current term.
 	lead     atomic.Pointer[leadership]
 	starting atomic.Bool   // a TermStart entry is in flight
 	lastTerm atomic.Uint64 // in which this node led
 	leaving  atomic.Bool   // the node is shutting down, so its process must be disconnected
-	futures  atomic.Int64  // unresolved
+	futures  atomic.Int64  // how many of Raft's futures are unresolved
 
-	lastEntry, lastChecksum time.Duration // when they were proposed; owned by run
+	// Used only by run.
+	lastEntry    time.Duration // when the last entry was proposed
+	lastChecksum time.Duration // when the last entry with a checksumMark was proposed
 }
 
 // wake makes the proposer check for work. It does not block.
@@ -88,7 +92,8 @@ func (p *proposer) run(ctx context.Context) {
 		case <-p.wakeCh:
 		case <-timer.C:
 		}
-		timer.Reset(p.step())
+		sleep := p.step()
+		timer.Reset(sleep)
 	}
 }
 
@@ -97,25 +102,37 @@ func (p *proposer) step() time.Duration {
 	if p.starting.Load() {
 		return leaderPoll
 	}
-	for lead := p.leadership(); lead != nil; lead = p.leadership() {
+
+	for {
+		lead := p.leadership()
+		if lead == nil {
+			p.startOver()
+			return leaderPoll
+		}
+
 		forwarded := p.followers.Pending()
 		leave := p.leaving.Load() && !lead.left
 		untilTick := p.untilTick(lead)
-		own, ok := p.batcher.takeEntry(lead.term, forwarded, forwarded.SessionChanges || leave || untilTick <= 0)
-		switch {
-		case ok:
+		urgent := forwarded.SessionChanges || leave || untilTick <= 0
+
+		own, due := p.batcher.takeEntry(lead.term, forwarded, urgent)
+		if due {
 			p.propose(lead, own, leave)
-		case own.delay > 0:
-			return min(own.delay, untilTick)
-		default:
-			return untilTick
+			continue
 		}
+		if own.delay > 0 {
+			return min(own.delay, untilTick)
+		}
+		return untilTick
 	}
+}
+
+// startOver ends the previous leadership, if there was one, and starts a new one if Raft has elected this node.
+func (p *proposer) startOver() {
 	p.followers.End()
 	if p.raft.State() == raft.Leader {
 		p.startTerm(p.raft.CurrentTerm())
 	}
-	return leaderPoll
 }
 
 // leadership returns nil unless this node leads. The answer can be out of date at once; then Raft rejects the
@@ -139,14 +156,17 @@ func (p *proposer) startTerm(term uint64) {
 			p.starting.Store(false)
 			return
 		}
-		if p.lastTerm.Swap(term) != term {
+
+		previous := p.lastTerm.Swap(term)
+		if previous != term { // a leadership that starts over after a failed entry is not new
 			p.log.Info("leading", "term", term)
 			p.metrics.leaderships.Inc()
 		}
+
 		p.batcher.Attach(term)
 		p.followers.Begin(term, result.sessions)
 		p.lead.Store(&leadership{term: term, clock: result.clock})
-		p.starting.Store(false)
+		p.starting.Store(false) // after lead, or step would start the term again
 		p.wake()
 	})
 }
@@ -166,6 +186,7 @@ func (p *proposer) propose(lead *leadership, own outgoing, leave bool) {
 		lead.left = true
 		entry.Disconnect(p.process, p.grace)
 	}
+
 	size := len(own.data)
 	for _, b := range batches {
 		size += len(b)
@@ -175,12 +196,18 @@ func (p *proposer) propose(lead *leadership, own outgoing, leave bool) {
 	for _, b := range batches {
 		entry.Add(b)
 	}
+
 	// Read the clock last, so that no lease starts before its request arrived.
-	p.lastEntry = p.clock.Monotonic()
-	log := raft.Log{Data: entry.Seal(lead.clock.at(p.lastEntry), p.clock.Wall().UnixMicro())}
-	if p.checksumInterval != nil && p.lastEntry-p.lastChecksum >= p.checksumInterval() {
-		p.lastChecksum, log.Extensions = p.lastEntry, []byte(checksumMark)
+	now := p.clock.Monotonic()
+	p.lastEntry = now
+	log := raft.Log{Data: entry.Seal(lead.clock.at(now), p.clock.Wall().UnixMicro())}
+
+	checksumDue := p.checksumInterval != nil && now-p.lastChecksum >= p.checksumInterval()
+	if checksumDue {
+		p.lastChecksum = now
+		log.Extensions = []byte(checksumMark)
 	}
+
 	p.apply(log, func(_ entryResult, err error) {
 		if err != nil {
 			p.entryFailed(lead, own.batch, err)
@@ -188,21 +215,28 @@ func (p *proposer) propose(lead *leadership, own outgoing, leave bool) {
 	})
 }
 
+// entryFailed ends the leadership in which an entry has failed. own is this node's batch in that entry, or nil.
 func (p *proposer) entryFailed(lead *leadership, own *batch, err error) {
 	if !neverApplied(err) {
 		p.log.Warn("the outcome of a log entry is unknown", "term", lead.term, "error", err)
 	} else if own != nil {
 		p.batcher.rejected(own)
 	}
-	if p.lead.CompareAndSwap(lead, nil) {
+
+	// Several entries can fail together. Only the first may act, because a new leadership may have begun since.
+	first := p.lead.CompareAndSwap(lead, nil)
+	if first {
 		p.batcher.Attach(lead.term) // nothing counts as in flight any more
 	}
 	p.wake()
 }
 
+// neverApplied reports whether an entry that failed with err is certain to have no effect.
 func neverApplied(err error) bool {
-	return errors.Is(err, raft.ErrNotLeader) || errors.Is(err, raft.ErrEnqueueTimeout) ||
-		errors.Is(err, raft.ErrLeadershipTransferInProgress) || errors.Is(err, storage.ErrNoSpace)
+	return errors.Is(err, raft.ErrNotLeader) ||
+		errors.Is(err, raft.ErrEnqueueTimeout) ||
+		errors.Is(err, raft.ErrLeadershipTransferInProgress) ||
+		errors.Is(err, storage.ErrNoSpace)
 }
 
 // apply hands an entry to Raft, and calls done in a new goroutine when the future resolves. Raft may leave a
@@ -215,7 +249,7 @@ func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
 		err := future.Error()
 		result, applied := future.Response().(entryResult)
 		switch {
-		case result.stale:
+		case result.stale: // committed in a later term, and so without effect
 			err = raft.ErrNotLeader
 		case err == nil && !applied: // see stateMachine.incomplete
 			err = raft.ErrRaftShutdown
@@ -228,18 +262,25 @@ func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
 // untilTick returns the time until the next tick, which is 0 or less if one is due.
 func (p *proposer) untilTick(lead *leadership) time.Duration {
 	_, inFlight := p.batcher.load()
-	v := p.view()
-	if inFlight == 0 && v.version < p.version() { // the last member was upgraded
-		return minTickInterval - (p.clock.Monotonic() - p.lastEntry)
+	if inFlight > 0 {
+		return maxTickInterval // applying the entry wakes the proposer
 	}
-	if inFlight > 0 || !v.hasDeadline {
-		return maxTickInterval // applying an entry wakes the proposer
+
+	state := p.view()
+	now := p.clock.Monotonic()
+	earliest := p.lastEntry + minTickInterval - now
+	latest := p.lastEntry + maxTickInterval - now
+
+	if state.version < p.version() {
+		return earliest // the last member was upgraded, and only an entry raises the state's version
 	}
-	if v.nextDeadline <= v.clock { // the last entry has left a backlog
+	if !state.hasDeadline {
+		return maxTickInterval
+	}
+	if state.hasBacklog() {
 		return 0
 	}
-	now := p.clock.Monotonic()
-	untilDeadline := time.Duration(v.nextDeadline-lead.clock.at(now)) * time.Microsecond
-	sinceEntry := now - p.lastEntry
-	return min(max(untilDeadline, minTickInterval-sinceEntry), maxTickInterval-sinceEntry)
+
+	untilDeadline := time.Duration(state.nextDeadline-lead.clock.at(now)) * time.Microsecond
+	return min(max(untilDeadline, earliest), latest)
 }

@@ -19,6 +19,7 @@ import (
 
 // raftLogger adapts a slog.Logger for the hashicorp libraries.
 func raftLogger(log *slog.Logger) hclog.Logger {
+	// The logger itself writes nothing. Its sink gets every message with its fields intact.
 	l := hclog.NewInterceptLogger(&hclog.LoggerOptions{Output: io.Discard, Level: hclog.Info})
 	l.RegisterSink(&slogSink{log: log.With("component", "raft"), lastLogged: make(map[string]time.Time)})
 	return l
@@ -34,41 +35,51 @@ type slogSink struct {
 	lastLogged map[string]time.Time // by message; Raft has a few dozen
 }
 
-func (s *slogSink) isRepeat(message string) bool {
+// allow reports whether a message may appear above debug level now, and records that it has.
+func (s *slogSink) allow(message string) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
 	if now.Sub(s.lastLogged[message]) < repeatInterval {
-		return true
+		return false
 	}
 	s.lastLogged[message] = now
-	return false
+	return true
 }
 
 // Accept implements hclog.SinkAdapter.
 func (s *slogSink) Accept(_ string, level hclog.Level, message string, args ...any) {
+	// An hclog.Format is a format string and its arguments, which slog would print as a list.
 	for i, a := range args {
 		if f, ok := a.(hclog.Format); ok && len(f) > 0 {
 			args[i] = fmt.Sprintf(fmt.Sprint(f[0]), f[1:]...)
 		}
 	}
-	if isRoutine(message) || hasRoutineError(args) || isPeerFailure(message, args) || s.isRepeat(message) {
-		level = hclog.Info
+	s.log.Log(context.Background(), s.levelFor(level, message, args), message, args...)
+}
+
+// levelFor returns the level at which a message of Raft is logged.
+func (s *slogSink) levelFor(level hclog.Level, message string, args []any) slog.Level {
+	if isRoutine(message) || hasRoutineError(args) || isPeerFailure(message, args) {
+		return slog.LevelDebug
 	}
-	s.log.Log(context.Background(), slogLevel(level), message, args...)
+	allowed := s.allow(message)
+	if !allowed {
+		return slog.LevelDebug
+	}
+	return slogLevel(level)
 }
 
 // isRoutine reports whether a warning is a normal part of an election or of catching up.
 func isRoutine(message string) bool {
-	for _, prefix := range []string{
-		"heartbeat timeout reached", "no known peers", "failed to get previous log", "appendEntries rejected",
+	prefixes := []string{
+		"heartbeat timeout reached",
+		"no known peers",
+		"failed to get previous log",
+		"appendEntries rejected",
 		"peer has newer term",
-	} {
-		if strings.HasPrefix(message, prefix) {
-			return true
-		}
 	}
-	return false
+	return slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(message, prefix) })
 }
 
 // isPeerFailure reports whether an RPC failed. Package membership logs that once per outage.
@@ -87,9 +98,13 @@ func isPeerFailure(message string, args []any) bool {
 
 // hasRoutineError reports whether a connection has ended, or a follower needs a snapshot instead of entries.
 func hasRoutineError(args []any) bool {
-	routine := []error{net.ErrClosed, syscall.ECONNRESET, raft.ErrTransportShutdown, raft.ErrLogNotFound}
 	for _, a := range args {
-		if err, ok := a.(error); ok && slices.ContainsFunc(routine, func(target error) bool { return errors.Is(err, target) }) {
+		err, ok := a.(error)
+		if !ok {
+			continue
+		}
+		ended := errors.Is(err, net.ErrClosed) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, raft.ErrTransportShutdown)
+		if ended || errors.Is(err, raft.ErrLogNotFound) {
 			return true
 		}
 	}

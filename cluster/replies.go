@@ -42,16 +42,23 @@ func (r *replier) DeliverEvents(events []fsm.Event) {
 func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.batcher.entryApplied(term, result.Batches, r.followers.Applied(result.Batches))
+
+	forwardedSenders := r.followers.Applied(result.Batches)
+	r.batcher.entryApplied(term, result.Batches, forwardedSenders)
+
+	// Replies come before events, because an entry can queue a request and also end its wait.
 	for _, b := range result.Batches {
 		if b.Process == r.process {
 			_ = r.complete(b) // the state machine returns one reply per request
 		}
 	}
 	r.notify(result.Events)
+
 	if slices.Contains(result.Disconnected, r.process) {
-		r.waiters.disconnected(r.expectsEvent(state))
-		r.waiters.resume(r.expectsEvent(state))
+		// Either this node shuts down and has asked for it, or the leader has wrongly declared it lost.
+		expectsEvent := r.expectsEvent(state)
+		r.waiters.disconnected(expectsEvent)
+		r.waiters.resume(expectsEvent)
 	}
 	if slices.Contains(result.Missing, r.process) {
 		r.batcher.resend()
@@ -62,30 +69,37 @@ func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State)
 func (r *replier) snapshotInstalled(state *fsm.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	session, _ := state.Session(r.process)
-	for _, b := range r.batcher.completeBefore(session.Next) {
+
+	session, _ := state.Session(r.process) // without a session, nothing was applied
+	applied := r.batcher.completeBefore(session.Next)
+	for _, b := range applied {
 		var replies []semaphore.Reply
+		number := b.first
 		for _, c := range b.calls {
 			for _, request := range c.requests {
-				replies = append(replies, lookUpReply(state, request, r.ticket(b.first+uint64(len(replies)))))
+				replies = append(replies, lookUpReply(state, request, r.ticket(number)))
+				number++
 			}
 		}
 		r.finish(b, replies)
 	}
+
 	r.waiters.resume(r.expectsEvent(state))
 }
 
 // lookUpReply reconstructs the reply to an applied request. Sessions store no replies, so only a grant or a
-// place in a queue can be found. A wait whose outcome is open counts as queued, and is then resumed.
+// waiter can be found. A wait whose outcome is open counts as queued, and is then resumed.
 func lookUpReply(state *fsm.State, request semaphore.Request, ticket semaphore.Ticket) semaphore.Reply {
 	queued := semaphore.Reply{Value: fsm.Queued{}}
 	switch q := request.(type) {
 	case fsm.Resume:
 		return queued
 	case semaphore.Acquire:
-		if reply, found, disconnected := state.Lookup(q.Key, q.Holder, ticket); disconnected {
+		reply, found, disconnected := state.Lookup(q.Key, q.Holder, ticket)
+		if disconnected {
 			return queued
-		} else if found {
+		}
+		if found {
 			return reply
 		}
 	}
@@ -105,6 +119,7 @@ func (r *replier) expectsEvent(state *fsm.State) waiterFilter {
 	}
 }
 
+// notify delivers the events that concern this process.
 func (r *replier) notify(events []fsm.Event) {
 	for _, e := range events {
 		if e.Ticket.Process == r.process {
@@ -113,47 +128,57 @@ func (r *replier) notify(events []fsm.Event) {
 	}
 }
 
+// complete delivers the replies to a batch, unless another source has been faster.
 func (r *replier) complete(result fsm.BatchResult) error {
 	b, err := r.batcher.complete(result)
-	if b != nil {
-		r.metrics.commit.Observe((r.now() - b.created).Seconds())
-		r.finish(b, result.Replies)
+	if err != nil {
+		return err
 	}
-	return err
+	if b == nil {
+		return nil
+	}
+	r.metrics.commit.Observe((r.now() - b.created).Seconds())
+	r.finish(b, result.Replies)
+	return nil
 }
 
 // finish distributes the replies of a batch among its calls.
 func (r *replier) finish(b *batch, replies []semaphore.Reply) {
-	first := b.first
+	first := b.first // sequence number of the current call
 	for _, c := range b.calls {
 		n := len(c.requests)
+		own := replies[:n:n]
 		switch {
 		case c.hasCaller():
-			r.reply(c, first, replies[:n:n])
-		case c.err != nil:
-			r.undo(c, first, replies[:n])
+			r.reply(c, first, own)
+		case c.isAbandoned():
+			r.undo(c, first, own)
 		default:
+			// Of the internal requests, only a Resume has a reply that matters.
 			if resume, ok := c.requests[0].(fsm.Resume); ok {
-				r.waiters.resumed(resume.Ticket, replies[0])
+				r.waiters.resumed(resume.Ticket, own[0])
 			}
 		}
-		first, replies = first+uint64(n), replies[n:]
+		first += uint64(n)
+		replies = replies[n:]
 	}
 }
 
 // reply registers the requests that were queued, and wakes the caller.
 func (r *replier) reply(c *call, first uint64, replies []semaphore.Reply) {
 	for i := range replies {
-		if _, queued := replies[i].Value.(fsm.Queued); queued {
-			a := c.requests[i].(semaphore.Acquire)
-			replies[i].Value = r.waiters.add(r.ticket(first+uint64(i)), a, c.started+a.Wait)
+		if _, queued := replies[i].Value.(fsm.Queued); !queued {
+			continue
 		}
+		a := c.requests[i].(semaphore.Acquire)
+		ticket := r.ticket(first + uint64(i))
+		replies[i].Value = r.waiters.add(ticket, a, c.started+a.Wait)
 	}
 	c.replies = replies
 	c.done <- struct{}{}
 }
 
-// undo schedules the release of the grants and places that a call got after its client got UNCERTAIN.
+// undo schedules the end of the grants and waits that a call got after its client got UNCERTAIN.
 func (r *replier) undo(c *call, first uint64, replies []semaphore.Reply) {
 	for i, reply := range replies {
 		switch v := reply.Value.(type) {
@@ -165,6 +190,7 @@ func (r *replier) undo(c *call, first uint64, replies []semaphore.Reply) {
 	}
 }
 
+// ticket identifies the request of this process that has a sequence number.
 func (r *replier) ticket(number uint64) semaphore.Ticket {
 	return semaphore.Ticket{Process: r.process, Number: number}
 }

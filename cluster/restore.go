@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	"slices"
 
 	"github.com/hashicorp/raft"
 
@@ -28,10 +29,14 @@ func checkBackup(path string, log *slog.Logger) error {
 	if err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
-	defer file.Close()                                                    //nolint:errcheck // read only
-	if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() { // a pipe cannot be read twice
+	defer file.Close() //nolint:errcheck // read-only
+
+	// The restore reads the file a second time, which a pipe does not allow.
+	info, err := file.Stat()
+	if err != nil || !info.Mode().IsRegular() {
 		return fmt.Errorf("restore %s: not a regular file", path)
 	}
+
 	state, err := fsm.Restore(file)
 	if err != nil {
 		return fmt.Errorf("restore %s: %w", path, err)
@@ -43,10 +48,12 @@ func checkBackup(path string, log *slog.Logger) error {
 // restore implements Config.Restore.
 func (n *Node) restore(trans raft.Transport) error {
 	file, err := os.Open(n.cfg.Restore)
-	if err == nil {
-		err = errors.Join(n.store.Restore(file, trans), file.Close())
-	}
 	if err != nil {
+		return fmt.Errorf("restore: %w", err)
+	}
+	defer file.Close() //nolint:errcheck // read-only
+
+	if err := n.store.Restore(file, trans); err != nil {
 		return fmt.Errorf("restore: %w", err)
 	}
 	n.cfg.Logger.Info("state restored", "file", n.cfg.Restore)
@@ -59,17 +66,24 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 	if err != nil {
 		return err
 	}
+
+	// The flag may be left over from an earlier start. But an interrupted recovery is always repeated.
 	id := n.store.Identity.Get()
-	if onlyMember(members, cfg.LocalID) && !id.Recovering {
-		n.cfg.Logger.Info("nothing to recover: this node is already the only member")
-		return nil
+	if !id.Recovering {
+		if onlyMember(members, cfg.LocalID) {
+			n.cfg.Logger.Info("nothing to recover: this node is already the only member")
+			return nil
+		}
+		if id.Recovered {
+			return errors.New("other nodes have joined since the last recovery, and another one would split the cluster; start without --recover-single")
+		}
 	}
-	if id.Recovered && !id.Recovering {
-		return errors.New("other nodes have joined since the last recovery, and another one would split the cluster; start without --recover-single")
-	}
-	scratch := &Node{cfg: n.cfg, id: n.id, store: n.store} // Raft leaves the state machine unusable
+
+	// The recovery leaves its state machine unusable, so it gets one of its own.
+	scratch := &Node{cfg: n.cfg, id: n.id, store: n.store}
 	scratch.assemble(n.membership)
-	if err := n.store.Recover(cfg, recoveryFSM{scratch.stateMachine, n.store.Log}, trans); err != nil {
+	replay := recoveryFSM{stateMachine: scratch.stateMachine, log: n.store.Log}
+	if err := n.store.Recover(cfg, replay, trans); err != nil {
 		return fmt.Errorf("--recover-single: %w", err)
 	}
 	n.cfg.Logger.Warn("recovered as a one-node cluster; entries that only the other nodes had are lost, and those nodes need empty directories to rejoin",
@@ -86,20 +100,29 @@ type recoveryFSM struct {
 
 // Apply implements raft.FSM.
 func (r recoveryFSM) Apply(l *raft.Log) any {
-	r.applySkipped(l.Index - 1)
+	for _, configuration := range r.configurationsBefore(l.Index) {
+		r.applyConfiguration(configuration)
+	}
 	return r.stateMachine.Apply(l)
 }
 
-// applySkipped applies the configurations between the previous command and index, in order.
-func (r recoveryFSM) applySkipped(index uint64) {
-	var entry raft.Log
-	if r.log.GetLog(index, &entry) != nil || entry.Type == raft.LogCommand {
-		return
+// configurationsBefore returns the configurations between the previous command and index, oldest first.
+func (r recoveryFSM) configurationsBefore(index uint64) []raft.Configuration {
+	var found []raft.Configuration
+	for i := index - 1; i > 0; i-- {
+		var entry raft.Log
+		if err := r.log.GetLog(i, &entry); err != nil {
+			break // the log starts here
+		}
+		if entry.Type == raft.LogCommand {
+			break
+		}
+		if entry.Type == raft.LogConfiguration {
+			found = append(found, raft.DecodeConfiguration(entry.Data))
+		}
 	}
-	r.applySkipped(index - 1)
-	if entry.Type == raft.LogConfiguration {
-		r.applyConfiguration(raft.DecodeConfiguration(entry.Data))
-	}
+	slices.Reverse(found)
+	return found
 }
 
 func onlyMember(members raft.Configuration, id raft.ServerID) bool {

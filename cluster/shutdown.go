@@ -15,6 +15,7 @@ const drainTimeout = 2 * time.Second
 // up after two seconds.
 func (n *Node) HandOver() { n.handOverTo("") }
 
+// handOverTo is HandOver to a given voter, or to any if id is empty.
 func (n *Node) handOverTo(id string) {
 	ctx, cancel := context.WithTimeout(context.Background(), drainTimeout)
 	defer cancel()
@@ -32,21 +33,27 @@ func (n *Node) Halt() {
 
 // Close waits briefly for pending requests, fails the rest, and stops the node.
 func (n *Node) Close() error {
+	// Finish the requests while the cluster can still commit them.
 	drain(n.batcher.idle)
 	n.Halt()
+
+	// Stop proposing, and let Raft resolve the entries that it has.
 	n.membership.Close()
 	n.cancel()
 	n.wg.Wait()
 	resolved := func() bool { return n.proposer.futures.Load() == 0 }
 	drain(resolved)
-	// Raft's shutdown and a snapshot wait for RPCs and for a failed flush. The next two steps end both.
+
+	// Raft's shutdown and a snapshot wait for RPCs and for a failed flush, so end both before waiting for them.
 	shutdown := n.raft.Shutdown()
-	err := n.closeNetwork()
+	networkErr := n.closeNetwork()
 	n.store.StopParallelWrites()
-	err = errors.Join(err, shutdown.Error())
+	raftErr := shutdown.Error()
 	n.compaction.Wait()
 	drain(resolved)
-	return errors.Join(err, n.store.Close())
+
+	storeErr := n.store.Close()
+	return errors.Join(networkErr, raftErr, storeErr)
 }
 
 func (n *Node) closeNetwork() error {
@@ -59,7 +66,8 @@ func (n *Node) closeNetwork() error {
 
 // drain waits until done returns true, for at most drainTimeout.
 func drain(done func() bool) {
-	for deadline := time.Now().Add(drainTimeout); !done() && time.Now().Before(deadline); {
+	deadline := time.Now().Add(drainTimeout)
+	for !done() && time.Now().Before(deadline) {
 		time.Sleep(time.Millisecond)
 	}
 }

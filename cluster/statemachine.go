@@ -30,8 +30,8 @@ type stateMachine struct {
 	checksummer *checksummer
 	followers   *forward.Server
 	metrics     *Metrics
-	fatal       func(error)
-	wake        func() // called after each entry, which may have made room for the next
+	fatal       func(error) // does not return
+	wake        func()      // called after each entry, which may have made room for the next
 	expired     func([]semaphore.Expiry)
 	// beforeApply waits until an entry is on this node's disk. It returns false if it never will be.
 	beforeApply func(index uint64) bool
@@ -40,19 +40,23 @@ type stateMachine struct {
 	lastClock  clockReading // the state's clock, and when this node applied the entry that set it
 	incomplete bool         // entries were skipped because the node closed before they were flushed
 
-	view                 atomic.Pointer[stateView]
-	logBytes, logEntries atomic.Int64 // applied since the last snapshot
+	view       atomic.Pointer[stateView] // never nil
+	logBytes   atomic.Int64              // applied since the last snapshot
+	logEntries atomic.Int64              // likewise
 }
 
 // stateView is an immutable summary of the state after an entry.
 type stateView struct {
 	version      int
 	clock        fsm.Time
-	nextDeadline fsm.Time
+	nextDeadline fsm.Time // valid if hasDeadline is set
 	hasDeadline  bool
 	stats        fsm.Stats
 	nodes        fsm.Nodes
 }
+
+// hasBacklog reports whether more deadlines were due than the last entry could process.
+func (v *stateView) hasBacklog() bool { return v.hasDeadline && v.nextDeadline <= v.clock }
 
 // entryResult is what Raft's future returns to the proposer.
 type entryResult struct {
@@ -60,8 +64,8 @@ type entryResult struct {
 	disconnected int  // processes
 
 	// For a TermStart entry:
-	clock    clockReading
-	sessions []fsm.Session
+	clock    clockReading  // from which the new leader continues
+	sessions []fsm.Session // the processes that the new leader must hear from
 }
 
 func (m *stateMachine) setState(state *fsm.State) {
@@ -70,21 +74,28 @@ func (m *stateMachine) setState(state *fsm.State) {
 	m.publish()
 }
 
+// publish makes the current state visible to other goroutines.
 func (m *stateMachine) publish() {
 	next, ok := m.state.NextDeadline()
 	m.view.Store(&stateView{
-		version: m.state.Version(),
-		clock:   m.state.Now(), nextDeadline: next, hasDeadline: ok, stats: m.state.Stats(), nodes: m.state.Nodes(),
+		version:      m.state.Version(),
+		clock:        m.state.Now(),
+		nextDeadline: next,
+		hasDeadline:  ok,
+		stats:        m.state.Stats(),
+		nodes:        m.state.Nodes(),
 	})
 }
 
 // ApplyBatch implements raft.BatchingFSM, which also receives configuration changes.
 func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 	results := make([]any, len(logs))
-	if !m.beforeApply(logs[len(logs)-1].Index) {
+	flushed := m.beforeApply(logs[len(logs)-1].Index)
+	if !flushed {
 		m.incomplete = true
 		return results
 	}
+
 	for i, l := range logs {
 		switch l.Type {
 		case raft.LogCommand:
@@ -107,16 +118,20 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	}
 	m.logBytes.Add(int64(len(l.Data)))
 	m.logEntries.Add(1)
+
 	response := entryResult{stale: result.Stale, disconnected: len(result.Disconnected)}
 	switch {
 	case result.Stale:
 		m.metrics.staleEntries.Inc()
 	case result.TermStart != nil:
-		response.clock, response.sessions = m.lastClock, m.state.Sessions()
+		// This entry carries no time, so the last reading still holds.
+		response.clock = m.lastClock
+		response.sessions = m.state.Sessions()
 	default:
 		m.lastClock = clockReading{clock: m.state.Now(), seen: m.clock.Monotonic()}
 	}
 	m.publish()
+
 	m.replier.entryApplied(l.Term, result, m.state)
 	m.followers.Publish(result)
 	m.expired(result.Expired)
@@ -127,10 +142,12 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	return response
 }
 
+// wantsReplies reports whether this node delivers the replies for a process. The others are not computed.
 func (m *stateMachine) wantsReplies(process uint64) bool {
 	return process == m.process || m.followers.Wants(process)
 }
 
+// sessionReplaced reports whether this node's session now belongs to another process.
 func (m *stateMachine) sessionReplaced() bool {
 	return slices.ContainsFunc(m.state.Sessions(), func(s fsm.Session) bool {
 		return s.Node == m.nodeID && s.Process != m.process
@@ -172,6 +189,7 @@ func (m *stateMachine) Restore(r io.ReadCloser) error {
 	return nil
 }
 
+// snapshot adapts fsm.Snapshot to raft.FSMSnapshot.
 type snapshot struct {
 	*fsm.Snapshot
 	metrics *Metrics

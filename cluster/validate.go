@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -32,7 +31,14 @@ func (c Config) Validate() error {
 	case c.SnapshotBytes <= 0:
 		return errors.New("--snapshot-bytes must be positive")
 	}
-	return cmp.Or(c.Limits.Validate(), c.validateStart(), c.validatePeers())
+
+	if err := c.Limits.Validate(); err != nil {
+		return err
+	}
+	if err := c.validateStart(); err != nil {
+		return err
+	}
+	return c.validatePeers()
 }
 
 // validateStart checks the settings that decide how the node becomes a member.
@@ -40,7 +46,7 @@ func (c Config) validateStart() error {
 	switch {
 	case c.BootstrapExpect < 0 || c.BootstrapExpect > maxBootstrapExpect:
 		return fmt.Errorf("--bootstrap-expect must be between 0 and %d", maxBootstrapExpect)
-	case c.PeerListen == "" && (len(c.Join) > 0 || c.BootstrapExpect > 0):
+	case !c.hasPeers() && (len(c.Join) > 0 || c.BootstrapExpect > 0):
 		return errors.New("--join and --bootstrap-expect require --peer-listen")
 	case c.Restore != "" && c.RecoverSingle:
 		return errors.New("--restore and --recover-single cannot be combined")
@@ -50,7 +56,9 @@ func (c Config) validateStart() error {
 		return errors.New("--recover-single starts a one-node cluster; omit --join and --bootstrap-expect")
 	case c.BootstrapExpect > 1 && len(c.Join) == 0:
 		return fmt.Errorf("--bootstrap-expect %d requires --join with the addresses of the other nodes", c.BootstrapExpect)
-	case c.Restore == "":
+	}
+
+	if c.Restore == "" {
 		return nil
 	}
 	info, err := os.Stat(c.Restore)
@@ -63,24 +71,41 @@ func (c Config) validateStart() error {
 	return nil
 }
 
-func (c Config) validatePeers() (err error) {
+// validatePeers checks the addresses of this node and its peers, and their authentication.
+func (c Config) validatePeers() error {
 	if c.PeerAdvertise != "" {
-		err = CheckAddress("--peer-advertise", c.PeerAdvertise)
+		if err := CheckAddress("--peer-advertise", c.PeerAdvertise); err != nil {
+			return err
+		}
 	}
 	for _, address := range c.Join {
-		err = cmp.Or(err, CheckAddress("--join", address))
+		if err := CheckAddress("--join", address); err != nil {
+			return err
+		}
 	}
-	if err != nil || c.PeerListen == "" {
-		return err
+
+	if !c.hasPeers() {
+		return nil
 	}
 	return c.PeerSecurity.Check(c.PeerListen, c.PeerAdvertise)
 }
 
 // CheckAddress returns an error unless address is a host:port that can be dialed. The error starts with name.
 func CheckAddress(name, address string) error {
-	host, port, _ := net.SplitHostPort(address)
-	if n, err := strconv.ParseUint(port, 10, 16); err != nil || n == 0 || host == "" || net.ParseIP(host).IsUnspecified() {
+	if !dialable(address) {
 		return fmt.Errorf("%s: invalid address %q; use a specific host and port, such as node1:7361", name, address)
 	}
 	return nil
+}
+
+func dialable(address string) bool {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return false
+	}
+	if host == "" || net.ParseIP(host).IsUnspecified() {
+		return false
+	}
+	number, err := strconv.ParseUint(port, 10, 16)
+	return err == nil && number != 0
 }

@@ -17,15 +17,26 @@ const cancelAfter = 50 * time.Millisecond
 
 // waiter is a queued Acquire of one of this node's clients. Its fields are guarded by waiters.mu.
 type waiter struct {
-	acquire   semaphore.Acquire
-	ticket    semaphore.Ticket
-	waiting   semaphore.Waiting
-	deadline  time.Duration // end of its WAIT
-	timer     *timers.Timer
+	acquire  semaphore.Acquire
+	ticket   semaphore.Ticket
+	waiting  semaphore.Waiting // the client's handle
+	deadline time.Duration     // end of its WAIT
+	timer    *timers.Timer     // for the next step if no event arrives: timeOut, then abandon
+
+	// These conditions are independent of each other.
 	canceled  bool // a CancelWait was submitted
 	abandoned bool // the client got UNCERTAIN, so a late grant must be revoked
 	resuming  bool // a Resume is outstanding, and its reply replaces any event
 }
+
+// departure is how far a node that shuts down has come in disconnecting its process.
+type departure int
+
+const (
+	staying departure = iota // no wait was detached
+	leaving                  // the leader was asked to disconnect the process
+	left                     // that disconnect was applied
+)
 
 // waiters connects this node's waiting clients with the wait queues in the state machine. A waiter is added
 // when its request is queued, and removed by the event for its ticket. It is safe for concurrent use.
@@ -33,22 +44,28 @@ type waiters struct {
 	submit  func(semaphore.Request) // queues an internal request without blocking
 	leave   func()                  // asks the leader to disconnect this process
 	now     func() time.Duration
-	grace   time.Duration
+	grace   time.Duration // see Config.WaiterGrace
 	metrics *Metrics
 	timers  timers.Queue
 
-	mu       sync.Mutex
-	byTicket map[uint64]*waiter
-	revokes  map[*timers.Timer]struct{}
-	leaving  bool // leave was called
-	left     bool // the disconnect that leave requested has been applied
-	closed   bool
+	mu sync.Mutex
+	// byTicket has the waits that the state machine has not ended, by ticket number.
+	// Invariant: the client of such a waiter has its reply if and only if the waiter is abandoned.
+	byTicket  map[uint64]*waiter
+	revokes   map[*timers.Timer]struct{} // scheduled by revokeLater
+	departure departure
+	closed    bool
 }
 
 func newWaiters(cfg Config, submit func(semaphore.Request), leave func()) *waiters {
 	return &waiters{
-		submit: submit, leave: leave, now: cfg.Clock.Monotonic, grace: cfg.WaiterGrace, metrics: cfg.Metrics,
-		byTicket: make(map[uint64]*waiter), revokes: make(map[*timers.Timer]struct{}),
+		submit:   submit,
+		leave:    leave,
+		now:      cfg.Clock.Monotonic,
+		grace:    cfg.WaiterGrace,
+		metrics:  cfg.Metrics,
+		byTicket: make(map[uint64]*waiter),
+		revokes:  make(map[*timers.Timer]struct{}),
 	}
 }
 
@@ -66,20 +83,26 @@ func (ws *waiters) add(t semaphore.Ticket, a semaphore.Acquire, deadline time.Du
 		return &w.waiting
 	}
 	ws.byTicket[t.Number] = w
-	w.timer = ws.timers.AfterFunc(deadline+cancelAfter-ws.now(), ws.whileWaiting(w, (*waiters).timeOut))
+	ws.schedule(w, deadline+cancelAfter, (*waiters).timeOut)
 	return &w.waiting
 }
 
-// addAbandoned registers a request that was queued after its client got UNCERTAIN. It keeps its place for the
+// addAbandoned registers a request that was queued after its client got UNCERTAIN. It keeps its position for the
 // grace period, in which the client can retry.
 func (ws *waiters) addAbandoned(t semaphore.Ticket, a semaphore.Acquire) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if !ws.closed {
-		w := &waiter{ticket: t, acquire: a, abandoned: true}
-		w.timer = ws.timers.AfterFunc(ws.grace, ws.whileWaiting(w, (*waiters).cancel))
-		ws.byTicket[t.Number] = w
+	if ws.closed {
+		return
 	}
+	w := &waiter{ticket: t, acquire: a, abandoned: true}
+	ws.byTicket[t.Number] = w
+	ws.schedule(w, ws.now()+ws.grace, (*waiters).cancel)
+}
+
+// schedule calls action at the given time, unless the wait has ended by then. The lock must be held.
+func (ws *waiters) schedule(w *waiter, at time.Duration, action func(*waiters, *waiter)) {
+	w.timer = ws.timers.AfterFunc(at-ws.now(), ws.whileWaiting(w, action))
 }
 
 // whileWaiting returns a function that calls action under the lock, unless the wait has ended.
@@ -100,33 +123,37 @@ func (ws *waiters) cancel(w *waiter) { ws.submitCancel(w, false) }
 func (ws *waiters) hangUp(w *waiter) { ws.submitCancel(w, true) }
 
 func (ws *waiters) submitCancel(w *waiter, keepPosition bool) {
-	if !w.canceled {
-		w.canceled = true
-		ws.submit(fsm.CancelWait{Key: w.acquire.Key, Holder: w.acquire.Holder, Ticket: w.ticket, KeepPosition: keepPosition})
+	if w.canceled {
+		return
 	}
+	w.canceled = true
+	ws.submit(fsm.CancelWait{Key: w.acquire.Key, Holder: w.acquire.Holder, Ticket: w.ticket, KeepPosition: keepPosition})
 }
 
 // timeOut cancels an overdue wait. If that is not applied in time either, the client gets UNCERTAIN.
 func (ws *waiters) timeOut(w *waiter) {
 	ws.cancel(w)
-	w.timer = ws.timers.AfterFunc(w.deadline+uncertainAfter-ws.now(), ws.whileWaiting(w, (*waiters).abandon))
+	ws.schedule(w, w.deadline+uncertainAfter, (*waiters).abandon)
 }
 
+// abandon answers the client with UNCERTAIN. The waiter stays registered, because it may still get a grant.
 func (ws *waiters) abandon(w *waiter) {
 	w.abandoned = true
 	ws.metrics.uncertain.Inc()
 	w.waiting.Finish(semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)})
 }
 
-// detach ends a wait because the node shuts down. Disconnecting the process keeps the places of all its
+// detach ends a wait because the node shuts down. Disconnecting the process keeps the positions of all its
 // waiters, so their clients can retry at another node.
 func (ws *waiters) detach(w *waiter) {
-	switch {
-	case ws.left: // queued after the disconnect
-		ws.cancel(w)
-	case !ws.leaving:
-		ws.leaving = true
+	switch ws.departure {
+	case staying:
+		ws.departure = leaving
 		ws.leave()
+	case leaving:
+		// The disconnect will end this wait too.
+	case left:
+		ws.cancel(w) // it was queued after the disconnect
 	}
 }
 
@@ -139,16 +166,21 @@ func (ws *waiters) notify(e fsm.Event) {
 	}
 }
 
+// finish removes a waiter whose wait has ended, and passes the reply to its client. The lock must be held.
 func (ws *waiters) finish(w *waiter, reply semaphore.Reply) {
 	delete(ws.byTicket, w.ticket.Number)
 	w.timer.Stop()
+
 	if !w.abandoned {
 		w.waiting.Finish(reply)
-	} else if g, ok := reply.Value.(*semaphore.Grant); ok {
+		return
+	}
+	if g, granted := reply.Value.(*semaphore.Grant); granted {
 		ws.revokeLaterLocked(w.acquire.Key, g)
 	}
 }
 
+// waiterFilter selects waiters by their request and ticket.
 type waiterFilter func(semaphore.Acquire, semaphore.Ticket) bool
 
 // resume submits a Resume for each waiter that will get no event: the leader has declared this process lost,
@@ -156,14 +188,18 @@ type waiterFilter func(semaphore.Acquire, semaphore.Ticket) bool
 func (ws *waiters) resume(expectsEvent waiterFilter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
+
+	// Go in the order of arrival, because a Resume may have to queue its request again.
 	for _, number := range slices.Sorted(maps.Keys(ws.byTicket)) {
 		w := ws.byTicket[number]
 		if w.resuming || expectsEvent(w.acquire, w.ticket) {
 			continue
 		}
 		w.resuming = true
+
 		r := fsm.Resume{Acquire: w.acquire, Ticket: w.ticket}
-		if r.Wait = max(0, w.deadline-ws.now()); w.canceled {
+		r.Wait = max(0, w.deadline-ws.now())
+		if w.canceled {
 			r.Wait = 0 // it must not enter the queue again
 		}
 		ws.submit(r)
@@ -174,11 +210,13 @@ func (ws *waiters) resume(expectsEvent waiterFilter) {
 func (ws *waiters) resumed(t semaphore.Ticket, reply semaphore.Reply) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if w := ws.byTicket[t.Number]; w != nil {
-		w.resuming = false
-		if _, queued := reply.Value.(fsm.Queued); !queued {
-			ws.finish(w, reply)
-		}
+	w := ws.byTicket[t.Number]
+	if w == nil {
+		return
+	}
+	w.resuming = false
+	if _, queued := reply.Value.(fsm.Queued); !queued {
+		ws.finish(w, reply)
 	}
 }
 
@@ -187,10 +225,11 @@ func (ws *waiters) resumed(t semaphore.Ticket, reply semaphore.Reply) {
 func (ws *waiters) disconnected(expectsEvent waiterFilter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	if !ws.leaving {
+	if ws.departure == staying {
 		return
 	}
-	ws.left = true
+	ws.departure = left
+
 	for _, w := range ws.byTicket {
 		if w.resuming || expectsEvent(w.acquire, w.ticket) {
 			ws.cancel(w)
@@ -208,9 +247,13 @@ func (ws *waiters) revokeLater(key string, g *semaphore.Grant) {
 }
 
 func (ws *waiters) revokeLaterLocked(key string, g *semaphore.Grant) {
-	if ws.closed || g.Replayed {
+	if ws.closed {
 		return
 	}
+	if g.Replayed { // the holder may know it from an earlier reply
+		return
+	}
+
 	var timer *timers.Timer
 	timer = ws.timers.AfterFunc(ws.grace, func() {
 		ws.mu.Lock()
@@ -234,6 +277,7 @@ func (ws *waiters) close() {
 	}
 }
 
+// revoke returns the request that undoes a grant.
 func revoke(key string, g *semaphore.Grant) fsm.Revoke {
 	return fsm.Revoke{Key: key, Holder: g.Holder, Ticket: g.Ticket}
 }
