@@ -18,9 +18,14 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
-func (a *app) acquireCommand() *cobra.Command {
-	var request requestFlags
-	var showSlots bool
+type acquireOptions struct {
+	name      string
+	request   requestFlags
+	showSlots bool
+}
+
+func newAcquireCommand(a *app) *cobra.Command {
+	var opts acquireOptions
 	cmd := &cobra.Command{
 		Use:   "acquire NAME",
 		Short: "Acquire a permit without renewing it",
@@ -31,70 +36,95 @@ Repeating the command with the same --holder returns the same permit and
 restarts its lease. Exits with status 75 if no permit is available.`,
 		Example:           "  semctl acquire reboot --holder host-7 --persist --wait 5m",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		PreRunE:           request.validate,
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			signal.Ignore(syscall.SIGPIPE) // a closed stdout must not kill semctl before detachOrRelease
-			name := args[0]
-			p, err := c.Acquire(ctx, name, request.options()...)
-			noPermit, refused := errors.AsType[*client.NoPermitError](err)
-			switch {
-			case err == nil:
-				err = detachOrRelease(p, a.printGrant(p, request.permits, showSlots))
-			case refused && !errors.Is(err, client.ErrQueueFull):
-				err = a.printNoPermit(noPermit)
-			default:
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := opts.request.validate(cmd); err != nil {
 				return err
 			}
-			if actual, warning := run.CapacityWarning(ctx, c, name, request.capacity); warning != "" {
-				a.log(object{{"event", "capacity"}, {"semaphore", name}, {"capacity", actual}}, termtext.Quote(name)+": "+warning)
-			}
-			return err
-		}),
+			opts.name = args[0]
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
 	}
-	request.define(cmd.Flags(), "0s")
-	cmd.Flags().BoolVar(&showSlots, "slots", false, "print all slots, not only the first")
+	opts.request.define(cmd.Flags(), "0s")
+	cmd.Flags().BoolVar(&opts.showSlots, "slots", false, "print all slots, not only the first")
 	return cmd
 }
 
-func (a *app) printGrant(p *client.Permit, permits int64, showSlots bool) error {
+func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	signal.Ignore(syscall.SIGPIPE) // a closed stdout must not kill semctl before detachOrRelease
+
+	p, err := c.Acquire(ctx, opts.name, opts.request.options()...)
+	noPermit, refused := errors.AsType[*client.NoPermitError](err)
+	switch {
+	case err == nil:
+		printErr := opts.printGrant(out, p)
+		err = detachOrRelease(p, printErr)
+	case refused && !errors.Is(err, client.ErrQueueFull):
+		err = printNoPermit(out, noPermit)
+	default:
+		return err
+	}
+
+	// The warning can also explain a refusal.
+	actual, warning := run.CapacityWarning(ctx, c, opts.name, opts.request.capacity)
+	if warning != "" {
+		o := object{{"event", "capacity"}, {"semaphore", opts.name}, {"capacity", actual}}
+		out.log(o, termtext.Quote(opts.name)+": "+warning)
+	}
+	return err
+}
+
+func (opts *acquireOptions) printGrant(out *printer, p *client.Permit) error {
+	permits := opts.request.permits
 	o := object{{"semaphore", p.Name()}, {"granted", true}, {"permits", permits}}.with(wireGrant(p))
-	rows := []row{{"holder", p.Holder()}, {"token", p.Token()}, {"slot", p.Slot()}, {"permits", permits}, {"expires", p.Lease()}}
+
+	rows := []row{
+		{"holder", p.Holder()},
+		{"token", p.Token()},
+		{"slot", p.Slot()},
+		{"permits", permits},
+		{"expires", p.Lease()},
+	}
 	if p.Replayed() {
 		rows = append(rows, row{"replayed", "yes (already held)"})
 	}
-	if showSlots {
+	if opts.showSlots {
 		rows = append(rows, row{"slots", run.FormatSlots(p)})
 	}
-	return a.print(o, formatTable(rows...))
+	return out.print(o, formatTable(rows...))
 }
 
-func (a *app) printNoPermit(err *client.NoPermitError) error {
+func printNoPermit(out *printer, err *client.NoPermitError) error {
 	o := object{{"semaphore", err.Name}, {"granted", false}}
 	if err.RetryAfter > 0 {
 		o = append(o, member{"retry_after_ms", millis(err.RetryAfter)})
 	}
-	return a.printNegative(exitNoPermit, o, err.Error())
+	return out.printNegative(exitNoPermit, o, err.Error())
 }
 
 // detachOrRelease leaves a permit held after it has been printed. If printing failed, it releases a
 // new permit, because the user may not know its holder ID.
 func detachOrRelease(p *client.Permit, printErr error) error {
 	if printErr != nil && !p.Replayed() {
-		_ = p.Release() // otherwise the lease expires
+		_ = p.Release() // if this fails too, the lease expires
 		return printErr
 	}
-	return cmp.Or(printErr, p.Detach())
+	detachErr := p.Detach()
+	return cmp.Or(printErr, detachErr)
 }
 
 // requestFlags are the flags that acquire and run share. Zero values are left to the server.
 type requestFlags struct {
-	capacity, permits int64
-	wait, lease       time.Duration
-	holder, label     string
-	fresh, persist    bool
-	group             string
-	priority          time.Duration
-	maxWaiters        int64
+	capacity   int64
+	permits    int64
+	wait       time.Duration
+	lease      time.Duration
+	persist    bool
+	holder     string
+	fresh      bool
+	label      string
+	group      string
+	priority   time.Duration
+	maxWaiters int64
 }
 
 func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
@@ -112,7 +142,7 @@ func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
 	flags.BoolVar(&r.persist, "persist", false, "never expire; requires --holder")
 }
 
-func (r *requestFlags) validate(cmd *cobra.Command, _ []string) error {
+func (r *requestFlags) validate(cmd *cobra.Command) error {
 	switch {
 	case r.persist && r.holder == "":
 		return errors.New("--persist requires --holder, so that you can release the permit later")
@@ -124,20 +154,35 @@ func (r *requestFlags) validate(cmd *cobra.Command, _ []string) error {
 
 func (r *requestFlags) options() []client.Option {
 	options := []client.Option{
-		client.Permits(r.permits), client.Wait(r.wait), client.Label(r.label),
-		client.Group(r.group), client.Priority(r.priority), client.MaxWaiters(r.maxWaiters),
+		client.Permits(r.permits),
+		client.Wait(r.wait),
+		client.Label(r.label),
+		client.Group(r.group),
+		client.Priority(r.priority),
+		client.MaxWaiters(r.maxWaiters),
 	}
-	add := func(given bool, option client.Option) {
-		if given {
-			options = append(options, option)
-		}
+	if r.holder != "" {
+		options = append(options, client.Holder(r.holder))
+	} else {
+		options = append(options, client.HolderPrefix(holderPrefix()))
 	}
-	host, _ := os.Hostname()
-	add(r.holder == "", client.HolderPrefix(fmt.Sprintf("%s-%d-", cmp.Or(host, "semctl"), os.Getpid())))
-	add(r.holder != "", client.Holder(r.holder))
-	add(r.capacity != 0, client.Capacity(r.capacity))
-	add(r.lease != 0, client.Lease(r.lease))
-	add(r.persist, client.Persist())
-	add(r.fresh, client.Takeover())
+	if r.capacity != 0 {
+		options = append(options, client.Capacity(r.capacity))
+	}
+	if r.lease != 0 {
+		options = append(options, client.Lease(r.lease))
+	}
+	if r.persist {
+		options = append(options, client.Persist())
+	}
+	if r.fresh {
+		options = append(options, client.Takeover())
+	}
 	return options
+}
+
+// holderPrefix names this machine and process, so that an operator can find the holder.
+func holderPrefix() string {
+	host, _ := os.Hostname() // empty after an error
+	return fmt.Sprintf("%s-%d-", cmp.Or(host, "semctl"), os.Getpid())
 }

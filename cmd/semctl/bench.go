@@ -14,7 +14,7 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/bench"
 )
 
-func (a *app) benchCommand() *cobra.Command {
+func newBenchCommand(a *app) *cobra.Command {
 	var cfg bench.Config
 	cmd := &cobra.Command{
 		Use:   "bench",
@@ -23,17 +23,21 @@ func (a *app) benchCommand() *cobra.Command {
 and prints the results so far. Exits with status 1 if a capacity was exceeded.`,
 		Example: `  semctl bench --capacity 8 --wait 1m --hold 5ms
   semctl bench --redis --addr 127.0.0.1:6379`,
-		RunE: func(cmd *cobra.Command, _ []string) (err error) {
-			if cfg.Servers, err = a.connection.config(); err != nil {
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			var err error
+			cfg.Servers, err = a.connection.config()
+			if err != nil {
 				return err
 			}
 			if err := cfg.Validate(); err != nil {
 				return err
 			}
-			return withStatus(a.bench(cmd.Context(), cfg))
+			return withStatus(runBench(cmd.Context(), &a.out, cfg))
 		},
 	}
-	flags, duration := cmd.Flags(), durationAtLeast(0)
+
+	flags := cmd.Flags()
+	duration := durationAtLeast(0)
 	flags.IntVarP(&cfg.Clients, "clients", "c", 50, "open `n` connections in total")
 	flags.IntVarP(&cfg.Pipeline, "pipeline", "P", 1, "send `n` requests per batch")
 	flags.IntVar(&cfg.Semaphores, "semaphores", 1, "spread the clients over `n` semaphores")
@@ -49,46 +53,66 @@ and prints the results so far. Exits with status 1 if a capacity was exceeded.`,
 	return cmd
 }
 
-func (a *app) bench(ctx context.Context, cfg bench.Config) error {
+func runBench(ctx context.Context, out *printer, cfg bench.Config) error {
 	ctx, stop := signalContext(ctx)
 	defer stop()
 	report, err := bench.Run(ctx, cfg)
 	if err != nil {
 		return &exitError{exitUnavailable, err}
 	}
+
 	text := formatReport(report)
 	if !cfg.AcquiresOnly {
 		text += fmt.Sprint("\n\npeak permits held per semaphore: ", report.PeakHeld)
 	}
-	if err := a.print(reportObject(report), text); err != nil {
+	if err := out.print(reportObject(report), text); err != nil {
 		return err
 	}
+
 	if report.PeakHeld > report.Capacity {
 		return exitErrorf(exitRejected, "%d permits were held at once, but the capacity is %d", report.PeakHeld, report.Capacity)
 	}
 	return nil
 }
 
+// formatReport returns a table of counts and one of latencies. Each has rows for every server, and for the total.
 func formatReport(r bench.Report) string {
-	ms := func(d time.Duration) string { return fmt.Sprintf("%.2fms", d.Seconds()*1000) }
 	counts := []row{{"SERVER", "GRANTED", "PER SECOND", "REFUSED", "ERRORS", "LONGEST GAP"}}
 	latencies := []row{{"LATENCY", "P50", "P90", "P99", "P99.9", "MAX", "MEAN"}}
-	addLatency := func(name string, l bench.Latency) {
-		if l.Count > 0 {
-			latencies = append(latencies, row{strings.TrimSpace(name), ms(l.P50), ms(l.P90), ms(l.P99), ms(l.P999), ms(l.Worst), ms(l.Mean)})
-		}
-	}
 	for _, s := range append(r.Addrs, r.Total) {
-		var failures []string
-		for _, code := range slices.Sorted(maps.Keys(s.Errors)) {
-			failures = append(failures, fmt.Sprint(s.Errors[code], " ", code))
+		server := cmp.Or(s.Addr, "all")
+		counts = append(counts, row{server, s.Granted, int64(s.PerSecond), s.Refused, formatErrors(s.Errors), formatMillis(s.Gap)})
+		if s.Acquire.Count > 0 {
+			latencies = append(latencies, latencyRow("acquire "+s.Addr, s.Acquire))
 		}
-		counts = append(counts, row{cmp.Or(s.Addr, "all"), s.Granted, int64(s.PerSecond), s.Refused, cmp.Or(strings.Join(failures, ", "), "0"), ms(s.Gap)})
-		addLatency("acquire "+s.Addr, s.Acquire)
-		addLatency("release "+s.Addr, s.Release)
+		if s.Release.Count > 0 {
+			latencies = append(latencies, latencyRow("release "+s.Addr, s.Release))
+		}
 	}
 	return formatTable(counts...) + "\n\n" + formatTable(latencies...)
 }
+
+func latencyRow(name string, l bench.Latency) row {
+	r := row{strings.TrimSpace(name)}
+	for _, d := range []time.Duration{l.P50, l.P90, l.P99, l.P999, l.Worst, l.Mean} {
+		r = append(r, formatMillis(d))
+	}
+	return r
+}
+
+// formatErrors lists the errors by code, as in "3 CLUSTERDOWN, 1 connection".
+func formatErrors(counts map[string]int64) string {
+	if len(counts) == 0 {
+		return "0"
+	}
+	var parts []string
+	for _, code := range slices.Sorted(maps.Keys(counts)) {
+		parts = append(parts, fmt.Sprint(counts[code], " ", code))
+	}
+	return strings.Join(parts, ", ")
+}
+
+func formatMillis(d time.Duration) string { return fmt.Sprintf("%.2fms", d.Seconds()*1000) }
 
 func reportObject(r bench.Report) object {
 	servers := []object{}

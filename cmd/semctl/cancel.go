@@ -10,26 +10,41 @@ import (
 	"github.com/semserver/semserver/internal/wire"
 )
 
-func (a *app) cancelCommand() *cobra.Command {
+type cancelOptions struct {
+	name   string
+	holder string
+}
+
+func newCancelCommand(a *app) *cobra.Command {
+	var opts cancelOptions
 	return &cobra.Command{
 		Use:   "cancel NAME HOLDER",
 		Short: "Remove a waiter from the queue",
 		Long: `Remove a waiter from the queue. Its request ends as if it had timed out.
 Exits with status 1 if the holder is not in the queue.`,
 		ValidArgsFunction: a.complete(semaphoreNames, waiterIDs),
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			name, holder := args[0], args[1]
-			result, err := c.Cancel(ctx, name, holder)
-			o := object{{"semaphore", name}, {"holder", holder}}
-			switch {
-			case err != nil:
-				return err
-			case result == client.NotFound:
-				return a.printNegative(exitRejected, o.with(wire.Cancellation{Canceled: new(false)}), termtext.Quote(holder)+" is not in the queue")
-			case result == client.MaybeRemoved:
-				return a.print(o.with(wire.Cancellation{Canceled: nil}), "no longer in the queue")
-			}
-			return a.print(o.with(wire.Cancellation{Canceled: new(true)}), "removed from the queue")
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.name = args[0]
+			opts.holder = args[1]
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
+	}
+}
+
+func (opts *cancelOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	result, err := c.Cancel(ctx, opts.name, opts.holder)
+	if err != nil {
+		return err
+	}
+
+	o := object{{"semaphore", opts.name}, {"holder", opts.holder}}
+	switch result {
+	case client.NotFound:
+		o = o.with(wire.Cancellation{Canceled: new(false)})
+		return out.printNegative(exitRejected, o, termtext.Quote(opts.holder)+" is not in the queue")
+	case client.MaybeRemoved:
+		return out.print(o.with(wire.Cancellation{Canceled: nil}), "no longer in the queue")
+	default:
+		return out.print(o.with(wire.Cancellation{Canceled: new(true)}), "removed from the queue")
 	}
 }

@@ -25,8 +25,13 @@ type nameSource func(ctx context.Context, c *client.Client, args []string, prefi
 // complete returns a function that completes argument i from sources[i]. Errors yield no suggestions.
 func (a *app) complete(sources ...nameSource) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, prefix string) ([]string, cobra.ShellCompDirective) {
+		if len(args) >= len(sources) {
+			return nil, cobra.ShellCompDirectiveNoFileComp
+		}
+		source := sources[len(args)]
+
 		cfg, err := a.connection.config()
-		if err != nil || len(args) >= len(sources) {
+		if err != nil {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		c, err := client.New(cfg)
@@ -34,9 +39,10 @@ func (a *app) complete(sources ...nameSource) cobra.CompletionFunc {
 			return nil, cobra.ShellCompDirectiveNoFileComp
 		}
 		defer func() { _ = c.Close() }()
+
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
-		return sources[len(args)](ctx, c, args, prefix), cobra.ShellCompDirectiveNoFileComp
+		return source(ctx, c, args, prefix), cobra.ShellCompDirectiveNoFileComp
 	}
 }
 
@@ -65,7 +71,8 @@ func suggest[T any](items iter.Seq2[T, error], prefix string, nameOf func(T) str
 		if err != nil || len(names) == maxCompletions {
 			break
 		}
-		if name := nameOf(item); strings.HasPrefix(name, prefix) && safe.MatchString(name) {
+		name := nameOf(item)
+		if strings.HasPrefix(name, prefix) && safe.MatchString(name) {
 			names = append(names, name)
 		}
 	}

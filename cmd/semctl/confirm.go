@@ -2,7 +2,6 @@ package main
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -28,19 +27,30 @@ func (c *confirmation) ask(ctx context.Context, operation string) error {
 	if !isTerminal(os.Stdin) {
 		return exitErrorf(exitUsage, "confirmation required; add --yes to %s", operation)
 	}
+
+	// A plain read could not be interrupted by a signal.
 	in, err := cancelreader.NewReader(os.Stdin)
 	if err != nil {
 		return fmt.Errorf("read confirmation: %w", err)
 	}
 	defer func() { _ = in.Close() }()
-	defer context.AfterFunc(ctx, func() { in.Cancel() })()
+	stop := context.AfterFunc(ctx, func() { in.Cancel() })
+	defer stop()
 
 	fmt.Fprintf(os.Stderr, "Really %s? [y/N] ", operation)
-	answer, err := bufio.NewReader(in).ReadString('\n')
+	line, err := bufio.NewReader(in).ReadString('\n')
+	answer := strings.ToLower(strings.TrimSpace(line))
 	if err != nil {
-		fmt.Fprintln(os.Stderr)
-	} else if answer = strings.ToLower(strings.TrimSpace(answer)); answer == "y" || answer == "yes" {
-		return nil
+		fmt.Fprintln(os.Stderr) // the user has not ended the line
+		answer = "no"
 	}
-	return cmp.Or(context.Cause(ctx), exitErrorf(exitUsage, "canceled"))
+
+	switch {
+	case answer == "y" || answer == "yes":
+		return nil
+	case ctx.Err() != nil:
+		return context.Cause(ctx)
+	default:
+		return exitErrorf(exitUsage, "canceled")
+	}
 }

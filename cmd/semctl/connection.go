@@ -21,16 +21,20 @@ import (
 type connectionFlags struct {
 	set *pflag.FlagSet
 
-	addrs                  []string
-	user, passwordFile     string
-	timeout                time.Duration
-	useTLS                 bool
-	tlsCA, tlsCert, tlsKey string
+	addrs        []string
+	user         string
+	passwordFile string
+	timeout      time.Duration
+	useTLS       bool
+	tlsCA        string
+	tlsCert      string
+	tlsKey       string
 }
 
 func (c *connectionFlags) flags() *pflag.FlagSet {
 	c.set = pflag.NewFlagSet("connection", pflag.ContinueOnError)
-	c.set.StringArrayVar(&c.addrs, "addr", []string{client.DefaultAddr}, "comma-separated `list` of servers, each host[:port], a URL or a socket path")
+	c.set.StringArrayVar(&c.addrs, "addr", []string{client.DefaultAddr},
+		"comma-separated `list` of servers, each host[:port], a URL or a socket path")
 	c.set.Lookup("addr").DefValue = client.DefaultAddr // without brackets
 	c.set.StringVar(&c.user, "user", "", "ACL user `name`")
 	c.set.StringVar(&c.passwordFile, "password-file", "", "password `file`; overrides SEMSERVER_PASSWORD")
@@ -105,12 +109,13 @@ func (c *connectionFlags) config() (cfg client.Config, err error) {
 func (c *connectionFlags) checkAddrs() (needsLogin bool, err error) {
 	onCommandLine := c.set.Changed("addr")
 	addresses, err := resp.ParseAddresses(c.addrs)
-	switch {
-	case err != nil && onCommandLine:
+	if err != nil && onCommandLine {
 		return false, fmt.Errorf("--addr: %w", err)
-	case err != nil:
+	}
+	if err != nil {
 		return false, fmt.Errorf("SEMSERVER_ADDR: %w", err)
 	}
+
 	for _, address := range addresses {
 		if address.Password == "" {
 			needsLogin = true
@@ -123,14 +128,14 @@ func (c *connectionFlags) checkAddrs() (needsLogin bool, err error) {
 
 // setPassword sets the password or the password file of cfg.
 func (c *connectionFlags) setPassword(cfg *client.Config) error {
-	variable := os.Getenv("SEMSERVER_PASSWORD")
+	fromEnv := os.Getenv("SEMSERVER_PASSWORD")
 	switch {
-	case c.passwordFile == "" && variable == "" && c.user != "":
+	case c.passwordFile == "" && fromEnv == "" && c.user != "":
 		return errors.New("--user requires --password-file or SEMSERVER_PASSWORD")
 	case c.passwordFile == "":
-		cfg.Password = variable
+		cfg.Password = fromEnv
 		return nil
-	case variable != "" && !c.set.Changed("password-file"):
+	case fromEnv != "" && !c.set.Changed("password-file"):
 		return errors.New("SEMSERVER_PASSWORD and SEMSERVER_PASSWORD_FILE are both set; unset one")
 	}
 
@@ -138,9 +143,11 @@ func (c *connectionFlags) setPassword(cfg *client.Config) error {
 	if err != nil {
 		return fmt.Errorf("--password-file: %w", err)
 	}
+
 	// The client reads a file for each connection, because a job can outlive its password.
 	// A pipe can be read only once.
-	if info, err := os.Stat(c.passwordFile); err == nil && info.Mode().IsRegular() {
+	info, err := os.Stat(c.passwordFile)
+	if err == nil && info.Mode().IsRegular() {
 		cfg.PasswordFile = c.passwordFile
 	} else {
 		cfg.Password = password
@@ -160,6 +167,7 @@ func (c *connectionFlags) tlsConfig() (*tls.Config, error) {
 			return nil, fmt.Errorf("--tls-ca: %s contains no PEM certificate", c.tlsCA)
 		}
 	}
+
 	if c.tlsCert == "" {
 		return cfg, nil
 	}
@@ -167,12 +175,14 @@ func (c *connectionFlags) tlsConfig() (*tls.Config, error) {
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert: %w", err)
 	}
+
 	// Reload for each connection, because a job can outlive its certificate.
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-		if current, err := tls.LoadX509KeyPair(c.tlsCert, c.tlsKey); err == nil {
-			return &current, nil
+		current, err := tls.LoadX509KeyPair(c.tlsCert, c.tlsKey)
+		if err != nil {
+			return &initial, nil // the files are being replaced
 		}
-		return &initial, nil // the files are being replaced
+		return &current, nil
 	}
 	return cfg, nil
 }

@@ -13,9 +13,15 @@ import (
 	"github.com/semserver/semserver/client"
 )
 
-func (a *app) createCommand() *cobra.Command {
-	var options client.CreateOptions
-	var confirm confirmation
+type createOptions struct {
+	name     string
+	capacity int64
+	create   client.CreateOptions
+	confirm  confirmation
+}
+
+func newCreateCommand(a *app) *cobra.Command {
+	var opts createOptions
 	cmd := &cobra.Command{
 		Use:   "create NAME CAPACITY",
 		Short: "Create a semaphore",
@@ -25,25 +31,36 @@ The command succeeds if the semaphore already exists with the given settings,
 and exits with status 1 if they differ.`,
 		Example:           "  semctl create backup 3 --lease 1m --max-hold 2h",
 		ValidArgsFunction: cobra.NoFileCompletions,
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			capacity, err := intArg("capacity", args[1])
-			if err == nil && options.MinToken != 0 {
-				err = confirm.ask(ctx, fmt.Sprintf("raise all future fencing tokens above %d", options.MinToken))
-			}
+		RunE: func(cmd *cobra.Command, args []string) error {
+			capacity, err := parseArg("capacity", args[1], intAtLeast(0))
 			if err != nil {
 				return err
 			}
-			if err := c.Create(ctx, args[0], capacity, options); err != nil {
-				return err
-			}
-			return a.print(object{{"semaphore", args[0]}, {"capacity", capacity}}, "ready")
-		}),
+			opts.name = args[0]
+			opts.capacity = capacity
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
 	}
-	defineSettings(cmd.Flags(), &options.Settings)
-	cmd.Flags().BoolVar(&options.IfAbsent, "if-absent", false, "succeed even if the semaphore exists with other settings")
-	define(cmd.Flags(), &options.MinToken, "min-token", "", intAtLeast(0), "raise fencing tokens above `n` (in cluster mode, for all semaphores); cannot be undone")
-	confirm.define(cmd)
+	defineSettings(cmd.Flags(), &opts.create.Settings)
+	cmd.Flags().BoolVar(&opts.create.IfAbsent, "if-absent", false, "succeed even if the semaphore exists with other settings")
+	define(cmd.Flags(), &opts.create.MinToken, "min-token", "", intAtLeast(0),
+		"raise fencing tokens above `n` (in cluster mode, for all semaphores); cannot be undone")
+	opts.confirm.define(cmd)
 	return cmd
+}
+
+func (opts *createOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	if opts.create.MinToken != 0 {
+		operation := fmt.Sprintf("raise all future fencing tokens above %d", opts.create.MinToken)
+		if err := opts.confirm.ask(ctx, operation); err != nil {
+			return err
+		}
+	}
+
+	if err := c.Create(ctx, opts.name, opts.capacity, opts.create); err != nil {
+		return err
+	}
+	return out.print(object{{"semaphore", opts.name}, {"capacity", opts.capacity}}, "ready")
 }
 
 // defineSettings adds the flags that create and resize share.

@@ -1,8 +1,8 @@
 // Semctl runs jobs under a distributed semaphore, and inspects and manages semserver.
 //
-// Each command has its own file, which parses flags, calls package client and prints the
-// result. The three large commands have their own packages: internal/run, internal/top and
-// internal/bench. The remaining files are shared:
+// Each command has its own file with three parts: a struct of options, a constructor that fills it from
+// the flags and arguments, and a run method that calls package client and prints the result. The three
+// large commands continue in internal/run, internal/top and internal/bench. The remaining files are shared:
 //
 //	main.go        the command tree
 //	connection.go  connection flags and environment variables

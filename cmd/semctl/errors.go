@@ -57,49 +57,71 @@ func nameError(name string, err error) error {
 
 // withStatus gives err an exit status, unless it is nil or already has one.
 func withStatus(err error) error {
-	is := func(targets ...error) bool {
-		return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
-	}
-	status := exitFailure
-	switch {
-	case err == nil, errors.As(err, new(*exitError)):
+	if err == nil || hasType[*exitError](err) {
 		return err
-	case is(errInterrupted):
-		status = exitInterrupted
-	case is(client.ErrUnavailable, client.ErrUncertain): // these may wrap a *client.Error
-		status = exitUnavailable
-	case is(client.ErrNoPermit, client.ErrHolderInUse), errors.As(err, new(*client.LostError)):
-		status = exitNoPermit
-	case is(client.ErrRejected), errors.As(err, new(*client.Error)):
-		status = exitRejected
-	case is(client.ErrInvalid):
-		status = exitUsage
 	}
-	return &exitError{status, err}
+	return &exitError{statusFor(err), err}
+}
+
+// statusFor returns the exit status for an error. The order matters, because the errors of package
+// client may wrap a *client.Error.
+func statusFor(err error) int {
+	switch {
+	case errors.Is(err, errInterrupted):
+		return exitInterrupted
+	case errors.Is(err, client.ErrUnavailable), errors.Is(err, client.ErrUncertain):
+		return exitUnavailable
+	case errors.Is(err, client.ErrNoPermit), errors.Is(err, client.ErrHolderInUse), hasType[*client.LostError](err):
+		return exitNoPermit
+	case errors.Is(err, client.ErrRejected), hasType[*client.Error](err):
+		return exitRejected
+	case errors.Is(err, client.ErrInvalid):
+		return exitUsage
+	default:
+		return exitFailure
+	}
+}
+
+// hasType reports whether err is or wraps an E.
+func hasType[E error](err error) bool {
+	_, ok := errors.AsType[E](err)
+	return ok
 }
 
 // reportError prints err on stderr and returns the exit status.
-func (a *app) reportError(cmd *cobra.Command, err error) int {
-	status, advice := exitUsage, fmt.Sprintf(`see "%s --help"`, cmd.CommandPath())
+func reportError(out *printer, cmd *cobra.Command, err error) int {
+	var status int
+	var advice string
 	if exit, ok := errors.AsType[*exitError](err); ok {
-		status, advice = exit.status, hint(cmd, err)
-	} else if slices.Contains(os.Args, "--json") { // parsing may have stopped before this flag
-		a.json = true
+		status = exit.status
+		advice = hint(cmd, err)
+	} else {
+		status = exitUsage
+		advice = fmt.Sprintf(`see "%s --help"`, cmd.CommandPath())
+		if slices.Contains(os.Args, "--json") { // parsing may have stopped before this flag
+			out.json = true
+		}
 	}
+	if errors.Is(err, errSilent) {
+		return status
+	}
+
 	message := strings.ReplaceAll(strings.TrimSpace(err.Error()), "\n", "; ")
 	if advice != "" {
 		message += " (" + advice + ")"
 	}
-	if !errors.Is(err, errSilent) {
-		a.log(object{{"event", "failed"}, {"status", status}, {"error", message}}, message)
-	}
+	out.log(object{{"event", "failed"}, {"status", status}, {"error", message}}, message)
 	return status
 }
 
 // hint suggests a fix for common mistakes, or returns "".
 func hint(cmd *cobra.Command, err error) string {
+	acquires := cmd.Name() == "acquire" || cmd.Name() == "run"
+	serverReplied := hasType[*client.Error](err)
+	handshakeFailed := errors.Is(err, client.ErrRejected) && errors.Is(err, &client.Error{Code: "ERR"})
+
 	switch {
-	case errors.Is(err, client.ErrNoSemaphore) && cmd.Flag("permits") != nil && !cmd.Flags().Changed("capacity"):
+	case errors.Is(err, client.ErrNoSemaphore) && acquires && !cmd.Flags().Changed("capacity"):
 		return "add --capacity N to create it"
 	case errors.Is(err, client.ErrHolderInUse):
 		return "use another --holder, or take over with --fresh"
@@ -107,10 +129,11 @@ func hint(cmd *cobra.Command, err error) string {
 		return "set --password-file or SEMSERVER_PASSWORD"
 	case errors.Is(err, client.ErrConflict) && cmd.Name() == "create":
 		return "change it with semctl resize"
-	case errors.Is(err, syscall.ECONNREFUSED) && !errors.As(err, new(*client.Error)): // no server has replied
+	case errors.Is(err, syscall.ECONNREFUSED) && !serverReplied:
 		return "start semserver, or set --addr or SEMSERVER_ADDR"
-	case errors.Is(err, resp.ErrProtocol), errors.Is(err, client.ErrRejected) && errors.Is(err, &client.Error{Code: "ERR"}):
+	case errors.Is(err, resp.ErrProtocol), handshakeFailed:
 		return "this may be an HTTP or Redis port; semserver's client port is 7360 by default"
+	default:
+		return ""
 	}
-	return ""
 }

@@ -30,13 +30,16 @@ func define[T any](flags *pflag.FlagSet, p *T, name, defaultValue string, parse 
 
 // defineChoice adds a flag that accepts one of a few words. The first is the default.
 func defineChoice[T ~string](cmd *cobra.Command, p *T, name, usage string, choices ...string) {
-	define(cmd.Flags(), p, name, choices[0], func(s string) (T, error) {
+	parse := func(s string) (T, error) {
 		if !slices.Contains(choices, s) {
 			return "", fmt.Errorf("must be one of: %s", strings.Join(choices, ", "))
 		}
 		return T(s), nil
-	}, usage)
-	cobra.CheckErr(cmd.RegisterFlagCompletionFunc(name, cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp)))
+	}
+	define(cmd.Flags(), p, name, choices[0], parse, usage)
+
+	complete := cobra.FixedCompletions(choices, cobra.ShellCompDirectiveNoFileComp)
+	cobra.CheckErr(cmd.RegisterFlagCompletionFunc(name, complete))
 }
 
 func durationAtLeast(minimum time.Duration) parser[time.Duration] {
@@ -70,13 +73,13 @@ func optional[T any](parse parser[T]) parser[*T] {
 	}
 }
 
-// intArg parses a positional argument that must not be negative.
-func intArg(name, s string) (int64, error) {
-	n, err := intAtLeast(0)(s)
+// parseArg parses a positional argument.
+func parseArg[T any](name, text string, parse parser[T]) (T, error) {
+	value, err := parse(text)
 	if err != nil {
-		return 0, exitErrorf(exitUsage, "invalid %s %q: %w", name, s, err)
+		return value, fmt.Errorf("invalid %s %q: %w", name, text, err)
 	}
-	return n, nil
+	return value, nil
 }
 
 // optionalArg returns the first argument, or fallback if there is none.
@@ -98,7 +101,8 @@ func conflicts(cmd *cobra.Command, a, b string) error {
 // argsFromUsage checks the number of arguments against a usage line such as "list [PATTERN]".
 func argsFromUsage(cmd *cobra.Command, args []string) error {
 	names := strings.Fields(cmd.Use)[1:]
-	switch required := len(names) - strings.Count(cmd.Use, "["); {
+	required := len(names) - strings.Count(cmd.Use, "[")
+	switch {
 	case len(args) < required:
 		return fmt.Errorf("missing argument %s", names[len(args)])
 	case len(args) > len(names):

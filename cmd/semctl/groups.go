@@ -8,26 +8,38 @@ import (
 	"github.com/semserver/semserver/client"
 )
 
-func (a *app) groupsCommand() *cobra.Command {
+type groupsOptions struct {
+	name string
+}
+
+func newGroupsCommand(a *app) *cobra.Command {
+	var opts groupsOptions
 	return &cobra.Command{
 		Use:               "groups NAME",
 		Short:             "List the groups of a semaphore",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			list := listing[client.GroupInfo]{
-				header: row{"GROUP", "IN USE", "WAITERS", "LIMIT", "WEIGHT"},
-				empty:  "no groups",
-				sorted: true,
-				object: groupObject,
-				row: func(g client.GroupInfo) row {
-					var limit any = g.Limit
-					if g.Limit == client.NoLimit {
-						limit = "none"
-					}
-					return row{g.Group, g.InUse, g.Waiters, limit, g.Weight}
-				},
-			}
-			return list.print(a, c.Groups(ctx, args[0]))
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.name = args[0]
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
 	}
+}
+
+func (opts *groupsOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	list := listing[client.GroupInfo]{
+		header: row{"GROUP", "IN USE", "WAITERS", "LIMIT", "WEIGHT"},
+		empty:  "no groups",
+		sorted: true,
+		row:    groupRow,
+		object: groupObject,
+	}
+	return list.print(out, c.Groups(ctx, opts.name))
+}
+
+func groupRow(g client.GroupInfo) row {
+	var limit any = g.Limit
+	if g.Limit == client.NoLimit {
+		limit = "none"
+	}
+	return row{g.Group, g.InUse, g.Waiters, limit, g.Weight}
 }

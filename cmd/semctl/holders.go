@@ -8,21 +8,33 @@ import (
 	"github.com/semserver/semserver/client"
 )
 
-func (a *app) holdersCommand() *cobra.Command {
+type holdersOptions struct {
+	name string
+}
+
+func newHoldersCommand(a *app) *cobra.Command {
+	var opts holdersOptions
 	return &cobra.Command{
 		Use:               "holders NAME",
 		Short:             "List the holders of a semaphore",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			list := listing[client.HolderInfo]{
-				header: row{"HOLDER", "TOKEN", "SLOT", "PERMITS", "EXPIRES", "HELD", "LABEL", "GROUP"},
-				empty:  "no holders",
-				object: holderObject,
-				row: func(h client.HolderInfo) row {
-					return row{h.Holder, h.Token, h.Slot, h.Permits, h.Remaining, h.Held, h.Label, h.Group}
-				},
-			}
-			return list.print(a, c.Holders(ctx, args[0]))
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.name = args[0]
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
 	}
+}
+
+func (opts *holdersOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	list := listing[client.HolderInfo]{
+		header: row{"HOLDER", "TOKEN", "SLOT", "PERMITS", "EXPIRES", "HELD", "LABEL", "GROUP"},
+		empty:  "no holders",
+		row:    holderRow,
+		object: holderObject,
+	}
+	return list.print(out, c.Holders(ctx, opts.name))
+}
+
+func holderRow(h client.HolderInfo) row {
+	return row{h.Holder, h.Token, h.Slot, h.Permits, h.Remaining, h.Held, h.Label, h.Group}
 }

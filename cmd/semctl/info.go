@@ -11,19 +11,29 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
-func (a *app) infoCommand() *cobra.Command {
+type infoOptions struct {
+	name string
+}
+
+func newInfoCommand(a *app) *cobra.Command {
+	var opts infoOptions
 	return &cobra.Command{
 		Use:               "info NAME",
 		Short:             "Show the usage, settings and counters of a semaphore",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			info, err := c.Info(ctx, args[0])
-			if err != nil {
-				return err
-			}
-			return a.print(infoObject(info), formatInfo(info))
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.name = args[0]
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
 	}
+}
+
+func (opts *infoOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	info, err := c.Info(ctx, opts.name)
+	if err != nil {
+		return err
+	}
+	return out.print(infoObject(info), formatInfo(info))
 }
 
 func formatInfo(info client.Info) string {

@@ -8,28 +8,40 @@ import (
 	"github.com/semserver/semserver/client"
 )
 
-func (a *app) listCommand() *cobra.Command {
+type listOptions struct {
+	pattern string
+}
+
+func newListCommand(a *app) *cobra.Command {
+	var opts listOptions
 	return &cobra.Command{
 		Use:               "list [PATTERN]",
 		Short:             "List semaphores",
 		Long:              "List all semaphores, or those whose names match a glob pattern.",
 		Example:           "  semctl list 'customer:*'",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			list := listing[client.Info]{
-				header: row{"NAME", "CAPACITY", "IN USE", "AVAILABLE", "HOLDERS", "WAITERS", "OLDEST WAIT"},
-				empty:  "no semaphores",
-				sorted: true,
-				object: infoObject,
-				row: func(info client.Info) row {
-					var oldest any = "-"
-					if info.Waiters > 0 {
-						oldest = info.OldestWait
-					}
-					return row{info.Name, info.Capacity, info.InUse, info.Available, info.Holders, info.Waiters, oldest}
-				},
-			}
-			return list.print(a, c.Semaphores(ctx, optionalArg(args, "*")))
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.pattern = optionalArg(args, "*")
+			return a.withClient(cmd, opts.run)
+		},
 	}
+}
+
+func (opts *listOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	list := listing[client.Info]{
+		header: row{"NAME", "CAPACITY", "IN USE", "AVAILABLE", "HOLDERS", "WAITERS", "OLDEST WAIT"},
+		empty:  "no semaphores",
+		sorted: true,
+		row:    semaphoreRow,
+		object: infoObject,
+	}
+	return list.print(out, c.Semaphores(ctx, opts.pattern))
+}
+
+func semaphoreRow(info client.Info) row {
+	var oldest any = "-"
+	if info.Waiters > 0 {
+		oldest = info.OldestWait
+	}
+	return row{info.Name, info.Capacity, info.InUse, info.Available, info.Holders, info.Waiters, oldest}
 }

@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"os"
 	"os/signal"
 	"slices"
@@ -16,20 +15,23 @@ import (
 	"github.com/semserver/semserver/internal/version"
 )
 
-// app holds the global flags.
+// app is what all commands share. The global flags set its fields.
 type app struct {
 	connection connectionFlags
-	json       bool
+	out        printer
 }
 
+func newApp() *app { return &app{out: printer{stdout: os.Stdout, stderr: os.Stderr}} }
+
 func main() {
-	a := new(app)
-	if cmd, err := a.rootCommand().ExecuteC(); err != nil {
-		os.Exit(a.reportError(cmd, err))
+	a := newApp()
+	cmd, err := newRootCommand(a).ExecuteC()
+	if err != nil {
+		os.Exit(reportError(&a.out, cmd, err))
 	}
 }
 
-func (a *app) rootCommand() *cobra.Command {
+func newRootCommand(a *app) *cobra.Command {
 	cobra.EnableCommandSorting = false
 	root := &cobra.Command{
 		Use:   "semctl",
@@ -48,13 +50,34 @@ like SEMCTL_TLS_CA for --tls-ca. Durations need a unit: 300ms, 5s, 1h30m.`,
 	root.SetVersionTemplate("semctl {{.Version}}\n")
 	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", ".FlagUsagesWrapped 80"))
 	root.PersistentFlags().AddFlagSet(a.connection.flags())
-	root.PersistentFlags().BoolVar(&a.json, "json", false, "print JSON, one object per line")
+	root.PersistentFlags().BoolVar(&a.out.json, "json", false, "print JSON, one object per line")
 
-	addGroup(root, "Permits", a.runCommand(), a.acquireCommand(), a.releaseCommand(), a.renewCommand(), a.checkCommand(), a.cancelCommand())
-	addGroup(root, "Inspect", a.listCommand(), a.infoCommand(), a.holdersCommand(), a.waitersCommand(), a.groupsCommand(), a.topCommand())
-	addGroup(root, "Manage", a.createCommand(), a.resizeCommand(), a.groupCommand(), a.pauseCommand(),
-		a.reconcileCommand(), a.deleteCommand(), a.nodeCommand())
-	root.AddCommand(a.benchCommand(), watchdogCommand())
+	addGroup(root, "Permits",
+		newRunCommand(a),
+		newAcquireCommand(a),
+		newReleaseCommand(a),
+		newRenewCommand(a),
+		newCheckCommand(a),
+		newCancelCommand(a),
+	)
+	addGroup(root, "Inspect",
+		newListCommand(a),
+		newInfoCommand(a),
+		newHoldersCommand(a),
+		newWaitersCommand(a),
+		newGroupsCommand(a),
+		newTopCommand(a),
+	)
+	addGroup(root, "Manage",
+		newCreateCommand(a),
+		newResizeCommand(a),
+		newGroupCommand(a),
+		newPauseCommand(a),
+		newReconcileCommand(a),
+		newDeleteCommand(a),
+		newNodeCommand(a),
+	)
+	root.AddCommand(newBenchCommand(a), newWatchdogCommand())
 	root.InitDefaultCompletionCmd()
 	applyConventions(root)
 	return root
@@ -73,7 +96,8 @@ func applyConventions(cmd *cobra.Command) {
 	cmd.Flags().SortFlags = false
 	if cmd.HasSubCommands() {
 		// Cobra checks arguments only for runnable commands. Otherwise a typo would exit with status 0.
-		cmd.Args, cmd.RunE = unknownCommand, func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
+		cmd.Args = unknownCommand
+		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	} else if cmd.Args == nil {
 		cmd.Args = argsFromUsage
 	}
@@ -82,34 +106,34 @@ func applyConventions(cmd *cobra.Command) {
 	}
 }
 
-// action is the body of a command that talks to a server. A signal cancels ctx.
-type action func(ctx context.Context, c *client.Client, args []string) error
+// runFunc is the body of a command that talks to a server. A signal cancels ctx.
+type runFunc func(ctx context.Context, c *client.Client, out *printer) error
 
-// withClient turns an action into cobra's RunE.
-func (a *app) withClient(do action) func(*cobra.Command, []string) error {
-	return func(cmd *cobra.Command, args []string) error {
-		cfg, err := a.connection.config()
-		if err != nil {
-			return err
-		}
-		if isTerminal(os.Stderr) && !a.json {
-			cfg.OnOutage = func(err error) { fmt.Fprintln(os.Stderr, "semctl:", run.OutageWarning(err, cfg.RetryTimeout)) }
-		}
-		c, err := client.New(cfg)
-		if err != nil {
-			return err
-		}
-		defer func() { _ = c.Close() }()
-		ctx, stop := signalContext(cmd.Context())
-		defer stop()
-		return withStatus(do(ctx, c, args))
+// withClient calls body with a new client, and gives its error an exit status.
+func (a *app) withClient(cmd *cobra.Command, body runFunc) error {
+	cfg, err := a.connection.config()
+	if err != nil {
+		return err
 	}
+	if isTerminal(os.Stderr) && !a.out.json {
+		cfg.OnOutage = func(err error) { a.out.note("semctl: " + run.OutageWarning(err, cfg.RetryTimeout)) }
+	}
+
+	c, err := client.New(cfg)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+
+	ctx, stop := signalContext(cmd.Context())
+	defer stop()
+	return withStatus(body(ctx, c, &a.out))
 }
 
-// withSemaphore is like withClient, and prefixes errors with the semaphore named by the first argument.
-func (a *app) withSemaphore(do action) func(*cobra.Command, []string) error {
-	return a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-		return nameError(args[0], do(ctx, c, args))
+// withSemaphore is like withClient, and prefixes errors with the name of a semaphore.
+func (a *app) withSemaphore(cmd *cobra.Command, name string, body runFunc) error {
+	return a.withClient(cmd, func(ctx context.Context, c *client.Client, out *printer) error {
+		return nameError(name, body(ctx, c, out))
 	})
 }
 
@@ -118,9 +142,10 @@ func (a *app) withSemaphore(do action) func(*cobra.Command, []string) error {
 func signalContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	signals := slices.DeleteFunc([]os.Signal{os.Interrupt, syscall.SIGHUP}, signal.Ignored)
 	signaled, stop := signal.NotifyContext(ctx, append(signals, syscall.SIGTERM)...)
+
 	ctx, cancel := context.WithCancelCause(ctx)
 	context.AfterFunc(signaled, func() {
-		stop()
+		stop() // restores the default action for the second signal
 		cancel(errInterrupted)
 	})
 	return ctx, stop

@@ -9,99 +9,155 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
-func (a *app) nodeCommand() *cobra.Command {
-	var confirm confirmation
-	remove := &cobra.Command{
-		Use:               "remove NODE",
-		Short:             "Remove a node by its ID or label",
-		ValidArgsFunction: a.complete(nodeNames),
-		RunE: a.withClient(func(ctx context.Context, c *client.Client, args []string) error {
-			if err := confirm.ask(ctx, "remove node "+termtext.Quote(args[0])); err != nil {
-				return err
-			}
-			return a.removeNode(ctx, c, args[0])
-		}),
-	}
-	confirm.define(remove)
-
+func newNodeCommand(a *app) *cobra.Command {
 	cmd := &cobra.Command{Use: "node", Short: "Manage the nodes of a cluster"}
-	cmd.AddCommand(&cobra.Command{
-		Use:   "list",
-		Short: "List the nodes",
-		Long:  "List the nodes of the cluster. SELF marks the node that replied.",
-		RunE:  a.withClient(a.listNodes),
-	}, &cobra.Command{
-		Use:     "add ADDRESS",
-		Short:   "Add a node by its peer address",
-		Example: "  semctl node add 10.0.0.4:7361",
-		RunE:    a.withClient(a.addNode),
-	}, remove, &cobra.Command{
-		Use:               "transfer [NODE]",
-		Short:             "Transfer leadership",
-		Long:              "Transfer leadership to NODE (an ID or label), or to any up-to-date node.",
-		ValidArgsFunction: a.complete(nodeNames),
-		RunE:              a.withClient(a.transferLeadership),
-	}, &cobra.Command{
-		Use:   "snapshot",
-		Short: "Write a snapshot",
-		Long: `Write a snapshot on the node at --addr, and print the path of the file there.
-A follower may lag behind. Use the leader to include every acknowledged change.`,
-		RunE: a.withClient(a.snapshot),
-	})
+	cmd.AddCommand(
+		newNodeListCommand(a),
+		newNodeAddCommand(a),
+		newNodeRemoveCommand(a),
+		newNodeTransferCommand(a),
+		newNodeSnapshotCommand(a),
+	)
 	return cmd
 }
 
-func (a *app) listNodes(ctx context.Context, c *client.Client, _ []string) error {
+func newNodeListCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "list",
+		Short: "List the nodes",
+		Long:  "List the nodes of the cluster. SELF marks the node that replied.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.withClient(cmd, runNodeList)
+		},
+	}
+}
+
+func runNodeList(ctx context.Context, c *client.Client, out *printer) error {
 	nodes, err := c.Nodes(ctx)
 	if err != nil {
 		return err
 	}
+
 	list := listing[client.Fields]{
 		header: row{"LABEL", "ROLE", "VOTER", "SELF", "ADDRESS", "ID", "CLIENT ADDRESS", "APPLIED INDEX"},
 		empty:  "this node has not joined a cluster yet",
+		row:    nodeRow,
 		object: func(node client.Fields) object { return objectOf(wireNode(node)) },
-		row: func(node client.Fields) row {
-			n := wireNode(node)
-			var applied any = n.Applied
-			if n.Applied < 0 {
-				applied = "-"
-			}
-			return row{n.Label, n.Role, n.Voter, n.Self, n.Address, n.ID, n.ClientAddress, applied}
-		},
 	}
-	return list.print(a, listOf(nodes))
+	return list.print(out, listOf(nodes))
 }
 
-func (a *app) addNode(ctx context.Context, c *client.Client, args []string) error {
-	id, err := c.AddNode(ctx, args[0])
+func nodeRow(fields client.Fields) row {
+	node := wireNode(fields)
+	var applied any = node.Applied
+	if node.Applied < 0 {
+		applied = "-"
+	}
+	return row{node.Label, node.Role, node.Voter, node.Self, node.Address, node.ID, node.ClientAddress, applied}
+}
+
+type nodeAddOptions struct {
+	address string // of the peer port
+}
+
+func newNodeAddCommand(a *app) *cobra.Command {
+	var opts nodeAddOptions
+	return &cobra.Command{
+		Use:     "add ADDRESS",
+		Short:   "Add a node by its peer address",
+		Example: "  semctl node add 10.0.0.4:7361",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.address = args[0]
+			return a.withClient(cmd, opts.run)
+		},
+	}
+}
+
+func (opts *nodeAddOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	id, err := c.AddNode(ctx, opts.address)
 	if err != nil {
 		return err
 	}
-	return a.print(object{{"added", true}, {"id", id}}, termtext.Quote(id))
+	return out.print(object{{"added", true}, {"id", id}}, termtext.Quote(id))
 }
 
-func (a *app) removeNode(ctx context.Context, c *client.Client, node string) error {
-	removed, err := c.RemoveNode(ctx, node)
-	switch {
-	case err != nil:
-		return err
-	case !removed:
-		return a.printNegative(exitRejected, object{{"removed", false}}, "no such node: "+termtext.Quote(node))
+type nodeRemoveOptions struct {
+	node    string // an ID or a label
+	confirm confirmation
+}
+
+func newNodeRemoveCommand(a *app) *cobra.Command {
+	var opts nodeRemoveOptions
+	cmd := &cobra.Command{
+		Use:               "remove NODE",
+		Short:             "Remove a node by its ID or label",
+		ValidArgsFunction: a.complete(nodeNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.node = args[0]
+			return a.withClient(cmd, opts.run)
+		},
 	}
-	return a.print(object{{"removed", true}}, "removed")
+	opts.confirm.define(cmd)
+	return cmd
 }
 
-func (a *app) transferLeadership(ctx context.Context, c *client.Client, args []string) error {
-	if err := c.TransferLeadership(ctx, optionalArg(args, "")); err != nil {
+func (opts *nodeRemoveOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	if err := opts.confirm.ask(ctx, "remove node "+termtext.Quote(opts.node)); err != nil {
 		return err
 	}
-	return a.print(object{{"transferred", true}}, "transferred")
+	removed, err := c.RemoveNode(ctx, opts.node)
+	if err != nil {
+		return err
+	}
+
+	o := object{{"removed", removed}}
+	if !removed {
+		return out.printNegative(exitRejected, o, "no such node: "+termtext.Quote(opts.node))
+	}
+	return out.print(o, "removed")
 }
 
-func (a *app) snapshot(ctx context.Context, c *client.Client, _ []string) error {
+type nodeTransferOptions struct {
+	node string // an ID or a label; empty lets the cluster choose
+}
+
+func newNodeTransferCommand(a *app) *cobra.Command {
+	var opts nodeTransferOptions
+	return &cobra.Command{
+		Use:               "transfer [NODE]",
+		Short:             "Transfer leadership",
+		Long:              "Transfer leadership to NODE (an ID or label), or to any up-to-date node.",
+		ValidArgsFunction: a.complete(nodeNames),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.node = optionalArg(args, "")
+			return a.withClient(cmd, opts.run)
+		},
+	}
+}
+
+func (opts *nodeTransferOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	if err := c.TransferLeadership(ctx, opts.node); err != nil {
+		return err
+	}
+	return out.print(object{{"transferred", true}}, "transferred")
+}
+
+func newNodeSnapshotCommand(a *app) *cobra.Command {
+	return &cobra.Command{
+		Use:   "snapshot",
+		Short: "Write a snapshot",
+		Long: `Write a snapshot on the node at --addr, and print the path of the file there.
+A follower may lag behind. Use the leader to include every acknowledged change.`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.withClient(cmd, runNodeSnapshot)
+		},
+	}
+}
+
+func runNodeSnapshot(ctx context.Context, c *client.Client, out *printer) error {
 	path, err := c.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	return a.print(object{{"written", true}, {"path", path}}, termtext.Quote(path))
+	return out.print(object{{"written", true}, {"path", path}}, termtext.Quote(path))
 }

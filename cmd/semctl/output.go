@@ -3,6 +3,7 @@ package main
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"iter"
 	"os"
 	"slices"
@@ -14,6 +15,13 @@ import (
 
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
+
+// printer writes results and messages, as text or as JSON.
+type printer struct {
+	stdout io.Writer
+	stderr io.Writer
+	json   bool // --json
+}
 
 // row is one line of a table.
 type row []any
@@ -52,31 +60,36 @@ func formatCell(value any) string {
 }
 
 // print writes a result to stdout: o with --json, and text otherwise.
-func (a *app) print(o object, text string) error {
-	if a.json {
-		return printJSON(o)
+func (out *printer) print(o object, text string) error {
+	if out.json {
+		return out.printJSON(o)
 	}
-	_, err := fmt.Println(text)
+	_, err := fmt.Fprintln(out.stdout, text)
 	return err
 }
 
-func printJSON(o object) error { return json.NewEncoder(os.Stdout).Encode(o) }
+func (out *printer) printJSON(o object) error { return json.NewEncoder(out.stdout).Encode(o) }
 
 // log writes a message to stderr: o with --json, and text otherwise.
-func (a *app) log(o object, text string) {
-	if a.json {
-		_ = json.NewEncoder(os.Stderr).Encode(o) // a failure of stderr cannot be reported
+func (out *printer) log(o object, text string) {
+	if out.json {
+		_ = json.NewEncoder(out.stderr).Encode(o) // a failure of stderr cannot be reported
 		return
 	}
-	fmt.Fprintln(os.Stderr, termtext.Quote("semctl: "+text))
+	out.note(termtext.Quote("semctl: " + text))
+}
+
+// note writes a line to stderr, even with --json.
+func (out *printer) note(line string) {
+	_, _ = fmt.Fprintln(out.stderr, line) // a failure of stderr cannot be reported
 }
 
 // printNegative reports a negative result, such as "not held". With --json, o replaces the error message.
-func (a *app) printNegative(status int, o object, message string) error {
-	if !a.json {
+func (out *printer) printNegative(status int, o object, message string) error {
+	if !out.json {
 		return exitErrorf(status, "%s", message)
 	}
-	if err := printJSON(o); err != nil {
+	if err := out.printJSON(o); err != nil {
 		return err
 	}
 	return &exitError{status, errSilent}
@@ -91,20 +104,20 @@ type listing[T any] struct {
 	object func(T) object // formats an item for --json
 }
 
-func (l listing[T]) print(a *app, items iter.Seq2[T, error]) error {
-	if a.json {
-		return l.printObjects(items)
+func (l listing[T]) print(out *printer, items iter.Seq2[T, error]) error {
+	if out.json {
+		return l.printObjects(out, items)
 	}
-	return l.printTable(items)
+	return l.printTable(out, items)
 }
 
 // printObjects prints each item as it arrives.
-func (l listing[T]) printObjects(items iter.Seq2[T, error]) error {
+func (l listing[T]) printObjects(out *printer, items iter.Seq2[T, error]) error {
 	for item, err := range items {
 		if err != nil {
 			return err
 		}
-		if err := printJSON(l.object(item)); err != nil {
+		if err := out.printJSON(l.object(item)); err != nil {
 			return err
 		}
 	}
@@ -112,7 +125,7 @@ func (l listing[T]) printObjects(items iter.Seq2[T, error]) error {
 }
 
 // printTable first reads all items, because they determine the widths of the columns.
-func (l listing[T]) printTable(items iter.Seq2[T, error]) error {
+func (l listing[T]) printTable(out *printer, items iter.Seq2[T, error]) error {
 	var rows []row
 	for item, err := range items {
 		if err != nil {
@@ -121,7 +134,7 @@ func (l listing[T]) printTable(items iter.Seq2[T, error]) error {
 		rows = append(rows, l.row(item))
 	}
 	if len(rows) == 0 {
-		fmt.Fprintln(os.Stderr, l.empty)
+		out.note(l.empty)
 		return nil
 	}
 
@@ -129,7 +142,7 @@ func (l listing[T]) printTable(items iter.Seq2[T, error]) error {
 		slices.SortFunc(rows, func(a, b row) int { return strings.Compare(a[0].(string), b[0].(string)) })
 	}
 	rows = slices.Insert(rows, 0, l.header)
-	_, err := fmt.Println(formatTable(rows...))
+	_, err := fmt.Fprintln(out.stdout, formatTable(rows...))
 	return err
 }
 

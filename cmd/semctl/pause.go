@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -10,7 +11,13 @@ import (
 	"github.com/semserver/semserver/internal/wire"
 )
 
-func (a *app) pauseCommand() *cobra.Command {
+type pauseOptions struct {
+	name     string
+	duration time.Duration // 0 resumes
+}
+
+func newPauseCommand(a *app) *cobra.Command {
+	var opts pauseOptions
 	return &cobra.Command{
 		Use:   "pause NAME TIME",
 		Short: "Stop granting permits for a time",
@@ -18,20 +25,27 @@ func (a *app) pauseCommand() *cobra.Command {
 their positions. If pauses overlap, the latest end counts. A time of 0 resumes.`,
 		Example:           "  semctl pause llm 20s",
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			d, err := durationAtLeast(0)(args[1])
-			if err != nil {
-				return exitErrorf(exitUsage, "invalid time %q: %w", args[1], err)
-			}
-			left, err := c.Pause(ctx, args[0], d)
+		RunE: func(cmd *cobra.Command, args []string) error {
+			duration, err := parseArg("time", args[1], durationAtLeast(0))
 			if err != nil {
 				return err
 			}
-			text := "resumed"
-			if left > 0 {
-				text = "paused for " + termtext.FormatDuration(left)
-			}
-			return a.print(object{{"semaphore", args[0]}}.with(wire.Pause{PausedMS: millis(left)}), text)
-		}),
+			opts.name = args[0]
+			opts.duration = duration
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
 	}
+}
+
+func (opts *pauseOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	remaining, err := c.Pause(ctx, opts.name, opts.duration)
+	if err != nil {
+		return err
+	}
+
+	o := object{{"semaphore", opts.name}}.with(wire.Pause{PausedMS: millis(remaining)})
+	if remaining == 0 {
+		return out.print(o, "resumed")
+	}
+	return out.print(o, "paused for "+termtext.FormatDuration(remaining))
 }

@@ -9,22 +9,34 @@ import (
 	"github.com/semserver/semserver/client"
 )
 
-func (a *app) reconcileCommand() *cobra.Command {
-	var capacity *int64
+type reconcileOptions struct {
+	name     string
+	capacity *int64 // nil unless a semaphore is to be adopted
+}
+
+func newReconcileCommand(a *app) *cobra.Command {
+	var opts reconcileOptions
 	cmd := &cobra.Command{
 		Use:   "reconcile NAME",
 		Short: "Restore missing permits (Redis mode)",
 		Long: `Restore missing permits, so that free and held permits add up to the capacity.
 Permits can go missing only in Redis mode.`,
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			n, err := c.Reconcile(ctx, args[0], capacity)
-			if err != nil {
-				return err
-			}
-			return a.print(object{{"semaphore", args[0]}, {"reconciled", n}}, fmt.Sprint("permits restored: ", n))
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.name = args[0]
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
 	}
-	define(cmd.Flags(), &capacity, "capacity", "", optional(intAtLeast(0)), "adopt a semaphore created directly in Redis, with capacity `n`")
+	define(cmd.Flags(), &opts.capacity, "capacity", "", optional(intAtLeast(0)),
+		"adopt a semaphore created directly in Redis, with capacity `n`")
 	return cmd
+}
+
+func (opts *reconcileOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	restored, err := c.Reconcile(ctx, opts.name, opts.capacity)
+	if err != nil {
+		return err
+	}
+	o := object{{"semaphore", opts.name}, {"reconciled", restored}}
+	return out.print(o, fmt.Sprint("permits restored: ", restored))
 }

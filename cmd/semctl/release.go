@@ -11,31 +11,46 @@ import (
 	"github.com/semserver/semserver/internal/wire"
 )
 
-func (a *app) releaseCommand() *cobra.Command {
-	token := client.AnyToken
+type releaseOptions struct {
+	name   string
+	holder string
+	token  int64 // or client.AnyToken
+}
+
+func newReleaseCommand(a *app) *cobra.Command {
+	opts := releaseOptions{token: client.AnyToken}
 	cmd := &cobra.Command{
 		Use:   "release NAME HOLDER",
 		Short: "Release a holder's permits",
 		Long: `Release a holder's permits. A holder that is still running finds out at its next
 renewal. Exits with status 1 if the holder has no permit.`,
 		ValidArgsFunction: a.complete(semaphoreNames, holderIDs),
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			name, holder := args[0], args[1]
-			result, err := c.Release(ctx, name, holder, token)
-			o := object{{"semaphore", name}, {"holder", holder}}
-			switch {
-			case err != nil:
-				return err
-			case result == client.NotFound:
-				return a.printNegative(exitRejected, o.with(wire.Release{Released: new(false)}), notHeld(holder, token))
-			case result == client.MaybeRemoved:
-				return a.print(o.with(wire.Release{Released: nil}), "no longer held")
-			}
-			return a.print(o.with(wire.Release{Released: new(true)}), "released")
-		}),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.name = args[0]
+			opts.holder = args[1]
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
 	}
-	define(cmd.Flags(), &token, "token", "", intAtLeast(1), "release only if the fencing token is `n`")
+	define(cmd.Flags(), &opts.token, "token", "", intAtLeast(1), "release only if the fencing token is `n`")
 	return cmd
+}
+
+func (opts *releaseOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	result, err := c.Release(ctx, opts.name, opts.holder, opts.token)
+	if err != nil {
+		return err
+	}
+
+	o := object{{"semaphore", opts.name}, {"holder", opts.holder}}
+	switch result {
+	case client.NotFound:
+		o = o.with(wire.Release{Released: new(false)})
+		return out.printNegative(exitRejected, o, notHeld(opts.holder, opts.token))
+	case client.MaybeRemoved:
+		return out.print(o.with(wire.Release{Released: nil}), "no longer held")
+	default:
+		return out.print(o.with(wire.Release{Released: new(true)}), "released")
+	}
 }
 
 func notHeld(holder string, token int64) string {

@@ -11,36 +11,55 @@ import (
 	"github.com/semserver/semserver/internal/wire"
 )
 
-func (a *app) renewCommand() *cobra.Command {
-	var lease time.Duration
-	var persist bool
-	token := client.AnyToken
+type renewOptions struct {
+	name    string
+	holder  string
+	token   int64         // or client.AnyToken
+	lease   time.Duration // 0 keeps the previous one
+	persist bool
+}
+
+func newRenewCommand(a *app) *cobra.Command {
+	opts := renewOptions{token: client.AnyToken}
 	cmd := &cobra.Command{
 		Use:               "renew NAME HOLDER",
 		Short:             "Restart a holder's lease",
 		Long:              "Restart a holder's lease. Exits with status 1 if the holder has no permit.",
 		ValidArgsFunction: a.complete(semaphoreNames, holderIDs),
-		PreRunE:           func(cmd *cobra.Command, _ []string) error { return conflicts(cmd, "lease", "persist") },
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			name, holder := args[0], args[1]
-			if persist {
-				lease = client.Forever
-			}
-			granted, err := c.Renew(ctx, name, holder, token, lease)
-			o := object{{"semaphore", name}, {"holder", holder}, {"renewed", granted != 0}}.with(wire.Renewal{LeaseMS: millis(granted)})
-			switch {
-			case err != nil:
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := conflicts(cmd, "lease", "persist"); err != nil {
 				return err
-			case granted == 0:
-				return a.printNegative(exitRejected, o, notHeld(holder, token))
-			case granted == client.Forever:
-				return a.print(o, "renewed; never expires")
 			}
-			return a.print(o, "renewed; expires in "+termtext.FormatDuration(granted))
-		}),
+			opts.name = args[0]
+			opts.holder = args[1]
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
 	}
-	define(cmd.Flags(), &lease, "lease", "", durationAtLeast(time.Millisecond), "`time` until the permit expires (default: the previous lease)")
-	cmd.Flags().BoolVar(&persist, "persist", false, "never expire")
-	define(cmd.Flags(), &token, "token", "", intAtLeast(1), "renew only if the fencing token is `n`")
+	define(cmd.Flags(), &opts.lease, "lease", "", durationAtLeast(time.Millisecond),
+		"`time` until the permit expires (default: the previous lease)")
+	cmd.Flags().BoolVar(&opts.persist, "persist", false, "never expire")
+	define(cmd.Flags(), &opts.token, "token", "", intAtLeast(1), "renew only if the fencing token is `n`")
 	return cmd
+}
+
+func (opts *renewOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	lease := opts.lease
+	if opts.persist {
+		lease = client.Forever
+	}
+	granted, err := c.Renew(ctx, opts.name, opts.holder, opts.token, lease)
+	if err != nil {
+		return err
+	}
+
+	o := object{{"semaphore", opts.name}, {"holder", opts.holder}, {"renewed", granted != 0}}
+	o = o.with(wire.Renewal{LeaseMS: millis(granted)})
+	switch granted {
+	case 0:
+		return out.printNegative(exitRejected, o, notHeld(opts.holder, opts.token))
+	case client.Forever:
+		return out.print(o, "renewed; never expires")
+	default:
+		return out.print(o, "renewed; expires in "+termtext.FormatDuration(granted))
+	}
 }

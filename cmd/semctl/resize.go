@@ -10,8 +10,14 @@ import (
 	"github.com/semserver/semserver/internal/wire"
 )
 
-func (a *app) resizeCommand() *cobra.Command {
-	var settings client.Settings
+type resizeOptions struct {
+	name     string
+	capacity int64
+	settings client.Settings
+}
+
+func newResizeCommand(a *app) *cobra.Command {
+	var opts resizeOptions
 	cmd := &cobra.Command{
 		Use:   "resize NAME CAPACITY",
 		Short: "Change the capacity and settings of a semaphore",
@@ -21,19 +27,25 @@ unless you set --idle.
 Shrinking never revokes permits: new grants wait until enough are released.
 Capacity 0 pauses the semaphore and keeps its queue.`,
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: a.withSemaphore(func(ctx context.Context, c *client.Client, args []string) error {
-			capacity, err := intArg("capacity", args[1])
+		RunE: func(cmd *cobra.Command, args []string) error {
+			capacity, err := parseArg("capacity", args[1], intAtLeast(0))
 			if err != nil {
 				return err
 			}
-			u, err := c.Resize(ctx, args[0], capacity, settings)
-			if err != nil {
-				return err
-			}
-			return a.print(object{{"semaphore", args[0]}}.with(wire.Usage(u)),
-				fmt.Sprintf("capacity %d, in use %d, available %d", u.Capacity, u.InUse, u.Available))
-		}),
+			opts.name = args[0]
+			opts.capacity = capacity
+			return a.withSemaphore(cmd, opts.name, opts.run)
+		},
 	}
-	defineSettings(cmd.Flags(), &settings)
+	defineSettings(cmd.Flags(), &opts.settings)
 	return cmd
+}
+
+func (opts *resizeOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	usage, err := c.Resize(ctx, opts.name, opts.capacity, opts.settings)
+	if err != nil {
+		return err
+	}
+	o := object{{"semaphore", opts.name}}.with(wire.Usage(usage))
+	return out.print(o, fmt.Sprintf("capacity %d, in use %d, available %d", usage.Capacity, usage.InUse, usage.Available))
 }

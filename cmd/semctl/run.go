@@ -3,7 +3,6 @@
 package main
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"path/filepath"
@@ -31,16 +30,18 @@ The exit status is that of the command, or:
    69  no server available    127  command not found
    75  no permit available`
 
-type runFlags struct {
+type runOptions struct {
+	command          []string // empty with keep
 	request          requestFlags
-	cfg              run.Config
-	try, keep        bool
-	onUnavailable    string
+	runner           run.Config // the part that flags set directly
+	try              bool
+	keep             bool
+	onUnavailable    string // "fail" or "run"
 	unavailableDelay time.Duration
 }
 
-func (a *app) runCommand() *cobra.Command {
-	var f runFlags
+func newRunCommand(a *app) *cobra.Command {
+	var opts runOptions
 	cmd := &cobra.Command{
 		Use:   "run --sem NAME [flags] -- COMMAND [ARG...]",
 		Short: "Run a command while holding a permit",
@@ -50,79 +51,109 @@ func (a *app) runCommand() *cobra.Command {
 
   # From cron: one machine runs the job, and the others skip it
   semctl run --sem report --capacity 1 --try --at-least 1m -- ./report.sh`,
-		Args: f.validate,
-		RunE: func(_ *cobra.Command, args []string) error { return a.run(f, args) },
+		Args: cobra.ArbitraryArgs,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.command = args
+			if err := opts.validate(cmd); err != nil {
+				return err
+			}
+			servers, err := a.connection.config()
+			if err != nil {
+				return err
+			}
+			return opts.run(servers, &a.out)
+		},
 	}
+
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // flags after the command are its own
-	flags.StringVar(&f.cfg.Semaphore, "sem", "", "semaphore `name` (required)")
-	f.request.define(flags, "5m")
+	flags.StringVar(&opts.runner.Semaphore, "sem", "", "semaphore `name` (required)")
+	opts.request.define(flags, "5m")
 	flags.Lookup("persist").Usage += " and --keep"
-	flags.BoolVar(&f.keep, "keep", false, "instead of running a command, print the permit as shell variables and leave it held")
-	flags.BoolVar(&f.try, "try", false, "do not wait; same as --wait 0")
-	define(flags, &f.cfg.AtLeast, "at-least", "", durationAtLeast(0), "minimum `time` to hold the permit, even if the command exits sooner")
-	defineChoice(cmd, &f.cfg.OnLost, "on-lost", "`action` if the permit is lost: kill the command, only signal it, or keep it running",
-		"kill", "signal", "keep")
-	define(flags, &f.cfg.Signal, "signal", "TERM", parseSignal, "`name` or number of the signal that asks the command to stop")
-	define(flags, &f.cfg.Grace, "grace", "", durationAtLeast(0), "`time` between --signal and SIGKILL (default: a sixth of the lease, at most 10s)")
-	defineChoice(cmd, &f.onUnavailable, "on-unavailable", "`action` if no server is available: fail, or run without a permit", "fail", "run")
-	define(flags, &f.unavailableDelay, "unavailable-delay", "", durationAtLeast(0), "maximum random `time` to sleep before running without a permit")
-	flags.BoolVarP(&f.cfg.Quiet, "quiet", "q", false, `omit the queue position and "no permit available"`)
+	flags.BoolVar(&opts.keep, "keep", false, "instead of running a command, print the permit as shell variables and leave it held")
+	flags.BoolVar(&opts.try, "try", false, "do not wait; same as --wait 0")
+	define(flags, &opts.runner.AtLeast, "at-least", "", durationAtLeast(0),
+		"minimum `time` to hold the permit, even if the command exits sooner")
+	defineChoice(cmd, &opts.runner.OnLost, "on-lost",
+		"`action` if the permit is lost: kill the command, only signal it, or keep it running", "kill", "signal", "keep")
+	define(flags, &opts.runner.Signal, "signal", "TERM", parseSignal, "`name` or number of the signal that asks the command to stop")
+	define(flags, &opts.runner.Grace, "grace", "", durationAtLeast(0),
+		"`time` between --signal and SIGKILL (default: a sixth of the lease, at most 10s)")
+	defineChoice(cmd, &opts.onUnavailable, "on-unavailable",
+		"`action` if no server is available: fail, or run without a permit", "fail", "run")
+	define(flags, &opts.unavailableDelay, "unavailable-delay", "", durationAtLeast(0),
+		"maximum random `time` to sleep before running without a permit")
+	flags.BoolVarP(&opts.runner.Quiet, "quiet", "q", false, `omit the queue position and "no permit available"`)
 	cobra.CheckErr(cmd.RegisterFlagCompletionFunc("sem", a.complete(semaphoreNames)))
 	return cmd
 }
 
-func watchdogCommand() *cobra.Command {
+func newWatchdogCommand() *cobra.Command {
 	return &cobra.Command{
-		Use: run.WatchdogCommand, Hidden: true,
-		RunE: func(*cobra.Command, []string) error { return withStatus(run.Watchdog()) },
+		Use:    run.WatchdogCommand,
+		Hidden: true,
+		RunE:   func(*cobra.Command, []string) error { return withStatus(run.Watchdog()) },
 	}
 }
 
-func (f *runFlags) validate(cmd *cobra.Command, args []string) error {
-	switch lease := f.request.lease; {
-	case f.cfg.Semaphore == "":
+func (opts *runOptions) validate(cmd *cobra.Command) error {
+	lease := opts.request.lease
+	switch {
+	case opts.runner.Semaphore == "":
 		return errors.New("--sem is required")
-	case !f.keep && len(args) == 0:
+	case !opts.keep && len(opts.command) == 0:
 		return errors.New("missing the command to run")
-	case f.keep && len(args) > 0:
+	case opts.keep && len(opts.command) > 0:
 		return errors.New("--keep does not take a command")
-	case f.keep && f.onUnavailable == "run":
+	case opts.keep && opts.failsOpen():
 		return errors.New("--on-unavailable run requires a command, so it does not work with --keep")
-	case f.unavailableDelay > 0 && f.onUnavailable != "run":
+	case opts.unavailableDelay > 0 && !opts.failsOpen():
 		return errors.New("--unavailable-delay requires --on-unavailable run")
-	case f.request.persist && !f.keep:
+	case opts.request.persist && !opts.keep:
 		return errors.New("--persist requires --keep, because a crashed job would never release its permit")
-	case lease != 0 && f.cfg.Grace > run.MaxGrace(lease):
+	case lease != 0 && opts.runner.Grace > run.MaxGrace(lease):
 		return fmt.Errorf("--grace must be at most %v with a lease of %v", run.MaxGrace(lease), lease)
 	}
-	return cmp.Or(f.request.validate(cmd, args), conflicts(cmd, "try", "wait"), conflicts(cmd, "keep", "at-least"))
+
+	if err := opts.request.validate(cmd); err != nil {
+		return err
+	}
+	if err := conflicts(cmd, "try", "wait"); err != nil {
+		return err
+	}
+	return conflicts(cmd, "keep", "at-least")
 }
 
-// config completes the runner's configuration for a command, which is empty with --keep.
-func (f *runFlags) config(command []string) run.Config {
-	cfg, request := f.cfg, f.request
-	if f.try {
+func (opts *runOptions) failsOpen() bool { return opts.onUnavailable == "run" }
+
+// runnerConfig completes the runner's configuration with the request.
+func (opts *runOptions) runnerConfig() run.Config {
+	request := opts.request
+	if opts.try {
 		request.wait = 0
 	}
-	if !f.keep {
-		request.label = cmp.Or(request.label, filepath.Base(command[0])) // the arguments may be secret
-		cfg.Options = append(cfg.Options, client.Exclusive())
-		if f.onUnavailable == "run" {
-			cfg.Options = append(cfg.Options, client.FailOpen(), client.FailOpenDelay(f.unavailableDelay))
-		}
+	if request.label == "" && !opts.keep {
+		request.label = filepath.Base(opts.command[0]) // the arguments may be secret
 	}
-	cfg.Options = append(cfg.Options, request.options()...)
-	cfg.Wait, cfg.Capacity = request.wait, request.capacity
+
+	cfg := opts.runner
+	cfg.Wait = request.wait
+	cfg.Capacity = request.capacity
+	cfg.Options = request.options()
+	if !opts.keep {
+		// Two jobs with the same --holder would otherwise share one permit.
+		cfg.Options = append(cfg.Options, client.Exclusive())
+	}
+	if opts.failsOpen() {
+		cfg.Options = append(cfg.Options, client.FailOpen(), client.FailOpenDelay(opts.unavailableDelay))
+	}
 	return cfg
 }
 
-func (a *app) run(f runFlags, command []string) (err error) {
-	cfg := f.config(command)
-	cfg.JSON = a.json
-	if cfg.Client, err = a.connection.config(); err != nil {
-		return err
-	}
+func (opts *runOptions) run(servers client.Config, out *printer) error {
+	cfg := opts.runnerConfig()
+	cfg.Client = servers
+	cfg.JSON = out.json
 	runner, err := run.New(cfg)
 	if err != nil {
 		return err
@@ -130,35 +161,55 @@ func (a *app) run(f runFlags, command []string) (err error) {
 	defer runner.Close()
 
 	var status int
-	if f.keep {
-		status, err = a.keep(runner)
+	if opts.keep {
+		status, err = acquireAndKeep(runner, out)
 	} else {
-		status, err = runner.Run(command)
+		status, err = runner.Run(opts.command)
 	}
-	switch {
-	case err != nil && status == run.StatusNotFound && strings.Contains(command[0], " "):
-		return exitErrorf(status, "%w (to run a shell command, use: sh -c %s)", err, shellQuote(command[0]))
-	case status != 0:
-		return &exitError{status, cmp.Or(err, errSilent)}
-	case cfg.Quiet && errors.Is(err, client.ErrNoPermit) && !errors.Is(err, client.ErrQueueFull):
-		return &exitError{exitNoPermit, errSilent}
-	}
-	return withStatus(nameError(cfg.Semaphore, err))
+	return opts.explain(status, err)
 }
 
-// keep implements --keep.
-func (a *app) keep(runner *run.Runner) (status int, err error) {
+// explain converts the results of the runner to the error that ends semctl.
+func (opts *runOptions) explain(status int, err error) error {
+	if err == nil && status == 0 {
+		return nil
+	}
+	if err == nil {
+		return &exitError{status, errSilent} // the job or the runner has said what there is to say
+	}
+
+	if status == run.StatusNotFound && strings.Contains(opts.command[0], " ") {
+		return exitErrorf(status, "%w (to run a shell command, use: sh -c %s)", err, shellQuote(opts.command[0]))
+	}
+	if status != 0 {
+		return &exitError{status, err}
+	}
+
+	timedOut := errors.Is(err, client.ErrNoPermit) && !errors.Is(err, client.ErrQueueFull)
+	if timedOut && opts.runner.Quiet {
+		return &exitError{exitNoPermit, errSilent}
+	}
+	return withStatus(nameError(opts.runner.Semaphore, err))
+}
+
+// acquireAndKeep implements --keep. Its results are like those of [run.Runner.Run].
+func acquireAndKeep(runner *run.Runner, out *printer) (status int, err error) {
 	p, status, err := runner.Acquire()
 	if p == nil {
 		return status, err
 	}
+
+	// The output is meant for eval, and these two values can contain anything.
 	lines := run.PermitEnv(p)
 	for i, pair := range lines {
-		if name, value, _ := strings.Cut(pair, "="); name == "SEM_NAME" || name == "SEM_HOLDER" {
+		name, value, _ := strings.Cut(pair, "=")
+		if name == "SEM_NAME" || name == "SEM_HOLDER" {
 			lines[i] = name + "=" + shellQuote(value)
 		}
 	}
-	printErr := a.print(object{{"semaphore", p.Name()}}.with(wireGrant(p)), strings.Join(lines, "\n"))
+
+	o := object{{"semaphore", p.Name()}}.with(wireGrant(p))
+	printErr := out.print(o, strings.Join(lines, "\n"))
 	return 0, detachOrRelease(p, printErr)
 }
 
@@ -167,10 +218,12 @@ func parseSignal(s string) (syscall.Signal, error) {
 	if n, err := strconv.Atoi(s); err == nil {
 		s = unix.SignalName(syscall.Signal(n))
 	}
-	if sig := unix.SignalNum("SIG" + strings.TrimPrefix(strings.ToUpper(s), "SIG")); sig != 0 {
-		return sig, nil
+	name := "SIG" + strings.TrimPrefix(strings.ToUpper(s), "SIG")
+	sig := unix.SignalNum(name)
+	if sig == 0 {
+		return 0, errors.New("must be a signal such as TERM or 15")
 	}
-	return 0, errors.New("must be a signal such as TERM or 15")
+	return sig, nil
 }
 
 func shellQuote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }

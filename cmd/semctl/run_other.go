@@ -6,14 +6,16 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func (*app) runCommand() *cobra.Command {
+func newRunCommand(*app) *cobra.Command {
 	return &cobra.Command{
-		Use: "run", Short: "Run a command while holding a permit (Unix only)",
-		Args: cobra.ArbitraryArgs, DisableFlagParsing: true,
+		Use:                "run",
+		Short:              "Run a command while holding a permit (Unix only)",
+		Args:               cobra.ArbitraryArgs,
+		DisableFlagParsing: true,
 		RunE: func(*cobra.Command, []string) error {
 			return exitErrorf(exitFailure, "run requires Unix process groups and signals")
 		},
 	}
 }
 
-func watchdogCommand() *cobra.Command { return &cobra.Command{Use: "__watchdog", Hidden: true} }
+func newWatchdogCommand() *cobra.Command { return &cobra.Command{Use: "__watchdog", Hidden: true} }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"os"
 	"time"
 
@@ -9,7 +10,7 @@ import (
 	"github.com/semserver/semserver/cmd/semctl/internal/top"
 )
 
-func (a *app) topCommand() *cobra.Command {
+func newTopCommand(a *app) *cobra.Command {
 	var cfg top.Config
 	cmd := &cobra.Command{
 		Use:   "top [PATTERN]",
@@ -24,20 +25,27 @@ Columns:
   GRANTS/S   grants per second since the last refresh
   EXPIRED    leases that have expired since the semaphore was created`,
 		ValidArgsFunction: a.complete(semaphoreNames),
-		RunE: func(cmd *cobra.Command, args []string) (err error) {
-			if !isTerminal(os.Stdin) || !isTerminal(os.Stdout) {
-				return exitErrorf(exitUsage, `top requires a terminal; use "semctl list" in scripts`)
-			}
-			if cfg.Client, err = a.connection.config(); err != nil {
-				return err
-			}
+		RunE: func(cmd *cobra.Command, args []string) error {
 			cfg.Pattern = optionalArg(args, "*")
-			ctx, stop := signalContext(cmd.Context())
-			defer stop()
-			return withStatus(top.Run(ctx, cfg))
+			return runTop(cmd.Context(), a, cfg)
 		},
 	}
 	define(cmd.Flags(), &cfg.Interval, "interval", "1s", durationAtLeast(100*time.Millisecond), "`time` between refreshes")
 	define(cmd.Flags(), &cfg.Limit, "limit", "5000", intAtLeast(1), "read at most `n` semaphores")
 	return cmd
+}
+
+func runTop(ctx context.Context, a *app, cfg top.Config) error {
+	if !isTerminal(os.Stdin) || !isTerminal(os.Stdout) {
+		return exitErrorf(exitUsage, `top requires a terminal; use "semctl list" in scripts`)
+	}
+	var err error
+	cfg.Client, err = a.connection.config()
+	if err != nil {
+		return err
+	}
+
+	ctx, stop := signalContext(ctx)
+	defer stop()
+	return withStatus(top.Run(ctx, cfg))
 }
