@@ -97,7 +97,8 @@ func (a *app) open() error {
 	if err := a.openBackend(registry, &serverConfig); err != nil {
 		return err
 	}
-	a.wg.Go(func() { a.monitor.ServeScrapes(ctx, a.backend) })
+	backend := a.backend
+	a.wg.Go(func() { a.monitor.ServeScrapes(ctx, backend) })
 
 	return a.serveClients(registry, serverConfig)
 }

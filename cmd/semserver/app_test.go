@@ -108,3 +108,24 @@ func TestBrokenListenerStopsTheServer(t *testing.T) {
 		t.Errorf("got %v, want net.ErrClosed", err)
 	}
 }
+
+// closeHook is a backend that calls a function before it closes.
+type closeHook struct {
+	backend
+	before func()
+}
+
+func (h closeHook) Close() error {
+	h.before()
+	return h.backend.Close()
+}
+
+func TestReadinessFailsBeforeTheBackendCloses(t *testing.T) {
+	a := mustStart(t, "--data-dir="+t.TempDir())
+	testutil.Until(t, "the server is ready", func() bool { return a.ready() == nil })
+
+	a.backend = closeHook{backend: a.backend, before: func() {
+		wantResponse(t, "tcp", a.http.String(), "GET /readyz HTTP/1.0\r\n\r\n", "503")
+	}}
+	equal(t, "shutdown", a.shutdown(), nil)
+}
