@@ -232,13 +232,13 @@ func (f *fakeBackend) batchSizes() []int {
 	return lengths
 }
 
-// failLastWaiter ends the newest wait with an error.
-func (f *fakeBackend) failLastWaiter(key string) {
+// endLastWait ends the newest wait with the given reply.
+func (f *fakeBackend) endLastWait(key string, reply semaphore.Reply) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	s := f.sems[key]
 	w := s.queue[len(s.queue)-1]
 	s.queue = s.queue[:len(s.queue)-1]
 	w.timer.Stop()
-	w.waiting.Finish(semaphore.Reply{Err: semaphore.ErrNoSemaphore})
+	w.waiting.Finish(reply)
 }

@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"fmt"
+	"io"
 	"log/slog"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/semaphore"
 )
 
 const waitingReply = "+WAITING 60000\r\n"
@@ -110,7 +112,7 @@ func TestResultsAreInOrderWithErrorsAsStrings(t *testing.T) {
 		c.enqueue("failed")
 
 		time.Sleep(time.Second)
-		r.fake.failLastWaiter("k")
+		r.fake.endLastWait("k", semaphore.Reply{Err: semaphore.ErrNoSemaphore})
 		a.send("SEM.RELEASE k a").want(":1\r\n")
 		c.send("SEM.POLL 0").want(pollReply(0, "late", "*-1\r\n", "failed", bulk("NOSEM no such semaphore"), "b", grantOf("b", 2)))
 	})
@@ -194,6 +196,41 @@ func TestDiscardedWaitsHangUpBeforeGrantsAreRevoked(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestWaitsHangUpBeforeAGrantInTheBufferIsRevoked(t *testing.T) {
+	heldInBubble(t, func(t *testing.T, r *testServer, a *client) {
+		c := r.newConn(&replayConn{}, nil)
+		for _, holder := range []string{"b", "c"} {
+			c.dispatch(toArgs([]string{"SEM.ACQUIRE", "k", "HOLDER", holder, "WAIT", "60000", "ASYNC", holder}))
+		}
+		c.execBatch()
+		a.send("SEM.RELEASE k a").want(":1\r\n")
+
+		// The client disconnects between the encoding of the grant and the write.
+		c.writeResults()
+		c.readErr = io.EOF
+		c.flush()
+
+		if holders, waiters := r.fake.held("k"); holders != 0 || waiters != 0 {
+			t.Errorf("%d hold and %d wait, want that the revoked permit does not go to c", holders, waiters)
+		}
+		c.discardWaits()
+	})
+}
+
+// The holder may be working under an earlier reply with the same grant.
+func TestReplayedGrantIsNotRevoked(t *testing.T) {
+	heldInBubble(t, func(t *testing.T, r *testServer, _ *client) {
+		c := r.pipe(t).enqueue("b")
+		r.fake.endLastWait("k", semaphore.Reply{Value: &semaphore.Grant{Holder: "b", Token: 2, Replayed: true}})
+		c.Close()
+		synctest.Wait()
+
+		if _, revoked := r.fake.history(); revoked != "" {
+			t.Errorf("revoked the grant of %q, want none", revoked)
+		}
+	})
 }
 
 func TestAsyncRequestOfDisconnectedClientIsNotQueued(t *testing.T) {
