@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/semserver/semserver/client"
@@ -35,13 +36,16 @@ func (r *Runner) Acquire() (p *client.Permit, status int, err error) {
 	if statusWidth() > 0 {
 		r.report.flush() // erase the status line before the job writes to the terminal
 	}
+
 	if sig != 0 {
 		if err == nil {
-			r.release(p, time.Now())
+			r.release(p, time.Now()) // the grant arrived together with the signal
 		}
 		return nil, signalStatus(sig), nil
 	}
-	if err == nil && p.Held() || errors.Is(err, client.ErrNoPermit) {
+
+	granted := err == nil && p.Held()
+	if granted || errors.Is(err, client.ErrNoPermit) {
 		r.capacityCheck.Go(func() { r.checkCapacity(ctx) }) // the job need not wait for this
 	}
 	return p, 0, err
@@ -70,70 +74,118 @@ func (r *Runner) reportOutage(err error) {
 // progress reports the queue position during Acquire.
 type progress struct {
 	*Runner
-	start, next time.Time
-	position    int64 // as last printed
-	disabled    bool
+	start    time.Time // of the wait
+	next     time.Time // of the next report, unless there is a status line
+	position int64     // as last printed
+	disabled bool      // by --quiet, or because the user may not inspect the queue
 }
 
+// poll is the client's OnWait function.
 func (p *progress) poll(ctx context.Context, holder string) {
 	p.checkCapacity(ctx)
+	if p.disabled {
+		return
+	}
 	width := statusWidth()
-	if p.disabled || width == 0 && time.Now().Before(p.next) {
+	hasStatusLine := width > 0
+	if !hasStatusLine && time.Now().Before(p.next) {
 		return
 	}
-	e, text, err := p.describe(ctx, holder)
-	p.disabled = errors.Is(err, &client.Error{Code: "NOPERM"})
-	if err != nil || e.Position == 0 {
+
+	queue, err := p.inspect(ctx, holder)
+	if errors.Is(err, &client.Error{Code: "NOPERM"}) {
+		p.disabled = true
+	}
+	if err != nil || queue.position == 0 {
 		return
 	}
-	p.next = time.Now().Add(min(max(time.Since(p.start), minProgressInterval), maxProgressInterval))
+
+	waited := time.Since(p.start)
+	p.next = time.Now().Add(min(max(waited, minProgressInterval), maxProgressInterval))
 	switch {
 	case p.cfg.JSON:
-		p.report.emit(e)
-	case width > 0:
-		p.report.status(text, width)
-	case e.Position != p.position:
-		p.position = e.Position
-		p.report.printf(e, "%s", text)
+		p.report.emit(queue.event(waited))
+	case hasStatusLine:
+		p.report.status(queue.text(waited, p.cfg.Wait), width)
+	case queue.position != p.position:
+		p.position = queue.position
+		p.report.printf(queue.event(waited), "%s", queue.text(waited, p.cfg.Wait))
 	}
 }
 
-// describe returns the state of the wait as an event and as text.
-func (p *progress) describe(ctx context.Context, holder string) (e event, text string, err error) {
-	name, waited := p.cfg.Semaphore, time.Since(p.start)
-	position, err := p.client.Position(ctx, name, holder)
+// queueState is what a progress report shows.
+type queueState struct {
+	position    int64 // 0 if the request is not queued
+	info        client.Info
+	holders     []client.HolderInfo // at most shownHolders
+	moreHolders bool
+}
+
+func (p *progress) inspect(ctx context.Context, holder string) (queueState, error) {
+	position, err := p.client.Position(ctx, p.cfg.Semaphore, holder)
 	if err != nil {
-		return e, "", err
+		return queueState{}, err
 	}
-	info, err := p.client.Info(ctx, name)
+	info, err := p.client.Info(ctx, p.cfg.Semaphore)
 	if err != nil {
-		return e, "", err
+		return queueState{}, err
 	}
-	e = event{Event: "waiting", Position: position, Waiters: max(position, info.Waiters), WaitedMS: waited.Milliseconds()}
-	text = fmt.Sprintf("position %d of %d in the queue", position, e.Waiters)
-	if info.Groups > 1 {
-		text = fmt.Sprintf("position %d in its group, %d waiting in total", position, e.Waiters)
-	}
-	text += fmt.Sprintf(", waited %s of %s", termtext.FormatDuration(waited), termtext.FormatDuration(p.cfg.Wait))
-	if info.Capacity == 0 {
-		e.Capacity = new(int64)
-		text += "; paused (capacity 0)"
-	}
-	if info.NextStart > 0 {
-		text += "; next start in " + termtext.FormatDuration(info.NextStart)
-	}
-	separator := "; held by "
-	for h, err := range p.client.Holders(ctx, name) {
+
+	queue := queueState{position: position, info: info}
+	for h, err := range p.client.Holders(ctx, p.cfg.Semaphore) {
 		if err != nil {
-			return e, "", err
+			return queueState{}, err
 		}
-		if len(e.Holders) == shownHolders {
-			text += fmt.Sprintf(" and %d more", max(1, info.Holders-shownHolders))
+		if len(queue.holders) == shownHolders {
+			queue.moreHolders = true
 			break
 		}
-		e.Holders = append(e.Holders, eventHolder{termtext.Bytes(h.Holder), termtext.Bytes(h.Label), h.Held.Milliseconds()})
-		text += fmt.Sprintf("%s%s (%s) for %s", separator, termtext.Quote(h.Holder), termtext.Quote(h.Label), termtext.FormatDuration(h.Held))
-		separator = ", "
+		queue.holders = append(queue.holders, h)
 	}
-	return e, text, nil
+	return queue, nil
+}
+
+// waiters returns the length of the queue, which may have shrunk since the position was read.
+func (q queueState) waiters() int64 { return max(q.position, q.info.Waiters) }
+
+func (q queueState) event(waited time.Duration) event {
+	e := event{Event: "waiting", Position: q.position, Waiters: q.waiters(), WaitedMS: waited.Milliseconds()}
+	if q.info.Capacity == 0 {
+		e.Capacity = new(int64(0))
+	}
+	for _, h := range q.holders {
+		e.Holders = append(e.Holders, eventHolder{
+			Holder: termtext.Bytes(h.Holder),
+			Label:  termtext.Bytes(h.Label),
+			HeldMS: h.Held.Milliseconds(),
+		})
+	}
+	return e
+}
+
+func (q queueState) text(waited, limit time.Duration) string {
+	text := fmt.Sprintf("position %d of %d in the queue", q.position, q.waiters())
+	if q.info.Groups > 1 {
+		text = fmt.Sprintf("position %d in its group, %d waiting in total", q.position, q.waiters())
+	}
+	text += fmt.Sprintf(", waited %s of %s", termtext.FormatDuration(waited), termtext.FormatDuration(limit))
+	if q.info.Capacity == 0 {
+		text += "; paused (capacity 0)"
+	}
+	if q.info.NextStart > 0 {
+		text += "; next start in " + termtext.FormatDuration(q.info.NextStart)
+	}
+
+	var holders []string
+	for _, h := range q.holders {
+		holders = append(holders,
+			fmt.Sprintf("%s (%s) for %s", termtext.Quote(h.Holder), termtext.Quote(h.Label), termtext.FormatDuration(h.Held)))
+	}
+	if len(holders) > 0 {
+		text += "; held by " + strings.Join(holders, ", ")
+	}
+	if q.moreHolders {
+		text += fmt.Sprintf(" and %d more", max(1, q.info.Holders-shownHolders))
+	}
+	return text
 }

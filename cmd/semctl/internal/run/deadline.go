@@ -48,18 +48,22 @@ func MaxGrace(lease time.Duration) time.Duration {
 func (d *deadline) update(now time.Time, remaining time.Duration, lost error) (phase, time.Duration) {
 	switch {
 	case lost == nil:
-		if d.end.Sub(now.Add(remaining)) > d.grace+d.lead {
+		end := now.Add(remaining)
+		shortenedBy := d.end.Sub(end)
+		if shortenedBy > d.grace+d.lead {
 			// The lease was shortened, for example by a lower MAXLEASE. The grace period must still fit.
 			*d = newDeadline(remaining, d.grace)
 		}
-		d.end = now.Add(remaining)
+		d.end = end
 	case errors.Is(lost, client.ErrNotHeld):
 		// The permit was revoked. The job still gets its grace period, up to the end of the lease.
 		d.end = now.Add(min(d.end.Sub(now), d.grace+d.lead))
 	default:
 		d.end = now
 	}
-	switch untilKill := d.end.Sub(now) - d.lead; {
+
+	untilKill := d.end.Sub(now) - d.lead
+	switch {
 	case untilKill <= 0:
 		return phaseKill, client.Forever
 	case untilKill <= d.grace:

@@ -16,8 +16,12 @@ func PermitEnv(p *client.Permit) []string {
 	if !p.Held() {
 		return env
 	}
-	return append(env, "SEM_HOLDER="+p.Holder(), fmt.Sprint("SEM_TOKEN=", p.Token()),
-		fmt.Sprint("SEM_SLOT=", p.Slot()), "SEM_SLOTS="+FormatSlots(p))
+	return append(env,
+		"SEM_HOLDER="+p.Holder(),
+		fmt.Sprint("SEM_TOKEN=", p.Token()),
+		fmt.Sprint("SEM_SLOT=", p.Slot()),
+		"SEM_SLOTS="+FormatSlots(p),
+	)
 }
 
 // jobEnv returns the job's environment. It omits passwords and the permit of an outer semctl.

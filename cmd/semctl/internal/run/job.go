@@ -16,7 +16,7 @@ type job struct {
 	status   int       // the exit status, as a shell would report it
 
 	stoppedBy   syscall.Signal // the signal that stopped the command, or 0
-	suspendedAt time.Time      // when semctl suspended itself along with the command
+	suspendedAt time.Time      // when semctl suspended itself along with the command, or zero
 }
 
 // startJob starts a command in a new process group. The caller must stay locked to its thread until
@@ -25,8 +25,10 @@ func startJob(path string, args, env []string) (*job, error) {
 	// In a pipeline such as "semctl run ... | less", another process may need the terminal. The job
 	// then gets it only when it tries to read.
 	foreground := inForeground() && foregroundGroup(syscall.Stdin) != 0 && foregroundGroup(syscall.Stdout) != 0
+
 	attr := &syscall.SysProcAttr{Setpgid: true, Foreground: foreground, Ctty: syscall.Stdin}
 	bindToParent(attr)
+
 	files := []uintptr{os.Stdin.Fd(), os.Stdout.Fd(), os.Stderr.Fd()}
 	pid, err := syscall.ForkExec(path, args, &syscall.ProcAttr{Env: env, Files: files, Sys: attr})
 	if err != nil {
@@ -41,7 +43,8 @@ func startJob(path string, args, env []string) (*job, error) {
 // signal sends sig to every process of the job. An empty group is not an error.
 func (j *job) signal(sig syscall.Signal) error {
 	err := syscall.Kill(-j.pid, sig)
-	if errors.Is(err, syscall.ESRCH) || j.exited() && errors.Is(err, syscall.EPERM) { // macOS: only zombies left
+	onlyZombies := j.exited() && errors.Is(err, syscall.EPERM) // that is how macOS reports them
+	if errors.Is(err, syscall.ESRCH) || onlyZombies {
 		return nil
 	}
 	return err
@@ -49,6 +52,9 @@ func (j *job) signal(sig syscall.Signal) error {
 
 // exited reports whether the command itself has exited.
 func (j *job) exited() bool { return !j.exitedAt.IsZero() }
+
+// suspended reports whether semctl has suspended itself along with the command.
+func (j *job) suspended() bool { return !j.suspendedAt.IsZero() }
 
 // done reports whether every process of the job has exited.
 func (j *job) done() bool { return j.exited() && syscall.Kill(-j.pid, 0) != nil }
@@ -58,14 +64,20 @@ func (j *job) reap() {
 	for {
 		var status syscall.WaitStatus
 		pid, err := syscall.Wait4(-1, &status, syscall.WNOHANG|syscall.WUNTRACED, nil)
-		switch {
-		case err != nil || pid == 0:
+		if err != nil || pid == 0 {
 			return
-		case pid != j.pid:
+		}
+		if pid != j.pid {
+			continue
+		}
+
+		switch {
 		case status.Exited():
-			j.exitedAt, j.status = time.Now(), status.ExitStatus()
+			j.exitedAt = time.Now()
+			j.status = status.ExitStatus()
 		case status.Signaled():
-			j.exitedAt, j.status = time.Now(), signalStatus(status.Signal())
+			j.exitedAt = time.Now()
+			j.status = signalStatus(status.Signal())
 		case status.Stopped():
 			j.stoppedBy = status.StopSignal()
 		}

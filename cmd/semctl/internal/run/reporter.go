@@ -50,7 +50,7 @@ type eventHolder struct {
 type reporter struct {
 	semaphore string
 	json      bool
-	pending   chan func()
+	pending   chan func() // each writes one event
 	lostOnce  sync.Once
 
 	statusShown bool // the cursor is on a status line; owned by the writing goroutine
@@ -58,16 +58,19 @@ type reporter struct {
 
 func newReporter(semaphore string, asJSON bool) *reporter {
 	r := &reporter{semaphore: semaphore, json: asJSON, pending: make(chan func(), 64)}
-	go func() {
-		for write := range r.pending {
-			if r.statusShown && statusWidth() > 0 {
-				fmt.Fprint(os.Stderr, "\r"+ansi.EraseLineRight)
-			}
-			r.statusShown = false
-			write()
-		}
-	}()
+	go r.writePending()
 	return r
+}
+
+// writePending runs until close. Nobody waits for it, because stderr may block forever.
+func (r *reporter) writePending() {
+	for write := range r.pending {
+		if r.statusShown && statusWidth() > 0 {
+			fmt.Fprint(os.Stderr, "\r"+ansi.EraseLineRight)
+		}
+		r.statusShown = false
+		write()
+	}
 }
 
 func (r *reporter) enqueue(write func()) {
@@ -102,11 +105,12 @@ func (r *reporter) emit(e event) {
 
 // printf reports an event as JSON or as a line of text.
 func (r *reporter) printf(e event, format string, args ...any) {
-	r.emit(e)
-	if !r.json {
-		line := r.line(fmt.Sprintf(format, args...))
-		r.enqueue(func() { fmt.Fprintln(os.Stderr, line) })
+	if r.json {
+		r.emit(e)
+		return
 	}
+	line := r.line(fmt.Sprintf(format, args...))
+	r.enqueue(func() { fmt.Fprintln(os.Stderr, line) })
 }
 
 // status shows a line on the terminal until the next write replaces it.
@@ -136,14 +140,14 @@ func (r *reporter) started(p *client.Permit, pid int) {
 	r.emit(e)
 }
 
-// lost reports the loss of the permit, at most once. It returns false if err is not a loss.
-func (r *reporter) lost(err error) bool {
+// lost reports the loss of the permit, at most once. It ignores any other error.
+func (r *reporter) lost(err error) {
 	lost, ok := errors.AsType[*client.LostError](err)
-	if ok {
-		r.lostOnce.Do(func() {
-			e := event{Event: "lost", Holder: termtext.Bytes(lost.Holder), Token: lost.Token, Error: lost.Reason.Error()}
-			r.printf(e, "permit lost: %s", e.Error)
-		})
+	if !ok {
+		return
 	}
-	return ok
+	r.lostOnce.Do(func() {
+		e := event{Event: "lost", Holder: termtext.Bytes(lost.Holder), Token: lost.Token, Error: lost.Reason.Error()}
+		r.printf(e, "permit lost: %s", e.Error)
+	})
 }

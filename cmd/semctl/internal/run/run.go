@@ -59,19 +59,23 @@ type Runner struct {
 	report  *reporter
 	signals chan os.Signal
 
-	acquired        atomic.Bool
-	capacityChecked bool
-	capacityCheck   sync.WaitGroup
+	acquired        atomic.Bool    // Acquire has returned; read by the client's goroutines
+	capacityChecked bool           // checkCapacity has its answer
+	capacityCheck   sync.WaitGroup // the call of checkCapacity that runs alongside the job
 }
 
 // New returns a Runner, or an error if cfg.Client is invalid. The caller must close it.
-func New(cfg Config) (r *Runner, err error) {
-	r = &Runner{cfg: cfg}
+func New(cfg Config) (*Runner, error) {
+	r := &Runner{cfg: cfg}
 	cfg.Client.OnOutage = r.reportOutage
-	if r.client, err = client.New(cfg.Client); err != nil {
+	c, err := client.New(cfg.Client)
+	if err != nil {
 		return nil, err
 	}
-	r.report, r.signals = newReporter(cfg.Semaphore, cfg.JSON), notifySignals()
+
+	r.client = c
+	r.report = newReporter(cfg.Semaphore, cfg.JSON)
+	r.signals = notifySignals()
 	return r, nil
 }
 
@@ -93,47 +97,68 @@ func (r *Runner) Run(args []string) (status int, err error) {
 	case err != nil:
 		return StatusNotFound, err
 	}
+
 	p, status, err := r.Acquire()
 	if p == nil {
 		return status, err
 	}
+
 	releaseAt := time.Now().Add(r.cfg.AtLeast)
-	if status, err = r.supervise(p, path, args); err != nil {
+	status, err = r.supervise(p, path, args)
+	if err != nil {
 		releaseAt = time.Now() // nothing ran, so another machine should try
 	}
 	r.release(p, releaseAt)
 	return status, err
 }
 
-// release releases the permit now, or lets it expire at a later time. A stop signal abandons the attempt.
+// release releases the permit now, or lets it expire at a later time, and reports the result.
 func (r *Runner) release(p *client.Permit, at time.Time) {
 	if !p.Held() {
 		return
 	}
-	for len(r.signals) > 0 { // these were meant for the job
-		<-r.signals
-	}
-	keep := max(0, time.Until(at))
+
 	warned := make(chan struct{})
-	slow := time.AfterFunc(keep+warnAfter, func() {
+	warning := time.AfterFunc(max(0, time.Until(at))+warnAfter, func() {
 		defer close(warned)
 		r.report.printf(event{Event: "releasing"}, "still trying to release the permit")
 	})
+	err := r.releaseUnlessInterrupted(p, at)
+	if !warning.Stop() {
+		<-warned // the reporter must not be used after Close
+	}
 
-	var err error
-	abort := func() { _ = r.client.Close() }
-	if sig := interruptible(r.signals, abort, func() { err = p.ReleaseAt(context.Background(), at) }); sig != 0 && err != nil {
-		err = errors.New("interrupted")
+	// With FailOpen, a release does not report a lease that ran out during an outage.
+	if err == nil && isLoss(p.Err()) {
+		err = p.Err()
 	}
-	if !slow.Stop() {
-		<-warned
-	}
-	if lost, ok := errors.AsType[*client.LostError](p.Err()); ok && err == nil {
-		err = lost // with FailOpen, a release does not report a lease that ran out during an outage
-	}
-	if err == nil {
+	switch {
+	case err == nil:
 		r.report.emit(event{Event: "released", RemainingMS: max(0, time.Until(at)).Milliseconds()})
-	} else if !r.report.lost(err) {
+	case isLoss(err):
+		r.report.lost(err)
+	default:
 		r.report.printf(event{Event: "unreleased", Error: err.Error()}, "%v; the permit stays held until its lease expires", err)
 	}
+}
+
+// releaseUnlessInterrupted calls ReleaseAt. A stop signal abandons the attempt, by closing the client.
+func (r *Runner) releaseUnlessInterrupted(p *client.Permit, at time.Time) error {
+	for len(r.signals) > 0 { // these were meant for the job
+		<-r.signals
+	}
+
+	var err error
+	release := func() { err = p.ReleaseAt(context.Background(), at) }
+	abort := func() { _ = r.client.Close() }
+	sig := interruptible(r.signals, abort, release)
+	if sig != 0 && err != nil {
+		return errors.New("interrupted")
+	}
+	return err
+}
+
+func isLoss(err error) bool {
+	_, ok := errors.AsType[*client.LostError](err)
+	return ok
 }

@@ -32,7 +32,7 @@ type supervisor struct {
 	watchdog *watchdog
 	deadline deadline
 
-	phase        phase
+	phase        phase          // goes back to phaseRun if a late renewal succeeds
 	signaledAt   time.Time      // when the job was last signaled because of the permit
 	armedFor     time.Time      // the deadline that the watchdog has
 	failingSince time.Time      // zero while renewals succeed
@@ -47,7 +47,8 @@ func (r *Runner) supervise(p *client.Permit, path string, args []string) (status
 	defer runtime.UnlockOSThread()
 
 	s := &supervisor{Runner: r, permit: p, deadline: newDeadline(p.Lease(), r.cfg.Grace)}
-	if s.watchdog, err = startWatchdog(); err != nil {
+	s.watchdog, err = startWatchdog()
+	if err != nil {
 		return StatusCannotRun, fmt.Errorf("start watchdog: %w", err)
 	}
 	defer s.watchdog.stop()
@@ -59,10 +60,12 @@ func (r *Runner) supervise(p *client.Permit, path string, args []string) (status
 	if err := p.Err(); err != nil {
 		return StatusLost, err
 	}
-	if s.job, err = startJob(path, args, jobEnv(p)); err != nil {
+
+	s.job, err = startJob(path, args, jobEnv(p))
+	if err != nil {
 		return StatusCannotRun, fmt.Errorf("start %s: %w", path, err)
 	}
-	s.watchdog.arm(-s.job.pid, s.watchdogDeadline())
+	s.watchdog.arm(-s.job.pid, s.watchdogDeadline()) // as for kill(2), a negative PID names the group
 	defer passTerminal(s.job.pid, syscall.Getpgrp())
 
 	r.report.started(p, s.job.pid)
@@ -72,50 +75,70 @@ func (r *Runner) supervise(p *client.Permit, path string, args []string) (status
 	return status, nil
 }
 
+// loop returns when the job has ended. SIGCHLD wakes it like any other signal.
 func (s *supervisor) loop() {
 	lost := s.permit.Lost() // not its context, which outlasts an outage with FailOpen
-	for s.job.reap(); !s.job.done(); s.job.reap() {
-		if s.job.exited() && !s.stopLeftovers() {
+	for {
+		s.job.reap()
+		if s.job.done() {
 			return
 		}
-		sleep := s.checkLease()
+		if s.job.exited() {
+			worthWaiting := s.stopLeftovers()
+			if !worthWaiting {
+				return
+			}
+		}
+
+		untilNextPhase := s.checkLease()
 		s.job.relayStop()
+
 		select {
 		case sig := <-s.signals:
-			switch {
-			case slices.Contains(stopSignals(), sig):
-				s.send(sig.(syscall.Signal), syscall.SIGCONT) // a stopped process cannot handle the signal
-			case slices.Contains(forwardedSignals(), sig):
-				s.send(sig.(syscall.Signal))
-			case sig == syscall.SIGCONT && !s.job.suspendedAt.IsZero():
-				s.job.resume()
-			}
+			s.handleSignal(sig)
 		case <-lost:
-			lost = nil
-		case <-time.After(min(sleep, pollInterval)):
+			lost = nil // it stays closed, and must wake the loop only once
+		case <-time.After(min(untilNextPhase, pollInterval)):
 		}
+	}
+}
+
+func (s *supervisor) handleSignal(sig os.Signal) {
+	switch {
+	case slices.Contains(stopSignals(), sig):
+		s.send(sig.(syscall.Signal), syscall.SIGCONT) // a stopped process cannot handle the signal
+	case slices.Contains(forwardedSignals(), sig):
+		s.send(sig.(syscall.Signal))
+	case sig == syscall.SIGCONT && s.job.suspended():
+		s.job.resume()
 	}
 }
 
 // checkLease acts on the state of the permit, and returns the time until the next phase.
 func (s *supervisor) checkLease() time.Duration {
-	// Read the error last: a permit revoked in between must not look like an expired one.
-	now, remaining, lost := time.Now(), s.permit.Remaining(), s.permit.Err()
-	next, sleep := s.deadline.update(now, remaining, lost)
-	if at := s.watchdogDeadline(); at.Sub(s.armedFor).Abs() > s.deadline.lead/4 {
-		s.armedFor = at
-		s.watchdog.arm(-s.job.pid, at)
+	now := time.Now()
+	remaining := s.permit.Remaining()
+	lost := s.permit.Err() // read last: a permit revoked in between must not look like an expired one
+	next, untilNextPhase := s.deadline.update(now, remaining, lost)
+
+	// The deadline jitters with every reading of the clocks. Only a real change is worth a write.
+	killAt := s.watchdogDeadline()
+	if killAt.Sub(s.armedFor).Abs() > s.deadline.lead/4 {
+		s.armedFor = killAt
+		s.watchdog.arm(-s.job.pid, killAt)
 	}
+
 	if lost != nil {
 		s.report.lost(lost)
 	} else {
 		s.warnRenewal()
 	}
+
 	if next > s.phase {
 		s.enforce(next)
 	}
 	s.phase = next
-	return sleep
+	return untilNextPhase
 }
 
 // watchdogDeadline returns when the watchdog must kill the job: after the supervisor would have, and
@@ -146,7 +169,8 @@ func (s *supervisor) enforce(next phase) {
 
 // warnRenewal reports when renewals have been failing for a while, and when they recover.
 func (s *supervisor) warnRenewal() {
-	switch err := s.permit.RenewErr(); {
+	err := s.permit.RenewErr()
+	switch {
 	case err == nil:
 		s.failingSince = time.Time{}
 		if s.warned && s.phase == phaseRun {
@@ -166,7 +190,7 @@ func (s *supervisor) warnRenewal() {
 // stopLeftovers stops processes that outlived the command, first with the stop signal and then with
 // SIGKILL. It reports whether they are still worth waiting for.
 func (s *supervisor) stopLeftovers() bool {
-	overdue := time.Since(s.job.exitedAt) - s.deadline.grace
+	overdue := time.Since(s.job.exitedAt) - s.deadline.grace // negative during the grace period
 	sig := s.cfg.Signal
 	if overdue >= 0 {
 		sig = syscall.SIGKILL
@@ -178,6 +202,7 @@ func (s *supervisor) stopLeftovers() bool {
 	return overdue < zombieTimeout
 }
 
+// send sends signals to the job, and reports failures.
 func (s *supervisor) send(signals ...syscall.Signal) {
 	for _, sig := range signals {
 		if err := s.job.signal(sig); err != nil {
@@ -189,9 +214,9 @@ func (s *supervisor) send(signals ...syscall.Signal) {
 // exitStatus returns the job's status, or StatusLost if the job ended because of the permit. A job
 // that exits within its grace period counts as stopped, even if a late renewal saved the permit.
 func (s *supervisor) exitStatus() int {
-	stopped := s.phase != phaseRun || time.Since(s.signaledAt) <= s.deadline.grace
+	bySupervisor := s.phase != phaseRun || time.Since(s.signaledAt) <= s.deadline.grace
 	byWatchdog := s.job.status == signalStatus(syscall.SIGKILL) && s.permit.Remaining() <= s.deadline.lead
-	if s.cfg.OnLost == Kill && (stopped || byWatchdog) {
+	if s.cfg.OnLost == Kill && (bySupervisor || byWatchdog) {
 		return StatusLost
 	}
 	return s.job.status

@@ -65,24 +65,35 @@ func statusWidth() int {
 // relayStop suspends semctl if the terminal has stopped the job, for example on Ctrl-Z. The shell
 // watches only semctl, and would otherwise never show its prompt again.
 func (j *job) relayStop() {
-	switch {
-	case j.exited() || j.stoppedBy == 0 || j.stoppedBy == syscall.SIGSTOP || foregroundGroup(terminal()) == 0:
-	case !j.suspendedAt.IsZero():
+	// The terminal never sends SIGSTOP.
+	stoppedByTerminal := !j.exited() && j.stoppedBy != 0 && j.stoppedBy != syscall.SIGSTOP
+	if !stoppedByTerminal || foregroundGroup(terminal()) == 0 {
+		return
+	}
+
+	if j.suspended() {
+		// This code runs, so the suspension has yet to take effect, or the kernel has discarded it.
 		if time.Since(j.suspendedAt) > suspendTimeout {
 			j.resume()
 		}
-	case j.stoppedBy != syscall.SIGTSTP && inForeground():
-		j.resume() // the job needs the terminal, and semctl has it
-	default:
-		passTerminal(j.pid, syscall.Getpgrp())
-		j.suspendedAt = time.Now()
-		_ = syscall.Kill(0, syscall.SIGTSTP) // our own group always exists
+		return
 	}
+
+	needsTerminal := j.stoppedBy != syscall.SIGTSTP // SIGTTIN or SIGTTOU
+	if needsTerminal && inForeground() {
+		j.resume() // passes the terminal to the job
+		return
+	}
+
+	passTerminal(j.pid, syscall.Getpgrp())
+	j.suspendedAt = time.Now()
+	_ = syscall.Kill(0, syscall.SIGTSTP) // our own group always exists
 }
 
 // resume continues a stopped job, in the foreground if semctl is there.
 func (j *job) resume() {
-	j.stoppedBy, j.suspendedAt = 0, time.Time{}
+	j.stoppedBy = 0
+	j.suspendedAt = time.Time{}
 	passTerminal(syscall.Getpgrp(), j.pid)
 	_ = j.signal(syscall.SIGCONT) // always permitted within a session
 }

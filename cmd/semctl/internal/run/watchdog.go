@@ -39,8 +39,11 @@ func startWatchdog() (*watchdog, error) {
 		return nil, err
 	}
 	defer func() { _ = r.Close() }()
+
 	cmd := exec.Cmd{
-		Path: self, Args: []string{watchdogName, WatchdogCommand}, Stdin: r,
+		Path:        self,
+		Args:        []string{watchdogName, WatchdogCommand},
+		Stdin:       r,
 		SysProcAttr: &syscall.SysProcAttr{Setsid: true}, // out of reach of signals to our group
 	}
 	if err := cmd.Start(); err != nil {
@@ -56,10 +59,14 @@ func (w *watchdog) arm(target int, deadline time.Time) {
 	if !deadline.IsZero() {
 		at = monotonic() + time.Until(deadline)
 	}
-	if raw, err := w.pipe.SyscallConn(); err == nil {
-		// Unlike File.Write, this does not wait if the pipe is full.
-		_ = raw.Control(func(fd uintptr) { _, _ = syscall.Write(int(fd), fmt.Appendln(nil, target, int64(at))) })
+	line := fmt.Appendln(nil, target, int64(at))
+
+	// Unlike File.Write, a raw write does not wait if the pipe is full.
+	raw, err := w.pipe.SyscallConn()
+	if err != nil {
+		return
 	}
+	_ = raw.Control(func(fd uintptr) { _, _ = syscall.Write(int(fd), line) })
 }
 
 // stop makes the watchdog exit without killing anything.
@@ -74,10 +81,12 @@ func Watchdog() error {
 	if err := syscall.SetNonblock(syscall.Stdin, true); err != nil { // required for read deadlines
 		return err
 	}
-	if target := awaitTarget(os.NewFile(uintptr(syscall.Stdin), "pipe")); target != 0 {
-		return syscall.Kill(target, syscall.SIGKILL)
+
+	target := awaitTarget(os.NewFile(uintptr(syscall.Stdin), "pipe"))
+	if target == 0 {
+		return nil
 	}
-	return nil
+	return syscall.Kill(target, syscall.SIGKILL)
 }
 
 // awaitTarget reads the pipe until it is closed or the deadline passes. It returns the target to
@@ -86,17 +95,24 @@ func awaitTarget(pipe *os.File) (target int) {
 	lines := bufio.NewScanner(pipe)
 	for lines.Scan() {
 		var at time.Duration
-		if _, err := fmt.Sscan(lines.Text(), &target, &at); err != nil || target == -1 { // -1 is every process
+		if _, err := fmt.Sscan(lines.Text(), &target, &at); err != nil {
 			return 0
 		}
+		if target == -1 {
+			return 0 // kill(2) would take it to mean every process
+		}
+
 		var deadline time.Time
 		if at != 0 {
 			deadline = time.Now().Add(at - monotonic())
 		}
 		_ = pipe.SetReadDeadline(deadline) // cannot fail on a non-blocking pipe
 	}
-	if target > 0 && lines.Err() == nil {
-		return 0 // the target is semctl, and the closed pipe shows that it is already dead
+
+	targetIsSemctl := target > 0
+	pipeClosed := lines.Err() == nil // otherwise the deadline has passed
+	if targetIsSemctl && pipeClosed {
+		return 0 // it is already dead, and its PID may have been reused
 	}
 	return target
 }

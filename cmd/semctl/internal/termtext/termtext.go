@@ -45,5 +45,7 @@ func FormatDuration(d time.Duration) string {
 	case d < time.Hour:
 		unit = time.Second
 	}
+
+	// Drop the zeros at the end, as in 1h0m0s and 5m0s.
 	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.Round(unit).String())
 }
