@@ -1,7 +1,6 @@
 package top
 
 import (
-	"cmp"
 	"context"
 	"time"
 
@@ -33,48 +32,79 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	defer func() { _ = c.Close() }() // also aborts pending requests
+
 	_, err = tea.NewProgram(newModel(c, cfg), tea.WithContext(ctx), tea.WithoutSignalHandler()).Run()
-	return cmp.Or(context.Cause(ctx), err)
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
 }
 
+// screen says what the table shows.
+type screen int
+
+const (
+	semaphoresScreen screen = iota // all semaphores
+	holdersScreen                  // the holders and waiters of one semaphore
+	groupsScreen                   // the groups of one semaphore
+)
+
+// location is what the user is looking at.
+type location struct {
+	screen    screen
+	semaphore string // Invariant: empty if and only if the screen is semaphoresScreen.
+}
+
+// model is the state of the view. Only Update changes it.
 type model struct {
 	cfg    Config
 	client *client.Client
 
-	snapshot   snapshot
-	err        error // of the latest refresh
-	generation int   // of the latest refresh; messages of earlier ones are ignored
+	snapshot   snapshot // of the latest successful refresh
+	err        error    // of the latest refresh
+	generation int      // of the latest refresh; messages of earlier ones are ignored
 	paused     bool
 
-	open       string // the semaphore whose details are shown, or ""
-	showGroups bool   // of the open semaphore, instead of its holders and waiters
-	selected   string // the name or holder ID under the cursor
-	rows       []row
-	order      int // index into sortOrders
-	reversed   bool
-	message    string  // replaces the help line until the next key
-	confirm    tea.Cmd // runs if the next key is y
+	location location
+	rows     []row  // Invariant: they match the rows of table.
+	selected string // the ID of the row under the cursor
+	order    int    // index into sortOrders
+	reversed bool
+	message  string  // replaces the help line until the next key
+	confirm  tea.Cmd // runs if the next key is y; nil unless message is a question
 
-	width, height int
-	keys          keyMap
-	table         table.Model
-	filter        textinput.Model
-	help          help.Model
+	width  int
+	height int
+	keys   keyMap
+	table  table.Model
+	filter textinput.Model
+	help   help.Model
 }
 
-type (
-	tickMsg     struct{ generation int }
-	snapshotMsg struct {
-		generation int
-		snapshot   snapshot
-		err        error
-	}
-	resultMsg string // the outcome of a confirmed action
-)
+// tickMsg starts the next refresh.
+type tickMsg struct{ generation int }
+
+// snapshotMsg is the result of a refresh.
+type snapshotMsg struct {
+	generation int
+	snapshot   snapshot
+	err        error
+}
+
+// resultMsg is the outcome of a confirmed action.
+type resultMsg string
 
 func newModel(c *client.Client, cfg Config) *model {
-	m := &model{cfg: cfg, client: c, keys: newKeyMap(), table: newTable(), filter: textinput.New(), help: help.New()}
+	m := &model{
+		cfg:    cfg,
+		client: c,
+		keys:   newKeyMap(),
+		table:  newTable(),
+		filter: textinput.New(),
+		help:   help.New(),
+	}
 	m.filter.Prompt = "filter: "
+
 	// The default colors assume a dark background.
 	bold := lipgloss.NewStyle().Bold(true)
 	m.help.Styles = help.Styles{ShortKey: bold, FullKey: bold}
@@ -85,10 +115,12 @@ func newModel(c *client.Client, cfg Config) *model {
 func (m *model) Init() tea.Cmd { return m.refresh() }
 
 // Update implements [tea.Model].
-func (m *model) Update(msg tea.Msg) (_ tea.Model, cmd tea.Cmd) {
+func (m *model) Update(msg tea.Msg) (tea.Model, tea.Cmd) {
+	var cmd tea.Cmd
 	switch msg := msg.(type) {
 	case tea.WindowSizeMsg:
-		m.width, m.height = msg.Width, msg.Height
+		m.width = msg.Width
+		m.height = msg.Height
 		m.help.SetWidth(msg.Width)
 	case tea.KeyPressMsg:
 		cmd = m.handleKey(msg)
@@ -97,14 +129,9 @@ func (m *model) Update(msg tea.Msg) (_ tea.Model, cmd tea.Cmd) {
 			cmd = m.refresh()
 		}
 	case snapshotMsg:
-		if msg.generation != m.generation {
-			break
+		if msg.generation == m.generation {
+			cmd = m.finishRefresh(msg)
 		}
-		if m.err = msg.err; msg.err == nil {
-			msg.snapshot.computeRates(m.snapshot)
-			m.snapshot = msg.snapshot
-		}
-		cmd = tea.Tick(m.cfg.Interval, func(time.Time) tea.Msg { return tickMsg{msg.generation} })
 	case resultMsg:
 		if m.confirm == nil { // never replace a question
 			m.message = string(msg)
@@ -120,9 +147,23 @@ func (m *model) Update(msg tea.Msg) (_ tea.Model, cmd tea.Cmd) {
 // refresh takes a new snapshot, and supersedes any pending refresh or tick.
 func (m *model) refresh() tea.Cmd {
 	m.generation++
-	generation, open, groups := m.generation, m.open, m.showGroups
+
+	// The command runs on another goroutine, so it needs copies of what Update changes.
+	generation := m.generation
+	location := m.location
 	return func() tea.Msg {
-		s, err := takeSnapshot(context.Background(), m.client, m.cfg, open, groups)
-		return snapshotMsg{generation, s, err}
+		s, err := takeSnapshot(context.Background(), m.client, m.cfg, location)
+		return snapshotMsg{generation: generation, snapshot: s, err: err}
 	}
+}
+
+// finishRefresh stores the result of a refresh, and schedules the next one. After an error, the previous
+// snapshot stays on the screen.
+func (m *model) finishRefresh(msg snapshotMsg) tea.Cmd {
+	m.err = msg.err
+	if msg.err == nil {
+		msg.snapshot.computeRates(m.snapshot)
+		m.snapshot = msg.snapshot
+	}
+	return tea.Tick(m.cfg.Interval, func(time.Time) tea.Msg { return tickMsg{msg.generation} })
 }

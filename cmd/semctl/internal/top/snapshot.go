@@ -16,10 +16,15 @@ type snapshot struct {
 	takenAt    time.Time
 	semaphores []semaphore
 	nodes      []client.Fields
-	open       string // the semaphore that holders, waiters and groups belong to
-	holders    []client.HolderInfo
-	waiters    []client.WaiterInfo
-	groups     []client.GroupInfo
+	details
+}
+
+// details are the rows of one semaphore. The location decides which of the lists are read.
+type details struct {
+	location location
+	holders  []client.HolderInfo
+	waiters  []client.WaiterInfo
+	groups   []client.GroupInfo
 }
 
 // semaphore is the reply to SEM.INFO, with rates since the previous snapshot.
@@ -33,42 +38,52 @@ type semaphore struct {
 func (s semaphore) usage() float64 {
 	taken := s.InUse + s.Quarantined
 	if s.Capacity == 0 {
-		return float64(min(1, taken+s.Waiters))
+		return float64(min(1, taken+s.Waiters)) // full as soon as anybody wants a permit
 	}
 	return float64(taken) / float64(s.Capacity)
 }
 
-// takeSnapshot reads the semaphores, the nodes and, if open is not empty, its holders and waiters, or its groups.
-func takeSnapshot(ctx context.Context, c *client.Client, cfg Config, open string, groups bool) (s snapshot, err error) {
+// takeSnapshot reads the semaphores, the nodes, and the details that a location shows.
+func takeSnapshot(ctx context.Context, c *client.Client, cfg Config, l location) (snapshot, error) {
 	infos, err := collect(c.Semaphores(ctx, cfg.Pattern), int(cfg.Limit))
 	if err != nil {
-		return s, err
+		return snapshot{}, err
 	}
-	s.takenAt, s.open = time.Now(), open
+	s := snapshot{takenAt: time.Now()}
 	for _, info := range infos {
 		s.semaphores = append(s.semaphores, semaphore{Info: info})
 	}
+
 	s.nodes, _ = c.Nodes(ctx) // optional: Redis mode has no nodes, and the user may lack permission
-	if open == "" {
-		return s, nil
-	}
-	if groups {
-		s.groups, err = collect(c.Groups(ctx, open), maxDetailRows)
-		return s, err
-	}
-	if s.holders, err = collect(c.Holders(ctx, open), maxDetailRows); err != nil {
-		return s, err
-	}
-	s.waiters, err = collect(c.Waiters(ctx, open), maxDetailRows)
+	s.details, err = readDetails(ctx, c, l)
 	return s, err
 }
 
-func collect[T any](items iter.Seq2[T, error], limit int) (all []T, _ error) {
+func readDetails(ctx context.Context, c *client.Client, l location) (details, error) {
+	d := details{location: l}
+	var err error
+	switch l.screen {
+	case holdersScreen:
+		d.holders, err = collect(c.Holders(ctx, l.semaphore), maxDetailRows)
+		if err != nil {
+			return details{}, err
+		}
+		d.waiters, err = collect(c.Waiters(ctx, l.semaphore), maxDetailRows)
+	case groupsScreen:
+		d.groups, err = collect(c.Groups(ctx, l.semaphore), maxDetailRows)
+	}
+	return d, err
+}
+
+// collect returns the first items, up to limit.
+func collect[T any](items iter.Seq2[T, error], limit int) ([]T, error) {
+	var all []T
 	for item, err := range items {
 		if err != nil {
 			return nil, err
 		}
-		if all = append(all, item); len(all) == limit {
+		all = append(all, item)
+		if len(all) == limit {
 			break
 		}
 	}
@@ -81,12 +96,14 @@ func (s *snapshot) computeRates(previous snapshot) {
 	for _, old := range previous.semaphores {
 		before[old.Name] = old
 	}
+
 	for i := range s.semaphores {
 		sem := &s.semaphores[i]
 		old, ok := before[sem.Name]
 		if !ok {
 			continue
 		}
+
 		// Counters restart when a semaphore is deleted and created again.
 		now := sem.Counters
 		then := old.Counters

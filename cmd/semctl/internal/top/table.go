@@ -3,6 +3,7 @@ package top
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
 	"time"
@@ -46,32 +47,38 @@ func newTable() table.Model {
 	cell := lipgloss.NewStyle().PaddingRight(1)
 	// Colors inside a row would end its highlight early.
 	selected := lipgloss.NewStyle().Reverse(true).Transform(ansi.Strip)
-	return table.New(table.WithFocused(true), table.WithStyles(table.Styles{Header: cell.Bold(true), Cell: cell, Selected: selected}))
+	styles := table.Styles{Header: cell.Bold(true), Cell: cell, Selected: selected}
+	return table.New(table.WithFocused(true), table.WithStyles(styles))
 }
 
 // fillTable rebuilds the table from the snapshot, and keeps the cursor on the selected row.
 func (m *model) fillTable() {
 	var columns []table.Column
-	switch {
-	case m.open == "":
-		columns, m.rows = m.overview()
-	case m.showGroups:
-		columns, m.rows = m.groups()
-	default:
-		columns, m.rows = m.details()
+	switch m.location.screen {
+	case semaphoresScreen:
+		columns, m.rows = m.semaphoresTable()
+	case holdersScreen:
+		columns, m.rows = m.holdersTable()
+	case groupsScreen:
+		columns, m.rows = m.groupsTable()
 	}
+
+	// The first column gets the width that the others leave.
 	spare := m.width
 	for _, c := range columns {
 		spare -= c.Width + 1
 	}
 	columns[0].Width = max(minNameWidth, spare)
 
-	cells, cursor := make([]table.Row, len(m.rows)), m.table.Cursor()
+	cursor := m.table.Cursor() // stays where it is if the selected row has gone
+	cells := make([]table.Row, len(m.rows))
 	for i, r := range m.rows {
-		if cells[i] = r.cells; r.id == m.selected {
+		cells[i] = r.cells
+		if r.id == m.selected {
 			cursor = i
 		}
 	}
+
 	if len(columns) != len(m.table.Columns()) {
 		m.table.SetRows(nil) // SetColumns renders the old rows
 	}
@@ -85,90 +92,157 @@ func (m *model) fillTable() {
 	}
 }
 
-func (m *model) overview() (_ []table.Column, rows []row) {
-	filter, weight := strings.ToLower(m.filter.Value()), sortOrders()[m.order].weight
+// semaphoresTable lists the semaphores that match the filter.
+func (m *model) semaphoresTable() ([]table.Column, []row) {
+	filter := strings.ToLower(m.filter.Value())
 	shown := slices.DeleteFunc(slices.Clone(m.snapshot.semaphores), func(s semaphore) bool {
 		return !strings.Contains(strings.ToLower(s.Name), filter)
 	})
+
+	weight := sortOrders()[m.order].weight
 	slices.SortFunc(shown, func(a, b semaphore) int {
 		return cmp.Or(cmp.Compare(weight(b), weight(a)), cmp.Compare(a.Name, b.Name))
 	})
 	if m.reversed {
 		slices.Reverse(shown)
 	}
+
+	var rows []row
 	for _, s := range shown {
-		rows = append(rows, row{s.Name, table.Row{
-			termtext.Quote(s.Name), formatUsage(s), fmt.Sprint(s.Waiters),
-			formatWait(s.OldestWait), formatWait(s.meanWait),
-			fmt.Sprintf("%.1f", s.grantRate), fmt.Sprint(s.Counters.Expirations),
+		rows = append(rows, row{id: s.Name, cells: table.Row{
+			termtext.Quote(s.Name),
+			formatUsage(s),
+			fmt.Sprint(s.Waiters),
+			formatWait(s.OldestWait),
+			formatWait(s.meanWait),
+			fmt.Sprintf("%.1f", s.grantRate),
+			fmt.Sprint(s.Counters.Expirations),
 		}})
 	}
-	return []table.Column{
-		{Title: "SEMAPHORE"}, {Title: "USAGE", Width: barWidth + 10}, {Title: "WAITERS", Width: 8}, {Title: "OLDEST", Width: 7},
-		{Title: "AVG WAIT", Width: 9}, {Title: "GRANTS/S", Width: 9}, {Title: "EXPIRED", Width: 7},
-	}, rows
+	columns := []table.Column{
+		{Title: "SEMAPHORE"},
+		{Title: "USAGE", Width: barWidth + 10},
+		{Title: "WAITERS", Width: 8},
+		{Title: "OLDEST", Width: 7},
+		{Title: "AVG WAIT", Width: 9},
+		{Title: "GRANTS/S", Width: 9},
+		{Title: "EXPIRED", Width: 7},
+	}
+	return columns, rows
 }
 
-// details lists the holders of the open semaphore, followed by its waiters.
-func (m *model) details() (_ []table.Column, rows []row) {
-	groupWidth := 0 // hides the column unless a row has a group
-	add := func(holder, group, state string, permits int64, age, remaining time.Duration, label string) {
-		if group != "" {
-			groupWidth = m.width / 7
-		}
-		rows = append(rows, row{holder, table.Row{
-			termtext.Quote(holder), formatGroup(group), state, fmt.Sprint(permits),
-			termtext.FormatDuration(age), termtext.FormatDuration(remaining), termtext.Quote(label),
-		}})
-	}
+// holdersTable lists the holders of the open semaphore, followed by its waiters.
+func (m *model) holdersTable() ([]table.Column, []row) {
+	var rows []row
+	hasGroups := false
 	for _, h := range m.snapshot.holders {
-		add(h.Holder, h.Group, paint(ansi.Green, fmt.Sprint("slot ", h.Slot)), h.Permits, h.Held, h.Remaining, h.Label)
+		hasGroups = hasGroups || h.Group != ""
+		rows = append(rows, holderRow(h))
 	}
-	positions := map[string]int{} // by group
+
+	// The server lists each group in queue order, so counting its waiters yields their positions.
+	positions := map[string]int{}
 	for _, w := range m.snapshot.waiters {
+		hasGroups = hasGroups || w.Group != ""
 		positions[w.Group]++
-		add(w.Holder, w.Group, paint(ansi.Yellow, fmt.Sprint("queued #", positions[w.Group])), w.Permits, w.Waited, w.Remaining, w.Label)
+		rows = append(rows, waiterRow(w, positions[w.Group]))
 	}
-	return []table.Column{
-		{Title: "HOLDER"}, {Title: "GROUP", Width: groupWidth}, {Title: "STATE", Width: 12}, {Title: "PERMITS", Width: 8}, {Title: "AGE", Width: 7},
-		{Title: "EXPIRES", Width: 8}, {Title: "LABEL", Width: m.width/4 - groupWidth/2},
-	}, rows
+
+	groupWidth := 0 // hides the column
+	if hasGroups {
+		groupWidth = m.width / 7
+	}
+	columns := []table.Column{
+		{Title: "HOLDER"},
+		{Title: "GROUP", Width: groupWidth},
+		{Title: "STATE", Width: 12},
+		{Title: "PERMITS", Width: 8},
+		{Title: "AGE", Width: 7},
+		{Title: "EXPIRES", Width: 8},
+		{Title: "LABEL", Width: m.width/4 - groupWidth/2},
+	}
+	return columns, rows
 }
 
-// groups lists the groups of the open semaphore, the busiest first.
-func (m *model) groups() (_ []table.Column, rows []row) {
+func holderRow(h client.HolderInfo) row {
+	return row{id: h.Holder, cells: table.Row{
+		termtext.Quote(h.Holder),
+		formatGroup(h.Group),
+		paint(ansi.Green, fmt.Sprint("slot ", h.Slot)),
+		fmt.Sprint(h.Permits),
+		termtext.FormatDuration(h.Held),
+		termtext.FormatDuration(h.Remaining),
+		termtext.Quote(h.Label),
+	}}
+}
+
+func waiterRow(w client.WaiterInfo, position int) row {
+	return row{id: w.Holder, cells: table.Row{
+		termtext.Quote(w.Holder),
+		formatGroup(w.Group),
+		paint(ansi.Yellow, fmt.Sprint("queued #", position)),
+		fmt.Sprint(w.Permits),
+		termtext.FormatDuration(w.Waited),
+		termtext.FormatDuration(w.Remaining),
+		termtext.Quote(w.Label),
+	}}
+}
+
+// groupsTable lists the groups of the open semaphore, the busiest first.
+func (m *model) groupsTable() ([]table.Column, []row) {
 	sorted := slices.SortedFunc(slices.Values(m.snapshot.groups), func(a, b client.GroupInfo) int {
 		return cmp.Or(cmp.Compare(b.InUse, a.InUse), cmp.Compare(b.Waiters, a.Waiters), cmp.Compare(a.Group, b.Group))
 	})
+
+	var rows []row
 	for _, g := range sorted {
-		limit := fmt.Sprint(g.Limit)
-		if g.Limit == client.NoLimit {
-			limit = "none"
-		} else if g.InUse >= g.Limit {
-			limit = paint(ansi.Yellow, limit)
-		}
-		rows = append(rows, row{g.Group, table.Row{formatGroup(g.Group), fmt.Sprint(g.InUse), fmt.Sprint(g.Waiters), limit, fmt.Sprint(g.Weight)}})
+		rows = append(rows, row{id: g.Group, cells: table.Row{
+			formatGroup(g.Group),
+			fmt.Sprint(g.InUse),
+			fmt.Sprint(g.Waiters),
+			formatLimit(g),
+			fmt.Sprint(g.Weight),
+		}})
 	}
-	return []table.Column{
-		{Title: "GROUP"}, {Title: "IN USE", Width: 8}, {Title: "WAITERS", Width: 8}, {Title: "LIMIT", Width: 8}, {Title: "WEIGHT", Width: 8},
-	}, rows
+	columns := []table.Column{
+		{Title: "GROUP"},
+		{Title: "IN USE", Width: 8},
+		{Title: "WAITERS", Width: 8},
+		{Title: "LIMIT", Width: 8},
+		{Title: "WEIGHT", Width: 8},
+	}
+	return columns, rows
+}
+
+// formatLimit highlights a limit that the group has reached.
+func formatLimit(g client.GroupInfo) string {
+	switch {
+	case g.Limit == client.NoLimit:
+		return "none"
+	case g.InUse >= g.Limit:
+		return paint(ansi.Yellow, fmt.Sprint(g.Limit))
+	default:
+		return fmt.Sprint(g.Limit)
+	}
 }
 
 func formatGroup(name string) string { return termtext.Quote(cmp.Or(name, "-")) }
 
 // formatUsage draws a bar that is green below the capacity, yellow at it, and red above it.
 func formatUsage(s semaphore) string {
-	usage, color := s.usage(), ansi.Green
+	usage := s.usage()
+	color := ansi.Green
 	if usage > 1 {
 		color = ansi.Red
 	} else if usage == 1 {
 		color = ansi.Yellow
 	}
-	filled := int(min(1, usage)*barWidth + 0.5)
-	text := fmt.Sprintf("%s%s %d/%d", paint(color, strings.Repeat("█", filled)), strings.Repeat("░", barWidth-filled),
-		s.InUse, s.Capacity)
-	if n := s.Quarantined; n > 0 {
-		text += fmt.Sprintf("+%dq", n)
+
+	filled := int(math.Round(min(1, usage) * barWidth))
+	bar := paint(color, strings.Repeat("█", filled)) + strings.Repeat("░", barWidth-filled)
+	text := fmt.Sprintf("%s %d/%d", bar, s.InUse, s.Capacity)
+	if s.Quarantined > 0 {
+		text += fmt.Sprintf("+%dq", s.Quarantined)
 	}
 	return text
 }

@@ -3,6 +3,7 @@ package top
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -15,9 +16,10 @@ import (
 
 // View implements [tea.Model].
 func (m *model) View() tea.View {
-	screen := m.header() + "\n" + m.table.View() + "\n" + m.footer()
-	view := tea.NewView(lipgloss.NewStyle().MaxWidth(m.width).MaxHeight(m.height).Render(screen))
-	view.AltScreen, view.WindowTitle = true, "semctl top"
+	content := m.header() + "\n" + m.table.View() + "\n" + m.footer()
+	view := tea.NewView(lipgloss.NewStyle().MaxWidth(m.width).MaxHeight(m.height).Render(content))
+	view.AltScreen = true
+	view.WindowTitle = "semctl top"
 	return view
 }
 
@@ -25,18 +27,22 @@ func (m *model) header() string { return m.summary() + "\n" + m.servers() + "\n"
 
 // summary describes the open semaphore, or all of them.
 func (m *model) summary() string {
-	title := lipgloss.NewStyle().Bold(true).Render(termtext.Quote(cmp.Or(m.open, "semctl top")))
+	title := lipgloss.NewStyle().Bold(true).Render(termtext.Quote(cmp.Or(m.location.semaphore, "semctl top")))
 	if m.paused {
 		title += paint(ansi.Yellow, " (paused)")
 	}
+
+	i := slices.IndexFunc(m.snapshot.semaphores, func(s semaphore) bool { return s.Name == m.location.semaphore })
+	if i >= 0 {
+		s := m.snapshot.semaphores[i]
+		if s.NextStart > 0 {
+			title += paint(ansi.Yellow, "   next start in "+termtext.FormatDuration(s.NextStart))
+		}
+		return fmt.Sprintf("%s   %s   waiting: %d   expired: %d", title, formatUsage(s), s.Waiters, s.Counters.Expirations)
+	}
+
 	var held, waiting int64
 	for _, s := range m.snapshot.semaphores {
-		if s.Name == m.open {
-			if s.NextStart > 0 {
-				title += paint(ansi.Yellow, "   next start in "+termtext.FormatDuration(s.NextStart))
-			}
-			return fmt.Sprintf("%s   %s   waiting: %d   expired: %d", title, formatUsage(s), s.Waiters, s.Counters.Expirations)
-		}
 		held += s.InUse
 		waiting += s.Waiters
 	}
@@ -62,21 +68,25 @@ func (m *model) servers() string {
 
 // notice explains why the table is stale, filtered, empty or incomplete.
 func (m *model) notice() string {
-	switch loaded := !m.snapshot.takenAt.IsZero(); {
+	loaded := !m.snapshot.takenAt.IsZero()
+	showsAll := m.location.screen == semaphoresScreen
+	filtered := m.filter.Focused() || m.filter.Value() != ""
+
+	switch {
 	case m.err != nil:
 		text := termtext.Quote(m.err.Error())
 		if loaded {
 			text = "last update " + m.snapshot.takenAt.Format(time.TimeOnly) + ": " + text
 		}
 		return paint(ansi.Red, text)
-	case m.open == "" && (m.filter.Focused() || m.filter.Value() != ""):
+	case showsAll && filtered:
 		return m.filter.View()
-	case !loaded || m.open != "" && m.open != m.snapshot.open:
+	case !loaded || m.snapshot.location != m.location:
 		return "loading…"
-	case len(m.rows) == 0 && m.open != "":
-		return "no holders or waiters"
-	case len(m.rows) == 0:
+	case len(m.rows) == 0 && showsAll:
 		return "no semaphores"
+	case len(m.rows) == 0:
+		return "no holders or waiters"
 	case len(m.snapshot.semaphores) == int(m.cfg.Limit):
 		return "reached --limit; there may be more semaphores"
 	}
