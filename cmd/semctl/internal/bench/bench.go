@@ -55,10 +55,11 @@ func (c Config) Validate() error {
 	return nil
 }
 
+// capacity returns the capacity of each semaphore.
 func (c Config) capacity() int64 {
 	needed := int64(c.Clients * c.Pipeline)
 	if c.AcquiresOnly {
-		needed += cmp.Or(c.Requests, 1<<31)
+		needed += cmp.Or(c.Requests, 1<<31) // a run by time never gets that far
 	}
 	return cmp.Or(c.Capacity, needed)
 }
@@ -70,9 +71,9 @@ type run struct {
 	prefix   string // of all keys and holder IDs
 	addrs    []string
 	dialers  []resp.Dialer // per address
-	keys     []string
-	held     []gauge      // per key
-	issued   atomic.Int64 // acquires, which are numbered to make holder IDs
+	keys     []string      // the names of the semaphores
+	held     []gauge       // per key
+	issued   atomic.Int64  // acquires, which are numbered to make holder IDs
 	recorder *recorder
 }
 
@@ -82,16 +83,52 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	if err := cfg.Validate(); err != nil {
 		return Report{}, err
 	}
+	r, err := newRun(cfg)
+	if err != nil {
+		return Report{}, err
+	}
+
+	var setup, teardown [][]any
+	for _, key := range r.keys {
+		setup = append(setup, r.target.create(key, cfg.capacity())...)
+		teardown = append(teardown, r.target.delete(key))
+	}
+
+	if err := r.exec(ctx, setup); err != nil {
+		return Report{}, fmt.Errorf("create semaphores: %w", err)
+	}
+	report := r.measure(ctx)
+	if err := r.exec(context.WithoutCancel(ctx), teardown); err != nil {
+		return report, fmt.Errorf("delete semaphores: %w", err)
+	}
+
+	if report.Total.Granted+report.Total.Refused == 0 {
+		return report, fmt.Errorf("no request completed (errors: %v)", report.Total.Errors)
+	}
+	return report, nil
+}
+
+func newRun(cfg Config) (*run, error) {
 	r := &run{
-		Config: cfg, target: semserver{}, held: make([]gauge, cfg.Semaphores),
+		Config: cfg,
+		target: semserver{},
 		prefix: "semctl-bench-" + strings.ToLower(rand.Text()[:8]) + "-",
+		held:   make([]gauge, cfg.Semaphores),
 	}
 	if cfg.Redis {
 		r.target = newRedis()
 	}
+	if cfg.Requests > 0 {
+		r.Warmup = 0
+		r.For = client.Forever
+	}
+	for i := range cfg.Semaphores {
+		r.keys = append(r.keys, fmt.Sprint(r.prefix, i))
+	}
+
 	addresses, err := resp.ParseAddresses(cfg.Servers.Addrs)
 	if err != nil {
-		return Report{}, err
+		return nil, err
 	}
 	dialer := resp.Dialer{
 		TLS:          cfg.Servers.TLS,
@@ -103,41 +140,40 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 		r.addrs = append(r.addrs, address.Addr)
 		r.dialers = append(r.dialers, dialer.For(address))
 	}
-	var setup, teardown [][]any
-	for i := range cfg.Semaphores {
-		r.keys = append(r.keys, fmt.Sprint(r.prefix, i))
-		setup = append(setup, r.target.create(r.keys[i], cfg.capacity())...)
-		teardown = append(teardown, r.target.delete(r.keys[i]))
-	}
-	if err := r.exec(ctx, setup); err != nil {
-		return Report{}, fmt.Errorf("create semaphores: %w", err)
-	}
-	report := r.measure(ctx)
-	if err := r.exec(context.WithoutCancel(ctx), teardown); err != nil {
-		return report, fmt.Errorf("delete semaphores: %w", err)
-	}
-	if report.Total.Granted+report.Total.Refused == 0 {
-		return report, fmt.Errorf("no request completed (errors: %v)", report.Total.Errors)
-	}
-	return report, nil
+	return r, nil
+}
+
+// dial connects to the server with the given index.
+func (r *run) dial(ctx context.Context, server int) (*resp.Conn, error) {
+	return r.dialers[server].Dial(ctx, r.addrs[server])
 }
 
 // exec runs commands on the first server where they all succeed.
-func (r *run) exec(ctx context.Context, commands [][]any) (errs error) {
-	for server, addr := range r.addrs {
-		conn, err := r.dialers[server].Dial(ctx, addr)
-		if err == nil {
-			for i := 0; i < len(commands) && err == nil; i++ {
-				err = call(conn, commands[i]...)
-			}
-			conn.Close()
-		}
+func (r *run) exec(ctx context.Context, commands [][]any) error {
+	var errs []error
+	for server := range r.addrs {
+		err := r.execOn(ctx, server, commands)
 		if err == nil {
 			return nil
 		}
-		errs = errors.Join(errs, err)
+		errs = append(errs, err)
 	}
-	return errs
+	return errors.Join(errs...)
+}
+
+func (r *run) execOn(ctx context.Context, server int, commands [][]any) error {
+	conn, err := r.dial(ctx, server)
+	if err != nil {
+		return err
+	}
+	defer conn.Close()
+
+	for _, args := range commands {
+		if err := call(conn, args...); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // call runs one command and discards its reply, unless that is an error.
@@ -150,24 +186,27 @@ func call(conn *resp.Conn, args ...any) error {
 	return err
 }
 
+// measure runs the workers until the time is over or all requests are issued.
 func (r *run) measure(ctx context.Context) Report {
-	if r.Requests > 0 {
-		r.Warmup, r.For = 0, client.Forever
-	}
 	r.recorder = newRecorder(r.addrs, r.Warmup)
 	ctx, cancel := context.WithTimeout(ctx, r.Warmup+r.For)
 	defer cancel()
+
+	// The measurement ends with ctx, so that it excludes the time that the workers take to disconnect.
+	finish := sync.OnceValue(r.recorder.report)
+	stop := context.AfterFunc(ctx, func() { finish() })
+	defer stop()
+
 	var workers sync.WaitGroup
 	for id := range r.Clients {
 		workers.Go(func() { newWorker(r, id).loop(ctx) })
 	}
-	report := sync.OnceValue(r.recorder.report)
-	defer context.AfterFunc(ctx, func() { report() })() // exclude the time it takes to disconnect
 	workers.Wait()
-	result := report()
-	result.Capacity = r.capacity()
+
+	report := finish()
+	report.Capacity = r.capacity()
 	for i := range r.held {
-		result.PeakHeld = max(result.PeakHeld, r.held[i].peak.Load())
+		report.PeakHeld = max(report.PeakHeld, r.held[i].peak.Load())
 	}
-	return result
+	return report
 }

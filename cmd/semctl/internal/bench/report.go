@@ -22,25 +22,33 @@ type Report struct {
 
 // Stats are the measurements for one server, or for all if Addr is empty.
 type Stats struct {
-	Addr             string
-	Granted, Refused int64
-	Errors           map[string]int64 // by error code, "connection" or "not-held"
-	PerSecond        float64          // grants
-	Gap              time.Duration    // longest time without a grant
-	Acquire, Release Latency
+	Addr      string
+	Granted   int64
+	Refused   int64
+	Errors    map[string]int64 // by error code, "connection" or "not-held"
+	PerSecond float64          // grants
+	Gap       time.Duration    // longest time without a grant
+	Acquire   Latency
+	Release   Latency
 }
 
 // Latency summarizes a distribution to three significant digits.
 type Latency struct {
-	Count                            int64
-	Mean, P50, P90, P99, P999, Worst time.Duration
+	Count int64
+	Mean  time.Duration
+	P50   time.Duration
+	P90   time.Duration
+	P99   time.Duration
+	P999  time.Duration
+	Worst time.Duration
 }
 
 // sample is the result of one batch.
 type sample struct {
-	acquires, releases []time.Duration
-	refused            int64
-	errors             []string
+	acquires []time.Duration // the latencies of the grants
+	releases []time.Duration
+	refused  int64
+	errors   []string
 }
 
 // recorder collects samples. It is safe for concurrent use.
@@ -88,18 +96,29 @@ func (r *recorder) report() Report {
 
 // series accumulates the data for one Stats.
 type series struct {
-	addr               string
-	acquires, releases *hdrhistogram.Histogram // in microseconds
-	refused            int64
-	errors             map[string]int64
-	lastGrant, gap     time.Duration
+	addr      string
+	acquires  *hdrhistogram.Histogram // in microseconds
+	releases  *hdrhistogram.Histogram // in microseconds
+	refused   int64
+	errors    map[string]int64
+	lastGrant time.Duration // since the start
+	gap       time.Duration // the longest between two grants
 }
 
-const maxLatency = 2 * time.Hour
+// The range and the precision of the histograms.
+const (
+	maxLatency        = 2 * time.Hour
+	significantDigits = 3
+)
 
 func newSeries(addr string) *series {
 	limit := maxLatency.Microseconds()
-	return &series{addr: addr, acquires: hdrhistogram.New(1, limit, 3), releases: hdrhistogram.New(1, limit, 3), errors: map[string]int64{}}
+	return &series{
+		addr:     addr,
+		acquires: hdrhistogram.New(1, limit, significantDigits),
+		releases: hdrhistogram.New(1, limit, significantDigits),
+		errors:   map[string]int64{},
+	}
 }
 
 func (s *series) add(batch *sample, elapsed time.Duration) {
@@ -110,16 +129,22 @@ func (s *series) add(batch *sample, elapsed time.Duration) {
 		s.errors[code]++
 	}
 	if len(batch.acquires) > 0 {
-		s.gap, s.lastGrant = max(s.gap, elapsed-s.lastGrant), elapsed
+		s.gap = max(s.gap, elapsed-s.lastGrant)
+		s.lastGrant = elapsed
 	}
 }
 
 func (s *series) stats(elapsed time.Duration) Stats {
 	granted := s.acquires.TotalCount()
 	return Stats{
-		Addr: s.addr, Granted: granted, Refused: s.refused, Errors: maps.Clone(s.errors),
-		PerSecond: float64(granted) / elapsed.Seconds(), Gap: max(s.gap, elapsed-s.lastGrant),
-		Acquire: summarize(s.acquires), Release: summarize(s.releases),
+		Addr:      s.addr,
+		Granted:   granted,
+		Refused:   s.refused,
+		Errors:    maps.Clone(s.errors),
+		PerSecond: float64(granted) / elapsed.Seconds(),
+		Gap:       max(s.gap, elapsed-s.lastGrant),
+		Acquire:   summarize(s.acquires),
+		Release:   summarize(s.releases),
 	}
 }
 
@@ -134,17 +159,32 @@ func summarize(h *hdrhistogram.Histogram) Latency {
 		return time.Duration(h.ValueAtQuantile(percentile)) * time.Microsecond
 	}
 	return Latency{
-		Count: h.TotalCount(), Mean: time.Duration(h.Mean() * float64(time.Microsecond)),
-		P50: at(50), P90: at(90), P99: at(99), P999: at(99.9), Worst: at(100),
+		Count: h.TotalCount(),
+		Mean:  time.Duration(h.Mean() * float64(time.Microsecond)),
+		P50:   at(50),
+		P90:   at(90),
+		P99:   at(99),
+		P999:  at(99.9),
+		Worst: at(100),
 	}
 }
 
 // gauge counts held permits and remembers the peak.
-type gauge struct{ current, peak atomic.Int64 }
+type gauge struct {
+	current atomic.Int64
+	peak    atomic.Int64
+}
 
 func (g *gauge) add(delta int) {
 	n := g.current.Add(int64(delta))
-	for peak := g.peak.Load(); n > peak && !g.peak.CompareAndSwap(peak, n); {
-		peak = g.peak.Load()
+	for {
+		peak := g.peak.Load()
+		if n <= peak {
+			return
+		}
+		swapped := g.peak.CompareAndSwap(peak, n)
+		if swapped {
+			return
+		}
 	}
 }

@@ -45,7 +45,10 @@ func (semserver) confirm(*resp.Conn, string, string, time.Duration) error { retu
 
 // redis is a typical hand-written semaphore: a list of free permits and a sorted set of holders.
 // A script cannot block, so a waiting acquire is BRPOP followed by ZADD.
-type redis struct{ acquireSHA, releaseSHA string }
+type redis struct {
+	acquireSHA string
+	releaseSHA string
+}
 
 const (
 	maxRedisPermits = 1_000_000 // each free permit is a list element
@@ -64,8 +67,10 @@ return 1`
 )
 
 func newRedis() redis {
-	return redis{fmt.Sprintf("%x", sha1.Sum([]byte(acquireScript))), fmt.Sprintf("%x", sha1.Sum([]byte(releaseScript)))}
+	return redis{acquireSHA: scriptSHA(acquireScript), releaseSHA: scriptSHA(releaseScript)}
 }
+
+func scriptSHA(script string) string { return fmt.Sprintf("%x", sha1.Sum([]byte(script))) }
 
 func (redis) create(key string, capacity int64) [][]any {
 	commands := [][]any{{"SCRIPT", "LOAD", acquireScript}, {"SCRIPT", "LOAD", releaseScript}}
@@ -92,9 +97,10 @@ func (r redis) release(conn *resp.Conn, key, holder string) {
 	conn.Queue("EVALSHA", r.releaseSHA, 2, key+":permits", key+":holders", holder)
 }
 
-func (redis) confirm(conn *resp.Conn, key, holder string, wait time.Duration) (err error) {
-	if wait > 0 {
-		_, err = conn.Do("ZADD", key+":holders", time.Now().UnixMilli()+leaseMillis, holder)
+func (redis) confirm(conn *resp.Conn, key, holder string, wait time.Duration) error {
+	if wait == 0 {
+		return nil // the script has added the holder
 	}
+	_, err := conn.Do("ZADD", key+":holders", time.Now().UnixMilli()+leaseMillis, holder)
 	return err
 }

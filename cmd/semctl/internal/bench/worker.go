@@ -23,7 +23,8 @@ type worker struct {
 }
 
 func newWorker(r *run, id int) *worker {
-	w := &worker{run: r, key: r.keys[id%len(r.keys)], gauge: &r.held[id%len(r.keys)], server: id % len(r.addrs)}
+	semaphore := id % len(r.keys)
+	w := &worker{run: r, key: r.keys[semaphore], gauge: &r.held[semaphore], server: id % len(r.addrs)}
 	if r.Rate > 0 {
 		w.period = time.Duration(float64(r.Clients*r.Pipeline) / r.Rate * float64(time.Second))
 		w.due = time.Now().Add(w.period * time.Duration(id) / time.Duration(r.Clients)) // stagger the workers
@@ -33,7 +34,11 @@ func newWorker(r *run, id int) *worker {
 
 // loop runs until the benchmark ends. After a connection error, it moves to the next server.
 func (w *worker) loop(ctx context.Context) {
-	for w.session(ctx) != nil && ctx.Err() == nil {
+	for {
+		err := w.session(ctx)
+		if err == nil || ctx.Err() != nil {
+			return
+		}
 		w.sample.errors = append(w.sample.errors, "connection")
 		w.recorder.flush(w.server, &w.sample)
 		w.server = (w.server + 1) % len(w.addrs)
@@ -42,46 +47,64 @@ func (w *worker) loop(ctx context.Context) {
 
 // session runs batches on one connection. It returns nil when all requests have been issued.
 func (w *worker) session(ctx context.Context) error {
-	conn, err := w.dialers[w.server].Dial(ctx, w.addrs[w.server])
+	conn, err := w.dial(ctx, w.server)
 	if err != nil {
 		sleep(ctx, redialDelay)
 		return err
 	}
 	defer conn.Close()
-	defer context.AfterFunc(ctx, func() { conn.Close() })()
-	for w.nextBatch() {
-		start := time.Now()
-		if w.period > 0 {
-			start, w.due = w.due, w.due.Add(w.period)
-			sleep(ctx, time.Until(start))
+	stop := context.AfterFunc(ctx, func() { conn.Close() })
+	defer stop()
+
+	for {
+		w.nextBatch()
+		if len(w.holders) == 0 {
+			return nil
 		}
-		if err := w.acquire(conn, start); err != nil {
+		if err := w.runBatch(ctx, conn); err != nil {
 			return err
-		}
-		if len(w.holders) > 0 && !w.AcquiresOnly {
-			// The permits are certainly held during this interval, so the peak is never too high.
-			w.gauge.add(len(w.holders))
-			sleep(ctx, w.Hold)
-			w.gauge.add(-len(w.holders))
-			if err := w.release(conn); err != nil {
-				return err
-			}
 		}
 		w.recorder.flush(w.server, &w.sample)
 	}
-	return nil
 }
 
-// nextBatch generates the holder IDs of a batch, and reports whether there are any.
-func (w *worker) nextBatch() bool {
+// nextBatch generates the holder IDs of a batch. There are none if all requests have been issued.
+func (w *worker) nextBatch() {
 	w.holders = w.holders[:0]
 	var buf [64]byte
 	for range w.Pipeline {
-		if n := w.issued.Add(1); w.Requests == 0 || n <= w.Requests {
-			w.holders = append(w.holders, string(strconv.AppendInt(append(buf[:0], w.prefix...), n, 10)))
+		n := w.issued.Add(1)
+		if w.Requests != 0 && n > w.Requests {
+			return
 		}
+		id := append(buf[:0], w.prefix...)
+		id = strconv.AppendInt(id, n, 10)
+		w.holders = append(w.holders, string(id))
 	}
-	return len(w.holders) > 0
+}
+
+// runBatch acquires, holds and releases the permits of one batch.
+func (w *worker) runBatch(ctx context.Context, conn *resp.Conn) error {
+	start := time.Now()
+	if w.period > 0 {
+		start = w.due // even if that has passed, so that a stall counts for every request that it delays
+		w.due = w.due.Add(w.period)
+		sleep(ctx, time.Until(start))
+	}
+
+	if err := w.acquire(conn, start); err != nil {
+		return err
+	}
+	if len(w.holders) == 0 || w.AcquiresOnly {
+		return nil
+	}
+
+	// The permits are certainly held during this interval, so the peak is never too high.
+	w.gauge.add(len(w.holders))
+	sleep(ctx, w.Hold)
+	w.gauge.add(-len(w.holders))
+
+	return w.release(conn)
 }
 
 // acquire requests a permit for each holder, and drops the holders that got none.
@@ -93,6 +116,8 @@ func (w *worker) acquire(conn *resp.Conn, start time.Time) error {
 	if err := conn.Flush(); err != nil {
 		return err
 	}
+
+	// Filter w.holders in place.
 	requested := w.holders
 	w.holders = w.holders[:0]
 	for _, holder := range requested {
@@ -124,6 +149,7 @@ func (w *worker) release(conn *resp.Conn) error {
 	if err := conn.Flush(); err != nil {
 		return err
 	}
+
 	for range w.holders {
 		reply, err := conn.ReceiveShallow()
 		if err != nil {
@@ -140,10 +166,11 @@ func (w *worker) release(conn *resp.Conn) error {
 }
 
 func sleep(ctx context.Context, d time.Duration) {
-	if d > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(d):
-		}
+	if d <= 0 {
+		return
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
 	}
 }
