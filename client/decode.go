@@ -2,6 +2,7 @@ package client
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/semserver/semserver/internal/resp"
@@ -40,65 +41,108 @@ func fromMillis(ms int64) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
+// assign stores a reply in dest, and reports whether it had the right type. Otherwise, dest is undefined.
 func assign(reply, dest any) (ok bool) {
-	if status, ok := reply.(resp.Simple); ok {
+	if status, isStatus := reply.(resp.Simple); isStatus {
 		reply = string(status)
 	}
-	n, isInt := reply.(int64)
+	number, isNumber := reply.(int64)
 	array, isArray := reply.([]any)
+
 	switch d := dest.(type) {
 	case *any:
-		*d, ok = reply, true
+		*d = reply
+		return true
 	case *string:
 		*d, ok = reply.(string)
+		return ok
 	case *int64:
-		*d, ok = n, isInt
+		*d = number
+		return isNumber
 	case *bool:
-		*d, ok = n == 1, isInt
+		*d = number == 1
+		return isNumber
 	case *time.Duration:
-		*d, ok = fromMillis(n), isInt
-	case tuple:
-		ok = len(array) >= len(d)
-		for i := 0; ok && i < len(d); i++ {
-			ok = assign(array[i], d[i])
+		*d = fromMillis(number)
+		return isNumber
+	case arrayDestination:
+		return isArray && d.assign(array)
+	default:
+		return false
+	}
+}
+
+// arrayDestination is a type that can store an array reply.
+type arrayDestination interface {
+	assign(array []any) bool
+}
+
+func (t tuple) assign(array []any) bool {
+	if len(array) < len(t) {
+		return false
+	}
+	for i, dest := range t {
+		if !assign(array[i], dest) {
+			return false
 		}
-	case *Fields:
-		*d, ok = make(Fields, len(array)/2), isArray && len(array)%2 == 0
-		for i := 0; ok && i < len(*d); i++ {
-			ok = assign(array[2*i], &(*d)[i].Name) && assign(array[2*i+1], &(*d)[i].Value)
+	}
+	return true
+}
+
+// assign reads alternating names and values.
+func (f *Fields) assign(array []any) bool {
+	for pair := range slices.Chunk(array, 2) {
+		var field Field
+		if !assign(pair, tuple{&field.Name, &field.Value}) {
+			return false
 		}
-	case *Info:
-		var fields Fields
-		ok = assign(reply, &fields)
-		*d = newInfo(fields)
-	case *pollResult:
-		ok = assign(reply, tuple{&d.tag, &d.reply})
-		if text, failed := d.reply.(string); failed {
-			d.reply = parseError(text)
-		}
-	case *Slots:
-		ok = assign(reply, tuple{&d.First, &d.Last})
-	case *Usage:
-		ok = assign(reply, tuple{&d.Capacity, &d.InUse, &d.Available})
-	case *HolderInfo:
-		ok = assign(reply, tuple{&d.Holder, &d.Token, &d.Slot, &d.Permits, &d.Remaining, &d.Held, &d.Label, &d.Group})
-	case *WaiterInfo:
-		ok = assign(reply, tuple{&d.Holder, &d.Permits, &d.Waited, &d.Remaining, &d.Label, &d.Group})
-	case *GroupInfo:
-		ok = assign(reply, tuple{&d.Group, &d.InUse, &d.Waiters, &d.Limit, &d.Weight})
-	case interface{ assign([]any) bool }:
-		ok = isArray && d.assign(array)
+		*f = append(*f, field)
+	}
+	return true
+}
+
+func (info *Info) assign(array []any) bool {
+	var fields Fields
+	ok := fields.assign(array)
+	*info = newInfo(fields)
+	return ok
+}
+
+func (r *pollResult) assign(array []any) bool {
+	ok := assign(array, tuple{&r.tag, &r.reply})
+
+	// SEM.POLL sends an error as a string, because many Redis clients fail the whole reply for a nested error.
+	if text, failed := r.reply.(string); failed {
+		r.reply = parseError(text)
 	}
 	return ok
+}
+
+func (s *Slots) assign(array []any) bool { return assign(array, tuple{&s.First, &s.Last}) }
+
+func (u *Usage) assign(array []any) bool {
+	return assign(array, tuple{&u.Capacity, &u.InUse, &u.Available})
+}
+
+func (h *HolderInfo) assign(array []any) bool {
+	return assign(array, tuple{&h.Holder, &h.Token, &h.Slot, &h.Permits, &h.Remaining, &h.Held, &h.Label, &h.Group})
+}
+
+func (w *WaiterInfo) assign(array []any) bool {
+	return assign(array, tuple{&w.Holder, &w.Permits, &w.Waited, &w.Remaining, &w.Label, &w.Group})
+}
+
+func (g *GroupInfo) assign(array []any) bool {
+	return assign(array, tuple{&g.Group, &g.InUse, &g.Waiters, &g.Limit, &g.Weight})
 }
 
 // arrayOf is the destination for an array whose elements all have the same type.
 type arrayOf[T any] []T
 
-func (l *arrayOf[T]) assign(array []any) bool {
-	*l = make(arrayOf[T], len(array))
+func (a *arrayOf[T]) assign(array []any) bool {
+	*a = make(arrayOf[T], len(array))
 	for i, element := range array {
-		if !assign(element, &(*l)[i]) {
+		if !assign(element, &(*a)[i]) {
 			return false
 		}
 	}
