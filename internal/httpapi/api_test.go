@@ -37,7 +37,9 @@ const (
 type fixture struct {
 	*testing.T
 	semaphore.Backend
+	api           *Server
 	addr, aclFile string
+	connect       func() net.Conn
 	commands      *server.Server
 	afterDo       atomic.Pointer[func()]
 }
@@ -49,8 +51,18 @@ func (f *fixture) Do(requests []semaphore.Request) []semaphore.Reply {
 	return f.Backend.Do(requests)
 }
 
-// newFixture creates the semaphores s and t, each with one permit.
+// newFixture serves on a loopback port.
 func newFixture(t *testing.T, acl string, options ...func(*Config)) *fixture {
+	t.Helper()
+	f := newUnconnectedFixture(t, acl, options...)
+	f.addr = serve(t, f.api)
+	f.connect = func() net.Conn { return dial(t, f.addr) }
+	t.Cleanup(func() { f.commands.Shutdown(context.Background()) })
+	return f
+}
+
+// newUnconnectedFixture creates the semaphores s and t, each with one permit.
+func newUnconnectedFixture(t *testing.T, acl string, options ...func(*Config)) *fixture {
 	t.Helper()
 	cfg := server.DefaultConfig()
 	cfg.Logger = slog.New(slog.DiscardHandler)
@@ -74,8 +86,7 @@ func newFixture(t *testing.T, acl string, options ...func(*Config)) *fixture {
 	}
 	f.commands = server.New(f, cfg)
 	s.Attach(f.commands)
-	f.addr = serve(t, s)
-	t.Cleanup(func() { f.commands.Shutdown(context.Background()) })
+	f.api = s
 	return f
 }
 
@@ -88,7 +99,8 @@ type exchange struct {
 
 // send sends a request, given as "METHOD path [body]".
 func (f *fixture) send(line string, headers ...string) exchange {
-	c, parts := dial(f.T, f.addr), append(strings.SplitN(line, " ", 3), "")
+	c := f.connect()
+	parts := append(strings.SplitN(line, " ", 3), "")
 	c.SetDeadline(time.Now().Add(testutil.Timeout))
 	headers = append(headers, fmt.Sprint("Content-Length: ", len(parts[2])))
 	fmt.Fprintf(c, "%s %s HTTP/1.0\r\n%s\r\n\r\n%s", parts[0], parts[1], strings.Join(headers, "\r\n"), parts[2])
@@ -197,6 +209,51 @@ func TestMetricsHideSemaphoresThatTheUserCannotRead(t *testing.T) {
 	f.send("GET /metrics", view).want(200, `semaphore="s"`, `!semaphore="t"`)
 	f.send("GET /metrics", admin).want(200, `semaphore="t"`)
 	f.send("GET /metrics", "Authorization: Bearer wrong").want(401)
+}
+
+func TestMetricsRequireThePermissionForInfo(t *testing.T) {
+	f := newFixture(t, users+"user worker on >w ~* +sem.acquire\n")
+	f.send("GET /metrics", "Authorization: Bearer worker:w").want(200, "!semaphore=")
+}
+
+func TestOverviewOmitsListingsThatTheUserCannotRead(t *testing.T) {
+	f := newFixture(t, users+"user limited on >l ~* +sem.info +sem.waiters\n")
+	f.send("GET "+sem+"/overview", "Authorization: Bearer limited:l").want(200, `"waiters":[]`, `!"holders":[`)
+}
+
+func TestUserWithoutPermissionsGetsAnEmptyList(t *testing.T) {
+	f := newFixture(t, users+"user nobody on >n\n")
+	f.send("GET /v1/whoami", "Authorization: Bearer nobody:n").want(200, `"permissions":[`)
+}
+
+func TestRequiredTLSExemptsOnlyProbesAndMetrics(t *testing.T) {
+	f := newFixture(t, users, func(c *Config) { c.RequireTLS = true })
+	f.send("POST "+sem+"/acquire", admin).want(403, "requires TLS")
+	f.send("GET "+sem, admin).want(403, "requires TLS")
+	f.send("GET /readyz").want(200)
+	f.send("GET /metrics", admin).want(200)
+}
+
+func TestStatusesAreAsDocumented(t *testing.T) {
+	doc, err := os.ReadFile("../../docs/http.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	rows := regexp.MustCompile(`(?m)^\| (\d{3}) \| (.*?) \|`).FindAllStringSubmatch(string(doc), -1)
+	if len(rows) == 0 {
+		t.Fatal("the table of errors is missing")
+	}
+	for _, row := range rows {
+		for _, code := range regexp.MustCompile(`[A-Z]+`).FindAllString(row[2], -1) {
+			got := errorResponse(semaphore.Errorf(semaphore.Code(code), "")).status
+			if strconv.Itoa(got) != row[1] {
+				t.Errorf("%s: got %d, want %s", code, got, row[1])
+			}
+		}
+	}
+	if got := errorResponse(io.EOF).status; got != http.StatusGatewayTimeout {
+		t.Errorf("an error without a code: got %d, want that of UNCERTAIN", got)
+	}
 }
 
 func TestWebPagesCannotUseAServerWithoutPassword(t *testing.T) {

@@ -158,15 +158,70 @@ func TestScrapeReturnsWhileTheBackendIsStuck(t *testing.T) {
 	})
 }
 
+// failingBackend fails every request for the semaphore "broken".
+type failingBackend struct{ semaphore.Backend }
+
+func (b failingBackend) Do(requests []semaphore.Request) []semaphore.Reply {
+	replies := b.Backend.Do(requests)
+	for i, r := range requests {
+		if r.Semaphore() == "broken" {
+			replies[i] = semaphore.Reply{Err: semaphore.ErrDown}
+		}
+	}
+	return replies
+}
+
+func TestScrapeFailsIfOneSemaphoreCannotBeRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := &fixture{t: t, backend: membackend.New(t, semaphore.DefaultLimits())}
+		f.Monitor = New(DefaultConfig(), prometheus.NewRegistry(), func() error { return nil }, slog.Default())
+		go f.ServeScrapes(t.Context(), failingBackend{f.backend})
+		f.create("s", "broken")
+
+		f.wantScrape(1, `capacity{semaphore="s"} 3`, "scrape_success 0")
+	})
+}
+
+// writeEvents writes the events that are queued.
+func (f *fixture) writeEvents() {
+	ctx, cancel := context.WithCancel(f.t.Context())
+	cancel()
+	f.WriteEvents(ctx)
+}
+
+func TestOnlyAReleaseByAnotherClientIsLoggedAtInfo(t *testing.T) {
+	grant := &semaphore.Released{Token: 7, Label: "worker 10.0.0.1:1"}
+	worker := semaphore.Client{Name: "worker", Address: "10.0.0.1:2"}
+	admin := semaphore.Client{Name: "admin", Address: "10.0.0.1:2"}
+	for name, c := range map[string]struct {
+		client  semaphore.Client
+		request semaphore.Release
+		reply   semaphore.Reply
+		want    int
+	}{
+		"another client":   {admin, semaphore.Release{}, semaphore.Reply{Value: semaphore.Number(1), Released: grant}, 1},
+		"the holder":       {worker, semaphore.Release{}, semaphore.Reply{Value: semaphore.Number(1), Released: grant}, 0},
+		"with the owner":   {admin, semaphore.Release{Owner: "p"}, semaphore.Reply{Value: semaphore.Number(1), Released: grant}, 0},
+		"with the token":   {admin, semaphore.Release{Token: 7}, semaphore.Reply{Value: semaphore.Number(1)}, 0},
+		"nothing released": {admin, semaphore.Release{}, semaphore.Reply{Value: semaphore.Number(0)}, 0},
+	} {
+		run(t, Config{}, func(f *fixture) {
+			f.Replied(c.client, c.request, c.reply, 0)
+			f.writeEvents()
+			if got := f.output.Count(`msg="released by another client" semaphore="" holder="" token=7`); got != c.want {
+				f.t.Errorf("%s: got %d lines, want %d", name, got, c.want)
+			}
+		})
+	}
+}
+
 func TestSlowLogDropsEventsAndShutdownWritesTheRest(t *testing.T) {
 	run(t, Config{}, func(f *fixture) {
 		for range eventBuffer + 7 {
 			f.Expired(semaphore.Expiry{})
 		}
 		f.wantScrape(0, "dropped_total 7")
-		ctx, cancel := context.WithCancel(f.t.Context())
-		cancel()
-		f.WriteEvents(ctx)
+		f.writeEvents()
 		if got := f.output.Count("lease expired"); got != eventBuffer {
 			f.t.Errorf("%d lines, want %d", got, eventBuffer)
 		}
