@@ -2,7 +2,10 @@ package resptest
 
 import (
 	"fmt"
+	"slices"
 	"testing"
+
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 // Client is a connection that fails the test on any I/O error. It is not safe for concurrent use.
@@ -82,27 +85,14 @@ func (c *Client) WantError(code string) string {
 	return fmt.Sprint(reply)
 }
 
-// IsError reports whether reply is an error with the given code.
-func IsError(reply any, code string) bool {
-	e, ok := reply.(Error)
-	return ok && e.Code() == code
-}
-
 // Info returns the integer fields of SEM.INFO.
 func (c *Client) Info(key string) map[string]int64 {
 	c.Helper()
 	reply := c.MustDo("SEM.INFO", key)
-	flat, ok := reply.([]any)
-	if !ok {
+	if _, ok := reply.([]any); !ok {
 		c.Fatalf("SEM.INFO %s: got %v, want fields", key, reply)
 	}
-	fields := map[string]int64{}
-	for i := 0; i+1 < len(flat); i += 2 {
-		if n, isNumber := flat[i+1].(int64); isNumber {
-			fields[fmt.Sprint(flat[i])] = n
-		}
-	}
-	return fields
+	return Numbers(reply)
 }
 
 // CheckUsage returns an error unless the semaphore has the given counts.
@@ -114,4 +104,67 @@ func (c *Client) CheckUsage(key string, inUse, available, waiters int64) error {
 		return fmt.Errorf("in use, available, waiters of %s: got %v, want %v", key, got, want)
 	}
 	return nil
+}
+
+// AwaitWaiters waits until the semaphore has n waiters.
+func (c *Client) AwaitWaiters(key string, n int64) {
+	c.Helper()
+	c.awaitInfo(key, "waiters", n)
+}
+
+// AwaitReconnects waits until the semaphore has no disconnected waiters.
+func (c *Client) AwaitReconnects(key string) {
+	c.Helper()
+	c.awaitInfo(key, "lost_node_waiters", 0)
+}
+
+func (c *Client) awaitInfo(key, field string, want int64) {
+	c.Helper()
+	testutil.Await(c.TB, func() error {
+		info := c.Info(key)
+		got, ok := info[field]
+		if !ok || got != want {
+			return fmt.Errorf("SEM.INFO %s: got %v, want %s %d", key, info, field, want)
+		}
+		return nil
+	})
+}
+
+// Waiters returns the holder IDs of the first 100 waiters, in queue order.
+func (c *Client) Waiters(key string) []string {
+	c.Helper()
+	holders, err := c.waiters(key)
+	if err != nil {
+		c.Fatal(err)
+	}
+	return holders
+}
+
+// AwaitQueue waits until the queue consists of these holders, in this order. It waits out error replies, which an
+// election can cause.
+func (c *Client) AwaitQueue(key string, want ...string) {
+	c.Helper()
+	testutil.Await(c.TB, func() error {
+		got, err := c.waiters(key)
+		if err != nil {
+			return err
+		}
+		if !slices.Equal(got, want) {
+			return fmt.Errorf("queue of %s: got %q, want %q", key, got, want)
+		}
+		return nil
+	})
+}
+
+func (c *Client) waiters(key string) (holders []string, err error) {
+	c.Helper()
+	reply := c.MustDo("SEM.WAITERS", key, "COUNT", 100)
+	page, ok := reply.([]any)
+	if !ok {
+		return nil, fmt.Errorf("SEM.WAITERS %s: got %v, want a page", key, reply)
+	}
+	for _, row := range page[1].([]any) {
+		holders = append(holders, fmt.Sprint(row.([]any)[0]))
+	}
+	return holders, nil
 }
