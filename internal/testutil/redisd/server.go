@@ -1,21 +1,17 @@
 package redisd
 
 import (
-	"bufio"
 	"errors"
 	"fmt"
-	"io"
 	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"strings"
-	"sync"
-	"syscall"
 	"testing"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/process"
 	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
@@ -30,25 +26,12 @@ const (
 func Durable() []string { return []string{"--appendonly", "yes", "--appendfsync", "always"} }
 
 // Server is a redis-server that keeps its address and directory across restarts.
-// Do runs a command on a new connection. The reply is nil, an int64, a string or a []any of these.
-// An error reply is returned as the error.
 type Server struct {
 	Addr string // host:port
 	Dir  string // data directory
 
-	args []string // command-line arguments
-	proc *process // nil unless the server was started
-}
-
-// process is one run of a Server.
-type process struct {
-	*os.Process
-	ready  chan struct{}
-	exited chan struct{}
-	exit   error // valid once exited is closed
-
-	mu  sync.Mutex
-	log strings.Builder
+	args []string         // command-line arguments
+	proc *process.Process // nil unless the server was started
 }
 
 // New configures a server with a free address and a new subdirectory of dir, without starting it.
@@ -97,64 +80,24 @@ func (s *Server) Launch() error {
 	if s.proc != nil {
 		return errors.New("start redis-server: already started")
 	}
-	p := &process{ready: make(chan struct{}), exited: make(chan struct{})}
-	started := make(chan error, 1)
-	go p.run(s.args, started)
-	if err := <-started; err != nil {
-		return fmt.Errorf("start redis-server: %w", err)
+	proc, err := process.Start(exec.Command("redis-server", s.args...), isReady)
+	if err != nil {
+		return err
 	}
-	s.proc = p
+	s.proc = proc
 	return nil
 }
 
-// run starts the process and waits for it to exit. It locks its thread because of exitWithParent.
-func (p *process) run(args []string, started chan<- error) {
-	runtime.LockOSThread()
-	command := exec.Command("redis-server", args...)
-	command.SysProcAttr = exitWithParent()
-	out, err := command.StdoutPipe()
-	if err == nil {
-		command.Stderr = command.Stdout
-		err = command.Start()
-	}
-	if err != nil {
-		started <- err
-		return
-	}
-	p.Process = command.Process
-	started <- nil
-	p.readLog(out)
-	p.exit = command.Wait()
-	close(p.exited)
-}
-
-// readLog collects the output until the process exits.
-func (p *process) readLog(out io.Reader) {
-	open := false
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		p.mu.Lock()
-		p.log.WriteString(lines.Text() + "\n")
-		p.mu.Unlock()
-		if ready := strings.Contains(lines.Text(), "Ready to accept connections") || strings.Contains(lines.Text(), "Sentinel ID is"); ready && !open {
-			open = true
-			close(p.ready)
-		}
-	}
+func isReady(logLine string) bool {
+	return strings.Contains(logLine, "Ready to accept connections") || strings.Contains(logLine, "Sentinel ID is")
 }
 
 // Ready waits until a launched server accepts connections. On timeout it kills the server.
 func (s *Server) Ready() error {
-	p := s.proc
-	select {
-	case <-p.ready:
-		return nil
-	case <-p.exited:
-		return fmt.Errorf("redis-server exited before it was ready: %w\n%s", p.exit, s.Log())
-	case <-time.After(timeout):
-		log := s.Log()
-		s.Kill()
-		return fmt.Errorf("redis-server was not ready within %v\n%s", timeout, log)
+	if err := s.proc.AwaitReady(); err != nil {
+		return fmt.Errorf("redis-server: %w\n%s", err, s.Log())
 	}
+	return nil
 }
 
 // Log returns the output of the current process. It is empty after Kill or Stop.
@@ -162,9 +105,7 @@ func (s *Server) Log() string {
 	if s.proc == nil {
 		return ""
 	}
-	s.proc.mu.Lock()
-	defer s.proc.mu.Unlock()
-	return s.proc.log.String()
+	return s.proc.Log()
 }
 
 // Kill sends SIGKILL and waits for the process to exit. It is idempotent.
@@ -172,26 +113,20 @@ func (s *Server) Kill() {
 	if s.proc == nil {
 		return
 	}
-	// Kill fails only if the process has already exited.
-	_ = s.proc.Kill()
-	<-s.proc.exited
+	s.proc.Kill()
 	s.proc = nil
 }
 
 // Stop sends SIGTERM and waits for the process to exit. Redis first updates its replicas and its files.
 func (s *Server) Stop() error {
-	if s.proc == nil {
+	proc := s.proc
+	if proc == nil {
 		return nil
 	}
-	_ = s.proc.Signal(syscall.SIGTERM)
-	select {
-	case <-s.proc.exited:
-	case <-time.After(timeout):
-		log := s.Log()
-		s.Kill()
-		return fmt.Errorf("redis-server did not stop within %v\n%s", timeout, log)
-	}
 	s.proc = nil
+	if err := proc.Stop(); err != nil {
+		return fmt.Errorf("stop redis-server: %w\n%s", err, proc.Log())
+	}
 	return nil
 }
 
@@ -214,16 +149,21 @@ func (s *Server) RestartEmpty() error {
 }
 
 // Pause sends SIGSTOP. Connections stay open, but get no replies.
-func (s *Server) Pause() error { return s.signal(syscall.SIGSTOP) }
+func (s *Server) Pause() error {
+	if s.proc == nil {
+		return errors.New("pause redis-server: not running")
+	}
+	s.proc.Pause()
+	return nil
+}
 
 // Resume sends SIGCONT.
-func (s *Server) Resume() error { return s.signal(syscall.SIGCONT) }
-
-func (s *Server) signal(sig syscall.Signal) error {
+func (s *Server) Resume() error {
 	if s.proc == nil {
-		return errors.New("signal redis-server: not running")
+		return errors.New("resume redis-server: not running")
 	}
-	return s.proc.Signal(sig)
+	s.proc.Resume()
+	return nil
 }
 
 // URL returns the value of semserver's --redis flag for this server.
@@ -234,7 +174,7 @@ func (s *Server) Pid() int {
 	if s.proc == nil {
 		return 0
 	}
-	return s.proc.Pid
+	return s.proc.Pid()
 }
 
 // Do runs a command on a new connection. The reply is nil, an int64, a string or a []any of these.
@@ -261,12 +201,7 @@ func (s *Server) Field(name string) string {
 	if err != nil {
 		return ""
 	}
-	for line := range strings.Lines(fmt.Sprint(text)) {
-		if value, ok := strings.CutPrefix(strings.TrimSpace(line), name+":"); ok {
-			return value
-		}
-	}
-	return ""
+	return resptest.InfoFields(text)[name]
 }
 
 // waitFor polls until cond is true.
