@@ -34,17 +34,10 @@ func info(conn *resptest.Conn, key string) (map[string]int64, error) {
 	if err != nil {
 		return nil, fmt.Errorf("SEM.INFO %s: %w", key, err)
 	}
-	flat, ok := reply.([]any)
-	if !ok {
+	if _, ok := reply.([]any); !ok {
 		return nil, fmt.Errorf("SEM.INFO %s: %v", key, reply)
 	}
-	fields := map[string]int64{}
-	for i := 0; i+1 < len(flat); i += 2 {
-		if n, isNumber := flat[i+1].(int64); isNumber {
-			fields[fmt.Sprint(flat[i])] = n
-		}
-	}
-	return fields, nil
+	return resptest.Numbers(reply), nil
 }
 
 // awaitWaiters waits until the semaphore has n waiters.

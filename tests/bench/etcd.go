@@ -4,14 +4,13 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"time"
 
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // etcdDuration is the length of one etcd run.
@@ -34,30 +33,20 @@ func checkEtcd() error {
 
 // startEtcd builds the load generator and starts count etcd nodes.
 func (b *bench) startEtcd(count int) (*etcdCluster, error) {
-	c := &etcdCluster{program: filepath.Join(b.dir, "etcd-locks")}
+	c := &etcdCluster{program: filepath.Join(b.t.TempDir(), "etcd-locks")}
 	b.progress("building the etcd load generator")
 	if out, err := exec.Command("go", "-C", "tests/bench/etcd", "build", "-o", c.program, ".").CombinedOutput(); err != nil {
 		return nil, fmt.Errorf("build the etcd load generator (run bench from the repository root): %w\n%s", err, out)
 	}
 	var peers, members []string
 	for i := range count {
-		client, err := node.FreeAddr()
-		if err != nil {
-			return nil, err
-		}
-		peer, err := node.FreeAddr()
-		if err != nil {
-			return nil, err
-		}
+		client := testserver.FreeAddr(b.t)
+		peer := testserver.FreeAddr(b.t)
 		c.clients, peers = append(c.clients, client), append(peers, peer)
 		members = append(members, fmt.Sprintf("e%d=http://%s", i, peer))
 	}
 	for i := range count {
-		data, err := os.MkdirTemp(b.dir, "etcd-")
-		if err != nil {
-			return nil, fmt.Errorf("create data directory: %w", err)
-		}
-		command := exec.Command("etcd", "--name", "e"+strconv.Itoa(i), "--data-dir", data,
+		command := exec.Command("etcd", "--name", "e"+strconv.Itoa(i), "--data-dir", b.t.TempDir(),
 			"--listen-client-urls", "http://"+c.clients[i], "--advertise-client-urls", "http://"+c.clients[i],
 			"--listen-peer-urls", "http://"+peers[i], "--initial-advertise-peer-urls", "http://"+peers[i],
 			"--initial-cluster", strings.Join(members, ","), "--initial-cluster-state", "new")

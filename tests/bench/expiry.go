@@ -14,11 +14,7 @@ const (
 
 // expiry measures the latency on an unrelated semaphore while many leases expire at once.
 func expiry(ctx context.Context, b *bench) error {
-	s, err := b.startSemserver()
-	if err != nil {
-		return err
-	}
-	defer s.stop()
+	s := b.startSemserver()
 	if _, err := s.conn.Do("SEM.CREATE", "probe", 1<<31); err != nil {
 		return err
 	}

@@ -15,11 +15,7 @@ const failovers = 20
 
 // failover measures the time from a leader crash to the next grant on another node.
 func failover(ctx context.Context, b *bench) error {
-	c, err := b.startCluster(3)
-	if err != nil {
-		return err
-	}
-	defer c.stop()
+	c := b.startCluster(3)
 	var gaps []float64
 	for round := range failovers {
 		if err := ctx.Err(); err != nil {
@@ -44,11 +40,8 @@ func failover(ctx context.Context, b *bench) error {
 
 // killLeader kills the leader, times the next grant on another node, and restarts the killed node.
 func (c *cluster) killLeader(round int) (seconds float64, err error) {
-	leader, err := c.leader()
-	if err != nil {
-		return 0, err
-	}
-	conn, err := resptest.Dial(c.nodes[(leader+1)%len(c.nodes)].Addr)
+	leader := c.Leader()
+	conn, err := resptest.Dial(c.follower(leader).Addr)
 	if err != nil {
 		return 0, err
 	}
@@ -56,7 +49,7 @@ func (c *cluster) killLeader(round int) (seconds float64, err error) {
 	if err := expectGrant(conn.Do("SEM.ACQUIRE", "lock", "HOLDER", fmt.Sprint("before", round), "CAPACITY", 1000)); err != nil {
 		return 0, err
 	}
-	c.nodes[leader].Kill()
+	leader.Kill()
 	began := time.Now()
 	for {
 		err := expectGrant(conn.Do("SEM.ACQUIRE", "lock", "HOLDER", fmt.Sprint("after", round)))
@@ -67,5 +60,8 @@ func (c *cluster) killLeader(round int) (seconds float64, err error) {
 			return 0, errors.Join(errors.New("no grant"), err)
 		}
 	}
-	return time.Since(began).Seconds(), c.start(leader)
+	gap := time.Since(began)
+
+	leader.Start()
+	return gap.Seconds(), nil
 }

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // handoverSamples is the number of handovers per round.
@@ -14,11 +14,7 @@ const handoverSamples = 500
 
 // handover measures the time from a release to the next waiter's grant on a single node.
 func handover(ctx context.Context, b *bench) error {
-	s, err := b.startSemserver()
-	if err != nil {
-		return err
-	}
-	defer s.stop()
+	s := b.startSemserver()
 	next, err := resptest.Dial(s.address())
 	if err != nil {
 		return err
@@ -108,16 +104,10 @@ func timeAcquire(conn *resptest.Conn, holder string) (time.Duration, error) {
 
 // clusterHandover measures handovers within and between the nodes of a three-node cluster.
 func clusterHandover(ctx context.Context, b *bench) error {
-	c, err := b.startCluster(3)
-	if err != nil {
-		return err
-	}
-	defer c.stop()
-	i, err := c.leader()
-	if err != nil {
-		return err
-	}
-	leader, follower, other := c.nodes[i], c.nodes[(i+1)%3], c.nodes[(i+2)%3]
+	c := b.startCluster(3)
+	leader := c.Leader()
+	follower := c.Without(leader)[0]
+	other := c.Without(leader)[1]
 	conn, err := resptest.Dial(leader.Addr)
 	if err != nil {
 		return err
@@ -128,8 +118,8 @@ func clusterHandover(ctx context.Context, b *bench) error {
 	}
 	for _, route := range []struct {
 		from, to string
-		holder   *node.Node
-		next     *node.Node
+		holder   *testserver.Node
+		next     *testserver.Node
 	}{
 		{"leader", "leader", leader, leader},
 		{"leader", "follower", leader, follower},
@@ -145,7 +135,7 @@ func clusterHandover(ctx context.Context, b *bench) error {
 	return nil
 }
 
-func (b *bench) handoversBetween(ctx context.Context, where string, from, to *node.Node) (row, error) {
+func (b *bench) handoversBetween(ctx context.Context, where string, from, to *testserver.Node) (row, error) {
 	holder, err := resptest.Dial(from.Addr)
 	if err != nil {
 		return row{}, err

@@ -9,9 +9,10 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"testing"
 	"text/tabwriter"
 
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // settings are the flags.
@@ -92,6 +93,7 @@ func names() []string {
 // bench is one run of the program.
 type bench struct {
 	settings
+	t    testing.TB // owns the servers of the current measurement
 	rows []row
 }
 
@@ -113,19 +115,17 @@ func run(ctx context.Context, args []string) error {
 		}
 	}
 	b.warnIfBusy()
-	if b.dir, err = os.MkdirTemp(s.dir, "semserver-bench-"); err != nil {
-		return fmt.Errorf("create temporary directory: %w", err)
-	}
-	defer os.RemoveAll(b.dir)
-	if err := b.build(); err != nil {
-		return err
-	}
 	defer b.print()
 	for _, m := range measurements() {
 		if !b.selected(m.name) {
 			continue
 		}
-		if err := m.run(ctx, b); err != nil {
+		err := testserver.Run(b.dir, func(t testing.TB) error {
+			b.t = t
+			b.build()
+			return m.run(ctx, b)
+		})
+		if err != nil {
 			return fmt.Errorf("%s: %w", m.name, err)
 		}
 	}
@@ -136,19 +136,15 @@ func run(ctx context.Context, args []string) error {
 func (b *bench) selected(name string) bool { return strings.Contains(name, b.only) }
 
 // build builds the binaries that no flag provides.
-func (b *bench) build() (err error) {
+func (b *bench) build() {
 	if b.binary == "" {
 		b.progress("building semserver")
-		if b.binary, err = node.Build(b.dir); err != nil {
-			return err
-		}
+		b.binary = testserver.Build(b.t, "cmd/semserver")
 	}
-	if b.semctl != "" {
-		return nil
+	if b.semctl == "" {
+		b.progress("building semctl")
+		b.semctl = testserver.Build(b.t, "cmd/semctl")
 	}
-	b.progress("building semctl")
-	b.semctl, err = node.Program(b.dir, "cmd/semctl")
-	return err
 }
 
 func (b *bench) progress(format string, args ...any) {
@@ -165,15 +161,6 @@ func (b *bench) warnIfBusy() {
 	if n, _ := fmt.Sscan(string(text), &load); n == 1 && load > 0.5 {
 		b.progress("the machine is busy (load %.1f); results will be unreliable", load)
 	}
-}
-
-// start starts a semserver with a new data directory.
-func (b *bench) start(flags ...string) (*node.Node, error) {
-	data, err := os.MkdirTemp(b.dir, "data-")
-	if err != nil {
-		return nil, fmt.Errorf("create data directory: %w", err)
-	}
-	return node.Start(b.binary, "127.0.0.1:0", data, flags...)
 }
 
 func (b *bench) print() {

@@ -33,11 +33,8 @@ func memory(ctx context.Context, b *bench) error {
 
 // waiterBytes enqueues waiters on a new node and returns its memory growth per waiter.
 func (b *bench) waiterBytes() (int64, error) {
-	s, err := b.startSemserver()
-	if err != nil {
-		return 0, err
-	}
-	defer s.stop()
+	s := b.startSemserver()
+	defer s.node.Kill()
 	if _, err := s.conn.Do("SEM.CREATE", "pool", 1); err != nil {
 		return 0, err
 	}

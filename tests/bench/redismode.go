@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // redisCapacity is the largest capacity in Redis mode. It limits the number of acquires in one run.
@@ -20,11 +20,8 @@ func redisMode(ctx context.Context, b *bench) error {
 	for _, measure := range []func(context.Context, *redisModeServer) error{
 		b.redisThroughput, b.redisMultiKey, b.redisHandovers, b.redisWaiters, b.redisIdle,
 	} {
-		s, err := b.startRedisMode()
-		if err != nil {
-			return err
-		}
-		err = measure(ctx, s)
+		s := b.startRedisMode()
+		err := measure(ctx, s)
 		s.stop()
 		if err != nil {
 			return err
@@ -35,28 +32,15 @@ func redisMode(ctx context.Context, b *bench) error {
 
 // redisModeServer is a semserver with its Redis.
 type redisModeServer struct {
-	redis *redisServer
-	node  *node.Node
+	redis redisServer
+	node  *testserver.Node
 	conn  *resptest.Conn // to the semserver
 }
 
-func (b *bench) startRedisMode() (*redisModeServer, error) {
-	r, err := b.startRedis("--appendonly", "no")
-	if err != nil {
-		return nil, err
-	}
-	n, err := node.Start(b.binary, "127.0.0.1:0", "", "--redis", "redis://"+r.addr)
-	if err != nil {
-		r.stop()
-		return nil, err
-	}
-	conn, err := resptest.Dial(n.Addr)
-	if err != nil {
-		n.Kill()
-		r.stop()
-		return nil, err
-	}
-	return &redisModeServer{redis: r, node: n, conn: conn}, nil
+func (b *bench) startRedisMode() *redisModeServer {
+	r := b.startRedis()
+	n := testserver.Config{Binary: b.binary, Redis: r.URL()}.Start(b.t)
+	return &redisModeServer{redis: r, node: n, conn: n.Dial().Conn}
 }
 
 func (s *redisModeServer) address() string { return s.node.Addr }
@@ -67,9 +51,8 @@ func (s *redisModeServer) pid() int { return s.redis.pid() }
 func (s *redisModeServer) flags() []string { return nil }
 
 func (s *redisModeServer) stop() {
-	_ = s.conn.Close()
 	s.node.Kill()
-	s.redis.stop()
+	s.redis.Kill()
 }
 
 // redisWorkload is a load that runs both through semserver and as a minimal script directly on Redis.
@@ -210,7 +193,7 @@ func (b *bench) redisWaiters(ctx context.Context, s *redisModeServer) error {
 	if err := b.redisCPU(ctx, s, fmt.Sprintf("%d waiters on %d semaphores", b.waiters, semaphores), 5*time.Second, maxPercent); err != nil {
 		return err
 	}
-	list, err := s.redis.conn.Do("CLIENT", "LIST")
+	list, err := s.redis.Do("CLIENT", "LIST")
 	if err := expectString(list, err); err != nil {
 		return err
 	}

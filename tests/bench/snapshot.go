@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -20,24 +20,17 @@ const (
 
 // snapshot measures acquire latency on all nodes while one or all of them write a large snapshot.
 func snapshot(ctx context.Context, b *bench) error {
-	c, err := b.startCluster(3)
-	if err != nil {
-		return err
-	}
-	defer c.stop()
+	c := b.startCluster(3)
 	if err := c.fill(ctx, b); err != nil {
 		return err
 	}
 	var idles, leaders, followers, alls []latency
 	for round := range b.rounds {
-		leader, err := c.leader()
-		if err != nil {
-			return err
-		}
+		leader := c.Leader()
 		idle, err := c.latencyWhile(ctx, func() error { <-time.After(idleDuration); return nil })
-		byLeader, errLeader := c.latencyWhile(ctx, func() error { return writeSnapshots(c.nodes[leader]) })
+		byLeader, errLeader := c.latencyWhile(ctx, func() error { return writeSnapshots(leader) })
 		byFollower, errFollower := c.latencyWhile(ctx, func() error { return writeSnapshots(c.follower(leader)) })
-		byAll, errAll := c.latencyWhile(ctx, func() error { return writeSnapshots(c.nodes...) })
+		byAll, errAll := c.latencyWhile(ctx, func() error { return writeSnapshots(c.Nodes...) })
 		if err := errors.Join(err, errLeader, errFollower, errAll); err != nil {
 			return err
 		}
@@ -60,10 +53,7 @@ func snapshot(ctx context.Context, b *bench) error {
 
 // fill acquires long leases. It then takes a snapshot, so that no automatic one disturbs the measurement.
 func (c *cluster) fill(ctx context.Context, b *bench) error {
-	leader, err := c.at(atLeader)
-	if err != nil {
-		return err
-	}
+	leader := c.at(atLeader)
 	conn, err := resptest.Dial(leader.address())
 	if err != nil {
 		return err
@@ -81,7 +71,7 @@ func (c *cluster) fill(ctx context.Context, b *bench) error {
 	if err != nil {
 		return err
 	}
-	return writeSnapshots(c.nodes...)
+	return writeSnapshots(c.Nodes...)
 }
 
 // latencyWhile returns the acquire latency across all nodes while do runs.
@@ -89,7 +79,7 @@ func (c *cluster) latencyWhile(ctx context.Context, do func() error) (latency, e
 	if err := ctx.Err(); err != nil {
 		return latency{}, err
 	}
-	p := startProbes("probe", connections, c.addrs()...)
+	p := startProbes("probe", connections, c.Addrs()...)
 	<-time.After(idleDuration / 4) // let the probes connect
 	from := time.Now()
 	failed := do()
@@ -102,7 +92,7 @@ func (c *cluster) latencyWhile(ctx context.Context, do func() error) (latency, e
 }
 
 // writeSnapshots takes a snapshot on the given nodes concurrently and waits for all of them.
-func writeSnapshots(nodes ...*node.Node) error {
+func writeSnapshots(nodes ...*testserver.Node) error {
 	errs := make([]error, len(nodes))
 	var writing sync.WaitGroup
 	for i, n := range nodes {

@@ -3,14 +3,14 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"os/exec"
 	"strings"
 	"time"
 
+	"github.com/semserver/semserver/internal/testutil/redisd"
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -25,61 +25,33 @@ type server interface {
 	pid() int
 	// flags returns the extra flags that semctl bench needs for this server.
 	flags() []string
-	stop()
 }
 
 // semserver is a single node with a control connection.
 type semserver struct {
-	node *node.Node
+	node *testserver.Node
 	conn *resptest.Conn
 }
 
-func (b *bench) startSemserver() (*semserver, error) {
-	n, err := b.start()
-	if err != nil {
-		return nil, err
-	}
-	conn, err := resptest.Dial(n.Addr)
-	if err != nil {
-		return nil, errors.Join(err, n.Stop())
-	}
-	return &semserver{node: n, conn: conn}, nil
+func (b *bench) startSemserver() *semserver {
+	n := testserver.Config{Binary: b.binary}.Start(b.t)
+	return &semserver{node: n, conn: n.Dial().Conn}
 }
 
 func (s *semserver) address() string { return s.node.Addr }
 
-func (s *semserver) pid() int { return s.node.Process.Pid }
+func (s *semserver) pid() int { return s.node.Pid() }
 
 func (s *semserver) flags() []string { return nil }
-
-func (s *semserver) stop() {
-	_ = s.conn.Close()
-	s.node.Kill()
-}
 
 // throughput measures acquires per second on a single node. The baseline is Redis with appendfsync always for
 // unpipelined requests, and an in-memory Redis at pipeline depth 16.
 func throughput(ctx context.Context, b *bench) error {
-	servers := map[string]server{}
-	defer func() {
-		for _, s := range servers {
-			s.stop()
-		}
-	}()
-	for name, flags := range map[string][]string{
-		"fsync": {"--appendonly", "yes", "--appendfsync", "always"}, "memory": {"--appendonly", "no"},
-	} {
-		r, err := b.startRedis(flags...)
-		if err != nil {
-			return err
-		}
-		servers[name] = r
+	servers := map[string]server{
+		"fsync":     b.startRedis(redisd.Durable()...),
+		"memory":    b.startRedis(),
+		"semserver": b.startSemserver(),
 	}
-	s, err := b.startSemserver()
-	if err != nil {
-		return err
-	}
-	servers["semserver"] = s
 	for _, c := range []struct {
 		depth    int
 		baseline string

@@ -9,14 +9,12 @@ import (
 // clusterThroughput measures a three-node cluster. It compares acquire/release pairs with etcd locks, and
 // pipelined acquires with an in-memory Redis.
 func clusterThroughput(ctx context.Context, b *bench) error {
-	redis, err := b.startRedis("--appendonly", "no")
-	if err != nil {
-		return err
-	}
-	defer redis.stop()
+	redis := b.startRedis()
 	var etcd *etcdCluster
 	if b.etcd {
-		if etcd, err = b.startEtcd(3); err != nil {
+		var err error
+		etcd, err = b.startEtcd(3)
+		if err != nil {
 			return err
 		}
 		defer etcd.stop()
@@ -26,11 +24,7 @@ func clusterThroughput(ctx context.Context, b *bench) error {
 
 // comparePlacements runs both comparisons for each client placement. etcd may be nil.
 func (b *bench) comparePlacements(ctx context.Context, redis server, etcd *etcdCluster) error {
-	c, err := b.startCluster(3)
-	if err != nil {
-		return err
-	}
-	defer c.stop()
+	c := b.startCluster(3)
 	for _, p := range []placement{atLeader, atFollower, atAll} {
 		var pairs, pipelined comparison
 		for round := range b.rounds {
@@ -76,14 +70,8 @@ func (cmp *comparison) runPipelined(ctx context.Context, c *cluster, p placement
 
 // load runs semctl bench against the cluster and records throughput and CPU time.
 func (cmp *comparison) load(ctx context.Context, c *cluster, p placement, requests int, flags ...string) error {
-	s, err := c.at(p)
-	if err != nil {
-		return err
-	}
-	leader, err := c.leader()
-	if err != nil {
-		return err
-	}
+	s := c.at(p)
+	leader := c.Leader()
 	leaderCPU, followerCPU, err := c.cpuTimes(leader)
 	if err != nil {
 		return err

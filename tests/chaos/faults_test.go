@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/tests/internal/netfault"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // fault injects a failure, waits, and undoes it. The runner heals the network afterwards. A fault returns its
@@ -22,62 +23,41 @@ func (r *runner) sustainFault() {
 	<-time.After(minFault + r.upTo(r.round.maxFault-minFault))
 }
 
-func (r *runner) randomNode() int { return 1 + r.random.IntN(r.cluster.Size()) }
+func (r *runner) randomNode() *testserver.Node { return r.cluster.Nodes[r.random.IntN(r.round.nodes)] }
 
 // leader returns the leader, or a random node if there is none.
-func (r *runner) leader() int {
-	leader, _ := r.cluster.Leader()
-	if leader == 0 {
+func (r *runner) leader() *testserver.Node {
+	leader, _ := r.cluster.CurrentLeader()
+	if leader == nil {
 		return r.randomNode()
 	}
 	return leader
 }
 
-// follower returns a random follower.
-func (r *runner) follower() int {
-	leader := r.leader()
-	return 1 + (leader+r.random.IntN(max(1, r.cluster.Size()-1)))%r.cluster.Size()
+// follower returns a random follower. The cluster must have several nodes.
+func (r *runner) follower() *testserver.Node {
+	followers := r.cluster.Without(r.leader())
+	return followers[r.random.IntN(len(followers))]
 }
 
 func killLeader(r *runner) (string, []int)   { return kill(r, r.leader(), "the leader") }
 func killFollower(r *runner) (string, []int) { return kill(r, r.follower(), "a follower") }
 
-func kill(r *runner, i int, role string) (string, []int) {
-	r.cluster.Kill(i)
+func kill(r *runner, n *testserver.Node, role string) (string, []int) {
+	n.Kill()
 	r.sleepUpTo(maxRestartDelay)
-	r.start(i)
-	return fmt.Sprintf("killed node %d (%s)", i, role), []int{i}
-}
-
-func (r *runner) start(i int) {
-	if err := r.cluster.Start(i); err != nil {
-		r.Error(err)
-		return
-	}
-	r.awaitReady(i)
-}
-
-// awaitReady waits until node i accepts connections.
-func (r *runner) awaitReady(i int) {
-	if err := r.cluster.Ready(i); err != nil {
-		r.Error(err)
-	}
+	n.Start()
+	return fmt.Sprintf("killed node %d (%s)", n.Number, role), []int{n.Number}
 }
 
 func killAll(r *runner) (string, []int) {
-	var all []int
-	for i := 1; i <= r.cluster.Size(); i++ {
-		r.cluster.Kill(i)
-		all = append(all, i)
-	}
+	r.cluster.Kill()
 	r.sleepUpTo(maxRestartDelay)
-	for _, i := range all {
-		if err := r.cluster.Start(i); err != nil {
-			r.Error(err)
-		}
-	}
-	for _, i := range all {
-		r.awaitReady(i)
+	r.cluster.Start()
+
+	var all []int
+	for _, n := range r.cluster.Nodes {
+		all = append(all, n.Number)
 	}
 	return "killed all nodes", all
 }
@@ -85,93 +65,89 @@ func killAll(r *runner) (string, []int) {
 func pauseLeader(r *runner) (string, []int)   { return pause(r, r.leader(), "the leader") }
 func pauseFollower(r *runner) (string, []int) { return pause(r, r.follower(), "a follower") }
 
-func pause(r *runner, i int, role string) (string, []int) {
-	r.cluster.Pause(i)
+func pause(r *runner, n *testserver.Node, role string) (string, []int) {
+	n.Pause()
 	r.sustainFault()
-	r.cluster.Resume(i)
-	return fmt.Sprintf("paused node %d (%s)", i, role), []int{i}
+	n.Resume()
+	return fmt.Sprintf("paused node %d (%s)", n.Number, role), []int{n.Number}
 }
 
 func restartGracefully(r *runner) (string, []int) {
-	i := r.randomNode()
-	if err := r.cluster.Stop(i); err != nil {
-		r.Errorf("stop node %d: %v", i, err)
+	n := r.randomNode()
+	if n.Running() { // an earlier disk failure may have ended it late
+		n.Stop()
 	}
-	r.start(i)
-	return fmt.Sprintf("restarted node %d gracefully", i), []int{i}
+	n.Start()
+	return fmt.Sprintf("restarted node %d gracefully", n.Number), []int{n.Number}
 }
 
 func breakDisk(r *runner) (string, []int) {
-	i := r.randomNode()
-	if err := r.cluster.BreakDisk(i); err != nil {
-		r.Error(err)
-	}
+	n := r.randomNode()
+	n.BreakDisk()
 	r.sustainFault()
-	if err := r.cluster.RepairDisk(i); err != nil {
-		r.Error(err)
-	}
-	r.start(i) // the node may have exited
-	return fmt.Sprintf("broke the disk of node %d", i), []int{i}
+	n.RepairDisk()
+	n.Start() // the node may have exited
+	return fmt.Sprintf("broke the disk of node %d", n.Number), []int{n.Number}
 }
 
 func transfer(r *runner) (string, []int) {
-	err := r.cluster.Transfer()
+	err := transferLeadership(r.cluster)
 	return fmt.Sprintf("transferred leadership (error: %v)", err), nil
 }
 
 // applyRule sets a rule on links and sustains the fault.
 func (r *runner) applyRule(desc string, rule netfault.Rule, links ...netfault.Link) (string, []int) {
-	r.cluster.Net.Set(rule, links...)
+	r.cluster.Network.Set(rule, links...)
 	r.sustainFault()
 	return desc, nil
 }
 
 func isolateLeader(r *runner) (string, []int) {
-	i := r.leader()
-	return r.applyRule(fmt.Sprintf("isolated leader %d silently", i), netfault.Rule{Hold: true}, netfault.Partition(r.cluster.Size(), i)...)
+	i := r.leader().Number
+	return r.applyRule(fmt.Sprintf("isolated leader %d silently", i), netfault.Rule{Hold: true}, netfault.Partition(r.round.nodes, i)...)
 }
 
 func cutLeader(r *runner) (string, []int) {
-	i := r.leader()
-	return r.applyRule(fmt.Sprintf("isolated leader %d with resets", i), netfault.Rule{Cut: true}, netfault.Partition(r.cluster.Size(), i)...)
+	i := r.leader().Number
+	return r.applyRule(fmt.Sprintf("isolated leader %d with resets", i), netfault.Rule{Cut: true}, netfault.Partition(r.round.nodes, i)...)
 }
 
 // leaveLeaderInMinority partitions the cluster so that the leader is in the largest possible minority.
 func leaveLeaderInMinority(r *runner) (string, []int) {
-	group := []int{r.leader()}
-	for i := 1; i <= r.cluster.Size() && len(group) < (r.cluster.Size()-1)/2; i++ {
+	group := []int{r.leader().Number}
+	for i := 1; i <= r.round.nodes && len(group) < (r.round.nodes-1)/2; i++ {
 		if i != group[0] {
 			group = append(group, i)
 		}
 	}
-	return r.applyRule(fmt.Sprintf("partitioned nodes %v (leader first) from the majority", group), netfault.Rule{Hold: true}, netfault.Partition(r.cluster.Size(), group...)...)
+	return r.applyRule(fmt.Sprintf("partitioned nodes %v (leader first) from the majority", group), netfault.Rule{Hold: true}, netfault.Partition(r.round.nodes, group...)...)
 }
 
 func blockLeaderOutbound(r *runner) (string, []int) {
-	i := r.leader()
-	return r.applyRule(fmt.Sprintf("blocked traffic from leader %d", i), netfault.Rule{Hold: true}, netfault.OutOf(r.cluster.Size(), i)...)
+	i := r.leader().Number
+	return r.applyRule(fmt.Sprintf("blocked traffic from leader %d", i), netfault.Rule{Hold: true}, netfault.OutOf(r.round.nodes, i)...)
 }
 
 func blockLeaderInbound(r *runner) (string, []int) {
-	i := r.leader()
-	return r.applyRule(fmt.Sprintf("blocked traffic to leader %d", i), netfault.Rule{Hold: true}, netfault.Into(r.cluster.Size(), i)...)
+	i := r.leader().Number
+	return r.applyRule(fmt.Sprintf("blocked traffic to leader %d", i), netfault.Rule{Hold: true}, netfault.Into(r.round.nodes, i)...)
 }
 
 func blockFollowerInbound(r *runner) (string, []int) {
-	i := r.follower()
-	return r.applyRule(fmt.Sprintf("blocked traffic to follower %d", i), netfault.Rule{Hold: true}, netfault.Into(r.cluster.Size(), i)...)
+	i := r.follower().Number
+	return r.applyRule(fmt.Sprintf("blocked traffic to follower %d", i), netfault.Rule{Hold: true}, netfault.Into(r.round.nodes, i)...)
 }
 
 func breakOneLink(r *runner) (string, []int) {
-	i, j := r.leader(), r.follower()
+	i, j := r.leader().Number, r.follower().Number
 	return r.applyRule(fmt.Sprintf("blocked traffic between nodes %d and %d", i, j), netfault.Rule{Hold: true}, netfault.Between([]int{i}, []int{j})...)
 }
 
 func delayLinks(r *runner) (string, []int) {
 	rule := netfault.Rule{Delay: 10 * time.Millisecond, Jitter: 60 * time.Millisecond}
-	return r.applyRule("delayed all links by 10 to 70 ms", rule, netfault.All(r.cluster.Size())...)
+	return r.applyRule("delayed all links by 10 to 70 ms", rule, netfault.All(r.round.nodes)...)
 }
 
 func throttleLinks(r *runner) (string, []int) {
-	return r.applyRule("throttled all links to 40 kB/s", netfault.Rule{Rate: 40_000}, netfault.All(r.cluster.Size())...)
+	return r.applyRule("throttled all links to 40 kB/s", netfault.Rule{Rate: 40_000}, netfault.All(r.round.nodes)...)
 }

@@ -7,9 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
 	"github.com/semserver/semserver/tests/internal/netfault"
 )
 
@@ -24,20 +22,19 @@ const (
 
 // measureFailover repeatedly kills the leader and times an immediate acquire on another node.
 func measureFailover(t testing.TB, rounds int) (p50, p95 time.Duration) {
-	tc := startCluster(t, 3)
-	dial(t, tc.Addr(1)).Want("OK", "SEM.CREATE", "lock", 1000)
+	cluster := startCluster(t, 3)
+	cluster.Nodes[0].Dial().Want("OK", "SEM.CREATE", "lock", 1000)
 	var took []time.Duration
 	for round := range rounds {
-		killed := leader(t, tc)
-		c := dial(t, tc.Addr(others(tc, killed)[round%2]))
+		killed := cluster.Leader()
+		c := cluster.Without(killed)[round%2].Dial()
 		c.Want("PONG", "PING")
-		tc.Kill(killed)
+		killed.Kill()
 		start := time.Now()
 		c.Acquire("lock", "HOLDER", fmt.Sprint("h", round))
 		took = append(took, time.Since(start))
-		must(t, tc.Start(killed))
-		must(t, tc.Ready(killed))
-		dial(t, tc.Addr(killed)).Acquire("lock", "HOLDER", fmt.Sprint("back", round))
+		killed.Start()
+		killed.Dial().Acquire("lock", "HOLDER", fmt.Sprint("back", round))
 	}
 	slices.Sort(took)
 	return took[len(took)/2], took[(len(took)*95+99)/100-1]
@@ -60,10 +57,10 @@ func TestFailoverLatency(t *testing.T) {
 // stale state. It must neither grant nor expire anything based on that state.
 func TestResumedLeaderIgnoresStaleState(t *testing.T) {
 	t.Parallel()
-	tc := startCluster(t, 3)
-	old := leader(t, tc)
-	_, term := tc.Leader()
-	c, oldClient := dial(t, tc.Addr(others(tc, old)[0])), dial(t, tc.Addr(old))
+	cluster := startCluster(t, 3)
+	old := cluster.Leader()
+	term := old.MustRaft().Term
+	c, oldClient := cluster.Without(old)[0].Dial(), old.Dial()
 	for _, key := range []string{"renewed", "reassigned", "taken"} {
 		c.Want("OK", "SEM.CREATE", key, 1)
 	}
@@ -71,18 +68,17 @@ func TestResumedLeaderIgnoresStaleState(t *testing.T) {
 	renewed := c.Acquire("renewed", "HOLDER", "a", "LEASE", lease.Milliseconds())
 	reassigned := c.Acquire("reassigned", "HOLDER", "a", "LEASE", lease.Milliseconds())
 
-	tc.Pause(old)
+	old.Pause()
 	oldClient.MustSend("SEM.ACQUIRE", "taken", "HOLDER", "late", "LEASE", 60_000)
 	oldClient.MustSend("SEM.CHECK", "renewed", "a", renewed.Token)
 	oldClient.MustSend("SEM.RELEASE", "reassigned", "a", "TOKEN", reassigned.Token)
-	_, err := tc.AwaitLeader(term)
-	must(t, err)
+	cluster.LeaderAfter(term)
 	c.Want(60_000, "SEM.RENEW", "renewed", "a", "LEASE", 60_000)
 	c.Want(1, "SEM.RELEASE", "reassigned", "a")
 	successor := c.Acquire("reassigned", "HOLDER", "b", "LEASE", 60_000)
 	taken := c.Acquire("taken", "HOLDER", "b", "LEASE", 60_000)
 	<-time.After(lease)
-	tc.Resume(old)
+	old.Resume()
 
 	if got := oldClient.MustReceive(); got != nil {
 		t.Errorf("acquire of a held permit on the old leader: got %v, want null", got)
@@ -93,8 +89,8 @@ func TestResumedLeaderIgnoresStaleState(t *testing.T) {
 	if got := oldClient.MustReceive(); got != int64(0) {
 		t.Errorf("release of a reassigned permit on the old leader: got %v, want 0", got)
 	}
-	for i := 1; i <= tc.Size(); i++ {
-		nodeClient := dial(t, tc.Addr(i))
+	for _, n := range cluster.Nodes {
+		nodeClient := n.Dial()
 		nodeClient.Want(1, "SEM.CHECK", "renewed", "a", renewed.Token)
 		nodeClient.Want(1, "SEM.CHECK", "reassigned", "b", successor.Token)
 		nodeClient.Want(1, "SEM.CHECK", "taken", "b", taken.Token)
@@ -105,17 +101,17 @@ func TestMinorityLeaderDoesNotGrant(t *testing.T) {
 	for name, rule := range map[string]netfault.Rule{"silence": {Hold: true}, "resets": {Cut: true}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			tc := startCluster(t, 3)
-			old := leader(t, tc)
-			_, term := tc.Leader()
-			c, oldClient := dial(t, tc.Addr(others(tc, old)[0])), dial(t, tc.Addr(old))
+			cluster := startCluster(t, 3)
+			old := cluster.Leader()
+			term := old.MustRaft().Term
+			c, oldClient := cluster.Without(old)[0].Dial(), old.Dial()
 			c.Want("OK", "SEM.CREATE", "lock", 1)
 
-			tc.Net.Set(rule, netfault.Partition(3, old)...)
+			cluster.Partition(rule, old)
 			oldClient.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "minority", "LEASE", 60_000)
-			testutil.Await(t, func() error { return checkLeaderAmong(tc, others(tc, old), term) })
+			cluster.LeaderAfter(term)
 			g := c.Acquire("lock", "HOLDER", "majority", "LEASE", 60_000)
-			tc.Net.Heal()
+			cluster.Network.Heal()
 
 			if got, err := resptest.AsGrant(oldClient.MustReceive()); err == nil {
 				t.Errorf("in the minority: got %+v, want no grant", got)
@@ -126,21 +122,11 @@ func TestMinorityLeaderDoesNotGrant(t *testing.T) {
 	}
 }
 
-// checkLeaderAmong returns nil if one of the nodes is the leader of a term greater than above.
-func checkLeaderAmong(tc *testcluster.Cluster, nodes []int, above int64) error {
-	for _, i := range nodes {
-		if role, term, err := testcluster.Role(tc.Addr(i)); err == nil && role == "leader" && term > above {
-			return nil
-		}
-	}
-	return fmt.Errorf("no leader among nodes %v in a term above %d", nodes, above)
-}
-
 // The lease of a crashed holder expires on time although the leader changes every two seconds.
 func TestLeaseExpiryAcrossLeaderChanges(t *testing.T) {
 	t.Parallel()
-	tc := startCluster(t, 3)
-	c := dial(t, tc.Addr(1))
+	cluster := startCluster(t, 3)
+	c := cluster.Nodes[0].Dial()
 	c.Want("OK", "SEM.CREATE", "lock", 1)
 	const lease, transferInterval = 10 * time.Second, 2 * time.Second
 	start := time.Now()
@@ -156,7 +142,7 @@ func TestLeaseExpiryAcrossLeaderChanges(t *testing.T) {
 			must(t, err)
 			moving = false
 		case <-time.After(transferInterval):
-			must(t, tc.Transfer())
+			must(t, transferLeadership(cluster))
 			changes++
 		}
 	}

@@ -1,8 +1,9 @@
 package chaos
 
 import (
+	"errors"
 	"flag"
-	"fmt"
+	"log"
 	"os"
 	"runtime"
 	"strconv"
@@ -11,8 +12,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -22,36 +22,11 @@ const (
 	envRace  = "SEMSERVER_CHAOS_RACE"
 )
 
-// binary is the server under test, built once for all tests.
-var binary string
-
-func TestMain(m *testing.M) { os.Exit(buildAndRun(m)) }
-
-func buildAndRun(m *testing.M) int {
-	dir, err := os.MkdirTemp("", "semserver-chaos-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	var flags []string
-	if os.Getenv(envRace) != "" {
-		flags = append(flags, "-race")
-	}
-	if binary, err = node.Build(dir, flags...); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
+func TestMain(m *testing.M) {
 	if err := raiseParallelism(); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
+		log.Fatal(err)
 	}
-	code := m.Run()
-	if err := goleak.Find(); err != nil && code == 0 {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	return code
+	goleak.VerifyTestMain(m)
 }
 
 // raiseParallelism doubles the default of -parallel, because the clusters mostly wait.
@@ -65,22 +40,22 @@ func raiseParallelism() error {
 	return flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0)))
 }
 
-// startCluster runs a cluster until the test ends. A panic or data race in a node fails the test.
-func startCluster(t testing.TB, nodes int, flags ...string) *testcluster.Cluster {
+// startCluster starts a cluster with a network that can fail. With the race detector, the servers of the parallel tests
+// would be too slow to elect a leader between two faults.
+func startCluster(t testing.TB, size int, flags ...string) *testserver.Cluster {
 	t.Helper()
-	tc, err := testcluster.Open(testcluster.Config{Binary: binary, Nodes: nodes, Dir: t.TempDir(), Flags: flags})
-	if err != nil {
-		t.Fatal(err)
+	cfg := testserver.Config{Flags: flags, NetworkFaults: true, NoRace: os.Getenv(envRace) == ""}
+	return cfg.StartCluster(t, size)
+}
+
+// transferLeadership asks the leader to hand over to another node.
+func transferLeadership(cluster *testserver.Cluster) error {
+	leader, _ := cluster.CurrentLeader()
+	if leader == nil {
+		return errors.New("no leader")
 	}
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(tc.Logs(60))
-		}
-		if err := tc.Close(); err != nil {
-			t.Error(err)
-		}
-	})
-	return tc
+	_, err := leader.Query("SEM.NODE", "TRANSFER")
+	return err
 }
 
 func must(t testing.TB, err error) {
@@ -88,25 +63,6 @@ func must(t testing.TB, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
-}
-
-// others returns all nodes except i.
-func others(tc *testcluster.Cluster, i int) []int {
-	var all []int
-	for j := 1; j <= tc.Size(); j++ {
-		if j != i {
-			all = append(all, j)
-		}
-	}
-	return all
-}
-
-// leader waits for a leader and returns it.
-func leader(t testing.TB, tc *testcluster.Cluster) int {
-	t.Helper()
-	i, err := tc.AwaitLeader(0)
-	must(t, err)
-	return i
 }
 
 // envDuration returns the duration in an environment variable, or fallback if it is unset.

@@ -5,30 +5,31 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
+	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // fillQueue creates a full semaphore and enqueues one waiter through each given node, in order. It returns
 // the holder and the waiters.
-func fillQueue(t *testing.T, tc *testcluster.Cluster, nodes ...int) (client, []client) {
+func fillQueue(t *testing.T, nodes ...*testserver.Node) (*resptest.Client, []*resptest.Client) {
 	t.Helper()
-	c := dial(t, tc.Addr(nodes[0]))
+	c := nodes[0].Dial()
 	c.Want("OK", "SEM.CREATE", "lock", 1)
 	c.Acquire("lock", "HOLDER", "x", "LEASE", 60_000)
-	var waiters []client
+	var waiters []*resptest.Client
 	var names []string
 	for i, node := range nodes {
-		w := dial(t, tc.Addr(node))
+		w := node.Dial()
 		names = append(names, fmt.Sprint("w", i))
 		w.MustSend("SEM.ACQUIRE", "lock", "HOLDER", names[i], "LEASE", 60_000, "WAIT", 120_000)
-		c.awaitQueue("lock", names...)
+		c.AwaitQueue("lock", names...)
 		waiters = append(waiters, w)
 	}
 	return c, waiters
 }
 
 // expectGrantOrder passes the permit down the queue and checks the order of the grants.
-func expectGrantOrder(t *testing.T, c client, waiters []client, names ...string) {
+func expectGrantOrder(t *testing.T, c *resptest.Client, waiters []*resptest.Client, names ...string) {
 	t.Helper()
 	holder, token := "x", int64(0)
 	for i, w := range waiters {
@@ -40,52 +41,54 @@ func expectGrantOrder(t *testing.T, c client, waiters []client, names ...string)
 		holder, token = g.Holder, g.Token
 	}
 	c.Want(1, "SEM.RELEASE", "lock", holder)
-	if got := c.info("lock"); got["available"] != 1 || got["waiters"] != 0 {
+	if got := resptest.Numbers(c.MustDo("SEM.INFO", "lock")); got["available"] != 1 || got["waiters"] != 0 {
 		t.Errorf("final state: got %v, want a free permit and no waiters", got)
 	}
 }
 
 func TestQueueSurvivesLeaderCrash(t *testing.T) {
 	t.Parallel()
-	tc := startCluster(t, 3)
-	old := leader(t, tc)
-	rest := others(tc, old)
-	c, waiters := fillQueue(t, tc, rest[0], rest[1], rest[0], rest[1])
+	cluster := startCluster(t, 3)
+	old := cluster.Leader()
+	rest := cluster.Without(old)
+	c, waiters := fillQueue(t, rest[0], rest[1], rest[0], rest[1])
 
-	tc.Kill(old)
+	old.Kill()
 
 	expectGrantOrder(t, c, waiters, "w0", "w1", "w2", "w3")
 }
 
 // The waiter retries on another node with the same holder ID.
 func TestWaiterKeepsPositionAfterNodeCrash(t *testing.T) {
-	for name, pick := range map[string]func(tc *testcluster.Cluster, leader int) int{
-		"the leader": func(_ *testcluster.Cluster, leader int) int { return leader },
-		"a follower": func(tc *testcluster.Cluster, leader int) int { return others(tc, leader)[0] },
+	for name, pick := range map[string]func(cluster *testserver.Cluster, leader *testserver.Node) *testserver.Node{
+		"the leader": func(_ *testserver.Cluster, leader *testserver.Node) *testserver.Node { return leader },
+		"a follower": func(cluster *testserver.Cluster, leader *testserver.Node) *testserver.Node {
+			return cluster.Without(leader)[0]
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			tc := startCluster(t, 3, "--waiter-grace", "60s")
-			victim := pick(tc, leader(t, tc))
-			rest := others(tc, victim)
-			c, waiters := fillQueue(t, tc, rest[0], victim, rest[1])
+			cluster := startCluster(t, 3, "--waiter-grace", "60s")
+			victim := pick(cluster, cluster.Leader())
+			rest := cluster.Without(victim)
+			c, waiters := fillQueue(t, rest[0], victim, rest[1])
 
-			tc.Kill(victim)
+			victim.Kill()
 
 			awaitLostNodeWaiters := func(want int64) {
 				t.Helper()
 				testutil.Await(t, func() error {
-					if got := c.info("lock"); got["lost_node_waiters"] != want || got["waiters"] != 3 {
+					if got := resptest.Numbers(c.MustDo("SEM.INFO", "lock")); got["lost_node_waiters"] != want || got["waiters"] != 3 {
 						return fmt.Errorf("got %v, want 3 waiters and %d of a lost node", got, want)
 					}
 					return nil
 				})
 			}
 			awaitLostNodeWaiters(1)
-			reconnected := dial(t, tc.Addr(rest[1]))
+			reconnected := rest[1].Dial()
 			reconnected.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "w1", "LEASE", 60_000, "WAIT", 120_000)
 			awaitLostNodeWaiters(0)
-			c.awaitQueue("lock", "w0", "w1", "w2")
+			c.AwaitQueue("lock", "w0", "w1", "w2")
 			waiters[1] = reconnected
 			expectGrantOrder(t, c, waiters, "w0", "w1", "w2")
 		})
@@ -93,21 +96,21 @@ func TestWaiterKeepsPositionAfterNodeCrash(t *testing.T) {
 }
 
 func TestDisconnectFromFollowerRemovesWaiter(t *testing.T) {
-	for name, hangUp := range map[string]func(c client) error{
-		"close": func(c client) error { return c.Close() },
-		"reset": func(c client) error { return c.Reset() },
+	for name, hangUp := range map[string]func(c *resptest.Client) error{
+		"close": func(c *resptest.Client) error { return c.Close() },
+		"reset": func(c *resptest.Client) error { return c.Reset() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			tc := startCluster(t, 3)
-			lead := leader(t, tc)
-			rest := others(tc, lead)
-			c, waiters := fillQueue(t, tc, lead, rest[0], rest[1])
+			cluster := startCluster(t, 3)
+			lead := cluster.Leader()
+			rest := cluster.Without(lead)
+			c, waiters := fillQueue(t, lead, rest[0], rest[1])
 
 			must(t, hangUp(waiters[1]))
 
-			c.awaitQueue("lock", "w0", "w2")
-			expectGrantOrder(t, c, []client{waiters[0], waiters[2]}, "w0", "w2")
+			c.AwaitQueue("lock", "w0", "w2")
+			expectGrantOrder(t, c, []*resptest.Client{waiters[0], waiters[2]}, "w0", "w2")
 		})
 	}
 }

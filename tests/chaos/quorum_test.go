@@ -5,13 +5,13 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestRequestsFailPromptlyWithoutQuorum(t *testing.T) {
-	for name, disable := range map[string]func(tc *testcluster.Cluster, i int){
-		"nodes killed": func(tc *testcluster.Cluster, i int) { tc.Kill(i) },
-		"nodes paused": func(tc *testcluster.Cluster, i int) { tc.Pause(i) },
+	for name, disable := range map[string]func(*testserver.Node){
+		"nodes killed": (*testserver.Node).Kill,
+		"nodes paused": (*testserver.Node).Pause,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -20,20 +20,20 @@ func TestRequestsFailPromptlyWithoutQuorum(t *testing.T) {
 	}
 }
 
-func withoutQuorum(t *testing.T, disable func(tc *testcluster.Cluster, i int)) {
+func withoutQuorum(t *testing.T, disable func(*testserver.Node)) {
 	const hold, wait = 2 * time.Second, 3 * time.Second
-	tc := startCluster(t, 3, "--hold", hold.String())
-	survivor := leader(t, tc)
-	c := dial(t, tc.Addr(survivor))
+	cluster := startCluster(t, 3, "--hold", hold.String())
+	survivor := cluster.Leader()
+	c := survivor.Dial()
 	c.Want("OK", "SEM.CREATE", "lock", 1)
 	g := c.Acquire("lock", "HOLDER", "a", "LEASE", 60_000)
-	before := dial(t, tc.Addr(survivor))
+	before := survivor.Dial()
 	before.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "before", "WAIT", wait.Milliseconds())
 	start := time.Now()
-	c.awaitQueue("lock", "before")
+	c.AwaitQueue("lock", "before")
 
-	for _, i := range others(tc, survivor) {
-		disable(tc, i)
+	for _, n := range cluster.Without(survivor) {
+		disable(n)
 	}
 
 	pending := []pendingRequest{{before, wait, start, "existing waiter"}}
@@ -42,21 +42,21 @@ func withoutQuorum(t *testing.T, disable func(tc *testcluster.Cluster, i int)) {
 		"release": {"SEM.RELEASE", "lock", "b"}, "check": {"SEM.CHECK", "lock", "a", g.Token}, "info": {"SEM.INFO", "lock"},
 		"create": {"SEM.CREATE", "window", 1}, "waiters": {"SEM.WAITERS", "lock"},
 	} {
-		req := pendingRequest{dial(t, tc.Addr(survivor)), hold, time.Now(), desc}
+		req := pendingRequest{survivor.Dial(), hold, time.Now(), desc}
 		req.MustSend(args...)
 		pending = append(pending, req)
 	}
-	waiting := pendingRequest{dial(t, tc.Addr(survivor)), wait, time.Now(), "new waiter"}
+	waiting := pendingRequest{survivor.Dial(), wait, time.Now(), "new waiter"}
 	waiting.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "c", "WAIT", wait.Milliseconds())
 	for _, req := range append(pending, waiting) {
 		req.expectFailure()
 	}
 
-	for _, i := range others(tc, survivor) {
-		tc.Resume(i)
-		must(t, tc.Start(i))
+	for _, n := range cluster.Without(survivor) {
+		n.Resume()
+		n.Launch()
 	}
-	leader(t, tc)
+	cluster.Leader()
 	c.Want(1, "SEM.CHECK", "lock", "a", g.Token)
 	c.Want(1, "SEM.RELEASE", "lock", "a")
 	c.Acquire("lock", "HOLDER", "d", "WAIT", 20_000)
@@ -64,7 +64,7 @@ func withoutQuorum(t *testing.T, disable func(tc *testcluster.Cluster, i int)) {
 
 // pendingRequest is a request whose reply has a deadline.
 type pendingRequest struct {
-	client
+	*resptest.Client
 	within time.Duration
 	start  time.Time
 	desc   string
@@ -73,7 +73,7 @@ type pendingRequest struct {
 // expectFailure checks that the reply is null, CLUSTERDOWN or UNCERTAIN, and at most a second late.
 func (r pendingRequest) expectFailure() {
 	r.Helper()
-	got, err := r.Receive(timeout)
+	got, err := r.Receive(resptest.Timeout)
 	took := time.Since(r.start)
 	if err != nil {
 		r.Errorf("%s: got %v after %v, want a reply", r.desc, err, took)

@@ -10,21 +10,20 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
 )
 
 func TestStateSurvivesFullClusterCrash(t *testing.T) {
 	t.Parallel()
-	tc := startCluster(t, 3)
+	cluster := startCluster(t, 3)
 	const holders, lease = 30, 2 * time.Minute
-	dial(t, tc.Addr(1)).Want("OK", "SEM.CREATE", "pool", holders)
+	cluster.Nodes[0].Dial().Want("OK", "SEM.CREATE", "pool", holders)
 	type timedGrant struct {
 		resptest.Grant
 		since time.Time
 	}
 	var kept, released []timedGrant
 	for i := range holders {
-		c := dial(t, tc.Addr(1+i%3))
+		c := cluster.Nodes[i%3].Dial()
 		g := timedGrant{since: time.Now()}
 		g.Grant = c.Acquire("pool", "HOLDER", fmt.Sprint("h", i), "LEASE", lease.Milliseconds())
 		if i%3 == 2 {
@@ -35,17 +34,11 @@ func TestStateSurvivesFullClusterCrash(t *testing.T) {
 		kept = append(kept, g)
 	}
 
-	for i := 1; i <= 3; i++ {
-		tc.Kill(i)
-	}
-	for i := 1; i <= 3; i++ {
-		must(t, tc.Start(i))
-	}
-	leader(t, tc)
+	cluster.Kill()
+	cluster.Start()
 
 	for i, g := range kept {
-		must(t, tc.Ready(1+i%3))
-		c := dial(t, tc.Addr(1+i%3))
+		c := cluster.Nodes[i%3].Dial()
 		c.Want(1, "SEM.CHECK", "pool", g.Holder, g.Token)
 		got := c.Acquire("pool", "HOLDER", g.Holder)
 		if got.Token != g.Token || got.Slot != g.Slot || !got.Replayed {
@@ -57,11 +50,11 @@ func TestStateSurvivesFullClusterCrash(t *testing.T) {
 			t.Errorf("%s: lease has %v left, want %v to %v", g.Holder, left, lower, lease)
 		}
 	}
-	c := dial(t, tc.Addr(1))
+	c := cluster.Nodes[0].Dial()
 	for _, g := range released {
 		c.Want(0, "SEM.CHECK", "pool", g.Holder, g.Token)
 	}
-	if got := c.info("pool"); got["in_use"] != int64(len(kept)) || got["last_token"] < released[len(released)-1].Token {
+	if got := resptest.Numbers(c.MustDo("SEM.INFO", "pool")); got["in_use"] != int64(len(kept)) || got["last_token"] < released[len(released)-1].Token {
 		t.Errorf("got %v, want %d in use and a last token of at least %d", got, len(kept), released[len(released)-1].Token)
 	}
 	if last := c.Acquire("pool", "HOLDER", "after"); last.Token <= released[len(released)-1].Token {
@@ -72,13 +65,13 @@ func TestStateSurvivesFullClusterCrash(t *testing.T) {
 // A single retry on another node hides a rolling restart from a client.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
-	tc := startCluster(t, 3)
-	dial(t, tc.Addr(1)).Want("OK", "SEM.CREATE", "pool", 100)
+	cluster := startCluster(t, 3)
+	cluster.Nodes[0].Dial().Want("OK", "SEM.CREATE", "pool", 100)
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	var sent, retried atomic.Int64
 	for i := range 6 {
-		r := &retrier{addrs: tc.Addrs(), node: i % 3, sent: &sent, retried: &retried}
+		r := &retrier{addrs: cluster.Addrs(), node: i % 3, sent: &sent, retried: &retried}
 		wg.Go(func() {
 			if err := r.run(ctx, fmt.Sprint("w", i)); err != nil {
 				t.Error(err)
@@ -86,11 +79,9 @@ func TestRollingRestart(t *testing.T) {
 		})
 	}
 
-	for i := 1; i <= 3; i++ {
-		must(t, tc.Stop(i))
-		must(t, tc.Start(i))
-		must(t, tc.Ready(i))
-		dial(t, tc.Addr(i)).Acquire("pool", "HOLDER", fmt.Sprint("back", i))
+	for i, n := range cluster.Nodes {
+		n.Restart()
+		n.Dial().Acquire("pool", "HOLDER", fmt.Sprint("back", i))
 		// Let the clients make progress before the next restart.
 		enough := sent.Load() + 50
 		testutil.Await(t, func() error {
@@ -177,28 +168,18 @@ func (r *retrier) disconnect() {
 
 func TestFiveNodesTolerateTwoFailures(t *testing.T) {
 	t.Parallel()
-	tc := startCluster(t, 5)
-	first := leader(t, tc)
-	c := dial(t, tc.Addr(others(tc, first)[3]))
+	cluster := startCluster(t, 5)
+	first := cluster.Leader()
+	c := cluster.Without(first)[3].Dial()
 	c.Want("OK", "SEM.CREATE", "lock", 2)
 	a := c.Acquire("lock", "HOLDER", "a", "LEASE", 60_000)
-	tc.Kill(first)
-	tc.Kill(others(tc, first)[0])
+	first.Kill()
+	cluster.Without(first)[0].Kill()
 	b := c.Acquire("lock", "HOLDER", "b", "LEASE", 60_000)
 	if b.Token <= a.Token || b.Slot == a.Slot {
 		t.Errorf("got %+v after %+v, want a larger token and another slot", b, a)
 	}
 	c.Want(1, "SEM.CHECK", "lock", "a", a.Token)
-	restart(t, tc, first, others(tc, first)[0])
-	dial(t, tc.Addr(first)).Want(1, "SEM.CHECK", "lock", "b", b.Token)
-}
-
-func restart(t *testing.T, tc *testcluster.Cluster, nodes ...int) {
-	t.Helper()
-	for _, i := range nodes {
-		must(t, tc.Start(i))
-	}
-	for _, i := range nodes {
-		must(t, tc.Ready(i))
-	}
+	cluster.Start()
+	first.Dial().Want(1, "SEM.CHECK", "lock", "b", b.Token)
 }

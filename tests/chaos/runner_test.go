@@ -16,7 +16,7 @@ import (
 	"github.com/semserver/semserver/tests/chaos/internal/check"
 	"github.com/semserver/semserver/tests/chaos/internal/history"
 	"github.com/semserver/semserver/tests/chaos/internal/load"
-	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -25,8 +25,6 @@ const (
 	slack = 3 * time.Second
 	// searchTimeout limits a linearizability check, which usually takes less than a second.
 	searchTimeout = 2 * time.Minute
-	// timeout limits the wait for an expected reply.
-	timeout = resptest.Timeout
 	// maxFaultGap is the longest pause between two faults.
 	maxFaultGap = time.Second
 	// Limits on the output of a failed round.
@@ -64,9 +62,9 @@ func checkConfig() check.Config {
 func runRound(t *testing.T, cfg round) {
 	t.Helper()
 	t.Logf("%d nodes, seed %d", cfg.nodes, cfg.seed)
-	tc := startCluster(t, cfg.nodes)
+	cluster := startCluster(t, cfg.nodes)
 	r := &runner{
-		T: t, round: cfg, cluster: tc, history: history.NewRecorder(), random: rand.New(rand.NewPCG(cfg.seed, 0)),
+		T: t, round: cfg, cluster: cluster, history: history.NewRecorder(), random: rand.New(rand.NewPCG(cfg.seed, 0)),
 	}
 	r.create()
 	clientCtx, stopClients := context.WithCancel(context.Background())
@@ -91,7 +89,7 @@ func runRound(t *testing.T, cfg round) {
 type runner struct {
 	*testing.T
 	round   round
-	cluster *testcluster.Cluster
+	cluster *testserver.Cluster
 	history *history.Recorder
 	random  *rand.Rand
 	callers int
@@ -109,7 +107,7 @@ func (r *runner) newCaller() *load.Caller {
 
 func (r *runner) create() {
 	r.Helper()
-	c := dial(r.T, r.cluster.Addr(1))
+	c := r.cluster.Nodes[0].Dial()
 	for _, s := range semaphores() {
 		c.Want("OK", "SEM.CREATE", s.Key, s.Capacity)
 	}
@@ -123,8 +121,8 @@ func (r *runner) startClients(ctx context.Context, group *sync.WaitGroup) {
 }
 
 func (r *runner) startWatchers(ctx context.Context, group *sync.WaitGroup) {
-	for i := 1; i <= r.cluster.Size(); i++ {
-		w := &load.Watcher{Caller: r.newCaller(), Node: i, Semaphores: semaphores()}
+	for _, n := range r.cluster.Nodes {
+		w := &load.Watcher{Caller: r.newCaller(), Node: n, Semaphores: semaphores()}
 		group.Go(func() { w.Run(ctx) })
 	}
 }
@@ -135,15 +133,13 @@ func (r *runner) injectFaults() {
 		inject := r.nextFault()
 		start := r.history.Now()
 		desc, down := inject(r)
-		r.cluster.Net.Heal()
+		r.cluster.Network.Heal()
 		r.history.AddFault(history.Fault{From: start, To: r.history.Now(), Description: desc, Down: down})
 		if r.Failed() {
 			return
 		}
 	}
-	if _, err := r.cluster.AwaitLeader(0); err != nil {
-		r.Error(err)
-	}
+	r.cluster.Leader()
 }
 
 // nextFault returns the faults in random order, and reshuffles when all have run.
@@ -166,13 +162,13 @@ func (r *runner) upTo(d time.Duration) time.Duration {
 // drain waits until every node reports that all permits are free.
 func (r *runner) drain() {
 	r.Helper()
-	for i := 1; i <= r.cluster.Size(); i++ {
-		c := dial(r.T, r.cluster.Addr(i))
+	for _, n := range r.cluster.Nodes {
+		c := n.Dial()
 		for _, s := range semaphores() {
 			testutil.Await(r.T, func() error {
-				got := c.info(s.Key)
+				got := resptest.Numbers(c.MustDo("SEM.INFO", s.Key))
 				if got["in_use"] != 0 || got["available"] != s.Capacity || got["waiters"] != 0 || got["lost_node_waiters"] != 0 {
-					return fmt.Errorf("node %d still has holders or waiters: %v", i, got)
+					return fmt.Errorf("node %v still has holders or waiters: %v", n, got)
 				}
 				return nil
 			})

@@ -3,13 +3,16 @@ package cluster
 import (
 	"testing"
 	"time"
+
+	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestGroupsRatesAndPausesSurviveFailures(t *testing.T) {
 	t.Parallel()
 	const hour = 3600_000
-	s := startCluster(t)
-	c := s.dial(0)
+	cluster := testserver.StartCluster(t, 3)
+	c := cluster.Nodes[0].Dial()
 	c.Want("OK", "SEM.CREATE", "grouped", 5, "GROUPLIMIT", 1)
 	c.Want("OK", "SEM.GROUP", "grouped", "acme", "LIMIT", 2, "WEIGHT", 3)
 	c.Acquire("grouped", "GROUP", "acme", "PERMITS", 2, "LEASE", hour)
@@ -19,50 +22,43 @@ func TestGroupsRatesAndPausesSurviveFailures(t *testing.T) {
 	c.Want(hour, "SEM.PAUSE", "paused", hour)
 	check := func() {
 		t.Helper()
-		c := s.dial(s.leader())
+		c := cluster.Leader().Dial()
 		c.Want("[0 [[acme 2 0 2 3]]]", "SEM.GROUPS", "grouped")
 		for _, key := range []string{"grouped", "rated", "paused"} {
 			c.Want(nil, "SEM.ACQUIRE", key, "GROUP", "acme")
 		}
 	}
 
-	s.kill(s.leader())
+	cluster.Leader().Kill()
 	check()
 
 	// Only these two have the latest log, so the next leader starts from a snapshot.
-	for _, i := range s.running() {
-		if err, failed := s.dial(i).MustDo("SEM.NODE", "SNAPSHOT").(error); failed {
+	for _, n := range cluster.Running() {
+		if err, failed := n.Dial().MustDo("SEM.NODE", "SNAPSHOT").(error); failed {
 			t.Fatalf("SEM.NODE SNAPSHOT: %v", err)
 		}
 	}
-	for _, i := range s.running() {
-		s.kill(i)
-	}
-	for i := range s.members {
-		s.launch(i)
-	}
-	for i := range s.members {
-		s.awaitReady(i)
-	}
+	cluster.Running().Kill()
+	cluster.Start()
 	check()
 }
 
 func TestNewLeaderEndsPausesAndRatePeriods(t *testing.T) {
 	t.Parallel()
 	const delay = 4 * time.Second
-	s := startCluster(t)
-	leader, follower := s.leader(), s.followers()[0]
-	c, began := s.dial(follower), time.Now()
+	cluster := testserver.StartCluster(t, 3)
+	leader, follower := cluster.Leader(), cluster.Followers()[0]
+	c, began := follower.Dial(), time.Now()
 	c.Want("OK", "SEM.CREATE", "rated", 5, "RATE", 1, delay.Milliseconds())
 	c.Acquire("rated", "HOLDER", "first", "PERSIST")
 	c.Want("OK", "SEM.CREATE", "paused", 5)
 	c.Want(2*delay.Milliseconds(), "SEM.PAUSE", "paused", 2*delay.Milliseconds())
-	rated, paused := s.dial(follower), s.dial(follower)
+	rated, paused := follower.Dial(), follower.Dial()
 	rated.MustSend("SEM.ACQUIRE", "rated", "WAIT", 600_000)
 	paused.MustSend("SEM.ACQUIRE", "paused", "WAIT", 600_000)
 
-	s.kill(leader)
-	for i, waiter := range []*client{rated, paused} {
+	leader.Kill()
+	for i, waiter := range []*resptest.Client{rated, paused} {
 		waiter.Granted()
 		if got, want := time.Since(began), time.Duration(i+1)*delay; got < want {
 			t.Errorf("waiter %d was granted after %v, want at least %v", i, got, want)

@@ -1,115 +1,121 @@
 package cluster
 
 import (
-	"fmt"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
-// ids returns the member IDs that a node lists.
-func (s *testCluster) ids(i int) []string {
-	s.Helper()
-	all, err := s.list(i)
+// members returns the members that a node lists.
+func members(t *testing.T, n *testserver.Node) []testserver.Member {
+	t.Helper()
+	all, err := n.Members()
 	if err != nil {
-		s.Fatal(err)
+		t.Fatal(err)
 	}
-	var ids []string
-	for _, m := range all {
-		ids = append(ids, m["id"])
-	}
-	return ids
+	return all
 }
 
-func (s *testCluster) id(i int) string {
-	s.Helper()
-	self, err := s.self(i)
-	if err != nil {
-		s.Fatal(err)
+// member returns what a node lists about another one, or the zero value.
+func member(t *testing.T, asked, about *testserver.Node) testserver.Member {
+	t.Helper()
+	for _, m := range members(t, asked) {
+		if m.Label == about.ID {
+			return m
+		}
 	}
-	return self["id"]
+	return testserver.Member{}
+}
+
+// raftID returns the ID that a node has in Raft.
+func raftID(t *testing.T, n *testserver.Node) string {
+	t.Helper()
+	for _, m := range members(t, n) {
+		if m.Self {
+			return m.ID
+		}
+	}
+	t.Fatalf("node %v does not list itself", n)
+	return ""
 }
 
 func TestWipedNodeReplacesItsOldIdentity(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t)
-	lost := s.followers()[0]
-	old := s.id(lost)
-	c := s.dial(s.leader())
+	cluster := testserver.StartCluster(t, 3)
+	lost := cluster.Followers()[0]
+	oldID := raftID(t, lost)
+	c := cluster.Leader().Dial()
 	c.Want("OK", "SEM.CREATE", "pool", 1)
 	held := c.Acquire("pool", "HOLDER", "a", "LEASE", 600_000)
 
-	s.kill(lost)
-	s.wipe(lost)
-	s.start(lost)
-	s.awaitMembers(3)
+	lost.Kill()
+	lost.Wipe()
+	lost.Start()
+	cluster.AwaitMembers(3)
 
-	for _, i := range s.running() {
-		if ids := s.ids(i); slices.Contains(ids, old) || !slices.Contains(ids, s.id(lost)) {
-			t.Errorf("node %d: got members %v, want %s in place of %s", i, ids, s.id(lost), old)
+	newID := raftID(t, lost)
+	for _, n := range cluster.Nodes {
+		var ids []string
+		for _, m := range members(t, n) {
+			ids = append(ids, m.ID)
+		}
+		if slices.Contains(ids, oldID) || !slices.Contains(ids, newID) {
+			t.Errorf("node %v: got members %v, want %s in place of %s", n, ids, newID, oldID)
 		}
 	}
-	s.dial(lost).Want(1, "SEM.CHECK", "pool", "a", held.Token)
-	for _, i := range s.followers() { // the new node and the leader must form a quorum
-		if i != lost {
-			s.kill(i)
-		}
-	}
-	s.dial(lost).Want(1, "SEM.RELEASE", "pool", "a")
+	lost.Dial().Want(1, "SEM.CHECK", "pool", "a", held.Token)
+	cluster.Followers().Without(lost).Kill() // the new node and the leader must form a quorum
+	lost.Dial().Want(1, "SEM.RELEASE", "pool", "a")
 }
 
 func TestRemovedNodeCannotRestart(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t)
-	dead := s.followers()[0]
-	s.kill(dead)
-	c := s.dial(s.followers()[0])
-	c.Want(1, "SEM.NODE", "REMOVE", fmt.Sprint("n", dead))
-	s.awaitMembers(2)
-	c.Want(0, "SEM.NODE", "REMOVE", fmt.Sprint("n", dead))
+	cluster := testserver.StartCluster(t, 3)
+	dead := cluster.Followers()[0]
+	dead.Kill()
+	c := cluster.Followers()[0].Dial()
+	c.Want(1, "SEM.NODE", "REMOVE", dead.ID)
+	cluster.AwaitMembers(2)
+	c.Want(0, "SEM.NODE", "REMOVE", dead.ID)
 
-	s.launch(dead)
-	if log := s.awaitFailure(dead); !strings.Contains(log, "this node was removed from the cluster") {
-		t.Errorf("got the log\n%s\nwant it to report the removal", log)
-	}
+	dead.Launch()
+	dead.AwaitFailure("this node was removed from the cluster")
 	c.Want("OK", "SEM.CREATE", "pool", 1)
 
-	s.wipe(dead)
-	s.start(dead)
-	s.awaitMembers(3)
+	dead.Wipe()
+	dead.Start()
+	cluster.AwaitMembers(3)
 }
 
 // The waiters of the removed node keep their positions if they retry on another node.
 func TestRemovedNodeShutsDownGracefully(t *testing.T) {
-	for name, which := range map[string]func(s *testCluster) int{
-		"leader":   func(s *testCluster) int { return s.leader() },
-		"follower": func(s *testCluster) int { return s.followers()[0] },
+	for name, which := range map[string]func(cluster *testserver.Cluster) *testserver.Node{
+		"leader":   func(cluster *testserver.Cluster) *testserver.Node { return cluster.Leader() },
+		"follower": func(cluster *testserver.Cluster) *testserver.Node { return cluster.Followers()[0] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := startCluster(t, "--waiter-grace", "60s")
-			removed := which(s)
-			remaining := slices.DeleteFunc(s.running(), func(i int) bool { return i == removed })
-			admin, first, second := s.dial(remaining[0]), s.dial(removed), s.dial(remaining[1])
+			cluster := testserver.StartCluster(t, 3, "--waiter-grace", "60s")
+			removed := which(cluster)
+			remaining := cluster.Without(removed)
+			admin, first, second := remaining[0].Dial(), removed.Dial(), remaining[1].Dial()
 			admin.Want("OK", "SEM.CREATE", "pool", 0)
 			first.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "first", "WAIT", 600_000)
-			admin.awaitQueue("pool", "first")
+			admin.AwaitQueue("pool", "first")
 			second.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "second", "WAIT", 600_000)
-			admin.awaitQueue("pool", "first", "second")
+			admin.AwaitQueue("pool", "first", "second")
 
-			admin.Want(1, "SEM.NODE", "REMOVE", fmt.Sprint("n", removed))
+			admin.Want(1, "SEM.NODE", "REMOVE", removed.ID)
 
 			first.WantError("SHUTDOWN")
-			first = s.dial(remaining[1])
+			first = remaining[1].Dial()
 			first.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "first", "WAIT", 600_000)
-			if log := s.awaitFailure(removed); !strings.Contains(log, "this node was removed from the cluster") {
-				t.Errorf("got the log\n%s\nwant it to report the removal", log)
-			}
-			s.awaitMembers(2)
-			admin.awaitQueue("pool", "first", "second")
-			admin.awaitReconnects("pool")
+			removed.AwaitFailure("this node was removed from the cluster")
+			cluster.AwaitMembers(2)
+			admin.AwaitQueue("pool", "first", "second")
+			admin.AwaitReconnects("pool")
 			admin.Want("[1 1 0]", "SEM.RESIZE", "pool", 1)
 			first.Granted()
 		})
@@ -119,34 +125,22 @@ func TestRemovedNodeShutsDownGracefully(t *testing.T) {
 // A promotion would raise the quorum without adding a vote.
 func TestDeadNonVoterIsNotPromoted(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t)
-	leader := s.leader()
-	s.kill(s.followers()[0]) // one more dead voter would break the quorum
-	added := s.addMember("--join", s.peers())
-	s.launch(added)
-	label := fmt.Sprint("n", added)
-	testutil.Await(t, func() error { return s.checkMember(leader, label, "voter", "0") })
+	cluster := testserver.StartCluster(t, 3)
+	leader := cluster.Leader()
+	cluster.Followers()[0].Kill() // one more dead voter would break the quorum
+	added := cluster.Add("--join", cluster.Peers())
+	added.Launch()
+	testutil.Until(t, "the new node is a non-voter", func() bool {
+		m := member(t, leader, added)
+		return m.ID != "" && !m.Voter
+	})
 
-	s.kill(added)
+	added.Kill()
 
-	testutil.Await(t, func() error { return s.checkMember(leader, label, "role", "unreachable") })
-	if err := s.checkMember(leader, label, "voter", "0"); err != nil {
-		t.Error(err)
+	testutil.Until(t, "the new node is unreachable", func() bool { return member(t, leader, added).Role == "unreachable" })
+	if m := member(t, leader, added); m.ID == "" || m.Voter {
+		t.Errorf("got %+v, want a non-voter", m)
 	}
-	s.dial(leader).Want("OK", "SEM.CREATE", "pool", 1)
-	s.dial(leader).Want(1, "SEM.NODE", "REMOVE", label)
-}
-
-// checkMember checks one field of a node's reply to SEM.NODE LIST.
-func (s *testCluster) checkMember(at int, label, field, want string) error {
-	all, err := s.list(at)
-	if err != nil {
-		return err
-	}
-	for _, m := range all {
-		if m["label"] == label && m[field] == want {
-			return nil
-		}
-	}
-	return fmt.Errorf("got %v, want the %s of %s to be %s", all, field, label, want)
+	leader.Dial().Want("OK", "SEM.CREATE", "pool", 1)
+	leader.Dial().Want(1, "SEM.NODE", "REMOVE", added.ID)
 }

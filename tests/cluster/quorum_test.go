@@ -3,12 +3,11 @@ package cluster
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -20,16 +19,15 @@ const (
 
 // pending is a request that has been sent.
 type pending struct {
-	*client
+	*resptest.Client
 	request string
 	began   time.Time
 	timeout time.Duration // WAIT or --hold
 }
 
 // send sends a request on a new connection.
-func (s *testCluster) send(i int, timeout time.Duration, args ...any) pending {
-	s.Helper()
-	p := pending{s.dial(i), fmt.Sprint(args...), time.Now(), timeout}
+func send(n *testserver.Node, timeout time.Duration, args ...any) pending {
+	p := pending{n.Dial(), fmt.Sprint(args...), time.Now(), timeout}
 	p.MustSend(args...)
 	return p
 }
@@ -55,45 +53,43 @@ func (p pending) wantError(codes ...string) {
 
 // A waiter with a long WAIT must survive the outage and get its permit afterwards.
 func TestNodeWithoutQuorumRepliesInTime(t *testing.T) {
-	for name, survivor := range map[string]func(s *testCluster) int{
-		"leader":   func(s *testCluster) int { return s.leader() },
-		"follower": func(s *testCluster) int { return s.followers()[0] },
+	for name, survivor := range map[string]func(cluster *testserver.Cluster) *testserver.Node{
+		"leader":   func(cluster *testserver.Cluster) *testserver.Node { return cluster.Leader() },
+		"follower": func(cluster *testserver.Cluster) *testserver.Node { return cluster.Followers()[0] },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			const hold = 2 * time.Second
-			s := startCluster(t, "--hold", hold.String())
-			s.testWithoutQuorum(survivor(s), hold)
+			cluster := testserver.StartCluster(t, 3, "--hold", hold.String())
+			testWithoutQuorum(t, cluster, survivor(cluster), hold)
 		})
 	}
 }
 
-func (s *testCluster) testWithoutQuorum(survivor int, hold time.Duration) {
+func testWithoutQuorum(t *testing.T, cluster *testserver.Cluster, survivor *testserver.Node, hold time.Duration) {
 	const short, long = time.Second, 10 * time.Minute
-	c := s.dial(survivor)
+	c := survivor.Dial()
 	c.Want("OK", "SEM.CREATE", "pool", 1)
 	held := c.Acquire("pool", "HOLDER", "a", "LEASE", long.Milliseconds())
-	longWait := s.send(survivor, long, "SEM.ACQUIRE", "pool", "HOLDER", "long", "WAIT", long.Milliseconds())
-	awaitWaiters(s.T, c, "pool", 1)
-	shortWait := s.send(survivor, short, "SEM.ACQUIRE", "pool", "HOLDER", "short", "WAIT", short.Milliseconds())
-	killed := slices.DeleteFunc(s.running(), func(i int) bool { return i == survivor })
-	for _, i := range killed {
-		s.kill(i)
-	}
-	s.awaitNoLeader(survivor)
+	longWait := send(survivor, long, "SEM.ACQUIRE", "pool", "HOLDER", "long", "WAIT", long.Milliseconds())
+	c.AwaitWaiters("pool", 1)
+	shortWait := send(survivor, short, "SEM.ACQUIRE", "pool", "HOLDER", "short", "WAIT", short.Milliseconds())
+	killed := cluster.Without(survivor)
+	killed.Kill()
+	survivor.AwaitRaft("no leader", func(s testserver.RaftStatus) bool { return s.Leader == "" })
 
-	all := []pending{s.send(survivor, short, "SEM.ACQUIRE", "pool", "HOLDER", "c", "WAIT", short.Milliseconds())}
+	all := []pending{send(survivor, short, "SEM.ACQUIRE", "pool", "HOLDER", "c", "WAIT", short.Milliseconds())}
 	for _, args := range [][]any{
 		{"SEM.ACQUIRE", "pool", "HOLDER", "b"}, {"SEM.ACQUIRE", "pool", "WAIT", long.Milliseconds()},
 		{"SEM.ACQUIRE", "new", "CAPACITY", 1}, {"SEM.RENEW", "pool", "a"}, {"SEM.RELEASE", "pool", "b"},
 		{"SEM.CHECK", "pool", "a", held.Token}, {"SEM.CREATE", "other", 1}, {"SEM.CANCEL", "pool", "b"}, {"SEM.RESIZE", "pool", 1},
 		{"SEM.RECONCILE", "pool"}, {"SEM.DELETE", "other"}, {"SEM.INFO", "pool"}, {"SEM.HOLDERS", "pool"}, {"SEM.WAITERS", "pool"}, {"SEM.SCAN", 0},
 	} {
-		all = append(all, s.send(survivor, hold, args...))
+		all = append(all, send(survivor, hold, args...))
 	}
 	if got := shortWait.awaitReply(); got != nil { // nil if it timed out before the quorum was lost
 		if e, ok := got.(resptest.Error); !ok || e.Code() != "UNCERTAIN" {
-			s.Errorf("%s: got %v, want UNCERTAIN", shortWait.request, got)
+			t.Errorf("%s: got %v, want UNCERTAIN", shortWait.request, got)
 		}
 	}
 	for _, p := range all {
@@ -101,22 +97,11 @@ func (s *testCluster) testWithoutQuorum(survivor int, hold time.Duration) {
 	}
 	c.Want("PONG", "PING")
 
-	s.start(killed[0])
+	killed[0].Start()
 	c.Want(1, "SEM.CHECK", "pool", "a", held.Token)
 	c.Want(1, "SEM.RELEASE", "pool", "a", "TOKEN", held.Token)
 	if first := longWait.Granted(); first.Token <= held.Token {
-		s.Errorf("got token %d after %d, want a larger one", first.Token, held.Token)
+		t.Errorf("got token %d after %d, want a larger one", first.Token, held.Token)
 	}
-	c.awaitQueue("pool") // requests that got UNCERTAIN have left the queue
-}
-
-func (s *testCluster) awaitNoLeader(i int) {
-	s.Helper()
-	c := s.dial(i)
-	testutil.Await(s.T, func() error {
-		if text := fmt.Sprint(c.MustDo("INFO", "raft")); !strings.Contains(text, "raft_leader:\r\n") {
-			return fmt.Errorf("node %d knows a leader: %s", i, text)
-		}
-		return nil
-	})
+	c.AwaitQueue("pool") // requests that got UNCERTAIN have left the queue
 }

@@ -3,34 +3,31 @@ package cluster
 import (
 	"fmt"
 	"testing"
-)
 
-func clusterCommands(*member) []string { return []string{"--cluster-commands", "yes"} }
+	"github.com/semserver/semserver/tests/internal/testserver"
+)
 
 // The member lists must be complete as soon as the last node is ready, without polling.
 func TestReadyNodesKnowEachOtherAndTheirLeader(t *testing.T) {
 	for _, size := range []int{3, 5} {
 		t.Run(fmt.Sprint(size), func(t *testing.T) {
-			s := launchCluster(t, size, clusterCommands)
+			cluster := testserver.StartCluster(t, size, "--cluster-commands", "yes")
 			named := map[string]bool{}
-			for i := range s.members {
-				all, err := s.list(i)
-				if err != nil {
-					t.Fatal(err)
-				}
+			for _, n := range cluster.Nodes {
+				all := members(t, n)
 				leaders, reached := 0, 0
 				for _, m := range all {
-					if m["role"] == "leader" {
+					if m.Role == "leader" {
 						leaders++
 					}
-					if m["role"] != "unknown" && m["role"] != "unreachable" && m["client_address"] != "" && m["label"] != "" {
+					if m.Role != "unknown" && m.Role != "unreachable" && m.ClientAddr != "" && m.Label != "" {
 						reached++
 					}
 				}
 				if len(all) != size || leaders != 1 || reached != size {
-					t.Errorf("SEM.NODE LIST at node %d: got %v, want %d reachable members and a leader", i, all, size)
+					t.Errorf("SEM.NODE LIST at node %v: got %+v, want %d reachable members and a leader", n, all, size)
 				}
-				leader, err := s.slotsLeader(i)
+				leader, err := slotsLeader(n)
 				if err != nil {
 					t.Error(err)
 				}

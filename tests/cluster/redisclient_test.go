@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 
@@ -15,57 +14,60 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestClusterClientFollowsTheLeader(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t, "--cluster-commands", "yes")
-	first := s.leader()
-	s.awaitSlotsLeader(first)
-	s.dial(first).Want("OK", "SEM.CREATE", "pool", 1_000_000)
-	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{s.members[s.followers()[0]].addr}})
+	cluster := testserver.StartCluster(t, 3, "--cluster-commands", "yes")
+	first := cluster.Leader()
+	awaitSlotsLeader(t, cluster, first)
+	first.Dial().Want("OK", "SEM.CREATE", "pool", 1_000_000)
+	c := redis.NewClusterClient(&redis.ClusterOptions{Addrs: []string{cluster.Followers()[0].Addr}})
 	defer func() { _ = c.Close() }()
-	s.awaitRouting(c, first)
+	awaitRouting(t, c, first)
 
-	second := s.followers()[0]
-	s.dial(first).Want("OK", "SEM.NODE", "TRANSFER", fmt.Sprint("n", second))
-	s.awaitSlotsLeader(second)
-	s.awaitRouting(c, second)
+	second := cluster.Followers()[0]
+	first.Dial().Want("OK", "SEM.NODE", "TRANSFER", second.ID)
+	awaitSlotsLeader(t, cluster, second)
+	awaitRouting(t, c, second)
 
-	s.kill(second)
-	third := s.leader()
-	s.awaitSlotsLeader(third)
-	s.awaitRouting(c, third)
+	second.Kill()
+	third := cluster.Leader()
+	awaitSlotsLeader(t, cluster, third)
+	awaitRouting(t, c, third)
 }
 
 // slotsLeader returns the master in a node's reply to CLUSTER SLOTS.
-func (s *testCluster) slotsLeader(i int) (string, error) {
-	slots, ok := s.dial(i).MustDo("CLUSTER", "SLOTS").([]any)
+func slotsLeader(n *testserver.Node) (string, error) {
+	c := n.Dial()
+	defer c.Close()
+	slots, ok := c.MustDo("CLUSTER", "SLOTS").([]any)
 	if !ok || len(slots) != 1 {
-		return "", fmt.Errorf("CLUSTER SLOTS at node %d: %v, want one range", i, slots)
+		return "", fmt.Errorf("CLUSTER SLOTS at node %v: %v, want one range", n, slots)
 	}
 	shard, _ := slots[0].([]any)
 	if len(shard) < 3 || shard[0] != int64(0) || shard[1] != int64(16383) {
-		return "", fmt.Errorf("CLUSTER SLOTS at node %d: %v, want all slots", i, shard)
+		return "", fmt.Errorf("CLUSTER SLOTS at node %v: %v, want all slots", n, shard)
 	}
 	first, _ := shard[2].([]any)
 	if len(first) < 2 {
-		return "", fmt.Errorf("CLUSTER SLOTS at node %d: %v, want a node", i, shard)
+		return "", fmt.Errorf("CLUSTER SLOTS at node %v: %v, want a node", n, shard)
 	}
 	return net.JoinHostPort(fmt.Sprint(first[0]), fmt.Sprint(first[1])), nil
 }
 
 // awaitSlotsLeader waits until CLUSTER SLOTS names this leader on all nodes.
-func (s *testCluster) awaitSlotsLeader(leader int) {
-	s.Helper()
-	testutil.Await(s.T, func() error {
-		for _, i := range s.running() {
-			got, err := s.slotsLeader(i)
+func awaitSlotsLeader(t *testing.T, cluster *testserver.Cluster, leader *testserver.Node) {
+	t.Helper()
+	testutil.Await(t, func() error {
+		for _, n := range cluster.Running() {
+			got, err := slotsLeader(n)
 			if err != nil {
 				return err
 			}
-			if want := s.members[leader].addr; got != want {
-				return fmt.Errorf("CLUSTER SLOTS at node %d: got the leader %s, want %s", i, got, want)
+			if want := leader.Addr; got != want {
+				return fmt.Errorf("CLUSTER SLOTS at node %v: got the leader %s, want %s", n, got, want)
 			}
 		}
 		return nil
@@ -73,28 +75,22 @@ func (s *testCluster) awaitSlotsLeader(leader int) {
 }
 
 // commandCount returns the number of commands that a node has processed.
-func (s *testCluster) commandCount(i int) int64 {
-	s.Helper()
-	text := fmt.Sprint(s.dial(i).MustDo("INFO", "stats"))
-	for line := range strings.Lines(text) {
-		if value, ok := strings.CutPrefix(strings.TrimSpace(line), "total_commands_processed:"); ok {
-			n, err := strconv.ParseInt(value, 10, 64)
-			if err != nil {
-				s.Fatal(err)
-			}
-			return n
-		}
+func commandCount(t *testing.T, n *testserver.Node) int64 {
+	t.Helper()
+	stats := resptest.InfoFields(n.Dial().MustDo("INFO", "stats"))
+	count, err := strconv.ParseInt(stats["total_commands_processed"], 10, 64)
+	if err != nil {
+		t.Fatalf("total_commands_processed in %v: %v", stats, err)
 	}
-	s.Fatalf("INFO stats has no total_commands_processed:\n%s", text)
-	return 0
+	return count
 }
 
 // awaitRouting waits until the client sends its commands to this node. Until then, any live node must serve them.
-func (s *testCluster) awaitRouting(c *redis.ClusterClient, node int) {
-	s.Helper()
-	testutil.Await(s.T, func() error {
+func awaitRouting(t *testing.T, c *redis.ClusterClient, node *testserver.Node) {
+	t.Helper()
+	testutil.Await(t, func() error {
 		const requests = 20
-		before := s.commandCount(node)
+		before := commandCount(t, node)
 		for range requests {
 			got, err := c.Do(context.Background(), "SEM.ACQUIRE", "pool").Result()
 			if errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, io.EOF) {
@@ -102,12 +98,12 @@ func (s *testCluster) awaitRouting(c *redis.ClusterClient, node int) {
 				return err
 			}
 			if _, invalid := resptest.AsGrant(got); err != nil || invalid != nil {
-				s.Fatalf("acquire: got %v, %v, want a grant", got, err)
+				t.Fatalf("acquire: got %v, %v, want a grant", got, err)
 			}
 		}
-		if served := s.commandCount(node) - before; served < requests {
+		if served := commandCount(t, node) - before; served < requests {
 			c.ReloadState(context.Background())
-			return fmt.Errorf("node %d processed %d of %d commands", node, served, requests)
+			return fmt.Errorf("node %v processed %d of %d commands", node, served, requests)
 		}
 		return nil
 	})

@@ -11,26 +11,35 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestNodeWithWrongSecretCannotJoin(t *testing.T) {
 	t.Parallel()
 	ours, theirs := secretFile(t, strings.Repeat("ours ", 8)), secretFile(t, strings.Repeat("theirs ", 8))
-	s := startCluster(t, "--cluster-secret-file", ours)
-	s.wantJoinRejected("peer does not know our cluster secret", func(*member) []string { return []string{"--cluster-secret-file", theirs} })
-	s.wantJoinRejected("this node requires TLS", func(*member) []string { return nil })
-	s.start(s.addMember("--join", s.peers(), "--cluster-secret-file", ours))
-	s.awaitMembers(4)
+	cluster := testserver.StartCluster(t, 3, "--cluster-secret-file", ours)
+	wantJoinRejected(t, cluster, cluster.Add("--cluster-secret-file", theirs), "peer does not know our cluster secret")
+	wantJoinRejected(t, cluster, cluster.Add(), "this node requires TLS")
+	cluster.Add("--join", cluster.Peers(), "--cluster-secret-file", ours).Start()
+	cluster.AwaitMembers(4)
 }
 
 func TestClusterFormsWithCertificates(t *testing.T) {
 	t.Parallel()
 	ours, theirs := testutil.NewAuthority(t), testutil.NewAuthority(t)
-	s := startClusterWith(t, func(m *member) []string { return peerCertFlags(t, ours, m) })
-	for _, i := range s.running() {
-		s.dial(i).Acquire("pool", "CAPACITY", 100)
+	cluster := testserver.Config{}.NewCluster(t, 3)
+	for _, n := range cluster.Nodes {
+		usePeerCertificate(t, n, ours)
 	}
-	s.wantJoinRejected("untrusted certificate", func(m *member) []string { return peerCertFlags(t, theirs, m) })
+	cluster.Start()
+	cluster.AwaitMembers(3)
+	for _, n := range cluster.Running() {
+		n.Dial().Acquire("pool", "CAPACITY", 100)
+	}
+
+	outsider := cluster.Add()
+	usePeerCertificate(t, outsider, theirs)
+	wantJoinRejected(t, cluster, outsider, "untrusted certificate")
 }
 
 // secretFile writes a one-line file and returns its path.
@@ -46,30 +55,26 @@ func secretFile(t *testing.T, secret string) string {
 // warnInterval is how often a node may repeat a warning about one address.
 const warnInterval = 10 * time.Second
 
-// wantJoinRejected starts a node that must fail to join. It must log the reason once per peer, not once per attempt.
-func (s *testCluster) wantJoinRejected(reason string, flags func(m *member) []string) {
-	s.Helper()
-	peers := s.peers()
-	outsider := s.addMember("--join", peers)
-	m, began := s.members[outsider], time.Now()
-	s.launch(outsider, flags(m)...)
-	testutil.Await(s.T, func() error {
-		if log := m.node.Log(); len(warnings(log, reason)) < strings.Count(peers, ",")+1 {
-			return fmt.Errorf("got the log\n%s\nwant %q for each of %s", log, reason, peers)
-		}
-		return nil
+// wantJoinRejected starts a new node that must fail to join. It must log the reason once per peer, not once per attempt.
+func wantJoinRejected(t *testing.T, cluster *testserver.Cluster, outsider *testserver.Node, reason string) {
+	t.Helper()
+	cluster.Nodes = cluster.Without(outsider)
+	began := time.Now()
+	outsider.Launch("--join", cluster.Peers())
+	testutil.Until(t, fmt.Sprintf("%q is logged for each peer", reason), func() bool {
+		return len(warnings(outsider.Log(), reason)) >= len(cluster.Nodes)
 	})
-	s.kill(outsider)
-	s.members = s.members[:outsider]
+	outsider.Kill()
+
 	limit := 1 + int(time.Since(began)/warnInterval)
-	for address, times := range perAddress(s.T, warnings(m.node.Log(), reason)) {
+	for address, times := range perAddress(t, warnings(outsider.Log(), reason)) {
 		if times > limit {
-			s.Errorf("got %d lines about %s, want at most %d:\n%s", times, address, limit, m.node.Log())
+			t.Errorf("got %d lines about %s, want at most %d", times, address, limit)
 		}
 	}
-	s.awaitMembers(3)
-	for _, i := range s.running() {
-		s.dial(i).Acquire("pool", "CAPACITY", 100)
+	cluster.AwaitMembers(3)
+	for _, n := range cluster.Nodes {
+		n.Dial().Acquire("pool", "CAPACITY", 100)
 	}
 }
 
@@ -99,8 +104,8 @@ func perAddress(t *testing.T, lines []string) map[string]int {
 	return times
 }
 
-func peerCertFlags(t *testing.T, ca *testutil.Authority, m *member) []string {
-	host, _, _ := net.SplitHostPort(m.peer)
+func usePeerCertificate(t *testing.T, n *testserver.Node, ca *testutil.Authority) {
+	host, _, _ := net.SplitHostPort(n.Peer)
 	files := ca.Issue(t, host)
-	return []string{"--peer-cert", files.Certificate, "--peer-key", files.Key, "--peer-ca", files.Authority}
+	n.Flags = append(n.Flags, "--peer-cert", files.Certificate, "--peer-key", files.Key, "--peer-ca", files.Authority)
 }

@@ -4,38 +4,41 @@ import (
 	"fmt"
 	"io"
 	"testing"
+
+	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestLeaderShutdownKeepsQueuePositions(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t, "--waiter-grace", "60s")
-	lead, rest := s.leader(), s.followers()
-	admin := s.dial(rest[0])
+	cluster := testserver.StartCluster(t, 3, "--waiter-grace", "60s")
+	lead, rest := cluster.Leader(), cluster.Followers()
+	admin := rest[0].Dial()
 	admin.Want("OK", "SEM.CREATE", "pool", 1)
 	last := admin.Acquire("pool", "HOLDER", "x", "LEASE", 600_000)
-	var queue []*client
+	var queue []*resptest.Client
 	var names []string
-	for i, node := range []int{lead, rest[0], lead, rest[1], lead} {
-		w := s.dial(node)
+	for i, node := range []*testserver.Node{lead, rest[0], lead, rest[1], lead} {
+		w := node.Dial()
 		names = append(names, fmt.Sprint("w", i))
 		w.MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600_000)
-		admin.awaitQueue("pool", names...)
+		admin.AwaitQueue("pool", names...)
 		queue = append(queue, w)
 	}
 
-	stop(t, s.members[lead].node)
+	lead.Stop()
 
 	// Reconnect in a different order.
 	for _, i := range []int{4, 0, 2} {
 		queue[i].WantError("SHUTDOWN")
-		if _, err := queue[i].Receive(testTimeout); err != io.EOF {
+		if _, err := queue[i].Receive(resptest.Timeout); err != io.EOF {
 			t.Errorf("after SHUTDOWN: got %v, want the connection closed", err)
 		}
-		queue[i] = s.dial(rest[i%2])
+		queue[i] = rest[i%2].Dial()
 		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600_000)
 	}
-	admin.awaitReconnects("pool")
-	admin.awaitQueue("pool", names...)
+	admin.AwaitReconnects("pool")
+	admin.AwaitQueue("pool", names...)
 	for i, w := range queue {
 		admin.Want(1, "SEM.RELEASE", "pool", last.Holder)
 		g := w.Granted()

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -21,13 +22,13 @@ var errUncertain = errors.New("the outcome of a request is uncertain")
 // CLUSTERDOWN fails this test, because nodes must hold requests until there is a new leader.
 func TestCommandsDuringLeadershipTransfers(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t)
+	cluster := testserver.StartCluster(t, 3)
 	done, moves := make(chan struct{}), make(chan int, 1)
-	go func() { moves <- s.transferRepeatedly(done) }()
+	go func() { moves <- transferRepeatedly(t, cluster.Addrs(), done) }()
 
 	rounds, uncertain, longest := 0, 0, time.Duration(0)
 	for began := time.Now(); time.Since(began) < transferTestTime || rounds < minRounds; rounds++ {
-		r := &round{testCluster: s, key: fmt.Sprint("round ", rounds), number: rounds}
+		r := &round{nodes: cluster.Nodes, key: fmt.Sprint("round ", rounds), number: rounds}
 		err := r.run()
 		longest = max(longest, r.longest)
 		if errors.Is(err, errUncertain) {
@@ -46,7 +47,7 @@ func TestCommandsDuringLeadershipTransfers(t *testing.T) {
 }
 
 // transferRepeatedly transfers leadership until stop is closed, and returns the number of transfers.
-func (s *testCluster) transferRepeatedly(stop <-chan struct{}) (moved int) {
+func transferRepeatedly(t *testing.T, addrs []string, stop <-chan struct{}) (moved int) {
 	tick := time.NewTicker(transferInterval)
 	defer tick.Stop()
 	for i := 0; ; i++ {
@@ -55,19 +56,19 @@ func (s *testCluster) transferRepeatedly(stop <-chan struct{}) (moved int) {
 			return moved
 		case <-tick.C:
 		}
-		c, err := resptest.Dial(s.members[i%len(s.members)].addr)
+		c, err := resptest.Dial(addrs[i%len(addrs)])
 		if err != nil {
-			s.Errorf("transfer: %v", err)
+			t.Errorf("transfer: %v", err)
 			return moved
 		}
 		reply, err := c.Do("SEM.NODE", "TRANSFER")
 		_ = c.Close()
 		switch _, refused := reply.(resptest.Error); {
 		case err != nil:
-			s.Errorf("transfer: %v", err)
+			t.Errorf("transfer: %v", err)
 			return moved
 		case refused:
-			s.Logf("transfer: %v", reply)
+			t.Logf("transfer: %v", reply)
 		default:
 			moved++
 		}
@@ -76,17 +77,17 @@ func (s *testCluster) transferRepeatedly(stop <-chan struct{}) (moved int) {
 
 // round runs each command against a new semaphore.
 type round struct {
-	*testCluster
+	nodes   testserver.Nodes
 	key     string
 	number  int
 	longest time.Duration
 }
 
 // dialNth connects to a node. The nodes rotate from round to round.
-func (r *round) dialNth(i int) *client { return r.dial((r.number + i) % len(r.members)) }
+func (r *round) dialNth(i int) *resptest.Client { return r.nodes[(r.number+i)%len(r.nodes)].Dial() }
 
 // do runs a command on the round's semaphore.
-func (r *round) do(c *client, command string, args ...any) (any, error) {
+func (r *round) do(c *resptest.Client, command string, args ...any) (any, error) {
 	began := time.Now()
 	reply, err := c.Do(append([]any{command, r.key}, args...)...)
 	r.longest = max(r.longest, time.Since(began))
@@ -102,7 +103,7 @@ type step struct {
 	args []any
 }
 
-func (r *round) steps(c *client, steps ...step) error {
+func (r *round) steps(c *resptest.Client, steps ...step) error {
 	for _, s := range steps {
 		got, err := r.do(c, s.args[0].(string), s.args[1:]...)
 		if err != nil {
@@ -118,7 +119,7 @@ func (r *round) steps(c *client, steps ...step) error {
 	return nil
 }
 
-func (r *round) acquire(c *client, args ...any) (resptest.Grant, error) {
+func (r *round) acquire(c *resptest.Client, args ...any) (resptest.Grant, error) {
 	reply, err := r.do(c, "SEM.ACQUIRE", args...)
 	if err != nil {
 		return resptest.Grant{}, fmt.Errorf("%s: acquire %v: %w", r.key, args, err)
@@ -162,7 +163,7 @@ func (r *round) run() error {
 }
 
 // handOver queues waiters on two nodes and releases the permit on the third.
-func (r *round) handOver(a, b, c *client, first resptest.Grant) error {
+func (r *round) handOver(a, b, c *resptest.Client, first resptest.Grant) error {
 	b.MustSend("SEM.ACQUIRE", r.key, "HOLDER", "waits", "WAIT", 600_000)
 	if err := r.awaitWaiters(c, 1); err != nil {
 		return err
@@ -178,10 +179,10 @@ func (r *round) handOver(a, b, c *client, first resptest.Grant) error {
 	if err != nil {
 		return err
 	}
-	if left, err := a.Receive(testTimeout); err != nil || left != nil {
+	if left, err := a.Receive(resptest.Timeout); err != nil || left != nil {
 		return fmt.Errorf("%s: got %v and %v for the canceled waiter, want null", r.key, left, err)
 	}
-	reply, err := b.Receive(testTimeout)
+	reply, err := b.Receive(resptest.Timeout)
 	if err != nil {
 		return fmt.Errorf("%s: waiter: %w", r.key, err)
 	}
@@ -198,8 +199,8 @@ func (r *round) handOver(a, b, c *client, first resptest.Grant) error {
 	)
 }
 
-func (r *round) awaitWaiters(c *client, n int) error {
-	for deadline := time.Now().Add(testTimeout); ; {
+func (r *round) awaitWaiters(c *resptest.Client, n int) error {
+	for deadline := time.Now().Add(resptest.Timeout); ; {
 		page, err := r.do(c, "SEM.WAITERS")
 		if err != nil {
 			return err

@@ -7,11 +7,11 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // transaction runs commands between MULTI and EXEC, and returns their replies.
-func (c *client) transaction(commands ...[]any) []any {
+func transaction(c *resptest.Client, commands ...[]any) []any {
 	c.Helper()
 	c.MustSend("MULTI")
 	for _, cmd := range commands {
@@ -31,9 +31,9 @@ func (c *client) transaction(commands ...[]any) []any {
 }
 
 // acquirePairs repeatedly acquires two semaphores in one transaction, and releases them in another.
-func (c *client) acquirePairs(holder, first, second string, rounds int) (taken int) {
+func acquirePairs(c *resptest.Client, holder, first, second string, rounds int) (taken int) {
 	for range rounds {
-		r := c.transaction(
+		r := transaction(c,
 			[]any{"SEM.ACQUIRE", first, "HOLDER", holder},
 			[]any{"ECHO", holder},
 			[]any{"SEM.HOLDERS", second, "COUNT", 10},
@@ -47,7 +47,7 @@ func (c *client) acquirePairs(holder, first, second string, rounds int) (taken i
 			continue
 		}
 		taken++
-		if r := c.transaction([]any{"SEM.RELEASE", second, holder}, []any{"PING"}, []any{"SEM.RELEASE", first, holder}); r[0] != int64(1) || r[2] != int64(1) {
+		if r := transaction(c, []any{"SEM.RELEASE", second, holder}, []any{"PING"}, []any{"SEM.RELEASE", first, holder}); r[0] != int64(1) || r[2] != int64(1) {
 			c.Errorf("%s: releases: got %v, want 1 and 1", holder, r)
 			return taken
 		}
@@ -56,58 +56,50 @@ func (c *client) acquirePairs(holder, first, second string, rounds int) (taken i
 }
 
 // watchPairs checks that a transaction always sees the same holder in x and y.
-func (c *client) watchPairs(stop <-chan struct{}) {
+func watchPairs(c *resptest.Client, stop <-chan struct{}) {
 	for {
 		select {
 		case <-stop:
 			return
 		default:
 		}
-		r := c.transaction([]any{"SEM.INFO", "x"}, []any{"TIME"}, []any{"SEM.HOLDERS", "x"}, []any{"SEM.HOLDERS", "y"}, []any{"SEM.INFO", "y"})
-		x, y := infoFields(r[0]), infoFields(r[4])
+		r := transaction(c, []any{"SEM.INFO", "x"}, []any{"TIME"}, []any{"SEM.HOLDERS", "x"}, []any{"SEM.HOLDERS", "y"}, []any{"SEM.INFO", "y"})
+		x, y := resptest.Numbers(r[0]), resptest.Numbers(r[4])
+		_, hasToken := x["last_token"]
 		hx, hy := r[2].([]any)[1].([]any), r[3].([]any)[1].([]any)
 		same := len(hx) == len(hy) && (len(hx) == 0 || hx[0].([]any)[0] == hy[0].([]any)[0])
-		if x["in_use"] != y["in_use"] || x["last_token"] == nil || !same {
+		if x["in_use"] != y["in_use"] || !hasToken || !same {
 			c.Errorf("x has %v in use by %v, y %v by %v, want the same", x["in_use"], hx, y["in_use"], hy)
 			return
 		}
 	}
 }
 
-func infoFields(reply any) map[string]any {
-	all := map[string]any{}
-	fields, _ := reply.([]any)
-	for i := 0; i+1 < len(fields); i += 2 {
-		all[fmt.Sprint(fields[i])] = fields[i+1]
-	}
-	return all
-}
-
 // A transaction is not split, even if it exceeds the usual size of a log entry.
 func TestLongTransactionIsAtomic(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t)
-	admin := dial(t, s.members[0].node)
+	cluster := testserver.StartCluster(t, 3)
+	admin := cluster.Nodes[0].Dial()
 	admin.Want("OK", "SEM.CREATE", "x", 1_000_000)
 	admin.Want("OK", "SEM.CREATE", "y", 1_000_000)
 	label := strings.Repeat("l", 1024)
 	stop := make(chan struct{})
 	var watching sync.WaitGroup
-	for _, m := range s.members {
-		c := dial(t, m.node)
-		watching.Go(func() { c.watchUse(stop) })
+	for _, n := range cluster.Nodes {
+		c := n.Dial()
+		watching.Go(func() { watchUse(c, stop) })
 	}
 	for round := range 3 {
-		for i, m := range s.members {
+		for i, n := range cluster.Nodes {
 			var commands [][]any
-			for n := range 128 {
-				holder := fmt.Sprint(round, "-", i, "-", n)
+			for j := range 128 {
+				holder := fmt.Sprint(round, "-", i, "-", j)
 				commands = append(commands,
 					[]any{"SEM.ACQUIRE", "x", "HOLDER", holder, "LABEL", label}, []any{"SEM.ACQUIRE", "y", "HOLDER", holder, "LABEL", label})
 			}
-			for n, reply := range dial(t, m.node).transaction(commands...) {
+			for j, reply := range transaction(n.Dial(), commands...) {
 				if _, err := resptest.AsGrant(reply); err != nil {
-					t.Fatalf("%v: %v", commands[n][:4], err)
+					t.Fatalf("%v: %v", commands[j][:4], err)
 				}
 			}
 		}
@@ -117,15 +109,19 @@ func TestLongTransactionIsAtomic(t *testing.T) {
 }
 
 // watchUse checks that a transaction never sees a part of another one.
-func (c *client) watchUse(stop <-chan struct{}) {
+func watchUse(c *resptest.Client, stop <-chan struct{}) {
 	for {
 		select {
 		case <-stop:
 			return
 		default:
 		}
-		r := c.transaction([]any{"SEM.INFO", "y"}, []any{"SEM.INFO", "x"})
-		y, x := infoFields(r[0])["in_use"].(int64), infoFields(r[1])["in_use"].(int64)
+		r := transaction(c, []any{"SEM.INFO", "y"}, []any{"SEM.INFO", "x"})
+		if len(resptest.Numbers(r[0])) == 0 {
+			c.Errorf("SEM.INFO: got %v, want fields", r[0])
+			return
+		}
+		y, x := resptest.Numbers(r[0])["in_use"], resptest.Numbers(r[1])["in_use"]
 		if x != y || x%128 != 0 {
 			c.Errorf("%d of x and %d of y are in use, want the same multiple of 128", x, y)
 			return
@@ -134,26 +130,26 @@ func (c *client) watchUse(stop <-chan struct{}) {
 }
 
 // takePairs lets clients on all nodes compete for two semaphores, in either order.
-func takePairs(t *testing.T, nodes ...*node.Node) {
+func takePairs(t *testing.T, nodes ...*testserver.Node) {
 	t.Helper()
-	admin := dial(t, nodes[0])
+	admin := nodes[0].Dial()
 	admin.Want("OK", "SEM.CREATE", "x", 1)
 	admin.Want("OK", "SEM.CREATE", "y", 1)
 	const clients, rounds = 6, 150
 	var taking, watching sync.WaitGroup
 	taken := make([]int, clients)
 	for i := range clients {
-		c := dial(t, nodes[i%len(nodes)])
+		c := nodes[i%len(nodes)].Dial()
 		first, second := "x", "y"
 		if i%2 == 1 {
 			first, second = second, first
 		}
-		taking.Go(func() { taken[i] = c.acquirePairs(fmt.Sprint("client-", i), first, second, rounds) })
+		taking.Go(func() { taken[i] = acquirePairs(c, fmt.Sprint("client-", i), first, second, rounds) })
 	}
 	stop := make(chan struct{})
 	for _, n := range nodes {
-		c := dial(t, n)
-		watching.Go(func() { c.watchPairs(stop) })
+		c := n.Dial()
+		watching.Go(func() { watchPairs(c, stop) })
 	}
 	taking.Wait()
 	close(stop)
@@ -169,11 +165,11 @@ func takePairs(t *testing.T, nodes ...*node.Node) {
 
 func TestTransactionIsAtomic(t *testing.T) {
 	t.Parallel()
-	takePairs(t, start(t))
+	takePairs(t, testserver.Start(t))
 }
 
 func TestTransactionIsAtomicOnCluster(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t)
-	takePairs(t, s.members[0].node, s.members[1].node, s.members[2].node)
+	cluster := testserver.StartCluster(t, 3)
+	takePairs(t, cluster.Nodes...)
 }

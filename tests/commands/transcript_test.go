@@ -4,26 +4,24 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/transcript"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestTranscripts(t *testing.T) {
 	transcript.Run(t, "testdata/*.txt", func(t *testing.T, _ string) []string {
 		t.Parallel()
-		return []string{start(t).Addr}
+		return []string{testserver.Start(t).Addr}
 	})
 }
 
 func TestTranscriptsOnCluster(t *testing.T) {
 	t.Parallel()
-	s := startCluster(t)
-	var addrs []string
-	for _, i := range append(s.followers(), s.leader()) {
-		addrs = append(addrs, s.members[i].addr)
-	}
+	cluster := testserver.StartCluster(t, 3)
+	addrs := append(cluster.Followers(), cluster.Leader()).Addrs()
 	for name, addrs := range map[string][]string{"one follower": addrs[:1], "all nodes": addrs} {
 		t.Run(name, func(t *testing.T) {
 			transcript.Run(t, "testdata/*.txt", func(t *testing.T, file string) []string {
-				c := dial(t, s.members[0].node)
+				c := cluster.Nodes[0].Dial()
 				for _, key := range c.MustDo("SEM.SCAN", 0).([]any)[1].([]any) {
 					c.Want(1, "SEM.DELETE", key, "FORCE")
 				}

@@ -10,7 +10,7 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -34,9 +34,8 @@ func TestCrashLosesNothingAcknowledged(t *testing.T) {
 	t.Logf("seed %d (%s=%d repeats it)", seed, crashSeedVariable, seed)
 	random := rand.New(rand.NewPCG(seed, 0))
 
-	data := t.TempDir()
-	n := startOn(t, "127.0.0.1:0", data)
-	c := dial(t, n)
+	n := testserver.Start(t)
+	c := n.Dial()
 	for key, capacity := range pools() {
 		c.Want("OK", "SEM.CREATE", key, capacity)
 	}
@@ -44,19 +43,18 @@ func TestCrashLosesNothingAcknowledged(t *testing.T) {
 	for round := range rounds {
 		loadAndKill(t, n, ledger, random, fmt.Sprint("r", round))
 		if t.Failed() {
-			t.Fatalf("round %d of seed %d\n%s", round, seed, n.Log())
+			t.Fatalf("round %d of seed %d", round, seed)
 		}
-		n = startOn(t, n.Addr, data)
-		c := dial(t, n)
+		n.Start()
+		c := n.Dial()
 		ledger.verify(c)
 		ledger.releaseMost(c)
 	}
 	t.Logf("%d grants and %d releases were acknowledged over %d kills", ledger.grants, ledger.releases, rounds)
-	ledger.drain(t, dial(t, n))
-	stop(t, n)
+	ledger.drain(t, n.Dial())
 }
 
-func loadAndKill(t *testing.T, n *node.Node, ledger *ledger, random *rand.Rand, round string) {
+func loadAndKill(t *testing.T, n *testserver.Node, ledger *ledger, random *rand.Rand, round string) {
 	t.Helper()
 	var workers sync.WaitGroup
 	for i := range crashWorkers {
@@ -76,12 +74,12 @@ func loadAndKill(t *testing.T, n *node.Node, ledger *ledger, random *rand.Rand, 
 	}
 	workers.Go(func() { snapshotRepeatedly(t, n) })
 	<-time.After(time.Duration(random.Int64N(int64(maxRoundTime))))
-	kill(t, n)
+	n.Kill()
 	workers.Wait()
 }
 
 // snapshotRepeatedly requests snapshots until the node dies, so that some kills interrupt one.
-func snapshotRepeatedly(t *testing.T, n *node.Node) {
+func snapshotRepeatedly(t *testing.T, n *testserver.Node) {
 	conn, err := resptest.Dial(n.Addr)
 	if err != nil {
 		return // killed already
@@ -193,10 +191,10 @@ func (w *worker) do(args ...any) (reply any, broken bool, err error) {
 	if err := w.conn.Send(args...); err != nil {
 		return nil, true, nil
 	}
-	reply, err = w.conn.Receive(testTimeout)
+	reply, err = w.conn.Receive(resptest.Timeout)
 	switch {
 	case err != nil && os.IsTimeout(err):
-		return nil, false, fmt.Errorf("%v: no reply within %v", args, testTimeout)
+		return nil, false, fmt.Errorf("%v: no reply within %v", args, resptest.Timeout)
 	case err != nil:
 		return nil, true, nil
 	}

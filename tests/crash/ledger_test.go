@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // longLease outlasts the crash test.
@@ -84,7 +85,7 @@ func (l *ledger) recordRelease(p knownGrant) {
 }
 
 // verify compares a restarted node with the ledger. No worker may be running.
-func (l *ledger) verify(c *client) {
+func (l *ledger) verify(c *resptest.Client) {
 	c.Helper()
 	for token := range l.tokens {
 		l.highest = max(l.highest, token)
@@ -103,7 +104,7 @@ func (l *ledger) verify(c *client) {
 }
 
 // resolve cancels and releases the requests that were in flight during the crash.
-func (l *ledger) resolve(c *client) {
+func (l *ledger) resolve(c *resptest.Client) {
 	c.Helper()
 	for _, p := range l.pending {
 		c.MustDo("SEM.CANCEL", p.key, p.holder)
@@ -113,7 +114,7 @@ func (l *ledger) resolve(c *client) {
 }
 
 // verifyGrant checks that a grant still exists and that its lease was not shortened.
-func (l *ledger) verifyGrant(c *client, p knownGrant) {
+func (l *ledger) verifyGrant(c *resptest.Client, p knownGrant) {
 	c.Helper()
 	c.Want(1, "SEM.CHECK", p.key, p.holder, p.token)
 	got := c.Acquire(p.key, "HOLDER", p.holder, "PERMITS", p.permits)
@@ -127,7 +128,7 @@ func (l *ledger) verifyGrant(c *client, p knownGrant) {
 }
 
 // verifyHolders checks that SEM.HOLDERS lists only acknowledged grants, each once.
-func (l *ledger) verifyHolders(c *client, key string, capacity int64) {
+func (l *ledger) verifyHolders(c *resptest.Client, key string, capacity int64) {
 	c.Helper()
 	permits := int64(0)
 	seen := map[[2]string]bool{}
@@ -155,7 +156,7 @@ func (l *ledger) verifyHolders(c *client, key string, capacity int64) {
 }
 
 // releaseMost releases all but a few grants, so that the state does not grow from round to round.
-func (l *ledger) releaseMost(c *client) {
+func (l *ledger) releaseMost(c *resptest.Client) {
 	c.Helper()
 	const kept = 50
 	var surplus []knownGrant
@@ -177,7 +178,7 @@ func (l *ledger) releaseMost(c *client) {
 }
 
 // drain lets all leases expire and checks that no permit was lost.
-func (l *ledger) drain(t *testing.T, c *client) {
+func (l *ledger) drain(t *testing.T, c *resptest.Client) {
 	t.Helper()
 	for _, p := range l.held {
 		c.Want(300, "SEM.RENEW", p.key, p.holder, "LEASE", 300)

@@ -6,13 +6,11 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
-	"time"
 
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // logDamages are ways to damage a segment, given the offset of a page in the middle of its entries.
@@ -48,29 +46,10 @@ func damageLog(t *testing.T, dataDir string, damage func(*os.File, int64) error)
 	}
 }
 
-func (c *client) takeAllPermits() {
+func takeAllPermits(c *resptest.Client) {
 	c.Want("OK", "SEM.CREATE", "pool", 200)
 	for i := range 200 {
 		c.Acquire("pool", "HOLDER", fmt.Sprint("holder-", i), "LEASE", 600_000)
-	}
-}
-
-// wantFailure waits until n exits with status 1, without a stack trace, and checks its log.
-func wantFailure(t *testing.T, n *node.Node, messages ...string) {
-	t.Helper()
-	select {
-	case <-n.Exited():
-	case <-time.After(time.Minute):
-	}
-	err := n.Stop()
-	if exit, ok := errors.AsType[*exec.ExitError](err); !ok || exit.ExitCode() != 1 {
-		t.Fatalf("got %v, want exit status 1:\n%s", err, n.Log())
-	}
-	wantNoCrash(t, n)
-	for _, want := range messages {
-		if !strings.Contains(n.Log(), want) {
-			t.Errorf("log does not contain %q:\n%s", want, n.Log())
-		}
 	}
 }
 
@@ -78,18 +57,13 @@ func TestSingleNodeRefusesDamagedLog(t *testing.T) {
 	for name, damage := range logDamages() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			dir := t.TempDir()
-			n := startOn(t, "127.0.0.1:0", dir)
-			defer n.Kill()
-			dial(t, n).takeAllPermits()
-			kill(t, n)
-			damageLog(t, dir, damage)
+			n := testserver.Start(t)
+			takeAllPermits(n.Dial())
+			n.Kill()
+			damageLog(t, n.DataDir, damage)
 			for range 2 {
-				n, err := node.Launch(binary, "127.0.0.1:0", dir)
-				if err != nil {
-					t.Fatal(err)
-				}
-				wantFailure(t, n, "is damaged", "--restore")
+				n.Launch()
+				n.AwaitFailure("is damaged", "--restore")
 			}
 		})
 	}
@@ -100,25 +74,25 @@ func TestMemberWithDamagedLogDoesNotVote(t *testing.T) {
 	for name, damage := range logDamages() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := startCluster(t)
-			leader, followers := s.leader(), s.followers()
+			cluster := testserver.StartCluster(t, 3)
+			leader, followers := cluster.Leader(), cluster.Followers()
 			damaged, outdated := followers[0], followers[1]
-			s.kill(outdated)
-			s.dial(leader).takeAllPermits()
-			s.kill(damaged)
-			s.kill(leader)
-			damageLog(t, s.members[damaged].data, damage)
+			outdated.Kill()
+			takeAllPermits(leader.Dial())
+			damaged.Kill()
+			leader.Kill()
+			damageLog(t, damaged.DataDir, damage)
 
-			s.launch(outdated)
+			outdated.Launch()
 			for range 2 {
-				s.launch(damaged)
-				wantFailure(t, s.members[damaged].node, "is damaged", "start on an empty directory to rejoin")
+				damaged.Launch()
+				damaged.AwaitFailure("is damaged", "start on an empty directory to rejoin")
 			}
 
-			s.start(leader)
-			s.wipe(damaged)
-			s.start(damaged)
-			if err := s.dial(damaged).CheckUsage("pool", 200, 0, 0); err != nil {
+			leader.Start()
+			damaged.Wipe()
+			damaged.Start()
+			if err := damaged.Dial().CheckUsage("pool", 200, 0, 0); err != nil {
 				t.Error(err)
 			}
 		})

@@ -4,6 +4,7 @@ package deploy
 
 import (
 	"fmt"
+	"io"
 	"log"
 	"os"
 	"os/exec"
@@ -14,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // gateway is the address at which containers reach the test.
@@ -77,14 +79,20 @@ func (c *container) command(program string, args ...string) *exec.Cmd {
 	return exec.Command("nsenter", slices.Concat([]string{"--net=/run/netns/" + c.ip, "bwrap"}, c.options, []string{program}, args)...)
 }
 
-// start runs cmd until the test ends.
+// start runs cmd until the test ends. The chart or the compose file decides the command line, so package testserver
+// cannot start it, but it checks the log.
 func start(t *testing.T, cmd *exec.Cmd) {
 	t.Helper()
-	cmd.Stderr = t.Output()
+	var stderr testutil.LogBuffer
+	cmd.Stderr = io.MultiWriter(t.Output(), &stderr)
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	t.Cleanup(func() { cmd.Process.Kill(); cmd.Wait() })
+	t.Cleanup(func() {
+		cmd.Process.Kill()
+		cmd.Wait()
+		testserver.CheckLog(t, cmd.Path, stderr.String())
+	})
 }
 
 // run returns the standard output of a command that must succeed.

@@ -6,31 +6,24 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
-
-func startCluster(t *testing.T) *node.Trio {
-	t.Parallel()
-	cluster, err := node.StartTrio(binary, t.TempDir())
-	wantErr(t, err, nil)
-	t.Cleanup(cluster.Kill)
-	return cluster
-}
 
 func TestHolderAndWaiterSurvive(t *testing.T) {
 	t.Parallel()
-	for name, fault := range map[string]func(*node.Trio) error{
-		"leader crash":    func(c *node.Trio) error { c.Nodes[0].Kill(); return nil },
-		"leader shutdown": func(c *node.Trio) error { return c.Nodes[0].Stop() },
-		"full restart":    func(c *node.Trio) error { c.Kill(); return c.Complete() },
+	for name, fault := range map[string]func(*testserver.Cluster){
+		"leader crash":    func(c *testserver.Cluster) { c.Nodes[0].Kill() },
+		"leader shutdown": func(c *testserver.Cluster) { c.Nodes[0].Stop() },
+		"full restart":    func(c *testserver.Cluster) { c.Kill(); c.Start() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			cluster := startCluster(t)
+			t.Parallel()
+			cluster := testserver.StartCluster(t, 3)
 			c := open(t, client.Config{Addrs: cluster.Addrs(), RetryTimeout: time.Minute})
-			testutil.Await(t, func() error { return c.TransferLeadership(t.Context(), "n0") })
+			testutil.Await(t, func() error { return c.TransferLeadership(t.Context(), cluster.Nodes[0].ID) })
 			held, waiter := holdAndWait(t, c)
 
-			wantErr(t, fault(cluster), nil)
+			fault(cluster)
 
 			wantErr(t, held.Release(), nil)
 			wantErr(t, <-waiter, nil)
@@ -39,7 +32,8 @@ func TestHolderAndWaiterSurvive(t *testing.T) {
 }
 
 func TestLostQuorumEndsWaitsAndPermits(t *testing.T) {
-	cluster := startCluster(t)
+	t.Parallel()
+	cluster := testserver.StartCluster(t, 3)
 	c := open(t, client.Config{Addrs: cluster.Addrs(), RetryTimeout: 5 * time.Second})
 	_, waiter := holdAndWait(t, c)
 	p, err := c.Acquire(t.Context(), "leased", client.Capacity(1), client.Lease(5*time.Second))

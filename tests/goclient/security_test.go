@@ -9,13 +9,14 @@ import (
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestMutualTLS(t *testing.T) {
 	t.Parallel()
 	ca := testutil.NewAuthority(t)
 	files := ca.Issue(t, "127.0.0.1")
-	addrs := []string{startServer(t, "--tls-cert", files.Certificate, "--tls-key", files.Key, "--tls-client-ca", files.Authority)}
+	addrs := []string{testserver.Start(t, "--tls-cert", files.Certificate, "--tls-key", files.Key, "--tls-client-ca", files.Authority).Addr}
 	cert, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
 	wantErr(t, err, nil)
 	roots, certs := x509.NewCertPool(), []tls.Certificate{cert}
@@ -35,7 +36,7 @@ func TestUserWithMinimalPermissions(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "users.acl")
 	wantErr(t, os.WriteFile(file, []byte("user default off\nuser app on >secret ~* +sem.create +sem.acquire +sem.renew +sem.release\n"), 0o600), nil)
-	addrs := []string{startServer(t, "--acl-file", file)}
+	addrs := []string{testserver.Start(t, "--acl-file", file).Addr}
 	for password, want := range map[string]error{"secret": nil, "wrong": &client.Error{Code: "WRONGPASS"}} {
 		c := open(t, client.Config{Addrs: addrs, Username: "app", Password: password, Name: "test"})
 		_, err := c.Acquire(t.Context(), "s", client.Capacity(1), client.Wait(client.Forever), client.Holder("h"), client.Exclusive())

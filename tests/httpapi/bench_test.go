@@ -12,8 +12,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -24,12 +23,8 @@ const (
 // BenchmarkAcquireBesideHTTP compares the latency of acquires on the Redis port without and with HTTP load. Each
 // iteration measures both, and takes about 7 seconds. Use -benchtime 10x.
 func BenchmarkAcquireBesideHTTP(b *testing.B) {
-	n, err := node.Start(binary, "127.0.0.1:0", b.TempDir())
-	if err != nil {
-		b.Fatal(err)
-	}
-	defer n.Kill()
-	c := resptest.NewClient(b, n.Addr)
+	n := testserver.Start(b)
+	c := n.Dial()
 	for i := range 100 {
 		c.Acquire(fmt.Sprint("s", i), "CAPACITY", 1, "HOLDER", "h", "PERSIST")
 	}

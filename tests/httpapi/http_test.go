@@ -16,7 +16,7 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/redisd"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // apiClient validates its requests and their responses against the server's OpenAPI description.
@@ -27,7 +27,7 @@ type apiClient struct {
 	unused map[string]bool // operation IDs
 }
 
-func newAPIClient(t *testing.T, n *node.Node) *apiClient {
+func newAPIClient(t *testing.T, n *testserver.Node) *apiClient {
 	t.Helper()
 	c := &apiClient{T: t, url: "http://" + n.HTTP + "/v1", unused: map[string]bool{}}
 	r, err := http.Get(c.url + "/openapi.yaml")
@@ -90,7 +90,7 @@ func (c *apiClient) want(request string, status int, pattern string) []string {
 }
 
 func TestOpenAPIDescribesClusterMode(t *testing.T) {
-	checkOpenAPI(t, start(t), func(c *apiClient) {
+	checkOpenAPI(t, testserver.Start(t), func(c *apiClient) {
 		c.want(`GET /nodes`, 200, `"role":"leader"`)
 		c.want(`POST /semaphores/s/resize {"capacity":9,"group_limit":3,"rate":50,"rate_period_ms":1000}`, 200, "")
 		c.want(`POST /semaphores/s/groups {"group":"g","limit":4,"weight":2,"reset":true}`, 204, "")
@@ -102,8 +102,7 @@ func TestOpenAPIDescribesClusterMode(t *testing.T) {
 }
 
 func TestOpenAPIDescribesRedisMode(t *testing.T) {
-	n := startOn(t, "127.0.0.1:0", "", "--redis", redisd.Run(t).URL())
-	defer stop(t, n)
+	n := testserver.StartRedisMode(t, redisd.Run(t).URL())
 	checkOpenAPI(t, n, func(c *apiClient) {
 		c.want(`GET /whoami`, 200, `"mode":"redis"`)
 		c.want(`GET /nodes`, 400, "cluster mode")
@@ -114,7 +113,7 @@ func TestOpenAPIDescribesRedisMode(t *testing.T) {
 }
 
 // checkOpenAPI runs every operation. Those that depend on the mode are left to inMode.
-func checkOpenAPI(t *testing.T, n *node.Node, inMode func(*apiClient)) {
+func checkOpenAPI(t *testing.T, n *testserver.Node, inMode func(*apiClient)) {
 	c := newAPIClient(t, n)
 	const settings = `"lease_ms":600000,"max_lease_ms":900003,"max_hold_ms":900002,"quarantine_ms":7,"idle_ms":900001`
 	c.want(`GET /whoami?semaphore=s`, 200, `"user":"default"`)
@@ -133,8 +132,8 @@ func checkOpenAPI(t *testing.T, n *node.Node, inMode func(*apiClient)) {
 	c.want(`POST /semaphores/s/renew {"holder":"h","lease_ms":500000,"token":`+token+`}`, 200, `"lease_ms":500000`)
 
 	for _, queue := range [][]string{{"w1"}, {"w1", "w2"}} {
-		dial(t, n).MustSend("SEM.ACQUIRE", "s", "HOLDER", queue[len(queue)-1], "WAIT", 600000)
-		dial(t, n).awaitQueue("s", queue...)
+		n.Dial().MustSend("SEM.ACQUIRE", "s", "HOLDER", queue[len(queue)-1], "WAIT", 600000)
+		n.Dial().AwaitQueue("s", queue...)
 	}
 	c.want(`POST /semaphores/s/acquire {"wait_ms":1000,"max_waiters":1}`, 429, "QUEUEFULL")
 	cursor := c.want(`GET /semaphores/s/waiters?count=1`, 200, `"w1".*"next_cursor":"(\d+)"`)[1]
@@ -159,11 +158,8 @@ func checkOpenAPI(t *testing.T, n *node.Node, inMode func(*apiClient)) {
 func TestHTTPCannotBypassClientCertificates(t *testing.T) {
 	ca := testutil.NewAuthority(t)
 	files := ca.Issue(t, "127.0.0.1")
-	https, err := node.FreeAddr()
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := start(t, "--https", https, "--tls-cert", files.Certificate, "--tls-key", files.Key, "--tls-client-ca", files.Authority)
+	https := testserver.FreeAddr(t)
+	n := testserver.Start(t, "--https", https, "--tls-cert", files.Certificate, "--tls-key", files.Key, "--tls-client-ca", files.Authority)
 	cert, _ := tls.LoadX509KeyPair(files.Certificate, files.Key)
 	roots := x509.NewCertPool()
 	roots.AddCert(ca.Certificate)

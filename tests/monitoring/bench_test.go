@@ -10,17 +10,17 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil/redisd"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const semaphores = 1000
 
 // BenchmarkScrape measures a scrape of 1,000 held semaphores, and how one scrape per second affects acquires.
 func BenchmarkScrape(b *testing.B) {
-	for mode, n := range map[string]*node.Node{
-		"cluster": startNode(b, b.TempDir()), "redis": startNode(b, "", "--redis", redisd.Run(b).URL()),
+	for mode, n := range map[string]*testserver.Node{
+		"cluster": testserver.Start(b), "redis": testserver.StartRedisMode(b, redisd.Run(b).URL()),
 	} {
-		c := dial(b, n)
+		c := n.Dial()
 		for i := range semaphores {
 			do(b, c, "SEM.ACQUIRE", fmt.Sprint("customer:", i), "CAPACITY", 2, "HOLDER", "first", "PERSIST")
 		}
@@ -45,7 +45,7 @@ func BenchmarkScrape(b *testing.B) {
 	}
 }
 
-func scrape(b *testing.B, n *node.Node) {
+func scrape(b *testing.B, n *testserver.Node) {
 	b.Helper()
 	body, err := get("http://" + n.HTTP + "/metrics")
 	if got := bytes.Count(body, []byte("_capacity{")); got != semaphores {
@@ -53,9 +53,9 @@ func scrape(b *testing.B, n *node.Node) {
 	}
 }
 
-func measureAcquires(b *testing.B, n *node.Node) {
+func measureAcquires(b *testing.B, n *testserver.Node) {
 	b.Helper()
-	c := dial(b, n)
+	c := n.Dial()
 	var took []time.Duration
 	for b.Loop() {
 		start := time.Now()

@@ -6,13 +6,13 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // causeEvents uses a new semaphore, and returns parts of the lines that must be logged.
-func causeEvents(t *testing.T, n *node.Node, key string) (want []string) {
+func causeEvents(t *testing.T, n *testserver.Node, key string) (want []string) {
 	t.Helper()
-	worker, pooled, admin := dial(t, n), dial(t, n), dial(t, n)
+	worker, pooled, admin := n.Dial(), n.Dial(), n.Dial()
 	do(t, admin, "CLIENT", "SETNAME", "admin")
 	byAdmin := fmt.Sprintf(`"user":"default","address":%q`, admin.LocalAddr())
 	label := fmt.Sprintf(`"label":%q`, worker.LocalAddr())
@@ -51,7 +51,7 @@ func TestEachEventIsLoggedOnce(t *testing.T) {
 		var logs strings.Builder
 		for i, n := range nodes {
 			// The log is ordered, so all earlier events precede this one.
-			do(t, dial(t, n), "SEM.ACQUIRE", fmt.Sprint("end", i), "CAPACITY", 1)
+			do(t, n.Dial(), "SEM.ACQUIRE", fmt.Sprint("end", i), "CAPACITY", 1)
 			testutil.Until(t, "the log is complete", func() bool { return strings.Contains(n.Log(), `"semaphore":"end`) })
 			logs.WriteString(n.Log())
 		}
@@ -64,16 +64,15 @@ func TestEachEventIsLoggedOnce(t *testing.T) {
 }
 
 func TestReplayLogsNoEvents(t *testing.T) {
-	data := t.TempDir()
-	n := startNode(t, data)
+	n := testserver.Start(t)
 	causeEvents(t, n, "s")
 	testutil.Until(t, "the expiry is logged", func() bool { return strings.Contains(n.Log(), "lease expired") })
 	n.Kill()
 	if strings.Contains(n.Log(), "granted") {
 		t.Errorf("the default level shows grants:\n%s", n.Log())
 	}
-	n = startNode(t, data)
-	check(t, n.Stop())
+	n.Start()
+	n.Stop()
 	if strings.Contains(n.Log(), `"semaphore"`) {
 		t.Errorf("events after a restart:\n%s", n.Log())
 	}

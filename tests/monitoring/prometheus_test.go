@@ -12,7 +12,7 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestAlertsPassTheirUnitTests(t *testing.T) {
@@ -22,7 +22,7 @@ func TestAlertsPassTheirUnitTests(t *testing.T) {
 }
 
 // startPrometheus scrapes the jobs, and returns its address.
-func startPrometheus(t *testing.T, jobs map[string][]*node.Node) string {
+func startPrometheus(t *testing.T, jobs map[string]testserver.Nodes) string {
 	t.Helper()
 	config := []byte("global: {scrape_interval: 1s}\nscrape_configs:\n")
 	for job, nodes := range jobs {
@@ -33,8 +33,7 @@ func startPrometheus(t *testing.T, jobs map[string][]*node.Node) string {
 	}
 	file := filepath.Join(t.TempDir(), "prometheus.yaml")
 	check(t, os.WriteFile(file, config, 0o600))
-	addr, err := node.FreeAddr()
-	check(t, err)
+	addr := testserver.FreeAddr(t)
 	cmd := exec.CommandContext(t.Context(), "prometheus", "--log.level=warn",
 		"--config.file", file, "--storage.tsdb.path", t.TempDir(), "--web.listen-address", addr)
 	cmd.Stderr = t.Output()
@@ -70,7 +69,7 @@ func TestQueriesReturnData(t *testing.T) {
 	jobs := deployments(t)
 	prometheus := startPrometheus(t, jobs)
 	for job, nodes := range jobs {
-		c := dial(t, nodes[0])
+		c := nodes[0].Dial()
 		do(t, c, "SEM.ACQUIRE", "api", "CAPACITY", 1, "HOLDER", "first", "PERSIST")
 		variables := strings.NewReplacer("$job", job, "$semaphore", ".*", "$__rate_interval", "1m")
 		for _, quoted := range extract(t, "grafana/dashboard.json", `"expr": (".*")`) {

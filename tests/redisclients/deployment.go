@@ -2,13 +2,15 @@ package main
 
 import (
 	"crypto/sha256"
-	"errors"
+	"crypto/x509"
 	"fmt"
 	"os"
 	"path/filepath"
+	"testing"
 
+	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/redisd"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // The test user has only the permissions that an application needs.
@@ -23,111 +25,47 @@ func modes() []string { return []string{"one", "three", "redis"} }
 
 // deployment holds the servers of one scenario.
 type deployment struct {
-	mode      string
-	main      func() *node.Node // the server that is restarted
-	startMain func() error      // restarts main with the same data
-	guarded   *node.Node        // requires a password
-	secure    *node.Node        // requires TLS
-	certFiles certFiles
-	closers   []func() error // in the order of opening
+	mode    string
+	main    *testserver.Node // the server that the scenario uses and restarts
+	guarded *testserver.Node // requires a password
+	secure  tlsServer
 }
 
-// open starts the servers of one scenario.
-func (m *matrix) open(client, mode string) (*deployment, error) {
-	data := filepath.Join(m.temp, filepath.Base(client)+"-"+mode)
-	if err := os.Mkdir(data, 0o700); err != nil {
-		return nil, fmt.Errorf("create directory: %w", err)
-	}
-	p := &deployment{mode: mode, secure: m.secure, certFiles: m.certFiles}
-	err := p.openMain(m.binary, data)
-	if err == nil {
-		err = p.openGuarded(m.binary, data)
-	}
-	if err != nil {
-		return nil, errors.Join(err, p.close())
-	}
-	return p, nil
+// tlsServer is a server that requires TLS. All scenarios share it.
+type tlsServer struct {
+	addr string
+	ca   string // the path of the certificate that clients must trust
 }
 
-func (p *deployment) openMain(binary, data string) error {
-	switch p.mode {
+func startTLSServer(t testing.TB) tlsServer {
+	// Some clients insist on a key usage.
+	forSigning := func(c *x509.Certificate) { c.KeyUsage = x509.KeyUsageDigitalSignature }
+	files := testutil.NewAuthority(t).IssueAs(t, t.TempDir(), forSigning, "localhost", "127.0.0.1")
+	n := testserver.Start(t, "--tls-cert", files.Certificate, "--tls-key", files.Key)
+	return tlsServer{addr: n.Addr, ca: files.Authority}
+}
+
+// deploy starts the servers of one scenario.
+func deploy(t testing.TB, mode string, secure tlsServer) *deployment {
+	p := &deployment{mode: mode, secure: secure}
+	switch mode {
 	case "one":
-		return p.openSingle(binary, filepath.Join(data, "one"))
+		p.main = testserver.Start(t)
 	case "three":
-		return p.openThree(binary, data)
+		p.main = testserver.StartCluster(t, 3).Nodes[0]
 	case "redis":
-		r, err := redisd.New(data, redisd.Durable()...)
-		if err != nil {
-			return err
-		}
-		if err := r.Start(); err != nil {
-			return err
-		}
-		p.closers = append(p.closers, r.Stop)
-		return p.openSingle(binary, "", "--redis", "redis://"+r.Addr)
+		p.main = testserver.StartRedisMode(t, redisd.Run(t, redisd.Durable()...).URL())
+	default:
+		t.Fatalf("unknown mode %q (valid: %q)", mode, modes())
 	}
-	return fmt.Errorf("unknown mode %q (valid: %q)", p.mode, modes())
-}
 
-// openSingle starts one server that keeps its address across restarts.
-func (p *deployment) openSingle(binary, data string, flags ...string) error {
-	n, err := node.Start(binary, redisd.FreeAddr(), data, flags...)
-	if err != nil {
-		return err
-	}
-	p.main = func() *node.Node { return n }
-	p.startMain = func() (err error) {
-		n, err = node.Start(binary, n.Addr, data, flags...)
-		return err
-	}
-	p.closers = append(p.closers, func() error { return n.Stop() })
-	return nil
-}
-
-func (p *deployment) openThree(binary, data string) error {
-	t, err := node.StartTrio(binary, data)
-	if err != nil {
-		return err
-	}
-	p.main = func() *node.Node { return t.Nodes[0] }
-	p.startMain = t.Complete
-	p.closers = append(p.closers, func() error { t.Kill(); return nil })
-	return nil
-}
-
-func (p *deployment) openGuarded(binary, data string) error {
-	file := filepath.Join(data, "users.acl")
+	aclFile := filepath.Join(t.TempDir(), "users.acl")
 	users := fmt.Sprintf("user default off\nuser %s on #%x %s\n", user, sha256.Sum256([]byte(password)), rules)
-	if err := os.WriteFile(file, []byte(users), 0o600); err != nil {
-		return fmt.Errorf("write the users: %w", err)
+	if err := os.WriteFile(aclFile, []byte(users), 0o600); err != nil {
+		t.Fatal(err)
 	}
-	n, err := node.Start(binary, redisd.FreeAddr(), filepath.Join(data, "guarded"), "--acl-file", file)
-	if err != nil {
-		return err
-	}
-	p.guarded = n
-	p.closers = append(p.closers, n.Stop)
-	return nil
-}
-
-// restart gracefully restarts the main server.
-func (p *deployment) restart() error {
-	if err := p.main().Stop(); err != nil {
-		return fmt.Errorf("stop for the restart: %w", err)
-	}
-	if err := p.startMain(); err != nil {
-		return fmt.Errorf("restart: %w", err)
-	}
-	return nil
-}
-
-// close stops the servers in reverse order.
-func (p *deployment) close() error {
-	var errs []error
-	for i := len(p.closers) - 1; i >= 0; i-- {
-		errs = append(errs, p.closers[i]())
-	}
-	return errors.Join(errs...)
+	p.guarded = testserver.Start(t, "--acl-file", aclFile)
+	return p
 }
 
 // environment returns the variables that describe the servers to a scenario.
@@ -137,14 +75,14 @@ func (p *deployment) environment(client string) ([]string, error) {
 		return nil, fmt.Errorf("look for send: %w", err)
 	}
 	return append(os.Environ(),
-		"SEMSERVER_ADDR="+p.main().Addr,
+		"SEMSERVER_ADDR="+p.main.Addr,
 		"SEMSERVER_MODE="+p.mode,
 		"SEMSERVER_KEY="+filepath.Base(client)+":",
 		"SEMSERVER_AUTH_ADDR="+p.guarded.Addr,
 		"SEMSERVER_USER="+user,
 		"SEMSERVER_PASSWORD="+password,
-		"SEMSERVER_TLS_ADDR="+p.secure.Addr,
-		"SEMSERVER_TLS_CA="+p.certFiles.ca,
+		"SEMSERVER_TLS_ADDR="+p.secure.addr,
+		"SEMSERVER_TLS_CA="+p.secure.ca,
 		"SEMSERVER_SEND="+send,
 	), nil
 }

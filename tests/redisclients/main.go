@@ -11,9 +11,9 @@ import (
 	"strings"
 	"sync"
 	"syscall"
+	"testing"
 
-	"github.com/semserver/semserver/internal/testutil/redisd"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // folder is this directory, relative to the repository root.
@@ -26,7 +26,7 @@ func main() {
 	err := run(ctx, os.Args[1:])
 	stop()
 	if err != nil {
-		fmt.Fprintln(os.Stderr, "clients:", err)
+		fmt.Fprintln(os.Stderr, "redisclients:", err)
 		os.Exit(1)
 	}
 }
@@ -36,16 +36,12 @@ type matrix struct {
 	only     string   // substring that selects clients
 	modes    []string // of the server
 	parallel int      // number of concurrent scenarios
-
-	binary    string
-	temp      string
-	certFiles certFiles
-	secure    *node.Node // the TLS server, shared by all scenarios
+	secure   tlsServer
 }
 
-func run(ctx context.Context, args []string) (err error) {
+func run(ctx context.Context, args []string) error {
 	m := &matrix{}
-	flags := flag.NewFlagSet("clients", flag.ContinueOnError)
+	flags := flag.NewFlagSet("redisclients", flag.ContinueOnError)
 	flags.StringVar(&m.only, "only", "", "run clients whose `name` contains this")
 	wanted := flags.String("modes", strings.Join(modes(), ","), "run these `modes` of the server")
 	ready := flags.Bool("setup", false, "only install and build the clients")
@@ -61,25 +57,18 @@ func run(ctx context.Context, args []string) (err error) {
 	if err := setUp(ctx, folder, names); err != nil || *ready {
 		return err
 	}
-	if m.temp, err = os.MkdirTemp("", "semserver-clients-"); err != nil {
-		return fmt.Errorf("create directory: %w", err)
-	}
-	defer os.RemoveAll(m.temp)
-	if m.certFiles, err = newCertFiles(m.temp); err != nil {
-		return err
-	}
-	if m.binary, err = node.Build(m.temp); err != nil {
-		return err
-	}
-	m.secure, err = node.Start(m.binary, redisd.FreeAddr(), filepath.Join(m.temp, "secure"), "--tls-cert", m.certFiles.cert, "--tls-key", m.certFiles.key)
-	if err != nil {
-		return err
-	}
-	defer func() { err = errors.Join(err, m.secure.Stop()) }()
-	if printTable(os.Stdout, m.runAll(ctx, names)) {
+
+	var results []result
+	err = testserver.Run("", func(t testing.TB) error {
+		m.secure = startTLSServer(t)
+		results = m.runAll(ctx, names)
 		return nil
+	})
+	passed := printTable(os.Stdout, results)
+	if !passed {
+		return errors.Join(errFailed, err)
 	}
-	return errFailed
+	return err
 }
 
 // clients returns the client directories whose name contains the filter.
@@ -134,16 +123,13 @@ func (m *matrix) runAll(ctx context.Context, names []string) []result {
 
 // runOne runs one scenario on its own servers.
 func (m *matrix) runOne(ctx context.Context, r *result) {
-	p, err := m.open(r.client, r.mode)
-	if err != nil {
-		r.failure = err
-		return
-	}
-	r.seen, r.failure = p.scenario(ctx, r.client)
-	if r.failure == nil {
-		r.failure = checkLeaks(ctx, p.main().Addr)
-	}
-	if err := p.close(); r.failure == nil {
-		r.failure = err
-	}
+	r.failure = testserver.Run("", func(t testing.TB) error {
+		p := deploy(t, r.mode, m.secure)
+		var err error
+		r.seen, err = p.scenario(ctx, r.client)
+		if err != nil {
+			return err
+		}
+		return checkLeaks(ctx, p.main.Addr)
+	})
 }

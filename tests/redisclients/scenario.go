@@ -79,9 +79,7 @@ func (p *deployment) readOutcomes(out io.Reader, in io.Writer) ([]outcome, error
 	lines := bufio.NewScanner(out)
 	for lines.Scan() {
 		if lines.Text() == "restart" {
-			if err := p.restart(); err != nil {
-				return seen, err
-			}
+			p.main.Restart()
 			if _, err := io.WriteString(in, "restarted\n"); err != nil {
 				return seen, fmt.Errorf("confirm the restart: %w", err)
 			}

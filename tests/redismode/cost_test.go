@@ -42,7 +42,7 @@ func TestRedisCostDoesNotGrowWithWaiters(t *testing.T) {
 
 	for i := range semaphores {
 		key := fmt.Sprint(i)
-		head := c.waiters(key)[0]
+		head := c.Waiters(key)[0]
 		c.Want(1, "SEM.RELEASE", key, "first")
 		waiters[head].Granted()
 		must(t, c.CheckUsage(key, 1, 0, waitersEach-1))

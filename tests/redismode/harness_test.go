@@ -9,7 +9,7 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -39,29 +39,13 @@ func eventuallyWithin(t *testing.T, limit time.Duration, attempt func() time.Dur
 
 // server is a semserver process in Redis mode.
 type server struct {
-	*node.Node
-	t      *testing.T
-	killed bool
+	*testserver.Node
+	t *testing.T
 }
 
-// startServer runs a server until the test ends. The test fails if the server crashes or has a data race.
 func startServer(t *testing.T, url string, flags ...string) *server {
 	t.Helper()
-	n, err := node.Start(binary, "127.0.0.1:0", "", append([]string{"--redis", url}, flags...)...)
-	must(t, err)
-	s := &server{Node: n, t: t}
-	t.Cleanup(func() {
-		if err := s.Stop(); err != nil && !s.killed {
-			t.Errorf("server exit: %v", err)
-		}
-		if log := s.Log(); strings.Contains(log, "DATA RACE") || strings.Contains(log, "panic:") {
-			t.Error("the server logged a data race or a panic")
-		}
-		if t.Failed() {
-			t.Logf("log of %s:\n%s", s.Addr, s.Log())
-		}
-	})
-	return s
+	return &server{Node: testserver.StartRedisMode(t, url, flags...), t: t}
 }
 
 func startServers(t *testing.T, n int, url string, flags ...string) []*server {
@@ -73,14 +57,9 @@ func startServers(t *testing.T, n int, url string, flags ...string) []*server {
 	return servers
 }
 
-func (s *server) kill() {
-	s.killed = true
-	s.Kill()
-}
-
 func (s *server) dial() *client {
 	s.t.Helper()
-	return &client{resptest.NewClient(s.t, s.Addr)}
+	return &client{s.Dial()}
 }
 
 // enqueue sends a waiting acquire for k on a new connection, and returns once the holder is in the queue.
@@ -89,7 +68,7 @@ func (s *server) enqueue(holder string, options ...any) *client {
 	waiter, observer := s.dial(), s.dial()
 	defer observer.Close()
 	waiter.MustSend(append(acquireCommand(holder), options...)...)
-	testutil.Until(s.t, holder+" is queued", func() bool { return slices.Contains(observer.waiters("k"), holder) })
+	testutil.Until(s.t, holder+" is queued", func() bool { return slices.Contains(observer.Waiters("k"), holder) })
 	return waiter
 }
 
@@ -126,20 +105,6 @@ func (c *client) retry(command ...any) (reply any) {
 // unavailable reports whether a reply is one of the errors that clients get during a Redis outage.
 func unavailable(reply any) bool {
 	return resptest.IsError(reply, "CLUSTERDOWN") || resptest.IsError(reply, "UNCERTAIN")
-}
-
-// waiters returns the holders on the first page of SEM.WAITERS.
-func (c *client) waiters(key string) (holders []string) {
-	c.Helper()
-	reply := c.MustDo("SEM.WAITERS", key, "COUNT", 100)
-	page, ok := reply.([]any)
-	if !ok {
-		c.Fatalf("SEM.WAITERS %s: got %v, want a page", key, reply)
-	}
-	for _, row := range page[1].([]any) {
-		holders = append(holders, row.([]any)[0].(string))
-	}
-	return holders
 }
 
 // awaitInfo waits until a section of INFO contains want.

@@ -60,7 +60,7 @@ func TestQueueCommandsCoverAllServers(t *testing.T) {
 	z, y, x := servers[0].enqueue("z"), servers[1].enqueue("y"), servers[0].enqueue("x")
 
 	must(t, c.CheckUsage("k", 1, 0, 3))
-	if got, want := c.waiters("k"), []string{"z", "y", "x"}; !slices.Equal(got, want) {
+	if got, want := c.Waiters("k"), []string{"z", "y", "x"}; !slices.Equal(got, want) {
 		t.Errorf("SEM.WAITERS: got %v, want %v", got, want)
 	}
 	awaitQueue(t, r, "z", "y", "x")

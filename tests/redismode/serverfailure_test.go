@@ -12,7 +12,7 @@ func TestGrantOutlivesItsServer(t *testing.T) {
 	t.Parallel()
 	servers := startServers(t, 2, redisd.Run(t).URL())
 	g := servers[0].dial().Acquire("k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
-	servers[0].kill()
+	servers[0].Kill()
 
 	c := servers[1].dial()
 	if got := c.Acquire("k", "HOLDER", "a"); got.Token != g.Token || !got.Replayed {
@@ -22,28 +22,17 @@ func TestGrantOutlivesItsServer(t *testing.T) {
 	c.Want(1, "SEM.RELEASE", "k", "a", "TOKEN", g.Token)
 }
 
-// pause sends SIGSTOP, and returns a function that sends SIGCONT.
-func (s *server) pause() (resume func()) {
-	s.t.Helper()
-	must(s.t, s.Process.Signal(syscall.SIGSTOP))
-	resume = func() { _ = s.Process.Signal(syscall.SIGCONT) }
-	s.t.Cleanup(resume)
-	_, err := syscall.Wait4(s.Process.Pid, nil, syscall.WUNTRACED, nil) // signals are asynchronous
-	must(s.t, err)
-	return resume
-}
-
 func TestLoadSurvivesKilledAndPausedServers(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t)
 	servers := startServers(t, 3, r.URL())
 	l := startLoad(t, servers, loadConfig{capacity: 3, clients: 24, retry: true})
 	l.awaitGrants(200)
-	servers[2].kill()
+	servers[2].Kill()
 	l.awaitGrants(200)
-	resume := servers[1].pause()
+	servers[1].Pause()
 	time.Sleep(4 * time.Second) // long enough to be considered dead
-	resume()
+	servers[1].Resume()
 	l.awaitGrants(200)
 	l.stop()
 	awaitPermits(t, r, l.capacity, 0)
@@ -56,7 +45,7 @@ func TestUndeliveredGrantOfKilledServerIsRevoked(t *testing.T) {
 	r := redisd.Run(t)
 	f := newFixture(t, r.URL(), "--reconcile-every", "200ms")
 	c := startServer(t, r.URL(), "--reconcile-every", "200ms").dial()
-	f.server.kill()
+	f.server.Kill()
 	c.Want(1, "SEM.RELEASE", "k", "a")
 	awaitPermits(t, r, 1, 0)
 	awaitQueue(t, r)
@@ -69,7 +58,7 @@ func TestUndeliveredGrantCanBeClaimedAtAnotherServer(t *testing.T) {
 	f.server.enqueue("abandoned")
 	other := startServer(t, r.URL())
 	c := other.dial()
-	f.server.kill()
+	f.server.Kill()
 	c.Want(1, "SEM.RELEASE", "k", "a")
 	g := c.Acquire("k", "HOLDER", "b", "WAIT", forever, "LEASE", forever)
 
@@ -83,11 +72,11 @@ func TestUndeliveredGrantCanBeClaimedAtAnotherServer(t *testing.T) {
 func TestWaiterKeepsPositionAtAnotherServer(t *testing.T) {
 	t.Parallel()
 	for name, stop := range map[string]func(*fixture){
-		"SIGKILL": func(f *fixture) { f.server.kill() },
+		"SIGKILL": func(f *fixture) { f.server.Kill() },
 		"SIGTERM": func(f *fixture) {
-			must(f.t, f.server.Process.Signal(syscall.SIGTERM))
+			f.server.Signal(syscall.SIGTERM)
 			f.waiter.WantError("SHUTDOWN")
-			<-f.server.Exited()
+			f.server.AwaitExit()
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -115,10 +104,10 @@ func TestPausedServerLosesGrantAndRequeuesWaiter(t *testing.T) {
 	other := startServer(t, r.URL())
 	later := other.enqueue("c")
 
-	resume := f.server.pause()
+	f.server.Pause()
 	other.dial().Want(1, "SEM.RELEASE", "k", "a")
 	g := later.Granted()
-	resume()
+	f.server.Resume()
 
 	awaitQueue(t, r, "b")
 	later.Want(1, "SEM.RELEASE", "k", "c")

@@ -11,7 +11,7 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/proxy"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func port(addr string) string {
@@ -112,8 +112,7 @@ func TestNameWithSeveralAddresses(t *testing.T) {
 	files := testutil.NewAuthority(t).Issue(t, "sem.test")
 	runAlone(t, setup{modes: "one"}.withTLS(files), func(f *fixture) {
 		// Nothing listens on the first address.
-		refused, err := node.FreeAddrOn(ips[0])
-		f.must(err)
+		refused := testserver.FreeAddrOn(f, ips[0])
 		var servers []*proxy.Proxy
 		for _, ip := range ips[1:] {
 			servers = append(servers, f.serve(f.listen("tcp", net.JoinHostPort(ip, port(refused))), f.addrs[0]))

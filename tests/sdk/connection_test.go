@@ -196,7 +196,7 @@ func TestWaitersDoNotUseUpMaxClients(t *testing.T) {
 // fillServers takes all connections that the nodes allow. It returns a function that closes them.
 func (f *fixture) fillServers() (free func()) {
 	var conns []*resptest.Client
-	for _, addr := range f.nodeAddrs {
+	for _, addr := range f.nodes.Addrs() {
 		testutil.Until(f, "the server is full", func() bool {
 			conn := resptest.NewClient(f, addr)
 			conns = append(conns, conn)

@@ -17,7 +17,7 @@ func (f *fixture) surviveRestart(stop func()) {
 	waiter := f.enqueue(c, "s", "failopen=1")
 
 	stop()
-	f.must(f.restart())
+	f.nodes.Start()
 	f.awaitRenewal("s")
 
 	holder.finish()
@@ -27,12 +27,12 @@ func (f *fixture) surviveRestart(stop func()) {
 
 func TestServerRestart(t *testing.T) {
 	run(t, allHealthyModes, func(f *fixture) {
-		f.surviveRestart(func() { f.must(f.nodes[0].Stop()) })
+		f.surviveRestart(f.nodes[0].Stop)
 	})
 }
 
 func TestAllServersKilled(t *testing.T) {
-	run(t, allHealthyModes, func(f *fixture) { f.surviveRestart(f.killAll) })
+	run(t, allHealthyModes, func(f *fixture) { f.surviveRestart(f.nodes.Kill) })
 }
 
 // The longer grace keeps these tests about order, and not about the speed of the machine.
@@ -59,37 +59,37 @@ func (f *fixture) surviveNodeFault(leader string, fault func()) {
 }
 
 func TestFollowerKilled(t *testing.T) {
-	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault("n2", f.kill) })
+	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault(f.nodes[2].ID, f.kill) })
 }
 
 func TestLeaderKilled(t *testing.T) {
-	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault("n0", f.kill) })
+	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault(f.nodes[0].ID, f.kill) })
 }
 
 func TestFollowerFrozen(t *testing.T) {
-	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault("n2", f.freeze) })
+	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault(f.nodes[2].ID, f.freeze) })
 }
 
 func TestLeaderFrozen(t *testing.T) {
-	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault("n0", f.freeze) })
+	run(t, nodeFaults, func(f *fixture) { f.surviveNodeFault(f.nodes[0].ID, f.freeze) })
 }
 
 func TestFollowerCutOff(t *testing.T) {
 	s := nodeFaults
 	s.partitions = true
-	run(t, s, func(f *fixture) { f.surviveNodeFault("n2", f.cutOff) })
+	run(t, s, func(f *fixture) { f.surviveNodeFault(f.nodes[2].ID, f.cutOff) })
 }
 
 func TestLeaderCutOff(t *testing.T) {
 	s := nodeFaults
 	s.partitions = true
-	run(t, s, func(f *fixture) { f.surviveNodeFault("n0", f.cutOff) })
+	run(t, s, func(f *fixture) { f.surviveNodeFault(f.nodes[0].ID, f.cutOff) })
 }
 
 // wantPromptGrant checks that a waiter gets a permit within 5 seconds after its node has failed. It sends nothing
 // meanwhile, so only the health check can notice the fault.
 func (f *fixture) wantPromptGrant(fault func()) {
-	f.setLeader("n2")
+	f.setLeader(f.nodes[2].ID)
 	f.setCapacity("s", 1)
 	f.acquire("s", "outside")
 	c := f.client()
@@ -118,7 +118,7 @@ func TestPromptGrantAfterNodeLeavesBalancer(t *testing.T) {
 	runAlone(t, setup{modes: "balancer", partitions: true}, func(f *fixture) {
 		f.wantPromptGrant(func() {
 			f.cutOff()
-			f.balancer.TakeOut(f.nodeAddrs[0])
+			f.balancer.TakeOut(f.nodes[0].Addr)
 		})
 	})
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -17,7 +16,7 @@ import (
 	"github.com/semserver/semserver/internal/testutil/redisd"
 	"github.com/semserver/semserver/internal/testutil/resptest"
 	"github.com/semserver/semserver/tests/internal/netfault"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // shortLease is for tests that outlast a lease. All others use the servers' default of one hour, so that expiry
@@ -62,103 +61,56 @@ type fixture struct {
 	setup  setup
 	driver *driver
 
-	nodes     []*node.Node
-	nodeAddrs []string
-	addrs     []string     // what a client is given: nodeAddrs, or the address of the balancer
-	restart   func() error // starts the nodes that have stopped
+	nodes testserver.Nodes
+	addrs []string // what a client is given: the addresses of the nodes, or of the balancer
 
-	redis    *redisd.Server    // in Redis mode
-	balancer *proxy.Proxy      // in the modes with a balancer
-	peers    *netfault.Network // with setup.partitions
-	operator *resptest.Conn    // nil while it is not connected
+	redis    *redisd.Server      // in Redis mode
+	balancer *proxy.Proxy        // in the modes with a balancer
+	cluster  *testserver.Cluster // in the modes with three nodes
+	operator *resptest.Conn      // nil while it is not connected
 }
 
 func newFixture(t *testing.T, d *driver, mode string, s setup) *fixture {
 	f := &fixture{T: t, setup: s, driver: d}
 	f.Cleanup(f.disconnectOperator)
 
-	flags := append([]string{"--default-lease", "1h"}, s.flags...)
+	cfg := testserver.Config{Flags: append([]string{"--default-lease", "1h"}, s.flags...)}
 	switch mode {
 	case "one":
-		f.startSingle(f.TempDir(), flags)
+		f.nodes = testserver.Nodes{cfg.Start(t)}
 	case "redis":
-		f.redis = redisd.Run(f, redisd.Durable()...)
-		f.startSingle("", append(flags, "--redis", f.redis.URL(), "--redis-timeout", "5s"))
+		f.redis = redisd.Run(t, redisd.Durable()...)
+		cfg.Redis = f.redis.URL()
+		cfg.Flags = append(cfg.Flags, "--redis-timeout", "5s")
+		f.nodes = testserver.Nodes{cfg.Start(t)}
 	default:
-		f.startTrio(flags, s.partitions || mode == "cutoff")
+		cfg.NetworkFaults = s.partitions || mode == "cutoff"
+		f.cluster = cfg.StartCluster(t, 3)
+		f.nodes = f.cluster.Nodes
 	}
 
-	f.addrs = f.nodeAddrs
+	f.addrs = f.nodes.Addrs()
 	if slices.Contains(strings.Fields(balanced), mode) {
-		f.balancer = f.serve(f.listen("tcp", "127.0.0.1:0"), f.nodeAddrs...)
+		f.balancer = f.serve(f.listen("tcp", "127.0.0.1:0"), f.nodes.Addrs()...)
 		f.addrs = []string{f.balancer.Addr}
 	}
 
 	faults := map[string]func(){"frozen": f.freeze, "cutoff": f.cutOff, "killed": f.kill}
 	if fault := faults[mode]; fault != nil {
-		f.setLeader("n2")
+		f.setLeader(f.nodes[2].ID)
 		fault()
 	}
 	return f
 }
 
-func (f *fixture) startSingle(data string, flags []string) {
-	addr, err := node.FreeAddr()
-	f.must(err)
-	f.nodes = make([]*node.Node, 1)
-	f.nodeAddrs = []string{addr}
-	f.restart = func() error {
-		n, err := node.Start(binary, addr, data, flags...)
-		if err != nil {
-			return err
-		}
-		f.Cleanup(n.Kill)
-		f.nodes[0] = n
-		return nil
-	}
-	f.must(f.restart())
-}
-
-func (f *fixture) startTrio(flags []string, partitions bool) {
-	var trio *node.Trio
-	var err error
-	if partitions {
-		trio, err = node.StartTrioWithPeers(binary, f.TempDir(), f.startPeerNetwork(), flags...)
-	} else {
-		trio, err = node.StartTrio(binary, f.TempDir(), flags...)
-	}
-	f.must(err)
-	f.Cleanup(trio.Kill)
-	f.nodes = trio.Nodes
-	f.nodeAddrs = trio.Addrs()
-	f.restart = trio.Complete
-}
-
-func (f *fixture) startPeerNetwork() (peers [3]node.Peer) {
-	var err error
-	f.peers, err = netfault.New(len(peers))
-	f.must(err)
-	f.Cleanup(f.peers.Close)
-	for i := range peers {
-		peers[i] = node.Peer{Listen: f.peers.Listen(i + 1), Advertise: f.peers.Advertise(i + 1)}
-	}
-	return peers
-}
-
 // freeze stops the first node. Its kernel still accepts connections, but nothing answers them.
-func (f *fixture) freeze() { f.must(f.nodes[0].Process.Signal(syscall.SIGSTOP)) }
+func (f *fixture) freeze() { f.nodes[0].Pause() }
 
 // cutOff separates the first node from its peers. Clients can still reach it.
-func (f *fixture) cutOff() { f.peers.Set(netfault.Rule{Hold: true}, netfault.Partition(3, 1)...) }
+func (f *fixture) cutOff() { f.cluster.Partition(netfault.Rule{Hold: true}, f.nodes[0]) }
 
 // kill kills the first node.
 func (f *fixture) kill() { f.nodes[0].Kill() }
-
-func (f *fixture) killAll() {
-	for _, n := range f.nodes {
-		n.Kill()
-	}
-}
 
 func (f *fixture) must(err error) {
 	f.Helper()
@@ -215,7 +167,7 @@ func (f *fixture) client(options ...string) *sdkClient {
 }
 
 // lastNodeAddr returns an address that the faults of the first node do not touch.
-func (f *fixture) lastNodeAddr() string { return f.nodeAddrs[len(f.nodeAddrs)-1] }
+func (f *fixture) lastNodeAddr() string { return f.nodes[len(f.nodes)-1].Addr }
 
 // ownProcess starts a driver for this test alone. Unless env says otherwise, SEMSERVER_ADDR lists all addresses.
 func (f *fixture) ownProcess(env ...string) *driver {

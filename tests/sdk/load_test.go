@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // resource is what the permits guard. It counts its users without asking the server.
@@ -117,10 +117,7 @@ func (f *fixture) cancelAll(name string, tasks []*task) {
 }
 
 func Test10000WaitersOnOneConnection(t *testing.T) {
-	semctl, err := node.Program(t.TempDir(), "cmd/semctl")
-	if err != nil {
-		t.Fatal(err)
-	}
+	semctl := testserver.Build(t, "cmd/semctl")
 	runAlone(t, setup{modes: "one balancer", serial: true}, func(f *fixture) {
 		f.setCapacity("s", 0)
 		network := f.proxy()
@@ -171,7 +168,7 @@ func TestShortLeaseSurvives5000Releases(t *testing.T) {
 
 func Test5000WaitersSurviveLeaderKill(t *testing.T) {
 	runAlone(t, setup{modes: "three balancer", serial: true}, func(f *fixture) {
-		f.setLeader("n0")
+		f.setLeader(f.nodes[0].ID)
 		f.setCapacity("s", 0)
 		c := f.ownProcess().newClient(f.T)
 		var tasks []*task

@@ -15,8 +15,6 @@ import (
 	"sync"
 	"testing"
 	"text/tabwriter"
-
-	"github.com/semserver/semserver/tests/internal/node"
 )
 
 // library describes a driver, and what its language allows.
@@ -42,7 +40,6 @@ const (
 
 var (
 	tempDir string    // lasts for all tests, and has a path that is short enough for a Unix socket
-	binary  string    // the path of semserver
 	modes   []string  // the selected modes
 	drivers []*driver // shared by the tests, because a JVM is slow to start
 	results = table{rows: map[string]map[string]string{}}
@@ -55,11 +52,6 @@ func TestMain(m *testing.M) {
 		log.Panic(err)
 	}
 	defer os.RemoveAll(tempDir)
-
-	binary, err = node.Build(tempDir)
-	if err != nil {
-		log.Panic(err)
-	}
 
 	modes = selection("MODES", defaultModes, defaultModes+","+optionalModes)
 	allDrivers := strings.Join(slices.Sorted(maps.Keys(libraries)), ",")

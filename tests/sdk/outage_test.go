@@ -47,7 +47,7 @@ func (f *fixture) outage(addr string, begin, end func()) {
 
 func TestOutageOfServers(t *testing.T) {
 	run(t, commonHealthyModes, func(f *fixture) {
-		f.outage(f.addrs[0], f.killAll, func() { f.must(f.restart()) })
+		f.outage(f.addrs[0], f.nodes.Kill, f.nodes.Start)
 	})
 }
 
@@ -64,7 +64,7 @@ func TestOutageOfQuorum(t *testing.T) {
 			f.nodes[1].Kill()
 			f.nodes[2].Kill()
 		}
-		f.outage(f.addrs[0], loseQuorum, func() { f.must(f.restart()) })
+		f.outage(f.addrs[0], loseQuorum, f.nodes.Start)
 	})
 }
 

@@ -5,14 +5,13 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // startCluster starts three nodes on which "jobs" has one permit. It also returns the last node and
 // the value for --addr.
-func startCluster(t *testing.T) (*node.Trio, *server, string) {
-	cluster := must(node.StartTrio(semserver, t.TempDir()))
-	t.Cleanup(cluster.Kill)
+func startCluster(t *testing.T) (*testserver.Cluster, *server, string) {
+	cluster := serverConfig().StartCluster(t, 3)
 	last := &server{Node: cluster.Nodes[2], t: t}
 	last.do("SEM.CREATE", "jobs", 1)
 	return cluster, last, strings.Join(cluster.Addrs(), ",")
@@ -21,7 +20,7 @@ func startCluster(t *testing.T) (*node.Trio, *server, string) {
 func TestJobsSurviveLeaderFailure(t *testing.T) {
 	t.Parallel()
 	cluster, s, addrs := startCluster(t)
-	command(t, addrs, "semctl node transfer n0").start().wantExit(0)
+	command(t, addrs, "semctl node transfer "+cluster.Nodes[0].ID).start().wantExit(0)
 	holder := job(t, addrs, "--lease 20s", untilDone).start()
 	holder.readPID("pid")
 	waiter := job(t, addrs, "--timeout 1m", "exit 8").start()
@@ -54,9 +53,7 @@ func TestQuorumLoss(t *testing.T) {
 	command(t, addrs, "semctl list --timeout 3s").start().wantExit(69).awaitOutput("leader")
 	command(t, addrs, "semctl node list").start().wantExit(0)
 
-	if err := cluster.Complete(); err != nil {
-		t.Fatal(err)
-	}
+	cluster.Start()
 	patient.wantExit(7)
 }
 
@@ -64,15 +61,13 @@ func TestNodeCommands(t *testing.T) {
 	t.Parallel()
 	s := start(t, "--node-id", "alpha")
 	command(t, s.Addr, "semctl node list").start().wantExit(0).awaitOutput(`LABEL +ROLE +VOTER .*\nalpha +leader +yes `)
-	command(t, s.Addr, "semctl node snapshot").start().wantExit(0).awaitOutput(s.dataDir)
+	command(t, s.Addr, "semctl node snapshot").start().wantExit(0).awaitOutput(s.DataDir)
 	command(t, s.Addr, "semctl node remove beta --yes").start().wantExit(1)
 }
 
 func TestNodeListBeforeBootstrap(t *testing.T) {
 	t.Parallel()
 	socket := filepath.Join(t.TempDir(), "s")
-	n := must(node.Launch(semserver, "127.0.0.1:0", t.TempDir(),
-		"--unix", socket, "--bootstrap-expect", "3", "--join", "127.0.0.1:1", "--peer-listen", "127.0.0.1:0"))
-	t.Cleanup(n.Kill)
+	serverConfig().New(t).Launch("--unix", socket, "--bootstrap-expect", "3", "--join", "127.0.0.1:1", "--peer-listen", "127.0.0.1:0")
 	command(t, socket, "semctl node list --timeout 30s").start().wantExit(0).awaitOutput("not joined a cluster")
 }

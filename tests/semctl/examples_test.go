@@ -11,7 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const examples = "../../examples/"
@@ -53,7 +53,7 @@ func TestExampleManifestsAreValidYAML(t *testing.T) {
 // TestPodsExample is not parallel, because its 121 processes would starve tests with short leases.
 func TestPodsExample(t *testing.T) {
 	s := start(t)
-	pods := must(node.Program(t.TempDir(), "examples/pods"))
+	pods := testserver.Build(t, "examples/pods")
 	p := command(t, s.Addr, pods+" -addr "+s.Addr).start().wantExit(0)
 	p.awaitOutput(`(?s)without semctl.* [1-9]\d* failed(.*with semctl run.* 0 failed){2}`)
 }

@@ -15,20 +15,16 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/proxy"
-	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
-
-// The binaries under test, built once.
-var semserver, semctl string
 
 func TestMain(m *testing.M) {
 	testutil.ResetSignals()
-	dir := must(os.MkdirTemp("", "semctl-tests-"))
-	defer os.RemoveAll(dir)
-	semserver, semctl = must(node.Build(dir)), must(node.Program(dir, "cmd/semctl"))
 	m.Run()
 }
+
+// semctlPath returns the path of the binary under test.
+func semctlPath(t *testing.T) string { return testserver.Build(t, "cmd/semctl") }
 
 // must panics if the test environment cannot be set up.
 func must[T any](v T, err error) T {
@@ -39,26 +35,27 @@ func must[T any](v T, err error) T {
 }
 
 // environment puts semctl in the PATH and points it at addr.
-func environment(addr string) []string {
+func environment(t *testing.T, addr string) []string {
 	env := slices.DeleteFunc(os.Environ(), func(v string) bool {
 		return strings.HasPrefix(v, "SEMCTL_") || strings.HasPrefix(v, "SEMSERVER_")
 	})
-	return append(env, "SEMSERVER_ADDR="+addr, "PATH="+filepath.Dir(semctl)+":"+os.Getenv("PATH"))
+	return append(env, "SEMSERVER_ADDR="+addr, "PATH="+filepath.Dir(semctlPath(t))+":"+os.Getenv("PATH"))
 }
 
 // server is a semserver process. Its helpers refer to the semaphore "jobs".
 type server struct {
-	*node.Node
-	t       *testing.T
-	dataDir string
+	*testserver.Node
+	t *testing.T
+}
+
+// serverConfig leaves out the race detector, because the tests renew short leases while many processes run.
+func serverConfig(flags ...string) testserver.Config {
+	return testserver.Config{Flags: flags, NoRace: true}
 }
 
 // startEmpty starts a server without semaphores.
 func startEmpty(t *testing.T, flags ...string) *server {
-	s := &server{t: t, dataDir: t.TempDir()}
-	s.Node = must(node.Start(semserver, must(node.FreeAddr()), s.dataDir, flags...))
-	t.Cleanup(func() { s.Kill() })
-	return s
+	return &server{Node: serverConfig(flags...).Start(t), t: t}
 }
 
 // start starts a server on which "jobs" has one permit.
@@ -68,10 +65,8 @@ func start(t *testing.T, flags ...string) *server {
 	return s
 }
 
-func (s *server) restart() { s.Node = must(node.Start(semserver, s.Addr, s.dataDir)) }
-
 func (s *server) do(args ...any) any {
-	c := resptest.NewClient(s.t, s.Addr)
+	c := s.Dial()
 	defer c.Close()
 	return c.MustDo(args...)
 }
@@ -83,7 +78,7 @@ func (s *server) occupy() (release func()) {
 }
 
 func (s *server) info() map[string]int64 {
-	c := resptest.NewClient(s.t, s.Addr)
+	c := s.Dial()
 	defer c.Close()
 	return c.Info("jobs")
 }
@@ -118,7 +113,7 @@ type process struct {
 // command prepares a shell command line. The command replaces the shell, so it receives signals.
 func command(t *testing.T, addr, line string, args ...string) *process {
 	p := &process{t: t, Cmd: exec.CommandContext(t.Context(), "sh", append([]string{"-c", "exec " + line}, args...)...)}
-	p.Dir, p.Env, p.Stdout, p.Stderr = t.TempDir(), environment(addr), &p.output, &p.output
+	p.Dir, p.Env, p.Stdout, p.Stderr = t.TempDir(), environment(t, addr), &p.output, &p.output
 	p.WaitDelay = 5 * time.Second
 	return p
 }

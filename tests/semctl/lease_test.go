@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // stubborn is a script that survives SIGTERM and records the time until it is killed.
@@ -122,7 +122,7 @@ func TestJobSurvivesServerRestart(t *testing.T) {
 	p.readPID("pid")
 	s.Kill()
 	p.awaitOutput("cannot renew")
-	s.restart()
+	s.Start()
 	p.awaitOutput(`\A.*cannot renew.*\n.*lease renewed\n\z`)
 	p.finish()
 	p.wantExit(0)
@@ -173,7 +173,7 @@ func TestRevokedPermit(t *testing.T) {
 func TestRenewalUsesRotatedClientCertificate(t *testing.T) {
 	t.Parallel()
 	serverCert, clientCert := testutil.NewAuthority(t).Issue(t, "127.0.0.1"), testutil.NewAuthority(t).Issue(t, "me")
-	addr := must(node.FreeAddr())
+	addr := testserver.FreeAddr(t)
 	s := start(t, "--tls-listen", addr, "--tls-cert", serverCert.Certificate, "--tls-key", serverCert.Key,
 		"--tls-client-ca", clientCert.Authority)
 	network := startProxy(t, addr)

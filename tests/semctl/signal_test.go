@@ -70,7 +70,7 @@ func TestJobStartsAfterSemctlIsDeleted(t *testing.T) {
 	t.Parallel()
 	s := start(t)
 	release := s.occupy()
-	p := command(t, s.Addr, `sh -c 'cp "$0" copy && exec ./copy run --sem jobs -- true' "$0"`, semctl).start()
+	p := command(t, s.Addr, `sh -c 'cp "$0" copy && exec ./copy run --sem jobs -- true' "$0"`, semctlPath(t)).start()
 	s.await("waiters", 1)
 	if err := os.Remove(p.Dir + "/copy"); err != nil {
 		t.Fatal(err)

@@ -9,7 +9,7 @@ import (
 
 // shell opens an interactive bash whose prompt shows the last exit status.
 func (s *server) shell() *terminal.Terminal {
-	term := terminal.New(s.t, environment(s.Addr))
+	term := terminal.New(s.t, environment(s.t, s.Addr))
 	term.Start(80, 24, `HISTFILE= PS1='[$?] ' exec bash --norc -i`)
 	term.Await("[0]")
 	return term
@@ -97,7 +97,7 @@ func TestOutageIsReportedWhileRetrying(t *testing.T) {
 	term := s.shell()
 	term.Enter("semctl list --timeout 1m")
 	term.Await("retrying for up to 1m")
-	s.restart()
+	s.Start()
 	term.Await("CAPACITY")
 }
 
@@ -111,7 +111,7 @@ func TestTop(t *testing.T) {
 
 	s.Kill()
 	term.Await("last update", "1/1")
-	s.restart()
+	s.Start()
 	s.do("SEM.CREATE", "later", 1)
 	term.Await("later")
 

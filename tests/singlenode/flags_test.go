@@ -7,13 +7,14 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestLimitsAreEnforced(t *testing.T) {
 	t.Parallel()
-	n := start(t, "--max-waiters", "1", "--max-semaphores", "2", "--max-wait", "50s", "--max-lease", "40s",
+	n := testserver.Start(t, "--max-waiters", "1", "--max-semaphores", "2", "--max-wait", "50s", "--max-lease", "40s",
 		"--default-lease", "7s", "--default-idle", "1h", "--max-clients", "4", "--default-capacity", "api:*=2")
-	a, b, c := dial(t, n), dial(t, n), dial(t, n)
+	a, b, c := n.Dial(), n.Dial(), n.Dial()
 	a.Want("OK", "SEM.CREATE", "pool", 1)
 
 	if g := a.Acquire("pool", "HOLDER", "a"); g.Leased > 7000 {
@@ -29,7 +30,7 @@ func TestLimitsAreEnforced(t *testing.T) {
 	refuse("ERR", "SEM.ACQUIRE", "pool", "WAIT", 50001)
 
 	b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 50000)
-	awaitWaiters(t, a, "pool", 1)
+	a.AwaitWaiters("pool", 1)
 	refuse("QUEUEFULL", "SEM.ACQUIRE", "pool", "HOLDER", "c", "WAIT", 50000)
 	if got := a.MustDo("SEM.ACQUIRE", "pool", "HOLDER", "c"); got != nil {
 		t.Errorf("without WAIT: got %v, want none", got)
@@ -44,8 +45,8 @@ func TestLimitsAreEnforced(t *testing.T) {
 	refuse("ERR", "SEM.ACQUIRE", "api:y")
 
 	c.Want("PONG", "PING")
-	dial(t, n).Want("PONG", "PING")
-	dial(t, n).WantError("MAXCLIENTS") // exceeds --max-clients
+	n.Dial().Want("PONG", "PING")
+	n.Dial().WantError("MAXCLIENTS") // exceeds --max-clients
 }
 
 func TestChangedPasswordNeedsNoRestart(t *testing.T) {
@@ -57,10 +58,10 @@ func TestChangedPasswordNeedsNoRestart(t *testing.T) {
 		}
 	}
 	write("old")
-	n := start(t, "--password-file", file)
-	dial(t, n).Want("OK", "AUTH", "old")
+	n := testserver.Start(t, "--password-file", file)
+	n.Dial().Want("OK", "AUTH", "old")
 	write("secret")
-	c := dial(t, n)
+	c := n.Dial()
 	testutil.Until(t, "the new password is accepted", func() bool {
 		reply, err := c.Do("AUTH", "secret")
 		return err == nil && reply == resptest.Simple("OK")

@@ -7,21 +7,22 @@ import (
 	"github.com/redis/go-redis/v9"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // After its read timeout, go-redis closes the connection and sends the command again.
 func TestGoRedisKeepsItsPositionAcrossRetries(t *testing.T) {
 	t.Parallel()
-	n := start(t)
+	n := testserver.Start(t)
 	c := redis.NewClient(&redis.Options{Addr: n.Addr, ReadTimeout: time.Second, MaxRetries: 100})
 	defer c.Close()
-	holder := dial(t, n)
+	holder := n.Dial()
 	holder.Acquire("pool", "HOLDER", "holder", "CAPACITY", 1, "PERSIST")
 	done := make(chan error, 1)
 	go func() { done <- c.Do(t.Context(), "SEM.ACQUIRE", "pool", "HOLDER", "first", "WAIT", 600_000).Err() }()
-	awaitWaiters(t, holder, "pool", 1)
-	dial(t, n).MustSend("SEM.ACQUIRE", "pool", "HOLDER", "second", "WAIT", 600_000)
-	awaitWaiters(t, holder, "pool", 2)
+	holder.AwaitWaiters("pool", 1)
+	n.Dial().MustSend("SEM.ACQUIRE", "pool", "HOLDER", "second", "WAIT", 600_000)
+	holder.AwaitWaiters("pool", 2)
 
 	dials := c.PoolStats().Misses
 	testutil.Until(t, "go-redis has reconnected twice", func() bool { return c.PoolStats().Misses >= dials+2 })

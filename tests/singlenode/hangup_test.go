@@ -6,28 +6,30 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
-func hangUps() []func(c *client) error {
-	return []func(c *client) error{
-		func(c *client) error { return c.Close() },
-		func(c *client) error { return c.Reset() },
-		func(c *client) error { return c.CloseWrite() },
+func hangUps() []func(c *resptest.Client) error {
+	return []func(c *resptest.Client) error{
+		func(c *resptest.Client) error { return c.Close() },
+		func(c *resptest.Client) error { return c.Reset() },
+		func(c *resptest.Client) error { return c.CloseWrite() },
 	}
 }
 
 func TestReleaseWakesExactlyOneInOrder(t *testing.T) {
 	t.Parallel()
 	const clients = 300
-	n := start(t)
-	a := dial(t, n)
+	n := testserver.Start(t)
+	a := n.Dial()
 	a.Want("OK", "SEM.CREATE", "pool", 1)
 	last := a.Acquire("pool", "HOLDER", "a", "PERSIST")
-	queue := make([]*client, clients)
+	queue := make([]*resptest.Client, clients)
 	for i := range queue {
-		queue[i] = dial(t, n)
+		queue[i] = n.Dial()
 		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
-		awaitWaiters(t, a, "pool", int64(i+1))
+		a.AwaitWaiters("pool", int64(i+1))
 	}
 
 	for i, w := range queue[:20] {
@@ -51,7 +53,7 @@ func TestReleaseWakesExactlyOneInOrder(t *testing.T) {
 // Holder b has two requests: a stale one in the pipeline of a closed connection, and a retry that is waiting.
 func TestStaleRequestDoesNotSupersedeRetry(t *testing.T) {
 	t.Parallel()
-	withAndWithoutTLS(t, func(t *testing.T, dial func() *client) {
+	withAndWithoutTLS(t, func(t *testing.T, dial func() *resptest.Client) {
 		a := dial()
 		a.Want("OK", "SEM.CREATE", "pool", 1)
 		for _, hangUp := range hangUps() {
@@ -59,16 +61,16 @@ func TestStaleRequestDoesNotSupersedeRetry(t *testing.T) {
 			old := dial()
 			old.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "x", "WAIT", 600000)
 			old.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
-			awaitWaiters(t, a, "pool", 1)
+			a.AwaitWaiters("pool", 1)
 			b := dial()
 			b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 600000)
-			awaitWaiters(t, a, "pool", 2)
+			a.AwaitWaiters("pool", 2)
 
 			if err := hangUp(old); err != nil {
 				t.Fatal(err)
 			}
 
-			awaitWaiters(t, a, "pool", 1)
+			a.AwaitWaiters("pool", 1)
 			a.Want(1, "SEM.RELEASE", "pool", "a")
 			if g := b.Granted(); g.Holder != "b" {
 				t.Errorf("got %+v, want a grant for b", g)
@@ -82,14 +84,14 @@ func TestStaleRequestDoesNotSupersedeRetry(t *testing.T) {
 //
 // This test is not parallel. A process that another test forks would keep the closed socket open until its exec.
 func TestHangUpJustBeforeTheRelease(t *testing.T) {
-	withAndWithoutTLS(t, func(t *testing.T, dial func() *client) {
+	withAndWithoutTLS(t, func(t *testing.T, dial func() *resptest.Client) {
 		a := dial()
 		a.Want("OK", "SEM.CREATE", "pool", 1)
 		for round := range 300 {
 			a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
 			b := dial()
 			b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("b", round), "WAIT", 600000, "LEASE", 600000)
-			awaitWaiters(t, a, "pool", 1)
+			a.AwaitWaiters("pool", 1)
 			if err := hangUps()[round%3](b); err != nil {
 				t.Fatal(err)
 			}
@@ -102,16 +104,16 @@ func TestHangUpJustBeforeTheRelease(t *testing.T) {
 // The grant may or may not be delivered, but no permit is lost and no waiter remains.
 func TestHangUpRacesWithTheRelease(t *testing.T) {
 	t.Parallel()
-	n := start(t)
-	a, observer := dial(t, n), dial(t, n)
+	n := testserver.Start(t)
+	a, observer := n.Dial(), n.Dial()
 	a.Want("OK", "SEM.CREATE", "pool", 1)
 	kept := 0
 	for round := range 1000 {
 		holder := fmt.Sprint("b", round)
 		a.Acquire("pool", "HOLDER", "a", "WAIT", 30000)
-		b := dial(t, n)
+		b := n.Dial()
 		b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", 600000, "LEASE", 600000)
-		awaitWaiters(t, observer, "pool", 1)
+		observer.AwaitWaiters("pool", 1)
 		closed := make(chan error)
 		go func() { closed <- hangUps()[round%2](b) }()
 		a.Want(1, "SEM.RELEASE", "pool", "a")

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func malformed() []string {
@@ -37,14 +37,14 @@ func malformed() []string {
 const memoryLimit = 1 << 30
 
 func TestHostileClientsDoNotAffectOthers(t *testing.T) {
-	n := start(t)
-	c := dial(t, n)
+	n := testserver.Start(t)
+	c := n.Dial()
 	c.Want("OK", "SEM.CREATE", "pool", 2)
 	baseline := runWorkers(t, n, 2*time.Second)
 
 	stop := make(chan struct{})
 	var hostile sync.WaitGroup
-	for _, attack := range []func(n *node.Node, stop <-chan struct{}){neverRead, neverRead, sendSlowly, openAndDrop, sendGarbage} {
+	for _, attack := range []func(n *testserver.Node, stop <-chan struct{}){neverRead, neverRead, sendSlowly, openAndDrop, sendGarbage} {
 		hostile.Go(func() { attack(n, stop) })
 	}
 	attacked := runWorkers(t, n, 6*time.Second)
@@ -68,19 +68,19 @@ func TestHostileClientsDoNotAffectOthers(t *testing.T) {
 }
 
 // runWorkers lets four clients acquire and release for d, and returns the p99 latency of a round.
-func runWorkers(t *testing.T, n *node.Node, d time.Duration) time.Duration {
+func runWorkers(t *testing.T, n *testserver.Node, d time.Duration) time.Duration {
 	t.Helper()
 	var mu sync.Mutex
 	var rounds []time.Duration
 	var all sync.WaitGroup
 	end := time.Now().Add(d)
 	for w := range 4 {
-		c := dial(t, n)
+		c := n.Dial()
 		all.Go(func() {
 			for i := 0; time.Now().Before(end); i++ {
 				began := time.Now()
 				holder := fmt.Sprint(w, "-", i)
-				reply, err := c.Do("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", testTimeout.Milliseconds())
+				reply, err := c.Do("SEM.ACQUIRE", "pool", "HOLDER", holder, "WAIT", resptest.Timeout.Milliseconds())
 				if _, invalid := resptest.AsGrant(reply); err != nil || invalid != nil {
 					t.Errorf("acquire with hostile clients: %v, %v", reply, err)
 					return
@@ -104,7 +104,7 @@ func runWorkers(t *testing.T, n *node.Node, d time.Duration) time.Duration {
 }
 
 // repeatAttack runs attack on new connections until stop is closed.
-func repeatAttack(n *node.Node, stop <-chan struct{}, attack func(c *resptest.Conn)) {
+func repeatAttack(n *testserver.Node, stop <-chan struct{}, attack func(c *resptest.Conn)) {
 	for {
 		select {
 		case <-stop:
@@ -120,7 +120,7 @@ func repeatAttack(n *node.Node, stop <-chan struct{}, attack func(c *resptest.Co
 	}
 }
 
-func neverRead(n *node.Node, stop <-chan struct{}) {
+func neverRead(n *testserver.Node, stop <-chan struct{}) {
 	commands := resptest.Encode(nil, "ECHO", strings.Repeat("x", 10_000))
 	for range 5 {
 		commands = append(commands, commands...)
@@ -140,7 +140,7 @@ func neverRead(n *node.Node, stop <-chan struct{}) {
 }
 
 // sendSlowly keeps 50 connections open that each send one byte per second.
-func sendSlowly(n *node.Node, stop <-chan struct{}) {
+func sendSlowly(n *testserver.Node, stop <-chan struct{}) {
 	var all sync.WaitGroup
 	for range 50 {
 		all.Go(func() {
@@ -161,7 +161,7 @@ func sendSlowly(n *node.Node, stop <-chan struct{}) {
 	all.Wait()
 }
 
-func openAndDrop(n *node.Node, stop <-chan struct{}) {
+func openAndDrop(n *testserver.Node, stop <-chan struct{}) {
 	var count atomic.Int64
 	repeatAttack(n, stop, func(c *resptest.Conn) {
 		switch count.Add(1) % 4 {
@@ -175,7 +175,7 @@ func openAndDrop(n *node.Node, stop <-chan struct{}) {
 	})
 }
 
-func sendGarbage(n *node.Node, stop <-chan struct{}) {
+func sendGarbage(n *testserver.Node, stop <-chan struct{}) {
 	all := malformed()
 	next := 0
 	repeatAttack(n, stop, func(c *resptest.Conn) {

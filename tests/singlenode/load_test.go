@@ -9,6 +9,7 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const (
@@ -20,8 +21,8 @@ const (
 // Clients acquire, renew, release and disconnect at random. The check uses only the replies that they receive.
 func TestRandomClientsNeverExceedCapacity(t *testing.T) {
 	t.Parallel()
-	n := start(t)
-	admin := dial(t, n)
+	n := testserver.Start(t)
+	admin := n.Dial()
 	admin.Want("OK", "SEM.CREATE", "pool", loadCapacity)
 	seed := rand.Uint64()
 	t.Logf("seed %d", seed)
@@ -137,18 +138,18 @@ func (c *randomClient) acquire() error {
 		c.hangUp()
 		return nil
 	}
-	reply, err := c.conn.Receive(testTimeout)
+	reply, err := c.conn.Receive(resptest.Timeout)
 	if err != nil {
 		return fmt.Errorf("acquire with WAIT %d: %w", wait, err)
 	}
 	if reply == nil {
 		return nil
 	}
-	slots, err := slotsOf(reply)
-	if err != nil {
-		return err
+	grant, err := resptest.AsGrant(reply)
+	if err != nil || len(grant.Slots) == 0 {
+		return fmt.Errorf("got %v, want a grant with its slots", reply)
 	}
-	c.checker.granted(g, slots)
+	c.checker.granted(g, grant.Slots)
 	return c.hold(g, lease)
 }
 
@@ -182,20 +183,4 @@ func (c *randomClient) hold(g *heldGrant, lease time.Duration) error {
 		return fmt.Errorf("release of %s within its lease: got %v, want 1", g.holder, reply)
 	}
 	return nil
-}
-
-// slotsOf returns the slots in a reply to SEM.ACQUIRE with SLOTS.
-func slotsOf(reply any) ([]int64, error) {
-	parts, ok := reply.([]any)
-	if !ok || len(parts) != 6 {
-		return nil, fmt.Errorf("got %v, want a grant with its slots", reply)
-	}
-	var slots []int64
-	for _, run := range parts[5].([]any) {
-		ends := run.([]any)
-		for slot := ends[0].(int64); slot <= ends[1].(int64); slot++ {
-			slots = append(slots, slot)
-		}
-	}
-	return slots, nil
 }

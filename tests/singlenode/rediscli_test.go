@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/node"
 	"github.com/semserver/semserver/tests/internal/terminal"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 // interactive is redis-cli in a terminal.
@@ -18,7 +18,7 @@ type interactive struct {
 	addr string
 }
 
-func startRedisCLI(t *testing.T, n *node.Node, flags string) *interactive {
+func startRedisCLI(t *testing.T, n *testserver.Node, flags string) *interactive {
 	t.Helper()
 	cli := &interactive{terminal.New(t, append(os.Environ(), "HOME="+t.TempDir())), t, n.Addr}
 	host, port, _ := strings.Cut(n.Addr, ":")
@@ -43,7 +43,7 @@ func (cli *interactive) awaitPrompt() string {
 
 func TestRedisCLIStartsWithoutAWarning(t *testing.T) {
 	t.Parallel()
-	n := start(t)
+	n := testserver.Start(t)
 	for _, flags := range []string{"", "-2", "-3"} {
 		cli := startRedisCLI(t, n, flags)
 		cli.Enter("PING")
@@ -56,7 +56,7 @@ func TestRedisCLIStartsWithoutAWarning(t *testing.T) {
 
 func TestRedisCLICompletesAndHints(t *testing.T) {
 	t.Parallel()
-	n := start(t)
+	n := testserver.Start(t)
 	const hint = "SEM.ACQUIRE key [HOLDER id] [PERMITS n] [LEASE ms|PERSIST] [WAIT ms] [ASYNC tag] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]"
 	for _, flags := range []string{"", "-3"} {
 		cli := startRedisCLI(t, n, flags)

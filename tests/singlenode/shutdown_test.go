@@ -11,31 +11,31 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func TestGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
 	t.Parallel()
-	data := t.TempDir()
-	n := startOn(t, "127.0.0.1:0", data, "--waiter-grace", "10ms")
-	a := dial(t, n)
+	n := testserver.Config{}.New(t)
+	n.Start("--waiter-grace", "10ms")
+	a := n.Dial()
 	a.Want("OK", "SEM.CREATE", "pool", 2, "MAXHOLD", 900000)
 	began := time.Now()
 	kept := a.Acquire("pool", "HOLDER", "kept", "LEASE", 600000)
 	a.Acquire("pool", "HOLDER", "released")
 	a.Want(1, "SEM.RELEASE", "pool", "released")
 	second := a.Acquire("pool", "HOLDER", "second", "LEASE", 600000)
-	queue := make([]*client, 20)
+	queue := make([]*resptest.Client, 20)
 	for i := range queue {
-		queue[i] = dial(t, n)
+		queue[i] = n.Dial()
 		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", fmt.Sprint("w", i), "WAIT", 600000)
 	}
-	awaitWaiters(t, a, "pool", int64(len(queue)))
+	a.AwaitWaiters("pool", int64(len(queue)))
 
-	stop(t, n)
+	n.Stop()
 	for _, w := range queue {
 		w.WantError("SHUTDOWN")
-		if _, err := w.Receive(testTimeout); err != io.EOF {
+		if _, err := w.Receive(resptest.Timeout); err != io.EOF {
 			t.Fatalf("after SHUTDOWN: got %v, want the connection closed", err)
 		}
 	}
@@ -44,10 +44,9 @@ func TestGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
 		t.Fatal("a stopped node accepts connections")
 	}
 
-	n = startOn(t, n.Addr, data)
-	defer stop(t, n)
-	a = dial(t, n)
-	awaitWaiters(t, a, "pool", 0) // no waiter reconnects
+	n.Start()
+	a = n.Dial()
+	a.AwaitWaiters("pool", 0) // no waiter reconnects
 	if err := a.CheckUsage("pool", 2, 0, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -68,46 +67,43 @@ func TestGracefulStopAnswersWaitersAndKeepsGrants(t *testing.T) {
 
 func TestRestartKeepsQueuePositions(t *testing.T) {
 	t.Parallel()
-	data := t.TempDir()
-	n := startOn(t, "127.0.0.1:0", data, "--waiter-grace", "1m")
-	admin := dial(t, n)
+	n := testserver.Config{}.New(t)
+	n.Start("--waiter-grace", "1m")
+	admin := n.Dial()
 	admin.Want("OK", "SEM.CREATE", "pool", 0)
-	queue, names := make([]*client, 5), make([]string, 5)
+	queue, names := make([]*resptest.Client, 5), make([]string, 5)
 	for i := range queue {
 		names[i] = fmt.Sprint("w", i)
-		queue[i] = dial(t, n)
+		queue[i] = n.Dial()
 		queue[i].MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
-		admin.awaitQueue("pool", names[:i+1]...)
+		admin.AwaitQueue("pool", names[:i+1]...)
 	}
 
-	stop(t, n)
+	n.Stop()
 	for _, w := range queue {
 		w.WantError("SHUTDOWN")
 	}
-	n = startOn(t, n.Addr, data)
-	defer stop(t, n)
-	admin = dial(t, n)
+	n.Start()
+	admin = n.Dial()
 
 	for _, i := range []int{3, 1, 4, 0, 2} {
-		dial(t, n).MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
+		n.Dial().MustSend("SEM.ACQUIRE", "pool", "HOLDER", names[i], "WAIT", 600000)
 	}
-	admin.awaitReconnects("pool")
-	admin.awaitQueue("pool", names...)
+	admin.AwaitReconnects("pool")
+	admin.AwaitQueue("pool", names...)
 }
 
 func TestLeaseContinuesAfterACrash(t *testing.T) {
 	t.Parallel()
-	data := t.TempDir()
-	n := startOn(t, "127.0.0.1:0", data)
-	a := dial(t, n)
+	n := testserver.Start(t)
+	a := n.Dial()
 	a.Want("OK", "SEM.CREATE", "pool", 1)
 	began := time.Now()
 	old := a.Acquire("pool", "HOLDER", "a", "LEASE", 1500)
-	kill(t, n)
+	n.Kill()
 
-	n = startOn(t, n.Addr, data)
-	defer stop(t, n)
-	b := dial(t, n)
+	n.Start()
+	b := n.Dial()
 	g := b.Acquire("pool", "HOLDER", "b", "WAIT", 60000)
 	if took := time.Since(began); took < 1500*time.Millisecond {
 		t.Errorf("a lease of 1.5s expired after %v", took)
@@ -121,23 +117,16 @@ func TestShutdownSignals(t *testing.T) {
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
 		t.Run(signal.String(), func(t *testing.T) {
 			t.Parallel()
-			n := startOn(t, "127.0.0.1:0", t.TempDir())
-			w := dial(t, n)
+			n := testserver.Start(t)
+			w := n.Dial()
 			w.Want("OK", "SEM.CREATE", "pool", 0)
 			w.MustSend("SEM.ACQUIRE", "pool", "WAIT", 600000)
-			awaitWaiters(t, dial(t, n), "pool", 1)
+			n.Dial().AwaitWaiters("pool", 1)
 
-			if err := n.Process.Signal(signal); err != nil {
-				t.Fatal(err)
-			}
+			n.Signal(signal)
 
 			w.WantError("SHUTDOWN")
-			select {
-			case <-n.Exited():
-			case <-time.After(testTimeout):
-				t.Error("the node did not stop")
-			}
-			stop(t, n) // checks the exit status
+			n.AwaitExit()
 		})
 	}
 }
@@ -145,27 +134,21 @@ func TestShutdownSignals(t *testing.T) {
 // signalDelay is how long a node normally takes to exit on a signal. A slow machine can only hide a failure.
 const signalDelay = 200 * time.Millisecond
 
+// This test is not parallel. A process that another test forks could keep the script open for writing, and then it
+// cannot be executed.
 func TestSIGHUPIsIgnoredUnderNohup(t *testing.T) {
-	t.Parallel()
 	nohup := filepath.Join(t.TempDir(), "nohup")
-	script := fmt.Sprintf("#!/bin/sh\ntrap '' HUP\nexec %s \"$@\"\n", binary)
+	script := fmt.Sprintf("#!/bin/sh\ntrap '' HUP\nexec %s \"$@\"\n", testserver.Build(t, "cmd/semserver"))
 	if err := os.WriteFile(nohup, []byte(script), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	n, err := node.Start(nohup, "127.0.0.1:0", t.TempDir())
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer stop(t, n)
+	n := testserver.Config{Binary: nohup}.Start(t)
 
-	if err := n.Process.Signal(syscall.SIGHUP); err != nil {
-		t.Fatal(err)
-	}
+	n.Signal(syscall.SIGHUP)
 
-	select {
-	case <-n.Exited():
-		t.Error("the node exited on SIGHUP")
-	case <-time.After(signalDelay):
+	time.Sleep(signalDelay)
+	if !n.Running() {
+		t.Fatal("the node exited on SIGHUP")
 	}
-	dial(t, n).Want("PONG", "PING")
+	n.Dial().Want("PONG", "PING")
 }

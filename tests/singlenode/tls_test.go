@@ -13,7 +13,7 @@ import (
 
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/resptest"
-	"github.com/semserver/semserver/tests/internal/node"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 func tlsFlags(p testutil.CertFiles) []string {
@@ -32,26 +32,26 @@ func clientTLS(t *testing.T, ca *testutil.Authority, clientFiles testutil.CertFi
 	return cfg
 }
 
-func dialTLS(t *testing.T, addr string, cfg *tls.Config) *client {
+func dialTLS(t *testing.T, addr string, cfg *tls.Config) *resptest.Client {
 	t.Helper()
 	c, err := resptest.DialTLS(addr, cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = c.Close() }) // the test may have closed it
-	return &client{&resptest.Client{TB: t, Conn: c}}
+	return &resptest.Client{TB: t, Conn: c}
 }
 
-func withAndWithoutTLS(t *testing.T, test func(t *testing.T, dial func() *client)) {
+func withAndWithoutTLS(t *testing.T, test func(t *testing.T, dial func() *resptest.Client)) {
 	t.Run("plain", func(t *testing.T) {
-		n := start(t)
-		test(t, func() *client { return dial(t, n) })
+		n := testserver.Start(t)
+		test(t, n.Dial)
 	})
 	t.Run("TLS", func(t *testing.T) {
 		ca := testutil.NewAuthority(t)
 		files := ca.Issue(t, "127.0.0.1")
-		n, cfg := start(t, tlsFlags(files)...), clientTLS(t, ca, files)
-		test(t, func() *client { return dialTLS(t, n.Addr, cfg) })
+		n, cfg := testserver.Start(t, tlsFlags(files)...), clientTLS(t, ca, files)
+		test(t, func() *resptest.Client { return dialTLS(t, n.Addr, cfg) })
 	})
 }
 
@@ -71,9 +71,10 @@ func TestRedisCLIWithCertificates(t *testing.T) {
 	t.Parallel()
 	ca := testutil.NewAuthority(t)
 	server, clientFiles := ca.Issue(t, "127.0.0.1", "::1"), ca.Issue(t, "me")
-	for _, listen := range []string{"127.0.0.1:0", "[::1]:0"} {
-		n := startOn(t, listen, t.TempDir(), append(tlsFlags(server), "--tls-client-ca", server.Authority)...)
-		t.Cleanup(func() { stop(t, n) })
+	for _, listen := range []string{"127.0.0.1", "::1"} {
+		n := testserver.Config{Flags: append(tlsFlags(server), "--tls-client-ca", server.Authority)}.New(t)
+		n.Addr = testserver.FreeAddrOn(t, listen)
+		n.Start()
 		trust := []string{"--tls", "--cacert", clientFiles.Authority}
 		withCert := append(trust, "--cert", clientFiles.Certificate, "--key", clientFiles.Key)
 
@@ -96,17 +97,14 @@ func TestTLSAndPlaintextPorts(t *testing.T) {
 	t.Parallel()
 	ca := testutil.NewAuthority(t)
 	files := ca.Issue(t, "127.0.0.1")
-	addr, err := node.FreeAddr()
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := start(t, append(tlsFlags(files), "--tls-listen", addr)...)
-	before, after := dial(t, n), dialTLS(t, addr, clientTLS(t, ca, files))
+	addr := testserver.FreeAddr(t)
+	n := testserver.Start(t, append(tlsFlags(files), "--tls-listen", addr)...)
+	before, after := n.Dial(), dialTLS(t, addr, clientTLS(t, ca, files))
 
 	before.Want("OK", "SEM.CREATE", "pool", 1)
 	before.Acquire("pool", "HOLDER", "a")
 	after.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 60000)
-	awaitWaiters(t, before, "pool", 1)
+	before.AwaitWaiters("pool", 1)
 	before.Want(1, "SEM.RELEASE", "pool", "a")
 	after.Granted()
 
@@ -126,7 +124,7 @@ func TestCertificatesAreReloaded(t *testing.T) {
 	old, next := testutil.NewAuthority(t), testutil.NewAuthority(t)
 	files := old.Issue(t, "127.0.0.1")
 	newClientFiles := next.Issue(t, "me")
-	n := start(t, append(tlsFlags(files), "--tls-client-ca", files.Authority)...)
+	n := testserver.Start(t, append(tlsFlags(files), "--tls-client-ca", files.Authority)...)
 	a := dialTLS(t, n.Addr, clientTLS(t, old, files))
 	a.Want("PONG", "PING")
 

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"net"
 	"sync"
-
-	"github.com/semserver/semserver/tests/internal/node"
 )
 
 // Network proxies all traffic between the nodes. It is safe for concurrent use.
@@ -22,30 +20,25 @@ type Network struct {
 	closed         bool
 }
 
-// New starts a healthy network for n nodes.
-func New(n int) (*Network, error) {
-	nw := &Network{rules: map[Link]Rule{}, changed: make(chan struct{}), conns: map[*conn]struct{}{}}
-	for i := 1; i <= n; i++ {
-		target, err := node.FreeAddrOn(fmt.Sprintf("127.0.1.%d", i))
-		if err != nil {
-			nw.Close()
-			return nil, err
-		}
+// NodeIP returns the IP address that node i must listen on and dial from.
+func NodeIP(i int) string { return fmt.Sprintf("127.0.1.%d", i) }
+
+// New starts a healthy network. The targets are the peer addresses on which the nodes listen, each on its NodeIP.
+func New(targets ...string) (*Network, error) {
+	nw := &Network{targets: targets, rules: map[Link]Rule{}, changed: make(chan struct{}), conns: map[*conn]struct{}{}}
+	for i := 1; i <= len(targets); i++ {
 		l, err := net.Listen("tcp", fmt.Sprintf("127.0.2.%d:0", i))
 		if err != nil {
 			nw.Close()
 			return nil, fmt.Errorf("proxy of node %d: %w", i, err)
 		}
-		nw.targets, nw.listeners = append(nw.targets, target), append(nw.listeners, l)
+		nw.listeners = append(nw.listeners, l)
 	}
 	for i, l := range nw.listeners {
 		nw.wg.Go(func() { nw.accept(l, i+1) })
 	}
 	return nw, nil
 }
-
-// Listen returns the peer address that node i must listen on and dial from.
-func (nw *Network) Listen(i int) string { return nw.targets[i-1] }
 
 // Advertise returns the peer address that node i must advertise.
 func (nw *Network) Advertise(i int) string { return nw.listeners[i-1].Addr().String() }
@@ -123,9 +116,9 @@ func (nw *Network) accept(l net.Listener, to int) {
 		if err != nil {
 			return // closed
 		}
-		var from int
 		sourceIP := source.RemoteAddr().(*net.TCPAddr).IP.String()
-		if _, err := fmt.Sscanf(sourceIP, "127.0.1.%d", &from); err != nil || from < 1 || from > len(nw.listeners) {
+		from, ok := nw.nodeAt(sourceIP)
+		if !ok {
 			nw.reject(source, fmt.Sprintf("%s dialed node %d", sourceIP, to))
 			continue
 		}
@@ -139,6 +132,16 @@ func (nw *Network) accept(l net.Listener, to int) {
 			c.serve(nw.targets[to-1])
 		})
 	}
+}
+
+// nodeAt returns the number of the node that has this IP address.
+func (nw *Network) nodeAt(ip string) (node int, ok bool) {
+	for i := 1; i <= len(nw.targets); i++ {
+		if NodeIP(i) == ip {
+			return i, true
+		}
+	}
+	return 0, false
 }
 
 func (nw *Network) track(c *conn) bool {

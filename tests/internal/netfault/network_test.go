@@ -25,17 +25,32 @@ const (
 	quietPeriod = 100 * time.Millisecond
 )
 
-// newEchoNetwork returns a network of two nodes in which node 2 is an echo server.
+// newNetwork returns a network of two nodes, and the listeners of the nodes.
+func newNetwork(t *testing.T) (nw *Network, first, second net.Listener) {
+	t.Helper()
+	listen := func(node int) net.Listener {
+		l, err := net.Listen("tcp", NodeIP(node)+":0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(func() { l.Close() })
+		return l
+	}
+	first = listen(1)
+	second = listen(2)
+	nw, err := New(first.Addr().String(), second.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nw.Close)
+	return nw, first, second
+}
+
+// newEchoNetwork returns a network of two nodes in which node 1 is down and node 2 is an echo server.
 func newEchoNetwork(t *testing.T) *Network {
 	t.Helper()
-	nw, err := New(2)
-	if err != nil {
-		t.Fatal(err)
-	}
-	l, err := net.Listen("tcp", nw.Listen(2))
-	if err != nil {
-		t.Fatal(err)
-	}
+	nw, first, l := newNetwork(t)
+	first.Close()
 	var echoes sync.WaitGroup
 	echoes.Go(func() {
 		for {
@@ -186,12 +201,7 @@ func TestHold(t *testing.T) {
 }
 
 func TestHoldIsDirectional(t *testing.T) {
-	nw := newEchoNetwork(t)
-	l, err := net.Listen("tcp", nw.Listen(1))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer l.Close()
+	nw, l, _ := newNetwork(t)
 	dialed, err := dialFrom("127.0.1.2", nw.Advertise(1))
 	if err != nil {
 		t.Fatal(err)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/tests/chaos/internal/history"
-	"github.com/semserver/semserver/tests/chaos/internal/testcluster"
+	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
 const pollInterval = 60 * time.Millisecond
@@ -13,7 +13,7 @@ const pollInterval = 60 * time.Millisecond
 // Watcher polls one node for queues, counters and its Raft role. It is not safe for concurrent use.
 type Watcher struct {
 	*Caller
-	Node       int
+	Node       *testserver.Node
 	Semaphores []Semaphore
 }
 
@@ -21,14 +21,15 @@ type Watcher struct {
 func (w *Watcher) Run(ctx context.Context) {
 	defer w.Close()
 	for i := 0; ctx.Err() == nil; i++ {
-		if role, term, err := testcluster.Role(w.Addrs[w.Node-1]); err == nil && role == "leader" {
-			w.History.AddLeader(w.Node, term)
+		status, err := w.Node.Raft()
+		if err == nil && status.Role == "leader" {
+			w.History.AddLeader(w.Node.Number, status.Term)
 		}
-		w.UseNode(w.Node)
+		w.UseNode(w.Node.Number)
 		s := w.Semaphores[i%len(w.Semaphores)]
 		w.Do(history.Op{Kind: history.Waiters, Key: s.Key})
 		if i%3 == 0 {
-			w.UseNode(w.Node)
+			w.UseNode(w.Node.Number)
 			w.Do(history.Op{Kind: history.Info, Key: s.Key})
 		}
 		<-time.After(pollInterval)

@@ -1,4 +1,4 @@
-package testcluster
+package testserver
 
 import "golang.org/x/sys/unix"
 

@@ -2,43 +2,17 @@ package goclient
 
 import (
 	"errors"
-	"log"
-	"os"
 	"testing"
 
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/internal/testutil"
-	"github.com/semserver/semserver/tests/internal/node"
 )
-
-// binary is the path of semserver, built once for all tests.
-var binary string
-
-func TestMain(m *testing.M) {
-	dir, err := os.MkdirTemp("", "semserver-client-")
-	if err != nil {
-		log.Panic(err)
-	}
-	defer os.RemoveAll(dir)
-	if binary, err = node.Build(dir); err != nil {
-		log.Panic(err)
-	}
-	m.Run()
-}
 
 func wantErr(t *testing.T, got, want error) {
 	t.Helper()
 	if !errors.Is(got, want) {
 		t.Fatalf("error = %v, want %v", got, want)
 	}
-}
-
-func startServer(t *testing.T, flags ...string) string {
-	t.Helper()
-	n, err := node.Start(binary, "127.0.0.1:0", t.TempDir(), flags...)
-	wantErr(t, err, nil)
-	t.Cleanup(n.Kill)
-	return n.Addr
 }
 
 func open(t *testing.T, config client.Config) *client.Client {

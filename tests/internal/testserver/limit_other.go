@@ -1,6 +1,6 @@
 //go:build !linux
 
-package testcluster
+package testserver
 
 import "errors"
 

@@ -1,6 +1,0 @@
-//go:build !race
-
-package crash
-
-// buildFlags builds the server with the race detector if the tests use it.
-func buildFlags() []string { return nil }

@@ -1,0 +1,257 @@
+package testserver
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/process"
+	"github.com/semserver/semserver/internal/testutil/resptest"
+)
+
+// state is what the test has last done to a node.
+type state int
+
+const (
+	down   state = iota // never started, or the test has seen it exit
+	up                  // launched; it may have exited by itself since
+	paused              // launched, and then sent SIGSTOP
+)
+
+// Node is a server across its restarts. A change to an exported field takes effect at the next start.
+type Node struct {
+	Addr    string   // the address for Redis clients
+	HTTP    string   // the address of the HTTP API
+	DataDir string   // empty in Redis mode
+	Flags   []string // passed after the flags that the other fields imply, so they take precedence
+
+	// These are set only in a Cluster.
+	Number int    // counts from 1, as package netfault does
+	ID     string // the value of --node-id: n1, n2 and so on
+	Peer   string // the address that other nodes dial
+
+	t          testing.TB
+	binary     string
+	redis      string // the URL of the Redis in Redis mode
+	peerListen string // differs from Peer if Cluster.Network stands in between
+
+	state state
+
+	// processes has one element for each launch, because all their logs are checked in the end.
+	// Invariant: all but the last have exited.
+	processes []*process.Process
+}
+
+// String returns the node's ID in a cluster, and its address otherwise.
+func (n *Node) String() string {
+	if n.ID != "" {
+		return n.ID
+	}
+	return n.Addr
+}
+
+// Start launches the node and waits until it is ready. The flags apply to this start only.
+func (n *Node) Start(flags ...string) {
+	n.t.Helper()
+	n.Launch(flags...)
+	n.AwaitReady()
+}
+
+// Launch is like Start, but does not wait. It does nothing if the node is running.
+func (n *Node) Launch(flags ...string) {
+	n.t.Helper()
+	if n.Running() {
+		return
+	}
+
+	testutil.ResetSignals()
+	cmd := exec.Command(n.binary, slices.Concat(n.impliedFlags(), n.Flags, flags)...)
+	cmd.Env = append(os.Environ(), raceOptions(n.t))
+	p, err := process.Start(cmd, func(line string) bool { return strings.Contains(line, `"msg":"ready"`) })
+	if err != nil {
+		n.t.Fatalf("node %v: %v", n, err)
+	}
+	n.processes = append(n.processes, p)
+	n.state = up
+}
+
+func (n *Node) impliedFlags() []string {
+	flags := []string{"--listen", n.Addr, "--http", n.HTTP, "--log-format", "json"}
+	if n.redis != "" {
+		return append(flags, "--redis", n.redis)
+	}
+
+	flags = append(flags, "--data-dir", n.DataDir)
+	if n.ID != "" {
+		flags = append(flags, "--node-id", n.ID)
+	}
+	if n.Peer != "" {
+		flags = append(flags, "--peer-listen", n.peerListen, "--peer-advertise", n.Peer)
+	}
+	return flags
+}
+
+// current returns the latest process. The node must have been launched.
+func (n *Node) current() *process.Process { return n.processes[len(n.processes)-1] }
+
+// AwaitReady waits until the node serves clients. A node of a cluster needs a quorum for that.
+func (n *Node) AwaitReady() {
+	n.t.Helper()
+	if err := n.current().AwaitReady(); err != nil {
+		n.t.Fatalf("node %v: %v", n, err)
+	}
+}
+
+// Running reports whether the node has a process, even a paused one.
+func (n *Node) Running() bool { return n.state != down && n.current().Running() }
+
+// Stop shuts the node down with SIGTERM. The exit status must be 0.
+func (n *Node) Stop() {
+	n.t.Helper()
+	n.Signal(syscall.SIGTERM)
+	n.Resume()
+	n.AwaitExit()
+}
+
+// Restart stops the node gracefully and starts it again.
+func (n *Node) Restart() {
+	n.t.Helper()
+	n.Stop()
+	n.Start()
+}
+
+// Kill ends the node with SIGKILL, like a crash. It does nothing if the node is down.
+func (n *Node) Kill() {
+	if n.state == down {
+		return
+	}
+	n.current().Kill()
+	n.state = down
+}
+
+// Signal sends a signal, and does not wait for its effect.
+func (n *Node) Signal(signal syscall.Signal) { n.current().Signal(signal) }
+
+// AwaitExit waits until the node exits with status 0.
+func (n *Node) AwaitExit() {
+	n.t.Helper()
+	err := n.current().AwaitExit()
+	n.state = down
+	if err != nil {
+		n.t.Errorf("node %v: %v, want exit status 0", n, err)
+	}
+}
+
+// AwaitFailure waits until the node exits with status 1. It must have logged the messages.
+func (n *Node) AwaitFailure(messages ...string) {
+	n.t.Helper()
+	err := n.current().AwaitExit()
+	n.state = down
+
+	exit, ok := errors.AsType[*exec.ExitError](err)
+	if !ok || exit.ExitCode() != 1 {
+		n.t.Fatalf("node %v: got %v, want exit status 1", n, err)
+	}
+	for _, message := range messages {
+		if !strings.Contains(n.Log(), message) {
+			n.t.Errorf("node %v: the log does not contain %q", n, message)
+		}
+	}
+}
+
+// Pause freezes the node with SIGSTOP. Clients can still connect, but they get no reply.
+func (n *Node) Pause() {
+	if n.state == up {
+		n.current().Pause()
+		n.state = paused
+	}
+}
+
+// Resume undoes Pause. It does nothing if the node is not paused.
+func (n *Node) Resume() {
+	if n.state == paused {
+		n.current().Resume()
+		n.state = up
+	}
+}
+
+// BreakDisk makes every write to a file fail, until RepairDisk or the next start. It requires Linux.
+func (n *Node) BreakDisk() {
+	n.t.Helper()
+	n.limitFileSize(0)
+}
+
+// RepairDisk undoes BreakDisk. The node may have exited in the meantime.
+func (n *Node) RepairDisk() {
+	n.t.Helper()
+	n.limitFileSize(unlimited)
+}
+
+func (n *Node) limitFileSize(size uint64) {
+	n.t.Helper()
+	if !n.Running() {
+		return
+	}
+	err := limitFileSize(n.Pid(), size)
+	justExited := errors.Is(err, syscall.ESRCH)
+	if err != nil && !justExited {
+		n.t.Fatalf("node %v: limit the file size: %v", n, err)
+	}
+}
+
+// Wipe deletes the data directory. The node must be down.
+func (n *Node) Wipe() {
+	n.t.Helper()
+	if err := os.RemoveAll(n.DataDir); err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+// Dial opens a connection that is closed when the test ends.
+func (n *Node) Dial() *resptest.Client {
+	n.t.Helper()
+	return resptest.NewClient(n.t, n.Addr)
+}
+
+// Pid returns the ID of the latest process.
+func (n *Node) Pid() int { return n.current().Pid() }
+
+// Resident returns the resident memory in bytes. It requires Linux. Any goroutine may call it.
+func (n *Node) Resident() (int64, error) {
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
+	if err != nil {
+		return 0, fmt.Errorf("read memory use: %w", err)
+	}
+	for line := range strings.Lines(string(status)) {
+		var kib int64
+		if _, err := fmt.Sscanf(line, "VmRSS: %d kB", &kib); err == nil {
+			return kib << 10, nil
+		}
+	}
+	return 0, errors.New("read memory use: no VmRSS")
+}
+
+// finish runs when the test ends.
+func (n *Node) finish() {
+	switch {
+	case n.state == down:
+	case !n.Running():
+		n.AwaitExit() // reports an exit that the test did not expect
+	case n.Number != 0:
+		n.Kill() // the last nodes of a cluster would wait in vain for a quorum
+	default:
+		n.Stop()
+	}
+
+	log := n.fullLog()
+	CheckLog(n.t, "node "+n.String(), log)
+	if n.t.Failed() && log != "" {
+		n.t.Logf("end of the log of node %v:\n%s", n, lastLines(log, shownLines))
+	}
+}
