@@ -30,6 +30,10 @@ run: ## Run one node with default settings (ARGS='--flag …' adds flags)
 test: redis ## Run the tests of all packages outside tests/ and check the repository
 	$(GO) test -p 4 $$($(GO) list ./... | grep -v '/semserver/tests') ./tests/repository
 
+.PHONY: test-e2e
+test-e2e: redis terminal prometheus ## Run the Go tests in tests/, which start real servers (SUITE=cluster ARGS='-run Restore')
+	$(GO) test -p 3 -timeout 20m ./tests/$(or $(SUITE),...) $(ARGS)
+
 .PHONY: test-all
 test-all: redis terminal prometheus ## Run all tests with the race detector, then test the client libraries
 	GORACE='suppressions=$(CURDIR)/tools/race-suppressions.txt' $(GO) test -race -p 3 -timeout 20m ./...

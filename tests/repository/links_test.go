@@ -91,3 +91,11 @@ func read(t *testing.T, path string) string {
 	}
 	return string(text)
 }
+
+// The example is a copy of a real test, so that it compiles and passes.
+func TestReadmeShowsTheExampleTest(t *testing.T) {
+	example := read(t, root+"/tests/cluster/example_test.go")
+	if !strings.Contains(read(t, root+"/tests/README.md"), example) {
+		t.Error("the example in tests/README.md differs from tests/cluster/example_test.go")
+	}
+}
