@@ -277,7 +277,7 @@ func (p *proposer) untilTick(lead *leadership) time.Duration {
 	if !state.hasDeadline {
 		return maxTickInterval
 	}
-	if state.hasBacklog() {
+	if state.hasBacklog {
 		return 0
 	}
 

@@ -46,6 +46,10 @@ func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State)
 	forwardedSenders := r.followers.Applied(result.Batches)
 	r.batcher.entryApplied(term, result.Batches, forwardedSenders)
 
+	if hasBacklog(state) {
+		r.waiters.backlogSeen()
+	}
+
 	// Replies come before events, because an entry can queue a request and also end its wait.
 	for _, b := range result.Batches {
 		if b.Process == r.process {

@@ -51,12 +51,10 @@ type stateView struct {
 	clock        fsm.Time
 	nextDeadline fsm.Time // valid if hasDeadline is set
 	hasDeadline  bool
+	hasBacklog   bool
 	stats        fsm.Stats
 	nodes        fsm.Nodes
 }
-
-// hasBacklog reports whether more deadlines were due than the last entry could process.
-func (v *stateView) hasBacklog() bool { return v.hasDeadline && v.nextDeadline <= v.clock }
 
 // entryResult is what Raft's future returns to the proposer.
 type entryResult struct {
@@ -82,9 +80,16 @@ func (m *stateMachine) publish() {
 		clock:        m.state.Now(),
 		nextDeadline: next,
 		hasDeadline:  ok,
+		hasBacklog:   hasBacklog(m.state),
 		stats:        m.state.Stats(),
 		nodes:        m.state.Nodes(),
 	})
+}
+
+// hasBacklog reports whether more deadlines were due than the last entry could process.
+func hasBacklog(state *fsm.State) bool {
+	next, ok := state.NextDeadline()
+	return ok && next <= state.Now()
 }
 
 // ApplyBatch implements raft.BatchingFSM, which also receives configuration changes.

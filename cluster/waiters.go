@@ -55,6 +55,8 @@ type waiters struct {
 	revokes   map[*timers.Timer]struct{} // scheduled by revokeLater
 	departure departure
 	closed    bool
+	// patientUntil is the earliest time at which an overdue wait is abandoned; see backlogSeen.
+	patientUntil time.Duration
 }
 
 func newWaiters(cfg Config, submit func(semaphore.Request), leave func()) *waiters {
@@ -138,9 +140,22 @@ func (ws *waiters) timeOut(w *waiter) {
 
 // abandon answers the client with UNCERTAIN. The waiter stays registered, because it may still get a grant.
 func (ws *waiters) abandon(w *waiter) {
+	if ws.now() < ws.patientUntil {
+		ws.schedule(w, ws.patientUntil, (*waiters).abandon)
+		return
+	}
+
 	w.abandoned = true
 	ws.metrics.uncertain.Inc()
 	w.waiting.Finish(semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)})
+}
+
+// backlogSeen records that an entry has left expired deadlines for the next one. An overdue wait is then likely to be
+// among them, so its client does not get UNCERTAIN for as long as such entries keep coming.
+func (ws *waiters) backlogSeen() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	ws.patientUntil = ws.now() + uncertainAfter
 }
 
 // detach ends a wait because the node shuts down. Disconnecting the process keeps the positions of all its

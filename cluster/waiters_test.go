@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -86,6 +87,110 @@ func TestOverdueWaitIsCanceledAndThenUncertain(t *testing.T) {
 		s.want(t)
 		time.Sleep(time.Second)
 		s.want(t, revoke("k", testGrant))
+	})
+}
+
+// withOverdueQueue runs a test in which so many waits have timed out together that it takes many entries to end them.
+// The test commits the entries.
+func withOverdueQueue(t *testing.T, test func(t *testing.T, c *fakeRaft, waits []*semaphore.Waiting)) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(1)
+		c.grant("a")
+		deadline := time.Now().Add(time.Minute)
+		var waits []*semaphore.Waiting
+		for len(waits) < 30_000 {
+			requests := make([]semaphore.Request, semaphore.MaxBatch)
+			for i := range requests {
+				a := forHolder(strconv.Itoa(len(waits)+i), time.Until(deadline))
+				a.Async = true
+				requests[i] = a
+			}
+			for _, reply := range c.node.Do(requests) {
+				waits = append(waits, reply.Value.(*semaphore.Waiting))
+			}
+		}
+
+		time.Sleep(time.Until(deadline) - time.Millisecond)
+		c.hold()
+		time.Sleep(2 * cancelAfter)
+		test(t, c, waits)
+		c.release()
+	})
+}
+
+func TestWaitsWithACommonDeadlineTimeOutOverManyEntries(t *testing.T) {
+	withOverdueQueue(t, func(t *testing.T, c *fakeRaft, waits []*semaphore.Waiting) {
+		queued := func() int64 { return c.node.stateMachine.view.Load().stats.Waiters }
+		for queued() > 0 {
+			before := queued()
+			c.flush()
+			if ended := before - queued(); ended > int64(len(waits)/3) {
+				t.Fatalf("the entries in flight ended %d of %d waits, and paused all other clients", ended, len(waits))
+			}
+			time.Sleep(uncertainAfter / 2)
+		}
+		for i, w := range waits {
+			if got := <-semtest.Done(w); got.Err != nil {
+				t.Fatalf("wait %d: got %v, want a timeout", i, got.Err)
+			}
+		}
+	})
+}
+
+func TestOverdueWaitsAreUncertainOnceTheBacklogStalls(t *testing.T) {
+	withOverdueQueue(t, func(t *testing.T, c *fakeRaft, waits []*semaphore.Waiting) {
+		c.flush()
+		stalled := time.Now()
+		got := <-semtest.Done(waits[len(waits)-1])
+		if !errors.Is(got.Err, semaphore.Uncertain("")) || time.Since(stalled) > time.Second {
+			t.Errorf("got %v after %v, want UNCERTAIN within a second", got, time.Since(stalled))
+		}
+	})
+}
+
+// A client can overtake the node's own requests; see callQueue.
+func TestOvertakenInternalRequestDoesNotHarmTheRetry(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(1)
+
+		// afterBacklog runs first, and then retry, whose request is applied before the one that first submits.
+		afterBacklog := func(first func(), retry ...semaphore.Request) any {
+			c.hold()
+			for range 10 * maxBatchRequests {
+				c.node.submit(fsm.Noop{})
+			}
+			first()
+			replies := c.send(retry...)
+			c.release()
+			value := (<-replies)[len(retry)-1].Value
+			time.Sleep(moment)
+			return value
+		}
+
+		lost := c.grant("a")
+		replayed := afterBacklog(func() { c.node.Revoke("k", lost, true) }, forHolder("a", 0))
+		if !replayed.(*semaphore.Grant).Replayed {
+			t.Fatal("the retry has not overtaken the revoke")
+		}
+		c.want("after a revoke and a retry", 1, 0, 0)
+
+		c.do(semaphore.Release{Key: "k", Holder: "a"})
+		lost = c.grant("a")
+		afterBacklog(func() { c.node.Revoke("k", lost, true) }, semaphore.Release{Key: "k", Holder: "a"}, forHolder("a", 0))
+		c.want("after a revoke, a release and a new acquire", 1, 0, 0)
+
+		old := c.enqueue("b")
+		afterBacklog(old.HangUp, forHolder("b", time.Minute))
+		c.want("after a hang-up and a retry", 1, 1, 0)
+
+		resumeAll := func() { c.node.waiters.resume(noEvent) }
+		afterBacklog(resumeAll, semaphore.Cancel{Key: "k", Holder: "b"})
+		c.want("after a resume and a cancel", 1, 0, 0)
+
+		c.enqueue("b")
+		retry := afterBacklog(resumeAll, forHolder("b", time.Minute)).(*semaphore.Waiting)
+		c.do(semaphore.Release{Key: "k", Holder: "a"})
+		c.granted(<-semtest.Done(retry))
 	})
 }
 

@@ -48,9 +48,17 @@ func (s *State) cancel(q *semaphore.Cancel) semaphore.Reply {
 	return yes()
 }
 
+// cancelWait ends the wait with the given ticket, unless it has ended already.
 func (s *State) cancelWait(q *CancelWait) semaphore.Reply {
+	// Leave a wait whose time is up to the sweep. Nodes cancel all overdue waits, and the first such request would
+	// otherwise expire a whole queue with a common deadline in one entry.
+	if !s.waitsInTime(q.Key, q.Holder, q.Ticket) {
+		return no()
+	}
+
+	// Expiry can still grant the waiter its permits.
 	m, w := s.waiting(q.Key, q.Holder)
-	if w == nil || w.ticket != q.Ticket {
+	if w == nil {
 		return no()
 	}
 	if q.KeepPosition && !w.generated {
@@ -58,6 +66,16 @@ func (s *State) cancelWait(q *CancelWait) semaphore.Reply {
 	}
 	s.cancelWaiter(m, w)
 	return yes()
+}
+
+// waitsInTime reports whether a request is queued and its deadline has not passed. It expires nothing.
+func (s *State) waitsInTime(key, holder string, t semaphore.Ticket) bool {
+	m := s.byName[key]
+	if m == nil {
+		return false
+	}
+	w := m.waiter(holder)
+	return w != nil && w.ticket == t && w.deadline() > s.now
 }
 
 // cancelWaiter removes a waiter and answers it with nil.
