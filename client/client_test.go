@@ -1,10 +1,13 @@
 package client
 
 import (
-	"context"
 	"errors"
+	"fmt"
+	"strings"
 	"testing"
 	"time"
+
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestNewRejectsInvalidConfig(t *testing.T) {
@@ -33,17 +36,20 @@ func TestCloseEndsPermitsAndWaits(t *testing.T) {
 }
 
 func TestCloseReleasesGrantThatWasOnItsWay(t *testing.T) {
-	f := setup(t)
-	first := acquire(t, f.direct)
-	c := connect(t, f.addr)
-	closeAfterGrant := func(ctx context.Context, _ string) {
-		first.Release()
-		<-ctx.Done()
-		go c.Close()
-		<-c.ctx.Done()
-	}
+	var c *Client
+	ready := make(chan struct{})
+	replies := testutil.Replies(replayed, minute, one)
+	s := testutil.Serve(t, func(args []string) string {
+		<-ready
+		if args[0] == "SEM.RENEW" {
+			c.cancel(ErrClosed) // the first step of Close
+		}
+		return replies(args)
+	})
+	c = connect(t, s.Addr())
+	close(ready)
 
-	start(t.Context(), t, c, Persist(), OnWait(closeAfterGrant))(ErrClosed)
+	start(t.Context(), t, c)(ErrClosed)
 
-	f.await("in_use", 0)
+	testutil.Until(t, "the grant is released", func() bool { return strings.Contains(fmt.Sprint(s.Commands()), "SEM.RELEASE") })
 }

@@ -145,3 +145,28 @@ func TestLimitedRequestGetsPermitWhenServerRecovers(t *testing.T) {
 
 	wantEqual(t, "second request holds a permit", limited(nil).Held(), true)
 }
+
+// Renewals can fail although the server passes its health checks. That is not an outage.
+func TestFailOpenWorkOutlastsLeaseOnlyIfServerIsUnreachable(t *testing.T) {
+	healthy := newConnection(t.Context(), "healthy", nil, nil)
+	leaderless := newConnection(t.Context(), "leaderless", nil, nil)
+	leaderless.onPing(errClusterDown)
+
+	for name, tt := range map[string]struct {
+		state failoverState
+		want  bool
+	}{
+		"healthy":        {failoverState{conn: healthy}, false},
+		"no leader":      {failoverState{conn: leaderless}, true},
+		"reconnecting":   {failoverState{}, true},
+		"down":           {failoverState{failure: ErrUnavailable}, true},
+		"full":           {failoverState{failure: unavailable(errMaxClients)}, false},
+		"wrong password": {failoverState{failure: ErrRejected}, false},
+	} {
+		s := &permitState{
+			client:  &Client{failover: &failover{state: tt.state}},
+			renewer: &renewer{status: leaseStatus{renewing: true, err: unavailable(errClusterDown)}},
+		}
+		wantEqual(t, name, s.lostToOutage(ErrNotRenewed), tt.want)
+	}
+}

@@ -264,3 +264,22 @@ func TestResultBeforeItsReplyIsTolerated(t *testing.T) {
 		wantEqual(t, "unanswered", ws.unanswered, 0)
 	})
 }
+
+func TestWaitGoesOnAfterPauseBeyondMaxWait(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		ws, server := connectToPeer(t)
+		r, err := newRequest("s", nil)
+		wantErr(t, err, nil)
+		w := newWait(r, 0)
+		ws.add(w)
+		server.received()
+		server.reply("+WAITING 1000\r\n")
+
+		// The clock jumps, and the timeout arrives before the timer that extends the wait has fired.
+		ws.limit.now = func() time.Duration { return time.Second }
+		ws.onPoll([]any{int64(0), []any{[]any{"1", nil}}})
+
+		wantEqual(t, "outcomes", len(w.outcome), 0)
+		wantEqual(t, "the request is sent again", strings.Contains(fmt.Sprint(server.received()), "ASYNC 2"), true)
+	})
+}
