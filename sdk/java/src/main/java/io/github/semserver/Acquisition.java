@@ -9,8 +9,10 @@ import java.util.concurrent.CompletableFuture;
 
 /**
  * One call to acquire, from its first command to the grant or the cleanup. Every attempt has the same holder, so
- * nothing is granted twice. From its start until it has a result, it is either in {@link Waits} or in {@link FailOpen}.
- * The caller's thread creates it and waits for the result. Everything else happens on the event loop.
+ * nothing is granted twice. The caller's thread creates it and waits for the result. Everything else happens on the
+ * event loop.
+ *
+ * <p>Invariant: from its start until it has a result, it is either in {@link Waits} or in {@link FailOpen}.
  */
 final class Acquisition {
     private final Session session;
@@ -19,7 +21,9 @@ final class Acquisition {
     private final long deadline;
     private final CompletableFuture<Lease> result = new CompletableFuture<>();
 
+    /** Its number in the order of arrival. */
     private long sequence;
+
     private String holder;
 
     /** When the latest command was sent. */
@@ -28,8 +32,8 @@ final class Acquisition {
     /** The WAIT of the latest SEM.ACQUIRE, as lowered by the server. */
     private long attemptWait;
 
-    /** The commands that may have left a grant or a queue position on the server. */
-    private int effectiveAttempts;
+    /** The attempts that the server has not refused. Each may have left a grant or a queue position there. */
+    private int unrefusedAttempts;
 
     /** Whether an attempt has failed since the server last queued this request. */
     private boolean failing;
@@ -49,6 +53,7 @@ final class Acquisition {
         return result;
     }
 
+    /** Returns whether this is the lease that the acquisition got. Any thread may call it. */
     boolean resultedIn(Lease lease) {
         return result.isDone() && !result.isCompletedExceptionally() && result.join() == lease;
     }
@@ -74,7 +79,7 @@ final class Acquisition {
     /** Returns the command to send now. */
     List<?> nextCommand(String tag) {
         sentAt = Millis.now();
-        effectiveAttempts++;
+        unrefusedAttempts++;
         if (unconfirmed != null) {
             return List.of("SEM.RENEW", request.name(), holder, "TOKEN", unconfirmed.token());
         }
@@ -102,16 +107,15 @@ final class Acquisition {
     /** Handles the outcome of the latest command, which is not a temporary error. */
     void onResult(Object outcome) {
         if (outcome instanceof ErrorReply error) {
-            effectiveAttempts--;
+            unrefusedAttempts--;
             fail(exceptionOf(error));
         } else if (unconfirmed != null) {
-            Grant grant = unconfirmed;
-            unconfirmed = null;
-            accept(grant, Grant.parseLease((Long) outcome));
+            onRenewal(Grant.parseLease((Long) outcome));
         } else if (outcome instanceof List<?> fields) {
             onGrant(Grant.parse(fields));
         } else {
-            effectiveAttempts--;
+            // Instead of null, the server replies with a time if it knows when a retry makes sense.
+            unrefusedAttempts--;
             onNoPermit(outcome == null ? null : Duration.ofMillis((Long) outcome));
         }
     }
@@ -119,7 +123,8 @@ final class Acquisition {
     /** Gives up if the request is overdue. This ends it even if the server passes all health checks. */
     void onAttemptFailed(Failure reason) {
         // One failure is not enough, because a JVM that was paused may only have a stale connection.
-        if (failing && Millis.now() >= deadline + session.retryTimeout()) {
+        boolean overdue = Millis.now() >= deadline + session.retryTimeout();
+        if (overdue && failing) {
             session.waits().remove(this);
             onUnavailable(reason);
         }
@@ -173,21 +178,33 @@ final class Acquisition {
         }
     }
 
+    /** Handles the renewal of the unconfirmed grant. The lease is 0 if the server no longer has that grant. */
+    private void onRenewal(long lease) {
+        Grant grant = unconfirmed;
+        unconfirmed = null;
+        accept(grant, lease);
+    }
+
     private void accept(Grant grant, long lease) {
-        if (Millis.now() >= Lease.deadline(sentAt, lease)) {
-            tryAgain(null); // the grant has ended on its way here
+        boolean expiredOnItsWay = Millis.now() >= Lease.deadline(sentAt, lease);
+        if (expiredOnItsWay) {
+            tryAgain(null);
             return;
         }
+
         session.waits().remove(this);
         result.complete(Lease.start(session, request, holder, grant, sentAt, lease));
     }
 
     private void onNoPermit(Duration retryAfter) {
-        if (Millis.now() - sentAt < Millis.minusDrift(attemptWait)) {
-            fail(new NoPermitException(
-                    "the wait for \"" + request.name() + "\" was canceled on the server", retryAfter));
-        } else if (sentAt + attemptWait < deadline) {
-            tryAgain(retryAfter); // only the server's --max-wait has passed
+        // A timeout and a SEM.CANCEL get the same reply. Only its time tells them apart.
+        boolean endedEarly = Millis.now() - sentAt < Millis.minusDrift(attemptWait);
+        boolean loweredByServer = sentAt + attemptWait < deadline;
+        if (endedEarly) {
+            String message = "the wait for \"" + request.name() + "\" was canceled on the server";
+            fail(new NoPermitException(message, retryAfter));
+        } else if (loweredByServer) {
+            tryAgain(retryAfter);
         } else {
             fail(timedOut(retryAfter));
         }
@@ -203,7 +220,7 @@ final class Acquisition {
 
     /** Leaves the queue, and releases a grant that was on its way. Errors are ignored: waits and leases expire. */
     private CompletableFuture<?> cleanUp() {
-        if (effectiveAttempts == 0) {
+        if (unrefusedAttempts == 0) {
             return CompletableFuture.completedFuture(null);
         }
 
@@ -213,7 +230,7 @@ final class Acquisition {
 
     private CompletableFuture<?> sendCleanup(String command) {
         List<String> arguments = List.of(command, request.name(), holder);
-        return session.commands().submit(Commands.Kind.CLEANUP, session.commandTimeout(Millis.FOREVER), arguments);
+        return session.commands().submit(Commands.Kind.CLEANUP, session.commandTimeout(), arguments);
     }
 
     private NoPermitException timedOut(Duration retryAfter) {

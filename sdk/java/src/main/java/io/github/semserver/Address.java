@@ -13,6 +13,9 @@ import java.util.regex.Pattern;
 
 /** Where a server listens. Its string form has no password. */
 sealed interface Address {
+    /** Returns the login from the URL, or null. */
+    Login login();
+
     /** Parses a comma-separated list. */
     static List<Address> parseList(String list) {
         String[] entries = list.split(",", -1);
@@ -45,6 +48,11 @@ sealed interface Address {
     /** A Unix socket. */
     record Unix(Path path) implements Address {
         @Override
+        public Login login() {
+            return null;
+        }
+
+        @Override
         public String toString() {
             return path.toString();
         }
@@ -69,18 +77,18 @@ sealed interface Address {
         private static Tcp parse(String entry) throws UnknownHostException {
             Matcher url = URL.matcher(entry);
             if (!url.matches()) {
-                return parse(entry, false, null);
+                return parseHostAndPort(entry, false, null);
             }
 
             Login login = null;
             if (url.group("password") != null) {
                 login = Login.withPassword(percentDecode(url.group("user")), percentDecode(url.group("password")));
             }
-            return parse(url.group("server"), url.group("tls") != null, login);
+            return parseHostAndPort(url.group("server"), url.group("tls") != null, login);
         }
 
-        private static Tcp parse(String hostAndPort, boolean tls, Login login) throws UnknownHostException {
-            Matcher parts = HOST_AND_PORT.matcher(hostAndPort);
+        private static Tcp parseHostAndPort(String text, boolean tls, Login login) throws UnknownHostException {
+            Matcher parts = HOST_AND_PORT.matcher(text);
             if (!parts.matches()) {
                 throw new IllegalArgumentException();
             }

@@ -10,6 +10,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Predicate;
+import java.util.function.Supplier;
 
 /**
  * Sends the commands that do not wait for a permit, and retries them until a server answers or their time is up.
@@ -22,6 +23,7 @@ final class Commands {
     private static final long RETRY_DELAY_MS = 50;
 
     enum Kind {
+        /** It is sent first, even if the window is full. */
         RENEWAL,
         /** A release or a cancellation. It goes on during an outage. */
         CLEANUP,
@@ -37,7 +39,7 @@ final class Commands {
      */
     record Reply(Object value, long sentAt, boolean retried) {}
 
-    // Each unfinished command is in exactly one of these four.
+    // Invariant: each unfinished command is in exactly one of these four.
     private final Deque<Command> unsentRenewals = new ArrayDeque<>();
     private final Deque<Command> unsent = new ArrayDeque<>();
     private final Set<Command> unanswered = new LinkedHashSet<>();
@@ -76,37 +78,35 @@ final class Commands {
 
     /** Prepares the unanswered commands for the next connection. */
     void disconnected(Failure reason) {
-        var later = List.copyOf(unsent);
-        unsent.clear();
-        unanswered.forEach(this::enqueue);
-        unanswered.clear();
-        unsent.addAll(later);
-
+        requeueUnanswered();
         failOverdue(reason);
     }
 
     /** Ends the commands whose time is up. It runs after each failure, which saves a timer for each command. */
     void failOverdue(Failure reason) {
         long now = Millis.now();
-        for (Command command : remove(command -> now >= command.deadline)) {
-            command.result.completeExceptionally(reason.toException());
-        }
+        failIf(command -> now >= command.deadline, reason::toException);
     }
 
+    /** Ends the calls of the application. Renewals and cleanups go on until their time is up. */
     void failRequests(Failure outage) {
-        for (Command command : remove(command -> command.kind == Kind.REQUEST)) {
-            command.result.completeExceptionally(outage.toException());
-        }
+        failIf(command -> command.kind == Kind.REQUEST, outage::toException);
     }
 
     /** Ends all commands, and rejects further ones. There must be no connection. */
     void close() {
         closed = true;
+        requeueUnanswered();
+        failIf(command -> true, Session::closedException);
+    }
+
+    /** Puts the unanswered commands ahead of the unsent ones, which are younger. */
+    private void requeueUnanswered() {
+        var younger = List.copyOf(unsent);
+        unsent.clear();
         unanswered.forEach(this::enqueue);
         unanswered.clear();
-        for (Command command : remove(command -> true)) {
-            command.result.completeExceptionally(Session.closedException());
-        }
+        unsent.addAll(younger);
     }
 
     private void enqueue(Command command) {
@@ -145,14 +145,18 @@ final class Commands {
         delayed.clear();
     }
 
-    /** Removes and returns the matching commands that are not on a connection. */
-    private List<Command> remove(Predicate<Command> filter) {
+    /** Ends the matching commands that are not on a connection, each with an exception of its own. */
+    private void failIf(Predicate<Command> filter, Supplier<RuntimeException> exception) {
         var removed = new ArrayList<Command>();
         for (var queue : List.of(unsentRenewals, unsent, delayed)) {
             queue.stream().filter(filter).forEach(removed::add);
             queue.removeIf(filter);
         }
-        return removed;
+
+        // This comes last, because an action of a result can submit another command.
+        for (Command command : removed) {
+            command.result.completeExceptionally(exception.get());
+        }
     }
 
     private static final class Command {

@@ -47,7 +47,7 @@ final class Connection {
     }
 
     /** Returns whether the latest command has this handler, and is still unanswered. */
-    boolean endsWith(Consumer<Object> handler) {
+    boolean isLastHandler(Consumer<Object> handler) {
         return unanswered.peekLast() == handler;
     }
 
@@ -85,7 +85,7 @@ final class Connection {
         }
     }
 
-    /** Returns for how long, at the given time, a reply had been due without any byte arriving. */
+    /** Returns how long the server had been silent at the given time, or 0 if no reply is due. */
     long silenceAt(long time) {
         return replyDue ? Math.max(time - silentSince, 0) : 0;
     }

@@ -26,10 +26,15 @@ final class Dialer {
     /** Where the latest attempt went, or null. */
     private SocketAddress latest;
 
-    /** The login is for an address without its own, and may be null. So may the context, for the JVM's default. */
+    /**
+     * Creates a dialer.
+     *
+     * @param login for an address without its own, or null
+     * @param sslContext null for the JVM's default
+     */
     Dialer(Address address, Login login, SSLContext sslContext) {
         this.address = address;
-        this.login = address instanceof Address.Tcp tcp && tcp.login() != null ? tcp.login() : login;
+        this.login = address.login() != null ? address.login() : login;
         this.sslContext = sslContext;
     }
 
@@ -37,8 +42,9 @@ final class Dialer {
     Connection dial() throws Failure {
         List<SocketAddress> targets = resolve();
 
-        // The latest one has failed, or there would be no need to dial. It goes last.
-        Collections.rotate(targets, -(targets.indexOf(latest) + 1));
+        // The latest target has failed, or there would be no need to dial. So the search starts after it.
+        int first = targets.indexOf(latest) + 1;
+        Collections.rotate(targets, -first);
 
         Failure worst = null;
         for (SocketAddress target : targets) {

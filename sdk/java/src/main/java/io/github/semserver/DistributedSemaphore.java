@@ -152,7 +152,7 @@ public final class DistributedSemaphore {
         var arguments = new ArrayList<>();
         options.forEach((option, value) -> Collections.addAll(arguments, option, value));
 
-        // The slot of a single permit is in every grant.
+        // A grant names only its first slot, unless the request asks for all.
         if (options.get("PERMITS") instanceof Integer permits && permits > 1) {
             arguments.add("SLOTS");
         }

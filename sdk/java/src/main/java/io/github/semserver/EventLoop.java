@@ -42,9 +42,12 @@ final class EventLoop {
         tasks.add(task);
         if (stopped) {
             // The thread empties the queue once more after the stop. Whoever removes the task is responsible for it.
-            return !tasks.remove(task);
+            boolean withdrawn = tasks.remove(task);
+            return !withdrawn;
         }
-        if (needsWakeup.getAndSet(false)) {
+
+        boolean asleep = needsWakeup.getAndSet(false);
+        if (asleep) {
             selector.wakeup();
         }
         return true;
@@ -84,6 +87,8 @@ final class EventLoop {
     /** Sleeps until there is something to do, and serves the channels that are ready. */
     private void select() {
         Thread.interrupted(); // an interrupt would end every select at once
+
+        // The flag is set before the queue is checked. So a new task is either seen here, or it wakes the selector.
         needsWakeup.set(true);
         long timeout = timers.isEmpty() ? Millis.FOREVER : Millis.until(timers.first().time);
         try {
@@ -144,7 +149,7 @@ final class EventLoop {
         private final Runnable action;
         private final long sequence = timerCount++;
 
-        /** The key in {@code timers}, so it changes only while the timer is not set. */
+        /** Invariant: it changes only while the timer is not set, because it is the key in {@code timers}. */
         private long time;
 
         private boolean set;

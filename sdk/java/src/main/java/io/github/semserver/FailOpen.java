@@ -37,12 +37,13 @@ final class FailOpen {
 
     private final EventLoop loop;
 
-    /** By semaphore. A gate is removed when nothing runs or waits there. */
+    /** By semaphore. Invariant: something runs or waits at each gate. */
     private final Map<String, Gate> gates = new HashMap<>();
 
     /** The acquisitions that wait at a gate or for their delay. */
     private final Map<Acquisition, Entry> entries = new HashMap<>();
 
+    /** Whether this outage has been logged. */
     private boolean warned;
 
     FailOpen(EventLoop loop) {
@@ -101,6 +102,7 @@ final class FailOpen {
         return gates.computeIfAbsent(name, Gate::new);
     }
 
+    /** Admits the entries of a gate in order, as far as their limits allow. */
     private void advance(Gate gate) {
         while (!gate.queue.isEmpty()) {
             Entry first = gate.queue.iterator().next();
@@ -116,6 +118,7 @@ final class FailOpen {
         }
     }
 
+    /** The work of one semaphore that has no permit, and the queue for it. */
     private static final class Gate {
         final String name;
         final Set<Entry> queue = new LinkedHashSet<>();
@@ -132,6 +135,7 @@ final class FailOpen {
         }
     }
 
+    /** An acquisition that waits in the queue of its gate, and, once it is admitted, for its delay. */
     private final class Entry {
         final Acquisition acquisition;
         final Gate gate;

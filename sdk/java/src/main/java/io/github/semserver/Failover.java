@@ -12,7 +12,9 @@ import java.util.stream.Collectors;
 
 /**
  * Keeps one connection to a ready server: it connects, checks the connection's health, replaces it, and declares
- * outages. Once started, it is always connected, dialing, or waiting for {@code dialTimer}.
+ * outages.
+ *
+ * <p>Invariant: once started and until closed, it is either connected, dialing, or waiting for {@code dialTimer}.
  */
 final class Failover {
     private static final List<String> PING = List.of("SEM.PING");
@@ -24,8 +26,9 @@ final class Failover {
     /** How long a new request waits in an outage, in case a server has just come back. */
     private static final long OUTAGE_WAIT_MS = 100;
 
-    /** Is told what happens to the connection. */
+    /** Receives the events of the connection, on the event loop. */
     interface Listener {
+        /** There is a new connection, which ends any outage. */
         void connected();
 
         /** Called before each write, to send what is due. */
@@ -48,6 +51,8 @@ final class Failover {
     private final Timer dialTimer;
     private final Timer pingTimer;
     private final Timer silenceTimer;
+
+    /** Ends the requests that arrive during an outage. Invariant: it is set only while {@code outage} is. */
     private final Timer outageTimer;
 
     private boolean started;
@@ -62,13 +67,15 @@ final class Failover {
 
     private boolean lastPingFailed;
 
-    /** The latest failure of each address since the last connection. It is empty while there is a connection. */
+    /** Why each address that was tried cannot be used. Invariant: it is empty while there is a connection. */
     private final Map<Dialer, Failure> failures = new LinkedHashMap<>();
 
+    /** When the last connection ended. The retry timeout counts from here. */
     private long searchingSince;
+
     private long lastDialAt;
 
-    /** It is reset by a health check and not by a handshake, so that a server that drops each connection is spared. */
+    /** Only a health check resets it, so a server that disconnects after each handshake causes no busy loop. */
     private long backoff;
 
     /** Null unless there is an outage, or all servers reject this client. */
@@ -85,8 +92,8 @@ final class Failover {
         outageTimer = loop.newTimer(() -> listener.unavailable(outage));
     }
 
-    /** Announces a new request. The first one connects. In an outage, the listener soon hears of it again. */
-    void demand() {
+    /** Starts to connect at the first request. In an outage, it tries once more before the request has to end. */
+    void onRequest() {
         if (!started) {
             started = true;
             searchingSince = Millis.now();
@@ -96,7 +103,7 @@ final class Failover {
         if (outage != null && !outageTimer.isSet()) {
             outageTimer.setAfter(OUTAGE_WAIT_MS);
             if (dialTimer.isSet()) {
-                dialTimer.setAt(lastDialAt + MIN_BACKOFF_MS);
+                dialTimer.setAt(lastDialAt + MIN_BACKOFF_MS); // cuts the backoff short
             }
         }
     }
@@ -150,8 +157,11 @@ final class Failover {
     }
 
     private void dialAfterBackoff() {
-        dialTimer.setAfter(ThreadLocalRandom.current().nextLong(backoff / 2, backoff + 1));
-        backoff = Math.min(Math.max(2 * backoff, MIN_BACKOFF_MS), MAX_BACKOFF_MS);
+        // The jitter spreads the clients of a server that has restarted.
+        long delay = ThreadLocalRandom.current().nextLong(backoff / 2, backoff + 1);
+        dialTimer.setAfter(delay);
+
+        backoff = backoff == 0 ? MIN_BACKOFF_MS : Math.min(2 * backoff, MAX_BACKOFF_MS);
     }
 
     private void dial() {
@@ -213,15 +223,17 @@ final class Failover {
         listener.dialFailed(failure);
     }
 
+    /** Decides whether there is an outage. Every address has failed at least once. */
     private void updateOutage() {
-        boolean overdue = Millis.now() - searchingSince >= retryTimeout;
-        boolean hopeless = failures.values().stream().noneMatch(Failure::isTemporary);
-        if (!overdue && !hopeless) {
+        boolean timeLeft = Millis.now() - searchingSince < retryTimeout;
+        boolean retryCanHelp = failures.values().stream().anyMatch(Failure::isTemporary);
+        if (timeLeft && retryCanHelp) {
             outage = null;
             outageTimer.cancel();
             return;
         }
 
+        // Another kind is news too: requests that wait to fail open must end if a server now rejects the client.
         Failure previous = outage;
         outage = describeOutage();
         if (previous == null || previous.kind() != outage.kind()) {

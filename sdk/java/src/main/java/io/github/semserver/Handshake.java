@@ -13,7 +13,6 @@ import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.nio.channels.SocketChannel;
 import java.security.NoSuchAlgorithmException;
-import java.util.ArrayList;
 import java.util.List;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLException;
@@ -24,12 +23,18 @@ final class Handshake {
     private static final long WAIT_SLICE_MS = 100;
     private static final Resp.Status PONG = new Resp.Status("PONG");
 
+    /** Stands for a reply that has not arrived, because null is a valid reply. */
+    private static final Object PENDING = new Object();
+
     private final Address address;
     private final SocketChannel socket;
     private final Selector selector;
 
     /** The time spent waiting for the server. Our own work does not count: a cold JVM needs seconds for TLS. */
     private long waited;
+
+    private Object authReply = PENDING;
+    private Object pingReply = PENDING;
 
     private Handshake(Address address, SocketChannel socket, Selector selector) {
         this.address = address;
@@ -62,33 +67,31 @@ final class Handshake {
     private Connection run(SocketAddress target, Login login, SSLContext context)
             throws Failure, IOException, NoSuchAlgorithmException {
         var connection = new Connection(newTransport(context));
-        var replies = new ArrayList<>();
         if (login != null) {
-            connection.send(login.command(), replies::add);
+            connection.send(login.command(), reply -> authReply = reply);
         }
-        connection.send(List.of("SEM.PING"), replies::add);
-        int expected = login == null ? 1 : 2;
+        connection.send(List.of("SEM.PING"), reply -> pingReply = reply);
 
         connect(target);
         try {
-            while (replies.size() < expected) {
+            while (pingReply == PENDING) {
                 exchange(connection);
             }
         } catch (IOException e) {
-            // A server that turns a client away sends one error and disconnects.
-            if (replies.isEmpty() || !(replies.get(0) instanceof ErrorReply)) {
+            // A server that turns a client away sends one error and disconnects. That error is the better reason.
+            boolean turnedAway = authReply instanceof ErrorReply || pingReply instanceof ErrorReply;
+            if (!turnedAway) {
                 throw e;
             }
         }
 
-        Object pong = replies.size() == expected ? replies.get(expected - 1) : null;
-        if (login != null && replies.get(0) instanceof ErrorReply error) {
-            throw failedLogin(error, pong);
+        if (authReply instanceof ErrorReply error) {
+            throw failedLogin(error);
         }
-        if (pong instanceof ErrorReply error) {
+        if (pingReply instanceof ErrorReply error) {
             throw failureOf(error);
         }
-        if (!PONG.equals(pong)) {
+        if (!PONG.equals(pingReply)) {
             throw wrongProtocol(address, "unexpected reply to SEM.PING");
         }
         return connection;
@@ -96,8 +99,8 @@ final class Handshake {
 
     private Transport newTransport(SSLContext context) throws SSLException, NoSuchAlgorithmException {
         if (address instanceof Address.Tcp tcp && tcp.tls()) {
-            return new TlsTransport(
-                    socket, context == null ? SSLContext.getDefault() : context, tcp.host(), tcp.port());
+            SSLContext tls = context == null ? SSLContext.getDefault() : context;
+            return new TlsTransport(socket, tls, tcp.host(), tcp.port());
         }
         return new Transport(socket);
     }
@@ -144,11 +147,13 @@ final class Handshake {
     }
 
     /** The text of an unknown reply to AUTH is never shown, because it can quote the password. */
-    private Failure failedLogin(ErrorReply error, Object pong) {
+    private Failure failedLogin(ErrorReply error) {
         if (List.of("WRONGPASS", "DENIED", "MAXCLIENTS").contains(error.code())) {
             return failureOf(error);
         }
-        if (pong instanceof ErrorReply pingError && pingError.code().equals("ERR")) {
+
+        // A peer that does not know SEM.PING either is not a semserver.
+        if (pingReply instanceof ErrorReply pingError && pingError.code().equals("ERR")) {
             return failureOf(pingError);
         }
         return new Failure(Kind.REJECTED, "ERR " + address + " rejected AUTH; does it have a password?", null);

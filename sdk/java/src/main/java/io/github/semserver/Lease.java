@@ -29,6 +29,7 @@ final class Lease {
     /** Completes on the event loop, with the reason. */
     private final CompletableFuture<PermitLostException> loss = new CompletableFuture<>();
 
+    /** When the permit ends on the client. Invariant: the server's lease ends later. */
     private volatile long deadline;
 
     /** Set by the first thread that sees the deadline pass before the release. A late renewal cannot undo it. */
@@ -58,7 +59,7 @@ final class Lease {
     private ServerException rejection;
 
     /** Null until the release has started. */
-    private CompletableFuture<?> release;
+    private CompletableFuture<?> releaseResult;
 
     private Lease(Session session, Request request, String holder, Grant grant) {
         this.session = session;
@@ -121,10 +122,7 @@ final class Lease {
 
     /** Reads the clock, so it is right even if the event loop has not run since a pause of the JVM. */
     boolean isLost() {
-        if (!released && !expired && Millis.now() >= deadline) {
-            expired = true;
-            session.loop().execute(this::expire);
-        }
+        checkDeadline();
         return expired || loss.isDone();
     }
 
@@ -140,6 +138,18 @@ final class Lease {
         return session.runCleanup(this::release);
     }
 
+    private void markReleased() {
+        checkDeadline(); // for the last time, because the deadline does not count after the release
+        released = true;
+    }
+
+    private void checkDeadline() {
+        if (!released && !expired && Millis.now() >= deadline) {
+            expired = true;
+            session.loop().execute(this::expire);
+        }
+    }
+
     @Override
     public String toString() {
         return "permit " + holder + " of semaphore \"" + name() + "\"";
@@ -149,11 +159,11 @@ final class Lease {
 
     /** Releases the grant, unless that has been done. */
     CompletableFuture<?> release() {
-        if (release == null) {
+        if (releaseResult == null) {
             markReleased();
-            release = sendRelease();
+            releaseResult = sendRelease();
         }
-        return release;
+        return releaseResult;
     }
 
     void lose(String reason, Throwable cause) {
@@ -161,15 +171,12 @@ final class Lease {
         loss.complete(lost(reason, cause));
     }
 
-    private void markReleased() {
-        isLost(); // after the release, the deadline no longer counts
-        released = true;
-    }
-
     private CompletableFuture<?> sendRelease() {
+        // Another thread may have seen the deadline pass. Whether the work fails open must be settled before it ends.
         if (expired) {
             expire();
         }
+
         stopRenewing();
         if (failingOpen) {
             session.failOpen().finished(name());
@@ -204,7 +211,7 @@ final class Lease {
             return;
         }
 
-        timer.setAt(deadline);
+        timer.setAt(deadline); // reports the loss if the renewal does not succeed
         renewing = true;
         session.commands()
                 .submit(Commands.Kind.RENEWAL, Millis.until(deadline), command("SEM.RENEW"))
@@ -237,7 +244,8 @@ final class Lease {
         }
 
         Failure failure = session.failover().worstFailure();
-        if (request.failOpen().enabled() && release == null && ranOutInOutage(failure)) {
+        boolean workIsRunning = releaseResult == null;
+        if (workIsRunning && request.failOpen().enabled() && ranOutInOutage(failure)) {
             failingOpen = true;
             session.failOpen().adopt(name());
             Background.warn(this + " ran out while no server was available; its work goes on without it", null);
@@ -249,13 +257,18 @@ final class Lease {
 
     /** Returns whether the only reason for the expiry is that no server could be reached. */
     private boolean ranOutInOutage(Failure failure) {
-        boolean refused = rejection != null || (failure != null && !failure.mayFailOpen());
-        if (refused || shrinking) {
+        boolean turnedAway = failure != null && !failure.mayFailOpen();
+        if (turnedAway || rejection != null || shrinking) {
             return false;
         }
+        if (session.failover().isInOutage()) {
+            return true;
+        }
 
+        // A short lease runs out before an outage is declared. An unanswered renewal is then the sign of one, unless
+        // the JVM was paused and could not read the reply.
         boolean paused = Millis.now() - deadline >= PAUSE_MS;
-        return session.failover().isInOutage() || (renewing && !paused);
+        return renewing && !paused;
     }
 
     private void stopRenewing() {

@@ -77,7 +77,8 @@ final class Session implements Failover.Listener {
 
         // The application can complete it too: by cancel, orTimeout or complete.
         future.whenComplete((permit, failure) -> {
-            if (permit == null || !acquisition.resultedIn(permit.lease())) {
+            boolean delivered = permit != null && acquisition.resultedIn(permit.lease());
+            if (!delivered) {
                 runCleanup(acquisition::cancel);
             }
         });
@@ -87,14 +88,7 @@ final class Session implements Failover.Listener {
     /** Sends a command, and returns its reply. */
     Object call(List<?> command) throws InterruptedException {
         var result = new CompletableFuture<Commands.Reply>();
-        startRequest(result, () -> commands.submit(Commands.Kind.REQUEST, commandTimeout(Millis.FOREVER), command)
-                .whenComplete((reply, failure) -> {
-                    if (failure == null) {
-                        result.complete(reply);
-                    } else {
-                        result.completeExceptionally(failure);
-                    }
-                }));
+        startRequest(result, () -> forward(commands.submit(Commands.Kind.REQUEST, commandTimeout(), command), result));
         return await(result).value();
     }
 
@@ -117,8 +111,9 @@ final class Session implements Failover.Listener {
         request.failOpen().validate();
         var acquisition = new Acquisition(this, request, timeout);
         startRequest(acquisition.result(), () -> {
+            String holder = holderPrefix + Long.toHexString(random.nextLong());
             acquisitionCount++;
-            acquisition.start(acquisitionCount, holderPrefix + Long.toHexString(random.nextLong()));
+            acquisition.start(acquisitionCount, holder);
         });
         return acquisition;
     }
@@ -131,7 +126,7 @@ final class Session implements Failover.Listener {
                 return;
             }
             action.run();
-            failover.demand();
+            failover.onRequest();
         });
         if (!accepted) {
             result.completeExceptionally(closedException());
@@ -145,9 +140,20 @@ final class Session implements Failover.Listener {
         }
 
         var permit = new Permit(lease);
-        if (!future.complete(permit)) {
+        boolean accepted = future.complete(permit);
+        if (!accepted) {
             permit.releaseAsync();
         }
+    }
+
+    private static <T> void forward(CompletableFuture<T> source, CompletableFuture<T> target) {
+        source.whenComplete((value, failure) -> {
+            if (failure == null) {
+                target.complete(value);
+            } else {
+                target.completeExceptionally(failure);
+            }
+        });
     }
 
     private static <T> T await(CompletableFuture<T> future) throws InterruptedException {
@@ -197,6 +203,11 @@ final class Session implements Failover.Listener {
         return retryTimeout;
     }
 
+    /** Returns how long to retry a command. */
+    long commandTimeout() {
+        return commandTimeout(retryTimeout);
+    }
+
     /** Returns how long to retry a command that is pointless after the limit. */
     long commandTimeout(long limit) {
         return Math.max(Math.min(limit, retryTimeout), MIN_COMMAND_TIMEOUT_MS);
@@ -231,6 +242,7 @@ final class Session implements Failover.Listener {
 
         var acquisitions = new ArrayList<>(waits.removeAll());
         if (!outage.mayFailOpen()) {
+            // A server is back, but it is full or rejects the client.
             acquisitions.addAll(failOpen.removeAll());
         }
         acquisitions.forEach(acquisition -> acquisition.onUnavailable(outage));
@@ -238,7 +250,9 @@ final class Session implements Failover.Listener {
 
     private void endTurn() {
         failover.flush();
-        if (closing && (commands.isIdle() || failover.isInOutage())) {
+
+        boolean cleanupHasEnded = commands.isIdle() || failover.isInOutage();
+        if (closing && cleanupHasEnded) {
             stop();
         }
     }

@@ -96,8 +96,11 @@ final class TlsTransport extends Transport {
 
             // The handshake may have to send something before it accepts the next record.
             runHandshakeTasks();
-            if (engine.getHandshakeStatus() == NEED_WRAP && !write(ByteBuffer.allocate(0))) {
-                break;
+            if (engine.getHandshakeStatus() == NEED_WRAP) {
+                boolean written = write(ByteBuffer.allocate(0));
+                if (!written) {
+                    break;
+                }
             }
         }
         incoming.compact();
@@ -106,7 +109,13 @@ final class TlsTransport extends Transport {
     /** While the handshake waits for the server, it leaves the source as it is. Call it again after a read. */
     @Override
     boolean write(ByteBuffer source) throws IOException {
-        while (super.write(outgoing)) {
+        while (true) {
+            // The previous record must be gone, because the next one reuses its buffer.
+            boolean written = super.write(outgoing);
+            if (!written) {
+                return false;
+            }
+
             runHandshakeTasks();
             SSLEngineResult.HandshakeStatus handshake = engine.getHandshakeStatus();
             if (handshake == NEED_UNWRAP) {
@@ -123,7 +132,6 @@ final class TlsTransport extends Transport {
                 throw closedByServer();
             }
         }
-        return false;
     }
 
     /** Verifies certificates, which can be slow. That happens on the {@link Dialer}'s thread. */

@@ -25,7 +25,7 @@ final class Waits {
     private final Failover failover;
     private final Consumer<Object> pollHandler = this::onPollReply;
 
-    /** Ordered by arrival, so that a request that is sent again keeps its place before newer ones. */
+    /** Ordered by arrival, so that a request that is sent again stays ahead of newer ones. */
     private final NavigableSet<Acquisition> unsent = new TreeSet<>(Comparator.comparingLong(Acquisition::sequence));
 
     /** The current attempt of each acquisition that is not in {@code unsent}. Results of other attempts are ignored. */
@@ -74,7 +74,9 @@ final class Waits {
         while (!unsent.isEmpty() && unanswered < WINDOW && !retryTimer.isSet()) {
             send(unsent.pollFirst(), connection);
         }
-        if (!waiting.isEmpty() && !connection.endsWith(pollHandler)) {
+
+        boolean polling = connection.isLastHandler(pollHandler);
+        if (!waiting.isEmpty() && !polling) {
             connection.send(POLL, pollHandler);
         }
     }
@@ -125,11 +127,15 @@ final class Waits {
         }
 
         // The reply is [left, [[tag, result], ...]]. A result that is a string is an error.
-        for (Object element : (List<?>) ((List<?>) reply).get(1)) {
+        List<?> rows = (List<?>) ((List<?>) reply).get(1);
+        for (Object element : rows) {
             List<?> row = (List<?>) element;
-            Attempt attempt = waiting.remove((String) row.get(0));
+            String tag = (String) row.get(0);
+            Object result = row.get(1) instanceof String text ? new ErrorReply(text) : row.get(1);
+
+            Attempt attempt = waiting.remove(tag);
             if (attempt != null) {
-                onResult(attempt, row.get(1) instanceof String text ? new ErrorReply(text) : row.get(1));
+                onResult(attempt, result);
             }
         }
     }
