@@ -16,24 +16,13 @@ import java.util.function.Consumer;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.TestInfo;
-import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.extension.RegisterExtension;
 
-@Timeout(60)
-class AsyncTest {
-    @RegisterExtension
-    static final TestServer server = new TestServer();
-
-    private final Semserver client = server.client();
-    private String name;
-
+class AsyncTest extends TestWithServer {
     /** It has no permits at first, so that every request waits. */
     private DistributedSemaphore semaphore;
 
     @BeforeEach
-    void createSemaphore(TestInfo test) throws InterruptedException {
-        name = test.getDisplayName();
+    void createSemaphore() throws InterruptedException {
         client.createSemaphore(name, 0);
         semaphore = client.semaphore(name);
     }

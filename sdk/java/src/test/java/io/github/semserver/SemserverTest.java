@@ -26,9 +26,6 @@ import java.util.logging.LogRecord;
 import java.util.logging.Logger;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
-import org.junit.jupiter.api.TestInfo;
-import org.junit.jupiter.api.Timeout;
-import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.api.parallel.Execution;
 import org.junit.jupiter.api.parallel.ExecutionMode;
 import org.springframework.context.annotation.AnnotationConfigApplicationContext;
@@ -36,18 +33,11 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 
 /** Tests what is particular to Java. The behavior that all libraries share is tested in tests/sdk. */
-@Timeout(60)
-class SemserverTest {
-    @RegisterExtension
-    static final TestServer server = new TestServer();
-
-    private final Semserver client = server.client();
-    private String name;
+class SemserverTest extends TestWithServer {
     private DistributedSemaphore mutex;
 
     @BeforeEach
-    void createMutex(TestInfo test) throws InterruptedException {
-        name = test.getDisplayName();
+    void createMutex() throws InterruptedException {
         client.createSemaphore(name, 1);
         mutex = client.semaphore(name);
     }

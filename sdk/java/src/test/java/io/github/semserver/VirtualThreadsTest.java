@@ -8,15 +8,11 @@ import java.nio.file.Path;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.Timeout;
 import org.junit.jupiter.api.condition.EnabledIfSystemProperty;
-import org.junit.jupiter.api.extension.RegisterExtension;
 import org.junit.jupiter.api.io.TempDir;
 
 /** Needs exactly Java 21: Java 17 has no virtual threads, and since Java 24 a monitor no longer pins them. */
 @EnabledIfSystemProperty(named = "java21", matches = ".+", disabledReason = "set -Djava21=PATH, as make test-java does")
-class VirtualThreadsTest {
-    @RegisterExtension
-    static final TestServer server = new TestServer();
-
+class VirtualThreadsTest extends TestWithServer {
     @Test
     @Timeout(180)
     void virtualThreadsAreNeverPinned(@TempDir Path directory) throws Exception {
