@@ -22,7 +22,14 @@ sealed interface Address {
         var addresses = new ArrayList<Address>();
         for (int i = 0; i < entries.length; i++) {
             try {
-                addresses.add(parse(entries[i].strip()));
+                Address address = parse(entries[i].strip());
+
+                // A password that contains ",/" splits its URL into what looks like a host and a path.
+                boolean restOfUrl = address instanceof Unix && entries[i].contains("@") && list.contains("://");
+                if (restOfUrl) {
+                    throw new IllegalArgumentException();
+                }
+                addresses.add(address);
             } catch (IllegalArgumentException | UnknownHostException e) {
                 // No part of the list may appear, not even in a cause. A password with a comma spans several entries.
                 throw new IllegalArgumentException("address " + (i + 1) + " is invalid; use host[:port],"

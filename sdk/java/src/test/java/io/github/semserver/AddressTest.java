@@ -27,8 +27,14 @@ class AddressTest {
 
     @Test
     void errorHasNoPartOfPassword() {
-        for (String bad :
-                List.of("", "[::g]", "redis://:secret @host", "redis://:secret%zz@host", "redis://secret@host")) {
+        List<String> invalid = List.of(
+                "",
+                "[::g]",
+                "redis://:secret @host",
+                "redis://:secret%zz@host",
+                "redis://secret@host",
+                "redis://app:1,/secret@host");
+        for (String bad : invalid) {
             var e = assertThrows(IllegalArgumentException.class, () -> Address.parseList(bad), bad);
             assertFalse(e.getMessage().contains("secret"), bad);
             assertNull(e.getCause(), bad);
