@@ -118,7 +118,7 @@ public final class DistributedSemaphore {
      *
      * <p>If you cancel the returned future, or complete it as {@link CompletableFuture#orTimeout} does, the request
      * leaves the queue and a late grant is released. Canceling a stage that depends on it has no such effect.
-     * The future never completes on the client's I/O thread, so its actions may block.
+     * The future completes on one of at most 256 worker threads, so its actions may block.
      */
     public CompletableFuture<Permit> acquireAsync(Duration wait) {
         return session.acquireAsync(request, Millis.requireAtLeast(0, wait, "wait"));

@@ -7,6 +7,7 @@ import java.nio.channels.SelectionKey;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.concurrent.Executor;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.stream.Collectors;
 
@@ -45,6 +46,7 @@ final class Failover {
     }
 
     private final EventLoop loop;
+    private final Executor dialExecutor;
     private final List<Dialer> dialers;
     private final long retryTimeout;
     private final Listener listener;
@@ -81,8 +83,9 @@ final class Failover {
     /** Null unless there is an outage, or all servers reject this client. */
     private Failure outage;
 
-    Failover(EventLoop loop, List<Dialer> dialers, long retryTimeout, Listener listener) {
+    Failover(EventLoop loop, Executor dialExecutor, List<Dialer> dialers, long retryTimeout, Listener listener) {
         this.loop = loop;
+        this.dialExecutor = dialExecutor;
         this.dialers = dialers;
         this.retryTimeout = retryTimeout;
         this.listener = listener;
@@ -167,21 +170,32 @@ final class Failover {
     private void dial() {
         lastDialAt = Millis.now();
         Dialer dialer = dialers.get(current);
-        Background.WORKERS.execute(() -> dialInBackground(dialer));
+        try {
+            dialExecutor.execute(() -> dialInBackground(dialer));
+        } catch (OutOfMemoryError e) {
+            postDialFailure(Failure.outOfMemory(e));
+        }
     }
 
+    /** Runs on another thread. It always reports back, because the search would otherwise stop for good. */
     private void dialInBackground(Dialer dialer) {
         try {
             Connection opened = dialer.dial();
-            if (!loop.execute(() -> onConnected(opened))) {
+            boolean accepted = loop.execute(() -> onConnected(opened));
+            if (!accepted) {
                 opened.close();
             }
         } catch (Failure failure) {
-            loop.execute(() -> onDialFailed(failure));
-        } catch (RuntimeException | Error e) { // from a trust manager, for example; the search must go on
-            var failure = new Failure(Failure.Kind.MISCONFIGURED, "cannot connect to " + dialer + ": " + e, e);
-            loop.execute(() -> onDialFailed(failure));
+            postDialFailure(failure);
+        } catch (OutOfMemoryError e) {
+            postDialFailure(Failure.outOfMemory(e));
+        } catch (RuntimeException | Error e) { // from a trust manager, for example
+            postDialFailure(new Failure(Failure.Kind.MISCONFIGURED, "cannot connect to " + dialer + ": " + e, e));
         }
+    }
+
+    private void postDialFailure(Failure failure) {
+        loop.execute(() -> onDialFailed(failure));
     }
 
     private void onConnected(Connection opened) {

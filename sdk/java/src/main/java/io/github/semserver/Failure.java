@@ -10,8 +10,8 @@ final class Failure extends Exception {
     enum Kind {
         /** The server cannot be reached, or is not ready. */
         DOWN,
-        /** The server is alive, but has reached --max-clients. */
-        FULL,
+        /** The server has reached --max-clients, or this JVM cannot start a thread. The server may be working well. */
+        OVERLOADED,
         /** TLS failed, the password file is unreadable, or the port has another protocol. */
         MISCONFIGURED,
         /** The server rejected the login. The message starts with its error code. */
@@ -34,6 +34,11 @@ final class Failure extends Exception {
         return new Failure(Kind.DOWN, message, cause);
     }
 
+    /** The JVM throws this error also if it cannot start a thread. */
+    static Failure outOfMemory(OutOfMemoryError cause) {
+        return new Failure(Kind.OVERLOADED, "cannot connect: " + cause, cause);
+    }
+
     /** Returns the failure that tells more, or the first if they are of one kind. The first may be null. */
     static Failure worse(Failure first, Failure second) {
         return first == null || second.kind.compareTo(first.kind) > 0 ? second : first;
@@ -49,12 +54,12 @@ final class Failure extends Exception {
 
     /** Returns whether it can end without a change of the configuration. */
     boolean isTemporary() {
-        return kind == Kind.DOWN || kind == Kind.FULL;
+        return kind == Kind.DOWN || kind == Kind.OVERLOADED;
     }
 
     SemserverException toException() {
         return switch (kind) {
-            case DOWN, FULL -> new UnavailableException(getMessage(), getCause());
+            case DOWN, OVERLOADED -> new UnavailableException(getMessage(), getCause());
             case MISCONFIGURED -> new SemserverException(getMessage(), getCause());
             case REJECTED -> new ServerException(getMessage(), getCause());
         };

@@ -164,7 +164,7 @@ final class Handshake {
             return Failure.down(error.text());
         }
         return switch (error.code()) {
-            case "MAXCLIENTS" -> new Failure(Kind.FULL, error.text(), null);
+            case "MAXCLIENTS" -> new Failure(Kind.OVERLOADED, error.text(), null);
             case "ERR" -> wrongProtocol(address, error.text());
             default -> new Failure(Kind.REJECTED, error.text(), null);
         };

@@ -17,10 +17,12 @@ import java.util.function.Function;
 public final class Permit implements AutoCloseable {
     private static final Cleaner CLEANER = Cleaner.create();
 
+    private final Session session;
     private final Lease lease;
     private final Cleaner.Cleanable leakCheck;
 
-    Permit(Lease lease) {
+    Permit(Session session, Lease lease) {
+        this.session = session;
         this.lease = lease;
         this.leakCheck = CLEANER.register(this, () -> warnUnlessReleased(lease));
     }
@@ -86,11 +88,11 @@ public final class Permit implements AutoCloseable {
     }
 
     /**
-     * Returns a new future that completes if the permit is lost. It gets its own thread, so its actions may block.
-     * To poll, use {@link #isLost}.
+     * Returns a new future that completes if the permit is lost. It does so on a worker thread, so its actions may
+     * block. To poll, use {@link #isLost}.
      */
     public CompletableFuture<PermitLostException> onLost() {
-        return lease.loss().thenApplyAsync(Function.identity(), Background.WORKERS);
+        return lease.loss().thenApplyAsync(Function.identity(), session.lossExecutor());
     }
 
     /** Releases the permit, even on an interrupted thread. It is idempotent and never throws. */
@@ -100,7 +102,7 @@ public final class Permit implements AutoCloseable {
 
     /** Like {@link #release}, but does not block. The future never fails, and canceling it has no effect. */
     public CompletableFuture<Void> releaseAsync() {
-        return startRelease().thenApplyAsync(Function.identity(), Background.WORKERS);
+        return startRelease().thenApplyAsync(Function.identity(), session.resultExecutor());
     }
 
     /**

@@ -9,6 +9,7 @@ import java.util.List;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Executor;
 import java.util.function.Supplier;
 
 /**
@@ -25,6 +26,10 @@ final class Session implements Failover.Listener {
     private final SecureRandom random = new SecureRandom();
     private final CompletableFuture<Void> stopped = new CompletableFuture<>();
     private final long retryTimeout;
+
+    // Losses have their own threads, because blocked work must not delay the action that would stop it.
+    private final WorkerPool resultWorkers = new WorkerPool(task -> Background.newDaemon("semserver-result", task));
+    private final WorkerPool lossWorkers = new WorkerPool(task -> Background.newDaemon("semserver-loss", task));
 
     // Only the event loop uses the following fields.
     private final EventLoop loop = new EventLoop();
@@ -43,7 +48,7 @@ final class Session implements Failover.Listener {
 
     Session(List<Dialer> dialers, long retryTimeout) {
         this.retryTimeout = retryTimeout;
-        failover = new Failover(loop, dialers, retryTimeout, this);
+        failover = new Failover(loop, Background.DIALERS, dialers, retryTimeout, this);
         waits = new Waits(loop, failover);
         loop.start(this::endTurn);
     }
@@ -61,7 +66,7 @@ final class Session implements Failover.Listener {
 
         Acquisition acquisition = start(request, timeout);
         try {
-            return new Permit(await(acquisition.result()));
+            return new Permit(this, await(acquisition.result()));
         } catch (InterruptedException e) {
             runCleanup(acquisition::cancel).join(); // the JVM may be about to exit
             throw e;
@@ -69,11 +74,12 @@ final class Session implements Failover.Listener {
     }
 
     CompletableFuture<Permit> acquireAsync(Request request, long timeout) {
+        Executor workers = resultExecutor(); // first, because nothing would undo the request if this failed
         Acquisition acquisition = start(request, timeout);
         var future = new CompletableFuture<Permit>();
 
         // A worker completes the future, because that runs the application's actions.
-        acquisition.result().whenCompleteAsync((lease, failure) -> deliver(lease, failure, future), Background.WORKERS);
+        acquisition.result().whenCompleteAsync((lease, failure) -> deliver(lease, failure, future), workers);
 
         // The application can complete it too: by cancel, orTimeout or complete.
         future.whenComplete((permit, failure) -> {
@@ -83,6 +89,16 @@ final class Session implements Failover.Listener {
             }
         });
         return future;
+    }
+
+    /** Returns the executor that completes the application's futures of acquires and releases. */
+    Executor resultExecutor() {
+        return resultWorkers.executor();
+    }
+
+    /** Returns the executor that completes the application's futures of losses. */
+    Executor lossExecutor() {
+        return lossWorkers.executor();
     }
 
     /** Sends a command, and returns its reply. */
@@ -133,13 +149,13 @@ final class Session implements Failover.Listener {
         }
     }
 
-    private static void deliver(Lease lease, Throwable failure, CompletableFuture<Permit> future) {
+    private void deliver(Lease lease, Throwable failure, CompletableFuture<Permit> future) {
         if (failure != null) {
             future.completeExceptionally(failure);
             return;
         }
 
-        var permit = new Permit(lease);
+        var permit = new Permit(this, lease);
         boolean accepted = future.complete(permit);
         if (!accepted) {
             permit.releaseAsync();
@@ -279,6 +295,8 @@ final class Session implements Failover.Listener {
     private void stop() {
         failover.close();
         commands.close();
+        resultWorkers.close();
+        lossWorkers.close();
         loop.stop();
         stopped.complete(null);
     }
