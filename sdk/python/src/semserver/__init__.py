@@ -1,6 +1,6 @@
 """Distributed semaphores for threads and asyncio. All times are in seconds."""
 
-from ._admin import HolderInfo, Rate, SemaphoreInfo, Settings, Usage, WaiterInfo
+from ._admin import CreateOptions, HolderInfo, Rate, SemaphoreInfo, Settings, Usage, WaiterInfo
 from ._client import Client, permit
 from ._context import PermitContext
 from ._errors import NoPermitError, PermitLostError, QueueFullError, SemserverError, ServerError, UnavailableError
@@ -10,6 +10,7 @@ from ._permit import Permit
 __all__ = [
     "AcquireOptions",
     "Client",
+    "CreateOptions",
     "HolderInfo",
     "NoPermitError",
     "Permit",

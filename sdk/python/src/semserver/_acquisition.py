@@ -19,6 +19,12 @@ class Grant(NamedTuple):
     lease: Lease
 
 
+class Placeholder(NamedTuple):
+    """Lets the work start without a permit."""
+
+    reason: str  # why no server is available
+
+
 class Acquisition:
     """The attempts to acquire a permit. They use the same holder ID, so a retry never takes a second permit."""
 
@@ -33,8 +39,8 @@ class Acquisition:
             sequence=next(engine.sequence),
         )
 
-    async def run(self) -> Grant | UnavailableError:
-        """Return a grant with a fresh lease, or the error in spite of which the work may start without one.
+    async def run(self) -> Grant | Placeholder:
+        """Return a grant with a fresh lease, or a placeholder if the request fails open.
 
         Call `withdraw` unless the result is a grant, also after a cancellation.
         """
@@ -42,21 +48,21 @@ class Acquisition:
             try:
                 return await self._wait_for_grant()
             except UnavailableError as error:
-                if not (self._plan.fail_open and may_fail_open(error)):
+                if not self._plan.fail_open or not may_fail_open(error):
                     raise
-                outage = error
+                reason = str(error)
 
             try:
                 admitted = await self._engine.fail_open.admit(self._plan, self._holder_id, self._request.deadline)
             except TimeoutError:
-                raise UnavailableError(f"fail_open_limit of {self._plan.name!r} is reached, and {outage}") from None
+                raise UnavailableError(f"fail_open_limit of {self._plan.name!r} is reached, and {reason}") from None
             if admitted:
-                return outage
+                return Placeholder(reason)
 
     def withdraw(self) -> None:
         """Start to leave the queue, and to release a grant that was on its way. Idempotent."""
-        if self._request.unrefused > 0:
-            self._request.unrefused = 0
+        if self._request.unrefused_attempts > 0:
+            self._request.unrefused_attempts = 0
             self._engine.clean_up(self._cancel_and_release())
 
     async def _wait_for_grant(self) -> Grant:
@@ -70,12 +76,17 @@ class Acquisition:
                     raise ServerError(f"NOSEM no such semaphore {request.name!r}; pass a capacity") from None
                 raise
 
+            # Instead of null, the server replies with a time if it knows when a retry makes sense.
             retry_after = answer / 1000 if isinstance(answer, int) else None
+
+            # A timeout and a SEM.CANCEL get the same reply. Only its time tells them apart.
+            ended_early = now() - request.sent_at < minus_margin(request.wait_ms / 1000)
+
             if isinstance(answer, list):
                 grant = await self._accept(answer)
                 if grant is not None:
                     return grant
-            elif now() - request.sent_at < minus_margin(request.wait_ms / 1000):
+            elif ended_early:
                 message = f"the wait for {request.name!r} was canceled on the server"
                 raise NoPermitError(message, retry_after=retry_after)
 
@@ -85,14 +96,15 @@ class Acquisition:
                 raise NoPermitError(message, retry_after=retry_after)
 
     async def _accept(self, reply: list[Any]) -> Grant | None:
-        """Date the lease of a grant. Return None if it has already expired."""
+        """Return the grant with a lease whose start is known, or None if it has already expired."""
         _, token, slot, lease_ms, replayed = reply[:5]
-        ranges = reply[5] if len(reply) > 5 else [(slot, slot)]
+        ranges = reply[5] if len(reply) > 5 else [(slot, slot)]  # only a request with SLOTS gets the ranges
         slots = tuple((first, last) for first, last in ranges)
         lease = Lease(self._request.sent_at, lease_ms)
 
         # After a long wait or a lost reply, the lease started at an unknown time. A renewal restarts it.
-        if replayed or now() - self._request.sent_at > lease.length / 10:
+        waited_long = now() - self._request.sent_at > lease.length / 10
+        if waited_long or replayed:
             failover = self._engine.failover
             command = ("SEM.RENEW", self._plan.name, self._holder_id, "TOKEN", token)
             renewal = await failover.call(command, within=failover.retry_window(), urgent=True)

@@ -76,17 +76,18 @@ def parse_addresses(arguments: Sequence[str]) -> list[Address]:
 
     text = ",".join(arguments)
     addresses = []
-    for position, entry in enumerate(text.split(","), start=1):
+    for number, entry in enumerate(text.split(","), start=1):
         address = _parse_address(entry.strip())
 
         # A password that contains ",/" splits its URL into what looks like a host and a path.
-        if address is None or ("@" in address.path and "://" in text):
+        is_rest_of_url = address is not None and "@" in address.path and "://" in text
+        if address is None or is_rest_of_url:
             raise ValueError(
-                f"invalid address at position {position}; write host, host:port, /path/to/socket "
+                f"invalid address (entry {number} of the list); write host, host:port, /path/to/socket "
                 "or redis[s]://user:password@host:port, with a percent-encoded password"
             )
         if address.path and not hasattr(socket, "AF_UNIX"):
-            raise ValueError(f"the address at position {position} is a Unix socket, which this platform lacks")
+            raise ValueError(f"address {number} is a Unix socket, which this platform lacks")
         addresses.append(address)
     return addresses
 

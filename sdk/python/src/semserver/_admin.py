@@ -17,7 +17,7 @@ class Rate(NamedTuple):
 
 
 class Settings(TypedDict, total=False):
-    """The keyword arguments of `create` and `resize`. Times are in seconds, and None leaves a setting as it is."""
+    """The settings of `create` and `resize`. Times are in seconds, and None leaves a setting as it is."""
 
     lease: float | None  # for requests that name none
     max_lease: float | None  # the longest lease that a request may ask for
@@ -27,6 +27,13 @@ class Settings(TypedDict, total=False):
     group_limit: int | None  # the permits that one group can hold
     max_waiters: int | None  # the waiters that one group can have
     rate: Rate | tuple[int, float] | None
+
+
+class CreateOptions(Settings, total=False):
+    """The keyword arguments of `create`."""
+
+    min_token: int | None  # later fencing tokens exceed this one
+    if_absent: bool  # accepts an existing semaphore, whatever its capacity and settings
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -91,10 +98,12 @@ class WaiterInfo:
     group: str
 
 
-async def create(
-    engine: Engine, name: str, capacity: int, min_token: int | None, if_absent: bool, settings: Settings
-) -> None:
-    command = ["SEM.CREATE", text("name", name), integer("capacity", capacity), *_encode_settings(settings)]
+async def create(engine: Engine, name: str, capacity: int, options: CreateOptions) -> None:
+    given = without_none(options, CreateOptions.__annotations__)
+    min_token = given.pop("min_token", None)
+    if_absent = given.pop("if_absent", False)
+
+    command = ["SEM.CREATE", text("name", name), integer("capacity", capacity), *_encode_settings(given)]
     if min_token is not None:
         command += ["MINTOKEN", integer("min_token", min_token)]
     if if_absent:
@@ -103,7 +112,8 @@ async def create(
 
 
 async def resize(engine: Engine, name: str, capacity: int, settings: Settings) -> Usage:
-    command = ("SEM.RESIZE", text("name", name), integer("capacity", capacity), *_encode_settings(settings))
+    given = without_none(settings, Settings.__annotations__)
+    command = ("SEM.RESIZE", text("name", name), integer("capacity", capacity), *_encode_settings(given))
     capacity, in_use, available, *_ = await engine.call(command)
     return Usage(capacity=capacity, in_use=in_use, available=available)
 
@@ -156,35 +166,33 @@ async def info(engine: Engine, name: str) -> SemaphoreInfo:
 
 
 async def holders(engine: Engine, name: str) -> list[HolderInfo]:
-    rows = await _list(engine, "SEM.HOLDERS", name)
-    return [
-        HolderInfo(
-            holder=holder,
-            token=token,
-            slot=slot,
-            permits=permits,
-            remaining=_optional_seconds(remaining_ms),
-            held=held_ms / 1000,
-            label=label,
-            group=group,
-        )
-        for holder, token, slot, permits, remaining_ms, held_ms, label, group, *_ in rows
-    ]
+    return [_parse_holder(row) for row in await _list(engine, "SEM.HOLDERS", name)]
+
+
+def _parse_holder(row: list[Any]) -> HolderInfo:
+    holder, token, slot, permits, remaining_ms, held_ms, label, group, *_ = row
+    return HolderInfo(
+        holder=holder,
+        token=token,
+        slot=slot,
+        permits=permits,
+        remaining=_optional_seconds(remaining_ms),
+        held=held_ms / 1000,
+        label=label,
+        group=group,
+    )
 
 
 async def waiters(engine: Engine, name: str) -> list[WaiterInfo]:
-    rows = await _list(engine, "SEM.WAITERS", name)
-    return [
-        WaiterInfo(
-            holder=holder,
-            permits=permits,
-            waited=waited_ms / 1000,
-            remaining=_optional_seconds(remaining_ms),
-            label=label,
-            group=group,
-        )
-        for holder, permits, waited_ms, remaining_ms, label, group, *_ in rows
-    ]
+    return [_parse_waiter(row) for row in await _list(engine, "SEM.WAITERS", name)]
+
+
+def _parse_waiter(row: list[Any]) -> WaiterInfo:
+    holder, permits, waited_ms, remaining_ms, label, group, *_ = row
+    remaining = _optional_seconds(remaining_ms)
+    return WaiterInfo(
+        holder=holder, permits=permits, waited=waited_ms / 1000, remaining=remaining, label=label, group=group
+    )
 
 
 async def _list(engine: Engine, verb: str, name: str) -> list[list[Any]]:
@@ -208,18 +216,23 @@ _TIME_SETTINGS = {
 _COUNT_SETTINGS = {"group_limit": "GROUPLIMIT", "max_waiters": "MAXWAITERS"}
 
 
-def _encode_settings(settings: Settings) -> list[str | int]:
+def _encode_settings(settings: dict[str, Any]) -> list[str | int]:
     arguments: list[str | int] = []
-    for name, value in without_none(settings, Settings.__annotations__).items():
+    for name, value in settings.items():
         if name in _TIME_SETTINGS:
             arguments += [_TIME_SETTINGS[name], milliseconds(name, value)]
         elif name in _COUNT_SETTINGS:
             arguments += [_COUNT_SETTINGS[name], integer(name, value)]
-        elif isinstance(value, tuple) and len(value) == 2:
-            arguments += ["RATE", integer("rate.permits", value[0]), milliseconds("rate.period", value[1])]
-        else:
-            raise TypeError(f"rate must be a Rate(permits, period), not {value!r}")
+        elif name == "rate":
+            arguments += _encode_rate(value)
     return arguments
+
+
+def _encode_rate(rate: object) -> list[str | int]:
+    if not isinstance(rate, tuple) or len(rate) != 2:
+        raise TypeError(f"rate must be a Rate(permits, period), not {rate!r}")
+    permits, period = rate
+    return ["RATE", integer("rate.permits", permits), milliseconds("rate.period", period)]
 
 
 def _optional_seconds(ms: int) -> float | None:

@@ -30,8 +30,8 @@ class Waker:
     """
 
     def __init__(self) -> None:
-        self._queue: deque[Sleeper] = deque()  # if it is not empty, `_wake_next` is scheduled
-        self._waking: list[Sleeper] = []
+        self._queue: deque[Sleeper] = deque()  # Invariant: if it is not empty, `_wake_next` is scheduled.
+        self._waking: list[Sleeper] = []  # woken, but perhaps not running yet
 
     def wake(self, sleeper: Sleeper) -> None:
         self._queue.append(sleeper)

@@ -7,7 +7,7 @@ from typing import Any, Self, TypeVar, Unpack
 
 from . import _admin, _context
 from ._address import Address, StrPath, find_login, parse_addresses
-from ._admin import HolderInfo, SemaphoreInfo, Settings, Usage, WaiterInfo
+from ._admin import CreateOptions, HolderInfo, SemaphoreInfo, Settings, Usage, WaiterInfo
 from ._context import PermitContext
 from ._engine import Engine
 from ._loop import PerProcess
@@ -63,7 +63,8 @@ class Client:
         def uses_tls(address: Address) -> bool:
             return address.tls or (bool(ssl) and not address.path)
 
-        get_tls = _tls_source(any(map(uses_tls, parsed)), ssl, ssl_ca_certs, ssl_certfile, ssl_keyfile)
+        needs_tls = any(uses_tls(address) for address in parsed)
+        get_tls = _tls_source(needs_tls, ssl, ssl_ca_certs, ssl_certfile, ssl_keyfile)
 
         def new_server(address: Address) -> Server:
             return Server(address, address.login or login, get_tls if uses_tls(address) else None)
@@ -82,33 +83,16 @@ class Client:
         """Like `acquire`. A canceled call leaves the queue, and releases a grant that was on its way."""
         return await _context.aacquire(self._engine.get(), make_plan(name, options))
 
-    def create(
-        self,
-        name: str,
-        capacity: int,
-        *,
-        min_token: int | None = None,
-        if_absent: bool = False,
-        **settings: Unpack[Settings],
-    ) -> None:
+    def create(self, name: str, capacity: int, **options: Unpack[CreateOptions]) -> None:
         """Create a semaphore, or confirm that it exists with this capacity and these settings.
 
         If it differs, this raises a ServerError with the code CONFLICT, unless `if_absent` is set.
-        Later fencing tokens exceed `min_token`.
         """
-        self._run(_admin.create, name, capacity, min_token, if_absent, settings)
+        self._run(_admin.create, name, capacity, options)
 
-    async def acreate(
-        self,
-        name: str,
-        capacity: int,
-        *,
-        min_token: int | None = None,
-        if_absent: bool = False,
-        **settings: Unpack[Settings],
-    ) -> None:
+    async def acreate(self, name: str, capacity: int, **options: Unpack[CreateOptions]) -> None:
         """Like `create`."""
-        await self._arun(_admin.create, name, capacity, min_token, if_absent, settings)
+        await self._arun(_admin.create, name, capacity, options)
 
     def resize(self, name: str, capacity: int, **settings: Unpack[Settings]) -> Usage:
         """Change the capacity of a semaphore, and the settings that are given. Shrinking it revokes nothing."""

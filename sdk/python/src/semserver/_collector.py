@@ -42,7 +42,9 @@ class Collector:
             await asyncio.sleep(CHECK_INTERVAL)
             self._holders = {holder for holder in self._holders if not holder.released and not holder.loss.done}
 
-            if earlier & self._holders and now() >= self._paused_until and gc.isenabled():
+            held_for_whole_interval = not earlier.isdisjoint(self._holders)
+            if held_for_whole_interval and now() >= self._paused_until and gc.isenabled():
+                # Another thread collects, because that runs the application's finalizers.
                 cost: Promise[float] = Promise()
                 run_aside(_collect, cost)
                 await cost.await_done()
@@ -54,16 +56,17 @@ _collector = PerProcess(Collector)
 
 
 def watch_if_in_generator(holder: Holder) -> None:
-    """Make sure that the permit is released if the code that has just acquired it is a generator, and is abandoned."""
+    """If a generator has just acquired this permit, make sure that abandoning the generator releases it."""
     if _is_generator(sys._getframe(1)):
         background.get().call(lambda: _collector.get().watch(holder))
 
 
 def _is_generator(frame: FrameType | None) -> bool:
-    """Return whether the first frame that is not just part of a context manager belongs to a generator."""
+    """Return whether the caller is a generator. Our own frames and those of context managers do not count."""
     while frame is not None:
         if frame.f_code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR):
-            if _package(frame.f_back) != "contextlib":  # @contextmanager always finishes its generator
+            is_context_manager = _package(frame.f_back) == "contextlib"  # which always finishes its generator
+            if not is_context_manager:
                 return True
         elif _package(frame) not in ("contextlib", "semserver"):
             return False

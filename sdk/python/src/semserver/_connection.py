@@ -18,7 +18,7 @@ WINDOW = 128  # unanswered calls that are not urgent, so that a flood of release
 class Connection(asyncio.Protocol):
     """Pipelines commands, and hands out their replies in order. It never reconnects or resends.
 
-    The commands of one turn of the event loop share one write. Those from before the socket is connected wait for it.
+    The commands of one turn of the event loop share one write. Commands can be sent before the socket is connected.
     """
 
     def __init__(self, server: str) -> None:
@@ -27,17 +27,17 @@ class Connection(asyncio.Protocol):
 
         self.server = server  # for messages
         self.closed: asyncio.Future[SemserverError] = self._loop.create_future()  # its result is the reason
-        self.before_write: Callable[[], None] = lambda: None  # can send commands, which then end the write
+        self.before_write: Callable[[], None] = lambda: None  # the commands that it sends come last in the write
 
         self._output: list[bytes] = []
         self._write_scheduled = False
         self._input = b""  # the start of an incomplete reply
         self._handlers: deque[Callable[[Any], None]] = deque()  # one for each unanswered command, oldest first
-        self._silent_ticks = 0
+        self._silent_ticks = 0  # for how long a reply has been due without a byte arriving
 
-        self._calls: dict[asyncio.Future[Any], None] = {}  # the unanswered ones, including the backlog, in order
+        self._calls: dict[asyncio.Future[Any], None] = {}  # an ordered set of the unanswered ones, with the backlog
         self._backlog: deque[tuple[Command, asyncio.Future[Any]]] = deque()  # calls that wait for the window
-        self._in_window = 0
+        self._in_window = 0  # Invariant: at most WINDOW.
 
     def send(self, command: Command, handler: Callable[[Any], None]) -> None:
         """Send a command, and pass its reply to `handler`. If the connection closes first, that never happens."""

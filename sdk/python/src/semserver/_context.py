@@ -20,7 +20,7 @@ F = TypeVar("F", bound=Callable[..., Any])
 
 
 def acquire(engine: Engine, plan: Plan) -> Permit:
-    """Block until there is a permit. The application must be the caller's caller."""
+    """Block until there is a permit. Only a public method may call this, or the warning names the wrong line."""
     engine.loop.require_can_wait()
     if plan.wait > 0 and asyncio._get_running_loop() is not None:  # two tasks that block their loop can deadlock
         warnings.warn("this blocks the event loop; use `async with` or aacquire", RuntimeWarning, stacklevel=3)
@@ -48,7 +48,7 @@ class PermitContext:
     def __init__(self, get_engine: Callable[[], Engine], plan: Plan) -> None:
         self._get_engine = get_engine  # called late, because a decorator is created on import and before a fork
         self._plan = plan
-        self._entries = itertools.count()  # atomic
+        self._entries = itertools.count()  # unlike a flag, it is read and changed in one atomic step
 
     def __enter__(self) -> Permit:
         self._claim()

@@ -5,6 +5,7 @@ import math
 from collections import OrderedDict
 from contextlib import suppress
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from ._errors import may_fail_open
 from ._failover import Failover, jitter
@@ -13,12 +14,23 @@ from ._options import Plan
 from ._promise import wake
 
 
+class OutageEndedError(Exception):
+    """Ends the sleep of a request that should ask a server again."""
+
+
+class Waiter(NamedTuple):
+    """A request for which `fail_open_limit` has no room yet."""
+
+    limit: float
+    turn: asyncio.Future[None]
+
+
 @dataclass
 class Gate:
-    """The holder IDs that run without a permit of one semaphore, and those that wait to. None is in both."""
+    """The holder IDs that run without a permit of one semaphore, and the queue for that. Invariant: none is in both."""
 
     running: set[str] = field(default_factory=set)  # includes those that sleep before their start
-    waiting: OrderedDict[str, tuple[float, asyncio.Future[None]]] = field(default_factory=OrderedDict)  # with limits
+    waiting: OrderedDict[str, Waiter] = field(default_factory=OrderedDict)
 
 
 class FailOpen:
@@ -26,10 +38,10 @@ class FailOpen:
 
     def __init__(self, failover: Failover) -> None:
         self._failover = failover
-        self._gates: dict[str, Gate] = {}  # by semaphore; none is empty
-        self._sleepers: dict[asyncio.Future[None], None] = {}  # all that the end of the outage wakes
+        self._gates: dict[str, Gate] = {}  # by semaphore. Invariant: none is empty.
+        self._sleepers: dict[asyncio.Future[None], None] = {}  # an ordered set; the end of the outage wakes them
         self._recoveries = 0  # how often an outage may have ended
-        self._warned = False  # in this outage
+        self._started_any = False  # in this outage
 
         failover.listeners.append(self._follow_failover)
 
@@ -39,24 +51,17 @@ class FailOpen:
         Returns False if the request should ask a server again. Raises TimeoutError if the limit leaves it no room
         before its deadline.
         """
-        if not may_fail_open(self._failover.failure) and now() < deadline:
+        # An overdue request does not go back. Its server passes the health checks, but has never answered it.
+        in_outage = may_fail_open(self._failover.failure)
+        if not in_outage and now() < deadline:
             return False
-        recoveries = self._recoveries
 
-        gate = self._gates.setdefault(plan.name, Gate())
-        if len(gate.running) < plan.fail_open_limit:
-            gate.running.add(holder_id)
-        else:
-            turn = asyncio.get_running_loop().create_future()
-            gate.waiting[holder_id] = (plan.fail_open_limit, turn)
-            await self._sleep(turn, deadline - now())
-
-        if self._recoveries == recoveries and holder_id not in gate.running:
-            raise TimeoutError
-        if self._recoveries == recoveries and plan.fail_open_delay > 0:
-            await self._sleep(asyncio.get_running_loop().create_future(), jitter.uniform(0, plan.fail_open_delay))
-
-        if self._recoveries != recoveries:
+        try:
+            await self._wait_for_turn(plan, holder_id, deadline)
+            if plan.fail_open_delay > 0:
+                delay = jitter.uniform(0, plan.fail_open_delay)
+                await self._sleep(asyncio.get_running_loop().create_future(), delay)
+        except OutageEndedError:
             self.leave(plan.name, holder_id)
             return False
         return True
@@ -78,11 +83,23 @@ class FailOpen:
         if not gate.running and not gate.waiting:
             del self._gates[name]
 
-    def should_warn(self) -> bool:
-        """Return True once per outage."""
-        warned = self._warned
-        self._warned = True
-        return not warned
+    def note_start(self) -> bool:
+        """Record that work starts without a permit. Return whether it is the first in this outage."""
+        is_first = not self._started_any
+        self._started_any = True
+        return is_first
+
+    async def _wait_for_turn(self, plan: Plan, holder_id: str, deadline: float) -> None:
+        gate = self._gates.setdefault(plan.name, Gate())
+        if len(gate.running) < plan.fail_open_limit:
+            gate.running.add(holder_id)
+            return
+
+        turn = asyncio.get_running_loop().create_future()
+        gate.waiting[holder_id] = Waiter(plan.fail_open_limit, turn)
+        await self._sleep(turn, deadline - now())
+        if holder_id not in gate.running:
+            raise TimeoutError
 
     def _admit_next(self, gate: Gate) -> None:
         for holder_id, (limit, turn) in gate.waiting.items():
@@ -93,7 +110,8 @@ class FailOpen:
                 return
 
     async def _sleep(self, future: asyncio.Future[None], timeout: float) -> None:
-        """Wait until the future is done, the timeout has passed, or the outage has ended."""
+        """Wait until the future is done or the timeout has passed. Raises OutageEndedError."""
+        recoveries = self._recoveries
         self._sleepers[future] = None
         try:
             with suppress(TimeoutError):
@@ -102,11 +120,14 @@ class FailOpen:
         finally:
             del self._sleepers[future]
 
+        if self._recoveries != recoveries:
+            raise OutageEndedError
+
     def _follow_failover(self) -> None:
         # A server that rejects us or is full also ends the time in which requests may fail open.
         if may_fail_open(self._failover.failure):
             return
         self._recoveries += 1
-        self._warned = False
+        self._started_any = False
         for future in self._sleepers:
             wake(future)

@@ -42,6 +42,7 @@ class Failover:
         self.retry_timeout = retry_timeout
         self.listeners: list[Callable[[], None]] = []  # called after each change of the next three fields
 
+        # Invariant: while there is a connection, the other two are None.
         self.connection: Connection | None = None
         self.failure: SemserverError | None = None  # why there is no connection; other threads read it too
         self.outage: SemserverError | None = None  # the failure, once requests have to give up
@@ -52,9 +53,9 @@ class Failover:
         self._task: asyncio.Task[None] | None = None
         self._closed = False
 
-        self._connected = asyncio.Event()  # set with a connection, and after `close`
-        self._settled = asyncio.Event()  # set with a connection, and during an outage
-        self._skip_backoff = asyncio.Event()
+        self._connected_or_closed = asyncio.Event()
+        self._connected_or_outage = asyncio.Event()
+        self._skip_backoff = asyncio.Event()  # set by a new request during an outage
 
     async def ready(self) -> None:
         """Wait for a connection, or raise the error of the outage. The first call starts to connect."""
@@ -67,7 +68,7 @@ class Failover:
             self._skip_backoff.set()
             await self._wait_for_connection(OUTAGE_WAIT)
 
-        await self._settled.wait()
+        await self._connected_or_outage.wait()
         if self.outage is not None:
             raise copy.copy(self.outage)  # each caller needs its own traceback
 
@@ -93,6 +94,7 @@ class Failover:
                     raise value.to_exception(connection.server)
                 return Reply(value, sent_at, retried)
             except UnavailableError:
+                # After `close`, the next round raises an error that cannot be taken for an outage.
                 if now() >= deadline and not self._closed:
                     raise
 
@@ -113,7 +115,7 @@ class Failover:
     async def _wait_for_connection(self, timeout: float) -> None:
         with suppress(TimeoutError):
             async with asyncio.timeout(timeout):
-                await self._connected.wait()
+                await self._connected_or_closed.wait()
 
     def _publish(
         self,
@@ -126,8 +128,8 @@ class Failover:
         self.failure = failure
         self.outage = outage
 
-        _set_event(self._connected, connection is not None or self._closed)
-        _set_event(self._settled, connection is not None or outage is not None)
+        _set_event(self._connected_or_closed, connection is not None or self._closed)
+        _set_event(self._connected_or_outage, connection is not None or outage is not None)
         for listener in self.listeners:
             listener()
 
@@ -173,6 +175,7 @@ class Failover:
                         self._full_at = now()
                 self._report(list(errors.values()))
 
+            # New requests can skip only the second pause, so that they cause no busy loop.
             self._skip_backoff.clear()
             await asyncio.sleep(MIN_BACKOFF)
             with suppress(TimeoutError):

@@ -7,9 +7,9 @@ import secrets
 from contextlib import suppress
 from typing import NamedTuple
 
-from ._acquisition import Acquisition, Grant
+from ._acquisition import Acquisition, Grant, Placeholder
 from ._engine import Engine
-from ._errors import PermitLostError, SemserverError, UnavailableError, may_fail_open
+from ._errors import PermitLostError, SemserverError, may_fail_open
 from ._lease import Lease, now
 from ._loop import CLEANUP_TIMEOUT
 from ._options import Plan
@@ -35,8 +35,10 @@ class Loss(NamedTuple):
 class Holder:
     """One holder ID, from its request to its release.
 
-    Any thread can call the public methods. The private ones run on the loop, where callers cannot interrupt them,
-    unless they say otherwise. A holder has no reference to its Permit, so the garbage collector can find a leaked one.
+    Any thread can call the public methods. Unless they say otherwise, the private ones run on the loop, where no
+    KeyboardInterrupt or cancellation of the caller can stop them halfway.
+
+    A holder has no reference to its Permit, so the garbage collector can find a leaked one.
     """
 
     def __init__(self, engine: Engine, plan: Plan) -> None:
@@ -88,20 +90,22 @@ class Holder:
         """Start the release or the withdrawal. Return whether the outcome is worth waiting for."""
         if self._engine.pid != os.getpid():  # the permit belongs to the parent process
             return False
-        lost = self.detect_loss()
+        lost = self.detect_loss()  # for the last time, because the lease does not count after the release
         self.released = True
         self._engine.loop.call(self._release)
         return self.granted and not lost
 
     def release(self) -> None:
         """Release the permit, and wait for the server if that is safe."""
-        if self.start_release() and self._engine.loop.can_wait():
+        worth_waiting = self.start_release()
+        if worth_waiting and self._engine.loop.can_wait():
             # The release gives up sooner. This timeout is for a finalizer of the application that blocks our thread.
             self._engine.loop.wait(self._release_ended, self._release_window() + CLEANUP_TIMEOUT)
 
     async def arelease(self) -> None:
         """Like `release`."""
-        if self.start_release():
+        worth_waiting = self.start_release()
+        if worth_waiting:
             await self._release_ended.await_done()
 
     def detect_loss(self) -> bool:
@@ -126,10 +130,11 @@ class Holder:
             if not self.released and not self.loss.done:
                 warn("a permit of %r was garbage-collected without a release (holder %s)", self.name, self.id)
 
+        def start_timer() -> None:
+            asyncio.get_running_loop().call_later(LEAK_WARNING_DELAY, warn_unless_released)
+
         if self._engine.pid == os.getpid():
-            self._engine.loop.call(
-                lambda: asyncio.get_running_loop().call_later(LEAK_WARNING_DELAY, warn_unless_released)
-            )
+            self._engine.loop.call(start_timer)
 
     def _deliver(self) -> None:
         """Take the result of the acquire. It runs in the caller's thread."""
@@ -144,11 +149,14 @@ class Holder:
     def _expire(self) -> None:
         """Report that the lease has run out. It runs in whichever thread notices that first."""
         error = self._engine.failover.failure or self._renewal_error
-        unreachable = self._renewal_overdue and (error is None or may_fail_open(error))
-        failed_open = self._plan.fail_open and unreachable and not self._at_max_hold
-        self._lose(f"its lease expired; last error: {error}" if error else "its lease expired", failed_open)
+        reason = f"its lease expired; last error: {error}" if error else "its lease expired"
 
-    def _lose(self, reason: str, failed_open: bool = False) -> None:
+        # The work may go on only if the sole cause is that no server could be reached.
+        turned_away = error is not None and not may_fail_open(error)
+        unreachable = self._renewal_overdue and not turned_away and not self._at_max_hold
+        self._lose(reason, failed_open=self._plan.fail_open and unreachable)
+
+    def _lose(self, reason: str, *, failed_open: bool = False) -> None:
         loss = Loss(f"lost the permit of {self.name!r}: {reason}", failed_open)
         is_first = self.loss.set(loss)
         if is_first and failed_open:
@@ -169,14 +177,16 @@ class Holder:
             self._release()
             return
 
-        if isinstance(outcome, UnavailableError):
+        if isinstance(outcome, Placeholder):
             self._acquisition.withdraw()
-            self._acquired.set(str(outcome) if self._engine.fail_open.should_warn() else None)
+            is_first = self._engine.fail_open.note_start()
+            self._acquired.set(outcome.reason if is_first else None)
             return
 
         self.grant = outcome
         self._acquired.set(None)
         await self._keep_renewing()
+
         if self.loss.done and self.loss.result().failed_open:
             self._engine.fail_open.add(self.name, self.id)
 
@@ -219,15 +229,17 @@ class Holder:
     def _close(self) -> None:
         """End the acquire or the permit, because the client is closing."""
         self._acquired.set(SemserverError("the client is closed"))
-        if self.granted and not self.released:
+        held = self.granted and not self.released
+        if held:
             self._lose("the client is closed")
 
-        if self.granted and self._delivered and not self.released:
+        if held and self._delivered:
             self._stop()  # the work may still be running, so the lease has to expire
         else:
             self._release()
 
     def _stop(self) -> None:
+        """Stop acquiring or renewing, without telling the server."""
         if self._task is not None:
             self._task.cancel()
             self._task = None

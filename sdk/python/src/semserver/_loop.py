@@ -66,7 +66,7 @@ class BackgroundLoop:
         """Run a function on the loop, after those of earlier calls. It is safe anywhere, and never blocks."""
         self._calls.append(function)
         if self._loop is None:
-            start_thread(self._run)
+            start_thread(self._run)  # the new loop begins with the calls that are queued
             return
 
         # One wake-up serves a burst of calls. It is recorded last, so an interruption can only cause an extra one.
@@ -104,14 +104,14 @@ class BackgroundLoop:
     def wait(self, promise: Promise[Any], timeout: float = math.inf) -> None:
         """Block the calling thread or greenlet until the promise is done or the timeout has passed."""
         gevent = active_gevent()
-        while not promise.done:
+        remaining = timeout
+        while remaining > 0 and not promise.done:
+            step = min(remaining, MAX_BLOCK)
             if gevent is None:
-                self._block_thread(promise, min(timeout, MAX_BLOCK))
+                self._block_thread(promise, step)
             else:
-                block_greenlet(gevent, promise, min(timeout, MAX_BLOCK))
-            if timeout <= MAX_BLOCK:
-                return
-            timeout -= MAX_BLOCK
+                block_greenlet(gevent, promise, step)
+            remaining -= step
 
     def spawn(self, coroutine: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
         """Start a task. Only code on the loop may call this."""
@@ -141,7 +141,7 @@ class BackgroundLoop:
         sleeper = Sleeper()
 
         def wake() -> None:
-            if self._is_current_thread():
+            if self._is_current_thread():  # only the loop may use the waker
                 self._waker.wake(sleeper)
             else:
                 sleeper.lock.release()
@@ -156,6 +156,7 @@ class BackgroundLoop:
         return bool(self._thread_ids) and self._thread_ids[0] == threading.get_native_id()
 
     def _run(self) -> None:
+        # Appending is atomic, so it elects one thread without a lock.
         thread_id = threading.get_native_id()
         self._thread_ids.append(thread_id)
         if self._thread_ids[0] != thread_id:

@@ -21,9 +21,10 @@ from ._threads import run_aside, unpatched
 HANDSHAKE_TIMEOUT = 2  # for one IP address, from the start of TCP to the reply to SEM.PING
 LOOKUP_TIMEOUT = 2
 STALL_THRESHOLD = 0.5  # a timeout that fires this late means that our process was paused or overloaded
+HANDSHAKE_ATTEMPTS = 2  # the second is only for a timeout of that kind
 KEEPALIVE_INTERVAL = 15
 
-_sockets: WeakSet[socket.socket] = WeakSet()
+_sockets: WeakSet[socket.socket] = WeakSet()  # a forked child closes them
 
 
 class Endpoint(NamedTuple):
@@ -54,10 +55,10 @@ class Server:
         """Return a connection to a server that is ready, or raise the most telling error of all IP addresses."""
         lookup = await self._look_up()
 
-        # The endpoint that was tried last has failed since, so it goes to the end.
+        # The endpoint that was tried last has failed since, so it goes to the end. A new one goes first.
         self._tried_at = {endpoint: self._tried_at.get(endpoint, -math.inf) for endpoint in lookup.endpoints}
         errors = []
-        for endpoint in sorted(self._tried_at, key=self._tried_at.__getitem__):
+        for endpoint in sorted(self._tried_at, key=lambda endpoint: self._tried_at[endpoint]):
             self._tried_at[endpoint] = now()
             try:
                 return await self._connect_in_time(endpoint, lookup.tls)
@@ -98,14 +99,15 @@ class Server:
             promise.set(Lookup([Endpoint(family, address) for family, *_, address in rows], tls))
 
     async def _connect_in_time(self, endpoint: Endpoint, tls: ssl.SSLContext | None) -> Connection:
-        for _ in range(2):
+        for _ in range(HANDSHAKE_ATTEMPTS):
             started = now()
             try:
                 async with asyncio.timeout(HANDSHAKE_TIMEOUT):
                     return await self._connect(endpoint, tls)
             except TimeoutError:
                 # If our own process stood still, the server is not to blame and gets a second attempt.
-                if now() - started < HANDSHAKE_TIMEOUT + STALL_THRESHOLD:
+                stalled = now() - started >= HANDSHAKE_TIMEOUT + STALL_THRESHOLD
+                if not stalled:
                     break
             except OSError as error:
                 raise io_failure(str(self._address), error) from None
@@ -142,7 +144,13 @@ class Server:
 
 def most_telling(errors: Iterable[SemserverError]) -> SemserverError:
     """Prefer a rejection, such as a wrong password, to a full server, and that to a server that is down."""
-    return min(errors, key=lambda error: (isinstance(error, UnavailableError), not isinstance(error, ServerFullError)))
+
+    def rank(error: SemserverError) -> int:
+        if not isinstance(error, UnavailableError):
+            return 2
+        return 1 if isinstance(error, ServerFullError) else 0
+
+    return max(errors, key=rank)
 
 
 async def _expect(connection: Connection, future: asyncio.Future[Any], expected: str) -> None:
@@ -162,7 +170,8 @@ async def _expect(connection: Connection, future: asyncio.Future[Any], expected:
         raise reply.to_exception(connection.server)
 
     # A server that does not know AUTH may quote its arguments, so only the error of SEM.PING is safe to show.
-    raise wrong_protocol(connection.server, reply.text if expected == "PONG" else "it does not accept AUTH")
+    detail = reply.text if expected == "PONG" else "it does not accept AUTH"
+    raise wrong_protocol(connection.server, detail)
 
 
 async def _open_socket(endpoint: Endpoint) -> socket.socket:

@@ -35,7 +35,7 @@ class Request:
 
     sent_at: float = 0  # before the latest attempt
     wait_ms: int = 0  # of the latest attempt, as the server has lowered it
-    unrefused: int = 0  # attempts that may have left a grant or a queue position on the server
+    unrefused_attempts: int = 0  # each may have left a grant or a queue position on the server
     failing_since: float | None = None  # the first failure since the server last queued the request
     refresh: asyncio.TimerHandle | None = None  # sends it again before a lowered WAIT runs out
 
@@ -47,7 +47,7 @@ class Waits:
         self._failover = failover
         self._tags = itertools.count()
 
-        # A request without an answer is in exactly one of these.
+        # Invariant: a request without an answer is in exactly one of these.
         self._unsent: list[tuple[int, Request]] = []  # a heap by sequence
         self._sent: dict[str, Request] = {}  # by the tag of the latest attempt
         self._delayed: dict[str, list[Request]] = {}  # by semaphore, until RETRY_DELAY has passed
@@ -93,7 +93,7 @@ class Waits:
         request.sent_at = now()
         remaining = max(request.deadline - request.sent_at, 0)
         request.wait_ms = math.ceil(min(remaining, MAX_SECONDS) * 1000)
-        request.unrefused += 1
+        request.unrefused_attempts += 1
 
         tag = str(next(self._tags))
         self._sent[tag] = request
@@ -103,7 +103,7 @@ class Waits:
 
     def _on_acquire_reply(self, connection: Connection, tag: str, reply: Any) -> None:
         self._unanswered_acquires -= 1
-        if isinstance(reply, str):
+        if isinstance(reply, str):  # the only status is "WAITING ms"
             self._on_waiting(tag, wait_ms=int(reply.removeprefix("WAITING ")))
         else:
             self._on_result(connection, tag, reply)
@@ -128,10 +128,13 @@ class Waits:
             connection.close(reply.to_exception(connection.server))
             return
 
-        self._unfetched, results = reply
+        left, results = reply
+        self._unfetched = left
         for tag, result in results:
-            if tag in self._sent:  # otherwise a newer attempt has replaced it
-                self._on_result(connection, tag, ErrorReply(result) if isinstance(result, str) else result)
+            if tag not in self._sent:  # a newer attempt has replaced it
+                continue
+            is_error = isinstance(result, str)
+            self._on_result(connection, tag, ErrorReply(result) if is_error else result)
         self._write_if_needed(connection)
 
     def _write_if_needed(self, connection: Connection) -> None:
@@ -145,20 +148,22 @@ class Waits:
         if request.answer.done():
             return
 
-        if not isinstance(result, ErrorReply):
-            if not isinstance(result, list):
-                request.unrefused -= 1
-            request.answer.set_result(result)
+        error = result.to_exception(connection.server) if isinstance(result, ErrorReply) else None
+        if isinstance(error, UnavailableError):  # the attempt may have been applied nevertheless
+            self._delay(request, error)
             return
 
-        error = result.to_exception(connection.server)
-        if isinstance(error, UnavailableError):
-            self._delay(request, error)
+        granted = isinstance(result, list)
+        if not granted:
+            request.unrefused_attempts -= 1
+
+        if error is None:
+            request.answer.set_result(result)
         else:
-            request.unrefused -= 1
             request.answer.set_exception(error)
 
     def _take(self, tag: str) -> Request:
+        """End an attempt, so that its result is ignored, and return its request."""
         request = self._sent.pop(tag)
         if request.refresh is not None:
             request.refresh.cancel()
@@ -181,7 +186,7 @@ class Waits:
             self._enqueue(request)
 
     def _note_failure(self, request: Request, error: SemserverError) -> None:
-        """End an overdue request that keeps failing. A server that passes its health checks causes no outage."""
+        """End an overdue request that keeps failing. No outage ends it if the server passes its health checks."""
         if request.failing_since is None:
             # It always gets another attempt, because a process that was paused may only have a stale connection.
             request.failing_since = now()
@@ -218,7 +223,8 @@ class Waits:
             self._note_failure(request, self._failover.failure)
 
         # A request that has ended here can be submitted again, and must not be in the heap twice.
-        self._unsent = sorted(entry for entry in self._unsent if not entry[1].answer.done())
+        self._unsent = [(sequence, request) for sequence, request in self._unsent if not request.answer.done()]
+        heapq.heapify(self._unsent)
 
 
 def _fail(request: Request, error: SemserverError) -> None:
