@@ -24,7 +24,7 @@ export class Acquisition {
   #needsCleanup = false;
   /** Set once the caller cancels or the client closes. */
   #stopped: { reason: unknown } | undefined;
-  /** Rejects the step that `#until` is waiting for. */
+  /** Rejects the step that `#unlessStopped` is waiting for. */
   #interrupt: ((reason: unknown) => void) | undefined;
 
   constructor(context: Context, name: string, options: AcquireOptions) {
@@ -42,8 +42,8 @@ export class Acquisition {
       this.#stopped ??= { reason };
       this.#interrupt?.(reason);
     };
-    const ignoreClose = lifetime.onClose(stop);
-    const ignoreSignal = signal && onAbort(signal, stop);
+    const unsubscribeFromClose = lifetime.onClose(stop);
+    const unsubscribeFromSignal = signal ? onAbort(signal, stop) : undefined;
 
     try {
       let permit: Permit | undefined;
@@ -51,21 +51,22 @@ export class Acquisition {
         try {
           permit = await this.#request();
         } catch (error) {
-          if (this.#stopped || !this.#options.failOpen || !isUnreachable(error)) throw error;
+          const mayFailOpen = this.#options.failOpen && isUnreachable(error);
+          if (!mayFailOpen || this.#stopped) throw error;
           permit = await this.#failOpen(error);
         }
       }
       return permit;
     } finally {
-      ignoreClose();
-      ignoreSignal?.();
+      unsubscribeFromClose();
+      unsubscribeFromSignal?.();
       // The cleanup comes last, because it would also undo a later attempt.
       if (this.#needsCleanup) void lifetime.track(this.#cleanUp());
     }
   }
 
   /** Waits for a step, but rejects as soon as the request is stopped. */
-  #until<T>(step: Promise<T>): Promise<T> {
+  #unlessStopped<T>(step: Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#stopped) reject(this.#stopped.reason);
       this.#interrupt = reject;
@@ -76,12 +77,12 @@ export class Acquisition {
   /** Waits in the server's queue. Returns undefined if the grant has expired on its way. */
   async #request(): Promise<Permit | undefined> {
     const { failover, waits } = this.#context;
-    if (failover.outage) await this.#until(failover.probe());
+    if (failover.outage) await this.#unlessStopped(failover.probe());
 
     const wait = waits.add(this.#command(), this.#deadline);
     let outcome: Outcome;
     try {
-      outcome = await this.#until(wait.outcome.promise);
+      outcome = await this.#unlessStopped(wait.outcome.promise);
     } finally {
       waits.remove(wait);
       if (wait.needsCleanup) this.#needsCleanup = true;
@@ -107,16 +108,17 @@ export class Acquisition {
 
   /** Turns a grant into a permit with a fresh lease. Returns undefined if the grant has expired on its way. */
   async #accept(reply: GrantReply, requestedAt: number): Promise<Permit | undefined> {
-    const [, token, slot, leaseMs, replayed, slots = [[slot, slot] as const]] = reply;
+    const [, token, slot, leaseMs, replayed, ranges] = reply;
+    const slots: SlotRange[] = ranges ?? [[slot, slot]]; // only a request with SLOTS gets the ranges
     const grant = { name: this.#name, holder: this.#holder, token, sentAt: requestedAt, leaseMs };
 
-    // After a long wait, the lease has started at an unknown time. A renewal restarts it.
+    // After a long wait or a lost reply, the lease has started at an unknown time. A renewal restarts it.
     const fresh = !replayed && performance.now() - requestedAt < leaseMs / 10;
     if (!fresh) {
       const { failover } = this.#context;
       const command = ["SEM.RENEW", this.#name, this.#holder, "TOKEN", token];
       const options = { withinMs: failover.retryWindowMs(), urgent: true, failFast: true };
-      const renewal = await this.#until(failover.send<number>(command, options));
+      const renewal = await this.#unlessStopped(failover.send<number>(command, options));
       if (renewal.value === 0) {
         if (performance.now() >= this.#deadline) throw this.#timeout();
         return undefined;
@@ -135,7 +137,10 @@ export class Acquisition {
   /** Returns the error for a reply that is not a grant. */
   #refusal({ reply, early }: Outcome): Error {
     if (!(reply instanceof ErrorReply)) {
+      // Instead of null, the server replies with a time if it knows when a retry makes sense.
       const retryAfterMs = typeof reply === "number" ? reply : undefined;
+
+      // A timeout and a SEM.CANCEL get the same reply. Only its time tells them apart.
       if (!early) return this.#timeout(retryAfterMs);
       return new NoPermitError(`the wait for "${this.#name}" was canceled on the server`, { retryAfterMs });
     }
@@ -157,7 +162,7 @@ export class Acquisition {
     return new NoPermitError(message, { retryAfterMs });
   }
 
-  /** Waits for a place to run without a permit. Returns undefined if a server is back first. */
+  /** Waits until the work may run without a permit. Returns undefined if a server is back first. */
   async #failOpen(cause: Error): Promise<Permit | undefined> {
     const { failOpen } = this.#context;
     const { failOpenLimit = Infinity, failOpenDelayMs = 0 } = this.#options;
@@ -170,13 +175,13 @@ export class Acquisition {
     });
 
     try {
-      const decision = await this.#until(ticket.decision.promise);
+      const decision = await this.#unlessStopped(ticket.decision.promise);
       if (decision === "retry") return undefined;
     } catch (error) {
       failOpen.leave(ticket);
       throw error;
     }
-    return new Permit(this.#name, this.#holder, { freePlace: () => failOpen.leave(ticket) });
+    return new Permit(this.#name, this.#holder, { leaveGate: () => failOpen.leave(ticket) });
   }
 
   /** Leaves the queue, and then releases a grant that may have come first. */

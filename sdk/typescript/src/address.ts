@@ -51,8 +51,8 @@ export function parseAddresses(options: ClientOptions, env: NodeJS.ProcessEnv): 
     const address = parseAddress(entry.trim(), entries.length > 1);
     if (address) return address;
     throw new TypeError(
-      `invalid address at position ${index + 1} ` +
-        "(examples: host, host:7360, [::1]:7360, rediss://user:percent-encoded-password@host, /path/to/socket)",
+      `invalid address (entry ${index + 1} of the list); write host, host:port, /path/to/socket ` +
+        "or redis[s]://user:password@host:port, with a percent-encoded password",
     );
   });
 
@@ -77,8 +77,10 @@ function parseAddress(text: string, inList: boolean): Address | undefined {
   }
 
   const url = URL_PATTERN.exec(text)?.groups;
-  const address = parseServer(url?.server ?? text);
-  if (!address || !url) return address;
+  if (!url) return parseServer(text);
+
+  const address = parseServer(url.server);
+  if (!address) return undefined;
 
   if (url.scheme === "rediss") address.tls = {};
   if (url.user || url.password) {
@@ -91,7 +93,7 @@ function parseAddress(text: string, inList: boolean): Address | undefined {
 }
 
 /** Parses `host[:port]`. */
-function parseServer(text: string): Address | undefined {
+function parseServer(text = ""): Address | undefined {
   const parts = SERVER_PATTERN.exec(text)?.groups ?? {};
   const host = parts.ipv6 ?? parts.name;
   if (host === undefined) return undefined;

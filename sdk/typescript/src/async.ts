@@ -21,9 +21,14 @@ export function deferred<T = void>(): Deferred<T> {
   return { promise, resolve, reject };
 }
 
+/** Limits a number to a range. */
+export function clamp(value: number, min: number, max: number): number {
+  return Math.min(Math.max(value, min), max);
+}
+
 /** Like `setTimeout`, but limits the delay to the range that Node.js supports. */
 export function startTimer(delayMs: number, callback: () => void): NodeJS.Timeout {
-  return setTimeout(callback, Math.min(Math.max(Math.ceil(delayMs), 1), MAX_TIMER_MS)).unref();
+  return setTimeout(callback, clamp(Math.ceil(delayMs), 1, MAX_TIMER_MS)).unref();
 }
 
 /** Resolves after a delay. */

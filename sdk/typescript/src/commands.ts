@@ -14,7 +14,7 @@ export interface SendOptions {
   withinMs: number;
   /** Bypasses the window. */
   urgent?: boolean;
-  /** While there is no connection, the retries end exactly when an outage begins, and with its error. */
+  /** Fails with the error of an outage as soon as one begins. Failed attempts to connect do not end it earlier. */
   failFast?: boolean;
 }
 
@@ -29,18 +29,21 @@ export interface Result<T> {
 
 /** Decides when the retries of a request end. */
 export class RetryDeadline {
-  #passed = false;
+  readonly #time: number;
+  #lateFailures = 0;
 
-  constructor(readonly time: number) {}
+  constructor(time: number) {
+    this.#time = time;
+  }
 
-  /**
-   * Records a failure, and reports whether to give up. The first failure after the deadline is forgiven, because a
-   * process that was paused may only have a stale connection.
-   */
-  giveUp(): boolean {
-    if (this.#passed) return true;
-    this.#passed = performance.now() >= this.time;
-    return false;
+  /** The first failure after the deadline is forgiven, because a paused process may only have a stale connection. */
+  get exhausted(): boolean {
+    return this.#lateFailures > 1;
+  }
+
+  /** Records that an attempt has failed. */
+  recordFailure(): void {
+    if (performance.now() >= this.#time) this.#lateFailures++;
   }
 }
 
@@ -56,7 +59,7 @@ interface Call {
 /** Queues and retries the idempotent commands that do not wait, which is all but SEM.ACQUIRE. */
 export class Commands {
   readonly #requestWrite: () => void;
-  /** The calls that have not ended, oldest first. Each is in one of the two queues, in flight, or about to retry. */
+  /** The calls that have not ended, oldest first. Invariant: each is queued, unanswered, or waits for its retry. */
   readonly #calls = new Set<Call>();
   readonly #urgentQueue = new Set<Call>();
   readonly #queue = new Set<Call>();
@@ -89,7 +92,9 @@ export class Commands {
   /** Handles a failed attempt to connect. */
   dialFailed(cause: Error): void {
     for (const call of this.#calls) {
-      if (!call.options.failFast && call.deadline.giveUp()) this.#expire(call, cause.message);
+      if (call.options.failFast) continue;
+      call.deadline.recordFailure();
+      if (call.deadline.exhausted) this.#expire(call, cause.message);
     }
   }
 
@@ -99,7 +104,8 @@ export class Commands {
     this.#urgentQueue.clear();
     this.#queue.clear();
     for (const call of this.#calls) {
-      if (call.deadline.giveUp()) this.#expire(call, cause.message);
+      call.deadline.recordFailure();
+      if (call.deadline.exhausted) this.#expire(call, cause.message);
       else this.#enqueue(call);
     }
   }
@@ -147,12 +153,13 @@ export class Commands {
   }
 
   #retryLater(call: Call, reason: string): void {
-    if (call.deadline.giveUp()) {
+    call.deadline.recordFailure();
+    if (call.deadline.exhausted) {
       this.#expire(call, reason);
       return;
     }
     startTimer(RETRY_DELAY_MS, () => {
-      // A new connection may have taken the call meanwhile.
+      // Meanwhile, the call may have ended, or a new connection may have sent it.
       if (this.#calls.has(call) && !this.#unanswered.has(call)) this.#enqueue(call);
     });
   }

@@ -68,6 +68,7 @@ export class Connection {
 
   /** Adds a command to the next write. */
   send(command: Command, callback: (reply: Reply) => void): void {
+    // The silence counts from when a reply becomes due. The health check sees to it that one does every second.
     if (this.#callbacks.length === 0) this.#watchdog.reset();
     this.#callbacks.push(callback);
     this.#output += encode(command);
@@ -125,9 +126,13 @@ export class Connection {
       if (reply === undefined) return;
 
       const callback = this.#callbacks.shift();
-      if (!callback) this.#close(this.#protocolError());
-      else if (reply instanceof ErrorReply && reply.code === "SHUTDOWN") this.fail(reply.text);
-      else callback(reply);
+      if (!callback) {
+        this.#close(this.#protocolError());
+      } else if (reply instanceof ErrorReply && reply.code === "SHUTDOWN") {
+        this.fail(reply.text);
+      } else {
+        callback(reply);
+      }
     }
   }
 
@@ -170,7 +175,12 @@ function createSocket(address: Address, endpoint: Endpoint): net.Socket {
   if (!address.tls) return net.connect(endpoint);
 
   // The certificate must match the configured name, not the IP address that it resolved to.
-  const name = "host" in address.endpoint ? address.endpoint.host : undefined;
-  const servername = address.tls.servername ?? (name && !net.isIP(name) ? name : undefined);
+  const servername = address.tls.servername ?? hostName(address.endpoint);
   return tls.connect({ ...address.tls, ...endpoint, servername });
+}
+
+/** Returns undefined for an IP address or a Unix socket, which TLS does not allow as a server name. */
+function hostName(endpoint: Endpoint): string | undefined {
+  if ("path" in endpoint || net.isIP(endpoint.host)) return undefined;
+  return endpoint.host;
 }

@@ -3,7 +3,7 @@ import { isIP } from "node:net";
 import type { Address } from "./address.js";
 import { sleep, Watchdog } from "./async.js";
 import { Connection, SILENCE_TIMEOUT_MS } from "./connection.js";
-import { isUnreachable, type SemserverError, UnavailableError } from "./errors.js";
+import { MaxClientsError, type SemserverError, UnavailableError } from "./errors.js";
 
 /**
  * The shortest pause after a failed attempt to connect. A pending attempt keeps the process alive, even on an
@@ -28,8 +28,10 @@ export class Dialer {
 
     const ips = await this.#resolve(endpoint.host);
     const start = ips.indexOf(this.#lastIP) + 1;
+    const rotated = [...ips.slice(start), ...ips.slice(0, start)];
+
     const errors: SemserverError[] = [];
-    for (const ip of [...ips.slice(start), ...ips.slice(0, start)]) {
+    for (const ip of rotated) {
       if (errors.length > 0) await sleep(MIN_PAUSE_MS);
       signal.throwIfAborted();
 
@@ -58,9 +60,13 @@ export class Dialer {
   }
 }
 
-/** Returns one error for several servers. A server that answered decides, because the client must not fail open then. */
+/** Returns one error for several servers. One that answered decides, because the client must not fail open then. */
 export function summarize(errors: SemserverError[]): SemserverError {
   const rejection = errors.find((error) => !(error instanceof UnavailableError));
-  const full = errors.find((error) => !isUnreachable(error));
-  return rejection ?? full ?? new UnavailableError(errors.map(({ message }) => message).join("; "));
+  if (rejection) return rejection;
+
+  const full = errors.find((error) => error instanceof MaxClientsError);
+  if (full) return full;
+
+  return new UnavailableError(errors.map(({ message }) => message).join("; "));
 }

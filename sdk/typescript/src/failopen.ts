@@ -8,13 +8,13 @@ export interface Request {
   /** How many may run without a permit at once. */
   limit: number;
   maxDelayMs: number;
-  /** When the request stops waiting for a place below the limit. */
+  /** When the request stops waiting for the limit to admit it. */
   deadline: number;
   /** Why it could not reach a server. */
   cause: Error;
 }
 
-/** A request's claim to a place. It is queued, then counts toward the limit during its delay and its work. */
+/** A request at a gate. It is queued, and then counts toward the limit during its delay and its work. */
 export interface Ticket {
   readonly request: Request;
   /** Resolves to "run" after the delay, or to "retry" if a server answers before that. */
@@ -23,20 +23,21 @@ export interface Ticket {
   timer?: NodeJS.Timeout;
 }
 
-/** The work of one semaphore that has no permit. */
-interface Places {
+/** The work of one semaphore that has no permit, and the queue for it. */
+interface Gate {
   /** The tickets that have left the queue, and the leases that ran out in an outage. */
   readonly running: Set<object>;
-  /** The first ticket's limit is at most the size of `running`. */
+  /** Invariant: `running` has reached the limit of the first ticket. */
   readonly queue: Set<Ticket>;
 }
 
 /** Limits and spreads the work that a client runs without a permit. */
 export class FailOpen {
-  /** By the name of the semaphore. An entry exists while something runs. */
-  readonly #places = new Map<string, Places>();
+  /** By the name of the semaphore. Invariant: something runs at each gate. */
+  readonly #gates = new Map<string, Gate>();
   /** The tickets that have no decision yet, oldest first. */
   readonly #undecided = new Set<Ticket>();
+  /** Whether this outage has been reported. */
   #warned = false;
 
   constructor(failover: Failover) {
@@ -50,12 +51,12 @@ export class FailOpen {
     });
   }
 
-  /** Asks for a place. The caller must pass the ticket to `leave` when it gives up or its work ends. */
+  /** Queues a request. The caller must pass the ticket to `leave` when it gives up or its work ends. */
   join(request: Request): Ticket {
     const ticket: Ticket = { request, decision: deferred() };
     this.#undecided.add(ticket);
 
-    const { running, queue } = this.#placesOf(request.name);
+    const { running, queue } = this.#gateOf(request.name);
     const nextInLine = queue.size === 0 && running.size < request.limit;
     if (nextInLine || request.limit === Infinity) {
       this.#admit(ticket);
@@ -63,57 +64,59 @@ export class FailOpen {
     }
 
     queue.add(ticket);
+
+    // A wait that is too long for a timer has no limit here.
     const waitMs = request.deadline - performance.now();
     if (waitMs <= MAX_TIMER_MS) ticket.timer = startTimer(waitMs, () => this.#expire(ticket));
     return ticket;
   }
 
-  /** Frees a ticket's place, or takes it out of the queue. It is idempotent. */
+  /** Stops counting a ticket, or takes it out of the queue. It is idempotent. */
   leave(ticket: Ticket): void {
     this.#remove(ticket);
     this.#advance(ticket.request.name);
   }
 
-  /** Counts work that already runs toward the limit, even beyond it. Returns a function that frees the place. */
-  occupy(name: string): () => void {
-    const place = {};
-    const { running } = this.#placesOf(name);
-    running.add(place);
+  /** Counts work that already runs toward the limit, even beyond it. Returns a function to call at its end. */
+  adopt(name: string): () => void {
+    const work = {};
+    const { running } = this.#gateOf(name);
+    running.add(work);
     return () => {
-      running.delete(place);
+      running.delete(work);
       this.#advance(name);
     };
   }
 
-  #placesOf(name: string): Places {
-    const places = this.#places.get(name) ?? { running: new Set(), queue: new Set() };
-    this.#places.set(name, places);
-    return places;
+  #gateOf(name: string): Gate {
+    const gate = this.#gates.get(name) ?? { running: new Set(), queue: new Set() };
+    this.#gates.set(name, gate);
+    return gate;
   }
 
   #remove(ticket: Ticket): void {
     clearTimeout(ticket.timer);
     this.#undecided.delete(ticket);
 
-    const { running, queue } = this.#placesOf(ticket.request.name);
+    const { running, queue } = this.#gateOf(ticket.request.name);
     running.delete(ticket);
     queue.delete(ticket);
   }
 
   /** Admits queued tickets, in order, while their limits allow it. */
   #advance(name: string): void {
-    const { running, queue } = this.#placesOf(name);
+    const { running, queue } = this.#gateOf(name);
     for (const ticket of queue) {
       if (running.size >= ticket.request.limit) break;
       queue.delete(ticket);
       this.#admit(ticket);
     }
-    if (running.size === 0) this.#places.delete(name);
+    if (running.size === 0) this.#gates.delete(name);
   }
 
   #admit(ticket: Ticket): void {
     const { name, maxDelayMs } = ticket.request;
-    this.#placesOf(name).running.add(ticket);
+    this.#gateOf(name).running.add(ticket);
 
     clearTimeout(ticket.timer);
     if (maxDelayMs === 0) this.#start(ticket);
@@ -136,7 +139,7 @@ export class FailOpen {
 
   /** Sends all requests that have not started back to the server, in order. */
   #retryAll(): void {
-    // All are removed before any queue advances, or the place of one would start the next.
+    // All are removed before any queue advances, or removing one would start the next.
     const tickets = [...this.#undecided];
     for (const ticket of tickets) this.#remove(ticket);
 

@@ -1,6 +1,6 @@
 import { EventEmitter } from "node:events";
 import type { Address } from "./address.js";
-import { type Deferred, deferred, sleep, startTimer, Watchdog } from "./async.js";
+import { clamp, type Deferred, deferred, sleep, startTimer, Watchdog } from "./async.js";
 import { Commands, type Result, type SendOptions } from "./commands.js";
 import type { Connection } from "./connection.js";
 import { Dialer, MIN_PAUSE_MS, summarize } from "./dialer.js";
@@ -38,14 +38,15 @@ export class Failover extends EventEmitter<Events> {
   #connection: Connection | undefined;
   #writeScheduled = false;
 
-  /** How the attempts on each address have failed. It is empty while there is a connection. */
+  /** How the attempts on each address have failed. Invariant: it is empty while there is a connection. */
   readonly #failures = new Map<Dialer, { error: SemserverError; at: number }>();
   /** Whether there has been no connection for `retryTimeoutMs`. */
   #overdue = false;
-  /** It is never set while there is a connection. */
+  /** Invariant: it is never set while there is a connection. */
   #outage: SemserverError | undefined;
   /** Doubles with each round of attempts. Only a health check resets it, so a flapping server causes no busy loop. */
   #backoffMs = 0;
+  /** Cuts the current pause short. */
   #endBackoff: (() => void) | undefined;
   /** Shared by the requests that wait for a connection during an outage, which keeps them in order. */
   #probe: Deferred<void> | undefined;
@@ -140,7 +141,7 @@ export class Failover extends EventEmitter<Events> {
     while (!connection && !this.#closing.signal.aborted) {
       await this.#backOff();
       connection = await this.#tryEachAddress();
-      if (!connection) this.#endProbe();
+      if (!connection) this.#endProbe(); // the requests that wait for this round can fail now
     }
     watchdog.stop();
     return connection;
@@ -150,7 +151,7 @@ export class Failover extends EventEmitter<Events> {
   async #backOff(): Promise<void> {
     // The jitter spreads the clients of a server that has restarted.
     const delayMs = this.#backoffMs * (0.5 + Math.random() / 2);
-    this.#backoffMs = Math.min(Math.max(2 * this.#backoffMs, FIRST_BACKOFF_MS), MAX_BACKOFF_MS);
+    this.#backoffMs = clamp(2 * this.#backoffMs, FIRST_BACKOFF_MS, MAX_BACKOFF_MS);
     if (delayMs === 0 || this.#probe) return;
 
     await new Promise<void>((resolve) => {
@@ -183,7 +184,8 @@ export class Failover extends EventEmitter<Events> {
     const now = performance.now();
     const previous = this.#failures.get(dialer);
     const answeredRecently = previous && !isUnreachable(previous.error) && now - previous.at < this.retryTimeoutMs;
-    if (!answeredRecently || !isUnreachable(error)) this.#failures.set(dialer, { error, at: now });
+    const keepPrevious = answeredRecently && isUnreachable(error);
+    if (!keepPrevious) this.#failures.set(dialer, { error, at: now });
 
     this.#checkOutage();
     this.#commands.dialFailed(error);

@@ -1,5 +1,5 @@
 import { MAX_TIMER_MS, startTimer, Watchdog } from "./async.js";
-import type { SendOptions } from "./commands.js";
+import type { Result, SendOptions } from "./commands.js";
 import type { Context } from "./context.js";
 import { isUnreachable, PermitLostError, warn } from "./errors.js";
 
@@ -25,6 +25,11 @@ export interface Loss {
   cancelsWork: boolean;
 }
 
+interface LossOptions {
+  cause?: Error | undefined;
+  cancelsWork?: boolean;
+}
+
 /**
  * Renews a grant until it is released or lost. Its timer keeps it alive, so it must not refer to the `Permit`, which
  * could then never be garbage-collected.
@@ -36,7 +41,7 @@ export class Lease {
   readonly #unsubscribe: () => void;
   readonly #lossListeners: ((loss: Loss) => void)[] = [];
 
-  /** When the permit ends on the client. */
+  /** When the permit ends on the client. Invariant: the server's lease ends later. */
   #deadline = 0;
   /** The length of the current lease. */
   #leaseMs = 0;
@@ -49,10 +54,11 @@ export class Lease {
   /** The error of the latest renewal, if it failed. */
   #renewalError: Error | undefined;
 
-  /** It never changes once it is set. */
+  /** Invariant: it never changes once it is set. */
   #loss: Loss | undefined;
   #released = false;
-  #freePlace: (() => void) | undefined;
+  /** Set once the work goes on without the permit, and counts toward `failOpenLimit`. */
+  #leaveGate: (() => void) | undefined;
 
   constructor(context: Context, grant: Grant, failOpen: boolean) {
     this.#context = context;
@@ -67,20 +73,23 @@ export class Lease {
     return this.#grant.token;
   }
 
+  /** Reports the loss if the deadline has passed. The timer can be late, after a pause of the process. */
+  checkDeadline(now = performance.now()): void {
+    const held = !this.#loss && !this.#released;
+    if (held && now >= this.#deadline) this.#expire();
+  }
+
   /** Reads the clock, and returns the loss if there is one. */
   currentLoss(): Loss | undefined {
-    this.remainingMs();
+    this.checkDeadline();
     return this.#loss;
   }
 
   /** Reads the clock, and returns how long the permit is safe to use. 0 always implies a loss or a release. */
   remainingMs(): number {
-    if (this.#loss || this.#released) return 0;
-
-    const remainingMs = this.#deadline - performance.now();
-    if (remainingMs > 0) return remainingMs;
-    this.#expire();
-    return 0;
+    const now = performance.now();
+    this.checkDeadline(now);
+    return this.#loss || this.#released ? 0 : this.#deadline - now;
   }
 
   /** Calls `listener` at the loss, or now if it has happened. */
@@ -96,7 +105,7 @@ export class Lease {
     const withinMs = failover.retryWindowMs(this.remainingMs());
     this.#released = true;
     this.#stop();
-    this.#freePlace?.();
+    this.#leaveGate?.();
 
     try {
       const { value, retried } = await lifetime.track(this.#send("SEM.RELEASE", { withinMs }));
@@ -107,6 +116,7 @@ export class Lease {
     }
   }
 
+  /** Starts a lease that was requested at `sentAt`. It is never longer than a timer can be. */
   #restart(sentAt: number, grantedMs: number): void {
     const leaseMs = grantedMs < 0 ? MAX_TIMER_MS : Math.min(grantedMs, MAX_TIMER_MS);
     this.#capped = leaseMs < this.#leaseMs;
@@ -133,7 +143,8 @@ export class Lease {
     if (withinMs === 0) return;
     this.#watchDeadline();
 
-    const watchdog = new Watchdog(Math.min(withinMs / 4, MAX_STALL_MS), () => {
+    const stallMs = Math.min(withinMs / 4, MAX_STALL_MS);
+    const watchdog = new Watchdog(stallMs, () => {
       this.#stalled = true;
     });
     try {
@@ -152,7 +163,7 @@ export class Lease {
     }
   }
 
-  #send(verb: string, options: SendOptions) {
+  #send(verb: string, options: SendOptions): Promise<Result<number>> {
     const { name, holder, token } = this.#grant;
     return this.#context.failover.send<number>([verb, name, holder, "TOKEN", token], options);
   }
@@ -167,16 +178,17 @@ export class Lease {
     const keepsRunning = this.#failOpen && unreachable && !this.#capped;
     if (keepsRunning) {
       warn(`running without a permit of "${this.#grant.name}": ${reason}`);
-      this.#freePlace = this.#context.failOpen.occupy(this.#grant.name);
+      this.#leaveGate = this.#context.failOpen.adopt(this.#grant.name);
     }
     this.#lose(reason, { cause, cancelsWork: !keepsRunning });
   }
 
-  #lose(reason: string, { cause, cancelsWork = true }: { cause?: Error; cancelsWork?: boolean } = {}): void {
+  #lose(reason: string, { cause, cancelsWork = true }: LossOptions = {}): void {
     if (this.#loss) return;
     this.#stop();
 
-    const error = new PermitLostError(`lost the permit of "${this.#grant.name}": ${reason}`, cause && { cause });
+    const message = `lost the permit of "${this.#grant.name}": ${reason}`;
+    const error = new PermitLostError(message, cause ? { cause } : undefined);
     this.#loss = { error, cancelsWork };
     for (const listener of this.#lossListeners) listener(this.#loss);
   }

@@ -7,7 +7,7 @@ const CLOSE_TIMEOUT_MS = 5000;
 /** Tracks what a client is doing, to keep the process alive for just that long, and to close the client in order. */
 export class Lifetime {
   readonly #closeListeners = new Set<(error: SemserverError) => void>();
-  /** The client's only handle that can keep the process alive. It is referenced exactly while `#tasks` is positive. */
+  /** The client's only handle that keeps the process alive. Invariant: it is referenced while `#tasks` is positive. */
   #keepAlive: NodeJS.Timeout | undefined;
   #tasks = 0;
   #onIdle: (() => void) | undefined;

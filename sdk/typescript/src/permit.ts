@@ -4,8 +4,8 @@ import type { Lease } from "./lease.js";
 /** Consecutive slots, including both ends. */
 export type SlotRange = readonly [first: number, last: number];
 
-/** What stands behind a permit: a grant, or a place for work that fails open. */
-export type Source = { lease: Lease; slots: readonly SlotRange[] } | { freePlace(): void };
+/** What stands behind a permit: a grant, or work that counts toward `failOpenLimit`. */
+export type Source = { lease: Lease; slots: readonly SlotRange[] } | { leaveGate(): void };
 
 /** Only warns. The work may still be running, so releasing the permit could break the limit. */
 const unreleased = new FinalizationRegistry<string>((name) => {
@@ -26,7 +26,7 @@ export class Permit {
   readonly slots: readonly SlotRange[];
 
   readonly #lease: Lease | undefined;
-  readonly #freePlace: (() => void) | undefined;
+  readonly #leaveGate: (() => void) | undefined;
   /** Created on first use, because it costs more than the rest of the permit. */
   #signal: AbortSignal | undefined;
   #releasing: Promise<void> | undefined;
@@ -39,7 +39,7 @@ export class Permit {
       this.#lease = source.lease;
       this.slots = source.slots;
     } else {
-      this.#freePlace = source.freePlace;
+      this.#leaveGate = source.leaveGate;
       this.slots = [];
     }
     this.granted = this.#lease !== undefined;
@@ -59,7 +59,7 @@ export class Permit {
    */
   get signal(): AbortSignal {
     this.#signal ??= signalOf(this.#lease);
-    this.#lease?.currentLoss(); // aborts the signal if the deadline has passed
+    this.#lease?.checkDeadline();
     return this.#signal;
   }
 
@@ -91,7 +91,7 @@ export class Permit {
     if (this.#releasing) return this.#releasing;
 
     unreleased.unregister(this);
-    this.#freePlace?.();
+    this.#leaveGate?.();
     this.#releasing = this.#lease?.release() ?? Promise.resolve();
     return this.#releasing;
   }

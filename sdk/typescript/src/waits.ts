@@ -1,4 +1,4 @@
-import { deferred, startTimer } from "./async.js";
+import { clamp, deferred, startTimer } from "./async.js";
 import { RETRY_DELAY_MS, RetryDeadline } from "./commands.js";
 import type { Connection } from "./connection.js";
 import { UnavailableError } from "./errors.js";
@@ -57,7 +57,7 @@ export class Waits {
   readonly #failover: Failover;
   /** The waits that have not ended, oldest first. */
   readonly #waits = new Set<Wait>();
-  /** The waits that are due to be sent. None of them has an attempt. */
+  /** The waits that are due to be sent. Invariant: none of them has an attempt. */
   #queue = new Set<Wait>();
   /** The current attempt of each wait, by its tag. Replies for other tags are ignored. */
   readonly #attempts = new Map<string, Attempt>();
@@ -122,7 +122,7 @@ export class Waits {
     const tag = String(this.#lastTag);
     const sentAt = performance.now();
     // A wait whose time has passed still tries once.
-    const waitMs = Math.min(Math.max(Math.ceil(wait.deadline - sentAt), 0), MAX_WAIT_MS);
+    const waitMs = clamp(Math.ceil(wait.deadline - sentAt), 0, MAX_WAIT_MS);
     wait.attempt = { tag, wait, sentAt, waitMs };
     this.#attempts.set(tag, wait.attempt);
 
@@ -131,6 +131,7 @@ export class Waits {
       this.#unansweredAcquires--;
       if (this.#queue.size > 0) this.#failover.requestWrite();
 
+      // The only status is "WAITING ms".
       if (typeof reply === "string") this.#onWaiting(tag, Number(reply.slice(WAITING.length)));
       else this.#onResult(connection, tag, reply);
     });
@@ -147,6 +148,7 @@ export class Waits {
 
       const [left, results] = reply as PollReply;
       for (const [tag, result] of results) {
+        // Inside this reply, an error is a string.
         this.#onResult(connection, tag, typeof result === "string" ? new ErrorReply(result) : result);
       }
       this.#unfetchedResults = left;
@@ -188,13 +190,15 @@ export class Waits {
     // The tolerance covers the drift between the two clocks.
     const early = performance.now() - sentAt < waitMs * 0.99 - 50;
     const noPermit = reply === null || typeof reply === "number";
-    if (noPermit && !early && attempt.extension) {
+    const lowered = attempt.extension !== undefined;
+    if (noPermit && lowered && !early) {
       // Only the lowered wait has run out, because this process was too slow to extend it.
       this.#enqueue(wait);
       return;
     }
 
-    if (Array.isArray(reply)) wait.needsCleanup = true;
+    const granted = Array.isArray(reply);
+    if (granted) wait.needsCleanup = true; // until a permit takes over the grant
     this.#waits.delete(wait);
     wait.outcome.resolve({ reply, sentAt, early });
   }
@@ -212,8 +216,10 @@ export class Waits {
 
   #attemptFailed(wait: Wait, reason: string): void {
     this.#abandonAttempt(wait);
-    if (wait.retryDeadline.giveUp())
+    wait.retryDeadline.recordFailure();
+    if (wait.retryDeadline.exhausted) {
       this.#fail(wait, new UnavailableError(`no server answered SEM.ACQUIRE: ${reason}`));
+    }
   }
 
   #abandonAttempt(wait: Wait): void {
