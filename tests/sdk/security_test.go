@@ -139,6 +139,21 @@ func TestLoginFromEnvironment(t *testing.T) {
 	})
 }
 
+// A missing password is usually a secret that was not mounted. The constructor reports it, before any request.
+func TestUsernameRequiresPassword(t *testing.T) {
+	runAlone(t, setup{modes: "one"}, func(f *fixture) {
+		for _, option := range []string{"user=app", "addrs=redis://app@sem", "addrs=redis://app:@sem", "addrs=redis://:@sem"} {
+			f.driver.do(f.T, "client", option).want("Invalid")
+		}
+
+		d := f.ownProcess("SEMSERVER_USER=app")
+		d.do(f.T, "client").want("Invalid")
+
+		// A login that no address uses is not checked.
+		d.newClient(f.T, "addrs=redis://app:"+encodedPassword+"@sem")
+	})
+}
+
 func TestPasswordFileIsReadForEachConnection(t *testing.T) {
 	run(t, commonHealthyModes.withLogin(t), func(f *fixture) {
 		f.setCapacity("s", 1)

@@ -9,7 +9,7 @@ const DEFAULT_HOST = "127.0.0.1";
 const DEFAULT_PORT = 7360;
 const MAX_PORT = 65_535;
 
-const URL_PATTERN = /^(?<scheme>rediss?):\/\/(?:(?<user>[^:/?#]*):(?<password>[^/?#]*)@)?(?<server>[^/]*)(?:\/0?)?$/;
+const URL_PATTERN = /^(?<scheme>rediss?):\/\/(?:(?<user>[^:/?#]*):(?<password>[^/?#]+)@)?(?<server>[^/]*)(?:\/0?)?$/;
 const SERVER_PATTERN = /^(?:\[(?<ipv6>[^\]]+)\]|(?<name>[\w.-]+))(?::(?<port>\d+))?$/;
 const SOCKET_PATTERN = /^(?:unix:)?(?<path>\/.+)$/;
 
@@ -56,9 +56,8 @@ export function parseAddresses(options: ClientOptions, env: NodeJS.ProcessEnv): 
     );
   });
 
-  const login = loginFromOptions(options);
   for (const address of addresses) {
-    address.login ??= login ?? loginFromEnvironment(env);
+    address.login ??= findLogin(options, env);
     address.tls = options.tls ?? address.tls;
   }
   return addresses;
@@ -83,7 +82,7 @@ function parseAddress(text: string, inList: boolean): Address | undefined {
   if (!address) return undefined;
 
   if (url.scheme === "rediss") address.tls = {};
-  if (url.user || url.password) {
+  if (url.password) {
     const username = percentDecode(url.user);
     const password = percentDecode(url.password);
     if (username === undefined || password === undefined) return undefined;
@@ -116,25 +115,28 @@ function percentDecode(text = ""): string | undefined {
   }
 }
 
-function loginFromOptions({ username, password, passwordFile }: ClientOptions): Login | undefined {
-  if (password && passwordFile) throw new TypeError("set password or passwordFile, not both");
-  return createLogin(username, password, passwordFile);
+/** Returns the login for an address that has none: that of the options, or else that of the environment. */
+function findLogin(options: ClientOptions, env: NodeJS.ProcessEnv): Login | undefined {
+  const fromEnvironment = {
+    username: env.SEMSERVER_USER,
+    password: env.SEMSERVER_PASSWORD,
+    passwordFile: env.SEMSERVER_PASSWORD_FILE,
+  };
+  return (
+    createLogin(options, "password or passwordFile") ??
+    createLogin(fromEnvironment, "SEMSERVER_PASSWORD or SEMSERVER_PASSWORD_FILE")
+  );
 }
 
-function loginFromEnvironment(env: NodeJS.ProcessEnv): Login | undefined {
-  if (env.SEMSERVER_PASSWORD && env.SEMSERVER_PASSWORD_FILE) {
-    throw new TypeError("set SEMSERVER_PASSWORD or SEMSERVER_PASSWORD_FILE, not both");
-  }
-  return createLogin(env.SEMSERVER_USER, env.SEMSERVER_PASSWORD, env.SEMSERVER_PASSWORD_FILE);
-}
-
-/** An empty value counts as unset. */
-function createLogin(username = "", password = "", passwordFile = ""): Login | undefined {
+/** An empty value counts as unset. `choices` names the two sources of a password in errors. */
+function createLogin({ username, password, passwordFile }: ClientOptions, choices: string): Login | undefined {
+  if (password && passwordFile) throw new TypeError(`set ${choices}, not both`);
+  if (password) return new Login(username, () => password);
   if (passwordFile) {
     readPassword(passwordFile); // reports a mistake now instead of at the first request
     return new Login(username, () => readPassword(passwordFile));
   }
-  if (username || password) return new Login(username, () => password);
+  if (username) throw new TypeError(`a username requires a password; set ${choices}`);
   return undefined;
 }
 

@@ -22,7 +22,7 @@ _HOST_AND_PORT = re.compile(
 _URL = re.compile(
     r"""
     (?P<scheme> rediss? ) ://
-    (?: (?P<username> [^:/?\#]* ) : (?P<password> [^/?\#]* ) @ )?
+    (?: (?P<username> [^:/?\#]* ) : (?P<password> [^/?\#]+ ) @ )?
     (?P<host_and_port> [^@/?\#]+ )
     (?: /0? )?
     """,
@@ -136,17 +136,19 @@ def find_login(username: str | None, password: str | None, password_file: StrPat
     if not all(isinstance(value, str | None) for value in (username, password)):
         raise TypeError("username and password must be strings")
 
-    names = "password and password_file"
+    choices = "password or password_file"
     if not (username or password or password_file):
-        names = "SEMSERVER_PASSWORD and SEMSERVER_PASSWORD_FILE"
+        choices = "SEMSERVER_PASSWORD or SEMSERVER_PASSWORD_FILE"
         username = os.environ.get("SEMSERVER_USER")
         password = os.environ.get("SEMSERVER_PASSWORD")
         password_file = os.environ.get("SEMSERVER_PASSWORD_FILE")
 
-    if not (username or password or password_file):
-        return None
     if password and password_file:
-        raise ValueError(f"{names} are both set; choose one")
+        raise ValueError(f"set either {choices}, but not both")
+    if not password and not password_file:
+        if username:
+            raise ValueError(f"a username requires a password; set {choices}")
+        return None
 
     login = Login(username or "", password or "", password_file or None)
     try:

@@ -79,7 +79,7 @@ sealed interface Address {
         private static final Pattern HOST_AND_PORT =
                 Pattern.compile("(?:(?<name>[\\w-]+(?:\\.[\\w-]+)*\\.?)|\\[(?<ip>.*:.*)])(?::(?<port>\\d{1,5}))?");
         private static final Pattern URL = Pattern.compile(
-                "(?i)redis(?<tls>s)?://(?:(?<user>[^:/?#]*):(?<password>[^/?#]*)@)?(?<server>[^@/?#]*)(?:/0?)?");
+                "(?i)redis(?<tls>s)?://(?:(?<user>[^:/?#]*):(?<password>[^/?#]+)@)?(?<server>[^@/?#]*)(?:/0?)?");
 
         private static Tcp parse(String entry) throws UnknownHostException {
             Matcher url = URL.matcher(entry);

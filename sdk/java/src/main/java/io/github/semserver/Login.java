@@ -41,13 +41,23 @@ final class Login {
     }
 
     private static Login of(String user, String password, Path passwordFile, String choices) {
-        if (passwordFile == null) {
-            return user.isEmpty() && password.isEmpty() ? null : withPassword(user, password);
-        }
-        if (!password.isEmpty()) {
+        if (!password.isEmpty() && passwordFile != null) {
             throw new IllegalArgumentException("set either " + choices + ", but not both");
         }
+        if (!password.isEmpty()) {
+            return withPassword(user, password);
+        }
+        if (passwordFile != null) {
+            return withPasswordFile(user, passwordFile);
+        }
+        if (!user.isEmpty()) {
+            throw new IllegalArgumentException("a username requires a password; set " + choices);
+        }
+        return null;
+    }
 
+    /** Reads the file once, so that a mistake is reported now instead of at the first request. */
+    private static Login withPasswordFile(String user, Path passwordFile) {
         try {
             readPassword(passwordFile);
         } catch (Failure e) {

@@ -205,8 +205,8 @@ public final class Semserver implements AutoCloseable {
         /**
          * Creates the client.
          *
-         * @throws IllegalArgumentException if {@code SEMSERVER_ADDR} is invalid, if there is both a password and a
-         *     password file, or if that file cannot be read
+         * @throws IllegalArgumentException if {@code SEMSERVER_ADDR} is invalid, if a username has no password, if
+         *     there is both a password and a password file, or if that file cannot be read
          */
         public Semserver build() {
             Map<String, String> environment = System.getenv();
@@ -216,7 +216,8 @@ public final class Semserver implements AutoCloseable {
                 servers = Address.parseList(list.isBlank() ? "127.0.0.1" : list);
             }
 
-            Login login = Login.choose(username, password, passwordFile, environment);
+            boolean needsLogin = servers.stream().anyMatch(address -> address.login() == null);
+            Login login = needsLogin ? Login.choose(username, password, passwordFile, environment) : null;
             List<Dialer> dialers = servers.stream()
                     .map(address -> new Dialer(address, login, sslContext))
                     .toList();
