@@ -10,7 +10,7 @@ const DEFAULT_PORT = 7360;
 const MAX_PORT = 65_535;
 
 const URL_PATTERN = /^(?<scheme>rediss?):\/\/(?:(?<user>[^:/?#]*):(?<password>[^/?#]+)@)?(?<server>[^/]*)(?:\/0?)?$/;
-const SERVER_PATTERN = /^(?:\[(?<ipv6>[^\]]+)\]|(?<name>[\w.-]+))(?::(?<port>\d+))?$/;
+const SERVER_PATTERN = /^(?:\[(?<ipv6>[^\]]+)\]|(?<name>[\w-]+(?:\.[\w-]+)*\.?))(?::(?<port>\d+))?$/;
 const SOCKET_PATTERN = /^(?:unix:)?(?<path>\/.+)$/;
 
 /** A TCP port or a Unix socket. */

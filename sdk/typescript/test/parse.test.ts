@@ -44,7 +44,7 @@ test("each form of address is parsed", () => {
 });
 
 test("an invalid address is rejected without being quoted", () => {
-  const invalid = ["", "a,", "7360", ":7360", "a:0", "a:99999", "a b", "::1", "[a]", "http://a", "unix:a"];
+  const invalid = ["", "a,", "7360", ":7360", "a:0", "a:99999", "a b", "a..b", "::1", "[a]", "http://a", "unix:a"];
   const urls = ["a/1", "a?db=0", "sesame@a", "u:%sesame@a", "u:sesame/@a", "u:sesame#@a", "u:1,sesame@a"];
   for (const addresses of [...invalid, ...urls.map((url) => `redis://${url}`), "redis://u:1,/sesame@a"]) {
     const check = (error: unknown) => error instanceof TypeError && !inspect(error).includes("sesame");
