@@ -158,6 +158,11 @@ async def test_error_does_not_show_a_password_that_the_peer_quotes():
     assert "hunter2" not in str(caught.value)
 
 
+async def test_argument_that_would_break_the_connection_is_rejected(client, sem):
+    with pytest.raises(ValueError, match="group is too long"):
+        await client.aacquire(sem.name, group="x" * 2**20)
+
+
 def test_reply_can_be_split_anywhere():
     data = b"*4\r\n:-1\r\n$4\r\na\r\nb\r\n*-1\r\n*2\r\n+OK\r\n-ERR no\r\n"
     for length in range(len(data)):

@@ -56,14 +56,6 @@ export type Check = (name: string, value: unknown) => void;
 /** One check for each option of `T`. */
 export type Checks<T> = Record<keyof T, Check>;
 
-/** Returns a check for a value of `typeof`. */
-export function ofType(type: "string" | "boolean" | "object"): Check {
-  return (name, value) => {
-    if (typeof value === type && value !== null) return;
-    throw new TypeError(`${name} must be ${type === "object" ? "an" : "a"} ${type}`);
-  };
-}
-
 /** Returns a check for a number with a minimum. */
 export function atLeast(min: number): Check {
   return (name, value) => {
@@ -81,9 +73,23 @@ export function integerFrom(min: number): Check {
   };
 }
 
-export const checkString = ofType("string");
-export const checkBoolean = ofType("boolean");
-export const checkObject = ofType("object");
+/** Far more than the server allows for a name, and far less than its limit of 1 MiB for a command. */
+const MAX_TEXT_LENGTH = 64 * 1024;
+
+/** Also rejects a text for which the server would close the connection, which all requests share. */
+export function checkString(name: string, value: unknown): void {
+  if (typeof value !== "string") throw new TypeError(`${name} must be a string`);
+  if (value.length > MAX_TEXT_LENGTH) throw new RangeError(`${name} is too long: ${value.length} characters`);
+}
+
+export function checkBoolean(name: string, value: unknown): void {
+  if (typeof value !== "boolean") throw new TypeError(`${name} must be a boolean`);
+}
+
+export function checkObject(name: string, value: unknown): void {
+  if (typeof value !== "object" || value === null) throw new TypeError(`${name} must be an object`);
+}
+
 export const checkDuration = atLeast(0);
 export const checkCount = integerFrom(0);
 

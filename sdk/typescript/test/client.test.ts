@@ -293,6 +293,7 @@ test("invalid options are rejected", async ({ name }) => {
     [{ failOpen: "false" }, /failOpen must be a boolean/],
     [{ capacity: -1 }, /capacity must be at least 0/],
     [{ permits: 1.5 }, /permits must be an integer/],
+    [{ group: "x".repeat(2 ** 20) }, /group is too long/],
     [{ failOpenLimit: 1 }, /failOpenLimit requires failOpen/],
     [{ failOpenDelayMs: 1, failOpen: false }, /failOpenDelayMs requires failOpen/],
     [{ failOpenLimit: 0, failOpen: true }, /failOpenLimit must be at least 1/],

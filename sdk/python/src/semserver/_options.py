@@ -9,6 +9,7 @@ from ._resp import Command
 
 MAX_SECONDS = 100 * 365 * 24 * 3600  # the longest time that the server accepts
 MAX_PRIORITY = 24 * 3600
+MAX_TEXT_LENGTH = 64 * 1024  # far more than the server allows for a name, and far less than for a command
 MIN_LEASE = 0.2  # a shorter one would be mostly margin
 
 
@@ -44,7 +45,12 @@ def text(name: str, value: object) -> str:
     """Check an argument that must be a string."""
     if not isinstance(value, str):
         raise TypeError(f"{name} must be a str, not {value!r}")
-    value.encode(errors="surrogateescape")  # fails here, and not on the connection that all requests share
+
+    # Both must fail here, because they would break the connection that all requests share.
+    if len(value) > MAX_TEXT_LENGTH:
+        raise ValueError(f"{name} is too long: {len(value)} characters")
+    value.encode(errors="surrogateescape")
+
     return str.__str__(value)  # the value of an enum, and not its name
 
 

@@ -19,6 +19,9 @@ public final class DistributedSemaphore {
     private final Request request;
 
     DistributedSemaphore(Session session, String name, Map<String, Object> options, FailOpen.Policy failOpen) {
+        Resp.checkLength(name);
+        options.values().forEach(Resp::checkLength);
+
         this.session = session;
         this.options = options;
         this.request = new Request(name, arguments(options), failOpen);

@@ -18,6 +18,9 @@ final class Resp {
     private static final int MAX_DEPTH = 16;
     private static final int MAX_HEADER_BYTES = 16;
 
+    /** Far more than the server allows for a name, and far less than its limit of 1 MiB for a command. */
+    private static final int MAX_TEXT_LENGTH = 64 * 1024;
+
     record Status(String text) {}
 
     record ErrorReply(String text) {
@@ -36,6 +39,13 @@ final class Resp {
     }
 
     private Resp() {}
+
+    /** Rejects an argument for which the server would close the connection, which all requests share. */
+    static void checkLength(Object argument) {
+        if (argument instanceof String text && text.length() > MAX_TEXT_LENGTH) {
+            throw new IllegalArgumentException("a name, group or label is too long: " + text.length() + " characters");
+        }
+    }
 
     /** Appends a command to the buffer, and returns the buffer or a larger copy of it. */
     static ByteBuffer encode(List<?> command, ByteBuffer buffer) {

@@ -103,6 +103,8 @@ final class Session implements Failover.Listener {
 
     /** Sends a command, and returns its reply. */
     Object call(List<?> command) throws InterruptedException {
+        command.forEach(Resp::checkLength);
+
         var result = new CompletableFuture<Commands.Reply>();
         startRequest(result, () -> forward(commands.submit(Commands.Kind.REQUEST, commandTimeout(), command), result));
         return await(result).value();

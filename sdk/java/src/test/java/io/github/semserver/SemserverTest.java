@@ -149,6 +149,11 @@ class SemserverTest extends TestWithServer {
         assertThrows(IllegalArgumentException.class, mutex.failOpenLimit(1)::acquireAsync);
         assertThrows(NullPointerException.class, () -> client.setGroup(name, null));
 
+        String tooLong = "x".repeat(1 << 20);
+        assertThrows(IllegalArgumentException.class, () -> client.semaphore(tooLong));
+        assertThrows(IllegalArgumentException.class, () -> mutex.group(tooLong));
+        assertThrows(IllegalArgumentException.class, () -> client.info(tooLong));
+
         Settings tooShort = Settings.builder().maxHold(Duration.ofNanos(1)).build();
         assertThrows(IllegalArgumentException.class, () -> client.resize(name, 1, tooShort));
     }
