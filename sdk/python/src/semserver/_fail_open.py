@@ -32,6 +32,16 @@ class Gate:
     running: set[str] = field(default_factory=set)  # includes those that sleep before their start
     waiting: OrderedDict[str, Waiter] = field(default_factory=OrderedDict)
 
+    def advance(self) -> None:
+        """Admit the waiters in order, as far as their limits allow."""
+        while self.waiting:
+            holder_id, waiter = next(iter(self.waiting.items()))
+            if len(self.running) >= waiter.limit:
+                return
+            del self.waiting[holder_id]
+            self.running.add(holder_id)
+            wake(waiter.turn)
+
 
 class FailOpen:
     """Applies `fail_open_limit` and `fail_open_delay` for one client. It runs on the loop."""
@@ -71,15 +81,14 @@ class FailOpen:
         self._gates.setdefault(name, Gate()).running.add(holder_id)
 
     def leave(self, name: str, holder_id: str) -> None:
-        """Forget a holder, if it is known, and give its place to the first waiter whose limit allows it."""
+        """Forget a holder, if it is known, and admit the waiters for which that makes room."""
         gate = self._gates.get(name)
         if gate is None:
             return
 
         gate.waiting.pop(holder_id, None)
-        if holder_id in gate.running:
-            gate.running.remove(holder_id)
-            self._admit_next(gate)
+        gate.running.discard(holder_id)
+        gate.advance()
         if not gate.running and not gate.waiting:
             del self._gates[name]
 
@@ -100,14 +109,6 @@ class FailOpen:
         await self._sleep(turn, deadline - now())
         if holder_id not in gate.running:
             raise TimeoutError
-
-    def _admit_next(self, gate: Gate) -> None:
-        for holder_id, (limit, turn) in gate.waiting.items():
-            if len(gate.running) < limit:
-                del gate.waiting[holder_id]
-                gate.running.add(holder_id)
-                wake(turn)
-                return
 
     async def _sleep(self, future: asyncio.Future[None], timeout: float) -> None:
         """Wait until the future is done or the timeout has passed. Raises OutageEndedError."""
