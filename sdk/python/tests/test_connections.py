@@ -179,6 +179,12 @@ async def test_error_does_not_show_a_password_that_the_peer_quotes():
     assert "hunter2" not in str(caught.value)
 
 
+async def test_password_that_cannot_be_sent_is_an_error(port):
+    async with Client(f"127.0.0.1:{port}", password="\ud800") as client, asyncio.timeout(30):
+        with pytest.raises(SemserverError, match="login"):
+            await client.aacquire("api", fail_open=True)
+
+
 async def test_argument_that_would_break_the_connection_is_rejected(client, sem):
     with pytest.raises(ValueError, match="group is too long"):
         await client.aacquire(sem.name, group="x" * 2**20)

@@ -111,6 +111,9 @@ class Server:
                     break
             except OSError as error:
                 raise io_failure(str(self._address), error) from None
+            except ValueError as error:  # its text can quote the password
+                message = f"{self._address}: the login or the TLS settings are invalid ({type(error).__name__})"
+                raise SemserverError(message) from None
         raise UnavailableError(f"{self._address}: no reply within {HANDSHAKE_TIMEOUT} s")
 
     async def _connect(self, endpoint: Endpoint, tls: ssl.SSLContext | None) -> Connection:
