@@ -4,11 +4,13 @@ import asyncio
 import gc
 import logging
 import queue
+import time
 from contextlib import contextmanager
 
 import pytest
 from conftest import eventually
 
+from semserver import _collector
 from semserver._collector import Collector
 from semserver._loop import background
 
@@ -74,6 +76,22 @@ def test_only_generators_cause_collections(client, sem, monkeypatch):
         pass
     in_generators = [*stream(), *asyncio.run(consume())]
     assert watched == in_generators
+
+
+def test_slow_collection_is_followed_by_a_long_pause(client, sem, monkeypatch):
+    collections = []
+
+    def collect_for_a_second(cost):
+        collections.append(cost)
+        cost.set(1)
+
+    monkeypatch.setattr(_collector, "_collect", collect_for_a_second)
+    monkeypatch.setattr(_collector, "CHECK_INTERVAL", 0.001)
+    with client.permit(sem.name) as permit:
+        background.get().call(lambda: Collector().watch(permit._holder))
+        eventually(lambda: collections)
+        time.sleep(0.2)
+    assert len(collections) == 1
 
 
 def test_finalizer_on_our_thread_can_release_and_close(client, sem, collect_on_our_thread):
