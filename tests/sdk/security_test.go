@@ -244,8 +244,12 @@ func TestWrongPortNeverFailsOpen(t *testing.T) {
 
 // impostor returns the address of a listener that sends one line to each client.
 func (f *fixture) impostor(line string) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	f.must(err)
+	return f.fakeServer(func(conn net.Conn) { greet(conn.(*net.TCPConn), line) })
+}
+
+// fakeServer returns the address of a listener that calls serve for each connection, until the test ends.
+func (f *fixture) fakeServer(serve func(net.Conn)) string {
+	listener := f.listen("tcp", "127.0.0.1:0")
 	var wg sync.WaitGroup
 	f.Cleanup(func() {
 		listener.Close()
@@ -257,7 +261,7 @@ func (f *fixture) impostor(line string) string {
 			if err != nil {
 				return
 			}
-			wg.Go(func() { greet(conn.(*net.TCPConn), line) })
+			wg.Go(func() { serve(conn) })
 		}
 	})
 	return listener.Addr().String()

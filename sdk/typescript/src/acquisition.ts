@@ -79,7 +79,7 @@ export class Acquisition {
     const { failover, waits } = this.#context;
     if (failover.outage) await this.#unlessStopped(failover.probe());
 
-    const wait = waits.add(this.#command(), this.#deadline);
+    const wait = waits.add(this.#name, this.#command(), this.#deadline);
     let outcome: Outcome;
     try {
       outcome = await this.#unlessStopped(wait.outcome.promise);

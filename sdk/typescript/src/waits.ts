@@ -44,6 +44,8 @@ export class Wait {
   attempt: Attempt | undefined;
 
   constructor(
+    /** The name of the semaphore. */
+    readonly name: string,
     /** SEM.ACQUIRE without WAIT and ASYNC. */
     readonly command: Command,
     /** When the caller stops waiting for a permit. */
@@ -62,6 +64,11 @@ export class Waits {
   /** The current attempt of each wait, by its tag. Replies for other tags are ignored. */
   readonly #attempts = new Map<string, Attempt>();
   #lastTag = 0;
+  /**
+   * The semaphores that got a temporary error, by name. Nothing is sent for them until `#retryTimer` fires, so that no
+   * request overtakes the one that failed. Others go on, because one shard of Redis can be down alone.
+   */
+  readonly #retryReasons = new Map<string, string>();
   #retryTimer: NodeJS.Timeout | undefined;
 
   // These count what is outstanding on the current connection, including attempts that we have abandoned.
@@ -80,8 +87,9 @@ export class Waits {
   }
 
   /** Starts a wait. Its outcome rejects if no server answers. */
-  add(command: Command, deadline: number): Wait {
-    const wait = new Wait(command, deadline, new RetryDeadline(deadline + this.#failover.retryTimeoutMs));
+  add(name: string, command: Command, deadline: number): Wait {
+    const retryDeadline = new RetryDeadline(deadline + this.#failover.retryTimeoutMs);
+    const wait = new Wait(name, command, deadline, retryDeadline);
     this.#waits.add(wait);
     this.#enqueue(wait);
     return wait;
@@ -109,7 +117,10 @@ export class Waits {
     for (const wait of this.#queue) {
       if (this.#unansweredAcquires >= WINDOW) break;
       this.#queue.delete(wait);
-      this.#sendAttempt(connection, wait);
+
+      const retryReason = this.#retryReasons.get(wait.name);
+      if (retryReason === undefined) this.#sendAttempt(connection, wait);
+      else this.#attemptFailed(wait, retryReason);
     }
 
     // Any command ends the poll before it, so each write needs a new one. Otherwise a grant takes two round trips.
@@ -177,11 +188,7 @@ export class Waits {
     const { wait, sentAt, waitMs } = attempt;
 
     if (reply instanceof ErrorReply && reply.transient) {
-      this.#attemptFailed(wait, connection.describe(reply.text));
-      this.#retryTimer ??= startTimer(RETRY_DELAY_MS, () => {
-        this.#retryTimer = undefined;
-        this.#requeue();
-      });
+      this.#retryLater(wait, connection.describe(reply.text));
       return;
     }
 
@@ -201,6 +208,16 @@ export class Waits {
     if (granted) wait.needsCleanup = true; // until a permit takes over the grant
     this.#waits.delete(wait);
     wait.outcome.resolve({ reply, sentAt, early });
+  }
+
+  #retryLater(wait: Wait, reason: string): void {
+    this.#attemptFailed(wait, reason);
+    this.#retryReasons.set(wait.name, reason);
+    this.#retryTimer ??= startTimer(RETRY_DELAY_MS, () => {
+      this.#retryTimer = undefined;
+      this.#retryReasons.clear();
+      this.#requeue();
+    });
   }
 
   #disconnected(error: Error): void {

@@ -4,9 +4,11 @@ import io.github.semserver.EventLoop.Timer;
 import io.github.semserver.Resp.ErrorReply;
 import java.util.Comparator;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.NavigableSet;
+import java.util.Set;
 import java.util.TreeSet;
 import java.util.function.Consumer;
 
@@ -25,10 +27,15 @@ final class Waits {
     private final Failover failover;
     private final Consumer<Object> pollHandler = this::onPollReply;
 
+    // Invariant: each acquisition is in exactly one of unsent, delayed and sent.
+
     /** Ordered by arrival, so that a request that is sent again stays ahead of newer ones. */
     private final NavigableSet<Acquisition> unsent = new TreeSet<>(Comparator.comparingLong(Acquisition::sequence));
 
-    /** The current attempt of each acquisition that is not in {@code unsent}. Results of other attempts are ignored. */
+    /** The acquisitions whose turn came while their semaphore was in {@code retryReasons}. */
+    private final Set<Acquisition> delayed = new HashSet<>();
+
+    /** The current attempt of each acquisition that was sent. Results of other attempts are ignored. */
     private final Map<Acquisition, Attempt> sent = new HashMap<>();
 
     /**
@@ -37,33 +44,38 @@ final class Waits {
      */
     private final Map<String, Attempt> waiting = new HashMap<>();
 
-    /** While it is set, nothing is sent, so that no request overtakes one that got a temporary error. */
-    private final Timer retryTimer;
+    /**
+     * The semaphores that got a temporary error, by name. Nothing is sent for them until {@code retryTimer} fires, so
+     * that no request overtakes the one that failed. Others go on, because one shard of Redis can be down alone.
+     */
+    private final Map<String, Failure> retryReasons = new HashMap<>();
 
-    private Failure retryReason;
+    private final Timer retryTimer;
     private int unanswered;
     private long lastTag;
 
     Waits(EventLoop loop, Failover failover) {
         this.loop = loop;
         this.failover = failover;
-        retryTimer = loop.newTimer(() -> reportFailure(retryReason));
+        retryTimer = loop.newTimer(this::retryDelayed);
     }
 
     /** Sends the acquisition's next command in its turn, and abandons its current attempt. */
     void add(Acquisition acquisition) {
         abandonAttempt(acquisition);
+        delayed.remove(acquisition);
         unsent.add(acquisition);
     }
 
     void remove(Acquisition acquisition) {
         abandonAttempt(acquisition);
+        delayed.remove(acquisition);
         unsent.remove(acquisition);
     }
 
     /** Removes all acquisitions, and returns them in order of arrival. */
     List<Acquisition> removeAll() {
-        List.copyOf(sent.keySet()).forEach(this::add);
+        requeueAll();
         var all = List.copyOf(unsent);
         unsent.clear();
         return all;
@@ -71,8 +83,13 @@ final class Waits {
 
     /** Must be the last to send before a write, because any further command would end the poll. */
     void sendTo(Connection connection) {
-        while (!unsent.isEmpty() && unanswered < WINDOW && !retryTimer.isSet()) {
-            send(unsent.pollFirst(), connection);
+        while (!unsent.isEmpty() && unanswered < WINDOW) {
+            Acquisition next = unsent.pollFirst();
+            if (retryReasons.containsKey(next.request().name())) {
+                delayed.add(next);
+            } else {
+                send(next, connection);
+            }
         }
 
         boolean polling = connection.isLastHandler(pollHandler);
@@ -83,11 +100,21 @@ final class Waits {
 
     /** Prepares all acquisitions for the next connection, where they return to their positions in the queue. */
     void disconnected(Failure reason) {
-        List.copyOf(sent.keySet()).forEach(this::add);
+        requeueAll();
         waiting.clear();
         unanswered = 0;
+        retryReasons.clear();
         retryTimer.cancel();
-        reportFailure(reason);
+
+        // This includes those that were never sent. If each had to fail in its turn, a long queue would take minutes.
+        for (Acquisition acquisition : List.copyOf(unsent)) {
+            acquisition.onAttemptFailed(reason);
+        }
+    }
+
+    private void requeueAll() {
+        List.copyOf(sent.keySet()).forEach(this::add);
+        List.copyOf(delayed).forEach(this::add);
     }
 
     private void send(Acquisition acquisition, Connection connection) {
@@ -147,7 +174,7 @@ final class Waits {
 
         if (result instanceof ErrorReply error && error.isTemporary()) {
             add(attempt.acquisition);
-            retryReason = Failure.down(error.text());
+            retryReasons.put(attempt.acquisition.request().name(), Failure.down(error.text()));
             if (!retryTimer.isSet()) {
                 retryTimer.setAfter(RETRY_DELAY_MS);
             }
@@ -156,11 +183,16 @@ final class Waits {
         }
     }
 
-    /** Also tells those that were never sent. If each had to fail in its turn, a long queue would take minutes. */
-    private void reportFailure(Failure reason) {
+    /** Ends the delay. The error counts for all requests of its semaphore, as a disconnect does. */
+    private void retryDelayed() {
+        List.copyOf(delayed).forEach(this::add);
         for (Acquisition acquisition : List.copyOf(unsent)) {
-            acquisition.onAttemptFailed(reason);
+            Failure reason = retryReasons.get(acquisition.request().name());
+            if (reason != null) {
+                acquisition.onAttemptFailed(reason);
+            }
         }
+        retryReasons.clear();
     }
 
     private boolean isCurrent(Attempt attempt) {

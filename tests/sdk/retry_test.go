@@ -1,0 +1,96 @@
+//go:build sdk
+
+package sdk
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/resptest"
+)
+
+// acquireWindow is how many acquires a library may have unanswered.
+const acquireWindow = 128
+
+// unsteadyServer passes its health checks, but answers some acquires with CLUSTERDOWN and grants all others. A real
+// server does that during an election, or while one shard of a Redis Cluster is down.
+type unsteadyServer struct {
+	fails func(name string, index int) bool // index counts the acquires of one connection from 0
+
+	mu      sync.Mutex
+	granted []string // the labels, in order
+}
+
+// serve answers the first window of acquires in one piece, so that the client has no other acquire on its way then.
+func (s *unsteadyServer) serve(socket net.Conn) {
+	defer socket.Close()
+	conn := resptest.Over(socket)
+	var replies strings.Builder
+	acquires := 0
+	for {
+		request, err := conn.Receive(testutil.Timeout)
+		if err != nil {
+			return
+		}
+
+		switch args := request.([]any); args[0] {
+		case "SEM.PING":
+			replies.WriteString("+PONG\r\n")
+		case "SEM.ACQUIRE":
+			replies.WriteString(s.acquire(args, acquires))
+			acquires++
+		default:
+			replies.WriteString(":1\r\n")
+		}
+
+		if acquires == 0 || acquires >= acquireWindow {
+			_, _ = io.WriteString(socket, replies.String())
+			replies.Reset()
+		}
+	}
+}
+
+func (s *unsteadyServer) acquire(args []any, index int) (reply string) {
+	if s.fails(args[1].(string), index) {
+		return "-CLUSTERDOWN no leader\r\n"
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	label := args[slices.Index(args, any("LABEL"))+1]
+	s.granted = append(s.granted, label.(string))
+	return fmt.Sprintf("*5\r\n$1\r\nh\r\n:%d\r\n:0\r\n:3600000\r\n:0\r\n", len(s.granted))
+}
+
+func orderedLibraries(l library) bool { return l.keepsOrder }
+
+func TestRetriedRequestsAreNotOvertaken(t *testing.T) {
+	run(t, setup{modes: "one", only: orderedLibraries}, func(f *fixture) {
+		server := &unsteadyServer{fails: func(_ string, index int) bool { return index < acquireWindow }}
+		tasks := f.client("addrs="+f.fakeServer(server.serve)).startMany(200, "s")
+		f.finishAll(tasks)
+
+		var want []string
+		for i := range tasks {
+			want = append(want, label(i))
+		}
+		server.mu.Lock()
+		defer server.mu.Unlock()
+		f.wantOrder(server.granted, want)
+	})
+}
+
+func TestFailingSemaphoreDoesNotBlockAnother(t *testing.T) {
+	run(t, setup{modes: "one", only: orderedLibraries}, func(f *fixture) {
+		server := &unsteadyServer{fails: func(name string, _ int) bool { return name == "down" }}
+		c := f.client("addrs=" + f.fakeServer(server.serve))
+		c.startMany(200, "down")
+		f.finishAll(c.startMany(1, "s"))
+	})
+}
