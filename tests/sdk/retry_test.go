@@ -94,3 +94,23 @@ func TestFailingSemaphoreDoesNotBlockAnother(t *testing.T) {
 		f.finishAll(c.startMany(1, "s"))
 	})
 }
+
+// Behind a balancer, the attempts alternate between a dead server and one that is alive but turns the client away.
+func TestServerBehindBalancerPreventsFailingOpen(t *testing.T) {
+	// The Go client still fails open after each attempt that reaches the dead server.
+	exceptGo := func(l library) bool { return l.command[0] != "go/driver" }
+	run(t, setup{modes: "one", only: exceptGo}, func(f *fixture) {
+		dead := f.proxy()
+		dead.Shut()
+		for reply, want := range map[string]string{
+			"-MAXCLIENTS max number of clients reached": "Unavailable",
+			"-DENIED protected mode":                    "ServerError:DENIED",
+		} {
+			balancer := f.serve(f.listen("tcp", "127.0.0.1:0"), f.impostor(reply), dead.Addr)
+			c := f.client("addrs="+balancer.Addr+","+dead.Addr, "retry=3000")
+			for balancer.Accepted() < 30 {
+				c.start("s", "failopen=1").wantRejected().want(want)
+			}
+		}
+	})
+}

@@ -17,6 +17,7 @@ class Proxy:
     def __init__(self, port):
         self.port = port
         self.accepting = True
+        self.refused = 0
         self.connections = 0
         self.delay = 0
         self.requests = bytearray()  # all that clients have sent
@@ -30,6 +31,8 @@ class Proxy:
                 self.copy(reader, upstream_writer, asyncio.Lock(), self.requests),
                 self.copy(upstream_reader, writer, self.replies, bytearray()),
             )
+        else:
+            self.refused += 1
         writer.close()
         self.connections -= 1
 
@@ -213,12 +216,11 @@ async def test_one_rejecting_server_prevents_failing_open(port, sem):
 
 
 async def test_restart_of_a_rejecting_server_does_not_fail_open(proxy, sem):
-    async with Client(proxy.address, username="nobody", password="wrong") as client:
+    async with Client(proxy.address, username="nobody", password="wrong", retry_timeout=0) as client:
         with pytest.raises(ServerError, match="WRONGPASS"):
             await client.aacquire(sem.name)
 
         proxy.accepting = False
-        await until(lambda: isinstance(client._engine.get().failover.failure, UnavailableError))
-        asyncio.get_running_loop().call_later(0.3, setattr, proxy, "accepting", True)
+        await until(lambda: proxy.refused > 0)
         with pytest.raises(ServerError, match="WRONGPASS"):
             await client.aacquire(sem.name, fail_open=True)

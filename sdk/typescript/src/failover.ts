@@ -180,10 +180,10 @@ export class Failover extends EventEmitter<Events> {
 
   #recordFailure(dialer: Dialer, error: SemserverError): void {
     // Behind a balancer, one address can lead to a dead server and to one that is full or rejects the login. The answer
-    // of the live one counts for `retryTimeoutMs`, so that the client does not fail open in between.
+    // of the live one counts for a while, so that the client does not fail open in between.
     const now = performance.now();
     const previous = this.#failures.get(dialer);
-    const answeredRecently = previous && !isUnreachable(previous.error) && now - previous.at < this.retryTimeoutMs;
+    const answeredRecently = previous && !isUnreachable(previous.error) && now - previous.at < this.retryWindowMs();
     const keepPrevious = answeredRecently && isUnreachable(error);
     if (!keepPrevious) this.#failures.set(dialer, { error, at: now });
 

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ._connection import Connection
-from ._errors import SemserverError, ServerFullError, UnavailableError
+from ._errors import SemserverError, UnavailableError, may_fail_open
 from ._lease import now
 from ._loop import background
 from ._resp import Command, ErrorReply
@@ -48,8 +48,6 @@ class Failover:
         self.outage: SemserverError | None = None  # the failure, once requests have to give up
 
         self._servers = deque(servers)  # the next candidate is first
-        self._failing_since = 0.0  # `retry_timeout` counts from here
-        self._full_at = -math.inf  # when a server last answered MAXCLIENTS
         self._task: asyncio.Task[None] | None = None
         self._closed = False
 
@@ -161,8 +159,9 @@ class Failover:
 
     async def _search(self) -> Connection:
         """Try the addresses in turn until one has a server that is ready."""
-        self._failing_since = now()
+        started = now()
         errors: dict[Server, SemserverError] = {}
+        answered_at: dict[Server, float] = {}  # when it last turned us away
         backoff = MIN_BACKOFF
         while True:
             for server in list(self._servers):
@@ -170,10 +169,15 @@ class Failover:
                 try:
                     return await server.connect()
                 except SemserverError as error:
-                    errors[server] = error
-                    if isinstance(error, ServerFullError):
-                        self._full_at = now()
-                self._report(list(errors.values()))
+                    # Behind a balancer, one address can lead to a dead server and to one that is full or rejects us.
+                    # The answer of the live one counts for a while, so that requests do not fail open in between.
+                    answered_recently = now() - answered_at.get(server, -math.inf) < self.retry_window()
+                    if not may_fail_open(error):
+                        errors[server] = error
+                        answered_at[server] = now()
+                    elif not answered_recently:
+                        errors[server] = error
+                self._report(list(errors.values()), overdue=now() - started >= self.retry_timeout)
 
             # New requests can skip only the second pause, so that they cause no busy loop.
             self._skip_backoff.clear()
@@ -183,23 +187,16 @@ class Failover:
                     await self._skip_backoff.wait()
             backoff = min(backoff * 2, MAX_BACKOFF)
 
-    def _report(self, errors: list[SemserverError]) -> None:
-        """Publish the latest error of each address that was tried, and decide whether this is an outage."""
+    def _report(self, errors: list[SemserverError], *, overdue: bool) -> None:
+        """Publish the errors of the addresses that were tried, and decide whether this is an outage."""
         failure = most_telling(errors)
         if isinstance(failure, UnavailableError):
-            # A full server counts for a while, because a load balancer can alternate between it and a dead one.
-            full = isinstance(failure, ServerFullError) or now() - self._full_at < self.retry_window()
-            kind = ServerFullError if full else UnavailableError
-            failure = kind("no server is available: " + "; ".join(map(str, errors)))
+            reasons = "; ".join(str(error) for error in errors)
+            failure = type(failure)(f"no server is available: {reasons}")  # a ServerFullError must remain one
 
-        if len(errors) < len(self._servers):
-            give_up = False
-        elif any(isinstance(error, UnavailableError) for error in errors):
-            give_up = now() - self._failing_since >= self.retry_timeout
-        else:
-            # All servers are alive and reject us. If one restarts now, that must not fail open at once.
-            give_up = True
-            self._failing_since = now()
+        all_tried = len(errors) == len(self._servers)
+        retry_can_help = any(isinstance(error, UnavailableError) for error in errors)
+        give_up = all_tried and (overdue or not retry_can_help)
         self._publish(failure=failure, outage=failure if give_up else None)
 
 

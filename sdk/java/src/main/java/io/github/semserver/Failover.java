@@ -24,6 +24,9 @@ final class Failover {
     private static final long MIN_BACKOFF_MS = 25;
     private static final long MAX_BACKOFF_MS = 500;
 
+    /** The shortest time for which the answer of a live server counts. It spans several rounds of attempts. */
+    private static final long MIN_ANSWER_VALIDITY_MS = 2000;
+
     /** How long a new request waits in an outage, in case a server has just come back. */
     private static final long OUTAGE_WAIT_MS = 100;
 
@@ -226,7 +229,7 @@ final class Failover {
             return;
         }
 
-        failures.put(dialers.get(current), failure);
+        recordFailure(dialers.get(current), failure);
         current = (current + 1) % dialers.size();
         if (failures.size() < dialers.size()) {
             dial(); // each address gets one attempt without a delay, and before an outage is declared
@@ -235,6 +238,18 @@ final class Failover {
             updateOutage();
         }
         listener.dialFailed(failure);
+    }
+
+    private void recordFailure(Dialer dialer, Failure failure) {
+        // Behind a balancer, one address can lead to a dead server and to one that is full or rejects the client.
+        // The answer of the live one counts for a while, so that requests do not fail open in between.
+        Failure previous = failures.get(dialer);
+        long validity = Math.max(retryTimeout, MIN_ANSWER_VALIDITY_MS);
+        boolean answeredRecently = previous != null && !previous.mayFailOpen() && previous.age() < validity;
+        if (answeredRecently && failure.mayFailOpen()) {
+            return;
+        }
+        failures.put(dialer, failure);
     }
 
     /** Decides whether there is an outage. Every address has failed at least once. */

@@ -19,6 +19,7 @@ final class Failure extends Exception {
     }
 
     private final Kind kind;
+    private final long createdAt = Millis.now();
 
     Failure(Kind kind, String message, Throwable cause) {
         super(message, cause, false, false);
@@ -46,6 +47,10 @@ final class Failure extends Exception {
 
     Kind kind() {
         return kind;
+    }
+
+    long age() {
+        return Millis.now() - createdAt;
     }
 
     boolean mayFailOpen() {
