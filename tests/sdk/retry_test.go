@@ -114,3 +114,18 @@ func TestServerBehindBalancerPreventsFailingOpen(t *testing.T) {
 		}
 	})
 }
+
+// The work has ended within its lease. That the release arrives after the lease does not make it a loss.
+func TestLateReleaseIsNoLoss(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		network := f.proxy()
+		holder := f.client("addrs="+network.Addr).hold("s", "capacity=1", shortLease)
+		network.Shut()
+		f.awaitNewConnection(network) // no attempt to release can get lost on the old connection
+		holder.send("finish")
+
+		f.await("s", "expirations", 1)
+		network.Restore()
+		holder.want("OK")
+	})
+}

@@ -108,9 +108,11 @@ export class Lease {
     this.#leaveGate?.();
 
     try {
-      const { value, retried } = await lifetime.track(this.#send("SEM.RELEASE", { withinMs }));
-      // After a retry, 0 can mean that the first attempt succeeded.
-      if (value === 0 && !retried) this.#lose("it expired or was revoked");
+      const { value, sentAt, retried } = await lifetime.track(this.#send("SEM.RELEASE", { withinMs }));
+
+      // 0 proves nothing if an earlier attempt may have succeeded, or if the lease ended while no server answered.
+      const conclusive = !retried && sentAt < this.#deadline;
+      if (conclusive && value === 0) this.#lose("it expired or was revoked");
     } catch {
       // The work is done, and the caller could do nothing about this error.
     }

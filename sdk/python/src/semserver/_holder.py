@@ -265,7 +265,10 @@ class Holder:
         try:
             with suppress(SemserverError):  # the lease will expire
                 reply = await self._engine.failover.call(command, within=self._release_window())
-                if reply.value == 0 and not reply.retried:  # an earlier attempt may have released it
+
+                # 0 proves nothing if an earlier attempt may have succeeded, or if the lease has ended meanwhile.
+                conclusive = not reply.retried and reply.sent_at < self.grant.lease.expires_at
+                if conclusive and reply.value == 0:
                     self._lose("it expired or was revoked")
         finally:
             self._release_ended.set(None)

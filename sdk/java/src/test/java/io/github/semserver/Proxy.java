@@ -14,26 +14,18 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ScheduledExecutorService;
 
-/** A faulty network in front of a local port. */
+/** A slow network in front of a local port. */
 final class Proxy implements AutoCloseable {
     private final ServerSocket listener = new ServerSocket(0, 1000);
     private final ExecutorService readers = Executors.newCachedThreadPool();
     private final ScheduledExecutorService writer = Executors.newSingleThreadScheduledExecutor();
     private final Set<Socket> sockets = ConcurrentHashMap.newKeySet();
     private volatile Duration roundTrip = Duration.ZERO;
-    private volatile boolean disconnected;
-    private volatile boolean refused;
 
     Proxy(int port) throws IOException {
         readers.submit(() -> {
             while (true) {
                 Socket client = listener.accept();
-                if (disconnected) {
-                    client.close();
-                    refused = true;
-                    continue;
-                }
-
                 Socket server = new Socket("127.0.0.1", port);
                 sockets.addAll(Set.of(client, server));
                 readers.submit(() -> forward(client, server));
@@ -50,26 +42,12 @@ final class Proxy implements AutoCloseable {
         this.roundTrip = roundTrip;
     }
 
-    /** Closes the open connections, and new ones until {@link #reconnect}. */
-    void disconnect() throws IOException {
-        disconnected = true;
-        for (Socket socket : sockets) {
-            socket.close();
-        }
-    }
-
-    boolean hasRefused() {
-        return refused;
-    }
-
-    void reconnect() {
-        disconnected = false;
-    }
-
     @Override
     public void close() throws IOException {
         listener.close();
-        disconnect();
+        for (Socket socket : sockets) {
+            socket.close();
+        }
         readers.shutdownNow();
         writer.shutdownNow();
     }

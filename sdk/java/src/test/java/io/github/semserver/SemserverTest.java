@@ -287,23 +287,6 @@ class SemserverTest extends TestWithServer {
 
     @Test
     @Execution(ExecutionMode.CONCURRENT)
-    void releaseThatOutlastsTheLeaseIsNoLoss() throws Exception {
-        try (var proxy = new Proxy(server.port());
-                var other = Semserver.create(proxy.address())) {
-            Permit permit = other.semaphore(name).lease(Duration.ofSeconds(2)).acquire();
-            proxy.disconnect();
-            TestServer.await(proxy::hasRefused);
-
-            CompletableFuture<Void> released = permit.releaseAsync();
-            TestServer.await(() -> client.info(name).inUse() == 0);
-            proxy.reconnect();
-            released.get();
-            assertFalse(permit.isLost());
-        }
-    }
-
-    @Test
-    @Execution(ExecutionMode.CONCURRENT)
     void slowRenewalCounts() throws Exception {
         Duration lease = Duration.ofSeconds(3);
         try (var proxy = new Proxy(server.port());
