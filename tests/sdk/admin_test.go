@@ -47,6 +47,8 @@ func TestCreateAndResize(t *testing.T) {
 
 func TestSettings(t *testing.T) {
 	const settings = "lease=11000 maxlease=12000 maxhold=13000 quarantine=1500 idle=900000 grouplimit=2 maxwaiters=7 rate=9 rateperiod=60000"
+	const infoFields = "lease_ms=11000 max_lease_ms=12000 max_hold_ms=13000 quarantine_ms=1500 idle_ms=900000 " +
+		"group_limit=2 max_waiters=7 rate=9 rate_period_ms=60000"
 	run(t, commonModes, func(f *fixture) {
 		c := f.client()
 		options := append(strings.Fields(settings), "capacity=5")
@@ -56,7 +58,7 @@ func TestSettings(t *testing.T) {
 
 		for _, name := range []string{"created", "resized"} {
 			// The server is asked too, because two opposite mistakes in the library would cancel out.
-			for key, value := range parseFields(strings.Replace(settings, "rateperiod", "rate_period_ms", 1)) {
+			for key, value := range parseFields(infoFields) {
 				if got := f.info(name, key); fmt.Sprint(got) != value {
 					f.Errorf("%s of %q: got %d, want %s", key, name, got, value)
 				}
