@@ -8,7 +8,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// absentee is the queue position of a client that hung up. Unlike the waiter of a lost node (disconnect.go), it
+// absentee is the queue position of a client that hung up. Unlike the waiter of a lost node (lostnode.go), it
 // is known to be gone, so it is not in the queue and delays no other waiter.
 //
 // Snapshots share it. Only index changes, which they do not read.

@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"slices"
+
+	"github.com/semserver/semserver/semaphore"
+)
 
 // create creates a semaphore, or confirms that it exists as requested. An implicit one becomes permanent.
 func (s *State) create(q *semaphore.Create) semaphore.Reply {
@@ -65,4 +69,55 @@ func (s *State) checkSemaphoreLimit() *semaphore.Error {
 		return nil
 	}
 	return semaphore.Errorf(semaphore.CodeInvalid, "there are %d semaphores, and --max-semaphores is %d", len(s.byName), s.limits.MaxSemaphores)
+}
+
+// resize changes the capacity and the given settings. Holders keep their permits.
+func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
+	if err := checkCapacity(q.Capacity); err != nil {
+		return reject(err)
+	}
+	m := s.expireAndGet(q.Key)
+	if m == nil {
+		return reject(semaphore.ErrNoSemaphore)
+	}
+	changed, err := m.rec.settings.merge(q.Settings)
+	if err != nil {
+		return reject(err)
+	}
+	rec := s.mutable(m)
+	before, policyBefore := rec.capacity, rec.policy()
+	rec.capacity, rec.settings = q.Capacity, changed
+	s.setPolicy(m, q.Settings)
+	if rec.implicit {
+		s.confirm(m, q.Settings)
+	}
+	if q.Settings.Idle.Set || q.Settings.Rate.Set {
+		// Restart the idle time, or a new IDLE or a shorter period could remove the semaphore immediately.
+		rec.unusedSince = s.now
+	}
+	if q.Capacity < before || before == 0 || rec.policy() != policyBefore {
+		s.rejectTooLarge(m, m.queued())
+	}
+	s.grantWaiters(m)
+	return semaphore.Reply{Value: m.usage()}
+}
+
+// delete removes a semaphore and rejects its waiters.
+func (s *State) delete(q *semaphore.Delete) semaphore.Reply {
+	m := s.expireAndGet(q.Key)
+	if m == nil {
+		return no()
+	}
+	if !q.Force && m.grants.len() > 0 {
+		return reject(semaphore.ErrInUse)
+	}
+	// The queue is dropped as a whole, which is much faster than taking out one waiter at a time.
+	waiters := m.queued()
+	s.events = slices.Grow(s.events, len(waiters))
+	for _, w := range waiters {
+		s.notify(w, semaphore.Reply{Err: semaphore.ErrNoSemaphore})
+	}
+	list(m.rec.grants.Ascend, 0, semaphore.MaxCount, func(g *grant) { s.reportExpired(m, g, true) })
+	s.remove(m)
+	return yes()
 }

@@ -5,14 +5,14 @@
 // [State.Apply] executes an entry in four steps:
 //
 //  1. Advance the clock.
-//  2. Open sessions, and disconnect the waiters of lost nodes (sessions.go, disconnect.go).
+//  2. Open sessions, and disconnect the waiters of lost nodes (sessions.go, lostnode.go).
 //  3. Sweep a limited number of expired leases and waits (expiry.go).
 //  4. Execute each batch that is the next of its [Session], request by request (acquire.go, release.go,
-//     renew.go, inspect.go and others). A request first processes its semaphore's overdue deadlines.
+//     lease.go, inspect.go and others). A request first processes its semaphore's overdue deadlines.
 //
 // An Acquire that cannot be granted joins the queue of its group and is answered [Queued]. Whenever permits
 // become free, the same step grants them to waiters (waitqueue.go). scheduler.go decides which group is next,
-// sortkey.go orders the waiters of a group, and rate.go decides when they may start. An [Event] ends a wait.
+// waiter.go orders the waiters of a group, and rate.go decides when they may start. An [Event] ends a wait.
 // A client that hangs up leaves the queue, but can return to its position for a few seconds (absent.go).
 //
 // Snapshots are copy-on-write, so [State.Snapshot] takes constant time. Their bytes depend only on the log,

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The format of a log entry, in the notation of varint.go:
+// The format of a log entry, in the notation of codec.go:
 //
 //	entry:          version u8 | kind u8 | term u64 | clock u64 | wall u64 | size of batches u32 |
 //	                batches | session changes | CRC-32C u32

@@ -17,7 +17,7 @@ type record struct {
 	counters    counters
 	unusedSince Time   // when the last holder or waiter left, while there is none
 	lastToken   int64  // 0: none yet
-	lastArrival uint64 // see sortkey.go
+	lastArrival uint64 // see waiter.go
 	epoch       uint32
 	implicit    bool                        // created by an Acquire, and not confirmed by a Create or Resize
 	provisional bool                        // implicit, with a capacity that a client chose
