@@ -32,7 +32,7 @@ linters:
         fsm: # a pure state machine
           files: ["**/fsm/*.go", "!$test"]
           list-mode: strict
-          allow: ["$gostd", "github.com/semserver/semserver/semaphore", "github.com/tidwall/btree"]
+          allow: ["$gostd", "github.com/semserver/semserver/semaphore", "github.com/tidwall/btree", "github.com/tinylib/msgp"]
           deny:
             - { pkg: "os", desc: "the state machine must not do I/O" }
             - { pkg: "net", desc: "the state machine must not do I/O" }

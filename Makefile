@@ -58,6 +58,10 @@ test-release: release-snapshot ## Check a release, and install its deb in a sand
 	cd dist && sha256sum --check --quiet checksums.txt
 	tests/deploy/deb.sh dist/*_$$(dpkg --print-architecture).deb
 
+.PHONY: generate
+generate: ## Regenerate the codecs of the state machine from fsm/schema.go
+	$(GO) generate ./fsm
+
 .PHONY: docs
 docs: ## Regenerate the reference pages
 	$(GO) test ./server ./cmd/semserver ./cmd/semctl ./tests/redisclients -run TestReference -update
@@ -143,15 +147,18 @@ bench: redis etcd ## Benchmark against Redis and etcd on this machine (ARGS='-h'
 	$(GO) run ./tests/bench $(ARGS)
 
 .PHONY: lint
-lint: ## Run gofmt, go vet and golangci-lint, and check go.mod
+lint: ## Run gofmt, go vet and golangci-lint, and check go.mod and generated code
 	@files=$$(gofmt -l .); if [ -n "$$files" ]; then echo "These files need gofmt:"; echo "$$files"; exit 1; fi
 	$(GO) vet ./...
 	$(GO) -C examples/fencing vet ./...
 	$(GO) -C tests/bench/etcd vet ./...
 	$(GO) -C tests/redisclients/go vet ./...
+	$(GO) -C tools vet ./...
 	$(TOOL) golangci-lint run ./...
 	$(GO) mod verify
 	$(GO) mod tidy -diff
+	@before=$$(cksum fsm/schema_gen.go); $(GO) generate ./fsm; \
+	  if [ "$$before" != "$$(cksum fsm/schema_gen.go)" ]; then echo "fsm/schema_gen.go was out of date; commit the new one."; exit 1; fi
 
 # The next targets install missing test dependencies.
 .PHONY: redis

@@ -13,8 +13,6 @@ const (
 	// atomic, so a batch can exceed the limits by one call.
 	maxBatchRequests = 2 * semaphore.MaxBatch
 	maxBatchBytes    = 256 << 10
-	// batchHeaderSize estimates the size of a batch without its requests.
-	batchHeaderSize = 64
 )
 
 // batch is a group of calls that are sent together.
@@ -60,8 +58,7 @@ func (bt *batch) encode(process uint64, limits semaphore.Limits, now time.Durati
 	}
 
 	header := fsm.BatchHeader{Process: process, First: bt.first, Requests: bt.requests}
-	data := make([]byte, 0, batchHeaderSize+size)
-	data = fsm.AppendBatch(data, header, limits, size)
+	data := fsm.AppendBatch(nil, header, limits, size)
 	for _, c := range bt.calls {
 		data = append(data, c.encoded...)
 	}

@@ -13,13 +13,9 @@ import (
 //
 // Snapshots share it. Only index changes, which they do not read.
 type absentee struct {
-	key, holderID string
-	group         string
-	owner         string // restricts only a Cancel; any Acquire of the holder can take the position
-	arrival       uint64
-	until         Time
-	order         uint64 // key in absentees.all
-	index         int32  // in absentees.byKey
+	storedAbsentee
+	order uint64 // key in absentees.all
+	index int32  // in absentees.byKey
 }
 
 func (a *absentee) holder() string              { return a.holderID }
@@ -66,13 +62,13 @@ func (as *absentees) oldest() *absentee {
 
 // keepPosition makes a holder absent. It ignores an arrival that m has never assigned, such as 0.
 func (s *State) keepPosition(m *sem, holder, groupName, owner string, arrival uint64) {
-	if arrival == 0 || arrival > m.rec.lastArrival {
+	if !m.rec.assigned(arrival) {
 		return
 	}
-	s.absent.add(&absentee{
+	s.absent.add(&absentee{storedAbsentee: storedAbsentee{
 		key: m.rec.name, holderID: strings.Clone(holder), group: strings.Clone(groupName), owner: strings.Clone(owner),
 		arrival: arrival, until: s.now.add(micros(semaphore.HangUpGrace)),
-	})
+	}})
 	s.updateGroup(m, groupName, func(g *group) { g.absent++ })
 }
 

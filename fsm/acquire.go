@@ -59,7 +59,10 @@ func checkAcquire(a *semaphore.Acquire) *semaphore.Error {
 		return semaphore.Errorf(semaphore.CodeInvalid, "LEASE must not be negative")
 	}
 	if a.Priority < 0 || a.Priority > semaphore.MaxPriority {
-		return outOfRange("PRIORITY")
+		return semaphore.OutOfRange("PRIORITY")
+	}
+	if max(len(a.Holder), len(a.Group), len(a.Owner)) > maxText {
+		return semaphore.OutOfRange("the length of a name")
 	}
 	if a.Create {
 		return checkCapacity(a.Capacity)
@@ -78,7 +81,8 @@ func (s *State) acquireNew(a *semaphore.Acquire) semaphore.Reply {
 	if err := s.checkSemaphoreLimit(); err != nil {
 		return reject(err)
 	}
-	m := s.add(a.Key, a.Capacity, settings{idle: max(0, micros(s.limits.DefaultIdle))})
+	idle := min(max(0, s.limits.DefaultIdle), semaphore.MaxDuration)
+	m := s.add(a.Key, a.Capacity, semaphore.Settings{}.With(semaphore.Settings{Idle: semaphore.Some(idle)}))
 	m.rec.implicit = true
 	m.rec.provisional = !a.DefaultCapacity
 	return s.acquire(a)
@@ -152,7 +156,7 @@ func (s *State) checkQueueLimits(m *sem, a *semaphore.Acquire) *semaphore.Error 
 	if m.waiters != nil {
 		placesLeft -= m.waiters.len()
 	}
-	limit := m.rec.policy().maxWaiters
+	limit := m.rec.settings.Value().MaxWaiters.Value
 	if a.MaxWaiters > 0 && (limit == 0 || a.MaxWaiters < limit) {
 		limit = a.MaxWaiters
 	}
@@ -179,7 +183,7 @@ func (s *State) wait(m *sem, a *semaphore.Acquire, arrival uint64, absent *absen
 	}
 	rec := s.mutable(m)
 	rec.lastArrival = max(rec.lastArrival, arrival)
-	w := &waiter{arrival: arrival, sortKey: m.vacantSortKey(arrival, a.Priority), permits: a.Permits, enqueued: s.now}
+	w := &waiter{storedWaiter: storedWaiter{arrival: arrival, sortKey: m.vacantSortKey(arrival, a.Priority), permits: a.Permits, enqueued: s.now}}
 	s.setRequest(w, a)
 	s.enqueue(m, w)
 	s.removeAbsentee(absent)

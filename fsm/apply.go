@@ -88,7 +88,7 @@ func (s *State) applyRequest(r *reader) semaphore.Reply {
 			return s.renew(&q)
 		}
 	default:
-		if q := r.request(kind); r.err == nil {
+		if q := r.otherRequest(kind); r.err == nil {
 			return s.execute(q)
 		}
 	}
@@ -97,8 +97,6 @@ func (s *State) applyRequest(r *reader) semaphore.Reply {
 
 func (s *State) execute(q semaphore.Request) semaphore.Reply {
 	switch q := q.(type) {
-	case semaphore.Release: // with an owner
-		return s.release(&q)
 	case semaphore.Cancel:
 		return s.cancel(&q)
 	case CancelWait:

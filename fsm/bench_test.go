@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
@@ -187,4 +188,26 @@ func BenchmarkExpiryPause(b *testing.B) {
 			}
 		})
 	}
+}
+
+// BenchmarkDecodeAcquire compares the hand-written encoding of an Acquire with the generated one, which Resume uses.
+func BenchmarkDecodeAcquire(b *testing.B) {
+	a := semaphore.Acquire{Key: "database", Holder: "holder-000000001", Label: "client-of-16-byt", Permits: 1, Lease: time.Minute}
+	b.Run("by hand", func(b *testing.B) {
+		data := string(appendAcquire(nil, &a))
+		for b.Loop() {
+			r := reader{rest: data}
+			r.acquire()
+		}
+		b.ReportMetric(float64(len(data)), "bytes")
+	})
+	b.Run("generated", func(b *testing.B) {
+		data := slices.Grow(marshal(nil, &Resume{Acquire: a}), 1024)
+		for b.Loop() {
+			if err := unmarshal(data, new(Resume)); err != nil {
+				b.Fatal(err)
+			}
+		}
+		b.ReportMetric(float64(len(data)), "bytes")
+	})
 }

@@ -35,9 +35,9 @@ func (s *State) check() error {
 		}
 		return true
 	})
-	stats := s.stats
-	for _, total := range stats.totals() {
-		*total = 0
+	stats := Stats{
+		Semaphores: s.stats.Semaphores, Holders: s.stats.Holders, InUse: s.stats.InUse,
+		Quarantined: s.stats.Quarantined, Waiters: s.stats.Waiters, Disconnected: s.stats.Disconnected,
 	}
 	switch {
 	case err != nil:
@@ -100,8 +100,8 @@ func (s *State) checkSemaphore(m *sem) error {
 	if err := s.checkQueue(m); err != nil {
 		return err
 	}
-	if t := m.rec.settings; t.maxLease > 0 && t.lease > t.maxLease {
-		return fmt.Errorf("LEASE exceeds MAXLEASE: %+v", t)
+	if t := m.rec.settings.Value(); checkSettings(t) != nil || policyOf(t) != m.rec.policy() {
+		return fmt.Errorf("settings %+v are invalid, or differ from the policy %+v", t, m.rec.policy())
 	}
 	if _, next := m.nextDeadline(); m.next != next {
 		return fmt.Errorf("due at %d, want %d", m.next, next)
@@ -203,7 +203,7 @@ func (s *State) checkQueue(m *sem) error {
 		case stored != w || m.waiter(w.holder()) != w:
 			return fmt.Errorf("waiter %q is not the one stored, or not found", w.holder())
 		case w.arrival > m.rec.lastArrival:
-			return fmt.Errorf("position %d does not exist yet", w.sortKey)
+			return fmt.Errorf("arrival %d does not exist yet", w.arrival)
 		case m.grants.find(w.holder()) != nil:
 			return fmt.Errorf("%q both waits and holds", w.holder())
 		case m.checkPermits(w.group(), w.permits) != nil:

@@ -1,32 +1,36 @@
 package fsm
 
 import (
+	"bytes"
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
-	"math"
 	"time"
-	"unsafe"
+
+	"github.com/tinylib/msgp/msgp"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
 // Entries, replies and snapshots are built from these fields:
 //
-//	u8, u32, u64  little-endian integers
-//	uvar, svar    unsigned and signed varints, as in encoding/binary
-//	bool          one byte, 0 or 1
-//	text          a uvar length and that many bytes
+//	message     a u32 size and that many bytes of MessagePack; see schema.go
+//	u8, u32     little-endian integers
+//	uvar, svar  unsigned and signed varints, as in encoding/binary
+//	bool        one byte, 0 or 1
+//	text        a uvar size and that many bytes
+//
+// Only Acquire, Release, Renew and their replies use the last three; see request.go.
 
-// maxText is the longest text that can be decoded. The protocol's limit is lower.
-const maxText = math.MaxUint16
+const (
+	u32Size      = 4
+	checksumSize = u32Size
+)
 
 var (
 	errTruncated = errors.New("truncated")
 	errChecksum  = errors.New("checksum mismatch")
 )
-
-const checksumSize = 4
 
 // updateChecksum adds data to a CRC-32C.
 func updateChecksum(sum uint32, data []byte) uint32 {
@@ -37,8 +41,50 @@ func appendChecksum(data []byte) []byte {
 	return binary.LittleEndian.AppendUint32(data, updateChecksum(0, data))
 }
 
+// message is a pointer to a struct of schema.go.
+type message interface {
+	msgp.Marshaler
+	msgp.Unmarshaler
+}
+
+func appendMessage(dst []byte, m message) []byte {
+	sizeOffset := len(dst)
+	dst = binary.LittleEndian.AppendUint32(dst, 0)
+	dst = marshal(dst, m)
+	size := len(dst) - sizeOffset - u32Size
+	binary.LittleEndian.PutUint32(dst[sizeOffset:], uint32(size))
+	return dst
+}
+
+func marshal(dst []byte, m message) []byte {
+	dst, err := m.MarshalMsg(dst)
+	if err != nil {
+		panic(err) // no type in the schema can fail
+	}
+	return dst
+}
+
+// unmarshal decodes all of data into m, which must be zero. It may overwrite the spare capacity of data.
+func unmarshal(data []byte, m message) error {
+	// UnmarshalMsg allocates a slice as soon as it has read its length. Skip proves that the items exist.
+	if _, err := msgp.Skip(data); err != nil {
+		return err
+	}
+	if _, err := m.UnmarshalMsg(data); err != nil {
+		return err
+	}
+
+	// UnmarshalMsg ignores unknown fields, and a node that ignored one would diverge from those that know it.
+	spare := data[len(data):]
+	if !bytes.Equal(marshal(spare, m), data) {
+		return errors.New("message with an unknown field or an irregular encoding")
+	}
+	return nil
+}
+
 func appendText(dst []byte, s string) []byte {
-	return append(binary.AppendUvarint(dst, uint64(len(s))), s...)
+	dst = binary.AppendUvarint(dst, uint64(len(s)))
+	return append(dst, s...)
 }
 
 func appendBool(dst []byte, b bool) []byte {
@@ -48,45 +94,23 @@ func appendBool(dst []byte, b bool) []byte {
 	return append(dst, 0)
 }
 
-func appendNumbers(dst []byte, numbers ...int64) []byte {
-	for _, n := range numbers {
-		dst = binary.AppendVarint(dst, n)
-	}
-	return dst
-}
-
-func appendOptionalInt(dst []byte, n semaphore.OptionalInt) []byte {
-	if dst = appendBool(dst, n.Set); n.Set {
-		dst = binary.AppendVarint(dst, n.Value)
-	}
-	return dst
-}
+func appendDuration(dst []byte, d time.Duration) []byte { return binary.AppendVarint(dst, int64(d)) }
 
 func appendTicket(dst []byte, t semaphore.Ticket) []byte {
-	return binary.AppendUvarint(binary.AppendUvarint(dst, t.Process), t.Number)
+	dst = binary.AppendUvarint(dst, t.Process)
+	return binary.AppendUvarint(dst, t.Number)
 }
 
-func appendRanges(dst []byte, ranges []semaphore.Range) []byte {
-	dst = binary.AppendUvarint(dst, uint64(len(ranges)))
-	for _, r := range ranges {
-		dst = binary.AppendUvarint(binary.AppendUvarint(dst, uint64(r.First)), uint64(r.Last-r.First))
-	}
-	return dst
-}
-
-// alias returns data as a string without copying it. The string is valid until data changes.
-func alias(data []byte) string { return unsafe.String(unsafe.SliceData(data), len(data)) }
-
-// reader decodes fields. The texts that it returns alias the input, so callers clone those that they store.
-// After the first error, all reads return zero.
+// reader decodes fields. After the first error, all reads return zero.
+//
+// The texts that it returns are substrings of its input. The state clones those that it stores, or it would keep
+// whole entries alive.
 type reader struct {
 	rest string
 	err  error
 }
 
-func (r *reader) fail(reason string) { r.failWith(errors.New(reason)) }
-
-func (r *reader) failWith(err error) {
+func (r *reader) fail(err error) {
 	if r.err == nil {
 		r.err = err
 	}
@@ -96,24 +120,39 @@ func (r *reader) failWith(err error) {
 // end returns the first error. Unread bytes are an error.
 func (r *reader) end() error {
 	if len(r.rest) > 0 {
-		r.fail("trailing bytes")
+		r.fail(errors.New("trailing bytes"))
 	}
 	return r.err
 }
 
-func (r *reader) take(n int) string {
-	if n > len(r.rest) {
-		r.failWith(errTruncated)
+func (r *reader) take(size uint64) string {
+	if size > uint64(len(r.rest)) {
+		r.fail(errTruncated)
 		return ""
 	}
-	head := r.rest[:n]
-	r.rest = r.rest[n:]
+	head := r.rest[:size]
+	r.rest = r.rest[size:]
 	return head
+}
+
+// sized reads a u32 size and that many bytes.
+func (r *reader) sized() string {
+	size := r.take(u32Size)
+	if r.err != nil {
+		return ""
+	}
+	return r.take(uint64(binary.LittleEndian.Uint32([]byte(size))))
+}
+
+func (r *reader) message(m message) {
+	if err := unmarshal([]byte(r.sized()), m); err != nil {
+		r.fail(err)
+	}
 }
 
 func (r *reader) byte() byte {
 	if len(r.rest) == 0 {
-		r.failWith(errTruncated)
+		r.fail(errTruncated)
 		return 0
 	}
 	b := r.rest[0]
@@ -124,79 +163,37 @@ func (r *reader) byte() byte {
 func (r *reader) bool() bool {
 	b := r.byte()
 	if b > 1 {
-		r.fail("invalid bool")
+		r.fail(errors.New("invalid bool"))
 	}
 	return b == 1
 }
 
-func (r *reader) u32() uint32 {
-	var n uint32
-	for i, s := 0, r.take(4); i < len(s); i++ {
-		n |= uint32(s[i]) << (8 * i)
-	}
-	return n
-}
-
-func (r *reader) u64() uint64 {
-	var n uint64
-	for i, s := 0, r.take(8); i < len(s); i++ {
-		n |= uint64(s[i]) << (8 * i)
-	}
-	return n
-}
-
 // uvar accepts only the shortest form of a varint, so that each value has one encoding.
 func (r *reader) uvar() uint64 {
-	var n uint64
-	for i := 0; i < len(r.rest) && i < binary.MaxVarintLen64; i++ {
-		b := r.rest[i]
-		if i == binary.MaxVarintLen64-1 && b > 1 || i > 0 && b == 0 {
-			break
-		}
-		n |= uint64(b&0x7f) << (7 * i)
-		if b < 0x80 {
-			r.rest = r.rest[i+1:]
-			return n
-		}
+	// Most numbers have one byte.
+	if len(r.rest) > 0 && r.rest[0] < 0x80 {
+		return uint64(r.byte())
 	}
-	r.fail("malformed number")
-	return 0
+
+	head := r.rest[:min(len(r.rest), binary.MaxVarintLen64)]
+	n, size := binary.Uvarint([]byte(head))
+	padded := size > 1 && head[size-1] == 0
+	if size <= 0 || padded {
+		r.fail(errors.New("malformed number"))
+		return 0
+	}
+	r.rest = r.rest[size:]
+	return n
 }
 
 func (r *reader) svar() int64 {
 	n := r.uvar()
-	return int64(n>>1) ^ -int64(n&1)
-}
-
-func (r *reader) int() int { return int(r.svar()) }
-
-func (r *reader) optionalInt() (n semaphore.OptionalInt) {
-	if r.bool() {
-		n = semaphore.SomeInt(r.svar())
-	}
-	return n
+	return int64(n>>1) ^ -int64(n&1) // undoes the zigzag encoding
 }
 
 func (r *reader) duration() time.Duration { return time.Duration(r.svar()) }
 
-// length reads the length of a list whose items take at least one byte each.
-func (r *reader) length() int {
-	n := r.uvar()
-	if n > uint64(len(r.rest)) {
-		r.fail("more items than bytes")
-		return 0
-	}
-	return int(n)
-}
-
-func (r *reader) text() string {
-	n := r.uvar()
-	if n > maxText {
-		r.fail("text too long")
-		return ""
-	}
-	return r.take(int(n))
-}
+func (r *reader) text() string { return r.take(r.uvar()) }
 
 func (r *reader) ticket() semaphore.Ticket {
 	return semaphore.Ticket{Process: r.uvar(), Number: r.uvar()}

@@ -14,54 +14,32 @@ func (s *State) create(q *semaphore.Create) semaphore.Reply {
 	if q.MinToken < 0 || q.MinToken > semaphore.MaxMinToken {
 		return reject(semaphore.Errorf(semaphore.CodeInvalid, "MINTOKEN must be 0 to %d, not %d", int64(semaphore.MaxMinToken), q.MinToken))
 	}
-	given, err := settings{}.merge(q.Settings)
-	if err != nil {
+	settings := semaphore.Settings{}.With(q.Settings)
+	if err := checkSettings(settings); err != nil {
 		return reject(err)
 	}
+
 	m := s.expireAndGet(q.Key)
 	if m == nil {
 		if err := s.checkSemaphoreLimit(); err != nil {
 			return reject(err)
 		}
-		s.setPolicy(s.add(q.Key, q.Capacity, given), q.Settings)
+		s.add(q.Key, q.Capacity, settings)
 		s.lastToken = max(s.lastToken, q.MinToken)
 		return semaphore.Reply{}
 	}
-	if !q.IfAbsent && !m.rec.matches(q) {
-		return reject(m.rec.conflict(q))
+
+	if !q.IfAbsent {
+		if err := m.rec.checkMatches(q); err != nil {
+			return reject(err)
+		}
 	}
 	s.lastToken = max(s.lastToken, q.MinToken)
 	if m.rec.implicit {
-		s.confirm(m, q.Settings)
+		s.confirm(m, q.Settings.Idle)
 		s.schedule(m)
 	}
 	return semaphore.Reply{}
-}
-
-// confirm settles the capacity of an implicit semaphore, and replaces its default IDLE with the given one, if any.
-func (s *State) confirm(m *sem, given semaphore.Settings) {
-	rec := s.mutable(m)
-	rec.implicit, rec.provisional = false, false
-	rec.settings.idle, rec.unusedSince = micros(given.Idle.Value), s.now
-}
-
-// matches reports whether the semaphore is as q describes it. It ignores the IDLE of an implicit semaphore,
-// which is only a default.
-func (r *record) matches(q *semaphore.Create) bool {
-	given := q.Settings
-	if r.implicit {
-		given.Idle = semaphore.OptionalDuration{}
-	}
-	same, err := r.settings.merge(given)
-	return err == nil && same == r.settings && r.policy().merge(given) == r.policy() && q.Capacity == r.capacity
-}
-
-func (r *record) conflict(q *semaphore.Create) *semaphore.Error {
-	stored := r.publicSettings()
-	if r.implicit {
-		stored.Idle = q.Settings.Idle
-	}
-	return q.Conflict(r.capacity, stored)
 }
 
 func (s *State) checkSemaphoreLimit() *semaphore.Error {
@@ -69,6 +47,31 @@ func (s *State) checkSemaphoreLimit() *semaphore.Error {
 		return nil
 	}
 	return semaphore.Errorf(semaphore.CodeInvalid, "there are %d semaphores, and --max-semaphores is %d", len(s.byName), s.limits.MaxSemaphores)
+}
+
+// checkMatches returns a conflict unless the semaphore is as q describes it.
+func (r *record) checkMatches(q *semaphore.Create) *semaphore.Error {
+	stored := r.settings.Value()
+	if r.implicit {
+		// Its IDLE is only a default, which q may replace.
+		stored = stored.With(semaphore.Settings{Idle: q.Settings.Idle})
+	}
+	if q.Capacity == r.capacity && stored.With(q.Settings) == stored {
+		return nil
+	}
+	return q.Conflict(r.capacity, stored)
+}
+
+// confirm settles the capacity of an implicit semaphore, and replaces its default IDLE by idle, which may be unset.
+func (s *State) confirm(m *sem, idle semaphore.OptionalDuration) {
+	rec := s.mutable(m)
+	rec.implicit = false
+	rec.provisional = false
+	rec.unusedSince = s.now
+
+	settings := rec.settings.Value()
+	settings.Idle = semaphore.OptionalDuration{}
+	s.setSettings(m, settings.With(semaphore.Settings{Idle: idle}))
 }
 
 // resize changes the capacity and the given settings. Holders keep their permits.
@@ -80,22 +83,26 @@ func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
 	if m == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	changed, err := m.rec.settings.merge(q.Settings)
-	if err != nil {
+	settings := m.rec.settings.Value().With(q.Settings)
+	if err := checkSettings(settings); err != nil {
 		return reject(err)
 	}
+
+	// A capacity of 0 accepts waiters of any size, so leaving it can make one too large, just as shrinking can.
+	limitsMayBeLower := q.Capacity < m.rec.capacity || m.rec.capacity == 0 || policyOf(settings) != m.rec.policy()
+
 	rec := s.mutable(m)
-	before, policyBefore := rec.capacity, rec.policy()
-	rec.capacity, rec.settings = q.Capacity, changed
-	s.setPolicy(m, q.Settings)
+	rec.capacity = q.Capacity
+	s.setSettings(m, settings)
 	if rec.implicit {
-		s.confirm(m, q.Settings)
+		s.confirm(m, q.Settings.Idle)
 	}
 	if q.Settings.Idle.Set || q.Settings.Rate.Set {
 		// Restart the idle time, or a new IDLE or a shorter period could remove the semaphore immediately.
 		rec.unusedSince = s.now
 	}
-	if q.Capacity < before || before == 0 || rec.policy() != policyBefore {
+
+	if limitsMayBeLower {
 		s.rejectTooLarge(m, m.queued())
 	}
 	s.grantWaiters(m)
@@ -111,12 +118,15 @@ func (s *State) delete(q *semaphore.Delete) semaphore.Reply {
 	if !q.Force && m.grants.len() > 0 {
 		return reject(semaphore.ErrInUse)
 	}
+
 	// The queue is dropped as a whole, which is much faster than taking out one waiter at a time.
 	waiters := m.queued()
 	s.events = slices.Grow(s.events, len(waiters))
 	for _, w := range waiters {
-		s.notify(w, semaphore.Reply{Err: semaphore.ErrNoSemaphore})
+		s.notify(w, reject(semaphore.ErrNoSemaphore))
 	}
+
+	// Report only the first page of grants, so that one request cannot flood the event log.
 	list(m.rec.grants.Ascend, 0, semaphore.MaxCount, func(g *grant) { s.reportExpired(m, g, true) })
 	s.remove(m)
 	return yes()

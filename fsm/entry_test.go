@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"bytes"
-	"encoding/binary"
 	"testing"
 	"time"
 
@@ -24,14 +23,13 @@ func TestDamagedEntryIsAnErrorAndChangesNothing(t *testing.T) {
 	}
 }
 
-// resealed repairs the version, term and checksum of an entry, so that the fuzzer reaches its body.
+// resealed repairs the version and checksum of an entry, so that the fuzzer reaches its body.
 func resealed(data []byte) []byte {
-	if len(data) < clockOffset+checksumSize {
+	if len(data) <= checksumSize {
 		return data
 	}
 	data = bytes.Clone(data[:len(data)-checksumSize])
 	data[0] = NewestVersion
-	binary.LittleEndian.PutUint64(data[termOffset:], testTerm)
 	return appendChecksum(data)
 }
 
@@ -44,7 +42,7 @@ func FuzzApply(f *testing.F) {
 	b.Add(batchOf(1, 1, semaphore.DefaultLimits()))
 	b.Add(batchOf(2, 1<<63, semaphore.Limits{}))
 	f.Add(b.Seal(1<<62, 1<<60))
-	f.Add([]byte{NewestVersion, entryRequests})
+	f.Add([]byte{NewestVersion})
 	f.Fuzz(func(t *testing.T, data []byte) {
 		s := New()
 		applyAll(t, s, 1, sampleRequests()...)

@@ -85,11 +85,11 @@ func (s *State) endGrant(m *sem, g *grant) {
 	rec.counters.heldTotal += g.end.sub(g.granted)
 	s.stats.Expired++
 	s.reportExpired(m, g, false)
-	if rec.settings.quarantine == 0 {
+	if micros(rec.settings.Value().Quarantine.Value) == 0 {
 		s.free(m, g.group(), g.slots())
 		return
 	}
-	s.addQuarantined(m, quarantined{g.end.add(rec.settings.quarantine), g.token, slices.Clone(g.slots()), strings.Clone(g.group())})
+	s.addQuarantined(m, quarantined{g.end.add(micros(rec.settings.Value().Quarantine.Value)), g.token, slices.Clone(g.slots()), strings.Clone(g.group())})
 }
 
 // endWait removes a waiter whose WAIT or grace period is over.

@@ -56,7 +56,9 @@ func (g *generator) step(s *State) *step {
 	if g.chance(3) {
 		g.clock += Time(micros(semaphore.HangUpGrace - ms(int64(g.n(0, 60)))))
 	}
-	e := &step{decodedEntry: decodedEntry{version: g.version, clock: g.clock - pick[Time](g, 0, 0, 0, 2000), wall: int64(g.n(0, 50))}}
+	e := &step{decodedEntry: decodedEntry{version: g.version}}
+	e.clock = g.clock - pick[Time](g, 0, 0, 0, 2000)
+	e.wall = int64(g.n(0, 50))
 	if g.chance(2) {
 		e.wall = pick(g, int64(g.clock), 1<<52+1)
 	}
@@ -101,9 +103,7 @@ func (e *step) encode() []byte {
 		return EncodeTermStart(*e.start)
 	}
 	entry := NewEntry(e.version, testTerm)
-	for _, c := range e.changes {
-		entry.change(c)
-	}
+	entry.header.changes = e.changes
 	for _, b := range e.drawn {
 		entry.Add(batchOf(b.process, b.first, smallLimits(), b.requests...))
 	}

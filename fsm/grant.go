@@ -1,38 +1,30 @@
 package fsm
 
 import (
+	"math"
 	"strings"
+	"unsafe"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
 // grant is the permits of one holder. Snapshots share it, so modify it only through State.updateGrant.
 type grant struct {
-	text       string // holder, group, owner and label
-	token      int64
-	granted    Time
-	end        Time               // of the lease, or never
-	length     int64              // of the last requested lease, before MAXHOLD applies
-	revokeAt   Time               // end of the grace period if granted to a disconnected waiter, else 0
-	ticket     semaphore.Ticket   // of the Acquire; zero after a replay or renewal
-	one        [1]semaphore.Range // its slots, in the common case that they are one range
-	more       *[]semaphore.Range // its slots otherwise
-	index      int32              // in sem.grants
-	epoch      uint32
-	holderSize uint16
-	groupSize  uint16
-	ownerSize  uint16
-	origin     origin
+	storedGrant
+	one   [1]semaphore.Range // its slots, in the common case that they are one range
+	more  *[]semaphore.Range // its slots otherwise
+	index int32              // in sem.grants
+	epoch uint32
 }
-
-// origin records how a grant was made, and thus which counter a revocation decrements.
-type origin byte
 
 const (
 	originImmediate origin = iota
 	originQueue
 	originReissue
 )
+
+// maxText is the longest holder, group or owner that a grant can store. The protocol's limit is lower.
+const maxText = math.MaxUint16
 
 // shortText is the longest text that is allocated together with its grant.
 const shortText = 32
@@ -42,7 +34,8 @@ func newGrant(holder, group, owner, label string) *grant {
 	var g *grant
 	size := len(holder) + len(group) + len(owner) + len(label)
 	if size == 0 || size > shortText {
-		g = &grant{text: concat(holder, group, owner, label)}
+		g = new(grant)
+		g.text = concat(holder, group, owner, label)
 	} else {
 		block := new(struct {
 			grant
@@ -53,7 +46,7 @@ func newGrant(holder, group, owner, label string) *grant {
 		text = append(text, owner...)
 		text = append(text, label...)
 		g = &block.grant
-		g.text = alias(text) // the bytes never change again, and the string keeps the block alive
+		g.text = unsafe.String(&text[0], len(text)) // the bytes never change again, and the string keeps the block alive
 	}
 
 	g.holderSize = uint16(len(holder))

@@ -8,33 +8,19 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// groupRecord is the part of a group that snapshots contain.
-type groupRecord struct {
-	id   uint64 // in the order of creation
-	name string
-	override
-	turn  uint64 // place in the round; among equal shares, the lowest is next
-	taken int64  // permits granted in this turn
-}
-
-// override is what a SetGroup has set.
-type override struct {
-	limit, weight semaphore.OptionalInt
-}
-
 func (o override) check() *semaphore.Error {
 	if o.limit.Value < 0 || o.limit.Value > semaphore.MaxCapacity {
-		return outOfRange("LIMIT")
+		return semaphore.OutOfRange("LIMIT")
 	}
 	if o.weight.Set && (o.weight.Value < 1 || o.weight.Value > semaphore.MaxWeight) {
-		return outOfRange("WEIGHT")
+		return semaphore.OutOfRange("WEIGHT")
 	}
 	return nil
 }
 
 // group is one tenant of a semaphore. Modify it only through State.updateGroup.
 type group struct {
-	groupRecord
+	storedGroup
 	held   int64                      // permits, including quarantined ones
 	queue  btree.Map[uint64, *waiter] // by position
 	absent int                        // absentees, who keep the group's turn
@@ -71,7 +57,7 @@ func (s *State) updateGroup(m *sem, name string, change func(g *group)) {
 	sc := s.mutableScheduler(m)
 	g := sc.byName[name]
 	if g == nil {
-		g = sc.addGroup(groupRecord{id: sc.nextSerial(), name: strings.Clone(name)})
+		g = sc.addGroup(storedGroup{id: sc.nextSerial(), name: strings.Clone(name)})
 		sc.multiTenant = sc.multiTenant || name != ""
 	}
 	share, inRound := g.share(), g.inRound()
@@ -85,7 +71,7 @@ func (s *State) updateGroup(m *sem, name string, change func(g *group)) {
 	if !inRound || g.share() != share || g.taken >= g.effectiveWeight() {
 		g.turn, g.taken = sc.nextSerial(), 0
 	}
-	sc.groups.Set(g.id, g.groupRecord)
+	sc.groups.Set(g.id, g.storedGroup)
 	sc.track(g)
 }
 
@@ -99,7 +85,7 @@ func (s *State) setGroup(q *semaphore.SetGroup) semaphore.Reply {
 		return reject(semaphore.ErrNoSemaphore)
 	}
 	if m.rec.implicit {
-		s.confirm(m, semaphore.Settings{}) // the default IDLE would delete the override
+		s.confirm(m, semaphore.OptionalDuration{}) // the default IDLE would delete the override
 	}
 	sc := s.mutableScheduler(m)
 	s.updateGroup(m, q.Group, func(g *group) {

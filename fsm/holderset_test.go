@@ -16,7 +16,7 @@ func TestHolderSetAgreesWithAMap(t *testing.T) {
 		id := fmt.Sprintf("holder-%d", random.IntN(holders))
 		old := want[id]
 		growing := token < steps/2
-		switch g := (&grant{text: id, holderSize: uint16(len(id)), token: token, end: Time(random.IntN(1000))}); {
+		switch g := (&grant{storedGrant: storedGrant{text: id, holderSize: uint16(len(id)), token: token, end: Time(random.IntN(1000))}}); {
 		case old == nil && growing:
 			want[id] = g
 			c.add(g)

@@ -61,7 +61,7 @@ func (s *State) info(m *sem) *semaphore.Info {
 		FencingRows: max(rec.capacity, m.slots.top),
 		Holders:     int64(m.grants.len()),
 		LastToken:   rec.lastToken,
-		Settings:    rec.publicSettings(),
+		Settings:    rec.settings.Value(),
 		Counters:    rec.counters.public(),
 	}
 	if m.grants.len() > 0 {
@@ -160,7 +160,7 @@ func (m *sem) listGroups(q semaphore.Groups) *semaphore.GroupPage {
 		}
 		return page
 	}
-	page.Next = list(sc.groups.Ascend, q.Cursor, q.Count, func(rec groupRecord) {
+	page.Next = list(sc.groups.Ascend, q.Cursor, q.Count, func(rec storedGroup) {
 		if g := sc.byName[rec.name]; g.listed() {
 			page.Rows = append(page.Rows, semaphore.GroupRow{
 				Group: g.name, InUse: g.held, Waiters: int64(g.queue.Len()), Limit: sc.limit(g), Weight: g.effectiveWeight(),

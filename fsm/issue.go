@@ -23,7 +23,7 @@ func (s *State) issue(m *sem, g *grant, permits, length int64) {
 	s.startLease(m, g, length)
 	s.addGrant(m, g)
 	if m.rec.policy().rate > 0 {
-		s.mutableScheduler(m).addStart(g.token, start{s.now, permits})
+		s.mutableScheduler(m).addStart(start{token: g.token, at: s.now, permits: permits})
 	}
 	s.stats.Granted++
 }

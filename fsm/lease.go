@@ -22,14 +22,14 @@ func leaseMicros(lease time.Duration) int64 {
 
 // checkLease rejects an explicit lease that the semaphore's settings do not allow.
 func (r *record) checkLease(lease time.Duration) *semaphore.Error {
-	limit := r.settings.maxLease
+	limit := micros(r.settings.Value().MaxLease.Value)
 	switch {
 	case lease < 0 && lease != semaphore.Persist:
 		return semaphore.Errorf(semaphore.CodeInvalid, "LEASE must not be negative")
 	case lease == semaphore.Persist && limit > 0:
 		return semaphore.Errorf(semaphore.CodeInvalid, "PERSIST is not allowed on this semaphore: its MAXLEASE is %s ms", millis(limit))
-	case lease == semaphore.Persist && r.settings.maxHold > 0:
-		return semaphore.Errorf(semaphore.CodeInvalid, "PERSIST is not allowed on this semaphore: its MAXHOLD is %s ms", millis(r.settings.maxHold))
+	case lease == semaphore.Persist && micros(r.settings.Value().MaxHold.Value) > 0:
+		return semaphore.Errorf(semaphore.CodeInvalid, "PERSIST is not allowed on this semaphore: its MAXHOLD is %s ms", millis(micros(r.settings.Value().MaxHold.Value)))
 	case limit > 0 && micros(lease) > limit:
 		return semaphore.Errorf(semaphore.CodeInvalid, "LEASE %s exceeds this semaphore's MAXLEASE of %s ms", millis(micros(lease)), millis(limit))
 	}
@@ -41,14 +41,14 @@ func (r *record) leaseLength(requested, defaultLease int64) int64 {
 	switch {
 	case requested > 0:
 		return r.capLease(requested)
-	case r.settings.lease > 0:
-		return r.capLease(r.settings.lease)
+	case micros(r.settings.Value().Lease.Value) > 0:
+		return r.capLease(micros(r.settings.Value().Lease.Value))
 	}
 	return r.capLease(max(defaultLease, minLease))
 }
 
 func (r *record) capLease(length int64) int64 {
-	if limit := r.settings.maxLease; limit > 0 {
+	if limit := micros(r.settings.Value().MaxLease.Value); limit > 0 {
 		return min(length, limit)
 	}
 	return length
@@ -57,7 +57,7 @@ func (r *record) capLease(length int64) int64 {
 // leaseEnd returns the end of a lease that starts now. MAXHOLD counts from the time of the grant.
 func (r *record) leaseEnd(granted, now Time, length int64) Time {
 	end := now.add(length)
-	if limit := r.settings.maxHold; limit > 0 {
+	if limit := micros(r.settings.Value().MaxHold.Value); limit > 0 {
 		return min(end, granted.add(limit))
 	}
 	return end

@@ -2,13 +2,6 @@ package fsm
 
 import "github.com/semserver/semserver/semaphore"
 
-// start is an entry of the sliding window log that enforces RATE. It leaves the window at a deadline, like a
-// lease, so the queue moves on without a request.
-type start struct {
-	at      Time
-	permits int64
-}
-
 // mayStart reports whether the pause and the rate allow a grant now.
 func (sc *scheduler) mayStart(permits int64) bool {
 	return sc.pausedUntil == 0 && (sc.rate == 0 || sc.permitsInWindow+permits <= sc.rate)
@@ -42,8 +35,8 @@ func (s *State) noPermit(m *sem, permits int64) semaphore.Reply {
 	return semaphore.Reply{RetryAfter: duration(max(0, next.sub(s.now)))}
 }
 
-func (sc *scheduler) addStart(token int64, st start) {
-	sc.starts.Load(token, st)
+func (sc *scheduler) addStart(st start) {
+	sc.starts.Load(st.token, st)
 	sc.permitsInWindow += st.permits
 }
 
@@ -79,7 +72,7 @@ func (sc *scheduler) expire(t Time) {
 // pause starts, extends or ends a pause, and answers the milliseconds that remain.
 func (s *State) pause(q *semaphore.Pause) semaphore.Reply {
 	if q.Duration < 0 || q.Duration > semaphore.MaxDuration {
-		return reject(outOfRange("the pause"))
+		return reject(semaphore.OutOfRange("the pause"))
 	}
 	m := s.expireAndGet(q.Key)
 	if m == nil {

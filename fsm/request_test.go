@@ -3,6 +3,7 @@ package fsm
 import (
 	"bytes"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -35,6 +36,7 @@ func everyRequest() []semaphore.Request {
 		CancelWait{Key: "k", Holder: "h", Ticket: ticket},
 		Revoke{Key: "k", Holder: "h", Ticket: ticket},
 		Noop{},
+		semaphore.Position{Key: "k", Holder: "h"},
 		semaphore.Acquire{Key: "m", Holder: "o", Permits: 1, Wait: time.Hour, Group: "g", Owner: "p1"},
 		semaphore.Cancel{Key: "m", Holder: "o", Owner: "p1"},
 		semaphore.Release{Key: "m", Holder: "o", Token: 3, Owner: "p1"},
@@ -48,7 +50,17 @@ func everyRequest() []semaphore.Request {
 
 func decodeOne(data string) (semaphore.Request, error) {
 	r := &reader{rest: data}
-	q := r.request(r.byte())
+	var q semaphore.Request
+	switch kind := r.byte(); kind {
+	case kindAcquire:
+		q = r.acquire()
+	case kindRelease:
+		q = r.release()
+	case kindRenew:
+		q = r.renew()
+	default:
+		q = r.otherRequest(kind)
+	}
 	return q, r.end()
 }
 
@@ -70,6 +82,36 @@ func TestTruncatedRequestIsAnError(t *testing.T) {
 			}
 		}
 	}
+}
+
+// The encoding of these requests is written by hand, so a new field could be forgotten.
+func TestHandWrittenEncodingsHaveEveryField(t *testing.T) {
+	for _, empty := range []semaphore.Request{semaphore.Acquire{}, semaphore.Release{}, semaphore.Renew{}} {
+		for field := range reflect.TypeOf(empty).Fields() {
+			if field.Name == "Async" {
+				continue
+			}
+			request := reflect.New(reflect.TypeOf(empty)).Elem()
+			switch value := request.FieldByIndex(field.Index); value.Kind() {
+			case reflect.String:
+				value.SetString("x")
+			case reflect.Bool:
+				value.SetBool(true)
+			default:
+				value.SetInt(1)
+			}
+			want := request.Interface().(semaphore.Request)
+			if got, err := decodeOne(string(AppendRequest(nil, want))); err != nil || got != want {
+				t.Errorf("%T.%s: got %+v, %v, want %+v", want, field.Name, got, err, want)
+			}
+		}
+	}
+}
+
+func TestOverlongHolderIsRejected(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
+	wantCode(t, n.at(0, acquire(strings.Repeat("h", maxText+1), 1, 0, 0)), semaphore.CodeInvalid)
 }
 
 // FuzzRequest checks that a decoded request encodes to the same bytes.

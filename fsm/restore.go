@@ -1,237 +1,458 @@
 package fsm
 
 import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
-	"strings"
+	"unique"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
 // Restore reads a state that Snapshot.WriteTo wrote. It streams r and needs little memory besides the new
 // State. It returns an error if the data is corrupt, has an unsupported version, or describes an invalid state.
+//
+// The checksum is at the end, so Restore builds the state from data that it cannot trust yet. It therefore checks
+// the invariants of each item before it adds the item.
 func Restore(r io.Reader) (*State, error) {
-	d := &decoder{src: r, buf: make([]byte, 0, 2*maxItemSize), state: New()}
-	d.header()
-	var id uint64
-	for range d.items {
-		id = d.semaphore(id)
-	}
-	d.absentees()
-	d.schedulers()
-	d.fill()
-	if sum := d.checksum(); d.u32() != sum {
-		d.failWith(errChecksum)
-	}
-	if err := d.end(); err != nil {
+	in := &restorer{src: bufio.NewReaderSize(r, flushSize), state: New()}
+	in.buf.Grow(flushSize) // unmarshal uses the spare capacity
+	if err := in.restore(); err != nil {
 		return nil, fmt.Errorf("fsm: restore: %w", err)
 	}
-	return d.state, nil
+	return in.state, nil
 }
 
-// maxItemSize bounds the encoding of a list item, not counting lists inside it.
-const maxItemSize = 4*maxText + 1024
-
-// decoder reads a snapshot through a sliding window. A text that it returns is valid until the next item.
-type decoder struct {
-	reader           // the unread end of buf
-	src    io.Reader // nil at EOF
-	buf    []byte
-	sum    uint32 // of the bytes before buf
-	state  *State
-	taken  []semaphore.Range // the slots of the current semaphore
+// restorer builds a State from a snapshot.
+type restorer struct {
+	src   *bufio.Reader
+	buf   bytes.Buffer // the result of the last read
+	sum   uint32       // of all bytes read
+	state *State
 }
 
-// fill makes sure that the window contains the next item.
-func (d *decoder) fill() {
-	if len(d.rest) >= maxItemSize || d.src == nil || d.err != nil {
-		return
+// read returns the next bytes, which are valid until the next call.
+func (in *restorer) read(size int64) ([]byte, error) {
+	// The buffer grows with the data that arrives, so a corrupt size allocates nothing.
+	in.buf.Reset()
+	_, err := io.CopyN(&in.buf, in.src, size)
+	if errors.Is(err, io.EOF) {
+		return nil, errTruncated
 	}
-	d.sum = d.checksum()
-	kept := copy(d.buf, d.rest)
-	n, err := io.ReadFull(d.src, d.buf[kept:cap(d.buf)])
-	d.buf = d.buf[:kept+n]
-	d.rest = alias(d.buf)
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
-		d.src = nil
-	} else if err != nil {
-		d.failWith(err)
+	if err != nil {
+		return nil, err
 	}
+	in.sum = updateChecksum(in.sum, in.buf.Bytes())
+	return in.buf.Bytes(), nil
 }
 
-// checksum returns the checksum of all bytes decoded so far.
-func (d *decoder) checksum() uint32 { return updateChecksum(d.sum, d.buf[:len(d.buf)-len(d.rest)]) }
+func (in *restorer) readU32() (uint32, error) {
+	data, err := in.read(u32Size)
+	if err != nil {
+		return 0, err
+	}
+	return binary.LittleEndian.Uint32(data), nil
+}
 
-// items reads the length of a list and iterates over it, until the first error.
-func (d *decoder) items(yield func() bool) {
-	for n := d.uvar(); n > 0 && d.err == nil; n-- {
-		if d.fill(); !yield() {
-			return
+func (in *restorer) readMessage(m message) error {
+	size, err := in.readU32()
+	if err != nil {
+		return err
+	}
+	data, err := in.read(int64(size))
+	if err != nil {
+		return err
+	}
+	return unmarshal(data, m)
+}
+
+// repeat calls restoreItem count times, or until it fails.
+func repeat(count int, restoreItem func() error) error {
+	if count < 0 {
+		return errors.New("negative count")
+	}
+	for range count {
+		if err := restoreItem(); err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
-func (d *decoder) require(ok bool, problem string) {
-	if !ok {
-		d.fail(problem)
+func (in *restorer) restore() error {
+	header, err := in.restoreHeader()
+	if err != nil {
+		return err
 	}
-}
-
-func (d *decoder) nonNegative() int64 {
-	n := d.svar()
-	d.require(n >= 0, "negative number")
-	return n
-}
-
-func (d *decoder) time() Time { return Time(d.nonNegative()) }
-
-// header reads everything before the semaphores.
-func (d *decoder) header() {
-	s := d.state
-	d.fill()
-	d.require(d.take(len(snapshotMagic)) == snapshotMagic, "not a semserver snapshot")
-	s.version = int(d.byte())
-	if err := checkVersion(s.version); err != nil {
-		d.failWith(err)
+	if err := repeat(header.semaphores, in.restoreSemaphore); err != nil {
+		return err
 	}
-	s.now, s.lastToken, s.lastID = d.time(), d.nonNegative(), d.uvar()
-	d.require(s.now != never, "clock out of range")
-	for _, total := range s.stats.totals() {
-		*total = d.svar()
+	if err := repeat(header.absentees, in.restoreAbsentee); err != nil {
+		return err
 	}
-	s.nodes = Nodes{Present: d.names(), Removed: d.names()}
-	if err := s.nodes.check(); err != nil {
-		d.failWith(err)
+	if err := in.readEnd(); err != nil {
+		return err
 	}
-	for range d.items {
-		c := session{Session{strings.Clone(d.text()), d.uvar(), d.uvar()}, d.duration()}
-		d.require(len(s.sessions) == 0 || s.sessions[len(s.sessions)-1].Node < c.Node, "sessions out of order")
-		s.sessions = append(s.sessions, c)
-	}
-}
 
-func (d *decoder) names() (names []string) {
-	for range d.items {
-		names = append(names, strings.Clone(d.text()))
-	}
-	return names
-}
-
-// semaphore reads a semaphore, rebuilds its indexes, and returns its ID.
-func (d *decoder) semaphore(previousID uint64) uint64 {
-	s := d.state
-	rec := &record{id: d.uvar(), name: strings.Clone(d.text())}
-	for _, n := range rec.numbers() {
-		*n = d.svar()
-	}
-	rec.unusedSince, rec.lastArrival = d.time(), d.uvar()
-	rec.implicit = d.bool()
-	rec.provisional = d.bool()
-	d.require(rec.implicit || !rec.provisional, "provisional capacity of a confirmed semaphore")
-	d.require(previousID < rec.id && rec.id <= s.lastID, "semaphore ID out of order")
-	d.require(s.byName[rec.name] == nil, "duplicate semaphore")
-	d.require(checkCapacity(rec.capacity) == nil, "capacity out of range")
-	d.require(rec.lastToken <= s.lastToken, "token out of range")
-	t := rec.settings
-	d.require(min(t.lease, t.maxLease, t.maxHold, t.quarantine, t.idle) >= 0, "negative setting")
-	d.require(t.maxLease == 0 || t.lease <= t.maxLease, "LEASE above MAXLEASE")
-
-	m := s.insert(rec)
-	d.taken = d.taken[:0]
-	d.quarantine(m)
-	d.grants(m)
-	d.require(m.slots.occupy(d.taken), "slot taken twice")
-	d.queue(m)
-	return rec.id
-}
-
-func (d *decoder) quarantine(m *sem) {
-	previous := quarantined{until: -1}
-	for range d.items {
-		q := quarantined{until: d.time(), token: d.nonNegative(), group: strings.Clone(d.text()), slots: d.slots(nil)}
-		d.require(previous.before(q), "quarantine out of order")
-		d.state.addQuarantined(m, q)
-		previous = q
-	}
-}
-
-func (d *decoder) grants(m *sem) {
-	var previous int64
-	for range d.items {
-		g := newGrant(d.texts())
-		g.token, g.granted, g.end, g.length, g.revokeAt = d.svar(), d.time(), d.time(), d.nonNegative(), d.time()
-		g.ticket, g.origin = d.ticket(), origin(d.byte())
-		g.setSlots(d.slots(g.one[:0]))
-		d.require(previous < g.token && g.token <= m.rec.lastToken, "token out of order")
-		d.require(g.granted <= d.state.now, "grant from the future")
-		d.require(m.grants.find(g.holder()) == nil, "duplicate holder")
-		d.state.addGrant(m, g)
-		previous = g.token
-	}
-}
-
-func (d *decoder) queue(m *sem) {
-	var previous uint64
-	for range d.items {
-		holder, group, owner, label := d.texts()
-		w := &waiter{
-			sortKey: d.uvar(), permits: d.svar(), lease: d.nonNegative(), defaultLease: d.svar(),
-			enqueued: d.time(), end: d.time(), graceEnd: d.time(), ticket: d.ticket(), generated: d.bool(),
+	// Groups count their absentees, so they can be completed only now.
+	for _, rec := range in.state.records.Values() {
+		if err := in.completeSemaphore(in.state.byName[rec.name]); err != nil {
+			return fmt.Errorf("semaphore %q: %w", rec.name, err)
 		}
-		w.setText(holder, group, owner, label)
-		w.arrival = d.uvar()
-		w.priority = d.duration()
-		d.require(previous < w.sortKey && 0 < w.arrival && w.arrival <= m.rec.lastArrival, "queue out of order")
-		d.require(w.enqueued <= d.state.now, "waiter from the future")
-		d.require(1 <= w.permits && w.permits <= semaphore.MaxCapacity, "permits out of range")
-		d.require(0 <= w.priority && w.priority <= semaphore.MaxPriority, "priority out of range")
-		d.require(m.waiter(holder) == nil && m.grants.find(holder) == nil, "duplicate holder")
-		d.state.addWaiter(m, w)
-		previous = w.sortKey
 	}
+	return nil
 }
 
-func (d *decoder) absentees() {
-	s := d.state
-	var previous Time
-	for range d.items {
-		m, holder := s.byName[d.text()], strings.Clone(d.text())
-		if m == nil {
-			d.fail("absentee of an unknown semaphore")
-			return
+// readEnd verifies the checksum, and that nothing follows it.
+func (in *restorer) readEnd() error {
+	computed := in.sum
+	stored, err := in.readU32()
+	if err != nil {
+		return err
+	}
+	if stored != computed {
+		return errChecksum
+	}
+
+	_, err = in.src.ReadByte()
+	if err == nil {
+		return errors.New("trailing bytes")
+	}
+	if !errors.Is(err, io.EOF) {
+		return err
+	}
+	return nil
+}
+
+func (in *restorer) restoreHeader() (*snapshotHeader, error) {
+	prefix, err := in.read(int64(len(snapshotMagic) + 1))
+	if err != nil {
+		return nil, err
+	}
+	if !bytes.HasPrefix(prefix, []byte(snapshotMagic)) {
+		return nil, errors.New("not a semserver snapshot")
+	}
+	version := int(prefix[len(snapshotMagic)])
+	if err := checkVersion(version); err != nil {
+		return nil, err
+	}
+
+	h := new(snapshotHeader)
+	if err := in.readMessage(h); err != nil {
+		return nil, err
+	}
+	if h.now < 0 || h.now == never || h.lastToken < 0 {
+		return nil, errors.New("clock or token out of range")
+	}
+	if err := h.nodes.check(); err != nil {
+		return nil, err
+	}
+	for i := 1; i < len(h.sessions); i++ {
+		if h.sessions[i-1].Node >= h.sessions[i].Node {
+			return nil, errors.New("sessions out of order")
 		}
-		a := &absentee{
-			key: m.rec.name, holderID: holder, group: strings.Clone(d.text()), owner: strings.Clone(d.text()),
-			arrival: d.uvar(), until: d.time(),
+	}
+
+	in.state.version = version
+	in.state.storedState = h.storedState
+	return h, nil
+}
+
+func (in *restorer) restoreSemaphore() error {
+	h := new(semaphoreHeader)
+	if err := in.readMessage(h); err != nil {
+		return err
+	}
+	if err := in.checkHeader(h); err != nil {
+		return fmt.Errorf("semaphore %q: %w", h.name, err)
+	}
+	m := in.state.insert(&record{storedSemaphore: h.storedSemaphore, settings: unique.Make(h.settings)})
+	if h.scheduler != nil {
+		m.rec.scheduler = newScheduler()
+		m.rec.scheduler.storedScheduler = *h.scheduler
+		m.rec.scheduler.policy = policyOf(h.settings)
+	}
+	if err := in.restoreItems(m, h); err != nil {
+		return fmt.Errorf("semaphore %q: %w", h.name, err)
+	}
+	return nil
+}
+
+func (in *restorer) checkHeader(h *semaphoreHeader) error {
+	s := in.state
+	if err := checkCapacity(h.capacity); err != nil {
+		return err
+	}
+	if err := checkSettings(h.settings); err != nil {
+		return err
+	}
+
+	previousID, _, _ := s.records.Max()
+	needsScheduler := policyOf(h.settings) != policy{} || h.starts != 0 || h.groups != 0
+	switch {
+	case h.id <= previousID || h.id > s.lastID:
+		return errors.New("ID out of order")
+	case s.byName[h.name] != nil:
+		return errors.New("duplicate name")
+	case h.lastToken > s.lastToken:
+		return errors.New("token out of range")
+	case h.unusedSince < 0:
+		return errors.New("negative time")
+	case h.provisional && !h.implicit:
+		return errors.New("provisional but confirmed")
+	case needsScheduler && h.scheduler == nil:
+		return errors.New("missing scheduler")
+	case h.scheduler != nil && h.scheduler.pausedUntil < 0:
+		return errors.New("negative time")
+	}
+	return nil
+}
+
+func (in *restorer) restoreItems(m *sem, h *semaphoreHeader) error {
+	if err := repeat(h.quarantined, func() error { return in.restoreQuarantined(m) }); err != nil {
+		return err
+	}
+	if err := repeat(h.grants, func() error { return in.restoreGrant(m) }); err != nil {
+		return err
+	}
+	if err := repeat(h.waiters, func() error { return in.restoreWaiter(m) }); err != nil {
+		return err
+	}
+	if err := repeat(h.starts, func() error { return in.restoreStart(m) }); err != nil {
+		return err
+	}
+	return repeat(h.groups, func() error { return in.restoreGroup(m) })
+}
+
+func (in *restorer) restoreQuarantined(m *sem) error {
+	var q quarantined
+	if err := in.readMessage(&q); err != nil {
+		return err
+	}
+	if q.until < 0 || q.token < 0 || !validSlots(q.slots) {
+		return errors.New("invalid quarantine")
+	}
+	if m.rec.quarantine != nil {
+		previous, _ := m.rec.quarantine.Max()
+		if !previous.before(q) {
+			return errors.New("quarantine out of order")
 		}
-		d.require(previous <= a.until && a.until <= s.now.add(micros(semaphore.HangUpGrace)), "absentees out of order")
-		d.require(0 < a.arrival && a.arrival <= m.rec.lastArrival, "position out of range")
-		d.require(m.waiter(holder) == nil && m.grants.find(holder) == nil && s.absent.find(a.key, holder) == nil, "duplicate holder")
-		s.absent.add(a)
-		previous = a.until
 	}
+	in.state.addQuarantined(m, q)
+	return nil
 }
 
-func (d *decoder) texts() (holder, group, owner, label string) {
-	holderSize, size := d.uvar(), d.uvar()
-	if holderSize > min(size, maxText) || size-holderSize > maxText {
-		d.fail("text too long")
-		return "", "", "", ""
+func (in *restorer) restoreGrant(m *sem) error {
+	var item grantMessage
+	if err := in.readMessage(&item); err != nil {
+		return err
 	}
-	holder, label = d.take(int(holderSize)), d.take(int(size-holderSize))
-	return holder, d.text(), d.text(), label
+	g := &grant{storedGrant: item.storedGrant}
+	previousToken, _, _ := m.rec.grants.Max()
+	switch {
+	case int(g.holderSize)+int(g.groupSize)+int(g.ownerSize) > len(g.text):
+		return errors.New("grant with a truncated text")
+	case g.token <= previousToken || g.token > m.rec.lastToken:
+		return errors.New("grants out of order")
+	case min(g.granted, g.end, g.revokeAt) < 0 || g.length < 0:
+		return errors.New("grant with a negative time")
+	case g.granted > in.state.now:
+		return errors.New("grant from the future")
+	case !validSlots(item.slots):
+		return errors.New("grant with invalid slots")
+	case m.grants.find(g.holder()) != nil:
+		return errors.New("duplicate holder")
+	}
+	g.setSlots(item.slots)
+	in.state.addGrant(m, g)
+	return nil
 }
 
-// slots appends a list of ranges to dst, and records them as taken. They must ascend and not be adjacent.
-func (d *decoder) slots(dst []semaphore.Range) []semaphore.Range {
-	var lowest uint64
-	for range d.items {
-		first, more := d.uvar(), d.uvar()
-		d.require(lowest <= first && max(first, more) <= semaphore.MaxCapacity, "slots out of order")
-		r := semaphore.Range{First: int64(first), Last: int64(first + more)}
-		dst, d.taken, lowest = append(dst, r), append(d.taken, r), first+more+2
+// validSlots reports whether there are ranges, and they ascend without touching each other.
+func validSlots(ranges []semaphore.Range) bool {
+	lowest := int64(0)
+	for _, r := range ranges {
+		if r.First < lowest || r.Last < r.First || r.Last > semaphore.MaxCapacity {
+			return false
+		}
+		lowest = r.Last + 2
 	}
-	d.require(len(dst) > 0, "no slots")
-	return dst
+	return len(ranges) > 0
+}
+
+func (in *restorer) restoreWaiter(m *sem) error {
+	w := new(waiter)
+	if err := in.readMessage(&w.storedWaiter); err != nil {
+		return err
+	}
+	var previousKey uint64
+	if m.rec.queue != nil {
+		previousKey, _, _ = m.rec.queue.Max()
+	}
+	switch {
+	case int(w.holderSize)+int(w.groupSize)+int(w.ownerSize) > len(w.text):
+		return errors.New("waiter with a truncated text")
+	case w.sortKey <= previousKey || !m.rec.assigned(w.arrival):
+		return errors.New("queue out of order")
+	case min(w.enqueued, w.end, w.graceEnd) < 0 || w.lease < 0:
+		return errors.New("waiter with a negative time")
+	case w.enqueued > in.state.now:
+		return errors.New("waiter from the future")
+	case w.permits < 1 || w.permits > semaphore.MaxCapacity:
+		return errors.New("permits out of range")
+	case w.priority < 0 || w.priority > semaphore.MaxPriority:
+		return errors.New("priority out of range")
+	case m.holdsOrWaits(w.holder()):
+		return errors.New("duplicate holder")
+	}
+	in.state.addWaiter(m, w)
+	return nil
+}
+
+func (in *restorer) restoreStart(m *sem) error {
+	var st start
+	if err := in.readMessage(&st); err != nil {
+		return err
+	}
+	sc := m.rec.scheduler
+	_, previous, _ := sc.starts.Max()
+	switch {
+	case st.token <= previous.token || st.token > m.rec.lastToken:
+		return errors.New("starts out of order")
+	case st.at < previous.at || st.at > in.state.now:
+		return errors.New("time of a start out of range")
+	case st.permits < 1 || sc.rate == 0:
+		return errors.New("start without permits or rate")
+	}
+	sc.addStart(st)
+	return nil
+}
+
+func (in *restorer) restoreGroup(m *sem) error {
+	var g storedGroup
+	if err := in.readMessage(&g); err != nil {
+		return err
+	}
+	if err := g.override.check(); err != nil {
+		return err
+	}
+	sc := m.rec.scheduler
+	previousID, _, _ := sc.groups.Max()
+	switch {
+	case g.id <= previousID || g.id > sc.serial:
+		return errors.New("groups out of order")
+	case g.turn > sc.serial || g.taken < 0:
+		return errors.New("turn out of range")
+	case sc.byName[g.name] != nil:
+		return errors.New("duplicate group")
+	}
+	sc.addGroup(g)
+	return nil
+}
+
+func (in *restorer) restoreAbsentee() error {
+	s := in.state
+	a := new(absentee)
+	if err := in.readMessage(&a.storedAbsentee); err != nil {
+		return err
+	}
+	m := s.byName[a.key]
+	if m == nil {
+		return errors.New("absentee of an unknown semaphore")
+	}
+
+	var earliest Time
+	if _, previous, found := s.absent.all.Max(); found {
+		earliest = previous.until
+	}
+	latest := s.now.add(micros(semaphore.HangUpGrace))
+	switch {
+	case a.until < earliest || a.until > latest:
+		return errors.New("absentees out of order")
+	case !m.rec.assigned(a.arrival):
+		return errors.New("arrival of an absentee out of range")
+	case m.holdsOrWaits(a.holderID) || s.absent.find(a.key, a.holderID) != nil:
+		return errors.New("absentee with a duplicate holder")
+	}
+	s.absent.add(a)
+	return nil
+}
+
+// completeSemaphore derives the slots, the groups and the deadline of m from its items.
+func (in *restorer) completeSemaphore(m *sem) error {
+	var taken []semaphore.Range
+	for _, g := range m.grants.heap {
+		taken = append(taken, g.slots()...)
+	}
+	for _, q := range m.rec.quarantinedItems() {
+		taken = append(taken, q.slots...)
+	}
+	if !m.slots.occupy(taken) {
+		return errors.New("slot taken twice")
+	}
+
+	if err := in.completeGroups(m); err != nil {
+		return err
+	}
+
+	for _, w := range m.queued() {
+		if err := m.checkPermits(w.group(), w.permits); err != nil {
+			return err
+		}
+	}
+	if w := m.nextWaiter(); w != nil && m.canGrant(w.permits) {
+		return errors.New("the next waiter could have been granted")
+	}
+	in.state.schedule(m)
+	return nil
+}
+
+// completeGroups assigns the permits, waiters and absentees of m to their groups. It bypasses State.updateGroup,
+// which would change their turns.
+func (in *restorer) completeGroups(m *sem) error {
+	sc := m.rec.scheduler
+	var err error
+	update := func(name string, change func(g *group)) {
+		switch {
+		case sc == nil && name == "": // the only group of a plain semaphore is not stored
+		case sc == nil || sc.byName[name] == nil:
+			err = fmt.Errorf("unknown group %q", name)
+		default:
+			change(sc.byName[name])
+		}
+	}
+	for _, held := range m.grants.heap {
+		update(held.group(), func(g *group) { g.held += held.permits() })
+	}
+	for _, q := range m.rec.quarantinedItems() {
+		update(q.group, func(g *group) { g.held += width(q.slots) })
+	}
+	for _, w := range m.queued() {
+		update(w.group(), func(g *group) { g.queue.Load(w.sortKey, w) })
+	}
+	if set := in.state.absent.byKey[m.rec.name]; set != nil {
+		for _, a := range set.heap {
+			update(a.group, func(g *group) { g.absent++ })
+		}
+	}
+	if err != nil || sc == nil {
+		return err
+	}
+
+	turns := make(map[uint64]bool)
+	for _, stored := range sc.groups.Values() {
+		g := sc.byName[stored.name]
+		if turns[g.turn] {
+			return errors.New("two groups have the same turn")
+		}
+		if !g.listed() && !g.inRound() {
+			return errors.New("unused group")
+		}
+		turns[g.turn] = true
+		sc.track(g)
+	}
+	return nil
 }

@@ -104,7 +104,7 @@ func TestRestoreDoesNotBufferTheSnapshot(t *testing.T) {
 }
 
 func TestRestoreReadsItemsOfAnySize(t *testing.T) {
-	const ranges = maxItemSize * 3 / 4 // their encoding exceeds the decoder's buffer
+	const ranges = flushSize // their encoding exceeds the buffers
 	s := withHolders(t, 2*ranges, time.Hour)
 	var requests []semaphore.Request
 	for i := range ranges {

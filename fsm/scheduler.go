@@ -19,25 +19,25 @@ import (
 // With one group this is a FIFO queue. So a plain semaphore has no scheduler, until it first needs one.
 type scheduler struct {
 	// Written to snapshots.
-	policy
-	pausedUntil Time                           // 0: not paused
-	starts      btree.Map[int64, start]        // the grants of the last period, by token
-	groups      btree.Map[uint64, groupRecord] // by ID
-	serial      uint64                         // the last group ID or turn
-	multiTenant bool                           // a named group has existed
+	storedScheduler
+	starts btree.Map[int64, start]        // the grants of the last period, by token
+	groups btree.Map[uint64, storedGroup] // by ID
 
 	// Derived. Snapshots share these fields but do not read them.
+	policy
 	permitsInWindow int64 // the sum over starts
 	byName          map[string]*group
 	eligible        heap[*group]
 	listedGroups    int64 // see group.listed
 }
 
+func newScheduler() *scheduler { return &scheduler{byName: make(map[string]*group)} }
+
 // mutableScheduler returns the scheduler of m for modification, and creates it if needed.
 func (s *State) mutableScheduler(m *sem) *scheduler {
 	rec := s.mutable(m)
 	if rec.scheduler == nil {
-		rec.scheduler = &scheduler{byName: make(map[string]*group)}
+		rec.scheduler = newScheduler()
 		s.updateGroup(m, "", func(g *group) {
 			g.held, g.absent = m.inUse+m.quarantined, s.absent.count(rec.name)
 			for _, w := range m.queued() {
@@ -59,8 +59,8 @@ func (sc *scheduler) nextSerial() uint64 {
 	return sc.serial
 }
 
-func (sc *scheduler) addGroup(rec groupRecord) *group {
-	g := &group{groupRecord: rec, index: notInHeap}
+func (sc *scheduler) addGroup(rec storedGroup) *group {
+	g := &group{storedGroup: rec, index: notInHeap}
 	sc.byName[rec.name] = g
 	sc.groups.Set(rec.id, rec)
 	return g

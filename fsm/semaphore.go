@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"cmp"
+	"unique"
 
 	"github.com/tidwall/btree"
 
@@ -10,35 +11,25 @@ import (
 
 // record is the part of a semaphore that snapshots contain. Modify it only through State.mutable.
 type record struct {
-	id          uint64 // in the order of creation
-	name        string
-	capacity    int64
-	settings    settings
-	counters    counters
-	unusedSince Time   // when the last holder or waiter left, while there is none
-	lastToken   int64  // 0: none yet
-	lastArrival uint64 // see waiter.go
-	epoch       uint32
-	implicit    bool                        // created by an Acquire, and not confirmed by a Create or Resize
-	provisional bool                        // implicit, with a capacity that a client chose
-	grants      btree.Map[int64, *grant]    // by token
-	queue       *btree.Map[uint64, *waiter] // all groups, by position; nil while empty
-	quarantine  *btree.BTreeG[quarantined]  // nil while empty
-	scheduler   *scheduler                  // nil for a plain semaphore
+	storedSemaphore
+	// settings are interned, because most semaphores share theirs with many others.
+	settings   unique.Handle[semaphore.Settings]
+	epoch      uint32
+	grants     btree.Map[int64, *grant]    // by token
+	queue      *btree.Map[uint64, *waiter] // all groups, by sort key; nil while empty
+	quarantine *btree.BTreeG[quarantined]  // nil while empty
+	scheduler  *scheduler                  // nil for a plain semaphore
 }
 
-// counters count from the creation of the semaphore. Times are in microseconds.
-type counters struct {
-	grantsImmediate, grantsWaited, refused, waitTimeouts, waitTotal int64
-	releases, renewals, expirations, heldTotal                      int64
-}
+// assigned reports whether a request of this semaphore can have had the arrival.
+func (r *record) assigned(arrival uint64) bool { return 0 < arrival && arrival <= r.lastArrival }
 
-// quarantined holds the slots of an expired grant until QUARANTINE is over.
-type quarantined struct {
-	until Time
-	token int64
-	slots []semaphore.Range
-	group string
+// quarantinedItems returns a copy of the quarantine.
+func (r *record) quarantinedItems() []quarantined {
+	if r.quarantine == nil {
+		return nil
+	}
+	return r.quarantine.Items()
 }
 
 func (q quarantined) before(other quarantined) bool {
@@ -127,6 +118,10 @@ func (m *sem) waiter(holder string) *waiter {
 	return m.waiters.find(holder)
 }
 
+func (m *sem) holdsOrWaits(holder string) bool {
+	return m.grants.find(holder) != nil || m.waiter(holder) != nil
+}
+
 // queued returns a copy of the queue.
 func (m *sem) queued() []*waiter {
 	if m.waiters == nil {
@@ -167,8 +162,8 @@ func (m *sem) nextDeadline() (kind int, when Time) {
 	if m.waiters != nil {
 		consider(dueWait, m.waiters.first().deadline())
 	}
-	if m.rec.settings.idle > 0 && m.unused() && m.quarantined == 0 && kind != dueScheduler {
-		consider(dueRemoval, m.rec.unusedSince.add(m.rec.settings.idle))
+	if micros(m.rec.settings.Value().Idle.Value) > 0 && m.unused() && m.quarantined == 0 && kind != dueScheduler {
+		consider(dueRemoval, m.rec.unusedSince.add(micros(m.rec.settings.Value().Idle.Value)))
 	}
 	return kind, when
 }

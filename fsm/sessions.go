@@ -7,20 +7,6 @@ import (
 	"time"
 )
 
-// Session is the client session of a node (Raft thesis 6.3). It makes a resent batch take effect only once:
-// Apply executes a batch only if its First equals Next. Unlike in the thesis, a session stores no replies,
-// because every node applies the log and computes its own.
-type Session struct {
-	Node    string // Raft server ID
-	Process uint64 // identifies one run of the node
-	Next    uint64 // number of the next request, starting at 1
-}
-
-type session struct {
-	Session
-	grace time.Duration // for its waiters if the node is removed
-}
-
 // Sessions returns all sessions, sorted by node ID. A node has at most one.
 func (s *State) Sessions() []Session {
 	all := make([]Session, len(s.sessions))
@@ -101,13 +87,6 @@ func (s *State) closeSessions() {
 
 // maxRemoved is the number of removed nodes that the state remembers.
 const maxRemoved = 1024
-
-// Nodes lists the IDs of current and removed nodes. Raft's configuration forgets removed nodes, but every
-// future leader must keep them from rejoining. The slices must not be modified.
-type Nodes struct {
-	Present []string // sorted
-	Removed []string // oldest first
-}
 
 // SetNodes applies a configuration entry. Nodes that are no longer listed count as removed and lose their
 // sessions. Like Apply, it must be called at the same log position on every node.

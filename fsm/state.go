@@ -15,15 +15,10 @@ const sweepLimit = 4096
 // State holds all semaphores. It is not safe for concurrent use.
 type State struct {
 	// Replicated, and written to snapshots.
-	version   int // of the rules; see NewestVersion
-	now       Time
-	lastToken int64 // the highest token or MINTOKEN of any semaphore
-	lastID    uint64
-	records   btree.Map[uint64, *record] // by ID
-	stats     Stats
-	nodes     Nodes
-	sessions  []session // sorted by node ID
-	absent    absentees
+	version int // of the rules; see NewestVersion
+	storedState
+	records btree.Map[uint64, *record] // by ID
+	absent  absentees
 
 	// Derived from the records.
 	byName map[string]*sem
@@ -45,26 +40,6 @@ type State struct {
 	limits      semaphore.Limits // of the current batch
 	wantReplies bool             // whether the current batch is wanted
 	ticket      semaphore.Ticket // of the current request
-}
-
-// Stats are totals over all semaphores. The first group are gauges. The second are counters, which snapshots
-// preserve.
-type Stats struct {
-	Semaphores   int64
-	Holders      int64 // includes expired grants that the sweep has not reached
-	InUse        int64 // permits
-	Quarantined  int64 // permits
-	Waiters      int64
-	Disconnected int64
-
-	Granted  int64 // grants made
-	Revoked  int64 // undelivered grants that were undone
-	Released int64
-	Renewed  int64
-	Expired  int64 // leases that ended while held
-	Refused  int64 // requests without WAIT that got no permit
-	TimedOut int64 // waits that reached their deadline
-	Removed  int64 // idle semaphores
 }
 
 // New returns an empty state with the clock at 0.
@@ -105,13 +80,11 @@ func (s *State) mutable(m *sem) *record {
 }
 
 // add creates a semaphore.
-func (s *State) add(name string, capacity int64, set settings) *sem {
+func (s *State) add(name string, capacity int64, settings semaphore.Settings) *sem {
 	s.lastID++
-	rec := &record{
-		id: s.lastID, name: strings.Clone(name), capacity: capacity, settings: set,
-		unusedSince: s.now, epoch: s.epoch,
-	}
-	m := s.insert(rec)
+	stored := storedSemaphore{id: s.lastID, name: strings.Clone(name), capacity: capacity, unusedSince: s.now}
+	m := s.insert(&record{storedSemaphore: stored, epoch: s.epoch})
+	s.setSettings(m, settings)
 	s.schedule(m)
 	return m
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strconv"
 	"strings"
 	"testing"
@@ -203,7 +204,7 @@ func describe(out *strings.Builder, s *State, o Result) {
 		if m.quarantined > 0 {
 			fmt.Fprintf(out, ", %d in quarantine", m.quarantined)
 		}
-		fmt.Fprintf(out, "%s\n", rec.settings)
+		fmt.Fprintf(out, "%s\n", formatSettings(rec.settings.Value()))
 		rec.grants.Scan(func(_ int64, g *grant) bool {
 			fmt.Fprintf(out, "state<   %s holds %s under %d until %s\n", g.holder(), formatSlots(g.slots()), g.token, formatTime(g.deadline()))
 			return true
@@ -262,18 +263,21 @@ func formatReply(r semaphore.Reply) string {
 	return fmt.Sprintf("%v", r.Value)
 }
 
-// String names the settings as on the wire.
-func (t settings) String() string {
+// formatSettings names the settings as on the wire.
+func formatSettings(settings semaphore.Settings) string {
 	var b strings.Builder
-	for _, one := range []struct {
-		name string
-		us   int64
-	}{
-		{"LEASE", t.lease}, {"MAXLEASE", t.maxLease}, {"MAXHOLD", t.maxHold},
-		{"QUARANTINE", t.quarantine}, {"IDLE", t.idle},
-	} {
-		if one.us > 0 {
-			fmt.Fprintf(&b, " %s %s", one.name, millis(one.us))
+	for field, value := range reflect.ValueOf(settings).Fields() {
+		if value.IsZero() {
+			continue
+		}
+		fmt.Fprintf(&b, " %s ", strings.ToUpper(field.Name))
+		switch v := value.Interface().(type) {
+		case semaphore.OptionalDuration:
+			fmt.Fprint(&b, v.Value.Milliseconds())
+		case semaphore.OptionalInt:
+			fmt.Fprint(&b, v.Value)
+		case semaphore.OptionalRate:
+			fmt.Fprint(&b, v.Permits, v.Period.Milliseconds())
 		}
 	}
 	return b.String()

@@ -8,23 +8,9 @@ import (
 
 // waiter is a queued Acquire. Snapshots share it, so modify it only through State.updateWaiter.
 type waiter struct {
-	text         string // holder, group, owner and label
-	sortKey      uint64 // in the queue; see waiter.go
-	arrival      uint64
-	priority     time.Duration
-	permits      int64
-	lease        int64 // as requested; 0: not given; persist: does not expire
-	defaultLease int64 // if neither the request nor the semaphore has one
-	enqueued     Time
-	end          Time // of the wait
-	graceEnd     Time // 0 while connected; otherwise when the waiter leaves unless it returns
-	ticket       semaphore.Ticket
-	index        int32 // in sem.waiters
-	epoch        uint32
-	holderSize   uint16
-	groupSize    uint16
-	ownerSize    uint16
-	generated    bool // the client does not know the holder ID
+	storedWaiter
+	index int32 // in sem.waiters
+	epoch uint32
 }
 
 func (w *waiter) holder() string     { return w.text[:w.holderSize] }

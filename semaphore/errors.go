@@ -2,6 +2,7 @@ package semaphore
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -70,6 +71,26 @@ var (
 	ErrShutdown    = &Error{CodeShutdown, "the server is stopping; no permit was granted"}
 	ErrDown        = &Error{CodeDown, "no leader can be reached; the request was not applied"}
 )
+
+// OutOfRange returns the error for an argument that is negative or too large.
+func OutOfRange(name string) *Error { return Errorf(CodeInvalid, "%s is out of range", name) }
+
+// CapacityConflict returns the error for an Acquire that relies on a smaller capacity than the semaphore has.
+func CapacityConflict(key string, capacity, requested int64) *Error {
+	return Errorf(CodeConflict, "semaphore %q has capacity %d, not %d; change it with SEM.RESIZE or: semctl resize %s %d",
+		key, capacity, requested, shellWord(key), requested)
+}
+
+// plainWord matches a key that is safe to paste into a shell.
+var plainWord = regexp.MustCompile(`^\w[\w.:/@-]*$`)
+
+// shellWord returns key, or a placeholder if key would need quoting.
+func shellWord(key string) string {
+	if plainWord.MatchString(key) {
+		return key
+	}
+	return "KEY"
+}
 
 // TooManyWaiters returns the error for an Acquire that has reached its own or the semaphore's MAXWAITERS,
 // whichever is lower.

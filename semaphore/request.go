@@ -11,45 +11,6 @@ type Request interface {
 	Semaphore() string
 }
 
-// OptionalDuration is a duration that may be absent.
-type OptionalDuration struct {
-	Set   bool
-	Value time.Duration
-}
-
-// Some returns an OptionalDuration that is set to d.
-func Some(d time.Duration) OptionalDuration { return OptionalDuration{Set: true, Value: d} }
-
-// OptionalInt is a number that may be absent.
-type OptionalInt struct {
-	Set   bool
-	Value int64
-}
-
-// SomeInt returns an OptionalInt that is set to n.
-func SomeInt(n int64) OptionalInt { return OptionalInt{Set: true, Value: n} }
-
-// OptionalRate is a start rate that may be absent: at most Permits are granted in any Period. If either is 0,
-// there is no limit.
-type OptionalRate struct {
-	Set     bool
-	Permits int64 // up to MaxRate
-	Period  time.Duration
-}
-
-// Settings are the optional properties of a semaphore. In a request, an unset field keeps its current value, and
-// the value 0 switches a setting off.
-type Settings struct {
-	Lease      OptionalDuration // default lease
-	MaxLease   OptionalDuration // longest lease that a request can have
-	MaxHold    OptionalDuration // age at which a grant ends, however often it was renewed
-	Quarantine OptionalDuration // how long an expired permit stays out of circulation
-	Idle       OptionalDuration // how long an unused semaphore is kept
-	GroupLimit OptionalInt      // permits that one group can hold, unless SetGroup overrides it
-	MaxWaiters OptionalInt      // per group
-	Rate       OptionalRate
-}
-
 // Create creates a semaphore, or confirms that it exists with the given settings. It settles the capacity of a
 // semaphore that an Acquire created, and replaces its default IDLE with the given one, or with none.
 type Create struct {

@@ -24,7 +24,7 @@ const (
 // only the standard library.
 var allowedImports = map[string][]string{
 	"semaphore":                  {},
-	"fsm":                        {"/semaphore", "github.com/tidwall/btree"},
+	"fsm":                        {"/semaphore", "github.com/tidwall/btree", "github.com/tinylib/msgp"},
 	"cluster":                    {"/cluster/internal/forward", "/cluster/internal/membership", "/cluster/internal/storage", "/cluster/internal/transport", "/fsm", "/internal/timers", "/semaphore", "github.com/hashicorp", "github.com/prometheus/client_golang"},
 	"cluster/internal/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt", "golang.org/x/sys"},
 	"cluster/internal/forward":   {"/fsm"},

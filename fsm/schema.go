@@ -1,0 +1,362 @@
+package fsm
+
+import (
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// This file is the schema of log entries, snapshots and replies. "make generate" turns it into MessagePack codecs.
+// To store another value, add a field here or to a type of package semaphore that is used here.
+//
+// A struct is encoded as a map. The keys are the numbers in the tags, or the field names of package semaphore.
+// Never reuse a key. Zero fields are left out, so a new field changes no bytes until it is set.
+
+//go:generate go -C ../tools run ./msgpgen ../semaphore ../fsm/schema.go
+//msgp:replace Time with:int64
+//msgp:ignore BatchHeader Session override storedState storedSemaphore storedGrant
+
+// Log entries (entry.go, batch.go).
+
+// entryHeader is all of an entry except its version and its batches.
+type entryHeader struct {
+	term    uint64          `msg:"1"` // of the leader that built the entry
+	clock   Time            `msg:"2"`
+	wall    int64           `msg:"3"` // Unix microseconds
+	changes []sessionChange `msg:"4"`
+	start   *TermStart      `msg:"5"` // if set, the entry has no clocks, changes or batches
+}
+
+// TermStart is a leader's first command, repeated after any failed entry. It connects the leader's process like
+// Entry.Connect, and does not advance the clock.
+type TermStart struct {
+	Version int           `msg:"-"` // the entry has it
+	Term    uint64        `msg:"-"` // likewise
+	Node    string        `msg:"1"`
+	Process uint64        `msg:"2"`
+	Grace   time.Duration `msg:"3"`
+}
+
+// sessionChange is a call of Entry.Connect or Entry.Disconnect.
+type sessionChange struct {
+	connect bool          `msg:"1"`
+	node    string        `msg:"2"` // only with connect
+	process uint64        `msg:"3"`
+	grace   time.Duration `msg:"4"`
+}
+
+// BatchHeader describes a batch. The leader copies batches into entries unchanged.
+type BatchHeader struct {
+	Process  uint64 `msg:"1"` // of the node
+	First    uint64 `msg:"2"` // sequence number of the first request: the i-th has the ticket {Process, First+i}
+	Requests int    `msg:"3"`
+}
+
+// batchMessage precedes the requests of a batch.
+type batchMessage struct {
+	BatchHeader `msg:",flatten"`
+	limits      semaphore.Limits `msg:"4"` // of the node
+}
+
+// Requests and replies (request.go, reply.go).
+
+// requestMessage is any request but Acquire, Release and Renew. Exactly one field is set.
+type requestMessage struct {
+	Create     *semaphore.Create    `msg:"1"`
+	Resize     *semaphore.Resize    `msg:"2"`
+	Delete     *semaphore.Delete    `msg:"3"`
+	Reconcile  *semaphore.Reconcile `msg:"4"`
+	SetGroup   *semaphore.SetGroup  `msg:"5"`
+	Pause      *semaphore.Pause     `msg:"6"`
+	Cancel     *semaphore.Cancel    `msg:"7"`
+	Check      *semaphore.Check     `msg:"8"`
+	Position   *semaphore.Position  `msg:"9"`
+	Inspect    *semaphore.Inspect   `msg:"10"`
+	Holders    *semaphore.Holders   `msg:"11"`
+	Waiters    *semaphore.Waiters   `msg:"12"`
+	Groups     *semaphore.Groups    `msg:"13"`
+	Scan       *semaphore.Scan      `msg:"14"`
+	CancelWait *CancelWait          `msg:"15"`
+	Revoke     *Revoke              `msg:"16"`
+	Resume     *Resume              `msg:"17"`
+	Noop       *Noop                `msg:"18"`
+}
+
+// CancelWait is a semaphore.Cancel that removes only the waiter with the given ticket. A node sends it when
+// the client is gone. The reply is 1, or 0 if there is no such waiter.
+type CancelWait struct {
+	Key          string           `msg:"1"`
+	Holder       string           `msg:"2"`
+	Ticket       semaphore.Ticket `msg:"3"` // of the Acquire
+	KeepPosition bool             `msg:"4"` // the holder becomes absent; see semaphore.Waiting.HangUp
+}
+
+// Revoke undoes a grant that never reached its client. The reply is 1, or 0 if the grant has ended or the
+// holder has replayed or renewed it.
+type Revoke struct {
+	Key     string           `msg:"1"`
+	Holder  string           `msg:"2"`
+	Ticket  semaphore.Ticket `msg:"3"` // of the Acquire
+	Arrival uint64           `msg:"4"` // Grant.Arrival if the holder becomes absent, otherwise 0
+}
+
+// Resume continues a wait after its process was declared lost but turned out to be alive. The wait keeps its
+// ticket, so Resume is idempotent. Wait is the time that remains.
+//
+// The reply is Queued, the grant that was made in the meantime, or SUPERSEDED if the holder has sent a newer
+// request. If the holder neither waits nor holds, the reply is nil after the wait is over and UNCERTAIN before,
+// except that a request with a generated holder ID starts again.
+type Resume struct {
+	semaphore.Acquire `msg:"1"`
+	Ticket            semaphore.Ticket `msg:"2"` // of the Acquire
+}
+
+// Noop does nothing and has a nil reply. A node resends an abandoned request as a Noop under the same number.
+// Once that is applied, the original has either been executed or never will be.
+type Noop struct{}
+
+// replyMessage is an error, or a reply that Acquire, Release and Renew do not have. Exactly one field is set.
+type replyMessage struct {
+	err     *semaphore.Error      `msg:"1"`
+	usage   *semaphore.Usage      `msg:"2"`
+	info    *semaphore.Info       `msg:"3"`
+	holders *semaphore.HolderPage `msg:"4"`
+	waiters *semaphore.WaiterPage `msg:"5"`
+	groups  *semaphore.GroupPage  `msg:"6"`
+	keys    *semaphore.KeyPage    `msg:"7"`
+}
+
+// Snapshots (snapshot.go, restore.go). The state embeds the types whose names start with "stored".
+
+// snapshotHeader is the first message of a snapshot.
+type snapshotHeader struct {
+	storedState `msg:",flatten"`
+	semaphores  int `msg:"semaphores"` // number of semaphoreHeaders that follow, each with its items
+	absentees   int `msg:"absentees"`  // number of storedAbsentees that follow those
+}
+
+// storedState is the part of State that does not belong to one semaphore.
+type storedState struct {
+	// now is the cluster clock as of the last entry.
+	// Invariant: it never decreases, and is less than never.
+	now Time `msg:"1"`
+	// lastToken is the highest token or MINTOKEN of any semaphore.
+	lastToken int64 `msg:"2"`
+	// lastID is the ID of the semaphore that was created last.
+	lastID uint64 `msg:"3"`
+	stats  Stats  `msg:"4"`
+	nodes  Nodes  `msg:"5"`
+	// Invariant: the sessions are sorted by node, and a node has at most one.
+	sessions []session `msg:"6"`
+}
+
+// Stats are totals over all semaphores.
+type Stats struct {
+	// Gauges, which Restore recomputes.
+	Semaphores   int64 `msg:"-"`
+	Holders      int64 `msg:"-"` // includes expired grants that the sweep has not reached
+	InUse        int64 `msg:"-"` // permits
+	Quarantined  int64 `msg:"-"` // permits
+	Waiters      int64 `msg:"-"`
+	Disconnected int64 `msg:"-"` // waiters whose node was lost
+
+	// Counters.
+	Granted  int64 `msg:"1"` // grants made
+	Revoked  int64 `msg:"2"` // undelivered grants that were undone
+	Released int64 `msg:"3"`
+	Renewed  int64 `msg:"4"`
+	Expired  int64 `msg:"5"` // leases that ended while held
+	Refused  int64 `msg:"6"` // requests without WAIT that got no permit
+	TimedOut int64 `msg:"7"` // waits that reached their deadline
+	Removed  int64 `msg:"8"` // idle semaphores
+}
+
+// Nodes lists the IDs of current and removed nodes. Raft's configuration forgets removed nodes, but every
+// future leader must keep them from rejoining. The slices must not be modified.
+//
+// Invariant: no ID appears twice in the two lists.
+type Nodes struct {
+	Present []string `msg:"1"` // sorted
+	Removed []string `msg:"2"` // oldest first; at most maxRemoved
+}
+
+// Session is the client session of a node (Raft thesis 6.3). It makes a resent batch take effect only once:
+// Apply executes a batch only if its First equals Next. Unlike in the thesis, a session stores no replies,
+// because every node applies the log and computes its own.
+type Session struct {
+	Node    string `msg:"1"` // Raft server ID
+	Process uint64 `msg:"2"` // identifies one run of the node
+	Next    uint64 `msg:"3"` // number of the next request, starting at 1
+}
+
+type session struct {
+	Session `msg:",flatten"`
+	grace   time.Duration `msg:"4"` // for its waiters if the node is removed
+}
+
+// semaphoreHeader starts a semaphore in a snapshot. The items that it counts follow, in the order of the fields.
+type semaphoreHeader struct {
+	storedSemaphore `msg:",flatten"`
+	settings        semaphore.Settings `msg:"s"`
+	scheduler       *storedScheduler   `msg:"c"` // nil for a plain semaphore
+
+	quarantined int `msg:"q"` // by deadline
+	grants      int `msg:"g"` // by token
+	waiters     int `msg:"w"` // by sort key
+	starts      int `msg:"t"` // by token
+	groups      int `msg:"r"` // by ID
+}
+
+// storedSemaphore holds the scalar fields of a semaphore.
+type storedSemaphore struct {
+	// id increases in the order of creation.
+	id   uint64 `msg:"1"`
+	name string `msg:"2"`
+	// capacity limits new grants. After a Resize, more permits than that can be in use.
+	capacity int64    `msg:"3"`
+	counters counters `msg:"4"`
+	// unusedSince is when the last holder or waiter left. It is meaningless while there is one.
+	unusedSince Time `msg:"5"`
+	// lastToken is the token of the latest grant, or 0.
+	// Invariant: lastToken <= State.lastToken.
+	lastToken int64 `msg:"6"`
+	// Invariant: no waiter or absentee has an arrival above lastArrival.
+	lastArrival uint64 `msg:"7"`
+	// implicit means that an Acquire created the semaphore, and no Create, Resize or SetGroup has confirmed it.
+	implicit bool `msg:"8"`
+	// provisional means that a client chose the capacity, and not --default-capacity.
+	// Invariant: a provisional semaphore is implicit.
+	provisional bool `msg:"9"`
+}
+
+// counters is semaphore.Counters with times in microseconds, because the sums would overflow a Duration.
+type counters struct {
+	grantsImmediate int64 `msg:"1"`
+	grantsWaited    int64 `msg:"2"`
+	refused         int64 `msg:"3"`
+	waitTimeouts    int64 `msg:"4"`
+	waitTotal       int64 `msg:"5"`
+	releases        int64 `msg:"6"`
+	renewals        int64 `msg:"7"`
+	expirations     int64 `msg:"8"`
+	heldTotal       int64 `msg:"9"`
+}
+
+// quarantined holds the slots of an expired grant until QUARANTINE is over.
+type quarantined struct {
+	until Time              `msg:"1"`
+	token int64             `msg:"2"` // of the grant
+	slots []semaphore.Range `msg:"3"`
+	group string            `msg:"4"` // is charged for the permits until then
+}
+
+// grantMessage is a grant in a snapshot.
+type grantMessage struct {
+	storedGrant `msg:",flatten"`
+	slots       []semaphore.Range `msg:"s"`
+}
+
+// storedGrant is a grant without its slots.
+type storedGrant struct {
+	// text is the holder, the group, the owner and the label in one string; see concat.
+	text string `msg:"t"`
+	// Invariant: tokens increase in the order of the grants, across all semaphores.
+	token int64 `msg:"1"`
+	// granted is the time of the grant, from which MAXHOLD counts.
+	granted Time `msg:"2"`
+	// end is the end of the lease, or never.
+	end Time `msg:"3"`
+	// length is the last requested lease in microseconds, before MAXHOLD applies. A Renew without a lease repeats it.
+	length int64 `msg:"4"`
+	// revokeAt is the end of the grace period if the grant went to a disconnected waiter, and otherwise 0.
+	revokeAt Time `msg:"5"`
+	// ticket identifies the Acquire until a replay or a renewal shows that the holder knows of the grant.
+	// Invariant: a grant with the zero ticket is never revoked.
+	ticket semaphore.Ticket `msg:"6"`
+	origin origin           `msg:"7"`
+
+	// Invariant: the sizes add up to at most len(text). The rest is the label.
+	holderSize uint16 `msg:"h"`
+	groupSize  uint16 `msg:"g"`
+	ownerSize  uint16 `msg:"o"`
+}
+
+// origin records how a grant was made, and thus which counter a revocation decrements.
+type origin byte
+
+// storedWaiter is a queued Acquire.
+type storedWaiter struct {
+	// text and the three sizes are as in storedGrant.
+	text string `msg:"t"`
+	// sortKey orders the queue. It is about arrival minus priority; see vacantSortKey.
+	// Invariant: no two waiters of a semaphore have the same sort key.
+	sortKey  uint64        `msg:"1"`
+	arrival  uint64        `msg:"2"`
+	priority time.Duration `msg:"3"`
+	// Invariant: sem.checkPermits accepts the permits. A waiter that can never be granted is rejected.
+	permits int64 `msg:"4"`
+	// lease is the requested lease in microseconds, 0 if there is none, or persist.
+	lease int64 `msg:"5"`
+	// defaultLease applies if neither the request nor the semaphore has a lease.
+	defaultLease int64 `msg:"6"`
+	enqueued     Time  `msg:"7"`
+	// end is when the WAIT is over.
+	end Time `msg:"8"`
+	// graceEnd is 0 unless the waiter's node was lost. It is then the time at which the waiter leaves.
+	graceEnd Time `msg:"9"`
+	// ticket identifies the Acquire that an Event will answer.
+	ticket semaphore.Ticket `msg:"10"`
+	// generated means that the server chose the holder ID, so the client does not know it.
+	generated bool `msg:"11"`
+
+	holderSize uint16 `msg:"h"`
+	groupSize  uint16 `msg:"g"`
+	ownerSize  uint16 `msg:"o"`
+}
+
+// storedScheduler holds the scalar fields of a scheduler.
+type storedScheduler struct {
+	pausedUntil Time   `msg:"1"` // 0: not paused
+	serial      uint64 `msg:"2"` // the last group ID or turn that was assigned
+	multiTenant bool   `msg:"3"` // a named group has existed
+}
+
+// start is a grant in the sliding window log that enforces RATE. It leaves the window at a deadline, like a
+// lease, so the queue moves on without a request.
+type start struct {
+	token   int64 `msg:"1"`
+	at      Time  `msg:"2"`
+	permits int64 `msg:"3"`
+}
+
+// storedGroup is the part of a group that cannot be derived from the grants and waiters.
+type storedGroup struct {
+	// id increases in the order of creation.
+	id       uint64 `msg:"1"`
+	name     string `msg:"2"`
+	override `msg:",flatten"`
+	// turn orders the round. Among groups with equal shares, the lowest turn is next.
+	// Invariant: no two groups of a semaphore have the same turn.
+	turn uint64 `msg:"3"`
+	// taken is the number of permits granted in this turn.
+	taken int64 `msg:"4"`
+}
+
+// override is what a SetGroup has set.
+type override struct {
+	limit  semaphore.OptionalInt `msg:"5"`
+	weight semaphore.OptionalInt `msg:"6"`
+}
+
+// storedAbsentee keeps the position of a client that hung up.
+type storedAbsentee struct {
+	// Invariant: the semaphore exists, and the holder neither waits nor holds in it.
+	key      string `msg:"1"`
+	holderID string `msg:"2"`
+	group    string `msg:"3"`
+	// owner restricts only a Cancel. Any Acquire of the holder can take the position.
+	owner   string `msg:"4"`
+	arrival uint64 `msg:"5"`
+	// until is when the position is dropped.
+	until Time `msg:"6"`
+}

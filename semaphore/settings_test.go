@@ -1,0 +1,42 @@
+package semaphore
+
+import (
+	"testing"
+	"time"
+)
+
+func TestWithKeepsUnsetFieldsAndSwitchesZerosOff(t *testing.T) {
+	current := Settings{Lease: Some(time.Second), Idle: Some(time.Hour), Rate: OptionalRate{true, 5, time.Second}}
+	changes := Settings{Idle: Some(0), GroupLimit: SomeInt(2), Rate: OptionalRate{Set: true, Period: time.Minute}}
+
+	got := current.With(changes)
+
+	if want := (Settings{Lease: Some(time.Second), GroupLimit: SomeInt(2)}); got != want {
+		t.Errorf("got %+v, want %+v", got, want)
+	}
+}
+
+func TestCheckRangesNamesTheOption(t *testing.T) {
+	for option, settings := range map[string]Settings{
+		"LEASE":      {Lease: Some(-1)},
+		"MAXHOLD":    {MaxHold: Some(MaxDuration + 1)},
+		"GROUPLIMIT": {GroupLimit: SomeInt(MaxCapacity + 1)},
+		"MAXWAITERS": {MaxWaiters: SomeInt(-1)},
+		"RATE":       {Rate: OptionalRate{true, MaxRate + 1, time.Second}},
+	} {
+		if err := settings.CheckRanges(); err == nil || err.Message != option+" is out of range" {
+			t.Errorf("got %v, want an error about %s", err, option)
+		}
+	}
+}
+
+func TestConflictListsTheValuesThatDiffer(t *testing.T) {
+	stored := Settings{Lease: Some(time.Second), MaxHold: Some(time.Hour), Idle: Some(time.Hour)}
+	given := Settings{Lease: Some(0), MaxHold: Some(time.Hour), Rate: OptionalRate{true, 5, time.Second}}
+
+	got := Create{Capacity: 2, Settings: given}.Conflict(1, stored).Message
+
+	if want := "this semaphore exists with CAPACITY 1, LEASE 1000, no RATE, not CAPACITY 2, no LEASE, RATE 5 1000"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
