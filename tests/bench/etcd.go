@@ -42,7 +42,8 @@ func (b *bench) startEtcd(count int) (*etcdCluster, error) {
 	for i := range count {
 		client := testserver.FreeAddr(b.t)
 		peer := testserver.FreeAddr(b.t)
-		c.clients, peers = append(c.clients, client), append(peers, peer)
+		c.clients = append(c.clients, client)
+		peers = append(peers, peer)
 		members = append(members, fmt.Sprintf("e%d=http://%s", i, peer))
 	}
 	for i := range count {

@@ -36,7 +36,8 @@ func expiry(ctx context.Context, b *bench) error {
 				return err
 			}
 			b.progress("expiry, %s, round %d: p99 %.1f ms, idle %.1f ms", c.name, round+1, p99, idle)
-			p99s, idles = append(p99s, p99), append(idles, idle)
+			p99s = append(p99s, p99)
+			idles = append(idles, idle)
 		}
 		b.rows = append(b.rows, row{
 			name:     fmt.Sprintf("p99 of other acquires while %d leases expire, %s", b.leases, c.name),

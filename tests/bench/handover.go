@@ -45,11 +45,15 @@ func (b *bench) measureHandovers(ctx context.Context, where string, holder, next
 			if err != nil {
 				return row{}, err
 			}
-			handover, holderAcquires, nextAcquires = append(handover, t.handover.Seconds()), append(holderAcquires, t.holder.Seconds()), append(nextAcquires, t.next.Seconds())
+			handover = append(handover, t.handover.Seconds())
+			holderAcquires = append(holderAcquires, t.holder.Seconds())
+			nextAcquires = append(nextAcquires, t.next.Seconds())
 		}
-		p, o := max(median(holderAcquires), median(nextAcquires))*1e6, median(handover)*1e6
-		b.progress("handover, %s, round %d: acquire %.0f µs, handover %.0f µs", where, round+1, p, o)
-		acquires, handovers = append(acquires, p), append(handovers, o)
+		acquireMedian := max(median(holderAcquires), median(nextAcquires)) * 1e6
+		handoverMedian := median(handover) * 1e6
+		b.progress("handover, %s, round %d: acquire %.0f µs, handover %.0f µs", where, round+1, acquireMedian, handoverMedian)
+		acquires = append(acquires, acquireMedian)
+		handovers = append(handovers, handoverMedian)
 	}
 	ratio := medianRatio(handovers, acquires)
 	return row{
@@ -66,13 +70,15 @@ type handoverTimes struct{ holder, next, handover time.Duration }
 
 // timeHandover takes one sample.
 func timeHandover(holder, next *resptest.Conn) (t handoverTimes, err error) {
-	if t.next, err = timeAcquire(next, "b"); err != nil {
+	t.next, err = timeAcquire(next, "b")
+	if err != nil {
 		return t, err
 	}
 	if err := expectReleased(next.Do("SEM.RELEASE", "pool", "b")); err != nil {
 		return t, err
 	}
-	if t.holder, err = timeAcquire(holder, "a"); err != nil {
+	t.holder, err = timeAcquire(holder, "a")
+	if err != nil {
 		return t, err
 	}
 	if err := next.Send("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 60000); err != nil {

@@ -55,7 +55,8 @@ func parse(args []string) (settings, error) {
 	if err := flags.Parse(args); err != nil {
 		return s, err
 	}
-	s.requests[1], s.requests[16] = *single, *deep
+	s.requests[1] = *single
+	s.requests[16] = *deep
 	if least := slices.Min([]int{s.rounds, *single, *deep, s.waiters, s.leases, s.idle}); least < 1 {
 		return s, fmt.Errorf("invalid count %d: must be at least 1", least)
 	}

@@ -35,7 +35,8 @@ func startProbes(key string, count int, addrs ...string) *probes {
 			samples, err := p.probe(addrs[i%len(addrs)], fmt.Sprint("probe", i))
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			p.samples, p.errs = append(p.samples, samples...), append(p.errs, err)
+			p.samples = append(p.samples, samples...)
+			p.errs = append(p.errs, err)
 		})
 	}
 	return p
@@ -98,7 +99,8 @@ func summarize(rounds []latency) latency {
 	var p99s []float64
 	var all latency
 	for _, l := range rounds {
-		p99s, all.worst = append(p99s, l.p99), max(all.worst, l.worst)
+		p99s = append(p99s, l.p99)
+		all.worst = max(all.worst, l.worst)
 	}
 	all.p99 = median(p99s)
 	return all

@@ -107,20 +107,23 @@ func (b *bench) runWorkload(ctx context.Context, w redisWorkload, s server, f *s
 
 // rows returns one row for the rate and one for Redis's CPU time.
 func (w redisWorkload) rows(ours, script series) []row {
-	rateRatio, cpuRatio := medianRatio(ours.rates, script.rates), medianRatio(ours.costs, script.costs)
+	rateRatio := medianRatio(ours.rates, script.rates)
+	cpuRatio := medianRatio(ours.costs, script.costs)
 	rate := row{
 		name: "Redis mode: " + w.name, value: fmt.Sprintf("%.0f /s", median(ours.rates)),
 		baseline: fmt.Sprintf("EVALSHA %.0f /s", median(script.rates)), ratio: fmt.Sprintf("%.2f", rateRatio),
 	}
 	if w.minRate > 0 {
-		rate.target, rate.passed = fmt.Sprintf(">= %.1f", w.minRate), rateRatio >= w.minRate
+		rate.target = fmt.Sprintf(">= %.1f", w.minRate)
+		rate.passed = rateRatio >= w.minRate
 	}
 	cpu := row{
 		name: "  Redis CPU time per request", value: fmt.Sprintf("%.1f µs", median(ours.costs)),
 		baseline: fmt.Sprintf("EVALSHA %.1f µs", median(script.costs)), ratio: fmt.Sprintf("%.2f", cpuRatio),
 	}
 	if w.maxCPU > 0 {
-		cpu.target, cpu.passed = fmt.Sprintf("< %.1f", w.maxCPU), cpuRatio < w.maxCPU
+		cpu.target = fmt.Sprintf("< %.1f", w.maxCPU)
+		cpu.passed = cpuRatio < w.maxCPU
 	}
 	return []row{rate, cpu}
 }
@@ -132,7 +135,8 @@ func (b *bench) redisMultiKey(_ context.Context, s *redisModeServer) error {
 	rates := map[int][]float64{}            // by pipeline depth
 	for range b.rounds {
 		for _, depth := range []int{1, keys} {
-			start, done := time.Now(), 0
+			start := time.Now()
+			done := 0
 			acquire := func(i int) []any { return []any{"SEM.ACQUIRE", (done + i) % keys, "HOLDER", "a", "CAPACITY", 1} }
 			release := func(i int) []any { return []any{"SEM.RELEASE", (done + i) % keys, "a"} }
 			for ; done < requests; done += depth {

@@ -35,8 +35,10 @@ func snapshot(ctx context.Context, b *bench) error {
 			return err
 		}
 		b.progress("snapshot round %d: idle %v; leader %v; follower %v; all nodes %v", round+1, idle, byLeader, byFollower, byAll)
-		idles, leaders = append(idles, idle), append(leaders, byLeader)
-		followers, alls = append(followers, byFollower), append(alls, byAll)
+		idles = append(idles, idle)
+		leaders = append(leaders, byLeader)
+		followers = append(followers, byFollower)
+		alls = append(alls, byAll)
 	}
 	for _, s := range []struct {
 		who    string

@@ -85,7 +85,8 @@ func (b *bench) compare(ctx context.Context, servers map[string]server, depth in
 				f = &series{}
 				results[name] = f
 			}
-			f.rates, f.costs = append(f.rates, rate), append(f.costs, cost)
+			f.rates = append(f.rates, rate)
+			f.costs = append(f.costs, cost)
 		}
 	}
 	theirs := results[baseline]

@@ -104,9 +104,11 @@ func (cmp *comparison) rows(name, baseline string, target float64, hasTarget boo
 	rate := row{name: name, value: fmt.Sprintf("%.0f /s", median(cmp.ours))}
 	if len(cmp.theirs) > 0 {
 		ratio := medianRatio(cmp.ours, cmp.theirs)
-		rate.baseline, rate.ratio = fmt.Sprintf("%s %.0f /s", baseline, median(cmp.theirs)), fmt.Sprintf("%.2f", ratio)
+		rate.baseline = fmt.Sprintf("%s %.0f /s", baseline, median(cmp.theirs))
+		rate.ratio = fmt.Sprintf("%.2f", ratio)
 		if hasTarget {
-			rate.target, rate.passed = fmt.Sprintf(">= %.1f", target), ratio >= target
+			rate.target = fmt.Sprintf(">= %.1f", target)
+			rate.passed = ratio >= target
 		}
 	}
 	return []row{rate, {

@@ -58,14 +58,16 @@ const (
 // extractSnippets returns the snippets in a source file by name.
 func extractSnippets(source string) (map[string]string, error) {
 	found := map[string]string{}
-	name, lines := "", []string(nil)
+	var name string // of the open snippet, if any
+	var lines []string
 	for line := range strings.Lines(source) {
 		_, begins, ok := strings.Cut(line, opening)
 		switch {
 		case ok && name != "":
 			return nil, fmt.Errorf("%q begins within %q", strings.TrimSpace(begins), name)
 		case ok:
-			name, lines = strings.TrimSpace(begins), nil
+			name = strings.TrimSpace(begins)
+			lines = nil
 		case name != "" && strings.Contains(line, closing):
 			found[name] = dedent(lines)
 			name = ""
@@ -118,7 +120,8 @@ func document(root string) (string, error) {
 
 // renderSnippets renders the snippets of one client.
 func renderSnippets(dir string) (string, error) {
-	found, language := map[string]string{}, ""
+	found := map[string]string{}
+	language := ""
 	err := filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
 		kind, ok := languages()[filepath.Ext(path)]
 		if err != nil || !ok {
@@ -133,7 +136,8 @@ func renderSnippets(dir string) (string, error) {
 			return fmt.Errorf("%s: %w", path, err)
 		}
 		for name, piece := range pieces {
-			found[name], language = piece, kind
+			found[name] = piece
+			language = kind
 		}
 		return nil
 	})

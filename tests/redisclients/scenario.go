@@ -48,10 +48,12 @@ func (p *deployment) scenario(ctx context.Context, client string) ([]outcome, er
 	program.WaitDelay = time.Second // its children may hold its pipes open
 	var stderr strings.Builder
 	program.Stderr = &stderr
-	var err error
-	if program.Env, err = p.environment(client); err != nil {
+	env, err := p.environment(client)
+	if err != nil {
 		return nil, err
 	}
+	program.Env = env
+
 	in, err := program.StdinPipe()
 	if err != nil {
 		return nil, fmt.Errorf("run the scenario: %w", err)
@@ -103,7 +105,9 @@ func missing(seen []outcome) error {
 	for _, o := range seen {
 		ran = append(ran, o.step)
 	}
-	if got, want := strings.Join(ran, " "), strings.Join(steps(), " "); got != want {
+	got := strings.Join(ran, " ")
+	want := strings.Join(steps(), " ")
+	if got != want {
 		return errors.New("the steps: got " + got + ", want " + want)
 	}
 	return nil

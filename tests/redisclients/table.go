@@ -22,7 +22,8 @@ func printTable(w io.Writer, results []result) bool {
 	good := true
 	var below remarks
 	for _, r := range results {
-		name, words := path.Base(r.client), map[string]string{}
+		name := path.Base(r.client)
+		words := map[string]string{}
 		for _, o := range r.seen {
 			words[o.step] = o.word
 			good = good && o.word != "failed"

@@ -137,7 +137,8 @@ func (c *loadClient) acquireAndRelease(holder string) error {
 	c.grants.Add(1)
 	c.use(c.permits)
 	reply, uncertain, err := c.do("SEM.RELEASE", "k", holder)
-	if reply == int64(1) || reply == int64(0) && (uncertain || c.lossy) {
+	mayBeGone := uncertain || c.lossy
+	if reply == int64(1) || (reply == int64(0) && mayBeGone) {
 		return nil
 	}
 	return fmt.Errorf("release %s: got %v, %v, want 1", holder, reply, err)
@@ -150,7 +151,9 @@ func (c *loadClient) do(command ...any) (reply any, uncertain bool, err error) {
 	for {
 		c.next++
 		reply, err = c.conns[c.next%len(c.conns)].Do(command...)
-		if err == nil && !unavailable(reply) || !c.retry || c.t.Failed() || time.Now().After(deadline) {
+		served := err == nil && !unavailable(reply)
+		giveUp := !c.retry || c.t.Failed() || time.Now().After(deadline)
+		if served || giveUp {
 			return reply, uncertain, err
 		}
 		uncertain = uncertain || !resptest.IsError(reply, "CLUSTERDOWN")

@@ -35,7 +35,8 @@ func CheckLog(t testing.TB, name, log string) {
 
 	// A report can have thousands of lines. The first ones name the cause.
 	const linesBefore = 5
-	before, report := log[:match[0]], log[match[0]:]
+	before := log[:match[0]]
+	report := log[match[0]:]
 	t.Errorf("%s logged a panic or a data race:\n%s%s", name, lastLines(before, linesBefore), firstLines(report, shownLines))
 }
 

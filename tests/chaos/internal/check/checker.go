@@ -82,7 +82,8 @@ func (c *checker) addAck(o history.Op) {
 		g.ack = o
 	}
 	if !reply.Replayed && !g.hasOrigin {
-		g.origin, g.hasOrigin = o, true
+		g.origin = o
+		g.hasOrigin = true
 	}
 }
 
@@ -94,7 +95,8 @@ func (c *checker) findOrigin(g *grant) {
 	g.origin = g.ack
 	for _, o := range c.ops {
 		if o.Kind == history.Acquire && o.Holder == g.holder && o.Result.Outcome == history.Unknown && o.Call < g.ack.Return {
-			g.origin, g.hasOrigin = o, true
+			g.origin = o
+			g.hasOrigin = true
 			return
 		}
 	}

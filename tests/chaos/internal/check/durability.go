@@ -74,8 +74,11 @@ func checkReleases(c *checker) []Violation {
 			if ends {
 				released = o
 			}
-			if (ends || !live(o) && o.Call >= g.ack.Return) && o.Return < endedAt {
-				endedAt, endedBy = o.Return, o
+			// A request that was sent before the grant was acknowledged may simply have come too early.
+			findsEnded := !live(o) && o.Call >= g.ack.Return
+			if (ends || findsEnded) && o.Return < endedAt {
+				endedAt = o.Return
+				endedBy = o
 			}
 		}
 		for _, o := range g.ops {

@@ -62,7 +62,8 @@ func (c *checker) violation(invariant string, description string, ops ...history
 	v := Violation{Invariant: invariant, Key: c.key, From: never}
 	var lines []string
 	for _, o := range ops {
-		v.From, v.To = min(v.From, o.Call), max(v.To, o.Return)
+		v.From = min(v.From, o.Call)
+		v.To = max(v.To, o.Return)
 		lines = append(lines, "\n    "+o.String())
 	}
 	v.Description = description + strings.Join(lines, "")

@@ -66,7 +66,8 @@ func (c *checker) machine() (*machine, []porcupine.Operation) {
 	}
 	var operations []porcupine.Operation
 	add := func(o history.Op, st step) {
-		st.call, st.ret = o.Call, o.Return
+		st.call = o.Call
+		st.ret = o.Return
 		if st.effect == effectLive || st.effect == effectRelease {
 			m.grants[st.rank].liveReplies++
 		}
@@ -83,7 +84,8 @@ func (c *checker) machine() (*machine, []porcupine.Operation) {
 		got.Return = max(got.Return, g.ack.Return)
 		lease := g.origin.Lease
 		if g.origin.Result.Outcome == history.Done {
-			got, lease = g.origin, g.origin.Result.Grant.Lease
+			got = g.origin
+			lease = g.origin.Result.Grant.Lease
 		}
 		add(got, step{effect: effectGrant, rank: ranks[g.token], lease: lease, fresh: g.origin.Fresh})
 	}
@@ -127,13 +129,15 @@ func (c *checker) step(o history.Op, ranks map[int64]int) step {
 	case o.Kind == history.Acquire && !r.Grant.Replayed:
 		st.effect = effectImpossible
 	case o.Kind == history.Acquire:
-		st.effect, st.lease = effectLive, r.Grant.Lease
+		st.effect = effectLive
+		st.lease = r.Grant.Lease
 	case r.Number == 0:
 		st.effect = effectNotLive
 	case o.Kind == history.Release:
 		st.effect = effectRelease
 	case o.Kind == history.Renew:
-		st.effect, st.lease = effectLive, time.Duration(r.Number)*time.Millisecond
+		st.effect = effectLive
+		st.lease = time.Duration(r.Number) * time.Millisecond
 	case o.Kind == history.Check:
 		st.effect = effectLive
 	}
@@ -179,7 +183,8 @@ func (v *Verdict) explain(operations []porcupine.Operation, partial porcupine.Li
 			lines = append(lines, fmt.Sprint("    stuck  ", o.Input.(step).effect, " ", o.Output))
 		}
 	}
-	v.From, v.To = first-5*time.Second, first+time.Second
+	v.From = first - 5*time.Second
+	v.To = first + time.Second
 	v.Description = fmt.Sprintf("linearized %d of %d requests, ending with:\n%s",
 		len(longest), len(operations), strings.Join(lines, "\n"))
 }

@@ -72,7 +72,9 @@ func (c *Caller) send(o history.Op, timeout time.Duration, timeoutCode string) h
 	if !c.connect() {
 		return history.Result{Outcome: history.Rejected, Code: unreachable}
 	}
-	o.Client, o.Node, o.Call = c.ID, c.node, c.History.Now()
+	o.Client = c.ID
+	o.Node = c.node
+	o.Call = c.History.Now()
 	o.Result = c.roundTrip(o, timeout, timeoutCode)
 	o.Return = c.History.Now()
 	c.History.Add(o)

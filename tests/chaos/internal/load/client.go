@@ -149,7 +149,8 @@ func (c *Client) hold(ctx context.Context, o history.Op, g history.Grant) {
 }
 
 func (c *Client) renew(req history.Op, lease time.Duration) bool {
-	req.Kind, req.Lease = history.Renew, lease
+	req.Kind = history.Renew
+	req.Lease = lease
 	r := c.Do(req)
 	return r.Outcome != history.Done || r.Number > 0
 }
@@ -167,7 +168,8 @@ func (c *Client) replay(o history.Op) {
 
 // takeOver replaces the grant using FRESH. If that fails, it abandons the permit.
 func (c *Client) takeOver(o history.Op) (history.Grant, bool) {
-	o.Wait, o.Fresh = 0, true
+	o.Wait = 0
+	o.Fresh = true
 	r := c.Do(o)
 	if r.Outcome != history.Done {
 		c.abandon(o)

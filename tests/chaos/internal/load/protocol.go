@@ -64,7 +64,8 @@ func parseReply(o history.Op, reply any) history.Result {
 		r, err = parseCounters(reply)
 	default:
 		n, ok := reply.(int64)
-		r.Outcome, r.Number = history.Done, n
+		r.Outcome = history.Done
+		r.Number = n
 		if !ok {
 			err = fmt.Errorf("not a number")
 		}
@@ -89,7 +90,8 @@ func parseGrant(reply any) (history.Result, error) {
 	if err := scan(row, &r.Grant.Holder, &r.Grant.Token, &first, &left, &replayed, &ranges); err != nil {
 		return r, err
 	}
-	r.Grant.Lease, r.Grant.Replayed = time.Duration(left)*time.Millisecond, replayed == 1
+	r.Grant.Lease = time.Duration(left) * time.Millisecond
+	r.Grant.Replayed = replayed == 1
 	for _, elem := range ranges {
 		var from, to int64
 		bounds, _ := elem.([]any)

@@ -18,7 +18,9 @@ func acquire(ctx context.Context, client *redis.Client, key, holder string) (*sc
 	if err != nil {
 		return nil, err
 	}
-	token, slot, lease := grant[1].(int64), grant[2].(int64), grant[3].(int64)
+	token := grant[1].(int64)
+	slot := grant[2].(int64)
+	lease := grant[3].(int64)
 	// doc: end
 	return &scenario.Grant{Token: token, Slot: slot, Lease: lease}, nil
 }
@@ -36,7 +38,9 @@ func acquireWaiting(ctx context.Context, addr, key, holder string, wait int64) (
 	if err != nil {
 		return nil, err
 	}
-	token, slot, lease := grant[1].(int64), grant[2].(int64), grant[3].(int64)
+	token := grant[1].(int64)
+	slot := grant[2].(int64)
+	lease := grant[3].(int64)
 	// doc: end
 	return &scenario.Grant{Token: token, Slot: slot, Lease: lease}, nil
 }

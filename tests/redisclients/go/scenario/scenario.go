@@ -42,11 +42,13 @@ func (t *runner) steps() []step {
 func (l Library) Run() {
 	t := &runner{Library: l, ctx: context.Background()}
 	for _, s := range t.steps() {
-		outcome, detail := "ok", ""
+		outcome := "ok"
+		detail := ""
 		func() {
 			defer func() {
 				if failure := recover(); failure != nil {
-					outcome, detail = "failed", fmt.Sprint(failure)
+					outcome = "failed"
+					detail = fmt.Sprint(failure)
 				}
 			}()
 			detail = s.run()

@@ -24,7 +24,8 @@ func (t *runner) pipeline() string {
 func holder(i int) string { return fmt.Sprint("h", i) }
 
 func (t *runner) transaction() string {
-	x, y := t.semaphore("x", 1), t.semaphore("y", 1)
+	x := t.semaphore("x", 1)
+	y := t.semaphore("y", 1)
 	both, err := t.client.Transaction(t.ctx, [][]any{{"SEM.ACQUIRE", x, "HOLDER", "tx"}, {"SEM.ACQUIRE", y, "HOLDER", "ty"}})
 	Must(err)
 	Check("replies", len(both), 2)
