@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
@@ -49,9 +50,13 @@ async function freePort() {
 
 const freeAddress = async () => `${HOST}:${await freePort()}`;
 
-/** Starts a process, and returns a function that kills it. */
+/** Starts a process, and returns a function that kills it. A panic in its log fails the test file. */
 function launch(t, cwd, command, args) {
-  const child = spawn(command, args, { cwd, stdio: ["ignore", "ignore", "inherit"] });
+  const child = spawn(command, args, { cwd, stdio: ["ignore", "ignore", "pipe"] });
+  createInterface({ input: child.stderr }).on("line", (line) => {
+    console.error(line);
+    if (/panic:|panic serving|fatal error:/.test(line)) process.exitCode = 1;
+  });
   const exited = once(child, "exit");
   function kill() {
     child.kill("SIGKILL");
