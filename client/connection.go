@@ -59,6 +59,7 @@ type connection struct {
 	ctx    context.Context // ends when the connection has failed; the cause is the reason
 	cancel context.CancelCauseFunc
 
+	replied     atomic.Bool  // a reply has arrived since the latest tick
 	silentTicks atomic.Int64 // consecutive ticks in which a reply was due and nothing arrived
 	notReady    atomic.Bool  // the latest health check returned CLUSTERDOWN
 
@@ -73,10 +74,9 @@ type connection struct {
 	// Invariant: it is empty unless inWindow == window.
 	backlog []*call
 
-	inWindow int    // ordinary commands in unanswered
-	due      int    // commands in unanswered, other than polls
-	received uint64 // replies so far
-	polling  bool   // the server has open waits, so each write ends with a poll
+	inWindow int  // ordinary commands in unanswered
+	due      int  // commands in unanswered, other than polls
+	polling  bool // the server has open waits, so each write ends with a poll
 }
 
 func newConnection(ctx context.Context, addr string, socket *resp.Conn, onPoll func(reply any)) *connection {
@@ -237,7 +237,7 @@ func (c *connection) takeOldest() *call {
 	}
 
 	call := popFront(&c.unanswered)
-	c.received++
+	c.replied.Store(true)
 	if call.class != poll {
 		c.due--
 	}
@@ -262,15 +262,15 @@ func (c *connection) checkHealth() {
 	ping := &call{args: []any{"SEM.PING"}, class: immediate, onReply: c.onPing}
 
 	for elapsed := healthTick; ; elapsed += healthTick {
-		wasDue, receivedBefore := c.progress()
+		wasDue := c.replyIsDue()
 		select {
 		case <-ticker.C:
 		case <-c.ctx.Done():
 			return
 		}
 
-		_, received := c.progress()
-		if wasDue && received == receivedBefore {
+		replied := c.replied.Swap(false)
+		if wasDue && !replied {
 			c.silentTicks.Add(1)
 		} else {
 			c.silentTicks.Store(0)
@@ -286,11 +286,10 @@ func (c *connection) checkHealth() {
 	}
 }
 
-// progress returns whether a reply is due, and how many have arrived.
-func (c *connection) progress() (due bool, received uint64) {
+func (c *connection) replyIsDue() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.due > 0, c.received
+	return c.due > 0
 }
 
 // onPing tolerates one CLUSTERDOWN, because an election is over sooner than thousands of waits have moved.
