@@ -185,7 +185,7 @@ func (w *worker) handleAcquire(o *op, r semaphore.Reply, age time.Duration) {
 			w.revoke(o.Holder(), o.Ticket)
 		}
 	case queued:
-		o.wait.queued, o.wait.position, w.waiters[o.Ticket] = true, place.Position, o
+		o.wait.queued, o.wait.position, w.waiters[o.Ticket] = true, place.Arrival, o
 		w.startWaiting(o)
 	case granted:
 		w.deliver(o, g, age)

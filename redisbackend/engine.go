@@ -92,7 +92,7 @@ func (e *Engine) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	defer w.unlockAndSubmit()
 	revoke := script.Revoke{Holder: g.Holder, Ticket: g.Ticket.Number}
 	if keepPosition {
-		revoke.Position = g.Arrival
+		revoke.Arrival = g.Arrival
 	}
 	w.cleanup = append(w.cleanup, internalOp(revoke))
 }

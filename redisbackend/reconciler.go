@@ -104,9 +104,9 @@ func (r *reconciler) probe(ctx context.Context, names []string) (due []semaphore
 		return nil, err
 	}
 	pipe, layout, minScore := r.client.Pipeline(), r.env.layout, strconv.FormatInt(now.UnixMilli(), 10)
-	states, free, live := make([]*redis.StringCmd, len(names)), make([]*redis.IntCmd, len(names)), make([]*redis.IntCmd, len(names))
+	states, free, live := make([]*redis.SliceCmd, len(names)), make([]*redis.IntCmd, len(names)), make([]*redis.IntCmd, len(names))
 	for i, name := range names {
-		states[i] = pipe.HGet(ctx, layout.Meta(name), script.StateField)
+		states[i] = pipe.HMGet(ctx, layout.Meta(name), script.ProbeFields()...)
 		free[i] = pipe.LLen(ctx, layout.Permits(name))
 		live[i] = pipe.ZCount(ctx, layout.Holders(name), minScore, "inf")
 	}
@@ -115,7 +115,7 @@ func (r *reconciler) probe(ctx context.Context, names []string) (due []semaphore
 		return nil, err
 	}
 	for i, name := range names {
-		if (script.Probe{State: states[i].Val(), Free: free[i].Val(), Live: live[i].Val()}).NeedsMaintenance(now) {
+		if (script.Probe{Meta: states[i].Val(), Free: free[i].Val(), Live: live[i].Val()}).NeedsMaintenance(now) {
 			due = append(due, script.Maintain{Key: name})
 		}
 	}

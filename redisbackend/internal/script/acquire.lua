@@ -1,180 +1,291 @@
--- acquire.lua has the operations of a holder: acquire, release, renew, check and revoke.
+-- acquire.lua has SEM.ACQUIRE. Its request has these fields, of which the optional ones may be nil:
+--
+--   member, permits, lease_ms
+--   ticket, label, owner   unpacked from Call.requesters
+--   wait_ms, waited_ms     optional: the WAIT, and how much of it has passed
+--   capacity               optional: create the semaphore with this capacity if it does not exist
+--   default_capacity       optional: that capacity comes from the server's flag, not from the client
+--   max_waiters            optional: do not wait if the queue is this long
+--   fresh                  optional: take over the holder's grant or position
+--   requeued               optional: the server is sending a waiter again, so the limits of the queue do not apply
+--   server_full            optional: the server has reached --max-waiters-all
+--
+-- A holder has at most one grant or one waiter, so a retry never takes more permits.
 
-do
+local Acquire = {}
 
-local SUPERSEDED = 'SUPERSEDED a newer request from the same holder has replaced this one in the queue'
-local HOLDER_IN_USE = 'INUSE another process uses this holder ID; use a new HOLDER, or add FRESH to take it over'
-
--- reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH. A raw
--- holder gets a token and a slot.
-local function reacquire(g, ticket, permits, lease, label, owner, fresh)
-  if not fresh and not matches_owner(owner, g.owner) then return reject(HOLDER_IN_USE) end
-  if g.permits ~= permits then
-    return reject(format('CONFLICT this holder has %d permits under token %d, not %d', g.permits, g.token, permits))
+-- ensure_semaphore creates the semaphore if it has to and may. It returns an error message if the request cannot
+-- go on.
+local function ensure_semaphore(request)
+  if not Sem.exists and not request.capacity then
+    return Errors.NO_SEMAPHORE
   end
-  if g.ticket == ticket then return reply_grant(g, false) end
-  if not fresh and g.origin ~= RAW then
-    g.ticket = 0
-    write_grant(g)
-    return reply_grant(g, true)
+
+  if request.permits > Limits.MAX_PERMITS then
+    -- Prefer the error that cluster mode would give.
+    local capacity = Sem.exists and Sem.capacity or request.capacity
+    return Permits.size_error(request.permits, capacity)
+      or string.format(Errors.PERMITS_LIMIT, Limits.MAX_PERMITS, request.permits)
   end
-  local invalid = lease_error(lease)
-  if invalid then return reject(invalid) end
-  if g.origin == RAW then
-    ensure_slots(1)
-    g.origin, g.slot, sem.grants_immediate = IMMEDIATE, take_slots(1)[1], sem.grants_immediate + 1
-    add_to_totals(1, 1, IMMEDIATE)
-    ticket = 0 -- the holder is using the permit already, so it must not be revoked
+  if Sem.exists then
+    return nil
+  end
+
+  local too_large = Permits.size_error(request.permits, request.capacity)
+  if too_large then
+    return too_large
+  end
+  return Lifecycle.create({
+    capacity = request.capacity,
+    settings = {},
+    implicit = true,
+    provisional = not request.default_capacity,
+  })
+end
+
+-- reissue gives a grant a new token and a new lease.
+local function reissue(grant, request)
+  if grant.origin == Record.RAW then
+    Repair.ensure_slots(1)
+    grant.origin = Record.IMMEDIATE
+    grant.slot = Slots.take(1)[1]
+    grant.ticket = 0 -- the holder is using the permit already, so it must not be revoked
+    Grants.add_to_totals(grant, 1)
+    Sem.grants_immediate = Sem.grants_immediate + 1
   else
-    g.origin, sem.renewals, sem.held_total = REISSUED, sem.renewals + 1, sem.held_total + now - g.granted
+    grant.origin = Record.REISSUED
+    grant.ticket = request.ticket
+    Sem.renewals = Sem.renewals + 1
+    Sem.held_total_ms = Sem.held_total_ms + Call.now - grant.granted_at
   end
-  g.token, g.granted, g.ticket, g.label = take_tokens(1), now, ticket, label
-  g.owner = owner
-  restart_lease(g, lease)
-  reply_grant(g, false)
+
+  grant.token = Issuer.take_tokens(1)
+  grant.granted_at = Call.now
+  grant.label = request.label
+  grant.owner = request.owner
+  Leases.restart(grant, request.lease_ms)
 end
 
--- displace removes the earlier waiter of a holder in favor of the request with this ticket.
-local function displace(earlier, ticket)
-  remove_waiter(earlier)
-  if earlier.ticket ~= ticket then notify(earlier, ERROR, SUPERSEDED) end
+-- acquire_again answers a holder that has a grant.
+local function acquire_again(grant, request)
+  if not request.fresh and not Record.owner_matches(request, grant) then
+    return 'error', Errors.HOLDER_IN_USE
+  end
+  if grant.permits ~= request.permits then
+    return 'error', string.format(Errors.HOLDS_OTHER_PERMITS, grant.permits, grant.token, request.permits)
+  end
+
+  -- The server has sent the same request again.
+  if grant.ticket == request.ticket then
+    return 'grant', Grants.describe(grant)
+  end
+
+  -- A raw holder gets its first token here.
+  if request.fresh or grant.origin == Record.RAW then
+    local message = Leases.request_error(request.lease_ms)
+    if message then
+      return 'error', message
+    end
+    reissue(grant, request)
+    return 'grant', Grants.describe(grant)
+  end
+
+  -- The client has retried. From now on it may have the grant, so the first request must not revoke it.
+  grant.ticket = 0
+  Grants.write(grant)
+  local replay = Grants.describe(grant)
+  replay.replayed = true
+  return 'grant', replay
 end
 
--- queue_error explains why the queue cannot take another waiter, if it cannot.
-local function queue_error(options)
-  if caller.out_of_memory then
-    return OUT_OF_MEMORY
-  elseif sem.waiting >= caller.max_waiters then
-    return format('QUEUEFULL the queue has reached --max-waiters (%d)', caller.max_waiters)
-  elseif options.server_full then
-    return format('QUEUEFULL the total number of waiters has reached --max-waiters-all (%d)', caller.max_waiters_all)
+-- replace_error explains why a request must not replace its holder's earlier waiter, if it must not.
+local function replace_error(earlier, request)
+  if not earlier.absent then
+    if not request.fresh and not Record.owner_matches(request, earlier) then
+      return Errors.HOLDER_IN_USE
+    end
+    if earlier.permits ~= request.permits then
+      return string.format(Errors.AWAITS_OTHER_PERMITS, earlier.permits, request.permits)
+    end
+  end
+  if request.requeued and earlier.ticket ~= request.ticket then
+    return Errors.SUPERSEDED -- the client has retried since, so this request is the older one
+  end
+  return nil
+end
+
+-- replace removes a holder's earlier waiter.
+local function replace(earlier, request)
+  Waiters.remove(earlier)
+  if earlier.ticket ~= request.ticket then
+    Servers.notify(earlier, 'error', Errors.SUPERSEDED)
   end
 end
 
--- wait queues a request, in the position of the holder's earlier waiter if there is one.
-local function wait(member, ticket, permits, lease, label, owner, options, earlier)
-  local limit = min(options.max_waiters or FOREVER, sem.max_waiters > 0 and sem.max_waiters or FOREVER)
-  if sem.waiting >= limit and not options.requeued and (not earlier or earlier.parked) then
-    return reject(format('QUEUEFULL the queue has reached MAXWAITERS (%d)', limit))
+-- expects_smaller_capacity reports whether a client relies on a lower limit than the one that another client's
+-- acquire has set.
+local function expects_smaller_capacity(request)
+  if not request.capacity or request.default_capacity then
+    return false
+  end
+  return Sem.provisional == 1 and request.capacity < Sem.capacity
+end
+
+-- has_turn reports whether a request may take free permits without passing a waiter.
+local function has_turn(request, earlier)
+  if Sem.queued == 0 then
+    return true
+  end
+  local returns_to_position = earlier and request.wait_ms
+  return returns_to_position and Waiters.would_be_first(earlier)
+end
+
+-- count_alike returns how many of the next acquires of this run, including the current one, can be granted together.
+-- They have the same arguments and distinct holders, so they pass the same checks if these holders are new.
+local function count_alike(request)
+  if request.permits > 1 or Waiters.count() > 0 or request.index == request.last_index then
+    return 1
+  end
+  local last = math.min(request.last_index, request.index + Permits.available() - 1)
+  return 1 + Holders.count_new(Call.members, request.index + 1, last)
+end
+
+local function grant_now(request, earlier)
+  if Call.out_of_memory then
+    return 'error', Errors.OUT_OF_MEMORY
+  end
+
+  local count = count_alike(request)
+  if earlier then
+    replace(earlier, request)
+  end
+  local granted = Issuer.issue({
+    members = Call.members,
+    requesters = Call.requesters,
+    first = request.index,
+    count = count,
+    permits = request.permits,
+    lease_ms = request.lease_ms,
+    origin = Record.IMMEDIATE,
+  })
+  Sem.grants_immediate = Sem.grants_immediate + count
+
+  if count > 1 then
+    return 'grants', granted
   end
   if earlier then
-    displace(earlier, ticket)
+    granted.arrival = earlier.arrival -- a revoke returns the holder to its position
+  end
+  return 'grant', granted
+end
+
+-- queue_error explains why the queue cannot take a request, if it cannot.
+local function queue_error(request, earlier)
+  local keeps_length = earlier and not earlier.absent
+  if request.requeued or keeps_length then
+    return nil
+  end
+
+  local max_waiters = request.max_waiters or Util.FOREVER
+  if Sem.max_waiters > 0 then
+    max_waiters = math.min(max_waiters, Sem.max_waiters)
+  end
+  if Sem.queued >= max_waiters then
+    return string.format(Errors.MAXWAITERS_REACHED, max_waiters)
+  end
+
+  -- The remaining limits protect memory, and an absent waiter has its record already.
+  if earlier then
+    return nil
+  end
+  if Call.out_of_memory then
+    return Errors.OUT_OF_MEMORY
+  end
+  if Sem.queued >= Call.header.max_waiters then
+    return string.format(Errors.QUEUE_FULL, Call.header.max_waiters)
+  end
+  if request.server_full then
+    return string.format(Errors.SERVER_FULL, Call.header.max_waiters_all)
+  end
+  return nil
+end
+
+-- wait queues a request, in the position of its holder's earlier waiter if there is one.
+local function wait(request, earlier)
+  local message = queue_error(request, earlier)
+  if message then
+    return 'error', message
+  end
+
+  local began_at = Call.now - request.waited_ms
+  local waiter = {
+    member = request.member,
+    enqueued_at = began_at,
+    deadline_at = began_at + request.wait_ms,
+    lease_ms = request.lease_ms,
+    default_lease_ms = Call.header.default_lease_ms,
+    permits = request.permits,
+    server = Call.header.server,
+    ticket = request.ticket,
+    label = request.label,
+    owner = request.owner,
+  }
+  if earlier then
+    replace(earlier, request)
+    waiter.arrival = earlier.arrival
+    waiter.enqueued_at = earlier.enqueued_at
   else
-    local err = not options.requeued and queue_error(options)
-    if err then return reject(err) end
-    if sem.waiting + sem.parked >= caller.max_waiters then drop_oldest_parked() end
-    sem.last_position = sem.last_position + 1
-  end
-  local position = earlier and earlier.position or sem.last_position
-  enqueue({
-    member = member, server = caller.id, ticket = ticket, permits = permits, label = label, owner = owner,
-    lease = lease, default_lease = caller.default_lease, deadline = now - options.waited + options.wait,
-    position = position, enqueued = earlier and earlier.enqueued or now - options.waited,
-  })
-  heartbeat()
-  reply(QUEUED, position)
-end
-
--- grant_run grants an acquire, and those that follow it in its run as long as their holders are new and fit. It
--- returns their number. position is that of a returning holder, or 0.
-local function grant_run(first, last, permits, lease, position)
-  local n, limit = 1, permits == 1 and sem.parked == 0 and min(last - first + 1, free, sem.capacity - held) or 1
-  while n < limit and not cache[batch_members[first + n]] do n = n + 1 end
-  ensure_slots(n * permits)
-  local token, ends, slots = issue(batch_members, batch_requests, first, n, permits, lease, IMMEDIATE)
-  sem.grants_immediate = sem.grants_immediate + n
-  reply(n == 1 and GRANT or GRANT_RUN, token, remaining(ends), false, slots)
-  if n == 1 then reply(position) end
-  return n
-end
-
-local function relies_on_smaller_capacity(options)
-  return options.capacity and options.capacity < sem.capacity and sem.provisional == 1 and not options.default_capacity
-end
-
-local function precedes_queue(w) return call('ZCOUNT', QUEUE, '-inf', w.position) == 0 end
-
--- acquire grants permits, queues the request, or answers null. appendOptions in Go lists the options.
-function ops.acquire(member, permits, lease, options, _, index, last)
-  options = options or NONE
-  if sem.capacity == NONEXISTENT and not options.capacity then return reject(NO_SEMAPHORE) end
-  if permits > MAX_PERMITS then
-    return reject(size_error(permits, exists() and sem.capacity or options.capacity)
-      or format('ERR PERMITS must be 1 to %d in Redis mode, not %d', MAX_PERMITS, permits))
-  end
-  if sem.capacity == NONEXISTENT then
-    local err = size_error(permits, options.capacity)
-      or create(options.capacity, NONE, true, not options.default_capacity)
-    if err then return reject(err) end
+    if Waiters.count() >= Call.header.max_waiters then
+      Waiters.drop_oldest_absent()
+    end
+    Sem.last_arrival = Sem.last_arrival + 1
+    waiter.arrival = Sem.last_arrival
   end
 
-  local _, ticket, label, rest = unpack_record(REQUEST_RECORD, batch_requests[index])
-  local owner = decode_owner(batch_requests[index], rest)
-  local g = find(member, 0)
-  if g then return reacquire(g, ticket, permits, lease, label, owner, options.fresh) end
-  local earlier = get_waiter(member)
-  local queued = earlier and not earlier.parked
-  if queued and not options.fresh and not matches_owner(owner, earlier.owner) then return reject(HOLDER_IN_USE) end
-  if queued and earlier.permits ~= permits then
-    return reject(format('CONFLICT this holder is waiting for %d permits, not %d', earlier.permits, permits))
+  Waiters.enqueue(waiter)
+  Servers.heartbeat()
+  return 'queued', waiter.arrival
+end
+
+-- acquire grants permits, queues the request, or answers null.
+function Acquire.acquire(request)
+  local message = ensure_semaphore(request)
+  if message then
+    return 'error', message
   end
-  if earlier and options.requeued and earlier.ticket ~= ticket then return reject(SUPERSEDED) end
-  if queued and not options.wait then return reply(NULL) end
-  if not earlier and relies_on_smaller_capacity(options) then return reply(CAPACITY_CONFLICT, sem.capacity) end
-  local invalid = lease_error(lease) or size_error(permits, sem.capacity)
-  if invalid then return reject(invalid) end
+  request.ticket, request.label, request.owner = Record.decode_requester(Call.requesters[request.index])
 
-  if fits(permits) and (sem.waiting == 0 or earlier and options.wait and precedes_queue(earlier)) then
-    if caller.out_of_memory then return reject(OUT_OF_MEMORY) end
-    if earlier then displace(earlier, ticket) end
-    return grant_run(index, earlier and index or last, permits, lease, earlier and earlier.position or 0)
+  local grant = Grants.find(request.member, 0)
+  if grant then
+    return acquire_again(grant, request)
   end
-  if options.wait then return wait(member, ticket, permits, lease, label, owner, options, earlier) end
-  sem.refused = sem.refused + 1
-  reply(NULL)
-end
 
-function ops.release(member, token, owner)
-  local g = find(member, token)
-  if not g or not matches_owner(owner, g.owner) then return reply(NUMBER, 0) end
-  remove_grant(g)
-  sem.releases, sem.held_total, sem.last_used = sem.releases + 1, sem.held_total + now - g.granted, now
-  if token == 0 then return reply(RELEASED, g.token, g.label) end
-  reply(NUMBER, 1)
-end
-
-function ops.renew(member, token, lease)
-  local invalid = lease_error(lease)
-  if invalid then return reject(invalid) end
-  local g = find(member, token)
-  if not g then return reply(NUMBER, 0) end
-  g.ticket = 0
-  restart_lease(g, lease > 0 and lease or g.lease)
-  if g.ends < now then -- MAXHOLD was lowered and has passed
-    expire(g)
-    return reply(NUMBER, 0)
+  local earlier = Waiters.get(request.member)
+  if earlier then
+    message = replace_error(earlier, request)
+    if message then
+      return 'error', message
+    end
+    if not earlier.absent and not request.wait_ms then
+      return 'null' -- the holder is only asking whether its turn has come
+    end
+  elseif expects_smaller_capacity(request) then
+    return 'capacity_conflict', Sem.capacity
   end
-  sem.renewals = sem.renewals + 1
-  reply(NUMBER, remaining(g.ends))
-end
 
-function ops.check(member, token)
-  reply(NUMBER, token ~= 0 and find(member, token) and 1 or 0)
-end
-
--- revoke undoes an acquire whose client will never see the outcome. It answers 1 if there was a grant. Its holder
--- is then parked at the given position, unless that is 0.
-function ops.revoke(member, ticket, position)
-  local g, w = undelivered_grant(member, ticket), get_waiter(member)
-  if g then revoke(g) end
-  if g and position > 0 then
-    park({
-      member = member, server = '', ticket = ticket, permits = g.permits, label = '', owner = g.owner,
-      lease = 0, default_lease = 0, deadline = now, position = position, enqueued = now,
-    })
+  message = Leases.request_error(request.lease_ms) or Permits.size_error(request.permits, Sem.capacity)
+  if message then
+    return 'error', message
   end
-  if w and w.ticket == ticket then end_wait(w) end
-  reply(NUMBER, g and 1 or 0)
+
+  if Permits.fit(request.permits) and has_turn(request, earlier) then
+    return grant_now(request, earlier)
+  end
+  if request.wait_ms then
+    return wait(request, earlier)
+  end
+  Sem.refused = Sem.refused + 1
+  return 'null'
 end
 
-end
+return Acquire

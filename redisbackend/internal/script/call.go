@@ -5,8 +5,9 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
-	"strconv"
 	"time"
+
+	"github.com/tinylib/msgp/msgp"
 
 	"github.com/semserver/semserver/semaphore"
 )
@@ -44,28 +45,44 @@ type Caller struct {
 
 // Session encodes the calls of one server for one semaphore. It is not safe for concurrent use.
 type Session struct {
-	function, functionOOM any
-	command               []any   // FCALL with its keys, and room for four arguments
-	constants             encoder // the end of every header
+	caller        Caller
+	semaphore     string
+	channelPrefix string
+	function      string
+	functionOOM   string
+	command       []any // FCALL with its keys
 
-	// Buffers that Command reuses.
-	header, members, requests, runs encoder
-	inRun                           map[string]bool
+	// The five arguments of a call, which call.lua and main.lua describe. Command reuses these buffers.
+	header     []byte
+	members    []byte
+	tokens     []byte
+	requesters []byte
+	runs       []byte
+
+	// Scratch space for encodeRuns.
+	runRequest  []byte
+	nextRequest []byte
+	runHolders  map[string]bool
 }
 
 // NewSession returns the caller's session for a semaphore.
 func (c Caller) NewSession(name string) *Session {
-	s := &Session{function: c.Library.Name + "_call", functionOOM: c.Library.Name + "_call_oom", inRun: map[string]bool{}}
+	const arguments = 5
 	keys := c.Layout.keys(name, c.ID)
-	s.command = append(make([]any, 0, len(keys)+7), "FCALL", nil, len(keys))
+	command := make([]any, 0, 3+len(keys)+arguments)
+	command = append(command, "FCALL", nil, len(keys)) // Command fills in the function
 	for _, key := range keys {
-		s.command = append(s.command, key)
+		command = append(command, key)
 	}
-	s.constants = encoder{}.string(strconv.FormatInt(c.ReplyTTL.Milliseconds(), 10)).
-		string(c.ID).string(name).string(c.Layout.Channel("")).
-		duration(c.Limits.DefaultLease).duration(c.Limits.DefaultIdle).
-		int(int64(c.Limits.MaxWaiters)).int(int64(c.Limits.MaxWaitersAll)).int(int64(c.Limits.MaxSemaphores))
-	return s
+	return &Session{
+		caller:        c,
+		semaphore:     name,
+		channelPrefix: c.Layout.Channel(""),
+		function:      c.Library.Name + "_call",
+		functionOOM:   c.Library.Name + "_call_oom",
+		command:       command,
+		runHolders:    map[string]bool{},
+	}
 }
 
 // Command returns the Redis command for a call. It is valid until Command is called again.
@@ -74,125 +91,182 @@ func (s *Session) Command(c *Call) []any {
 	if c.OutOfMemory {
 		s.command[1] = s.functionOOM
 	}
-	s.members, s.requests = s.members[:0], s.requests[:0]
-	demand, onlyAcquires := int64(0), true
-	for i, op := range c.Ops {
-		s.members, s.requests = s.members.string(memberOf(op.Holder())), appendRequest(s.requests, i+1, op)
-		demand += op.demand()
-		_, isAcquire := op.Request.(semaphore.Acquire)
-		onlyAcquires = onlyAcquires && isAcquire
-	}
-	s.header = s.header[:0].uint(c.Number).int(c.Deadline).int(c.TokenFloor).uint(c.Acknowledged).int(demand).bool(onlyAcquires)
-	s.header = append(s.header, s.constants...)
+	s.encodeHeader(c)
+	s.encodeColumns(c.Ops)
 	s.encodeRuns(c.Ops)
-	return append(s.command, []byte(s.header), []byte(s.members), []byte(s.requests), []byte(s.runs))
+	return append(s.command, s.header, s.members, s.tokens, s.requesters, s.runs)
 }
 
-// encodeRuns compresses consecutive operations with equal arguments and distinct holders into runs.
+// encodeHeader encodes Call.header of call.lua.
+func (s *Session) encodeHeader(c *Call) {
+	demand := int64(0)
+	onlyAcquires := true
+	for _, op := range c.Ops {
+		demand += op.demand()
+		if _, isAcquire := op.Request.(semaphore.Acquire); !isAcquire {
+			onlyAcquires = false
+		}
+	}
+
+	limits := &s.caller.Limits
+	s.header = appendMap(s.header[:0], fields{
+		{"number", c.Number},
+		{"deadline_at", c.Deadline},
+		{"token_floor", c.TokenFloor},
+		{"acknowledged", c.Acknowledged},
+
+		// These two are hints that let the library skip reads.
+		{"demand", demand},
+		{"only_acquires", onlyAcquires},
+
+		{"server", s.caller.ID},
+		{"semaphore", s.semaphore},
+		{"channel_prefix", s.channelPrefix},
+		{"reply_ttl_ms", s.caller.ReplyTTL},
+		{"default_lease_ms", limits.DefaultLease},
+		{"default_idle_ms", limits.DefaultIdle},
+		{"max_waiters", limits.MaxWaiters},
+		{"max_waiters_all", limits.MaxWaitersAll},
+		{"max_semaphores", limits.MaxSemaphores},
+	})
+}
+
+// encodeColumns encodes the arguments that usually differ from one operation to the next. Redis decodes a whole
+// column in one call of C code.
+func (s *Session) encodeColumns(ops []*Op) {
+	s.members = s.members[:0]
+	s.tokens = s.tokens[:0]
+	s.requesters = s.requesters[:0]
+	for _, op := range ops {
+		s.members = msgp.AppendString(s.members, memberOf(op.Holder()))
+		s.tokens = msgp.AppendInt64(s.tokens, op.token())
+		s.requesters = appendRequester(s.requesters, op)
+	}
+}
+
+// appendRequester appends the ticket, label and owner of an Acquire, packed like REQUESTER in record.lua. The library
+// can then copy them into the grant's record as they are.
+func appendRequester(b []byte, op *Op) []byte {
+	r, isAcquire := op.Request.(semaphore.Acquire)
+	if !isAcquire {
+		return msgp.AppendBool(b, false)
+	}
+	packed := make([]byte, 0, 128)
+	packed = binary.LittleEndian.AppendUint64(packed, math.Float64bits(float64(op.Ticket)))
+	packed = binary.LittleEndian.AppendUint16(packed, uint16(len(r.Label)))
+	packed = append(packed, r.Label...)
+	packed = binary.LittleEndian.AppendUint16(packed, uint16(len(r.Owner)))
+	packed = append(packed, r.Owner...)
+	return msgp.AppendStringFromBytes(b, packed)
+}
+
+// encodeRuns encodes the other arguments, once for each run of operations that share them.
 func (s *Session) encodeRuns(ops []*Op) {
 	s.runs = s.runs[:0]
-	first, next := make(encoder, 0, 128), make(encoder, 0, 128)
 	for len(ops) > 0 {
-		first = appendOp(first[:0], ops[0])
-		n := 1
-		for ; n < len(ops) && bytes.Equal(first, appendOp(next, ops[n])); n++ {
-			if s.inRun[ops[n-1].Holder()] = true; s.inRun[ops[n].Holder()] {
-				break
-			}
+		s.runRequest = appendRequest(s.runRequest[:0], ops[0])
+		length := s.runLength(ops, s.runRequest)
+		s.runs = msgp.AppendInt(s.runs, length)
+		s.runs = append(s.runs, s.runRequest...)
+		ops = ops[length:]
+	}
+}
+
+// runLength returns how many of the first ops have the same request as ops[0], and distinct holders.
+func (s *Session) runLength(ops []*Op, request []byte) int {
+	clear(s.runHolders)
+	s.runHolders[ops[0].Holder()] = true
+
+	for length := 1; length < len(ops); length++ {
+		holder := ops[length].Holder()
+		s.nextRequest = appendRequest(s.nextRequest[:0], ops[length])
+		if s.runHolders[holder] || !bytes.Equal(s.nextRequest, request) {
+			return length
 		}
-		clear(s.inRun)
-		s.runs, ops = append(s.runs.int(int64(n)), first...), ops[n:]
+		s.runHolders[holder] = true
 	}
+	return len(ops)
 }
 
-// ownerMark is OWNER_MARK of holders.lua.
-const ownerMark = 0xC1
-
-// appendRequest encodes the ticket, label and owner of an Acquire as they are stored: a REQUEST_RECORD of
-// holders.lua, and an OWNER_RECORD if there is an owner.
-func appendRequest(e encoder, index int, op *Op) encoder {
-	r, ok := op.Request.(semaphore.Acquire)
-	if !ok {
-		return e.unused(1)
-	}
-	record := binary.LittleEndian.AppendUint16(make([]byte, 0, 64), uint16(index))
-	record = binary.LittleEndian.AppendUint64(record, math.Float64bits(float64(op.Ticket)))
-	record = binary.LittleEndian.AppendUint16(record, uint16(len(r.Label)))
-	record = append(record, r.Label...)
-	if r.Owner != "" {
-		record = append(record, ownerMark)
-		record = binary.LittleEndian.AppendUint16(record, uint16(len(r.Owner)))
-		record = append(record, r.Owner...)
-	}
-	return e.bytes(record)
-}
-
-// appendOp encodes the name of a function in the Lua table ops, and four arguments.
-func appendOp(e encoder, op *Op) encoder {
+// appendRequest appends the argument of an operation's Lua function. The field "op" selects that function from
+// OPERATIONS in main.lua.
+func appendRequest(b []byte, op *Op) []byte {
 	switch r := op.Request.(type) {
 	case semaphore.Acquire:
-		return appendOptions(e.string("acquire").int(r.Permits).duration(r.Lease), op, &r).unused(1)
+		return appendAcquire(b, op, &r)
 	case semaphore.Release:
-		return e.string("release").int(r.Token).string(r.Owner).unused(2)
+		return appendMap(b, fields{{"op", "release"}, {"owner", r.Owner}})
 	case semaphore.Renew:
-		return e.string("renew").int(r.Token).duration(r.Lease).unused(2)
+		return appendMap(b, fields{{"op", "renew"}, {"lease_ms", r.Lease}})
 	case semaphore.Check:
-		return e.string("check").int(r.Token).unused(3)
+		return appendMap(b, fields{{"op", "check"}})
 	case semaphore.Cancel:
-		return e.string("cancel").string(r.Owner).unused(3)
-	case semaphore.Create:
-		return e.string("create").int(r.Capacity).settings(r.Settings).int(r.MinToken).bool(r.IfAbsent)
-	case semaphore.Resize:
-		return e.string("resize").int(r.Capacity).settings(r.Settings).unused(2)
-	case semaphore.Delete:
-		return e.string("delete").bool(r.Force).unused(3)
-	case semaphore.Reconcile:
-		return e.string("reconcile").bool(r.Adopt).int(r.Capacity).unused(2)
-	case semaphore.Inspect:
-		return e.string("info").unused(4)
-	case semaphore.Holders:
-		return e.string("holders").uint(r.Cursor).int(int64(r.Count)).unused(2)
-	case semaphore.Waiters:
-		return e.string("waiters").uint(r.Cursor).int(int64(r.Count)).unused(2)
-	case Leave:
-		return e.string("leave").uint(r.Ticket).duration(r.Waited).bool(r.KeepPosition).unused(1)
-	case Revoke:
-		return e.string("revoke").uint(r.Ticket).uint(r.Position).unused(2)
+		return appendMap(b, fields{{"op", "cancel"}, {"owner", r.Owner}})
 	case semaphore.Position:
-		return e.string("position").unused(4)
-	case Maintain:
-		return e.string("maintain").unused(4)
+		return appendMap(b, fields{{"op", "position"}})
+	case Leave:
+		return appendMap(b, fields{
+			{"op", "leave"},
+			{"ticket", r.Ticket},
+			{"waited_ms", r.Waited},
+			{"keep_position", r.KeepPosition},
+		})
+	case Revoke:
+		return appendMap(b, fields{{"op", "revoke"}, {"ticket", r.Ticket}, {"arrival", r.Arrival}})
+	case semaphore.Create:
+		return appendMap(b, fields{
+			{"op", "create"},
+			{"capacity", r.Capacity},
+			{"settings", r.Settings},
+			{"min_token", r.MinToken},
+			{"if_absent", r.IfAbsent},
+		})
 	case Recreate:
-		return e.string("recreate").int(r.Capacity).settings(r.Settings).bool(r.Implicit).bool(r.Provisional)
+		return appendMap(b, fields{
+			{"op", "recreate"},
+			{"capacity", r.Capacity},
+			{"settings", r.Settings},
+			{"implicit", r.Implicit},
+			{"provisional", r.Provisional},
+		})
+	case semaphore.Resize:
+		return appendMap(b, fields{{"op", "resize"}, {"capacity", r.Capacity}, {"settings", r.Settings}})
+	case semaphore.Delete:
+		return appendMap(b, fields{{"op", "delete"}, {"force", r.Force}})
+	case Maintain:
+		return appendMap(b, fields{{"op", "maintain"}})
+	case semaphore.Reconcile:
+		return appendMap(b, fields{{"op", "reconcile"}, {"adopt", r.Adopt}, {"capacity", r.Capacity}})
+	case semaphore.Inspect:
+		return appendMap(b, fields{{"op", "info"}})
+	case semaphore.Holders:
+		return appendMap(b, fields{{"op", "holders"}, {"cursor", r.Cursor}, {"count", r.Count}})
+	case semaphore.Waiters:
+		return appendMap(b, fields{{"op", "waiters"}, {"cursor", r.Cursor}, {"count", r.Count}})
 	case nil:
-		return e.string("skip").unused(4)
+		return appendMap(b, fields{{"op", "skip"}})
+	default:
+		panic(fmt.Sprintf("script: unknown request type %T", op.Request))
 	}
-	panic(fmt.Sprintf("script: unknown request type %T", op.Request))
 }
 
-// appendOptions encodes the optional arguments of an acquire as a map, or as false if there are none.
-func appendOptions(e encoder, op *Op, r *semaphore.Acquire) encoder {
-	options, n := make(encoder, 0, 96), uint32(0)
-	if r.Wait > 0 {
-		options, n = options.string("wait").duration(r.Wait).string("waited").int(op.Waited.Milliseconds()), n+2
-	}
-	if r.Create && !op.Requeued {
-		options, n = options.string("capacity").int(r.Capacity), n+1
-	}
-	if r.MaxWaiters > 0 {
-		options, n = options.string("max_waiters").int(r.MaxWaiters), n+1
-	}
-	flag := func(name string, set bool) {
-		if set {
-			options, n = options.string(name).bool(true), n+1
-		}
-	}
-	flag("default_capacity", r.DefaultCapacity)
-	flag("fresh", r.NewToken && !op.Requeued)
-	flag("requeued", op.Requeued)
-	flag("server_full", op.ServerFull)
-	if n == 0 {
-		return e.bool(false)
-	}
-	return append(e.mapHeader(n), options...)
+// appendAcquire appends the request that acquire.lua describes.
+func appendAcquire(b []byte, op *Op, r *semaphore.Acquire) []byte {
+	waits := r.Wait > 0
+	// CAPACITY and FRESH have had their effect when the request was first queued.
+	firstAttempt := !op.Requeued
+
+	return appendMap(b, fields{
+		{"op", "acquire"},
+		{"permits", r.Permits},
+		{"lease_ms", r.Lease},
+		{"wait_ms", &semaphore.OptionalDuration{Set: waits, Value: r.Wait}},
+		{"waited_ms", &semaphore.OptionalInt{Set: waits, Value: op.Waited.Milliseconds()}},
+		{"capacity", &semaphore.OptionalInt{Set: r.Create && firstAttempt, Value: r.Capacity}},
+		{"default_capacity", r.DefaultCapacity},
+		{"max_waiters", &semaphore.OptionalInt{Set: r.MaxWaiters > 0, Value: r.MaxWaiters}},
+		{"fresh", r.NewToken && firstAttempt},
+		{"requeued", op.Requeued},
+		{"server_full", op.ServerFull},
+	})
 }

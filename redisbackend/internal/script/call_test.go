@@ -95,22 +95,77 @@ func TestHolderCannotNameAnInternalMember(t *testing.T) {
 	a.wantPermits(0, 3)
 }
 
-func TestStateOfAnotherVersionIsRejected(t *testing.T) {
+func TestUnknownFormatIsRejected(t *testing.T) {
 	a, _ := setup(t, 1)
-	a.raw("HSET", "k:meta", StateField, "sem0")
+	a.raw("HSET", "k:meta", "format", 2)
 	a.call.Number++
-	if _, err := a.send(a.call); err == nil || !strings.Contains(err.Error(), "incompatible version") {
-		t.Errorf("got %v, want an error about the version", err)
+	if _, err := a.send(a.call); err == nil || !strings.Contains(err.Error(), "k:meta has a format") {
+		t.Errorf("got %v, want an error about the format", err)
 	}
 }
 
-func TestStateWithoutMaxWaitersIsRead(t *testing.T) {
-	a, _ := setup(t, 2)
+// docs/redis.md promises these fields to operators.
+func TestSettingsAreReadableWithHGETALL(t *testing.T) {
+	a := newFixture(t).server("a")
+	wantFields := func(want map[string]string) {
+		t.Helper()
+		meta := a.redis.HGetAll(t.Context(), "k:meta").Val()
+		for name, value := range want {
+			if meta[name] != value {
+				t.Errorf("%s is %q, want %q", name, meta[name], value)
+			}
+		}
+	}
+
+	a.want("nil", semaphore.Create{Capacity: 0})
+	wantFields(map[string]string{"format": "1", "capacity": "0", "lease_ms": ""})
+
+	a.do(semaphore.Resize{Capacity: 8, Settings: semaphore.Settings{
+		Lease:      semaphore.Some(time.Second),
+		MaxLease:   semaphore.Some(2 * time.Second),
+		MaxHold:    semaphore.Some(3 * time.Second),
+		Quarantine: semaphore.Some(4 * time.Second),
+		Idle:       semaphore.Some(5 * time.Second),
+		MaxWaiters: semaphore.SomeInt(6),
+	}})
+	wantFields(map[string]string{
+		"capacity":      "8",
+		"lease_ms":      "1000",
+		"max_lease_ms":  "2000",
+		"max_hold_ms":   "3000",
+		"quarantine_ms": "4000",
+		"idle_ms":       "5000",
+		"max_waiters":   "6",
+	})
+
+	a.want("1", semaphore.Delete{})
+	wantFields(map[string]string{"format": "1", "capacity": "", "lease_ms": ""})
+}
+
+func TestIssuerRefusesToExceedTheCapacity(t *testing.T) {
+	a, _ := setup(t, 1)
 	a.want("x@0", acquire("x"))
-	state := a.raw("HGET", "k:meta", StateField).(string)
-	a.raw("HSET", "k:meta", StateField, state[:len(state)-8])
-	a.want("y@1", acquire("y"))
-	a.equal(a.info().Settings, semaphore.Settings{})
+
+	// Plant the bug that the assertion is there for.
+	broken := strings.Replace(a.library.Source, "Permits.fit(request.permits) and ", "", 1)
+	a.raw("FUNCTION", "LOAD", "REPLACE", withTestClock(broken))
+	a.call.Number++
+	a.call.Ops = []*Op{{Request: acquire("y"), Ticket: 99}}
+	if _, err := a.send(a.call); err == nil || !strings.Contains(err.Error(), "exceed the capacity") {
+		t.Errorf("got %v, want a failed assertion", err)
+	}
+	a.wantPermits(0, 1)
+}
+
+func TestTruncatedReplyIsAnError(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.do(acquire("x"), acquire("y"), wait("z"), release("x"), semaphore.Inspect{}, semaphore.Holders{Count: 9})
+	stored := a.redis.Do(t.Context(), append(a.session.Command(&a.call), a.now.UnixMicro())...).Val().(string)
+	for length := 1; length < len(stored); length++ {
+		if _, err := ParseReply(stored[:length], a.call.Ops); err == nil {
+			t.Fatalf("the first %d of %d bytes were accepted", length, len(stored))
+		}
+	}
 }
 
 func TestHoldersAreListedOnceAtAnySize(t *testing.T) {
@@ -132,7 +187,7 @@ func TestHoldersAreListedOnceAtAnySize(t *testing.T) {
 
 func TestACLCheckCoversEveryCommand(t *testing.T) {
 	acl, _ := sources.ReadFile("acl.lua")
-	used := regexp.MustCompile(`\bcall(?:_with)?\('(\w+)'`).FindAllStringSubmatch(NewLibrary().Source, -1)
+	used := regexp.MustCompile(`(?:redis\.call|Util\.variadic)\('(\w+)'`).FindAllStringSubmatch(NewLibrary().Source, -1)
 	for _, match := range used {
 		if !strings.Contains(string(acl), " "+match[1]+" = ") {
 			t.Errorf("acl.lua does not list %s", match[1])
@@ -154,7 +209,7 @@ func BenchmarkCall(b *testing.B) {
 			if command == "EVALSHA" {
 				_, code, _ := strings.Cut(a.library.Source, "\n")
 				code, _, _ = strings.Cut(code, "redis.register_function")
-				a.session.command[0], a.session.function = command, a.raw("SCRIPT", "LOAD", code+"return handle(KEYS, ARGV) end")
+				a.session.command[0], a.session.function = command, a.raw("SCRIPT", "LOAD", code+"return handle(KEYS, ARGV) end").(string)
 			}
 			for b.Loop() {
 				a.want("x@0 1", acquire("x"), release("x"))

@@ -1,28 +1,24 @@
 // Package script is the part of Redis mode that runs inside Redis: a Lua function library, the encoding of its
-// calls and replies, and the key layout. It does no I/O.
+// calls (call.go) and replies (reply.go), and the names of its keys (layout.go). It does no I/O.
 //
-// # Keys
+// # Reading the Lua
 //
-// The keys of a semaphore start with the prefix and its name, such as "sem:api:".
+// Start at the end of main.lua. Each file is a module, and its header describes the keys that it owns and their
+// invariants. keys.lua says which module owns which key. A module uses only those above it:
 //
-//	permits       List    one element per free permit (shared with raw clients)
-//	holders       ZSET    one member per held permit, by the time it becomes free (shared with raw clients)
-//	queue         ZSET    waiting holders, by position
-//	meta          Hash    settings and counters; heartbeat and outbox of each server with waiters
-//	grants        Hash    holder -> token, slots and lease
-//	slots         ZSET    free slots below the highest one in use
-//	leases        ZSET    holders by the end of their lease, only with QUARANTINE
-//	waiters       Hash    holder -> its request
-//	parked        ZSET    disconnected waiters, by the time they lose their position
-//	reserved      List    free permits that a server has taken from the public List for the queue
-//	reply:SERVER  String  number and reply of that server's last call; expires soon
+//	basics      util, keys, call, reply, errors
+//	storage     sem, permits, slots, record, holders
+//	grants      grants, leases, repair, issuer
+//	the queue   waiters, servers, queue
+//	upkeep      lifecycle, housekeeping
+//	operations  acquire, holding, waiting, admin, inspect
+//	entry       main, acl
 //
-// # A call
+// # Changing the Lua
 //
-// Start reading at main.lua. A call loads the semaphore, expires what is due, delivers the caller's outbox,
-// executes a batch of operations, and stores the changes. It uses only Redis's clock. It stops when its work budget
-// is spent, and the server sends the remaining operations again.
+// A new setting is a line in Sem.SETTINGS (sem.lua) and a line in settingFields (msgpack.go). Any other number that
+// must outlive a call is a line in FIELDS (sem.lua).
 //
-// To add a command, define a function in the Lua table ops, encode its arguments in call.go, and decode its result
-// in reply.go. List any new Redis command in acl.lua.
+// A new operation is a function in OPERATIONS (main.lua) and a case in appendRequest (call.go). A new kind of result
+// is a case in decoder.result (reply.go). A new Redis command belongs in acl.lua.
 package script

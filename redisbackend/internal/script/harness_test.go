@@ -30,8 +30,17 @@ func newFixture(t testing.TB) *fixture {
 	f.redis = redis.NewClient(&redis.Options{Addr: redisd.Run(t).Addr, Protocol: 2, ReadTimeout: -1})
 	t.Cleanup(func() { f.redis.Close() })
 	f.layout, _ = NewLayout("", TagAuto, false)
-	f.raw("FUNCTION", "LOAD", strings.Replace(f.library.Source, "call('TIME')", "{0, argv[#argv]}", 1))
+	f.raw("FUNCTION", "LOAD", withTestClock(f.library.Source))
 	return f
+}
+
+// withTestClock makes the library take the time from an extra last argument, in microseconds.
+func withTestClock(source string) string {
+	return strings.NewReplacer(
+		"local LIBRARY =", "local test_clock\nlocal LIBRARY =",
+		"Keys.bind(keys)\n  local header", "test_clock = arguments[#arguments]\n  Keys.bind(keys)\n  local header",
+		"redis.call('TIME')", "{0, test_clock}",
+	).Replace(source)
 }
 
 // raw sends a command straight to Redis.

@@ -10,7 +10,8 @@ const hashSlots = 16384
 // hashTag returns the part of a key that Redis Cluster hashes.
 func hashTag(key string) string {
 	_, rest, _ := strings.Cut(key, "{")
-	if tag, _, closed := strings.Cut(rest, "}"); closed && tag != "" {
+	tag, _, closed := strings.Cut(rest, "}")
+	if closed && tag != "" {
 		return tag
 	}
 	return key
@@ -18,11 +19,16 @@ func hashTag(key string) string {
 
 // hashSlot returns the slot of a key: its CRC-16/XMODEM, as in the Redis Cluster specification.
 func hashSlot(key string) int {
+	const polynomial = 0x1021
 	var crc uint16
 	for _, b := range []byte(hashTag(key)) {
 		crc ^= uint16(b) << 8
 		for range 8 {
-			crc = crc<<1 ^ 0x1021*(crc>>15)
+			carry := crc&0x8000 != 0
+			crc <<= 1
+			if carry {
+				crc ^= polynomial
+			}
 		}
 	}
 	return int(crc) % hashSlots
@@ -31,7 +37,8 @@ func hashSlot(key string) int {
 // tagsBySlot returns a short hash tag for each slot: the first number in base 36 that hashes to it.
 func tagsBySlot() []string {
 	tags := make([]string, hashSlots)
-	for n, missing := uint64(0), hashSlots; missing > 0; n++ {
+	missing := hashSlots
+	for n := uint64(0); missing > 0; n++ {
 		tag := strconv.FormatUint(n, 36)
 		if slot := hashSlot(tag); tags[slot] == "" {
 			tags[slot] = tag

@@ -1,147 +1,160 @@
--- holders.lua is a write-back cache of HOLDERS and GRANTS. Operations work on one grant at a time, yet a whole
--- batch costs Redis two reads and at most four writes.
+-- holders.lua is a write-back cache of two keys. Operations work on one grant at a time, yet a whole batch costs
+-- Redis two reads and at most four writes.
 --
--- A grant is a table with these fields:
+-- Keys.holders is a ZSET with one member per held permit, scored by the time at which the permit becomes free.
+-- Keys.grants is a Hash from the member of a grant's first permit to its record.
 --
---   member   its name in HOLDERS and GRANTS
---   score    when its permits become free: the end of the lease plus QUARANTINE
---   ends, lease, granted   the end and the length of the lease, and the time of the grant
---   token, permits, label
---   owner    the OWNER of its request, or ''
---   slot, more_slots       the lowest slot, and the others in MessagePack
---   ticket   the request that may still revoke it; 0 once a client is known to have it
---   origin   one of the constants below
+-- Raw clients change Keys.holders directly, so it is the source of truth:
 --
--- Raw clients change HOLDERS directly, so HOLDERS is the source of truth. A member without a record is a raw holder.
--- A record whose member is gone or has another score is stale, and has the actual score, if any, in raw_score.
+--   - A member without a record is a raw holder.
+--   - A record whose member is gone or has another score is stale. Its grant gets the field stale, and the member's
+--     actual score, if there is one, in raw_score. Grants.resolve_stale deals with it.
 
-local IMMEDIATE, WAITED, REISSUED, QUARANTINED, RAW = 1, 2, 3, 4, 5
+local Holders = {}
 
--- A record has three parts, followed by its owner and more_slots. Go encodes the last part and the owner. Grants that
--- are issued together share the first part. They usually share the second too, because it is relative to the request's
--- index in its batch.
-local TERMS_RECORD = '<ddddHB'  -- score, ends, lease, granted, permits, origin
-local FENCE_RECORD = '<di'      -- token - index, slot - index
-local REQUEST_RECORD = '<HdHc0' -- index, ticket, label
-local GRANT_RECORD = TERMS_RECORD .. FENCE_RECORD .. REQUEST_RECORD
-
--- Most records have no owner, and spend no byte on it. OWNER_MARK never starts a value in MessagePack, so more_slots
--- cannot be mistaken for an owner.
-local OWNER_MARK = 0xC1
-local OWNER_RECORD = '<BHc0' -- OWNER_MARK, owner
-
--- cache maps a member to its grant, to its record if this call has written it, or to false if this call has
--- removed it.
+-- cache maps a member to its grant if this call has read it, to its record if this call has written it, and to
+-- false if this call has removed it.
 local cache
 
-local reset_holders, raw_grant, encode_grant, prefetch, cached, put_member, remove_member, store_holders
-local encode_owner, decode_owner, matches_owner
+-- The arguments of the pending commands. The lists are reused by later calls, because growing new ones is slow,
+-- so only their first values are valid.
+local scores = {}   -- for ZADD: score, member, ...
+local records = {}  -- for HSET: member, record, ...
+local write_length  -- of both
+local removals = {} -- for ZREM and HDEL
+local removal_length
 
-do
-
--- Pending writes and removals, and the lengths of their lists. Reusing the lists is faster than growing new ones.
-local zadd_args, hset_args, written = {}, {}, 0
-local removals, removed = {}, 0
-
-function reset_holders() cache, written, removed = {}, 0, 0 end
-
-function raw_grant(member, score)
-  return {
-    member = member, score = score, ends = score, lease = 0, granted = now, permits = 1, origin = RAW,
-    ticket = 0, label = '', owner = '', token = 0, slot = -1,
-  }
+-- reset empties the cache, and drops the pending writes.
+function Holders.reset()
+  cache = {}
+  write_length = 0
+  removal_length = 0
 end
 
-function encode_owner(owner)
-  if owner == '' then return '' end
-  return pack_record(OWNER_RECORD, OWNER_MARK, #owner, owner)
-end
-
--- decode_owner returns the owner at a position of a record, or '', and the position after it.
-function decode_owner(record, position)
-  if position > #record or string.byte(record, position) ~= OWNER_MARK then return '', position end
-  local _, owner, following = unpack_record(OWNER_RECORD, record, position)
-  return owner, following
-end
-
--- matches_owner reports whether a request may act on a grant or waiter. A request without an owner always may.
-function matches_owner(requested, stored) return requested == '' or requested == stored end
-
-local function decode_grant(member, record)
-  local score, ends, lease, granted, permits, origin, token, slot, index, ticket, label, rest =
-    unpack_record(GRANT_RECORD, record)
-  local owner, slots_start = decode_owner(record, rest)
-  return {
-    member = member, score = score, ends = ends, lease = lease, granted = granted, permits = permits, origin = origin,
-    ticket = ticket, label = label, owner = owner, token = token + index, slot = slot + index,
-    more_slots = permits > 1 and string.sub(record, slots_start),
-  }
-end
-
-function encode_grant(g)
-  return pack_record(GRANT_RECORD, g.score, g.ends, g.lease, g.granted, g.permits, g.origin,
-    g.token, g.slot, 0, g.ticket, #g.label, g.label) .. encode_owner(g.owner) .. (g.more_slots or '')
-end
-
-local function any(list)
-  for i = 1, #list do
-    if list[i] then return true end
+local function any(values)
+  for i = 1, #values do
+    if values[i] then
+      return true
+    end
   end
+  return false
 end
 
--- prefetch loads a list of members into the cache. With expect_new, it reads no scores if none of the members has
--- a record and the totals show no raw holder.
-function prefetch(members, expect_new)
-  for offset = 0, #members - 1, 2000 do
-    local last = min(offset + 2000, #members)
-    local records = call('HMGET', GRANTS, unpack(members, offset + 1, last))
-    if expect_new and held == sem.granted_permits and not any(records) then return end
-    local scores = call('ZMSCORE', HOLDERS, unpack(members, offset + 1, last))
-    for i = 1, #records do
-      local record, score = records[i], scores[i]
-      if record or score then
-        local member, actual = members[offset + i], score and score + 0
-        local g = record and decode_grant(member, record) or raw_grant(member, actual)
-        if g.score ~= actual then g.stale, g.raw_score = true, actual end
-        if cache[member] == nil then cache[member] = g end
+local function prefetch_range(members, first, last, expect_new)
+  local found_records = redis.call('HMGET', Keys.grants, unpack(members, first, last))
+  local no_raw_holders = Permits.held == Sem.granted_permits
+  if expect_new and no_raw_holders and not any(found_records) then
+    return -- none of them can have a score
+  end
+
+  local found_scores = redis.call('ZMSCORE', Keys.holders, unpack(members, first, last))
+  for i = 1, #found_records do
+    local member = members[first + i - 1]
+    local record = found_records[i]
+    local score = found_scores[i] and tonumber(found_scores[i])
+    local is_cached = cache[member] ~= nil -- the cache is newer than Redis
+
+    if record and not is_cached then
+      local grant = Record.decode(member, record)
+      if grant.score ~= score then
+        grant.stale = true
+        grant.raw_score = score
       end
+      cache[member] = grant
+    elseif score and not is_cached then
+      cache[member] = Record.raw(member, score)
     end
   end
 end
 
--- cached returns the grant of a member that has been prefetched, if it has one.
-function cached(member)
-  local g = cache[member]
-  if g and not g.member then return decode_grant(member, g) end -- g is a record
-  return g
-end
-
-function put_member(member, score, record)
-  local first, second = written + 1, written + 2
-  zadd_args[first], zadd_args[second] = score, member
-  hset_args[first], hset_args[second] = member, record
-  cache[member], written = record, second
-end
-
-function remove_member(member)
-  cache[member], removed = false, removed + 1
-  removals[removed] = member
-end
-
-function store_holders()
-  if written > 0 then
-    call_with('ZADD', HOLDERS, zadd_args, written)
-    call_with('HSET', GRANTS, hset_args, written)
+-- prefetch reads a list of members into the cache. expect_new is a hint that they probably hold nothing.
+function Holders.prefetch(members, expect_new)
+  for first = 1, #members, Util.MAX_ARGUMENTS do
+    local last = math.min(first + Util.MAX_ARGUMENTS - 1, #members)
+    prefetch_range(members, first, last, expect_new)
   end
-  for i = removed, 1, -1 do
-    if cache[removals[i]] then removals[i], removed = removals[removed], removed - 1 end -- written again since
-  end
-  if removed > 0 then
-    call_with('ZREM', HOLDERS, removals, removed)
-    call_with('HDEL', GRANTS, removals, removed)
-  end
-  if written + removed > 4 * BUDGET then zadd_args, hset_args, removals = {}, {}, {} end -- after a rebuild
-  written, removed = 0, 0
 end
 
+-- load reads one member into the cache, unless it is there.
+function Holders.load(member)
+  if cache[member] == nil then
+    prefetch_range({member}, 1, 1, false)
+  end
 end
+
+-- get returns the grant of a member that has been read, if it has one. The grant may be stale or expired.
+function Holders.get(member)
+  local entry = cache[member]
+  if type(entry) == 'string' then
+    return Record.decode(member, entry)
+  end
+  return entry
+end
+
+-- count_new returns how many members in a row, from first to at most last, have no grant. They must have been read.
+function Holders.count_new(members, first, last)
+  for i = first, last do
+    if cache[members[i]] then
+      return i - first
+    end
+  end
+  return last - first + 1
+end
+
+-- put adds or replaces a member and its record. score is a string.
+function Holders.put(member, score, record)
+  local length = write_length
+  scores[length + 1] = score
+  scores[length + 2] = member
+  records[length + 1] = member
+  records[length + 2] = record
+  write_length = length + 2
+  cache[member] = record
+end
+
+-- remove removes a member and its record.
+function Holders.remove(member)
+  removal_length = removal_length + 1
+  removals[removal_length] = member
+  cache[member] = false
+end
+
+-- make_raw removes only the record of a member, and returns the raw holder that is left. It overrides a pending
+-- removal.
+function Holders.make_raw(member, score)
+  redis.call('HDEL', Keys.grants, member)
+  cache[member] = Record.raw(member, score)
+  return cache[member]
+end
+
+function Holders.store()
+  if write_length > 0 then
+    Util.variadic('ZADD', Keys.holders, scores, write_length)
+    Util.variadic('HSET', Keys.grants, records, write_length)
+  end
+
+  -- The removals run last, so they must leave out the members that have come back since.
+  local gone = 0
+  for i = 1, removal_length do
+    local member = removals[i]
+    if not cache[member] then
+      gone = gone + 1
+      removals[gone] = member
+    end
+  end
+  if gone > 0 then
+    Util.variadic('ZREM', Keys.holders, removals, gone)
+    Util.variadic('HDEL', Keys.grants, removals, gone)
+  end
+
+  -- Do not keep the memory that a rebuild of a large semaphore has needed.
+  if write_length + removal_length > 4 * Call.BUDGET then
+    scores = {}
+    records = {}
+    removals = {}
+  end
+  write_length = 0
+  removal_length = 0
+end
+
+return Holders

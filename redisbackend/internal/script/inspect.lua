@@ -1,96 +1,169 @@
--- inspect.lua answers SEM.INFO, SEM.HOLDERS and SEM.WAITERS.
+-- inspect.lua answers SEM.INFO, SEM.HOLDERS and SEM.WAITERS. It reads ranges of Keys.holders, so it first stores
+-- the pending writes of the call.
 
-do
+local Inspect = {}
 
--- live_grants returns the grants that clients hold among a list of members.
-local function live_grants(members)
-  prefetch(members)
-  local list = {}
-  for _, member in ipairs(members) do
-    local g = not first_member_of(member) and find(member, 0)
-    if g and g.origin ~= QUARANTINED then list[#list + 1] = g end
-  end
-  return list
+-- Up to MAX_SORTED held permits, holders are listed in the order of their tokens, and the cursor is the next sort
+-- key. Beyond that, sorting would block Redis, so they are listed with ZSCAN and its cursor.
+local MAX_SORTED = 2000
+
+-- MIN_SORT_KEY tells the two kinds of cursors apart. Tokens are far above it, and the cursors of ZSCAN are below.
+local MIN_SORT_KEY = 2 ^ 32
+local MAX_SORT_KEY = 2 ^ 53
+
+local function is_leased(grant)
+  return grant ~= nil and grant.origin ~= Record.QUARANTINED
 end
 
--- next_expiry returns when the next lease ends. Quarantined permits have no lease, and are skipped.
-local function next_expiry()
-  local first = FOREVER
-  budget = budget - sem.quarantined
-  for _, key in ipairs({HOLDERS, LEASES}) do
-    for _, member in ipairs(call('ZRANGE', key, 0, min(sem.quarantined, BUDGET))) do
-      local g = fetch(first_member_of(member) or member)
-      if g and g.origin ~= QUARANTINED then
-        first = min(first, g.ends)
-        break
+-- first_expiry returns when the first lease in Keys.holders or Keys.leases ends.
+local function first_expiry(key)
+  -- Quarantined permits have no lease, so read enough members to get past them.
+  local members = redis.call('ZRANGE', key, 0, math.min(Sem.quarantined_permits, Call.BUDGET))
+  for _, member in ipairs(members) do
+    local grant = Grants.fetch(Grants.parent_of(member) or member)
+    if is_leased(grant) then
+      return grant.expires_at
+    end
+  end
+  return Util.FOREVER
+end
+
+function Inspect.info()
+  if not Sem.exists then
+    return 'error', Errors.NO_SEMAPHORE
+  end
+  Holders.store()
+
+  -- This comes first, because it may expire grants.
+  Call.spend(Sem.quarantined_permits)
+  local next_expiry_at = math.min(first_expiry(Keys.holders), first_expiry(Keys.leases))
+  local first_waiter = Waiters.first()
+
+  return 'info', {
+    usage = Permits.usage(),
+    quarantined = Sem.quarantined_permits,
+    missing = Permits.missing(),
+    surplus = Permits.free - Permits.available(),
+    fencing_rows = math.max(Sem.capacity, Slots.fencing_rows()),
+    holders = math.max(0, Permits.held - Sem.extra_permits - Sem.quarantined_permits),
+    waiters = Sem.queued,
+    oldest_wait_ms = first_waiter and Call.since(first_waiter.enqueued_at) or 0,
+    next_expiry_ms = Call.remaining(next_expiry_at),
+    last_token = Sem.last_token,
+    settings = Sem.copy(Sem.SETTINGS, {}),
+    counters = Sem.copy(Sem.COUNTERS, {}),
+  }
+end
+
+-- leased_grants returns the grants that clients hold among a list of members.
+local function leased_grants(members)
+  Holders.prefetch(members)
+  Call.spend(#members)
+
+  local grants = {}
+  for _, member in ipairs(members) do
+    if not Grants.parent_of(member) then
+      local grant = Grants.find(member, 0)
+      if is_leased(grant) then
+        grants[#grants + 1] = grant
       end
     end
   end
-  return first
+  return grants
 end
 
-function ops.info()
-  if not exists() then return reject(NO_SEMAPHORE) end
-  store_holders()
-  local expiry, first = next_expiry(), first_waiter()
-  local surplus = max(0, free - max(0, sem.capacity - held))
-  reply_usage(INFO)
-  reply(sem.quarantined, missing(), surplus, max(sem.capacity, slot_rows()), max(0, held - sem.extra - sem.quarantined))
-  reply(sem.waiting, first and max(0, now - first.enqueued) or 0, remaining(expiry), sem.last_token)
-  reply_settings()
-  reply(sem.grants_immediate, sem.grants_waited, sem.refused, sem.wait_timeouts, sem.wait_total)
-  reply(sem.releases, sem.renewals, sem.expirations, sem.reconciled, sem.held_total)
-end
-
--- Up to MAX_SORTED permits, holders are listed in the order of their tokens. Beyond that, sorting would block
--- Redis, so they are listed with ZSCAN. Its cursors are below MIN_SORT_KEY.
-local MAX_SORTED, MIN_SORT_KEY = 2000, 2 ^ 32
-
-local function sorted_holders(cursor, n)
-  local list = {}
-  for _, g in ipairs(live_grants(call('ZRANGE', HOLDERS, 0, -1))) do
-    -- Raw holders have no token. They come last, ordered by a hash of their name.
-    g.sort_key = g.token > 0 and g.token or 2 ^ 53 - tonumber(string.sub(redis.sha1hex(g.member), 1, 12), 16)
-    if g.sort_key >= cursor then list[#list + 1] = g end
+-- sort_key orders grants by token. Raw holders have none, and come last, ordered by a hash of their name.
+local function sort_key(grant)
+  if grant.token > 0 then
+    return grant.token
   end
-  table.sort(list, function(a, b) return a.sort_key < b.sort_key end)
-  budget = budget - held
-  return {unpack(list, 1, min(n, #list))}, #list > n and list[n + 1].sort_key or 0
+  local hash = string.sub(redis.sha1hex(grant.member), 1, 12)
+  return MAX_SORT_KEY - tonumber(hash, 16)
 end
 
-local function scanned_holders(cursor, n)
-  local page, members = call('ZSCAN', HOLDERS, cursor, 'COUNT', n), {}
-  for i = 1, #page[2], 2 do members[#members + 1] = page[2][i] end
-  budget = budget - #members
-  return live_grants(members), page[1] + 0
-end
-
-local function holder_page(cursor, n)
-  if cursor > 0 and cursor < MIN_SORT_KEY then return scanned_holders(cursor, n) end
-  -- A sorted listing starts over only if the semaphore has grown a lot since its first page.
-  if held > (cursor == 0 and MAX_SORTED or 2 * MAX_SORTED) then return scanned_holders(0, n) end
-  return sorted_holders(cursor, n)
-end
-
-function ops.holders(_, cursor, n)
-  if not exists() then return reject(NO_SEMAPHORE) end
-  store_holders()
-  local list, next_cursor = holder_page(cursor, n)
-  reply(HOLDER_PAGE, next_cursor, #list)
-  for _, g in ipairs(list) do
-    reply(g.member, g.token, g.slot, g.permits)
-    reply(remaining(g.ends), max(0, now - g.granted), g.label)
+local function sorted_page(cursor, count)
+  local remaining = {}
+  for _, grant in ipairs(leased_grants(redis.call('ZRANGE', Keys.holders, 0, -1))) do
+    grant.sort_key = sort_key(grant)
+    if grant.sort_key >= cursor then
+      remaining[#remaining + 1] = grant
+    end
   end
-end
+  table.sort(remaining, function(a, b)
+    return a.sort_key < b.sort_key
+  end)
 
-function ops.waiters(_, cursor, n)
-  if not exists() then return reject(NO_SEMAPHORE) end
-  local list, next_cursor = list_waiters(cursor, n)
-  budget = budget - #list
-  reply(WAITER_PAGE, next_cursor, #list)
-  for _, w in ipairs(list) do
-    reply(w.member, w.permits, max(0, now - w.enqueued), max(0, w.deadline - now), w.label)
+  if #remaining <= count then
+    return remaining, 0
   end
+  return {unpack(remaining, 1, count)}, remaining[count + 1].sort_key
 end
 
+local function scanned_page(cursor, count)
+  local next_cursor, members_and_scores = unpack(redis.call('ZSCAN', Keys.holders, cursor, 'COUNT', count))
+  local members = {}
+  for i = 1, #members_and_scores, 2 do
+    members[#members + 1] = members_and_scores[i]
+  end
+  return leased_grants(members), tonumber(next_cursor)
 end
+
+-- holder_page returns about count grants, and the cursor of the next page, or 0.
+local function holder_page(cursor, count)
+  local is_scanning = cursor > 0 and cursor < MIN_SORT_KEY
+  if is_scanning then
+    return scanned_page(cursor, count)
+  end
+
+  -- A sorted listing that has begun starts over as a scan only if the semaphore has grown a lot since.
+  local max_sorted = cursor == 0 and MAX_SORTED or 2 * MAX_SORTED
+  if Permits.held > max_sorted then
+    return scanned_page(0, count)
+  end
+  return sorted_page(cursor, count)
+end
+
+-- holders takes cursor and count.
+function Inspect.holders(request)
+  if not Sem.exists then
+    return 'error', Errors.NO_SEMAPHORE
+  end
+  Holders.store()
+
+  local grants, next_cursor = holder_page(request.cursor, request.count)
+  local rows = {}
+  for i, grant in ipairs(grants) do
+    rows[i] = {
+      member = grant.member,
+      token = grant.token,
+      slot = grant.slot,
+      permits = grant.permits,
+      remaining_ms = Call.remaining(grant.expires_at),
+      held_ms = Call.since(grant.granted_at),
+      label = grant.label,
+    }
+  end
+  return 'holders', {rows = rows, next_cursor = next_cursor}
+end
+
+-- waiters takes cursor and count. The cursor is an arrival number.
+function Inspect.waiters(request)
+  if not Sem.exists then
+    return 'error', Errors.NO_SEMAPHORE
+  end
+
+  local waiters, next_cursor = Waiters.page(request.cursor, request.count)
+  local rows = {}
+  for i, waiter in ipairs(waiters) do
+    rows[i] = {
+      member = waiter.member,
+      permits = waiter.permits,
+      waited_ms = Call.since(waiter.enqueued_at),
+      remaining_ms = math.max(0, waiter.deadline_at - Call.now),
+      label = waiter.label,
+    }
+  end
+  return 'waiters', {rows = rows, next_cursor = next_cursor}
+end
+
+return Inspect

@@ -18,26 +18,39 @@ const (
 // Layout names keys and channels. It is immutable.
 type Layout struct {
 	prefix     string
-	tagged     bool
-	registries []string
+	tagged     bool     // names are wrapped in braces
+	registries []string // one key, or one for each hash slot
 }
 
 // NewLayout returns the layout for a key prefix. It rejects settings that cannot work on a Redis Cluster.
 func NewLayout(prefix string, tagging Tagging, cluster bool) (*Layout, error) {
-	l := &Layout{prefix: prefix, tagged: tagging == TagAlways || tagging == TagAuto && cluster}
-	switch {
-	case tagging != TagAuto && tagging != TagAlways && tagging != TagNever:
-		return nil, fmt.Errorf("hash tags must be %s, %s or %s, not %q", TagAuto, TagAlways, TagNever, tagging)
-	case !cluster || hashTag(prefix) != prefix:
-		l.registries = []string{prefix + ":registry"}
-	case strings.Contains(prefix, "{"):
-		return nil, fmt.Errorf("prefix %q has a brace but no complete hash tag such as {app}", prefix)
-	case !l.tagged:
-		return nil, fmt.Errorf("the keys of a semaphore must share a slot on a Redis Cluster; use hash tags %s, or a prefix such as {app}", TagAuto)
+	l := &Layout{prefix: prefix}
+	switch tagging {
+	case TagAuto:
+		l.tagged = cluster
+	case TagAlways:
+		l.tagged = true
+	case TagNever:
+		l.tagged = false
 	default:
-		for _, tag := range tagsBySlot() {
-			l.registries = append(l.registries, prefix+"{"+tag+"}:registry")
-		}
+		return nil, fmt.Errorf("hash tags must be %s, %s or %s, not %q", TagAuto, TagAlways, TagNever, tagging)
+	}
+
+	// A hash tag in the prefix puts all keys into one slot.
+	prefixHasTag := hashTag(prefix) != prefix
+	if !cluster || prefixHasTag {
+		l.registries = []string{prefix + ":registry"}
+		return l, nil
+	}
+
+	if strings.Contains(prefix, "{") {
+		return nil, fmt.Errorf("prefix %q has a brace but no complete hash tag such as {app}", prefix)
+	}
+	if !l.tagged {
+		return nil, fmt.Errorf("the keys of a semaphore must share a slot on a Redis Cluster; use hash tags %s, or a prefix such as {app}", TagAuto)
+	}
+	for _, tag := range tagsBySlot() {
+		l.registries = append(l.registries, prefix+"{"+tag+"}:registry")
 	}
 	return l, nil
 }
@@ -48,7 +61,7 @@ func (l *Layout) Permits(name string) string { return l.stem(name) + "permits" }
 // Holders returns the key of a semaphore's ZSET of holders.
 func (l *Layout) Holders(name string) string { return l.stem(name) + "holders" }
 
-// Meta returns the key of the Hash with a semaphore's state.
+// Meta returns the key of the Hash with a semaphore's settings and counters.
 func (l *Layout) Meta(name string) string { return l.stem(name) + "meta" }
 
 // Reserved returns the key of the List of free permits that are set aside for a semaphore's queue.
@@ -64,13 +77,23 @@ func (l *Layout) ReconcilerLock() string { return l.prefix + ":reconciler" }
 // Channel returns the channel on which a server receives the names of semaphores with events in its outbox.
 func (l *Layout) Channel(server string) string { return l.prefix + ":wake:" + server }
 
-// keys returns the keys of a call, in the order that main.lua expects.
+// keys returns the keys of a call, in the order of LAYOUT in keys.lua.
 func (l *Layout) keys(name, server string) []string {
 	stem := l.stem(name)
 	return []string{
-		l.Permits(name), l.Holders(name), l.Meta(name), stem + "grants", stem + "slots", stem + "leases",
-		stem + "queue", stem + "waiters", stem + "parked", l.Reserved(name),
-		l.registries[hashSlot(stem)%len(l.registries)], stem + "reply:" + server,
+		l.Permits(name),
+		l.Reserved(name),
+		l.Meta(name),
+		l.Holders(name),
+		stem + "grants",
+		stem + "leases",
+		stem + "slots",
+		stem + "queue",
+		stem + "absent",
+		stem + "waiters",
+		stem + "servers",
+		l.registries[hashSlot(stem)%len(l.registries)],
+		stem + "reply:" + server,
 	}
 }
 
@@ -85,3 +108,21 @@ func (l *Layout) stem(name string) string {
 	}
 	return l.prefix + "{" + name + "}:"
 }
+
+// Members of the ZSET of holders that start with internalPrefix are extra or quarantined permits; see
+// grants.lua. A holder that happens to start with it is escaped.
+const (
+	internalPrefix = "\x00semserver:"
+	escapePrefix   = internalPrefix + "="
+)
+
+// memberOf returns a holder's name in the ZSET of holders.
+func memberOf(holder string) string {
+	if strings.HasPrefix(holder, internalPrefix) {
+		return escapePrefix + holder
+	}
+	return holder
+}
+
+// holderOf is the inverse of memberOf.
+func holderOf(member string) string { return strings.TrimPrefix(member, escapePrefix) }

@@ -18,8 +18,17 @@ const (
 //go:embed *.lua
 var sources embed.FS
 
-// files lists the Lua files in the order in which they are concatenated. Each uses only those before it.
-const files = "prelude state slots holders grants rebuild outbox queue admin acquire inspect reconcile main acl"
+// modules lists the Lua files that return a table. Each can use those before it.
+const modules = `
+	util keys call reply errors
+	sem permits slots record holders
+	grants leases repair issuer
+	waiters servers queue
+	lifecycle housekeeping
+	acquire holding waiting admin inspect`
+
+// entryPoints lists the Lua files that register functions with Redis.
+const entryPoints = "main acl"
 
 // Library is the Redis function library. It is immutable.
 type Library struct {
@@ -31,17 +40,32 @@ type Library struct {
 
 // NewLibrary assembles the library.
 func NewLibrary() *Library {
-	code := fmt.Appendf(nil, "local MAX_CAPACITY, MAX_PERMITS, PARK_TIME = %d, %d, %d\n",
+	code := fmt.Appendf(nil, "local Limits = {MAX_CAPACITY = %d, MAX_PERMITS = %d, HANG_UP_GRACE_MS = %d}\n",
 		MaxCapacity, MaxPermits, semaphore.HangUpGrace.Milliseconds())
-	for file := range strings.FieldsSeq(files) {
-		text, err := sources.ReadFile(file + ".lua")
-		if err != nil {
-			panic(err) // the files are embedded
-		}
-		code = append(code, text...)
+
+	// Redis has no require. A function around each file does the same: it keeps the file's local variables private,
+	// and gives it its own limit of 200.
+	for file := range strings.FieldsSeq(modules) {
+		module := strings.ToUpper(file[:1]) + file[1:]
+		code = fmt.Appendf(code, "local %s = (function()\n%send)()\n", module, readSource(file))
 	}
+	for file := range strings.FieldsSeq(entryPoints) {
+		code = fmt.Appendf(code, "do\n%send\n", readSource(file))
+	}
+
 	name := fmt.Sprintf("semserver_%.6x", sha256.Sum256(code))
-	return &Library{Name: name, Source: fmt.Sprintf("#!lua name=%s\nlocal LIBRARY = %[1]q\n%s", name, code)}
+	return &Library{
+		Name:   name,
+		Source: fmt.Sprintf("#!lua name=%s\nlocal LIBRARY = %q\n%s", name, name, code),
+	}
+}
+
+func readSource(file string) []byte {
+	text, err := sources.ReadFile(file + ".lua")
+	if err != nil {
+		panic(err) // the files are embedded
+	}
+	return text
 }
 
 // CheckACL returns a command that fails with NOPERM if the user lacks a permission that the library needs.

@@ -1,148 +1,241 @@
--- main.lua executes a call: a batch of operations on one semaphore from one server.
-
-do
-
--- skip replaces an operation that its client has given up on, when the call is sent again.
-function ops.skip() reply(NULL) end
-
-local function load(state, own_record)
-  results, results_length, budget, reclaimed = {nil, nil, nil, nil, nil, nil, nil, nil}, 0, BUDGET, 0 -- preallocated
-  expired, more_parked_due = nil, false
-  if state then decode_state(state) else reset_state(0) end
-  load_permits()
-  reset_holders()
-  reset_slots()
-  servers = {[caller.id] = own_record and decode_server(own_record)}
-  left_for_raw = sem.streak >= MAX_STREAK and 1 or 0
-end
-
-local function store(state)
-  store_slots() -- first, because SLOTS has not been read and could have the wrong type
-  store_holders()
-  store_permits(sem.waiting > 0 and left_for_raw == 0)
-  local encoded_state = (exists() or sem.last_token > 0) and encode_state()
-  local fields = encoded_state ~= state and {'state', encoded_state} or {}
-  store_servers(fields)
-  call_with('HSET', META, fields)
-  if #fields > 0 and not exists() then call('PEXPIRE', META, TOMBSTONE_TTL) end
-end
-
--- run_ops executes operations until the budget is spent. The server sends the others again.
+-- main.lua executes a call. Start reading here, at the end of the file.
 --
--- A run is a sequence of operations that differ only in their holders. It takes six values in runs: its length,
--- the name of the operation, and four arguments. The operation's function also gets its index in the batch and the
--- last index of the run. If it has executed more than one operation, it returns how many.
-local function run_ops(runs)
-  if sem.waiting > 0 then grant_waiters() end
+-- Each file of the library is a module: it returns a table, which later files know by the file's name with a capital
+-- letter. library.go lists them, and defines the table Limits. A module's variables outlive a call, so every call
+-- starts by resetting them.
+--
+-- A call loads the semaphore, does the housekeeping, delivers the caller's events, executes the operations, and
+-- stores the changes. Redis has no rollback, so most writes wait for that last step.
+--
+-- Keys.reply is a String with the number, the time and the reply of the caller's last call. It expires soon.
+
+-- OPERATIONS maps the field op of a request to its function. The function returns its result, as the arguments
+-- of Reply.add.
+local OPERATIONS = {
+  acquire = Acquire.acquire,
+
+  release = Holding.release,
+  renew = Holding.renew,
+  check = Holding.check,
+
+  cancel = Waiting.cancel,
+  position = Waiting.position,
+  leave = Waiting.leave,
+  revoke = Waiting.revoke,
+
+  create = Admin.create,
+  recreate = Admin.recreate,
+  resize = Admin.resize,
+  delete = Admin.delete,
+  maintain = Admin.maintain,
+  reconcile = Admin.reconcile,
+
+  info = Inspect.info,
+  holders = Inspect.holders,
+  waiters = Inspect.waiters,
+}
+
+-- skip replaces an operation that its client has given up on, when a call is sent again.
+function OPERATIONS.skip()
+  return 'null'
+end
+
+local LAST_CALL = '<dd' -- the start of Keys.reply: number, executed_at
+
+local function load()
+  Reply.begin()
+  Permits.load()
+  Slots.reset()
+  Holders.reset()
+  Holders.prefetch(Call.members, Call.header.only_acquires)
+  Servers.load()
+  Queue.begin()
+  Housekeeping.begin()
+end
+
+local function store()
+  Slots.store() -- first, because its key may not have been read, and fails here if it has the wrong type
+  Holders.store()
+
+  local queue_wants_permits = Sem.queued > 0 and Queue.left_to_raw_clients == 0
+  Permits.store(queue_wants_permits)
+
+  Servers.store()
+  Sem.store() -- last, because the others change its fields
+end
+
+-- run_operations executes operations until the budget is spent. The server sends the others again.
+--
+-- A run is a sequence of operations that differ only in their entries in Call.members, tokens and requesters. It
+-- takes two values in runs: its length, and the request that its operations share.
+local function run_operations(runs)
+  Queue.serve()
+
   local index = 1
-  for i = 1, #runs, 6 do
-    local length, name, a, b, c, d = unpack(runs, i, i + 5)
-    local op, last = ops[name], index + length - 1
-    while index <= last do
-      if budget <= 0 then return end
-      index = index + (op(batch_members[index], a, b, c, d, index, last) or 1)
-      if sem.waiting > 0 then grant_waiters() end
+  for i = 1, #runs, 2 do
+    local request = runs[i + 1]
+    local operation = OPERATIONS[request.op]
+    local last_index = index + runs[i] - 1
+    request.last_index = last_index
+
+    while index <= last_index do
+      if Call.budget <= 0 then
+        return
+      end
+      request.index = index
+      request.member = Call.members[index]
+      request.token = Call.tokens[index]
+
+      local kind, value, second_value = operation(request)
+      Reply.add(kind, value, second_value)
+      if kind == 'grants' then
+        index = index + #value.slots -- an acquire has granted the following ones too, with one slot each
+      else
+        index = index + 1
+      end
+
+      if Sem.queued > 0 then
+        Queue.serve()
+      end
     end
   end
 end
 
--- reply_schedule tells the caller when the semaphore needs another call, and whether raw clients compete with the queue.
-local function reply_schedule()
-  local member, score = unpack(call('ZRANGE', HOLDERS, '0', '0', 'WITHSCORES'))
-  -- After leaving a permit to raw clients, the next call takes it back if none of them wanted it.
-  local at_once = budget <= 0 or more_parked_due or sem.prune_from > 0 or left_for_raw > 0 and free > 0
-  local raw_clients = held > sem.granted_permits or missing() > 0
-  if not raw_clients and member and sem.last_audit == now then -- a stale record can hide a raw holder
-    raw_clients = not call('HGET', GRANTS, first_member_of(member) or member)
+-- has_raw_holders reports whether raw clients hold permits. first_member is the first of Keys.holders, or nil.
+local function has_raw_holders(first_member)
+  if Permits.held > Sem.granted_permits or Permits.missing() > 0 then
+    return true
   end
-  reply(SCHEDULE, at_once and 0 or remaining((score or FOREVER) + 1), raw_clients)
+
+  -- In the totals, a stale record can hide a raw holder. Take a sample with each audit.
+  if first_member and Sem.last_audit_at == Call.now then
+    return not redis.call('HGET', Keys.grants, Grants.parent_of(first_member) or first_member)
+  end
+  return false
 end
 
-local function reply_expired(leases)
-  reply(EXPIRED, reclaimed, #leases)
-  for _, values in ipairs(leases) do
-    for _, value in ipairs(values) do reply(value) end
+-- report_schedule tells the caller when the semaphore needs another call, and whether raw clients compete with
+-- the queue.
+local function report_schedule()
+  local work_is_left = Call.budget <= 0 or Call.unfinished
+  if Sem.queued == 0 and not work_is_left then
+    return
+  end
+
+  local first_member, first_score = unpack(redis.call('ZRANGE', Keys.holders, '0', '0', 'WITHSCORES'))
+  Reply.fields.raw_clients = has_raw_holders(first_member)
+
+  -- If no raw client takes the permit that this call has left to them, the next call takes it back.
+  local left_a_permit = Queue.left_to_raw_clients > 0 and Permits.free > 0
+  if work_is_left or left_a_permit or Sem.prune_from > 0 then
+    Reply.fields.next_call_ms = 0
+  elseif first_score then
+    -- A permit is held up to and including the millisecond of its score.
+    Reply.fields.next_call_ms = Call.remaining(tonumber(first_score) + 1)
   end
 end
 
--- execute runs a call for the first time and returns its reply. previous is the number of the caller's last call.
-local function execute(argv, previous)
-  local meta = call('HMGET', META, 'state', server_field(caller.id))
-  if meta[1] and string.sub(meta[1], 1, #FORMAT) ~= FORMAT then
-    return redis.error_reply('ERR ' .. META .. ' was written by an incompatible version of semserver; see CHANGELOG.md')
+-- may_have_lost_waiters reports whether the caller has to queue its waiters again. They are certainly queued only if
+-- Redis remembers the last call that the caller has seen answered, and has not evicted it.
+local function may_have_lost_waiters(last_number)
+  local caller = Servers.caller()
+  return last_number ~= Call.header.acknowledged or not caller or caller.evicted
+end
+
+-- execute runs a call for the first time, and returns its encoded reply.
+local function execute(runs, last_number)
+  local caller_has_waiters = Call.header.acknowledged > 0
+  load()
+
+  if caller_has_waiters then
+    Servers.excuse_outage()
   end
-  load(meta[1], meta[2])
-  batch_members, batch_requests = {unpack_message(argv[2])}, {unpack_message(argv[3])}
-  prefetch(batch_members, caller.only_acquires)
+  if Sem.exists then
+    Housekeeping.run()
+  end
+  Servers.deliver_outbox()
 
-  local own, has_waiters = servers[caller.id], caller.acknowledged > 0
-  if own and has_waiters then extend_heartbeats(own) end
-  if exists() then housekeep() end
-  if own then deliver_outbox() end
-  -- The caller's waiters are certainly queued only if Redis remembers its last call and has not evicted it.
-  own = servers[caller.id]
-  local resync = has_waiters and (previous ~= caller.acknowledged or not own or own.evicted)
-  if has_waiters then heartbeat() end
-  if resync then reply(RESYNC) else run_ops({unpack_message(argv[4])}) end
-  store(meta[1])
+  local resync = false
+  if caller_has_waiters then
+    resync = may_have_lost_waiters(last_number)
+    Servers.heartbeat()
+  end
+  if resync then
+    Reply.fields.resync = true -- no operation may pass the waiters that are coming back
+  else
+    run_operations(runs)
+  end
+  store()
 
-  if servers[caller.id] and exists() then reply_config(CONFIG) end
-  if sem.waiting > 0 or budget <= 0 or more_parked_due then reply_schedule() end
-  if expired or reclaimed > 0 then reply_expired(expired or NONE) end
-  return cmsgpack.pack(results)
+  if Sem.exists and Servers.caller() then
+    Reply.fields.config = Sem.config() -- in case Redis loses the semaphore
+  end
+  if Housekeeping.reclaimed > 0 then
+    Reply.fields.reclaimed = Housekeeping.reclaimed
+  end
+  report_schedule()
+  return Reply.encode()
 end
 
 -- execute_once makes calls idempotent, like the client sessions of the Raft thesis (section 6.3). It returns the
--- age of the reply followed by the reply, or an empty string for a call that is late and did nothing.
-local function execute_once(argv)
-  local number, deadline, token_floor, reply_ttl
-  number, deadline, token_floor, caller.acknowledged, caller.demand, caller.only_acquires,
-    reply_ttl, caller.id, caller.semaphore, caller.channel_prefix,
-    caller.default_lease, caller.default_idle, caller.max_waiters, caller.max_waiters_all, caller.max_semaphores =
-    unpack_message(argv[1])
-  local time = call('TIME')
-  local micros = time[1] * 1e6 + time[2]
-  now, caller.token_floor = (micros - micros % 1000) / 1000, max(token_floor, micros)
+-- age of the reply in milliseconds, followed by the reply. For a call that is late and has done nothing, it returns
+-- an empty string.
+local function execute_once(header, members, tokens, requesters, runs, out_of_memory)
+  Call.begin(header, out_of_memory)
 
-  local previous, stored = 0, call('GET', LAST_REPLY)
-  if stored then
-    local executed, body
-    previous, executed, body = unpack_record('<dd', stored)
-    if previous == number then return cmsgpack.pack(max(0, now - executed)) .. string.sub(stored, body) end
+  local last_number = 0
+  local last_call = redis.call('GET', Keys.reply)
+  if last_call then
+    local number, executed_at, rest = struct.unpack(LAST_CALL, last_call)
+    if number == Call.header.number then
+      return cmsgpack.pack(Call.since(executed_at)) .. string.sub(last_call, rest)
+    end
+    last_number = number
   end
-  if previous > number or now > deadline then return '' end
+  if last_number > Call.header.number or Call.now > Call.header.deadline_at then
+    return ''
+  end
 
-  local body = execute(argv, previous)
-  if type(body) == 'table' then return body end
-  call('SET', LAST_REPLY, pack_record('<dd', number, now) .. body, 'PX', reply_ttl)
-  return '\0' .. body
+  local format_is_known = Sem.load()
+  if not format_is_known then
+    return redis.error_reply('ERR ' .. Keys.meta .. ' has a format that this version of semserver cannot read')
+  end
+  Call.decode_batch(members, tokens, requesters)
+  local reply = execute({cmsgpack.unpack(runs)}, last_number)
+
+  last_call = struct.pack(LAST_CALL, Call.header.number, Call.now) .. reply
+  redis.call('SET', Keys.reply, last_call, 'PX', Util.decimal(Call.header.reply_ttl_ms))
+  return cmsgpack.pack(0) .. reply
 end
 
-local KEY_TYPES = {'list', 'zset', 'hash', 'hash', 'zset', 'zset', 'zset', 'hash', 'zset', 'list', 'zset', 'string'}
+local function handle(keys, arguments, out_of_memory)
+  Keys.bind(keys)
+  local header, members, tokens, requesters, runs = unpack(arguments)
+  local ok, result = pcall(execute_once, header, members, tokens, requesters, runs, out_of_memory)
+  if ok then
+    return result
+  end
 
-local function handle(keys, argv, out_of_memory)
-  if not call then bind() end
-  PERMITS, HOLDERS, META, GRANTS, SLOTS, LEASES, QUEUE, WAITERS, PARKED, RESERVED, REGISTRY, LAST_REPLY = unpack(keys)
-  caller.out_of_memory = out_of_memory
-  local ok, result = pcall(execute_once, argv)
-  if ok then return result end
-  -- Redis's WRONGTYPE error does not name the key.
-  for i, key in ipairs(keys) do
-    local actual = call('TYPE', key).ok
-    if actual ~= 'none' and actual ~= KEY_TYPES[i] then
-      return redis.error_reply('WRONGTYPE key ' .. key .. ' is a ' .. actual .. ', not a ' .. KEY_TYPES[i])
-    end
+  -- A key of the wrong type is the one failure that a user can cause and fix.
+  local message = Keys.type_error()
+  if message then
+    return redis.error_reply(message)
   end
   error(result)
 end
 
 -- Redis refuses the first function when it is out of memory. The server then calls the second, which rejects the
 -- operations that need memory and executes the others.
-redis.register_function(LIBRARY .. '_call', function(keys, argv) return handle(keys, argv, false) end)
+redis.register_function({
+  function_name = LIBRARY .. '_call',
+  callback = function(keys, arguments)
+    return handle(keys, arguments, false)
+  end,
+})
 redis.register_function({
   function_name = LIBRARY .. '_call_oom',
   flags = {'allow-oom'},
-  callback = function(keys, argv) return handle(keys, argv, true) end,
+  callback = function(keys, arguments)
+    return handle(keys, arguments, true)
+  end,
 })
-
-end

@@ -1,6 +1,8 @@
 package script
 
 import (
+	"encoding/binary"
+	"fmt"
 	"math"
 	"time"
 
@@ -9,46 +11,90 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// encoder appends MessagePack values. Redis decodes a whole batch of them in one call of C code.
-type encoder []byte
-
-func (e encoder) int(n int64) encoder        { return msgp.AppendInt64(e, n) }
-func (e encoder) uint(n uint64) encoder      { return e.int(int64(min(n, math.MaxInt64))) }
-func (e encoder) bool(b bool) encoder        { return msgp.AppendBool(e, b) }
-func (e encoder) string(s string) encoder    { return msgp.AppendString(e, s) }
-func (e encoder) bytes(b []byte) encoder     { return msgp.AppendStringFromBytes(e, b) }
-func (e encoder) mapHeader(n uint32) encoder { return msgp.AppendMapHeader(e, n) }
-
-// unused appends n placeholders.
-func (e encoder) unused(n int) encoder {
-	for range n {
-		e = e.bool(false)
-	}
-	return e
+// fields describes a MessagePack map, which Lua sees as a table. For appendMap the values are what to write, and for
+// decoder.readMap they say where to store what is read.
+type fields []struct {
+	name  string
+	value any
 }
 
-// duration appends milliseconds, rounded up, or infinity for Persist.
-func (e encoder) duration(d time.Duration) encoder {
-	if d == semaphore.Persist {
-		return msgp.AppendFloat64(e, math.Inf(1))
+// settingFields ties the names in Sem.SETTINGS of sem.lua to their fields. It serves both directions.
+func settingFields(s *semaphore.Settings) fields {
+	return fields{
+		{"lease_ms", &s.Lease},
+		{"max_lease_ms", &s.MaxLease},
+		{"max_hold_ms", &s.MaxHold},
+		{"quarantine_ms", &s.Quarantine},
+		{"idle_ms", &s.Idle},
+		{"max_waiters", &s.MaxWaiters},
 	}
-	return e.int((d + time.Millisecond - 1).Milliseconds())
 }
 
-func (e encoder) settings(s semaphore.Settings) encoder {
-	durations := []semaphore.OptionalDuration{s.Lease, s.MaxLease, s.MaxHold, s.Quarantine, s.Idle}
-	e = msgp.AppendArrayHeader(e, uint32(len(durations)+1))
-	for _, setting := range durations {
-		if setting.Set {
-			e = e.duration(setting.Value)
-		} else {
-			e = e.bool(false)
+// map16 starts a MessagePack map whose size follows in two bytes.
+const map16 = 0xde
+
+// appendMap appends a map. It leaves out false and unset values, which Lua then sees as nil.
+func appendMap(b []byte, entries fields) []byte {
+	b = append(b, map16, 0, 0)
+	sizeOffset := len(b) - 2
+
+	size := uint16(0)
+	for _, entry := range entries {
+		if isOmitted(entry.value) {
+			continue
 		}
+		b = msgp.AppendString(b, entry.name)
+		b = appendValue(b, entry.value)
+		size++
 	}
-	if s.MaxWaiters.Set {
-		return e.int(s.MaxWaiters.Value)
+	binary.BigEndian.PutUint16(b[sizeOffset:], size)
+	return b
+}
+
+func isOmitted(value any) bool {
+	switch v := value.(type) {
+	case bool:
+		return !v
+	case *semaphore.OptionalDuration:
+		return !v.Set
+	case *semaphore.OptionalInt:
+		return !v.Set
+	default:
+		return false
 	}
-	return e.bool(false)
+}
+
+func appendValue(b []byte, value any) []byte {
+	switch v := value.(type) {
+	case bool:
+		return msgp.AppendBool(b, v)
+	case string:
+		return msgp.AppendString(b, v)
+	case int:
+		return msgp.AppendInt(b, v)
+	case int64:
+		return msgp.AppendInt64(b, v)
+	case uint64:
+		return msgp.AppendUint64(b, min(v, math.MaxInt64)) // Redis reads it as signed
+	case time.Duration:
+		return appendDuration(b, v)
+	case *semaphore.OptionalDuration:
+		return appendDuration(b, v.Value)
+	case *semaphore.OptionalInt:
+		return msgp.AppendInt64(b, v.Value)
+	case semaphore.Settings:
+		return appendMap(b, settingFields(&v))
+	default:
+		panic("script: cannot encode a value of this type")
+	}
+}
+
+// appendDuration appends milliseconds, rounded up, or infinity for Persist.
+func appendDuration(b []byte, d time.Duration) []byte {
+	if d == semaphore.Persist {
+		return msgp.AppendFloat64(b, math.Inf(1))
+	}
+	return msgp.AppendInt64(b, (d + time.Millisecond - 1).Milliseconds())
 }
 
 // decoder reads MessagePack values. After the first error it returns zero values.
@@ -57,50 +103,113 @@ type decoder struct {
 	err  error
 }
 
-func read[T any](d *decoder, parse func([]byte) (T, []byte, error)) (value T) {
+func read[T any](d *decoder, parse func([]byte) (T, []byte, error)) T {
+	var value T
 	if d.err == nil {
 		value, d.rest, d.err = parse(d.rest)
 	}
 	return value
 }
 
-func (d *decoder) int() int64          { return read(d, msgp.ReadInt64Bytes) }
-func (d *decoder) bool() bool          { return read(d, msgp.ReadBoolBytes) }
-func (d *decoder) string() string      { return read(d, msgp.ReadStringBytes) }
-func (d *decoder) arrayHeader() uint32 { return read(d, msgp.ReadArrayHeaderBytes) }
+func (d *decoder) int() int64     { return read(d, msgp.ReadInt64Bytes) }
+func (d *decoder) bool() bool     { return read(d, msgp.ReadBoolBytes) }
+func (d *decoder) string() string { return read(d, msgp.ReadStringBytes) }
+
+// name reads a string without copying it.
+func (d *decoder) name() []byte { return read(d, msgp.ReadStringZC) }
+
+// arrayHeader reads the length of an array. It rejects one that exceeds the remaining input.
+func (d *decoder) arrayHeader() int {
+	length := read(d, msgp.ReadArrayHeaderBytes)
+	if int64(length) > int64(len(d.rest)) {
+		d.fail(msgp.ErrShortBytes)
+		return 0
+	}
+	return int(length)
+}
+
+func (d *decoder) skip() {
+	if d.err == nil {
+		d.rest, d.err = msgp.Skip(d.rest)
+	}
+}
+
+// fail records an error, unless there is an earlier one.
+func (d *decoder) fail(err error) {
+	if d.err == nil {
+		d.err = err
+	}
+}
 
 // duration reads milliseconds, where -1 is Persist. Raw clients can write any score, so it accepts fractions and
 // caps the result.
 func (d *decoder) duration() time.Duration {
 	var ms float64
-	if t := msgp.NextType(d.rest); t == msgp.Float32Type || t == msgp.Float64Type {
+	switch msgp.NextType(d.rest) {
+	case msgp.Float32Type, msgp.Float64Type:
 		ms = read(d, msgp.ReadFloat64Bytes)
-	} else {
+	default:
 		ms = float64(d.int())
 	}
 	if ms < 0 {
 		return semaphore.Persist
 	}
-	return time.Duration(min(ms, float64(math.MaxInt64/time.Millisecond))) * time.Millisecond
+	const maxMillis = float64(math.MaxInt64 / time.Millisecond)
+	return time.Duration(min(ms, maxMillis)) * time.Millisecond
 }
 
-// optional reads a duration that is absent unless it is positive.
-func (d *decoder) optional() semaphore.OptionalDuration {
-	if value := d.duration(); value > 0 {
-		return semaphore.Some(value)
+// readMap reads a map whose keys are among the given ones, in any order. Each value of targets is a pointer, or a
+// function that reads the value.
+func (d *decoder) readMap(targets fields) {
+	size := read(d, msgp.ReadMapHeaderBytes)
+	for ; size > 0 && d.err == nil; size-- {
+		d.readField(d.name(), targets)
 	}
-	return semaphore.OptionalDuration{}
 }
 
-// optionalInt reads a number that is absent unless it is positive.
-func (d *decoder) optionalInt() semaphore.OptionalInt {
-	n := d.int()
-	return semaphore.OptionalInt{Set: n > 0, Value: n}
-}
-
-func (d *decoder) settings() semaphore.Settings {
-	return semaphore.Settings{
-		Lease: d.optional(), MaxLease: d.optional(), MaxHold: d.optional(), Quarantine: d.optional(), Idle: d.optional(),
-		MaxWaiters: d.optionalInt(),
+func (d *decoder) readField(name []byte, targets fields) {
+	for _, target := range targets {
+		if target.name == string(name) {
+			d.readValue(target.value)
+			return
+		}
 	}
+	d.fail(fmt.Errorf("unknown field %q", name))
+}
+
+// readValue reads one value. An optional one is set only if it is positive.
+func (d *decoder) readValue(target any) {
+	switch t := target.(type) {
+	case *bool:
+		*t = d.bool()
+	case *string:
+		*t = d.string()
+	case *int64:
+		*t = d.int()
+	case *uint64:
+		*t = uint64(d.int())
+	case *time.Duration:
+		*t = d.duration()
+	case *semaphore.OptionalDuration:
+		if value := d.duration(); value > 0 {
+			*t = semaphore.Some(value)
+		}
+	case *semaphore.OptionalInt:
+		if value := d.int(); value > 0 {
+			*t = semaphore.SomeInt(value)
+		}
+	case func():
+		t()
+	default:
+		panic("script: cannot decode into a value of this type")
+	}
+}
+
+// readList reads an array with a function that reads one element.
+func readList[T any](d *decoder, readElement func() T) []T {
+	var list []T
+	for range d.arrayHeader() {
+		list = append(list, readElement())
+	}
+	return list
 }

@@ -8,7 +8,7 @@ import (
 
 // Op is one operation of a call.
 type Op struct {
-	// Request is a request of package semaphore that appendOp encodes, or one of the types below. Nil does nothing.
+	// Request is a request of package semaphore that appendRequest encodes, or one of the types below. Nil does nothing.
 	Request any
 
 	// The other fields apply to an Acquire.
@@ -31,8 +31,8 @@ type Leave struct {
 type Revoke struct {
 	Holder string
 	Ticket uint64
-	// Position, unless 0, is kept for the holder of a revoked grant, as by Leave.
-	Position uint64
+	// Arrival is that of the grant. Unless it is 0, the holder keeps its position, as after a Leave.
+	Arrival uint64
 }
 
 // Maintain trims surplus permits. The result is the Number of missing permits, or nil if the semaphore is gone.
@@ -73,6 +73,19 @@ func (op *Op) Holder() string {
 		return r.Holder
 	}
 	return ""
+}
+
+// token returns the token that the client presented, or 0.
+func (op *Op) token() int64 {
+	switch r := op.Request.(type) {
+	case semaphore.Release:
+		return r.Token
+	case semaphore.Renew:
+		return r.Token
+	case semaphore.Check:
+		return r.Token
+	}
+	return 0
 }
 
 // demand returns how many permits the operation may take. Redis skips the search for expired leases if that many

@@ -1,34 +1,56 @@
 package script
 
 import (
-	"encoding/binary"
+	"strconv"
 	"time"
 )
 
-// StateField is the field of the Hash [Layout.Meta] that holds a semaphore's state.
-const StateField = "state"
+// ProbeFields returns the fields of the Hash [Layout.Meta] that a Probe needs. sem.lua describes them.
+func ProbeFields() []string {
+	return []string{"capacity", "idle_ms", "last_used_at", "queue_due_at"}
+}
 
 // Probe holds the results of three plain reads of a semaphore. They cost Redis a fraction of a function call.
 type Probe struct {
-	State string // the value of StateField
-	Free  int64  // the length of the List of permits
-	Live  int64  // the number of holders whose score has not passed
+	Meta []any // the reply to an HMGET of ProbeFields
+	Free int64 // the length of the List of permits
+	Live int64 // the number of holders whose score has not passed
 }
 
 // NeedsMaintenance reports whether something is due at the given time on Redis's clock, or the permits do not add
-// up to the capacity. Expired holders count as neither free nor live, so they show as a shortfall.
+// up to the capacity.
 func (p Probe) NeedsMaintenance(now time.Time) bool {
-	var s struct { // the first fields in state.lua
-		Format                             [4]byte
-		Capacity, Idle, LastUsed, QueueDue float64
-	}
-	if _, err := binary.Decode([]byte(p.State), binary.LittleEndian, &s); err != nil || s.Capacity < 0 {
+	exists := len(p.Meta) > 0 && p.Meta[0] != nil
+	if !exists {
 		return true
 	}
-	const hour = 3600_000
-	ms := float64(now.UnixMilli())
-	return p.Free != max(0, int64(s.Capacity)-p.Live) ||
-		s.QueueDue > 0 && ms > s.QueueDue ||
-		s.Idle > 0 && p.Live == 0 && ms > s.LastUsed+s.Idle ||
-		s.Idle > 0 && p.Live > 0 && ms > s.LastUsed+max(s.Idle/2, hour) // to record that raw clients use it
+	capacity := p.number(0)
+	idle := time.Duration(p.number(1)) * time.Millisecond
+	lastUsedAt := p.number(2)
+	queueDueAt := p.number(3)
+
+	// Expired holders count as neither free nor live, so they show as a shortfall.
+	if p.Free != max(0, capacity-p.Live) {
+		return true
+	}
+	if queueDueAt > 0 && now.UnixMilli() > queueDueAt {
+		return true
+	}
+	if idle == 0 {
+		return false
+	}
+
+	unused := now.Sub(time.UnixMilli(lastUsedAt))
+	if p.Live == 0 {
+		return unused > idle
+	}
+	// Only a call records that the semaphore is in use, and raw clients make none.
+	return unused > max(idle/2, time.Hour)
+}
+
+// number returns an element of Meta. A missing field is 0.
+func (p Probe) number(index int) int64 {
+	text, _ := p.Meta[index].(string)
+	n, _ := strconv.ParseInt(text, 10, 64)
+	return n
 }

@@ -75,7 +75,7 @@ func TestPositionIsKeptForFiveSeconds(t *testing.T) {
 
 func TestLostStateCausesAResync(t *testing.T) {
 	for _, damage := range [][]any{
-		{"FLUSHALL"}, {"DEL", "k:meta"}, {"DEL", "k:queue"}, {"DEL", "k:waiters"}, {"DEL", "k:reply:a"},
+		{"FLUSHALL"}, {"DEL", "k:meta"}, {"DEL", "k:queue"}, {"DEL", "k:waiters"}, {"DEL", "k:servers"}, {"DEL", "k:reply:a"},
 	} {
 		t.Run(fmt.Sprint(damage), func(t *testing.T) {
 			a, _ := setup(t, 0)
@@ -88,6 +88,30 @@ func TestLostStateCausesAResync(t *testing.T) {
 			a.want("nil Queued !x@0 {1 1 0}", Recreate{config}, waiter, semaphore.Resize{Capacity: 1})
 		})
 	}
+}
+
+func TestWaitersOfALostSemaphoreAreQueuedAgainInItsSuccessor(t *testing.T) {
+	a, b := setup(t, 0)
+	b.want("Queued", wait("x"))
+	a.raw("DEL", "k:meta")
+	a.want("nil", semaphore.Create{})
+	b.want("")
+	b.equal(b.reply.Resync, true)
+}
+
+func TestOnlyExpiringKeysOutliveADelete(t *testing.T) {
+	a, b := setup(t, 1)
+	b.want("x@0 Queued", acquire("x"), wait("y"))
+	a.want("1", semaphore.Delete{Force: true})
+	for _, key := range a.raw("KEYS", "*").([]any) {
+		if ttl := a.raw("PTTL", key).(int64); ttl < 0 {
+			t.Errorf("%s does not expire", key)
+		}
+	}
+
+	a.want("nil", semaphore.Create{})
+	a.equal(a.raw("PTTL", "k:meta"), int64(-1))
+	a.equal(a.raw("PTTL", "k:servers"), int64(-1))
 }
 
 func TestDeletedSemaphoreIsNotRecreated(t *testing.T) {
@@ -133,7 +157,7 @@ func TestRevokedGrantOfAReturningHolderKeepsItsPosition(t *testing.T) {
 	a.do(Leave{Holder: "x", Ticket: a.tickets, KeepPosition: true}, semaphore.Resize{Capacity: 1})
 	g := b.grant(wait("x"))
 	a.do(wait("y"), wait("z"))
-	b.want("1 Queued", Revoke{Holder: "x", Ticket: g.Ticket.Number, Position: g.Arrival}, wait("x"))
+	b.want("1 Queued", Revoke{Holder: "x", Ticket: g.Ticket.Number, Arrival: g.Arrival}, wait("x"))
 	b.wantQueue("x", "z")
 }
 
@@ -158,14 +182,14 @@ func TestExpiryOfManyPositionsDelaysNoOperation(t *testing.T) {
 	a.forMany(waiters, func(holder string, ticket uint64) any {
 		return Leave{Holder: holder, Ticket: ticket, KeepPosition: true}
 	})
-	a.equal(a.raw("ZCARD", "k:parked"), int64(waiters))
+	a.equal(a.raw("ZCARD", "k:absent"), int64(waiters))
 
 	a.advance(semaphore.HangUpGrace)
 	a.want("0", release("x"))
 	for a.reply.NextCall == 0 {
 		a.do()
 	}
-	a.equal(a.raw("ZCARD", "k:parked"), int64(0))
+	a.equal(a.raw("ZCARD", "k:absent"), int64(0))
 }
 
 func TestLargeOutboxOfAnEvictedServerIsDropped(t *testing.T) {
@@ -174,10 +198,10 @@ func TestLargeOutboxOfAnEvictedServerIsDropped(t *testing.T) {
 	b.forMany(waiters, waitAs)
 	a.forMany(waiters, waitAs) // each retry adds SUPERSEDED to b's outbox
 	for range 3 {
-		a.equal(a.raw("HEXISTS", "k:meta", "server:b"), int64(1))
+		a.equal(a.raw("HEXISTS", "k:servers", "b"), int64(1))
 		a.advance(time.Second)
 		a.want("")
 	}
-	a.equal(a.raw("HEXISTS", "k:meta", "server:b"), int64(0))
+	a.equal(a.raw("HEXISTS", "k:servers", "b"), int64(0))
 	a.equal(a.info().Waiters, int64(waiters))
 }

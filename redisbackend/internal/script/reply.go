@@ -42,147 +42,158 @@ type Result struct {
 }
 
 type (
-	// Queued means that an Acquire is in the queue. An event will end its wait.
-	Queued struct{ Position uint64 }
+	// Queued means that an Acquire is in the queue, which is ordered by Arrival. An event will end its wait.
+	Queued struct{ Arrival uint64 }
 	// Requeue means that a waiter's grant ended before it was delivered. The waiter must be requeued.
 	Requeue struct{}
 	// Deleted is an event without a ticket: the semaphore was deleted, and all waits have ended.
 	Deleted struct{}
 )
 
-// The tags of a reply, as in prelude.lua.
-const (
-	tagNull = iota
-	tagNumber
-	tagGrant
-	tagGrantRun
-	tagQueued
-	tagUsage
-	tagInfo
-	tagHolderPage
-	tagWaiterPage
-	tagError
-	tagCreateConflict
-	tagCapacityConflict
-	tagEvent
-	tagRequeue
-	tagDeleted
-	tagConfig
-	tagResync
-	tagSchedule
-	tagExpired
-	tagReleased
-)
-
 // ParseReply decodes the reply to a call with the given operations. It returns ErrLate if the call did nothing.
+// reply.lua describes the format.
 func ParseReply(text string, ops []*Op) (*Reply, error) {
 	if text == "" {
 		return nil, ErrLate
 	}
+
 	d := &decoder{rest: []byte(text)}
-	r := &Reply{Age: d.duration(), NextCall: -1, Results: make([]Result, 0, len(ops))}
-	d.arrayHeader()
-	for len(d.rest) > 0 && d.err == nil {
-		switch tag := d.int(); {
-		case tag == tagResync:
-			r.Resync = true
-		case tag == tagSchedule:
-			r.NextCall, r.RawClients = d.duration(), d.bool()
-		case tag == tagExpired:
-			r.Reclaimed, r.Expired = d.int(), readRows(d, d.expiry)
-		case tag == tagConfig:
-			r.Config = d.config()
-		case tag == tagEvent:
-			op := &Op{Ticket: uint64(d.int()), Request: semaphore.Acquire{Holder: holderOf(d.string())}}
-			r.Results = append(r.Results, Result{Reply: d.result(d.int(), op), Event: true, Ticket: op.Ticket})
-		case len(ops) == 0:
-			d.err = errTooManyResults
-		case tag == tagGrantRun:
-			grants := d.grantRun(ops)
-			for i := range grants {
-				r.Results = append(r.Results, Result{Reply: semaphore.Reply{Value: &grants[i]}})
-			}
-			ops = ops[len(grants):]
-		default:
-			r.Results, ops = append(r.Results, Result{Reply: d.result(tag, ops[0])}), ops[1:]
-		}
-	}
+	r := &Reply{Age: d.duration(), NextCall: -1}
+	d.readMap(fields{
+		{"results", func() { r.Results = d.results(ops) }},
+		{"resync", &r.Resync},
+		{"next_call_ms", &r.NextCall},
+		{"raw_clients", &r.RawClients},
+		{"config", func() { r.Config = d.config() }},
+		{"expired", func() { r.Expired = readList(d, d.expiry) }},
+		{"reclaimed", &r.Reclaimed},
+	})
 	if d.err != nil {
 		return nil, fmt.Errorf("decode reply: %w", d.err)
 	}
 	return r, nil
 }
 
-func (d *decoder) result(tag int64, op *Op) (r semaphore.Reply) {
-	switch tag {
-	case tagNull:
-	case tagNumber:
-		r.Value = semaphore.Number(d.int())
-	case tagReleased:
-		r.Value, r.Released = semaphore.Number(1), &semaphore.Released{Token: d.int(), Label: d.string()}
-	case tagGrant:
-		r.Value = &semaphore.Grant{
-			Holder: op.Holder(), Ticket: semaphore.Ticket{Number: op.Ticket},
-			Token: d.int(), Lease: d.duration(), Replayed: d.bool(), Slots: d.slots(), Arrival: uint64(d.int()),
+// results reads the list of kinds and values, and matches them with the operations.
+func (d *decoder) results(ops []*Op) []Result {
+	results := make([]Result, 0, len(ops))
+	for unread := d.arrayHeader(); unread > 0 && d.err == nil; {
+		kind := d.name()
+		unread -= resultLength(kind)
+
+		switch {
+		case string(kind) == "event":
+			results = append(results, d.event())
+		case len(ops) == 0:
+			d.fail(errTooManyResults)
+		case string(kind) == "grants":
+			grants := d.grants(ops)
+			for i := range grants {
+				results = append(results, Result{Reply: semaphore.Reply{Value: &grants[i]}})
+			}
+			ops = ops[len(grants):]
+		default:
+			results = append(results, Result{Reply: d.result(kind, ops[0])})
+			ops = ops[1:]
 		}
-	case tagQueued:
-		r.Value = Queued{Position: uint64(d.int())}
-	case tagRequeue:
+	}
+	return results
+}
+
+// resultLength returns how many elements of the list a result takes, including its kind.
+func resultLength(kind []byte) int {
+	switch string(kind) {
+	case "event":
+		return 4
+	case "released":
+		return 3
+	default:
+		return 2
+	}
+}
+
+// event reads which waiter an event is about, and then the outcome of its Acquire.
+func (d *decoder) event() Result {
+	var member string
+	var ticket uint64
+	d.readMap(fields{{"member", &member}, {"ticket", &ticket}})
+
+	acquire := &Op{Request: semaphore.Acquire{Holder: holderOf(member)}, Ticket: ticket}
+	return Result{Reply: d.result(d.name(), acquire), Event: true, Ticket: ticket}
+}
+
+// result reads the value of a result of the given kind.
+func (d *decoder) result(kind []byte, op *Op) semaphore.Reply {
+	var r semaphore.Reply
+	switch string(kind) {
+	case "null":
+		d.skip()
+	case "number":
+		r.Value = semaphore.Number(d.int())
+	case "released":
+		r.Value = semaphore.Number(1)
+		r.Released = &semaphore.Released{Token: d.int(), Label: d.string()}
+	case "grant":
+		r.Value = d.grant(op)
+	case "queued":
+		r.Value = Queued{Arrival: uint64(d.int())}
+	case "requeue":
+		d.skip()
 		r.Value = Requeue{}
-	case tagDeleted:
+	case "deleted":
+		d.skip()
 		r.Value = Deleted{}
-	case tagError:
+	case "usage":
+		r.Value = d.usage()
+	case "info":
+		request, _ := op.Request.(semaphore.Inspect)
+		r.Value = d.info(request.Key)
+	case "holders":
+		page := new(semaphore.HolderPage)
+		d.readMap(fields{{"next_cursor", &page.Next}, {"rows", func() { page.Rows = readList(d, d.holder) }}})
+		r.Value = page
+	case "waiters":
+		page := new(semaphore.WaiterPage)
+		d.readMap(fields{{"next_cursor", &page.Next}, {"rows", func() { page.Rows = readList(d, d.waiter) }}})
+		r.Value = page
+	case "error":
 		r.Err = semaphore.ParseError(d.string())
-	case tagCapacityConflict:
+	case "capacity_conflict":
 		request, _ := op.Request.(semaphore.Acquire)
 		r.Err = semaphore.CapacityConflict(request.Key, d.int(), request.Capacity)
-	case tagCreateConflict:
+	case "create_conflict":
 		request, _ := op.Request.(semaphore.Create)
 		stored := d.config()
 		if stored.Implicit {
 			stored.Settings.Idle = request.Settings.Idle // only a default, so it cannot conflict
 		}
 		r.Err = request.Conflict(stored.Capacity, stored.Settings)
-	case tagUsage:
-		r.Value = d.usage()
-	case tagInfo:
-		request, _ := op.Request.(semaphore.Inspect)
-		r.Value = d.info(request.Key)
-	case tagHolderPage:
-		r.Value = &semaphore.HolderPage{Next: uint64(d.int()), Rows: readRows(d, d.holder)}
-	case tagWaiterPage:
-		r.Value = &semaphore.WaiterPage{Next: uint64(d.int()), Rows: readRows(d, d.waiter)}
 	default:
-		d.err = fmt.Errorf("unknown tag %d", tag)
+		d.fail(fmt.Errorf("unknown kind of result %q", kind))
 	}
 	return r
 }
 
-// grantRun reads the results of the next acquires, which got one permit each and consecutive tokens.
-func (d *decoder) grantRun(ops []*Op) []semaphore.Grant {
-	token, lease, replayed, n := d.int(), d.duration(), d.bool(), int(d.arrayHeader())
-	if n > len(ops) {
-		d.err = errTooManyResults
-		return nil
-	}
-	grants, slots := make([]semaphore.Grant, n), make([]semaphore.Range, n)
-	for i, op := range ops[:n] {
-		slot := d.int()
-		slots[i] = semaphore.Range{First: slot, Last: slot}
-		grants[i] = semaphore.Grant{
-			Holder: op.Holder(), Ticket: semaphore.Ticket{Number: op.Ticket},
-			Token: token + int64(i), Lease: lease, Replayed: replayed, Slots: slots[i : i+1],
-		}
-	}
-	return grants
+func (d *decoder) grant(op *Op) *semaphore.Grant {
+	g := &semaphore.Grant{Holder: op.Holder(), Ticket: semaphore.Ticket{Number: op.Ticket}}
+	d.readMap(fields{
+		{"token", &g.Token},
+		{"remaining_ms", &g.Lease},
+		{"slots", func() { g.Slots = d.slotRanges() }},
+		{"replayed", &g.Replayed},
+		{"arrival", &g.Arrival},
+	})
+	return g
 }
 
-// slots reads an ascending list of slots.
-func (d *decoder) slots() (ranges []semaphore.Range) {
-	for left := d.arrayHeader(); left > 0 && d.err == nil; left-- {
+// slotRanges reads an ascending list of slots.
+func (d *decoder) slotRanges() []semaphore.Range {
+	var ranges []semaphore.Range
+	for range d.arrayHeader() {
 		slot := d.int()
-		if n := len(ranges); n > 0 && ranges[n-1].Last == slot-1 {
-			ranges[n-1].Last = slot
+		last := len(ranges) - 1
+		if last >= 0 && ranges[last].Last == slot-1 {
+			ranges[last].Last = slot
 		} else {
 			ranges = append(ranges, semaphore.Range{First: slot, Last: slot})
 		}
@@ -190,50 +201,127 @@ func (d *decoder) slots() (ranges []semaphore.Range) {
 	return ranges
 }
 
+// grants reads the results of the first acquires of ops, which got one slot each and consecutive tokens.
+func (d *decoder) grants(ops []*Op) []semaphore.Grant {
+	var firstToken int64
+	var lease time.Duration
+	var slots []int64
+	d.readMap(fields{
+		{"token", &firstToken},
+		{"remaining_ms", &lease},
+		{"slots", func() { slots = readList(d, d.int) }},
+	})
+	if len(slots) > len(ops) {
+		d.fail(errTooManyResults)
+		return nil
+	}
+
+	// Two allocations serve all grants.
+	grants := make([]semaphore.Grant, len(slots))
+	ranges := make([]semaphore.Range, len(slots))
+	for i, slot := range slots {
+		ranges[i] = semaphore.Range{First: slot, Last: slot}
+		grants[i] = semaphore.Grant{
+			Holder: ops[i].Holder(),
+			Ticket: semaphore.Ticket{Number: ops[i].Ticket},
+			Token:  firstToken + int64(i),
+			Lease:  lease,
+			Slots:  ranges[i : i+1],
+		}
+	}
+	return grants
+}
+
 func (d *decoder) config() *Config {
-	return &Config{Capacity: d.int(), Implicit: d.bool(), Provisional: d.bool(), Settings: d.settings()}
+	c := new(Config)
+	d.readMap(fields{
+		{"capacity", &c.Capacity},
+		{"implicit", &c.Implicit},
+		{"provisional", &c.Provisional},
+		{"settings", func() { d.readMap(settingFields(&c.Settings)) }},
+	})
+	return c
 }
 
 func (d *decoder) usage() semaphore.Usage {
-	return semaphore.Usage{Capacity: d.int(), InUse: d.int(), Available: d.int()}
+	var u semaphore.Usage
+	d.readMap(fields{{"capacity", &u.Capacity}, {"in_use", &u.InUse}, {"available", &u.Available}})
+	return u
 }
 
 func (d *decoder) info(name string) *semaphore.Info {
-	usage := d.usage()
-	return &semaphore.Info{
-		Name: name, Usage: usage, Excess: max(0, usage.InUse-usage.Capacity),
-		Quarantined: d.int(), Missing: d.int(), Surplus: d.int(), FencingRows: d.int(), Holders: d.int(),
-		Waiters: d.int(), OldestWait: d.duration(), NextExpiry: d.optional(), LastToken: d.int(),
-		Settings: d.settings(),
-		Counters: semaphore.Counters{
-			GrantsImmediate: d.int(), GrantsWaited: d.int(), Refused: d.int(), WaitTimeouts: d.int(), WaitTotal: d.duration(),
-			Releases: d.int(), Renewals: d.int(), Expirations: d.int(), Reconciled: d.int(), HeldTotal: d.duration(),
-		},
-	}
+	info := &semaphore.Info{Name: name}
+	d.readMap(fields{
+		{"usage", func() { info.Usage = d.usage() }},
+		{"quarantined", &info.Quarantined},
+		{"missing", &info.Missing},
+		{"surplus", &info.Surplus},
+		{"fencing_rows", &info.FencingRows},
+		{"holders", &info.Holders},
+		{"waiters", &info.Waiters},
+		{"oldest_wait_ms", &info.OldestWait},
+		{"next_expiry_ms", &info.NextExpiry},
+		{"last_token", &info.LastToken},
+		{"settings", func() { d.readMap(settingFields(&info.Settings)) }},
+		{"counters", func() { info.Counters = d.counters() }},
+	})
+	info.Excess = max(0, info.InUse-info.Capacity)
+	return info
+}
+
+// counters reads Sem.COUNTERS of sem.lua.
+func (d *decoder) counters() semaphore.Counters {
+	var c semaphore.Counters
+	d.readMap(fields{
+		{"grants_immediate", &c.GrantsImmediate},
+		{"grants_waited", &c.GrantsWaited},
+		{"refused", &c.Refused},
+		{"wait_timeouts", &c.WaitTimeouts},
+		{"wait_total_ms", &c.WaitTotal},
+		{"releases", &c.Releases},
+		{"renewals", &c.Renewals},
+		{"expirations", &c.Expirations},
+		{"reconciled", &c.Reconciled},
+		{"held_total_ms", &c.HeldTotal},
+	})
+	return c
 }
 
 func (d *decoder) holder() semaphore.HolderRow {
-	return semaphore.HolderRow{
-		Holder: holderOf(d.string()), Token: d.int(), Slot: d.int(), Permits: d.int(),
-		Remaining: d.duration(), Held: d.duration(), Label: d.string(),
-	}
+	var row semaphore.HolderRow
+	d.readMap(fields{
+		{"member", func() { row.Holder = holderOf(d.string()) }},
+		{"token", &row.Token},
+		{"slot", &row.Slot},
+		{"permits", &row.Permits},
+		{"remaining_ms", &row.Remaining},
+		{"held_ms", &row.Held},
+		{"label", &row.Label},
+	})
+	return row
 }
 
 func (d *decoder) waiter() semaphore.WaiterRow {
-	return semaphore.WaiterRow{
-		Holder: holderOf(d.string()), Permits: d.int(), Waited: d.duration(), Remaining: d.duration(), Label: d.string(),
-	}
+	var row semaphore.WaiterRow
+	d.readMap(fields{
+		{"member", func() { row.Holder = holderOf(d.string()) }},
+		{"permits", &row.Permits},
+		{"waited_ms", &row.Waited},
+		{"remaining_ms", &row.Remaining},
+		{"label", &row.Label},
+	})
+	return row
 }
 
 func (d *decoder) expiry() semaphore.Expiry {
-	return semaphore.Expiry{
-		Holder: holderOf(d.string()), Token: d.int(), Permits: d.int(), Held: d.duration(), Label: d.string(), Deleted: d.bool(),
-	}
-}
-
-func readRows[Row any](d *decoder, readRow func() Row) (rows []Row) {
-	for n := d.int(); n > 0 && d.err == nil; n-- {
-		rows = append(rows, readRow())
-	}
-	return rows
+	var e semaphore.Expiry
+	d.readMap(fields{
+		{"member", func() { e.Holder = holderOf(d.string()) }},
+		{"token", &e.Token},
+		{"permits", &e.Permits},
+		{"held_ms", &e.Held},
+		{"label", &e.Label},
+		{"deleted", &e.Deleted},
+	})
+	return e
 }

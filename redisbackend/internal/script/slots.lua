@@ -1,84 +1,135 @@
--- slots.lua hands out the lowest free slot. SLOTS holds the free slots below sem.next_slot. Changes are
--- buffered, so a slot that is freed and taken in the same call never reaches Redis.
+-- slots.lua gives each granted permit the lowest free slot number.
+--
+-- Keys.slots is a ZSET of gaps: the free slots below Sem.next_slot, each scored by its own number.
+--
+-- Invariant: each slot below Sem.next_slot is either a gap or belongs to exactly one record in Keys.grants.
+-- Invariant: Sem.slot_gaps is the size of Keys.slots.
+--
+-- Changes are buffered, so a slot that is freed and taken in the same call never reaches Redis.
 
-local reset_slots, take_slots, free_slot, store_slots, slot_rows
+local Slots = {}
 
-do
+local gaps       -- the lowest members of Keys.slots, in ascending order
+local gaps_taken -- how many of them this call has taken
 
-local stored_slots, stored_taken = {}, 0 -- the lowest members of SLOTS, and how many of them this call has taken
-local freed_slots, freed_count = {}, 0   -- freed in this call; negated, so that table.sort puts the lowest last
-local freed_sorted
+-- freed is a stack of the slots that this call has freed. They are negated, so that table.sort puts the lowest
+-- slot on top without a comparison function, which would be several times slower.
+local freed
+local freed_count
+local freed_is_sorted
 
-function reset_slots()
-  if stored_slots[1] or freed_slots[1] then stored_slots, freed_slots = {}, {} end
-  stored_taken, freed_count, freed_sorted = 0, 0, true
+-- reset drops the buffered changes.
+function Slots.reset()
+  gaps = {}
+  gaps_taken = 0
+  freed = {}
+  freed_count = 0
+  freed_is_sorted = true
 end
 
--- load_slots ensures that stored_slots has n more slots, if that many exist. It reads ahead for the whole batch.
-local function load_slots(n)
-  local loaded = #stored_slots
-  if loaded >= stored_taken + n or loaded >= sem.slot_gaps then return end
-  if caller.demand < BUDGET then n = max(n, caller.demand) end
-  local page = call('ZRANGE', SLOTS, decimal(loaded), decimal(loaded + n - 1))
-  for i = 1, #page do stored_slots[loaded + i] = page[i] + 0 end
+-- load_gaps ensures that gaps has count more slots to take, if that many exist.
+local function load_gaps(count)
+  local loaded = #gaps
+  if loaded >= gaps_taken + count or loaded >= Sem.slot_gaps then
+    return
+  end
+
+  -- Read ahead, so that one command serves the whole batch.
+  if Call.header.demand < Call.BUDGET then
+    count = math.max(count, Call.header.demand)
+  end
+  local page = redis.call('ZRANGE', Keys.slots, Util.decimal(loaded), Util.decimal(loaded + count - 1))
+  for i = 1, #page do
+    gaps[loaded + i] = tonumber(page[i])
+  end
 end
 
--- take_slots returns the n lowest free slots in ascending order.
-function take_slots(n)
-  if sem.slot_gaps > 0 then load_slots(n) end
-  if not freed_sorted then table.sort(freed_slots) end
-  local slots, last_freed, next_slot = {0}, freed_count, sem.next_slot
-  for i = 1, n do
-    local stored, freed = stored_slots[stored_taken + 1], last_freed > 0 and -freed_slots[last_freed]
-    if freed and not (stored and stored < freed) then
-      slots[i], freed_slots[last_freed] = freed, nil
-      last_freed = last_freed - 1
-    elseif stored then
-      slots[i], stored_taken = stored, stored_taken + 1
+-- take returns the count lowest free slots in ascending order.
+function Slots.take(count)
+  load_gaps(count)
+  if not freed_is_sorted then
+    table.sort(freed)
+    freed_is_sorted = true
+  end
+
+  local slots = {}
+  local next_slot = Sem.next_slot
+  for i = 1, count do
+    local lowest_gap = gaps[gaps_taken + 1]
+    local lowest_freed = freed_count > 0 and -freed[freed_count]
+    if lowest_freed and (not lowest_gap or lowest_freed < lowest_gap) then
+      slots[i] = lowest_freed
+      freed[freed_count] = nil
+      freed_count = freed_count - 1
+    elseif lowest_gap then
+      slots[i] = lowest_gap
+      gaps_taken = gaps_taken + 1
     else
-      slots[i], next_slot = next_slot, next_slot + 1
+      slots[i] = next_slot
+      next_slot = next_slot + 1
     end
   end
-  sem.next_slot, freed_count, freed_sorted = next_slot, last_freed, true
+  Sem.next_slot = next_slot
   return slots
 end
 
-function free_slot(slot)
-  if slot == sem.next_slot - 1 then
-    sem.next_slot = slot
-  else
-    freed_count, freed_sorted = freed_count + 1, false
-    freed_slots[freed_count] = -slot
+function Slots.free(slot)
+  if slot == Sem.next_slot - 1 then
+    Sem.next_slot = slot
+    return
   end
+  freed_count = freed_count + 1
+  freed[freed_count] = -slot
+  freed_is_sorted = false
 end
 
-function store_slots()
-  if sem.granted_permits == 0 and sem.next_slot > 0 then
-    if sem.slot_gaps > 0 then call('ZREMRANGEBYRANK', SLOTS, '0', '-1') end
-    sem.next_slot, sem.slot_gaps = 0, 0
-    return reset_slots()
+-- free_all makes every slot free.
+function Slots.free_all()
+  if Sem.slot_gaps > 0 then
+    redis.call('ZREMRANGEBYRANK', Keys.slots, '0', '-1') -- unlike UNLINK, this fails on a key of another type
   end
-  if stored_taken == 0 and freed_count == 0 then return end
-  if stored_taken > 0 then call('ZREMRANGEBYRANK', SLOTS, '0', decimal(stored_taken - 1)) end
-  local members = {}
+  Sem.next_slot = 0
+  Sem.slot_gaps = 0
+  Slots.reset()
+end
+
+function Slots.store()
+  if Sem.granted_permits == 0 and Sem.next_slot > 0 then
+    Slots.free_all()
+  end
+  if gaps_taken == 0 and freed_count == 0 then
+    return
+  end
+
+  if gaps_taken > 0 then
+    redis.call('ZREMRANGEBYRANK', Keys.slots, '0', Util.decimal(gaps_taken - 1))
+  end
+  local new_gaps = {}
   for i = 1, freed_count do
-    local slot = format('%d', -freed_slots[i])
-    members[2 * i - 1] = slot
-    members[2 * i] = slot
+    local slot = string.format('%d', -freed[i])
+    new_gaps[2 * i - 1] = slot -- as the score
+    new_gaps[2 * i] = slot     -- as the member
   end
-  sem.slot_gaps = sem.slot_gaps - stored_taken + call_with('ZADD', SLOTS, members)
-  reset_slots()
+  Sem.slot_gaps = Sem.slot_gaps - gaps_taken + Util.variadic('ZADD', Keys.slots, new_gaps)
+  Slots.reset()
 end
 
--- slot_rows returns the highest slot in use plus one, by a binary search for the free slots at the top.
-function slot_rows()
-  store_slots()
-  local low, high = sem.next_slot - sem.slot_gaps, sem.next_slot
+-- fencing_rows returns the highest slot in use plus one.
+function Slots.fencing_rows()
+  Slots.store()
+
+  -- Binary search for the lowest slot from which on there are only gaps.
+  local low = Sem.next_slot - Sem.slot_gaps
+  local high = Sem.next_slot
   while low < high do
     local middle = math.floor((low + high) / 2)
-    if call('ZCOUNT', SLOTS, middle, 'inf') == sem.next_slot - middle then high = middle else low = middle + 1 end
+    if redis.call('ZCOUNT', Keys.slots, middle, 'inf') == Sem.next_slot - middle then
+      high = middle
+    else
+      low = middle + 1
+    end
   end
   return low
 end
 
-end
+return Slots

@@ -1,0 +1,26 @@
+-- errors.lua has the errors that clients see. Those that cluster mode has too must have the same text there, which
+-- TestAgreesWithClusterMode checks. The first word is the error's code.
+
+local Errors = {
+  NO_SEMAPHORE = 'NOSEM no such semaphore',
+  OUT_OF_MEMORY = 'BACKEND OOM Redis is out of memory; the request was not applied',
+  SUPERSEDED = 'SUPERSEDED a newer request from the same holder has replaced this one in the queue',
+  HOLDER_IN_USE = 'INUSE another process uses this holder ID; use a new HOLDER, or add FRESH to take it over',
+  PERMITS_IN_USE = 'INUSE permits of this semaphore are held; add FORCE to delete it anyway',
+
+  -- The others are arguments for string.format.
+  CAPACITY_LIMIT = 'ERR the capacity must be 0 to %d in Redis mode, not %d',
+  PERMITS_LIMIT = 'ERR PERMITS must be 1 to %d in Redis mode, not %d',
+  SEMAPHORE_LIMIT = 'ERR there are %d semaphores, and --max-semaphores is %d',
+  DEFAULT_LEASE_TOO_LONG = 'ERR LEASE %d would exceed MAXLEASE %d',
+  LEASE_TOO_LONG = "ERR LEASE %d exceeds this semaphore's MAXLEASE of %d ms",
+  PERSIST_FORBIDDEN = 'ERR PERSIST is not allowed on this semaphore: its %s is %d ms',
+  TOO_MANY_PERMITS = 'TOOMANY %d permits requested, but the capacity is %d',
+  HOLDS_OTHER_PERMITS = 'CONFLICT this holder has %d permits under token %d, not %d',
+  AWAITS_OTHER_PERMITS = 'CONFLICT this holder is waiting for %d permits, not %d',
+  MAXWAITERS_REACHED = 'QUEUEFULL the queue has reached MAXWAITERS (%d)',
+  QUEUE_FULL = 'QUEUEFULL the queue has reached --max-waiters (%d)',
+  SERVER_FULL = 'QUEUEFULL the total number of waiters has reached --max-waiters-all (%d)',
+}
+
+return Errors

@@ -1,0 +1,54 @@
+-- holding.lua has the operations on a holder's grant. They answer 0 if there is no such grant, or no semaphore.
+
+local Holding = {}
+
+-- release takes member, token and owner.
+function Holding.release(request)
+  local grant = Grants.find(request.member, request.token)
+  if not grant or not Record.owner_matches(request, grant) then
+    return 'number', 0
+  end
+
+  Grants.remove(grant)
+  Sem.releases = Sem.releases + 1
+  Sem.held_total_ms = Sem.held_total_ms + Call.now - grant.granted_at
+  Sem.last_used_at = Call.now
+
+  if request.token == 0 then
+    -- The server's event log needs to know whose grant this was.
+    return 'released', grant.token, grant.label
+  end
+  return 'number', 1
+end
+
+-- renew takes member, token and lease_ms, where 0 repeats the last lease. It answers the remaining time.
+function Holding.renew(request)
+  local message = Leases.request_error(request.lease_ms)
+  if message then
+    return 'error', message
+  end
+  local grant = Grants.find(request.member, request.token)
+  if not grant then
+    return 'number', 0
+  end
+
+  grant.ticket = 0 -- a client has the grant, so it must not be revoked
+  Leases.restart(grant, request.lease_ms > 0 and request.lease_ms or grant.lease_ms)
+  if grant.expires_at < Call.now then
+    Grants.expire(grant) -- MAXHOLD was lowered, and has passed
+    return 'number', 0
+  end
+
+  Sem.renewals = Sem.renewals + 1
+  return 'number', Call.remaining(grant.expires_at)
+end
+
+-- check takes member and token. It answers 1 if that grant is valid.
+function Holding.check(request)
+  if request.token ~= 0 and Grants.find(request.member, request.token) then
+    return 'number', 1
+  end
+  return 'number', 0
+end
+
+return Holding

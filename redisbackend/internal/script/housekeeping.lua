@@ -1,0 +1,117 @@
+-- housekeeping.lua starts every call on an existing semaphore. Redis has no timers, so this is where the deadlines
+-- that have passed since the last call take effect. If no client calls, the reconciler does; probe.go tells it when.
+
+local Housekeeping = {
+  -- reclaimed is how many permits expiry has freed in this call, unless a reconcile has reported them.
+  reclaimed = 0,
+}
+
+local AUDIT_INTERVAL_MS = 1000
+
+-- The record of an evicted server is kept for a while, because the server may only have been paused.
+local EVICTED_TTL_MS = 60000
+local MAX_EVICTED_OUTBOX_BYTES = 256 * 1024
+
+function Housekeeping.begin()
+  Housekeeping.reclaimed = 0
+end
+
+-- is_obsolete reports whether to forget an evicted server.
+local function is_obsolete(server)
+  if Call.now > server.heartbeat_at + EVICTED_TTL_MS then
+    return true
+  end
+
+  -- Each new event rewrites the whole outbox. It grows large when the server's clients retry elsewhere, and then
+  -- they no longer need the events.
+  local outbox_bytes = #table.concat(server.outbox)
+  if outbox_bytes > MAX_EVICTED_OUTBOX_BYTES then
+    return true
+  end
+  return outbox_bytes == 0 and Waiters.count() == 0
+end
+
+-- audit_queue evicts silent servers, and starts over if a key of the queue was deleted.
+local function audit_queue()
+  if not Waiters.is_intact() then
+    -- A server queues its waiters again when it finds that its record is gone.
+    Waiters.clear()
+    for _, server in ipairs(Servers.all()) do
+      Servers.forget(server)
+    end
+  end
+
+  local servers_left = 0
+  for _, server in ipairs(Servers.all()) do
+    Servers.evict_if_silent(server)
+    if server.evicted and is_obsolete(server) then
+      Servers.forget(server)
+    else
+      servers_left = servers_left + 1
+    end
+  end
+
+  if servers_left > 0 or Waiters.count() > 0 then
+    Sem.queue_due_at = Call.now + Servers.TIMEOUT_MS
+  else
+    Sem.queue_due_at = 0
+  end
+end
+
+-- audit has the checks that are too expensive for every call. It finds deleted keys by their sizes.
+local function audit()
+  Sem.last_audit_at = Call.now
+  Lifecycle.register()
+
+  local grants_intact = redis.call('HLEN', Keys.grants) == Sem.grant_count
+  local slots_intact = redis.call('ZCARD', Keys.slots) == Sem.slot_gaps
+  if not grants_intact or not slots_intact then
+    Repair.rebuild()
+  end
+
+  if Sem.queue_due_at > 0 then
+    audit_queue()
+  end
+end
+
+local function expire_grants()
+  local free_before = Permits.free
+  Grants.expire_due(Keys.holders)
+  if Sem.quarantine_ms > 0 then
+    Grants.expire_due(Keys.leases)
+  end
+  Housekeeping.reclaimed = Permits.free - free_before
+end
+
+function Housekeeping.run()
+  Repair.detect_lost_holders()
+
+  local clock_went_back = Call.now < Sem.last_audit_at
+  local audit_is_due = clock_went_back or Call.now >= Sem.last_audit_at + AUDIT_INTERVAL_MS
+  if audit_is_due then
+    audit()
+  end
+
+  if Sem.absent > 0 then
+    Waiters.drop_overdue_absent()
+  end
+
+  -- Grants.find expires the grants that an operation touches. The others can wait while enough permits are free.
+  local permits_are_needed = Sem.queued > 0 or not Permits.fit(Call.header.demand)
+  if Permits.held > 0 and (audit_is_due or permits_are_needed) then
+    expire_grants()
+  end
+
+  if Sem.prune_from > 0 then
+    Queue.prune()
+  end
+
+  if Permits.held > 0 or Sem.queued > 0 then
+    Sem.last_used_at = Call.now
+  end
+  if Sem.idle_ms > 0 and Call.now > Sem.last_used_at + Sem.idle_ms then
+    Lifecycle.delete()
+  end
+end
+
+return Housekeeping

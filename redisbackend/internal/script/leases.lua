@@ -1,0 +1,53 @@
+-- leases.lua applies the settings LEASE, MAXLEASE, MAXHOLD and QUARANTINE. A requested lease of 0 is the default.
+
+local Leases = {}
+
+-- request_error explains why the settings forbid a requested lease, if they do.
+function Leases.request_error(lease_ms)
+  if lease_ms == Util.FOREVER and Sem.max_lease_ms > 0 then
+    return string.format(Errors.PERSIST_FORBIDDEN, 'MAXLEASE', Sem.max_lease_ms)
+  end
+  if lease_ms == Util.FOREVER and Sem.max_hold_ms > 0 then
+    return string.format(Errors.PERSIST_FORBIDDEN, 'MAXHOLD', Sem.max_hold_ms)
+  end
+  if Sem.max_lease_ms > 0 and lease_ms > Sem.max_lease_ms then
+    return string.format(Errors.LEASE_TOO_LONG, lease_ms, Sem.max_lease_ms)
+  end
+  return nil
+end
+
+-- start sets the lease_ms, expires_at and score of a grant, for a lease that starts now.
+function Leases.start(grant, lease_ms)
+  if lease_ms == 0 then
+    lease_ms = Sem.lease_ms
+  end
+  if lease_ms == 0 then
+    lease_ms = Call.header.default_lease_ms
+  end
+  if Sem.max_lease_ms > 0 then
+    lease_ms = math.min(lease_ms, Sem.max_lease_ms)
+  end
+
+  local expires_at = Call.now + lease_ms
+  if Sem.max_hold_ms > 0 then
+    -- If a lowered MAXHOLD has passed already, the lease has ended just now, and its quarantine is still to come.
+    local hold_ends_at = math.max(Call.now - 1, grant.granted_at + Sem.max_hold_ms)
+    expires_at = math.min(expires_at, hold_ends_at)
+  end
+
+  grant.lease_ms = lease_ms
+  grant.expires_at = expires_at
+  if grant.origin == Record.RAW then
+    grant.score = expires_at -- a raw holder has no record that could tell the two apart
+  else
+    grant.score = expires_at + Sem.quarantine_ms
+  end
+end
+
+-- restart gives a grant a new lease, and stores it.
+function Leases.restart(grant, lease_ms)
+  Leases.start(grant, lease_ms)
+  Grants.write(grant)
+end
+
+return Leases

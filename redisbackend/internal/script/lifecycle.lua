@@ -1,0 +1,124 @@
+-- lifecycle.lua creates and deletes the semaphore.
+--
+-- Keys.registry is a ZSET of the names of all semaphores, scored in the order of their creation. SEM.SCAN and the
+-- reconciler read it.
+
+local Lifecycle = {}
+
+-- Pushing this many elements to a List takes about as long as one unit of the budget.
+local ELEMENTS_PER_UNIT = 50
+
+local function is_registered()
+  return redis.call('ZSCORE', Keys.registry, Call.header.semaphore) ~= false
+end
+
+-- register appends the semaphore to the registry, unless it is there.
+function Lifecycle.register()
+  if is_registered() then
+    return
+  end
+  local last_score = redis.call('ZRANGE', Keys.registry, -1, -1, 'WITHSCORES')[2] or 0
+  redis.call('ZADD', Keys.registry, last_score + 1, Call.header.semaphore)
+end
+
+-- config_error explains why the semaphore cannot have this capacity and these changes to its settings, if it cannot.
+function Lifecycle.config_error(capacity, settings)
+  if capacity > Limits.MAX_CAPACITY then
+    return string.format(Errors.CAPACITY_LIMIT, Limits.MAX_CAPACITY, capacity)
+  end
+  local lease_ms = settings.lease_ms or Sem.lease_ms
+  local max_lease_ms = settings.max_lease_ms or Sem.max_lease_ms
+  if max_lease_ms > 0 and lease_ms > max_lease_ms then
+    return string.format(Errors.DEFAULT_LEASE_TOO_LONG, lease_ms, max_lease_ms)
+  end
+  return nil
+end
+
+-- apply_settings changes the settings that are given, and keeps the others.
+function Lifecycle.apply_settings(settings)
+  for _, name in ipairs(Sem.SETTINGS) do
+    Sem[name] = settings[name] or Sem[name]
+  end
+end
+
+-- room_error explains why Redis cannot take another semaphore, if it cannot.
+local function room_error()
+  if Call.out_of_memory then
+    return Errors.OUT_OF_MEMORY
+  end
+  local count = redis.call('ZCARD', Keys.registry)
+  if count >= Call.header.max_semaphores and not is_registered() then
+    return string.format(Errors.SEMAPHORE_LIMIT, count, Call.header.max_semaphores)
+  end
+  return nil
+end
+
+-- create creates the semaphore from a table like that of Sem.config, or returns an error message. It adopts the
+-- permits, holders and grants that exist already.
+function Lifecycle.create(config)
+  local message = Lifecycle.config_error(config.capacity, config.settings) or room_error()
+  if message then
+    return message
+  end
+  Keys.assert_types()
+
+  Lifecycle.register()
+  Sem.exists = true
+  Sem.capacity = config.capacity
+  Sem.implicit = config.implicit and 1 or 0
+  Sem.provisional = config.provisional and 1 or 0
+  Sem.last_used_at = Call.now
+  Sem.last_audit_at = Call.now
+  if config.implicit then
+    Sem.idle_ms = Call.header.default_idle_ms
+  end
+  Lifecycle.apply_settings(config.settings)
+
+  local adopts_permits = Permits.held + Permits.free > 0
+  if not adopts_permits then
+    Permits.free = config.capacity
+    Call.spend(config.capacity / ELEMENTS_PER_UNIT)
+  elseif config.implicit then
+    Sem.idle_ms = 0 -- the keys belong to raw clients, whose activity we cannot see
+  end
+
+  -- Deal with what an earlier semaphore of this name has left.
+  Waiters.clear()
+  if Servers.any() then
+    Sem.queue_due_at = Call.now
+  end
+  redis.call('PERSIST', Keys.grants) -- see Lifecycle.clean_up_lost
+  Repair.rebuild()
+  Grants.expire_due(Keys.holders)
+  return nil
+end
+
+-- delete removes the semaphore and ends all waits. A tombstone stays.
+function Lifecycle.delete()
+  Keys.assert_types()
+
+  redis.call('ZREM', Keys.registry, Call.header.semaphore)
+  redis.call('UNLINK', Keys.permits, Keys.reserved, Keys.holders, Keys.grants, Keys.leases, Keys.slots)
+  Waiters.clear()
+  Servers.notify_deleted()
+  Sem.bury()
+
+  -- Later operations of this call start from the empty keys.
+  Holders.reset()
+  Slots.reset()
+  Permits.load()
+end
+
+-- clean_up_lost removes what is left of a registered semaphore whose Keys.meta was deleted. The public keys stay.
+-- The grants stay for a while, for a create that adopts them.
+function Lifecycle.clean_up_lost()
+  local was_registered = redis.call('ZREM', Keys.registry, Call.header.semaphore) == 1
+  if not was_registered then
+    return
+  end
+  redis.call('UNLINK', Keys.leases, Keys.slots)
+  Waiters.clear()
+  redis.call('PEXPIRE', Keys.grants, Sem.TOMBSTONE_TTL_MS)
+end
+
+return Lifecycle

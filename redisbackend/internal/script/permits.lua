@@ -1,0 +1,115 @@
+-- permits.lua counts free and held permits, and stores the free ones.
+--
+-- Keys.permits is a List with one element per free permit. Raw clients pop and push these elements.
+-- Keys.reserved is a List of free permits that a server has moved there for the queue; see rawclients.go.
+--
+-- A call reads the lengths once, works with numbers, and adjusts the Lists at its end.
+--
+-- Invariant: a grant never raises held above the capacity. Normally held + free equals the capacity, but raw
+-- clients can break that, so nothing relies on it. A shortfall is called missing, and an excess is called surplus.
+
+local Permits = {
+  held = 0, -- members of Keys.holders, including pending writes
+  free = 0, -- elements of both Lists, including pending writes
+}
+
+local listed   -- the stored length of Keys.permits
+local reserved -- the stored length of Keys.reserved
+
+function Permits.load()
+  Permits.held = redis.call('ZCARD', Keys.holders)
+  listed = redis.call('LLEN', Keys.permits)
+
+  -- Save a command in the common case: there is no queue, and all permits are accounted for.
+  local balanced = Sem.exists and listed + Permits.held == Sem.capacity
+  if balanced and Sem.queue_due_at == 0 then
+    reserved = 0
+  else
+    reserved = redis.call('LLEN', Keys.reserved)
+  end
+  Permits.free = listed + reserved
+end
+
+-- unheld returns how many permits should be free.
+function Permits.unheld()
+  return math.max(0, Sem.capacity - Permits.held)
+end
+
+-- available returns how many permits can be granted. Surplus elements of the List are not among them.
+function Permits.available()
+  return math.min(Permits.free, Permits.unheld())
+end
+
+-- fit reports whether count permits can be granted.
+function Permits.fit(count)
+  return count <= Permits.free and Permits.held + count <= Sem.capacity
+end
+
+-- missing returns how many permits are neither free nor held. A raw client has popped them, and has either
+-- crashed or not yet sent its ZADD.
+function Permits.missing()
+  return math.max(0, Permits.unheld() - Permits.free)
+end
+
+-- size_error rejects a request that can never fit. A capacity of 0 is a pause, in which any request may wait.
+function Permits.size_error(count, capacity)
+  if capacity > 0 and count > capacity then
+    return string.format(Errors.TOO_MANY_PERMITS, count, capacity)
+  end
+  return nil
+end
+
+-- take accounts for count members that enter Keys.holders.
+function Permits.take(count)
+  Permits.held = Permits.held + count
+  Permits.free = Permits.free - count
+end
+
+-- release accounts for count members that have left Keys.holders. Permits beyond the capacity disappear.
+function Permits.release(count)
+  Permits.held = Permits.held - count
+  local room = Sem.capacity - Permits.held - Permits.free
+  if room >= count then
+    Permits.free = Permits.free + count
+  elseif room > 0 then
+    Permits.free = Permits.free + room
+  end
+end
+
+-- usage returns the numbers that clients see.
+function Permits.usage()
+  return {
+    capacity = Sem.capacity,
+    in_use = math.max(0, Permits.held - Sem.quarantined_permits),
+    available = Permits.available(),
+  }
+end
+
+-- store makes the two Lists add up to free. The permits that the call has granted come out of Keys.reserved first.
+-- The remaining reserved permits return to Keys.permits, unless keep_reserved is set.
+function Permits.store(keep_reserved)
+  local still_reserved = 0
+  if keep_reserved then
+    still_reserved = math.max(0, math.min(reserved, Permits.free - listed))
+  end
+  if still_reserved < reserved then
+    redis.call('LTRIM', Keys.reserved, reserved - still_reserved, -1)
+  end
+
+  local to_list = Permits.free - still_reserved
+  if to_list < listed then
+    redis.call('LTRIM', Keys.permits, '0', Util.decimal(to_list - listed - 1))
+  elseif to_list > listed then
+    local elements = {}
+    for i = 1, to_list - listed do
+      elements[i] = 'p'
+    end
+    Util.variadic('RPUSH', Keys.permits, elements)
+  end
+
+  if to_list > 0 then
+    Sem.queue_streak = 0 -- raw clients can take a permit now
+  end
+end
+
+return Permits

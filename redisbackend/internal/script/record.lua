@@ -1,0 +1,112 @@
+-- record.lua defines a grant, and its record in Keys.grants. A grant is a table with these fields:
+--
+--   member      its name in Keys.holders and Keys.grants
+--   score       when its permits become free: expires_at plus the quarantine
+--   expires_at  the end of the lease
+--   lease_ms    the length of the lease, which a renewal repeats
+--   granted_at
+--   permits
+--   origin      one of the constants below
+--   token       the fencing token
+--   slot        its lowest slot
+--   more_slots  its other slots, as a sequence of MessagePack numbers
+--   ticket      the request that may still revoke it; 0 once a client is known to have it
+--   label       the LABEL of that request
+--   owner       the OWNER of that request, or ''
+--
+-- Records are packed with the struct library, because there is one per holder and most operations touch one.
+
+local Record = {}
+
+-- The origins of a grant.
+Record.IMMEDIATE = 1   -- granted without waiting
+Record.WAITED = 2      -- granted to a waiter
+Record.REISSUED = 3    -- given a new token by FRESH
+Record.QUARANTINED = 4 -- expired; its permits are not free yet
+Record.RAW = 5         -- added to Keys.holders by a raw client; has no record, token or slot
+
+-- A record is the following three parts, and then more_slots. "Hc0" is a string that is preceded by its length.
+local TERMS = '<ddddHB'      -- score, expires_at, lease_ms, granted_at, permits, origin
+local FENCE = '<di'          -- token, slot
+local REQUESTER = '<dHc0Hc0' -- ticket, label, owner; appendRequester in call.go packs this too
+
+local ALL_PARTS = TERMS .. FENCE .. REQUESTER
+
+-- encode_terms packs the part that is equal for grants that are issued together.
+function Record.encode_terms(grant)
+  return struct.pack(TERMS,
+    grant.score, grant.expires_at, grant.lease_ms, grant.granted_at, grant.permits, grant.origin)
+end
+
+-- encode_requester packs the ticket, label and owner of a grant or a waiter.
+function Record.encode_requester(from)
+  return struct.pack(REQUESTER, from.ticket, #from.label, from.label, #from.owner, from.owner)
+end
+
+-- decode_requester returns the ticket, label and owner.
+function Record.decode_requester(requester)
+  return struct.unpack(REQUESTER, requester)
+end
+
+-- encode_fence packs the part that differs for grants that are issued together.
+function Record.encode_fence(token, slot)
+  return struct.pack(FENCE, token, slot)
+end
+
+function Record.encode(grant)
+  return Record.encode_terms(grant)
+    .. Record.encode_fence(grant.token, grant.slot)
+    .. Record.encode_requester(grant)
+    .. grant.more_slots
+end
+
+function Record.decode(member, record)
+  local score, expires_at, lease_ms, granted_at, permits, origin, token, slot, ticket, label, owner, rest =
+    struct.unpack(ALL_PARTS, record)
+  return {
+    member = member,
+    score = score,
+    expires_at = expires_at,
+    lease_ms = lease_ms,
+    granted_at = granted_at,
+    permits = permits,
+    origin = origin,
+    token = token,
+    slot = slot,
+    more_slots = permits > 1 and string.sub(record, rest) or '',
+    ticket = ticket,
+    label = label,
+    owner = owner,
+  }
+end
+
+-- raw returns the grant that stands for a raw client's member of Keys.holders.
+function Record.raw(member, score)
+  return {
+    member = member,
+    score = score,
+    expires_at = score,
+    lease_ms = 0,
+    granted_at = Call.now,
+    permits = 1,
+    origin = Record.RAW,
+    token = 0,
+    slot = -1,
+    more_slots = '',
+    ticket = 0,
+    label = '',
+    owner = '',
+  }
+end
+
+-- slots returns all slots of a grant in ascending order.
+function Record.slots(grant)
+  return {grant.slot, cmsgpack.unpack(grant.more_slots)}
+end
+
+-- owner_matches reports whether a request may act on a grant or a waiter. A request without an owner always may.
+function Record.owner_matches(request, target)
+  return request.owner == '' or request.owner == target.owner
+end
+
+return Record

@@ -1,0 +1,225 @@
+-- servers.lua tracks the servers that have waiters, and tells them how their waits have ended.
+--
+-- Any server's call can end a wait. The outcome is an event. If the waiter belongs to the caller, the event goes
+-- into the reply. Otherwise it goes into the outbox of the waiter's server, until that server calls.
+--
+-- Keys.servers is a Hash from a server's ID to its record. In a call, a server is a table with these fields:
+--
+--   id
+--   heartbeat_at  its last call with waiters
+--   evicted       it was silent for too long, so its waiters become absent
+--   outbox        a list of strings that add up to its packed events
+--   changed       this call must store it
+--   notified      this call has added an event
+--
+-- Invariant: if Redis has dropped a server's waiters, then the server is evicted or has no record. Its next call
+-- sees that, and it queues its waiters again.
+-- Invariant: if the semaphore exists and Sem.queue_due_at is 0, there are no records.
+
+local Servers = {}
+
+-- TIMEOUT_MS is how long a server may be silent. It calls twice a second while it has waiters.
+Servers.TIMEOUT_MS = 2000
+
+local RECORD = '<dB'         -- heartbeat_at, evicted; the events follow
+local EVENT = '<Hc0dBc0Hc0'  -- member, ticket, kind, detail
+
+local cache -- ID -> server, or false if it has no record
+
+local function decode(id, record)
+  local heartbeat_at, evicted, rest = struct.unpack(RECORD, record)
+  local server = {id = id, heartbeat_at = heartbeat_at, evicted = evicted == 1, outbox = {}}
+  if rest <= #record then
+    server.outbox[1] = string.sub(record, rest)
+  end
+  return server
+end
+
+local function encode(server)
+  return struct.pack(RECORD, server.heartbeat_at, server.evicted and 1 or 0) .. table.concat(server.outbox)
+end
+
+-- events returns the events in a server's outbox. The detail of an 'error' is its message. That of a 'grant' is
+-- the record of the waiter.
+local function events(server)
+  local packed = table.concat(server.outbox)
+  local list = {}
+  local offset = 1
+  while offset <= #packed do
+    local member, ticket, kind, detail, next_offset = struct.unpack(EVENT, packed, offset)
+    list[#list + 1] = {member = member, ticket = ticket, kind = kind, detail = detail}
+    offset = next_offset
+  end
+  return list
+end
+
+-- any reports whether a record is stored.
+function Servers.any()
+  return redis.call('HLEN', Keys.servers) > 0
+end
+
+function Servers.load()
+  cache = {}
+  if Sem.exists and Sem.queue_due_at == 0 then
+    cache[Call.header.server] = false -- saves a command
+  elseif not Sem.is_stored() and Servers.any() then
+    redis.call('UNLINK', Keys.servers) -- Keys.meta was deleted, and the waiters are lost with it
+  end
+end
+
+-- get returns a server, or false if it has no record.
+function Servers.get(id)
+  if cache[id] == nil then
+    local record = redis.call('HGET', Keys.servers, id)
+    cache[id] = record and decode(id, record)
+  end
+  return cache[id]
+end
+
+-- caller returns the calling server, or false if it has no record.
+function Servers.caller()
+  return Servers.get(Call.header.server)
+end
+
+-- all returns a list of all servers.
+function Servers.all()
+  for _, id in ipairs(redis.call('HKEYS', Keys.servers)) do
+    Servers.get(id)
+  end
+  local list = {}
+  for _, server in pairs(cache) do
+    if server then
+      list[#list + 1] = server
+    end
+  end
+  return list
+end
+
+function Servers.forget(server)
+  redis.call('HDEL', Keys.servers, server.id)
+  cache[server.id] = false
+end
+
+-- heartbeat records that the caller is alive and has waiters. Its outbox must have been delivered.
+function Servers.heartbeat()
+  local id = Call.header.server
+  cache[id] = {id = id, heartbeat_at = Call.now, evicted = false, outbox = {}, changed = true}
+  Sem.queue_due_at = Call.now + Servers.TIMEOUT_MS
+end
+
+-- excuse_outage keeps the caller from evicting itself. If it has missed heartbeats, Redis may have been out of
+-- reach for all servers, so the others get more time too.
+function Servers.excuse_outage()
+  local caller = Servers.caller()
+  if not caller then
+    return
+  end
+  local outage_ms = Call.now - caller.heartbeat_at - Servers.TIMEOUT_MS / 2
+  caller.heartbeat_at = Call.now
+  if outage_ms <= 0 then
+    return
+  end
+
+  for _, server in ipairs(Servers.all()) do
+    server.heartbeat_at = math.min(Call.now, server.heartbeat_at + outage_ms)
+    server.changed = true
+  end
+end
+
+-- evict revokes the grants in a server's outbox, which no client has seen. Queue.prune finds its other waiters.
+local function evict(server)
+  server.evicted = true
+  server.changed = true
+  Sem.prune_from = 1
+
+  for _, event in ipairs(events(server)) do
+    local grant = event.kind == 'grant' and Grants.undelivered(event.member, event.ticket)
+    if grant then
+      Grants.revoke(grant)
+      Waiters.make_absent(Waiters.decode(event.member, event.detail))
+    end
+  end
+end
+
+-- evict_if_silent evicts a server whose heartbeat is overdue.
+function Servers.evict_if_silent(server)
+  if not server.evicted and Call.now > server.heartbeat_at + Servers.TIMEOUT_MS then
+    evict(server)
+  end
+end
+
+-- deliver adds an event to the reply.
+local function deliver(member, ticket, kind, detail)
+  if kind ~= 'grant' then
+    Reply.add_event(member, ticket, kind, detail)
+    return
+  end
+
+  local grant = Grants.undelivered(member, ticket)
+  if not grant then
+    -- The grant has ended, or has gone to a retry, while it was in the outbox.
+    Reply.add_event(member, ticket, 'requeue')
+    return
+  end
+  if grant.granted_at < Call.now then
+    Leases.restart(grant, grant.lease_ms) -- the time in the outbox does not count
+  end
+  Reply.add_event(member, ticket, 'grant', Grants.describe(grant))
+end
+
+-- deliver_outbox moves the caller's events to the reply.
+function Servers.deliver_outbox()
+  local caller = Servers.caller()
+  if not caller or #caller.outbox == 0 then
+    return
+  end
+  for _, event in ipairs(events(caller)) do
+    deliver(event.member, event.ticket, event.kind, event.detail)
+  end
+  caller.outbox = {}
+  caller.changed = true
+end
+
+-- notify tells a waiter's server that the wait has ended. kind is 'grant', 'null', 'deleted', or 'error' with a
+-- message.
+function Servers.notify(waiter, kind, message)
+  if waiter.server == Call.header.server then
+    deliver(waiter.member, waiter.ticket, kind, message)
+    return
+  end
+  local server = Servers.get(waiter.server)
+  if not server then
+    return
+  end
+
+  local detail = message or ''
+  if kind == 'grant' then
+    detail = Waiters.encode(waiter) -- for evict
+  end
+  local event = struct.pack(EVENT, #waiter.member, waiter.member, waiter.ticket, #kind, kind, #detail, detail)
+  table.insert(server.outbox, event)
+  server.changed = true
+  server.notified = true
+end
+
+-- notify_deleted ends all waits, with one event per server.
+function Servers.notify_deleted()
+  for _, server in ipairs(Servers.all()) do
+    Servers.notify({server = server.id, member = '', ticket = 0}, 'deleted')
+  end
+end
+
+-- store writes the changed records, and wakes the servers that have new events.
+function Servers.store()
+  for id, server in pairs(cache) do
+    if server and server.changed then
+      redis.call('HSET', Keys.servers, id, encode(server))
+    end
+    if server and server.notified then
+      -- The message only saves waiting for the next heartbeat, so an error is ignored.
+      redis.pcall('PUBLISH', Call.header.channel_prefix .. id, Call.header.semaphore)
+    end
+  end
+end
+
+return Servers

@@ -1,0 +1,182 @@
+-- waiters.lua stores the waiters of all servers. queue.lua decides whose turn it is.
+--
+-- Keys.queue is a ZSET of the waiting holders, scored by their arrival number.
+-- Keys.absent is a ZSET of the waiters whose client or server is gone, scored by the time at which they are dropped.
+-- Until then, an absent waiter gets no grant, but its holder can return to its position.
+-- Keys.waiters is a Hash from the members of both to their records.
+--
+-- Invariant: each record belongs to exactly one of the two ZSETs, as its field absent says.
+-- Invariant: Sem.queued and Sem.absent are the sizes of the two ZSETs.
+--
+-- A waiter is a table with these fields:
+--
+--   member            the holder, under its name in Keys.holders
+--   arrival           orders the queue
+--   enqueued_at
+--   deadline_at       only for listings; the waiter's server ends the wait, by a monotonic clock
+--   lease_ms          as requested
+--   default_lease_ms  of its server, because another server may issue the grant
+--   permits
+--   absent
+--   server            the ID of the server that its client is connected to
+--   ticket, label, owner   as in a grant
+
+local Waiters = {}
+
+-- RECORD has the fields above in that order, without the member.
+local RECORD = '<dddddHBHc0dHc0Hc0'
+
+-- MAX_DROPS limits the absent waiters that one call drops. It leaves most of the budget to the operations, which
+-- must not have to wait until a whole queue is gone.
+local MAX_DROPS = Call.BUDGET / 4
+
+function Waiters.encode(waiter)
+  return struct.pack(RECORD,
+    waiter.arrival,
+    waiter.enqueued_at,
+    waiter.deadline_at,
+    waiter.lease_ms,
+    waiter.default_lease_ms,
+    waiter.permits,
+    waiter.absent and 1 or 0,
+    #waiter.server, waiter.server,
+    waiter.ticket,
+    #waiter.label, waiter.label,
+    #waiter.owner, waiter.owner)
+end
+
+function Waiters.decode(member, record)
+  local arrival, enqueued_at, deadline_at, lease_ms, default_lease_ms, permits, absent, server, ticket, label, owner =
+    struct.unpack(RECORD, record)
+  return {
+    member = member,
+    arrival = arrival,
+    enqueued_at = enqueued_at,
+    deadline_at = deadline_at,
+    lease_ms = lease_ms,
+    default_lease_ms = default_lease_ms,
+    permits = permits,
+    absent = absent == 1,
+    server = server,
+    ticket = ticket,
+    label = label,
+    owner = owner,
+  }
+end
+
+-- count returns the number of queued and absent waiters.
+function Waiters.count()
+  return Sem.queued + Sem.absent
+end
+
+-- get returns the queued or absent waiter of a member, or nil.
+function Waiters.get(member)
+  if Waiters.count() == 0 then
+    return nil
+  end
+  local record = redis.call('HGET', Keys.waiters, member)
+  if not record then
+    return nil
+  end
+  return Waiters.decode(member, record)
+end
+
+-- first returns the head of the queue, or nil.
+function Waiters.first()
+  local member = redis.call('ZRANGE', Keys.queue, '0', '0')[1]
+  return member and Waiters.get(member)
+end
+
+-- would_be_first reports whether an absent waiter has arrived before all queued ones.
+function Waiters.would_be_first(waiter)
+  return redis.call('ZCOUNT', Keys.queue, '-inf', waiter.arrival) == 0
+end
+
+-- position returns the rank of a member in the queue, counted from 1, or 0 if it is not queued.
+function Waiters.position(member)
+  local rank = redis.call('ZRANK', Keys.queue, member)
+  return rank and rank + 1 or 0
+end
+
+-- page returns up to count queued waiters from an arrival number on, and the arrival number of the next one, or 0.
+function Waiters.page(from, count)
+  local members = redis.call('ZRANGEBYSCORE', Keys.queue, from, 'inf', 'LIMIT', 0, count + 1)
+  local page = {}
+  for _, member in ipairs(members) do
+    page[#page + 1] = Waiters.get(member) -- nil if Keys.waiters was deleted
+  end
+
+  local next_arrival = 0
+  if #page > count then
+    next_arrival = table.remove(page).arrival
+  end
+  Call.spend(#page)
+  return page, next_arrival
+end
+
+function Waiters.enqueue(waiter)
+  Sem.queued = Sem.queued + redis.call('ZADD', Keys.queue, Util.decimal(waiter.arrival), waiter.member)
+  redis.call('HSET', Keys.waiters, waiter.member, Waiters.encode(waiter))
+end
+
+-- make_absent keeps a waiter's position for a while. The waiter need not be in the queue.
+function Waiters.make_absent(waiter)
+  local drop_at = Call.now + Limits.HANG_UP_GRACE_MS
+  waiter.absent = true
+  Sem.queued = Sem.queued - redis.call('ZREM', Keys.queue, waiter.member)
+  Sem.absent = Sem.absent + redis.call('ZADD', Keys.absent, Util.decimal(drop_at), waiter.member)
+  redis.call('HSET', Keys.waiters, waiter.member, Waiters.encode(waiter))
+  Sem.queue_due_at = drop_at
+end
+
+function Waiters.remove(waiter)
+  if waiter.absent then
+    Sem.absent = Sem.absent - redis.call('ZREM', Keys.absent, waiter.member)
+  else
+    Sem.queued = Sem.queued - redis.call('ZREM', Keys.queue, waiter.member)
+  end
+  redis.call('HDEL', Keys.waiters, waiter.member)
+end
+
+-- finish removes a waiter whose wait has ended, and counts the time that it has waited.
+function Waiters.finish(waiter)
+  Waiters.remove(waiter)
+  Sem.wait_total_ms = Sem.wait_total_ms + Call.since(waiter.enqueued_at)
+  Sem.last_used_at = Call.now
+end
+
+local function drop_absent(members)
+  Sem.absent = Sem.absent - Util.variadic('ZREM', Keys.absent, members)
+  Util.variadic('HDEL', Keys.waiters, members)
+end
+
+-- drop_oldest_absent makes room for a new waiter, if there is an absent one.
+function Waiters.drop_oldest_absent()
+  drop_absent(redis.call('ZRANGE', Keys.absent, '0', '0'))
+end
+
+-- drop_overdue_absent drops absent waiters whose holders have not returned in time.
+function Waiters.drop_overdue_absent()
+  local overdue = redis.call('ZRANGEBYSCORE', Keys.absent, '-inf', Call.now, 'LIMIT', 0, MAX_DROPS)
+  drop_absent(overdue)
+  Call.spend(#overdue)
+  if #overdue == MAX_DROPS then
+    Call.unfinished = true
+  end
+end
+
+-- is_intact checks the invariants by the sizes of the keys.
+function Waiters.is_intact()
+  return redis.call('ZCARD', Keys.queue) == Sem.queued
+    and redis.call('ZCARD', Keys.absent) == Sem.absent
+    and redis.call('HLEN', Keys.waiters) == Waiters.count()
+end
+
+-- clear removes all waiters, without telling their servers.
+function Waiters.clear()
+  redis.call('UNLINK', Keys.queue, Keys.absent, Keys.waiters)
+  Sem.queued = 0
+  Sem.absent = 0
+end
+
+return Waiters

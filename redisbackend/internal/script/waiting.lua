@@ -1,0 +1,80 @@
+-- waiting.lua has the operations on a holder's wait.
+--
+-- Clients send cancel and position. A server sends leave and revoke for one of its own requests. Those two name
+-- the request by its ticket, so they do nothing to a later request of the same holder.
+
+local Waiting = {}
+
+-- cancel takes member and owner. It answers 1 if the holder was in the queue.
+function Waiting.cancel(request)
+  local waiter = Waiters.get(request.member)
+  if not waiter or not Record.owner_matches(request, waiter) then
+    return 'number', 0
+  end
+  Waiters.finish(waiter)
+  Servers.notify(waiter, 'null')
+  return 'number', waiter.absent and 0 or 1
+end
+
+-- position takes member.
+function Waiting.position(request)
+  return 'number', Waiters.position(request.member)
+end
+
+-- leave takes member, ticket, waited_ms and keep_position. It ends a wait that has timed out, was canceled, or has
+-- lost its client.
+function Waiting.leave(request)
+  local waiter = Waiters.get(request.member)
+  if not waiter or waiter.ticket ~= request.ticket then
+    return 'null'
+  end
+
+  -- The server has measured the wait too. Without this, a wait that timed out could count as shorter than its WAIT.
+  waiter.enqueued_at = math.min(waiter.enqueued_at, Call.now - request.waited_ms)
+  if request.keep_position then
+    Waiters.make_absent(waiter)
+  else
+    Waiters.finish(waiter)
+    Sem.wait_timeouts = Sem.wait_timeouts + 1
+  end
+  return 'null'
+end
+
+-- restore_position makes the holder of a revoked grant an absent waiter. The fields that its next acquire will
+-- replace are empty.
+local function restore_position(grant, arrival)
+  Waiters.make_absent({
+    member = grant.member,
+    arrival = arrival,
+    enqueued_at = Call.now,
+    deadline_at = Call.now,
+    lease_ms = 0,
+    default_lease_ms = 0,
+    permits = grant.permits,
+    server = '',
+    ticket = grant.ticket,
+    label = '',
+    owner = grant.owner,
+  })
+end
+
+-- revoke takes member, ticket and arrival. It undoes an acquire whose client will never see the outcome, and answers
+-- 1 if that was a grant. The holder of that grant keeps its position, unless arrival is 0.
+function Waiting.revoke(request)
+  local waiter = Waiters.get(request.member)
+  if waiter and waiter.ticket == request.ticket then
+    Waiters.finish(waiter)
+  end
+
+  local grant = Grants.undelivered(request.member, request.ticket)
+  if not grant then
+    return 'number', 0
+  end
+  Grants.revoke(grant)
+  if request.arrival > 0 then
+    restore_position(grant, request.arrival)
+  end
+  return 'number', 1
+end
+
+return Waiting
