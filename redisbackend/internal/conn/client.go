@@ -1,7 +1,6 @@
 package conn
 
 import (
-	"cmp"
 	"context"
 	"log/slog"
 	"maps"
@@ -37,15 +36,19 @@ type Client struct {
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	wg     sync.WaitGroup // all goroutines
 
 	mu      sync.Mutex // guards masters and their queues
 	masters map[*redis.Client]*master
 
-	opened       atomic.Bool
-	warnEviction sync.Once
-	logMu        sync.Mutex
-	lastLogged   string // by logReadiness
+	socketsMu sync.Mutex
+	sockets   map[*socket]bool // the open connections
+
+	opened       atomic.Bool // Open has succeeded, so changes of readiness are logged
+	warnEviction sync.Once   // the warning about maxmemory-policy
+
+	logMu      sync.Mutex // guards lastLogged
+	lastLogged string     // the last message of logReadiness
 }
 
 // Open connects to Redis and waits for the first health checks, or until ctx is done. It returns a
@@ -55,9 +58,19 @@ func Open(ctx context.Context, opts Options) (*Client, error) {
 	if err := opts.Validate(); err != nil {
 		return nil, err
 	}
-	opts.Timeout = cmp.Or(opts.Timeout, DefaultTimeout)
-	opts.Logger = cmp.Or(opts.Logger, slog.New(slog.DiscardHandler))
-	c := &Client{opts: opts, refresh: make(chan struct{}, 1), masters: map[*redis.Client]*master{}}
+	if opts.Timeout == 0 {
+		opts.Timeout = DefaultTimeout
+	}
+	if opts.Logger == nil {
+		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+
+	c := &Client{
+		opts:    opts,
+		refresh: make(chan struct{}, 1),
+		masters: map[*redis.Client]*master{},
+		sockets: map[*socket]bool{},
+	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	switch opts.Target.Mode {
 	case Sentinel:
@@ -67,21 +80,31 @@ func Open(ctx context.Context, opts Options) (*Client, error) {
 	default:
 		c.openStandalone()
 	}
-
-	err := c.fallback.awaitFirstCheck(ctx) // on a Cluster, this finds the masters
-	for _, m := range c.listMasters() {
-		err = cmp.Or(err, m.awaitFirstCheck(ctx))
-	}
-	if err != nil {
+	if err := c.awaitFirstChecks(ctx); err != nil {
 		c.Close()
 		return nil, err
 	}
+
 	c.opened.Store(true)
 	c.logReadiness()
 	if opts.Channel != "" {
 		c.wg.Go(c.subscribe)
 	}
 	return c, nil
+}
+
+// awaitFirstChecks waits until every master has a status, and reports the first misconfiguration.
+func (c *Client) awaitFirstChecks(ctx context.Context) error {
+	// On a Cluster, the masters are known once the fallback has a status.
+	if err := c.fallback.awaitFirstCheck(ctx); err != nil {
+		return err
+	}
+	for _, m := range c.listMasters() {
+		if err := m.awaitFirstCheck(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // Close closes all connections without waiting for Redis. Pending calls may be dropped. No callback
@@ -143,12 +166,20 @@ func (c *Client) logReadiness() {
 	}
 	c.logMu.Lock()
 	defer c.logMu.Unlock()
-	level, message, detail := slog.LevelInfo, "connected to Redis", slog.String("version", c.Version())
-	if err := c.Ready(); isMisconfiguration(err) {
-		level, message, detail = slog.LevelError, "Redis is misconfigured", slog.Any("error", err)
-	} else if err != nil {
-		level, message, detail = slog.LevelWarn, "Redis is not ready", slog.Any("error", err)
+
+	level := slog.LevelInfo
+	message := "connected to Redis"
+	detail := slog.String("version", c.Version())
+	if err := c.Ready(); err != nil {
+		level = slog.LevelWarn
+		message = "Redis is not ready"
+		detail = slog.Any("error", err)
+		if isMisconfiguration(err) {
+			level = slog.LevelError
+			message = "Redis is misconfigured"
+		}
 	}
+
 	if message != c.lastLogged {
 		c.lastLogged = message
 		c.opts.Logger.Log(c.ctx, level, message, "url", c.opts.Target.String(), detail)

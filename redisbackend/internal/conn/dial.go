@@ -1,10 +1,10 @@
 package conn
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
+	"maps"
 	"net"
 	"slices"
 	"syscall"
@@ -29,8 +29,11 @@ func (c *Client) redisOptions() *redis.UniversalOptions {
 		ClientName: "semserver",
 		Dialer:     c.dial,
 		CredentialsProviderContext: func(context.Context) (string, string, error) {
+			if o.PasswordFile == "" {
+				return o.Target.Username, o.Target.Password, nil
+			}
 			password, err := readPassword(o.PasswordFile)
-			return o.Target.Username, cmp.Or(password, o.Target.Password), notSent(err)
+			return o.Target.Username, password, notSent(err)
 		},
 
 		// After a resend, an error would say nothing about the first attempt.
@@ -44,42 +47,76 @@ func (c *Client) redisOptions() *redis.UniversalOptions {
 
 		PoolSize:         maxConns,
 		MaxIdleConns:     maxIdleConns,
-		PipelinePoolSize: -1,
+		PipelinePoolSize: -1, // no separate pool for pipelines
 
+		// Keep the handshake short, and free of commands that need more permissions.
 		Protocol:                 2,
 		DisableIdentity:          true,
 		MaintNotificationsConfig: &maintnotifications.Config{Mode: maintnotifications.ModeDisabled},
 	}
 }
 
+// lookupOnly is a network name that only our dialer knows. With it, go-redis's Sentinel dialer asks for the master's
+// address as usual, and ours then does not connect.
+const lookupOnly = "lookup-only"
+
+var errLookupOnly = errors.New("no connection was requested")
+
 // dial is the dialer for all servers, Sentinels included. It reports errors through a failedConn.
 func (c *Client) dial(_ context.Context, network, addr string) (net.Conn, error) {
-	ctx, cancel := context.WithTimeout(c.ctx, c.opts.Timeout)
-	defer cancel()
-	dial := new(net.Dialer).DialContext
-	if c.opts.Target.TLS {
-		config, err := c.opts.tlsConfig()
-		if err != nil {
-			return failedConn{notSent(err)}, nil
-		}
-		dial = (&tls.Dialer{Config: config}).DialContext
+	if network == lookupOnly {
+		return failedConn{errLookupOnly}, nil
 	}
-	conn, err := dial(ctx, network, addr)
+	conn, err := c.connect(network, addr)
 	if err != nil {
 		return failedConn{notSent(err)}, nil
 	}
-	return &socket{Conn: conn, stop: context.AfterFunc(c.ctx, func() { conn.Close() })}, nil
+
+	s := &socket{Conn: conn, client: c}
+	s.stopClosing = context.AfterFunc(c.ctx, func() { conn.Close() })
+	c.socketsMu.Lock()
+	defer c.socketsMu.Unlock()
+	c.sockets[s] = true
+	return s, nil
+}
+
+func (c *Client) connect(network, addr string) (net.Conn, error) {
+	ctx, cancel := context.WithTimeout(c.ctx, c.opts.Timeout)
+	defer cancel()
+	if !c.opts.Target.TLS {
+		return new(net.Dialer).DialContext(ctx, network, addr)
+	}
+	config, err := c.opts.tlsConfig()
+	if err != nil {
+		return nil, err
+	}
+	return (&tls.Dialer{Config: config}).DialContext(ctx, network, addr)
+}
+
+// disconnect closes all connections. go-redis notices that before it uses them again, and dials new ones.
+func (c *Client) disconnect() {
+	c.socketsMu.Lock()
+	sockets := slices.Collect(maps.Keys(c.sockets))
+	c.socketsMu.Unlock()
+	for _, s := range sockets {
+		_ = s.Close()
+	}
 }
 
 // socket is a connection that is closed with the Client. Canceling a context does not interrupt
 // go-redis's reads, and its own Close waits for some of them.
 type socket struct {
 	net.Conn
-	stop func() bool
+	client      *Client
+	stopClosing func() bool // cancels the Close that follows the Client's
 }
 
 func (s *socket) Close() error {
-	s.stop()
+	s.client.socketsMu.Lock()
+	delete(s.client.sockets, s)
+	s.client.socketsMu.Unlock()
+
+	s.stopClosing()
 	return s.Conn.Close()
 }
 
@@ -128,7 +165,11 @@ func (handshakeHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 func (handshakeHook) ProcessPipelineHook(next redis.ProcessPipelineHook) redis.ProcessPipelineHook {
 	return func(ctx context.Context, cmds []redis.Cmder) error {
 		err := next(ctx, cmds)
-		if err != nil && !slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil }) {
+		if err == nil {
+			return nil
+		}
+		reported := slices.ContainsFunc(cmds, func(cmd redis.Cmder) bool { return cmd.Err() != nil })
+		if !reported {
 			for _, cmd := range cmds {
 				cmd.SetErr(err)
 			}

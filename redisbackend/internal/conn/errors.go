@@ -36,21 +36,28 @@ func Classify(err error) error {
 	if !ok || errors.Is(err, redis.Nil) || errors.Is(err, redis.TxFailedErr) {
 		return err
 	}
-	switch text := reply.Error(); {
-	case strings.Contains(text, " script: "), hasPrefix(text, "ERR Error running script"):
-		return err // a Lua runtime error; Redis does not roll back earlier writes
-	case hasPrefix(text, "LOADING ", "READONLY ", "MOVED ", "ASK ", "TRYAGAIN ", "CLUSTERDOWN ", "MASTERDOWN ",
-		"NOREPLICAS ", "UNBLOCKED ", "ERR max number of clients", functionNotFound):
-		return unavailable(text)
-	default:
-		return &RejectedError{Reply: text}
+
+	text := reply.Error()
+	isLuaError := strings.Contains(text, " script: ") || hasPrefix(text, "ERR Error running script")
+	if isLuaError {
+		return err // Redis does not roll back the writes before it
 	}
+	isTransient := hasPrefix(text, "LOADING ", "READONLY ", "MOVED ", "ASK ", "TRYAGAIN ", "CLUSTERDOWN ", "MASTERDOWN ",
+		"NOREPLICAS ", "UNBLOCKED ", "ERR max number of clients", functionNotFound)
+	if isTransient {
+		return unavailable(text)
+	}
+	return &RejectedError{Reply: text}
 }
 
 // notSent classifies an error that kept a command from being sent, so the outcome is never unknown.
 func notSent(err error) error {
+	if err == nil {
+		return nil
+	}
 	err = Classify(err)
-	if _, rejected := errors.AsType[*RejectedError](err); err == nil || rejected || errors.Is(err, ErrUnavailable) {
+	_, rejected := errors.AsType[*RejectedError](err)
+	if rejected || errors.Is(err, ErrUnavailable) {
 		return err
 	}
 	return unavailable(err.Error())

@@ -16,10 +16,12 @@ const (
 	minMajorVersion = 7 // introduced functions
 )
 
+var errReplica = unavailable("the server is a replica")
+
 // status is the result of a health check.
 type status struct {
-	err       error // ErrUnavailable or a RejectedError; if set, the other fields are not
-	version   string
+	err       error     // ErrUnavailable or a RejectedError; if set, the other fields are not
+	version   string    // of Redis
 	redisTime time.Time // the reply to TIME
 	localTime time.Time // when that reply arrived
 }
@@ -50,53 +52,61 @@ func (m *master) awaitFirstCheck(ctx context.Context) error {
 func (m *master) checkHealth() bool {
 	s, err := m.probe()
 	if isReply(err, functionNotFound) {
-		// REPLACE, because another client may load it first.
-		if err = m.rdb.FunctionLoadReplace(m.ctx, m.client.opts.Library).Err(); err != nil {
-			err = fmt.Errorf("load the function library: %w", notSent(err))
-		} else {
-			s, err = m.probe()
-		}
+		s, err = m.loadLibraryAndProbe()
 	}
-	if err != nil {
-		s.err = notSent(err)
-		notify(m.client.refresh)
+	if err == nil {
+		m.setStatus(s)
+		return true
 	}
-	m.setStatus(s)
-	return err == nil
+
+	m.setStatus(status{err: notSent(err)})
+	notify(m.client.refresh)
+	// Managed services fail over by pointing the address at the new master, which only a new connection reaches.
+	// Sentinels and a Cluster announce the new master instead.
+	if errors.Is(err, errReplica) && m.client.opts.Target.Mode == Standalone {
+		m.client.disconnect()
+	}
+	return false
+}
+
+func (m *master) loadLibraryAndProbe() (status, error) {
+	// REPLACE, because another client may load it first.
+	if err := m.rdb.FunctionLoadReplace(m.ctx, m.client.opts.Library).Err(); err != nil {
+		return status{}, fmt.Errorf("load the function library: %w", notSent(err))
+	}
+	return m.probe()
 }
 
 // probe sends INFO, Options.Check and TIME in one round trip.
 func (m *master) probe() (status, error) {
-	c, pipe := m.client, m.rdb.Pipeline()
+	opts := &m.client.opts
+	pipe := m.rdb.Pipeline()
 	infoCmd := pipe.Info(m.ctx)
-	if c.opts.Check != nil {
-		pipe.Do(m.ctx, c.opts.Check...)
+	if opts.Check != nil {
+		pipe.Do(m.ctx, opts.Check...)
 	}
 	timeCmd := pipe.Time(m.ctx)
 	cmds, _ := pipe.Exec(m.ctx) // each command has its own error
 	arrived := time.Now()
 
+	// INFO comes first, because it explains why the other commands fail on the wrong kind of server.
 	if err := infoCmd.Err(); err != nil {
 		return status{}, err
 	}
 	info := serverInfo(infoCmd.Val())
-	if err := info.validate(c.opts.Target.Mode); err != nil {
+	if err := info.validate(opts.Target.Mode); err != nil {
 		return status{}, err
-	}
-	if info.get("role") != "master" {
-		// The address may lead to the new master by now. Provoke a READONLY error, on which go-redis
-		// drops the connection.
-		m.rdb.FunctionLoad(m.ctx, "")
-		return status{}, unavailable("the server is a replica")
 	}
 	for _, cmd := range cmds {
 		if err := cmd.Err(); err != nil && !errors.Is(err, redis.Nil) {
 			return status{}, err
 		}
 	}
-	if policy := info.get("maxmemory_policy"); policy != "noeviction" && info.get("maxmemory") != "0" {
-		c.warnEviction.Do(func() {
-			c.opts.Logger.Warn("Redis may evict keys when it is full; set maxmemory-policy noeviction", "maxmemory_policy", policy)
+
+	policy := info.get("maxmemory_policy")
+	if policy != "noeviction" && info.get("maxmemory") != "0" {
+		m.client.warnEviction.Do(func() {
+			opts.Logger.Warn("Redis may evict keys when it is full; set maxmemory-policy noeviction", "maxmemory_policy", policy)
 		})
 	}
 	return status{version: info.get("redis_version"), redisTime: timeCmd.Val(), localTime: arrived}, nil
@@ -111,6 +121,7 @@ func (i serverInfo) get(field string) string {
 	return value
 }
 
+// validate reports why the server cannot be used as a master.
 func (i serverInfo) validate(mode Mode) error {
 	version := i.get("redis_version")
 	major, _ := strconv.Atoi(strings.Split(version, ".")[0])
@@ -123,6 +134,8 @@ func (i serverInfo) validate(mode Mode) error {
 		return &RejectedError{Reply: "the server is a Redis Cluster node; use redis-cluster://"}
 	case i.get("loading") == "1":
 		return unavailable("the server is loading its data")
+	case i.get("role") != "master":
+		return errReplica
 	}
 	return nil
 }

@@ -36,9 +36,17 @@ type master struct {
 
 // newMaster starts the senders of a master. It fails calls until it gets a healthy status.
 func (c *Client) newMaster(rdb *redis.Client) *master {
-	m := &master{client: c, rdb: rdb, queued: sync.NewCond(&c.mu), recheck: make(chan struct{}, 1), checked: make(chan struct{})}
+	m := &master{
+		client:  c,
+		rdb:     rdb,
+		queued:  sync.NewCond(&c.mu),
+		recheck: make(chan struct{}, 1),
+		checked: make(chan struct{}),
+	}
 	m.status.Store(&status{err: unavailable("connecting")})
 	m.ctx, m.stop = context.WithCancel(c.ctx)
+
+	// A Cond cannot wait for a context, so wake the senders when it is done.
 	context.AfterFunc(m.ctx, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -73,7 +81,12 @@ func (m *master) take(previous []Call) []Call {
 }
 
 func (m *master) runSender() {
-	for batch := m.take(nil); len(batch) > 0; batch = m.take(batch) {
+	var batch []Call
+	for {
+		batch = m.take(batch)
+		if len(batch) == 0 {
+			return
+		}
 		for sent := 0; sent < len(batch); {
 			if m.client.ctx.Err() != nil {
 				return
@@ -93,11 +106,16 @@ func (m *master) send(calls []Call) int {
 		return len(calls)
 	}
 
-	ctx, pipe, now, size := m.client.ctx, m.rdb.Pipeline(), status.now(), 0
+	// This is not m.ctx, because a master that has lost its slots still completes its calls.
+	ctx := m.client.ctx
+	pipe := m.rdb.Pipeline()
+	now := status.now()
+	size := 0
 	for _, call := range calls[:min(len(calls), maxPipelineCalls)] {
 		args := call.Args(now)
 		_ = pipe.Process(ctx, redis.NewStringCmd(ctx, args...)) // only appends
-		if size += payloadSize(args); size >= maxPipelineBytes {
+		size += payloadSize(args)
+		if size >= maxPipelineBytes {
 			break
 		}
 	}

@@ -1,7 +1,6 @@
 package conn
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -21,10 +20,11 @@ type Options struct {
 	Target Target
 
 	PasswordFile         string // its first line is the password, in place of the URL's
-	SentinelUsername     string
-	SentinelPasswordFile string
+	SentinelUsername     string // Sentinels have their own users
+	SentinelPasswordFile string // like PasswordFile
 	CAFile               string // PEM; the default is the system's roots
-	CertFile, KeyFile    string // PEM client certificate
+	CertFile             string // PEM client certificate
+	KeyFile              string // PEM key of that certificate
 	ServerName           string // expected in server certificates; the default is the dialed host
 
 	// Timeout limits each dial, write and read.
@@ -47,10 +47,13 @@ type Options struct {
 
 // Validate reports conflicting options and unreadable files. It does not connect to Redis.
 func (o Options) Validate() error {
-	switch t := o.Target; {
+	t := o.Target
+	hasTLSOptions := o.CAFile != "" || o.CertFile != "" || o.KeyFile != "" || o.ServerName != ""
+	hasSentinelLogin := o.SentinelUsername != "" || o.SentinelPasswordFile != ""
+	switch {
 	case len(t.Addrs) == 0:
 		return errors.New("no Redis address")
-	case !t.TLS && cmp.Or(o.CAFile, o.CertFile, o.KeyFile, o.ServerName) != "":
+	case hasTLSOptions && !t.TLS:
 		return errors.New("TLS options require a rediss://, rediss-sentinel:// or rediss-cluster:// URL")
 	case (o.CertFile == "") != (o.KeyFile == ""):
 		return errors.New("a certificate and its key must be given together")
@@ -58,15 +61,20 @@ func (o Options) Validate() error {
 		return errors.New("the password is given twice, in the URL and in a file")
 	case t.Username != "" && t.Password == "" && o.PasswordFile == "":
 		return errors.New("a user requires a password; without one, Redis would use its default user")
-	case t.Mode != Sentinel && cmp.Or(o.SentinelUsername, o.SentinelPasswordFile) != "":
+	case hasSentinelLogin && t.Mode != Sentinel:
 		return errors.New("a Sentinel login requires a redis-sentinel:// URL")
 	case o.Timeout < 0:
 		return errors.New("the timeout is negative")
 	}
-	_, passwordErr := readPassword(o.PasswordFile)
-	_, sentinelErr := readPassword(o.SentinelPasswordFile)
-	_, tlsErr := o.tlsConfig()
-	return cmp.Or(passwordErr, sentinelErr, tlsErr)
+
+	if _, err := readPassword(o.PasswordFile); err != nil {
+		return err
+	}
+	if _, err := readPassword(o.SentinelPasswordFile); err != nil {
+		return err
+	}
+	_, err := o.tlsConfig()
+	return err
 }
 
 // readPassword returns the first line of a file, or "" if path is empty.
@@ -79,7 +87,8 @@ func readPassword(path string) (string, error) {
 		return "", fmt.Errorf("read password: %w", err)
 	}
 	line, _, _ := strings.Cut(string(text), "\n")
-	if line = strings.TrimSuffix(line, "\r"); line == "" {
+	line = strings.TrimSuffix(line, "\r")
+	if line == "" {
 		return "", fmt.Errorf("read password: the first line of %s is empty", path)
 	}
 	return line, nil

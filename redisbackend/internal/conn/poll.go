@@ -13,7 +13,8 @@ const retryDelay = 100 * time.Millisecond
 func poll(ctx context.Context, interval time.Duration, wake <-chan struct{}, task func() bool) {
 	for ctx.Err() == nil {
 		ok := task()
-		if sleep(ctx, retryDelay, nil) && ok {
+		sleep(ctx, retryDelay, nil) // wake cannot shorten this part
+		if ok {
 			sleep(ctx, interval-retryDelay, wake)
 		}
 	}

@@ -8,19 +8,26 @@ import (
 	"github.com/redis/go-redis/v9"
 )
 
-// keepaliveInterval is how long the subscription may be silent before its connection is tested.
-const keepaliveInterval = 2 * time.Second
+const (
+	// keepaliveInterval is how long the subscription may be silent before its connection is tested.
+	keepaliveInterval = 2 * time.Second
+	// forbiddenDelay is the pause after Redis has denied the permission to subscribe.
+	forbiddenDelay = 10 * time.Second
+)
 
 // subscribe keeps the subscription to Options.Channel alive until the Client is closed.
 func (c *Client) subscribe() {
 	warned := false
 	for {
+		err := c.receive()
+
 		delay := retryDelay
-		if err := c.receive(); isReply(err, "NOPERM") {
+		if isReply(err, "NOPERM") {
 			if !warned {
 				c.opts.Logger.Warn("cannot subscribe; changes made through other servers are noticed later", "channel", c.opts.Channel, "error", err)
 			}
-			warned, delay = true, 10*time.Second
+			warned = true
+			delay = forbiddenDelay
 		}
 		if !sleep(c.ctx, delay, nil) {
 			return
@@ -34,21 +41,33 @@ func (c *Client) receive() error {
 	sub := c.rdb.Subscribe(c.ctx)
 	defer sub.Close() //nolint:errcheck // the connection has already failed
 	for {
-		// SUBSCRIBE is idempotent, so it doubles as the keepalive.
+		// SUBSCRIBE is idempotent, so it doubles as the keepalive. Redis must answer it in time.
 		if err := sub.Subscribe(c.ctx, c.opts.Channel); err != nil {
 			return err
 		}
-		event, err := sub.ReceiveTimeout(c.ctx, c.opts.Timeout)
-		if err != nil {
+		if err := c.receiveOne(sub, c.opts.Timeout); err != nil {
 			return err
 		}
-		for ; err == nil; event, err = sub.ReceiveTimeout(c.ctx, keepaliveInterval) {
-			if message, ok := event.(*redis.Message); ok {
-				c.opts.OnMessage(message.Payload)
-			}
+
+		var err error
+		for err == nil {
+			err = c.receiveOne(sub, keepaliveInterval)
 		}
-		if !errors.Is(err, os.ErrDeadlineExceeded) {
+		wasSilent := errors.Is(err, os.ErrDeadlineExceeded)
+		if !wasSilent {
 			return err
 		}
 	}
+}
+
+// receiveOne waits for a confirmation or a message, and delivers the latter.
+func (c *Client) receiveOne(sub *redis.PubSub, timeout time.Duration) error {
+	event, err := sub.ReceiveTimeout(c.ctx, timeout)
+	if err != nil {
+		return err
+	}
+	if message, ok := event.(*redis.Message); ok {
+		c.opts.OnMessage(message.Payload)
+	}
+	return nil
 }

@@ -40,63 +40,106 @@ type Target struct {
 //
 // Errors never quote the URL, because any part of a malformed one may be the password.
 func ParseURL(text string) (Target, error) {
-	// url.Parse does not accept a list of hosts.
-	scheme, rest, _ := strings.Cut(text, ":")
-	rest, query, _ := strings.Cut(strings.TrimPrefix(rest, "//"), "?")
-	hosts, path, _ := strings.Cut(rest, "/")
-	var username, password string
-	if at := strings.LastIndexByte(hosts, '@'); at >= 0 {
-		username, password, _ = strings.Cut(hosts[:at], ":")
-		hosts = hosts[at+1:]
-	}
-	if strings.Contains(text, "#") {
-		return Target{}, errors.New("# must be written as %23")
-	}
-	for _, part := range []*string{&username, &password, &path} {
-		var err error
-		if *part, err = url.PathUnescape(*part); err != nil {
-			return Target{}, errors.New("% must be followed by two hexadecimal digits")
-		}
+	u, err := splitURL(text)
+	if err != nil {
+		return Target{}, err
 	}
 
-	scheme = strings.ToLower(scheme)
-	t := Target{TLS: strings.HasPrefix(scheme, "rediss"), Username: username, Password: password}
-	switch scheme {
+	t := Target{TLS: strings.HasPrefix(u.scheme, "rediss"), Username: u.username, Password: u.password}
+	switch u.scheme {
 	case "unix":
-		if hosts != "" || path == "" {
-			return Target{}, errors.New("a socket URL has a path and no host: unix:/path")
-		}
-		t.Mode, t.Unix, t.Addrs = Standalone, true, []string{"/" + path}
-		err := t.parseDB("", query)
-		return t, err
+		err = t.parseUnix(u)
 	case "redis", "rediss":
-		if strings.Contains(hosts, ",") {
-			return Target{}, errors.New("redis:// takes one host; for several, use redis-sentinel:// or redis-cluster://")
-		}
-		t.Mode = Standalone
-		err := cmp.Or(t.parseHosts(hosts, "6379"), t.parseDB(path, query))
-		return t, err
+		err = t.parseStandalone(u)
 	case "redis-sentinel", "rediss-sentinel":
-		if path == "" {
-			return Target{}, errors.New("missing master name: redis-sentinel://host:port,.../MASTER")
-		}
-		t.Mode, t.Master = Sentinel, path
-		err := cmp.Or(t.parseHosts(hosts, "26379"), t.parseDB("", query))
-		return t, err
+		err = t.parseSentinel(u)
 	case "redis-cluster", "rediss-cluster":
-		if path != "" || query != "" {
-			return Target{}, errors.New("a Redis Cluster has one database, so its URL takes no path or parameters")
-		}
-		t.Mode = Cluster
-		err := t.parseHosts(hosts, "6379")
-		return t, err
+		err = t.parseCluster(u)
+	default:
+		err = errors.New("unknown scheme; use redis://, redis-sentinel://, redis-cluster:// (rediss for TLS) or unix:/path")
 	}
-	return Target{}, errors.New("unknown scheme; use redis://, redis-sentinel://, redis-cluster:// (rediss for TLS) or unix:/path")
+	if err != nil {
+		return Target{}, err
+	}
+	return t, nil
+}
+
+// urlParts is a URL of the form scheme://username:password@hosts/path?query.
+type urlParts struct {
+	scheme, username, password, hosts, path, query string
+}
+
+// splitURL is like url.Parse, which does not accept a list of hosts.
+func splitURL(text string) (urlParts, error) {
+	if strings.Contains(text, "#") {
+		return urlParts{}, errors.New("# must be written as %23")
+	}
+
+	var u urlParts
+	scheme, rest, _ := strings.Cut(text, ":")
+	u.scheme = strings.ToLower(scheme)
+	rest, u.query, _ = strings.Cut(strings.TrimPrefix(rest, "//"), "?")
+	u.hosts, u.path, _ = strings.Cut(rest, "/")
+	if at := strings.LastIndexByte(u.hosts, '@'); at >= 0 {
+		u.username, u.password, _ = strings.Cut(u.hosts[:at], ":")
+		u.hosts = u.hosts[at+1:]
+	}
+
+	for _, part := range []*string{&u.username, &u.password, &u.path} {
+		unescaped, err := url.PathUnescape(*part)
+		if err != nil {
+			return urlParts{}, errors.New("% must be followed by two hexadecimal digits")
+		}
+		*part = unescaped
+	}
+	return u, nil
+}
+
+func (t *Target) parseUnix(u urlParts) error {
+	if u.hosts != "" || u.path == "" {
+		return errors.New("a socket URL has a path and no host: unix:/path")
+	}
+	t.Mode = Standalone
+	t.Unix = true
+	t.Addrs = []string{"/" + u.path}
+	return t.parseDB("", u.query)
+}
+
+func (t *Target) parseStandalone(u urlParts) error {
+	if strings.Contains(u.hosts, ",") {
+		return errors.New("redis:// takes one host; for several, use redis-sentinel:// or redis-cluster://")
+	}
+	t.Mode = Standalone
+	if err := t.parseHosts(u.hosts, "6379"); err != nil {
+		return err
+	}
+	return t.parseDB(u.path, u.query)
+}
+
+func (t *Target) parseSentinel(u urlParts) error {
+	if u.path == "" {
+		return errors.New("missing master name: redis-sentinel://host:port,.../MASTER")
+	}
+	t.Mode = Sentinel
+	t.Master = u.path
+	if err := t.parseHosts(u.hosts, "26379"); err != nil {
+		return err
+	}
+	return t.parseDB("", u.query)
+}
+
+func (t *Target) parseCluster(u urlParts) error {
+	if u.path != "" || u.query != "" {
+		return errors.New("a Redis Cluster has one database, so its URL takes no path or parameters")
+	}
+	t.Mode = Cluster
+	return t.parseHosts(u.hosts, "6379")
 }
 
 func (t *Target) parseHosts(hosts, defaultPort string) error {
 	for addr := range strings.SplitSeq(hosts, ",") {
-		if !strings.Contains(addr, ":") || strings.HasSuffix(addr, "]") {
+		hasPort := strings.Contains(addr, ":") && !strings.HasSuffix(addr, "]") // "]" ends an IPv6 address
+		if !hasPort {
 			addr += ":" + defaultPort
 		}
 		host, port, err := net.SplitHostPort(addr)
@@ -132,20 +175,24 @@ func (t *Target) parseDB(path, query string) error {
 
 // String returns the URL with the password masked.
 func (t Target) String() string {
-	scheme, login, query := "redis", url.PathEscape(t.Username), ""
+	scheme := "redis"
 	if t.TLS {
 		scheme = "rediss"
 	}
+	login := url.PathEscape(t.Username)
 	if t.Password != "" {
 		login += ":***"
 	}
 	if login != "" {
 		login += "@"
 	}
+	query := ""
 	if t.DB != 0 {
 		query = "?db=" + strconv.Itoa(t.DB)
 	}
-	switch location := login + strings.Join(t.Addrs, ","); {
+
+	location := login + strings.Join(t.Addrs, ",")
+	switch {
 	case t.Unix && login == "":
 		return "unix:" + location + query
 	case t.Unix:

@@ -1,7 +1,6 @@
 package conn
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,25 +20,28 @@ const (
 func (c *Client) openStandalone() {
 	rdb := redis.NewClient(c.redisOptions().Simple())
 	rdb.AddHook(handshakeHook{})
-	c.rdb, c.fallback = rdb, c.addMaster(rdb)
+	c.rdb = rdb
+	c.fallback = c.addMaster(rdb)
 }
 
 func (c *Client) openSentinel() {
 	opts := c.redisOptions().Failover()
-	opts.MasterName, opts.SentinelUsername = c.opts.Target.Master, c.opts.SentinelUsername
+	opts.MasterName = c.opts.Target.Master
+	opts.SentinelUsername = c.opts.SentinelUsername
 	// The lookup counts as part of the dial, and go-redis tries a hanging Sentinel three times.
 	opts.DialTimeout = 5 * c.opts.Timeout
 	rdb := redis.NewFailoverClient(opts)
 	hook := &sentinelHook{opts: opts, passwordFile: c.opts.SentinelPasswordFile}
 	rdb.AddHook(hook)
-	c.rdb, c.fallback = rdb, c.addMaster(rdb)
+	c.rdb = rdb
+	c.fallback = c.addMaster(rdb)
 
 	// go-redis listens to one Sentinel and replaces it only when it dials, so it would miss a failover
-	// after that Sentinel died. A dial on an invalid network does the lookup without connecting.
+	// after that Sentinel died. Looking up the master regularly prevents that.
 	dial := hook.DialHook(rdb.Options().Dialer)
 	c.wg.Go(func() {
 		for sleep(c.ctx, sentinelInterval, nil) {
-			_, _ = dial(c.ctx, "none", "")
+			_, _ = dial(c.ctx, lookupOnly, "") // the health check reports errors
 		}
 	})
 }
@@ -86,19 +88,24 @@ func (c *Client) openCluster() {
 	opts.DisableRoutingPolicies = true // they need the COMMAND command
 	cluster := redis.NewClusterClient(opts)
 	cluster.OnNewNode(func(node *redis.Client) { node.AddHook(handshakeHook{}) })
-	c.rdb, c.fallback = cluster, c.newMaster(nil)
+	c.rdb = cluster
+	c.fallback = c.newMaster(nil)
 
 	refresh := func() bool {
-		err := c.refreshMasters(cluster)
-		c.fallback.setStatus(status{err: cmp.Or(err, unavailable("the key's slot has no known master"))})
-		return err == nil
+		// The fallback fails every call. Its status says why no master has taken it.
+		if err := c.refreshMasters(cluster); err != nil {
+			c.fallback.setStatus(status{err: err})
+			return false
+		}
+		c.fallback.setStatus(status{err: unavailable("the key's slot has no known master")})
+		return true
 	}
 	c.wg.Go(func() { poll(c.ctx, clusterInterval, c.refresh, refresh) })
 }
 
 // refreshMasters reloads the slot map, adds new masters and stops those that have lost their slots.
 func (c *Client) refreshMasters(cluster *redis.ClusterClient) error {
-	var current sync.Map
+	var current sync.Map // the set of masters; ForEachMaster calls its function concurrently
 	err := cluster.ForEachMaster(c.ctx, func(_ context.Context, node *redis.Client) error {
 		current.Store(c.addMaster(node), true)
 		return nil
@@ -137,12 +144,16 @@ func (c *Client) addMaster(rdb *redis.Client) *master {
 
 // routeLocked returns the master that owns the call's key.
 func (c *Client) routeLocked(call Call) *master {
-	// MasterForKey does no I/O once a slot map is loaded.
-	if cluster, ok := c.rdb.(*redis.ClusterClient); ok && len(c.masters) > 0 {
-		if node, err := cluster.MasterForKey(c.ctx, call.Key()); err == nil && c.masters[node] != nil {
-			return c.masters[node]
-		}
-		notify(c.refresh)
+	cluster, isCluster := c.rdb.(*redis.ClusterClient)
+	if !isCluster || len(c.masters) == 0 {
+		return c.fallback
 	}
-	return c.fallback
+
+	// There are masters, so a slot map is loaded, and MasterForKey does no I/O.
+	node, err := cluster.MasterForKey(c.ctx, call.Key())
+	if err != nil || c.masters[node] == nil {
+		notify(c.refresh)
+		return c.fallback
+	}
+	return c.masters[node]
 }
