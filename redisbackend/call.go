@@ -1,7 +1,6 @@
 package redisbackend
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -20,19 +19,19 @@ func (w *worker) Key() string { return w.routingKey }
 func (w *worker) Args(now int64) []any {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !w.unresolved {
-		w.takeOps()
-		releasesFirst(w.inFlight)
-		w.call.Number, w.call.Acknowledged, w.callDue = w.env.sequence.Add(1), 0, false
-		if len(w.waiters) > 0 {
-			w.call.Acknowledged = w.acknowledged
-		}
+	if w.lastCall != unresolved {
+		w.startCall()
 	}
+
 	w.sentAt = time.Now()
-	w.call.Deadline, w.call.TokenFloor, w.call.Ops = w.env.callDeadline(now), w.env.tokenFloor.Load(), w.call.Ops[:0]
+	w.call.Deadline = w.env.callDeadline(now)
+	w.call.TokenFloor = w.env.tokenFloor.Load()
+	w.call.Ops = w.call.Ops[:0]
 	for _, o := range w.inFlight {
 		if o.finished {
-			o.Request = nil // it must not take effect long after its client was answered
+			// It must not take effect long after its client was answered. It keeps its index, because a stored
+			// reply has a result for it.
+			o.Request = nil
 		} else if o.wait != nil {
 			o.Waited = w.sentAt.Sub(o.wait.began)
 		}
@@ -42,96 +41,138 @@ func (w *worker) Args(now int64) []any {
 	return w.session.Command(&w.call)
 }
 
+// startCall sets the parts of a call that stay the same when it is repeated.
+func (w *worker) startCall() {
+	w.takeOps()
+	releasesFirst(w.inFlight)
+
+	w.callWanted = false
+	w.call.Number = w.env.sequence.Add(1)
+	w.call.Acknowledged = 0
+	if len(w.waiters) > 0 {
+		w.call.Acknowledged = w.acknowledged
+	}
+}
+
 // takeOps moves the ops of the next call to inFlight. The cleanup goes first, so that a client sees its effect unless
-// there is a backlog. It leaves up to half of the call to clients, because one disconnect can add 100,000 Leaves.
+// there is a backlog.
 func (w *worker) takeOps() {
-	forClients := min(len(w.pending), script.MaxOps/2)
-	n := min(len(w.cleanup), script.MaxOps-forClients)
-	w.inFlight = append(w.inFlight, w.cleanup[:n]...)
-	clear(w.cleanup[:n])
-	w.cleanup = w.cleanup[n:] // moving the rest to the front would take quadratic time
-	if len(w.cleanup) > 0 {
+	roomForCleanup := max(cleanupShare, script.MaxOps-len(w.pending))
+	for len(w.inFlight) < roomForCleanup && w.cleanup.len() > 0 {
+		w.inFlight = append(w.inFlight, w.cleanup.pop())
+	}
+	if w.cleanup.len() > 0 {
 		w.backlogAt = time.Now()
 	}
 
-	n = min(len(w.pending), script.MaxOps-n)
+	n := min(len(w.pending), script.MaxOps-len(w.inFlight))
 	w.inFlight = append(w.inFlight, w.pending[:n]...)
 	w.pending = slices.Delete(w.pending, 0, n)
+}
+
+// endCall moves the ops that Redis has not executed back to the front of pending.
+func (w *worker) endCall(executed int) {
+	deferred := w.inFlight[executed:]
+	for _, o := range deferred {
+		o.sent = false
+	}
+	w.pending = slices.Insert(w.pending, 0, deferred...)
+	w.inFlight = w.inFlight[:0]
 }
 
 // Done implements conn.Call.
 func (w *worker) Done(text string, err error) {
 	w.mu.Lock()
 	defer w.unlockAndSubmit()
-	w.submitted = false
+	w.phase = ready
 	if w.wakeTimer != nil {
 		w.wakeTimer.Stop()
 		w.wakeTimer = nil
 	}
-	var reply *script.Reply
-	if err == nil {
-		reply, err = script.ParseReply(text, w.call.Ops)
-	}
+
 	if err != nil {
 		w.handleFailure(err)
 		return
 	}
-	w.env.Metrics.countCall(time.Since(w.sentAt), len(w.inFlight))
-	w.env.reportExpired(w.name, reply)
-	// A stored reply may be out of date, and replaying it does not count as a heartbeat.
-	w.callDue = w.callDue || w.unresolved && len(w.waiters) > 0
-	w.acknowledged, w.unresolved, w.failing, w.call.OutOfMemory = w.call.Number, false, false, false
-	w.handleReply(reply)
-	w.scheduleNextCall(reply)
-}
-
-// endCall moves the ops that Redis has not executed back to the front of pending.
-func (w *worker) endCall(executed int) {
-	for _, o := range w.inFlight[executed:] {
-		o.sent = false
+	reply, err := script.ParseReply(text, w.call.Ops)
+	if err != nil {
+		w.handleFailure(err)
+		return
 	}
-	w.pending = slices.Insert(w.pending, 0, w.inFlight[executed:]...)
-	w.inFlight = w.inFlight[:0]
+	w.handleReply(reply)
 }
 
-// handleFailure prepares the retry of a call. A failure says nothing about earlier attempts, so an unresolved call
-// stays unresolved.
+// handleFailure prepares the retry of a call.
 func (w *worker) handleFailure(err error) {
+	wasFailing := w.failing()
 	rejected := rejection(err)
+
+	mayHaveRun := false
 	switch {
+	case rejected != nil:
+		// Redis has refused the call. Below, its clients get the reason.
 	case errors.Is(err, script.ErrLate):
 		w.env.Metrics.repeated.WithLabelValues("late").Inc()
 	case errors.Is(err, conn.ErrUnavailable):
 		w.env.Metrics.repeated.WithLabelValues("down").Inc()
-	case rejected == nil:
+	default:
 		w.env.Metrics.repeated.WithLabelValues("unknown").Inc()
-		if _, inLua := errors.AsType[redis.Error](err); inLua && !w.failing {
-			w.env.Logger.Error("function call failed in Redis", "semaphore", w.name, "error", err)
-		}
-		w.unresolved = true
+		mayHaveRun = true
 	}
-	if !w.unresolved {
+	if _, isLuaError := errors.AsType[redis.Error](err); isLuaError && mayHaveRun && !wasFailing {
+		w.env.Logger.Error("function call failed in Redis", "semaphore", w.name, "error", err)
+	}
+
+	// A failure says nothing about earlier attempts, so an unresolved call stays unresolved.
+	outcome := notExecuted
+	if mayHaveRun || w.lastCall == unresolved {
+		outcome = unresolved
+	} else {
 		w.endCall(0)
 	}
+
+	// This does not count as a failure yet, because the other function can still release and renew.
 	if isOutOfMemory(err) && !w.call.OutOfMemory {
-		w.call.OutOfMemory, w.callDue = true, true
+		w.call.OutOfMemory = true
+		w.callWanted = true
 		return
 	}
+
+	w.lastCall = outcome
+	w.call.OutOfMemory = false
+	w.callWanted = len(w.waiters) > 0
 	// The first retry is immediate, because the failure may concern only one connection.
-	w.backoff, w.failing, w.call.OutOfMemory = w.failing, true, false
-	w.callDue = len(w.waiters) > 0
-	if rejected == nil {
-		return
+	if wasFailing {
+		w.phase = backingOff
 	}
-	for _, o := range w.pending {
-		if o.batch != nil && !o.Requeued {
-			w.finish(o, semaphore.Reply{Err: rejected})
-		}
+	if rejected != nil {
+		w.rejectPending(rejected)
 	}
-	w.dropFinished()
 }
 
+// rejectPending fails the pending requests of clients. Waiters that Redis has queued before keep trying.
+func (w *worker) rejectPending(err error) {
+	for _, o := range w.pending {
+		if !o.isInternal() && !o.Requeued {
+			w.finish(o, semaphore.Reply{Err: err})
+		}
+	}
+	w.pending = withoutFinished(w.pending)
+}
+
+// handleReply ends a call that Redis has answered.
 func (w *worker) handleReply(reply *script.Reply) {
+	w.env.Metrics.countCall(time.Since(w.sentAt), len(w.inFlight))
+	w.env.reportExpired(w.name, reply)
+
+	// A stored reply may be out of date, and replaying it does not count as a heartbeat.
+	if w.lastCall == unresolved && len(w.waiters) > 0 {
+		w.callWanted = true
+	}
+	w.lastCall = answered
+	w.acknowledged = w.call.Number
+	w.call.OutOfMemory = false
+
 	executed := 0
 	for _, result := range reply.Results {
 		if result.Event {
@@ -142,33 +183,52 @@ func (w *worker) handleReply(reply *script.Reply) {
 		}
 	}
 	if executed < len(w.inFlight) {
+		// If expiry has used up the budget ahead of a Reconcile, its result is to include these permits.
 		w.inFlight[executed].reclaimed += semaphore.Number(reply.Reclaimed)
 	}
 	w.endCall(executed)
+
 	if reply.Config != nil {
 		w.config = reply.Config
 	}
 	if reply.Resync {
 		w.resync()
 	}
+	w.scheduleNextCall(reply.NextCall)
+	if reply.RawClients && len(w.waiters) > 0 {
+		w.startReserving()
+	}
 }
 
+// scheduleNextCall arranges a call that the queue needs before the next heartbeat, even if its waiters belong to other
+// servers. A negative delay means that there is none.
+func (w *worker) scheduleNextCall(delay time.Duration) {
+	if delay == 0 {
+		w.callWanted = true
+	} else if delay > 0 && delay < 2*heartbeatInterval {
+		w.wakeTimer = time.AfterFunc(delay, w.wake)
+	}
+}
+
+// handleResult handles the result of an op. age is the time since Redis has executed it.
 func (w *worker) handleResult(o *op, r semaphore.Reply, age time.Duration) {
 	switch o.Request.(type) {
 	case semaphore.Acquire:
 		w.handleAcquire(o, r, age)
 		return
 	case script.Leave:
-		if leavingWaiter := w.leavingWaiter(o); leavingWaiter != nil {
-			w.finish(leavingWaiter, semaphore.Reply{Err: leavingWaiter.wait.leaveErr})
+		if leaving := w.leavingWaiter(o); leaving != nil {
+			w.finish(leaving, semaphore.Reply{Err: leaving.wait.leaveErr})
 		}
 	case semaphore.Renew:
-		if lease, _ := r.Value.(semaphore.Number); lease > 0 && int64(lease) <= age.Milliseconds() {
+		leaseMillis, _ := r.Value.(semaphore.Number)
+		if leaseMillis > 0 && int64(leaseMillis) <= age.Milliseconds() {
 			w.abandon(o, errUnavailable) // the renewed lease expired while the reply was lost
+			return
 		}
 	case semaphore.Reconcile:
-		if n, ok := r.Value.(semaphore.Number); ok {
-			r.Value = n + o.reclaimed
+		if restored, ok := r.Value.(semaphore.Number); ok {
+			r.Value = restored + o.reclaimed
 		}
 	}
 	w.finish(o, r)
@@ -176,45 +236,72 @@ func (w *worker) handleResult(o *op, r semaphore.Reply, age time.Duration) {
 
 // handleAcquire handles the result of an Acquire.
 func (w *worker) handleAcquire(o *op, r semaphore.Reply, age time.Duration) {
-	g, granted := r.Value.(*semaphore.Grant)
-	place, queued := r.Value.(script.Queued)
-	switch {
-	case o.finished:
-		// An event has ended the wait while the waiter was being requeued.
-		if o.Requeued && (queued || granted && g.Token != o.wait.token) {
-			w.revoke(o.Holder(), o.Ticket)
-		}
-	case queued:
-		o.wait.queued, o.wait.position, w.waiters[o.Ticket] = true, place.Arrival, o
+	if o.finished {
+		w.undoNeedlessRequeue(o, r)
+		return
+	}
+	switch value := r.Value.(type) {
+	case script.Queued:
+		o.wait.queued = true
+		o.wait.arrival = value.Arrival
+		w.waiters[o.Ticket] = o
 		w.startWaiting(o)
-	case granted:
-		w.deliver(o, g, age)
+	case *semaphore.Grant:
+		w.deliver(o, value, age)
 	default:
 		w.finish(o, r)
 	}
 }
 
+// undoNeedlessRequeue handles the result of an Acquire that has its final reply already. If an event has ended the
+// wait while it was being requeued, nobody wants the waiter or the grant that this has created.
+func (w *worker) undoNeedlessRequeue(o *op, r semaphore.Reply) {
+	if !o.Requeued {
+		return // it was abandoned, which includes a Revoke
+	}
+	switch value := r.Value.(type) {
+	case script.Queued:
+		w.revoke(o.Holder(), o.Ticket)
+	case *semaphore.Grant:
+		if value.Token != o.wait.token {
+			w.revoke(o.Holder(), o.Ticket)
+		}
+	}
+}
+
 // handleEvent handles the end of a wait.
 func (w *worker) handleEvent(event script.Result, age time.Duration) {
-	o := w.waiters[event.Ticket]
-	switch value := event.Value.(type) {
-	case script.Deleted:
+	if _, deleted := event.Value.(script.Deleted); deleted {
 		w.rejectWaiters()
+		return
+	}
+
+	o := w.waiters[event.Ticket]
+	if o == nil {
+		w.revokeIfUnwanted(event)
+		return
+	}
+	switch value := event.Value.(type) {
 	case script.Requeue:
-		if o != nil {
-			w.requeue(o)
-		}
+		w.requeue(o)
 	case *semaphore.Grant:
-		if o != nil {
-			w.deliver(o, value, age)
-		} else if !slices.ContainsFunc(w.inFlight, func(o *op) bool { return o.Ticket == event.Ticket && !o.finished }) {
-			// An op in flight can have a grant if Redis has lost the stored reply to its first attempt.
-			w.revoke(value.Holder, event.Ticket)
-		}
+		w.deliver(o, value, age)
 	default:
-		if o != nil {
-			w.finish(o, event.Reply)
-		}
+		w.finish(o, event.Reply)
+	}
+}
+
+// revokeIfUnwanted handles an event for a ticket that is not waiting.
+func (w *worker) revokeIfUnwanted(event script.Result) {
+	g, granted := event.Value.(*semaphore.Grant)
+	if !granted {
+		return
+	}
+	// An op in flight can have a grant if Redis has lost the stored reply to its first attempt. Its result will be
+	// that grant.
+	wanted := slices.ContainsFunc(w.inFlight, func(o *op) bool { return o.Ticket == event.Ticket && !o.finished })
+	if !wanted {
+		w.revoke(g.Holder, event.Ticket)
 	}
 }
 
@@ -222,36 +309,26 @@ func (w *worker) handleEvent(event script.Result, age time.Duration) {
 // a waiter is queued again, and any other client has to retry.
 func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
 	w.env.raiseTokenFloor(g.Token)
-	switch {
-	case g.Lease == semaphore.Persist:
-	case g.Lease > age:
-		g.Lease -= age
-	case o.wait != nil && o.wait.queued:
-		w.requeue(o)
-		return
-	default:
-		w.abandon(o, errUnavailable)
-		return
-	}
-	if o.wait != nil {
-		o.wait.token, g.Arrival = g.Token, cmp.Or(g.Arrival, o.wait.position)
-	}
-	w.finish(o, semaphore.Reply{Value: g})
-}
 
-// scheduleNextCall arranges the calls that the queue needs before the next heartbeat, even if its waiters belong to
-// other servers.
-func (w *worker) scheduleNextCall(reply *script.Reply) {
-	if reply.NextCall == 0 {
-		w.callDue = true
-	} else if reply.NextCall > 0 && reply.NextCall < 2*heartbeatInterval {
-		w.wakeTimer = time.AfterFunc(reply.NextCall, w.wake)
+	expires := g.Lease != semaphore.Persist
+	if expires && g.Lease <= age {
+		if o.wait != nil && o.wait.queued {
+			w.requeue(o)
+		} else {
+			w.abandon(o, errUnavailable)
+		}
+		return
 	}
-	if reply.RawClients && len(w.waiters) > 0 && !w.reserving {
-		select {
-		case w.env.contended <- w.name:
-			w.reserving = true
-		default:
+	if expires {
+		g.Lease -= age
+	}
+
+	if o.wait != nil {
+		o.wait.token = g.Token
+		// Redis sends the arrival only if the request has taken over its holder's position without being queued.
+		if g.Arrival == 0 {
+			g.Arrival = o.wait.arrival
 		}
 	}
+	w.finish(o, semaphore.Reply{Value: g})
 }

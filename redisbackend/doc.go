@@ -18,6 +18,7 @@
 // The call that frees a permit grants it to the first waiter. If that waiter belongs to another server, the grant
 // goes into that server's outbox, and a PUBLISH tells it to call. Workers with waiters also call twice a second as
 // a heartbeat. If Redis has evicted the server or lost writes, they queue their waiters again (wait.go).
+// The ops that remove waiters and revoke grants have a queue of their own (cleanup.go).
 //
 // # Raw clients
 //

@@ -50,16 +50,20 @@ func Open(cfg Config) (*Engine, error) {
 	e := &Engine{env: env, workers: newWorkers(env)}
 
 	options := cfg.Redis
-	options.Library, options.Check = env.caller.Library.Source, env.caller.Library.CheckACL(env.layout)
-	options.Channel, options.OnMessage = env.layout.Channel(env.caller.ID), e.workers.wake
+	options.Library = env.caller.Library.Source
+	options.Check = env.caller.Library.CheckACL(env.layout)
+	options.Channel = env.layout.Channel(env.caller.ID)
+	options.OnMessage = e.workers.wake
 	options.Logger = cfg.Logger
+
 	ctx, cancel := context.WithTimeout(context.Background(), openTimeout)
 	defer cancel()
-	if e.client, err = conn.Open(ctx, options); err != nil {
+	e.client, err = conn.Open(ctx, options)
+	if err != nil {
 		return nil, err
 	}
 	env.submit = e.client.Submit
-	e.registry = registry{e.client.Redis(), env.layout.Registries()}
+	e.registry = registry{client: e.client.Redis(), keys: env.layout.Registries()}
 	cfg.Metrics.registerGauges(env.waiters.Load, e.Ready)
 
 	e.halted, e.halt = context.WithCancel(context.Background())
@@ -75,12 +79,16 @@ func Open(cfg Config) (*Engine, error) {
 // semaphores travel together and take effect in any order, except that a Scan acts as a barrier.
 func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 	replies := make([]semaphore.Reply, len(requests))
-	began, first := time.Now(), 0
+	began := time.Now()
+	first := 0 // of the requests that have not been executed
 	for i, request := range requests {
-		if scan, ok := request.(semaphore.Scan); ok {
-			e.workers.do(requests[first:i], replies[first:i], began)
-			replies[i], first = e.registry.scan(e.halted, scan, began.Add(e.env.Hold)), i+1
+		scan, isScan := request.(semaphore.Scan)
+		if !isScan {
+			continue
 		}
+		e.workers.do(requests[first:i], replies[first:i], began)
+		replies[i] = e.registry.scan(e.halted, scan, began.Add(e.env.Hold))
+		first = i + 1
 	}
 	e.workers.do(requests[first:], replies[first:], began)
 	return replies
@@ -94,7 +102,7 @@ func (e *Engine) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 	if keepPosition {
 		revoke.Arrival = g.Arrival
 	}
-	w.cleanup = append(w.cleanup, internalOp(revoke))
+	w.cleanup.push(internalOp(revoke))
 }
 
 // Ready returns nil if Redis is usable, and the reason otherwise.

@@ -16,13 +16,13 @@ type env struct {
 	caller script.Caller
 	layout *script.Layout
 
-	submit    func(...conn.Call)
-	contended chan string // semaphores whose queue competes with raw clients; see rawclients.go
+	submit    func(...conn.Call) // conn.Client.Submit, except in tests
+	contended chan string        // semaphores whose queue competes with raw clients; see rawclients.go
 
 	sequence   atomic.Uint64 // numbers calls and tickets
 	tokenFloor atomic.Int64  // the highest token seen
 	waiters    atomic.Int64  // unanswered acquires with a WAIT
-	halted     atomic.Bool
+	halted     atomic.Bool   // all requests fail with SHUTDOWN
 }
 
 func newEnv(cfg Config) (*env, error) {
@@ -31,9 +31,14 @@ func newEnv(cfg Config) (*env, error) {
 		return nil, fmt.Errorf("key layout: %w", err)
 	}
 	e := &env{
-		Config: cfg, layout: layout, contended: make(chan string, 1024),
+		Config:    cfg,
+		layout:    layout,
+		contended: make(chan string, maxContended),
 		caller: script.Caller{
-			ID: fmt.Sprintf("%016x", rand.Uint64()), Library: script.NewLibrary(), Layout: layout, Limits: cfg.Limits,
+			ID:      fmt.Sprintf("%016x", rand.Uint64()),
+			Library: script.NewLibrary(),
+			Layout:  layout,
+			Limits:  cfg.Limits,
 			// Only waiters and the worker's own ops are retried for longer than Hold, and they are idempotent.
 			ReplyTTL: cfg.Hold + 30*time.Second,
 		},

@@ -1,6 +1,7 @@
 package redisbackend
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -9,13 +10,16 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
+// internalOpTimeout is how long a worker retries its own ops. A grant that cannot be revoked ends with its lease.
+const internalOpTimeout = time.Hour
+
 // op is a request in a key worker. The worker's mutex guards it.
 type op struct {
 	script.Op
 	deadline time.Time // when the worker gives up on it
 
 	reply *semaphore.Reply // where Do expects the reply; nil once it is there, and for the worker's own ops
-	batch *sync.WaitGroup  // Do waits on this
+	batch *sync.WaitGroup  // Do waits on this; nil for the worker's own ops
 	wait  *wait            // set for an Acquire with a WAIT
 
 	leadingRelease bool             // a Release that only releases precede in its batch
@@ -26,38 +30,60 @@ type op struct {
 
 // wait is the part of an op that outlives Do.
 type wait struct {
-	began    time.Time
-	waiting  *semaphore.Waiting // nil until Do has returned it
-	timer    *timers.Timer      // fires when the WAIT has passed
-	queued   bool               // it is in Redis's queue, rather than pending or in flight
-	leftAt   time.Time          // when a Leave was added for it
-	leaveErr error              // the reply to that Leave
-	position uint64             // in the queue
-	token    int64              // of the grant that the client received
+	began   time.Time
+	waiting *semaphore.Waiting // nil until Do has returned it
+	timer   *timers.Timer      // fires when the WAIT has passed; set together with waiting
+
+	queued  bool   // it is in Redis's queue, rather than pending or in flight
+	arrival uint64 // orders it in that queue
+	token   int64  // of the grant that the client received
+
+	leftAt   time.Time // when a Leave was added for it
+	leaveErr error     // what the client gets once that Leave is executed
 }
+
+func (w *wait) isLeaving() bool { return !w.leftAt.IsZero() }
+
+// internalOp returns an op that no client waits for.
+func internalOp(request any) *op {
+	return &op{Op: script.Op{Request: request}, deadline: time.Now().Add(internalOpTimeout)}
+}
+
+func (o *op) isInternal() bool { return o.batch == nil }
+
+// blocksDo reports whether a call of Do is waiting for the op.
+func (o *op) blocksDo() bool { return o.reply != nil }
 
 // respond lets Do return this reply.
 func (o *op) respond(r semaphore.Reply) {
-	*o.reply, o.reply = r, nil
+	*o.reply = r
+	o.reply = nil
 	o.batch.Done()
 }
 
-// uncertain reports whether the op may have changed the semaphore.
-func (o *op) uncertain() bool {
+// mayHaveEffect reports whether the op may have changed the semaphore.
+func (o *op) mayHaveEffect() bool {
 	switch o.Request.(type) {
 	case semaphore.Check, semaphore.Position, semaphore.Inspect, semaphore.Holders, semaphore.Waiters:
 		return false
+	default:
+		return o.sent || o.Requeued
 	}
-	return o.sent || o.Requeued
+}
+
+// withoutFinished removes the finished ops in place.
+func withoutFinished(ops []*op) []*op {
+	return slices.DeleteFunc(ops, func(o *op) bool { return o.finished })
 }
 
 // releasesFirst moves releases ahead of the concurrent requests of other clients. Acquires then find more free
 // permits, and form longer runs, which cost Redis less.
 func releasesFirst(ops []*op) {
-	front := 0
+	front := 0 // where the next release goes
 	for i, o := range ops {
-		if o.reply == nil {
-			front = i + 1 // no client is blocked on it, so it is not concurrent with later requests
+		if !o.blocksDo() {
+			// No client is blocked on it, so it is not concurrent with later requests. They must stay behind it.
+			front = i + 1
 		} else if o.leadingRelease {
 			copy(ops[front+1:], ops[front:i])
 			ops[front] = o

@@ -11,6 +11,9 @@ import (
 // reservers is the number of connections that may block in BLMOVE. Contended semaphores take turns on them.
 const reservers = 4
 
+// maxContended is the number of semaphores that can wait for a turn.
+const maxContended = 1024
+
 // reserveTimeout is the longest turn. Redis serves blocked clients in order, so a turn has to outlast the raw
 // clients that were blocked before it, which wait 30 s in the documented recipe.
 const reserveTimeout = 35 * time.Second
@@ -26,15 +29,38 @@ func reservePermits(ctx context.Context, env *env, client redis.UniversalClient,
 		case <-ctx.Done():
 			return
 		case name := <-env.contended:
-			timeout := max(time.Second, reserveTimeout/time.Duration(1+len(env.contended)))
-			err := client.BLMove(ctx, env.layout.Permits(name), env.layout.Reserved(name), "RIGHT", "LEFT", timeout).Err()
-			failed := err != nil && !errors.Is(err, redis.Nil)
-			if failed {
-				env.Logger.Debug("cannot reserve a permit", "semaphore", name, "error", err)
-			}
-			w := workers.lock(name)
-			w.reserving, w.callDue = false, w.callDue || !failed
-			w.unlockAndSubmit()
+			reservePermit(ctx, env, client, workers, name)
 		}
+	}
+}
+
+// reservePermit is the turn of one semaphore.
+func reservePermit(ctx context.Context, env *env, client redis.UniversalClient, workers *workers, name string) {
+	// The more semaphores are waiting for a turn, the shorter it is.
+	timeout := max(time.Second, reserveTimeout/time.Duration(1+len(env.contended)))
+	err := client.BLMove(ctx, env.layout.Permits(name), env.layout.Reserved(name), "RIGHT", "LEFT", timeout).Err()
+	failed := err != nil && !errors.Is(err, redis.Nil)
+	if failed {
+		env.Logger.Debug("cannot reserve a permit", "semaphore", name, "error", err)
+	}
+
+	w := workers.lock(name)
+	defer w.unlockAndSubmit()
+	w.reserving = false
+	// The call grants the permit, and its reply starts the next turn. After a failure that would be a busy loop.
+	if !failed {
+		w.callWanted = true
+	}
+}
+
+// startReserving asks for a turn at reservePermits, unless the worker has done so already.
+func (w *worker) startReserving() {
+	if w.reserving {
+		return
+	}
+	select {
+	case w.env.contended <- w.name:
+		w.reserving = true
+	default: // the next heartbeat tries again
 	}
 }

@@ -24,6 +24,8 @@ const (
 	probePause = 2 * time.Millisecond
 	// watchers is the number of connections that may watch a semaphore with missing permits.
 	watchers = 8
+	// maxShortfalls is the number of semaphores that can wait for a watcher.
+	maxShortfalls = 4096
 )
 
 // reconciler maintains semaphores that no client is using. It expires leases, removes idle semaphores, and
@@ -38,7 +40,7 @@ type reconciler struct {
 }
 
 func newReconciler(env *env, client redis.UniversalClient, workers *workers) *reconciler {
-	return &reconciler{env: env, client: client, workers: workers, shortfalls: make(chan string, 4096)}
+	return &reconciler{env: env, client: client, workers: workers, shortfalls: make(chan string, maxShortfalls)}
 }
 
 // run starts a pass at every multiple of the interval, until ctx is done.
@@ -47,34 +49,36 @@ func (r *reconciler) run(ctx context.Context) {
 	defer running.Wait()
 	defer close(r.shortfalls)
 	for range watchers {
-		running.Go(func() {
-			for name := range r.shortfalls {
-				if err := r.restore(ctx, name); err != nil && ctx.Err() == nil {
-					r.env.Logger.Warn("cannot restore missing permits", "semaphore", name, "error", err)
-				}
-				r.watched.Delete(name)
-			}
-		})
+		running.Go(func() { r.watch(ctx) })
 	}
-	for began := time.Now(); sleep(ctx, r.env.ReconcileEvery-time.Since(began)%r.env.ReconcileEvery); {
+
+	began := time.Now()
+	interval := r.env.ReconcileEvery
+	for {
+		untilNextPass := interval - time.Since(began)%interval
+		if !sleep(ctx, untilNextPass) {
+			return
+		}
 		if err := r.pass(ctx); err != nil && ctx.Err() == nil {
 			r.env.Logger.Warn("reconciler pass failed", "error", err)
 		}
 	}
 }
 
-// pass checks all semaphores, unless another server has just done so. The lock only saves work; concurrent passes
-// are safe.
+// pass checks all semaphores, unless another server has just done so.
 func (r *reconciler) pass(ctx context.Context) error {
-	began, lock, ttl := time.Now(), r.env.layout.ReconcilerLock(), r.env.ReconcileEvery*9/10
-	err := r.client.Do(ctx, "SET", lock, r.env.caller.ID, "NX", "PX", ttl.Milliseconds()).Err()
-	if errors.Is(err, redis.Nil) {
-		return nil
-	} else if err != nil && !redis.IsOOMError(err) { // a pass can free memory
+	began := time.Now()
+	locked, err := r.tryLock(ctx)
+	if err != nil {
 		return fmt.Errorf("take lock: %w", err)
 	}
-	names := registry{r.client, r.env.layout.Registries()}
-	for cursor := uint64(0); ; {
+	if !locked {
+		return nil
+	}
+
+	names := registry{client: r.client, keys: r.env.layout.Registries()}
+	var cursor uint64
+	for {
 		page, err := names.page(ctx, cursor, probeBatch)
 		if err != nil {
 			return err
@@ -84,38 +88,71 @@ func (r *reconciler) pass(ctx context.Context) error {
 			return fmt.Errorf("probe semaphores: %w", err)
 		}
 		r.maintain(due)
-		if cursor = page.Next; cursor == 0 {
-			break
+
+		cursor = page.Next
+		if cursor == 0 {
+			r.env.Metrics.countPass(time.Since(began))
+			return nil
 		}
 		pause := time.Duration(len(page.Keys)) * probePause
-		if err := r.client.Do(ctx, "PEXPIRE", lock, 2*pause.Milliseconds()+1, "GT").Err(); err != nil {
+		if err := r.extendLock(ctx, 2*pause+time.Millisecond); err != nil {
 			return fmt.Errorf("extend lock: %w", err)
 		}
 		sleep(ctx, pause)
 	}
-	r.env.Metrics.countPass(time.Since(began))
-	return nil
+}
+
+// tryLock reports whether this server is to run the next pass. The lock only saves work; concurrent passes are safe.
+func (r *reconciler) tryLock(ctx context.Context) (bool, error) {
+	ttl := r.env.ReconcileEvery * 9 / 10 // it expires in time for the next pass
+	err := r.client.Do(ctx, "SET", r.env.layout.ReconcilerLock(), r.env.caller.ID, "NX", "PX", ttl.Milliseconds()).Err()
+	switch {
+	case errors.Is(err, redis.Nil):
+		return false, nil
+	case redis.IsOOMError(err):
+		return true, nil // a pass can free memory, so it runs without the lock
+	default:
+		return err == nil, err
+	}
+}
+
+// extendLock keeps the lock for at least d.
+func (r *reconciler) extendLock(ctx context.Context, d time.Duration) error {
+	return r.client.Do(ctx, "PEXPIRE", r.env.layout.ReconcilerLock(), d.Milliseconds(), "GT").Err()
 }
 
 // probe reads semaphores with plain commands, and returns a request for each that needs a function call.
-func (r *reconciler) probe(ctx context.Context, names []string) (due []semaphore.Request, err error) {
+func (r *reconciler) probe(ctx context.Context, names []string) ([]semaphore.Request, error) {
 	now, err := r.client.Time(ctx).Result()
 	if err != nil {
 		return nil, err
 	}
-	pipe, layout, minScore := r.client.Pipeline(), r.env.layout, strconv.FormatInt(now.UnixMilli(), 10)
-	states, free, live := make([]*redis.SliceCmd, len(names)), make([]*redis.IntCmd, len(names)), make([]*redis.IntCmd, len(names))
-	for i, name := range names {
-		states[i] = pipe.HMGet(ctx, layout.Meta(name), script.ProbeFields()...)
-		free[i] = pipe.LLen(ctx, layout.Permits(name))
-		live[i] = pipe.ZCount(ctx, layout.Holders(name), minScore, "inf")
+
+	type reads struct {
+		meta *redis.SliceCmd
+		free *redis.IntCmd
+		live *redis.IntCmd
 	}
-	// A missing key, or one of the wrong type, concerns only its own semaphore.
-	if _, err := pipe.Exec(ctx); err != nil && !errors.Is(err, redis.Nil) && rejection(conn.Classify(err)) == nil {
+	all := make([]reads, len(names))
+	layout := r.env.layout
+	minScore := strconv.FormatInt(now.UnixMilli(), 10)
+	pipe := r.client.Pipeline()
+	for i, name := range names {
+		all[i] = reads{
+			meta: pipe.HMGet(ctx, layout.Meta(name), script.ProbeFields()...),
+			free: pipe.LLen(ctx, layout.Permits(name)),
+			live: pipe.ZCount(ctx, layout.Holders(name), minScore, "inf"),
+		}
+	}
+	// A rejected read, as for a key of the wrong type, concerns only its own semaphore.
+	if _, err := pipe.Exec(ctx); err != nil && rejection(conn.Classify(err)) == nil {
 		return nil, err
 	}
+
+	var due []semaphore.Request
 	for i, name := range names {
-		if (script.Probe{Meta: states[i].Val(), Free: free[i].Val(), Live: live[i].Val()}).NeedsMaintenance(now) {
+		probe := script.Probe{Meta: all[i].meta.Val(), Free: all[i].free.Val(), Live: all[i].live.Val()}
+		if probe.NeedsMaintenance(now) {
 			due = append(due, script.Maintain{Key: name})
 		}
 	}
@@ -128,16 +165,38 @@ func (r *reconciler) maintain(requests []semaphore.Request) {
 	r.workers.do(requests, replies, time.Now())
 	for i, reply := range replies {
 		name := requests[i].Semaphore()
+		missing, exists := reply.Value.(semaphore.Number)
 		switch {
 		case reply.Err != nil:
 			r.env.Logger.Warn("cannot maintain semaphore", "semaphore", name, "error", reply.Err)
-		case reply.Value == nil:
+		case !exists:
 			r.env.Metrics.removed.Inc()
-		case reply.Value != semaphore.Number(0) && len(r.shortfalls) < cap(r.shortfalls):
-			if _, watched := r.watched.LoadOrStore(name, true); !watched {
-				r.shortfalls <- name
-			}
+		case missing > 0:
+			r.reportShortfall(name)
 		}
+	}
+}
+
+// reportShortfall hands a semaphore to the watchers, unless they have it already.
+func (r *reconciler) reportShortfall(name string) {
+	_, alreadyWatched := r.watched.LoadOrStore(name, true)
+	if alreadyWatched {
+		return
+	}
+	select {
+	case r.shortfalls <- name:
+	default:
+		r.watched.Delete(name) // the next pass finds it again
+	}
+}
+
+// watch restores the missing permits of one semaphore after the other, until shortfalls is closed.
+func (r *reconciler) watch(ctx context.Context) {
+	for name := range r.shortfalls {
+		if err := r.restore(ctx, name); err != nil && ctx.Err() == nil {
+			r.env.Logger.Warn("cannot restore missing permits", "semaphore", name, "error", err)
+		}
+		r.watched.Delete(name)
 	}
 }
 
@@ -149,7 +208,7 @@ func (r *reconciler) restore(ctx context.Context, name string) error {
 		return r.reconcile(ctx, tx, name)
 	}, r.env.layout.Permits(name), r.env.layout.Holders(name))
 	if errors.Is(err, redis.TxFailedErr) {
-		return nil
+		return nil // the semaphore is in use
 	}
 	return err
 }
@@ -160,9 +219,12 @@ func (r *reconciler) reconcile(ctx context.Context, tx *redis.Tx, name string) e
 	caller := r.env.caller
 	caller.ID += "-reconciler"
 	call := &script.Call{
-		Number: r.env.sequence.Add(1), Deadline: math.MaxInt64, TokenFloor: r.env.tokenFloor.Load(),
-		Ops: []*script.Op{{Request: semaphore.Reconcile{Key: name}}},
+		Number:     r.env.sequence.Add(1),
+		Deadline:   math.MaxInt64,
+		TokenFloor: r.env.tokenFloor.Load(),
+		Ops:        []*script.Op{{Request: semaphore.Reconcile{Key: name}}},
 	}
+
 	pipe := tx.TxPipeline()
 	command := pipe.Do(ctx, caller.NewSession(name).Command(call)...)
 	if _, err := pipe.Exec(ctx); err != nil {
@@ -173,6 +235,7 @@ func (r *reconciler) reconcile(ctx context.Context, tx *redis.Tx, name string) e
 	if err != nil {
 		return err
 	}
+
 	r.env.reportExpired(name, reply)
 	for _, result := range reply.Results {
 		if n, _ := result.Value.(semaphore.Number); n > 0 {

@@ -44,18 +44,26 @@ func (r registry) scan(ctx context.Context, s semaphore.Scan, deadline time.Time
 
 // page returns up to count names. As with SCAN, a page can be empty although more follow.
 func (r registry) page(ctx context.Context, cursor uint64, count int) (*semaphore.KeyPage, error) {
-	first, score := int(cursor>>scoreBits), cursor&(1<<scoreBits-1)
+	first := int(cursor >> scoreBits)
 	end := min(first+keysPerPage, len(r.keys))
+	minScore := cursor & (1<<scoreBits - 1)
+
 	pipe := r.client.Pipeline()
 	var reads []*redis.ZSliceCmd
-	for i := first; i < end; i, score = i+1, 0 {
+	for i := first; i < end; i++ {
 		reads = append(reads, pipe.ZRangeArgsWithScores(ctx, redis.ZRangeArgs{
-			Key: r.keys[i], ByScore: true, Start: score, Stop: "inf", Count: int64(count + 1),
+			Key:     r.keys[i],
+			ByScore: true,
+			Start:   minScore,
+			Stop:    "inf",
+			Count:   int64(count + 1), // the extra name is where the next page starts
 		}))
+		minScore = 0 // the cursor's score concerns only its own key
 	}
 	if _, err := pipe.Exec(ctx); err != nil {
 		return nil, fmt.Errorf("read registry: %w", conn.Classify(err))
 	}
+
 	page := &semaphore.KeyPage{}
 	for i, read := range reads {
 		for _, entry := range read.Val() {

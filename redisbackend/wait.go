@@ -20,19 +20,24 @@ const (
 
 // startWaiting lets Do return a Waiting for the op, unless it has returned already.
 func (w *worker) startWaiting(o *op) {
-	if o.reply == nil {
+	if !o.blocksDo() {
 		return
 	}
-	leave := func(keepPosition bool, err error) func() {
+	leaveFunc := func(keepPosition bool, err error) func() {
 		return func() {
 			w.mu.Lock()
 			defer w.unlockAndSubmit()
 			w.leave(o, keepPosition, err)
 		}
 	}
-	cancel := leave(false, nil)
-	o.wait.waiting = &semaphore.Waiting{Cancel: cancel, HangUp: leave(true, nil), Detach: leave(true, semaphore.ErrShutdown)}
-	o.wait.timer = w.timeouts.AfterFunc(time.Until(o.deadline)-leaveTimeout, cancel)
+	o.wait.waiting = &semaphore.Waiting{
+		Cancel: leaveFunc(false, nil),
+		HangUp: leaveFunc(true, nil),
+		Detach: leaveFunc(true, semaphore.ErrShutdown),
+	}
+
+	waitEnds := o.deadline.Add(-leaveTimeout)
+	o.wait.timer = w.timeouts.AfterFunc(time.Until(waitEnds), o.wait.waiting.Cancel)
 	o.respond(semaphore.Reply{Value: o.wait.waiting})
 }
 
@@ -41,24 +46,36 @@ func (w *worker) startWaiting(o *op) {
 // Another server can grant permits to the waiter at any moment, so the client gets its reply
 // only when Redis has removed it from the queue.
 func (w *worker) leave(o *op, keepPosition bool, err error) {
-	if o.finished || !o.wait.leftAt.IsZero() {
+	if o.finished || o.wait.isLeaving() {
 		return
 	}
-	a, waited := o.Request.(semaphore.Acquire), time.Since(o.wait.began)
-	if !o.uncertain() && waited < a.Wait {
-		w.finish(o, semaphore.Reply{Err: err})
-		return
+	acquire := o.Request.(semaphore.Acquire)
+	waited := time.Since(o.wait.began)
+
+	// An Acquire that Redis has not seen can be dropped here. But a timeout would claim that no permit was free, so
+	// in that case it still gets its one attempt, if Redis works.
+	if !o.mayHaveEffect() {
+		timedOut := waited >= acquire.Wait
+		if !timedOut {
+			w.finish(o, semaphore.Reply{Err: err})
+			return
+		}
+		if w.failing() {
+			w.abandon(o, errUnavailable)
+			return
+		}
 	}
-	if !o.uncertain() && w.failing {
-		w.abandon(o, errUnavailable)
-		return
-	}
-	o.wait.leftAt, o.wait.leaveErr = time.Now(), err
+
+	o.wait.leftAt = time.Now()
+	o.wait.leaveErr = err
 	leave := internalOp(script.Leave{
-		Holder: a.Holder, Ticket: o.Ticket, Waited: waited, KeepPosition: keepPosition && !a.GeneratedHolder,
+		Holder:       acquire.Holder,
+		Ticket:       o.Ticket,
+		Waited:       waited,
+		KeepPosition: keepPosition && !acquire.GeneratedHolder,
 	})
 	if o.wait.queued {
-		w.cleanup = append(w.cleanup, leave)
+		w.cleanup.push(leave)
 	} else {
 		w.pending = append(w.pending, leave) // it must not overtake its Acquire
 	}
@@ -98,19 +115,26 @@ func (w *worker) rejectWaiters() {
 // requeue sends waiters to Redis again, ahead of all other requests. Redis recognizes them by their tickets, and
 // returns their grant or their position if it still has one.
 func (w *worker) requeue(waiters ...*op) {
-	waiters = slices.DeleteFunc(waiters, func(o *op) bool { return !o.wait.queued })
+	var front []*op
 	for _, o := range waiters {
-		o.wait.queued, o.Requeued = false, true
+		if !o.wait.queued {
+			continue // it is being requeued already
+		}
+		o.wait.queued = false
+		o.Requeued = true
+		front = append(front, o)
 	}
-	w.pending = append(waiters, w.pending...)
+	w.pending = append(front, w.pending...)
 }
 
 // resync requeues all waiters, because Redis has evicted this server or lost data. If the semaphore is gone and a
 // waiter is allowed to create it, resync recreates it with the last known configuration.
 func (w *worker) resync() {
-	waiters := slices.SortedFunc(maps.Values(w.waiters), func(a, b *op) int { return cmp.Compare(a.Ticket, b.Ticket) })
-	mayCreate := slices.ContainsFunc(waiters, func(o *op) bool { return o.Request.(semaphore.Acquire).Create })
+	byTicket := func(a, b *op) int { return cmp.Compare(a.Ticket, b.Ticket) }
+	waiters := slices.SortedFunc(maps.Values(w.waiters), byTicket) // the order in which they arrived
 	w.requeue(waiters...)
+
+	mayCreate := slices.ContainsFunc(waiters, func(o *op) bool { return o.Request.(semaphore.Acquire).Create })
 	if mayCreate && w.config != nil {
 		w.pending = slices.Insert(w.pending, 0, internalOp(script.Recreate{Config: *w.config}))
 	}

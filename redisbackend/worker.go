@@ -11,59 +11,107 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// cleanupTimeout is how long a worker retries its own ops. A grant that cannot be revoked ends with its lease.
-const cleanupTimeout = time.Hour
+// A phase says whether a worker may start a call.
+//
+//	ready -> submitted -> ready        the call was answered, or has failed for the first time
+//	         submitted -> backingOff   it has failed again
+//	backingOff -> ready                at the next tick
+//	ready, backingOff -> removed       the worker was idle
+type phase int
+
+const (
+	ready      phase = iota // it calls as soon as it has a reason to
+	submitted               // the connection has the worker, and will call Done
+	backingOff              // the next call waits for a tick
+	removed                 // it is no longer in workers, and never calls again
+)
+
+// A callOutcome is what a worker knows about its last call.
+type callOutcome int
+
+const (
+	answered    callOutcome = iota // also before the first call
+	notExecuted                    // it failed before Redis ran it; its ops are pending again
+	unresolved                     // it may have run, so it is repeated under the same number until it is answered
+)
 
 // worker serializes this server's requests for one semaphore. It has at most one call in flight, and the requests
 // that arrive meanwhile go into the next call. It has no goroutine: clients, timers and the connection drive it.
 type worker struct {
 	env        *env
-	name       string
+	name       string       // of the semaphore
 	routingKey string       // a Redis key of the semaphore
 	timeouts   timers.Queue // of the waits
 
-	mu        sync.Mutex // guards the fields below and all ops; methods expect it to be held unless they lock it
-	removed   bool       // from workers
-	pending   []*op
-	cleanup   []*op          // Leaves and Revokes that need no order with pending; see takeOps
-	backlogAt time.Time      // when a call last had no room for all of cleanup
-	waiters   map[uint64]*op // unfinished acquires that Redis has queued, by ticket
-	config    *script.Config // as last seen while there were waiters
+	// mu guards the fields below and all ops. Methods expect it to be held, unless they lock it.
+	mu sync.Mutex
+
+	phase    phase
+	lastCall callOutcome
+	// callWanted asks for a call even without ops: as a heartbeat, to fetch events, or to let Redis continue its work.
+	callWanted bool
+
+	// Invariant: an unfinished op is in exactly one of pending, cleanup and inFlight, unless it is a waiter that
+	// is in Redis's queue.
+	pending []*op
+	cleanup cleanupQueue
+	// inFlight holds the ops of call. Invariant: it is empty unless the phase is submitted or lastCall is unresolved.
+	inFlight []*op
+	// waiters holds the unfinished acquires that Redis has queued, by ticket. They stay while they are requeued.
+	waiters map[uint64]*op
 
 	session      *script.Session
-	call         script.Call
-	inFlight     []*op // the ops of call
-	sentAt       time.Time
-	acknowledged uint64 // the number of the last answered call
+	call         script.Call // the current or the last one
+	sentAt       time.Time   // of call's latest attempt
+	acknowledged uint64      // the number of the last answered call
+	backlogAt    time.Time   // when a call last had no room for all of cleanup
 
-	submitted  bool // the connection has the worker, and will call Done
-	unresolved bool // call may have been executed, so it is repeated until it is answered
-	failing    bool // the last call failed
-	backoff    bool // the next call waits for a tick
-	callDue    bool // a call is due even without ops
-	reserving  bool // a BLMOVE is queued or in progress
-
-	wakeTimer *time.Timer // set while a lease is about to expire and free a permit for the queue
+	config    *script.Config // as last seen while there were waiters
+	wakeTimer *time.Timer    // set while a lease is about to expire and free a permit for the queue
+	reserving bool           // a BLMOVE is queued or in progress; see rawclients.go
 }
 
 func newWorker(env *env, name string) *worker {
 	return &worker{
-		env: env, name: name, routingKey: env.layout.Permits(name), waiters: map[uint64]*op{},
-		session: env.caller.NewSession(name),
+		env:        env,
+		name:       name,
+		routingKey: env.layout.Permits(name),
+		waiters:    map[uint64]*op{},
+		session:    env.caller.NewSession(name),
 	}
 }
 
+// failing reports whether the last call has failed.
+func (w *worker) failing() bool { return w.lastCall != answered }
+
 // hasUnsent reports whether ops are waiting for a call.
-func (w *worker) hasUnsent() bool { return len(w.pending)+len(w.cleanup) > 0 }
+func (w *worker) hasUnsent() bool { return len(w.pending) > 0 || w.cleanup.len() > 0 }
+
+// hasOps reports whether ops are waiting for a call or for its reply.
+func (w *worker) hasOps() bool { return w.hasUnsent() || len(w.inFlight) > 0 }
+
+// idle reports whether the worker can be removed.
+func (w *worker) idle() bool {
+	if w.phase == submitted || w.hasUnsent() || len(w.waiters) > 0 {
+		return false
+	}
+	if w.reserving || w.wakeTimer != nil {
+		return false
+	}
+	// An unresolved call need not be repeated once everyone has given up on it.
+	return !slices.ContainsFunc(w.inFlight, func(o *op) bool { return !o.finished })
+}
 
 // claimCall reports whether a call is due. If so, the caller must submit the worker.
 func (w *worker) claimCall() bool {
-	due := w.hasUnsent() || w.callDue || w.unresolved
-	if !due || w.submitted || w.backoff || w.removed || w.env.halted.Load() {
+	if w.phase != ready || w.env.halted.Load() {
 		return false
 	}
-	w.submitted = true
-	return true
+	due := w.hasUnsent() || w.callWanted || w.lastCall == unresolved
+	if due {
+		w.phase = submitted
+	}
+	return due
 }
 
 // unlockAndSubmit releases the mutex, and submits the worker if a call is due.
@@ -79,42 +127,37 @@ func (w *worker) unlockAndSubmit() {
 func (w *worker) wake() {
 	w.mu.Lock()
 	defer w.unlockAndSubmit()
-	w.callDue = true
-}
-
-// idle reports whether the worker can be removed.
-func (w *worker) idle() bool {
-	return !w.hasUnsent() && len(w.waiters) == 0 && !w.submitted && !w.reserving && w.wakeTimer == nil &&
-		!slices.ContainsFunc(w.inFlight, func(o *op) bool { return !o.finished })
+	w.callWanted = true
 }
 
 // add accepts a client's request.
 func (w *worker) add(o *op, began time.Time) {
 	o.deadline = began.Add(w.env.Hold)
-	if a, ok := o.Request.(semaphore.Acquire); ok {
+	if acquire, ok := o.Request.(semaphore.Acquire); ok {
 		o.Ticket = w.env.sequence.Add(1)
-		if a.Wait > 0 {
-			o.wait, o.deadline = &wait{began: began}, began.Add(a.Wait+leaveTimeout)
-			o.ServerFull = w.env.waiters.Add(1) > int64(w.env.Limits.MaxWaitersAll)
+		if acquire.Wait > 0 {
+			o.wait = &wait{began: began}
+			o.deadline = began.Add(acquire.Wait + leaveTimeout)
+			serverWaiters := w.env.waiters.Add(1)
+			o.ServerFull = serverWaiters > int64(w.env.Limits.MaxWaitersAll)
 		}
 	}
 	if w.env.halted.Load() {
 		w.finish(o, semaphore.Reply{Err: semaphore.ErrShutdown})
 		return
 	}
-	// Backoff delays retries. If there is nothing to retry, a new request is sent at once.
-	w.backoff = w.backoff && (w.hasUnsent() || len(w.inFlight) > 0)
-	w.pending = append(w.pending, o)
-}
 
-// internalOp returns an op that no client waits for.
-func internalOp(request any) *op {
-	return &op{Op: script.Op{Request: request}, deadline: time.Now().Add(cleanupTimeout)}
+	// Backoff delays retries. If there is nothing to retry, a new request is sent at once.
+	if w.phase == backingOff && !w.hasOps() {
+		w.phase = ready
+	}
+
+	w.pending = append(w.pending, o)
 }
 
 // revoke undoes an Acquire whose outcome its client will never see.
 func (w *worker) revoke(holder string, ticket uint64) {
-	w.cleanup = append(w.cleanup, internalOp(script.Revoke{Holder: holder, Ticket: ticket}))
+	w.cleanup.push(internalOp(script.Revoke{Holder: holder, Ticket: ticket}))
 }
 
 // finish gives an op its final reply. Only the first one counts.
@@ -128,9 +171,11 @@ func (w *worker) finish(o *op, r semaphore.Reply) {
 		w.env.waiters.Add(-1)
 		delete(w.waiters, o.Ticket)
 	}
-	if o.reply != nil {
+
+	switch {
+	case o.blocksDo():
 		o.respond(r)
-	} else if o.wait != nil {
+	case o.wait != nil:
 		o.wait.timer.Stop()
 		o.wait.waiting.Finish(r)
 	}
@@ -138,59 +183,80 @@ func (w *worker) finish(o *op, r semaphore.Reply) {
 
 // abandon stops waiting for Redis. The client gets notApplied if that is certain, and UNCERTAIN otherwise.
 func (w *worker) abandon(o *op, notApplied error) {
-	switch {
-	case o.finished:
-	case !o.uncertain() || o.batch == nil:
+	if o.finished {
+		return
+	}
+	if o.isInternal() || !o.mayHaveEffect() {
 		w.finish(o, semaphore.Reply{Err: notApplied})
-	case o.Holder() == "":
+		return
+	}
+	if o.Holder() == "" {
 		w.finish(o, semaphore.Reply{Err: semaphore.UncertainAbout(w.name)})
-	default:
-		w.finish(o, semaphore.Reply{Err: semaphore.Uncertain(o.Holder())})
-		if o.Ticket != 0 {
-			w.revoke(o.Holder(), o.Ticket)
-		}
+		return
+	}
+
+	w.finish(o, semaphore.Reply{Err: semaphore.Uncertain(o.Holder())})
+	if _, isAcquire := o.Request.(semaphore.Acquire); isAcquire {
+		w.revoke(o.Holder(), o.Ticket)
 	}
 }
 
 // tick enforces deadlines, ends the backoff and sends heartbeats.
 func (w *worker) tick(now time.Time, heartbeat bool) {
 	// A waiter does not give up just because many others are leaving too, as long as Redis keeps answering.
-	draining := !w.failing && now.Sub(w.backlogAt) < leaveTimeout
+	draining := !w.failing() && now.Sub(w.backlogAt) < leaveTimeout
+
 	ops := slices.Concat(w.inFlight, w.pending)
 	if !draining {
-		ops = append(ops, w.cleanup...)
+		ops = append(ops, w.cleanup.all()...)
+	}
+	for _, o := range ops {
+		leaving := w.leavingWaiter(o)
+		if leaving == nil {
+			w.enforceDeadlines(o, now)
+		} else if !draining {
+			w.enforceDeadlines(leaving, now)
+		}
+	}
+	w.pending = withoutFinished(w.pending)
+	if !draining {
+		w.cleanup.dropFinished()
 	}
 
-	for _, o := range ops {
-		if leavingWaiter := w.leavingWaiter(o); leavingWaiter != nil {
-			if draining {
-				continue
-			}
-			o = leavingWaiter
-		}
-		stuck := w.failing && o.wait != nil && !o.wait.leftAt.IsZero() && now.Sub(o.wait.leftAt) > leaveTimeout
-		if stuck || now.After(o.deadline) {
-			w.abandon(o, errUnavailable)
-		} else if o.wait != nil && now.Sub(o.wait.began) >= maxBlocking {
-			w.startWaiting(o)
-		}
+	// Without ops to retry, only the next heartbeat ends the backoff.
+	if w.phase == backingOff && (heartbeat || w.hasOps()) {
+		w.phase = ready
 	}
-	w.dropFinished()
-	if heartbeat || w.hasUnsent() || len(w.inFlight) > 0 {
-		w.backoff = false
+	if heartbeat && len(w.waiters) > 0 {
+		w.callWanted = true
 	}
-	w.callDue = w.callDue || heartbeat && len(w.waiters) > 0
 }
 
-func (w *worker) dropFinished() {
-	finished := func(o *op) bool { return o.finished }
-	w.pending = slices.DeleteFunc(w.pending, finished)
-	w.cleanup = slices.DeleteFunc(w.cleanup, finished)
+// enforceDeadlines answers an op that Redis has kept waiting for too long.
+func (w *worker) enforceDeadlines(o *op, now time.Time) {
+	if now.After(o.deadline) {
+		w.abandon(o, errUnavailable)
+		return
+	}
+	if o.wait == nil {
+		return
+	}
+
+	// The deadline of a canceled wait can be far away.
+	leaveIsOverdue := o.wait.isLeaving() && now.Sub(o.wait.leftAt) > leaveTimeout
+	if leaveIsOverdue && w.failing() {
+		w.abandon(o, errUnavailable)
+		return
+	}
+	if now.Sub(o.wait.began) >= maxBlocking {
+		w.startWaiting(o)
+	}
 }
 
 // halt fails all requests.
 func (w *worker) halt() {
-	for _, o := range slices.AppendSeq(slices.Concat(w.inFlight, w.pending, w.cleanup), maps.Values(w.waiters)) {
+	waiters := slices.Collect(maps.Values(w.waiters))
+	for _, o := range slices.Concat(w.inFlight, w.pending, w.cleanup.all(), waiters) {
 		w.abandon(o, semaphore.ErrShutdown)
 	}
 }

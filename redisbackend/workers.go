@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/redisbackend/internal/conn"
+	"github.com/semserver/semserver/redisbackend/internal/script"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -15,6 +16,8 @@ const (
 	// heartbeatInterval is how often a worker with waiters calls Redis. That keeps the server from being evicted,
 	// finds permits that raw clients have released, and makes up for lost messages.
 	heartbeatInterval = 5 * tickInterval
+	// drainInterval is how often a closing engine checks whether its workers are done.
+	drainInterval = 5 * time.Millisecond
 )
 
 // workers is the set of key workers, one for each semaphore in use.
@@ -34,10 +37,10 @@ func (ws *workers) lock(name string) *worker {
 		}
 		w := entry.(*worker)
 		w.mu.Lock()
-		if !w.removed {
+		if w.phase != removed {
 			return w
 		}
-		w.mu.Unlock()
+		w.mu.Unlock() // run has just removed it
 	}
 }
 
@@ -46,19 +49,24 @@ func (ws *workers) lock(name string) *worker {
 func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, began time.Time) {
 	var batch sync.WaitGroup
 	batch.Add(len(requests))
-	var calls []conn.Call
+
 	ops := make([]op, len(requests))
+	onlyReleases := true
+	for i, request := range requests {
+		_, isRelease := request.(semaphore.Release)
+		onlyReleases = onlyReleases && isRelease
+		ops[i] = op{Op: script.Op{Request: request}, reply: &replies[i], batch: &batch, leadingRelease: onlyReleases}
+	}
+
+	// Consecutive requests for one semaphore are added under one lock, so they go into the same call.
+	var calls []conn.Call
 	for i := 0; i < len(requests); {
 		w := ws.lock(requests[i].Semaphore())
 		for ; i < len(requests) && requests[i].Semaphore() == w.name; i++ {
-			o := &ops[i]
-			o.Request, o.reply, o.batch = requests[i], &replies[i], &batch
-			_, isRelease := o.Request.(semaphore.Release)
-			o.leadingRelease = isRelease && (i == 0 || ops[i-1].leadingRelease)
 			if err := checkSupported(requests[i]); err != nil {
-				o.respond(semaphore.Reply{Err: err})
+				ops[i].respond(semaphore.Reply{Err: err})
 			} else {
-				w.add(o, began)
+				w.add(&ops[i], began)
 			}
 		}
 		if w.claimCall() {
@@ -94,12 +102,16 @@ func (ws *workers) each(visit func(*worker)) {
 
 // run drives deadlines, retries and heartbeats, and removes idle workers. When ctx is done, it fails all requests.
 func (ws *workers) run(ctx context.Context) {
-	for elapsed := tickInterval; sleep(ctx, tickInterval); elapsed += tickInterval {
-		now, heartbeat := time.Now(), elapsed%heartbeatInterval == 0
+	var elapsed time.Duration
+	for sleep(ctx, tickInterval) {
+		elapsed += tickInterval
+		heartbeat := elapsed%heartbeatInterval == 0
+		now := time.Now()
 		ws.each(func(w *worker) {
 			if heartbeat && w.idle() {
-				w.removed = true
+				w.phase = removed
 				ws.byName.Delete(w.name)
+				return
 			}
 			w.tick(now, heartbeat)
 		})
@@ -113,12 +125,16 @@ func (ws *workers) drain(ctx context.Context) {
 	for {
 		busy := false
 		ws.each(func(w *worker) {
+			// This is repeated, because Redis may have queued more waiters since the last round.
 			for _, o := range w.waiters {
 				w.leave(o, true, semaphore.ErrShutdown)
 			}
-			busy = busy || !w.failing && (w.submitted || w.hasUnsent())
+			hasWork := w.phase == submitted || w.hasUnsent()
+			if hasWork && !w.failing() {
+				busy = true
+			}
 		})
-		if !busy || !sleep(ctx, 5*time.Millisecond) {
+		if !busy || !sleep(ctx, drainInterval) {
 			return
 		}
 	}
