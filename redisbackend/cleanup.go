@@ -9,6 +9,10 @@ const cleanupShare = script.MaxOps / 2
 // 100,000 of them, and other clients must not wait for those. The zero value is an empty queue.
 //
 // They name their Acquire by its ticket, so they can pass other requests or be passed without touching a wrong grant.
+// In two cases the order matters all the same, and the worker moves them to its pending ops with takeAllOf:
+//
+//   - A later request of the same holder must not pass them (worker.add).
+//   - A Leave must not pass its own Acquire when that is sent again (worker.requeue).
 type cleanupQueue struct {
 	byHolder map[string][]*op // oldest first; Invariant: no list is empty
 	count    int              // of ops
@@ -38,6 +42,13 @@ func (q *cleanupQueue) pop() *op {
 			return ops[0]
 		}
 	}
+}
+
+// takeAllOf removes and returns the ops of a holder.
+func (q *cleanupQueue) takeAllOf(holder string) []*op {
+	ops := q.byHolder[holder]
+	q.replace(holder, nil)
+	return ops
 }
 
 // all returns the ops in no particular order.

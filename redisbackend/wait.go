@@ -123,6 +123,9 @@ func (w *worker) requeue(waiters ...*op) {
 		o.wait.queued = false
 		o.Requeued = true
 		front = append(front, o)
+
+		// If its Leave came first, the wait would end without the grant that Redis may have for it.
+		front = append(front, w.cleanup.takeAllOf(o.Holder())...)
 	}
 	w.pending = append(front, w.pending...)
 }

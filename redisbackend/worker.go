@@ -152,6 +152,11 @@ func (w *worker) add(o *op, began time.Time) {
 		w.phase = ready
 	}
 
+	// The request must not overtake the hang-up of its holder's last one, or Redis would still see that one waiting.
+	// Without a backlog, takeOps sends the whole cleanup first anyway.
+	if w.cleanup.len() > cleanupShare {
+		w.pending = append(w.pending, w.cleanup.takeAllOf(o.Holder())...)
+	}
 	w.pending = append(w.pending, o)
 }
 

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -58,6 +59,46 @@ func TestBacklogOfLeavesIsUncertainOnlyIfRedisStopsAnswering(t *testing.T) {
 	w.tick(w.backlogAt.Add(leaveTimeout), false)
 	if got := len(w.waiters); got != 0 {
 		t.Errorf("%d waiters are left although Redis is silent, want none", got)
+	}
+}
+
+// requestsOf returns the types of a holder's requests in the call in flight.
+func requestsOf(w *worker, holder string) string {
+	var types []string
+	for _, o := range w.inFlight {
+		if o.Holder() == holder {
+			types = append(types, fmt.Sprintf("%T", o.Request))
+		}
+	}
+	return strings.Join(types, " ")
+}
+
+// Otherwise a restarted process would get INUSE, because Redis would still have the waiter of its predecessor.
+func TestRequestDoesNotOvertakeTheLeaveOfItsHolder(t *testing.T) {
+	const waiters = 3 * script.MaxOps
+	w := timedOutWorker(waiters)
+	last := fmt.Sprint(waiters - 1)
+	w.add(&op{Op: script.Op{Request: acquire(last, 0)}}, time.Now())
+	w.Args(0)
+	if got, want := requestsOf(w, last), "script.Leave semaphore.Acquire"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+
+	// The Leave is sent only once.
+	for w.cleanup.len() > 0 {
+		if w.cleanup.pop().Holder() == last {
+			t.Error("the Leave is still in the cleanup")
+		}
+	}
+}
+
+// Otherwise the wait would end, and a grant that only the Acquire can find would be held until its lease expires.
+func TestLeaveDoesNotOvertakeItsRequeuedAcquire(t *testing.T) {
+	w := timedOutWorker(2)
+	w.resync()
+	w.Args(0)
+	if got, want := requestsOf(w, "1"), "semaphore.Acquire script.Leave"; got != want {
+		t.Errorf("got %q, want %q", got, want)
 	}
 }
 
