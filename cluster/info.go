@@ -15,7 +15,7 @@ func (n *Node) Report() []InfoField {
 	queued, inFlight := n.batcher.load()
 	return []InfoField{
 		{"raft_role", strings.ToLower(n.raft.State().String())},
-		{"raft_leader", string(address)},
+		{"raft_leader_address", string(address)},
 		{"raft_leader_id", string(leader)},
 		{"raft_node_id", n.id},
 		{"raft_node_label", n.cfg.Label},

@@ -29,7 +29,7 @@ func (n *Node) Raft() (RaftStatus, error) {
 	}
 
 	fields := resptest.InfoFields(reply)
-	status := RaftStatus{Role: fields["raft_role"], Leader: fields["raft_leader"], ClusterID: fields["raft_cluster_id"]}
+	status := RaftStatus{Role: fields["raft_role"], Leader: fields["raft_leader_address"], ClusterID: fields["raft_cluster_id"]}
 	status.Term, err = strconv.ParseInt(fields["raft_term"], 10, 64)
 	if err != nil {
 		return RaftStatus{}, fmt.Errorf("node %v: raft_term: %w", n, err)
