@@ -124,6 +124,7 @@ linters:
       # Test fixtures, and variables set by the linker.
       - { linters: [gochecknoglobals], path: '_test\.go$|^(internal/semtest|tests)/' }
       - { linters: [gochecknoglobals], path: '^internal/version/version\.go$', text: "release" }
+      - { linters: [gochecknoglobals], path: '^internal/testutil/redisd/address\.go$', text: "portsUsed" }
 
 formatters:
   enable: [gofmt]
