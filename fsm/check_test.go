@@ -232,37 +232,13 @@ func (c *holderSet[T]) check() error {
 	if c.byHolder == nil {
 		return nil
 	}
-	return c.byHolder.check(c.heap)
-}
-
-func (x *holderIndex[T]) check(h heap[T]) error {
-	if len(x.tables) != 1<<x.bits {
-		return fmt.Errorf("%d tables for %d bits", len(x.tables), x.bits)
-	}
-	members := 0
-	for i := 0; i < len(x.tables); {
-		t, n := x.tables[i], 0
-		for j, hash := range t.hashes {
-			if hash == 0 {
-				continue
-			}
-			n++
-			m := t.members[j]
-			if x.hash(m.holder()) != hash || x.table(hash) != t || t.search(hash, m.holder()) != j {
-				return fmt.Errorf("holder %q is not where it is searched", m.holder())
-			}
-			if k := int(*m.heapIndex()); k < 0 || k >= len(h) || h[k] != m {
-				return fmt.Errorf("holder %q leads to a member that is gone", m.holder())
-			}
+	for _, x := range c.heap {
+		if c.byHolder[x.holder()] != x {
+			return fmt.Errorf("holder %q is not in the index", x.holder())
 		}
-		if n != t.n {
-			return fmt.Errorf("%d members in a table that counts %d", n, t.n)
-		}
-		members += n
-		i += 1 << (x.bits - t.bits)
 	}
-	if members != len(h) {
-		return fmt.Errorf("%d members in the index, want %d", members, len(h))
+	if len(c.byHolder) != len(c.heap) {
+		return fmt.Errorf("%d members in the index, want %d", len(c.byHolder), len(c.heap))
 	}
 	return nil
 }

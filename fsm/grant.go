@@ -3,7 +3,6 @@ package fsm
 import (
 	"math"
 	"strings"
-	"unsafe"
 
 	"github.com/semserver/semserver/semaphore"
 )
@@ -26,29 +25,10 @@ const (
 // maxText is the longest holder, group or owner that a grant can store. The protocol's limit is lower.
 const maxText = math.MaxUint16
 
-// shortText is the longest text that is allocated together with its grant.
-const shortText = 32
-
-// newGrant returns a grant without permits. It copies the texts, if possible into the same allocation.
+// newGrant returns a grant without permits. It copies the texts.
 func newGrant(holder, group, owner, label string) *grant {
-	var g *grant
-	size := len(holder) + len(group) + len(owner) + len(label)
-	if size == 0 || size > shortText {
-		g = new(grant)
-		g.text = concat(holder, group, owner, label)
-	} else {
-		block := new(struct {
-			grant
-			bytes [shortText]byte
-		})
-		text := append(block.bytes[:0], holder...)
-		text = append(text, group...)
-		text = append(text, owner...)
-		text = append(text, label...)
-		g = &block.grant
-		g.text = unsafe.String(&text[0], len(text)) // the bytes never change again, and the string keeps the block alive
-	}
-
+	g := new(grant)
+	g.text = concat(holder, group, owner, label)
 	g.holderSize = uint16(len(holder))
 	g.groupSize = uint16(len(group))
 	g.ownerSize = uint16(len(owner))
@@ -95,14 +75,6 @@ func (g *grant) setSlots(slots []semaphore.Range) {
 	}
 	many := slots // a separate variable, so that only this path allocates
 	g.more = &many
-}
-
-func (g *grant) clone(epoch uint32) *grant {
-	c := newGrant(g.holder(), g.group(), g.owner(), g.label())
-	text := c.text
-	*c = *g
-	c.text, c.epoch = text, epoch
-	return c
 }
 
 // concat returns holder+group+owner+label in a new allocation, even if three of them are empty.

@@ -1,28 +1,15 @@
 package fsm
 
 import (
-	"strings"
 	"testing"
 	"unsafe"
 )
 
-func TestGrantCopiesTextsOfAnyLength(t *testing.T) {
-	for size := range 2*shortText + 1 {
-		for holder := range size + 1 {
-			text := strings.Repeat("h", holder) + strings.Repeat("l", size-holder)
-			g := newGrant(text[:holder], "group", "owner", text[holder:])
-			c := g.clone(1)
-			for _, got := range []*grant{g, c} {
-				if got.group() != "group" || got.owner() != "owner" {
-					t.Errorf("got the group %q and the owner %q", got.group(), got.owner())
-				}
-				if got.holder() != text[:holder] || got.label() != text[holder:] {
-					t.Errorf("got %q and %q, want %q and %q", got.holder(), got.label(), text[:holder], text[holder:])
-				}
-			}
-			if size > 0 && unsafe.StringData(c.text) == unsafe.StringData(g.text) {
-				t.Errorf("size %d: the clone shares memory with the original", size)
-			}
+func TestGrantSplitsItsText(t *testing.T) {
+	for _, want := range [][4]string{{"holder", "group", "owner", "label"}, {"h", "", "", ""}, {"", "", "o", "l"}} {
+		g := newGrant(want[0], want[1], want[2], want[3])
+		if got := [4]string{g.holder(), g.group(), g.owner(), g.label()}; got != want {
+			t.Errorf("got %q, want %q", got, want)
 		}
 	}
 }

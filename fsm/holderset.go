@@ -1,63 +1,70 @@
 package fsm
 
 // maxLinear is the size up to which a holderSet is searched element by element. Most semaphores have few
-// holders, and need no index.
+// holders, and a map would raise the cost of each of ten from 220 to 270 bytes (TestHolderTakesLittleMemory).
 const maxLinear = 16
 
-// holderSet holds the grants or the waiters of a semaphore, at most one per holder. It indexes them by holder
-// and by deadline.
-type holderSet[T member[T]] struct {
-	heap     heap[T]
-	byHolder *holderIndex[T] // nil while there are few
+// member is an element of a holderSet.
+type member[T any] interface {
+	heapItem[T]
+	holder() string
 }
 
-func (c *holderSet[T]) len() int { return len(c.heap) }
+// holderSet holds the grants, the waiters or the absentees of a semaphore, at most one per holder. It indexes them
+// by holder and by deadline.
+type holderSet[T member[T]] struct {
+	heap heap[T]
+	// Invariant: byHolder has all members, or is nil while there are at most maxLinear.
+	byHolder map[string]T
+}
+
+func (set *holderSet[T]) len() int { return len(set.heap) }
 
 // first returns the member with the earliest deadline. The set must not be empty.
-func (c *holderSet[T]) first() T { return c.heap[0] }
+func (set *holderSet[T]) first() T { return set.heap[0] }
 
 // find returns the member of a holder, or nil.
-func (c *holderSet[T]) find(holder string) (none T) {
-	if c.byHolder != nil {
-		return c.byHolder.find(holder)
+func (set *holderSet[T]) find(holder string) T {
+	if set.byHolder != nil {
+		return set.byHolder[holder]
 	}
-	for _, x := range c.heap {
+	for _, x := range set.heap {
 		if x.holder() == holder {
 			return x
 		}
 	}
+	var none T
 	return none
 }
 
-func (c *holderSet[T]) add(x T) {
-	c.heap.push(x)
-	if c.byHolder != nil {
-		c.byHolder.put(x)
+func (set *holderSet[T]) add(x T) {
+	set.heap.push(x)
+	if set.byHolder != nil {
+		set.byHolder[x.holder()] = x
 		return
 	}
-	if len(c.heap) > maxLinear {
-		c.byHolder = newHolderIndex[T]()
-		for _, x := range c.heap {
-			c.byHolder.put(x)
+	if len(set.heap) > maxLinear {
+		set.byHolder = make(map[string]T)
+		for _, x := range set.heap {
+			set.byHolder[x.holder()] = x
 		}
 	}
 }
 
-func (c *holderSet[T]) remove(x T) {
-	c.heap.remove(x)
-	switch {
-	case c.byHolder == nil:
-	case len(c.heap) <= maxLinear/2:
-		c.byHolder = nil
-	default:
-		c.byHolder.remove(x.holder())
+func (set *holderSet[T]) remove(x T) {
+	set.heap.remove(x)
+	delete(set.byHolder, x.holder())
+
+	// Not at maxLinear, or a set of that size would build a map for every other request.
+	if len(set.heap) <= maxLinear/2 {
+		set.byHolder = nil
 	}
 }
 
 // replace replaces x by its copy.
-func (c *holderSet[T]) replace(x, copied T) {
-	c.heap.set(int(*x.heapIndex()), copied)
-	if c.byHolder != nil {
-		c.byHolder.put(copied)
+func (set *holderSet[T]) replace(x, copied T) {
+	set.heap.set(int(*x.heapIndex()), copied)
+	if set.byHolder != nil {
+		set.byHolder[x.holder()] = copied
 	}
 }

@@ -53,7 +53,8 @@ func (s *State) addGrant(m *sem, g *grant) {
 func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
 	rec := s.mutable(m)
 	if g.epoch != s.epoch {
-		c := g.clone(s.epoch)
+		c := new(*g)
+		c.epoch = s.epoch
 		m.grants.replace(g, c)
 		rec.grants.Set(c.token, c)
 		g = c

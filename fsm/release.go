@@ -16,8 +16,7 @@ func (s *State) release(q *semaphore.Release) semaphore.Reply {
 	s.grantWaiters(m)
 	reply := yes()
 	if q.Token == 0 && s.wantReplies {
-		reply.Released = s.releasedSlab.next()
-		*reply.Released = semaphore.Released{Token: g.token, Label: g.label()}
+		reply.Released = &semaphore.Released{Token: g.token, Label: g.label()}
 	}
 	return reply
 }

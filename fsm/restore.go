@@ -383,7 +383,7 @@ func (in *restorer) restoreAbsentee() error {
 
 // completeSemaphore derives the slots, the groups and the deadline of m from its items.
 func (in *restorer) completeSemaphore(m *sem) error {
-	var taken []semaphore.Range
+	taken := make([]semaphore.Range, 0, m.grants.len())
 	for _, g := range m.grants.heap {
 		taken = append(taken, g.slots()...)
 	}

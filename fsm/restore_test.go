@@ -97,8 +97,9 @@ func TestRestoreDoesNotBufferTheSnapshot(t *testing.T) {
 		applyAll(t, s, 0, semaphore.Acquire{Key: "k", Holder: fmt.Sprint(i), Label: strings.Repeat("x", 1000), Permits: 1})
 	}
 	data := snapshotOf(t, s)
+	restored(t, data)
 	// The new state is about as large as the snapshot. A second copy would double that.
-	if got, limit := allocated(func() { restored(t, data) }), uint64(len(data))*3/2; got > limit {
+	if got, limit := allocated(func() { Restore(bytes.NewReader(data)) }), uint64(len(data))*3/2; got > limit {
 		t.Errorf("got %d bytes allocated for a snapshot of %d, want at most %d", got, len(data), limit)
 	}
 }

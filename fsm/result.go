@@ -44,30 +44,12 @@ func no() semaphore.Reply  { return semaphore.Reply{Value: semaphore.Number(0)} 
 
 func reject(err *semaphore.Error) semaphore.Reply { return semaphore.Reply{Err: err} }
 
-// slabSize is the number of replies that share one allocation. It is small because one retained
-// reply keeps the whole slab alive.
-const slabSize = 32
-
-// slab allocates values in blocks.
-type slab[T any] []T
-
-func (s *slab[T]) next() *T {
-	if len(*s) == 0 {
-		*s = make([]T, slabSize)
-	}
-	first := &(*s)[0]
-	*s = (*s)[1:]
-	return first
-}
-
 // describe returns g as it is reported to its holder.
 func (s *State) describe(g *grant, ticket semaphore.Ticket, replayed bool) *semaphore.Grant {
-	reply := s.grantSlab.next()
-	*reply = semaphore.Grant{
+	return &semaphore.Grant{
 		Holder: g.holder(), Token: g.token, Slots: g.slots(),
 		Lease: remaining(g.end, s.now), Replayed: replayed, Ticket: ticket,
 	}
-	return reply
 }
 
 // grantReply answers the current request with g.

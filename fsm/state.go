@@ -26,10 +26,8 @@ type State struct {
 	queues btree.Map[uint64, *sem] // semaphores with waiters, by ID
 
 	// Local to this replica.
-	epoch        uint32 // number of snapshots taken
-	sweepLimit   int    // tests lower it
-	grantSlab    slab[semaphore.Grant]
-	releasedSlab slab[semaphore.Released]
+	epoch      uint32 // number of snapshots taken
+	sweepLimit int    // tests lower it
 
 	// Valid only during Apply.
 	wall        int64 // Unix microseconds
