@@ -8,35 +8,54 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// absentee is the queue position of a client that hung up. Unlike the waiter of a lost node (lostnode.go), it
-// is known to be gone, so it is not in the queue and delays no other waiter.
-//
-// Snapshots share it. Only index changes, which they do not read.
+// absentee is a holder whose client hung up while it waited. It keeps its position for semaphore.HangUpGrace.
+// Unlike the waiter of a lost node (lostnode.go), it is known to be gone, so it is not in the queue and delays no
+// other waiter.
 type absentee struct {
-	storedAbsentee
-	order uint64 // key in absentees.all
-	index int32  // in absentees.byKey
+	storedAbsentee        // immutable, because snapshots share it
+	order          uint64 // its key in absentees.all
+	index          int32  // in absentees.byKey
 }
 
 func (a *absentee) holder() string              { return a.holderID }
 func (a *absentee) before(other *absentee) bool { return a.order < other.order }
 func (a *absentee) heapIndex() *int32           { return &a.index }
 
+// canReturn reports whether a request of the holder gets the position that was kept for it.
+func (a *absentee) canReturn(m *sem, q *semaphore.Acquire) bool {
+	return q.Wait > 0 && q.Group == a.group && !m.occupied(sortKeyOf(a.arrival, q.Priority))
+}
+
 // absentees holds the absentees of all semaphores, so that a semaphore without any needs no memory for them.
 type absentees struct {
-	all   btree.Map[uint64, *absentee] // in the order of hang-up, which is also the order of expiry
+	// all is in the order of hang-up, which is also the order of expiry.
+	all btree.Map[uint64, *absentee]
+	// byKey has the same absentees by semaphore.
+	// Invariant: no set is empty.
 	byKey map[string]*holderSet[*absentee]
-	added uint64
+	// lastOrder is the key that was added to all last.
+	lastOrder uint64
 }
 
 func (as *absentees) add(a *absentee) {
-	as.added++
-	a.order = as.added
+	as.lastOrder++
+	a.order = as.lastOrder
 	as.all.Set(a.order, a)
+
 	if as.byKey[a.key] == nil {
 		as.byKey[a.key] = new(holderSet[*absentee])
 	}
 	as.byKey[a.key].add(a)
+}
+
+func (as *absentees) remove(a *absentee) {
+	as.all.Delete(a.order)
+
+	set := as.byKey[a.key]
+	set.remove(a)
+	if set.len() == 0 {
+		delete(as.byKey, a.key)
+	}
 }
 
 // find returns the absentee of a holder, or nil.
@@ -55,20 +74,26 @@ func (as *absentees) count(key string) int {
 	return 0
 }
 
+// oldest returns the absentee that hung up first, or nil.
 func (as *absentees) oldest() *absentee {
 	_, a, _ := as.all.Min()
 	return a
 }
 
-// keepPosition makes a holder absent. It ignores an arrival that m has never assigned, such as 0.
-func (s *State) keepPosition(m *sem, holder, groupName, owner string, arrival uint64) {
+// makeAbsent keeps the position of a holder. It ignores an arrival that m has never assigned, such as 0.
+func (s *State) makeAbsent(m *sem, holder, groupName, owner string, arrival uint64) {
 	if !m.rec.assigned(arrival) {
 		return
 	}
-	s.absent.add(&absentee{storedAbsentee: storedAbsentee{
-		key: m.rec.name, holderID: strings.Clone(holder), group: strings.Clone(groupName), owner: strings.Clone(owner),
-		arrival: arrival, until: s.now.add(micros(semaphore.HangUpGrace)),
-	}})
+	stored := storedAbsentee{
+		key:      m.rec.name,
+		holderID: strings.Clone(holder),
+		group:    strings.Clone(groupName),
+		owner:    strings.Clone(owner),
+		arrival:  arrival,
+		until:    s.now.add(micros(semaphore.HangUpGrace)),
+	}
+	s.absent.add(&absentee{storedAbsentee: stored})
 	s.updateGroup(m, groupName, func(g *group) { g.absent++ })
 }
 
@@ -77,17 +102,17 @@ func (s *State) removeAbsentee(a *absentee) {
 	if a == nil {
 		return
 	}
-	s.absent.all.Delete(a.order)
-	set := s.absent.byKey[a.key]
-	if set.remove(a); set.len() == 0 {
-		delete(s.absent.byKey, a.key)
-	}
+	s.absent.remove(a)
 	s.updateGroup(s.byName[a.key], a.group, func(g *group) { g.absent-- })
 }
 
 // expireAbsentees removes the absentees whose time is up. That notifies no client, so it needs no entry of its own.
 func (s *State) expireAbsentees() {
-	for a := s.absent.oldest(); a != nil && a.until <= s.now; a = s.absent.oldest() {
+	for {
+		a := s.absent.oldest()
+		if a == nil || a.until > s.now {
+			return
+		}
 		s.removeAbsentee(a)
 	}
 }
@@ -100,9 +125,12 @@ func (s *State) trimAbsentees(m *sem, n int) {
 }
 
 // evictAbsentees keeps waiters and absentees together within the queue limits, after a waiter is added to m.
+// The waiters alone are within the limits, because checkQueueLimits has admitted the new one.
 func (s *State) evictAbsentees(m *sem) {
-	s.trimAbsentees(m, s.limits.MaxWaiters-m.waiters.len())
-	for s.absent.all.Len() > s.limits.MaxWaitersAll-int(s.stats.Waiters) {
+	s.trimAbsentees(m, s.limits.MaxWaiters-m.waiterCount())
+
+	room := s.limits.MaxWaitersAll - int(s.stats.Waiters)
+	for s.absent.all.Len() > room {
 		s.removeAbsentee(s.absent.oldest())
 	}
 }

@@ -12,7 +12,7 @@ func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
 	}
 	m := s.expireAndGet(a.Key)
 	if m == nil {
-		return s.acquireNew(a)
+		return s.createAndAcquire(a)
 	}
 	if g := m.grants.find(a.Holder); g != nil {
 		return s.reacquire(m, g, a)
@@ -20,34 +20,7 @@ func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
 	if w := m.waiter(a.Holder); w != nil {
 		return s.supersede(m, w, a)
 	}
-	absent := s.absent.find(a.Key, a.Holder)
-	if m.rec.provisional && a.Create && !a.DefaultCapacity && a.Capacity < m.rec.capacity && absent == nil {
-		return reject(semaphore.CapacityConflict(a.Key, m.rec.capacity, a.Capacity))
-	}
-	return s.grantOrWait(m, a, absent)
-}
-
-// grantOrWait executes the request of a holder that neither holds nor waits. absent may be nil.
-func (s *State) grantOrWait(m *sem, a *semaphore.Acquire, absent *absentee) semaphore.Reply {
-	if err := m.rec.checkLease(a.Lease); err != nil {
-		return reject(err)
-	}
-	if err := m.checkPermits(a.Group, a.Permits); err != nil {
-		return reject(err)
-	}
-	arrival := s.nextArrival(m)
-	if absent != nil && absent.group == a.Group && a.Wait > 0 && !m.occupied(sortKeyOf(absent.arrival, a.Priority)) {
-		arrival = absent.arrival
-	}
-	if m.canGrant(a.Permits) && m.wouldBeNext(a, m.vacantSortKey(arrival, a.Priority)) {
-		return s.grantNow(m, a, absent)
-	}
-	if a.Wait > 0 {
-		return s.wait(m, a, arrival, absent)
-	}
-	s.mutable(m).counters.refused++
-	s.stats.Refused++
-	return s.noPermit(m, a.Permits)
+	return s.grantOrWait(m, a)
 }
 
 // checkAcquire rejects arguments that would corrupt the state. The server never sends them.
@@ -56,7 +29,7 @@ func checkAcquire(a *semaphore.Acquire) *semaphore.Error {
 		return semaphore.Errorf(semaphore.CodeInvalid, "PERMITS must be 1 to %d, not %d", int64(semaphore.MaxCapacity), a.Permits)
 	}
 	if a.Lease < 0 && a.Lease != semaphore.Persist {
-		return semaphore.Errorf(semaphore.CodeInvalid, "LEASE must not be negative")
+		return errNegativeLease
 	}
 	if a.Priority < 0 || a.Priority > semaphore.MaxPriority {
 		return semaphore.OutOfRange("PRIORITY")
@@ -70,8 +43,8 @@ func checkAcquire(a *semaphore.Acquire) *semaphore.Error {
 	return nil
 }
 
-// acquireNew creates a missing semaphore if the request has a CAPACITY, and acquires from it.
-func (s *State) acquireNew(a *semaphore.Acquire) semaphore.Reply {
+// createAndAcquire creates a missing semaphore if the request has a CAPACITY, and acquires from it.
+func (s *State) createAndAcquire(a *semaphore.Acquire) semaphore.Reply {
 	if !a.Create {
 		return reject(semaphore.ErrNoSemaphore)
 	}
@@ -81,99 +54,127 @@ func (s *State) acquireNew(a *semaphore.Acquire) semaphore.Reply {
 	if err := s.checkSemaphoreLimit(); err != nil {
 		return reject(err)
 	}
-	idle := min(max(0, s.limits.DefaultIdle), semaphore.MaxDuration)
-	m := s.add(a.Key, a.Capacity, semaphore.Settings{}.With(semaphore.Settings{Idle: semaphore.Some(idle)}))
+
+	var settings semaphore.Settings
+	if s.limits.DefaultIdle > 0 {
+		settings.Idle = semaphore.Some(min(s.limits.DefaultIdle, semaphore.MaxDuration))
+	}
+	m := s.add(a.Key, a.Capacity, settings)
 	m.rec.implicit = true
 	m.rec.provisional = !a.DefaultCapacity
-	return s.acquire(a)
+	return s.grantOrWait(m, a)
+}
+
+// grantOrWait executes the request of a holder that neither holds nor waits.
+func (s *State) grantOrWait(m *sem, a *semaphore.Acquire) semaphore.Reply {
+	absent := s.absent.find(a.Key, a.Holder) // may be nil
+
+	// Two clients disagree about the capacity, and this one relies on a limit that would not be enforced.
+	expectsLess := a.Create && !a.DefaultCapacity && a.Capacity < m.rec.capacity
+	if m.rec.provisional && expectsLess && absent == nil {
+		return reject(semaphore.CapacityConflict(a.Key, m.rec.capacity, a.Capacity))
+	}
+	if err := m.rec.checkLease(a.Lease); err != nil {
+		return reject(err)
+	}
+	if err := m.checkPermits(a.Group, a.Permits); err != nil {
+		return reject(err)
+	}
+
+	arrival := s.nextArrival(m)
+	if absent != nil && absent.canReturn(m, a) {
+		arrival = absent.arrival
+	}
+	if m.canGrant(a.Permits) && m.wouldBeNext(a, m.vacantSortKey(arrival, a.Priority)) {
+		return s.grantNow(m, a, absent)
+	}
+	if a.Wait > 0 {
+		return s.wait(m, a, arrival, absent)
+	}
+	s.mutable(m).counters.refused++
+	s.stats.Refused++
+	return s.noPermit(m, a.Permits)
 }
 
 // grantNow grants without queueing. absent may be nil.
 func (s *State) grantNow(m *sem, a *semaphore.Acquire, absent *absentee) semaphore.Reply {
 	s.charge(m, a.Group, a.Permits)
 	s.removeAbsentee(absent)
+
 	g := newGrant(a.Holder, a.Group, a.Owner, a.Label)
 	g.ticket = s.ticket
-	s.issue(m, g, a.Permits, m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease)))
+	g.origin = originImmediate
+	s.issue(m, g, a.Permits, s.leaseFor(m, a))
 	s.mutable(m).counters.grantsImmediate++
 	s.grantWaiters(m) // another group may be next now
-	reply := s.grantReply(g, false)
-	if granted, ok := reply.Value.(*semaphore.Grant); ok && absent != nil {
-		granted.Arrival = absent.arrival
+
+	if !s.wantReplies {
+		return semaphore.Reply{}
 	}
-	return reply
+	granted := s.describe(g, s.ticket)
+	if absent != nil {
+		granted.Arrival = absent.arrival // if this grant is revoked, the holder keeps its position again
+	}
+	return semaphore.Reply{Value: granted}
 }
 
 // matchesOwner reports whether a request may act on a wait or grant. A request without an owner always may.
 func matchesOwner(requested, stored string) bool { return requested == "" || requested == stored }
 
+// checkRepeat rejects an Acquire of a holder that already holds or waits, with the given owner and group, unless it
+// repeats the earlier request or takes it over with FRESH.
+func checkRepeat(a *semaphore.Acquire, owner, group string) *semaphore.Error {
+	if !a.NewToken && !matchesOwner(a.Owner, owner) {
+		return semaphore.ErrHolderInUse
+	}
+	if a.Group != group {
+		return errOtherGroup
+	}
+	return nil
+}
+
 // reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH.
 func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
-	if !a.NewToken && !matchesOwner(a.Owner, g.owner()) {
-		return reject(semaphore.ErrHolderInUse)
+	if err := checkRepeat(a, g.owner(), g.group()); err != nil {
+		return reject(err)
 	}
-	if g.group() != a.Group {
-		return reject(errOtherGroup)
-	}
-	if held := g.permits(); held != a.Permits {
+	if g.permits() != a.Permits {
 		return reject(semaphore.Errorf(semaphore.CodeConflict,
-			"this holder has %d permits under token %d, not %d", held, g.token, a.Permits))
+			"this holder has %d permits under token %d, not %d", g.permits(), g.token, a.Permits))
 	}
-	if !a.NewToken {
-		if g.ticket != (semaphore.Ticket{}) || g.revokeAt != 0 {
-			s.updateGrant(m, g, markDelivered)
-			s.schedule(m)
-		}
-		return s.grantReply(m.grants.find(a.Holder), true)
+	if a.NewToken {
+		return s.reissue(m, g, a)
 	}
+
+	// The holder is about to use the grant, so the node of the first request must no longer revoke it.
+	s.updateGrant(m, g, markDelivered)
+	s.schedule(m)
+
+	replayed := s.describe(g, s.ticket)
+	replayed.Replayed = true
+	return semaphore.Reply{Value: replayed}
+}
+
+// reissue replaces a grant by one with the same slots, a new token and a new lease. It counts as a renewal.
+func (s *State) reissue(m *sem, old *grant, a *semaphore.Acquire) semaphore.Reply {
 	if err := m.rec.checkLease(a.Lease); err != nil {
 		return reject(err)
 	}
-	return s.reissue(m, g, a)
-}
+	s.removeGrant(m, old)
 
-// reissue replaces a grant by one with the same slots, a new token and a new lease.
-func (s *State) reissue(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
-	s.removeGrant(m, g)
-	fresh := newGrant(a.Holder, a.Group, a.Owner, a.Label)
-	fresh.one, fresh.more = g.one, g.more
-	fresh.ticket, fresh.origin = s.ticket, originReissue
-	s.startLease(m, fresh, m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease)))
-	s.addGrant(m, fresh)
+	g := newGrant(a.Holder, a.Group, a.Owner, a.Label)
+	g.setSlots(old.slots())
+	g.ticket = s.ticket
+	g.origin = originReissue
+	s.startLease(m, g, s.leaseFor(m, a))
+	s.addGrant(m, g)
+	s.schedule(m)
+
 	rec := s.mutable(m)
 	rec.counters.renewals++
-	rec.counters.heldTotal += s.now.sub(g.granted)
+	rec.counters.heldTotal += s.now.sub(old.granted)
 	s.stats.Renewed++
-	s.schedule(m)
-	return s.grantReply(fresh, false)
-}
-
-func (s *State) checkQueueLimits(m *sem, a *semaphore.Acquire) *semaphore.Error {
-	inGroup, placesLeft := 0, s.limits.MaxWaiters
-	if queue := m.queueOf(a.Group); queue != nil {
-		inGroup = queue.Len()
-	}
-	if m.waiters != nil {
-		placesLeft -= m.waiters.len()
-	}
-	limit := m.rec.settings.Value().MaxWaiters.Value
-	if a.MaxWaiters > 0 && (limit == 0 || a.MaxWaiters < limit) {
-		limit = a.MaxWaiters
-	}
-	if limit > 0 && int64(inGroup) >= limit {
-		return semaphore.TooManyWaiters(limit)
-	}
-	if placesLeft < 1 {
-		return semaphore.Errorf(semaphore.CodeQueueFull, "the queue has reached --max-waiters (%d)", s.limits.MaxWaiters)
-	}
-	// Leave room for other groups, unless the semaphore does not use groups.
-	if sc := m.rec.scheduler; sc != nil && (sc.multiTenant || sc.groupLimit > 0) && inGroup >= placesLeft {
-		return semaphore.Errorf(semaphore.CodeQueueFull, "this group has %d waiters, its share of --max-waiters (%d)", inGroup, s.limits.MaxWaiters)
-	}
-	if s.stats.Waiters >= int64(s.limits.MaxWaitersAll) {
-		return semaphore.Errorf(semaphore.CodeQueueFull, "the total number of waiters has reached --max-waiters-all (%d)", s.limits.MaxWaitersAll)
-	}
-	return nil
+	return semaphore.Reply{Value: s.describe(g, s.ticket)}
 }
 
 // wait queues a request. absent may be nil.
@@ -183,49 +184,91 @@ func (s *State) wait(m *sem, a *semaphore.Acquire, arrival uint64, absent *absen
 	}
 	rec := s.mutable(m)
 	rec.lastArrival = max(rec.lastArrival, arrival)
-	w := &waiter{storedWaiter: storedWaiter{arrival: arrival, sortKey: m.vacantSortKey(arrival, a.Priority), permits: a.Permits, enqueued: s.now}}
+
+	w := new(waiter)
+	w.arrival = arrival
+	w.sortKey = m.vacantSortKey(arrival, a.Priority)
+	w.permits = a.Permits
+	w.enqueued = s.now
 	s.setRequest(w, a)
 	s.enqueue(m, w)
+
+	// The absentee leaves only now, so that its group is never empty and keeps its turn.
 	s.removeAbsentee(absent)
 	s.evictAbsentees(m)
+
 	s.grantWaiters(m) // a new first waiter can make its group ineligible, which unblocks the others
 	return semaphore.Reply{Value: Queued{}}
+}
+
+func (s *State) checkQueueLimits(m *sem, a *semaphore.Acquire) *semaphore.Error {
+	inGroup := 0
+	if queue := m.queueOf(a.Group); queue != nil {
+		inGroup = queue.Len()
+	}
+	groupLimit := lowerLimit(a.MaxWaiters, m.rec.settings.Value().MaxWaiters.Value)
+	if groupLimit > 0 && int64(inGroup) >= groupLimit {
+		return semaphore.TooManyWaiters(groupLimit)
+	}
+
+	room := s.limits.MaxWaiters - m.waiterCount()
+	if room < 1 {
+		return semaphore.Errorf(semaphore.CodeQueueFull, "the queue has reached --max-waiters (%d)", s.limits.MaxWaiters)
+	}
+	// A group may take only as much as it leaves for the others, so the first one stops at half of the queue.
+	if m.usesGroups() && inGroup >= room {
+		return semaphore.Errorf(semaphore.CodeQueueFull, "this group has %d waiters, its share of --max-waiters (%d)", inGroup, s.limits.MaxWaiters)
+	}
+
+	if s.stats.Waiters >= int64(s.limits.MaxWaitersAll) {
+		return semaphore.Errorf(semaphore.CodeQueueFull, "the total number of waiters has reached --max-waiters-all (%d)", s.limits.MaxWaitersAll)
+	}
+	return nil
+}
+
+// lowerLimit returns the lower of two limits, where 0 means no limit.
+func lowerLimit(a, b int64) int64 {
+	if a <= 0 || b <= 0 {
+		return max(a, b)
+	}
+	return min(a, b)
 }
 
 // setRequest makes w wait on behalf of the current request.
 func (s *State) setRequest(w *waiter, a *semaphore.Acquire) {
 	w.setText(a.Holder, a.Group, a.Owner, a.Label)
 	w.priority = a.Priority
-	w.lease, w.defaultLease = leaseMicros(a.Lease), micros(s.limits.DefaultLease)
-	w.end, w.graceEnd = s.now.add(micros(a.Wait)), 0
-	w.ticket, w.generated = s.ticket, a.GeneratedHolder
+	w.lease = leaseMicros(a.Lease)
+	w.defaultLease = micros(s.limits.DefaultLease)
+	w.end = s.now.add(micros(a.Wait))
+	w.graceEnd = 0
+	w.ticket = s.ticket
+	w.generated = a.GeneratedHolder
 }
 
 // supersede gives a waiter's position to a newer request of the same holder. The newer priority counts.
 func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Reply {
-	if !a.NewToken && !matchesOwner(a.Owner, w.owner()) {
-		return reject(semaphore.ErrHolderInUse)
-	}
-	if w.group() != a.Group {
-		return reject(errOtherGroup)
+	if err := checkRepeat(a, w.owner(), w.group()); err != nil {
+		return reject(err)
 	}
 	if w.permits != a.Permits {
 		return reject(semaphore.Errorf(semaphore.CodeConflict,
 			"this holder is waiting for %d permits, not %d", w.permits, a.Permits))
 	}
 	if a.Wait <= 0 {
-		return s.noPermit(m, a.Permits)
+		return s.noPermit(m, a.Permits) // the earlier request keeps waiting
 	}
 	if err := m.rec.checkLease(a.Lease); err != nil {
 		return reject(err)
 	}
-	s.notify(w, semaphore.Reply{Err: semaphore.ErrSuperseded})
+
+	s.notify(w, reject(semaphore.ErrSuperseded))
 	s.updateWaiter(m, w, func(w *waiter) {
 		if w.priority != a.Priority {
 			w.sortKey = m.vacantSortKey(w.arrival, a.Priority)
 		}
 		s.setRequest(w, a)
 	})
-	s.grantWaiters(m)
+	s.grantWaiters(m) // the new priority may have changed who is first
 	return semaphore.Reply{Value: Queued{}}
 }

@@ -26,18 +26,17 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 		return Result{Stale: true}, nil
 	}
 	s.version = max(s.version, e.version)
+
 	result := Result{TermStart: e.start}
 	if e.start != nil {
 		s.openSession(e.start.Node, e.start.Process, e.start.Grace, &result)
 		return result, nil
 	}
 
-	s.now, s.wall, s.wanted = max(s.now, min(e.clock, never-1)), e.wall, wanted
-	if s.wall > maxWall {
-		s.wall = 0
-	}
-	for _, c := range e.changes {
-		s.changeSession(c, &result)
+	s.advanceClocks(e.clock, e.wall)
+	s.wanted = wanted
+	for _, change := range e.changes {
+		s.changeSession(change, &result)
 	}
 	s.sweep()
 	for len(e.batches.rest) > 0 {
@@ -45,84 +44,123 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 			return Result{}, fmt.Errorf("fsm: entry: batch: %w", err)
 		}
 	}
-	result.Events, s.events, s.wanted = s.events, nil, nil
-	result.Expired, s.expired = s.expired, nil
+
+	result.Events = s.events
+	result.Expired = s.expired
+	s.events = nil
+	s.expired = nil
+	s.wanted = nil
 	return result, nil
+}
+
+func (s *State) advanceClocks(clock Time, wall int64) {
+	// At the time never, even a persistent lease would expire.
+	s.now = max(s.now, min(clock, never-1))
+
+	s.wall = wall
+	if wall > maxWall {
+		s.wall = 0
+	}
 }
 
 // applyBatch decodes one batch, and executes it if its session accepts it.
 func (s *State) applyBatch(r *reader, result *Result) error {
 	b := r.batch()
-	if r.err != nil || !s.acceptBatch(b.BatchHeader, result) {
+	if r.err != nil {
 		return r.err
 	}
-	s.wantReplies, s.limits = s.wants(b.Process), b.limits
+	accepted := s.acceptBatch(b.BatchHeader, result)
+	if !accepted {
+		return nil
+	}
+
+	s.limits = b.limits
+	s.wantReplies = s.wants(b.Process)
 	var replies []semaphore.Reply
 	if s.wantReplies {
 		replies = make([]semaphore.Reply, b.Requests)
 		result.Batches = append(result.Batches, BatchResult{b.Process, b.First, replies})
 	}
+
 	for i := 0; i < b.Requests && b.requests.err == nil; i++ {
 		s.ticket = semaphore.Ticket{Process: b.Process, Number: b.First + uint64(i)}
-		if reply := s.applyRequest(&b.requests); s.wantReplies {
+		reply := s.applyRequest(&b.requests)
+		if s.wantReplies {
 			replies[i] = reply
 		}
 	}
 	return b.requests.end()
 }
 
-// applyRequest decodes and executes one request. The frequent kinds bypass execute, which saves an
-// allocation.
+// applyRequest decodes and executes one request. If that cannot be decoded, it only sets r.err.
 func (s *State) applyRequest(r *reader) semaphore.Reply {
+	// The frequent kinds never become a semaphore.Request, which would cost an allocation.
 	switch kind := r.byte(); kind {
 	case kindAcquire:
-		if a := r.acquire(); r.err == nil {
-			return s.acquire(&a)
+		q := r.acquire()
+		if r.err == nil {
+			return s.acquire(&q)
 		}
 	case kindRelease:
-		if q := r.release(); r.err == nil {
+		q := r.release()
+		if r.err == nil {
 			return s.release(&q)
 		}
 	case kindRenew:
-		if q := r.renew(); r.err == nil {
+		q := r.renew()
+		if r.err == nil {
 			return s.renew(&q)
 		}
 	default:
-		if q := r.otherRequest(kind); r.err == nil {
+		q := r.otherRequest(kind)
+		if r.err == nil {
 			return s.execute(q)
 		}
 	}
 	return semaphore.Reply{}
 }
 
-func (s *State) execute(q semaphore.Request) semaphore.Reply {
-	switch q := q.(type) {
-	case semaphore.Cancel:
-		return s.cancel(&q)
-	case CancelWait:
-		return s.cancelWait(&q)
-	case semaphore.Position:
-		return s.position(&q)
-	case Noop:
-		return semaphore.Reply{}
-	case Revoke:
-		return s.revoke(&q)
-	case Resume:
-		return s.resume(&q)
+// execute executes a request of a requestMessage.
+func (s *State) execute(request semaphore.Request) semaphore.Reply {
+	switch q := request.(type) {
 	case semaphore.Create:
 		return s.create(&q)
 	case semaphore.Resize:
 		return s.resize(&q)
+	case semaphore.Delete:
+		return s.delete(&q)
+	case semaphore.Reconcile:
+		// There is nothing to repair, because free permits are computed and not stored.
+		return s.read(q.Key, func(*sem) any { return semaphore.Number(0) })
 	case semaphore.SetGroup:
 		return s.setGroup(&q)
 	case semaphore.Pause:
 		return s.pause(&q)
+	case semaphore.Cancel:
+		return s.cancel(&q)
 	case semaphore.Check:
 		return s.checkToken(&q)
+	case semaphore.Position:
+		return s.position(&q)
+	case semaphore.Inspect:
+		return s.read(q.Key, func(m *sem) any { return s.info(m) })
+	case semaphore.Holders:
+		return s.read(q.Key, func(m *sem) any { return s.listHolders(m, q) })
+	case semaphore.Waiters:
+		return s.read(q.Key, func(m *sem) any { return s.listWaiters(m, q) })
+	case semaphore.Groups:
+		return s.read(q.Key, func(m *sem) any { return m.listGroups(q) })
 	case semaphore.Scan:
 		return s.scan(q)
-	case semaphore.Delete:
-		return s.delete(&q)
+	case CancelWait:
+		return s.cancelWait(&q)
+	case Revoke:
+		return s.revoke(&q)
+	case Resume:
+		return s.resume(&q)
+	case Noop:
+		return semaphore.Reply{}
+	default:
+		panic(fmt.Sprintf("fsm: %T is in the schema, but is not implemented", request))
 	}
-	return s.read(q)
 }

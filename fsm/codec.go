@@ -168,22 +168,24 @@ func (r *reader) bool() bool {
 	return b == 1
 }
 
-// uvar accepts only the shortest form of a varint, so that each value has one encoding.
+// uvar is binary.Uvarint for a string. It accepts only the shortest form, so that each value has one encoding.
 func (r *reader) uvar() uint64 {
-	// Most numbers have one byte.
-	if len(r.rest) > 0 && r.rest[0] < 0x80 {
-		return uint64(r.byte())
+	var n uint64
+	for i := range min(len(r.rest), binary.MaxVarintLen64) {
+		b := r.rest[i]
+		padded := i > 0 && b == 0
+		overflows := i == binary.MaxVarintLen64-1 && b > 1
+		if padded || overflows {
+			break
+		}
+		n |= uint64(b&0x7f) << (7 * i)
+		if b < 0x80 {
+			r.rest = r.rest[i+1:]
+			return n
+		}
 	}
-
-	head := r.rest[:min(len(r.rest), binary.MaxVarintLen64)]
-	n, size := binary.Uvarint([]byte(head))
-	padded := size > 1 && head[size-1] == 0
-	if size <= 0 || padded {
-		r.fail(errors.New("malformed number"))
-		return 0
-	}
-	r.rest = r.rest[size:]
-	return n
+	r.fail(errors.New("malformed number"))
+	return 0
 }
 
 func (r *reader) svar() int64 {

@@ -8,16 +8,20 @@
 //  2. Open sessions, and disconnect the waiters of lost nodes (sessions.go, lostnode.go).
 //  3. Sweep a limited number of expired leases and waits (expiry.go).
 //  4. Execute each batch that is the next of its [Session], request by request (acquire.go, release.go,
-//     lease.go, inspect.go and others). A request first processes its semaphore's overdue deadlines.
+//     lease.go, create.go, inspect.go). A request first processes its semaphore's overdue deadlines.
 //
 // An Acquire that cannot be granted joins the queue of its group and is answered [Queued]. Whenever permits
 // become free, the same step grants them to waiters (waitqueue.go). scheduler.go decides which group is next,
 // waiter.go orders the waiters of a group, and rate.go decides when they may start. An [Event] ends a wait.
-// A client that hangs up leaves the queue, but can return to its position for a few seconds (absent.go).
 //
-// Snapshots are copy-on-write, so [State.Snapshot] takes constant time. Their bytes depend only on the log,
-// which lets nodes compare checksums.
+// A wait can be interrupted in two ways. If its client hangs up, the holder is absent: it leaves the queue, but
+// can return to its position for a few seconds (absent.go). If its node is lost, the waiter is disconnected: it
+// stays in the queue for a grace period, because its client may still be there (lostnode.go).
+//
+// schema.go lists everything that is replicated. Snapshots are copy-on-write, so [State.Snapshot] takes constant
+// time. Their bytes depend only on the log, which lets nodes compare checksums.
 //
 // Any change of behavior needs a new version, or nodes diverge during a rolling upgrade. See [NewestVersion].
-// To add a command, encode it in request.go, dispatch it in apply.go, and add it to the tests' generator and model.
+//
+// The scenarios in testdata show the rules by example. Start with testdata/queue.txt.
 package fsm

@@ -7,6 +7,51 @@ import (
 	"github.com/tidwall/btree"
 )
 
+// deadlineKind says what happens at a deadline. Ties are processed in the order of the constants, so permits
+// become free before a wait for them ends.
+type deadlineKind int
+
+const (
+	dueNothing    deadlineKind = iota
+	dueScheduler               // a pause ends, or a start leaves the window of the rate
+	dueQuarantine              // quarantined permits become free
+	dueGrant                   // a lease expires, or an undelivered grant is revoked
+	dueWait                    // a WAIT or a grace period is over
+	dueRemoval                 // the semaphore has been unused for IDLE
+)
+
+// nextDeadline returns the earliest deadline of m, or never.
+func (m *sem) nextDeadline() (kind deadlineKind, when Time) {
+	when = never
+	consider := func(k deadlineKind, t Time) {
+		if t < when {
+			kind = k
+			when = t
+		}
+	}
+	if m.rec.scheduler != nil {
+		consider(dueScheduler, m.rec.scheduler.deadline())
+	}
+	if m.rec.quarantine != nil {
+		q, _ := m.rec.quarantine.Min()
+		consider(dueQuarantine, q.until)
+	}
+	if m.grants.len() > 0 {
+		consider(dueGrant, m.grants.first().deadline())
+	}
+	if m.waiters != nil {
+		consider(dueWait, m.waiters.first().deadline())
+	}
+
+	// Removing the semaphore would forget a pause, the recent starts or a quarantine, so those end first.
+	if m.unused() && m.quarantined == 0 && kind != dueScheduler {
+		if idle := m.rec.settings.Value().Idle; idle.Value > 0 {
+			consider(dueRemoval, m.rec.unusedSince.add(micros(idle.Value)))
+		}
+	}
+	return kind, when
+}
+
 // sweep processes the deadlines that have passed, earliest first, up to the limit.
 func (s *State) sweep() {
 	s.expireAbsentees()
@@ -22,15 +67,16 @@ func (s *State) sweep() {
 func (s *State) expireAndGet(key string) *sem {
 	m := s.byName[key]
 	for m != nil && m.next <= s.now {
-		if removed := s.expireNext(m); removed {
+		removed := s.expireNext(m)
+		if removed {
 			return nil
 		}
 	}
 	return m
 }
 
-// held looks up a semaphore and a holder's grant. Either may be nil. Token 0 matches any grant.
-func (s *State) held(key, holder string, token int64) (*sem, *grant) {
+// findGrant is expireAndGet that also returns a holder's grant. Either may be nil. Token 0 matches any grant.
+func (s *State) findGrant(key, holder string, token int64) (*sem, *grant) {
 	m := s.expireAndGet(key)
 	if m == nil {
 		return nil, nil
@@ -42,8 +88,8 @@ func (s *State) held(key, holder string, token int64) (*sem, *grant) {
 	return m, g
 }
 
-// waiting looks up a semaphore and a holder's waiter. Either may be nil.
-func (s *State) waiting(key, holder string) (*sem, *waiter) {
+// findWaiter is expireAndGet that also returns a holder's waiter. Either may be nil.
+func (s *State) findWaiter(key, holder string) (*sem, *waiter) {
 	m := s.expireAndGet(key)
 	if m == nil {
 		return nil, nil
@@ -55,7 +101,8 @@ func (s *State) waiting(key, holder string) (*sem, *waiter) {
 // their order: a waiter that timed out before a permit became free does not get it.
 func (s *State) expireNext(m *sem) (removed bool) {
 	s.swept++
-	switch kind, when := m.nextDeadline(); kind {
+	kind, when := m.nextDeadline()
+	switch kind {
 	case dueScheduler:
 		s.mutableScheduler(m).expire(when)
 	case dueQuarantine:
@@ -73,23 +120,33 @@ func (s *State) expireNext(m *sem) (removed bool) {
 	return false
 }
 
-// endGrant removes a grant whose lease has expired, or whose disconnected holder did not return in time.
+// endGrant removes a grant at its deadline.
 func (s *State) endGrant(m *sem, g *grant) {
 	if g.deadline() < g.end {
+		// The grace period is over, and the holder never learned of the grant.
 		s.undoGrant(m, g)
 		return
 	}
+
 	s.removeGrant(m, g)
 	rec := s.mutable(m)
 	rec.counters.expirations++
 	rec.counters.heldTotal += g.end.sub(g.granted)
 	s.stats.Expired++
 	s.reportExpired(m, g, false)
-	if micros(rec.settings.Value().Quarantine.Value) == 0 {
+
+	quarantine := micros(rec.settings.Value().Quarantine.Value)
+	if quarantine == 0 {
 		s.free(m, g.group(), g.slots())
 		return
 	}
-	s.addQuarantined(m, quarantined{g.end.add(micros(rec.settings.Value().Quarantine.Value)), g.token, slices.Clone(g.slots()), strings.Clone(g.group())})
+	// The copies let the grant be garbage collected.
+	s.addQuarantined(m, quarantined{
+		until: g.end.add(quarantine),
+		token: g.token,
+		slots: slices.Clone(g.slots()),
+		group: strings.Clone(g.group()),
+	})
 }
 
 // endWait removes a waiter whose WAIT or grace period is over.
@@ -103,14 +160,23 @@ func (s *State) endWait(m *sem, w *waiter) {
 	s.notify(w, s.noPermit(m, w.permits))
 }
 
+func (q quarantined) before(other quarantined) bool {
+	if q.until != other.until {
+		return q.until < other.until
+	}
+	return q.token < other.token
+}
+
 func (s *State) addQuarantined(m *sem, q quarantined) {
 	rec := s.mutable(m)
 	if rec.quarantine == nil {
 		rec.quarantine = btree.NewBTreeGOptions(quarantined.before, btree.Options{NoLocks: true})
 	}
 	rec.quarantine.Set(q)
-	m.quarantined += width(q.slots)
-	s.stats.Quarantined += width(q.slots)
+
+	permits := width(q.slots)
+	m.quarantined += permits
+	s.stats.Quarantined += permits
 }
 
 // endQuarantine frees the slots whose quarantine ends first.
@@ -120,8 +186,9 @@ func (s *State) endQuarantine(m *sem) {
 	if rec.quarantine.Len() == 0 {
 		rec.quarantine = nil
 	}
-	n := width(q.slots)
 	s.free(m, q.group, q.slots)
-	m.quarantined -= n
-	s.stats.Quarantined -= n
+
+	permits := width(q.slots)
+	m.quarantined -= permits
+	s.stats.Quarantined -= permits
 }

@@ -10,20 +10,15 @@ import (
 // grant is the permits of one holder. Snapshots share it, so modify it only through State.updateGrant.
 type grant struct {
 	storedGrant
-	one   [1]semaphore.Range // its slots, in the common case that they are one range
-	more  *[]semaphore.Range // its slots otherwise
-	index int32              // in sem.grants
-	epoch uint32
+
+	// The slots are in oneRange, unless they are scattered. That saves an allocation of 16 bytes. They never change.
+	// Invariant: a slot belongs to at most one grant or quarantine.
+	oneRange  [1]semaphore.Range
+	scattered *[]semaphore.Range // a pointer, because it is smaller than a slice and usually nil
+
+	index int32  // in sem.grants
+	epoch uint32 // see State.epoch
 }
-
-const (
-	originImmediate origin = iota
-	originQueue
-	originReissue
-)
-
-// maxText is the longest holder, group or owner that a grant can store. The protocol's limit is lower.
-const maxText = math.MaxUint16
 
 // newGrant returns a grant without permits. It copies the texts.
 func newGrant(holder, group, owner, label string) *grant {
@@ -35,49 +30,13 @@ func newGrant(holder, group, owner, label string) *grant {
 	return g
 }
 
-func (g *grant) holder() string { return g.text[:g.holderSize] }
-func (g *grant) group() string  { return g.text[g.holderSize:][:g.groupSize] }
-func (g *grant) owner() string  { return g.text[g.holderSize:][g.groupSize:][:g.ownerSize] }
-func (g *grant) label() string  { return g.text[g.holderSize:][g.groupSize:][g.ownerSize:] }
+// maxText is the longest holder, group or owner that a grant or a waiter can store. The protocol's limit is lower.
+const maxText = math.MaxUint16
 
-// deadline returns when the grant expires or is revoked.
-func (g *grant) deadline() Time {
-	if g.revokeAt != 0 && g.revokeAt < g.end {
-		return g.revokeAt
-	}
-	return g.end
-}
-
-func (g *grant) before(other *grant) bool {
-	a, b := g.deadline(), other.deadline()
-	if a != b {
-		return a < b
-	}
-	return g.token < other.token
-}
-
-func (g *grant) heapIndex() *int32 { return &g.index }
-
-func (g *grant) permits() int64 { return width(g.slots()) }
-
-// slots returns the grant's slots. Replies share them, so they must not be modified.
-func (g *grant) slots() []semaphore.Range {
-	if g.more != nil {
-		return *g.more
-	}
-	return g.one[:]
-}
-
-func (g *grant) setSlots(slots []semaphore.Range) {
-	if len(slots) == 1 {
-		g.one[0] = slots[0]
-		return
-	}
-	many := slots // a separate variable, so that only this path allocates
-	g.more = &many
-}
-
-// concat returns holder+group+owner+label in a new allocation, even if three of them are empty.
+// concat returns the texts of a grant or a waiter in one new string. Four strings would make a grant 48 bytes larger,
+// and a holder costs about 220 in all (TestHolderTakesLittleMemory).
+//
+// Unlike the operator +, concat copies even if three texts are empty, so the result never keeps an entry alive.
 func concat(holder, group, owner, label string) string {
 	var b strings.Builder
 	b.Grow(len(holder) + len(group) + len(owner) + len(label))
@@ -88,8 +47,51 @@ func concat(holder, group, owner, label string) string {
 	return b.String()
 }
 
+func (g *grant) holder() string { return g.text[:g.holderSize] }
+func (g *grant) group() string  { return g.text[g.holderSize:][:g.groupSize] }
+func (g *grant) owner() string  { return g.text[g.holderSize:][g.groupSize:][:g.ownerSize] }
+func (g *grant) label() string  { return g.text[g.holderSize:][g.groupSize:][g.ownerSize:] }
+
+// deadline returns when the grant expires or is revoked.
+func (g *grant) deadline() Time {
+	if g.revokeAt != 0 {
+		return min(g.end, g.revokeAt)
+	}
+	return g.end
+}
+
+func (g *grant) before(other *grant) bool {
+	if g.deadline() != other.deadline() {
+		return g.deadline() < other.deadline()
+	}
+	return g.token < other.token
+}
+
+func (g *grant) heapIndex() *int32 { return &g.index }
+
+func (g *grant) permits() int64 { return width(g.slots()) }
+
+// slots returns the grant's slots. Replies share them, so they must not be modified.
+func (g *grant) slots() []semaphore.Range {
+	if g.scattered != nil {
+		return *g.scattered
+	}
+	return g.oneRange[:]
+}
+
+func (g *grant) setSlots(slots []semaphore.Range) {
+	if len(slots) == 1 {
+		g.oneRange[0] = slots[0]
+		return
+	}
+	g.scattered = new(slots)
+}
+
 // answers reports whether the grant is the reply to a request, and has not been replayed or renewed since.
 func (g *grant) answers(t semaphore.Ticket) bool { return g.ticket == t && t != semaphore.Ticket{} }
 
 // markDelivered records that the holder knows of the grant, which can then no longer be revoked.
-func markDelivered(g *grant) { g.ticket, g.revokeAt = semaphore.Ticket{}, 0 }
+func markDelivered(g *grant) {
+	g.ticket = semaphore.Ticket{}
+	g.revokeAt = 0
+}

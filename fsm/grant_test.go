@@ -1,8 +1,11 @@
 package fsm
 
 import (
+	"strings"
 	"testing"
 	"unsafe"
+
+	"github.com/semserver/semserver/semaphore"
 )
 
 func TestGrantSplitsItsText(t *testing.T) {
@@ -22,4 +25,15 @@ func TestGrantAndWaiterStaySmall(t *testing.T) {
 	if got := unsafe.Sizeof(waiter{}); got > 128 {
 		t.Errorf("got a waiter of %d bytes, want at most 128", got)
 	}
+}
+
+func TestGrantBeyondTheCapacityPanics(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 2}, acquire("a", 1, 0, 0))
+	defer func() {
+		if message, _ := recover().(string); !strings.Contains(message, "exceeds the capacity 2") {
+			t.Errorf("got the panic %q, want one about the capacity", message)
+		}
+	}()
+	n.s.issue(n.s.byName["k"], newGrant("b", "", "", ""), 2, persist)
 }

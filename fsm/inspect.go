@@ -1,52 +1,46 @@
 package fsm
 
 import (
+	"math"
 	"sort"
+	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// read executes a request that only reads a semaphore.
-func (s *State) read(q semaphore.Request) semaphore.Reply {
-	m := s.expireAndGet(q.Semaphore())
-	if !s.wantReplies {
-		return semaphore.Reply{}
-	}
+// read answers a request that only reads a semaphore. It calls describe only if the reply is wanted.
+func (s *State) read(key string, describe func(m *sem) any) semaphore.Reply {
+	m := s.expireAndGet(key)
 	if m == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	switch q := q.(type) {
-	case semaphore.Inspect:
-		return semaphore.Reply{Value: s.info(m)}
-	case semaphore.Holders:
-		return semaphore.Reply{Value: s.listHolders(m, q)}
-	case semaphore.Waiters:
-		return semaphore.Reply{Value: s.listWaiters(m, q)}
-	case semaphore.Groups:
-		return semaphore.Reply{Value: m.listGroups(q)}
-	default: // Reconcile has nothing to repair, because free permits are computed and not stored.
-		return semaphore.Reply{Value: semaphore.Number(0)}
+	if !s.wantReplies {
+		return semaphore.Reply{}
 	}
+	return semaphore.Reply{Value: describe(m)}
 }
 
 // checkToken answers whether a holder has a grant with exactly this token.
 func (s *State) checkToken(q *semaphore.Check) semaphore.Reply {
-	if _, g := s.held(q.Key, q.Holder, q.Token); g == nil || q.Token == 0 {
+	_, g := s.findGrant(q.Key, q.Holder, 0)
+	if g == nil || g.token != q.Token {
 		return no()
 	}
 	return yes()
 }
 
-// position answers a waiter's rank in its group, by binary search over the counted B-tree.
+// position answers a waiter's rank in the queue of its group.
 func (s *State) position(q *semaphore.Position) semaphore.Reply {
-	m, w := s.waiting(q.Key, q.Holder)
+	m, w := s.findWaiter(q.Key, q.Holder)
 	if w == nil || !s.wantReplies {
 		return no()
 	}
+
+	// The B-tree can find the item at an index, but not the index of an item.
 	queue := m.queueOf(w.group())
 	ahead := sort.Search(queue.Len(), func(i int) bool {
-		position, _, _ := queue.GetAt(i)
-		return position >= w.sortKey
+		sortKey, _, _ := queue.GetAt(i)
+		return sortKey >= w.sortKey
 	})
 	return semaphore.Reply{Value: semaphore.Number(ahead + 1)}
 }
@@ -70,55 +64,72 @@ func (s *State) info(m *sem) *semaphore.Info {
 		}
 	}
 	if m.waiters != nil {
-		rec.queue.Scan(func(_ uint64, w *waiter) bool {
-			info.OldestWait = max(info.OldestWait, duration(s.now.sub(w.enqueued)))
-			return w.priority > 0 // only then can an earlier arrival be behind w
-		})
-		info.Waiters, info.LostNodeWaiters = int64(m.waiters.len()), int64(m.waiters.disconnected)
+		info.Waiters = int64(m.waiters.len())
+		info.LostNodeWaiters = int64(m.waiters.disconnected)
+		info.OldestWait = s.oldestWait(m)
 	}
-	s.addSchedulerInfo(m, info)
+
+	sc := rec.scheduler
+	if sc == nil {
+		info.Groups = int64(len(m.plainGroup()))
+		return info
+	}
+	info.Groups = sc.listedGroups
+	info.Paused = s.until(sc.pausedUntil)
+	nextPermits := int64(1)
+	if w := m.nextWaiter(); w != nil {
+		nextPermits = w.permits
+	}
+	info.NextStart = s.until(sc.nextStart(nextPermits, semaphore.MaxRate))
 	return info
 }
 
-func (s *State) addSchedulerInfo(m *sem, info *semaphore.Info) {
-	sc := m.rec.scheduler
-	if sc == nil {
-		info.Groups = int64(len(m.plainGroup()))
-		return
-	}
-	permits := int64(1)
-	if w := m.nextWaiter(); w != nil {
-		permits = w.permits
-	}
-	info.Groups = sc.listedGroups
-	info.Paused = duration(max(0, sc.pausedUntil.sub(s.now)))
-	info.NextStart = duration(max(0, sc.nextStart(permits, semaphore.MaxRate).sub(s.now)))
+// oldestWait returns the longest time that a waiter of m has waited. The queue must not be empty.
+func (s *State) oldestWait(m *sem) time.Duration {
+	earliest := s.now
+	m.rec.queue.Scan(func(_ uint64, w *waiter) bool {
+		earliest = min(earliest, w.enqueued)
+		return w.priority > 0 // only then can an earlier arrival be behind w
+	})
+	return duration(s.now.sub(earliest))
 }
+
+// until returns the time until t, or 0 if it has passed.
+func (s *State) until(t Time) time.Duration { return duration(max(0, t.sub(s.now))) }
 
 func (c counters) public() semaphore.Counters {
 	return semaphore.Counters{
-		GrantsImmediate: c.grantsImmediate, GrantsWaited: c.grantsWaited, Refused: c.refused,
-		WaitTimeouts: c.waitTimeouts, WaitTotal: duration(c.waitTotal),
-		Releases: c.releases, Renewals: c.renewals, Expirations: c.expirations, HeldTotal: duration(c.heldTotal),
+		GrantsImmediate: c.grantsImmediate,
+		GrantsWaited:    c.grantsWaited,
+		Refused:         c.refused,
+		WaitTimeouts:    c.waitTimeouts,
+		WaitTotal:       duration(c.waitTotal),
+		Releases:        c.releases,
+		Renewals:        c.renewals,
+		Expirations:     c.expirations,
+		HeldTotal:       duration(c.heldTotal),
 	}
 }
 
+// ascender is the method Ascend of a btree.Map.
+type ascender[K, V any] = func(from K, visit func(K, V) bool)
+
 // list calls add for up to count items after the cursor, which is the last key of the previous page. An item
 // that exists throughout is therefore listed exactly once. It returns the next cursor, or 0 at the end.
-func list[K int64 | uint64, V any](ascend func(from K, visit func(K, V) bool), cursor K, count int, add func(V)) (next uint64) {
-	count = min(max(count, 1), semaphore.MaxCount)
+func list[K int64 | uint64, V any](ascend ascender[K, V], cursor K, count int, add func(V)) (next uint64) {
+	room := min(max(count, 1), semaphore.MaxCount)
 	last := cursor
 	ascend(cursor, func(key K, item V) bool {
 		if key == cursor {
-			return true
+			return true // it was on the previous page
 		}
-		if count == 0 {
-			next = uint64(last)
+		if room == 0 {
+			next = uint64(last) // this item proves that there is another page
 			return false
 		}
 		add(item)
 		last = key
-		count--
+		room--
 		return true
 	})
 	return next
@@ -127,16 +138,23 @@ func list[K int64 | uint64, V any](ascend func(from K, visit func(K, V) bool), c
 // listHolders lists grants by token, which is the order in which they were made.
 func (s *State) listHolders(m *sem, q semaphore.Holders) *semaphore.HolderPage {
 	page := &semaphore.HolderPage{}
-	page.Next = list(m.rec.grants.Ascend, int64(min(q.Cursor, semaphore.MaxCapacity)), q.Count, func(g *grant) {
+	lastToken := int64(min(q.Cursor, math.MaxInt64))
+	page.Next = list(m.rec.grants.Ascend, lastToken, q.Count, func(g *grant) {
 		page.Rows = append(page.Rows, semaphore.HolderRow{
-			Holder: g.holder(), Token: g.token, Slot: g.slots()[0].First, Permits: g.permits(),
-			Remaining: remaining(g.end, s.now), Held: duration(s.now.sub(g.granted)), Label: g.label(), Group: g.group(),
+			Holder:    g.holder(),
+			Token:     g.token,
+			Slot:      g.slots()[0].First,
+			Permits:   g.permits(),
+			Remaining: remaining(g.end, s.now),
+			Held:      duration(s.now.sub(g.granted)),
+			Label:     g.label(),
+			Group:     g.group(),
 		})
 	})
 	return page
 }
 
-// listWaiters lists the waiters of all groups by position.
+// listWaiters lists the waiters of all groups by sort key.
 func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 	page := &semaphore.WaiterPage{}
 	if m.waiters == nil {
@@ -144,8 +162,12 @@ func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 	}
 	page.Next = list(m.rec.queue.Ascend, q.Cursor, q.Count, func(w *waiter) {
 		page.Rows = append(page.Rows, semaphore.WaiterRow{
-			Holder: w.holder(), Permits: w.permits, Waited: duration(s.now.sub(w.enqueued)),
-			Remaining: duration(w.deadline().sub(s.now)), Label: w.label(), Group: w.group(),
+			Holder:    w.holder(),
+			Permits:   w.permits,
+			Waited:    duration(s.now.sub(w.enqueued)),
+			Remaining: s.until(w.deadline()),
+			Label:     w.label(),
+			Group:     w.group(),
 		})
 	})
 	return page
@@ -153,19 +175,27 @@ func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 
 // listGroups lists groups in the order of creation.
 func (m *sem) listGroups(q semaphore.Groups) *semaphore.GroupPage {
-	page, sc := &semaphore.GroupPage{}, m.rec.scheduler
+	page := &semaphore.GroupPage{}
+	sc := m.rec.scheduler
 	if sc == nil {
 		if q.Cursor == 0 {
 			page.Rows = m.plainGroup()
 		}
 		return page
 	}
-	page.Next = list(sc.groups.Ascend, q.Cursor, q.Count, func(rec storedGroup) {
-		if g := sc.byName[rec.name]; g.listed() {
-			page.Rows = append(page.Rows, semaphore.GroupRow{
-				Group: g.name, InUse: g.held, Waiters: int64(g.queue.Len()), Limit: sc.limit(g), Weight: g.effectiveWeight(),
-			})
+
+	page.Next = list(sc.groups.Ascend, q.Cursor, q.Count, func(stored storedGroup) {
+		g := sc.byName[stored.name]
+		if !g.listed() {
+			return
 		}
+		page.Rows = append(page.Rows, semaphore.GroupRow{
+			Group:   g.name,
+			InUse:   g.held,
+			Waiters: int64(g.queue.Len()),
+			Limit:   sc.limit(g),
+			Weight:  g.effectiveWeight(),
+		})
 	})
 	return page
 }
@@ -175,11 +205,7 @@ func (m *sem) plainGroup() []semaphore.GroupRow {
 	if m.unused() && m.quarantined == 0 {
 		return nil
 	}
-	row := semaphore.GroupRow{InUse: m.inUse + m.quarantined, Limit: semaphore.NoLimit, Weight: 1}
-	if m.waiters != nil {
-		row.Waiters = int64(m.waiters.len())
-	}
-	return []semaphore.GroupRow{row}
+	return []semaphore.GroupRow{{InUse: m.taken(), Waiters: int64(m.waiterCount()), Limit: semaphore.NoLimit, Weight: 1}}
 }
 
 // scan lists semaphores in the order of creation. It expires nothing, so it can list an idle semaphore that

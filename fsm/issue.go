@@ -1,26 +1,37 @@
 package fsm
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"fmt"
+
+	"github.com/semserver/semserver/semaphore"
+)
 
 // charge counts permits toward their group. Call it before the request leaves the queue, so that the group
 // keeps its turn.
-func (s *State) charge(m *sem, name string, permits int64) {
-	s.updateGroup(m, name, func(g *group) {
+func (s *State) charge(m *sem, groupName string, permits int64) {
+	s.updateGroup(m, groupName, func(g *group) {
 		g.held += permits
 		g.taken += permits
 	})
 }
 
 // free returns the permits of a group to the semaphore.
-func (s *State) free(m *sem, name string, slots []semaphore.Range) {
+func (s *State) free(m *sem, groupName string, slots []semaphore.Range) {
 	m.slots.put(slots)
-	s.updateGroup(m, name, func(g *group) { g.held -= width(slots) })
+	s.updateGroup(m, groupName, func(g *group) { g.held -= width(slots) })
 }
 
-// issue assigns slots, a token and a lease to g, and adds it to m. The caller has charged its group.
-func (s *State) issue(m *sem, g *grant, permits, length int64) {
-	g.setSlots(m.slots.take(permits, g.one[:0]))
-	s.startLease(m, g, length)
+// issue assigns slots, a token and a lease of the given microseconds to g, and adds it to m. The caller has charged
+// its group. Permits are handed out nowhere else.
+func (s *State) issue(m *sem, g *grant, permits, lease int64) {
+	if permits > m.available() {
+		// Stopping the node is better than letting too many holders reach the resource.
+		panic(fmt.Sprintf("fsm: semaphore %q: grant of %d permits with %d in use and %d in quarantine exceeds the capacity %d",
+			m.rec.name, permits, m.inUse, m.quarantined, m.rec.capacity))
+	}
+
+	g.setSlots(m.slots.take(permits, g.oneRange[:0]))
+	s.startLease(m, g, lease)
 	s.addGrant(m, g)
 	if m.rec.policy().rate > 0 {
 		s.mutableScheduler(m).addStart(start{token: g.token, at: s.now, permits: permits})
@@ -28,36 +39,41 @@ func (s *State) issue(m *sem, g *grant, permits, length int64) {
 	s.stats.Granted++
 }
 
-// startLease assigns a fencing token and starts the lease. All semaphores share one token counter. It keeps
-// up with the wall clock, so that tokens still increase after the cluster has lost its data.
+// startLease assigns a fencing token and starts the lease.
 func (s *State) startLease(m *sem, g *grant, length int64) {
+	// All semaphores share one token counter. It keeps up with the wall clock, so that tokens still increase
+	// after the cluster has lost its data.
 	s.lastToken = max(s.lastToken+1, s.wall)
 	s.mutable(m).lastToken = s.lastToken
-	g.token, g.granted, g.length = s.lastToken, s.now, length
-	g.end = m.rec.leaseEnd(s.now, s.now, length)
+	g.token = s.lastToken
+
+	g.granted = s.now
+	g.length = length
+	g.end = m.rec.leaseEnd(g.granted, s.now, length)
 }
 
-// addGrant adds a grant. The caller has allocated its slots.
+// addGrant adds a grant that has its slots and the highest token of m.
 func (s *State) addGrant(m *sem, g *grant) {
-	rec := s.mutable(m)
 	g.epoch = s.epoch
-	rec.grants.Load(g.token, g) // like Set, but fast for the highest key
+	s.mutable(m).grants.Load(g.token, g) // like Set, but fast for the highest key
 	m.grants.add(g)
-	n := g.permits()
-	m.inUse += n
-	s.stats.InUse += n
+
+	permits := g.permits()
+	m.inUse += permits
+	s.stats.InUse += permits
 	s.stats.Holders++
 }
 
-// updateGrant applies change to g, or to a copy if a snapshot shares g. The token must not change.
+// updateGrant applies change to g, or to a copy if a snapshot may share g. So the caller's g may not show the change.
+// The token must not change.
 func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
 	rec := s.mutable(m)
 	if g.epoch != s.epoch {
-		c := new(*g)
-		c.epoch = s.epoch
-		m.grants.replace(g, c)
-		rec.grants.Set(c.token, c)
-		g = c
+		copied := *g
+		copied.epoch = s.epoch
+		m.grants.replace(g, &copied)
+		rec.grants.Set(g.token, &copied)
+		g = &copied
 	}
 	change(g)
 	m.grants.heap.fix(g)
@@ -68,12 +84,14 @@ func (s *State) removeGrant(m *sem, g *grant) {
 	rec := s.mutable(m)
 	rec.grants.Delete(g.token)
 	m.grants.remove(g)
-	n := g.permits()
-	m.inUse -= n
-	s.stats.InUse -= n
+
+	permits := g.permits()
+	m.inUse -= permits
+	s.stats.InUse -= permits
 	s.stats.Holders--
+
 	if m.unused() {
-		rec.unusedSince = min(s.now, g.deadline())
+		rec.unusedSince = min(s.now, g.deadline()) // the sweep may be late
 	}
 }
 
@@ -85,12 +103,14 @@ func (s *State) undoGrant(m *sem, g *grant) {
 		s.mutableScheduler(m).removeStart(g.token)
 	}
 	s.stats.Revoked++
-	switch counters := &s.mutable(m).counters; g.origin {
-	case originReissue:
-		counters.renewals--
+
+	counters := &s.mutable(m).counters
+	switch g.origin {
+	case originImmediate:
+		counters.grantsImmediate--
 	case originQueue:
 		counters.grantsWaited--
-	default:
-		counters.grantsImmediate--
+	case originReissue:
+		counters.renewals--
 	}
 }

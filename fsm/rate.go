@@ -4,7 +4,10 @@ import "github.com/semserver/semserver/semaphore"
 
 // mayStart reports whether the pause and the rate allow a grant now.
 func (sc *scheduler) mayStart(permits int64) bool {
-	return sc.pausedUntil == 0 && (sc.rate == 0 || sc.permitsInWindow+permits <= sc.rate)
+	if sc.pausedUntil != 0 {
+		return false
+	}
+	return sc.rate == 0 || sc.permitsInWindow+permits <= sc.rate
 }
 
 // nextStart returns when mayStart becomes true, or 0 if it already is. If more than maxExcess permits must leave
@@ -12,12 +15,16 @@ func (sc *scheduler) mayStart(permits int64) bool {
 func (sc *scheduler) nextStart(permits, maxExcess int64) Time {
 	when := sc.pausedUntil
 	excess := min(sc.permitsInWindow+permits-sc.rate, maxExcess)
-	if excess > 0 {
-		sc.starts.Scan(func(_ int64, st start) bool {
-			when, excess = max(when, st.at.add(sc.period)), excess-st.permits
-			return excess > 0
-		})
+	if excess <= 0 {
+		return when
 	}
+
+	// The oldest starts leave first. Without a rate, there are none.
+	sc.starts.Scan(func(_ int64, st start) bool {
+		when = max(when, st.at.add(sc.period))
+		excess -= st.permits
+		return excess > 0
+	})
 	return when
 }
 
@@ -31,10 +38,10 @@ func (s *State) noPermit(m *sem, permits int64) semaphore.Reply {
 	if sc == nil {
 		return semaphore.Reply{}
 	}
-	next := sc.nextStart(permits, maxRetryExcess)
-	return semaphore.Reply{RetryAfter: duration(max(0, next.sub(s.now)))}
+	return semaphore.Reply{RetryAfter: s.until(sc.nextStart(permits, maxRetryExcess))}
 }
 
+// addStart adds the latest grant to the window.
 func (sc *scheduler) addStart(st start) {
 	sc.starts.Load(st.token, st)
 	sc.permitsInWindow += st.permits
@@ -42,15 +49,17 @@ func (sc *scheduler) addStart(st start) {
 
 // removeStart takes a grant out of the window, if it is there.
 func (sc *scheduler) removeStart(token int64) {
-	st, _ := sc.starts.Delete(token)
-	sc.permitsInWindow -= st.permits
+	st, found := sc.starts.Delete(token)
+	if found {
+		sc.permitsInWindow -= st.permits
+	}
 }
 
 // deadline returns when the pause ends or the oldest start leaves the window, or never.
 func (sc *scheduler) deadline() Time {
 	when := never
-	if _, st, found := sc.starts.Min(); found {
-		when = st.at.add(sc.period)
+	if _, oldest, found := sc.starts.Min(); found {
+		when = oldest.at.add(sc.period)
 	}
 	if sc.pausedUntil != 0 {
 		when = min(when, sc.pausedUntil)
@@ -63,9 +72,12 @@ func (sc *scheduler) expire(t Time) {
 	if sc.pausedUntil <= t {
 		sc.pausedUntil = 0
 	}
-	for sc.deadline() <= t {
-		token, _, _ := sc.starts.Min()
-		sc.removeStart(token)
+	for {
+		_, oldest, found := sc.starts.Min()
+		if !found || oldest.at.add(sc.period) > t {
+			return
+		}
+		sc.removeStart(oldest.token)
 	}
 }
 
@@ -78,8 +90,9 @@ func (s *State) pause(q *semaphore.Pause) semaphore.Reply {
 	if m == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	sc := s.mutableScheduler(m)
 	s.mutable(m).unusedSince = s.now // restart IDLE, so that resuming does not remove the semaphore
+
+	sc := s.mutableScheduler(m)
 	if q.Duration == 0 {
 		sc.pausedUntil = 0
 		s.grantWaiters(m)

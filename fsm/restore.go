@@ -261,6 +261,8 @@ func (in *restorer) restoreGrant(m *sem) error {
 		return errors.New("grant with a negative time")
 	case g.granted > in.state.now:
 		return errors.New("grant from the future")
+	case g.origin > originReissue:
+		return errors.New("grant of unknown origin")
 	case !validSlots(item.slots):
 		return errors.New("grant with invalid slots")
 	case m.grants.find(g.holder()) != nil:

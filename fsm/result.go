@@ -4,37 +4,47 @@ import "github.com/semserver/semserver/semaphore"
 
 // Result is the outcome of applying an entry. Its fields are in the order in which to handle them.
 type Result struct {
-	Stale        bool          // the entry was proposed in another term and changed nothing
-	TermStart    *TermStart    // set if the entry is a term start
-	Disconnected []uint64      // processes that were declared lost or replaced
-	Batches      []BatchResult // the executed batches of wanted processes
-	Missing      []uint64      // processes with a batch that was refused because of a gap or a missing session
-	Events       []Event       // the waits of wanted processes that ended
-	Expired      []semaphore.Expiry
+	Stale        bool               // the entry was proposed in another term and changed nothing
+	TermStart    *TermStart         // set if the entry is a term start
+	Disconnected []uint64           // processes that were declared lost or replaced
+	Batches      []BatchResult      // the executed batches of wanted processes
+	Missing      []uint64           // processes with a batch that was refused because of a gap or a missing session
+	Events       []Event            // the waits of wanted processes that ended
+	Expired      []semaphore.Expiry // the leases that ended while they were held
 }
 
 // BatchResult holds the replies to a batch. Replies[i] answers the ticket {Process, First+i}.
 type BatchResult struct {
-	Process, First uint64
-	Replies        []semaphore.Reply
+	Process uint64
+	First   uint64
+	Replies []semaphore.Reply
 }
 
 // wants reports whether the caller of Apply wants the replies and events of a process.
 func (s *State) wants(process uint64) bool { return s.wanted != nil && s.wanted(process) }
 
-// notify reports the end of a wait. A disconnected waiter gets no event; its node learns the outcome from
-// Resume.
+// wantsEvent reports whether the end of a wait is reported. A disconnected waiter gets no event; its node learns
+// the outcome from Resume.
+func (s *State) wantsEvent(w *waiter) bool { return !w.disconnected() && s.wants(w.ticket.Process) }
+
+// notify reports the end of a wait.
 func (s *State) notify(w *waiter, reply semaphore.Reply) {
-	if !w.disconnected() && s.wants(w.ticket.Process) {
+	if s.wantsEvent(w) {
 		s.events = append(s.events, Event{w.ticket, reply})
 	}
 }
 
 // reportExpired adds a lease to Result.Expired.
 func (s *State) reportExpired(m *sem, g *grant, deleted bool) {
+	ended := min(s.now, g.end)
 	s.expired = append(s.expired, semaphore.Expiry{
-		Key: m.rec.name, Holder: g.holder(), Token: g.token, Permits: g.permits(),
-		Held: duration(min(s.now, g.end).sub(g.granted)), Label: g.label(), Deleted: deleted,
+		Key:     m.rec.name,
+		Holder:  g.holder(),
+		Token:   g.token,
+		Permits: g.permits(),
+		Held:    duration(ended.sub(g.granted)),
+		Label:   g.label(),
+		Deleted: deleted,
 	})
 }
 
@@ -44,18 +54,13 @@ func no() semaphore.Reply  { return semaphore.Reply{Value: semaphore.Number(0)} 
 
 func reject(err *semaphore.Error) semaphore.Reply { return semaphore.Reply{Err: err} }
 
-// describe returns g as it is reported to its holder.
-func (s *State) describe(g *grant, ticket semaphore.Ticket, replayed bool) *semaphore.Grant {
+// describe returns g as the reply to the request with the given ticket.
+func (s *State) describe(g *grant, ticket semaphore.Ticket) *semaphore.Grant {
 	return &semaphore.Grant{
-		Holder: g.holder(), Token: g.token, Slots: g.slots(),
-		Lease: remaining(g.end, s.now), Replayed: replayed, Ticket: ticket,
+		Holder: g.holder(),
+		Token:  g.token,
+		Slots:  g.slots(),
+		Lease:  remaining(g.end, s.now),
+		Ticket: ticket,
 	}
-}
-
-// grantReply answers the current request with g.
-func (s *State) grantReply(g *grant, replayed bool) semaphore.Reply {
-	if !s.wantReplies {
-		return semaphore.Reply{}
-	}
-	return semaphore.Reply{Value: s.describe(g, s.ticket, replayed)}
 }

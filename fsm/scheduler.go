@@ -17,18 +17,28 @@ import (
 //     changes, and when it has taken as many permits as its weight.
 //
 // With one group this is a FIFO queue. So a plain semaphore has no scheduler, until it first needs one.
+// testdata/groups.txt has examples.
 type scheduler struct {
 	// Written to snapshots.
+
 	storedScheduler
-	starts btree.Map[int64, start]        // the grants of the last period, by token
+	// starts has the grants of the last period by token, which is also the order of their times.
+	// Invariant: it is empty if there is no rate.
+	starts btree.Map[int64, start]
 	groups btree.Map[uint64, storedGroup] // by ID
 
 	// Derived. Snapshots share these fields but do not read them.
+
+	// Invariant: policy == policyOf(the semaphore's settings).
 	policy
-	permitsInWindow int64 // the sum over starts
-	byName          map[string]*group
-	eligible        heap[*group]
-	listedGroups    int64 // see group.listed
+	// Invariant: permitsInWindow is the sum of the permits in starts.
+	permitsInWindow int64
+	// Invariant: byName has one group for each item of groups.
+	byName map[string]*group
+	// Invariant: eligible has exactly the groups of rule 1, ordered by rules 2 and 3. See track.
+	eligible heap[*group]
+	// listedGroups is the number of groups that clients see.
+	listedGroups int64
 }
 
 func newScheduler() *scheduler { return &scheduler{byName: make(map[string]*group)} }
@@ -36,21 +46,27 @@ func newScheduler() *scheduler { return &scheduler{byName: make(map[string]*grou
 // mutableScheduler returns the scheduler of m for modification, and creates it if needed.
 func (s *State) mutableScheduler(m *sem) *scheduler {
 	rec := s.mutable(m)
-	if rec.scheduler == nil {
-		rec.scheduler = newScheduler()
-		s.updateGroup(m, "", func(g *group) {
-			g.held, g.absent = m.inUse+m.quarantined, s.absent.count(rec.name)
-			for _, w := range m.queued() {
-				g.queue.Load(w.sortKey, w)
-			}
-		})
+	if rec.scheduler != nil {
+		return rec.scheduler
 	}
+
+	// Everything that the plain semaphore has belongs to the group "".
+	rec.scheduler = newScheduler()
+	s.updateGroup(m, "", func(g *group) {
+		g.held = m.taken()
+		g.absent = s.absent.count(rec.name)
+		for _, w := range m.queued() {
+			g.queue.Load(w.sortKey, w)
+		}
+	})
 	return rec.scheduler
 }
 
+// clone is part of record.clone.
 func (sc *scheduler) clone() *scheduler {
 	c := *sc
-	c.starts, c.groups = *c.starts.Copy(), *c.groups.Copy()
+	c.starts = *c.starts.Copy()
+	c.groups = *c.groups.Copy()
 	return &c
 }
 
@@ -59,14 +75,15 @@ func (sc *scheduler) nextSerial() uint64 {
 	return sc.serial
 }
 
-func (sc *scheduler) addGroup(rec storedGroup) *group {
-	g := &group{storedGroup: rec, index: notInHeap}
-	sc.byName[rec.name] = g
-	sc.groups.Set(rec.id, rec)
+func (sc *scheduler) addGroup(stored storedGroup) *group {
+	g := &group{storedGroup: stored, index: notInHeap}
+	sc.byName[stored.name] = g
+	sc.groups.Set(stored.id, stored)
 	return g
 }
 
-// track adds g to the eligible groups and to the count of listed ones, if it qualifies.
+// track adds g to the eligible groups and to the count of listed ones, if it qualifies. A group must not change
+// while it is tracked.
 func (sc *scheduler) track(g *group) {
 	if w := g.head(); w != nil && sc.withinLimit(g, w.permits) {
 		sc.eligible.push(g)
@@ -88,43 +105,63 @@ func (sc *scheduler) untrack(g *group) {
 
 // limit returns the number of permits that g may hold, or semaphore.NoLimit. g is nil for a new group.
 func (sc *scheduler) limit(g *group) int64 {
-	switch {
-	case g != nil && g.limit.Set:
+	if g != nil && g.limit.Set {
 		return g.limit.Value
-	case sc.groupLimit > 0:
+	}
+	if sc.groupLimit > 0 {
 		return sc.groupLimit
 	}
 	return semaphore.NoLimit
 }
 
+// withinLimit reports whether g may hold that many more permits.
 func (sc *scheduler) withinLimit(g *group, permits int64) bool {
 	limit := sc.limit(g)
 	return limit == semaphore.NoLimit || g.held+permits <= limit
 }
 
-// nextWaiter returns the waiter that gets the next grant, or nil if none is eligible.
-func (m *sem) nextWaiter() (w *waiter) {
-	switch sc := m.rec.scheduler; {
-	case sc == nil && m.waiters != nil:
-		_, w, _ = m.rec.queue.Min()
-	case sc != nil && len(sc.eligible) > 0:
-		w = sc.eligible[0].head()
-	}
-	return w
+// usesGroups reports whether m has had a named group, or is set up for some.
+func (m *sem) usesGroups() bool {
+	sc := m.rec.scheduler
+	return sc != nil && (sc.multiTenant || sc.groupLimit > 0)
 }
 
-// wouldBeNext reports whether nextWaiter would return a request if it were queued at the given position.
-func (m *sem) wouldBeNext(a *semaphore.Acquire, position uint64) bool {
-	if queue := m.queueOf(a.Group); queue != nil {
-		if first, _, found := queue.Min(); found && first <= position {
-			return false
-		}
+// nextWaiter returns the waiter that gets the next grant, or nil if none is eligible.
+func (m *sem) nextWaiter() *waiter {
+	if m.waiters == nil {
+		return nil
 	}
 	sc := m.rec.scheduler
 	if sc == nil {
-		// A new group has share 0. It precedes the default group if that holds permits.
-		return m.waiters == nil || a.Group == "" || m.inUse+m.quarantined > 0
+		_, first, _ := m.rec.queue.Min()
+		return first
 	}
+	if len(sc.eligible) == 0 {
+		return nil
+	}
+	return sc.eligible[0].head()
+}
+
+// wouldBeNext reports whether nextWaiter would return a request if it were queued with the given sort key.
+func (m *sem) wouldBeNext(a *semaphore.Acquire, sortKey uint64) bool {
+	// It must be the first in its group.
+	if queue := m.queueOf(a.Group); queue != nil {
+		if first, _, found := queue.Min(); found && first <= sortKey {
+			return false
+		}
+	}
+
+	// And its group must be the next. In a plain semaphore, only the group "" can have waiters.
+	sc := m.rec.scheduler
+	if sc == nil {
+		if m.waiters == nil || a.Group == "" {
+			return true
+		}
+		// The new group has share 0 and the last turn, so it passes the group "" only if that holds permits.
+		return m.taken() > 0
+	}
+
+	// g is a copy of the group as it would be with the request in its queue.
 	var g group
 	if existing := sc.byName[a.Group]; existing != nil {
 		g = *existing
@@ -132,16 +169,20 @@ func (m *sem) wouldBeNext(a *semaphore.Acquire, position uint64) bool {
 	if !g.inRound() {
 		g.turn = math.MaxUint64
 	}
-	return sc.withinLimit(&g, a.Permits) && (len(sc.eligible) == 0 || !sc.eligible[0].before(&g))
+	if !sc.withinLimit(&g, a.Permits) {
+		return false
+	}
+	return len(sc.eligible) == 0 || !sc.eligible[0].before(&g)
 }
 
-// queueOf returns the waiters of a group by position. It may return nil if there are none.
+// queueOf returns the waiters of a group by sort key. It may return nil if there are none.
 func (m *sem) queueOf(name string) *btree.Map[uint64, *waiter] {
-	switch sc := m.rec.scheduler; {
-	case sc == nil && name == "":
+	sc := m.rec.scheduler
+	if sc == nil && name == "" {
 		return m.rec.queue
-	case sc != nil && sc.byName[name] != nil:
-		return &sc.byName[name].queue
 	}
-	return nil
+	if sc == nil || sc.byName[name] == nil {
+		return nil
+	}
+	return &sc.byName[name].queue
 }

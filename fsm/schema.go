@@ -284,6 +284,12 @@ type storedGrant struct {
 // origin records how a grant was made, and thus which counter a revocation decrements.
 type origin byte
 
+const (
+	originImmediate origin = iota
+	originQueue
+	originReissue
+)
+
 // storedWaiter is a queued Acquire.
 type storedWaiter struct {
 	// text and the three sizes are as in storedGrant.

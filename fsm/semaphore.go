@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"unique"
 
 	"github.com/tidwall/btree"
@@ -12,38 +11,27 @@ import (
 // record is the part of a semaphore that snapshots contain. Modify it only through State.mutable.
 type record struct {
 	storedSemaphore
-	// settings are interned, because most semaphores share theirs with many others.
-	settings   unique.Handle[semaphore.Settings]
-	epoch      uint32
-	grants     btree.Map[int64, *grant]    // by token
-	queue      *btree.Map[uint64, *waiter] // all groups, by sort key; nil while empty
-	quarantine *btree.BTreeG[quarantined]  // nil while empty
-	scheduler  *scheduler                  // nil for a plain semaphore
+	// settings are interned, because they are large and most semaphores share theirs with many others.
+	// Invariant: checkSettings accepts them.
+	settings unique.Handle[semaphore.Settings]
+	// grants is ordered by token.
+	grants btree.Map[int64, *grant]
+	// queue has the waiters of all groups by sort key. It is nil while there are none.
+	queue *btree.Map[uint64, *waiter]
+	// quarantine is ordered by deadline. It is nil while it is empty.
+	quarantine *btree.BTreeG[quarantined]
+	// scheduler is nil for a plain semaphore, which has never had a named group, a group limit, a rate or a pause.
+	scheduler *scheduler
+	// epoch is that of the State when the record was created or copied.
+	epoch uint32
 }
 
-// assigned reports whether a request of this semaphore can have had the arrival.
-func (r *record) assigned(arrival uint64) bool { return 0 < arrival && arrival <= r.lastArrival }
-
-// quarantinedItems returns a copy of the quarantine.
-func (r *record) quarantinedItems() []quarantined {
-	if r.quarantine == nil {
-		return nil
-	}
-	return r.quarantine.Items()
-}
-
-func (q quarantined) before(other quarantined) bool {
-	if q.until != other.until {
-		return q.until < other.until
-	}
-	return q.token < other.token
-}
-
+// clone returns a copy in constant time. The trees of both share their nodes until they are modified.
 func (r *record) clone(epoch uint32) *record {
 	c := *r
 	c.epoch = epoch
-	// Copy modifies its receiver, and a snapshot may be reading r's trees.
-	// So call it on copies of the tree headers.
+
+	// Copy modifies its receiver, and a snapshot may be reading r's trees. So call it on copies of the tree headers.
 	c.grants = *c.grants.Copy()
 	if r.queue != nil {
 		queue := *r.queue
@@ -59,16 +47,39 @@ func (r *record) clone(epoch uint32) *record {
 	return &c
 }
 
+// assigned reports whether a request of this semaphore can have had the arrival.
+func (r *record) assigned(arrival uint64) bool { return 0 < arrival && arrival <= r.lastArrival }
+
+// quarantinedItems returns a copy of the quarantine.
+func (r *record) quarantinedItems() []quarantined {
+	if r.quarantine == nil {
+		return nil
+	}
+	return r.quarantine.Items()
+}
+
 // sem is a semaphore: its record, plus indexes and totals derived from it.
+//
+// Invariant: a holder has at most one of a grant, a waiter and an absentee.
+// Invariant: between requests, the next waiter cannot be granted. See State.grantWaiters.
 type sem struct {
-	rec         *record
-	grants      holderSet[*grant]
-	waiters     *waiters // nil while empty
-	slots       slots
+	rec *record
+	// Invariant: grants has the same members as rec.grants.
+	grants holderSet[*grant]
+	// Invariant: waiters has the same members as rec.queue, and both are nil while there are none.
+	waiters *waiters
+	// Invariant: the slots that are not free are those of the grants and the quarantine.
+	slots slots
+
+	// inUse and quarantined are the permits in grants and in quarantine.
+	// Invariant: a new grant never takes their sum above the capacity. State.issue asserts that.
 	inUse       int64
-	quarantined int64 // permits
-	next        Time  // the earliest deadline, or never
-	index       int32 // in State.due
+	quarantined int64
+
+	// Invariant: between requests, next is the time of nextDeadline. See State.schedule.
+	next Time
+	// index is its place in State.due.
+	index int32
 }
 
 func (m *sem) before(other *sem) bool {
@@ -82,29 +93,42 @@ func (m *sem) heapIndex() *int32 { return &m.index }
 
 func (m *sem) unused() bool { return m.grants.len() == 0 && m.waiters == nil }
 
-// canGrant reports whether n permits are free and may start now.
-func (m *sem) canGrant(n int64) bool {
-	return n <= m.rec.capacity-m.inUse-m.quarantined && (m.rec.scheduler == nil || m.rec.scheduler.mayStart(n))
-}
+// taken returns the number of permits that are not free.
+func (m *sem) taken() int64 { return m.inUse + m.quarantined }
+
+func (m *sem) available() int64 { return max(0, m.rec.capacity-m.taken()) }
 
 func (m *sem) usage() semaphore.Usage {
-	return semaphore.Usage{
-		Capacity: m.rec.capacity, InUse: m.inUse, Available: max(0, m.rec.capacity-m.inUse-m.quarantined),
-	}
+	return semaphore.Usage{Capacity: m.rec.capacity, InUse: m.inUse, Available: m.available()}
 }
 
-// checkPermits rejects a request that can never be granted. A capacity or limit of 0 only pauses, and rejects
-// nothing.
-func (m *sem) checkPermits(group string, n int64) *semaphore.Error {
-	err := checkAtMost(n, m.rec.capacity, "capacity")
-	if sc := m.rec.scheduler; sc != nil {
-		return cmp.Or(err, checkAtMost(n, sc.limit(sc.byName[group]), "group's limit"), checkAtMost(n, sc.rate, "rate"))
+// canGrant reports whether the permits are free and may start now.
+func (m *sem) canGrant(permits int64) bool {
+	if permits > m.available() {
+		return false
 	}
-	return err
+	return m.rec.scheduler == nil || m.rec.scheduler.mayStart(permits)
 }
 
+// checkPermits rejects a request that can never be granted.
+func (m *sem) checkPermits(group string, permits int64) *semaphore.Error {
+	if err := checkAtMost(permits, m.rec.capacity, "capacity"); err != nil {
+		return err
+	}
+	sc := m.rec.scheduler
+	if sc == nil {
+		return nil
+	}
+	if err := checkAtMost(permits, sc.limit(sc.byName[group]), "group's limit"); err != nil {
+		return err
+	}
+	return checkAtMost(permits, sc.rate, "rate")
+}
+
+// checkAtMost rejects more permits than a limit. A limit of 0 rejects nothing: it is off, or it is a pause that
+// requests may wait out.
 func checkAtMost(permits, limit int64, name string) *semaphore.Error {
-	if 0 < limit && limit < permits {
+	if limit > 0 && permits > limit {
 		return semaphore.Errorf(semaphore.CodeTooMany, "%d permits requested, but the %s is %d", permits, name, limit)
 	}
 	return nil
@@ -122,48 +146,17 @@ func (m *sem) holdsOrWaits(holder string) bool {
 	return m.grants.find(holder) != nil || m.waiter(holder) != nil
 }
 
+func (m *sem) waiterCount() int {
+	if m.waiters == nil {
+		return 0
+	}
+	return m.waiters.len()
+}
+
 // queued returns a copy of the queue.
 func (m *sem) queued() []*waiter {
 	if m.waiters == nil {
 		return nil
 	}
 	return m.rec.queue.Values()
-}
-
-// The kinds of deadlines. Ties are processed in this order, so permits become free before a wait for them
-// ends.
-const (
-	dueNothing = iota
-	dueScheduler
-	dueQuarantine
-	dueGrant
-	dueWait
-	dueRemoval
-)
-
-// nextDeadline returns the earliest deadline of m.
-func (m *sem) nextDeadline() (kind int, when Time) {
-	when = never
-	consider := func(k int, t Time) {
-		if t < when {
-			kind, when = k, t
-		}
-	}
-	if m.rec.scheduler != nil {
-		consider(dueScheduler, m.rec.scheduler.deadline())
-	}
-	if m.rec.quarantine != nil {
-		q, _ := m.rec.quarantine.Min()
-		consider(dueQuarantine, q.until)
-	}
-	if m.grants.len() > 0 {
-		consider(dueGrant, m.grants.first().deadline())
-	}
-	if m.waiters != nil {
-		consider(dueWait, m.waiters.first().deadline())
-	}
-	if micros(m.rec.settings.Value().Idle.Value) > 0 && m.unused() && m.quarantined == 0 && kind != dueScheduler {
-		consider(dueRemoval, m.rec.unusedSince.add(micros(m.rec.settings.Value().Idle.Value)))
-	}
-	return kind, when
 }

@@ -18,13 +18,13 @@ func (s *State) Sessions() []Session {
 
 // Session returns the session of a process, if it has one.
 func (s *State) Session(process uint64) (Session, bool) {
-	if c := s.session(process); c != nil {
-		return c.Session, true
+	if found := s.findSession(process); found != nil {
+		return found.Session, true
 	}
 	return Session{}, false
 }
 
-func (s *State) session(process uint64) *session {
+func (s *State) findSession(process uint64) *session {
 	for i := range s.sessions {
 		if s.sessions[i].Process == process {
 			return &s.sessions[i]
@@ -33,86 +33,104 @@ func (s *State) session(process uint64) *session {
 	return nil
 }
 
-// acceptBatch reports whether a batch is the next one of its session, and if so advances the session. It skips a
-// duplicate silently, and reports a gap in Result.Missing.
+// acceptBatch reports whether a batch is the next one of its session, and if so advances the session.
 func (s *State) acceptBatch(h BatchHeader, result *Result) bool {
-	c := s.session(h.Process)
-	if c != nil && h.First == c.Next {
-		c.Next += uint64(h.Requests)
-		return true
+	sender := s.findSession(h.Process)
+	if sender == nil || h.First > sender.Next {
+		// An earlier entry was lost, so the node must resend.
+		if !slices.Contains(result.Missing, h.Process) {
+			result.Missing = append(result.Missing, h.Process)
+		}
+		return false
 	}
-	if (c == nil || h.First > c.Next) && !slices.Contains(result.Missing, h.Process) {
-		result.Missing = append(result.Missing, h.Process)
+	if h.First < sender.Next {
+		return false // a duplicate
 	}
-	return false
+	sender.Next += uint64(h.Requests)
+	return true
 }
 
 // changeSession executes Entry.Connect or Entry.Disconnect.
-func (s *State) changeSession(c sessionChange, result *Result) {
-	if !c.connect {
-		s.disconnect(c.process, c.grace)
-		result.Disconnected = append(result.Disconnected, c.process)
-	} else if !slices.Contains(s.nodes.Removed, c.node) { // a Connect can race with the node's removal
-		s.openSession(c.node, c.process, c.grace, result)
+func (s *State) changeSession(change sessionChange, result *Result) {
+	if !change.connect {
+		s.disconnect(change.process, change.grace)
+		result.Disconnected = append(result.Disconnected, change.process)
+		return
 	}
+	if slices.Contains(s.nodes.Removed, change.node) {
+		return // the Connect raced with the node's removal
+	}
+	s.openSession(change.node, change.process, change.grace, result)
 }
 
+// openSession gives a process a session, unless it has one.
 func (s *State) openSession(node string, process uint64, grace time.Duration, result *Result) {
 	opened := session{Session{Node: node, Process: process, Next: 1}, grace}
-	i, found := slices.BinarySearchFunc(s.sessions, node, func(c session, node string) int {
-		return strings.Compare(c.Node, node)
+	i, found := slices.BinarySearchFunc(s.sessions, node, func(other session, node string) int {
+		return strings.Compare(other.Node, node)
 	})
 	if !found {
 		s.sessions = slices.Insert(s.sessions, i, opened)
-	} else if previous := s.sessions[i].Process; previous != process {
-		s.sessions[i] = opened
-		s.disconnect(previous, grace)
-		result.Disconnected = append(result.Disconnected, previous)
+		return
 	}
-}
 
-// closeSessions closes the sessions of nodes that are not in the configuration. It disconnects their waiters,
-// because a leader watches only processes that have a session.
-func (s *State) closeSessions() {
-	var kept []session
-	for _, c := range s.sessions {
-		if slices.Contains(s.nodes.Present, c.Node) {
-			kept = append(kept, c)
-		} else {
-			s.disconnect(c.Process, c.grace)
-		}
+	previous := s.sessions[i].Process
+	if previous == process {
+		return
 	}
-	s.sessions = kept
+	// The node has restarted, so its previous process is lost.
+	s.sessions[i] = opened
+	s.disconnect(previous, grace)
+	result.Disconnected = append(result.Disconnected, previous)
 }
 
 // maxRemoved is the number of removed nodes that the state remembers.
 const maxRemoved = 1024
 
-// SetNodes applies a configuration entry. Nodes that are no longer listed count as removed and lose their
-// sessions. Like Apply, it must be called at the same log position on every node.
-func (s *State) SetNodes(ids []string) {
-	present := slices.Sorted(slices.Values(ids))
-	removed := slices.DeleteFunc(slices.Clone(s.nodes.Removed), func(id string) bool { return slices.Contains(present, id) })
-	for _, id := range s.nodes.Present {
-		if !slices.Contains(present, id) {
-			removed = append(removed, id)
-		}
-	}
-	removed = slices.Clone(removed[max(0, len(removed)-maxRemoved):])
-	s.nodes = Nodes{Present: present, Removed: removed}
-	s.closeSessions()
-}
-
 // Nodes returns the nodes as of the last entry.
 func (s *State) Nodes() Nodes { return s.nodes }
 
+// SetNodes applies a configuration entry. Nodes that are no longer listed count as removed and lose their
+// sessions. Like Apply, it must be called at the same log index on every node.
+func (s *State) SetNodes(ids []string) {
+	// Snapshots and callers of Nodes share the old slices, so build new ones.
+	var removed []string
+	for _, id := range slices.Concat(s.nodes.Removed, s.nodes.Present) {
+		if !slices.Contains(ids, id) {
+			removed = append(removed, id)
+		}
+	}
+	if len(removed) > maxRemoved {
+		removed = removed[len(removed)-maxRemoved:]
+	}
+	s.nodes = Nodes{Present: slices.Sorted(slices.Values(ids)), Removed: removed}
+
+	var kept []session
+	for _, open := range s.sessions {
+		if slices.Contains(ids, open.Node) {
+			kept = append(kept, open)
+			continue
+		}
+		// No leader would ever declare this process lost, because leaders watch only those with a session.
+		s.disconnect(open.Process, open.grace)
+	}
+	s.sessions = kept
+}
+
+// check verifies the invariants of Nodes.
 func (n Nodes) check() error {
 	if len(n.Removed) > maxRemoved {
 		return fmt.Errorf("%d removed nodes exceed the limit of %d", len(n.Removed), maxRemoved)
 	}
-	all := slices.Sorted(slices.Values(slices.Concat(n.Present, n.Removed)))
-	if duplicates := len(all) - len(slices.Compact(all)); duplicates > 0 || !slices.IsSorted(n.Present) {
-		return fmt.Errorf("nodes %v and %v are unsorted or contain duplicates", n.Present, n.Removed)
+	if !slices.IsSorted(n.Present) {
+		return fmt.Errorf("nodes %v are not sorted", n.Present)
+	}
+	seen := make(map[string]bool)
+	for _, id := range slices.Concat(n.Present, n.Removed) {
+		if seen[id] {
+			return fmt.Errorf("node %s is listed twice", id)
+		}
+		seen[id] = true
 	}
 	return nil
 }

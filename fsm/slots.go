@@ -12,71 +12,83 @@ import (
 // slots allocates slot numbers, lowest first. It stores only the gaps below the highest slot in use, so its
 // size does not depend on the capacity.
 type slots struct {
-	top  int64                    // one more than the highest slot in use
-	gaps *btree.Map[int64, int64] // free ranges below top, first to last, never adjacent; nil if empty
+	// top is one more than the highest slot in use. All slots from there on are free.
+	top int64
+	// gaps maps the first slot of each free range below top to its last. It is nil while there are none.
+	// Invariant: no gap touches another gap or top.
+	gaps *btree.Map[int64, int64]
 }
 
 // take allocates the n lowest free slots and appends them to dst in ascending order.
 func (s *slots) take(n int64, dst []semaphore.Range) []semaphore.Range {
 	for n > 0 && s.gaps != nil {
 		first, last, _ := s.gaps.Min()
-		if size := last - first + 1; size > n {
-			taken := semaphore.Range{First: first, Last: first + n - 1}
-			s.gaps.Delete(first)
-			s.gaps.Set(first+n, last)
-			return append(dst, taken)
+		size := min(n, last-first+1)
+		dst = append(dst, semaphore.Range{First: first, Last: first + size - 1})
+		n -= size
+
+		if rest := first + size; rest <= last {
+			s.addGap(rest, last)
 		}
-		dst = append(dst, semaphore.Range{First: first, Last: last})
-		n -= last - first + 1
-		s.drop(first)
+		s.removeGap(first)
 	}
-	if n == 0 {
-		return dst
+
+	if n > 0 {
+		dst = append(dst, semaphore.Range{First: s.top, Last: s.top + n - 1})
+		s.top += n
 	}
-	taken := semaphore.Range{First: s.top, Last: s.top + n - 1}
-	s.top += n
-	return append(dst, taken) // not adjacent to the last gap, because top-1 was in use
+	return dst
 }
 
 // put frees slots.
 func (s *slots) put(ranges []semaphore.Range) {
 	for _, r := range ranges {
-		s.free(r.First, r.Last)
+		s.putRange(r)
 	}
 }
 
-func (s *slots) free(first, last int64) {
-	if before, end, ok := s.below(first); ok && end+1 == first {
-		first = before
-		s.drop(before)
+// putRange frees a range, and merges it with the free slots that it touches.
+func (s *slots) putRange(r semaphore.Range) {
+	if below, found := s.gapBelow(r.First); found && below.Last+1 == r.First {
+		s.removeGap(below.First)
+		r.First = below.First
 	}
-	if last+1 == s.top {
-		s.top = first
+
+	if r.Last+1 == s.top {
+		s.top = r.First
 		return
 	}
+
+	if s.gaps != nil {
+		last, touches := s.gaps.Delete(r.Last + 1)
+		if touches {
+			r.Last = last
+		}
+	}
+	s.addGap(r.First, r.Last)
+}
+
+// gapBelow returns the nearest gap below a slot that is in use.
+func (s *slots) gapBelow(slot int64) (gap semaphore.Range, found bool) {
+	if s.gaps == nil {
+		return gap, false
+	}
+	s.gaps.Descend(slot, func(first, last int64) bool {
+		gap = semaphore.Range{First: first, Last: last}
+		found = true
+		return false
+	})
+	return gap, found
+}
+
+func (s *slots) addGap(first, last int64) {
 	if s.gaps == nil {
 		s.gaps = new(btree.Map[int64, int64])
-	}
-	if end, ok := s.gaps.Get(last + 1); ok {
-		s.gaps.Delete(last + 1)
-		last = end
 	}
 	s.gaps.Set(first, last)
 }
 
-// below returns the nearest gap that starts before first.
-func (s *slots) below(first int64) (begin, end int64, ok bool) {
-	if s.gaps == nil {
-		return 0, 0, false
-	}
-	s.gaps.Descend(first, func(b, e int64) bool {
-		begin, end, ok = b, e, true
-		return false
-	})
-	return begin, end, ok
-}
-
-func (s *slots) drop(first int64) {
+func (s *slots) removeGap(first int64) {
 	s.gaps.Delete(first)
 	if s.gaps.Len() == 0 {
 		s.gaps = nil
@@ -91,10 +103,7 @@ func (s *slots) occupy(taken []semaphore.Range) bool {
 			return false
 		}
 		if r.First > s.top {
-			if s.gaps == nil {
-				s.gaps = new(btree.Map[int64, int64])
-			}
-			s.gaps.Set(s.top, r.First-1)
+			s.addGap(s.top, r.First-1)
 		}
 		s.top = r.Last + 1
 	}

@@ -15,29 +15,41 @@ const sweepLimit = 4096
 // State holds all semaphores. It is not safe for concurrent use.
 type State struct {
 	// Replicated, and written to snapshots.
-	version int // of the rules; see NewestVersion
+
 	storedState
+	// version selects the rules; see NewestVersion.
+	// Invariant: it never decreases.
+	version int
 	records btree.Map[uint64, *record] // by ID
 	absent  absentees
 
 	// Derived from the records.
+
+	// Invariant: byName has one sem for each record. It is never iterated, because map order differs between nodes.
 	byName map[string]*sem
-	due    heap[*sem]              // semaphores with a deadline
-	queues btree.Map[uint64, *sem] // semaphores with waiters, by ID
+	// Invariant: due has exactly the semaphores whose next deadline is not never. See schedule.
+	due heap[*sem]
+	// Invariant: queues has exactly the semaphores with waiters, by ID.
+	queues btree.Map[uint64, *sem]
 
 	// Local to this replica.
-	epoch      uint32 // number of snapshots taken
-	sweepLimit int    // tests lower it
+
+	// epoch is the number of snapshots taken.
+	// Invariant: no snapshot shares a record, grant or waiter of the current epoch, and all others are immutable.
+	epoch uint32
+	// sweepLimit is the constant of that name, unless a test lowers it.
+	sweepLimit int
 
 	// Valid only during Apply.
-	wall        int64 // Unix microseconds
-	swept       int   // counts toward sweepLimit
-	wanted      func(process uint64) bool
-	events      []Event
-	expired     []semaphore.Expiry
-	limits      semaphore.Limits // of the current batch
-	wantReplies bool             // whether the current batch is wanted
-	ticket      semaphore.Ticket // of the current request
+
+	wall        int64                     // of the entry, in Unix microseconds
+	swept       int                       // counts toward sweepLimit
+	wanted      func(process uint64) bool // the argument of Apply
+	events      []Event                   // for Result.Events
+	expired     []semaphore.Expiry        // for Result.Expired
+	limits      semaphore.Limits          // of the current batch
+	wantReplies bool                      // whether the current batch is wanted
+	ticket      semaphore.Ticket          // of the current request
 }
 
 // New returns an empty state with the clock at 0.
@@ -68,7 +80,7 @@ func (s *State) NextDeadline() (Time, bool) {
 // Stats returns the totals in constant time.
 func (s *State) Stats() Stats { return s.stats }
 
-// mutable returns the record of m for modification. It first copies a record that a snapshot shares.
+// mutable returns the record of m for modification. It first copies a record that a snapshot may share.
 func (s *State) mutable(m *sem) *record {
 	if m.rec.epoch != s.epoch {
 		m.rec = m.rec.clone(s.epoch)
@@ -87,15 +99,16 @@ func (s *State) add(name string, capacity int64, settings semaphore.Settings) *s
 	return m
 }
 
+// insert adds a record that has no grants or waiters yet.
 func (s *State) insert(rec *record) *sem {
 	m := &sem{rec: rec, next: never, index: notInHeap}
-	s.byName[m.rec.name] = m
-	s.records.Set(m.rec.id, m.rec)
+	s.byName[rec.name] = m
+	s.records.Set(rec.id, rec)
 	s.stats.Semaphores++
 	return m
 }
 
-// remove deletes a semaphore. The caller has notified its waiters.
+// remove deletes a semaphore with all that it has. The caller has notified its waiters.
 func (s *State) remove(m *sem) {
 	if m.index != notInHeap {
 		s.due.remove(m)
@@ -106,6 +119,7 @@ func (s *State) remove(m *sem) {
 		s.stats.Disconnected -= int64(m.waiters.disconnected)
 	}
 	s.trimAbsentees(m, 0)
+
 	delete(s.byName, m.rec.name)
 	s.records.Delete(m.rec.id)
 	s.stats.Semaphores--
@@ -116,20 +130,15 @@ func (s *State) remove(m *sem) {
 
 // schedule updates m in the deadline heap. Call it after any change that can move a deadline of m.
 func (s *State) schedule(m *sem) {
-	_, next := m.nextDeadline()
-	if next == m.next {
-		return
-	}
-	known := m.next != never
+	previous := m.next
+	_, m.next = m.nextDeadline()
 	switch {
-	case next == never:
+	case m.next == previous:
+	case m.next == never:
 		s.due.remove(m)
-		m.next = next
-	case known:
-		m.next = next
-		s.due.fix(m)
-	default:
-		m.next = next
+	case previous == never:
 		s.due.push(m)
+	default:
+		s.due.fix(m)
 	}
 }

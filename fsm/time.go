@@ -14,6 +14,8 @@ type Time int64
 // never is later than any reading of the clock.
 const never Time = math.MaxInt64
 
+const microsPerMilli = 1000
+
 // add returns t plus d microseconds, or never on overflow.
 func (t Time) add(d int64) Time {
 	if d > 0 && int64(t) > math.MaxInt64-d {
@@ -21,6 +23,9 @@ func (t Time) add(d int64) Time {
 	}
 	return t + Time(d)
 }
+
+// sub returns the microseconds from earlier to t.
+func (t Time) sub(earlier Time) int64 { return int64(t) - int64(earlier) }
 
 // micros converts d to microseconds. It rounds up, so that a lease never expires early.
 func micros(d time.Duration) int64 {
@@ -39,13 +44,10 @@ func duration(us int64) time.Duration {
 	return time.Duration(us) * time.Microsecond
 }
 
-// sub returns the microseconds from earlier to t.
-func (t Time) sub(earlier Time) int64 { return int64(t) - int64(earlier) }
-
 // millis formats microseconds as milliseconds, without trailing zeros.
 func millis(us int64) string {
-	if us%1000 == 0 {
-		return fmt.Sprint(us / 1000)
+	if us%microsPerMilli == 0 {
+		return fmt.Sprint(us / microsPerMilli)
 	}
-	return strings.TrimRight(fmt.Sprintf("%d.%03d", us/1000, us%1000), "0")
+	return strings.TrimRight(fmt.Sprintf("%d.%03d", us/microsPerMilli, us%microsPerMilli), "0")
 }

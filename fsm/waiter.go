@@ -9,15 +9,14 @@ import (
 // waiter is a queued Acquire. Snapshots share it, so modify it only through State.updateWaiter.
 type waiter struct {
 	storedWaiter
-	index int32 // in sem.waiters
-	epoch uint32
+	index int32  // in sem.waiters
+	epoch uint32 // see State.epoch
 }
 
-func (w *waiter) holder() string     { return w.text[:w.holderSize] }
-func (w *waiter) group() string      { return w.text[w.holderSize:][:w.groupSize] }
-func (w *waiter) owner() string      { return w.text[w.holderSize:][w.groupSize:][:w.ownerSize] }
-func (w *waiter) label() string      { return w.text[w.holderSize:][w.groupSize:][w.ownerSize:] }
-func (w *waiter) disconnected() bool { return w.graceEnd != 0 }
+func (w *waiter) holder() string { return w.text[:w.holderSize] }
+func (w *waiter) group() string  { return w.text[w.holderSize:][:w.groupSize] }
+func (w *waiter) owner() string  { return w.text[w.holderSize:][w.groupSize:][:w.ownerSize] }
+func (w *waiter) label() string  { return w.text[w.holderSize:][w.groupSize:][w.ownerSize:] }
 
 func (w *waiter) setText(holder, group, owner, label string) {
 	w.text = concat(holder, group, owner, label)
@@ -25,6 +24,9 @@ func (w *waiter) setText(holder, group, owner, label string) {
 	w.groupSize = uint16(len(group))
 	w.ownerSize = uint16(len(owner))
 }
+
+// disconnected reports whether the waiter's node was lost.
+func (w *waiter) disconnected() bool { return w.graceEnd != 0 }
 
 // deadline returns when the waiter times out.
 func (w *waiter) deadline() Time {
@@ -34,10 +36,10 @@ func (w *waiter) deadline() Time {
 	return w.end
 }
 
+// before orders waiters by deadline, not by their place in the queue.
 func (w *waiter) before(other *waiter) bool {
-	a, b := w.deadline(), other.deadline()
-	if a != b {
-		return a < b
+	if w.deadline() != other.deadline() {
+		return w.deadline() < other.deadline()
 	}
 	return w.sortKey < other.sortKey
 }
@@ -47,23 +49,33 @@ func (w *waiter) heapIndex() *int32 { return &w.index }
 // waiters indexes the waiters of a semaphore. Their order is in record.queue.
 type waiters struct {
 	holderSet[*waiter]
-	disconnected int
+	disconnected int // how many of them are
 }
 
-// A queue is ordered by sort key, which is the time of arrival minus the priority, in nanoseconds. The clock
-// counts microseconds, which leaves room to give the requests of one entry distinct arrivals.
+// A queue is ordered by sort key, which is the arrival minus the priority. So a priority is a head start, and a
+// waiter that has waited for longer than that is never passed. testdata/priorities.txt has examples.
+//
+// An arrival is the time of the request in nanoseconds. The clock counts only microseconds, which leaves room to
+// give the requests of one entry distinct arrivals.
 
 // maxArrivalTime keeps arrivals within 64 bits. After 285 years on the clock, they continue as a counter.
 const maxArrivalTime Time = 1 << 53
 
-// nextArrival returns the arrival of a new request. It is offset so that any priority can be subtracted.
+// nextArrival returns the arrival of a new request.
 func (s *State) nextArrival(m *sem) uint64 {
-	return max(m.rec.lastArrival+1, uint64(duration(int64(min(s.now, maxArrivalTime)))+semaphore.MaxPriority)+1)
+	now := uint64(min(s.now, maxArrivalTime)) * uint64(time.Microsecond)
+
+	// The offset lets any priority be subtracted, even while the clock is near 0.
+	const offset = uint64(semaphore.MaxPriority) + 1
+	return max(now+offset, m.rec.lastArrival+1)
 }
 
-// sortKeyOf applies a priority to an arrival. The result is at least 1.
+// sortKeyOf applies a priority to an arrival. The result is at least 1, because the cursor 0 starts a listing.
 func sortKeyOf(arrival uint64, priority time.Duration) uint64 {
-	return arrival - min(uint64(priority), arrival-1)
+	if arrival <= uint64(priority) {
+		return 1
+	}
+	return arrival - uint64(priority)
 }
 
 // vacantSortKey is like sortKeyOf, but places the request behind the waiters that it ties with.
@@ -76,9 +88,10 @@ func (m *sem) vacantSortKey(arrival uint64, priority time.Duration) uint64 {
 }
 
 // occupied reports whether a waiter has this sort key.
-func (m *sem) occupied(sortKey uint64) (found bool) {
-	if m.waiters != nil {
-		_, found = m.rec.queue.Get(sortKey)
+func (m *sem) occupied(sortKey uint64) bool {
+	if m.waiters == nil {
+		return false
 	}
+	_, found := m.rec.queue.Get(sortKey)
 	return found
 }

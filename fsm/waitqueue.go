@@ -6,8 +6,9 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// enqueue adds a waiter at its position.
+// enqueue adds a waiter to its group and its semaphore.
 func (s *State) enqueue(m *sem, w *waiter) {
+	// The group comes first. If that creates the scheduler, all waiters that m has by then go to the group "".
 	s.updateGroup(m, w.group(), func(g *group) { g.queue.Set(w.sortKey, w) })
 	s.addWaiter(m, w)
 }
@@ -15,15 +16,15 @@ func (s *State) enqueue(m *sem, w *waiter) {
 // addWaiter adds a waiter to its semaphore, but not to its group.
 func (s *State) addWaiter(m *sem, w *waiter) {
 	rec := s.mutable(m)
-	w.epoch = s.epoch
 	if m.waiters == nil {
 		m.waiters = new(waiters)
 		rec.queue = new(btree.Map[uint64, *waiter])
 		s.queues.Set(rec.id, m)
 	}
+	w.epoch = s.epoch
 	rec.queue.Set(w.sortKey, w)
 	m.waiters.add(w)
-	s.count(m, w, 1)
+	s.countWaiter(m, w, +1)
 }
 
 // dequeue removes a waiter whose wait ended at the given time. The caller notifies it and serves the queue.
@@ -31,71 +32,83 @@ func (s *State) dequeue(m *sem, w *waiter, ended Time) {
 	rec := s.mutable(m)
 	rec.queue.Delete(w.sortKey)
 	s.updateGroup(m, w.group(), func(g *group) { g.queue.Delete(w.sortKey) })
-	rec.counters.waitTotal += ended.sub(w.enqueued)
 	m.waiters.remove(w)
-	s.count(m, w, -1)
-	if rec.queue.Len() > 0 {
-		return
+	s.countWaiter(m, w, -1)
+	rec.counters.waitTotal += ended.sub(w.enqueued)
+
+	if rec.queue.Len() == 0 {
+		m.waiters = nil
+		rec.queue = nil
+		s.queues.Delete(rec.id)
 	}
-	m.waiters, rec.queue = nil, nil
-	s.queues.Delete(rec.id)
 	if m.unused() {
 		rec.unusedSince = ended
 	}
 }
 
-// count adds n to the statistics that include w.
-func (s *State) count(m *sem, w *waiter, n int) {
-	s.stats.Waiters += int64(n)
+// countWaiter adds delta to the statistics that include w.
+func (s *State) countWaiter(m *sem, w *waiter, delta int) {
+	s.stats.Waiters += int64(delta)
 	if w.disconnected() {
-		m.waiters.disconnected += n
-		s.stats.Disconnected += int64(n)
+		m.waiters.disconnected += delta
+		s.stats.Disconnected += int64(delta)
 	}
 }
 
-// updateWaiter applies change to w, or to a copy if a snapshot shares w. Holder and group must not change.
+// updateWaiter applies change to w, or to a copy if a snapshot may share w. Holder and group must not change.
 func (s *State) updateWaiter(m *sem, w *waiter, change func(w *waiter)) {
 	rec := s.mutable(m)
 	if w.epoch != s.epoch {
-		c := *w
-		c.epoch = s.epoch
-		m.waiters.replace(w, &c)
-		w = &c
+		copied := *w
+		copied.epoch = s.epoch
+		m.waiters.replace(w, &copied)
+		w = &copied
 	}
-	s.count(m, w, -1)
-	before := w.sortKey
-	rec.queue.Delete(before)
+
+	// The change can affect the sort key and the statistics, so take the waiter out and put it back.
+	oldKey := w.sortKey
+	rec.queue.Delete(oldKey)
+	s.countWaiter(m, w, -1)
 	change(w)
+	s.countWaiter(m, w, +1)
 	rec.queue.Set(w.sortKey, w)
+	m.waiters.heap.fix(w)
+
+	// In one update, or the group could be empty in between and lose its turn.
 	s.updateGroup(m, w.group(), func(g *group) {
-		g.queue.Delete(before)
+		g.queue.Delete(oldKey)
 		g.queue.Set(w.sortKey, w)
 	})
-	s.count(m, w, 1)
-	m.waiters.heap.fix(w)
 }
 
-// grantWaiters grants permits to waiters in their order, and reschedules m. It stops at the first waiter that does
-// not fit, because letting smaller requests pass would starve large ones.
+// grantWaiters serves the queue: it grants permits to waiters in their order, and reschedules m. Call it after any
+// change that frees permits or changes which waiter is next.
 func (s *State) grantWaiters(m *sem) {
-	for w := m.nextWaiter(); w != nil && m.canGrant(w.permits); w = m.nextWaiter() {
-		s.swept++
+	for {
+		// Stop at the first waiter that does not fit. Letting smaller requests pass would starve large ones.
+		w := m.nextWaiter()
+		if w == nil || !m.canGrant(w.permits) {
+			break
+		}
 		s.grantWaiter(m, w)
+		s.swept++
 	}
 	s.schedule(m)
 }
 
-// grantWaiter grants permits to a waiter. The grant of a disconnected waiter is revoked at the end of the
-// grace period, unless its holder returns.
 func (s *State) grantWaiter(m *sem, w *waiter) {
 	s.charge(m, w.group(), w.permits)
 	s.dequeue(m, w, s.now)
+
 	g := newGrant(w.holder(), w.group(), w.owner(), w.label())
-	g.ticket, g.revokeAt, g.origin = w.ticket, w.graceEnd, originQueue
+	g.ticket = w.ticket
+	g.origin = originQueue
+	g.revokeAt = w.graceEnd // a disconnected waiter must return in time to keep the grant
 	s.issue(m, g, w.permits, m.rec.leaseLength(w.lease, w.defaultLease))
 	s.mutable(m).counters.grantsWaited++
-	if !w.disconnected() && s.wants(w.ticket.Process) {
-		granted := s.describe(g, w.ticket, false)
+
+	if s.wantsEvent(w) {
+		granted := s.describe(g, w.ticket)
 		granted.Arrival = w.arrival
 		s.notify(w, semaphore.Reply{Value: granted})
 	}
