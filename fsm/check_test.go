@@ -122,7 +122,7 @@ func (s *State) checkGrants(m *sem) error {
 	inUse := int64(0)
 	for _, g := range m.grants.heap {
 		inUse += g.permits()
-		stored, _ := m.rec.grants.Get(g.token)
+		stored, _ := m.rec.grants.Get(g)
 		switch {
 		case stored != g || m.grants.find(g.holder()) != g:
 			return fmt.Errorf("grant %d is not the one stored, or not found", g.token)

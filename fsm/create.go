@@ -127,7 +127,7 @@ func (s *State) delete(q *semaphore.Delete) semaphore.Reply {
 	}
 
 	// Report only the first page of grants, so that one request cannot flood the event log.
-	list(m.rec.grants.Ascend, 0, semaphore.MaxCount, func(g *grant) { s.reportExpired(m, g, true) })
+	list(m.rec.ascendGrants, 0, semaphore.MaxCount, func(g *grant) { s.reportExpired(m, g, true) })
 	s.remove(m)
 	return yes()
 }

@@ -111,7 +111,7 @@ func (c counters) public() semaphore.Counters {
 	}
 }
 
-// ascender is the method Ascend of a btree.Map.
+// ascender visits items in the order of their keys, like btree.Map.Ascend.
 type ascender[K, V any] = func(from K, visit func(K, V) bool)
 
 // list calls add for up to count items after the cursor, which is the last key of the previous page. An item
@@ -139,7 +139,7 @@ func list[K int64 | uint64, V any](ascend ascender[K, V], cursor K, count int, a
 func (s *State) listHolders(m *sem, q semaphore.Holders) *semaphore.HolderPage {
 	page := &semaphore.HolderPage{}
 	lastToken := int64(min(q.Cursor, math.MaxInt64))
-	page.Next = list(m.rec.grants.Ascend, lastToken, q.Count, func(g *grant) {
+	page.Next = list(m.rec.ascendGrants, lastToken, q.Count, func(g *grant) {
 		page.Rows = append(page.Rows, semaphore.HolderRow{
 			Holder:    g.holder(),
 			Token:     g.token,

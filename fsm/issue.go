@@ -55,7 +55,7 @@ func (s *State) startLease(m *sem, g *grant, length int64) {
 // addGrant adds a grant that has its slots and the highest token of m.
 func (s *State) addGrant(m *sem, g *grant) {
 	g.epoch = s.epoch
-	s.mutable(m).grants.Load(g.token, g) // like Set, but fast for the highest key
+	s.mutable(m).grants.Load(g) // like Set, but fast for the highest key
 	m.grants.add(g)
 
 	permits := g.permits()
@@ -72,7 +72,7 @@ func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
 		copied := *g
 		copied.epoch = s.epoch
 		m.grants.replace(g, &copied)
-		rec.grants.Set(g.token, &copied)
+		rec.grants.Set(&copied)
 		g = &copied
 	}
 	change(g)
@@ -82,7 +82,7 @@ func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
 // removeGrant removes a grant. The caller frees or quarantines its slots.
 func (s *State) removeGrant(m *sem, g *grant) {
 	rec := s.mutable(m)
-	rec.grants.Delete(g.token)
+	rec.grants.Delete(g)
 	m.grants.remove(g)
 
 	permits := g.permits()

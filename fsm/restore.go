@@ -169,7 +169,8 @@ func (in *restorer) restoreSemaphore() error {
 	if err := in.checkHeader(h); err != nil {
 		return fmt.Errorf("semaphore %q: %w", h.name, err)
 	}
-	m := in.state.insert(&record{storedSemaphore: h.storedSemaphore, settings: unique.Make(h.settings)})
+	m := in.state.insert(newRecord(h.storedSemaphore, in.state.epoch))
+	m.rec.settings = unique.Make(h.settings)
 	if h.scheduler != nil {
 		m.rec.scheduler = newScheduler()
 		m.rec.scheduler.storedScheduler = *h.scheduler
@@ -251,7 +252,10 @@ func (in *restorer) restoreGrant(m *sem) error {
 		return err
 	}
 	g := &grant{storedGrant: item.storedGrant}
-	previousToken, _, _ := m.rec.grants.Max()
+	var previousToken int64
+	if previous, found := m.rec.grants.Max(); found {
+		previousToken = previous.token
+	}
 	switch {
 	case int(g.holderSize)+int(g.groupSize)+int(g.ownerSize) > len(g.text):
 		return errors.New("grant with a truncated text")

@@ -14,8 +14,8 @@ type record struct {
 	// settings are interned, because they are large and most semaphores share theirs with many others.
 	// Invariant: checkSettings accepts them.
 	settings unique.Handle[semaphore.Settings]
-	// grants is ordered by token.
-	grants btree.Map[int64, *grant]
+	// grants is ordered by token. A btree.Map would store each token again, which costs 16 bytes per holder.
+	grants btree.BTreeG[*grant]
 	// queue has the waiters of all groups by sort key. It is nil while there are none.
 	queue *btree.Map[uint64, *waiter]
 	// quarantine is ordered by deadline. It is nil while it is empty.
@@ -24,6 +24,13 @@ type record struct {
 	scheduler *scheduler
 	// epoch is that of the State when the record was created or copied.
 	epoch uint32
+}
+
+// newRecord returns a record without settings, grants or waiters.
+func newRecord(stored storedSemaphore, epoch uint32) *record {
+	byToken := func(a, b *grant) bool { return a.token < b.token }
+	grants := btree.NewBTreeGOptions(byToken, btree.Options{NoLocks: true})
+	return &record{storedSemaphore: stored, grants: *grants, epoch: epoch}
 }
 
 // clone returns a copy in constant time. The trees of both share their nodes until they are modified.
@@ -45,6 +52,12 @@ func (r *record) clone(epoch uint32) *record {
 		c.scheduler = r.scheduler.clone()
 	}
 	return &c
+}
+
+// ascendGrants visits the grants from a token on, until visit returns false.
+func (r *record) ascendGrants(from int64, visit func(token int64, g *grant) bool) {
+	pivot := &grant{storedGrant: storedGrant{token: from}}
+	r.grants.Ascend(pivot, func(g *grant) bool { return visit(g.token, g) })
 }
 
 // assigned reports whether a request of this semaphore can have had the arrival.

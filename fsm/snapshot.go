@@ -105,7 +105,7 @@ func (out *snapshotWriter) writeSemaphore(rec *record) {
 	}
 
 	var item grantMessage // outside the loop, to be allocated once
-	rec.grants.Scan(func(_ int64, g *grant) bool {
+	rec.grants.Scan(func(g *grant) bool {
 		item = grantMessage{storedGrant: g.storedGrant, slots: g.slots()}
 		return out.write(&item)
 	})

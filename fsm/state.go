@@ -93,7 +93,7 @@ func (s *State) mutable(m *sem) *record {
 func (s *State) add(name string, capacity int64, settings semaphore.Settings) *sem {
 	s.lastID++
 	stored := storedSemaphore{id: s.lastID, name: strings.Clone(name), capacity: capacity, unusedSince: s.now}
-	m := s.insert(&record{storedSemaphore: stored, epoch: s.epoch})
+	m := s.insert(newRecord(stored, s.epoch))
 	s.setSettings(m, settings)
 	s.schedule(m)
 	return m

@@ -205,7 +205,7 @@ func describe(out *strings.Builder, s *State, o Result) {
 			fmt.Fprintf(out, ", %d in quarantine", m.quarantined)
 		}
 		fmt.Fprintf(out, "%s\n", formatSettings(rec.settings.Value()))
-		rec.grants.Scan(func(_ int64, g *grant) bool {
+		rec.grants.Scan(func(g *grant) bool {
 			fmt.Fprintf(out, "state<   %s holds %s under %d until %s\n", g.holder(), formatSlots(g.slots()), g.token, formatTime(g.deadline()))
 			return true
 		})
