@@ -102,7 +102,7 @@ func play(t *testing.T, script string) string {
 	return out.String()
 }
 
-// options are flags, or names followed by a number.
+// options are flags, or names followed by a value. Only the value of "group" is not a number.
 type options map[string]string
 
 func parseOptions(t *testing.T, fields []string) options {
@@ -111,14 +111,14 @@ func parseOptions(t *testing.T, fields []string) options {
 	for i := 0; i < len(fields); i++ {
 		name := fields[i]
 		switch name {
-		case "persist", "fresh", "generated", "force", "ifabsent":
+		case "persist", "fresh", "generated", "force", "ifabsent", "reset":
 			o[name] = "1"
 			continue
 		}
 		if i++; i == len(fields) {
 			t.Fatalf("%q has no value", name)
 		}
-		if _, err := strconv.ParseInt(fields[i], 10, 64); err != nil {
+		if _, err := strconv.ParseInt(fields[i], 10, 64); err != nil && name != "group" {
 			t.Fatalf("%q is not a number: %v", name, err)
 		}
 		o[name] = fields[i]
@@ -148,7 +148,16 @@ func (o options) settings() (s semaphore.Settings) {
 			*setting = semaphore.Some(ms(o.number(name)))
 		}
 	}
+	s.GroupLimit = o.optionalInt("grouplimit")
+	s.MaxWaiters = o.optionalInt("maxwaiters")
+	if o.has("rate") {
+		s.Rate = semaphore.OptionalRate{Set: true, Permits: o.number("rate"), Period: ms(o.number("per"))}
+	}
 	return s
+}
+
+func (o options) optionalInt(name string) semaphore.OptionalInt {
+	return semaphore.OptionalInt{Set: o.has(name), Value: o.number(name)}
 }
 
 func parseRequest(t *testing.T, f []string) semaphore.Request {
@@ -163,6 +172,11 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 		return semaphore.Create{Key: key, Capacity: capacity.number("capacity"), Settings: o.settings(), MinToken: o.number("mintoken"), IfAbsent: o.has("ifabsent")}
 	case "delete":
 		return semaphore.Delete{Key: key, Force: parseOptions(t, f[2:]).has("force")}
+	case "group":
+		o := parseOptions(t, f[3:])
+		return semaphore.SetGroup{Key: key, Group: f[2], Reset: o.has("reset"), Limit: o.optionalInt("limit"), Weight: o.optionalInt("weight")}
+	case "pause":
+		return semaphore.Pause{Key: key, Duration: ms(parseOptions(t, f[2:]).number("for"))}
 	}
 	holder, o := f[2], parseOptions(t, f[3:])
 	ticket := semaphore.Ticket{Process: uint64(o.number("node")), Number: uint64(o.number("ticket"))}
@@ -171,6 +185,7 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 		return semaphore.Acquire{
 			Key: key, Holder: holder, Permits: max(1, o.number("permits")), Lease: o.lease(), Wait: ms(o.number("wait")),
 			Create: o.has("capacity"), Capacity: o.number("capacity"), NewToken: o.has("fresh"), GeneratedHolder: o.has("generated"),
+			Group: o["group"], Priority: ms(o.number("priority")),
 		}
 	case "release":
 		return semaphore.Release{Key: key, Holder: holder, Token: o.number("token")}
@@ -182,6 +197,10 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 		return semaphore.Check{Key: key, Holder: holder, Token: o.number("token")}
 	case "cancelwait":
 		return CancelWait{Key: key, Holder: holder, Ticket: ticket}
+	case "hangup":
+		return CancelWait{Key: key, Holder: holder, Ticket: ticket, KeepPosition: true}
+	case "position":
+		return semaphore.Position{Key: key, Holder: holder}
 	case "revoke":
 		return Revoke{Key: key, Holder: holder, Ticket: ticket}
 	}
@@ -206,7 +225,7 @@ func describe(out *strings.Builder, s *State, o Result) {
 		}
 		fmt.Fprintf(out, "%s\n", formatSettings(rec.settings.Value()))
 		rec.grants.Scan(func(g *grant) bool {
-			fmt.Fprintf(out, "state<   %s holds %s under %d until %s\n", g.holder(), formatSlots(g.slots()), g.token, formatTime(g.deadline()))
+			fmt.Fprintf(out, "state<   %s holds slots %s with token %d until %s\n", g.holder(), formatSlots(g.slots()), g.token, formatTime(g.deadline()))
 			return true
 		})
 		if rec.queue != nil {
@@ -215,8 +234,29 @@ func describe(out *strings.Builder, s *State, o Result) {
 				return true
 			})
 		}
+		for _, a := range s.absent.all.Values() {
+			if a.key == rec.name {
+				fmt.Fprintf(out, "state<   %s is absent until %s\n", a.holderID, formatTime(a.until))
+			}
+		}
+		if m.usesGroups() {
+			for _, row := range m.listGroups(semaphore.Groups{Count: semaphore.MaxCount}).Rows {
+				fmt.Fprintf(out, "state<   %s\n", formatGroup(row))
+			}
+		}
 		return true
 	})
+}
+
+func formatGroup(row semaphore.GroupRow) string {
+	text := fmt.Sprintf("group %s: %d in use, %d waiting", row.Group, row.InUse, row.Waiters)
+	if row.Limit != semaphore.NoLimit {
+		text += fmt.Sprint(", limit ", row.Limit)
+	}
+	if row.Weight != 1 {
+		text += fmt.Sprint(", weight ", row.Weight)
+	}
+	return text
 }
 
 func formatTime(t Time) string {
@@ -244,12 +284,14 @@ func formatReply(r semaphore.Reply) string {
 	}
 	switch v := r.Value.(type) {
 	case nil:
-		return "nil"
+		return show(r)
 	case Queued:
 		return "queued"
+	case semaphore.Usage:
+		return fmt.Sprintf("capacity %d, %d in use, %d available", v.Capacity, v.InUse, v.Available)
 	case *semaphore.Grant:
 		var b bytes.Buffer
-		fmt.Fprintf(&b, "grant %s %d slots %s lease ", v.Holder, v.Token, formatSlots(v.Slots))
+		fmt.Fprintf(&b, "grant %s token %d slots %s lease ", v.Holder, v.Token, formatSlots(v.Slots))
 		if v.Lease == semaphore.Persist {
 			b.WriteString("persist")
 		} else {
