@@ -44,6 +44,7 @@ type Waiting struct {
 	// Cancel. The backend may keep the queue position for a retry with the same holder on another server.
 	Detach func()
 
+	// Invariant: onFinish is called at most once, by whichever of Finish and OnFinish comes second.
 	mu       sync.Mutex
 	finished bool
 	reply    Reply       // valid once finished

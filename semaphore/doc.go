@@ -9,7 +9,8 @@
 //   - A [Grant] is a successful acquire. It lasts until it is released or its lease expires.
 //   - A token is a fencing token. It increases with every grant, so a resource can reject a stale holder.
 //   - A slot is the number of a permit, from 0 to capacity-1.
-//   - A waiter is a request in a wait queue.
+//   - A waiter is a request in a wait queue. Its position is its rank in the queue of its group, starting at 1.
+//   - A holder is absent if its client hung up while it waited. It keeps its position for [HangUpGrace].
 //   - A group is one tenant of a semaphore. Each group has its own queue, and gets a fair share of the permits.
 //
 // Requests are plain values, such as [Acquire] and [Release]. The server validates their arguments, so a

@@ -28,12 +28,13 @@ func (c Client) MatchesLabel(label string) bool {
 
 // Expiry describes a grant whose lease has expired.
 type Expiry struct {
-	Key, Holder string
-	Token       int64
-	Permits     int64
-	Held        time.Duration // from the grant to the end of the lease
-	Label       string
-	Deleted     bool // a forced Delete ended the lease early; it reports at most MaxCount leases
+	Key     string
+	Holder  string
+	Token   int64
+	Permits int64
+	Held    time.Duration // from the grant to the end of the lease
+	Label   string
+	Deleted bool // a forced Delete ended the lease early; it reports at most MaxCount leases
 }
 
 // Released identifies the grant that a Release ended.

@@ -40,7 +40,8 @@ type Ticket struct {
 
 // Range is an inclusive range of slots.
 type Range struct {
-	First, Last int64
+	First int64
+	Last  int64
 }
 
 // Grant is the reply to a successful Acquire. It must not be modified. Its lease is a duration, because
@@ -67,7 +68,9 @@ func (g *Grant) Slot() int64 {
 
 // Usage is the state of a semaphore's permits.
 type Usage struct {
-	Capacity, InUse, Available int64
+	Capacity  int64
+	InUse     int64 // can exceed Capacity after a Resize
+	Available int64 // neither in use nor quarantined
 }
 
 // Info describes a semaphore.

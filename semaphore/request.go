@@ -52,34 +52,39 @@ type Acquire struct {
 
 // Release releases a holder's permits.
 type Release struct {
-	Key, Holder string
-	Token       int64  // 0 matches any token
-	Owner       string // "" matches any owner
+	Key    string
+	Holder string
+	Token  int64  // 0 matches any token
+	Owner  string // "" matches any owner
 }
 
 // Renew sets the lease of a grant, counted from now.
 type Renew struct {
-	Key, Holder string
-	Lease       time.Duration // 0: the previous length; Persist: never expires
-	Token       int64         // 0 matches any token
+	Key    string
+	Holder string
+	Lease  time.Duration // 0: the previous length; Persist: never expires
+	Token  int64         // 0 matches any token
 }
 
 // Cancel removes a holder's request from the wait queue. That request gets a nil reply. For an absent holder
 // (see Waiting.HangUp), Cancel drops the position and answers 0.
 type Cancel struct {
-	Key, Holder string
-	Owner       string // "" matches any owner
+	Key    string
+	Holder string
+	Owner  string // "" matches any owner
 }
 
-// Position asks for a holder's place in the queue of its group. An unknown semaphore counts as an empty queue.
+// Position asks for a waiter's rank in the queue of its group, starting at 1. An unknown semaphore counts as an empty queue.
 type Position struct {
-	Key, Holder string
+	Key    string
+	Holder string
 }
 
 // Check asks whether the grant with this token is still held.
 type Check struct {
-	Key, Holder string
-	Token       int64
+	Key    string
+	Holder string
+	Token  int64
 }
 
 // Reconcile restores permits that were lost, which can happen in Redis mode.
@@ -101,10 +106,11 @@ type Resize struct {
 // SetGroup overrides the limit or the weight of one group (SEM.GROUP). An unset field keeps its current value.
 // Like Create, it settles the capacity and drops the default IDLE.
 type SetGroup struct {
-	Key, Group string
-	Reset      bool        // first remove the existing override
-	Limit      OptionalInt // replaces Settings.GroupLimit; 0 pauses the group
-	Weight     OptionalInt // 1 … MaxWeight
+	Key    string
+	Group  string
+	Reset  bool        // first remove the existing override
+	Limit  OptionalInt // replaces Settings.GroupLimit; 0 pauses the group
+	Weight OptionalInt // 1 … MaxWeight
 }
 
 // Pause stops all grants for a while and keeps the queue. It never shortens a pause, except that 0 ends it.
