@@ -15,6 +15,13 @@ func (s *server) shell() *terminal.Terminal {
 	return term
 }
 
+// foreground resumes the stopped semctl. It waits until bash has left its line editor, in whose terminal mode
+// Enter would not end a line for the job.
+func foreground(term *terminal.Terminal) {
+	term.Enter("fg")
+	term.Await("fg\nsemctl run")
+}
+
 func TestStatusLineIsErasedWhenJobStarts(t *testing.T) {
 	t.Parallel()
 	s := start(t)
@@ -41,7 +48,7 @@ func TestJobControl(t *testing.T) {
 	term.Await("got x")
 	term.Press("C-z")
 	term.Await("Stopped")
-	term.Enter("fg")
+	foreground(term)
 	term.Enter("y")
 	term.Await("got y")
 	term.Press("C-c")
@@ -54,7 +61,7 @@ func TestBackgroundJobStopsWhenItReads(t *testing.T) {
 	term := start(t).shell()
 	term.Enter("set -b; semctl run --sem jobs --lease 1h -- sh -c 'read a; exit $a' &")
 	term.Await("Stopped")
-	term.Enter("fg")
+	foreground(term)
 	term.Enter("5")
 	term.Await("[5]")
 }
