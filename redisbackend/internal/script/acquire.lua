@@ -56,7 +56,7 @@ local function reissue(grant, request)
     grant.origin = Record.REISSUED
     grant.ticket = request.ticket
     Sem.renewals = Sem.renewals + 1
-    Sem.held_total_ms = Sem.held_total_ms + Call.now - grant.granted_at
+    Sem.held_ms_total = Sem.held_ms_total + Call.now - grant.granted_at
   end
 
   grant.token = Issuer.take_tokens(1)

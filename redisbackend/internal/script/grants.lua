@@ -137,7 +137,7 @@ end
 function Grants.expire(grant)
   if grant.origin ~= Record.QUARANTINED then
     Sem.expirations = Sem.expirations + 1
-    Sem.held_total_ms = Sem.held_total_ms + math.max(0, grant.expires_at - grant.granted_at)
+    Sem.held_ms_total = Sem.held_ms_total + math.max(0, grant.expires_at - grant.granted_at)
     Reply.add_expiry(grant, false)
   end
 

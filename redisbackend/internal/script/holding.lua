@@ -11,7 +11,7 @@ function Holding.release(request)
 
   Grants.remove(grant)
   Sem.releases = Sem.releases + 1
-  Sem.held_total_ms = Sem.held_total_ms + Call.now - grant.granted_at
+  Sem.held_ms_total = Sem.held_ms_total + Call.now - grant.granted_at
   Sem.last_used_at = Call.now
 
   if request.token == 0 then

@@ -277,12 +277,12 @@ func (d *decoder) counters() semaphore.Counters {
 		{"grants_waited", &c.GrantsWaited},
 		{"refused", &c.Refused},
 		{"wait_timeouts", &c.WaitTimeouts},
-		{"wait_total_ms", &c.WaitTotal},
+		{"wait_ms_total", &c.WaitTotal},
 		{"releases", &c.Releases},
 		{"renewals", &c.Renewals},
 		{"expirations", &c.Expirations},
 		{"reconciled", &c.Reconciled},
-		{"held_total_ms", &c.HeldTotal},
+		{"held_ms_total", &c.HeldTotal},
 	})
 	return c
 }

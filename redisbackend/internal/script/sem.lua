@@ -31,12 +31,12 @@ Sem.COUNTERS = {
   'grants_waited',
   'refused',
   'wait_timeouts',
-  'wait_total_ms',
+  'wait_ms_total',
   'releases',
   'renewals',
   'expirations',
   'reconciled',
-  'held_total_ms',
+  'held_ms_total',
 }
 
 -- FIELDS lists all fields. The module that maintains a field states its invariant.

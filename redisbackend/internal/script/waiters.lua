@@ -141,7 +141,7 @@ end
 -- finish removes a waiter whose wait has ended, and counts the time that it has waited.
 function Waiters.finish(waiter)
   Waiters.remove(waiter)
-  Sem.wait_total_ms = Sem.wait_total_ms + Call.since(waiter.enqueued_at)
+  Sem.wait_ms_total = Sem.wait_ms_total + Call.since(waiter.enqueued_at)
   Sem.last_used_at = Call.now
 end
 
