@@ -1,6 +1,7 @@
 -- acquire.lua has SEM.ACQUIRE. Its request has these fields, of which the optional ones may be nil:
 --
 --   member, permits, lease_ms
+--   index, last_index      its own index in the batch, and the last one of its run
 --   ticket, label, owner   unpacked from Call.requesters
 --   wait_ms, waited_ms     optional: the WAIT, and how much of it has passed
 --   capacity               optional: create the semaphore with this capacity if it does not exist

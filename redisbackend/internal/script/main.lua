@@ -9,8 +9,8 @@
 --
 -- Keys.reply is a String with the number, the time and the reply of the caller's last call. It expires soon.
 
--- OPERATIONS maps the field op of a request to its function. The function returns its result, as the arguments
--- of Reply.add.
+-- OPERATIONS maps the field op of a request to its function. The function takes the request, a table with the fields
+-- that its comment names. It returns its result, as the arguments of Reply.add.
 local OPERATIONS = {
   acquire = Acquire.acquire,
 
