@@ -97,8 +97,7 @@ func (s *server) dial(ctx context.Context, probe string) (*resp.Conn, string, er
 		s.lastFailed.Store(&target)
 
 		// An address that is merely down must not hide one that forbids failing open.
-		forbidsFailOpen := isRejection(failure) || errors.Is(failure, errMaxClients)
-		if !forbidsFailOpen {
+		if !forbidsFailOpen(failure) {
 			failure = dialError(err)
 		}
 	}
@@ -137,6 +136,9 @@ type rejection struct{ error }
 func (r rejection) Unwrap() error { return r.error }
 
 func isRejection(err error) bool { return errors.As(err, new(rejection)) }
+
+// forbidsFailOpen reports whether an error of dial shows that a server is alive, and has turned the client away.
+func forbidsFailOpen(err error) bool { return isRejection(err) || errors.Is(err, errMaxClients) }
 
 // dialError converts an error of resp.Dialer. Only the failures that are known to be temporary count
 // as an outage. All others are rejections, so that an unforeseen one never disables the limit.

@@ -242,15 +242,19 @@ type search struct {
 	errs     []error       // the latest one of each server; nil if it has not been tried
 	delay    time.Duration // the latest backoff, without jitter
 	reported bool          // Config.OnOutage was called
+
+	// keepUntil says for each server how long its error in errs is not replaced by one that allows failing open.
+	keepUntil []time.Duration
 }
 
 func (f *failover) newSearch(index int) *search {
 	return &search{
-		failover: f,
-		index:    index,
-		start:    f.limit.now(),
-		errs:     make([]error, len(f.servers)),
-		delay:    minBackoff,
+		failover:  f,
+		index:     index,
+		start:     f.limit.now(),
+		errs:      make([]error, len(f.servers)),
+		delay:     minBackoff,
+		keepUntil: make([]time.Duration, len(f.servers)),
 	}
 }
 
@@ -260,7 +264,7 @@ func (s *search) elapsed() time.Duration { return s.failover.limit.now() - s.sta
 
 // fail records the error of the current server and moves on. It reports whether requests should give up.
 func (s *search) fail(err error) (outage bool) {
-	s.errs[s.index] = fmt.Errorf("%s: %w", s.server().addr, err)
+	s.record(err)
 	s.index = (s.index + 1) % len(s.errs)
 	s.failures++
 	if s.failures < len(s.errs) {
@@ -277,6 +281,20 @@ func (s *search) fail(err error) (outage bool) {
 		s.failover.onOutage(s.summary())
 	}
 	return false
+}
+
+// record stores the error of the current server.
+//
+// Behind a balancer, one address can lead to a dead server and to one that is full or rejects the client. The answer
+// of the live one counts for a while, so that requests do not fail open in between.
+func (s *search) record(err error) {
+	now := s.failover.limit.now()
+	if forbidsFailOpen(err) {
+		s.keepUntil[s.index] = now + max(s.failover.limit.timeout, resp.DialTimeout)
+	} else if now < s.keepUntil[s.index] {
+		return
+	}
+	s.errs[s.index] = fmt.Errorf("%s: %w", s.server().addr, err)
 }
 
 // backoff returns the pause before the next attempt, which is zero within a round.

@@ -97,9 +97,7 @@ func TestFailingSemaphoreDoesNotBlockAnother(t *testing.T) {
 
 // Behind a balancer, the attempts alternate between a dead server and one that is alive but turns the client away.
 func TestServerBehindBalancerPreventsFailingOpen(t *testing.T) {
-	// The Go client still fails open after each attempt that reaches the dead server.
-	exceptGo := func(l library) bool { return l.command[0] != "go/driver" }
-	run(t, setup{modes: "one", only: exceptGo}, func(f *fixture) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
 		dead := f.proxy()
 		dead.Shut()
 		for reply, want := range map[string]string{
