@@ -28,12 +28,18 @@ type Address struct {
 // An error names the entry by its number and never quotes it. Any part of an invalid list may be
 // a piece of a password.
 func ParseAddresses(lists []string) ([]Address, error) {
-	entries := strings.Split(strings.Join(lists, ","), ",")
+	list := strings.Join(lists, ",")
+	entries := strings.Split(list, ",")
 	addresses := make([]Address, len(entries))
 	for i, entry := range entries {
 		address, err := parseAddress(strings.TrimSpace(entry))
 		if err != nil {
 			return nil, fmt.Errorf("address %d of %d: %w", i+1, len(entries), err)
+		}
+
+		// A password that contains ",/" splits its URL into what looks like a host and a path.
+		if strings.Contains(address.Addr, "@") && strings.Contains(list, "://") {
+			return nil, fmt.Errorf("address %d of %d: it looks like the end of a URL; percent-encode a comma in a password", i+1, len(entries))
 		}
 		addresses[i] = address
 	}
@@ -113,6 +119,9 @@ func isIPv6(text string) bool {
 
 // isHostName reports whether text can be a host name or an IPv4 address. A number alone is most likely a port.
 func isHostName(text string) bool {
+	if strings.HasPrefix(text, ".") || strings.Contains(text, "..") {
+		return false // an empty label
+	}
 	isInvalid := func(r rune) bool { return !strings.ContainsRune("abcdefghijklmnopqrstuvwxyz0123456789.-_", r) }
 	isNotDigit := func(r rune) bool { return r < '0' || r > '9' }
 	return !strings.ContainsFunc(strings.ToLower(text), isInvalid) && strings.ContainsFunc(text, isNotDigit)
