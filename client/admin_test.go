@@ -26,6 +26,11 @@ func TestAdminCommands(t *testing.T) {
 	wantEqual(t, "Delete", fmt.Sprint(c.Delete(ctx, "s", true)), "true <nil>")
 }
 
+func TestHugeNameIsNotSent(t *testing.T) {
+	f := setup(t)
+	wantErr(t, f.direct.Create(t.Context(), strings.Repeat("x", 2<<20), 1, CreateOptions{}), ErrInvalid)
+}
+
 func TestNodeCommandsWorkWithoutLeader(t *testing.T) {
 	s := scripted(t, "*1\r\n*2\r\n+id\r\n+a\r\n", "+b\r\n", one, "+OK\r\n", "+/file\r\n")
 	s.SetHealth(down)

@@ -15,6 +15,9 @@ const (
 	// slowTimeout is the least time that a slow command gets. It exceeds the five seconds for which
 	// a server holds a request during an election.
 	slowTimeout = 6 * time.Second
+
+	// maxTextBytes is far more than the server allows for a name, and far less than it allows for a command.
+	maxTextBytes = 64 << 10
 )
 
 // effect says what it means if the reply to a command is lost.
@@ -37,6 +40,10 @@ type execResult struct {
 // Their effect must not be atMostOnce.
 func (f *failover) exec(ctx context.Context, class class, effect effect, commands ...[]any) (execResult, error) {
 	var result execResult
+	if err := checkSize(commands); err != nil {
+		return result, err
+	}
+
 	var retries retries
 	for ctx.Err() == nil {
 		conn, err := f.connection(ctx)
@@ -73,6 +80,18 @@ func (f *failover) exec(ctx context.Context, class class, effect effect, command
 		}
 	}
 	return result, context.Cause(ctx)
+}
+
+// checkSize rejects a text for which the server would close the connection that all requests share.
+func checkSize(commands [][]any) error {
+	for _, command := range commands {
+		for _, arg := range command {
+			if text, ok := arg.(string); ok && len(text) > maxTextBytes {
+				return fmt.Errorf("%w: a text of %d bytes is too long", ErrInvalid, len(text))
+			}
+		}
+	}
+	return nil
 }
 
 // firstTemporary returns the first reply that is worth a retry, or nil.
