@@ -233,12 +233,12 @@ func (c *holderSet[T]) check() error {
 		return nil
 	}
 	for _, x := range c.heap {
-		if c.byHolder[x.holder()] != x {
+		if c.byHolder.find(x.holder()) != x {
 			return fmt.Errorf("holder %q is not in the index", x.holder())
 		}
 	}
-	if len(c.byHolder) != len(c.heap) {
-		return fmt.Errorf("%d members in the index, want %d", len(c.byHolder), len(c.heap))
+	if n := len(c.byHolder.byHash) + len(c.byHolder.collided); n != len(c.heap) {
+		return fmt.Errorf("%d members in the index, want %d", n, len(c.heap))
 	}
 	return nil
 }

@@ -1,7 +1,9 @@
 package fsm
 
+import "hash/maphash"
+
 // maxLinear is the size up to which a holderSet is searched element by element. Most semaphores have few
-// holders, and a map would raise the cost of each of ten from 220 to 270 bytes (TestHolderTakesLittleMemory).
+// holders, and a map would raise the memory for each of ten by about a fifth (TestHolderTakesLittleMemory).
 const maxLinear = 16
 
 // member is an element of a holderSet.
@@ -15,7 +17,7 @@ type member[T any] interface {
 type holderSet[T member[T]] struct {
 	heap heap[T]
 	// Invariant: byHolder has all members, or is nil while there are at most maxLinear.
-	byHolder map[string]T
+	byHolder *holderIndex[T]
 }
 
 func (set *holderSet[T]) len() int { return len(set.heap) }
@@ -26,7 +28,7 @@ func (set *holderSet[T]) first() T { return set.heap[0] }
 // find returns the member of a holder, or nil.
 func (set *holderSet[T]) find(holder string) T {
 	if set.byHolder != nil {
-		return set.byHolder[holder]
+		return set.byHolder.find(holder)
 	}
 	for _, x := range set.heap {
 		if x.holder() == holder {
@@ -40,20 +42,22 @@ func (set *holderSet[T]) find(holder string) T {
 func (set *holderSet[T]) add(x T) {
 	set.heap.push(x)
 	if set.byHolder != nil {
-		set.byHolder[x.holder()] = x
+		set.byHolder.add(x)
 		return
 	}
 	if len(set.heap) > maxLinear {
-		set.byHolder = make(map[string]T)
+		set.byHolder = newHolderIndex[T]()
 		for _, x := range set.heap {
-			set.byHolder[x.holder()] = x
+			set.byHolder.add(x)
 		}
 	}
 }
 
 func (set *holderSet[T]) remove(x T) {
 	set.heap.remove(x)
-	delete(set.byHolder, x.holder())
+	if set.byHolder != nil {
+		set.byHolder.remove(x)
+	}
 
 	// Not at maxLinear, or a set of that size would build a map for every other request.
 	if len(set.heap) <= maxLinear/2 {
@@ -65,6 +69,52 @@ func (set *holderSet[T]) remove(x T) {
 func (set *holderSet[T]) replace(x, copied T) {
 	set.heap.set(int(*x.heapIndex()), copied)
 	if set.byHolder != nil {
-		set.byHolder[x.holder()] = copied
+		set.byHolder.remove(x)
+		set.byHolder.add(copied)
 	}
+}
+
+// holderIndex finds members by holder. It is a map[string]T that stores hashes instead of keys, so growing does not
+// read every key again. With 300,000 holders, that saves a quarter of the time to apply an Acquire
+// (BenchmarkManyHolders), and 12 to 18 bytes per holder.
+type holderIndex[T member[T]] struct {
+	// seed resists hash flooding, and affects no result.
+	seed maphash.Seed
+	// Invariant: each member is in exactly one of the two maps.
+	byHash map[uint32]T
+	// collided has the few members whose hash was taken when they were added.
+	collided map[string]T
+}
+
+func newHolderIndex[T member[T]]() *holderIndex[T] {
+	return &holderIndex[T]{seed: maphash.MakeSeed(), byHash: make(map[uint32]T), collided: make(map[string]T)}
+}
+
+func (index *holderIndex[T]) hash(holder string) uint32 {
+	return uint32(maphash.String(index.seed, holder))
+}
+
+// find returns the member of a holder, or nil.
+func (index *holderIndex[T]) find(holder string) T {
+	if x, found := index.byHash[index.hash(holder)]; found && x.holder() == holder {
+		return x
+	}
+	return index.collided[holder]
+}
+
+func (index *holderIndex[T]) add(x T) {
+	hash := index.hash(x.holder())
+	if _, taken := index.byHash[hash]; taken {
+		index.collided[x.holder()] = x
+		return
+	}
+	index.byHash[hash] = x
+}
+
+func (index *holderIndex[T]) remove(x T) {
+	if _, found := index.collided[x.holder()]; found {
+		delete(index.collided, x.holder())
+		return
+	}
+	delete(index.byHash, index.hash(x.holder()))
 }

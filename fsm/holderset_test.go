@@ -59,3 +59,32 @@ func compareSet(t *testing.T, c *holderSet[*grant], want map[string]*grant, hold
 		}
 	}
 }
+
+func TestHoldersWithTheSameHashAreToldApart(t *testing.T) {
+	index := newHolderIndex[*grant]()
+	var first, second *grant
+	seen := make(map[uint32]string)
+	for i := 0; first == nil; i++ {
+		holder := fmt.Sprint(i)
+		if other, found := seen[index.hash(holder)]; found {
+			first, second = newGrant(other, "", "", ""), newGrant(holder, "", "", "")
+		}
+		seen[index.hash(holder)] = holder
+	}
+	want := func(when string, a, b *grant) {
+		t.Helper()
+		if index.find(first.holder()) != a || index.find(second.holder()) != b {
+			t.Errorf("%s: found the wrong grants", when)
+		}
+	}
+
+	index.add(first)
+	want("with the first", first, nil)
+	index.add(second)
+	want("with both", first, second)
+	index.remove(first)
+	want("with the second", nil, second)
+	index.add(first)
+	index.remove(second)
+	want("with the first again", first, nil)
+}
