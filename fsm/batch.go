@@ -25,7 +25,7 @@ func AppendBatch(dst []byte, h BatchHeader, limits semaphore.Limits, size int) [
 // CheckBatch decodes a batch without executing it. The leader must check each batch that it receives, because
 // an undecodable entry would stop every node.
 func CheckBatch(data []byte) (BatchHeader, error) {
-	r := &reader{rest: string(data)}
+	r := borrow(data)
 	b := r.batch()
 	if err := r.end(); err != nil {
 		return BatchHeader{}, fmt.Errorf("fsm: batch: %w", err)

@@ -87,7 +87,7 @@ func decodeEntry(data []byte) (*decodedEntry, error) {
 		return nil, errChecksum
 	}
 
-	r := reader{rest: string(body)}
+	r := borrow(body)
 	e := &decodedEntry{version: int(r.byte())}
 	if err := checkVersion(e.version); err != nil {
 		return nil, err

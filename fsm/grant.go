@@ -36,7 +36,7 @@ const maxText = math.MaxUint16
 // concat returns the texts of a grant or a waiter in one new string. Four strings would make a grant 48 bytes larger,
 // and a holder costs about 220 in all (TestHolderTakesLittleMemory).
 //
-// Unlike the operator +, concat copies even if three texts are empty, so the result never keeps an entry alive.
+// Unlike the operator +, concat copies even if three texts are empty, so the result never refers to an entry.
 func concat(holder, group, owner, label string) string {
 	var b strings.Builder
 	b.Grow(len(holder) + len(group) + len(owner) + len(label))
