@@ -243,8 +243,8 @@ local function wait(request, earlier)
     waiter.arrival = Sem.last_arrival
   end
 
-  Waiters.enqueue(waiter)
   Servers.heartbeat()
+  Waiters.enqueue(waiter)
   return 'queued', waiter.arrival
 end
 

@@ -84,8 +84,9 @@ function Lifecycle.create(config)
 
   -- Deal with what an earlier semaphore of this name has left.
   Waiters.clear()
-  if Servers.any() then
-    Sem.queue_due_at = Call.now
+  if #Servers.all() > 0 then
+    redis.call('PERSIST', Keys.servers) -- see Servers.store
+    Sem.queue_due_at = Call.now         -- so that an audit removes the records
   end
   redis.call('PERSIST', Keys.grants) -- see Lifecycle.clean_up_lost
   Repair.rebuild()

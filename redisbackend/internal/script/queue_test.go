@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -112,6 +113,39 @@ func TestOnlyExpiringKeysOutliveADelete(t *testing.T) {
 	a.want("nil", semaphore.Create{})
 	a.equal(a.raw("PTTL", "k:meta"), int64(-1))
 	a.equal(a.raw("PTTL", "k:servers"), int64(-1))
+}
+
+func TestServerRecordExpiresWithAnUnchangedTombstone(t *testing.T) {
+	a, _ := setup(t, 0)
+	a.want("1", semaphore.Delete{})
+	a.want("nil Queued !Deleted 1", semaphore.Create{}, wait("x"), semaphore.Delete{})
+	if a.raw("PTTL", "k:servers") == int64(-1) {
+		t.Error("k:servers does not expire")
+	}
+}
+
+func TestAuditFindsAServerRecordFromBeforeTheCreate(t *testing.T) {
+	a, b := setup(t, 0)
+	a.want("Queued !Deleted 1 nil", wait("x"), semaphore.Delete{}, semaphore.Create{})
+	b.advance(3 * time.Second)
+	b.want("0", Maintain{})
+	b.equal(b.raw("EXISTS", "k:servers"), int64(0))
+}
+
+// The server tells its clients that a call that got WRONGTYPE was not applied.
+func TestQueueKeyOfTheWrongTypeFailsBeforeAnyWrite(t *testing.T) {
+	a, _ := setup(t, 1)
+	a.call.Number++
+	a.call.Ops = []*Op{{Request: acquire("x"), Ticket: 98}, {Request: wait("y"), Ticket: 99}}
+	for _, key := range []string{"k:servers", "k:waiters", "k:queue"} {
+		a.raw("SET", key, "not ours")
+		if _, err := a.send(a.call); !strings.HasPrefix(fmt.Sprint(err), "WRONGTYPE key "+key) {
+			t.Fatalf("got %v, want an error that names %s", err, key)
+		}
+		a.raw("DEL", key)
+		a.wantPermits(1, 0)
+		a.wantQueue()
+	}
 }
 
 func TestDeletedSemaphoreIsNotRecreated(t *testing.T) {

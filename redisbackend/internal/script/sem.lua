@@ -146,7 +146,6 @@ function Sem.store()
     -- The capacity is written even if it is 0.
     redis.call('HSET', Keys.meta, 'format', FORMAT, 'capacity', Sem.capacity)
     redis.call('PERSIST', Keys.meta)
-    redis.call('PERSIST', Keys.servers)
   elseif deleted then
     redis.call('UNLINK', Keys.meta)
     stored = {}
@@ -156,10 +155,8 @@ function Sem.store()
   Util.variadic('HSET', Keys.meta, changes)
 
   if #changes > 0 and not Sem.exists then
-    -- The servers still have to fetch their last events, so their records last as long as the tombstone.
     redis.call('HSET', Keys.meta, 'format', FORMAT)
     redis.call('PEXPIRE', Keys.meta, Sem.TOMBSTONE_TTL_MS)
-    redis.call('PEXPIRE', Keys.servers, Sem.TOMBSTONE_TTL_MS)
   end
 end
 

@@ -53,16 +53,11 @@ local function events(server)
   return list
 end
 
--- any reports whether a record is stored.
-function Servers.any()
-  return redis.call('HLEN', Keys.servers) > 0
-end
-
 function Servers.load()
   cache = {}
   if Sem.exists and Sem.queue_due_at == 0 then
     cache[Call.header.server] = false -- saves a command
-  elseif not Sem.is_stored() and Servers.any() then
+  elseif not Sem.is_stored() and redis.call('HLEN', Keys.servers) > 0 then
     redis.call('UNLINK', Keys.servers) -- Keys.meta was deleted, and the waiters are lost with it
   end
 end
@@ -102,6 +97,11 @@ end
 
 -- heartbeat records that the caller is alive and has waiters. Its outbox must have been delivered.
 function Servers.heartbeat()
+  -- Calls do not read the keys of an unused queue. Check their types now, because a failed write has no rollback.
+  if Sem.queue_due_at == 0 then
+    Keys.assert_types()
+  end
+
   local id = Call.header.server
   cache[id] = {id = id, heartbeat_at = Call.now, evicted = false, outbox = {}, changed = true}
   Sem.queue_due_at = Call.now + Servers.TIMEOUT_MS
@@ -214,6 +214,10 @@ function Servers.store()
   for id, server in pairs(cache) do
     if server and server.changed then
       redis.call('HSET', Keys.servers, id, encode(server))
+    end
+    if server and not Sem.exists then
+      -- The record stays because the server still has to fetch its last events, but no audit will remove it.
+      redis.call('PEXPIRE', Keys.servers, Sem.TOMBSTONE_TTL_MS)
     end
     if server and server.notified then
       -- The message only saves waiting for the next heartbeat, so an error is ignored.
