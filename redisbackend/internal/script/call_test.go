@@ -86,6 +86,21 @@ func TestTokensIncreaseWhenTheClockGoesBack(t *testing.T) {
 	a.equal(a.grant(request).Token, first+2)
 }
 
+// Lua's own conversion of a number to a string keeps only 14 digits.
+func TestLargestTokensAreStoredExactly(t *testing.T) {
+	a, _ := setup(t, 2)
+	settings := semaphore.Settings{Quarantine: semaphore.Some(time.Hour)}
+	a.do(semaphore.Create{Capacity: 2, MinToken: semaphore.MaxMinToken}, semaphore.Resize{Capacity: 2, Settings: settings})
+	a.equal(a.grant(acquire("x")).Token, int64(semaphore.MaxMinToken+1))
+	a.equal(a.grant(acquire("y")).Token, int64(semaphore.MaxMinToken+2))
+	a.equal(a.raw("HGET", "k:meta", "last_token"), fmt.Sprint(int64(semaphore.MaxMinToken+2)))
+
+	// Grants in quarantine are named after their tokens, so rounding would merge these two.
+	a.advance(time.Minute)
+	a.equal(a.info().Quarantined, int64(2))
+	a.wantPermits(0, 2)
+}
+
 func TestHolderCannotNameAnInternalMember(t *testing.T) {
 	a, _ := setup(t, 3)
 	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 2})
