@@ -65,6 +65,16 @@ func TestBacklogOfExpiredLeasesDefersOperations(t *testing.T) {
 	a.equal(a.grant(large).Holder, "large")
 }
 
+func TestLeaseEndsAfterQuarantineIsTurnedOff(t *testing.T) {
+	a, _ := setup(t, 1)
+	setQuarantine := func(d time.Duration) semaphore.Resize {
+		return semaphore.Resize{Capacity: 1, Settings: semaphore.Settings{Quarantine: semaphore.Some(d)}}
+	}
+	a.do(setQuarantine(time.Hour), acquire("x"), setQuarantine(0))
+	a.advance(time.Minute)
+	a.want("1", semaphore.Delete{})
+}
+
 func TestOutOfMemoryRejectsOnlyWhatGrows(t *testing.T) {
 	a, _ := setup(t, 1)
 	a.want("x@0 Queued", acquire("x"), wait("y"))

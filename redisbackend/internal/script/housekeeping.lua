@@ -74,10 +74,12 @@ local function audit()
   end
 end
 
-local function expire_grants()
+local function expire_grants(audit_is_due)
   local free_before = Permits.free
   Grants.expire_due(Keys.holders)
-  if Sem.quarantine_ms > 0 then
+
+  -- Without QUARANTINE, Keys.leases is empty, except for grants from before a resize turned it off.
+  if Sem.quarantine_ms > 0 or audit_is_due then
     Grants.expire_due(Keys.leases)
   end
   Housekeeping.reclaimed = Permits.free - free_before
@@ -99,7 +101,7 @@ function Housekeeping.run()
   -- Grants.find expires the grants that an operation touches. The others can wait while enough permits are free.
   local permits_are_needed = Sem.queued > 0 or not Permits.fit(Call.header.demand)
   if Permits.held > 0 and (audit_is_due or permits_are_needed) then
-    expire_grants()
+    expire_grants(audit_is_due)
   end
 
   if Sem.prune_from > 0 then
