@@ -15,8 +15,8 @@
 
 local Acquire = {}
 
--- ensure_semaphore creates the semaphore if it has to and may. It returns an error message if the request cannot
--- go on.
+-- ensure_semaphore creates a missing semaphore if the request has a capacity. It returns an error message or nil.
+-- It checks the request's permits first, so that a request that can never fit creates nothing.
 local function ensure_semaphore(request)
   if not Sem.exists and not request.capacity then
     return Errors.NO_SEMAPHORE
@@ -99,7 +99,7 @@ local function acquire_again(grant, request)
   return 'grant', replay
 end
 
--- replace_error explains why a request must not replace its holder's earlier waiter, if it must not.
+-- replace_error checks that a request may replace earlier, the queued or absent waiter of the same holder.
 local function replace_error(earlier, request)
   if not earlier.absent then
     if not request.fresh and not Record.owner_matches(request, earlier) then
@@ -123,8 +123,8 @@ local function replace(earlier, request)
   end
 end
 
--- expects_smaller_capacity reports whether a client relies on a lower limit than the one that another client's
--- acquire has set.
+-- expects_smaller_capacity reports whether two clients disagree: one has created the semaphore with CAPACITY 5, say,
+-- and this one sends CAPACITY 2. A grant could then exceed the limit that this client relies on.
 local function expects_smaller_capacity(request)
   if not request.capacity or request.default_capacity then
     return false
@@ -137,13 +137,18 @@ local function has_turn(request, earlier)
   if Sem.queued == 0 then
     return true
   end
+
+  -- A holder that waits again gets its earlier position back, and that may be the head of the queue.
   local returns_to_position = earlier and request.wait_ms
   return returns_to_position and Waiters.would_be_first(earlier)
 end
 
--- count_alike returns how many of the next acquires of this run, including the current one, can be granted together.
--- They have the same arguments and distinct holders, so they pass the same checks if these holders are new.
-local function count_alike(request)
+-- count_grantable returns how many acquires can be granted in one step, starting with this one. This is the fast path
+-- for pipelines.
+--
+-- The following acquires of the run have the same arguments, so they would pass the checks that this one has passed.
+-- Each only needs a free permit, and a holder that has neither a grant nor a waiter.
+local function count_grantable(request)
   if request.permits > 1 or Waiters.count() > 0 or request.index == request.last_index then
     return 1
   end
@@ -156,7 +161,7 @@ local function grant_now(request, earlier)
     return 'error', Errors.OUT_OF_MEMORY
   end
 
-  local count = count_alike(request)
+  local count = count_grantable(request)
   if earlier then
     replace(earlier, request)
   end
@@ -180,10 +185,10 @@ local function grant_now(request, earlier)
   return 'grant', granted
 end
 
--- queue_error explains why the queue cannot take a request, if it cannot.
+-- queue_error checks the limits of the queue.
 local function queue_error(request, earlier)
-  local keeps_length = earlier and not earlier.absent
-  if request.requeued or keeps_length then
+  local replaces_queued_waiter = earlier and not earlier.absent
+  if request.requeued or replaces_queued_waiter then
     return nil
   end
 

@@ -6,6 +6,7 @@ local Admin = {}
 -- matches reports whether the semaphore has the capacity and the settings of a request.
 local function matches(request)
   for name, value in pairs(request.settings) do
+    -- The IDLE of an implicit semaphore is only the server's default, so a create may replace it.
     local is_default = name == 'idle_ms' and Sem.implicit == 1
     if value ~= Sem[name] and not is_default then
       return false
@@ -124,8 +125,10 @@ function Admin.maintain()
   return 'number', Permits.missing()
 end
 
--- reconcile takes adopt and capacity, with which it may create the semaphore. It makes the free and the held
--- permits add up to the capacity, and answers how many permits have become free, by expiry in this call too.
+-- reconcile takes adopt and capacity. If adopt is set, it creates a missing semaphore with that capacity.
+--
+-- It makes the free and the held permits add up to the capacity. It answers how many permits have become free,
+-- including those of the leases that housekeeping has just expired.
 function Admin.reconcile(request)
   local free_before = Permits.free - Housekeeping.reclaimed
   if not Sem.exists then

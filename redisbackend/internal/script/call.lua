@@ -15,7 +15,8 @@ local Call = {
   -- now is the time of the call. It does not advance while the call runs.
   now = 0,
 
-  -- token_floor is a number that all new tokens exceed, even if Redis has lost Sem.last_token.
+  -- token_floor is the clock in microseconds, or the highest token that the caller has seen if that is higher. New
+  -- tokens exceed it, so they keep increasing even if Redis has lost Sem.last_token.
   token_floor = 0,
 
   -- out_of_memory is set if Redis is above maxmemory. Operations that need memory are then rejected.
@@ -24,7 +25,7 @@ local Call = {
   -- budget is what is left of BUDGET. Once it is spent, the call starts no further operation.
   budget = 0,
 
-  -- unfinished is set by a step that has left work for the next call, although the budget is not spent.
+  -- unfinished asks the server to call again at once. A step sets it when it stops at a limit other than the budget.
   unfinished = false,
 }
 

@@ -1,10 +1,26 @@
 // Package script is the part of Redis mode that runs inside Redis: a Lua function library, the encoding of its
 // calls (call.go) and replies (reply.go), and the names of its keys (layout.go). It does no I/O.
 //
+// # Terms
+//
+//	server      a semserver process, never Redis
+//	call        one FCALL, with a batch of operations on one semaphore; the caller is the server that sent it
+//	run         consecutive operations of a batch that have the same arguments, but different holders
+//	grant       the permits of one holder, with their lease, fencing token and slots
+//	slot        the number of a granted permit, from 0 up; unrelated to the hash slots of Redis Cluster
+//	member      a holder's ID as it is stored in the ZSETs
+//	record      the packed form of a grant, a waiter or a server, stored as the value of a Hash field
+//	ticket      the unique number of one acquire request; a client's retry gets a new one
+//	revoke      to undo a grant that no client has seen
+//	event       the end of a wait, reported to the waiter's server
+//	raw client  a program that uses the List of permits and the ZSET of holders directly; see docs/redis.md
+//	audit       the consistency checks that a call runs if the last ones are a second old
+//
 // # Reading the Lua
 //
-// Start at the end of main.lua. Each file is a module, and its header describes the keys that it owns and their
-// invariants. keys.lua says which module owns which key. A module uses only those above it:
+// Start with execute in main.lua, and then read Acquire.acquire. Each file is a module, and its header describes the
+// keys that it owns and their invariants. keys.lua says which module owns which key. A module uses only those that
+// come before it in this list:
 //
 //	basics      util, keys, call, reply, errors
 //	storage     sem, permits, slots, record, holders
@@ -15,6 +31,11 @@
 //	entry       main, acl
 //
 // # Changing the Lua
+//
+// A function whose name ends in _error returns the message for the client, or nil if all is well.
+//
+// Redis has no rollback, so check and read before the first write. Format numbers with Util.decimal: tostring and
+// the operator .. keep 14 digits, and a token has 16.
 //
 // A new setting is a line in Sem.SETTINGS (sem.lua) and a line in settingFields (msgpack.go). Any other number that
 // must outlive a call is a line in FIELDS (sem.lua).

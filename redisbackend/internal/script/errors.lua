@@ -1,5 +1,5 @@
--- errors.lua has the errors that clients see. Those that cluster mode has too must have the same text there, which
--- TestAgreesWithClusterMode checks. The first word is the error's code.
+-- errors.lua has the errors that clients see. The first word is the error's code. An error that also exists in
+-- cluster mode must have the same text in both modes. TestAgreesWithClusterMode checks that.
 
 local Errors = {
   NO_SEMAPHORE = 'NOSEM no such semaphore',

@@ -1,13 +1,14 @@
 -- grants.lua finds, writes, removes and expires existing grants. issuer.lua makes new ones.
 --
 -- Every permit is a member of Keys.holders, so that raw clients can count them. The first permit of a grant is
--- named after its holder. The other members start with a prefix that no holder has, because layout.go escapes it:
+-- named after its holder. The other members start with "\0semserver:". No holder does, because layout.go escapes it.
 --
---   PREFIX+N:MEMBER   the extra permit number N of the grant MEMBER
---   PREFIXqTOKEN      a grant in quarantine; its holder is free to acquire again
+--   worker                          the first permit of the holder "worker"
+--   \0semserver:+1:worker           its first extra permit, if it has acquired several
+--   \0semserver:q1800000000000001   the grant with this token, in quarantine; its holder can acquire again
 --
--- Keys.leases is a ZSET of the grants that will go into quarantine, scored by the end of their lease. For all
--- other grants, that is their score in Keys.holders.
+-- Keys.leases is a ZSET of the grants that will go into quarantine, scored by the end of their lease. Other grants
+-- need no entry, because their score in Keys.holders is the end of their lease.
 --
 -- Invariant: Sem.grant_count, granted_permits, extra_permits and quarantined_permits are sums over the records in
 -- Keys.grants, stale ones included.
@@ -46,8 +47,8 @@ function Grants.add_to_totals(grant, count)
   end
 end
 
--- write_extras stores what only some grants have: extra permits, and an entry in Keys.leases.
-function Grants.write_extras(member, terms)
+-- write_optional_parts stores the parts that most grants do not have: an entry in Keys.leases, and extra permits.
+function Grants.write_optional_parts(member, terms)
   if terms.expires_at ~= terms.score then
     redis.call('ZADD', Keys.leases, Util.decimal(terms.expires_at), member)
   end
@@ -72,7 +73,7 @@ local function erase(grant)
     redis.call('ZREM', Keys.leases, grant.member)
   end
 
-  -- A raw client has released or taken over the first permit of a stale grant.
+  -- The first permit of a stale grant does not count, because a raw client has released it or taken it over.
   local erased = grant.stale and 0 or 1
   if grant.permits == 1 then
     return erased
@@ -93,7 +94,7 @@ function Grants.write(grant)
     return
   end
   Holders.put(grant.member, Util.decimal(grant.score), Record.encode(grant))
-  Grants.write_extras(grant.member, grant)
+  Grants.write_optional_parts(grant.member, grant)
 end
 
 -- remove ends a grant, and frees its permits and slots.
@@ -151,12 +152,9 @@ function Grants.expire(grant)
   end
 end
 
--- resolve_stale returns what a stale grant turns out to be:
---
---   - the grant itself, if may_restore is set, Keys.holders was deleted, and nobody else has its permits;
---   - a raw holder, if a raw client has changed its score;
---   - nil, if a raw client has released it.
+-- resolve_stale restores or removes a stale grant. It returns the grant that the member has afterwards, or nil.
 function Grants.resolve_stale(grant, may_restore)
+  -- If Keys.holders was deleted, the client still uses the grant. Put it back, unless others have its permits by now.
   local lost = Sem.holders_lost == 1 and not grant.raw_score
   if may_restore and lost and grant.permits <= Permits.missing() then
     grant.stale = nil
@@ -165,6 +163,7 @@ function Grants.resolve_stale(grant, may_restore)
     return grant
   end
 
+  -- Otherwise a raw client has released the member, or has taken it over by changing its score.
   Grants.remove(grant)
   if grant.raw_score then
     return Holders.make_raw(grant.member, grant.raw_score)
@@ -172,8 +171,10 @@ function Grants.resolve_stale(grant, may_restore)
   return nil
 end
 
--- find returns the valid grant of a member that has been read, or nil. A token other than 0 must match.
--- On the way, it cleans up a grant that is stale or has expired.
+-- find returns the valid grant of a member, or nil. The token must match, unless it is 0. The member must be in the
+-- cache of holders.lua, as all members of the batch are.
+--
+-- find also writes: it resolves a stale grant, and expires one whose time has passed.
 function Grants.find(member, token)
   if not Sem.exists then
     return nil
@@ -197,15 +198,16 @@ function Grants.find(member, token)
   return grant
 end
 
--- fetch is like find, for any token and for a member that may not have been read.
-function Grants.fetch(member)
+-- load_and_find is find for a member that may not be in the cache. It accepts any token.
+function Grants.load_and_find(member)
   Holders.load(member)
   return Grants.find(member, 0)
 end
 
--- undelivered returns the grant that the request with this ticket has received, unless a client is known to have it.
+-- undelivered returns the grant that the acquire with this ticket has got. It returns nil if that grant has ended, or
+-- if a client is known to have it.
 function Grants.undelivered(member, ticket)
-  local grant = Grants.fetch(member)
+  local grant = Grants.load_and_find(member)
   if grant and grant.ticket == ticket then
     return grant
   end
@@ -234,9 +236,9 @@ function Grants.expire_due(key)
     Call.spend(1)
 
     local parent = Grants.parent_of(member)
-    Grants.fetch(parent or member) -- expires the grant
+    Grants.load_and_find(parent or member) -- finding a grant that is due expires it
 
-    -- If the grant's record was lost, nothing else would remove these entries.
+    -- That has normally removed this entry too. If the grant's record was lost, the entry would stay forever.
     if parent then
       Permits.release(redis.call('ZREM', Keys.holders, member))
     end

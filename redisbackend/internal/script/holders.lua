@@ -7,13 +7,17 @@
 -- Raw clients change Keys.holders directly, so it is the source of truth:
 --
 --   - A member without a record is a raw holder.
---   - A record whose member is gone or has another score is stale. Its grant gets the field stale, and the member's
---     actual score, if there is one, in raw_score. Grants.resolve_stale deals with it.
+--   - A record is stale if its member is gone or has another score. Reading it sets grant.stale. If the member is
+--     still there, grant.raw_score is its actual score. Grants.resolve_stale deals with such a grant.
 
 local Holders = {}
 
--- cache maps a member to its grant if this call has read it, to its record if this call has written it, and to
--- false if this call has removed it.
+-- cache maps a member to one of these:
+--
+--   a table   the grant, as this call has read it
+--   a string  the record that this call has written; it is decoded only if it is needed again
+--   false     this call has removed the member
+--   nil       the member has not been read, or holds nothing
 local cache
 
 -- The arguments of the pending commands. The lists are reused by later calls, because growing new ones is slow,
@@ -44,7 +48,7 @@ local function prefetch_range(members, first, last, expect_new)
   local found_records = redis.call('HMGET', Keys.grants, unpack(members, first, last))
   local no_raw_holders = Permits.held == Sem.granted_permits
   if expect_new and no_raw_holders and not any(found_records) then
-    return -- none of them can have a score
+    return -- only a raw holder has a score without a record, so ZMSCORE would find nothing
   end
 
   local found_scores = redis.call('ZMSCORE', Keys.holders, unpack(members, first, last))
@@ -91,7 +95,8 @@ function Holders.get(member)
   return entry
 end
 
--- count_new returns how many members in a row, from first to at most last, have no grant. They must have been read.
+-- count_new counts from members[first] to members[last], and stops at the first member that has a grant. The members
+-- must have been read.
 function Holders.count_new(members, first, last)
   for i = first, last do
     if cache[members[i]] then
@@ -119,8 +124,8 @@ function Holders.remove(member)
   cache[member] = false
 end
 
--- make_raw removes only the record of a member, and returns the raw holder that is left. It overrides a pending
--- removal.
+-- make_raw turns a member into a raw holder by deleting its record, and returns that holder. The member stays in
+-- Keys.holders even if this call has passed it to Holders.remove.
 function Holders.make_raw(member, score)
   redis.call('HDEL', Keys.grants, member)
   cache[member] = Record.raw(member, score)
@@ -133,7 +138,7 @@ function Holders.store()
     Util.variadic('HSET', Keys.grants, records, write_length)
   end
 
-  -- The removals run last, so they must leave out the members that have come back since.
+  -- The removals run after the writes. Skip a member that was removed and then added again, or it would be lost.
   local gone = 0
   for i = 1, removal_length do
     local member = removals[i]

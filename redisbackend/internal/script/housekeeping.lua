@@ -2,7 +2,8 @@
 -- that have passed since the last call take effect. If no client calls, the reconciler does; probe.go tells it when.
 
 local Housekeeping = {
-  -- reclaimed is how many permits expiry has freed in this call, unless a reconcile has reported them.
+  -- reclaimed is how many permits expiry has freed in this call. Admin.reconcile adds them to its own result and
+  -- resets this, so that the server counts them once.
   reclaimed = 0,
 }
 

@@ -3,8 +3,8 @@
 
 local Inspect = {}
 
--- Up to MAX_SORTED held permits, holders are listed in the order of their tokens, and the cursor is the next sort
--- key. Beyond that, sorting would block Redis, so they are listed with ZSCAN and its cursor.
+-- SEM.HOLDERS sorts the holders by token if at most MAX_SORTED permits are held. Its cursor is then the sort key of
+-- the next holder. Sorting more would block Redis, so it lists larger semaphores with ZSCAN, and returns that cursor.
 local MAX_SORTED = 2000
 
 -- MIN_SORT_KEY tells the two kinds of cursors apart. Tokens are far above it, and the cursors of ZSCAN are below.
@@ -20,7 +20,7 @@ local function first_expiry(key)
   -- Quarantined permits have no lease, so read enough members to get past them.
   local members = redis.call('ZRANGE', key, 0, math.min(Sem.quarantined_permits, Call.BUDGET))
   for _, member in ipairs(members) do
-    local grant = Grants.fetch(Grants.parent_of(member) or member)
+    local grant = Grants.load_and_find(Grants.parent_of(member) or member)
     if is_leased(grant) then
       return grant.expires_at
     end
@@ -115,7 +115,7 @@ local function holder_page(cursor, count)
     return scanned_page(cursor, count)
   end
 
-  -- A sorted listing that has begun starts over as a scan only if the semaphore has grown a lot since.
+  -- Switching to a scan restarts the listing, so the later pages of a sorted listing tolerate twice as many permits.
   local max_sorted = cursor == 0 and MAX_SORTED or 2 * MAX_SORTED
   if Permits.held > max_sorted then
     return scanned_page(0, count)

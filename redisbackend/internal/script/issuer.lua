@@ -12,47 +12,47 @@ function Issuer.take_tokens(count)
   return first
 end
 
--- issue grants free permits to one or more new holders, on the same terms. The order has these fields:
+-- issue grants free permits to one or more new holders, on the same terms. params has these fields:
 --
---   members, requesters  lists with the holders and their packed requesters
---   first, count         the part of these lists to use
+--   members, requesters  parallel lists: the holders, and what Record.encode_requester packs for each
+--   first, count         the part of these lists to use, so that the lists of a batch need no copy
 --   permits              for each holder; it must be 1 if there are several
 --   lease_ms             as requested
 --   origin
 --
--- It returns the value of a result of the kind 'grant'. With several holders, that has the first of their
--- consecutive tokens, and one slot for each.
-function Issuer.issue(order)
-  local total = order.count * order.permits
-  assert(order.count == 1 or order.permits == 1, 'grants that are issued together must have one permit each')
+-- It returns a table like that of Grants.describe. With several holders, holder number i has slots[i] and the token
+-- token + i - 1.
+function Issuer.issue(params)
+  local total = params.count * params.permits
+  assert(params.count == 1 or params.permits == 1, 'grants that are issued together must have one permit each')
   Repair.ensure_slots(total)
 
   assert(Permits.fit(total), 'a grant would exceed the capacity')
   Permits.take(total)
-  local first_token = Issuer.take_tokens(order.count)
+  local first_token = Issuer.take_tokens(params.count)
   local slots = Slots.take(total)
 
-  local terms = {granted_at = Call.now, permits = order.permits, origin = order.origin}
-  Leases.start(terms, order.lease_ms)
-  Grants.add_to_totals(terms, order.count)
+  local terms = {granted_at = Call.now, permits = params.permits, origin = params.origin}
+  Leases.start(terms, params.lease_ms)
+  Grants.add_to_totals(terms, params.count)
 
   -- This loop decides how fast a pipeline of acquires is, so all that the grants share is computed before it.
   local packed_terms = Record.encode_terms(terms)
   local score = Util.decimal(terms.score)
-  local has_extras = terms.permits > 1 or terms.expires_at ~= terms.score
+  local has_optional_parts = terms.permits > 1 or terms.expires_at ~= terms.score
   local more_slots = ''
   if terms.permits > 1 then
     more_slots = cmsgpack.pack(unpack(slots, 2))
   end
-  local members = order.members
-  local requesters = order.requesters
-  local offset = order.first - 1
-  for i = 1, order.count do
+  local members = params.members
+  local requesters = params.requesters
+  local offset = params.first - 1
+  for i = 1, params.count do
     local member = members[offset + i]
     local fence = Record.encode_fence(first_token + i - 1, slots[i])
     Holders.put(member, score, packed_terms .. fence .. requesters[offset + i] .. more_slots)
-    if has_extras then
-      Grants.write_extras(member, terms)
+    if has_optional_parts then
+      Grants.write_optional_parts(member, terms)
     end
   end
 

@@ -1,8 +1,8 @@
 -- keys.lua names the keys of the semaphore that the current call is about. Keys.permits, for example, is
 -- "sem:api:permits". The module that owns a key describes its content.
 --
--- Only permits and holders are written by other programs, the raw clients. Any key may be deleted or evicted,
--- which housekeeping.lua and repair.lua detect.
+-- Raw clients write to Keys.permits and Keys.holders, and to no other key. An operator or an eviction may delete any
+-- key. housekeeping.lua and repair.lua detect that.
 
 local Keys = {}
 
@@ -42,7 +42,8 @@ function Keys.type_error()
   return nil
 end
 
--- assert_types aborts the call if a key has the wrong type. Such a key is not ours, and UNLINK would not notice.
+-- assert_types aborts the call if a key has the wrong type. Such a key belongs to another program. Call this before
+-- UNLINK, which would delete it regardless of its type.
 function Keys.assert_types()
   local message = Keys.type_error()
   assert(not message, message)

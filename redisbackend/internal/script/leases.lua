@@ -30,7 +30,8 @@ function Leases.start(grant, lease_ms)
 
   local expires_at = Call.now + lease_ms
   if Sem.max_hold_ms > 0 then
-    -- If a lowered MAXHOLD has passed already, the lease has ended just now, and its quarantine is still to come.
+    -- A resize can lower MAXHOLD below the age of a grant. End that lease a millisecond ago and no earlier, so that
+    -- it still gets its full quarantine.
     local hold_ends_at = math.max(Call.now - 1, grant.granted_at + Sem.max_hold_ms)
     expires_at = math.min(expires_at, hold_ends_at)
   end
@@ -38,7 +39,7 @@ function Leases.start(grant, lease_ms)
   grant.lease_ms = lease_ms
   grant.expires_at = expires_at
   if grant.origin == Record.RAW then
-    grant.score = expires_at -- a raw holder has no record that could tell the two apart
+    grant.score = expires_at -- no quarantine, because a raw holder has no record to keep expires_at in
   else
     grant.score = expires_at + Sem.quarantine_ms
   end

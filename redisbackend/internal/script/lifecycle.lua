@@ -21,7 +21,7 @@ function Lifecycle.register()
   redis.call('ZADD', Keys.registry, last_score + 1, Call.header.semaphore)
 end
 
--- config_error explains why the semaphore cannot have this capacity and these changes to its settings, if it cannot.
+-- config_error checks a new capacity and new settings. A setting that is not given keeps its current value.
 function Lifecycle.config_error(capacity, settings)
   if capacity > Limits.MAX_CAPACITY then
     return string.format(Errors.CAPACITY_LIMIT, Limits.MAX_CAPACITY, capacity)
@@ -79,7 +79,7 @@ function Lifecycle.create(config)
     Permits.free = config.capacity
     Call.spend(config.capacity / ELEMENTS_PER_UNIT)
   elseif config.implicit then
-    Sem.idle_ms = 0 -- the keys belong to raw clients, whose activity we cannot see
+    Sem.idle_ms = 0 -- raw clients use these keys without calls, so the semaphore would look idle and be deleted
   end
 
   -- Deal with what an earlier semaphore of this name has left.
@@ -102,7 +102,7 @@ function Lifecycle.delete()
   redis.call('UNLINK', Keys.permits, Keys.reserved, Keys.holders, Keys.grants, Keys.leases, Keys.slots)
   Waiters.clear()
   Servers.notify_deleted()
-  Sem.bury()
+  Sem.make_tombstone()
 
   -- Later operations of this call start from the empty keys.
   Holders.reset()

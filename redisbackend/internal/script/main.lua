@@ -1,4 +1,4 @@
--- main.lua executes a call. Start reading here, at the end of the file.
+-- main.lua executes a call. Redis calls handle, which calls execute_once, which calls execute. See doc.go for terms.
 --
 -- Each file of the library is a module: it returns a table, which later files know by the file's name with a capital
 -- letter. library.go lists them, and defines the table Limits. A module's variables outlive a call, so every call
@@ -66,8 +66,9 @@ end
 
 -- run_operations executes operations until the budget is spent. The server sends the others again.
 --
--- A run is a sequence of operations that differ only in their entries in Call.members, tokens and requesters. It
--- takes two values in runs: its length, and the request that its operations share.
+-- runs is a flat list of pairs: the length of a run, and the request that its operations share. Three acquires and
+-- a release arrive as {3, {op = 'acquire', ...}, 1, {op = 'release', ...}}. The arguments that differ within a run
+-- are in Call.members, Call.tokens and Call.requesters.
 local function run_operations(runs)
   Queue.serve()
 
@@ -107,11 +108,14 @@ local function has_raw_holders(first_member)
     return true
   end
 
-  -- In the totals, a stale record can hide a raw holder. Take a sample with each audit.
-  if first_member and Sem.last_audit_at == Call.now then
-    return not redis.call('HGET', Keys.grants, Grants.parent_of(first_member) or first_member)
+  -- One stale record and one raw holder cancel out in those totals. So with each audit, check whether one sample
+  -- member has a record.
+  local has_audited = Sem.last_audit_at == Call.now
+  if not has_audited or not first_member then
+    return false
   end
-  return false
+  local record = redis.call('HGET', Keys.grants, Grants.parent_of(first_member) or first_member)
+  return not record
 end
 
 -- report_schedule tells the caller when the semaphore needs another call, and whether raw clients compete with
@@ -135,20 +139,25 @@ local function report_schedule()
   end
 end
 
--- may_have_lost_waiters reports whether the caller has to queue its waiters again. They are certainly queued only if
--- Redis remembers the last call that the caller has seen answered, and has not evicted it.
+-- may_have_lost_waiters reports whether the caller has to queue its waiters again. last_number is the caller's last
+-- call as Redis remembers it.
 local function may_have_lost_waiters(last_number)
+  -- The two disagree about the last call if Redis has lost writes, or the caller has given up on a reply.
+  if last_number ~= Call.header.acknowledged then
+    return true
+  end
   local caller = Servers.caller()
-  return last_number ~= Call.header.acknowledged or not caller or caller.evicted
+  return not caller or caller.evicted
 end
 
 -- execute runs a call for the first time, and returns its encoded reply.
 local function execute(runs, last_number)
+  -- A server with waiters sends the number of its last answered call in acknowledged. Other servers send 0.
   local caller_has_waiters = Call.header.acknowledged > 0
   load()
 
   if caller_has_waiters then
-    Servers.excuse_outage()
+    Servers.extend_heartbeats()
   end
   if Sem.exists then
     Housekeeping.run()
@@ -161,7 +170,7 @@ local function execute(runs, last_number)
     Servers.heartbeat()
   end
   if resync then
-    Reply.fields.resync = true -- no operation may pass the waiters that are coming back
+    Reply.fields.resync = true -- run nothing, or a new acquire could overtake the waiters that are coming back
   else
     run_operations(runs)
   end
@@ -186,9 +195,9 @@ local function execute_once(header, members, tokens, requesters, runs, out_of_me
   local last_number = 0
   local last_call = redis.call('GET', Keys.reply)
   if last_call then
-    local number, executed_at, rest = struct.unpack(LAST_CALL, last_call)
+    local number, executed_at, reply_offset = struct.unpack(LAST_CALL, last_call)
     if number == Call.header.number then
-      return cmsgpack.pack(Call.since(executed_at)) .. string.sub(last_call, rest)
+      return cmsgpack.pack(Call.since(executed_at)) .. string.sub(last_call, reply_offset)
     end
     last_number = number
   end
@@ -203,9 +212,10 @@ local function execute_once(header, members, tokens, requesters, runs, out_of_me
   Call.decode_batch(members, tokens, requesters)
   local reply = execute({cmsgpack.unpack(runs)}, last_number)
 
-  last_call = struct.pack(LAST_CALL, Call.header.number, Call.now) .. reply
-  redis.call('SET', Keys.reply, last_call, 'PX', Util.decimal(Call.header.reply_ttl_ms))
-  return cmsgpack.pack(0) .. reply
+  local this_call = struct.pack(LAST_CALL, Call.header.number, Call.now) .. reply
+  redis.call('SET', Keys.reply, this_call, 'PX', Util.decimal(Call.header.reply_ttl_ms))
+  local age_ms = 0
+  return cmsgpack.pack(age_ms) .. reply
 end
 
 local function handle(keys, arguments, out_of_memory)

@@ -65,7 +65,8 @@ function Permits.take(count)
   Permits.free = Permits.free - count
 end
 
--- release accounts for count members that have left Keys.holders. Permits beyond the capacity disappear.
+-- release accounts for count members that have left Keys.holders. Their permits become free only as far as the
+-- capacity has room for them. That is how a semaphore shrinks after a resize.
 function Permits.release(count)
   Permits.held = Permits.held - count
   local room = Sem.capacity - Permits.held - Permits.free
@@ -85,9 +86,10 @@ function Permits.usage()
   }
 end
 
--- store makes the two Lists add up to free. The permits that the call has granted come out of Keys.reserved first.
--- The remaining reserved permits return to Keys.permits, unless keep_reserved is set.
+-- store adjusts the two Lists, so that their lengths add up to Permits.free. Unless keep_reserved is set, all free
+-- permits end up in Keys.permits.
 function Permits.store(keep_reserved)
+  -- Keys.reserved never grows here. If fewer permits are free than before, it shrinks before Keys.permits does.
   local still_reserved = 0
   if keep_reserved then
     still_reserved = math.max(0, math.min(reserved, Permits.free - listed))
@@ -96,18 +98,19 @@ function Permits.store(keep_reserved)
     redis.call('LTRIM', Keys.reserved, reserved - still_reserved, -1)
   end
 
-  local to_list = Permits.free - still_reserved
-  if to_list < listed then
-    redis.call('LTRIM', Keys.permits, '0', Util.decimal(to_list - listed - 1))
-  elseif to_list > listed then
+  local new_length = Permits.free - still_reserved
+  if new_length < listed then
+    local excess = listed - new_length
+    redis.call('LTRIM', Keys.permits, '0', Util.decimal(-excess - 1)) -- drops the last excess elements
+  elseif new_length > listed then
     local elements = {}
-    for i = 1, to_list - listed do
+    for i = 1, new_length - listed do
       elements[i] = 'p'
     end
     Util.variadic('RPUSH', Keys.permits, elements)
   end
 
-  if to_list > 0 then
+  if new_length > 0 then
     Sem.queue_streak = 0 -- raw clients can take a permit now
   end
 end

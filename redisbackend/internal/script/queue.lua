@@ -48,6 +48,7 @@ function Queue.prune()
 end
 
 local function grant(waiter)
+  -- Leases.start would fall back to the default lease of the caller, but that of the waiter's server applies.
   local lease_ms = waiter.lease_ms
   if lease_ms == 0 and Sem.lease_ms == 0 then
     lease_ms = waiter.default_lease_ms
@@ -68,14 +69,15 @@ local function grant(waiter)
   Servers.notify(waiter, 'grant')
 end
 
-local function fits(permits)
+-- queue_may_take reports whether that many permits are available, besides the one that may be left to raw clients.
+local function queue_may_take(permits)
   return Permits.fit(permits + Queue.left_to_raw_clients)
 end
 
 -- serve grants permits from the head of the queue. It stops at the first waiter that does not fit, because letting
 -- smaller requests pass would starve large ones.
 function Queue.serve()
-  while Sem.queued > 0 and Call.budget > 0 and fits(1) do
+  while Sem.queued > 0 and Call.budget > 0 and queue_may_take(1) do
     local waiter = Waiters.first()
     if not waiter then
       return -- a key was deleted, which the next audit repairs
@@ -84,7 +86,7 @@ function Queue.serve()
 
     local removed = remove_if_unservable(waiter)
     if not removed then
-      if not fits(waiter.permits) then
+      if not queue_may_take(waiter.permits) then
         return
       end
       grant(waiter)

@@ -10,11 +10,12 @@
 --   token       the fencing token
 --   slot        its lowest slot
 --   more_slots  its other slots, as a sequence of MessagePack numbers
---   ticket      the request that may still revoke it; 0 once a client is known to have it
---   label       the LABEL of that request
---   owner       the OWNER of that request, or ''
+--   ticket      the ticket of the acquire that got it, which a revoke must present; 0 once a client is known to have
+--               the grant, so that no revoke matches
+--   label       the LABEL of that acquire
+--   owner       the OWNER of that acquire, or ''
 --
--- Records are packed with the struct library, because there is one per holder and most operations touch one.
+-- A record is packed with the struct library, and has no field names. There is one per holder, so it must be small.
 
 local Record = {}
 
@@ -61,7 +62,7 @@ function Record.encode(grant)
 end
 
 function Record.decode(member, record)
-  local score, expires_at, lease_ms, granted_at, permits, origin, token, slot, ticket, label, owner, rest =
+  local score, expires_at, lease_ms, granted_at, permits, origin, token, slot, ticket, label, owner, more_slots_offset =
     struct.unpack(ALL_PARTS, record)
   return {
     member = member,
@@ -73,7 +74,7 @@ function Record.decode(member, record)
     origin = origin,
     token = token,
     slot = slot,
-    more_slots = permits > 1 and string.sub(record, rest) or '',
+    more_slots = permits > 1 and string.sub(record, more_slots_offset) or '',
     ticket = ticket,
     label = label,
     owner = owner,

@@ -60,16 +60,18 @@ function Repair.rebuild()
   Sem.holders_lost = 0
 end
 
--- ensure_slots is called before count permits get slots. If too few slots are left below the capacity, stale
--- records occupy them.
+-- ensure_slots ensures that count more slots are free below the capacity. They always are if the permits fit, unless
+-- stale records still occupy slots. A rebuild frees those.
 function Repair.ensure_slots(count)
   if Sem.granted_permits + count > Sem.capacity then
     Repair.rebuild()
   end
 end
 
--- detect_lost_holders notices that Keys.holders is gone although there are grants. It looks the same when one raw
--- client has released the last holder and another has just popped the permit, so nothing is restored yet.
+-- detect_lost_holders sets Sem.holders_lost if there are records, but their permits are neither held nor free.
+--
+-- Keys.holders was probably deleted. But raw clients can cause the same state: one releases our last holder, and
+-- another pops that permit. So this only sets the flag, and Grants.resolve_stale restores grants later.
 function Repair.detect_lost_holders()
   local balanced = Permits.held + Permits.free >= Sem.capacity
   if balanced or Sem.granted_permits == 0 then

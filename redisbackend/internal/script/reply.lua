@@ -1,8 +1,12 @@
 -- reply.lua collects the reply to the current call. reply.go decodes it.
 --
--- The reply is a MessagePack map. Its field "results" is a flat list with the result of each executed operation.
--- A result is a kind, such as 'number', 'error' or 'grant', followed by its value. Between the results stand events,
--- which end the waits of the calling server. An event names the waiter, and is followed by the result of its acquire.
+-- The reply is a MessagePack map. Its field "results" is a flat list of pairs: a kind, and then its value. Each
+-- executed operation adds one pair. An event adds two: the waiter, and then the outcome of its wait. For example, a
+-- release that passes the permit to one of the caller's waiters adds:
+--
+--   'number', 1,
+--   'event', {member = 'worker-2', ticket = 17},
+--   'grant', {token = 1800000000000001, remaining_ms = 30000, slots = {0}},
 
 local Reply = {
   -- fields is the map. Other modules add the fields that are about the call as a whole.
@@ -18,8 +22,9 @@ function Reply.begin()
   Reply.fields = {results = results}
 end
 
--- add appends the result of an operation. Some kinds have no value. Only 'released' has a second one, because a table
--- for each release would cost Redis 8 % more time.
+-- add appends the result of an operation. A missing value is sent as false.
+--
+-- Only the kind 'released' uses second_value. Putting its two values into a table would cost Redis 8 % more time.
 function Reply.add(kind, value, second_value)
   results[length + 1] = kind
   results[length + 2] = value or false

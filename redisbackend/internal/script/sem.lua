@@ -43,8 +43,8 @@ Sem.COUNTERS = {
 local FIELDS = {
   -- lifecycle.lua
   'capacity',
-  'implicit',            -- 1 if an acquire has created the semaphore
-  'provisional',         -- 1 while the capacity is only that acquire's CAPACITY
+  'implicit',            -- 1 if an acquire has created the semaphore, until a create or a resize confirms it
+  'provisional',         -- 1 if it is implicit, and its capacity came from the client instead of the server's flag
   'last_used_at',        -- where idle_ms counts from
 
   -- grants.lua, issuer.lua and repair.lua
@@ -103,8 +103,9 @@ function Sem.is_stored()
   return stored.format ~= nil
 end
 
--- bury turns the semaphore into a tombstone. A last_token above 0 tells a deleted semaphore from a lost one.
-function Sem.bury()
+-- make_tombstone clears all fields but last_token. It raises that to at least 1, because Admin.recreate takes a
+-- last_token of 0 to mean that the semaphore was lost rather than deleted.
+function Sem.make_tombstone()
   assign({last_token = math.max(Sem.last_token, 1)})
 end
 

@@ -8,12 +8,12 @@
 --   id
 --   heartbeat_at  its last call with waiters
 --   evicted       it was silent for too long, so its waiters become absent
---   outbox        a list of strings that add up to its packed events
+--   outbox        its packed events, as a list of chunks for table.concat
 --   changed       this call must store it
 --   notified      this call has added an event
 --
--- Invariant: if Redis has dropped a server's waiters, then the server is evicted or has no record. Its next call
--- sees that, and it queues its waiters again.
+-- Invariant: if the library has dropped a server's waiters, then the server is evicted or has no record. The reply to
+-- its next call then says resync, and the server queues its waiters again.
 -- Invariant: if the semaphore exists and Sem.queue_due_at is 0, there are no records.
 
 local Servers = {}
@@ -27,10 +27,10 @@ local EVENT = '<Hc0dBc0Hc0'  -- member, ticket, kind, detail
 local cache -- ID -> server, or false if it has no record
 
 local function decode(id, record)
-  local heartbeat_at, evicted, rest = struct.unpack(RECORD, record)
+  local heartbeat_at, evicted, outbox_offset = struct.unpack(RECORD, record)
   local server = {id = id, heartbeat_at = heartbeat_at, evicted = evicted == 1, outbox = {}}
-  if rest <= #record then
-    server.outbox[1] = string.sub(record, rest)
+  if outbox_offset <= #record then
+    server.outbox[1] = string.sub(record, outbox_offset)
   end
   return server
 end
@@ -56,7 +56,7 @@ end
 function Servers.load()
   cache = {}
   if Sem.exists and Sem.queue_due_at == 0 then
-    cache[Call.header.server] = false -- saves a command
+    cache[Call.header.server] = false -- by the invariant there are no records, so skip the HGET
   elseif not Sem.is_stored() and redis.call('HLEN', Keys.servers) > 0 then
     redis.call('UNLINK', Keys.servers) -- Keys.meta was deleted, and the waiters are lost with it
   end
@@ -107,9 +107,10 @@ function Servers.heartbeat()
   Sem.queue_due_at = Call.now + Servers.TIMEOUT_MS
 end
 
--- excuse_outage keeps the caller from evicting itself. If it has missed heartbeats, Redis may have been out of
--- reach for all servers, so the others get more time too.
-function Servers.excuse_outage()
+-- extend_heartbeats prevents evictions after an outage of Redis. The caller is evidently alive, so it is never
+-- evicted by its own call. If it was silent for more than half the timeout, Redis may have been unreachable for all
+-- servers, so the others get the excess as extra time.
+function Servers.extend_heartbeats()
   local caller = Servers.caller()
   if not caller then
     return
@@ -194,7 +195,7 @@ function Servers.notify(waiter, kind, message)
 
   local detail = message or ''
   if kind == 'grant' then
-    detail = Waiters.encode(waiter) -- for evict
+    detail = Waiters.encode(waiter) -- if evict revokes the grant, it restores the waiter from this
   end
   local event = struct.pack(EVENT, #waiter.member, waiter.member, waiter.ticket, #kind, kind, #detail, detail)
   table.insert(server.outbox, event)

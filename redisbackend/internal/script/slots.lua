@@ -34,7 +34,7 @@ local function load_gaps(count)
     return
   end
 
-  -- Read ahead, so that one command serves the whole batch.
+  -- demand is how many permits the whole batch asks for. Unless that is large, read the gaps for all of them now.
   if Call.header.demand < Call.BUDGET then
     count = math.max(count, Call.header.demand)
   end
@@ -114,16 +114,18 @@ function Slots.store()
   Slots.reset()
 end
 
--- fencing_rows returns the highest slot in use plus one.
+-- fencing_rows returns the highest slot in use plus one, for the field of that name in SEM.INFO. That is less than
+-- Sem.next_slot if the slots just below it are gaps.
 function Slots.fencing_rows()
   Slots.store()
 
-  -- Binary search for the lowest slot from which on there are only gaps.
+  -- Binary search for the start of those gaps.
   local low = Sem.next_slot - Sem.slot_gaps
   local high = Sem.next_slot
   while low < high do
     local middle = math.floor((low + high) / 2)
-    if redis.call('ZCOUNT', Keys.slots, middle, 'inf') == Sem.next_slot - middle then
+    local gaps_from_middle = redis.call('ZCOUNT', Keys.slots, middle, 'inf')
+    if middle + gaps_from_middle == Sem.next_slot then
       high = middle
     else
       low = middle + 1

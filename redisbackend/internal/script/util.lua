@@ -9,7 +9,7 @@ Util.FOREVER = 1 / 0
 -- even, so that pairs of arguments stay together.
 Util.MAX_ARGUMENTS = 2000
 
--- decimal formats an integer as a command argument. Redis would use %.17g, which is several times slower.
+-- decimal formats an integer exactly, up to 2^53. Passing the number itself to redis.call is several times slower.
 function Util.decimal(number)
   if number == Util.FOREVER then
     return 'inf'
@@ -17,8 +17,10 @@ function Util.decimal(number)
   return string.format('%d', number)
 end
 
--- variadic runs a command with the first count values of a list, or with all of them, and returns its integer
--- reply. It splits a long list over several commands, and runs none for an empty list.
+-- variadic runs "command key arguments...", and returns the integer reply. It splits a long list over several
+-- commands and adds up their replies. It runs nothing for an empty list.
+--
+-- count is optional, and limits the command to the first count arguments.
 function Util.variadic(command, key, arguments, count)
   count = count or #arguments
   local sum = 0

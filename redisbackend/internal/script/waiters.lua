@@ -13,7 +13,7 @@
 --   member            the holder, under its name in Keys.holders
 --   arrival           orders the queue
 --   enqueued_at
---   deadline_at       only for listings; the waiter's server ends the wait, by a monotonic clock
+--   deadline_at       only for SEM.WAITERS; timing the wait out is the job of the waiter's server
 --   lease_ms          as requested
 --   default_lease_ms  of its server, because another server may issue the grant
 --   permits
@@ -26,8 +26,8 @@ local Waiters = {}
 -- RECORD has the fields above in that order, without the member.
 local RECORD = '<dddddHBHc0dHc0Hc0'
 
--- MAX_DROPS limits the absent waiters that one call drops. It leaves most of the budget to the operations, which
--- must not have to wait until a whole queue is gone.
+-- MAX_DROPS limits how many absent waiters one call drops. When a server dies, its whole queue is due at once. The
+-- limit keeps that from using up the budget before any operation has run.
 local MAX_DROPS = Call.BUDGET / 4
 
 function Waiters.encode(waiter)
@@ -98,7 +98,8 @@ function Waiters.position(member)
   return rank and rank + 1 or 0
 end
 
--- page returns up to count queued waiters from an arrival number on, and the arrival number of the next one, or 0.
+-- page returns up to count queued waiters, starting at the arrival number from. Its second result is where the next
+-- page starts, or 0 after the last page.
 function Waiters.page(from, count)
   local members = redis.call('ZRANGEBYSCORE', Keys.queue, from, 'inf', 'LIMIT', 0, count + 1)
   local page = {}

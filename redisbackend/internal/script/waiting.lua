@@ -29,7 +29,8 @@ function Waiting.leave(request)
     return 'null'
   end
 
-  -- The server has measured the wait too. Without this, a wait that timed out could count as shorter than its WAIT.
+  -- For the statistics, use the server's measurement if it is longer. Otherwise a wait that timed out could count as
+  -- shorter than its WAIT.
   waiter.enqueued_at = math.min(waiter.enqueued_at, Call.now - request.waited_ms)
   if request.keep_position then
     Waiters.make_absent(waiter)
@@ -58,8 +59,10 @@ local function restore_position(grant, arrival)
   })
 end
 
--- revoke takes member, ticket and arrival. It undoes an acquire whose client will never see the outcome, and answers
--- 1 if that was a grant. The holder of that grant keeps its position, unless arrival is 0.
+-- revoke takes member, ticket and arrival. It undoes an acquire whose client will never see the outcome, by removing
+-- its waiter or its grant. It answers 1 if it has removed a grant.
+--
+-- arrival is the position that the holder had in the queue before the grant, or 0. A retry gets that position back.
 function Waiting.revoke(request)
   local waiter = Waiters.get(request.member)
   if waiter and waiter.ticket == request.ticket then
