@@ -218,7 +218,7 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 		g.slots = []Slots{{First: slot, Last: slot}}
 	}
 
-	mayBelongToOther := g.replayed && a.shared()
+	mayBelongToOther := g.replayed && a.mayShareHolder()
 	if !mayBelongToOther {
 		a.ownToken = g.token
 	}
@@ -318,7 +318,7 @@ func (a *acquisition) cleanUp(mayBeQueued bool) {
 
 	release := []any{"SEM.RELEASE", a.name, a.holder}
 	switch {
-	case a.unresolved > 0 && !a.shared():
+	case a.unresolved > 0 && !a.mayShareHolder():
 		// There may be a grant whose token we never saw.
 		_, _ = a.client.remove(ctx, a.appendOwner(release))
 	case a.ownToken != 0:

@@ -22,12 +22,14 @@ const (
 	probeAlive = "PING"     // the server answers, even if it has no leader
 )
 
-// server is one entry of the address list. Several machines can be behind it.
+// server is one entry of the address list. Its host name can resolve to several IP addresses.
 type server struct {
-	addr       string // host:port or a path, without the login
-	dialer     resp.Dialer
-	lookup     func(ctx context.Context, network, host string) ([]netip.Addr, error) // the resolver
-	lastFailed atomic.Pointer[string]                                                // the IP address and port that failed last
+	addr   string // host:port or the path of a Unix socket, without the login
+	dialer resp.Dialer
+	// lookup resolves a host name. Tests replace it.
+	lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
+	// lastFailed is the target (IP address and port) that failed last. The next dial tries it last.
+	lastFailed atomic.Pointer[string]
 }
 
 // newServers parses the addresses and the login of config, with the environment as their default.
@@ -79,7 +81,8 @@ func checkLogin(d resp.Dialer) error {
 	return nil
 }
 
-// dial tries each IP address of the server in turn. It also returns the one that it connected to.
+// dial tries each IP address of the server in turn, and tests the connection with probe, which is probeReady or
+// probeAlive. It returns the first connection that works, and its target.
 func (s *server) dial(ctx context.Context, probe string) (*resp.Conn, string, error) {
 	targets, err := s.resolve(ctx)
 	if err != nil {
@@ -96,15 +99,16 @@ func (s *server) dial(ctx context.Context, probe string) (*resp.Conn, string, er
 		}
 		s.lastFailed.Store(&target)
 
-		// An address that is merely down must not hide one that forbids failing open.
+		// Return the last error, unless an earlier target was alive and turned us away. That error must reach the
+		// caller, or FailOpen would mistake the failure for an outage.
 		if !forbidsFailOpen(failure) {
-			failure = dialError(err)
+			failure = classifyDialError(err)
 		}
 	}
 	return nil, "", failure
 }
 
-// resolve returns what to dial, starting after the target that failed last.
+// resolve returns the targets to dial: IP addresses with the port, or the path of a Unix socket.
 func (s *server) resolve(ctx context.Context) ([]string, error) {
 	if strings.HasPrefix(s.addr, "/") {
 		return []string{s.addr}, nil
@@ -123,6 +127,7 @@ func (s *server) resolve(ctx context.Context) ([]string, error) {
 		targets[i] = net.JoinHostPort(ip.Unmap().String(), port)
 	}
 
+	// Rotate the list so that the target that failed last comes last.
 	first := 0
 	if failed := s.lastFailed.Load(); failed != nil {
 		first = slices.Index(targets, *failed) + 1 // 0 if the name no longer has that address
@@ -140,9 +145,9 @@ func isRejection(err error) bool { return errors.As(err, new(rejection)) }
 // forbidsFailOpen reports whether an error of dial shows that a server is alive, and has turned the client away.
 func forbidsFailOpen(err error) bool { return isRejection(err) || errors.Is(err, errMaxClients) }
 
-// dialError converts an error of resp.Dialer. Only the failures that are known to be temporary count
-// as an outage. All others are rejections, so that an unforeseen one never disables the limit.
-func dialError(err error) error {
+// classifyDialError wraps an error of resp.Dialer in a rejection, unless it is known to be temporary. Rejection is
+// the default, so that an unforeseen error never lets FailOpen start work without a permit.
+func classifyDialError(err error) error {
 	if reply, ok := errors.AsType[resp.Error](err); ok {
 		err = parseError(string(reply))
 	}
@@ -158,7 +163,8 @@ func dialError(err error) error {
 // isNetworkError reports whether the peer could not be reached, hung up or stayed silent.
 func isNetworkError(err error) bool {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
-		return op.Op == "dial" || op.Op == "read" || op.Op == "write" // crypto/tls reports alerts with other values
+		// A TLS alert is an OpError too, with the Op "remote error" or "local error". It is not a network error.
+		return op.Op == "dial" || op.Op == "read" || op.Op == "write"
 	}
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
 		errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)

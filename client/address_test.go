@@ -69,7 +69,7 @@ func handshakeError(t *testing.T, serve func(net.Conn), config *tls.Config) erro
 	defer func() { <-done }()
 	defer l.Close()
 	_, err = resp.Dialer{TLS: config}.Dial(t.Context(), l.Addr().String())
-	return dialError(err)
+	return classifyDialError(err)
 }
 
 func TestTLSFailureIsARejection(t *testing.T) {

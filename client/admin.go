@@ -167,7 +167,7 @@ func (c *Client) remove(ctx context.Context, args []any) (Removal, error) {
 	switch {
 	case removed:
 		return Removed, nil
-	case result.repeated:
+	case result.uncertain:
 		return MaybeRemoved, err
 	default:
 		return NotFound, err

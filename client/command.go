@@ -12,32 +12,32 @@ const (
 	// retryDelay is the pause before a request is resent on the same connection.
 	retryDelay = 100 * time.Millisecond
 
-	// slowTimeout is the least time that a slow command gets. It exceeds the five seconds for which
-	// a server holds a request during an election.
-	slowTimeout = 6 * time.Second
+	// minSlowTimeout is the minimum timeout of one attempt in execSlow. During an election, a server can take
+	// five seconds to answer.
+	minSlowTimeout = 6 * time.Second
 
 	// maxTextBytes is far more than the server allows for a name, and far less than it allows for a command.
 	maxTextBytes = 64 << 10
 )
 
-// effect says what it means if the reply to a command is lost.
+// effect says whether a command changes anything, and so whether the client may repeat it after a lost reply.
 type effect int
 
 const (
-	readOnly   effect = iota // nothing was changed that matters to the caller
-	idempotent               // the command may have been applied, and is safe to repeat
-	atMostOnce               // the command may have been applied, and must not be repeated
+	readOnly   effect = iota // changes nothing that matters to the caller
+	idempotent               // changes something, and is safe to repeat
+	atMostOnce               // changes something, and must not be repeated
 )
 
 // execResult is the result of exec.
 type execResult struct {
-	replies  []any         // a value or an *Error for each command
-	sentAt   time.Duration // of the attempt that was answered
-	repeated bool          // an earlier attempt may have changed something
+	replies   []any         // a value or an *Error for each command
+	sentAt    time.Duration // when the attempt that got these replies was sent
+	uncertain bool          // an earlier attempt may have been applied
 }
 
-// exec sends short commands on the shared connection, and repeats all of them until a server answers.
-// Their effect must not be atMostOnce.
+// exec sends commands that the server answers quickly on the shared connection. If one fails temporarily, exec
+// repeats all of them until the retry timeout. Their effect therefore must not be atMostOnce.
 func (f *failover) exec(ctx context.Context, class class, effect effect, commands ...[]any) (execResult, error) {
 	var result execResult
 	if err := checkSize(commands); err != nil {
@@ -48,7 +48,7 @@ func (f *failover) exec(ctx context.Context, class class, effect effect, command
 	for ctx.Err() == nil {
 		conn, err := f.connection(ctx)
 		if err != nil {
-			return result, giveUp(err, result.repeated)
+			return result, finalError(err, result.uncertain)
 		}
 
 		result.sentAt = f.limit.now()
@@ -66,15 +66,17 @@ func (f *failover) exec(ctx context.Context, class class, effect effect, command
 			return result, ErrClosed
 		}
 
-		// If the reply is lost, err says why the connection failed, and nothing about these commands.
+		// Check replyLost first. A connection can fail with CLUSTERDOWN or SHUTDOWN in reply to another command,
+		// which does not prove that ours were not applied.
 		if effect != readOnly && (replyLost || mayBeApplied(err)) {
-			result.repeated = true
+			result.uncertain = true
 		}
-		if retries.fail(f.limit) {
-			return result, giveUp(unavailable(err), result.repeated)
+		exhausted := retries.recordFailure(f.limit)
+		if exhausted {
+			return result, finalError(unavailable(err), result.uncertain)
 		}
 
-		// After a disconnect, the failover paces the attempts.
+		// Pause only before a retry on the same connection. Reconnecting has its own backoff.
 		if conn.ctx.Err() == nil {
 			_ = sleep(ctx, retryDelay) // the loop checks ctx
 		}
@@ -104,8 +106,8 @@ func firstTemporary(conn *connection, replies []any) error {
 	return nil
 }
 
-// execSlow sends a command on a connection of its own. On the shared one, it would delay renewals,
-// and look like a dead server.
+// execSlow sends a command that can take seconds, on a new connection to the first server that passes probe. On the
+// shared connection, the command would delay renewals and make the health check fail.
 func (f *failover) execSlow(ctx context.Context, effect effect, probe string, args []any) (any, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -114,8 +116,8 @@ func (f *failover) execSlow(ctx context.Context, effect effect, probe string, ar
 
 	state, _ := f.current()
 	search := f.newSearch(state.index)
-	timeout := max(slowTimeout, f.limit.timeout)
-	uncertain := false // an attempt may have changed something
+	timeout := max(minSlowTimeout, f.limit.timeout)
+	uncertain := false // an attempt may have been applied
 	for f.ctx.Err() == nil {
 		socket, _, err := search.server().dial(ctx, probe)
 		sent := err == nil
@@ -134,9 +136,9 @@ func (f *failover) execSlow(ctx context.Context, effect effect, probe string, ar
 			uncertain = true
 		}
 		unsafeToRepeat := uncertain && effect == atMostOnce
-		outage := search.fail(err)
+		outage := search.recordFailure(err)
 		if outage || unsafeToRepeat {
-			return nil, giveUp(search.summary(), uncertain)
+			return nil, finalError(search.summary(), uncertain)
 		}
 		if err := sleep(ctx, search.backoff()); err != nil {
 			return nil, err
@@ -145,7 +147,8 @@ func (f *failover) execSlow(ctx context.Context, effect effect, probe string, ar
 	return nil, ErrClosed
 }
 
-// callOnce sends one command and closes the socket. The reply is a value or a final *Error.
+// callOnce sends one command and closes the socket. It returns an error only if a retry may help. Any other error
+// from the server is returned as the reply, of type *Error.
 func callOnce(ctx context.Context, socket *resp.Conn, timeout time.Duration, args []any) (any, error) {
 	defer socket.Abort()
 	stop := context.AfterFunc(ctx, socket.Abort)
@@ -168,8 +171,9 @@ func callOnce(ctx context.Context, socket *resp.Conn, timeout time.Duration, arg
 	return errorReply, nil
 }
 
-// giveUp returns the error for a command that no server has answered.
-func giveUp(err error, uncertain bool) error {
+// finalError returns the error for a command that is not retried any more. That is ErrUncertain if an attempt may
+// have been applied and no server has answered since, and otherwise err.
+func finalError(err error, uncertain bool) error {
 	if uncertain && isConnectionError(err) {
 		// Do not wrap err. A caller may take ErrUnavailable to mean that nothing was changed.
 		return fmt.Errorf("%w: %s", ErrUncertain, err.Error())
@@ -188,7 +192,7 @@ func query[T any](ctx context.Context, c *Client, effect effect, args ...any) (T
 	return value, err
 }
 
-// querySlow is like query, for a command that can take seconds. The probe selects the servers that qualify.
+// querySlow is like query, for a command that can take seconds. See execSlow.
 func querySlow[T any](ctx context.Context, c *Client, effect effect, probe string, args ...any) (T, error) {
 	var value T
 	reply, err := c.failover.execSlow(ctx, effect, probe, args)

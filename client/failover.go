@@ -90,7 +90,7 @@ func (f *failover) run() {
 			return
 		}
 
-		outage := search.fail(err)
+		outage := search.recordFailure(err)
 		failure := search.summary()
 		f.setState(failoverState{index: search.index, failure: failure, outage: outage})
 		if outage {
@@ -223,8 +223,8 @@ type retries struct {
 	since time.Duration // of the first failure
 }
 
-// fail records a failure, and reports whether it is time to give up.
-func (r *retries) fail(limit retryLimit) bool {
+// recordFailure counts a failure, and reports whether it is time to give up.
+func (r *retries) recordFailure(limit retryLimit) (exhausted bool) {
 	now := limit.now()
 	if r.count == 0 {
 		r.since = now
@@ -262,8 +262,8 @@ func (s *search) server() *server { return s.failover.servers[s.index] }
 
 func (s *search) elapsed() time.Duration { return s.failover.limit.now() - s.start }
 
-// fail records the error of the current server and moves on. It reports whether requests should give up.
-func (s *search) fail(err error) (outage bool) {
+// recordFailure notes the error of the current server and moves on. It reports whether requests should give up.
+func (s *search) recordFailure(err error) (outage bool) {
 	s.record(err)
 	s.index = (s.index + 1) % len(s.errs)
 	s.failures++

@@ -14,15 +14,19 @@ import (
 type Option func(*request)
 
 // Capacity creates the semaphore with n permits if it does not exist. It never resizes one.
-// Acquire returns ErrConflict if another Acquire created the semaphore with a larger capacity.
+//
+// If another Acquire has created the semaphore with more than n permits, Acquire returns ErrConflict,
+// because the limit that this caller expects would not be enforced.
 func Capacity(n int64) Option { return func(r *request) { r.capacity = &n } }
 
 // Permits acquires n permits at once, all or nothing. The default is 1.
 func Permits(n int64) Option { return func(r *request) { r.permits = n } }
 
 // Wait limits the time in the queue. After d, Acquire returns ErrNoPermit. Wait(0) tries once.
-// By default, Acquire waits until its context ends. If d exceeds the server's --max-wait, the client
-// repeats the request and keeps its position. An outage can extend the wait by Config.RetryTimeout.
+// By default, Acquire waits until its context ends.
+//
+// d may exceed the server's --max-wait: the client then repeats the request, which keeps its position.
+// If no server is reachable, Acquire can take up to Config.RetryTimeout longer than d.
 func Wait(d time.Duration) Option { return func(r *request) { r.timeout = d } }
 
 // Group names the tenant of the request. Each group has its own queue, and gets a fair share of the
@@ -55,27 +59,29 @@ func Persist() Option { return Lease(Forever) }
 func Holder(id string) Option {
 	return func(r *request) {
 		r.holder = id
-		r.named = true
+		r.customHolder = true
 	}
 }
 
-// HolderPrefix adds a recognizable prefix to the random holder ID.
-func HolderPrefix(prefix string) Option { return func(r *request) { r.prefix = prefix } }
+// HolderPrefix adds a recognizable prefix to the random holder ID. It has no effect with Holder.
+func HolderPrefix(prefix string) Option { return func(r *request) { r.holderPrefix = prefix } }
 
 // Exclusive makes Acquire return ErrHolderInUse if another holder or waiter has the same Holder.
 // It has no effect without Holder, or with Takeover.
 func Exclusive() Option { return func(r *request) { r.exclusive = true } }
 
-// Takeover reissues an existing grant of the same Holder with a new token and lease (FRESH).
-// The previous owner loses the permit.
+// Takeover takes the permit from a process that holds it under the same Holder. That process loses the
+// permit, and this one gets it with a new token and lease. It is the FRESH option of SEM.ACQUIRE.
 func Takeover() Option { return func(r *request) { r.takeover = true } }
 
 // Label describes the request in lists of holders and waiters.
 func Label(text string) Option { return func(r *request) { r.label = text } }
 
 // OnWait calls f after Acquire has waited for 300 ms, and then about once per second. Use it to
-// report progress with [Client.Position]. It runs on the goroutine of Acquire while the client is
-// connected, and must not call Close. It must return when ctx ends: after a second, or when the wait is over.
+// report progress with [Client.Position]. Calls are skipped while the client is disconnected.
+//
+// f runs on the goroutine of Acquire, and must not call Close. It must return when its ctx ends, which
+// happens after one second or when the wait is over.
 func OnWait(f func(ctx context.Context, holder string)) Option {
 	return func(r *request) { r.onWait = f }
 }
@@ -84,13 +90,13 @@ func OnWait(f func(ctx context.Context, holder string)) Option {
 // placeholder permit whose Held method reports false. A permit whose lease runs out during an outage
 // is lost, but its context is not canceled.
 //
-// Other errors are returned as usual, so that a wrong password or certificate cannot silently disable
-// the limit. The same goes for a server that has reached --max-clients.
+// A wrong password, a wrong certificate and a server at --max-clients are not outages. Acquire returns
+// those errors as usual, so that they cannot silently turn the semaphore off.
 func FailOpen() Option { return func(r *request) { r.failOpen = true } }
 
-// FailOpenLimit lets at most n jobs of this client and semaphore run without a permit. Further requests
-// wait in order until one of them ends or a server is back. If their Wait passes first, they return
-// ErrUnavailable. It requires FailOpen. By default, there is no limit.
+// FailOpenLimit lets at most n jobs run without a permit, counted per Client and semaphore. Further
+// requests wait in order until a job ends or a server is back. A request whose Wait passes first returns
+// ErrUnavailable. FailOpenLimit requires FailOpen. By default, there is no limit.
 func FailOpenLimit(n int) Option { return func(r *request) { r.failOpenLimit = &n } }
 
 // FailOpenDelay delays each start without a permit by a random time of up to d, even beyond Wait, so
@@ -105,19 +111,21 @@ type request struct {
 	capacity   *int64        // nil if the semaphore must exist
 	timeout    time.Duration // the longest time in the queue, or Forever
 	lease      time.Duration // 0 for the default
-	hasLease   bool          // tells Lease(0), which is invalid, from the default
+	hasLease   bool          // Lease was passed, so a lease of 0 is an error and not the default
 	label      string
 	group      string
 	priority   time.Duration
 	maxWaiters int64                                    // 0 for the semaphore's limit
 	onWait     func(ctx context.Context, holder string) // may be nil
 
-	holder    string
-	prefix    string // of a random holder ID
-	named     bool   // the caller chose the holder ID, so other processes may use it too
-	exclusive bool   // Invariant: implies named, and excludes takeover.
-	takeover  bool   // Invariant: implies named.
-	owner     string // tells our retries from those processes; empty unless exclusive or takeover is set
+	holder       string
+	holderPrefix string // used only for a random holder ID
+	customHolder bool   // the caller chose the holder ID, so other processes may use it too
+	exclusive    bool   // Invariant: implies customHolder, and excludes takeover.
+	takeover     bool   // Invariant: implies customHolder.
+	// owner is a random ID by which the server distinguishes our retries from other processes with the same
+	// holder ID. It is empty unless exclusive or takeover is set.
+	owner string
 
 	failOpen      bool
 	failOpenLimit *int // nil for no limit
@@ -131,15 +139,15 @@ func newRequest(name string, options []Option) (*request, error) {
 			option(r)
 		}
 	}
-	if !r.named {
-		r.holder = r.prefix + rand.Text()
+	if !r.customHolder {
+		r.holder = r.holderPrefix + rand.Text()
 	}
 	if err := r.validate(); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 
-	// A random ID is exclusive anyway, and a takeover is meant for an ID that is in use.
-	if !r.named || r.takeover {
+	// Exclusive has no effect in two cases: nobody else uses a random ID, and a takeover expects the ID to be in use.
+	if !r.customHolder || r.takeover {
 		r.exclusive = false
 	}
 	if r.exclusive || r.takeover {
@@ -148,8 +156,8 @@ func newRequest(name string, options []Option) (*request, error) {
 	return r, nil
 }
 
-// shared reports whether a grant or a wait of this holder ID may belong to another process.
-func (r *request) shared() bool { return r.named && r.owner == "" }
+// mayShareHolder reports whether a grant or a wait of this holder ID may belong to another process.
+func (r *request) mayShareHolder() bool { return r.customHolder && r.owner == "" }
 
 func (r *request) validate() error {
 	switch {
@@ -173,7 +181,7 @@ func (r *request) validate() error {
 		return errors.New("wait must not be negative")
 	case r.hasLease && r.lease < MinLease:
 		return fmt.Errorf("lease must be at least %v, not %v", MinLease, r.lease)
-	case r.takeover && !r.named:
+	case r.takeover && !r.customHolder:
 		return errors.New("a takeover requires a holder ID")
 	case !r.failOpen && (r.failOpenLimit != nil || r.failOpenDelay != 0):
 		return errors.New("FailOpenLimit and FailOpenDelay require FailOpen")
@@ -186,10 +194,11 @@ func (r *request) validate() error {
 }
 
 // args returns the SEM.ACQUIRE command. It omits options that the caller did not set, so that the
-// defaults of the semaphore apply.
+// defaults of the semaphore apply. If wait is positive, the result arrives through SEM.POLL, marked with tag.
 func (r *request) args(wait time.Duration, tag string) []any {
 	args := make([]any, 0, 16) // enough for most requests
-	args = append(args, "SEM.ACQUIRE", r.name, "HOLDER", r.holder, "RETRYAFTER")
+	args = append(args, "SEM.ACQUIRE", r.name, "HOLDER", r.holder)
+	args = append(args, "RETRYAFTER") // a flag: a refusal then says when a retry makes sense
 	args = r.appendOwner(args)
 	args = appendLease(args, r.lease)
 	if r.permits > 1 {

@@ -123,7 +123,7 @@ func (s *permitState) checkLease() {
 	if s.hasEnded() {
 		return
 	}
-	if reason := s.renewer.current().expired(s.client.now()); reason != nil {
+	if reason := s.renewer.current().expiryError(s.client.now()); reason != nil {
 		s.markLost(reason)
 	}
 }

@@ -11,10 +11,11 @@ import (
 type renewer struct {
 	now func() time.Duration
 
-	// renew makes one attempt. ctx limits the wait for a connection. A lease of length 0 means that
-	// the permit is not held. Invariant: calls do not overlap.
+	// renew sends one renewal and returns the new lease, whose length is 0 if the permit is no longer held.
+	// ctx limits only the wait for a connection.
+	// Invariant: calls do not overlap.
 	renew    func(ctx context.Context) (lease, error)
-	attempts sync.WaitGroup // an attempt can outlast run
+	attempts sync.WaitGroup // the goroutines that call renew; one can still be running after run has returned
 
 	mu     sync.Mutex
 	status leaseStatus
@@ -23,9 +24,9 @@ type renewer struct {
 // leaseStatus is what the client knows about a lease.
 type leaseStatus struct {
 	lease    lease         // from the grant or the latest successful renewal
-	longest  time.Duration // of all lengths that the server has granted
+	longest  time.Duration // the longest lease that the server has granted so far
 	renewing bool          // a renewal was started, and none has succeeded since
-	err      error         // of the latest renewal. Invariant: nil unless renewing is set.
+	err      error         // why the latest renewal failed. Invariant: nil unless renewing is set.
 }
 
 // renewal is the result of one attempt.
@@ -53,7 +54,7 @@ func (r *renewer) run(ctx context.Context) error {
 	for ctx.Err() == nil {
 		status := r.current()
 		now := r.now()
-		if reason := status.expired(now); reason != nil {
+		if reason := status.expiryError(now); reason != nil {
 			return reason
 		}
 
@@ -69,28 +70,32 @@ func (r *renewer) run(ctx context.Context) error {
 		case <-time.After(min(nextAttempt-now, remaining, status.lease.pollInterval())):
 			continue
 		case <-ctx.Done():
+			return nil
+		}
+
+		// A release ends ctx first. If it overtook the renewal, the result would look like a lost permit.
+		if ctx.Err() != nil {
+			return nil
 		}
 
 		switch {
-		case ctx.Err() != nil:
-			// The result may be a "not held" that our own release has caused.
-			return nil
 		case result.err != nil:
 			r.recordFailure(result.err)
 			nextAttempt = r.now() + status.lease.retryDelay()
 		case result.lease.length > 0:
 			r.recordSuccess(result.lease)
 			nextAttempt = result.lease.renewAt()
-		case status.shortened():
-			return ErrMaxHold
-		default:
+		default: // the server says that the permit is not held
+			if status.nearMaxHold() {
+				return ErrMaxHold
+			}
 			return ErrNotHeld
 		}
 	}
 	return nil
 }
 
-// startAttempt renews in a goroutine of its own, so that a slow server cannot delay the deadline.
+// startAttempt renews in a goroutine of its own, so that run notices the end of the lease even if the server is slow.
 func (r *renewer) startAttempt(ctx context.Context, timeout time.Duration, results chan<- renewal) {
 	r.mu.Lock()
 	r.status.renewing = true
@@ -116,19 +121,20 @@ func (r *renewer) recordSuccess(renewed lease) {
 	r.status = leaseStatus{lease: renewed, longest: max(r.status.longest, renewed.length)}
 }
 
-// expired returns why the lease has run out, or nil if it has not.
-func (s leaseStatus) expired(now time.Duration) error {
+// expiryError returns why the lease has run out, or nil if it has not.
+func (s leaseStatus) expiryError(now time.Duration) error {
 	switch {
 	case now < s.lease.deadline():
 		return nil
 	case s.err != nil:
 		return fmt.Errorf("%w: %w", ErrNotRenewed, s.err)
-	case s.shortened():
+	case s.nearMaxHold():
 		return ErrMaxHold
 	default:
 		return ErrNotRenewed
 	}
 }
 
-// shortened reports whether the server has cut the lease by more than 1%, as it does near MAXHOLD.
-func (s leaseStatus) shortened() bool { return s.lease.length < s.longest-s.longest/100 }
+// nearMaxHold guesses whether the permit is about to reach MAXHOLD. The server does not say so, but it grants no
+// lease beyond that time. So the sign is a lease that is more than 1% shorter than an earlier one.
+func (s leaseStatus) nearMaxHold() bool { return s.lease.length < s.longest-s.longest/100 }

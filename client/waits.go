@@ -253,7 +253,7 @@ func (ws *waits) settle(w *wait, reply any) {
 
 	// An earlier attempt of ours may have been delayed in the network, and has now replaced this one.
 	// If the holder ID is exclusive and another process took it instead, the retry fails with INUSE.
-	retryIsHarmless := !w.named || w.exclusive
+	retryIsHarmless := !w.customHolder || w.exclusive
 	if errors.Is(err, ErrSuperseded) && retryIsHarmless && w.superseded < w.unresolved {
 		w.superseded++
 		ws.resend(w)
@@ -313,7 +313,7 @@ func (ws *waits) recordFailure(w *wait, cause error) (retry bool) {
 		w.outcome <- outcome{err: errWithdrawn}
 		return false
 	}
-	exhausted := w.retries.fail(ws.limit)
+	exhausted := w.retries.recordFailure(ws.limit)
 	if !exhausted {
 		return true
 	}
