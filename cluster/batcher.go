@@ -294,7 +294,7 @@ func (b *batcher) close() {
 	b.abandon(semaphore.ErrShutdown, func(*call, bool) bool { return true })
 }
 
-// abandon fails the selected calls: with errUnresolved if they may be applied, and otherwise with notApplied.
+// abandon fails the selected calls: with errUncertain if they may be applied, and otherwise with notApplied.
 func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied bool) bool) {
 	// A queued call was never sent, so it can simply be dropped.
 	dropped := b.queue.removeClients(func(c *call) bool { return selected(c, false) })
@@ -310,7 +310,7 @@ func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied 
 				continue
 			}
 			if maybeApplied {
-				c.abandon(errUnresolved)
+				c.abandon(errUncertain)
 			} else {
 				c.abandon(notApplied)
 			}

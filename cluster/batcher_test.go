@@ -186,9 +186,9 @@ func TestCallersGetAnAnswerInTime(t *testing.T) {
 		want     error
 	}{
 		{"not sent", releases(1, 0).requests, func(*testBatcher) {}, hold, errNotApplied},
-		{"sent", releases(1, 0).requests, sent, hold, errUnresolved},
+		{"sent", releases(1, 0).requests, sent, hold, errUncertain},
 		{"not sent, with WAIT", waiting, func(*testBatcher) {}, 2 * time.Second, errNotApplied},
-		{"sent, with WAIT", waiting, sent, 2 * time.Second, errUnresolved},
+		{"sent, with WAIT", waiting, sent, 2 * time.Second, errUncertain},
 		{"sent to a leader whose term is over", releases(1, 0).requests, func(b *testBatcher) {
 			sent(b)
 			b.entryApplied(testTerm+1, nil, 0)
@@ -229,7 +229,7 @@ func TestClosedBatcherFailsAllCalls(t *testing.T) {
 	b.close()
 	<-sent.done
 	<-queued.done
-	if sent.err != errUnresolved || queued.err != semaphore.ErrShutdown {
+	if sent.err != errUncertain || queued.err != semaphore.ErrShutdown {
 		t.Errorf("sent: %v, queued: %v, want uncertain and stopped", sent.err, queued.err)
 	}
 	late := releases(1, 0)

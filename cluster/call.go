@@ -10,16 +10,18 @@ import (
 )
 
 const (
-	// uncertainAfter is the maximum delay between the end of a WAIT and its reply.
+	// uncertainAfter is how long after the end of a WAIT the node still waits for the outcome. Then it answers
+	// UNCERTAIN, because semaphore.Backend promises a reply within a second.
 	uncertainAfter = 900 * time.Millisecond
-	// maxEncodingAge is how long a call's encoding, and so the WAIT in it, counts as current.
+	// maxEncodingAge is the age at which a call is encoded again before it is sent. The encoding contains the
+	// remaining WAIT, so an old one would make the request wait too long.
 	maxEncodingAge = 10 * time.Millisecond
 )
 
 // Why a call was abandoned.
 var (
-	errNotApplied = errors.New("not applied in time, and never will be")
-	errUnresolved = errors.New("outcome unknown")
+	errNotApplied = errors.New("not applied in time, and never will be") // the client gets CLUSTERDOWN
+	errUncertain  = errors.New("outcome unknown")                        // the client gets UNCERTAIN
 )
 
 // call is a list of requests that are applied in one step. While the batcher holds a call, the batcher's lock
@@ -34,8 +36,8 @@ type call struct {
 	encoded   []byte              // the requests as they appear in the log
 	encodedAt time.Duration
 
-	// done receives once, when replies or err is set. It is nil for an internal call.
-	// Invariant: after the caller is woken with replies, only the caller touches the call, and reuses it.
+	// done wakes the caller once replies or err is set. It is nil for an internal call.
+	// Invariant: a call with replies belongs to the caller alone, because Node.Do reuses it for other requests.
 	done    chan struct{}
 	replies []semaphore.Reply
 	err     error // why the call was abandoned
@@ -48,8 +50,10 @@ func (c *call) reset(requests []semaphore.Request, now time.Duration) {
 	c.encode(now)
 }
 
-// encode encodes the requests for the log, each with the rest of its WAIT. An abandoned call becomes no-ops
-// that keep its sequence numbers: either an earlier copy was applied, or the requests never will be.
+// encode encodes the requests for the log, each with its remaining WAIT.
+//
+// The requests of an abandoned call must not take effect any more. They cannot be left out either, because the
+// session's sequence numbers must have no gaps. So each one is encoded as a no-op.
 func (c *call) encode(now time.Duration) {
 	c.encoded = c.encoded[:0]
 	c.encodedAt = now
@@ -93,7 +97,8 @@ func (c *call) abandon(err error) {
 	c.done <- struct{}{}
 }
 
-// blockingWait returns how long the call's connection is blocked if its last request is queued, or 0.
+// blockingWait returns the WAIT of the call's last request if that is an Acquire without ASYNC, and otherwise 0.
+// Such a request blocks the client's connection while it is queued.
 func (c *call) blockingWait() time.Duration {
 	last, ok := c.requests[len(c.requests)-1].(semaphore.Acquire)
 	if !ok || last.Async {
@@ -102,7 +107,8 @@ func (c *call) blockingWait() time.Duration {
 	return last.Wait
 }
 
-// deadline returns when the call is abandoned. That is normally after hold.
+// deadline returns when the node abandons the call. hold is Config.Hold, the normal limit. maybeApplied says that
+// the call was sent to a leader and may be in the log.
 func (c *call) deadline(hold time.Duration, maybeApplied bool) time.Duration {
 	wait := c.blockingWait()
 	if wait == 0 {
@@ -117,8 +123,8 @@ func (c *call) deadline(hold time.Duration, maybeApplied bool) time.Duration {
 	return min(endOfWait, c.started+hold)
 }
 
-// uncertain returns the UNCERTAIN error for a request.
-func uncertain(request semaphore.Request) error {
+// uncertainError returns the UNCERTAIN error for a request.
+func uncertainError(request semaphore.Request) error {
 	switch r := request.(type) {
 	case semaphore.Acquire:
 		return semaphore.Uncertain(r.Holder)

@@ -31,7 +31,7 @@ type Node struct {
 	membership *membership.Manager
 	raft       *raft.Raft
 
-	// The request path; see assemble.
+	// The request path; see buildRequestPath.
 	peers        peers
 	callPool     sync.Pool // of *call
 	batcher      *batcher
@@ -60,8 +60,8 @@ type peers interface {
 	Ready(hasLeader bool) error
 }
 
-// assemble creates the parts of the request path. It starts nothing.
-func (n *Node) assemble(p peers) {
+// buildRequestPath creates the parts of the request path. It starts nothing.
+func (n *Node) buildRequestPath(p peers) {
 	cfg := n.cfg
 	process := max(1, rand.Uint64()) // identifies this run of the node; see fsm.Session
 	n.peers = p
@@ -167,9 +167,9 @@ func (n *Node) Do(requests []semaphore.Request) []semaphore.Reply {
 // errorReplies returns the replies to an abandoned call.
 func (n *Node) errorReplies(requests []semaphore.Request, err error) []semaphore.Reply {
 	replies := make([]semaphore.Reply, len(requests))
-	if errors.Is(err, errUnresolved) {
+	if errors.Is(err, errUncertain) {
 		for i, r := range requests {
-			replies[i].Err = uncertain(r)
+			replies[i].Err = uncertainError(r)
 		}
 		n.cfg.Metrics.uncertain.Add(float64(len(requests)))
 		return replies

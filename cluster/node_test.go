@@ -66,7 +66,7 @@ func (fakePeers) Ready(hasLeader bool) error {
 // bareNode returns a node without Raft, disk or network.
 func bareNode(cfg Config, id string) *Node {
 	n := &Node{cfg: cfg.withDefaults(), id: id, store: &storage.Store{}}
-	n.assemble(fakePeers{})
+	n.buildRequestPath(fakePeers{})
 	return n
 }
 

@@ -32,10 +32,11 @@ func Open(cfg Config) (*Node, error) {
 // start starts a node that owns store.
 func start(cfg Config, store *storage.Store) (*Node, error) {
 	n := &Node{cfg: cfg, id: store.Identity.Get().ID, store: store}
-	if err := n.listen(); err != nil {
+	if err := n.openMembership(); err != nil {
 		return nil, errors.Join(err, store.Close())
 	}
-	n.assemble(n.membership)
+	n.buildRequestPath(n.membership)
+
 	trans := n.servePeers()
 	if err := n.startRaft(trans); err != nil {
 		return nil, errors.Join(err, trans.Close(), n.closeNetwork(), store.Close())
@@ -45,15 +46,16 @@ func start(cfg Config, store *storage.Store) (*Node, error) {
 	return n, nil
 }
 
-// listen binds the peer port, unless the node is standalone, and creates the membership manager.
-func (n *Node) listen() error {
+// openMembership creates the membership manager. Unless the node is standalone, it also binds the peer port.
+func (n *Node) openMembership() error {
 	cfg := n.membershipConfig()
 	if !n.cfg.hasPeers() {
 		n.membership = membership.New(cfg)
 		return nil
 	}
 
-	// The manager answers probes and runs its preflight check before Raft can tell it these.
+	// The manager answers other nodes and runs Preflight before Raft has started. Until then it cannot ask Raft
+	// about the stored state, so read that from the disk.
 	hasState, err := n.store.HasState()
 	if err != nil {
 		return err
@@ -95,19 +97,24 @@ func (n *Node) membershipConfig() membership.Config {
 		Hold:            n.cfg.Hold,
 		Versions:        membership.VersionRange{Oldest: fsm.OldestVersion, Newest: fsm.NewestVersion},
 
-		// These are closures, because assemble creates the parts that they use later.
+		// The proposer, state machine and checksummer do not exist yet, so method values would bind nil.
 		IsLeader:   func() bool { return n.proposer.isLeader() },
 		WasRemoved: func(id string) bool { return slices.Contains(n.stateMachine.view.Load().nodes.Removed, id) },
 		Checksum:   func() membership.Checksum { return n.checksummer.latest() },
-		Stop: func(reason error) {
-			if !errors.Is(reason, storage.ErrRemoved) {
-				n.cfg.Fatal(reason)
-				return
-			}
-			n.Halt() // a removed node receives no more entries
-			n.cfg.Stopped(reason)
-		},
+
+		Stop: n.stopForMembership,
 	}
+}
+
+// stopForMembership stops a node that may no longer be a member. Being removed is an orderly end. Any other
+// reason is fatal.
+func (n *Node) stopForMembership(reason error) {
+	if !errors.Is(reason, storage.ErrRemoved) {
+		n.cfg.Fatal(reason)
+		return
+	}
+	n.Halt() // a removed node receives no more entries, so its requests would never complete
+	n.cfg.Stopped(reason)
 }
 
 // closableTransport is a transport that Open can close if Raft does not start.
@@ -156,7 +163,9 @@ func (n *Node) startRaft(trans raft.Transport) (err error) {
 		return fmt.Errorf("start raft: %w", err)
 	}
 	n.proposer.raft = n.raft
-	if n.network != nil { // a standalone node has no replication to overlap with its flush
+
+	// Parallel writes let a leader replicate an entry while it flushes it. A standalone node would gain nothing.
+	if n.network != nil {
 		n.store.StartParallelWrites(n.raft)
 	}
 	n.membership.Start(n.raft)
@@ -171,10 +180,12 @@ func (n *Node) startWorkers() {
 	n.wg.Go(func() { n.proposer.run(ctx) })
 	n.wg.Go(func() { n.followers.Run(ctx) })
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })
-	n.compaction.Go(func() { n.compactLog(ctx) })
 	n.wg.Go(func() { n.checksummer.run(ctx) })
 	if n.network != nil {
 		n.wg.Go(func() { n.forwarder.Run(ctx) })
 		n.wg.Go(func() { n.watchDivergence(ctx) })
 	}
+
+	// Compaction can block until Raft shuts down, so Close waits for it separately.
+	n.compaction.Go(func() { n.compactLog(ctx) })
 }

@@ -107,7 +107,7 @@ func lookUpReply(state *fsm.State, request semaphore.Request, ticket semaphore.T
 			return reply
 		}
 	}
-	return semaphore.Reply{Err: uncertain(request)}
+	return semaphore.Reply{Err: uncertainError(request)}
 }
 
 // expectsEvent selects the waiters that are queued and connected, and so will get an event.

@@ -81,7 +81,7 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 
 	// The recovery leaves its state machine unusable, so it gets one of its own.
 	scratch := &Node{cfg: n.cfg, id: n.id, store: n.store}
-	scratch.assemble(n.membership)
+	scratch.buildRequestPath(n.membership)
 	replay := recoveryFSM{stateMachine: scratch.stateMachine, log: n.store.Log}
 	if err := n.store.Recover(cfg, replay, trans); err != nil {
 		return fmt.Errorf("--recover-single: %w", err)

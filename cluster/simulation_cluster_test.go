@@ -91,7 +91,7 @@ func (b *simCluster) start(bn *simNode) {
 	r := rand.New(rand.NewPCG(b.seed, uint64(time.Since(b.began))+uint64(bn.name[1])))
 	store := storage.New(slowDisk{bn.store, power, r}, bn.store, bn.snapshots, storage.Options{})
 	n := &Node{cfg: cfg, id: bn.name, store: store}
-	n.assemble(fakePeers{node: n, dial: b.dial})
+	n.buildRequestPath(fakePeers{node: n, dial: b.dial})
 	var err error
 	n.raft, err = raft.NewRaft(cfg.raftConfig(n.id), n.stateMachine, store.Log, store.Stable, store.Snapshots,
 		newPoweredTransport(trans, power, store.LimitCommit))

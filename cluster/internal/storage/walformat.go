@@ -13,17 +13,22 @@ import (
 
 // The segment format of raft-wal 0.4.2, which exports no way to verify a segment.
 //
-// A segment is a file header followed by batches, one per write. A batch consists of entry frames, an
-// index frame if it seals the segment, and a commit frame. A frame header holds the type in byte 0 and
-// the payload length in bytes 4 to 7; payloads are padded to 8 bytes. A commit frame has no payload, and
-// its length field holds the CRC-32C of everything since the previous commit frame. An entry's payload
-// starts with its index and term as varints, and ends with its extensions and a timestamp.
+//	segment  file header, then one batch per write
+//	batch    entry frames, an optional index frame, a commit frame
+//	frame    type (byte 0), payload length (bytes 4 to 7), payload padded to a multiple of 8 bytes
+//
+// There are three types of frames:
+//
+//   - An entry frame holds one Raft log entry. The payload starts with the log index and the term as varints,
+//     and ends with the entry's extensions and a timestamp.
+//   - An index frame lists the offsets of all entries. It seals the segment: no batch may follow.
+//   - A commit frame has no payload. Its length field holds the CRC-32C of the batch up to this frame.
 const (
 	fileHeaderLen   = 32
 	frameHeaderLen  = 8
 	frameAlignment  = 8
 	maxTimestampLen = 16
-	// framePeekLen covers a frame header, and the index and term of an entry.
+	// framePeekLen covers a frame header, and the log index and term of an entry.
 	framePeekLen = frameHeaderLen + 2*binary.MaxVarintLen64
 )
 
@@ -33,9 +38,9 @@ var errBrokenBatch = errors.New("broken batch")
 type batch struct {
 	size       int64  // in bytes
 	entries    uint64 // 0 if the batch only seals the segment
-	firstIndex uint64
-	lastTerm   uint64
-	indexStart int64  // offset of the index frame's payload within the batch, or 0
+	firstIndex uint64 // log index of the first entry
+	lastTerm   uint64 // term of the last entry
+	indexStart int64  // offset of the index frame's payload within the batch; 0 without an index frame
 	checksum   uint32 // CRC-32C of the bytes that were read so far
 }
 
@@ -49,18 +54,18 @@ func frameLen(header []byte) int64 {
 	return frameHeaderLen + padded
 }
 
-// readBatch reads and verifies the next batch. The first batch of a segment includes the file header. It
-// returns errBrokenBatch if the input does not start with a complete batch.
-func readBatch(r *bufio.Reader, first bool) (batch, error) {
+// readBatch reads and verifies the next batch. It returns errBrokenBatch if r does not start with a complete batch.
+func readBatch(r *bufio.Reader, atFileStart bool) (batch, error) {
 	var b batch
-	if first {
+	if atFileStart {
+		// The checksum of the first batch covers the file header too.
 		if err := b.consume(r, fileHeaderLen); err != nil {
 			return b, err
 		}
 	}
 
 	for {
-		// A short result is fine, because a commit frame can end the input.
+		// EOF is not an error yet: the input may end with a commit frame, which is shorter than framePeekLen.
 		frame, err := r.Peek(framePeekLen)
 		if err != nil && !errors.Is(err, io.EOF) {
 			return b, err
@@ -75,6 +80,7 @@ func readBatch(r *bufio.Reader, first bool) (batch, error) {
 		case segment.FrameIndex:
 			b.indexStart = b.size + frameHeaderLen
 		case segment.FrameCommit:
+			// raft-wal writes no empty batch, but the checksum of one is 0 and would match a zeroed length field.
 			if b.size == 0 || lengthField(frame) != b.checksum {
 				return b, errBrokenBatch
 			}
@@ -110,7 +116,8 @@ func (b *batch) consume(r *bufio.Reader, n int64) error {
 	return nil
 }
 
-// addEntry counts the entry that starts with payload. The payload may be garbage, which the checksum reveals later.
+// addEntry counts an entry, given the first bytes of its payload. It tolerates garbage, because the batch's
+// checksum has not been verified yet.
 func (b *batch) addEntry(payload []byte) {
 	index, n := binary.Uvarint(payload)
 	n = max(n, 0) // negative after an overflow
@@ -123,7 +130,8 @@ func (b *batch) addEntry(payload []byte) {
 	b.lastTerm = term
 }
 
-// startsBatch reports whether data starts with an entry frame that carries the salt.
+// startsBatch reports whether data starts with the first entry of a batch. [wal.StoreLogs] marks that entry by
+// appending the node's random salt to its extensions.
 func startsBatch(data, salt []byte) bool {
 	if len(data) < frameHeaderLen || data[0] != segment.FrameEntry {
 		return false

@@ -65,7 +65,7 @@ func (d *pipeListener) serve(t *testing.T, cfg Config) *node {
 	cfg.Listen = "10.0.0.100:7361"
 	n := &node{log: &logBuffer{}, accepted: make(chan Peer, 100)}
 	cfg.Logger = logTo(n.log)
-	creds, err := cfg.Security.open(cfg.Listen, "", cfg.Logger)
+	creds, err := cfg.Security.loadCredentials(cfg.Listen, "", cfg.Logger)
 	if err != nil {
 		t.Fatal(err)
 	}

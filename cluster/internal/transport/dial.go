@@ -40,7 +40,7 @@ func (n *Network) dial(ctx context.Context, address string, p Purpose) (*conn, P
 	stop := context.AfterFunc(n.ctx, cancel)
 	defer stop()
 
-	dialer := net.Dialer{Timeout: n.timeout, ControlContext: n.control}
+	dialer := net.Dialer{Timeout: n.timeout, ControlContext: n.beforeConnect}
 	socket, err := dialer.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil, Peer{}, err
@@ -60,15 +60,16 @@ func (n *Network) dial(ctx context.Context, address string, p Purpose) (*conn, P
 	return c, peer, nil
 }
 
-// control runs before a socket connects. It sets the source address and keeps plain connections on loopback.
-func (n *Network) control(_ context.Context, _, address string, socket syscall.RawConn) error {
+// beforeConnect is the dialer's hook for each resolved IP address. It rejects a remote address if the node is
+// limited to loopback, and binds the socket to the IP address on which the node listens.
+func (n *Network) beforeConnect(_ context.Context, _, address string, socket syscall.RawConn) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return err
 	}
 	target := to.Addr().Unmap()
 	if n.cfg.Security.loopbackOnly() && !target.IsLoopback() {
-		return needsAuth(address)
+		return authRequiredError(address)
 	}
 	if !canBind(n.source, target) {
 		return nil
@@ -98,16 +99,17 @@ func (n *Network) clientHandshake(ctx context.Context, c *conn, host string, p P
 		return Peer{}, err
 	}
 
-	// If the interrupt has started, it could still set a deadline after we have cleared it.
-	stopped := stop()
-	if !stopped {
+	// If ctx has just ended, interrupt may still be running. It could break the connection after we return it.
+	interrupted := !stop()
+	if interrupted {
 		return Peer{}, ctx.Err()
 	}
 	c.SetDeadline(time.Time{})
 	return peer, nil
 }
 
-// logDialError warns of errors that suggest a wrong configuration. The caller reports unreachable peers.
+// logDialError warns of errors that suggest a wrong configuration. It is silent about a peer that is merely
+// unreachable, because package membership logs that once per outage.
 func (n *Network) logDialError(address string, err error) {
 	var netErr *net.OpError
 	var rejected *RejectedError

@@ -17,7 +17,7 @@ const (
 	DefaultMaxConns = 256
 	// maxHandshakes limits accepted connections that have not authenticated yet.
 	maxHandshakes = 64
-	// handshakeTimeout limits the TCP connect, and then the handshake.
+	// handshakeTimeout limits a handshake. A dial gets the same time again for its TCP connect.
 	handshakeTimeout = 5 * time.Second
 	// warnInterval is how often a warning about one address is repeated.
 	warnInterval = 10 * time.Second
@@ -28,7 +28,7 @@ type Config struct {
 	Listen    string // host:port
 	Advertise string // host:port at which peers reach this node; the default is Listen
 	Security  Security
-	MaxConns  int          // limit on authenticated connections in both directions; 0 means DefaultMaxConns
+	MaxConns  int          // limit on authenticated connections, accepted plus dialed; 0 means DefaultMaxConns
 	Logger    *slog.Logger // optional
 }
 
@@ -39,7 +39,7 @@ type Network struct {
 	source   netip.Addr  // local address for Dial; if it is zero, the system chooses
 	creds    credentials // nil without TLS
 	log      *LogLimiter
-	timeout  time.Duration // of a handshake
+	timeout  time.Duration // handshakeTimeout, unless a test changes it
 	handler  Handler
 	conns    *connTable
 
@@ -52,10 +52,11 @@ type Network struct {
 type Handler struct {
 	// Introduce returns this node's identity for a handshake.
 	Introduce func() Peer
-	// Admit decides whether an authenticated peer may connect. The peer receives the text of an error.
+	// Admit decides whether an authenticated peer may connect. If it returns an error, the peer is
+	// rejected and receives the error's text.
 	Admit func(Purpose, Peer) error
-	// Handle serves accepted connections by purpose. A function owns its connection and must return when
-	// the connection is closed.
+	// Handle has one function per purpose, which serves an accepted connection. The function must close the
+	// connection when it is done, and must return if Network.Close closes it first.
 	Handle map[Purpose]func(net.Conn, Peer)
 }
 
@@ -65,7 +66,7 @@ func Listen(cfg Config) (*Network, error) {
 		return nil, errors.New("the limit on connections between peers must not be negative")
 	}
 	cfg.Logger = cmp.Or(cfg.Logger, slog.New(slog.DiscardHandler))
-	creds, err := cfg.Security.open(cfg.Listen, cfg.Advertise, cfg.Logger)
+	creds, err := cfg.Security.loadCredentials(cfg.Listen, cfg.Advertise, cfg.Logger)
 	if err != nil {
 		return nil, err
 	}
@@ -74,11 +75,11 @@ func Listen(cfg Config) (*Network, error) {
 		return nil, fmt.Errorf("listen for peers (--peer-listen): %w", err)
 	}
 
-	// The name localhost passed the check above, but it may resolve to any address.
+	// Security accepts the name localhost without resolving it, so check the address that was really bound.
 	bound := l.Addr().String()
 	if cfg.Security.loopbackOnly() && !isLoopback(bound) {
 		l.Close()
-		return nil, needsAuth(bound)
+		return nil, authRequiredError(bound)
 	}
 	if cfg.Advertise == "" {
 		cfg.Advertise = withBoundPort(cfg.Listen, l)

@@ -9,14 +9,14 @@ import (
 	"net/netip"
 )
 
-// Security selects how nodes authenticate each other. At most one kind may be set. The zero value means no
-// authentication, on loopback only.
+// Security selects how nodes authenticate each other. Set at most one of the PEM files, Secret and Plain. The zero
+// value means no authentication, and allows only loopback addresses.
 type Security struct {
 	// CertFile, KeyFile and CAFile are the PEM files for mutual TLS.
 	CertFile, KeyFile, CAFile string
 	// Secret is the cluster secret, at least 32 characters. White space is significant.
 	Secret []byte
-	// Plain allows plain, unauthenticated connections beyond loopback.
+	// Plain turns TLS and authentication off, even for peers on other machines.
 	Plain bool
 }
 
@@ -31,7 +31,7 @@ type credentials interface {
 // Check validates the settings for a node with these addresses (host:port; advertise may be empty). It does not
 // resolve names, so localhost is the only name that counts as loopback.
 func (s Security) Check(listen, advertise string) error {
-	_, err := s.open(listen, advertise, slog.New(slog.DiscardHandler))
+	_, err := s.loadCredentials(listen, advertise, slog.New(slog.DiscardHandler))
 	return err
 }
 
@@ -48,11 +48,11 @@ func (s Security) String() string {
 
 func (s Security) hasFiles() bool { return s.CertFile != "" || s.KeyFile != "" || s.CAFile != "" }
 
-// loopbackOnly reports whether no kind is selected, so that all peers must be on this machine.
-func (s Security) loopbackOnly() bool { return s.kinds() == 0 }
+// loopbackOnly reports whether s is the zero value, with which all peers must be on this machine.
+func (s Security) loopbackOnly() bool { return s.countSelected() == 0 }
 
-// kinds returns how many kinds of authentication are selected.
-func (s Security) kinds() int {
+// countSelected returns how many of mutual TLS, Secret and Plain are set.
+func (s Security) countSelected() int {
 	n := 0
 	for _, selected := range []bool{s.hasFiles(), s.Secret != nil, s.Plain} {
 		if selected {
@@ -62,13 +62,13 @@ func (s Security) kinds() int {
 	return n
 }
 
-// open validates the settings and returns the credentials, or nil for plain connections.
-func (s Security) open(listen, advertise string, log *slog.Logger) (credentials, error) {
+// loadCredentials validates the settings and returns the credentials, or nil if the node uses no TLS.
+func (s Security) loadCredentials(listen, advertise string, log *slog.Logger) (credentials, error) {
 	host, err := advertisedHost(listen, advertise)
 	if err != nil {
 		return nil, err
 	}
-	if s.kinds() > 1 {
+	if s.countSelected() > 1 {
 		return nil, errors.New("choose one of --peer-cert, --cluster-secret-file and --plain-peers")
 	}
 
@@ -80,9 +80,11 @@ func (s Security) open(listen, advertise string, log *slog.Logger) (credentials,
 	case s.Plain:
 		return nil, nil
 	}
+
+	// The operator has chosen nothing, so the node must not be reachable from other machines.
 	for _, address := range []string{listen, advertise} {
 		if address != "" && !isLoopback(address) {
-			return nil, needsAuth(address)
+			return nil, authRequiredError(address)
 		}
 	}
 	return nil, nil
@@ -124,7 +126,8 @@ func isLoopback(address string) bool {
 
 var errUnauthenticated = errors.New("remote peers must authenticate")
 
-func needsAuth(address string) error {
+// authRequiredError rejects a remote address for a node that is limited to loopback.
+func authRequiredError(address string) error {
 	return fmt.Errorf("%w, and %s is not a loopback address; set --cluster-secret-file, or --peer-cert, --peer-key and --peer-ca, "+
 		"or turn authentication off with --plain-peers", errUnauthenticated, address)
 }
