@@ -115,6 +115,11 @@ func (s *server) resolve(ctx context.Context) ([]string, error) {
 	}
 	host, port, _ := net.SplitHostPort(s.addr) // validated by newServers
 
+	// The resolver would drop the zone of a link-local address, such as fe80::1%eth0.
+	if ip, err := netip.ParseAddr(host); err == nil && ip.Zone() != "" {
+		return []string{s.addr}, nil
+	}
+
 	ctx, cancel := context.WithTimeout(ctx, resp.DialTimeout)
 	defer cancel()
 	ips, err := s.lookup(ctx, "ip", host)

@@ -51,6 +51,14 @@ func TestResolveStartsAfterFailedAddress(t *testing.T) {
 	}
 }
 
+func TestResolveKeepsZoneOfLinkLocalAddress(t *testing.T) {
+	servers, err := newServers(Config{Addrs: []string{"[fe80::1%eth0]:7360"}})
+	wantErr(t, err, nil)
+	targets, err := servers[0].resolve(t.Context())
+	wantErr(t, err, nil)
+	wantEqual(t, "targets", fmt.Sprint(targets), "[[fe80::1%eth0]:7360]")
+}
+
 // handshakeError serves one connection and returns the error that a TLS client gets.
 func handshakeError(t *testing.T, serve func(net.Conn), config *tls.Config) error {
 	t.Helper()
