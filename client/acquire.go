@@ -99,7 +99,7 @@ type acquisition struct {
 	client *Client
 
 	pending   bool  // the wait was withdrawn, but its outcome has not arrived yet
-	ownToken  int64 // of a grant that certainly belongs to this call, or 0
+	ownToken  int64 // the token of a grant that certainly belongs to this call, or 0
 	unguarded bool  // the work may start without a permit
 }
 

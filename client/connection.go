@@ -51,7 +51,7 @@ type call struct {
 // connection pipelines the commands of many goroutines on one socket, and checks the server's health.
 // It never reconnects and never resends.
 type connection struct {
-	addr     string // of the server, for errors
+	addr     string // the server's address, for error messages
 	socket   *resp.Conn
 	onPoll   func(reply any) // receives the replies to SEM.POLL
 	writable chan struct{}   // wakes the writer

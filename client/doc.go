@@ -27,7 +27,7 @@
 //
 // # Implementation
 //
-//	address.go      resolves and dials one server, and tells a rejection from an outage
+//	address.go      resolves and dials one server, and classifies the errors
 //	connection.go   pipelines commands on one socket, and checks its health
 //	failover.go     replaces a failed connection, and declares outages
 //	command.go      retries all commands other than SEM.ACQUIRE

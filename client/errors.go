@@ -109,7 +109,7 @@ func mayBeApplied(err error) bool {
 
 // NoPermitError reports that a request ended without a permit. It matches ErrNoPermit.
 type NoPermitError struct {
-	Name string // of the semaphore
+	Name string // the semaphore's name
 	// RetryAfter is how long a pause or the rate allows no grant. It is 0 if the server does not know
 	// when a retry makes sense.
 	RetryAfter time.Duration
@@ -141,7 +141,7 @@ var (
 
 // LostError reports that a permit ended before it was released.
 type LostError struct {
-	Name   string // of the semaphore
+	Name   string // the semaphore's name
 	Holder string
 	Token  int64
 	Reason error // wraps ErrNotHeld, ErrNotRenewed, ErrMaxHold or ErrClosed

@@ -46,7 +46,7 @@ type failover struct {
 //
 // Invariant: failure is nil if conn is set, and is not nil if outage is set.
 type failoverState struct {
-	index   int         // of the server in use, or the next one to try
+	index   int         // position in servers: the one in use, or the next one to try
 	conn    *connection // nil while searching
 	failure error       // why the search has not succeeded so far, or nil
 	outage  bool        // requests fail with failure
@@ -220,7 +220,7 @@ type retryLimit struct {
 // retries counts consecutive failures. The zero value has seen none.
 type retries struct {
 	count int
-	since time.Duration // of the first failure
+	since time.Duration // when the first failure happened
 }
 
 // recordFailure counts a failure, and reports whether it is time to give up.
@@ -236,7 +236,7 @@ func (r *retries) recordFailure(limit retryLimit) (exhausted bool) {
 // search goes through the servers in turn, and remembers why each one failed.
 type search struct {
 	failover *failover
-	index    int           // of the server to try next
+	index    int           // position in failover.servers of the one to try next
 	start    time.Duration // when the search began
 	failures int           // attempts so far
 	errs     []error       // the latest one of each server; nil if it has not been tried

@@ -19,7 +19,7 @@ type Info struct {
 	FencingRows int64 // that a fencing table needs
 	LastToken   int64
 
-	OldestWait time.Duration // of the first waiter; 0 if there is none
+	OldestWait time.Duration // how long the oldest waiter has waited; 0 if there is none
 	NextExpiry time.Duration // until the next lease expires, or Forever
 	NextStart  time.Duration // until the rate and the pause allow the next grant
 	Paused     time.Duration // until the pause ends

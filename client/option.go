@@ -106,7 +106,7 @@ func FailOpenDelay(d time.Duration) Option { return func(r *request) { r.failOpe
 
 // request holds the validated arguments of Acquire. It does not change after newRequest.
 type request struct {
-	name       string // of the semaphore
+	name       string // the semaphore's name
 	permits    int64
 	capacity   *int64        // nil if the semaphore must exist
 	timeout    time.Duration // the longest time in the queue, or Forever

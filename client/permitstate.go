@@ -18,7 +18,7 @@ type permitState struct {
 	grant   grant
 	outage  error // set for a FailOpen placeholder
 
-	ctx        context.Context // of the work
+	ctx        context.Context // the work runs under this context
 	cancel     context.CancelCauseFunc
 	lostSignal chan struct{} // closed when lost is set
 

@@ -29,9 +29,9 @@ type wait struct {
 	outcome  chan outcome  // has room for one
 
 	// The remaining fields are guarded by waits.mu until the outcome is delivered.
-	order      uint64        // of arrival, from 1; kept if the wait is added again
-	tag        string        // of the open attempt; empty unless the wait is in waits.sent
-	sentAt     time.Duration // of the latest attempt
+	order      uint64        // arrival number, from 1; kept if the wait is added again
+	tag        string        // identifies the open attempt; empty unless the wait is in waits.sent
+	sentAt     time.Duration // when the latest attempt was sent
 	lowered    time.Duration // the server's --max-wait if it shortened the latest attempt, or 0
 	extension  *time.Timer   // resends a shortened attempt; may be nil
 	retries    retries       // failures since the server last queued the request

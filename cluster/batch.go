@@ -21,12 +21,12 @@ type batch struct {
 	calls    []*call
 	first    uint64          // sequence number of the first request
 	requests int             // in all calls
-	size     int             // of the encoded calls when the batch was cut
+	size     int             // bytes in the encoded calls when the batch was cut
 	callers  forward.Callers // when the batch was cut
 	created  time.Duration
 
 	// These fields record its attempts.
-	term   uint64 // of the last leader that it was sent to
+	term   uint64 // the term in which it was last sent
 	copies int    // how often it was sent and not rejected
 }
 

@@ -24,11 +24,11 @@ const (
 type checksummer struct {
 	jobs chan checksumJob // capacity 1
 	last atomic.Pointer[membership.Checksum]
-	cost atomic.Int64 // of the last checksum, as a time.Duration
+	cost atomic.Int64 // how long the last checksum took, as a time.Duration
 }
 
 type checksumJob struct {
-	index    uint64 // of the last entry in the snapshot
+	index    uint64 // log index of the last entry in the snapshot
 	snapshot *fsm.Snapshot
 }
 

@@ -15,8 +15,8 @@ type clientSession struct {
 	// sent is how many of them were sent to the current leader. Invariant: those are outstanding[:sent].
 	sent int
 
-	term        uint64 // of the current leader; never decreases
-	appliedTerm uint64 // of the last entry that this node has applied
+	term        uint64 // the current leader's term; never decreases
+	appliedTerm uint64 // the term of the last entry that this node has applied
 }
 
 // add numbers the requests of a new batch, which becomes the last unsent one.

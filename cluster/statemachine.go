@@ -42,7 +42,7 @@ type stateMachine struct {
 
 	view       atomic.Pointer[stateView] // never nil
 	logBytes   atomic.Int64              // applied since the last snapshot
-	logEntries atomic.Int64              // likewise
+	logEntries atomic.Int64              // applied since the last snapshot
 }
 
 // stateView is an immutable summary of the state after an entry.

@@ -30,7 +30,7 @@ func Restore(r io.Reader) (*State, error) {
 type restorer struct {
 	src   *bufio.Reader
 	buf   bytes.Buffer // the result of the last read
-	sum   uint32       // of all bytes read
+	sum   uint32       // checksum of all bytes read
 	state *State
 }
 

@@ -20,7 +20,7 @@ import (
 
 // entryHeader is all of an entry except its version and its batches.
 type entryHeader struct {
-	term    uint64          `msg:"1"` // of the leader that built the entry
+	term    uint64          `msg:"1"` // the term in which the leader built the entry
 	clock   Time            `msg:"2"`
 	wall    int64           `msg:"3"` // Unix microseconds
 	changes []sessionChange `msg:"4"`
@@ -30,8 +30,8 @@ type entryHeader struct {
 // TermStart is a leader's first command, repeated after any failed entry. It connects the leader's process like
 // Entry.Connect, and does not advance the clock.
 type TermStart struct {
-	Version int           `msg:"-"` // the entry has it
-	Term    uint64        `msg:"-"` // likewise
+	Version int           `msg:"-"` // not encoded here; copied from the entry's version
+	Term    uint64        `msg:"-"` // not encoded here; copied from entryHeader.term
 	Node    string        `msg:"1"`
 	Process uint64        `msg:"2"`
 	Grace   time.Duration `msg:"3"`
@@ -47,7 +47,7 @@ type sessionChange struct {
 
 // BatchHeader describes a batch. The leader copies batches into entries unchanged.
 type BatchHeader struct {
-	Process  uint64 `msg:"1"` // of the node
+	Process  uint64 `msg:"1"` // the process that sent the batch
 	First    uint64 `msg:"2"` // sequence number of the first request: the i-th has the ticket {Process, First+i}
 	Requests int    `msg:"3"`
 }
@@ -55,7 +55,7 @@ type BatchHeader struct {
 // batchMessage precedes the requests of a batch.
 type batchMessage struct {
 	BatchHeader `msg:",flatten"`
-	limits      semaphore.Limits `msg:"4"` // of the node
+	limits      semaphore.Limits `msg:"4"` // as configured on the node that sent the batch
 }
 
 // Requests and replies (request.go, reply.go).
@@ -87,7 +87,7 @@ type requestMessage struct {
 type CancelWait struct {
 	Key          string           `msg:"1"`
 	Holder       string           `msg:"2"`
-	Ticket       semaphore.Ticket `msg:"3"` // of the Acquire
+	Ticket       semaphore.Ticket `msg:"3"` // identifies the Acquire
 	KeepPosition bool             `msg:"4"` // the holder becomes absent; see semaphore.Waiting.HangUp
 }
 
@@ -96,7 +96,7 @@ type CancelWait struct {
 type Revoke struct {
 	Key     string           `msg:"1"`
 	Holder  string           `msg:"2"`
-	Ticket  semaphore.Ticket `msg:"3"` // of the Acquire
+	Ticket  semaphore.Ticket `msg:"3"` // identifies the Acquire
 	Arrival uint64           `msg:"4"` // Grant.Arrival if the holder becomes absent, otherwise 0
 }
 
@@ -108,7 +108,7 @@ type Revoke struct {
 // except that a request with a generated holder ID starts again.
 type Resume struct {
 	semaphore.Acquire `msg:"1"`
-	Ticket            semaphore.Ticket `msg:"2"` // of the Acquire
+	Ticket            semaphore.Ticket `msg:"2"` // identifies the Acquire
 }
 
 // Noop does nothing and has a nil reply. A node resends an abandoned request as a Noop under the same number.
@@ -245,7 +245,7 @@ type counters struct {
 // quarantined holds the slots of an expired grant until QUARANTINE is over.
 type quarantined struct {
 	until Time              `msg:"1"`
-	token int64             `msg:"2"` // of the grant
+	token int64             `msg:"2"` // the expired grant's token
 	slots []semaphore.Range `msg:"3"`
 	group string            `msg:"4"` // is charged for the permits until then
 }

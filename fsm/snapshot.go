@@ -73,7 +73,7 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 type snapshotWriter struct {
 	w       io.Writer
 	buf     []byte
-	sum     uint32 // of the bytes before buf
+	sum     uint32 // checksum of the bytes before buf
 	written int64
 	err     error
 }

@@ -42,14 +42,14 @@ type State struct {
 
 	// Valid only during Apply.
 
-	wall        int64                     // of the entry, in Unix microseconds
+	wall        int64                     // the entry's wall clock, in Unix microseconds
 	swept       int                       // counts toward sweepLimit
 	wanted      func(process uint64) bool // the argument of Apply
 	events      []Event                   // for Result.Events
 	expired     []semaphore.Expiry        // for Result.Expired
-	limits      semaphore.Limits          // of the current batch
+	limits      semaphore.Limits          // the limits that the current batch carries
 	wantReplies bool                      // whether the current batch is wanted
-	ticket      semaphore.Ticket          // of the current request
+	ticket      semaphore.Ticket          // identifies the current request
 }
 
 // New returns an empty state with the clock at 0.

@@ -15,7 +15,7 @@ const cleanupShare = script.MaxOps / 2
 //   - A Leave must not pass its own Acquire when that is sent again (worker.requeue).
 type cleanupQueue struct {
 	byHolder map[string][]*op // oldest first; Invariant: no list is empty
-	count    int              // of ops
+	count    int              // number of ops in byHolder
 	// turns has the holder of each pushed op, oldest first. An entry stays behind if its op is removed out of turn.
 	turns []string
 }

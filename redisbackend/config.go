@@ -15,7 +15,7 @@ import (
 type Config struct {
 	// Redis holds the connection options. The engine sets the library, the channel and the logger.
 	Redis   conn.Options
-	Prefix  string // of all keys and channels
+	Prefix  string // starts the names of all keys and channels
 	HashTag script.Tagging
 	Limits  semaphore.Limits
 	// Hold is how long a request without WAIT is retried while Redis is unavailable.

@@ -80,7 +80,7 @@ func Open(cfg Config) (*Engine, error) {
 func (e *Engine) Do(requests []semaphore.Request) []semaphore.Reply {
 	replies := make([]semaphore.Reply, len(requests))
 	began := time.Now()
-	first := 0 // of the requests that have not been executed
+	first := 0 // index of the first request that has not been executed
 	for i, request := range requests {
 		scan, isScan := request.(semaphore.Scan)
 		if !isScan {

@@ -36,7 +36,7 @@ type wait struct {
 
 	queued  bool   // it is in Redis's queue, rather than pending or in flight
 	arrival uint64 // orders it in that queue
-	token   int64  // of the grant that the client received
+	token   int64  // the fencing token that the client received
 
 	leftAt   time.Time // when a Leave was added for it
 	leaveErr error     // what the client gets once that Leave is executed

@@ -39,9 +39,9 @@ const (
 // that arrive meanwhile go into the next call. It has no goroutine: clients, timers and the connection drive it.
 type worker struct {
 	env        *env
-	name       string       // of the semaphore
+	name       string       // the semaphore's name
 	routingKey string       // a Redis key of the semaphore
-	timeouts   timers.Queue // of the waits
+	timeouts   timers.Queue // ends each wait when its WAIT has passed
 
 	// mu guards the fields below and all ops. Methods expect it to be held, unless they lock it.
 	mu sync.Mutex
@@ -62,7 +62,7 @@ type worker struct {
 
 	session      *script.Session
 	call         script.Call // the current or the last one
-	sentAt       time.Time   // of call's latest attempt
+	sentAt       time.Time   // when call was last sent
 	acknowledged uint64      // the number of the last answered call
 	backlogAt    time.Time   // when a call last had no room for all of cleanup
 

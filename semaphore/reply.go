@@ -52,7 +52,7 @@ type Grant struct {
 	Slots    []Range       // ascending; empty if the permits have no slots
 	Lease    time.Duration // remaining time, or Persist
 	Replayed bool          // the holder already had this grant
-	Ticket   Ticket        // of the request that this grant answers
+	Ticket   Ticket        // identifies the request that this grant answers
 	// Arrival orders the request among the other waiters, and is 0 if it did not wait. It is private to the
 	// backend, which needs it in Revoke to keep the holder's position.
 	Arrival uint64
@@ -85,7 +85,7 @@ type Info struct {
 	Holders         int64
 	Waiters         int64
 	LostNodeWaiters int64            // waiters whose node was lost
-	OldestWait      time.Duration    // of the waiter that arrived first; 0 if the queue is empty
+	OldestWait      time.Duration    // how long the oldest waiter has waited; 0 if the queue is empty
 	NextExpiry      OptionalDuration // until the next lease expires, if any does
 	NextStart       time.Duration    // until the rate and the pause allow the next grant; 0 if they do now
 	Paused          time.Duration    // until the pause ends; 0 if there is none
@@ -115,7 +115,7 @@ type HolderRow struct {
 	Token     int64
 	Slot      int64
 	Permits   int64
-	Remaining time.Duration // of the lease; Persist: never expires
+	Remaining time.Duration // until the lease expires, or Persist
 	Held      time.Duration // since the grant
 	Label     string
 	Group     string

@@ -40,7 +40,9 @@ type Acquire struct {
 
 	Label    string // shown in listings: the client's LABEL, or its name and address
 	NewToken bool   // reissue an existing grant with a new token and lease (FRESH)
-	// Owner tells a retry from another process that uses the same Holder. If it is set, and the holder waits or
+	// Owner distinguishes a retry from the request of another process that uses the same Holder.
+	//
+	// If it is set, and the holder waits or
 	// holds with another owner or none, the request gets ErrHolderInUse, unless it has NewToken. A wait or grant
 	// has the owner of the request that created, superseded or reissued it. No reply reveals it.
 	Owner string

@@ -9,7 +9,7 @@ type argSpec struct {
 	keyword  string // precedes the value, as in "WAIT ms"
 	optional bool
 	multiple bool
-	children []argSpec // of a block or oneof
+	children []argSpec // the arguments inside a block or oneof
 }
 
 // parseUsage parses a usage line such as "key [LEASE ms | PERSIST] [id...]". Upper-case words are keywords, and

@@ -36,7 +36,7 @@ type shard struct {
 type shardNode struct {
 	Member
 	id   string // Member.ID, padded
-	host string // of the client address
+	host string // the host in the client address
 	port int
 }
 

@@ -22,8 +22,8 @@ func transactionCommands() []*command {
 // transaction holds the commands between MULTI and EXEC.
 type transaction struct {
 	commands [][][]byte // each as the reader returned it
-	bytes    int        // of all arguments
-	rows     int        // that the listings may return
+	bytes    int        // total size of all arguments
+	rows     int        // how many rows the listings may return
 	failed   bool       // a command was rejected, so EXEC fails
 }
 

@@ -57,7 +57,7 @@ func nodeRow(fields client.Fields) row {
 }
 
 type nodeAddOptions struct {
-	address string // of the peer port
+	address string // the new node's peer address
 }
 
 func newNodeAddCommand(a *app) *cobra.Command {

@@ -97,7 +97,7 @@ func (out *printer) printNegative(status int, o object, message string) error {
 
 // listing prints items as a table, or as a stream of JSON objects.
 type listing[T any] struct {
-	header row            // of the table
+	header row            // the table's column titles
 	empty  string         // printed on stderr instead of an empty table
 	sorted bool           // sort the table by its first column, which must be a string
 	row    func(T) row    // formats an item for the table; called in the order of the items

@@ -19,7 +19,7 @@ import (
 
 const (
 	defaultPeerListen = "127.0.0.1:7361"
-	maxSecretBytes    = 4096 // of a password or a cluster secret
+	maxSecretBytes    = 4096 // limits a password or a cluster secret
 )
 
 // config holds all settings. flags.go describes them.

@@ -19,9 +19,9 @@ type Watcher struct {
 	apply func(contents [][]byte) error
 
 	mu         sync.Mutex // also held during apply
-	applied    hash       // of the contents in effect
-	lastSeen   hash       // by the previous Poll
-	lastFailed hash       // of the contents whose error was reported
+	applied    hash       // the contents in effect
+	lastSeen   hash       // the contents that the previous Poll saw
+	lastFailed hash       // the contents whose error was reported
 }
 
 type hash [sha256.Size]byte

@@ -22,7 +22,7 @@ type connLimit struct {
 	// Invariant: each of them is in exactly one of the two lists.
 	evictable map[net.Conn]*trackedConn
 	anonymous list.List // of net.Conn, least recently used first
-	loggedIn  list.List // likewise
+	loggedIn  list.List // of net.Conn, least recently used first
 	// pinned counts the long polls.
 	// Invariant: pinned <= limit/2, and pinned + len(evictable) <= limit.
 	pinned int

@@ -65,8 +65,8 @@ type Server struct {
 
 	conns            *connLimit
 	cache            cache
-	scrapes          limiter // of /metrics, with a login
-	anonymousScrapes limiter // of /metrics, without one
+	scrapes          limiter // limits requests for /metrics with a login
+	anonymousScrapes limiter // limits requests for /metrics without a login
 }
 
 // New returns a server. Probes and metrics work at once, and the API after Attach.

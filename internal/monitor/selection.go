@@ -16,7 +16,7 @@ const scanBudget = 5000
 // no gaps. Any goroutine may call find. The other methods belong to Monitor.ServeScrapes.
 type selection struct {
 	patterns []*glob.Glob // if empty, every key matches
-	limit    int          // of len(list)
+	limit    int          // the maximum length of list
 
 	// Invariant: list and byKey have the same elements.
 	list  []*series // in the order of discovery

@@ -48,6 +48,6 @@ func parallelCases() []testCase {
 
 // Bounds are the largest values that a backend supports.
 type Bounds struct {
-	Capacity int64 // of a semaphore
-	Permits  int64 // of a grant
+	Capacity int64 // the largest capacity of a semaphore
+	Permits  int64 // the most permits in one grant
 }

@@ -96,8 +96,8 @@ func inline(e *gen.Elem, public *parse.FileSet) {
 	}
 }
 
-// omitEmptyFields leaves zero fields out of a struct. Slices are always written, because msgp would tell nil from
-// empty, and equal states must have equal bytes.
+// omitEmptyFields leaves zero fields out of a struct. Slices are always written, because msgp would encode nil
+// and empty differently, and equal states must have equal bytes.
 func omitEmptyFields(e gen.Elem) {
 	s, ok := e.(*gen.Struct)
 	if !ok {

@@ -75,8 +75,8 @@ type batch struct {
 
 // Backlog describes what waits to be proposed.
 type Backlog struct {
-	Requests       int  // of all followers
-	Connections    int  // of the clients that have sent those requests
+	Requests       int  // summed over all followers
+	Connections    int  // client connections that have sent those requests
 	SessionChanges bool // a process has connected or is gone
 }
 

@@ -116,7 +116,7 @@ func TestLeaderRejectsDuplicateOfMember(t *testing.T) {
 		duplicate := s.clone(n[1])
 		s.listen(duplicate)
 		s.must(duplicate.client.join(s.Context(), n[0].listen, rejoinTimeout))
-		equal(s, "stop reason", codeOf(duplicate.self.stopped()), errDuplicate)
+		equal(s, "stop reason", codeOf(duplicate.self.stopError()), errDuplicate)
 	})
 }
 

@@ -161,8 +161,8 @@ func (n *localNode) stop(reason error) {
 	}
 }
 
-// stopped returns the reason passed to stop, or nil.
-func (n *localNode) stopped() error {
+// stopError returns the reason passed to stop, or nil.
+func (n *localNode) stopError() error {
 	if reason := n.stopReason.Load(); reason != nil {
 		return *reason
 	}

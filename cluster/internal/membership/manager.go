@@ -66,7 +66,7 @@ func (m *Manager) Preflight() error {
 			return err
 		}
 	}
-	return m.self.stopped() // set if probeAll has found a copy
+	return m.self.stopError() // set if probeAll has found a copy
 }
 
 // Start starts the background work. It must be called at most once.
@@ -135,7 +135,7 @@ func (m *Manager) refreshLoop(file *memberFile) {
 }
 
 // running reports whether the background work should go on.
-func (m *Manager) running() bool { return m.ctx.Err() == nil && m.self.stopped() == nil }
+func (m *Manager) running() bool { return m.ctx.Err() == nil && m.self.stopError() == nil }
 
 // sleepJittered waits for d ± 50%, so that nodes do not act in lockstep. It returns early if ctx ends.
 func sleepJittered(ctx context.Context, d time.Duration) {

@@ -110,7 +110,7 @@ func TestSingleNodeSurvivesBriefJoinMismatches(t *testing.T) {
 			s.start(other)
 			s.waitFor("the mismatch", func() bool { return a.log.Count("belongs to another cluster") > i })
 			s.stop(other)
-			s.must(a.self.stopped())
+			s.must(a.self.stopError())
 		}
 	})
 }

@@ -95,7 +95,7 @@ func (m *Manager) Checksums() map[string]Checksum {
 // Ready returns nil if the node can serve requests, and otherwise the reason. The caller sets hasLeader if
 // this node leads or can forward requests to the leader.
 func (m *Manager) Ready(hasLeader bool) error {
-	if err := m.self.stopped(); err != nil {
+	if err := m.self.stopError(); err != nil {
 		return err
 	}
 	if hasLeader {

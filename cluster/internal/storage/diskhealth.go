@@ -34,7 +34,7 @@ type diskHealth struct {
 
 	mu      sync.Mutex
 	started [numDiskOps]time.Time // zero unless a write is in progress
-	result  [numDiskOps]error     // of the last write that has finished
+	result  [numDiskOps]error     // the error of the last finished write, or nil
 
 	// logMu guards the fields below. It is separate from mu, because the logger may write to the stalled disk.
 	logMu       sync.Mutex

@@ -1,7 +1,7 @@
 package storage
 
-// The integrity check tells a torn write from damage. A torn write was never acknowledged, and the node
-// must start, or one power cut would stop the whole cluster. Damage loses acknowledged entries, and the
+// The integrity check distinguishes a torn write from damage. A torn write was never acknowledged, and the
+// node must start, or one power cut would stop the whole cluster. Damage loses acknowledged entries, and the
 // node must not start, or it could grant a permit twice or elect a leader that lacks them.
 //
 // After a power cut, any subset of the pages of the last write may be on disk, mixed with remains of

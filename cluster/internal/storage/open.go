@@ -31,7 +31,7 @@ func Open(opts Options) (_ *Store, err error) {
 	defer debug.SetPanicOnFault(previous)
 	defer func() {
 		if p := recover(); p != nil {
-			err = damaged(opts.Dir, fmt.Errorf("unreadable database file: %v", p))
+			err = withRepairAdvice(opts.Dir, fmt.Errorf("unreadable database file: %v", p))
 		}
 		if err != nil {
 			err = errors.Join(err, s.Close())
@@ -45,7 +45,7 @@ func Open(opts Options) (_ *Store, err error) {
 	// The stable store comes first, because it holds the directory's lock.
 	stable, err := openStable(opts.Dir)
 	if err != nil {
-		return nil, damaged(opts.Dir, err)
+		return nil, withRepairAdvice(opts.Dir, err)
 	}
 	s.files = append(s.files, stable)
 
@@ -62,9 +62,9 @@ func Open(opts Options) (_ *Store, err error) {
 	return s, nil
 }
 
-// damaged adds advice to an error from reading the directory. Errors that say nothing about the data,
+// withRepairAdvice adds advice to an error from reading the directory. Errors that say nothing about the data,
 // such as a missing permission, are returned unchanged.
-func damaged(dir string, err error) error {
+func withRepairAdvice(dir string, err error) error {
 	if errors.Is(err, errLocked) {
 		return err
 	}
@@ -86,7 +86,7 @@ func prepareDir(opts Options) error {
 	if id.ID != "" {
 		// The stable store is created before the identity, so it must exist.
 		if err := requireFile(filepath.Join(opts.Dir, stableFile)); err != nil {
-			return damaged(opts.Dir, err)
+			return withRepairAdvice(opts.Dir, err)
 		}
 		return nil
 	}
@@ -152,7 +152,7 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	}
 	snapshot, err := usableSnapshot(snapshots)
 	if err != nil {
-		return damaged(s.dir, err)
+		return withRepairAdvice(s.dir, err)
 	}
 
 	files := &segmentFS{
@@ -166,7 +166,7 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	// Verify first, so that a damaged directory is left as it is.
 	scan, err := s.verify(stable, list, snapshot)
 	if err != nil {
-		return damaged(s.dir, err)
+		return withRepairAdvice(s.dir, err)
 	}
 	if scan.tail.tornBytes > 0 && opts.Logger != nil {
 		opts.Logger.Warn("discarding an incomplete write at the end of the log; this is normal after a power cut",

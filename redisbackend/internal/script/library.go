@@ -12,7 +12,7 @@ import (
 // Limits of Redis mode, where every permit is an element of a List or ZSET.
 const (
 	MaxCapacity = 100_000
-	MaxPermits  = 1000 // of one grant
+	MaxPermits  = 1000 // per grant
 )
 
 //go:embed *.lua

@@ -38,7 +38,7 @@ type Reply struct {
 type Result struct {
 	semaphore.Reply
 	Event  bool
-	Ticket uint64 // of the waiter, in an event
+	Ticket uint64 // in an event, identifies the waiter
 }
 
 type (

@@ -68,7 +68,7 @@ func (c Config) capacity() int64 {
 type run struct {
 	Config
 	target   target
-	prefix   string // of all keys and holder IDs
+	prefix   string // starts all keys and holder IDs
 	addrs    []string
 	dialers  []resp.Dialer // per address
 	keys     []string      // the names of the semaphores

@@ -17,8 +17,8 @@ type worker struct {
 	gauge   *gauge
 	server  int           // index into addrs
 	period  time.Duration // between batches; 0 without a rate
-	due     time.Time     // of the next batch
-	holders []string      // of the current batch
+	due     time.Time     // when to send the next batch
+	holders []string      // the holder IDs in the current batch
 	sample  sample
 }
 

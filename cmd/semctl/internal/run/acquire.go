@@ -74,8 +74,8 @@ func (r *Runner) reportOutage(err error) {
 // progress reports the queue position during Acquire.
 type progress struct {
 	*Runner
-	start    time.Time // of the wait
-	next     time.Time // of the next report, unless there is a status line
+	start    time.Time // when the wait began
+	next     time.Time // when the next report is due, unless there is a status line
 	position int64     // as last printed
 	disabled bool      // by --quiet, or because the user may not inspect the queue
 }

@@ -11,7 +11,7 @@ import (
 
 // job is a running command and its process group. It is not safe for concurrent use.
 type job struct {
-	pid      int       // of the command, and also the ID of the group
+	pid      int       // the command's process ID, which is also the ID of the group
 	exitedAt time.Time // zero while the command runs
 	status   int       // the exit status, as a shell would report it
 

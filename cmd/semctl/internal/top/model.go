@@ -60,9 +60,9 @@ type model struct {
 	cfg    Config
 	client *client.Client
 
-	snapshot   snapshot // of the latest successful refresh
-	err        error    // of the latest refresh
-	generation int      // of the latest refresh; messages of earlier ones are ignored
+	snapshot   snapshot // the result of the latest successful refresh
+	err        error    // why the latest refresh failed, or nil
+	generation int      // numbers the latest refresh; messages of earlier ones are ignored
 	paused     bool
 
 	location location
