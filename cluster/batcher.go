@@ -11,8 +11,8 @@ import (
 )
 
 const (
-	// maxInFlight limits the entries in flight, or a follower's batches. The second keeps the disk busy while
-	// the first is applied. More would only make batches smaller.
+	// maxInFlight limits a leader's entries in flight, and a follower's batches. With two, one is flushed while
+	// the other is applied. More would only make batches smaller.
 	maxInFlight = 2
 	// fullBatch is the number of requests that justifies a second entry in flight. Fewer are served as fast,
 	// and more cheaply, if they wait for the first entry.

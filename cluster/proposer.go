@@ -16,7 +16,8 @@ import (
 
 const (
 	// A tick is an entry without requests. It advances the state machine's clock, so that leases and waits
-	// expire. The maximum applies while anything has a deadline, and limits how far a restart extends a lease.
+	// expire. While any deadline exists, the leader ticks at least every maxTickInterval. A restart resumes the
+	// clock from the last entry, so this limits how far it extends a lease.
 	minTickInterval = 5 * time.Millisecond
 	maxTickInterval = time.Second
 	// leaderPoll is how often a follower checks whether it has become the leader.
@@ -30,11 +31,11 @@ type raftLog interface {
 	CurrentTerm() uint64
 }
 
-// leadership starts when the leader has applied its own TermStart entry, and so all earlier entries (the no-op
-// entry of Raft thesis 6.4).
+// leadership is a period in which this node may propose entries. It starts when the leader has applied its own
+// TermStart entry, and so all earlier entries (the no-op entry of Raft thesis 6.4).
 type leadership struct {
 	term  uint64
-	clock clockReading // from which the cluster's clock continues
+	clock clockReading // the cluster's clock continues from this reading
 	left  bool         // the disconnect of this process was proposed
 }
 
@@ -53,7 +54,7 @@ type proposer struct {
 	view      func() *stateView
 	version   func() int    // newest entry version that all members support
 	grace     time.Duration // see Config.WaiterGrace
-	timeout   time.Duration // for Raft to accept an entry
+	timeout   time.Duration // how long Raft may take to accept an entry
 	metrics   *Metrics
 	log       *slog.Logger
 	wakeCh    chan struct{} // capacity 1
@@ -64,7 +65,7 @@ type proposer struct {
 	// Invariant: no other entry is proposed unless it is set and of the current term.
 	lead     atomic.Pointer[leadership]
 	starting atomic.Bool   // a TermStart entry is in flight
-	lastTerm atomic.Uint64 // in which this node led
+	lastTerm atomic.Uint64 // the last term in which this node led
 	leaving  atomic.Bool   // the node is shutting down, so its process must be disconnected
 	futures  atomic.Int64  // how many of Raft's futures are unresolved
 
@@ -135,8 +136,8 @@ func (p *proposer) startOver() {
 	}
 }
 
-// leadership returns nil unless this node leads. The answer can be out of date at once; then Raft rejects the
-// next entry, or the state machine finds it stale.
+// leadership returns nil unless this node leads. The node can be deposed right after the check. That is safe,
+// because Raft then rejects the next entry, or the state machine ignores it as stale.
 func (p *proposer) leadership() *leadership {
 	lead := p.lead.Load()
 	if lead == nil || p.raft.State() != raft.Leader || p.raft.CurrentTerm() != lead.term {
@@ -251,7 +252,7 @@ func (p *proposer) apply(entry raft.Log, done func(entryResult, error)) {
 		switch {
 		case result.stale: // committed in a later term, and so without effect
 			err = raft.ErrNotLeader
-		case err == nil && !applied: // see stateMachine.incomplete
+		case err == nil && !applied: // the node closed before the entry was flushed
 			err = raft.ErrRaftShutdown
 		}
 		p.metrics.lostNodes.Add(float64(result.disconnected))

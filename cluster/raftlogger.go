@@ -28,7 +28,7 @@ func raftLogger(log *slog.Logger) hclog.Logger {
 // repeatInterval limits how often a message appears above debug level. Raft logs every failed retry.
 const repeatInterval = 5 * time.Second
 
-// slogSink forwards all messages, and lowers those to debug level that need no action from an operator.
+// slogSink forwards all messages, at debug level if they need no action from an operator.
 type slogSink struct {
 	log        *slog.Logger
 	mu         sync.Mutex

@@ -67,7 +67,8 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 		return err
 	}
 
-	// The flag may be left over from an earlier start. But an interrupted recovery is always repeated.
+	// --recover-single may be left over from an earlier start, so check that a recovery is needed. Skip the checks if
+	// the last recovery was interrupted, because it must be finished.
 	id := n.store.Identity.Get()
 	if !id.Recovering {
 		if onlyMember(members, cfg.LocalID) {
@@ -79,7 +80,7 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 		}
 	}
 
-	// The recovery leaves its state machine unusable, so it gets one of its own.
+	// raft.RecoverCluster leaves the state machine unusable, so give it that of a throwaway node.
 	scratch := &Node{cfg: n.cfg, id: n.id, store: n.store}
 	scratch.buildRequestPath(n.membership)
 	replay := recoveryFSM{stateMachine: scratch.stateMachine, log: n.store.Log}

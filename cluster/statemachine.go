@@ -59,10 +59,10 @@ type stateView struct {
 // entryResult is what Raft's future returns to the proposer.
 type entryResult struct {
 	stale        bool // the entry was built for another term and changed nothing
-	disconnected int  // processes
+	disconnected int  // how many processes the entry has disconnected
 
 	// For a TermStart entry:
-	clock    clockReading  // from which the new leader continues
+	clock    clockReading  // the new leader continues the cluster's clock from this reading
 	sessions []fsm.Session // the processes that the new leader must hear from
 }
 
@@ -147,7 +147,7 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	return response
 }
 
-// wantsReplies reports whether this node delivers the replies for a process. The others are not computed.
+// wantsReplies reports whether this node delivers the replies for a process. It does not compute other replies.
 func (m *stateMachine) wantsReplies(process uint64) bool {
 	return process == m.process || m.followers.Wants(process)
 }
@@ -178,8 +178,8 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	return snapshot{m.state.Snapshot(), m.metrics}, nil
 }
 
-// Restore implements raft.FSM. It drops the old state first, so that two states are never in memory, and
-// therefore cannot survive an error. The snapshot store has verified the checksum by then.
+// Restore implements raft.FSM. It drops the old state first, so that two states are never in memory. An error is
+// therefore fatal, but it is unlikely: the snapshot store has already verified the checksum.
 func (m *stateMachine) Restore(r io.ReadCloser) error {
 	defer r.Close()
 	m.state = nil

@@ -21,7 +21,7 @@ type waiter struct {
 	ticket   semaphore.Ticket
 	waiting  semaphore.Waiting // the client's handle
 	deadline time.Duration     // end of its WAIT
-	timer    *timers.Timer     // for the next step if no event arrives: timeOut, then abandon
+	timer    *timers.Timer     // calls timeOut and later abandon, unless an event ends the wait first
 
 	// These conditions are independent of each other.
 	canceled  bool // a CancelWait was submitted
@@ -29,7 +29,8 @@ type waiter struct {
 	resuming  bool // a Resume is outstanding, and its reply replaces any event
 }
 
-// departure is how far a node that shuts down has come in disconnecting its process.
+// departure tracks one step of a shutdown: the node asks the leader to disconnect its process, so that its waiters
+// keep their positions.
 type departure int
 
 const (
@@ -50,13 +51,13 @@ type waiters struct {
 
 	mu sync.Mutex
 	// byTicket has the waits that the state machine has not ended, by ticket number.
-	// Invariant: the client of such a waiter has its reply if and only if the waiter is abandoned.
+	// Invariant: the client of such a waiter is still waiting for its reply, unless the waiter is abandoned.
 	byTicket  map[uint64]*waiter
 	revokes   map[*timers.Timer]struct{} // scheduled by revokeLater
 	departure departure
 	closed    bool
-	// patientUntil is the earliest time at which an overdue wait is abandoned; see backlogSeen.
-	patientUntil time.Duration
+	// abandonNotBefore is the earliest time at which an overdue wait is abandoned; see backlogSeen.
+	abandonNotBefore time.Duration
 }
 
 func newWaiters(cfg Config, submit func(semaphore.Request), leave func()) *waiters {
@@ -140,8 +141,8 @@ func (ws *waiters) timeOut(w *waiter) {
 
 // abandon answers the client with UNCERTAIN. The waiter stays registered, because it may still get a grant.
 func (ws *waiters) abandon(w *waiter) {
-	if ws.now() < ws.patientUntil {
-		ws.schedule(w, ws.patientUntil, (*waiters).abandon)
+	if ws.now() < ws.abandonNotBefore {
+		ws.schedule(w, ws.abandonNotBefore, (*waiters).abandon)
 		return
 	}
 
@@ -150,12 +151,12 @@ func (ws *waiters) abandon(w *waiter) {
 	w.waiting.Finish(semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)})
 }
 
-// backlogSeen records that an entry has left expired deadlines for the next one. An overdue wait is then likely to be
-// among them, so its client does not get UNCERTAIN for as long as such entries keep coming.
+// backlogSeen records that more deadlines were due than one entry could process. The cluster works, and an overdue
+// wait is probably just in that backlog. So no client gets UNCERTAIN until the backlog is gone.
 func (ws *waiters) backlogSeen() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.patientUntil = ws.now() + uncertainAfter
+	ws.abandonNotBefore = ws.now() + uncertainAfter
 }
 
 // detach ends a wait because the node shuts down. Disconnecting the process keeps the positions of all its
@@ -198,8 +199,8 @@ func (ws *waiters) finish(w *waiter, reply semaphore.Reply) {
 // waiterFilter selects waiters by their request and ticket.
 type waiterFilter func(semaphore.Acquire, semaphore.Ticket) bool
 
-// resume submits a Resume for each waiter that will get no event: the leader has declared this process lost,
-// or a snapshot has replaced the entry with the event.
+// resume submits a Resume for each waiter that will get no event. That happens when the leader has declared this
+// process lost, or when this node has installed a snapshot instead of applying the entry that ended the wait.
 func (ws *waiters) resume(expectsEvent waiterFilter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -265,7 +266,7 @@ func (ws *waiters) revokeLaterLocked(key string, g *semaphore.Grant) {
 	if ws.closed {
 		return
 	}
-	if g.Replayed { // the holder may know it from an earlier reply
+	if g.Replayed { // an earlier reply may have delivered this grant, so the holder may be using it
 		return
 	}
 
