@@ -29,8 +29,8 @@ func (w *worker) Args(now int64) []any {
 	w.call.Ops = w.call.Ops[:0]
 	for _, o := range w.inFlight {
 		if o.finished {
-			// It must not take effect long after its client was answered. It keeps its index, because a stored
-			// reply has a result for it.
+			// Its client has been answered, so the op must not take effect any more. Send it empty instead of
+			// removing it, because Redis may replay a stored reply that has a result at its index.
 			o.Request = nil
 		} else if o.wait != nil {
 			o.Waited = w.sentAt.Sub(o.wait.began)
@@ -54,8 +54,8 @@ func (w *worker) startCall() {
 	}
 }
 
-// takeOps moves the ops of the next call to inFlight. The cleanup goes first, so that a client sees its effect unless
-// there is a backlog.
+// takeOps moves the ops of the next call to inFlight. Cleanup ops go first, so that later requests see their effect.
+// If not all ops fit, cleanup ops are still guaranteed cleanupShare of the call.
 func (w *worker) takeOps() {
 	roomForCleanup := max(cleanupShare, script.MaxOps-len(w.pending))
 	for len(w.inFlight) < roomForCleanup && w.cleanup.len() > 0 {
@@ -131,7 +131,8 @@ func (w *worker) handleFailure(err error) {
 		w.endCall(0)
 	}
 
-	// This does not count as a failure yet, because the other function can still release and renew.
+	// Redis is out of memory. Retry at once with the function that may run in that state, and can still release and
+	// renew. The call counts as failed only if that fails too.
 	if isOutOfMemory(err) && !w.call.OutOfMemory {
 		w.call.OutOfMemory = true
 		w.callWanted = true
@@ -183,7 +184,8 @@ func (w *worker) handleReply(reply *script.Reply) {
 		}
 	}
 	if executed < len(w.inFlight) {
-		// If expiry has used up the budget ahead of a Reconcile, its result is to include these permits.
+		// Redis ran out of its budget for one call, possibly by expiring leases. If the next op is a Reconcile, its
+		// result must count the permits of those leases.
 		w.inFlight[executed].reclaimed += semaphore.Number(reply.Reclaimed)
 	}
 	w.endCall(executed)
@@ -200,8 +202,8 @@ func (w *worker) handleReply(reply *script.Reply) {
 	}
 }
 
-// scheduleNextCall arranges a call that the queue needs before the next heartbeat, even if its waiters belong to other
-// servers. A negative delay means that there is none.
+// scheduleNextCall calls Redis again after the delay that it has asked for, even if only other servers have waiters.
+// A negative delay means that no call is needed. A long one is left to the heartbeats.
 func (w *worker) scheduleNextCall(delay time.Duration) {
 	if delay == 0 {
 		w.callWanted = true
@@ -253,11 +255,11 @@ func (w *worker) handleAcquire(o *op, r semaphore.Reply, age time.Duration) {
 	}
 }
 
-// undoNeedlessRequeue handles the result of an Acquire that has its final reply already. If an event has ended the
-// wait while it was being requeued, nobody wants the waiter or the grant that this has created.
+// undoNeedlessRequeue handles the result of an Acquire that has its final reply already. An event can end a
+// wait while its Acquire is being requeued. The requeue then creates a waiter or a grant that nobody wants.
 func (w *worker) undoNeedlessRequeue(o *op, r semaphore.Reply) {
 	if !o.Requeued {
-		return // it was abandoned, which includes a Revoke
+		return // abandon has finished it, and has already queued a Revoke
 	}
 	switch value := r.Value.(type) {
 	case script.Queued:

@@ -22,7 +22,7 @@ type op struct {
 	batch *sync.WaitGroup  // Do waits on this; nil for the worker's own ops
 	wait  *wait            // set for an Acquire with a WAIT
 
-	leadingRelease bool             // a Release that only releases precede in its batch
+	leadingRelease bool             // it and all earlier requests of its batch are Releases
 	sent           bool             // Redis may have executed it
 	finished       bool             // it has its final reply, and is not sent again
 	reclaimed      semaphore.Number // for a Reconcile: permits that expiry freed while the op was deferred
@@ -77,7 +77,7 @@ func withoutFinished(ops []*op) []*op {
 }
 
 // releasesFirst moves releases ahead of the concurrent requests of other clients. Acquires then find more free
-// permits, and form longer runs, which cost Redis less.
+// permits. They also end up next to each other, and Redis executes consecutive acquires more cheaply.
 func releasesFirst(ops []*op) {
 	front := 0 // where the next release goes
 	for i, o := range ops {

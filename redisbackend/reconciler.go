@@ -19,8 +19,8 @@ import (
 const (
 	// probeBatch is the number of semaphores that are probed in one round trip.
 	probeBatch = 500
-	// probePause is the pause per probed semaphore. A probe costs Redis about 10 µs, so this keeps the reconciler
-	// near 0.5 % of its time.
+	// probePause is the pause per probed semaphore. A probe costs Redis about 10 µs, so the reconciler takes about
+	// 0.5 % of Redis's time.
 	probePause = 2 * time.Millisecond
 	// watchers is the number of connections that may watch a semaphore with missing permits.
 	watchers = 8

@@ -23,17 +23,17 @@ func (w *worker) startWaiting(o *op) {
 	if !o.blocksDo() {
 		return
 	}
-	leaveFunc := func(keepPosition bool, err error) func() {
+	leaveFunc := func(mode leaveMode, err error) func() {
 		return func() {
 			w.mu.Lock()
 			defer w.unlockAndSubmit()
-			w.leave(o, keepPosition, err)
+			w.leave(o, mode, err)
 		}
 	}
 	o.wait.waiting = &semaphore.Waiting{
-		Cancel: leaveFunc(false, nil),
-		HangUp: leaveFunc(true, nil),
-		Detach: leaveFunc(true, semaphore.ErrShutdown),
+		Cancel: leaveFunc(dropPosition, nil),
+		HangUp: leaveFunc(savePosition, nil),
+		Detach: leaveFunc(savePosition, semaphore.ErrShutdown),
 	}
 
 	waitEnds := o.deadline.Add(-leaveTimeout)
@@ -41,19 +41,27 @@ func (w *worker) startWaiting(o *op) {
 	o.respond(semaphore.Reply{Value: o.wait.waiting})
 }
 
+// leaveMode says what happens to the position of a waiter that leaves the queue.
+type leaveMode int
+
+const (
+	dropPosition leaveMode = iota
+	savePosition           // the holder can return to it for a few seconds
+)
+
 // leave ends a wait with err, which may be nil.
 //
 // Another server can grant permits to the waiter at any moment, so the client gets its reply
 // only when Redis has removed it from the queue.
-func (w *worker) leave(o *op, keepPosition bool, err error) {
+func (w *worker) leave(o *op, mode leaveMode, err error) {
 	if o.finished || o.wait.isLeaving() {
 		return
 	}
 	acquire := o.Request.(semaphore.Acquire)
 	waited := time.Since(o.wait.began)
 
-	// An Acquire that Redis has not seen can be dropped here. But a timeout would claim that no permit was free, so
-	// in that case it still gets its one attempt, if Redis works.
+	// An Acquire that Redis has not seen can be dropped here, unless it has timed out. The reply to a timeout means
+	// that no permit was free, which only Redis can know. So that Acquire is still sent once, if Redis works.
 	if !o.mayHaveEffect() {
 		timedOut := waited >= acquire.Wait
 		if !timedOut {
@@ -72,7 +80,7 @@ func (w *worker) leave(o *op, keepPosition bool, err error) {
 		Holder:       acquire.Holder,
 		Ticket:       o.Ticket,
 		Waited:       waited,
-		KeepPosition: keepPosition && !acquire.GeneratedHolder,
+		KeepPosition: mode == savePosition && !acquire.GeneratedHolder,
 	})
 	if o.wait.queued {
 		w.cleanup.push(leave)
@@ -89,8 +97,8 @@ func (w *worker) leavingWaiter(o *op) *op {
 	return nil
 }
 
-// rejectWaiters ends all waits, because the semaphore was deleted. It leaves most of that work to the timers'
-// goroutine, since the calls of other semaphores wait for the caller.
+// rejectWaiters ends all waits, because the semaphore was deleted. It does most of that on the timers' goroutine,
+// because it runs on a sender goroutine, and the calls of other semaphores are waiting for that.
 func (w *worker) rejectWaiters() {
 	reply := semaphore.Reply{Err: semaphore.ErrNoSemaphore}
 
@@ -124,7 +132,7 @@ func (w *worker) requeue(waiters ...*op) {
 		o.Requeued = true
 		front = append(front, o)
 
-		// If its Leave came first, the wait would end without the grant that Redis may have for it.
+		// Keep the holder's Leave behind it. Otherwise the wait would end without a grant that Redis may have made.
 		front = append(front, w.cleanup.takeAllOf(o.Holder())...)
 	}
 	w.pending = append(front, w.pending...)

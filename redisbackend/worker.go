@@ -21,7 +21,7 @@ type phase int
 
 const (
 	ready      phase = iota // it calls as soon as it has a reason to
-	submitted               // the connection has the worker, and will call Done
+	submitted               // a call is queued or in flight, and conn.Client will call Done
 	backingOff              // the next call waits for a tick
 	removed                 // it is no longer in workers, and never calls again
 )
@@ -64,7 +64,7 @@ type worker struct {
 	call         script.Call // the current or the last one
 	sentAt       time.Time   // when call was last sent
 	acknowledged uint64      // the number of the last answered call
-	backlogAt    time.Time   // when a call last had no room for all of cleanup
+	backlogAt    time.Time   // when cleanup last had more ops than fit into a call
 
 	config    *script.Config // as last seen while there were waiters
 	wakeTimer *time.Timer    // set while a lease is about to expire and free a permit for the queue
@@ -152,8 +152,8 @@ func (w *worker) add(o *op, began time.Time) {
 		w.phase = ready
 	}
 
-	// The request must not overtake the hang-up of its holder's last one, or Redis would still see that one waiting.
-	// Without a backlog, takeOps sends the whole cleanup first anyway.
+	// If the holder has just hung up, its Leave must reach Redis before this request, or Redis would see the holder
+	// as still waiting. takeOps ensures that order only if the whole cleanup queue fits into the next call.
 	if w.cleanup.len() > cleanupShare {
 		w.pending = append(w.pending, w.cleanup.takeAllOf(o.Holder())...)
 	}
@@ -186,7 +186,8 @@ func (w *worker) finish(o *op, r semaphore.Reply) {
 	}
 }
 
-// abandon stops waiting for Redis. The client gets notApplied if that is certain, and UNCERTAIN otherwise.
+// abandon stops waiting for Redis. The client gets UNCERTAIN if the op may have had an effect, and otherwise the
+// error notApplied.
 func (w *worker) abandon(o *op, notApplied error) {
 	if o.finished {
 		return
@@ -208,7 +209,8 @@ func (w *worker) abandon(o *op, notApplied error) {
 
 // tick enforces deadlines, ends the backoff and sends heartbeats.
 func (w *worker) tick(now time.Time, heartbeat bool) {
-	// A waiter does not give up just because many others are leaving too, as long as Redis keeps answering.
+	// When thousands of waiters leave at once, their Leaves take many calls. As long as Redis keeps answering those,
+	// the deadlines of leaving waiters are not enforced.
 	draining := !w.failing() && now.Sub(w.backlogAt) < leaveTimeout
 
 	ops := slices.Concat(w.inFlight, w.pending)
@@ -247,7 +249,7 @@ func (w *worker) enforceDeadlines(o *op, now time.Time) {
 		return
 	}
 
-	// The deadline of a canceled wait can be far away.
+	// o.deadline follows the end of the WAIT, which is too late for a wait that was canceled early.
 	leaveIsOverdue := o.wait.isLeaving() && now.Sub(o.wait.leftAt) > leaveTimeout
 	if leaveIsOverdue && w.failing() {
 		w.abandon(o, errUnavailable)

@@ -31,7 +31,7 @@ func timedOutWorker(waiters int) *worker {
 		o.wait.timer = w.timeouts.AfterFunc(0, func() {})
 		w.handleAcquire(o, semaphore.Reply{Value: script.Queued{}}, 0)
 		w.pending = nil
-		w.leave(o, false, nil)
+		w.leave(o, dropPosition, nil)
 	}
 	return w
 }

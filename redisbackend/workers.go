@@ -40,7 +40,7 @@ func (ws *workers) lock(name string) *worker {
 		if w.phase != removed {
 			return w
 		}
-		w.mu.Unlock() // run has just removed it
+		w.mu.Unlock() // workers.run has just removed this worker, so get a new one
 	}
 }
 
@@ -127,7 +127,7 @@ func (ws *workers) drain(ctx context.Context) {
 		ws.each(func(w *worker) {
 			// This is repeated, because Redis may have queued more waiters since the last round.
 			for _, o := range w.waiters {
-				w.leave(o, true, semaphore.ErrShutdown)
+				w.leave(o, savePosition, semaphore.ErrShutdown)
 			}
 			hasWork := w.phase == submitted || w.hasUnsent()
 			if hasWork && !w.failing() {

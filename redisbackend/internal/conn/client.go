@@ -30,8 +30,8 @@ type Client struct {
 	rdb     redis.UniversalClient
 	refresh chan struct{} // requests a reload of a Cluster's slot map
 
-	// fallback gets the calls that no slot map routes. Outside a Cluster it is the only master. On a
-	// Cluster it has no server and fails them.
+	// fallback is the only master outside a Cluster. On a Cluster it has no server, and fails the calls
+	// whose slot has no known master.
 	fallback *master
 
 	ctx    context.Context // canceled by Close

@@ -56,8 +56,8 @@ func (c *Client) redisOptions() *redis.UniversalOptions {
 	}
 }
 
-// lookupOnly is a network name that only our dialer knows. With it, go-redis's Sentinel dialer asks for the master's
-// address as usual, and ours then does not connect.
+// lookupOnly is a fake network name that makes go-redis ask the Sentinels for the master's address without
+// connecting to the master. go-redis does its lookup as usual and then calls Client.dial, which recognizes the name.
 const lookupOnly = "lookup-only"
 
 var errLookupOnly = errors.New("no connection was requested")
@@ -108,7 +108,7 @@ func (c *Client) disconnect() {
 type socket struct {
 	net.Conn
 	client      *Client
-	stopClosing func() bool // cancels the Close that follows the Client's
+	stopClosing func() bool // stops the AfterFunc that closes the socket with the Client
 }
 
 func (s *socket) Close() error {

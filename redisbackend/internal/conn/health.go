@@ -20,7 +20,7 @@ var errReplica = unavailable("the server is a replica")
 
 // status is the result of a health check.
 type status struct {
-	err       error     // ErrUnavailable or a RejectedError; if set, the other fields are not
+	err       error     // ErrUnavailable or a RejectedError; if it is set, the other fields are zero
 	version   string    // redis_version in INFO
 	redisTime time.Time // the reply to TIME
 	localTime time.Time // when that reply arrived
