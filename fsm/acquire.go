@@ -121,8 +121,8 @@ func (s *State) grantNow(m *sem, a *semaphore.Acquire, absent *absentee) semapho
 // matchesOwner reports whether a request may act on a wait or grant. A request without an owner always may.
 func matchesOwner(requested, stored string) bool { return requested == "" || requested == stored }
 
-// checkRepeat rejects an Acquire of a holder that already holds or waits, with the given owner and group, unless it
-// repeats the earlier request or takes it over with FRESH.
+// checkRepeat checks an Acquire whose holder already has a grant or a waiter, which has the given owner and group.
+// The group must be the same. So must the owner, unless the request takes over with FRESH.
 func checkRepeat(a *semaphore.Acquire, owner, group string) *semaphore.Error {
 	if !a.NewToken && !matchesOwner(a.Owner, owner) {
 		return semaphore.ErrHolderInUse
@@ -193,7 +193,7 @@ func (s *State) wait(m *sem, a *semaphore.Acquire, arrival uint64, absent *absen
 	s.setRequest(w, a)
 	s.enqueue(m, w)
 
-	// The absentee leaves only now, so that its group is never empty and keeps its turn.
+	// Remove the absentee after the waiter is queued. Otherwise the group could be empty in between and lose its turn.
 	s.removeAbsentee(absent)
 	s.evictAbsentees(m)
 
@@ -215,7 +215,7 @@ func (s *State) checkQueueLimits(m *sem, a *semaphore.Acquire) *semaphore.Error 
 	if room < 1 {
 		return semaphore.Errorf(semaphore.CodeQueueFull, "the queue has reached --max-waiters (%d)", s.limits.MaxWaiters)
 	}
-	// A group may take only as much as it leaves for the others, so the first one stops at half of the queue.
+	// A group may not have more waiters than the queue has room left. So one group can fill at most half of the queue.
 	if m.usesGroups() && inGroup >= room {
 		return semaphore.Errorf(semaphore.CodeQueueFull, "this group has %d waiters, its share of --max-waiters (%d)", inGroup, s.limits.MaxWaiters)
 	}

@@ -54,7 +54,7 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 }
 
 func (s *State) advanceClocks(clock Time, wall int64) {
-	// At the time never, even a persistent lease would expire.
+	// The clock must stay below the constant never, or persistent leases would expire.
 	s.now = max(s.now, min(clock, never-1))
 
 	s.wall = wall

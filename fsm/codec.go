@@ -21,7 +21,7 @@ import (
 //	bool        one byte, 0 or 1
 //	text        a uvar size and that many bytes
 //
-// Only Acquire, Release, Renew and their replies use the last three; see request.go.
+// Only Acquire, Release, Renew and their replies use varints, bool and text; see request.go.
 
 const (
 	u32Size      = 4

@@ -62,7 +62,8 @@ func (r *record) checkMatches(q *semaphore.Create) *semaphore.Error {
 	return q.Conflict(r.capacity, stored)
 }
 
-// confirm settles the capacity of an implicit semaphore, and replaces its default IDLE by idle, which may be unset.
+// confirm makes a semaphore that an Acquire has created as permanent as one from SEM.CREATE. It replaces the default
+// IDLE by idle, which may be unset.
 func (s *State) confirm(m *sem, idle semaphore.OptionalDuration) {
 	rec := s.mutable(m)
 	rec.implicit = false
@@ -88,7 +89,8 @@ func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
 		return reject(err)
 	}
 
-	// A capacity of 0 accepts waiters of any size, so leaving it can make one too large, just as shrinking can.
+	// A waiter may now ask for more than it can ever get. That includes a raise from capacity 0, which accepts
+	// waiters of any size.
 	limitsMayBeLower := q.Capacity < m.rec.capacity || m.rec.capacity == 0 || policyOf(settings) != m.rec.policy()
 
 	rec := s.mutable(m)

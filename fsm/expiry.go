@@ -75,7 +75,7 @@ func (s *State) expireAndGet(key string) *sem {
 	return m
 }
 
-// findGrant is expireAndGet that also returns a holder's grant. Either may be nil. Token 0 matches any grant.
+// findGrant is like expireAndGet, but also returns a holder's grant. Either may be nil. Token 0 matches any grant.
 func (s *State) findGrant(key, holder string, token int64) (*sem, *grant) {
 	m := s.expireAndGet(key)
 	if m == nil {
@@ -88,7 +88,7 @@ func (s *State) findGrant(key, holder string, token int64) (*sem, *grant) {
 	return m, g
 }
 
-// findWaiter is expireAndGet that also returns a holder's waiter. Either may be nil.
+// findWaiter is like expireAndGet, but also returns a holder's waiter. Either may be nil.
 func (s *State) findWaiter(key, holder string) (*sem, *waiter) {
 	m := s.expireAndGet(key)
 	if m == nil {
@@ -140,7 +140,7 @@ func (s *State) endGrant(m *sem, g *grant) {
 		s.free(m, g.group(), g.slots())
 		return
 	}
-	// The copies let the grant be garbage collected.
+	// Copy the slots and the group name. They point into the grant, and would keep it in memory.
 	s.addQuarantined(m, quarantined{
 		until: g.end.add(quarantine),
 		token: g.token,
@@ -153,7 +153,7 @@ func (s *State) endGrant(m *sem, g *grant) {
 func (s *State) endWait(m *sem, w *waiter) {
 	s.dequeue(m, w, w.deadline())
 	if w.generated && w.disconnected() {
-		return // dropped with its node, not timed out
+		return // its holder ID was generated, so no client can return to it; that is not a timeout
 	}
 	s.mutable(m).counters.waitTimeouts++
 	s.stats.TimedOut++

@@ -11,7 +11,7 @@ import (
 type grant struct {
 	storedGrant
 
-	// The slots are in oneRange, unless they are scattered. That saves an allocation of 16 bytes. They never change.
+	// The slots never change. Contiguous slots, the usual case, are stored in oneRange, which saves an allocation.
 	// Invariant: a slot belongs to at most one grant or quarantine.
 	oneRange  [1]semaphore.Range
 	scattered *[]semaphore.Range // a pointer, because it is smaller than a slice and usually nil
@@ -36,7 +36,8 @@ const maxText = math.MaxUint16
 // concat returns the texts of a grant or a waiter in one new string. Four strings would make a grant 48 bytes larger,
 // and a holder costs about 220 in all (TestHolderTakesLittleMemory).
 //
-// Unlike the operator +, concat copies even if three texts are empty, so the result never refers to an entry.
+// The texts are substrings of a log entry. If three are empty, the operator + would return the fourth without
+// copying it, and that would keep the whole entry in memory.
 func concat(holder, group, owner, label string) string {
 	var b strings.Builder
 	b.Grow(len(holder) + len(group) + len(owner) + len(label))

@@ -10,7 +10,7 @@ import (
 
 // group is one tenant of a semaphore. Modify it only through State.updateGroup.
 //
-// Invariant: a group exists only while it is listed or in the round.
+// Invariant: a group exists only while listed or inRound is true.
 type group struct {
 	// Invariant: scheduler.groups has an equal copy, for snapshots.
 	storedGroup
@@ -28,7 +28,8 @@ func (g *group) effectiveWeight() int64 { return max(1, g.weight.Value) }
 func (g *group) share() int64           { return g.held / g.effectiveWeight() }
 func (g *group) heapIndex() *int32      { return &g.index }
 
-// inRound reports whether the group has a turn. Absentees keep it for their return.
+// inRound reports whether the group takes part in the round robin. A group with only absentees keeps its turn,
+// because they may return.
 func (g *group) inRound() bool { return g.queue.Len() > 0 || g.absent > 0 }
 
 // listed reports whether clients see the group.

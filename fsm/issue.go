@@ -21,8 +21,8 @@ func (s *State) free(m *sem, groupName string, slots []semaphore.Range) {
 	s.updateGroup(m, groupName, func(g *group) { g.held -= width(slots) })
 }
 
-// issue assigns slots, a token and a lease of the given microseconds to g, and adds it to m. The caller has charged
-// its group. Permits are handed out nowhere else.
+// issue assigns slots, a token and a lease (in microseconds) to g, and adds g to m. The caller must have called
+// charge. Permits are handed out nowhere else.
 func (s *State) issue(m *sem, g *grant, permits, lease int64) {
 	if permits > m.available() {
 		// Stopping the node is better than letting too many holders reach the resource.
@@ -95,7 +95,8 @@ func (s *State) removeGrant(m *sem, g *grant) {
 	}
 }
 
-// undoGrant removes an undelivered grant, frees its slots, and reverts its start and its counter.
+// undoGrant removes an undelivered grant, frees its slots, and no longer counts it toward the rate and the
+// statistics.
 func (s *State) undoGrant(m *sem, g *grant) {
 	s.removeGrant(m, g)
 	s.free(m, g.group(), g.slots())

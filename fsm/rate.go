@@ -10,8 +10,8 @@ func (sc *scheduler) mayStart(permits int64) bool {
 	return sc.rate == 0 || sc.permitsInWindow+permits <= sc.rate
 }
 
-// nextStart returns when mayStart becomes true, or 0 if it already is. If more than maxExcess permits must leave
-// the window first, it returns when that many have left.
+// nextStart returns when mayStart becomes true, or 0 if it already is. To bound its work, it looks only at the oldest
+// maxExcess permits in the rate's window. If more must leave the window first, the result is too early.
 func (sc *scheduler) nextStart(permits, maxExcess int64) Time {
 	when := sc.pausedUntil
 	excess := min(sc.permitsInWindow+permits-sc.rate, maxExcess)

@@ -22,7 +22,8 @@ type scheduler struct {
 	// Written to snapshots.
 
 	storedScheduler
-	// starts has the grants of the last period by token, which is also the order of their times.
+	// starts has the grants that count toward the rate: those of the last period. They are keyed by token,
+	// which is also the order of their times.
 	// Invariant: it is empty if there is no rate.
 	starts btree.Map[int64, start]
 	groups btree.Map[uint64, storedGroup] // by ID
@@ -62,7 +63,7 @@ func (s *State) mutableScheduler(m *sem) *scheduler {
 	return rec.scheduler
 }
 
-// clone is part of record.clone.
+// clone returns a copy that can be modified while a snapshot reads sc. The derived fields stay shared.
 func (sc *scheduler) clone() *scheduler {
 	c := *sc
 	c.starts = *c.starts.Copy()
@@ -157,7 +158,8 @@ func (m *sem) wouldBeNext(a *semaphore.Acquire, sortKey uint64) bool {
 		if m.waiters == nil || a.Group == "" {
 			return true
 		}
-		// The new group has share 0 and the last turn, so it passes the group "" only if that holds permits.
+		// The new group has share 0 and the last turn, so it goes before the group "" only if that has a
+		// larger share, which means that it holds permits.
 		return m.taken() > 0
 	}
 

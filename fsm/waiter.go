@@ -49,7 +49,7 @@ func (w *waiter) heapIndex() *int32 { return &w.index }
 // waiters indexes the waiters of a semaphore. Their order is in record.queue.
 type waiters struct {
 	holderSet[*waiter]
-	disconnected int // how many of them are
+	disconnected int // how many of the waiters are disconnected
 }
 
 // A queue is ordered by sort key, which is the arrival minus the priority. So a priority is a head start, and a

@@ -8,7 +8,7 @@ import (
 
 // enqueue adds a waiter to its group and its semaphore.
 func (s *State) enqueue(m *sem, w *waiter) {
-	// The group comes first. If that creates the scheduler, all waiters that m has by then go to the group "".
+	// Update the group first. That may create the scheduler, which puts all existing waiters of m into the group "".
 	s.updateGroup(m, w.group(), func(g *group) { g.queue.Set(w.sortKey, w) })
 	s.addWaiter(m, w)
 }
@@ -74,7 +74,7 @@ func (s *State) updateWaiter(m *sem, w *waiter, change func(w *waiter)) {
 	rec.queue.Set(w.sortKey, w)
 	m.waiters.heap.fix(w)
 
-	// In one update, or the group could be empty in between and lose its turn.
+	// Delete and insert in one update, or the group could be empty in between and lose its turn.
 	s.updateGroup(m, w.group(), func(g *group) {
 		g.queue.Delete(oldKey)
 		g.queue.Set(w.sortKey, w)
