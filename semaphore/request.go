@@ -42,9 +42,8 @@ type Acquire struct {
 	NewToken bool   // reissue an existing grant with a new token and lease (FRESH)
 	// Owner distinguishes a retry from the request of another process that uses the same Holder.
 	//
-	// If it is set, and the holder waits or
-	// holds with another owner or none, the request gets ErrHolderInUse, unless it has NewToken. A wait or grant
-	// has the owner of the request that created, superseded or reissued it. No reply reveals it.
+	// A wait or grant stores the Owner of the request that created, superseded or reissued it. No reply reveals it.
+	// A later request gets ErrHolderInUse if its Owner is set and differs from the stored one, unless it has NewToken.
 	Owner string
 
 	Group      string        // "" is a group like any other
