@@ -12,6 +12,10 @@ type InfoField struct{ Name, Value string }
 func (n *Node) Report() []InfoField {
 	stats := n.stateMachine.view.Load().stats
 	address, leader := n.raft.LeaderWithID()
+	if n.network == nil {
+		// A node without a peer port has no address. Raft uses its ID instead.
+		address = ""
+	}
 	queued, inFlight := n.batcher.load()
 	return []InfoField{
 		{"raft_role", strings.ToLower(n.raft.State().String())},

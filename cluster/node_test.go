@@ -6,6 +6,7 @@ import (
 	"io"
 	"log/slog"
 	"net"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -174,6 +175,20 @@ func TestLoggerAndMetricsMayBeLeftOut(t *testing.T) {
 	n := openNode(t, cfg)
 	do(t, n, semaphore.Create{Key: "k", Capacity: 1})
 	closeNode(t, n)
+}
+
+func TestNodeWithoutPeerPortReportsNoLeaderAddress(t *testing.T) {
+	t.Parallel()
+	n := openNode(t, testConfig(t.TempDir()))
+	defer closeNode(t, n)
+	do(t, n, semaphore.Create{Key: "k", Capacity: 1}) // waits for the election
+
+	report := n.Report()
+	for _, want := range []InfoField{{"raft_leader_id", n.id}, {"raft_leader_address", ""}} {
+		if !slices.Contains(report, want) {
+			t.Errorf("got %v, want it to contain %v", report, want)
+		}
+	}
 }
 
 func TestClosedNodeAnswers(t *testing.T) {

@@ -16,7 +16,7 @@ const infoTimeout = time.Second
 type RaftStatus struct {
 	Role      string // such as leader or follower
 	Term      int64
-	Leader    string // empty if the node knows no leader
+	Leader    string // the leader's ID, or empty if the node knows no leader
 	Applied   int64  // the index of the last entry that the node has applied
 	ClusterID string
 }
@@ -29,7 +29,7 @@ func (n *Node) Raft() (RaftStatus, error) {
 	}
 
 	fields := resptest.InfoFields(reply)
-	status := RaftStatus{Role: fields["raft_role"], Leader: fields["raft_leader_address"], ClusterID: fields["raft_cluster_id"]}
+	status := RaftStatus{Role: fields["raft_role"], Leader: fields["raft_leader_id"], ClusterID: fields["raft_cluster_id"]}
 	status.Term, err = strconv.ParseInt(fields["raft_term"], 10, 64)
 	if err != nil {
 		return RaftStatus{}, fmt.Errorf("node %v: raft_term: %w", n, err)
