@@ -33,7 +33,7 @@ type event struct {
 	Waiters     int64            `json:"waiters,omitempty"`
 	WaitedMS    int64            `json:"waited_ms,omitempty"`
 	Holders     []eventHolder    `json:"holders,omitempty"`
-	Guarded     *bool            `json:"guarded,omitempty"`
+	Granted     *bool            `json:"granted,omitempty"`
 	Status      *int             `json:"status,omitempty"`
 	Capacity    *int64           `json:"capacity,omitempty"`
 	Error       string           `json:"error,omitempty"`
@@ -126,7 +126,7 @@ func (r *reporter) line(text string) string {
 }
 
 func (r *reporter) started(p *client.Permit, pid int) {
-	e := event{Event: "started", PID: pid, Guarded: new(p.Held())}
+	e := event{Event: "started", PID: pid, Granted: new(p.Held())}
 	if !p.Held() {
 		e.Error = p.Outage().Error()
 		r.printf(e, "running without a permit: %s", e.Error)
