@@ -37,7 +37,7 @@ const maxText = math.MaxUint16
 // and a holder costs about 220 in all (TestHolderTakesLittleMemory).
 //
 // The texts are substrings of a log entry. If three are empty, the operator + would return the fourth without
-// copying it, and that would keep the whole entry in memory.
+// copying it, and the state must never refer to an entry.
 func concat(holder, group, owner, label string) string {
 	var b strings.Builder
 	b.Grow(len(holder) + len(group) + len(owner) + len(label))
