@@ -31,7 +31,7 @@ func CheckBatch(data []byte) (BatchHeader, error) {
 		return BatchHeader{}, fmt.Errorf("fsm: batch: %w", err)
 	}
 
-	for range b.Requests {
+	for i := 0; i < b.Requests && b.requests.err == nil; i++ {
 		b.requests.skipRequest()
 	}
 	if err := b.requests.end(); err != nil {

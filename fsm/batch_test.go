@@ -34,3 +34,14 @@ func FuzzBatch(f *testing.F) {
 		}
 	})
 }
+
+func TestCheckBatchStopsAtTheFirstError(t *testing.T) {
+	const size = 100_000
+	data := AppendBatch(nil, BatchHeader{Process: 1, First: 1, Requests: size}, semaphore.DefaultLimits(), size)
+	data = append(data, make([]byte, size)...)
+
+	var err error
+	if n := allocated(func() { _, err = CheckBatch(data) }); err == nil || n > 10*size {
+		t.Errorf("got %v and %d bytes allocated for a batch of %d, want an error and little more than a copy", err, n, size)
+	}
+}

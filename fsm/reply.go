@@ -59,7 +59,7 @@ func DecodeReplies(data []byte, count int) ([]semaphore.Reply, error) {
 	}
 	r := &reader{rest: string(data)}
 	replies := make([]semaphore.Reply, count)
-	for i := range replies {
+	for i := 0; i < count && r.err == nil; i++ {
 		replies[i] = r.reply()
 	}
 	if err := r.end(); err != nil {

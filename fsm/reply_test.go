@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"reflect"
 	"testing"
 
 	"pgregory.net/rapid"
@@ -54,4 +55,15 @@ func FuzzReplies(f *testing.F) {
 		}
 		DecodeEvents(data, 1) // must not panic
 	})
+}
+
+func TestDecodeRepliesStopsAtTheFirstError(t *testing.T) {
+	const count = 100_000
+	data := make([]byte, count)
+	limit := count*uint64(reflect.TypeFor[semaphore.Reply]().Size()) + 10*count
+
+	var err error
+	if n := allocated(func() { _, err = DecodeReplies(data, count) }); err == nil || n > limit {
+		t.Errorf("got %v and %d bytes allocated, want an error and at most %d", err, n, limit)
+	}
 }
