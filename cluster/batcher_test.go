@@ -330,3 +330,26 @@ func TestCommitDelayWaitsOnlyForConnectionsThatCanSend(t *testing.T) {
 		}
 	}
 }
+
+// The client was told that its request will never be applied, so the encoding is out of date however young it is.
+func TestCallThatIsAbandonedRightAfterAResendBecomesANoop(t *testing.T) {
+	const hold = 5 * time.Second
+	c := releases(1, 0)
+	b := newTestBatcher(t, c)
+
+	b.time = hold - maxEncodingAge/2
+	own, _ := b.takeEntry(testTerm, forward.Backlog{}, false)
+	b.rejected(own.batch)
+
+	b.time = hold
+	b.abandonOverdue(hold)
+	if c.err != errNotApplied {
+		t.Fatalf("got %v, want %v", c.err, errNotApplied)
+	}
+
+	b.Attach(testTerm + 1)
+	own, _ = b.takeEntry(testTerm+1, forward.Backlog{}, false)
+	if !bytes.HasSuffix(own.data, fsm.AppendRequest(nil, fsm.Noop{})) {
+		t.Errorf("the request is sent again as %q, want a no-op", c.encoded)
+	}
+}

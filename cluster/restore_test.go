@@ -4,9 +4,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/internal/testutil"
@@ -246,5 +248,32 @@ func TestRecoveryReplaysConfigurationChanges(t *testing.T) {
 	f.start("a")
 	if got := f.nodes["a"].stateMachine.view.Load().nodes.Present; len(got) != 2 {
 		t.Errorf("the replayed state has the nodes %v, want both", got)
+	}
+}
+
+// In any other order, the state would list a current member as removed, and that node could never rejoin.
+func TestRecoveryReplaysConfigurationsOldestFirst(t *testing.T) {
+	configuration := func(index uint64, id raft.ServerID) *raft.Log {
+		data := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: id}}})
+		return &raft.Log{Index: index, Type: raft.LogConfiguration, Data: data}
+	}
+	log := raft.NewInmemStore()
+	err := log.StoreLogs([]*raft.Log{
+		configuration(1, "applied"),
+		{Index: 2, Type: raft.LogCommand},
+		configuration(3, "older"),
+		{Index: 4, Type: raft.LogNoop},
+		configuration(5, "newer"),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var got []raft.ServerID
+	for _, c := range (recoveryFSM{log: log}).configurationsBefore(6) {
+		got = append(got, c.Servers[0].ID)
+	}
+	if want := []raft.ServerID{"older", "newer"}; !slices.Equal(got, want) {
+		t.Errorf("got the configurations %v, want %v", got, want)
 	}
 }

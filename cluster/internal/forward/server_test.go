@@ -251,6 +251,25 @@ func TestStreamsEndWithTheLeadership(t *testing.T) {
 	})
 }
 
+// A follower relies on its batches being applied in the term that it was told, or never.
+func TestHandshakeDoesNotOutliveTheLeadership(t *testing.T) {
+	withLeader(t, func(t *testing.T, s *Server) {
+		a := connect(t, s, "a")
+		if kind, _, err := readFrame(a.in, nil, func() {}); kind != frameTerm {
+			t.Fatalf("got frame %d and %v, want the term", kind, err)
+		}
+		s.End()
+		s.Begin(2, nil)
+
+		a.send(processFrame(1))
+		a.send(batchFrame(1, 1, inspect()))
+		synctest.Wait()
+		if w := take(s); len(w.batches) != 0 || len(w.changes) != 0 {
+			t.Errorf("got %+v in another term than it was sent in", w)
+		}
+	})
+}
+
 func TestFollowerThatDoesNotReadIsDisconnected(t *testing.T) {
 	withLeader(t, func(t *testing.T, s *Server) {
 		r := connect(t, s, "a")
