@@ -2,6 +2,7 @@ package redisbackend
 
 import (
 	"fmt"
+	"io"
 	"log/slog"
 	"maps"
 	"slices"
@@ -59,6 +60,26 @@ func TestBacklogOfLeavesIsUncertainOnlyIfRedisStopsAnswering(t *testing.T) {
 	w.tick(w.backlogAt.Add(leaveTimeout), false)
 	if got := len(w.waiters); got != 0 {
 		t.Errorf("%d waiters are left although Redis is silent, want none", got)
+	}
+}
+
+// Under a new number, Redis would execute the ops a second time. A client that gives up would get CLUSTERDOWN for a
+// request that was applied.
+func TestCallStaysUnresolvedIfItsRetryIsNotSent(t *testing.T) {
+	w := timedOutWorker(0)
+	release := &op{Op: script.Op{Request: semaphore.Release{Key: "k", Holder: "h"}}}
+	w.add(release, time.Now())
+	w.Args(0)
+	number := w.call.Number
+
+	w.handleFailure(io.EOF)
+	w.handleFailure(conn.ErrUnavailable)
+	if !release.mayHaveEffect() {
+		t.Error("the release counts as not applied, although its first attempt may have run")
+	}
+	w.Args(0)
+	if w.call.Number != number {
+		t.Errorf("the call is repeated as number %d, want %d", w.call.Number, number)
 	}
 }
 
