@@ -42,23 +42,22 @@ func (s *sem) wait(r semaphore.Acquire) *waiter {
 	return s.wantQueued(reply, r)
 }
 
-// timesOut lets a holder time out in the queue, and returns the wait that it used. On a slow machine a short
-// wait can pass before the request is queued. timesOut then retries with a longer one; late counts the
-// retries.
-func (s *sem) timesOut(holder string) (wait time.Duration, late int64) {
+// timesOut lets a holder time out in the queue. On a slow machine a short wait can pass before the request is
+// queued. timesOut then retries with a longer one, and returns the number of retries.
+func (s *sem) timesOut(holder string) (late int64) {
 	s.Helper()
-	for wait = 50 * time.Millisecond; wait < timeout; wait *= 2 {
+	for wait := 50 * time.Millisecond; wait < timeout; wait *= 2 {
 		before, began := s.info().Counters, time.Now()
 		s.wait(semaphore.Acquire{Holder: holder, Wait: wait}).wantNoPermit()
 		s.notBefore(began, wait)
 		after := s.info().Counters
 		if after.WaitTimeouts > before.WaitTimeouts {
-			return wait, late
+			return late
 		}
 		late++
 	}
-	s.Fatalf("wait timeouts: got none for waits of up to %v, want each counted", wait/2)
-	return 0, 0
+	s.Fatalf("wait timeouts: got none for waits of up to %v, want each counted", timeout)
+	return 0
 }
 
 // waitUnlessFree is like wait, but accepts an immediate grant.

@@ -26,8 +26,13 @@ func countersAreExact(s *sem) {
 	s.grant(semaphore.Acquire{Holder: "a"})
 	s.grant(semaphore.Acquire{Holder: "a"}) // a replay does not count as a grant
 	s.wantNoPermit(semaphore.Acquire{Holder: "x"})
-	wait, late := s.timesOut("y")
+	late := s.timesOut("y")
+
+	// Only this time is certain to count as waiting. A part of y's wait has passed on its way to the queue.
+	const wait = 50 * time.Millisecond
 	w := s.wait(semaphore.Acquire{Holder: "w", Lease: long})
+	s.sleep(wait + time.Millisecond) // Redis mode rounds times to milliseconds
+
 	s.renew("unknown", long)
 	s.release("a")
 	s.release("a")
