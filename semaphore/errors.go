@@ -14,7 +14,7 @@ const (
 	// The request was rejected and changed nothing.
 	CodeInvalid   Code = "ERR"       // invalid argument for this semaphore
 	CodeNoSem     Code = "NOSEM"     // no such semaphore
-	CodeConflict  Code = "CONFLICT"  // contradicts what is stored or held
+	CodeConflict  Code = "CONFLICT"  // the request contradicts the semaphore's settings, or the holder's grant or wait
 	CodeTooMany   Code = "TOOMANY"   // more permits than the capacity, the group limit or the rate
 	CodeInUse     Code = "INUSE"     // the semaphore cannot be deleted while held, or the holder has another owner
 	CodeQueueFull Code = "QUEUEFULL" // the wait queue is full
@@ -75,7 +75,8 @@ var (
 // OutOfRange returns the error for an argument that is negative or too large.
 func OutOfRange(name string) *Error { return Errorf(CodeInvalid, "%s is out of range", name) }
 
-// CapacityConflict returns the error for an Acquire that relies on a smaller capacity than the semaphore has.
+// CapacityConflict returns the error for an Acquire whose CAPACITY is smaller than the semaphore's. See
+// Acquire.Capacity.
 func CapacityConflict(key string, capacity, requested int64) *Error {
 	return Errorf(CodeConflict, "semaphore %q has capacity %d, not %d; change it with SEM.RESIZE or: semctl resize %s %d",
 		key, capacity, requested, shellWord(key), requested)
@@ -92,8 +93,8 @@ func shellWord(key string) string {
 	return "KEY"
 }
 
-// TooManyWaiters returns the error for an Acquire that has reached its own or the semaphore's MAXWAITERS,
-// whichever is lower.
+// TooManyWaiters returns the error for an Acquire whose group already has limit waiters. limit is the lower of the
+// request's MAXWAITERS and the semaphore's.
 func TooManyWaiters(limit int64) *Error {
 	return Errorf(CodeQueueFull, "the queue has reached MAXWAITERS (%d)", limit)
 }

@@ -12,11 +12,11 @@ type Client struct {
 	Address string // host:port, or "unix"
 }
 
-// Label returns the label of the client's requests that do not set one.
+// Label returns the default label, which a request gets if it has no LABEL.
 func (c Client) Label() string { return strings.TrimSpace(c.Name + " " + c.Address) }
 
-// MatchesLabel reports whether label is the [Client.Label] of a client with the same name on the same host. The port
-// does not count, because a client with a connection pool can release on any of its connections.
+// MatchesLabel reports whether label is the [Client.Label] of a client with the same name on the same host. It ignores
+// the port, because a client with a connection pool can acquire on one connection and release on another.
 func (c Client) MatchesLabel(label string) bool {
 	own := c.Label()
 	if !strings.Contains(c.Address, ":") {
@@ -34,7 +34,7 @@ type Expiry struct {
 	Permits int64
 	Held    time.Duration // from the grant to the end of the lease
 	Label   string
-	Deleted bool // a forced Delete ended the lease early; it reports at most MaxCount leases
+	Deleted bool // a Delete with Force ended the lease early; one Delete reports at most MaxCount leases
 }
 
 // Released identifies the grant that a Release ended.

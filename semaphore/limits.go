@@ -13,16 +13,17 @@ const (
 	// MaxCapacity is the largest capacity and the largest number of permits in one request. It keeps
 	// every count exact for clients that read numbers as doubles.
 	MaxCapacity = 1<<53 - 1
-	// MaxMinToken is the largest MINTOKEN. Tokens stay below 2^53, so
-	// half of the range is left for the grants that follow.
+	// MaxMinToken is the largest MINTOKEN. Tokens must stay below 2^53 to be exact as doubles, so this leaves half of
+	// their range for the grants that follow.
 	MaxMinToken = 1 << 52
 	// MaxDuration is the longest lease, wait or setting.
 	MaxDuration = 100 * 365 * 24 * time.Hour
-	// MaxPriority is the largest head start of a waiter.
+	// MaxPriority is the largest PRIORITY. See Acquire.Priority.
 	MaxPriority = 24 * time.Hour
 	// MaxWeight is the largest weight of a group.
 	MaxWeight = 100
-	// MaxRate is the largest number of permits per period. It bounds the memory of the sliding window.
+	// MaxRate is the largest number of permits per period. A backend remembers each grant of the last period, so this
+	// limit bounds its memory.
 	MaxRate = 10_000
 	// MaxCount is the largest page size of a listing. A larger COUNT is capped.
 	MaxCount = 1000

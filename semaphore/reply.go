@@ -21,10 +21,11 @@ import "time"
 type Reply struct {
 	Value any
 	Err   error
-	// RetryAfter may be set if an Acquire got no permit. It is the time for which a pause or the rate will still
-	// allow no such grant. It is 0 if they allow one now, and it does not promise that a permit is free afterwards.
+	// RetryAfter may be set if an Acquire got no permit. It is the time until the semaphore's pause and rate would
+	// allow the request, or 0 if they allow it now. It does not promise that a permit will be free by then.
 	RetryAfter time.Duration
-	// Released may be set after a successful Release without a token. It is for the event log, not for clients.
+	// Released may be set after a successful Release that had no token. It tells the event log which grant has ended,
+	// and is not sent to the client.
 	Released *Released
 }
 
@@ -53,8 +54,8 @@ type Grant struct {
 	Lease    time.Duration // remaining time, or Persist
 	Replayed bool          // the holder already had this grant
 	Ticket   Ticket        // identifies the request that this grant answers
-	// Arrival orders the request among the other waiters, and is 0 if it did not wait. It is private to the
-	// backend, which needs it in Revoke to keep the holder's position.
+	// Arrival records the request's place in the queue, and is 0 if the request did not wait. Only the backend
+	// interprets it: Revoke uses it to give the holder its position back.
 	Arrival uint64
 }
 
@@ -81,15 +82,15 @@ type Info struct {
 	Quarantined     int64 // permits out of circulation after their lease expired
 	Missing         int64 // permits that are neither free nor held (Redis mode)
 	Surplus         int64 // free and held permits beyond the capacity (Redis mode)
-	FencingRows     int64 // slot rows that the guarded resource needs now: max(capacity, highest slot in use + 1)
+	FencingRows     int64 // slots for which a guarded resource must store a token: max(capacity, highest slot in use + 1)
 	Holders         int64
 	Waiters         int64
-	LostNodeWaiters int64            // waiters whose node was lost
+	LostNodeWaiters int64            // waiters that came through a node with which the leader has lost contact
 	OldestWait      time.Duration    // how long the oldest waiter has waited; 0 if the queue is empty
 	NextExpiry      OptionalDuration // until the next lease expires, if any does
 	NextStart       time.Duration    // until the rate and the pause allow the next grant; 0 if they do now
 	Paused          time.Duration    // until the pause ends; 0 if there is none
-	Groups          int64            // as listed by a Groups request; 0 in Redis mode
+	Groups          int64            // number of groups that a Groups request would list; 0 in Redis mode
 	LastToken       int64
 	Settings        Settings
 	Counters        Counters
@@ -99,14 +100,14 @@ type Info struct {
 type Counters struct {
 	GrantsImmediate int64         // grants without waiting
 	GrantsWaited    int64         // grants to waiters
-	Refused         int64         // no permit, without WAIT
+	Refused         int64         // requests without WAIT that got no permit
 	WaitTimeouts    int64         // waits that ended without a grant
 	WaitTotal       time.Duration // time spent in the queue, with or without a grant
 	Releases        int64
 	Renewals        int64
-	Expirations     int64 // leases that ended while held
-	Reconciled      int64 // permits restored by Reconcile
-	HeldTotal       time.Duration
+	Expirations     int64         // leases that ended while held
+	Reconciled      int64         // permits restored by Reconcile
+	HeldTotal       time.Duration // time for which the grants that have ended were held
 }
 
 // HolderRow is one live grant in a listing.

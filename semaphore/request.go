@@ -11,13 +11,15 @@ type Request interface {
 	Semaphore() string
 }
 
-// Create creates a semaphore, or confirms that it exists with the given settings. It settles the capacity of a
-// semaphore that an Acquire created, and replaces its default IDLE with the given one, or with none.
+// Create creates a semaphore, or succeeds if it already exists with the given capacity and settings.
+//
+// If the semaphore is implicit, Create confirms it: its capacity is no longer provisional (see Acquire.Capacity), and
+// Settings.Idle replaces Limits.DefaultIdle. If Settings.Idle is unset, the semaphore is then kept forever.
 type Create struct {
 	Key      string
 	Capacity int64
 	Settings Settings
-	MinToken int64 // later tokens exceed this; 0: no minimum
+	MinToken int64 // all later tokens are greater than MinToken; 0: no minimum
 	IfAbsent bool  // accept an existing semaphore regardless of its settings
 }
 
@@ -27,27 +29,31 @@ type Acquire struct {
 	Holder          string
 	GeneratedHolder bool          // the server generated Holder, so no client knows it yet
 	Permits         int64         // 1 or more
-	Lease           time.Duration // 0: the semaphore's own or the default; Persist: never expires
+	Lease           time.Duration // 0: Settings.Lease, or else Limits.DefaultLease; Persist: never expires
 	Wait            time.Duration // counted from the call of Backend.Do; 0: do not wait
 	Async           bool          // the client's connection is not blocked while the request waits
 	Create          bool          // create the semaphore with Capacity if it does not exist
-	// Capacity is used only with Create. It is provisional until a Create or Resize settles it. Until then, an
-	// Acquire with a smaller Capacity gets CapacityConflict, unless its holder already holds, waits or is absent.
+
+	// Capacity is used only if the field Create is set.
+	//
+	// The capacity of an implicit semaphore is provisional, because it is only the choice of the first client. While
+	// it is provisional, an Acquire with a smaller Capacity gets CapacityConflict, because that client relies on a
+	// limit that would not be enforced. A holder that already holds, waits or is absent is exempt.
 	Capacity int64
 	// DefaultCapacity is set if Capacity comes from the server's --default-capacity. Such a request never gets
-	// CapacityConflict. A semaphore that it creates has a settled capacity, but still has Limits.DefaultIdle.
+	// CapacityConflict. A semaphore that it creates is implicit, but its capacity is not provisional.
 	DefaultCapacity bool
 
 	Label    string // shown in listings: the client's LABEL, or its name and address
 	NewToken bool   // reissue an existing grant with a new token and lease (FRESH)
 	// Owner distinguishes a retry from the request of another process that uses the same Holder.
 	//
-	// A wait or grant stores the Owner of the request that created, superseded or reissued it. No reply reveals it.
-	// A later request gets ErrHolderInUse if its Owner is set and differs from the stored one, unless it has NewToken.
+	// A wait or grant stores the Owner of the request that created it, or that last replaced it. No reply reveals the
+	// stored Owner. A later Acquire with a different, non-empty Owner gets ErrHolderInUse, unless it sets NewToken.
 	Owner string
 
 	Group      string        // "" is a group like any other
-	Priority   time.Duration // head start within the group, up to MaxPriority
+	Priority   time.Duration // queue the request as if it had arrived this much earlier; up to MaxPriority
 	MaxWaiters int64         // do not wait if the group already has this many waiters; 0: only the other limits apply
 }
 
@@ -91,13 +97,13 @@ type Check struct {
 // Reconcile restores permits that were lost, which can happen in Redis mode.
 type Reconcile struct {
 	Key string
-	// Adopt takes over, with Capacity, permits that clients created directly in Redis.
+	// Adopt turns permits that clients have created directly in Redis into a semaphore with the given Capacity.
 	Adopt    bool
 	Capacity int64
 }
 
-// Resize changes the capacity, and the settings that are given. Like Create, it settles the capacity and drops
-// the default IDLE. An IDLE from an earlier Create or Resize stays.
+// Resize changes the capacity, and the settings that are given. Like Create, it confirms an implicit semaphore, which
+// removes the default IDLE. An IDLE that an earlier Create or Resize has set stays in force.
 type Resize struct {
 	Key      string
 	Capacity int64
@@ -105,7 +111,7 @@ type Resize struct {
 }
 
 // SetGroup overrides the limit or the weight of one group (SEM.GROUP). An unset field keeps its current value.
-// Like Create, it settles the capacity and drops the default IDLE.
+// Like Create, it confirms an implicit semaphore, which removes the default IDLE.
 type SetGroup struct {
 	Key    string
 	Group  string
@@ -114,7 +120,8 @@ type SetGroup struct {
 	Weight OptionalInt // 1 … MaxWeight
 }
 
-// Pause stops all grants for a while and keeps the queue. It never shortens a pause, except that 0 ends it.
+// Pause stops all grants for Duration. Waiters stay in the queue. If a longer pause is in force, it continues. A
+// Duration of 0 ends the pause.
 type Pause struct {
 	Key      string
 	Duration time.Duration
@@ -139,14 +146,16 @@ type Waiters struct {
 	Count  int    // 1 … MaxCount
 }
 
-// Groups lists the groups that hold permits, wait, or have an override. One that exists throughout is seen exactly once.
+// Groups lists the groups that hold permits, wait, or have an override. A group that exists from the first page to the
+// last is listed exactly once.
 type Groups struct {
 	Key    string
 	Cursor uint64 // 0 for the first page
 	Count  int    // 1 … MaxCount
 }
 
-// Scan lists the names of all semaphores. One that exists throughout is seen exactly once.
+// Scan lists the keys of all semaphores. A semaphore that exists from the first page to the last is listed exactly
+// once.
 type Scan struct {
 	Cursor uint64 // 0 for the first page
 	Count  int    // 1 … MaxCount

@@ -10,8 +10,8 @@ import (
 // Settings are the optional properties of a semaphore. In a request, an unset field keeps its current value, and
 // the value 0 switches a setting off. In a reply, a setting that is off is unset.
 //
-// A field's name in capitals is its option in SEM.CREATE. The methods below and the formats of cluster mode follow
-// from the fields, so a new setting of an existing type needs only its line here, and "make generate".
+// A field's name in capitals is its option in SEM.CREATE. The methods of Settings use reflection, and the encodings are
+// generated. So to carry a new setting of an existing type, add its field here and run "make generate".
 type Settings struct {
 	Lease      OptionalDuration // default lease
 	MaxLease   OptionalDuration // longest lease that a request can have
@@ -19,11 +19,12 @@ type Settings struct {
 	Quarantine OptionalDuration // how long an expired permit stays out of circulation
 	Idle       OptionalDuration // how long an unused semaphore is kept
 	GroupLimit OptionalInt      // permits that one group can hold, unless SetGroup overrides it
-	MaxWaiters OptionalInt      // per group
+	MaxWaiters OptionalInt      // waiters that one group can have
 	Rate       OptionalRate
 }
 
-// With returns s after the changes of a request.
+// With returns a copy of s in which each field that is set in changes is replaced. A field that changes switches off
+// becomes unset.
 func (s Settings) With(changes Settings) Settings {
 	result := reflect.ValueOf(&s).Elem()
 	for i, change := range changes.fields() {
@@ -131,8 +132,8 @@ func (n OptionalInt) isOff() bool        { return n.Value == 0 }
 func (n OptionalInt) inRange() bool      { return 0 <= n.Value && n.Value <= MaxCapacity }
 func (n OptionalInt) arguments() []int64 { return []int64{n.Value} }
 
-// OptionalRate is a start rate that may be unset: at most Permits are granted in any Period. If either is 0,
-// there is no limit.
+// OptionalRate is a rate limit that may be unset: at most Permits are granted in any Period. If either is 0, there is
+// no limit.
 type OptionalRate struct {
 	Set     bool
 	Permits int64 // up to MaxRate
