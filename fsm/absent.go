@@ -9,21 +9,23 @@ import (
 )
 
 // absentee is a holder whose client hung up while it waited. It keeps its position for semaphore.HangUpGrace.
-// Unlike the waiter of a lost node (lostnode.go), it is known to be gone, so it is not in the queue and delays no
-// other waiter.
+//
+// Its client is known to be gone, so an absentee is not in the queue and delays no waiter. That distinguishes it from a
+// waiter whose node was lost (lostnode.go), whose client may still be there.
 type absentee struct {
 	storedAbsentee        // immutable, because snapshots share it
 	order          uint64 // its key in absentees.all
-	index          int32  // in absentees.byKey
+	index          int32  // its heap index in its set in absentees.byKey
 }
 
 func (a *absentee) holder() string              { return a.holderID }
 func (a *absentee) before(other *absentee) bool { return a.order < other.order }
 func (a *absentee) heapIndex() *int32           { return &a.index }
 
-// canReturn reports whether a request of the holder gets the position that was kept for it.
-func (a *absentee) canReturn(m *sem, q *semaphore.Acquire) bool {
-	return q.Wait > 0 && q.Group == a.group && !m.occupied(sortKeyOf(a.arrival, q.Priority))
+// canReturn reports whether a new Acquire of the holder gets the position that was kept for it. The request must be
+// willing to wait, must name the same group, and must not tie with a current waiter.
+func (a *absentee) canReturn(sem *semState, req *semaphore.Acquire) bool {
+	return req.Wait > 0 && req.Group == a.group && !sem.occupied(sortKeyOf(a.arrival, req.Priority))
 }
 
 // absentees holds the absentees of all semaphores, so that a semaphore without any needs no memory for them.
@@ -33,7 +35,7 @@ type absentees struct {
 	// byKey has the same absentees by semaphore.
 	// Invariant: no set is empty.
 	byKey map[string]*holderSet[*absentee]
-	// lastOrder is the key that was added to all last.
+	// lastOrder is the order of the absentee that was added last.
 	lastOrder uint64
 }
 
@@ -80,13 +82,14 @@ func (as *absentees) oldest() *absentee {
 	return a
 }
 
-// makeAbsent keeps the position of a holder. It ignores an arrival that m has never assigned, such as 0.
-func (s *State) makeAbsent(m *sem, holder, groupName, owner string, arrival uint64) {
-	if !m.rec.assigned(arrival) {
+// makeAbsent keeps the position of a holder. It does nothing if sem never assigned the arrival, so a caller can pass 0
+// for a holder that has no position to keep.
+func (s *State) makeAbsent(sem *semState, holder, groupName, owner string, arrival uint64) {
+	if !sem.rec.assignedArrival(arrival) {
 		return
 	}
 	stored := storedAbsentee{
-		key:      m.rec.name,
+		key:      sem.rec.name,
 		holderID: strings.Clone(holder),
 		group:    strings.Clone(groupName),
 		owner:    strings.Clone(owner),
@@ -94,7 +97,7 @@ func (s *State) makeAbsent(m *sem, holder, groupName, owner string, arrival uint
 		until:    s.now.add(micros(semaphore.HangUpGrace)),
 	}
 	s.absent.add(&absentee{storedAbsentee: stored})
-	s.updateGroup(m, groupName, func(g *group) { g.absent++ })
+	s.updateGroup(sem, groupName, func(g *group) { g.absent++ })
 }
 
 // removeAbsentee removes a, which may be nil.
@@ -106,7 +109,8 @@ func (s *State) removeAbsentee(a *absentee) {
 	s.updateGroup(s.byName[a.key], a.group, func(g *group) { g.absent-- })
 }
 
-// expireAbsentees removes the absentees whose time is up. That notifies no client, so it needs no entry of its own.
+// expireAbsentees removes the absentees whose grace period is over. No client is waiting to hear of that, so these
+// deadlines are not part of NextDeadline. They are processed with whichever entry comes next.
 func (s *State) expireAbsentees() {
 	for {
 		a := s.absent.oldest()
@@ -117,17 +121,17 @@ func (s *State) expireAbsentees() {
 	}
 }
 
-// trimAbsentees removes the oldest absentees of m until at most n remain. n must not be negative.
-func (s *State) trimAbsentees(m *sem, n int) {
-	for s.absent.count(m.rec.name) > n {
-		s.removeAbsentee(s.absent.byKey[m.rec.name].first())
+// trimAbsentees removes the oldest absentees of sem until at most n remain. n must not be negative.
+func (s *State) trimAbsentees(sem *semState, n int) {
+	for s.absent.count(sem.rec.name) > n {
+		s.removeAbsentee(s.absent.byKey[sem.rec.name].first())
 	}
 }
 
-// evictAbsentees keeps waiters and absentees together within the queue limits, after a waiter is added to m.
-// The waiters alone are within the limits, because checkQueueLimits has admitted the new one.
-func (s *State) evictAbsentees(m *sem) {
-	s.trimAbsentees(m, s.limits.MaxWaiters-m.waiterCount())
+// evictAbsentees removes the oldest absentees until waiters and absentees together fit the queue limits. Call it after
+// adding a waiter to sem. The room for absentees is never negative, because checkQueueLimits has admitted that waiter.
+func (s *State) evictAbsentees(sem *semState) {
+	s.trimAbsentees(sem, s.limits.MaxWaiters-sem.waiterCount())
 
 	room := s.limits.MaxWaitersAll - int(s.stats.Waiters)
 	for s.absent.all.Len() > room {

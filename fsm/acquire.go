@@ -5,50 +5,51 @@ import "github.com/semserver/semserver/semaphore"
 // errOtherGroup does not name the group, which may belong to another tenant.
 var errOtherGroup = semaphore.Errorf(semaphore.CodeConflict, "this holder is in another group; use the same GROUP or a new HOLDER")
 
-// acquire grants permits, queues the request, or answers nil. It is idempotent per holder.
-func (s *State) acquire(a *semaphore.Acquire) semaphore.Reply {
-	if err := checkAcquire(a); err != nil {
+// acquire grants permits, queues the request, or answers nil. A holder that repeats its request never gets a second
+// grant or a second place in the queue.
+func (s *State) acquire(req *semaphore.Acquire) semaphore.Reply {
+	if err := checkAcquire(req); err != nil {
 		return reject(err)
 	}
-	m := s.expireAndGet(a.Key)
-	if m == nil {
-		return s.createAndAcquire(a)
+	sem := s.expireAndGet(req.Key)
+	if sem == nil {
+		return s.createAndAcquire(req)
 	}
-	if g := m.grants.find(a.Holder); g != nil {
-		return s.reacquire(m, g, a)
+	if g := sem.grants.find(req.Holder); g != nil {
+		return s.reacquire(sem, g, req)
 	}
-	if w := m.waiter(a.Holder); w != nil {
-		return s.supersede(m, w, a)
+	if w := sem.waiter(req.Holder); w != nil {
+		return s.supersede(sem, w, req)
 	}
-	return s.grantOrWait(m, a)
+	return s.grantOrWait(sem, req)
 }
 
 // checkAcquire rejects arguments that would corrupt the state. The server never sends them.
-func checkAcquire(a *semaphore.Acquire) *semaphore.Error {
-	if a.Permits < 1 || a.Permits > semaphore.MaxCapacity {
-		return semaphore.Errorf(semaphore.CodeInvalid, "PERMITS must be 1 to %d, not %d", int64(semaphore.MaxCapacity), a.Permits)
+func checkAcquire(req *semaphore.Acquire) *semaphore.Error {
+	if req.Permits < 1 || req.Permits > semaphore.MaxCapacity {
+		return semaphore.Errorf(semaphore.CodeInvalid, "PERMITS must be 1 to %d, not %d", int64(semaphore.MaxCapacity), req.Permits)
 	}
-	if a.Lease < 0 && a.Lease != semaphore.Persist {
+	if req.Lease < 0 && req.Lease != semaphore.Persist {
 		return errNegativeLease
 	}
-	if a.Priority < 0 || a.Priority > semaphore.MaxPriority {
+	if req.Priority < 0 || req.Priority > semaphore.MaxPriority {
 		return semaphore.OutOfRange("PRIORITY")
 	}
-	if max(len(a.Holder), len(a.Group), len(a.Owner)) > maxText {
+	if max(len(req.Holder), len(req.Group), len(req.Owner)) > maxText {
 		return semaphore.OutOfRange("the length of a name")
 	}
-	if a.Create {
-		return checkCapacity(a.Capacity)
+	if req.Create {
+		return checkCapacity(req.Capacity)
 	}
 	return nil
 }
 
 // createAndAcquire creates a missing semaphore if the request has a CAPACITY, and acquires from it.
-func (s *State) createAndAcquire(a *semaphore.Acquire) semaphore.Reply {
-	if !a.Create {
+func (s *State) createAndAcquire(req *semaphore.Acquire) semaphore.Reply {
+	if !req.Create {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	if err := checkAtMost(a.Permits, a.Capacity, "capacity"); err != nil {
+	if err := checkAtMost(req.Permits, req.Capacity, "capacity"); err != nil {
 		return reject(err)
 	}
 	if err := s.checkSemaphoreLimit(); err != nil {
@@ -59,54 +60,57 @@ func (s *State) createAndAcquire(a *semaphore.Acquire) semaphore.Reply {
 	if s.limits.DefaultIdle > 0 {
 		settings.Idle = semaphore.Some(min(s.limits.DefaultIdle, semaphore.MaxDuration))
 	}
-	m := s.add(a.Key, a.Capacity, settings)
-	m.rec.implicit = true
-	m.rec.provisional = !a.DefaultCapacity
-	return s.grantOrWait(m, a)
+	sem := s.add(req.Key, req.Capacity, settings)
+	sem.rec.implicit = true
+	sem.rec.provisional = !req.DefaultCapacity
+	return s.grantOrWait(sem, req)
 }
 
 // grantOrWait executes the request of a holder that neither holds nor waits.
-func (s *State) grantOrWait(m *sem, a *semaphore.Acquire) semaphore.Reply {
-	absent := s.absent.find(a.Key, a.Holder) // may be nil
+func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Reply {
+	absent := s.absent.find(req.Key, req.Holder) // may be nil
 
-	// Two clients disagree about the capacity, and this one relies on a limit that would not be enforced.
-	expectsLess := a.Create && !a.DefaultCapacity && a.Capacity < m.rec.capacity
-	if m.rec.provisional && expectsLess && absent == nil {
-		return reject(semaphore.CapacityConflict(a.Key, m.rec.capacity, a.Capacity))
+	// If the client that created the semaphore chose a larger capacity, this request relies on a limit
+	// that would not be enforced. An absentee is exempt, because it has been admitted before.
+	expectsLess := req.Create && !req.DefaultCapacity && req.Capacity < sem.rec.capacity
+	if sem.rec.provisional && expectsLess && absent == nil {
+		return reject(semaphore.CapacityConflict(req.Key, sem.rec.capacity, req.Capacity))
 	}
-	if err := m.rec.checkLease(a.Lease); err != nil {
+	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
-	if err := m.checkPermits(a.Group, a.Permits); err != nil {
+	if err := sem.checkPermits(req.Group, req.Permits); err != nil {
 		return reject(err)
 	}
 
-	arrival := s.nextArrival(m)
-	if absent != nil && absent.canReturn(m, a) {
+	// Find the request's place in the queue. It may skip the queue only if it would be served next anyway.
+	arrival := s.nextArrival(sem)
+	if absent != nil && absent.canReturn(sem, req) {
 		arrival = absent.arrival
 	}
-	if m.canGrant(a.Permits) && m.wouldBeNext(a, m.vacantSortKey(arrival, a.Priority)) {
-		return s.grantNow(m, a, absent)
+	if sem.canGrant(req.Permits) && sem.wouldBeNext(req, sem.vacantSortKey(arrival, req.Priority)) {
+		return s.grantNow(sem, req, absent)
 	}
-	if a.Wait > 0 {
-		return s.wait(m, a, arrival, absent)
+	if req.Wait > 0 {
+		return s.wait(sem, req, arrival, absent)
 	}
-	s.mutable(m).counters.refused++
+
+	s.mutable(sem).counters.refused++
 	s.stats.Refused++
-	return s.noPermit(m, a.Permits)
+	return s.noPermit(sem, req.Permits)
 }
 
 // grantNow grants without queueing. absent may be nil.
-func (s *State) grantNow(m *sem, a *semaphore.Acquire, absent *absentee) semaphore.Reply {
-	s.charge(m, a.Group, a.Permits)
+func (s *State) grantNow(sem *semState, req *semaphore.Acquire, absent *absentee) semaphore.Reply {
+	s.charge(sem, req.Group, req.Permits)
 	s.removeAbsentee(absent)
 
-	g := newGrant(a.Holder, a.Group, a.Owner, a.Label)
+	g := newGrant(req.Holder, req.Group, req.Owner, req.Label)
 	g.ticket = s.ticket
 	g.origin = originImmediate
-	s.issue(m, g, a.Permits, s.leaseFor(m, a))
-	s.mutable(m).counters.grantsImmediate++
-	s.grantWaiters(m) // another group may be next now
+	s.issue(sem, g, req.Permits, s.leaseFor(sem, req))
+	s.mutable(sem).counters.grantsImmediate++
+	s.grantWaiters(sem) // the grant has changed this group's share, so another group's waiter may be next
 
 	if !s.wantReplies {
 		return semaphore.Reply{}
@@ -121,34 +125,36 @@ func (s *State) grantNow(m *sem, a *semaphore.Acquire, absent *absentee) semapho
 // matchesOwner reports whether a request may act on a wait or grant. A request without an owner always may.
 func matchesOwner(requested, stored string) bool { return requested == "" || requested == stored }
 
-// checkRepeat checks an Acquire whose holder already has a grant or a waiter, which has the given owner and group.
-// The group must be the same. So must the owner, unless the request takes over with FRESH.
-func checkRepeat(a *semaphore.Acquire, owner, group string) *semaphore.Error {
-	if !a.NewToken && !matchesOwner(a.Owner, owner) {
+// checkRepeat checks an Acquire whose holder already has a grant or a waiter. owner and group are those of that grant
+// or waiter. The request must name the same group. Its owner must match too, unless it takes the holder over with
+// FRESH.
+func checkRepeat(req *semaphore.Acquire, owner, group string) *semaphore.Error {
+	if !req.NewToken && !matchesOwner(req.Owner, owner) {
 		return semaphore.ErrHolderInUse
 	}
-	if a.Group != group {
+	if req.Group != group {
 		return errOtherGroup
 	}
 	return nil
 }
 
 // reacquire answers a holder that already has a grant. It replays the grant, or reissues it for FRESH.
-func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Reply {
-	if err := checkRepeat(a, g.owner(), g.group()); err != nil {
+func (s *State) reacquire(sem *semState, g *grant, req *semaphore.Acquire) semaphore.Reply {
+	if err := checkRepeat(req, g.owner(), g.group()); err != nil {
 		return reject(err)
 	}
-	if g.permits() != a.Permits {
+	if g.permits() != req.Permits {
 		return reject(semaphore.Errorf(semaphore.CodeConflict,
-			"this holder has %d permits under token %d, not %d", g.permits(), g.token, a.Permits))
+			"this holder has %d permits under token %d, not %d", g.permits(), g.token, req.Permits))
 	}
-	if a.NewToken {
-		return s.reissue(m, g, a)
+	if req.NewToken {
+		return s.reissue(sem, g, req)
 	}
 
-	// The holder is about to use the grant, so the node of the first request must no longer revoke it.
-	s.updateGrant(m, g, markDelivered)
-	s.schedule(m)
+	// This reply tells the holder of the grant. The node that handled the first request may have failed to deliver it,
+	// and must no longer be able to revoke it.
+	s.updateGrant(sem, g, markDelivered)
+	s.schedule(sem)
 
 	replayed := s.describe(g, s.ticket)
 	replayed.Replayed = true
@@ -156,21 +162,21 @@ func (s *State) reacquire(m *sem, g *grant, a *semaphore.Acquire) semaphore.Repl
 }
 
 // reissue replaces a grant by one with the same slots, a new token and a new lease. It counts as a renewal.
-func (s *State) reissue(m *sem, old *grant, a *semaphore.Acquire) semaphore.Reply {
-	if err := m.rec.checkLease(a.Lease); err != nil {
+func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semaphore.Reply {
+	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
-	s.removeGrant(m, old)
+	s.removeGrant(sem, old)
 
-	g := newGrant(a.Holder, a.Group, a.Owner, a.Label)
+	g := newGrant(req.Holder, req.Group, req.Owner, req.Label)
 	g.setSlots(old.slots())
 	g.ticket = s.ticket
 	g.origin = originReissue
-	s.startLease(m, g, s.leaseFor(m, a))
-	s.addGrant(m, g)
-	s.schedule(m)
+	s.startLease(sem, g, s.leaseFor(sem, req))
+	s.addGrant(sem, g)
+	s.schedule(sem)
 
-	rec := s.mutable(m)
+	rec := s.mutable(sem)
 	rec.counters.renewals++
 	rec.counters.heldTotal += s.now.sub(old.granted)
 	s.stats.Renewed++
@@ -178,45 +184,49 @@ func (s *State) reissue(m *sem, old *grant, a *semaphore.Acquire) semaphore.Repl
 }
 
 // wait queues a request. absent may be nil.
-func (s *State) wait(m *sem, a *semaphore.Acquire, arrival uint64, absent *absentee) semaphore.Reply {
-	if err := s.checkQueueLimits(m, a); err != nil {
+func (s *State) wait(sem *semState, req *semaphore.Acquire, arrival uint64, absent *absentee) semaphore.Reply {
+	if err := s.checkQueueLimits(sem, req); err != nil {
 		return reject(err)
 	}
-	rec := s.mutable(m)
+	rec := s.mutable(sem)
 	rec.lastArrival = max(rec.lastArrival, arrival)
 
 	w := new(waiter)
 	w.arrival = arrival
-	w.sortKey = m.vacantSortKey(arrival, a.Priority)
-	w.permits = a.Permits
+	w.sortKey = sem.vacantSortKey(arrival, req.Priority)
+	w.permits = req.Permits
 	w.enqueued = s.now
-	s.setRequest(w, a)
-	s.enqueue(m, w)
+	s.setRequest(w, req)
+	s.enqueue(sem, w)
 
 	// Remove the absentee after the waiter is queued. Otherwise the group could be empty in between and lose its turn.
 	s.removeAbsentee(absent)
-	s.evictAbsentees(m)
+	s.evictAbsentees(sem)
 
-	s.grantWaiters(m) // a new first waiter can make its group ineligible, which unblocks the others
+	// If the new waiter is first in its group and exceeds the group's limit, the scheduler now skips that group.
+	// A waiter of another group may then be granted.
+	s.grantWaiters(sem)
 	return semaphore.Reply{Value: Queued{}}
 }
 
-func (s *State) checkQueueLimits(m *sem, a *semaphore.Acquire) *semaphore.Error {
+// checkQueueLimits rejects a new waiter if its group, its semaphore or the whole cluster has too many.
+func (s *State) checkQueueLimits(sem *semState, req *semaphore.Acquire) *semaphore.Error {
 	inGroup := 0
-	if queue := m.queueOf(a.Group); queue != nil {
+	if queue := sem.queueOf(req.Group); queue != nil {
 		inGroup = queue.Len()
 	}
-	groupLimit := lowerLimit(a.MaxWaiters, m.rec.settings.Value().MaxWaiters.Value)
+	groupLimit := lowerLimit(req.MaxWaiters, sem.rec.settings.Value().MaxWaiters.Value)
 	if groupLimit > 0 && int64(inGroup) >= groupLimit {
 		return semaphore.TooManyWaiters(groupLimit)
 	}
 
-	room := s.limits.MaxWaiters - m.waiterCount()
+	room := s.limits.MaxWaiters - sem.waiterCount()
 	if room < 1 {
 		return semaphore.Errorf(semaphore.CodeQueueFull, "the queue has reached --max-waiters (%d)", s.limits.MaxWaiters)
 	}
-	// A group may not have more waiters than the queue has room left. So one group can fill at most half of the queue.
-	if m.usesGroups() && inGroup >= room {
+	// Reserve room for the other groups: a group cannot add a waiter once it has as many as the queue has free places.
+	// So one group can fill at most half of the queue.
+	if sem.usesGroups() && inGroup >= room {
 		return semaphore.Errorf(semaphore.CodeQueueFull, "this group has %d waiters, its share of --max-waiters (%d)", inGroup, s.limits.MaxWaiters)
 	}
 
@@ -234,41 +244,43 @@ func lowerLimit(a, b int64) int64 {
 	return min(a, b)
 }
 
-// setRequest makes w wait on behalf of the current request.
-func (s *State) setRequest(w *waiter, a *semaphore.Acquire) {
-	w.setText(a.Holder, a.Group, a.Owner, a.Label)
-	w.priority = a.Priority
-	w.lease = leaseMicros(a.Lease)
+// setRequest copies the current request into w, so that the end of the wait answers that request. It does not change
+// the place of w in the queue.
+func (s *State) setRequest(w *waiter, req *semaphore.Acquire) {
+	w.setText(req.Holder, req.Group, req.Owner, req.Label)
+	w.priority = req.Priority
+	w.lease = leaseMicros(req.Lease)
 	w.defaultLease = micros(s.limits.DefaultLease)
-	w.end = s.now.add(micros(a.Wait))
+	w.end = s.now.add(micros(req.Wait))
 	w.graceEnd = 0
 	w.ticket = s.ticket
-	w.generated = a.GeneratedHolder
+	w.generated = req.GeneratedHolder
 }
 
-// supersede gives a waiter's position to a newer request of the same holder. The newer priority counts.
-func (s *State) supersede(m *sem, w *waiter, a *semaphore.Acquire) semaphore.Reply {
-	if err := checkRepeat(a, w.owner(), w.group()); err != nil {
+// supersede gives a waiter's position to a newer request of the same holder, and rejects the older request. The waiter
+// keeps its arrival, but takes the priority of the newer request.
+func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) semaphore.Reply {
+	if err := checkRepeat(req, w.owner(), w.group()); err != nil {
 		return reject(err)
 	}
-	if w.permits != a.Permits {
+	if w.permits != req.Permits {
 		return reject(semaphore.Errorf(semaphore.CodeConflict,
-			"this holder is waiting for %d permits, not %d", w.permits, a.Permits))
+			"this holder is waiting for %d permits, not %d", w.permits, req.Permits))
 	}
-	if a.Wait <= 0 {
-		return s.noPermit(m, a.Permits) // the earlier request keeps waiting
+	if req.Wait <= 0 {
+		return s.noPermit(sem, req.Permits) // the earlier request keeps waiting
 	}
-	if err := m.rec.checkLease(a.Lease); err != nil {
+	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
 
 	s.notify(w, reject(semaphore.ErrSuperseded))
-	s.updateWaiter(m, w, func(w *waiter) {
-		if w.priority != a.Priority {
-			w.sortKey = m.vacantSortKey(w.arrival, a.Priority)
+	s.updateWaiter(sem, w, func(w *waiter) {
+		if w.priority != req.Priority {
+			w.sortKey = sem.vacantSortKey(w.arrival, req.Priority)
 		}
-		s.setRequest(w, a)
+		s.setRequest(w, req)
 	})
-	s.grantWaiters(m) // the new priority may have changed who is first
+	s.grantWaiters(sem) // the new priority may have changed who is first
 	return semaphore.Reply{Value: Queued{}}
 }

@@ -6,12 +6,12 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// maxWall is the latest plausible wall clock, in the year 2112. A later one is ignored, because it would
-// leave too few tokens below 2^53.
+// maxWall is the latest plausible wall clock, in the year 2112. Tokens follow the wall clock (see startLease) and must
+// stay below 2^53, so a later reading is ignored.
 const maxWall = 1 << 52
 
-// Apply executes an entry that Raft committed in the given term. An entry that was built for another term is
-// stale, because its clock comes from a leadership that has ended.
+// Apply executes an entry that Raft committed in the given term. If the leader built the entry in another term, Apply
+// ignores it and sets Result.Stale, because the entry's clock comes from a leadership that has ended.
 //
 // wanted selects the processes whose replies and events are computed; nil selects none. It has no effect on
 // the state. Apply does not retain data.
@@ -54,7 +54,7 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 }
 
 func (s *State) advanceClocks(clock Time, wall int64) {
-	// The clock must stay below the constant never, or persistent leases would expire.
+	// A lease that does not expire has the deadline never, so the clock must not reach that value.
 	s.now = max(s.now, min(clock, never-1))
 
 	s.wall = wall
@@ -92,72 +92,72 @@ func (s *State) applyBatch(r *reader, result *Result) error {
 	return b.requests.end()
 }
 
-// applyRequest decodes and executes one request. If that cannot be decoded, it only sets r.err.
+// applyRequest decodes and executes one request. If decoding fails, it sets r.err and executes nothing.
 func (s *State) applyRequest(r *reader) semaphore.Reply {
-	// The frequent kinds never become a semaphore.Request, which would cost an allocation.
+	// The three frequent kinds are decoded into concrete types. Converting them to semaphore.Request would allocate.
 	switch kind := r.byte(); kind {
 	case kindAcquire:
-		q := r.acquire()
+		req := r.acquire()
 		if r.err == nil {
-			return s.acquire(&q)
+			return s.acquire(&req)
 		}
 	case kindRelease:
-		q := r.release()
+		req := r.release()
 		if r.err == nil {
-			return s.release(&q)
+			return s.release(&req)
 		}
 	case kindRenew:
-		q := r.renew()
+		req := r.renew()
 		if r.err == nil {
-			return s.renew(&q)
+			return s.renew(&req)
 		}
 	default:
-		q := r.otherRequest(kind)
+		req := r.otherRequest(kind)
 		if r.err == nil {
-			return s.execute(q)
+			return s.execute(req)
 		}
 	}
 	return semaphore.Reply{}
 }
 
-// execute executes a request of a requestMessage.
+// execute executes any request other than Acquire, Release and Renew.
 func (s *State) execute(request semaphore.Request) semaphore.Reply {
-	switch q := request.(type) {
+	switch req := request.(type) {
 	case semaphore.Create:
-		return s.create(&q)
+		return s.create(&req)
 	case semaphore.Resize:
-		return s.resize(&q)
+		return s.resize(&req)
 	case semaphore.Delete:
-		return s.delete(&q)
+		return s.delete(&req)
 	case semaphore.Reconcile:
 		// There is nothing to repair, because free permits are computed and not stored.
-		return s.read(q.Key, func(*sem) any { return semaphore.Number(0) })
+		return s.read(req.Key, func(*semState) any { return semaphore.Number(0) })
 	case semaphore.SetGroup:
-		return s.setGroup(&q)
+		return s.setGroup(&req)
 	case semaphore.Pause:
-		return s.pause(&q)
+		return s.pause(&req)
 	case semaphore.Cancel:
-		return s.cancel(&q)
+		return s.cancel(&req)
 	case semaphore.Check:
-		return s.checkToken(&q)
+		return s.checkToken(&req)
 	case semaphore.Position:
-		return s.position(&q)
+		return s.position(&req)
 	case semaphore.Inspect:
-		return s.read(q.Key, func(m *sem) any { return s.info(m) })
+		return s.read(req.Key, func(sem *semState) any { return s.info(sem) })
 	case semaphore.Holders:
-		return s.read(q.Key, func(m *sem) any { return s.listHolders(m, q) })
+		return s.read(req.Key, func(sem *semState) any { return s.listHolders(sem, req) })
 	case semaphore.Waiters:
-		return s.read(q.Key, func(m *sem) any { return s.listWaiters(m, q) })
+		return s.read(req.Key, func(sem *semState) any { return s.listWaiters(sem, req) })
 	case semaphore.Groups:
-		return s.read(q.Key, func(m *sem) any { return m.listGroups(q) })
+		return s.read(req.Key, func(sem *semState) any { return sem.listGroups(req) })
 	case semaphore.Scan:
-		return s.scan(q)
+		return s.scan(req)
 	case CancelWait:
-		return s.cancelWait(&q)
+		return s.cancelWait(&req)
 	case Revoke:
-		return s.revoke(&q)
+		return s.revoke(&req)
 	case Resume:
-		return s.resume(&q)
+		return s.resume(&req)
 	case Noop:
 		return semaphore.Reply{}
 	default:

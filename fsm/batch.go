@@ -13,8 +13,8 @@ import (
 //
 //	batchMessage message | size of the requests u32 | requests
 
-// AppendBatch appends the header of a batch. The caller appends its requests, encoded by AppendRequest,
-// which take size bytes.
+// AppendBatch appends the header of a batch. The caller must then append the requests, encoded by AppendRequest. size
+// is their total length in bytes.
 func AppendBatch(dst []byte, h BatchHeader, limits semaphore.Limits, size int) []byte {
 	header := &batchMessage{BatchHeader: h, limits: limits}
 	dst = slices.Grow(dst, header.Msgsize()+2*u32Size+size)
@@ -51,7 +51,8 @@ func (r *reader) batch() *batch {
 	r.message(&b.batchMessage)
 	b.requests.rest = r.sized()
 
-	// Apply allocates the replies before it decodes the requests.
+	// Apply allocates b.Requests replies before it decodes any request, so the count must be plausible. Each request
+	// takes at least one byte.
 	if b.Requests < 0 || b.Requests > len(b.requests.rest) {
 		r.fail(errors.New("more requests than bytes"))
 	}

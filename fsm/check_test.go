@@ -13,24 +13,24 @@ func (s *State) check() error {
 	sum, queues, due := Stats{}, 0, 0
 	var err error
 	s.records.Scan(func(id uint64, rec *record) bool {
-		m := s.byName[rec.name]
-		if m == nil || m.rec != rec || rec.id != id || id > s.lastID {
+		sem := s.byName[rec.name]
+		if sem == nil || sem.rec != rec || rec.id != id || id > s.lastID {
 			err = fmt.Errorf("semaphore %q (%d) is not found by its name", rec.name, id)
 			return false
 		}
-		if err = s.checkSemaphore(m); err != nil {
+		if err = s.checkSemaphore(sem); err != nil {
 			err = fmt.Errorf("semaphore %q: %w", rec.name, err)
 			return false
 		}
-		sum.add(m)
-		if queued, _ := s.queues.Get(id); (queued == m) != (m.waiters != nil) {
+		sum.add(sem)
+		if queued, _ := s.queues.Get(id); (queued == sem) != (sem.waiters != nil) {
 			err = fmt.Errorf("semaphore %q is indexed wrongly in State.queues", rec.name)
 			return false
 		}
-		if m.waiters != nil {
+		if sem.waiters != nil {
 			queues++
 		}
-		if m.next != never {
+		if sem.next != never {
 			due++
 		}
 		return true
@@ -69,20 +69,20 @@ func (s *State) checkAbsentees() error {
 		return fmt.Errorf("%d absentees indexed, want %d", indexed, s.absent.all.Len())
 	}
 	for _, a := range s.absent.all.Values() {
-		m := s.byName[a.key]
-		if m == nil || s.absent.find(a.key, a.holderID) != a || m.waiter(a.holderID) != nil || m.grants.find(a.holderID) != nil {
+		sem := s.byName[a.key]
+		if sem == nil || s.absent.find(a.key, a.holderID) != a || sem.waiter(a.holderID) != nil || sem.grants.find(a.holderID) != nil {
 			return fmt.Errorf("absentee %+v has no semaphore, is not indexed, waits or holds", a)
 		}
 	}
 	return nil
 }
 
-func (t *Stats) add(m *sem) {
+func (t *Stats) add(sem *semState) {
 	t.Semaphores++
-	t.Holders += int64(m.grants.len())
-	t.InUse += m.inUse
-	t.Quarantined += m.quarantined
-	for _, w := range m.queued() {
+	t.Holders += int64(sem.grants.len())
+	t.InUse += sem.inUse
+	t.Quarantined += sem.quarantined
+	for _, w := range sem.queued() {
 		t.Waiters++
 		if w.disconnected() {
 			t.Disconnected++
@@ -90,79 +90,79 @@ func (t *Stats) add(m *sem) {
 	}
 }
 
-func (s *State) checkSemaphore(m *sem) error {
-	if err := s.checkGrants(m); err != nil {
+func (s *State) checkSemaphore(sem *semState) error {
+	if err := s.checkGrants(sem); err != nil {
 		return err
 	}
-	if err := m.checkSlots(); err != nil {
+	if err := sem.checkSlots(); err != nil {
 		return err
 	}
-	if err := s.checkQueue(m); err != nil {
+	if err := s.checkQueue(sem); err != nil {
 		return err
 	}
-	if t := m.rec.settings.Value(); checkSettings(t) != nil || policyOf(t) != m.rec.policy() {
-		return fmt.Errorf("settings %+v are invalid, or differ from the policy %+v", t, m.rec.policy())
+	if t := sem.rec.settings.Value(); checkSettings(t) != nil || policyOf(t) != sem.rec.policy() {
+		return fmt.Errorf("settings %+v are invalid, or differ from the policy %+v", t, sem.rec.policy())
 	}
-	if _, next := m.nextDeadline(); m.next != next {
-		return fmt.Errorf("due at %d, want %d", m.next, next)
+	if _, next := sem.nextDeadline(); sem.next != next {
+		return fmt.Errorf("due at %d, want %d", sem.next, next)
 	}
-	if m.next != never && (m.index < 0 || int(m.index) >= len(s.due) || s.due[m.index] != m) {
+	if sem.next != never && (sem.index < 0 || int(sem.index) >= len(s.due) || s.due[sem.index] != sem) {
 		return fmt.Errorf("not at its index among what is due")
 	}
 	return nil
 }
 
-func (s *State) checkGrants(m *sem) error {
-	if err := m.grants.check(); err != nil {
+func (s *State) checkGrants(sem *semState) error {
+	if err := sem.grants.check(); err != nil {
 		return fmt.Errorf("grants: %w", err)
 	}
-	if m.rec.grants.Len() != m.grants.len() {
-		return fmt.Errorf("%d grants stored, %d found", m.rec.grants.Len(), m.grants.len())
+	if sem.rec.grants.Len() != sem.grants.len() {
+		return fmt.Errorf("%d grants stored, %d found", sem.rec.grants.Len(), sem.grants.len())
 	}
 	inUse := int64(0)
-	for _, g := range m.grants.heap {
+	for _, g := range sem.grants.heap {
 		inUse += g.permits()
-		stored, _ := m.rec.grants.Get(g)
+		stored, _ := sem.rec.grants.Get(g)
 		switch {
-		case stored != g || m.grants.find(g.holder()) != g:
+		case stored != g || sem.grants.find(g.holder()) != g:
 			return fmt.Errorf("grant %d is not the one stored, or not found", g.token)
-		case g.token < 1 || g.token > s.lastToken || g.token > m.rec.lastToken:
-			return fmt.Errorf("token %d is above the latest, %d and %d", g.token, m.rec.lastToken, s.lastToken)
+		case g.token < 1 || g.token > s.lastToken || g.token > sem.rec.lastToken:
+			return fmt.Errorf("token %d is above the latest, %d and %d", g.token, sem.rec.lastToken, s.lastToken)
 		case g.permits() < 1:
 			return fmt.Errorf("grant %d has no permits", g.token)
 		}
 	}
-	if inUse != m.inUse {
-		return fmt.Errorf("%d permits in use, want %d", m.inUse, inUse)
+	if inUse != sem.inUse {
+		return fmt.Errorf("%d permits in use, want %d", sem.inUse, inUse)
 	}
 	return nil
 }
 
 // checkSlots verifies that every slot is taken at most once and that the rest is free.
-func (m *sem) checkSlots() error {
+func (sem *semState) checkSlots() error {
 	var taken []semaphore.Range
 	quarantinedPermits := int64(0)
-	for _, g := range m.grants.heap {
+	for _, g := range sem.grants.heap {
 		taken = append(taken, g.slots()...)
 	}
-	if m.rec.quarantine != nil {
-		if m.rec.quarantine.Len() == 0 {
+	if sem.rec.quarantine != nil {
+		if sem.rec.quarantine.Len() == 0 {
 			return fmt.Errorf("an empty quarantine is kept")
 		}
-		m.rec.quarantine.Scan(func(q quarantined) bool {
+		sem.rec.quarantine.Scan(func(q quarantined) bool {
 			taken = append(taken, q.slots...)
 			quarantinedPermits += width(q.slots)
 			return true
 		})
 	}
-	if quarantinedPermits != m.quarantined {
-		return fmt.Errorf("%d permits in quarantine, want %d", m.quarantined, quarantinedPermits)
+	if quarantinedPermits != sem.quarantined {
+		return fmt.Errorf("%d permits in quarantine, want %d", sem.quarantined, quarantinedPermits)
 	}
 	want := slots{}
 	if !want.occupy(taken) {
 		return fmt.Errorf("a slot is taken twice: %v", taken)
 	}
-	if got, want := m.slots.list(), want.list(); !slices.Equal(got, want) {
+	if got, want := sem.slots.list(), want.list(); !slices.Equal(got, want) {
 		return fmt.Errorf("free slots %v, want %v", got, want)
 	}
 	return nil
@@ -180,40 +180,40 @@ func (s *slots) list() []semaphore.Range {
 	return append(free, semaphore.Range{First: s.top, Last: s.top})
 }
 
-func (s *State) checkQueue(m *sem) error {
-	if m.waiters == nil {
-		if m.rec.queue != nil {
+func (s *State) checkQueue(sem *semState) error {
+	if sem.waiters == nil {
+		if sem.rec.queue != nil {
 			return fmt.Errorf("a queue without waiters")
 		}
 		return nil
 	}
-	if err := m.waiters.check(); err != nil {
+	if err := sem.waiters.check(); err != nil {
 		return fmt.Errorf("waiters: %w", err)
 	}
-	n, disconnected := m.rec.queue.Len(), 0
-	if n == 0 || n != m.waiters.len() {
-		return fmt.Errorf("%d in the queue, %d found", n, m.waiters.len())
+	n, disconnected := sem.rec.queue.Len(), 0
+	if n == 0 || n != sem.waiters.len() {
+		return fmt.Errorf("%d in the queue, %d found", n, sem.waiters.len())
 	}
-	for _, w := range m.waiters.heap {
-		stored, _ := m.rec.queue.Get(w.sortKey)
+	for _, w := range sem.waiters.heap {
+		stored, _ := sem.rec.queue.Get(w.sortKey)
 		if w.disconnected() {
 			disconnected++
 		}
 		switch {
-		case stored != w || m.waiter(w.holder()) != w:
+		case stored != w || sem.waiter(w.holder()) != w:
 			return fmt.Errorf("waiter %q is not the one stored, or not found", w.holder())
-		case w.arrival > m.rec.lastArrival:
+		case w.arrival > sem.rec.lastArrival:
 			return fmt.Errorf("arrival %d does not exist yet", w.arrival)
-		case m.grants.find(w.holder()) != nil:
+		case sem.grants.find(w.holder()) != nil:
 			return fmt.Errorf("%q both waits and holds", w.holder())
-		case m.checkPermits(w.group(), w.permits) != nil:
+		case sem.checkPermits(w.group(), w.permits) != nil:
 			return fmt.Errorf("%q waits for more than the capacity", w.holder())
 		}
 	}
-	if disconnected != m.waiters.disconnected {
-		return fmt.Errorf("%d disconnected waiters, want %d", m.waiters.disconnected, disconnected)
+	if disconnected != sem.waiters.disconnected {
+		return fmt.Errorf("%d disconnected waiters, want %d", sem.waiters.disconnected, disconnected)
 	}
-	if head := m.nextWaiter(); head != nil && m.canGrant(head.permits) {
+	if head := sem.nextWaiter(); head != nil && sem.canGrant(head.permits) {
 		return fmt.Errorf("the head of the queue waits though it fits")
 	}
 	return nil

@@ -67,7 +67,8 @@ func marshal(dst []byte, m message) []byte {
 
 // unmarshal decodes all of data into m, which must be zero. It may overwrite the spare capacity of data.
 func unmarshal(data []byte, m message) error {
-	// UnmarshalMsg allocates a slice as soon as it has read its length. Skip proves that the items exist.
+	// UnmarshalMsg allocates a slice as soon as it has read its length, so a corrupt length could exhaust the memory.
+	// Skip first verifies, without allocating, that all the items are there.
 	if _, err := msgp.Skip(data); err != nil {
 		return err
 	}
@@ -75,7 +76,8 @@ func unmarshal(data []byte, m message) error {
 		return err
 	}
 
-	// UnmarshalMsg ignores unknown fields, and a node that ignored one would diverge from those that know it.
+	// UnmarshalMsg ignores unknown fields, and a node that ignored one would diverge from those that know it. To detect
+	// them, encode the message again and compare the bytes.
 	spare := data[len(data):]
 	if !bytes.Equal(marshal(spare, m), data) {
 		return errors.New("message with an unknown field or an irregular encoding")
@@ -104,14 +106,14 @@ func appendTicket(dst []byte, t semaphore.Ticket) []byte {
 
 // reader decodes fields. After the first error, all reads return zero.
 //
-// The texts that it returns are substrings of its input. The state must clone those that it stores.
+// The strings that it returns are substrings of its input. Clone a string before storing it in the state.
 type reader struct {
 	rest string
 	err  error
 }
 
-// borrow returns a reader that does not copy data, so its texts are valid only until data changes. Copying each
-// entry raised a follower's resident memory by a tenth while 200,000 holders arrived.
+// borrow returns a reader that does not copy data, so the strings that it returns are valid only until data changes. A
+// copy of each entry would raise a follower's resident memory by a tenth (measured while adding 200,000 holders).
 func borrow(data []byte) reader {
 	return reader{rest: unsafe.String(unsafe.SliceData(data), len(data))}
 }

@@ -6,38 +6,38 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// create creates a semaphore, or confirms that it exists as requested. An implicit one becomes permanent.
-func (s *State) create(q *semaphore.Create) semaphore.Reply {
-	if err := checkCapacity(q.Capacity); err != nil {
+// create creates a semaphore, or checks that the existing one matches the request. It confirms an implicit semaphore.
+func (s *State) create(req *semaphore.Create) semaphore.Reply {
+	if err := checkCapacity(req.Capacity); err != nil {
 		return reject(err)
 	}
-	if q.MinToken < 0 || q.MinToken > semaphore.MaxMinToken {
-		return reject(semaphore.Errorf(semaphore.CodeInvalid, "MINTOKEN must be 0 to %d, not %d", int64(semaphore.MaxMinToken), q.MinToken))
+	if req.MinToken < 0 || req.MinToken > semaphore.MaxMinToken {
+		return reject(semaphore.Errorf(semaphore.CodeInvalid, "MINTOKEN must be 0 to %d, not %d", int64(semaphore.MaxMinToken), req.MinToken))
 	}
-	settings := semaphore.Settings{}.With(q.Settings)
+	settings := semaphore.Settings{}.With(req.Settings)
 	if err := checkSettings(settings); err != nil {
 		return reject(err)
 	}
 
-	m := s.expireAndGet(q.Key)
-	if m == nil {
+	sem := s.expireAndGet(req.Key)
+	if sem == nil {
 		if err := s.checkSemaphoreLimit(); err != nil {
 			return reject(err)
 		}
-		s.add(q.Key, q.Capacity, settings)
-		s.lastToken = max(s.lastToken, q.MinToken)
+		s.add(req.Key, req.Capacity, settings)
+		s.lastToken = max(s.lastToken, req.MinToken)
 		return semaphore.Reply{}
 	}
 
-	if !q.IfAbsent {
-		if err := m.rec.checkMatches(q); err != nil {
+	if !req.IfAbsent {
+		if err := sem.rec.checkMatches(req); err != nil {
 			return reject(err)
 		}
 	}
-	s.lastToken = max(s.lastToken, q.MinToken)
-	if m.rec.implicit {
-		s.confirm(m, q.Settings.Idle)
-		s.schedule(m)
+	s.lastToken = max(s.lastToken, req.MinToken)
+	if sem.rec.implicit {
+		s.confirm(sem, req.Settings.Idle)
+		s.schedule(sem)
 	}
 	return semaphore.Reply{}
 }
@@ -49,87 +49,93 @@ func (s *State) checkSemaphoreLimit() *semaphore.Error {
 	return semaphore.Errorf(semaphore.CodeInvalid, "there are %d semaphores, and --max-semaphores is %d", len(s.byName), s.limits.MaxSemaphores)
 }
 
-// checkMatches returns a conflict unless the semaphore is as q describes it.
-func (r *record) checkMatches(q *semaphore.Create) *semaphore.Error {
+// checkMatches returns a conflict unless the semaphore is as req describes it.
+func (r *record) checkMatches(req *semaphore.Create) *semaphore.Error {
 	stored := r.settings.Value()
 	if r.implicit {
-		// Its IDLE is only a default, which q may replace.
-		stored = stored.With(semaphore.Settings{Idle: q.Settings.Idle})
+		// The IDLE of an implicit semaphore is only a default, so a different IDLE in req is no conflict.
+		stored = stored.With(semaphore.Settings{Idle: req.Settings.Idle})
 	}
-	if q.Capacity == r.capacity && stored.With(q.Settings) == stored {
+	if req.Capacity == r.capacity && stored.With(req.Settings) == stored {
 		return nil
 	}
-	return q.Conflict(r.capacity, stored)
+	return req.Conflict(r.capacity, stored)
 }
 
-// confirm makes a semaphore that an Acquire has created as permanent as one from SEM.CREATE. It replaces the default
-// IDLE by idle, which may be unset.
-func (s *State) confirm(m *sem, idle semaphore.OptionalDuration) {
-	rec := s.mutable(m)
+// confirm turns an implicit semaphore, which an Acquire has created, into one that behaves as if it came from
+// SEM.CREATE. idle replaces the default IDLE. If idle is unset, the semaphore is never removed for being unused.
+func (s *State) confirm(sem *semState, idle semaphore.OptionalDuration) {
+	rec := s.mutable(sem)
 	rec.implicit = false
 	rec.provisional = false
 	rec.unusedSince = s.now
 
 	settings := rec.settings.Value()
 	settings.Idle = semaphore.OptionalDuration{}
-	s.setSettings(m, settings.With(semaphore.Settings{Idle: idle}))
+	s.setSettings(sem, settings.With(semaphore.Settings{Idle: idle}))
 }
 
 // resize changes the capacity and the given settings. Holders keep their permits.
-func (s *State) resize(q *semaphore.Resize) semaphore.Reply {
-	if err := checkCapacity(q.Capacity); err != nil {
+func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
+	if err := checkCapacity(req.Capacity); err != nil {
 		return reject(err)
 	}
-	m := s.expireAndGet(q.Key)
-	if m == nil {
+	sem := s.expireAndGet(req.Key)
+	if sem == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	settings := m.rec.settings.Value().With(q.Settings)
+	settings := sem.rec.settings.Value().With(req.Settings)
 	if err := checkSettings(settings); err != nil {
 		return reject(err)
 	}
 
-	// A waiter may now ask for more than it can ever get. That includes a raise from capacity 0, which accepts
-	// waiters of any size.
-	limitsMayBeLower := q.Capacity < m.rec.capacity || m.rec.capacity == 0 || policyOf(settings) != m.rec.policy()
+	// If a limit goes down, a waiter may be asking for more permits than it can ever get, and must be rejected. The
+	// same can happen when the capacity rises from 0, because capacity 0 accepts waiters of any size.
+	limitsMayBeLower := req.Capacity < sem.rec.capacity || sem.rec.capacity == 0 || policyOf(settings) != sem.rec.policy()
 
-	rec := s.mutable(m)
-	rec.capacity = q.Capacity
-	s.setSettings(m, settings)
+	rec := s.mutable(sem)
+	rec.capacity = req.Capacity
+	s.setSettings(sem, settings)
 	if rec.implicit {
-		s.confirm(m, q.Settings.Idle)
+		s.confirm(sem, req.Settings.Idle)
 	}
-	if q.Settings.Idle.Set || q.Settings.Rate.Set {
-		// Restart the idle time, or a new IDLE or a shorter period could remove the semaphore immediately.
+	if req.Settings.Idle.Set || req.Settings.Rate.Set {
+		// Restart the idle time. Otherwise the semaphore could be removed immediately: by a new IDLE that has already
+		// passed, or because a shorter rate period no longer delays the removal (see nextDeadline).
 		rec.unusedSince = s.now
 	}
 
 	if limitsMayBeLower {
-		s.rejectTooLarge(m, m.queued())
+		s.rejectTooLarge(sem, sem.queued())
 	}
-	s.grantWaiters(m)
-	return semaphore.Reply{Value: m.usage()}
+	s.grantWaiters(sem)
+	return semaphore.Reply{Value: sem.usage()}
 }
 
 // delete removes a semaphore and rejects its waiters.
-func (s *State) delete(q *semaphore.Delete) semaphore.Reply {
-	m := s.expireAndGet(q.Key)
-	if m == nil {
+func (s *State) delete(req *semaphore.Delete) semaphore.Reply {
+	sem := s.expireAndGet(req.Key)
+	if sem == nil {
 		return no()
 	}
-	if !q.Force && m.grants.len() > 0 {
+	if !req.Force && sem.grants.len() > 0 {
 		return reject(semaphore.ErrInUse)
 	}
 
-	// The queue is dropped as a whole, which is much faster than taking out one waiter at a time.
-	waiters := m.queued()
+	// Only notify the waiters here. s.remove drops the whole queue, which is much faster than dequeuing each waiter.
+	waiters := sem.queued()
 	s.events = slices.Grow(s.events, len(waiters))
 	for _, w := range waiters {
 		s.notify(w, reject(semaphore.ErrNoSemaphore))
 	}
 
 	// Report only the first page of grants, so that one request cannot flood the event log.
-	list(m.rec.ascendGrants, 0, semaphore.MaxCount, func(g *grant) { s.reportExpired(m, g, true) })
-	s.remove(m)
+	list(sem.rec.ascendGrants, 0, semaphore.MaxCount, func(g *grant) {
+		expiry := s.describeExpiry(sem, g)
+		expiry.Deleted = true
+		s.expired = append(s.expired, expiry)
+	})
+
+	s.remove(sem)
 	return yes()
 }

@@ -1,6 +1,15 @@
-// Package fsm is the replicated state machine of cluster mode. It holds all semaphores and is a pure function
-// of the Raft log. It reads no clock and no configuration: the leader writes the time into each [Entry], and
-// each batch carries the limits of the node that sent it.
+// Package fsm is the replicated state machine of cluster mode. It holds all semaphores and is a pure function of the
+// Raft log. It reads no clock and no configuration: the leader writes the time into each [Entry], and each batch
+// carries the limits of the node that sent it.
+//
+// Package semaphore defines the basic terms, such as holder, grant, waiter and group. This package adds:
+//
+//   - A process is one run of a node. A node gets a new process ID each time it starts.
+//   - A batch is a list of requests from one process. A log entry carries any number of batches.
+//   - A ticket is the process ID and the sequence number of a request. It identifies the request in later entries.
+//   - A process is lost when the leader declares it so ([Entry.Disconnect]), or its node restarts or is removed.
+//   - The sweep is the step of Apply that processes the deadlines that have passed.
+//   - A plain semaphore has never had a named group, a group setting, a rate or a pause. It is a single queue.
 //
 // [State.Apply] executes an entry in four steps:
 //
@@ -10,9 +19,10 @@
 //  4. Execute each batch that is the next of its [Session], request by request (acquire.go, release.go,
 //     lease.go, create.go, inspect.go). A request first processes its semaphore's overdue deadlines.
 //
-// An Acquire that cannot be granted joins the queue of its group and is answered [Queued]. Whenever permits
-// become free, the same step grants them to waiters (waitqueue.go). scheduler.go decides which group is next,
-// waiter.go orders the waiters of a group, and rate.go decides when they may start. An [Event] ends a wait.
+// An Acquire that cannot be granted joins the queue of its group and is answered [Queued]. Whatever frees
+// permits also grants them to waiters, in the same entry (waitqueue.go). scheduler.go decides which group is next,
+// waiter.go orders the waiters of a group, and rate.go decides when they may be granted. An [Event] reports the end
+// of a wait.
 //
 // A wait can be interrupted in two ways. If its client hangs up, the holder is absent: it leaves the queue, but
 // can return to its position for a few seconds (absent.go). If its node is lost, the waiter is disconnected: it

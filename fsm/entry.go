@@ -10,7 +10,8 @@ import (
 //
 //	version u8 | size of the batches u32 | batches | entryHeader message | CRC-32C u32
 //
-// The header follows the batches because the leader reads its clocks last.
+// The header comes after the batches because it contains the clocks, which the leader reads only when it seals the
+// entry.
 const (
 	sizeOffset    = 1
 	batchesOffset = sizeOffset + u32Size
@@ -34,9 +35,11 @@ func NewEntry(version int, term uint64) *Entry {
 	return &Entry{header: entryHeader{term: term}, data: data}
 }
 
-// Connect opens a session for a node's process, unless the process has one or the node was removed. It replaces
-// the session of the node's previous process, and disconnects that process with the given grace period. The same
-// grace period applies if the node is removed later.
+// Connect opens a session for a node's process, unless the process has one or the node was removed. If the node has a
+// session for an earlier process, that session ends, and the waiters of that process are disconnected.
+//
+// grace is how long those waiters keep their positions. It also applies to the waiters of the new process if the node
+// is removed later.
 func (e *Entry) Connect(node string, process uint64, grace time.Duration) {
 	change := sessionChange{connect: true, node: node, process: process, grace: grace}
 	e.header.changes = append(e.header.changes, change)
@@ -64,7 +67,7 @@ func (e *Entry) Seal(clock Time, wall int64) []byte {
 	return appendChecksum(appendMessage(e.data, &e.header))
 }
 
-// EncodeTermStart returns the encoded entry.
+// EncodeTermStart returns a log entry that contains only t.
 func EncodeTermStart(t TermStart) []byte {
 	e := NewEntry(t.Version, t.Term)
 	e.header.start = &t

@@ -13,15 +13,15 @@ type deadlineKind int
 
 const (
 	dueNothing    deadlineKind = iota
-	dueScheduler               // a pause ends, or a start leaves the window of the rate
+	dueScheduler               // a pause ends, or a grant no longer counts toward the rate
 	dueQuarantine              // quarantined permits become free
 	dueGrant                   // a lease expires, or an undelivered grant is revoked
 	dueWait                    // a WAIT or a grace period is over
 	dueRemoval                 // the semaphore has been unused for IDLE
 )
 
-// nextDeadline returns the earliest deadline of m, or never.
-func (m *sem) nextDeadline() (kind deadlineKind, when Time) {
+// nextDeadline returns the earliest deadline of sem, or never.
+func (sem *semState) nextDeadline() (kind deadlineKind, when Time) {
 	when = never
 	consider := func(k deadlineKind, t Time) {
 		if t < when {
@@ -29,24 +29,25 @@ func (m *sem) nextDeadline() (kind deadlineKind, when Time) {
 			when = t
 		}
 	}
-	if m.rec.scheduler != nil {
-		consider(dueScheduler, m.rec.scheduler.deadline())
+	if sem.rec.scheduler != nil {
+		consider(dueScheduler, sem.rec.scheduler.deadline())
 	}
-	if m.rec.quarantine != nil {
-		q, _ := m.rec.quarantine.Min()
+	if sem.rec.quarantine != nil {
+		q, _ := sem.rec.quarantine.Min()
 		consider(dueQuarantine, q.until)
 	}
-	if m.grants.len() > 0 {
-		consider(dueGrant, m.grants.first().deadline())
+	if sem.grants.len() > 0 {
+		consider(dueGrant, sem.grants.first().deadline())
 	}
-	if m.waiters != nil {
-		consider(dueWait, m.waiters.first().deadline())
+	if sem.waiters != nil {
+		consider(dueWait, sem.waiters.first().deadline())
 	}
 
-	// Removing the semaphore would forget a pause, the recent starts or a quarantine, so those end first.
-	if m.unused() && m.quarantined == 0 && kind != dueScheduler {
-		if idle := m.rec.settings.Value().Idle; idle.Value > 0 {
-			consider(dueRemoval, m.rec.unusedSince.add(micros(idle.Value)))
+	// An idle semaphore is not removed while it has a pause, a quarantine or grants that count toward the rate. A
+	// client could otherwise create it again, and get permits that these restrictions should hold back.
+	if sem.unused() && sem.quarantined == 0 && kind != dueScheduler {
+		if idle := sem.rec.settings.Value().Idle; idle.Value > 0 {
+			consider(dueRemoval, sem.rec.unusedSince.add(micros(idle.Value)))
 		}
 	}
 	return kind, when
@@ -61,87 +62,90 @@ func (s *State) sweep() {
 	}
 }
 
-// expireAndGet returns the semaphore for a request, or nil. It first processes all of the semaphore's deadlines
-// that have passed, so a request never sees an expired lease or wait. That changes the state: every node must
-// call expireAndGet for every request, including reads whose reply it does not need.
-func (s *State) expireAndGet(key string) *sem {
-	m := s.byName[key]
-	for m != nil && m.next <= s.now {
-		removed := s.expireNext(m)
+// expireAndGet returns the semaphore for a request, or nil. It first processes all of the semaphore's deadlines that
+// have passed, so a request never sees an expired lease or wait.
+//
+// Because that changes the state, every node must call expireAndGet for the same requests. A node must not skip it for
+// a read whose reply it does not need.
+func (s *State) expireAndGet(key string) *semState {
+	sem := s.byName[key]
+	for sem != nil && sem.next <= s.now {
+		removed := s.expireNext(sem)
 		if removed {
 			return nil
 		}
 	}
-	return m
+	return sem
 }
 
 // findGrant is like expireAndGet, but also returns a holder's grant. Either may be nil. Token 0 matches any grant.
-func (s *State) findGrant(key, holder string, token int64) (*sem, *grant) {
-	m := s.expireAndGet(key)
-	if m == nil {
+func (s *State) findGrant(key, holder string, token int64) (*semState, *grant) {
+	sem := s.expireAndGet(key)
+	if sem == nil {
 		return nil, nil
 	}
-	g := m.grants.find(holder)
+	g := sem.grants.find(holder)
 	if g != nil && token != 0 && g.token != token {
-		return m, nil
+		return sem, nil
 	}
-	return m, g
+	return sem, g
 }
 
 // findWaiter is like expireAndGet, but also returns a holder's waiter. Either may be nil.
-func (s *State) findWaiter(key, holder string) (*sem, *waiter) {
-	m := s.expireAndGet(key)
-	if m == nil {
+func (s *State) findWaiter(key, holder string) (*semState, *waiter) {
+	sem := s.expireAndGet(key)
+	if sem == nil {
 		return nil, nil
 	}
-	return m, m.waiter(holder)
+	return sem, sem.waiter(holder)
 }
 
-// expireNext processes the earliest deadline of m and serves the queue. Taking deadlines one at a time keeps
-// their order: a waiter that timed out before a permit became free does not get it.
-func (s *State) expireNext(m *sem) (removed bool) {
+// expireNext processes the earliest deadline of sem, and then grants what it can to the waiters. It takes only one
+// deadline at a time, so that a late sweep keeps their order: a waiter that timed out before a permit became free does
+// not get that permit.
+func (s *State) expireNext(sem *semState) (removed bool) {
 	s.swept++
-	kind, when := m.nextDeadline()
+	kind, when := sem.nextDeadline()
 	switch kind {
 	case dueScheduler:
-		s.mutableScheduler(m).expire(when)
+		s.mutableScheduler(sem).expire(when)
 	case dueQuarantine:
-		s.endQuarantine(m)
+		s.endQuarantine(sem)
 	case dueGrant:
-		s.endGrant(m, m.grants.first())
+		s.endGrant(sem, sem.grants.first())
 	case dueWait:
-		s.endWait(m, m.waiters.first())
+		s.endWait(sem, sem.waiters.first())
 	case dueRemoval:
 		s.stats.Removed++
-		s.remove(m)
+		s.remove(sem)
 		return true
 	}
-	s.grantWaiters(m)
+	s.grantWaiters(sem)
 	return false
 }
 
 // endGrant removes a grant at its deadline.
-func (s *State) endGrant(m *sem, g *grant) {
+func (s *State) endGrant(sem *semState, g *grant) {
 	if g.deadline() < g.end {
-		// The grace period is over, and the holder never learned of the grant.
-		s.undoGrant(m, g)
+		// The deadline is revokeAt: the grant went to a waiter of a lost node, and nobody has claimed it in time.
+		s.undoGrant(sem, g)
 		return
 	}
 
-	s.removeGrant(m, g)
-	rec := s.mutable(m)
+	s.removeGrant(sem, g)
+	rec := s.mutable(sem)
 	rec.counters.expirations++
 	rec.counters.heldTotal += g.end.sub(g.granted)
 	s.stats.Expired++
-	s.reportExpired(m, g, false)
+	s.expired = append(s.expired, s.describeExpiry(sem, g))
 
 	quarantine := micros(rec.settings.Value().Quarantine.Value)
 	if quarantine == 0 {
-		s.free(m, g.group(), g.slots())
+		s.free(sem, g.group(), g.slots())
 		return
 	}
 	// Copy the slots and the group name. They point into the grant, and would keep it in memory.
-	s.addQuarantined(m, quarantined{
+	s.addQuarantined(sem, quarantined{
 		until: g.end.add(quarantine),
 		token: g.token,
 		slots: slices.Clone(g.slots()),
@@ -150,14 +154,14 @@ func (s *State) endGrant(m *sem, g *grant) {
 }
 
 // endWait removes a waiter whose WAIT or grace period is over.
-func (s *State) endWait(m *sem, w *waiter) {
-	s.dequeue(m, w, w.deadline())
+func (s *State) endWait(sem *semState, w *waiter) {
+	s.dequeue(sem, w, w.deadline())
 	if w.generated && w.disconnected() {
-		return // its holder ID was generated, so no client can return to it; that is not a timeout
+		return // disconnect has ended this wait early, so it does not count as a timeout
 	}
-	s.mutable(m).counters.waitTimeouts++
+	s.mutable(sem).counters.waitTimeouts++
 	s.stats.TimedOut++
-	s.notify(w, s.noPermit(m, w.permits))
+	s.notify(w, s.noPermit(sem, w.permits))
 }
 
 func (q quarantined) before(other quarantined) bool {
@@ -167,28 +171,28 @@ func (q quarantined) before(other quarantined) bool {
 	return q.token < other.token
 }
 
-func (s *State) addQuarantined(m *sem, q quarantined) {
-	rec := s.mutable(m)
+func (s *State) addQuarantined(sem *semState, q quarantined) {
+	rec := s.mutable(sem)
 	if rec.quarantine == nil {
 		rec.quarantine = btree.NewBTreeGOptions(quarantined.before, btree.Options{NoLocks: true})
 	}
 	rec.quarantine.Set(q)
 
 	permits := width(q.slots)
-	m.quarantined += permits
+	sem.quarantined += permits
 	s.stats.Quarantined += permits
 }
 
 // endQuarantine frees the slots whose quarantine ends first.
-func (s *State) endQuarantine(m *sem) {
-	rec := s.mutable(m)
+func (s *State) endQuarantine(sem *semState) {
+	rec := s.mutable(sem)
 	q, _ := rec.quarantine.PopMin()
 	if rec.quarantine.Len() == 0 {
 		rec.quarantine = nil
 	}
-	s.free(m, q.group, q.slots)
+	s.free(sem, q.group, q.slots)
 
 	permits := width(q.slots)
-	m.quarantined -= permits
+	sem.quarantined -= permits
 	s.stats.Quarantined -= permits
 }

@@ -11,12 +11,13 @@ import (
 type grant struct {
 	storedGrant
 
-	// The slots never change. Contiguous slots, the usual case, are stored in oneRange, which saves an allocation.
+	// The grant's slots are in oneRange if they are contiguous, which is the usual case and needs no allocation.
+	// Otherwise they are in scattered. They never change.
 	// Invariant: a slot belongs to at most one grant or quarantine.
 	oneRange  [1]semaphore.Range
 	scattered *[]semaphore.Range // a pointer, because it is smaller than a slice and usually nil
 
-	index int32  // in sem.grants
+	index int32  // its heap index in semState.grants
 	epoch uint32 // see State.epoch
 }
 
@@ -33,11 +34,11 @@ func newGrant(holder, group, owner, label string) *grant {
 // maxText is the longest holder, group or owner that a grant or a waiter can store. The protocol's limit is lower.
 const maxText = math.MaxUint16
 
-// concat returns the texts of a grant or a waiter in one new string. Four strings would make a grant 48 bytes larger,
-// and a holder costs about 220 in all (TestHolderTakesLittleMemory).
+// concat joins the four strings of a grant or a waiter into one new string. Separate fields would add 48 bytes to the
+// roughly 220 that a holder costs (TestHolderTakesLittleMemory).
 //
-// The texts are substrings of a log entry. If three are empty, the operator + would return the fourth without
-// copying it, and the state must never refer to an entry.
+// The arguments may point into a log entry, which the state must not refer to. So concat cannot use the operator +,
+// which returns an operand without copying it if the others are empty.
 func concat(holder, group, owner, label string) string {
 	var b strings.Builder
 	b.Grow(len(holder) + len(group) + len(owner) + len(label))
@@ -88,7 +89,7 @@ func (g *grant) setSlots(slots []semaphore.Range) {
 	g.scattered = new(slots)
 }
 
-// answers reports whether the grant is the reply to a request, and has not been replayed or renewed since.
+// answers reports whether the grant was made for the request with ticket t, and has not been replayed or renewed since.
 func (g *grant) answers(t semaphore.Ticket) bool { return g.ticket == t && t != semaphore.Ticket{} }
 
 // markDelivered records that the holder knows of the grant, which can then no longer be revoked.

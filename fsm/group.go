@@ -24,15 +24,19 @@ type group struct {
 	index int32
 }
 
+// effectiveWeight returns the weight of the group's override, or the default of 1.
 func (g *group) effectiveWeight() int64 { return max(1, g.weight.Value) }
-func (g *group) share() int64           { return g.held / g.effectiveWeight() }
-func (g *group) heapIndex() *int32      { return &g.index }
+
+// share is what the scheduler tries to keep equal between groups: the permits held per unit of weight.
+func (g *group) share() int64 { return g.held / g.effectiveWeight() }
+
+func (g *group) heapIndex() *int32 { return &g.index }
 
 // inRound reports whether the group takes part in the round robin. A group with only absentees keeps its turn,
 // because they may return.
 func (g *group) inRound() bool { return g.queue.Len() > 0 || g.absent > 0 }
 
-// listed reports whether clients see the group.
+// listed reports whether the group appears in SEM.GROUPS.
 func (g *group) listed() bool { return g.held > 0 || g.queue.Len() > 0 || g.override != override{} }
 
 func (g *group) before(other *group) bool {
@@ -48,13 +52,15 @@ func (g *group) head() *waiter {
 	return w
 }
 
-// updateGroup applies change to a group, and then moves the group to its place in the round. It creates the
-// group if needed, and deletes it if it is left unused. It does nothing for the only group of a plain semaphore.
-func (s *State) updateGroup(m *sem, name string, change func(g *group)) {
-	if m.rec.scheduler == nil && name == "" {
+// updateGroup applies change to a group, and then moves the group to its place in the round robin. It creates the group
+// if needed, and deletes it if change leaves it unused.
+//
+// A plain semaphore does not store its only group, "". For that group, updateGroup does not call change.
+func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
+	if sem.rec.scheduler == nil && name == "" {
 		return
 	}
-	sc := s.mutableScheduler(m)
+	sc := s.mutableScheduler(sem)
 	g := sc.byName[name]
 	if g == nil {
 		g = sc.addGroup(storedGroup{id: sc.nextSerial(), name: strings.Clone(name)})
@@ -74,7 +80,7 @@ func (s *State) updateGroup(m *sem, name string, change func(g *group)) {
 		return
 	}
 
-	// Rule 3 of the scheduler.
+	// Send the group to the end of the round if it has just joined, or has used up its turn (rule 3 of scheduler).
 	turnIsOver := g.share() != shareBefore || g.taken >= g.effectiveWeight()
 	if !wasInRound || turnIsOver {
 		g.turn = sc.nextSerial()
@@ -85,36 +91,36 @@ func (s *State) updateGroup(m *sem, name string, change func(g *group)) {
 }
 
 // setGroup changes the override of a group. Holders keep their permits.
-func (s *State) setGroup(q *semaphore.SetGroup) semaphore.Reply {
-	given := override{limit: q.Limit, weight: q.Weight}
+func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
+	given := override{limit: req.Limit, weight: req.Weight}
 	if err := given.check(); err != nil {
 		return reject(err)
 	}
-	m := s.expireAndGet(q.Key)
-	if m == nil {
+	sem := s.expireAndGet(req.Key)
+	if sem == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	if m.rec.implicit {
-		s.confirm(m, semaphore.OptionalDuration{}) // the default IDLE would delete the override
+	if sem.rec.implicit {
+		s.confirm(sem, semaphore.OptionalDuration{}) // the default IDLE would delete the override
 	}
 
-	sc := s.mutableScheduler(m) // even the group "" needs one to have an override
-	s.updateGroup(m, q.Group, func(g *group) {
-		if q.Reset {
+	sc := s.mutableScheduler(sem) // without a scheduler, updateGroup would ignore the group ""
+	s.updateGroup(sem, req.Group, func(g *group) {
+		if req.Reset {
 			g.override = override{}
 		}
-		if q.Limit.Set {
-			g.limit = q.Limit
+		if req.Limit.Set {
+			g.limit = req.Limit
 		}
-		if q.Weight.Set {
-			g.weight = q.Weight
+		if req.Weight.Set {
+			g.weight = req.Weight
 		}
 	})
 
-	if g := sc.byName[q.Group]; g != nil {
-		s.rejectTooLarge(m, g.queue.Values())
+	if g := sc.byName[req.Group]; g != nil {
+		s.rejectTooLarge(sem, g.queue.Values())
 	}
-	s.grantWaiters(m)
+	s.grantWaiters(sem)
 	return semaphore.Reply{}
 }
 

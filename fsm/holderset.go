@@ -2,8 +2,8 @@ package fsm
 
 import "hash/maphash"
 
-// maxLinear is the size up to which a holderSet is searched element by element. Most semaphores have few
-// holders, and a map would raise the memory for each of ten by about a fifth (TestHolderTakesLittleMemory).
+// maxLinear is the size up to which a holderSet is searched element by element. Most semaphores have few holders. With
+// ten holders, a map would raise the memory per holder by about a fifth (TestHolderTakesLittleMemory).
 const maxLinear = 16
 
 // member is an element of a holderSet.
@@ -12,8 +12,8 @@ type member[T any] interface {
 	holder() string
 }
 
-// holderSet holds the grants, the waiters or the absentees of a semaphore, at most one per holder. It indexes them
-// by holder and by deadline.
+// holderSet holds the grants, the waiters or the absentees of a semaphore, at most one per holder. It finds a member by
+// its holder, and keeps the member with the earliest deadline first.
 type holderSet[T member[T]] struct {
 	heap heap[T]
 	// Invariant: byHolder has all members, or is nil while there are at most maxLinear.
@@ -59,7 +59,8 @@ func (set *holderSet[T]) remove(x T) {
 		set.byHolder.remove(x)
 	}
 
-	// Not at maxLinear, or a set of that size would build a map for every other request.
+	// Drop the index only well below maxLinear. Otherwise a set whose size hovers around maxLinear would rebuild its
+	// index all the time.
 	if len(set.heap) <= maxLinear/2 {
 		set.byHolder = nil
 	}
@@ -74,11 +75,11 @@ func (set *holderSet[T]) replace(x, copied T) {
 	}
 }
 
-// holderIndex finds members by holder. It is a map[string]T that stores hashes instead of keys, so growing does not
-// read every key again. With 300,000 holders, that saves a quarter of the time to apply an Acquire
-// (BenchmarkManyHolders), and 12 to 18 bytes per holder.
+// holderIndex finds members by holder. It works like a map[string]T, but its keys are hashes of the holder IDs, so the
+// map can grow without reading every ID again. With 300,000 holders, that saves a quarter of the time to apply an
+// Acquire (BenchmarkManyHolders), and 12 to 18 bytes per holder.
 type holderIndex[T member[T]] struct {
-	// seed resists hash flooding, and affects no result.
+	// seed is random, so that clients cannot choose IDs that collide. It affects no result, so replicas still agree.
 	seed maphash.Seed
 	// Invariant: each member is in exactly one of the two maps.
 	byHash map[uint32]T

@@ -8,36 +8,36 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// read answers a request that only reads a semaphore. It calls describe only if the reply is wanted.
-func (s *State) read(key string, describe func(m *sem) any) semaphore.Reply {
-	m := s.expireAndGet(key)
-	if m == nil {
+// read answers a request that only reads a semaphore. It calls describe only if the caller of Apply wants the reply.
+func (s *State) read(key string, describe func(sem *semState) any) semaphore.Reply {
+	sem := s.expireAndGet(key)
+	if sem == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
 	if !s.wantReplies {
 		return semaphore.Reply{}
 	}
-	return semaphore.Reply{Value: describe(m)}
+	return semaphore.Reply{Value: describe(sem)}
 }
 
 // checkToken answers whether a holder has a grant with exactly this token.
-func (s *State) checkToken(q *semaphore.Check) semaphore.Reply {
-	_, g := s.findGrant(q.Key, q.Holder, 0)
-	if g == nil || g.token != q.Token {
+func (s *State) checkToken(req *semaphore.Check) semaphore.Reply {
+	_, g := s.findGrant(req.Key, req.Holder, 0)
+	if g == nil || g.token != req.Token {
 		return no()
 	}
 	return yes()
 }
 
 // position answers a waiter's rank in the queue of its group.
-func (s *State) position(q *semaphore.Position) semaphore.Reply {
-	m, w := s.findWaiter(q.Key, q.Holder)
+func (s *State) position(req *semaphore.Position) semaphore.Reply {
+	sem, w := s.findWaiter(req.Key, req.Holder)
 	if w == nil || !s.wantReplies {
 		return no()
 	}
 
 	// The B-tree can find the item at an index, but not the index of an item.
-	queue := m.queueOf(w.group())
+	queue := sem.queueOf(w.group())
 	ahead := sort.Search(queue.Len(), func(i int) bool {
 		sortKey, _, _ := queue.GetAt(i)
 		return sortKey >= w.sortKey
@@ -45,51 +45,55 @@ func (s *State) position(q *semaphore.Position) semaphore.Reply {
 	return semaphore.Reply{Value: semaphore.Number(ahead + 1)}
 }
 
-func (s *State) info(m *sem) *semaphore.Info {
-	rec := m.rec
+func (s *State) info(sem *semState) *semaphore.Info {
+	rec := sem.rec
 	info := &semaphore.Info{
 		Name:        rec.name,
-		Usage:       m.usage(),
-		Excess:      max(0, m.inUse-rec.capacity),
-		Quarantined: m.quarantined,
-		FencingRows: max(rec.capacity, m.slots.top),
-		Holders:     int64(m.grants.len()),
+		Usage:       sem.usage(),
+		Excess:      max(0, sem.inUse-rec.capacity),
+		Quarantined: sem.quarantined,
+		FencingRows: max(rec.capacity, sem.slots.top),
+		Holders:     int64(sem.grants.len()),
 		LastToken:   rec.lastToken,
 		Settings:    rec.settings.Value(),
 		Counters:    rec.counters.public(),
 	}
-	if m.grants.len() > 0 {
-		if next := m.grants.first().deadline(); next != never {
+	if sem.grants.len() > 0 {
+		if next := sem.grants.first().deadline(); next != never {
 			info.NextExpiry = semaphore.Some(duration(next.sub(s.now)))
 		}
 	}
-	if m.waiters != nil {
-		info.Waiters = int64(m.waiters.len())
-		info.LostNodeWaiters = int64(m.waiters.disconnected)
-		info.OldestWait = s.oldestWait(m)
+	if sem.waiters != nil {
+		info.Waiters = int64(sem.waiters.len())
+		info.LostNodeWaiters = int64(sem.waiters.disconnected)
+		info.OldestWait = s.oldestWait(sem)
 	}
 
 	sc := rec.scheduler
 	if sc == nil {
-		info.Groups = int64(len(m.plainGroup()))
+		info.Groups = int64(len(sem.plainGroup()))
 		return info
 	}
 	info.Groups = sc.listedGroups
 	info.Paused = s.until(sc.pausedUntil)
+
+	// The rate delays a large request for longer than a small one. Report the delay of the next waiter, if any.
 	nextPermits := int64(1)
-	if w := m.nextWaiter(); w != nil {
+	if w := sem.nextWaiter(); w != nil {
 		nextPermits = w.permits
 	}
 	info.NextStart = s.until(sc.nextStart(nextPermits, semaphore.MaxRate))
 	return info
 }
 
-// oldestWait returns the longest time that a waiter of m has waited. The queue must not be empty.
-func (s *State) oldestWait(m *sem) time.Duration {
+// oldestWait returns the longest time that a waiter of sem has waited. The queue must not be empty.
+func (s *State) oldestWait(sem *semState) time.Duration {
 	earliest := s.now
-	m.rec.queue.Scan(func(_ uint64, w *waiter) bool {
+	sem.rec.queue.Scan(func(_ uint64, w *waiter) bool {
 		earliest = min(earliest, w.enqueued)
-		return w.priority > 0 // only then can an earlier arrival be behind w
+
+		// A waiter without a priority has overtaken nobody, so all waiters behind it have arrived later.
+		return w.priority > 0
 	})
 	return duration(s.now.sub(earliest))
 }
@@ -136,10 +140,10 @@ func list[K int64 | uint64, V any](ascend ascender[K, V], cursor K, count int, a
 }
 
 // listHolders lists grants by token, which is the order in which they were made.
-func (s *State) listHolders(m *sem, q semaphore.Holders) *semaphore.HolderPage {
+func (s *State) listHolders(sem *semState, req semaphore.Holders) *semaphore.HolderPage {
 	page := &semaphore.HolderPage{}
-	lastToken := int64(min(q.Cursor, math.MaxInt64))
-	page.Next = list(m.rec.ascendGrants, lastToken, q.Count, func(g *grant) {
+	lastToken := int64(min(req.Cursor, math.MaxInt64))
+	page.Next = list(sem.rec.ascendGrants, lastToken, req.Count, func(g *grant) {
 		page.Rows = append(page.Rows, semaphore.HolderRow{
 			Holder:    g.holder(),
 			Token:     g.token,
@@ -155,12 +159,12 @@ func (s *State) listHolders(m *sem, q semaphore.Holders) *semaphore.HolderPage {
 }
 
 // listWaiters lists the waiters of all groups by sort key.
-func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
+func (s *State) listWaiters(sem *semState, req semaphore.Waiters) *semaphore.WaiterPage {
 	page := &semaphore.WaiterPage{}
-	if m.waiters == nil {
+	if sem.waiters == nil {
 		return page
 	}
-	page.Next = list(m.rec.queue.Ascend, q.Cursor, q.Count, func(w *waiter) {
+	page.Next = list(sem.rec.queue.Ascend, req.Cursor, req.Count, func(w *waiter) {
 		page.Rows = append(page.Rows, semaphore.WaiterRow{
 			Holder:    w.holder(),
 			Permits:   w.permits,
@@ -174,17 +178,17 @@ func (s *State) listWaiters(m *sem, q semaphore.Waiters) *semaphore.WaiterPage {
 }
 
 // listGroups lists groups in the order of creation.
-func (m *sem) listGroups(q semaphore.Groups) *semaphore.GroupPage {
+func (sem *semState) listGroups(req semaphore.Groups) *semaphore.GroupPage {
 	page := &semaphore.GroupPage{}
-	sc := m.rec.scheduler
+	sc := sem.rec.scheduler
 	if sc == nil {
-		if q.Cursor == 0 {
-			page.Rows = m.plainGroup()
+		if req.Cursor == 0 {
+			page.Rows = sem.plainGroup()
 		}
 		return page
 	}
 
-	page.Next = list(sc.groups.Ascend, q.Cursor, q.Count, func(stored storedGroup) {
+	page.Next = list(sc.groups.Ascend, req.Cursor, req.Count, func(stored storedGroup) {
 		g := sc.byName[stored.name]
 		if !g.listed() {
 			return
@@ -200,21 +204,22 @@ func (m *sem) listGroups(q semaphore.Groups) *semaphore.GroupPage {
 	return page
 }
 
-// plainGroup lists the only group of a plain semaphore, if it is in use.
-func (m *sem) plainGroup() []semaphore.GroupRow {
-	if m.unused() && m.quarantined == 0 {
+// plainGroup returns the row for the only group of a plain semaphore, or no row if nothing is held, queued or in
+// quarantine.
+func (sem *semState) plainGroup() []semaphore.GroupRow {
+	if sem.unused() && sem.quarantined == 0 {
 		return nil
 	}
-	return []semaphore.GroupRow{{InUse: m.taken(), Waiters: int64(m.waiterCount()), Limit: semaphore.NoLimit, Weight: 1}}
+	return []semaphore.GroupRow{{InUse: sem.taken(), Waiters: int64(sem.waiterCount()), Limit: semaphore.NoLimit, Weight: 1}}
 }
 
 // scan lists semaphores in the order of creation. It expires nothing, so it can list an idle semaphore that
 // the sweep has not reached yet.
-func (s *State) scan(q semaphore.Scan) semaphore.Reply {
+func (s *State) scan(req semaphore.Scan) semaphore.Reply {
 	if !s.wantReplies {
 		return semaphore.Reply{}
 	}
 	page := &semaphore.KeyPage{}
-	page.Next = list(s.records.Ascend, q.Cursor, q.Count, func(r *record) { page.Keys = append(page.Keys, r.name) })
+	page.Next = list(s.records.Ascend, req.Cursor, req.Count, func(r *record) { page.Keys = append(page.Keys, r.name) })
 	return semaphore.Reply{Value: page}
 }

@@ -6,106 +6,106 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// charge counts permits toward their group. Call it before the request leaves the queue, so that the group
-// keeps its turn.
-func (s *State) charge(m *sem, groupName string, permits int64) {
-	s.updateGroup(m, groupName, func(g *group) {
+// charge adds permits to what a group holds. Call it before the request's waiter or absentee is removed. Otherwise the
+// group could be empty for a moment, and would be deleted and lose its turn.
+func (s *State) charge(sem *semState, groupName string, permits int64) {
+	s.updateGroup(sem, groupName, func(g *group) {
 		g.held += permits
 		g.taken += permits
 	})
 }
 
 // free returns the permits of a group to the semaphore.
-func (s *State) free(m *sem, groupName string, slots []semaphore.Range) {
-	m.slots.put(slots)
-	s.updateGroup(m, groupName, func(g *group) { g.held -= width(slots) })
+func (s *State) free(sem *semState, groupName string, slots []semaphore.Range) {
+	sem.slots.put(slots)
+	s.updateGroup(sem, groupName, func(g *group) { g.held -= width(slots) })
 }
 
-// issue assigns slots, a token and a lease (in microseconds) to g, and adds g to m. The caller must have called
-// charge. Permits are handed out nowhere else.
-func (s *State) issue(m *sem, g *grant, permits, lease int64) {
-	if permits > m.available() {
+// issue assigns slots, a token and a lease (in microseconds) to g, and adds g to sem. It is the only function that
+// hands out permits. The caller must have called charge.
+func (s *State) issue(sem *semState, g *grant, permits, lease int64) {
+	if permits > sem.available() {
 		// Stopping the node is better than letting too many holders reach the resource.
 		panic(fmt.Sprintf("fsm: semaphore %q: grant of %d permits with %d in use and %d in quarantine exceeds the capacity %d",
-			m.rec.name, permits, m.inUse, m.quarantined, m.rec.capacity))
+			sem.rec.name, permits, sem.inUse, sem.quarantined, sem.rec.capacity))
 	}
 
-	g.setSlots(m.slots.take(permits, g.oneRange[:0]))
-	s.startLease(m, g, lease)
-	s.addGrant(m, g)
-	if m.rec.policy().rate > 0 {
-		s.mutableScheduler(m).addStart(start{token: g.token, at: s.now, permits: permits})
+	g.setSlots(sem.slots.take(permits, g.oneRange[:0]))
+	s.startLease(sem, g, lease)
+	s.addGrant(sem, g)
+	if sem.rec.policy().rate > 0 {
+		s.mutableScheduler(sem).addStart(start{token: g.token, at: s.now, permits: permits})
 	}
 	s.stats.Granted++
 }
 
 // startLease assigns a fencing token and starts the lease.
-func (s *State) startLease(m *sem, g *grant, length int64) {
-	// All semaphores share one token counter. It keeps up with the wall clock, so that tokens still increase
-	// after the cluster has lost its data.
+func (s *State) startLease(sem *semState, g *grant, length int64) {
+	// All semaphores share one token counter. The counter never falls behind the wall clock in microseconds, so a
+	// cluster that has lost its data still issues higher tokens than before.
 	s.lastToken = max(s.lastToken+1, s.wall)
-	s.mutable(m).lastToken = s.lastToken
+	s.mutable(sem).lastToken = s.lastToken
 	g.token = s.lastToken
 
 	g.granted = s.now
 	g.length = length
-	g.end = m.rec.leaseEnd(g.granted, s.now, length)
+	g.end = sem.rec.leaseEnd(g.granted, s.now, length)
 }
 
-// addGrant adds a grant that has its slots and the highest token of m.
-func (s *State) addGrant(m *sem, g *grant) {
+// addGrant adds g to sem. g must have its slots, and a higher token than all other grants of sem.
+func (s *State) addGrant(sem *semState, g *grant) {
 	g.epoch = s.epoch
-	s.mutable(m).grants.Load(g) // like Set, but fast for the highest key
-	m.grants.add(g)
+	s.mutable(sem).grants.Load(g) // like Set, but fast for the highest key
+	sem.grants.add(g)
 
 	permits := g.permits()
-	m.inUse += permits
+	sem.inUse += permits
 	s.stats.InUse += permits
 	s.stats.Holders++
 }
 
-// updateGrant applies change to g, or to a copy if a snapshot may share g. So the caller's g may not show the change.
-// The token must not change.
-func (s *State) updateGrant(m *sem, g *grant, change func(g *grant)) {
-	rec := s.mutable(m)
+// updateGrant applies change to a grant. If a snapshot may share g, it replaces g by a copy and changes the copy, so
+// the caller must not expect to see the change in g. change must not modify the token.
+func (s *State) updateGrant(sem *semState, g *grant, change func(g *grant)) {
+	rec := s.mutable(sem)
 	if g.epoch != s.epoch {
 		copied := *g
 		copied.epoch = s.epoch
-		m.grants.replace(g, &copied)
+		sem.grants.replace(g, &copied)
 		rec.grants.Set(&copied)
 		g = &copied
 	}
 	change(g)
-	m.grants.heap.fix(g)
+	sem.grants.heap.fix(g)
 }
 
 // removeGrant removes a grant. The caller frees or quarantines its slots.
-func (s *State) removeGrant(m *sem, g *grant) {
-	rec := s.mutable(m)
+func (s *State) removeGrant(sem *semState, g *grant) {
+	rec := s.mutable(sem)
 	rec.grants.Delete(g)
-	m.grants.remove(g)
+	sem.grants.remove(g)
 
 	permits := g.permits()
-	m.inUse -= permits
+	sem.inUse -= permits
 	s.stats.InUse -= permits
 	s.stats.Holders--
 
-	if m.unused() {
-		rec.unusedSince = min(s.now, g.deadline()) // the sweep may be late
+	if sem.unused() {
+		rec.unusedSince = min(s.now, g.deadline()) // an expired grant ended at its deadline, even if the sweep is late
 	}
 }
 
-// undoGrant removes an undelivered grant, frees its slots, and no longer counts it toward the rate and the
-// statistics.
-func (s *State) undoGrant(m *sem, g *grant) {
-	s.removeGrant(m, g)
-	s.free(m, g.group(), g.slots())
-	if m.rec.policy().rate > 0 {
-		s.mutableScheduler(m).removeStart(g.token)
+// undoGrant removes a grant that never reached its client, and frees its slots. The grant no longer counts toward the
+// rate or the semaphore's counters.
+func (s *State) undoGrant(sem *semState, g *grant) {
+	s.removeGrant(sem, g)
+	s.free(sem, g.group(), g.slots())
+	if sem.rec.policy().rate > 0 {
+		s.mutableScheduler(sem).removeStart(g.token)
 	}
 	s.stats.Revoked++
 
-	counters := &s.mutable(m).counters
+	counters := &s.mutable(sem).counters
 	switch g.origin {
 	case originImmediate:
 		counters.grantsImmediate--

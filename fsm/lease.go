@@ -15,12 +15,12 @@ const (
 var errNegativeLease = semaphore.Errorf(semaphore.CodeInvalid, "LEASE must not be negative")
 
 // renew restarts a lease.
-func (s *State) renew(q *semaphore.Renew) semaphore.Reply {
-	m, g := s.findGrant(q.Key, q.Holder, q.Token)
-	if m == nil {
+func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
+	sem, g := s.findGrant(req.Key, req.Holder, req.Token)
+	if sem == nil {
 		return no()
 	}
-	if err := m.rec.checkLease(q.Lease); err != nil {
+	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
 	if g == nil {
@@ -28,27 +28,28 @@ func (s *State) renew(q *semaphore.Renew) semaphore.Reply {
 	}
 
 	length := g.length
-	if q.Lease != 0 {
-		length = leaseMicros(q.Lease)
+	if req.Lease != 0 {
+		length = leaseMicros(req.Lease)
 	}
-	length = m.rec.capLease(length) // MAXLEASE may have been lowered since the grant
-	end := m.rec.leaseEnd(g.granted, s.now, length)
+	length = sem.rec.capLease(length) // MAXLEASE may have been lowered since the grant
+	end := sem.rec.leaseEnd(g.granted, s.now, length)
 
 	if end <= s.now {
-		// MAXHOLD was lowered and has already passed. The reply 0 must mean that the holder has no permits, so the
-		// lease expires now. It is the next deadline, because findGrant has processed all others that are due.
-		s.updateGrant(m, g, func(g *grant) { g.end = s.now })
-		s.expireNext(m)
+		// MAXHOLD was lowered, and the grant is already older than that. The reply 0 tells the holder that it has no
+		// permits, so the lease must expire now. expireNext picks this grant, because findGrant has processed all other
+		// deadlines that are due.
+		s.updateGrant(sem, g, func(g *grant) { g.end = s.now })
+		s.expireNext(sem)
 		return no()
 	}
 
-	s.updateGrant(m, g, func(g *grant) {
+	s.updateGrant(sem, g, func(g *grant) {
 		markDelivered(g)
 		g.length = length
 		g.end = end
 	})
-	s.schedule(m)
-	s.mutable(m).counters.renewals++
+	s.schedule(sem)
+	s.mutable(sem).counters.renewals++
 	s.stats.Renewed++
 
 	if !s.wantReplies {
@@ -57,7 +58,8 @@ func (s *State) renew(q *semaphore.Renew) semaphore.Reply {
 	return semaphore.Reply{Value: remainingMillis(end, s.now)}
 }
 
-// leaseMicros converts a requested lease. 0 still means unspecified.
+// leaseMicros converts a requested lease to microseconds or persist. 0 stays 0, and means that the request named no
+// lease.
 func leaseMicros(lease time.Duration) int64 {
 	if lease == semaphore.Persist {
 		return persist
@@ -84,8 +86,8 @@ func (r *record) checkLease(lease time.Duration) *semaphore.Error {
 }
 
 // leaseFor returns the length of the lease for a request that is granted now.
-func (s *State) leaseFor(m *sem, a *semaphore.Acquire) int64 {
-	return m.rec.leaseLength(leaseMicros(a.Lease), micros(s.limits.DefaultLease))
+func (s *State) leaseFor(sem *semState, req *semaphore.Acquire) int64 {
+	return sem.rec.leaseLength(leaseMicros(req.Lease), micros(s.limits.DefaultLease))
 }
 
 // leaseLength returns the requested lease, or else the semaphore's, or else the default, capped at MAXLEASE.

@@ -2,7 +2,8 @@ package fsm
 
 import "github.com/semserver/semserver/semaphore"
 
-// mayStart reports whether the pause and the rate allow a grant now.
+// mayStart reports whether the pause and the rate allow a grant now. In this file, a start is a grant that counts
+// toward the rate, and the window is the last period of the rate.
 func (sc *scheduler) mayStart(permits int64) bool {
 	if sc.pausedUntil != 0 {
 		return false
@@ -10,8 +11,11 @@ func (sc *scheduler) mayStart(permits int64) bool {
 	return sc.rate == 0 || sc.permitsInWindow+permits <= sc.rate
 }
 
-// nextStart returns when mayStart becomes true, or 0 if it already is. To bound its work, it looks only at the oldest
-// maxExcess permits in the rate's window. If more must leave the window first, the result is too early.
+// nextStart returns when mayStart becomes true, or 0 if it already is. That is when the pause is over and enough
+// permits have left the window.
+//
+// To bound its work, nextStart looks only at the oldest maxExcess permits in the window. If more than that must leave,
+// the result is too early.
 func (sc *scheduler) nextStart(permits, maxExcess int64) Time {
 	when := sc.pausedUntil
 	excess := min(sc.permitsInWindow+permits-sc.rate, maxExcess)
@@ -19,7 +23,7 @@ func (sc *scheduler) nextStart(permits, maxExcess int64) Time {
 		return when
 	}
 
-	// The oldest starts leave first. Without a rate, there are none.
+	// The oldest starts leave the window first. Without a rate, sc.starts is empty and only the pause counts.
 	sc.starts.Scan(func(_ int64, st start) bool {
 		when = max(when, st.at.add(sc.period))
 		excess -= st.permits
@@ -28,13 +32,13 @@ func (sc *scheduler) nextStart(permits, maxExcess int64) Time {
 	return when
 }
 
-// maxRetryExcess bounds the work for one retry time, because a whole queue can time out in one step. A request
-// that exceeds the rate by more permits is told a time that is too early.
+// maxRetryExcess bounds the work to compute one Reply.RetryAfter, because a whole queue can time out in one entry. A
+// request that exceeds the rate by more permits than this gets a RetryAfter that is too short.
 const maxRetryExcess = 100
 
 // noPermit returns the reply to a request that ends without a grant.
-func (s *State) noPermit(m *sem, permits int64) semaphore.Reply {
-	sc := m.rec.scheduler
+func (s *State) noPermit(sem *semState, permits int64) semaphore.Reply {
+	sc := sem.rec.scheduler
 	if sc == nil {
 		return semaphore.Reply{}
 	}
@@ -67,7 +71,7 @@ func (sc *scheduler) deadline() Time {
 	return when
 }
 
-// expire processes the deadlines up to and including t.
+// expire ends the pause if it is over at t, and removes the starts that have left the window by t.
 func (sc *scheduler) expire(t Time) {
 	if sc.pausedUntil <= t {
 		sc.pausedUntil = 0
@@ -82,23 +86,23 @@ func (sc *scheduler) expire(t Time) {
 }
 
 // pause starts, extends or ends a pause, and answers the milliseconds that remain.
-func (s *State) pause(q *semaphore.Pause) semaphore.Reply {
-	if q.Duration < 0 || q.Duration > semaphore.MaxDuration {
+func (s *State) pause(req *semaphore.Pause) semaphore.Reply {
+	if req.Duration < 0 || req.Duration > semaphore.MaxDuration {
 		return reject(semaphore.OutOfRange("the pause"))
 	}
-	m := s.expireAndGet(q.Key)
-	if m == nil {
+	sem := s.expireAndGet(req.Key)
+	if sem == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
-	s.mutable(m).unusedSince = s.now // restart IDLE, so that resuming does not remove the semaphore
+	s.mutable(sem).unusedSince = s.now // restart IDLE, or ending a pause early could remove the semaphore at once
 
-	sc := s.mutableScheduler(m)
-	if q.Duration == 0 {
+	sc := s.mutableScheduler(sem)
+	if req.Duration == 0 {
 		sc.pausedUntil = 0
-		s.grantWaiters(m)
+		s.grantWaiters(sem)
 		return semaphore.Reply{Value: semaphore.Number(0)}
 	}
-	sc.pausedUntil = max(sc.pausedUntil, s.now.add(micros(q.Duration)))
-	s.schedule(m)
+	sc.pausedUntil = max(sc.pausedUntil, s.now.add(micros(req.Duration)))
+	s.schedule(sem)
 	return semaphore.Reply{Value: remainingMillis(sc.pausedUntil, s.now)}
 }

@@ -3,88 +3,91 @@ package fsm
 import "github.com/semserver/semserver/semaphore"
 
 // release ends a grant, and passes its permits on to the waiters.
-func (s *State) release(q *semaphore.Release) semaphore.Reply {
-	m, g := s.findGrant(q.Key, q.Holder, q.Token)
-	if g == nil || !matchesOwner(q.Owner, g.owner()) {
+func (s *State) release(req *semaphore.Release) semaphore.Reply {
+	sem, g := s.findGrant(req.Key, req.Holder, req.Token)
+	if g == nil || !matchesOwner(req.Owner, g.owner()) {
 		return no()
 	}
-	s.removeGrant(m, g)
-	s.free(m, g.group(), g.slots())
+	s.removeGrant(sem, g)
+	s.free(sem, g.group(), g.slots())
 
-	rec := s.mutable(m)
+	rec := s.mutable(sem)
 	rec.counters.releases++
 	rec.counters.heldTotal += s.now.sub(g.granted)
 	s.stats.Released++
-	s.grantWaiters(m)
+	s.grantWaiters(sem)
 
 	reply := yes()
-	if q.Token == 0 && s.wantReplies {
-		// Without a token, the sender may not be the holder. The event log then says whose grant it was.
+	if req.Token == 0 && s.wantReplies {
+		// A request without a token may come from someone other than the holder, such as an operator. Describe the
+		// grant, so that the event log can say whose it was.
 		reply.Released = &semaphore.Released{Token: g.token, Label: g.label()}
 	}
 	return reply
 }
 
 // revoke undoes a grant that never reached its client.
-func (s *State) revoke(q *Revoke) semaphore.Reply {
-	m, g := s.findGrant(q.Key, q.Holder, 0)
-	if g == nil || !g.answers(q.Ticket) {
+func (s *State) revoke(req *Revoke) semaphore.Reply {
+	sem, g := s.findGrant(req.Key, req.Holder, 0)
+	if g == nil || !g.answers(req.Ticket) {
 		return no()
 	}
-	s.makeAbsent(m, q.Holder, g.group(), g.owner(), q.Arrival)
-	s.undoGrant(m, g)
-	s.grantWaiters(m)
+	s.makeAbsent(sem, req.Holder, g.group(), g.owner(), req.Arrival)
+	s.undoGrant(sem, g)
+	s.grantWaiters(sem)
 	return yes()
 }
 
 // cancel ends the wait of a holder, or drops the position of an absent one.
-func (s *State) cancel(q *semaphore.Cancel) semaphore.Reply {
-	m, w := s.findWaiter(q.Key, q.Holder)
-	if w != nil && matchesOwner(q.Owner, w.owner()) {
-		s.cancelWaiter(m, w)
+func (s *State) cancel(req *semaphore.Cancel) semaphore.Reply {
+	sem, w := s.findWaiter(req.Key, req.Holder)
+	if w != nil && matchesOwner(req.Owner, w.owner()) {
+		s.cancelWaiter(sem, w)
 		return yes()
 	}
-	if a := s.absent.find(q.Key, q.Holder); a != nil && matchesOwner(q.Owner, a.owner) {
+	if a := s.absent.find(req.Key, req.Holder); a != nil && matchesOwner(req.Owner, a.owner) {
 		s.removeAbsentee(a)
 	}
 	return no()
 }
 
 // cancelWait ends the wait with the given ticket, unless it has ended already.
-func (s *State) cancelWait(q *CancelWait) semaphore.Reply {
-	// Leave a wait whose time is up to the sweep. Nodes cancel all overdue waits, and the first such request would
-	// otherwise expire a whole queue with a common deadline in one entry.
-	if !s.waitsInTime(q.Key, q.Holder, q.Ticket) {
+func (s *State) cancelWait(req *CancelWait) semaphore.Reply {
+	// If the wait's deadline has passed, do nothing and let the sweep end it. Nodes send a CancelWait for every overdue
+	// wait. If a large queue has one common deadline, findWaiter would expire all of it for the first of these
+	// requests, in one entry and regardless of sweepLimit.
+	if !s.isQueuedAndNotOverdue(req.Key, req.Holder, req.Ticket) {
 		return no()
 	}
 
-	// Expiry can still grant the waiter its permits.
-	m, w := s.findWaiter(q.Key, q.Holder)
+	// findWaiter processes overdue deadlines. That can free permits and grant them to this waiter, which is then gone.
+	sem, w := s.findWaiter(req.Key, req.Holder)
 	if w == nil {
 		return no()
 	}
 
 	// The holder becomes absent before it leaves the queue, so that its group keeps its turn.
-	if q.KeepPosition && !w.generated {
-		s.makeAbsent(m, q.Holder, w.group(), w.owner(), w.arrival)
+	if req.KeepPosition && !w.generated {
+		s.makeAbsent(sem, req.Holder, w.group(), w.owner(), w.arrival)
 	}
-	s.cancelWaiter(m, w)
+	s.cancelWaiter(sem, w)
 	return yes()
 }
 
-// waitsInTime reports whether a request is queued and its deadline has not passed. It expires nothing.
-func (s *State) waitsInTime(key, holder string, t semaphore.Ticket) bool {
-	m := s.byName[key]
-	if m == nil {
+// isQueuedAndNotOverdue reports whether the request with ticket t is queued and its deadline has not passed. Unlike
+// findWaiter, it processes no deadlines.
+func (s *State) isQueuedAndNotOverdue(key, holder string, t semaphore.Ticket) bool {
+	sem := s.byName[key]
+	if sem == nil {
 		return false
 	}
-	w := m.waiter(holder)
+	w := sem.waiter(holder)
 	return w != nil && w.ticket == t && w.deadline() > s.now
 }
 
 // cancelWaiter removes a waiter and answers it with nil.
-func (s *State) cancelWaiter(m *sem, w *waiter) {
-	s.dequeue(m, w, s.now)
-	s.notify(w, s.noPermit(m, w.permits))
-	s.grantWaiters(m) // it may have blocked smaller requests
+func (s *State) cancelWaiter(sem *semState, w *waiter) {
+	s.dequeue(sem, w, s.now)
+	s.notify(w, s.noPermit(sem, w.permits))
+	s.grantWaiters(sem) // w may have blocked smaller requests behind it
 }

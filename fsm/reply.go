@@ -20,10 +20,10 @@ type Event struct {
 // A reply is its kind (u8), followed by its fields or by a replyMessage.
 const (
 	replyInMessage = 0
-	replyNil       = 1 // has Reply.RetryAfter
+	replyNil       = 1 // no value; followed by Reply.RetryAfter
 	replyQueued    = 2
 	replyNumber    = 3
-	replyReleased  = 4 // the number 1, with Reply.Released
+	replyReleased  = 4 // the value 1; followed by Reply.Released
 	replyGrant     = 5
 )
 
@@ -68,7 +68,8 @@ func DecodeReplies(data []byte, count int) ([]semaphore.Reply, error) {
 	return replies, nil
 }
 
-// AppendEvent appends the encoding of an event, without its process.
+// AppendEvent appends the encoding of an event. It leaves out Ticket.Process, which the receiver passes to
+// DecodeEvents.
 func AppendEvent(dst []byte, e Event) []byte {
 	dst = binary.AppendUvarint(dst, e.Ticket.Number)
 	return AppendReply(dst, e.Reply)

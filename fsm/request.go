@@ -12,8 +12,8 @@ import (
 // A request is its kind (u8), followed by its fields or by a requestMessage.
 //
 // Acquire, Release and Renew are nearly all of the traffic, and every node decodes each of them, so they and their
-// replies are encoded by hand. That takes 60 bytes and 0.1 µs to decode an Acquire, against 88 bytes, 0.7 µs and four
-// allocations for a message (BenchmarkDecodeAcquire).
+// replies are encoded by hand. An Acquire then takes 60 bytes and decodes in 0.1 µs. As a message, it would take 88
+// bytes, 0.7 µs and four allocations (BenchmarkDecodeAcquire).
 const (
 	kindMessage = 0
 	kindAcquire = 1
@@ -59,22 +59,22 @@ func (r *reader) skipRequest() {
 }
 
 // appendAcquire leaves out Async, which concerns only the node that has the client.
-func appendAcquire(dst []byte, a *semaphore.Acquire) []byte {
-	dst = appendText(dst, a.Key)
-	dst = appendText(dst, a.Holder)
-	dst = appendBool(dst, a.GeneratedHolder)
-	dst = binary.AppendVarint(dst, a.Permits)
-	dst = appendDuration(dst, a.Lease)
-	dst = appendDuration(dst, a.Wait)
-	dst = appendBool(dst, a.Create)
-	dst = binary.AppendVarint(dst, a.Capacity)
-	dst = appendBool(dst, a.DefaultCapacity)
-	dst = appendText(dst, a.Label)
-	dst = appendBool(dst, a.NewToken)
-	dst = appendText(dst, a.Owner)
-	dst = appendText(dst, a.Group)
-	dst = appendDuration(dst, a.Priority)
-	return binary.AppendVarint(dst, a.MaxWaiters)
+func appendAcquire(dst []byte, req *semaphore.Acquire) []byte {
+	dst = appendText(dst, req.Key)
+	dst = appendText(dst, req.Holder)
+	dst = appendBool(dst, req.GeneratedHolder)
+	dst = binary.AppendVarint(dst, req.Permits)
+	dst = appendDuration(dst, req.Lease)
+	dst = appendDuration(dst, req.Wait)
+	dst = appendBool(dst, req.Create)
+	dst = binary.AppendVarint(dst, req.Capacity)
+	dst = appendBool(dst, req.DefaultCapacity)
+	dst = appendText(dst, req.Label)
+	dst = appendBool(dst, req.NewToken)
+	dst = appendText(dst, req.Owner)
+	dst = appendText(dst, req.Group)
+	dst = appendDuration(dst, req.Priority)
+	return binary.AppendVarint(dst, req.MaxWaiters)
 }
 
 func (r *reader) acquire() semaphore.Acquire {
@@ -97,22 +97,22 @@ func (r *reader) acquire() semaphore.Acquire {
 	}
 }
 
-func appendRelease(dst []byte, q *semaphore.Release) []byte {
-	dst = appendText(dst, q.Key)
-	dst = appendText(dst, q.Holder)
-	dst = binary.AppendVarint(dst, q.Token)
-	return appendText(dst, q.Owner)
+func appendRelease(dst []byte, req *semaphore.Release) []byte {
+	dst = appendText(dst, req.Key)
+	dst = appendText(dst, req.Holder)
+	dst = binary.AppendVarint(dst, req.Token)
+	return appendText(dst, req.Owner)
 }
 
 func (r *reader) release() semaphore.Release {
 	return semaphore.Release{Key: r.text(), Holder: r.text(), Token: r.svar(), Owner: r.text()}
 }
 
-func appendRenew(dst []byte, q *semaphore.Renew) []byte {
-	dst = appendText(dst, q.Key)
-	dst = appendText(dst, q.Holder)
-	dst = appendDuration(dst, q.Lease)
-	return binary.AppendVarint(dst, q.Token)
+func appendRenew(dst []byte, req *semaphore.Renew) []byte {
+	dst = appendText(dst, req.Key)
+	dst = appendText(dst, req.Holder)
+	dst = appendDuration(dst, req.Lease)
+	return binary.AppendVarint(dst, req.Token)
 }
 
 func (r *reader) renew() semaphore.Renew {

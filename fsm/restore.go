@@ -36,7 +36,7 @@ type restorer struct {
 
 // read returns the next bytes, which are valid until the next call.
 func (in *restorer) read(size int64) ([]byte, error) {
-	// The buffer grows with the data that arrives, so a corrupt size allocates nothing.
+	// The buffer grows only as data arrives, so a corrupt size cannot cause a huge allocation.
 	in.buf.Reset()
 	_, err := io.CopyN(&in.buf, in.src, size)
 	if errors.Is(err, io.EOF) {
@@ -97,7 +97,8 @@ func (in *restorer) restore() error {
 		return err
 	}
 
-	// Groups count their absentees, so they can be completed only now.
+	// The absentees come last in a snapshot, and each group counts its own. So the semaphores can be completed only
+	// now.
 	for _, rec := range in.state.records.Values() {
 		if err := in.completeSemaphore(in.state.byName[rec.name]); err != nil {
 			return fmt.Errorf("semaphore %q: %w", rec.name, err)
@@ -169,14 +170,14 @@ func (in *restorer) restoreSemaphore() error {
 	if err := in.checkHeader(h); err != nil {
 		return fmt.Errorf("semaphore %q: %w", h.name, err)
 	}
-	m := in.state.insert(newRecord(h.storedSemaphore, in.state.epoch))
-	m.rec.settings = unique.Make(h.settings)
+	sem := in.state.insert(newRecord(h.storedSemaphore, in.state.epoch))
+	sem.rec.settings = unique.Make(h.settings)
 	if h.scheduler != nil {
-		m.rec.scheduler = newScheduler()
-		m.rec.scheduler.storedScheduler = *h.scheduler
-		m.rec.scheduler.policy = policyOf(h.settings)
+		sem.rec.scheduler = newScheduler()
+		sem.rec.scheduler.storedScheduler = *h.scheduler
+		sem.rec.scheduler.policy = policyOf(h.settings)
 	}
-	if err := in.restoreItems(m, h); err != nil {
+	if err := in.restoreItems(sem, h); err != nil {
 		return fmt.Errorf("semaphore %q: %w", h.name, err)
 	}
 	return nil
@@ -212,23 +213,23 @@ func (in *restorer) checkHeader(h *semaphoreHeader) error {
 	return nil
 }
 
-func (in *restorer) restoreItems(m *sem, h *semaphoreHeader) error {
-	if err := repeat(h.quarantined, func() error { return in.restoreQuarantined(m) }); err != nil {
+func (in *restorer) restoreItems(sem *semState, h *semaphoreHeader) error {
+	if err := repeat(h.quarantined, func() error { return in.restoreQuarantined(sem) }); err != nil {
 		return err
 	}
-	if err := repeat(h.grants, func() error { return in.restoreGrant(m) }); err != nil {
+	if err := repeat(h.grants, func() error { return in.restoreGrant(sem) }); err != nil {
 		return err
 	}
-	if err := repeat(h.waiters, func() error { return in.restoreWaiter(m) }); err != nil {
+	if err := repeat(h.waiters, func() error { return in.restoreWaiter(sem) }); err != nil {
 		return err
 	}
-	if err := repeat(h.starts, func() error { return in.restoreStart(m) }); err != nil {
+	if err := repeat(h.starts, func() error { return in.restoreStart(sem) }); err != nil {
 		return err
 	}
-	return repeat(h.groups, func() error { return in.restoreGroup(m) })
+	return repeat(h.groups, func() error { return in.restoreGroup(sem) })
 }
 
-func (in *restorer) restoreQuarantined(m *sem) error {
+func (in *restorer) restoreQuarantined(sem *semState) error {
 	var q quarantined
 	if err := in.readMessage(&q); err != nil {
 		return err
@@ -236,30 +237,30 @@ func (in *restorer) restoreQuarantined(m *sem) error {
 	if q.until < 0 || q.token < 0 || !validSlots(q.slots) {
 		return errors.New("invalid quarantine")
 	}
-	if m.rec.quarantine != nil {
-		previous, _ := m.rec.quarantine.Max()
+	if sem.rec.quarantine != nil {
+		previous, _ := sem.rec.quarantine.Max()
 		if !previous.before(q) {
 			return errors.New("quarantine out of order")
 		}
 	}
-	in.state.addQuarantined(m, q)
+	in.state.addQuarantined(sem, q)
 	return nil
 }
 
-func (in *restorer) restoreGrant(m *sem) error {
+func (in *restorer) restoreGrant(sem *semState) error {
 	var item grantMessage
 	if err := in.readMessage(&item); err != nil {
 		return err
 	}
 	g := &grant{storedGrant: item.storedGrant}
 	var previousToken int64
-	if previous, found := m.rec.grants.Max(); found {
+	if previous, found := sem.rec.grants.Max(); found {
 		previousToken = previous.token
 	}
 	switch {
 	case int(g.holderSize)+int(g.groupSize)+int(g.ownerSize) > len(g.text):
 		return errors.New("grant with a truncated text")
-	case g.token <= previousToken || g.token > m.rec.lastToken:
+	case g.token <= previousToken || g.token > sem.rec.lastToken:
 		return errors.New("grants out of order")
 	case min(g.granted, g.end, g.revokeAt) < 0 || g.length < 0:
 		return errors.New("grant with a negative time")
@@ -269,15 +270,15 @@ func (in *restorer) restoreGrant(m *sem) error {
 		return errors.New("grant of unknown origin")
 	case !validSlots(item.slots):
 		return errors.New("grant with invalid slots")
-	case m.grants.find(g.holder()) != nil:
+	case sem.grants.find(g.holder()) != nil:
 		return errors.New("duplicate holder")
 	}
 	g.setSlots(item.slots)
-	in.state.addGrant(m, g)
+	in.state.addGrant(sem, g)
 	return nil
 }
 
-// validSlots reports whether there are ranges, and they ascend without touching each other.
+// validSlots reports whether ranges is not empty, is in ascending order, and has a gap between any two ranges.
 func validSlots(ranges []semaphore.Range) bool {
 	lowest := int64(0)
 	for _, r := range ranges {
@@ -289,19 +290,19 @@ func validSlots(ranges []semaphore.Range) bool {
 	return len(ranges) > 0
 }
 
-func (in *restorer) restoreWaiter(m *sem) error {
+func (in *restorer) restoreWaiter(sem *semState) error {
 	w := new(waiter)
 	if err := in.readMessage(&w.storedWaiter); err != nil {
 		return err
 	}
 	var previousKey uint64
-	if m.rec.queue != nil {
-		previousKey, _, _ = m.rec.queue.Max()
+	if sem.rec.queue != nil {
+		previousKey, _, _ = sem.rec.queue.Max()
 	}
 	switch {
 	case int(w.holderSize)+int(w.groupSize)+int(w.ownerSize) > len(w.text):
 		return errors.New("waiter with a truncated text")
-	case w.sortKey <= previousKey || !m.rec.assigned(w.arrival):
+	case w.sortKey <= previousKey || !sem.rec.assignedArrival(w.arrival):
 		return errors.New("queue out of order")
 	case min(w.enqueued, w.end, w.graceEnd) < 0 || w.lease < 0:
 		return errors.New("waiter with a negative time")
@@ -311,22 +312,22 @@ func (in *restorer) restoreWaiter(m *sem) error {
 		return errors.New("permits out of range")
 	case w.priority < 0 || w.priority > semaphore.MaxPriority:
 		return errors.New("priority out of range")
-	case m.holdsOrWaits(w.holder()):
+	case sem.holdsOrWaits(w.holder()):
 		return errors.New("duplicate holder")
 	}
-	in.state.addWaiter(m, w)
+	in.state.addWaiter(sem, w)
 	return nil
 }
 
-func (in *restorer) restoreStart(m *sem) error {
+func (in *restorer) restoreStart(sem *semState) error {
 	var st start
 	if err := in.readMessage(&st); err != nil {
 		return err
 	}
-	sc := m.rec.scheduler
+	sc := sem.rec.scheduler
 	_, previous, _ := sc.starts.Max()
 	switch {
-	case st.token <= previous.token || st.token > m.rec.lastToken:
+	case st.token <= previous.token || st.token > sem.rec.lastToken:
 		return errors.New("starts out of order")
 	case st.at < previous.at || st.at > in.state.now:
 		return errors.New("time of a start out of range")
@@ -337,7 +338,7 @@ func (in *restorer) restoreStart(m *sem) error {
 	return nil
 }
 
-func (in *restorer) restoreGroup(m *sem) error {
+func (in *restorer) restoreGroup(sem *semState) error {
 	var g storedGroup
 	if err := in.readMessage(&g); err != nil {
 		return err
@@ -345,7 +346,7 @@ func (in *restorer) restoreGroup(m *sem) error {
 	if err := g.override.check(); err != nil {
 		return err
 	}
-	sc := m.rec.scheduler
+	sc := sem.rec.scheduler
 	previousID, _, _ := sc.groups.Max()
 	switch {
 	case g.id <= previousID || g.id > sc.serial:
@@ -365,8 +366,8 @@ func (in *restorer) restoreAbsentee() error {
 	if err := in.readMessage(&a.storedAbsentee); err != nil {
 		return err
 	}
-	m := s.byName[a.key]
-	if m == nil {
+	sem := s.byName[a.key]
+	if sem == nil {
 		return errors.New("absentee of an unknown semaphore")
 	}
 
@@ -378,48 +379,50 @@ func (in *restorer) restoreAbsentee() error {
 	switch {
 	case a.until < earliest || a.until > latest:
 		return errors.New("absentees out of order")
-	case !m.rec.assigned(a.arrival):
+	case !sem.rec.assignedArrival(a.arrival):
 		return errors.New("arrival of an absentee out of range")
-	case m.holdsOrWaits(a.holderID) || s.absent.find(a.key, a.holderID) != nil:
+	case sem.holdsOrWaits(a.holderID) || s.absent.find(a.key, a.holderID) != nil:
 		return errors.New("absentee with a duplicate holder")
 	}
 	s.absent.add(a)
 	return nil
 }
 
-// completeSemaphore derives the slots, the groups and the deadline of m from its items.
-func (in *restorer) completeSemaphore(m *sem) error {
-	taken := make([]semaphore.Range, 0, m.grants.len())
-	for _, g := range m.grants.heap {
+// completeSemaphore derives the slots, the groups and the deadline of sem from its items.
+func (in *restorer) completeSemaphore(sem *semState) error {
+	taken := make([]semaphore.Range, 0, sem.grants.len())
+	for _, g := range sem.grants.heap {
 		taken = append(taken, g.slots()...)
 	}
-	for _, q := range m.rec.quarantinedItems() {
+	for _, q := range sem.rec.quarantinedItems() {
 		taken = append(taken, q.slots...)
 	}
-	if !m.slots.occupy(taken) {
+	if !sem.slots.occupy(taken) {
 		return errors.New("slot taken twice")
 	}
 
-	if err := in.completeGroups(m); err != nil {
+	if err := in.completeGroups(sem); err != nil {
 		return err
 	}
 
-	for _, w := range m.queued() {
-		if err := m.checkPermits(w.group(), w.permits); err != nil {
+	// Apply never leaves a waiter in the queue that can never be granted, or that can be granted now.
+	for _, w := range sem.queued() {
+		if err := sem.checkPermits(w.group(), w.permits); err != nil {
 			return err
 		}
 	}
-	if w := m.nextWaiter(); w != nil && m.canGrant(w.permits) {
+	if w := sem.nextWaiter(); w != nil && sem.canGrant(w.permits) {
 		return errors.New("the next waiter could have been granted")
 	}
-	in.state.schedule(m)
+	in.state.schedule(sem)
 	return nil
 }
 
-// completeGroups assigns the permits, waiters and absentees of m to their groups. It bypasses State.updateGroup,
+// completeGroups assigns the permits, waiters and absentees of sem to their groups. It bypasses State.updateGroup,
 // which would change their turns.
-func (in *restorer) completeGroups(m *sem) error {
-	sc := m.rec.scheduler
+func (in *restorer) completeGroups(sem *semState) error {
+	sc := sem.rec.scheduler
+	// update is the stand-in for updateGroup. If the snapshot lacks the group, it sets err.
 	var err error
 	update := func(name string, change func(g *group)) {
 		switch {
@@ -430,16 +433,17 @@ func (in *restorer) completeGroups(m *sem) error {
 			change(sc.byName[name])
 		}
 	}
-	for _, held := range m.grants.heap {
-		update(held.group(), func(g *group) { g.held += held.permits() })
+
+	for _, granted := range sem.grants.heap {
+		update(granted.group(), func(g *group) { g.held += granted.permits() })
 	}
-	for _, q := range m.rec.quarantinedItems() {
+	for _, q := range sem.rec.quarantinedItems() {
 		update(q.group, func(g *group) { g.held += width(q.slots) })
 	}
-	for _, w := range m.queued() {
+	for _, w := range sem.queued() {
 		update(w.group(), func(g *group) { g.queue.Load(w.sortKey, w) })
 	}
-	if set := in.state.absent.byKey[m.rec.name]; set != nil {
+	if set := in.state.absent.byKey[sem.rec.name]; set != nil {
 		for _, a := range set.heap {
 			update(a.group, func(g *group) { g.absent++ })
 		}

@@ -2,14 +2,15 @@ package fsm
 
 import "github.com/semserver/semserver/semaphore"
 
-// Result is the outcome of applying an entry. Its fields are in the order in which to handle them.
+// Result is the outcome of applying an entry. The caller should handle the fields in the order of their declaration.
+// For example, a wait can begin in Batches and end in Events of the same entry.
 type Result struct {
 	Stale        bool               // the entry was proposed in another term and changed nothing
 	TermStart    *TermStart         // set if the entry is a term start
 	Disconnected []uint64           // processes that were declared lost or replaced
-	Batches      []BatchResult      // the executed batches of wanted processes
-	Missing      []uint64           // processes with a batch that was refused because of a gap or a missing session
-	Events       []Event            // the waits of wanted processes that ended
+	Batches      []BatchResult      // the executed batches of the processes that Apply's argument wanted selects
+	Missing      []uint64           // processes whose batch was skipped, because an earlier batch or their session is missing
+	Events       []Event            // the waits that ended, for the same processes as Batches
 	Expired      []semaphore.Expiry // the leases that ended while they were held
 }
 
@@ -34,18 +35,17 @@ func (s *State) notify(w *waiter, reply semaphore.Reply) {
 	}
 }
 
-// reportExpired adds a lease to Result.Expired.
-func (s *State) reportExpired(m *sem, g *grant, deleted bool) {
+// describeExpiry returns the item of Result.Expired for a grant that ends while it is held.
+func (s *State) describeExpiry(sem *semState, g *grant) semaphore.Expiry {
 	ended := min(s.now, g.end)
-	s.expired = append(s.expired, semaphore.Expiry{
-		Key:     m.rec.name,
+	return semaphore.Expiry{
+		Key:     sem.rec.name,
 		Holder:  g.holder(),
 		Token:   g.token,
 		Permits: g.permits(),
 		Held:    duration(ended.sub(g.granted)),
 		Label:   g.label(),
-		Deleted: deleted,
-	})
+	}
 }
 
 // yes and no are the replies 1 and 0.

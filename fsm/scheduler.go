@@ -8,16 +8,16 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// scheduler decides which group of a semaphore is next (weighted max-min fairness, with round robin among
-// equals), and when it may start (rate.go):
+// scheduler decides which group of a semaphore gets the next grant. It also enforces the rate and the pause (rate.go).
+// The order is weighted max-min fairness, with round robin among equals:
 //
 //  1. A group is eligible if its first waiter fits within the group's limit.
 //  2. The eligible group with the smallest share is next. The share is permits held / weight, rounded down.
 //  3. Equal shares take turns. A group goes to the end of the round when it starts to wait, when its share
 //     changes, and when it has taken as many permits as its weight.
 //
-// With one group this is a FIFO queue. So a plain semaphore has no scheduler, until it first needs one.
-// testdata/groups.txt has examples.
+// With one group, these rules amount to a single queue. So a semaphore gets a scheduler only when it first needs one,
+// and is called plain until then. testdata/groups.txt has examples.
 type scheduler struct {
 	// Written to snapshots.
 
@@ -28,7 +28,7 @@ type scheduler struct {
 	starts btree.Map[int64, start]
 	groups btree.Map[uint64, storedGroup] // by ID
 
-	// Derived. Snapshots share these fields but do not read them.
+	// Derived. clone does not copy what these fields point to, which is safe because snapshots never read them.
 
 	// Invariant: policy == policyOf(the semaphore's settings).
 	policy
@@ -44,19 +44,19 @@ type scheduler struct {
 
 func newScheduler() *scheduler { return &scheduler{byName: make(map[string]*group)} }
 
-// mutableScheduler returns the scheduler of m for modification, and creates it if needed.
-func (s *State) mutableScheduler(m *sem) *scheduler {
-	rec := s.mutable(m)
+// mutableScheduler returns the scheduler of sem for modification, and creates it if needed.
+func (s *State) mutableScheduler(sem *semState) *scheduler {
+	rec := s.mutable(sem)
 	if rec.scheduler != nil {
 		return rec.scheduler
 	}
 
 	// Everything that the plain semaphore has belongs to the group "".
 	rec.scheduler = newScheduler()
-	s.updateGroup(m, "", func(g *group) {
-		g.held = m.taken()
+	s.updateGroup(sem, "", func(g *group) {
+		g.held = sem.taken()
 		g.absent = s.absent.count(rec.name)
-		for _, w := range m.queued() {
+		for _, w := range sem.queued() {
 			g.queue.Load(w.sortKey, w)
 		}
 	})
@@ -83,8 +83,8 @@ func (sc *scheduler) addGroup(stored storedGroup) *group {
 	return g
 }
 
-// track adds g to the eligible groups and to the count of listed ones, if it qualifies. A group must not change
-// while it is tracked.
+// track adds g to sc.eligible if it is eligible, and counts it in sc.listedGroups if it is listed. Both depend on the
+// state of g, so call untrack before changing g, and track afterwards.
 func (sc *scheduler) track(g *group) {
 	if w := g.head(); w != nil && sc.withinLimit(g, w.permits) {
 		sc.eligible.push(g)
@@ -121,20 +121,20 @@ func (sc *scheduler) withinLimit(g *group, permits int64) bool {
 	return limit == semaphore.NoLimit || g.held+permits <= limit
 }
 
-// usesGroups reports whether m has had a named group, or is set up for some.
-func (m *sem) usesGroups() bool {
-	sc := m.rec.scheduler
+// usesGroups reports whether sem has ever had a named group, or has a GROUPLIMIT.
+func (sem *semState) usesGroups() bool {
+	sc := sem.rec.scheduler
 	return sc != nil && (sc.multiTenant || sc.groupLimit > 0)
 }
 
 // nextWaiter returns the waiter that gets the next grant, or nil if none is eligible.
-func (m *sem) nextWaiter() *waiter {
-	if m.waiters == nil {
+func (sem *semState) nextWaiter() *waiter {
+	if sem.waiters == nil {
 		return nil
 	}
-	sc := m.rec.scheduler
+	sc := sem.rec.scheduler
 	if sc == nil {
-		_, first, _ := m.rec.queue.Min()
+		_, first, _ := sem.rec.queue.Min()
 		return first
 	}
 	if len(sc.eligible) == 0 {
@@ -143,45 +143,45 @@ func (m *sem) nextWaiter() *waiter {
 	return sc.eligible[0].head()
 }
 
-// wouldBeNext reports whether nextWaiter would return a request if it were queued with the given sort key.
-func (m *sem) wouldBeNext(a *semaphore.Acquire, sortKey uint64) bool {
-	// It must be the first in its group.
-	if queue := m.queueOf(a.Group); queue != nil {
+// wouldBeNext reports whether a request would be the next waiter if it were queued with the given sort key.
+func (sem *semState) wouldBeNext(req *semaphore.Acquire, sortKey uint64) bool {
+	// The request must be the first in its group.
+	if queue := sem.queueOf(req.Group); queue != nil {
 		if first, _, found := queue.Min(); found && first <= sortKey {
 			return false
 		}
 	}
 
-	// And its group must be the next. In a plain semaphore, only the group "" can have waiters.
-	sc := m.rec.scheduler
+	// Its group must also be the next group. In a plain semaphore, the only possible rival is the group "".
+	sc := sem.rec.scheduler
 	if sc == nil {
-		if m.waiters == nil || a.Group == "" {
+		if sem.waiters == nil || req.Group == "" {
 			return true
 		}
-		// The new group has share 0 and the last turn, so it goes before the group "" only if that has a
-		// larger share, which means that it holds permits.
-		return m.taken() > 0
+		// The request would create a group with share 0 at the end of the round. That group goes first only if the
+		// group "" has a larger share, which it has if it holds any permits.
+		return sem.taken() > 0
 	}
 
 	// g is a copy of the group as it would be with the request in its queue.
 	var g group
-	if existing := sc.byName[a.Group]; existing != nil {
+	if existing := sc.byName[req.Group]; existing != nil {
 		g = *existing
 	}
 	if !g.inRound() {
-		g.turn = math.MaxUint64
+		g.turn = math.MaxUint64 // it would join at the end of the round
 	}
-	if !sc.withinLimit(&g, a.Permits) {
+	if !sc.withinLimit(&g, req.Permits) {
 		return false
 	}
 	return len(sc.eligible) == 0 || !sc.eligible[0].before(&g)
 }
 
 // queueOf returns the waiters of a group by sort key. It may return nil if there are none.
-func (m *sem) queueOf(name string) *btree.Map[uint64, *waiter] {
-	sc := m.rec.scheduler
+func (sem *semState) queueOf(name string) *btree.Map[uint64, *waiter] {
+	sc := sem.rec.scheduler
 	if sc == nil && name == "" {
-		return m.rec.queue
+		return sem.rec.queue
 	}
 	if sc == nil || sc.byName[name] == nil {
 		return nil

@@ -27,8 +27,8 @@ type entryHeader struct {
 	start   *TermStart      `msg:"5"` // if set, the entry has no clocks, changes or batches
 }
 
-// TermStart is a leader's first command, repeated after any failed entry. It connects the leader's process like
-// Entry.Connect, and does not advance the clock.
+// TermStart is the first command that a leader proposes in its term. The leader proposes it again after any entry that
+// failed. It opens a session for the leader's process, like Entry.Connect, and does not advance the clock.
 type TermStart struct {
 	Version int           `msg:"-"` // not encoded here; copied from the entry's version
 	Term    uint64        `msg:"-"` // not encoded here; copied from entryHeader.term
@@ -82,8 +82,9 @@ type requestMessage struct {
 	Noop       *Noop                `msg:"18"`
 }
 
-// CancelWait is a semaphore.Cancel that removes only the waiter with the given ticket. A node sends it when
-// the client is gone. The reply is 1, or 0 if there is no such waiter.
+// CancelWait is like semaphore.Cancel, but removes the holder's waiter only if it has the given ticket. So it cannot
+// cancel a newer request of the same holder. A node sends it when its client is gone or the wait is overdue. The reply
+// is 1, or 0 if there is no such waiter or its deadline has passed.
 type CancelWait struct {
 	Key          string           `msg:"1"`
 	Holder       string           `msg:"2"`
@@ -100,22 +101,26 @@ type Revoke struct {
 	Arrival uint64           `msg:"4"` // Grant.Arrival if the holder becomes absent, otherwise 0
 }
 
-// Resume continues a wait after its process was declared lost but turned out to be alive. The wait keeps its
-// ticket, so Resume is idempotent. Wait is the time that remains.
+// Resume continues a wait after its process was declared lost but turned out to be alive. The wait keeps its ticket, so
+// Resume is idempotent. Acquire.Wait is the part of the wait that remains.
 //
-// The reply is Queued, the grant that was made in the meantime, or SUPERSEDED if the holder has sent a newer
-// request. If the holder neither waits nor holds, the reply is nil after the wait is over and UNCERTAIN before,
-// except that a request with a generated holder ID starts again.
+// The reply depends on what has happened in the meantime:
+//
+//   - If the request is still in the queue, the reply is Queued.
+//   - If it was granted, the reply is the grant.
+//   - If the holder has sent a newer request, the reply is SUPERSEDED.
+//   - If the holder neither waits nor holds, and no wait remains, the reply is nil.
+//   - If some wait remains, a request with a generated holder ID starts again. Any other gets UNCERTAIN.
 type Resume struct {
 	semaphore.Acquire `msg:"1"`
 	Ticket            semaphore.Ticket `msg:"2"` // identifies the Acquire
 }
 
-// Noop does nothing and has a nil reply. A node resends an abandoned request as a Noop under the same number.
-// Once that is applied, the original has either been executed or never will be.
+// Noop does nothing and has a nil reply. When a node gives up on a request, it resends a Noop under the request's
+// sequence number. A session executes each number only once, so the original cannot be executed after the Noop.
 type Noop struct{}
 
-// replyMessage is an error, or a reply that Acquire, Release and Renew do not have. Exactly one field is set.
+// replyMessage is an error, or a reply that has no hand-written encoding in reply.go. Exactly one field is set.
 type replyMessage struct {
 	err     *semaphore.Error      `msg:"1"`
 	usage   *semaphore.Usage      `msg:"2"`
@@ -132,7 +137,7 @@ type replyMessage struct {
 type snapshotHeader struct {
 	storedState `msg:",flatten"`
 	semaphores  int `msg:"semaphores"` // number of semaphoreHeaders that follow, each with its items
-	absentees   int `msg:"absentees"`  // number of storedAbsentees that follow those
+	absentees   int `msg:"absentees"`  // number of storedAbsentees that follow the semaphores
 }
 
 // storedState is the part of State that does not belong to one semaphore.
@@ -171,8 +176,8 @@ type Stats struct {
 	Removed  int64 `msg:"8"` // idle semaphores
 }
 
-// Nodes lists the IDs of current and removed nodes. Raft's configuration forgets removed nodes, but every
-// future leader must keep them from rejoining. The slices must not be modified.
+// Nodes lists the IDs of current and removed nodes. Every future leader must keep a removed node from rejoining, and
+// Raft's own configuration does not remember such nodes. The slices must not be modified.
 //
 // Invariant: no ID appears twice in the two lists.
 type Nodes struct {
@@ -189,12 +194,14 @@ type Session struct {
 	Next    uint64 `msg:"3"` // number of the next request, starting at 1
 }
 
+// session is a Session as the state stores it.
 type session struct {
 	Session `msg:",flatten"`
-	grace   time.Duration `msg:"4"` // for its waiters if the node is removed
+	grace   time.Duration `msg:"4"` // the grace period that its waiters get if the node is removed
 }
 
-// semaphoreHeader starts a semaphore in a snapshot. The items that it counts follow, in the order of the fields.
+// semaphoreHeader starts a semaphore in a snapshot. Its last five fields count the items that follow it. The items come
+// in the order of those fields, and each kind is sorted as noted.
 type semaphoreHeader struct {
 	storedSemaphore `msg:",flatten"`
 	settings        semaphore.Settings `msg:"s"`
@@ -220,11 +227,13 @@ type storedSemaphore struct {
 	// lastToken is the token of the latest grant, or 0.
 	// Invariant: lastToken <= State.lastToken.
 	lastToken int64 `msg:"6"`
-	// Invariant: no waiter or absentee has an arrival above lastArrival.
+	// lastArrival is the highest arrival of any request that was queued. waiter.go explains arrivals.
+	// Invariant: no waiter or absentee has a higher one.
 	lastArrival uint64 `msg:"7"`
 	// implicit means that an Acquire created the semaphore, and no Create, Resize or SetGroup has confirmed it.
 	implicit bool `msg:"8"`
-	// provisional means that a client chose the capacity, and not --default-capacity.
+	// provisional means that the capacity is the CAPACITY of the Acquire that created the semaphore, as opposed to
+	// --default-capacity. See semaphore.Acquire.Capacity for the effect.
 	// Invariant: a provisional semaphore is implicit.
 	provisional bool `msg:"9"`
 }
@@ -247,7 +256,7 @@ type quarantined struct {
 	until Time              `msg:"1"`
 	token int64             `msg:"2"` // the expired grant's token
 	slots []semaphore.Range `msg:"3"`
-	group string            `msg:"4"` // is charged for the permits until then
+	group string            `msg:"4"` // the permits count as held by this group until they are free
 }
 
 // grantMessage is a grant in a snapshot.
@@ -268,14 +277,17 @@ type storedGrant struct {
 	end Time `msg:"3"`
 	// length is the last requested lease in microseconds, before MAXHOLD applies. A Renew without a lease repeats it.
 	length int64 `msg:"4"`
-	// revokeAt is the end of the grace period if the grant went to a disconnected waiter, and otherwise 0.
+	// revokeAt is set if the grant went to a waiter whose node was lost. It is the end of that waiter's grace period,
+	// when the grant is revoked unless the node or the client has returned. Otherwise it is 0.
 	revokeAt Time `msg:"5"`
-	// ticket identifies the Acquire until a replay or a renewal shows that the holder knows of the grant.
+	// ticket identifies the Acquire that got the grant, and a Revoke must name it. A replay or a renewal clears it,
+	// because the holder then knows of the grant.
 	// Invariant: a grant with the zero ticket is never revoked.
 	ticket semaphore.Ticket `msg:"6"`
 	origin origin           `msg:"7"`
 
-	// Invariant: the sizes add up to at most len(text). The rest is the label.
+	// The sizes split text into its parts. The label is what remains after the owner.
+	// Invariant: they add up to at most len(text).
 	holderSize uint16 `msg:"h"`
 	groupSize  uint16 `msg:"g"`
 	ownerSize  uint16 `msg:"o"`
@@ -294,14 +306,14 @@ const (
 type storedWaiter struct {
 	// text and the three sizes are as in storedGrant.
 	text string `msg:"t"`
-	// sortKey orders the queue. It is about arrival minus priority; see vacantSortKey.
+	// sortKey orders the queue. It is arrival minus priority, raised slightly in case of a tie. See waiter.go.
 	// Invariant: no two waiters of a semaphore have the same sort key.
 	sortKey  uint64        `msg:"1"`
 	arrival  uint64        `msg:"2"`
 	priority time.Duration `msg:"3"`
-	// Invariant: sem.checkPermits accepts the permits. A waiter that can never be granted is rejected.
+	// Invariant: semState.checkPermits accepts the permits. A waiter that can never be granted is rejected.
 	permits int64 `msg:"4"`
-	// lease is the requested lease in microseconds, 0 if there is none, or persist.
+	// lease is the requested lease in microseconds, 0 if the request named none, or the constant persist.
 	lease int64 `msg:"5"`
 	// defaultLease applies if neither the request nor the semaphore has a lease.
 	defaultLease int64 `msg:"6"`
@@ -323,12 +335,12 @@ type storedWaiter struct {
 // storedScheduler holds the scalar fields of a scheduler.
 type storedScheduler struct {
 	pausedUntil Time   `msg:"1"` // 0: not paused
-	serial      uint64 `msg:"2"` // the last group ID or turn that was assigned
+	serial      uint64 `msg:"2"` // a counter that supplies both group IDs and turns; the last value assigned
 	multiTenant bool   `msg:"3"` // a named group has existed
 }
 
-// start is a grant in the sliding window log that enforces RATE. It leaves the window at a deadline, like a
-// lease, so the queue moves on without a request.
+// start records a grant in the sliding window log that enforces RATE. The time at which it leaves the window is a
+// deadline of the semaphore. So the sweep serves the waiters that the rate held back, even if no request arrives.
 type start struct {
 	token   int64 `msg:"1"`
 	at      Time  `msg:"2"`
@@ -341,10 +353,11 @@ type storedGroup struct {
 	id       uint64 `msg:"1"`
 	name     string `msg:"2"`
 	override `msg:",flatten"`
-	// turn orders the round. Among groups with equal shares, the lowest turn is next.
+	// turn is the group's place in the round robin (see scheduler). Among groups with equal shares, the one with the
+	// lowest turn is next.
 	// Invariant: no two groups of a semaphore have the same turn.
 	turn uint64 `msg:"3"`
-	// taken is the number of permits granted in this turn.
+	// taken is the number of permits that the group was granted since it got its current turn.
 	taken int64 `msg:"4"`
 }
 
@@ -360,7 +373,8 @@ type storedAbsentee struct {
 	key      string `msg:"1"`
 	holderID string `msg:"2"`
 	group    string `msg:"3"`
-	// owner restricts only a Cancel. Any Acquire of the holder can take the position.
+	// owner is compared only with the owner of a Cancel. An Acquire of the holder takes the position whatever its
+	// owner.
 	owner   string `msg:"4"`
 	arrival uint64 `msg:"5"`
 	// until is when the position is dropped.

@@ -20,9 +20,9 @@ type record struct {
 	queue *btree.Map[uint64, *waiter]
 	// quarantine is ordered by deadline. It is nil while it is empty.
 	quarantine *btree.BTreeG[quarantined]
-	// scheduler is nil for a plain semaphore, which has never had a named group, a group limit, a rate or a pause.
+	// scheduler is nil for a plain semaphore, which has never had a named group, a group setting, a rate or a pause.
 	scheduler *scheduler
-	// epoch is that of the State when the record was created or copied.
+	// epoch is State.epoch at the time when the record was created or copied.
 	epoch uint32
 }
 
@@ -38,7 +38,8 @@ func (r *record) clone(epoch uint32) *record {
 	c := *r
 	c.epoch = epoch
 
-	// Copy modifies its receiver, and a snapshot may be reading r's trees. So call it on copies of the tree headers.
+	// A B-tree's Copy method writes to its receiver, which would race with a snapshot that is reading r. So copy the
+	// tree's struct by value first, and call Copy on that.
 	c.grants = *c.grants.Copy()
 	if r.queue != nil {
 		queue := *r.queue
@@ -60,8 +61,8 @@ func (r *record) ascendGrants(from int64, visit func(token int64, g *grant) bool
 	r.grants.Ascend(pivot, func(g *grant) bool { return visit(g.token, g) })
 }
 
-// assigned reports whether a request of this semaphore can have had the arrival.
-func (r *record) assigned(arrival uint64) bool { return 0 < arrival && arrival <= r.lastArrival }
+// assignedArrival reports whether an arrival is in the range that this semaphore has given to its waiters.
+func (r *record) assignedArrival(arrival uint64) bool { return 0 < arrival && arrival <= r.lastArrival }
 
 // quarantinedItems returns a copy of the quarantine.
 func (r *record) quarantinedItems() []quarantined {
@@ -71,11 +72,11 @@ func (r *record) quarantinedItems() []quarantined {
 	return r.quarantine.Items()
 }
 
-// sem is a semaphore: its record, plus indexes and totals derived from it.
+// semState is a semaphore: its record, plus indexes and totals derived from it.
 //
 // Invariant: a holder has at most one of a grant, a waiter and an absentee.
-// Invariant: between requests, the next waiter cannot be granted. See State.grantWaiters.
-type sem struct {
+// Invariant: between requests, every waiter whose turn it is and that fits has been granted. See State.grantWaiters.
+type semState struct {
 	rec *record
 	// Invariant: grants has the same members as rec.grants.
 	grants holderSet[*grant]
@@ -89,46 +90,47 @@ type sem struct {
 	inUse       int64
 	quarantined int64
 
-	// Invariant: between requests, next is the time of nextDeadline. See State.schedule.
+	// next is the semaphore's earliest deadline, or never. State.schedule updates it.
+	// Invariant: between requests, it equals the time that nextDeadline returns.
 	next Time
 	// index is its place in State.due.
 	index int32
 }
 
-func (m *sem) before(other *sem) bool {
-	if m.next != other.next {
-		return m.next < other.next
+func (sem *semState) before(other *semState) bool {
+	if sem.next != other.next {
+		return sem.next < other.next
 	}
-	return m.rec.id < other.rec.id
+	return sem.rec.id < other.rec.id
 }
 
-func (m *sem) heapIndex() *int32 { return &m.index }
+func (sem *semState) heapIndex() *int32 { return &sem.index }
 
-func (m *sem) unused() bool { return m.grants.len() == 0 && m.waiters == nil }
+func (sem *semState) unused() bool { return sem.grants.len() == 0 && sem.waiters == nil }
 
 // taken returns the number of permits that are not free.
-func (m *sem) taken() int64 { return m.inUse + m.quarantined }
+func (sem *semState) taken() int64 { return sem.inUse + sem.quarantined }
 
-func (m *sem) available() int64 { return max(0, m.rec.capacity-m.taken()) }
+func (sem *semState) available() int64 { return max(0, sem.rec.capacity-sem.taken()) }
 
-func (m *sem) usage() semaphore.Usage {
-	return semaphore.Usage{Capacity: m.rec.capacity, InUse: m.inUse, Available: m.available()}
+func (sem *semState) usage() semaphore.Usage {
+	return semaphore.Usage{Capacity: sem.rec.capacity, InUse: sem.inUse, Available: sem.available()}
 }
 
-// canGrant reports whether the permits are free and may start now.
-func (m *sem) canGrant(permits int64) bool {
-	if permits > m.available() {
+// canGrant reports whether that many permits are free, and the rate and the pause allow a grant now.
+func (sem *semState) canGrant(permits int64) bool {
+	if permits > sem.available() {
 		return false
 	}
-	return m.rec.scheduler == nil || m.rec.scheduler.mayStart(permits)
+	return sem.rec.scheduler == nil || sem.rec.scheduler.mayStart(permits)
 }
 
 // checkPermits rejects a request that can never be granted.
-func (m *sem) checkPermits(group string, permits int64) *semaphore.Error {
-	if err := checkAtMost(permits, m.rec.capacity, "capacity"); err != nil {
+func (sem *semState) checkPermits(group string, permits int64) *semaphore.Error {
+	if err := checkAtMost(permits, sem.rec.capacity, "capacity"); err != nil {
 		return err
 	}
-	sc := m.rec.scheduler
+	sc := sem.rec.scheduler
 	if sc == nil {
 		return nil
 	}
@@ -138,8 +140,8 @@ func (m *sem) checkPermits(group string, permits int64) *semaphore.Error {
 	return checkAtMost(permits, sc.rate, "rate")
 }
 
-// checkAtMost rejects more permits than a limit. A limit of 0 rejects nothing: it is off, or it is a pause that
-// requests may wait out.
+// checkAtMost rejects a request for more permits than limit. A limit of 0 rejects nothing. A rate of 0 is off, and a
+// capacity or group limit of 0 is a pause, during which requests may wait.
 func checkAtMost(permits, limit int64, name string) *semaphore.Error {
 	if limit > 0 && permits > limit {
 		return semaphore.Errorf(semaphore.CodeTooMany, "%d permits requested, but the %s is %d", permits, name, limit)
@@ -148,28 +150,28 @@ func checkAtMost(permits, limit int64, name string) *semaphore.Error {
 }
 
 // waiter returns the waiter of a holder, or nil.
-func (m *sem) waiter(holder string) *waiter {
-	if m.waiters == nil {
+func (sem *semState) waiter(holder string) *waiter {
+	if sem.waiters == nil {
 		return nil
 	}
-	return m.waiters.find(holder)
+	return sem.waiters.find(holder)
 }
 
-func (m *sem) holdsOrWaits(holder string) bool {
-	return m.grants.find(holder) != nil || m.waiter(holder) != nil
+func (sem *semState) holdsOrWaits(holder string) bool {
+	return sem.grants.find(holder) != nil || sem.waiter(holder) != nil
 }
 
-func (m *sem) waiterCount() int {
-	if m.waiters == nil {
+func (sem *semState) waiterCount() int {
+	if sem.waiters == nil {
 		return 0
 	}
-	return m.waiters.len()
+	return sem.waiters.len()
 }
 
 // queued returns a copy of the queue.
-func (m *sem) queued() []*waiter {
-	if m.waiters == nil {
+func (sem *semState) queued() []*waiter {
+	if sem.waiters == nil {
 		return nil
 	}
-	return m.rec.queue.Values()
+	return sem.rec.queue.Values()
 }

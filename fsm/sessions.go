@@ -37,7 +37,7 @@ func (s *State) findSession(process uint64) *session {
 func (s *State) acceptBatch(h BatchHeader, result *Result) bool {
 	sender := s.findSession(h.Process)
 	if sender == nil || h.First > sender.Next {
-		// An earlier entry was lost, so the node must resend.
+		// The entry that opened the session or carried an earlier batch was lost, so the node must resend.
 		if !slices.Contains(result.Missing, h.Process) {
 			result.Missing = append(result.Missing, h.Process)
 		}
@@ -111,7 +111,8 @@ func (s *State) SetNodes(ids []string) {
 			kept = append(kept, open)
 			continue
 		}
-		// No leader would ever declare this process lost, because leaders watch only those with a session.
+		// Disconnect the waiters now. Leaders watch only processes that have a session, so none would ever declare this
+		// process lost.
 		s.disconnect(open.Process, open.grace)
 	}
 	s.sessions = kept

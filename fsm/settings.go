@@ -26,19 +26,20 @@ func checkSettings(settings semaphore.Settings) *semaphore.Error {
 	return nil
 }
 
-// setSettings replaces the settings of m by ones that checkSettings accepts. The caller serves the queue.
-func (s *State) setSettings(m *sem, settings semaphore.Settings) {
-	s.mutable(m).settings = unique.Make(settings)
+// setSettings replaces the settings of sem. They must have passed checkSettings. The new settings may allow more
+// grants, so the caller must call grantWaiters if sem can have waiters.
+func (s *State) setSettings(sem *semState, settings semaphore.Settings) {
+	s.mutable(sem).settings = unique.Make(settings)
 
 	p := policyOf(settings)
-	if p == m.rec.policy() {
+	if p == sem.rec.policy() {
 		return
 	}
-	sc := s.mutableScheduler(m)
+	sc := s.mutableScheduler(sem)
 	sc.policy = p
-	sc.expire(s.now) // the period may be shorter
+	sc.expire(s.now) // with a shorter period, some grants no longer count toward the rate
 
-	// The limit decides which groups are eligible.
+	// GROUPLIMIT may have changed, so determine again which groups are eligible.
 	for _, stored := range sc.groups.Values() {
 		g := sc.byName[stored.name]
 		sc.untrack(g)

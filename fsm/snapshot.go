@@ -39,7 +39,7 @@ func (s *State) Snapshot() *Snapshot {
 	return &Snapshot{version: s.version, state: state, records: s.records.Copy(), absent: s.absent.all.Copy()}
 }
 
-// Release frees the snapshot. It must not run concurrently with WriteTo.
+// Release drops the snapshot's references to the state. It must not run concurrently with WriteTo.
 func (sn *Snapshot) Release() {
 	sn.records = nil
 	sn.absent = nil
@@ -60,7 +60,7 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	})
 	sn.absent.Scan(func(_ uint64, a *absentee) bool { return out.write(&a.storedAbsentee) })
 
-	out.flush() // completes the checksum
+	out.flush() // adds the remaining bytes to out.sum
 	out.buf = binary.LittleEndian.AppendUint32(out.buf, out.sum)
 	out.flush()
 	if out.err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// sweepLimit is the number of deadlines and grants after which an entry stops its sweep. It keeps an entry
+// sweepLimit bounds the sweep of one entry, counted in deadlines processed plus waiters granted. It keeps an entry
 // within a few milliseconds when many leases expire together. The next entry continues (see State.NextDeadline).
 const sweepLimit = 4096
 
@@ -25,17 +25,20 @@ type State struct {
 
 	// Derived from the records.
 
-	// Invariant: byName has one sem for each record. It is never iterated, because map order differs between nodes.
-	byName map[string]*sem
-	// Invariant: due has exactly the semaphores whose next deadline is not never. See schedule.
-	due heap[*sem]
+	// byName finds a semaphore by its key. Never iterate over it, because map order differs between nodes.
+	// Invariant: it has one item for each record.
+	byName map[string]*semState
+	// due orders the semaphores by their next deadline. See schedule.
+	// Invariant: it has exactly the semaphores that have a deadline.
+	due heap[*semState]
 	// Invariant: queues has exactly the semaphores with waiters, by ID.
-	queues btree.Map[uint64, *sem]
+	queues btree.Map[uint64, *semState]
 
 	// Local to this replica.
 
-	// epoch is the number of snapshots taken.
-	// Invariant: no snapshot shares a record, grant or waiter of the current epoch, and all others are immutable.
+	// epoch is the number of snapshots taken, and implements copy-on-write. Each record, grant and waiter notes the
+	// epoch in which it was created. One from an earlier epoch may be part of a snapshot.
+	// Invariant: only objects of the current epoch are modified. The others are copied first.
 	epoch uint32
 	// sweepLimit is the constant of that name, unless a test lowers it.
 	sweepLimit int
@@ -43,12 +46,12 @@ type State struct {
 	// Valid only during Apply.
 
 	wall        int64                     // the entry's wall clock, in Unix microseconds
-	swept       int                       // counts toward sweepLimit
+	swept       int                       // work that the sweep has done; see sweepLimit
 	wanted      func(process uint64) bool // the argument of Apply
 	events      []Event                   // for Result.Events
 	expired     []semaphore.Expiry        // for Result.Expired
 	limits      semaphore.Limits          // the limits that the current batch carries
-	wantReplies bool                      // whether the current batch is wanted
+	wantReplies bool                      // whether the caller of Apply wants the replies to the current batch
 	ticket      semaphore.Ticket          // identifies the current request
 }
 
@@ -56,7 +59,7 @@ type State struct {
 func New() *State {
 	return &State{
 		version:    OldestVersion,
-		byName:     make(map[string]*sem),
+		byName:     make(map[string]*semState),
 		absent:     absentees{byKey: make(map[string]*holderSet[*absentee])},
 		sweepLimit: sweepLimit,
 	}
@@ -68,8 +71,8 @@ func (s *State) Version() int { return s.version }
 // Now returns the cluster's clock as of the last entry.
 func (s *State) Now() Time { return s.now }
 
-// NextDeadline returns the earliest deadline, if there is one. The leader should propose an entry at that time. A
-// deadline at or before Now means that the sweep is incomplete.
+// NextDeadline returns the earliest deadline, if there is one. The leader should propose an entry at that time, because
+// only an entry advances the clock. A deadline at or before Now means that the sweep is incomplete.
 func (s *State) NextDeadline() (Time, bool) {
 	if len(s.due) == 0 {
 		return 0, false
@@ -80,65 +83,65 @@ func (s *State) NextDeadline() (Time, bool) {
 // Stats returns the totals in constant time.
 func (s *State) Stats() Stats { return s.stats }
 
-// mutable returns the record of m for modification. It first copies a record that a snapshot may share.
-func (s *State) mutable(m *sem) *record {
-	if m.rec.epoch != s.epoch {
-		m.rec = m.rec.clone(s.epoch)
-		s.records.Set(m.rec.id, m.rec)
+// mutable returns the record of sem for modification. It first copies a record that a snapshot may share.
+func (s *State) mutable(sem *semState) *record {
+	if sem.rec.epoch != s.epoch {
+		sem.rec = sem.rec.clone(s.epoch)
+		s.records.Set(sem.rec.id, sem.rec)
 	}
-	return m.rec
+	return sem.rec
 }
 
 // add creates a semaphore.
-func (s *State) add(name string, capacity int64, settings semaphore.Settings) *sem {
+func (s *State) add(name string, capacity int64, settings semaphore.Settings) *semState {
 	s.lastID++
 	stored := storedSemaphore{id: s.lastID, name: strings.Clone(name), capacity: capacity, unusedSince: s.now}
-	m := s.insert(newRecord(stored, s.epoch))
-	s.setSettings(m, settings)
-	s.schedule(m)
-	return m
+	sem := s.insert(newRecord(stored, s.epoch))
+	s.setSettings(sem, settings)
+	s.schedule(sem)
+	return sem
 }
 
 // insert adds a record that has no grants or waiters yet.
-func (s *State) insert(rec *record) *sem {
-	m := &sem{rec: rec, next: never, index: notInHeap}
-	s.byName[rec.name] = m
+func (s *State) insert(rec *record) *semState {
+	sem := &semState{rec: rec, next: never, index: notInHeap}
+	s.byName[rec.name] = sem
 	s.records.Set(rec.id, rec)
 	s.stats.Semaphores++
-	return m
+	return sem
 }
 
-// remove deletes a semaphore with all that it has. The caller has notified its waiters.
-func (s *State) remove(m *sem) {
-	if m.index != notInHeap {
-		s.due.remove(m)
+// remove deletes a semaphore with its grants, waiters and absentees. The caller must have notified the waiters.
+func (s *State) remove(sem *semState) {
+	if sem.index != notInHeap {
+		s.due.remove(sem)
 	}
-	if m.waiters != nil {
-		s.queues.Delete(m.rec.id)
-		s.stats.Waiters -= int64(m.waiters.len())
-		s.stats.Disconnected -= int64(m.waiters.disconnected)
+	if sem.waiters != nil {
+		s.queues.Delete(sem.rec.id)
+		s.stats.Waiters -= int64(sem.waiters.len())
+		s.stats.Disconnected -= int64(sem.waiters.disconnected)
 	}
-	s.trimAbsentees(m, 0)
+	s.trimAbsentees(sem, 0)
 
-	delete(s.byName, m.rec.name)
-	s.records.Delete(m.rec.id)
+	delete(s.byName, sem.rec.name)
+	s.records.Delete(sem.rec.id)
 	s.stats.Semaphores--
-	s.stats.Holders -= int64(m.grants.len())
-	s.stats.InUse -= m.inUse
-	s.stats.Quarantined -= m.quarantined
+	s.stats.Holders -= int64(sem.grants.len())
+	s.stats.InUse -= sem.inUse
+	s.stats.Quarantined -= sem.quarantined
 }
 
-// schedule updates m in the deadline heap. Call it after any change that can move a deadline of m.
-func (s *State) schedule(m *sem) {
-	previous := m.next
-	_, m.next = m.nextDeadline()
+// schedule updates sem in the deadline heap. Call it after any change that can move a deadline of sem.
+func (s *State) schedule(sem *semState) {
+	previous := sem.next
+	_, sem.next = sem.nextDeadline()
 	switch {
-	case m.next == previous:
-	case m.next == never:
-		s.due.remove(m)
+	case sem.next == previous:
+	case sem.next == never:
+		s.due.remove(sem)
 	case previous == never:
-		s.due.push(m)
+		s.due.push(sem)
 	default:
-		s.due.fix(m)
+		s.due.fix(sem)
 	}
 }

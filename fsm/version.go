@@ -8,12 +8,13 @@ import "fmt"
 // follows, and the format of snapshots. The leader writes the newest version that all nodes implement into each
 // entry. Like etcd's cluster version, the version of the state follows the log and never decreases.
 //
-// After a release, any change to these needs version 2:
+// Once version 1 is released, a change to any of the three needs version 2:
 //
 //  1. Set NewestVersion to 2, and record its checksums in version_test.go. Those of version 1 must not change.
 //  2. Make a changed rule conditional on State.version, so that all nodes switch at the same entry.
 //  3. Keep a new request or option out of the log until State.Version is 2, because the other nodes cannot
-//     execute it. A node that has just started must catch up with the leader before it rejects one.
+//     execute it. A node that has just started may see an outdated State.Version, so it must catch up with the
+//     leader before it rejects such a request.
 const (
 	OldestVersion = 1
 	NewestVersion = 1

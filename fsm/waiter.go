@@ -9,7 +9,7 @@ import (
 // waiter is a queued Acquire. Snapshots share it, so modify it only through State.updateWaiter.
 type waiter struct {
 	storedWaiter
-	index int32  // in sem.waiters
+	index int32  // its heap index in semState.waiters
 	epoch uint32 // see State.epoch
 }
 
@@ -46,31 +46,34 @@ func (w *waiter) before(other *waiter) bool {
 
 func (w *waiter) heapIndex() *int32 { return &w.index }
 
-// waiters indexes the waiters of a semaphore. Their order is in record.queue.
+// waiters indexes the waiters of a semaphore by holder and by deadline. The order of the queue is in record.queue.
 type waiters struct {
 	holderSet[*waiter]
 	disconnected int // how many of the waiters are disconnected
 }
 
-// A queue is ordered by sort key, which is the arrival minus the priority. So a priority is a head start, and a
-// waiter that has waited for longer than that is never passed. testdata/priorities.txt has examples.
+// A queue is ordered by sort key, which is a request's arrival minus its priority. So a priority is a head start: a
+// request with a priority of 10 s overtakes only those that came less than 10 s before it, not counting their own
+// priorities. testdata/priorities.txt has examples.
 //
-// An arrival is the time of the request in nanoseconds. The clock counts only microseconds, which leaves room to
-// give the requests of one entry distinct arrivals.
+// An arrival is the time of the request in nanoseconds, and is unique within a semaphore. The clock counts only
+// microseconds, so the requests of one entry get consecutive nanoseconds.
 
-// maxArrivalTime keeps arrivals within 64 bits. After 285 years on the clock, they continue as a counter.
+// maxArrivalTime keeps arrivals within 64 bits. If the clock passes it, after 285 years, each arrival is the previous
+// one plus 1.
 const maxArrivalTime Time = 1 << 53
 
 // nextArrival returns the arrival of a new request.
-func (s *State) nextArrival(m *sem) uint64 {
+func (s *State) nextArrival(sem *semState) uint64 {
 	now := uint64(min(s.now, maxArrivalTime)) * uint64(time.Microsecond)
 
 	// The offset lets any priority be subtracted, even while the clock is near 0.
 	const offset = uint64(semaphore.MaxPriority) + 1
-	return max(now+offset, m.rec.lastArrival+1)
+	return max(now+offset, sem.rec.lastArrival+1)
 }
 
-// sortKeyOf applies a priority to an arrival. The result is at least 1, because the cursor 0 starts a listing.
+// sortKeyOf applies a priority to an arrival. The result is at least 1, because sort keys are also the cursors of
+// SEM.WAITERS, where 0 means the first page.
 func sortKeyOf(arrival uint64, priority time.Duration) uint64 {
 	if arrival <= uint64(priority) {
 		return 1
@@ -78,20 +81,20 @@ func sortKeyOf(arrival uint64, priority time.Duration) uint64 {
 	return arrival - uint64(priority)
 }
 
-// vacantSortKey is like sortKeyOf, but places the request behind the waiters that it ties with.
-func (m *sem) vacantSortKey(arrival uint64, priority time.Duration) uint64 {
+// vacantSortKey is like sortKeyOf, but if a waiter already has that key, it returns the next higher one that is free.
+func (sem *semState) vacantSortKey(arrival uint64, priority time.Duration) uint64 {
 	sortKey := sortKeyOf(arrival, priority)
-	for m.occupied(sortKey) {
+	for sem.occupied(sortKey) {
 		sortKey++
 	}
 	return sortKey
 }
 
 // occupied reports whether a waiter has this sort key.
-func (m *sem) occupied(sortKey uint64) bool {
-	if m.waiters == nil {
+func (sem *semState) occupied(sortKey uint64) bool {
+	if sem.waiters == nil {
 		return false
 	}
-	_, found := m.rec.queue.Get(sortKey)
+	_, found := sem.rec.queue.Get(sortKey)
 	return found
 }

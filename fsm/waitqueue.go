@@ -7,105 +7,106 @@ import (
 )
 
 // enqueue adds a waiter to its group and its semaphore.
-func (s *State) enqueue(m *sem, w *waiter) {
-	// Update the group first. That may create the scheduler, which puts all existing waiters of m into the group "".
-	s.updateGroup(m, w.group(), func(g *group) { g.queue.Set(w.sortKey, w) })
-	s.addWaiter(m, w)
+func (s *State) enqueue(sem *semState, w *waiter) {
+	// Update the group first. That may create the scheduler, which puts all existing waiters of sem into the group "".
+	s.updateGroup(sem, w.group(), func(g *group) { g.queue.Set(w.sortKey, w) })
+	s.addWaiter(sem, w)
 }
 
 // addWaiter adds a waiter to its semaphore, but not to its group.
-func (s *State) addWaiter(m *sem, w *waiter) {
-	rec := s.mutable(m)
-	if m.waiters == nil {
-		m.waiters = new(waiters)
+func (s *State) addWaiter(sem *semState, w *waiter) {
+	rec := s.mutable(sem)
+	if sem.waiters == nil {
+		sem.waiters = new(waiters)
 		rec.queue = new(btree.Map[uint64, *waiter])
-		s.queues.Set(rec.id, m)
+		s.queues.Set(rec.id, sem)
 	}
 	w.epoch = s.epoch
 	rec.queue.Set(w.sortKey, w)
-	m.waiters.add(w)
-	s.countWaiter(m, w, +1)
+	sem.waiters.add(w)
+	s.countWaiter(sem, w, +1)
 }
 
-// dequeue removes a waiter whose wait ended at the given time. The caller notifies it and serves the queue.
-func (s *State) dequeue(m *sem, w *waiter, ended Time) {
-	rec := s.mutable(m)
+// dequeue removes a waiter whose wait ended at the given time. The caller must notify the waiter, and call
+// grantWaiters.
+func (s *State) dequeue(sem *semState, w *waiter, ended Time) {
+	rec := s.mutable(sem)
 	rec.queue.Delete(w.sortKey)
-	s.updateGroup(m, w.group(), func(g *group) { g.queue.Delete(w.sortKey) })
-	m.waiters.remove(w)
-	s.countWaiter(m, w, -1)
+	s.updateGroup(sem, w.group(), func(g *group) { g.queue.Delete(w.sortKey) })
+	sem.waiters.remove(w)
+	s.countWaiter(sem, w, -1)
 	rec.counters.waitTotal += ended.sub(w.enqueued)
 
 	if rec.queue.Len() == 0 {
-		m.waiters = nil
+		sem.waiters = nil
 		rec.queue = nil
 		s.queues.Delete(rec.id)
 	}
-	if m.unused() {
+	if sem.unused() {
 		rec.unusedSince = ended
 	}
 }
 
 // countWaiter adds delta to the statistics that include w.
-func (s *State) countWaiter(m *sem, w *waiter, delta int) {
+func (s *State) countWaiter(sem *semState, w *waiter, delta int) {
 	s.stats.Waiters += int64(delta)
 	if w.disconnected() {
-		m.waiters.disconnected += delta
+		sem.waiters.disconnected += delta
 		s.stats.Disconnected += int64(delta)
 	}
 }
 
 // updateWaiter applies change to w, or to a copy if a snapshot may share w. Holder and group must not change.
-func (s *State) updateWaiter(m *sem, w *waiter, change func(w *waiter)) {
-	rec := s.mutable(m)
+func (s *State) updateWaiter(sem *semState, w *waiter, change func(w *waiter)) {
+	rec := s.mutable(sem)
 	if w.epoch != s.epoch {
 		copied := *w
 		copied.epoch = s.epoch
-		m.waiters.replace(w, &copied)
+		sem.waiters.replace(w, &copied)
 		w = &copied
 	}
 
 	// The change can affect the sort key and the statistics, so take the waiter out and put it back.
 	oldKey := w.sortKey
 	rec.queue.Delete(oldKey)
-	s.countWaiter(m, w, -1)
+	s.countWaiter(sem, w, -1)
 	change(w)
-	s.countWaiter(m, w, +1)
+	s.countWaiter(sem, w, +1)
 	rec.queue.Set(w.sortKey, w)
-	m.waiters.heap.fix(w)
+	sem.waiters.heap.fix(w)
 
 	// Delete and insert in one update, or the group could be empty in between and lose its turn.
-	s.updateGroup(m, w.group(), func(g *group) {
+	s.updateGroup(sem, w.group(), func(g *group) {
 		g.queue.Delete(oldKey)
 		g.queue.Set(w.sortKey, w)
 	})
 }
 
-// grantWaiters serves the queue: it grants permits to waiters in their order, and reschedules m. Call it after any
-// change that frees permits or changes which waiter is next.
-func (s *State) grantWaiters(m *sem) {
+// grantWaiters grants permits to as many waiters as possible, in their order, and then updates the deadline of sem.
+// Call it after any change that frees permits or changes which waiter is next.
+func (s *State) grantWaiters(sem *semState) {
 	for {
 		// Stop at the first waiter that does not fit. Letting smaller requests pass would starve large ones.
-		w := m.nextWaiter()
-		if w == nil || !m.canGrant(w.permits) {
+		w := sem.nextWaiter()
+		if w == nil || !sem.canGrant(w.permits) {
 			break
 		}
-		s.grantWaiter(m, w)
+		s.grantWaiter(sem, w)
 		s.swept++
 	}
-	s.schedule(m)
+	s.schedule(sem)
 }
 
-func (s *State) grantWaiter(m *sem, w *waiter) {
-	s.charge(m, w.group(), w.permits)
-	s.dequeue(m, w, s.now)
+func (s *State) grantWaiter(sem *semState, w *waiter) {
+	s.charge(sem, w.group(), w.permits)
+	s.dequeue(sem, w, s.now)
 
 	g := newGrant(w.holder(), w.group(), w.owner(), w.label())
 	g.ticket = w.ticket
 	g.origin = originQueue
 	g.revokeAt = w.graceEnd // a disconnected waiter must return in time to keep the grant
-	s.issue(m, g, w.permits, m.rec.leaseLength(w.lease, w.defaultLease))
-	s.mutable(m).counters.grantsWaited++
+	s.issue(sem, g, w.permits, sem.rec.leaseLength(w.lease, w.defaultLease))
+	s.mutable(sem).counters.grantsWaited++
 
 	if s.wantsEvent(w) {
 		granted := s.describe(g, w.ticket)
@@ -114,11 +115,12 @@ func (s *State) grantWaiter(m *sem, w *waiter) {
 	}
 }
 
-// rejectTooLarge rejects those of the given waiters that can no longer be granted.
-func (s *State) rejectTooLarge(m *sem, waiters []*waiter) {
+// rejectTooLarge rejects those of the given waiters that ask for more permits than the capacity, their group's limit or
+// the rate.
+func (s *State) rejectTooLarge(sem *semState, waiters []*waiter) {
 	for _, w := range waiters {
-		if err := m.checkPermits(w.group(), w.permits); err != nil {
-			s.dequeue(m, w, s.now)
+		if err := sem.checkPermits(w.group(), w.permits); err != nil {
+			s.dequeue(sem, w, s.now)
 			s.notify(w, reject(err))
 		}
 	}
