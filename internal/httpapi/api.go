@@ -37,7 +37,7 @@ func (s *Server) apiRoutes() http.Handler {
 	route("POST /v1/semaphores/{name}/groups", setGroup)
 	route("GET /v1/whoami", s.whoAmI, "semaphore")
 
-	// The cache comes before the limiter, so that a cached response needs no slot.
+	// The cache wraps the limiter, so that a request that is answered from the cache does not wait for the limiter.
 	read := func(path string, l limiter, op operation, parameters ...string) {
 		route("GET "+path, s.cache.wrap(l.wrap(op)), append(parameters, "cached")...)
 	}
@@ -49,7 +49,8 @@ func (s *Server) apiRoutes() http.Handler {
 	read("/v1/semaphores/{name}/groups", reads, listGroups, "cursor", "count")
 	read("/v1/semaphores/{name}/overview", reads, getOverview, "count")
 
-	// The list of nodes is needed most when there is no leader. It must not queue behind reads that wait for one.
+	// The list of nodes has its own limiter. Operators need it most when there is no leader, and the other reads then
+	// fill their limiter while they wait for one.
 	read("/v1/nodes", newLimiter(maxConcurrentReads), listNodes)
 
 	mux.HandleFunc("GET /v1/openapi.yaml", func(w http.ResponseWriter, _ *http.Request) {
@@ -69,13 +70,15 @@ func (s *Server) handler(op operation, parameters []string) http.HandlerFunc {
 			return
 		}
 
-		// net/http counts the write timeout from the start of the request, which a long poll can outlast.
+		// net/http counts the write timeout from the start of the request, and a long poll can take longer than that.
+		// So suspend the timeout during the operation, and restart it for the response.
 		conn := connOf(r)
 		conn.SetWriteDeadline(time.Time{})
 		resp := op(req)
 		conn.SetWriteDeadline(time.Now().Add(writeTimeout))
 
-		// Nobody would release a grant that its client has not received.
+		// If the response cannot be sent, revoke any grant in it. The client does not know of the grant and would never
+		// release it.
 		resp.ServeHTTP(w, r)
 		if err := http.NewResponseController(w).Flush(); err != nil {
 			req.session.RevokeGrants()
@@ -93,7 +96,8 @@ type request struct {
 
 // parse reads and authenticates a request.
 func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []string) (*request, error) {
-	// Read the body before the login, because the users can change while it arrives.
+	// Read the body before the login. Otherwise a client could log in, delay its body, and still run the request after
+	// a reload has removed its user.
 	body, err := readBody(w, r)
 	if err != nil {
 		return nil, err
@@ -120,7 +124,8 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []stri
 	return &request{Request: r, session: session, query: query, body: body}, nil
 }
 
-// readBody reads the whole body. Until then, net/http does not notice a disconnect.
+// readBody reads the body to its end. net/http watches for a disconnect only after that, and a long poll must notice
+// one.
 func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	if _, tooLong := errors.AsType[*http.MaxBytesError](err); tooLong {
@@ -150,7 +155,8 @@ func (r *request) doWithBody(command string, fields ...field) semaphore.Reply {
 	return r.do(command, args...)
 }
 
-// options returns the given query parameters as the command options of the same name.
+// options converts the named query parameters to command options, such as "?count=5" to "count", "5". It skips those
+// that are absent.
 func (r *request) options(names ...string) []string {
 	var args []string
 	for _, name := range names {

@@ -9,7 +9,7 @@ import (
 	"github.com/semserver/semserver/server"
 )
 
-// defaultUser is the user of credentials that name none, as in Redis.
+// defaultUser is assumed if the credentials have no user name, as in Redis.
 const defaultUser = "default"
 
 // admit authenticates an API request, and enforces TLS and the same-origin rule.
@@ -39,7 +39,7 @@ func (s *Server) login(r *http.Request) (*server.Session, error) {
 		return nil, err
 	}
 
-	// A user without a password accepts any credentials, so this login has proved nothing.
+	// A user without a password accepts any credentials, so the client has not proved who it is.
 	if session.User().AllowsAnonymous() {
 		if s.cfg.RequirePassword {
 			return nil, errNoPassword
@@ -73,7 +73,8 @@ func credentialsOf(r *http.Request, isUser func(string) bool) (*server.Credentia
 		return nil, errAuthScheme
 	}
 
-	// The token is USER:PASSWORD, or the default user's password, which can contain a colon too.
+	// The token is either USER:PASSWORD or just the default user's password. That password can contain a colon too, so
+	// the part before the colon counts as a user name only if such a user exists.
 	user, password, hasColon := strings.Cut(token, ":")
 	if hasColon && isUser(user) {
 		return &server.Credentials{User: user, Password: password}, nil

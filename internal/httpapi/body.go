@@ -8,15 +8,16 @@ import (
 	"strconv"
 )
 
-// A field maps a member of a JSON body to arguments of a SEM command. Only its type is checked here. Its range is
-// left to the command.
+// A field maps a member of a JSON body to arguments of a SEM command. This package checks only the type of the value.
+// The command checks its range.
 type field struct {
-	name    string
-	keyword string // the command's option, or positional
+	name    string // the member's name in JSON
+	keyword string // the command's option, such as "LEASE", or the constant positional
 	kind    kind
 }
 
-// positional is the keyword of an argument that has none. Such a field is required.
+// positional marks a field that becomes a positional argument, without an option name before it. Such a field is
+// required.
 const positional = ""
 
 // kind is the JSON type of a field.
@@ -26,11 +27,13 @@ const (
 	text    kind = iota // a string
 	integer             // a whole number
 	boolean             // true sends the keyword alone, and false omits it
-	// secondInteger is the second argument of the option before it, as in RATE n ms. A body has both or neither.
+	// secondInteger is the second argument of the previous field's option, such as ms in "RATE n ms". A body must have
+	// both fields or neither.
 	secondInteger
 )
 
-// arguments translates a JSON object. An empty body counts as an empty object, and null as an absent member.
+// arguments translates a JSON object to the arguments of a command, in the order of fields. An empty body counts as an
+// empty object, and null as an absent member.
 func arguments(body []byte, fields []field) ([]string, error) {
 	members, err := parseObject(body, fields)
 	if err != nil {

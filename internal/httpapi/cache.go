@@ -10,14 +10,14 @@ import (
 
 const cacheLifetime = time.Second
 
-// cache shares responses between requests with cached=true. In cluster mode every read goes through the Raft
-// log, so the load must not grow with the number of open consoles. The zero cache is ready to use.
+// cache shares responses between requests with cached=true. In cluster mode every read goes through the Raft log.
+// Without the cache, each open web console would add to the log's load. The zero cache is ready to use.
 type cache struct {
 	entries sync.Map // from cacheKey to *cacheEntry
 }
 
-// cacheKey includes the user, because responses depend on permissions. A reload creates new users, and so
-// invalidates the cache.
+// cacheKey includes the user, because responses depend on permissions. Reloading the users creates new acl.User values,
+// so no response from before the reload is served afterwards.
 type cacheKey struct {
 	user *acl.User
 	uri  string
@@ -44,7 +44,8 @@ func (c *cache) wrap(op operation) operation {
 		stored, _ := c.entries.LoadOrStore(key, new(cacheEntry))
 		entry := stored.(*cacheEntry)
 		entry.fill.Do(func() {
-			// The lifetime starts when the read has ended, even if it panics.
+			// Start the entry's lifetime when the read has ended. The call is deferred, so that a panic cannot leave an
+			// empty entry in the cache forever.
 			defer time.AfterFunc(cacheLifetime, func() { c.entries.Delete(key) })
 
 			// Other requests wait for the result, so the read must go on if this client disconnects.

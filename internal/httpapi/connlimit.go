@@ -11,9 +11,11 @@ import (
 // connLimit limits the number of connections, so that HTTP clients cannot use up the file descriptors. At the limit
 // it evicts the least recently used connection, by these rules:
 //
-//   - Connections without a login go first, so that an anonymous flood cannot interrupt users.
-//   - They keep a quarter of the limit, so that users cannot lock out a probe.
-//   - Long polls are pinned and never evicted. They can take half of the limit.
+//   - While anonymous connections take more than a quarter of the limit, one of them is evicted. So a flood of
+//     them cannot push out all users who have logged in.
+//   - Otherwise a connection with a login is evicted. So users cannot lock out health probes, which have no login.
+//   - A connection with a long poll is pinned, which means that it is never evicted. At most half of the limit can
+//     be pinned.
 type connLimit struct {
 	limit int
 
@@ -131,7 +133,7 @@ func (l *connLimit) remove(c net.Conn) {
 func (l *connLimit) evict(c net.Conn) {
 	l.remove(c)
 	if secure, ok := c.(*tls.Conn); ok {
-		c = secure.NetConn() // TLS's close_notify could block
+		c = secure.NetConn() // closing a TLS connection sends an alert, which could block while l.mu is held
 	}
 	c.Close()
 }

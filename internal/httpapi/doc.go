@@ -6,8 +6,11 @@
 //	/readyz   200 while the backend can execute requests, otherwise 503 and the reason
 //	/metrics  Prometheus metrics
 //
-// The API only translates. It turns a request into a SEM command (body.go), runs that in a [server.Session], and
-// encodes the reply as a struct of package wire. Validation, defaults and permissions are those of the Redis port.
+// The API is a thin layer over the commands of the Redis protocol. It turns a request into a SEM command (body.go),
+// runs that in a [server.Session], and encodes the reply as a struct of package wire. So validation, defaults and
+// permissions are the same in both protocols.
+//
+// An acquire that waits for a permit keeps its HTTP request open. This package calls that a long poll.
 //
 // In a graceful shutdown, call [Server.Drain] first, so that load balancers stop sending clients. Call
 // [Server.Shutdown] last, so that metrics stay available until the end.

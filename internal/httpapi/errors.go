@@ -6,7 +6,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// Errors that the Redis port does not have.
+// Errors that occur only in the HTTP API, and not in the Redis protocol.
 var (
 	errNoPermit     = semaphore.Errorf("NOPERMIT", "no permit was free in time")
 	errNotHeld      = semaphore.Errorf("NOTHELD", "the permit is no longer held")

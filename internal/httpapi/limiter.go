@@ -10,8 +10,9 @@ const (
 	readQueueTimeout   = 5 * time.Second
 )
 
-// limiter bounds the concurrency of expensive reads, so that they cannot crowd out acquires. It does not cover
-// writing the response, so a slow client holds no slot. The channel has one element for each running read.
+// limiter bounds the concurrency of expensive reads, so that they cannot crowd out acquires. The channel has one
+// element for each running read. A read frees its slot before its response is written, so a slow client cannot hold
+// one.
 type limiter chan struct{}
 
 func newLimiter(slots int) limiter { return make(limiter, slots) }

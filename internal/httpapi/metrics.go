@@ -34,12 +34,13 @@ func NewRegistry(version string) *prometheus.Registry {
 func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 	session, err := s.login(r)
 	if err != nil && hasCredentials(r) {
-		// Serving fewer metrics for a wrong password would silently disable alerts.
+		// Reject wrong credentials. Treating the scraper as anonymous would hide the series of all semaphores, and the
+		// alerts on them would stop working.
 		errorResponse(err).ServeHTTP(w, r)
 		return
 	}
 
-	// Scrapers without a login have their own limiter, so that they cannot keep the others waiting.
+	// Scrapers without a login have their own limiter, so that they cannot delay those that have one.
 	var user *acl.User
 	scrapes := s.anonymousScrapes
 	if err == nil {
@@ -51,6 +52,8 @@ func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
 		errorResponse(err).ServeHTTP(w, r)
 		return
 	}
+	// Free the limiter's slot as soon as the metrics are gathered, even after a panic, and before the response is
+	// written.
 	families, gatherErr := func() ([]*dto.MetricFamily, error) {
 		defer scrapes.release()
 		return s.cfg.Metrics.Gather()
@@ -88,7 +91,7 @@ func visibleTo(user *acl.User, families []*dto.MetricFamily) []*dto.MetricFamily
 			}
 		}
 		if !mayInspect && family.GetName() == "semserver_semaphore_scrape_success" {
-			// Let an alert tell the operator that the scraper lacks credentials.
+			// The scraper may see no semaphore. Report that as a failed scrape, so that an alert tells the operator.
 			filtered.Metric = []*dto.Metric{{Gauge: &dto.Gauge{Value: new(0.0)}}}
 		}
 		if len(filtered.Metric) > 0 {

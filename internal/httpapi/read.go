@@ -15,7 +15,8 @@ import (
 // infoBatch is how many semaphores a listing reads at once. Acquires can run between two batches.
 const infoBatch = 100
 
-// link is the URL path of a semaphore. Unlike the name, which is a JSON string, it preserves bytes that are not UTF-8.
+// link is the URL path of a semaphore. Clients need it because a key can contain bytes that are not UTF-8. The JSON
+// string "name" loses such bytes, but the escaped path preserves them.
 type link struct {
 	Path string `json:"path"`
 }
@@ -159,8 +160,9 @@ func getOverview(r *request) response {
 	info := reply.Value.(*semaphore.Info)
 	result := overview{Semaphore: newLinkedSemaphore(info), Permissions: r.permissions(r.key())}
 
+	// Request only the listings that the user may read. Redis mode would reject SEM.GROUPS, but it reports no groups.
 	listings := []string{"sem.holders", "sem.waiters"}
-	if info.Groups > 0 { // never in Redis mode, which would reject the command
+	if info.Groups > 0 {
 		listings = append(listings, "sem.groups")
 	}
 	var commands [][]string
@@ -219,7 +221,8 @@ func (s *Server) whoAmI(r *request) response {
 	})
 }
 
-// permissions returns what the user may do with a semaphore. It never returns nil, which JSON would show as null.
+// permissions returns the commands and privileged options that the user may use on a semaphore. It never returns nil,
+// which JSON would show as null.
 func (r *request) permissions(key string) []string {
 	return append([]string{}, r.session.Permissions(key)...)
 }

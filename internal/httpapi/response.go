@@ -24,7 +24,8 @@ func okResponse(body any) response { return jsonResponse(http.StatusOK, body) }
 
 func emptyResponse() response { return response{status: http.StatusNoContent} }
 
-// errorResponse encodes an error. One without a code comes from a bug, so the request may have been applied.
+// errorResponse encodes an error. An error that is not a *semaphore.Error comes from a bug. It is reported as
+// UNCERTAIN, because the request may have been applied.
 func errorResponse(err error) response {
 	coded, ok := errors.AsType[*semaphore.Error](err)
 	if !ok {
@@ -39,7 +40,8 @@ type errorBody struct {
 	RetryAfterMS int64          `json:"retry_after_ms,omitempty"`
 }
 
-// retryResponse encodes an error, and the time before which a retry would fail too.
+// retryResponse encodes an error, and tells the client how long to wait before it retries. retryAfter is 0 if that is
+// unknown.
 func retryResponse(err *semaphore.Error, retryAfter time.Duration) response {
 	body := errorBody{Code: err.Code, Message: err.Message, RetryAfterMS: wire.DelayMillis(retryAfter)}
 	resp := jsonResponse(statusOf(err.Code), body)
@@ -65,7 +67,8 @@ func (resp response) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		header.Set("X-Content-Type-Options", "nosniff")
 	}
 
-	// The standard header Age counts in seconds, which is too coarse for the console's running clocks.
+	// The console adds the age of a response to the durations that it shows. The standard Age header counts whole
+	// seconds, which is too coarse for that.
 	if !resp.cachedAt.IsZero() {
 		age := time.Since(resp.cachedAt)
 		header.Set("Age-Ms", strconv.FormatInt(age.Milliseconds(), 10))

@@ -43,10 +43,11 @@ type Config struct {
 	Logger *slog.Logger
 	// MaxConns limits the open connections, and must be positive. Half of them can be long polls.
 	MaxConns int
-	// Protected defends users without a password against DNS rebinding.
+	// Protected defends against DNS rebinding. If a user has no password, an unencrypted request must have localhost or
+	// an IP address as its Host.
 	Protected bool
-	// RequirePassword rejects users without a password. Set it if the Redis protocol is served only on a Unix
-	// socket, whose file permissions do not protect HTTP.
+	// RequirePassword rejects users without a password. Set it if the Redis protocol is served only on a Unix socket.
+	// The operator then relies on the socket's file permissions, which HTTP would bypass.
 	RequirePassword bool
 	// RequireTLS rejects API requests on unencrypted connections. Probes and metrics are exempt.
 	RequireTLS bool
@@ -100,7 +101,8 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 
 func connOf(r *http.Request) net.Conn { return r.Context().Value(connKey{}).(net.Conn) }
 
-// errorLog receives the messages of net/http. Anyone can cause a failed handshake, so that is not a warning.
+// errorLog receives the messages of net/http, and logs them as warnings. Failed TLS handshakes go to the debug level,
+// because anyone who can connect could flood the log with them.
 type errorLog struct{ *slog.Logger }
 
 func (l errorLog) Write(line []byte) (int, error) {
@@ -113,7 +115,7 @@ func (l errorLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// Attach sets the server that runs the API's commands. Its Shutdown ends the long polls.
+// Attach sets the server that runs the API's commands. Shutting down that server ends the long polls.
 func (s *Server) Attach(commands *server.Server) { s.commands.Store(commands) }
 
 // ServeTLS is like Serve, but uses TLS. It calls config for each connection. The configuration must not offer
@@ -138,7 +140,7 @@ func (s *Server) Drain() { s.draining.Store(true) }
 
 // Shutdown closes the listener, waits for active requests until ctx ends, and closes all connections.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.conns.closePending() // net/http would wait five seconds for them
+	s.conns.closePending() // net/http would wait five seconds for connections that have sent no request
 
 	err := s.http.Shutdown(ctx)
 	timedOut := err != nil && errors.Is(err, ctx.Err())

@@ -8,7 +8,7 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// acquire is a long poll if the request may wait.
+// acquire runs SEM.ACQUIRE. If the request may wait, its connection is protected from eviction until the wait ends.
 func (s *Server) acquire(r *request) response {
 	if mayWait(r.body) {
 		conn := connOf(r.Request)
@@ -43,8 +43,10 @@ func (s *Server) acquire(r *request) response {
 	return okResponse(wire.NewGrant(grant))
 }
 
-// mayWait reports whether the body of an acquire has a positive wait_ms. It decodes into a map, as parseObject does.
-// With a struct, the two could disagree about a repeated member, and a client could wait without being counted.
+// mayWait reports whether the body of an acquire has a positive wait_ms.
+//
+// It must read the same value as parseObject, so it also decodes into a map. A struct could yield another value if the
+// body repeats the member, and a client could then wait without counting toward the limit on long polls.
 func mayWait(body []byte) bool {
 	var members map[string]json.RawMessage
 	if err := json.Unmarshal(body, &members); err != nil {
