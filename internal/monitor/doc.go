@@ -3,6 +3,7 @@
 // A scrape reads the semaphores with ordinary requests (scrape.go), so a server that nobody scrapes does no work.
 // The number of exported semaphores is limited (selection.go), and so is the work per scrape.
 //
-// The server reports each reply, and the backend reports each expired lease (events.go). One goroutine writes the
-// events to the log. If it falls behind, events are dropped and counted: a slow log never delays a request.
+// The server reports each reply to the Monitor, and the backend reports each expired lease (events.go). The Monitor
+// turns them into events, which one goroutine writes to the log. If that goroutine falls behind, events are dropped and
+// counted, so a slow log never delays a request.
 package monitor

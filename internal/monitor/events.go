@@ -46,7 +46,7 @@ func (m *Monitor) Replied(client semaphore.Client, request semaphore.Request, re
 	}
 }
 
-// countAcquire updates the metrics of a semaphore, if it has any.
+// countAcquire records a wait or a QUEUEFULL error in the metrics of a semaphore, if the semaphore is selected.
 func (m *Monitor) countAcquire(key string, err error, waited time.Duration) {
 	// Most requests neither wait nor fail. They skip the lookup.
 	if err == nil && waited == 0 {
@@ -82,14 +82,15 @@ func (m *Monitor) logGrant(client semaphore.Client, r semaphore.Acquire, grant *
 	)
 }
 
-// logRelease logs a successful release. The backend describes the grant only if the request had no token.
+// logRelease logs a successful release. grant is nil unless the request had no token.
 func (m *Monitor) logRelease(client semaphore.Client, r semaphore.Release, grant *semaphore.Released) {
 	token := r.Token
 	if grant != nil {
 		token = grant.Token
 	}
 
-	// A token or an owner identifies the holder. Otherwise the label is the only record of who acquired the permit.
+	// A client that knows the token or the owner is taken to be the holder. For any other client, compare the grant's
+	// label, which by default names the client that acquired it.
 	identified := grant == nil || r.Owner != ""
 	if !identified && !client.MatchesLabel(grant.Label) {
 		m.emitFor(client, slog.LevelInfo, "released by another client",
@@ -149,7 +150,7 @@ func (m *Monitor) emit(level slog.Level, message string, args ...any) {
 	}
 }
 
-// WriteEvents writes events to the log until ctx has ended and none is left.
+// WriteEvents writes events to the log. After ctx has ended, it writes those that are still queued and returns.
 func (m *Monitor) WriteEvents(ctx context.Context) {
 	for ctx.Err() == nil || len(m.events) > 0 {
 		select {

@@ -32,8 +32,9 @@ func newSeries(key string) *series {
 	}
 }
 
-// labelValue quotes a key that is not UTF-8, because Prometheus would reject the whole scrape. It also quotes a key
-// that looks quoted, so that no two keys share a value.
+// labelValue returns the value of the label "semaphore" for a key. It quotes a key that is not UTF-8, because
+// Prometheus would reject the whole scrape. It also quotes a key that starts with a quotation mark, which could
+// otherwise equal the quoted form of another key.
 func labelValue(key string) string {
 	if !utf8.ValidString(key) || strings.HasPrefix(key, `"`) {
 		return strconv.Quote(key)

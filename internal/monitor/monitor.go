@@ -10,13 +10,13 @@ import (
 	"github.com/semserver/semserver/internal/glob"
 )
 
-// maxLimit keeps a scrape well within scrapeTimeout.
+// maxLimit is the largest Config.Limit. It keeps a scrape well within scrapeTimeout.
 const maxLimit = 10_000
 
 // Config selects the semaphores that have their own metrics.
 type Config struct {
 	Patterns []string // Redis globs; if empty, every key matches
-	Limit    int      // number of semaphores; 0 switches these metrics off
+	Limit    int      // the most semaphores that get their own metrics; 0 switches these metrics off
 }
 
 // DefaultConfig returns the configuration of a server that is started without flags.
@@ -45,7 +45,7 @@ type Monitor struct {
 	selection *selection           // the semaphores that have their own metrics
 	scrapes   chan chan<- snapshot // requests to ServeScrapes, each with the channel for its result
 
-	log     slog.Handler       // used only by WriteEvents, apart from its level
+	log     slog.Handler       // only WriteEvents writes to it; other goroutines only check its level
 	events  chan *slog.Record  // the queue of WriteEvents
 	dropped prometheus.Counter // events that are missing from the log
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// scrapeTimeout is how long a scrape waits for the backend. It then returns the other metrics, which the alerts
-// need most during an outage.
+// scrapeTimeout is how long a scrape waits for the backend. After that, it returns only the server's own metrics.
+// Alerts depend on those during an outage, so the scrape must not hang.
 const scrapeTimeout = 2 * time.Second
 
 // snapshot is the result of reading the selected semaphores. The zero snapshot stands for a failed scrape.
 type snapshot struct {
 	samples  []sample
-	omitted  int  // matching semaphores that did not fit
+	omitted  int  // matching semaphores that are not selected because of Config.Limit
 	complete bool // every selected semaphore could be read
 }
 
@@ -44,7 +44,8 @@ func (m *Monitor) Gather() ([]*dto.MetricFamily, error) {
 	return families, err
 }
 
-// scrape asks ServeScrapes for a snapshot. A call of the backend cannot be canceled, so another goroutine makes it.
+// scrape asks ServeScrapes for a snapshot, and gives up after scrapeTimeout. It does not call the backend itself,
+// because Backend.Do cannot be canceled.
 func (m *Monitor) scrape() snapshot {
 	if err := m.ready(); err != nil {
 		return snapshot{}
@@ -118,7 +119,7 @@ func newSample(s *series, info, holders semaphore.Reply) (sample, error) {
 		return sample{}, holders.Err
 	}
 
-	// In Redis mode, the page can have more rows than were requested, in any order.
+	// Only one row was requested, but Redis mode can return more, in any order.
 	var oldest time.Duration
 	for _, row := range holders.Value.(*semaphore.HolderPage).Rows {
 		oldest = max(oldest, row.Held)

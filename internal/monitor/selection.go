@@ -12,8 +12,10 @@ import (
 // scanBudget is the number of keys after which a scrape stops looking for new semaphores. The next one continues.
 const scanBudget = 5000
 
-// selection is the set of exported semaphores. A semaphore stays selected until it is deleted, so its series have
-// no gaps. Any goroutine may call find. The other methods belong to Monitor.ServeScrapes.
+// selection is the set of semaphores that have their own metrics. A semaphore stays selected until it is deleted, so
+// its series have no gaps. New ones are found by scanning all keys. One pass over the keys can span several scrapes.
+//
+// Any goroutine may call find. Only Monitor.ServeScrapes may call the other methods.
 type selection struct {
 	patterns []*glob.Glob // if empty, every key matches
 	limit    int          // the maximum length of list
@@ -23,8 +25,8 @@ type selection struct {
 	byKey sync.Map  // from key to *series
 
 	cursor  uint64 // where the current pass over all keys continues
-	skipped int    // matching semaphores that did not fit, so far in the current pass
-	omitted int    // the same for the last complete pass, or skipped if that is higher
+	skipped int    // matching semaphores that the current pass has not selected because of the limit
+	omitted int    // the final value of skipped in the last complete pass, or its current value if that is higher
 }
 
 func newSelection(cfg Config) *selection {
@@ -66,12 +68,12 @@ func (s *selection) discover(backend semaphore.Backend) error {
 		}
 	}
 
-	// A partial pass can only show that more are omitted, not fewer.
+	// The pass is not complete, so skipped is only a lower bound. It can raise omitted, but not lower it.
 	s.omitted = max(s.omitted, s.skipped)
 	return nil
 }
 
-// offer selects a semaphore if it matches and fits.
+// offer selects a semaphore if it matches a pattern and the limit has not been reached.
 func (s *selection) offer(key string) {
 	if !s.matches(key) || s.find(key) != nil {
 		return
