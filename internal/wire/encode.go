@@ -10,7 +10,8 @@ import (
 // None is the value of a number that is absent: a setting that is off, or a lease that never expires.
 const None = -1
 
-// LeaseMillis rounds a lease down, so that clients never overestimate it. The minimum is 1, because 0 means expired.
+// LeaseMillis converts a lease to milliseconds, or to None if it never expires. It rounds down, so that clients do not
+// overestimate the lease. But it returns at least 1, because 0 means expired.
 func LeaseMillis(lease time.Duration) int64 {
 	if lease == semaphore.Persist {
 		return None
@@ -18,7 +19,7 @@ func LeaseMillis(lease time.Duration) int64 {
 	return max(1, lease.Milliseconds())
 }
 
-// DelayMillis rounds a delay up, so that clients never retry too early.
+// DelayMillis converts a delay to milliseconds. It rounds up, so that clients never retry too early.
 func DelayMillis(delay time.Duration) int64 { return (delay + time.Millisecond - 1).Milliseconds() }
 
 // Field is one field of a reply.
@@ -27,8 +28,8 @@ type Field struct {
 	Value any
 }
 
-// Fields returns the fields of one of this package's structs, for encoders other than encoding/json. Like that
-// package, it keeps their order and flattens embedded structs.
+// Fields returns the fields of one of this package's structs, for encoders other than encoding/json. Like
+// encoding/json, it keeps the order of the fields and flattens embedded structs.
 func Fields(reply any) []Field {
 	return appendFields(nil, reflect.ValueOf(reply))
 }

@@ -43,7 +43,8 @@ type Renewal struct {
 
 // Release is the result of a release.
 type Release struct {
-	// Released is nil if semctl had to retry, and cannot tell whether its first attempt released the permit.
+	// Released is nil if the outcome is unknown. That happens when semctl had to retry, and cannot tell whether its
+	// first attempt released the permit.
 	Released *bool `json:"released"`
 }
 

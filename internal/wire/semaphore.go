@@ -13,7 +13,7 @@ type Usage struct {
 	Available int64 `json:"available"`
 }
 
-// Summary is the part of a [Semaphore] that a list of thousands can afford.
+// Summary is the part of a [Semaphore] that a list of semaphores shows. It is small, because a list can have thousands.
 type Summary struct {
 	Name string `json:"name"`
 	Usage
