@@ -19,7 +19,7 @@ const (
 // concurrent use, and works inside a testing/synctest bubble.
 type Backend struct {
 	limits  semaphore.Limits
-	started time.Time
+	started time.Time // when the state machine's clock was 0
 
 	mu      sync.Mutex
 	state   *fsm.State
@@ -31,10 +31,17 @@ type Backend struct {
 // New returns an empty backend, which stops when the test ends.
 func New(t testing.TB, limits semaphore.Limits) *Backend {
 	b := &Backend{
-		limits: limits, started: time.Now(), state: fsm.New(), next: 1,
-		waiters: make(map[semaphore.Ticket]*semaphore.Waiting), expiry: time.NewTimer(0),
+		limits:  limits,
+		started: time.Now(),
+		state:   fsm.New(),
+		next:    1,
+		waiters: make(map[semaphore.Ticket]*semaphore.Waiting),
+		expiry:  time.NewTimer(0),
 	}
+
+	// The state machine executes only the batches of a process that has a session. A term start opens one.
 	b.apply(fsm.EncodeTermStart(fsm.TermStart{Version: fsm.NewestVersion, Term: term, Node: "test", Process: process}))
+
 	stop := make(chan struct{})
 	var wg sync.WaitGroup
 	wg.Go(func() { b.expire(stop) })
@@ -61,8 +68,11 @@ func (b *Backend) expire(stop <-chan struct{}) {
 func (b *Backend) Do(requests []semaphore.Request) []semaphore.Reply {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+
 	result := b.apply(b.encode(requests))
 	replies := result.Batches[0].Replies
+
+	// Register the new waiters before handling the events, because a wait can end in the entry that began it.
 	for i, request := range requests {
 		if _, queued := replies[i].Value.(fsm.Queued); queued {
 			replies[i].Value = b.addWaiter(request.(semaphore.Acquire), semaphore.Ticket{Process: process, Number: b.next})
@@ -73,6 +83,7 @@ func (b *Backend) Do(requests []semaphore.Request) []semaphore.Reply {
 		b.waiters[e.Ticket].Finish(e.Reply)
 		delete(b.waiters, e.Ticket)
 	}
+
 	if deadline, ok := b.state.NextDeadline(); ok {
 		b.expiry.Reset(time.Duration(deadline)*time.Microsecond - time.Since(b.started))
 	}
@@ -90,6 +101,7 @@ func (b *Backend) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
 
 func (b *Backend) submit(request semaphore.Request) { b.Do([]semaphore.Request{request}) }
 
+// addWaiter returns the Waiting for a queued Acquire, and keeps it until an event with the ticket t finishes it.
 func (b *Backend) addWaiter(a semaphore.Acquire, t semaphore.Ticket) *semaphore.Waiting {
 	cancel := func() { b.submit(fsm.CancelWait{Key: a.Key, Holder: a.Holder, Ticket: t}) }
 	hangUp := func() { b.submit(fsm.CancelWait{Key: a.Key, Holder: a.Holder, Ticket: t, KeepPosition: true}) }
