@@ -12,12 +12,12 @@ import (
 type parser struct {
 	server  *Server
 	label   string // the default LABEL: client name and address
-	lastKey string // saves an allocation when a client repeats its key
+	lastKey string // the previous command's key, reused to save an allocation if the next key is the same
 
 	// These fields describe the current command.
-	call   call     // a copy, so that the caller's can stay on its stack
-	args   [][]byte // not yet read
-	option string   // set by nextOption, in upper case
+	call   call     // a copy, because a pointer would move the caller's call to the heap
+	args   [][]byte // the arguments that have not been read yet
+	option string   // the keyword that nextOption read last, in upper case
 	seen   uint32   // bit i is set once call.cmd.options[i] has been read
 	err    error    // the first error
 }
@@ -121,7 +121,7 @@ func (p *parser) name(argName string) string {
 	return s
 }
 
-// key reads the first argument, which the arity check guarantees.
+// key reads the first argument. The arity check has made sure that there is one.
 func (p *parser) key() string {
 	if p.lastKey != "" && string(p.args[0]) == p.lastKey {
 		p.args = p.args[1:]
@@ -142,7 +142,7 @@ func (p *parser) integer(argName string, low, high int64) int64 {
 
 func (p *parser) capacity(argName string) int64 { return p.integer(argName, 0, semaphore.MaxCapacity) }
 
-// token rejects 0, which the backend would take to mean any token.
+// token reads a fencing token. It rejects 0, which the backend would take to mean any token.
 func (p *parser) token(argName string) int64 { return p.integer(argName, 1, semaphore.MaxCapacity) }
 
 // duration reads a time in milliseconds. The hint is appended to the error.
@@ -159,7 +159,8 @@ func (p *parser) parseDuration(arg []byte, argName string, low, high time.Durati
 	return time.Duration(n) * time.Millisecond
 }
 
-// lease reads the current option, LEASE or PERSIST. It fails if the command already has the other option.
+// lease returns the lease that the current option asks for, which is LEASE or PERSIST. previous is the lease from an
+// earlier option, or 0. A command may have only one of the two options.
 func (p *parser) lease(previous time.Duration) time.Duration {
 	if previous != 0 {
 		p.failf("LEASE and PERSIST are mutually exclusive")

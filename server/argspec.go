@@ -61,9 +61,11 @@ func (u *usageWords) optional() argSpec {
 	return spec
 }
 
+// isValue reports whether a word of a usage line is a placeholder for a value, rather than a keyword or punctuation.
 func isValue(word string) bool { return word != strings.ToUpper(word) }
 
-// groupSpec returns a block or a oneof, or its only child.
+// groupSpec combines children into a spec of the given kind, "block" or "oneof". A single child is returned as it
+// is.
 func groupSpec(kind string, children []argSpec) argSpec {
 	if len(children) == 1 {
 		return children[0]

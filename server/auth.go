@@ -33,8 +33,10 @@ func (c *conn) authenticate(name, password string) error {
 
 // logOut switches to the default user. The client is authenticated only if that user needs no password.
 func (c *conn) logOut(users *userSet) {
-	if !c.in.unauthenticated { // repeating RESET must not extend the timeout
-		c.timeouts.loggedOut = time.Now()
+	// The time to authenticate starts only when the client loses its login. Otherwise an unauthenticated client
+	// could stay connected forever by repeating RESET.
+	if !c.in.unauthenticated {
+		c.timeouts.loggedOutAt = time.Now()
 	}
 
 	c.users = users
@@ -66,7 +68,8 @@ func (c *conn) refreshUser() bool {
 	return true
 }
 
-// acceptedBy reports whether the client could still connect and log in as it did. Any goroutine may call it.
+// acceptedBy reports whether the client's connection and login would still be accepted under the given version of
+// the users. Any goroutine may call it.
 func (c *conn) acceptedBy(users *userSet) bool {
 	if c.violatesProtectedMode(users) {
 		return false
@@ -89,7 +92,7 @@ func (c *conn) violatesProtectedMode(users *userSet) bool {
 
 func (c *conn) logFailedLogin(name string) {
 	if c.users.Find(name) == nil {
-		name = "(unknown)" // it could be a misplaced password
+		name = "(unknown)" // the client may have sent its password as the name
 	}
 
 	suppressed, ok := c.server.loginLog.allow()

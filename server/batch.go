@@ -7,13 +7,15 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// addToBatch adds a request or a poll to the batch, and executes the batch if it must end here. A blocking request
-// ends it because later commands must wait for its reply. A listing ends it so that only one page is in memory.
+// addToBatch adds a request or a SEM.POLL to the batch. It executes the batch if that is full, and after two kinds
+// of request. One is a blocking SEM.ACQUIRE, because later commands must not run until it has its reply. The other
+// is a listing, such as SEM.HOLDERS, so that only one page of rows is in memory at a time.
 func (c *conn) addToBatch(call *call) {
 	c.batch = append(c.batch, *call)
 	switch {
 	case call.mayWait && !call.async():
-		// Set this first, so that CLIENT UNBLOCK works as soon as the request appears in the queue.
+		// Mark the connection as blocked before the backend queues the request, so that CLIENT UNBLOCK works as soon
+		// as the request appears in the queue.
 		c.blocked.Store(&blockedCall{unblock: make(chan error, 1)})
 		c.execBatch()
 		c.blocked.Store(nil)
@@ -34,7 +36,7 @@ func (c *conn) execBatch() {
 		case call.isPoll:
 			c.writeResults()
 			c.flushIfFull()
-		case call.request == nil: // dropped
+		case call.request == nil: // dropped by dropStaleRequests
 			c.out.nullArray()
 		default:
 			reply := replies[0]
@@ -47,8 +49,9 @@ func (c *conn) execBatch() {
 	c.batch = c.batch[:0]
 }
 
-// dropStaleRequests keeps a client that has disconnected out of the queues. It may already have retried on a new
-// connection, and a stale request would supersede the retry.
+// dropStaleRequests removes the requests with WAIT from the batch if the client has disconnected. The client may
+// already have retried on a new connection. The backend queues only the latest request of a holder, so the stale
+// request would push the retry out of the queue.
 func (c *conn) dropStaleRequests() {
 	mayWait := slices.ContainsFunc(c.batch, func(call call) bool { return call.mayWait })
 	if !mayWait || !c.disconnected() {
@@ -61,7 +64,8 @@ func (c *conn) dropStaleRequests() {
 	}
 }
 
-// answer encodes the backend's reply to a call. If that has been queued without ASYNC, answer blocks.
+// answer encodes the backend's reply to a call. If the backend has queued a request without ASYNC, answer blocks
+// until the wait has ended.
 func (c *conn) answer(call *call, reply semaphore.Reply) {
 	waiting, queued := reply.Value.(*semaphore.Waiting)
 	if !queued {
@@ -75,7 +79,9 @@ func (c *conn) answer(call *call, reply semaphore.Reply) {
 		c.blockOn(w)
 		return
 	}
-	// Not QUEUED, which Lettuce takes for part of a transaction.
+
+	// The status is WAITING rather than QUEUED, because the Java client Lettuce treats QUEUED as the reply to a
+	// command inside MULTI.
 	limit := call.request.(semaphore.Acquire).Wait
 	c.out.value(status("WAITING " + strconv.FormatInt(limit.Milliseconds(), 10)))
 }

@@ -86,7 +86,7 @@ func (c *conn) describe() string {
 	age := time.Since(c.created)
 	idle := max(0, time.Since(time.UnixMilli(c.lastRead.Load())))
 
-	flags := "N" // Redis's letters for no flag, and for blocked
+	flags := "N" // as in Redis, N means no flags and b means blocked
 	if c.blocked.Load() != nil {
 		flags = "b"
 	}

@@ -29,13 +29,13 @@ func clusterCommand() *command {
 // shard is a Topology as cluster clients see it.
 type shard struct {
 	Topology
-	nodes []shardNode // those with a client address: first the master, then the others by ID
+	nodes []shardNode // the members that have a client address: first the master, then the others by ID
 	err   error       // set if there is no master
 }
 
 type shardNode struct {
 	Member
-	id   string // Member.ID, padded
+	id   string // Member.ID, padded by clusterNodeID
 	host string // the host in the client address
 	port int
 }
@@ -66,7 +66,8 @@ func newShard(t Topology, localAddr string) shard {
 	}
 
 	master := slices.IndexFunc(nodes, func(n shardNode) bool { return n.Role == RoleLeader })
-	if master < 0 { // clients cannot reach the leader, but this node forwards to it
+	if master < 0 {
+		// The leader has no client address. Present this node as the master, because it forwards to the leader.
 		master = slices.IndexFunc(nodes, func(n shardNode) bool { return n.Self })
 	}
 	if master < 0 {

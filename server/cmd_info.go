@@ -29,19 +29,19 @@ func field(name string, value any) Field { return Field{name, fmt.Sprint(value)}
 func handleInfo(c *conn, args []string) (any, error) {
 	s := c.server
 
-	// pending has the requested sections that are not in the reply yet.
-	pending := map[string]bool{}
+	// missing holds the requested sections that are not in the reply yet.
+	missing := map[string]bool{}
 	for _, arg := range args {
-		pending[strings.ToLower(arg)] = true
+		missing[strings.ToLower(arg)] = true
 	}
-	all := len(args) == 0 || pending["all"] || pending["everything"] || pending["default"]
+	all := len(args) == 0 || missing["all"] || missing["everything"] || missing["default"]
 
 	var sections []string
 	add := func(name string, fields func() []Field) {
 		key := strings.ToLower(name)
-		if all || pending[key] {
+		if all || missing[key] {
 			sections = append(sections, "# "+name+"\r\n"+formatFields(fields()))
-			delete(pending, key)
+			delete(missing, key)
 		}
 	}
 	add("Server", s.serverInfo)
@@ -53,8 +53,9 @@ func handleInfo(c *conn, args []string) (any, error) {
 	add("Cluster", s.clusterInfo)
 	add("Semaphores", s.semaphoresInfo)
 
-	// Only the backend knows the names of its sections, so ask it unless all requested ones have been found.
-	mayWantBackend := all || len(pending) > 0
+	// Any section that is still missing may be one of the backend's. Their names are known only after calling
+	// Report.
+	mayWantBackend := all || len(missing) > 0
 	if mayWantBackend && s.cfg.Report != nil {
 		for _, section := range s.cfg.Report() {
 			add(section.Name, func() []Field { return section.Fields })

@@ -15,7 +15,8 @@ func pubsubCommands() []*command {
 	}
 }
 
-// inSubscriberMode reports whether most commands are rejected. RESP2 cannot tell their replies from messages.
+// inSubscriberMode reports whether the client has subscriptions and uses RESP2. As in Redis, most commands are then
+// rejected, because a RESP2 client cannot tell their replies from published messages.
 func (c *conn) inSubscriberMode() bool { return len(c.channels) > 0 && !c.out.resp3 }
 
 func handleSubscribe(c *conn, channels []string) (any, error) {

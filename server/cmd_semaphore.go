@@ -50,7 +50,7 @@ func managementCommands() []*command {
 	const settings = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms] [GROUPLIMIT n] [MAXWAITERS n] [RATE n ms]"
 	return []*command{
 		{name: "sem.create", usage: "key capacity" + settings + " [MINTOKEN token] [IFABSENT]", flags: flagWrite, parse: parseCreate,
-			privileged: &privilegedOption{"MINTOKEN", "sem.create|mintoken"}, // also raises the tokens of other semaphores
+			privileged: &privilegedOption{"MINTOKEN", "sem.create|mintoken"}, // it raises other semaphores' tokens too
 			summary:    "Creates a semaphore, or confirms that it exists with these settings.",
 			reply:      "`OK`, or `CONFLICT` if it exists with other settings."},
 		{name: "sem.resize", usage: "key capacity" + settings, flags: flagWrite, parse: parseResize,

@@ -30,7 +30,7 @@ type transaction struct {
 func (c *conn) queueInTransaction(call *call, args [][]byte) {
 	tx := c.tx
 
-	// The next read overwrites args.
+	// Copy args, because they point into the read buffer, which the next read overwrites.
 	copied := make([][]byte, len(args))
 	for i, arg := range args {
 		copied[i] = bytes.Clone(arg)
@@ -81,8 +81,8 @@ func handleDiscard(c *conn, _ []string) (any, error) {
 	return statusOK, nil
 }
 
-// handleExec passes all requests to the backend in one batch, which is atomic in cluster mode. The other commands
-// run afterwards, but the replies keep their order.
+// handleExec passes all of the transaction's backend requests in one batch, which is atomic in cluster mode. The
+// commands with a handler run after that batch, but the replies are in the order of the commands.
 func handleExec(c *conn, _ []string) (any, error) {
 	tx := c.tx
 	c.tx = nil

@@ -17,21 +17,22 @@ type command struct {
 	summary    string
 	reply      string // Markdown for the reference
 	flags      commandFlags
-	privileged *privilegedOption
+	privileged *privilegedOption // nil if no option needs an extra permission
 
-	// A command needs one of these.
+	// A command needs at least one of these: parse builds a request for the backend, handle executes the command in
+	// the server, and subcommands makes it a container such as CLIENT.
 	parse       func(*parser) semaphore.Request
 	handle      handler
 	subcommands []*command
 
-	// The remaining fields are derived.
+	// The remaining fields are derived. commandTable.add sets all of them except calls, which New sets.
 	fullName  string // "client|id" for a subcommand
 	group     string // as in Redis's documentation
 	args      []argSpec
-	options   []string // option keywords in args
-	minArgs   int      // including the command's name
-	variadic  bool
-	keyAccess acl.Access // to the first argument, or 0 if that is not a key
+	options   []string   // option keywords in args
+	minArgs   int        // including the command's name
+	variadic  bool       // the command accepts more than minArgs arguments
+	keyAccess acl.Access // the access that the first argument needs; 0 if it is not a key
 	calls     prometheus.Counter
 }
 
@@ -54,7 +55,7 @@ const (
 	flagFast
 	flagAdmin
 	flagPubsub
-	flagDangerous      // in @dangerous, but not in @admin
+	flagDangerous      // in the ACL category @dangerous; flagAdmin implies that too
 	flagNoAuth         // allowed before authentication
 	flagNoACL          // allowed for every user
 	flagNoMulti        // rejected inside MULTI
@@ -140,7 +141,7 @@ func helpSubcommand(parent *command) *command {
 // lookup finds the command or subcommand that args start with, and checks its arity. It returns the arguments
 // after the name. With an error, it still returns the command if it exists.
 func (t *commandTable) lookup(args [][]byte) (cmd *command, rest [][]byte, err error) {
-	// The buffer has a constant size, so it stays on the stack.
+	// The buffer has room for "command|subcommand". Its size is constant, so it stays on the stack.
 	name := appendLower(make([]byte, 0, 2*maxKeywordBytes), args[0])
 	cmd = t.byName[string(name)]
 	if cmd == nil || cmd.isSubcommand() { // a client cannot send "client|id" as one word
@@ -192,7 +193,7 @@ func (t *commandTable) permissions() []acl.Permission {
 		all = append(all, acl.Permission{Name: name, Categories: c.categories()})
 
 		if permission, ok := t.optionPermission(c); ok {
-			// The option is in the categories that an administrative command of its group would have.
+			// Give the option the ACL categories of an administrative command in the same group.
 			asCommand := command{group: c.group, flags: flagAdmin}
 			all = append(all, acl.Permission{Name: permission, Categories: asCommand.categories(), Option: true})
 		}

@@ -12,7 +12,7 @@ import (
 
 // Config configures a Server. Start from [DefaultConfig]: the zero value is not valid.
 type Config struct {
-	// Limits are enforced and validated by the backend. The server reports them in INFO.
+	// Limits are enforced and validated by the backend. The server only reports them in INFO.
 	Limits semaphore.Limits
 	// MaxWait and MaxLease are the longest WAIT and LEASE that a client may request.
 	MaxWait, MaxLease time.Duration
@@ -33,7 +33,8 @@ type Config struct {
 	// HandshakeTimeout limits the TLS handshake, authentication, and the time to receive one command.
 	// Zero means no timeout.
 	HandshakeTimeout time.Duration
-	// WriteTimeout limits one write to a client. It may expire up to an eighth early. Zero means no timeout.
+	// WriteTimeout limits one write to a client. Consecutive writes share a deadline, so a write may get only 7/8 of
+	// this time. Zero means no timeout.
 	WriteTimeout time.Duration
 
 	// Members provides the nodes for SEM.NODE LIST and CLUSTER. It is nil if the backend has no nodes.

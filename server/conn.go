@@ -15,14 +15,14 @@ import (
 )
 
 const (
-	// releaseBuffersAfter is how long an idle connection keeps its read buffer. The first read without a buffer
-	// costs an extra system call, which busy clients should not pay.
+	// releaseBuffersAfter is how long an idle connection keeps its read buffer. Without a buffer, the next command
+	// costs an extra system call (see reader.fill), so a busy connection should keep its buffer.
 	releaseBuffersAfter = time.Second
 	// closeTimeout is how long a closing connection tries to deliver its last reply.
 	closeTimeout = 200 * time.Millisecond
 )
 
-// errWoken ends a read that a wake-up has interrupted.
+// errWoken is the result of a read that waker.wake has interrupted.
 var errWoken = errors.New("woken")
 
 // conn is a client connection. One goroutine serves it.
@@ -39,31 +39,33 @@ type conn struct {
 
 	// These fields belong to the connection's goroutine.
 	stream   net.Conn  // raw, or TLS on top of it
-	socket   *socket   // for system calls that do not block
-	peek     *peekConn // nil without TLS
+	socket   *socket   // makes nonblocking system calls on raw
+	peek     *peekConn // the layer between TLS and raw; nil without TLS
 	in       reader
 	out      writer
-	readErr  error // the client has disconnected; buffered commands are still executed
-	writeErr error // a write failed, and the socket is closed
-	closing  bool  // close after the next flush
-	peeked   bool  // peekTLS has buffered input since the last read
+	readErr  error // set once the client has disconnected; the commands in the buffer are still executed
+	writeErr error // set once a write has failed; the socket is then closed
+	closing  bool  // the connection closes after the next flush
+	peeked   bool  // peekTLS has added input to the buffer, so the next read need not wait for more
 	timeouts timeouts
-	pending  *list.Element // in Server.pending; nil once the connection is established
-	users    *userSet      // the version of the users that was current at the last check
-	user     *acl.User     // Invariant: it is one of users.
+	pending  *list.Element // this connection's entry in Server.pending; nil once it is established
+	users    *userSet      // the version of the users that refreshUser saw last
+	user     *acl.User     // the client's user. Invariant: it belongs to users.
 	parser   parser
-	requests []semaphore.Request // reused by callBackend
+	requests []semaphore.Request // scratch space for callBackend
 	tx       *transaction        // nil outside MULTI
-	channels []string            // subscriptions
+	channels []string            // the channels that the client has subscribed to
 
 	// batch holds the pipelined requests that the backend has not seen yet.
 	//
-	// Invariant: it is executed before any later command writes a reply, so replies keep the order of commands.
+	// Invariant: the batch is executed before any later command writes a reply, so replies keep the order of
+	// commands.
 	batch []call
 
-	// unsent lists the new grants in out.buf, in the order of their offsets.
+	// unsent lists the grants in out.buf that flush may have to revoke, in the order of their offsets. It does not
+	// list replayed grants.
 	//
-	// Invariant: each new grant is either written, at least in part, or revoked.
+	// Invariant: each of these grants is eventually either written, at least in part, or revoked.
 	unsent []unsentGrant
 
 	// These fields are also used by other goroutines.
@@ -72,10 +74,11 @@ type conn struct {
 	info        atomic.Pointer[clientInfo]
 	blocked     atomic.Pointer[blockedCall] // nil unless a blocking SEM.ACQUIRE is running
 	lastCommand atomic.Pointer[command]
-	lastRead    atomic.Int64 // Unix milliseconds
+	lastRead    atomic.Int64 // when input last arrived, in Unix milliseconds
 }
 
-// clientInfo is the state that CLIENT LIST shows. It is copied on write.
+// clientInfo is the state that CLIENT LIST shows. Other goroutines read it, so updateInfo replaces it with a changed
+// copy instead of modifying it.
 type clientInfo struct {
 	name          string
 	libName       string
@@ -107,7 +110,7 @@ func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
 		c.remoteIP = tcp.IP.String()
 	}
 	if tlsConfig != nil {
-		c.useTLS(tlsConfig)
+		c.wrapInTLS(tlsConfig)
 	}
 
 	c.lastRead.Store(c.created.UnixMilli())
@@ -115,13 +118,14 @@ func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
 	return c
 }
 
-// serve runs the connection until it is closed. A pipeline takes one read, one call to the backend and one write.
+// serve runs the connection until it is closed. Commands that arrive together normally share one read, one call to
+// the backend and one write.
 func (c *conn) serve() {
 	defer c.server.unregister(c)
-	defer c.discardWaits() // after close, so that the client need not wait for the backend
+	defer c.discardWaits() // runs after close, because it waits for the backend and the client should not
 	defer c.close()
 
-	if c.peek != nil && !c.handshake() {
+	if c.usesTLS() && !c.handshake() {
 		return
 	}
 
@@ -172,11 +176,12 @@ func (c *conn) read() error {
 	now := time.Now()
 	deadline := c.nextReadDeadline(now)
 
-	// Between commands, keep the buffers only for a moment. Most connections then stay idle for long.
+	// The client is between commands. If it stays silent for releaseBuffersAfter, it will probably be idle for a
+	// long time, so release the buffers before waiting any longer.
 	if c.in.buf != nil && c.in.empty() {
-		soon := coarseDeadline(c.timeouts.read, now, releaseBuffersAfter)
-		if deadline.IsZero() || soon.Before(deadline) {
-			err := c.readUntil(soon)
+		releaseAt := coarseDeadline(c.timeouts.read, now, releaseBuffersAfter)
+		if deadline.IsZero() || releaseAt.Before(deadline) {
+			err := c.readUntil(releaseAt)
 			if !errors.Is(err, os.ErrDeadlineExceeded) {
 				return err
 			}
@@ -199,7 +204,8 @@ func (c *conn) readUntil(deadline time.Time) error {
 
 // readOrWake reads from the socket once. It returns errWoken if a wake-up comes before any input.
 func (c *conn) readOrWake(deadline time.Time) error {
-	// Shutdown does these two steps in reverse order, so either we see it or it interrupts the read.
+	// Set the deadline first, then check for a shutdown. Shutdown does the opposite: it closes s.shutdown, then sets
+	// a deadline in the past. So either the check sees the shutdown, or Shutdown's deadline interrupts the read.
 	c.setReadDeadline(deadline)
 	if c.server.shuttingDown() {
 		return semaphore.ErrShutdown
@@ -210,7 +216,11 @@ func (c *conn) readOrWake(deadline time.Time) error {
 	woken := c.waker.endRead()
 
 	if woken {
-		c.timeouts.read = longAgo() // or the next read might skip setting its deadline
+		// The waker has changed the socket's deadline. Record that, because setReadDeadline skips a deadline
+		// that it believes to be set already.
+		c.timeouts.read = longAgo()
+
+		// The wake-up may come from a reload of the users.
 		if !c.refreshUser() {
 			return errNoAuth
 		}
@@ -222,7 +232,8 @@ func (c *conn) readOrWake(deadline time.Time) error {
 		return err
 	}
 
-	// A read can return input together with an error. The input is executed first.
+	// A read can return input together with an error. Keep the error for the next read, so that the input is
+	// executed first.
 	c.lastRead.Store(time.Now().UnixMilli())
 	c.readErr = err
 	return nil
@@ -235,23 +246,25 @@ func (c *conn) releaseBuffers() {
 	c.requests = nil
 }
 
-// close closes the connection.
+// close closes the connection, and tries not to lose the last reply.
 func (c *conn) close() {
-	// At shutdown, a client may be in the middle of sending. Idle ones should not delay the shutdown.
+	// At shutdown, drain only the clients that are still sending. Draining takes up to closeTimeout, and idle
+	// clients should not delay the shutdown.
 	if c.closing || (c.server.shuttingDown() && c.hasUnreadInput()) {
 		c.drain()
 	}
 	c.stream.Close()
 }
 
-// hasUnreadInput reports whether the socket has data. It consumes one byte of that.
+// hasUnreadInput reports whether the socket has data to read. It discards the first byte of that data, so call it
+// only on a connection that is closing.
 func (c *conn) hasUnreadInput() bool {
 	n, _ := c.socket.readNow(make([]byte, 1))
 	return n > 0
 }
 
-// drain ends the output and discards the input for a moment. Closing a socket with unread data sends a reset,
-// and the client could lose the last reply.
+// drain closes the sending side of the connection, and discards input for up to closeTimeout. Closing a socket with
+// unread data would send a TCP reset, and the client could lose the last reply.
 func (c *conn) drain() {
 	stream, ok := c.stream.(interface{ CloseWrite() error })
 	if !ok {

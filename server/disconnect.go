@@ -18,7 +18,7 @@ func (c *conn) disconnected() bool {
 	switch {
 	case c.readErr != nil || c.writeErr != nil:
 		return true
-	case c.peek != nil:
+	case c.usesTLS():
 		return c.peekTLS()
 	}
 	return c.socket.peerClosed()
@@ -45,8 +45,9 @@ func (c *conn) whileConnected(operation func(context.Context)) {
 	<-done
 }
 
-// readAhead buffers input while a command blocks, because only a read notices a disconnect at once. It returns
-// after one read or wake-up, and reports whether the client is still connected.
+// readAhead reads input into the buffer while a command blocks. The input is executed later; the point of reading is
+// to notice a disconnect at once. readAhead returns after one read or wake-up, and reports whether the client is
+// still connected.
 func (c *conn) readAhead() (connected bool) {
 	if c.readErr != nil || c.writeErr != nil {
 		return false
@@ -64,7 +65,8 @@ func (c *conn) readAhead() (connected bool) {
 	return c.readErr == nil
 }
 
-// sleepWithFullBuffer is readAhead for a connection that must not read more.
+// sleepWithFullBuffer replaces the read of readAhead once maxReadAhead bytes are buffered. It sleeps until a wake-up
+// or for the poll interval, and then asks the socket whether the client has disconnected.
 func (c *conn) sleepWithFullBuffer() (connected bool) {
 	select {
 	case <-c.waker.woken:

@@ -8,7 +8,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// call is a command that has been looked up, authorized and parsed. It is of one of three kinds.
+// call is a command that has been looked up, authorized and parsed. There are three kinds of call, and each uses one
+// group of the fields after cmd.
 type call struct {
 	cmd *command
 
@@ -17,14 +18,14 @@ type call struct {
 
 	// A command that the backend executes has a request.
 	request        semaphore.Request
-	mayWait        bool       // an Acquire with WAIT
-	tag            string     // ASYNC of SEM.ACQUIRE, or empty
-	rows           int        // page size of a listing
+	mayWait        bool       // the request is an Acquire with WAIT > 0
+	tag            string     // the value of SEM.ACQUIRE's ASYNC option, or empty
+	rows           int        // page size of a listing, such as SEM.HOLDERS; 0 for other requests
 	withSlots      bool       // SEM.ACQUIRE has SLOTS
 	withRetryAfter bool       // SEM.ACQUIRE has RETRYAFTER
 	match          *glob.Glob // MATCH of SEM.SCAN, or nil
 
-	// SEM.POLL has neither.
+	// SEM.POLL has neither args nor a request.
 	isPoll      bool
 	pollTimeout time.Duration
 }
@@ -34,7 +35,7 @@ func (c *call) async() bool { return c.tag != "" }
 
 // dispatch executes a command, or adds it to the current batch or transaction.
 func (c *conn) dispatch(args [][]byte) {
-	c.timeouts.partialCommand = time.Time{}
+	c.timeouts.partialSince = time.Time{}
 	if !c.refreshUser() {
 		c.closing = true
 		return
@@ -47,7 +48,7 @@ func (c *conn) dispatch(args [][]byte) {
 	err := c.prepare(&call, args)
 	if call.cmd != nil {
 		call.cmd.calls.Inc()
-		if c.lastCommand.Load() != call.cmd { // a load is much cheaper than a store
+		if c.lastCommand.Load() != call.cmd { // skip the atomic store, which costs much more than the load
 			c.lastCommand.Store(call.cmd)
 		}
 	}
@@ -68,13 +69,14 @@ func (c *conn) dispatch(args [][]byte) {
 	}
 }
 
-// prepare fills in call, which keeps no reference to args. If the command exists, call.cmd is set even when
-// prepare returns an error.
+// prepare looks up, authorizes and parses a command, and stores the result in call. The call keeps no reference to
+// args. If the command exists, call.cmd is set even when prepare returns an error.
 func (c *conn) prepare(call *call, args [][]byte) error {
 	cmd, args, err := c.server.commands.lookup(args)
 	call.cmd = cmd
 
-	// NOAUTH comes first, so that a stranger learns nothing about the commands.
+	// Report NOAUTH before any error of the lookup, so that an unauthenticated client cannot find out which commands
+	// exist.
 	allowedBeforeAuth := cmd != nil && cmd.has(flagNoAuth)
 	if c.in.unauthenticated && !allowedBeforeAuth {
 		return errNoAuth
@@ -93,6 +95,7 @@ func (c *conn) prepare(call *call, args [][]byte) error {
 		return errSubscriberMode(cmd.fullName)
 	}
 
+	// A command without a parser has a handler, which interprets the arguments itself.
 	if cmd.parse == nil {
 		call.args = make([]string, len(args))
 		for i, arg := range args {

@@ -12,33 +12,40 @@
 //	parse.go     turn the arguments into a semaphore.Request
 //	batch.go     pass pipelined requests to the backend in one call
 //	wait.go      if the request was queued, block until it is granted
-//	poll.go      or, with ASYNC, go on and deliver the result to SEM.POLL
+//	poll.go      or, with ASYNC, keep serving commands, and return the result to a later SEM.POLL
 //	reply.go     encode the reply
 //	flush.go     write it, or revoke the grant if the client is gone
 //
-// Other commands do not use the backend. They have a handler in one of the cmd_*.go files. Of Redis's own
-// commands, the server implements those that client libraries and redis-cli send, with Redis's error texts.
+// Commands that do not use the backend have a handler in one of the cmd_*.go files. Of Redis's own commands, the
+// server implements those that client libraries and redis-cli send, with Redis's error texts.
 //
 // The HTTP API takes the same path from dispatch.go to wait.go, through a [Session].
 //
 // # Waits
 //
-// Blocking waits, ASYNC waits and HTTP long polls share one mechanism. Each connection has a set of waits
-// (waitset.go). The backend ends a wait with a callback, which stores the reply and wakes the connection's
-// goroutine (waker.go). That goroutine usually sits in a read, which the wake-up interrupts through the read
-// deadline. So a wait needs no goroutine of its own, and a disconnect is noticed at once.
+// A wait is a SEM.ACQUIRE that the backend has queued. Blocking waits, ASYNC waits and HTTP long polls share one
+// mechanism. Each connection has a set of waits (waitset.go). The backend ends a wait with a callback, which stores
+// the reply and wakes the connection's goroutine (waker.go). That goroutine is usually blocked in a read from the
+// socket, so the wake-up interrupts it by moving the read deadline into the past. A wait therefore needs no
+// goroutine of its own, and the read notices a disconnect at once.
 //
 // # Disconnects
 //
-// A permit that is granted to a disconnected client would be lost until its lease expires. So the server
-// watches the socket while a request waits, and checks it again before it writes a grant (disconnect.go). It
-// revokes a grant if no part of its reply was written.
+// A grant is the reply that gives permits to a client. If that client has disconnected, nobody releases the permits,
+// and they are lost until their lease expires. So the server watches the socket while a request waits, and checks it
+// again before it writes a grant (disconnect.go). If no part of a grant was written, the server revokes the grant,
+// which frees its permits.
+//
+// A replayed grant is never revoked. It repeats a grant that the holder already had, so the holder may be using the
+// permits.
 //
 // # Memory
 //
 // Limits are checked before memory is allocated (limits.go). Idle and blocked connections hold no buffers.
 //
-// To add a command, add an entry to the table in its cmd_*.go file. Arity, options, help, ACL categories and
-// the reference are derived from it. A request to the backend also needs a parser in parse.go. Then add a
-// transcript to testdata, and run "go test -run TestReference -update".
+// # Adding a command
+//
+// To add a command, add an entry to the table in its cmd_*.go file. The command's arity, options, help text, ACL
+// categories and reference documentation are derived from that entry. A command that the backend executes also needs
+// a parser in parse.go. Then add a transcript to testdata, and run "go test -run TestReference -update".
 package server

@@ -8,11 +8,12 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// unsentGrant is a new grant in the write buffer. It can be revoked until its first byte is written.
+// unsentGrant is a grant whose reply is still in the write buffer. It can be revoked until its first byte is
+// written.
 type unsentGrant struct {
 	key          string
 	grant        *semaphore.Grant
-	keepPosition bool // the client chose the holder ID, so it can reclaim its position
+	keepPosition bool // the client chose the holder ID, so it can retry and get its queue position back
 
 	// The encoded reply is conn.out.buf[start:end]. A Session encodes nothing, and leaves these fields zero.
 	start, end int
@@ -31,8 +32,10 @@ func (c *conn) flush() {
 		return
 	}
 
-	// The first write after a disconnect still succeeds, so ask the socket before a grant goes out. In both
-	// cases below the waits hang up first, or the revoked permits would go to them.
+	// The first write after a disconnect still succeeds, so check the socket before sending a grant.
+	//
+	// Here and after a failed write, hang up the open waits before revoking. Otherwise the backend could grant the
+	// freed permits to another wait of this same client.
 	if len(c.unsent) > 0 && c.disconnected() {
 		c.replaceGrantsWithNull() // a client that has only closed its sending side still reads replies
 		c.hangUpWaits()
@@ -69,7 +72,7 @@ func (c *conn) failWrites(err error) {
 func (c *conn) flushIfFull() {
 	limit := maxOutputBytes
 	if c.in.unauthenticated {
-		limit = bufferSize / 2 // a stranger's replies stay within one pooled buffer
+		limit = bufferSize / 2 // keep an unauthenticated client within one pooled buffer
 	}
 	if len(c.out.buf) >= limit {
 		c.flush()
@@ -78,13 +81,14 @@ func (c *conn) flushIfFull() {
 
 // replaceGrantsWithNull makes the buffered replies say that nothing was granted.
 func (c *conn) replaceGrantsWithNull() {
-	// From the end, so that the offsets of the others stay valid.
+	// Replace the last grant first, so that the offsets of the earlier ones stay valid.
 	for _, u := range slices.Backward(c.unsent) {
 		c.out.buf = slices.Replace(c.out.buf, u.start, u.end, []byte(nullArray(u.resp3))...)
 	}
 }
 
-// revokeUnsent revokes the grants that start after the written bytes, and forgets the others.
+// revokeUnsent revokes each grant of which no byte was sent, and empties c.unsent. written is the number of bytes of
+// the write buffer that were sent.
 func (c *conn) revokeUnsent(written int) {
 	for _, u := range c.unsent {
 		if u.start >= written {
@@ -95,11 +99,14 @@ func (c *conn) revokeUnsent(written int) {
 	c.unsent = c.unsent[:0]
 }
 
-// revoke frees the permits of a grant that has not reached the client.
+// revoke frees the permits of a grant that has not reached the client. For keepPosition, see
+// [semaphore.Backend.Revoke].
 func (c *conn) revoke(key string, g *semaphore.Grant, keepPosition bool) {
-	if g.Replayed { // the holder may know it from an earlier reply
+	// An earlier reply may have delivered a replayed grant, so the holder may be using it.
+	if g.Replayed {
 		return
 	}
+
 	c.server.metrics.revoked.Inc()
 	if o := c.server.cfg.Observer; o != nil {
 		o.Revoked(c.identity(), key, g)

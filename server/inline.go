@@ -83,8 +83,8 @@ func cutWord(line []byte) (word, rest []byte, ok bool) {
 	return nil, nil, false
 }
 
-// unescape decodes the first byte of quoted text. Double quotes allow \xHH, \n, \r, \t, \b and \a. Single quotes
-// only allow \'.
+// unescape decodes the first character or escape sequence of quoted text, and returns its byte and the size of its
+// encoding. Double quotes allow \xHH, \n, \r, \t, \b and \a. Single quotes only allow \'.
 func unescape(s []byte, quote byte) (c byte, size int) {
 	if s[0] != '\\' || len(s) == 1 {
 		return s[0], 1

@@ -113,7 +113,8 @@ func (m *Metrics) countAcquire(reply semaphore.Reply, newGrants prometheus.Count
 	grant, granted := reply.Value.(*semaphore.Grant)
 	switch {
 	case !granted:
-		// The reply is null on the Redis port. This is its code in the HTTP API.
+		// On the Redis port, this reply is a null rather than an error. Count it under the error code that the HTTP
+		// API uses for it.
 		m.errors.WithLabelValues("NOPERMIT").Inc()
 	case grant.Replayed:
 		m.grantsReplayed.Inc()

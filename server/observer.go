@@ -8,8 +8,8 @@ import (
 
 // Observer receives replies and revoked grants. Its methods are called concurrently and must not block.
 type Observer interface {
-	// Replied reports a reply of the backend. A queued Acquire is reported again when its wait ends. Only then
-	// is waited positive.
+	// Replied reports a reply of the backend. A queued Acquire is reported twice: when it is queued, and when its
+	// wait ends. waited is positive in that second report, and 0 in all others.
 	Replied(c semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration)
 	// Revoked reports a grant that did not reach its client.
 	Revoked(c semaphore.Client, key string, g *semaphore.Grant)

@@ -66,8 +66,9 @@ func parseAcquire(p *parser) semaphore.Request {
 	return r
 }
 
-// parseWait parses the value of WAIT. With ASYNC it lowers the value to --max-wait, because the reply tells the
-// client so. A blocking client would take an early null for the end of its wait, so it gets an error.
+// parseWait parses the value of WAIT. With ASYNC, a value above --max-wait is lowered, and the WAITING reply tells
+// the client the new value. Without ASYNC, such a value is an error. The client could not learn that its wait was
+// shortened, and would believe that the full time had passed.
 func parseWait(p *parser, arg []byte, async bool) time.Duration {
 	limit := p.server.cfg.MaxWait
 	if async {

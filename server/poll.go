@@ -18,8 +18,9 @@ const (
 // poll executes SEM.POLL, which fetches the results of the connection's ASYNC waits.
 func (c *conn) poll(call *call) {
 	if !c.in.empty() {
-		// More input has arrived, so the poll does not wait. It must not end the batch either: clients send a
-		// poll with every write, and each would cost a round trip to the backend.
+		// A poll waits only until more input arrives, and there is more input already. Add the poll to the batch
+		// instead of executing the batch now. Clients send a poll with every write, and ending the batch at each
+		// poll would cost an extra round trip to the backend.
 		c.addToBatch(call)
 		return
 	}
@@ -28,7 +29,7 @@ func (c *conn) poll(call *call) {
 	c.awaitResult(call.pollTimeout)
 	fetched := c.writeResults()
 	if fetched > 0 {
-		c.flush() // commands that have arrived meanwhile must not delay a grant
+		c.flush() // now, so that commands that arrived during the poll cannot delay a grant
 	}
 }
 
@@ -76,10 +77,12 @@ func (c *conn) writeResults() int {
 	return len(results)
 }
 
+// writeResult encodes the outcome of one ASYNC wait, as part of the reply to SEM.POLL.
 func (c *conn) writeResult(w *wait) {
 	reply := c.finishWait(w)
 	if reply.Err != nil {
-		// A string, because some clients fail a whole reply if it contains an error, and would lose its grants.
+		// Send the error as a string. Some clients fail the whole reply if one element is an error, and would lose
+		// the grants in the other elements.
 		c.out.bulk(c.server.metrics.countError(backendError(reply.Err)).Error())
 		return
 	}

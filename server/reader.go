@@ -12,7 +12,7 @@ const maxHeaderBytes = 32
 // noLength is reader.bulkLen while the header of the next argument has not been read.
 const noLength = -1
 
-// protocolError reports malformed input, in Redis's wording. It closes the connection.
+// protocolError reports malformed input, in Redis's wording. The server closes the connection after sending it.
 type protocolError string
 
 func (e protocolError) Error() string { return "Protocol error: " + string(e) }
@@ -21,22 +21,24 @@ func (e protocolError) Error() string { return "Protocol error: " + string(e) }
 // arrives byte by byte. It allocates memory for received data only, never for an announced length.
 type reader struct {
 	pool            *bufferPool
-	unauthenticated bool // apply the stricter limits
+	unauthenticated bool // the client has not logged in, so stricter limits apply
 
 	// Invariant: start <= pos <= len(buf). The bytes before start have been executed, and fill may drop them.
 	buf     []byte // nil while the connection is idle
 	start   int    // offset of the current command
 	pos     int    // offset at which parsing resumes
-	scanned int    // an inline command has no newline before this offset
+	scanned int    // offset at which the search for the end of an inline command resumes
 
-	argsLeft int      // 0 between commands
+	argsLeft int      // arguments of the current command that are still to be read; 0 between commands
 	bulkLen  int      // length of the next argument, or noLength before its header
-	spans    []span   // arguments so far, relative to start, because fill moves the command
+	spans    []span   // the arguments that have been read
 	args     [][]byte // reused for the result of readCommand
 
 	idleBuf [16]byte // receives the first bytes while buf is nil
 }
 
+// span locates an argument. Its offsets are relative to reader.start, because fill may move the command within the
+// buffer.
 type span struct{ from, to int }
 
 // readCommand returns the next command in the buffer, or nil if it is incomplete. The result is valid until the
@@ -80,7 +82,8 @@ func (r *reader) readCommand() ([][]byte, error) {
 	return r.args, nil
 }
 
-// readArrayHeader starts a command. Like the other steps, it returns false for incomplete or invalid input.
+// readArrayHeader reads the line that starts a command and gives its number of arguments, such as "*3". Like the
+// other read methods, it returns false if the input is incomplete or invalid.
 func (r *reader) readArrayHeader() (complete bool, err error) {
 	n, ok, err := r.readLength("invalid multibulk length", "too big mbulk count string")
 	if !ok {
@@ -143,7 +146,7 @@ func (r *reader) readBulkHeader() (complete bool, err error) {
 		return false, err
 	}
 
-	// The limits apply to the whole command. Subtracting from them avoids an overflow of n.
+	// The limits apply to the whole command. Compare n with the remaining room, because soFar+n could overflow.
 	soFar := int64(r.pos - r.start)
 	if n < 0 || n > maxCommandBytes-soFar {
 		return false, protocolError("invalid bulk length")
@@ -178,7 +181,8 @@ func (r *reader) readLength(invalid, tooLong protocolError) (n int64, complete b
 
 // fill reads from src once, and appends to the buffer.
 func (r *reader) fill(src io.Reader) (int, error) {
-	// An idle connection may block here for hours, so it takes a buffer only when input has arrived.
+	// An idle connection may block here for hours. So it reads its first bytes into the small idleBuf, and takes a
+	// buffer from the pool only when they have arrived.
 	if r.buf == nil {
 		n, err := src.Read(r.idleBuf[:])
 		if n > 0 {
@@ -209,7 +213,7 @@ func (r *reader) empty() bool { return r.argsLeft == 0 && r.pos == len(r.buf) }
 // buffered returns the number of bytes from the start of the current command.
 func (r *reader) buffered() int { return len(r.buf) - r.start }
 
-// release returns the buffer to the pool if it is empty.
+// release returns the buffer to the pool, unless it still holds unexecuted input.
 func (r *reader) release() {
 	if r.empty() {
 		r.pool.put(r.buf)

@@ -9,14 +9,16 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// evictAfter is the age at which a pending connection can be evicted from a full server. Without eviction, an
-// attacker could lock everyone out by opening connections and sending nothing.
+// evictAfter is the age at which a full server may evict a connection that has not yet run an authenticated command.
+// Without eviction, an attacker could lock everyone out by opening connections and sending nothing.
 const evictAfter = time.Second
 
 // register adds a connection to the server, or returns the reason for rejecting it.
 func (s *Server) register(c *conn) error {
 	c.id = s.lastConnID.Add(1)
-	if c.peek == nil && c.violatesProtectedMode(c.users) { // TLS connections are checked after the handshake
+
+	// For a TLS connection, handshake makes this check.
+	if !c.usesTLS() && c.violatesProtectedMode(c.users) {
 		return errProtected
 	}
 
@@ -59,7 +61,8 @@ func (s *Server) unregister(c *conn) {
 	s.wg.Done()
 }
 
-// markEstablished removes c from the pending connections. Only c's goroutine may call it.
+// markEstablished removes c from the pending connections, so that it can no longer be evicted. Only c's goroutine
+// may call it.
 func (s *Server) markEstablished(c *conn) {
 	if c.pending == nil {
 		return
@@ -88,8 +91,8 @@ func (s *Server) evictOldestLocked() bool {
 	return true
 }
 
-// allConns returns the open connections in no particular order. It copies them with the lock held, so frequent
-// commands must not call it.
+// allConns returns the open connections in no particular order. It holds the server's lock while it copies all of
+// them, so do not use it in commands that clients send often.
 func (s *Server) allConns() []*conn {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -103,7 +106,8 @@ func (s *Server) connByID(id uint64) *conn {
 	return s.conns[id]
 }
 
-// addTask makes Shutdown wait for a call of s.wg.Done. It returns false if the server is already shutting down.
+// addTask registers work that Shutdown must wait for. The caller ends it with s.wg.Done. If the server is already
+// shutting down, addTask registers nothing and returns false.
 func (s *Server) addTask() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -95,7 +95,7 @@ func TestPendingConnectionsAreEvicted(t *testing.T) {
 			clientEnd, serverEnd := net.Pipe()
 			c := r.newConn(serverEnd, nil)
 			if encrypted {
-				c.useTLS(serverConfig)
+				c.wrapInTLS(serverConfig)
 			}
 			if r.register(c) != nil {
 				return nil, false

@@ -55,8 +55,8 @@ func (c *conn) writeReply(call *call, reply semaphore.Reply) {
 	}
 }
 
-// writeNoPermit encodes the reply to an Acquire that got no permit. Only a client that asks for the retry time
-// gets it, because others would take any reply but null for a grant.
+// writeNoPermit encodes the reply to an Acquire that got no permit, which is normally null. Only a client that sent
+// RETRYAFTER gets the retry delay instead, because other clients treat every reply except null as a grant.
 func (c *conn) writeNoPermit(call *call, retryAfter time.Duration) {
 	if call.withRetryAfter && retryAfter > 0 {
 		c.out.integer(wire.DelayMillis(retryAfter))
@@ -99,7 +99,8 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 // writeError encodes and counts an error.
 func (c *conn) writeError(err error) { c.out.error(c.server.metrics.countError(err).Error()) }
 
-// backendError marks an error without a code as UNCERTAIN. It comes from a bug, so the request may have been applied.
+// backendError returns the error to send for an error of the backend. Backends give every error a code, so one
+// without a code comes from a bug. It becomes UNCERTAIN, because the request may have been applied.
 func backendError(err error) error {
 	if errors.As(err, new(*semaphore.Error)) {
 		return err

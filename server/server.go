@@ -39,9 +39,9 @@ type Server struct {
 	lastConnID    atomic.Uint64
 	buffers       bufferPool
 	loginLog      logLimiter
-	tlsRejections chan struct{} // has an element for each goroutine of rejectTLS
+	tlsRejections chan struct{} // limits the goroutines of rejectTLS; each holds one element
 
-	// Invariant: nothing is added to wg once shutdown is closed. Both happen with mu held.
+	// Invariant: nothing is added to wg once shutdown is closed. mu is held both to add to wg and to close shutdown.
 	shutdown chan struct{}  // closed by Shutdown
 	wg       sync.WaitGroup // counts listeners, connections, rejections and calls of Session.Do
 
@@ -49,7 +49,10 @@ type Server struct {
 	listeners  map[net.Listener]struct{}
 	conns      map[uint64]*conn
 	connsPerIP map[string]int
-	pending    list.List // of *conn that have not yet run an authenticated command, oldest first
+
+	// pending lists the connections (*conn) that have not yet run an authenticated command, oldest first. A full
+	// server may evict them to make room. All other connections are called established.
+	pending list.List
 }
 
 // New returns a server for backend. The configuration must pass [Config.Validate].
@@ -77,7 +80,7 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 		s.users.store(acl.DefaultOnly(""))
 	}
 
-	// Subcommands count as their command, which keeps the number of metrics small.
+	// A subcommand shares the counter of its parent command, which keeps the number of metrics small.
 	for _, cmd := range s.commands.list {
 		cmd.calls = s.metrics.commands.WithLabelValues(cmd.name)
 		for _, sub := range cmd.subcommands {
@@ -151,7 +154,8 @@ func (s *Server) ServeConn(raw net.Conn) {
 	}
 }
 
-// admit registers a connection, or rejects it and returns nil.
+// admit registers a connection. If the server cannot take it, admit sends the reason to the client, closes the
+// connection and returns nil. tlsConfig is nil for a plaintext connection.
 func (s *Server) admit(raw net.Conn, tlsConfig *tls.Config) *conn {
 	c := s.newConn(raw, tlsConfig)
 	err := s.register(c)

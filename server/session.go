@@ -14,7 +14,8 @@ import (
 // counted and logged like those of a Redis client, but their replies are not encoded. A Session needs no cleanup,
 // and is not safe for concurrent use.
 type Session struct {
-	// c has the user and the waits. It is not registered with the server, and has no goroutine of its own.
+	// c holds the session's user and waits. Unlike a Redis connection, it is not registered with the server, and has
+	// no goroutine of its own.
 	c *conn
 }
 
@@ -36,7 +37,7 @@ func (s *Server) Login(client net.Conn, credentials *Credentials) (*Session, err
 		return &Session{c: c}, nil
 	}
 
-	// Many clients first try without credentials. That is not worth an error in the metrics.
+	// Many clients first try without credentials, so do not count that failure in the metrics.
 	if credentials == nil {
 		return nil, err
 	}
@@ -95,7 +96,7 @@ func (s *Session) mayRun(cmd *command, key string) bool {
 func (s *Session) Nodes() ([]Member, error) {
 	server := s.c.server
 
-	// Only for the permission check and the command counter.
+	// Prepare the command only to authorize and count it. Its handler would encode the result for a Redis client.
 	if err := s.prepare(new(call), []string{"SEM.NODE", "LIST"}); err != nil {
 		return nil, server.metrics.countError(err)
 	}
@@ -119,7 +120,7 @@ func (s *Session) Do(ctx context.Context, commands ...[]string) []semaphore.Repl
 		return slices.Repeat([]semaphore.Reply{reply}, len(commands))
 	}
 
-	// Shutdown must not return while the backend is in use.
+	// Make Shutdown wait for this call, because the backend may be closed once Shutdown has returned.
 	if !server.addTask() {
 		return failAll(semaphore.ErrShutdown)
 	}
@@ -139,10 +140,11 @@ func (s *Session) Do(ctx context.Context, commands ...[]string) []semaphore.Repl
 	return replies
 }
 
-// RevokeGrants revokes the new grants that Do has returned. Call it if they could not be sent to the client.
+// RevokeGrants revokes the grants that Do has returned, except replayed ones. Call it if they could not be sent to
+// the client.
 func (s *Session) RevokeGrants() { s.c.revokeUnsent(0) }
 
-// prepareRequest is prepare for a command that Do passes to the backend.
+// prepareRequest is like prepare, but rejects the commands that Do cannot pass to the backend.
 func (s *Session) prepareRequest(call *call, words []string) error {
 	if err := s.prepare(call, words); err != nil {
 		return err
@@ -154,7 +156,8 @@ func (s *Session) prepareRequest(call *call, words []string) error {
 		return errorf("ASYNC is only available on the Redis port")
 	}
 
-	// A client that has disconnected may already have retried, and this request would supersede the retry.
+	// A client that has disconnected may already have retried, and this request would push the retry out of the
+	// queue. See dropStaleRequests.
 	if call.mayWait && s.c.disconnected() {
 		return errorf("the client has closed the connection")
 	}
@@ -179,7 +182,8 @@ func toArgs(words []string) [][]byte {
 	return args
 }
 
-// sleep blocks until something happens that concerns a wait, and reports whether the client is still connected.
+// sleep blocks until a wait ends, the users are reloaded, the server shuts down or ctx ends. It reports whether the
+// client is still connected.
 func (s *Session) sleep(ctx context.Context) (connected bool) {
 	c := s.c
 	select {
@@ -201,7 +205,7 @@ func (s *Session) sleep(ctx context.Context) (connected bool) {
 func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply) semaphore.Reply {
 	c := s.c
 	if waiting, queued := reply.Value.(*semaphore.Waiting); queued {
-		enableKeepAlive(c.raw) // or a client whose machine has failed would stay in the queue
+		enableKeepAlive(c.raw) // so that a client whose machine has failed leaves the queue
 		w := c.startWait(call, waiting)
 		reply = c.awaitReply(w, nil, func() bool { return s.sleep(ctx) })
 	} else {
@@ -217,7 +221,7 @@ func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply)
 
 	case *semaphore.Grant:
 		if value.Replayed {
-			break // the holder may know it from an earlier reply, so it is never revoked
+			break // never revoked, because the holder may be using it already
 		}
 		c.unsent = append(c.unsent, newUnsentGrant(call, value))
 		if ctx.Err() != nil || c.disconnected() {

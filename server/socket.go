@@ -10,7 +10,8 @@ const (
 	keepAliveIdle     = 10 * time.Second
 	keepAliveInterval = 5 * time.Second
 	keepAliveCount    = 2
-	// userTimeout is the same limit for unacknowledged data, during which TCP sends no keepalive probes.
+	// userTimeout applies the same 20 seconds while sent data is unacknowledged. TCP sends no keepalive probes in
+	// that state.
 	userTimeout = keepAliveIdle + keepAliveCount*keepAliveInterval
 )
 

@@ -15,7 +15,8 @@ import (
 type socket struct {
 	raw syscall.RawConn
 
-	// The callbacks for raw.Control, their arguments and their results are fields to avoid allocations.
+	// poll and read are the callbacks for raw.Control. They are created once, and pass their arguments and results
+	// through the fields below, so that a call does not allocate.
 	poll, read func(fd uintptr)
 	fds        [1]unix.PollFd
 	buf        []byte

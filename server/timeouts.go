@@ -5,9 +5,9 @@ import "time"
 // timeouts holds a connection's deadlines and the times from which they count. Setting a deadline costs as
 // much as parsing a command, so a connection only sets one when it changes.
 type timeouts struct {
-	read, write    time.Time // current deadlines of the socket
-	loggedOut      time.Time // when the client became unauthenticated
-	partialCommand time.Time // when the current incomplete command began, or zero
+	read, write  time.Time // current deadlines of the socket
+	loggedOutAt  time.Time // when the client became unauthenticated
+	partialSince time.Time // when the current incomplete command began, or zero
 }
 
 // nextReadDeadline returns the time at which a silent client is disconnected, or zero for never.
@@ -15,17 +15,18 @@ func (c *conn) nextReadDeadline(now time.Time) time.Time {
 	cfg := &c.server.cfg
 	t := &c.timeouts
 
-	if c.in.empty() { // a blank line does not reach dispatch
-		t.partialCommand = time.Time{}
-	} else if t.partialCommand.IsZero() {
-		t.partialCommand = now
+	// dispatch clears partialSince after each command. Clear it here too, because a blank line never gets there.
+	if c.in.empty() {
+		t.partialSince = time.Time{}
+	} else if t.partialSince.IsZero() {
+		t.partialSince = now
 	}
 
 	switch {
 	case cfg.HandshakeTimeout > 0 && c.in.unauthenticated:
-		return t.loggedOut.Add(cfg.HandshakeTimeout)
-	case cfg.HandshakeTimeout > 0 && !t.partialCommand.IsZero():
-		return t.partialCommand.Add(cfg.HandshakeTimeout)
+		return t.loggedOutAt.Add(cfg.HandshakeTimeout)
+	case cfg.HandshakeTimeout > 0 && !t.partialSince.IsZero():
+		return t.partialSince.Add(cfg.HandshakeTimeout)
 	case cfg.IdleTimeout > 0:
 		return now.Add(cfg.IdleTimeout)
 	}
@@ -53,7 +54,8 @@ func (c *conn) extendWriteDeadline() {
 	}
 }
 
-// coarseDeadline returns now+timeout. It keeps the current deadline instead if that is at most an eighth too early.
+// coarseDeadline returns a deadline of about now+timeout. If the current deadline still leaves more than 7/8 of
+// timeout, it returns that one, so that the caller need not set a new deadline.
 func coarseDeadline(current, now time.Time, timeout time.Duration) time.Time {
 	left := current.Sub(now)
 	if timeout-timeout/8 < left && left <= timeout {

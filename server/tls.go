@@ -16,7 +16,8 @@ const (
 	maxHandshakeBytes = 32 << 10
 	// plaintextTimeout is how long a plaintext client on a TLS port receives errors before it is disconnected.
 	plaintextTimeout = 5 * time.Second
-	// maxTLSRejections and rejectionTimeout limit the handshakes with clients that the server has no room for.
+	// maxTLSRejections limits the number of concurrent handshakes with rejected clients, and rejectionTimeout limits
+	// the duration of each. See rejectTLS.
 	maxTLSRejections = 32
 	rejectionTimeout = time.Second
 )
@@ -26,12 +27,13 @@ var (
 	errHandshakeTooLarge = errors.New("handshake is too large")
 )
 
-// peekConn sits between TLS and the socket. It limits the handshake, and allows nonblocking reads after it.
+// peekConn sits between TLS and the socket. During the handshake, it limits the input and detects clients that do
+// not use TLS. After the handshake, it lets peekTLS read without blocking.
 type peekConn struct {
 	net.Conn
 	socket      *socket
 	onRead      func() // called when data arrives after the handshake
-	nonblocking bool
+	nonblocking bool   // set while peekTLS runs
 
 	handshakeDone  bool
 	handshakeBytes int
@@ -68,8 +70,13 @@ func (p *peekConn) readHandshake(b []byte) (int, error) {
 	return n, err
 }
 
-func (c *conn) useTLS(cfg *tls.Config) {
-	// TLS answers a key update during a read. An expired write deadline would then break the connection.
+// usesTLS reports whether stream is a TLS connection.
+func (c *conn) usesTLS() bool { return c.peek != nil }
+
+// wrapInTLS puts TLS on top of the socket. The handshake runs later, on the connection's goroutine.
+func (c *conn) wrapInTLS(cfg *tls.Config) {
+	// crypto/tls may write during a read, to answer a key update. That write would fail if the deadline of an
+	// earlier write had expired, so extend the write deadline whenever data arrives.
 	c.peek = &peekConn{Conn: c.raw, socket: c.socket, onRead: c.extendWriteDeadline}
 	c.stream = tls.Server(c.peek, cfg)
 	c.hasClientCert = cfg.ClientAuth == tls.RequireAndVerifyClientCert
@@ -87,7 +94,8 @@ func (c *conn) handshake() bool {
 		return false
 	}
 
-	// The handshake needs a large stack, which this long-lived goroutine would keep.
+	// Run the handshake on a temporary goroutine. It grows the stack a lot, and the connection's goroutine would
+	// keep that memory.
 	done := make(chan error)
 	go func() { done <- c.stream.(*tls.Conn).Handshake() }()
 	err := <-done
@@ -121,9 +129,9 @@ func (c *conn) handshakeFailed(err error) {
 	}
 }
 
-// rejectTLS tells a client why its connection is rejected, which takes a handshake. Otherwise a full server would
-// look like one that is down, and the client might start its work without a permit. rejectTLS does not block.
-// During a flood, it only closes the connection.
+// rejectTLS completes a handshake in the background, sends the reason for the rejection, and closes the connection.
+// If it only closed the connection, a full server would look like one that is down, and the client might start its
+// work without a permit. If maxTLSRejections handshakes are already running, the client gets no reason.
 func (s *Server) rejectTLS(c *conn, reason error) {
 	select {
 	case s.tlsRejections <- struct{}{}:
@@ -153,7 +161,7 @@ func (s *Server) rejectTLS(c *conn, reason error) {
 // rejectPlaintext answers every command with errTLSRequired. One error would not be enough, because some client
 // libraries ignore the replies to their first commands.
 func (c *conn) rejectPlaintext() {
-	// Continue as a plain connection, with the bytes that the handshake has consumed.
+	// Continue without TLS. The input starts with the bytes that the handshake has already read.
 	c.in.buf = c.peek.plaintext
 	c.in.unauthenticated = true
 	c.stream = c.raw

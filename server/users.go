@@ -96,8 +96,9 @@ func (s *Server) pollUsers() {
 	}
 }
 
-// usersReloaded closes the connections whose login is no longer valid. It skips caller, which still has to
-// receive the reply to its ACL LOAD. It wakes all connections, so that refreshUser applies the new permissions.
+// usersReloaded closes the connections whose login is no longer valid, and wakes all connections so that they apply
+// the new permissions. caller is the connection that sent ACL LOAD, or nil. It stays open, because it still has to
+// receive its reply.
 func (s *Server) usersReloaded(caller *conn) {
 	users := s.users.current.Load()
 	closed := 0

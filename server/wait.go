@@ -20,19 +20,22 @@ func (c *conn) startWait(call *call, waiting *semaphore.Waiting) *wait {
 	return w
 }
 
-// finishWait counts and reports a wait that has ended, and returns the reply for its client.
+// finishWait records an ended wait in the metrics, reports it to the observer, and returns the reply for its client.
 func (c *conn) finishWait(w *wait) semaphore.Reply {
 	reply := w.reply
 	if reply.Value == nil && reply.Err == nil {
 		reply.Err = w.reason
 	}
+
+	// To the observer, a duration of 0 means that the request did not wait.
 	waited := w.ended.Sub(w.began)
-	c.observe(w.call.request, reply, max(waited, time.Nanosecond)) // 0 would mean that it did not wait
+	c.observe(w.call.request, reply, max(waited, time.Nanosecond))
 
 	// A grant can arrive just after the user has lost its permission.
 	if grant, ok := reply.Value.(*semaphore.Grant); ok {
 		if err := c.recheckPermission(&w.call); err != nil {
-			c.revoke(w.call.request.Semaphore(), grant, false) // and its position is lost too
+			const keepPosition = false // a user without permission may not return to the queue
+			c.revoke(w.call.request.Semaphore(), grant, keepPosition)
 			reply = semaphore.Reply{Err: err}
 		}
 	}
@@ -48,22 +51,23 @@ func (c *conn) blockOn(w *wait) {
 	c.releaseBuffers()
 
 	reply := c.awaitReply(w, c.blocked.Load().unblock, c.readAhead)
-	c.blocked.Store(nil) // before the client can see the reply
+	c.blocked.Store(nil) // first, so that a client that has its reply is never listed as blocked
 
 	c.writeReply(&w.call, reply)
 	c.flush()
 }
 
-// awaitReply blocks until a wait has ended, and returns the reply for its client. It cancels the wait if
-// unblock, which may be nil, holds a reason.
+// awaitReply blocks until a wait has ended, and returns the reply for its client. If a reason arrives on unblock,
+// which may be nil, awaitReply cancels the wait.
 //
-// It passes the time in sleep, which must return after a wake-up and at shutdown, and reports whether the client
-// is still connected.
+// While there is nothing to do, awaitReply calls sleep. That function must return after a wake-up and at shutdown,
+// and report whether the client is still connected.
 func (c *conn) awaitReply(w *wait, unblock <-chan error, sleep func() (connected bool)) semaphore.Reply {
 	for !c.waits.hasEnded(w) {
 		switch {
 		case w.leaving:
-			<-c.waker.woken // the backend may have granted the permits first, so its reply is needed
+			// Wait for the backend to confirm. It may have granted the permits before the request left the queue.
+			<-c.waker.woken
 		case len(unblock) > 0:
 			reason := <-unblock
 			w.leave(w.backend.Cancel, reason)
@@ -94,8 +98,8 @@ func (c *conn) unblock(reason error) bool {
 	}
 }
 
-// hangUpWaits makes all open waits leave their queues, because the client is gone. It can reclaim their positions,
-// unless the server has closed the connection because the login is no longer valid.
+// hangUpWaits removes all open waits from their queues, because the client is gone. A client that reconnects and
+// retries can get its queue positions back. If its login is no longer valid, it loses them.
 func (c *conn) hangUpWaits() {
 	loginValid := c.refreshUser()
 	for _, w := range c.waits.newestFirst() {
@@ -117,7 +121,8 @@ func (c *conn) hangUpWaits() {
 func (c *conn) discardWaits() {
 	c.hangUpWaits()
 
-	// Revoke only when all waits have ended. Otherwise each revoked permit would go to the next of them.
+	// Collect all waits before revoking any grant. Otherwise the backend could give the freed permits to one of this
+	// connection's remaining waits.
 	var ended []*wait
 	for {
 		results, left := c.waits.fetch(math.MaxInt)

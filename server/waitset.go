@@ -8,8 +8,9 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// fetchTimeout is how long the result of an ASYNC wait may stay unfetched. Without a limit, the waiters of a
-// stopped process would take the permit in turn, each for a full lease.
+// fetchTimeout is how long the result of an ASYNC wait may stay unfetched before the server closes the connection. A
+// frozen client keeps its connection open but never fetches. Without this limit, each of its waits would be granted
+// in turn, and would block the permit for a full lease.
 const fetchTimeout = 5 * time.Second
 
 // wait is a queued SEM.ACQUIRE: a blocking one, one with ASYNC, or an HTTP long poll.
@@ -20,7 +21,7 @@ type wait struct {
 
 	// These fields belong to the connection's goroutine.
 	leaving bool  // the server has asked the backend to end the wait
-	reason  error // why; it replaces a null reply
+	reason  error // why it did so; the client gets this error if the backend replies with nil
 
 	// These fields are guarded by waitSet.mu, and do not change once the wait has ended.
 	element *list.Element // in waitSet.open; nil once the wait has ended
@@ -28,19 +29,20 @@ type wait struct {
 	ended   time.Time
 }
 
-// leave ends the wait with one of the backend's functions, unless it is already leaving. The client gets reason,
-// unless a grant or an error comes first.
-func (w *wait) leave(leave func(), reason error) {
+// leave asks the backend to end the wait, unless the server has already done so. end is w.backend.Cancel, HangUp or
+// Detach. The client gets reason, unless the backend replies with a grant or an error.
+func (w *wait) leave(end func(), reason error) {
 	if w.leaving {
 		return
 	}
 	w.leaving = true
 	w.reason = reason
-	leave()
+	end()
 }
 
 // waitSet holds the waits of one connection. The backend ends them, on any goroutine, and the connection's
-// goroutine collects them. The backend holds its own locks when it takes mu, so never call it with mu held.
+// goroutine collects them. The backend holds its own locks when it takes mu, so calling the backend with mu held
+// could deadlock.
 type waitSet struct {
 	onEnd     func() // called after a wait has ended; must not block
 	onOverdue func() // called when a result has stayed unfetched for fetchTimeout
@@ -49,7 +51,7 @@ type waitSet struct {
 	mu      sync.Mutex
 	open    list.List   // of *wait, oldest first
 	results []*wait     // ASYNC waits that have ended and are unfetched, in the order in which they ended
-	overdue *time.Timer // runs whenever results is not empty; nil before the first result
+	overdue *time.Timer // calls onOverdue; armed while results is not empty, and nil before the first result
 }
 
 // add registers a wait, which may end at once.

@@ -5,8 +5,8 @@ import (
 	"sync"
 )
 
-// waker lets other goroutines get the attention of a connection's goroutine, whether that reads from the socket
-// or sleeps. A wake-up carries no information: the goroutine checks everything that may have changed.
+// waker lets other goroutines wake a connection's goroutine, whether it is blocked in a read from the socket or on
+// the woken channel. A wake-up carries no information: the goroutine checks everything that may have changed.
 type waker struct {
 	socket net.Conn
 	woken  chan struct{} // capacity 1; holds a wake-up until the goroutine takes it
@@ -22,7 +22,7 @@ func (w *waker) wake() {
 	select {
 	case w.woken <- struct{}{}:
 	default:
-		return // an earlier wake-up has done the rest
+		return // a wake-up is already pending, and interrupts the read
 	}
 	if w.reading {
 		w.socket.SetReadDeadline(longAgo())
@@ -39,7 +39,8 @@ func (w *waker) beginRead() {
 	}
 }
 
-// endRead takes the wake-up, and reports whether there was one. If so, the read deadline is now longAgo.
+// endRead consumes the pending wake-up, and reports whether there was one. If so, the socket's read deadline is now
+// longAgo.
 func (w *waker) endRead() (woken bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

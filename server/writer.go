@@ -7,7 +7,8 @@ import (
 	"github.com/tidwall/redcon"
 )
 
-// Reply types for writer.value. RESP2 has only the first two, and gets a bulk string or an array for the others.
+// Reply types for writer.value. Of these, RESP2 has only status and array. A RESP2 client gets a bulk string for
+// verbatim, and an array for set, push and pairs.
 type (
 	status   string // simple string
 	array    []any
@@ -58,7 +59,8 @@ func (w *writer) value(v any) {
 	}
 }
 
-// aggregate encodes a RESP3 type with the given first byte and length, or else a flat array.
+// aggregate encodes a collection. In RESP3, its header has the type byte kind and the length n, which for a map
+// counts pairs. In RESP2, every collection is a flat array.
 func (w *writer) aggregate(kind byte, n int, elements []any) {
 	if !w.resp3 {
 		kind = '*'
@@ -84,7 +86,7 @@ func (w *writer) verbatim(s string) {
 	w.line("txt:", s)
 }
 
-// error replaces line breaks, because the text may quote a client's input.
+// error encodes an error. It replaces line breaks, because the text may quote a client's input.
 func (w *writer) error(text string) {
 	w.buf = redcon.AppendError(w.buffer(), text)
 }
