@@ -35,14 +35,15 @@ type app struct {
 	http  *listener
 	https *listener
 
-	// open sets these in turn. If it fails, shutdown stops those that are not nil.
+	// open sets these fields in order. If open fails, shutdown stops the components that are not nil.
 	monitor *monitor.Monitor
 	api     *httpapi.Server
 	backend backend
 	server  *server.Server
 
-	// started is true once clients can connect. Invariant: the HTTP handlers, which run from the beginning,
-	// read backend only after that.
+	// started is true once clients can connect.
+	//
+	// Invariant: the HTTP handlers read backend only after started is true. They already run while open sets it.
 	started atomic.Bool
 
 	wg     sync.WaitGroup     // counts all goroutines of the app
@@ -123,7 +124,8 @@ func (a *app) claimAddresses() error {
 
 // serveHTTP starts the HTTP server. It answers only probes and metrics until serveClients attaches the server.
 func (a *app) serveHTTP() {
-	// If all clients use the Unix socket, its file mode is their access control, and HTTP must not bypass that.
+	// If clients can connect only through the Unix socket, its file mode decides who has access. The HTTP API must
+	// then require a password, or any local user could bypass that restriction.
 	onlyUnixClients := a.tcp.addr == "" && a.tls.addr == ""
 	a.api = httpapi.New(httpapi.Config{
 		Ready:           a.ready,
@@ -167,7 +169,7 @@ func (a *app) serveClients(registry prometheus.Registerer, cfg server.Config) er
 }
 
 // tlsListener returns the listener for TLS clients: --tls-listen, or --listen if there is a certificate but no
-// separate address. Without TLS, the result is disabled.
+// separate address. Without TLS, it returns a disabled listener.
 func (a *app) tlsListener() *listener {
 	if a.cfg.cert != nil && a.tls.addr == "" {
 		return a.tcp
@@ -257,7 +259,8 @@ func (a *app) shutdown() error {
 		ctx, cancel := context.WithTimeout(context.Background(), a.cfg.shutdownTimeout)
 		defer cancel()
 
-		// A request that waits for a leader or for Redis would outlast the timeout.
+		// When the timeout expires, fail the requests that still wait for a leader or for Redis. Otherwise Shutdown
+		// would keep waiting for them.
 		stopHalt := context.AfterFunc(ctx, a.backend.Halt)
 		defer stopHalt()
 

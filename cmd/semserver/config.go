@@ -135,7 +135,8 @@ func (c *config) completeCluster() error {
 	node.Limits = c.server.Limits
 	node.Logger = c.log
 
-	// Only a name that the operator chose identifies a node. Several nodes may run on one host.
+	// Only a label that the operator chose must be unique. The default is the host name, which several nodes on one
+	// host share.
 	node.UniqueLabel = node.Label != ""
 	if node.Label == "" {
 		host, err := os.Hostname()
@@ -159,7 +160,8 @@ func (c *config) completeCluster() error {
 		node.PeerSecurity.Secret = []byte(secret)
 	}
 
-	// Validate cannot check this, because an address that is derived later may have a wildcard host.
+	// Check an explicit --client-advertise here rather than in Validate. Validate also sees the default that
+	// openCluster derives, which may have a wildcard host.
 	if node.ClientAdvertise != "" {
 		if err := cluster.CheckAddress("--client-advertise", node.ClientAdvertise); err != nil {
 			return err

@@ -1,8 +1,9 @@
 // Semserver is a distributed semaphore server that speaks the Redis protocol.
 //
-// This package only reads the configuration and connects the other packages. Each setting is defined once, in
-// flags.go, and writes directly into the Config of the package that uses and validates it. The environment
-// variables, the keys of the configuration file, --help and docs/configuration.md all derive from that definition.
+// This package only reads the configuration and connects the other packages. Each setting is defined once, as a flag
+// in flags.go. Most flags write directly into the Config of the package that uses and validates the setting. The
+// environment variables, the keys of the configuration file, --help and docs/configuration.md are all derived from
+// the flags.
 //
 // Startup (app.go) has four steps, and shutdown reverses them:
 //

@@ -9,8 +9,9 @@ import (
 // spareFiles is the number of file descriptors reserved for storage and listeners.
 const spareFiles = 100
 
-// capClients lowers --max-clients to fit the limit on open files, so that a flood of clients cannot keep the
-// storage from opening a file. HTTP gets at most an eighth of the files. A limit of 0 means unknown.
+// capClients lowers --max-clients and sets the number of HTTP connections to fit limit, the process's limit on open
+// files. Otherwise a flood of clients could use up the file descriptors that the storage needs. HTTP gets at most an
+// eighth of the limit. A limit of 0 means unknown.
 func (c *config) capClients(limit uint64) {
 	c.maxHTTPConns = httpapi.DefaultMaxConns
 	if limit > 0 {
@@ -32,7 +33,7 @@ func (c *config) capClients(limit uint64) {
 
 	log := c.log.Warn
 	if wanted == server.DefaultConfig().MaxClients && c.server.MaxClients >= wanted/2 {
-		log = c.log.Debug // the operator did not ask for more, and plenty remain
+		log = c.log.Debug // --max-clients is at its default, and at least half of that remains
 	}
 	log("the open file limit is too low for --max-clients; raise it with ulimit -n",
 		"max_clients", c.server.MaxClients, "limit", limit, "needed", wanted+reserved)

@@ -44,7 +44,8 @@ func scalar[T any](p *T, placeholder, expected string, parse func(string) (T, bo
 	return flagValue{placeholder: placeholder, defaultText: fmt.Sprint(*p), set: set}
 }
 
-// text rejects a value that looks like a flag, which usually means that a shell variable was empty.
+// text returns a string flag. It rejects a value that looks like a flag: if $DIR is empty in "--data-dir $DIR
+// --listen ...", the value would be "--listen".
 func text(p *string, placeholder string) flagValue {
 	return scalar(p, placeholder, "a value, not another flag", func(s string) (string, bool) {
 		return s, !strings.HasPrefix(s, "--")

@@ -36,9 +36,9 @@ func (l *listener) bind() (err error) {
 	return wrap(l.flag, err)
 }
 
-// checkFree checks that the address is free, but leaves it closed. The kernel completes connections to a listening
-// socket, so clients would wait for a slow start instead of trying another node. A port that the system chooses
-// stays open, because no client knows it yet.
+// checkFree checks that the address is free by binding it, and then closes the socket again. If the socket stayed
+// open, the kernel would accept connections during a slow start, and clients would wait instead of trying another
+// node. A port that the system chooses stays open, because no client knows it yet.
 func (l *listener) checkFree() error {
 	if err := l.bind(); err != nil {
 		return err
@@ -124,7 +124,7 @@ func (a *app) clientAddress() string {
 		return ""
 	}
 
-	// The host as the operator wrote it, but the port as the system chose it.
+	// Take the host from the flag. Take the port from the socket, because the flag may say 0.
 	host, _, _ := net.SplitHostPort(l.addr)
 	_, port, _ := net.SplitHostPort(l.String())
 

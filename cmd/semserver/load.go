@@ -46,11 +46,13 @@ func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
 		}
 	}
 
-	// The container image sets SEMSERVER_DATA_DIR, which must not keep it from running in Redis mode.
+	// The container image always sets SEMSERVER_DATA_DIR. Treat the flag as not given, or checkMode would reject
+	// --redis in a container.
 	if setByEnv["data-dir"] {
 		flags.Lookup("data-dir").Changed = false
 	}
-	// Clients read SEMSERVER_PASSWORD_FILE too. Next to an ACL file, it is meant for them.
+	// Clients such as semctl read SEMSERVER_PASSWORD_FILE too. If the server has an ACL file, the variable must be
+	// meant for them, so ignore it instead of reporting a conflict.
 	if setByEnv["password-file"] && c.aclFile != "" {
 		c.passwordFile = ""
 	}
@@ -125,7 +127,7 @@ func (c *config) loadEnv(flags *pflag.FlagSet, env []string) (map[string]bool, e
 			continue
 		}
 
-		// These configure clients.
+		// These variables configure clients, so do not report them as unknown.
 		switch suffix {
 		case "ADDR", "USER":
 			continue

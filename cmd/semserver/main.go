@@ -23,18 +23,20 @@ const (
 	exitUsage   = 2 // invalid configuration
 )
 
-// gcPercent trades memory for speed, because every collection has to scan all grants.
+// gcPercent is the default for GOGC. Every garbage collection has to scan all grants, so the server uses more memory
+// in order to collect less often.
 const gcPercent = 400
 
 func main() {
-	logging.Disable() // go-redis also returns the errors that it logs
+	logging.Disable() // go-redis's own log only repeats the errors that it returns
 	if _, set := os.LookupEnv("GOGC"); !set {
 		debug.SetGCPercent(gcPercent)
 	}
 
 	signals := []os.Signal{syscall.SIGTERM}
 	for _, s := range []os.Signal{os.Interrupt, syscall.SIGHUP} {
-		if !signal.Ignored(s) { // respect nohup and a shell's &
+		// nohup ignores SIGHUP, and a shell ignores SIGINT for a background job. Keep ignoring them.
+		if !signal.Ignored(s) {
 			signals = append(signals, s)
 		}
 	}
