@@ -137,7 +137,8 @@ func (u *User) setCommands(name string, allow bool, permissions []Permission) er
 
 	found := false
 	for _, p := range permissions {
-		// Denying a command denies all that is below it. Allowing it does not allow its privileged options.
+		// A rule for a command also covers its subcommands. Its privileged options are covered only by a denial:
+		// -sem.delete denies "sem.delete|force", but +sem.delete does not allow it.
 		inherits := strings.HasPrefix(p.Name, name+"|")
 		if allow && p.Option {
 			inherits = false

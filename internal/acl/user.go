@@ -32,10 +32,10 @@ type User struct {
 	passwords []PasswordHash
 
 	allCommands bool            // the default for permissions that are not in commands
-	commands    map[string]bool // by Permission.Name
+	commands    map[string]bool // whether a permission is allowed, by Permission.Name
 	allKeys     bool
 	keys        []keyRule
-	groups      []*glob.Glob // none: all groups
+	groups      []*glob.Glob // the groups that the user may name; if empty, all groups
 }
 
 type keyRule struct {

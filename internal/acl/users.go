@@ -83,7 +83,8 @@ func parseUser(words []string, permissions []Permission) (*User, error) {
 	return u, nil
 }
 
-// redact shortens a rule that could be a password, because errors are logged.
+// redact returns a rule as it may appear in an error. Errors are logged, so it keeps only the first byte of a rule
+// that could be a password.
 func redact(rule string) string {
 	switch rule[0] {
 	case '+', '-', '~', '%', '(':
