@@ -12,24 +12,24 @@ const MaxPattern = semaphore.MaxName
 
 // Glob is a compiled pattern. It is safe for concurrent use.
 type Glob struct {
-	// Fast path for "name" and "prefix*".
+	// A pattern of the form "name" or "prefix*" is literal, and is matched by comparing strings.
 	literal      bool
 	trailingStar bool
 	prefix       string
 
 	// Other patterns become an automaton with one bit per state (Shift-And; Baeza-Yates and Gonnet, 1992).
 	// State i is active if the text so far matches the first i elements of the pattern, not counting stars.
-	size    int      // number of states, not counting the final one
-	words   int      // length of a state set
-	advance []uint64 // for each byte, the set of states that it advances
-	stars   []uint64 // states that loop on any byte
+	final   int      // the state in which the whole pattern has matched; during Compile, the current state
+	words   int      // length of a state set, which is a bitmap in a []uint64
+	advance []uint64 // for each byte value, the set of states i that the byte advances to i+1
+	stars   []uint64 // the set of states that have a star, and so stay active on any byte
 }
 
-// bits is the number of states in one word of a state set.
-const bits = 64
+// wordBits is the number of states in one word of a state set.
+const wordBits = 64
 
-// set adds state i to a state set.
-func set(in []uint64, i int) { in[i/bits] |= 1 << (i % bits) }
+// addState adds state i to a state set.
+func addState(states []uint64, i int) { states[i/wordBits] |= 1 << (i % wordBits) }
 
 // Compile prepares a pattern of at most MaxPattern bytes.
 func Compile(pattern string) *Glob {
@@ -38,13 +38,13 @@ func Compile(pattern string) *Glob {
 		return &Glob{literal: true, trailingStar: prefix != pattern, prefix: prefix}
 	}
 
-	words := len(pattern)/bits + 1
+	words := len(pattern)/wordBits + 1
 	g := &Glob{words: words, advance: make([]uint64, 256*words), stars: make([]uint64, words)}
 	for i := 0; i < len(pattern); {
 		c := pattern[i]
 		switch {
 		case c == '*':
-			set(g.stars, g.size)
+			addState(g.stars, g.final)
 			i++
 			continue // a star adds a loop to the current state, not a new state
 		case c == '?':
@@ -53,7 +53,7 @@ func Compile(pattern string) *Glob {
 			}
 			i++
 		case c == '[':
-			i = g.class(pattern, i+1)
+			i = g.compileClass(pattern, i+1)
 		case c == '\\' && i+1 < len(pattern):
 			g.accept(pattern[i+1])
 			i += 2
@@ -61,19 +61,19 @@ func Compile(pattern string) *Glob {
 			g.accept(c)
 			i++
 		}
-		g.size++
+		g.final++
 	}
 	return g
 }
 
 // accept makes c advance the state that is being compiled.
-func (g *Glob) accept(c byte) { set(g.advancedBy(c), g.size) }
+func (g *Glob) accept(c byte) { addState(g.advancedBy(c), g.final) }
 
 func (g *Glob) advancedBy(c byte) []uint64 { return g.advance[int(c)*g.words:][:g.words] }
 
-// class compiles a character class that starts at i, and returns the index after it. As in Redis, an
+// compileClass compiles a character class that starts at i, and returns the index after it. As in Redis, an
 // unterminated class ends with the pattern.
-func (g *Glob) class(pattern string, i int) int {
+func (g *Glob) compileClass(pattern string, i int) int {
 	var member [256]bool
 	negated := i < len(pattern) && pattern[i] == '^'
 	if negated {
@@ -120,9 +120,9 @@ func match[T string | []byte](g *Glob, text T) bool {
 		return string(text) == g.prefix
 	}
 
-	var states [MaxPattern/bits + 1]uint64
+	var states [MaxPattern/wordBits + 1]uint64
 	active := states[:g.words]
-	set(active, 0)
+	addState(active, 0)
 
 	for i := 0; i < len(text); i++ {
 		var carry uint64 // the state that advances into the next word
@@ -131,7 +131,7 @@ func match[T string | []byte](g *Glob, text T) bool {
 			advancing := active[w] & mask
 			looping := active[w] & g.stars[w]
 			active[w] = advancing<<1 | carry | looping
-			carry = advancing >> (bits - 1)
+			carry = advancing >> (wordBits - 1)
 			anyActive |= active[w]
 		}
 		if anyActive == 0 {
@@ -139,8 +139,7 @@ func match[T string | []byte](g *Glob, text T) bool {
 		}
 	}
 
-	final := g.size
-	return active[final/bits]&(1<<(final%bits)) != 0
+	return active[g.final/wordBits]&(1<<(g.final%wordBits)) != 0
 }
 
 // wellFormed matches patterns without a trailing backslash or an unterminated class.
