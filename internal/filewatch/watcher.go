@@ -24,6 +24,7 @@ type Watcher struct {
 	lastFailed hash       // the contents whose error was reported
 }
 
+// hash identifies one version of the files' contents.
 type hash [sha256.Size]byte
 
 // Open loads the files for the first time. apply receives their contents in the order of paths. It must change nothing
@@ -37,33 +38,34 @@ func Open(paths []string, apply func(contents [][]byte) error) (*Watcher, error)
 func (w *Watcher) Reload() error {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	contents, found, err := w.read()
+	contents, version, err := w.read()
 	if err != nil {
 		return err
 	}
-	return w.load(contents, found)
+	return w.load(contents, version)
 }
 
-func (w *Watcher) load(contents [][]byte, found hash) error {
+func (w *Watcher) load(contents [][]byte, version hash) error {
 	if err := w.apply(contents); err != nil {
 		return err
 	}
-	w.applied = found
+	w.applied = version
 	w.lastFailed = hash{}
 	return nil
 }
 
-// Poll loads the files if they have changed and the previous Poll saw the same contents. It returns an error once per
-// invalid version, but keeps retrying that version, because a certificate may become valid later.
+// Poll loads the files if they have changed, but only once two consecutive polls have seen the same contents. If
+// those contents are invalid, only the first attempt returns the error. Later polls keep trying to load them,
+// because a certificate may become valid later.
 func (w *Watcher) Poll() (changed bool, err error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 
-	contents, found, err := w.read()
-	stable := found == w.lastSeen
-	w.lastSeen = found
+	contents, version, err := w.read()
+	stable := version == w.lastSeen
+	w.lastSeen = version
 
-	if found == w.applied {
+	if version == w.applied {
 		w.lastFailed = hash{}
 		return false, nil
 	}
@@ -72,16 +74,16 @@ func (w *Watcher) Poll() (changed bool, err error) {
 	}
 
 	if err == nil {
-		err = w.load(contents, found)
+		err = w.load(contents, version)
 	}
 	if err == nil {
 		return true, nil
 	}
 
-	if found == w.lastFailed {
+	if version == w.lastFailed {
 		return false, nil // already reported
 	}
-	w.lastFailed = found
+	w.lastFailed = version
 	return false, err
 }
 
@@ -99,8 +101,9 @@ func Run(stop <-chan struct{}, poll func()) {
 	}
 }
 
-// read returns the contents and their hash. On failure it returns the hash of the error.
-func (w *Watcher) read() (contents [][]byte, found hash, err error) {
+// read returns the contents of the files and their hash. If a file cannot be read, read returns the hash of the
+// error instead, so that Poll can treat a lasting error like an invalid version and report it once.
+func (w *Watcher) read() (contents [][]byte, version hash, err error) {
 	var hashes []byte
 	for _, path := range w.paths {
 		text, err := readBounded(path)
