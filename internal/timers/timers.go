@@ -11,8 +11,12 @@ import (
 type Queue struct {
 	mu      sync.Mutex
 	pending timerHeap
-	running bool        // a goroutine is in run, and will set alarm when it is done
-	alarm   *time.Timer // unless running, fires no later than the first pending timer; nil before the first use
+	running bool // a goroutine is in run, and will set alarm when it is done
+
+	// alarm calls run. It is nil before the first use.
+	//
+	// Invariant: unless running is true, alarm fires no later than the first pending timer is due.
+	alarm *time.Timer
 }
 
 // Timer is a function that is scheduled in a Queue.
@@ -33,7 +37,7 @@ func (q *Queue) AfterFunc(d time.Duration, f func()) *Timer {
 	defer q.mu.Unlock()
 	heap.Push(&q.pending, t)
 
-	// The alarm needs to change only for a new first timer, and run sets it when it is done.
+	// Leave the alarm alone if run is going to set it, or if an earlier timer has already set it.
 	if q.running || t.index > 0 {
 		return t
 	}
@@ -55,7 +59,7 @@ func (t *Timer) Stop() {
 	}
 	heap.Remove(&q.pending, t.index)
 	if len(q.pending) == 0 {
-		q.alarm.Stop() // it would keep the queue's owner in memory
+		q.alarm.Stop() // an armed alarm would keep the queue and its owner from being garbage collected
 	}
 }
 
@@ -64,7 +68,7 @@ func (q *Queue) run() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if q.running {
-		return // the alarm was reset just after it had fired
+		return // the alarm was reset just after it had fired, so it started run twice
 	}
 
 	q.running = true
