@@ -20,7 +20,7 @@ func (m *Manager) Add(ctx context.Context, address string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	m.list.refresh(m.ctx) // so that Members describes the new node right away
+	m.list.refresh(m.ctx) // so that Members shows the new node's details right away
 	return id, nil
 }
 
@@ -64,7 +64,8 @@ func (m *Manager) admin(ctx context.Context, req request) (id string, err error)
 		return "", errStandalone
 	}
 
-	// A leader elected at the last moment may still have to probe a dead member.
+	// Allow probeTimeout on top of Hold. If a leader is elected just before Hold ends, it still has to poll the
+	// members, and a dead member takes that long to time out.
 	ctx, cancel := context.WithTimeout(ctx, m.self.Hold+probeTimeout)
 	defer cancel()
 	stop := context.AfterFunc(m.ctx, cancel)
@@ -86,15 +87,15 @@ func (m *Manager) runOnLeader(ctx context.Context, req request) (id string, err 
 	// Repeating a transfer to any voter would move leadership a second time.
 	idempotent := req.Op != opTransfer || req.Target != ""
 
-	uncertain := false   // an attempt may have taken effect
-	result := errTimeout // if ctx ends, and no attempt is uncertain
+	uncertain := false       // an attempt may have taken effect
+	timeoutErr := errTimeout // returned if ctx ends and no attempt was uncertain
 	for ctx.Err() == nil {
 		resp, err := m.tryOnLeader(ctx, req)
 		switch {
 		case err == nil:
 			return resp.ID, nil
 		case codeOf(err) == errNoLeader:
-			result = errNoLeader
+			timeoutErr = errNoLeader
 		case codeOf(err) == errUncertain && idempotent:
 			uncertain = true
 		case uncertain:
@@ -108,7 +109,7 @@ func (m *Manager) runOnLeader(ctx context.Context, req request) (id string, err 
 	if uncertain {
 		return "", errUncertain
 	}
-	return "", result
+	return "", timeoutErr
 }
 
 // tryOnLeader makes one attempt to run req on the leader.

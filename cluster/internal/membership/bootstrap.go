@@ -34,7 +34,7 @@ type bootstrapper struct {
 	gossip      []string         // addresses that other empty nodes reported in the previous round
 	reservation reservationWatch // decides when to give up a reservation
 
-	// Written by probed, which serves the calls of other nodes.
+	// Written by recordCaller, when another node probes this one.
 	clusterCaller atomic.Pointer[string] // address of the latest caller that has a cluster ID
 
 	mu      sync.Mutex
@@ -53,7 +53,7 @@ func (b *bootstrapper) step(ctx context.Context) time.Duration {
 	b.mu.Unlock()
 
 	if errors.Is(err, errJoinRejected) {
-		return b.self.interval() // retry slowly, because each attempt writes the identity twice
+		return b.self.interval() // retry slowly, because each attempt writes a reservation to disk and releases it
 	}
 	return b.self.interval() / 3
 }
@@ -85,11 +85,12 @@ func (b *bootstrapper) joinOrForm(ctx context.Context, nodes []probeResult) erro
 // Empty nodes thus all find each other, even if they share only one join address.
 func (b *bootstrapper) discover(ctx context.Context) []probeResult {
 	caller := b.clusterCaller.Swap(nil)
-	if caller != nil && b.mayFollow(ctx, *caller) {
+	if caller != nil && b.mayJoinClusterOf(ctx, *caller) {
 		b.sawPeer(*caller)
 	}
 
-	// A node that waits for SEM.NODE ADD must not join a cluster that has merely probed it.
+	// A node with neither Join nor BootstrapExpect waits for an operator's SEM.NODE ADD. It ignores the addresses
+	// that it has learned, so that it does not join a cluster just because a member has probed it.
 	waitsForAdd := len(b.self.Join) == 0 && b.self.BootstrapExpect == 0
 	var learned []string
 	if !waitsForAdd {
@@ -104,9 +105,9 @@ func (b *bootstrapper) discover(ctx context.Context) []probeResult {
 	return nodes
 }
 
-// mayFollow reports whether this node may join the cluster of a caller. The call alone is no invitation: the
-// caller may be looking for a former member whose address this node has inherited.
-func (b *bootstrapper) mayFollow(ctx context.Context, caller string) bool {
+// mayJoinClusterOf reports whether this node may join the cluster of a member that has probed it. The probe alone is
+// not enough, because the member may be looking for another node that used to have this node's address.
+func (b *bootstrapper) mayJoinClusterOf(ctx context.Context, caller string) bool {
 	info, err := b.client.probe(ctx, caller)
 	if err == nil && info.ListsCaller { // the caller's configuration has this node
 		return true
@@ -114,8 +115,9 @@ func (b *bootstrapper) mayFollow(ctx context.Context, caller string) bool {
 	return b.isSeed(ctx)
 }
 
-// isSeed reports whether the join addresses lead only to this node. A seed that has lost its disk can find its
-// cluster only through the members that call it.
+// isSeed reports whether the join addresses lead only to this node. That is typical of the first node of a cluster,
+// which the others were told to join. If such a node loses its disk, it has no address to ask, and can find its
+// cluster only through the members that probe it.
 func (b *bootstrapper) isSeed(ctx context.Context) bool {
 	for _, address := range b.self.Join {
 		info, err := b.client.probe(ctx, address)
@@ -177,8 +179,9 @@ func (b *bootstrapper) requestJoin(ctx context.Context, cluster string, nodes []
 		return node.Cluster == cluster && node.ListsCaller
 	})
 
-	// A cluster without a leader may be about to be abandoned, so do not reserve for it. The exception is one
-	// that lists this node: its founder was down until the reservation expired, and now needs this node's vote.
+	// Do not reserve this node for a cluster without a leader, because its founder may still give up on it. The
+	// exception is a cluster whose configuration lists this node. That happens if the founder was down until this
+	// node's reservation expired, and the cluster may need this node's vote to elect a leader.
 	if leader == "" && !listed {
 		return errNoLeader
 	}
@@ -199,14 +202,14 @@ func (b *bootstrapper) status() error {
 	return fmt.Errorf("%w: %w", errNoCluster, b.blocker)
 }
 
-// probed records that another node has probed this one. It returns the addresses of the earlier callers, which
-// the answer passes on.
-func (b *bootstrapper) probed(from transport.Peer) []string {
+// recordCaller records that another node has probed this one. It returns the addresses of the earlier callers. The
+// response to the probe includes them, so that empty nodes learn of each other.
+func (b *bootstrapper) recordCaller(from transport.Peer) []string {
 	earlier := b.seenPeers()
 	if from.Cluster == "" {
 		b.sawPeer(from.Address)
 	} else {
-		b.clusterCaller.Store(&from.Address) // the next round decides; see mayFollow
+		b.clusterCaller.Store(&from.Address) // the next round decides; see mayJoinClusterOf
 	}
 	return earlier
 }

@@ -13,8 +13,9 @@ import (
 // changer changes the Raft configuration and transfers leadership. It runs on the leader and is safe
 // for concurrent use. Its methods need a context with a deadline.
 //
-// Each change that affects the quorum polls the members first. The member list is not enough, because a
-// member that answered a second ago may be dead, and a configuration without a live quorum cannot be undone.
+// Each change that affects the quorum polls the members first, instead of trusting the cached member list. A member
+// that answered a second ago may be dead by now, and a configuration without a live quorum cannot commit the change
+// that would undo it.
 type changer struct {
 	self   *localNode
 	client client
@@ -115,7 +116,7 @@ func (c *changer) lookupFresh(ctx context.Context, name string) (string, error) 
 	return c.lookup(name)
 }
 
-// checkQuorum returns an error unless a majority of voters is available according to a poll.
+// checkQuorum returns an error unless a majority of voters is available. live is the result of memberList.poll.
 func checkQuorum(voters []string, live map[string]nodeInfo) error {
 	available := 0
 	for _, id := range voters {

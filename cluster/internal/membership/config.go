@@ -13,11 +13,11 @@ import (
 )
 
 const (
-	probeTimeout     = time.Second      // for a node to report its info
-	changeTimeout    = 10 * time.Second // for one membership change
-	discoveryTimeout = 10 * time.Second // for finding the cluster that the node's identity names
-	unreachableAfter = 3 * time.Second  // without contact to a member
-	logInterval      = 30 * time.Second // between repeats of a log message
+	probeTimeout     = time.Second      // how long a probed node has to answer
+	changeTimeout    = 10 * time.Second // how long one membership change may take
+	discoveryTimeout = 10 * time.Second // how long a node looks for its cluster before it gives up
+	unreachableAfter = 3 * time.Second  // how long a member may be silent before it is unreachable
+	logInterval      = 30 * time.Second // the minimum time between repeats of a log message
 )
 
 // IdentityStore holds the node's identity. Update must be durable when it returns.

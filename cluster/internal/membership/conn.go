@@ -15,8 +15,9 @@ func (m *Manager) Introduce() transport.Peer {
 	return transport.Peer{Cluster: m.self.cluster(), Node: m.self.id, Address: m.self.address}
 }
 
-// Admit decides whether to accept a connection. RPCs are open to every authenticated peer, because
-// discovery needs them. All other purposes require this node's cluster ID.
+// Admit decides whether to accept a connection. RPCs are open to every authenticated peer, because discovery needs
+// them. For any other purpose the peer must have this node's cluster ID, and accepting the connection pins this node
+// to that cluster (see localNode.pin).
 func (m *Manager) Admit(purpose transport.Purpose, peer transport.Peer) error {
 	switch {
 	case purpose == transport.RPC:

@@ -29,7 +29,8 @@ func (c client) probe(ctx context.Context, address string) (nodeInfo, error) {
 func (c client) discover(ctx context.Context, extra ...string) []probeResult {
 	addresses := slices.Concat(c.self.Join, extra)
 
-	// If this node has moved, its old address is among them, where a duplicate may be running.
+	// Skip only this node's current address. If the configuration lists this node at another one, probe that too,
+	// because a process with the same node ID may still be running there.
 	for _, s := range c.self.servers() {
 		if string(s.Address) != c.self.address {
 			addresses = append(addresses, string(s.Address))
@@ -96,8 +97,9 @@ func (c client) probeOther(ctx context.Context, address string) (nodeInfo, bool)
 	return info, true
 }
 
-// duplicateFound handles another process with this node's ID. This node stops unless its own
-// configuration lists it at its address. Each copy decides alone, so both may stop, or neither.
+// duplicateFound handles another process with this node's ID, which means that a data directory was copied. This node
+// keeps running only if its Raft configuration lists it at its current address. The two processes do not coordinate,
+// so it can happen that both stop, or neither.
 func (c client) duplicateFound(address string) {
 	c.self.logLimited(slog.LevelError, "another process runs on a copy of this node's data directory", "address", address)
 	if !c.self.listedAtOwnAddress() {
@@ -125,7 +127,7 @@ func expandDNS(ctx context.Context, address string) []string {
 // leaderAmong returns the address of the cluster's leader according to the given nodes.
 // It returns "" if they know of no leader other than this node.
 func (c client) leaderAmong(nodes []probeResult, cluster string) string {
-	var hearsay string // used unless the leader itself has answered
+	var reported string // the leader's address according to a follower; used if the leader has not answered
 	for _, node := range nodes {
 		if node.Cluster != cluster {
 			continue
@@ -133,9 +135,9 @@ func (c client) leaderAmong(nodes []probeResult, cluster string) string {
 		if node.Role == RoleLeader {
 			return node.dialed
 		}
-		if hearsay == "" && node.Leader.Node != c.self.id {
-			hearsay = node.Leader.Address
+		if reported == "" && node.Leader.Node != c.self.id {
+			reported = node.Leader.Address
 		}
 	}
-	return hearsay
+	return reported
 }

@@ -13,8 +13,12 @@
 //   - reconciler (reconcile.go) runs from then on. It promotes nodes that have caught up, updates
 //     addresses, and stops a node that was removed.
 //
-// They share localNode (local.go), this node's own state, and call other nodes through client
+// All four parts use localNode (local.go), which is this node's own state, and call other nodes through client
 // (rpc.go, discovery.go).
+//
+// A node is empty until it has stored a Raft term or a log entry. To probe a node is to ask it for its nodeInfo, and
+// to poll is to probe all members. The founder is the node that writes a new cluster's first configuration. A
+// reservation is an empty node's promise to join one cluster and no other.
 //
 // Addresses never identify a node. Every data directory has a random node ID, every cluster has a
 // random cluster ID, and both are checked on each Raft connection (conn.go). A node that loses its disk

@@ -14,7 +14,8 @@ var (
 	errNoCommonVersion = errors.New("the members have no entry version in common: replace the binaries that are too old or too new")
 )
 
-// code is an error that callers act on. It keeps its identity across an RPC.
+// code is an error that callers act on. An RPC response carries the code itself, so errors.Is also matches it on the
+// calling node. Other errors cross the network only as text.
 type code string
 
 const (

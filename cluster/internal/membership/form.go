@@ -36,7 +36,7 @@ func (b *bootstrapper) form(ctx context.Context, nodes []probeResult) error {
 		return nil // another node is the founder
 	}
 
-	err = b.found(ctx, voters)
+	err = b.foundCluster(ctx, voters)
 	b.self.logIfError(slog.LevelInfo, "bootstrap failed; retrying", err)
 	return err
 }
@@ -59,8 +59,9 @@ func (b *bootstrapper) emptyNodes(nodes []probeResult) ([]nodeInfo, error) {
 			continue
 		}
 
-		// The node is reserved. Wait until its reservation expires or leads to a cluster to join. A pinned
-		// reservation never expires, so go on without that node.
+		// The node is reserved for another attempt to form a cluster. Wait until that attempt either fails, which
+		// frees the node, or creates a cluster that this node can join. A pinned reservation never expires, so do not
+		// wait for a pinned node, and leave it out.
 		if !node.Pinned {
 			return nil, fmt.Errorf("the node at %s is reserved for a cluster that is forming", node.Address)
 		}
@@ -84,9 +85,9 @@ func checkDistinct(nodes []nodeInfo) error {
 	return nil
 }
 
-// found makes one attempt to create a cluster of voters, the first of which is this node. It works like a
+// foundCluster makes one attempt to create a cluster of voters, the first of which is this node. It works like a
 // two-phase commit: reserve every voter for a new cluster ID, then write the first configuration.
-func (b *bootstrapper) found(ctx context.Context, voters []nodeInfo) error {
+func (b *bootstrapper) foundCluster(ctx context.Context, voters []nodeInfo) error {
 	cluster := storage.NewID()
 	founder := &storage.NodeAddr{Node: b.self.id, Address: b.self.address}
 	if err := b.self.reserve(cluster, founder); err != nil {
@@ -101,7 +102,8 @@ func (b *bootstrapper) found(ctx context.Context, voters []nodeInfo) error {
 
 	for _, node := range voters[1:] {
 		if err := b.client.reserve(ctx, node, members); err != nil {
-			// The nodes that are reserved already will see this release, and follow it.
+			// Release only this node. The others notice that the founder has given up, and then release their own
+			// reservations (see reservationWatch).
 			b.self.release(cluster)
 			return err
 		}
@@ -115,7 +117,8 @@ func (b *bootstrapper) found(ctx context.Context, voters []nodeInfo) error {
 		})
 	}
 	if err := b.self.raft.BootstrapCluster(config).Error(); err != nil {
-		// The first entry may be on disk, so the reservation must stay. The next start finds out.
+		// The configuration may have reached the disk despite the error, so it is not safe to release the
+		// reservation. Stop instead. After a restart, the node sees whether it has Raft state.
 		b.self.stop(fmt.Errorf("bootstrap raft: %w", err))
 		return nil
 	}

@@ -88,8 +88,9 @@ func inconclusive(err error) bool {
 		errors.Is(err, syscall.EPIPE)
 }
 
-// sweep drops former members and ends the outages that the member list shows to be over. A follower
-// sends no Raft RPCs, so it would not notice the recovery otherwise.
+// sweep forgets former members, and ends the outage of each member that the member list has heard from since. This
+// matters after the node has lost its leadership: a follower sends no Raft RPCs, so observe would never see the
+// member recover.
 func (h *peerHealth) sweep() {
 	var recovered []record
 	h.mu.Lock()

@@ -52,8 +52,9 @@ func (c *changer) add(ctx context.Context, address string) (string, error) {
 	})
 }
 
-// checkJoiner probes a node, follows the address that it advertises, and looks for conflicts with members. If
-// id is set, the node must have that ID. The lock is not held, so a slow node delays no other change.
+// checkJoiner probes the node at address, and checks that it does not conflict with a member. If the node advertises
+// another address, checkJoiner repeats the checks there. If id is set, the node must have that ID. It runs without
+// the lock, so that a slow node delays no other change.
 func (c *changer) checkJoiner(ctx context.Context, id, address string) (joiner, error) {
 	info, err := c.client.probe(ctx, address)
 	if ctx.Err() != nil {
@@ -88,8 +89,9 @@ func (c *changer) checkJoiner(ctx context.Context, id, address string) (joiner, 
 	return joiner{nodeInfo: info, listed: listed}, nil
 }
 
-// replaceable returns the members that have a new node's address or unique label, and the poll that
-// showed them to be dead. It fails if one of them is alive.
+// replaceable returns the members that a new node would replace, because they have its address or its unique label.
+// It polls the members and fails if one of those is alive. live is the result of that poll, or nil if there is
+// nothing to replace.
 func (c *changer) replaceable(ctx context.Context, node nodeInfo) (ids []string, live map[string]nodeInfo, err error) {
 	for _, s := range c.self.servers() {
 		id := string(s.ID)
@@ -159,7 +161,8 @@ func (c *changer) addOrUpdate(ctx context.Context, j joiner) error {
 		c.self.Logger.Info("node replaced", "node", id, "replaced_by", j.ID)
 	}
 
-	// Record the node first, so that its versions are known from the moment that it is a member.
+	// Put the node into the member list before Raft adds it. Otherwise EntryVersion would briefly see a member whose
+	// versions are unknown.
 	c.list.update(j.nodeInfo, time.Now())
 	if err := c.putServer(ctx, j.ID, j.Address); err != nil {
 		return fmt.Errorf("add node %s: %w", j.ID, err)

@@ -24,9 +24,10 @@ type localNode struct {
 	started atomic.Bool
 
 	draining   atomic.Bool           // HandOver was called
-	stopReason atomic.Pointer[error] // the first argument of stop
+	stopReason atomic.Pointer[error] // the reason given in the first call of stop
 
-	pinMu  sync.Mutex  // orders pin and release
+	// A node is pinned once it has accepted a connection from its cluster; see pin.
+	pinMu  sync.Mutex  // serializes pin and release
 	pinned atomic.Bool // Invariant: once it is set, the cluster ID does not change.
 }
 
@@ -93,7 +94,8 @@ func (n *localNode) hasState() bool {
 	return n.raft.LastIndex() > 0 || n.raft.CurrentTerm() > 0
 }
 
-// leading is Config.IsLeader, which may lag behind when Raft steps down, checked against Raft.
+// leading reports whether this node is the leader and has applied all entries of earlier terms. It also asks Raft,
+// because Config.IsLeader may still be true for a moment after Raft has stepped down.
 func (n *localNode) leading() bool { return n.IsLeader() && n.raft.State() == raft.Leader }
 
 // leader returns the leader as Raft knows it, or empty strings.
@@ -144,7 +146,8 @@ func (n *localNode) voters() []string {
 	return ids
 }
 
-// stop records why the node must stop serving. Before Raft starts, Manager.Preflight reports the reason.
+// stop records why the node must stop serving, and calls Config.Stop the first time. If Raft has not started yet, it
+// only records the reason, and Manager.Preflight returns it.
 func (n *localNode) stop(reason error) {
 	if codeOf(reason) == errRemoved {
 		reason = storage.ErrRemoved

@@ -51,10 +51,11 @@ func New(cfg Config) *Manager {
 	return m
 }
 
-// Preflight returns an error if this node is the only voter and its join addresses lead to another
-// cluster or to a copy of itself. Such a node would elect itself and grant permits at once. Any other
-// member needs votes first, so its checks can run in the background. Preflight writes nothing,
-// ignores addresses that do not answer, and takes at most a second.
+// Preflight returns an error if this node is the only voter, and its join addresses lead to another cluster or to a
+// process with this node's ID. The check must precede the start of Raft, because an only voter elects itself and
+// grants permits at once. Any other member needs votes first, so it can run the same checks in the background.
+//
+// Preflight writes nothing, ignores addresses that do not answer, and takes at most a second.
 func (m *Manager) Preflight() error {
 	onlyVoter := slices.Equal(m.self.voters(), []string{m.self.id})
 	if !m.self.HasState || !onlyVoter {
@@ -98,7 +99,8 @@ func (m *Manager) Close() {
 func (m *Manager) reconcileLoop() {
 	r := &reconciler{self: m.self, client: m.client, list: m.list, changer: m.changer, started: time.Now()}
 
-	// Only a node that is not at its configured address can be a copy. Discovery stops it if it finds the original.
+	// A member that is not at its configured address has either moved, or runs on a copy of another node's data
+	// directory. Look for the original before allowing Raft connections. If discover finds it, it stops this node.
 	if m.self.hasState() && !m.self.listedAtOwnAddress() {
 		m.client.discover(m.ctx)
 	}
@@ -128,7 +130,7 @@ func (m *Manager) refreshLoop(file *memberFile) {
 
 		pause := m.self.interval()
 		if !m.list.synced.Load() {
-			pause = m.self.retryInterval() // readiness is waiting for the list
+			pause = m.self.retryInterval() // the node is not ready until it has the list
 		}
 		sleepJittered(m.ctx, pause)
 	}

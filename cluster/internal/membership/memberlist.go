@@ -27,8 +27,9 @@ type record struct {
 	moved   move // zero unless the member was found at another address than the configured one
 }
 
-// move overrides the address at which the configuration lists a member. Changing the configuration takes a
-// leader, so without it a cluster whose addresses have all changed could never elect one.
+// move records that a member was found at another address than the one in the Raft configuration. Connections then go
+// to the new address. Only a leader can correct the configuration, so without moves, a cluster whose addresses have
+// all changed could never elect one.
 type move struct {
 	from string // the configured address; the move no longer applies once that changes
 	to   string
@@ -55,8 +56,8 @@ func (l *memberList) get(id string) record {
 	return l.records[id]
 }
 
-// update stores info that was current at the given time, unless the list has newer info. Bare metadata
-// only fills a gap.
+// update stores info that was current at the given time, unless the list has newer info. Info that does not come from
+// a running node, such as the metadata from members.json, is stored only if the member is unknown so far.
 func (l *memberList) update(info nodeInfo, at time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -73,8 +74,9 @@ func (l *memberList) update(info nodeInfo, at time.Time) {
 	l.records[info.ID] = r
 }
 
-// seed stores the metadata of the nodes that are about to form a cluster, in place of what an earlier attempt left.
-// Any of them can become the first leader, which must know the versions of all to choose that of its first entry.
+// seed stores the metadata of the nodes that are about to form a cluster. It overwrites any records of them from an
+// earlier attempt. Any of these nodes can become the first leader, and must then know which entry versions the others
+// support before it writes its first entry.
 func (l *memberList) seed(members []metadata) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,8 +118,8 @@ func (l *memberList) address(id, configured string) string {
 	return configured
 }
 
-// prune aligns the records with the configuration. It keeps recent records of non-members, because the
-// info of a new member arrives before the configuration change does.
+// prune deletes the records of former members, and creates a record for each member that has none. It keeps a recent
+// record of a non-member, because the info of a new member arrives before the configuration change does.
 func (l *memberList) prune() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -175,7 +177,8 @@ func (l *memberList) refresh(ctx context.Context) {
 		err = l.copyFromLeader(ctx)
 	}
 
-	// A new node hears from the leader before it receives the configuration.
+	// A new node can reach the leader before it has received the configuration. It does not know who the members are
+	// until then, so its list does not count as synced.
 	if err == nil && l.self.isMember(l.self.id) {
 		l.synced.Store(true)
 	}

@@ -33,9 +33,9 @@ func sameLabel(a, b metadata) bool { return a.UniqueLabel && b.UniqueLabel && a.
 // nodeInfo is what a node reports about itself when it is probed.
 type nodeInfo struct {
 	metadata
-	Process  string `json:"process"`   // random for each start; exposes a copied data directory
-	Cluster  string `json:"cluster"`   // only a reservation unless HasState is set
-	HasState bool   `json:"has_state"` // has stored a term or an entry
+	Process  string `json:"process"`   // random for each start; tells two processes with one ID apart
+	Cluster  string `json:"cluster"`   // its cluster ID; only a reservation unless HasState is set
+	HasState bool   `json:"has_state"` // it has stored a term or an entry
 
 	Expect      int      `json:"expect"`                 // its BootstrapExpect
 	Pinned      bool     `json:"pinned,omitempty"`       // its reservation cannot expire; see localNode.pin
@@ -44,7 +44,7 @@ type nodeInfo struct {
 
 	Role     string           `json:"role"`               // its Raft role, or roleStarting
 	Leader   storage.NodeAddr `json:"leader"`             // zero if it knows of none
-	Draining bool             `json:"draining,omitempty"` // about to stop
+	Draining bool             `json:"draining,omitempty"` // it is about to stop, and must not become the leader
 	Applied  uint64           `json:"applied"`            // index of the last applied entry
 	Checksum Checksum         `json:"checksum,omitzero"`
 }

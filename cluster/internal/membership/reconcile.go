@@ -10,7 +10,8 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// rejoinTimeout lets the leader probe a member's new and old address and commit the change.
+// rejoinTimeout limits a member's join request. It gives the leader time to probe the member's new and old address,
+// and to commit the change.
 const rejoinTimeout = 3 * probeTimeout
 
 // reconciler keeps the Raft configuration consistent with the nodes that are actually running. It runs
@@ -54,7 +55,8 @@ func (r *reconciler) lead(ctx context.Context) error {
 		err := r.changer.locked(ctx, func() error {
 			return r.changer.updateAddress(ctx, r.self.id, r.self.address)
 		})
-		// Go on after a failure, which lasts for as long as a dead member is listed at that address.
+		// Do not return the error. The update keeps failing for as long as a dead member is listed at this node's new
+		// address, and that must not hold up the promotions below.
 		if ctx.Err() == nil {
 			r.self.logIfError(slog.LevelWarn, "cannot update this node's address; retrying", err)
 		}
@@ -132,7 +134,8 @@ func (r *reconciler) rejoin(ctx context.Context) {
 
 	leader := r.list.findLeader(ctx)
 	if leader == "" {
-		// A node with a term and no entries can never become leader, and can join no other cluster.
+		// This node has stored a term, which ties it to its cluster, but has no log, so it cannot become the leader.
+		// If the founder is gone for good, the node is stuck, and only the operator can free it.
 		if r.self.raft.LastIndex() == 0 && time.Since(r.started) > discoveryTimeout {
 			r.self.logLimited(slog.LevelError,
 				"this node has voted but never received the log: if the node that formed the cluster is lost, empty the data directory",

@@ -19,7 +19,8 @@ func (c *changer) remove(ctx context.Context, name string) (string, error) {
 	}
 
 	if id == "" {
-		// The member may be missing because of a removal that is not committed yet. Taking the lock waits for it.
+		// Raft's configuration already reflects a removal that is not committed yet. Take the lock, which waits for
+		// that change to complete, before reporting that there is no such member.
 		return "", c.locked(ctx, func() error { return nil })
 	}
 

@@ -84,9 +84,9 @@ func (n *localNode) release(cluster string) {
 	n.logIfError(slog.LevelError, "cannot release reservation", err)
 }
 
-// pin checks that cluster is this node's cluster and prevents release until the process exits. Once a
-// Raft connection is accepted, a message can arrive at any time, and it must not arrive after the node
-// has moved on to another cluster.
+// pin checks that cluster is this node's cluster, and prevents the release of the reservation until the process
+// exits. Admit calls it before it accepts a connection. A Raft message can arrive on that connection at any later
+// time. If the node had meanwhile joined another cluster, the message could corrupt that cluster's log.
 func (n *localNode) pin(cluster string) error {
 	n.pinMu.Lock()
 	defer n.pinMu.Unlock()
@@ -105,8 +105,8 @@ func (n *localNode) pin(cluster string) error {
 
 // reservationWatch frees a node that is reserved for a cluster that will never form.
 type reservationWatch struct {
-	cluster  string    // the reservation in the previous round, or ""
-	lastSign time.Time // when a round last found a sign of that cluster
+	cluster   string    // the reservation in the previous round, or ""
+	lastAlive time.Time // when a round last found a sign of that cluster
 }
 
 // expire takes the nodes that a round has found. It releases the reservation if its founder has abandoned the
@@ -114,9 +114,10 @@ type reservationWatch struct {
 func (w *reservationWatch) expire(self *localNode, nodes []probeResult) {
 	id := self.Identity.Get()
 	if id.Cluster != w.cluster {
-		// A new reservation may be younger than the probes, so judge it in the next round.
+		// The reservation has changed since the last round. The probes may have been answered before it was made, so
+		// they say nothing about it. Wait for the next round.
 		w.cluster = id.Cluster
-		w.lastSign = time.Now()
+		w.lastAlive = time.Now()
 		return
 	}
 	if id.Cluster == "" {
@@ -133,17 +134,19 @@ func (w *reservationWatch) expire(self *localNode, nodes []probeResult) {
 		return node.Cluster == id.Cluster && (node.HasState || node.ID == founder.Node)
 	})
 	if alive {
-		w.lastSign = time.Now()
+		w.lastAlive = time.Now()
 		return
 	}
 
-	// So a founder that answers has given up, and another node at its address means that it has lost its disk.
+	// The attempt shows no sign of life. If the founder has answered nevertheless, it has given up. If another node
+	// has answered at the founder's address, the founder has lost its disk.
 	founderMovedOn := slices.ContainsFunc(nodes, func(node probeResult) bool {
 		return node.ID == founder.Node || node.dialed == founder.Address || node.Address == founder.Address
 	})
-	// An attempt of this node starts and ends within one round, unless the node restarts.
+	// If this node is the founder, the reservation is left over from before a restart. An attempt of the running
+	// process would have ended within the round in which it started.
 	ownAttempt := founder.Node == self.id
-	if founderMovedOn || ownAttempt || time.Since(w.lastSign) > discoveryTimeout {
+	if founderMovedOn || ownAttempt || time.Since(w.lastAlive) > discoveryTimeout {
 		self.release(id.Cluster)
 	}
 }

@@ -42,7 +42,8 @@ type response struct {
 	Members []memberReport `json:"members,omitempty"`
 }
 
-// memberReport is an entry of the leader's member list. It carries an age because clocks differ.
+// memberReport is an entry of the leader's member list. Age is the time since the leader last heard from the member.
+// A timestamp would not do, because the nodes' clocks differ.
 type memberReport struct {
 	Info nodeInfo      `json:"info"`
 	Age  time.Duration `json:"age"`

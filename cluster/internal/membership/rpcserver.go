@@ -41,7 +41,7 @@ func (m *Manager) handle(ctx context.Context, from transport.Peer, req request) 
 		return response{Info: m.handleInfo(from)}, nil
 	}
 
-	// Everything else waits until Raft runs, because a restore may still change the identity.
+	// All other requests wait until Raft runs. Before that, a restore or a recovery may still change the cluster ID.
 	for !m.self.started.Load() {
 		sleepJittered(ctx, m.self.retryInterval())
 		if ctx.Err() != nil {
@@ -63,7 +63,7 @@ func (m *Manager) handleInfo(from transport.Peer) nodeInfo {
 	info := m.self.info()
 	info.ListsCaller = m.self.isMember(from.Node)
 	if !info.HasState && from.Node != m.self.id {
-		info.Peers = m.bootstrapper.probed(from)
+		info.Peers = m.bootstrapper.recordCaller(from)
 	}
 	return info
 }
@@ -72,7 +72,9 @@ func (m *Manager) handleInfo(from transport.Peer) nodeInfo {
 func (m *Manager) handleAsLeader(ctx context.Context, from transport.Peer, req request) (resp response, err error) {
 	switch req.Op {
 	case opMembers:
-		if !m.list.synced.Load() { // the caller would report itself ready with an incomplete list
+		// Until the leader has polled the members, its list is incomplete. A follower that copied the list now would
+		// report itself ready too early.
+		if !m.list.synced.Load() {
 			return resp, errNoLeader
 		}
 		resp.Members = m.list.report()

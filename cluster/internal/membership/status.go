@@ -65,10 +65,12 @@ func (m *Manager) Leader() (id, address string) {
 	return id, m.list.address(id, address)
 }
 
-// EntryVersion returns the newest entry version that all members support, so a rolling upgrade takes
-// effect with its last node. While a member's versions are unknown, it returns the oldest version that the
-// others support. The result can therefore decrease, but it is always within Config.Versions.
-// EntryVersion does no I/O and can be called for every entry.
+// EntryVersion returns the newest version of the log entry format that all members support. In a rolling upgrade, the
+// cluster thus switches to a new version when its last node is upgraded.
+//
+// While the versions of some member are unknown, EntryVersion returns the oldest version that all known members
+// support. The result can therefore decrease, but it is always within Config.Versions. EntryVersion does no I/O and
+// can be called for every entry.
 func (m *Manager) EntryVersion() int {
 	own := m.self.Versions
 	if own.Oldest == own.Newest {
