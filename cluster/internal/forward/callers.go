@@ -9,15 +9,17 @@ import (
 // callersSize is the size of encoded Callers.
 const callersSize = 8
 
-// Callers counts the client connections that have requests in a batch. The commit delay needs it, so a follower
-// sends it along with the batch. It is not part of the log.
+// Callers counts the client connections that have requests in a batch. The leader uses the counts to decide how long
+// its next entry waits for more requests (commitDelay in package cluster). A follower sends them along with the
+// batch, but they are not part of the log.
 type Callers struct {
-	Connections int // that have requests in the batch
-	Blocking    int // how many of them end with an Acquire that blocks the connection if it is queued
+	Connections int // connections that have requests in the batch
+	Blocking    int // those whose last request is an Acquire that blocks the connection while it is queued
 }
 
-// Senders returns how many of the connections can send again once they have their replies. It errs on the low
-// side if the batch has both blocking and asynchronous waits.
+// Senders returns how many of the connections can send again once they have their replies. That is all of them,
+// except those whose blocking Acquire was queued. The result does not say which connection a queued request came
+// from, so Senders may count too few if the batch has both blocking and asynchronous Acquires.
 func (c Callers) Senders(result fsm.BatchResult) int {
 	if c.Blocking == 0 {
 		return c.Connections

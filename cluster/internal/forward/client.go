@@ -58,7 +58,7 @@ type Client struct {
 	cfg       ClientConfig
 	wake      chan struct{} // capacity 1
 	connected atomic.Bool   // a stream has completed its handshake
-	leaving   atomic.Bool   // Leave was called, which each new stream repeats
+	leaving   atomic.Bool   // Leave was called, so every stream, present or future, sends a frameLeave
 }
 
 // NewClient returns a client that does nothing until Run.
@@ -70,7 +70,8 @@ func (c *Client) Connected() bool { return c.connected.Load() }
 // Wake makes the client call Batches.Take. It does not block.
 func (c *Client) Wake() { signal(c.wake) }
 
-// Leave asks the leader to disconnect this process, because it shuts down. Batches are still forwarded.
+// Leave tells the leader that this process is shutting down, so that the leader disconnects it in the state machine.
+// The stream stays open, and batches are still forwarded.
 func (c *Client) Leave() {
 	c.leaving.Store(true)
 	c.Wake()
@@ -206,7 +207,7 @@ func (c *Client) receive(s *stream) error {
 		if err := c.deliver(kind, body); err != nil {
 			return err
 		}
-		buffer = body // the decoded results do not refer to it
+		buffer = body // safe to reuse, because the decoded results do not point into it
 	}
 }
 

@@ -14,6 +14,7 @@
 // Nothing here has to be exactly-once. When a stream breaks or the leader changes, the follower resends
 // all outstanding batches in order, and the state machine skips duplicates (fsm.Session).
 //
-// The stream is also the leader's failure detector. After a second of silence it declares the
-// follower's process lost, and the waiters of that process keep their positions only for a grace period.
+// The stream is also the leader's failure detector. A process is one run of a node, from its start to its exit. After
+// a second of silence, the leader declares the follower's process lost, and writes that to the log. The requests that
+// wait for a permit through that process then keep their queue positions only for a grace period.
 package forward

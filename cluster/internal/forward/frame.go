@@ -33,7 +33,8 @@ const (
 	repliesHeader = 8 + 4
 	// maxFrame is the longest frame that is accepted. Memory is allocated as the bytes arrive.
 	maxFrame = 64 << 20
-	// maxReplies is the longest frame of replies that is sent. The follower finds longer ones in its log.
+	// maxReplies is the longest frame of replies that the leader sends. It drops a longer one, and the follower
+	// computes those replies itself when it applies the entry.
 	maxReplies = 8 << 20
 	// chunkBytes is how much of a frame is read or written before the deadline is renewed.
 	chunkBytes = 64 << 10
@@ -82,7 +83,8 @@ func readFrame(r *bufio.Reader, buffer []byte, progress func()) (frameKind, []by
 		kind := frameKind(head[frameLength])
 		bodySize := int(length) - 1 // the length includes the kind
 
-		// Read in chunks, so that a wrong length allocates nothing and a long frame does not time out.
+		// Read in chunks. A corrupt length then cannot cause a huge allocation, and progress can extend the deadline
+		// while a long frame arrives.
 		body := buffer[:0]
 		for len(body) < bodySize {
 			progress()

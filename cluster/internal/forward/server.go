@@ -15,9 +15,11 @@ import (
 
 const (
 	// lostAfter is the number of ping intervals after which a silent follower is lost. The server counts ticks
-	// and not time, so that a leader that was paused does not blame its followers.
+	// instead of measuring time. Otherwise a leader whose own process was paused would wake up and declare all
+	// followers lost.
 	lostAfter = 10
-	// A follower learns of a new leader before the leader has called Begin. Its stream waits up to this long.
+	// A follower can learn of a new leader and connect before that leader has called Begin. The handshake waits up to
+	// beginTimeout for the call, and checks every beginPoll.
 	beginTimeout = time.Second
 	beginPoll    = 5 * time.Millisecond
 )
@@ -93,8 +95,8 @@ func (f *follower) drop() {
 // NewServer returns a server that accepts no followers until Begin.
 func NewServer(cfg ServerConfig) *Server { return &Server{cfg: cfg} }
 
-// Begin starts accepting followers for a term. A process that has a session and does not connect within a
-// second is lost. The caller must have ended the previous leadership.
+// Begin starts accepting followers for a term. sessions are those of the state machine. Each of their processes must
+// connect within a second, or it is declared lost. The caller must have called End for the previous term.
 func (s *Server) Begin(term uint64, sessions []fsm.Session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -185,7 +187,8 @@ func (s *Server) Applied(results []fsm.BatchResult) (senders int) {
 	return senders
 }
 
-// applied is Server.Applied for one batch. It also forgets older batches, which were skipped as duplicates.
+// applied is Server.Applied for one batch. It also forgets the batches that were proposed before this one. They have
+// no result because the state machine has skipped them, for example as duplicates.
 func (f *follower) applied(result fsm.BatchResult) (senders int) {
 	i := slices.IndexFunc(f.proposed, func(b batch) bool { return b.header.First == result.First })
 	if i < 0 {
@@ -272,8 +275,11 @@ func (s *Server) Serve(conn net.Conn, node string) {
 	s.cfg.Logger.Debug("stream from a follower ended", "node", node, "error", err)
 }
 
-// handshake sends the term and registers the follower. The leader speaks first, so that a process that died
-// while it waited for a leader cannot replace the session of its successor.
+// handshake sends the term, waits for the follower's answer, and registers the follower.
+//
+// The leader speaks first to make sure that the follower is still alive. A connection can wait in awaitTerm while its
+// process dies and the node restarts. If the follower spoke first, the dead process could still be registered, and
+// would replace the session of the new one.
 func (s *Server) handshake(st *stream, node string) (*follower, error) {
 	if !s.cfg.IsMember(node) {
 		return nil, errNotMember

@@ -33,7 +33,7 @@ type stream struct {
 	unsent []byte // queued frames
 
 	writeMu sync.Mutex // held while writing; taken before mu
-	spare   []byte     // the next buffer for unsent
+	spare   []byte     // an empty buffer that replaces unsent during a write
 }
 
 func newStream(conn net.Conn) *stream {
@@ -55,7 +55,7 @@ func (s *stream) queue(kind frameKind, appendBody func(dst []byte) []byte) {
 	withFrame := appendFrame(s.unsent, kind, appendBody)
 	frameSize := len(withFrame) - len(s.unsent)
 	if kind == frameReplies && frameSize > maxReplies {
-		return // the follower finds these replies in its log
+		return // the follower computes these replies when it applies the entry
 	}
 
 	s.unsent = withFrame
