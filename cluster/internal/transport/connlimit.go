@@ -11,7 +11,8 @@ import (
 	"sync"
 )
 
-// knownAllowance is how many handshakes of a known source do not count against it in an eviction.
+// knownAllowance is how many handshakes are not counted for a source from which a peer has authenticated before. It
+// makes an eviction hit strangers before it hits members.
 const knownAllowance = 16
 
 var errFull = errors.New("too many connections between peers")
@@ -32,12 +33,12 @@ func (c *conn) Close() error {
 
 // connTable tracks open connections and limits their number. It is safe for concurrent use.
 //
-// Handshakes are unauthenticated. If a full table rejected new ones, idle connections could lock out the
-// members and so prevent an election. Instead, a new handshake evicts the oldest one of the source that has
-// the most. If a peer has authenticated from a source, its first knownAllowance handshakes do not count.
+// Anyone can open a connection and leave its handshake unfinished. If the table rejected new handshakes when it is
+// full, such connections could lock out the members and so prevent an election. Instead, a new handshake evicts an
+// old one: the oldest from the source address that has the most handshakes in progress. See also knownAllowance.
 type connTable struct {
-	maxConns      int // limits established and known
-	maxHandshakes int // limits handshakes
+	maxConns      int // maximum size of established, and of known
+	maxHandshakes int // maximum size of handshakes
 
 	mu          sync.Mutex
 	closed      bool
@@ -59,7 +60,8 @@ func (t *connTable) wrap(socket net.Conn) *conn {
 	return &conn{Conn: socket, socket: socket, source: source, table: t}
 }
 
-// addHandshake adds an accepted connection. The caller closes the connection that it evicts, if any.
+// addHandshake adds an accepted connection. It returns the connection that was evicted to make room, or nil. The
+// caller must close that connection. If the table is closed, addHandshake returns c itself.
 func (t *connTable) addHandshake(c *conn) (evicted *conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

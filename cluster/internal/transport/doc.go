@@ -1,10 +1,11 @@
 // Package transport connects the nodes of a cluster over one port. Each connection is authenticated and has
 // one Purpose: Raft's RPCs (raft.go), forwarded requests, or a membership call (rpc.go).
 //
-// A connection starts with TLS, unless peers are plain, and then a hello in each direction that names the
-// cluster and the node (handshake.go). The handshake must complete within 5 seconds. Connections are closed
-// without TLS's close_notify, so that a stuck peer cannot delay a shutdown. Protocols on top must therefore
-// frame their messages.
+// A connection starts with a TLS handshake, unless authentication is off. Then each side sends a hello that names its
+// cluster and its node (handshake.go). All this must complete within 5 seconds.
+//
+// Connections are closed without TLS's close_notify, so that a stuck peer cannot delay a shutdown. A reader therefore
+// cannot tell a closed connection from a broken one, and protocols on top must frame their messages.
 //
 // # Authentication
 //

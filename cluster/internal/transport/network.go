@@ -17,7 +17,7 @@ const (
 	DefaultMaxConns = 256
 	// maxHandshakes limits accepted connections that have not authenticated yet.
 	maxHandshakes = 64
-	// handshakeTimeout limits a handshake. A dial gets the same time again for its TCP connect.
+	// handshakeTimeout limits a handshake. Dial applies it twice: to the TCP connect, and then to the handshake.
 	handshakeTimeout = 5 * time.Second
 	// warnInterval is how often a warning about one address is repeated.
 	warnInterval = 10 * time.Second

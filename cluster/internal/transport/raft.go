@@ -29,16 +29,18 @@ type RaftConfig struct {
 	Dial func(ctx context.Context, id, address string) (net.Conn, error)
 	// Observe receives the outcome of each RPC except TimeoutNow and pipelined appends.
 	Observe func(id raft.ServerID, address raft.ServerAddress, err error)
-	// LimitCommit returns the commit index to send to followers in place of Raft's. The parallel log write
-	// uses it to hide entries that the leader has not flushed.
+	// LimitCommit returns the commit index to send to followers in place of Raft's. The leader flushes its log in the
+	// background (see package storage), so Raft can count an entry as committed before it is on the leader's disk.
+	// LimitCommit hides such entries from the followers.
 	LimitCommit func(index uint64) uint64
 	Logger      hclog.Logger
 }
 
 // RaftTransport is raft.NetworkTransport on the connections of a Network.
 //
-// hashicorp/raft dials by address alone. If a member's disk is wiped, a new node answers at that address and
-// would vote under the old member's ID. RaftTransport therefore dials an ID at an address.
+// hashicorp/raft dials by address alone. If a member's disk is wiped, a new node answers at that address and would
+// vote under the old member's ID. RaftTransport therefore passes the expected node ID to RaftConfig.Dial, which
+// rejects any other node.
 type RaftTransport struct {
 	*raft.NetworkTransport
 	cfg    RaftConfig
@@ -187,8 +189,8 @@ type hostAddr string
 func (hostAddr) Network() string  { return "tcp" }
 func (a hostAddr) String() string { return string(a) }
 
-// eofConn reports a closed or reset connection as io.EOF, which Raft does not log as an error.
-// It is also the only read error that errors.Is can still match after Raft's codec.
+// eofConn reports a closed or reset connection as io.EOF, for two reasons. Raft does not log io.EOF as an error. And
+// Raft's codec hides every other read error from errors.Is, so isDisconnect would not recognize it.
 type eofConn struct{ net.Conn }
 
 func (c eofConn) Read(p []byte) (int, error) {

@@ -8,9 +8,9 @@ import (
 
 // pipeline wraps Raft's pipelined AppendEntries to limit the commit index and to avoid a deadlock.
 //
-// Raft stops reading responses after a rejection, but may send once more before it closes the pipeline.
-// hashicorp/raft's pipeline would block that send forever: the follower would get only heartbeats, and the
-// leader could not shut down.
+// After a follower rejects a request, Raft stops reading responses, but may send one more request before it closes
+// the pipeline. In hashicorp/raft's pipeline, that send can block forever behind the unread responses. The follower
+// would then get only heartbeats, and the leader could not shut down. This wrapper keeps reading; see relay.
 type pipeline struct {
 	raft.AppendPipeline
 	limitCommit func(index uint64) uint64
