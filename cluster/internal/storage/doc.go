@@ -6,11 +6,14 @@
 //	wal/         write-ahead log (raft-wal): segments, their list, and one spare segment
 //	snapshots/   the last two snapshots
 //
-// The log is raft-wal because it flushes once per write, where raft-boltdb flushes twice. Raft reaches
-// it through these layers:
+// The lower bound is an index that the log is known to have reached. It shows at the next start whether the log has
+// lost its end (lowerbound.go).
+//
+// The log uses raft-wal, which flushes once per write, where raft-boltdb flushes twice. Raft reaches it through these
+// layers, from top to bottom:
 //
 //	logStore       rejects writes on a full disk, keeps the lower bound valid
-//	boundaryLog    answers for the last entry of a snapshot
+//	boundaryLog    supplies the term of the snapshot's last entry, which the log may lack
 //	raft.LogCache  serves recent entries from memory
 //	parallelLog    lets a leader replicate entries while it flushes them
 //	trackedLog     reports failed and stalled writes

@@ -30,7 +30,8 @@ type Identity struct {
 	Format int `json:"format"`
 	// ID is the Raft server ID. It is random and never changes.
 	ID string `json:"id"`
-	// LogSalt marks the start of each write in the log. It is random and must not be disclosed.
+	// LogSalt is a random value that marks the start of each write in the log; see the type wal. It must stay secret,
+	// so that clients cannot imitate the mark.
 	LogSalt string `json:"log_salt"`
 	// Cluster is the cluster ID. Until the node has Raft state, it is only a reservation. It is empty
 	// for a node that has never had peers.
@@ -45,7 +46,8 @@ type Identity struct {
 	// Recovering is set while Store.Recover runs. If it is interrupted, the directory can only be
 	// opened to repeat it.
 	Recovering bool `json:"recovering,omitempty"`
-	// Restoring is the same for Store.Restore.
+	// Restoring is set until Store.Restore has completed. If it is interrupted before it has written any state, the
+	// directory can only be opened to repeat it.
 	Restoring bool `json:"restoring,omitempty"`
 	// Recovered is set if the last start was with --recover-single.
 	Recovered bool `json:"recovered,omitempty"`

@@ -4,14 +4,16 @@ package storage
 // node must start, or one power cut would stop the whole cluster. Damage loses acknowledged entries, and the
 // node must not start, or it could grant a permit twice or elect a leader that lacks them.
 //
-// After a power cut, any subset of the pages of the last write may be on disk, mixed with remains of
-// earlier failed writes. So valid entries after a broken one prove nothing. But raft-wal starts a write
-// only after it has flushed the previous one, which gives the rule: a complete batch with higher indexes
-// after a broken batch is damage. Deleted entries cannot trigger the rule, because raft-wal seals their
-// segment and continues in a new one.
+// A batch is what one write appends to a segment (walformat.go). After a power cut, any subset of the pages of the
+// last batch may be on disk, mixed with remains of earlier failed writes. So a valid entry after a broken one does
+// not prove damage.
 //
-// Damage that extends to the end of the log leaves no such batch. The lower bound reveals it, unless it
-// affects only entries of the last lowerBoundInterval.
+// A complete later batch does, because raft-wal starts a write only after it has flushed the previous one. The rule
+// is: a broken batch is damage if a complete batch with higher indexes follows it. Entries that Raft has deleted
+// cannot trigger this rule by mistake, because raft-wal seals their segment and continues in a new one.
+//
+// If the damage extends to the end of the log, no complete batch follows it. The lower bound (lowerbound.go) detects
+// that case. It is saved only once per lowerBoundInterval, so it misses damage that affects only newer entries.
 
 import (
 	"bufio"
@@ -72,8 +74,9 @@ func scanLog(dir string, state types.PersistentState, salt []byte) (logScan, err
 	return scan, checkUnlisted(dir, state.NextSegmentID)
 }
 
-// checkUnlisted verifies that segments newer than the segment list are empty, since raft-wal would delete
-// them. bbolt silently reverts the list by one transaction if its latest meta page is corrupt.
+// checkUnlisted returns an error if a segment file has data, but is newer than raft-wal's list of segments. That
+// happens if the list's latest bbolt meta page is corrupt: bbolt then silently falls back to the previous
+// transaction. raft-wal would delete the unlisted segment along with its entries.
 func checkUnlisted(dir string, nextID uint64) error {
 	baseIndexes, err := segment.NewFiler(dir, walfs.New()).List()
 	if err != nil {
@@ -145,8 +148,9 @@ func scanSegment(path string, info types.SegmentInfo, salt []byte) (segmentScan,
 	}
 	s.tornBytes = len(rest)
 
-	// The scan stopped at a torn write, unless something proves that entry s.next was once flushed: a later
-	// batch, or what the segment list says about this segment.
+	// The scan has stopped before entry s.next. That is the normal end of the log or a torn write, unless the entry
+	// was once flushed. Each of these proves that it was: the segment list says that the segment is sealed,
+	// compaction has moved the start of the log up to the entry or past it, or a later batch is complete.
 	listedAsSealed := !info.SealTime.IsZero()
 	compactedPastScan := info.MinIndex > info.BaseIndex && info.MinIndex >= s.next
 	if listedAsSealed || compactedPastScan || hasBatchAfter(rest, s.next, salt) {

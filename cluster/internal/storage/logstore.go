@@ -32,7 +32,8 @@ func (l *logStore) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.
 func (l *logStore) StoreLogs(entries []*raft.Log) error {
 	err := l.append(entries)
 
-	// The first append after a truncation completes the replacement of the log's end.
+	// A follower replaces conflicting entries in two steps: DeleteRange, and then StoreLogs. A failure of either step
+	// is fatal; see fatalOnError.
 	afterTruncation := l.truncated.Swap(false)
 	if afterTruncation {
 		return l.fatalOnError(err)
@@ -60,8 +61,9 @@ func (l *logStore) DeleteRange(from, to uint64) error {
 	return l.fatalOnError(l.truncate(from, to))
 }
 
-// truncate deletes the end of the log. When Raft installs a snapshot, it deletes the whole log, even applied
-// entries that are newer than the snapshot. The lower bound has to move down first.
+// truncate deletes the end of the log. When Raft installs a snapshot, it deletes the whole log, even applied entries
+// that are newer than the snapshot. In that case truncate first moves the lower bound down to the snapshot. Otherwise
+// the next start would take the missing entries for damage.
 func (l *logStore) truncate(from, to uint64) error {
 	if from <= l.bound.index.Load() {
 		snapshot, err := latestSnapshot(l.snapshots)

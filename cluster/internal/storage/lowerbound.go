@@ -13,9 +13,11 @@ const (
 	lowerBoundRetryInterval = time.Second
 )
 
-// lowerBound records in the stable store an index that the log or a snapshot is known to reach. It
-// reveals a log that has lost its end. The index must be flushed on this node, and it must be committed,
-// because followers legitimately delete uncommitted entries.
+// lowerBound records in the stable store an index that the log or a snapshot is known to reach. If both end before
+// that index at the next start, the node has lost data.
+//
+// Only an entry that is flushed on this node and committed may become the bound. An uncommitted entry would cause a
+// false alarm, because a follower may have to delete it.
 type lowerBound struct {
 	write func(index uint64) error // stores the bound durably
 	index atomic.Uint64            // the bound in memory, which may be ahead of the one on disk

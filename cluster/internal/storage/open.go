@@ -234,7 +234,8 @@ func (s *Store) cleanUp(scan logScan, snapshot raft.SnapshotMeta) error {
 		return err
 	}
 
-	// A killed process may have left directory entries in the page cache.
+	// If the previous process was killed, its last changes to these directories may be only in the page cache. Flush
+	// them before this process relies on them.
 	if err := syncDir(filepath.Join(s.dir, walDir)); err != nil {
 		return err
 	}
@@ -242,7 +243,8 @@ func (s *Store) cleanUp(scan logScan, snapshot raft.SnapshotMeta) error {
 }
 
 // undoInterruptedBootstrap resets the term of a directory that has neither entries nor a snapshot. Bootstrap and
-// Restore write term 1 first. That is safe to undo, because elections start at term 2.
+// Restore write term 1 before anything else. After a crash at that point, the term alone would make the directory
+// look as if it had state. Resetting term 1 cannot lose a vote, because the first election has term 2.
 func (s *Store) undoInterruptedBootstrap() error {
 	term, err := getUint64(s.Stable, termKey)
 	if err != nil {

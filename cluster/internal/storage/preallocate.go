@@ -20,9 +20,11 @@ const (
 // limit and for the index that seals the segment.
 func allocatedSize(limit uint32) int64 { return int64(limit + limit/8) }
 
-// segmentFS is raft-wal's file system. It keeps one preallocated spare segment, like etcd's file
-// pipeline. If raft-wal fails to seal a segment or to create the next one, it rejects all writes even
-// after space has been freed. So the space is reserved before raft-wal sees a write.
+// segmentFS is raft-wal's file system. It keeps one preallocated spare segment, like etcd's file pipeline.
+//
+// raft-wal must never run into a full disk: once it fails to seal a segment or to create the next one, it rejects all
+// writes, even after space has been freed. So logStore calls reserve before each write, and rejects the write itself
+// if the spare cannot be allocated.
 type segmentFS struct {
 	walfs.FS
 	dir          string

@@ -52,7 +52,7 @@ func (s *Store) Restore(backup io.Reader, trans raft.Transport) error {
 	const (
 		term               = 1
 		configurationIndex = 1
-		snapshotIndex      = 2 // boundaryLog cannot answer for index 1
+		snapshotIndex      = 2 // not 1, which boundaryLog.GetLog excludes
 	)
 	err := s.Identity.set(func(id *Identity) {
 		id.Cluster = ""

@@ -12,10 +12,11 @@ const (
 	largeWrite = 16 << 10
 )
 
-// segmentFile is the segment that receives writes. It writes zeros ahead of the log, like PostgreSQL's
-// wal_init_zero. The first write to an allocated block changes file system metadata, which the flush has
-// to include; zeroing pays that cost once for many entries. With fdatasync, this takes a small flush
-// from 0.20 to 0.12 ms on ext4 without a journal, and saves more than half with one.
+// segmentFile is the segment that receives writes. It writes zeros ahead of the log, like PostgreSQL's wal_init_zero.
+//
+// The first write to a preallocated block changes file system metadata, which makes the next flush slower. Zeroing
+// many blocks at once pays that cost once for many entries. With fdatasync on ext4, a small flush then takes 0.12
+// instead of 0.20 ms without a journal, and less than half the time with one.
 type segmentFile struct {
 	*os.File
 	zeros  []byte // zeroAheadBytes of them

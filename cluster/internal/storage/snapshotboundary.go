@@ -9,17 +9,20 @@ import (
 
 // boundaryLog is a raft.LogStore that also knows the last entry of the snapshot that precedes the log.
 //
-// The AppendEntries consistency check needs that entry's term (Raft thesis 5.1), but once the log has
-// entries, hashicorp/raft looks for it only there. If the leader resends the first entries after an
-// installed snapshot, the follower would reject them and receive the snapshot again, endlessly.
+// The AppendEntries consistency check needs that entry's term (Raft thesis 5.1). But once the log has entries,
+// hashicorp/raft looks for the term only in the log, and not in the snapshot. If the leader resent the first entries
+// after an installed snapshot, the follower would reject them and receive the snapshot again, endlessly.
 type boundaryLog struct {
 	raft.LogStore
 	snapshots raft.SnapshotStore
 }
 
-// GetLog implements raft.LogStore. The boundary entry has only an index and a term, so it must never be
-// replicated. A leader first reads the preceding entry, fails, and sends the snapshot instead. Entry 1
-// has no predecessor and is therefore excluded.
+// GetLog implements raft.LogStore. For the last entry of the snapshot, it returns a placeholder that has only an
+// index and a term.
+//
+// The placeholder must never be replicated, and it is not: before a leader sends an entry, it reads the preceding one
+// for its term. That read fails here, so the leader sends the snapshot instead. Raft skips that read for entry 1, so
+// GetLog never returns a placeholder for entry 1.
 func (l boundaryLog) GetLog(index uint64, entry *raft.Log) error {
 	err := l.LogStore.GetLog(index, entry)
 	if !errors.Is(err, raft.ErrLogNotFound) {

@@ -23,7 +23,8 @@ var errLocked = errors.New("in use by another process")
 func openStable(dir string) (*raftboltdb.BoltStore, error) {
 	db, err := raftboltdb.New(raftboltdb.Options{
 		Path: filepath.Join(dir, stableFile),
-		// No NoFreelistSync: bbolt would rebuild the list in a goroutine, where a corrupt page kills the process.
+		// Leave NoFreelistSync off. With it, bbolt rebuilds its free list in a separate goroutine, where Open could
+		// not recover from the panic that a corrupt page causes.
 		BoltOptions: &bbolt.Options{Timeout: lockTimeout},
 	})
 	if errors.Is(err, bbolt.ErrTimeout) { //nolint:staticcheck // the value that bbolt.Open returns

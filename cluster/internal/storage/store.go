@@ -114,7 +114,8 @@ func (s *Store) BeforeApply(index uint64) bool {
 	}
 	previous := s.bound.raise(index)
 	if previous == 0 {
-		s.bound.trySave() // from now on, an empty log is damage
+		// Save the first bound at once, so that the next start recognizes an empty log as damage.
+		s.bound.trySave()
 	}
 	return true
 }

@@ -16,8 +16,9 @@ import (
 
 const walDir = "wal"
 
-// wal is raft-wal with a salt in the first entry of each batch. The salt never leaves the node, so a
-// client cannot choose a key that the integrity check would mistake for a batch.
+// wal is raft-wal with a marker, the salt, in the first entry of each batch. The integrity check searches the bytes
+// after a broken batch for the start of another one, and those bytes include names that clients have chosen. The salt
+// is random and never leaves the node, so a client cannot craft a name that looks like a batch.
 type wal struct {
 	*raftwal.WAL
 	salt []byte
@@ -69,8 +70,9 @@ func (w *wal) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// segmentList is raft-wal's metadata store. It creates a segment's file before it lists the segment.
-// raft-wal uses the opposite order, in which a deleted segment looks like a crash.
+// segmentList is raft-wal's metadata store. It creates a segment's file before it lists the segment, so a listed
+// segment without a file is always damage. raft-wal itself lists the segment first. In that order, a lost file could
+// not be told from a crash between the two steps.
 type segmentList struct {
 	metadb.BoltMetaDB
 	files *segmentFS

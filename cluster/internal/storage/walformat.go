@@ -80,7 +80,8 @@ func readBatch(r *bufio.Reader, atFileStart bool) (batch, error) {
 		case segment.FrameIndex:
 			b.indexStart = b.size + frameHeaderLen
 		case segment.FrameCommit:
-			// raft-wal writes no empty batch, but the checksum of one is 0 and would match a zeroed length field.
+			// Reject a commit frame with nothing before it, which raft-wal never writes. The checksum of no bytes is
+			// 0, so a stray type byte followed by zeros would otherwise pass as a batch.
 			if b.size == 0 || lengthField(frame) != b.checksum {
 				return b, errBrokenBatch
 			}
