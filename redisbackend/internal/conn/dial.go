@@ -36,7 +36,8 @@ func (c *Client) redisOptions() *redis.UniversalOptions {
 			return o.Target.Username, password, notSent(err)
 		},
 
-		// After a resend, an error would say nothing about the first attempt.
+		// Never let go-redis resend a command. The error of a second attempt would hide that the first one may have
+		// been executed.
 		MaxRetries:   -1,
 		MaxRedirects: -1,
 
@@ -130,8 +131,9 @@ func (s *socket) SyscallConn() (syscall.RawConn, error) {
 	return conn.(syscall.Conn).SyscallConn()
 }
 
-// failedConn reports a dial error on first use. If go-redis saw dial errors, it would soon dial only
-// once a second, from a goroutine that outlives Close.
+// failedConn is a connection whose reads and writes return a dial error. It hides the failure of the dial from
+// go-redis. After repeated dial errors, go-redis would stop dialing on demand and retry only once a second, from a
+// goroutine that outlives Close.
 type failedConn struct{ err error }
 
 func (c failedConn) Read([]byte) (int, error)       { return 0, c.err }
@@ -148,8 +150,9 @@ type handshakeHook struct{}
 
 func (handshakeHook) DialHook(next redis.DialHook) redis.DialHook { return next }
 
-// ProcessHook marks errors of HELLO, which look like those of the command that needed the connection.
-// It leaves rejections to go-redis, which falls back to AUTH.
+// ProcessHook marks a failure of HELLO as "not sent". go-redis returns that error for the command that needed the new
+// connection, where it would look like an unknown outcome. If Redis rejects HELLO, the error stays unchanged, so that
+// go-redis falls back to AUTH.
 func (handshakeHook) ProcessHook(next redis.ProcessHook) redis.ProcessHook {
 	return func(ctx context.Context, cmd redis.Cmder) error {
 		err := next(ctx, cmd)

@@ -20,8 +20,9 @@ var (
 
 const functionNotFound = "ERR Function not found"
 
-// RejectedError means that a command was not executed because Redis refused it or is misconfigured.
-// An error reply that a function returns counts as a rejection, so it must precede the first write.
+// RejectedError means that a command was not executed because Redis refused it or is misconfigured. An error reply
+// that a Lua function returns also counts as a rejection. A function may therefore return one only before its first
+// write.
 type RejectedError struct {
 	Reply string // Redis's error reply, or a description of the misconfiguration
 }
@@ -40,7 +41,7 @@ func Classify(err error) error {
 	text := reply.Error()
 	isLuaError := strings.Contains(text, " script: ") || hasPrefix(text, "ERR Error running script")
 	if isLuaError {
-		return err // Redis does not roll back the writes before it
+		return err // the outcome is unknown: Redis does not roll back the script's earlier writes
 	}
 	isTransient := hasPrefix(text, "LOADING ", "READONLY ", "MOVED ", "ASK ", "TRYAGAIN ", "CLUSTERDOWN ", "MASTERDOWN ",
 		"NOREPLICAS ", "UNBLOCKED ", "ERR max number of clients", functionNotFound)
