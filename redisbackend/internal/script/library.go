@@ -43,8 +43,8 @@ func NewLibrary() *Library {
 	code := fmt.Appendf(nil, "local Limits = {MAX_CAPACITY = %d, MAX_PERMITS = %d, HANG_UP_GRACE_MS = %d}\n",
 		MaxCapacity, MaxPermits, semaphore.HangUpGrace.Milliseconds())
 
-	// Redis has no require. A function around each file does the same: it keeps the file's local variables private,
-	// and gives it its own limit of 200.
+	// Lua in Redis has no require, so wrap each file in a function. That keeps the file's local variables private,
+	// and makes Lua's limit of 200 local variables apply to each file separately.
 	for file := range strings.FieldsSeq(modules) {
 		module := strings.ToUpper(file[:1]) + file[1:]
 		code = fmt.Appendf(code, "local %s = (function()\n%send)()\n", module, readSource(file))

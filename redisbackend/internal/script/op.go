@@ -88,8 +88,8 @@ func (op *Op) token() int64 {
 	return 0
 }
 
-// demand returns how many permits the operation may take. Redis skips the search for expired leases if that many
-// are free, so operations on the whole semaphore demand more than any capacity.
+// demand returns how many permits the operation may take. The library skips the search for expired leases if that
+// many are free. An operation on the whole semaphore needs that search, so it demands more than any capacity.
 func (op *Op) demand() int64 {
 	if r, ok := op.Request.(semaphore.Acquire); ok {
 		return r.Permits

@@ -44,7 +44,8 @@ func (p Probe) NeedsMaintenance(now time.Time) bool {
 	if p.Live == 0 {
 		return unused > idle
 	}
-	// Only a call records that the semaphore is in use, and raw clients make none.
+	// The semaphore has holders, but they may be raw clients, which do not update last_used_at. Make a call now and
+	// then to update it, or the semaphore would look idle as soon as its last holder has left.
 	return unused > max(idle/2, time.Hour)
 }
 
