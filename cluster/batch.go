@@ -27,7 +27,7 @@ type batch struct {
 
 	// These fields record its attempts.
 	term   uint64 // the term in which it was last sent
-	copies int    // how often it was sent and not rejected
+	copies int    // how often it was sent, minus the copies that are known to have failed
 }
 
 // fill adds calls from the front of a queue, until the batch would exceed limit requests or maxBatchBytes. It
@@ -65,7 +65,8 @@ func (bt *batch) encode(process uint64, limits semaphore.Limits, now time.Durati
 	return data
 }
 
-// countCallers counts connections. Each has at most one call at a time.
+// countCallers counts the client connections that are blocked on the calls. A connection has at most one call at a
+// time.
 func countCallers(calls []*call) (callers forward.Callers) {
 	for _, c := range calls {
 		if !c.hasCaller() {

@@ -14,8 +14,8 @@ const (
 	// maxInFlight limits a leader's entries in flight, and a follower's batches. With two, one is flushed while
 	// the other is applied. More would only make batches smaller.
 	maxInFlight = 2
-	// fullBatch is the number of requests that justifies a second entry in flight. Fewer are served as fast,
-	// and more cheaply, if they wait for the first entry.
+	// fullBatch is the number of pending requests that justifies a second entry in flight. A smaller number waits
+	// until the first entry is applied, which costs less and is no slower.
 	fullBatch = 128
 )
 
@@ -103,15 +103,17 @@ func (b *batcher) Take(term uint64) (data []byte, callers forward.Callers, delay
 		return nil, forward.Callers{}, 0
 	}
 
-	next, _ := b.take(false)
+	const urgent = false // only a leader has reasons to send without requests
+	next, _ := b.take(urgent)
 	if next.batch == nil {
 		return nil, forward.Callers{}, next.delay
 	}
 	return next.data, next.batch.callers, 0
 }
 
-// takeEntry reports whether the leader should propose an entry now, and returns this node's part of it. The
-// entry also carries the forwarded requests. An urgent entry is not delayed and may be empty.
+// takeEntry reports whether the leader should propose an entry now, and returns this node's batch for it, if any.
+// forwarded describes the followers' batches, which go into the same entry. urgent means that the leader needs an
+// entry even without requests, for example for a tick, so the commit delay does not apply.
 func (b *batcher) takeEntry(term uint64, forwarded forward.Backlog, urgent bool) (own outgoing, due bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -262,7 +264,8 @@ func (b *batcher) completeBefore(next uint64) []*batch {
 	return b.session.removeBefore(next)
 }
 
-// resend marks all outstanding batches as unsent, because the state machine has found a gap.
+// resend marks all outstanding batches as unsent. It is called when the state machine has refused a batch, because an
+// earlier batch or the session itself was missing.
 func (b *batcher) resend() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -64,7 +64,8 @@ func (c *checksummer) run(ctx context.Context) {
 func (c *checksummer) compute(job checksumJob) {
 	start := time.Now()
 
-	// Not Castagnoli: a snapshot contains its own CRC-32C, which would cancel out the data.
+	// Do not use CRC-32C here. A snapshot contains its own CRC-32C, and the CRC of data followed by its own CRC does
+	// not depend on the data.
 	hash := crc32.NewIEEE()
 	size, _ := job.snapshot.WriteTo(hash) // a hash never fails
 	job.snapshot.Release()

@@ -11,8 +11,8 @@ import (
 type Clock struct {
 	// Monotonic is the time since some fixed moment. It never jumps. All durations are measured with it.
 	Monotonic func() time.Duration
-	// Wall is the wall clock, which may jump. It only makes fencing tokens large, so a wrong one ends no lease
-	// early or late.
+	// Wall is the wall clock, which may jump. It is used only as a lower limit for fencing tokens. Leases do not
+	// depend on it, so a wrong wall clock cannot end one early or late.
 	Wall func() time.Time
 }
 
@@ -27,9 +27,9 @@ func SystemClock() Clock {
 
 // clockReading pairs a value of the cluster's clock with the local monotonic time at which this node applied it.
 //
-// Leases expire by the cluster's clock, which only log entries advance. A new leader continues that clock from
-// its last reading. An entry is applied after it was written, so the new leader is never ahead of the old one,
-// and a leader change can only make a lease longer.
+// Leases expire by the cluster's clock, which only log entries advance. A new leader continues that clock from its
+// last reading. It has applied the entry some time after the old leader read the clock for it, so its clock can only
+// be behind the old leader's. A leader change can therefore extend a lease, but never shorten it.
 type clockReading struct {
 	clock fsm.Time
 	seen  time.Duration

@@ -9,18 +9,21 @@ const (
 	maxUndelayed = 128
 )
 
-// commitDelay decides how long a batch waits for more requests, like PostgreSQL's commit_delay. Clients that
-// were answered together send their next requests together. If the next batch left at once, it would carry
-// only those that arrived meanwhile, and from then on two groups of clients would take turns, with twice as
-// many entries for the same requests. So the next batch waits for most of the clients that were just
-// answered. If they do not come, the following 1, 2, 4 … batches are not delayed. With 16 clients the median
-// latency goes from 4.1 to 2.5 ms.
+// commitDelay decides how long a batch waits for more requests, like PostgreSQL's commit_delay.
 //
-// It counts connections, not requests. The server reads nothing from a connection that has a call queued, or
-// that blocks in a wait queue, so it is useless to wait for more from it. A single connection is never delayed,
-// however many threads share it.
+// Clients that were answered together send their next requests together. If the next batch left at once, it would
+// carry only the requests that arrived during the previous one. From then on, two groups of clients would take turns,
+// and need twice as many entries for the same requests. So the next batch waits for most of the clients that were
+// just answered. With 16 clients, this lowers the median latency from 4.1 to 2.5 ms.
+//
+// If the clients do not send again in time, the delay backs off: it skips the next batch, and after further failures
+// the next 2, 4, 8 and so on.
+//
+// The delay counts connections, not requests. The server reads nothing from a connection that has a call queued or
+// that blocks in a wait queue, so there is no point in waiting for more requests from such a connection. A single
+// connection is never delayed, however many threads share it.
 type commitDelay struct {
-	expected int           // connections to wait for. 0: none
+	expected int           // how many connections the next batch waits for; 0 if there is no delay
 	until    time.Duration // when the delay ends in any case
 	skip     int           // how many of the next batches are not delayed
 	backoff  int           // the value of skip after the next useless delay; 0 counts as 1

@@ -13,9 +13,10 @@
 //
 // Reads take the same path, which makes them linearizable.
 //
-// A call that is not applied within Config.Hold fails with CLUSTERDOWN if it never will be, and otherwise with
-// UNCERTAIN. If an uncertain call gets a grant after all, the node revokes it unless the client retries within
-// Config.WaiterGrace. A single Acquire that may already be queued blocks for its whole WAIT instead of Hold.
+// If a call is not applied within Config.Hold, the node abandons it. The client gets CLUSTERDOWN if the call is
+// certain never to be applied, and UNCERTAIN otherwise. If an uncertain call gets a grant after all, the node revokes
+// the grant, unless the client retries within Config.WaiterGrace. One kind of call can outlast Hold: a single Acquire
+// that may already be in a wait queue is abandoned only after its WAIT.
 //
 // open.go connects the node with its other parts: package storage owns the data directory, package membership
 // forms and changes the cluster, and package transport connects the nodes. docs/design.md gives an overview.

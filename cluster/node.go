@@ -140,8 +140,9 @@ func (n *Node) reportExpired(leases []semaphore.Expiry) {
 	}
 }
 
-// entryVersion returns the version for a new log entry: the newest that all members support. All of them support
-// the version of the applied state, even while the member list is incomplete.
+// entryVersion returns the format version for a new log entry: the newest that all members support. While the member
+// list is incomplete, peers.EntryVersion may return an older one. The state's current version is always safe to use,
+// because the cluster switched to it only when all members supported it.
 func (n *Node) entryVersion() int {
 	return max(n.stateMachine.view.Load().version, n.peers.EntryVersion())
 }

@@ -15,9 +15,11 @@ import (
 )
 
 const (
-	// A tick is an entry without requests. It advances the state machine's clock, so that leases and waits
-	// expire. While any deadline exists, the leader ticks at least every maxTickInterval. A restart resumes the
-	// clock from the last entry, so this limits how far it extends a lease.
+	// A tick is an entry without requests. It advances the state machine's clock, so that leases and waits expire.
+	//
+	// While any deadline exists, the leader ticks at least every maxTickInterval, even if nothing is due. After a
+	// restart, the clock continues from the last entry, so the time since that entry is added to every lease. Regular
+	// ticks keep that time short.
 	minTickInterval = 5 * time.Millisecond
 	maxTickInterval = time.Second
 	// leaderPoll is how often a follower checks whether it has become the leader.
@@ -36,7 +38,7 @@ type raftLog interface {
 type leadership struct {
 	term  uint64
 	clock clockReading // the cluster's clock continues from this reading
-	left  bool         // the disconnect of this process was proposed
+	left  bool         // an entry that disconnects this process was proposed; see proposer.leaving
 }
 
 // proposer builds and proposes all log entries while this node leads. It runs in one goroutine, so the

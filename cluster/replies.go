@@ -69,7 +69,8 @@ func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State)
 	}
 }
 
-// snapshotInstalled recovers the results of the entries that a snapshot has replaced.
+// snapshotInstalled completes the calls whose entries this node will never apply, because it has installed a snapshot
+// that covers them. It reconstructs their replies from the state.
 func (r *replier) snapshotInstalled(state *fsm.State) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -91,8 +92,11 @@ func (r *replier) snapshotInstalled(state *fsm.State) {
 	r.waiters.resume(r.expectsEvent(state))
 }
 
-// lookUpReply reconstructs the reply to an applied request. Sessions store no replies, so only a grant or a
-// waiter can be found. A wait whose outcome is open counts as queued, and is then resumed.
+// lookUpReply reconstructs the reply to an applied request. Sessions store no replies, so the state can only show a
+// grant or a waiter. Any other request gets UNCERTAIN.
+//
+// A Resume, and an Acquire whose waiter is disconnected, are reported as queued. snapshotInstalled then sends a
+// Resume for them if necessary, to learn their real outcome.
 func lookUpReply(state *fsm.State, request semaphore.Request, ticket semaphore.Ticket) semaphore.Reply {
 	queued := semaphore.Reply{Value: fsm.Queued{}}
 	switch q := request.(type) {
@@ -110,11 +114,13 @@ func lookUpReply(state *fsm.State, request semaphore.Request, ticket semaphore.T
 	return semaphore.Reply{Err: uncertainError(request)}
 }
 
-// expectsEvent selects the waiters that are queued and connected, and so will get an event.
+// expectsEvent returns a filter for the waiters that will get an event when their wait ends. Those are the ones that
+// the state has in a queue and has not disconnected.
 func (r *replier) expectsEvent(state *fsm.State) waiterFilter {
 	session, _ := state.Session(r.process)
 	return func(a semaphore.Acquire, t semaphore.Ticket) bool {
-		if t.Number >= session.Next { // the leader's replies are ahead of this node's log
+		// The leader has reported the request as queued, but this node has not applied that entry yet.
+		if t.Number >= session.Next {
 			return true
 		}
 		reply, _, disconnected := state.Lookup(a.Key, a.Holder, t)

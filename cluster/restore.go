@@ -80,7 +80,8 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 		}
 	}
 
-	// raft.RecoverCluster leaves the state machine unusable, so give it that of a throwaway node.
+	// raft.RecoverCluster replays the log into a state machine, which must not be used afterwards. Build a throwaway
+	// node to get one.
 	scratch := &Node{cfg: n.cfg, id: n.id, store: n.store}
 	scratch.buildRequestPath(n.membership)
 	replay := recoveryFSM{stateMachine: scratch.stateMachine, log: n.store.Log}
@@ -92,8 +93,9 @@ func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 	return nil
 }
 
-// recoveryFSM adds the configuration entries that raft.RecoverCluster skips. Removing a node disconnects its
-// waiters, so a replay without them could grant permits to other holders than before.
+// recoveryFSM is the state machine for raft.RecoverCluster, which replays only commands. recoveryFSM also applies the
+// configuration entries between them. Removing a node disconnects its waiters, so a replay without those entries
+// could grant permits to different holders than the cluster did.
 type recoveryFSM struct {
 	*stateMachine
 	log raft.LogStore

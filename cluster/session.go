@@ -40,10 +40,11 @@ func (s *clientSession) sendNext() *batch {
 // rewind makes all outstanding batches unsent.
 func (s *clientSession) rewind() { s.sent = 0 }
 
-// maybeApplied reports whether an outstanding batch may have been applied, or may still be without a resend.
+// maybeApplied reports whether a copy of an outstanding batch that was already sent may have been applied, or may
+// still be.
 func (s *clientSession) maybeApplied(bt *batch) bool {
-	// A copy takes effect only in the term in which it was sent. If this node has applied an entry of a later term
-	// and has seen no replies, there were none.
+	// A copy takes effect only in the term in which it was sent. Once this node has applied an entry of a later term,
+	// it has seen every entry that could have applied the copy. The batch is still outstanding, so none did.
 	return bt.copies > 0 && bt.term >= s.appliedTerm
 }
 

@@ -119,7 +119,9 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 		m.fatal(fmt.Errorf("apply log entry %d: %w", l.Index, err))
 	}
 	if slices.Contains(result.Disconnected, m.process) && m.sessionReplaced() {
-		m.fatal(errSessionReplaced) // a new session would apply resent batches twice
+		// Another process with this node's ID has taken over the session. If this process connected again, it would
+		// get a new session, and batches that it resends could be applied a second time.
+		m.fatal(errSessionReplaced)
 	}
 	m.logBytes.Add(int64(len(l.Data)))
 	m.logEntries.Add(1)

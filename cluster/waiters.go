@@ -26,11 +26,11 @@ type waiter struct {
 	// These conditions are independent of each other.
 	canceled  bool // a CancelWait was submitted
 	abandoned bool // the client got UNCERTAIN, so a late grant must be revoked
-	resuming  bool // a Resume is outstanding, and its reply replaces any event
+	resuming  bool // a Resume is outstanding; events are ignored, because its reply has the outcome
 }
 
-// departure tracks one step of a shutdown: the node asks the leader to disconnect its process, so that its waiters
-// keep their positions.
+// departure is the progress of a graceful shutdown. The node asks the leader to disconnect its process. That ends all
+// its waits, but keeps their queue positions, so that the clients can retry at another node.
 type departure int
 
 const (
@@ -236,8 +236,9 @@ func (ws *waiters) resumed(t semaphore.Ticket, reply semaphore.Reply) {
 	}
 }
 
-// disconnected completes a detach when the log has disconnected this process. Waiters that were queued or
-// resumed after that are canceled instead, or they could be granted permits without a client.
+// disconnected is called when an entry has disconnected this process. If the node has asked for that (see detach),
+// the disconnected waits end with SHUTDOWN. A waiter that was queued or resumed after that entry is still active in
+// the state machine. It is canceled, or it could be granted permits after its client has gone.
 func (ws *waiters) disconnected(expectsEvent waiterFilter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
