@@ -166,7 +166,8 @@ func (w *worker) handleReply(reply *script.Reply) {
 	w.env.Metrics.countCall(time.Since(w.sentAt), len(w.inFlight))
 	w.env.reportExpired(w.name, reply)
 
-	// A stored reply may be out of date, and replaying it does not count as a heartbeat.
+	// If the call was a repeat, Redis may only have returned its stored reply. That reply may be out of date, and
+	// Redis has not recorded a heartbeat, so call again at once.
 	if w.lastCall == unresolved && len(w.waiters) > 0 {
 		w.callWanted = true
 	}
@@ -202,8 +203,9 @@ func (w *worker) handleReply(reply *script.Reply) {
 	}
 }
 
-// scheduleNextCall calls Redis again after the delay that it has asked for, even if only other servers have waiters.
-// A negative delay means that no call is needed. A long one is left to the heartbeats.
+// scheduleNextCall schedules the call that Redis has asked for, for example because a lease is about to expire. It
+// does so even if all waiters belong to other servers. A negative delay means that no call is needed. A long delay
+// needs no timer, because the servers with waiters send a heartbeat before then.
 func (w *worker) scheduleNextCall(delay time.Duration) {
 	if delay == 0 {
 		w.callWanted = true
@@ -299,8 +301,9 @@ func (w *worker) revokeIfUnwanted(event script.Result) {
 	if !granted {
 		return
 	}
-	// An op in flight can have a grant if Redis has lost the stored reply to its first attempt. Its result will be
-	// that grant.
+	// Normally nobody wants such a grant. The exception is an Acquire that is being repeated: its first attempt was
+	// queued and then granted, and Redis has lost the stored reply that said so. The op's result will be this same
+	// grant, so do not revoke it.
 	wanted := slices.ContainsFunc(w.inFlight, func(o *op) bool { return o.Ticket == event.Ticket && !o.finished })
 	if !wanted {
 		w.revoke(g.Holder, event.Ticket)

@@ -2,21 +2,24 @@ package redisbackend
 
 import "github.com/semserver/semserver/redisbackend/internal/script"
 
-// cleanupShare is how many ops of a call the cleanup can count on. The others are left to clients if they need them.
+// cleanupShare is how many ops of a call are reserved for Leaves and Revokes. They get more only if clients' requests
+// leave room.
 const cleanupShare = script.MaxOps / 2
 
 // cleanupQueue holds the Leaves and Revokes of a worker. They have their own queue because one disconnect can add
 // 100,000 of them, and other clients must not wait for those. The zero value is an empty queue.
 //
-// They name their Acquire by its ticket, so they can pass other requests or be passed without touching a wrong grant.
-// In two cases the order matters all the same, and the worker moves them to its pending ops with takeAllOf:
+// A Leave or Revoke names its Acquire by ticket, so it cannot hit a wrong grant if it is reordered with other
+// requests. In two cases the order still matters, and the worker uses takeAllOf to move a holder's ops to its pending
+// list:
 //
 //   - A later request of the same holder must not pass them (worker.add).
 //   - A Leave must not pass its own Acquire when that is sent again (worker.requeue).
 type cleanupQueue struct {
 	byHolder map[string][]*op // oldest first; Invariant: no list is empty
 	count    int              // number of ops in byHolder
-	// turns has the holder of each pushed op, oldest first. An entry stays behind if its op is removed out of turn.
+	// turns has the holder of each pushed op, oldest first, and gives pop its order. takeAllOf does not remove
+	// entries here, so pop skips a holder that has no ops left.
 	turns []string
 }
 
@@ -68,7 +71,7 @@ func (q *cleanupQueue) dropFinished() {
 	}
 }
 
-// replace sets the ops of a holder to a part of them.
+// replace replaces the ops of a holder with a subset of them, which may be empty.
 func (q *cleanupQueue) replace(holder string, ops []*op) {
 	q.count -= len(q.byHolder[holder]) - len(ops)
 	switch {

@@ -3,9 +3,10 @@
 //
 // # The path of a request
 //
-// [Engine.Do] hands each request to the key worker of its semaphore (workers.go, worker.go). A worker has one
-// function call in flight, and the requests that arrive meanwhile go into the next call (call.go). The calls of all
-// workers travel in pipelines.
+// [Engine.Do] hands each request to a key worker; there is one for each semaphore in use (workers.go, worker.go).
+// There the request becomes an op (op.go). A call is one FCALL with a batch of ops. A worker has at most one call in
+// flight, and the ops that arrive meanwhile go into the next one (call.go). The calls of all workers share Redis
+// pipelines.
 //
 // # Lost replies
 //
@@ -15,9 +16,13 @@
 //
 // # Waiting
 //
-// The call that frees a permit grants it to the first waiter. If that waiter belongs to another server, the grant
-// goes into that server's outbox, and a PUBLISH tells it to call. Workers with waiters also call twice a second as
-// a heartbeat. If Redis has evicted the server or lost writes, they queue their waiters again (wait.go).
+// The call that frees a permit grants it to the first waiter. If that waiter belongs to another server, Redis stores
+// the grant for that server, and a PUBLISH tells the server to fetch it with a call.
+//
+// A worker with waiters also calls twice a second, as a heartbeat. Redis evicts a server that stays silent, and takes
+// its waiters out of the queue. After an eviction, or if Redis has lost writes, the worker queues its waiters again
+// (wait.go).
+//
 // The ops that remove waiters and revoke grants have a queue of their own (cleanup.go).
 //
 // # Raw clients

@@ -20,7 +20,7 @@ type env struct {
 	contended chan string        // semaphores whose queue competes with raw clients; see rawclients.go
 
 	sequence   atomic.Uint64 // numbers calls and tickets
-	tokenFloor atomic.Int64  // the highest token seen
+	tokenFloor atomic.Int64  // the highest fencing token seen; see script.Call.TokenFloor
 	waiters    atomic.Int64  // unanswered acquires with a WAIT
 	halted     atomic.Bool   // all requests fail with SHUTDOWN
 }
@@ -39,7 +39,8 @@ func newEnv(cfg Config) (*env, error) {
 			Library: script.NewLibrary(),
 			Layout:  layout,
 			Limits:  cfg.Limits,
-			// Only waiters and the worker's own ops are retried for longer than Hold, and they are idempotent.
+			// The stored reply must outlast the retries of a call, which normally end after Hold. Only waiters and
+			// internal ops are retried for longer, and it is harmless to execute those twice.
 			ReplyTTL: cfg.Hold + 30*time.Second,
 		},
 	}

@@ -22,13 +22,14 @@ type op struct {
 	batch *sync.WaitGroup  // Do waits on this; nil for the worker's own ops
 	wait  *wait            // set for an Acquire with a WAIT
 
-	leadingRelease bool             // it and all earlier requests of its batch are Releases
+	leadingRelease bool             // it and all earlier requests of the same Do are Releases; see releasesFirst
 	sent           bool             // Redis may have executed it
 	finished       bool             // it has its final reply, and is not sent again
 	reclaimed      semaphore.Number // for a Reconcile: permits that expiry freed while the op was deferred
 }
 
-// wait is the part of an op that outlives Do.
+// wait is the state of an Acquire with a WAIT. Do returns a semaphore.Waiting for such a request, and the final reply
+// is delivered through that later.
 type wait struct {
 	began   time.Time
 	waiting *semaphore.Waiting // nil until Do has returned it
@@ -82,7 +83,8 @@ func releasesFirst(ops []*op) {
 	front := 0 // where the next release goes
 	for i, o := range ops {
 		if !o.blocksDo() {
-			// No client is blocked on it, so it is not concurrent with later requests. They must stay behind it.
+			// Only requests whose clients are still blocked in Do are concurrent and may be reordered. A client may
+			// have sent a later request because it knew of this op, so no release may move ahead of it.
 			front = i + 1
 		} else if o.leadingRelease {
 			copy(ops[front+1:], ops[front:i])

@@ -47,7 +47,8 @@ func reservePermit(ctx context.Context, env *env, client redis.UniversalClient, 
 	w := workers.lock(name)
 	defer w.unlockAndSubmit()
 	w.reserving = false
-	// The call grants the permit, and its reply starts the next turn. After a failure that would be a busy loop.
+	// Call Redis, which grants the reserved permit to a waiter. If raw clients still compete, the reply starts the
+	// next turn. Do not call after a failure, or a BLMOVE that keeps failing would cause a busy loop.
 	if !failed {
 		w.callWanted = true
 	}

@@ -200,8 +200,9 @@ func (r *reconciler) watch(ctx context.Context) {
 	}
 }
 
-// restore reconciles a semaphore if its List and ZSET stay untouched for the grace period. Comparing two readings
-// is not enough: on a busy semaphore, some raw client is always between BRPOP and ZADD.
+// restore reconciles a semaphore if its List and ZSET stay untouched for the grace period. A permit also looks
+// missing while a healthy raw client is between BRPOP and ZADD. On a busy semaphore some client always is, so two
+// readings with the same shortfall would prove nothing. WATCH proves that nothing has happened in between.
 func (r *reconciler) restore(ctx context.Context, name string) error {
 	err := r.client.Watch(ctx, func(tx *redis.Tx) error {
 		sleep(ctx, r.env.ReconcileGrace)

@@ -97,8 +97,9 @@ func (w *worker) leavingWaiter(o *op) *op {
 	return nil
 }
 
-// rejectWaiters ends all waits, because the semaphore was deleted. It does most of that on the timers' goroutine,
-// because it runs on a sender goroutine, and the calls of other semaphores are waiting for that.
+// rejectWaiters ends all waits, because the semaphore was deleted. It runs on a sender goroutine of package conn,
+// where answering thousands of waiters would delay the calls of other semaphores. So it leaves most of that work to
+// the timers' goroutine.
 func (w *worker) rejectWaiters() {
 	reply := semaphore.Reply{Err: semaphore.ErrNoSemaphore}
 
@@ -132,7 +133,8 @@ func (w *worker) requeue(waiters ...*op) {
 		o.Requeued = true
 		front = append(front, o)
 
-		// Keep the holder's Leave behind it. Otherwise the wait would end without a grant that Redis may have made.
+		// If the waiter has a Leave in the cleanup queue, move it behind the Acquire. Otherwise the Leave would run
+		// first, and end the wait without a grant that Redis may already have made.
 		front = append(front, w.cleanup.takeAllOf(o.Holder())...)
 	}
 	w.pending = append(front, w.pending...)

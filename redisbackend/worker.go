@@ -249,7 +249,8 @@ func (w *worker) enforceDeadlines(o *op, now time.Time) {
 		return
 	}
 
-	// o.deadline follows the end of the WAIT, which is too late for a wait that was canceled early.
+	// o.deadline lies after the end of the whole WAIT. A client that has canceled its wait early must not wait that
+	// long for a Redis that is failing, so its Leave has a deadline of its own.
 	leaveIsOverdue := o.wait.isLeaving() && now.Sub(o.wait.leftAt) > leaveTimeout
 	if leaveIsOverdue && w.failing() {
 		w.abandon(o, errUnavailable)
