@@ -12,7 +12,8 @@ const (
 	// cleanupTimeout is how long a caller waits for best-effort cleanup after a failure.
 	cleanupTimeout = time.Second
 
-	// The first call of OnWait is delayed, so that short waits cost nothing extra.
+	// The schedule of the OnWait function. Its first call is delayed, because it typically sends requests of its
+	// own, which a short wait should not pay for.
 	firstProgress    = 300 * time.Millisecond
 	progressInterval = time.Second
 )
@@ -35,7 +36,7 @@ func (c *Client) Do(ctx context.Context, name string, work func(context.Context,
 		}
 	}()
 
-	// A pause or a slow reply can use up the lease before the work has begun.
+	// If this process was paused or the reply was slow, the lease may have run out already.
 	if err := p.Err(); err != nil {
 		return err
 	}
@@ -53,7 +54,7 @@ func (c *Client) Acquire(ctx context.Context, name string, options ...Option) (*
 	return c.acquire(ctx, context.WithoutCancel(ctx), name, options)
 }
 
-// acquire waits until ctx ends, and derives the permit's context from workCtx.
+// acquire implements Acquire and Do. ctx limits the wait, and workCtx is the parent of the permit's context.
 func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Option) (*Permit, error) {
 	r, err := newRequest(name, options)
 	if err != nil {
@@ -70,7 +71,7 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	a := &acquisition{wait: newWait(r, c.now()), client: c}
 	g, err := a.run(ctx)
 	if err == nil && c.ctx.Err() != nil {
-		err = ErrClosed // nobody would renew or release the grant
+		err = ErrClosed // a closed client cannot renew the grant, so abandon releases it
 	}
 	if err == nil {
 		return c.newPermit(workCtx, r, g, nil), nil
@@ -80,6 +81,8 @@ func (c *Client) acquire(ctx, workCtx context.Context, name string, options []Op
 	if !a.unguarded {
 		return nil, err
 	}
+
+	// The request fails open: err is an outage, and the work starts with a placeholder permit.
 	c.failOpen.warn(name, err)
 	placeholder := grant{lease: lease{length: Forever}}
 	return c.newPermit(workCtx, r, placeholder, err), nil
@@ -90,7 +93,7 @@ type grant struct {
 	token    int64
 	slots    arrayOf[Slots] // empty if the permits have no slots
 	lease    lease
-	replayed bool // the holder already had this grant
+	replayed bool // the holder ID already had this grant, and the server has returned it again
 }
 
 // acquisition is the state of one call to Acquire.
@@ -98,12 +101,13 @@ type acquisition struct {
 	*wait
 	client *Client
 
-	pending   bool  // the wait was withdrawn, but its outcome has not arrived yet
+	pending   bool  // the caller has given up, but the outcome of the wait has not arrived yet
 	ownToken  int64 // the token of a grant that certainly belongs to this call, or 0
-	unguarded bool  // the work may start without a permit
+	unguarded bool  // FailOpen lets the work start without a permit
 }
 
-// run returns a grant that is safe to use.
+// run waits for a grant that has enough of its lease left to start the work. If a grant ends before it can be
+// used, run queues again.
 func (a *acquisition) run(ctx context.Context) (grant, error) {
 	for {
 		a.client.waits.add(a.wait)
@@ -122,12 +126,14 @@ func (a *acquisition) run(ctx context.Context) (grant, error) {
 			return g, nil
 		}
 
-		// The server also replays a grant whose first reply we lost. To the caller, that grant is new.
+		// The server also calls a grant replayed if an earlier attempt of this same call received it, for
+		// example one whose reply was lost. To the caller, such a grant is new.
 		if g.token == a.ownToken {
 			g.replayed = false
 		}
 
-		// The lease began at an unknown time during the wait, so restart it.
+		// The lease began at an unknown time during a long wait, or before it if the grant is replayed. The work
+		// cannot rely on what is left of that lease, so renew it first.
 		g.lease, err = a.restartLease(ctx, g.token)
 		switch {
 		case a.failOpen && mayFailOpen(err):
@@ -167,7 +173,8 @@ func (a *acquisition) await(ctx context.Context) (outcome, error) {
 	}
 }
 
-// reportProgress calls OnWait if the client is connected. If the wait ends meanwhile, it interrupts that call.
+// reportProgress calls the OnWait function if the client is connected. If the outcome arrives during that call,
+// it cancels the function's context, so that the function does not delay the work.
 func (a *acquisition) reportProgress(ctx context.Context) {
 	state, _ := a.client.failover.current()
 	if !state.connected() {
@@ -179,7 +186,7 @@ func (a *acquisition) reportProgress(ctx context.Context) {
 	watcher.Go(func() {
 		select {
 		case o := <-a.outcome:
-			a.outcome <- o // leave it for await; no other outcome can take the room
+			a.outcome <- o // put it back for await; this cannot block, because a wait has one outcome
 			cancel()
 		case <-ctx.Done():
 		}
@@ -190,7 +197,8 @@ func (a *acquisition) reportProgress(ctx context.Context) {
 	watcher.Wait()
 }
 
-// accept converts an outcome to a grant or to an error of Acquire, and notes a grant that is ours.
+// accept converts an outcome to a grant or to an error of Acquire. If the grant certainly belongs to this call,
+// accept sets ownToken.
 func (a *acquisition) accept(o outcome) (grant, error) {
 	if o.err != nil {
 		return grant{}, o.err
@@ -208,7 +216,7 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 	var holder string
 	var slot int64
 	fields := tuple{&holder, &g.token, &slot, &g.lease.length, &g.replayed}
-	if a.permits > 1 { // only then did the request ask for SLOTS
+	if a.permits > 1 { // request.args asks for the list of slots only in this case
 		fields = append(fields, &g.slots)
 	}
 	if err := decode(o.reply, fields); err != nil {
@@ -225,7 +233,8 @@ func (a *acquisition) accept(o outcome) (grant, error) {
 	return g, nil
 }
 
-// isRefusal reports whether a reply means "no permit". It is null, or the time until a retry makes sense.
+// isRefusal reports whether a reply means "no permit". Such a reply is null, or the number of milliseconds until
+// a retry can succeed.
 func isRefusal(reply any) bool {
 	_, isDelay := reply.(int64)
 	return reply == nil || isDelay
@@ -250,7 +259,8 @@ func (a *acquisition) explain(reply *Error) error {
 
 // restartLease renews a grant. The length of the result is 0 if the grant is no longer held.
 func (a *acquisition) restartLease(ctx context.Context, token int64) (lease, error) {
-	// If the renewal fails, it does not matter whether it was applied.
+	// The renewal counts as readOnly. If its reply is lost, Acquire should return ErrUnavailable and not
+	// ErrUncertain, because the caller gets no permit either way.
 	args := renewArgs(a.name, a.holder, token, a.lease)
 	result, err := a.client.failover.exec(ctx, immediate, readOnly, args)
 	if err != nil {
@@ -272,7 +282,9 @@ func (a *acquisition) withdraw() {
 	}
 }
 
-// discard takes note of an outcome that nobody wants anymore, so that cleanUp can undo it.
+// discard handles an outcome that arrives after the caller has given up. If the outcome is a grant of ours,
+// discard records its token, so that cleanUp releases it. If the outcome lets the work start without a permit,
+// discard frees that place under FailOpenLimit.
 func (a *acquisition) discard(o outcome) {
 	if o.unguarded {
 		a.client.failOpen.leave(a.name)
@@ -280,9 +292,11 @@ func (a *acquisition) discard(o outcome) {
 	_, _ = a.accept(o) // sets ownToken
 }
 
-// abandon undoes an acquisition that has failed with err. After cleanupTimeout, that continues in the background.
+// abandon removes whatever an acquisition that has failed with err may have left on the server. It waits for at
+// most cleanupTimeout, and then lets the cleanup continue in the background.
 func (a *acquisition) abandon(err error) {
-	// The order matters: unresolved may be read only after the outcome has arrived.
+	// Check pending first. Until the outcome has arrived, other goroutines write unresolved under waits.mu, so
+	// reading it here would be a data race.
 	needsCleanup := a.pending || a.unresolved > 0 || a.ownToken != 0
 	if !needsCleanup {
 		return
@@ -297,7 +311,7 @@ func (a *acquisition) abandon(err error) {
 		a.cleanUp(mayBeQueued)
 	})
 	if isConnectionError(err) {
-		return // waiting for a server is pointless
+		return // no server is reachable, so the cleanup would only delay the caller
 	}
 	select {
 	case <-done:
@@ -308,10 +322,12 @@ func (a *acquisition) abandon(err error) {
 // cleanUp leaves the queue and releases any grant. It ignores errors, because waits and leases expire
 // anyway. It never releases a grant that may belong to another process.
 func (a *acquisition) cleanUp(mayBeQueued bool) {
-	ctx := context.Background() // the retry timeout and Close end the commands
+	ctx := context.Background() // the commands end with the retry timeout, or with Close
 	if mayBeQueued {
 		_, _ = a.client.remove(ctx, a.appendOwner([]any{"SEM.CANCEL", a.name, a.holder}))
 	}
+
+	// SEM.CANCEL makes the server end the wait. Its outcome can still be a grant that came first.
 	if a.pending {
 		a.discard(<-a.outcome)
 	}
@@ -319,7 +335,8 @@ func (a *acquisition) cleanUp(mayBeQueued bool) {
 	release := []any{"SEM.RELEASE", a.name, a.holder}
 	switch {
 	case a.unresolved > 0 && !a.mayShareHolder():
-		// There may be a grant whose token we never saw.
+		// An attempt whose result we never saw may have been granted. Its token is unknown, so release by holder
+		// ID.
 		_, _ = a.client.remove(ctx, a.appendOwner(release))
 	case a.ownToken != 0:
 		_, _ = a.client.remove(ctx, appendToken(release, a.ownToken))

@@ -18,8 +18,8 @@ import (
 
 // The commands that test a new connection.
 const (
-	probeReady = "SEM.PING" // the server can grant permits
-	probeAlive = "PING"     // the server answers, even if it has no leader
+	probeReady = "SEM.PING" // succeeds if the server can grant permits
+	probeAlive = "PING"     // succeeds if the server answers, even without a leader
 )
 
 // server is one entry of the address list. Its host name can resolve to several IP addresses.
@@ -28,11 +28,13 @@ type server struct {
 	dialer resp.Dialer
 	// lookup resolves a host name. Tests replace it.
 	lookup func(ctx context.Context, network, host string) ([]netip.Addr, error)
-	// lastFailed is the target (IP address and port) that failed last. The next dial tries it last.
+	// lastFailed is the target (IP address and port) of the most recent failure. The next dial tries the others
+	// first.
 	lastFailed atomic.Pointer[string]
 }
 
-// newServers parses the addresses and the login of config, with the environment as their default.
+// newServers parses the addresses and the login of config. It takes them from the environment if config has
+// none.
 func newServers(config Config) ([]*server, error) {
 	if len(config.Addrs) == 0 {
 		config.Addrs = []string{cmp.Or(os.Getenv("SEMSERVER_ADDR"), DefaultAddr)}
@@ -140,7 +142,7 @@ func (s *server) resolve(ctx context.Context) ([]string, error) {
 	return slices.Concat(targets[first:], targets[:first]), nil
 }
 
-// rejection is a failure to connect that a retry would repeat, such as a wrong password.
+// rejection is an error of dial that a retry would only repeat, such as a wrong password.
 type rejection struct{ error }
 
 func (r rejection) Unwrap() error { return r.error }

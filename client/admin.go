@@ -14,7 +14,7 @@ type Settings struct {
 	Quarantine *time.Duration // how long an expired permit stays unavailable
 	Idle       *time.Duration // how long an unused semaphore is kept
 
-	// A pointer to zero disables the limit. GroupLimit and Rate require cluster mode.
+	// For each of these three limits, a pointer to zero disables it. GroupLimit and Rate require cluster mode.
 	GroupLimit *int64 // permits that one group can hold
 	MaxWaiters *int64 // waiters per group
 	Rate       *Rate
@@ -108,8 +108,9 @@ func (c *Client) Pause(ctx context.Context, name string, d time.Duration) (time.
 	return query[time.Duration](ctx, c, idempotent, "SEM.PAUSE", name, millis(d))
 }
 
-// Reconcile restores permits that are missing from Redis, and returns their number.
-// If capacity is not nil, it also adopts a semaphore that was created directly in Redis.
+// Reconcile restores permits that are missing from Redis, and returns their number. Permits can go missing only
+// in Redis mode, for example if a client that uses Redis directly crashes while it takes one. If capacity is not
+// nil, Reconcile also adopts a semaphore that was created directly in Redis.
 func (c *Client) Reconcile(ctx context.Context, name string, capacity *int64) (int64, error) {
 	args := appendInt([]any{"SEM.RECONCILE", name}, "CAPACITY", capacity)
 	return querySlow[int64](ctx, c, idempotent, probeReady, args...)
@@ -139,7 +140,8 @@ func appendToken(args []any, token int64) []any {
 // Removal is the result of Release or Cancel.
 type Removal int
 
-// Unless there is an error, the grant or waiter no longer exists in all three cases.
+// The results of Release and Cancel. After each of them, the grant or waiter does not exist, unless the call has
+// also returned an error.
 const (
 	NotFound     Removal = iota // there was nothing to remove
 	Removed                     // this call removed it

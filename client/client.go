@@ -30,7 +30,7 @@ type Config struct {
 	// $SEMSERVER_USER, $SEMSERVER_PASSWORD and $SEMSERVER_PASSWORD_FILE.
 	Username     string // empty for the default user
 	Password     string
-	PasswordFile string // has the password on its first line, and is read again for each connection
+	PasswordFile string // a file whose first line is the password; read again for each connection
 
 	// TLS, if not nil, enables TLS for all TCP addresses. The server name defaults to the address's host.
 	TLS *tls.Config
@@ -61,16 +61,19 @@ type Client struct {
 	waits    *waits
 	failOpen *failOpen
 	logger   *slog.Logger
-	now      func() time.Duration // monotonic, and keeps running during suspend
+	now      func() time.Duration // a monotonic clock that keeps running while the machine is suspended
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelCauseFunc
 
-	// Invariant: no call of Acquire begins after ctx is canceled. mu orders the two.
+	// Invariant: no call of Acquire joins acquisitions after ctx is canceled, so Close cannot miss one. Both
+	// steps happen under mu.
 	mu           sync.Mutex
 	acquisitions sync.WaitGroup // calls of Acquire, and their cleanup
 
-	// Invariant: only a member of acquisitions starts a renewer, so Close waits for that group first.
+	// renewers counts the goroutines that renew permits.
+	// Invariant: only a call that is counted in acquisitions starts one. Close therefore waits for acquisitions
+	// first.
 	renewers sync.WaitGroup
 }
 
@@ -114,7 +117,8 @@ func (c *Client) Close() error {
 	c.cancel(ErrClosed)
 	c.mu.Unlock()
 
-	// The cleanup needs the connection. If it takes too long, disconnecting ends it.
+	// The canceled calls of Acquire still need the connection to leave their queues. If they take too long, the
+	// timer disconnects, which makes their commands fail.
 	timer := time.AfterFunc(cleanupTimeout, c.failover.close)
 	c.acquisitions.Wait()
 	timer.Stop()

@@ -14,13 +14,15 @@ var clock struct {
 	elapsed time.Duration
 }
 
-// uptime advances by the monotonic or the wall clock, whichever moved more since the last call.
-// The former may stop during suspend, and the latter may be set back. Running fast is safe.
+// uptime approximates a monotonic clock that keeps running while the machine is suspended. Go's monotonic clock
+// may stop during suspend, and the wall clock may be set back, so uptime advances by whichever moved more since
+// the last call. It may therefore run fast, which only makes permits end early.
 func uptime() time.Duration {
 	clock.mu.Lock()
 	defer clock.mu.Unlock()
 	now := time.Now()
 	if !clock.at.IsZero() {
+		// Round(0) strips the monotonic reading, so the second difference is that of the wall clock.
 		clock.elapsed += max(now.Sub(clock.at), now.Round(0).Sub(clock.at.Round(0)))
 	}
 	clock.at = now

@@ -16,7 +16,8 @@ const (
 	// five seconds to answer.
 	minSlowTimeout = 6 * time.Second
 
-	// maxTextBytes is far more than the server allows for a name, and far less than it allows for a command.
+	// maxTextBytes limits each string argument; see checkSize. No valid name comes near it, and it is far below
+	// the size at which the server closes the connection.
 	maxTextBytes = 64 << 10
 )
 
@@ -36,8 +37,9 @@ type execResult struct {
 	uncertain bool          // an earlier attempt may have been applied
 }
 
-// exec sends commands that the server answers quickly on the shared connection. If one fails temporarily, exec
-// repeats all of them until the retry timeout. Their effect therefore must not be atMostOnce.
+// exec sends commands on the shared connection, so they must be ones that the server answers quickly. If one
+// fails temporarily, exec repeats all of them until the retry timeout. Their effect therefore must not be
+// atMostOnce.
 func (f *failover) exec(ctx context.Context, class class, effect effect, commands ...[]any) (execResult, error) {
 	var result execResult
 	if err := checkSize(commands); err != nil {
@@ -66,8 +68,8 @@ func (f *failover) exec(ctx context.Context, class class, effect effect, command
 			return result, ErrClosed
 		}
 
-		// Check replyLost first. A connection can fail with CLUSTERDOWN or SHUTDOWN in reply to another command,
-		// which does not prove that ours were not applied.
+		// Check replyLost first. If the connection has failed, err can be a CLUSTERDOWN or SHUTDOWN that
+		// answered some other command. That says nothing about whether ours were applied.
 		if effect != readOnly && (replyLost || mayBeApplied(err)) {
 			result.uncertain = true
 		}
@@ -84,7 +86,8 @@ func (f *failover) exec(ctx context.Context, class class, effect effect, command
 	return result, context.Cause(ctx)
 }
 
-// checkSize rejects a text for which the server would close the connection that all requests share.
+// checkSize rejects oversized string arguments. The server closes the connection if a command is too large, and
+// that would disturb all other requests of the client.
 func checkSize(commands [][]any) error {
 	for _, command := range commands {
 		for _, arg := range command {
@@ -96,7 +99,7 @@ func checkSize(commands [][]any) error {
 	return nil
 }
 
-// firstTemporary returns the first reply that is worth a retry, or nil.
+// firstTemporary returns the first error among the replies that is worth a retry, or nil.
 func firstTemporary(conn *connection, replies []any) error {
 	for _, reply := range replies {
 		if err, ok := reply.(error); ok && isTemporary(err) {
@@ -109,6 +112,7 @@ func firstTemporary(conn *connection, replies []any) error {
 // execSlow sends a command that can take seconds, on a new connection to the first server that passes probe. On the
 // shared connection, the command would delay renewals and make the health check fail.
 func (f *failover) execSlow(ctx context.Context, effect effect, probe string, args []any) (any, error) {
+	// Client.Close interrupts the command too.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	stop := context.AfterFunc(f.ctx, func() { cancel(ErrClosed) })

@@ -13,15 +13,16 @@ import (
 )
 
 const (
-	// window is how many acquires may be unanswered, and also how many ordinary commands. It bounds
-	// the time that a renewal spends behind a flood of them.
+	// window limits the commands that are sent and not yet answered. Acquires and ordinary commands each have a
+	// window of this size. The server answers in order, so without a limit a flood of them could delay a renewal
+	// until its lease has expired.
 	window = 128
 
-	// pollTimeout is the argument of SEM.POLL, in milliseconds.
+	// pollTimeout is how long the server may hold back its reply to SEM.POLL, in milliseconds.
 	pollTimeout = 1000
 
-	// A dead server is detected within three seconds. That leaves time to reclaim the positions in
-	// the queue, which the other servers keep for five.
+	// Together, these detect a dead server within three seconds. The other servers keep the queue positions of
+	// our waits for five seconds, which leaves time to reconnect and resend them.
 	pingInterval   = time.Second
 	silenceTimeout = 2 * time.Second
 
@@ -35,8 +36,8 @@ var errSilent = fmt.Errorf("no reply for %v", silenceTimeout)
 type class int
 
 const (
-	ordinary  class = iota // waits while the window is full
-	immediate              // a renewal, a health check, or an acquire, which has a window of its own
+	ordinary  class = iota // stays in the backlog while the window is full
+	immediate              // skips the window: a renewal, a health check, or an acquire (waits limits those)
 	poll                   // SEM.POLL, which the server may leave unanswered for a while
 )
 
@@ -67,16 +68,16 @@ type connection struct {
 	out []byte // encoded commands that the writer has yet to take
 
 	// unanswered holds the commands that were written or are in out.
-	// Invariant: it has the order of the wire, so the next reply belongs to its first element.
+	// Invariant: they are in the order of sending, so the next reply belongs to the first one.
 	unanswered []*call
 
 	// backlog holds ordinary commands that wait for room in the window.
 	// Invariant: it is empty unless inWindow == window.
 	backlog []*call
 
-	inWindow int  // ordinary commands in unanswered
-	due      int  // commands in unanswered, other than polls
-	polling  bool // the server has open waits, so each write ends with a poll
+	inWindow   int  // ordinary commands in unanswered
+	repliesDue int  // commands in unanswered, other than polls
+	polling    bool // the server still owes results of waits, so each write ends with SEM.POLL
 }
 
 func newConnection(ctx context.Context, addr string, socket *resp.Conn, onPoll func(reply any)) *connection {
@@ -149,8 +150,9 @@ func (c *connection) setPolling(polling bool) {
 	}
 }
 
-// needsPoll reports whether the server would have no way to deliver a result. Any command ends the
-// poll before it, so only a poll at the very end counts. The caller holds c.mu.
+// needsPoll reports whether the writer must send SEM.POLL, because the server owes results and has no poll to
+// deliver them in. The server answers a poll as soon as another command follows it, so only a poll that is the
+// last command sent stays open. The caller holds c.mu.
 func (c *connection) needsPoll() bool {
 	n := len(c.unanswered)
 	endsWithPoll := n > 0 && c.unanswered[n-1].class == poll
@@ -165,7 +167,7 @@ func (c *connection) encode(call *call) {
 		c.inWindow++
 	}
 	if call.class != poll {
-		c.due++
+		c.repliesDue++
 	}
 }
 
@@ -179,7 +181,8 @@ func (c *connection) write() {
 		case <-c.ctx.Done():
 			return
 		}
-		// One read wakes many callers. Let them add their commands to this write.
+		// A batch of replies wakes many callers at once. Yield, so that their next commands share this write and
+		// its system call.
 		runtime.Gosched()
 
 		c.mu.Lock()
@@ -219,7 +222,8 @@ func (c *connection) read() {
 			c.fail(unexpectedReply(reply))
 			return
 		}
-		// The connection fails first, so that whoever gets this reply retries on another one.
+		// Fail the connection before delivering SHUTDOWN. Otherwise, the receiver could retry on this
+		// connection.
 		if err, ok := reply.(*Error); ok && errors.Is(err, errShutdown) {
 			c.fail(err)
 		}
@@ -227,8 +231,8 @@ func (c *connection) read() {
 	}
 }
 
-// takeOldest removes the oldest unanswered command, and moves one from the backlog into the window.
-// It returns nil if there is none.
+// takeOldest removes and returns the oldest unanswered command, or nil if there is none. If that makes room in
+// the window, it sends the next command of the backlog.
 func (c *connection) takeOldest() *call {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -239,7 +243,7 @@ func (c *connection) takeOldest() *call {
 	call := popFront(&c.unanswered)
 	c.replied.Store(true)
 	if call.class != poll {
-		c.due--
+		c.repliesDue--
 	}
 	if call.class == ordinary {
 		c.inWindow--
@@ -251,11 +255,11 @@ func (c *connection) takeOldest() *call {
 	return call
 }
 
-// checkHealth pings the server until the connection fails. Without it, a dead server would look the
-// same as a long queue.
+// checkHealth pings the server, and fails the connection if a reply is overdue. It returns when the connection
+// has failed for any reason. Without the pings, a dead server would look the same as a long queue.
 //
-// It counts ticks instead of reading the clock. A ticker drops the ticks that this process misses,
-// so a pause of our own is not mistaken for the server's silence.
+// It counts ticks instead of reading the clock. A ticker drops the ticks that a paused process misses, so a
+// pause of this process is not mistaken for a silent server.
 func (c *connection) checkHealth() {
 	ticker := time.NewTicker(healthTick)
 	defer ticker.Stop()
@@ -289,10 +293,11 @@ func (c *connection) checkHealth() {
 func (c *connection) replyIsDue() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.due > 0
+	return c.repliesDue > 0
 }
 
-// onPing tolerates one CLUSTERDOWN, because an election is over sooner than thousands of waits have moved.
+// onPing fails the connection if the health check returns an error. It tolerates a single CLUSTERDOWN, which
+// usually means an election. Waiting that out is faster than resending thousands of waits to another server.
 func (c *connection) onPing(reply any) {
 	err, failed := reply.(error)
 	failedBefore := c.notReady.Swap(failed)
@@ -304,7 +309,8 @@ func (c *connection) onPing(reply any) {
 	}
 }
 
-// stalled reports whether the health check has begun to doubt the server.
+// stalled reports whether the server has been silent for at least one tick while a reply was due, or has failed
+// its latest health check. The connection may still recover.
 func (c *connection) stalled() bool {
 	return c.silentTicks.Load() > 0 || c.notReady.Load()
 }

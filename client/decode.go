@@ -14,7 +14,7 @@ type tuple []any
 // pollResult is one row of the reply to SEM.POLL.
 type pollResult struct {
 	tag   string
-	reply any // as if SEM.ACQUIRE had returned it
+	reply any // the result of the wait, in the form of a reply to SEM.ACQUIRE
 }
 
 // decode stores a reply in dest, which is a pointer or a tuple, like Scan in database/sql.
@@ -41,7 +41,8 @@ func fromMillis(ms int64) time.Duration {
 	return time.Duration(ms) * time.Millisecond
 }
 
-// assign stores a reply in dest, and reports whether it had the right type. Otherwise, dest is undefined.
+// assign stores a reply in dest, and reports whether the reply had the right type. If not, the value of dest is
+// undefined.
 func assign(reply, dest any) (ok bool) {
 	if status, isStatus := reply.(resp.Simple); isStatus {
 		reply = string(status)

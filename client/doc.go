@@ -16,10 +16,10 @@
 //
 // # Failover
 //
-// All requests of a client share one connection, however many of them wait. The client checks the
-// server's health every second. If that fails, it connects to the next server, and resends the waiting
-// requests in their order. An acquire is idempotent per holder ID, so it keeps its position in the queue
-// and never takes a second permit. A method that is unsafe to repeat says so, and returns
+// All requests of a client share one connection, even while many of them wait in a queue. The client checks the
+// server's health every second. If the check fails, the client connects to the next server, and resends the
+// waiting requests in their original order. An acquire is idempotent per holder ID, so a resent one keeps its
+// position in the queue and never takes a second permit. A method that is unsafe to repeat says so, and returns
 // [ErrUncertain] if its reply is lost.
 //
 // An outage begins when no server has been ready for [Config].RetryTimeout. Requests then return
@@ -27,12 +27,16 @@
 //
 // # Implementation
 //
+// An acquire does not block the shared connection. The client sends SEM.ACQUIRE with "ASYNC tag", and the server
+// replies at once, either with the result or with WAITING. After WAITING, the result arrives in a reply to
+// SEM.POLL, marked with the tag. The code calls such a request a wait, and each sending of it an attempt.
+//
 //	address.go      resolves and dials one server, and classifies the errors
 //	connection.go   pipelines commands on one socket, and checks its health
 //	failover.go     replaces a failed connection, and declares outages
 //	command.go      retries all commands other than SEM.ACQUIRE
 //	waits.go        sends and resends SEM.ACQUIRE, and matches the results of SEM.POLL
-//	acquire.go      turns the outcome of a wait into a permit, or cleans up
+//	acquire.go      turns the outcome of a wait into a permit, or undoes a failed wait
 //	failopen.go     applies the limit and the delay of FailOpen
 //	renewer.go      decides when to renew a lease, and when it has run out
 //	permitstate.go  sends the renewals of a permit, handles its loss, and releases it

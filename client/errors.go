@@ -31,8 +31,8 @@ func parseError(text string) *Error {
 	return &Error{Code: code, Message: message}
 }
 
-// Errors of any request. The first two also wrap the error of each server that was tried,
-// so test for them before testing for an *Error.
+// Errors of any request. ErrUnavailable and ErrRejected also wrap the error of each server that was tried, which
+// can be an *Error. So test for these two before testing for an *Error.
 var (
 	// ErrUnavailable means that no server was reachable and ready within Config.RetryTimeout.
 	ErrUnavailable = errors.New("no server is available")
@@ -97,7 +97,8 @@ func isConnectionError(err error) bool {
 // unavailable wraps the latest failure of a request in ErrUnavailable.
 func unavailable(cause error) error { return fmt.Errorf("%w: %w", ErrUnavailable, cause) }
 
-// isBadArgument reports whether the server has rejected a command with ERR. A failed connection can wrap that code too.
+// isBadArgument reports whether the server has rejected a command with ERR. It excludes errors of connecting,
+// which can wrap an ERR from the handshake.
 func isBadArgument(err error) bool {
 	return errors.Is(err, errBadArgument) && !isConnectionError(err)
 }
@@ -110,8 +111,8 @@ func mayBeApplied(err error) bool {
 // NoPermitError reports that a request ended without a permit. It matches ErrNoPermit.
 type NoPermitError struct {
 	Name string // the semaphore's name
-	// RetryAfter is how long a pause or the rate allows no grant. It is 0 if the server does not know
-	// when a retry makes sense.
+	// RetryAfter is how long the semaphore grants nothing, because it is paused or has reached its rate limit.
+	// It is 0 if the server does not know when a retry can succeed.
 	RetryAfter time.Duration
 	Reason     error // is or wraps ErrNoPermit or ErrQueueFull
 }

@@ -8,15 +8,22 @@ import (
 	"time"
 )
 
-// failOpen decides when requests start without a permit during an outage. It applies FailOpenLimit
-// and FailOpenDelay. Its lock may be taken while waits.mu is held, but not the other way round.
+// failOpen decides when requests start without a permit during an outage. It applies FailOpenLimit and
+// FailOpenDelay.
+//
+// A wait that is handed to failOpen is parked, and is tracked as a standby. The standby queues until the limit
+// has room for it. It is then admitted, sleeps for its delay, and starts. If a server is back before it starts,
+// the wait is unparked and sent as usual.
+//
+// Lock order: mu may be taken while waits.mu is held, but not the other way round.
 type failOpen struct {
 	now    func() time.Duration
 	logger *slog.Logger
 
 	mu sync.Mutex
 
-	// running counts, by semaphore, the work without a permit and the admitted standbys.
+	// running is what FailOpenLimit limits. It counts, by semaphore, the jobs that run without a permit and the
+	// standbys that are admitted.
 	// Invariant: no entry is 0.
 	running map[string]int
 
@@ -28,12 +35,12 @@ type failOpen struct {
 	warned bool               // a start without a permit was logged in this outage
 }
 
-// standby is a wait that may fail open. It queues until the limit admits it, and then sleeps for its delay.
+// standby is a parked wait.
 type standby struct {
 	wait   *wait
 	outage error
-	queued *list.Element // in failOpen.queues; nil once the standby is admitted
-	timer  *time.Timer   // ends the wait, or after admission the delay; may be nil
+	queued *list.Element // its element in failOpen.queues; nil once the standby is admitted
+	timer  *time.Timer   // while queued, fires at the wait's deadline; once admitted, after the delay; may be nil
 }
 
 func newFailOpen(now func() time.Duration, logger *slog.Logger) *failOpen {
@@ -46,7 +53,7 @@ func newFailOpen(now func() time.Duration, logger *slog.Logger) *failOpen {
 	}
 }
 
-// park takes over a wait. It delivers the outcome, unless the wait is unparked first.
+// park takes over a wait. From then on, failOpen delivers its outcome, unless the wait is unparked first.
 func (f *failOpen) park(w *wait, outage error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -108,13 +115,13 @@ func (f *failOpen) start(s *standby) {
 	s.wait.outcome <- outcome{err: s.outage, unguarded: true}
 }
 
-// timeOut fails a standby whose wait has passed in the queue.
+// timeOut fails a standby that is still queued at the deadline of its wait.
 func (f *failOpen) timeOut(s *standby) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.parked[s.wait] == s && s.queued != nil {
 		f.remove(s)
-		f.admitQueued(s.wait.name) // the next one may have a higher limit
+		f.admitQueued(s.wait.name) // the next standby may have a higher FailOpenLimit, and so have room
 		s.wait.outcome <- outcome{err: s.outage}
 	}
 }
@@ -132,7 +139,7 @@ func (f *failOpen) unpark(w *wait) bool {
 	return true
 }
 
-// unparkAll returns all parked waits to the caller, because the outage is over.
+// unparkAll returns all parked waits to the caller, because the outage is over or no longer allows failing open.
 func (f *failOpen) unparkAll() []*wait {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -13,12 +13,13 @@ import (
 )
 
 const (
-	// The pause after a round of failed servers. The maximum is short, because the positions in
-	// the queue are kept for only five seconds.
+	// The bounds of the pause after all servers have failed once more. The maximum is short, because the servers
+	// keep the queue position of a disconnected waiter for only five seconds.
 	minBackoff = 25 * time.Millisecond
 	maxBackoff = 500 * time.Millisecond
 
-	// outageGrace is how long a new request waits for a server during an outage.
+	// outageGrace is how long a request that arrives during an outage waits before it fails. That gives the
+	// failover time for another attempt to connect, in case a server is back.
 	outageGrace = 100 * time.Millisecond
 
 	// outageThreshold delays Config.OnOutage, so that a normal election is not reported.
@@ -31,9 +32,9 @@ type failover struct {
 	limit    retryLimit
 	onOutage func(error) // may be nil
 	waits    *waits
-	demand   chan struct{} // a request wants a connection
+	demand   chan struct{} // receives a notification when a request needs a connection
 
-	ctx    context.Context // ends at close, which comes after the client's cleanup
+	ctx    context.Context // canceled by close; outlives Client.ctx, so that acquires can leave their queues
 	cancel context.CancelCauseFunc
 	done   chan struct{} // closed when run has returned
 
@@ -49,7 +50,7 @@ type failoverState struct {
 	index   int         // position in servers: the one in use, or the next one to try
 	conn    *connection // nil while searching
 	failure error       // why the search has not succeeded so far, or nil
-	outage  bool        // requests fail with failure
+	outage  bool        // an outage is declared, so requests return failure and do not wait
 }
 
 // startFailover returns a running failover, which the caller must close.
@@ -68,7 +69,7 @@ func startFailover(servers []*server, limit retryLimit, waits *waits, onOutage f
 	return f
 }
 
-// run connects on first demand, and from then on whenever the connection fails.
+// run connects when the first request needs it, and reconnects whenever the connection fails.
 func (f *failover) run() {
 	defer close(f.done)
 	defer f.waits.close()
@@ -100,8 +101,8 @@ func (f *failover) run() {
 	}
 }
 
-// serve uses a new connection until it fails, and returns the search for the next one. That search
-// may come back to the same address, which can be a load balancer.
+// serve uses a new connection until it fails, and returns the search for the next one. The search starts at the
+// next server. It includes the one that has just failed, because that address may be a load balancer.
 func (f *failover) serve(index int, socket *resp.Conn, target string) *search {
 	server := f.servers[index]
 	conn := newConnection(f.ctx, server.addr, socket, f.waits.onPoll)
@@ -162,8 +163,9 @@ func (f *failover) connection(ctx context.Context) (*connection, error) {
 	}
 	notify(f.demand)
 
-	// A server may be back since the latest attempt, so the demand gets time to find out.
-	var graceOver <-chan time.Time // nil unless the outage of this call's beginning still lasts
+	// During an outage, the notification above triggers another attempt to connect. Wait briefly for its result,
+	// because a server may be back.
+	var graceOver <-chan time.Time // nil if there was no outage at first, or if that outage has ended
 	if state.outage {
 		graceOver = time.After(outageGrace)
 	}
@@ -204,7 +206,7 @@ func (f *failover) unreachable() bool {
 	return mayFailOpen(state.failure)
 }
 
-// close disconnects, and waits until every request has been told.
+// close disconnects, and returns after every wait has received its outcome.
 func (f *failover) close() {
 	f.cancel(ErrClosed)
 	<-f.done
@@ -214,7 +216,7 @@ func (f *failover) close() {
 type retryLimit struct {
 	now      func() time.Duration // the client's clock
 	timeout  time.Duration        // Config.RetryTimeout
-	attempts int                  // the minimum, which is one per server
+	attempts int                  // the number of failures to allow even after timeout: one per server
 }
 
 // retries counts consecutive failures. The zero value has seen none.
@@ -239,11 +241,12 @@ type search struct {
 	index    int           // position in failover.servers of the one to try next
 	start    time.Duration // when the search began
 	failures int           // attempts so far
-	errs     []error       // the latest one of each server; nil if it has not been tried
+	errs     []error       // the latest error of each server; nil for one that has not been tried
 	delay    time.Duration // the latest backoff, without jitter
 	reported bool          // Config.OnOutage was called
 
-	// keepUntil says for each server how long its error in errs is not replaced by one that allows failing open.
+	// keepUntil has an entry for each server. Until that time, errs keeps an error that showed the server to be
+	// alive, even if later attempts get no answer. See record.
 	keepUntil []time.Duration
 }
 
@@ -271,6 +274,7 @@ func (s *search) recordFailure(err error) (outage bool) {
 		return false // some servers have not been tried yet
 	}
 
+	// If every server has rejected the client, waiting for the retry timeout would not help.
 	worthRetrying := slices.ContainsFunc(s.errs, func(err error) bool { return !isRejection(err) })
 	if !worthRetrying || s.elapsed() >= s.failover.limit.timeout {
 		return true
@@ -285,8 +289,9 @@ func (s *search) recordFailure(err error) (outage bool) {
 
 // record stores the error of the current server.
 //
-// Behind a balancer, one address can lead to a dead server and to one that is full or rejects the client. The answer
-// of the live one counts for a while, so that requests do not fail open in between.
+// Behind a load balancer, one address can lead alternately to a dead server, and to a live one that is full or
+// rejects the client. Requests must not fail open while any server is alive. So the error from the live server
+// is kept for a while, and errors from the dead one do not replace it.
 func (s *search) record(err error) {
 	now := s.failover.limit.now()
 	if forbidsFailOpen(err) {
@@ -297,7 +302,7 @@ func (s *search) record(err error) {
 	s.errs[s.index] = fmt.Errorf("%s: %w", s.server().addr, err)
 }
 
-// backoff returns the pause before the next attempt, which is zero within a round.
+// backoff returns the pause before the next attempt. The search pauses only after a full round of all servers.
 func (s *search) backoff() time.Duration {
 	if s.failures%len(s.errs) != 0 {
 		return 0
@@ -305,7 +310,8 @@ func (s *search) backoff() time.Duration {
 	s.delay = min(2*s.delay, maxBackoff)
 	jittered := s.delay/2 + rand.N(s.delay/2)
 
-	// Only a failed attempt declares the outage, so one must happen on time.
+	// The outage is declared when an attempt fails after the retry timeout. Do not sleep past that timeout, or
+	// requests would wait longer than Config.RetryTimeout.
 	untilOutage := s.failover.limit.timeout - s.elapsed()
 	if untilOutage > 0 {
 		return min(jittered, untilOutage)
@@ -313,8 +319,8 @@ func (s *search) backoff() time.Duration {
 	return jittered
 }
 
-// summary wraps the errors in ErrUnavailable. One rejection makes it ErrRejected instead, because
-// that server may be working well.
+// summary returns ErrUnavailable with the errors of all servers. If any server has rejected the client, it
+// returns ErrRejected with only the rejections. That server may be healthy, so requests must not fail open.
 func (s *search) summary() error {
 	var all []error
 	var rejections []error
@@ -343,8 +349,8 @@ func wrapAll(kind error, causes []error) error {
 	return err
 }
 
-// mayFailOpen reports whether err is an outage. A server at --max-clients is alive, and that is when
-// the limit matters most.
+// mayFailOpen reports whether err is an outage that lets FailOpen start work without a permit. A server at
+// --max-clients does not count. It is alive and under heavy load, which is when the semaphore is needed most.
 func mayFailOpen(err error) bool {
 	return errors.Is(err, ErrUnavailable) && !errors.Is(err, errMaxClients)
 }

@@ -16,12 +16,12 @@ type Info struct {
 	LostNodeWaiters int64 // waiters whose node has stopped or failed
 	Groups          int64
 
-	FencingRows int64 // that a fencing table needs
-	LastToken   int64
+	FencingRows int64 // rows that a fencing table needs, one per slot; see docs/fencing.md
+	LastToken   int64 // the latest fencing token
 
 	OldestWait time.Duration // how long the oldest waiter has waited; 0 if there is none
 	NextExpiry time.Duration // until the next lease expires, or Forever
-	NextStart  time.Duration // until the rate and the pause allow the next grant
+	NextStart  time.Duration // until the rate limit and any pause allow the next grant
 	Paused     time.Duration // until the pause ends
 
 	Settings Settings // nil fields are unset
@@ -43,7 +43,7 @@ type Counters struct {
 	Reconciled      int64 // permits restored by Reconcile
 
 	WaitTotal time.Duration // time spent in the queue, with or without a grant
-	HeldTotal time.Duration
+	HeldTotal time.Duration // time for which permits were held
 }
 
 func newInfo(f Fields) Info {
@@ -97,7 +97,8 @@ func newSettings(f Fields) Settings {
 	return s
 }
 
-// setting returns a field in the given unit, or nil if it is missing or -1.
+// setting returns an integer field multiplied by unit. It returns nil if the field is missing or -1, which means
+// unset.
 func setting[T ~int64](f Fields, name string, unit T) *T {
 	n, ok := f.Value(name).(int64)
 	if !ok || n < 0 {

@@ -49,8 +49,8 @@ type HolderInfo struct {
 	Slot      int64
 	Permits   int64
 	Remaining time.Duration // until the lease expires, or Forever
-	Held      time.Duration
-	Label     string // by default the name and address of the connection
+	Held      time.Duration // since the grant
+	Label     string        // by default the name and address of the connection
 	Group     string
 }
 
@@ -172,7 +172,7 @@ func (c *Client) Nodes(ctx context.Context) ([]Fields, error) {
 		}
 	}
 
-	// The shared connection needs a leader, so do not wait for it.
+	// The failover connects only to a server that has a leader. There may be none, so use a separate connection.
 	return querySlow[arrayOf[Fields]](ctx, c, readOnly, probeAlive, args...)
 }
 

@@ -15,7 +15,7 @@ func Margin(lease time.Duration) time.Duration { return lease/100 + 50*time.Mill
 
 // lease is the client's conservative view of a lease. Points in time are values of Client.now.
 type lease struct {
-	start  time.Duration // taken before the request was sent, so never later than on the server
+	start  time.Duration // read before the request was sent, so never later than the start on the server
 	length time.Duration // as granted, or Forever
 }
 
@@ -28,6 +28,7 @@ func (l lease) renewAt() time.Duration { return l.after(l.length / 3) }
 // fresh reports whether enough of the lease is left to start work without renewing it first.
 func (l lease) fresh(now time.Duration) bool { return now < l.after(l.length/10) }
 
+// after returns the time d after the start of the lease, or Forever if the lease never expires.
 func (l lease) after(d time.Duration) time.Duration {
 	if l.length == Forever {
 		return Forever

@@ -15,8 +15,8 @@ type Option func(*request)
 
 // Capacity creates the semaphore with n permits if it does not exist. It never resizes one.
 //
-// If another Acquire has created the semaphore with more than n permits, Acquire returns ErrConflict,
-// because the limit that this caller expects would not be enforced.
+// If another Acquire has created the semaphore with more than n permits, Acquire returns ErrConflict. Otherwise,
+// more jobs could run at once than this caller expects.
 func Capacity(n int64) Option { return func(r *request) { r.capacity = &n } }
 
 // Permits acquires n permits at once, all or nothing. The default is 1.
@@ -86,17 +86,17 @@ func OnWait(f func(ctx context.Context, holder string)) Option {
 	return func(r *request) { r.onWait = f }
 }
 
-// FailOpen lets work proceed during an outage. Instead of ErrUnavailable, Acquire returns a
-// placeholder permit whose Held method reports false. A permit whose lease runs out during an outage
-// is lost, but its context is not canceled.
+// FailOpen lets work proceed during an outage. Instead of ErrUnavailable, Acquire returns a placeholder permit
+// whose Held method reports false. Work that is already running continues too: if its lease runs out during an
+// outage, the permit is lost, but the permit's context is not canceled.
 //
 // A wrong password, a wrong certificate and a server at --max-clients are not outages. Acquire returns
 // those errors as usual, so that they cannot silently turn the semaphore off.
 func FailOpen() Option { return func(r *request) { r.failOpen = true } }
 
-// FailOpenLimit lets at most n jobs run without a permit, counted per Client and semaphore. Further
-// requests wait in order until a job ends or a server is back. A request whose Wait passes first returns
-// ErrUnavailable. FailOpenLimit requires FailOpen. By default, there is no limit.
+// FailOpenLimit lets at most n jobs run without a permit, counted per Client and semaphore. Further requests
+// wait in order until a job ends or a server is back. If a request reaches the limit of its Wait first, it
+// returns ErrUnavailable. FailOpenLimit requires FailOpen. By default, there is no limit.
 func FailOpenLimit(n int) Option { return func(r *request) { r.failOpenLimit = &n } }
 
 // FailOpenDelay delays each start without a permit by a random time of up to d, even beyond Wait, so
@@ -123,6 +123,7 @@ type request struct {
 	customHolder bool   // the caller chose the holder ID, so other processes may use it too
 	exclusive    bool   // Invariant: implies customHolder, and excludes takeover.
 	takeover     bool   // Invariant: implies customHolder.
+
 	// owner is a random ID by which the server distinguishes our retries from other processes with the same
 	// holder ID. It is empty unless exclusive or takeover is set.
 	owner string
@@ -146,7 +147,8 @@ func newRequest(name string, options []Option) (*request, error) {
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	}
 
-	// Exclusive has no effect in two cases: nobody else uses a random ID, and a takeover expects the ID to be in use.
+	// Exclusive has no effect in two cases. No other process can have our random ID, and a takeover expects that
+	// another process uses the ID.
 	if !r.customHolder || r.takeover {
 		r.exclusive = false
 	}
@@ -156,7 +158,8 @@ func newRequest(name string, options []Option) (*request, error) {
 	return r, nil
 }
 
-// mayShareHolder reports whether a grant or a wait of this holder ID may belong to another process.
+// mayShareHolder reports whether another process may use the same holder ID without the server telling the two
+// apart. A grant or a queue entry under that ID is then not necessarily ours.
 func (r *request) mayShareHolder() bool { return r.customHolder && r.owner == "" }
 
 func (r *request) validate() error {
@@ -193,12 +196,13 @@ func (r *request) validate() error {
 	return nil
 }
 
-// args returns the SEM.ACQUIRE command. It omits options that the caller did not set, so that the
-// defaults of the semaphore apply. If wait is positive, the result arrives through SEM.POLL, marked with tag.
+// args returns the SEM.ACQUIRE command. It omits options that the caller did not set, so that the defaults of
+// the semaphore apply. If wait is positive, the server may queue the request. It then delivers the result
+// through SEM.POLL, marked with tag.
 func (r *request) args(wait time.Duration, tag string) []any {
 	args := make([]any, 0, 16) // enough for most requests
 	args = append(args, "SEM.ACQUIRE", r.name, "HOLDER", r.holder)
-	args = append(args, "RETRYAFTER") // a flag: a refusal then says when a retry makes sense
+	args = append(args, "RETRYAFTER") // makes a refusal say when a retry can succeed, if the server knows
 	args = r.appendOwner(args)
 	args = appendLease(args, r.lease)
 	if r.permits > 1 {

@@ -23,7 +23,8 @@ type Slots struct {
 // Token, Context, Lost, Err and Remaining read the clock. If the process was paused past its lease,
 // the first of these calls marks the permit as lost, and cancels its context.
 type Permit struct {
-	// The renewer refers only to the state, so it does not keep the Permit alive.
+	// state is separate, so that the renewing goroutine needs no reference to the Permit. Otherwise, a forgotten
+	// Permit would never be garbage-collected, and cleanup could not warn about it.
 	state   *permitState
 	cleanup runtime.Cleanup // warns if the Permit is garbage-collected before it ends
 }
@@ -56,10 +57,12 @@ func (p *Permit) Slot() int64 {
 	return p.state.grant.slots[0].First
 }
 
-// Slots returns all occupied slots in ascending order. Fencing must check the token for each slot.
+// Slots returns all occupied slots in ascending order. A resource that uses fencing must check the token for
+// each of them.
 func (p *Permit) Slots() []Slots { return slices.Clone(p.state.grant.slots) }
 
-// Replayed reports whether the ID passed to Holder already had this grant.
+// Replayed reports whether the server returned an existing grant of the ID passed to [Holder], and not a new
+// one.
 func (p *Permit) Replayed() bool { return p.state.grant.replayed }
 
 // Held reports whether a server granted the permit. It is false only for a FailOpen placeholder.
@@ -117,11 +120,12 @@ func (p *Permit) RenewErr() error { return p.state.renewer.current().err }
 // lease expires.
 func (p *Permit) Release() error { return p.end(p.state.release) }
 
-// ReleaseAt stops renewing and sets the lease to expire at t, so that the permit stays held until
-// then, even if this process exits. If t has passed, it is the same as Release.
+// ReleaseAt stops renewing and sets the lease to expire at t, so that the permit stays held until then, even if
+// this process exits. If t has passed, ReleaseAt is the same as Release.
 //
-// If t is further away than the longest allowed lease, ReleaseAt blocks and keeps renewing until
-// one lease covers the rest, or ctx ends. MAXHOLD and QUARANTINE apply as for any lease.
+// If t is further away than the longest allowed lease, ReleaseAt blocks and keeps renewing until one lease
+// covers the rest, or ctx ends. The permit still ends at the semaphore's Settings.MaxHold. It ends by expiring,
+// so Settings.Quarantine applies.
 func (p *Permit) ReleaseAt(ctx context.Context, t time.Time) error {
 	return p.end(func() error { return p.state.releaseAt(ctx, t) })
 }

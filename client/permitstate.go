@@ -23,7 +23,7 @@ type permitState struct {
 	lostSignal chan struct{} // closed when lost is set
 
 	renewer      *renewer
-	renewalLease time.Duration // what a renewal asks for, or 0; only renew uses it
+	renewalLease time.Duration // the lease to ask for, or 0 to let the server choose; only renew uses it
 	stopRenewer  context.CancelFunc
 	renewerDone  chan struct{} // closed when no renewal is in flight, and none will follow
 
@@ -32,7 +32,8 @@ type permitState struct {
 	ended bool  // end was called
 
 	// unguarded means that the work runs without a valid permit, and counts toward FailOpenLimit.
-	// Invariant: it does not change after ended is set, so end undoes that count exactly once.
+	// Invariant: it does not change after ended is set, so end can read it without mu and call failOpen.leave
+	// once.
 	unguarded bool
 
 	endOnce sync.Once
@@ -47,7 +48,7 @@ func newPermitState(ctx context.Context, c *Client, r *request, g grant, outage 
 		grant:        g,
 		outage:       outage,
 		lostSignal:   make(chan struct{}),
-		renewalLease: r.lease, // sent every time, in case another client has changed it
+		renewalLease: r.lease, // sent with each renewal, in case another client has changed the lease
 		renewerDone:  make(chan struct{}),
 		unguarded:    outage != nil,
 	}
@@ -81,13 +82,13 @@ func (s *permitState) renew(ctx context.Context) (lease, error) {
 	if err != nil {
 		state, _ := s.client.failover.current()
 		if state.failure != nil {
-			return lease{}, state.failure // unlike a timeout, it says what is wrong with each server
+			return lease{}, state.failure // more useful than err, which may be a bare timeout
 		}
 		return lease{}, err
 	}
 
-	// There is no timeout, because a second attempt would only queue behind this one.
-	// If the server does not answer, the connection fails.
+	// The round trip has no timeout, because a second renewal would only queue behind this one on the same
+	// connection. If the server does not answer, the health check fails the connection, which ends the call.
 	renewed := lease{start: s.client.now()}
 	args := renewArgs(s.request.name, s.request.holder, s.grant.token, s.renewalLease)
 	replies, err := conn.roundTrip(context.Background(), immediate, args)
@@ -100,7 +101,7 @@ func (s *permitState) renew(ctx context.Context) (lease, error) {
 
 	err = decode(replies[0], &renewed.length)
 	if isBadArgument(err) {
-		s.renewalLease = 0 // MAXLEASE was lowered, so accept what the server allows
+		s.renewalLease = 0 // the semaphore's MAXLEASE was lowered, so let the server choose from now on
 	}
 	return renewed, err
 }
@@ -140,7 +141,8 @@ func (s *permitState) lostErr() error {
 	return s.lost
 }
 
-// markLost ends the permit, and cancels the work unless it fails open. The first reason wins.
+// markLost records that the permit is lost, and cancels the work unless FailOpen lets it continue. Only the
+// first call has an effect.
 func (s *permitState) markLost(reason error) {
 	name := s.request.name
 
@@ -179,16 +181,16 @@ func (s *permitState) lostToOutage(reason error) bool {
 		return false // this process was paused, and has not even tried to renew
 	}
 	if status.err != nil && !mayFailOpen(status.err) {
-		return false
+		return false // the latest renewal failed for another reason, such as a wrong password
 	}
 	return s.client.failover.unreachable()
 }
 
-// end stops the renewer, cancels the context and calls finish, all at most once. A placeholder has
-// nothing to finish.
+// end stops the renewer, cancels the context and calls finish. Later calls only return the first one's result.
+// For a placeholder, end skips finish, because the server holds nothing.
 func (s *permitState) end(finish func() error) error {
 	s.endOnce.Do(func() {
-		s.checkLease() // so that finish reports the loss
+		s.checkLease() // if the lease has run out unnoticed, finish must report that loss
 
 		s.mu.Lock()
 		s.ended = true
@@ -213,7 +215,8 @@ func (s *permitState) release() error {
 		return lost
 	}
 
-	// Release an expired permit too: a renewal whose reply was lost may have extended it.
+	// Send the release even if the lease has run out here. A renewal whose reply was lost may have extended it
+	// on the server.
 	timeout := min(max(s.remaining(), cleanupTimeout), releaseTimeout)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), timeout, ErrUnavailable)
 	defer cancel()
@@ -221,7 +224,7 @@ func (s *permitState) release() error {
 
 	switch {
 	case s.unguarded:
-		return nil // FailOpen has let the work finish, so the loss is not its error
+		return nil // FailOpen let the work continue, so Do must not fail it because of the loss
 	case lost != nil:
 		return lost
 	case err != nil:
@@ -246,11 +249,12 @@ func (s *permitState) releaseAt(ctx context.Context, t time.Time) error {
 			return s.release()
 		}
 
-		<-s.renewerDone // a late renewal would overwrite this lease
+		// Wait for a renewal that is still in flight, or it could overwrite the lease that is set here.
+		<-s.renewerDone
 		granted, err := renew(rest)
 		tooLong := isBadArgument(err)
 		if tooLong {
-			granted, err = renew(0)
+			granted, err = renew(0) // keeps the previous duration
 		}
 		if err != nil {
 			return fmt.Errorf("extend the permit for %q: %w", s.request.name, err)
@@ -276,7 +280,9 @@ func (s *permitState) releaseAt(ctx context.Context, t time.Time) error {
 
 // detach finishes Permit.Detach.
 func (s *permitState) detach() error {
-	<-s.renewerDone // a late renewal would overwrite the lease that the next owner sets
+	// Wait for a renewal that is still in flight. It could overwrite a lease that another process sets after
+	// Detach.
+	<-s.renewerDone
 	return s.lostErr()
 }
 

@@ -73,7 +73,8 @@ func (r *renewer) run(ctx context.Context) error {
 			return nil
 		}
 
-		// A release ends ctx first. If it overtook the renewal, the result would look like a lost permit.
+		// A release cancels ctx before it sends SEM.RELEASE. If that command has overtaken the renewal, the
+		// result says "not held", which must not be reported as a lost permit.
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -135,6 +136,7 @@ func (s leaseStatus) expiryError(now time.Duration) error {
 	}
 }
 
-// nearMaxHold guesses whether the permit is about to reach MAXHOLD. The server does not say so, but it grants no
-// lease beyond that time. So the sign is a lease that is more than 1% shorter than an earlier one.
+// nearMaxHold guesses whether the permit is about to reach the semaphore's maximum hold time (MAXHOLD). The
+// server does not announce that, but it shortens any lease that would last beyond it. So the sign is a lease
+// that is more than 1% shorter than an earlier one.
 func (s leaseStatus) nearMaxHold() bool { return s.lease.length < s.longest-s.longest/100 }

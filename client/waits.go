@@ -19,26 +19,28 @@ import (
 // errWithdrawn is the outcome of a wait that was withdrawn before the server had decided it.
 var errWithdrawn = errors.New("the request was withdrawn")
 
-// wait is a SEM.ACQUIRE that is resent until it has an outcome. Each sending is an attempt.
+// wait is a SEM.ACQUIRE request that the client resends until it has an outcome. Each sending is an attempt. An
+// attempt is open until the server has sent its result, or the client has given up on that result.
 //
 // Invariant: after waits.add, a wait is in exactly one of waits.unsent, waits.delayed, waits.sent and
-// failOpen.parked. It leaves them with exactly one outcome, so sending that never blocks.
+// failOpen.parked. When it leaves them for good, it gets exactly one outcome. So a send on its channel never
+// blocks.
 type wait struct {
 	*request
 	deadline time.Duration // when the request stops waiting, or Forever
-	outcome  chan outcome  // has room for one
+	outcome  chan outcome  // has capacity 1
 
 	// The remaining fields are guarded by waits.mu until the outcome is delivered.
-	order      uint64        // arrival number, from 1; kept if the wait is added again
-	tag        string        // identifies the open attempt; empty unless the wait is in waits.sent
-	sentAt     time.Duration // when the latest attempt was sent
-	lowered    time.Duration // the server's --max-wait if it shortened the latest attempt, or 0
-	extension  *time.Timer   // resends a shortened attempt; may be nil
-	retries    retries       // failures since the server last queued the request
-	unresolved int           // attempts that may have been queued or granted without our knowledge
-	superseded int           // SUPERSEDED replies that were blamed on those attempts
-	heapIndex  int           // in waits.unsent; stale while the wait is elsewhere
-	withdrawn  bool          // the caller has left, so nothing is resent
+	order       uint64        // arrival number, from 1; kept if the wait is added again
+	tag         string        // identifies the open attempt; empty unless the wait is in waits.sent
+	sentAt      time.Duration // when the latest attempt was sent
+	shortenedTo time.Duration // the server's --max-wait if the latest attempt asked for more, or 0
+	extendTimer *time.Timer   // replaces a shortened attempt before it times out; may be nil
+	retries     retries       // failures since the server last queued the request
+	unresolved  int           // attempts whose result we never saw; the server may have queued or granted them
+	superseded  int           // SUPERSEDED replies that settle has attributed to unresolved attempts
+	heapIndex   int           // position in waits.unsent; stale while the wait is elsewhere
+	withdrawn   bool          // the caller has given up, so the wait is not resent
 }
 
 func newWait(r *request, now time.Duration) *wait {
@@ -53,14 +55,15 @@ func newWait(r *request, now time.Duration) *wait {
 type outcome struct {
 	reply     any // from the server; valid if err is nil
 	err       error
-	unguarded bool // err is an outage, and failOpen lets the work start
+	unguarded bool // err is an outage, and the work may start without a permit
 }
 
 // waits sends the acquires of a client on its connection, in the order of their arrival, and matches
 // the results of SEM.POLL to them.
 //
-// The acquisitions call add and withdraw. The failover calls connected, disconnected, declareOutage and
-// close. The connection calls onReply and onPoll, and only between connected and disconnected.
+// Each acquisition calls add and withdraw. The failover calls connected, disconnected, declareOutage and close.
+// The connection calls onReply and onPoll, and only between connected and disconnected. All of these methods and
+// the timers' functions take mu. The other methods require that the caller holds it.
 type waits struct {
 	limit    retryLimit
 	demand   chan struct{} // asks the failover for a connection
@@ -77,16 +80,16 @@ type waits struct {
 	// Invariant: it is empty unless conn is nil or unanswered == window.
 	unsent waitHeap
 
-	delayed    map[string]*backoff // by semaphore
-	sent       map[string]*wait    // by tag
+	delayed    map[string]*backoff // waits that pause after a temporary error, by semaphore
+	sent       map[string]*wait    // waits with an open attempt, by tag
 	unanswered int                 // acquires on conn without a reply; at most window
-	arrivals   uint64              // the latest wait.order
-	attempts   uint64              // the latest wait.tag
-	grace      *time.Timer         // gives up on unsent waits during an outage; nil if not running
+	lastOrder  uint64              // the latest wait.order
+	lastTag    uint64              // the latest wait.tag
+	graceTimer *time.Timer         // gives up on unsent waits during an outage; nil if not running
 }
 
-// backoff holds back the waits of one semaphore for retryDelay after a temporary error. Other semaphores
-// go on, because in Redis mode they may be on another shard.
+// backoff holds back the waits of one semaphore for retryDelay after a temporary error. The waits of other
+// semaphores are not delayed, because in Redis mode they may be on a shard that works.
 type backoff struct {
 	cause error
 	waits map[*wait]struct{}
@@ -107,8 +110,8 @@ func (ws *waits) add(w *wait) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if w.order == 0 {
-		ws.arrivals++
-		w.order = ws.arrivals
+		ws.lastOrder++
+		w.order = ws.lastOrder
 	}
 	heap.Push(&ws.unsent, w)
 	if ws.conn != nil {
@@ -116,13 +119,14 @@ func (ws *waits) add(w *wait) {
 		return
 	}
 
-	// During an outage, the failover gets a moment to find out whether a server is back.
+	// There is no connection. If an outage is already declared, do not fail the wait at once. Give the failover
+	// outageGrace to find out whether a server is back.
 	notify(ws.demand)
 	switch {
 	case errors.Is(ws.outage, ErrClosed):
 		ws.giveUpUnsent()
-	case ws.outage != nil && ws.grace == nil:
-		ws.grace = time.AfterFunc(outageGrace, ws.endGrace)
+	case ws.outage != nil && ws.graceTimer == nil:
+		ws.graceTimer = time.AfterFunc(outageGrace, ws.endGrace)
 	}
 }
 
@@ -158,18 +162,19 @@ func (ws *waits) flush() {
 	for ws.conn != nil && ws.unanswered < window && len(ws.unsent) > 0 {
 		w := heap.Pop(&ws.unsent).(*wait)
 
-		// The wait must not overtake those that have failed.
+		// Earlier waits of this semaphore are in a backoff. Join them, or this wait would get ahead of them in
+		// the server's queue.
 		if b := ws.delayed[w.name]; b != nil {
 			ws.retryLater(w, b.cause)
 			continue
 		}
 
 		// Each attempt has a new tag, so the result of an earlier one is ignored.
-		ws.attempts++
-		tag := strconv.FormatUint(ws.attempts, 10)
+		ws.lastTag++
+		tag := strconv.FormatUint(ws.lastTag, 10)
 		w.tag = tag
 		w.sentAt = ws.limit.now()
-		w.lowered = 0
+		w.shortenedTo = 0
 		ws.sent[tag] = w
 		ws.unanswered++
 
@@ -184,7 +189,7 @@ func (ws *waits) onReply(tag string, timeout time.Duration, reply any) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.unanswered--
-	defer ws.flush() // after settle, so that a resent wait keeps its order
+	defer ws.flush() // runs after settle, so that a wait that settle resends goes out before newer ones
 
 	w := ws.sent[tag]
 	if w == nil {
@@ -199,13 +204,15 @@ func (ws *waits) onReply(tag string, timeout time.Duration, reply any) {
 	ws.conn.setPolling(true)
 	w.retries = retries{}
 	if 0 < allowed && allowed < timeout {
-		// A request that times out loses its position, so supersede it well before that.
-		w.lowered = allowed
-		w.extension = time.AfterFunc(allowed/2, func() { ws.extend(tag) })
+		// The server has shortened the wait to its --max-wait. A request that times out loses its position in
+		// the queue, so replace the attempt with a new one after half of that time.
+		w.shortenedTo = allowed
+		w.extendTimer = time.AfterFunc(allowed/2, func() { ws.extend(tag) })
 	}
 }
 
-// parseWaiting parses the status "WAITING ms".
+// parseWaiting parses the status "WAITING ms". It returns how long the server lets the request wait, and whether
+// the reply was that status.
 func parseWaiting(reply any) (time.Duration, bool) {
 	status, _ := reply.(resp.Simple)
 	text, ok := strings.CutPrefix(string(status), "WAITING ")
@@ -221,13 +228,13 @@ func (ws *waits) onPoll(reply any) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 
-	var left int64
+	var openWaits int64 // waits of this connection whose results are still to come
 	var results arrayOf[pollResult]
-	if err := decode(reply, tuple{&left, &results}); err != nil {
+	if err := decode(reply, tuple{&openWaits, &results}); err != nil {
 		ws.conn.fail(err)
 		return
 	}
-	ws.conn.setPolling(left > 0)
+	ws.conn.setPolling(openWaits > 0)
 
 	for _, result := range results {
 		if w := ws.sent[result.tag]; w != nil {
@@ -237,13 +244,15 @@ func (ws *waits) onPoll(reply any) {
 	ws.flush()
 }
 
-// settle ends the open attempt of w with the server's result, and either delivers that or tries again.
+// settle ends the open attempt of w with the server's result. It either delivers the result as the outcome, or
+// resends the wait.
 func (ws *waits) settle(w *wait, reply any) {
 	ws.closeAttempt(w)
 
 	err, _ := reply.(error)
 	if isTemporary(err) {
-		// Only CLUSTERDOWN leaves nothing behind. A server that shuts down keeps its waiters queued.
+		// After CLUSTERDOWN, the attempt has certainly had no effect. After UNCERTAIN it may have had one, and
+		// after SHUTDOWN the request may still have its position in the queue.
 		if !errors.Is(err, errClusterDown) {
 			w.unresolved++
 		}
@@ -251,8 +260,11 @@ func (ws *waits) settle(w *wait, reply any) {
 		return
 	}
 
-	// An earlier attempt of ours may have been delayed in the network, and has now replaced this one.
-	// If the holder ID is exclusive and another process took it instead, the retry fails with INUSE.
+	// SUPERSEDED means that another request with our holder ID has replaced this attempt. That can be an
+	// unresolved attempt of our own that reached the queue late, so retry once for each unresolved attempt.
+	//
+	// The retry must not displace another process. With a random holder ID, there is none. With an exclusive ID
+	// that another process has taken over, the retry fails with INUSE.
 	retryIsHarmless := !w.customHolder || w.exclusive
 	if errors.Is(err, ErrSuperseded) && retryIsHarmless && w.superseded < w.unresolved {
 		w.superseded++
@@ -260,8 +272,9 @@ func (ws *waits) settle(w *wait, reply any) {
 		return
 	}
 
-	// A shortened attempt times out only if this process was paused, and missed the time to extend it.
-	missedExtension := w.lowered > 0 && ws.limit.now()-w.sentAt >= w.lowered
+	// The server's --max-wait has ended the attempt, but the caller wanted to wait longer. That happens only if
+	// this process was paused and did not call extend in time.
+	missedExtension := w.shortenedTo > 0 && ws.limit.now()-w.sentAt >= w.shortenedTo
 	if isRefusal(reply) && missedExtension {
 		ws.resend(w)
 		return
@@ -270,7 +283,8 @@ func (ws *waits) settle(w *wait, reply any) {
 	w.outcome <- outcome{reply: reply}
 }
 
-// extend replaces an attempt that the server has shortened. The new one takes over its position.
+// extend replaces an attempt that the server has shortened to its --max-wait. The new attempt has the same
+// holder ID, so it takes over the position in the queue.
 func (ws *waits) extend(tag string) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -280,7 +294,7 @@ func (ws *waits) extend(tag string) {
 	}
 
 	ws.closeAttempt(w)
-	w.unresolved++ // it may be granted before the new attempt arrives
+	w.unresolved++ // the server may grant the old attempt before the new one arrives
 	ws.resend(w)
 	ws.flush()
 }
@@ -289,9 +303,9 @@ func (ws *waits) extend(tag string) {
 func (ws *waits) closeAttempt(w *wait) {
 	delete(ws.sent, w.tag)
 	w.tag = ""
-	if w.extension != nil {
-		w.extension.Stop()
-		w.extension = nil
+	if w.extendTimer != nil {
+		w.extendTimer.Stop()
+		w.extendTimer = nil
 	}
 }
 
@@ -306,8 +320,8 @@ func (ws *waits) resend(w *wait) {
 
 // recordFailure counts a failed attempt. It either ends the wait, or reports that the caller must retry it.
 //
-// Each wait counts for itself, because a server can pass its health checks and still fail every acquire.
-// The failover then declares no outage.
+// Each wait has its own retry timeout, because a server can pass its health checks and still fail every acquire.
+// The failover declares no outage in that case, so nothing else would end the retries.
 func (ws *waits) recordFailure(w *wait, cause error) (retry bool) {
 	if w.withdrawn {
 		w.outcome <- outcome{err: errWithdrawn}
@@ -324,8 +338,8 @@ func (ws *waits) recordFailure(w *wait, cause error) (retry bool) {
 		if admitted {
 			return false
 		}
-		// FailOpenLimit is reached. A parked wait would not learn that the server has recovered, because
-		// no new connection marks that. So it keeps asking.
+		// FailOpenLimit is reached. Do not park the wait in failOpen's queue: only a new connection takes it out
+		// again, and this server may recover on the current one. Keep retrying instead.
 		if ws.limit.now() < w.deadline {
 			return true
 		}
@@ -365,7 +379,8 @@ func (ws *waits) endBackoff(name string, b *backoff) {
 	ws.flush()
 }
 
-// connected sends all waits on a new connection, including those that were about to fail open.
+// connected sends all waits on a new connection. That includes the parked ones, which no longer need to fail
+// open.
 func (ws *waits) connected(conn *connection) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -383,6 +398,7 @@ func (ws *waits) disconnected(reason error) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 
+	// Collect the waits oldest first, so that the oldest ones are the first to fail open.
 	all := slices.AppendSeq([]*wait(ws.unsent), maps.Values(ws.sent))
 	for _, b := range ws.delayed {
 		all = slices.AppendSeq(all, maps.Keys(b.waits))
@@ -416,7 +432,8 @@ func (ws *waits) declareOutage(err error) {
 	defer ws.mu.Unlock()
 	ws.outage = err
 
-	// The outage may have turned into a rejection. The waits that were going to fail open then fail too.
+	// A server may now reject the client, or the client was closed. Failing open is then no longer allowed, so
+	// take back the parked waits and let them fail with the others.
 	if !mayFailOpen(err) {
 		for _, w := range ws.failOpen.unparkAll() {
 			ws.resend(w)
@@ -432,13 +449,14 @@ func (ws *waits) close() { ws.declareOutage(ErrClosed) }
 func (ws *waits) endGrace() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
-	ws.grace = nil
+	ws.graceTimer = nil
 	if ws.outage != nil {
 		ws.giveUpUnsent()
 	}
 }
 
-// giveUpUnsent ends all unsent waits with the outage, or hands them to failOpen, oldest first.
+// giveUpUnsent fails all unsent waits with ws.outage, oldest first. It hands those that may fail open to
+// failOpen instead.
 func (ws *waits) giveUpUnsent() {
 	for len(ws.unsent) > 0 {
 		w := heap.Pop(&ws.unsent).(*wait)
