@@ -25,8 +25,8 @@ type Address struct {
 // ParseAddresses parses addresses, each of which may be a comma-separated list. An entry is host,
 // host:port, redis://[user:password@]host[:port][/0], the same with rediss, /path or unix:/path.
 //
-// An error names the entry by its number and never quotes it. Any part of an invalid list may be
-// a piece of a password.
+// An error names the entry by its number and never quotes it, because any part of an invalid list may be a piece
+// of a password.
 func ParseAddresses(lists []string) ([]Address, error) {
 	list := strings.Join(lists, ",")
 	entries := strings.Split(list, ",")
@@ -37,7 +37,9 @@ func ParseAddresses(lists []string) ([]Address, error) {
 			return nil, fmt.Errorf("address %d of %d: %w", i+1, len(entries), err)
 		}
 
-		// A password that contains ",/" splits its URL into what looks like a host and a path.
+		// A password that contains ",/" splits its URL into two entries that both parse:
+		// "redis://user:12,/ab@host" yields the host "user" and the socket "/ab@host". Reject that, or a piece
+		// of the password would be logged as an address.
 		if strings.Contains(address.Addr, "@") && strings.Contains(list, "://") {
 			return nil, fmt.Errorf("address %d of %d: it looks like the end of a URL; percent-encode a comma in a password", i+1, len(entries))
 		}
@@ -65,7 +67,7 @@ func parseAddress(entry string) (Address, error) {
 func parseURL(entry string) (Address, error) {
 	u, err := url.Parse(entry)
 	switch {
-	case err != nil: // err quotes the URL
+	case err != nil: // do not wrap err, because it quotes the URL with its password
 		return Address{}, errors.New("it is not a valid URL; percent-encode special characters in a password")
 	case u.Scheme != "redis" && u.Scheme != "rediss":
 		return Address{}, errors.New("the scheme must be redis or rediss")
@@ -117,7 +119,8 @@ func isIPv6(text string) bool {
 	return err == nil && ip.Is6()
 }
 
-// isHostName reports whether text can be a host name or an IPv4 address. A number alone is most likely a port.
+// isHostName reports whether text can be a host name or an IPv4 address. It rejects a bare number, which is most
+// likely a port whose host was forgotten.
 func isHostName(text string) bool {
 	if strings.HasPrefix(text, ".") || strings.Contains(text, "..") {
 		return false // an empty label

@@ -21,7 +21,8 @@ func NewConn(conn net.Conn) *Conn { return &Conn{Conn: conn, in: bufio.NewReader
 // Reader returns the read buffer, for callers that need the raw bytes of a reply.
 func (c *Conn) Reader() *bufio.Reader { return c.in }
 
-// Abort closes the connection at once. Close would wait up to five seconds to send a TLS alert.
+// Abort closes the connection at once. On a TLS connection, Close can block for up to five seconds to send an
+// alert.
 func (c *Conn) Abort() {
 	socket := c.Conn
 	if secure, ok := socket.(*tls.Conn); ok {
@@ -49,8 +50,8 @@ func (c *Conn) Do(args ...any) (any, error) {
 	return c.Receive()
 }
 
-// Append appends an encoded command to buf. It panics unless every argument is a string, an int
-// or an int64: falling back to package fmt would make all arguments escape to the heap.
+// Append appends an encoded command to buf. It panics unless every argument is a string, an int or an int64.
+// Formatting other types with package fmt would make the arguments of all calls escape to the heap.
 func Append(buf []byte, args ...any) []byte {
 	buf = appendHeader(buf, '*', len(args))
 	var digits [20]byte

@@ -42,7 +42,7 @@ func (d Dialer) For(address Address) Dialer {
 	return d
 }
 
-// ReadPassword returns the first line of a file, which must not be empty.
+// ReadPassword returns the first line of a file. An empty first line is an error.
 func ReadPassword(path string) (string, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -75,11 +75,12 @@ func (d Dialer) Dial(ctx context.Context, addr string) (*Conn, error) {
 	}
 
 	conn := NewConn(socket)
+	// When ctx ends, a deadline in the past interrupts the handshake.
 	stop := context.AfterFunc(ctx, func() { socket.SetDeadline(time.Now()) })
 	err = d.handshake(conn)
 	timedOut := !stop()
 	if err == nil && timedOut {
-		err = ctx.Err() // the handshake was just in time, but the deadline has spoiled the socket
+		err = ctx.Err() // the handshake succeeded, but the expired deadline would fail every later command
 	}
 	if err != nil {
 		conn.Abort()
@@ -101,8 +102,9 @@ func (d Dialer) connect(ctx context.Context, addr string) (net.Conn, error) {
 	return tcp.DialContext(ctx, "tcp", addr)
 }
 
-// handshake makes one round trip. A server that is frozen or rejects the connection is therefore
-// detected before the first command, whose outcome would otherwise be unknown.
+// handshake logs in, sends the probe and sets the name, all in one round trip. It detects a server that is
+// frozen or rejects the connection before the caller sends a command. A failure after that would leave the
+// caller unsure whether the command was applied.
 func (d Dialer) handshake(conn *Conn) error {
 	if d.Password != "" {
 		conn.Queue("AUTH", cmp.Or(d.Username, "default"), d.Password)
@@ -111,11 +113,12 @@ func (d Dialer) handshake(conn *Conn) error {
 	if d.Name != "" {
 		conn.Queue("HELLO", 2, "SETNAME", d.Name) // unlike CLIENT SETNAME, HELLO needs no permission
 	}
-	_ = conn.Flush() // if the server has hung up, reading yields its reason
+	_ = conn.Flush() // if the server has hung up, the reads below return its last reply, which says why
 
 	if d.Password != "" {
 		err := conn.receiveStatus()
-		if hasCode(err, "ERR") { // "unknown command" would quote the password
+		if hasCode(err, "ERR") {
+			// Replace the server's text. If it is "unknown command", it quotes the arguments, and so the password.
 			return Error("ERR the server rejected AUTH; check whether it requires TLS and has a password")
 		}
 		if err != nil {

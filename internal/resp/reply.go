@@ -51,7 +51,8 @@ func (c *Conn) Receive() (any, error) { return c.read(0, false) }
 // ReceiveShallow is like Receive, but returns every array as empty, which avoids allocations.
 func (c *Conn) ReceiveShallow() (any, error) { return c.read(0, true) }
 
-// read reads a value that is nested in depth arrays.
+// read reads one value. depth is the number of arrays that enclose it. If shallow is set, read skips the
+// elements of an array.
 func (c *Conn) read(depth int, shallow bool) (any, error) {
 	h, err := c.readHeader()
 	if err != nil {
@@ -88,7 +89,7 @@ func (c *Conn) read(depth int, shallow bool) (any, error) {
 
 // header is the first line of a value. It holds either a number or a text.
 type header struct {
-	kind   byte   // the first byte; '_' also for the null values of RESP2
+	kind   byte   // the type byte; the null values of RESP2 become RESP3's '_'
 	number int64  // an integer, or the length of a string, an array or a map
 	text   []byte // valid until the next read
 }
@@ -107,16 +108,16 @@ func (c *Conn) readHeader() (header, error) {
 
 // readLine returns the next line with its ending. It allocates only if the line exceeds the read buffer.
 func (c *Conn) readLine() ([]byte, error) {
-	var start []byte
-	for len(start) < maxLine {
+	var head []byte // the parts of the line that have filled the read buffer
+	for len(head) < maxLine {
 		part, err := c.in.ReadSlice('\n')
 		switch {
 		case errors.Is(err, bufio.ErrBufferFull):
-			start = append(start, part...)
-		case start == nil:
+			head = append(head, part...)
+		case head == nil:
 			return part, err
 		default:
-			return append(start, part...), err
+			return append(head, part...), err
 		}
 	}
 	return nil, fmt.Errorf("%w: a line exceeds %d bytes", ErrProtocol, maxLine)
@@ -151,7 +152,7 @@ func (c *Conn) readArray(n int64, depth int) ([]any, error) {
 	if depth == maxDepth {
 		return nil, fmt.Errorf("%w: nested too deeply", ErrProtocol)
 	}
-	values := make([]any, 0, min(n, 1024)) // n may be corrupt
+	values := make([]any, 0, min(n, 1024)) // do not trust n with a large allocation
 	for range n {
 		v, err := c.read(depth+1, false)
 		if err != nil {
