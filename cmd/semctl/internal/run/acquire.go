@@ -17,8 +17,8 @@ import (
 const (
 	// shownHolders is how many holders a progress report names.
 	shownHolders = 2
-	// Without a terminal, progress reports back off between these intervals, because thousands of
-	// processes may be waiting.
+	// Without a terminal, the time between progress reports grows from the first of these intervals to the
+	// second. Each report costs three requests, and thousands of processes may be waiting.
 	minProgressInterval = 5 * time.Second
 	maxProgressInterval = time.Minute
 )
@@ -75,9 +75,9 @@ func (r *Runner) reportOutage(err error) {
 type progress struct {
 	*Runner
 	start    time.Time // when the wait began
-	next     time.Time // when the next report is due, unless there is a status line
-	position int64     // as last printed
-	disabled bool      // by --quiet, or because the user may not inspect the queue
+	next     time.Time // when the next report is due; a status line on a terminal ignores this
+	position int64     // the queue position in the latest line of text
+	disabled bool      // set by --quiet, or if the user lacks permission to inspect the queue
 }
 
 // poll is the client's OnWait function.
@@ -145,7 +145,8 @@ func (p *progress) inspect(ctx context.Context, holder string) (queueState, erro
 	return queue, nil
 }
 
-// waiters returns the length of the queue, which may have shrunk since the position was read.
+// waiters returns the length of the queue. It is at least the position, so that a report never says "position 5
+// of 4" if the queue shrank between the two requests.
 func (q queueState) waiters() int64 { return max(q.position, q.info.Waiters) }
 
 func (q queueState) event(waited time.Duration) event {

@@ -36,8 +36,9 @@ func killLead(lease time.Duration) time.Duration {
 	return min(max(lease/50, 30*time.Millisecond), 250*time.Millisecond)
 }
 
-// MaxGrace returns the longest grace period that fits into lease. Renewal starts after a third of the
-// lease, and must have at least an eighth of it to succeed before the job is signaled.
+// MaxGrace returns the longest grace period that fits into lease. The client starts to renew after a third of
+// the lease. The renewal gets at least another eighth of the lease to succeed, before the job receives the stop
+// signal.
 func MaxGrace(lease time.Duration) time.Duration {
 	spare := lease - lease/3 - lease/8 - client.Margin(lease) - killLead(lease)
 	return max(0, min(lease/2, spare)).Truncate(time.Millisecond)
@@ -51,15 +52,17 @@ func (d *deadline) update(now time.Time, remaining time.Duration, lost error) (p
 		end := now.Add(remaining)
 		shortenedBy := d.end.Sub(end)
 		if shortenedBy > d.grace+d.lead {
-			// The lease was shortened, for example by a lower MAXLEASE. The grace period must still fit.
+			// The server has granted a much shorter lease, for example after MAXLEASE was lowered. Scale grace
+			// and lead to the new lease, or the job could be signaled before the next renewal is even due.
 			*d = newDeadline(remaining, d.grace)
 		}
 		d.end = end
 	case errors.Is(lost, client.ErrNotHeld):
-		// The permit was revoked. The job still gets its grace period, up to the end of the lease.
+		// The permit was revoked, for example by "semctl release". The job still gets its grace period, but not
+		// beyond the time at which the permit would have ended anyway.
 		d.end = now.Add(min(d.end.Sub(now), d.grace+d.lead))
 	default:
-		d.end = now
+		d.end = now // the lease has run out, or cannot be renewed any more
 	}
 
 	untilKill := d.end.Sub(now) - d.lead

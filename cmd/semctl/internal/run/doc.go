@@ -6,9 +6,13 @@
 //	last renewal        stop signal       SIGKILL     permit ends     lease expires
 //	     |------------------|---- grace -----|--- lead ----|--- margin ----|
 //
-// The margin belongs to package client and covers clock drift. The supervisor (supervisor.go) sends
-// both signals, at the times that deadline.go computes. It never blocks on the network or on stderr.
+// The job has the grace period to exit by itself. The lead is the time reserved for SIGKILL to take effect. The
+// margin ([client.Margin]) covers clock drift between this machine and the server.
 //
-// The supervisor cannot act if semctl is stopped or killed, so a second process backs it up. This
-// watchdog (watchdog.go) kills the job when semctl dies, or halfway through the lead.
+// The supervisor (supervisor.go) sends both signals, at the times that deadline.go computes. It never blocks on
+// the network or on stderr.
+//
+// The supervisor cannot act if semctl is stopped or killed, so a second process backs it up. This watchdog
+// (watchdog.go) kills the job when semctl dies. It also kills a job that is still running halfway through the
+// lead.
 package run

@@ -10,7 +10,8 @@ import (
 	"github.com/semserver/semserver/internal/resp"
 )
 
-// PermitEnv describes a permit as NAME=value pairs. A placeholder permit has only SEM_NAME.
+// PermitEnv describes a permit as NAME=value pairs. For a job that runs without a permit, it returns only
+// SEM_NAME.
 func PermitEnv(p *client.Permit) []string {
 	env := []string{"SEM_NAME=" + p.Name()}
 	if !p.Held() {
@@ -24,7 +25,9 @@ func PermitEnv(p *client.Permit) []string {
 	)
 }
 
-// jobEnv returns the job's environment. It omits passwords and the permit of an outer semctl.
+// jobEnv returns the job's environment: that of semctl, plus PermitEnv. It omits semctl's passwords. It also
+// omits inherited SEM_ variables, which describe another permit if this semctl is itself the job of a "semctl
+// run".
 func jobEnv(p *client.Permit) []string {
 	omit := []string{"SEMSERVER_PASSWORD", "SEM_NAME", "SEM_HOLDER", "SEM_TOKEN", "SEM_SLOT", "SEM_SLOTS"}
 	env := slices.DeleteFunc(os.Environ(), func(pair string) bool {

@@ -22,8 +22,9 @@ type job struct {
 // startJob starts a command in a new process group. The caller must stay locked to its thread until
 // the job ends, because Linux sends the parent-death signal when that thread exits.
 func startJob(path string, args, env []string) (*job, error) {
-	// In a pipeline such as "semctl run ... | less", another process may need the terminal. The job
-	// then gets it only when it tries to read.
+	// Start the job in the foreground only if both stdin and stdout are the terminal. In a pipeline such as
+	// "semctl run ... | less", another process may need the terminal. The job then gets it only when it tries
+	// to use it; see relayStop.
 	foreground := inForeground() && foregroundGroup(syscall.Stdin) != 0 && foregroundGroup(syscall.Stdout) != 0
 
 	attr := &syscall.SysProcAttr{Setpgid: true, Foreground: foreground, Ctty: syscall.Stdin}
@@ -43,7 +44,7 @@ func startJob(path string, args, env []string) (*job, error) {
 // signal sends sig to every process of the job. An empty group is not an error.
 func (j *job) signal(sig syscall.Signal) error {
 	err := syscall.Kill(-j.pid, sig)
-	onlyZombies := j.exited() && errors.Is(err, syscall.EPERM) // that is how macOS reports them
+	onlyZombies := j.exited() && errors.Is(err, syscall.EPERM) // macOS returns EPERM for a group of zombies
 	if errors.Is(err, syscall.ESRCH) || onlyZombies {
 		return nil
 	}
@@ -59,7 +60,8 @@ func (j *job) suspended() bool { return !j.suspendedAt.IsZero() }
 // done reports whether every process of the job has exited.
 func (j *job) done() bool { return j.exited() && syscall.Kill(-j.pid, 0) != nil }
 
-// reap collects the status of all children, including adopted orphans. It does not block.
+// reap collects the status of all children, including the orphans that semctl has adopted (see bindToParent). It
+// records only that of the command, and does not block.
 func (j *job) reap() {
 	for {
 		var status syscall.WaitStatus

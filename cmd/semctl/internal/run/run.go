@@ -27,7 +27,7 @@ const (
 // OnLost is the policy for a job whose permit is lost or about to expire.
 type OnLost string
 
-// Only Kill guarantees that the job ends before its lease.
+// The policies. Only Kill guarantees that the job ends before its lease does.
 const (
 	Kill   OnLost = "kill"   // send the stop signal, and SIGKILL after the grace period
 	Signal OnLost = "signal" // send only the stop signal
@@ -39,8 +39,8 @@ type Config struct {
 	Client    client.Config
 	Semaphore string
 	Options   []client.Option // for Acquire
-	Wait      time.Duration   // as in Options, for progress reports
-	Capacity  int64           // as in Options, for the capacity warning; 0 if not requested
+	Wait      time.Duration   // repeats the Wait in Options, for progress reports
+	Capacity  int64           // repeats the Capacity in Options, for the capacity warning; 0 if there is none
 	AtLeast   time.Duration   // minimum time to hold the permit, counted from the grant
 
 	OnLost OnLost
@@ -60,7 +60,7 @@ type Runner struct {
 	signals chan os.Signal
 
 	acquired        atomic.Bool    // Acquire has returned; read by the client's goroutines
-	capacityChecked bool           // checkCapacity has its answer
+	capacityChecked bool           // checkCapacity has finished, and need not ask again
 	capacityCheck   sync.WaitGroup // the call of checkCapacity that runs alongside the job
 }
 
@@ -87,8 +87,9 @@ func (r *Runner) Close() {
 	signal.Stop(r.signals)
 }
 
-// Run runs a command under a permit, and returns the exit status for semctl. An error means that the
-// command did not start. The status is then 0 if the error comes from [client.Client.Acquire].
+// Run runs a command under a permit, and returns the exit status for semctl. An error means that the command did
+// not start. If that error comes from [client.Client.Acquire], the status is 0, and the caller derives one from
+// the error.
 func (r *Runner) Run(args []string) (status int, err error) {
 	path, err := exec.LookPath(args[0])
 	switch {
@@ -106,7 +107,7 @@ func (r *Runner) Run(args []string) (status int, err error) {
 	releaseAt := time.Now().Add(r.cfg.AtLeast)
 	status, err = r.supervise(p, path, args)
 	if err != nil {
-		releaseAt = time.Now() // nothing ran, so another machine should try
+		releaseAt = time.Now() // the command did not run, so ignore AtLeast and let another machine try
 	}
 	r.release(p, releaseAt)
 	return status, err
@@ -125,10 +126,10 @@ func (r *Runner) release(p *client.Permit, at time.Time) {
 	})
 	err := r.releaseUnlessInterrupted(p, at)
 	if !warning.Stop() {
-		<-warned // the reporter must not be used after Close
+		<-warned // the warning has begun, and must finish before Close shuts down the reporter
 	}
 
-	// With FailOpen, a release does not report a lease that ran out during an outage.
+	// With FailOpen, ReleaseAt returns nil for a lease that ran out during an outage. Report that loss anyway.
 	if err == nil && isLoss(p.Err()) {
 		err = p.Err()
 	}
@@ -142,9 +143,12 @@ func (r *Runner) release(p *client.Permit, at time.Time) {
 	}
 }
 
-// releaseUnlessInterrupted calls ReleaseAt. A stop signal abandons the attempt, by closing the client.
+// releaseUnlessInterrupted calls ReleaseAt. If one of terminationSignals arrives meanwhile, it closes the client, which
+// makes ReleaseAt give up.
 func (r *Runner) releaseUnlessInterrupted(p *client.Permit, at time.Time) error {
-	for len(r.signals) > 0 { // these were meant for the job
+	// Discard the signals that are already pending. They were meant for the job, and must not interrupt the
+	// release.
+	for len(r.signals) > 0 {
 		<-r.signals
 	}
 

@@ -9,14 +9,15 @@ import (
 	"syscall"
 )
 
-// stopSignals are the signals that interrupt semctl while no job is running.
-func stopSignals() []os.Signal {
+// terminationSignals are the signals that ask semctl to end. They interrupt an acquire or a release. While a job
+// runs, semctl forwards them to the job.
+func terminationSignals() []os.Signal {
 	return []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP, syscall.SIGQUIT}
 }
 
 // forwardedSignals are the signals that semctl passes on to the job.
 func forwardedSignals() []os.Signal {
-	return append(stopSignals(), syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGALRM)
+	return append(terminationSignals(), syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGWINCH, syscall.SIGALRM)
 }
 
 // notifySignals subscribes to all signals that this package handles. Signals that the parent process
@@ -29,8 +30,8 @@ func notifySignals() chan os.Signal {
 	return signals
 }
 
-// interruptible runs work and waits for it to return. If a stop signal arrives first, it calls cancel
-// and returns that signal. Otherwise it returns 0.
+// interruptible runs work and waits for it to return. If a termination signal arrives first, interruptible calls
+// cancel, still waits for work, and returns that signal. Otherwise it returns 0.
 func interruptible(signals <-chan os.Signal, cancel, work func()) syscall.Signal {
 	done := make(chan struct{})
 	go func() {
@@ -42,7 +43,7 @@ func interruptible(signals <-chan os.Signal, cancel, work func()) syscall.Signal
 		case <-done:
 			return 0
 		case sig := <-signals:
-			if slices.Contains(stopSignals(), sig) {
+			if slices.Contains(terminationSignals(), sig) {
 				cancel()
 				<-done
 				return sig.(syscall.Signal)

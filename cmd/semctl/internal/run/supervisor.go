@@ -15,9 +15,11 @@ import (
 )
 
 const (
-	// pollInterval bounds every sleep, because timers do not advance while the machine is suspended.
+	// pollInterval is the longest sleep of the supervisor. Timers do not advance while the machine is suspended,
+	// so a long one could fire after the permit has ended.
 	pollInterval = 100 * time.Millisecond
-	// zombieTimeout is how long to wait for killed processes that their parent does not reap.
+	// zombieTimeout is how long to wait after SIGKILL for the job's remaining processes to disappear. A killed
+	// process stays in the group until its parent reaps it, which may never happen.
 	zombieTimeout = 2 * time.Second
 	// warnAfter is how long renewals or a release must fail before semctl reports it. A leader
 	// election takes less.
@@ -34,9 +36,9 @@ type supervisor struct {
 
 	phase        phase          // goes back to phaseRun if a late renewal succeeds
 	signaledAt   time.Time      // when the job was last signaled because of the permit
-	armedFor     time.Time      // the deadline that the watchdog has
+	armedFor     time.Time      // the deadline that checkLease last sent to the watchdog
 	failingSince time.Time      // zero while renewals succeed
-	warned       bool           // failing renewals were reported
+	warned       bool           // the user was told that the lease is in danger, and not yet that it was renewed
 	leftoverSig  syscall.Signal // the last signal sent to processes that outlived the command
 }
 
@@ -53,8 +55,9 @@ func (r *Runner) supervise(p *client.Permit, path string, args []string) (status
 	}
 	defer s.watchdog.stop()
 
-	// If semctl is stopped before it has sent the job's PID, the watchdog kills semctl instead, and the
-	// parent-death signal kills the command.
+	// semctl could be stopped (SIGSTOP) after it has started the job, but before it has told the watchdog the
+	// job's PID. So first arm the watchdog with semctl's own PID. If it kills semctl, Linux kills the command
+	// too; see bindToParent.
 	s.deadline.update(time.Now(), p.Remaining(), nil)
 	s.watchdog.arm(os.Getpid(), s.watchdogDeadline())
 	if err := p.Err(); err != nil {
@@ -75,9 +78,12 @@ func (r *Runner) supervise(p *client.Permit, path string, args []string) (status
 	return status, nil
 }
 
-// loop returns when the job has ended. SIGCHLD wakes it like any other signal.
+// loop supervises the job until it has ended. When a child exits, SIGCHLD arrives on s.signals and wakes the
+// loop.
 func (s *supervisor) loop() {
-	lost := s.permit.Lost() // not its context, which outlasts an outage with FailOpen
+	// Watch Lost and not the permit's context. With FailOpen, a loss during an outage does not cancel the
+	// context.
+	lost := s.permit.Lost()
 	for {
 		s.job.reap()
 		if s.job.done() {
@@ -97,7 +103,7 @@ func (s *supervisor) loop() {
 		case sig := <-s.signals:
 			s.handleSignal(sig)
 		case <-lost:
-			lost = nil // it stays closed, and must wake the loop only once
+			lost = nil // a closed channel is always ready, and would make the loop spin
 		case <-time.After(min(untilNextPhase, pollInterval)):
 		}
 	}
@@ -105,7 +111,7 @@ func (s *supervisor) loop() {
 
 func (s *supervisor) handleSignal(sig os.Signal) {
 	switch {
-	case slices.Contains(stopSignals(), sig):
+	case slices.Contains(terminationSignals(), sig):
 		s.send(sig.(syscall.Signal), syscall.SIGCONT) // a stopped process cannot handle the signal
 	case slices.Contains(forwardedSignals(), sig):
 		s.send(sig.(syscall.Signal))
@@ -117,11 +123,15 @@ func (s *supervisor) handleSignal(sig os.Signal) {
 // checkLease acts on the state of the permit, and returns the time until the next phase.
 func (s *supervisor) checkLease() time.Duration {
 	now := time.Now()
+
+	// Read Err after Remaining. In the other order, a permit that is revoked between the two calls would yield no
+	// error and no remaining time, and the job would be killed without its grace period.
 	remaining := s.permit.Remaining()
-	lost := s.permit.Err() // read last: a permit revoked in between must not look like an expired one
+	lost := s.permit.Err()
 	next, untilNextPhase := s.deadline.update(now, remaining, lost)
 
-	// The deadline jitters with every reading of the clocks. Only a real change is worth a write.
+	// The deadline comes from two clocks, so it differs slightly on every call. Tell the watchdog only if it has
+	// really moved, as after a renewal.
 	killAt := s.watchdogDeadline()
 	if killAt.Sub(s.armedFor).Abs() > s.deadline.lead/4 {
 		s.armedFor = killAt
@@ -211,10 +221,12 @@ func (s *supervisor) send(signals ...syscall.Signal) {
 	}
 }
 
-// exitStatus returns the job's status, or StatusLost if the job ended because of the permit. A job
-// that exits within its grace period counts as stopped, even if a late renewal saved the permit.
+// exitStatus returns the job's status. Under the Kill policy, it returns StatusLost instead if the supervisor or
+// the watchdog has ended the job. A job that exits within the grace period after the stop signal counts as
+// stopped, even if a late renewal has saved the permit.
 func (s *supervisor) exitStatus() int {
 	bySupervisor := s.phase != phaseRun || time.Since(s.signaledAt) <= s.deadline.grace
+	// The watchdog does not report what it does, so infer it from a SIGKILL that came at the end of the permit.
 	byWatchdog := s.job.status == signalStatus(syscall.SIGKILL) && s.permit.Remaining() <= s.deadline.lead
 	if s.cfg.OnLost == Kill && (bySupervisor || byWatchdog) {
 		return StatusLost

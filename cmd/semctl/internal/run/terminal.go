@@ -12,12 +12,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// suspendTimeout is how long semctl waits to be suspended. Without a job-control shell, the kernel
-// discards SIGTSTP.
+// suspendTimeout is how long semctl waits for the SIGTSTP that it has sent to itself, before it resumes the job.
+// The kernel discards that signal if there is no job-control shell that could continue semctl.
 const suspendTimeout = time.Second
 
-// terminal returns a descriptor for the controlling terminal, if there is one. Password prompts read
-// from it even if standard input is redirected.
+// terminal returns a descriptor for the controlling terminal, or stdin if there is none. It prefers /dev/tty,
+// because a password prompt in the job reads from there even if stdin is redirected.
 var terminal = sync.OnceValue(func() int { //nolint:gochecknoglobals // a process has one controlling terminal
 	fd, err := syscall.Open("/dev/tty", syscall.O_RDONLY|syscall.O_NONBLOCK|syscall.O_CLOEXEC, 0)
 	if err != nil {
@@ -42,7 +42,8 @@ func inForeground() bool {
 	return group != 0 && group == syscall.Getpgrp()
 }
 
-// passTerminal changes the foreground process group. It does nothing unless the current group is "from".
+// passTerminal makes the process group "to" the terminal's foreground group, but only if "from" is that group
+// now.
 func passTerminal(from, to int) {
 	if foregroundGroup(terminal()) != from {
 		return
@@ -52,7 +53,8 @@ func passTerminal(from, to int) {
 	_ = unix.IoctlSetPointerInt(terminal(), unix.TIOCSPGRP, to) // fails only without a terminal
 }
 
-// statusWidth returns the width of the terminal on stderr, or 0 unless semctl is in its foreground.
+// statusWidth returns the width that a status line on stderr may have. It is 0 if stderr is not a terminal, or
+// if semctl runs in the background.
 func statusWidth() int {
 	fd := int(os.Stderr.Fd())
 	size, err := unix.IoctlGetWinsize(fd, unix.TIOCGWINSZ)
@@ -65,14 +67,15 @@ func statusWidth() int {
 // relayStop suspends semctl if the terminal has stopped the job, for example on Ctrl-Z. The shell
 // watches only semctl, and would otherwise never show its prompt again.
 func (j *job) relayStop() {
-	// The terminal never sends SIGSTOP.
+	// A terminal stops a process with SIGTSTP, SIGTTIN or SIGTTOU. SIGSTOP comes from somebody else.
 	stoppedByTerminal := !j.exited() && j.stoppedBy != 0 && j.stoppedBy != syscall.SIGSTOP
 	if !stoppedByTerminal || foregroundGroup(terminal()) == 0 {
 		return
 	}
 
 	if j.suspended() {
-		// This code runs, so the suspension has yet to take effect, or the kernel has discarded it.
+		// semctl has sent itself SIGTSTP, but is still running. Either the signal has yet to take effect, or the
+		// kernel has discarded it.
 		if time.Since(j.suspendedAt) > suspendTimeout {
 			j.resume()
 		}
@@ -85,6 +88,7 @@ func (j *job) relayStop() {
 		return
 	}
 
+	// Take the terminal back, and stop semctl's own process group, as Ctrl-Z would have done.
 	passTerminal(j.pid, syscall.Getpgrp())
 	j.suspendedAt = time.Now()
 	_ = syscall.Kill(0, syscall.SIGTSTP) // our own group always exists

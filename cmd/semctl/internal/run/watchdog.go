@@ -24,9 +24,10 @@ const watchdogName = "sem-watchdog"
 
 // watchdog is semctl's end of a pipe to the watchdog process.
 //
-// Each line on the pipe is "TARGET DEADLINE" and replaces the previous one. TARGET is an argument for
-// kill(2). DEADLINE is in nanoseconds on the system's monotonic clock, so a late read does not extend
-// it. For both, 0 means none.
+// Each line on the pipe is "TARGET DEADLINE" and replaces the previous one. TARGET is the first argument of
+// kill(2): a PID, or a negated process group ID. DEADLINE is a point in time and not a duration, so that it does
+// not move if the watchdog reads it late. It is in nanoseconds on the system's monotonic clock. For both, 0
+// means none.
 type watchdog struct{ pipe *os.File }
 
 func startWatchdog() (*watchdog, error) {
@@ -44,7 +45,7 @@ func startWatchdog() (*watchdog, error) {
 		Path:        self,
 		Args:        []string{watchdogName, WatchdogCommand},
 		Stdin:       r,
-		SysProcAttr: &syscall.SysProcAttr{Setsid: true}, // out of reach of signals to our group
+		SysProcAttr: &syscall.SysProcAttr{Setsid: true}, // so that signals to semctl's process group miss it
 	}
 	if err := cmd.Start(); err != nil {
 		return nil, errors.Join(err, w.Close())
@@ -52,8 +53,9 @@ func startWatchdog() (*watchdog, error) {
 	return &watchdog{w}, cmd.Process.Release()
 }
 
-// arm tells the watchdog to kill target at the deadline, which may be zero. It ignores errors: a
-// stuck or dead watchdog must not keep the supervisor from enforcing the lease.
+// arm tells the watchdog to kill target at the deadline. With a zero deadline, the watchdog acts only if semctl
+// dies. arm ignores errors, because a stuck or dead watchdog must not keep the supervisor from enforcing the
+// lease.
 func (w *watchdog) arm(target int, deadline time.Time) {
 	var at time.Duration
 	if !deadline.IsZero() {
@@ -77,7 +79,7 @@ func (w *watchdog) stop() {
 
 // Watchdog is the main function of the watchdog process. Standard input must be the pipe from semctl.
 func Watchdog() error {
-	signal.Ignore(stopSignals()...)
+	signal.Ignore(terminationSignals()...)
 	if err := syscall.SetNonblock(syscall.Stdin, true); err != nil { // required for read deadlines
 		return err
 	}
@@ -112,7 +114,7 @@ func awaitTarget(pipe *os.File) (target int) {
 	targetIsSemctl := target > 0
 	pipeClosed := lines.Err() == nil // otherwise the deadline has passed
 	if targetIsSemctl && pipeClosed {
-		return 0 // it is already dead, and its PID may have been reused
+		return 0 // semctl has already exited, and its PID may have been reused
 	}
 	return target
 }
