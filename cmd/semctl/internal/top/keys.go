@@ -142,7 +142,8 @@ func (m *model) handleGroupsKey(msg tea.KeyPressMsg) tea.Cmd {
 	return m.moveCursor(msg)
 }
 
-// goTo changes the screen. The semaphores stay valid, but the details belong to the previous location.
+// goTo changes the screen. It keeps the snapshot's semaphores, but drops its details, which belong to the
+// previous location.
 func (m *model) goTo(l location) tea.Cmd {
 	m.location = l
 	m.snapshot.details = details{}
@@ -187,6 +188,7 @@ func (m *model) askToRemove(i int) {
 	name := m.location.semaphore
 	holder := m.rows[i].id
 
+	// The table lists the holders first, and then the waiters.
 	isWaiter := i >= len(m.snapshot.holders)
 	if isWaiter {
 		m.message = "Remove " + termtext.Quote(holder) + " from the queue? [y/N]"

@@ -13,7 +13,8 @@ import (
 	"github.com/semserver/semserver/client"
 )
 
-// maxRetryTimeout bounds how long the view shows stale data without saying so.
+// maxRetryTimeout caps the client's retry timeout. While the client retries, the view shows stale data without
+// saying so.
 const maxRetryTimeout = 2 * time.Second
 
 // Config configures Run.
@@ -62,11 +63,11 @@ type model struct {
 
 	snapshot   snapshot // the result of the latest successful refresh
 	err        error    // why the latest refresh failed, or nil
-	generation int      // numbers the latest refresh; messages of earlier ones are ignored
+	generation int      // counts refreshes; Update ignores the ticks and snapshots of earlier ones
 	paused     bool
 
 	location location
-	rows     []row  // Invariant: they match the rows of table.
+	rows     []row  // Invariant: rows[i] is what table shows in row i.
 	selected string // the ID of the row under the cursor
 	order    int    // index into sortOrders
 	reversed bool

@@ -19,7 +19,8 @@ type snapshot struct {
 	details
 }
 
-// details are the rows of one semaphore. The location decides which of the lists are read.
+// details are the holders, waiters and groups of the open semaphore. Only the lists that location shows are
+// filled.
 type details struct {
 	location location
 	holders  []client.HolderInfo
@@ -38,7 +39,7 @@ type semaphore struct {
 func (s semaphore) usage() float64 {
 	taken := s.InUse + s.Quarantined
 	if s.Capacity == 0 {
-		return float64(min(1, taken+s.Waiters)) // full as soon as anybody wants a permit
+		return float64(min(1, taken+s.Waiters)) // avoid dividing by 0: full if anybody holds or waits, and otherwise empty
 	}
 	return float64(taken) / float64(s.Capacity)
 }
@@ -104,7 +105,7 @@ func (s *snapshot) computeRates(previous snapshot) {
 			continue
 		}
 
-		// Counters restart when a semaphore is deleted and created again.
+		// The counters restart when a semaphore is deleted and created again, so a difference can be negative.
 		now := sem.Counters
 		then := old.Counters
 		grants := max(0, now.GrantsImmediate-then.GrantsImmediate) + max(0, now.GrantsWaited-then.GrantsWaited)

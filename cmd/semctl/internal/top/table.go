@@ -27,10 +27,10 @@ type row struct {
 	cells table.Row
 }
 
-// sortOrder sorts semaphores by descending weight, and then by name.
+// sortOrder sorts semaphores by descending key, and then by name.
 type sortOrder struct {
-	title  string
-	weight func(semaphore) float64
+	title string
+	key   func(semaphore) float64
 }
 
 func sortOrders() []sortOrder {
@@ -45,7 +45,8 @@ func sortOrders() []sortOrder {
 
 func newTable() table.Model {
 	cell := lipgloss.NewStyle().PaddingRight(1)
-	// Colors inside a row would end its highlight early.
+	// Strip the colors from the selected row, because the reset after a colored cell would also end the
+	// highlight.
 	selected := lipgloss.NewStyle().Reverse(true).Transform(ansi.Strip)
 	styles := table.Styles{Header: cell.Bold(true), Cell: cell, Selected: selected}
 	return table.New(table.WithFocused(true), table.WithStyles(styles))
@@ -80,7 +81,7 @@ func (m *model) fillTable() {
 	}
 
 	if len(columns) != len(m.table.Columns()) {
-		m.table.SetRows(nil) // SetColumns renders the old rows
+		m.table.SetRows(nil) // SetColumns renders the current rows, whose cells would not match the new columns
 	}
 	m.table.SetColumns(columns)
 	m.table.SetRows(cells)
@@ -99,9 +100,9 @@ func (m *model) semaphoresTable() ([]table.Column, []row) {
 		return !strings.Contains(strings.ToLower(s.Name), filter)
 	})
 
-	weight := sortOrders()[m.order].weight
+	sortKey := sortOrders()[m.order].key
 	slices.SortFunc(shown, func(a, b semaphore) int {
-		return cmp.Or(cmp.Compare(weight(b), weight(a)), cmp.Compare(a.Name, b.Name))
+		return cmp.Or(cmp.Compare(sortKey(b), sortKey(a)), cmp.Compare(a.Name, b.Name))
 	})
 	if m.reversed {
 		slices.Reverse(shown)
