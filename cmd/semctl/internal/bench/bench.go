@@ -15,7 +15,8 @@ import (
 	"github.com/semserver/semserver/internal/resp"
 )
 
-const replyTimeout = 10 * time.Second // on top of Config.Wait
+// replyTimeout is how long a server may take to reply, in addition to Config.Wait.
+const replyTimeout = 10 * time.Second
 
 // Config describes a workload.
 type Config struct {
@@ -59,7 +60,7 @@ func (c Config) Validate() error {
 func (c Config) capacity() int64 {
 	needed := int64(c.Clients * c.Pipeline)
 	if c.AcquiresOnly {
-		needed += cmp.Or(c.Requests, 1<<31) // a run by time never gets that far
+		needed += cmp.Or(c.Requests, 1<<31) // without Requests, use more acquires than any run will make
 	}
 	return cmp.Or(c.Capacity, needed)
 }
@@ -68,12 +69,12 @@ func (c Config) capacity() int64 {
 type run struct {
 	Config
 	target   target
-	prefix   string // starts all keys and holder IDs
+	prefix   string // the random prefix of all keys and holder IDs
 	addrs    []string
 	dialers  []resp.Dialer // per address
 	keys     []string      // the names of the semaphores
-	held     []gauge       // per key
-	issued   atomic.Int64  // acquires, which are numbered to make holder IDs
+	held     []gauge       // the permits that are held, per key
+	issued   atomic.Int64  // counts the acquires; each one's number becomes part of its holder ID
 	recorder *recorder
 }
 
@@ -192,7 +193,8 @@ func (r *run) measure(ctx context.Context) Report {
 	ctx, cancel := context.WithTimeout(ctx, r.Warmup+r.For)
 	defer cancel()
 
-	// The measurement ends with ctx, so that it excludes the time that the workers take to disconnect.
+	// Take the report as soon as ctx ends, so that it excludes the time that the workers take to disconnect. If
+	// the workers finish first, the call of finish below takes it.
 	finish := sync.OnceValue(r.recorder.report)
 	stop := context.AfterFunc(ctx, func() { finish() })
 	defer stop()

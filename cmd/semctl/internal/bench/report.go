@@ -26,7 +26,7 @@ type Stats struct {
 	Granted   int64
 	Refused   int64
 	Errors    map[string]int64 // by error code, "connection" or "not-held"
-	PerSecond float64          // grants
+	PerSecond float64          // grants per second
 	Gap       time.Duration    // longest time without a grant
 	Acquire   Latency
 	Release   Latency
@@ -70,7 +70,7 @@ func newRecorder(addrs []string, warmup time.Duration) *recorder {
 	return r
 }
 
-// flush records s, unless the run is still warming up, and resets it.
+// flush records the sample s, unless the run is still warming up. In both cases, it resets s for the next batch.
 func (r *recorder) flush(server int, s *sample) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,8 +101,8 @@ type series struct {
 	releases  *hdrhistogram.Histogram // in microseconds
 	refused   int64
 	errors    map[string]int64
-	lastGrant time.Duration // since the start
-	gap       time.Duration // the longest between two grants
+	lastGrant time.Duration // the time of the latest grant, counted from the end of the warm-up
+	gap       time.Duration // the longest time without a grant, up to lastGrant
 }
 
 // The range and the precision of the histograms.

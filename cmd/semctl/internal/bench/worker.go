@@ -10,7 +10,7 @@ import (
 
 const redialDelay = 50 * time.Millisecond
 
-// worker is one client. It reuses its buffers, because it may share a machine with the server.
+// worker is one client. It reuses its buffers, so that it takes little CPU from a server on the same machine.
 type worker struct {
 	*run
 	key     string
@@ -87,7 +87,7 @@ func (w *worker) nextBatch() {
 func (w *worker) runBatch(ctx context.Context, conn *resp.Conn) error {
 	start := time.Now()
 	if w.period > 0 {
-		start = w.due // even if that has passed, so that a stall counts for every request that it delays
+		start = w.due // measure from the scheduled time, even if it has passed; see the package comment
 		w.due = w.due.Add(w.period)
 		sleep(ctx, time.Until(start))
 	}
@@ -99,7 +99,8 @@ func (w *worker) runBatch(ctx context.Context, conn *resp.Conn) error {
 		return nil
 	}
 
-	// The permits are certainly held during this interval, so the peak is never too high.
+	// Count the permits only after the grant has arrived and before the release is sent. The server certainly
+	// holds them during that time, so a peak above the capacity proves a violation.
 	w.gauge.add(len(w.holders))
 	sleep(ctx, w.Hold)
 	w.gauge.add(-len(w.holders))
