@@ -50,7 +50,8 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 }
 
 func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	signal.Ignore(syscall.SIGPIPE) // a closed stdout must not kill semctl before detachOrRelease
+	// If stdout is closed, SIGPIPE would kill semctl before it can release the permit that it failed to print.
+	signal.Ignore(syscall.SIGPIPE)
 
 	p, err := c.Acquire(ctx, opts.name, opts.request.options()...)
 	noPermit, refused := errors.AsType[*client.NoPermitError](err)
@@ -64,7 +65,7 @@ func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *prin
 		return err
 	}
 
-	// The warning can also explain a refusal.
+	// Check the capacity after a refusal too, because a lower one than the user expects may be the reason.
 	actual, warning := run.CapacityWarning(ctx, c, opts.name, opts.request.capacity)
 	if warning != "" {
 		o := object{{"event", "capacity"}, {"semaphore", opts.name}, {"capacity", actual}}

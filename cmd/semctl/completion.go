@@ -63,8 +63,8 @@ func nodeNames(ctx context.Context, c *client.Client, _ []string, prefix string)
 	return suggest(listOf(nodes), prefix, func(n client.Fields) string { return cmp.Or(n.Text("label"), n.Text("id")) })
 }
 
-// suggest returns the names that start with prefix. Other clients choose these names, so it skips any
-// that a shell would interpret.
+// suggest returns the names that start with prefix. It skips names with characters that are special to a shell,
+// because other clients choose the names, and could use one to inject a command.
 func suggest[T any](items iter.Seq2[T, error], prefix string, nameOf func(T) string) (names []string) {
 	safe := regexp.MustCompile(`^[\w./][\w./:@%+,-]*$`)
 	for item, err := range items {

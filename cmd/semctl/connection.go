@@ -35,7 +35,7 @@ func (c *connectionFlags) flags() *pflag.FlagSet {
 	c.set = pflag.NewFlagSet("connection", pflag.ContinueOnError)
 	c.set.StringArrayVar(&c.addrs, "addr", []string{client.DefaultAddr},
 		"comma-separated `list` of servers, each host[:port], a URL or a socket path")
-	c.set.Lookup("addr").DefValue = client.DefaultAddr // without brackets
+	c.set.Lookup("addr").DefValue = client.DefaultAddr // the help would otherwise show it in brackets
 	c.set.StringVar(&c.user, "user", "", "ACL user `name`")
 	c.set.StringVar(&c.passwordFile, "password-file", "", "password `file`; overrides SEMSERVER_PASSWORD")
 	define(c.set, &c.timeout, "timeout", client.DefaultRetryTimeout.String(), durationAtLeast(10*time.Millisecond),
@@ -57,7 +57,8 @@ func variableFor(flag string) string {
 	return "SEMCTL_" + suffix
 }
 
-// readEnvironment sets the flags that were not given from their variables. An empty one counts as unset.
+// readEnvironment sets each flag that was not given from its environment variable. An empty variable counts as
+// unset.
 func (c *connectionFlags) readEnvironment() (err error) {
 	c.set.VisitAll(func(f *pflag.Flag) {
 		name := variableFor(f.Name)
@@ -144,8 +145,8 @@ func (c *connectionFlags) setPassword(cfg *client.Config) error {
 		return fmt.Errorf("--password-file: %w", err)
 	}
 
-	// The client reads a file for each connection, because a job can outlive its password.
-	// A pipe can be read only once.
+	// Pass a regular file by its path. The client then reads it for each connection, so a long job survives a
+	// change of the password. A pipe can be read only once, so pass the password that was just read.
 	info, err := os.Stat(c.passwordFile)
 	if err == nil && info.Mode().IsRegular() {
 		cfg.PasswordFile = c.passwordFile
@@ -176,11 +177,11 @@ func (c *connectionFlags) tlsConfig() (*tls.Config, error) {
 		return nil, fmt.Errorf("--tls-cert: %w", err)
 	}
 
-	// Reload for each connection, because a job can outlive its certificate.
+	// Reload the files for each connection, so that a long job survives the rotation of its certificate.
 	cfg.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
 		current, err := tls.LoadX509KeyPair(c.tlsCert, c.tlsKey)
 		if err != nil {
-			return &initial, nil // the files are being replaced
+			return &initial, nil // the files are probably being replaced right now
 		}
 		return &current, nil
 	}

@@ -2,7 +2,7 @@
 //
 // Each command has its own file with three parts: a struct of options, a constructor that fills it from
 // the flags and arguments, and a run method that calls package client and prints the result. The three
-// large commands continue in internal/run, internal/top and internal/bench. The remaining files are shared:
+// large commands have their logic in internal/run, internal/top and internal/bench. The other files are shared:
 //
 //	main.go        the command tree
 //	connection.go  connection flags and environment variables
@@ -15,6 +15,6 @@
 //
 // Strings from a server are untrusted. The functions in output.go escape them.
 //
-// To add a command, copy cancel.go, register the command in main.go, and add a session to testdata.
+// To add a command, copy cancel.go, register the command in main.go, and add a test script to testdata.
 // Then run "go test -run TestReference -update" to regenerate docs/semctl-reference.md.
 package main

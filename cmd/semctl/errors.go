@@ -31,8 +31,8 @@ var (
 	errSilent = errors.New("already reported")
 )
 
-// exitError is an error with an exit status. Any other error that a command returns is a usage
-// error, like those of cobra.
+// exitError is an error with an exit status. If a command returns an error of any other type, as cobra does for
+// an unknown flag, reportError treats it as a usage error.
 type exitError struct {
 	status int
 	error
@@ -50,7 +50,9 @@ func nameError(name string, err error) error {
 		return nil
 	}
 	if errors.Is(err, client.ErrNoSemaphore) {
-		err = client.ErrNoSemaphore // the client adds the name and a fix for Go programs; hint has ours
+		// Drop the client's text, which repeats the name and has advice for Go programs. hint adds advice for
+		// semctl.
+		err = client.ErrNoSemaphore
 	}
 	return fmt.Errorf("%s: %w", termtext.Quote(name), err)
 }
@@ -63,8 +65,8 @@ func withStatus(err error) error {
 	return &exitError{statusFor(err), err}
 }
 
-// statusFor returns the exit status for an error. The order matters, because the errors of package
-// client may wrap a *client.Error.
+// statusFor returns the exit status for an error. The case for *client.Error must come after those for
+// ErrUnavailable and ErrNoPermit, because these can wrap a *client.Error.
 func statusFor(err error) int {
 	switch {
 	case errors.Is(err, errInterrupted):

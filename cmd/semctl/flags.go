@@ -15,7 +15,8 @@ import (
 // parser converts and validates the value of a flag or argument.
 type parser[T any] func(string) (T, error)
 
-// define adds a flag that parses its value into *p. An empty default leaves *p unchanged.
+// define adds a flag that parses its value into *p. If defaultValue is empty, *p keeps its value unless the flag
+// is given.
 func define[T any](flags *pflag.FlagSet, p *T, name, defaultValue string, parse parser[T], usage string) {
 	flags.Func(name, usage, func(s string) (err error) {
 		*p, err = parse(s)

@@ -12,9 +12,11 @@ import (
 	"github.com/semserver/semserver/internal/wire"
 )
 
-// object is a JSON object whose members keep their order. Unlike in a struct, its strings may hold arbitrary bytes.
+// object is a JSON object whose members keep their order. Its string values may hold arbitrary bytes, which
+// encoding/json would corrupt in the fields of a struct. See [termtext.Bytes].
 //
-// Whatever the HTTP API reports too must come from a struct of package wire, so that both use the same names.
+// If the HTTP API reports the same data, build the object from its struct in package wire, so that semctl and
+// the API use the same names.
 type object []member
 
 type member struct {
@@ -58,7 +60,8 @@ func millis(d time.Duration) int64 {
 	return d.Milliseconds()
 }
 
-// infoObject passes on the server's [wire.Semaphore], including fields that are newer than this program.
+// infoObject returns the reply to SEM.INFO as the server sent it. It has the fields of [wire.Semaphore], and any
+// that a newer server has added.
 func infoObject(info client.Info) object {
 	var o object
 	for _, field := range info.Fields {

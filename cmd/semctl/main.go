@@ -95,7 +95,8 @@ func addGroup(root *cobra.Command, title string, commands ...*cobra.Command) {
 func applyConventions(cmd *cobra.Command) {
 	cmd.Flags().SortFlags = false
 	if cmd.HasSubCommands() {
-		// Cobra checks arguments only for runnable commands. Otherwise a typo would exit with status 0.
+		// Make the command runnable, because cobra checks the arguments only of runnable commands. Otherwise, a
+		// mistyped subcommand would print the help and exit with status 0.
 		cmd.Args = unknownCommand
 		cmd.RunE = func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	} else if cmd.Args == nil {

@@ -59,7 +59,7 @@ func formatCell(value any) string {
 	return fmt.Sprint(value)
 }
 
-// print writes a result to stdout: o with --json, and text otherwise.
+// print writes a result to stdout, as the object o with --json, and as text otherwise.
 func (out *printer) print(o object, text string) error {
 	if out.json {
 		return out.printJSON(o)
@@ -70,7 +70,7 @@ func (out *printer) print(o object, text string) error {
 
 func (out *printer) printJSON(o object) error { return json.NewEncoder(out.stdout).Encode(o) }
 
-// log writes a message to stderr: o with --json, and text otherwise.
+// log writes a message to stderr, as the object o with --json, and as text otherwise.
 func (out *printer) log(o object, text string) {
 	if out.json {
 		_ = json.NewEncoder(out.stderr).Encode(o) // a failure of stderr cannot be reported
@@ -84,7 +84,8 @@ func (out *printer) note(line string) {
 	_, _ = fmt.Fprintln(out.stderr, line) // a failure of stderr cannot be reported
 }
 
-// printNegative reports a negative result, such as "not held". With --json, o replaces the error message.
+// printNegative reports a negative result, such as "not held", and returns the error that makes semctl exit with
+// status. With --json, it prints o on stdout, and message is not shown.
 func (out *printer) printNegative(status int, o object, message string) error {
 	if !out.json {
 		return exitErrorf(status, "%s", message)

@@ -31,9 +31,9 @@ The exit status is that of the command, or:
    75  no permit available`
 
 type runOptions struct {
-	command          []string // empty with keep
+	command          []string // the command and its arguments; empty with --keep
 	request          requestFlags
-	runner           run.Config // the part that flags set directly
+	runner           run.Config // the fields that flags set directly; runnerConfig adds the others
 	try              bool
 	keep             bool
 	onUnavailable    string // "fail" or "run"
@@ -66,7 +66,7 @@ func newRunCommand(a *app) *cobra.Command {
 	}
 
 	flags := cmd.Flags()
-	flags.SetInterspersed(false) // flags after the command are its own
+	flags.SetInterspersed(false) // flags after the command's name belong to that command
 	flags.StringVar(&opts.runner.Semaphore, "sem", "", "semaphore `name` (required)")
 	opts.request.define(flags, "5m")
 	flags.Lookup("persist").Usage += " and --keep"
@@ -133,7 +133,7 @@ func (opts *runOptions) runnerConfig() run.Config {
 		request.wait = 0
 	}
 	if request.label == "" && !opts.keep {
-		request.label = filepath.Base(opts.command[0]) // the arguments may be secret
+		request.label = filepath.Base(opts.command[0]) // omit the arguments, which may contain secrets
 	}
 
 	cfg := opts.runner
@@ -166,16 +166,16 @@ func (opts *runOptions) run(servers client.Config, out *printer) error {
 	} else {
 		status, err = runner.Run(opts.command)
 	}
-	return opts.explain(status, err)
+	return opts.exitErrorFor(status, err)
 }
 
-// explain converts the results of the runner to the error that ends semctl.
-func (opts *runOptions) explain(status int, err error) error {
+// exitErrorFor converts the results of the runner to the error that gives semctl its exit status and message.
+func (opts *runOptions) exitErrorFor(status int, err error) error {
 	if err == nil && status == 0 {
 		return nil
 	}
 	if err == nil {
-		return &exitError{status, errSilent} // the job or the runner has said what there is to say
+		return &exitError{status, errSilent} // the job or the runner has already printed any message
 	}
 
 	if status == run.StatusNotFound && strings.Contains(opts.command[0], " ") {
@@ -185,6 +185,7 @@ func (opts *runOptions) explain(status int, err error) error {
 		return &exitError{status, err}
 	}
 
+	// An error without a status comes from the client's Acquire.
 	timedOut := errors.Is(err, client.ErrNoPermit) && !errors.Is(err, client.ErrQueueFull)
 	if timedOut && opts.runner.Quiet {
 		return &exitError{exitNoPermit, errSilent}
@@ -199,7 +200,8 @@ func acquireAndKeep(runner *run.Runner, out *printer) (status int, err error) {
 		return status, err
 	}
 
-	// The output is meant for eval, and these two values can contain anything.
+	// The output is meant for the shell's eval. Quote the name and the holder ID, which can contain any
+	// character.
 	lines := run.PermitEnv(p)
 	for i, pair := range lines {
 		name, value, _ := strings.Cut(pair, "=")
