@@ -73,17 +73,16 @@ func (f *failOpen) park(w *wait, outage error) {
 	}
 }
 
-// tryAdmit is like park, but does nothing if the wait would have to queue. It reports whether it took the wait.
-func (f *failOpen) tryAdmit(w *wait, outage error) bool {
+// tryStart lets the work of a wait begin now, unless FailOpenLimit is reached. It reports whether it has done so.
+func (f *failOpen) tryStart(w *wait, outage error) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if !f.hasRoom(w) {
 		return false
 	}
 
-	s := &standby{wait: w, outage: outage}
-	f.parked[w] = s
-	f.admit(s)
+	f.running[w.name]++
+	f.start(&standby{wait: w, outage: outage})
 	return true
 }
 

@@ -170,3 +170,13 @@ func TestFailOpenWorkOutlastsLeaseOnlyIfServerIsUnreachable(t *testing.T) {
 		wantEqual(t, name, s.lostToOutage(ErrNotRenewed), tt.want)
 	}
 }
+
+func TestDelayedRequestGetsPermitWhenServerRecovers(t *testing.T) {
+	t.Parallel()
+	s := scripted(t, down, granted)
+	c := open(t, Config{Addrs: []string{s.Addr()}, RetryTimeout: -1})
+
+	delayed := start(t.Context(), t, c, FailOpen(), FailOpenDelay(1000*time.Hour))
+
+	wantEqual(t, "request holds a permit", delayed(nil).Held(), true)
+}

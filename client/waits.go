@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"math/rand/v2"
 	"slices"
 	"strconv"
 	"strings"
@@ -37,6 +38,7 @@ type wait struct {
 	shortenedTo time.Duration // the server's --max-wait if the latest attempt asked for more, or 0
 	extendTimer *time.Timer   // replaces a shortened attempt before it times out; may be nil
 	retries     retries       // failures since the server last queued the request
+	failOpenAt  time.Duration // the end of FailOpenDelay once the retries are exhausted, and otherwise 0
 	unresolved  int           // attempts whose result we never saw; the server may have queued or granted them
 	superseded  int           // SUPERSEDED replies that settle has attributed to unresolved attempts
 	heapIndex   int           // position in waits.unsent; stale while the wait is elsewhere
@@ -202,7 +204,7 @@ func (ws *waits) onReply(tag string, timeout time.Duration, reply any) {
 	}
 
 	ws.conn.setPolling(true)
-	w.retries = retries{}
+	w.resetRetries()
 	if 0 < allowed && allowed < timeout {
 		// The server has shortened the wait to its --max-wait. A request that times out loses its position in
 		// the queue, so replace the attempt with a new one after half of that time.
@@ -318,6 +320,12 @@ func (ws *waits) resend(w *wait) {
 	heap.Push(&ws.unsent, w)
 }
 
+// resetRetries forgets the failures so far, because a server has answered.
+func (w *wait) resetRetries() {
+	w.retries = retries{}
+	w.failOpenAt = 0
+}
+
 // recordFailure counts a failed attempt. It either ends the wait, or reports that the caller must retry it.
 //
 // Each wait has its own retry timeout, because a server can pass its health checks and still fail every acquire.
@@ -332,15 +340,23 @@ func (ws *waits) recordFailure(w *wait, cause error) (retry bool) {
 		return true
 	}
 
+	// Do not park the wait in failOpen: only a new connection takes it out again, and this server may recover on
+	// the current one. Instead, keep retrying during FailOpenDelay, and while FailOpenLimit is reached.
 	err := unavailable(cause)
 	if w.failOpen && mayFailOpen(err) {
-		admitted := ws.failOpen.tryAdmit(w, err)
-		if admitted {
+		now := ws.limit.now()
+		if w.failOpenAt == 0 && w.failOpenDelay > 0 {
+			w.failOpenAt = now + rand.N(w.failOpenDelay)
+		}
+		if now < w.failOpenAt {
+			return true
+		}
+
+		started := ws.failOpen.tryStart(w, err)
+		if started {
 			return false
 		}
-		// FailOpenLimit is reached. Do not park the wait in failOpen's queue: only a new connection takes it out
-		// again, and this server may recover on the current one. Keep retrying instead.
-		if ws.limit.now() < w.deadline {
+		if now < w.deadline {
 			return true
 		}
 	}
@@ -387,7 +403,7 @@ func (ws *waits) connected(conn *connection) {
 	ws.conn = conn
 	ws.outage = nil
 	for _, w := range ws.failOpen.unparkAll() {
-		w.retries = retries{}
+		w.resetRetries()
 		ws.resend(w)
 	}
 	ws.flush()
