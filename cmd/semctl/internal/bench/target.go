@@ -89,7 +89,8 @@ func (r redis) acquire(conn *resp.Conn, key, holder string, wait time.Duration) 
 	if wait == 0 {
 		conn.Queue("EVALSHA", r.acquireSHA, 3, key+":permits", key+":holders", key+":token", holder, leaseMillis)
 	} else {
-		conn.Queue("BRPOP", key+":permits", strconv.FormatFloat(wait.Seconds(), 'f', 3, 64))
+		timeout := max(wait, time.Millisecond) // less would be rounded to 0, which means no limit
+		conn.Queue("BRPOP", key+":permits", strconv.FormatFloat(timeout.Seconds(), 'f', 3, 64))
 	}
 }
 
