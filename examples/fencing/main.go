@@ -115,7 +115,8 @@ func startWriter(addr, path, name string, out io.Writer) (*process, error) {
 	}
 	p := &process{Cmd: exec.Command(self, "-addr", addr, "-db", path, "-writer", name), name: name, out: out}
 	p.Stderr = os.Stderr
-	if p.in, err = p.StdinPipe(); err != nil {
+	p.in, err = p.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	stdout, err := p.StdoutPipe()

@@ -31,9 +31,12 @@ type outcome struct {
 }
 
 func (a *scenario) run(ctx context.Context, pods int) (outcome, error) {
-	a.running, a.killed = map[string]*exec.Cmd{}, map[string]bool{}
+	a.running = map[string]*exec.Cmd{}
+	a.killed = map[string]bool{}
+
 	var err error
-	if a.database, err = openDatabase(a.onLoad); err != nil {
+	a.database, err = openDatabase(a.onLoad)
+	if err != nil {
 		return outcome{}, fmt.Errorf("open the database: %w", err)
 	}
 	defer a.database.close()
@@ -66,7 +69,8 @@ func (a *scenario) run(ctx context.Context, pods int) (outcome, error) {
 			return o, err
 		}
 	}
-	o.peak, o.killed = a.database.peakLoads(), len(a.killed)
+	o.peak = a.database.peakLoads()
+	o.killed = len(a.killed)
 	return o, nil
 }
 
