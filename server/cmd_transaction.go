@@ -7,7 +7,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// maxTransactionRows limits the listings in one transaction, whose pages are all in memory at once.
+// maxTransactionRows limits the total page size of the listings, such as SEM.HOLDERS, in one transaction. EXEC holds
+// all of their pages in memory at once.
 const maxTransactionRows = 4 * semaphore.MaxCount
 
 func transactionCommands() []*command {

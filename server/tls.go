@@ -90,7 +90,10 @@ func (c *conn) handshake() bool {
 	}
 	c.stream.SetWriteDeadline(deadline)
 	c.setReadDeadline(deadline)
-	if c.server.shuttingDown() { // after setting the deadline, as in readOrWake
+
+	// Shutdown interrupts reads with a deadline in the past, which the line above may have overwritten. So check for
+	// a shutdown only now.
+	if c.server.shuttingDown() {
 		return false
 	}
 
@@ -152,7 +155,7 @@ func (s *Server) rejectTLS(c *conn, reason error) {
 
 		c.stream.SetDeadline(time.Now().Add(rejectionTimeout))
 		if _, err := io.WriteString(c.stream, "-"+reason.Error()+"\r\n"); err == nil { // the write starts with the handshake
-			c.closing = true
+			c.closing = true // makes close drain the input, so that a TCP reset does not discard the reason
 			c.close()
 		}
 	}()

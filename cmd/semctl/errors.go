@@ -120,6 +120,8 @@ func reportError(out *printer, cmd *cobra.Command, err error) int {
 func hint(cmd *cobra.Command, err error) string {
 	acquires := cmd.Name() == "acquire" || cmd.Name() == "run"
 	serverReplied := hasType[*client.Error](err)
+
+	// The client normally tests a new connection with SEM.PING. Redis does not know that command, and replies ERR.
 	handshakeFailed := errors.Is(err, client.ErrRejected) && errors.Is(err, &client.Error{Code: "ERR"})
 
 	switch {

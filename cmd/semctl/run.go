@@ -69,7 +69,7 @@ func newRunCommand(a *app) *cobra.Command {
 	flags.SetInterspersed(false) // flags after the command's name belong to that command
 	flags.StringVar(&opts.runner.Semaphore, "sem", "", "semaphore `name` (required)")
 	opts.request.define(flags, "5m")
-	flags.Lookup("persist").Usage += " and --keep"
+	flags.Lookup("persist").Usage += " and --keep" // the shared help text ends in "requires --holder"
 	flags.BoolVar(&opts.keep, "keep", false, "instead of running a command, print the permit as shell variables and leave it held")
 	flags.BoolVar(&opts.try, "try", false, "do not wait; same as --wait 0")
 	define(flags, &opts.runner.AtLeast, "at-least", "", durationAtLeast(0),
@@ -197,7 +197,7 @@ func (opts *runOptions) exitErrorFor(status int, err error) error {
 func acquireAndKeep(runner *run.Runner, out *printer) (status int, err error) {
 	p, status, err := runner.Acquire()
 	if p == nil {
-		return status, err
+		return status, err // if a signal has ended the wait, err is nil and status is set
 	}
 
 	// The output is meant for the shell's eval. Quote the name and the holder ID, which can contain any

@@ -132,7 +132,7 @@ func (c *config) loadEnv(flags *pflag.FlagSet, env []string) (map[string]bool, e
 		case "ADDR", "USER":
 			continue
 		case "PASSWORD":
-			c.passwordInEnv = value != ""
+			c.passwordInEnv = value != "" // for a warning if the server has no password
 			continue
 		}
 

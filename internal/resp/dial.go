@@ -24,8 +24,9 @@ type Dialer struct {
 	Probe        string // the command that tests a new connection; empty means PING
 }
 
-// For returns a copy of d with the TLS setting and the login of an address. The copy verifies the
-// certificate against the address's host name, even if it dials an IP address.
+// For returns a copy of d with the TLS setting and the login of an address. Unless d.TLS has a ServerName, the copy
+// verifies the certificate against the address's host name. So the caller can resolve that name itself, and pass an
+// IP address to Dial.
 func (d Dialer) For(address Address) Dialer {
 	if address.Password != "" {
 		d.Username = address.Username

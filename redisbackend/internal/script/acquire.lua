@@ -11,7 +11,9 @@
 --   requeued               optional: the server is sending a waiter again, so the limits of the queue do not apply
 --   server_full            optional: the server has reached --max-waiters-all
 --
--- A holder has at most one grant or one waiter, so a retry never takes more permits.
+-- A holder has at most one grant or one waiter, so a retry never takes more permits. In this file, earlier is the
+-- waiter that the holder already has, or nil. It is either queued or absent. An absent waiter has lost its client or
+-- its server. It gets no grant, but keeps its position for a while, in case the holder retries.
 
 local Acquire = {}
 
@@ -47,6 +49,7 @@ end
 -- reissue gives a grant a new token and a new lease.
 local function reissue(grant, request)
   if grant.origin == Record.RAW then
+    -- A raw holder has a permit, but no record and no slot. Turn it into a regular grant, and count it as a new one.
     Repair.ensure_slots(1)
     grant.origin = Record.IMMEDIATE
     grant.slot = Slots.take(1)[1]
@@ -92,7 +95,7 @@ local function acquire_again(grant, request)
   end
 
   -- The client has retried. From now on it may have the grant, so the first request must not revoke it.
-  grant.ticket = 0
+  grant.ticket = 0 -- a revoke must present the grant's ticket, and none matches 0
   Grants.write(grant)
   local replay = Grants.describe(grant)
   replay.replayed = true
@@ -241,6 +244,7 @@ local function wait(request, earlier)
     waiter.arrival = earlier.arrival
     waiter.enqueued_at = earlier.enqueued_at
   else
+    -- queue_error has counted only the queued waiters. Absent ones use memory too, so one makes room at the limit.
     if Waiters.count() >= Call.header.max_waiters then
       Waiters.drop_oldest_absent()
     end

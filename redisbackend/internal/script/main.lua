@@ -57,6 +57,8 @@ local function store()
   Slots.store() -- first, because its key may not have been read, and fails here if it has the wrong type
   Holders.store()
 
+  -- Free permits that a server has reserved for the queue stay out of the reach of raw clients, unless nobody waits
+  -- or it is the raw clients' turn.
   local queue_wants_permits = Sem.queued > 0 and Queue.left_to_raw_clients == 0
   Permits.store(queue_wants_permits)
 
@@ -104,12 +106,13 @@ end
 
 -- has_raw_holders reports whether raw clients hold permits. first_member is the first of Keys.holders, or nil.
 local function has_raw_holders(first_member)
+  -- A raw client has either added a member without a record, or popped a permit and not added its member yet.
   if Permits.held > Sem.granted_permits or Permits.missing() > 0 then
     return true
   end
 
-  -- One stale record and one raw holder cancel out in those totals. So with each audit, check whether one sample
-  -- member has a record.
+  -- If a raw client removes one of our holders and another one takes that permit, the record stays behind and the
+  -- totals still match. So a call that has run the audit also checks whether the first member has a record.
   local has_audited = Sem.last_audit_at == Call.now
   if not has_audited or not first_member then
     return false
@@ -201,6 +204,8 @@ local function execute_once(header, members, tokens, requesters, runs, out_of_me
     end
     last_number = number
   end
+
+  -- The call is late if a newer call of the same server has overtaken it, or if its deadline has passed.
   if last_number > Call.header.number or Call.now > Call.header.deadline_at then
     return ''
   end

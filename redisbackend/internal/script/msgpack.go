@@ -177,7 +177,8 @@ func (d *decoder) readField(name []byte, targets fields) {
 	d.fail(fmt.Errorf("unknown field %q", name))
 }
 
-// readValue reads one value. An optional one is set only if it is positive.
+// readValue reads one value into target. An optional target stays unset unless the value is positive, because the
+// library sends 0 for a setting that is not set.
 func (d *decoder) readValue(target any) {
 	switch t := target.(type) {
 	case *bool:

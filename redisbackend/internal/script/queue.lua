@@ -8,8 +8,9 @@ local Queue = {
   left_to_raw_clients = 0,
 }
 
--- After MAX_STREAK grants to waiters, one permit goes to Keys.permits. Otherwise a queue that is never empty would
--- starve the raw clients that block in BRPOP.
+-- After MAX_STREAK grants to waiters, the following calls leave one free permit in Keys.permits. Otherwise a queue
+-- that is never empty would starve the raw clients that block in BRPOP. Permits.store resets Sem.queue_streak as soon
+-- as a call ends with a permit in that List.
 local MAX_STREAK = 16
 
 function Queue.begin()
@@ -48,7 +49,8 @@ function Queue.prune()
 end
 
 local function grant(waiter)
-  -- Leases.start would fall back to the default lease of the caller, but that of the waiter's server applies.
+  -- If neither the request nor the semaphore sets a lease, the default of the waiter's server applies. Choose it here,
+  -- because Leases.start would use the default of the caller, which can be another server.
   local lease_ms = waiter.lease_ms
   if lease_ms == 0 and Sem.lease_ms == 0 then
     lease_ms = waiter.default_lease_ms

@@ -155,6 +155,7 @@ function Sem.store()
   local changes = changed_fields()
   Util.variadic('HSET', Keys.meta, changes)
 
+  -- If the semaphore does not exist, that HSET has written a tombstone. The Hash may be new, so add the format.
   if #changes > 0 and not Sem.exists then
     redis.call('HSET', Keys.meta, 'format', FORMAT)
     redis.call('PEXPIRE', Keys.meta, Sem.TOMBSTONE_TTL_MS)
