@@ -108,11 +108,17 @@ chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
 	SEMSERVER_CHAOS_TIME=$(or $(FOR),10m) SEMSERVER_CHAOS_NODES=$(or $(NODES),3) SEMSERVER_CHAOS_SEED=$(SEED) \
 	  $(GO) test -count=1 -timeout 0 -v -run TestSoak ./tests/chaos
 
+.PHONY: noisy
+noisy: redis ## Run greedy clients beside one that renews a lease (FOR=10s NODES=1 IDLE=yes ARGS='-run /listings')
+	SEMSERVER_NOISY_TIME=$(FOR) SEMSERVER_NOISY_NODES=$(NODES) SEMSERVER_NOISY_IDLE=$(or $(IDLE),yes) \
+	  $(GO) test -tags noisy -count=1 -timeout 60m -v ./tests/noisy $(ARGS)
+
 .PHONY: nightly
 nightly: ## Run the long fault, fuzz and release suites (about an hour)
 	$(MAKE) chaos NODES=3
 	$(MAKE) chaos NODES=5
 	$(MAKE) faults
+	$(MAKE) noisy
 	$(MAKE) test-sdk MODES=frozen,cutoff,killed
 	$(MAKE) fuzz
 	$(MAKE) test-release

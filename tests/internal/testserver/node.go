@@ -223,18 +223,24 @@ func (n *Node) Dial() *resptest.Client {
 func (n *Node) Pid() int { return n.current().Pid() }
 
 // Resident returns the resident memory in bytes. It requires Linux. Any goroutine may call it.
-func (n *Node) Resident() (int64, error) {
+func (n *Node) Resident() (int64, error) { return n.memory("VmRSS") }
+
+// PeakResident is like Resident, but returns the highest value since the process started.
+func (n *Node) PeakResident() (int64, error) { return n.memory("VmHWM") }
+
+// memory returns a field of /proc/PID/status, in bytes.
+func (n *Node) memory(field string) (int64, error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", n.Pid()))
 	if err != nil {
 		return 0, fmt.Errorf("read memory use: %w", err)
 	}
 	for line := range strings.Lines(string(status)) {
 		var kib int64
-		if _, err := fmt.Sscanf(line, "VmRSS: %d kB", &kib); err == nil {
+		if _, err := fmt.Sscanf(line, field+": %d kB", &kib); err == nil {
 			return kib << 10, nil
 		}
 	}
-	return 0, errors.New("read memory use: no VmRSS")
+	return 0, fmt.Errorf("read memory use: no %s", field)
 }
 
 // finish runs when the test ends.

@@ -1,0 +1,171 @@
+//go:build noisy
+
+package noisy
+
+import (
+	"fmt"
+	"strings"
+	"time"
+)
+
+// many is the largest capacity in Redis mode, and the default of --max-waiters.
+const many = 100_000
+
+var attacks = []attack{
+	// Work.
+	{
+		name:    "deep_pipelines",
+		clients: 50,
+		round: func(a *attacker) {
+			holder := a.newID()
+			a.pipeline(2000, func(i int) command {
+				if i%2 == 0 {
+					return command{"SEM.ACQUIRE", "k", "CAPACITY", 100, "HOLDER", holder}
+				}
+				return command{"SEM.RELEASE", "k", holder}
+			})
+		},
+		want: succeeded,
+	},
+	{
+		name: "fragmented_slots",
+		setup: func(a *attacker) {
+			takeAll(a, "k", many)
+			a.pipeline(many/2, func(i int) command { return command{"SEM.RELEASE", "k", 2 * i} })
+		},
+		clients: 8,
+		round: func(a *attacker) {
+			a.pipeline(250, func(i int) command {
+				if i%2 == 0 {
+					return command{"SEM.ACQUIRE", "k", "HOLDER", a.name + "-large", "PERMITS", many / 2}
+				}
+				return command{"SEM.RELEASE", "k", a.name + "-large"}
+			})
+		},
+		want: succeeded,
+	},
+	{
+		name: "leases_that_expire_together",
+		round: func(a *attacker) {
+			key := a.newID()
+			a.do("SEM.CREATE", key, many)
+			end := time.Now().Add(3 * time.Second)
+			for range many / 1000 {
+				lease := max(time.Until(end).Milliseconds(), 1)
+				a.pipeline(1000, func(int) command { return command{"SEM.ACQUIRE", key, "LEASE", lease} })
+			}
+			a.sleep(time.Until(end))
+			a.do("SEM.ACQUIRE", key)
+		},
+		want: succeeded,
+	},
+	{
+		name: "long_queue_that_disconnects",
+		round: func(a *attacker) {
+			queueMany(a, a.newID())
+			a.hangUp()
+		},
+		want: succeeded,
+	},
+	{
+		name: "long_queue_that_is_deleted",
+		round: func(a *attacker) {
+			key := a.newID()
+			queueMany(a, key)
+			a.do("SEM.DELETE", key, "FORCE")
+			a.hangUp()
+		},
+		want: succeeded,
+	},
+	{
+		name: "long_queue_that_is_granted_at_once",
+		round: func(a *attacker) {
+			key := a.newID()
+			queueMany(a, key)
+			a.do("SEM.RESIZE", key, many)
+			a.hangUp()
+		},
+		want: succeeded,
+	},
+	{
+		name:    "large_listings",
+		setup:   fillListing,
+		clients: 8,
+		round:   func(a *attacker) { a.pipeline(256, listHolders) },
+		want:    succeeded,
+	},
+
+	// Memory.
+	{
+		name:    "holders_with_long_texts",
+		clients: 4,
+		round: func(a *attacker) {
+			key := a.newID()
+			a.pipeline(1000, func(i int) command {
+				return command{"SEM.ACQUIRE", key, "CAPACITY", 1000, "HOLDER", long(i), "OWNER", long(i), "LABEL", long(i), "PERSIST"}
+			})
+		},
+		want: succeeded,
+	},
+	{
+		name:    "unread_listings",
+		setup:   fillListing,
+		clients: 200,
+		round:   func(a *attacker) { a.sendWithoutReading(a.node.Addr, encode(256, listHolders)) },
+		want:    unread,
+	},
+	{
+		name:    "unread_listings_over_HTTP",
+		setup:   fillListing,
+		clients: 200,
+		round: func(a *attacker) {
+			request := "GET /v1/semaphores/k/holders?count=1000 HTTP/1.1\r\nHost: localhost\r\n\r\n"
+			a.sendWithoutReading(a.node.HTTP, []byte(strings.Repeat(request, 10)))
+		},
+		want: unread,
+	},
+
+	// The user's Redis.
+	{
+		name: "large_capacities",
+		round: func(a *attacker) {
+			a.pipeline(250, func(int) command { return command{"SEM.ACQUIRE", a.newID(), "CAPACITY", many} })
+		},
+		want: succeeded,
+	},
+	{
+		name: "scrapes",
+		setup: func(a *attacker) {
+			for i := range 20 {
+				takeAll(a, fmt.Sprint("k", i), 2000)
+			}
+		},
+		clients: 8,
+		round:   func(a *attacker) { a.http("GET", "/metrics", "") },
+		want:    "200",
+	},
+}
+
+// long returns a text of the greatest length that the server accepts.
+func long(i int) string { return fmt.Sprintf("%01024d", i) }
+
+// takeAll creates a semaphore and takes its permits one by one. The holders are named 0, 1 and so on.
+func takeAll(a *attacker, key string, capacity int) {
+	a.do("SEM.CREATE", key, capacity)
+	a.pipeline(capacity, func(i int) command { return command{"SEM.ACQUIRE", key, "HOLDER", i, "LEASE", 600_000} })
+}
+
+// queueMany creates a semaphore with one permit, and fills its queue from one connection.
+func queueMany(a *attacker, key string) {
+	a.do("SEM.CREATE", key, 1)
+	a.pipeline(many, func(i int) command { return command{"SEM.ACQUIRE", key, "HOLDER", i, "WAIT", 60_000, "ASYNC", i} })
+}
+
+// fillListing makes the reply to listHolders as large as possible.
+func fillListing(a *attacker) {
+	a.pipeline(1000, func(i int) command {
+		return command{"SEM.ACQUIRE", "k", "CAPACITY", 1000, "HOLDER", long(i), "LABEL", long(i), "LEASE", 600_000}
+	})
+}
+
+func listHolders(int) command { return command{"SEM.HOLDERS", "k", "COUNT", 1000} }

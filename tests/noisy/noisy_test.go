@@ -1,0 +1,156 @@
+//go:build noisy
+
+package noisy
+
+import (
+	"cmp"
+	"context"
+	"os"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/tests/internal/testserver"
+)
+
+const (
+	renewEvery   = 100 * time.Millisecond
+	maxRenewal   = 500 * time.Millisecond
+	maxRedisCall = 50 * time.Millisecond
+	maxResident  = 512 << 20
+)
+
+func TestClusterMode(t *testing.T) {
+	size := int(testutil.EnvUint(t, "SEMSERVER_NOISY_NODES", 1))
+	for _, a := range attacks {
+		if a.redisOnly {
+			continue
+		}
+		t.Run(a.name, func(t *testing.T) {
+			cluster := testserver.Config{Flags: a.flags, NoRace: true}.StartCluster(t, size)
+			node := cluster.Leader()
+			if size > 1 {
+				node = cluster.Followers()[0]
+			}
+
+			runBesideNeighbor(t, a, target{node: node})
+
+			for _, node := range cluster.Nodes {
+				checkMemory(t, node)
+			}
+		})
+	}
+}
+
+func TestRedisMode(t *testing.T) {
+	for _, a := range attacks {
+		if a.clusterOnly {
+			continue
+		}
+		t.Run(a.name, func(t *testing.T) {
+			redis := redisd.Run(t, "--slowlog-log-slower-than", "1000", "--slowlog-max-len", "100000")
+			node := testserver.Config{Flags: a.flags, NoRace: true, Redis: redis.URL()}.Start(t)
+
+			runBesideNeighbor(t, a, target{node: node, redis: redis})
+
+			checkMemory(t, node)
+			checkTime(t, "slowest call in Redis", slowestCall(t, redis), maxRedisCall)
+		})
+	}
+}
+
+// runBesideNeighbor runs an attack, including its setup, while a neighbor renews a permit.
+func runBesideNeighbor(t *testing.T, a attack, victim target) {
+	duration, err := time.ParseDuration(cmp.Or(os.Getenv("SEMSERVER_NOISY_TIME"), "10s"))
+	if err != nil {
+		t.Fatalf("SEMSERVER_NOISY_TIME: %v", err)
+	}
+	neighbor := startNeighbor(t, victim.node)
+
+	outcomes := a.run(victim, duration)
+	// The server still has work to do after the attackers have disconnected.
+	time.Sleep(duration / 5)
+
+	checkTime(t, "slowest renewal", neighbor.stop(), maxRenewal)
+	t.Logf("the attacker got: %v", outcomes)
+	if outcomes[a.want] == 0 {
+		t.Errorf("the attack never got the outcome %q, so it may have missed its target", a.want)
+	}
+	if outcomes["ERR"] > 0 && a.want != "ERR" {
+		t.Error("the attack sent an invalid command")
+	}
+}
+
+// neighbor is a well-behaved client.
+type neighbor struct {
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	slowest time.Duration // of all renewals; valid after running is done
+}
+
+// startNeighbor acquires a permit and keeps renewing it. A renewal that fails also fails the test.
+func startNeighbor(t *testing.T, node *testserver.Node) *neighbor {
+	c := node.Dial()
+	c.Acquire("neighbor", "CAPACITY", 1, "HOLDER", "h", "LEASE", 10_000)
+
+	ctx, cancel := context.WithCancel(t.Context())
+	n := &neighbor{cancel: cancel}
+	n.running.Go(func() {
+		for ctx.Err() == nil {
+			start := time.Now()
+			reply, err := c.Do("SEM.RENEW", "neighbor", "h")
+			n.slowest = max(n.slowest, time.Since(start))
+			if err != nil || reply != int64(10_000) {
+				t.Errorf("the neighbor's renewal got %v, %v", reply, err)
+				return
+			}
+			time.Sleep(renewEvery)
+		}
+	})
+	return n
+}
+
+// stop ends the renewals and returns the duration of the slowest one.
+func (n *neighbor) stop() time.Duration {
+	n.cancel()
+	n.running.Wait()
+	return n.slowest
+}
+
+// checkTime reports a duration. It enforces the limit only on an idle machine.
+func checkTime(t *testing.T, what string, got, limit time.Duration) {
+	t.Helper()
+	t.Logf("%s: %v", what, got.Round(time.Millisecond))
+	if got > limit && os.Getenv("SEMSERVER_NOISY_IDLE") == "yes" {
+		t.Errorf("%s exceeds %v", what, limit)
+	}
+}
+
+func checkMemory(t *testing.T, node *testserver.Node) {
+	t.Helper()
+	peak, err := node.PeakResident()
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Logf("peak memory: %d MiB", peak>>20)
+	if peak > maxResident {
+		t.Errorf("peak memory exceeds %d MiB", maxResident>>20)
+	}
+}
+
+// slowestCall returns the longest duration in Redis's SLOWLOG.
+func slowestCall(t *testing.T, redis *redisd.Server) time.Duration {
+	t.Helper()
+	log, err := redis.Do("SLOWLOG", "GET", -1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var slowest time.Duration
+	for _, entry := range log.([]any) {
+		microseconds := entry.([]any)[2].(int64)
+		slowest = max(slowest, time.Duration(microseconds)*time.Microsecond)
+	}
+	return slowest
+}
