@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/semaphore"
 )
@@ -28,6 +29,9 @@ type Config struct {
 	MaxClients int
 	// MaxClientsPerAddress limits the connections from one remote IP address. Zero means no limit.
 	MaxClientsPerAddress int
+	// Buffers limits the memory of unread replies and unfinished requests. If nil, the server has a budget of its own,
+	// with the default limit.
+	Buffers *budget.Budget
 	// IdleTimeout closes idle connections. A client that waits for a permit is not idle. Zero means no timeout.
 	IdleTimeout time.Duration
 	// HandshakeTimeout limits the TLS handshake, authentication, and the time to receive one command.

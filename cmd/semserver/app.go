@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/semserver/semserver/cluster"
+	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/httpapi"
 	"github.com/semserver/semserver/internal/monitor"
 	"github.com/semserver/semserver/internal/version"
@@ -36,6 +37,7 @@ type app struct {
 	https *listener
 
 	// open sets these fields in order. If open fails, shutdown stops the components that are not nil.
+	buffers *budget.Budget // shared by the Redis port and the HTTP port
 	monitor *monitor.Monitor
 	api     *httpapi.Server
 	backend backend
@@ -82,6 +84,7 @@ func (a *app) open() error {
 	a.cancel = cancel
 
 	registry := httpapi.NewRegistry(version.Name())
+	a.buffers = budget.New(a.cfg.maxBufferBytes, a.cfg.log, registry)
 	a.monitor = monitor.New(a.cfg.monitor, registry, a.ready, a.cfg.log)
 	a.wg.Go(func() { a.monitor.WriteEvents(ctx) })
 	if cert := a.cfg.cert; cert != nil {
@@ -151,6 +154,7 @@ func (a *app) serveClients(registry prometheus.Registerer, cfg server.Config) er
 	}
 
 	cfg.Metrics = server.NewMetrics(registry)
+	cfg.Buffers = a.buffers
 	cfg.Ready = a.backend.Ready
 	cfg.Observer = a.monitor
 	a.server = server.New(a.backend, cfg)

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/cluster"
+	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/certreload"
 	"github.com/semserver/semserver/internal/monitor"
 	"github.com/semserver/semserver/internal/version"
@@ -19,7 +20,8 @@ import (
 
 const (
 	defaultPeerListen = "127.0.0.1:7361"
-	maxSecretBytes    = 4096 // limits a password or a cluster secret
+	maxSecretBytes    = 4096    // limits a password or a cluster secret
+	minBufferBytes    = 1 << 20 // with less, a few ordinary pipelines would disconnect each other
 )
 
 // config holds all settings. flags.go describes them.
@@ -41,6 +43,7 @@ type config struct {
 	unix            string
 	http            string
 	https           string
+	maxBufferBytes  int
 	passwordFile    string
 	aclFile         string
 	secretFile      string // --cluster-secret-file
@@ -68,6 +71,7 @@ func defaultConfig() *config {
 		logLevel:        "info",
 		listen:          "127.0.0.1:7360",
 		http:            "127.0.0.1:7362",
+		maxBufferBytes:  budget.DefaultLimit,
 		shutdownTimeout: 10 * time.Second,
 	}
 	c.cluster.DataDir = "semserver-data"
@@ -87,6 +91,7 @@ func (c *config) complete(logOutput io.Writer) error {
 		c.completeBackend,
 		c.server.Validate,
 		c.monitor.Validate,
+		c.checkBufferLimit,
 		c.checkAddresses,
 		c.loadUsers,
 		c.loadCertificate,
@@ -188,6 +193,13 @@ func (c *config) completeRedis() error {
 	c.redis.Hold = c.cluster.Hold // --hold applies to both modes
 	c.redis.Logger = c.log
 	return c.redis.Validate()
+}
+
+func (c *config) checkBufferLimit() error {
+	if c.maxBufferBytes < minBufferBytes {
+		return fmt.Errorf("--max-buffer-bytes must be at least %d, not %d", minBufferBytes, c.maxBufferBytes)
+	}
+	return nil
 }
 
 // checkAddresses checks that clients can connect, and that no two flags have the same address.

@@ -35,13 +35,14 @@ var allowedImports = map[string][]string{
 	"redisbackend":                 {"/internal/timers", "/redisbackend/internal/conn", "/redisbackend/internal/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/redis/go-redis"},
 	"redisbackend/internal/script": {"/semaphore", "github.com/tinylib/msgp"},
 	"redisbackend/internal/conn":   {"github.com/redis/go-redis"},
-	"server":                       {"/internal/glob", "/internal/filewatch", "/internal/wire", "/semaphore", "/internal/acl", "github.com/tidwall/redcon", "github.com/prometheus", "golang.org/x/sys"},
+	"server":                       {"/internal/budget", "/internal/loglimit", "/internal/glob", "/internal/filewatch", "/internal/wire", "/semaphore", "/internal/acl", "github.com/tidwall/redcon", "github.com/prometheus", "golang.org/x/sys"},
+	"internal/budget":              {"/internal/loglimit", "github.com/prometheus"},
 	"internal/acl":                 {"/internal/glob"},
 	"internal/httpapi":             {"/internal/httpapi/console", "/internal/wire", "/semaphore", "/server", "/internal/acl", "github.com/prometheus"},
 	"internal/httpapi/console":     {},
 	"client":                       {"/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"cmd/semserver": {
-		"/internal/httpapi", "/cluster", "/internal/certreload", "/internal/version", "/internal/monitor", "/redisbackend", "/semaphore", "/server",
+		"/internal/budget", "/internal/httpapi", "/cluster", "/internal/certreload", "/internal/version", "/internal/monitor", "/redisbackend", "/semaphore", "/server",
 		"github.com/spf13/pflag", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
 	},
 	"cmd/semctl": {

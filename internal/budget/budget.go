@@ -1,0 +1,127 @@
+package budget
+
+import (
+	"container/list"
+	"log/slog"
+	"sync"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"github.com/semserver/semserver/internal/loglimit"
+)
+
+const (
+	// DefaultLimit has room for about 20 of the largest listings.
+	DefaultLimit = 64 << 20
+	// Allowance is how many bytes a client may occupy without being counted. The limits on connections bound the sum.
+	Allowance = 16 << 10
+)
+
+// Budget limits the sum of its accounts. It is safe for concurrent use.
+type Budget struct {
+	limit     int
+	log       *slog.Logger
+	warnings  loglimit.Limiter
+	evictions prometheus.Counter
+
+	// Invariant: used is the sum of the charges of the accounts in charged. It exceeds limit only while a single
+	// account is charged, so a reply of any size can be sent.
+	mu      sync.Mutex
+	used    int
+	charged list.List // of *Account, least recently changed first
+}
+
+// New returns a budget of limit bytes, and registers its metrics with reg, which may be nil.
+func New(limit int, log *slog.Logger, reg prometheus.Registerer) *Budget {
+	b := &Budget{limit: limit, log: log}
+
+	factory := promauto.With(reg)
+	b.evictions = factory.NewCounter(prometheus.CounterOpts{
+		Name: "semserver_buffer_evictions_total",
+		Help: "Clients that were disconnected because the buffers of all clients exceeded --max-buffer-bytes.",
+	})
+	factory.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "semserver_buffer_bytes",
+		Help: "Memory in unread replies and unfinished requests that counts toward --max-buffer-bytes.",
+	}, func() float64 { return float64(b.Used()) })
+	return b
+}
+
+// Used returns the sum of all charges.
+func (b *Budget) Used() int {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.used
+}
+
+// Account holds the charge of one client. It is not safe for concurrent use.
+type Account struct {
+	budget     *Budget
+	client     string
+	disconnect func()
+
+	// These fields are guarded by Budget.mu. Only Set changes bytes, so Set may read it without the lock.
+	bytes   int           // 0, or more than Allowance
+	element *list.Element // in Budget.charged; nil if bytes is 0 or the client was evicted
+	evicted bool
+}
+
+// NewAccount returns an account without a charge. client is the address for the log. The budget calls disconnect at most
+// once, on any goroutine. It must not wait for the client, so close the socket itself rather than TLS on top of it.
+func (b *Budget) NewAccount(client string, disconnect func()) *Account {
+	return &Account{budget: b, client: client, disconnect: disconnect}
+}
+
+// Set records how many bytes the client occupies now. A change counts as progress. Call Set(0) when the client is gone.
+func (a *Account) Set(bytes int) {
+	if bytes <= Allowance {
+		bytes = 0
+	}
+	if bytes == a.bytes {
+		return
+	}
+
+	b := a.budget
+	for _, victim := range b.charge(a, bytes) {
+		b.evictions.Inc()
+		b.warnings.Warn(b.log, "client buffers exceed --max-buffer-bytes; closed the connection that was stalled longest",
+			"client", victim.client, "limit", b.limit)
+		victim.disconnect()
+	}
+}
+
+// charge replaces the charge of an account, and returns the accounts that it has evicted to make room.
+func (b *Budget) charge(a *Account, bytes int) (victims []*Account) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.removeLocked(a)
+	a.bytes = bytes
+
+	// An evicted client is about to free its buffers, so nobody else has to make room for them.
+	if bytes == 0 || a.evicted {
+		return nil
+	}
+
+	for b.used+bytes > b.limit && b.charged.Len() > 0 {
+		victim := b.charged.Front().Value.(*Account)
+		b.removeLocked(victim)
+		victim.evicted = true
+		victims = append(victims, victim)
+	}
+
+	a.element = b.charged.PushBack(a)
+	b.used += bytes
+	return victims
+}
+
+// removeLocked stops counting an account.
+func (b *Budget) removeLocked(a *Account) {
+	if a.element == nil {
+		return
+	}
+	b.charged.Remove(a.element)
+	a.element = nil
+	b.used -= a.bytes
+}

@@ -1,0 +1,19 @@
+// Package budget limits the memory that clients occupy with unread replies and unfinished requests, like Redis's
+// maxmemory-clients. The Redis port and the HTTP port share one [Budget].
+//
+// Each client has an [Account]. The server charges a reply to it before writing, and clears the charge afterwards:
+//
+//	account := b.NewAccount(conn.RemoteAddr().String(), func() { conn.Close() })
+//	account.Set(len(reply))
+//	defer account.Set(0)
+//	conn.Write(reply)
+//
+// A charge never blocks and never fails. If it exceeds the limit, the budget makes room by disconnecting other clients.
+// Redis picks the client with the largest buffers. We pick the one that has made no progress for the longest time,
+// because a client that reads a large listing should not pay for many that ignore smaller ones.
+//
+// A client that stays within [Allowance] is not counted and never disconnected, so renewals always get through.
+//
+// The budget learns the size of a reply only once it is encoded. So the caller must also limit how many large replies it
+// builds at once, and charge each one before it lets the next begin.
+package budget
