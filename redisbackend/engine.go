@@ -52,6 +52,7 @@ func Open(cfg Config) (*Engine, error) {
 	options := cfg.Redis
 	options.Library = env.caller.Library.Source
 	options.Check = env.caller.Library.CheckACL(env.layout)
+	options.CounterKeys = env.layout.WriteCounters(env.caller.ID)
 	options.Channel = env.layout.Channel(env.caller.ID)
 	options.OnMessage = e.workers.wake
 	options.Logger = cfg.Logger
@@ -65,6 +66,7 @@ func Open(cfg Config) (*Engine, error) {
 	env.submit = e.client.Submit
 	e.registry = registry{client: e.client.Redis(), keys: env.layout.Registries()}
 	cfg.Metrics.registerGauges(env.waiters.Load, e.Ready)
+	cfg.Metrics.registerLostWrites(e.client.LostWrites)
 
 	e.halted, e.halt = context.WithCancel(context.Background())
 	e.background.Go(func() { e.workers.run(e.halted) })
@@ -129,6 +131,7 @@ func (e *Engine) Report() []Field {
 		{"redis_library", e.env.caller.Library.Name},
 		{"redis_prefix", e.env.Prefix},
 		{"redis_hash_tag", string(e.env.HashTag)},
+		{"redis_write_losses", strconv.FormatInt(e.client.LostWrites(), 10)},
 		{"redis_waiters", strconv.FormatInt(e.env.waiters.Load(), 10)},
 	}
 }

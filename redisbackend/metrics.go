@@ -91,6 +91,15 @@ func (m *Metrics) registerGauges(waiters func() int64, ready func() error) {
 	})
 }
 
+// registerLostWrites registers the count of losses that the connection to Redis has detected.
+func (m *Metrics) registerLostWrites(count func() int64) {
+	opts := prometheus.CounterOpts{
+		Name: "semserver_redis_write_losses_total",
+		Help: "Times that Redis lost writes that it had acknowledged to this server, as in a failover or a restart.",
+	}
+	m.factory.NewCounterFunc(opts, func() float64 { return float64(count()) })
+}
+
 func (m *Metrics) countCall(took time.Duration, requests int) {
 	m.callSeconds.Observe(took.Seconds())
 	m.callRequests.Observe(float64(requests))

@@ -54,14 +54,18 @@ func (r *reconciler) run(ctx context.Context) {
 
 	began := time.Now()
 	interval := r.env.ReconcileEvery
+	wasFailing := false // an outage fails every pass, and is logged only for the first
 	for {
 		untilNextPass := interval - time.Since(began)%interval
 		if !sleep(ctx, untilNextPass) {
 			return
 		}
-		if err := r.pass(ctx); err != nil && ctx.Err() == nil {
+
+		err := r.pass(ctx)
+		if err != nil && !wasFailing && ctx.Err() == nil {
 			r.env.Logger.Warn("reconciler pass failed", "error", err)
 		}
+		wasFailing = err != nil
 	}
 }
 

@@ -68,6 +68,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} takes more than 100 ms per commit; check disks and network."
 
+      - alert: SemserverRedisLostWrites
+        expr: sum by (job) (increase(semserver_redis_write_losses_total[15m])) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "The Redis of {{ $labels.job }} has lost acknowledged writes; semaphores may have exceeded their capacity."
+
       - alert: SemserverSemaphoresOmitted
         expr: max by (job) (semserver_semaphore_scrape_omitted) > 0
         for: 15m

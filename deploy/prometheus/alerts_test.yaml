@@ -114,6 +114,18 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'semserver_redis_write_losses_total{job="s",instance="a"}', values: 1x44 2x15}
+      - {series: 'semserver_redis_write_losses_total{job="s",instance="b"}', values: 0x60}
+    alert_rule_test:
+      - {alertname: SemserverRedisLostWrites, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverRedisLostWrites
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: s}
+            exp_annotations: {summary: "The Redis of s has lost acknowledged writes; semaphores may have exceeded their capacity."}
+
+  - interval: 1m
+    input_series:
       - {series: 'semserver_semaphore_scrape_omitted{job="s",instance="a"}', values: 0x29 5x30}
       - {series: 'semserver_semaphore_scrape_omitted{job="s",instance="b"}', values: 0x29 5x30}
     alert_rule_test:

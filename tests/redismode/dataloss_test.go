@@ -7,6 +7,9 @@ import (
 	"github.com/semserver/semserver/internal/testutil/redisd"
 )
 
+// lostWrites is what a server logs when it detects a loss.
+const lostWrites = "Redis has lost acknowledged writes"
+
 // forEachDataLoss runs a subtest for each way in which Redis can lose all its keys.
 func forEachDataLoss(t *testing.T, test func(t *testing.T, r *redisd.Server, loseData func())) {
 	t.Run("FLUSHALL", func(t *testing.T) {
@@ -25,6 +28,8 @@ func TestDataLossRemovesSemaphore(t *testing.T) {
 		f := newFixture(t, r.URL())
 		loseData()
 		f.waiter.WantError("NOSEM")
+		f.server.wantLogged(lostWrites)
+		f.server.wantWriteLosses(1)
 		f.holder.Want(0, "SEM.RENEW", "k", "a")
 		f.holder.Want(0, "SEM.RELEASE", "k", "a")
 		f.holder.Want(0, "SEM.CHECK", "k", "a", f.token)
@@ -32,6 +37,21 @@ func TestDataLossRemovesSemaphore(t *testing.T) {
 		wantNewerToken(t, f.holder.Acquire("k", "CAPACITY", 1), f.token)
 		awaitPermits(t, r, 0, 1)
 	})
+}
+
+func TestIdleServerDetectsRestartFromOldSnapshot(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	s := startServer(t, r.URL())
+	c := s.dial()
+	c.Want("OK", "SEM.CREATE", "k", 1)
+	redisDo(t, r, "SAVE")
+	c.Acquire("k", "LEASE", forever)
+
+	must(t, r.Restart())
+
+	s.wantLogged(lostWrites)
+	s.wantWriteLosses(1)
 }
 
 func TestScriptFlushIsInvisibleToClients(t *testing.T) {

@@ -100,6 +100,28 @@ func TestLoadSurvivesReshardingAndManualFailover(t *testing.T) {
 	l.awaitGrants(100)
 	l.stop()
 	awaitPermits(t, replica, l.capacity, 0)
+	servers[0].wantWriteLosses(0)
+}
+
+func TestClusterFailoverThatLosesWritesIsDetected(t *testing.T) {
+	t.Parallel()
+	c := redisd.RunCluster(t)
+	s := startServer(t, c.URL())
+	old := clusterMaster(t, c)
+	replica, err := c.Replica(old)
+	must(t, err)
+	client := s.dial()
+	client.retry("SEM.CREATE", "k", 1)
+	awaitReplication(t, old, 1)
+
+	redisDo(t, old, "ACL", "SETUSER", "default", "-psync", "-sync")
+	redisDo(t, old, "CLIENT", "KILL", "TYPE", "replica")
+	client.Acquire("k", "LEASE", forever)
+	old.Kill()
+	redisDo(t, replica, "CLUSTER", "FAILOVER", "TAKEOVER")
+
+	s.wantLogged(lostWrites)
+	s.wantWriteLosses(1)
 }
 
 // awaitReplication waits until the replicas have all writes made so far to the master of k.

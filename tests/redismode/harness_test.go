@@ -62,6 +62,25 @@ func (s *server) dial() *client {
 	return &client{s.Dial()}
 }
 
+// wantLogged waits until the server has logged a message, and fails if it has done so more than once.
+func (s *server) wantLogged(message string) {
+	s.t.Helper()
+	testutil.Until(s.t, "the log has "+message, func() bool { return strings.Contains(s.Log(), message) })
+	if got := strings.Count(s.Log(), message); got != 1 {
+		s.t.Errorf("%q was logged %d times, want once", message, got)
+	}
+}
+
+// wantWriteLosses waits until the server has counted exactly n losses of writes. It first makes a call, because the
+// call would reveal another one.
+func (s *server) wantWriteLosses(n int) {
+	s.t.Helper()
+	c := s.dial()
+	defer c.Close()
+	c.retry("SEM.INFO", "k")
+	c.awaitInfo("redis", fmt.Sprintf("redis_write_losses:%d\r\n", n))
+}
+
 // enqueue sends a waiting acquire for k on a new connection, and returns once the holder is in the queue.
 func (s *server) enqueue(holder string, options ...any) *client {
 	s.t.Helper()
@@ -113,6 +132,24 @@ func (c *client) awaitInfo(section, want string) {
 	testutil.Await(c.TB, func() error {
 		if got := fmt.Sprint(c.MustDo("INFO", section)); !strings.Contains(got, want) {
 			return fmt.Errorf("INFO %s does not contain %q:\n%s", section, want, got)
+		}
+		return nil
+	})
+}
+
+// awaitReady waits until the server passes the health check of the libraries.
+func (c *client) awaitReady() {
+	c.Helper()
+	testutil.Until(c.TB, "the server is ready", func() bool { return c.MustDo("SEM.PING") == resptest.Simple("PONG") })
+}
+
+// awaitNotReady waits until the server fails the health check of the libraries, with the given reason.
+func (c *client) awaitNotReady(reason string) {
+	c.Helper()
+	testutil.Await(c.TB, func() error {
+		reply := c.MustDo("SEM.PING")
+		if !resptest.IsError(reply, "CLUSTERDOWN") || !strings.Contains(fmt.Sprint(reply), reason) {
+			return fmt.Errorf("SEM.PING: got %v, want CLUSTERDOWN with %q", reply, reason)
 		}
 		return nil
 	})

@@ -127,7 +127,8 @@ func TestRetryResolvesRequestsToPausedRedis(t *testing.T) {
 func TestLoadSurvivesRedisRestarts(t *testing.T) {
 	t.Parallel()
 	r := redisd.Run(t, redisd.Durable()...)
-	l := startLoad(t, startServers(t, 2, r.URL(), "--hold", "300ms"), loadConfig{capacity: 3, clients: 12, retry: true})
+	servers := startServers(t, 2, r.URL(), "--hold", "300ms")
+	l := startLoad(t, servers, loadConfig{capacity: 3, clients: 12, retry: true})
 	l.awaitGrants(20)
 	for _, downtime := range []time.Duration{0, 500 * time.Millisecond, 500 * time.Millisecond} {
 		r.Kill()
@@ -137,4 +138,5 @@ func TestLoadSurvivesRedisRestarts(t *testing.T) {
 	}
 	l.stop()
 	awaitPermits(t, r, l.capacity, 0)
+	servers[0].wantWriteLosses(0)
 }

@@ -9,24 +9,95 @@ import (
 	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
-func TestRedisThatRejectsWritesCountsAsDown(t *testing.T) {
+func TestRedisThatRefusesWritesCountsAsDown(t *testing.T) {
 	t.Parallel()
 	host, port, _ := strings.Cut(redisd.FreeAddr(), ":") // a replica of an unreachable master keeps its data
-	for name, tc := range map[string]struct{ fault, repair []any }{
-		"READONLY":   {[]any{"REPLICAOF", host, port}, []any{"REPLICAOF", "NO", "ONE"}},
-		"NOREPLICAS": {[]any{"CONFIG", "SET", "min-replicas-to-write", 1}, []any{"CONFIG", "SET", "min-replicas-to-write", 0}},
+	for name, tc := range map[string]struct {
+		fault, repair [][]any
+		reason        string // why the server is not ready
+	}{
+		"READONLY": {
+			fault:  [][]any{{"REPLICAOF", host, port}},
+			repair: [][]any{{"REPLICAOF", "NO", "ONE"}},
+			reason: "the server is a replica",
+		},
+		"MASTERDOWN": {
+			fault:  [][]any{{"CONFIG", "SET", "replica-serve-stale-data", "no"}, {"REPLICAOF", host, port}},
+			repair: [][]any{{"REPLICAOF", "NO", "ONE"}},
+			reason: "the server is a replica",
+		},
+		"NOREPLICAS": {
+			fault:  [][]any{{"CONFIG", "SET", "min-replicas-to-write", 1}},
+			repair: [][]any{{"CONFIG", "SET", "min-replicas-to-write", 0}},
+			reason: "NOREPLICAS",
+		},
+		"MISCONF": { // nobody can create a file in /proc
+			fault:  [][]any{{"CONFIG", "SET", "dir", "/proc", "save", "3600 1000000"}, {"BGSAVE"}},
+			repair: [][]any{{"CONFIG", "SET", "save", ""}},
+			reason: "MISCONF",
+		},
+		"CLIENT PAUSE": {
+			fault:  [][]any{{"CLIENT", "PAUSE", forever, "WRITE"}},
+			repair: [][]any{{"CLIENT", "UNPAUSE"}},
+			reason: "timeout",
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := redisd.Run(t)
+			r := redisd.Run(t, "--enable-protected-configs", "yes")
 			f := newFixture(t, r.URL())
-			redisDo(t, r, tc.fault...)
-			f.wantClusterDown([][]any{{"SEM.ACQUIRE", "k"}, {"SEM.RELEASE", "k", "a"}})
-			redisDo(t, r, tc.repair...)
+			for _, command := range tc.fault {
+				redisDo(t, r, command...)
+			}
+			f.holder.awaitNotReady(tc.reason)
+			f.wantNotApplied()
+
+			for _, command := range tc.repair {
+				redisDo(t, r, command...)
+			}
 			f.handOver()
 			awaitPermits(t, r, 1, 0)
+			f.server.wantLogged("Redis is not ready")
+			f.server.wantWriteLosses(0)
 		})
 	}
+}
+
+// wantNotApplied sends requests that must fail with CLUSTERDOWN. A later handOver fails if they had an effect.
+func (f *fixture) wantNotApplied() {
+	f.t.Helper()
+	f.wantClusterDown([][]any{
+		{"SEM.ACQUIRE", "k", "WAIT", 1},
+		{"SEM.RELEASE", "k", "a"},
+	})
+}
+
+func TestMissingPermissionMakesServerUnready(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t)
+	f := newFixture(t, r.URL())
+	redisDo(t, r, "ACL", "SETUSER", "default", "-fcall")
+	f.holder.awaitNotReady("NOPERM")
+	f.holder.wantError("BACKEND", "SEM.RELEASE", "k", "a")
+
+	redisDo(t, r, "ACL", "SETUSER", "default", "+fcall")
+	f.holder.awaitReady()
+	f.handOver()
+	f.server.wantLogged("Redis is misconfigured")
+}
+
+func TestRedisClusterThatIsDownMakesServerUnready(t *testing.T) {
+	t.Parallel()
+	r := redisd.Run(t, "--cluster-enabled", "yes", "--cluster-announce-ip", redisd.IP())
+	redisDo(t, r, "CLUSTER", "ADDSLOTSRANGE", 0, 16383)
+	c := startServer(t, "redis-cluster://"+r.Addr).dial()
+
+	redisDo(t, r, "CLUSTER", "DELSLOTS", 16383) // a cluster with a missing slot refuses all keys
+	c.awaitNotReady("The cluster is down")
+
+	redisDo(t, r, "CLUSTER", "ADDSLOTS", 16383)
+	c.awaitReady()
+	c.retry("SEM.CREATE", "k", 1)
 }
 
 func TestOutOfMemoryRejectsOnlyNewWork(t *testing.T) {
@@ -52,6 +123,8 @@ func TestOutOfMemoryRejectsOnlyNewWork(t *testing.T) {
 	must(t, c.CheckUsage("other", 0, 2, 0))
 
 	f.handOver()
+	f.server.wantLogged("Redis is out of memory")
+	c.awaitReady()
 
 	redisDo(t, r, "CONFIG", "SET", "maxmemory", 0)
 	c.Acquire("other")
@@ -108,11 +181,11 @@ func TestWaiterSurvivesBusyRedis(t *testing.T) {
 	raw := dialRaw(t, r)
 	raw.MustSend("EVAL", "while true do end", 0)
 	testutil.Until(t, "Redis is busy", func() bool { _, err := r.Do("PING"); return err != nil })
-	f.holder.wantError("BACKEND", "SEM.RELEASE", "k", "a")
+	f.holder.awaitNotReady("BUSY")
+	f.wantNotApplied()
 
 	redisDo(t, r, "SCRIPT", "KILL")
 	raw.WantError("ERR")
-	testutil.Until(t, "the next health check has passed", func() bool { return !resptest.IsError(f.holder.MustDo("SEM.INFO", "k"), "BACKEND") })
 	f.handOver()
 	awaitPermits(t, r, 1, 0)
 }

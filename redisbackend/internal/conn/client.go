@@ -44,8 +44,13 @@ type Client struct {
 	socketsMu sync.Mutex
 	sockets   map[*socket]bool // the open connections
 
+	countersMu sync.Mutex
+	counters   []*writeCounter // about one for each master; see counterOn
+	lostWrites atomic.Int64    // how often a counter went back
+
 	opened       atomic.Bool // Open has succeeded, so changes of readiness are logged
 	warnEviction sync.Once   // the warning about maxmemory-policy
+	warnReplicas sync.Once   // the warning about min-replicas-to-write
 
 	logMu      sync.Mutex // guards lastLogged
 	lastLogged string     // the last message of logReadiness
@@ -63,6 +68,9 @@ func Open(ctx context.Context, opts Options) (*Client, error) {
 	}
 	if opts.Logger == nil {
 		opts.Logger = slog.New(slog.DiscardHandler)
+	}
+	if opts.CounterKeys == nil {
+		opts.CounterKeys = slices.Values([]string{})
 	}
 
 	c := &Client{

@@ -44,7 +44,7 @@ func Classify(err error) error {
 		return err // the outcome is unknown: Redis does not roll back the script's earlier writes
 	}
 	isTransient := hasPrefix(text, "LOADING ", "READONLY ", "MOVED ", "ASK ", "TRYAGAIN ", "CLUSTERDOWN ", "MASTERDOWN ",
-		"NOREPLICAS ", "UNBLOCKED ", "ERR max number of clients", functionNotFound)
+		"NOREPLICAS ", "MISCONF ", "BUSY ", "UNBLOCKED ", "ERR max number of clients", functionNotFound)
 	if isTransient {
 		return unavailable(text)
 	}
@@ -72,13 +72,13 @@ func unavailable(reason string) error {
 // isMisconfiguration reports whether err will persist until the configuration changes.
 func isMisconfiguration(err error) bool {
 	rejected, ok := errors.AsType[*RejectedError](err)
-	return ok && !hasPrefix(rejected.Reply, "BUSY ", "OOM ", "MISCONF ")
+	return ok && !hasPrefix(rejected.Reply, "OOM ")
 }
 
-// isReply reports whether err is an error reply that begins with prefix.
-func isReply(err error, prefix string) bool {
+// isReply reports whether err is an error reply that begins with one of the prefixes.
+func isReply(err error, prefixes ...string) bool {
 	reply, ok := errors.AsType[redis.Error](err)
-	return ok && hasPrefix(reply.Error(), prefix)
+	return ok && hasPrefix(reply.Error(), prefixes...)
 }
 
 func hasPrefix(s string, prefixes ...string) bool {

@@ -111,7 +111,7 @@ func TestDiskFailure(t *testing.T) {
 	must(t, os.Remove(s.Dir))
 	do(t, s, "BGSAVE")
 	testutil.Until(t, "the save fails", func() bool { return s.Field("rdb_last_bgsave_status") == "err" })
-	wantOutcome(t, run(c, incr("n")), "rejected", "MISCONF")
+	wantOutcome(t, run(c, incr("n")), "unavailable", "MISCONF")
 }
 
 func TestBusyRedis(t *testing.T) {
@@ -120,8 +120,8 @@ func TestBusyRedis(t *testing.T) {
 	spin := fcall("spin", "k")
 	c.Submit(spin)
 	awaitNotReady(t, c, "BUSY")
-	wantOutcome(t, run(c, incr("n")), "rejected", "BUSY")
-	wantOutcome(t, readiness(t, options(t, "redis://"+s.Addr)), "rejected", "BUSY")
+	wantOutcome(t, run(c, incr("n")), "unavailable", "BUSY")
+	wantOutcome(t, readiness(t, options(t, "redis://"+s.Addr)), "unavailable", "BUSY")
 	do(t, s, "FUNCTION", "KILL")
 	wantOutcome(t, <-spin.done, "unknown", "killed")
 	awaitReady(t, c)

@@ -20,10 +20,11 @@ var errReplica = unavailable("the server is a replica")
 
 // status is the result of a health check.
 type status struct {
-	err       error     // ErrUnavailable or a RejectedError; if it is set, the other fields are zero
-	version   string    // redis_version in INFO
-	redisTime time.Time // the reply to TIME
-	localTime time.Time // when that reply arrived
+	err       error         // ErrUnavailable or a RejectedError; if it is set, the other fields are zero
+	version   string        // redis_version in INFO
+	redisTime time.Time     // the reply to TIME
+	localTime time.Time     // when that reply arrived
+	counter   *writeCounter // nil if the master owns none of Options.CounterKeys
 }
 
 // now estimates the master's clock in Unix milliseconds.
@@ -77,15 +78,26 @@ func (m *master) loadLibraryAndProbe() (status, error) {
 	return m.probe()
 }
 
-// probe sends INFO, Options.Check and TIME in one round trip.
+// probe checks in one round trip that the master can execute calls.
 func (m *master) probe() (status, error) {
-	opts := &m.client.opts
+	c := m.client
 	pipe := m.rdb.Pipeline()
 	infoCmd := pipe.Info(m.ctx)
-	if opts.Check != nil {
-		pipe.Do(m.ctx, opts.Check...)
+	if c.opts.Check != nil {
+		pipe.Do(m.ctx, c.opts.Check...)
 	}
 	timeCmd := pipe.Time(m.ctx)
+	reads := pipe.Len()
+
+	// Redis has many reasons to answer reads and refuse writes, and INFO does not show them all. So try a write.
+	// Adding 0 finds lost writes while there are no calls, and is itself no loss if a failover drops it.
+	counter := c.counterOn(m)
+	var inc increment
+	if counter != nil {
+		inc = counter.add(m.ctx, pipe, 0)
+		pipe.PExpire(m.ctx, counter.key, counterTTL)
+	}
+
 	cmds, _ := pipe.Exec(m.ctx) // each command has its own error
 	arrived := time.Now()
 
@@ -94,22 +106,62 @@ func (m *master) probe() (status, error) {
 		return status{}, err
 	}
 	info := serverInfo(infoCmd.Val())
-	if err := info.validate(opts.Target.Mode); err != nil {
+	if err := info.validate(c.opts.Target.Mode); err != nil {
 		return status{}, err
 	}
-	for _, cmd := range cmds {
+
+	for _, cmd := range cmds[:reads] {
 		if err := cmd.Err(); err != nil && !errors.Is(err, redis.Nil) {
 			return status{}, err
 		}
 	}
+	for _, cmd := range cmds[reads:] {
+		// A full Redis still releases and renews. A redirection concerns only the counter's slot.
+		if err := cmd.Err(); err != nil && !isReply(err, "OOM ", "MOVED ", "ASK ") {
+			return status{}, err
+		}
+	}
+	if counter != nil {
+		c.checkIncrement(inc)
+		m.logMemory(isReply(inc.cmd.Err(), "OOM "))
+	}
 
+	c.warnAboutSettings(info)
+	return status{version: info.get("redis_version"), redisTime: timeCmd.Val(), localTime: arrived, counter: counter}, nil
+}
+
+// logMemory logs that the master has run out of memory, or has recovered. Readiness does not show that.
+func (m *master) logMemory(outOfMemory bool) {
+	if outOfMemory == m.outOfMemory {
+		return
+	}
+	m.outOfMemory = outOfMemory
+
+	opts := &m.client.opts
+	if outOfMemory {
+		opts.Logger.Warn("Redis is out of memory; new acquires fail until it has room", "url", opts.Target.String())
+	} else {
+		opts.Logger.Info("Redis has free memory again", "url", opts.Target.String())
+	}
+}
+
+// warnAboutSettings logs, once each, the settings with which Redis can let a semaphore exceed its capacity. It reads
+// them from INFO, because managed services forbid CONFIG.
+func (c *Client) warnAboutSettings(info serverInfo) {
 	policy := info.get("maxmemory_policy")
 	if policy != "noeviction" && info.get("maxmemory") != "0" {
-		m.client.warnEviction.Do(func() {
-			opts.Logger.Warn("Redis may evict keys when it is full; set maxmemory-policy noeviction", "maxmemory_policy", policy)
+		c.warnEviction.Do(func() {
+			c.opts.Logger.Warn("Redis may evict keys when it is full; set maxmemory-policy noeviction", "maxmemory_policy", policy)
 		})
 	}
-	return status{version: info.get("redis_version"), redisTime: timeCmd.Val(), localTime: arrived}, nil
+
+	isReplicated := c.opts.Target.Mode == Sentinel || info.get("slave0") != ""
+	requiresReplicas := info.get("min_slaves_good_slaves") != "" // INFO has this field only while the setting is on
+	if isReplicated && !requiresReplicas {
+		c.warnReplicas.Do(func() {
+			c.opts.Logger.Warn("Redis accepts writes that no replica receives, and a failover loses them; set min-replicas-to-write")
+		})
+	}
 }
 
 // serverInfo is a reply to INFO.

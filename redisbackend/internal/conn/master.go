@@ -32,6 +32,7 @@ type master struct {
 	recheck     chan struct{} // requests a health check
 	checked     chan struct{} // closed after the first health check
 	checkedOnce sync.Once
+	outOfMemory bool // as of the last health check that passed; only health checks use it
 }
 
 // newMaster starts the senders of a master. It fails calls until it gets a healthy status.
@@ -119,11 +120,20 @@ func (m *master) send(calls []Call) int {
 			break
 		}
 	}
+	sent := pipe.Len()
+
+	var inc increment
+	if status.counter != nil {
+		inc = status.counter.add(ctx, pipe, 1)
+	}
 	cmds, _ := pipe.Exec(ctx) // each command has its own error
+	if status.counter != nil {
+		m.client.checkIncrement(inc)
+	}
 
 	m.delivering.Add(1)
 	defer m.delivering.Add(-1)
-	for i, cmd := range cmds {
+	for i, cmd := range cmds[:sent] {
 		reply, err := cmd.(*redis.StringCmd).Result()
 		if err != nil {
 			notify(m.recheck)
@@ -131,7 +141,7 @@ func (m *master) send(calls []Call) int {
 		}
 		calls[i].Done(reply, Classify(err))
 	}
-	return len(cmds)
+	return sent
 }
 
 func payloadSize(args []any) int {

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"iter"
 	"log/slog"
 	"os"
 	"strings"
@@ -36,6 +37,10 @@ type Options struct {
 	// Check is a complete FCALL command without keys that is part of every health check. An error
 	// reply marks the master as unusable. The function needs the flags no-writes and allow-oom.
 	Check []any
+
+	// CounterKeys yields keys that only this Client writes to. Each master uses the first one that it owns to
+	// detect lost writes, and to test that it accepts writes. Yield one key for each hash slot that calls can use.
+	CounterKeys iter.Seq[string]
 
 	// OnMessage is called from one goroutine with the messages published on Channel. It must not
 	// block. Messages are lost while the subscription is down.

@@ -157,3 +157,13 @@ func (c *Client) routeLocked(call Call) *master {
 	}
 	return c.masters[node]
 }
+
+// owns reports whether the master stores key, according to the current slot map.
+func (m *master) owns(key string) bool {
+	cluster, isCluster := m.client.rdb.(*redis.ClusterClient)
+	if !isCluster {
+		return true
+	}
+	node, err := cluster.MasterForKey(m.ctx, key)
+	return err == nil && node == m.rdb
+}

@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"iter"
 	"strings"
 )
 
@@ -73,6 +74,18 @@ func (l *Layout) Registries() []string { return l.registries }
 
 // ReconcilerLock returns the key that elects the server that runs the reconciler.
 func (l *Layout) ReconcilerLock() string { return l.prefix + ":reconciler" }
+
+// WriteCounters yields the keys in which a server may count its writes: one for each hash slot that has semaphores.
+func (l *Layout) WriteCounters(server string) iter.Seq[string] {
+	return func(yield func(string) bool) {
+		for _, registry := range l.registries {
+			// The key keeps the registry's hash tag, and so its slot.
+			if !yield(strings.TrimSuffix(registry, "registry") + "writes:" + server) {
+				return
+			}
+		}
+	}
+}
 
 // Channel returns the channel on which a server receives the names of semaphores with events in its outbox.
 func (l *Layout) Channel(server string) string { return l.prefix + ":wake:" + server }

@@ -28,6 +28,17 @@ func TestLayout(t *testing.T) {
 	}
 }
 
+func TestEverySlotHasAWriteCounter(t *testing.T) {
+	l, _ := NewLayout("sem:", TagAuto, true)
+	slots := map[int]bool{}
+	for key := range l.WriteCounters("server") {
+		slots[hashSlot(key)] = true
+	}
+	if len(slots) != hashSlots {
+		t.Errorf("got counters in %d slots, want %d", len(slots), hashSlots)
+	}
+}
+
 func TestHashSlot(t *testing.T) {
 	for key, want := range map[string]int{"": 0, "123456789": 12739, "{foo}bar": 12182, "foo{}{bar}": 8363, "foo{{bar}}zap": 4015} {
 		if got := hashSlot(key); got != want {

@@ -1,0 +1,113 @@
+package conn
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+// counterTTL removes the write counters of a process that has ended. Every health check starts it again. It is long,
+// because a counter that expires during an outage looks like lost writes.
+const counterTTL = 7 * 24 * time.Hour
+
+// A writeCounter detects that Redis has lost acknowledged writes. It is a key that only this Client writes to, and
+// every pipeline ends by incrementing it. A replica, a snapshot and an append-only file each hold a prefix of the
+// master's writes. So if a failover or a restart loses a pipeline, the counter goes back.
+//
+// The replication ID and offset in INFO cannot replace it. They also change when nothing is lost, and they do not
+// say whose writes are missing.
+type writeCounter struct {
+	key string
+
+	mu    sync.Mutex
+	known counterState
+}
+
+// counterState is what the Client knows about the key of a writeCounter.
+type counterState struct {
+	// value is the highest value that Redis has returned since the last loss.
+	// Invariant: the key has at least this value, unless Redis has lost writes.
+	value int64
+	// losses counts the detected losses. Values from before and after a loss cannot be compared.
+	losses int
+}
+
+// increment is an INCRBY of a writeCounter.
+type increment struct {
+	counter *writeCounter
+	before  counterState // from before the command was sent; concurrent pipelines may run in any order
+	by      int64
+	cmd     *redis.IntCmd
+}
+
+// add appends an INCRBY to a pipeline. Pass the result to checkIncrement after the pipeline has run.
+func (w *writeCounter) add(ctx context.Context, pipe redis.Pipeliner, by int64) increment {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return increment{counter: w, before: w.known, by: by, cmd: pipe.IncrBy(ctx, w.key, by)}
+}
+
+// record stores the value that an increment has returned, and reports whether it reveals a new loss.
+func (w *writeCounter) record(inc increment, value int64) (lost bool) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if inc.before.losses != w.known.losses {
+		return false // a concurrent pipeline has reported the loss
+	}
+
+	if value < inc.before.value+inc.by {
+		w.known = counterState{value: value, losses: w.known.losses + 1}
+		return true
+	}
+	w.known.value = max(w.known.value, value)
+	return false
+}
+
+// checkIncrement reports lost writes if the reply to an increment shows any.
+func (c *Client) checkIncrement(inc increment) {
+	value, err := inc.cmd.Result()
+	if err != nil {
+		return // the next increment that succeeds shows the same loss
+	}
+	lost := inc.counter.record(inc, value)
+	if !lost {
+		return
+	}
+
+	c.lostWrites.Add(1)
+	c.opts.Logger.Error("Redis has lost acknowledged writes; semaphores can exceed their capacity until the affected holders renew or their leases end",
+		"url", c.opts.Target.String(), "lost_pipelines", inc.before.value+inc.by-value)
+}
+
+// LostWrites returns how often Redis was found to have lost writes that it had acknowledged to this Client.
+func (c *Client) LostWrites() int64 { return c.lostWrites.Load() }
+
+// counterOn returns the write counter that a master stores. It returns nil if the master owns none of
+// Options.CounterKeys.
+//
+// Counters belong to the Client and not to a master, because a Cluster's failover replaces the master. Its successor
+// owns the same slots, and so finds the same counter.
+func (c *Client) counterOn(m *master) *writeCounter {
+	c.countersMu.Lock()
+	defer c.countersMu.Unlock()
+
+	isOnMaster := func(w *writeCounter) bool { return m.owns(w.key) }
+	if i := slices.IndexFunc(c.counters, isOnMaster); i >= 0 {
+		// Resharding can bring several counters to one master. Forget the others, because their keys will expire.
+		counter := c.counters[i]
+		c.counters = append(slices.DeleteFunc(c.counters, isOnMaster), counter)
+		return counter
+	}
+
+	for key := range c.opts.CounterKeys {
+		if m.owns(key) {
+			counter := &writeCounter{key: key}
+			c.counters = append(c.counters, counter)
+			return counter
+		}
+	}
+	return nil
+}
