@@ -34,6 +34,8 @@ type Client struct {
 	// whose slot has no known master.
 	fallback *master
 
+	sentinels *sentinels // nil unless the mode is Sentinel
+
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // all goroutines

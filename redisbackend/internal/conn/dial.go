@@ -73,7 +73,7 @@ func (c *Client) dial(_ context.Context, network, addr string) (net.Conn, error)
 		return failedConn{notSent(err)}, nil
 	}
 
-	s := &socket{Conn: conn, client: c}
+	s := &socket{Conn: conn, client: c, addr: addr}
 	s.stopClosing = context.AfterFunc(c.ctx, func() { conn.Close() })
 	c.socketsMu.Lock()
 	defer c.socketsMu.Unlock()
@@ -109,6 +109,7 @@ func (c *Client) disconnect() {
 type socket struct {
 	net.Conn
 	client      *Client
+	addr        string      // as it was dialed, so it may contain a host name
 	stopClosing func() bool // stops the AfterFunc that closes the socket with the Client
 }
 

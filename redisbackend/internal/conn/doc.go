@@ -16,12 +16,18 @@
 // # Health checks
 //
 // Each master is checked once a second, and sooner after an error (health.go). The check verifies the
-// server's version and role, reads its clock, and loads the function library if it is missing. While
-// the check fails, calls to that master fail without being sent. The set of masters is refreshed in the
-// same way (topology.go).
+// server's version and role, tries a write, reads its clock, and loads the function library if it is
+// missing. While the check fails, calls to that master fail without being sent. The set of masters is
+// refreshed in the same way (topology.go).
+//
+// # Failovers
+//
+// Redis replicates asynchronously, so a failover can lose acknowledged writes. The Client cannot prevent
+// that. It detects the loss (counter.go), and it stops using a master that the Sentinels may have
+// replaced (sentinel.go).
 //
 // # Permissions
 //
-// The Redis user needs CLIENT SETNAME, INFO, TIME, FCALL, FUNCTION LOAD and SUBSCRIBE. It also needs
-// SELECT for a database other than 0, and CLUSTER SLOTS on a Redis Cluster.
+// The Redis user needs CLIENT SETNAME, INFO, TIME, INCRBY, PEXPIRE, FCALL, FUNCTION LOAD and SUBSCRIBE. It
+// also needs SELECT for a database other than 0, and CLUSTER SLOTS on a Redis Cluster.
 package conn

@@ -14,6 +14,9 @@ import (
 const (
 	healthInterval  = time.Second
 	minMajorVersion = 7 // introduced functions
+
+	// maxReplicaLag is how many seconds a replica may be silent and still count as following. It reports every second.
+	maxReplicaLag = 2
 )
 
 var errReplica = unavailable("the server is a replica")
@@ -126,6 +129,12 @@ func (m *master) probe() (status, error) {
 		m.logMemory(isReply(inc.cmd.Err(), "OOM "))
 	}
 
+	if c.sentinels != nil {
+		if err := c.sentinels.checkMaster(info.followingReplicas()); err != nil {
+			return status{}, err
+		}
+	}
+
 	c.warnAboutSettings(info)
 	return status{version: info.get("redis_version"), redisTime: timeCmd.Val(), localTime: arrived, counter: counter}, nil
 }
@@ -171,6 +180,22 @@ func (i serverInfo) get(field string) string {
 	_, rest, _ := strings.Cut(string(i), "\n"+field+":")
 	value, _, _ := strings.Cut(rest, "\r")
 	return value
+}
+
+// followingReplicas returns the number of replicas that have recently acknowledged the master's writes.
+func (i serverInfo) followingReplicas() int {
+	connected, _ := strconv.Atoi(i.get("connected_slaves"))
+	following := 0
+	for n := range connected {
+		replica := i.get("slave" + strconv.Itoa(n)) // ip=10.0.0.2,port=6379,state=online,offset=1234,lag=0
+		_, lagText, _ := strings.Cut(replica, ",lag=")
+		lagText, _, _ = strings.Cut(lagText, ",")
+		lag, _ := strconv.Atoi(lagText)
+		if strings.Contains(replica, "state=online") && lag <= maxReplicaLag {
+			following++
+		}
+	}
+	return following
 }
 
 // validate reports why the server cannot be used as a master.

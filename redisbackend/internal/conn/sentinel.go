@@ -1,0 +1,192 @@
+package conn
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+)
+
+const (
+	// lookupInterval is how often go-redis is made to ask for the master's address.
+	lookupInterval = time.Second
+	// discoveryInterval is how often the list of Sentinels is refreshed while the master has all its replicas.
+	discoveryInterval = time.Minute
+)
+
+func (c *Client) openSentinel() {
+	opts := c.redisOptions().Failover()
+	opts.MasterName = c.opts.Target.Master
+	opts.SentinelUsername = c.opts.SentinelUsername
+	// The lookup counts as part of the dial, and go-redis tries a hanging Sentinel three times.
+	opts.DialTimeout = 5 * c.opts.Timeout
+	rdb := redis.NewFailoverClient(opts)
+	hook := &sentinelHook{opts: opts, passwordFile: c.opts.SentinelPasswordFile}
+	rdb.AddHook(hook)
+	c.rdb = rdb
+	c.sentinels = &sentinels{client: c, hook: hook, addrs: slices.Clone(c.opts.Target.Addrs)}
+	c.fallback = c.addMaster(rdb)
+
+	// go-redis listens to one Sentinel and replaces it only when it dials, so it would miss a failover
+	// after that Sentinel died. Looking up the master regularly prevents that.
+	dial := hook.DialHook(rdb.Options().Dialer)
+	c.wg.Go(func() {
+		for sleep(c.ctx, lookupInterval, nil) {
+			_, _ = dial(c.ctx, lookupOnly, "") // the health check reports errors
+		}
+	})
+}
+
+// sentinelHook wraps the failover client's dialer, which asks the Sentinels for the master's address.
+type sentinelHook struct {
+	handshakeHook
+	passwordFile string
+	masterAddr   atomic.Value // a string: where the latest connection to a master leads
+
+	mu   sync.RWMutex // guards opts.SentinelPassword, which go-redis reads while it dials
+	opts *redis.FailoverOptions
+}
+
+func (h *sentinelHook) DialHook(next redis.DialHook) redis.DialHook {
+	return func(ctx context.Context, network, addr string) (net.Conn, error) {
+		conn, err := h.dial(ctx, next, network, addr)
+		if errors.Is(err, redis.Nil) {
+			err = fmt.Errorf("unknown master %q", h.opts.MasterName)
+		}
+		if err != nil {
+			conn = failedConn{fmt.Errorf("%w: %w", ErrSentinel, notSent(err))}
+		}
+		if s, connected := conn.(*socket); connected {
+			h.masterAddr.Store(s.addr)
+		}
+		return conn, nil
+	}
+}
+
+// dial calls next with the current password. go-redis has no credentials provider for Sentinels.
+func (h *sentinelHook) dial(ctx context.Context, next redis.DialHook, network, addr string) (net.Conn, error) {
+	password, err := readPassword(h.passwordFile)
+	if err != nil {
+		return nil, err
+	}
+	if h.mu.TryLock() { // do not wait for a slow dial; a later one picks up the password
+		h.opts.SentinelPassword = password
+		h.mu.Unlock()
+	}
+	h.mu.RLock()
+	defer h.mu.RUnlock()
+	return next(ctx, network, addr)
+}
+
+// sentinels keeps the Client from using a master on the minority side of a partition. Such a master accepts writes
+// for as long as the partition lasts, while the Sentinels on the other side promote one of its replicas.
+//
+// Only the master's health check uses it, so it needs no lock.
+type sentinels struct {
+	client *Client
+	hook   *sentinelHook
+
+	addrs        []string  // the Sentinel that last confirmed the master, its peers, and those of the URL
+	askedAt      time.Time // when confirm last ran
+	mostReplicas int       // the highest number of replicas that has followed a master
+}
+
+// checkMaster returns ErrUnavailable if the master may have been replaced. replicas is how many follow it now.
+//
+// A failover takes a replica away from the master. A master that has all its replicas therefore needs no
+// confirmation, and stays in use even if all Sentinels are down.
+func (s *sentinels) checkMaster(replicas int) error {
+	s.mostReplicas = max(s.mostReplicas, replicas)
+	hasAllReplicas := replicas > 0 && replicas == s.mostReplicas
+	if !hasAllReplicas {
+		return s.confirm()
+	}
+
+	// Learn the addresses of the other Sentinels now. Those of the URL may be down when they are needed.
+	if time.Since(s.askedAt) > discoveryInterval {
+		_ = s.confirm()
+	}
+	return nil
+}
+
+// confirm asks the Sentinels in turn, until one confirms the master.
+func (s *sentinels) confirm() error {
+	s.askedAt = time.Now()
+	master, _ := s.hook.masterAddr.Load().(string)
+
+	var reasons []string
+	for _, addr := range s.addrs {
+		peers, err := s.ask(addr, master)
+		if err == nil {
+			s.addrs = withoutDuplicates(slices.Concat([]string{addr}, peers, s.client.opts.Target.Addrs))
+			return nil
+		}
+		reasons = append(reasons, fmt.Sprintf("%s: %v", addr, err))
+	}
+	return unavailable(fmt.Sprintf("the master %s lacks a replica, and no Sentinel confirms it (%s)", master, strings.Join(reasons, "; ")))
+}
+
+// ask returns an error unless the Sentinel at addr names master, and reaches a majority of the Sentinels. A failover
+// needs a majority too, so that Sentinel would learn of it. ask also returns the peers that the Sentinel reaches.
+func (s *sentinels) ask(addr, master string) (peers []string, err error) {
+	ctx := s.client.ctx
+	name := s.client.opts.Target.Master
+	sentinel := s.connect(addr)
+	defer sentinel.Close() //nolint:errcheck // it has only read
+
+	hostAndPort, err := sentinel.GetMasterAddrByName(ctx, name).Result()
+	if err != nil {
+		return nil, err
+	}
+	if len(hostAndPort) != 2 || net.JoinHostPort(hostAndPort[0], hostAndPort[1]) != master {
+		return nil, fmt.Errorf("its master is %v", hostAndPort)
+	}
+
+	others, err := sentinel.Sentinels(ctx, name).Result()
+	if err != nil {
+		return nil, err
+	}
+	for _, other := range others {
+		if !strings.Contains(other["flags"], "s_down") {
+			peers = append(peers, net.JoinHostPort(other["ip"], other["port"]))
+		}
+	}
+
+	// Both numbers include the Sentinel itself.
+	reached := len(peers) + 1
+	total := len(others) + 1
+	if 2*reached <= total {
+		return nil, fmt.Errorf("it reaches only %d of %d Sentinels", reached, total)
+	}
+	return peers, nil
+}
+
+// connect returns a new client for one Sentinel. go-redis does not expose the one that it uses.
+func (s *sentinels) connect(addr string) *redis.SentinelClient {
+	opts := s.client.redisOptions().Simple()
+	opts.Addr = addr
+	opts.DB = 0
+	opts.CredentialsProviderContext = func(context.Context) (string, string, error) {
+		password, err := readPassword(s.client.opts.SentinelPasswordFile)
+		return s.client.opts.SentinelUsername, password, err
+	}
+	return redis.NewSentinelClient(opts)
+}
+
+// withoutDuplicates keeps the first occurrence of each address.
+func withoutDuplicates(addrs []string) []string {
+	var unique []string
+	for _, addr := range addrs {
+		if !slices.Contains(unique, addr) {
+			unique = append(unique, addr)
+		}
+	}
+	return unique
+}

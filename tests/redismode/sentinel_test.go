@@ -1,0 +1,212 @@
+package redismode
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/internal/testutil/resptest"
+)
+
+// missingMinReplicas is part of the warning about a master that accepts writes without its replicas.
+const missingMinReplicas = "set min-replicas-to-write"
+
+func TestDocumentedFailoverLosesNothing(t *testing.T) {
+	t.Parallel()
+	s := redisd.RunSentinels(t, "--min-replicas-to-write", "1")
+	old := s.Servers[0]
+	for _, sentinel := range s.Watchers {
+		// With the default periods, the Sentinels would take 10 to 20 s to demote the old master.
+		redisDo(t, sentinel, "SENTINEL", "DEBUG", "INFO-PERIOD", 500, "PUBLISH-PERIOD", 500)
+	}
+	servers := startServers(t, 2, s.URL())
+	c := servers[0].dial()
+	held := c.Acquire("other", "CAPACITY", 1, "LEASE", forever)
+	l := startLoad(t, servers, loadConfig{capacity: 3, clients: 12, retry: true})
+	l.awaitGrants(100)
+
+	runDocumentedFailover(t, "MASTER="+old.URL(), "SENTINEL="+s.Watchers[0].URL(), "NAME="+redisd.Master, "REPLICAS=2")
+
+	l.awaitGrants(100)
+	l.stop()
+	master, err := s.Leader()
+	must(t, err)
+	if master == old {
+		t.Fatal("the master has not changed")
+	}
+	awaitPermits(t, master, l.capacity, 0)
+	c.Want(1, "SEM.CHECK", "other", held.Holder, held.Token)
+	resptest.NewClient(t, old.Addr).Want("[min-replicas-to-write 1]", "CONFIG", "GET", "min-replicas-to-write")
+	for _, server := range servers {
+		server.wantWriteLosses(0)
+	}
+}
+
+// runDocumentedFailover runs the script of docs/redis.md with the given environment variables.
+func runDocumentedFailover(t *testing.T, variables ...string) {
+	t.Helper()
+	doc, err := os.ReadFile("../../docs/redis.md")
+	must(t, err)
+	_, section, _ := strings.Cut(string(doc), "## How do I fail over without exceeding the limit?")
+	_, script, found := strings.Cut(section, "```sh\n")
+	if !found {
+		t.Fatal("docs/redis.md has no script for a failover")
+	}
+	script, _, _ = strings.Cut(script, "```")
+
+	ctx, cancel := context.WithTimeout(t.Context(), 2*testutil.Timeout)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "sh", "-c", script)
+	cmd.Env = append(os.Environ(), variables...)
+	if output, err := cmd.CombinedOutput(); err != nil {
+		t.Fatalf("the script failed: %v\n%s", err, output)
+	}
+}
+
+func TestOldSideOfPartitionStopsRenewing(t *testing.T) {
+	t.Parallel()
+	s := redisd.RunSentinels(t)
+	p := newPartition(t, s)
+	minority := startServer(t, s.URL(), append(p.minorityFlags(), "--hold", shortHold)...)
+	majority := startServer(t, s.URL())
+	a := minority.dial()
+	b := majority.dial()
+	a.Want("OK", "SEM.CREATE", "k", 1)
+	awaitReplication(t, s.Servers[0], 2)
+	minority.wantLogged(missingMinReplicas)
+
+	// The replicas miss this grant, so both sides grant the only permit.
+	p.cutReplication()
+	a.Acquire("k", "HOLDER", "a", "LEASE", forever)
+	p.cutEverything()
+	must(t, s.Moved(s.Servers[0]))
+	testutil.Await(t, func() error {
+		_, err := resptest.AsGrant(b.MustDo("SEM.ACQUIRE", "k", "HOLDER", "b", "LEASE", forever))
+		return err
+	})
+
+	a.awaitNotReady("it reaches only 1 of 3 Sentinels")
+	a.wantError("CLUSTERDOWN", "SEM.RENEW", "k", "a")
+	b.Want(forever, "SEM.RENEW", "k", "b")
+
+	p.heal()
+	minority.wantLogged(lostWrites)
+	a.awaitReady()
+	if got := a.retry("SEM.RENEW", "k", "a"); got != int64(0) {
+		t.Errorf("renewal of the lost grant: got %v, want 0", got)
+	}
+	majority.wantWriteLosses(0)
+}
+
+// partition separates the master and the first Sentinel from the other nodes. It uses ACLs in place of a firewall:
+// the minority connects as the user "minority", the majority as "default", and each side denies the other's user.
+type partition struct {
+	t        *testing.T
+	master   *redisd.Server
+	sentinel *redisd.Server   // the one on the master's side
+	majority []*redisd.Server // the replicas and the other Sentinels
+}
+
+func newPartition(t *testing.T, s *redisd.Sentinels) *partition {
+	t.Helper()
+	for _, node := range slices.Concat(s.Servers, s.Watchers) {
+		redisDo(t, node, "ACL", "SETUSER", "minority", "on", ">secret", "~*", "&*", "+@all")
+	}
+
+	sentinel := s.Watchers[0]
+	redisDo(t, sentinel, "SENTINEL", "CONFIG", "SET", "sentinel-user", "minority")
+	redisDo(t, sentinel, "SENTINEL", "CONFIG", "SET", "sentinel-pass", "secret")
+	redisDo(t, sentinel, "SENTINEL", "SET", redisd.Master, "auth-user", "minority", "auth-pass", "secret")
+	return &partition{t: t, master: s.Servers[0], sentinel: sentinel, majority: slices.Concat(s.Servers[1:], s.Watchers[1:])}
+}
+
+// minorityFlags returns the flags that put a server on the side of the old master.
+func (p *partition) minorityFlags() []string {
+	file := filepath.Join(p.t.TempDir(), "password")
+	must(p.t, os.WriteFile(file, []byte("secret\n"), 0o600))
+	return []string{
+		"--redis-username", "minority", "--redis-password-file", file,
+		"--redis-sentinel-username", "minority", "--redis-sentinel-password-file", file,
+	}
+}
+
+func (p *partition) cutReplication() {
+	redisDo(p.t, p.master, "ACL", "SETUSER", "default", "-psync", "-sync")
+	redisDo(p.t, p.master, "CLIENT", "KILL", "TYPE", "replica")
+}
+
+func (p *partition) cutEverything() {
+	p.setRules("-@all", "resetchannels", "+acl") // the test itself needs ACL to heal the partition
+}
+
+func (p *partition) heal() {
+	p.setRules("+@all", "&*")
+}
+
+// setRules applies ACL rules to the user of the other side, on every node.
+func (p *partition) setRules(rules ...any) {
+	apply := func(node *redisd.Server, user string) {
+		redisDo(p.t, node, append([]any{"ACL", "SETUSER", user}, rules...)...)
+	}
+	for _, node := range p.majority {
+		apply(node, "minority")
+	}
+	apply(p.master, "default")
+	apply(p.sentinel, "default")
+}
+
+// Sentinels that are down cannot have replaced a master that still has all its replicas.
+func TestMasterWithAllReplicasNeedsNoSentinels(t *testing.T) {
+	t.Parallel()
+	s := redisd.RunSentinels(t)
+	f := newFixture(t, s.URL())
+	s.Watchers[1].Kill()
+	s.Watchers[2].Kill()
+	testutil.Until(t, "the last Sentinel misses the others", func() bool {
+		_, err := s.Watchers[0].Do("SENTINEL", "CKQUORUM", redisd.Master)
+		return err != nil
+	})
+
+	awaitHealthCheck(t, s.Servers[0])
+	f.holder.awaitReady()
+	f.handOver()
+
+	s.Servers[2].Kill()
+	f.holder.awaitNotReady("no Sentinel confirms it")
+}
+
+// awaitHealthCheck waits until the only server of r has begun and finished a health check.
+func awaitHealthCheck(t *testing.T, r *redisd.Server) {
+	t.Helper()
+	before := commandCalls(r, "pexpire")
+	testutil.Until(t, "two health checks have begun", func() bool { return commandCalls(r, "pexpire") >= before+2 })
+}
+
+// A replica that is stopped keeps its connection, like one behind a partition.
+func TestMinReplicasStopsRenewalsWithoutSentinels(t *testing.T) {
+	t.Parallel()
+	master := redisd.Run(t, "--min-replicas-to-write", "1", "--min-replicas-max-lag", "2", "--repl-diskless-sync-delay", "0")
+	host, port, _ := strings.Cut(master.Addr, ":")
+	replica := redisd.Run(t, "--replicaof", host, port)
+	s := startServer(t, master.URL(), "--hold", shortHold)
+	c := s.dial()
+	c.retry("SEM.ACQUIRE", "k", "CAPACITY", 1, "HOLDER", "a", "LEASE", forever)
+
+	must(t, replica.Pause())
+	c.awaitNotReady("NOREPLICAS")
+	c.wantError("CLUSTERDOWN", "SEM.RENEW", "k", "a")
+
+	must(t, replica.Resume())
+	if got := c.retry("SEM.RENEW", "k", "a"); got != int64(forever) {
+		t.Errorf("renewal after the partition: got %v, want %d", got, forever)
+	}
+	if strings.Contains(s.Log(), missingMinReplicas) {
+		t.Error("the server warns although min-replicas-to-write is set")
+	}
+}
