@@ -159,12 +159,21 @@ func classifyDialError(err error) error {
 		err = parseError(string(reply))
 	}
 	switch {
+	case isForbiddenSocket(err):
+		return rejection{err}
 	case isNetworkError(err), isTemporary(err), errors.Is(err, errMaxClients):
 		return err
 	case errors.Is(err, errBadArgument), errors.Is(err, resp.ErrProtocol):
 		return rejection{fmt.Errorf("the port does not speak semserver's protocol, or needs other settings: %w", err)}
 	}
 	return rejection{err}
+}
+
+// isForbiddenSocket reports whether this process may not open a Unix socket. The same error on TCP is no rejection,
+// because some container networks return it for a service that has no servers.
+func isForbiddenSocket(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Net == "unix" && errors.Is(err, os.ErrPermission)
 }
 
 // isNetworkError reports whether the peer could not be reached, hung up or stayed silent.

@@ -36,8 +36,8 @@ func parseError(text string) *Error {
 var (
 	// ErrUnavailable means that no server was reachable and ready within Config.RetryTimeout.
 	ErrUnavailable = errors.New("no server is available")
-	// ErrRejected means that the login, protected mode, TLS or the protocol prevents a connection.
-	// This is a configuration error, so it never fails open.
+	// ErrRejected means that the login, protected mode, TLS, the protocol or the permissions of a Unix socket
+	// prevent a connection. This is a configuration error, so it never fails open.
 	ErrRejected = errors.New("the connection was rejected")
 	// ErrUncertain means that a change was sent but its reply was lost.
 	ErrUncertain = errors.New("the request may or may not have been applied")

@@ -4,6 +4,7 @@ package sdk
 
 import (
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -40,6 +41,21 @@ func TestUnixSocket(t *testing.T) {
 		for _, form := range []string{path, "unix:" + path} {
 			f.client("addrs="+form).hold("s", "capacity=1").finish()
 		}
+	})
+}
+
+func TestForbiddenUnixSocketDoesNotFailOpen(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		path := filepath.Join(tempDir, f.driver.name+"-forbidden.sock")
+		f.serve(f.listen("unix", path), f.addrs[0])
+		f.must(os.Chmod(path, 0))
+
+		// In a user namespace of its own, even root has to obey the file's mode.
+		d := f.startProcess(append([]string{"unshare", "--user"}, f.driver.command...))
+		wantMisconfigured(d.newClient(f.T, "addrs="+path, "retry=1000"), "denied")
+
+		// A server removes its socket when it stops, so a missing one is an outage.
+		d.newClient(f.T, "addrs="+path+".missing", "retry=100").start("s", "failopen=1").wantFailOpen().finish()
 	})
 }
 

@@ -18,6 +18,7 @@ const TLS_ERROR_CODE = /^(ERR_(O?SSL|TLS|INVALID_ARG)_|EPROTO$)/;
 export class Connection {
   readonly #label: string;
   readonly #socket: net.Socket;
+  readonly #isUnixSocket: boolean;
   readonly #decoder = new Decoder();
   readonly #closed = deferred<SemserverError>();
   readonly #watchdog = new Watchdog(SILENCE_TIMEOUT_MS, () => this.fail(`no reply within ${SILENCE_TIMEOUT_MS} ms`));
@@ -40,14 +41,15 @@ export class Connection {
       throw new SemserverError(`${(error as Error).message} (${address.label})`);
     }
 
-    const connection = new Connection(address.label, socket);
+    const connection = new Connection(address, socket);
     await connection.#handshake(auth);
     return connection;
   }
 
-  private constructor(label: string, socket: net.Socket) {
-    this.#label = label;
+  private constructor(address: Address, socket: net.Socket) {
+    this.#label = address.label;
     this.#socket = socket;
+    this.#isUnixSocket = "path" in address.endpoint;
     socket.setNoDelay(true);
     socket.setKeepAlive(true, TCP_KEEPALIVE_MS);
     socket.unref();
@@ -163,6 +165,10 @@ export class Connection {
 
   #socketError({ code = "", message }: NodeJS.ErrnoException): SemserverError {
     if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return this.#protocolError();
+
+    // On TCP, some container networks return these codes for a service that has no servers.
+    const forbidden = this.#isUnixSocket && (code === "EACCES" || code === "EPERM");
+    if (forbidden) return new SemserverError(this.describe("permission denied for the Unix socket"));
 
     // Certificate errors, such as CERT_HAS_EXPIRED, have no common prefix. The socket records their code.
     const untrusted = this.#socket instanceof tls.TLSSocket && String(this.#socket.authorizationError) === code;

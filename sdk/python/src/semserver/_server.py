@@ -110,6 +110,9 @@ class Server:
                 if not stalled:
                     break
             except OSError as error:
+                # On TCP, some container networks return this error for a service that has no servers.
+                if self._address.path and isinstance(error, PermissionError):
+                    raise SemserverError(f"{self._address}: permission denied for the Unix socket") from None
                 raise io_failure(str(self._address), error) from None
             except ValueError as error:  # its text can quote the password
                 message = f"{self._address}: the login or the TLS settings are invalid ({type(error).__name__})"

@@ -12,7 +12,7 @@ final class Failure extends Exception {
         DOWN,
         /** The server has reached --max-clients, or this JVM cannot start a thread. The server may be working well. */
         OVERLOADED,
-        /** TLS failed, the password file is unreadable, or the port has another protocol. */
+        /** TLS failed, the password file or the Unix socket is not accessible, or the port has another protocol. */
         MISCONFIGURED,
         /** The server rejected the login. The message starts with its error code. */
         REJECTED

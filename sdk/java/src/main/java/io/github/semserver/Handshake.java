@@ -3,6 +3,7 @@ package io.github.semserver;
 import io.github.semserver.Failure.Kind;
 import io.github.semserver.Resp.ErrorReply;
 import java.io.IOException;
+import java.net.BindException;
 import java.net.InetSocketAddress;
 import java.net.ProtocolException;
 import java.net.SocketAddress;
@@ -60,6 +61,10 @@ final class Handshake {
         } catch (ProtocolException e) {
             throw wrongProtocol(address, e.getMessage());
         } catch (IOException e) {
+            // The JDK reports EACCES as a BindException. On TCP, that can also mean a full range of local ports.
+            if (address instanceof Address.Unix && e instanceof BindException) {
+                throw new Failure(Kind.MISCONFIGURED, address + ": permission denied for the Unix socket", e);
+            }
             throw Failure.down(e);
         }
     }
