@@ -21,7 +21,8 @@ const acquireWindow = 128
 // unsteadyServer passes its health checks, but answers some acquires with CLUSTERDOWN and grants all others. A real
 // server does that during an election, or while one shard of a Redis Cluster is down.
 type unsteadyServer struct {
-	fails func(name string, index int) bool // index counts the acquires of one connection from 0
+	fails  func(name string, index int) bool // index counts the acquires of one connection from 0
+	window int                               // how many acquires it collects before it answers the first; may be 0
 
 	mu      sync.Mutex
 	granted []string // the labels, in order
@@ -49,7 +50,7 @@ func (s *unsteadyServer) serve(socket net.Conn) {
 			replies.WriteString(":1\r\n")
 		}
 
-		if acquires == 0 || acquires >= acquireWindow {
+		if acquires == 0 || acquires >= s.window {
 			_, _ = io.WriteString(socket, replies.String())
 			replies.Reset()
 		}
@@ -63,8 +64,11 @@ func (s *unsteadyServer) acquire(args []any, index int) (reply string) {
 
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	label := args[slices.Index(args, any("LABEL"))+1]
-	s.granted = append(s.granted, label.(string))
+	label := ""
+	if i := slices.Index(args, any("LABEL")); i >= 0 {
+		label = args[i+1].(string)
+	}
+	s.granted = append(s.granted, label)
 	return fmt.Sprintf("*5\r\n$1\r\nh\r\n:%d\r\n:0\r\n:3600000\r\n:0\r\n", len(s.granted))
 }
 
@@ -72,7 +76,7 @@ func orderedLibraries(l library) bool { return l.keepsOrder }
 
 func TestRetriedRequestsAreNotOvertaken(t *testing.T) {
 	run(t, setup{modes: "one", only: orderedLibraries}, func(f *fixture) {
-		server := &unsteadyServer{fails: func(_ string, index int) bool { return index < acquireWindow }}
+		server := &unsteadyServer{window: acquireWindow, fails: func(_ string, index int) bool { return index < acquireWindow }}
 		tasks := f.client("addrs="+f.fakeServer(server.serve)).startMany(200, "s")
 		f.finishAll(tasks)
 
@@ -88,10 +92,28 @@ func TestRetriedRequestsAreNotOvertaken(t *testing.T) {
 
 func TestFailingSemaphoreDoesNotBlockAnother(t *testing.T) {
 	run(t, setup{modes: "one", only: orderedLibraries}, func(f *fixture) {
-		server := &unsteadyServer{fails: func(name string, _ int) bool { return name == "down" }}
+		server := &unsteadyServer{window: acquireWindow, fails: func(name string, _ int) bool { return name == "down" }}
 		c := f.client("addrs=" + f.fakeServer(server.serve))
 		c.startMany(200, "down")
 		f.finishAll(c.startMany(1, "s"))
+	})
+}
+
+// No outage is declared and none ends, so only another acquire can show that the server has recovered.
+func TestFailOpenDelayEndsWhenConnectedServerRecovers(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		// Without the delay, each library would give up after about three failures.
+		server := &unsteadyServer{fails: func(_ string, index int) bool { return index < 6 }}
+		c := f.client("addrs="+f.fakeServer(server.serve), "retry=100")
+		c.start("s", "wait=0", "failopen=1", "failopendelay=1728000000").wantPermit().finish() // 20 days
+	})
+}
+
+func TestFailOpenDelayPassesWhileConnectedServerFails(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		server := &unsteadyServer{fails: func(string, int) bool { return true }}
+		c := f.client("addrs="+f.fakeServer(server.serve), "retry=100")
+		c.start("s", "wait=0", "failopen=1", "failopendelay=500").wantFailOpen().finish()
 	})
 }
 

@@ -22,6 +22,8 @@ export class Acquisition {
   readonly #deadline: number;
   /** Whether the server may have a grant or a queue position for the holder that no `Permit` takes care of. */
   #needsCleanup = false;
+  /** The end of `failOpenDelayMs`, if it began without an outage. */
+  #failOpenAt: number | undefined;
   /** Set once the caller cancels or the client closes. */
   #stopped: { reason: unknown } | undefined;
   /** Rejects the step that `#unlessStopped` is waiting for. */
@@ -162,14 +164,26 @@ export class Acquisition {
     return new NoPermitError(message, { retryAfterMs });
   }
 
-  /** Waits until the work may run without a permit. Returns undefined if a server is back first. */
+  /** Waits until the work may run without a permit. Returns undefined if it should ask a server again. */
   async #failOpen(cause: Error): Promise<Permit | undefined> {
-    const { failOpen } = this.#context;
+    const { failOpen, failover } = this.#context;
     const { failOpenLimit = Infinity, failOpenDelayMs = 0 } = this.#options;
+
+    // Without an outage, the server passes its health checks, and only another attempt can show that it has recovered.
+    // So spend the rest of the wait, and then the delay, on attempts.
+    let delayMs = Math.random() * failOpenDelayMs;
+    if (!failover.outage) {
+      const now = performance.now();
+      if (now < this.#deadline) return undefined;
+      this.#failOpenAt ??= now + delayMs;
+      if (now < this.#failOpenAt) return undefined;
+      delayMs = 0;
+    }
+
     const ticket = failOpen.join({
       name: this.#name,
       limit: failOpenLimit,
-      maxDelayMs: failOpenDelayMs,
+      delayMs,
       deadline: this.#deadline,
       cause,
     });

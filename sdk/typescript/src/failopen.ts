@@ -7,7 +7,8 @@ export interface Request {
   name: string;
   /** How many may run without a permit at once. */
   limit: number;
-  maxDelayMs: number;
+  /** How long it sleeps once the limit has admitted it. */
+  delayMs: number;
   /** When the request stops waiting for the limit to admit it. */
   deadline: number;
   /** Why it could not reach a server. */
@@ -115,12 +116,12 @@ export class FailOpen {
   }
 
   #admit(ticket: Ticket): void {
-    const { name, maxDelayMs } = ticket.request;
+    const { name, delayMs } = ticket.request;
     this.#gateOf(name).running.add(ticket);
 
     clearTimeout(ticket.timer);
-    if (maxDelayMs === 0) this.#start(ticket);
-    else ticket.timer = startTimer(Math.random() * maxDelayMs, () => this.#start(ticket));
+    if (delayMs === 0) this.#start(ticket);
+    else ticket.timer = startTimer(delayMs, () => this.#start(ticket));
   }
 
   #start(ticket: Ticket): void {

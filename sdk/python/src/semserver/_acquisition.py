@@ -1,13 +1,15 @@
 """One acquire, from its first attempt to its grant or its cleanup."""
 
+import asyncio
 from contextlib import suppress
 from typing import Any, NamedTuple
 
 from ._engine import Engine
 from ._errors import NoPermitError, SemserverError, ServerError, UnavailableError, may_fail_open
+from ._failover import jitter
 from ._lease import Lease, minus_margin, now
 from ._options import Plan
-from ._waits import Request
+from ._waits import RETRY_DELAY, Request
 
 
 class Grant(NamedTuple):
@@ -38,6 +40,7 @@ class Acquisition:
             deadline=now() + plan.wait,
             sequence=next(engine.sequence),
         )
+        self._fail_open_at: float | None = None  # the end of `fail_open_delay`, if it began without an outage
 
     async def run(self) -> Grant | Placeholder:
         """Return a grant with a fresh lease, or a placeholder if the request fails open.
@@ -52,12 +55,25 @@ class Acquisition:
                     raise
                 reason = str(error)
 
+            # Without an outage, the server passes its health checks, and only another attempt can show that it has
+            # recovered. So spend the delay on attempts.
+            delay = jitter.uniform(0, self._plan.fail_open_delay)
+            if self._engine.failover.outage is None:
+                if self._fail_open_at is None:
+                    self._fail_open_at = now() + delay
+                if now() < self._fail_open_at:
+                    await asyncio.sleep(RETRY_DELAY)
+                    continue
+                delay = 0
+
+            fail_open = self._engine.fail_open
             try:
-                admitted = await self._engine.fail_open.admit(self._plan, self._holder_id, self._request.deadline)
+                admitted = await fail_open.admit(self._plan, self._holder_id, self._request.deadline, delay)
             except TimeoutError:
                 raise UnavailableError(f"fail_open_limit of {self._plan.name!r} is reached, and {reason}") from None
             if admitted:
                 return Placeholder(reason)
+            self._request.failing_since = None  # a server is back, so the retry timeout starts again
 
     def withdraw(self) -> None:
         """Start to leave the queue, and to release a grant that was on its way. Idempotent."""

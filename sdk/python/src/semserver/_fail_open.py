@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ._errors import may_fail_open
-from ._failover import Failover, jitter
+from ._failover import Failover
 from ._lease import now
 from ._options import Plan
 from ._promise import wake
@@ -55,8 +55,8 @@ class FailOpen:
 
         failover.listeners.append(self._follow_failover)
 
-    async def admit(self, plan: Plan, holder_id: str, deadline: float) -> bool:
-        """Wait until a request may start without a permit. Call `leave` in the end, whatever the outcome.
+    async def admit(self, plan: Plan, holder_id: str, deadline: float, delay: float) -> bool:
+        """Wait for room within the limit, and then for `delay`. Call `leave` in the end, whatever the outcome.
 
         Returns False if the request should ask a server again. Raises TimeoutError if the limit leaves it no room
         before its deadline.
@@ -68,8 +68,7 @@ class FailOpen:
 
         try:
             await self._wait_for_turn(plan, holder_id, deadline)
-            if plan.fail_open_delay > 0:
-                delay = jitter.uniform(0, plan.fail_open_delay)
+            if delay > 0:
                 await self._sleep(asyncio.get_running_loop().create_future(), delay)
         except OutageEndedError:
             self.leave(plan.name, holder_id)

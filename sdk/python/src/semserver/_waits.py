@@ -36,7 +36,7 @@ class Request:
     sent_at: float = 0  # before the latest attempt
     wait_ms: int = 0  # of the latest attempt, as the server has lowered it
     unrefused_attempts: int = 0  # each may have left a grant or a queue position on the server
-    failing_since: float | None = None  # the first failure since the server last queued the request
+    failing_since: float | None = None  # the first failure since the server last queued or answered the request
     refresh: asyncio.TimerHandle | None = None  # sends it again before a lowered WAIT runs out
 
 
@@ -62,7 +62,6 @@ class Waits:
     def submit(self, request: Request) -> asyncio.Future[Any]:
         """Queue a request, and return its answer. Canceling that does not undo what was already sent."""
         request.answer = asyncio.get_running_loop().create_future()
-        request.failing_since = None
         self._enqueue(request)
         return request.answer
 
@@ -153,6 +152,7 @@ class Waits:
             self._delay(request, error)
             return
 
+        request.failing_since = None
         granted = isinstance(result, list)
         if not granted:
             request.unrefused_attempts -= 1

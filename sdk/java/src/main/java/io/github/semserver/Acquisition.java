@@ -38,6 +38,9 @@ final class Acquisition {
     /** Whether an attempt has failed since the server last queued this request. */
     private boolean failing;
 
+    /** The end of the fail-open delay if it began without an outage, or null. */
+    private Long failOpenAt;
+
     /** A grant that is being renewed before the work starts, or null. */
     private Grant unconfirmed;
 
@@ -124,17 +127,30 @@ final class Acquisition {
     void onAttemptFailed(Failure reason) {
         // One failure is not enough, because a JVM that was paused may only have a stale connection.
         boolean overdue = Millis.now() >= deadline + session.retryTimeout();
-        if (overdue && failing) {
-            session.waits().remove(this);
-            onUnavailable(reason);
-        }
+        boolean exhausted = overdue && failing;
         failing = true;
+        if (!exhausted) {
+            return;
+        }
+        if (!mayFailOpen(reason)) {
+            fail(reason.toException());
+            return;
+        }
+
+        // There is no outage whose end would show that the server has recovered. So spend the delay on attempts.
+        if (failOpenAt == null) {
+            failOpenAt = Millis.now() + request.failOpen().randomDelay();
+        }
+        if (Millis.now() >= failOpenAt) {
+            session.waits().remove(this);
+            session.failOpen().add(this, reason, 0);
+        }
     }
 
-    /** Fails, or fails open. The acquisition has been removed from {@link Waits}. */
+    /** Fails, or fails open, because of an outage. The acquisition has been removed from {@link Waits}. */
     void onUnavailable(Failure reason) {
-        if (request.failOpen().enabled() && reason.mayFailOpen()) {
-            session.failOpen().add(this, reason);
+        if (mayFailOpen(reason)) {
+            session.failOpen().add(this, reason, request.failOpen().randomDelay());
         } else {
             fail(reason.toException());
         }
@@ -164,6 +180,10 @@ final class Acquisition {
             return CompletableFuture.completedFuture(null);
         }
         return result.join().release();
+    }
+
+    private boolean mayFailOpen(Failure reason) {
+        return request.failOpen().enabled() && reason.mayFailOpen();
     }
 
     private void onGrant(Grant grant) {

@@ -30,7 +30,7 @@ final class FailOpen {
             return limit == null || running < limit;
         }
 
-        private long randomDelay() {
+        long randomDelay() {
             return delay == null ? 0 : ThreadLocalRandom.current().nextLong(delay + 1);
         }
     }
@@ -50,10 +50,14 @@ final class FailOpen {
         this.loop = loop;
     }
 
-    /** Takes over an acquisition that no server can serve. It fails if its wait passes before there is room. */
-    void add(Acquisition acquisition, Failure reason) {
+    /**
+     * Takes over an acquisition that no server can serve. It fails if its wait passes before there is room.
+     *
+     * @param delay how many milliseconds it sleeps once there is room
+     */
+    void add(Acquisition acquisition, Failure reason, long delay) {
         Gate gate = gateOf(acquisition.request().name());
-        var entry = new Entry(acquisition, gate, reason);
+        var entry = new Entry(acquisition, gate, reason, delay);
         entries.put(acquisition, entry);
 
         if (entry.hasRoom()) {
@@ -140,16 +144,18 @@ final class FailOpen {
         final Acquisition acquisition;
         final Gate gate;
         final Failure reason;
+        final long delay;
 
         /** Fires at the end of the wait, or, once the entry is admitted, at the end of the delay. */
         final Timer timer = loop.newTimer(this::onTimer);
 
         boolean admitted;
 
-        Entry(Acquisition acquisition, Gate gate, Failure reason) {
+        Entry(Acquisition acquisition, Gate gate, Failure reason, long delay) {
             this.acquisition = acquisition;
             this.gate = gate;
             this.reason = reason;
+            this.delay = delay;
         }
 
         boolean hasRoom() {
@@ -159,7 +165,7 @@ final class FailOpen {
         void admit() {
             admitted = true;
             gate.running++;
-            timer.setAfter(acquisition.request().failOpen().randomDelay());
+            timer.setAfter(delay);
         }
 
         void leave() {
