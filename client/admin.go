@@ -137,7 +137,7 @@ func appendToken(args []any, token int64) []any {
 	return append(args, "TOKEN", token)
 }
 
-// Removal is the result of Release or Cancel.
+// Removal is the result of Release, ForceRelease or Cancel.
 type Removal int
 
 // The results of Release and Cancel. After each of them, the grant or waiter does not exist, unless the call has
@@ -148,9 +148,16 @@ const (
 	MaybeRemoved                // not found, but an attempt whose reply was lost may have removed it
 )
 
-// Release releases the grant of any holder. To release your own permit, use [Permit.Release].
+// Release releases a grant on behalf of its holder, for example after [Permit.Detach]. If you have the Permit, use
+// [Permit.Release].
 func (c *Client) Release(ctx context.Context, name, holder string, token int64) (Removal, error) {
 	return c.remove(ctx, appendToken([]any{"SEM.RELEASE", name, holder}, token))
+}
+
+// ForceRelease is like Release, but takes the grant away from its holder. The server's event log records that as
+// "released by force". The token still has to match.
+func (c *Client) ForceRelease(ctx context.Context, name, holder string, token int64) (Removal, error) {
+	return c.remove(ctx, appendToken([]any{"SEM.RELEASE", name, holder, "FORCE"}, token))
 }
 
 // Cancel removes a waiter from the queue. Its Acquire returns ErrNoPermit.

@@ -18,9 +18,10 @@ func (s *State) release(req *semaphore.Release) semaphore.Reply {
 	s.grantWaiters(sem)
 
 	reply := yes()
-	if req.Token == 0 && s.wantReplies {
-		// A request without a token may come from someone other than the holder, such as an operator. Describe the
-		// grant, so that the event log can say whose it was.
+
+	// The event log names the token of every released grant, and also the label if the release was forced.
+	describeGrant := req.Token == 0 || req.Force
+	if describeGrant && s.wantReplies {
 		reply.Released = &semaphore.Released{Token: g.token, Label: g.label()}
 	}
 	return reply

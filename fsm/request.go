@@ -101,11 +101,12 @@ func appendRelease(dst []byte, req *semaphore.Release) []byte {
 	dst = appendText(dst, req.Key)
 	dst = appendText(dst, req.Holder)
 	dst = binary.AppendVarint(dst, req.Token)
-	return appendText(dst, req.Owner)
+	dst = appendText(dst, req.Owner)
+	return appendBool(dst, req.Force)
 }
 
 func (r *reader) release() semaphore.Release {
-	return semaphore.Release{Key: r.text(), Holder: r.text(), Token: r.svar(), Owner: r.text()}
+	return semaphore.Release{Key: r.text(), Holder: r.text(), Token: r.svar(), Owner: r.text(), Force: r.bool()}
 }
 
 func appendRenew(dst []byte, req *semaphore.Renew) []byte {

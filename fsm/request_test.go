@@ -39,7 +39,7 @@ func everyRequest() []semaphore.Request {
 		semaphore.Position{Key: "k", Holder: "h"},
 		semaphore.Acquire{Key: "m", Holder: "o", Permits: 1, Wait: time.Hour, Group: "g", Owner: "p1"},
 		semaphore.Cancel{Key: "m", Holder: "o", Owner: "p1"},
-		semaphore.Release{Key: "m", Holder: "o", Token: 3, Owner: "p1"},
+		semaphore.Release{Key: "m", Holder: "o", Token: 3, Owner: "p1", Force: true},
 		semaphore.Acquire{Key: "m", Holder: "g", Permits: 1, Wait: time.Hour, Group: "g", Priority: time.Minute, MaxWaiters: 3},
 		semaphore.SetGroup{Key: "m", Group: "g", Reset: true, Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
 		semaphore.Groups{Key: "m", Cursor: 1, Count: 13},

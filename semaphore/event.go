@@ -15,17 +15,6 @@ type Client struct {
 // Label returns the default label, which a request gets if it has no LABEL.
 func (c Client) Label() string { return strings.TrimSpace(c.Name + " " + c.Address) }
 
-// MatchesLabel reports whether label is the [Client.Label] of a client with the same name on the same host. It ignores
-// the port, because a client with a connection pool can acquire on one connection and release on another.
-func (c Client) MatchesLabel(label string) bool {
-	own := c.Label()
-	if !strings.Contains(c.Address, ":") {
-		return label == own // a Unix socket has no port
-	}
-	upToPort := strings.TrimRight(own, "0123456789")
-	return strings.HasPrefix(label, upToPort)
-}
-
 // Expiry describes a grant whose lease has expired.
 type Expiry struct {
 	Key     string

@@ -24,8 +24,8 @@ type Reply struct {
 	// RetryAfter may be set if an Acquire got no permit. It is the time until the semaphore's pause and rate would
 	// allow the request, or 0 if they allow it now. It does not promise that a permit will be free by then.
 	RetryAfter time.Duration
-	// Released may be set after a successful Release that had no token. It tells the event log which grant has ended,
-	// and is not sent to the client.
+	// Released is set after a successful Release that has Force or no token. It tells the event log which grant has
+	// ended, and is not sent to the client.
 	Released *Released
 }
 

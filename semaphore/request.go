@@ -63,6 +63,9 @@ type Release struct {
 	Holder string
 	Token  int64  // 0 matches any token
 	Owner  string // "" matches any owner
+	// Force declares that the sender is not the holder, but for example an operator. It only marks the release for the
+	// event log. Token and Owner still have to match.
+	Force bool
 }
 
 // Renew sets the lease of a grant, counted from now.

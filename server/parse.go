@@ -113,6 +113,8 @@ func parseRelease(p *parser) semaphore.Request {
 			r.Token = p.token("TOKEN")
 		case "OWNER":
 			r.Owner = p.name("OWNER")
+		case "FORCE":
+			r.Force = true
 		}
 	}
 	return r

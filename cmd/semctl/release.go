@@ -15,6 +15,7 @@ type releaseOptions struct {
 	name   string
 	holder string
 	token  int64 // or client.AnyToken
+	own    bool
 }
 
 func newReleaseCommand(a *app) *cobra.Command {
@@ -23,7 +24,10 @@ func newReleaseCommand(a *app) *cobra.Command {
 		Use:   "release NAME HOLDER",
 		Short: "Release a holder's permits",
 		Long: `Release a holder's permits. A holder that is still running finds out at its next
-renewal. Exits with status 1 if the holder has no permit.`,
+renewal. Exits with status 1 if the holder has no permit.
+
+The server logs the release as forced, so that the holder's owner can find out
+who took the permit. A script that releases its own permit passes --own.`,
 		ValidArgsFunction: a.complete(semaphoreNames, holderIDs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.name = args[0]
@@ -32,11 +36,16 @@ renewal. Exits with status 1 if the holder has no permit.`,
 		},
 	}
 	define(cmd.Flags(), &opts.token, "token", "", intAtLeast(1), "release only if the fencing token is `n`")
+	cmd.Flags().BoolVar(&opts.own, "own", false, "the permit is your own; do not log the release as forced")
 	return cmd
 }
 
 func (opts *releaseOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	result, err := c.Release(ctx, opts.name, opts.holder, opts.token)
+	release := c.ForceRelease
+	if opts.own {
+		release = c.Release
+	}
+	result, err := release(ctx, opts.name, opts.holder, opts.token)
 	if err != nil {
 		return err
 	}

@@ -209,6 +209,7 @@ paths:
                 holder: {type: string}
                 token: {type: integer, format: int64}
                 owner: {type: string, description: "Releases only a grant with this owner."}
+                force: {type: boolean, description: "Tells the event log that the sender is not the holder. token and owner still have to match."}
       responses:
         "200":
           description: Success.

@@ -78,6 +78,7 @@ func release(r *request) response {
 		field{"holder", positional, text},
 		field{"token", "TOKEN", integer},
 		field{"owner", "OWNER", text},
+		field{"force", "FORCE", boolean},
 	)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)

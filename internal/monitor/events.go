@@ -82,21 +82,13 @@ func (m *Monitor) logGrant(client semaphore.Client, r semaphore.Acquire, grant *
 	)
 }
 
-// logRelease logs a successful release. grant is nil unless the request had no token.
+// logRelease logs a successful release. grant is nil if the request has a token and is not forced.
 func (m *Monitor) logRelease(client semaphore.Client, r semaphore.Release, grant *semaphore.Released) {
-	token := r.Token
-	if grant != nil {
-		token = grant.Token
-	}
-
-	// A client that knows the token or the owner is taken to be the holder. For any other client, compare the grant's
-	// label, which by default names the client that acquired it.
-	identified := grant == nil || r.Owner != ""
-	if !identified && !client.MatchesLabel(grant.Label) {
-		m.emitFor(client, slog.LevelInfo, "released by another client",
+	if r.Force {
+		m.emitFor(client, slog.LevelInfo, "released by force",
 			"semaphore", r.Key,
 			"holder", r.Holder,
-			"token", token,
+			"token", grant.Token,
 			"label", grant.Label,
 		)
 		return
@@ -104,6 +96,10 @@ func (m *Monitor) logRelease(client semaphore.Client, r semaphore.Release, grant
 
 	if !m.enabled(LevelGrant) {
 		return // before the arguments are allocated
+	}
+	token := r.Token
+	if grant != nil {
+		token = grant.Token
 	}
 	m.emitFor(client, LevelGrant, "released", "semaphore", r.Key, "holder", r.Holder, "token", token)
 }

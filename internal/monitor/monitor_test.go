@@ -189,26 +189,23 @@ func (f *fixture) writeEvents() {
 	f.WriteEvents(ctx)
 }
 
-func TestOnlyAReleaseByAnotherClientIsLoggedAtInfo(t *testing.T) {
-	grant := &semaphore.Released{Token: 7, Label: "worker 10.0.0.1:1"}
-	worker := semaphore.Client{Name: "worker", Address: "10.0.0.1:2"}
-	admin := semaphore.Client{Name: "admin", Address: "10.0.0.1:2"}
+func TestOnlyAForcedReleaseIsLoggedAtInfo(t *testing.T) {
+	released := semaphore.Reply{Value: semaphore.Number(1), Released: &semaphore.Released{Token: 7, Label: "nightly"}}
 	for name, c := range map[string]struct {
-		client  semaphore.Client
 		request semaphore.Release
 		reply   semaphore.Reply
 		want    int
 	}{
-		"another client":   {admin, semaphore.Release{}, semaphore.Reply{Value: semaphore.Number(1), Released: grant}, 1},
-		"the holder":       {worker, semaphore.Release{}, semaphore.Reply{Value: semaphore.Number(1), Released: grant}, 0},
-		"with the owner":   {admin, semaphore.Release{Owner: "p"}, semaphore.Reply{Value: semaphore.Number(1), Released: grant}, 0},
-		"with the token":   {admin, semaphore.Release{Token: 7}, semaphore.Reply{Value: semaphore.Number(1)}, 0},
-		"nothing released": {admin, semaphore.Release{}, semaphore.Reply{Value: semaphore.Number(0)}, 0},
+		"forced":                {semaphore.Release{Force: true}, released, 1},
+		"forced with the token": {semaphore.Release{Force: true, Token: 7}, released, 1},
+		"own with a label":      {semaphore.Release{}, released, 0},
+		"own with the token":    {semaphore.Release{Token: 7}, semaphore.Reply{Value: semaphore.Number(1)}, 0},
+		"nothing released":      {semaphore.Release{Force: true}, semaphore.Reply{Value: semaphore.Number(0)}, 0},
 	} {
 		run(t, Config{}, func(f *fixture) {
-			f.Replied(c.client, c.request, c.reply, 0)
+			f.Replied(semaphore.Client{}, c.request, c.reply, 0)
 			f.writeEvents()
-			if got := f.output.Count(`msg="released by another client" semaphore="" holder="" token=7`); got != c.want {
+			if got := f.output.Count(`semaphore="" holder="" token=7 label=nightly`); got != c.want {
 				f.t.Errorf("%s: got %d lines, want %d", name, got, c.want)
 			}
 		})

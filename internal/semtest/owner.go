@@ -18,6 +18,7 @@ func ownerCases() []testCase {
 		{"FreshTakesOverTheWait", freshTakesOverTheWait},
 		{"OwnerRestrictsOnlyTheCancelOfAPosition", ownerRestrictsOnlyTheCancelOfAPosition},
 		{"OwnerIsNotListed", ownerIsNotListed},
+		{"ForcedReleaseNeedsTheOwnerAndNamesTheGrant", forcedReleaseNeedsTheOwnerAndNamesTheGrant},
 	}
 }
 
@@ -163,4 +164,20 @@ func ownerIsNotListed(s *sem) {
 	equal(s, "texts of the holder", [3]string{holder.Holder, holder.Label, holder.Group}, [3]string{"a", "first", ""})
 	waiter := value[*semaphore.WaiterPage](s, semaphore.Waiters{Key: s.key, Count: 1}).Rows[0]
 	equal(s, "texts of the waiter", [3]string{waiter.Holder, waiter.Label, waiter.Group}, [3]string{"b", "second", ""})
+}
+
+func forcedReleaseNeedsTheOwnerAndNamesTheGrant(s *sem) {
+	replies := s.backend.Do([]semaphore.Request{
+		semaphore.Acquire{Key: s.key, Create: true, Capacity: 1, Holder: "h", Permits: 1, Lease: long, Owner: "p1", Label: "nightly"},
+	})
+	token := replies[0].Value.(*semaphore.Grant).Token
+
+	equal(s, "release with another owner", s.number(semaphore.Release{Key: s.key, Holder: "h", Owner: "p2", Force: true}), 0)
+	equal(s, "release with another token", s.number(semaphore.Release{Key: s.key, Holder: "h", Token: token + 1, Force: true}), 0)
+
+	replies = s.backend.Do([]semaphore.Request{semaphore.Release{Key: s.key, Holder: "h", Token: token, Force: true}})
+	if replies[0].Released == nil {
+		s.Fatalf("got %+v, want a description of the grant", replies[0])
+	}
+	equal(s, "the released grant", *replies[0].Released, semaphore.Released{Token: token, Label: "nightly"})
 }

@@ -39,6 +39,19 @@ for (const { mode, start, links, actions } of [
   });
 }
 
+browserTest("a release is forced, and spares a later grant of the same holder", async (t, open) => {
+  const server = await startWithHolder(t);
+  const page = await open(server, "/semaphores/db");
+  await button(page, "Release first").click();
+  await server.acquire("db", "first", { fresh: true });
+  const release = page.waitForResponse("**/release");
+  await page.getByRole("dialog").getByRole("button", { name: "Release" }).click();
+
+  const response = await release;
+  assert.equal(response.request().postDataJSON().force, true);
+  assert.deepEqual(await response.json(), { released: false });
+});
+
 browserTest("a lease counts down during an outage, and the page reconnects", async (t, open) => {
   const server = await startWithHolder(t);
   const page = await open(server, "/semaphores/db");

@@ -2,6 +2,8 @@ package monitoring
 
 import (
 	"fmt"
+	"net/http"
+	"os/exec"
 	"strings"
 	"testing"
 
@@ -12,27 +14,29 @@ import (
 // causeEvents uses a new semaphore, and returns parts of the lines that must be logged.
 func causeEvents(t *testing.T, n *testserver.Node, key string) (want []string) {
 	t.Helper()
-	worker, pooled, admin := n.Dial(), n.Dial(), n.Dial()
+	worker, admin := n.Dial(), n.Dial()
 	do(t, admin, "CLIENT", "SETNAME", "admin")
 	byAdmin := fmt.Sprintf(`"user":"default","address":%q`, admin.LocalAddr())
 	label := fmt.Sprintf(`"label":%q`, worker.LocalAddr())
 	expect := func(level, message string, fields ...string) {
 		want = append(want, fmt.Sprintf(`"level":%q,"msg":%q,"semaphore":%q,%s`, level, message, key, strings.Join(fields, ",")))
 	}
+	var token any // of the last grant
 	acquire := func(holder string, lease int) string {
 		reply := do(t, worker, "SEM.ACQUIRE", key, "CAPACITY", 1, "HOLDER", holder, "OWNER", "p1", "LEASE", lease, "WAIT", 60000)
-		grant := fmt.Sprintf(`"holder":%q,"token":%d`, holder, reply.([]any)[1])
+		token = reply.([]any)[1]
+		grant := fmt.Sprintf(`"holder":%q,"token":%d`, holder, token)
 		expect("GRANT", "granted", grant, label)
 		return grant
 	}
 
 	expect("INFO", "lease expired", acquire("crashed", 200), label, `"permits":1,"held_ms":200`)
 	expect("GRANT", "released", acquire("own", 60000))
-	do(t, pooled, "SEM.RELEASE", key, "own")
-	expect("GRANT", "released", acquire("owned", 60000))
-	do(t, admin, "SEM.RELEASE", key, "owned", "OWNER", "p1")
-	expect("INFO", "released by another client", acquire("stuck", 60000), label, byAdmin)
-	do(t, admin, "SEM.RELEASE", key, "stuck")
+	do(t, admin, "SEM.RELEASE", key, "own") // the name of the connection does not matter
+	expect("INFO", "released by force", acquire("stuck", 60000), label, byAdmin)
+	do(t, admin, "SEM.RELEASE", key, "stuck", "FORCE")
+	expect("INFO", "released by force", acquire("listed", 60000), label, byAdmin)
+	do(t, admin, "SEM.RELEASE", key, "listed", "FORCE", "TOKEN", token)
 	expect("INFO", "resized", `"capacity":5,"in_use":0`, byAdmin)
 	do(t, admin, "SEM.RESIZE", key, 5)
 	expect("INFO", "lease deleted", acquire("last", 60000), label)
@@ -76,4 +80,32 @@ func TestReplayLogsNoEvents(t *testing.T) {
 	if strings.Contains(n.Log(), `"semaphore"`) {
 		t.Errorf("events after a restart:\n%s", n.Log())
 	}
+}
+
+func TestToolsMarkAForcedRelease(t *testing.T) {
+	n := testserver.Start(t, "--log-level", "grant")
+	c := n.Dial()
+	acquire := func(holder string) int64 { return c.Acquire("s", "CAPACITY", 1, "HOLDER", holder).Token }
+	semctlRelease := func(args ...string) {
+		args = append([]string{"--addr", n.Addr, "release", "s"}, args...)
+		check(t, exec.Command(testserver.Build(t, "cmd/semctl"), args...).Run())
+	}
+	awaitEvent := func(message, holder string) {
+		line := fmt.Sprintf(`"msg":%q,"semaphore":"s","holder":%q`, message, holder)
+		testutil.Until(t, "the log has "+line, func() bool { return strings.Contains(n.Log(), line) })
+	}
+
+	token := acquire("stuck")
+	semctlRelease("stuck", "--token", fmt.Sprint(token))
+	awaitEvent("released by force", "stuck")
+
+	acquire("script")
+	semctlRelease("script", "--own")
+	awaitEvent("released", "script")
+
+	body := fmt.Sprintf(`{"holder": "listed", "token": %d, "force": true}`, acquire("listed"))
+	response, err := http.Post("http://"+n.HTTP+"/v1/semaphores/s/release", "application/json", strings.NewReader(body))
+	check(t, err)
+	response.Body.Close()
+	awaitEvent("released by force", "listed")
 }

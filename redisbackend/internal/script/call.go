@@ -195,7 +195,7 @@ func appendRequest(b []byte, op *Op) []byte {
 	case semaphore.Acquire:
 		return appendAcquire(b, op, &r)
 	case semaphore.Release:
-		return appendMap(b, fields{{"op", "release"}, {"owner", r.Owner}})
+		return appendMap(b, fields{{"op", "release"}, {"owner", r.Owner}, {"force", r.Force}})
 	case semaphore.Renew:
 		return appendMap(b, fields{{"op", "renew"}, {"lease_ms", r.Lease}})
 	case semaphore.Check:

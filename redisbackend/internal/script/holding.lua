@@ -2,7 +2,7 @@
 
 local Holding = {}
 
--- release takes member, token and owner.
+-- release takes member, token, owner and force.
 function Holding.release(request)
   local grant = Grants.find(request.member, request.token)
   if not grant or not Record.owner_matches(request, grant) then
@@ -14,7 +14,7 @@ function Holding.release(request)
   Sem.held_ms_total = Sem.held_ms_total + Call.now - grant.granted_at
   Sem.last_used_at = Call.now
 
-  if request.token == 0 then
+  if request.token == 0 or request.force then
     -- The server's event log needs to know whose grant this was.
     return 'released', grant.token, grant.label
   end

@@ -205,7 +205,7 @@ func (m *model) askToRemove(i int) {
 	}
 	m.message = "Release " + termtext.Quote(holder) + "? It may still be running. [y/N]"
 	m.confirm = func() tea.Msg {
-		result, err := m.client.Release(ctx, name, holder, token)
+		result, err := m.client.ForceRelease(ctx, name, holder, token)
 		return describeRemoval(holder, result, err)
 	}
 }

@@ -67,5 +67,9 @@ export const resize = (path, capacity) => change("POST", `${path}/resize`, { cap
 export const pause = (path, ms) => change("POST", `${path}/pause`, { duration_ms: ms });
 export const remove = (path, force) => change("DELETE", `${path}?force=${force}`);
 
-/** Sends no token, because the event log treats a release with a token as the holder's own. */
-export const release = (path, holder) => change("POST", `${path}/release`, { holder });
+/**
+ * The token keeps a stale page from releasing a later grant of the same holder. A holder that uses Redis directly has
+ * the token 0, which is not sent.
+ */
+export const release = (path, { holder, token }) =>
+  change("POST", `${path}/release`, { holder, token: token || null, force: true });

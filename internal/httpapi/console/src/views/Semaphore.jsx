@@ -46,7 +46,7 @@ function Overview({ semaphore, holders, waiters, groups, permissions, time, mode
       {action.verb}
     </button>
   );
-  const onRelease = may("sem.release") && ((holder) => setAction(actions.release(semaphore, holder)));
+  const onRelease = may("sem.release") && ((grant) => setAction(actions.release(semaphore, grant)));
   const togglePause = semaphore.paused_ms > 0 ? actions.resume : actions.pause;
 
   function closeDialog() {

@@ -2,13 +2,13 @@
 import * as api from "../api.js";
 import { t } from "../i18n.js";
 
-export const release = ({ path }, holder) => ({
+export const release = ({ path }, grant) => ({
   verb: t.release,
-  title: t.releaseTitle(holder),
+  title: t.releaseTitle(grant.holder),
   hint: t.releaseHint,
   tone: "danger",
   async run() {
-    const { released } = await api.release(path, holder);
+    const { released } = await api.release(path, grant);
     if (!released) throw Object.assign(new Error(t.notHeld), { status: 410 });
   },
 });

@@ -9,8 +9,8 @@ const GROUP = { label: t.group, cell: (row) => <Name text={row.group || t.defaul
 const PERMITS = { label: t.permits, kind: "number", cell: (row) => formatNumber(row.permits) };
 
 export function Holders({ rows, total, time, grouped, onRelease }) {
-  const releaseButton = ({ holder }) => (
-    <button class="small" aria-label={`${t.release} ${holder}`} onClick={() => onRelease(holder)}>
+  const releaseButton = (grant) => (
+    <button class="small" aria-label={`${t.release} ${grant.holder}`} onClick={() => onRelease(grant)}>
       {t.release}
     </button>
   );
