@@ -2,6 +2,7 @@ package script
 
 import (
 	"fmt"
+	"reflect"
 	"regexp"
 	"strings"
 	"testing"
@@ -120,6 +121,53 @@ func TestHolderCannotNameAnInternalMember(t *testing.T) {
 	a.wantPermits(0, 3)
 }
 
+// dump returns the content of all keys.
+func (f *fixture) dump() map[any]any {
+	content := map[any]any{}
+	for _, key := range f.raw("KEYS", "*").([]any) {
+		content[key] = f.raw("DUMP", key)
+	}
+	return content
+}
+
+// The server tells its clients that a call that got WRONGTYPE was not applied.
+func TestKeyOfTheWrongTypeFailsACallBeforeAnyWrite(t *testing.T) {
+	f := newFixture(t)
+	pair := semaphore.Acquire{Holder: "pair", Permits: 2}
+	batches := [][]any{
+		{release("x"), acquire("z")},
+		{release("x"), release("y")},
+		{pair, release("x")},
+		{pair, wait("z")},
+		{acquire("z"), semaphore.Inspect{}},
+		{release("x"), semaphore.Delete{Force: true}},
+	}
+	for _, key := range f.layout.keys("k", "a") {
+		for _, batch := range batches {
+			for _, quarantine := range []time.Duration{0, time.Hour} {
+				f.raw("FLUSHALL")
+				a := f.server("a")
+				settings := semaphore.Settings{Quarantine: semaphore.Some(quarantine)}
+				a.do(semaphore.Create{Capacity: 4, Settings: settings}, acquire("gap"), acquire("x"), acquire("y"), release("gap"))
+				f.raw("DEL", key)
+				f.raw("SADD", key, "not ours")
+				before := f.dump()
+
+				_, err := a.send(a.nextCall(batch...))
+				if err == nil {
+					continue // the call does not need this key
+				}
+				if !strings.HasPrefix(err.Error(), "WRONGTYPE key "+key) {
+					t.Errorf("%+v: got %v, want an error that names %s", batch, err, key)
+				}
+				if !reflect.DeepEqual(f.dump(), before) {
+					t.Errorf("%+v has failed on %s after a write", batch, key)
+				}
+			}
+		}
+	}
+}
+
 func TestUnknownFormatIsRejected(t *testing.T) {
 	a, _ := setup(t, 1)
 	a.raw("HSET", "k:meta", "format", 2)
@@ -212,7 +260,7 @@ func TestHoldersAreListedOnceAtAnySize(t *testing.T) {
 
 func TestACLCheckCoversEveryCommand(t *testing.T) {
 	acl, _ := sources.ReadFile("acl.lua")
-	used := regexp.MustCompile(`(?:redis\.call|Util\.variadic)\('(\w+)'`).FindAllStringSubmatch(NewLibrary().Source, -1)
+	used := regexp.MustCompile(`(?:redis\.call|Keys\.write|Keys\.write_list)\('(\w+)'`).FindAllStringSubmatch(NewLibrary().Source, -1)
 	for _, match := range used {
 		if !strings.Contains(string(acl), " "+match[1]+" = ") {
 			t.Errorf("acl.lua does not list %s", match[1])

@@ -34,8 +34,8 @@
 //
 // A function whose name ends in _error returns the message for the client, or nil if all is well.
 //
-// Redis has no rollback, so check and read before the first write. Format numbers with Util.decimal: tostring and
-// the operator .. keep 14 digits, and a token has 16.
+// Redis has no rollback, so check and read before the first write, and write with Keys.write. Format numbers with
+// Util.decimal: tostring and the operator .. keep 14 digits, and a token has 16.
 //
 // A new setting is a line in Sem.SETTINGS (sem.lua) and a line in settingFields (msgpack.go). Any other number that
 // must outlive a call is a line in FIELDS (sem.lua).

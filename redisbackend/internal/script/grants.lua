@@ -50,7 +50,7 @@ end
 -- write_optional_parts stores the parts that most grants do not have: an entry in Keys.leases, and extra permits.
 function Grants.write_optional_parts(member, terms)
   if terms.expires_at ~= terms.score then
-    redis.call('ZADD', Keys.leases, Util.decimal(terms.expires_at), member)
+    Keys.write('ZADD', Keys.leases, Util.decimal(terms.expires_at), member)
   end
   if terms.permits == 1 then
     return
@@ -62,7 +62,7 @@ function Grants.write_optional_parts(member, terms)
     arguments[2 * number - 1] = score
     arguments[2 * number] = extra_member(member, number)
   end
-  Util.variadic('ZADD', Keys.holders, arguments)
+  Keys.write_list('ZADD', Keys.holders, arguments)
   Call.spend(terms.permits)
 end
 
@@ -70,7 +70,7 @@ end
 local function erase(grant)
   Holders.remove(grant.member)
   if grant.expires_at ~= grant.score then
-    redis.call('ZREM', Keys.leases, grant.member)
+    Keys.write('ZREM', Keys.leases, grant.member)
   end
 
   -- The first permit of a stale grant does not count, because a raw client has released it or taken it over.
@@ -84,13 +84,13 @@ local function erase(grant)
     extras[number] = extra_member(grant.member, number)
   end
   Call.spend(grant.permits)
-  return erased + Util.variadic('ZREM', Keys.holders, extras)
+  return erased + Keys.write_list('ZREM', Keys.holders, extras)
 end
 
 -- write stores a grant after a change.
 function Grants.write(grant)
   if grant.origin == Record.RAW then
-    redis.call('ZADD', Keys.holders, grant.score, grant.member)
+    Keys.write('ZADD', Keys.holders, grant.score, grant.member)
     return
   end
   Holders.put(grant.member, Util.decimal(grant.score), Record.encode(grant))
@@ -240,10 +240,10 @@ function Grants.expire_due(key)
 
     -- That has normally removed this entry too. If the grant's record was lost, the entry would stay forever.
     if parent then
-      Permits.release(redis.call('ZREM', Keys.holders, member))
+      Permits.release(Keys.write('ZREM', Keys.holders, member))
     end
     if key == Keys.leases then
-      redis.call('ZREM', Keys.leases, member)
+      Keys.write('ZREM', Keys.leases, member)
     end
   end
 end

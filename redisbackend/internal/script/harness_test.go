@@ -102,9 +102,8 @@ func (s *server) send(c Call) (*Reply, error) {
 	return ParseReply(text, c.Ops)
 }
 
-// do makes the next call. A request can also be a complete *Op.
-func (s *server) do(requests ...any) []Result {
-	s.Helper()
+// nextCall returns the server's next call. A request can also be a complete *Op.
+func (s *server) nextCall(requests ...any) Call {
 	if s.waiting {
 		s.call.Acknowledged = s.call.Number
 	}
@@ -118,8 +117,14 @@ func (s *server) do(requests ...any) []Result {
 		}
 		s.call.Ops = append(s.call.Ops, op)
 	}
+	return s.call
+}
+
+// do makes the next call.
+func (s *server) do(requests ...any) []Result {
+	s.Helper()
 	var err error
-	if s.reply, err = s.send(s.call); err != nil {
+	if s.reply, err = s.send(s.nextCall(requests...)); err != nil {
 		s.Fatal(err)
 	}
 	s.waiting = s.waiting || s.reply.Config != nil

@@ -127,15 +127,15 @@ end
 -- make_raw turns a member into a raw holder by deleting its record, and returns that holder. The member stays in
 -- Keys.holders even if this call has passed it to Holders.remove.
 function Holders.make_raw(member, score)
-  redis.call('HDEL', Keys.grants, member)
+  Keys.write('HDEL', Keys.grants, member)
   cache[member] = Record.raw(member, score)
   return cache[member]
 end
 
 function Holders.store()
   if write_length > 0 then
-    Util.variadic('ZADD', Keys.holders, scores, write_length)
-    Util.variadic('HSET', Keys.grants, records, write_length)
+    Keys.write_list('ZADD', Keys.holders, scores, write_length)
+    Keys.write_list('HSET', Keys.grants, records, write_length)
   end
 
   -- The removals run after the writes. Skip a member that was removed and then added again, or it would be lost.
@@ -148,8 +148,8 @@ function Holders.store()
     end
   end
   if gone > 0 then
-    Util.variadic('ZREM', Keys.holders, removals, gone)
-    Util.variadic('HDEL', Keys.grants, removals, gone)
+    Keys.write_list('ZREM', Keys.holders, removals, gone)
+    Keys.write_list('HDEL', Keys.grants, removals, gone)
   end
 
   -- Do not keep the memory that a rebuild of a large semaphore has needed.

@@ -3,6 +3,9 @@
 --
 -- Raw clients write to Keys.permits and Keys.holders, and to no other key. An operator or an eviction may delete any
 -- key. housekeeping.lua and repair.lua detect that.
+--
+-- Invariant: a key of the wrong type fails a call before its first write. Redis has no rollback, and the server tells
+-- its clients that such a call was not applied. All writes go through Keys.write for that reason.
 
 local Keys = {}
 
@@ -23,8 +26,11 @@ local LAYOUT = {
   {name = 'reply', type = 'string'},  -- main.lua; one per server
 }
 
+local may_write -- no key can fail the rest of this call
+
 -- bind takes the keys of a new call.
 function Keys.bind(keys)
+  may_write = false
   for i = 1, #LAYOUT do
     Keys[LAYOUT[i].name] = keys[i]
   end
@@ -42,11 +48,34 @@ function Keys.type_error()
   return nil
 end
 
--- assert_types aborts the call if a key has the wrong type. Such a key belongs to another program. Call this before
--- UNLINK, which would delete it regardless of its type.
-function Keys.assert_types()
-  local message = Keys.type_error()
-  assert(not message, message)
+-- write runs a command that changes a key. The first write of a call checks the types of all keys.
+function Keys.write(...)
+  if not may_write then
+    local message = Keys.type_error()
+    assert(not message, message)
+    may_write = true
+  end
+  return redis.call(...)
+end
+
+-- write_list runs "command key arguments...", and returns the integer reply. It splits a long list over several
+-- commands and adds up their replies. It runs nothing for an empty list.
+--
+-- count is optional, and limits the command to the first count arguments.
+function Keys.write_list(command, key, arguments, count)
+  count = count or #arguments
+  local sum = 0
+  for first = 1, count, Util.MAX_ARGUMENTS do
+    local last = math.min(first + Util.MAX_ARGUMENTS - 1, count)
+    sum = sum + Keys.write(command, key, unpack(arguments, first, last))
+  end
+  return sum
+end
+
+-- skip_type_check is for a call that has read all the keys that it is still going to use. Most calls write only at
+-- their end, and so save one command per key.
+function Keys.skip_type_check()
+  may_write = true
 end
 
 return Keys

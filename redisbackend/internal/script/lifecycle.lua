@@ -18,7 +18,7 @@ function Lifecycle.register()
     return
   end
   local last_score = redis.call('ZRANGE', Keys.registry, -1, -1, 'WITHSCORES')[2] or 0
-  redis.call('ZADD', Keys.registry, last_score + 1, Call.header.semaphore)
+  Keys.write('ZADD', Keys.registry, last_score + 1, Call.header.semaphore)
 end
 
 -- config_error checks a new capacity and new settings. A setting that is not given keeps its current value.
@@ -60,7 +60,6 @@ function Lifecycle.create(config)
   if message then
     return message
   end
-  Keys.assert_types()
 
   Lifecycle.register()
   Sem.exists = true
@@ -85,10 +84,10 @@ function Lifecycle.create(config)
   -- Deal with what an earlier semaphore of this name has left.
   Waiters.clear()
   if #Servers.all() > 0 then
-    redis.call('PERSIST', Keys.servers) -- see Servers.store
+    Keys.write('PERSIST', Keys.servers) -- see Servers.store
     Sem.queue_due_at = Call.now         -- so that an audit removes the records
   end
-  redis.call('PERSIST', Keys.grants) -- see Lifecycle.clean_up_lost
+  Keys.write('PERSIST', Keys.grants) -- see Lifecycle.clean_up_lost
   Repair.rebuild()
   Grants.expire_due(Keys.holders)
   return nil
@@ -96,10 +95,8 @@ end
 
 -- delete removes the semaphore and ends all waits. A tombstone stays.
 function Lifecycle.delete()
-  Keys.assert_types()
-
-  redis.call('ZREM', Keys.registry, Call.header.semaphore)
-  redis.call('UNLINK', Keys.permits, Keys.reserved, Keys.holders, Keys.grants, Keys.leases, Keys.slots)
+  Keys.write('ZREM', Keys.registry, Call.header.semaphore)
+  Keys.write('UNLINK', Keys.permits, Keys.reserved, Keys.holders, Keys.grants, Keys.leases, Keys.slots)
   Waiters.clear()
   Servers.notify_deleted()
   Sem.make_tombstone()
@@ -113,13 +110,13 @@ end
 -- clean_up_lost removes what is left of a registered semaphore whose Keys.meta was deleted. The public keys stay.
 -- The grants stay for a while, for a create that adopts them.
 function Lifecycle.clean_up_lost()
-  local was_registered = redis.call('ZREM', Keys.registry, Call.header.semaphore) == 1
+  local was_registered = Keys.write('ZREM', Keys.registry, Call.header.semaphore) == 1
   if not was_registered then
     return
   end
-  redis.call('UNLINK', Keys.leases, Keys.slots)
+  Keys.write('UNLINK', Keys.leases, Keys.slots)
   Waiters.clear()
-  redis.call('PEXPIRE', Keys.grants, Sem.TOMBSTONE_TTL_MS)
+  Keys.write('PEXPIRE', Keys.grants, Sem.TOMBSTONE_TTL_MS)
 end
 
 return Lifecycle

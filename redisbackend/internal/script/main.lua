@@ -54,7 +54,9 @@ local function load()
 end
 
 local function store()
-  Slots.store() -- first, because its key may not have been read, and fails here if it has the wrong type
+  -- The call has read every key that is written here, except perhaps Keys.slots. So that one comes first.
+  Keys.skip_type_check()
+  Slots.store()
   Holders.store()
 
   -- Free permits that a server has reserved for the queue stay out of the reach of raw clients, unless nobody waits
@@ -218,7 +220,7 @@ local function execute_once(header, members, tokens, requesters, runs, out_of_me
   local reply = execute({cmsgpack.unpack(runs)}, last_number)
 
   local this_call = struct.pack(LAST_CALL, Call.header.number, Call.now) .. reply
-  redis.call('SET', Keys.reply, this_call, 'PX', Util.decimal(Call.header.reply_ttl_ms))
+  Keys.write('SET', Keys.reply, this_call, 'PX', Util.decimal(Call.header.reply_ttl_ms))
   local age_ms = 0
   return cmsgpack.pack(age_ms) .. reply
 end

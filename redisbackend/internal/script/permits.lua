@@ -95,19 +95,19 @@ function Permits.store(keep_reserved)
     still_reserved = math.max(0, math.min(reserved, Permits.free - listed))
   end
   if still_reserved < reserved then
-    redis.call('LTRIM', Keys.reserved, reserved - still_reserved, -1)
+    Keys.write('LTRIM', Keys.reserved, reserved - still_reserved, -1)
   end
 
   local new_length = Permits.free - still_reserved
   if new_length < listed then
     local excess = listed - new_length
-    redis.call('LTRIM', Keys.permits, '0', Util.decimal(-excess - 1)) -- drops the last excess elements
+    Keys.write('LTRIM', Keys.permits, '0', Util.decimal(-excess - 1)) -- drops the last excess elements
   elseif new_length > listed then
     local elements = {}
     for i = 1, new_length - listed do
       elements[i] = 'p'
     end
-    Util.variadic('RPUSH', Keys.permits, elements)
+    Keys.write_list('RPUSH', Keys.permits, elements)
   end
 
   if new_length > 0 then

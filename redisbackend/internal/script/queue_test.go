@@ -2,7 +2,6 @@ package script
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 	"time"
 
@@ -130,22 +129,6 @@ func TestAuditFindsAServerRecordFromBeforeTheCreate(t *testing.T) {
 	b.advance(3 * time.Second)
 	b.want("0", Maintain{})
 	b.equal(b.raw("EXISTS", "k:servers"), int64(0))
-}
-
-// The server tells its clients that a call that got WRONGTYPE was not applied.
-func TestQueueKeyOfTheWrongTypeFailsBeforeAnyWrite(t *testing.T) {
-	a, _ := setup(t, 1)
-	a.call.Number++
-	a.call.Ops = []*Op{{Request: acquire("x"), Ticket: 98}, {Request: wait("y"), Ticket: 99}}
-	for _, key := range []string{"k:servers", "k:waiters", "k:queue"} {
-		a.raw("SET", key, "not ours")
-		if _, err := a.send(a.call); !strings.HasPrefix(fmt.Sprint(err), "WRONGTYPE key "+key) {
-			t.Fatalf("got %v, want an error that names %s", err, key)
-		}
-		a.raw("DEL", key)
-		a.wantPermits(1, 0)
-		a.wantQueue()
-	}
 }
 
 func TestDeletedSemaphoreIsNotRecreated(t *testing.T) {

@@ -34,7 +34,7 @@ local function rebuild_totals(grants)
 end
 
 local function rebuild_slots(grants)
-  redis.call('UNLINK', Keys.slots) -- Sem.slot_gaps may be wrong
+  Keys.write('UNLINK', Keys.slots) -- Sem.slot_gaps may be wrong
   Slots.free_all()
 
   local taken = {}

@@ -145,20 +145,20 @@ function Sem.store()
   local deleted = stored.capacity and not Sem.exists
   if created then
     -- The capacity is written even if it is 0.
-    redis.call('HSET', Keys.meta, 'format', FORMAT, 'capacity', Sem.capacity)
-    redis.call('PERSIST', Keys.meta)
+    Keys.write('HSET', Keys.meta, 'format', FORMAT, 'capacity', Sem.capacity)
+    Keys.write('PERSIST', Keys.meta)
   elseif deleted then
-    redis.call('UNLINK', Keys.meta)
+    Keys.write('UNLINK', Keys.meta)
     stored = {}
   end
 
   local changes = changed_fields()
-  Util.variadic('HSET', Keys.meta, changes)
+  Keys.write_list('HSET', Keys.meta, changes)
 
   -- If the semaphore does not exist, that HSET has written a tombstone. The Hash may be new, so add the format.
   if #changes > 0 and not Sem.exists then
-    redis.call('HSET', Keys.meta, 'format', FORMAT)
-    redis.call('PEXPIRE', Keys.meta, Sem.TOMBSTONE_TTL_MS)
+    Keys.write('HSET', Keys.meta, 'format', FORMAT)
+    Keys.write('PEXPIRE', Keys.meta, Sem.TOMBSTONE_TTL_MS)
   end
 end
 

@@ -58,7 +58,7 @@ function Servers.load()
   if Sem.exists and Sem.queue_due_at == 0 then
     cache[Call.header.server] = false -- by the invariant there are no records, so skip the HGET
   elseif not Sem.is_stored() and redis.call('HLEN', Keys.servers) > 0 then
-    redis.call('UNLINK', Keys.servers) -- Keys.meta was deleted, and the waiters are lost with it
+    Keys.write('UNLINK', Keys.servers) -- Keys.meta was deleted, and the waiters are lost with it
   end
 end
 
@@ -91,17 +91,12 @@ function Servers.all()
 end
 
 function Servers.forget(server)
-  redis.call('HDEL', Keys.servers, server.id)
+  Keys.write('HDEL', Keys.servers, server.id)
   cache[server.id] = false
 end
 
 -- heartbeat records that the caller is alive and has waiters. Its outbox must have been delivered.
 function Servers.heartbeat()
-  -- Calls do not read the keys of an unused queue. Check their types now, because a failed write has no rollback.
-  if Sem.queue_due_at == 0 then
-    Keys.assert_types()
-  end
-
   local id = Call.header.server
   cache[id] = {id = id, heartbeat_at = Call.now, evicted = false, outbox = {}, changed = true}
   Sem.queue_due_at = Call.now + Servers.TIMEOUT_MS
@@ -214,11 +209,11 @@ end
 function Servers.store()
   for id, server in pairs(cache) do
     if server and server.changed then
-      redis.call('HSET', Keys.servers, id, encode(server))
+      Keys.write('HSET', Keys.servers, id, encode(server))
     end
     if server and not Sem.exists then
       -- The record stays because the server still has to fetch its last events, but no audit will remove it.
-      redis.call('PEXPIRE', Keys.servers, Sem.TOMBSTONE_TTL_MS)
+      Keys.write('PEXPIRE', Keys.servers, Sem.TOMBSTONE_TTL_MS)
     end
     if server and server.notified then
       -- The message only saves waiting for the next heartbeat, so an error is ignored.

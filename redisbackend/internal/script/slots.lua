@@ -86,7 +86,8 @@ end
 -- free_all makes every slot free.
 function Slots.free_all()
   if Sem.slot_gaps > 0 then
-    redis.call('ZREMRANGEBYRANK', Keys.slots, '0', '-1') -- unlike UNLINK, this fails on a key of another type
+    redis.call('ZCARD', Keys.slots) -- fails on a key of another type, which UNLINK would delete
+    Keys.write('UNLINK', Keys.slots)
   end
   Sem.next_slot = 0
   Sem.slot_gaps = 0
@@ -102,7 +103,7 @@ function Slots.store()
   end
 
   if gaps_taken > 0 then
-    redis.call('ZREMRANGEBYRANK', Keys.slots, '0', Util.decimal(gaps_taken - 1))
+    Keys.write('ZREMRANGEBYRANK', Keys.slots, '0', Util.decimal(gaps_taken - 1))
   end
   local new_gaps = {}
   for i = 1, freed_count do
@@ -110,7 +111,7 @@ function Slots.store()
     new_gaps[2 * i - 1] = slot -- as the score
     new_gaps[2 * i] = slot     -- as the member
   end
-  Sem.slot_gaps = Sem.slot_gaps - gaps_taken + Util.variadic('ZADD', Keys.slots, new_gaps)
+  Sem.slot_gaps = Sem.slot_gaps - gaps_taken + Keys.write_list('ZADD', Keys.slots, new_gaps)
   Slots.reset()
 end
 

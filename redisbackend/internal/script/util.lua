@@ -17,18 +17,4 @@ function Util.decimal(number)
   return string.format('%d', number)
 end
 
--- variadic runs "command key arguments...", and returns the integer reply. It splits a long list over several
--- commands and adds up their replies. It runs nothing for an empty list.
---
--- count is optional, and limits the command to the first count arguments.
-function Util.variadic(command, key, arguments, count)
-  count = count or #arguments
-  local sum = 0
-  for first = 1, count, Util.MAX_ARGUMENTS do
-    local last = math.min(first + Util.MAX_ARGUMENTS - 1, count)
-    sum = sum + redis.call(command, key, unpack(arguments, first, last))
-  end
-  return sum
-end
-
 return Util

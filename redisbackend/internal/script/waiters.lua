@@ -116,27 +116,27 @@ function Waiters.page(from, count)
 end
 
 function Waiters.enqueue(waiter)
-  Sem.queued = Sem.queued + redis.call('ZADD', Keys.queue, Util.decimal(waiter.arrival), waiter.member)
-  redis.call('HSET', Keys.waiters, waiter.member, Waiters.encode(waiter))
+  Sem.queued = Sem.queued + Keys.write('ZADD', Keys.queue, Util.decimal(waiter.arrival), waiter.member)
+  Keys.write('HSET', Keys.waiters, waiter.member, Waiters.encode(waiter))
 end
 
 -- make_absent keeps a waiter's position for a while. The waiter need not be in the queue.
 function Waiters.make_absent(waiter)
   local drop_at = Call.now + Limits.HANG_UP_GRACE_MS
   waiter.absent = true
-  Sem.queued = Sem.queued - redis.call('ZREM', Keys.queue, waiter.member)
-  Sem.absent = Sem.absent + redis.call('ZADD', Keys.absent, Util.decimal(drop_at), waiter.member)
-  redis.call('HSET', Keys.waiters, waiter.member, Waiters.encode(waiter))
+  Sem.queued = Sem.queued - Keys.write('ZREM', Keys.queue, waiter.member)
+  Sem.absent = Sem.absent + Keys.write('ZADD', Keys.absent, Util.decimal(drop_at), waiter.member)
+  Keys.write('HSET', Keys.waiters, waiter.member, Waiters.encode(waiter))
   Sem.queue_due_at = drop_at
 end
 
 function Waiters.remove(waiter)
   if waiter.absent then
-    Sem.absent = Sem.absent - redis.call('ZREM', Keys.absent, waiter.member)
+    Sem.absent = Sem.absent - Keys.write('ZREM', Keys.absent, waiter.member)
   else
-    Sem.queued = Sem.queued - redis.call('ZREM', Keys.queue, waiter.member)
+    Sem.queued = Sem.queued - Keys.write('ZREM', Keys.queue, waiter.member)
   end
-  redis.call('HDEL', Keys.waiters, waiter.member)
+  Keys.write('HDEL', Keys.waiters, waiter.member)
 end
 
 -- finish removes a waiter whose wait has ended, and counts the time that it has waited.
@@ -147,8 +147,8 @@ function Waiters.finish(waiter)
 end
 
 local function drop_absent(members)
-  Sem.absent = Sem.absent - Util.variadic('ZREM', Keys.absent, members)
-  Util.variadic('HDEL', Keys.waiters, members)
+  Sem.absent = Sem.absent - Keys.write_list('ZREM', Keys.absent, members)
+  Keys.write_list('HDEL', Keys.waiters, members)
 end
 
 -- drop_oldest_absent makes room for a new waiter, if there is an absent one.
@@ -175,7 +175,7 @@ end
 
 -- clear removes all waiters, without telling their servers.
 function Waiters.clear()
-  redis.call('UNLINK', Keys.queue, Keys.absent, Keys.waiters)
+  Keys.write('UNLINK', Keys.queue, Keys.absent, Keys.waiters)
   Sem.queued = 0
   Sem.absent = 0
 end
