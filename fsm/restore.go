@@ -278,7 +278,7 @@ func (in *restorer) restoreGrant(sem *semState) error {
 	return nil
 }
 
-// validSlots reports whether ranges is not empty, is in ascending order, and has a gap between any two ranges.
+// validSlots reports whether there are 1 to semaphore.MaxRanges ranges, in ascending order and with gaps between them.
 func validSlots(ranges []semaphore.Range) bool {
 	lowest := int64(0)
 	for _, r := range ranges {
@@ -287,7 +287,7 @@ func validSlots(ranges []semaphore.Range) bool {
 		}
 		lowest = r.Last + 2
 	}
-	return len(ranges) > 0
+	return 0 < len(ranges) && len(ranges) <= semaphore.MaxRanges
 }
 
 func (in *restorer) restoreWaiter(sem *semState) error {

@@ -117,9 +117,10 @@ func (sem *semState) usage() semaphore.Usage {
 	return semaphore.Usage{Capacity: sem.rec.capacity, InUse: sem.inUse, Available: sem.available()}
 }
 
-// canGrant reports whether that many permits are free, and the rate and the pause allow a grant now.
+// canGrant reports whether that many permits are free and not too scattered, and the rate and the pause allow a grant
+// now.
 func (sem *semState) canGrant(permits int64) bool {
-	if permits > sem.available() {
+	if permits > sem.available() || !sem.slots.canTake(permits, sem.rec.capacity) {
 		return false
 	}
 	return sem.rec.scheduler == nil || sem.rec.scheduler.mayStart(permits)

@@ -19,11 +19,43 @@ type slots struct {
 	gaps *btree.Map[int64, int64]
 }
 
-// take allocates the n lowest free slots and appends them to dst in ascending order.
+// canTake reports whether take would return only slots below the capacity. At least n of those must be free, so the
+// answer is false only if they are too scattered.
+func (s *slots) canTake(n, capacity int64) bool {
+	tooFewGapsToMatter := s.gaps == nil || s.gaps.Len() < semaphore.MaxRanges
+	if n <= semaphore.MaxRanges || tooFewGapsToMatter {
+		return true
+	}
+
+	// Follow take through the gaps, and see what it would have left to take from top.
+	ranges := 0
+	s.gaps.Scan(func(first, last int64) bool {
+		size := min(n, last-first+1)
+		if exhaustsRanges(ranges, size, n) {
+			return false
+		}
+		ranges++
+		n -= size
+		return n > 0
+	})
+	return n == 0 || s.top+n <= capacity
+}
+
+// exhaustsRanges reports whether a gap of the given size would be the last range that a grant may have, without
+// providing all slots that are still missing.
+func exhaustsRanges(ranges int, size, missing int64) bool {
+	return ranges == semaphore.MaxRanges-1 && size < missing
+}
+
+// take allocates the n lowest free slots and appends them to dst, which must be empty, in ascending order. If they
+// form more than semaphore.MaxRanges ranges, the last range starts at top instead. See canTake.
 func (s *slots) take(n int64, dst []semaphore.Range) []semaphore.Range {
 	for n > 0 && s.gaps != nil {
 		first, last, _ := s.gaps.Min()
 		size := min(n, last-first+1)
+		if exhaustsRanges(len(dst), size, n) {
+			break
+		}
 		dst = append(dst, semaphore.Range{First: first, Last: first + size - 1})
 		n -= size
 

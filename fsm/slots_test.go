@@ -1,8 +1,10 @@
 package fsm
 
 import (
+	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"pgregory.net/rapid"
 
@@ -70,5 +72,48 @@ func TestLargestCapacityCostsNothing(t *testing.T) {
 	s.put(all)
 	if s.top != 0 || s.gaps != nil {
 		t.Errorf("got top %d and gaps %v, want none", s.top, s.gaps)
+	}
+}
+
+// withScatteredSlots returns a node on which the holders "1", "3", … have the odd slots below 2*gaps.
+func withScatteredSlots(t *testing.T, gaps int, capacity int64) *node {
+	n := newNode(t)
+	requests := []semaphore.Request{semaphore.Create{Key: "k", Capacity: capacity}}
+	for i := range 2 * gaps {
+		requests = append(requests, acquire(fmt.Sprint(i), 1, time.Hour, 0))
+	}
+	for i := range gaps {
+		requests = append(requests, release(fmt.Sprint(2*i)))
+	}
+	n.at(0, requests...)
+	return n
+}
+
+func TestRequestWaitsWhileItsSlotsWouldBeTooScattered(t *testing.T) {
+	const limit = semaphore.MaxRanges
+	n := withScatteredSlots(t, 2*limit, 4*limit)
+	if g := n.grant(n.at(0, acquire("at the limit", limit, 0, 0))); len(g.Slots) != limit {
+		t.Errorf("got %d ranges, want %d", len(g.Slots), limit)
+	}
+	n.at(0, release("at the limit"))
+
+	wantNil(t, n.at(0, acquire("large", limit+1, 0, 0)))
+	wantQueued(t, n.at(0, acquire("large", limit+1, 0, time.Minute)))
+	n.at(0, release("1")) // joins two gaps
+	if got := n.granted(); !slices.Equal(got, []string{"large"}) {
+		t.Errorf("got grants to %v, want large", got)
+	}
+}
+
+func TestScatteredGrantEndsWithTheSlotsAboveAllOthers(t *testing.T) {
+	const limit = semaphore.MaxRanges
+	const top = 4 * limit
+	n := withScatteredSlots(t, top/2, top+500)
+	wantNil(t, n.at(0, acquire("too large", limit+500, 0, 0)))
+
+	slots := n.grant(n.at(0, acquire("large", limit+499, 0, 0))).Slots
+	want := semaphore.Range{First: top, Last: top + 499}
+	if last := slots[len(slots)-1]; len(slots) != limit || last != want {
+		t.Errorf("got %d ranges that end with %v, want %d and %v", len(slots), last, limit, want)
 	}
 }

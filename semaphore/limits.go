@@ -13,6 +13,9 @@ const (
 	// MaxCapacity is the largest capacity and the largest number of permits in one request. It keeps
 	// every count exact for clients that read numbers as doubles.
 	MaxCapacity = 1<<53 - 1
+	// MaxRanges is the largest number of ranges of slots in one grant. It bounds the time, the memory and the reply of
+	// a grant. If the free slots are scattered more widely, a request for more permits than this has to wait.
+	MaxRanges = 1000
 	// MaxMinToken is the largest MINTOKEN. Tokens must stay below 2^53 to be exact as doubles, so this leaves half of
 	// their range for the grants that follow.
 	MaxMinToken = 1 << 52
