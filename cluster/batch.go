@@ -9,11 +9,43 @@ import (
 )
 
 const (
-	// maxBatchRequests and maxBatchBytes limit a batch. A call is never split, which makes transactions
-	// atomic, so a batch can exceed the limits by one call.
-	maxBatchRequests = 2 * semaphore.MaxBatch
-	maxBatchBytes    = 256 << 10
+	// maxBatchWeight limits a batch, and with it the time to apply an entry. It is a number of ordinary requests; see
+	// weightOf. A call is never split, which makes transactions atomic, so a batch can exceed the limit. See
+	// callQueue.cut.
+	maxBatchWeight = 2 * semaphore.MaxBatch
+
+	// An ordinary request has a weight of 1. So has each of these amounts.
+	bytesPerWeight  = 512 // of encoded requests
+	rowsPerWeight   = 8   // of a listing
+	rangesPerWeight = 250 // of slots in a grant
+	// scanWeight is for a request that may go through the window of a rate, or through a page of waiters.
+	scanWeight = 4
 )
+
+// weightOf estimates the most that a call can cost. size is the length of its encoding.
+//
+// It leaves out the work that a request sets off, such as the grants after a Resize. The state machine limits that
+// itself.
+func weightOf(requests []semaphore.Request, size int) int {
+	weight := len(requests)
+	for _, request := range requests {
+		switch r := request.(type) {
+		case semaphore.Acquire:
+			weight += int(min(r.Permits, semaphore.MaxRanges)) / rangesPerWeight
+		case semaphore.Holders:
+			weight += r.Count / rowsPerWeight
+		case semaphore.Waiters:
+			weight += r.Count / rowsPerWeight
+		case semaphore.Groups:
+			weight += r.Count / rowsPerWeight
+		case semaphore.Scan:
+			weight += r.Count / rowsPerWeight
+		case semaphore.Inspect, semaphore.Resize:
+			weight += scanWeight
+		}
+	}
+	return max(weight, size/bytesPerWeight)
+}
 
 // batch is a group of calls that are sent together.
 type batch struct {
@@ -21,7 +53,7 @@ type batch struct {
 	calls    []*call
 	first    uint64          // sequence number of the first request
 	requests int             // in all calls
-	size     int             // bytes in the encoded calls when the batch was cut
+	weight   int             // of all calls
 	callers  forward.Callers // when the batch was cut
 	created  time.Duration
 
@@ -30,19 +62,19 @@ type batch struct {
 	copies int    // how often it was sent, minus the copies that are known to have failed
 }
 
-// fill adds calls from the front of a queue, until the batch would exceed limit requests or maxBatchBytes. It
-// always takes the first call, so that no queue can starve. It returns the number of calls that it took.
+func (bt *batch) add(c *call) {
+	bt.calls = append(bt.calls, c)
+	bt.requests += len(c.requests)
+	bt.weight += c.weight
+}
+
+// fill adds calls from the front of a queue, until the weight of the batch would exceed limit. It returns the number
+// of calls that it took.
 func (bt *batch) fill(queue []*call, limit int) (taken int) {
-	for _, c := range queue {
-		fits := bt.requests+len(c.requests) <= limit && bt.size+len(c.encoded) <= maxBatchBytes
-		if taken > 0 && !fits {
-			break
-		}
+	for taken < len(queue) && bt.weight+queue[taken].weight <= limit {
+		bt.add(queue[taken])
 		taken++
-		bt.requests += len(c.requests)
-		bt.size += len(c.encoded)
 	}
-	bt.calls = append(bt.calls, queue[:taken]...)
 	return taken
 }
 

@@ -160,10 +160,10 @@ func (b *batcher) take(urgent bool) (next outgoing, due bool) {
 
 // cut takes the next batch out of the queue.
 func (b *batcher) cut(now time.Duration) *batch {
-	limit := maxBatchRequests
+	limit := maxBatchWeight
 	if b.inFlight() == 0 && b.queue.requests >= 2*fullBatch {
 		// Make two entries, so that one is flushed while the other is applied.
-		limit = min(limit, b.queue.requests/2)
+		limit = min(limit, b.queue.weight/2)
 	}
 	return b.queue.cut(limit, now)
 }

@@ -74,13 +74,49 @@ func wantBatches(t *testing.T, when string, got []fsm.BatchHeader, want ...fsm.B
 
 func TestBatchCarriesWholeCallsUpToItsLimit(t *testing.T) {
 	const full = semaphore.MaxBatch
-	b := newTestBatcher(t, releases(full, 0), releases(full-1, 0), releases(2, 0), releases(full, 0), releases(full, 0))
+	b := newTestBatcher(t, releases(full, 0), releases(full-1, 0), releases(full, 0), releases(full, 0))
 	wantBatches(t, "first", b.takes(t, testTerm), fsm.BatchHeader{Process: 7, First: 1, Requests: 2*full - 1})
-	wantBatches(t, "second", b.takes(t, testTerm), fsm.BatchHeader{Process: 7, First: 2 * full, Requests: full + 2})
+	wantBatches(t, "second", b.takes(t, testTerm), fsm.BatchHeader{Process: 7, First: 2 * full, Requests: 2 * full})
+}
+
+// repeated is a call with count copies of a request.
+func repeated(count int, request semaphore.Request) *call {
+	return newCall(slices.Repeat([]semaphore.Request{request}, count), 0)
+}
+
+func TestRenewalDoesNotWaitForOtherConnections(t *testing.T) {
+	for name, greedy := range map[string]func() *call{
+		"pipelines":    func() *call { return releases(semaphore.MaxBatch, 0) },
+		"listings":     func() *call { return repeated(1, semaphore.Holders{Key: "k", Count: semaphore.MaxCount}) },
+		"large grants": func() *call { return repeated(semaphore.MaxBatch, semaphore.Acquire{Key: "k", Permits: 1 << 40}) },
+	} {
+		b := newTestBatcher(t)
+		for range 100 {
+			b.add(greedy())
+		}
+		renewal := repeated(1, semaphore.Renew{Key: "k", Holder: "h"})
+		b.add(renewal)
+
+		calls := b.cut(0).calls
+		if !slices.Contains(calls, renewal) || len(calls) > 5 {
+			t.Errorf("%s: the first batch has %d calls, want the renewal and at most 4 others", name, len(calls))
+		}
+	}
+}
+
+func TestLightCallsDoNotStarveAHeavyOne(t *testing.T) {
+	heavy := releases(semaphore.MaxBatch, 0)
+	b := newTestBatcher(t, releases(1, 0), heavy)
+	for range 4 * semaphore.MaxBatch {
+		b.add(releases(1, 0))
+	}
+	if calls := slices.Concat(b.cut(0).calls, b.cut(0).calls); !slices.Contains(calls, heavy) {
+		t.Error("the second oldest call is not in the first two batches")
+	}
 }
 
 func TestClientDoesNotWaitForABacklogOfInternalCalls(t *testing.T) {
-	const backlog = 10 * maxBatchRequests
+	const backlog = 10 * maxBatchWeight
 	b := newTestBatcher(t)
 	for i := range uint64(backlog) {
 		c := &call{}
@@ -93,8 +129,8 @@ func TestClientDoesNotWaitForABacklogOfInternalCalls(t *testing.T) {
 	var canceled uint64
 	for batches := 0; canceled < backlog; batches++ {
 		next := b.cut(0)
-		if next.requests > maxBatchRequests || batches < 9 && next.requests < maxBatchRequests {
-			t.Fatalf("batch %d has %d requests, want a full batch of %d", batches, next.requests, maxBatchRequests)
+		if next.requests > maxBatchWeight || batches < 9 && next.requests < maxBatchWeight {
+			t.Fatalf("batch %d has %d requests, want a full batch of %d", batches, next.requests, maxBatchWeight)
 		}
 		if last := next.calls[len(next.calls)-1]; (last == busy) != (batches == 0) {
 			t.Fatalf("batch %d: want the client's call at the end of batch 0", batches)

@@ -35,6 +35,7 @@ type call struct {
 	started   time.Duration       // when the node got the requests; their WAIT counts from then
 	encoded   []byte              // the requests as they appear in the log
 	encodedAt time.Duration
+	weight    int // see weightOf
 
 	// done wakes the caller once replies or err is set. It is nil for an internal call.
 	// Invariant: a call with replies belongs to the caller alone, because Node.Do reuses it for other requests.
@@ -48,6 +49,7 @@ func (c *call) reset(requests []semaphore.Request, now time.Duration) {
 	c.requests = requests
 	c.started = now
 	c.encode(now)
+	c.weight = weightOf(requests, len(c.encoded))
 }
 
 // encode encodes the requests for the log, each with its remaining WAIT.

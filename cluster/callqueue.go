@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -18,6 +19,9 @@ type callQueue struct {
 	internal []*call
 	// requests is the number of requests in both.
 	requests int
+	// weight is the weight of all calls, and clientWeight that of the clients' calls.
+	weight       int
+	clientWeight int
 }
 
 func (q *callQueue) push(c *call) {
@@ -26,30 +30,72 @@ func (q *callQueue) push(c *call) {
 	} else {
 		q.clients = append(q.clients, c)
 	}
-	q.requests += len(c.requests)
+	q.count(c, +1)
+}
+
+// count adds a call to the totals, or subtracts it if sign is -1.
+func (q *callQueue) count(c *call, sign int) {
+	q.requests += sign * len(c.requests)
+	q.weight += sign * c.weight
+	if !c.isInternal() {
+		q.clientWeight += sign * c.weight
+	}
 }
 
 // connections returns the number of client connections in the queue. Each has at most one call at a time.
 func (q *callQueue) connections() int { return len(q.clients) }
 
-// cut removes the oldest calls, up to about limit requests, and returns them as a batch without sequence numbers.
+// cut removes calls with a weight of about limit, and returns them as a batch without sequence numbers. The queue must
+// not be empty, and limit must be at least fullBatch, half of which is more than any internal call weighs.
 func (q *callQueue) cut(limit int, now time.Duration) *batch {
 	bt := &batch{created: now}
 
 	// Internal calls go first, so that a client sees their effect unless there is a backlog. They leave up to
 	// half of the batch to clients.
-	clientRequests := q.requests - len(q.internal)
-	reserved := min(clientRequests, limit/2)
+	reserved := min(q.clientWeight, limit/2)
 	taken := bt.fill(q.internal, limit-reserved)
 	clear(q.internal[:taken])
 	q.internal = q.internal[taken:] // moving the rest to the front would take quadratic time
 
-	taken = bt.fill(q.clients, limit)
-	q.clients = slices.Delete(q.clients, 0, taken)
+	if len(q.clients) > 0 {
+		q.cutClients(bt, limit)
+	}
 
-	q.requests -= bt.requests
+	for _, c := range bt.calls {
+		q.count(c, -1)
+	}
 	bt.callers = countCallers(bt.calls)
 	return bt
+}
+
+// cutClients moves calls of clients to a batch. If they do not all fit, it takes the oldest call and then the lightest
+// ones. So a single renewal does not wait behind the pipelines of a thousand connections, and no call starves.
+//
+// Calls may overtake each other, because they come from different connections and none of them has been answered.
+func (q *callQueue) cutClients(bt *batch, limit int) {
+	allFit := bt.weight+q.clientWeight <= limit
+
+	bt.add(q.clients[0])
+	limit = max(limit, bt.weight+limit/4) // leave some room even after a heavy call
+	others := q.clients[1:]
+
+	// In the usual cases, the calls to take are at the front of the queue.
+	lighter := func(a, b *call) int { return cmp.Compare(a.weight, b.weight) }
+	if allFit || slices.IsSortedFunc(others, lighter) {
+		taken := bt.fill(others, limit)
+		q.clients = slices.Delete(q.clients, 0, 1+taken)
+		return
+	}
+
+	lightest := slices.Clone(others)
+	slices.SortStableFunc(lightest, lighter)
+	taken := bt.fill(lightest, limit)
+
+	inBatch := map[*call]bool{q.clients[0]: true}
+	for _, c := range lightest[:taken] {
+		inBatch[c] = true
+	}
+	q.clients = slices.DeleteFunc(q.clients, func(c *call) bool { return inBatch[c] })
 }
 
 // removeClients removes and returns the selected calls of clients.
@@ -58,7 +104,7 @@ func (q *callQueue) removeClients(selected func(*call) bool) (removed []*call) {
 	for _, c := range q.clients {
 		if selected(c) {
 			removed = append(removed, c)
-			q.requests -= len(c.requests)
+			q.count(c, -1)
 		} else {
 			kept = append(kept, c)
 		}

@@ -156,7 +156,7 @@ func TestOvertakenInternalRequestDoesNotHarmTheRetry(t *testing.T) {
 		// afterBacklog runs first, and then retry, whose request is applied before the one that first submits.
 		afterBacklog := func(first func(), retry ...semaphore.Request) any {
 			c.hold()
-			for range 10 * maxBatchRequests {
+			for range 10 * maxBatchWeight {
 				c.node.submit(fsm.Noop{})
 			}
 			first()
