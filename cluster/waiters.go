@@ -267,7 +267,7 @@ func (ws *waiters) revokeLaterLocked(key string, g *semaphore.Grant) {
 	if ws.closed {
 		return
 	}
-	if g.Replayed { // an earlier reply may have delivered this grant, so the holder may be using it
+	if !g.Revocable() {
 		return
 	}
 

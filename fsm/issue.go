@@ -111,7 +111,5 @@ func (s *State) undoGrant(sem *semState, g *grant) {
 		counters.grantsImmediate--
 	case originQueue:
 		counters.grantsWaited--
-	case originReissue:
-		counters.renewals--
 	}
 }

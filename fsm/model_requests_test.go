@@ -54,7 +54,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		return number(1)
 	case Revoke:
 		g := s.grant(q.Holder)
-		if g == nil || g.ticket != q.Ticket || g.ticket.Process == 0 {
+		if g == nil || g.ticket != q.Ticket || g.ticket.Process == 0 || g.fresh {
 			return number(0)
 		}
 		m.undo(s, g, m.now)

@@ -226,8 +226,6 @@ func (m *model) undo(s *modelSem, g *modelGrant, at int64) {
 	m.dropGrant(s, g, at)
 	s.starts = slices.DeleteFunc(s.starts, func(st modelStart) bool { return st.token == g.token })
 	switch {
-	case g.fresh:
-		s.counters.Renewals--
 	case g.waited:
 		s.counters.GrantsWaited--
 	default:
@@ -324,7 +322,7 @@ func askedLease(d time.Duration) int64 {
 }
 
 func (m *model) describe(g *modelGrant, t semaphore.Ticket, replayed bool) *semaphore.Grant {
-	return &semaphore.Grant{Holder: g.holder, Token: g.token, Slots: asRanges(g.slots), Lease: m.remaining(g.end), Replayed: replayed, Ticket: t}
+	return &semaphore.Grant{Holder: g.holder, Token: g.token, Slots: asRanges(g.slots), Lease: m.remaining(g.end), Replayed: replayed, Reissued: g.fresh && !replayed, Ticket: t}
 }
 
 func (m *model) remaining(end int64) time.Duration {

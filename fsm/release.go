@@ -33,6 +33,11 @@ func (s *State) revoke(req *Revoke) semaphore.Reply {
 	if g == nil || !g.answers(req.Ticket) {
 		return no()
 	}
+	// The process that had the permits before a reissue keeps working until its next renewal fails.
+	if g.origin == originReissue {
+		return no()
+	}
+
 	s.makeAbsent(sem, req.Holder, g.group(), g.owner(), req.Arrival)
 	s.undoGrant(sem, g)
 	s.grantWaiters(sem)

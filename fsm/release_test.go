@@ -69,47 +69,17 @@ func TestSecondReleaseAnswersZero(t *testing.T) {
 	wantNumber(t, n.at(1, release("a")), 0)
 }
 
-// TestRevokingAReissuedGrantUndoesARenewal covers immediate and queued grants, across a snapshot.
-func TestRevokingAReissuedGrantUndoesARenewal(t *testing.T) {
-	for _, holder := range []string{"a", "b"} {
-		t.Run(holder, func(t *testing.T) {
-			n := newNode(t)
-			n.at(0, semaphore.Create{Key: "k", Capacity: 1})
-			n.grant(n.at(0, acquire("a", 1, 0, 0)))
-			if holder == "b" {
-				wantQueued(t, n.at(0, acquire("b", 1, 0, time.Minute)))
-				wantNumber(t, n.at(0, release("a")), 1)
-			}
-			before := n.info(0, "k").Counters
-			again := acquire(holder, 1, 0, 0)
-			again.NewToken = true
-			g := n.grant(n.at(40, again))
-			n.s = restored(t, snapshotOf(t, n.s))
-			wantNumber(t, n.at(41, Revoke{Key: "k", Holder: holder, Ticket: g.Ticket}), 1)
-			info, want := n.info(41, "k"), before
-			want.HeldTotal += ms(40)
-			if info.Counters != want || info.Holders != 0 {
-				t.Errorf("got %+v, want %+v and no holders", info, want)
-			}
-			if s := n.s.Stats(); s.Revoked != 1 || s.Holders != 0 {
-				t.Errorf("got %+v, want one revoked", s)
-			}
-		})
-	}
-}
-
-func TestReissuedGrantCannotBeRevokedAfterARenewal(t *testing.T) {
+func TestReissueIsNotRevokedAfterASnapshot(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1})
 	n.grant(n.at(0, acquire("a", 1, 0, 0)))
 	again := acquire("a", 1, 0, 0)
 	again.NewToken = true
-	g := n.grant(n.at(0, again))
-	n.at(1, renew("a"))
-	wantNumber(t, n.at(1, Revoke{Key: "k", Holder: "a", Ticket: g.Ticket}), 0)
-	if c := n.info(1, "k").Counters; c.Renewals != 2 || c.GrantsImmediate != 1 {
-		t.Errorf("got %+v, want two renewals of one grant", c)
-	}
+	g := n.grant(n.at(40, again))
+
+	n.s = restored(t, snapshotOf(t, n.s))
+	wantNumber(t, n.at(41, Revoke{Key: "k", Holder: "a", Ticket: g.Ticket}), 0)
+	wantNil(t, n.at(41, acquire("b", 1, 0, 0)))
 }
 
 func TestCancelWaitNeedsTheTicket(t *testing.T) {

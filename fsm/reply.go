@@ -115,6 +115,7 @@ func appendGrant(dst []byte, g *semaphore.Grant) []byte {
 	dst = binary.AppendVarint(dst, g.Token)
 	dst = appendDuration(dst, g.Lease)
 	dst = appendBool(dst, g.Replayed)
+	dst = appendBool(dst, g.Reissued)
 	dst = appendTicket(dst, g.Ticket)
 	dst = binary.AppendUvarint(dst, g.Arrival)
 
@@ -132,6 +133,7 @@ func (r *reader) grant() *semaphore.Grant {
 		Token:    r.svar(),
 		Lease:    r.duration(),
 		Replayed: r.bool(),
+		Reissued: r.bool(),
 		Ticket:   r.ticket(),
 		Arrival:  r.uvar(),
 	}

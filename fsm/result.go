@@ -57,10 +57,11 @@ func reject(err *semaphore.Error) semaphore.Reply { return semaphore.Reply{Err: 
 // describe returns g as the reply to the request with the given ticket.
 func (s *State) describe(g *grant, ticket semaphore.Ticket) *semaphore.Grant {
 	return &semaphore.Grant{
-		Holder: g.holder(),
-		Token:  g.token,
-		Slots:  g.slots(),
-		Lease:  remaining(g.end, s.now),
-		Ticket: ticket,
+		Holder:   g.holder(),
+		Token:    g.token,
+		Slots:    g.slots(),
+		Lease:    remaining(g.end, s.now),
+		Reissued: g.origin == originReissue && g.answers(ticket),
+		Ticket:   ticket,
 	}
 }

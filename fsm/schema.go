@@ -293,7 +293,7 @@ type storedGrant struct {
 	ownerSize  uint16 `msg:"o"`
 }
 
-// origin records how a grant was made, and thus which counter a revocation decrements.
+// origin records how a grant was made, and thus which counter a revocation decrements. A reissue is never revoked.
 type origin byte
 
 const (

@@ -18,8 +18,8 @@ type Backend interface {
 	// was not applied, and has CodeUncertain if the outcome is unknown.
 	Do(requests []Request) []Reply
 
-	// Revoke frees the permits of a grant that never reached its client, unless the grant has been replayed
-	// or renewed since. It does not wait for the outcome.
+	// Revoke frees the permits of a grant that never reached its client, unless the grant is a reissue, or has been
+	// replayed or renewed since. It does not wait for the outcome.
 	//
 	// If keepPosition is set and the holder had waited for the grant, the holder becomes absent, as after
 	// Waiting.HangUp. Set keepPosition if the client hung up. Do not set it if the server generated the holder ID,

@@ -53,11 +53,16 @@ type Grant struct {
 	Slots    []Range       // ascending; empty if the permits have no slots
 	Lease    time.Duration // remaining time, or Persist
 	Replayed bool          // the holder already had this grant
+	Reissued bool          // the holder already had these permits, and Acquire.NewToken has given them a new token
 	Ticket   Ticket        // identifies the request that this grant answers
 	// Arrival records the request's place in the queue, and is 0 if the request did not wait. Only the backend
 	// interprets it: Revoke uses it to give the holder its position back.
 	Arrival uint64
 }
+
+// Revocable reports whether the permits may be freed if this reply does not reach its client. They may not if the
+// holder had them before the request, because a client may be using them.
+func (g *Grant) Revocable() bool { return !g.Replayed && !g.Reissued }
 
 // Slot returns the lowest slot, or -1 if the permits have no slots.
 func (g *Grant) Slot() int64 {

@@ -62,8 +62,8 @@ type conn struct {
 	// commands.
 	batch []call
 
-	// unsent lists the grants in out.buf that flush may have to revoke, in the order of their offsets. It does not
-	// list replayed grants.
+	// unsent lists the grants in out.buf that flush may have to revoke, in the order of their offsets. It lists
+	// only revocable grants.
 	//
 	// Invariant: each of these grants is eventually either written, at least in part, or revoked.
 	unsent []unsentGrant

@@ -36,8 +36,8 @@
 // again before it writes a grant (disconnect.go). If no part of a grant was written, the server revokes the grant,
 // which frees its permits.
 //
-// A replayed grant is never revoked. It repeats a grant that the holder already had, so the holder may be using the
-// permits.
+// A replay or a reissue (FRESH) is never revoked. The holder had those permits before the request, so another
+// connection may be using them.
 //
 // # Memory
 //

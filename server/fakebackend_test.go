@@ -128,7 +128,8 @@ func (f *fakeBackend) usage(s *fakeSem) semaphore.Usage {
 func (f *fakeBackend) acquire(s *fakeSem, q semaphore.Acquire) (any, error) {
 	if g := s.holders[q.Holder]; g != nil {
 		again := *g
-		again.Replayed = true
+		again.Replayed = !q.NewToken
+		again.Reissued = q.NewToken
 		return &again, nil
 	}
 	if int64(len(s.holders)) < s.capacity {

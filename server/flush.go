@@ -102,8 +102,7 @@ func (c *conn) revokeUnsent(written int) {
 // revoke frees the permits of a grant that has not reached the client. For keepPosition, see
 // [semaphore.Backend.Revoke].
 func (c *conn) revoke(key string, g *semaphore.Grant, keepPosition bool) {
-	// An earlier reply may have delivered a replayed grant, so the holder may be using it.
-	if g.Replayed {
+	if !g.Revocable() {
 		return
 	}
 

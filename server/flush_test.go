@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -71,6 +72,37 @@ func TestHalfClosedClientGetsNullForNewGrants(t *testing.T) {
 		b.readToEOF()
 		r.waitFor(t, "k", 1, 0)
 	})
+}
+
+// Null would tell the client that its takeover was not applied.
+func TestHalfClosedClientGetsItsReissue(t *testing.T) {
+	r, _ := startHeld(t)
+	block := make(chan struct{})
+	r.fake.before = func() { <-block }
+	c := r.dial(t).send("SEM.ACQUIRE k HOLDER a FRESH")
+	waysToDisconnect()["half-close"](c)
+	close(block)
+
+	c.want(grantOf("a", 1)).readToEOF()
+	if got := metricValue(r.metrics.revoked); got != 0 {
+		t.Errorf("%d grants were revoked, want none", got)
+	}
+}
+
+func TestSessionDoesNotRevokeAReissue(t *testing.T) {
+	r, _ := startHeld(t)
+	session, err := r.Login(&replayConn{}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	disconnected, cancel := context.WithCancel(t.Context())
+	cancel()
+
+	session.Do(disconnected, strings.Fields("SEM.ACQUIRE k HOLDER a FRESH"))
+	session.RevokeGrants()
+	if got := metricValue(r.metrics.revoked); got != 0 {
+		t.Errorf("%d grants were revoked, want none", got)
+	}
 }
 
 func TestRevokedGrantKeepsThePositionOfANamedHolder(t *testing.T) {

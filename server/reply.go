@@ -87,7 +87,7 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 		}
 	}
 
-	if !g.Replayed {
+	if g.Revocable() {
 		unsent := newUnsentGrant(call, g)
 		unsent.start = start
 		unsent.end = len(w.buf)

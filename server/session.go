@@ -140,7 +140,7 @@ func (s *Session) Do(ctx context.Context, commands ...[]string) []semaphore.Repl
 	return replies
 }
 
-// RevokeGrants revokes the grants that Do has returned, except replayed ones. Call it if they could not be sent to
+// RevokeGrants revokes the grants that Do has returned, if they are revocable. Call it if they could not be sent to
 // the client.
 func (s *Session) RevokeGrants() { s.c.revokeUnsent(0) }
 
@@ -220,8 +220,8 @@ func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply)
 		reply.Value = &semaphore.KeyPage{Next: value.Next, Keys: c.visibleKeys(value, call.match)}
 
 	case *semaphore.Grant:
-		if value.Replayed {
-			break // never revoked, because the holder may be using it already
+		if !value.Revocable() {
+			break
 		}
 		c.unsent = append(c.unsent, newUnsentGrant(call, value))
 		if ctx.Err() != nil || c.disconnected() {

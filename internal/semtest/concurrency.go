@@ -153,7 +153,7 @@ func (s *sem) finishRandomly(reply semaphore.Reply, random *rand.Rand) {
 			return
 		}
 	}
-	if g, granted := reply.Value.(*semaphore.Grant); granted && !g.Replayed && random.IntN(4) == 0 {
+	if g, granted := reply.Value.(*semaphore.Grant); granted && g.Revocable() && random.IntN(4) == 0 {
 		s.backend.Revoke(s.key, g, false)
 	}
 }

@@ -186,11 +186,13 @@ func (n *naive) repeat(s *naiveSem, g *naiveGrant, r semaphore.Acquire, ticket s
 	answer := g.Grant
 	answer.Replayed = !r.NewToken
 	if r.NewToken {
-		g.Token, g.Ticket, g.at = n.nextToken(s, now), ticket, now
+		g.Token, g.at = n.nextToken(s, now), now
 		g.owner = r.Owner
 		g.lease(s, r.Lease, now)
 		s.counters.GrantsImmediate++
 		answer = g.Grant
+		answer.Ticket = ticket
+		answer.Reissued = true
 	}
 	answer.Lease = g.remaining(now)
 	return &answer, nil

@@ -13,6 +13,7 @@ func revokeCases() []testCase {
 		{"RevokeTwiceFreesOnce", revokeTwiceFreesOnce},
 		{"RevokeAfterARepeatDoesNothing", revokeAfterARepeatDoesNothing},
 		{"RevokeAfterARenewalDoesNothing", revokeAfterARenewalDoesNothing},
+		{"RevokeOfAReissueDoesNothing", revokeOfAReissueDoesNothing},
 		{"RevokeOfAnEarlierGrantDoesNothing", revokeOfAnEarlierGrantDoesNothing},
 		{"RevokeChecksTheTicket", revokeChecksTheTicket},
 	}
@@ -84,6 +85,21 @@ func revokeAfterARenewalDoesNothing(s *sem) {
 	s.revokeAndSync(g)
 	equal(s, "check", s.check(g), 1)
 	s.wantUsage(1, 0, 0)
+}
+
+// The first process still works when the reply to a takeover is lost, so nobody else may enter.
+func revokeOfAReissueDoesNothing(s *sem) {
+	s.create(1)
+	first := s.grant(semaphore.Acquire{Holder: "a", NewToken: true})
+	reissue := s.grant(semaphore.Acquire{Holder: "a", NewToken: true})
+
+	s.revokeAndSync(reissue)
+	s.wantNoPermit(semaphore.Acquire{Holder: "b"})
+	equal(s, "check", s.check(reissue), 1)
+
+	equal(s, "first grant is revocable", first.Revocable(), true)
+	equal(s, "reissue is revocable", reissue.Revocable(), false)
+	equal(s, "replay is a reissue", s.grant(semaphore.Acquire{Holder: "a"}).Reissued, false)
 }
 
 func revokeOfAnEarlierGrantDoesNothing(s *sem) {

@@ -70,6 +70,13 @@ local function reissue(grant, request)
   Leases.restart(grant, request.lease_ms)
 end
 
+-- describe_again describes a grant that the holder had before this call. reissued tells the server not to revoke it.
+local function describe_again(grant, reissued)
+  local description = Grants.describe(grant)
+  description.reissued = reissued or nil
+  return description
+end
+
 -- acquire_again answers a holder that has a grant.
 local function acquire_again(grant, request)
   if not request.fresh and not Record.owner_matches(request, grant) then
@@ -81,7 +88,7 @@ local function acquire_again(grant, request)
 
   -- The server has sent the same request again.
   if grant.ticket == request.ticket then
-    return 'grant', Grants.describe(grant)
+    return 'grant', describe_again(grant, grant.origin == Record.REISSUED)
   end
 
   -- A raw holder gets its first token here.
@@ -91,7 +98,7 @@ local function acquire_again(grant, request)
       return 'error', message
     end
     reissue(grant, request)
-    return 'grant', Grants.describe(grant)
+    return 'grant', describe_again(grant, true)
   end
 
   -- The client has retried. From now on it may have the grant, so the first request must not revoke it.

@@ -23,7 +23,6 @@ local QUARANTINE_PREFIX = '\0semserver:q'
 local COUNTER_OF_ORIGIN = {
   [Record.IMMEDIATE] = 'grants_immediate',
   [Record.WAITED] = 'grants_waited',
-  [Record.REISSUED] = 'renewals',
 }
 
 local function extra_member(member, number)
@@ -205,10 +204,10 @@ function Grants.load_and_find(member)
 end
 
 -- undelivered returns the grant that the acquire with this ticket has got. It returns nil if that grant has ended, or
--- if a client is known to have it.
+-- if a client is known to have it. That includes a reissue, whose permits the previous process may still be using.
 function Grants.undelivered(member, ticket)
   local grant = Grants.load_and_find(member)
-  if grant and grant.ticket == ticket then
+  if grant and grant.ticket == ticket and grant.origin ~= Record.REISSUED then
     return grant
   end
   return nil

@@ -107,7 +107,7 @@ func describe(results []Result) []string {
 		case Deleted:
 			continue
 		case *semaphore.Grant:
-			r.Value = []any{value.Holder, value.Lease, value.Replayed}
+			r.Value = []any{value.Holder, value.Lease, value.Replayed, value.Reissued}
 		case *semaphore.Info:
 			value.LastToken, value.FencingRows, value.Groups = 0, 0, 0
 		}

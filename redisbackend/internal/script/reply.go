@@ -181,6 +181,7 @@ func (d *decoder) grant(op *Op) *semaphore.Grant {
 		{"remaining_ms", &g.Lease},
 		{"slots", func() { g.Slots = d.slotRanges() }},
 		{"replayed", &g.Replayed},
+		{"reissued", &g.Reissued},
 		{"arrival", &g.Arrival},
 	})
 	return g
