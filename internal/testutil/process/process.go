@@ -29,6 +29,12 @@ type Process struct {
 
 // Start starts cmd without waiting for it. The process is ready once isReady accepts a line of its output.
 func Start(cmd *exec.Cmd, isReady func(line string) bool) (*Process, error) {
+	return StartPrepared(cmd, isReady, func() error { return nil })
+}
+
+// StartPrepared is like Start, but first calls prepare on the thread that starts cmd. The process inherits what prepare
+// does to that thread, such as a seccomp filter.
+func StartPrepared(cmd *exec.Cmd, isReady func(line string) bool, prepare func() error) (*Process, error) {
 	output, err := cmd.StdoutPipe()
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", cmd.Path, err)
@@ -40,10 +46,13 @@ func Start(cmd *exec.Cmd, isReady func(line string) bool) (*Process, error) {
 	started := make(chan error)
 	go func() {
 		// The kernel takes the starting thread for the parent, so that thread must live as long as the process.
+		// It is never unlocked, so that no other goroutine runs on a prepared thread.
 		runtime.LockOSThread()
-		defer runtime.UnlockOSThread()
 
-		err := cmd.Start()
+		err := prepare()
+		if err == nil {
+			err = cmd.Start()
+		}
 		started <- err
 		if err != nil {
 			return

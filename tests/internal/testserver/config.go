@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/semserver/semserver/tests/internal/diskfault"
 	"github.com/semserver/semserver/tests/internal/netfault"
 )
 
@@ -37,6 +38,9 @@ type Config struct {
 
 	// NetworkFaults routes the traffic between the nodes of a cluster through Cluster.Network.
 	NetworkFaults bool
+
+	// DiskFaults routes the flushes of each server through Node.Disk.
+	DiskFaults bool
 
 	// NoRace builds the server without the race detector even if the test has it. It is for tests whose timing a
 	// server cannot meet at a tenth of its speed.
@@ -75,6 +79,10 @@ func (cfg Config) New(t testing.TB) *Node {
 	}
 	if cfg.Redis == "" {
 		n.DataDir = t.TempDir()
+	}
+	if cfg.DiskFaults {
+		n.Disk = diskfault.New()
+		t.Cleanup(n.Disk.Close)
 	}
 
 	// Cleanup functions run in reverse order, so the node stops before it loses its ports and its directory.

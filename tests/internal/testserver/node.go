@@ -13,6 +13,7 @@ import (
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/internal/testutil/process"
 	"github.com/semserver/semserver/internal/testutil/resptest"
+	"github.com/semserver/semserver/tests/internal/diskfault"
 )
 
 // state is what the test has last done to a node.
@@ -30,6 +31,8 @@ type Node struct {
 	HTTP    string   // the address of the HTTP API
 	DataDir string   // empty in Redis mode
 	Flags   []string // passed after the flags that the other fields imply, so they take precedence
+
+	Disk *diskfault.Disk // nil without Config.DiskFaults
 
 	// These are set only in a Cluster.
 	Number int    // counts from 1, as package netfault does
@@ -73,12 +76,20 @@ func (n *Node) Launch(flags ...string) {
 	testutil.ResetSignals()
 	cmd := exec.Command(n.binary, slices.Concat(n.impliedFlags(), n.Flags, flags)...)
 	cmd.Env = append(os.Environ(), raceOptions(n.t))
-	p, err := process.Start(cmd, func(line string) bool { return strings.Contains(line, `"msg":"ready"`) })
+	isReady := func(line string) bool { return strings.Contains(line, `"msg":"ready"`) }
+	p, err := process.StartPrepared(cmd, isReady, n.attachDisk)
 	if err != nil {
 		n.t.Fatalf("node %v: %v", n, err)
 	}
 	n.processes = append(n.processes, p)
 	n.state = up
+}
+
+func (n *Node) attachDisk() error {
+	if n.Disk == nil {
+		return nil
+	}
+	return n.Disk.AttachThread()
 }
 
 func (n *Node) impliedFlags() []string {
@@ -245,6 +256,10 @@ func (n *Node) memory(field string) (int64, error) {
 
 // finish runs when the test ends.
 func (n *Node) finish() {
+	if n.Disk != nil {
+		n.Disk.Heal() // a shutdown waits for the disk
+	}
+
 	switch {
 	case n.state == down:
 	case !n.Running():
