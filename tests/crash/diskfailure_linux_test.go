@@ -1,6 +1,9 @@
 package crash
 
 import (
+	"os"
+	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/semserver/semserver/tests/internal/testserver"
@@ -13,4 +16,51 @@ func TestStableStoreErrorExitsWithoutStackTrace(t *testing.T) {
 	n.BreakDisk()
 	n.Dial().MustSend("SEM.CREATE", "pool", 1)
 	n.AwaitFailure("cannot flush to disk", "cannot write CurrentTerm to raft.db")
+}
+
+// A file survives a power cut only if every directory on its path has been flushed.
+func TestDirectoriesAreFlushed(t *testing.T) {
+	t.Parallel()
+	n := testserver.Config{DiskFaults: true}.New(t)
+	root := n.DataDir
+	n.DataDir = filepath.Join(root, "new", "data")
+	wantFlushed := func(when string, patterns ...string) {
+		t.Helper()
+		flushed := n.Disk.TakeFlushed()
+		for _, pattern := range patterns {
+			matches := func(path string) bool {
+				matched, _ := filepath.Match(filepath.Join(root, pattern), path)
+				return matched
+			}
+			if !slices.ContainsFunc(flushed, matches) {
+				t.Errorf("%s did not flush %q, only %q", when, pattern, flushed)
+			}
+		}
+	}
+
+	n.Start()
+	wantFlushed("the first start", ".", "new", "new/data", "new/data/wal")
+
+	n.Dial().MustDo("SEM.NODE", "SNAPSHOT")
+	wantFlushed("a snapshot", "new/data/snapshots", "new/data/snapshots/*.tmp", "new/data/snapshots/*.tmp/state.bin")
+
+	// A killed process may have changed any of these without a flush.
+	n.Kill()
+	n.Start()
+	wantFlushed("a restart", "new/data", "new/data/snapshots", "new/data/wal", "new/data/wal/wal-meta.db", "new/data/wal/*.wal")
+}
+
+func TestFailedSnapshotLeavesNoFiles(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t)
+	n.BreakDisk()
+	if _, err := n.Query("SEM.NODE", "SNAPSHOT"); err == nil {
+		t.Error("a snapshot succeeded on a broken disk")
+	}
+	n.Kill() // the broken disk could fail a graceful shutdown
+
+	left, err := os.ReadDir(filepath.Join(n.DataDir, "snapshots"))
+	if err != nil || len(left) > 0 {
+		t.Errorf("got %v, %v, want an empty directory", left, err)
+	}
 }

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 )
@@ -27,6 +28,32 @@ func WriteFileAtomic(path string, data []byte) error {
 		return err
 	}
 	return syncDir(filepath.Dir(path))
+}
+
+// mkdirAll is like os.MkdirAll, but makes each new directory durable.
+func mkdirAll(dir string) error {
+	_, err := os.Stat(dir)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+
+	parent := filepath.Dir(filepath.Clean(dir))
+	if err := mkdirAll(parent); err != nil {
+		return err
+	}
+	if err := os.MkdirAll(dir, 0o700); err != nil { // unlike Mkdir, it tolerates a concurrent call
+		return err
+	}
+	return syncDir(parent)
+}
+
+// syncFile flushes a file that this process has not written.
+func syncFile(path string) error {
+	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return syncAndClose(f)
 }
 
 // syncDir makes the creation, renaming and removal of files in dir durable.

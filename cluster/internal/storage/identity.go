@@ -164,6 +164,10 @@ func loadIdentity(opts Options) (*IdentityStore, error) {
 	}
 
 	if id.ID == "" {
+		// An identity without a stable store counts as damage, so the stable store must be durable first.
+		if err := syncDir(opts.Dir); err != nil {
+			return nil, fmt.Errorf("flush data directory: %w", err)
+		}
 		id = Identity{Format: formatVersion, ID: NewID(), LogSalt: NewID(), Restoring: opts.Restore}
 		if err := WriteIdentity(opts.Dir, id); err != nil {
 			return nil, err

@@ -94,7 +94,7 @@ func prepareDir(opts Options) error {
 	if opts.Recover {
 		return errNothingToRecover(opts.Dir)
 	}
-	if err := os.MkdirAll(opts.Dir, 0o700); err != nil {
+	if err := mkdirAll(opts.Dir); err != nil {
 		return fmt.Errorf("create data directory (--data-dir): %w", err)
 	}
 	return checkNoForeignFiles(opts.Dir)
@@ -168,6 +168,9 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	if err != nil {
 		return withRepairAdvice(s.dir, err)
 	}
+	if err := s.flushInherited(); err != nil {
+		return fmt.Errorf("flush data directory: %w", err)
+	}
 	if scan.tail.tornBytes > 0 && opts.Logger != nil {
 		opts.Logger.Warn("discarding an incomplete write at the end of the log; this is normal after a power cut",
 			"last_index", scan.last, "bytes", scan.tail.tornBytes)
@@ -220,6 +223,23 @@ func (s *Store) verify(stable raft.StableStore, list *segmentList, snapshot raft
 	return scan, scan.checkAgainst(snapshot, term, bound)
 }
 
+// flushInherited flushes what a killed process may have left only in the page cache. That must precede every change
+// that relies on it. For example, cleanUp deletes a log because a snapshot covers it, and a power cut must not undo the
+// renaming of that snapshot afterwards.
+//
+// The stable store is flushed when it opens, and the last segment by repairTail.
+func (s *Store) flushInherited() error {
+	if err := syncFile(filepath.Join(s.dir, walDir, metadb.FileName)); err != nil {
+		return err
+	}
+	for _, dir := range []string{walDir, snapshotsDir, "."} {
+		if err := syncDir(filepath.Join(s.dir, dir)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // cleanUp finishes or undoes the operations that a crash has interrupted.
 func (s *Store) cleanUp(scan logScan, snapshot raft.SnapshotMeta) error {
 	if scan.last == 0 && snapshot.Index == 0 {
@@ -230,16 +250,7 @@ func (s *Store) cleanUp(scan logScan, snapshot raft.SnapshotMeta) error {
 	if err := s.finishInterruptedInstall(scan, snapshot); err != nil {
 		return err
 	}
-	if err := removePartialSnapshots(s.dir); err != nil {
-		return err
-	}
-
-	// If the previous process was killed, its last changes to these directories may be only in the page cache. Flush
-	// them before this process relies on them.
-	if err := syncDir(filepath.Join(s.dir, walDir)); err != nil {
-		return err
-	}
-	return syncDir(s.dir)
+	return removePartialSnapshots(s.dir, "")
 }
 
 // undoInterruptedBootstrap resets the term of a directory that has neither entries nor a snapshot. Bootstrap and

@@ -35,21 +35,32 @@ type snapshotStore struct {
 func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
 	sink, err := s.SnapshotStore.Create(v, index, term, members, membersIndex, t)
 	if err != nil {
-		return nil, err
+		idPrefix := fmt.Sprintf("%d-%d-", term, index) // the rest of the ID is the time
+		return nil, errors.Join(err, removePartialSnapshots(s.dataDir, idPrefix))
+	}
+
+	// Raft flushes the two files of a snapshot, and the parent of their directory. It never flushes the directory itself,
+	// so a power cut could leave that empty after the log has been compacted. Both files exist by now.
+	dir := filepath.Join(s.dataDir, snapshotsDir, sink.ID()+partialSuffix)
+	if err := syncDir(dir); err != nil {
+		return nil, errors.Join(err, sink.Cancel(), os.RemoveAll(dir))
 	}
 
 	// Raft's sink has no way to flush, so open its file a second time.
-	path := filepath.Join(s.dataDir, snapshotsDir, sink.ID()+partialSuffix, stateFile)
-	f, err := os.OpenFile(path, os.O_WRONLY, 0)
+	f, err := os.OpenFile(filepath.Join(dir, stateFile), os.O_WRONLY, 0)
 	if err != nil {
-		return nil, errors.Join(fmt.Errorf("open snapshot for flushing: %w", err), sink.Cancel())
+		return nil, errors.Join(fmt.Errorf("open snapshot for flushing: %w", err), sink.Cancel(), os.RemoveAll(dir))
 	}
-	return &snapshotSink{SnapshotSink: sink, file: f, finished: func() { s.finished(index) }}, nil
+	return &snapshotSink{SnapshotSink: sink, dir: dir, file: f, finished: func() { s.finished(index) }}, nil
 }
 
 // snapshotSink is a snapshot that is being written.
+//
+// It deletes a snapshot that fails. Raft's sink leaves it behind if the disk is full, so each retry would use up the
+// space that has been freed since the last one.
 type snapshotSink struct {
 	raft.SnapshotSink
+	dir       string   // has the files until Close renames it
 	file      *os.File // second handle to the sink's file, only for flushing
 	unflushed int      // bytes
 	finished  func()
@@ -75,7 +86,7 @@ func (s *snapshotSink) Close() error {
 		return nil // Raft also closes a sink that the FSM has closed or canceled
 	}
 	if err := s.SnapshotSink.Close(); err != nil {
-		return err
+		return errors.Join(err, os.RemoveAll(s.dir))
 	}
 	s.finished()
 	return nil
@@ -83,8 +94,12 @@ func (s *snapshotSink) Close() error {
 
 // Cancel implements raft.SnapshotSink.
 func (s *snapshotSink) Cancel() error {
-	_ = s.file.Close() // the file is about to be deleted
-	return s.SnapshotSink.Cancel()
+	// After a failed write, Raft does not close its handle. Deleting the file would then free no space.
+	_ = s.file.Truncate(0)
+	_ = s.file.Close()
+
+	err := s.SnapshotSink.Cancel()
+	return errors.Join(err, os.RemoveAll(s.dir))
 }
 
 // usableSnapshot returns the snapshot that Raft will start from: the newest with a valid checksum. Its
@@ -106,15 +121,15 @@ func usableSnapshot(store raft.SnapshotStore) (raft.SnapshotMeta, error) {
 	return raft.SnapshotMeta{}, lastErr
 }
 
-// removePartialSnapshots deletes snapshots that a crash interrupted. Raft only warns about them.
-func removePartialSnapshots(dataDir string) error {
+// removePartialSnapshots deletes the unfinished snapshots whose ID starts with idPrefix. Raft only warns about them.
+func removePartialSnapshots(dataDir, idPrefix string) error {
 	dir := filepath.Join(dataDir, snapshotsDir)
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return err
 	}
 	for _, e := range entries {
-		if !strings.HasSuffix(e.Name(), partialSuffix) {
+		if !strings.HasPrefix(e.Name(), idPrefix) || !strings.HasSuffix(e.Name(), partialSuffix) {
 			continue
 		}
 		if err := os.RemoveAll(filepath.Join(dir, e.Name())); err != nil {
