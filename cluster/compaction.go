@@ -15,23 +15,42 @@ import (
 const (
 	// compactionPoll is how often the node checks the size of the log.
 	compactionPoll = 500 * time.Millisecond
+	// snapshotEntries is the number of entries that triggers a snapshot, however small they are. A restart replays
+	// them in about two seconds. A server that only ticks would need weeks to reach Config.SnapshotBytes.
+	snapshotEntries = 100_000
+	// snapshotFailurePause is the pause after a snapshot has failed. Each attempt may write the whole state.
+	snapshotFailurePause = 10 * time.Second
 	// snapshotRetryPause is the pause after a snapshot that a membership or leader change has prevented.
 	snapshotRetryPause = 20 * time.Millisecond
 )
 
 var errChangeInProgress = semaphore.Errorf(semaphore.CodeDown, "a membership or leader change is in progress; nothing was changed, so you can retry")
 
-// compactLog takes a snapshot after every Config.SnapshotBytes of log (Raft thesis 5.1), until ctx is
-// canceled. hashicorp/raft's own trigger counts entries, and ours vary in size by a factor of a thousand.
+// compactLog takes a snapshot whenever one is due (Raft thesis 5.1), until ctx is canceled.
 func (n *Node) compactLog(ctx context.Context) {
 	every(ctx, compactionPoll, func() {
-		if n.stateMachine.logBytes.Load() < n.cfg.SnapshotBytes {
+		if !n.snapshotDue() {
 			return
 		}
-		if err := n.Snapshot(ctx); err != nil && !errors.Is(err, errChangeInProgress) {
-			n.cfg.Logger.Error("snapshot failed; the log grows until one succeeds", "error", err)
+		err := n.Snapshot(ctx)
+		if err == nil || errors.Is(err, errChangeInProgress) {
+			return
+		}
+
+		n.cfg.Logger.Error("snapshot failed; the log grows until one succeeds", "error", err, "retry_in", snapshotFailurePause)
+		select {
+		case <-ctx.Done():
+		case <-time.After(snapshotFailurePause):
 		}
 	})
+}
+
+// snapshotDue reports whether the log since the last snapshot is too long to replay. hashicorp/raft's own trigger
+// counts only entries, and ours vary in size by a factor of a thousand.
+func (n *Node) snapshotDue() bool {
+	tooLarge := n.stateMachine.logBytes.Load() >= n.cfg.SnapshotBytes
+	tooMany := n.stateMachine.logEntries.Load() >= snapshotEntries
+	return tooLarge || tooMany
 }
 
 // Snapshot writes the state to the data directory and truncates the log. During a membership or leader change

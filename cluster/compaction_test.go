@@ -78,6 +78,49 @@ func TestSnapshotIsTakenWheneverEnoughLogHasBeenWritten(t *testing.T) {
 	})
 }
 
+func TestSnapshotIsTakenAfterManySmallEntries(t *testing.T) {
+	t.Parallel()
+	withFakeTime(t, 64<<20, func(t *testing.T, n *Node) {
+		// One lease makes the leader tick every second. Skip all but the last minute of ticks.
+		acquire(t, n, semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Lease: time.Hour})
+		n.stateMachine.logEntries.Store(100_000 - 60)
+
+		time.Sleep(50 * time.Second)
+		if got := snapshotsOf(t, n); len(got) != 0 {
+			t.Fatalf("snapshots %v, want none yet", got)
+		}
+		time.Sleep(20 * time.Second)
+		if got := snapshotsOf(t, n); len(got) != 1 {
+			t.Fatalf("snapshots %v, want one", got)
+		}
+	})
+}
+
+func TestFailedSnapshotIsRetriedWithoutMoreWrites(t *testing.T) {
+	t.Parallel()
+	const enough = 16 << 10
+	withFakeTime(t, enough, func(t *testing.T, n *Node) {
+		// A file in place of the directory makes every snapshot fail.
+		dir := filepath.Join(n.cfg.DataDir, "snapshots")
+		if err := errors.Join(os.Remove(dir), os.WriteFile(dir, nil, 0o600)); err != nil {
+			t.Fatal(err)
+		}
+		write(t, n, enough)
+		time.Sleep(time.Minute)
+		if err := n.Ready(); err != nil {
+			t.Errorf("got %v, want a node that serves without snapshots", err)
+		}
+
+		if err := errors.Join(os.Remove(dir), os.Mkdir(dir, 0o700)); err != nil {
+			t.Fatal(err)
+		}
+		time.Sleep(time.Minute)
+		if got := snapshotsOf(t, n); len(got) != 1 {
+			t.Errorf("snapshots %v, want one", got)
+		}
+	})
+}
+
 func TestHalfOfTheLogStaysBehindASnapshot(t *testing.T) {
 	withFakeTime(t, 64<<20, func(t *testing.T, n *Node) {
 		const entries = 4 * minTrailingLogs

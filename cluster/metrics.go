@@ -83,6 +83,8 @@ func (m *Metrics) observe(n *Node) {
 		func() int64 { return oneIf(n.Ready() == nil) })
 	m.gaugeFunc("semserver_disk_healthy", "0 while writes to the data directory fail or stall.",
 		func() int64 { return oneIf(n.store.Health() == nil) })
+	m.gaugeFunc("semserver_snapshot_due", "1 from when the log needs a snapshot until one has been written.",
+		func() int64 { return oneIf(n.snapshotDue()) })
 	m.gaugeFunc("semserver_forwarding_followers", "Followers that forward their requests to this node.",
 		func() int64 { return int64(n.followers.Connected()) })
 	m.gaugeFunc("semserver_requests_queued", "Requests waiting to be proposed.",

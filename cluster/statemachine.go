@@ -175,9 +175,15 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	if m.incomplete {
 		return nil, errors.New("the state lacks entries that were not flushed")
 	}
-	m.logBytes.Store(0)
-	m.logEntries.Store(0)
-	return snapshot{m.state.Snapshot(), m.metrics}, nil
+
+	// The log counts until the snapshot is on disk, so that compactLog retries one that fails.
+	coveredBytes := m.logBytes.Load()
+	coveredEntries := m.logEntries.Load()
+	persisted := func() {
+		m.logBytes.Add(-coveredBytes)
+		m.logEntries.Add(-coveredEntries)
+	}
+	return snapshot{Snapshot: m.state.Snapshot(), metrics: m.metrics, persisted: persisted}, nil
 }
 
 // Restore implements raft.FSM. It drops the old state first, so that two states are never in memory. An error is
@@ -199,7 +205,8 @@ func (m *stateMachine) Restore(r io.ReadCloser) error {
 // snapshot adapts fsm.Snapshot to raft.FSMSnapshot.
 type snapshot struct {
 	*fsm.Snapshot
-	metrics *Metrics
+	metrics   *Metrics
+	persisted func() // called when Persist has succeeded
 }
 
 // Persist implements raft.FSMSnapshot.
@@ -209,7 +216,12 @@ func (s snapshot) Persist(sink raft.SnapshotSink) error {
 	if err != nil {
 		return errors.Join(fmt.Errorf("write snapshot: %w", err), sink.Cancel())
 	}
+	if err := sink.Close(); err != nil {
+		return err
+	}
+
 	s.metrics.snapshotSeconds.Observe(time.Since(start).Seconds())
 	s.metrics.snapshotBytes.Set(float64(size))
-	return sink.Close()
+	s.persisted()
+	return nil
 }

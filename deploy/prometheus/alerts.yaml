@@ -61,6 +61,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write to its data directory."
 
+      - alert: SemserverSnapshotOverdue
+        expr: semserver_snapshot_due > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot finish a snapshot, so its log keeps growing."
+
       - alert: SemserverCommitsSlow
         expr: rate(semserver_commit_duration_seconds_sum[5m]) / rate(semserver_commit_duration_seconds_count[5m]) > 0.1
         for: 10m

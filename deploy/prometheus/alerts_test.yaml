@@ -102,6 +102,18 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'semserver_snapshot_due{job="s",instance="a"}', values: 0x29 1x30}
+      - {series: 'semserver_snapshot_due{job="s",instance="b"}', values: 0x53 1x2 0x3}
+    alert_rule_test:
+      - {alertname: SemserverSnapshotOverdue, eval_time: 35m, exp_alerts: []}
+      - alertname: SemserverSnapshotOverdue
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, instance: a}
+            exp_annotations: {summary: "a cannot finish a snapshot, so its log keeps growing."}
+
+  - interval: 1m
+    input_series:
       - {series: 'semserver_commit_duration_seconds_sum{job="s",instance="a"}', values: 0+1x30 50+20x30}
       - {series: 'semserver_commit_duration_seconds_count{job="s",instance="a"}', values: 0+100x60}
     alert_rule_test:
