@@ -1,11 +1,14 @@
 package server
 
 import (
-	"sync"
 	"time"
 
 	"github.com/semserver/semserver/internal/acl"
 )
+
+// failedLoginDelay is how long the reply to a wrong password takes. Without it, one connection could try hundreds of
+// thousands of passwords per second.
+const failedLoginDelay = 100 * time.Millisecond
 
 // login records how a client authenticated, so that it can be checked again when the users are reloaded.
 type login struct {
@@ -20,14 +23,21 @@ func (c *conn) authenticate(name, password string) error {
 	user := c.users.Authenticate(name, hash)
 	if user == nil {
 		c.logFailedLogin(name)
+		c.delayFailedLogin()
 		return errWrongPass
+	}
+
+	// The HTTP server limits the connections of sessions.
+	if !c.isSession {
+		if err := c.establish(name); err != nil {
+			return err
+		}
 	}
 
 	c.user = user
 	c.updateInfo(func(i *clientInfo) {
 		i.login = login{user: name, authenticated: true, password: &hash}
 	})
-	c.server.markEstablished(c)
 	return nil
 }
 
@@ -90,37 +100,23 @@ func (c *conn) violatesProtectedMode(users *userSet) bool {
 	return c.server.cfg.Protected && c.remoteIP != "" && !c.hasClientCert && users.Default.AllowsAnonymous()
 }
 
+// delayFailedLogin sleeps, unless the connection is about to end. A pipeline of guesses could otherwise keep a closed
+// connection alive for a minute.
+func (c *conn) delayFailedLogin() {
+	if c.aborted.Load() || c.socket.peerClosed() {
+		c.closing = true
+		return
+	}
+	select {
+	case <-time.After(failedLoginDelay):
+	case <-c.server.shutdown:
+	}
+}
+
 func (c *conn) logFailedLogin(name string) {
 	if c.users.Find(name) == nil {
 		name = "(unknown)" // the client may have sent its password as the name
 	}
 
-	suppressed, ok := c.server.loginLog.allow()
-	if ok {
-		c.server.cfg.Logger.Warn("authentication failed", "client", c.remoteAddr, "user", name, "suppressed", suppressed)
-	}
-}
-
-const logInterval = 10 * time.Second
-
-// logLimiter allows one log line per logInterval. It is safe for concurrent use.
-type logLimiter struct {
-	mu         sync.Mutex
-	last       time.Time
-	suppressed int
-}
-
-// allow reports whether to log now, and how many lines were suppressed since the last one.
-func (l *logLimiter) allow() (suppressed int, ok bool) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if time.Since(l.last) < logInterval {
-		l.suppressed++
-		return 0, false
-	}
-
-	suppressed = l.suppressed
-	l.suppressed = 0
-	l.last = time.Now()
-	return suppressed, true
+	c.server.warn("authentication failed", "client", c.remoteAddr, "user", name)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/testutil"
 )
 
@@ -51,23 +52,54 @@ func TestHelloAuthenticatesPipelinedCommands(t *testing.T) {
 	c.want("+PONG\r\n")
 }
 
+const wrongPass = "-WRONGPASS invalid username-password pair or user is disabled.\r\n"
+
 func TestFailedLoginLogIsRateLimited(t *testing.T) {
 	var log testutil.LogBuffer
-	r := start(t, withPassword, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
-	c := r.dial(t)
-	for range 100 {
-		c.send("AUTH sesam").want("-WRONGPASS invalid username-password pair or user is disabled.\r\n")
-		c.send("AUTH opensesame x").want("-WRONGPASS invalid username-password pair or user is disabled.\r\n")
+	inBubble(t, func(t *testing.T, r *testServer) {
+		c := r.pipe(t)
+		for range 10 {
+			c.send("AUTH sesam").want(wrongPass)
+			c.send("AUTH opensesame x").want(wrongPass)
+		}
+		if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `msg="authentication failed" client=pipe user=default`) {
+			t.Errorf("got %s, want one line that names client and user", got)
+		}
+		if n := metricValue(r.metrics.errors.WithLabelValues("WRONGPASS")); n != 20 {
+			t.Errorf("%v failures counted, want 20", n)
+		}
+
+		time.Sleep(loglimit.Interval)
+		c.do("AUTH opensesame x")
+		if got := log.String(); !strings.Contains(got, "user=(unknown) suppressed=19") || strings.Contains(got, "opensesame") {
+			t.Errorf("got %s, want a second line with the count and without the unknown name", got)
+		}
+	}, withPassword, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+}
+
+func TestOnlyWrongPasswordsAreDelayed(t *testing.T) {
+	inBubble(t, func(t *testing.T, r *testServer) {
+		began := time.Now()
+		c := r.pipe(t).raw(strings.Repeat(request("AUTH guess"), 9) + request("AUTH sesame"))
+		c.want(strings.Repeat(wrongPass, 9) + "+OK\r\n")
+		r.Login(&replayConn{}, &Credentials{User: "default", Password: "guess"})
+
+		if got, want := time.Since(began), 10*failedLoginDelay; got != want {
+			t.Errorf("10 wrong passwords and a right one took %v, want %v", got, want)
+		}
+	}, withPassword)
+}
+
+func TestStrangersDoNotReachTheBackend(t *testing.T) {
+	r := start(t, withPassword)
+	for _, cmd := range runnable(r.commands.list) {
+		words := append(strings.Split(cmd.fullName, "|"), "k", "1", "1")[:cmd.minArgs]
+		got := r.dial(t).do(words...)
+		if !cmd.has(flagNoAuth) && !strings.Contains(got, "NOAUTH") {
+			t.Errorf("%s: got %q", cmd.fullName, got)
+		}
 	}
-	if got := log.String(); strings.Count(got, "\n") != 1 || !strings.Contains(got, `msg="authentication failed" client=`+c.LocalAddr().String()+" user=default") {
-		t.Errorf("got %s, want one line that names client and user", got)
-	}
-	if n := metricValue(r.metrics.errors.WithLabelValues("WRONGPASS")); n != 200 {
-		t.Errorf("%v failures counted, want 200", n)
-	}
-	r.loginLog.last = time.Now().Add(-logInterval)
-	c.do("AUTH opensesame x")
-	if got := log.String(); !strings.Contains(got, "user=(unknown) suppressed=199") || strings.Contains(got, "opensesame") {
-		t.Errorf("got %s, want a second line with the count and without the unknown name", got)
+	if calls := r.fake.batchSizes(); len(calls) > 0 {
+		t.Errorf("the backend was called %d times", len(calls))
 	}
 }

@@ -11,6 +11,11 @@ import (
 // of request. One is a blocking SEM.ACQUIRE, because later commands must not run until it has its reply. The other
 // is a listing, such as SEM.HOLDERS, so that only one page of rows is in memory at a time.
 func (c *conn) addToBatch(call *call) {
+	if err := c.reserveRows(call.rows); err != nil {
+		c.writeError(err) // reserveRows has executed the batch
+		return
+	}
+
 	c.batch = append(c.batch, *call)
 	switch {
 	case call.mayWait && !call.async():
@@ -26,8 +31,14 @@ func (c *conn) addToBatch(call *call) {
 
 // execBatch passes the batch to the backend and encodes the replies.
 func (c *conn) execBatch() {
+	if len(c.batch) == 0 {
+		return
+	}
+
 	c.dropStaleRequests()
+	c.chargeBuffers()
 	replies := c.callBackend(c.batch)
+	c.encodePages(c.batch, replies)
 
 	// Polls and dropped requests have no reply in replies.
 	for i := range c.batch {

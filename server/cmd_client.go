@@ -154,11 +154,19 @@ func handleClientList(c *conn, args []string) (any, error) {
 		return nil, err
 	}
 
+	// Each connection is a row, and the reply can have megabytes.
+	rows := min(len(conns), maxRowsInProgress)
+	if err := c.reserveRows(rows); err != nil {
+		return nil, err
+	}
+	defer c.releaseRows(rows)
+
 	var text strings.Builder
 	for _, other := range conns {
 		text.WriteString(other.describe())
 	}
-	return verbatim(text.String()), nil
+	c.out.verbatim(text.String())
+	return noReply{}, nil
 }
 
 func handleClientKill(c *conn, args []string) (any, error) {

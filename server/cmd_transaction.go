@@ -9,7 +9,10 @@ import (
 
 // maxTransactionRows limits the total page size of the listings, such as SEM.HOLDERS, in one transaction. EXEC holds
 // all of their pages in memory at once.
-const maxTransactionRows = 4 * semaphore.MaxCount
+const maxTransactionRows = maxRowsInProgress
+
+// argOverhead is the memory that a queued argument needs in addition to its text.
+const argOverhead = 24
 
 func transactionCommands() []*command {
 	return []*command{
@@ -24,6 +27,7 @@ func transactionCommands() []*command {
 type transaction struct {
 	commands [][][]byte // each as the reader returned it
 	bytes    int        // total size of all arguments
+	memory   int        // size of commands, for the budget
 	rows     int        // how many rows the listings may return
 	failed   bool       // a command was rejected, so EXEC fails
 }
@@ -33,8 +37,10 @@ func (c *conn) queueInTransaction(call *call, args [][]byte) {
 
 	// Copy args, because they point into the read buffer, which the next read overwrites.
 	copied := make([][]byte, len(args))
+	memory := 0
 	for i, arg := range args {
 		copied[i] = bytes.Clone(arg)
+		memory += len(arg) + argOverhead
 		tx.bytes += len(arg)
 	}
 	tx.rows += call.rows
@@ -48,6 +54,7 @@ func (c *conn) queueInTransaction(call *call, args [][]byte) {
 		c.writeError(errorf("transaction lists more than %d rows; use a smaller COUNT", maxTransactionRows))
 	default:
 		tx.commands = append(tx.commands, copied)
+		tx.memory += memory
 		c.out.value(status("QUEUED"))
 	}
 }
@@ -94,9 +101,13 @@ func handleExec(c *conn, _ []string) (any, error) {
 		return nil, errExecAborted
 	}
 
+	c.execMemory = 2 * tx.memory // the calls have a second copy of the arguments
+	defer func() { c.execMemory = 0 }()
+
 	// Prepare the commands again, because permissions may have changed since they were queued.
 	calls := make([]call, len(tx.commands))
 	errs := make([]error, len(tx.commands))
+	rows := 0
 	for i, args := range tx.commands {
 		call := &calls[i]
 		errs[i] = c.prepare(call, args)
@@ -104,6 +115,7 @@ func handleExec(c *conn, _ []string) (any, error) {
 			call.request = nil // callBackend skips it
 			continue
 		}
+		rows += call.rows
 
 		// Like Redis's blocking commands, SEM.ACQUIRE does not block inside a transaction.
 		if call.mayWait {
@@ -113,7 +125,12 @@ func handleExec(c *conn, _ []string) (any, error) {
 		}
 	}
 
+	if err := c.reserveRows(rows); err != nil {
+		return nil, err
+	}
+	c.chargeBuffers()
 	replies := c.callBackend(calls)
+	c.encodePages(calls, replies)
 
 	// Encode every reply even after a write has failed, so that flush revokes the grants.
 	c.out.arrayHeader(len(calls))

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -35,32 +36,39 @@ type conn struct {
 	localAddr     string
 	remoteIP      string // empty for loopback and Unix sockets
 	hasClientCert bool   // the TLS handshake requires a verified certificate
+	isSession     bool   // the connection belongs to a Session
 	created       time.Time
+	account       *budget.Account // in Config.Buffers
 
 	// These fields belong to the connection's goroutine.
-	stream   net.Conn  // raw, or TLS on top of it
-	socket   *socket   // makes nonblocking system calls on raw
-	peek     *peekConn // the layer between TLS and raw; nil without TLS
-	in       reader
-	out      writer
-	readErr  error // set once the client has disconnected; the commands in the buffer are still executed
-	writeErr error // set once a write has failed; the socket is then closed
-	closing  bool  // the connection closes after the next flush
-	peeked   bool  // peekTLS has added input to the buffer, so the next read need not wait for more
-	timeouts timeouts
-	pending  *list.Element // this connection's entry in Server.pending; nil once it is established
-	users    *userSet      // the version of the users that refreshUser saw last
-	user     *acl.User     // the client's user. Invariant: it belongs to users.
-	parser   parser
-	requests []semaphore.Request // scratch space for callBackend
-	tx       *transaction        // nil outside MULTI
-	channels []string            // the channels that the client has subscribed to
+	stream     net.Conn  // raw, or TLS on top of it
+	socket     *socket   // makes nonblocking system calls on raw
+	peek       *peekConn // the layer between TLS and raw; nil without TLS
+	in         reader
+	out        writer
+	readErr    error // set once the client has disconnected; the commands in the buffer are still executed
+	writeErr   error // set once a write has failed; the socket is then closed
+	closing    bool  // the connection closes after the next flush
+	peeked     bool  // peekTLS has added input to the buffer, so the next read need not wait for more
+	timeouts   timeouts
+	pending    *list.Element // this connection's entry in Server.pending; nil once it is established
+	users      *userSet      // the version of the users that refreshUser saw last
+	user       *acl.User     // the client's user. Invariant: it belongs to users.
+	parser     parser
+	requests   []semaphore.Request // scratch space for callBackend
+	tx         *transaction        // nil outside MULTI
+	execMemory int                 // the memory of the transaction that EXEC is executing, or 0
+	usage      *usage              // counts this connection; nil until it is established
+	channels   []string            // the channels that the client has subscribed to
 
 	// batch holds the pipelined requests that the backend has not seen yet.
 	//
 	// Invariant: the batch is executed before any later command writes a reply, so replies keep the order of
 	// commands.
 	batch []call
+
+	// pages holds the encoded replies to listings, from the backend's answer until their turn to be written.
+	pages [][]byte
 
 	// unsent lists the grants in out.buf that flush may have to revoke, in the order of their offsets. It lists
 	// only revocable grants.
@@ -73,6 +81,7 @@ type conn struct {
 	waits       waitSet
 	info        atomic.Pointer[clientInfo]
 	blocked     atomic.Pointer[blockedCall] // nil unless a blocking SEM.ACQUIRE is running
+	aborted     atomic.Bool                 // abort has closed the socket
 	lastCommand atomic.Pointer[command]
 	lastRead    atomic.Int64 // when input last arrived, in Unix milliseconds
 }
@@ -97,12 +106,13 @@ func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
 		created:    time.Now(),
 		stream:     raw,
 		socket:     newSocket(raw),
-		in:         reader{pool: &s.buffers},
-		out:        writer{pool: &s.buffers},
+		in:         reader{pool: &s.pool},
+		out:        writer{pool: &s.pool},
 		parser:     parser{server: s},
 		users:      s.users.current.Load(),
 		waker:      waker{socket: raw, woken: make(chan struct{}, 1)},
 	}
+	c.account = s.buffers.NewAccount(c.remoteAddr, c.abort)
 	c.waits.onEnd = c.waker.wake
 	c.waits.onOverdue = c.closeOverdue
 
@@ -122,6 +132,7 @@ func (s *Server) newConn(raw net.Conn, tlsConfig *tls.Config) *conn {
 // the backend and one write.
 func (c *conn) serve() {
 	defer c.server.unregister(c)
+	defer c.account.Set(0)
 	defer c.discardWaits() // runs after close, because it waits for the backend and the client should not
 	defer c.close()
 
@@ -211,6 +222,7 @@ func (c *conn) readOrWake(deadline time.Time) error {
 		return semaphore.ErrShutdown
 	}
 
+	c.chargeBuffers()
 	c.waker.beginRead()
 	n, err := c.in.fill(c.stream)
 	woken := c.waker.endRead()
@@ -279,7 +291,10 @@ func (c *conn) drain() {
 }
 
 // abort closes the socket without TLS's close_notify, which could block. Any goroutine may call it.
-func (c *conn) abort() { unwrap(c.raw).Close() }
+func (c *conn) abort() {
+	c.aborted.Store(true)
+	unwrap(c.raw).Close()
+}
 
 // reset restores the state of a new connection.
 func (c *conn) reset() {

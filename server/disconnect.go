@@ -68,13 +68,14 @@ func (c *conn) readAhead() (connected bool) {
 // sleepWithFullBuffer replaces the read of readAhead once maxReadAhead bytes are buffered. It sleeps until a wake-up
 // or for the poll interval, and then asks the socket whether the client has disconnected.
 func (c *conn) sleepWithFullBuffer() (connected bool) {
+	c.chargeBuffers()
 	select {
 	case <-c.waker.woken:
 	case <-c.server.shutdown:
 	case <-time.After(c.server.pollInterval):
 	}
 
-	if c.socket.peerClosed() {
+	if c.aborted.Load() || c.socket.peerClosed() {
 		c.readErr = io.EOF
 		return false
 	}

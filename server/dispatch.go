@@ -40,9 +40,6 @@ func (c *conn) dispatch(args [][]byte) {
 		c.closing = true
 		return
 	}
-	if !c.in.unauthenticated {
-		c.server.markEstablished(c)
-	}
 
 	var call call
 	err := c.prepare(&call, args)
@@ -51,6 +48,10 @@ func (c *conn) dispatch(args [][]byte) {
 		if c.lastCommand.Load() != call.cmd { // skip the atomic store, which costs much more than the load
 			c.lastCommand.Store(call.cmd)
 		}
+	}
+
+	if err == nil {
+		err = c.checkShares(&call)
 	}
 
 	switch {

@@ -43,6 +43,10 @@
 //
 // Limits are checked before memory is allocated (limits.go). Idle and blocked connections hold no buffers.
 //
+// Those limits apply to one connection. Whatever a connection holds beyond its two pooled buffers also counts toward a
+// budget for the whole process, which disconnects stalled clients (buffers.go). If there are several users, each gets
+// only a share of the connections and the waits (shares.go).
+//
 // # Adding a command
 //
 // To add a command, add an entry to the table in its cmd_*.go file. The command's arity, options, help text, ACL

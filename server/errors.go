@@ -29,6 +29,10 @@ var (
 	errMaxClients  = semaphore.Errorf(semaphore.CodeMaxClients, "max number of clients reached")
 	errTLSRequired = semaphore.Errorf("DENIED", "this port requires TLS; enable it in the client, as in redis-cli --tls")
 	errNoMembers   = errorf("SEM.NODE is only available in cluster mode")
+
+	errMaxUserClients  = semaphore.Errorf(semaphore.CodeMaxClients, "this user has reached its share of --max-clients")
+	errTooManyListings = semaphore.Errorf("BUSY", "too many listings are in progress; retry later")
+	errTooManyResults  = semaphore.Errorf(semaphore.CodeQueueFull, "this connection has too many unfetched results; send SEM.POLL")
 )
 
 // errorf returns an error with the code ERR.

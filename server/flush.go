@@ -42,6 +42,7 @@ func (c *conn) flush() {
 		c.revokeUnsent(0)
 	}
 
+	c.chargeBuffers()
 	c.extendWriteDeadline()
 	written, err := c.stream.Write(c.out.buf)
 	if err != nil {
@@ -49,6 +50,7 @@ func (c *conn) flush() {
 	}
 	c.revokeUnsent(written)
 	c.out.release()
+	c.chargeBuffers()
 
 	if err != nil {
 		c.failWrites(err)
@@ -64,7 +66,7 @@ func (c *conn) failWrites(err error) {
 	c.abort()
 
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.server.cfg.Logger.Warn("client is not reading its replies; connection closed", "client", c.remoteAddr, "id", c.id)
+		c.server.warn("client is not reading its replies; connection closed", "client", c.remoteAddr, "id", c.id)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -126,6 +127,21 @@ func TestClientThatNeverReadsIsDisconnected(t *testing.T) {
 		t.Errorf("the server buffered 100 MB of replies for a client that does not read")
 	}
 	testutil.Until(t, "the connection is closed", func() bool { return len(r.allConns()) == 0 })
+}
+
+func TestLogOfStalledClientsIsRateLimited(t *testing.T) {
+	var log testutil.LogBuffer
+	inBubble(t, func(t *testing.T, r *testServer) {
+		for range 10 {
+			r.pipe(t).send("PING")
+			r.pipe(t).do("SEM.ACQUIRE k CAPACITY 0 WAIT 1 ASYNC tag")
+		}
+		time.Sleep(time.Minute)
+	}, func(c *Config) { c.Logger = slog.New(slog.NewTextHandler(&log, nil)) })
+
+	if log.Count("is not reading") != 1 || log.Count("is not fetching") != 1 {
+		t.Errorf("want one line for each reason, got:\n%s", log.String())
+	}
 }
 
 func TestOnlyUnwrittenGrantsAreRevoked(t *testing.T) {

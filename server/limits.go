@@ -4,12 +4,12 @@ import "sync"
 
 // Limits of one connection. They are checked before memory is allocated.
 const (
-	maxArgs          = 1024      // arguments of a command
+	maxArgs          = 128       // arguments of a command
 	maxCommandBytes  = 1 << 20   // size of a command, and of a transaction
 	maxInlineBytes   = 64 << 10  // size of an inline command
 	maxReadAhead     = 64 << 10  // input that is buffered while a command blocks
 	maxOutputBytes   = 256 << 10 // buffered output that triggers a flush during a pipeline
-	maxSubscriptions = 1024      // channels that the client has subscribed to
+	maxSubscriptions = 128       // channels that the client has subscribed to
 
 	// Before authentication, a command must fit into one pooled buffer. The longest SEM.ACQUIRE still fits, so
 	// a client that forgot its password gets NOAUTH rather than a protocol error.

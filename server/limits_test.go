@@ -116,7 +116,7 @@ func TestSubscriptionsAreLimited(t *testing.T) {
 	for i := range maxSubscriptions {
 		c.do("SUBSCRIBE", fmt.Sprint(i))
 	}
-	c.send("SUBSCRIBE more").want("-ERR more than 1024 subscriptions on one connection\r\n")
+	c.send("SUBSCRIBE more").want("-ERR more than 128 subscriptions on one connection\r\n")
 }
 
 func TestWaitingConnectionsNeedLittleMemory(t *testing.T) {

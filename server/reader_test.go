@@ -76,7 +76,7 @@ func TestReadCommand(t *testing.T) {
 		{"PING\nPING\r\n", `["PING"] ["PING"]`, "EOF"},
 		{"  ECHO \"a\\x41\\n b\" 'c\\'d\\n' e\"f\"\r\n", `["ECHO" "aA\n b" "c'd\\n" "ef"]`, "EOF"},
 		{"PING\r\n*x\r\n", `["PING"]`, "Protocol error: invalid multibulk length"},
-		{"*1025\r\n", "", "Protocol error: invalid multibulk length"},
+		{"*129\r\n", "", "Protocol error: invalid multibulk length"},
 		{"*1\r\n$1048577\r\n", "", "Protocol error: invalid bulk length"},
 		{"*2\r\n$600000\r\n" + strings.Repeat("x", 600000) + "\r\n$600000\r\n", "", "Protocol error: invalid bulk length"},
 		{"*1\r\n$9223372036854775807\r\n", "", "Protocol error: invalid bulk length"},
@@ -125,7 +125,7 @@ func TestReaderIsStricterBeforeAuthentication(t *testing.T) {
 func TestReaderTakesLinearTime(t *testing.T) {
 	// One command of many arguments, and a long inline command, byte by byte: quadratic work would
 	// take minutes.
-	big := request(append([]string{"ECHO"}, slices.Repeat([]string{strings.Repeat("y", 900)}, 1000)...)...)
+	big := request(append([]string{"ECHO"}, slices.Repeat([]string{strings.Repeat("y", 9000)}, 100)...)...)
 	inline := strings.Repeat("z", 60<<10) + "\n"
 	started := time.Now()
 	got, err := readCommands(newReader(false), &chunkedReader{data: big + inline, sizes: []byte{0}})
@@ -152,7 +152,7 @@ func TestReaderKeepsNoLargeBuffer(t *testing.T) {
 
 func TestAnnouncedLengthCostsNoMemory(t *testing.T) {
 	r := newReader(false)
-	readCommands(r, &chunkedReader{data: "*1024\r\n$1000000\r\nx"})
+	readCommands(r, &chunkedReader{data: "*128\r\n$1000000\r\nx"})
 	if got := cap(r.buf); got > bufferSize {
 		t.Errorf("buffer of %d bytes, want at most %d", got, bufferSize)
 	}

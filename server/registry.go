@@ -49,6 +49,7 @@ func (s *Server) register(c *conn) error {
 
 func (s *Server) unregister(c *conn) {
 	s.markEstablished(c) // removes it from the pending connections
+	c.leaveUsage()
 
 	s.mu.Lock()
 	defer s.mu.Unlock()

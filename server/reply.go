@@ -12,8 +12,16 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// writeReply encodes the backend's reply to a call.
+// writeReply adds the backend's reply to a call to the write buffer.
 func (c *conn) writeReply(call *call, reply semaphore.Reply) {
+	if call.rows > 0 {
+		c.writePage() // encodePages has encoded it
+		return
+	}
+	c.encodeReply(call, reply)
+}
+
+func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 	if reply.Err != nil {
 		c.writeError(backendError(reply.Err))
 		return

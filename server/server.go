@@ -9,12 +9,17 @@ import (
 	"io"
 	"maps"
 	"net"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	weighted "golang.org/x/sync/semaphore"
+
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/glob"
+	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -36,10 +41,14 @@ type Server struct {
 	runID         string
 	pollInterval  time.Duration // disconnectPollInterval, except in tests
 
-	lastConnID    atomic.Uint64
-	buffers       bufferPool
-	loginLog      logLimiter
-	tlsRejections chan struct{} // limits the goroutines of rejectTLS; each holds one element
+	lastConnID     atomic.Uint64
+	pool           bufferPool
+	buffers        *budget.Budget
+	rowsInProgress *weighted.Weighted // see maxRowsInProgress
+	usages         sync.Map           // from a user's name to its *usage
+	warnings       loglimit.Limiter
+	tlsRejections  chan struct{} // limits the goroutines of rejectTLS; each holds one element
+	handshakeSlots chan struct{} // limits the TLS handshakes that use a CPU; each holds one element
 
 	// Invariant: nothing is added to wg once shutdown is closed. mu is held both to add to wg and to close shutdown.
 	shutdown chan struct{}  // closed by Shutdown
@@ -58,22 +67,28 @@ type Server struct {
 // New returns a server for backend. The configuration must pass [Config.Validate].
 func New(backend semaphore.Backend, cfg Config) *Server {
 	s := &Server{
-		backend:       backend,
-		cfg:           cfg,
-		metrics:       cfg.Metrics,
-		commands:      newCommandTable(),
-		users:         cfg.Users,
-		started:       time.Now(),
-		runID:         rand.Text(),
-		pollInterval:  disconnectPollInterval,
-		tlsRejections: make(chan struct{}, maxTLSRejections),
-		shutdown:      make(chan struct{}),
-		listeners:     map[net.Listener]struct{}{},
-		conns:         map[uint64]*conn{},
-		connsPerIP:    map[string]int{},
+		backend:        backend,
+		cfg:            cfg,
+		metrics:        cfg.Metrics,
+		commands:       newCommandTable(),
+		users:          cfg.Users,
+		started:        time.Now(),
+		runID:          rand.Text(),
+		pollInterval:   disconnectPollInterval,
+		buffers:        cfg.Buffers,
+		rowsInProgress: weighted.NewWeighted(maxRowsInProgress),
+		handshakeSlots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
+		tlsRejections:  make(chan struct{}, maxTLSRejections),
+		shutdown:       make(chan struct{}),
+		listeners:      map[net.Listener]struct{}{},
+		conns:          map[uint64]*conn{},
+		connsPerIP:     map[string]int{},
 	}
 	if s.metrics == nil {
 		s.metrics = NewMetrics(nil)
+	}
+	if s.buffers == nil {
+		s.buffers = budget.New(budget.DefaultLimit, cfg.Logger, nil)
 	}
 	if s.users == nil {
 		s.users = &Users{}
@@ -137,7 +152,7 @@ func (s *Server) acceptWithRetry(l net.Listener) (net.Conn, error) {
 			return nil, err
 		}
 
-		s.cfg.Logger.Warn("accept failed", "address", l.Addr().String(), "error", err, "retry_in", backoff)
+		s.warn("accept failed", "address", l.Addr().String(), "error", err, "retry_in", backoff)
 		select {
 		case <-time.After(backoff):
 		case <-s.shutdown:
@@ -212,6 +227,9 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	<-done
 	return context.Cause(ctx)
 }
+
+// warn logs a warning that clients can cause, at a limited rate.
+func (s *Server) warn(message string, args ...any) { s.warnings.Warn(s.cfg.Logger, message, args...) }
 
 func (s *Server) shuttingDown() bool {
 	select {

@@ -28,6 +28,7 @@ type Credentials struct{ User, Password string }
 // returns a grant, and closes the connection if the login becomes invalid during a wait.
 func (s *Server) Login(client net.Conn, credentials *Credentials) (*Session, error) {
 	c := s.newConn(client, nil)
+	c.isSession = true
 	if secure, ok := client.(*tls.Conn); ok {
 		c.hasClientCert = len(secure.ConnectionState().VerifiedChains) > 0
 	}
@@ -156,12 +157,16 @@ func (s *Session) prepareRequest(call *call, words []string) error {
 		return errorf("ASYNC is only available on the Redis port")
 	}
 
+	if !call.mayWait {
+		return nil
+	}
+
 	// A client that has disconnected may already have retried, and this request would push the retry out of the
 	// queue. See dropStaleRequests.
-	if call.mayWait && s.c.disconnected() {
+	if s.c.disconnected() {
 		return errorf("the client has closed the connection")
 	}
-	return nil
+	return s.c.checkRoomToWait()
 }
 
 // prepare looks up, authorizes, parses and counts a command.

@@ -38,6 +38,14 @@ type peekConn struct {
 	handshakeDone  bool
 	handshakeBytes int
 	plaintext      []byte // the first bytes from a client that does not use TLS
+
+	// A handshake computes only while it holds one of the slots, so that a flood of handshakes leaves CPUs for the
+	// established connections.
+	//
+	// Invariant: it holds no slot while it reads or writes, so a slow client cannot keep one.
+	slots    chan struct{}
+	hasSlot  bool
+	answered bool // the server has written something
 }
 
 func (p *peekConn) Read(b []byte) (n int, err error) {
@@ -61,13 +69,39 @@ func (p *peekConn) readHandshake(b []byte) (int, error) {
 	}
 
 	room := min(len(b), maxHandshakeBytes-p.handshakeBytes)
+	p.releaseSlot()
 	n, err := p.Conn.Read(b[:room])
 	if p.handshakeBytes == 0 && n > 0 && b[0] != tlsHandshakeByte {
 		p.plaintext = bytes.Clone(b[:n])
 		return 0, errPlaintext
 	}
 	p.handshakeBytes += n
+	if n == 0 {
+		return 0, err
+	}
+
+	p.slots <- struct{}{}
+	p.hasSlot = true
+
+	// The client may have given up or been evicted while it waited for the slot. Do not sign anything for it then.
+	if !p.answered && p.socket.peerClosed() {
+		return 0, io.EOF
+	}
 	return n, err
+}
+
+func (p *peekConn) Write(b []byte) (int, error) {
+	p.answered = true
+	p.releaseSlot()
+	return p.Conn.Write(b)
+}
+
+// releaseSlot lets another handshake compute. It must be called when the handshake has ended.
+func (p *peekConn) releaseSlot() {
+	if p.hasSlot {
+		p.hasSlot = false
+		<-p.slots
+	}
 }
 
 // usesTLS reports whether stream is a TLS connection.
@@ -77,7 +111,7 @@ func (c *conn) usesTLS() bool { return c.peek != nil }
 func (c *conn) wrapInTLS(cfg *tls.Config) {
 	// crypto/tls may write during a read, to answer a key update. That write would fail if the deadline of an
 	// earlier write had expired, so extend the write deadline whenever data arrives.
-	c.peek = &peekConn{Conn: c.raw, socket: c.socket, onRead: c.extendWriteDeadline}
+	c.peek = &peekConn{Conn: c.raw, socket: c.socket, onRead: c.extendWriteDeadline, slots: c.server.handshakeSlots}
 	c.stream = tls.Server(c.peek, cfg)
 	c.hasClientCert = cfg.ClientAuth == tls.RequireAndVerifyClientCert
 }
@@ -102,6 +136,7 @@ func (c *conn) handshake() bool {
 	done := make(chan error)
 	go func() { done <- c.stream.(*tls.Conn).Handshake() }()
 	err := <-done
+	c.peek.releaseSlot()
 	c.stream.SetWriteDeadline(time.Time{})
 	if err != nil {
 		c.handshakeFailed(err)
@@ -152,6 +187,7 @@ func (s *Server) rejectTLS(c *conn, reason error) {
 		defer s.wg.Done()
 		defer func() { <-s.tlsRejections }()
 		defer c.abort()
+		defer c.peek.releaseSlot()
 
 		c.stream.SetDeadline(time.Now().Add(rejectionTimeout))
 		if _, err := io.WriteString(c.stream, "-"+reason.Error()+"\r\n"); err == nil { // the write starts with the handshake

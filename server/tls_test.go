@@ -59,6 +59,44 @@ func (r *testServer) pipeTLS(t *testing.T, serverConfig, clientConfig *tls.Confi
 	return newClient(t, tls.Client(clientEnd, clientConfig)), clientEnd
 }
 
+func TestHandshakesLeaveCPUsFree(t *testing.T) {
+	serverConfig, clientConfig := tlsConfigs(t)
+	clientConfig.InsecureSkipVerify = true // the certificate is not valid yet in virtual time
+	inBubble(t, func(t *testing.T, r *testServer) {
+		slots := cap(r.handshakeSlots)
+
+		// Clients that stop in the middle of their handshake must not keep a slot.
+		for range slots {
+			_, raw := r.pipeTLS(t, serverConfig, clientConfig)
+			raw.Write([]byte{tlsHandshakeByte})
+		}
+
+		var computing atomic.Int64
+		resume := make(chan struct{})
+		slow := serverConfig.Clone()
+		slow.GetConfigForClient = func(*tls.ClientHelloInfo) (*tls.Config, error) {
+			computing.Add(1)
+			<-resume
+			return nil, nil
+		}
+		var clients []*client
+		for range slots + 3 {
+			c, _ := r.pipeTLS(t, slow, clientConfig)
+			clients = append(clients, c)
+			go c.Conn.(*tls.Conn).Handshake()
+		}
+		synctest.Wait()
+		if got := int(computing.Load()); got != slots {
+			t.Errorf("%d handshakes compute at once, want %d", got, slots)
+		}
+
+		close(resume)
+		for _, c := range clients {
+			c.send("PING").want("+PONG\r\n")
+		}
+	})
+}
+
 func TestWaitingOverTLS(t *testing.T) {
 	r, a := holdPermit(t, startTLS(t))
 	b := r.dial(t).raw(request("PING") + request("SEM.ACQUIRE k HOLDER b WAIT 60000") + request("ECHO after"))

@@ -19,6 +19,7 @@ type Users struct {
 // userSet is one version of the users.
 type userSet struct {
 	*acl.Users
+	shared   bool          // more than one user can log in, so each gets only a share of the limits
 	replaced chan struct{} // closed when there is a newer version
 }
 
@@ -65,7 +66,7 @@ func OpenPassword(path string, read func(path string) (string, error)) (*Users, 
 func (u *Users) AllowsAnonymous() bool { return u.current.Load().Default.AllowsAnonymous() }
 
 func (u *Users) store(users *acl.Users) {
-	old := u.current.Swap(&userSet{Users: users, replaced: make(chan struct{})})
+	old := u.current.Swap(&userSet{Users: users, shared: users.Enabled() > 1, replaced: make(chan struct{})})
 	if old != nil {
 		close(old.replaced)
 	}

@@ -14,7 +14,8 @@ type blockedCall struct {
 
 // startWait registers an Acquire that the backend has queued. Each wait must be passed to finishWait once it has ended.
 func (c *conn) startWait(call *call, waiting *semaphore.Waiting) *wait {
-	w := &wait{call: *call, backend: waiting, began: time.Now()}
+	w := &wait{call: *call, backend: waiting, began: time.Now(), usage: c.server.usageOf(c.user.Name)}
+	w.usage.waits.Add(1)
 	c.server.metrics.waiting.Inc()
 	c.waits.add(w)
 	return w
@@ -40,6 +41,7 @@ func (c *conn) finishWait(w *wait) semaphore.Reply {
 		}
 	}
 
+	w.usage.waits.Add(-1)
 	c.server.metrics.waiting.Dec()
 	c.server.metrics.countWaited(reply, waited)
 	return reply

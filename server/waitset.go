@@ -3,6 +3,7 @@ package server
 import (
 	"container/list"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -18,6 +19,7 @@ type wait struct {
 	call    call
 	backend *semaphore.Waiting
 	began   time.Time
+	usage   *usage // of the user who started the wait
 
 	// These fields belong to the connection's goroutine.
 	leaving bool  // the server has asked the backend to end the wait
@@ -27,6 +29,13 @@ type wait struct {
 	element *list.Element // in waitSet.open; nil once the wait has ended
 	reply   semaphore.Reply
 	ended   time.Time
+}
+
+// memory estimates the size of the wait in bytes.
+func (w *wait) memory() int64 {
+	const structs = 512 // the wait, its request and its reply
+	r := w.call.request.(semaphore.Acquire)
+	return int64(structs + len(w.call.tag) + len(r.Key) + len(r.Holder) + len(r.Owner) + len(r.Group) + len(r.Label))
 }
 
 // leave asks the backend to end the wait, unless the server has already done so. end is w.backend.Cancel, HangUp or
@@ -52,6 +61,9 @@ type waitSet struct {
 	open    list.List   // of *wait, oldest first
 	results []*wait     // ASYNC waits that have ended and are unfetched, in the order in which they ended
 	overdue *time.Timer // calls onOverdue; armed while results is not empty, and nil before the first result
+
+	// bytes is the memory of results. It changes only while mu is held, but can be read without it.
+	bytes atomic.Int64
 }
 
 // add registers a wait, which may end at once.
@@ -77,6 +89,7 @@ func (s *waitSet) end(w *wait, reply semaphore.Reply) {
 
 	if w.call.async() {
 		s.results = append(s.results, w)
+		s.bytes.Add(w.memory())
 		if len(s.results) == 1 {
 			s.resetOverdueLocked()
 		}
@@ -96,6 +109,9 @@ func (s *waitSet) count() (open, results int) {
 	defer s.mu.Unlock()
 	return s.open.Len(), len(s.results)
 }
+
+// resultBytes returns the memory of the unfetched results.
+func (s *waitSet) resultBytes() int { return int(s.bytes.Load()) }
 
 // newestFirst returns the open waits in the order in which to end them. If the oldest left first, the backend
 // could grant permits to those behind it, which are about to leave too.
@@ -119,6 +135,9 @@ func (s *waitSet) fetch(limit int) (fetched []*wait, left int) {
 	} else {
 		fetched = s.results[:limit:limit]
 		s.results = s.results[limit:]
+	}
+	for _, w := range fetched {
+		s.bytes.Add(-w.memory())
 	}
 	if len(fetched) > 0 {
 		s.resetOverdueLocked()

@@ -96,6 +96,17 @@ func redact(rule string) string {
 // Len returns the number of users, including the default user.
 func (u *Users) Len() int { return len(u.byName) }
 
+// Enabled returns the number of users that are on.
+func (u *Users) Enabled() int {
+	n := 0
+	for _, user := range u.byName {
+		if user.enabled {
+			n++
+		}
+	}
+	return n
+}
+
 // Find returns the user with this name, or nil.
 func (u *Users) Find(name string) *User { return u.byName[name] }
 

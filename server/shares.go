@@ -1,0 +1,101 @@
+package server
+
+import (
+	"sync/atomic"
+
+	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// maxResultBytes limits the unfetched results of one connection's ASYNC waits. Above it, the connection cannot start
+// another wait. The backend no longer counts a wait that has ended, so its limits do not cover these.
+const maxResultBytes = budget.DefaultLimit
+
+// usage counts what one user has on this server. If there are several users, none may use up a limit that all of them
+// share.
+type usage struct {
+	conns atomic.Int64 // established connections
+	waits atomic.Int64 // open waits and unfetched results
+}
+
+// usageOf returns the usage of a user. It is kept by name, so that it survives a reload of the users.
+func (s *Server) usageOf(name string) *usage {
+	u, ok := s.usages.Load(name)
+	if !ok {
+		u, _ = s.usages.LoadOrStore(name, new(usage))
+	}
+	return u.(*usage)
+}
+
+// maxConnsPerUser leaves a tenth of the connections to the other users, so that an operator can still log in.
+func (s *Server) maxConnsPerUser() int64 {
+	reserved := max(1, s.cfg.MaxClients/10)
+	return int64(max(1, s.cfg.MaxClients-reserved))
+}
+
+// maxWaitsPerUser is only a tenth of Limits.MaxWaitersAll. In cluster mode that limit covers all nodes, and a user can
+// connect to each of them.
+func (s *Server) maxWaitsPerUser() int64 {
+	return int64(max(1, s.cfg.Limits.MaxWaitersAll/10))
+}
+
+// establish counts the connection as one of a user's, and protects it from eviction. If the user has too many, it
+// returns an error, and the connection closes after sending it.
+func (c *conn) establish(user string) error {
+	next := c.server.usageOf(user)
+	if next == c.usage {
+		return nil
+	}
+
+	conns := next.conns.Add(1)
+	if c.users.shared && conns > c.server.maxConnsPerUser() {
+		next.conns.Add(-1)
+		c.server.metrics.rejected.Inc()
+		c.closing = true
+		return errMaxUserClients
+	}
+
+	c.leaveUsage()
+	c.usage = next
+	c.server.markEstablished(c)
+	return nil
+}
+
+// leaveUsage stops counting the connection as one of its user's.
+func (c *conn) leaveUsage() {
+	if c.usage != nil {
+		c.usage.conns.Add(-1)
+	}
+}
+
+// checkShares returns an error if a call would give its user more than its share.
+func (c *conn) checkShares(call *call) error {
+	// A client of the default user need not send AUTH, so its first other command establishes the connection.
+	if c.usage == nil && !call.cmd.has(flagNoAuth) {
+		if err := c.establish(c.user.Name); err != nil {
+			return err
+		}
+	}
+
+	if call.mayWait && c.tx == nil { // a transaction ignores WAIT
+		return c.checkRoomToWait()
+	}
+	return nil
+}
+
+// checkRoomToWait returns an error if the client may not start another wait. Requests that are on their way to the
+// backend are not counted yet, so each connection can exceed the limits by one batch.
+func (c *conn) checkRoomToWait() error {
+	if c.waits.resultBytes() >= maxResultBytes {
+		return errTooManyResults
+	}
+	if !c.users.shared {
+		return nil
+	}
+
+	limit := c.server.maxWaitsPerUser()
+	if c.server.usageOf(c.user.Name).waits.Load() >= limit {
+		return semaphore.Errorf(semaphore.CodeQueueFull, "this user has %d waiters on this server, its share of --max-waiters-all", limit)
+	}
+	return nil
+}
