@@ -65,6 +65,10 @@ func (m *Metrics) observe(n *Node) {
 		func() int64 { return stats().Waiters })
 	m.gaugeFunc("semserver_lost_node_waiters", "Waiters whose node has stopped or failed.",
 		func() int64 { return stats().Disconnected })
+	m.gaugeFunc("semserver_memory_used_bytes", "Size of the state, as it counts toward --max-memory.",
+		n.UsedMemory)
+	m.gaugeFunc("semserver_memory_max_bytes", "This node's --max-memory, or 0 for no limit.",
+		func() int64 { return n.cfg.Limits.MaxMemory })
 
 	m.counterFunc("semserver_backend_grants_total", "Grants made in the whole cluster.",
 		func() int64 { return stats().Granted })

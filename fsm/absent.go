@@ -96,7 +96,9 @@ func (s *State) makeAbsent(sem *semState, holder, groupName, owner string, arriv
 		arrival:  arrival,
 		until:    s.now.add(micros(semaphore.HangUpGrace)),
 	}
-	s.absent.add(&absentee{storedAbsentee: stored})
+	a := &absentee{storedAbsentee: stored}
+	s.absent.add(a)
+	s.countMemory(sem, a.size())
 	s.updateGroup(sem, groupName, func(g *group) { g.absent++ })
 }
 
@@ -105,8 +107,10 @@ func (s *State) removeAbsentee(a *absentee) {
 	if a == nil {
 		return
 	}
+	sem := s.byName[a.key]
 	s.absent.remove(a)
-	s.updateGroup(s.byName[a.key], a.group, func(g *group) { g.absent-- })
+	s.countMemory(sem, -a.size())
+	s.updateGroup(sem, a.group, func(g *group) { g.absent-- })
 }
 
 // expireAbsentees removes the absentees whose grace period is over. No client is waiting to hear of that, so these

@@ -55,6 +55,11 @@ func (s *State) createAndAcquire(req *semaphore.Acquire) semaphore.Reply {
 	if err := s.checkSemaphoreLimit(); err != nil {
 		return reject(err)
 	}
+	// Include the holder, so that a rejected request does not leave an empty semaphore behind.
+	growth := sizeOfSemaphore(req.Key) + growthForGroup(nil, req.Group) + sizeOfRequest(req)
+	if err := s.checkMemory(growth); err != nil {
+		return reject(err)
+	}
 
 	var settings semaphore.Settings
 	if s.limits.DefaultIdle > 0 {
@@ -102,6 +107,9 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 
 // grantNow grants without queueing. absent may be nil.
 func (s *State) grantNow(sem *semState, req *semaphore.Acquire, absent *absentee) semaphore.Reply {
+	if err := s.checkHolderMemory(sem, req, absent); err != nil {
+		return reject(err)
+	}
 	s.charge(sem, req.Group, req.Permits)
 	s.removeAbsentee(absent)
 
@@ -166,6 +174,10 @@ func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semap
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
+	growth := len(req.Owner) + len(req.Label) - len(old.owner()) - len(old.label())
+	if err := s.checkRetryMemory(req, int64(growth), old.label()); err != nil {
+		return reject(err)
+	}
 	s.removeGrant(sem, old)
 
 	g := newGrant(req.Holder, req.Group, req.Owner, req.Label)
@@ -186,6 +198,9 @@ func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semap
 // wait queues a request. absent may be nil.
 func (s *State) wait(sem *semState, req *semaphore.Acquire, arrival uint64, absent *absentee) semaphore.Reply {
 	if err := s.checkQueueLimits(sem, req); err != nil {
+		return reject(err)
+	}
+	if err := s.checkHolderMemory(sem, req, absent); err != nil {
 		return reject(err)
 	}
 	rec := s.mutable(sem)
@@ -271,6 +286,9 @@ func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) sema
 		return s.noPermit(sem, req.Permits) // the earlier request keeps waiting
 	}
 	if err := sem.rec.checkLease(req.Lease); err != nil {
+		return reject(err)
+	}
+	if err := s.checkRetryMemory(req, sizeOfRequest(req)-w.size(), w.label()); err != nil {
 		return reject(err)
 	}
 

@@ -46,6 +46,9 @@ func TestStateAgreesWithTheModel(t *testing.T) {
 			rt.Logf("%+v", e)
 			got := e.apply(rt, s, wantAll)
 			compareResults(rt, got, m.apply(e))
+			if got, want := s.Stats().Memory, m.memory(); got != want {
+				rt.Fatalf("got %d bytes counted, want %d", got, want)
+			}
 			wantRoundTrip(rt, got)
 			for _, a := range g.acquires {
 				got, found, disconnected := s.Lookup(a.Key, a.Holder, a.Ticket)

@@ -38,6 +38,7 @@ func (s *State) check() error {
 	stats := Stats{
 		Semaphores: s.stats.Semaphores, Holders: s.stats.Holders, InUse: s.stats.InUse,
 		Quarantined: s.stats.Quarantined, Waiters: s.stats.Waiters, Disconnected: s.stats.Disconnected,
+		Memory: s.stats.Memory,
 	}
 	switch {
 	case err != nil:
@@ -79,6 +80,7 @@ func (s *State) checkAbsentees() error {
 
 func (t *Stats) add(sem *semState) {
 	t.Semaphores++
+	t.Memory += sem.memory
 	t.Holders += int64(sem.grants.len())
 	t.InUse += sem.inUse
 	t.Quarantined += sem.quarantined
@@ -100,6 +102,9 @@ func (s *State) checkSemaphore(sem *semState) error {
 	if err := s.checkQueue(sem); err != nil {
 		return err
 	}
+	if want := s.sumOfSizes(sem); sem.memory != want {
+		return fmt.Errorf("%d bytes counted, want %d", sem.memory, want)
+	}
 	if t := sem.rec.settings.Value(); checkSettings(t) != nil || policyOf(t) != sem.rec.policy() {
 		return fmt.Errorf("settings %+v are invalid, or differ from the policy %+v", t, sem.rec.policy())
 	}
@@ -110,6 +115,32 @@ func (s *State) checkSemaphore(sem *semState) error {
 		return fmt.Errorf("not at its index among what is due")
 	}
 	return nil
+}
+
+// sumOfSizes computes semState.memory from the items.
+func (s *State) sumOfSizes(sem *semState) int64 {
+	sum := sizeOfSemaphore(sem.rec.name) + sem.slots.sizeOfGaps()
+	for _, g := range sem.grants.heap {
+		sum += g.size()
+	}
+	for _, w := range sem.queued() {
+		sum += w.size()
+	}
+	for _, q := range sem.rec.quarantinedItems() {
+		sum += q.size()
+	}
+	if set := s.absent.byKey[sem.rec.name]; set != nil {
+		for _, a := range set.heap {
+			sum += a.size()
+		}
+	}
+	if sc := sem.rec.scheduler; sc != nil {
+		sum += schedulerBytes + startBytes*int64(sc.starts.Len())
+		for _, g := range sc.groups.Values() {
+			sum += sizeOfGroup(g.name)
+		}
+	}
+	return sum
 }
 
 func (s *State) checkGrants(sem *semState) error {

@@ -24,6 +24,9 @@ func (s *State) create(req *semaphore.Create) semaphore.Reply {
 		if err := s.checkSemaphoreLimit(); err != nil {
 			return reject(err)
 		}
+		if err := s.checkMemory(sizeOfSemaphore(req.Key) + growthForSettings(nil, settings)); err != nil {
+			return reject(err)
+		}
 		s.add(req.Key, req.Capacity, settings)
 		s.lastToken = max(s.lastToken, req.MinToken)
 		return semaphore.Reply{}
@@ -86,6 +89,9 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 	}
 	settings := sem.rec.settings.Value().With(req.Settings)
 	if err := checkSettings(settings); err != nil {
+		return reject(err)
+	}
+	if err := s.checkMemory(growthForSettings(sem, settings)); err != nil {
 		return reject(err)
 	}
 

@@ -108,7 +108,7 @@ func (s *State) expireNext(sem *semState) (removed bool) {
 	kind, when := sem.nextDeadline()
 	switch kind {
 	case dueScheduler:
-		s.mutableScheduler(sem).expire(when)
+		s.expireScheduler(sem, when)
 	case dueQuarantine:
 		s.endQuarantine(sem)
 	case dueGrant:
@@ -181,6 +181,7 @@ func (s *State) addQuarantined(sem *semState, q quarantined) {
 	permits := width(q.slots)
 	sem.quarantined += permits
 	s.stats.Quarantined += permits
+	s.countMemory(sem, q.size())
 }
 
 // endQuarantine frees the slots whose quarantine ends first.
@@ -195,4 +196,5 @@ func (s *State) endQuarantine(sem *semState) {
 	permits := width(q.slots)
 	sem.quarantined -= permits
 	s.stats.Quarantined -= permits
+	s.countMemory(sem, -q.size())
 }

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"math"
 	"time"
 
 	"pgregory.net/rapid"
@@ -47,6 +48,7 @@ type step struct {
 
 type drawnBatch struct {
 	process, first uint64
+	maxMemory      int64
 	requests       []semaphore.Request
 }
 
@@ -87,6 +89,9 @@ func (g *generator) batch(process, first uint64) drawnBatch {
 		first = pick(g, first-1, first+1)
 	}
 	b := drawnBatch{process: process, first: first}
+	if g.chance(25) {
+		b.maxMemory = int64(g.n(1, 8000)) // about the size of the largest state
+	}
 	for i := range uint64(g.n(1, 4)) {
 		q := g.request()
 		if a, ok := q.(semaphore.Acquire); ok {
@@ -105,9 +110,22 @@ func (e *step) encode() []byte {
 	entry := NewEntry(e.version, testTerm)
 	entry.header.changes = e.changes
 	for _, b := range e.drawn {
-		entry.Add(batchOf(b.process, b.first, smallLimits(), b.requests...))
+		limits := smallLimits()
+		limits.MaxMemory = b.maxMemory
+		entry.Add(batchOf(b.process, b.first, limits, b.requests...))
 	}
 	return entry.Seal(e.clock, e.wall)
+}
+
+// highestQuota returns the size up to which the step's batches may let the state grow.
+func (e *step) highestQuota() (highest int64) {
+	for _, b := range e.drawn {
+		if b.maxMemory == 0 {
+			return math.MaxInt64
+		}
+		highest = max(highest, b.maxMemory)
+	}
+	return highest
 }
 
 // apply applies the step and checks the invariants.
@@ -115,7 +133,11 @@ func (e *step) apply(t fataler, s *State, wanted func(uint64) bool) Result {
 	if e.nodes != nil {
 		s.SetNodes(e.nodes)
 	}
+	allowed := max(s.Stats().Memory, e.highestQuota())
 	result := mustApply(t, s, e.encode(), wanted)
+	if got := s.Stats().Memory; got > allowed {
+		t.Fatalf("the state has grown to %d bytes, want at most %d", got, allowed)
+	}
 	if err := s.check(); err != nil {
 		t.Fatalf("check: %v", err)
 	}
@@ -180,7 +202,7 @@ func (g *generator) setGroup(key string) semaphore.SetGroup {
 func (g *generator) acquire() semaphore.Acquire {
 	q := semaphore.Acquire{
 		Key: g.key(), Holder: g.holder(), Permits: int64(g.n(1, 3)), Lease: g.lease(),
-		Label:           fmt.Sprintf("client %d", g.n(1, 9)),
+		Label:           fmt.Sprintf("client %d", g.n(1, 19)),
 		GeneratedHolder: g.chance(20), NewToken: g.chance(15), Owner: g.owner(),
 	}
 	if g.chance(70) {

@@ -64,6 +64,7 @@ func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
 	g := sc.byName[name]
 	if g == nil {
 		g = sc.addGroup(storedGroup{id: sc.nextSerial(), name: strings.Clone(name)})
+		s.countMemory(sem, sizeOfGroup(name))
 	}
 	if name != "" {
 		sc.multiTenant = true
@@ -77,6 +78,7 @@ func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
 	if !g.listed() && !g.inRound() {
 		delete(sc.byName, name)
 		sc.groups.Delete(g.id)
+		s.countMemory(sem, -sizeOfGroup(name))
 		return
 	}
 
@@ -100,6 +102,15 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 	if sem == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
+
+	growth := growthForScheduler(sem)
+	if given != (override{}) { // a request that only resets stores no group
+		growth = max(growth, growthForGroup(sem, req.Group))
+	}
+	if err := s.checkMemory(growth); err != nil {
+		return reject(err)
+	}
+
 	if sem.rec.implicit {
 		s.confirm(sem, semaphore.OptionalDuration{}) // the default IDLE would delete the override
 	}

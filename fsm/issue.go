@@ -17,7 +17,10 @@ func (s *State) charge(sem *semState, groupName string, permits int64) {
 
 // free returns the permits of a group to the semaphore.
 func (s *State) free(sem *semState, groupName string, slots []semaphore.Range) {
+	gapsBefore := sem.slots.sizeOfGaps()
 	sem.slots.put(slots)
+	s.countMemory(sem, sem.slots.sizeOfGaps()-gapsBefore)
+
 	s.updateGroup(sem, groupName, func(g *group) { g.held -= width(slots) })
 }
 
@@ -30,11 +33,14 @@ func (s *State) issue(sem *semState, g *grant, permits, lease int64) {
 			sem.rec.name, permits, sem.inUse, sem.quarantined, sem.rec.capacity))
 	}
 
+	gapsBefore := sem.slots.sizeOfGaps()
 	g.setSlots(sem.slots.take(permits, g.oneRange[:0]))
+	s.countMemory(sem, sem.slots.sizeOfGaps()-gapsBefore)
+
 	s.startLease(sem, g, lease)
 	s.addGrant(sem, g)
 	if sem.rec.policy().rate > 0 {
-		s.mutableScheduler(sem).addStart(start{token: g.token, at: s.now, permits: permits})
+		s.addStart(sem, start{token: g.token, at: s.now, permits: permits})
 	}
 	s.stats.Granted++
 }
@@ -62,6 +68,7 @@ func (s *State) addGrant(sem *semState, g *grant) {
 	sem.inUse += permits
 	s.stats.InUse += permits
 	s.stats.Holders++
+	s.countMemory(sem, g.size())
 }
 
 // updateGrant applies change to a grant. If a snapshot may share g, it replaces g by a copy and changes the copy, so
@@ -89,6 +96,7 @@ func (s *State) removeGrant(sem *semState, g *grant) {
 	sem.inUse -= permits
 	s.stats.InUse -= permits
 	s.stats.Holders--
+	s.countMemory(sem, -g.size())
 
 	if sem.unused() {
 		rec.unusedSince = min(s.now, g.deadline()) // an expired grant ended at its deadline, even if the sweep is late
@@ -101,7 +109,7 @@ func (s *State) undoGrant(sem *semState, g *grant) {
 	s.removeGrant(sem, g)
 	s.free(sem, g.group(), g.slots())
 	if sem.rec.policy().rate > 0 {
-		s.mutableScheduler(sem).removeStart(g.token)
+		s.removeStart(sem, g.token)
 	}
 	s.stats.Revoked++
 

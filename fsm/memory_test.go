@@ -3,6 +3,7 @@ package fsm
 import (
 	"fmt"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -78,5 +79,154 @@ func TestSnapshotCostIsIndependentOfStateSize(t *testing.T) {
 		if got > limit {
 			t.Errorf("%d holders: got %d bytes allocated, want at most %d", holders, got, limit)
 		}
+	}
+}
+
+// times returns the requests that each returns for 0 to n-1.
+func times(n int, each func(i int) []semaphore.Request) (all []semaphore.Request) {
+	for i := range n {
+		all = append(all, each(i)...)
+	}
+	return all
+}
+
+// memoryWorkloads each let one kind of item dominate the state. Their leases of 1 ms have expired when it is measured.
+func memoryWorkloads() map[string][]semaphore.Request {
+	const n = 10_000
+	type requests = []semaphore.Request
+	name := func(i int) string { return fmt.Sprintf("name-%011d", i) }
+	holder := func(key string, i int) semaphore.Acquire {
+		return semaphore.Acquire{Key: key, Holder: name(i), Permits: 1, Wait: time.Hour, Lease: time.Hour}
+	}
+	with := func(capacity int64, settings semaphore.Settings, each func(i int) requests) requests {
+		return append(requests{semaphore.Create{Key: "k", Capacity: capacity, Settings: settings}}, times(n, each)...)
+	}
+	acquires := func(change func(i int, q *semaphore.Acquire)) func(i int) requests {
+		return func(i int) requests {
+			q := holder("k", i)
+			change(i, &q)
+			return requests{q}
+		}
+	}
+	plain := semaphore.Settings{}
+	unchanged := func(int, *semaphore.Acquire) {}
+	ownGroup := func(i int, q *semaphore.Acquire) { q.Group = name(i) }
+
+	return map[string]requests{
+		"holders":           with(n, plain, acquires(unchanged)),
+		"long labels":       with(n, plain, acquires(func(_ int, q *semaphore.Acquire) { q.Label = strings.Repeat("x", 1024) })),
+		"waiters":           with(0, plain, acquires(unchanged)),
+		"holders in groups": with(n, plain, acquires(ownGroup)),
+		"waiters in groups": with(0, plain, acquires(ownGroup)),
+		"quarantine": with(n, semaphore.Settings{Quarantine: semaphore.Some(time.Hour)},
+			acquires(func(_ int, q *semaphore.Acquire) { q.Lease = time.Millisecond })),
+		"rate": with(1, semaphore.Settings{Rate: semaphore.OptionalRate{Set: true, Permits: n, Period: time.Hour}},
+			func(i int) requests { return requests{holder("k", i), release(name(i))} }),
+		"gaps": slices.Concat(with(n, plain, acquires(unchanged)),
+			times(n/2, func(i int) requests { return requests{release(name(2 * i))} })),
+		"group settings": with(1, plain, func(i int) requests {
+			return requests{semaphore.SetGroup{Key: "k", Group: name(i), Limit: semaphore.SomeInt(1)}}
+		}),
+		"absentees": with(0, plain, func(i int) requests {
+			ticket := semaphore.Ticket{Process: 1, Number: uint64(2*i+1)%512 + 1} // applyAll starts again at 1
+			return requests{holder("k", i), CancelWait{Key: "k", Holder: name(i), Ticket: ticket, KeepPosition: true}}
+		}),
+		"locks": times(n, func(i int) requests {
+			return requests{semaphore.Create{Key: name(i), Capacity: 1}, holder(name(i), i)}
+		}),
+		"locks with a waiter": times(n, func(i int) requests {
+			return requests{semaphore.Create{Key: name(i), Capacity: 1}, holder(name(i), 0), holder(name(i), 1)}
+		}),
+		"different settings": times(n, func(i int) requests {
+			return requests{semaphore.Create{Key: name(i), Settings: semaphore.Settings{Lease: semaphore.Some(ms(int64(i + 1)))}}}
+		}),
+		"schedulers": times(n, func(i int) requests {
+			return requests{semaphore.Create{Key: name(i), Capacity: 1}, holder(name(i), i), semaphore.Pause{Key: name(i)}}
+		}),
+	}
+}
+
+// measure applies requests to a new state. It returns the bytes that the state takes on the heap, and its count.
+func measure(t *testing.T, requests []semaphore.Request) (heap, counted int64) {
+	before := heapInUse()
+	s := New()
+	applyAll(t, s, 0, requests...)
+	for range 5 { // one entry sweeps only sweepLimit leases
+		applyAll(t, s, 1_000_000, Noop{})
+	}
+	heap = int64(heapInUse() - before)
+	runtime.KeepAlive(requests)
+	return heap, s.Stats().Memory
+}
+
+func TestCountedMemoryIsCloseToTheHeap(t *testing.T) {
+	workloads := memoryWorkloads()
+	for name, requests := range workloads {
+		heap, counted := measure(t, requests)
+		ratio := float64(heap) / float64(counted)
+		t.Logf("%s: the heap is %.2f times the count of %d", name, ratio, counted)
+		if ratio < 0.5 || ratio > 1.2 {
+			t.Errorf("%s: got %d bytes on the heap and %d counted", name, heap, counted)
+		}
+	}
+	runtime.KeepAlive(workloads)
+}
+
+// fullNode returns a node whose quota is exactly its size. "held" has the only permit, "waits" is queued, and "absent"
+// has hung up.
+func fullNode(t *testing.T) *node {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1}, semaphore.Create{Key: "free", Capacity: 1})
+	n.at(0, acquire("held", 1, 0, 0), acquire("waits", 1, 0, time.Hour), acquire("absent", 1, 0, time.Hour))
+	n.at(0, CancelWait{Key: "k", Holder: "absent", Ticket: n.last, KeepPosition: true})
+	n.limits.MaxMemory = n.s.Stats().Memory
+	return n
+}
+
+func TestFullStateRejectsWhatGrows(t *testing.T) {
+	for _, request := range []semaphore.Request{
+		semaphore.Acquire{Key: "free", Holder: "new", Permits: 1},
+		semaphore.Acquire{Key: "new", Holder: "new", Permits: 1, Create: true, Capacity: 1},
+		acquire("new", 1, 0, time.Hour),
+		semaphore.Acquire{Key: "k", Holder: "held", Permits: 1, NewToken: true, Owner: "longer"},
+		semaphore.Acquire{Key: "k", Holder: "waits", Permits: 1, Wait: time.Hour, NewToken: true, Owner: "longer"},
+		semaphore.Create{Key: "new"},
+		semaphore.SetGroup{Key: "k", Group: "new", Limit: semaphore.SomeInt(1)},
+		semaphore.Resize{Key: "k", Capacity: 1, Settings: semaphore.Settings{GroupLimit: semaphore.SomeInt(1)}},
+	} {
+		n := fullNode(t)
+		wantCode(t, n.at(0, request), semaphore.CodeOOM)
+		if got := n.s.Stats().Memory; got != n.limits.MaxMemory {
+			t.Errorf("%+v: got %d bytes after a rejection, want %d", request, got, n.limits.MaxMemory)
+		}
+	}
+}
+
+func TestFullStateServesItsHolders(t *testing.T) {
+	n := fullNode(t)
+	size := n.limits.MaxMemory
+	n.limits.MaxMemory = 1 // the operator has even lowered the quota
+	retry := func(holder string, fresh bool) []semaphore.Reply {
+		return n.at(0, semaphore.Acquire{Key: "k", Holder: holder, Permits: 1, Wait: time.Hour, NewToken: fresh, Label: "longer"})
+	}
+
+	n.grant(retry("held", false))
+	n.grant(retry("held", true))
+	wantQueued(t, retry("waits", false))
+	wantQueued(t, retry("absent", false))
+	if got := n.s.Stats().Memory; got != size {
+		t.Errorf("got %d bytes after retries with longer labels, want %d", got, size)
+	}
+
+	wantNumber(t, n.at(0, semaphore.Renew{Key: "k", Holder: "held", Lease: time.Second}), 1000)
+	n.one(n.at(0, semaphore.Resize{Key: "free", Capacity: 2}))
+	wantNumber(t, n.at(0, release("held")), 1)
+	if got := n.granted(); !slices.Equal(got, []string{"waits"}) {
+		t.Errorf("got %v granted, want the waiter", got)
+	}
+
+	n.at(0, semaphore.Delete{Key: "k", Force: true}, semaphore.Delete{Key: "free"})
+	if got := n.s.Stats().Memory; got != 0 {
+		t.Errorf("got %d bytes in an empty state", got)
 	}
 }

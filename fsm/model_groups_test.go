@@ -152,6 +152,10 @@ func (m *model) noPermit(s *modelSem, permits int64) semaphore.Reply {
 }
 
 func (m *model) pause(s *modelSem, q semaphore.Pause) semaphore.Reply {
+	if m.full(m.growthFor(s, "", true)) {
+		return code(semaphore.CodeOOM)
+	}
+	s.scheduled = true
 	s.pausedUntil, s.unusedSince = max(s.pausedUntil, m.now+us(q.Duration)), m.now
 	if q.Duration == 0 {
 		s.pausedUntil = 0
@@ -161,6 +165,14 @@ func (m *model) pause(s *modelSem, q semaphore.Pause) semaphore.Reply {
 }
 
 func (m *model) setGroup(s *modelSem, q semaphore.SetGroup) semaphore.Reply {
+	stored := ""
+	if q.Limit.Set || q.Weight.Set {
+		stored = q.Group
+	}
+	if m.full(m.growthFor(s, stored, true)) {
+		return code(semaphore.CodeOOM)
+	}
+	s.scheduled = true
 	if s.implicit {
 		s.implicit, s.provisional, s.set.Idle = false, false, semaphore.OptionalDuration{}
 	}

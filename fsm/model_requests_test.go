@@ -57,8 +57,10 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		if g == nil || g.ticket != q.Ticket || g.ticket.Process == 0 || g.fresh {
 			return number(0)
 		}
+		if !m.full(waiterBytes - grantBytes) {
+			m.keepPosition(s, q.Holder, g.group, g.owner, q.Arrival)
+		}
 		m.undo(s, g, m.now)
-		m.keepPosition(s, q.Holder, g.group, g.owner, q.Arrival)
 		m.serve(s)
 		return number(1)
 	case semaphore.Renew:
@@ -160,6 +162,8 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 			return code(semaphore.CodeTooMany)
 		case len(m.sems) >= m.limits.MaxSemaphores:
 			return code(semaphore.CodeInvalid)
+		case m.full(semaphoreBytes + len(q.Key) + m.growthFor(new(modelSem), q.Group, false) + requestBytes(q)):
+			return code(semaphore.CodeOOM)
 		}
 		s = m.add(q.Key, q.Capacity, semaphore.Settings{Idle: semaphore.Some(m.limits.DefaultIdle)})
 		s.implicit, s.provisional = true, !q.DefaultCapacity
@@ -175,6 +179,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	if w.arrival == 0 || absent.group != q.Group || q.Wait == 0 || s.occupied(w.rank()) {
 		w.arrival = max(s.enqueued, uint64(m.now*1000)+uint64(24*time.Hour)) + 1
 	}
+	admitted := m.admit(s, &q, absent)
 	m.setRequest(w, t, q)
 	defer m.serve(s)
 	switch {
@@ -185,6 +190,9 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	case s.tooMany(q.Group, q.Permits):
 		return code(semaphore.CodeTooMany)
 	case s.wouldBeNext(w) && s.fits(q.Permits):
+		if !admitted {
+			return code(semaphore.CodeOOM)
+		}
 		g := &modelGrant{holder: q.Holder, group: q.Group, label: q.Label, owner: q.Owner, ticket: t}
 		m.issue(s, g, q.Permits, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
 		s.counters.GrantsImmediate++
@@ -196,6 +204,8 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 		return m.noPermit(s, q.Permits)
 	case m.queueFull(s, q):
 		return code(semaphore.CodeQueueFull)
+	case !admitted:
+		return code(semaphore.CodeOOM)
 	}
 	s.enqueued = max(s.enqueued, w.arrival)
 	s.place(w)
@@ -231,6 +241,9 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 	if s.forbidden(q.Lease) {
 		return code(semaphore.CodeInvalid)
 	}
+	if !m.admitRetry(&q, len(q.Owner)-len(g.owner), g.label) {
+		return code(semaphore.CodeOOM)
+	}
 	s.counters.Renewals++
 	s.counters.HeldTotal += time.Duration(m.now-g.granted) * time.Microsecond
 	s.grants = append(without(s.grants, g), g)
@@ -250,6 +263,8 @@ func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sem
 		return m.noPermit(s, q.Permits)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
+	case !m.admitRetry(&q, len(q.Owner)-len(w.owner), w.label):
+		return code(semaphore.CodeOOM)
 	}
 	m.notify(w, code(semaphore.CodeSuperseded))
 	m.setRequest(w, t, q)
@@ -291,6 +306,7 @@ func (m *model) renew(s *modelSem, q semaphore.Renew) semaphore.Reply {
 func (m *model) add(key string, capacity int64, set semaphore.Settings) *modelSem {
 	m.lastID++
 	s := &modelSem{id: m.lastID, name: key, capacity: capacity, set: merge(semaphore.Settings{}, set), unusedSince: m.now}
+	s.scheduled = needsScheduler(s.set)
 	m.sems = append(m.sems, s)
 	return s
 }
@@ -323,6 +339,10 @@ func (m *model) create(s *modelSem, q semaphore.Create) semaphore.Reply {
 		if len(m.sems) >= m.limits.MaxSemaphores {
 			return code(semaphore.CodeInvalid)
 		}
+		scheduled := needsScheduler(merge(semaphore.Settings{}, q.Settings))
+		if m.full(semaphoreBytes + len(q.Key) + m.growthFor(new(modelSem), "", scheduled)) {
+			return code(semaphore.CodeOOM)
+		}
 		m.add(q.Key, q.Capacity, q.Settings)
 		m.lastToken = max(m.lastToken, q.MinToken)
 		return semaphore.Reply{}
@@ -346,6 +366,10 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 	if contradictory(set) {
 		return code(semaphore.CodeInvalid)
 	}
+	if m.full(m.growthFor(s, "", needsScheduler(set))) {
+		return code(semaphore.CodeOOM)
+	}
+	s.scheduled = s.scheduled || needsScheduler(set)
 	s.set, s.capacity = set, q.Capacity
 	if s.implicit {
 		s.implicit, s.provisional, s.set.Idle = false, false, q.Settings.Idle

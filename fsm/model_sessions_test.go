@@ -58,6 +58,7 @@ func (m *model) apply(e *step) (want Result) {
 		if session == nil || b.first > session.Next {
 			want.Missing = append(want.Missing, b.process)
 		} else if b.first == session.Next {
+			m.limits.MaxMemory = b.maxMemory
 			var replies []semaphore.Reply
 			for _, q := range b.requests {
 				replies = append(replies, m.do(semaphore.Ticket{Process: b.process, Number: session.Next}, q))

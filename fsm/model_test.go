@@ -47,6 +47,7 @@ type modelSem struct {
 	groups      []*modelGroup // in the order of creation
 	round       []string      // the groups that wait, in the order of their turns
 	multiTenant bool
+	scheduled   bool // it has had a pause, a group setting or a rate
 	starts      []modelStart
 	pausedUntil int64
 }

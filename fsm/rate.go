@@ -46,16 +46,20 @@ func (s *State) noPermit(sem *semState, permits int64) semaphore.Reply {
 }
 
 // addStart adds the latest grant to the window.
-func (sc *scheduler) addStart(st start) {
+func (s *State) addStart(sem *semState, st start) {
+	sc := s.mutableScheduler(sem)
 	sc.starts.Load(st.token, st)
 	sc.permitsInWindow += st.permits
+	s.countMemory(sem, startBytes)
 }
 
 // removeStart takes a grant out of the window, if it is there.
-func (sc *scheduler) removeStart(token int64) {
+func (s *State) removeStart(sem *semState, token int64) {
+	sc := s.mutableScheduler(sem)
 	st, found := sc.starts.Delete(token)
 	if found {
 		sc.permitsInWindow -= st.permits
+		s.countMemory(sem, -startBytes)
 	}
 }
 
@@ -71,8 +75,9 @@ func (sc *scheduler) deadline() Time {
 	return when
 }
 
-// expire ends the pause if it is over at t, and removes the starts that have left the window by t.
-func (sc *scheduler) expire(t Time) {
+// expireScheduler ends the pause if it is over at t, and removes the starts that have left the window by t.
+func (s *State) expireScheduler(sem *semState, t Time) {
+	sc := s.mutableScheduler(sem)
 	if sc.pausedUntil <= t {
 		sc.pausedUntil = 0
 	}
@@ -81,7 +86,7 @@ func (sc *scheduler) expire(t Time) {
 		if !found || oldest.at.add(sc.period) > t {
 			return
 		}
-		sc.removeStart(oldest.token)
+		s.removeStart(sem, oldest.token)
 	}
 }
 
@@ -93,6 +98,9 @@ func (s *State) pause(req *semaphore.Pause) semaphore.Reply {
 	sem := s.expireAndGet(req.Key)
 	if sem == nil {
 		return reject(semaphore.ErrNoSemaphore)
+	}
+	if err := s.checkMemory(growthForScheduler(sem)); err != nil {
+		return reject(err)
 	}
 	s.mutable(sem).unusedSince = s.now // restart IDLE, or ending a pause early could remove the semaphore at once
 

@@ -38,7 +38,10 @@ func (s *State) revoke(req *Revoke) semaphore.Reply {
 		return no()
 	}
 
-	s.makeAbsent(sem, req.Holder, g.group(), g.owner(), req.Arrival)
+	// An absentee counts more than a grant. If the difference does not fit, the holder loses its position.
+	if s.hasRoom(waiterBytes - grantBytes) {
+		s.makeAbsent(sem, req.Holder, g.group(), g.owner(), req.Arrival)
+	}
 	s.undoGrant(sem, g)
 	s.grantWaiters(sem)
 	return yes()

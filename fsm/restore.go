@@ -176,6 +176,7 @@ func (in *restorer) restoreSemaphore() error {
 		sem.rec.scheduler = newScheduler()
 		sem.rec.scheduler.storedScheduler = *h.scheduler
 		sem.rec.scheduler.policy = policyOf(h.settings)
+		in.state.countMemory(sem, schedulerBytes)
 	}
 	if err := in.restoreItems(sem, h); err != nil {
 		return fmt.Errorf("semaphore %q: %w", h.name, err)
@@ -334,7 +335,7 @@ func (in *restorer) restoreStart(sem *semState) error {
 	case st.permits < 1 || sc.rate == 0:
 		return errors.New("start without permits or rate")
 	}
-	sc.addStart(st)
+	in.state.addStart(sem, st)
 	return nil
 }
 
@@ -357,6 +358,7 @@ func (in *restorer) restoreGroup(sem *semState) error {
 		return errors.New("duplicate group")
 	}
 	sc.addGroup(g)
+	in.state.countMemory(sem, sizeOfGroup(g.name))
 	return nil
 }
 
@@ -385,6 +387,7 @@ func (in *restorer) restoreAbsentee() error {
 		return errors.New("absentee with a duplicate holder")
 	}
 	s.absent.add(a)
+	s.countMemory(sem, a.size())
 	return nil
 }
 
@@ -400,6 +403,7 @@ func (in *restorer) completeSemaphore(sem *semState) error {
 	if !sem.slots.occupy(taken) {
 		return errors.New("slot taken twice")
 	}
+	in.state.countMemory(sem, sem.slots.sizeOfGaps())
 
 	if err := in.completeGroups(sem); err != nil {
 		return err

@@ -164,6 +164,7 @@ type Stats struct {
 	Quarantined  int64 `msg:"-"` // permits
 	Waiters      int64 `msg:"-"`
 	Disconnected int64 `msg:"-"` // waiters whose node was lost
+	Memory       int64 `msg:"-"` // bytes that count toward Limits.MaxMemory; see memory.go
 
 	// Counters.
 	Granted  int64 `msg:"1"` // grants made

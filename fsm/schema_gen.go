@@ -1094,8 +1094,8 @@ func (z *batchMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "4"
 			o = append(o, 0xa1, 0x34)
 			// check for omitted fields
-			zb0002Len := uint32(5)
-			var zb0002Mask uint8 /* 5 bits */
+			zb0002Len := uint32(6)
+			var zb0002Mask uint8 /* 6 bits */
 			_ = zb0002Mask
 			if z.limits.DefaultLease == 0 {
 				zb0002Len--
@@ -1116,6 +1116,10 @@ func (z *batchMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.limits.MaxSemaphores == 0 {
 				zb0002Len--
 				zb0002Mask |= 0x10
+			}
+			if z.limits.MaxMemory == 0 {
+				zb0002Len--
+				zb0002Mask |= 0x20
 			}
 			// variable map header, size zb0002Len
 			o = append(o, 0x80|uint8(zb0002Len))
@@ -1146,6 +1150,11 @@ func (z *batchMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					// string "MaxSemaphores"
 					o = append(o, 0xad, 0x4d, 0x61, 0x78, 0x53, 0x65, 0x6d, 0x61, 0x70, 0x68, 0x6f, 0x72, 0x65, 0x73)
 					o = msgp.AppendInt(o, z.limits.MaxSemaphores)
+				}
+				if (zb0002Mask & 0x20) == 0 { // if not omitted
+					// string "MaxMemory"
+					o = append(o, 0xa9, 0x4d, 0x61, 0x78, 0x4d, 0x65, 0x6d, 0x6f, 0x72, 0x79)
+					o = msgp.AppendInt64(o, z.limits.MaxMemory)
 				}
 			}
 		}
@@ -1234,6 +1243,12 @@ func (z *batchMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						err = msgp.WrapError(err, "limits", "MaxSemaphores")
 						return
 					}
+				case "MaxMemory":
+					z.limits.MaxMemory, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "limits", "MaxMemory")
+						return
+					}
 				default:
 					bts, err = msgp.Skip(bts)
 					if err != nil {
@@ -1256,7 +1271,7 @@ func (z *batchMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *batchMessage) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.Uint64Size + 2 + msgp.IntSize + 2 + 1 + 13 + msgp.DurationSize + 12 + msgp.DurationSize + 11 + msgp.IntSize + 14 + msgp.IntSize + 14 + msgp.IntSize
+	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.Uint64Size + 2 + msgp.IntSize + 2 + 1 + 13 + msgp.DurationSize + 12 + msgp.DurationSize + 11 + msgp.IntSize + 14 + msgp.IntSize + 14 + msgp.IntSize + 10 + msgp.Int64Size
 	return
 }
 

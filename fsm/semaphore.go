@@ -90,6 +90,10 @@ type semState struct {
 	inUse       int64
 	quarantined int64
 
+	// memory is the semaphore's part of Stats.Memory. Change it only through State.countMemory.
+	// Invariant: between requests, it is the sum of the sizes of the semaphore and of its items. See memory.go.
+	memory int64
+
 	// next is the semaphore's earliest deadline, or never. State.schedule updates it.
 	// Invariant: between requests, it equals the time that nextDeadline returns.
 	next Time

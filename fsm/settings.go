@@ -37,7 +37,7 @@ func (s *State) setSettings(sem *semState, settings semaphore.Settings) {
 	}
 	sc := s.mutableScheduler(sem)
 	sc.policy = p
-	sc.expire(s.now) // with a shorter period, some grants no longer count toward the rate
+	s.expireScheduler(sem, s.now) // with a shorter period, some grants no longer count toward the rate
 
 	// GROUPLIMIT may have changed, so determine again which groups are eligible.
 	for _, stored := range sc.groups.Values() {

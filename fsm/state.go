@@ -108,6 +108,7 @@ func (s *State) insert(rec *record) *semState {
 	s.byName[rec.name] = sem
 	s.records.Set(rec.id, rec)
 	s.stats.Semaphores++
+	s.countMemory(sem, sizeOfSemaphore(rec.name))
 	return sem
 }
 
@@ -129,6 +130,7 @@ func (s *State) remove(sem *semState) {
 	s.stats.Holders -= int64(sem.grants.len())
 	s.stats.InUse -= sem.inUse
 	s.stats.Quarantined -= sem.quarantined
+	s.stats.Memory -= sem.memory
 }
 
 // schedule updates sem in the deadline heap. Call it after any change that can move a deadline of sem.

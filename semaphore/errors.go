@@ -18,6 +18,7 @@ const (
 	CodeTooMany   Code = "TOOMANY"   // more permits than the capacity, the group limit or the rate
 	CodeInUse     Code = "INUSE"     // the semaphore cannot be deleted while held, or the holder has another owner
 	CodeQueueFull Code = "QUEUEFULL" // the wait queue is full
+	CodeOOM       Code = "OOM"       // the state has reached --max-memory, or Redis its maxmemory
 	CodeWrongType Code = "WRONGTYPE" // a Redis key has an unexpected type (Redis mode)
 	CodeBackend   Code = "BACKEND"   // Redis rejected the request
 
@@ -66,6 +67,7 @@ var (
 	ErrInUse       = &Error{CodeInUse, "permits of this semaphore are held; add FORCE to delete it anyway"}
 	ErrHolderInUse = &Error{CodeInUse, "another process uses this holder ID; use a new HOLDER, or add FRESH to take it over"}
 	ErrQueueFull   = &Error{CodeQueueFull, "the queue has reached --max-waiters"}
+	ErrOutOfMemory = &Error{CodeOOM, "the semaphores have reached --max-memory; the request was not applied"}
 	ErrSuperseded  = &Error{CodeSuperseded, "a newer request from the same holder has replaced this one in the queue"}
 	ErrUnblocked   = &Error{CodeUnblocked, "client unblocked via CLIENT UNBLOCK"}
 	ErrShutdown    = &Error{CodeShutdown, "the server is stopping; no permit was granted"}

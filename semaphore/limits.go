@@ -41,6 +41,9 @@ const (
 // maxLimit keeps the counts in Limits within 32 bits.
 const maxLimit = 1 << 30
 
+// minMaxMemory is the smallest quota. It catches a forgotten unit, as in --max-memory 512.
+const minMaxMemory = 64 << 10
+
 // Limits are the configured defaults and limits of a server. They travel with its requests, so that the
 // replicated state does not depend on any node's configuration.
 type Limits struct {
@@ -49,6 +52,7 @@ type Limits struct {
 	MaxWaiters    int           // per semaphore
 	MaxWaitersAll int           // across all semaphores
 	MaxSemaphores int           // in total
+	MaxMemory     int64         // bytes of state in cluster mode; 0 for no limit
 }
 
 // DefaultLimits returns the limits of a server that is started without flags.
@@ -59,6 +63,7 @@ func DefaultLimits() Limits {
 		MaxWaiters:    100_000,
 		MaxWaitersAll: 1_000_000,
 		MaxSemaphores: 1_000_000,
+		MaxMemory:     1 << 30,
 	}
 }
 
@@ -75,6 +80,8 @@ func (l Limits) Validate() error {
 		return fmt.Errorf("--max-waiters must be between 0 and --max-waiters-all (%d), not %d", l.MaxWaitersAll, l.MaxWaiters)
 	case l.MaxSemaphores < 1 || l.MaxSemaphores > maxLimit:
 		return fmt.Errorf("--max-semaphores must be between 1 and %d", maxLimit)
+	case l.MaxMemory != 0 && l.MaxMemory < minMaxMemory:
+		return fmt.Errorf("--max-memory must be 0 or at least 64KiB, not %d bytes", l.MaxMemory)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func handleInfo(c *conn, args []string) (any, error) {
 	}
 	add("Server", s.serverInfo)
 	add("Clients", s.clientsInfo)
-	add("Memory", memoryInfo)
+	add("Memory", s.memoryInfo)
 	add("Persistence", persistenceInfo)
 	add("Stats", s.statsInfo)
 	add("Replication", replicationInfo)
@@ -124,7 +124,7 @@ func (s *Server) clientsInfo() []Field {
 }
 
 // memoryInfo avoids runtime.ReadMemStats, which stops the world.
-func memoryInfo() []Field {
+func (s *Server) memoryInfo() []Field {
 	samples := []rtmetrics.Sample{
 		{Name: "/memory/classes/heap/objects:bytes"},
 		{Name: "/memory/classes/total:bytes"},
@@ -135,10 +135,16 @@ func memoryInfo() []Field {
 	mapped := samples[1].Value.Uint64()
 	released := samples[2].Value.Uint64()
 
+	// Tools for Redis compare used_memory with maxmemory, so it must be the number that the quota limits.
+	used := int64(heapObjects)
+	if s.cfg.UsedMemory != nil {
+		used = s.cfg.UsedMemory()
+	}
+
 	return []Field{
-		field("used_memory", heapObjects),
+		field("used_memory", used),
 		field("used_memory_rss", mapped-released),
-		{"maxmemory", "0"},
+		field("maxmemory", s.cfg.Limits.MaxMemory),
 		{"maxmemory_policy", "noeviction"},
 	}
 }

@@ -32,7 +32,7 @@ func handleConfigGet(c *conn, args []string) (any, error) {
 		{"appendonly", "no"},
 		{"databases", "1"},
 		field("maxclients", c.server.cfg.MaxClients),
-		{"maxmemory", "0"},
+		field("maxmemory", c.server.cfg.Limits.MaxMemory),
 		{"maxmemory-policy", "noeviction"},
 		field("proto-max-bulk-len", maxCommandBytes),
 		{"replica-read-only", "no"},

@@ -53,6 +53,8 @@ type Config struct {
 	Version string
 	// Report, if set, adds sections to INFO. It is called concurrently.
 	Report func() []Section
+	// UsedMemory, if set, returns the bytes that count toward Limits.MaxMemory, for INFO. It is called concurrently.
+	UsedMemory func() int64
 	// Ready, if set, returns an error while the backend cannot execute requests. SEM.PING reports it, so that
 	// clients can fail over. It is called concurrently and must not block.
 	Ready func() error

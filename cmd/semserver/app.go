@@ -245,7 +245,8 @@ func (a *app) logReady() {
 	if c.redisMode() {
 		log.Info("ready", "redis", c.redis.Redis.Target.String())
 	} else {
-		log.Info("ready", "peers", c.peerAddress(), "data_dir", c.cluster.DataDir, "node_id", c.cluster.Label)
+		log.Info("ready", "peers", c.peerAddress(), "data_dir", c.cluster.DataDir, "node_id", c.cluster.Label,
+			"max_memory", c.cluster.Limits.MaxMemory)
 	}
 }
 

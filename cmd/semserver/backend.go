@@ -49,6 +49,7 @@ func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.C
 	a.backend = node
 
 	serverConfig.Report = infoSection("Raft", node.Report)
+	serverConfig.UsedMemory = node.UsedMemory
 	serverConfig.Members = clusterAdapter{node}
 	serverConfig.ClusterAdmin = clusterAdapter{node}
 	return nil

@@ -50,6 +50,7 @@ type config struct {
 	tls             certreload.Files
 	redisURL        string // empty in cluster mode
 	shutdownTimeout time.Duration
+	maxMemory       *int64 // nil for the default
 
 	// Derived by loadConfig.
 	log           *slog.Logger
@@ -136,6 +137,11 @@ func (c *config) completeBackend() error {
 }
 
 func (c *config) completeCluster() error {
+	c.server.Limits.MaxMemory = defaultMaxMemory(memoryLimit())
+	if c.maxMemory != nil {
+		c.server.Limits.MaxMemory = *c.maxMemory
+	}
+
 	node := &c.cluster
 	node.Limits = c.server.Limits
 	node.Logger = c.log
@@ -189,6 +195,7 @@ func (c *config) completeRedis() error {
 	}
 
 	c.redis.Redis.Target = target
+	c.server.Limits.MaxMemory = 0 // Redis's own maxmemory applies
 	c.redis.Limits = c.server.Limits
 	c.redis.Hold = c.cluster.Hold // --hold applies to both modes
 	c.redis.Logger = c.log

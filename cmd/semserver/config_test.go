@@ -50,11 +50,11 @@ func TestInvalidValueNamesItsFlag(t *testing.T) {
 		"--bootstrap-expect=-1", "--bootstrap-expect=3", "--join=a:1 --bootstrap-expect=16",
 		"--restore=/nowhere", "--restore=/", "--join=a:1 --restore=" + file, "--recover-single --restore=" + file,
 		"--join=a:1 --recover-single", "--join=a:1 --peer-cert=c", "--join=a:1 --peer-cert=c --plain-peers",
-		"--cluster-secret-file=/nowhere",
+		"--cluster-secret-file=/nowhere", "--max-memory=lots", "--max-memory=-1", "--max-memory=512", "--max-memory=9EiB",
 
 		"--redis=localhost:6379", "--redis=redis://u:hunter2@h:x", "--redis=redis-cluster://h --redis-hash-tag=never",
 		redis + "--redis-username=v", redis + "--redis-timeout=1ms", redis + "--redis-prefix=" + long, redis + "--hold=0s",
-		redis + "--reconcile-every=0s", redis + "--reconcile-grace=0s", redis + "--max-semaphores=0",
+		redis + "--reconcile-every=0s", redis + "--reconcile-grace=0s", redis + "--max-semaphores=0", redis + "--max-memory=1GiB",
 	} {
 		flag, _, _ := strings.Cut(args[strings.LastIndex(args, "--"):], "=")
 		wantError(t, flag, args)

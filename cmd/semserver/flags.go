@@ -15,7 +15,7 @@ With --redis, it stores the semaphores in your Redis instead.
 
 Each setting also has an environment variable (SEMSERVER_MAX_CLIENTS for --max-clients) and a key in
 the --config file. Flags override the environment, which overrides the file.
-Write a TIME as 300ms, 5s or 1h30m.
+Write a TIME as 300ms, 5s or 1h30m, and a SIZE as 512MiB or 2GB.
 `
 
 // The flags of these sections are rejected in the other mode.
@@ -115,6 +115,7 @@ func (c *config) clusterFlags() *pflag.FlagSet {
 	f.BoolVar(&n.PeerSecurity.Plain, "plain-peers", false, "Allow remote nodes without encryption or authentication (insecure)")
 	f.Var(duration(&n.ElectionTimeout), "election-timeout", "Time without contact from the leader before an election starts")
 	f.Var(duration(&n.WaiterGrace), "waiter-grace", "How long waiters keep their queue positions after their node stops or fails")
+	f.Var(size(&c.maxMemory), "max-memory", "Quota for semaphores, holders and waiters; 0 for none (default: a quarter of the memory limit, or 1GiB)")
 	f.Var(integer(&n.SnapshotBytes), "snapshot-bytes", "Size of the Raft log, in bytes, that triggers a snapshot")
 	f.Var(yesNo(&c.server.ClusterCommands), "cluster-commands", "Present the nodes to clients as a Redis Cluster with one shard")
 	f.Var(text(&n.Restore, "FILE"), "restore", "Start a new one-node cluster from a SEM.NODE SNAPSHOT file; requires an empty --data-dir")

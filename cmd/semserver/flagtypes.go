@@ -3,12 +3,14 @@ package main
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
 
 	"github.com/semserver/semserver/server"
@@ -65,6 +67,16 @@ func duration(p *time.Duration) flagValue {
 		return d, err == nil && d >= 0
 	})
 	v.defaultText = strings.Replace(v.defaultText, "h0m0s", "h", 1) // 24h, not 24h0m0s
+	return v
+}
+
+// size returns a flag for a number of bytes. *p stays nil unless the flag is given.
+func size(p **int64) flagValue {
+	v := scalar(p, "SIZE", "a size such as 512MiB or 2GB", func(s string) (*int64, bool) {
+		bytes, err := humanize.ParseBytes(s)
+		return new(int64(bytes)), err == nil && bytes <= math.MaxInt64
+	})
+	v.defaultText = ""
 	return v
 }
 

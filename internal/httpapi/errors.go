@@ -46,6 +46,8 @@ func statusOf(code semaphore.Code) int {
 		return http.StatusServiceUnavailable
 	case semaphore.CodeUncertain:
 		return http.StatusGatewayTimeout
+	case semaphore.CodeOOM:
+		return http.StatusInsufficientStorage // not 503, which callers may take for an outage and fail open
 	default: // BACKEND: Redis has rejected the request
 		return http.StatusBadGateway
 	}

@@ -44,6 +44,7 @@ var allowedImports = map[string][]string{
 	"cmd/semserver": {
 		"/internal/budget", "/internal/httpapi", "/cluster", "/internal/certreload", "/internal/version", "/internal/monitor", "/redisbackend", "/semaphore", "/server",
 		"github.com/spf13/pflag", "github.com/prometheus/client_golang", "github.com/redis/go-redis", "go.yaml.in/yaml",
+		"github.com/KimMachineGun/automemlimit", "github.com/dustin/go-humanize",
 	},
 	"cmd/semctl": {
 		"/client", "/cmd/semctl/internal/bench", "/cmd/semctl/internal/run", "/cmd/semctl/internal/termtext", "/cmd/semctl/internal/top", "/internal/resp", "/internal/version", "/internal/wire",

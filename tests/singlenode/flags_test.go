@@ -1,8 +1,11 @@
 package singlenode
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
@@ -68,4 +71,30 @@ func TestChangedPasswordNeedsNoRestart(t *testing.T) {
 	})
 	c.MustSend("AUTH", "old")
 	c.WantError("WRONGPASS")
+}
+
+func TestMaxMemoryRejectsNewHolders(t *testing.T) {
+	t.Parallel()
+	c := testserver.Start(t, "--max-memory", "64KiB").Dial()
+	c.Want("OK", "SEM.CREATE", "pool", 1000)
+
+	label := strings.Repeat("x", 1000)
+	acquire := func(i int) any { return c.MustDo("SEM.ACQUIRE", "pool", "HOLDER", i, "PERSIST", "LABEL", label) }
+	holders := 0
+	for holders < 100 && !resptest.IsError(acquire(holders), "OOM") {
+		holders++
+	}
+	if holders < 32 || holders > 65 {
+		t.Fatalf("got %d holders of 1,000 bytes in 64 KiB", holders)
+	}
+
+	info := fmt.Sprint(c.MustDo("INFO", "memory"))
+	if !regexp.MustCompile(`(?s)used_memory:6\d{4}\r.*maxmemory:65536\r`).MatchString(info) {
+		t.Errorf("got %q, want a full quota", info)
+	}
+
+	c.Acquire("pool", "HOLDER", 0, "PERSIST", "FRESH", "LABEL", label)
+	c.Want(1, "SEM.RELEASE", "pool", 0)
+	c.Want(1, "SEM.RELEASE", "pool", 1)
+	c.Acquire("pool", "HOLDER", "new", "LABEL", label)
 }

@@ -1,0 +1,105 @@
+package fsm
+
+import "github.com/semserver/semserver/semaphore"
+
+// memory returns the size of the whole state by the formula of the quota.
+func (m *model) memory() (bytes int64) {
+	for _, s := range m.sems {
+		bytes += m.memoryOf(s)
+	}
+	return bytes
+}
+
+func (m *model) memoryOf(s *modelSem) int64 {
+	bytes := semaphoreBytes + len(s.name) + startBytes*len(s.starts)
+	if s.hasScheduler() {
+		bytes += schedulerBytes
+	}
+	for name := range m.namedGroups(s) {
+		bytes += groupBytes + len(name)
+	}
+
+	for _, g := range s.grants {
+		bytes += grantBytes + len(g.holder+g.group+g.owner+g.label) + rangeBytes*len(asRanges(g.slots))
+	}
+	for _, q := range s.quarantine {
+		bytes += quarantinedBytes + len(q.group) + rangeBytes*len(asRanges(q.slots))
+	}
+	for _, w := range s.queue {
+		bytes += waiterBytes + len(w.holder+w.group+w.owner+w.label)
+	}
+	for _, a := range m.absent {
+		if a.sem == s {
+			bytes += waiterBytes + len(a.holder+a.group+a.owner)
+		}
+	}
+
+	// Each gap ends just below a taken slot.
+	taken := map[int64]bool{-1: true}
+	for _, slot := range s.taken() {
+		taken[slot] = true
+	}
+	for _, slot := range s.taken() {
+		if !taken[slot-1] {
+			bytes += rangeBytes
+		}
+	}
+	return int64(bytes)
+}
+
+func (s *modelSem) hasScheduler() bool { return s.scheduled || s.multiTenant }
+
+func needsScheduler(set semaphore.Settings) bool { return set.GroupLimit.Set || set.Rate.Set }
+
+// namedGroups returns the groups that have a holder, a waiter, an absentee, a quarantine or a setting.
+func (m *model) namedGroups(s *modelSem) map[string]bool {
+	names := map[string]bool{}
+	for _, row := range s.rows() {
+		names[row.Group] = true
+	}
+	for _, a := range m.absent {
+		if a.sem == s {
+			names[a.group] = true
+		}
+	}
+	delete(names, "")
+	return names
+}
+
+// full reports whether the quota rejects this growth.
+func (m *model) full(growth int) bool {
+	return growth > 0 && m.limits.MaxMemory > 0 && m.memory()+int64(growth) > m.limits.MaxMemory
+}
+
+// growthFor returns what s needs for a group, and for a scheduler if the group has a name or scheduler is set.
+func (m *model) growthFor(s *modelSem, group string, scheduler bool) (bytes int) {
+	if (scheduler || group != "") && !s.hasScheduler() {
+		bytes += schedulerBytes
+	}
+	if group != "" && !m.namedGroups(s)[group] {
+		bytes += groupBytes + len(group)
+	}
+	return bytes
+}
+
+func requestBytes(q semaphore.Acquire) int {
+	return waiterBytes + len(q.Holder+q.Group+q.Owner+q.Label)
+}
+
+// admit reports whether there is room for a holder that neither holds nor waits. It may change the label of q.
+func (m *model) admit(s *modelSem, q *semaphore.Acquire, absent modelAbsentee) bool {
+	growth := m.growthFor(s, q.Group, false)
+	if absent.sem == nil {
+		return !m.full(growth + requestBytes(*q))
+	}
+	return m.admitRetry(q, growth+len(q.Group+q.Owner)-len(absent.group+absent.owner), "")
+}
+
+// admitRetry reports whether there is room for a retry that grows by this much besides its label.
+func (m *model) admitRetry(q *semaphore.Acquire, growth int, oldLabel string) bool {
+	if !m.full(growth + len(q.Label) - len(oldLabel)) {
+		return true
+	}
+	q.Label = oldLabel
+	return !m.full(growth)
+}
