@@ -74,6 +74,16 @@ func TestOutageOfRedis(t *testing.T) {
 	})
 }
 
+func TestOutageOfRedisWrites(t *testing.T) {
+	run(t, setup{modes: "redis"}, func(f *fixture) {
+		requireReplicas := func(n int) {
+			_, err := f.redis.Do("CONFIG", "SET", "min-replicas-to-write", n)
+			f.must(err)
+		}
+		f.outage(f.addrs[0], func() { requireReplicas(1) }, func() { requireReplicas(0) })
+	})
+}
+
 // clientInOutage returns a client that has declared an outage, and the proxy whose Restore ends it.
 func (f *fixture) clientInOutage() (*sdkClient, *proxy.Proxy) {
 	network := f.proxy()
