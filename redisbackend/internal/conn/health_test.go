@@ -114,3 +114,13 @@ func TestTransitionsAreLoggedOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyReplicasThatAcknowledgeWritesAreFollowing(t *testing.T) {
+	info := serverInfo("# Replication\r\nconnected_slaves:3\r\n" +
+		"slave0:ip=10.0.0.2,port=6379,state=online,offset=90,lag=1\r\n" +
+		"slave1:ip=10.0.0.3,port=6379,state=online,offset=40,lag=3,io-thread=0\r\n" +
+		"slave2:ip=10.0.0.4,port=6379,state=wait_bgsave,offset=0,lag=0\r\n")
+	if got := info.followingReplicas(); got != 1 {
+		t.Errorf("got %d replicas, want 1", got)
+	}
+}
