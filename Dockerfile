@@ -24,6 +24,8 @@ EXPOSE 7360 7362
 #
 #   docker run -p 127.0.0.1:7360:7360 -v semserver:/data \
 #     -v ./password:/password:ro -e SEMSERVER_PASSWORD_FILE=/password semserver
+#
+# Without a password, HTTP clients that use the container's name also need SEMSERVER_ALLOW_HOST=NAME.
 ENV SEMSERVER_LISTEN=0.0.0.0:7360 \
     SEMSERVER_HTTP=0.0.0.0:7362 \
     SEMSERVER_DATA_DIR=/data

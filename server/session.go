@@ -17,6 +17,8 @@ type Session struct {
 	// c holds the session's user and waits. Unlike a Redis connection, it is not registered with the server, and has
 	// no goroutine of its own.
 	c *conn
+
+	waitingDisabled bool // set by DisableWaiting
 }
 
 // Credentials are the arguments of AUTH.
@@ -141,6 +143,9 @@ func (s *Session) Do(ctx context.Context, commands ...[]string) []semaphore.Repl
 	return replies
 }
 
+// DisableWaiting makes Do treat every valid WAIT of SEM.ACQUIRE as 0.
+func (s *Session) DisableWaiting() { s.waitingDisabled = true }
+
 // RevokeGrants revokes the grants that Do has returned, if they are revocable. Call it if they could not be sent to
 // the client.
 func (s *Session) RevokeGrants() { s.c.revokeUnsent(0) }
@@ -165,6 +170,14 @@ func (s *Session) prepareRequest(call *call, words []string) error {
 	// queue. See dropStaleRequests.
 	if s.c.disconnected() {
 		return errorf("the client has closed the connection")
+	}
+
+	if s.waitingDisabled {
+		acquire := call.request.(semaphore.Acquire)
+		acquire.Wait = 0
+		call.request = acquire
+		call.mayWait = false
+		return nil
 	}
 	return s.c.checkRoomToWait()
 }

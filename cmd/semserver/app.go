@@ -95,7 +95,7 @@ func (a *app) open() error {
 	if err := a.claimAddresses(); err != nil {
 		return err
 	}
-	a.serveHTTP()
+	a.serveHTTP(registry)
 
 	serverConfig := a.cfg.server
 	if err := a.openBackend(registry, &serverConfig); err != nil {
@@ -126,17 +126,19 @@ func (a *app) claimAddresses() error {
 }
 
 // serveHTTP starts the HTTP server. It answers only probes and metrics until serveClients attaches the server.
-func (a *app) serveHTTP() {
+func (a *app) serveHTTP(registry prometheus.Gatherer) {
 	// If clients can connect only through the Unix socket, its file mode decides who has access. The HTTP API must
 	// then require a password, or any local user could bypass that restriction.
 	onlyUnixClients := a.tcp.addr == "" && a.tls.addr == ""
 	a.api = httpapi.New(httpapi.Config{
 		Ready:           a.ready,
-		Metrics:         a.monitor,
+		Metrics:         registry,
+		Monitor:         a.monitor,
+		Buffers:         a.buffers,
 		Logger:          a.cfg.log,
 		RedisMode:       a.cfg.redisMode(),
 		MaxConns:        a.cfg.maxHTTPConns,
-		Protected:       a.cfg.server.Protected,
+		AllowedHosts:    a.cfg.allowedHosts,
 		RequireTLS:      a.cfg.cert != nil,
 		RequirePassword: onlyUnixClients,
 	})

@@ -44,6 +44,7 @@ type config struct {
 	http            string
 	https           string
 	maxBufferBytes  int
+	allowedHosts    []string
 	passwordFile    string
 	aclFile         string
 	secretFile      string // --cluster-secret-file

@@ -78,6 +78,7 @@ func (c *config) securityFlags() *pflag.FlagSet {
 	f.Var(text(&c.passwordFile, "FILE"), "password-file", "File with the client password on its first line, reloaded on change")
 	f.Var(text(&c.aclFile, "FILE"), "acl-file", "File with users and permissions in Redis ACL syntax, reloaded on change")
 	f.Var(yesNo(&c.server.Protected), "protected-mode", "Reject remote clients unless authentication is configured")
+	f.Var(list(&c.allowedHosts, "NAME,...", parseHostNames), "allow-host", "Host names that HTTP clients without a password may use, besides localhost and IP addresses; repeatable")
 	f.Var(text(&c.tls.Certificate, "FILE"), "tls-cert", "PEM certificate that enables TLS for clients, reloaded on change")
 	f.Var(text(&c.tls.Key, "FILE"), "tls-key", "PEM private key for --tls-cert")
 	f.Var(text(&c.tls.CA, "FILE"), "tls-client-ca", "Require client certificates signed by a CA in this PEM file")

@@ -129,6 +129,17 @@ func splitCommas(s string) (items []string, _ error) {
 	return items, nil
 }
 
+// parseHostNames parses a list of host names. It rejects URLs, ports and patterns, which would never match.
+func parseHostNames(s string) ([]string, error) {
+	names, _ := splitCommas(s)
+	for _, name := range names {
+		if name == "" || strings.ContainsAny(name, ":/* ") {
+			return nil, errors.New("expected host names without a port or wildcard, such as semserver.internal")
+		}
+	}
+	return names, nil
+}
+
 // parseCapacityRule parses PATTERN=N. The pattern may contain "=".
 func parseCapacityRule(s string) ([]server.CapacityRule, error) {
 	i := strings.LastIndexByte(s, '=')

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
 )
@@ -38,7 +39,7 @@ func (s *Server) apiRoutes() http.Handler {
 	route("GET /v1/whoami", s.whoAmI, "semaphore")
 
 	// The cache wraps the limiter, so that a request that is answered from the cache does not wait for the limiter.
-	read := func(path string, l limiter, op operation, parameters ...string) {
+	read := func(path string, l *limiter, op operation, parameters ...string) {
 		route("GET "+path, s.cache.wrap(l.wrap(op)), append(parameters, "cached")...)
 	}
 	reads := newLimiter(maxConcurrentReads)
@@ -98,7 +99,7 @@ type request struct {
 func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []string) (*request, error) {
 	// Read the body before the login. Otherwise a client could log in, delay its body, and still run the request after
 	// a reload has removed its user.
-	body, err := readBody(w, r)
+	body, err := s.readBody(w, r)
 	if err != nil {
 		return nil, err
 	}
@@ -126,7 +127,19 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []stri
 
 // readBody reads the body to its end. net/http watches for a disconnect only after that, and a long poll must notice
 // one.
-func readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+func (s *Server) readBody(w http.ResponseWriter, r *http.Request) ([]byte, error) {
+	// A client can hold back the end of a body, so a large one counts toward the budget. That needs a login, or strangers
+	// could push users out of the budget.
+	mayBeLarge := r.ContentLength < 0 || r.ContentLength > budget.Allowance
+	if mayBeLarge {
+		if _, err := s.admit(r); err != nil {
+			return nil, err
+		}
+		account := connOf(r).account
+		account.Set(maxBodyBytes)
+		defer account.Set(0)
+	}
+
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	if _, tooLong := errors.AsType[*http.MaxBytesError](err); tooLong {
 		return nil, invalidf("the body is longer than %d bytes", maxBodyBytes)

@@ -18,9 +18,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus"
-
 	"github.com/semserver/semserver/internal/membackend"
+	"github.com/semserver/semserver/internal/monitor"
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
 	"github.com/semserver/semserver/server"
@@ -28,9 +27,10 @@ import (
 
 const (
 	sem   = "/v1/semaphores/s"
-	users = "user default on >secret >x:y ~* +@all\nuser viewer on >a:b ~s +@read\n"
+	users = "user default on >secret >x:y ~* +@all\nuser viewer on >a:b ~s +@read\nuser worker on >w ~* +sem.acquire\n"
 	admin = "Authorization: Bearer secret"
 	view  = "Authorization: Bearer viewer:a:b"
+	work  = "Authorization: Bearer worker:w"
 )
 
 // fixture is an API server with an in-memory backend and a limit of 8 connections.
@@ -42,9 +42,14 @@ type fixture struct {
 	connect       func() net.Conn
 	commands      *server.Server
 	afterDo       atomic.Pointer[func()]
+	backendCalls  atomic.Int64
+	backendDelay  time.Duration
+	from          string // the address of the next connections; only withFakeTime uses it
 }
 
 func (f *fixture) Do(requests []semaphore.Request) []semaphore.Reply {
+	f.backendCalls.Add(1)
+	time.Sleep(f.backendDelay)
 	if hook := f.afterDo.Swap(nil); hook != nil {
 		defer (*hook)()
 	}
@@ -74,16 +79,21 @@ func newUnconnectedFixture(t *testing.T, acl string, options ...func(*Config)) *
 			t.Fatal(err)
 		}
 	}
-	registry := NewRegistry("test")
 	for _, key := range []string{"s", "t"} {
 		f.Do([]semaphore.Request{semaphore.Create{Key: key, Capacity: 1}})
-		registry.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "usage", ConstLabels: prometheus.Labels{"semaphore": key}}))
 	}
+
+	registry := NewRegistry("test")
 	cfg.Metrics = server.NewMetrics(registry)
-	s := New(Config{Ready: new(backend).Ready, Metrics: registry, Logger: cfg.Logger, MaxConns: 8, Protected: true})
+	apiConfig := newConfig(new(backend).Ready, registry)
+	apiConfig.MaxConns = 8
+	apiConfig.Monitor = monitor.New(monitor.DefaultConfig(), registry, apiConfig.Ready, cfg.Logger)
 	for _, option := range options {
-		option(&s.cfg)
+		option(&apiConfig)
 	}
+	go apiConfig.Monitor.ServeScrapes(t.Context(), f)
+
+	s := New(apiConfig)
 	f.commands = server.New(f, cfg)
 	s.Attach(f.commands)
 	f.api = s
@@ -203,19 +213,6 @@ func TestUsersAndPermissions(t *testing.T) {
 	f.send("GET /readyz").want(200)
 }
 
-func TestMetricsHideSemaphoresThatTheUserCannotRead(t *testing.T) {
-	f := newFixture(t, users)
-	f.send("GET /metrics").want(200, "semserver_build_info", "!semaphore=")
-	f.send("GET /metrics", view).want(200, `semaphore="s"`, `!semaphore="t"`)
-	f.send("GET /metrics", admin).want(200, `semaphore="t"`)
-	f.send("GET /metrics", "Authorization: Bearer wrong").want(401)
-}
-
-func TestMetricsRequireThePermissionForInfo(t *testing.T) {
-	f := newFixture(t, users+"user worker on >w ~* +sem.acquire\n")
-	f.send("GET /metrics", "Authorization: Bearer worker:w").want(200, "!semaphore=")
-}
-
 func TestOverviewOmitsListingsThatTheUserCannotRead(t *testing.T) {
 	f := newFixture(t, users+"user limited on >l ~* +sem.info +sem.waiters\n")
 	f.send("GET "+sem+"/overview", "Authorization: Bearer limited:l").want(200, `"waiters":[]`, `!"holders":[`)
@@ -262,9 +259,30 @@ func TestWebPagesCannotUseAServerWithoutPassword(t *testing.T) {
 	f.send("POST "+sem+"/acquire", "Host: localhost", "Origin: http://evil.example").want(403)
 	f.send("GET "+sem, "Host: evil.example").want(403)
 	f.send("GET "+sem, "Host: evil.example", "Authorization: Bearer anything").want(403)
-	f.send("GET /metrics", "Host: evil.example").want(200, "!semaphore=")
+	f.send("GET /metrics", "Host: evil.example").want(403, "--allow-host")
 	f.send("GET "+sem, "Host: [::1]:1").want(200, `"in_use":0`)
 	f.send("POST "+sem+"/acquire", "Host: localhost:1", "Origin: http://localhost:1").want(200)
+}
+
+func TestHostNameNeedsToBeAllowedOnlyWithoutPassword(t *testing.T) {
+	var log testutil.LogBuffer
+	f := newFixture(t, "", func(c *Config) {
+		c.AllowedHosts = []string{"semserver"}
+		c.Logger = slog.New(slog.NewTextHandler(&log, nil))
+	})
+	f.send("GET /metrics", "Host: SemServer:7362").want(200, `semaphore="s"`)
+	f.send("GET "+sem, "Host: semserver").want(200)
+	f.send("GET /readyz", "Host: other").want(200)
+	for range 2 {
+		f.send("GET "+sem, "Host: semserver.evil.example").want(403, "--allow-host")
+	}
+	if got := log.Count(`--allow-host" host=semserver.evil.example`); got != 1 {
+		t.Errorf("got %d warnings, want 1:\n%s", got, &log)
+	}
+
+	f = newFixture(t, users)
+	f.send("GET "+sem, "Host: other", admin).want(200)
+	f.send("GET /metrics", "Host: other").want(200)
 }
 
 func TestServerOnAUnixSocketRequiresAPassword(t *testing.T) {
@@ -334,7 +352,7 @@ func TestReloadedUsersApplyToLongPollsAndTheCache(t *testing.T) {
 
 func TestFloodSparesLongPollsProbesAndReleases(t *testing.T) {
 	f := newFixture(t, "")
-	polls := f.queue(4)
+	polls := f.queue(2)
 	f.send("POST "+sem+`/acquire {"wait_ms":"x","wait_ms":1}`).want(503, "BUSY")
 	started, flooded := make(chan struct{}), make(chan struct{})
 	f.afterDo.Store(new(func() { close(started); <-flooded }))

@@ -1,9 +1,11 @@
 package httpapi
 
 import (
+	"fmt"
 	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/semserver/semserver/server"
@@ -34,7 +36,7 @@ func (s *Server) login(r *http.Request) (*server.Session, error) {
 	if err != nil {
 		return nil, err
 	}
-	session, err := commands.Login(connOf(r), credentials)
+	session, err := commands.Login(connOf(r).Conn, credentials)
 	if err != nil {
 		return nil, err
 	}
@@ -44,12 +46,12 @@ func (s *Server) login(r *http.Request) (*server.Session, error) {
 		if s.cfg.RequirePassword {
 			return nil, errNoPassword
 		}
-		if s.cfg.Protected && mayBeDNSRebinding(r) {
-			return nil, errForeignHost
+		if err := s.checkHost(r); err != nil {
+			return nil, err
 		}
 	}
 
-	s.conns.markLoggedIn(connOf(r))
+	s.conns.markLoggedIn(connOf(r), session.User().Name)
 	return session, nil
 }
 
@@ -82,16 +84,27 @@ func credentialsOf(r *http.Request, isUser func(string) bool) (*server.Credentia
 	return &server.Credentials{User: defaultUser, Password: token}, nil
 }
 
-// mayBeDNSRebinding reports whether the request could result from DNS rebinding, in which a web page points its own
-// host name at this server.
-func mayBeDNSRebinding(r *http.Request) bool {
+// checkHost rejects a request that could result from DNS rebinding, in which a web page points its own host name at this
+// server. A firewall does not help against that, because the request comes from a browser inside it.
+func (s *Server) checkHost(r *http.Request) error {
 	if r.TLS != nil {
-		return false // the browser would have rejected the certificate
+		return nil // the browser would have rejected the certificate
 	}
 	host := (&url.URL{Host: r.Host}).Hostname()
 	if host == "" {
-		return false // a browser always sends a host
+		return nil // a browser always sends a host
 	}
-	isIPAddress := net.ParseIP(host) != nil
-	return !isIPAddress && !strings.EqualFold(host, "localhost")
+	if net.ParseIP(host) != nil {
+		return nil
+	}
+
+	isHost := func(name string) bool { return strings.EqualFold(host, name) }
+	if isHost("localhost") || slices.ContainsFunc(s.cfg.AllowedHosts, isHost) {
+		return nil
+	}
+
+	// Prometheus does not show the body of an error, so the log must have the fix too.
+	s.warnings.Warn(s.cfg.Logger, "rejected a host name, because no password is set; if the name is yours, add it to --allow-host",
+		"host", fmt.Sprintf("%.255s", host), "client", r.RemoteAddr)
+	return errForeignHost
 }

@@ -2,138 +2,203 @@ package httpapi
 
 import (
 	"container/list"
-	"crypto/tls"
 	"net"
 	"net/http"
 	"sync"
 )
 
-// connLimit limits the number of connections, so that HTTP clients cannot use up the file descriptors. At the limit
-// it evicts the least recently used connection, by these rules:
+// userPollFactor is how many times the free long polls one user may have. See connLimit.pin.
+const userPollFactor = 4
+
+// connLimit limits the number of connections, so that HTTP clients cannot use up the file descriptors.
 //
-//   - While anonymous connections take more than a quarter of the limit, one of them is evicted. So a flood of
-//     them cannot push out all users who have logged in.
-//   - Otherwise a connection with a login is evicted. So users cannot lock out health probes, which have no login.
-//   - A connection with a long poll is pinned, which means that it is never evicted. At most half of the limit can
-//     be pinned.
+// At the limit, the greediest client pays: connLimit takes the user with the most connections, then that user's address
+// with the most, and evicts its least recently used connection. All connections without a login count as one user. So a
+// flood of them cannot push out those who have logged in, and users cannot lock out health probes.
+//
+// A connection with a long poll is pinned, which means that it is never evicted.
 type connLimit struct {
 	limit int
 
 	mu sync.Mutex
-	// evictable has the open connections that are not pinned.
-	// Invariant: each of them is in exactly one of the two lists.
-	evictable map[net.Conn]*trackedConn
-	anonymous list.List // of net.Conn, least recently used first
-	loggedIn  list.List // of net.Conn, least recently used first
-	// pinned counts the long polls.
-	// Invariant: pinned <= limit/2, and pinned + len(evictable) <= limit.
-	pinned int
+	// Invariant: len(conns) <= limit, and pinned.total <= limit/2.
+	// Invariant: each of conns is either counted in pinned, or counted in evictable and an element of byLastUse.
+	conns     map[*conn]*trackedConn
+	pinned    tally
+	evictable tally
+	byLastUse list.List // of *trackedConn, least recently used first
 }
 
 // trackedConn is what connLimit knows about a connection.
 type trackedConn struct {
+	conn    *conn
+	client  client
 	state   http.ConnState
-	list    *list.List    // anonymous or loggedIn
-	element *list.Element // in list
+	element *list.Element // in byLastUse; nil while the connection is pinned
+}
+
+// tally counts connections. Its maps have no entries with the value 0.
+type tally struct {
+	total    int
+	byUser   map[string]int
+	byClient map[client]int
+}
+
+func newTally() tally { return tally{byUser: map[string]int{}, byClient: map[client]int{}} }
+
+func (t *tally) add(c client, n int) {
+	t.total += n
+
+	t.byUser[c.user] += n
+	if t.byUser[c.user] == 0 {
+		delete(t.byUser, c.user)
+	}
+
+	t.byClient[c] += n
+	if t.byClient[c] == 0 {
+		delete(t.byClient, c)
+	}
 }
 
 func newConnLimit(limit int) *connLimit {
-	return &connLimit{limit: limit, evictable: map[net.Conn]*trackedConn{}}
+	return &connLimit{limit: limit, conns: map[*conn]*trackedConn{}, pinned: newTally(), evictable: newTally()}
 }
 
 // track is an http.Server.ConnState hook.
-func (l *connLimit) track(c net.Conn, state http.ConnState) {
+func (l *connLimit) track(accepted net.Conn, state http.ConnState) {
+	c := accepted.(*conn)
+
 	l.mu.Lock()
 	defer l.mu.Unlock()
 
 	if state == http.StateNew {
-		l.add(c, state, &l.anonymous)
-		if l.pinned+len(l.evictable) > l.limit {
+		tracked := &trackedConn{conn: c, client: client{address: c.address}, state: state}
+		l.conns[c] = tracked
+		l.addEvictable(tracked)
+		if len(l.conns) > l.limit {
 			l.evict(l.nextToEvict())
 		}
 		return
 	}
 
-	tracked := l.evictable[c]
+	// The state changes only between requests, so the connection is not pinned.
+	tracked := l.conns[c]
 	if tracked == nil {
 		return // already evicted
 	}
 	if state == http.StateClosed {
-		l.remove(c)
+		l.forget(tracked)
 		return
 	}
 	tracked.state = state
-	tracked.list.MoveToBack(tracked.element)
+	l.byLastUse.MoveToBack(tracked.element)
 }
 
-// nextToEvict chooses a connection when the limit is exceeded.
-func (l *connLimit) nextToEvict() net.Conn {
-	if l.anonymous.Len() > l.limit/4 {
-		return l.anonymous.Front().Value.(net.Conn)
+// nextToEvict chooses a connection when the limit is exceeded. Of equally greedy clients, it chooses the least recently
+// used connection.
+func (l *connLimit) nextToEvict() *trackedConn {
+	counts := &l.evictable
+
+	mostOfUser := 0
+	for _, n := range counts.byUser {
+		mostOfUser = max(mostOfUser, n)
 	}
-	// Anonymous and pinned connections are at most three quarters of the limit, so this list is not empty.
-	return l.loggedIn.Front().Value.(net.Conn)
+	mostOfClient := 0
+	for c, n := range counts.byClient {
+		if counts.byUser[c.user] == mostOfUser {
+			mostOfClient = max(mostOfClient, n)
+		}
+	}
+
+	// The loop ends, because both maxima belong to a connection in the list.
+	for element := l.byLastUse.Front(); ; element = element.Next() {
+		tracked := element.Value.(*trackedConn)
+		if counts.byUser[tracked.client.user] == mostOfUser && counts.byClient[tracked.client] == mostOfClient {
+			return tracked
+		}
+	}
 }
 
 // markLoggedIn records that a request on c has been authenticated.
-func (l *connLimit) markLoggedIn(c net.Conn) {
+func (l *connLimit) markLoggedIn(c *conn, user string) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.evictable[c] == nil {
-		return // already evicted
+
+	tracked := l.conns[c]
+	if tracked == nil || tracked.client.user == user {
+		return
 	}
-	l.remove(c)
-	l.add(c, http.StateActive, &l.loggedIn)
+	l.removeEvictable(tracked)
+	tracked.client.user = user
+	l.addEvictable(tracked)
 }
 
-// pin protects c from eviction until unpin. It returns false if too many connections are pinned, or if c has
+// pin protects c from eviction until unpin. It returns false if the client has its share of long polls, or if c has
 // already been evicted.
-func (l *connLimit) pin(c net.Conn) bool {
+//
+// The share is a dynamic threshold, as for the buffers of a network switch: a client may have as many long polls as are
+// still free. One client can therefore take half of them, and the next one half of the rest. A user's threshold is higher,
+// because many honest clients can share a user. With all its addresses, it can take four fifths.
+func (l *connLimit) pin(c *conn) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.pinned >= l.limit/2 || l.evictable[c] == nil {
+
+	tracked := l.conns[c]
+	if tracked == nil {
 		return false
 	}
-	l.remove(c)
-	l.pinned++
+	free := l.limit/2 - l.pinned.total
+	if l.pinned.byClient[tracked.client] >= free {
+		return false
+	}
+	if l.pinned.byUser[tracked.client.user] >= userPollFactor*free {
+		return false
+	}
+
+	l.removeEvictable(tracked)
+	l.pinned.add(tracked.client, 1)
 	return true
 }
 
-func (l *connLimit) unpin(c net.Conn) {
+func (l *connLimit) unpin(c *conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.pinned--
-	l.add(c, http.StateActive, &l.loggedIn)
+	tracked := l.conns[c]
+	l.pinned.add(tracked.client, -1)
+	l.addEvictable(tracked)
 }
 
 // closePending closes all connections that have not sent a request.
 func (l *connLimit) closePending() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for c, tracked := range l.evictable {
+	for _, tracked := range l.conns {
 		if tracked.state == http.StateNew {
-			l.evict(c)
+			l.evict(tracked)
 		}
 	}
 }
 
-// add makes c evictable, as the most recently used connection of a list.
-func (l *connLimit) add(c net.Conn, state http.ConnState, to *list.List) {
-	l.evictable[c] = &trackedConn{state: state, list: to, element: to.PushBack(c)}
+// addEvictable makes a connection evictable, as the most recently used one.
+func (l *connLimit) addEvictable(tracked *trackedConn) {
+	tracked.element = l.byLastUse.PushBack(tracked)
+	l.evictable.add(tracked.client, 1)
 }
 
-// remove forgets an evictable connection.
-func (l *connLimit) remove(c net.Conn) {
-	tracked := l.evictable[c]
-	tracked.list.Remove(tracked.element)
-	delete(l.evictable, c)
+func (l *connLimit) removeEvictable(tracked *trackedConn) {
+	l.byLastUse.Remove(tracked.element)
+	tracked.element = nil
+	l.evictable.add(tracked.client, -1)
+}
+
+// forget stops tracking an evictable connection.
+func (l *connLimit) forget(tracked *trackedConn) {
+	l.removeEvictable(tracked)
+	delete(l.conns, tracked.conn)
 }
 
 // evict closes an evictable connection.
-func (l *connLimit) evict(c net.Conn) {
-	l.remove(c)
-	if secure, ok := c.(*tls.Conn); ok {
-		c = secure.NetConn() // closing a TLS connection sends an alert, which could block while l.mu is held
-	}
-	c.Close()
+func (l *connLimit) evict(tracked *trackedConn) {
+	l.forget(tracked)
+	tracked.conn.abort()
 }

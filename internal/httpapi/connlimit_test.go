@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"net"
 	"net/http"
 	"strings"
@@ -32,7 +31,9 @@ func (e *slowBackend) Ready() error {
 }
 
 func newLimited(e interface{ Ready() error }, limit int) *Server {
-	return New(Config{Ready: e.Ready, Metrics: prometheus.NewRegistry(), Logger: slog.New(slog.DiscardHandler), MaxConns: limit})
+	cfg := newConfig(e.Ready, prometheus.NewRegistry())
+	cfg.MaxConns = limit
+	return New(cfg)
 }
 
 // send sends a request and returns its connection.
@@ -124,5 +125,5 @@ func TestShutdownClosesSlowRequestsAtTheDeadline(t *testing.T) {
 func (l *connLimit) length() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return len(l.evictable)
+	return len(l.conns)
 }

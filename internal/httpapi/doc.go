@@ -12,6 +12,9 @@
 //
 // An acquire that waits for a permit keeps its HTTP request open. This package calls that a long poll.
 //
+// No client can take what the others need. connlimit.go shares the connections and long polls, limiter.go the expensive
+// reads, and package budget the memory of unread responses. A request without a login never reaches the backend.
+//
 // In a graceful shutdown, call [Server.Drain] first, so that load balancers stop sending clients. Call
 // [Server.Shutdown] last, so that metrics stay available until the end.
 package httpapi

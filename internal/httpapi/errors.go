@@ -11,14 +11,14 @@ var (
 	errNoPermit     = semaphore.Errorf("NOPERMIT", "no permit was free in time")
 	errNotHeld      = semaphore.Errorf("NOTHELD", "the permit is no longer held")
 	errNoRoute      = semaphore.Errorf("NOROUTE", "no such method and path; see /v1/openapi.yaml")
-	errTooManyPolls = semaphore.Errorf("BUSY", "too many HTTP requests are waiting for permits")
+	errTooManyPolls = semaphore.Errorf("BUSY", "no permit is free, and this client has too many waiting HTTP requests")
 	errTooManyReads = semaphore.Errorf("BUSY", "too many concurrent reads")
 	errStarting     = semaphore.Errorf(semaphore.CodeDown, "the server is starting")
 	errAuthScheme   = semaphore.Errorf("NOAUTH", "invalid Authorization header; use Basic or Bearer")
 	errTLSRequired  = semaphore.Errorf("DENIED", "this server requires TLS; set --https and connect to that address")
 	errCrossOrigin  = semaphore.Errorf("DENIED", "cross-origin requests from browsers are not allowed")
 	errNoPassword   = semaphore.Errorf("DENIED", "this server is restricted to its Unix socket; set a password to use HTTP")
-	errForeignHost  = semaphore.Errorf("DENIED", "without a password, protected mode requires localhost or an IP address as the host")
+	errForeignHost  = semaphore.Errorf("DENIED", "without a password, the host must be localhost or an IP address; add this name to --allow-host, or set a password")
 )
 
 func invalidf(format string, args ...any) error {

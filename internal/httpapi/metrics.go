@@ -1,15 +1,17 @@
 package httpapi
 
 import (
-	"log/slog"
+	"bytes"
+	"errors"
 	"net/http"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-	dto "github.com/prometheus/client_model/go"
+	"github.com/prometheus/common/expfmt"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // NewRegistry returns a registry with the Go runtime metrics, the process metrics and semserver_build_info.
@@ -30,73 +32,52 @@ func NewRegistry(version string) *prometheus.Registry {
 	return registry
 }
 
-// serveMetrics needs no login, but shows a semaphore's series only to a user who may run SEM.INFO on it.
+// serveMetrics shows the server's own metrics to everyone. They are read from memory, and name no semaphore, user or
+// client. Only a user who may run SEM.INFO makes the server read the backend.
 func (s *Server) serveMetrics(w http.ResponseWriter, r *http.Request) {
+	// Reject a scraper that has tried to log in, or whose host name is not allowed. Treating it as anonymous would hide
+	// the series of all semaphores, and the alerts on them would stop working.
 	session, err := s.login(r)
-	if err != nil && hasCredentials(r) {
-		// Reject wrong credentials. Treating the scraper as anonymous would hide the series of all semaphores, and the
-		// alerts on them would stop working.
+	failedLogin := err != nil && hasCredentials(r)
+	coded, _ := errors.AsType[*semaphore.Error](err) // errors.Is would match every DENIED
+	if failedLogin || coded == errForeignHost {
 		errorResponse(err).ServeHTTP(w, r)
 		return
 	}
 
-	// Scrapers without a login have their own limiter, so that they cannot delay those that have one.
-	var user *acl.User
-	scrapes := s.anonymousScrapes
+	user := new(acl.User) // has no name and no permissions
 	if err == nil {
 		user = session.User()
-		scrapes = s.scrapes
 	}
 
-	if err := scrapes.acquire(r.Context()); err != nil {
-		errorResponse(err).ServeHTTP(w, r)
-		return
+	// Everyone else gets the zero snapshot. It reports a failed scrape, so that an alert tells the operator.
+	var snapshot monitor.Snapshot
+	if user.CanRun("sem.info") {
+		snapshot = s.cfg.Monitor.Scrape()
 	}
-	// Free the limiter's slot as soon as the metrics are gathered, even after a panic, and before the response is
-	// written.
-	families, gatherErr := func() ([]*dto.MetricFamily, error) {
-		defer scrapes.release()
-		return s.cfg.Metrics.Gather()
-	}()
 
-	gathered := prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
-		return visibleTo(user, families), gatherErr
-	})
-	promhttp.HandlerFor(gathered, promhttp.HandlerOpts{
-		ErrorLog:      slog.NewLogLogger(s.cfg.Logger.Handler(), slog.LevelWarn),
-		ErrorHandling: promhttp.ContinueOnError,
-		// With 1,000 semaphores, gzip would add more than half to the CPU time of a scrape.
-		DisableCompression: true,
-	}).ServeHTTP(w, r)
+	resp := s.scrapes.run(r, user.Name, func() response { return s.metricsResponse(r, user, snapshot) })
+	resp.ServeHTTP(w, r)
 }
 
-// visibleTo returns the series that user may read. A nil user may read no semaphore.
-func visibleTo(user *acl.User, families []*dto.MetricFamily) []*dto.MetricFamily {
-	mayInspect := user != nil && user.CanRun("sem.info")
-	mayRead := func(series *dto.Metric) bool {
-		for _, label := range series.Label {
-			if label.GetName() == "semaphore" {
-				return mayInspect && user.CanAccessKey([]byte(label.GetValue()), acl.Read)
-			}
-		}
-		return true
+// metricsResponse encodes the server's own metrics, and those of the semaphores that user may read. It does not compress
+// them: with 1,000 semaphores, gzip would add more than half to the CPU time of a scrape.
+func (s *Server) metricsResponse(r *http.Request, user *acl.User, snapshot monitor.Snapshot) response {
+	families, err := s.cfg.Metrics.Gather()
+	if err != nil {
+		// Gather has still returned the other metrics.
+		s.warnings.Warn(s.cfg.Logger, "cannot gather some metrics", "error", err)
 	}
+	mayRead := func(key string) bool { return user.CanAccessKey([]byte(key), acl.Read) }
+	families = append(families, s.cfg.Monitor.Families(snapshot, mayRead)...)
 
-	var visible []*dto.MetricFamily
+	format := expfmt.NegotiateAccept(r.Header, expfmt.DefaultAcceptedFormats()...)
+	var body bytes.Buffer
+	encoder := expfmt.NewEncoder(&body, format)
 	for _, family := range families {
-		filtered := &dto.MetricFamily{Name: family.Name, Help: family.Help, Type: family.Type, Unit: family.Unit}
-		for _, series := range family.Metric {
-			if mayRead(series) {
-				filtered.Metric = append(filtered.Metric, series)
-			}
-		}
-		if !mayInspect && family.GetName() == "semserver_semaphore_scrape_success" {
-			// The scraper may see no semaphore. Report that as a failed scrape, so that an alert tells the operator.
-			filtered.Metric = []*dto.Metric{{Gauge: &dto.Gauge{Value: new(0.0)}}}
-		}
-		if len(filtered.Metric) > 0 {
-			visible = append(visible, filtered)
+		if err := encoder.Encode(family); err != nil {
+			return errorResponse(err)
 		}
 	}
-	return visible
+	return response{status: http.StatusOK, body: body.Bytes(), contentType: string(format)}
 }

@@ -14,10 +14,11 @@ import (
 
 // response is an encoded response of the API. It is a value, so that the cache can send it any number of times.
 type response struct {
-	status     int
-	body       []byte        // JSON; nil for status 204
-	cachedAt   time.Time     // zero if it is not cached
-	retryAfter time.Duration // until a retry can succeed; 0 if that is unknown
+	status      int
+	body        []byte        // nil for status 204
+	contentType string        // of body
+	cachedAt    time.Time     // zero if it is not cached
+	retryAfter  time.Duration // until a retry can succeed; 0 if that is unknown
 }
 
 func okResponse(body any) response { return jsonResponse(http.StatusOK, body) }
@@ -54,15 +55,22 @@ func jsonResponse(status int, body any) response {
 	if err != nil {
 		return errorResponse(err)
 	}
-	return response{status: status, body: append(encoded, '\n')}
+	return response{status: status, body: append(encoded, '\n'), contentType: "application/json"}
 }
 
-// ServeHTTP sends the response.
+// size returns the memory that the body occupies.
+func (resp response) size() int { return cap(resp.body) }
+
+// ServeHTTP sends the response. Until it is written, it counts toward Config.Buffers.
 func (resp response) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	account := connOf(r).account
+	account.Set(resp.size())
+	defer account.Set(0)
+
 	header := w.Header()
 	header.Set("Cache-Control", "no-store")
 	if resp.body != nil {
-		header.Set("Content-Type", "application/json")
+		header.Set("Content-Type", resp.contentType)
 		header.Set("Content-Length", strconv.Itoa(len(resp.body)))
 		header.Set("X-Content-Type-Options", "nosniff")
 	}

@@ -6,17 +6,18 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log"
 	"log/slog"
 	"net"
 	"net/http"
-	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/httpapi/console"
+	"github.com/semserver/semserver/internal/loglimit"
+	"github.com/semserver/semserver/internal/monitor"
 	"github.com/semserver/semserver/server"
 )
 
@@ -35,17 +36,21 @@ const DefaultMaxConns = 4096
 // Config configures a Server.
 type Config struct {
 	// Ready returns nil while the backend can execute requests, and otherwise the reason. It is called
-	// concurrently and must not block.
+	// concurrently and for anyone, so it must not block or do I/O.
 	Ready func() error
-	// Metrics is served at /metrics.
+	// Metrics has the server's own metrics. Anyone may gather them, so that must not use the backend.
 	Metrics prometheus.Gatherer
+	// Monitor has the metrics per semaphore.
+	Monitor *monitor.Monitor
+	// Buffers limits the memory of unread responses and of large, unfinished request bodies.
+	Buffers *budget.Budget
 	// Logger receives the errors of net/http and of scrapes.
 	Logger *slog.Logger
 	// MaxConns limits the open connections, and must be positive. Half of them can be long polls.
 	MaxConns int
-	// Protected defends against DNS rebinding. If a user has no password, an unencrypted request must have localhost or
-	// an IP address as its Host.
-	Protected bool
+	// AllowedHosts are the names that a client without a password may use as the Host of an unencrypted request, besides
+	// localhost and IP addresses. The restriction defends against DNS rebinding.
+	AllowedHosts []string
 	// RequirePassword rejects users without a password. Set it if the Redis protocol is served only on a Unix socket.
 	// The operator then relies on the socket's file permissions, which HTTP would bypass.
 	RequirePassword bool
@@ -64,55 +69,31 @@ type Server struct {
 	commands atomic.Pointer[server.Server] // runs the API's commands; nil until Attach
 	draining atomic.Bool                   // set by Drain
 
-	conns            *connLimit
-	cache            cache
-	scrapes          limiter // limits requests for /metrics with a login
-	anonymousScrapes limiter // limits requests for /metrics without a login
+	conns    *connLimit
+	cache    cache
+	scrapes  *limiter // lets one scrape at a time encode its response
+	warnings loglimit.Limiter
 }
 
 // New returns a server. Probes and metrics work at once, and the API after Attach.
 func New(cfg Config) *Server {
 	s := &Server{
-		cfg:              cfg,
-		conns:            newConnLimit(cfg.MaxConns),
-		scrapes:          newLimiter(maxConcurrentReads),
-		anonymousScrapes: newLimiter(1),
+		cfg:     cfg,
+		conns:   newConnLimit(cfg.MaxConns),
+		scrapes: newLimiter(1),
 	}
 	s.http = http.Server{
-		Handler:           s.routes(),
+		Handler:           withTLSState(s.routes()),
 		ReadHeaderTimeout: readHeaderTimeout,
 		ReadTimeout:       readTimeout,
 		WriteTimeout:      writeTimeout,
 		IdleTimeout:       idleTimeout,
 		MaxHeaderBytes:    maxHeaderBytes,
-		ErrorLog:          log.New(errorLog{cfg.Logger}, "", 0),
+		ErrorLog:          slog.NewLogLogger(cfg.Logger.Handler(), slog.LevelWarn),
 		ConnState:         s.conns.track,
 		ConnContext:       withConn,
 	}
 	return s
-}
-
-// connKey is the context key of a request's connection.
-type connKey struct{}
-
-func withConn(ctx context.Context, c net.Conn) context.Context {
-	return context.WithValue(ctx, connKey{}, c)
-}
-
-func connOf(r *http.Request) net.Conn { return r.Context().Value(connKey{}).(net.Conn) }
-
-// errorLog receives the messages of net/http, and logs them as warnings. Failed TLS handshakes go to the debug level,
-// because anyone who can connect could flood the log with them.
-type errorLog struct{ *slog.Logger }
-
-func (l errorLog) Write(line []byte) (int, error) {
-	message := strings.TrimSpace(string(line))
-	if strings.Contains(message, "TLS handshake error") {
-		l.Debug(message)
-	} else {
-		l.Warn(message)
-	}
-	return len(line), nil
 }
 
 // Attach sets the server that runs the API's commands. Shutting down that server ends the long polls.
@@ -128,7 +109,7 @@ func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
 
 // Serve accepts connections on l and closes l when it returns. It returns nil after Shutdown.
 func (s *Server) Serve(l net.Listener) error {
-	err := s.http.Serve(l)
+	err := s.http.Serve(listener{Listener: l, cfg: &s.cfg})
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}

@@ -3,6 +3,7 @@ package httpapi
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,6 +15,10 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
+
+	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/testutil"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -23,14 +28,27 @@ type backend struct{ err error }
 
 func (e *backend) Ready() error { return e.err }
 
-func newServer(e *backend, g prometheus.Gatherer) *Server {
-	return New(Config{Ready: e.Ready, Metrics: g, Logger: slog.New(slog.DiscardHandler), MaxConns: DefaultMaxConns})
+// newConfig returns a configuration without metrics per semaphore.
+func newConfig(ready func() error, metrics prometheus.Gatherer) Config {
+	log := slog.New(slog.DiscardHandler)
+	return Config{
+		Ready:    ready,
+		Metrics:  metrics,
+		Monitor:  monitor.New(monitor.Config{}, nil, ready, log),
+		Buffers:  budget.New(budget.DefaultLimit, log, nil),
+		Logger:   log,
+		MaxConns: DefaultMaxConns,
+	}
 }
+
+func newServer(e *backend, g prometheus.Gatherer) *Server { return New(newConfig(e.Ready, g)) }
 
 func get(t *testing.T, s *Server, method, path string) (status int, body string, header http.Header) {
 	t.Helper()
+	socket, _ := net.Pipe()
+	ctx := withConn(t.Context(), newConn(socket, &s.cfg))
 	w := httptest.NewRecorder()
-	s.http.Handler.ServeHTTP(w, httptest.NewRequest(method, path, nil))
+	s.http.Handler.ServeHTTP(w, httptest.NewRequestWithContext(ctx, method, path, nil))
 	return w.Code, w.Body.String(), w.Header()
 }
 
@@ -179,10 +197,49 @@ func TestServeReportsABrokenListener(t *testing.T) {
 	}
 }
 
-func TestScrapeWithoutAccessToSemaphoresReportsFailure(t *testing.T) {
-	r := prometheus.NewRegistry()
-	r.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{Name: "semserver_semaphore_scrape_success"}, func() float64 { return 1 }))
-	if _, body, _ := get(t, newServer(&backend{}, r), "GET", "/metrics"); !strings.Contains(body, "scrape_success 0") {
-		t.Errorf("got %q, want scrape_success 0", body)
+func TestHeaderWithTooManyLinesIsNotParsed(t *testing.T) {
+	addr := serve(t, newServer(&backend{}, prometheus.NewRegistry()))
+	request := func(lines int) string {
+		return "GET /livez HTTP/1.1\r\nHost: x\r\n" + strings.Repeat("a:\r\n", lines-2) + "\r\n"
 	}
+
+	// The count starts again with each request.
+	c := dial(t, addr)
+	responses := bufio.NewReader(c)
+	for range 2 {
+		fmt.Fprint(c, request(maxHeaderLines))
+		r, err := http.ReadResponse(responses, nil)
+		if err != nil || r.StatusCode != http.StatusOK {
+			t.Fatalf("got %v, %v, want 200", r, err)
+		}
+		r.Body.Close()
+	}
+
+	c = dial(t, addr)
+	fmt.Fprint(c, request(maxHeaderLines+1))
+	wantClosed(t, c)
+}
+
+func TestTLSPortSpeaksOnlyHTTP1OverTLS(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	files := testutil.NewAuthority(t).Issue(t, "127.0.0.1")
+	cert, err := tls.LoadX509KeyPair(files.Certificate, files.Key)
+	if err != nil {
+		t.Fatal(err)
+	}
+	f := newUnconnectedFixture(t, "", func(c *Config) { c.RequireTLS = true })
+	go f.api.ServeTLS(l, func() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{cert}} })
+	defer f.commands.Shutdown(context.Background())
+	defer f.api.Shutdown(context.Background())
+
+	f.connect = func() net.Conn { return dial(t, l.Addr().String()) }
+	f.send("GET /livez").want(400, "requires HTTPS")
+
+	f.connect = func() net.Conn {
+		return tls.Client(dial(t, l.Addr().String()), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}})
+	}
+	f.send("GET "+sem, "Host: any.example").want(200)
 }

@@ -34,11 +34,20 @@ func (l *pipeListener) Close() error {
 
 func (l *pipeListener) Addr() net.Addr { return &net.UnixAddr{Name: "pipe"} }
 
+// pipeConn is the server's end of an in-memory connection.
+type pipeConn struct {
+	net.Conn
+	client net.IP
+}
+
+func (c pipeConn) RemoteAddr() net.Addr { return &net.TCPAddr{IP: c.client} }
+
 // withFakeTime runs a test with a fixture on in-memory connections, so that timeouts pass at once.
-func withFakeTime(t *testing.T, test func(f *fixture)) {
+func withFakeTime(t *testing.T, test func(f *fixture), options ...func(*Config)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f := newUnconnectedFixture(t, users)
+		f := newUnconnectedFixture(t, users, options...)
+		f.from = "127.0.0.1"
 		l := &pipeListener{conns: make(chan net.Conn), closed: make(chan struct{})}
 		go f.api.Serve(l)
 		t.Cleanup(func() {
@@ -49,7 +58,7 @@ func withFakeTime(t *testing.T, test func(f *fixture)) {
 		f.connect = func() net.Conn {
 			client, server := net.Pipe()
 			t.Cleanup(func() { client.Close() })
-			l.conns <- server
+			l.conns <- pipeConn{server, net.ParseIP(f.from)}
 			return client
 		}
 		test(f)

@@ -10,13 +10,17 @@ import (
 
 // acquire runs SEM.ACQUIRE. If the request may wait, its connection is protected from eviction until the wait ends.
 func (s *Server) acquire(r *request) response {
+	noPermit := errNoPermit
 	if mayWait(r.body) {
 		conn := connOf(r.Request)
 		pinned := s.conns.pin(conn)
-		if !pinned {
-			return errorResponse(errTooManyPolls)
+		if pinned {
+			defer s.conns.unpin(conn)
+		} else {
+			// The client cannot have another long poll, but it needs none if a permit is free.
+			r.session.DisableWaiting()
+			noPermit = errTooManyPolls
 		}
-		defer s.conns.unpin(conn)
 	}
 
 	reply := r.doWithBody("SEM.ACQUIRE",
@@ -38,7 +42,7 @@ func (s *Server) acquire(r *request) response {
 	}
 	grant, granted := reply.Value.(*semaphore.Grant)
 	if !granted {
-		return retryResponse(errNoPermit, reply.RetryAfter)
+		return retryResponse(noPermit, reply.RetryAfter)
 	}
 	return okResponse(wire.NewGrant(grant))
 }

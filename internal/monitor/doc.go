@@ -1,7 +1,8 @@
 // Package monitor provides the metrics per semaphore and the event log. It works with any semaphore.Backend.
 //
 // A scrape reads the semaphores with ordinary requests (scrape.go), so a server that nobody scrapes does no work.
-// The number of exported semaphores is limited (selection.go), and so is the work per scrape.
+// The number of exported semaphores is limited (selection.go), and so is the work per read. Concurrent scrapes share
+// one read, and there is at most one read per second.
 //
 // The server reports each reply to the Monitor, and the backend reports each expired lease (events.go). The Monitor
 // turns them into events, which one goroutine writes to the log. If that goroutine falls behind, events are dropped and

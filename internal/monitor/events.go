@@ -19,10 +19,14 @@ const eventBuffer = 1 << 16
 func (m *Monitor) Replied(client semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
 	switch r := request.(type) {
 	case semaphore.Acquire:
+		m.selection.noteUse(r.Key)
 		m.countAcquire(r.Key, reply.Err, waited)
 		if grant, ok := reply.Value.(*semaphore.Grant); ok {
 			m.logGrant(client, r, grant, waited)
 		}
+
+	case semaphore.Renew:
+		m.selection.noteUse(r.Key)
 
 	case semaphore.Release:
 		if reply.Value == semaphore.Number(1) {

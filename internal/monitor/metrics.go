@@ -1,14 +1,24 @@
 package monitor
 
 import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 	dto "github.com/prometheus/client_model/go"
+
+	"github.com/semserver/semserver/semaphore"
 )
+
+// maxLabel is the length in bytes beyond which the label "semaphore" is shortened. A scrape repeats the label in 22
+// series, so long keys could otherwise inflate it to 100 MB.
+const maxLabel = 200
 
 // prefix starts the name of every metric in this file.
 const prefix = "semserver_semaphore_"
@@ -19,6 +29,11 @@ type series struct {
 	labels    []*dto.LabelPair     // shared by all its metrics, and never changed
 	waits     prometheus.Histogram // time in the queue
 	queueFull atomic.Int64         // requests that got QUEUEFULL
+
+	// Only Monitor.ServeScrapes uses these fields.
+	info       *semaphore.Info // nil until the first observe
+	observedAt time.Time       // when info was read
+	activeAt   time.Time       // the last observedAt at which the semaphore was busy; zero if it never was
 }
 
 func newSeries(key string) *series {
@@ -32,18 +47,45 @@ func newSeries(key string) *series {
 	}
 }
 
-// labelValue returns the value of the label "semaphore" for a key. It quotes a key that is not UTF-8, because
-// Prometheus would reject the whole scrape. It also quotes a key that starts with a quotation mark, which could
-// otherwise equal the quoted form of another key.
-func labelValue(key string) string {
-	if !utf8.ValidString(key) || strings.HasPrefix(key, `"`) {
-		return strconv.Quote(key)
+// observe records the state of the semaphore. The semaphore is busy if it is occupied, or has been used since the
+// previous call.
+func (s *series) observe(info *semaphore.Info, now time.Time) {
+	wasUsed := s.info != nil && s.info.Counters != info.Counters
+	if isOccupied(info) || wasUsed {
+		s.activeAt = now
 	}
-	return key
+	s.info = info
+	s.observedAt = now
 }
 
-// families returns the metrics of a scrape.
-func (snap snapshot) families() []*dto.MetricFamily {
+// labelValue returns the value of the label "semaphore" for a key. Different keys get different values.
+func labelValue(key string) string {
+	// Prometheus would reject the whole scrape for a key that is not UTF-8. A key that starts with a quotation mark could
+	// equal the quoted form of another key.
+	label := key
+	if !utf8.ValidString(key) || strings.HasPrefix(key, `"`) {
+		label = strconv.Quote(key)
+	}
+	if len(label) <= maxLabel {
+		return label
+	}
+
+	// The result is longer than maxLabel, so it cannot equal a label that was not shortened.
+	start := strings.ToValidUTF8(label[:maxLabel], "") // the cut may have split a character
+	hash := sha256.Sum256([]byte(key))
+	return fmt.Sprintf("%s...%x", start, hash[:16])
+}
+
+// Families returns the metrics in a snapshot, for the semaphores whose keys are visible. Monitor is not a
+// prometheus.Collector, because a registry would validate and sort thousands of series on every scrape.
+func (m *Monitor) Families(snap Snapshot, visible func(key string) bool) []*dto.MetricFamily {
+	if m.selection.limit == 0 {
+		return nil
+	}
+
+	// Other scrapes share the samples, so filter a copy.
+	snap.samples = slices.DeleteFunc(slices.Clone(snap.samples), func(s sample) bool { return !visible(s.series.key) })
+
 	success := 0.0
 	if snap.complete {
 		success = 1
@@ -84,7 +126,7 @@ func (snap snapshot) families() []*dto.MetricFamily {
 }
 
 // gauges returns a family with one gauge per semaphore.
-func (snap snapshot) gauges(name, help string, value func(sample) float64) *dto.MetricFamily {
+func (snap Snapshot) gauges(name, help string, value func(sample) float64) *dto.MetricFamily {
 	family := newFamily(name, help, dto.MetricType_GAUGE)
 	for _, s := range snap.samples {
 		gauge := &dto.Gauge{Value: new(value(s))}
@@ -94,7 +136,7 @@ func (snap snapshot) gauges(name, help string, value func(sample) float64) *dto.
 }
 
 // counters returns a family with one counter per semaphore.
-func (snap snapshot) counters(name, help string, value func(sample) int64) *dto.MetricFamily {
+func (snap Snapshot) counters(name, help string, value func(sample) int64) *dto.MetricFamily {
 	family := newFamily(name, help, dto.MetricType_COUNTER)
 	for _, s := range snap.samples {
 		counter := &dto.Counter{Value: new(float64(value(s)))}
@@ -103,7 +145,7 @@ func (snap snapshot) counters(name, help string, value func(sample) int64) *dto.
 	return family
 }
 
-func (snap snapshot) waitHistograms() *dto.MetricFamily {
+func (snap Snapshot) waitHistograms() *dto.MetricFamily {
 	const help = "Time that this server's clients spent in the queue. Excludes immediate grants."
 	family := newFamily("wait_seconds", help, dto.MetricType_HISTOGRAM)
 	for _, s := range snap.samples {

@@ -3,6 +3,7 @@ package monitor
 import (
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
@@ -40,26 +41,23 @@ func (c Config) Validate() error {
 
 // Monitor observes one server. It is safe for concurrent use.
 type Monitor struct {
-	registry  *prometheus.Registry // the metrics of the rest of the server
-	ready     func() error         // see New
-	selection *selection           // the semaphores that have their own metrics
-	scrapes   chan chan<- snapshot // requests to ServeScrapes, each with the channel for its result
+	ready     func() error               // see New
+	selection *selection                 // the semaphores that have their own metrics
+	nextRead  atomic.Pointer[sharedRead] // the read that runs now, or else the one that will run next
 
 	log     slog.Handler       // only WriteEvents writes to it; other goroutines only check its level
 	events  chan *slog.Record  // the queue of WriteEvents
 	dropped prometheus.Counter // events that are missing from the log
 }
 
-// New returns a monitor that exports the metrics of registry along with its own. The configuration must pass
-// [Config.Validate]. ready returns nil while the backend can execute requests, and must not block.
+// New returns a monitor, and registers its own metrics with registry. The configuration must pass [Config.Validate].
+// ready returns nil while the backend can execute requests, and must not block.
 //
 // The caller must run [Monitor.WriteEvents] and [Monitor.ServeScrapes].
-func New(cfg Config, registry *prometheus.Registry, ready func() error, log *slog.Logger) *Monitor {
-	return &Monitor{
-		registry:  registry,
+func New(cfg Config, registry prometheus.Registerer, ready func() error, log *slog.Logger) *Monitor {
+	m := &Monitor{
 		ready:     ready,
 		selection: newSelection(cfg),
-		scrapes:   make(chan chan<- snapshot),
 		log:       log.Handler(),
 		events:    make(chan *slog.Record, eventBuffer),
 		dropped: promauto.With(registry).NewCounter(prometheus.CounterOpts{
@@ -67,4 +65,6 @@ func New(cfg Config, registry *prometheus.Registry, ready func() error, log *slo
 			Help: "Events that are missing from the log because it was too slow or failed.",
 		}),
 	}
+	m.nextRead.Store(newSharedRead())
+	return m
 }

@@ -4,15 +4,18 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+	"unicode/utf8"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
+	dto "github.com/prometheus/client_model/go"
 
 	"github.com/semserver/semserver/internal/membackend"
 	"github.com/semserver/semserver/internal/testutil"
@@ -22,19 +25,32 @@ import (
 // fixture is a monitor on an in-memory backend. Nothing writes its events.
 type fixture struct {
 	*Monitor
-	t       *testing.T
-	backend semaphore.Backend
-	output  testutil.LogBuffer
+	t        *testing.T
+	registry *prometheus.Registry
+	backend  semaphore.Backend
+	output   testutil.LogBuffer
+}
+
+// newFixture does not serve scrapes yet.
+func newFixture(t *testing.T, cfg Config) *fixture {
+	f := &fixture{t: t, registry: prometheus.NewRegistry(), backend: membackend.New(t, semaphore.DefaultLimits())}
+	f.Monitor = New(cfg, f.registry, func() error { return nil }, slog.New(slog.NewTextHandler(&f.output, nil)))
+	return f
 }
 
 func run(t *testing.T, cfg Config, test func(f *fixture)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{t: t, backend: membackend.New(t, semaphore.DefaultLimits())}
-		f.Monitor = New(cfg, prometheus.NewRegistry(), func() error { return nil }, slog.New(slog.NewTextHandler(&f.output, nil)))
+		f := newFixture(t, cfg)
 		go f.ServeScrapes(t.Context(), f.backend)
 		test(f)
 	})
+}
+
+// Gather scrapes with access to all semaphores.
+func (f *fixture) Gather() ([]*dto.MetricFamily, error) {
+	families, err := f.registry.Gather()
+	return append(families, f.Families(f.Scrape(), func(string) bool { return true })...), err
 }
 
 func (f *fixture) do(requests ...semaphore.Request) { f.backend.Do(requests) }
@@ -137,6 +153,60 @@ func TestBinaryKeysGetDistinctLabels(t *testing.T) {
 	})
 }
 
+func TestLongKeysGetShortDistinctLabels(t *testing.T) {
+	long := "x" + strings.Repeat("é", 500)
+	labels := map[string]bool{}
+	for _, key := range []string{long + "a", long + "b", strings.Repeat("\xff", semaphore.MaxName), long[:maxLabel-1]} {
+		label := labelValue(key)
+		if len(label) > 256 || !utf8.ValidString(label) || labels[label] {
+			t.Errorf("got %q, want a short, valid and new label", label)
+		}
+		labels[label] = true
+	}
+}
+
+func TestVisibilityDependsOnTheKeyRatherThanItsLabel(t *testing.T) {
+	run(t, DefaultConfig(), func(f *fixture) {
+		f.create("team:\xff", "other")
+
+		families := f.Families(f.Scrape(), func(key string) bool { return strings.HasPrefix(key, "team:") })
+
+		if text := fmt.Sprint(families); !strings.Contains(text, "team:") || strings.Contains(text, "other") {
+			t.Errorf("got %s, want only the team's semaphore", text)
+		}
+	})
+}
+
+// recordingBackend counts requests by their type.
+type recordingBackend struct {
+	semaphore.Backend
+	counts map[string]int
+}
+
+func (b recordingBackend) Do(requests []semaphore.Request) []semaphore.Reply {
+	for _, r := range requests {
+		b.counts[fmt.Sprintf("%T", r)]++
+	}
+	return b.Backend.Do(requests)
+}
+
+func TestScrapeAsksOnlyForWhatItNeeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, DefaultConfig())
+		backend := recordingBackend{f.backend, map[string]int{}}
+		go f.ServeScrapes(t.Context(), backend)
+		f.create("a", "b", "c")
+		f.hold("a")
+
+		f.wantScrape(3)
+
+		want := map[string]int{"semaphore.Scan": 1, "semaphore.Inspect": 3, "semaphore.Holders": 1}
+		if !maps.Equal(backend.counts, want) {
+			t.Errorf("got %v, want %v", backend.counts, want)
+		}
+	})
+}
+
 // stuckBackend answers only when done is closed.
 type stuckBackend struct {
 	semaphore.Backend
@@ -150,7 +220,7 @@ func (b stuckBackend) Do([]semaphore.Request) []semaphore.Reply {
 
 func TestScrapeReturnsWhileTheBackendIsStuck(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{t: t, Monitor: New(DefaultConfig(), prometheus.NewRegistry(), func() error { return nil }, slog.Default())}
+		f := newFixture(t, DefaultConfig())
 		go f.ServeScrapes(t.Context(), stuckBackend{done: t.Context().Done()})
 		for range 2 {
 			f.wantScrape(0, "scrape_success 0", "dropped_total 0")
@@ -173,8 +243,7 @@ func (b failingBackend) Do(requests []semaphore.Request) []semaphore.Reply {
 
 func TestScrapeFailsIfOneSemaphoreCannotBeRead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fixture{t: t, backend: membackend.New(t, semaphore.DefaultLimits())}
-		f.Monitor = New(DefaultConfig(), prometheus.NewRegistry(), func() error { return nil }, slog.Default())
+		f := newFixture(t, DefaultConfig())
 		go f.ServeScrapes(t.Context(), failingBackend{f.backend})
 		f.create("s", "broken")
 

@@ -4,20 +4,23 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"time"
-
-	dto "github.com/prometheus/client_model/go"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// scrapeTimeout is how long a scrape waits for the backend. After that, it returns only the server's own metrics.
-// Alerts depend on those during an outage, so the scrape must not hang.
-const scrapeTimeout = 2 * time.Second
+const (
+	// readPause is the time between two reads of the backend. It bounds the work that scrapers can cause.
+	readPause = time.Second
+	// scrapeTimeout is how long a scrape waits for a read. After that, it returns only the server's own metrics. Alerts
+	// depend on those during an outage, so the scrape must not hang.
+	scrapeTimeout = readPause + 2*time.Second
+	// readBatch is how many semaphores are read at once. Clients' requests can run between two batches.
+	readBatch = 100
+)
 
-// snapshot is the result of reading the selected semaphores. The zero snapshot stands for a failed scrape.
-type snapshot struct {
+// Snapshot is the result of reading the selected semaphores. The zero Snapshot stands for a failed scrape.
+type Snapshot struct {
 	samples  []sample
 	omitted  int  // matching semaphores that are not selected because of Config.Limit
 	complete bool // every selected semaphore could be read
@@ -30,99 +33,141 @@ type sample struct {
 	oldestGrant time.Duration // 0 if there is none
 }
 
-// Gather implements prometheus.Gatherer. Monitor is not a Collector, because a registry would validate and sort
-// thousands of series on every scrape.
-func (m *Monitor) Gather() ([]*dto.MetricFamily, error) {
-	families, err := m.registry.Gather()
-	if m.selection.limit == 0 {
-		return families, err
-	}
-
-	// A Gatherer returns what it has even after an error, sorted by name.
-	families = append(families, m.scrape().families()...)
-	slices.SortFunc(families, func(a, b *dto.MetricFamily) int { return strings.Compare(a.GetName(), b.GetName()) })
-	return families, err
+// sharedRead is one read of the backend. All scrapes that arrive before it ends get its result.
+type sharedRead struct {
+	wanted   chan struct{} // receives a value when the first scrape arrives
+	done     chan struct{} // closed when snapshot is set
+	snapshot Snapshot
 }
 
-// scrape asks ServeScrapes for a snapshot, and gives up after scrapeTimeout. It does not call the backend itself,
-// because Backend.Do cannot be canceled.
-func (m *Monitor) scrape() snapshot {
-	if err := m.ready(); err != nil {
-		return snapshot{}
+func newSharedRead() *sharedRead {
+	return &sharedRead{wanted: make(chan struct{}, 1), done: make(chan struct{})}
+}
+
+// Scrape waits for the next read of the backend, and returns its result. It gives up after a few seconds.
+//
+// A cache would bound the work too, but it would return old values, and would not slow down a client that scrapes in a loop.
+func (m *Monitor) Scrape() Snapshot {
+	if m.selection.limit == 0 || m.ready() != nil {
+		return Snapshot{}
 	}
 
-	timeout := time.After(scrapeTimeout)
-	result := make(chan snapshot, 1) // buffered, so that ServeScrapes can deliver after the timeout
+	// The read runs in ServeScrapes, because Backend.Do cannot be canceled.
+	read := m.nextRead.Load()
 	select {
-	case m.scrapes <- result:
-	case <-timeout:
-		return snapshot{}
+	case read.wanted <- struct{}{}:
+	default: // another scrape has asked already
 	}
 
 	select {
-	case s := <-result:
-		return s
-	case <-timeout:
-		return snapshot{}
+	case <-read.done:
+		return read.snapshot
+	case <-time.After(scrapeTimeout):
+		return Snapshot{}
 	}
 }
 
-// ServeScrapes reads the backend for one scrape at a time, until ctx ends.
+// ServeScrapes reads the backend whenever a scrape waits, with a pause after each read. It returns when ctx ends.
 func (m *Monitor) ServeScrapes(ctx context.Context, backend semaphore.Backend) {
 	for {
+		read := m.nextRead.Load()
 		select {
 		case <-ctx.Done():
 			return
-		case result := <-m.scrapes:
-			result <- m.read(backend)
+		case <-read.wanted:
+		}
+
+		read.snapshot = m.read(backend)
+		m.nextRead.Store(newSharedRead())
+		close(read.done)
+
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(readPause):
 		}
 	}
 }
 
 // read updates the selection, and reads the selected semaphores.
-func (m *Monitor) read(backend semaphore.Backend) snapshot {
-	if err := m.selection.discover(backend); err != nil {
-		return snapshot{}
+func (m *Monitor) read(backend semaphore.Backend) Snapshot {
+	skipped, err := m.selection.discover(backend)
+	if err != nil {
+		return Snapshot{}
+	}
+	result := Snapshot{omitted: m.selection.omitted, complete: true}
+
+	now := time.Now()
+	keys := m.selection.keys()
+	for i, reply := range inspect(backend, keys) {
+		s := m.selection.find(keys[i])
+		switch {
+		case errors.Is(reply.Err, semaphore.ErrNoSemaphore):
+			m.selection.remove(s)
+		case reply.Err != nil:
+			result.complete = false
+		default:
+			s.observe(reply.Value.(*semaphore.Info), now)
+		}
 	}
 
-	result := snapshot{omitted: m.selection.omitted, complete: true}
-	selected := slices.Clone(m.selection.list) // the loop removes deleted semaphores from the list
-	for batch := range slices.Chunk(selected, semaphore.MaxBatch/2) {
-		// Each semaphore takes two requests. Holders are listed by token, so the first is the oldest.
-		requests := make([]semaphore.Request, 0, 2*len(batch))
-		for _, s := range batch {
-			requests = append(requests, semaphore.Inspect{Key: s.key}, semaphore.Holders{Key: s.key, Count: 1})
-		}
-		replies := backend.Do(requests)
+	// Without all replies, a busy semaphore could be mistaken for an idle one.
+	if result.complete {
+		m.selection.replaceIdle(backend, skipped, now)
+	}
 
-		for i, s := range batch {
-			sample, err := newSample(s, replies[2*i], replies[2*i+1])
-			switch {
-			case errors.Is(err, semaphore.ErrNoSemaphore):
-				m.selection.remove(s)
-			case err != nil:
-				result.complete = false
-			default:
-				result.samples = append(result.samples, sample)
-			}
+	for _, s := range m.selection.list {
+		if s.observedAt.Equal(now) {
+			result.samples = append(result.samples, sample{series: s, info: s.info})
 		}
+	}
+	if err := readOldestGrants(backend, result.samples); err != nil {
+		result.complete = false
 	}
 	return result
 }
 
-// newSample combines the replies to an Inspect and a Holders request.
-func newSample(s *series, info, holders semaphore.Reply) (sample, error) {
-	if info.Err != nil {
-		return sample{}, info.Err
+// inspect returns the reply to an Inspect for each key.
+func inspect(backend semaphore.Backend, keys []string) []semaphore.Reply {
+	requests := make([]semaphore.Request, len(keys))
+	for i, key := range keys {
+		requests[i] = semaphore.Inspect{Key: key}
 	}
-	if holders.Err != nil {
-		return sample{}, holders.Err
+	return doInBatches(backend, requests)
+}
+
+// readOldestGrants sets oldestGrant in the samples. After an error, it is 0 in some of them.
+func readOldestGrants(backend semaphore.Backend, samples []sample) error {
+	var held []*sample
+	var requests []semaphore.Request
+	for i := range samples {
+		s := &samples[i]
+		if s.info.Holders > 0 {
+			// Holders are listed by token, so the first is the oldest.
+			held = append(held, s)
+			requests = append(requests, semaphore.Holders{Key: s.series.key, Count: 1})
+		}
 	}
 
-	// Only one row was requested, but Redis mode can return more, in any order.
-	var oldest time.Duration
-	for _, row := range holders.Value.(*semaphore.HolderPage).Rows {
-		oldest = max(oldest, row.Held)
+	for i, reply := range doInBatches(backend, requests) {
+		if errors.Is(reply.Err, semaphore.ErrNoSemaphore) {
+			continue // deleted since the Inspect
+		}
+		if reply.Err != nil {
+			return reply.Err
+		}
+		// Only one row was requested, but Redis mode can return more, in any order.
+		for _, row := range reply.Value.(*semaphore.HolderPage).Rows {
+			held[i].oldestGrant = max(held[i].oldestGrant, row.Held)
+		}
 	}
-	return sample{series: s, info: info.Value.(*semaphore.Info), oldestGrant: oldest}, nil
+	return nil
+}
+
+func doInBatches(backend semaphore.Backend, requests []semaphore.Request) []semaphore.Reply {
+	var replies []semaphore.Reply
+	for batch := range slices.Chunk(requests, readBatch) {
+		replies = append(replies, backend.Do(batch)...)
+	}
+	return replies
 }

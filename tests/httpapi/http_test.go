@@ -186,3 +186,23 @@ func TestHTTPCannotBypassClientCertificates(t *testing.T) {
 		}
 	}
 }
+
+func TestHostIsCheckedWithoutProtectedMode(t *testing.T) {
+	t.Parallel()
+	n := testserver.Start(t, "--protected-mode", "no", "--allow-host", "semserver")
+
+	for host, want := range map[string]int{"evil.example": 403, "semserver:7362": 200, "localhost": 200} {
+		for _, path := range []string{"/v1/semaphores", "/metrics"} {
+			request, _ := http.NewRequestWithContext(t.Context(), "GET", "http://"+n.HTTP+path, nil)
+			request.Host = host
+			response, err := http.DefaultClient.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			response.Body.Close()
+			if response.StatusCode != want {
+				t.Errorf("%s%s: got %d, want %d", host, path, response.StatusCode, want)
+			}
+		}
+	}
+}

@@ -16,6 +16,7 @@ import (
 const semaphores = 1000
 
 // BenchmarkScrape measures a scrape of 1,000 held semaphores, and how one scrape per second affects acquires.
+// Run it with a count, such as -benchtime 20x, because each scrape takes a second.
 func BenchmarkScrape(b *testing.B) {
 	for mode, n := range map[string]*testserver.Node{
 		"cluster": testserver.Start(b), "redis": testserver.StartRedisMode(b, redisd.Run(b).URL()),
@@ -26,6 +27,9 @@ func BenchmarkScrape(b *testing.B) {
 		}
 		b.Run(mode+"/scrape", func(b *testing.B) {
 			for b.Loop() {
+				b.StopTimer()
+				time.Sleep(time.Second) // the server pauses between two reads
+				b.StartTimer()
 				scrape(b, n)
 			}
 		})

@@ -38,7 +38,7 @@ var allowedImports = map[string][]string{
 	"server":                       {"/internal/budget", "/internal/loglimit", "/internal/glob", "/internal/filewatch", "/internal/wire", "/semaphore", "/internal/acl", "github.com/tidwall/redcon", "golang.org/x/sync", "github.com/prometheus", "golang.org/x/sys"},
 	"internal/budget":              {"/internal/loglimit", "github.com/prometheus"},
 	"internal/acl":                 {"/internal/glob"},
-	"internal/httpapi":             {"/internal/httpapi/console", "/internal/wire", "/semaphore", "/server", "/internal/acl", "github.com/prometheus"},
+	"internal/httpapi":             {"/internal/budget", "/internal/httpapi/console", "/internal/loglimit", "/internal/monitor", "/internal/wire", "/semaphore", "/server", "/internal/acl", "github.com/prometheus"},
 	"internal/httpapi/console":     {},
 	"client":                       {"/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"cmd/semserver": {

@@ -43,6 +43,9 @@ func file(content []byte, contentType string) http.HandlerFunc {
 		h.Set("X-Content-Type-Options", "nosniff")
 		h.Set("Cache-Control", "no-cache")
 		h.Set("ETag", etag)
+
+		// Send the whole file. A request for thousands of ranges would cost far more, and needs no login.
+		r.Header.Del("Range")
 		http.ServeContent(w, r, "", time.Time{}, bytes.NewReader(content))
 	}
 }
