@@ -197,8 +197,8 @@ func TestClosedNodeAnswers(t *testing.T) {
 	do(t, n, semaphore.Create{Key: "k", Capacity: 0})
 	w := do(t, n, semaphore.Acquire{Key: "k", Holder: "a", Permits: 1, Wait: time.Minute}).(*semaphore.Waiting)
 	closeNode(t, n)
-	if reply := <-semtest.Done(w); !errors.Is(reply.Err, semaphore.ErrShutdown) {
-		t.Errorf("the waiter got %v, want SHUTDOWN", reply)
+	if reply := <-semtest.Done(w); !errors.Is(reply.Err, semaphore.Uncertain("a")) {
+		t.Errorf("the waiter got %v, want UNCERTAIN", reply)
 	}
 	if reply := n.Do([]semaphore.Request{semaphore.Inspect{Key: "k"}})[0]; !errors.Is(reply.Err, semaphore.ErrShutdown) {
 		t.Errorf("got %v, want SHUTDOWN", reply)

@@ -118,12 +118,12 @@ func lookUpReply(state *fsm.State, request semaphore.Request, ticket semaphore.T
 // the state has in a queue and has not disconnected.
 func (r *replier) expectsEvent(state *fsm.State) waiterFilter {
 	session, _ := state.Session(r.process)
-	return func(a semaphore.Acquire, t semaphore.Ticket) bool {
+	return func(w *waiter) bool {
 		// The leader has reported the request as queued, but this node has not applied that entry yet.
-		if t.Number >= session.Next {
+		if w.queuedBy >= session.Next {
 			return true
 		}
-		reply, _, disconnected := state.Lookup(a.Key, a.Holder, t)
+		reply, _, disconnected := state.Lookup(w.acquire.Key, w.acquire.Holder, w.ticket)
 		_, queued := reply.Value.(fsm.Queued)
 		return queued && !disconnected
 	}
@@ -166,7 +166,7 @@ func (r *replier) finish(b *batch, replies []semaphore.Reply) {
 		default:
 			// Of the internal requests, only a Resume has a reply that matters.
 			if resume, ok := c.requests[0].(fsm.Resume); ok {
-				r.waiters.resumed(resume.Ticket, own[0])
+				r.waiters.resumed(resume.Ticket, first, own[0])
 			}
 		}
 		first += uint64(n)

@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/internal/forward"
+	"github.com/semserver/semserver/fsm"
 	"github.com/semserver/semserver/internal/semtest"
 	"github.com/semserver/semserver/internal/testutil"
 	"github.com/semserver/semserver/semaphore"
@@ -29,8 +31,8 @@ func TestHaltUnblocksAllClients(t *testing.T) {
 	}
 	line.Cancel()
 	n.Halt()
-	if r := <-semtest.Done(line); !errors.Is(r.Err, semaphore.ErrShutdown) {
-		t.Errorf("the waiter got %v, want SHUTDOWN", r)
+	if r := <-semtest.Done(line); !errors.Is(r.Err, semaphore.Uncertain("a")) {
+		t.Errorf("the waiter got %v, want UNCERTAIN", r)
 	}
 	if r := <-undecided; !errors.Is(r.Err, semaphore.ErrShutdown) && !errors.Is(r.Err, semaphore.Uncertain("b")) {
 		t.Errorf("the pending call got %v, want SHUTDOWN or UNCERTAIN", r)
@@ -61,7 +63,46 @@ func TestShutdownCancelsWaitersThatStayConnected(t *testing.T) {
 	withWaiters(t, func(t *testing.T, ws *waiters, s *submitted) {
 		defer ws.close()
 		ws.add(testTicket, testAcquire, time.Minute).Detach()
-		ws.disconnected(func(semaphore.Acquire, semaphore.Ticket) bool { return true })
-		s.want(t, testCancel)
+		ws.disconnected(func(*waiter) bool { return true })
+		want := testCancel
+		want.KeepPosition = true
+		s.want(t, want)
+	})
+}
+
+// A follower can get the reply to a Resume from the leader before it applies the disconnect that precedes the Resume.
+func TestShutdownDoesNotTrustADisconnectThatAResumeHasUndone(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(1)
+		c.grant("a")
+		w := c.enqueue("b")
+
+		c.hold()
+		w.Detach()
+		c.next() // the disconnect
+		c.node.waiters.resume(noEvent)
+		resume, _ := c.node.batcher.takeEntry(c.CurrentTerm(), forward.Backlog{Requests: fullBatch}, true)
+		queued := fsm.BatchResult{First: resume.batch.first, Replies: []semaphore.Reply{{Value: fsm.Queued{}}}}
+		if err := c.node.stateMachine.replier.DeliverReplies(queued); err != nil {
+			t.Fatal(err)
+		}
+
+		c.flush()
+		wantNoReply(t, semtest.Done(w))
+	})
+}
+
+func TestDetachedWaitIsUncertainWithoutALeader(t *testing.T) {
+	withWaiters(t, func(t *testing.T, ws *waiters, _ *submitted) {
+		defer ws.close()
+		w := ws.add(testTicket, testAcquire, time.Hour)
+		began := time.Now()
+		w.Detach()
+		got := <-semtest.Done(w)
+		if took := time.Since(began); !errors.Is(got.Err, semaphore.Uncertain("")) || took != ws.hold {
+			t.Errorf("got %v after %v, want UNCERTAIN after %v", got, took, ws.hold)
+		}
+		w.Detach()
+		time.Sleep(2 * time.Hour) // must not answer again
 	})
 }

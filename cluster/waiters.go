@@ -22,9 +22,12 @@ type waiter struct {
 	waiting  semaphore.Waiting // the client's handle
 	deadline time.Duration     // end of its WAIT
 	timer    *timers.Timer     // calls timeOut and later abandon, unless an event ends the wait first
+	// queuedBy is the sequence number of the last request that has queued the waiter: its Acquire, or a Resume.
+	queuedBy uint64
 
 	// These conditions are independent of each other.
 	canceled  bool // a CancelWait was submitted
+	detached  bool // the node shuts down, and has started to end this wait
 	abandoned bool // the client got UNCERTAIN, so a late grant must be revoked
 	resuming  bool // a Resume is outstanding; events are ignored, because its reply has the outcome
 }
@@ -46,6 +49,7 @@ type waiters struct {
 	leave   func()                  // asks the leader to disconnect this process
 	now     func() time.Duration
 	grace   time.Duration // see Config.WaiterGrace
+	hold    time.Duration // see Config.Hold
 	metrics *Metrics
 	timers  timers.Queue
 
@@ -66,6 +70,7 @@ func newWaiters(cfg Config, submit func(semaphore.Request), leave func()) *waite
 		leave:    leave,
 		now:      cfg.Clock.Monotonic,
 		grace:    cfg.WaiterGrace,
+		hold:     cfg.Hold,
 		metrics:  cfg.Metrics,
 		byTicket: make(map[uint64]*waiter),
 		revokes:  make(map[*timers.Timer]struct{}),
@@ -74,7 +79,7 @@ func newWaiters(cfg Config, submit func(semaphore.Request), leave func()) *waite
 
 // add registers a queued request.
 func (ws *waiters) add(t semaphore.Ticket, a semaphore.Acquire, deadline time.Duration) *semaphore.Waiting {
-	w := &waiter{ticket: t, acquire: a, deadline: deadline}
+	w := &waiter{ticket: t, acquire: a, deadline: deadline, queuedBy: t.Number}
 	w.waiting.Cancel = ws.whileWaiting(w, (*waiters).cancel)
 	w.waiting.HangUp = ws.whileWaiting(w, (*waiters).hangUp)
 	w.waiting.Detach = ws.whileWaiting(w, (*waiters).detach)
@@ -82,7 +87,7 @@ func (ws *waiters) add(t semaphore.Ticket, a semaphore.Acquire, deadline time.Du
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	if ws.closed {
-		w.waiting.Finish(semaphore.Reply{Err: semaphore.ErrShutdown})
+		w.waiting.Finish(ws.uncertain(w))
 		return &w.waiting
 	}
 	ws.byTicket[t.Number] = w
@@ -98,7 +103,7 @@ func (ws *waiters) addAbandoned(t semaphore.Ticket, a semaphore.Acquire) {
 	if ws.closed {
 		return
 	}
-	w := &waiter{ticket: t, acquire: a, abandoned: true}
+	w := &waiter{ticket: t, acquire: a, queuedBy: t.Number, abandoned: true}
 	ws.byTicket[t.Number] = w
 	ws.schedule(w, ws.now()+ws.grace, (*waiters).cancel)
 }
@@ -146,9 +151,17 @@ func (ws *waiters) abandon(w *waiter) {
 		return
 	}
 
+	w.waiting.Finish(ws.uncertain(w))
 	w.abandoned = true
-	ws.metrics.uncertain.Inc()
-	w.waiting.Finish(semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)})
+}
+
+// uncertain counts and returns the reply to a wait whose end the log has not confirmed. The request may still be in
+// its queue, and the leader can grant it at any time, so no other reply would be true.
+func (ws *waiters) uncertain(w *waiter) semaphore.Reply {
+	if !w.abandoned {
+		ws.metrics.uncertain.Inc()
+	}
+	return semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)}
 }
 
 // backlogSeen records that more deadlines were due than one entry could process. The cluster works, and an overdue
@@ -162,6 +175,17 @@ func (ws *waiters) backlogSeen() {
 // detach ends a wait because the node shuts down. Disconnecting the process keeps the positions of all its
 // waiters, so their clients can retry at another node.
 func (ws *waiters) detach(w *waiter) {
+	if w.detached {
+		return
+	}
+	w.detached = true
+
+	// The leader may be out of reach. Give up like any other request, while the client is still there to be told.
+	if giveUpAt := ws.now() + ws.hold; giveUpAt < w.deadline {
+		w.timer.Stop()
+		ws.schedule(w, giveUpAt, (*waiters).abandon)
+	}
+
 	switch ws.departure {
 	case staying:
 		ws.departure = leaving
@@ -169,7 +193,7 @@ func (ws *waiters) detach(w *waiter) {
 	case leaving:
 		// The disconnect will end this wait too.
 	case left:
-		ws.cancel(w) // it was queued after the disconnect
+		ws.hangUp(w) // it was queued after the disconnect
 	}
 }
 
@@ -196,8 +220,8 @@ func (ws *waiters) finish(w *waiter, reply semaphore.Reply) {
 	}
 }
 
-// waiterFilter selects waiters by their request and ticket.
-type waiterFilter func(semaphore.Acquire, semaphore.Ticket) bool
+// waiterFilter selects waiters. It is called with the lock held.
+type waiterFilter func(*waiter) bool
 
 // resume submits a Resume for each waiter that will get no event. That happens when the leader has declared this
 // process lost, or when this node has installed a snapshot instead of applying the entry that ended the wait.
@@ -208,7 +232,7 @@ func (ws *waiters) resume(expectsEvent waiterFilter) {
 	// Go in the order of arrival, because a Resume may have to queue its request again.
 	for _, number := range slices.Sorted(maps.Keys(ws.byTicket)) {
 		w := ws.byTicket[number]
-		if w.resuming || expectsEvent(w.acquire, w.ticket) {
+		if w.resuming || expectsEvent(w) {
 			continue
 		}
 		w.resuming = true
@@ -222,8 +246,8 @@ func (ws *waiters) resume(expectsEvent waiterFilter) {
 	}
 }
 
-// resumed handles the reply to a Resume.
-func (ws *waiters) resumed(t semaphore.Ticket, reply semaphore.Reply) {
+// resumed handles the reply to a Resume. t is the ticket of the wait, and number the sequence number of the Resume.
+func (ws *waiters) resumed(t semaphore.Ticket, number uint64, reply semaphore.Reply) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	w := ws.byTicket[t.Number]
@@ -231,6 +255,7 @@ func (ws *waiters) resumed(t semaphore.Ticket, reply semaphore.Reply) {
 		return
 	}
 	w.resuming = false
+	w.queuedBy = number
 	if _, queued := reply.Value.(fsm.Queued); !queued {
 		ws.finish(w, reply)
 	}
@@ -238,7 +263,7 @@ func (ws *waiters) resumed(t semaphore.Ticket, reply semaphore.Reply) {
 
 // disconnected is called when an entry has disconnected this process. If the node has asked for that (see detach),
 // the disconnected waits end with SHUTDOWN. A waiter that was queued or resumed after that entry is still active in
-// the state machine. It is canceled, or it could be granted permits after its client has gone.
+// the state machine. It is taken out of its queue, or it could get a lasting grant after its client has gone.
 func (ws *waiters) disconnected(expectsEvent waiterFilter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
@@ -248,8 +273,8 @@ func (ws *waiters) disconnected(expectsEvent waiterFilter) {
 	ws.departure = left
 
 	for _, w := range ws.byTicket {
-		if w.resuming || expectsEvent(w.acquire, w.ticket) {
-			ws.cancel(w)
+		if w.resuming || expectsEvent(w) {
+			ws.hangUp(w)
 		} else {
 			ws.finish(w, semaphore.Reply{Err: semaphore.ErrShutdown})
 		}
@@ -281,13 +306,13 @@ func (ws *waiters) revokeLaterLocked(key string, g *semaphore.Grant) {
 	ws.revokes[timer] = struct{}{}
 }
 
-// close ends every wait with SHUTDOWN and stops all timers.
+// close ends every wait with UNCERTAIN and stops all timers.
 func (ws *waiters) close() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.closed = true
 	for _, w := range ws.byTicket {
-		ws.finish(w, semaphore.Reply{Err: semaphore.ErrShutdown})
+		ws.finish(w, ws.uncertain(w))
 	}
 	for timer := range ws.revokes {
 		timer.Stop()

@@ -203,9 +203,9 @@ func TestWaitsAreResumedInOrderWhenTheProcessWasDeclaredLost(t *testing.T) {
 		left := testAcquire
 		left.Wait = time.Minute
 		s.want(t, fsm.Resume{Acquire: left, Ticket: testTicket}, fsm.Resume{Acquire: left, Ticket: second})
-		ws.resumed(second, semaphore.Reply{Value: fsm.Queued{}})
+		ws.resumed(second, 4, semaphore.Reply{Value: fsm.Queued{}})
 		s.want(t)
-		ws.resumed(second, semaphore.Reply{Value: testGrant})
+		ws.resumed(second, 4, semaphore.Reply{Value: testGrant})
 		if got := <-semtest.Done(w); got.Value != testGrant {
 			t.Errorf("got %v, want the grant that was made meanwhile", got)
 		}
@@ -213,15 +213,16 @@ func TestWaitsAreResumedInOrderWhenTheProcessWasDeclaredLost(t *testing.T) {
 	})
 }
 
-func TestClosingEndsEveryWait(t *testing.T) {
+// The requests are still queued, and the leader may grant them.
+func TestClosingEndsEveryWaitAsUncertain(t *testing.T) {
 	withWaiters(t, func(t *testing.T, ws *waiters, s *submitted) {
 		w := ws.add(testTicket, testAcquire, time.Minute)
 		ws.revokeLater("k", testGrant)
 		ws.close()
 		late := ws.add(semaphore.Ticket{Process: 7, Number: 2}, testAcquire, time.Minute)
 		for _, w := range []*semaphore.Waiting{w, late} {
-			if got := <-semtest.Done(w); !errors.Is(got.Err, semaphore.ErrShutdown) {
-				t.Errorf("got %v, want SHUTDOWN", got)
+			if got := <-semtest.Done(w); !errors.Is(got.Err, semaphore.Uncertain("")) {
+				t.Errorf("got %v, want UNCERTAIN", got)
 			}
 		}
 		time.Sleep(time.Hour)
@@ -229,7 +230,7 @@ func TestClosingEndsEveryWait(t *testing.T) {
 	})
 }
 
-func noEvent(semaphore.Acquire, semaphore.Ticket) bool { return false }
+func noEvent(*waiter) bool { return false }
 
 // A Resume can enqueue the request again. If an earlier event ended the wait, that grant would have no client.
 func TestOnlyTheReplyEndsAResumingWait(t *testing.T) {
@@ -237,7 +238,7 @@ func TestOnlyTheReplyEndsAResumingWait(t *testing.T) {
 		w := ws.add(testTicket, testAcquire, time.Minute)
 		ws.resume(noEvent)
 		ws.notify(fsm.Event{Ticket: testTicket})
-		ws.resumed(testTicket, semaphore.Reply{Value: testGrant})
+		ws.resumed(testTicket, 2, semaphore.Reply{Value: testGrant})
 		if got := <-semtest.Done(w); got.Value != testGrant {
 			t.Errorf("got %v, want the grant", got)
 		}

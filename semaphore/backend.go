@@ -30,6 +30,9 @@ type Backend interface {
 // Waiting is a queued Acquire. It ends with exactly one reply: a *Grant, nil after a timeout or cancellation, or an
 // error.
 //
+// Another server can grant the request at any moment. So unless the backend has confirmed that the wait is over, the
+// error has CodeUncertain.
+//
 // The reply comes at most one second after the request's Wait has passed, even if the backend fails. There is one
 // exception: a healthy backend may take longer while it removes many thousands of waiters at once.
 //
@@ -50,7 +53,8 @@ type Waiting struct {
 	HangUp func()
 
 	// Detach ends the wait because the server is shutting down. The reply is ErrShutdown, or one of the replies that
-	// Cancel leads to. The backend may keep the queue position for a retry with the same holder on another server.
+	// Cancel leads to. The backend may keep the queue position for a retry with the same holder on another server. It
+	// may also reserve permits for that retry, but must free them by itself if none comes.
 	Detach func()
 
 	// Invariant: onFinish is called at most once, by whichever of Finish and OnFinish comes second.

@@ -70,7 +70,7 @@ var (
 	ErrOutOfMemory = &Error{CodeOOM, "the semaphores have reached --max-memory; the request was not applied"}
 	ErrSuperseded  = &Error{CodeSuperseded, "a newer request from the same holder has replaced this one in the queue"}
 	ErrUnblocked   = &Error{CodeUnblocked, "client unblocked via CLIENT UNBLOCK"}
-	ErrShutdown    = &Error{CodeShutdown, "the server is stopping; no permit was granted"}
+	ErrShutdown    = &Error{CodeShutdown, "the server is stopping; retry at another one"}
 	ErrDown        = &Error{CodeDown, "no leader can be reached; the request was not applied"}
 )
 

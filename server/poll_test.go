@@ -276,7 +276,7 @@ func TestShutdownFailsPollAndDetachesWaits(t *testing.T) {
 		c := r.pipe(t).enqueue("b", "c").send("SEM.POLL 60000")
 		synctest.Wait()
 		go r.Shutdown(context.Background())
-		c.want("-SHUTDOWN the server is stopping; no permit was granted\r\n").readToEOF()
+		c.want("-SHUTDOWN the server is stopping; retry at another one\r\n").readToEOF()
 		synctest.Wait()
 		r.waitFor(t, "k", 1, 2)
 	})

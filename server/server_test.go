@@ -102,7 +102,7 @@ func TestShutdownAnswersEveryWaiter(t *testing.T) {
 		t.Fatalf("Shutdown: %v", err)
 	}
 	for _, w := range waiters {
-		w.want("-SHUTDOWN the server is stopping; no permit was granted\r\n")
+		w.want("-SHUTDOWN the server is stopping; retry at another one\r\n")
 		w.readToEOF()
 	}
 	if output := idle.readToEOF(); output != "" {
@@ -129,7 +129,7 @@ func TestShutdownDetachesWaiters(t *testing.T) {
 		t.Fatalf("Shutdown: %v", err)
 	}
 
-	waiter.want("-SHUTDOWN the server is stopping; no permit was granted\r\n")
+	waiter.want("-SHUTDOWN the server is stopping; retry at another one\r\n")
 	waiter.readToEOF()
 	if h, w := r.fake.held("k"); h != 1 || w != 1 {
 		t.Errorf("%d hold and %d wait, want 1 and 1", h, w)

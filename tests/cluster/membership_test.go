@@ -109,7 +109,7 @@ func TestRemovedNodeShutsDownGracefully(t *testing.T) {
 
 			admin.Want(1, "SEM.NODE", "REMOVE", removed.ID)
 
-			first.WantError("SHUTDOWN")
+			first.WantError("UNCERTAIN") // the node may have missed a grant just before its removal
 			first = remaining[1].Dial()
 			first.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "first", "WAIT", 600_000)
 			removed.AwaitFailure("this node was removed from the cluster")

@@ -48,3 +48,22 @@ func TestLeaderShutdownKeepsQueuePositions(t *testing.T) {
 		last = g
 	}
 }
+
+// The follower cannot take its waiter out of the queue, so it must not claim that the wait is over.
+func TestStoppedFollowerWithoutLeaderAnswersUncertain(t *testing.T) {
+	t.Parallel()
+	cluster := testserver.StartCluster(t, 3, "--hold", "3s")
+	follower := cluster.Followers()[0]
+	admin := follower.Dial()
+	admin.Acquire("lock", "CAPACITY", 1, "HOLDER", "x", "PERSIST")
+	waiter := follower.Dial()
+	waiter.MustSend("SEM.ACQUIRE", "lock", "HOLDER", "w", "PERSIST", "WAIT", 600_000)
+	admin.AwaitQueue("lock", "w")
+	for _, other := range cluster.Without(follower) {
+		other.Kill()
+	}
+
+	follower.Stop()
+
+	waiter.WantError("UNCERTAIN holder w")
+}
