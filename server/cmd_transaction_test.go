@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -55,7 +56,7 @@ func TestTransactionGrantsAreRevokedAfterDisconnect(t *testing.T) {
 	c := r.dial(t)
 	c.send("SEM.CREATE x 9").want("+OK\r\n")
 	called, decide := make(chan struct{}), make(chan struct{})
-	r.fake.before = func() { close(called); <-decide }
+	r.fake.before = sync.OnceFunc(func() { close(called); <-decide })
 	c.queue("SEM.ACQUIRE x HOLDER a", "PING", "SEM.ACQUIRE x HOLDER b")
 	c.send("EXEC")
 	<-called

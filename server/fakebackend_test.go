@@ -17,6 +17,7 @@ type fakeBackend struct {
 	revoked   []string
 	absent    []string // holders that keep their queue position
 	canDetach bool     // a detached waiter stays in the queue
+	cutOff    bool     // Revoke has no effect
 	before    func()   // called before each Do, without the lock
 }
 
@@ -208,7 +209,7 @@ func (f *fakeBackend) Revoke(key string, g *semaphore.Grant, keepPosition bool) 
 		f.absent = append(f.absent, g.Holder)
 	}
 	f.revoked = append(f.revoked, g.Holder)
-	if s := f.sems[key]; s != nil && s.holders[g.Holder] == g {
+	if s := f.sems[key]; s != nil && s.holders[g.Holder] == g && !f.cutOff {
 		f.free(s, g.Holder)
 	}
 }

@@ -5,6 +5,8 @@ import (
 	"os"
 	"slices"
 
+	"github.com/tidwall/redcon"
+
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -37,9 +39,8 @@ func (c *conn) flush() {
 	// Here and after a failed write, hang up the open waits before revoking. Otherwise the backend could grant the
 	// freed permits to another wait of this same client.
 	if len(c.unsent) > 0 && c.disconnected() {
-		c.replaceGrantsWithNull() // a client that has only closed its sending side still reads replies
 		c.hangUpWaits()
-		c.revokeUnsent(0)
+		c.takeBackUnsent() // a client that has only closed its sending side still reads replies
 	}
 
 	c.chargeBuffers()
@@ -81,12 +82,48 @@ func (c *conn) flushIfFull() {
 	}
 }
 
-// replaceGrantsWithNull makes the buffered replies say that nothing was granted.
-func (c *conn) replaceGrantsWithNull() {
+// takeBackUnsent revokes the buffered grants, and replaces each by null, or by UNCERTAIN if it may still be held.
+func (c *conn) takeBackUnsent() {
+	errs := c.revokeAndConfirm(c.unsent...)
+
 	// Replace the last grant first, so that the offsets of the earlier ones stay valid.
-	for _, u := range slices.Backward(c.unsent) {
-		c.out.buf = slices.Replace(c.out.buf, u.start, u.end, []byte(nullArray(u.resp3))...)
+	for i, u := range slices.Backward(c.unsent) {
+		reply := []byte(nullArray(u.resp3))
+		if errs[i] != nil {
+			reply = redcon.AppendError(nil, c.server.metrics.countError(errs[i]).Error())
+		}
+		c.out.buf = slices.Replace(c.out.buf, u.start, u.end, reply...)
 	}
+	c.unsent = nil
+}
+
+// revokeAndConfirm revokes grants whose client is about to be told that it got none. For each grant, it returns nil
+// if that is true, and UNCERTAIN otherwise.
+//
+// Backend.Revoke alone is not enough. It only queues the request, which is lost if this server cannot reach the leader
+// or Redis, and then stops.
+func (c *conn) revokeAndConfirm(grants ...unsentGrant) []error {
+	checks := make([]semaphore.Request, len(grants))
+	errs := make([]error, len(grants))
+	for i, u := range grants {
+		c.revoke(u.key, u.grant, u.keepPosition)
+		checks[i] = semaphore.Check{Key: u.key, Holder: u.grant.Holder, Token: u.grant.Token}
+		errs[i] = semaphore.Uncertain(u.grant.Holder)
+	}
+
+	i := 0
+	for batch := range slices.Chunk(checks, semaphore.MaxBatch) {
+		for _, reply := range c.server.backend.Do(batch) {
+			if reply.Err != nil {
+				return errs // each further batch would wait for the same timeout
+			}
+			if reply.Value == semaphore.Number(0) {
+				errs[i] = nil
+			}
+			i++
+		}
+	}
+	return errs
 }
 
 // revokeUnsent revokes each grant of which no byte was sent, and empties c.unsent. written is the number of bytes of

@@ -106,6 +106,18 @@ func TestSessionDoesNotRevokeAReissue(t *testing.T) {
 	}
 }
 
+func TestHalfClosedClientIsNotToldThatAnUnconfirmedRevokeHasWorked(t *testing.T) {
+	r := start(t)
+	r.fake.cutOff = true
+	block, entered := make(chan struct{}), make(chan struct{}, 9)
+	r.fake.before = func() { entered <- struct{}{}; <-block }
+	b := r.dial(t).send("SEM.ACQUIRE k HOLDER b CAPACITY 1 PERSIST")
+	<-entered
+	b.CloseWrite(t)
+	close(block)
+	b.want("-UNCERTAIN holder b ")
+}
+
 func TestRevokedGrantKeepsThePositionOfANamedHolder(t *testing.T) {
 	r := start(t)
 	for _, holder := range []string{"HOLDER named", ""} {

@@ -241,11 +241,15 @@ func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply)
 		if !value.Revocable() {
 			break
 		}
-		c.unsent = append(c.unsent, newUnsentGrant(call, value))
-		if ctx.Err() != nil || c.disconnected() {
-			s.RevokeGrants()
-			reply.Value = nil
+		unsent := newUnsentGrant(call, value)
+		if ctx.Err() == nil && !c.disconnected() {
+			c.unsent = append(c.unsent, unsent)
+			break
 		}
+		if err := c.revokeAndConfirm(unsent)[0]; err != nil {
+			return semaphore.Reply{Err: c.server.metrics.countError(err)}
+		}
+		reply.Value = nil
 	}
 	return reply
 }

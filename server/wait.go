@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"math"
 	"time"
 
@@ -35,9 +36,10 @@ func (c *conn) finishWait(w *wait) semaphore.Reply {
 	// A grant can arrive just after the user has lost its permission.
 	if grant, ok := reply.Value.(*semaphore.Grant); ok {
 		if err := c.recheckPermission(&w.call); err != nil {
-			const keepPosition = false // a user without permission may not return to the queue
-			c.revoke(w.call.request.Semaphore(), grant, keepPosition)
-			reply = semaphore.Reply{Err: err}
+			unsent := newUnsentGrant(&w.call, grant)
+			unsent.keepPosition = false // a user without permission may not return to the queue
+			uncertain := c.revokeAndConfirm(unsent)[0]
+			reply = semaphore.Reply{Err: cmp.Or(uncertain, err)}
 		}
 	}
 
