@@ -81,6 +81,18 @@ func restartGracefully(r *runner) (string, []int) {
 	return fmt.Sprintf("restarted node %d gracefully", n.Number), []int{n.Number}
 }
 
+// stopIsolatedFollower shuts a node down that cannot tell the leader about it.
+func stopIsolatedFollower(r *runner) (string, []int) {
+	n := r.follower()
+	r.cluster.Partition(netfault.Rule{Hold: true}, n)
+	if n.Running() { // an earlier disk failure may have ended it late
+		n.Stop()
+	}
+	r.cluster.Network.Heal()
+	n.Start()
+	return fmt.Sprintf("isolated follower %d and restarted it gracefully", n.Number), []int{n.Number}
+}
+
 func breakDisk(r *runner) (string, []int) {
 	n := r.randomNode()
 	n.BreakDisk()

@@ -37,7 +37,7 @@ func faultsFor(nodes int) []fault {
 	return []fault{
 		killLeader, killFollower, killAll, pauseLeader, pauseFollower, restartGracefully, breakDisk, transfer, transfer,
 		isolateLeader, cutLeader, leaveLeaderInMinority, blockLeaderOutbound, blockLeaderInbound, blockFollowerInbound, breakOneLink,
-		delayLinks, throttleLinks,
+		delayLinks, throttleLinks, stopIsolatedFollower,
 	}
 }
 

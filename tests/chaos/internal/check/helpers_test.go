@@ -54,6 +54,11 @@ func lost(o history.Op) history.Op {
 	return o
 }
 
+func shutDown(o history.Op) history.Op {
+	o.Result = history.Result{Outcome: history.Unknown, Code: "SHUTDOWN"}
+	return o
+}
+
 func rejected(o history.Op, code string) history.Op {
 	o.Result = history.Result{Outcome: history.Rejected, Code: code}
 	return o

@@ -58,6 +58,7 @@ func invalidHistories() []invalidHistory {
 		{"null reply with a free permit", "", []history.Op{at(0, 10, acquire("a"))}, false},
 		{"grant after null", "replies", []history.Op{at(0, 10, granted("x", 1, 0)), at(20, 30, acquire("a")), at(40, 50, release("x", 1, 1)), at(60, 70, release("a", 0, 1))}, false},
 		{"grant after rejection", "replies", []history.Op{at(0, 10, rejected(acquire("a"), "CLUSTERDOWN")), at(60, 70, release("a", 0, 1))}, false},
+		{"grant after the grace period of SHUTDOWN", "replies", []history.Op{at(0, 10, shutDown(withWait(acquire("a"), 60*second))), at(8000, 8010, release("a", 0, 1))}, false},
 		{"unexpected rejection", "replies", []history.Op{at(0, 10, rejected(acquire("a"), "CONFLICT"))}, true},
 		{"in_use above capacity", "capacity", []history.Op{at(0, 10, counters(2))}, false},
 		{"in_use counts a released permit", "", []history.Op{at(0, 10, granted("a", 1, 0)), at(20, 30, release("a", 1, 1)), at(40, 50, counters(1))}, false},

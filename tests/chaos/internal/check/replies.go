@@ -9,7 +9,7 @@ import (
 )
 
 // rejectedCodes returns the codes with which a cluster may reject a valid request.
-func rejectedCodes() []string { return []string{"CLUSTERDOWN", "SUPERSEDED"} }
+func rejectedCodes() []string { return []string{"CLUSTERDOWN", "SHUTDOWN", "SUPERSEDED"} }
 
 // unknownCodes returns the codes that leave the outcome of a request unknown.
 func unknownCodes() []string {

@@ -33,6 +33,12 @@ func latestEffect(faults []history.Fault, cfg Config, o history.Op) time.Duratio
 		return o.Return + lease
 	}
 	wait := o.Wait + cfg.Hold + cfg.Grace + replyMargin + cfg.Slack
+	if o.Result.Code == "SHUTDOWN" {
+		// The node has promised that whatever the request left behind ends with the grace period.
+		wait = maxElapsed(cfg.Grace) + electionDelay + cfg.Slack
+		lease = 0
+	}
+
 	reached := o.Return
 	for _, f := range faults { // sorted by start time
 		if f.From <= reached+wait && f.To > reached {

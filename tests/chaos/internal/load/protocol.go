@@ -2,7 +2,6 @@ package load
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil/resptest"
@@ -40,15 +39,17 @@ func commandArgs(o history.Op) []any {
 	return args
 }
 
-// uncertainCodes returns the error codes that leave the outcome unknown. After SHUTDOWN, a waiter may stay in
-// the queue and still be granted a permit.
-func uncertainCodes() []string { return []string{"UNCERTAIN", "SHUTDOWN"} }
+// mayHaveEffect reports whether o can take effect although it has failed with this code. After SHUTDOWN, a waiter keeps
+// its position for the grace period, and permits can be reserved for it.
+func mayHaveEffect(o history.Op, code string) bool {
+	return code == "UNCERTAIN" || (code == "SHUTDOWN" && o.Wait > 0)
+}
 
 // parseReply converts the reply to o into a result.
 func parseReply(o history.Op, reply any) history.Result {
 	if replyErr, ok := reply.(resptest.Error); ok {
 		r := history.Result{Outcome: history.Rejected, Code: replyErr.Code(), Text: replyErr.Error()}
-		if slices.Contains(uncertainCodes(), r.Code) {
+		if mayHaveEffect(o, r.Code) {
 			r.Outcome = history.Unknown
 		}
 		return r

@@ -35,7 +35,8 @@ func TestParseReply(t *testing.T) {
 		},
 		"not applied":           {acquire, resptest.Error("CLUSTERDOWN x"), history.Result{Outcome: history.Rejected, Code: "CLUSTERDOWN", Text: "CLUSTERDOWN x"}},
 		"possibly applied":      {acquire, resptest.Error("UNCERTAIN holder h"), history.Result{Outcome: history.Unknown, Code: "UNCERTAIN", Text: "UNCERTAIN holder h"}},
-		"possibly still queued": {acquire, resptest.Error("SHUTDOWN x"), history.Result{Outcome: history.Unknown, Code: "SHUTDOWN", Text: "SHUTDOWN x"}},
+		"never sent":            {release, resptest.Error("SHUTDOWN x"), history.Result{Outcome: history.Rejected, Code: "SHUTDOWN", Text: "SHUTDOWN x"}},
+		"possibly still queued": {history.Op{Kind: history.Acquire, Wait: time.Second}, resptest.Error("SHUTDOWN x"), history.Result{Outcome: history.Unknown, Code: "SHUTDOWN", Text: "SHUTDOWN x"}},
 	} {
 		if got := parseReply(c.op, c.reply); !reflect.DeepEqual(got, c.want) {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
