@@ -327,7 +327,7 @@ func (t *poweredTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress
 
 // InstallSnapshot implements raft.Transport.
 func (t *poweredTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	if has, err := transport.HasSnapshotEntry(t, id, at, args); has || err != nil {
+	if has, _, err := transport.HasSnapshotEntry(t, id, at, args); has || err != nil {
 		resp.Term, resp.Success = args.Term, has
 		return err
 	}

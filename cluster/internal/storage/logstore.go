@@ -19,17 +19,33 @@ type logStore struct {
 	fatal   func(error) // see Options.Fatal; may be nil
 
 	truncated atomic.Bool // the end of the log was deleted, and nothing was appended since
+	// stale is set while Raft may believe in entries that it has deleted; see staleLog. The next append clears it.
+	stale atomic.Pointer[staleLog]
 }
 
 // IsMonotonic implements raft.MonotonicLogStore. raft-wal allows no gaps, so Raft must delete the log
 // when it installs a snapshot.
 func (*logStore) IsMonotonic() bool { return true }
 
+// GetLog implements raft.LogStore.
+func (l *logStore) GetLog(index uint64, entry *raft.Log) error {
+	err := l.boundaryLog.GetLog(index, entry)
+	if !errors.Is(err, raft.ErrLogNotFound) {
+		return err
+	}
+	if stale := l.stale.Load(); stale != nil && index <= stale.last {
+		*entry = stale.placeholder(index)
+		return nil
+	}
+	return err
+}
+
 // StoreLog implements raft.LogStore.
 func (l *logStore) StoreLog(entry *raft.Log) error { return l.StoreLogs([]*raft.Log{entry}) }
 
 // StoreLogs implements raft.LogStore.
 func (l *logStore) StoreLogs(entries []*raft.Log) error {
+	l.stale.Store(nil)
 	err := l.append(entries)
 
 	// A follower replaces conflicting entries in two steps: DeleteRange, and then StoreLogs. A failure of either step
@@ -65,14 +81,18 @@ func (l *logStore) DeleteRange(from, to uint64) error {
 // that are newer than the snapshot. In that case truncate first moves the lower bound down to the snapshot. Otherwise
 // the next start would take the missing entries for damage.
 func (l *logStore) truncate(from, to uint64) error {
+	snapshot, err := latestSnapshot(l.snapshots)
+	if err != nil {
+		return err
+	}
 	if from <= l.bound.index.Load() {
-		snapshot, err := latestSnapshot(l.snapshots)
-		if err != nil {
-			return err
-		}
 		if err := l.bound.lower(snapshot.Index); err != nil {
 			return err
 		}
+	}
+
+	if from <= snapshot.Index && snapshot.Index <= to {
+		l.stale.Store(&staleLog{snapshot: snapshot, last: to})
 	}
 	return l.boundaryLog.DeleteRange(from, to)
 }

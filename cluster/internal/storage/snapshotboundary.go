@@ -51,3 +51,27 @@ func (l boundaryLog) GetLog(index uint64, entry *raft.Log) error {
 	}
 	return notFound
 }
+
+// staleLog describes a log that Raft has deleted because it conflicted with an installed snapshot.
+//
+// hashicorp/raft 1.7.3 still remembers the last index of that log. If that index is not below the snapshot's, it looks
+// up the deleted entries to compare them with the leader's, and rejects every request when it does not find them. So
+// logStore answers with placeholders that conflict with any entry. Raft then replaces them, which corrects its last index.
+//
+// The placeholders are never replicated. The log that Raft believes in lacks a committed entry, so the node cannot win
+// an election. They are never applied either, because a follower commits only entries that match the leader's (see
+// transport.WithSafeCommit). If the log is deleted before Raft starts, Raft has the right last index and needs none.
+type staleLog struct {
+	snapshot raft.SnapshotMeta
+	last     uint64 // index of the last deleted entry
+}
+
+// placeholder returns what stands for a deleted entry.
+func (s *staleLog) placeholder(index uint64) raft.Log {
+	// The leader's next request follows the snapshot, and must pass the consistency check. If the log ended at the
+	// snapshot, Raft takes the term from its memory instead; transport.RaftTransport handles that case.
+	if index == s.snapshot.Index && index < s.last {
+		return raft.Log{Index: index, Term: s.snapshot.Term}
+	}
+	return raft.Log{Index: index, Term: 0} // no real entry has this term
+}

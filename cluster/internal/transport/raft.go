@@ -45,6 +45,7 @@ type RaftTransport struct {
 	*raft.NetworkTransport
 	cfg    RaftConfig
 	stream *streamLayer
+	stale  staleTerms
 }
 
 // NewRaft returns a transport. The caller closes it, unless Raft does when it shuts down.
@@ -86,6 +87,7 @@ func (t *RaftTransport) AppendEntriesPipeline(id raft.ServerID, at raft.ServerAd
 // AppendEntries implements raft.Transport.
 func (t *RaftTransport) AppendEntries(id raft.ServerID, at raft.ServerAddress, args *raft.AppendEntriesRequest, resp *raft.AppendEntriesResponse) error {
 	args = WithSafeCommit(args, t.cfg.LimitCommit)
+	t.stale.skipCheck(id, args) // changes only the copy
 	err := t.NetworkTransport.AppendEntries(id, withID(id, at), args, resp)
 	t.cfg.Observe(id, at, err)
 	return err
@@ -112,7 +114,8 @@ func (t *RaftTransport) RequestPreVote(id raft.ServerID, at raft.ServerAddress, 
 // InstallSnapshot implements raft.Transport. It sends the snapshot only if the follower needs it; see
 // HasSnapshotEntry.
 func (t *RaftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest, resp *raft.InstallSnapshotResponse, data io.Reader) error {
-	has, err := HasSnapshotEntry(t, id, at, args)
+	t.stale.forget(id)
+	has, last, err := HasSnapshotEntry(t, id, at, args)
 	if err != nil {
 		return err
 	}
@@ -125,6 +128,9 @@ func (t *RaftTransport) InstallSnapshot(id raft.ServerID, at raft.ServerAddress,
 
 	err = t.NetworkTransport.InstallSnapshot(id, withID(id, at), args, resp, data)
 	t.cfg.Observe(id, at, err)
+	if err == nil && resp.Success && last == args.LastLogIndex {
+		t.stale.add(id, args)
+	}
 	return err
 }
 

@@ -1,6 +1,10 @@
 package transport
 
-import "github.com/hashicorp/raft"
+import (
+	"sync"
+
+	"github.com/hashicorp/raft"
+)
 
 // WithSafeCommit returns a copy of the request with a commit index that is safe for the follower. For
 // limitCommit, see RaftConfig.
@@ -16,17 +20,51 @@ func WithSafeCommit(args *raft.AppendEntriesRequest, limitCommit func(index uint
 }
 
 // HasSnapshotEntry reports whether the follower already has the last entry of a snapshot, by sending it an
-// empty AppendEntries request. If so, the leader must not send the snapshot.
+// empty AppendEntries request. If so, the leader must not send the snapshot. It also returns the last index of the
+// follower's log.
 //
 // A follower must keep the entries after a snapshot that matches its log (Raft paper, figure 13, step 6). With
 // a raft.MonotonicLogStore, hashicorp/raft 1.7.3 deletes them, and then rejects the leader's entries endlessly.
-func HasSnapshotEntry(t raft.Transport, id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest) (bool, error) {
+func HasSnapshotEntry(t raft.Transport, id raft.ServerID, at raft.ServerAddress, args *raft.InstallSnapshotRequest) (has bool, last uint64, err error) {
 	var resp raft.AppendEntriesResponse
-	err := t.AppendEntries(id, at, &raft.AppendEntriesRequest{
+	err = t.AppendEntries(id, at, &raft.AppendEntriesRequest{
 		RPCHeader:    args.RPCHeader,
 		Term:         args.Term,
 		PrevLogEntry: args.LastLogIndex,
 		PrevLogTerm:  args.LastLogTerm,
 	}, &resp)
-	return resp.Success, err
+	return resp.Success, resp.LastLog, err
 }
+
+// staleTerms tracks the followers that remember a wrong term for the last entry of their snapshot. The zero value is
+// empty. It is safe for concurrent use.
+//
+// When hashicorp/raft 1.7.3 installs a snapshot, it deletes the log but remembers the index and term of its last entry.
+// If that was a conflicting entry at the very index of the snapshot, the consistency check for the next entry fails
+// endlessly. Package storage corrects a longer log (see its staleLog), but here Raft does not ask the store.
+type staleTerms struct {
+	byFollower sync.Map // raft.ServerID to installedSnapshot
+}
+
+type installedSnapshot struct {
+	leaderTerm uint64 // in which it was sent
+	index      uint64
+}
+
+// add records that such a follower has installed the snapshot.
+func (s *staleTerms) add(id raft.ServerID, args *raft.InstallSnapshotRequest) {
+	s.byFollower.Store(id, installedSnapshot{leaderTerm: args.Term, index: args.LastLogIndex})
+}
+
+// skipCheck turns off the consistency check of a request that follows the installed snapshot. That is safe, because the
+// follower got the preceding entry from this leader, and no other can replace it in the same term.
+func (s *staleTerms) skipCheck(id raft.ServerID, args *raft.AppendEntriesRequest) {
+	installed, _ := s.byFollower.Load(id)
+	if installed == (installedSnapshot{leaderTerm: args.Term, index: args.PrevLogEntry}) {
+		args.PrevLogEntry = 0
+		args.PrevLogTerm = 0
+	}
+}
+
+// forget drops the record of a follower.
+func (s *staleTerms) forget(id raft.ServerID) { s.byFollower.Delete(id) }

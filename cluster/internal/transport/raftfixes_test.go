@@ -70,3 +70,27 @@ func TestSnapshotDeletesOnlyAnOutdatedLog(t *testing.T) {
 		}
 	}
 }
+
+func TestFollowerAcceptsEntriesAfterAConflictAtTheSnapshotsIndex(t *testing.T) {
+	follower, _, leader := startFollower(t)
+	const emptyState = "\x90" // an empty MessagePack array
+	err := leader.InstallSnapshot("follower", "", &raft.InstallSnapshotRequest{
+		RPCHeader: leaderHeader, SnapshotVersion: raft.SnapshotVersionMax, Term: 2, LastLogIndex: 3, LastLogTerm: 2,
+		Configuration: raft.EncodeConfiguration(raft.Configuration{}), Size: int64(len(emptyState)),
+	}, new(raft.InstallSnapshotResponse), strings.NewReader(emptyState))
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	request := &raft.AppendEntriesRequest{
+		RPCHeader: leaderHeader, Term: 2, PrevLogEntry: 3, PrevLogTerm: 2, Entries: []*raft.Log{{Index: 4, Term: 2}},
+	}
+	var resp raft.AppendEntriesResponse
+	err = leader.AppendEntries("follower", "", request, &resp)
+	if err != nil || !resp.Success || follower.LastIndex() != 4 {
+		t.Errorf("got success %t, error %v, last index %d; want entry 4 appended", resp.Success, err, follower.LastIndex())
+	}
+	if request.PrevLogEntry != 3 {
+		t.Error("Raft's request was modified")
+	}
+}
