@@ -53,22 +53,24 @@ func (c *changer) add(ctx context.Context, address string) (string, error) {
 }
 
 // checkJoiner probes the node at address, and checks that it does not conflict with a member. If the node advertises
-// another address, checkJoiner repeats the checks there. If id is set, the node must have that ID. It runs without
+// another address, checkJoiner probes that one too. If id is set, the node must have that ID. It runs without
 // the lock, so that a slow node delays no other change.
 func (c *changer) checkJoiner(ctx context.Context, id, address string) (joiner, error) {
-	info, err := c.client.probe(ctx, address)
-	if ctx.Err() != nil {
-		return joiner{}, errTimeout
-	}
+	info, err := c.probeJoiner(ctx, id, address)
 	if err != nil {
-		return joiner{}, fmt.Errorf("the leader cannot reach the node at %s: %w", address, err)
+		return joiner{}, err
 	}
-	if id != "" && info.ID != id {
-		return joiner{}, fmt.Errorf("node %s advertises %s, the address of node %s; give each its own --peer-advertise", id, address, info.ID)
+
+	// The members will dial the advertised address, so it must lead to the same node.
+	if info.Address != address {
+		address = info.Address
+		info, err = c.probeJoiner(ctx, info.ID, address)
+		if err != nil {
+			return joiner{}, err
+		}
 	}
 	if info.Address != address {
-		// The members will dial the advertised address, so it must lead to the same node.
-		return c.checkJoiner(ctx, info.ID, info.Address)
+		return joiner{}, fmt.Errorf("node %s advertises %s, and there it advertises %s; check its --peer-advertise", info.ID, address, info.Address)
 	}
 
 	listed, member := c.self.server(info.ID)
@@ -87,6 +89,21 @@ func (c *changer) checkJoiner(ctx context.Context, id, address string) (joiner, 
 		}
 	}
 	return joiner{nodeInfo: info, listed: listed}, nil
+}
+
+// probeJoiner probes the node at address. If id is set, the node must have that ID.
+func (c *changer) probeJoiner(ctx context.Context, id, address string) (nodeInfo, error) {
+	info, err := c.client.probe(ctx, address)
+	if ctx.Err() != nil {
+		return nodeInfo{}, errTimeout
+	}
+	if err != nil {
+		return nodeInfo{}, fmt.Errorf("the leader cannot reach the node at %s: %w", address, err)
+	}
+	if id != "" && info.ID != id {
+		return nodeInfo{}, fmt.Errorf("node %s advertises %s, the address of node %s; give each its own --peer-advertise", id, address, info.ID)
+	}
+	return info, nil
 }
 
 // replaceable returns the members that a new node would replace, because they have its address or its unique label.

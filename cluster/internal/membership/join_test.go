@@ -1,8 +1,12 @@
 package membership
 
 import (
+	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
+
+	"github.com/semserver/semserver/cluster/internal/transport"
 )
 
 func TestNodesJoinExistingCluster(t *testing.T) {
@@ -128,4 +132,28 @@ func TestNodeDoesNotConflictWithItself(t *testing.T) {
 		s.must(err)
 		equal(s, "conflicts", len(ids), 0)
 	})
+}
+
+// evasiveNetwork answers each probe with a node that advertises yet another address.
+type evasiveNetwork struct {
+	Network
+	probes int
+}
+
+func (n *evasiveNetwork) Call(_ context.Context, _ string, _, resp any) (transport.Peer, error) {
+	n.probes++
+	if n.probes > 100 {
+		return transport.Peer{}, errTimeout
+	}
+	resp.(*response).Info.metadata = metadata{ID: "evasive", Address: fmt.Sprint("10.0.0.1:", n.probes)}
+	return transport.Peer{}, nil
+}
+
+func TestLeaderFollowsOnlyOneAdvertisedAddress(t *testing.T) {
+	network := &evasiveNetwork{}
+	self := &localNode{Config: Config{Network: network}}
+	c := &changer{self: self, client: client{self}}
+	if _, err := c.checkJoiner(t.Context(), "", "10.0.0.1:0"); err == nil || network.probes != 2 {
+		t.Errorf("got %v after %d probes, want an error after 2", err, network.probes)
+	}
 }
