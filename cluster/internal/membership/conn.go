@@ -33,7 +33,7 @@ func (m *Manager) Admit(purpose transport.Purpose, peer transport.Peer) error {
 // DialRaft connects to the member that Raft knows at address, or to its new address if it has moved. It
 // fails while this node is starting, and if the node that answers has another cluster ID or node ID.
 func (m *Manager) DialRaft(ctx context.Context, id, address string) (net.Conn, error) {
-	return m.dial(ctx, transport.Raft, id, address)
+	return m.dial(ctx, transport.Raft, id, plainAddress(address))
 }
 
 // DialForward is like DialRaft, but opens a connection for forwarding requests.
@@ -62,5 +62,5 @@ func (m *Manager) dial(ctx context.Context, purpose transport.Purpose, id, addre
 // Observe records the result of a Raft RPC to a member. It logs when the member becomes unreachable and when it
 // recovers.
 func (m *Manager) Observe(id raft.ServerID, address raft.ServerAddress, err error) {
-	m.health.observe(string(id), string(address), err)
+	m.health.observe(string(id), plainAddress(string(address)), err)
 }

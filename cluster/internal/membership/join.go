@@ -200,6 +200,6 @@ func (c *changer) updateAddress(ctx context.Context, id, address string) error {
 // putServer lists a node at address. A new node becomes a non-voter; a voter keeps its vote.
 func (c *changer) putServer(ctx context.Context, id, address string) error {
 	return c.commit(ctx, func(timeout time.Duration) raft.IndexFuture {
-		return c.self.raft.AddNonvoter(raft.ServerID(id), raft.ServerAddress(address), 0, timeout)
+		return c.self.raft.AddNonvoter(raft.ServerID(id), uniqueAddress(id, address), 0, timeout)
 	})
 }

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -104,12 +105,33 @@ func (n *localNode) leader() (id, address string) {
 	return string(raftID), string(raftAddress)
 }
 
-// servers returns the latest Raft configuration, which may be uncommitted. Callers must not modify it.
+// servers returns the latest Raft configuration, which may be uncommitted, with plain addresses.
 func (n *localNode) servers() []raft.Server {
-	if !n.started.Load() {
-		return n.StoredServers
+	servers := n.StoredServers
+	if n.started.Load() {
+		servers = n.raft.GetConfiguration().Configuration().Servers // never blocks or fails
 	}
-	return n.raft.GetConfiguration().Configuration().Servers // never blocks or fails
+
+	servers = slices.Clone(servers)
+	for i, s := range servers {
+		servers[i].Address = raft.ServerAddress(plainAddress(string(s.Address)))
+	}
+	return servers
+}
+
+// uniqueAddress returns the form in which a member's address goes into the Raft configuration.
+//
+// hashicorp/raft rejects a configuration that lists two members at one address, and changes one member at a time. So
+// with plain addresses, two members that have swapped theirs could never be updated, and neither could a member that
+// has moved to the address of a dead one.
+func uniqueAddress(id, address string) raft.ServerAddress {
+	return raft.ServerAddress(address + "/" + id)
+}
+
+// plainAddress undoes uniqueAddress. It also accepts a plain address, which a cluster's first configuration has.
+func plainAddress(address string) string {
+	plain, _, _ := strings.Cut(address, "/")
+	return plain
 }
 
 // server returns a member's entry in the configuration.

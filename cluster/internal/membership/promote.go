@@ -50,7 +50,7 @@ func (c *changer) promote(ctx context.Context, id string) error {
 		}
 
 		err = c.commit(ctx, func(timeout time.Duration) raft.IndexFuture {
-			return c.self.raft.AddVoter(s.ID, s.Address, 0, timeout)
+			return c.self.raft.AddVoter(s.ID, uniqueAddress(id, string(s.Address)), 0, timeout)
 		})
 		if err != nil {
 			return fmt.Errorf("promote node %s: %w", id, err)

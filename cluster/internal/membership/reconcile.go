@@ -55,10 +55,8 @@ func (r *reconciler) lead(ctx context.Context) error {
 		err := r.changer.locked(ctx, func() error {
 			return r.changer.updateAddress(ctx, r.self.id, r.self.address)
 		})
-		// Do not return the error. The update keeps failing for as long as a dead member is listed at this node's new
-		// address, and that must not hold up the promotions below.
-		if ctx.Err() == nil {
-			r.self.logIfError(slog.LevelWarn, "cannot update this node's address; retrying", err)
+		if err != nil {
+			return err
 		}
 	}
 

@@ -45,6 +45,52 @@ func TestWholeClusterMoves(t *testing.T) {
 	})
 }
 
+func TestMembersSwapAddresses(t *testing.T) {
+	for name, first := range map[string]int{"leader and follower": 0, "two followers": 1} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(s *sim) {
+				n := s.newCluster(3)
+				a, b := n[first], n[first+1]
+				s.stop(a, b)
+				a.listen, b.listen = b.listen, a.listen
+				s.start(a, b)
+				s.waitCluster(n...)
+
+				// The new addresses count when a member is replaced.
+				s.stop(a)
+				s.wipe(a)
+				s.start(a)
+				s.waitCluster(n...)
+			})
+		})
+	}
+}
+
+func TestMemberIsReplacedWhileItSwapsAddresses(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3, uniqueLabels)
+		s.stop(n[1], n[2])
+		n[1].listen, n[2].listen = n[2].listen, n[1].listen
+		s.wipe(n[2])
+		s.start(n[1], n[2])
+		s.waitCluster(n...)
+	})
+}
+
+func TestMemberMovesToTheAddressOfADeadOne(t *testing.T) {
+	simulate(t, func(s *sim) {
+		n := s.newCluster(3)
+		s.stop(n[1], n[2])
+		n[1].listen = n[2].listen
+		s.start(n[1])
+		s.waitCluster(n...)
+
+		n[2].listen = s.newAddress()
+		s.start(n[2])
+		s.waitCluster(n...)
+	})
+}
+
 func TestNodeRejoinsIfItsEntryIsLost(t *testing.T) {
 	simulate(t, func(s *sim) {
 		n, j := s.newCluster(3), s.newNode()
