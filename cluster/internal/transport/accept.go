@@ -104,6 +104,14 @@ func reject(c *conn, reason error) error {
 
 // acceptTLS runs the TLS handshake, and makes c use TLS from then on.
 func (n *Network) acceptTLS(c *conn) error {
+	if !n.conns.isKnown(c.source) {
+		select {
+		case <-n.strangerTurns:
+		case <-c.closed: // evicted, or the network is closing
+			return net.ErrClosed
+		}
+	}
+
 	tlsConn := tls.Server(c.socket, n.creds.serverConfig())
 	if err := tlsConn.HandshakeContext(n.ctx); err != nil {
 		err = explain(err, n.creds)

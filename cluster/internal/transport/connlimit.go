@@ -23,10 +23,14 @@ type conn struct {
 	socket   net.Conn
 	source   netip.Addr // the peer's IPv4 address or IPv6 network
 	table    *connTable
+
+	closed    chan struct{} // closed by Close
+	closeOnce sync.Once
 }
 
 // Close closes the socket without waiting for the peer.
 func (c *conn) Close() error {
+	c.closeOnce.Do(func() { close(c.closed) })
 	c.table.remove(c)
 	return c.socket.Close()
 }
@@ -57,7 +61,14 @@ func (t *connTable) wrap(socket net.Conn) *conn {
 	if source.Is6() { // one host can use any address of its /64
 		source = netip.PrefixFrom(source.WithZone(""), 64).Masked().Addr()
 	}
-	return &conn{Conn: socket, socket: socket, source: source, table: t}
+	return &conn{Conn: socket, socket: socket, source: source, table: t, closed: make(chan struct{})}
+}
+
+// isKnown reports whether a peer has authenticated from this source.
+func (t *connTable) isKnown(source netip.Addr) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Contains(t.known, source)
 }
 
 // addHandshake adds an accepted connection. It returns the connection that was evicted to make room, or nil. The

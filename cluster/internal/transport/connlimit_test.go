@@ -284,3 +284,49 @@ func TestGarbageFloodLeaksNothing(t *testing.T) {
 		})
 	}
 }
+
+func TestStrangersTakeTurnsAtTLS(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := newPipeListener()
+		n := l.serve(t, Config{Security: Security{Secret: ourSecret}})
+		defer n.Close()
+
+		// A pipe has no buffer, so a write ends when the handshake starts to read.
+		var started atomic.Int64
+		knock := func(source string) {
+			c := l.connect(source)
+			go func() {
+				if _, err := c.Write([]byte{tlsHandshake}); err == nil {
+					started.Add(1)
+				}
+			}()
+		}
+		for i := range 5 * maxHandshakes {
+			knock(fmt.Sprint("10.0.1.", i%200))
+		}
+		time.Sleep(10 * strangerInterval)
+		synctest.Wait()
+		if got := started.Load(); got != 10 {
+			t.Errorf("%d handshakes have started, want 10", got)
+		}
+
+		dialed, _ := net.Pipe()
+		member := n.conns.wrap(pipeConn{dialed, &net.TCPAddr{IP: net.ParseIP("10.0.0.1")}})
+		if err := n.conns.establish(member); err != nil {
+			t.Fatal(err)
+		}
+		knock("10.0.0.1")
+		synctest.Wait()
+		if got := started.Load(); got != 11 {
+			t.Error("a member has to wait for its turn")
+		}
+	})
+}
+
+func TestStrangerCannotWriteLongLogLines(t *testing.T) {
+	n := start(t, "n", Config{})
+	n.warn("rejected a connection", "10.0.0.1", errors.New(strings.Repeat("x", 100_000)))
+	if size := len(n.log.String()); size > 1000 {
+		t.Errorf("the log has %d bytes", size)
+	}
+}

@@ -17,6 +17,9 @@ const (
 	DefaultMaxConns = 256
 	// maxHandshakes limits accepted connections that have not authenticated yet.
 	maxHandshakes = 64
+	// strangerInterval is the time between two TLS handshakes with sources from which no peer has authenticated. A
+	// handshake costs this node up to a millisecond of CPU, and a stranger who replays its first message almost nothing.
+	strangerInterval = 10 * time.Millisecond
 	// handshakeTimeout limits a handshake. Dial applies it twice: to the TCP connect, and then to the handshake.
 	handshakeTimeout = 5 * time.Second
 	// warnInterval is how often a warning about one address is repeated.
@@ -42,6 +45,8 @@ type Network struct {
 	timeout  time.Duration // handshakeTimeout, unless a test changes it
 	handler  Handler
 	conns    *connTable
+	// strangerTurns delivers one value per strangerInterval, to the connections in the order in which they wait.
+	strangerTurns <-chan time.Time
 
 	ctx    context.Context // canceled by Close
 	cancel context.CancelFunc
@@ -103,6 +108,8 @@ func newNetwork(cfg Config, creds credentials, l net.Listener) *Network {
 		log:      NewLogLimiter(cfg.Logger, warnInterval),
 		timeout:  handshakeTimeout,
 		conns:    newConnTable(cmp.Or(cfg.MaxConns, DefaultMaxConns), maxHandshakes),
+
+		strangerTurns: time.Tick(strangerInterval),
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	return n
@@ -124,5 +131,6 @@ func (n *Network) Close() error {
 }
 
 func (n *Network) warn(message, address string, err error) {
-	n.log.Log(slog.LevelWarn, message, address, "address", address, "error", err)
+	// The errors of crypto/tls can quote a peer's message, which may have many kilobytes.
+	n.log.Log(slog.LevelWarn, message, address, "address", address, "error", truncate(err.Error(), maxReason))
 }
