@@ -28,16 +28,10 @@ func (l alteredLog) GetLog(index uint64, entry *raft.Log) error {
 	return err
 }
 
-// divergedCluster returns a cluster in which node a has diverged from the others, and all nodes have just
-// been asked for a checksum.
-func divergedCluster(t *testing.T, leader string, names ...string) *testCluster {
+// divergedCluster returns a cluster in which node a has diverged from the others. No node has a checksum of that yet.
+func divergedCluster(t *testing.T, names ...string) *testCluster {
 	f := formed(t, names...)
-	postponeChecksums := func() {
-		for _, n := range f.nodes {
-			n.checksummer.cost.Store(int64(time.Hour))
-		}
-	}
-	postponeChecksums()
+	f.postponeChecksums()
 	f.acquire("original")
 	for _, n := range f.nodes {
 		testutil.Until(t, "grant applied", func() bool { return n.stateMachine.view.Load().stats.Holders == 1 })
@@ -45,16 +39,84 @@ func divergedCluster(t *testing.T, leader string, names ...string) *testCluster 
 	f.stop("a")
 	f.edit("a", func(c *Config) { c.wrapLog = func(l raft.LogStore) raft.LogStore { return alteredLog{l} } })
 	f.start("a")
-	postponeChecksums()
+	f.postponeChecksums()
+	return f
+}
+
+func (f *testCluster) postponeChecksums() {
+	for _, n := range f.nodes {
+		n.checksummer.cost.Store(int64(time.Hour))
+	}
+}
+
+// tick makes a node the leader, and commits an entry with the given extensions.
+func (f *testCluster) tick(leader, extensions string) {
 	n := f.nodes[leader]
-	testutil.Await(t, func() error {
-		if err := n.Transfer(t.Context(), n.id); err != nil {
+	testutil.Await(f.t, func() error {
+		if err := n.Transfer(f.t.Context(), n.id); err != nil {
 			return err
 		}
 		tick := fsm.NewEntry(fsm.NewestVersion, n.Term()).Seal(0, 0)
-		return n.raft.ApplyLog(raft.Log{Data: tick, Extensions: []byte(checksumMark)}, 0).Error()
+		return n.raft.ApplyLog(raft.Log{Data: tick, Extensions: []byte(extensions)}, 0).Error()
 	})
-	return f
+}
+
+// copyState makes one node install a snapshot of another. It stops the others, so that they cannot send theirs.
+func (f *testCluster) copyState(from, to string, others ...string) {
+	f.stop(to)
+	f.tick(from, "")
+	f.tick(from, "")
+	f.stop(others...)
+
+	source := f.nodes[from].raft
+	cfg := source.ReloadableConfig()
+	cfg.TrailingLogs = 1
+	testutil.Await(f.t, func() error { return errors.Join(source.ReloadConfig(cfg), source.Snapshot().Error()) })
+	f.stop(from) // until then, raft-wal still finds the deleted entries
+	f.start(from, to)
+	f.postponeChecksums()
+	testutil.Until(f.t, "snapshot installed", func() bool { return f.nodes[to].raft.Stats()["last_snapshot_index"] != "0" })
+}
+
+func TestCopyOfADivergedStateDoesNotOutvoteTheCorrectOne(t *testing.T) {
+	t.Parallel()
+	f := divergedCluster(t, "a", "b", "c")
+	f.copyState("a", "c", "b")
+	f.stop("c") // the node must remember where its state comes from
+	f.start("b", "c")
+	f.postponeChecksums()
+	f.tick("b", checksumMark)
+
+	f.wantUnready("b", "none has a majority")
+	if len(f.fatal["b"]) > 0 {
+		t.Errorf("the correct node stopped: %v", <-f.fatal["b"])
+	}
+}
+
+func TestCopyCountsOnceItIsConfirmed(t *testing.T) {
+	t.Parallel()
+	f := formed(t, "a", "b", "c")
+	f.postponeChecksums()
+	f.copyState("a", "c", "b")
+	if a, c := f.nodes["a"].checksum(), f.nodes["c"].checksum(); a.Copied || !c.Copied {
+		t.Fatalf("got %+v from the source and %+v from the copy", a, c)
+	}
+
+	f.start("b")
+	f.tick("a", checksumMark)
+	testutil.Until(t, "copy confirmed", func() bool { return !f.nodes["c"].checksum().Copied })
+}
+
+func TestCopiesWinOnlyUnanimously(t *testing.T) {
+	copied := membership.Checksum{Index: 9, Sum: 1, Copied: true}
+	voters := map[string]membership.Checksum{"a": {Index: 9, Sum: 1}, "b": copied, "c": {}}
+	if winner, _ := majorityAt(9, voters); winner != "" {
+		t.Errorf("got winner %q while a voter is missing", winner)
+	}
+	voters["c"] = copied
+	if winner, _ := majorityAt(9, voters); winner == "" {
+		t.Error("got no winner although all voters agree")
+	}
 }
 
 func TestDivergedMinorityStops(t *testing.T) {
@@ -62,7 +124,8 @@ func TestDivergedMinorityStops(t *testing.T) {
 	for role, leader := range map[string]string{"leader": "a", "follower": "b"} {
 		t.Run(role, func(t *testing.T) {
 			t.Parallel()
-			f := divergedCluster(t, leader, "a", "b", "c")
+			f := divergedCluster(t, "a", "b", "c")
+			f.tick(leader, checksumMark)
 			f.wantFatal("a", "diverged")
 			if f.nodes["a"].proposer.isLeader() {
 				t.Error("the diverged node has not handed over")
@@ -86,7 +149,8 @@ func TestDivergedMinorityStops(t *testing.T) {
 
 func TestDivergenceWithoutMajorityStopsNoNode(t *testing.T) {
 	t.Parallel()
-	f := divergedCluster(t, "b", "a", "b")
+	f := divergedCluster(t, "a", "b")
+	f.tick("b", checksumMark)
 	for name := range f.nodes {
 		f.wantUnready(name, "none has a majority")
 		f.wantLogged(name, "none has a majority")

@@ -100,7 +100,7 @@ func (n *Node) membershipConfig() membership.Config {
 		// The proposer, state machine and checksummer do not exist yet, so method values would bind nil.
 		IsLeader:   func() bool { return n.proposer.isLeader() },
 		WasRemoved: func(id string) bool { return slices.Contains(n.stateMachine.view.Load().nodes.Removed, id) },
-		Checksum:   func() membership.Checksum { return n.checksummer.latest() },
+		Checksum:   n.checksum,
 
 		Stop: n.stopForMembership,
 	}

@@ -15,6 +15,8 @@ const (
 type Checksum struct {
 	Index uint64 `json:"index"`
 	Sum   uint64 `json:"sum"`
+	// Copied means that the node has received its state from another node; see storage.Identity.CopiedAt.
+	Copied bool `json:"copied,omitempty"`
 }
 
 // metadata is the part of nodeInfo that changes only when a node restarts.

@@ -43,6 +43,9 @@ type Identity struct {
 	// Diverged is set when the node's state checksum differed from the majority's. Its snapshots may
 	// contain the wrong state, so the directory can only be opened to recover from it.
 	Diverged bool `json:"diverged,omitempty"`
+	// CopiedAt is the index of a snapshot that the node has received instead of computing the state itself. It is reset
+	// to 0 once the other nodes have confirmed a later checksum. Until then the state is only as good as its source's.
+	CopiedAt uint64 `json:"copied_at,omitempty"`
 	// Recovering is set while Store.Recover runs. If it is interrupted, the directory can only be
 	// opened to repeat it.
 	Recovering bool `json:"recovering,omitempty"`

@@ -145,6 +145,7 @@ func (s *Store) openLog(stable raft.StableStore, opts Options) error {
 	s.Snapshots = snapshotStore{
 		SnapshotStore: snapshots,
 		dataDir:       s.dir,
+		starting:      s.recordCopy,
 		finished: func(index uint64) {
 			s.bound.raise(index)
 			s.bound.trySave()

@@ -28,11 +28,16 @@ const (
 type snapshotStore struct {
 	raft.SnapshotStore
 	dataDir  string
-	finished func(index uint64) // called when a snapshot is durable
+	starting func(index, term uint64) error // called before a snapshot is written; an error prevents that
+	finished func(index uint64)             // called when a snapshot is durable
 }
 
 // Create implements raft.SnapshotStore.
 func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, members raft.Configuration, membersIndex uint64, t raft.Transport) (raft.SnapshotSink, error) {
+	if err := s.starting(index, term); err != nil {
+		return nil, err
+	}
+
 	sink, err := s.SnapshotStore.Create(v, index, term, members, membersIndex, t)
 	if err != nil {
 		idPrefix := fmt.Sprintf("%d-%d-", term, index) // the rest of the ID is the time
@@ -52,6 +57,26 @@ func (s snapshotStore) Create(v raft.SnapshotVersion, index, term uint64, member
 		return nil, errors.Join(fmt.Errorf("open snapshot for flushing: %w", err), sink.Cancel(), os.RemoveAll(dir))
 	}
 	return &snapshotSink{SnapshotSink: sink, dir: dir, file: f, finished: func() { s.finished(index) }}, nil
+}
+
+// recordCopy sets Identity.CopiedAt if the snapshot that ends with this entry comes from elsewhere. Raft does not say
+// so, but a node takes its own snapshots of entries that it has, and receives one only if it lacks the last entry.
+func (s *Store) recordCopy(index, term uint64) error {
+	var entry raft.Log
+	err := s.Log.GetLog(index, &entry)
+	if err == nil && entry.Term == term {
+		return nil
+	}
+
+	// A node that has applied nothing since its last snapshot can take the same one again.
+	previous, err := latestSnapshot(s.Snapshots)
+	if err != nil {
+		return err
+	}
+	if previous.Index == index {
+		return nil
+	}
+	return s.Identity.set(func(id *Identity) { id.CopiedAt = index })
 }
 
 // snapshotSink is a snapshot that is being written.
