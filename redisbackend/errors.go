@@ -19,7 +19,7 @@ func rejection(err error) error {
 	if !ok {
 		return nil
 	}
-	if strings.HasPrefix(rejected.Reply, "WRONGTYPE ") {
+	if strings.HasPrefix(rejected.Reply, "WRONGTYPE ") || isOutOfMemory(err) {
 		return semaphore.ParseError(rejected.Reply)
 	}
 	return semaphore.Errorf(semaphore.CodeBackend, "Redis rejected the request: %s", rejected.Reply)

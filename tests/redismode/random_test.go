@@ -102,7 +102,7 @@ func (c *randomClient) session(addr, holder string) (err error) {
 	if took := time.Since(sent); reply == nil && took < millis(wait) {
 		return fmt.Errorf("%v: got null after only %v", command, took)
 	}
-	if reply == nil || unavailable(reply) || resptest.IsError(reply, "BACKEND") {
+	if reply == nil || unavailable(reply) || resptest.IsError(reply, "BACKEND") || resptest.IsError(reply, "OOM") {
 		return nil
 	}
 	g, err := resptest.AsGrant(reply)

@@ -114,9 +114,7 @@ func TestOutOfMemoryRejectsOnlyNewWork(t *testing.T) {
 		{"SEM.ACQUIRE", "new", "CAPACITY", 1},
 		{"SEM.CREATE", "new", 1},
 	} {
-		if got := c.wantError("BACKEND", command...); !strings.Contains(got, "OOM") {
-			t.Errorf("%v: got %q, want BACKEND OOM", command, got)
-		}
+		c.wantError("OOM", command...)
 	}
 	c.Want(forever, "SEM.RENEW", "other", "x")
 	c.Want(1, "SEM.RELEASE", "other", "x")

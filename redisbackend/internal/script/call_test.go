@@ -81,7 +81,7 @@ func TestOutOfMemoryRejectsOnlyWhatGrows(t *testing.T) {
 	a.want("x@0 Queued", acquire("x"), wait("y"))
 	a.raw("CONFIG", "SET", "maxmemory", 1)
 	a.call.OutOfMemory = true
-	a.want("BACKEND BACKEND 30000 1 !y@0 1 BACKEND !Deleted 1 BACKEND", wait("z"), semaphore.Resize{Capacity: 2},
+	a.want("OOM OOM 30000 1 !y@0 1 OOM !Deleted 1 OOM", wait("z"), semaphore.Resize{Capacity: 2},
 		semaphore.Renew{Holder: "x"}, release("x"), release("y"), acquire("z"), semaphore.Delete{}, semaphore.Create{})
 }
 

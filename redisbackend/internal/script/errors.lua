@@ -3,7 +3,7 @@
 
 local Errors = {
   NO_SEMAPHORE = 'NOSEM no such semaphore',
-  OUT_OF_MEMORY = 'BACKEND OOM Redis is out of memory; the request was not applied',
+  OUT_OF_MEMORY = 'OOM Redis is out of memory; the request was not applied',
   SUPERSEDED = 'SUPERSEDED a newer request from the same holder has replaced this one in the queue',
   HOLDER_IN_USE = 'INUSE another process uses this holder ID; use a new HOLDER, or add FRESH to take it over',
   PERMITS_IN_USE = 'INUSE permits of this semaphore are held; add FORCE to delete it anyway',
