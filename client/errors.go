@@ -68,6 +68,8 @@ var (
 	ErrTooMany = &Error{Code: "TOOMANY", Message: "more permits than the capacity, the group limit or the rate"}
 	// ErrInUse means that Delete has found permits that are held.
 	ErrInUse = &Error{Code: "INUSE", Message: "permits of this semaphore are held"}
+	// ErrOutOfMemory means that the server has no memory for a new holder, waiter or semaphore. It never fails open.
+	ErrOutOfMemory = &Error{Code: "OOM", Message: "the server has reached its memory quota"}
 	// ErrSuperseded means that a newer request with the same holder ID has replaced this one in the queue.
 	ErrSuperseded = &Error{Code: "SUPERSEDED", Message: "a newer request from the same holder has replaced this one"}
 	// ErrUnblocked means that an operator has ended the wait with CLIENT UNBLOCK.

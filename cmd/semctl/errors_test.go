@@ -12,6 +12,7 @@ func TestWithStatus(t *testing.T) {
 	for err, want := range map[error]int{
 		fmt.Errorf("%w: %w", client.ErrUnavailable, &client.Error{Code: "CLUSTERDOWN"}): 69,
 		client.ErrUncertain:                             69,
+		client.ErrOutOfMemory:                           1,
 		client.ErrQueueFull:                             75,
 		&client.LostError{Reason: client.ErrNotRenewed}: 75,
 		nameError("jobs", errInterrupted):               130,

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/testutil/resptest"
 )
 
 // This test runs first, while the drivers load their code.
@@ -173,6 +174,28 @@ func TestQueueFull(t *testing.T) {
 		f.setCapacity("s", 50)
 		f.finishAll(waiters)
 		f.finishAll(c.startMany(50, "s", "maxwaiters=1")) // the limit does not apply while permits are free
+	})
+}
+
+func TestOutOfMemoryNeverFailsOpen(t *testing.T) {
+	run(t, setup{modes: "one"}.with("--max-memory=64KiB"), func(f *fixture) {
+		f.setCapacity("s", 2)
+		f.setCapacity("filler", 1000)
+		c := f.client()
+		held := c.hold("s")
+
+		// Each filler is smaller than any request of a library, so none of those fits afterwards.
+		for i := 0; !resptest.IsError(f.try("SEM.ACQUIRE", "filler", "HOLDER", i, "PERSIST", "LABEL", "x"), "OOM"); i++ {
+			if i == 1000 {
+				f.Fatal("the server has no memory quota")
+			}
+		}
+		c.start("s", "failopen=1").want("OutOfMemory")
+		c.do("create", "name=new", "capacity=1").want("OutOfMemory")
+
+		held.finish()
+		f.do("SEM.DELETE", "filler", "FORCE")
+		c.hold("s").finish()
 	})
 }
 

@@ -79,7 +79,7 @@
 //	state ID LOST REMAINING TOKEN       LOST is true or false. TOKEN is "-" if the library calls it invalid.
 //	ended ID RESULT [MESSAGE]           The task has left the block. Every task reports this exactly once.
 //
-// RESULT is OK, Canceled, NoPermit, QueueFull, Unavailable, PermitLost, ServerError:CODE, or Invalid for the language's
-// invalid-argument error. It is NoPermit:MS if the error says when to retry. For any other error it is the name of the
-// type. MESSAGE is the error's text, on one line.
+// RESULT is OK, Canceled, NoPermit, QueueFull, Unavailable, PermitLost, OutOfMemory, ServerError:CODE, or Invalid for
+// the language's invalid-argument error. It is NoPermit:MS if the error says when to retry. For any other error it is
+// the name of the type. MESSAGE is the error's text, on one line.
 package sdk

@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { hostname } from "node:os";
 import { onAbort } from "./async.js";
 import type { Context } from "./context.js";
-import { isUnreachable, NoPermitError, QueueFullError, ServerError } from "./errors.js";
+import { isUnreachable, NoPermitError, QueueFullError, rejection, ServerError } from "./errors.js";
 import { Lease } from "./lease.js";
 import { type AcquireOptions, keywordArguments } from "./options.js";
 import { Permit, type SlotRange } from "./permit.js";
@@ -155,7 +155,7 @@ export class Acquisition {
       case "NOSEM":
         return new ServerError(`NOSEM no such semaphore "${this.#name}"; pass a capacity`);
       default:
-        return new ServerError(reply.text);
+        return rejection(reply.text);
     }
   }
 

@@ -1,6 +1,6 @@
 import { startTimer } from "./async.js";
 import type { Connection } from "./connection.js";
-import { ServerError, UnavailableError } from "./errors.js";
+import { rejection, UnavailableError } from "./errors.js";
 import { type Command, ErrorReply, type Reply } from "./resp.js";
 
 /** Limits the unanswered commands, so that a flood of releases or cancels cannot delay a renewal. */
@@ -147,7 +147,7 @@ export class Commands {
       } else if (reply.transient) {
         this.#retryLater(call, connection.describe(reply.text));
       } else {
-        this.#fail(call, new ServerError(connection.describe(reply.text)));
+        this.#fail(call, rejection(connection.describe(reply.text)));
       }
     });
   }

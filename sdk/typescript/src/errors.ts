@@ -54,12 +54,23 @@ export class ServerError extends SemserverError {
   readonly code: string = this.message.replace(/ .*/s, "");
 }
 
+/** The server has no memory for a new holder, waiter or semaphore. This never fails open. */
+export class OutOfMemoryError extends ServerError {
+  override name = "OutOfMemoryError";
+}
+
 brand(SemserverError, "SemserverError");
 brand(NoPermitError, "NoPermitError");
 brand(QueueFullError, "QueueFullError");
 brand(UnavailableError, "UnavailableError");
 brand(PermitLostError, "PermitLostError");
 brand(ServerError, "ServerError");
+brand(OutOfMemoryError, "OutOfMemoryError");
+
+/** Returns the error for a request that the server rejected. The message starts with the error code. */
+export function rejection(message: string): ServerError {
+  return message.startsWith("OOM ") ? new OutOfMemoryError(message) : new ServerError(message);
+}
 
 /** The server is at --max-clients. Applications see an `UnavailableError`. */
 export class MaxClientsError extends UnavailableError {}

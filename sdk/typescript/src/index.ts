@@ -2,6 +2,7 @@ export type { CreateOptions, GroupOptions, Holder, Info, Rate, Settings, Usage, 
 export { Client } from "./client.js";
 export {
   NoPermitError,
+  OutOfMemoryError,
   PermitLostError,
   QueueFullError,
   SemserverError,

@@ -202,6 +202,8 @@ func resultOf(err error) string {
 		return "PermitLost"
 	case errors.Is(err, client.ErrUnavailable):
 		return "Unavailable"
+	case errors.Is(err, client.ErrOutOfMemory):
+		return "OutOfMemory"
 	case errors.As(err, &reply):
 		return "ServerError:" + string(reply.Code)
 	}

@@ -1,4 +1,5 @@
 import io.github.semserver.NoPermitException;
+import io.github.semserver.OutOfMemoryException;
 import io.github.semserver.ServerException;
 import java.time.Duration;
 import java.util.Arrays;
@@ -59,6 +60,9 @@ record Command(String verb, String id, Map<String, String> options) {
         }
         if (failure instanceof IllegalArgumentException) {
             return "Invalid";
+        }
+        if (failure instanceof OutOfMemoryException) {
+            return "OutOfMemory";
         }
         if (failure instanceof ServerException e) {
             return "ServerError:" + e.code();

@@ -68,6 +68,8 @@ def ms(seconds):
 
 def describe_error(error):
     match error:
+        case semserver.OutOfMemoryError():
+            return "OutOfMemory"
         case semserver.ServerError():
             return f"ServerError:{error.code}"
         case semserver.NoPermitError() if error.retry_after is not None:

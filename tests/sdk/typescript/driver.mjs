@@ -1,7 +1,7 @@
 // Calls the library on command. ../doc.go describes the protocol.
 import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
-import { Client, NoPermitError, PermitLostError, ServerError } from "@semserver/client";
+import { Client, NoPermitError, OutOfMemoryError, PermitLostError, ServerError } from "@semserver/client";
 
 const clients = new Map();
 const tasks = new Map();
@@ -22,6 +22,7 @@ async function runTask(id, task) {
 }
 
 function resultOf(error) {
+  if (error instanceof OutOfMemoryError) return "OutOfMemory";
   if (error instanceof ServerError) return `ServerError:${error.code}`;
   if (error instanceof NoPermitError && error.retryAfterMs !== undefined) return `NoPermit:${error.retryAfterMs}`;
   if (error instanceof TypeError || error instanceof RangeError) return "Invalid";

@@ -3,7 +3,15 @@
 from ._admin import CreateOptions, HolderInfo, Rate, SemaphoreInfo, Settings, Usage, WaiterInfo
 from ._client import Client, permit
 from ._context import PermitContext
-from ._errors import NoPermitError, PermitLostError, QueueFullError, SemserverError, ServerError, UnavailableError
+from ._errors import (
+    NoPermitError,
+    OutOfMemoryError,
+    PermitLostError,
+    QueueFullError,
+    SemserverError,
+    ServerError,
+    UnavailableError,
+)
 from ._options import AcquireOptions
 from ._permit import Permit
 
@@ -13,6 +21,7 @@ __all__ = [
     "CreateOptions",
     "HolderInfo",
     "NoPermitError",
+    "OutOfMemoryError",
     "Permit",
     "PermitContext",
     "PermitLostError",

@@ -51,6 +51,10 @@ class ServerError(SemserverError):
         return str(self).partition(" ")[0]
 
 
+class OutOfMemoryError(ServerError):
+    """The server has no memory for a new holder, waiter or semaphore. This never fails open."""
+
+
 def may_fail_open(error: BaseException | None) -> bool:
     """Return whether `error` means that no server could be reached, as opposed to one that turned us away."""
     return isinstance(error, UnavailableError) and not isinstance(error, ServerFullError)

@@ -7,7 +7,7 @@ chosen IP address.
 from dataclasses import dataclass
 from typing import Any
 
-from ._errors import NoPermitError, QueueFullError, SemserverError, ServerError, UnavailableError
+from ._errors import NoPermitError, OutOfMemoryError, QueueFullError, SemserverError, ServerError, UnavailableError
 
 Command = tuple[str | int, ...]
 
@@ -32,6 +32,8 @@ class ErrorReply:
                 return QueueFullError(message)
             case "UNBLOCKED":
                 return NoPermitError(message)
+            case "OOM":
+                return OutOfMemoryError(message)
             case _:
                 return ServerError(message)
 

@@ -263,7 +263,7 @@ final class Acquisition {
             case "QUEUEFULL" -> new QueueFullException(error.text());
             case "UNBLOCKED" -> new NoPermitException(error.text());
             case "NOSEM" -> new ServerException("NOSEM no such semaphore \"" + request.name() + "\"; set a capacity");
-            default -> new ServerException(error.text());
+            default -> ServerException.of(error.text());
         };
     }
 }

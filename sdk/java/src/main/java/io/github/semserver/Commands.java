@@ -129,7 +129,7 @@ final class Commands {
         if (!(reply instanceof ErrorReply error)) {
             command.result.complete(new Reply(reply, sentAt, command.attempts > 1));
         } else if (!error.isTemporary()) {
-            command.result.completeExceptionally(new ServerException(error.text()));
+            command.result.completeExceptionally(ServerException.of(error.text()));
         } else if (Millis.now() >= command.deadline) {
             command.result.completeExceptionally(new UnavailableException(error.text()));
         } else {

@@ -14,6 +14,11 @@ public class ServerException extends SemserverException {
         super(message, cause);
     }
 
+    /** Returns the exception for the text of an error reply. */
+    static ServerException of(String reply) {
+        return reply.startsWith("OOM ") ? new OutOfMemoryException(reply) : new ServerException(reply);
+    }
+
     /** Returns the error code, such as {@code CONFLICT} or {@code WRONGPASS}. */
     public String code() {
         return getMessage().split(" ", 2)[0];

@@ -173,6 +173,7 @@ class SemserverTest extends TestWithServer {
                 QueueFullException.class,
                 UnavailableException.class,
                 PermitLostException.class,
+                OutOfMemoryException.class,
                 ServerException.class)) {
             var cause = new IOException();
             assertEquals(
