@@ -165,10 +165,15 @@ func (p *parser) lease(previous time.Duration) time.Duration {
 	if previous != 0 {
 		p.failf("LEASE and PERSIST are mutually exclusive")
 	}
-	if p.option == "PERSIST" {
-		return semaphore.Persist
+
+	cfg := &p.server.cfg
+	if p.option != "PERSIST" {
+		return p.duration("LEASE", time.Millisecond, cfg.MaxLease, ", the server's --max-lease")
 	}
-	return p.duration("LEASE", time.Millisecond, p.server.cfg.MaxLease, ", the server's --max-lease")
+	if cfg.RejectPersist {
+		p.failf("PERSIST is not allowed on this server: its --max-lease is %d ms", cfg.MaxLease.Milliseconds())
+	}
+	return semaphore.Persist
 }
 
 func (p *parser) cursor(argName string) uint64 {

@@ -17,6 +17,8 @@ type Config struct {
 	Limits semaphore.Limits
 	// MaxWait and MaxLease are the longest WAIT and LEASE that a client may request.
 	MaxWait, MaxLease time.Duration
+	// RejectPersist makes MaxLease apply to every grant, by rejecting PERSIST.
+	RejectPersist bool
 	// DefaultCapacity lets SEM.ACQUIRE create semaphores without CAPACITY. The first matching rule applies.
 	DefaultCapacity []CapacityRule
 

@@ -57,6 +57,9 @@ func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
 		c.passwordFile = ""
 	}
 
+	// PERSIST would bypass the operator's limit. The default limit only catches mistakes, so it allows PERSIST.
+	c.server.RejectPersist = flags.Changed("max-lease")
+
 	if err := c.checkMode(sections); err != nil {
 		return nil, err
 	}

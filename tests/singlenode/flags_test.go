@@ -30,6 +30,12 @@ func TestLimitsAreEnforced(t *testing.T) {
 	}
 	refuse("ERR", "SEM.ACQUIRE", "pool", "LEASE", 40001)
 	refuse("ERR", "SEM.RENEW", "pool", "a", "LEASE", 40001)
+	refuse("ERR", "SEM.RESIZE", "pool", 1, "LEASE", 40001)
+	refuse("ERR", "SEM.ACQUIRE", "pool", "HOLDER", "a", "FRESH", "PERSIST")
+	refuse("ERR", "SEM.RENEW", "pool", "a", "PERSIST")
+	a.Want("OK", "MULTI")
+	refuse("ERR", "SEM.RENEW", "pool", "a", "PERSIST")
+	refuse("EXECABORT", "EXEC")
 	refuse("ERR", "SEM.ACQUIRE", "pool", "WAIT", 50001)
 
 	b.MustSend("SEM.ACQUIRE", "pool", "HOLDER", "b", "WAIT", 50000)
