@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"strings"
 	"syscall"
 
@@ -23,15 +22,9 @@ const (
 	exitUsage   = 2 // invalid configuration
 )
 
-// gcPercent is the default for GOGC. Every garbage collection has to scan all grants, so the server uses more memory
-// in order to collect less often.
-const gcPercent = 400
-
 func main() {
 	logging.Disable() // go-redis's own log only repeats the errors that it returns
-	if _, set := os.LookupEnv("GOGC"); !set {
-		debug.SetGCPercent(gcPercent)
-	}
+	configureGC()
 
 	signals := []os.Signal{syscall.SIGTERM}
 	for _, s := range []os.Signal{os.Interrupt, syscall.SIGHUP} {

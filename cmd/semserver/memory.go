@@ -3,7 +3,9 @@ package main
 import (
 	"math"
 	"os"
+	"runtime"
 	"runtime/debug"
+	"runtime/metrics"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
 
@@ -37,4 +39,37 @@ func defaultMaxMemory(limit int64) int64 {
 		return semaphore.DefaultLimits().MaxMemory
 	}
 	return limit / 4
+}
+
+// configureGC sets defaults for the garbage collector that suit a container. The user's GOGC and GOMEMLIMIT win.
+func configureGC() {
+	// Go does not know the container's limit. Leave a fifth of it for the program's code and the kernel's buffers.
+	limit := containerLimit()
+	if os.Getenv("GOMEMLIMIT") == "" && limit != noMemoryLimit {
+		debug.SetMemoryLimit(limit / 5 * 4)
+	}
+	if os.Getenv("GOGC") == "" {
+		adjustGCPercent()
+	}
+}
+
+// adjustGCPercent sets GOGC for the current size of the heap, now and after each collection.
+func adjustGCPercent() {
+	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
+	metrics.Read(live)
+	debug.SetGCPercent(gcPercent(live[0].Value.Uint64()))
+
+	// Nothing refers to this object, so its cleanup runs after the next collection. It has a pointer type, because the
+	// runtime packs small objects without pointers together, and frees them only as a whole.
+	runtime.AddCleanup(new(*byte), func(struct{}) { adjustGCPercent() }, struct{}{})
+}
+
+// gcPercent returns the GOGC for a heap with that many live bytes. It is Go's default of 100, which lets the heap grow
+// to twice that size. But a small heap may grow by 16 MiB, or a busy server would collect a hundred times a second.
+func gcPercent(live uint64) int {
+	const (
+		minGrowth = 16 << 20
+		minHeap   = 4 << 20 // the runtime treats a smaller heap as if it had this size
+	)
+	return int(max(100, 100*minGrowth/max(live, minHeap)))
 }
