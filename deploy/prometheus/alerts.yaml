@@ -54,6 +54,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot execute requests; /readyz gives the reason."
 
+      - alert: SemserverMemoryFull
+        expr: max by (job) (semserver_memory_used_bytes / (semserver_memory_max_bytes > 0)) > 0.8
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The state uses {{ $value | humanizePercentage }} of --max-memory; at 100%, new holders get OOM."
+
       - alert: SemserverDiskFailing
         expr: semserver_disk_healthy < 1
         for: 1m

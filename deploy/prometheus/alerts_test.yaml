@@ -90,6 +90,20 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'semserver_memory_used_bytes{job="s",instance="a"}', values: 700x30 900x30}
+      - {series: 'semserver_memory_max_bytes{job="s",instance="a"}', values: 1000x61}
+      - {series: 'semserver_memory_used_bytes{job="unlimited",instance="b"}', values: 900x61}
+      - {series: 'semserver_memory_max_bytes{job="unlimited",instance="b"}', values: 0x61}
+    alert_rule_test:
+      - {alertname: SemserverMemoryFull, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverMemoryFull
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s}
+            exp_annotations: {summary: "The state uses 90% of --max-memory; at 100%, new holders get OOM."}
+
+  - interval: 1m
+    input_series:
       - {series: 'semserver_disk_healthy{job="s",instance="a"}', values: 1x29 0x30}
       - {series: 'semserver_disk_healthy{job="s",instance="b"}', values: 1x60}
     alert_rule_test:

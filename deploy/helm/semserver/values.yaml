@@ -49,9 +49,11 @@ serviceMonitor:
   labels: {}
   tlsConfig: {} # default: trust "ca.crt" of tls.existingSecret, and expect the name SERVICE.NAMESPACE.svc
 
-# If you add a memory limit, also set GOMEMLIMIT a little below it in extraEnv.
+# The server reads its memory limit. A quarter of it is the default of max-memory, so 1Gi is enough for about 800,000
+# holders. See "Memory" in docs/operation.md.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
+  limits: {memory: 1Gi}
 
 podSecurityContext:
   runAsNonRoot: true
