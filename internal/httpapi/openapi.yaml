@@ -131,7 +131,9 @@ paths:
     post:
       operationId: acquire
       summary: Acquires permits (SEM.ACQUIRE).
-      description: Returns 429 with the code NOPERMIT if no permit was free in time, or if the wait was canceled.
+      description: >-
+        Returns 429 with the code NOPERMIT if no permit was free in time, or if the wait was canceled.
+        Returns 507 with the code OOM if the server has no memory for a new holder or waiter.
       parameters:
         - $ref: "#/components/parameters/name"
       requestBody:
@@ -451,7 +453,7 @@ components:
       type: object
       required: [code, message]
       properties:
-        code: {type: string, description: "As on the Redis port, such as NOSEM."}
+        code: {type: string, description: "As on the Redis port, such as NOSEM or OOM."}
         message: {type: string}
         retry_after_ms: {type: integer, format: int64, description: "With NOPERMIT, if a pause or the rate allows no such grant for this long."}
     Grant:

@@ -101,6 +101,21 @@ func TestOpenAPIDescribesClusterMode(t *testing.T) {
 	})
 }
 
+func TestServerLimitsApplyToHTTP(t *testing.T) {
+	n := testserver.Start(t, "--max-memory", "64KiB", "--max-lease", "1h")
+	c := newAPIClient(t, n)
+	c.want(`POST /semaphores/s/acquire {"capacity":1000,"holder":"h","persist":true}`, 400, "--max-lease")
+	c.want(`POST /semaphores/s/acquire {"capacity":1000,"holder":"h"}`, 200, "")
+	c.want(`POST /semaphores/s/renew {"holder":"h","persist":true}`, 400, "--max-lease")
+
+	label := strings.Repeat("x", 1000)
+	filler := n.Dial()
+	for range 64 {
+		filler.MustDo("SEM.ACQUIRE", "s", "LABEL", label, "LEASE", 600_000)
+	}
+	c.want(`POST /semaphores/s/acquire {"label":"`+label+`xxxxxxxxxx"}`, 507, `"code":"OOM"`)
+}
+
 func TestOpenAPIDescribesRedisMode(t *testing.T) {
 	n := testserver.StartRedisMode(t, redisd.Run(t).URL())
 	checkOpenAPI(t, n, func(c *apiClient) {
