@@ -332,6 +332,11 @@ func (a *acquisition) cleanUp(mayBeQueued bool) {
 		a.discard(<-a.outcome)
 	}
 
+	// After a takeover, the previous process works on until its next renewal fails. A release would let a third one in.
+	if a.takeover {
+		return
+	}
+
 	release := []any{"SEM.RELEASE", a.name, a.holder}
 	switch {
 	case a.unresolved > 0 && !a.mayShareHolder():

@@ -128,6 +128,14 @@ func TestFailedAcquireDoesNotReleaseSharedHolder(t *testing.T) {
 	wantEqual(t, "commands", fmt.Sprint(s.Commands()), "[SEM.ACQUIRE s HOLDER h RETRYAFTER]")
 }
 
+func TestFailedTakeoverDoesNotRelease(t *testing.T) {
+	s := scripted(t, uncertain, zero)
+	c := open(t, Config{Addrs: []string{s.Addr()}, RetryTimeout: -1})
+	start(t.Context(), t, c, Holder("h"), Takeover(), Wait(0))(ErrUnavailable)
+	c.Close() // waits for the cleanup
+	wantEqual(t, "number of commands", len(s.Commands()), 1)
+}
+
 func TestContextOfAcquireLimitsOnlyTheWait(t *testing.T) {
 	type key struct{}
 	f := setup(t)

@@ -58,7 +58,7 @@ func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *prin
 	switch {
 	case err == nil:
 		printErr := opts.printGrant(out, p)
-		err = detachOrRelease(p, printErr)
+		err = opts.request.detachOrRelease(p, printErr)
 	case refused && !errors.Is(err, client.ErrQueueFull):
 		err = printNoPermit(out, noPermit)
 	default:
@@ -104,8 +104,9 @@ func printNoPermit(out *printer, err *client.NoPermitError) error {
 
 // detachOrRelease leaves a permit held after it has been printed. If printing failed, it releases a
 // new permit, because the user may not know its holder ID.
-func detachOrRelease(p *client.Permit, printErr error) error {
-	if printErr != nil && !p.Replayed() {
+func (r *requestFlags) detachOrRelease(p *client.Permit, printErr error) error {
+	otherMayUseIt := p.Replayed() || r.fresh
+	if printErr != nil && !otherMayUseIt {
 		_ = p.Release() // if this fails too, the lease expires
 		return printErr
 	}

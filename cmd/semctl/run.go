@@ -162,7 +162,7 @@ func (opts *runOptions) run(servers client.Config, out *printer) error {
 
 	var status int
 	if opts.keep {
-		status, err = acquireAndKeep(runner, out)
+		status, err = opts.acquireAndKeep(runner, out)
 	} else {
 		status, err = runner.Run(opts.command)
 	}
@@ -194,7 +194,7 @@ func (opts *runOptions) exitErrorFor(status int, err error) error {
 }
 
 // acquireAndKeep implements --keep. Its results are like those of [run.Runner.Run].
-func acquireAndKeep(runner *run.Runner, out *printer) (status int, err error) {
+func (opts *runOptions) acquireAndKeep(runner *run.Runner, out *printer) (status int, err error) {
 	p, status, err := runner.Acquire()
 	if p == nil {
 		return status, err // if a signal has ended the wait, err is nil and status is set
@@ -212,7 +212,7 @@ func acquireAndKeep(runner *run.Runner, out *printer) (status int, err error) {
 
 	o := object{{"semaphore", p.Name()}}.with(wireGrant(p))
 	printErr := out.print(o, strings.Join(lines, "\n"))
-	return 0, detachOrRelease(p, printErr)
+	return 0, opts.request.detachOrRelease(p, printErr)
 }
 
 // parseSignal accepts TERM, SIGTERM or 15.
