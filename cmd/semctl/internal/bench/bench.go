@@ -96,6 +96,8 @@ func Run(ctx context.Context, cfg Config) (Report, error) {
 	}
 
 	if err := r.exec(ctx, setup); err != nil {
+		// Some semaphores may exist, and they never expire. The first error is the one that explains the failure.
+		_ = r.exec(context.WithoutCancel(ctx), teardown)
 		return Report{}, fmt.Errorf("create semaphores: %w", err)
 	}
 	report := r.measure(ctx)

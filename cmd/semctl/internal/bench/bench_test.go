@@ -44,6 +44,20 @@ func TestRun(t *testing.T) {
 	}
 }
 
+func TestFailedSetupDeletesItsSemaphores(t *testing.T) {
+	s := testutil.Serve(t, testutil.Replies("+OK\r\n", "-ERR too many semaphores\r\n", ":1\r\n"))
+	cfg := workload(s.Addr())
+	cfg.Semaphores = 2
+
+	_, err := Run(t.Context(), cfg)
+	if err == nil || !strings.Contains(err.Error(), "too many semaphores") {
+		t.Errorf("error = %v, want that of the setup", err)
+	}
+	if got := strings.Join(s.Commands(), "\n"); strings.Count(got, "SEM.DELETE") != 2 {
+		t.Errorf("want a SEM.DELETE for each semaphore, got:\n%s", got)
+	}
+}
+
 func TestRunFailsOver(t *testing.T) {
 	r, err := Run(t.Context(), workload("/missing", semservertest.Start(t)))
 	if err != nil || r.Addrs[0].Errors["connection"] != 2 || r.Addrs[1].Granted != 100 {
