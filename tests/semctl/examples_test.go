@@ -2,6 +2,8 @@ package semctl
 
 import (
 	"bytes"
+	"crypto/sha256"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/semserver/semserver/server"
 	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
@@ -60,7 +63,21 @@ func TestPodsExample(t *testing.T) {
 
 func TestExampleUsers(t *testing.T) {
 	t.Parallel()
-	s := startEmpty(t, "--acl-file", examples+"users.acl")
+	example, err := os.ReadFile(examples + "users.acl")
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := server.OpenUsers(examples + "users.acl"); err == nil {
+		t.Error("the example works unchanged, so someone will deploy its passwords")
+	}
+
+	file := filepath.Join(t.TempDir(), "users.acl")
+	users := strings.ReplaceAll(string(example), "#HASH", fmt.Sprintf("#%x", sha256.Sum256([]byte("secret"))))
+	if err := os.WriteFile(file, []byte(users), 0o600); err != nil {
+		t.Fatal(err)
+	}
+
+	s := startEmpty(t, "--acl-file", file)
 	for _, tc := range []struct {
 		user, args string
 		status     int
@@ -76,7 +93,7 @@ func TestExampleUsers(t *testing.T) {
 		{"monitor", "acquire other", 1, "NOPERM"},
 		{"operator", "bench -n 100 -c 2", 0, ""},
 	} {
-		p := command(t, s.Addr, "env SEMSERVER_PASSWORD=$0 semctl --user $0 "+tc.args, tc.user)
+		p := command(t, s.Addr, "env SEMSERVER_PASSWORD=secret semctl --user $0 "+tc.args, tc.user)
 		p.start().wantExit(tc.status).awaitOutput(tc.output)
 	}
 }
