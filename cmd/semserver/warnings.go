@@ -37,6 +37,10 @@ func (a *app) logWarnings() {
 		}
 	}
 
+	if a.tls.addr != "" && a.tcp.remote() && a.requiresAuth(a.tcp) {
+		log.Warn("--listen accepts passwords without TLS; once all clients use --tls-listen, set --listen ''", "address", a.tcp.String())
+	}
+
 	const fix = "set --password-file, --acl-file or --tls-client-ca"
 	for _, l := range []*listener{a.tcp, a.tls, a.apiListener()} {
 		if !l.remote() || a.requiresAuth(l) {

@@ -20,6 +20,7 @@ func TestWarnings(t *testing.T) {
 		{args: "--listen=:1 --password-file=" + writeFile(t, "secret")},
 		{args: "--listen=:1", want: "protected mode"},
 		{args: mutualTLS + " --tls-listen=:2", want: "protected mode"},
+		{args: mutualTLS + " --tls-listen=:2 --password-file=" + writeFile(t, "secret"), want: "passwords without TLS"},
 		{args: "--listen=:1 --protected-mode=no", want: "full access"},
 		{args: "--join=a:1 --bootstrap-expect=2", want: "even number"},
 		{args: "--join=a:1 --plain-peers", want: "--plain-peers"},

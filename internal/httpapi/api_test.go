@@ -228,7 +228,11 @@ func TestRequiredTLSExemptsOnlyProbesAndMetrics(t *testing.T) {
 	f.send("POST "+sem+"/acquire", admin).want(403, "requires TLS")
 	f.send("GET "+sem, admin).want(403, "requires TLS")
 	f.send("GET /readyz").want(200)
-	f.send("GET /metrics", admin).want(200)
+	f.send("GET /metrics").want(200)
+
+	// The answer must not reveal whether a password is right.
+	f.send("GET /metrics", admin).want(403, "requires TLS")
+	f.send("GET /metrics", "Authorization: Bearer wrong").want(403, "requires TLS")
 }
 
 func TestStatusesAreAsDocumented(t *testing.T) {

@@ -27,6 +27,12 @@ func (s *Server) admit(r *http.Request) (*server.Session, error) {
 
 // login authenticates a request. It keeps no state, so reloaded users apply to the next request.
 func (s *Server) login(r *http.Request) (*server.Session, error) {
+	// Metrics need no TLS, but a password does. If it worked without, nobody would notice that it travels in the clear.
+	// The password is not checked, so this port is no way around --tls-client-ca for guessing either.
+	if s.cfg.RequireTLS && r.TLS == nil && hasCredentials(r) {
+		return nil, errTLSRequired
+	}
+
 	commands := s.commands.Load()
 	if commands == nil {
 		return nil, errStarting
