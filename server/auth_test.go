@@ -30,6 +30,7 @@ func TestHelloIsAtomic(t *testing.T) {
 	}
 	c.send("HELLO 3 AUTH default wrong SETNAME me").want("-WRONGPASS invalid username-password pair or user is disabled.\r\n")
 	c.send("HELLO 3 SETNAME me AUTH default sesame NONSENSE").want("-ERR Syntax error in HELLO option 'NONSENSE'\r\n")
+	c.send("HELLO 3 AUTH default wrong auth default sesame").want("-ERR AUTH is given twice\r\n")
 	c.send("HELLO 4 AUTH default sesame").want("-NOPROTO unsupported protocol version\r\n")
 	c.send("PING").want("-NOAUTH Authentication required.\r\n")
 	c.send("AUTH sesame").want("+OK\r\n")

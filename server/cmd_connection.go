@@ -63,12 +63,19 @@ func parseHello(args []string, current *clientInfo) (helloRequest, error) {
 	hello.protocol = protocol
 
 	options := args[1:]
+	seen := map[string]bool{}
 	for len(options) > 0 {
+		option := strings.ToUpper(options[0])
+		if seen[option] {
+			return hello, errorf("%s is given twice", option)
+		}
+		seen[option] = true
+
 		switch {
-		case strings.EqualFold(options[0], "AUTH") && len(options) >= 3:
+		case option == "AUTH" && len(options) >= 3:
 			hello.credentials = &Credentials{User: options[1], Password: options[2]}
 			options = options[3:]
-		case strings.EqualFold(options[0], "SETNAME") && len(options) >= 2:
+		case option == "SETNAME" && len(options) >= 2:
 			hello.name = options[1]
 			options = options[2:]
 		default:

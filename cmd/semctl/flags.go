@@ -10,6 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/semserver/semserver/internal/flagonce"
 )
 
 // parser converts and validates the value of a flag or argument.
@@ -97,6 +99,23 @@ func conflicts(cmd *cobra.Command, a, b string) error {
 		return fmt.Errorf("--%s and --%s cannot be used together", a, b)
 	}
 	return nil
+}
+
+// rejectRepeatedFlags returns an error if a command line repeats a flag that takes one value.
+func rejectRepeatedFlags(root *cobra.Command, commandLine []string) error {
+	cmd, args, err := root.Find(commandLine)
+	if err != nil {
+		return err
+	}
+	if cmd.DisableFlagParsing { // as in shell completion, which gets an unfinished command line
+		return nil
+	}
+
+	isList := func(f *pflag.Flag) bool {
+		_, ok := f.Value.(pflag.SliceValue)
+		return ok
+	}
+	return flagonce.Check(cmd.Flags(), args, isList)
 }
 
 // argsFromUsage checks the number of arguments against a usage line such as "list [PATTERN]".

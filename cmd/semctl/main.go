@@ -25,7 +25,10 @@ func newApp() *app { return &app{out: printer{stdout: os.Stdout, stderr: os.Stde
 
 func main() {
 	a := newApp()
-	cmd, err := newRootCommand(a).ExecuteC()
+	root := newRootCommand(a)
+	root.PersistentPreRunE = func(*cobra.Command, []string) error { return rejectRepeatedFlags(root, os.Args[1:]) }
+
+	cmd, err := root.ExecuteC()
 	if err != nil {
 		os.Exit(reportError(&a.out, cmd, err))
 	}

@@ -12,6 +12,8 @@ import (
 
 	"github.com/spf13/pflag"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/semserver/semserver/internal/flagonce"
 )
 
 const envPrefix = "SEMSERVER_"
@@ -78,7 +80,7 @@ func parseArgs(flags *pflag.FlagSet, args []string) error {
 	if flags.NArg() > 0 {
 		return fmt.Errorf("unexpected argument %q; see semserver --help", flags.Arg(0))
 	}
-	return nil
+	return flagonce.Check(flags, args, isRepeatable)
 }
 
 // explainUnknownFlag adds a hint for the likely mistake.

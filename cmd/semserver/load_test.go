@@ -71,6 +71,12 @@ func TestRepeatableSettings(t *testing.T) {
 	}
 }
 
+func TestFlagGivenTwiceIsRejected(t *testing.T) {
+	wantError(t, "--max-clients is given twice", "--max-clients 1 --hold 1s --max-clients=2")
+	wantError(t, "--protected-mode is given twice", "--protected-mode yes --protected-mode no")
+	wantError(t, "--redis is given twice", "--redis redis://:hunter2@a --redis redis://:hunter2@b")
+}
+
 func TestEnvironment(t *testing.T) {
 	c, _ := mustLoad(t, "", "PATH=/bin", "SEMSERVER_EXPORT=1", "SEMSERVER_HELP=1", "SEMSERVER_HTTP=",
 		"SEMSERVER_PORT=tcp://10.0.0.1:7360", "SEMSERVER_PORT_7360_TCP_ADDR=10.0.0.1", "SEMSERVER_METRICS_SERVICE_HOST=10.0.0.2")

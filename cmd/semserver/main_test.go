@@ -33,6 +33,7 @@ func TestEarlyExit(t *testing.T) {
 	fake := testutil.Serve(t, testutil.Replies(noAuth))
 	fake.SetHealth(noAuth)
 	redis := fake.Addr()
+	env := []string{"SEMSERVER_LISTEN=127.0.0.1:0", "SEMSERVER_HTTP=127.0.0.1:0"} // a flag can override these
 	for _, c := range []struct {
 		args   string
 		status int
@@ -50,7 +51,7 @@ func TestEarlyExit(t *testing.T) {
 		{"--redis=redis-sentinel://" + redis + "/db", exitFailure, "--redis-sentinel-password-file"},
 	} {
 		var stdout, stderr testutil.LogBuffer
-		equal(t, c.args, run(t.Context(), strings.Fields(freePorts+c.args), nil, &stdout, &stderr), c.status)
+		equal(t, c.args, run(t.Context(), strings.Fields(c.args), env, &stdout, &stderr), c.status)
 		output, other := &stderr, &stdout
 		if c.status == exitOK {
 			output, other = other, output

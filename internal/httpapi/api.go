@@ -112,9 +112,12 @@ func (s *Server) parse(w http.ResponseWriter, r *http.Request, parameters []stri
 	if err != nil {
 		return nil, invalidf("invalid query: %v", err)
 	}
-	for name := range query {
+	for name, values := range query {
 		if !slices.Contains(parameters, name) {
 			return nil, invalidf("unknown query parameter %.64q", name)
+		}
+		if len(values) > 1 {
+			return nil, invalidf("query parameter %q is given twice", name)
 		}
 	}
 

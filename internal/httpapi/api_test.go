@@ -172,6 +172,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 		`/acquire {"fresh":1}`:                            "true or false",
 		`/acquire {} {}`:                                  "JSON object",
 		`/acquire?wait_ms=1`:                              "unknown query parameter",
+		`/acquire {"holder":"a","h\u006flder":"b"}`:       "given twice",
 		`/release {}`:                                     "is required",
 		`/resize {"capacity":2,"rate":5}`:                 "given together",
 		`/resize {"capacity":2,"rate_period_ms":5}`:       "given together",
@@ -179,6 +180,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	} {
 		f.send("POST "+sem+request).want(400, `"ERR"`, message)
 	}
+	f.send("DELETE "+sem+"?force=true&force=false").want(400, "given twice")
 	f.send("DELETE "+sem+"?force=yes").want(400, "true or false")
 	f.send("DELETE "+sem+` {"force":true}`).want(400, "no body")
 	f.send("GET "+sem+"/acquire").want(404, "NOROUTE")

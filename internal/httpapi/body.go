@@ -75,6 +75,10 @@ func parseObject(body []byte, fields []field) (map[string]json.RawMessage, error
 		return nil, invalidf("the body must be a valid JSON object")
 	}
 
+	if name, repeated := repeatedMember(body); repeated {
+		return nil, invalidf("field %.64q is given twice", name)
+	}
+
 	// Sorted, so that the same request always gets the same error.
 	for _, name := range slices.Sorted(maps.Keys(members)) {
 		known := slices.ContainsFunc(fields, func(f field) bool { return f.name == name })
@@ -86,6 +90,28 @@ func parseObject(body []byte, fields []field) (map[string]json.RawMessage, error
 		}
 	}
 	return members, nil
+}
+
+// repeatedMember returns the first name that occurs twice in a valid JSON object. Unmarshal would silently use the last
+// value, whereas a proxy that checks the request may use the first.
+func repeatedMember(object []byte) (name string, repeated bool) {
+	decoder := json.NewDecoder(bytes.NewReader(object))
+	_, _ = decoder.Token() // the opening brace
+
+	seen := map[string]bool{}
+	for decoder.More() {
+		token, _ := decoder.Token()
+		name, _ := token.(string)
+		if seen[name] {
+			return name, true
+		}
+		seen[name] = true
+
+		if err := decoder.Decode(new(json.RawMessage)); err != nil {
+			break
+		}
+	}
+	return "", false
 }
 
 // translate returns the words that stand for value in a command.

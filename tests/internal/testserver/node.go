@@ -74,7 +74,7 @@ func (n *Node) Launch(flags ...string) {
 	}
 
 	testutil.ResetSignals()
-	cmd := exec.Command(n.binary, slices.Concat(n.impliedFlags(), n.Flags, flags)...)
+	cmd := exec.Command(n.binary, withoutOverridden(slices.Concat(n.impliedFlags(), n.Flags, flags))...)
 	cmd.Env = append(os.Environ(), raceOptions(n.t))
 	isReady := func(line string) bool { return strings.Contains(line, `"msg":"ready"`) }
 	p, err := process.StartPrepared(cmd, isReady, n.attachDisk)
@@ -106,6 +106,28 @@ func (n *Node) impliedFlags() []string {
 		flags = append(flags, "--peer-listen", n.peerListen, "--peer-advertise", n.Peer)
 	}
 	return flags
+}
+
+// withoutOverridden keeps only the last occurrence of each flag that takes one value. A test can then override a flag
+// of the fixture, although the server rejects a flag that is given twice.
+func withoutOverridden(args []string) []string {
+	repeatable := []string{"--join", "--default-capacity", "--metrics-match", "--allow-host"}
+
+	var kept []string
+	seen := map[string]bool{}
+	end := len(args) // of the current flag and its value
+	for i, arg := range slices.Backward(args) {
+		if !strings.HasPrefix(arg, "--") {
+			continue
+		}
+		name, _, _ := strings.Cut(arg, "=")
+		if !seen[name] || slices.Contains(repeatable, name) {
+			kept = slices.Concat(args[i:end], kept)
+		}
+		seen[name] = true
+		end = i
+	}
+	return kept
 }
 
 // current returns the latest process. The node must have been launched.

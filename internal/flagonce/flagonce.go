@@ -1,0 +1,27 @@
+package flagonce
+
+import (
+	"fmt"
+
+	"github.com/spf13/pflag"
+)
+
+// Check returns an error if args repeat a flag that takes one value. flags must already have parsed args, and its values
+// do not change. A flag takes several values if repeatable says so.
+//
+// The error does not show the values, because they may contain a password.
+func Check(flags *pflag.FlagSet, args []string, repeatable func(*pflag.Flag) bool) error {
+	seen := map[string]bool{}
+	return flags.ParseAll(args, func(f *pflag.Flag, _ string) error {
+		isSwitch := f.NoOptDefVal != "" // such as --json
+		if isSwitch || repeatable(f) {
+			return nil
+		}
+
+		if seen[f.Name] {
+			return fmt.Errorf("--%s is given twice, but takes only one value", f.Name)
+		}
+		seen[f.Name] = true
+		return nil
+	})
+}
