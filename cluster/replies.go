@@ -57,6 +57,9 @@ func (r *replier) entryApplied(term uint64, result fsm.Result, state *fsm.State)
 		}
 	}
 	r.notify(result.Events)
+	for _, queue := range result.Dropped {
+		r.waiters.addDropped(func() ([]fsm.Event, bool) { return queue.Next(r.process) })
+	}
 
 	if slices.Contains(result.Disconnected, r.process) {
 		// Either this node shuts down and has asked for it, or the leader has wrongly declared it lost.

@@ -86,7 +86,7 @@ func (m *stateMachine) publish() {
 	})
 }
 
-// hasBacklog reports whether more deadlines were due than the last entry could process.
+// hasBacklog reports whether the last entry has left work for the next one.
 func hasBacklog(state *fsm.State) bool {
 	next, ok := state.NextDeadline()
 	return ok && next <= state.Now()

@@ -62,7 +62,13 @@ type waiters struct {
 	closed    bool
 	// abandonNotBefore is the earliest time at which an overdue wait is abandoned; see backlogSeen.
 	abandonNotBefore time.Duration
+	// dropped are the long queues of deleted semaphores whose waiters have not all been notified, oldest first.
+	// Invariant: a call of notifyDropped is scheduled while there are any.
+	dropped []droppedQueue
 }
+
+// droppedQueue returns the next events of this process from an fsm.DroppedQueue.
+type droppedQueue func() (events []fsm.Event, more bool)
 
 func newWaiters(cfg Config, submit func(semaphore.Request), leave func()) *waiters {
 	return &waiters{
@@ -164,7 +170,7 @@ func (ws *waiters) uncertain(w *waiter) semaphore.Reply {
 	return semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)}
 }
 
-// backlogSeen records that more deadlines were due than one entry could process. The cluster works, and an overdue
+// backlogSeen records that there was more work than one entry could do. The cluster works, and an overdue
 // wait is probably just in that backlog. So no client gets UNCERTAIN until the backlog is gone.
 func (ws *waiters) backlogSeen() {
 	ws.mu.Lock()
@@ -201,8 +207,48 @@ func (ws *waiters) detach(w *waiter) {
 func (ws *waiters) notify(e fsm.Event) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
+	ws.notifyLocked(e)
+}
+
+func (ws *waiters) notifyLocked(e fsm.Event) {
 	if w := ws.byTicket[e.Ticket.Number]; w != nil && !w.resuming {
 		ws.finish(w, e.Reply)
+	}
+}
+
+// addDropped delivers the events of a deleted semaphore's queue in the background, so that the next entry does not
+// have to wait for them.
+func (ws *waiters) addDropped(queue droppedQueue) {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if len(ws.dropped) == 0 {
+		ws.timers.AfterFunc(0, ws.notifyDropped)
+	}
+	ws.dropped = append(ws.dropped, queue)
+}
+
+// notifyDropped delivers one page of events, and schedules itself for the next.
+func (ws *waiters) notifyDropped() {
+	ws.mu.Lock()
+	defer ws.mu.Unlock()
+	if len(ws.dropped) == 0 {
+		return
+	}
+	ws.notifyDroppedPage()
+	ws.abandonNotBefore = ws.now() + uncertainAfter // as in backlogSeen
+	if len(ws.dropped) > 0 {
+		ws.timers.AfterFunc(0, ws.notifyDropped)
+	}
+}
+
+// notifyDroppedPage delivers the next page of the oldest dropped queue. The lock must be held.
+func (ws *waiters) notifyDroppedPage() {
+	events, more := ws.dropped[0]()
+	if !more {
+		ws.dropped = slices.Delete(ws.dropped, 0, 1)
+	}
+	for _, e := range events {
+		ws.notifyLocked(e)
 	}
 }
 
@@ -228,6 +274,11 @@ type waiterFilter func(*waiter) bool
 func (ws *waiters) resume(expectsEvent waiterFilter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
+
+	// End the waits of deleted semaphores first. A Resume could queue one again, and its event would then be false.
+	for len(ws.dropped) > 0 {
+		ws.notifyDroppedPage()
+	}
 
 	// Go in the order of arrival, because a Resume may have to queue its request again.
 	for _, number := range slices.Sorted(maps.Keys(ws.byTicket)) {
@@ -311,6 +362,7 @@ func (ws *waiters) close() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 	ws.closed = true
+	ws.dropped = nil
 	for _, w := range ws.byTicket {
 		ws.finish(w, ws.uncertain(w))
 	}

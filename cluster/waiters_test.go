@@ -90,6 +90,22 @@ func TestOverdueWaitIsCanceledAndThenUncertain(t *testing.T) {
 	})
 }
 
+// enqueueMany queues more waiters than several entries can handle.
+func (c *fakeRaft) enqueueMany(deadline time.Time) (waits []*semaphore.Waiting) {
+	for len(waits) < 30_000 {
+		requests := make([]semaphore.Request, semaphore.MaxBatch)
+		for i := range requests {
+			a := forHolder(strconv.Itoa(len(waits)+i), time.Until(deadline))
+			a.Async = true
+			requests[i] = a
+		}
+		for _, reply := range c.node.Do(requests) {
+			waits = append(waits, reply.Value.(*semaphore.Waiting))
+		}
+	}
+	return waits
+}
+
 // withOverdueQueue runs a test in which so many waits have timed out together that it takes many entries to end them.
 // The test commits the entries.
 func withOverdueQueue(t *testing.T, test func(t *testing.T, c *fakeRaft, waits []*semaphore.Waiting)) {
@@ -97,18 +113,7 @@ func withOverdueQueue(t *testing.T, test func(t *testing.T, c *fakeRaft, waits [
 		c.capacity(1)
 		c.grant("a")
 		deadline := time.Now().Add(time.Minute)
-		var waits []*semaphore.Waiting
-		for len(waits) < 30_000 {
-			requests := make([]semaphore.Request, semaphore.MaxBatch)
-			for i := range requests {
-				a := forHolder(strconv.Itoa(len(waits)+i), time.Until(deadline))
-				a.Async = true
-				requests[i] = a
-			}
-			for _, reply := range c.node.Do(requests) {
-				waits = append(waits, reply.Value.(*semaphore.Waiting))
-			}
-		}
+		waits := c.enqueueMany(deadline)
 
 		time.Sleep(time.Until(deadline) - time.Millisecond)
 		c.hold()
@@ -141,9 +146,27 @@ func TestOverdueWaitsAreUncertainOnceTheBacklogStalls(t *testing.T) {
 	withOverdueQueue(t, func(t *testing.T, c *fakeRaft, waits []*semaphore.Waiting) {
 		c.flush()
 		stalled := time.Now()
-		got := <-semtest.Done(waits[len(waits)-1])
-		if !errors.Is(got.Err, semaphore.Uncertain("")) || time.Since(stalled) > time.Second {
-			t.Errorf("got %v after %v, want UNCERTAIN within a second", got, time.Since(stalled))
+		uncertain := 0
+		for _, w := range waits {
+			if got := <-semtest.Done(w); errors.Is(got.Err, semaphore.Uncertain("")) {
+				uncertain++
+			}
+		}
+		if uncertain < len(waits)/2 || time.Since(stalled) > time.Second {
+			t.Errorf("got %d UNCERTAIN after %v, want one for each remaining wait within a second", uncertain, time.Since(stalled))
+		}
+	})
+}
+
+func TestDeleteEndsAllWaitsOfALongQueue(t *testing.T) {
+	withLeader(t, func(t *testing.T, c *fakeRaft) {
+		c.capacity(0)
+		waits := c.enqueueMany(time.Now().Add(time.Minute))
+		c.do(semaphore.Delete{Key: "k"})
+		for i, w := range waits {
+			if got := <-semtest.Done(w); !errors.Is(got.Err, semaphore.ErrNoSemaphore) {
+				t.Fatalf("wait %d: got %v, want NOSEM", i, got)
+			}
 		}
 	})
 }

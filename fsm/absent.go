@@ -12,6 +12,9 @@ import (
 //
 // Its client is known to be gone, so an absentee is not in the queue and delays no waiter. That distinguishes it from a
 // waiter whose node was lost (lostnode.go), whose client may still be there.
+//
+// The absentees of a removed semaphore are orphans. Nobody can find them, and they expire like the others. Removing
+// them with the semaphore would take too long.
 type absentee struct {
 	storedAbsentee        // immutable, because snapshots share it
 	order          uint64 // its key in absentees.all
@@ -32,27 +35,23 @@ func (a *absentee) canReturn(sem *semState, req *semaphore.Acquire) bool {
 type absentees struct {
 	// all is in the order of hang-up, which is also the order of expiry.
 	all btree.Map[uint64, *absentee]
-	// byKey has the same absentees by semaphore.
+	// byKey has the same absentees by semaphore, except for the orphans.
 	// Invariant: no set is empty.
 	byKey map[string]*holderSet[*absentee]
 	// lastOrder is the order of the absentee that was added last.
 	lastOrder uint64
 }
 
-func (as *absentees) add(a *absentee) {
-	as.lastOrder++
-	a.order = as.lastOrder
-	as.all.Set(a.order, a)
-
+// index adds an absentee to byKey.
+func (as *absentees) index(a *absentee) {
 	if as.byKey[a.key] == nil {
 		as.byKey[a.key] = new(holderSet[*absentee])
 	}
 	as.byKey[a.key].add(a)
 }
 
-func (as *absentees) remove(a *absentee) {
-	as.all.Delete(a.order)
-
+// unindex undoes index.
+func (as *absentees) unindex(a *absentee) {
 	set := as.byKey[a.key]
 	set.remove(a)
 	if set.len() == 0 {
@@ -89,17 +88,37 @@ func (s *State) makeAbsent(sem *semState, holder, groupName, owner string, arriv
 		return
 	}
 	stored := storedAbsentee{
-		key:      sem.rec.name,
-		holderID: strings.Clone(holder),
-		group:    strings.Clone(groupName),
-		owner:    strings.Clone(owner),
-		arrival:  arrival,
-		until:    s.now.add(micros(semaphore.HangUpGrace)),
+		semaphoreID: sem.rec.id,
+		key:         sem.rec.name,
+		holderID:    strings.Clone(holder),
+		group:       strings.Clone(groupName),
+		owner:       strings.Clone(owner),
+		arrival:     arrival,
+		until:       s.now.add(micros(semaphore.HangUpGrace)),
 	}
-	a := &absentee{storedAbsentee: stored}
-	s.absent.add(a)
-	s.countMemory(sem, a.size())
+	s.addAbsentee(&absentee{storedAbsentee: stored})
 	s.updateGroup(sem, groupName, func(g *group) { g.absent++ })
+}
+
+// semaphoreOf returns the semaphore of an absentee, or nil for an orphan.
+func (s *State) semaphoreOf(a *absentee) *semState {
+	sem := s.byName[a.key]
+	if sem == nil || sem.rec.id != a.semaphoreID {
+		return nil
+	}
+	return sem
+}
+
+// addAbsentee adds a to the state, but not to its group.
+func (s *State) addAbsentee(a *absentee) {
+	s.absent.lastOrder++
+	a.order = s.absent.lastOrder
+	s.absent.all.Set(a.order, a)
+	s.stats.Memory += a.size() // not part of semState.memory, because an absentee can outlive its semaphore
+
+	if s.semaphoreOf(a) != nil {
+		s.absent.index(a)
+	}
 }
 
 // removeAbsentee removes a, which may be nil.
@@ -107,16 +126,19 @@ func (s *State) removeAbsentee(a *absentee) {
 	if a == nil {
 		return
 	}
-	sem := s.byName[a.key]
-	s.absent.remove(a)
-	s.countMemory(sem, -a.size())
-	s.updateGroup(sem, a.group, func(g *group) { g.absent-- })
+	s.absent.all.Delete(a.order)
+	s.stats.Memory -= a.size()
+
+	if sem := s.semaphoreOf(a); sem != nil {
+		s.absent.unindex(a)
+		s.updateGroup(sem, a.group, func(g *group) { g.absent-- })
+	}
 }
 
-// expireAbsentees removes the absentees whose grace period is over. No client is waiting to hear of that, so these
-// deadlines are not part of NextDeadline. They are processed with whichever entry comes next.
+// expireAbsentees removes the absentees whose grace period is over, as far as its steps allow. No client is waiting to
+// hear of that, so these deadlines are not part of NextDeadline. They are processed with whichever entries come next.
 func (s *State) expireAbsentees() {
-	for {
+	for ; s.steps > 0; s.steps-- {
 		a := s.absent.oldest()
 		if a == nil || a.until > s.now {
 			return
@@ -125,20 +147,22 @@ func (s *State) expireAbsentees() {
 	}
 }
 
-// trimAbsentees removes the oldest absentees of sem until at most n remain. n must not be negative.
-func (s *State) trimAbsentees(sem *semState, n int) {
-	for s.absent.count(sem.rec.name) > n {
+// maxEvictions is the number of absentees that one request evicts for each queue limit. One would make up for what the
+// request has added. The second reduces the excess after an operator has lowered the limit.
+const maxEvictions = 2
+
+// evictAbsentees removes the oldest absentees if waiters and absentees together exceed the queue limits. Call it after
+// adding a waiter or an absentee to sem.
+func (s *State) evictAbsentees(sem *semState) {
+	room := max(0, s.limits.MaxWaiters-sem.waiterCount())
+	excess := s.absent.count(sem.rec.name) - room
+	for range min(excess, maxEvictions) {
 		s.removeAbsentee(s.absent.byKey[sem.rec.name].first())
 	}
-}
 
-// evictAbsentees removes the oldest absentees until waiters and absentees together fit the queue limits. Call it after
-// adding a waiter to sem. The room for absentees is never negative, because checkQueueLimits has admitted that waiter.
-func (s *State) evictAbsentees(sem *semState) {
-	s.trimAbsentees(sem, s.limits.MaxWaiters-sem.waiterCount())
-
-	room := s.limits.MaxWaitersAll - int(s.stats.Waiters)
-	for s.absent.all.Len() > room {
+	room = max(0, s.limits.MaxWaitersAll-int(s.stats.Waiters))
+	excess = s.absent.all.Len() - room
+	for range min(excess, maxEvictions) {
 		s.removeAbsentee(s.absent.oldest())
 	}
 }

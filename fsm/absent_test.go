@@ -32,3 +32,25 @@ func TestGlobalQueueLimitEvictsAbsenteesOfOtherSemaphores(t *testing.T) {
 		t.Errorf("absentee %+v was not evicted", a)
 	}
 }
+
+func TestRevokedHoldersDoNotExceedTheQueueLimit(t *testing.T) {
+	n := newNode(t)
+	n.limits.MaxWaiters = 1
+	n.at(0, semaphore.Create{Key: "k", Capacity: 1}, acquire("a", 1, 0, 0), acquire("b", 1, 0, time.Hour), release("a"))
+	g := n.events[0].Reply.Value.(*semaphore.Grant)
+	wantQueued(t, n.at(0, acquire("c", 1, 0, time.Hour)))
+	wantNumber(t, n.at(0, semaphore.Pause{Key: "k", Duration: time.Second}), 1000)
+
+	wantNumber(t, n.at(0, Revoke{Key: "k", Holder: "b", Ticket: g.Ticket, Arrival: g.Arrival}), 1)
+	if a := n.s.absent.oldest(); a != nil {
+		t.Errorf("got absentee %+v beside a full queue", a)
+	}
+}
+
+func TestPositionDoesNotSurviveItsSemaphore(t *testing.T) {
+	n := withAbsentee(t)
+	n.at(10_000, semaphore.Delete{Key: "k"}, semaphore.Create{Key: "k"}, acquire("c", 1, 0, time.Hour))
+	n.s = restored(t, snapshotOf(t, n.s))
+	wantQueued(t, n.at(10_000, acquire("a", 1, 0, time.Hour)))
+	wantNumber(t, n.at(10_000, semaphore.Position{Key: "k", Holder: "a"}), 2)
+}

@@ -11,7 +11,7 @@ func (s *State) acquire(req *semaphore.Acquire) semaphore.Reply {
 	if err := checkAcquire(req); err != nil {
 		return reject(err)
 	}
-	sem := s.expireAndGet(req.Key)
+	sem := s.expireFor(req.Key, req.Holder)
 	if sem == nil {
 		return s.createAndAcquire(req)
 	}
@@ -268,6 +268,7 @@ func (s *State) setRequest(w *waiter, req *semaphore.Acquire) {
 	w.defaultLease = micros(s.limits.DefaultLease)
 	w.end = s.now.add(micros(req.Wait))
 	w.graceEnd = 0
+	w.lastLoss = s.lastLoss
 	w.ticket = s.ticket
 	w.generated = req.GeneratedHolder
 }

@@ -39,6 +39,8 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 		s.changeSession(change, &result)
 	}
 	s.sweep()
+
+	s.steps = s.budgets.requests
 	for len(e.batches.rest) > 0 {
 		if err := s.applyBatch(&e.batches, &result); err != nil {
 			return Result{}, fmt.Errorf("fsm: entry: batch: %w", err)
@@ -47,7 +49,9 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 
 	result.Events = s.events
 	result.Expired = s.expired
+	result.Dropped = s.dropped
 	s.events = nil
+	s.dropped = nil
 	s.expired = nil
 	s.wanted = nil
 	return result, nil
@@ -84,6 +88,7 @@ func (s *State) applyBatch(r *reader, result *Result) error {
 
 	for i := 0; i < b.Requests && b.requests.err == nil; i++ {
 		s.ticket = semaphore.Ticket{Process: b.Process, Number: b.First + uint64(i)}
+		s.steps = max(s.steps, s.budgets.eachRequest)
 		reply := s.applyRequest(&b.requests)
 		if s.wantReplies {
 			replies[i] = reply

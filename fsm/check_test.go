@@ -35,6 +35,9 @@ func (s *State) check() error {
 		}
 		return true
 	})
+	for _, a := range s.absent.all.Values() {
+		sum.Memory += a.size()
+	}
 	stats := Stats{
 		Semaphores: s.stats.Semaphores, Holders: s.stats.Holders, InUse: s.stats.InUse,
 		Quarantined: s.stats.Quarantined, Waiters: s.stats.Waiters, Disconnected: s.stats.Disconnected,
@@ -66,14 +69,19 @@ func (s *State) checkAbsentees() error {
 		}
 		indexed += set.len()
 	}
-	if indexed != s.absent.all.Len() {
-		return fmt.Errorf("%d absentees indexed, want %d", indexed, s.absent.all.Len())
-	}
+	orphans := 0
 	for _, a := range s.absent.all.Values() {
-		sem := s.byName[a.key]
-		if sem == nil || s.absent.find(a.key, a.holderID) != a || sem.waiter(a.holderID) != nil || sem.grants.find(a.holderID) != nil {
-			return fmt.Errorf("absentee %+v has no semaphore, is not indexed, waits or holds", a)
+		sem := s.semaphoreOf(a)
+		if sem == nil {
+			orphans++
+			continue
 		}
+		if s.absent.find(a.key, a.holderID) != a || sem.holdsOrWaits(a.holderID) {
+			return fmt.Errorf("absentee %+v is not indexed, waits or holds", a)
+		}
+	}
+	if want := s.absent.all.Len() - orphans; indexed != want {
+		return fmt.Errorf("%d absentees indexed, want %d", indexed, want)
 	}
 	return nil
 }
@@ -108,7 +116,7 @@ func (s *State) checkSemaphore(sem *semState) error {
 	if t := sem.rec.settings.Value(); checkSettings(t) != nil || policyOf(t) != sem.rec.policy() {
 		return fmt.Errorf("settings %+v are invalid, or differ from the policy %+v", t, sem.rec.policy())
 	}
-	if _, next := sem.nextDeadline(); sem.next != next {
+	if next := sem.dueAt(); sem.next != next {
 		return fmt.Errorf("due at %d, want %d", sem.next, next)
 	}
 	if sem.next != never && (sem.index < 0 || int(sem.index) >= len(s.due) || s.due[sem.index] != sem) {
@@ -128,11 +136,6 @@ func (s *State) sumOfSizes(sem *semState) int64 {
 	}
 	for _, q := range sem.rec.quarantinedItems() {
 		sum += q.size()
-	}
-	if set := s.absent.byKey[sem.rec.name]; set != nil {
-		for _, a := range set.heap {
-			sum += a.size()
-		}
 	}
 	if sc := sem.rec.scheduler; sc != nil {
 		sum += schedulerBytes + startBytes*int64(sc.starts.Len())
@@ -227,6 +230,7 @@ func (s *State) checkQueue(sem *semState) error {
 	}
 	for _, w := range sem.waiters.heap {
 		stored, _ := sem.rec.queue.Get(w.sortKey)
+		reviewed := !sem.rec.reviewing || w.sortKey <= sem.rec.reviewed
 		if w.disconnected() {
 			disconnected++
 		}
@@ -237,14 +241,14 @@ func (s *State) checkQueue(sem *semState) error {
 			return fmt.Errorf("arrival %d does not exist yet", w.arrival)
 		case sem.grants.find(w.holder()) != nil:
 			return fmt.Errorf("%q both waits and holds", w.holder())
-		case sem.checkPermits(w.group(), w.permits) != nil:
+		case reviewed && sem.checkPermits(w.group(), w.permits) != nil:
 			return fmt.Errorf("%q waits for more than the capacity", w.holder())
 		}
 	}
 	if disconnected != sem.waiters.disconnected {
 		return fmt.Errorf("%d disconnected waiters, want %d", sem.waiters.disconnected, disconnected)
 	}
-	if head := sem.nextWaiter(); head != nil && sem.canGrant(head.permits) {
+	if !sem.rec.unserved && (sem.rec.reviewing || sem.nextToGrant() != nil) {
 		return fmt.Errorf("the head of the queue waits though it fits")
 	}
 	return nil

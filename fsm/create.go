@@ -112,7 +112,7 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 	}
 
 	if limitsMayBeLower {
-		s.rejectTooLarge(sem, sem.queued())
+		s.startReview(sem)
 	}
 	s.grantWaiters(sem)
 	return semaphore.Reply{Value: sem.usage()}
@@ -128,20 +128,30 @@ func (s *State) delete(req *semaphore.Delete) semaphore.Reply {
 		return reject(semaphore.ErrInUse)
 	}
 
-	// Only notify the waiters here. s.remove drops the whole queue, which is much faster than dequeuing each waiter.
-	waiters := sem.queued()
-	s.events = slices.Grow(s.events, len(waiters))
-	for _, w := range waiters {
-		s.notify(w, reject(semaphore.ErrNoSemaphore))
-	}
-
-	// Report only the first page of grants, so that one request cannot flood the event log.
-	list(sem.rec.ascendGrants, 0, semaphore.MaxCount, func(g *grant) {
+	// Report only the first grants, so that a request cannot flood the event log.
+	list(sem.rec.ascendGrants, 0, s.steps, func(g *grant) {
+		s.steps--
 		expiry := s.describeExpiry(sem, g)
 		expiry.Deleted = true
 		s.expired = append(s.expired, expiry)
 	})
 
+	s.rejectAll(sem)
 	s.remove(sem)
 	return yes()
+}
+
+// rejectAll tells the waiters of sem that it is deleted. It leaves them in the queue, which is dropped as a whole.
+func (s *State) rejectAll(sem *semState) {
+	if sem.waiters == nil {
+		return
+	}
+	if sem.waiters.len() > s.steps {
+		s.dropped = append(s.dropped, &DroppedQueue{queue: sem.rec.queue, losses: slices.Clone(s.losses)})
+		return
+	}
+	for _, w := range sem.queued() {
+		s.steps--
+		s.notify(w, reject(semaphore.ErrNoSemaphore))
+	}
 }

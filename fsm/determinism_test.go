@@ -17,11 +17,11 @@ import (
 func TestSameLogGivesTheSameBytes(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g := newGenerator(rapid.IntRange(OldestVersion, NewestVersion).Draw(rt, "version"), rapidIntN(rt))
-		limit := pick(g, 1, 0, 2, sweepLimit)
-		leader := withSweepLimit(New(), limit)    // computes all replies
-		silent := withSweepLimit(New(), limit)    // computes none, and takes no snapshot until the end
-		restarted := withSweepLimit(New(), limit) // is restored from snapshots
-		slow := withSweepLimit(New(), limit)      // computes some replies, and keeps snapshots open
+		limit := drawBudgets(g)
+		leader := withBudgets(New(), limit)    // computes all replies
+		silent := withBudgets(New(), limit)    // computes none, and takes no snapshot until the end
+		restarted := withBudgets(New(), limit) // is restored from snapshots
+		slow := withBudgets(New(), limit)      // computes some replies, and keeps snapshots open
 		open := map[*Snapshot][]byte{}
 		var want []byte
 		for range g.n(10, 80) {
@@ -37,7 +37,7 @@ func TestSameLogGivesTheSameBytes(t *testing.T) {
 				rt.Fatalf("the restored replica differs")
 			}
 			if g.chance(30) {
-				restarted = withSweepLimit(restored(rt, want), limit)
+				restarted = withBudgets(restored(rt, want), limit)
 			}
 			if g.chance(30) {
 				open[slow.Snapshot()] = want

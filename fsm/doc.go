@@ -8,21 +8,22 @@
 //   - A batch is a list of requests from one process. A log entry carries any number of batches.
 //   - A ticket is the process ID and the sequence number of a request. It identifies the request in later entries.
 //   - A process is lost when the leader declares it so ([Entry.Disconnect]), or its node restarts or is removed.
-//   - The sweep is the step of Apply that processes the deadlines that have passed.
+//   - The sweep is the step of Apply that processes the deadlines that have passed, and the rest of the backlog.
+//   - The backlog is the work that did not fit into the budget of its entry (backlog.go).
 //   - A plain semaphore has never had a named group, a group setting, a rate or a pause. It is a single queue.
 //
 // [State.Apply] executes an entry in four steps:
 //
 //  1. Advance the clock.
 //  2. Open sessions, and disconnect the waiters of lost nodes (sessions.go, lostnode.go).
-//  3. Sweep a limited number of expired leases and waits (expiry.go).
+//  3. Sweep, within a budget (backlog.go, expiry.go).
 //  4. Execute each batch that is the next of its [Session], request by request (acquire.go, release.go,
 //     lease.go, create.go, inspect.go). A request first processes its semaphore's overdue deadlines.
 //
 // An Acquire that cannot be granted joins the queue of its group and is answered [Queued]. Whatever frees
-// permits also grants them to waiters, in the same entry (waitqueue.go). scheduler.go decides which group is next,
-// waiter.go orders the waiters of a group, and rate.go decides when they may be granted. An [Event] reports the end
-// of a wait.
+// permits also grants them to waiters, in the same entry if its budget allows (waitqueue.go). scheduler.go decides
+// which group is next, waiter.go orders the waiters of a group, and rate.go decides when they may be granted.
+// An [Event] reports the end of a wait.
 //
 // A wait can be interrupted in two ways. If its client hangs up, the holder is absent: it leaves the queue, but
 // can return to its position for a few seconds (absent.go). If its node is lost, the waiter is disconnected: it

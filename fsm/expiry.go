@@ -13,6 +13,7 @@ type deadlineKind int
 
 const (
 	dueNothing    deadlineKind = iota
+	dueUnserved                // grantWaiters has to continue
 	dueScheduler               // a pause ends, or a grant no longer counts toward the rate
 	dueQuarantine              // quarantined permits become free
 	dueGrant                   // a lease expires, or an undelivered grant is revoked
@@ -22,6 +23,10 @@ const (
 
 // nextDeadline returns the earliest deadline of sem, or never.
 func (sem *semState) nextDeadline() (kind deadlineKind, when Time) {
+	if sem.rec.unserved {
+		return dueUnserved, 0 // these waiters had their turn before any deadline that is left
+	}
+
 	when = never
 	consider := func(k deadlineKind, t Time) {
 		if t < when {
@@ -53,23 +58,20 @@ func (sem *semState) nextDeadline() (kind deadlineKind, when Time) {
 	return kind, when
 }
 
-// sweep processes the deadlines that have passed, earliest first, up to the limit.
-func (s *State) sweep() {
-	s.expireAbsentees()
-	s.swept = 0
-	for s.swept < s.sweepLimit && len(s.due) > 0 && s.due[0].next <= s.now {
-		s.expireNext(s.due[0])
-	}
+// dueAt returns when the sweep has to look at sem, or never.
+func (sem *semState) dueAt() Time {
+	_, when := sem.nextDeadline()
+	return max(when, sem.rec.postponed)
 }
 
-// expireAndGet returns the semaphore for a request, or nil. It first processes all of the semaphore's deadlines that
-// have passed, so a request never sees an expired lease or wait.
+// expireAndGet returns the semaphore for a request, or nil. It first processes the semaphore's deadlines that have
+// passed, as far as the request's steps allow.
 //
 // Because that changes the state, every node must call expireAndGet for the same requests. A node must not skip it for
 // a read whose reply it does not need.
 func (s *State) expireAndGet(key string) *semState {
 	sem := s.byName[key]
-	for sem != nil && sem.next <= s.now {
+	for sem != nil && sem.next <= s.now && s.steps > 0 {
 		removed := s.expireNext(sem)
 		if removed {
 			return nil
@@ -78,9 +80,31 @@ func (s *State) expireAndGet(key string) *semState {
 	return sem
 }
 
-// findGrant is like expireAndGet, but also returns a holder's grant. Either may be nil. Token 0 matches any grant.
-func (s *State) findGrant(key, holder string, token int64) (*semState, *grant) {
+// expireFor is expireAndGet for a request that concerns one holder. If a backlog remains, it takes that holder out of
+// turn. So a request never renews an expired lease, and never takes over a wait that should have ended.
+func (s *State) expireFor(key, holder string) *semState {
 	sem := s.expireAndGet(key)
+	if sem == nil || sem.next > s.now {
+		return sem
+	}
+
+	if g := sem.grants.find(holder); g != nil && g.deadline() <= s.now {
+		s.endGrant(sem, g)
+	}
+	if w := sem.waiter(holder); w != nil {
+		if w.deadline() <= s.now {
+			s.endWait(sem, w)
+		} else if sem.rec.reviewing {
+			s.review(sem, w)
+		}
+	}
+	s.grantWaiters(sem)
+	return sem
+}
+
+// findGrant is like expireFor, but also returns a holder's grant. Either may be nil. Token 0 matches any grant.
+func (s *State) findGrant(key, holder string, token int64) (*semState, *grant) {
+	sem := s.expireFor(key, holder)
 	if sem == nil {
 		return nil, nil
 	}
@@ -91,9 +115,9 @@ func (s *State) findGrant(key, holder string, token int64) (*semState, *grant) {
 	return sem, g
 }
 
-// findWaiter is like expireAndGet, but also returns a holder's waiter. Either may be nil.
+// findWaiter is like expireFor, but also returns a holder's waiter. Either may be nil.
 func (s *State) findWaiter(key, holder string) (*semState, *waiter) {
-	sem := s.expireAndGet(key)
+	sem := s.expireFor(key, holder)
 	if sem == nil {
 		return nil, nil
 	}
@@ -104,8 +128,11 @@ func (s *State) findWaiter(key, holder string) (*semState, *waiter) {
 // deadline at a time, so that a late sweep keeps their order: a waiter that timed out before a permit became free does
 // not get that permit.
 func (s *State) expireNext(sem *semState) (removed bool) {
-	s.swept++
 	kind, when := sem.nextDeadline()
+	if kind != dueUnserved { // grantWaiters counts its own steps
+		s.steps--
+	}
+
 	switch kind {
 	case dueScheduler:
 		s.expireScheduler(sem, when)

@@ -25,10 +25,10 @@ func withLeases(t testing.TB, leases, semaphores int) *node {
 }
 
 func TestSweepIsSplitOverEntries(t *testing.T) {
-	const leases = 2*sweepLimit + 100
+	const leases = 2*stepsPerEntry + 100
 	for _, semaphores := range []int{1, leases} {
 		n := withLeases(t, leases, semaphores)
-		for _, want := range []int64{sweepLimit + 100, 100, 0} {
+		for _, want := range []int64{stepsPerEntry + 100, 100, 0} {
 			n.at(2000)
 			next, _ := n.s.NextDeadline()
 			if got := n.s.Stats().Holders; got != want || (next <= n.s.Now()) != (want > 0) {
@@ -38,27 +38,18 @@ func TestSweepIsSplitOverEntries(t *testing.T) {
 	}
 }
 
-func TestRequestExpiresAllThatIsDueInItsSemaphore(t *testing.T) {
-	const leases = 3 * sweepLimit
-	n := withLeases(t, leases, 1)
-	g := n.grant(n.at(2000, semaphore.Acquire{Key: "0", Holder: fmt.Sprint(leases - 1), Permits: leases}))
-	if g.Replayed || g.Slots[0] != (semaphore.Range{First: 0, Last: leases - 1}) {
-		t.Errorf("got %+v, want a new grant of all permits", g)
-	}
-}
-
 func TestReadsDuringASweepExpireTheSameWithAndWithoutReplies(t *testing.T) {
 	for _, read := range []semaphore.Request{
 		semaphore.Inspect{Key: "9"}, semaphore.Holders{Key: "9"}, semaphore.Waiters{Key: "9"},
 		semaphore.Check{Key: "9", Holder: "9", Token: 10}, semaphore.Reconcile{Key: "9"},
 	} {
 		n := withLeases(t, 100, 10)
-		n.s.sweepLimit = 5
+		n.s.budgets.sweep = 5
 		n.at(2000, read)
 		if got := n.s.Stats().Expired; got != 15 {
 			t.Errorf("%T: got %d leases expired, want 5 by the sweep and 10 by the read", read, got)
 		}
-		follower := withSweepLimit(New(), 5)
+		follower := withBudgets(New(), n.s.budgets)
 		for _, entry := range n.log {
 			if _, err := follower.Apply(entry, testTerm, nil); err != nil {
 				t.Fatal(err)
@@ -71,9 +62,9 @@ func TestReadsDuringASweepExpireTheSameWithAndWithoutReplies(t *testing.T) {
 }
 
 func TestLateExpiryKeepsTheOrderOfTime(t *testing.T) {
-	for _, limit := range []int{0, sweepLimit} {
+	for _, limit := range []int{0, stepsPerEntry} {
 		n := newNode(t)
-		n.s.sweepLimit = limit
+		n.s.budgets.sweep = limit
 		n.at(0, semaphore.Create{Key: "k", Capacity: 1}, acquire("a", 1, ms(50), 0))
 		n.at(0, acquire("timed out", 1, 0, ms(49)), acquire("in time", 1, 0, ms(51)))
 		rows := n.one(n.at(100, semaphore.Holders{Key: "k", Count: 10})).(*semaphore.HolderPage).Rows
@@ -85,7 +76,7 @@ func TestLateExpiryKeepsTheOrderOfTime(t *testing.T) {
 
 func TestRepeatAfterATimeoutJoinsTheEndOfTheQueue(t *testing.T) {
 	n := newNode(t)
-	n.s.sweepLimit = 0
+	n.s.budgets.sweep = 0
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1}, acquire("a", 1, 0, 0))
 	n.at(0, acquire("b", 1, 0, ms(50)), acquire("c", 1, 0, time.Minute))
 	wantQueued(t, n.at(60, acquire("b", 1, 0, time.Minute)))

@@ -128,8 +128,9 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 		}
 	})
 
-	if g := sc.byName[req.Group]; g != nil {
-		s.rejectTooLarge(sem, g.queue.Values())
+	limitChanges := req.Limit.Set || req.Reset
+	if g := sc.byName[req.Group]; limitChanges && g != nil && g.queue.Len() > 0 {
+		s.startReview(sem)
 	}
 	s.grantWaiters(sem)
 	return semaphore.Reply{}

@@ -121,9 +121,14 @@ func restored(t fataler, data []byte) *State {
 
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
-func withSweepLimit(s *State, limit int) *State {
-	s.sweepLimit = limit
+func withBudgets(s *State, b budgets) *State {
+	s.budgets = b
 	return s
+}
+
+// drawBudgets often returns budgets so small that every kind of backlog occurs.
+func drawBudgets(g *generator) budgets {
+	return pick(g, budgets{sweep: 1}, budgets{sweep: 2, eachRequest: 1}, budgets{requests: 3}, defaultBudgets())
 }
 
 const testGrace = 30 * time.Millisecond

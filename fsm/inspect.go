@@ -2,7 +2,6 @@ package fsm
 
 import (
 	"math"
-	"sort"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -36,12 +35,7 @@ func (s *State) position(req *semaphore.Position) semaphore.Reply {
 		return no()
 	}
 
-	// The B-tree can find the item at an index, but not the index of an item.
-	queue := sem.queueOf(w.group())
-	ahead := sort.Search(queue.Len(), func(i int) bool {
-		sortKey, _, _ := queue.GetAt(i)
-		return sortKey >= w.sortKey
-	})
+	ahead := countAhead(sem.queueOf(w.group()), w.sortKey)
 	return semaphore.Reply{Value: semaphore.Number(ahead + 1)}
 }
 
@@ -60,7 +54,7 @@ func (s *State) info(sem *semState) *semaphore.Info {
 	}
 	if sem.grants.len() > 0 {
 		if next := sem.grants.first().deadline(); next != never {
-			info.NextExpiry = semaphore.Some(duration(next.sub(s.now)))
+			info.NextExpiry = semaphore.Some(s.until(next))
 		}
 	}
 	if sem.waiters != nil {
@@ -86,14 +80,17 @@ func (s *State) info(sem *semState) *semaphore.Info {
 	return info
 }
 
-// oldestWait returns the longest time that a waiter of sem has waited. The queue must not be empty.
+// oldestWait returns the longest time that a waiter of sem has waited. The queue must not be empty. To bound its work,
+// oldestWait looks only at the first page of waiters, so it misses one that a whole page has overtaken.
 func (s *State) oldestWait(sem *semState) time.Duration {
 	earliest := s.now
+	seen := 0
 	sem.rec.queue.Scan(func(_ uint64, w *waiter) bool {
 		earliest = min(earliest, w.enqueued)
+		seen++
 
 		// A waiter without a priority has overtaken nobody, so all waiters behind it have arrived later.
-		return w.priority > 0
+		return w.priority > 0 && seen < semaphore.MaxCount
 	})
 	return duration(s.now.sub(earliest))
 }

@@ -105,3 +105,24 @@ func TestCountersTrackEveryOutcome(t *testing.T) {
 		t.Errorf("got %+v, want %+v", stats, wantStats)
 	}
 }
+
+func TestOldestWaitLooksAtOnePage(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k"}, acquire("oldest", 1, 0, time.Hour))
+	urgent := func(i int) semaphore.Request {
+		return semaphore.Acquire{Key: "k", Holder: fmt.Sprint(i), Permits: 1, Wait: time.Hour, Priority: time.Minute}
+	}
+	var requests []semaphore.Request
+	for i := range semaphore.MaxCount - 1 {
+		requests = append(requests, urgent(i))
+	}
+	n.at(10, requests...)
+	if got := n.info(30, "k").OldestWait; got != ms(30) {
+		t.Errorf("got %v, want 30ms", got)
+	}
+
+	n.at(30, urgent(semaphore.MaxCount))
+	if got := n.info(30, "k").OldestWait; got != ms(20) {
+		t.Errorf("got %v, want 20ms for the first page", got)
+	}
+}

@@ -17,6 +17,7 @@ func (s *State) charge(sem *semState, groupName string, permits int64) {
 
 // free returns the permits of a group to the semaphore.
 func (s *State) free(sem *semState, groupName string, slots []semaphore.Range) {
+	s.steps -= len(slots) / itemsPerStep
 	gapsBefore := sem.slots.sizeOfGaps()
 	sem.slots.put(slots)
 	s.countMemory(sem, sem.slots.sizeOfGaps()-gapsBefore)
@@ -36,6 +37,7 @@ func (s *State) issue(sem *semState, g *grant, permits, lease int64) {
 	gapsBefore := sem.slots.sizeOfGaps()
 	g.setSlots(sem.slots.take(permits, g.oneRange[:0]))
 	s.countMemory(sem, sem.slots.sizeOfGaps()-gapsBefore)
+	s.steps -= len(g.slots()) / itemsPerStep
 
 	s.startLease(sem, g, lease)
 	s.addGrant(sem, g)

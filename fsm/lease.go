@@ -36,10 +36,10 @@ func (s *State) renew(req *semaphore.Renew) semaphore.Reply {
 
 	if end <= s.now {
 		// MAXHOLD was lowered, and the grant is already older than that. The reply 0 tells the holder that it has no
-		// permits, so the lease must expire now. expireNext picks this grant, because findGrant has processed all other
-		// deadlines that are due.
+		// permits, so the lease must expire now.
 		s.updateGrant(sem, g, func(g *grant) { g.end = s.now })
-		s.expireNext(sem)
+		s.endGrant(sem, sem.grants.find(req.Holder)) // updateGrant may have replaced g
+		s.grantWaiters(sem)
 		return no()
 	}
 
@@ -122,7 +122,7 @@ func remaining(end, now Time) time.Duration {
 	if end == never {
 		return semaphore.Persist
 	}
-	return duration(end.sub(now))
+	return duration(max(0, end.sub(now))) // a listing can show a lease whose expiry is in the backlog
 }
 
 // remainingMillis returns the rest of a lease in milliseconds, or -1 if it never expires. It never returns 0,

@@ -1,34 +1,88 @@
 package fsm
 
 import (
+	"slices"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
 
-// disconnect marks the waiters of a lost process as disconnected. They keep their positions for the grace period,
-// in which the process can send a Resume or the client can repeat its Acquire on another node.
+// disconnect disconnects the waiters of a lost process. They keep their positions for the grace period, in which the
+// process can send a Resume or the client can repeat its Acquire on another node.
 //
-// disconnect only sets deadlines. The sweep removes the waiters when those have passed.
+// disconnect only records the loss, which takes effect at once; see graceEndOf. The sweep then marks the waiters with
+// the end of their grace period, and removes them when that has passed.
 func (s *State) disconnect(process uint64, grace time.Duration) {
-	for _, sem := range s.queues.Values() {
-		for _, w := range sem.queued() {
-			if w.ticket.Process != process || w.disconnected() {
-				continue
+	if s.stats.Waiters == 0 {
+		return
+	}
+	s.lastLoss++
+	graceEnd := s.now.add(max(0, micros(grace)))
+	s.losses = append(s.losses, loss{serial: s.lastLoss, process: process, at: s.now, graceEnd: graceEnd})
+}
+
+// graceEndOf returns the end of a waiter's grace period, or 0 if it is connected. losses are those for which the sweep
+// may not have marked it yet.
+func graceEndOf(w *waiter, losses []loss) Time {
+	if w.disconnected() {
+		return w.graceEnd
+	}
+	for _, l := range losses {
+		if l.process != w.ticket.Process || l.serial <= w.lastLoss {
+			continue
+		}
+		graceEnd := l.graceEnd
+		if w.generated {
+			graceEnd = l.at // its client cannot return, because it does not know the holder ID
+		}
+		return max(1, graceEnd) // 0 would mean connected
+	}
+	return 0
+}
+
+// markLostWaiters goes through all queues for each loss, as far as its steps allow, and marks the waiters.
+func (s *State) markLostWaiters() {
+	for len(s.losses) > 0 && s.steps > 0 {
+		s.steps--
+		oldest := &s.losses[0]
+		sem := s.firstQueueFrom(oldest.semaphoreID)
+		if sem == nil {
+			s.losses = slices.Delete(s.losses, 0, 1)
+			continue
+		}
+		if sem.rec.id != oldest.semaphoreID {
+			oldest.semaphoreID = sem.rec.id
+			oldest.sortKey = 0
+		}
+
+		page, next := pageOf(sem.rec.queue, oldest.sortKey, itemsPerStep)
+		oldest.sortKey = next
+		if next == 0 {
+			oldest.semaphoreID++
+		}
+
+		for _, w := range page {
+			if graceEnd := graceEndOf(w, s.losses); graceEnd != w.graceEnd {
+				s.steps--
+				s.updateWaiter(sem, w, func(w *waiter) { w.graceEnd = graceEnd })
 			}
-			graceEnd := s.now.add(max(0, micros(grace)))
-			if w.generated {
-				graceEnd = s.now // its client cannot return, because it does not know the holder ID
-			}
-			s.updateWaiter(sem, w, func(w *waiter) { w.graceEnd = max(1, graceEnd) }) // 0 would mean connected
 		}
 		s.schedule(sem)
 	}
 }
 
+// firstQueueFrom returns the first semaphore with waiters whose ID is at least id, or nil.
+func (s *State) firstQueueFrom(id uint64) (first *semState) {
+	s.queues.Ascend(id, func(_ uint64, sem *semState) bool {
+		first = sem
+		return false
+	})
+	return first
+}
+
 // resume continues a wait under its original ticket.
 func (s *State) resume(req *Resume) semaphore.Reply {
-	sem := s.expireAndGet(req.Key)
+	sem := s.expireFor(req.Key, req.Holder)
 	if sem == nil {
 		return reject(semaphore.ErrNoSemaphore)
 	}
@@ -47,7 +101,10 @@ func (s *State) resume(req *Resume) semaphore.Reply {
 		if w.ticket != req.Ticket {
 			return reject(semaphore.ErrSuperseded)
 		}
-		s.updateWaiter(sem, w, func(w *waiter) { w.graceEnd = 0 })
+		s.updateWaiter(sem, w, func(w *waiter) {
+			w.graceEnd = 0
+			w.lastLoss = s.lastLoss
+		})
 		s.schedule(sem)
 		return semaphore.Reply{Value: Queued{}}
 	}
@@ -82,7 +139,7 @@ func (s *State) Lookup(key, holder string, t semaphore.Ticket) (reply semaphore.
 		return semaphore.Reply{Value: s.describe(g, t)}, true, g.revokeAt != 0
 	}
 	if w := sem.waiter(holder); w != nil && w.ticket == t {
-		return semaphore.Reply{Value: Queued{}}, true, w.disconnected()
+		return semaphore.Reply{Value: Queued{}}, true, graceEndOf(w, s.losses) != 0
 	}
 	return semaphore.Reply{}, false, false
 }

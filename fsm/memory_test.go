@@ -151,7 +151,7 @@ func measure(t *testing.T, requests []semaphore.Request) (heap, counted int64) {
 	before := heapInUse()
 	s := New()
 	applyAll(t, s, 0, requests...)
-	for range 5 { // one entry sweeps only sweepLimit leases
+	for range 5 { // one entry sweeps only stepsPerEntry leases
 		applyAll(t, s, 1_000_000, Noop{})
 	}
 	heap = int64(heapInUse() - before)

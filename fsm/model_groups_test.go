@@ -199,7 +199,7 @@ func (m *model) rejectTooLarge(s *modelSem) {
 }
 
 func (m *model) expireAbsentees() {
-	m.absent = slices.DeleteFunc(m.absent, func(a modelAbsentee) bool { return a.until <= m.now || !slices.Contains(m.sems, a.sem) })
+	m.absent = slices.DeleteFunc(m.absent, func(a modelAbsentee) bool { return a.until <= m.now })
 	for _, s := range m.sems {
 		m.updateRound(s)
 	}
@@ -239,10 +239,10 @@ func (m *model) absentee(s *modelSem, holder string) modelAbsentee {
 
 func (m *model) evictAbsentees(s *modelSem) {
 	own := slices.DeleteFunc(slices.Clone(m.absent), func(a modelAbsentee) bool { return a.sem != s })
-	for ; len(own)+len(s.queue) > m.limits.MaxWaiters; own = own[1:] {
+	for ; len(own) > 0 && len(own)+len(s.queue) > m.limits.MaxWaiters; own = own[1:] {
 		m.absent = without(m.absent, own[0])
 	}
-	for len(m.absent)+m.waiters() > m.limits.MaxWaitersAll {
+	for len(m.absent) > 0 && len(m.absent)+m.waiters() > m.limits.MaxWaitersAll {
 		m.absent = m.absent[1:]
 	}
 }

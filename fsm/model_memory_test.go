@@ -7,6 +7,9 @@ func (m *model) memory() (bytes int64) {
 	for _, s := range m.sems {
 		bytes += m.memoryOf(s)
 	}
+	for _, a := range m.absent {
+		bytes += int64(waiterBytes + len(a.holder+a.group+a.owner))
+	}
 	return bytes
 }
 
@@ -27,11 +30,6 @@ func (m *model) memoryOf(s *modelSem) int64 {
 	}
 	for _, w := range s.queue {
 		bytes += waiterBytes + len(w.holder+w.group+w.owner+w.label)
-	}
-	for _, a := range m.absent {
-		if a.sem == s {
-			bytes += waiterBytes + len(a.holder+a.group+a.owner)
-		}
 	}
 
 	// Each gap ends just below a taken slot.

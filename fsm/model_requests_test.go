@@ -61,6 +61,8 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 			m.keepPosition(s, q.Holder, g.group, g.owner, q.Arrival)
 		}
 		m.undo(s, g, m.now)
+		m.updateRound(s)
+		m.evictAbsentees(s)
 		m.serve(s)
 		return number(1)
 	case semaphore.Renew:

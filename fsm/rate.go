@@ -32,7 +32,7 @@ func (sc *scheduler) nextStart(permits, maxExcess int64) Time {
 	return when
 }
 
-// maxRetryExcess bounds the work to compute one Reply.RetryAfter, because a whole queue can time out in one entry. A
+// maxRetryExcess bounds the work to compute one Reply.RetryAfter, because thousands of waits can end in one entry. A
 // request that exceeds the rate by more permits than this gets a RetryAfter that is too short.
 const maxRetryExcess = 100
 
@@ -81,13 +81,16 @@ func (s *State) expireScheduler(sem *semState, t Time) {
 	if sc.pausedUntil <= t {
 		sc.pausedUntil = 0
 	}
+
+	before := sc.starts.Len()
 	for {
 		_, oldest, found := sc.starts.Min()
 		if !found || oldest.at.add(sc.period) > t {
-			return
+			break
 		}
 		s.removeStart(sem, oldest.token)
 	}
+	s.steps -= (before - sc.starts.Len()) / itemsPerStep
 }
 
 // pause starts, extends or ends a pause, and answers the milliseconds that remain.

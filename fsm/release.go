@@ -43,6 +43,7 @@ func (s *State) revoke(req *Revoke) semaphore.Reply {
 		s.makeAbsent(sem, req.Holder, g.group(), g.owner(), req.Arrival)
 	}
 	s.undoGrant(sem, g)
+	s.evictAbsentees(sem)
 	s.grantWaiters(sem)
 	return yes()
 }
@@ -62,15 +63,25 @@ func (s *State) cancel(req *semaphore.Cancel) semaphore.Reply {
 
 // cancelWait ends the wait with the given ticket, unless it has ended already.
 func (s *State) cancelWait(req *CancelWait) semaphore.Reply {
-	// If the wait's deadline has passed, do nothing and let the sweep end it. Nodes send a CancelWait for every overdue
-	// wait. If a large queue has one common deadline, findWaiter would expire all of it for the first of these
-	// requests, in one entry and regardless of sweepLimit.
-	if !s.isQueuedAndNotOverdue(req.Key, req.Holder, req.Ticket) {
+	sem := s.byName[req.Key]
+	if sem == nil {
+		return no()
+	}
+	w := sem.waiter(req.Holder)
+	if w == nil || w.ticket != req.Ticket {
+		return no()
+	}
+
+	// Nodes send a CancelWait for every overdue wait. If a long queue has one common deadline, whole batches consist of
+	// them. So end only this wait, instead of spending steps on the backlog.
+	if w.deadline() <= s.now {
+		s.endWait(sem, w)
+		s.grantWaiters(sem)
 		return no()
 	}
 
 	// findWaiter processes overdue deadlines. That can free permits and grant them to this waiter, which is then gone.
-	sem, w := s.findWaiter(req.Key, req.Holder)
+	sem, w = s.findWaiter(req.Key, req.Holder)
 	if w == nil {
 		return no()
 	}
@@ -81,17 +92,6 @@ func (s *State) cancelWait(req *CancelWait) semaphore.Reply {
 	}
 	s.cancelWaiter(sem, w)
 	return yes()
-}
-
-// isQueuedAndNotOverdue reports whether the request with ticket t is queued and its deadline has not passed. Unlike
-// findWaiter, it processes no deadlines.
-func (s *State) isQueuedAndNotOverdue(key, holder string, t semaphore.Ticket) bool {
-	sem := s.byName[key]
-	if sem == nil {
-		return false
-	}
-	w := sem.waiter(holder)
-	return w != nil && w.ticket == t && w.deadline() > s.now
 }
 
 // cancelWaiter removes a waiter and answers it with nil.

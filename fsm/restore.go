@@ -156,6 +156,11 @@ func (in *restorer) restoreHeader() (*snapshotHeader, error) {
 			return nil, errors.New("sessions out of order")
 		}
 	}
+	for _, l := range h.losses {
+		if l.serial > h.lastLoss || l.at < 0 || l.at > h.now || l.graceEnd < l.at {
+			return nil, errors.New("invalid loss")
+		}
+	}
 
 	in.state.version = version
 	in.state.storedState = h.storedState
@@ -204,6 +209,10 @@ func (in *restorer) checkHeader(h *semaphoreHeader) error {
 		return errors.New("token out of range")
 	case h.unusedSince < 0:
 		return errors.New("negative time")
+	case h.postponed < 0 || h.postponed > s.now:
+		return errors.New("time of postponement out of range")
+	case h.reviewing && (!h.unserved || h.waiters == 0):
+		return errors.New("review that would never end")
 	case h.provisional && !h.implicit:
 		return errors.New("provisional but confirmed")
 	case needsScheduler && h.scheduler == nil:
@@ -368,26 +377,25 @@ func (in *restorer) restoreAbsentee() error {
 	if err := in.readMessage(&a.storedAbsentee); err != nil {
 		return err
 	}
-	sem := s.byName[a.key]
-	if sem == nil {
-		return errors.New("absentee of an unknown semaphore")
-	}
 
 	var earliest Time
 	if _, previous, found := s.absent.all.Max(); found {
 		earliest = previous.until
 	}
 	latest := s.now.add(micros(semaphore.HangUpGrace))
+	sem := s.semaphoreOf(a)
 	switch {
 	case a.until < earliest || a.until > latest:
 		return errors.New("absentees out of order")
+	case a.semaphoreID > s.lastID:
+		return errors.New("absentee of an unknown semaphore")
+	case sem == nil: // an orphan
 	case !sem.rec.assignedArrival(a.arrival):
 		return errors.New("arrival of an absentee out of range")
 	case sem.holdsOrWaits(a.holderID) || s.absent.find(a.key, a.holderID) != nil:
 		return errors.New("absentee with a duplicate holder")
 	}
-	s.absent.add(a)
-	s.countMemory(sem, a.size())
+	s.addAbsentee(a)
 	return nil
 }
 
@@ -409,13 +417,16 @@ func (in *restorer) completeSemaphore(sem *semState) error {
 		return err
 	}
 
-	// Apply never leaves a waiter in the queue that can never be granted, or that can be granted now.
+	// Apply leaves no waiter in the queue that can never be granted, or that can be granted now, except in the backlog.
 	for _, w := range sem.queued() {
+		if sem.rec.reviewing && w.sortKey > sem.rec.reviewed {
+			break
+		}
 		if err := sem.checkPermits(w.group(), w.permits); err != nil {
 			return err
 		}
 	}
-	if w := sem.nextWaiter(); w != nil && sem.canGrant(w.permits) {
+	if !sem.rec.unserved && sem.nextToGrant() != nil {
 		return errors.New("the next waiter could have been granted")
 	}
 	in.state.schedule(sem)

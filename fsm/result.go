@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"github.com/tidwall/btree"
+
+	"github.com/semserver/semserver/semaphore"
+)
 
 // Result is the outcome of applying an entry. The caller should handle the fields in the order of their declaration.
 // For example, a wait can begin in Batches and end in Events of the same entry.
@@ -11,6 +15,7 @@ type Result struct {
 	Batches      []BatchResult      // the executed batches of the processes that Apply's argument wanted selects
 	Missing      []uint64           // processes whose batch was skipped, because an earlier batch or their session is missing
 	Events       []Event            // the waits that ended, for the same processes as Batches
+	Dropped      []*DroppedQueue    // more waits that ended, of all processes
 	Expired      []semaphore.Expiry // the leases that ended while they were held
 }
 
@@ -21,12 +26,36 @@ type BatchResult struct {
 	Replies []semaphore.Reply
 }
 
+// DroppedQueue is the queue of a deleted semaphore that was too long to report in Result.Events. It is no longer part
+// of the state, so the caller can go through it at its own pace, and in another goroutine than Apply's.
+type DroppedQueue struct {
+	queue  *btree.Map[uint64, *waiter]
+	losses []loss // when the semaphore was deleted
+	cursor uint64
+}
+
+// Next goes through a page of waiters, and returns the events for those of one process. It must not be called again
+// after it has returned more == false.
+func (q *DroppedQueue) Next(process uint64) (events []Event, more bool) {
+	page, next := pageOf(q.queue, q.cursor, semaphore.MaxCount)
+	q.cursor = next
+	for _, w := range page {
+		connected := graceEndOf(w, q.losses) == 0
+		if connected && w.ticket.Process == process {
+			events = append(events, Event{w.ticket, reject(semaphore.ErrNoSemaphore)})
+		}
+	}
+	return events, next != 0
+}
+
 // wants reports whether the caller of Apply wants the replies and events of a process.
 func (s *State) wants(process uint64) bool { return s.wanted != nil && s.wanted(process) }
 
 // wantsEvent reports whether the end of a wait is reported. A disconnected waiter gets no event; its node learns
 // the outcome from Resume.
-func (s *State) wantsEvent(w *waiter) bool { return !w.disconnected() && s.wants(w.ticket.Process) }
+func (s *State) wantsEvent(w *waiter) bool {
+	return graceEndOf(w, s.losses) == 0 && s.wants(w.ticket.Process)
+}
 
 // notify reports the end of a wait.
 func (s *State) notify(w *waiter, reply semaphore.Reply) {

@@ -36,7 +36,8 @@ type scheduler struct {
 	permitsInWindow int64
 	// Invariant: byName has one group for each item of groups.
 	byName map[string]*group
-	// Invariant: eligible has exactly the groups of rule 1, ordered by rules 2 and 3. See track.
+	// Invariant: eligible has exactly the groups of rule 1, ordered by rules 2 and 3. See track. During a review it
+	// may be out of date, and must not affect anything, because a node that restores a snapshot computes it anew.
 	eligible heap[*group]
 	// listedGroups is the number of groups that clients see.
 	listedGroups int64
@@ -57,8 +58,8 @@ func (s *State) mutableScheduler(sem *semState) *scheduler {
 	s.updateGroup(sem, "", func(g *group) {
 		g.held = sem.taken()
 		g.absent = s.absent.count(rec.name)
-		for _, w := range sem.queued() {
-			g.queue.Load(w.sortKey, w)
+		if rec.queue != nil {
+			g.queue = *rec.queue.Copy() // in constant time
 		}
 	})
 	return rec.scheduler
@@ -128,9 +129,9 @@ func (sem *semState) usesGroups() bool {
 	return sc != nil && (sc.multiTenant || sc.groupLimit > 0)
 }
 
-// nextWaiter returns the waiter that gets the next grant, or nil if none is eligible.
+// nextWaiter returns the waiter that gets the next grant, or nil if none is eligible or a review is under way.
 func (sem *semState) nextWaiter() *waiter {
-	if sem.waiters == nil {
+	if sem.waiters == nil || sem.rec.reviewing {
 		return nil
 	}
 	sc := sem.rec.scheduler

@@ -153,6 +153,22 @@ type storedState struct {
 	nodes  Nodes  `msg:"5"`
 	// Invariant: the sessions are sorted by node, and a node has at most one.
 	sessions []session `msg:"6"`
+	// losses are the lost processes whose waiters are not all marked as disconnected yet, oldest first.
+	losses []loss `msg:"7"`
+	// lastLoss is the serial number of the latest loss.
+	lastLoss uint64 `msg:"8"`
+}
+
+// loss records that a process was declared lost. It disconnects the waiters that the process had at that time.
+type loss struct {
+	serial   uint64 `msg:"1"`
+	process  uint64 `msg:"2"`
+	at       Time   `msg:"3"`
+	graceEnd Time   `msg:"4"`
+
+	// The sweep goes through all queues by semaphore ID and sort key. It continues after this position.
+	semaphoreID uint64 `msg:"5"`
+	sortKey     uint64 `msg:"6"`
 }
 
 // Stats are totals over all semaphores.
@@ -237,6 +253,19 @@ type storedSemaphore struct {
 	// --default-capacity. See semaphore.Acquire.Capacity for the effect.
 	// Invariant: a provisional semaphore is implicit.
 	provisional bool `msg:"9"`
+
+	// The remaining fields describe the backlog; see backlog.go.
+
+	// unserved means that State.grantWaiters has run out of steps, and that the sweep has to call it again.
+	unserved bool `msg:"10"`
+	// reviewing means that the limits have changed, and that the waiters with a sort key above reviewed have not been
+	// compared with them yet. Nothing is granted meanwhile.
+	// Invariant: between requests, a semaphore that is reviewing is unserved and has waiters.
+	reviewing bool   `msg:"11"`
+	reviewed  uint64 `msg:"12"`
+	// postponed is when the semaphore last used up a budget, or 0. See State.postpone.
+	// Invariant: it is not in the future.
+	postponed Time `msg:"13"`
 }
 
 // counters is semaphore.Counters with times in microseconds, because the sums would overflow a Duration.
@@ -312,7 +341,8 @@ type storedWaiter struct {
 	sortKey  uint64        `msg:"1"`
 	arrival  uint64        `msg:"2"`
 	priority time.Duration `msg:"3"`
-	// Invariant: semState.checkPermits accepts the permits. A waiter that can never be granted is rejected.
+	// Invariant: semState.checkPermits accepts the permits, unless the waiter is still to be reviewed. A waiter that
+	// can never be granted is rejected.
 	permits int64 `msg:"4"`
 	// lease is the requested lease in microseconds, 0 if the request named none, or the constant persist.
 	lease int64 `msg:"5"`
@@ -321,10 +351,13 @@ type storedWaiter struct {
 	enqueued     Time  `msg:"7"`
 	// end is when the WAIT is over.
 	end Time `msg:"8"`
-	// graceEnd is 0 unless the waiter's node was lost. It is then the time at which the waiter leaves.
+	// graceEnd is 0 unless the waiter is marked as disconnected. It is then the time at which the waiter leaves.
+	// The mark can come some entries after the loss of its node; see graceEndOf.
 	graceEnd Time `msg:"9"`
 	// ticket identifies the Acquire that an Event will answer.
 	ticket semaphore.Ticket `msg:"10"`
+	// lastLoss is State.lastLoss as of the waiter's Acquire or Resume. Only later losses concern the waiter.
+	lastLoss uint64 `msg:"12"`
 	// generated means that the server chose the holder ID, so the client does not know it.
 	generated bool `msg:"11"`
 
@@ -370,7 +403,10 @@ type override struct {
 
 // storedAbsentee keeps the position of a client that hung up.
 type storedAbsentee struct {
-	// Invariant: the semaphore exists, and the holder neither waits nor holds in it.
+	// semaphoreID tells the semaphore from a later one with the same key.
+	// Invariant: if the semaphore still exists, the holder neither waits nor holds in it.
+	semaphoreID uint64 `msg:"7"`
+
 	key      string `msg:"1"`
 	holderID string `msg:"2"`
 	group    string `msg:"3"`

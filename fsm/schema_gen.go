@@ -1997,6 +1997,156 @@ func (z *grantMessage) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *loss) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(6)
+	var zb0001Mask uint8 /* 6 bits */
+	_ = zb0001Mask
+	if z.serial == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.process == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.at == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.graceEnd == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.semaphoreID == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	if z.sortKey == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "1"
+			o = append(o, 0xa1, 0x31)
+			o = msgp.AppendUint64(o, z.serial)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "2"
+			o = append(o, 0xa1, 0x32)
+			o = msgp.AppendUint64(o, z.process)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "3"
+			o = append(o, 0xa1, 0x33)
+			o = msgp.AppendInt64(o, int64(z.at))
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "4"
+			o = append(o, 0xa1, 0x34)
+			o = msgp.AppendInt64(o, int64(z.graceEnd))
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "5"
+			o = append(o, 0xa1, 0x35)
+			o = msgp.AppendUint64(o, z.semaphoreID)
+		}
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "6"
+			o = append(o, 0xa1, 0x36)
+			o = msgp.AppendUint64(o, z.sortKey)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *loss) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "1":
+			z.serial, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "serial")
+				return
+			}
+		case "2":
+			z.process, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "process")
+				return
+			}
+		case "3":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "at")
+					return
+				}
+				z.at = Time(zb0002)
+			}
+		case "4":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "graceEnd")
+					return
+				}
+				z.graceEnd = Time(zb0003)
+			}
+		case "5":
+			z.semaphoreID, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "semaphoreID")
+				return
+			}
+		case "6":
+			z.sortKey, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "sortKey")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *loss) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.Uint64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z origin) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	o = msgp.AppendByte(o, byte(z))
@@ -7809,8 +7959,8 @@ func (z *requestMessage) Msgsize() (s int) {
 func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(16)
-	var zb0001Mask uint16 /* 16 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.id == 0 {
 		zb0001Len--
@@ -7844,33 +7994,49 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.settings == (semaphore.Settings{}) {
+	if z.unserved == false {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.scheduler == nil {
+	if z.reviewing == false {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.quarantined == 0 {
+	if z.reviewed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.grants == 0 {
+	if z.postponed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.waiters == 0 {
+	if z.settings == (semaphore.Settings{}) {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.starts == 0 {
+	if z.scheduler == nil {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.groups == 0 {
+	if z.quarantined == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
+	}
+	if z.grants == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000
+	}
+	if z.waiters == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x20000
+	}
+	if z.starts == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40000
+	}
+	if z.groups == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -7925,6 +8091,26 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendBool(o, z.provisional)
 		}
 		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "10"
+			o = append(o, 0xa2, 0x31, 0x30)
+			o = msgp.AppendBool(o, z.unserved)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
+			// string "11"
+			o = append(o, 0xa2, 0x31, 0x31)
+			o = msgp.AppendBool(o, z.reviewing)
+		}
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "12"
+			o = append(o, 0xa2, 0x31, 0x32)
+			o = msgp.AppendUint64(o, z.reviewed)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "13"
+			o = append(o, 0xa2, 0x31, 0x33)
+			o = msgp.AppendInt64(o, int64(z.postponed))
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			// check for omitted fields
@@ -8235,7 +8421,7 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			if z.scheduler == nil {
@@ -8248,27 +8434,27 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "q"
 			o = append(o, 0xa1, 0x71)
 			o = msgp.AppendInt(o, z.quarantined)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendInt(o, z.grants)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "w"
 			o = append(o, 0xa1, 0x77)
 			o = msgp.AppendInt(o, z.waiters)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "t"
 			o = append(o, 0xa1, 0x74)
 			o = msgp.AppendInt(o, z.starts)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendInt(o, z.groups)
@@ -8353,15 +8539,43 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "provisional")
 				return
 			}
+		case "10":
+			z.unserved, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "unserved")
+				return
+			}
+		case "11":
+			z.reviewing, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "reviewing")
+				return
+			}
+		case "12":
+			z.reviewed, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "reviewed")
+				return
+			}
+		case "13":
+			{
+				var zb0003 int64
+				zb0003, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "postponed")
+					return
+				}
+				z.postponed = Time(zb0003)
+			}
 		case "s":
-			var zb0003 uint32
-			zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "settings")
 				return
 			}
-			for zb0003 > 0 {
-				zb0003--
+			for zb0004 > 0 {
+				zb0004--
 				field, bts, err = msgp.ReadMapKeyZC(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "settings")
@@ -8369,14 +8583,14 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				}
 				switch msgp.UnsafeString(field) {
 				case "Lease":
-					var zb0004 uint32
-					zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+					var zb0005 uint32
+					zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "settings", "Lease")
 						return
 					}
-					for zb0004 > 0 {
-						zb0004--
+					for zb0005 > 0 {
+						zb0005--
 						field, bts, err = msgp.ReadMapKeyZC(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "settings", "Lease")
@@ -8404,14 +8618,14 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						}
 					}
 				case "MaxLease":
-					var zb0005 uint32
-					zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+					var zb0006 uint32
+					zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "settings", "MaxLease")
 						return
 					}
-					for zb0005 > 0 {
-						zb0005--
+					for zb0006 > 0 {
+						zb0006--
 						field, bts, err = msgp.ReadMapKeyZC(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "settings", "MaxLease")
@@ -8439,14 +8653,14 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						}
 					}
 				case "MaxHold":
-					var zb0006 uint32
-					zb0006, bts, err = msgp.ReadMapHeaderBytes(bts)
+					var zb0007 uint32
+					zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "settings", "MaxHold")
 						return
 					}
-					for zb0006 > 0 {
-						zb0006--
+					for zb0007 > 0 {
+						zb0007--
 						field, bts, err = msgp.ReadMapKeyZC(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "settings", "MaxHold")
@@ -8474,14 +8688,14 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						}
 					}
 				case "Quarantine":
-					var zb0007 uint32
-					zb0007, bts, err = msgp.ReadMapHeaderBytes(bts)
+					var zb0008 uint32
+					zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "settings", "Quarantine")
 						return
 					}
-					for zb0007 > 0 {
-						zb0007--
+					for zb0008 > 0 {
+						zb0008--
 						field, bts, err = msgp.ReadMapKeyZC(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "settings", "Quarantine")
@@ -8509,14 +8723,14 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						}
 					}
 				case "Idle":
-					var zb0008 uint32
-					zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+					var zb0009 uint32
+					zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "settings", "Idle")
 						return
 					}
-					for zb0008 > 0 {
-						zb0008--
+					for zb0009 > 0 {
+						zb0009--
 						field, bts, err = msgp.ReadMapKeyZC(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "settings", "Idle")
@@ -8544,14 +8758,14 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						}
 					}
 				case "GroupLimit":
-					var zb0009 uint32
-					zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
+					var zb0010 uint32
+					zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "settings", "GroupLimit")
 						return
 					}
-					for zb0009 > 0 {
-						zb0009--
+					for zb0010 > 0 {
+						zb0010--
 						field, bts, err = msgp.ReadMapKeyZC(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "settings", "GroupLimit")
@@ -8579,14 +8793,14 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						}
 					}
 				case "MaxWaiters":
-					var zb0010 uint32
-					zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+					var zb0011 uint32
+					zb0011, bts, err = msgp.ReadMapHeaderBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "settings", "MaxWaiters")
 						return
 					}
-					for zb0010 > 0 {
-						zb0010--
+					for zb0011 > 0 {
+						zb0011--
 						field, bts, err = msgp.ReadMapKeyZC(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "settings", "MaxWaiters")
@@ -8614,14 +8828,14 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						}
 					}
 				case "Rate":
-					var zb0011 uint32
-					zb0011, bts, err = msgp.ReadMapHeaderBytes(bts)
+					var zb0012 uint32
+					zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "settings", "Rate")
 						return
 					}
-					for zb0011 > 0 {
-						zb0011--
+					for zb0012 > 0 {
+						zb0012--
 						field, bts, err = msgp.ReadMapKeyZC(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "settings", "Rate")
@@ -8723,7 +8937,7 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *semaphoreHeader) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + msgp.Int64Size + 2 + z.counters.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 2 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 8 + msgp.Int64Size + 7 + msgp.DurationSize + 2
+	s = 3 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + msgp.Int64Size + 2 + z.counters.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 2 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 8 + msgp.Int64Size + 7 + msgp.DurationSize + 2
 	if z.scheduler == nil {
 		s += msgp.NilSize
 	} else {
@@ -8961,8 +9175,8 @@ func (z *sessionChange) Msgsize() (s int) {
 func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(8)
-	var zb0001Mask uint8 /* 8 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.now == 0 {
 		zb0001Len--
@@ -8976,13 +9190,17 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
+	if z.lastLoss == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
 	if z.semaphores == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x40
+		zb0001Mask |= 0x100
 	}
 	if z.absentees == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x80
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -9028,12 +9246,27 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 				return
 			}
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		// string "7"
+		o = append(o, 0xa1, 0x37)
+		o = msgp.AppendArrayHeader(o, uint32(len(z.losses)))
+		for za0002 := range z.losses {
+			o, err = z.losses[za0002].MarshalMsg(o)
+			if err != nil {
+				err = msgp.WrapError(err, "losses", za0002)
+				return
+			}
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "8"
+			o = append(o, 0xa1, 0x38)
+			o = msgp.AppendUint64(o, z.lastLoss)
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "semaphores"
 			o = append(o, 0xaa, 0x73, 0x65, 0x6d, 0x61, 0x70, 0x68, 0x6f, 0x72, 0x65, 0x73)
 			o = msgp.AppendInt(o, z.semaphores)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "absentees"
 			o = append(o, 0xa9, 0x61, 0x62, 0x73, 0x65, 0x6e, 0x74, 0x65, 0x65, 0x73)
 			o = msgp.AppendInt(o, z.absentees)
@@ -9113,6 +9346,31 @@ func (z *snapshotHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "7":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadArrayHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "losses")
+				return
+			}
+			if cap(z.losses) >= int(zb0004) {
+				z.losses = (z.losses)[:zb0004]
+			} else {
+				z.losses = make([]loss, zb0004)
+			}
+			for za0002 := range z.losses {
+				bts, err = z.losses[za0002].UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "losses", za0002)
+					return
+				}
+			}
+		case "8":
+			z.lastLoss, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "lastLoss")
+				return
+			}
 		case "semaphores":
 			z.semaphores, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -9143,7 +9401,11 @@ func (z *snapshotHeader) Msgsize() (s int) {
 	for za0001 := range z.sessions {
 		s += z.sessions[za0001].Msgsize()
 	}
-	s += 11 + msgp.IntSize + 10 + msgp.IntSize
+	s += 2 + msgp.ArrayHeaderSize
+	for za0002 := range z.losses {
+		s += z.losses[za0002].Msgsize()
+	}
+	s += 2 + msgp.Uint64Size + 11 + msgp.IntSize + 10 + msgp.IntSize
 	return
 }
 
@@ -9252,32 +9514,36 @@ func (z start) Msgsize() (s int) {
 func (z *storedAbsentee) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(7)
+	var zb0001Mask uint8 /* 7 bits */
 	_ = zb0001Mask
-	if z.key == "" {
+	if z.semaphoreID == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1
 	}
-	if z.holderID == "" {
+	if z.key == "" {
 		zb0001Len--
 		zb0001Mask |= 0x2
 	}
-	if z.group == "" {
+	if z.holderID == "" {
 		zb0001Len--
 		zb0001Mask |= 0x4
 	}
-	if z.owner == "" {
+	if z.group == "" {
 		zb0001Len--
 		zb0001Mask |= 0x8
 	}
-	if z.arrival == 0 {
+	if z.owner == "" {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.until == 0 {
+	if z.arrival == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.until == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x40
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -9285,31 +9551,36 @@ func (z *storedAbsentee) MarshalMsg(b []byte) (o []byte, err error) {
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
 		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "7"
+			o = append(o, 0xa1, 0x37)
+			o = msgp.AppendUint64(o, z.semaphoreID)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
 			// string "1"
 			o = append(o, 0xa1, 0x31)
 			o = msgp.AppendString(o, z.key)
 		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
 			// string "2"
 			o = append(o, 0xa1, 0x32)
 			o = msgp.AppendString(o, z.holderID)
 		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
 			// string "3"
 			o = append(o, 0xa1, 0x33)
 			o = msgp.AppendString(o, z.group)
 		}
-		if (zb0001Mask & 0x8) == 0 { // if not omitted
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
 			// string "4"
 			o = append(o, 0xa1, 0x34)
 			o = msgp.AppendString(o, z.owner)
 		}
-		if (zb0001Mask & 0x10) == 0 { // if not omitted
+		if (zb0001Mask & 0x20) == 0 { // if not omitted
 			// string "5"
 			o = append(o, 0xa1, 0x35)
 			o = msgp.AppendUint64(o, z.arrival)
 		}
-		if (zb0001Mask & 0x20) == 0 { // if not omitted
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "6"
 			o = append(o, 0xa1, 0x36)
 			o = msgp.AppendInt64(o, int64(z.until))
@@ -9336,6 +9607,12 @@ func (z *storedAbsentee) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			return
 		}
 		switch msgp.UnsafeString(field) {
+		case "7":
+			z.semaphoreID, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "semaphoreID")
+				return
+			}
 		case "1":
 			z.key, bts, err = msgp.ReadStringBytes(bts)
 			if err != nil {
@@ -9390,7 +9667,7 @@ func (z *storedAbsentee) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *storedAbsentee) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.key) + 2 + msgp.StringPrefixSize + len(z.holderID) + 2 + msgp.StringPrefixSize + len(z.group) + 2 + msgp.StringPrefixSize + len(z.owner) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.key) + 2 + msgp.StringPrefixSize + len(z.holderID) + 2 + msgp.StringPrefixSize + len(z.group) + 2 + msgp.StringPrefixSize + len(z.owner) + 2 + msgp.Uint64Size + 2 + msgp.Int64Size
 	return
 }
 
@@ -9753,8 +10030,8 @@ func (z storedScheduler) Msgsize() (s int) {
 func (z *storedWaiter) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(15)
-	var zb0001Mask uint16 /* 15 bits */
+	zb0001Len := uint32(16)
+	var zb0001Mask uint16 /* 16 bits */
 	_ = zb0001Mask
 	if z.text == "" {
 		zb0001Len--
@@ -9800,24 +10077,28 @@ func (z *storedWaiter) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.generated == false {
+	if z.lastLoss == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.holderSize == 0 {
+	if z.generated == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.groupSize == 0 {
+	if z.holderSize == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.ownerSize == 0 {
+	if z.groupSize == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
+	if z.ownerSize == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8000
+	}
 	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
+	o = msgp.AppendMapHeader(o, zb0001Len)
 
 	// skip if no fields are to be emitted
 	if zb0001Len != 0 {
@@ -9880,21 +10161,26 @@ func (z *storedWaiter) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint64(o, z.ticket.Number)
 		}
 		if (zb0001Mask & 0x800) == 0 { // if not omitted
+			// string "12"
+			o = append(o, 0xa2, 0x31, 0x32)
+			o = msgp.AppendUint64(o, z.lastLoss)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "11"
 			o = append(o, 0xa2, 0x31, 0x31)
 			o = msgp.AppendBool(o, z.generated)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
 			o = msgp.AppendUint16(o, z.holderSize)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendUint16(o, z.groupSize)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendUint16(o, z.ownerSize)
@@ -10014,6 +10300,12 @@ func (z *storedWaiter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "ticket", "Number")
 				return
 			}
+		case "12":
+			z.lastLoss, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "lastLoss")
+				return
+			}
 		case "11":
 			z.generated, bts, err = msgp.ReadBoolBytes(bts)
 			if err != nil {
@@ -10052,6 +10344,6 @@ func (z *storedWaiter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *storedWaiter) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.text) + 2 + msgp.Uint64Size + 2 + msgp.Uint64Size + 2 + msgp.DurationSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + 1 + msgp.Uint64Size + msgp.Uint64Size + 3 + msgp.BoolSize + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size
+	s = 3 + 2 + msgp.StringPrefixSize + len(z.text) + 2 + msgp.Uint64Size + 2 + msgp.Uint64Size + 2 + msgp.DurationSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + 1 + msgp.Uint64Size + msgp.Uint64Size + 3 + msgp.Uint64Size + 3 + msgp.BoolSize + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size
 	return
 }

@@ -75,7 +75,8 @@ func (r *record) quarantinedItems() []quarantined {
 // semState is a semaphore: its record, plus indexes and totals derived from it.
 //
 // Invariant: a holder has at most one of a grant, a waiter and an absentee.
-// Invariant: between requests, every waiter whose turn it is and that fits has been granted. See State.grantWaiters.
+// Invariant: between requests, every waiter whose turn it is and that fits has been granted, unless rec.unserved is
+// set. See State.grantWaiters.
 type semState struct {
 	rec *record
 	// Invariant: grants has the same members as rec.grants.
@@ -94,8 +95,8 @@ type semState struct {
 	// Invariant: between requests, it is the sum of the sizes of the semaphore and of its items. See memory.go.
 	memory int64
 
-	// next is the semaphore's earliest deadline, or never. State.schedule updates it.
-	// Invariant: between requests, it equals the time that nextDeadline returns.
+	// next is when the sweep has to look at the semaphore, or never. State.schedule updates it.
+	// Invariant: between requests, it equals dueAt.
 	next Time
 	// index is its place in State.due.
 	index int32
@@ -124,6 +125,9 @@ func (sem *semState) usage() semaphore.Usage {
 // canGrant reports whether that many permits are free and not too scattered, and the rate and the pause allow a grant
 // now.
 func (sem *semState) canGrant(permits int64) bool {
+	if sem.rec.reviewing {
+		return false // it is not known yet who is next
+	}
 	if permits > sem.available() || !sem.slots.canTake(permits, sem.rec.capacity) {
 		return false
 	}

@@ -26,8 +26,8 @@ func checkSettings(settings semaphore.Settings) *semaphore.Error {
 	return nil
 }
 
-// setSettings replaces the settings of sem. They must have passed checkSettings. The new settings may allow more
-// grants, so the caller must call grantWaiters if sem can have waiters.
+// setSettings replaces the settings of sem. They must have passed checkSettings. If the policy changes and sem can
+// have waiters, the caller must call startReview and grantWaiters.
 func (s *State) setSettings(sem *semState, settings semaphore.Settings) {
 	s.mutable(sem).settings = unique.Make(settings)
 
@@ -38,13 +38,6 @@ func (s *State) setSettings(sem *semState, settings semaphore.Settings) {
 	sc := s.mutableScheduler(sem)
 	sc.policy = p
 	s.expireScheduler(sem, s.now) // with a shorter period, some grants no longer count toward the rate
-
-	// GROUPLIMIT may have changed, so determine again which groups are eligible.
-	for _, stored := range sc.groups.Values() {
-		g := sc.byName[stored.name]
-		sc.untrack(g)
-		sc.track(g)
-	}
 }
 
 // policy is a scheduler's copy of the settings that it enforces. 0 means off.

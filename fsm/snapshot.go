@@ -36,6 +36,7 @@ func (s *State) Snapshot() *Snapshot {
 	s.epoch++
 	state := s.storedState
 	state.sessions = slices.Clone(s.sessions) // Apply modifies them in place
+	state.losses = slices.Clone(s.losses)
 	return &Snapshot{version: s.version, state: state, records: s.records.Copy(), absent: s.absent.all.Copy()}
 }
 

@@ -8,10 +8,6 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// sweepLimit bounds the sweep of one entry, counted in deadlines processed plus waiters granted. It keeps an entry
-// within a few milliseconds when many leases expire together. The next entry continues (see State.NextDeadline).
-const sweepLimit = 4096
-
 // State holds all semaphores. It is not safe for concurrent use.
 type State struct {
 	// Replicated, and written to snapshots.
@@ -40,16 +36,17 @@ type State struct {
 	// epoch in which it was created. One from an earlier epoch may be part of a snapshot.
 	// Invariant: only objects of the current epoch are modified. The others are copied first.
 	epoch uint32
-	// sweepLimit is the constant of that name, unless a test lowers it.
-	sweepLimit int
+	// budgets is defaultBudgets, unless a test lowers them.
+	budgets budgets
 
 	// Valid only during Apply.
 
 	wall        int64                     // the entry's wall clock, in Unix microseconds
-	swept       int                       // work that the sweep has done; see sweepLimit
+	steps       int                       // what is left of the current budget; a costly step can make it negative
 	wanted      func(process uint64) bool // the argument of Apply
 	events      []Event                   // for Result.Events
 	expired     []semaphore.Expiry        // for Result.Expired
+	dropped     []*DroppedQueue           // for Result.Dropped
 	limits      semaphore.Limits          // the limits that the current batch carries
 	wantReplies bool                      // whether the caller of Apply wants the replies to the current batch
 	ticket      semaphore.Ticket          // identifies the current request
@@ -58,10 +55,10 @@ type State struct {
 // New returns an empty state with the clock at 0.
 func New() *State {
 	return &State{
-		version:    OldestVersion,
-		byName:     make(map[string]*semState),
-		absent:     absentees{byKey: make(map[string]*holderSet[*absentee])},
-		sweepLimit: sweepLimit,
+		version: OldestVersion,
+		byName:  make(map[string]*semState),
+		absent:  absentees{byKey: make(map[string]*holderSet[*absentee])},
+		budgets: defaultBudgets(),
 	}
 }
 
@@ -72,8 +69,11 @@ func (s *State) Version() int { return s.version }
 func (s *State) Now() Time { return s.now }
 
 // NextDeadline returns the earliest deadline, if there is one. The leader should propose an entry at that time, because
-// only an entry advances the clock. A deadline at or before Now means that the sweep is incomplete.
+// only an entry advances the clock. A deadline at or before Now means that there is a backlog.
 func (s *State) NextDeadline() (Time, bool) {
+	if len(s.losses) > 0 {
+		return s.now, true
+	}
 	if len(s.due) == 0 {
 		return 0, false
 	}
@@ -112,7 +112,7 @@ func (s *State) insert(rec *record) *semState {
 	return sem
 }
 
-// remove deletes a semaphore with its grants, waiters and absentees. The caller must have notified the waiters.
+// remove deletes a semaphore with its grants and waiters, in constant time. The caller must notify the waiters.
 func (s *State) remove(sem *semState) {
 	if sem.index != notInHeap {
 		s.due.remove(sem)
@@ -122,7 +122,7 @@ func (s *State) remove(sem *semState) {
 		s.stats.Waiters -= int64(sem.waiters.len())
 		s.stats.Disconnected -= int64(sem.waiters.disconnected)
 	}
-	s.trimAbsentees(sem, 0)
+	delete(s.absent.byKey, sem.rec.name) // its absentees become orphans
 
 	delete(s.byName, sem.rec.name)
 	s.records.Delete(sem.rec.id)
@@ -136,7 +136,7 @@ func (s *State) remove(sem *semState) {
 // schedule updates sem in the deadline heap. Call it after any change that can move a deadline of sem.
 func (s *State) schedule(sem *semState) {
 	previous := sem.next
-	_, sem.next = sem.nextDeadline()
+	sem.next = sem.dueAt()
 	switch {
 	case sem.next == previous:
 	case sem.next == never:

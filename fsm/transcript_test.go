@@ -235,7 +235,7 @@ func describe(out *strings.Builder, s *State, o Result) {
 			})
 		}
 		for _, a := range s.absent.all.Values() {
-			if a.key == rec.name {
+			if a.semaphoreID == rec.id {
 				fmt.Fprintf(out, "state<   %s is absent until %s\n", a.holderID, formatTime(a.until))
 			}
 		}

@@ -47,7 +47,7 @@ func fixedLogChecksums(t *testing.T, version int) string {
 	}
 	for seed := range uint64(200) {
 		g := newGenerator(version, seededIntN(seed))
-		s := withSweepLimit(New(), pick(g, 1, 2, sweepLimit))
+		s := withBudgets(New(), drawBudgets(g))
 		for range 100 {
 			e := g.step(s)
 			add(s, e.encode(), e.apply(t, s, wantAll))

@@ -1,7 +1,10 @@
 package fsm
 
 import (
+	"sort"
 	"time"
+
+	"github.com/tidwall/btree"
 
 	"github.com/semserver/semserver/semaphore"
 )
@@ -25,7 +28,7 @@ func (w *waiter) setText(holder, group, owner, label string) {
 	w.ownerSize = uint16(len(owner))
 }
 
-// disconnected reports whether the waiter's node was lost.
+// disconnected reports whether the waiter is marked as one of a lost node. See graceEndOf.
 func (w *waiter) disconnected() bool { return w.graceEnd != 0 }
 
 // deadline returns when the waiter times out.
@@ -84,10 +87,28 @@ func sortKeyOf(arrival uint64, priority time.Duration) uint64 {
 // vacantSortKey is like sortKeyOf, but if a waiter already has that key, it returns the next higher one that is free.
 func (sem *semState) vacantSortKey(arrival uint64, priority time.Duration) uint64 {
 	sortKey := sortKeyOf(arrival, priority)
-	for sem.occupied(sortKey) {
-		sortKey++
+	if !sem.occupied(sortKey) {
+		return sortKey
 	}
-	return sortKey
+
+	// Each tie makes a run of consecutive keys longer, so trying the keys one by one could take the whole queue. Search
+	// for the first waiter whose key is not consecutive instead.
+	queue := sem.rec.queue
+	start := countAhead(queue, sortKey)
+	length := sort.Search(queue.Len()-start, func(i int) bool {
+		key, _, _ := queue.GetAt(start + i)
+		return key > sortKey+uint64(i)
+	})
+	return sortKey + uint64(length)
+}
+
+// countAhead returns the number of waiters with a lower sort key.
+func countAhead(queue *btree.Map[uint64, *waiter], sortKey uint64) int {
+	// The B-tree can find the item at an index, but not the index of an item.
+	return sort.Search(queue.Len(), func(i int) bool {
+		key, _, _ := queue.GetAt(i)
+		return key >= sortKey
+	})
 }
 
 // occupied reports whether a waiter has this sort key.

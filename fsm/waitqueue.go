@@ -40,6 +40,7 @@ func (s *State) dequeue(sem *semState, w *waiter, ended Time) {
 	if rec.queue.Len() == 0 {
 		sem.waiters = nil
 		rec.queue = nil
+		rec.endReview()
 		s.queues.Delete(rec.id)
 	}
 	if sem.unused() {
@@ -84,28 +85,49 @@ func (s *State) updateWaiter(sem *semState, w *waiter, change func(w *waiter)) {
 }
 
 // grantWaiters grants permits to as many waiters as possible, in their order, and then updates the deadline of sem.
-// Call it after any change that frees permits or changes which waiter is next.
+// Call it after any change that frees permits or changes which waiter is next. If it runs out of steps, the sweep
+// continues in the next entry.
 func (s *State) grantWaiters(sem *semState) {
-	for {
-		// Stop at the first waiter that does not fit. Letting smaller requests pass would starve large ones.
-		w := sem.nextWaiter()
-		if w == nil || !sem.canGrant(w.permits) {
-			break
-		}
+	for sem.rec.reviewing && s.steps > 0 {
+		s.reviewNext(sem)
+	}
+
+	w := sem.nextToGrant()
+	for w != nil && s.steps > 0 {
 		s.grantWaiter(sem, w)
-		s.swept++
+		w = sem.nextToGrant()
+	}
+
+	unserved := w != nil || sem.rec.reviewing
+	if unserved != sem.rec.unserved {
+		s.mutable(sem).unserved = unserved
+	}
+	if unserved {
+		s.postpone(sem)
+		return
 	}
 	s.schedule(sem)
 }
 
+// nextToGrant returns the next waiter if it can be granted now, and otherwise nil. Letting smaller requests pass a
+// waiter that does not fit would starve large ones.
+func (sem *semState) nextToGrant() *waiter {
+	w := sem.nextWaiter()
+	if w == nil || !sem.canGrant(w.permits) {
+		return nil
+	}
+	return w
+}
+
 func (s *State) grantWaiter(sem *semState, w *waiter) {
+	s.steps--
 	s.charge(sem, w.group(), w.permits)
 	s.dequeue(sem, w, s.now)
 
 	g := newGrant(w.holder(), w.group(), w.owner(), w.label())
 	g.ticket = w.ticket
 	g.origin = originQueue
-	g.revokeAt = w.graceEnd // a disconnected waiter must return in time to keep the grant
+	g.revokeAt = graceEndOf(w, s.losses) // a disconnected waiter must return in time to keep the grant
 	s.issue(sem, g, w.permits, sem.rec.leaseLength(w.lease, w.defaultLease))
 	s.mutable(sem).counters.grantsWaited++
 
@@ -116,13 +138,59 @@ func (s *State) grantWaiter(sem *semState, w *waiter) {
 	}
 }
 
-// rejectTooLarge rejects those of the given waiters that ask for more permits than the capacity, their group's limit or
-// the rate.
-func (s *State) rejectTooLarge(sem *semState, waiters []*waiter) {
-	for _, w := range waiters {
-		if err := sem.checkPermits(w.group(), w.permits); err != nil {
-			s.dequeue(sem, w, s.now)
-			s.notify(w, reject(err))
-		}
+// startReview makes grantWaiters compare every waiter with the limits, before it grants anything. Call it after a
+// change of the capacity, the rate or a group's limit.
+func (s *State) startReview(sem *semState) {
+	if sem.waiters == nil {
+		return
 	}
+	rec := s.mutable(sem)
+	rec.reviewing = true
+	rec.reviewed = 0
+}
+
+func (r *record) endReview() {
+	r.reviewing = false
+	r.reviewed = 0
+}
+
+// reviewNext continues the review with a few waiters.
+func (s *State) reviewNext(sem *semState) {
+	s.steps--
+	rec := s.mutable(sem)
+	page, next := pageOf(rec.queue, rec.reviewed, itemsPerStep)
+	rec.reviewed = next
+	if next == 0 {
+		rec.endReview()
+	}
+	for _, w := range page {
+		s.review(sem, w)
+	}
+}
+
+// review rejects a waiter that asks for more permits than the capacity, its group's limit or the rate.
+func (s *State) review(sem *semState, w *waiter) {
+	if err := sem.checkPermits(w.group(), w.permits); err != nil {
+		s.steps--
+		s.dequeue(sem, w, s.now)
+		s.notify(w, reject(err))
+		return
+	}
+
+	// GROUPLIMIT may have changed, so determine again whether the group is eligible. Its first waiter decides that.
+	sc := sem.rec.scheduler
+	if sc == nil {
+		return
+	}
+	if g := sc.byName[w.group()]; g.head() == w {
+		sc.untrack(g)
+		sc.track(g)
+	}
+}
+
+// pageOf returns up to count waiters whose sort keys are above cursor, and the next cursor or 0. See list.
+func pageOf(queue *btree.Map[uint64, *waiter], cursor uint64, count int) (page []*waiter, next uint64) {
+	page = make([]*waiter, 0, count)
+	next = list(queue.Ascend, cursor, count, func(w *waiter) { page = append(page, w) })
+	return page, next
 }

@@ -1,0 +1,231 @@
+package fsm
+
+import (
+	"fmt"
+	"math"
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// crowd is more items than the sweep and the requests of one entry can handle together.
+const crowd = 3 * stepsPerEntry
+
+// withCrowd returns a node whose semaphore "k" has got an Acquire from each of the holders "0", "1", …. They came from
+// process 2.
+func withCrowd(t *testing.T, capacity int64, template semaphore.Acquire) *node {
+	n := newNode(t)
+	requests := []semaphore.Request{semaphore.Create{Key: "k", Capacity: capacity}}
+	for i := range crowd {
+		template.Holder = fmt.Sprint(i)
+		requests = append(requests, template)
+	}
+	n.process = 2
+	n.at(0, requests...)
+	n.process = 1
+	return n
+}
+
+func (n *node) hasBacklog() bool {
+	next, found := n.s.NextDeadline()
+	return found && next <= n.s.Now()
+}
+
+func TestLargeEventsAreSpreadOverEntries(t *testing.T) {
+	sends := func(request semaphore.Request) func(n *node) {
+		return func(n *node) { n.at(2000, request) }
+	}
+	longWait := acquire("", 2, time.Hour, time.Hour)
+	lowLimit := semaphore.OptionalInt{Set: true, Value: 1}
+
+	for name, c := range map[string]struct {
+		capacity int64
+		crowd    semaphore.Acquire
+		event    func(n *node)
+	}{
+		"leases expire": {crowd, acquire("", 1, time.Second, 0), sends(semaphore.Inspect{Key: "k"})},
+		"waits end":     {0, acquire("", 1, 0, time.Second), sends(semaphore.Inspect{Key: "k"})},
+		"all fit":       {0, longWait, sends(semaphore.Resize{Key: "k", Capacity: 2 * crowd})},
+		"none fits":     {0, longWait, sends(semaphore.Resize{Key: "k", Capacity: 1})},
+		"group limit":   {0, longWait, sends(semaphore.SetGroup{Key: "k", Limit: lowLimit})},
+		"node is lost":  {0, longWait, func(n *node) { n.disconnect(2000, 2, time.Second) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			unlimited := withCrowd(t, c.capacity, c.crowd)
+			unlimited.s.budgets = budgets{sweep: math.MaxInt, requests: math.MaxInt}
+			c.event(unlimited)
+
+			n := withCrowd(t, c.capacity, c.crowd)
+			c.event(n)
+			if n.s.Stats() == unlimited.s.Stats() {
+				t.Fatal("one entry did all the work")
+			}
+
+			// The backlog survives snapshots, and leads to the same result.
+			events := n.events
+			for n.hasBacklog() {
+				n.s = restored(t, snapshotOf(t, n.s))
+				n.at(2000)
+				events = append(events, n.events...)
+			}
+			if got, want := n.s.Stats(), unlimited.s.Stats(); got != want || !sameEvents(events, unlimited.events) {
+				t.Errorf("got %+v and %d events, want %+v and the same %d events", got, len(events), want, len(unlimited.events))
+			}
+		})
+	}
+}
+
+func TestBacklogDoesNotHideTheDeadlineOfTheOwnHolder(t *testing.T) {
+	last := fmt.Sprint(crowd - 1)
+
+	n := withCrowd(t, crowd, acquire("", 1, time.Second, 0))
+	wantNumber(t, n.at(2000, semaphore.Renew{Key: "k", Holder: last}), 0)
+	if !n.hasBacklog() {
+		t.Error("the renewal has expired all leases")
+	}
+
+	n = withCrowd(t, 0, acquire("", 1, 0, time.Second))
+	wantNumber(t, n.at(2000, semaphore.Position{Key: "k", Holder: last}), 0)
+
+	n = withCrowd(t, 0, acquire("", 2, 0, time.Hour))
+	replies := n.at(0, semaphore.Resize{Key: "k", Capacity: 1}, acquire(last, 2, 0, time.Hour))
+	wantCode(t, replies[1:], semaphore.CodeTooMany)
+}
+
+func TestNewRequestDoesNotPassTheBacklog(t *testing.T) {
+	n := withCrowd(t, 1, acquire("", 1, 0, time.Hour))
+	replies := n.at(0, semaphore.Resize{Key: "k", Capacity: 2 * crowd}, acquire("new", 1, 0, 0))
+	wantNil(t, replies[1:])
+}
+
+func TestBacklogDoesNotDelayOtherSemaphores(t *testing.T) {
+	quiet := func(holder string) semaphore.Acquire {
+		return semaphore.Acquire{Key: "quiet", Holder: holder, Permits: 1, Lease: ms(1500), Wait: time.Hour, Create: true, Capacity: 1}
+	}
+	n := withCrowd(t, crowd, acquire("", 1, time.Second, 0))
+	n.at(0, quiet("a"), quiet("b"), quiet("c"))
+
+	n.at(2000)
+	n.at(2001)
+	if got := n.granted(); !slices.Equal(got, []string{"b"}) || !n.hasBacklog() {
+		t.Errorf("got grants to %v, want the second sweep to serve b before the backlog is gone", got)
+	}
+
+	n = withCrowd(t, 0, acquire("", 1, 0, time.Hour))
+	n.at(0, quiet("a"), quiet("b"))
+	n.at(0, semaphore.Resize{Key: "k", Capacity: crowd}, semaphore.Release{Key: "quiet", Holder: "a"})
+	if !slices.Contains(n.granted(), "b") {
+		t.Error("the release did not serve b after another request had used up the budget")
+	}
+}
+
+func TestLossTakesEffectBeforeTheWaitersAreMarked(t *testing.T) {
+	n := withCrowd(t, 0, acquire("", 1, time.Hour, time.Hour))
+	last := Resume{acquire(fmt.Sprint(crowd-1), 1, time.Hour, time.Hour), n.last}
+	n.disconnect(0, 2, time.Second)
+	if _, _, disconnected := n.s.Lookup("k", last.Holder, last.Ticket); !disconnected {
+		t.Error("the last waiter is still connected")
+	}
+
+	// The loss does not concern a waiter that was resumed since.
+	n.process = 2
+	wantQueued(t, n.at(0, last))
+	n.at(0, semaphore.Resize{Key: "k", Capacity: crowd})
+	granted := n.granted()
+	for n.hasBacklog() {
+		n.at(1000)
+		granted = append(granted, n.granted()...)
+	}
+	if holders := n.s.Stats().Holders; holders != 1 || !slices.Equal(granted, []string{last.Holder}) {
+		t.Errorf("got %d holders and %d events, want only the resumed waiter", holders, len(granted))
+	}
+}
+
+func TestDeleteHandsALongQueueToTheCaller(t *testing.T) {
+	n := withCrowd(t, 0, acquire("", 1, 0, time.Hour))
+	result := mustApply(t, rewind(n.s), entryOf(0, semaphore.Delete{Key: "k"}), wantAll)
+	if len(result.Events) != 0 || len(result.Dropped) != 1 || n.s.Stats().Waiters != 0 {
+		t.Fatalf("got %d events and %d queues, want only a queue", len(result.Events), len(result.Dropped))
+	}
+
+	var all []Event
+	for more := true; more; {
+		var page []Event
+		page, more = result.Dropped[0].Next(2)
+		all = append(all, page...)
+	}
+	if len(all) != crowd || all[crowd-1].Ticket != n.last {
+		t.Errorf("got %d events, want %d in the order of the queue", len(all), crowd)
+	}
+}
+
+func TestAbsenteesExpireOverSeveralEntries(t *testing.T) {
+	n := withCrowd(t, 0, acquire("", 1, 0, time.Hour))
+	var hangUps []semaphore.Request
+	for _, w := range n.s.byName["k"].queued() {
+		hangUps = append(hangUps, CancelWait{Key: "k", Holder: w.holder(), Ticket: w.ticket, KeepPosition: true})
+	}
+	n.at(0, hangUps...)
+	n.at(0, semaphore.Delete{Key: "k"})
+
+	for left := crowd - stepsPerEntry; left >= 0; left -= stepsPerEntry {
+		n.at(10_000)
+		if got := n.s.absent.all.Len(); got != left {
+			t.Fatalf("got %d absentees, want %d", got, left)
+		}
+	}
+	if got := n.s.Stats().Memory; got != 0 {
+		t.Errorf("got %d bytes, want 0", got)
+	}
+}
+
+// TestNoWaitEndsSilentlyWhateverTheBudgets checks what nodes rely on: a wait that Lookup reports as queued and connected
+// stays so until it gets an event or its process is lost.
+func TestNoWaitEndsSilentlyWhateverTheBudgets(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		g := newGenerator(NewestVersion, rapidIntN(rt))
+		s := withBudgets(New(), drawBudgets(g))
+		connected := func() map[semaphore.Ticket]bool {
+			tickets := make(map[semaphore.Ticket]bool)
+			for _, sem := range s.queues.Values() {
+				for _, w := range sem.queued() {
+					if _, _, disconnected := s.Lookup(sem.rec.name, w.holder(), w.ticket); !disconnected {
+						tickets[w.ticket] = true
+					}
+				}
+			}
+			return tickets
+		}
+
+		for range g.n(10, 80) {
+			before := connected()
+			e := g.step(s)
+			result := e.apply(rt, s, wantAll)
+			if err := s.check(); err != nil {
+				rt.Fatalf("check: %v", err)
+			}
+
+			events := result.Events
+			for _, queue := range result.Dropped {
+				for process := range slices.Max(g.processes[:]) + 1 {
+					page, _ := queue.Next(process) // a single page, so the cursor returns to the start
+					events = append(events, page...)
+				}
+			}
+			for _, event := range events {
+				delete(before, event.Ticket)
+			}
+			after := connected()
+			for ticket := range before {
+				lost := e.nodes != nil || slices.Contains(result.Disconnected, ticket.Process)
+				if !after[ticket] && !lost {
+					rt.Fatalf("the wait %v has ended without an event", ticket)
+				}
+			}
+		}
+	})
+}
