@@ -45,6 +45,58 @@ var attacks = []attack{
 		want: succeeded,
 	},
 	{
+		name:        "grants_with_the_most_ranges",
+		clusterOnly: true,
+		setup: func(a *attacker) {
+			takeAll(a, "k", 4000)
+			a.pipeline(2000, func(i int) command { return command{"SEM.RELEASE", "k", 2 * i} })
+		},
+		clients: 50,
+		round: func(a *attacker) {
+			holder := a.newID()
+			a.pipeline(256, func(i int) command {
+				if i%2 == 0 {
+					return command{"SEM.ACQUIRE", "k", "HOLDER", holder, "PERMITS", 1000, "SLOTS"}
+				}
+				return command{"SEM.RELEASE", "k", holder}
+			})
+		},
+		want: succeeded,
+	},
+	{
+		name:        "long_queue_whose_limits_change",
+		clusterOnly: true,
+		round: func(a *attacker) {
+			key := a.newID()
+			queueMany(a, key)
+			a.pipeline(many, func(i int) command { return command{"SEM.RESIZE", key, 1, "GROUPLIMIT", 1 + i%2} })
+			a.hangUp()
+		},
+		want: succeeded,
+	},
+	{
+		name:        "long_queue_with_priorities_that_is_inspected",
+		clusterOnly: true,
+		round: func(a *attacker) {
+			key := a.newID()
+			a.do("SEM.CREATE", key, 0)
+			a.pipeline(many, func(i int) command { return command{"SEM.ACQUIRE", key, "WAIT", 60_000, "ASYNC", i, "PRIORITY", 1} })
+			a.pipeline(many, func(int) command { return command{"SEM.INFO", key} })
+			a.hangUp()
+		},
+		want: succeeded,
+	},
+	{
+		name:        "costly_patterns",
+		clusterOnly: true,
+		setup: func(a *attacker) {
+			a.pipeline(1000, func(i int) command { return command{"SEM.CREATE", long(i), 1} })
+		},
+		clients: 8,
+		round:   func(a *attacker) { a.do("SEM.SCAN", 0, "MATCH", strings.Repeat("*0", 500)+"x", "COUNT", 1000) },
+		want:    succeeded,
+	},
+	{
 		name: "leases_that_expire_together",
 		round: func(a *attacker) {
 			key := a.newID()
