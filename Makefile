@@ -106,7 +106,7 @@ faults: ## Repeatedly kill a node under load (ROUNDS=200)
 chaos: ## Run a cluster under random faults (FOR=10m NODES=3 SEED=)
 	$(GO) test -count=1 ./cluster -run GuaranteesHoldUnderFaults -fault-seeds=100 -timeout 60m
 	SEMSERVER_CHAOS_TIME=$(or $(FOR),10m) SEMSERVER_CHAOS_NODES=$(or $(NODES),3) SEMSERVER_CHAOS_SEED=$(SEED) \
-	  $(GO) test -count=1 -timeout 0 -v -run TestSoak ./tests/chaos
+	  $(GO) test -count=1 -timeout 0 -v -run 'TestSoak|TestLeaderDiskHangs' ./tests/chaos
 
 .PHONY: noisy
 noisy: redis ## Run greedy clients beside one that renews a lease (FOR=10s NODES=1 IDLE=yes ARGS='-run /listings')

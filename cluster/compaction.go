@@ -64,9 +64,9 @@ func (n *Node) Snapshot(ctx context.Context) error {
 // takeSnapshot keeps half of the entries since the last snapshot, so that a follower can catch up from the log
 // after a short outage.
 func (n *Node) takeSnapshot() error {
-	cfg := n.raft.ReloadableConfig()
-	cfg.TrailingLogs = max(minTrailingLogs, uint64(n.stateMachine.logEntries.Load())/2)
-	if err := n.raft.ReloadConfig(cfg); err != nil {
+	trailing := max(minTrailingLogs, uint64(n.stateMachine.logEntries.Load())/2)
+	err := n.reloadRaft(func(cfg *raft.ReloadableConfig) { cfg.TrailingLogs = trailing })
+	if err != nil {
 		return fmt.Errorf("set trailing logs: %w", err)
 	}
 	if err := n.raft.Snapshot().Error(); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {

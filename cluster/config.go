@@ -85,6 +85,10 @@ type Config struct {
 	Metrics *Metrics     // optional
 
 	wrapLog func(raft.LogStore) raft.LogStore // injects disk faults in tests
+
+	// Only tests set these; withDefaults explains them.
+	handOverAfter time.Duration
+	exitAfter     time.Duration
 }
 
 // DefaultConfig returns the defaults of the command-line flags.
@@ -118,6 +122,16 @@ func (c Config) withDefaults() Config {
 	}
 	if c.Clock.Monotonic == nil || c.Clock.Wall == nil {
 		c.Clock = SystemClock()
+	}
+
+	// A leader hands over when a write has stalled for this long. With the default election timeout, that is before
+	// the clients of the followers give up their connections, which they do after two seconds of silence.
+	if c.handOverAfter == 0 {
+		c.handOverAfter = max(time.Second, 2*c.ElectionTimeout)
+	}
+	// It exits when that write has stalled for this long. Most stalls end sooner, and then need no restart.
+	if c.exitAfter == 0 {
+		c.exitAfter = 30 * time.Second
 	}
 	return c
 }

@@ -46,6 +46,7 @@ func onFaultyDisks(t *testing.T, count int) (leader *Node, disk *faultyDisk, fol
 	disks := map[*Node]*faultyDisk{}
 	nodes := openClusterWith(t, count, func(cfg Config) (*Node, error) {
 		d := &faultyDisk{}
+		cfg.handOverAfter = time.Hour // these tests decide themselves when the leader changes
 		cfg.wrapLog = func(log raft.LogStore) raft.LogStore { d.LogStore = log; return d }
 		n, err := Open(cfg)
 		disks[n] = d

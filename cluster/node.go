@@ -30,6 +30,8 @@ type Node struct {
 	network    *transport.Network // nil for a standalone node
 	membership *membership.Manager
 	raft       *raft.Raft
+	transport  raft.Transport
+	reloadMu   sync.Mutex // serializes reloadRaft
 
 	// The request path; see buildRequestPath.
 	peers        peers
@@ -41,8 +43,9 @@ type Node struct {
 	stateMachine *stateMachine
 	waiters      *waiters
 
-	checksummer   *checksummer
-	divergenceErr atomic.Pointer[error] // see watchDivergence
+	checksummer    *checksummer
+	divergenceErr  atomic.Pointer[error] // see watchDivergence
+	commitsStalled atomic.Bool           // see watchCommits
 
 	cancel     context.CancelFunc // stops the goroutines in wg and compaction
 	wg         sync.WaitGroup

@@ -101,6 +101,7 @@ func (n *Node) membershipConfig() membership.Config {
 		IsLeader:   func() bool { return n.proposer.isLeader() },
 		WasRemoved: func(id string) bool { return slices.Contains(n.stateMachine.view.Load().nodes.Removed, id) },
 		Checksum:   n.checksum,
+		Writes:     n.writeStatus,
 
 		Stop: n.stopForMembership,
 	}
@@ -162,6 +163,7 @@ func (n *Node) startRaft(trans raft.Transport) (err error) {
 	if err != nil {
 		return fmt.Errorf("start raft: %w", err)
 	}
+	n.transport = trans
 	n.proposer.raft = n.raft
 
 	// Parallel writes let a leader replicate an entry while it flushes it. A standalone node would gain nothing.
@@ -181,9 +183,13 @@ func (n *Node) startWorkers() {
 	n.wg.Go(func() { n.followers.Run(ctx) })
 	n.wg.Go(func() { n.enforceDeadlines(ctx) })
 	n.wg.Go(func() { n.checksummer.run(ctx) })
+	n.wg.Go(func() { n.watchCommits(ctx) })
 	if n.network != nil {
 		n.wg.Go(func() { n.forwarder.Run(ctx) })
 		n.wg.Go(func() { n.watchDivergence(ctx) })
+		n.wg.Go(func() { n.deferElections(ctx) })
+		stalled := &stalledLeader{node: n}
+		n.wg.Go(func() { stalled.run(ctx) })
 	}
 
 	// Compaction can block until Raft shuts down, so Close waits for it separately.

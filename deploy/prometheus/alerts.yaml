@@ -68,6 +68,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot write to its data directory."
 
+      - alert: SemserverDiskStalled
+        expr: increase(semserver_disk_handovers_total[15m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} gave up leadership because its disk stalled."
+
       - alert: SemserverSnapshotOverdue
         expr: semserver_snapshot_due > 0
         for: 10m

@@ -116,6 +116,18 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'semserver_disk_handovers_total{job="s",instance="a"}', values: 0x49 1x10}
+      - {series: 'semserver_disk_handovers_total{job="s",instance="b"}', values: 1x60}
+    alert_rule_test:
+      - {alertname: SemserverDiskStalled, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverDiskStalled
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, instance: a}
+            exp_annotations: {summary: "a gave up leadership because its disk stalled."}
+
+  - interval: 1m
+    input_series:
       - {series: 'semserver_snapshot_due{job="s",instance="a"}', values: 0x29 1x30}
       - {series: 'semserver_snapshot_due{job="s",instance="b"}', values: 0x53 1x2 0x3}
     alert_rule_test:

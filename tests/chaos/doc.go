@@ -6,7 +6,8 @@
 //	check    verifies invariants and linearizability
 //
 // Package testserver kills and pauses the nodes and breaks their disks. Package netfault partitions and slows the network
-// between them. Clock jumps cannot be injected, because Go bypasses libc. The simulation in package cluster covers them.
+// between them, and package diskfault makes their disks hang. Clock jumps cannot be injected, because Go bypasses libc.
+// The simulation in package cluster covers them.
 //
 // A round runs one cluster under a random fault schedule. The seed determines the schedule and the clients'
 // choices, but not the timing of processes, so reproducing a failure may take several runs. Pass -artifacts

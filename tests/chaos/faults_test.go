@@ -102,6 +102,30 @@ func breakDisk(r *runner) (string, []int) {
 	return fmt.Sprintf("broke the disk of node %d", n.Number), []int{n.Number}
 }
 
+func hangLeaderDisk(r *runner) (string, []int)   { return hangDisks(r, "the leader", r.leader()) }
+func hangFollowerDisk(r *runner) (string, []int) { return hangDisks(r, "a follower", r.follower()) }
+func hangAllDisks(r *runner) (string, []int)     { return hangDisks(r, "all", r.cluster.Nodes...) }
+
+// hangDisks reports no node as down, because a node must reply in time even while its disk hangs.
+func hangDisks(r *runner, role string, nodes ...*testserver.Node) (string, []int) {
+	for _, n := range nodes {
+		n.Disk.Hang()
+	}
+	r.sustainFault()
+	for _, n := range nodes {
+		n.Disk.Heal()
+	}
+	return fmt.Sprintf("hung the disks of %v (%s)", nodes, role), nil
+}
+
+func slowLeaderDisk(r *runner) (string, []int) {
+	n := r.leader()
+	n.Disk.Slow(300 * time.Millisecond)
+	r.sustainFault()
+	n.Disk.Heal()
+	return fmt.Sprintf("delayed the flushes of leader %d by 300 ms", n.Number), nil
+}
+
 func transfer(r *runner) (string, []int) {
 	err := transferLeadership(r.cluster)
 	return fmt.Sprintf("transferred leadership (error: %v)", err), nil

@@ -20,7 +20,7 @@ const (
 func TestRandomFaultsSingleNode(t *testing.T) {
 	for name, faults := range map[string][]fault{
 		"crashes and pauses":         {killLeader, pauseLeader},
-		"restarts and disk failures": {restartGracefully, breakDisk},
+		"restarts and disk failures": {restartGracefully, breakDisk, hangLeaderDisk},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -32,12 +32,13 @@ func TestRandomFaultsSingleNode(t *testing.T) {
 // faultsFor returns the faults that apply to a cluster size. A fault listed twice runs twice as often.
 func faultsFor(nodes int) []fault {
 	if nodes == 1 {
-		return []fault{killLeader, pauseLeader, restartGracefully, breakDisk}
+		return []fault{killLeader, pauseLeader, restartGracefully, breakDisk, hangLeaderDisk}
 	}
 	return []fault{
 		killLeader, killFollower, killAll, pauseLeader, pauseFollower, restartGracefully, breakDisk, transfer, transfer,
 		isolateLeader, cutLeader, leaveLeaderInMinority, blockLeaderOutbound, blockLeaderInbound, blockFollowerInbound, breakOneLink,
 		delayLinks, throttleLinks, stopIsolatedFollower,
+		hangLeaderDisk, hangFollowerDisk, hangAllDisks, slowLeaderDisk,
 	}
 }
 
@@ -68,6 +69,7 @@ func TestRandomFaultsCluster(t *testing.T) {
 	}{
 		{"crashes and restarts", 3, []fault{killLeader, killFollower, killAll, restartGracefully}},
 		{"pauses and disk failures", 3, []fault{pauseLeader, pauseFollower, breakDisk}},
+		{"hanging disks", 3, []fault{hangLeaderDisk, hangFollowerDisk, hangAllDisks, slowLeaderDisk}},
 		{"partitions", 3, []fault{isolateLeader, cutLeader, breakOneLink, transfer}},
 		{"one-way partitions", 3, []fault{blockLeaderOutbound, blockLeaderInbound, blockFollowerInbound}},
 		{"slow links", 3, []fault{delayLinks, throttleLinks, transfer, transfer}},

@@ -65,6 +65,8 @@ type Config struct {
 	WasRemoved func(id string) bool
 	// Checksum returns this node's latest state checksum. It may be nil.
 	Checksum func() Checksum
+	// Writes returns the status of this node's writes. It may be nil.
+	Writes func() WriteStatus
 	// Stop is called at most once, when the node must stop serving. The reason is
 	// [storage.ErrRemoved] or a problem that only the operator can fix. Stop must not call
 	// [Manager.Close], which may wait for the calling goroutine.

@@ -78,6 +78,9 @@ func (n *localNode) info() nodeInfo {
 	if n.Checksum != nil {
 		info.Checksum = n.Checksum()
 	}
+	if n.Writes != nil {
+		info.Writes = n.Writes()
+	}
 	return info
 }
 

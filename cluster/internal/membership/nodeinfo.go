@@ -1,6 +1,10 @@
 package membership
 
-import "github.com/semserver/semserver/cluster/internal/storage"
+import (
+	"time"
+
+	"github.com/semserver/semserver/cluster/internal/storage"
+)
 
 // Roles of a [Member], in addition to Raft's "follower" and "candidate".
 const (
@@ -17,6 +21,13 @@ type Checksum struct {
 	Sum   uint64 `json:"sum"`
 	// Copied means that the node has received its state from another node; see storage.Identity.CopiedAt.
 	Copied bool `json:"copied,omitempty"`
+}
+
+// WriteStatus says how well a node writes to its disk and, if it leads, to the cluster's log.
+type WriteStatus struct {
+	DiskFailing    bool          `json:"disk_failing,omitempty"`    // see storage.Store.Health
+	DiskLatency    time.Duration `json:"disk_latency,omitempty"`    // see storage.Store.Latency
+	CommitsStalled bool          `json:"commits_stalled,omitempty"` // it leads, but its entries are not being applied
 }
 
 // metadata is the part of nodeInfo that changes only when a node restarts.
@@ -49,13 +60,14 @@ type nodeInfo struct {
 	Draining bool             `json:"draining,omitempty"` // it is about to stop, and must not become the leader
 	Applied  uint64           `json:"applied"`            // index of the last applied entry
 	Checksum Checksum         `json:"checksum,omitzero"`
+	Writes   WriteStatus      `json:"writes,omitzero"`
 }
 
 // running reports whether the node runs Raft. It is false for the zero nodeInfo.
 func (i nodeInfo) running() bool { return i.Role != "" && i.Role != roleStarting }
 
 // available reports whether the node can count toward a new quorum or take over leadership.
-func (i nodeInfo) available() bool { return i.running() && !i.Draining }
+func (i nodeInfo) available() bool { return i.running() && !i.Draining && !i.Writes.DiskFailing }
 
 // VersionRange is an inclusive range of log entry versions.
 type VersionRange struct {

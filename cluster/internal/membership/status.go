@@ -104,6 +104,10 @@ func (m *Manager) Ready(hasLeader bool) error {
 		if !m.list.synced.Load() {
 			return errors.New("waiting for the member list")
 		}
+		leader, _ := m.self.leader()
+		if r := m.list.get(leader); r.Writes.CommitsStalled {
+			return fmt.Errorf("the leader (%s) cannot commit requests; check the disks of all nodes", r.Label)
+		}
 		return nil
 	}
 	if !m.self.standalone() && !m.self.hasState() {

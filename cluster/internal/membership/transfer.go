@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -34,7 +35,7 @@ func (c *changer) transfer(ctx context.Context, name string) error {
 
 	err = c.transferTo(ctx, id)
 	if errors.Is(err, ErrNoTarget) {
-		return fmt.Errorf("node %s cannot be reached", id)
+		return fmt.Errorf("node %s cannot be reached, is shutting down or cannot write to its disk", id)
 	}
 	return err
 }
@@ -117,4 +118,39 @@ func (c *changer) transferTargets(ctx context.Context) ([]nodeInfo, error) {
 	}
 	slices.SortStableFunc(targets, func(a, b nodeInfo) int { return cmp.Compare(b.Applied, a.Applied) })
 	return targets, nil
+}
+
+// Successor returns the voter that should replace this leader, whose disk has been stalled for the given time.
+//
+// This node cannot vote before its disk responds, so the other voters must form a quorum by themselves. Only those count
+// whose latest write took less than half as long as the stall. All nodes write the same entries at about the same time.
+// If they share the storage that has stalled, none of them qualifies, and leadership does not go in circles.
+func (m *Manager) Successor(ctx context.Context, stall time.Duration) (raft.Server, error) {
+	targets, err := m.changer.transferTargets(ctx)
+	if err != nil {
+		return raft.Server{}, err
+	}
+
+	var qualified []nodeInfo
+	for _, target := range targets {
+		followsThisNode := target.Leader.Node == m.self.id // or else an election would only disturb the next leader
+		if followsThisNode && target.Writes.DiskLatency < stall/2 {
+			qualified = append(qualified, target)
+		}
+	}
+	quorum := len(m.self.voters())/2 + 1
+	if len(qualified) < quorum {
+		return raft.Server{}, fmt.Errorf("%d other voting nodes follow this one and have a faster disk, %d needed", len(qualified), quorum)
+	}
+
+	server, _ := m.self.server(qualified[0].ID)
+	return server, nil
+}
+
+// HasOtherLeader polls the members, and reports whether another one leads and is able to commit.
+func (m *Manager) HasOtherLeader(ctx context.Context) bool {
+	targets, _ := m.changer.transferTargets(ctx) // there are none after an error
+	return slices.ContainsFunc(targets, func(node nodeInfo) bool {
+		return node.Role == RoleLeader && !node.Writes.CommitsStalled
+	})
 }

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"context"
+	"sync"
 	"testing"
 	"time"
 
@@ -32,6 +33,44 @@ func TestHandOverSkipsStoppingNodes(t *testing.T) {
 		equal(s, "leader", s.waitCluster(n...).id(), n[1].id())
 		equal(s, "last HandOver", n[1].HandOver(s.Context(), ""), ErrNoTarget)
 	})
+}
+
+func TestSuccessorNeedsAQuorumOfFasterDisks(t *testing.T) {
+	const stall = time.Second
+	for name, c := range map[string]struct {
+		followers     []WriteStatus
+		wantSuccessor bool
+	}{
+		"healthy followers":     {[]WriteStatus{{}, {}}, true},
+		"two nodes":             {[]WriteStatus{{}}, false},
+		"one of two is failing": {[]WriteStatus{{DiskFailing: true}, {}}, false},
+		"one of four is slow":   {[]WriteStatus{{DiskLatency: stall}, {}, {}, {}}, true},
+		"shared storage":        {[]WriteStatus{{DiskLatency: stall * 9 / 10}, {DiskLatency: stall * 6 / 10}}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			simulate(t, func(s *sim) {
+				var statuses sync.Map // by label
+				n := s.newCluster(1+len(c.followers), func(cfg *Config) {
+					cfg.Writes = func() WriteStatus {
+						stored, _ := statuses.Load(cfg.Label)
+						status, _ := stored.(WriteStatus)
+						return status
+					}
+				})
+				for i, status := range c.followers {
+					statuses.Store(n[1+i].cfg.Label, status)
+				}
+
+				successor, err := n[0].Successor(s.Context(), stall)
+				equal(s, "found a successor", err == nil, c.wantSuccessor)
+				for i, status := range c.followers {
+					if string(successor.ID) == n[1+i].id() {
+						equal(s, "the successor's status", status, WriteStatus{})
+					}
+				}
+			})
+		})
+	}
 }
 
 func TestFailedHandOverIsUncertain(t *testing.T) {

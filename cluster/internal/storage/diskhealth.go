@@ -32,9 +32,10 @@ const (
 type diskHealth struct {
 	logger *slog.Logger
 
-	mu      sync.Mutex
-	started [numDiskOps]time.Time // zero unless a write is in progress
-	result  [numDiskOps]error     // the error of the last finished write, or nil
+	mu           sync.Mutex
+	started      [numDiskOps]time.Time // zero unless a write is in progress
+	result       [numDiskOps]error     // the error of the last finished write, or nil
+	lastDuration time.Duration         // of the last finished write of any kind
 
 	// logMu guards the fields below. It is separate from mu, because the logger may write to the stalled disk.
 	logMu       sync.Mutex
@@ -51,6 +52,7 @@ func (h *diskHealth) track(op diskOp, write func() error) error {
 	err := write()
 
 	h.mu.Lock()
+	h.lastDuration = time.Since(h.started[op])
 	h.started[op] = time.Time{}
 	h.result[op] = err
 	h.mu.Unlock()
@@ -74,6 +76,28 @@ func (h *diskHealth) err() error {
 		}
 	}
 	return nil
+}
+
+// stall returns the age of the oldest write in progress, or 0.
+func (h *diskHealth) stall() time.Duration {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	var oldest time.Duration
+	for _, started := range h.started {
+		if !started.IsZero() {
+			oldest = max(oldest, time.Since(started))
+		}
+	}
+	return oldest
+}
+
+// latency returns the stall or the duration of the last finished write, whichever is longer.
+func (h *diskHealth) latency() time.Duration {
+	stall := h.stall() // first, so that a write that finishes in between is not missed
+
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return max(stall, h.lastDuration)
 }
 
 // run reports stalls and recoveries until ctx is canceled.

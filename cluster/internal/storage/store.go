@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -126,6 +127,12 @@ func (s *Store) LimitCommit(index uint64) uint64 { return s.parallel.limitCommit
 
 // Health returns an error while writes to the disk fail or stall. It does not block.
 func (s *Store) Health() error { return s.health.err() }
+
+// Stall returns for how long the oldest write in progress has been running, or 0 if there is none. It does not block.
+func (s *Store) Stall() time.Duration { return s.health.stall() }
+
+// Latency is like Stall, but at least the duration of the last finished write.
+func (s *Store) Latency() time.Duration { return s.health.latency() }
 
 // HasState reports whether there is a term, a log entry or a snapshot. If so, the directory belongs to
 // its cluster permanently.

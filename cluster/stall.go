@@ -1,0 +1,160 @@
+package cluster
+
+// Raft replaces a leader that is silent. A leader whose disk hangs is not: it keeps sending heartbeats while it applies
+// nothing. This file notices that, and the other ways in which a disk can stop a cluster whose nodes are all running.
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/internal/membership"
+)
+
+const (
+	// stallPoll is how often the node checks its disk and its commits.
+	stallPoll = 100 * time.Millisecond
+	// maxCommitStall is how long a leader may apply none of its entries in flight before the cluster is not ready.
+	maxCommitStall = 2 * time.Second
+	// failingDiskTimeoutFactor multiplies the election timeout of a node whose disk fails. Raft waits for a random
+	// time of up to twice the timeout, so with a factor above two, a healthy node starts its election first.
+	failingDiskTimeoutFactor = 3
+)
+
+// writeStatus returns what the other nodes need to know about this node's writes. It does not block.
+func (n *Node) writeStatus() membership.WriteStatus {
+	return membership.WriteStatus{
+		DiskFailing:    n.store.Health() != nil,
+		DiskLatency:    n.store.Latency(),
+		CommitsStalled: n.commitsStalled.Load(),
+	}
+}
+
+// watchCommits maintains commitsStalled until ctx is canceled. It needs to know nothing about the cause, which may be
+// this node's disk, or followers that answer heartbeats but cannot store entries.
+//
+// It counts polls instead of measuring time, so that a pause of the process does not look like a stall.
+func (n *Node) watchCommits(ctx context.Context) {
+	var stalledFor time.Duration
+	var previous *stateView
+	every(ctx, stallPoll, func() {
+		current := n.stateMachine.view.Load() // each applied entry replaces it
+		hasEntriesInFlight := n.proposer.isLeader() && n.proposer.futures.Load() > 0
+		if hasEntriesInFlight && current == previous {
+			stalledFor += stallPoll
+		} else {
+			stalledFor = 0
+		}
+		previous = current
+		n.commitsStalled.Store(stalledFor >= maxCommitStall)
+	})
+}
+
+// deferElections makes this node the last to start an election while its disk fails, until ctx is canceled. A node with
+// a full disk can often still store its vote. It would win, fail to write its first entry, step down and win again.
+//
+// The node must not stay out of elections altogether. If all disks were full, only a new leader's write would show that
+// they have space again.
+func (n *Node) deferElections(ctx context.Context) {
+	every(ctx, stallPoll, func() {
+		timeout := n.cfg.ElectionTimeout
+		isLeader := n.raft.State() == raft.Leader // a leader derives its heartbeat interval from the timeout
+		if n.store.Health() != nil && !isLeader {
+			timeout *= failingDiskTimeoutFactor
+		}
+
+		err := n.reloadRaft(func(cfg *raft.ReloadableConfig) {
+			cfg.HeartbeatTimeout = timeout
+			cfg.ElectionTimeout = timeout
+		})
+		if err != nil {
+			n.cfg.Logger.Error("cannot set the election timeout", "error", err)
+		}
+	})
+}
+
+// reloadRaft changes some of Raft's settings, and leaves the others as they are.
+func (n *Node) reloadRaft(change func(*raft.ReloadableConfig)) error {
+	n.reloadMu.Lock()
+	defer n.reloadMu.Unlock()
+	cfg := n.raft.ReloadableConfig()
+	change(&cfg)
+	return n.raft.ReloadConfig(cfg)
+}
+
+// stalledLeader hands leadership to another node when this node's disk hangs, and later ends the process.
+type stalledLeader struct {
+	node *Node
+
+	// These describe the current stall.
+	handedOver bool // another node was told to take over
+	warned     bool // the lack of a successor was logged
+}
+
+// run checks the disk until ctx is canceled.
+func (s *stalledLeader) run(ctx context.Context) {
+	every(ctx, stallPoll, func() {
+		stall := s.node.store.Stall()
+		if stall < s.node.cfg.handOverAfter {
+			s.handedOver = false
+			s.warned = false
+			return
+		}
+
+		if s.node.raft.State() == raft.Leader {
+			s.handOver(ctx, stall)
+		}
+		if s.handedOver && stall >= s.node.cfg.exitAfter {
+			s.exitIfReplaced(ctx, stall)
+		}
+
+		// Both steps ask all members, and an election needs time. Do not repeat them at every poll.
+		select {
+		case <-ctx.Done():
+		case <-time.After(s.node.cfg.ElectionTimeout):
+		}
+	})
+}
+
+// handOver tells a healthy follower to start an election at once (Raft thesis 3.10). It logs only afterwards, because
+// the logger may write to the same disk.
+//
+// Raft.LeadershipTransfer would send the same message. But it runs on Raft's main goroutine, which may be the one that
+// hangs, for example while it writes a configuration or allocates a segment. The message is always safe, because it
+// causes nothing but an election. This node takes no part in that until its log is flushed (storage/parallellog.go).
+func (s *stalledLeader) handOver(ctx context.Context, stall time.Duration) {
+	n := s.node
+	successor, err := n.membership.Successor(ctx, stall)
+	if err == nil {
+		header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte(n.id)}
+		err = n.transport.TimeoutNow(successor.ID, successor.Address, &raft.TimeoutNowRequest{RPCHeader: header}, &raft.TimeoutNowResponse{})
+	}
+
+	if err == nil {
+		s.handedOver = true
+		n.cfg.Metrics.diskHandOvers.Inc()
+		n.cfg.Logger.Warn("handing over leadership, because a disk write has stalled",
+			"node", successor.ID, "address", successor.Address, "duration", stall.Round(time.Millisecond))
+		return
+	}
+
+	// After a handover, an error is normal: Raft may be too stuck to notice that it has been replaced.
+	if !s.handedOver && !s.warned && ctx.Err() == nil {
+		s.warned = true
+		n.cfg.Logger.Warn("a disk write has stalled, but no other node can take over", "error", err)
+	}
+}
+
+// exitIfReplaced ends the process, unless the cluster has no working leader. A former leader cannot follow the new one
+// before it has stored the new term, so it is of no use to its clients. Exiting disconnects them, and lets a supervisor
+// move the node. A follower with a stalled disk still forwards requests, so it keeps running.
+func (s *stalledLeader) exitIfReplaced(ctx context.Context, stall time.Duration) {
+	if !s.node.membership.HasOtherLeader(ctx) {
+		return
+	}
+	s.handedOver = false
+	s.node.cfg.Fatal(fmt.Errorf("a disk write has stalled for %v, and another node has taken over; check the disk and restart the node",
+		stall.Truncate(time.Second)))
+}
