@@ -5,6 +5,8 @@
 package diskfault
 
 import (
+	"context"
+	"maps"
 	"slices"
 	"strings"
 	"sync"
@@ -13,7 +15,8 @@ import (
 
 // Disk controls the flushes of the processes that are attached to it. It is safe for concurrent use.
 type Disk struct {
-	closed chan struct{}
+	ctx    context.Context // canceled by Close
+	cancel context.CancelFunc
 	wg     sync.WaitGroup
 
 	mu      sync.Mutex
@@ -30,7 +33,8 @@ type fault struct {
 
 // New returns a healthy disk. The caller must call Close.
 func New() *Disk {
-	return &Disk{closed: make(chan struct{}), flushed: make(map[string]bool)}
+	ctx, cancel := context.WithCancel(context.Background())
+	return &Disk{ctx: ctx, cancel: cancel, flushed: make(map[string]bool)}
 }
 
 // Hang blocks every flush until Heal.
@@ -61,11 +65,7 @@ func (d *Disk) set(f *fault) {
 func (d *Disk) TakeFlushed() []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	var paths []string
-	for path := range d.flushed {
-		paths = append(paths, path)
-	}
-	slices.Sort(paths)
+	paths := slices.Sorted(maps.Keys(d.flushed))
 	clear(d.flushed)
 	return paths
 }
@@ -73,7 +73,7 @@ func (d *Disk) TakeFlushed() []string {
 // Close stops the goroutines. Any further flush of an attached process fails, so stop those first.
 func (d *Disk) Close() {
 	d.Heal()
-	close(d.closed)
+	d.cancel()
 	d.wg.Wait()
 }
 

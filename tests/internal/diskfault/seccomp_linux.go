@@ -1,15 +1,15 @@
 package diskfault
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"os"
+	"time"
 	"unsafe"
 
 	"golang.org/x/sys/unix"
 )
-
-// closePollMillis is how soon serve notices Close.
-const closePollMillis = 50
 
 // notification is the kernel's struct seccomp_notif: a system call that waits for a response.
 type notification struct {
@@ -48,6 +48,9 @@ func (d *Disk) AttachThread() error {
 		return fmt.Errorf("install a seccomp filter: %w", errno)
 	}
 
+	if err := unix.SetNonblock(int(fd), true); err != nil { // makes NewFile use the network poller
+		return errors.Join(err, unix.Close(int(fd)))
+	}
 	listener := os.NewFile(fd, "seccomp listener")
 	d.wg.Go(func() { d.serve(listener) })
 	return nil
@@ -56,22 +59,35 @@ func (d *Disk) AttachThread() error {
 // serve intercepts flushes until the disk is closed, or no thread is attached any more.
 func (d *Disk) serve(listener *os.File) {
 	defer listener.Close()
-	for {
-		select {
-		case <-d.closed:
-			return
-		default:
-		}
+	stop := context.AfterFunc(d.ctx, func() { listener.SetReadDeadline(time.Now()) })
+	defer stop()
 
-		polled := []unix.PollFd{{Fd: int32(listener.Fd()), Events: unix.POLLIN}}
-		_, _ = unix.Poll(polled, closePollMillis) // an interrupted call reports no events
-		if polled[0].Revents&unix.POLLHUP != 0 {
-			return
-		}
-		if polled[0].Revents&unix.POLLIN != 0 {
-			d.receive(listener)
-		}
+	for awaitCall(listener) {
+		d.receive(listener)
 	}
+}
+
+// awaitCall reports whether a system call has arrived. It waits in Go's network poller. Goroutines that block in
+// poll(2) would take turns in holding up the scheduler, and with it the test's proxies.
+func awaitCall(listener *os.File) bool {
+	conn, err := listener.SyscallConn()
+	if err != nil {
+		return false
+	}
+
+	var events int16
+	err = conn.Read(func(fd uintptr) (done bool) {
+		polled := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}
+		for {
+			// A signal shows as EINTR or as POLLERR.
+			_, err := unix.Poll(polled, 0)
+			events = polled[0].Revents
+			if err == nil && events&unix.POLLERR == 0 {
+				return events != 0
+			}
+		}
+	})
+	return err == nil && events&unix.POLLIN != 0
 }
 
 // receive handles one flush. It ignores errors, which mean that the process has got a signal. If the process survives
