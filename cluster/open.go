@@ -187,7 +187,7 @@ func (n *Node) startWorkers() {
 	if n.network != nil {
 		n.wg.Go(func() { n.forwarder.Run(ctx) })
 		n.wg.Go(func() { n.watchDivergence(ctx) })
-		n.wg.Go(func() { n.deferElections(ctx) })
+		n.wg.Go(func() { n.adjustElectionTimeout(ctx) })
 		stalled := &stalledLeader{node: n}
 		n.wg.Go(func() { stalled.run(ctx) })
 	}

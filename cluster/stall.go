@@ -21,6 +21,8 @@ const (
 	// failingDiskTimeoutFactor multiplies the election timeout of a node whose disk fails. Raft waits for a random
 	// time of up to twice the timeout, so with a factor above two, a healthy node starts its election first.
 	failingDiskTimeoutFactor = 3
+	// maxElectionDoublings is how often the election timeout doubles after elections that have failed.
+	maxElectionDoublings = 3
 )
 
 // writeStatus returns what the other nodes need to know about this node's writes. It does not block.
@@ -52,17 +54,31 @@ func (n *Node) watchCommits(ctx context.Context) {
 	})
 }
 
-// deferElections makes this node the last to start an election while its disk fails, until ctx is canceled. A node with
-// a full disk can often still store its vote. It would win, fail to write its first entry, step down and win again.
-//
-// The node must not stay out of elections altogether. If all disks were full, only a new leader's write would show that
-// they have space again.
-func (n *Node) deferElections(ctx context.Context) {
+// adjustElectionTimeout lengthens Raft's timeouts while the configured ones would prevent a useful election, until ctx is
+// canceled.
+func (n *Node) adjustElectionTimeout(ctx context.Context) {
+	termWithLeader := n.raft.CurrentTerm() // the last term in which this node knew a leader
 	every(ctx, stallPoll, func() {
+		term := n.raft.CurrentTerm()
+		_, leader := n.raft.LeaderWithID()
+		if leader != "" {
+			termWithLeader = term
+		}
+
 		timeout := n.cfg.ElectionTimeout
-		isLeader := n.raft.State() == raft.Leader // a leader derives its heartbeat interval from the timeout
-		if n.store.Health() != nil && !isLeader {
+		switch {
+		case n.raft.State() == raft.Leader:
+			// A leader derives its heartbeat interval from the timeout, so it needs the configured one.
+		case n.store.Health() != nil:
+			// A node with a full disk can often still store its vote. It would win, fail to write its first entry,
+			// step down and win again. So let the others go first. The node must not stay out altogether: if all disks
+			// were full, only a new leader's write would show that they have space again.
 			timeout *= failingDiskTimeoutFactor
+		case term > termWithLeader+1:
+			// An election takes about ten flushes in a row. If all disks are slow, each one would time out just before
+			// it succeeds, so back off. A partition does not get here, because a failed pre-vote starts no term.
+			failedElections := term - termWithLeader - 1
+			timeout <<= min(failedElections, maxElectionDoublings)
 		}
 
 		err := n.reloadRaft(func(cfg *raft.ReloadableConfig) {

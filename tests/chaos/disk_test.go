@@ -30,7 +30,7 @@ func TestLeaderDiskHangs(t *testing.T) {
 	if os.Getenv(envTime) != "" {
 		hang = longDiskHang
 	}
-	cluster := startCluster(t, 3)
+	cluster := startWithDiskFaults(t, 3)
 	leader := cluster.Leader()
 
 	ctx, stopLoad := context.WithCancel(t.Context())
@@ -77,7 +77,7 @@ func TestLeaderDiskHangs(t *testing.T) {
 
 func TestLeaderHandsOverWhenStableStoreHangs(t *testing.T) {
 	t.Parallel()
-	cluster := startCluster(t, 3)
+	cluster := startWithDiskFaults(t, 3)
 	leader := cluster.Leader()
 	term := leader.MustRaft().Term
 	leader.Dial().Want("OK", "SEM.CREATE", "lock", 1)
@@ -91,7 +91,7 @@ func TestLeaderHandsOverWhenStableStoreHangs(t *testing.T) {
 
 func TestHangingSnapshotStopsNoRequests(t *testing.T) {
 	t.Parallel()
-	n := startCluster(t, 1).Nodes[0]
+	n := startWithDiskFaults(t, 1).Nodes[0]
 	n.Disk.HangFiles("snapshots")
 	n.Disk.TakeFlushed()
 	n.Dial().MustSend("SEM.NODE", "SNAPSHOT")
@@ -105,7 +105,7 @@ func TestHangingSnapshotStopsNoRequests(t *testing.T) {
 
 func TestSharedStorageHangs(t *testing.T) {
 	t.Parallel()
-	cluster := startCluster(t, 3)
+	cluster := startWithDiskFaults(t, 3)
 	c := cluster.Leader().Dial()
 	c.Acquire("lock", "CAPACITY", 1, "HOLDER", "a", "LEASE", 60_000) // makes the leader write every second
 
@@ -126,6 +126,20 @@ func TestSharedStorageHangs(t *testing.T) {
 		}
 	}
 	c.Want(1, "SEM.RELEASE", "lock", "a")
+}
+
+// At this speed, an election takes longer than the election timeout.
+func TestLeaderIsElectedOnSlowDisks(t *testing.T) {
+	t.Parallel()
+	cluster := startWithDiskFaults(t, 3)
+	leader := cluster.Leader()
+	for _, n := range cluster.Nodes {
+		n.Disk.Slow(100 * time.Millisecond)
+	}
+
+	leader.Kill()
+
+	awaitHealth(t, cluster.Leader(), "")
 }
 
 // clientOf returns a library client that connects to one node first, and knows the others.

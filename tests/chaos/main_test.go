@@ -40,11 +40,18 @@ func raiseParallelism() error {
 	return flag.Set("test.parallel", strconv.Itoa(2*runtime.GOMAXPROCS(0)))
 }
 
-// startCluster starts a cluster whose network and disks can fail. With the race detector, the servers of the parallel tests
+// startCluster starts a cluster with a network that can fail. With the race detector, the servers of the parallel tests
 // would be too slow to elect a leader between two faults.
 func startCluster(t testing.TB, size int, flags ...string) *testserver.Cluster {
 	t.Helper()
-	cfg := testserver.Config{Flags: flags, NetworkFaults: true, DiskFaults: true, NoRace: os.Getenv(envRace) == ""}
+	cfg := testserver.Config{Flags: flags, NetworkFaults: true, NoRace: os.Getenv(envRace) == ""}
+	return cfg.StartCluster(t, size)
+}
+
+// startWithDiskFaults is like startCluster, but the disks can hang too. That makes each flush a little slower.
+func startWithDiskFaults(t testing.TB, size int) *testserver.Cluster {
+	t.Helper()
+	cfg := testserver.Config{NetworkFaults: true, DiskFaults: true, NoRace: os.Getenv(envRace) == ""}
 	return cfg.StartCluster(t, size)
 }
 

@@ -62,7 +62,7 @@ func checkConfig() check.Config {
 func runRound(t *testing.T, cfg round) {
 	t.Helper()
 	t.Logf("%d nodes, seed %d", cfg.nodes, cfg.seed)
-	cluster := startCluster(t, cfg.nodes)
+	cluster := startWithDiskFaults(t, cfg.nodes)
 	r := &runner{
 		T: t, round: cfg, cluster: cluster, history: history.NewRecorder(), random: rand.New(rand.NewPCG(cfg.seed, 0)),
 	}
