@@ -337,3 +337,13 @@ func (b *batcher) load() (queued, inFlight int) {
 	defer b.mu.Unlock()
 	return b.queue.requests, b.inFlight()
 }
+
+// oldestBatchAge returns for how long the oldest outstanding batch has been waiting for its replies, or 0.
+func (b *batcher) oldestBatchAge() time.Duration {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.session.outstanding) == 0 {
+		return 0
+	}
+	return b.now() - b.session.outstanding[0].created
+}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"net"
 	"sync"
@@ -249,7 +250,15 @@ func (n *Node) Ready() error {
 		return *err
 	}
 	hasLeader := n.proposer.isLeader() || n.forwarder.Connected()
-	return n.peers.Ready(hasLeader)
+	if err := n.peers.Ready(hasLeader); err != nil {
+		return err
+	}
+
+	// A follower can be stuck although its leader is not. If it has missed a reply, it must first catch up with the log.
+	if age := n.batcher.oldestBatchAge(); age >= maxCommitStall {
+		return fmt.Errorf("this node's requests have had no result for %v", age.Truncate(time.Second))
+	}
+	return nil
 }
 
 // Members returns the members of the cluster, sorted by ID. It does not block.

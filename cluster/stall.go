@@ -16,7 +16,7 @@ import (
 const (
 	// stallPoll is how often the node checks its disk and its commits.
 	stallPoll = 100 * time.Millisecond
-	// maxCommitStall is how long a leader may apply none of its entries in flight before the cluster is not ready.
+	// maxCommitStall is how long entries or batches may be in flight without a result before a node is not ready.
 	maxCommitStall = 2 * time.Second
 	// failingDiskTimeoutFactor multiplies the election timeout of a node whose disk fails. Raft waits for a random
 	// time of up to twice the timeout, so with a factor above two, a healthy node starts its election first.

@@ -148,6 +148,21 @@ func TestLeaderIsNotReadyWhileNoFollowerStoresEntries(t *testing.T) {
 	c.wantNoExit()
 }
 
+func TestFollowerIsNotReadyWhileItsRequestsAreStuck(t *testing.T) {
+	t.Parallel()
+	c := openStallCluster(t, 3)
+	follower := c.followers[0]
+	replier := follower.stateMachine.replier
+	replier.mu.Lock() // no reply arrives, neither from the leader nor from the log
+	resume := sync.OnceFunc(replier.mu.Unlock)
+	defer resume()
+
+	doAsync(follower, forHolder("a", 0))
+	c.awaitReadiness(follower, "have had no result")
+	resume()
+	c.awaitReadiness(follower, "<nil>")
+}
+
 func TestNodeWithFullDiskStartsElectionsLast(t *testing.T) {
 	t.Parallel()
 	c := openStallCluster(t, 3)
