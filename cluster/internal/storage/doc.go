@@ -14,7 +14,7 @@
 //
 //	logStore       rejects writes on a full disk, keeps the lower bound valid
 //	boundaryLog    supplies the term of the snapshot's last entry, which the log may lack
-//	raft.LogCache  serves recent entries from memory
+//	logCache       serves recent entries from memory
 //	parallelLog    lets a leader replicate entries while it flushes them
 //	trackedLog     reports failed and stalled writes
 //	wal            raft-wal on preallocated segment files

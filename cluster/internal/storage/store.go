@@ -16,9 +16,6 @@ import (
 	"github.com/hashicorp/raft"
 )
 
-// cachedEntries is how many recent entries are kept in memory, for replication.
-const cachedEntries = 64
-
 // Options configure a Store. Open requires only Dir.
 type Options struct {
 	// Dir is the data directory. Open creates it if necessary.
@@ -75,7 +72,7 @@ func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) 
 		log = opts.WrapLog(log)
 	}
 	s.parallel = newParallelLog(trackedLog{LogStore: log, health: &s.health})
-	cache, _ := raft.NewLogCache(cachedEntries, s.parallel) // fails only for a size below 1
+	cache := &logCache{LogStore: s.parallel}
 	s.Log = &logStore{
 		boundaryLog: boundaryLog{LogStore: cache, snapshots: s.Snapshots},
 		reserve:     func() error { return s.health.track(opReserve, s.reserve) },
