@@ -37,31 +37,31 @@ type absentees struct {
 	all btree.Map[uint64, *absentee]
 	// byKey has the same absentees by semaphore, except for the orphans.
 	// Invariant: no set is empty.
-	byKey map[string]*holderSet[*absentee]
+	byKey shrinkingMap[string, *holderSet[*absentee]]
 	// lastOrder is the order of the absentee that was added last.
 	lastOrder uint64
 }
 
 // index adds an absentee to byKey.
 func (as *absentees) index(a *absentee) {
-	if as.byKey[a.key] == nil {
-		as.byKey[a.key] = new(holderSet[*absentee])
+	if as.byKey.get(a.key) == nil {
+		as.byKey.set(a.key, new(holderSet[*absentee]))
 	}
-	as.byKey[a.key].add(a)
+	as.byKey.get(a.key).add(a)
 }
 
 // unindex undoes index.
 func (as *absentees) unindex(a *absentee) {
-	set := as.byKey[a.key]
+	set := as.byKey.get(a.key)
 	set.remove(a)
 	if set.len() == 0 {
-		delete(as.byKey, a.key)
+		as.byKey.delete(a.key)
 	}
 }
 
 // find returns the absentee of a holder, or nil.
 func (as *absentees) find(key, holder string) *absentee {
-	if set := as.byKey[key]; set != nil {
+	if set := as.byKey.get(key); set != nil {
 		return set.find(holder)
 	}
 	return nil
@@ -69,7 +69,7 @@ func (as *absentees) find(key, holder string) *absentee {
 
 // count returns the number of absentees of a semaphore.
 func (as *absentees) count(key string) int {
-	if set := as.byKey[key]; set != nil {
+	if set := as.byKey.get(key); set != nil {
 		return set.len()
 	}
 	return 0
@@ -102,7 +102,7 @@ func (s *State) makeAbsent(sem *semState, holder, groupName, owner string, arriv
 
 // semaphoreOf returns the semaphore of an absentee, or nil for an orphan.
 func (s *State) semaphoreOf(a *absentee) *semState {
-	sem := s.byName[a.key]
+	sem := s.byName.get(a.key)
 	if sem == nil || sem.rec.id != a.semaphoreID {
 		return nil
 	}
@@ -157,7 +157,7 @@ func (s *State) evictAbsentees(sem *semState) {
 	room := max(0, s.limits.MaxWaiters-sem.waiterCount())
 	excess := s.absent.count(sem.rec.name) - room
 	for range min(excess, maxEvictions) {
-		s.removeAbsentee(s.absent.byKey[sem.rec.name].first())
+		s.removeAbsentee(s.absent.byKey.get(sem.rec.name).first())
 	}
 
 	room = max(0, s.limits.MaxWaitersAll-int(s.stats.Waiters))

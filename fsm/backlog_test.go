@@ -166,7 +166,7 @@ func TestDeleteHandsALongQueueToTheCaller(t *testing.T) {
 func TestAbsenteesExpireOverSeveralEntries(t *testing.T) {
 	n := withCrowd(t, 0, acquire("", 1, 0, time.Hour))
 	var hangUps []semaphore.Request
-	for _, w := range n.s.byName["k"].queued() {
+	for _, w := range n.s.byName.get("k").queued() {
 		hangUps = append(hangUps, CancelWait{Key: "k", Holder: w.holder(), Ticket: w.ticket, KeepPosition: true})
 	}
 	n.at(0, hangUps...)

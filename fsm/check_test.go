@@ -13,7 +13,7 @@ func (s *State) check() error {
 	sum, queues, due := Stats{}, 0, 0
 	var err error
 	s.records.Scan(func(id uint64, rec *record) bool {
-		sem := s.byName[rec.name]
+		sem := s.byName.get(rec.name)
 		if sem == nil || sem.rec != rec || rec.id != id || id > s.lastID {
 			err = fmt.Errorf("semaphore %q (%d) is not found by its name", rec.name, id)
 			return false
@@ -46,8 +46,8 @@ func (s *State) check() error {
 	switch {
 	case err != nil:
 		return err
-	case len(s.byName) != s.records.Len() || due != len(s.due):
-		return fmt.Errorf("%d names and %d due, want %d and %d", len(s.byName), len(s.due), s.records.Len(), due)
+	case s.byName.len() != s.records.Len() || due != len(s.due):
+		return fmt.Errorf("%d names and %d due, want %d and %d", s.byName.len(), len(s.due), s.records.Len(), due)
 	case queues != s.queues.Len():
 		return fmt.Errorf("%d queues indexed, want %d", s.queues.Len(), queues)
 	case stats != sum:
@@ -63,7 +63,7 @@ func (s *State) check() error {
 
 func (s *State) checkAbsentees() error {
 	indexed := 0
-	for key, set := range s.absent.byKey {
+	for key, set := range s.absent.byKey.items {
 		if set.len() == 0 || set.check() != nil {
 			return fmt.Errorf("the absentee index of %q is empty or corrupt", key)
 		}
@@ -272,7 +272,7 @@ func (c *holderSet[T]) check() error {
 			return fmt.Errorf("holder %q is not in the index", x.holder())
 		}
 	}
-	if n := len(c.byHolder.byHash) + len(c.byHolder.collided); n != len(c.heap) {
+	if n := c.byHolder.byHash.len() + len(c.byHolder.collided); n != len(c.heap) {
 		return fmt.Errorf("%d members in the index, want %d", n, len(c.heap))
 	}
 	return nil

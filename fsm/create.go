@@ -46,10 +46,10 @@ func (s *State) create(req *semaphore.Create) semaphore.Reply {
 }
 
 func (s *State) checkSemaphoreLimit() *semaphore.Error {
-	if len(s.byName) < s.limits.MaxSemaphores {
+	if s.byName.len() < s.limits.MaxSemaphores {
 		return nil
 	}
-	return semaphore.Errorf(semaphore.CodeInvalid, "there are %d semaphores, and --max-semaphores is %d", len(s.byName), s.limits.MaxSemaphores)
+	return semaphore.Errorf(semaphore.CodeInvalid, "there are %d semaphores, and --max-semaphores is %d", s.byName.len(), s.limits.MaxSemaphores)
 }
 
 // checkMatches returns a conflict unless the semaphore is as req describes it.

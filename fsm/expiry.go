@@ -70,7 +70,7 @@ func (sem *semState) dueAt() Time {
 // Because that changes the state, every node must call expireAndGet for the same requests. A node must not skip it for
 // a read whose reply it does not need.
 func (s *State) expireAndGet(key string) *semState {
-	sem := s.byName[key]
+	sem := s.byName.get(key)
 	for sem != nil && sem.next <= s.now && s.steps > 0 {
 		removed := s.expireNext(sem)
 		if removed {
@@ -201,7 +201,7 @@ func (q quarantined) before(other quarantined) bool {
 func (s *State) addQuarantined(sem *semState, q quarantined) {
 	rec := s.mutable(sem)
 	if rec.quarantine == nil {
-		rec.quarantine = btree.NewBTreeGOptions(quarantined.before, btree.Options{NoLocks: true})
+		rec.quarantine = btree.NewBTreeGOptions(quarantined.before, btree.Options{Degree: smallDegree, NoLocks: true})
 	}
 	rec.quarantine.Set(q)
 

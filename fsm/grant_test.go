@@ -35,5 +35,5 @@ func TestGrantBeyondTheCapacityPanics(t *testing.T) {
 			t.Errorf("got the panic %q, want one about the capacity", message)
 		}
 	}()
-	n.s.issue(n.s.byName["k"], newGrant("b", "", "", ""), 2, persist)
+	n.s.issue(n.s.byName.get("k"), newGrant("b", "", "", ""), 2, persist)
 }

@@ -61,7 +61,7 @@ func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
 		return
 	}
 	sc := s.mutableScheduler(sem)
-	g := sc.byName[name]
+	g := sc.byName.get(name)
 	if g == nil {
 		g = sc.addGroup(storedGroup{id: sc.nextSerial(), name: strings.Clone(name)})
 		s.countMemory(sem, sizeOfGroup(name))
@@ -76,7 +76,7 @@ func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
 	change(g)
 
 	if !g.listed() && !g.inRound() {
-		delete(sc.byName, name)
+		sc.byName.delete(name)
 		sc.groups.Delete(g.id)
 		s.countMemory(sem, -sizeOfGroup(name))
 		return
@@ -129,7 +129,7 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 	})
 
 	limitChanges := req.Limit.Set || req.Reset
-	if g := sc.byName[req.Group]; limitChanges && g != nil && g.queue.Len() > 0 {
+	if g := sc.byName.get(req.Group); limitChanges && g != nil && g.queue.Len() > 0 {
 		s.startReview(sem)
 	}
 	s.grantWaiters(sem)

@@ -36,7 +36,7 @@ func (h *heap[T]) remove(x T) {
 	}
 
 	// Release memory after the heap has shrunk.
-	if size := cap(*h); size > 64 && len(*h) < size/4 {
+	if size := cap(*h); size > 16 && len(*h) < size/4 {
 		*h = append(make(heap[T], 0, size/2), *h...)
 	}
 }

@@ -82,13 +82,13 @@ type holderIndex[T member[T]] struct {
 	// seed is random, so that clients cannot choose IDs that collide. It affects no result, so replicas still agree.
 	seed maphash.Seed
 	// Invariant: each member is in exactly one of the two maps.
-	byHash map[uint32]T
+	byHash shrinkingMap[uint32, T]
 	// collided has the few members whose hash was taken when they were added.
 	collided map[string]T
 }
 
 func newHolderIndex[T member[T]]() *holderIndex[T] {
-	return &holderIndex[T]{seed: maphash.MakeSeed(), byHash: make(map[uint32]T), collided: make(map[string]T)}
+	return &holderIndex[T]{seed: maphash.MakeSeed(), collided: make(map[string]T)}
 }
 
 func (index *holderIndex[T]) hash(holder string) uint32 {
@@ -97,19 +97,21 @@ func (index *holderIndex[T]) hash(holder string) uint32 {
 
 // find returns the member of a holder, or nil.
 func (index *holderIndex[T]) find(holder string) T {
-	if x, found := index.byHash[index.hash(holder)]; found && x.holder() == holder {
+	var none T
+	if x := index.byHash.get(index.hash(holder)); x != none && x.holder() == holder {
 		return x
 	}
 	return index.collided[holder]
 }
 
 func (index *holderIndex[T]) add(x T) {
+	var none T
 	hash := index.hash(x.holder())
-	if _, taken := index.byHash[hash]; taken {
+	if index.byHash.get(hash) != none {
 		index.collided[x.holder()] = x
 		return
 	}
-	index.byHash[hash] = x
+	index.byHash.set(hash, x)
 }
 
 func (index *holderIndex[T]) remove(x T) {
@@ -117,5 +119,5 @@ func (index *holderIndex[T]) remove(x T) {
 		delete(index.collided, x.holder())
 		return
 	}
-	delete(index.byHash, index.hash(x.holder()))
+	index.byHash.delete(index.hash(x.holder()))
 }

@@ -186,7 +186,7 @@ func (sem *semState) listGroups(req semaphore.Groups) *semaphore.GroupPage {
 	}
 
 	page.Next = list(sc.groups.Ascend, req.Cursor, req.Count, func(stored storedGroup) {
-		g := sc.byName[stored.name]
+		g := sc.byName.get(stored.name)
 		if !g.listed() {
 			return
 		}

@@ -130,7 +130,7 @@ func (s *State) resume(req *Resume) semaphore.Reply {
 //
 // Lookup does not change the state.
 func (s *State) Lookup(key, holder string, t semaphore.Ticket) (reply semaphore.Reply, found, disconnected bool) {
-	sem := s.byName[key]
+	sem := s.byName.get(key)
 	if sem == nil {
 		return semaphore.Reply{}, false, false
 	}

@@ -16,7 +16,7 @@ const (
 	groupBytes       = 512
 	grantBytes       = 208
 	quarantinedBytes = 128 // less than grantBytes, because an expired grant turns into this
-	startBytes       = 64
+	startBytes       = 96
 
 	// rangeBytes is the size of a range of slots, whether it is taken or a gap. A grant splits at most one gap, so it
 	// adds at most one range to that total, however scattered its slots are. Freeing slots never adds one.
@@ -85,7 +85,7 @@ func growthForGroup(sem *semState, name string) int64 {
 	if sem == nil || sem.rec.scheduler == nil {
 		return schedulerBytes + sizeOfGroup(name)
 	}
-	if sem.rec.scheduler.byName[name] == nil {
+	if sem.rec.scheduler.byName.get(name) == nil {
 		return sizeOfGroup(name)
 	}
 	return 0

@@ -154,7 +154,7 @@ func measure(t *testing.T, requests []semaphore.Request) (heap, counted int64) {
 	for range 5 { // one entry sweeps only stepsPerEntry leases
 		applyAll(t, s, 1_000_000, Noop{})
 	}
-	heap = int64(heapInUse() - before)
+	heap = int64(heapInUse()) - int64(before)
 	runtime.KeepAlive(requests)
 	return heap, s.Stats().Memory
 }
@@ -170,6 +170,31 @@ func TestCountedMemoryIsCloseToTheHeap(t *testing.T) {
 		}
 	}
 	runtime.KeepAlive(workloads)
+}
+
+// TestDrainedStateReturnsItsMemory fills each kind of index, and removes all but a few items.
+func TestDrainedStateReturnsItsMemory(t *testing.T) {
+	const items, kept = 10_000, maxLinear
+	type requests = []semaphore.Request
+	fill := times(items, func(i int) requests {
+		name := fmt.Sprint(i)
+		return requests{
+			semaphore.Create{Key: name},
+			semaphore.Acquire{Key: "k", Holder: name, Group: name, Permits: 1, Create: true, Capacity: items},
+		}
+	})
+	drain := times(items-kept, func(i int) requests {
+		name := fmt.Sprint(i)
+		return requests{semaphore.Delete{Key: name}, release(name)}
+	})
+
+	const noise = 64 << 10 // the runtime's own allocations
+	heap, counted := measure(t, slices.Concat(fill, drain))
+	if heap > 2*counted+noise {
+		t.Errorf("got %d bytes on the heap and %d counted", heap, counted)
+	}
+	runtime.KeepAlive(fill)
+	runtime.KeepAlive(drain)
 }
 
 // fullNode returns a node whose quota is exactly its size. "held" has the only permit, "waits" is queued, and "absent"

@@ -63,7 +63,7 @@ func (s *State) cancel(req *semaphore.Cancel) semaphore.Reply {
 
 // cancelWait ends the wait with the given ticket, unless it has ended already.
 func (s *State) cancelWait(req *CancelWait) semaphore.Reply {
-	sem := s.byName[req.Key]
+	sem := s.byName.get(req.Key)
 	if sem == nil {
 		return no()
 	}

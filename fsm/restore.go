@@ -100,7 +100,7 @@ func (in *restorer) restore() error {
 	// The absentees come last in a snapshot, and each group counts its own. So the semaphores can be completed only
 	// now.
 	for _, rec := range in.state.records.Values() {
-		if err := in.completeSemaphore(in.state.byName[rec.name]); err != nil {
+		if err := in.completeSemaphore(in.state.byName.get(rec.name)); err != nil {
 			return fmt.Errorf("semaphore %q: %w", rec.name, err)
 		}
 	}
@@ -203,7 +203,7 @@ func (in *restorer) checkHeader(h *semaphoreHeader) error {
 	switch {
 	case h.id <= previousID || h.id > s.lastID:
 		return errors.New("ID out of order")
-	case s.byName[h.name] != nil:
+	case s.byName.get(h.name) != nil:
 		return errors.New("duplicate name")
 	case h.lastToken > s.lastToken:
 		return errors.New("token out of range")
@@ -363,7 +363,7 @@ func (in *restorer) restoreGroup(sem *semState) error {
 		return errors.New("groups out of order")
 	case g.turn > sc.serial || g.taken < 0:
 		return errors.New("turn out of range")
-	case sc.byName[g.name] != nil:
+	case sc.byName.get(g.name) != nil:
 		return errors.New("duplicate group")
 	}
 	sc.addGroup(g)
@@ -442,10 +442,10 @@ func (in *restorer) completeGroups(sem *semState) error {
 	update := func(name string, change func(g *group)) {
 		switch {
 		case sc == nil && name == "": // the only group of a plain semaphore is not stored
-		case sc == nil || sc.byName[name] == nil:
+		case sc == nil || sc.byName.get(name) == nil:
 			err = fmt.Errorf("unknown group %q", name)
 		default:
-			change(sc.byName[name])
+			change(sc.byName.get(name))
 		}
 	}
 
@@ -458,7 +458,7 @@ func (in *restorer) completeGroups(sem *semState) error {
 	for _, w := range sem.queued() {
 		update(w.group(), func(g *group) { g.queue.Load(w.sortKey, w) })
 	}
-	if set := in.state.absent.byKey[sem.rec.name]; set != nil {
+	if set := in.state.absent.byKey.get(sem.rec.name); set != nil {
 		for _, a := range set.heap {
 			update(a.group, func(g *group) { g.absent++ })
 		}
@@ -469,7 +469,7 @@ func (in *restorer) completeGroups(sem *semState) error {
 
 	turns := make(map[uint64]bool)
 	for _, stored := range sc.groups.Values() {
-		g := sc.byName[stored.name]
+		g := sc.byName.get(stored.name)
 		if turns[g.turn] {
 			return errors.New("two groups have the same turn")
 		}

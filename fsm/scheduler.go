@@ -35,7 +35,7 @@ type scheduler struct {
 	// Invariant: permitsInWindow is the sum of the permits in starts.
 	permitsInWindow int64
 	// Invariant: byName has one group for each item of groups.
-	byName map[string]*group
+	byName shrinkingMap[string, *group]
 	// Invariant: eligible has exactly the groups of rule 1, ordered by rules 2 and 3. See track. During a review it
 	// may be out of date, and must not affect anything, because a node that restores a snapshot computes it anew.
 	eligible heap[*group]
@@ -43,7 +43,16 @@ type scheduler struct {
 	listedGroups int64
 }
 
-func newScheduler() *scheduler { return &scheduler{byName: make(map[string]*group)} }
+// smallDegree gives a B-tree nodes of at most 15 items. It is for large items: a node keeps its capacity when items
+// leave, and with the default of 63, a tree that was once full would take far more memory than the quota counts.
+const smallDegree = 8
+
+func newScheduler() *scheduler {
+	return &scheduler{
+		starts: *btree.NewMap[int64, start](smallDegree),
+		groups: *btree.NewMap[uint64, storedGroup](smallDegree),
+	}
+}
 
 // mutableScheduler returns the scheduler of sem for modification, and creates it if needed.
 func (s *State) mutableScheduler(sem *semState) *scheduler {
@@ -80,7 +89,7 @@ func (sc *scheduler) nextSerial() uint64 {
 
 func (sc *scheduler) addGroup(stored storedGroup) *group {
 	g := &group{storedGroup: stored, index: notInHeap}
-	sc.byName[stored.name] = g
+	sc.byName.set(stored.name, g)
 	sc.groups.Set(stored.id, stored)
 	return g
 }
@@ -167,7 +176,7 @@ func (sem *semState) wouldBeNext(req *semaphore.Acquire, sortKey uint64) bool {
 
 	// g is a copy of the group as it would be with the request in its queue.
 	var g group
-	if existing := sc.byName[req.Group]; existing != nil {
+	if existing := sc.byName.get(req.Group); existing != nil {
 		g = *existing
 	}
 	if !g.inRound() {
@@ -185,8 +194,8 @@ func (sem *semState) queueOf(name string) *btree.Map[uint64, *waiter] {
 	if sc == nil && name == "" {
 		return sem.rec.queue
 	}
-	if sc == nil || sc.byName[name] == nil {
+	if sc == nil || sc.byName.get(name) == nil {
 		return nil
 	}
-	return &sc.byName[name].queue
+	return &sc.byName.get(name).queue
 }

@@ -230,7 +230,7 @@ func TestUnusedGroupsAreForgotten(t *testing.T) {
 	n.at(0, CancelWait{Key: "k", Holder: "b", Ticket: n.last, KeepPosition: true}, release("a"),
 		semaphore.SetGroup{Key: "k", Group: "override", Weight: semaphore.SomeInt(2)})
 	n.at(semaphore.HangUpGrace.Milliseconds())
-	if sc := n.s.byName["k"].rec.scheduler; len(sc.byName) != 1 || sc.groups.Len() != 1 || sc.byName["override"] == nil {
+	if sc := n.s.byName.get("k").rec.scheduler; sc.byName.len() != 1 || sc.groups.Len() != 1 || sc.byName.get("override") == nil {
 		t.Errorf("got groups %v, want only the one with an override", sc.byName)
 	}
 }

@@ -143,7 +143,7 @@ func (sem *semState) checkPermits(group string, permits int64) *semaphore.Error 
 	if sc == nil {
 		return nil
 	}
-	if err := checkAtMost(permits, sc.limit(sc.byName[group]), "group's limit"); err != nil {
+	if err := checkAtMost(permits, sc.limit(sc.byName.get(group)), "group's limit"); err != nil {
 		return err
 	}
 	return checkAtMost(permits, sc.rate, "rate")

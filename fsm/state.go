@@ -21,9 +21,9 @@ type State struct {
 
 	// Derived from the records.
 
-	// byName finds a semaphore by its key. Never iterate over it, because map order differs between nodes.
+	// byName finds a semaphore by its key.
 	// Invariant: it has one item for each record.
-	byName map[string]*semState
+	byName shrinkingMap[string, *semState]
 	// due orders the semaphores by their next deadline. See schedule.
 	// Invariant: it has exactly the semaphores that have a deadline.
 	due heap[*semState]
@@ -56,8 +56,6 @@ type State struct {
 func New() *State {
 	return &State{
 		version: OldestVersion,
-		byName:  make(map[string]*semState),
-		absent:  absentees{byKey: make(map[string]*holderSet[*absentee])},
 		budgets: defaultBudgets(),
 	}
 }
@@ -105,7 +103,7 @@ func (s *State) add(name string, capacity int64, settings semaphore.Settings) *s
 // insert adds a record that has no grants or waiters yet.
 func (s *State) insert(rec *record) *semState {
 	sem := &semState{rec: rec, next: never, index: notInHeap}
-	s.byName[rec.name] = sem
+	s.byName.set(rec.name, sem)
 	s.records.Set(rec.id, rec)
 	s.stats.Semaphores++
 	s.countMemory(sem, sizeOfSemaphore(rec.name))
@@ -122,9 +120,9 @@ func (s *State) remove(sem *semState) {
 		s.stats.Waiters -= int64(sem.waiters.len())
 		s.stats.Disconnected -= int64(sem.waiters.disconnected)
 	}
-	delete(s.absent.byKey, sem.rec.name) // its absentees become orphans
+	s.absent.byKey.delete(sem.rec.name) // its absentees become orphans
 
-	delete(s.byName, sem.rec.name)
+	s.byName.delete(sem.rec.name)
 	s.records.Delete(sem.rec.id)
 	s.stats.Semaphores--
 	s.stats.Holders -= int64(sem.grants.len())

@@ -218,7 +218,7 @@ func describe(out *strings.Builder, s *State, o Result) {
 		fmt.Fprintf(out, "event< %d/%d %s\n", e.Ticket.Process, e.Ticket.Number, formatReply(e.Reply))
 	}
 	s.records.Scan(func(_ uint64, rec *record) bool {
-		m := s.byName[rec.name]
+		m := s.byName.get(rec.name)
 		fmt.Fprintf(out, "state< %s %d of %d, %d available", rec.name, m.inUse, rec.capacity, m.usage().Available)
 		if m.quarantined > 0 {
 			fmt.Fprintf(out, ", %d in quarantine", m.quarantined)

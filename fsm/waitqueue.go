@@ -182,7 +182,7 @@ func (s *State) review(sem *semState, w *waiter) {
 	if sc == nil {
 		return
 	}
-	if g := sc.byName[w.group()]; g.head() == w {
+	if g := sc.byName.get(w.group()); g.head() == w {
 		sc.untrack(g)
 		sc.track(g)
 	}
