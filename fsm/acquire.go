@@ -55,9 +55,13 @@ func (s *State) createAndAcquire(req *semaphore.Acquire) semaphore.Reply {
 	if err := s.checkSemaphoreLimit(); err != nil {
 		return reject(err)
 	}
+
 	// Include the holder, so that a rejected request does not leave an empty semaphore behind.
-	growth := sizeOfSemaphore(req.Key) + growthForGroup(nil, req.Group) + sizeOfRequest(req)
-	if err := s.checkMemory(growth); err != nil {
+	growth := growthForGrant(nil, req)
+	if req.Capacity == 0 {
+		growth = growthForWait(nil, req)
+	}
+	if err := s.checkMemory(sizeOfSemaphore(req.Key) + growth); err != nil {
 		return reject(err)
 	}
 
@@ -107,7 +111,8 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 
 // grantNow grants without queueing. absent may be nil.
 func (s *State) grantNow(sem *semState, req *semaphore.Acquire, absent *absentee) semaphore.Reply {
-	if err := s.checkHolderMemory(sem, req, absent); err != nil {
+	growth := func() int64 { return growthForGrant(sem, req) }
+	if err := s.checkHolderMemory(req, absent, growth); err != nil {
 		return reject(err)
 	}
 	s.charge(sem, req.Group, req.Permits)
@@ -174,8 +179,8 @@ func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semap
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
-	growth := len(req.Owner) + len(req.Label) - len(old.owner()) - len(old.label())
-	if err := s.checkRetryMemory(req, int64(growth), old.label()); err != nil {
+	growth := func() int64 { return int64(textLength(req) - len(old.text)) }
+	if err := s.checkRetryMemory(req, old.label(), growth); err != nil {
 		return reject(err)
 	}
 	s.removeGrant(sem, old)
@@ -200,7 +205,8 @@ func (s *State) wait(sem *semState, req *semaphore.Acquire, arrival uint64, abse
 	if err := s.checkQueueLimits(sem, req); err != nil {
 		return reject(err)
 	}
-	if err := s.checkHolderMemory(sem, req, absent); err != nil {
+	growth := func() int64 { return growthForWait(sem, req) }
+	if err := s.checkHolderMemory(req, absent, growth); err != nil {
 		return reject(err)
 	}
 	rec := s.mutable(sem)
@@ -289,7 +295,8 @@ func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) sema
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
-	if err := s.checkRetryMemory(req, sizeOfRequest(req)-w.size(), w.label()); err != nil {
+	growth := func() int64 { return sizeOfWait(textLength(req)) - w.size() }
+	if err := s.checkRetryMemory(req, w.label(), growth); err != nil {
 		return reject(err)
 	}
 

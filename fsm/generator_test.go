@@ -90,7 +90,7 @@ func (g *generator) batch(process, first uint64) drawnBatch {
 	}
 	b := drawnBatch{process: process, first: first}
 	if g.chance(25) {
-		b.maxMemory = int64(g.n(1, 8000)) // about the size of the largest state
+		b.maxMemory = int64(g.n(1, 10_000)) // about the size of the largest state
 	}
 	for i := range uint64(g.n(1, 4)) {
 		q := g.request()

@@ -22,9 +22,10 @@ const (
 	// adds at most one range to that total, however scattered its slots are. Freeing slots never adds one.
 	rangeBytes = 32
 
-	// waiterBytes reserves everything that the waiter's grant will add. An absentee counts the same, so that it can
-	// return to the queue.
-	waiterBytes = grantBytes + rangeBytes + startBytes
+	// waiterBytes reserves everything that the waiter's grant will add. It also includes what the client's node keeps
+	// outside the state, because a single node can have all waiters.
+	waiterBytes        = grantBytes + rangeBytes + startBytes + waitingClientBytes
+	waitingClientBytes = 688
 )
 
 func sizeOfSemaphore(name string) int64 { return semaphoreBytes + int64(len(name)) }
@@ -42,15 +43,17 @@ func (q quarantined) size() int64 {
 	return quarantinedBytes + int64(len(q.group)+rangeBytes*len(q.slots))
 }
 
-func (w *waiter) size() int64 { return waiterBytes + int64(len(w.text)) }
+// sizeOfWait returns the size of a waiter whose texts have this length. The client's node has a second copy of them.
+func sizeOfWait(textLength int) int64 { return waiterBytes + 2*int64(textLength) }
 
-func (a *absentee) size() int64 {
-	return waiterBytes + int64(len(a.holderID)+len(a.group)+len(a.owner))
-}
+func (w *waiter) size() int64 { return sizeOfWait(len(w.text)) }
 
-// sizeOfRequest returns the size of req as a waiter, which is at least what it adds as a grant.
-func sizeOfRequest(req *semaphore.Acquire) int64 {
-	return waiterBytes + int64(len(req.Holder)+len(req.Group)+len(req.Owner)+len(req.Label))
+// size counts an absentee like a waiter, so that it can always return to the queue.
+func (a *absentee) size() int64 { return sizeOfWait(len(a.holderID) + len(a.group) + len(a.owner)) }
+
+// textLength returns the length of the texts that a grant or a waiter stores for req.
+func textLength(req *semaphore.Acquire) int {
+	return len(req.Holder) + len(req.Group) + len(req.Owner) + len(req.Label)
 }
 
 // sizeOfGaps returns the size of the free ranges below the highest slot in use.
@@ -59,6 +62,15 @@ func (s *slots) sizeOfGaps() int64 {
 		return 0
 	}
 	return rangeBytes * int64(s.gaps.Len())
+}
+
+// fillsLowestGap reports whether taking n slots would turn exactly one gap into a taken range.
+func (s *slots) fillsLowestGap(n int64) bool {
+	if s.gaps == nil {
+		return false
+	}
+	first, last, _ := s.gaps.Min()
+	return last-first+1 == n
 }
 
 // growthForScheduler returns the bytes that sem needs to get a scheduler. sem is nil if it does not exist yet.
@@ -91,6 +103,28 @@ func growthForGroup(sem *semState, name string) int64 {
 	return 0
 }
 
+// growthForGrant returns the most that granting req adds. sem is nil if it does not exist yet.
+func growthForGrant(sem *semState, req *semaphore.Acquire) int64 {
+	growth := grantBytes + int64(textLength(req)) + growthForGroup(sem, req.Group)
+	if sem == nil {
+		return growth + rangeBytes
+	}
+
+	// Be exact if the grant takes the place of one that was released. In a full state, nothing else is free.
+	if !sem.slots.fillsLowestGap(req.Permits) {
+		growth += rangeBytes
+	}
+	if sem.rec.policy().rate > 0 {
+		growth += startBytes
+	}
+	return growth
+}
+
+// growthForWait returns what queueing req adds. sem is nil if it does not exist yet.
+func growthForWait(sem *semState, req *semaphore.Acquire) int64 {
+	return sizeOfWait(textLength(req)) + growthForGroup(sem, req.Group)
+}
+
 // countMemory adds delta bytes to the size of sem and of the state.
 func (s *State) countMemory(sem *semState, delta int64) {
 	sem.memory += delta
@@ -114,25 +148,24 @@ func (s *State) checkMemory(growth int64) *semaphore.Error {
 	return semaphore.ErrOutOfMemory
 }
 
-// checkRetryMemory is checkMemory for the request of a holder that is already in the state. growth is how much larger
-// the holder would become, and oldLabel is the label that it has now.
+// checkRetryMemory is checkMemory for the request of a holder that is already in the state. oldLabel is the label that
+// the holder has now, and growth computes how much req would add.
 //
 // A retry must succeed when the state is full. But its label can be longer, because the default label is the address of
 // the connection. If the new label does not fit, checkRetryMemory therefore changes req to keep the old one.
-func (s *State) checkRetryMemory(req *semaphore.Acquire, growth int64, oldLabel string) *semaphore.Error {
-	if s.hasRoom(growth) {
+func (s *State) checkRetryMemory(req *semaphore.Acquire, oldLabel string, growth func() int64) *semaphore.Error {
+	if s.hasRoom(growth()) {
 		return nil
 	}
-	growth -= int64(len(req.Label) - len(oldLabel))
 	req.Label = oldLabel
-	return s.checkMemory(growth)
+	return s.checkMemory(growth())
 }
 
-// checkHolderMemory is checkMemory for a request that is about to be granted or queued. absent may be nil.
-func (s *State) checkHolderMemory(sem *semState, req *semaphore.Acquire, absent *absentee) *semaphore.Error {
-	growth := sizeOfRequest(req) + growthForGroup(sem, req.Group)
+// checkHolderMemory is checkMemory for a holder that neither holds nor waits. absent may be nil.
+func (s *State) checkHolderMemory(req *semaphore.Acquire, absent *absentee, growth func() int64) *semaphore.Error {
 	if absent == nil {
-		return s.checkMemory(growth)
+		return s.checkMemory(growth())
 	}
-	return s.checkRetryMemory(req, growth-absent.size(), "") // an absentee has no label
+	const oldLabel = "" // an absentee has none
+	return s.checkRetryMemory(req, oldLabel, func() int64 { return growth() - absent.size() })
 }

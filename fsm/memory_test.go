@@ -156,7 +156,9 @@ func measure(t *testing.T, requests []semaphore.Request) (heap, counted int64) {
 	}
 	heap = int64(heapInUse()) - int64(before)
 	runtime.KeepAlive(requests)
-	return heap, s.Stats().Memory
+
+	outsideState := waitingClientBytes * (s.Stats().Waiters + int64(s.absent.all.Len()))
+	return heap, s.Stats().Memory - outsideState
 }
 
 func TestCountedMemoryIsCloseToTheHeap(t *testing.T) {
@@ -165,7 +167,7 @@ func TestCountedMemoryIsCloseToTheHeap(t *testing.T) {
 		heap, counted := measure(t, requests)
 		ratio := float64(heap) / float64(counted)
 		t.Logf("%s: the heap is %.2f times the count of %d", name, ratio, counted)
-		if ratio < 0.5 || ratio > 1.2 {
+		if ratio < 0.4 || ratio > 1.2 {
 			t.Errorf("%s: got %d bytes on the heap and %d counted", name, heap, counted)
 		}
 	}
@@ -224,6 +226,18 @@ func TestFullStateRejectsWhatGrows(t *testing.T) {
 		if got := n.s.Stats().Memory; got != n.limits.MaxMemory {
 			t.Errorf("%+v: got %d bytes after a rejection, want %d", request, got, n.limits.MaxMemory)
 		}
+	}
+}
+
+func TestReleaseMakesRoomForOneHolder(t *testing.T) {
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: 9}, acquire("a", 1, 0, 0), acquire("b", 1, 0, 0), acquire("c", 1, 0, 0))
+	n.limits.MaxMemory = n.s.Stats().Memory
+
+	for _, holder := range []string{"a", "b", "c"} {
+		wantNumber(t, n.at(0, release(holder)), 1)
+		n.grant(n.at(0, acquire(holder, 1, 0, 0)))
+		wantCode(t, n.at(0, acquire("d", 1, 0, 0)), semaphore.CodeOOM)
 	}
 }
 

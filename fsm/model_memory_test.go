@@ -1,6 +1,10 @@
 package fsm
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"slices"
+
+	"github.com/semserver/semserver/semaphore"
+)
 
 // memory returns the size of the whole state by the formula of the quota.
 func (m *model) memory() (bytes int64) {
@@ -8,7 +12,7 @@ func (m *model) memory() (bytes int64) {
 		bytes += m.memoryOf(s)
 	}
 	for _, a := range m.absent {
-		bytes += int64(waiterBytes + len(a.holder+a.group+a.owner))
+		bytes += int64(waiterBytes + 2*len(a.holder+a.group+a.owner))
 	}
 	return bytes
 }
@@ -29,7 +33,7 @@ func (m *model) memoryOf(s *modelSem) int64 {
 		bytes += quarantinedBytes + len(q.group) + rangeBytes*len(asRanges(q.slots))
 	}
 	for _, w := range s.queue {
-		bytes += waiterBytes + len(w.holder+w.group+w.owner+w.label)
+		bytes += waiterBytes + 2*len(w.holder+w.group+w.owner+w.label)
 	}
 
 	// Each gap ends just below a taken slot.
@@ -80,24 +84,47 @@ func (m *model) growthFor(s *modelSem, group string, scheduler bool) (bytes int)
 	return bytes
 }
 
-func requestBytes(q semaphore.Acquire) int {
-	return waiterBytes + len(q.Holder+q.Group+q.Owner+q.Label)
+// holderBytes returns what q adds to s as a grant, or else as a waiter.
+func (m *model) holderBytes(s *modelSem, q semaphore.Acquire, granted bool) int {
+	text := len(q.Holder + q.Group + q.Owner + q.Label)
+	bytes := m.growthFor(s, q.Group, false)
+	if !granted {
+		return bytes + waiterBytes + 2*text
+	}
+	if s.lowestGap() != q.Permits {
+		bytes += rangeBytes
+	}
+	if s.set.Rate.Set {
+		bytes += startBytes
+	}
+	return bytes + grantBytes + text
+}
+
+// lowestGap returns the width of the lowest free range that has a taken slot above it, or 0.
+func (s *modelSem) lowestGap() int64 {
+	next := int64(0)
+	for _, slot := range slices.Sorted(slices.Values(s.taken())) {
+		if slot > next {
+			return slot - next
+		}
+		next++
+	}
+	return 0
 }
 
 // admit reports whether there is room for a holder that neither holds nor waits. It may change the label of q.
-func (m *model) admit(s *modelSem, q *semaphore.Acquire, absent modelAbsentee) bool {
-	growth := m.growthFor(s, q.Group, false)
+func (m *model) admit(s *modelSem, q *semaphore.Acquire, absent modelAbsentee, granted bool) bool {
 	if absent.sem == nil {
-		return !m.full(growth + requestBytes(*q))
+		return !m.full(m.holderBytes(s, *q, granted))
 	}
-	return m.admitRetry(q, growth+len(q.Group+q.Owner)-len(absent.group+absent.owner), "")
+	before := waiterBytes + 2*len(absent.holder+absent.group+absent.owner)
+	return m.admitRetry(q, "", func() int { return m.holderBytes(s, *q, granted) - before })
 }
 
-// admitRetry reports whether there is room for a retry that grows by this much besides its label.
-func (m *model) admitRetry(q *semaphore.Acquire, growth int, oldLabel string) bool {
-	if !m.full(growth + len(q.Label) - len(oldLabel)) {
-		return true
+// admitRetry reports whether there is room for a retry, if necessary with its old label.
+func (m *model) admitRetry(q *semaphore.Acquire, oldLabel string, growth func() int) bool {
+	if m.full(growth()) {
+		q.Label = oldLabel
 	}
-	q.Label = oldLabel
-	return !m.full(growth)
+	return !m.full(growth())
 }

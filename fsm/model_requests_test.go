@@ -57,7 +57,7 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		if g == nil || g.ticket != q.Ticket || g.ticket.Process == 0 || g.fresh {
 			return number(0)
 		}
-		if !m.full(waiterBytes - grantBytes) {
+		if !m.full(waiterBytes + 2*len(g.holder+g.group+g.owner+g.label)) {
 			m.keepPosition(s, q.Holder, g.group, g.owner, q.Arrival)
 		}
 		m.undo(s, g, m.now)
@@ -164,7 +164,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 			return code(semaphore.CodeTooMany)
 		case len(m.sems) >= m.limits.MaxSemaphores:
 			return code(semaphore.CodeInvalid)
-		case m.full(semaphoreBytes + len(q.Key) + m.growthFor(new(modelSem), q.Group, false) + requestBytes(q)):
+		case m.full(semaphoreBytes + len(q.Key) + m.holderBytes(new(modelSem), q, q.Capacity > 0)):
 			return code(semaphore.CodeOOM)
 		}
 		s = m.add(q.Key, q.Capacity, semaphore.Settings{Idle: semaphore.Some(m.limits.DefaultIdle)})
@@ -181,7 +181,6 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	if w.arrival == 0 || absent.group != q.Group || q.Wait == 0 || s.occupied(w.rank()) {
 		w.arrival = max(s.enqueued, uint64(m.now*1000)+uint64(24*time.Hour)) + 1
 	}
-	admitted := m.admit(s, &q, absent)
 	m.setRequest(w, t, q)
 	defer m.serve(s)
 	switch {
@@ -192,7 +191,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 	case s.tooMany(q.Group, q.Permits):
 		return code(semaphore.CodeTooMany)
 	case s.wouldBeNext(w) && s.fits(q.Permits):
-		if !admitted {
+		if !m.admit(s, &q, absent, true) {
 			return code(semaphore.CodeOOM)
 		}
 		g := &modelGrant{holder: q.Holder, group: q.Group, label: q.Label, owner: q.Owner, ticket: t}
@@ -206,9 +205,10 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 		return m.noPermit(s, q.Permits)
 	case m.queueFull(s, q):
 		return code(semaphore.CodeQueueFull)
-	case !admitted:
+	case !m.admit(s, &q, absent, false):
 		return code(semaphore.CodeOOM)
 	}
+	w.label = q.Label
 	s.enqueued = max(s.enqueued, w.arrival)
 	s.place(w)
 	m.absent = without(m.absent, absent)
@@ -243,7 +243,7 @@ func (m *model) reacquire(t semaphore.Ticket, s *modelSem, g *modelGrant, q sema
 	if s.forbidden(q.Lease) {
 		return code(semaphore.CodeInvalid)
 	}
-	if !m.admitRetry(&q, len(q.Owner)-len(g.owner), g.label) {
+	if !m.admitRetry(&q, g.label, func() int { return len(q.Owner+q.Label) - len(g.owner+g.label) }) {
 		return code(semaphore.CodeOOM)
 	}
 	s.counters.Renewals++
@@ -265,7 +265,7 @@ func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sem
 		return m.noPermit(s, q.Permits)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
-	case !m.admitRetry(&q, len(q.Owner)-len(w.owner), w.label):
+	case !m.admitRetry(&q, w.label, func() int { return 2 * (len(q.Owner+q.Label) - len(w.owner+w.label)) }):
 		return code(semaphore.CodeOOM)
 	}
 	m.notify(w, code(semaphore.CodeSuperseded))

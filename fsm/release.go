@@ -38,8 +38,8 @@ func (s *State) revoke(req *Revoke) semaphore.Reply {
 		return no()
 	}
 
-	// An absentee counts more than a grant. If the difference does not fit, the holder loses its position.
-	if s.hasRoom(waiterBytes - grantBytes) {
+	// An absentee can count more than a grant. If there is no room for it, the holder loses its position.
+	if s.hasRoom(sizeOfWait(len(g.text))) {
 		s.makeAbsent(sem, req.Holder, g.group(), g.owner(), req.Arrival)
 	}
 	s.undoGrant(sem, g)

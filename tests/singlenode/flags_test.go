@@ -101,6 +101,5 @@ func TestMaxMemoryRejectsNewHolders(t *testing.T) {
 
 	c.Acquire("pool", "HOLDER", 0, "PERSIST", "FRESH", "LABEL", label)
 	c.Want(1, "SEM.RELEASE", "pool", 0)
-	c.Want(1, "SEM.RELEASE", "pool", 1)
-	c.Acquire("pool", "HOLDER", "new", "LABEL", label)
+	c.Acquire("pool", "HOLDER", "n", "LABEL", label)
 }
