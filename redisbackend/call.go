@@ -23,6 +23,12 @@ func (w *worker) Args(now int64) []any {
 		w.startCall()
 	}
 
+	// Taking a free turn in advance saves a large request one round trip.
+	if w.turn == noTurn {
+		w.turn = w.env.turns.tryTake()
+	}
+	w.call.HasTurn = w.turn == holdingTurn
+
 	w.sentAt = time.Now()
 	w.call.Deadline = w.env.callDeadline(now)
 	w.call.TokenFloor = w.env.tokenFloor.Load()
@@ -57,6 +63,10 @@ func (w *worker) startCall() {
 // takeOps moves the ops of the next call to inFlight. Cleanup ops go first, so that later requests see their effect.
 // If not all ops fit, cleanup ops are still guaranteed cleanupShare of the call.
 func (w *worker) takeOps() {
+	if w.stalled || len(w.pending) > script.MaxOps {
+		renewalsFirst(w.pending)
+	}
+
 	roomForCleanup := max(cleanupShare, script.MaxOps-len(w.pending))
 	for len(w.inFlight) < roomForCleanup && w.cleanup.len() > 0 {
 		w.inFlight = append(w.inFlight, w.cleanup.pop())
@@ -65,7 +75,11 @@ func (w *worker) takeOps() {
 		w.backlogAt = time.Now()
 	}
 
-	n := min(len(w.pending), script.MaxOps-len(w.inFlight))
+	room := min(len(w.pending), script.MaxOps-len(w.inFlight))
+	n := 0
+	for textBytes := 0; n < room && textBytes < script.MaxTextBytes; n++ {
+		textBytes += w.pending[n].TextBytes()
+	}
 	w.inFlight = append(w.inFlight, w.pending[:n]...)
 	w.pending = slices.Delete(w.pending, 0, n)
 }
@@ -83,13 +97,33 @@ func (w *worker) endCall(executed int) {
 // Done implements conn.Call.
 func (w *worker) Done(text string, err error) {
 	w.mu.Lock()
-	defer w.unlockAndSubmit()
 	w.phase = ready
+	w.stalled = false
 	if w.wakeTimer != nil {
 		w.wakeTimer.Stop()
 		w.wakeTimer = nil
 	}
 
+	// A turn that has arrived during the call is kept for the next one, unless that one has to back off.
+	usedTurn := w.call.HasTurn
+	w.call.HasTurn = false
+	if usedTurn {
+		w.turn = noTurn
+	}
+	w.handleOutcome(text, err)
+	mustReturnTurn := !usedTurn && w.turn == holdingTurn && w.failing()
+	if mustReturnTurn {
+		w.turn = noTurn
+	}
+	w.unlockAndSubmit()
+
+	if usedTurn || mustReturnTurn {
+		w.env.turns.release()
+	}
+}
+
+// handleOutcome handles the reply to a call, or its failure.
+func (w *worker) handleOutcome(text string, err error) {
 	if err != nil {
 		w.handleFailure(err)
 		return
@@ -185,9 +219,10 @@ func (w *worker) handleReply(reply *script.Reply) {
 		}
 	}
 	if executed < len(w.inFlight) {
-		// Redis ran out of its budget for one call, possibly by expiring leases. If the next op is a Reconcile, its
-		// result must count the permits of those leases.
+		// Redis has deferred the next op, possibly to expire leases first. If the op is a Reconcile, its result must
+		// count the permits of those leases.
 		w.inFlight[executed].reclaimed += semaphore.Number(reply.Reclaimed)
+		w.stalled = !reply.Resync
 	}
 	w.endCall(executed)
 
@@ -196,6 +231,9 @@ func (w *worker) handleReply(reply *script.Reply) {
 	}
 	if reply.Resync {
 		w.resync()
+	}
+	if reply.Unfinished {
+		w.requestTurn()
 	}
 	w.scheduleNextCall(reply.NextCall)
 	if reply.RawClients && len(w.waiters) > 0 {

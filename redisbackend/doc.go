@@ -8,6 +8,11 @@
 // flight, and the ops that arrive meanwhile go into the next one (call.go). The calls of all workers share Redis
 // pipelines.
 //
+// # Large requests
+//
+// Redis serves nobody else during a call, so a call does a bounded amount of work and defers the ops that are left.
+// Only a few calls at a time may do more than a little, and workers take turns at that (turns.go).
+//
 // # Lost replies
 //
 // Calls are numbered, and Redis keeps the last reply per server and semaphore. A worker repeats a call under the

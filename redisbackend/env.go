@@ -18,6 +18,7 @@ type env struct {
 
 	submit    func(...conn.Call) // conn.Client.Submit, except in tests
 	contended chan string        // semaphores whose queue competes with raw clients; see rawclients.go
+	turns     turns
 
 	sequence   atomic.Uint64 // numbers calls and tickets
 	tokenFloor atomic.Int64  // the highest fencing token seen; see script.Call.TokenFloor

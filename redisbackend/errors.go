@@ -11,7 +11,10 @@ import (
 // ErrSentinel marks an error of Open that came from the Sentinels, not from the master.
 var ErrSentinel = conn.ErrSentinel
 
-var errUnavailable = semaphore.Errorf(semaphore.CodeDown, "Redis is unavailable; the request was not applied")
+var (
+	errUnavailable = semaphore.Errorf(semaphore.CodeDown, "Redis is unavailable; the request was not applied")
+	errBusy        = semaphore.Errorf(semaphore.CodeDown, "Redis is busy with large requests; the request was not applied")
+)
 
 // rejection returns the client's error for a command that Redis refused to run, and nil for other failures.
 func rejection(err error) error {

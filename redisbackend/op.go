@@ -23,6 +23,7 @@ type op struct {
 	wait  *wait            // set for an Acquire with a WAIT
 
 	leadingRelease bool             // it and all earlier requests of the same Do are Releases; see releasesFirst
+	leadingRenewal bool             // the same for Renews; see renewalsFirst
 	sent           bool             // Redis may have executed it
 	finished       bool             // it has its final reply, and is not sent again
 	reclaimed      semaphore.Number // for a Reconcile: permits that expiry freed while the op was deferred
@@ -75,6 +76,24 @@ func (o *op) mayHaveEffect() bool {
 // withoutFinished removes the finished ops in place.
 func withoutFinished(ops []*op) []*op {
 	return slices.DeleteFunc(ops, func(o *op) bool { return o.finished })
+}
+
+// renewalsFirst moves renewals ahead of a backlog of other clients' requests, so that leases do not expire behind it.
+// That is safe, because the requests that they pass have not been answered. It moves at most half a call's worth, so
+// that renewals cannot starve the others.
+func renewalsFirst(ops []*op) {
+	var renewals []*op
+	last := -1 // the index of the last of them
+	for i, o := range ops {
+		if o.leadingRenewal && len(renewals) < script.MaxOps/2 {
+			renewals = append(renewals, o)
+			last = i
+		}
+	}
+
+	others := slices.DeleteFunc(ops[:last+1], func(o *op) bool { return o.leadingRenewal })
+	copy(ops[len(renewals):], others)
+	copy(ops, renewals)
 }
 
 // releasesFirst moves releases ahead of the concurrent requests of other clients. Acquires then find more free

@@ -50,6 +50,10 @@ type worker struct {
 	lastCall callOutcome
 	// callWanted asks for a call even without ops: as a heartbeat, to fetch events, or to let Redis continue its work.
 	callWanted bool
+	// stalled means that Redis has deferred the first pending op. Sending it again at once would not help, so the
+	// next call waits for a turn or for wakeTimer.
+	stalled bool
+	turn    turnState
 
 	// Invariant: an unfinished op is in exactly one of pending, cleanup and inFlight, unless it is a waiter that
 	// is in Redis's queue.
@@ -95,7 +99,7 @@ func (w *worker) idle() bool {
 	if w.phase == submitted || w.hasUnsent() || len(w.waiters) > 0 {
 		return false
 	}
-	if w.reserving || w.wakeTimer != nil {
+	if w.reserving || w.wakeTimer != nil || w.turn != noTurn {
 		return false
 	}
 	// An unresolved call need not be repeated once everyone has given up on it.
@@ -107,7 +111,8 @@ func (w *worker) claimCall() bool {
 	if w.phase != ready || w.env.halted.Load() {
 		return false
 	}
-	due := w.hasUnsent() || w.callWanted || w.lastCall == unresolved
+	hasRunnableOps := w.cleanup.len() > 0 || (len(w.pending) > 0 && !w.stalled)
+	due := hasRunnableOps || w.callWanted || w.turn == holdingTurn || w.lastCall == unresolved
 	if due {
 		w.phase = submitted
 	}
@@ -158,6 +163,11 @@ func (w *worker) add(o *op, began time.Time) {
 		w.pending = append(w.pending, w.cleanup.takeAllOf(o.Holder())...)
 	}
 	w.pending = append(w.pending, o)
+
+	// A renewal passes a deferred op, so it does not wait for that op's turn.
+	if o.leadingRenewal {
+		w.callWanted = true
+	}
 }
 
 // revoke undoes an Acquire whose outcome its client will never see.
@@ -226,6 +236,9 @@ func (w *worker) tick(now time.Time, heartbeat bool) {
 		}
 	}
 	w.pending = withoutFinished(w.pending)
+	if !w.hasOps() {
+		w.stalled = false
+	}
 	if !draining {
 		w.cleanup.dropFinished()
 	}
@@ -242,7 +255,11 @@ func (w *worker) tick(now time.Time, heartbeat bool) {
 // enforceDeadlines answers an op that Redis has kept waiting for too long.
 func (w *worker) enforceDeadlines(o *op, now time.Time) {
 	if now.After(o.deadline) {
-		w.abandon(o, errUnavailable)
+		reason := errUnavailable
+		if w.stalled {
+			reason = errBusy
+		}
+		w.abandon(o, reason)
 		return
 	}
 	if o.wait == nil {

@@ -52,10 +52,19 @@ func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, b
 
 	ops := make([]op, len(requests))
 	onlyReleases := true
+	onlyRenewals := true
 	for i, request := range requests {
 		_, isRelease := request.(semaphore.Release)
 		onlyReleases = onlyReleases && isRelease
-		ops[i] = op{Op: script.Op{Request: request}, reply: &replies[i], batch: &batch, leadingRelease: onlyReleases}
+		_, isRenewal := request.(semaphore.Renew)
+		onlyRenewals = onlyRenewals && isRenewal
+		ops[i] = op{
+			Op:             script.Op{Request: request},
+			reply:          &replies[i],
+			batch:          &batch,
+			leadingRelease: onlyReleases,
+			leadingRenewal: onlyRenewals,
+		}
 	}
 
 	// Consecutive requests for one semaphore are added under one lock, so they go into the same call.

@@ -186,6 +186,42 @@ var attacks = []attack{
 		want: succeeded,
 	},
 	{
+		name:      "large_grants_on_many_semaphores",
+		redisOnly: true,
+		clients:   8,
+		round: func(a *attacker) {
+			key := func(i int) string { return fmt.Sprint(a.name, "/", i) }
+			a.pipeline(256, func(i int) command {
+				return command{"SEM.ACQUIRE", key(i), "CAPACITY", 1000, "HOLDER", "h", "PERMITS", 1000}
+			})
+			a.pipeline(256, func(i int) command { return command{"SEM.RELEASE", key(i), "h"} })
+		},
+		want: succeeded,
+	},
+	{
+		name:      "resizes",
+		redisOnly: true,
+		clients:   8,
+		round: func(a *attacker) {
+			a.do("SEM.CREATE", a.name, 0, "IFABSENT")
+			a.pipeline(256, func(i int) command { return command{"SEM.RESIZE", a.name, i % 2 * many} })
+		},
+		want: succeeded,
+	},
+	{
+		name:      "raw_releases",
+		redisOnly: true,
+		setup:     func(a *attacker) { takeAll(a, "k", many) },
+		round: func(a *attacker) {
+			const release = "if redis.call('ZREM', KEYS[2], ARGV[1]) == 1 then redis.call('RPUSH', KEYS[1], 'permit') end"
+			_, _ = a.redis.Do("EVAL", release, 2, "sem:k:permits", "sem:k:holders", 0)
+			a.do("SEM.ACQUIRE", "k", "HOLDER", "other", "LEASE", 600_000)
+			a.do("SEM.RELEASE", "k", "other")
+			a.do("SEM.ACQUIRE", "k", "HOLDER", 0, "LEASE", 600_000)
+		},
+		want: succeeded,
+	},
+	{
 		name: "scrapes",
 		setup: func(a *attacker) {
 			for i := range 20 {

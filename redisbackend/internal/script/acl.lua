@@ -11,6 +11,7 @@ local COMMANDS = {
   HKEYS = 1,
   HLEN = 1,
   HMGET = 2,
+  HSCAN = 2,
   HSET = 3,
   LLEN = 1,
   LTRIM = 3,

@@ -50,7 +50,6 @@ end
 local function reissue(grant, request)
   if grant.origin == Record.RAW then
     -- A raw holder has a permit, but no record and no slot. Turn it into a regular grant, and count it as a new one.
-    Repair.ensure_slots(1)
     grant.origin = Record.IMMEDIATE
     grant.slot = Slots.take(1)[1]
     grant.ticket = 0 -- the holder is using the permit already, so it must not be revoked
@@ -97,6 +96,9 @@ local function acquire_again(grant, request)
     if message then
       return 'error', message
     end
+    if grant.origin == Record.RAW and not Repair.ensure_slot_for_raw_holder() then
+      return 'deferred'
+    end
     reissue(grant, request)
     return 'grant', describe_again(grant, true)
   end
@@ -142,8 +144,8 @@ local function expects_smaller_capacity(request)
   return Sem.provisional == 1 and request.capacity < Sem.capacity
 end
 
--- has_turn reports whether a request may take free permits without passing a waiter.
-local function has_turn(request, earlier)
+-- is_next reports whether a request may take free permits without passing a waiter.
+local function is_next(request, earlier)
   if Sem.queued == 0 then
     return true
   end
@@ -162,7 +164,8 @@ local function count_grantable(request)
   if request.permits > 1 or Waiters.count() > 0 or request.index == request.last_index then
     return 1
   end
-  local last = math.min(request.last_index, request.index + Permits.available() - 1)
+  local room = math.min(Permits.available(), Sem.capacity - Sem.granted_permits) -- see Repair.ensure_slots
+  local last = math.min(request.last_index, request.index + room - 1)
   return 1 + Holders.count_new(Call.members, request.index + 1, last)
 end
 
@@ -229,6 +232,9 @@ end
 -- wait queues a request, in the position of its holder's earlier waiter if there is one.
 local function wait(request, earlier)
   local message = queue_error(request, earlier)
+  if message and Budget.behind then
+    return 'deferred' -- the queue is about to shrink
+  end
   if message then
     return 'error', message
   end
@@ -264,11 +270,27 @@ local function wait(request, earlier)
   return 'queued', waiter.arrival
 end
 
+-- work returns the cost of a request if it is granted.
+local function work(request)
+  local cost = Budget.for_permits(math.min(request.permits, Limits.MAX_PERMITS), request.member)
+  if not Sem.exists and request.capacity then
+    cost = cost + Lifecycle.fill_work(request.capacity)
+  end
+  return cost
+end
+
 -- acquire grants permits, queues the request, or answers null.
 function Acquire.acquire(request)
+  local may_be_large = request.permits > 1 or not Sem.exists
+  if may_be_large and not Budget.allows(work(request)) then
+    return 'deferred'
+  end
   local message = ensure_semaphore(request)
   if message then
     return 'error', message
+  end
+  if Sem.rebuilding == 1 then
+    return 'deferred' -- not even Sem.last_token is known yet
   end
   request.ticket, request.label, request.owner = Record.decode_requester(Call.requesters[request.index])
 
@@ -286,6 +308,9 @@ function Acquire.acquire(request)
     if not earlier.absent and not request.wait_ms then
       return 'null' -- the holder is only asking whether its turn has come
     end
+    if not Servers.can_notify(earlier) then
+      return 'deferred'
+    end
   elseif expects_smaller_capacity(request) then
     return 'capacity_conflict', Sem.capacity
   end
@@ -295,11 +320,17 @@ function Acquire.acquire(request)
     return 'error', message
   end
 
-  if Permits.fit(request.permits) and has_turn(request, earlier) then
+  if Permits.fit(request.permits) and is_next(request, earlier) then
+    if not Repair.ensure_slots(request.permits) then
+      return 'deferred'
+    end
     return grant_now(request, earlier)
   end
   if request.wait_ms then
     return wait(request, earlier)
+  end
+  if Budget.behind then
+    return 'deferred' -- permits are about to become free
   end
   Sem.refused = Sem.refused + 1
   return 'null'

@@ -3,6 +3,14 @@
 
 local Admin = {}
 
+-- MAX_REPORTED is how many holders of a deleted semaphore are reported to the event log.
+local MAX_REPORTED = 500
+
+-- may_create reports whether the budget allows creating the semaphore, or it exists already.
+local function may_create(request)
+  return Sem.exists or Budget.allows(Lifecycle.fill_work(request.capacity))
+end
+
 -- matches reports whether the semaphore has the capacity and the settings of a request.
 local function matches(request)
   for name, value in pairs(request.settings) do
@@ -28,6 +36,9 @@ end
 
 -- create takes capacity, settings, min_token and if_absent.
 function Admin.create(request)
+  if not may_create(request) then
+    return 'deferred'
+  end
   if not Sem.exists then
     local message = Lifecycle.create({capacity = request.capacity, settings = request.settings})
     if message then
@@ -49,6 +60,9 @@ function Admin.recreate(request)
   if Sem.exists or was_deleted then
     return 'null'
   end
+  if not may_create(request) then
+    return 'deferred'
+  end
   local message = Lifecycle.create(request)
   if message then
     return 'error', message
@@ -69,6 +83,11 @@ function Admin.resize(request)
     return 'error', Errors.OUT_OF_MEMORY
   end
 
+  local fill_work = Lifecycle.fill_work(request.capacity - Sem.capacity)
+  if Budget.behind or not Budget.allows(fill_work + 2 * Budget.WAITER * Sem.queued) then
+    return 'deferred'
+  end
+
   -- Missing permits stay missing, because a raw client may be about to add itself to Keys.holders.
   local missing = Permits.missing()
   Sem.capacity = request.capacity
@@ -81,17 +100,19 @@ function Admin.resize(request)
   end
 
   -- The result shows the usage after the waiters have been served.
-  Sem.prune_from = 1
-  Queue.prune()
   Queue.left_to_raw_clients = 0
   Queue.serve()
+  Sem.prune_from = 1
+  Queue.prune()
+  Budget.spend(fill_work)
   return 'usage', Permits.usage()
 end
 
 -- report_deleted_grants reports the first holders of a semaphore that is being deleted.
 local function report_deleted_grants()
   Holders.store()
-  local members = redis.call('ZRANGE', Keys.holders, 0, Call.BUDGET - 1)
+  local members = redis.call('ZRANGE', Keys.holders, 0, MAX_REPORTED - 1)
+  Budget.spend(Budget.RECORD * #members)
   Holders.prefetch(members)
   for _, member in ipairs(members) do
     local grant = not Grants.parent_of(member) and Holders.get(member)
@@ -105,6 +126,9 @@ end
 function Admin.delete(request)
   if not Sem.exists then
     return 'number', 0
+  end
+  if Budget.behind or not Budget.allows(Budget.RECORD * math.min(Permits.held, MAX_REPORTED)) then
+    return 'deferred'
   end
   if not request.force and Permits.held > Sem.quarantined_permits then
     return 'error', Errors.PERMITS_IN_USE
@@ -121,6 +145,9 @@ function Admin.maintain()
     Lifecycle.clean_up_lost()
     return 'null'
   end
+  if Budget.behind then
+    return 'deferred'
+  end
   Permits.free = Permits.available()
   return 'number', Permits.missing()
 end
@@ -135,16 +162,30 @@ function Admin.reconcile(request)
     if not request.adopt then
       return 'error', Errors.NO_SEMAPHORE
     end
+    if not may_create(request) then
+      return 'deferred'
+    end
     local message = Lifecycle.create({capacity = request.capacity, settings = {}})
     if message then
       return 'error', message
     end
   end
 
+  -- Ask before the sweep, which may spend all that is left.
+  local may_fill = Permits.missing() == 0 or Budget.allows(Lifecycle.fill_work(Permits.missing()))
+
   local has_stale_records = Sem.granted_permits > Permits.held
   if has_stale_records or Sem.holders_lost == 1 then
-    Repair.rebuild()
+    Repair.sweep()
   end
+
+  -- Lost holders come first, or their permits would count as missing and be granted a second time.
+  local holders_are_known = Sem.holders_lost == 0 and not Budget.behind
+  if not holders_are_known or not may_fill then
+    Housekeeping.reclaimed = math.max(0, Permits.free - free_before) -- the server adds these to the result
+    return 'deferred'
+  end
+  Budget.spend(Lifecycle.fill_work(Permits.missing()))
   Permits.free = Permits.unheld()
 
   local restored = math.max(0, Permits.free - free_before)

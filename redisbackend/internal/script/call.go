@@ -12,8 +12,11 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// MaxOps is the largest number of operations in a call.
-const MaxOps = 400
+// Limits of a call. The library's budget does not cover the plain cost of an operation, so these bound it.
+const (
+	MaxOps       = 400
+	MaxTextBytes = 128 << 10 // the sum of Op.TextBytes, after which no further request is added
+)
 
 // Call is a batch of operations on one semaphore.
 type Call struct {
@@ -28,6 +31,8 @@ type Call struct {
 	Acknowledged uint64
 	// OutOfMemory selects the function that Redis runs even above maxmemory.
 	OutOfMemory bool
+	// HasTurn lets the call block Redis for several milliseconds. Without it, only ordinary requests are executed.
+	HasTurn bool
 
 	Ops []*Op
 }
@@ -114,6 +119,7 @@ func (s *Session) encodeHeader(c *Call) {
 		{"deadline_at", c.Deadline},
 		{"token_floor", c.TokenFloor},
 		{"acknowledged", c.Acknowledged},
+		{"has_turn", c.HasTurn},
 
 		// These two are hints that let the library skip reads.
 		{"demand", demand},

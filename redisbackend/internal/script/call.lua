@@ -21,17 +21,7 @@ local Call = {
 
   -- out_of_memory is set if Redis is above maxmemory. Operations that need memory are then rejected.
   out_of_memory = false,
-
-  -- budget is what is left of BUDGET. Once it is spent, the call starts no further operation.
-  budget = 0,
-
-  -- unfinished asks the server to call again at once. A step sets it when it stops at a limit other than the budget.
-  unfinished = false,
 }
-
--- BUDGET is roughly how many permits or waiters one call may move, so that it blocks Redis for a few
--- milliseconds at most.
-Call.BUDGET = 500
 
 -- begin decodes the header and reads the clock.
 function Call.begin(header, out_of_memory)
@@ -42,8 +32,6 @@ function Call.begin(header, out_of_memory)
   Call.now = math.floor(microseconds / 1000)
   Call.token_floor = math.max(Call.header.token_floor, microseconds)
   Call.out_of_memory = out_of_memory
-  Call.budget = Call.BUDGET
-  Call.unfinished = false
 end
 
 -- decode_batch decodes three sequences of MessagePack values, each with one value per operation.
@@ -51,11 +39,6 @@ function Call.decode_batch(members, tokens, requesters)
   Call.members = {cmsgpack.unpack(members)}
   Call.tokens = {cmsgpack.unpack(tokens)}
   Call.requesters = {cmsgpack.unpack(requesters)}
-end
-
--- spend charges work to the budget.
-function Call.spend(work)
-  Call.budget = Call.budget - work
 end
 
 -- since returns how long ago a time was. That is never negative, even if the clock has gone back.

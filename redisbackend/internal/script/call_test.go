@@ -59,11 +59,9 @@ func TestBacklogOfExpiredLeasesDefersOperations(t *testing.T) {
 	}
 	a.advance(time.Minute)
 	large := semaphore.Acquire{Holder: "large", Permits: MaxPermits}
-	for range 2 {
-		a.want("", large)
-		a.equal(a.reply.NextCall, time.Duration(0))
-	}
-	a.equal(a.grant(large).Holder, "large")
+	a.want("", large)
+	a.equal(a.reply.Unfinished, true)
+	a.equal(a.complete(large)[0].Value.(*semaphore.Grant).Holder, "large")
 }
 
 func TestLeaseEndsAfterQuarantineIsTurnedOff(t *testing.T) {
@@ -220,7 +218,7 @@ func TestIssuerRefusesToExceedTheCapacity(t *testing.T) {
 	a.want("x@0", acquire("x"))
 
 	// Plant the bug that the assertion is there for.
-	broken := strings.Replace(a.library.Source, "Permits.fit(request.permits) and ", "", 1)
+	broken := strings.NewReplacer("Permits.fit(request.permits)", "true", "Repair.ensure_slots(request.permits)", "true").Replace(a.library.Source)
 	a.raw("FUNCTION", "LOAD", "REPLACE", withTestClock(broken))
 	a.call.Number++
 	a.call.Ops = []*Op{{Request: acquire("y"), Ticket: 99}}

@@ -15,6 +15,8 @@
 //	event       the end of a wait, reported to the waiter's server
 //	raw client  a program that uses the List of permits and the ZSET of holders directly; see docs/redis.md
 //	audit       the consistency checks that a call runs if the last ones are a second old
+//	turn        a server's permission for one call to do a lot of work; see budget.lua
+//	defer       to leave an operation, and all after it, for a later call
 //
 // # Reading the Lua
 //
@@ -22,9 +24,9 @@
 // keys that it owns and their invariants. keys.lua says which module owns which key. A module uses only those that
 // come before it in this list:
 //
-//	basics      util, keys, call, reply, errors
+//	basics      util, keys, call, budget, reply, errors
 //	storage     sem, permits, slots, record, holders
-//	grants      grants, leases, repair, issuer
+//	grants      grants, leases, issuer, repair
 //	the queue   waiters, servers, queue
 //	upkeep      lifecycle, housekeeping
 //	operations  acquire, holding, waiting, admin, inspect
@@ -36,6 +38,9 @@
 //
 // Redis has no rollback, so check and read before the first write, and write with Keys.write. Format numbers with
 // Util.decimal: tostring and the operator .. keep 14 digits, and a token has 16.
+//
+// No loop may grow with the number of holders, waiters or permits unless budget.lua bounds it. Add a case to
+// TestWorkPerCallIsBounded for each new one.
 //
 // A new setting is a line in Sem.SETTINGS (sem.lua) and a line in settingFields (msgpack.go). Any other number that
 // must outlive a call is a line in FIELDS (sem.lua).

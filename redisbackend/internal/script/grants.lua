@@ -11,7 +11,7 @@
 -- need no entry, because their score in Keys.holders is the end of their lease.
 --
 -- Invariant: Sem.grant_count, granted_permits, extra_permits and quarantined_permits are sums over the records in
--- Keys.grants, stale ones included.
+-- Keys.grants, stale ones included. During a rebuild, they include only the records that Grants.recount has seen.
 
 local Grants = {}
 
@@ -34,6 +34,11 @@ function Grants.parent_of(member)
   return string.match(member, EXTRA_PATTERN)
 end
 
+-- is_quarantined reports whether a member of Keys.holders is a permit in quarantine.
+function Grants.is_quarantined(member)
+  return string.sub(Grants.parent_of(member) or member, 1, #QUARANTINE_PREFIX) == QUARANTINE_PREFIX
+end
+
 -- add_to_totals adds count grants like this one to the totals in Sem. A negative count subtracts them.
 function Grants.add_to_totals(grant, count)
   local permits = count * grant.permits
@@ -46,13 +51,28 @@ function Grants.add_to_totals(grant, count)
   end
 end
 
--- write_optional_parts stores the parts that most grants do not have: an entry in Keys.leases, and extra permits.
+-- recount adds a grant to the totals if a rebuild is counting the records, and has not counted this one yet.
+function Grants.recount(grant)
+  local is_counting = Sem.rebuilding == 1 and Sem.sweep_from > 0
+  if not is_counting or grant.origin == Record.RAW then
+    return
+  end
+
+  Budget.spend(Budget.GLANCE * grant.permits)
+  local is_new = Slots.mark_taken(Record.slots(grant))
+  if is_new then
+    Grants.add_to_totals(grant, 1)
+  end
+end
+
+-- write_optional_parts stores the parts that most grants do not have: an entry in Keys.leases, and extra permits. It
+-- returns how many members that adds to Keys.holders.
 function Grants.write_optional_parts(member, terms)
   if terms.expires_at ~= terms.score then
     Keys.write('ZADD', Keys.leases, Util.decimal(terms.expires_at), member)
   end
   if terms.permits == 1 then
-    return
+    return 0
   end
 
   local score = Util.decimal(terms.score)
@@ -61,8 +81,8 @@ function Grants.write_optional_parts(member, terms)
     arguments[2 * number - 1] = score
     arguments[2 * number] = extra_member(member, number)
   end
-  Keys.write_list('ZADD', Keys.holders, arguments)
-  Call.spend(terms.permits)
+  Budget.spend(Budget.for_permits(terms.permits, member))
+  return Keys.write_list('ZADD', Keys.holders, arguments)
 end
 
 -- erase undoes Grants.write, and returns how many members leave Keys.holders.
@@ -82,7 +102,7 @@ local function erase(grant)
   for number = 1, grant.permits - 1 do
     extras[number] = extra_member(grant.member, number)
   end
-  Call.spend(grant.permits)
+  Budget.spend(Budget.for_permits(grant.permits, grant.member))
   return erased + Keys.write_list('ZREM', Keys.holders, extras)
 end
 
@@ -180,6 +200,9 @@ function Grants.find(member, token)
   end
 
   local grant = Holders.get(member)
+  if grant and Sem.rebuilding == 1 then
+    Grants.recount(grant) -- before anything subtracts it from the totals
+  end
   if grant and grant.stale then
     -- A client that presents the token proves that it has not released the grant.
     grant = Grants.resolve_stale(grant, token == grant.token)
@@ -195,6 +218,25 @@ function Grants.find(member, token)
     return nil
   end
   return grant
+end
+
+-- peek returns the lease that a member has, or nil. Unlike find it writes nothing, so its cost does not depend on the
+-- size of the grant. The member must be in the cache.
+function Grants.peek(member)
+  local grant = Holders.get(member)
+  if grant and grant.stale then
+    grant = grant.raw_score and Record.raw(member, grant.raw_score)
+  end
+  if not grant or grant.origin == Record.QUARANTINED or grant.expires_at < Call.now then
+    return nil
+  end
+  return grant
+end
+
+-- work returns the cost of changing the grant of a member that is in the cache.
+function Grants.work(member)
+  local grant = Holders.get(member)
+  return Budget.for_permits(grant and grant.permits or 1, member)
 end
 
 -- load_and_find is find for a member that may not be in the cache. It accepts any token.
@@ -224,18 +266,23 @@ end
 
 -- expire_due expires the members of Keys.holders or Keys.leases whose score has passed, until the budget is spent.
 function Grants.expire_due(key)
-  local due = redis.call('ZRANGEBYSCORE', key, '-inf', Util.decimal(Call.now - 1),
-    'LIMIT', '0', Util.decimal(Call.BUDGET))
+  local limit = Budget.page_size(Budget.RECORD)
+  local due = redis.call('ZRANGEBYSCORE', key, '-inf', Util.decimal(Call.now - 1), 'LIMIT', '0', Util.decimal(limit))
+  if #due == limit then
+    Budget.fall_behind()
+  end
   Holders.prefetch(due)
 
   for _, member in ipairs(due) do
-    if Call.budget <= 0 then
+    local parent = Grants.parent_of(member)
+    local first_member = parent or member
+    Holders.load(first_member)
+    if not Budget.allows(Grants.work(first_member)) then
+      Budget.fall_behind()
       return
     end
-    Call.spend(1)
-
-    local parent = Grants.parent_of(member)
-    Grants.load_and_find(parent or member) -- finding a grant that is due expires it
+    Budget.spend(Budget.RECORD)
+    Grants.find(first_member, 0) -- finding a grant that is due expires it
 
     -- That has normally removed this entry too. If the grant's record was lost, the entry would stay forever.
     if parent then

@@ -83,7 +83,7 @@ type server struct {
 
 func (f *fixture) server(id string) *server {
 	caller := Caller{ID: id, Library: f.library, Layout: f.layout, Limits: f.limits, ReplyTTL: time.Hour}
-	return &server{fixture: f, session: caller.NewSession("k"), call: Call{Deadline: math.MaxInt64}}
+	return &server{fixture: f, session: caller.NewSession("k"), call: Call{Deadline: math.MaxInt64, HasTurn: true}}
 }
 
 // setup returns two servers and a semaphore.
@@ -129,6 +129,25 @@ func (s *server) do(requests ...any) []Result {
 	}
 	s.waiting = s.waiting || s.reply.Config != nil
 	return s.reply.Results
+}
+
+// complete sends requests until all are executed and no work is left, as a key worker does. It returns their results
+// without the events.
+func (s *server) complete(requests ...any) (results []Result) {
+	s.Helper()
+	for range 10_000 {
+		unexecuted := requests[len(results):]
+		for _, result := range s.do(unexecuted[:min(len(unexecuted), MaxOps)]...) {
+			if !result.Event {
+				results = append(results, result)
+			}
+		}
+		if len(results) == len(requests) && !s.reply.Unfinished && s.reply.NextCall != 0 {
+			return results
+		}
+	}
+	s.Fatalf("the work never ends; %d of %d requests were executed", len(results), len(requests))
+	return nil
 }
 
 // want makes a call and compares a summary of its results. Events start with "!", and grants read holder@slot.

@@ -79,6 +79,18 @@ function Holders.prefetch(members, expect_new)
   end
 end
 
+-- scores returns the scores that a list of members has in Redis, as strings, or false. It bypasses the cache.
+function Holders.scores(members)
+  local list = {}
+  for first = 1, #members, Util.MAX_ARGUMENTS do
+    local last = math.min(first + Util.MAX_ARGUMENTS - 1, #members)
+    for i, score in ipairs(redis.call('ZMSCORE', Keys.holders, unpack(members, first, last))) do
+      list[first + i - 1] = score
+    end
+  end
+  return list
+end
+
 -- load reads one member into the cache, unless it is there.
 function Holders.load(member)
   if cache[member] == nil then
@@ -150,13 +162,6 @@ function Holders.store()
   if gone > 0 then
     Keys.write_list('ZREM', Keys.holders, removals, gone)
     Keys.write_list('HDEL', Keys.grants, removals, gone)
-  end
-
-  -- Do not keep the memory that a rebuild of a large semaphore has needed.
-  if write_length + removal_length > 4 * Call.BUDGET then
-    scores = {}
-    records = {}
-    removals = {}
   end
   write_length = 0
   removal_length = 0

@@ -11,7 +11,6 @@ local AUDIT_INTERVAL_MS = 1000
 
 -- The record of an evicted server is kept for a while, because the server may only have been paused.
 local EVICTED_TTL_MS = 60000
-local MAX_EVICTED_OUTBOX_BYTES = 256 * 1024
 
 function Housekeeping.begin()
   Housekeeping.reclaimed = 0
@@ -22,14 +21,7 @@ local function is_obsolete(server)
   if Call.now > server.heartbeat_at + EVICTED_TTL_MS then
     return true
   end
-
-  -- Each new event rewrites the whole outbox. It grows large when the server's clients retry elsewhere, and then
-  -- they no longer need the events.
-  local outbox_bytes = #table.concat(server.outbox)
-  if outbox_bytes > MAX_EVICTED_OUTBOX_BYTES then
-    return true
-  end
-  return outbox_bytes == 0 and Waiters.count() == 0
+  return #server.outbox == 0 and Waiters.count() == 0
 end
 
 -- audit_queue evicts silent servers, and starts over if a key of the queue was deleted.
@@ -44,7 +36,9 @@ local function audit_queue()
 
   local servers_left = 0
   for _, server in ipairs(Servers.all()) do
-    Servers.evict_if_silent(server)
+    if Budget.left > 0 then -- otherwise the next audit does it
+      Servers.evict_if_silent(server)
+    end
     if server.evicted and is_obsolete(server) then
       Servers.forget(server)
     else
@@ -59,16 +53,11 @@ local function audit_queue()
   end
 end
 
--- audit has the checks that are too expensive for every call. It finds deleted keys by their sizes.
+-- audit has the checks that are too expensive for every call.
 local function audit()
   Sem.last_audit_at = Call.now
   Lifecycle.register()
-
-  local grants_intact = redis.call('HLEN', Keys.grants) == Sem.grant_count
-  local slots_intact = redis.call('ZCARD', Keys.slots) == Sem.slot_gaps
-  if not grants_intact or not slots_intact then
-    Repair.rebuild()
-  end
+  Repair.rebuild_if_damaged()
 
   if Sem.queue_due_at > 0 then
     audit_queue()
@@ -105,6 +94,9 @@ function Housekeeping.run()
     expire_grants(audit_is_due)
   end
 
+  if Sem.sweep_from > 0 or Sem.rebuilding == 1 then
+    Repair.continue()
+  end
   if Sem.prune_from > 0 then
     Queue.prune()
   end

@@ -5,38 +5,59 @@ local Inspect = {}
 
 -- SEM.HOLDERS sorts the holders by token if at most MAX_SORTED permits are held. Its cursor is then the sort key of
 -- the next holder. Sorting more would block Redis, so it lists larger semaphores with ZSCAN, and returns that cursor.
-local MAX_SORTED = 2000
+local MAX_SORTED = 500
+
+-- A page ends early once its texts have cost this much, which is about 250 KB. To notice that in time, a page is read
+-- in chunks.
+local MAX_TEXT_WORK = 2500
+local CHUNK = 100
+
+-- MAX_SKIPPED is how many quarantined permits SEM.INFO reads in search of the lease that ends first.
+local MAX_SKIPPED = 500
+
+-- INFO_WORK is the cost of the commands that every SEM.INFO runs.
+local INFO_WORK = 40
 
 -- MIN_SORT_KEY tells the two kinds of cursors apart. Tokens are far above it, and the cursors of ZSCAN are below.
 local MIN_SORT_KEY = 2 ^ 32
 local MAX_SORT_KEY = 2 ^ 53
 
-local function is_leased(grant)
-  return grant ~= nil and grant.origin ~= Record.QUARANTINED
-end
-
--- first_expiry returns when the first lease in Keys.holders or Keys.leases ends.
-local function first_expiry(key)
-  -- Quarantined permits have no lease, so read enough members to get past them.
-  local members = redis.call('ZRANGE', key, 0, math.min(Sem.quarantined_permits, Call.BUDGET))
-  for _, member in ipairs(members) do
-    local grant = Grants.load_and_find(Grants.parent_of(member) or member)
-    if is_leased(grant) then
-      return grant.expires_at
+-- first_expiry returns when the first lease in Keys.holders or Keys.leases ends. It reads past up to skipped members
+-- that have no lease.
+local function first_expiry(key, skipped)
+  for _, member in ipairs(redis.call('ZRANGE', key, 0, skipped)) do
+    if not Grants.is_quarantined(member) then
+      local first_member = Grants.parent_of(member) or member
+      Holders.load(first_member)
+      local grant = Grants.peek(first_member)
+      if grant then
+        return grant.expires_at
+      end
     end
   end
   return Util.FOREVER
+end
+
+-- begin charges the work of a request and stores the pending writes, or returns false if the request has to wait.
+local function begin(work)
+  if Budget.behind or not Budget.allows(work) then
+    return false
+  end
+  Budget.spend(work)
+  Holders.store()
+  return true
 end
 
 function Inspect.info()
   if not Sem.exists then
     return 'error', Errors.NO_SEMAPHORE
   end
-  Holders.store()
+  local skipped = math.min(Sem.quarantined_permits, MAX_SKIPPED)
+  if not begin(INFO_WORK + Budget.GLANCE * skipped) then
+    return 'deferred'
+  end
 
-  -- This comes first, because it may expire grants.
-  Call.spend(Sem.quarantined_permits)
-  local next_expiry_at = math.min(first_expiry(Keys.holders), first_expiry(Keys.leases))
+  local next_expiry_at = math.min(first_expiry(Keys.holders, skipped), first_expiry(Keys.leases, skipped))
   local first_waiter = Waiters.first()
 
   return 'info', {
@@ -55,51 +76,83 @@ function Inspect.info()
   }
 end
 
+-- read_page collects about count grants or waiters from a cursor on, and returns them with the next cursor. read_chunk
+-- takes and returns the same for a part of the page.
+local function read_page(read_chunk, cursor, count)
+  local page = {}
+  local text_work = 0
+  for first = 1, count, CHUNK do
+    local chunk
+    chunk, cursor = read_chunk(cursor, math.min(CHUNK, count - first + 1))
+    for _, entry in ipairs(chunk) do
+      page[#page + 1] = entry
+      text_work = text_work + Budget.for_texts(entry)
+    end
+    if cursor == 0 or text_work >= MAX_TEXT_WORK then
+      break
+    end
+  end
+
+  Budget.spend(2 * text_work) -- read, and written to the reply
+  return page, cursor
+end
+
 -- leased_grants returns the grants that clients hold among a list of members.
 local function leased_grants(members)
   Holders.prefetch(members)
-  Call.spend(#members)
 
   local grants = {}
   for _, member in ipairs(members) do
     if not Grants.parent_of(member) then
-      local grant = Grants.find(member, 0)
-      if is_leased(grant) then
-        grants[#grants + 1] = grant
-      end
+      grants[#grants + 1] = Grants.peek(member)
     end
   end
   return grants
 end
 
--- sort_key orders grants by token. Raw holders have none, and come last, ordered by a hash of their name.
-local function sort_key(grant)
-  if grant.token > 0 then
-    return grant.token
+-- sort_key orders holders by token. Raw holders have no record, and come last, ordered by a hash of their name.
+local function sort_key(member, record)
+  if record then
+    return Record.token(record)
   end
-  local hash = string.sub(redis.sha1hex(grant.member), 1, 12)
+  local hash = string.sub(redis.sha1hex(member), 1, 12)
   return MAX_SORT_KEY - tonumber(hash, 16)
 end
 
-local function sorted_page(cursor, count)
-  local remaining = {}
-  for _, grant in ipairs(leased_grants(redis.call('ZRANGE', Keys.holders, 0, -1))) do
-    grant.sort_key = sort_key(grant)
-    if grant.sort_key >= cursor then
-      remaining[#remaining + 1] = grant
-    end
-  end
-  table.sort(remaining, function(a, b)
-    return a.sort_key < b.sort_key
-  end)
+-- sorted_reader sorts the holders, and returns a function that reads chunks of them for read_page. It looks at the
+-- tokens of all records, but decodes only those that are asked for.
+local function sorted_reader(cursor)
+  local members = redis.call('ZRANGE', Keys.holders, 0, -1)
+  local records = #members > 0 and redis.call('HMGET', Keys.grants, unpack(members)) or {}
+  local has_internal_members = Sem.extra_permits + Sem.quarantined_permits > 0
 
-  if #remaining <= count then
-    return remaining, 0
+  local keys = {}
+  local member_by_key = {}
+  local bytes = 0
+  for i, member in ipairs(members) do
+    local is_internal = has_internal_members and (Grants.parent_of(member) or Grants.is_quarantined(member))
+    local key = not is_internal and sort_key(member, records[i])
+    if key and key >= cursor then
+      keys[#keys + 1] = key
+      member_by_key[key] = member
+    end
+    bytes = bytes + #member + #(records[i] or '')
   end
-  return {unpack(remaining, 1, count)}, remaining[count + 1].sort_key
+  table.sort(keys)
+  Budget.spend(Budget.BYTE * bytes)
+
+  local done = 0
+  return function(_, count)
+    local chunk = {}
+    for i = 1, math.min(count, #keys - done) do
+      chunk[i] = member_by_key[keys[done + i]]
+    end
+    done = done + #chunk
+    return leased_grants(chunk), keys[done + 1] or 0
+  end
 end
 
-local function scanned_page(cursor, count)
+local function scan_chunk(cursor, count)
   local next_cursor, members_and_scores = unpack(redis.call('ZSCAN', Keys.holders, cursor, 'COUNT', count))
   local members = {}
   for i = 1, #members_and_scores, 2 do
@@ -108,19 +161,24 @@ local function scanned_page(cursor, count)
   return leased_grants(members), tonumber(next_cursor)
 end
 
+-- can_sort reports whether the page at a cursor is sorted.
+local function can_sort(cursor)
+  if cursor == 0 then
+    return Permits.held <= MAX_SORTED
+  end
+  -- Switching to a scan restarts the listing, so the later pages of a sorted listing tolerate twice as many permits.
+  return cursor >= MIN_SORT_KEY and Permits.held <= 2 * MAX_SORTED
+end
+
 -- holder_page returns about count grants, and the cursor of the next page, or 0.
 local function holder_page(cursor, count)
-  local is_scanning = cursor > 0 and cursor < MIN_SORT_KEY
-  if is_scanning then
-    return scanned_page(cursor, count)
+  if can_sort(cursor) then
+    return read_page(sorted_reader(cursor), cursor, count)
   end
-
-  -- Switching to a scan restarts the listing, so the later pages of a sorted listing tolerate twice as many permits.
-  local max_sorted = cursor == 0 and MAX_SORTED or 2 * MAX_SORTED
-  if Permits.held > max_sorted then
-    return scanned_page(0, count)
+  if cursor >= MIN_SORT_KEY then
+    return read_page(scan_chunk, 0, count)
   end
-  return sorted_page(cursor, count)
+  return read_page(scan_chunk, cursor, count)
 end
 
 -- holders takes cursor and count.
@@ -128,7 +186,13 @@ function Inspect.holders(request)
   if not Sem.exists then
     return 'error', Errors.NO_SEMAPHORE
   end
-  Holders.store()
+  local work = Budget.RECORD * math.min(request.count, Permits.held)
+  if can_sort(request.cursor) then
+    work = work + Budget.GLANCE * Permits.held
+  end
+  if not begin(work) then
+    return 'deferred'
+  end
 
   local grants, next_cursor = holder_page(request.cursor, request.count)
   local rows = {}
@@ -151,8 +215,11 @@ function Inspect.waiters(request)
   if not Sem.exists then
     return 'error', Errors.NO_SEMAPHORE
   end
+  if not begin(Budget.RECORD * math.min(request.count, Sem.queued)) then
+    return 'deferred'
+  end
 
-  local waiters, next_cursor = Waiters.page(request.cursor, request.count)
+  local waiters, next_cursor = read_page(Waiters.page, request.cursor, request.count)
   local rows = {}
   for i, waiter in ipairs(waiters) do
     rows[i] = {

@@ -12,7 +12,8 @@ function Issuer.take_tokens(count)
   return first
 end
 
--- issue grants free permits to one or more new holders, on the same terms. params has these fields:
+-- issue grants free permits to one or more new holders, on the same terms. The caller must have checked
+-- Repair.ensure_slots. params has these fields:
 --
 --   members, requesters  parallel lists: the holders, and what Record.encode_requester packs for each
 --   first, count         the part of these lists to use, so that the lists of a batch need no copy
@@ -25,8 +26,6 @@ end
 function Issuer.issue(params)
   local total = params.count * params.permits
   assert(params.count == 1 or params.permits == 1, 'grants that are issued together must have one permit each')
-  Repair.ensure_slots(total)
-
   assert(Permits.fit(total), 'a grant would exceed the capacity')
   Permits.take(total)
   local first_token = Issuer.take_tokens(params.count)

@@ -20,9 +20,9 @@ var sources embed.FS
 
 // modules lists the Lua files that return a table. Each can use those before it.
 const modules = `
-	util keys call reply errors
+	util keys call budget reply errors
 	sem permits slots record holders
-	grants leases repair issuer
+	grants leases issuer repair
 	waiters servers queue
 	lifecycle housekeeping
 	acquire holding waiting admin inspect`

@@ -5,8 +5,14 @@
 
 local Lifecycle = {}
 
--- Pushing this many elements to a List takes about as long as one unit of the budget.
-local ELEMENTS_PER_UNIT = 50
+-- The cost of the commands that every create and every delete runs.
+local CREATE_WORK = 20
+local DELETE_WORK = 20
+
+-- fill_work returns the cost of adding that many free permits. It bounds the capacity, which may not be valid.
+function Lifecycle.fill_work(permits)
+  return Budget.LIST_ELEMENT * math.max(0, math.min(permits, Limits.MAX_CAPACITY))
+end
 
 local function is_registered()
   return redis.call('ZSCORE', Keys.registry, Call.header.semaphore) ~= false
@@ -76,7 +82,6 @@ function Lifecycle.create(config)
   local adopts_permits = Permits.held + Permits.free > 0
   if not adopts_permits then
     Permits.free = config.capacity
-    Call.spend(config.capacity / ELEMENTS_PER_UNIT)
   elseif config.implicit then
     Sem.idle_ms = 0 -- raw clients use these keys without calls, so the semaphore would look idle and be deleted
   end
@@ -88,13 +93,19 @@ function Lifecycle.create(config)
     Sem.queue_due_at = Call.now         -- so that an audit removes the records
   end
   Keys.write('PERSIST', Keys.grants) -- see Lifecycle.clean_up_lost
-  Repair.rebuild()
-  Grants.expire_due(Keys.holders)
+  Repair.start_rebuild()
+  Repair.continue()
+  if Permits.held > 0 then
+    Grants.expire_due(Keys.holders)
+  end
+
+  Budget.spend(CREATE_WORK + Lifecycle.fill_work(config.capacity))
   return nil
 end
 
 -- delete removes the semaphore and ends all waits. A tombstone stays.
 function Lifecycle.delete()
+  Budget.spend(DELETE_WORK)
   Keys.write('ZREM', Keys.registry, Call.header.semaphore)
   Keys.write('UNLINK', Keys.permits, Keys.reserved, Keys.holders, Keys.grants, Keys.leases, Keys.slots)
   Waiters.clear()

@@ -10,7 +10,8 @@
 -- Keys.reply is a String with the number, the time and the reply of the caller's last call. It expires soon.
 
 -- OPERATIONS maps the field op of a request to its function. The function takes the request, a table with the fields
--- that its comment names. It returns its result, as the arguments of Reply.add.
+-- that its comment names. It returns its result, as the arguments of Reply.add. It returns 'deferred' instead if it
+-- has to wait for a later call, and must then be safe to run again.
 local OPERATIONS = {
   acquire = Acquire.acquire,
 
@@ -42,8 +43,12 @@ end
 
 local LAST_CALL = '<dd' -- the start of Keys.reply: number, executed_at
 
+-- CONGESTED_RETRY_MS is how long another server gets to fetch its full outbox, before the caller tries again.
+local CONGESTED_RETRY_MS = 5
+
 local function load()
   Reply.begin()
+  Budget.begin()
   Permits.load()
   Slots.reset()
   Holders.reset()
@@ -68,14 +73,18 @@ local function store()
   Sem.store() -- last, because the others change its fields
 end
 
--- run_operations executes operations until the budget is spent. The server sends the others again.
+-- run_operations executes operations until one is deferred. The server sends that one and the rest again.
 --
 -- runs is a flat list of pairs: the length of a run, and the request that its operations share. Three acquires and
 -- a release arrive as {3, {op = 'acquire', ...}, 1, {op = 'release', ...}}. The arguments that differ within a run
 -- are in Call.members, Call.tokens and Call.requesters.
 local function run_operations(runs)
-  Queue.serve()
+  if Sem.queued > 0 then
+    Budget.start_phase(Budget.FOR_UPKEEP)
+    Queue.serve()
+  end
 
+  Budget.start_phase(Budget.FOR_OPERATIONS)
   local index = 1
   for i = 1, #runs, 2 do
     local request = runs[i + 1]
@@ -84,14 +93,26 @@ local function run_operations(runs)
     request.last_index = last_index
 
     while index <= last_index do
-      if Call.budget <= 0 then
-        return
-      end
       request.index = index
       request.member = Call.members[index]
       request.token = Call.tokens[index]
 
+      -- Any operation on a holder may change its grant. Operations with other large costs check those themselves.
+      local may_start = Budget.left > 0
+      if Sem.extra_permits > 0 or Sem.rebuilding == 1 then
+        may_start = Budget.allows(Grants.work(request.member))
+      end
+      if not may_start then
+        Budget.unfinished = true
+        return
+      end
+
       local kind, value, second_value = operation(request)
+      if kind == 'deferred' then
+        Budget.unfinished = true
+        return
+      end
+
       Reply.add(kind, value, second_value)
       if kind == 'grants' then
         index = index + #value.slots -- an acquire has granted the following ones too, with one slot each
@@ -99,7 +120,8 @@ local function run_operations(runs)
         index = index + 1
       end
 
-      if Sem.queued > 0 then
+      -- A backlog of waiters is left to the next call, or it would use up the budget of the operations.
+      if Sem.queued > 0 and not Budget.behind then
         Queue.serve()
       end
     end
@@ -126,8 +148,14 @@ end
 -- report_schedule tells the caller when the semaphore needs another call, and whether raw clients compete with
 -- the queue.
 local function report_schedule()
-  local work_is_left = Call.budget <= 0 or Call.unfinished
-  if Sem.queued == 0 and not work_is_left then
+  if Servers.congested then
+    Reply.fields.next_call_ms = CONGESTED_RETRY_MS
+    return
+  end
+  if Budget.unfinished or Sem.prune_from > 0 then
+    Reply.fields.unfinished = true
+  end
+  if Sem.queued == 0 then
     return
   end
 
@@ -136,7 +164,7 @@ local function report_schedule()
 
   -- If no raw client takes the permit that this call has left to them, the next call takes it back.
   local left_a_permit = Queue.left_to_raw_clients > 0 and Permits.free > 0
-  if work_is_left or left_a_permit or Sem.prune_from > 0 then
+  if left_a_permit then
     Reply.fields.next_call_ms = 0
   elseif first_score then
     -- A permit is held up to and including the millisecond of its score.
@@ -165,6 +193,7 @@ local function execute(runs, last_number)
     Servers.extend_heartbeats()
   end
   if Sem.exists then
+    Budget.start_phase(Budget.FOR_UPKEEP)
     Housekeeping.run()
   end
   Servers.deliver_outbox()

@@ -75,6 +75,14 @@ func (op *Op) Holder() string {
 	return ""
 }
 
+// TextBytes returns the length of the texts that the operation carries.
+func (op *Op) TextBytes() int {
+	if r, ok := op.Request.(semaphore.Acquire); ok {
+		return len(r.Holder) + len(r.Label) + len(r.Owner)
+	}
+	return len(op.Holder())
+}
+
 // token returns the token that the client presented, or 0.
 func (op *Op) token() int64 {
 	switch r := op.Request.(type) {

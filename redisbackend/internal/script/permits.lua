@@ -86,6 +86,19 @@ function Permits.usage()
   }
 end
 
+-- ELEMENTS are the arguments of one RPUSH. Their value has no meaning. Redis stores a small number in two bytes,
+-- and a letter in three.
+local ELEMENTS = {}
+for i = 1, 500 do
+  ELEMENTS[i] = '1'
+end
+
+local function push(count)
+  for pushed = 0, count - 1, #ELEMENTS do
+    Keys.write('RPUSH', Keys.permits, unpack(ELEMENTS, 1, math.min(#ELEMENTS, count - pushed)))
+  end
+end
+
 -- store adjusts the two Lists, so that their lengths add up to Permits.free. Unless keep_reserved is set, all free
 -- permits end up in Keys.permits.
 function Permits.store(keep_reserved)
@@ -103,11 +116,7 @@ function Permits.store(keep_reserved)
     local excess = listed - new_length
     Keys.write('LTRIM', Keys.permits, '0', Util.decimal(-excess - 1)) -- drops the last excess elements
   elseif new_length > listed then
-    local elements = {}
-    for i = 1, new_length - listed do
-      elements[i] = 'p'
-    end
-    Keys.write_list('RPUSH', Keys.permits, elements)
+    push(new_length - listed)
   end
 
   if new_length > 0 then

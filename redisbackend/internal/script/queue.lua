@@ -1,7 +1,7 @@
 -- queue.lua serves the waiters in the order of their arrival.
 --
 -- Invariant: after each operation, the first waiter does not fit into the free permits. There are two exceptions,
--- and both make the server call again at once: the budget is spent, or a permit is left to raw clients.
+-- and both make the server call again: the call is behind (budget.lua), or a permit is left to raw clients.
 
 local Queue = {
   -- left_to_raw_clients is how many free permits this call does not grant to waiters: 0 or 1.
@@ -41,11 +41,20 @@ end
 -- prune continues a walk over the queue that removes all waiters that cannot be served. An eviction or a resize
 -- starts the walk by setting Sem.prune_from to 1.
 function Queue.prune()
-  local page, next_arrival = Waiters.page(Sem.prune_from, Call.BUDGET / 2)
-  Sem.prune_from = next_arrival
+  local page, next_arrival = Waiters.page(Sem.prune_from, Budget.page_size(Budget.WAITER))
   for _, waiter in ipairs(page) do
+    Sem.prune_from = waiter.arrival
+    if Budget.left <= 0 or not Servers.can_notify(waiter) then
+      return
+    end
+    Budget.spend(Budget.WAITER + Budget.for_texts(waiter))
     remove_if_unservable(waiter)
+
+    if Sem.prune_from ~= waiter.arrival then
+      return -- an eviction has restarted the walk
+    end
   end
+  Sem.prune_from = next_arrival
 end
 
 local function grant(waiter)
@@ -76,22 +85,45 @@ local function queue_may_take(permits)
   return Permits.fit(permits + Queue.left_to_raw_clients)
 end
 
+-- serve_first grants permits to the first waiter, or removes it. It reports whether it did either.
+local function serve_first()
+  local waiter = Waiters.first()
+  if not waiter then
+    return false -- a key was deleted, which the next audit repairs
+  end
+  if Budget.left <= 0 or not Servers.can_notify(waiter) then
+    Budget.fall_behind()
+    return false
+  end
+
+  local removed = remove_if_unservable(waiter)
+  if removed then
+    Budget.spend(Budget.WAITER + Budget.for_texts(waiter))
+    return true
+  end
+
+  if not queue_may_take(waiter.permits) then
+    return false
+  end
+  if not Budget.allows(Budget.for_permits(waiter.permits, waiter.member)) then
+    Budget.fall_behind()
+    return false
+  end
+  if not Repair.ensure_slots(waiter.permits) then
+    return false
+  end
+
+  Budget.spend(Budget.WAITER + 2 * Budget.for_texts(waiter)) -- read, and written again
+  grant(waiter)
+  return true
+end
+
 -- serve grants permits from the head of the queue. It stops at the first waiter that does not fit, because letting
 -- smaller requests pass would starve large ones.
 function Queue.serve()
-  while Sem.queued > 0 and Call.budget > 0 and queue_may_take(1) do
-    local waiter = Waiters.first()
-    if not waiter then
-      return -- a key was deleted, which the next audit repairs
-    end
-    Call.spend(1)
-
-    local removed = remove_if_unservable(waiter)
-    if not removed then
-      if not queue_may_take(waiter.permits) then
-        return
-      end
-      grant(waiter)
+  while Sem.queued > 0 and queue_may_take(1) do
+    if not serve_first() then
+      return
     end
   end
 end

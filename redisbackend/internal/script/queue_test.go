@@ -151,7 +151,7 @@ func TestLongQueueIsProcessedOverSeveralCalls(t *testing.T) {
 			}
 			events := len(a.do(semaphore.Resize{Capacity: capacity})) - 1
 			a.equal(events < 3*MaxOps, true)
-			for a.reply.NextCall == 0 {
+			for a.reply.Unfinished || a.reply.NextCall == 0 {
 				events += len(a.do())
 			}
 			a.equal(events, 3*MaxOps)
@@ -203,22 +203,26 @@ func TestExpiryOfManyPositionsDelaysNoOperation(t *testing.T) {
 
 	a.advance(semaphore.HangUpGrace)
 	a.want("0", release("x"))
-	for a.reply.NextCall == 0 {
+	for a.reply.Unfinished {
 		a.do()
 	}
 	a.equal(a.raw("ZCARD", "k:absent"), int64(0))
 }
 
-func TestLargeOutboxOfAnEvictedServerIsDropped(t *testing.T) {
+func TestFullOutboxDefersRetriesUntilItsServerIsEvicted(t *testing.T) {
 	const waiters = 8 * MaxOps
 	a, b := setup(t, 0)
 	b.forMany(waiters, waitAs)
 	a.forMany(waiters, waitAs) // each retry adds SUPERSEDED to b's outbox
+	a.want("", wait(fmt.Sprint(waiters-1)))
+	a.equal(a.reply.NextCall, 5*time.Millisecond)
+
 	for range 3 {
-		a.equal(a.raw("HEXISTS", "k:servers", "b"), int64(1))
 		a.advance(time.Second)
-		a.want("")
+		a.complete()
 	}
-	a.equal(a.raw("HEXISTS", "k:servers", "b"), int64(0))
+	size := a.raw("HSTRLEN", "k:servers", "b")
+	a.forMany(waiters, waitAs)
+	a.equal(a.raw("HSTRLEN", "k:servers", "b"), size)
 	a.equal(a.info().Waiters, int64(waiters))
 }

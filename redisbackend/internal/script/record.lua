@@ -31,7 +31,8 @@ local TERMS = '<ddddHB'      -- score, expires_at, lease_ms, granted_at, permits
 local FENCE = '<di'          -- token, slot
 local REQUESTER = '<dHc0Hc0' -- ticket, label, owner; appendRequester in call.go packs this too
 
-local ALL_PARTS = TERMS .. FENCE .. REQUESTER
+local TERMS_AND_FENCE = TERMS .. FENCE
+local ALL_PARTS = TERMS_AND_FENCE .. REQUESTER
 
 -- encode_terms packs the part that is equal for grants that are issued together.
 function Record.encode_terms(grant)
@@ -79,6 +80,16 @@ function Record.decode(member, record)
     label = label,
     owner = owner,
   }
+end
+
+-- score_and_permits and token read a part of a record, which is several times faster than decoding it.
+function Record.score_and_permits(record)
+  local score, _, _, _, permits = struct.unpack(TERMS, record)
+  return score, permits
+end
+
+function Record.token(record)
+  return (select(7, struct.unpack(TERMS_AND_FENCE, record)))
 end
 
 -- raw returns the grant that stands for a raw client's member of Keys.holders.

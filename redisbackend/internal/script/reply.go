@@ -22,6 +22,8 @@ type Reply struct {
 	Age time.Duration
 	// Resync means that Redis may have dropped the server's waiters. It has executed no operation.
 	Resync bool
+	// Unfinished means that the call has left work undone, and that a call with a turn should follow.
+	Unfinished bool
 	// NextCall is the time until the semaphore needs another call. It is negative if there is no such time.
 	NextCall time.Duration
 	// RawClients reports that raw clients hold permits while the queue is not empty.
@@ -62,6 +64,7 @@ func ParseReply(text string, ops []*Op) (*Reply, error) {
 	d.readMap(fields{
 		{"results", func() { r.Results = d.results(ops) }},
 		{"resync", &r.Resync},
+		{"unfinished", &r.Unfinished},
 		{"next_call_ms", &r.NextCall},
 		{"raw_clients", &r.RawClients},
 		{"config", func() { r.Config = d.config() }},

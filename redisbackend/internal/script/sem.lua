@@ -54,6 +54,8 @@ local FIELDS = {
   'extra_permits',       -- permits of live grants beyond their first
   'quarantined_permits',
   'holders_lost',        -- 1 if Keys.holders may have been deleted
+  'sweep_from',          -- where the search for stale records continues; 0: nothing to do
+  'rebuilding',          -- 1 while the totals and the free slots are incomplete
 
   -- slots.lua
   'next_slot',           -- this slot and all higher ones are free

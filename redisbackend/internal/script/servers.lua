@@ -9,6 +9,7 @@
 --   heartbeat_at  its last call with waiters
 --   evicted       it was silent for too long, so its waiters become absent
 --   outbox        its packed events, as a list of chunks for table.concat
+--   outbox_work   what it costs to deliver these events, in the units of budget.lua
 --   changed       this call must store it
 --   notified      this call has added an event
 --
@@ -16,19 +17,26 @@
 -- its next call then says resync, and the server queues its waiters again.
 -- Invariant: if the semaphore exists and Sem.queue_due_at is 0, there are no records.
 
-local Servers = {}
+local Servers = {
+  -- congested is set if the call has left work undone because an outbox was full.
+  congested = false,
+}
 
 -- TIMEOUT_MS is how long a server may be silent. It calls twice a second while it has waiters.
 Servers.TIMEOUT_MS = 2000
 
-local RECORD = '<dB'         -- heartbeat_at, evicted; the events follow
+-- An outbox is written, delivered and revoked as a whole, so its size is limited. While it is full, no further wait of
+-- its server ends. The server is then about to fetch it, or will soon be evicted.
+local MAX_OUTBOX_WORK = 4000
+
+local RECORD = '<dBd'        -- heartbeat_at, evicted, outbox_work; the events follow
 local EVENT = '<Hc0dBc0Hc0'  -- member, ticket, kind, detail
 
 local cache -- ID -> server, or false if it has no record
 
 local function decode(id, record)
-  local heartbeat_at, evicted, outbox_offset = struct.unpack(RECORD, record)
-  local server = {id = id, heartbeat_at = heartbeat_at, evicted = evicted == 1, outbox = {}}
+  local heartbeat_at, evicted, outbox_work, outbox_offset = struct.unpack(RECORD, record)
+  local server = {id = id, heartbeat_at = heartbeat_at, evicted = evicted == 1, outbox = {}, outbox_work = outbox_work}
   if outbox_offset <= #record then
     server.outbox[1] = string.sub(record, outbox_offset)
   end
@@ -36,7 +44,8 @@ local function decode(id, record)
 end
 
 local function encode(server)
-  return struct.pack(RECORD, server.heartbeat_at, server.evicted and 1 or 0) .. table.concat(server.outbox)
+  local fields = struct.pack(RECORD, server.heartbeat_at, server.evicted and 1 or 0, server.outbox_work)
+  return fields .. table.concat(server.outbox)
 end
 
 -- events returns the events in a server's outbox. The detail of an 'error' is its message. That of a 'grant' is
@@ -54,6 +63,7 @@ local function events(server)
 end
 
 function Servers.load()
+  Servers.congested = false
   cache = {}
   if Sem.exists and Sem.queue_due_at == 0 then
     cache[Call.header.server] = false -- by the invariant there are no records, so skip the HGET
@@ -98,7 +108,7 @@ end
 -- heartbeat records that the caller is alive and has waiters. Its outbox must have been delivered.
 function Servers.heartbeat()
   local id = Call.header.server
-  cache[id] = {id = id, heartbeat_at = Call.now, evicted = false, outbox = {}, changed = true}
+  cache[id] = {id = id, heartbeat_at = Call.now, evicted = false, outbox = {}, outbox_work = 0, changed = true}
   Sem.queue_due_at = Call.now + Servers.TIMEOUT_MS
 end
 
@@ -127,6 +137,7 @@ local function evict(server)
   server.evicted = true
   server.changed = true
   Sem.prune_from = 1
+  Budget.spend(server.outbox_work)
 
   for _, event in ipairs(events(server)) do
     local grant = event.kind == 'grant' and Grants.undelivered(event.member, event.ticket)
@@ -142,6 +153,24 @@ function Servers.evict_if_silent(server)
   if not server.evicted and Call.now > server.heartbeat_at + Servers.TIMEOUT_MS then
     evict(server)
   end
+end
+
+-- can_notify reports whether a wait may end now. It may not while the outbox of the waiter's server is full.
+function Servers.can_notify(waiter)
+  if waiter.server == Call.header.server then
+    return true
+  end
+  local server = Servers.get(waiter.server)
+  if not server or server.outbox_work < MAX_OUTBOX_WORK then
+    return true
+  end
+
+  Servers.evict_if_silent(server)
+  if server.evicted then
+    return true -- Servers.notify drops the event
+  end
+  Servers.congested = true
+  return false
 end
 
 -- deliver adds an event to the reply.
@@ -173,11 +202,12 @@ function Servers.deliver_outbox()
     deliver(event.member, event.ticket, event.kind, event.detail)
   end
   caller.outbox = {}
+  caller.outbox_work = 0
   caller.changed = true
 end
 
 -- notify tells a waiter's server that the wait has ended. kind is 'grant', 'null', 'deleted', or 'error' with a
--- message.
+-- message. Except for 'deleted', the caller must have checked Servers.can_notify.
 function Servers.notify(waiter, kind, message)
   if waiter.server == Call.header.server then
     deliver(waiter.member, waiter.ticket, kind, message)
@@ -188,12 +218,20 @@ function Servers.notify(waiter, kind, message)
     return
   end
 
+  -- An evicted server that comes back sends its waiters again, and learns their outcomes from that.
+  if server.evicted and server.outbox_work >= MAX_OUTBOX_WORK then
+    return
+  end
+
   local detail = message or ''
+  local work = 1
   if kind == 'grant' then
+    work = Budget.RECORD + Budget.for_permits(waiter.permits, waiter.member)
     detail = Waiters.encode(waiter) -- if evict revokes the grant, it restores the waiter from this
   end
   local event = struct.pack(EVENT, #waiter.member, waiter.member, waiter.ticket, #kind, kind, #detail, detail)
   table.insert(server.outbox, event)
+  server.outbox_work = server.outbox_work + work + Budget.BYTE * #event
   server.changed = true
   server.notified = true
 end
@@ -201,7 +239,13 @@ end
 -- notify_deleted ends all waits, with one event per server.
 function Servers.notify_deleted()
   for _, server in ipairs(Servers.all()) do
-    Servers.notify({server = server.id, member = '', ticket = 0}, 'deleted')
+    -- A server that has not fetched the event of an earlier delete has had no waiters since.
+    local pending = events(server)
+    local knows = #pending > 0 and pending[#pending].kind == 'deleted'
+    if not knows then
+      Servers.notify({server = server.id, member = '', ticket = 0}, 'deleted')
+    end
+    Budget.spend(#pending)
   end
 end
 

@@ -5,9 +5,15 @@
 -- Invariant: each slot below Sem.next_slot is either a gap or belongs to exactly one record in Keys.grants.
 -- Invariant: Sem.slot_gaps is the size of Keys.slots.
 --
+-- During a rebuild (repair.lua), the members from Sem.next_slot up have the opposite meaning: they are the slots that
+-- are known to be taken. The rebuild then raises Sem.next_slot past them, step by step.
+--
 -- Changes are buffered, so a slot that is freed and taken in the same call never reaches Redis.
 
 local Slots = {}
+
+-- MAX_READ_AHEAD is how many gaps a call reads before it needs them.
+local MAX_READ_AHEAD = 500
 
 local gaps       -- the lowest members of Keys.slots, in ascending order
 local gaps_taken -- how many of them this call has taken
@@ -35,7 +41,7 @@ local function load_gaps(count)
   end
 
   -- demand is how many permits the whole batch asks for. Unless that is large, read the gaps for all of them now.
-  if Call.header.demand < Call.BUDGET then
+  if Call.header.demand <= MAX_READ_AHEAD then
     count = math.max(count, Call.header.demand)
   end
   local page = redis.call('ZRANGE', Keys.slots, Util.decimal(loaded), Util.decimal(loaded + count - 1))
@@ -48,6 +54,7 @@ end
 function Slots.take(count)
   load_gaps(count)
   if not freed_is_sorted then
+    Budget.spend(freed_count)
     table.sort(freed)
     freed_is_sorted = true
   end
@@ -74,6 +81,10 @@ function Slots.take(count)
 end
 
 function Slots.free(slot)
+  if slot >= Sem.next_slot then
+    Keys.write('ZREM', Keys.slots, slot) -- a rebuild has marked it as taken
+    return
+  end
   if slot == Sem.next_slot - 1 then
     Sem.next_slot = slot
     return
@@ -113,6 +124,42 @@ function Slots.store()
   end
   Sem.slot_gaps = Sem.slot_gaps - gaps_taken + Keys.write_list('ZADD', Keys.slots, new_gaps)
   Slots.reset()
+end
+
+-- mark_taken notes during a rebuild that slots are taken. It reports whether that is news.
+function Slots.mark_taken(slots)
+  local arguments = {}
+  for i, slot in ipairs(slots) do
+    arguments[2 * i - 1] = Util.decimal(slot) -- as the score
+    arguments[2 * i] = arguments[2 * i - 1]   -- as the member
+  end
+  return Keys.write_list('ZADD', Keys.slots, arguments) > 0
+end
+
+-- derive_gaps replaces the marks of the next count slots with gaps for those that have none. It returns true once no
+-- mark is left.
+function Slots.derive_gaps(count)
+  local first = Sem.next_slot
+  local highest = tonumber(redis.call('ZRANGE', Keys.slots, '-1', '-1')[1])
+  if not highest or highest < first then
+    return true
+  end
+
+  local last = math.min(first + count - 1, highest)
+  local marks = redis.call('ZRANGEBYSCORE', Keys.slots, first, last)
+  Keys.write_list('ZREM', Keys.slots, marks)
+  local taken = {}
+  for _, slot in ipairs(marks) do
+    taken[tonumber(slot)] = true
+  end
+
+  Sem.next_slot = last + 1
+  for slot = first, last do
+    if not taken[slot] then
+      Slots.free(slot)
+    end
+  end
+  return last == highest
 end
 
 -- fencing_rows returns the highest slot in use plus one, for the field of that name in SEM.INFO. That is less than

@@ -26,10 +26,6 @@ local Waiters = {}
 -- RECORD has the fields above in that order, without the member.
 local RECORD = '<dddddHBHc0dHc0Hc0'
 
--- MAX_DROPS limits how many absent waiters one call drops. When a server dies, its whole queue is due at once. The
--- limit keeps that from using up the budget before any operation has run.
-local MAX_DROPS = Call.BUDGET / 4
-
 function Waiters.encode(waiter)
   return struct.pack(RECORD,
     waiter.arrival,
@@ -102,16 +98,21 @@ end
 -- page starts, or 0 after the last page.
 function Waiters.page(from, count)
   local members = redis.call('ZRANGEBYSCORE', Keys.queue, from, 'inf', 'LIMIT', 0, count + 1)
+  if #members == 0 then
+    return {}, 0
+  end
+
   local page = {}
-  for _, member in ipairs(members) do
-    page[#page + 1] = Waiters.get(member) -- nil if Keys.waiters was deleted
+  for i, record in ipairs(redis.call('HMGET', Keys.waiters, unpack(members))) do
+    if record then -- false if Keys.waiters was deleted
+      page[#page + 1] = Waiters.decode(members[i], record)
+    end
   end
 
   local next_arrival = 0
   if #page > count then
     next_arrival = table.remove(page).arrival
   end
-  Call.spend(#page)
   return page, next_arrival
 end
 
@@ -158,11 +159,13 @@ end
 
 -- drop_overdue_absent drops absent waiters whose holders have not returned in time.
 function Waiters.drop_overdue_absent()
-  local overdue = redis.call('ZRANGEBYSCORE', Keys.absent, '-inf', Call.now, 'LIMIT', 0, MAX_DROPS)
+  -- When a server dies, its whole queue is due at once. That is not urgent, so it gets only a part of the budget.
+  local limit = Budget.page_size(Budget.RECORD)
+  local overdue = redis.call('ZRANGEBYSCORE', Keys.absent, '-inf', Call.now, 'LIMIT', 0, limit)
   drop_absent(overdue)
-  Call.spend(#overdue)
-  if #overdue == MAX_DROPS then
-    Call.unfinished = true
+  Budget.spend(Budget.GLANCE * #overdue)
+  if #overdue == limit then
+    Budget.unfinished = true
   end
 end
 

@@ -11,6 +11,9 @@ function Waiting.cancel(request)
   if not waiter or not Record.owner_matches(request, waiter) then
     return 'number', 0
   end
+  if not Servers.can_notify(waiter) then
+    return 'deferred'
+  end
   Waiters.finish(waiter)
   Servers.notify(waiter, 'null')
   return 'number', waiter.absent and 0 or 1

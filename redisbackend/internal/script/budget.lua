@@ -1,0 +1,82 @@
+-- budget.lua limits the work of a call, because Redis serves nobody else meanwhile.
+--
+-- Work is counted in units of about 2 microseconds. Whatever a client can make large is divided into steps, and a
+-- step starts only if Budget.allows it. What is left stays recorded in Redis or pending in the server, and the reply
+-- asks for another call. Every step leaves the semaphore consistent, so any server can take the next one.
+--
+-- A server sends hundreds of calls in one round trip, so it gives only a few of them a turn at a time; see turns.go.
+-- A call without a turn gets a budget in proportion to its operations, which is enough for ordinary requests.
+
+local Budget = {
+  -- left is how much work the current phase of the call may still do.
+  left = 0,
+
+  -- unfinished is set if the call has left work for a later one.
+  unfinished = false,
+
+  -- behind is set if that work changes how many permits are free: leases are overdue, waiters could be served, or
+  -- the totals are being rebuilt. An operation whose answer depends on that is deferred.
+  behind = false,
+}
+
+-- The costs of the steps.
+Budget.LIST_ELEMENT = 0.1 -- to push one to Keys.permits
+Budget.GLANCE = 2         -- to read or remove a member, or one field of its record
+Budget.RECORD = 8         -- to read a grant or a waiter, and to list, check or expire it
+Budget.WAITER = 12        -- to end a wait
+Budget.BYTE = 0.01        -- in addition, for names and labels
+
+-- for_permits returns the cost of writing or removing the permits of a grant. Each repeats the holder's name.
+function Budget.for_permits(permits, member)
+  return permits * (Budget.GLANCE + Budget.BYTE * #member / 2)
+end
+
+-- for_texts returns the cost of the texts of a grant or a waiter.
+function Budget.for_texts(entry)
+  return Budget.BYTE * (#entry.member + #entry.label + #entry.owner)
+end
+
+-- The budgets of the phases of a call that has a turn. Each phase has its own, so that a backlog of expired leases or
+-- of waiters does not keep holders from renewing.
+Budget.FOR_UPKEEP = 2000
+Budget.FOR_OPERATIONS = 5000
+
+-- The budget of each phase of a call without a turn.
+local BASE = 150
+local PER_OPERATION = 25
+
+function Budget.begin()
+  Budget.unfinished = false
+  Budget.behind = false
+end
+
+-- start_phase replaces what is left with a new budget.
+function Budget.start_phase(budget)
+  if not Call.header.has_turn then
+    budget = math.min(budget, BASE + PER_OPERATION * #Call.members)
+  end
+  Budget.left = budget
+end
+
+-- allows reports whether a step may start. With a turn, the last step may exceed the budget, so that no step is too
+-- large ever to run. The largest one fills a List of 100,000 permits, in about 15 ms.
+function Budget.allows(work)
+  return Budget.left > 0 and (work <= Budget.left or Call.header.has_turn)
+end
+
+function Budget.spend(work)
+  Budget.left = Budget.left - work
+end
+
+-- page_size returns how many steps of this cost are left, but at least 1.
+function Budget.page_size(cost)
+  return math.max(1, math.floor(Budget.left / cost))
+end
+
+-- fall_behind leaves work that changes the free permits for a later call.
+function Budget.fall_behind()
+  Budget.unfinished = true
+  Budget.behind = true
+end
+
+return Budget

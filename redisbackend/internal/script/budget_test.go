@@ -1,0 +1,280 @@
+package script
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// many is large enough that handling this many holders or waiters in one call exceeds maxWork.
+const many = 12_000
+
+// The limits for one call, as counted by workMeter. A value takes Redis about half a microsecond.
+const (
+	maxWork            = 40_000
+	maxWorkWithoutTurn = 2000
+)
+
+// workMeter counts the values that a call passes to Redis's commands and gets back. Elements of the List count a
+// quarter, because they are cheaper. The function "most_work" returns the highest count since it was last called.
+const workMeter = `
+local work, most_work = 0, 0
+local function size(value)
+  if type(value) ~= 'table' then
+    return 1
+  end
+  return #value + size(value[2])
+end
+local function metered_call(command, ...)
+  local reply = redis.call(command, ...)
+  if command == 'GET' then
+    work = 0 -- the first command of a call
+  end
+  work = work + select('#', ...) / (command == 'RPUSH' and 4 or 1) + size(reply)
+  most_work = math.max(most_work, work)
+  return reply
+end
+redis.register_function('most_work', function()
+  local result = most_work
+  most_work = 0
+  return result
+end)
+`
+
+func (f *fixture) meterWork() {
+	firstLine, code, _ := strings.Cut(withTestClock(f.library.Source), "\n")
+	f.raw("FUNCTION", "LOAD", "REPLACE", firstLine+workMeter+strings.ReplaceAll(code, "redis.call(", "metered_call("))
+}
+
+func (f *fixture) wantWorkAtMost(limit int64) {
+	f.Helper()
+	work := f.raw("FCALL", "most_work", 0).(int64)
+	f.Logf("the largest call has moved %d values", work)
+	if work > limit {
+		f.Errorf("that is more than %d", limit)
+	}
+}
+
+// numbered returns n requests, for the holders "0", "1" and so on.
+func numbered[R any](n int, request func(holder string) R) []any {
+	requests := make([]any, n)
+	for i := range requests {
+		requests[i] = request(fmt.Sprint(i))
+	}
+	return requests
+}
+
+func repeated(request any) []any { return slices.Repeat([]any{request}, semaphore.MaxBatch) }
+
+func acquireMost(holder string) semaphore.Acquire {
+	return semaphore.Acquire{Holder: holder, Permits: MaxPermits}
+}
+
+func TestWorkPerCallIsBounded(t *testing.T) {
+	takeAll := func(a, _ *server) { a.complete(numbered(many, acquire)...) }
+	takeAllInLargeGrants := func(a, _ *server) {
+		a.complete(semaphore.Resize{Capacity: 5 * many})
+		a.complete(numbered(5*many/MaxPermits, acquireMost)...)
+	}
+	queueAtB := func(a, b *server) {
+		a.complete(semaphore.Resize{Capacity: 0})
+		b.complete(numbered(many, wait)...)
+	}
+	rawReleaseAndAcquire := func(a, _ *server) {
+		a.rawRelease("7")
+		g := a.complete(acquire("new"))[0].Value.(*semaphore.Grant)
+		a.equal(g.Slot() < a.info().Capacity, true)
+	}
+	expire := func(a, _ *server) {
+		a.advance(time.Minute)
+		a.equal(a.complete(semaphore.Inspect{})[0].Value.(*semaphore.Info).InUse, int64(0))
+	}
+	lose := func(key string) func(a, _ *server) {
+		return func(a, _ *server) {
+			before := a.info()
+			a.raw("UNLINK", key)
+			a.advance(time.Second)
+			a.complete(semaphore.Reconcile{Adopt: true, Capacity: before.Capacity})
+			a.equal(a.info().Usage, before.Usage)
+			a.equal(a.info().Holders, before.Holders)
+		}
+	}
+
+	for _, tt := range []struct {
+		name           string
+		prepare, cause func(a, b *server)
+	}{
+		{"raw release", takeAll, rawReleaseAndAcquire},
+		{"raw release of a large grant", takeAllInLargeGrants, rawReleaseAndAcquire},
+		{"lost meta", takeAll, lose("k:meta")},
+		{"lost meta of large grants", takeAllInLargeGrants, lose("k:meta")},
+		{"lost holders", takeAll, lose("k:holders")},
+		{"leases expire together", takeAll, expire},
+		{"large leases expire together", takeAllInLargeGrants, expire},
+		{"listings", takeAll, func(a, _ *server) {
+			a.complete(repeated(semaphore.Holders{Count: semaphore.MaxCount})[:20]...)
+			a.complete(repeated(semaphore.Inspect{})...)
+		}},
+		{"listing after raw releases of large grants", takeAllInLargeGrants, func(a, _ *server) {
+			for i := range 5 * many / MaxPermits {
+				a.rawRelease(fmt.Sprint(i))
+			}
+			a.complete(semaphore.Inspect{}, semaphore.Holders{Count: semaphore.MaxCount}, semaphore.Reconcile{})
+			a.wantPermits(5*many, 0)
+		}},
+		{"largest capacity", func(_, _ *server) {}, func(a, _ *server) {
+			a.complete(semaphore.Delete{}, semaphore.Create{Capacity: MaxCapacity})
+			a.wantPermits(MaxCapacity, 0)
+		}},
+		{"queue of another server is granted", queueAtB, func(a, b *server) {
+			a.complete(semaphore.Resize{Capacity: many})
+			granted := 0
+			for range many {
+				a.complete()
+				granted += len(b.do())
+				if granted == many {
+					break
+				}
+			}
+			a.equal(granted, many)
+		}},
+		{"server dies with undelivered grants", queueAtB, func(a, _ *server) {
+			a.complete(semaphore.Resize{Capacity: many})
+			for range 2 {
+				a.advance(6 * time.Second)
+				a.complete(Maintain{})
+			}
+			a.wantPermits(many, 0)
+			a.equal(a.raw("HLEN", "k:waiters"), int64(0))
+		}},
+	} {
+		t.Run(tt.name, func(t *testing.T) {
+			a, b := setup(t, many)
+			tt.prepare(a, b)
+			a.meterWork()
+			tt.cause(a, b)
+			a.wantWorkAtMost(maxWork)
+		})
+	}
+}
+
+func TestLargeRequestWaitsForATurn(t *testing.T) {
+	a, _ := setup(t, many)
+	a.complete(append(numbered(1000, acquire), acquireMost("large"))...)
+	a.meterWork()
+	a.call.HasTurn = false
+	wantDeferred := func(request any) {
+		t.Helper()
+		a.want("", request)
+		a.equal(a.reply.Unfinished, true)
+	}
+
+	wantDeferred(acquireMost("new"))
+	wantDeferred(release("large"))
+	wantDeferred(semaphore.Renew{Holder: "large"})
+	wantDeferred(semaphore.Holders{Count: semaphore.MaxCount})
+	wantDeferred(semaphore.Resize{Capacity: MaxCapacity})
+	wantDeferred(semaphore.Delete{Force: true})
+	a.raw("DEL", "k:permits")
+	wantDeferred(semaphore.Reconcile{})
+	a.advance(time.Minute)
+	wantDeferred(semaphore.Inspect{})
+	a.raw("FLUSHALL")
+	wantDeferred(semaphore.Create{Capacity: MaxCapacity})
+	wantDeferred(semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: MaxCapacity})
+	a.want("x@0 30000 1", semaphore.Acquire{Holder: "x", Permits: 1, Create: true, Capacity: 100}, semaphore.Renew{Holder: "x"}, release("x"))
+	a.wantWorkAtMost(maxWorkWithoutTurn)
+}
+
+func TestPageOfLongTextsEndsEarly(t *testing.T) {
+	const rows = 400
+	a, _ := setup(t, rows)
+	a.complete(numbered(2*rows, func(holder string) semaphore.Acquire {
+		long := fmt.Sprintf("%0*s", semaphore.MaxName, holder)
+		return semaphore.Acquire{Holder: long, Label: long, Permits: 1, Wait: time.Hour}
+	})...)
+
+	results := a.complete(semaphore.Holders{Count: semaphore.MaxCount}, semaphore.Waiters{Count: semaphore.MaxCount})
+	holders := results[0].Value.(*semaphore.HolderPage)
+	waiters := results[1].Value.(*semaphore.WaiterPage)
+	a.equal([]int{len(holders.Rows), len(waiters.Rows)}, []int{200, 200})
+
+	results = a.complete(semaphore.Holders{Cursor: holders.Next, Count: 1}, semaphore.Waiters{Cursor: waiters.Next, Count: 1})
+	a.equal(strings.TrimLeft(results[0].Value.(*semaphore.HolderPage).Rows[0].Holder, "0"), "200")
+	a.equal(strings.TrimLeft(results[1].Value.(*semaphore.WaiterPage).Rows[0].Holder, "0"), "600")
+}
+
+func TestHolderRenewsDuringABacklog(t *testing.T) {
+	a, _ := setup(t, 2000)
+	a.do(semaphore.Acquire{Holder: "x", Permits: 1, Lease: time.Hour})
+	a.complete(numbered(1999, acquire)...)
+	a.advance(time.Minute)
+	a.want("3600000", semaphore.Renew{Holder: "x"}, semaphore.Inspect{})
+	a.equal(a.reply.Unfinished, true)
+}
+
+// Two servers take the steps in turn, while holders release and a raw client comes and goes.
+func TestRebuildInStepsKeepsSlotsAndTotalsRight(t *testing.T) {
+	const holders, capacity = 600, 1200
+	random := rand.New(rand.NewPCG(1, 0))
+	a, b := setup(t, capacity)
+	a.call.HasTurn = false
+	b.call.HasTurn = false
+	slotsOf := map[string][]semaphore.Range{}
+	for _, result := range a.complete(numbered(holders, func(holder string) any {
+		return semaphore.Acquire{Holder: holder, Permits: 1 + random.Int64N(2)}
+	})...) {
+		g := result.Value.(*semaphore.Grant)
+		slotsOf[g.Holder] = g.Slots
+	}
+	order := random.Perm(holders)
+	releaseNext := func(s *server) {
+		holder := fmt.Sprint(order[0])
+		order = order[1:]
+		s.want("1", release(holder))
+		delete(slotsOf, holder)
+	}
+	releaseNext(a)
+
+	a.raw("DEL", "k:slots")
+	a.advance(time.Second)
+	a.want("", acquire("too early"))
+	for step := 0; a.raw("HGET", "k:meta", "rebuilding") == "1"; step++ {
+		a.rawAcquire("raw", "inf")
+		releaseNext([]*server{a, b}[step%2])
+		a.rawRelease("raw")
+	}
+	a.equal(len(order) < holders-20, true)
+
+	// Taking all that is left must hand out exactly the slots that are not in use.
+	for _, result := range a.complete(numbered(capacity, func(holder string) any { return acquire("new " + holder) })...) {
+		if g, granted := result.Value.(*semaphore.Grant); granted {
+			slotsOf[g.Holder] = g.Slots
+		}
+	}
+	uses := make([]int, capacity)
+	for _, ranges := range slotsOf {
+		for _, r := range ranges {
+			for slot := r.First; slot <= r.Last; slot++ {
+				uses[slot]++
+			}
+		}
+	}
+	a.equal(uses, slices.Repeat([]int{1}, capacity))
+	a.equal(a.info().Holders, int64(len(slotsOf)))
+	a.wantPermits(0, capacity)
+}
+
+func TestRemovedExtraPermitStillCountsAsHeld(t *testing.T) {
+	a, _ := setup(t, 2)
+	a.want("x@0", semaphore.Acquire{Holder: "x", Permits: 2})
+	a.rawRelease(a.raw("ZRANGE", "k:holders", 0, 0).([]any)[0].(string))
+	a.equal(a.complete(acquire("y"))[0].Value, nil)
+	a.want("1 y@0", release("x"), acquire("y"))
+	a.wantPermits(1, 1)
+}

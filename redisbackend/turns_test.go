@@ -1,0 +1,114 @@
+package redisbackend
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/redis/go-redis/v9"
+
+	"github.com/semserver/semserver/internal/testutil/redisd"
+	"github.com/semserver/semserver/redisbackend/internal/conn"
+	"github.com/semserver/semserver/redisbackend/internal/script"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// roundTrip executes calls together, as package conn does.
+func roundTrip(ctx context.Context, r *redis.Client, calls []conn.Call) {
+	var commands [][]any
+	for _, call := range calls {
+		commands = append(commands, call.Args(time.Now().Add(time.Hour).UnixMilli()))
+	}
+	for i, call := range calls {
+		call.Done(r.Do(ctx, commands[i]...).Text())
+	}
+}
+
+func TestRoundTripCreatesOnlyAFewLargeSemaphores(t *testing.T) {
+	const semaphores = 20
+	r := redis.NewClient(&redis.Options{Addr: redisd.Run(t).Addr, ReadTimeout: -1})
+	defer r.Close()
+	env := timedOutWorker(0).env
+	r.FunctionLoad(t.Context(), env.caller.Library.Source)
+	var submitted []conn.Call
+	env.submit = func(calls ...conn.Call) { submitted = append(submitted, calls...) }
+	for i := range semaphores {
+		w := newWorker(env, fmt.Sprint(i))
+		w.mu.Lock()
+		w.add(internalOp(semaphore.Create{Capacity: script.MaxCapacity / 10}), time.Now())
+		w.unlockAndSubmit()
+	}
+
+	var created int64
+	for len(submitted) > 0 {
+		calls := submitted
+		submitted = nil
+		roundTrip(t.Context(), r, calls)
+
+		total := r.ZCard(t.Context(), env.layout.Registries()[0]).Val()
+		if got := total - created; got != maxTurns {
+			t.Fatalf("a round trip has created %d semaphores, want %d", got, maxTurns)
+		}
+		created = total
+	}
+	if created != semaphores || env.turns.taken != 0 {
+		t.Errorf("got %d semaphores and %d turns taken, want %d and 0", created, env.turns.taken, semaphores)
+	}
+}
+
+func TestFailingWorkerKeepsNoTurn(t *testing.T) {
+	w := timedOutWorker(0)
+	w.env.submit = func(...conn.Call) {}
+	for _, failsFirst := range []bool{false, true} {
+		w.env.turns.taken = maxTurns
+		w.requestTurn()
+		w.Args(0)
+		if failsFirst {
+			w.Done("", io.EOF)
+			w.env.turns.release()
+		} else {
+			w.env.turns.release()
+			w.Done("", io.EOF)
+		}
+		if w.turn != noTurn || w.env.turns.taken != maxTurns-1 {
+			t.Errorf("failsFirst=%v: the worker still has a turn", failsFirst)
+		}
+	}
+}
+
+func TestCallWithLongTextsHasFewerOps(t *testing.T) {
+	w := timedOutWorker(0)
+	for range script.MaxOps {
+		w.add(internalOp(semaphore.Renew{Holder: strings.Repeat("h", semaphore.MaxName)}), time.Now())
+	}
+	w.Args(0)
+	if got, want := len(w.inFlight), script.MaxTextBytes/semaphore.MaxName; got != want {
+		t.Errorf("got %d ops, want %d", got, want)
+	}
+}
+
+func TestRenewalPassesADeferredRequest(t *testing.T) {
+	w := timedOutWorker(0)
+	large := &op{Op: script.Op{Request: semaphore.Acquire{Holder: "large", Permits: script.MaxPermits}}}
+	w.env.turns.taken = maxTurns
+	w.add(large, time.Now())
+	w.Args(0)
+	w.handleReply(&script.Reply{Unfinished: true, NextCall: -1})
+	if w.claimCall() {
+		t.Fatal("the worker calls again without a turn")
+	}
+
+	renew := &op{Op: script.Op{Request: semaphore.Renew{Holder: "h"}}, leadingRenewal: true}
+	w.add(renew, time.Now())
+	if !w.claimCall() {
+		t.Fatal("the renewal waits for the turn")
+	}
+	w.Args(0)
+	if !slices.Equal(w.inFlight, []*op{renew, large}) {
+		t.Error("the renewal is not the first op of the call")
+	}
+}
