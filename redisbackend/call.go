@@ -208,6 +208,7 @@ func (w *worker) handleReply(reply *script.Reply) {
 	w.lastCall = answered
 	w.acknowledged = w.call.Number
 	w.call.OutOfMemory = false
+	w.tokensRaised = reply.TokensRaised
 
 	executed := 0
 	for _, result := range reply.Results {
@@ -351,7 +352,9 @@ func (w *worker) revokeIfUnwanted(event script.Result) {
 // deliver hands a grant to its client, with the remaining lease. If the lease expired while the reply was lost,
 // a waiter is queued again, and any other client has to retry.
 func (w *worker) deliver(o *op, g *semaphore.Grant, age time.Duration) {
-	w.env.raiseTokenFloor(g.Token)
+	if !w.tokensRaised {
+		w.env.raiseTokenFloor(g.Token)
+	}
 
 	expires := g.Lease != semaphore.Persist
 	if expires && g.Lease <= age {

@@ -48,6 +48,29 @@ func TestLimitsApplyAcrossSemaphores(t *testing.T) {
 	}
 }
 
+// Tokens that are ahead of the clock go back when Redis loses its data.
+func TestMinTokenDoesNotRaiseTheTokensOfOtherSemaphores(t *testing.T) {
+	e := open(t, redisd.Run(t).URL())
+	token := func(key string) int64 {
+		request := semaphore.Acquire{Key: key, Holder: "x", Permits: 1, Create: true, Capacity: 1}
+		return one(e, request).Value.(*semaphore.Grant).Token
+	}
+	one(e, semaphore.Create{Key: "raised", Capacity: 1, MinToken: semaphore.MaxMinToken})
+	token("raised")
+	one(e, semaphore.Delete{Key: "raised", Force: true})
+	if got := token("raised"); got <= semaphore.MaxMinToken {
+		t.Errorf("got token %d after a delete, want it above MINTOKEN", got)
+	}
+
+	got := token("other")
+	if got >= semaphore.MaxMinToken {
+		t.Errorf("another semaphore got token %d, want one that follows the clock", got)
+	}
+	if floor := e.env.tokenFloor.Load(); floor != got {
+		t.Errorf("the floor is %d, want the last ordinary token %d", floor, got)
+	}
+}
+
 func TestReconcilerVisitsEveryPageAndCountsItsWork(t *testing.T) {
 	t.Parallel()
 	r, m := redisd.Run(t), NewMetrics(nil)

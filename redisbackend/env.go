@@ -21,7 +21,7 @@ type env struct {
 	turns     turns
 
 	sequence   atomic.Uint64 // numbers calls and tickets
-	tokenFloor atomic.Int64  // the highest fencing token seen; see script.Call.TokenFloor
+	tokenFloor atomic.Int64  // the highest fencing token seen that follows the clock; see script.Call.TokenFloor
 	waiters    atomic.Int64  // unanswered acquires with a WAIT
 	halted     atomic.Bool   // all requests fail with SHUTDOWN
 }

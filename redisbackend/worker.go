@@ -70,6 +70,8 @@ type worker struct {
 	acknowledged uint64      // the number of the last answered call
 	backlogAt    time.Time   // when cleanup last had more ops than fit into a call
 
+	tokensRaised bool // of the reply that is being handled; see script.Reply
+
 	config    *script.Config // as last seen while there were waiters
 	wakeTimer *time.Timer    // set while a lease is about to expire and free a permit for the queue
 	reserving bool           // a BLMOVE is queued or in progress; see rawclients.go

@@ -49,7 +49,7 @@ function Admin.create(request)
   end
 
   make_explicit(request.settings)
-  Sem.last_token = math.max(Sem.last_token, request.min_token)
+  Issuer.raise_tokens(request.min_token)
   return 'null'
 end
 

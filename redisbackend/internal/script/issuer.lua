@@ -2,11 +2,29 @@
 --
 -- Invariant: a new token exceeds all earlier tokens of the semaphore. Tokens follow Redis's clock in microseconds,
 -- so that this also holds after Redis has lost its data.
+--
+-- In case the clock goes back as well, a server sends the highest token that it has seen with the calls of all its
+-- semaphores. It must not do so with tokens that MINTOKEN has put ahead of the clock. The other semaphores would then
+-- be ahead too, and their tokens would go back after a loss of data. Sem.tokens_raised marks such tokens.
 
 local Issuer = {}
 
+-- raise_tokens makes all new tokens exceed the given one.
+function Issuer.raise_tokens(token)
+  if token <= Sem.last_token then
+    return
+  end
+  Sem.last_token = token
+  if token > Call.token_floor then
+    Sem.tokens_raised = 1
+  end
+end
+
 -- take_tokens returns the first of count consecutive new tokens.
 function Issuer.take_tokens(count)
+  if Sem.last_token <= Call.token_floor then
+    Sem.tokens_raised = 0 -- the clock has caught up
+  end
   local first = math.max(Sem.last_token, Call.token_floor) + 1
   Sem.last_token = first + count - 1
   return first

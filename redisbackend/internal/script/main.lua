@@ -216,6 +216,9 @@ local function execute(runs, last_number)
   if Housekeeping.reclaimed > 0 then
     Reply.fields.reclaimed = Housekeeping.reclaimed
   end
+  if Sem.tokens_raised == 1 then
+    Reply.fields.tokens_raised = true
+  end
   report_schedule()
   return Reply.encode()
 end

@@ -89,7 +89,7 @@ local function check_record(member)
 
   Grants.recount(grant)
   if Sem.rebuilding == 1 then
-    Sem.last_token = math.max(Sem.last_token, grant.token)
+    Issuer.raise_tokens(grant.token)
   end
 
   if grant.stale then

@@ -24,6 +24,8 @@ type Reply struct {
 	Resync bool
 	// Unfinished means that the call has left work undone, and that a call with a turn should follow.
 	Unfinished bool
+	// TokensRaised means that MINTOKEN has put the tokens ahead of the clock, so they must not go into Call.TokenFloor.
+	TokensRaised bool
 	// NextCall is the time until the semaphore needs another call. It is negative if there is no such time.
 	NextCall time.Duration
 	// RawClients reports that raw clients hold permits while the queue is not empty.
@@ -65,6 +67,7 @@ func ParseReply(text string, ops []*Op) (*Reply, error) {
 		{"results", func() { r.Results = d.results(ops) }},
 		{"resync", &r.Resync},
 		{"unfinished", &r.Unfinished},
+		{"tokens_raised", &r.TokensRaised},
 		{"next_call_ms", &r.NextCall},
 		{"raw_clients", &r.RawClients},
 		{"config", func() { r.Config = d.config() }},

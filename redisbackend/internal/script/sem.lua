@@ -49,6 +49,7 @@ local FIELDS = {
 
   -- grants.lua, issuer.lua and repair.lua
   'last_token',
+  'tokens_raised',       -- 1 while MINTOKEN keeps last_token ahead of the clock
   'grant_count',         -- fields of Keys.grants
   'granted_permits',     -- permits of these grants; raw holders are not counted
   'extra_permits',       -- permits of live grants beyond their first
@@ -105,10 +106,10 @@ function Sem.is_stored()
   return stored.format ~= nil
 end
 
--- make_tombstone clears all fields but last_token. It raises that to at least 1, because Admin.recreate takes a
--- last_token of 0 to mean that the semaphore was lost rather than deleted.
+-- make_tombstone keeps only the state of the tokens. It raises last_token to at least 1, because Admin.recreate
+-- takes 0 to mean that the semaphore was lost rather than deleted.
 function Sem.make_tombstone()
-  assign({last_token = math.max(Sem.last_token, 1)})
+  assign({last_token = math.max(Sem.last_token, 1), tokens_raised = Sem.tokens_raised})
 end
 
 -- copy adds the named fields to a table, and returns the table.
