@@ -144,7 +144,26 @@ function Holders.make_raw(member, score)
   return cache[member]
 end
 
+-- drop_obsolete_writes drops the writes of records that the call has removed or replaced since.
+local function drop_obsolete_writes()
+  local length = 0
+  for i = 1, write_length, 2 do
+    local member = records[i]
+    if cache[member] == records[i + 1] then
+      scores[length + 1] = scores[i]
+      scores[length + 2] = member
+      records[length + 1] = member
+      records[length + 2] = records[i + 1]
+      length = length + 2
+    end
+  end
+  write_length = length
+end
+
 function Holders.store()
+  if write_length > 0 and removal_length > 0 then
+    drop_obsolete_writes()
+  end
   if write_length > 0 then
     Keys.write_list('ZADD', Keys.holders, scores, write_length)
     Keys.write_list('HSET', Keys.grants, records, write_length)
