@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -40,7 +39,7 @@ func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.C
 	cfg.Metrics = cluster.NewMetrics(registry)
 	cfg.Expired = a.monitor.Expired
 	cfg.Stopped = a.fail
-	cfg.Fatal = func(err error) { os.Exit(logExit(a.cfg.log, err)) }
+	cfg.Fatal = func(err error) { a.cfg.exit(logExit(a.cfg.log, err)) }
 
 	node, err := cluster.Open(cfg)
 	if err != nil {

@@ -59,6 +59,9 @@ type config struct {
 	unknownEnv    []string            // SEMSERVER_ variables that name no setting
 	passwordInEnv bool                // SEMSERVER_PASSWORD is set, which only clients read
 
+	// exit ends the process without a shutdown.
+	exit func(status int)
+
 	// Set by capClients.
 	maxHTTPConns int
 }
@@ -75,6 +78,7 @@ func defaultConfig() *config {
 		http:            "127.0.0.1:7362",
 		maxBufferBytes:  budget.DefaultLimit,
 		shutdownTimeout: 10 * time.Second,
+		exit:            os.Exit,
 	}
 	c.cluster.DataDir = "semserver-data"
 	c.cluster.Label = "" // completeCluster must see whether --node-id was given

@@ -41,7 +41,10 @@ func main() {
 
 // run runs the server until ctx ends, and returns the exit status.
 func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int {
-	cfg, err := loadConfig(args, env, stderr)
+	logOutput := newLogWriter(stderr)
+	defer logOutput.close()
+
+	cfg, err := loadConfig(args, env, logOutput)
 	switch {
 	case err != nil:
 		_, _ = fmt.Fprintln(stderr, "semserver:", oneLine(err))
@@ -52,6 +55,12 @@ func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int 
 	case cfg.version:
 		_, _ = fmt.Fprintln(stdout, "semserver", version.Name())
 		return exitOK
+	}
+
+	// os.Exit skips the deferred call above.
+	cfg.exit = func(status int) {
+		logOutput.close()
+		os.Exit(status)
 	}
 
 	a, err := start(cfg)
