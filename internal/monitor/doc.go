@@ -5,6 +5,6 @@
 // one read, and there is at most one read per second.
 //
 // The server reports each reply to the Monitor, and the backend reports each expired lease (events.go). The Monitor
-// turns them into events, which one goroutine writes to the log. If that goroutine falls behind, events are dropped and
-// counted, so a slow log never delays a request.
+// turns them into events, which one goroutine writes to the log. If that goroutine falls behind, or a client floods the log,
+// events are dropped and counted (eventqueue.go). So the log never delays a request.
 package monitor

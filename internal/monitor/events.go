@@ -12,9 +12,6 @@ import (
 // LevelGrant is the log level of ordinary grants and releases. It lies between debug and info.
 const LevelGrant = slog.LevelInfo - 2
 
-// eventBuffer is the number of events that can wait for the log.
-const eventBuffer = 1 << 16
-
 // Replied records the reply to a request. waited is 0 unless the request was queued. It does not block.
 func (m *Monitor) Replied(client semaphore.Client, request semaphore.Request, reply semaphore.Reply, waited time.Duration) {
 	switch r := request.(type) {
@@ -136,27 +133,25 @@ func (m *Monitor) emitFor(client semaphore.Client, level slog.Level, message str
 	m.emit(level, message, append(args, "user", client.User, "address", client.Address)...)
 }
 
-// emit queues an event for WriteEvents. If the queue is full, it drops the event.
+// emit queues an event for WriteEvents. It drops the event if the queue rejects it.
 func (m *Monitor) emit(level slog.Level, message string, args ...any) {
 	if !m.enabled(level) {
 		return
 	}
-	record := slog.NewRecord(time.Now(), level, message, 0)
-	record.Add(args...)
-	select {
-	case m.events <- &record:
-	default:
+	queued := m.queue.add(newEvent(level, message, args))
+	if !queued {
 		m.dropped.Inc()
 	}
 }
 
 // WriteEvents writes events to the log. After ctx has ended, it writes those that are still queued and returns.
 func (m *Monitor) WriteEvents(ctx context.Context) {
-	for ctx.Err() == nil || len(m.events) > 0 {
+	for ctx.Err() == nil || len(m.queue.events) > 0 {
 		select {
 		case <-ctx.Done():
-		case record := <-m.events:
-			if err := m.log.Handle(ctx, *record); err != nil {
+		case e := <-m.queue.events:
+			m.queue.done(e)
+			if err := m.log.Handle(ctx, e.record); err != nil {
 				m.dropped.Inc()
 			}
 		}

@@ -46,7 +46,7 @@ type Monitor struct {
 	nextRead  atomic.Pointer[sharedRead] // the read that runs now, or else the one that will run next
 
 	log     slog.Handler       // only WriteEvents writes to it; other goroutines only check its level
-	events  chan *slog.Record  // the queue of WriteEvents
+	queue   *eventQueue        // the events that wait for WriteEvents
 	dropped prometheus.Counter // events that are missing from the log
 }
 
@@ -59,10 +59,10 @@ func New(cfg Config, registry prometheus.Registerer, ready func() error, log *sl
 		ready:     ready,
 		selection: newSelection(cfg),
 		log:       log.Handler(),
-		events:    make(chan *slog.Record, eventBuffer),
+		queue:     newEventQueue(),
 		dropped: promauto.With(registry).NewCounter(prometheus.CounterOpts{
 			Name: "semserver_events_dropped_total",
-			Help: "Events that are missing from the log because it was too slow or failed.",
+			Help: "Events that are missing from the log because it was too slow, or because there were too many of one kind.",
 		}),
 	}
 	m.nextRead.Store(newSharedRead())

@@ -283,14 +283,43 @@ func TestOnlyAForcedReleaseIsLoggedAtInfo(t *testing.T) {
 
 func TestSlowLogDropsEventsAndShutdownWritesTheRest(t *testing.T) {
 	run(t, Config{}, func(f *fixture) {
-		for range eventBuffer + 7 {
+		for range maxQueuedEvents + 7 {
 			f.Expired(semaphore.Expiry{})
 		}
 		f.wantScrape(0, "dropped_total 7")
 		f.writeEvents()
-		if got := f.output.Count("lease expired"); got != eventBuffer {
-			f.t.Errorf("%d lines, want %d", got, eventBuffer)
+		if got := f.output.Count("lease expired"); got != maxQueuedEvents {
+			f.t.Errorf("%d lines, want %d", got, maxQueuedEvents)
 		}
+	})
+}
+
+// floodLog reports expiries with long texts, three times as many as fit into the queue or the quota.
+func (f *fixture) floodLog(afterEach func()) {
+	long := strings.Repeat("x", 1<<20)
+	for range 3 * quotaBytes / len(long) {
+		f.Expired(semaphore.Expiry{Label: long})
+		afterEach()
+	}
+}
+
+func TestQueuedEventsAreLimitedInBytes(t *testing.T) {
+	run(t, Config{}, func(f *fixture) {
+		f.floodLog(func() { time.Sleep(quotaPeriod) })
+
+		f.wantScrape(0, "dropped_total 33")
+	})
+}
+
+func TestFloodOfOneKindOfEventIsLimitedAndHidesNoOther(t *testing.T) {
+	run(t, Config{}, func(f *fixture) {
+		f.floodLog(f.writeEvents)
+		f.wantScrape(0, "dropped_total 33")
+
+		f.Expired(semaphore.Expiry{Deleted: true, Label: strings.Repeat("x", 1<<20)})
+		time.Sleep(quotaPeriod)
+		f.Expired(semaphore.Expiry{Label: strings.Repeat("x", 1<<20)})
+		f.wantScrape(0, "dropped_total 33")
 	})
 }
 
