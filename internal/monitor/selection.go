@@ -100,8 +100,8 @@ func (s *selection) isMissing(key string) bool {
 // discover continues the pass over all keys, and selects those that match and fit. It returns those that match but do
 // not fit.
 func (s *selection) discover(backend semaphore.Backend) (skipped []string, err error) {
-	// The budget counts pages rather than keys, because a page can be empty in Redis mode.
-	for range scanBudget / scanPage {
+	scanned := 0
+	for scanned < scanBudget && len(skipped) < maxSkipped {
 		scan := semaphore.Scan{Cursor: s.cursor, Count: scanPage}
 		reply := backend.Do([]semaphore.Request{scan})[0]
 		if reply.Err != nil {
@@ -109,6 +109,7 @@ func (s *selection) discover(backend semaphore.Backend) (skipped []string, err e
 		}
 		page := reply.Value.(*semaphore.KeyPage)
 		s.cursor = page.Next
+		scanned += len(page.Keys)
 
 		for _, key := range page.Keys {
 			if !s.isMissing(key) {
@@ -122,7 +123,7 @@ func (s *selection) discover(backend semaphore.Backend) (skipped []string, err e
 			s.skipped++
 		}
 
-		if s.cursor == 0 || len(skipped) >= maxSkipped {
+		if s.cursor == 0 {
 			break
 		}
 	}

@@ -3,6 +3,7 @@ package monitor
 import (
 	"fmt"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -116,5 +117,29 @@ func TestReplacementsAreLimitedAndPreferTheBusiest(t *testing.T) {
 		if got := heldAndSelected(); got != 2*maxReplacements {
 			t.Errorf("after a minute: got %d replacements, want %d", got, 2*maxReplacements)
 		}
+	})
+}
+
+// sparseBackend starts each pass over the keys with 32 empty pages, as a Redis Cluster can.
+type sparseBackend struct{ semaphore.Backend }
+
+func (b sparseBackend) Do(requests []semaphore.Request) []semaphore.Reply {
+	scan, isScan := requests[0].(semaphore.Scan)
+	if !isScan {
+		return b.Backend.Do(requests)
+	}
+	if scan.Cursor < 32 {
+		return []semaphore.Reply{{Value: &semaphore.KeyPage{Next: scan.Cursor + 1}}}
+	}
+	return b.Backend.Do([]semaphore.Request{semaphore.Scan{Count: scan.Count}})
+}
+
+func TestEmptyPagesDoNotDelayDiscovery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t, DefaultConfig())
+		go f.ServeScrapes(t.Context(), sparseBackend{f.backend})
+		f.create("s")
+
+		f.wantScrape(1)
 	})
 }
