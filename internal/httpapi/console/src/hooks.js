@@ -5,8 +5,9 @@ export const POLL_INTERVAL_MS = 2000;
 /**
  * Calls load repeatedly while the tab is visible, and returns { data, error, refresh }.
  * After an error, data remains that of the last success.
+ * intervalAfter returns the time to wait after a success, given its data.
  */
-export function usePoll(load) {
+export function usePoll(load, intervalAfter = () => POLL_INTERVAL_MS) {
   const [state, setState] = useState({});
   const [generation, setGeneration] = useState(0);
   const refresh = () => setGeneration((n) => n + 1);
@@ -22,7 +23,7 @@ export function usePoll(load) {
       );
       if (stopped) return;
       setState((previous) => ({ ...previous, ...update }));
-      timer = setTimeout(poll, POLL_INTERVAL_MS);
+      timer = setTimeout(poll, update.error ? POLL_INTERVAL_MS : intervalAfter(update.data));
     }
     if (!document.hidden) poll();
     return () => {

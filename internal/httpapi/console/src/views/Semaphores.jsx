@@ -4,7 +4,7 @@ import { Banner, Empty, Heading, Name, PollStatus, Stat, Usage } from "../compon
 import { Status } from "../components/Status.jsx";
 import { Table } from "../components/Table.jsx";
 import { record, samplesOf } from "../history.js";
-import { usePoll } from "../hooks.js";
+import { POLL_INTERVAL_MS, usePoll } from "../hooks.js";
 import { formatDuration, formatNumber, language, t } from "../i18n.js";
 
 const collator = new Intl.Collator(language, { numeric: true });
@@ -45,8 +45,11 @@ async function load() {
   return data;
 }
 
+/** The server reads every semaphore in the list, so a long list is updated less often. */
+const intervalAfter = ({ semaphores }) => POLL_INTERVAL_MS * Math.max(1, semaphores.length / 1000);
+
 export function Semaphores() {
-  const poll = usePoll(load);
+  const poll = usePoll(load, intervalAfter);
   const [filter, setFilter] = useState("");
   return (
     <>
