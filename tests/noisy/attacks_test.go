@@ -4,6 +4,7 @@ package noisy
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"strings"
 	"time"
 )
@@ -177,6 +178,57 @@ var attacks = []attack{
 		want: unread,
 	},
 
+	// HTTP and the log.
+	{
+		name:    "long_polls",
+		setup:   func(a *attacker) { a.do("SEM.CREATE", "k", 0) },
+		clients: 1100,
+		round:   func(a *attacker) { a.http("POST", "/v1/semaphores/k/acquire", `{"wait_ms": 60000}`) },
+		want:    "503",
+	},
+	{
+		name:    "unfinished_headers_with_many_lines",
+		clients: 4000,
+		round:   func(a *attacker) { a.sendWithoutReading(a.node.HTTP, unfinishedHeader) },
+		want:    unread,
+	},
+	{
+		name:    "unfinished_bodies",
+		clients: 4000,
+		round:   func(a *attacker) { a.sendWithoutReading(a.node.HTTP, unfinishedBody) },
+		want:    unread,
+	},
+	{
+		name:    "cached_listings_with_new_URIs",
+		setup:   fillListing,
+		clients: 50,
+		round: func(a *attacker) {
+			zeros := strings.Repeat("0", rand.N(10_000))
+			a.http("GET", "/v1/semaphores/k/holders?cached=true&count="+zeros+"200", "")
+		},
+		want: "200",
+	},
+	{
+		name: "unread_scrapes_of_long_names",
+		setup: func(a *attacker) {
+			a.pipeline(1000, func(i int) command { return command{"SEM.CREATE", long(i), 1} })
+		},
+		clients: 200,
+		round: func(a *attacker) {
+			a.sendWithoutReading(a.node.HTTP, []byte("GET /metrics HTTP/1.1\r\nHost: localhost\r\n\r\n"))
+		},
+		want: unread,
+	},
+	{
+		name:    "flood_of_events",
+		setup:   func(a *attacker) { a.do("SEM.CREATE", long(0), 1) },
+		clients: 4,
+		round: func(a *attacker) {
+			a.pipeline(1000, func(int) command { return command{"SEM.RESIZE", long(0), 1} })
+		},
+		want: succeeded,
+	},
+
 	// The user's Redis.
 	{
 		name: "large_capacities",
@@ -233,6 +285,19 @@ var attacks = []attack{
 		want:    "200",
 	},
 }
+
+// These requests are built once, because thousands of attackers would delay the neighbor, which shares their process.
+var (
+	unfinishedHeader = func() []byte {
+		request := []byte("GET /livez HTTP/1.1\r\n")
+		for i := range 2500 {
+			request = fmt.Appendf(request, "%x:\r\n", i)
+		}
+		return request
+	}()
+	unfinishedBody = []byte("POST /v1/semaphores/k/acquire HTTP/1.1\r\nHost: localhost\r\nContent-Length: 32000\r\n" +
+		"Padding: " + strings.Repeat("x", 16_000) + "\r\n\r\n" + strings.Repeat(" ", 31_999))
+)
 
 // long returns a text of the greatest length that the server accepts.
 func long(i int) string { return fmt.Sprintf("%01024d", i) }
