@@ -18,6 +18,9 @@ const (
 	// snapshotEntries is the number of entries that triggers a snapshot, however small they are. A restart replays
 	// them in about two seconds. A server that only ticks would need weeks to reach Config.SnapshotBytes.
 	snapshotEntries = 100_000
+	// snapshotApplyTime triggers a snapshot when the entries have taken this long to apply, because a restart would
+	// take as long again. A short entry can be expensive, for example if it moves thousands of permits.
+	snapshotApplyTime = 5 * time.Second
 	// snapshotFailurePause is the pause after a snapshot has failed. Each attempt may write the whole state.
 	snapshotFailurePause = 10 * time.Second
 	// snapshotRetryPause is the pause after a snapshot that a membership or leader change has prevented.
@@ -50,7 +53,8 @@ func (n *Node) compactLog(ctx context.Context) {
 func (n *Node) snapshotDue() bool {
 	tooLarge := n.stateMachine.logBytes.Load() >= n.cfg.SnapshotBytes
 	tooMany := n.stateMachine.logEntries.Load() >= snapshotEntries
-	return tooLarge || tooMany
+	tooSlow := time.Duration(n.stateMachine.logNanos.Load()) >= snapshotApplyTime
+	return tooLarge || tooMany || tooSlow
 }
 
 // Snapshot writes the state to the data directory and truncates the log. During a membership or leader change

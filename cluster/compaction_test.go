@@ -96,6 +96,27 @@ func TestSnapshotIsTakenAfterManySmallEntries(t *testing.T) {
 	})
 }
 
+func TestSnapshotIsDueAfterExpensiveEntries(t *testing.T) {
+	var now time.Duration
+	cfg := testConfig("")
+	cfg.Clock.Monotonic = func() time.Duration { // makes each entry take a second
+		now += time.Second
+		return now
+	}
+	n := bareNode(cfg, "n")
+
+	for term := uint64(1); term <= 5; term++ {
+		if n.snapshotDue() {
+			t.Fatalf("a snapshot is due before entry %d", term)
+		}
+		start := fsm.TermStart{Version: fsm.NewestVersion, Term: term, Process: 7}
+		n.stateMachine.Apply(&raft.Log{Index: term, Term: term, Data: fsm.EncodeTermStart(start)})
+	}
+	if !n.snapshotDue() {
+		t.Error("no snapshot is due, although a replay would take 5 s")
+	}
+}
+
 func TestFailedSnapshotIsRetriedWithoutMoreWrites(t *testing.T) {
 	t.Parallel()
 	const enough = 16 << 10

@@ -43,6 +43,7 @@ type stateMachine struct {
 	view       atomic.Pointer[stateView] // never nil
 	logBytes   atomic.Int64              // applied since the last snapshot
 	logEntries atomic.Int64              // applied since the last snapshot
+	logNanos   atomic.Int64              // how long it took to apply those entries
 }
 
 // stateView is an immutable summary of the state after an entry.
@@ -114,6 +115,7 @@ func (m *stateMachine) ApplyBatch(logs []*raft.Log) []any {
 
 // Apply implements raft.FSM. It returns an entryResult.
 func (m *stateMachine) Apply(l *raft.Log) any {
+	start := m.clock.Monotonic()
 	result, err := m.state.Apply(l.Data, l.Term, m.wantsReplies)
 	if err != nil {
 		m.fatal(fmt.Errorf("apply log entry %d: %w", l.Index, err))
@@ -125,6 +127,7 @@ func (m *stateMachine) Apply(l *raft.Log) any {
 	}
 	m.logBytes.Add(int64(len(l.Data)))
 	m.logEntries.Add(1)
+	m.logNanos.Add(int64(m.clock.Monotonic() - start))
 
 	response := entryResult{stale: result.Stale, disconnected: len(result.Disconnected)}
 	switch {
@@ -179,9 +182,11 @@ func (m *stateMachine) Snapshot() (raft.FSMSnapshot, error) {
 	// The log counts until the snapshot is on disk, so that compactLog retries one that fails.
 	coveredBytes := m.logBytes.Load()
 	coveredEntries := m.logEntries.Load()
+	coveredNanos := m.logNanos.Load()
 	persisted := func() {
 		m.logBytes.Add(-coveredBytes)
 		m.logEntries.Add(-coveredEntries)
+		m.logNanos.Add(-coveredNanos)
 	}
 	return snapshot{Snapshot: m.state.Snapshot(), metrics: m.metrics, persisted: persisted}, nil
 }
