@@ -2,7 +2,9 @@ package fsm
 
 import (
 	"errors"
+	"fmt"
 	"testing"
+	"time"
 
 	"github.com/semserver/semserver/semaphore"
 )
@@ -103,4 +105,19 @@ func TestPersistentGrantStays(t *testing.T) {
 		t.Errorf("got next expiry %v, want none", info.NextExpiry)
 	}
 	wantNumber(t, n.at(1<<40, release("a")), 1)
+}
+
+func TestTieOfSortKeysMovesBehindAllConsecutiveKeys(t *testing.T) {
+	n := newNode(t)
+	requests := []semaphore.Request{semaphore.Create{Key: "k"}}
+	for i := range 100 {
+		requests = append(requests, acquire(fmt.Sprint(i), 1, 0, time.Hour)) // consecutive nanoseconds
+	}
+	n.at(0, requests...)
+	n.at(1, acquire("later", 1, 0, time.Hour))
+
+	tied := acquire("tied", 1, 0, time.Hour)
+	tied.Priority = ms(2) // the same sort key as the first waiter
+	wantQueued(t, n.at(2, tied))
+	wantNumber(t, n.at(2, semaphore.Position{Key: "k", Holder: "tied"}), 101)
 }
