@@ -175,7 +175,7 @@ func (g *generator) settings() (s semaphore.Settings) {
 func (g *generator) policy(s semaphore.Settings) semaphore.Settings {
 	s.GroupLimit, s.MaxWaiters = g.optionalInt(0, 1, 2, 4), g.optionalInt(0, 1, 6)
 	if g.chance(50) {
-		s.Rate = semaphore.OptionalRate{Set: true, Permits: int64(g.n(0, 5)), Period: pick(g, ms(15), ms(50))}
+		s.Rate = semaphore.NewRate(int64(g.n(0, 5)), pick(g, ms(15), ms(50)), 0)
 	}
 	return s
 }

@@ -76,7 +76,7 @@ func (s *State) info(sem *semState) *semaphore.Info {
 	if w := sem.nextWaiter(); w != nil {
 		nextPermits = w.permits
 	}
-	info.NextStart = s.until(sc.nextStart(nextPermits, semaphore.MaxRate))
+	info.NextStart = s.until(sc.nextStart(nextPermits, semaphore.MaxAmount))
 	return info
 }
 

@@ -120,7 +120,7 @@ func memoryWorkloads() map[string][]semaphore.Request {
 		"waiters in groups": with(0, plain, acquires(ownGroup)),
 		"quarantine": with(n, semaphore.Settings{Quarantine: semaphore.Some(time.Hour)},
 			acquires(func(_ int, q *semaphore.Acquire) { q.Lease = time.Millisecond })),
-		"rate": with(1, semaphore.Settings{Rate: semaphore.OptionalRate{Set: true, Permits: n, Period: time.Hour}},
+		"rate": with(1, semaphore.Settings{Rate: semaphore.NewRate(n, time.Hour, 0)},
 			func(i int) requests { return requests{holder("k", i), release(name(i))} }),
 		"gaps": slices.Concat(with(n, plain, acquires(unchanged)),
 			times(n/2, func(i int) requests { return requests{release(name(2 * i))} })),

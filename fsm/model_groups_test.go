@@ -118,7 +118,7 @@ func (s *modelSem) wouldBeNext(w *modelWaiter) bool {
 }
 
 func (s *modelSem) tooMany(group string, permits int64) bool {
-	limits := []int64{s.capacity, s.row(group).Limit, s.set.Rate.Permits}
+	limits := []int64{s.capacity, s.row(group).Limit, s.set.Rate.Amount}
 	return slices.ContainsFunc(limits, func(limit int64) bool { return 0 < limit && limit < permits })
 }
 
@@ -131,7 +131,7 @@ func (m *model) queueFull(s *modelSem, q semaphore.Acquire) bool {
 // nextStart returns when the pause and the rate allow a grant, or 0.
 func (s *modelSem) nextStart(permits int64) int64 {
 	for _, st := range slices.Backward(s.starts) {
-		if permits += st.permits; permits > s.set.Rate.Permits {
+		if permits += st.permits; permits > s.set.Rate.Amount {
 			return max(s.pausedUntil, st.at+us(s.set.Rate.Period))
 		}
 	}
@@ -215,7 +215,7 @@ func mergePolicy(have, given semaphore.Settings) semaphore.Settings {
 	if given.Rate.Set {
 		have.Rate = given.Rate
 	}
-	if have.Rate.Permits == 0 {
+	if have.Rate.Amount == 0 {
 		have.Rate = semaphore.OptionalRate{}
 	}
 	return have

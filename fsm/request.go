@@ -74,7 +74,8 @@ func appendAcquire(dst []byte, req *semaphore.Acquire) []byte {
 	dst = appendText(dst, req.Owner)
 	dst = appendText(dst, req.Group)
 	dst = appendDuration(dst, req.Priority)
-	return binary.AppendVarint(dst, req.MaxWaiters)
+	dst = binary.AppendVarint(dst, req.MaxWaiters)
+	return binary.AppendVarint(dst, req.Cost)
 }
 
 func (r *reader) acquire() semaphore.Acquire {
@@ -94,6 +95,7 @@ func (r *reader) acquire() semaphore.Acquire {
 		Group:           r.text(),
 		Priority:        r.duration(),
 		MaxWaiters:      r.svar(),
+		Cost:            r.svar(),
 	}
 }
 
@@ -102,11 +104,20 @@ func appendRelease(dst []byte, req *semaphore.Release) []byte {
 	dst = appendText(dst, req.Holder)
 	dst = binary.AppendVarint(dst, req.Token)
 	dst = appendText(dst, req.Owner)
-	return appendBool(dst, req.Force)
+	dst = appendBool(dst, req.Force)
+	dst = appendBool(dst, req.Cost.Set)
+	return binary.AppendVarint(dst, req.Cost.Value)
 }
 
 func (r *reader) release() semaphore.Release {
-	return semaphore.Release{Key: r.text(), Holder: r.text(), Token: r.svar(), Owner: r.text(), Force: r.bool()}
+	return semaphore.Release{
+		Key:    r.text(),
+		Holder: r.text(),
+		Token:  r.svar(),
+		Owner:  r.text(),
+		Force:  r.bool(),
+		Cost:   semaphore.OptionalInt{Set: r.bool(), Value: r.svar()},
+	}
 }
 
 func appendRenew(dst []byte, req *semaphore.Renew) []byte {

@@ -15,7 +15,7 @@ func everyRequest() []semaphore.Request {
 	all := semaphore.Settings{
 		Lease: semaphore.Some(1), MaxLease: semaphore.Some(2), MaxHold: semaphore.Some(3),
 		Quarantine: semaphore.Some(0), Idle: semaphore.Some(semaphore.MaxDuration),
-		GroupLimit: semaphore.SomeInt(4), MaxWaiters: semaphore.SomeInt(5), Rate: semaphore.OptionalRate{Set: true, Permits: 6, Period: 7},
+		GroupLimit: semaphore.SomeInt(4), MaxWaiters: semaphore.SomeInt(5), Rate: semaphore.NewRate(6, 7, 0),
 	}
 	ticket := semaphore.Ticket{Process: 1<<64 - 1, Number: 12}
 	return []semaphore.Request{
@@ -97,6 +97,8 @@ func TestHandWrittenEncodingsHaveEveryField(t *testing.T) {
 				value.SetString("x")
 			case reflect.Bool:
 				value.SetBool(true)
+			case reflect.Struct:
+				value.Set(reflect.ValueOf(semaphore.SomeInt(1)))
 			default:
 				value.SetInt(1)
 			}

@@ -21,7 +21,7 @@ func sampleState(t testing.TB) *State {
 	s.SetNodes([]string{"n1", "n2"})
 	applyAll(t, s, 1, sampleRequests()...)
 	applyAll(t, s, 1_500_000, acquire("late", 1, 0, time.Hour), acquire("last", 2, 0, time.Hour))
-	rate := semaphore.OptionalRate{Set: true, Permits: 1, Period: time.Minute}
+	rate := semaphore.NewRate(1, time.Minute, 0)
 	applyAll(t, s, 1_500_000, semaphore.Resize{Key: "m", Capacity: 3, Settings: semaphore.Settings{Rate: rate}},
 		semaphore.SetGroup{Key: "m", Group: "g", Limit: semaphore.SomeInt(2), Weight: semaphore.SomeInt(2)},
 		semaphore.Acquire{Key: "m", Holder: "a", Owner: "p1", Group: "g", Permits: 1},

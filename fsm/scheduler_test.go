@@ -37,7 +37,7 @@ func (a *auditor) beforeGrant(s *modelSem, group string, permits, now int64) {
 			started += st.permits
 		}
 	}
-	if started > s.set.Rate.Permits {
+	if started > s.set.Rate.Amount {
 		a.t.Fatalf("%d permits started within %+v", started, s.set.Rate)
 	}
 	for _, weight := range a.weights {
@@ -239,7 +239,7 @@ func TestUnusedGroupsAreForgotten(t *testing.T) {
 func TestRetryTimeOfALargeRequestIsALowerBound(t *testing.T) {
 	const rate = 3 * maxRetryExcess
 	n := newNode(t)
-	settings := semaphore.Settings{Rate: semaphore.OptionalRate{Set: true, Permits: rate, Period: ms(1000)}}
+	settings := semaphore.Settings{Rate: semaphore.NewRate(rate, ms(1000), 0)}
 	n.at(0, semaphore.Create{Key: "k", Capacity: 2 * rate, Settings: settings})
 	for i := range int64(rate) {
 		n.grant(n.at(i+1, acquire(fmt.Sprint(i), 1, 0, 0)))

@@ -306,8 +306,8 @@ func (z *Resume) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "1"
 			o = append(o, 0xa1, 0x31)
 			// check for omitted fields
-			zb0002Len := uint32(16)
-			var zb0002Mask uint16 /* 16 bits */
+			zb0002Len := uint32(17)
+			var zb0002Mask uint32 /* 17 bits */
 			_ = zb0002Mask
 			if z.Acquire.Key == "" {
 				zb0002Len--
@@ -372,6 +372,10 @@ func (z *Resume) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.Acquire.MaxWaiters == 0 {
 				zb0002Len--
 				zb0002Mask |= 0x8000
+			}
+			if z.Acquire.Cost == 0 {
+				zb0002Len--
+				zb0002Mask |= 0x10000
 			}
 			// variable map header, size zb0002Len
 			o = msgp.AppendMapHeader(o, zb0002Len)
@@ -457,6 +461,11 @@ func (z *Resume) MarshalMsg(b []byte) (o []byte, err error) {
 					// string "MaxWaiters"
 					o = append(o, 0xaa, 0x4d, 0x61, 0x78, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
 					o = msgp.AppendInt64(o, z.Acquire.MaxWaiters)
+				}
+				if (zb0002Mask & 0x10000) == 0 { // if not omitted
+					// string "Cost"
+					o = append(o, 0xa4, 0x43, 0x6f, 0x73, 0x74)
+					o = msgp.AppendInt64(o, z.Acquire.Cost)
 				}
 			}
 		}
@@ -601,6 +610,12 @@ func (z *Resume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						err = msgp.WrapError(err, "Acquire", "MaxWaiters")
 						return
 					}
+				case "Cost":
+					z.Acquire.Cost, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "Acquire", "Cost")
+						return
+					}
 				default:
 					bts, err = msgp.Skip(bts)
 					if err != nil {
@@ -644,7 +659,7 @@ func (z *Resume) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *Resume) Msgsize() (s int) {
-	s = 1 + 2 + 3 + 4 + msgp.StringPrefixSize + len(z.Acquire.Key) + 7 + msgp.StringPrefixSize + len(z.Acquire.Holder) + 16 + msgp.BoolSize + 8 + msgp.Int64Size + 6 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.BoolSize + 7 + msgp.BoolSize + 9 + msgp.Int64Size + 16 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Acquire.Label) + 9 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Acquire.Owner) + 6 + msgp.StringPrefixSize + len(z.Acquire.Group) + 9 + msgp.DurationSize + 11 + msgp.Int64Size + 2 + 1 + msgp.Uint64Size + msgp.Uint64Size
+	s = 1 + 2 + 3 + 4 + msgp.StringPrefixSize + len(z.Acquire.Key) + 7 + msgp.StringPrefixSize + len(z.Acquire.Holder) + 16 + msgp.BoolSize + 8 + msgp.Int64Size + 6 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.BoolSize + 7 + msgp.BoolSize + 9 + msgp.Int64Size + 16 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Acquire.Label) + 9 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Acquire.Owner) + 6 + msgp.StringPrefixSize + len(z.Acquire.Group) + 9 + msgp.DurationSize + 11 + msgp.Int64Size + 5 + msgp.Int64Size + 2 + 1 + msgp.Uint64Size + msgp.Uint64Size
 	return
 }
 
@@ -2446,8 +2461,8 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0004Len := uint32(18)
-				var zb0004Mask uint32 /* 18 bits */
+				zb0004Len := uint32(20)
+				var zb0004Mask uint32 /* 20 bits */
 				_ = zb0004Mask
 				if z.info.Name == "" {
 					zb0004Len--
@@ -2505,21 +2520,29 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					zb0004Len--
 					zb0004Mask |= 0x2000
 				}
-				if z.info.Groups == 0 {
+				if z.info.WaitReason == 0 {
 					zb0004Len--
 					zb0004Mask |= 0x4000
 				}
-				if z.info.LastToken == 0 {
+				if z.info.BudgetAvailable == 0 {
 					zb0004Len--
 					zb0004Mask |= 0x8000
 				}
-				if z.info.Settings == (semaphore.Settings{}) {
+				if z.info.Groups == 0 {
 					zb0004Len--
 					zb0004Mask |= 0x10000
 				}
-				if z.info.Counters == (semaphore.Counters{}) {
+				if z.info.LastToken == 0 {
 					zb0004Len--
 					zb0004Mask |= 0x20000
+				}
+				if z.info.Settings == (semaphore.Settings{}) {
+					zb0004Len--
+					zb0004Mask |= 0x40000
+				}
+				if z.info.Counters == (semaphore.Counters{}) {
+					zb0004Len--
+					zb0004Mask |= 0x80000
 				}
 				// variable map header, size zb0004Len
 				o = msgp.AppendMapHeader(o, zb0004Len)
@@ -2660,21 +2683,31 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						o = msgp.AppendDuration(o, z.info.Paused)
 					}
 					if (zb0004Mask & 0x4000) == 0 { // if not omitted
+						// string "WaitReason"
+						o = append(o, 0xaa, 0x57, 0x61, 0x69, 0x74, 0x52, 0x65, 0x61, 0x73, 0x6f, 0x6e)
+						o = msgp.AppendUint8(o, uint8(z.info.WaitReason))
+					}
+					if (zb0004Mask & 0x8000) == 0 { // if not omitted
+						// string "BudgetAvailable"
+						o = append(o, 0xaf, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74, 0x41, 0x76, 0x61, 0x69, 0x6c, 0x61, 0x62, 0x6c, 0x65)
+						o = msgp.AppendInt64(o, z.info.BudgetAvailable)
+					}
+					if (zb0004Mask & 0x10000) == 0 { // if not omitted
 						// string "Groups"
 						o = append(o, 0xa6, 0x47, 0x72, 0x6f, 0x75, 0x70, 0x73)
 						o = msgp.AppendInt64(o, z.info.Groups)
 					}
-					if (zb0004Mask & 0x8000) == 0 { // if not omitted
+					if (zb0004Mask & 0x20000) == 0 { // if not omitted
 						// string "LastToken"
 						o = append(o, 0xa9, 0x4c, 0x61, 0x73, 0x74, 0x54, 0x6f, 0x6b, 0x65, 0x6e)
 						o = msgp.AppendInt64(o, z.info.LastToken)
 					}
-					if (zb0004Mask & 0x10000) == 0 { // if not omitted
+					if (zb0004Mask & 0x40000) == 0 { // if not omitted
 						// string "Settings"
 						o = append(o, 0xa8, 0x53, 0x65, 0x74, 0x74, 0x69, 0x6e, 0x67, 0x73)
 						// check for omitted fields
-						zb0007Len := uint32(8)
-						var zb0007Mask uint8 /* 8 bits */
+						zb0007Len := uint32(9)
+						var zb0007Mask uint16 /* 9 bits */
 						_ = zb0007Mask
 						if z.info.Settings.Lease == (semaphore.OptionalDuration{}) {
 							zb0007Len--
@@ -2707,6 +2740,10 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						if z.info.Settings.Rate == (semaphore.OptionalRate{}) {
 							zb0007Len--
 							zb0007Mask |= 0x80
+						}
+						if z.info.Settings.Budget == (semaphore.OptionalRate{}) {
+							zb0007Len--
+							zb0007Mask |= 0x100
 						}
 						// variable map header, size zb0007Len
 						o = append(o, 0x80|uint8(zb0007Len))
@@ -2941,20 +2978,24 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 								// string "Rate"
 								o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
 								// check for omitted fields
-								zb0015Len := uint32(3)
-								var zb0015Mask uint8 /* 3 bits */
+								zb0015Len := uint32(4)
+								var zb0015Mask uint8 /* 4 bits */
 								_ = zb0015Mask
 								if z.info.Settings.Rate.Set == false {
 									zb0015Len--
 									zb0015Mask |= 0x1
 								}
-								if z.info.Settings.Rate.Permits == 0 {
+								if z.info.Settings.Rate.Amount == 0 {
 									zb0015Len--
 									zb0015Mask |= 0x2
 								}
 								if z.info.Settings.Rate.Period == 0 {
 									zb0015Len--
 									zb0015Mask |= 0x4
+								}
+								if z.info.Settings.Rate.Burst == 0 {
+									zb0015Len--
+									zb0015Mask |= 0x8
 								}
 								// variable map header, size zb0015Len
 								o = append(o, 0x80|uint8(zb0015Len))
@@ -2967,120 +3008,184 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 										o = msgp.AppendBool(o, z.info.Settings.Rate.Set)
 									}
 									if (zb0015Mask & 0x2) == 0 { // if not omitted
-										// string "Permits"
-										o = append(o, 0xa7, 0x50, 0x65, 0x72, 0x6d, 0x69, 0x74, 0x73)
-										o = msgp.AppendInt64(o, z.info.Settings.Rate.Permits)
+										// string "Amount"
+										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+										o = msgp.AppendInt64(o, z.info.Settings.Rate.Amount)
 									}
 									if (zb0015Mask & 0x4) == 0 { // if not omitted
 										// string "Period"
 										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
 										o = msgp.AppendDuration(o, z.info.Settings.Rate.Period)
 									}
+									if (zb0015Mask & 0x8) == 0 { // if not omitted
+										// string "Burst"
+										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+										o = msgp.AppendInt64(o, z.info.Settings.Rate.Burst)
+									}
+								}
+							}
+							if (zb0007Mask & 0x100) == 0 { // if not omitted
+								// string "Budget"
+								o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+								// check for omitted fields
+								zb0016Len := uint32(4)
+								var zb0016Mask uint8 /* 4 bits */
+								_ = zb0016Mask
+								if z.info.Settings.Budget.Set == false {
+									zb0016Len--
+									zb0016Mask |= 0x1
+								}
+								if z.info.Settings.Budget.Amount == 0 {
+									zb0016Len--
+									zb0016Mask |= 0x2
+								}
+								if z.info.Settings.Budget.Period == 0 {
+									zb0016Len--
+									zb0016Mask |= 0x4
+								}
+								if z.info.Settings.Budget.Burst == 0 {
+									zb0016Len--
+									zb0016Mask |= 0x8
+								}
+								// variable map header, size zb0016Len
+								o = append(o, 0x80|uint8(zb0016Len))
+
+								// skip if no fields are to be emitted
+								if zb0016Len != 0 {
+									if (zb0016Mask & 0x1) == 0 { // if not omitted
+										// string "Set"
+										o = append(o, 0xa3, 0x53, 0x65, 0x74)
+										o = msgp.AppendBool(o, z.info.Settings.Budget.Set)
+									}
+									if (zb0016Mask & 0x2) == 0 { // if not omitted
+										// string "Amount"
+										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+										o = msgp.AppendInt64(o, z.info.Settings.Budget.Amount)
+									}
+									if (zb0016Mask & 0x4) == 0 { // if not omitted
+										// string "Period"
+										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+										o = msgp.AppendDuration(o, z.info.Settings.Budget.Period)
+									}
+									if (zb0016Mask & 0x8) == 0 { // if not omitted
+										// string "Burst"
+										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+										o = msgp.AppendInt64(o, z.info.Settings.Budget.Burst)
+									}
 								}
 							}
 						}
 					}
-					if (zb0004Mask & 0x20000) == 0 { // if not omitted
+					if (zb0004Mask & 0x80000) == 0 { // if not omitted
 						// string "Counters"
 						o = append(o, 0xa8, 0x43, 0x6f, 0x75, 0x6e, 0x74, 0x65, 0x72, 0x73)
 						// check for omitted fields
-						zb0016Len := uint32(10)
-						var zb0016Mask uint16 /* 10 bits */
-						_ = zb0016Mask
+						zb0017Len := uint32(11)
+						var zb0017Mask uint16 /* 11 bits */
+						_ = zb0017Mask
 						if z.info.Counters.GrantsImmediate == 0 {
-							zb0016Len--
-							zb0016Mask |= 0x1
+							zb0017Len--
+							zb0017Mask |= 0x1
 						}
 						if z.info.Counters.GrantsWaited == 0 {
-							zb0016Len--
-							zb0016Mask |= 0x2
+							zb0017Len--
+							zb0017Mask |= 0x2
 						}
 						if z.info.Counters.Refused == 0 {
-							zb0016Len--
-							zb0016Mask |= 0x4
+							zb0017Len--
+							zb0017Mask |= 0x4
 						}
 						if z.info.Counters.WaitTimeouts == 0 {
-							zb0016Len--
-							zb0016Mask |= 0x8
+							zb0017Len--
+							zb0017Mask |= 0x8
 						}
 						if z.info.Counters.WaitTotal == 0 {
-							zb0016Len--
-							zb0016Mask |= 0x10
+							zb0017Len--
+							zb0017Mask |= 0x10
 						}
 						if z.info.Counters.Releases == 0 {
-							zb0016Len--
-							zb0016Mask |= 0x20
+							zb0017Len--
+							zb0017Mask |= 0x20
 						}
 						if z.info.Counters.Renewals == 0 {
-							zb0016Len--
-							zb0016Mask |= 0x40
+							zb0017Len--
+							zb0017Mask |= 0x40
 						}
 						if z.info.Counters.Expirations == 0 {
-							zb0016Len--
-							zb0016Mask |= 0x80
+							zb0017Len--
+							zb0017Mask |= 0x80
 						}
 						if z.info.Counters.Reconciled == 0 {
-							zb0016Len--
-							zb0016Mask |= 0x100
+							zb0017Len--
+							zb0017Mask |= 0x100
 						}
 						if z.info.Counters.HeldTotal == 0 {
-							zb0016Len--
-							zb0016Mask |= 0x200
+							zb0017Len--
+							zb0017Mask |= 0x200
 						}
-						// variable map header, size zb0016Len
-						o = append(o, 0x80|uint8(zb0016Len))
+						if z.info.Counters.CostTotal == 0 {
+							zb0017Len--
+							zb0017Mask |= 0x400
+						}
+						// variable map header, size zb0017Len
+						o = append(o, 0x80|uint8(zb0017Len))
 
 						// skip if no fields are to be emitted
-						if zb0016Len != 0 {
-							if (zb0016Mask & 0x1) == 0 { // if not omitted
+						if zb0017Len != 0 {
+							if (zb0017Mask & 0x1) == 0 { // if not omitted
 								// string "GrantsImmediate"
 								o = append(o, 0xaf, 0x47, 0x72, 0x61, 0x6e, 0x74, 0x73, 0x49, 0x6d, 0x6d, 0x65, 0x64, 0x69, 0x61, 0x74, 0x65)
 								o = msgp.AppendInt64(o, z.info.Counters.GrantsImmediate)
 							}
-							if (zb0016Mask & 0x2) == 0 { // if not omitted
+							if (zb0017Mask & 0x2) == 0 { // if not omitted
 								// string "GrantsWaited"
 								o = append(o, 0xac, 0x47, 0x72, 0x61, 0x6e, 0x74, 0x73, 0x57, 0x61, 0x69, 0x74, 0x65, 0x64)
 								o = msgp.AppendInt64(o, z.info.Counters.GrantsWaited)
 							}
-							if (zb0016Mask & 0x4) == 0 { // if not omitted
+							if (zb0017Mask & 0x4) == 0 { // if not omitted
 								// string "Refused"
 								o = append(o, 0xa7, 0x52, 0x65, 0x66, 0x75, 0x73, 0x65, 0x64)
 								o = msgp.AppendInt64(o, z.info.Counters.Refused)
 							}
-							if (zb0016Mask & 0x8) == 0 { // if not omitted
+							if (zb0017Mask & 0x8) == 0 { // if not omitted
 								// string "WaitTimeouts"
 								o = append(o, 0xac, 0x57, 0x61, 0x69, 0x74, 0x54, 0x69, 0x6d, 0x65, 0x6f, 0x75, 0x74, 0x73)
 								o = msgp.AppendInt64(o, z.info.Counters.WaitTimeouts)
 							}
-							if (zb0016Mask & 0x10) == 0 { // if not omitted
+							if (zb0017Mask & 0x10) == 0 { // if not omitted
 								// string "WaitTotal"
 								o = append(o, 0xa9, 0x57, 0x61, 0x69, 0x74, 0x54, 0x6f, 0x74, 0x61, 0x6c)
 								o = msgp.AppendDuration(o, z.info.Counters.WaitTotal)
 							}
-							if (zb0016Mask & 0x20) == 0 { // if not omitted
+							if (zb0017Mask & 0x20) == 0 { // if not omitted
 								// string "Releases"
 								o = append(o, 0xa8, 0x52, 0x65, 0x6c, 0x65, 0x61, 0x73, 0x65, 0x73)
 								o = msgp.AppendInt64(o, z.info.Counters.Releases)
 							}
-							if (zb0016Mask & 0x40) == 0 { // if not omitted
+							if (zb0017Mask & 0x40) == 0 { // if not omitted
 								// string "Renewals"
 								o = append(o, 0xa8, 0x52, 0x65, 0x6e, 0x65, 0x77, 0x61, 0x6c, 0x73)
 								o = msgp.AppendInt64(o, z.info.Counters.Renewals)
 							}
-							if (zb0016Mask & 0x80) == 0 { // if not omitted
+							if (zb0017Mask & 0x80) == 0 { // if not omitted
 								// string "Expirations"
 								o = append(o, 0xab, 0x45, 0x78, 0x70, 0x69, 0x72, 0x61, 0x74, 0x69, 0x6f, 0x6e, 0x73)
 								o = msgp.AppendInt64(o, z.info.Counters.Expirations)
 							}
-							if (zb0016Mask & 0x100) == 0 { // if not omitted
+							if (zb0017Mask & 0x100) == 0 { // if not omitted
 								// string "Reconciled"
 								o = append(o, 0xaa, 0x52, 0x65, 0x63, 0x6f, 0x6e, 0x63, 0x69, 0x6c, 0x65, 0x64)
 								o = msgp.AppendInt64(o, z.info.Counters.Reconciled)
 							}
-							if (zb0016Mask & 0x200) == 0 { // if not omitted
+							if (zb0017Mask & 0x200) == 0 { // if not omitted
 								// string "HeldTotal"
 								o = append(o, 0xa9, 0x48, 0x65, 0x6c, 0x64, 0x54, 0x6f, 0x74, 0x61, 0x6c)
 								o = msgp.AppendDuration(o, z.info.Counters.HeldTotal)
+							}
+							if (zb0017Mask & 0x400) == 0 { // if not omitted
+								// string "CostTotal"
+								o = append(o, 0xa9, 0x43, 0x6f, 0x73, 0x74, 0x54, 0x6f, 0x74, 0x61, 0x6c)
+								o = msgp.AppendInt64(o, z.info.Counters.CostTotal)
 							}
 						}
 					}
@@ -3094,19 +3199,19 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0017Len := uint32(2)
-				var zb0017Mask uint8 /* 2 bits */
-				_ = zb0017Mask
+				zb0018Len := uint32(2)
+				var zb0018Mask uint8 /* 2 bits */
+				_ = zb0018Mask
 				if z.holders.Next == 0 {
-					zb0017Len--
-					zb0017Mask |= 0x1
+					zb0018Len--
+					zb0018Mask |= 0x1
 				}
-				// variable map header, size zb0017Len
-				o = append(o, 0x80|uint8(zb0017Len))
+				// variable map header, size zb0018Len
+				o = append(o, 0x80|uint8(zb0018Len))
 
 				// skip if no fields are to be emitted
-				if zb0017Len != 0 {
-					if (zb0017Mask & 0x1) == 0 { // if not omitted
+				if zb0018Len != 0 {
+					if (zb0018Mask & 0x1) == 0 { // if not omitted
 						// string "Next"
 						o = append(o, 0xa4, 0x4e, 0x65, 0x78, 0x74)
 						o = msgp.AppendUint64(o, z.holders.Next)
@@ -3116,85 +3221,94 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					o = msgp.AppendArrayHeader(o, uint32(len(z.holders.Rows)))
 					for za0001 := range z.holders.Rows {
 						// check for omitted fields
-						zb0018Len := uint32(8)
-						var zb0018Mask uint8 /* 8 bits */
-						_ = zb0018Mask
+						zb0019Len := uint32(9)
+						var zb0019Mask uint16 /* 9 bits */
+						_ = zb0019Mask
 						if z.holders.Rows[za0001].Holder == "" {
-							zb0018Len--
-							zb0018Mask |= 0x1
+							zb0019Len--
+							zb0019Mask |= 0x1
 						}
 						if z.holders.Rows[za0001].Token == 0 {
-							zb0018Len--
-							zb0018Mask |= 0x2
+							zb0019Len--
+							zb0019Mask |= 0x2
 						}
 						if z.holders.Rows[za0001].Slot == 0 {
-							zb0018Len--
-							zb0018Mask |= 0x4
+							zb0019Len--
+							zb0019Mask |= 0x4
 						}
 						if z.holders.Rows[za0001].Permits == 0 {
-							zb0018Len--
-							zb0018Mask |= 0x8
+							zb0019Len--
+							zb0019Mask |= 0x8
 						}
 						if z.holders.Rows[za0001].Remaining == 0 {
-							zb0018Len--
-							zb0018Mask |= 0x10
+							zb0019Len--
+							zb0019Mask |= 0x10
 						}
 						if z.holders.Rows[za0001].Held == 0 {
-							zb0018Len--
-							zb0018Mask |= 0x20
+							zb0019Len--
+							zb0019Mask |= 0x20
 						}
 						if z.holders.Rows[za0001].Label == "" {
-							zb0018Len--
-							zb0018Mask |= 0x40
+							zb0019Len--
+							zb0019Mask |= 0x40
 						}
 						if z.holders.Rows[za0001].Group == "" {
-							zb0018Len--
-							zb0018Mask |= 0x80
+							zb0019Len--
+							zb0019Mask |= 0x80
 						}
-						// variable map header, size zb0018Len
-						o = append(o, 0x80|uint8(zb0018Len))
+						if z.holders.Rows[za0001].Cost == 0 {
+							zb0019Len--
+							zb0019Mask |= 0x100
+						}
+						// variable map header, size zb0019Len
+						o = append(o, 0x80|uint8(zb0019Len))
 
 						// skip if no fields are to be emitted
-						if zb0018Len != 0 {
-							if (zb0018Mask & 0x1) == 0 { // if not omitted
+						if zb0019Len != 0 {
+							if (zb0019Mask & 0x1) == 0 { // if not omitted
 								// string "Holder"
 								o = append(o, 0xa6, 0x48, 0x6f, 0x6c, 0x64, 0x65, 0x72)
 								o = msgp.AppendString(o, z.holders.Rows[za0001].Holder)
 							}
-							if (zb0018Mask & 0x2) == 0 { // if not omitted
+							if (zb0019Mask & 0x2) == 0 { // if not omitted
 								// string "Token"
 								o = append(o, 0xa5, 0x54, 0x6f, 0x6b, 0x65, 0x6e)
 								o = msgp.AppendInt64(o, z.holders.Rows[za0001].Token)
 							}
-							if (zb0018Mask & 0x4) == 0 { // if not omitted
+							if (zb0019Mask & 0x4) == 0 { // if not omitted
 								// string "Slot"
 								o = append(o, 0xa4, 0x53, 0x6c, 0x6f, 0x74)
 								o = msgp.AppendInt64(o, z.holders.Rows[za0001].Slot)
 							}
-							if (zb0018Mask & 0x8) == 0 { // if not omitted
+							if (zb0019Mask & 0x8) == 0 { // if not omitted
 								// string "Permits"
 								o = append(o, 0xa7, 0x50, 0x65, 0x72, 0x6d, 0x69, 0x74, 0x73)
 								o = msgp.AppendInt64(o, z.holders.Rows[za0001].Permits)
 							}
-							if (zb0018Mask & 0x10) == 0 { // if not omitted
+							if (zb0019Mask & 0x10) == 0 { // if not omitted
 								// string "Remaining"
 								o = append(o, 0xa9, 0x52, 0x65, 0x6d, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67)
 								o = msgp.AppendDuration(o, z.holders.Rows[za0001].Remaining)
 							}
-							if (zb0018Mask & 0x20) == 0 { // if not omitted
+							if (zb0019Mask & 0x20) == 0 { // if not omitted
 								// string "Held"
 								o = append(o, 0xa4, 0x48, 0x65, 0x6c, 0x64)
 								o = msgp.AppendDuration(o, z.holders.Rows[za0001].Held)
 							}
-							if (zb0018Mask & 0x40) == 0 { // if not omitted
+							if (zb0019Mask & 0x40) == 0 { // if not omitted
 								// string "Label"
 								o = append(o, 0xa5, 0x4c, 0x61, 0x62, 0x65, 0x6c)
 								o = msgp.AppendString(o, z.holders.Rows[za0001].Label)
 							}
-							if (zb0018Mask & 0x80) == 0 { // if not omitted
+							if (zb0019Mask & 0x80) == 0 { // if not omitted
 								// string "Group"
 								o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
 								o = msgp.AppendString(o, z.holders.Rows[za0001].Group)
+							}
+							if (zb0019Mask & 0x100) == 0 { // if not omitted
+								// string "Cost"
+								o = append(o, 0xa4, 0x43, 0x6f, 0x73, 0x74)
+								o = msgp.AppendInt64(o, z.holders.Rows[za0001].Cost)
 							}
 						}
 					}
@@ -3208,19 +3322,19 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0019Len := uint32(2)
-				var zb0019Mask uint8 /* 2 bits */
-				_ = zb0019Mask
+				zb0020Len := uint32(2)
+				var zb0020Mask uint8 /* 2 bits */
+				_ = zb0020Mask
 				if z.waiters.Next == 0 {
-					zb0019Len--
-					zb0019Mask |= 0x1
+					zb0020Len--
+					zb0020Mask |= 0x1
 				}
-				// variable map header, size zb0019Len
-				o = append(o, 0x80|uint8(zb0019Len))
+				// variable map header, size zb0020Len
+				o = append(o, 0x80|uint8(zb0020Len))
 
 				// skip if no fields are to be emitted
-				if zb0019Len != 0 {
-					if (zb0019Mask & 0x1) == 0 { // if not omitted
+				if zb0020Len != 0 {
+					if (zb0020Mask & 0x1) == 0 { // if not omitted
 						// string "Next"
 						o = append(o, 0xa4, 0x4e, 0x65, 0x78, 0x74)
 						o = msgp.AppendUint64(o, z.waiters.Next)
@@ -3230,67 +3344,85 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					o = msgp.AppendArrayHeader(o, uint32(len(z.waiters.Rows)))
 					for za0002 := range z.waiters.Rows {
 						// check for omitted fields
-						zb0020Len := uint32(6)
-						var zb0020Mask uint8 /* 6 bits */
-						_ = zb0020Mask
+						zb0021Len := uint32(8)
+						var zb0021Mask uint8 /* 8 bits */
+						_ = zb0021Mask
 						if z.waiters.Rows[za0002].Holder == "" {
-							zb0020Len--
-							zb0020Mask |= 0x1
+							zb0021Len--
+							zb0021Mask |= 0x1
 						}
 						if z.waiters.Rows[za0002].Permits == 0 {
-							zb0020Len--
-							zb0020Mask |= 0x2
+							zb0021Len--
+							zb0021Mask |= 0x2
 						}
 						if z.waiters.Rows[za0002].Waited == 0 {
-							zb0020Len--
-							zb0020Mask |= 0x4
+							zb0021Len--
+							zb0021Mask |= 0x4
 						}
 						if z.waiters.Rows[za0002].Remaining == 0 {
-							zb0020Len--
-							zb0020Mask |= 0x8
+							zb0021Len--
+							zb0021Mask |= 0x8
 						}
 						if z.waiters.Rows[za0002].Label == "" {
-							zb0020Len--
-							zb0020Mask |= 0x10
+							zb0021Len--
+							zb0021Mask |= 0x10
 						}
 						if z.waiters.Rows[za0002].Group == "" {
-							zb0020Len--
-							zb0020Mask |= 0x20
+							zb0021Len--
+							zb0021Mask |= 0x20
 						}
-						// variable map header, size zb0020Len
-						o = append(o, 0x80|uint8(zb0020Len))
+						if z.waiters.Rows[za0002].Priority == 0 {
+							zb0021Len--
+							zb0021Mask |= 0x40
+						}
+						if z.waiters.Rows[za0002].Cost == 0 {
+							zb0021Len--
+							zb0021Mask |= 0x80
+						}
+						// variable map header, size zb0021Len
+						o = append(o, 0x80|uint8(zb0021Len))
 
 						// skip if no fields are to be emitted
-						if zb0020Len != 0 {
-							if (zb0020Mask & 0x1) == 0 { // if not omitted
+						if zb0021Len != 0 {
+							if (zb0021Mask & 0x1) == 0 { // if not omitted
 								// string "Holder"
 								o = append(o, 0xa6, 0x48, 0x6f, 0x6c, 0x64, 0x65, 0x72)
 								o = msgp.AppendString(o, z.waiters.Rows[za0002].Holder)
 							}
-							if (zb0020Mask & 0x2) == 0 { // if not omitted
+							if (zb0021Mask & 0x2) == 0 { // if not omitted
 								// string "Permits"
 								o = append(o, 0xa7, 0x50, 0x65, 0x72, 0x6d, 0x69, 0x74, 0x73)
 								o = msgp.AppendInt64(o, z.waiters.Rows[za0002].Permits)
 							}
-							if (zb0020Mask & 0x4) == 0 { // if not omitted
+							if (zb0021Mask & 0x4) == 0 { // if not omitted
 								// string "Waited"
 								o = append(o, 0xa6, 0x57, 0x61, 0x69, 0x74, 0x65, 0x64)
 								o = msgp.AppendDuration(o, z.waiters.Rows[za0002].Waited)
 							}
-							if (zb0020Mask & 0x8) == 0 { // if not omitted
+							if (zb0021Mask & 0x8) == 0 { // if not omitted
 								// string "Remaining"
 								o = append(o, 0xa9, 0x52, 0x65, 0x6d, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67)
 								o = msgp.AppendDuration(o, z.waiters.Rows[za0002].Remaining)
 							}
-							if (zb0020Mask & 0x10) == 0 { // if not omitted
+							if (zb0021Mask & 0x10) == 0 { // if not omitted
 								// string "Label"
 								o = append(o, 0xa5, 0x4c, 0x61, 0x62, 0x65, 0x6c)
 								o = msgp.AppendString(o, z.waiters.Rows[za0002].Label)
 							}
-							if (zb0020Mask & 0x20) == 0 { // if not omitted
+							if (zb0021Mask & 0x20) == 0 { // if not omitted
 								// string "Group"
 								o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
 								o = msgp.AppendString(o, z.waiters.Rows[za0002].Group)
+							}
+							if (zb0021Mask & 0x40) == 0 { // if not omitted
+								// string "Priority"
+								o = append(o, 0xa8, 0x50, 0x72, 0x69, 0x6f, 0x72, 0x69, 0x74, 0x79)
+								o = msgp.AppendDuration(o, z.waiters.Rows[za0002].Priority)
+							}
+							if (zb0021Mask & 0x80) == 0 { // if not omitted
+								// string "Cost"
+								o = append(o, 0xa4, 0x43, 0x6f, 0x73, 0x74)
+								o = msgp.AppendInt64(o, z.waiters.Rows[za0002].Cost)
 							}
 						}
 					}
@@ -3304,19 +3436,19 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0021Len := uint32(2)
-				var zb0021Mask uint8 /* 2 bits */
-				_ = zb0021Mask
+				zb0022Len := uint32(2)
+				var zb0022Mask uint8 /* 2 bits */
+				_ = zb0022Mask
 				if z.groups.Next == 0 {
-					zb0021Len--
-					zb0021Mask |= 0x1
+					zb0022Len--
+					zb0022Mask |= 0x1
 				}
-				// variable map header, size zb0021Len
-				o = append(o, 0x80|uint8(zb0021Len))
+				// variable map header, size zb0022Len
+				o = append(o, 0x80|uint8(zb0022Len))
 
 				// skip if no fields are to be emitted
-				if zb0021Len != 0 {
-					if (zb0021Mask & 0x1) == 0 { // if not omitted
+				if zb0022Len != 0 {
+					if (zb0022Mask & 0x1) == 0 { // if not omitted
 						// string "Next"
 						o = append(o, 0xa4, 0x4e, 0x65, 0x78, 0x74)
 						o = msgp.AppendUint64(o, z.groups.Next)
@@ -3326,58 +3458,202 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					o = msgp.AppendArrayHeader(o, uint32(len(z.groups.Rows)))
 					for za0003 := range z.groups.Rows {
 						// check for omitted fields
-						zb0022Len := uint32(5)
-						var zb0022Mask uint8 /* 5 bits */
-						_ = zb0022Mask
+						zb0023Len := uint32(11)
+						var zb0023Mask uint16 /* 11 bits */
+						_ = zb0023Mask
 						if z.groups.Rows[za0003].Group == "" {
-							zb0022Len--
-							zb0022Mask |= 0x1
+							zb0023Len--
+							zb0023Mask |= 0x1
 						}
 						if z.groups.Rows[za0003].InUse == 0 {
-							zb0022Len--
-							zb0022Mask |= 0x2
+							zb0023Len--
+							zb0023Mask |= 0x2
 						}
 						if z.groups.Rows[za0003].Waiters == 0 {
-							zb0022Len--
-							zb0022Mask |= 0x4
+							zb0023Len--
+							zb0023Mask |= 0x4
 						}
 						if z.groups.Rows[za0003].Limit == 0 {
-							zb0022Len--
-							zb0022Mask |= 0x8
+							zb0023Len--
+							zb0023Mask |= 0x8
 						}
 						if z.groups.Rows[za0003].Weight == 0 {
-							zb0022Len--
-							zb0022Mask |= 0x10
+							zb0023Len--
+							zb0023Mask |= 0x10
 						}
-						// variable map header, size zb0022Len
-						o = append(o, 0x80|uint8(zb0022Len))
+						if z.groups.Rows[za0003].WaitReason == 0 {
+							zb0023Len--
+							zb0023Mask |= 0x20
+						}
+						if z.groups.Rows[za0003].Paused == 0 {
+							zb0023Len--
+							zb0023Mask |= 0x40
+						}
+						if z.groups.Rows[za0003].NextStart == 0 {
+							zb0023Len--
+							zb0023Mask |= 0x80
+						}
+						if z.groups.Rows[za0003].Rate == (semaphore.OptionalRate{}) {
+							zb0023Len--
+							zb0023Mask |= 0x100
+						}
+						if z.groups.Rows[za0003].Budget == (semaphore.OptionalRate{}) {
+							zb0023Len--
+							zb0023Mask |= 0x200
+						}
+						if z.groups.Rows[za0003].BudgetAvailable == 0 {
+							zb0023Len--
+							zb0023Mask |= 0x400
+						}
+						// variable map header, size zb0023Len
+						o = append(o, 0x80|uint8(zb0023Len))
 
 						// skip if no fields are to be emitted
-						if zb0022Len != 0 {
-							if (zb0022Mask & 0x1) == 0 { // if not omitted
+						if zb0023Len != 0 {
+							if (zb0023Mask & 0x1) == 0 { // if not omitted
 								// string "Group"
 								o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
 								o = msgp.AppendString(o, z.groups.Rows[za0003].Group)
 							}
-							if (zb0022Mask & 0x2) == 0 { // if not omitted
+							if (zb0023Mask & 0x2) == 0 { // if not omitted
 								// string "InUse"
 								o = append(o, 0xa5, 0x49, 0x6e, 0x55, 0x73, 0x65)
 								o = msgp.AppendInt64(o, z.groups.Rows[za0003].InUse)
 							}
-							if (zb0022Mask & 0x4) == 0 { // if not omitted
+							if (zb0023Mask & 0x4) == 0 { // if not omitted
 								// string "Waiters"
 								o = append(o, 0xa7, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
 								o = msgp.AppendInt64(o, z.groups.Rows[za0003].Waiters)
 							}
-							if (zb0022Mask & 0x8) == 0 { // if not omitted
+							if (zb0023Mask & 0x8) == 0 { // if not omitted
 								// string "Limit"
 								o = append(o, 0xa5, 0x4c, 0x69, 0x6d, 0x69, 0x74)
 								o = msgp.AppendInt64(o, z.groups.Rows[za0003].Limit)
 							}
-							if (zb0022Mask & 0x10) == 0 { // if not omitted
+							if (zb0023Mask & 0x10) == 0 { // if not omitted
 								// string "Weight"
 								o = append(o, 0xa6, 0x57, 0x65, 0x69, 0x67, 0x68, 0x74)
 								o = msgp.AppendInt64(o, z.groups.Rows[za0003].Weight)
+							}
+							if (zb0023Mask & 0x20) == 0 { // if not omitted
+								// string "WaitReason"
+								o = append(o, 0xaa, 0x57, 0x61, 0x69, 0x74, 0x52, 0x65, 0x61, 0x73, 0x6f, 0x6e)
+								o = msgp.AppendUint8(o, uint8(z.groups.Rows[za0003].WaitReason))
+							}
+							if (zb0023Mask & 0x40) == 0 { // if not omitted
+								// string "Paused"
+								o = append(o, 0xa6, 0x50, 0x61, 0x75, 0x73, 0x65, 0x64)
+								o = msgp.AppendDuration(o, z.groups.Rows[za0003].Paused)
+							}
+							if (zb0023Mask & 0x80) == 0 { // if not omitted
+								// string "NextStart"
+								o = append(o, 0xa9, 0x4e, 0x65, 0x78, 0x74, 0x53, 0x74, 0x61, 0x72, 0x74)
+								o = msgp.AppendDuration(o, z.groups.Rows[za0003].NextStart)
+							}
+							if (zb0023Mask & 0x100) == 0 { // if not omitted
+								// string "Rate"
+								o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+								// check for omitted fields
+								zb0024Len := uint32(4)
+								var zb0024Mask uint8 /* 4 bits */
+								_ = zb0024Mask
+								if z.groups.Rows[za0003].Rate.Set == false {
+									zb0024Len--
+									zb0024Mask |= 0x1
+								}
+								if z.groups.Rows[za0003].Rate.Amount == 0 {
+									zb0024Len--
+									zb0024Mask |= 0x2
+								}
+								if z.groups.Rows[za0003].Rate.Period == 0 {
+									zb0024Len--
+									zb0024Mask |= 0x4
+								}
+								if z.groups.Rows[za0003].Rate.Burst == 0 {
+									zb0024Len--
+									zb0024Mask |= 0x8
+								}
+								// variable map header, size zb0024Len
+								o = append(o, 0x80|uint8(zb0024Len))
+
+								// skip if no fields are to be emitted
+								if zb0024Len != 0 {
+									if (zb0024Mask & 0x1) == 0 { // if not omitted
+										// string "Set"
+										o = append(o, 0xa3, 0x53, 0x65, 0x74)
+										o = msgp.AppendBool(o, z.groups.Rows[za0003].Rate.Set)
+									}
+									if (zb0024Mask & 0x2) == 0 { // if not omitted
+										// string "Amount"
+										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Rate.Amount)
+									}
+									if (zb0024Mask & 0x4) == 0 { // if not omitted
+										// string "Period"
+										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+										o = msgp.AppendDuration(o, z.groups.Rows[za0003].Rate.Period)
+									}
+									if (zb0024Mask & 0x8) == 0 { // if not omitted
+										// string "Burst"
+										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Rate.Burst)
+									}
+								}
+							}
+							if (zb0023Mask & 0x200) == 0 { // if not omitted
+								// string "Budget"
+								o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+								// check for omitted fields
+								zb0025Len := uint32(4)
+								var zb0025Mask uint8 /* 4 bits */
+								_ = zb0025Mask
+								if z.groups.Rows[za0003].Budget.Set == false {
+									zb0025Len--
+									zb0025Mask |= 0x1
+								}
+								if z.groups.Rows[za0003].Budget.Amount == 0 {
+									zb0025Len--
+									zb0025Mask |= 0x2
+								}
+								if z.groups.Rows[za0003].Budget.Period == 0 {
+									zb0025Len--
+									zb0025Mask |= 0x4
+								}
+								if z.groups.Rows[za0003].Budget.Burst == 0 {
+									zb0025Len--
+									zb0025Mask |= 0x8
+								}
+								// variable map header, size zb0025Len
+								o = append(o, 0x80|uint8(zb0025Len))
+
+								// skip if no fields are to be emitted
+								if zb0025Len != 0 {
+									if (zb0025Mask & 0x1) == 0 { // if not omitted
+										// string "Set"
+										o = append(o, 0xa3, 0x53, 0x65, 0x74)
+										o = msgp.AppendBool(o, z.groups.Rows[za0003].Budget.Set)
+									}
+									if (zb0025Mask & 0x2) == 0 { // if not omitted
+										// string "Amount"
+										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Budget.Amount)
+									}
+									if (zb0025Mask & 0x4) == 0 { // if not omitted
+										// string "Period"
+										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+										o = msgp.AppendDuration(o, z.groups.Rows[za0003].Budget.Period)
+									}
+									if (zb0025Mask & 0x8) == 0 { // if not omitted
+										// string "Burst"
+										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Budget.Burst)
+									}
+								}
+							}
+							if (zb0023Mask & 0x400) == 0 { // if not omitted
+								// string "BudgetAvailable"
+								o = append(o, 0xaf, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74, 0x41, 0x76, 0x61, 0x69, 0x6c, 0x61, 0x62, 0x6c, 0x65)
+								o = msgp.AppendInt64(o, z.groups.Rows[za0003].BudgetAvailable)
 							}
 						}
 					}
@@ -3391,19 +3667,19 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0023Len := uint32(2)
-				var zb0023Mask uint8 /* 2 bits */
-				_ = zb0023Mask
+				zb0026Len := uint32(2)
+				var zb0026Mask uint8 /* 2 bits */
+				_ = zb0026Mask
 				if z.keys.Next == 0 {
-					zb0023Len--
-					zb0023Mask |= 0x1
+					zb0026Len--
+					zb0026Mask |= 0x1
 				}
-				// variable map header, size zb0023Len
-				o = append(o, 0x80|uint8(zb0023Len))
+				// variable map header, size zb0026Len
+				o = append(o, 0x80|uint8(zb0026Len))
 
 				// skip if no fields are to be emitted
-				if zb0023Len != 0 {
-					if (zb0023Mask & 0x1) == 0 { // if not omitted
+				if zb0026Len != 0 {
+					if (zb0026Mask & 0x1) == 0 { // if not omitted
 						// string "Next"
 						o = append(o, 0xa4, 0x4e, 0x65, 0x78, 0x74)
 						o = msgp.AppendUint64(o, z.keys.Next)
@@ -3714,6 +3990,22 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							err = msgp.WrapError(err, "info", "Paused")
 							return
 						}
+					case "WaitReason":
+						{
+							var zb0008 uint8
+							zb0008, bts, err = msgp.ReadUint8Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "info", "WaitReason")
+								return
+							}
+							z.info.WaitReason = semaphore.WaitReason(zb0008)
+						}
+					case "BudgetAvailable":
+						z.info.BudgetAvailable, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "info", "BudgetAvailable")
+							return
+						}
 					case "Groups":
 						z.info.Groups, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
@@ -3727,14 +4019,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Settings":
-						var zb0008 uint32
-						zb0008, bts, err = msgp.ReadMapHeaderBytes(bts)
+						var zb0009 uint32
+						zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "info", "Settings")
 							return
 						}
-						for zb0008 > 0 {
-							zb0008--
+						for zb0009 > 0 {
+							zb0009--
 							field, bts, err = msgp.ReadMapKeyZC(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "info", "Settings")
@@ -3742,14 +4034,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							}
 							switch msgp.UnsafeString(field) {
 							case "Lease":
-								var zb0009 uint32
-								zb0009, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0010 uint32
+								zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "info", "Settings", "Lease")
 									return
 								}
-								for zb0009 > 0 {
-									zb0009--
+								for zb0010 > 0 {
+									zb0010--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "info", "Settings", "Lease")
@@ -3777,14 +4069,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "MaxLease":
-								var zb0010 uint32
-								zb0010, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0011 uint32
+								zb0011, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "info", "Settings", "MaxLease")
 									return
 								}
-								for zb0010 > 0 {
-									zb0010--
+								for zb0011 > 0 {
+									zb0011--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "info", "Settings", "MaxLease")
@@ -3812,14 +4104,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "MaxHold":
-								var zb0011 uint32
-								zb0011, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0012 uint32
+								zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "info", "Settings", "MaxHold")
 									return
 								}
-								for zb0011 > 0 {
-									zb0011--
+								for zb0012 > 0 {
+									zb0012--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "info", "Settings", "MaxHold")
@@ -3847,14 +4139,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "Quarantine":
-								var zb0012 uint32
-								zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0013 uint32
+								zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "info", "Settings", "Quarantine")
 									return
 								}
-								for zb0012 > 0 {
-									zb0012--
+								for zb0013 > 0 {
+									zb0013--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "info", "Settings", "Quarantine")
@@ -3882,14 +4174,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "Idle":
-								var zb0013 uint32
-								zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0014 uint32
+								zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "info", "Settings", "Idle")
 									return
 								}
-								for zb0013 > 0 {
-									zb0013--
+								for zb0014 > 0 {
+									zb0014--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "info", "Settings", "Idle")
@@ -3917,14 +4209,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "GroupLimit":
-								var zb0014 uint32
-								zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0015 uint32
+								zb0015, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "info", "Settings", "GroupLimit")
 									return
 								}
-								for zb0014 > 0 {
-									zb0014--
+								for zb0015 > 0 {
+									zb0015--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "info", "Settings", "GroupLimit")
@@ -3952,14 +4244,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "MaxWaiters":
-								var zb0015 uint32
-								zb0015, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0016 uint32
+								zb0016, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "info", "Settings", "MaxWaiters")
 									return
 								}
-								for zb0015 > 0 {
-									zb0015--
+								for zb0016 > 0 {
+									zb0016--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "info", "Settings", "MaxWaiters")
@@ -3987,14 +4279,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "Rate":
-								var zb0016 uint32
-								zb0016, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0017 uint32
+								zb0017, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "info", "Settings", "Rate")
 									return
 								}
-								for zb0016 > 0 {
-									zb0016--
+								for zb0017 > 0 {
+									zb0017--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "info", "Settings", "Rate")
@@ -4007,10 +4299,10 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 											err = msgp.WrapError(err, "info", "Settings", "Rate", "Set")
 											return
 										}
-									case "Permits":
-										z.info.Settings.Rate.Permits, bts, err = msgp.ReadInt64Bytes(bts)
+									case "Amount":
+										z.info.Settings.Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
 										if err != nil {
-											err = msgp.WrapError(err, "info", "Settings", "Rate", "Permits")
+											err = msgp.WrapError(err, "info", "Settings", "Rate", "Amount")
 											return
 										}
 									case "Period":
@@ -4019,10 +4311,63 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 											err = msgp.WrapError(err, "info", "Settings", "Rate", "Period")
 											return
 										}
+									case "Burst":
+										z.info.Settings.Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "info", "Settings", "Rate", "Burst")
+											return
+										}
 									default:
 										bts, err = msgp.Skip(bts)
 										if err != nil {
 											err = msgp.WrapError(err, "info", "Settings", "Rate")
+											return
+										}
+									}
+								}
+							case "Budget":
+								var zb0018 uint32
+								zb0018, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "info", "Settings", "Budget")
+									return
+								}
+								for zb0018 > 0 {
+									zb0018--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "info", "Settings", "Budget")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.info.Settings.Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "info", "Settings", "Budget", "Set")
+											return
+										}
+									case "Amount":
+										z.info.Settings.Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "info", "Settings", "Budget", "Amount")
+											return
+										}
+									case "Period":
+										z.info.Settings.Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "info", "Settings", "Budget", "Period")
+											return
+										}
+									case "Burst":
+										z.info.Settings.Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "info", "Settings", "Budget", "Burst")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "info", "Settings", "Budget")
 											return
 										}
 									}
@@ -4036,14 +4381,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							}
 						}
 					case "Counters":
-						var zb0017 uint32
-						zb0017, bts, err = msgp.ReadMapHeaderBytes(bts)
+						var zb0019 uint32
+						zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "info", "Counters")
 							return
 						}
-						for zb0017 > 0 {
-							zb0017--
+						for zb0019 > 0 {
+							zb0019--
 							field, bts, err = msgp.ReadMapKeyZC(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "info", "Counters")
@@ -4110,6 +4455,12 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									err = msgp.WrapError(err, "info", "Counters", "HeldTotal")
 									return
 								}
+							case "CostTotal":
+								z.info.Counters.CostTotal, bts, err = msgp.ReadInt64Bytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "info", "Counters", "CostTotal")
+									return
+								}
 							default:
 								bts, err = msgp.Skip(bts)
 								if err != nil {
@@ -4138,14 +4489,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.holders == nil {
 					z.holders = new(semaphore.HolderPage)
 				}
-				var zb0018 uint32
-				zb0018, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0020 uint32
+				zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "holders")
 					return
 				}
-				for zb0018 > 0 {
-					zb0018--
+				for zb0020 > 0 {
+					zb0020--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "holders")
@@ -4159,26 +4510,26 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Rows":
-						var zb0019 uint32
-						zb0019, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0021 uint32
+						zb0021, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "holders", "Rows")
 							return
 						}
-						if cap(z.holders.Rows) >= int(zb0019) {
-							z.holders.Rows = (z.holders.Rows)[:zb0019]
+						if cap(z.holders.Rows) >= int(zb0021) {
+							z.holders.Rows = (z.holders.Rows)[:zb0021]
 						} else {
-							z.holders.Rows = make([]semaphore.HolderRow, zb0019)
+							z.holders.Rows = make([]semaphore.HolderRow, zb0021)
 						}
 						for za0001 := range z.holders.Rows {
-							var zb0020 uint32
-							zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
+							var zb0022 uint32
+							zb0022, bts, err = msgp.ReadMapHeaderBytes(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "holders", "Rows", za0001)
 								return
 							}
-							for zb0020 > 0 {
-								zb0020--
+							for zb0022 > 0 {
+								zb0022--
 								field, bts, err = msgp.ReadMapKeyZC(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "holders", "Rows", za0001)
@@ -4233,6 +4584,12 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 										err = msgp.WrapError(err, "holders", "Rows", za0001, "Group")
 										return
 									}
+								case "Cost":
+									z.holders.Rows[za0001].Cost, bts, err = msgp.ReadInt64Bytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "holders", "Rows", za0001, "Cost")
+										return
+									}
 								default:
 									bts, err = msgp.Skip(bts)
 									if err != nil {
@@ -4262,14 +4619,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.waiters == nil {
 					z.waiters = new(semaphore.WaiterPage)
 				}
-				var zb0021 uint32
-				zb0021, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0023 uint32
+				zb0023, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "waiters")
 					return
 				}
-				for zb0021 > 0 {
-					zb0021--
+				for zb0023 > 0 {
+					zb0023--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "waiters")
@@ -4283,26 +4640,26 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Rows":
-						var zb0022 uint32
-						zb0022, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0024 uint32
+						zb0024, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "waiters", "Rows")
 							return
 						}
-						if cap(z.waiters.Rows) >= int(zb0022) {
-							z.waiters.Rows = (z.waiters.Rows)[:zb0022]
+						if cap(z.waiters.Rows) >= int(zb0024) {
+							z.waiters.Rows = (z.waiters.Rows)[:zb0024]
 						} else {
-							z.waiters.Rows = make([]semaphore.WaiterRow, zb0022)
+							z.waiters.Rows = make([]semaphore.WaiterRow, zb0024)
 						}
 						for za0002 := range z.waiters.Rows {
-							var zb0023 uint32
-							zb0023, bts, err = msgp.ReadMapHeaderBytes(bts)
+							var zb0025 uint32
+							zb0025, bts, err = msgp.ReadMapHeaderBytes(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "waiters", "Rows", za0002)
 								return
 							}
-							for zb0023 > 0 {
-								zb0023--
+							for zb0025 > 0 {
+								zb0025--
 								field, bts, err = msgp.ReadMapKeyZC(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "waiters", "Rows", za0002)
@@ -4345,6 +4702,18 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Group")
 										return
 									}
+								case "Priority":
+									z.waiters.Rows[za0002].Priority, bts, err = msgp.ReadDurationBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Priority")
+										return
+									}
+								case "Cost":
+									z.waiters.Rows[za0002].Cost, bts, err = msgp.ReadInt64Bytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Cost")
+										return
+									}
 								default:
 									bts, err = msgp.Skip(bts)
 									if err != nil {
@@ -4374,14 +4743,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.groups == nil {
 					z.groups = new(semaphore.GroupPage)
 				}
-				var zb0024 uint32
-				zb0024, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0026 uint32
+				zb0026, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "groups")
 					return
 				}
-				for zb0024 > 0 {
-					zb0024--
+				for zb0026 > 0 {
+					zb0026--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "groups")
@@ -4395,26 +4764,26 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Rows":
-						var zb0025 uint32
-						zb0025, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0027 uint32
+						zb0027, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "groups", "Rows")
 							return
 						}
-						if cap(z.groups.Rows) >= int(zb0025) {
-							z.groups.Rows = (z.groups.Rows)[:zb0025]
+						if cap(z.groups.Rows) >= int(zb0027) {
+							z.groups.Rows = (z.groups.Rows)[:zb0027]
 						} else {
-							z.groups.Rows = make([]semaphore.GroupRow, zb0025)
+							z.groups.Rows = make([]semaphore.GroupRow, zb0027)
 						}
 						for za0003 := range z.groups.Rows {
-							var zb0026 uint32
-							zb0026, bts, err = msgp.ReadMapHeaderBytes(bts)
+							var zb0028 uint32
+							zb0028, bts, err = msgp.ReadMapHeaderBytes(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "groups", "Rows", za0003)
 								return
 							}
-							for zb0026 > 0 {
-								zb0026--
+							for zb0028 > 0 {
+								zb0028--
 								field, bts, err = msgp.ReadMapKeyZC(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "groups", "Rows", za0003)
@@ -4451,6 +4820,128 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 										err = msgp.WrapError(err, "groups", "Rows", za0003, "Weight")
 										return
 									}
+								case "WaitReason":
+									{
+										var zb0029 uint8
+										zb0029, bts, err = msgp.ReadUint8Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "groups", "Rows", za0003, "WaitReason")
+											return
+										}
+										z.groups.Rows[za0003].WaitReason = semaphore.WaitReason(zb0029)
+									}
+								case "Paused":
+									z.groups.Rows[za0003].Paused, bts, err = msgp.ReadDurationBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "groups", "Rows", za0003, "Paused")
+										return
+									}
+								case "NextStart":
+									z.groups.Rows[za0003].NextStart, bts, err = msgp.ReadDurationBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "groups", "Rows", za0003, "NextStart")
+										return
+									}
+								case "Rate":
+									var zb0030 uint32
+									zb0030, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate")
+										return
+									}
+									for zb0030 > 0 {
+										zb0030--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.groups.Rows[za0003].Rate.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate", "Set")
+												return
+											}
+										case "Amount":
+											z.groups.Rows[za0003].Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate", "Amount")
+												return
+											}
+										case "Period":
+											z.groups.Rows[za0003].Rate.Period, bts, err = msgp.ReadDurationBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate", "Period")
+												return
+											}
+										case "Burst":
+											z.groups.Rows[za0003].Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate", "Burst")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate")
+												return
+											}
+										}
+									}
+								case "Budget":
+									var zb0031 uint32
+									zb0031, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget")
+										return
+									}
+									for zb0031 > 0 {
+										zb0031--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.groups.Rows[za0003].Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget", "Set")
+												return
+											}
+										case "Amount":
+											z.groups.Rows[za0003].Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget", "Amount")
+												return
+											}
+										case "Period":
+											z.groups.Rows[za0003].Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget", "Period")
+												return
+											}
+										case "Burst":
+											z.groups.Rows[za0003].Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget", "Burst")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget")
+												return
+											}
+										}
+									}
+								case "BudgetAvailable":
+									z.groups.Rows[za0003].BudgetAvailable, bts, err = msgp.ReadInt64Bytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "groups", "Rows", za0003, "BudgetAvailable")
+										return
+									}
 								default:
 									bts, err = msgp.Skip(bts)
 									if err != nil {
@@ -4480,14 +4971,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.keys == nil {
 					z.keys = new(semaphore.KeyPage)
 				}
-				var zb0027 uint32
-				zb0027, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0032 uint32
+				zb0032, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "keys")
 					return
 				}
-				for zb0027 > 0 {
-					zb0027--
+				for zb0032 > 0 {
+					zb0032--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "keys")
@@ -4501,16 +4992,16 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Keys":
-						var zb0028 uint32
-						zb0028, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0033 uint32
+						zb0033, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "keys", "Keys")
 							return
 						}
-						if cap(z.keys.Keys) >= int(zb0028) {
-							z.keys.Keys = (z.keys.Keys)[:zb0028]
+						if cap(z.keys.Keys) >= int(zb0033) {
+							z.keys.Keys = (z.keys.Keys)[:zb0033]
 						} else {
-							z.keys.Keys = make([]string, zb0028)
+							z.keys.Keys = make([]string, zb0033)
 						}
 						for za0004 := range z.keys.Keys {
 							z.keys.Keys[za0004], bts, err = msgp.ReadStringBytes(bts)
@@ -4558,7 +5049,7 @@ func (z *replyMessage) Msgsize() (s int) {
 	if z.info == nil {
 		s += msgp.NilSize
 	} else {
-		s += 3 + 5 + msgp.StringPrefixSize + len(z.info.Name) + 6 + 1 + 9 + msgp.Int64Size + 6 + msgp.Int64Size + 10 + msgp.Int64Size + 7 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 16 + msgp.Int64Size + 11 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 10 + msgp.DurationSize + 7 + msgp.DurationSize + 7 + msgp.Int64Size + 10 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 8 + msgp.Int64Size + 7 + msgp.DurationSize + 9 + 1 + 16 + msgp.Int64Size + 13 + msgp.Int64Size + 8 + msgp.Int64Size + 13 + msgp.Int64Size + 10 + msgp.DurationSize + 9 + msgp.Int64Size + 9 + msgp.Int64Size + 12 + msgp.Int64Size + 11 + msgp.Int64Size + 10 + msgp.DurationSize
+		s += 3 + 5 + msgp.StringPrefixSize + len(z.info.Name) + 6 + 1 + 9 + msgp.Int64Size + 6 + msgp.Int64Size + 10 + msgp.Int64Size + 7 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 16 + msgp.Int64Size + 11 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 10 + msgp.DurationSize + 7 + msgp.DurationSize + 11 + msgp.Uint8Size + 16 + msgp.Int64Size + 7 + msgp.Int64Size + 10 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 9 + 1 + 16 + msgp.Int64Size + 13 + msgp.Int64Size + 8 + msgp.Int64Size + 13 + msgp.Int64Size + 10 + msgp.DurationSize + 9 + msgp.Int64Size + 9 + msgp.Int64Size + 12 + msgp.Int64Size + 11 + msgp.Int64Size + 10 + msgp.DurationSize + 10 + msgp.Int64Size
 	}
 	s += 2
 	if z.holders == nil {
@@ -4566,7 +5057,7 @@ func (z *replyMessage) Msgsize() (s int) {
 	} else {
 		s += 1 + 5 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize
 		for za0001 := range z.holders.Rows {
-			s += 1 + 7 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Holder) + 6 + msgp.Int64Size + 5 + msgp.Int64Size + 8 + msgp.Int64Size + 10 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Label) + 6 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Group)
+			s += 1 + 7 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Holder) + 6 + msgp.Int64Size + 5 + msgp.Int64Size + 8 + msgp.Int64Size + 10 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Label) + 6 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Group) + 5 + msgp.Int64Size
 		}
 	}
 	s += 2
@@ -4575,7 +5066,7 @@ func (z *replyMessage) Msgsize() (s int) {
 	} else {
 		s += 1 + 5 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize
 		for za0002 := range z.waiters.Rows {
-			s += 1 + 7 + msgp.StringPrefixSize + len(z.waiters.Rows[za0002].Holder) + 8 + msgp.Int64Size + 7 + msgp.DurationSize + 10 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.waiters.Rows[za0002].Label) + 6 + msgp.StringPrefixSize + len(z.waiters.Rows[za0002].Group)
+			s += 1 + 7 + msgp.StringPrefixSize + len(z.waiters.Rows[za0002].Holder) + 8 + msgp.Int64Size + 7 + msgp.DurationSize + 10 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.waiters.Rows[za0002].Label) + 6 + msgp.StringPrefixSize + len(z.waiters.Rows[za0002].Group) + 9 + msgp.DurationSize + 5 + msgp.Int64Size
 		}
 	}
 	s += 2
@@ -4584,7 +5075,7 @@ func (z *replyMessage) Msgsize() (s int) {
 	} else {
 		s += 1 + 5 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize
 		for za0003 := range z.groups.Rows {
-			s += 1 + 6 + msgp.StringPrefixSize + len(z.groups.Rows[za0003].Group) + 6 + msgp.Int64Size + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 7 + msgp.Int64Size
+			s += 1 + 6 + msgp.StringPrefixSize + len(z.groups.Rows[za0003].Group) + 6 + msgp.Int64Size + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 7 + msgp.Int64Size + 11 + msgp.Uint8Size + 7 + msgp.DurationSize + 10 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 16 + msgp.Int64Size
 		}
 	}
 	s += 2
@@ -4732,8 +5223,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						// string "Settings"
 						o = append(o, 0xa8, 0x53, 0x65, 0x74, 0x74, 0x69, 0x6e, 0x67, 0x73)
 						// check for omitted fields
-						zb0003Len := uint32(8)
-						var zb0003Mask uint8 /* 8 bits */
+						zb0003Len := uint32(9)
+						var zb0003Mask uint16 /* 9 bits */
 						_ = zb0003Mask
 						if z.Create.Settings.Lease == (semaphore.OptionalDuration{}) {
 							zb0003Len--
@@ -4766,6 +5257,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						if z.Create.Settings.Rate == (semaphore.OptionalRate{}) {
 							zb0003Len--
 							zb0003Mask |= 0x80
+						}
+						if z.Create.Settings.Budget == (semaphore.OptionalRate{}) {
+							zb0003Len--
+							zb0003Mask |= 0x100
 						}
 						// variable map header, size zb0003Len
 						o = append(o, 0x80|uint8(zb0003Len))
@@ -5000,20 +5495,24 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 								// string "Rate"
 								o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
 								// check for omitted fields
-								zb0011Len := uint32(3)
-								var zb0011Mask uint8 /* 3 bits */
+								zb0011Len := uint32(4)
+								var zb0011Mask uint8 /* 4 bits */
 								_ = zb0011Mask
 								if z.Create.Settings.Rate.Set == false {
 									zb0011Len--
 									zb0011Mask |= 0x1
 								}
-								if z.Create.Settings.Rate.Permits == 0 {
+								if z.Create.Settings.Rate.Amount == 0 {
 									zb0011Len--
 									zb0011Mask |= 0x2
 								}
 								if z.Create.Settings.Rate.Period == 0 {
 									zb0011Len--
 									zb0011Mask |= 0x4
+								}
+								if z.Create.Settings.Rate.Burst == 0 {
+									zb0011Len--
+									zb0011Mask |= 0x8
 								}
 								// variable map header, size zb0011Len
 								o = append(o, 0x80|uint8(zb0011Len))
@@ -5026,14 +5525,69 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 										o = msgp.AppendBool(o, z.Create.Settings.Rate.Set)
 									}
 									if (zb0011Mask & 0x2) == 0 { // if not omitted
-										// string "Permits"
-										o = append(o, 0xa7, 0x50, 0x65, 0x72, 0x6d, 0x69, 0x74, 0x73)
-										o = msgp.AppendInt64(o, z.Create.Settings.Rate.Permits)
+										// string "Amount"
+										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+										o = msgp.AppendInt64(o, z.Create.Settings.Rate.Amount)
 									}
 									if (zb0011Mask & 0x4) == 0 { // if not omitted
 										// string "Period"
 										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
 										o = msgp.AppendDuration(o, z.Create.Settings.Rate.Period)
+									}
+									if (zb0011Mask & 0x8) == 0 { // if not omitted
+										// string "Burst"
+										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+										o = msgp.AppendInt64(o, z.Create.Settings.Rate.Burst)
+									}
+								}
+							}
+							if (zb0003Mask & 0x100) == 0 { // if not omitted
+								// string "Budget"
+								o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+								// check for omitted fields
+								zb0012Len := uint32(4)
+								var zb0012Mask uint8 /* 4 bits */
+								_ = zb0012Mask
+								if z.Create.Settings.Budget.Set == false {
+									zb0012Len--
+									zb0012Mask |= 0x1
+								}
+								if z.Create.Settings.Budget.Amount == 0 {
+									zb0012Len--
+									zb0012Mask |= 0x2
+								}
+								if z.Create.Settings.Budget.Period == 0 {
+									zb0012Len--
+									zb0012Mask |= 0x4
+								}
+								if z.Create.Settings.Budget.Burst == 0 {
+									zb0012Len--
+									zb0012Mask |= 0x8
+								}
+								// variable map header, size zb0012Len
+								o = append(o, 0x80|uint8(zb0012Len))
+
+								// skip if no fields are to be emitted
+								if zb0012Len != 0 {
+									if (zb0012Mask & 0x1) == 0 { // if not omitted
+										// string "Set"
+										o = append(o, 0xa3, 0x53, 0x65, 0x74)
+										o = msgp.AppendBool(o, z.Create.Settings.Budget.Set)
+									}
+									if (zb0012Mask & 0x2) == 0 { // if not omitted
+										// string "Amount"
+										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+										o = msgp.AppendInt64(o, z.Create.Settings.Budget.Amount)
+									}
+									if (zb0012Mask & 0x4) == 0 { // if not omitted
+										// string "Period"
+										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+										o = msgp.AppendDuration(o, z.Create.Settings.Budget.Period)
+									}
+									if (zb0012Mask & 0x8) == 0 { // if not omitted
+										// string "Burst"
+										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+										o = msgp.AppendInt64(o, z.Create.Settings.Budget.Burst)
 									}
 								}
 							}
@@ -5059,124 +5613,96 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0012Len := uint32(3)
-				var zb0012Mask uint8 /* 3 bits */
-				_ = zb0012Mask
+				zb0013Len := uint32(3)
+				var zb0013Mask uint8 /* 3 bits */
+				_ = zb0013Mask
 				if z.Resize.Key == "" {
-					zb0012Len--
-					zb0012Mask |= 0x1
+					zb0013Len--
+					zb0013Mask |= 0x1
 				}
 				if z.Resize.Capacity == 0 {
-					zb0012Len--
-					zb0012Mask |= 0x2
+					zb0013Len--
+					zb0013Mask |= 0x2
 				}
 				if z.Resize.Settings == (semaphore.Settings{}) {
-					zb0012Len--
-					zb0012Mask |= 0x4
+					zb0013Len--
+					zb0013Mask |= 0x4
 				}
-				// variable map header, size zb0012Len
-				o = append(o, 0x80|uint8(zb0012Len))
+				// variable map header, size zb0013Len
+				o = append(o, 0x80|uint8(zb0013Len))
 
 				// skip if no fields are to be emitted
-				if zb0012Len != 0 {
-					if (zb0012Mask & 0x1) == 0 { // if not omitted
+				if zb0013Len != 0 {
+					if (zb0013Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.Resize.Key)
 					}
-					if (zb0012Mask & 0x2) == 0 { // if not omitted
+					if (zb0013Mask & 0x2) == 0 { // if not omitted
 						// string "Capacity"
 						o = append(o, 0xa8, 0x43, 0x61, 0x70, 0x61, 0x63, 0x69, 0x74, 0x79)
 						o = msgp.AppendInt64(o, z.Resize.Capacity)
 					}
-					if (zb0012Mask & 0x4) == 0 { // if not omitted
+					if (zb0013Mask & 0x4) == 0 { // if not omitted
 						// string "Settings"
 						o = append(o, 0xa8, 0x53, 0x65, 0x74, 0x74, 0x69, 0x6e, 0x67, 0x73)
 						// check for omitted fields
-						zb0013Len := uint32(8)
-						var zb0013Mask uint8 /* 8 bits */
-						_ = zb0013Mask
+						zb0014Len := uint32(9)
+						var zb0014Mask uint16 /* 9 bits */
+						_ = zb0014Mask
 						if z.Resize.Settings.Lease == (semaphore.OptionalDuration{}) {
-							zb0013Len--
-							zb0013Mask |= 0x1
+							zb0014Len--
+							zb0014Mask |= 0x1
 						}
 						if z.Resize.Settings.MaxLease == (semaphore.OptionalDuration{}) {
-							zb0013Len--
-							zb0013Mask |= 0x2
+							zb0014Len--
+							zb0014Mask |= 0x2
 						}
 						if z.Resize.Settings.MaxHold == (semaphore.OptionalDuration{}) {
-							zb0013Len--
-							zb0013Mask |= 0x4
+							zb0014Len--
+							zb0014Mask |= 0x4
 						}
 						if z.Resize.Settings.Quarantine == (semaphore.OptionalDuration{}) {
-							zb0013Len--
-							zb0013Mask |= 0x8
+							zb0014Len--
+							zb0014Mask |= 0x8
 						}
 						if z.Resize.Settings.Idle == (semaphore.OptionalDuration{}) {
-							zb0013Len--
-							zb0013Mask |= 0x10
+							zb0014Len--
+							zb0014Mask |= 0x10
 						}
 						if z.Resize.Settings.GroupLimit == (semaphore.OptionalInt{}) {
-							zb0013Len--
-							zb0013Mask |= 0x20
+							zb0014Len--
+							zb0014Mask |= 0x20
 						}
 						if z.Resize.Settings.MaxWaiters == (semaphore.OptionalInt{}) {
-							zb0013Len--
-							zb0013Mask |= 0x40
+							zb0014Len--
+							zb0014Mask |= 0x40
 						}
 						if z.Resize.Settings.Rate == (semaphore.OptionalRate{}) {
-							zb0013Len--
-							zb0013Mask |= 0x80
+							zb0014Len--
+							zb0014Mask |= 0x80
 						}
-						// variable map header, size zb0013Len
-						o = append(o, 0x80|uint8(zb0013Len))
+						if z.Resize.Settings.Budget == (semaphore.OptionalRate{}) {
+							zb0014Len--
+							zb0014Mask |= 0x100
+						}
+						// variable map header, size zb0014Len
+						o = append(o, 0x80|uint8(zb0014Len))
 
 						// skip if no fields are to be emitted
-						if zb0013Len != 0 {
-							if (zb0013Mask & 0x1) == 0 { // if not omitted
+						if zb0014Len != 0 {
+							if (zb0014Mask & 0x1) == 0 { // if not omitted
 								// string "Lease"
 								o = append(o, 0xa5, 0x4c, 0x65, 0x61, 0x73, 0x65)
-								// check for omitted fields
-								zb0014Len := uint32(2)
-								var zb0014Mask uint8 /* 2 bits */
-								_ = zb0014Mask
-								if z.Resize.Settings.Lease.Set == false {
-									zb0014Len--
-									zb0014Mask |= 0x1
-								}
-								if z.Resize.Settings.Lease.Value == 0 {
-									zb0014Len--
-									zb0014Mask |= 0x2
-								}
-								// variable map header, size zb0014Len
-								o = append(o, 0x80|uint8(zb0014Len))
-
-								// skip if no fields are to be emitted
-								if zb0014Len != 0 {
-									if (zb0014Mask & 0x1) == 0 { // if not omitted
-										// string "Set"
-										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.Resize.Settings.Lease.Set)
-									}
-									if (zb0014Mask & 0x2) == 0 { // if not omitted
-										// string "Value"
-										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
-										o = msgp.AppendDuration(o, z.Resize.Settings.Lease.Value)
-									}
-								}
-							}
-							if (zb0013Mask & 0x2) == 0 { // if not omitted
-								// string "MaxLease"
-								o = append(o, 0xa8, 0x4d, 0x61, 0x78, 0x4c, 0x65, 0x61, 0x73, 0x65)
 								// check for omitted fields
 								zb0015Len := uint32(2)
 								var zb0015Mask uint8 /* 2 bits */
 								_ = zb0015Mask
-								if z.Resize.Settings.MaxLease.Set == false {
+								if z.Resize.Settings.Lease.Set == false {
 									zb0015Len--
 									zb0015Mask |= 0x1
 								}
-								if z.Resize.Settings.MaxLease.Value == 0 {
+								if z.Resize.Settings.Lease.Value == 0 {
 									zb0015Len--
 									zb0015Mask |= 0x2
 								}
@@ -5188,27 +5714,27 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0015Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.Resize.Settings.MaxLease.Set)
+										o = msgp.AppendBool(o, z.Resize.Settings.Lease.Set)
 									}
 									if (zb0015Mask & 0x2) == 0 { // if not omitted
 										// string "Value"
 										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
-										o = msgp.AppendDuration(o, z.Resize.Settings.MaxLease.Value)
+										o = msgp.AppendDuration(o, z.Resize.Settings.Lease.Value)
 									}
 								}
 							}
-							if (zb0013Mask & 0x4) == 0 { // if not omitted
-								// string "MaxHold"
-								o = append(o, 0xa7, 0x4d, 0x61, 0x78, 0x48, 0x6f, 0x6c, 0x64)
+							if (zb0014Mask & 0x2) == 0 { // if not omitted
+								// string "MaxLease"
+								o = append(o, 0xa8, 0x4d, 0x61, 0x78, 0x4c, 0x65, 0x61, 0x73, 0x65)
 								// check for omitted fields
 								zb0016Len := uint32(2)
 								var zb0016Mask uint8 /* 2 bits */
 								_ = zb0016Mask
-								if z.Resize.Settings.MaxHold.Set == false {
+								if z.Resize.Settings.MaxLease.Set == false {
 									zb0016Len--
 									zb0016Mask |= 0x1
 								}
-								if z.Resize.Settings.MaxHold.Value == 0 {
+								if z.Resize.Settings.MaxLease.Value == 0 {
 									zb0016Len--
 									zb0016Mask |= 0x2
 								}
@@ -5220,27 +5746,27 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0016Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.Resize.Settings.MaxHold.Set)
+										o = msgp.AppendBool(o, z.Resize.Settings.MaxLease.Set)
 									}
 									if (zb0016Mask & 0x2) == 0 { // if not omitted
 										// string "Value"
 										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
-										o = msgp.AppendDuration(o, z.Resize.Settings.MaxHold.Value)
+										o = msgp.AppendDuration(o, z.Resize.Settings.MaxLease.Value)
 									}
 								}
 							}
-							if (zb0013Mask & 0x8) == 0 { // if not omitted
-								// string "Quarantine"
-								o = append(o, 0xaa, 0x51, 0x75, 0x61, 0x72, 0x61, 0x6e, 0x74, 0x69, 0x6e, 0x65)
+							if (zb0014Mask & 0x4) == 0 { // if not omitted
+								// string "MaxHold"
+								o = append(o, 0xa7, 0x4d, 0x61, 0x78, 0x48, 0x6f, 0x6c, 0x64)
 								// check for omitted fields
 								zb0017Len := uint32(2)
 								var zb0017Mask uint8 /* 2 bits */
 								_ = zb0017Mask
-								if z.Resize.Settings.Quarantine.Set == false {
+								if z.Resize.Settings.MaxHold.Set == false {
 									zb0017Len--
 									zb0017Mask |= 0x1
 								}
-								if z.Resize.Settings.Quarantine.Value == 0 {
+								if z.Resize.Settings.MaxHold.Value == 0 {
 									zb0017Len--
 									zb0017Mask |= 0x2
 								}
@@ -5252,27 +5778,27 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0017Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.Resize.Settings.Quarantine.Set)
+										o = msgp.AppendBool(o, z.Resize.Settings.MaxHold.Set)
 									}
 									if (zb0017Mask & 0x2) == 0 { // if not omitted
 										// string "Value"
 										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
-										o = msgp.AppendDuration(o, z.Resize.Settings.Quarantine.Value)
+										o = msgp.AppendDuration(o, z.Resize.Settings.MaxHold.Value)
 									}
 								}
 							}
-							if (zb0013Mask & 0x10) == 0 { // if not omitted
-								// string "Idle"
-								o = append(o, 0xa4, 0x49, 0x64, 0x6c, 0x65)
+							if (zb0014Mask & 0x8) == 0 { // if not omitted
+								// string "Quarantine"
+								o = append(o, 0xaa, 0x51, 0x75, 0x61, 0x72, 0x61, 0x6e, 0x74, 0x69, 0x6e, 0x65)
 								// check for omitted fields
 								zb0018Len := uint32(2)
 								var zb0018Mask uint8 /* 2 bits */
 								_ = zb0018Mask
-								if z.Resize.Settings.Idle.Set == false {
+								if z.Resize.Settings.Quarantine.Set == false {
 									zb0018Len--
 									zb0018Mask |= 0x1
 								}
-								if z.Resize.Settings.Idle.Value == 0 {
+								if z.Resize.Settings.Quarantine.Value == 0 {
 									zb0018Len--
 									zb0018Mask |= 0x2
 								}
@@ -5284,27 +5810,27 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0018Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.Resize.Settings.Idle.Set)
+										o = msgp.AppendBool(o, z.Resize.Settings.Quarantine.Set)
 									}
 									if (zb0018Mask & 0x2) == 0 { // if not omitted
 										// string "Value"
 										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
-										o = msgp.AppendDuration(o, z.Resize.Settings.Idle.Value)
+										o = msgp.AppendDuration(o, z.Resize.Settings.Quarantine.Value)
 									}
 								}
 							}
-							if (zb0013Mask & 0x20) == 0 { // if not omitted
-								// string "GroupLimit"
-								o = append(o, 0xaa, 0x47, 0x72, 0x6f, 0x75, 0x70, 0x4c, 0x69, 0x6d, 0x69, 0x74)
+							if (zb0014Mask & 0x10) == 0 { // if not omitted
+								// string "Idle"
+								o = append(o, 0xa4, 0x49, 0x64, 0x6c, 0x65)
 								// check for omitted fields
 								zb0019Len := uint32(2)
 								var zb0019Mask uint8 /* 2 bits */
 								_ = zb0019Mask
-								if z.Resize.Settings.GroupLimit.Set == false {
+								if z.Resize.Settings.Idle.Set == false {
 									zb0019Len--
 									zb0019Mask |= 0x1
 								}
-								if z.Resize.Settings.GroupLimit.Value == 0 {
+								if z.Resize.Settings.Idle.Value == 0 {
 									zb0019Len--
 									zb0019Mask |= 0x2
 								}
@@ -5316,27 +5842,27 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0019Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.Resize.Settings.GroupLimit.Set)
+										o = msgp.AppendBool(o, z.Resize.Settings.Idle.Set)
 									}
 									if (zb0019Mask & 0x2) == 0 { // if not omitted
 										// string "Value"
 										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
-										o = msgp.AppendInt64(o, z.Resize.Settings.GroupLimit.Value)
+										o = msgp.AppendDuration(o, z.Resize.Settings.Idle.Value)
 									}
 								}
 							}
-							if (zb0013Mask & 0x40) == 0 { // if not omitted
-								// string "MaxWaiters"
-								o = append(o, 0xaa, 0x4d, 0x61, 0x78, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
+							if (zb0014Mask & 0x20) == 0 { // if not omitted
+								// string "GroupLimit"
+								o = append(o, 0xaa, 0x47, 0x72, 0x6f, 0x75, 0x70, 0x4c, 0x69, 0x6d, 0x69, 0x74)
 								// check for omitted fields
 								zb0020Len := uint32(2)
 								var zb0020Mask uint8 /* 2 bits */
 								_ = zb0020Mask
-								if z.Resize.Settings.MaxWaiters.Set == false {
+								if z.Resize.Settings.GroupLimit.Set == false {
 									zb0020Len--
 									zb0020Mask |= 0x1
 								}
-								if z.Resize.Settings.MaxWaiters.Value == 0 {
+								if z.Resize.Settings.GroupLimit.Value == 0 {
 									zb0020Len--
 									zb0020Mask |= 0x2
 								}
@@ -5348,33 +5874,29 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0020Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.Resize.Settings.MaxWaiters.Set)
+										o = msgp.AppendBool(o, z.Resize.Settings.GroupLimit.Set)
 									}
 									if (zb0020Mask & 0x2) == 0 { // if not omitted
 										// string "Value"
 										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
-										o = msgp.AppendInt64(o, z.Resize.Settings.MaxWaiters.Value)
+										o = msgp.AppendInt64(o, z.Resize.Settings.GroupLimit.Value)
 									}
 								}
 							}
-							if (zb0013Mask & 0x80) == 0 { // if not omitted
-								// string "Rate"
-								o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+							if (zb0014Mask & 0x40) == 0 { // if not omitted
+								// string "MaxWaiters"
+								o = append(o, 0xaa, 0x4d, 0x61, 0x78, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
 								// check for omitted fields
-								zb0021Len := uint32(3)
-								var zb0021Mask uint8 /* 3 bits */
+								zb0021Len := uint32(2)
+								var zb0021Mask uint8 /* 2 bits */
 								_ = zb0021Mask
-								if z.Resize.Settings.Rate.Set == false {
+								if z.Resize.Settings.MaxWaiters.Set == false {
 									zb0021Len--
 									zb0021Mask |= 0x1
 								}
-								if z.Resize.Settings.Rate.Permits == 0 {
+								if z.Resize.Settings.MaxWaiters.Value == 0 {
 									zb0021Len--
 									zb0021Mask |= 0x2
-								}
-								if z.Resize.Settings.Rate.Period == 0 {
-									zb0021Len--
-									zb0021Mask |= 0x4
 								}
 								// variable map header, size zb0021Len
 								o = append(o, 0x80|uint8(zb0021Len))
@@ -5384,17 +5906,112 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0021Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.Resize.Settings.Rate.Set)
+										o = msgp.AppendBool(o, z.Resize.Settings.MaxWaiters.Set)
 									}
 									if (zb0021Mask & 0x2) == 0 { // if not omitted
-										// string "Permits"
-										o = append(o, 0xa7, 0x50, 0x65, 0x72, 0x6d, 0x69, 0x74, 0x73)
-										o = msgp.AppendInt64(o, z.Resize.Settings.Rate.Permits)
+										// string "Value"
+										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+										o = msgp.AppendInt64(o, z.Resize.Settings.MaxWaiters.Value)
 									}
-									if (zb0021Mask & 0x4) == 0 { // if not omitted
+								}
+							}
+							if (zb0014Mask & 0x80) == 0 { // if not omitted
+								// string "Rate"
+								o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+								// check for omitted fields
+								zb0022Len := uint32(4)
+								var zb0022Mask uint8 /* 4 bits */
+								_ = zb0022Mask
+								if z.Resize.Settings.Rate.Set == false {
+									zb0022Len--
+									zb0022Mask |= 0x1
+								}
+								if z.Resize.Settings.Rate.Amount == 0 {
+									zb0022Len--
+									zb0022Mask |= 0x2
+								}
+								if z.Resize.Settings.Rate.Period == 0 {
+									zb0022Len--
+									zb0022Mask |= 0x4
+								}
+								if z.Resize.Settings.Rate.Burst == 0 {
+									zb0022Len--
+									zb0022Mask |= 0x8
+								}
+								// variable map header, size zb0022Len
+								o = append(o, 0x80|uint8(zb0022Len))
+
+								// skip if no fields are to be emitted
+								if zb0022Len != 0 {
+									if (zb0022Mask & 0x1) == 0 { // if not omitted
+										// string "Set"
+										o = append(o, 0xa3, 0x53, 0x65, 0x74)
+										o = msgp.AppendBool(o, z.Resize.Settings.Rate.Set)
+									}
+									if (zb0022Mask & 0x2) == 0 { // if not omitted
+										// string "Amount"
+										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+										o = msgp.AppendInt64(o, z.Resize.Settings.Rate.Amount)
+									}
+									if (zb0022Mask & 0x4) == 0 { // if not omitted
 										// string "Period"
 										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
 										o = msgp.AppendDuration(o, z.Resize.Settings.Rate.Period)
+									}
+									if (zb0022Mask & 0x8) == 0 { // if not omitted
+										// string "Burst"
+										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+										o = msgp.AppendInt64(o, z.Resize.Settings.Rate.Burst)
+									}
+								}
+							}
+							if (zb0014Mask & 0x100) == 0 { // if not omitted
+								// string "Budget"
+								o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+								// check for omitted fields
+								zb0023Len := uint32(4)
+								var zb0023Mask uint8 /* 4 bits */
+								_ = zb0023Mask
+								if z.Resize.Settings.Budget.Set == false {
+									zb0023Len--
+									zb0023Mask |= 0x1
+								}
+								if z.Resize.Settings.Budget.Amount == 0 {
+									zb0023Len--
+									zb0023Mask |= 0x2
+								}
+								if z.Resize.Settings.Budget.Period == 0 {
+									zb0023Len--
+									zb0023Mask |= 0x4
+								}
+								if z.Resize.Settings.Budget.Burst == 0 {
+									zb0023Len--
+									zb0023Mask |= 0x8
+								}
+								// variable map header, size zb0023Len
+								o = append(o, 0x80|uint8(zb0023Len))
+
+								// skip if no fields are to be emitted
+								if zb0023Len != 0 {
+									if (zb0023Mask & 0x1) == 0 { // if not omitted
+										// string "Set"
+										o = append(o, 0xa3, 0x53, 0x65, 0x74)
+										o = msgp.AppendBool(o, z.Resize.Settings.Budget.Set)
+									}
+									if (zb0023Mask & 0x2) == 0 { // if not omitted
+										// string "Amount"
+										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+										o = msgp.AppendInt64(o, z.Resize.Settings.Budget.Amount)
+									}
+									if (zb0023Mask & 0x4) == 0 { // if not omitted
+										// string "Period"
+										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+										o = msgp.AppendDuration(o, z.Resize.Settings.Budget.Period)
+									}
+									if (zb0023Mask & 0x8) == 0 { // if not omitted
+										// string "Burst"
+										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+										o = msgp.AppendInt64(o, z.Resize.Settings.Budget.Burst)
 									}
 								}
 							}
@@ -5410,28 +6027,28 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0022Len := uint32(2)
-				var zb0022Mask uint8 /* 2 bits */
-				_ = zb0022Mask
+				zb0024Len := uint32(2)
+				var zb0024Mask uint8 /* 2 bits */
+				_ = zb0024Mask
 				if z.Delete.Key == "" {
-					zb0022Len--
-					zb0022Mask |= 0x1
+					zb0024Len--
+					zb0024Mask |= 0x1
 				}
 				if z.Delete.Force == false {
-					zb0022Len--
-					zb0022Mask |= 0x2
+					zb0024Len--
+					zb0024Mask |= 0x2
 				}
-				// variable map header, size zb0022Len
-				o = append(o, 0x80|uint8(zb0022Len))
+				// variable map header, size zb0024Len
+				o = append(o, 0x80|uint8(zb0024Len))
 
 				// skip if no fields are to be emitted
-				if zb0022Len != 0 {
-					if (zb0022Mask & 0x1) == 0 { // if not omitted
+				if zb0024Len != 0 {
+					if (zb0024Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.Delete.Key)
 					}
-					if (zb0022Mask & 0x2) == 0 { // if not omitted
+					if (zb0024Mask & 0x2) == 0 { // if not omitted
 						// string "Force"
 						o = append(o, 0xa5, 0x46, 0x6f, 0x72, 0x63, 0x65)
 						o = msgp.AppendBool(o, z.Delete.Force)
@@ -5446,37 +6063,37 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0023Len := uint32(3)
-				var zb0023Mask uint8 /* 3 bits */
-				_ = zb0023Mask
+				zb0025Len := uint32(3)
+				var zb0025Mask uint8 /* 3 bits */
+				_ = zb0025Mask
 				if z.Reconcile.Key == "" {
-					zb0023Len--
-					zb0023Mask |= 0x1
+					zb0025Len--
+					zb0025Mask |= 0x1
 				}
 				if z.Reconcile.Adopt == false {
-					zb0023Len--
-					zb0023Mask |= 0x2
+					zb0025Len--
+					zb0025Mask |= 0x2
 				}
 				if z.Reconcile.Capacity == 0 {
-					zb0023Len--
-					zb0023Mask |= 0x4
+					zb0025Len--
+					zb0025Mask |= 0x4
 				}
-				// variable map header, size zb0023Len
-				o = append(o, 0x80|uint8(zb0023Len))
+				// variable map header, size zb0025Len
+				o = append(o, 0x80|uint8(zb0025Len))
 
 				// skip if no fields are to be emitted
-				if zb0023Len != 0 {
-					if (zb0023Mask & 0x1) == 0 { // if not omitted
+				if zb0025Len != 0 {
+					if (zb0025Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.Reconcile.Key)
 					}
-					if (zb0023Mask & 0x2) == 0 { // if not omitted
+					if (zb0025Mask & 0x2) == 0 { // if not omitted
 						// string "Adopt"
 						o = append(o, 0xa5, 0x41, 0x64, 0x6f, 0x70, 0x74)
 						o = msgp.AppendBool(o, z.Reconcile.Adopt)
 					}
-					if (zb0023Mask & 0x4) == 0 { // if not omitted
+					if (zb0025Mask & 0x4) == 0 { // if not omitted
 						// string "Capacity"
 						o = append(o, 0xa8, 0x43, 0x61, 0x70, 0x61, 0x63, 0x69, 0x74, 0x79)
 						o = msgp.AppendInt64(o, z.Reconcile.Capacity)
@@ -5491,110 +6108,218 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0024Len := uint32(5)
-				var zb0024Mask uint8 /* 5 bits */
-				_ = zb0024Mask
+				zb0026Len := uint32(7)
+				var zb0026Mask uint8 /* 7 bits */
+				_ = zb0026Mask
 				if z.SetGroup.Key == "" {
-					zb0024Len--
-					zb0024Mask |= 0x1
+					zb0026Len--
+					zb0026Mask |= 0x1
 				}
 				if z.SetGroup.Group == "" {
-					zb0024Len--
-					zb0024Mask |= 0x2
+					zb0026Len--
+					zb0026Mask |= 0x2
 				}
 				if z.SetGroup.Reset == false {
-					zb0024Len--
-					zb0024Mask |= 0x4
+					zb0026Len--
+					zb0026Mask |= 0x4
 				}
 				if z.SetGroup.Limit == (semaphore.OptionalInt{}) {
-					zb0024Len--
-					zb0024Mask |= 0x8
+					zb0026Len--
+					zb0026Mask |= 0x8
 				}
 				if z.SetGroup.Weight == (semaphore.OptionalInt{}) {
-					zb0024Len--
-					zb0024Mask |= 0x10
+					zb0026Len--
+					zb0026Mask |= 0x10
 				}
-				// variable map header, size zb0024Len
-				o = append(o, 0x80|uint8(zb0024Len))
+				if z.SetGroup.Rate == (semaphore.OptionalRate{}) {
+					zb0026Len--
+					zb0026Mask |= 0x20
+				}
+				if z.SetGroup.Budget == (semaphore.OptionalRate{}) {
+					zb0026Len--
+					zb0026Mask |= 0x40
+				}
+				// variable map header, size zb0026Len
+				o = append(o, 0x80|uint8(zb0026Len))
 
 				// skip if no fields are to be emitted
-				if zb0024Len != 0 {
-					if (zb0024Mask & 0x1) == 0 { // if not omitted
+				if zb0026Len != 0 {
+					if (zb0026Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.SetGroup.Key)
 					}
-					if (zb0024Mask & 0x2) == 0 { // if not omitted
+					if (zb0026Mask & 0x2) == 0 { // if not omitted
 						// string "Group"
 						o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
 						o = msgp.AppendString(o, z.SetGroup.Group)
 					}
-					if (zb0024Mask & 0x4) == 0 { // if not omitted
+					if (zb0026Mask & 0x4) == 0 { // if not omitted
 						// string "Reset"
 						o = append(o, 0xa5, 0x52, 0x65, 0x73, 0x65, 0x74)
 						o = msgp.AppendBool(o, z.SetGroup.Reset)
 					}
-					if (zb0024Mask & 0x8) == 0 { // if not omitted
+					if (zb0026Mask & 0x8) == 0 { // if not omitted
 						// string "Limit"
 						o = append(o, 0xa5, 0x4c, 0x69, 0x6d, 0x69, 0x74)
 						// check for omitted fields
-						zb0025Len := uint32(2)
-						var zb0025Mask uint8 /* 2 bits */
-						_ = zb0025Mask
+						zb0027Len := uint32(2)
+						var zb0027Mask uint8 /* 2 bits */
+						_ = zb0027Mask
 						if z.SetGroup.Limit.Set == false {
-							zb0025Len--
-							zb0025Mask |= 0x1
+							zb0027Len--
+							zb0027Mask |= 0x1
 						}
 						if z.SetGroup.Limit.Value == 0 {
-							zb0025Len--
-							zb0025Mask |= 0x2
+							zb0027Len--
+							zb0027Mask |= 0x2
 						}
-						// variable map header, size zb0025Len
-						o = append(o, 0x80|uint8(zb0025Len))
+						// variable map header, size zb0027Len
+						o = append(o, 0x80|uint8(zb0027Len))
 
 						// skip if no fields are to be emitted
-						if zb0025Len != 0 {
-							if (zb0025Mask & 0x1) == 0 { // if not omitted
+						if zb0027Len != 0 {
+							if (zb0027Mask & 0x1) == 0 { // if not omitted
 								// string "Set"
 								o = append(o, 0xa3, 0x53, 0x65, 0x74)
 								o = msgp.AppendBool(o, z.SetGroup.Limit.Set)
 							}
-							if (zb0025Mask & 0x2) == 0 { // if not omitted
+							if (zb0027Mask & 0x2) == 0 { // if not omitted
 								// string "Value"
 								o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
 								o = msgp.AppendInt64(o, z.SetGroup.Limit.Value)
 							}
 						}
 					}
-					if (zb0024Mask & 0x10) == 0 { // if not omitted
+					if (zb0026Mask & 0x10) == 0 { // if not omitted
 						// string "Weight"
 						o = append(o, 0xa6, 0x57, 0x65, 0x69, 0x67, 0x68, 0x74)
 						// check for omitted fields
-						zb0026Len := uint32(2)
-						var zb0026Mask uint8 /* 2 bits */
-						_ = zb0026Mask
+						zb0028Len := uint32(2)
+						var zb0028Mask uint8 /* 2 bits */
+						_ = zb0028Mask
 						if z.SetGroup.Weight.Set == false {
-							zb0026Len--
-							zb0026Mask |= 0x1
+							zb0028Len--
+							zb0028Mask |= 0x1
 						}
 						if z.SetGroup.Weight.Value == 0 {
-							zb0026Len--
-							zb0026Mask |= 0x2
+							zb0028Len--
+							zb0028Mask |= 0x2
 						}
-						// variable map header, size zb0026Len
-						o = append(o, 0x80|uint8(zb0026Len))
+						// variable map header, size zb0028Len
+						o = append(o, 0x80|uint8(zb0028Len))
 
 						// skip if no fields are to be emitted
-						if zb0026Len != 0 {
-							if (zb0026Mask & 0x1) == 0 { // if not omitted
+						if zb0028Len != 0 {
+							if (zb0028Mask & 0x1) == 0 { // if not omitted
 								// string "Set"
 								o = append(o, 0xa3, 0x53, 0x65, 0x74)
 								o = msgp.AppendBool(o, z.SetGroup.Weight.Set)
 							}
-							if (zb0026Mask & 0x2) == 0 { // if not omitted
+							if (zb0028Mask & 0x2) == 0 { // if not omitted
 								// string "Value"
 								o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
 								o = msgp.AppendInt64(o, z.SetGroup.Weight.Value)
+							}
+						}
+					}
+					if (zb0026Mask & 0x20) == 0 { // if not omitted
+						// string "Rate"
+						o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+						// check for omitted fields
+						zb0029Len := uint32(4)
+						var zb0029Mask uint8 /* 4 bits */
+						_ = zb0029Mask
+						if z.SetGroup.Rate.Set == false {
+							zb0029Len--
+							zb0029Mask |= 0x1
+						}
+						if z.SetGroup.Rate.Amount == 0 {
+							zb0029Len--
+							zb0029Mask |= 0x2
+						}
+						if z.SetGroup.Rate.Period == 0 {
+							zb0029Len--
+							zb0029Mask |= 0x4
+						}
+						if z.SetGroup.Rate.Burst == 0 {
+							zb0029Len--
+							zb0029Mask |= 0x8
+						}
+						// variable map header, size zb0029Len
+						o = append(o, 0x80|uint8(zb0029Len))
+
+						// skip if no fields are to be emitted
+						if zb0029Len != 0 {
+							if (zb0029Mask & 0x1) == 0 { // if not omitted
+								// string "Set"
+								o = append(o, 0xa3, 0x53, 0x65, 0x74)
+								o = msgp.AppendBool(o, z.SetGroup.Rate.Set)
+							}
+							if (zb0029Mask & 0x2) == 0 { // if not omitted
+								// string "Amount"
+								o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+								o = msgp.AppendInt64(o, z.SetGroup.Rate.Amount)
+							}
+							if (zb0029Mask & 0x4) == 0 { // if not omitted
+								// string "Period"
+								o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+								o = msgp.AppendDuration(o, z.SetGroup.Rate.Period)
+							}
+							if (zb0029Mask & 0x8) == 0 { // if not omitted
+								// string "Burst"
+								o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+								o = msgp.AppendInt64(o, z.SetGroup.Rate.Burst)
+							}
+						}
+					}
+					if (zb0026Mask & 0x40) == 0 { // if not omitted
+						// string "Budget"
+						o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+						// check for omitted fields
+						zb0030Len := uint32(4)
+						var zb0030Mask uint8 /* 4 bits */
+						_ = zb0030Mask
+						if z.SetGroup.Budget.Set == false {
+							zb0030Len--
+							zb0030Mask |= 0x1
+						}
+						if z.SetGroup.Budget.Amount == 0 {
+							zb0030Len--
+							zb0030Mask |= 0x2
+						}
+						if z.SetGroup.Budget.Period == 0 {
+							zb0030Len--
+							zb0030Mask |= 0x4
+						}
+						if z.SetGroup.Budget.Burst == 0 {
+							zb0030Len--
+							zb0030Mask |= 0x8
+						}
+						// variable map header, size zb0030Len
+						o = append(o, 0x80|uint8(zb0030Len))
+
+						// skip if no fields are to be emitted
+						if zb0030Len != 0 {
+							if (zb0030Mask & 0x1) == 0 { // if not omitted
+								// string "Set"
+								o = append(o, 0xa3, 0x53, 0x65, 0x74)
+								o = msgp.AppendBool(o, z.SetGroup.Budget.Set)
+							}
+							if (zb0030Mask & 0x2) == 0 { // if not omitted
+								// string "Amount"
+								o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+								o = msgp.AppendInt64(o, z.SetGroup.Budget.Amount)
+							}
+							if (zb0030Mask & 0x4) == 0 { // if not omitted
+								// string "Period"
+								o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+								o = msgp.AppendDuration(o, z.SetGroup.Budget.Period)
+							}
+							if (zb0030Mask & 0x8) == 0 { // if not omitted
+								// string "Burst"
+								o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+								o = msgp.AppendInt64(o, z.SetGroup.Budget.Burst)
 							}
 						}
 					}
@@ -5608,31 +6333,49 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0027Len := uint32(2)
-				var zb0027Mask uint8 /* 2 bits */
-				_ = zb0027Mask
+				zb0031Len := uint32(4)
+				var zb0031Mask uint8 /* 4 bits */
+				_ = zb0031Mask
 				if z.Pause.Key == "" {
-					zb0027Len--
-					zb0027Mask |= 0x1
+					zb0031Len--
+					zb0031Mask |= 0x1
 				}
 				if z.Pause.Duration == 0 {
-					zb0027Len--
-					zb0027Mask |= 0x2
+					zb0031Len--
+					zb0031Mask |= 0x2
 				}
-				// variable map header, size zb0027Len
-				o = append(o, 0x80|uint8(zb0027Len))
+				if z.Pause.Group == "" {
+					zb0031Len--
+					zb0031Mask |= 0x4
+				}
+				if z.Pause.HasGroup == false {
+					zb0031Len--
+					zb0031Mask |= 0x8
+				}
+				// variable map header, size zb0031Len
+				o = append(o, 0x80|uint8(zb0031Len))
 
 				// skip if no fields are to be emitted
-				if zb0027Len != 0 {
-					if (zb0027Mask & 0x1) == 0 { // if not omitted
+				if zb0031Len != 0 {
+					if (zb0031Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.Pause.Key)
 					}
-					if (zb0027Mask & 0x2) == 0 { // if not omitted
+					if (zb0031Mask & 0x2) == 0 { // if not omitted
 						// string "Duration"
 						o = append(o, 0xa8, 0x44, 0x75, 0x72, 0x61, 0x74, 0x69, 0x6f, 0x6e)
 						o = msgp.AppendDuration(o, z.Pause.Duration)
+					}
+					if (zb0031Mask & 0x4) == 0 { // if not omitted
+						// string "Group"
+						o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
+						o = msgp.AppendString(o, z.Pause.Group)
+					}
+					if (zb0031Mask & 0x8) == 0 { // if not omitted
+						// string "HasGroup"
+						o = append(o, 0xa8, 0x48, 0x61, 0x73, 0x47, 0x72, 0x6f, 0x75, 0x70)
+						o = msgp.AppendBool(o, z.Pause.HasGroup)
 					}
 				}
 			}
@@ -5644,37 +6387,37 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0028Len := uint32(3)
-				var zb0028Mask uint8 /* 3 bits */
-				_ = zb0028Mask
+				zb0032Len := uint32(3)
+				var zb0032Mask uint8 /* 3 bits */
+				_ = zb0032Mask
 				if z.Cancel.Key == "" {
-					zb0028Len--
-					zb0028Mask |= 0x1
+					zb0032Len--
+					zb0032Mask |= 0x1
 				}
 				if z.Cancel.Holder == "" {
-					zb0028Len--
-					zb0028Mask |= 0x2
+					zb0032Len--
+					zb0032Mask |= 0x2
 				}
 				if z.Cancel.Owner == "" {
-					zb0028Len--
-					zb0028Mask |= 0x4
+					zb0032Len--
+					zb0032Mask |= 0x4
 				}
-				// variable map header, size zb0028Len
-				o = append(o, 0x80|uint8(zb0028Len))
+				// variable map header, size zb0032Len
+				o = append(o, 0x80|uint8(zb0032Len))
 
 				// skip if no fields are to be emitted
-				if zb0028Len != 0 {
-					if (zb0028Mask & 0x1) == 0 { // if not omitted
+				if zb0032Len != 0 {
+					if (zb0032Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.Cancel.Key)
 					}
-					if (zb0028Mask & 0x2) == 0 { // if not omitted
+					if (zb0032Mask & 0x2) == 0 { // if not omitted
 						// string "Holder"
 						o = append(o, 0xa6, 0x48, 0x6f, 0x6c, 0x64, 0x65, 0x72)
 						o = msgp.AppendString(o, z.Cancel.Holder)
 					}
-					if (zb0028Mask & 0x4) == 0 { // if not omitted
+					if (zb0032Mask & 0x4) == 0 { // if not omitted
 						// string "Owner"
 						o = append(o, 0xa5, 0x4f, 0x77, 0x6e, 0x65, 0x72)
 						o = msgp.AppendString(o, z.Cancel.Owner)
@@ -5689,37 +6432,37 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0029Len := uint32(3)
-				var zb0029Mask uint8 /* 3 bits */
-				_ = zb0029Mask
+				zb0033Len := uint32(3)
+				var zb0033Mask uint8 /* 3 bits */
+				_ = zb0033Mask
 				if z.Check.Key == "" {
-					zb0029Len--
-					zb0029Mask |= 0x1
+					zb0033Len--
+					zb0033Mask |= 0x1
 				}
 				if z.Check.Holder == "" {
-					zb0029Len--
-					zb0029Mask |= 0x2
+					zb0033Len--
+					zb0033Mask |= 0x2
 				}
 				if z.Check.Token == 0 {
-					zb0029Len--
-					zb0029Mask |= 0x4
+					zb0033Len--
+					zb0033Mask |= 0x4
 				}
-				// variable map header, size zb0029Len
-				o = append(o, 0x80|uint8(zb0029Len))
+				// variable map header, size zb0033Len
+				o = append(o, 0x80|uint8(zb0033Len))
 
 				// skip if no fields are to be emitted
-				if zb0029Len != 0 {
-					if (zb0029Mask & 0x1) == 0 { // if not omitted
+				if zb0033Len != 0 {
+					if (zb0033Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.Check.Key)
 					}
-					if (zb0029Mask & 0x2) == 0 { // if not omitted
+					if (zb0033Mask & 0x2) == 0 { // if not omitted
 						// string "Holder"
 						o = append(o, 0xa6, 0x48, 0x6f, 0x6c, 0x64, 0x65, 0x72)
 						o = msgp.AppendString(o, z.Check.Holder)
 					}
-					if (zb0029Mask & 0x4) == 0 { // if not omitted
+					if (zb0033Mask & 0x4) == 0 { // if not omitted
 						// string "Token"
 						o = append(o, 0xa5, 0x54, 0x6f, 0x6b, 0x65, 0x6e)
 						o = msgp.AppendInt64(o, z.Check.Token)
@@ -5734,28 +6477,28 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0030Len := uint32(2)
-				var zb0030Mask uint8 /* 2 bits */
-				_ = zb0030Mask
+				zb0034Len := uint32(2)
+				var zb0034Mask uint8 /* 2 bits */
+				_ = zb0034Mask
 				if z.Position.Key == "" {
-					zb0030Len--
-					zb0030Mask |= 0x1
+					zb0034Len--
+					zb0034Mask |= 0x1
 				}
 				if z.Position.Holder == "" {
-					zb0030Len--
-					zb0030Mask |= 0x2
+					zb0034Len--
+					zb0034Mask |= 0x2
 				}
-				// variable map header, size zb0030Len
-				o = append(o, 0x80|uint8(zb0030Len))
+				// variable map header, size zb0034Len
+				o = append(o, 0x80|uint8(zb0034Len))
 
 				// skip if no fields are to be emitted
-				if zb0030Len != 0 {
-					if (zb0030Mask & 0x1) == 0 { // if not omitted
+				if zb0034Len != 0 {
+					if (zb0034Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.Position.Key)
 					}
-					if (zb0030Mask & 0x2) == 0 { // if not omitted
+					if (zb0034Mask & 0x2) == 0 { // if not omitted
 						// string "Holder"
 						o = append(o, 0xa6, 0x48, 0x6f, 0x6c, 0x64, 0x65, 0x72)
 						o = msgp.AppendString(o, z.Position.Holder)
@@ -5770,16 +6513,16 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0031Len := uint32(1)
-				var zb0031Mask uint8 /* 1 bits */
-				_ = zb0031Mask
+				zb0035Len := uint32(1)
+				var zb0035Mask uint8 /* 1 bits */
+				_ = zb0035Mask
 				if z.Inspect.Key == "" {
-					zb0031Len--
-					zb0031Mask |= 0x1
+					zb0035Len--
+					zb0035Mask |= 0x1
 				}
-				// variable map header, size zb0031Len
-				o = append(o, 0x80|uint8(zb0031Len))
-				if (zb0031Mask & 0x1) == 0 { // if not omitted
+				// variable map header, size zb0035Len
+				o = append(o, 0x80|uint8(zb0035Len))
+				if (zb0035Mask & 0x1) == 0 { // if not omitted
 					// string "Key"
 					o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 					o = msgp.AppendString(o, z.Inspect.Key)
@@ -5793,37 +6536,37 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0032Len := uint32(3)
-				var zb0032Mask uint8 /* 3 bits */
-				_ = zb0032Mask
+				zb0036Len := uint32(3)
+				var zb0036Mask uint8 /* 3 bits */
+				_ = zb0036Mask
 				if z.Holders.Key == "" {
-					zb0032Len--
-					zb0032Mask |= 0x1
+					zb0036Len--
+					zb0036Mask |= 0x1
 				}
 				if z.Holders.Cursor == 0 {
-					zb0032Len--
-					zb0032Mask |= 0x2
+					zb0036Len--
+					zb0036Mask |= 0x2
 				}
 				if z.Holders.Count == 0 {
-					zb0032Len--
-					zb0032Mask |= 0x4
+					zb0036Len--
+					zb0036Mask |= 0x4
 				}
-				// variable map header, size zb0032Len
-				o = append(o, 0x80|uint8(zb0032Len))
+				// variable map header, size zb0036Len
+				o = append(o, 0x80|uint8(zb0036Len))
 
 				// skip if no fields are to be emitted
-				if zb0032Len != 0 {
-					if (zb0032Mask & 0x1) == 0 { // if not omitted
+				if zb0036Len != 0 {
+					if (zb0036Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.Holders.Key)
 					}
-					if (zb0032Mask & 0x2) == 0 { // if not omitted
+					if (zb0036Mask & 0x2) == 0 { // if not omitted
 						// string "Cursor"
 						o = append(o, 0xa6, 0x43, 0x75, 0x72, 0x73, 0x6f, 0x72)
 						o = msgp.AppendUint64(o, z.Holders.Cursor)
 					}
-					if (zb0032Mask & 0x4) == 0 { // if not omitted
+					if (zb0036Mask & 0x4) == 0 { // if not omitted
 						// string "Count"
 						o = append(o, 0xa5, 0x43, 0x6f, 0x75, 0x6e, 0x74)
 						o = msgp.AppendInt(o, z.Holders.Count)
@@ -5838,37 +6581,37 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0033Len := uint32(3)
-				var zb0033Mask uint8 /* 3 bits */
-				_ = zb0033Mask
+				zb0037Len := uint32(3)
+				var zb0037Mask uint8 /* 3 bits */
+				_ = zb0037Mask
 				if z.Waiters.Key == "" {
-					zb0033Len--
-					zb0033Mask |= 0x1
+					zb0037Len--
+					zb0037Mask |= 0x1
 				}
 				if z.Waiters.Cursor == 0 {
-					zb0033Len--
-					zb0033Mask |= 0x2
+					zb0037Len--
+					zb0037Mask |= 0x2
 				}
 				if z.Waiters.Count == 0 {
-					zb0033Len--
-					zb0033Mask |= 0x4
+					zb0037Len--
+					zb0037Mask |= 0x4
 				}
-				// variable map header, size zb0033Len
-				o = append(o, 0x80|uint8(zb0033Len))
+				// variable map header, size zb0037Len
+				o = append(o, 0x80|uint8(zb0037Len))
 
 				// skip if no fields are to be emitted
-				if zb0033Len != 0 {
-					if (zb0033Mask & 0x1) == 0 { // if not omitted
+				if zb0037Len != 0 {
+					if (zb0037Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.Waiters.Key)
 					}
-					if (zb0033Mask & 0x2) == 0 { // if not omitted
+					if (zb0037Mask & 0x2) == 0 { // if not omitted
 						// string "Cursor"
 						o = append(o, 0xa6, 0x43, 0x75, 0x72, 0x73, 0x6f, 0x72)
 						o = msgp.AppendUint64(o, z.Waiters.Cursor)
 					}
-					if (zb0033Mask & 0x4) == 0 { // if not omitted
+					if (zb0037Mask & 0x4) == 0 { // if not omitted
 						// string "Count"
 						o = append(o, 0xa5, 0x43, 0x6f, 0x75, 0x6e, 0x74)
 						o = msgp.AppendInt(o, z.Waiters.Count)
@@ -5883,37 +6626,37 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0034Len := uint32(3)
-				var zb0034Mask uint8 /* 3 bits */
-				_ = zb0034Mask
+				zb0038Len := uint32(3)
+				var zb0038Mask uint8 /* 3 bits */
+				_ = zb0038Mask
 				if z.Groups.Key == "" {
-					zb0034Len--
-					zb0034Mask |= 0x1
+					zb0038Len--
+					zb0038Mask |= 0x1
 				}
 				if z.Groups.Cursor == 0 {
-					zb0034Len--
-					zb0034Mask |= 0x2
+					zb0038Len--
+					zb0038Mask |= 0x2
 				}
 				if z.Groups.Count == 0 {
-					zb0034Len--
-					zb0034Mask |= 0x4
+					zb0038Len--
+					zb0038Mask |= 0x4
 				}
-				// variable map header, size zb0034Len
-				o = append(o, 0x80|uint8(zb0034Len))
+				// variable map header, size zb0038Len
+				o = append(o, 0x80|uint8(zb0038Len))
 
 				// skip if no fields are to be emitted
-				if zb0034Len != 0 {
-					if (zb0034Mask & 0x1) == 0 { // if not omitted
+				if zb0038Len != 0 {
+					if (zb0038Mask & 0x1) == 0 { // if not omitted
 						// string "Key"
 						o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 						o = msgp.AppendString(o, z.Groups.Key)
 					}
-					if (zb0034Mask & 0x2) == 0 { // if not omitted
+					if (zb0038Mask & 0x2) == 0 { // if not omitted
 						// string "Cursor"
 						o = append(o, 0xa6, 0x43, 0x75, 0x72, 0x73, 0x6f, 0x72)
 						o = msgp.AppendUint64(o, z.Groups.Cursor)
 					}
-					if (zb0034Mask & 0x4) == 0 { // if not omitted
+					if (zb0038Mask & 0x4) == 0 { // if not omitted
 						// string "Count"
 						o = append(o, 0xa5, 0x43, 0x6f, 0x75, 0x6e, 0x74)
 						o = msgp.AppendInt(o, z.Groups.Count)
@@ -5928,28 +6671,28 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0035Len := uint32(2)
-				var zb0035Mask uint8 /* 2 bits */
-				_ = zb0035Mask
+				zb0039Len := uint32(2)
+				var zb0039Mask uint8 /* 2 bits */
+				_ = zb0039Mask
 				if z.Scan.Cursor == 0 {
-					zb0035Len--
-					zb0035Mask |= 0x1
+					zb0039Len--
+					zb0039Mask |= 0x1
 				}
 				if z.Scan.Count == 0 {
-					zb0035Len--
-					zb0035Mask |= 0x2
+					zb0039Len--
+					zb0039Mask |= 0x2
 				}
-				// variable map header, size zb0035Len
-				o = append(o, 0x80|uint8(zb0035Len))
+				// variable map header, size zb0039Len
+				o = append(o, 0x80|uint8(zb0039Len))
 
 				// skip if no fields are to be emitted
-				if zb0035Len != 0 {
-					if (zb0035Mask & 0x1) == 0 { // if not omitted
+				if zb0039Len != 0 {
+					if (zb0039Mask & 0x1) == 0 { // if not omitted
 						// string "Cursor"
 						o = append(o, 0xa6, 0x43, 0x75, 0x72, 0x73, 0x6f, 0x72)
 						o = msgp.AppendUint64(o, z.Scan.Cursor)
 					}
-					if (zb0035Mask & 0x2) == 0 { // if not omitted
+					if (zb0039Mask & 0x2) == 0 { // if not omitted
 						// string "Count"
 						o = append(o, 0xa5, 0x43, 0x6f, 0x75, 0x6e, 0x74)
 						o = msgp.AppendInt(o, z.Scan.Count)
@@ -5990,181 +6733,190 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0036Len := uint32(2)
-				var zb0036Mask uint8 /* 2 bits */
-				_ = zb0036Mask
+				zb0040Len := uint32(2)
+				var zb0040Mask uint8 /* 2 bits */
+				_ = zb0040Mask
 				if z.Resume.Acquire == (semaphore.Acquire{}) {
-					zb0036Len--
-					zb0036Mask |= 0x1
+					zb0040Len--
+					zb0040Mask |= 0x1
 				}
 				if z.Resume.Ticket == (semaphore.Ticket{}) {
-					zb0036Len--
-					zb0036Mask |= 0x2
+					zb0040Len--
+					zb0040Mask |= 0x2
 				}
-				// variable map header, size zb0036Len
-				o = append(o, 0x80|uint8(zb0036Len))
+				// variable map header, size zb0040Len
+				o = append(o, 0x80|uint8(zb0040Len))
 
 				// skip if no fields are to be emitted
-				if zb0036Len != 0 {
-					if (zb0036Mask & 0x1) == 0 { // if not omitted
+				if zb0040Len != 0 {
+					if (zb0040Mask & 0x1) == 0 { // if not omitted
 						// string "1"
 						o = append(o, 0xa1, 0x31)
 						// check for omitted fields
-						zb0037Len := uint32(16)
-						var zb0037Mask uint16 /* 16 bits */
-						_ = zb0037Mask
+						zb0041Len := uint32(17)
+						var zb0041Mask uint32 /* 17 bits */
+						_ = zb0041Mask
 						if z.Resume.Acquire.Key == "" {
-							zb0037Len--
-							zb0037Mask |= 0x1
+							zb0041Len--
+							zb0041Mask |= 0x1
 						}
 						if z.Resume.Acquire.Holder == "" {
-							zb0037Len--
-							zb0037Mask |= 0x2
+							zb0041Len--
+							zb0041Mask |= 0x2
 						}
 						if z.Resume.Acquire.GeneratedHolder == false {
-							zb0037Len--
-							zb0037Mask |= 0x4
+							zb0041Len--
+							zb0041Mask |= 0x4
 						}
 						if z.Resume.Acquire.Permits == 0 {
-							zb0037Len--
-							zb0037Mask |= 0x8
+							zb0041Len--
+							zb0041Mask |= 0x8
 						}
 						if z.Resume.Acquire.Lease == 0 {
-							zb0037Len--
-							zb0037Mask |= 0x10
+							zb0041Len--
+							zb0041Mask |= 0x10
 						}
 						if z.Resume.Acquire.Wait == 0 {
-							zb0037Len--
-							zb0037Mask |= 0x20
+							zb0041Len--
+							zb0041Mask |= 0x20
 						}
 						if z.Resume.Acquire.Async == false {
-							zb0037Len--
-							zb0037Mask |= 0x40
+							zb0041Len--
+							zb0041Mask |= 0x40
 						}
 						if z.Resume.Acquire.Create == false {
-							zb0037Len--
-							zb0037Mask |= 0x80
+							zb0041Len--
+							zb0041Mask |= 0x80
 						}
 						if z.Resume.Acquire.Capacity == 0 {
-							zb0037Len--
-							zb0037Mask |= 0x100
+							zb0041Len--
+							zb0041Mask |= 0x100
 						}
 						if z.Resume.Acquire.DefaultCapacity == false {
-							zb0037Len--
-							zb0037Mask |= 0x200
+							zb0041Len--
+							zb0041Mask |= 0x200
 						}
 						if z.Resume.Acquire.Label == "" {
-							zb0037Len--
-							zb0037Mask |= 0x400
+							zb0041Len--
+							zb0041Mask |= 0x400
 						}
 						if z.Resume.Acquire.NewToken == false {
-							zb0037Len--
-							zb0037Mask |= 0x800
+							zb0041Len--
+							zb0041Mask |= 0x800
 						}
 						if z.Resume.Acquire.Owner == "" {
-							zb0037Len--
-							zb0037Mask |= 0x1000
+							zb0041Len--
+							zb0041Mask |= 0x1000
 						}
 						if z.Resume.Acquire.Group == "" {
-							zb0037Len--
-							zb0037Mask |= 0x2000
+							zb0041Len--
+							zb0041Mask |= 0x2000
 						}
 						if z.Resume.Acquire.Priority == 0 {
-							zb0037Len--
-							zb0037Mask |= 0x4000
+							zb0041Len--
+							zb0041Mask |= 0x4000
 						}
 						if z.Resume.Acquire.MaxWaiters == 0 {
-							zb0037Len--
-							zb0037Mask |= 0x8000
+							zb0041Len--
+							zb0041Mask |= 0x8000
 						}
-						// variable map header, size zb0037Len
-						o = msgp.AppendMapHeader(o, zb0037Len)
+						if z.Resume.Acquire.Cost == 0 {
+							zb0041Len--
+							zb0041Mask |= 0x10000
+						}
+						// variable map header, size zb0041Len
+						o = msgp.AppendMapHeader(o, zb0041Len)
 
 						// skip if no fields are to be emitted
-						if zb0037Len != 0 {
-							if (zb0037Mask & 0x1) == 0 { // if not omitted
+						if zb0041Len != 0 {
+							if (zb0041Mask & 0x1) == 0 { // if not omitted
 								// string "Key"
 								o = append(o, 0xa3, 0x4b, 0x65, 0x79)
 								o = msgp.AppendString(o, z.Resume.Acquire.Key)
 							}
-							if (zb0037Mask & 0x2) == 0 { // if not omitted
+							if (zb0041Mask & 0x2) == 0 { // if not omitted
 								// string "Holder"
 								o = append(o, 0xa6, 0x48, 0x6f, 0x6c, 0x64, 0x65, 0x72)
 								o = msgp.AppendString(o, z.Resume.Acquire.Holder)
 							}
-							if (zb0037Mask & 0x4) == 0 { // if not omitted
+							if (zb0041Mask & 0x4) == 0 { // if not omitted
 								// string "GeneratedHolder"
 								o = append(o, 0xaf, 0x47, 0x65, 0x6e, 0x65, 0x72, 0x61, 0x74, 0x65, 0x64, 0x48, 0x6f, 0x6c, 0x64, 0x65, 0x72)
 								o = msgp.AppendBool(o, z.Resume.Acquire.GeneratedHolder)
 							}
-							if (zb0037Mask & 0x8) == 0 { // if not omitted
+							if (zb0041Mask & 0x8) == 0 { // if not omitted
 								// string "Permits"
 								o = append(o, 0xa7, 0x50, 0x65, 0x72, 0x6d, 0x69, 0x74, 0x73)
 								o = msgp.AppendInt64(o, z.Resume.Acquire.Permits)
 							}
-							if (zb0037Mask & 0x10) == 0 { // if not omitted
+							if (zb0041Mask & 0x10) == 0 { // if not omitted
 								// string "Lease"
 								o = append(o, 0xa5, 0x4c, 0x65, 0x61, 0x73, 0x65)
 								o = msgp.AppendDuration(o, z.Resume.Acquire.Lease)
 							}
-							if (zb0037Mask & 0x20) == 0 { // if not omitted
+							if (zb0041Mask & 0x20) == 0 { // if not omitted
 								// string "Wait"
 								o = append(o, 0xa4, 0x57, 0x61, 0x69, 0x74)
 								o = msgp.AppendDuration(o, z.Resume.Acquire.Wait)
 							}
-							if (zb0037Mask & 0x40) == 0 { // if not omitted
+							if (zb0041Mask & 0x40) == 0 { // if not omitted
 								// string "Async"
 								o = append(o, 0xa5, 0x41, 0x73, 0x79, 0x6e, 0x63)
 								o = msgp.AppendBool(o, z.Resume.Acquire.Async)
 							}
-							if (zb0037Mask & 0x80) == 0 { // if not omitted
+							if (zb0041Mask & 0x80) == 0 { // if not omitted
 								// string "Create"
 								o = append(o, 0xa6, 0x43, 0x72, 0x65, 0x61, 0x74, 0x65)
 								o = msgp.AppendBool(o, z.Resume.Acquire.Create)
 							}
-							if (zb0037Mask & 0x100) == 0 { // if not omitted
+							if (zb0041Mask & 0x100) == 0 { // if not omitted
 								// string "Capacity"
 								o = append(o, 0xa8, 0x43, 0x61, 0x70, 0x61, 0x63, 0x69, 0x74, 0x79)
 								o = msgp.AppendInt64(o, z.Resume.Acquire.Capacity)
 							}
-							if (zb0037Mask & 0x200) == 0 { // if not omitted
+							if (zb0041Mask & 0x200) == 0 { // if not omitted
 								// string "DefaultCapacity"
 								o = append(o, 0xaf, 0x44, 0x65, 0x66, 0x61, 0x75, 0x6c, 0x74, 0x43, 0x61, 0x70, 0x61, 0x63, 0x69, 0x74, 0x79)
 								o = msgp.AppendBool(o, z.Resume.Acquire.DefaultCapacity)
 							}
-							if (zb0037Mask & 0x400) == 0 { // if not omitted
+							if (zb0041Mask & 0x400) == 0 { // if not omitted
 								// string "Label"
 								o = append(o, 0xa5, 0x4c, 0x61, 0x62, 0x65, 0x6c)
 								o = msgp.AppendString(o, z.Resume.Acquire.Label)
 							}
-							if (zb0037Mask & 0x800) == 0 { // if not omitted
+							if (zb0041Mask & 0x800) == 0 { // if not omitted
 								// string "NewToken"
 								o = append(o, 0xa8, 0x4e, 0x65, 0x77, 0x54, 0x6f, 0x6b, 0x65, 0x6e)
 								o = msgp.AppendBool(o, z.Resume.Acquire.NewToken)
 							}
-							if (zb0037Mask & 0x1000) == 0 { // if not omitted
+							if (zb0041Mask & 0x1000) == 0 { // if not omitted
 								// string "Owner"
 								o = append(o, 0xa5, 0x4f, 0x77, 0x6e, 0x65, 0x72)
 								o = msgp.AppendString(o, z.Resume.Acquire.Owner)
 							}
-							if (zb0037Mask & 0x2000) == 0 { // if not omitted
+							if (zb0041Mask & 0x2000) == 0 { // if not omitted
 								// string "Group"
 								o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
 								o = msgp.AppendString(o, z.Resume.Acquire.Group)
 							}
-							if (zb0037Mask & 0x4000) == 0 { // if not omitted
+							if (zb0041Mask & 0x4000) == 0 { // if not omitted
 								// string "Priority"
 								o = append(o, 0xa8, 0x50, 0x72, 0x69, 0x6f, 0x72, 0x69, 0x74, 0x79)
 								o = msgp.AppendDuration(o, z.Resume.Acquire.Priority)
 							}
-							if (zb0037Mask & 0x8000) == 0 { // if not omitted
+							if (zb0041Mask & 0x8000) == 0 { // if not omitted
 								// string "MaxWaiters"
 								o = append(o, 0xaa, 0x4d, 0x61, 0x78, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
 								o = msgp.AppendInt64(o, z.Resume.Acquire.MaxWaiters)
 							}
+							if (zb0041Mask & 0x10000) == 0 { // if not omitted
+								// string "Cost"
+								o = append(o, 0xa4, 0x43, 0x6f, 0x73, 0x74)
+								o = msgp.AppendInt64(o, z.Resume.Acquire.Cost)
+							}
 						}
 					}
-					if (zb0036Mask & 0x2) == 0 { // if not omitted
+					if (zb0040Mask & 0x2) == 0 { // if not omitted
 						// string "2"
 						o = append(o, 0xa1, 0x32)
 						// array header, size 2
@@ -6526,10 +7278,10 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 											err = msgp.WrapError(err, "Create", "Settings", "Rate", "Set")
 											return
 										}
-									case "Permits":
-										z.Create.Settings.Rate.Permits, bts, err = msgp.ReadInt64Bytes(bts)
+									case "Amount":
+										z.Create.Settings.Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
 										if err != nil {
-											err = msgp.WrapError(err, "Create", "Settings", "Rate", "Permits")
+											err = msgp.WrapError(err, "Create", "Settings", "Rate", "Amount")
 											return
 										}
 									case "Period":
@@ -6538,10 +7290,63 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 											err = msgp.WrapError(err, "Create", "Settings", "Rate", "Period")
 											return
 										}
+									case "Burst":
+										z.Create.Settings.Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Create", "Settings", "Rate", "Burst")
+											return
+										}
 									default:
 										bts, err = msgp.Skip(bts)
 										if err != nil {
 											err = msgp.WrapError(err, "Create", "Settings", "Rate")
+											return
+										}
+									}
+								}
+							case "Budget":
+								var zb0012 uint32
+								zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Create", "Settings", "Budget")
+									return
+								}
+								for zb0012 > 0 {
+									zb0012--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Create", "Settings", "Budget")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Create.Settings.Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Create", "Settings", "Budget", "Set")
+											return
+										}
+									case "Amount":
+										z.Create.Settings.Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Create", "Settings", "Budget", "Amount")
+											return
+										}
+									case "Period":
+										z.Create.Settings.Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Create", "Settings", "Budget", "Period")
+											return
+										}
+									case "Burst":
+										z.Create.Settings.Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Create", "Settings", "Budget", "Burst")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Create", "Settings", "Budget")
 											return
 										}
 									}
@@ -6586,14 +7391,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Resize == nil {
 					z.Resize = new(semaphore.Resize)
 				}
-				var zb0012 uint32
-				zb0012, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0013 uint32
+				zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Resize")
 					return
 				}
-				for zb0012 > 0 {
-					zb0012--
+				for zb0013 > 0 {
+					zb0013--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Resize")
@@ -6613,14 +7418,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Settings":
-						var zb0013 uint32
-						zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
+						var zb0014 uint32
+						zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Resize", "Settings")
 							return
 						}
-						for zb0013 > 0 {
-							zb0013--
+						for zb0014 > 0 {
+							zb0014--
 							field, bts, err = msgp.ReadMapKeyZC(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "Resize", "Settings")
@@ -6628,14 +7433,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							}
 							switch msgp.UnsafeString(field) {
 							case "Lease":
-								var zb0014 uint32
-								zb0014, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0015 uint32
+								zb0015, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "Resize", "Settings", "Lease")
 									return
 								}
-								for zb0014 > 0 {
-									zb0014--
+								for zb0015 > 0 {
+									zb0015--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "Resize", "Settings", "Lease")
@@ -6663,14 +7468,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "MaxLease":
-								var zb0015 uint32
-								zb0015, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0016 uint32
+								zb0016, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "Resize", "Settings", "MaxLease")
 									return
 								}
-								for zb0015 > 0 {
-									zb0015--
+								for zb0016 > 0 {
+									zb0016--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "Resize", "Settings", "MaxLease")
@@ -6698,14 +7503,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "MaxHold":
-								var zb0016 uint32
-								zb0016, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0017 uint32
+								zb0017, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "Resize", "Settings", "MaxHold")
 									return
 								}
-								for zb0016 > 0 {
-									zb0016--
+								for zb0017 > 0 {
+									zb0017--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "Resize", "Settings", "MaxHold")
@@ -6733,14 +7538,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "Quarantine":
-								var zb0017 uint32
-								zb0017, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0018 uint32
+								zb0018, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "Resize", "Settings", "Quarantine")
 									return
 								}
-								for zb0017 > 0 {
-									zb0017--
+								for zb0018 > 0 {
+									zb0018--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "Resize", "Settings", "Quarantine")
@@ -6768,14 +7573,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "Idle":
-								var zb0018 uint32
-								zb0018, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0019 uint32
+								zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "Resize", "Settings", "Idle")
 									return
 								}
-								for zb0018 > 0 {
-									zb0018--
+								for zb0019 > 0 {
+									zb0019--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "Resize", "Settings", "Idle")
@@ -6803,14 +7608,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "GroupLimit":
-								var zb0019 uint32
-								zb0019, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0020 uint32
+								zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "Resize", "Settings", "GroupLimit")
 									return
 								}
-								for zb0019 > 0 {
-									zb0019--
+								for zb0020 > 0 {
+									zb0020--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "Resize", "Settings", "GroupLimit")
@@ -6838,14 +7643,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "MaxWaiters":
-								var zb0020 uint32
-								zb0020, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0021 uint32
+								zb0021, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "Resize", "Settings", "MaxWaiters")
 									return
 								}
-								for zb0020 > 0 {
-									zb0020--
+								for zb0021 > 0 {
+									zb0021--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "Resize", "Settings", "MaxWaiters")
@@ -6873,14 +7678,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									}
 								}
 							case "Rate":
-								var zb0021 uint32
-								zb0021, bts, err = msgp.ReadMapHeaderBytes(bts)
+								var zb0022 uint32
+								zb0022, bts, err = msgp.ReadMapHeaderBytes(bts)
 								if err != nil {
 									err = msgp.WrapError(err, "Resize", "Settings", "Rate")
 									return
 								}
-								for zb0021 > 0 {
-									zb0021--
+								for zb0022 > 0 {
+									zb0022--
 									field, bts, err = msgp.ReadMapKeyZC(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "Resize", "Settings", "Rate")
@@ -6893,10 +7698,10 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 											err = msgp.WrapError(err, "Resize", "Settings", "Rate", "Set")
 											return
 										}
-									case "Permits":
-										z.Resize.Settings.Rate.Permits, bts, err = msgp.ReadInt64Bytes(bts)
+									case "Amount":
+										z.Resize.Settings.Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
 										if err != nil {
-											err = msgp.WrapError(err, "Resize", "Settings", "Rate", "Permits")
+											err = msgp.WrapError(err, "Resize", "Settings", "Rate", "Amount")
 											return
 										}
 									case "Period":
@@ -6905,10 +7710,63 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 											err = msgp.WrapError(err, "Resize", "Settings", "Rate", "Period")
 											return
 										}
+									case "Burst":
+										z.Resize.Settings.Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Resize", "Settings", "Rate", "Burst")
+											return
+										}
 									default:
 										bts, err = msgp.Skip(bts)
 										if err != nil {
 											err = msgp.WrapError(err, "Resize", "Settings", "Rate")
+											return
+										}
+									}
+								}
+							case "Budget":
+								var zb0023 uint32
+								zb0023, bts, err = msgp.ReadMapHeaderBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Resize", "Settings", "Budget")
+									return
+								}
+								for zb0023 > 0 {
+									zb0023--
+									field, bts, err = msgp.ReadMapKeyZC(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "Resize", "Settings", "Budget")
+										return
+									}
+									switch msgp.UnsafeString(field) {
+									case "Set":
+										z.Resize.Settings.Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Resize", "Settings", "Budget", "Set")
+											return
+										}
+									case "Amount":
+										z.Resize.Settings.Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Resize", "Settings", "Budget", "Amount")
+											return
+										}
+									case "Period":
+										z.Resize.Settings.Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Resize", "Settings", "Budget", "Period")
+											return
+										}
+									case "Burst":
+										z.Resize.Settings.Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Resize", "Settings", "Budget", "Burst")
+											return
+										}
+									default:
+										bts, err = msgp.Skip(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "Resize", "Settings", "Budget")
 											return
 										}
 									}
@@ -6941,14 +7799,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Delete == nil {
 					z.Delete = new(semaphore.Delete)
 				}
-				var zb0022 uint32
-				zb0022, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0024 uint32
+				zb0024, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Delete")
 					return
 				}
-				for zb0022 > 0 {
-					zb0022--
+				for zb0024 > 0 {
+					zb0024--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Delete")
@@ -6987,14 +7845,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Reconcile == nil {
 					z.Reconcile = new(semaphore.Reconcile)
 				}
-				var zb0023 uint32
-				zb0023, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0025 uint32
+				zb0025, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Reconcile")
 					return
 				}
-				for zb0023 > 0 {
-					zb0023--
+				for zb0025 > 0 {
+					zb0025--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Reconcile")
@@ -7039,14 +7897,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.SetGroup == nil {
 					z.SetGroup = new(semaphore.SetGroup)
 				}
-				var zb0024 uint32
-				zb0024, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0026 uint32
+				zb0026, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "SetGroup")
 					return
 				}
-				for zb0024 > 0 {
-					zb0024--
+				for zb0026 > 0 {
+					zb0026--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "SetGroup")
@@ -7072,14 +7930,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Limit":
-						var zb0025 uint32
-						zb0025, bts, err = msgp.ReadMapHeaderBytes(bts)
+						var zb0027 uint32
+						zb0027, bts, err = msgp.ReadMapHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "SetGroup", "Limit")
 							return
 						}
-						for zb0025 > 0 {
-							zb0025--
+						for zb0027 > 0 {
+							zb0027--
 							field, bts, err = msgp.ReadMapKeyZC(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "SetGroup", "Limit")
@@ -7107,14 +7965,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							}
 						}
 					case "Weight":
-						var zb0026 uint32
-						zb0026, bts, err = msgp.ReadMapHeaderBytes(bts)
+						var zb0028 uint32
+						zb0028, bts, err = msgp.ReadMapHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "SetGroup", "Weight")
 							return
 						}
-						for zb0026 > 0 {
-							zb0026--
+						for zb0028 > 0 {
+							zb0028--
 							field, bts, err = msgp.ReadMapKeyZC(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "SetGroup", "Weight")
@@ -7141,6 +7999,100 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								}
 							}
 						}
+					case "Rate":
+						var zb0029 uint32
+						zb0029, bts, err = msgp.ReadMapHeaderBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "SetGroup", "Rate")
+							return
+						}
+						for zb0029 > 0 {
+							zb0029--
+							field, bts, err = msgp.ReadMapKeyZC(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "SetGroup", "Rate")
+								return
+							}
+							switch msgp.UnsafeString(field) {
+							case "Set":
+								z.SetGroup.Rate.Set, bts, err = msgp.ReadBoolBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "SetGroup", "Rate", "Set")
+									return
+								}
+							case "Amount":
+								z.SetGroup.Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "SetGroup", "Rate", "Amount")
+									return
+								}
+							case "Period":
+								z.SetGroup.Rate.Period, bts, err = msgp.ReadDurationBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "SetGroup", "Rate", "Period")
+									return
+								}
+							case "Burst":
+								z.SetGroup.Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "SetGroup", "Rate", "Burst")
+									return
+								}
+							default:
+								bts, err = msgp.Skip(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "SetGroup", "Rate")
+									return
+								}
+							}
+						}
+					case "Budget":
+						var zb0030 uint32
+						zb0030, bts, err = msgp.ReadMapHeaderBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "SetGroup", "Budget")
+							return
+						}
+						for zb0030 > 0 {
+							zb0030--
+							field, bts, err = msgp.ReadMapKeyZC(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "SetGroup", "Budget")
+								return
+							}
+							switch msgp.UnsafeString(field) {
+							case "Set":
+								z.SetGroup.Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "SetGroup", "Budget", "Set")
+									return
+								}
+							case "Amount":
+								z.SetGroup.Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "SetGroup", "Budget", "Amount")
+									return
+								}
+							case "Period":
+								z.SetGroup.Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "SetGroup", "Budget", "Period")
+									return
+								}
+							case "Burst":
+								z.SetGroup.Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "SetGroup", "Budget", "Burst")
+									return
+								}
+							default:
+								bts, err = msgp.Skip(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "SetGroup", "Budget")
+									return
+								}
+							}
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -7161,14 +8113,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Pause == nil {
 					z.Pause = new(semaphore.Pause)
 				}
-				var zb0027 uint32
-				zb0027, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0031 uint32
+				zb0031, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Pause")
 					return
 				}
-				for zb0027 > 0 {
-					zb0027--
+				for zb0031 > 0 {
+					zb0031--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Pause")
@@ -7185,6 +8137,18 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						z.Pause.Duration, bts, err = msgp.ReadDurationBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Pause", "Duration")
+							return
+						}
+					case "Group":
+						z.Pause.Group, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Pause", "Group")
+							return
+						}
+					case "HasGroup":
+						z.Pause.HasGroup, bts, err = msgp.ReadBoolBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Pause", "HasGroup")
 							return
 						}
 					default:
@@ -7207,14 +8171,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Cancel == nil {
 					z.Cancel = new(semaphore.Cancel)
 				}
-				var zb0028 uint32
-				zb0028, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0032 uint32
+				zb0032, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Cancel")
 					return
 				}
-				for zb0028 > 0 {
-					zb0028--
+				for zb0032 > 0 {
+					zb0032--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Cancel")
@@ -7259,14 +8223,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Check == nil {
 					z.Check = new(semaphore.Check)
 				}
-				var zb0029 uint32
-				zb0029, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0033 uint32
+				zb0033, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Check")
 					return
 				}
-				for zb0029 > 0 {
-					zb0029--
+				for zb0033 > 0 {
+					zb0033--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Check")
@@ -7311,14 +8275,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Position == nil {
 					z.Position = new(semaphore.Position)
 				}
-				var zb0030 uint32
-				zb0030, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0034 uint32
+				zb0034, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Position")
 					return
 				}
-				for zb0030 > 0 {
-					zb0030--
+				for zb0034 > 0 {
+					zb0034--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Position")
@@ -7357,14 +8321,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Inspect == nil {
 					z.Inspect = new(semaphore.Inspect)
 				}
-				var zb0031 uint32
-				zb0031, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0035 uint32
+				zb0035, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Inspect")
 					return
 				}
-				for zb0031 > 0 {
-					zb0031--
+				for zb0035 > 0 {
+					zb0035--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Inspect")
@@ -7397,14 +8361,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Holders == nil {
 					z.Holders = new(semaphore.Holders)
 				}
-				var zb0032 uint32
-				zb0032, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0036 uint32
+				zb0036, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Holders")
 					return
 				}
-				for zb0032 > 0 {
-					zb0032--
+				for zb0036 > 0 {
+					zb0036--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Holders")
@@ -7449,14 +8413,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Waiters == nil {
 					z.Waiters = new(semaphore.Waiters)
 				}
-				var zb0033 uint32
-				zb0033, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0037 uint32
+				zb0037, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Waiters")
 					return
 				}
-				for zb0033 > 0 {
-					zb0033--
+				for zb0037 > 0 {
+					zb0037--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Waiters")
@@ -7501,14 +8465,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Groups == nil {
 					z.Groups = new(semaphore.Groups)
 				}
-				var zb0034 uint32
-				zb0034, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0038 uint32
+				zb0038, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Groups")
 					return
 				}
-				for zb0034 > 0 {
-					zb0034--
+				for zb0038 > 0 {
+					zb0038--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Groups")
@@ -7553,14 +8517,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Scan == nil {
 					z.Scan = new(semaphore.Scan)
 				}
-				var zb0035 uint32
-				zb0035, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0039 uint32
+				zb0039, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Scan")
 					return
 				}
-				for zb0035 > 0 {
-					zb0035--
+				for zb0039 > 0 {
+					zb0039--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Scan")
@@ -7633,14 +8597,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Resume == nil {
 					z.Resume = new(Resume)
 				}
-				var zb0036 uint32
-				zb0036, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0040 uint32
+				zb0040, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Resume")
 					return
 				}
-				for zb0036 > 0 {
-					zb0036--
+				for zb0040 > 0 {
+					zb0040--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Resume")
@@ -7648,14 +8612,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 					switch msgp.UnsafeString(field) {
 					case "1":
-						var zb0037 uint32
-						zb0037, bts, err = msgp.ReadMapHeaderBytes(bts)
+						var zb0041 uint32
+						zb0041, bts, err = msgp.ReadMapHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Resume", "Acquire")
 							return
 						}
-						for zb0037 > 0 {
-							zb0037--
+						for zb0041 > 0 {
+							zb0041--
 							field, bts, err = msgp.ReadMapKeyZC(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "Resume", "Acquire")
@@ -7758,6 +8722,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 									err = msgp.WrapError(err, "Resume", "Acquire", "MaxWaiters")
 									return
 								}
+							case "Cost":
+								z.Resume.Acquire.Cost, bts, err = msgp.ReadInt64Bytes(bts)
+								if err != nil {
+									err = msgp.WrapError(err, "Resume", "Acquire", "Cost")
+									return
+								}
 							default:
 								bts, err = msgp.Skip(bts)
 								if err != nil {
@@ -7767,14 +8737,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							}
 						}
 					case "2":
-						var zb0038 uint32
-						zb0038, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0042 uint32
+						zb0042, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "Resume", "Ticket")
 							return
 						}
-						if zb0038 != 2 {
-							err = msgp.ArrayError{Wanted: 2, Got: zb0038}
+						if zb0042 != 2 {
+							err = msgp.ArrayError{Wanted: 2, Got: zb0042}
 							return
 						}
 						z.Resume.Ticket.Process, bts, err = msgp.ReadUint64Bytes(bts)
@@ -7807,14 +8777,14 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.Noop == nil {
 					z.Noop = new(Noop)
 				}
-				var zb0039 uint32
-				zb0039, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0043 uint32
+				zb0043, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "Noop")
 					return
 				}
-				for zb0039 > 0 {
-					zb0039--
+				for zb0043 > 0 {
+					zb0043--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "Noop")
@@ -7848,13 +8818,13 @@ func (z *requestMessage) Msgsize() (s int) {
 	if z.Create == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.Create.Key) + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 8 + msgp.Int64Size + 7 + msgp.DurationSize + 9 + msgp.Int64Size + 9 + msgp.BoolSize
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.Create.Key) + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 9 + msgp.Int64Size + 9 + msgp.BoolSize
 	}
 	s += 2
 	if z.Resize == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.Resize.Key) + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 8 + msgp.Int64Size + 7 + msgp.DurationSize
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.Resize.Key) + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size
 	}
 	s += 2
 	if z.Delete == nil {
@@ -7872,13 +8842,13 @@ func (z *requestMessage) Msgsize() (s int) {
 	if z.SetGroup == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.SetGroup.Key) + 6 + msgp.StringPrefixSize + len(z.SetGroup.Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.SetGroup.Key) + 6 + msgp.StringPrefixSize + len(z.SetGroup.Group) + 6 + msgp.BoolSize + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size
 	}
 	s += 2
 	if z.Pause == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.Pause.Key) + 9 + msgp.DurationSize
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.Pause.Key) + 9 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.Pause.Group) + 9 + msgp.BoolSize
 	}
 	s += 2
 	if z.Cancel == nil {
@@ -7944,7 +8914,7 @@ func (z *requestMessage) Msgsize() (s int) {
 	if z.Resume == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 2 + 3 + 4 + msgp.StringPrefixSize + len(z.Resume.Acquire.Key) + 7 + msgp.StringPrefixSize + len(z.Resume.Acquire.Holder) + 16 + msgp.BoolSize + 8 + msgp.Int64Size + 6 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.BoolSize + 7 + msgp.BoolSize + 9 + msgp.Int64Size + 16 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Label) + 9 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Owner) + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Group) + 9 + msgp.DurationSize + 11 + msgp.Int64Size + 2 + 1 + msgp.Uint64Size + msgp.Uint64Size
+		s += 1 + 2 + 3 + 4 + msgp.StringPrefixSize + len(z.Resume.Acquire.Key) + 7 + msgp.StringPrefixSize + len(z.Resume.Acquire.Holder) + 16 + msgp.BoolSize + 8 + msgp.Int64Size + 6 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.BoolSize + 7 + msgp.BoolSize + 9 + msgp.Int64Size + 16 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Label) + 9 + msgp.BoolSize + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Owner) + 6 + msgp.StringPrefixSize + len(z.Resume.Acquire.Group) + 9 + msgp.DurationSize + 11 + msgp.Int64Size + 5 + msgp.Int64Size + 2 + 1 + msgp.Uint64Size + msgp.Uint64Size
 	}
 	s += 3
 	if z.Noop == nil {
@@ -8114,8 +9084,8 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			// check for omitted fields
-			zb0002Len := uint32(8)
-			var zb0002Mask uint8 /* 8 bits */
+			zb0002Len := uint32(9)
+			var zb0002Mask uint16 /* 9 bits */
 			_ = zb0002Mask
 			if z.settings.Lease == (semaphore.OptionalDuration{}) {
 				zb0002Len--
@@ -8148,6 +9118,10 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 			if z.settings.Rate == (semaphore.OptionalRate{}) {
 				zb0002Len--
 				zb0002Mask |= 0x80
+			}
+			if z.settings.Budget == (semaphore.OptionalRate{}) {
+				zb0002Len--
+				zb0002Mask |= 0x100
 			}
 			// variable map header, size zb0002Len
 			o = append(o, 0x80|uint8(zb0002Len))
@@ -8382,20 +9356,24 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 					// string "Rate"
 					o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
 					// check for omitted fields
-					zb0010Len := uint32(3)
-					var zb0010Mask uint8 /* 3 bits */
+					zb0010Len := uint32(4)
+					var zb0010Mask uint8 /* 4 bits */
 					_ = zb0010Mask
 					if z.settings.Rate.Set == false {
 						zb0010Len--
 						zb0010Mask |= 0x1
 					}
-					if z.settings.Rate.Permits == 0 {
+					if z.settings.Rate.Amount == 0 {
 						zb0010Len--
 						zb0010Mask |= 0x2
 					}
 					if z.settings.Rate.Period == 0 {
 						zb0010Len--
 						zb0010Mask |= 0x4
+					}
+					if z.settings.Rate.Burst == 0 {
+						zb0010Len--
+						zb0010Mask |= 0x8
 					}
 					// variable map header, size zb0010Len
 					o = append(o, 0x80|uint8(zb0010Len))
@@ -8408,14 +9386,69 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 							o = msgp.AppendBool(o, z.settings.Rate.Set)
 						}
 						if (zb0010Mask & 0x2) == 0 { // if not omitted
-							// string "Permits"
-							o = append(o, 0xa7, 0x50, 0x65, 0x72, 0x6d, 0x69, 0x74, 0x73)
-							o = msgp.AppendInt64(o, z.settings.Rate.Permits)
+							// string "Amount"
+							o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+							o = msgp.AppendInt64(o, z.settings.Rate.Amount)
 						}
 						if (zb0010Mask & 0x4) == 0 { // if not omitted
 							// string "Period"
 							o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
 							o = msgp.AppendDuration(o, z.settings.Rate.Period)
+						}
+						if (zb0010Mask & 0x8) == 0 { // if not omitted
+							// string "Burst"
+							o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+							o = msgp.AppendInt64(o, z.settings.Rate.Burst)
+						}
+					}
+				}
+				if (zb0002Mask & 0x100) == 0 { // if not omitted
+					// string "Budget"
+					o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+					// check for omitted fields
+					zb0011Len := uint32(4)
+					var zb0011Mask uint8 /* 4 bits */
+					_ = zb0011Mask
+					if z.settings.Budget.Set == false {
+						zb0011Len--
+						zb0011Mask |= 0x1
+					}
+					if z.settings.Budget.Amount == 0 {
+						zb0011Len--
+						zb0011Mask |= 0x2
+					}
+					if z.settings.Budget.Period == 0 {
+						zb0011Len--
+						zb0011Mask |= 0x4
+					}
+					if z.settings.Budget.Burst == 0 {
+						zb0011Len--
+						zb0011Mask |= 0x8
+					}
+					// variable map header, size zb0011Len
+					o = append(o, 0x80|uint8(zb0011Len))
+
+					// skip if no fields are to be emitted
+					if zb0011Len != 0 {
+						if (zb0011Mask & 0x1) == 0 { // if not omitted
+							// string "Set"
+							o = append(o, 0xa3, 0x53, 0x65, 0x74)
+							o = msgp.AppendBool(o, z.settings.Budget.Set)
+						}
+						if (zb0011Mask & 0x2) == 0 { // if not omitted
+							// string "Amount"
+							o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+							o = msgp.AppendInt64(o, z.settings.Budget.Amount)
+						}
+						if (zb0011Mask & 0x4) == 0 { // if not omitted
+							// string "Period"
+							o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+							o = msgp.AppendDuration(o, z.settings.Budget.Period)
+						}
+						if (zb0011Mask & 0x8) == 0 { // if not omitted
+							// string "Burst"
+							o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+							o = msgp.AppendInt64(o, z.settings.Budget.Burst)
 						}
 					}
 				}
@@ -8848,10 +9881,10 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "settings", "Rate", "Set")
 								return
 							}
-						case "Permits":
-							z.settings.Rate.Permits, bts, err = msgp.ReadInt64Bytes(bts)
+						case "Amount":
+							z.settings.Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "settings", "Rate", "Permits")
+								err = msgp.WrapError(err, "settings", "Rate", "Amount")
 								return
 							}
 						case "Period":
@@ -8860,10 +9893,63 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 								err = msgp.WrapError(err, "settings", "Rate", "Period")
 								return
 							}
+						case "Burst":
+							z.settings.Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "settings", "Rate", "Burst")
+								return
+							}
 						default:
 							bts, err = msgp.Skip(bts)
 							if err != nil {
 								err = msgp.WrapError(err, "settings", "Rate")
+								return
+							}
+						}
+					}
+				case "Budget":
+					var zb0013 uint32
+					zb0013, bts, err = msgp.ReadMapHeaderBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "settings", "Budget")
+						return
+					}
+					for zb0013 > 0 {
+						zb0013--
+						field, bts, err = msgp.ReadMapKeyZC(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "settings", "Budget")
+							return
+						}
+						switch msgp.UnsafeString(field) {
+						case "Set":
+							z.settings.Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "settings", "Budget", "Set")
+								return
+							}
+						case "Amount":
+							z.settings.Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "settings", "Budget", "Amount")
+								return
+							}
+						case "Period":
+							z.settings.Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "settings", "Budget", "Period")
+								return
+							}
+						case "Burst":
+							z.settings.Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "settings", "Budget", "Burst")
+								return
+							}
+						default:
+							bts, err = msgp.Skip(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "settings", "Budget")
 								return
 							}
 						}
@@ -8937,7 +10023,7 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *semaphoreHeader) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + msgp.Int64Size + 2 + z.counters.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 2 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 8 + msgp.Int64Size + 7 + msgp.DurationSize + 2
+	s = 3 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + msgp.Int64Size + 2 + z.counters.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 2 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 2
 	if z.scheduler == nil {
 		s += msgp.NilSize
 	} else {

@@ -50,7 +50,7 @@ type policy struct {
 func policyOf(settings semaphore.Settings) policy {
 	return policy{
 		groupLimit: settings.GroupLimit.Value,
-		rate:       settings.Rate.Permits,
+		rate:       settings.Rate.Amount,
 		period:     micros(settings.Rate.Period),
 	}
 }

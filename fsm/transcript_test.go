@@ -151,7 +151,7 @@ func (o options) settings() (s semaphore.Settings) {
 	s.GroupLimit = o.optionalInt("grouplimit")
 	s.MaxWaiters = o.optionalInt("maxwaiters")
 	if o.has("rate") {
-		s.Rate = semaphore.OptionalRate{Set: true, Permits: o.number("rate"), Period: ms(o.number("per"))}
+		s.Rate = semaphore.NewRate(o.number("rate"), ms(o.number("per")), 0)
 	}
 	return s
 }
@@ -319,7 +319,7 @@ func formatSettings(settings semaphore.Settings) string {
 		case semaphore.OptionalInt:
 			fmt.Fprint(&b, v.Value)
 		case semaphore.OptionalRate:
-			fmt.Fprint(&b, v.Permits, v.Period.Milliseconds())
+			fmt.Fprint(&b, v.Amount, v.Period.Milliseconds())
 		}
 	}
 	return b.String()

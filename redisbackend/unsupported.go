@@ -30,7 +30,7 @@ func checkSettings(s semaphore.Settings) error {
 	switch {
 	case s.GroupLimit.Value != 0:
 		return errNeedsClusterMode("GROUPLIMIT")
-	case s.Rate.Permits != 0:
+	case s.Rate.Amount != 0:
 		return errNeedsClusterMode("RATE")
 	}
 	return nil

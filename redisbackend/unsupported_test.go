@@ -13,7 +13,7 @@ import (
 func TestClusterFeaturesAreRejectedAndChangeNothing(t *testing.T) {
 	e := open(t, redisd.Run(t).URL())
 	one(e, semaphore.Create{Key: "k", Capacity: 1})
-	rate := semaphore.OptionalRate{Set: true, Permits: 1, Period: time.Second}
+	rate := semaphore.NewRate(1, time.Second, 0)
 	for feature, request := range map[string]semaphore.Request{
 		"GROUP":      semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Group: "g"},
 		"PRIORITY":   semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Priority: time.Second},

@@ -25,9 +25,10 @@ const (
 	MaxPriority = 24 * time.Hour
 	// MaxWeight is the largest weight of a group.
 	MaxWeight = 100
-	// MaxRate is the largest number of permits per period. A backend remembers each grant of the last period, so this
-	// limit bounds its memory.
-	MaxRate = 10_000
+	// MaxAmount is the largest amount and the largest burst of a rate or budget.
+	MaxAmount = 1_000_000_000_000
+	// MaxPeriod is the longest period of a rate or budget.
+	MaxPeriod = 31 * 24 * time.Hour
 	// MaxCount is the largest page size of a listing. A larger COUNT is capped.
 	MaxCount = 1000
 	// MaxBatch is the maximum number of requests in one call of Backend.Do.

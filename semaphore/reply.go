@@ -21,8 +21,9 @@ import "time"
 type Reply struct {
 	Value any
 	Err   error
-	// RetryAfter may be set if an Acquire got no permit. It is the time until the semaphore's pause and rate would
-	// allow the request, or 0 if they allow it now. It does not promise that a permit will be free by then.
+	// RetryAfter may be set if an Acquire got no permit. It is the time until the pause, the rate and the budget of
+	// the semaphore and of the request's group allow a grant, or 0 if they do now. It is a lower bound: other requests
+	// may come first, and no permit may be free by then.
 	RetryAfter time.Duration
 	// Released is set after a successful Release that has Force or no token. It tells the event log which grant has
 	// ended, and is not sent to the client.
@@ -93,12 +94,46 @@ type Info struct {
 	LostNodeWaiters int64            // waiters that came through a node with which the leader has lost contact
 	OldestWait      time.Duration    // how long the oldest waiter has waited; 0 if the queue is empty
 	NextExpiry      OptionalDuration // until the next lease expires, if any does
-	NextStart       time.Duration    // until the rate and the pause allow the next grant; 0 if they do now
+	NextStart       time.Duration    // until the pause, the rate and the budget allow a grant; 0 if they do now
 	Paused          time.Duration    // until the pause ends; 0 if there is none
+	WaitReason      WaitReason       // why the waiters wait; WaitNone if there are none
+	BudgetAvailable int64            // tokens in the budget: negative in debt, 0 without a budget
 	Groups          int64            // number of groups that a Groups request would list; 0 in Redis mode
 	LastToken       int64
 	Settings        Settings
 	Counters        Counters
+}
+
+// WaitReason says what keeps waiters from being served. If several things do, a pause comes first, then the
+// group's limit and the capacity, and then whichever of the rate and the budget lasts longer.
+type WaitReason uint8
+
+// The reasons to wait.
+const (
+	WaitNone       WaitReason = iota // nobody waits
+	WaitCapacity                     // too few permits are free
+	WaitGroupLimit                   // the group holds as many permits as it may
+	WaitRate
+	WaitBudget
+	WaitPause
+)
+
+// String returns the name of the reason on the wire.
+func (r WaitReason) String() string {
+	switch r {
+	case WaitCapacity:
+		return "capacity"
+	case WaitGroupLimit:
+		return "group_limit"
+	case WaitRate:
+		return "rate"
+	case WaitBudget:
+		return "budget"
+	case WaitPause:
+		return "pause"
+	default:
+		return "none"
+	}
 }
 
 // Counters count what happened to a semaphore since it was created.
@@ -113,6 +148,7 @@ type Counters struct {
 	Expirations     int64         // leases that ended while held
 	Reconciled      int64         // permits restored by Reconcile
 	HeldTotal       time.Duration // time for which the grants that have ended were held
+	CostTotal       int64         // costs charged to the semaphore's budget, after settlement; a refund lowers it
 }
 
 // HolderRow is one live grant in a listing.
@@ -125,6 +161,7 @@ type HolderRow struct {
 	Held      time.Duration // since the grant
 	Label     string
 	Group     string
+	Cost      int64 // the estimate
 }
 
 // WaiterRow is one waiter in a listing.
@@ -135,6 +172,8 @@ type WaiterRow struct {
 	Remaining time.Duration // until the wait ends
 	Label     string
 	Group     string
+	Priority  time.Duration
+	Cost      int64 // the estimate
 }
 
 // NoLimit is the limit of a group that only the capacity restricts.
@@ -147,6 +186,15 @@ type GroupRow struct {
 	Waiters int64
 	Limit   int64 // or NoLimit
 	Weight  int64
+
+	WaitReason WaitReason // why the group's waiters wait, which may be a limit of the semaphore
+
+	// The remaining fields are as in Info, but describe only the group's own pause, rate and budget.
+	Paused          time.Duration
+	NextStart       time.Duration
+	Rate            OptionalRate
+	Budget          OptionalRate
+	BudgetAvailable int64
 }
 
 // HolderPage is a page of grants. Next is the cursor of the next page, or 0 at the end.

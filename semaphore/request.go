@@ -55,6 +55,9 @@ type Acquire struct {
 	Group      string        // "" is a group like any other
 	Priority   time.Duration // queue the request as if it had arrived this much earlier; up to MaxPriority
 	MaxWaiters int64         // do not wait if the group already has this many waiters; 0: only the other limits apply
+
+	// Cost is the estimate that the grant takes from the budgets of the semaphore and of the group. 0 means 1.
+	Cost int64
 }
 
 // Release releases a holder's permits.
@@ -66,6 +69,9 @@ type Release struct {
 	// Force declares that the sender is not the holder, but for example an operator. It only marks the release for the
 	// event log. Token and Owner still have to match.
 	Force bool
+	// Cost is what the holder really used, 0 or more. The budgets are charged or refunded the difference from
+	// Acquire.Cost. If it is unset, the estimate stands.
+	Cost OptionalInt
 }
 
 // Renew sets the lease of a grant, counted from now.
@@ -113,14 +119,16 @@ type Resize struct {
 	Settings Settings
 }
 
-// SetGroup overrides the limit or the weight of one group (SEM.GROUP). An unset field keeps its current value.
+// SetGroup overrides the settings of one group (SEM.GROUP). An unset field keeps its current value.
 // Like Create, it confirms an implicit semaphore, which removes the default IDLE.
 type SetGroup struct {
 	Key    string
 	Group  string
-	Reset  bool        // first remove the existing override
-	Limit  OptionalInt // replaces Settings.GroupLimit; 0 pauses the group
-	Weight OptionalInt // 1 … MaxWeight
+	Reset  bool         // first remove the existing override
+	Limit  OptionalInt  // replaces Settings.GroupLimit; 0 pauses the group
+	Weight OptionalInt  // 1 … MaxWeight
+	Rate   OptionalRate // applies in addition to Settings.Rate
+	Budget OptionalRate // applies in addition to Settings.Budget
 }
 
 // Pause stops all grants for Duration. Waiters stay in the queue. If a longer pause is in force, it continues. A
@@ -128,6 +136,8 @@ type SetGroup struct {
 type Pause struct {
 	Key      string
 	Duration time.Duration
+	Group    string
+	HasGroup bool // pause only Group, which may be ""
 }
 
 // Inspect asks for the Info of a semaphore (SEM.INFO).
@@ -149,8 +159,8 @@ type Waiters struct {
 	Count  int    // 1 … MaxCount
 }
 
-// Groups lists the groups that hold permits, wait, or have an override. A group that exists from the first page to the
-// last is listed exactly once.
+// Groups lists the groups that hold permits, wait, are paused or have an override. A group that exists from the first
+// page to the last is listed exactly once.
 type Groups struct {
 	Key    string
 	Cursor uint64 // 0 for the first page

@@ -1,6 +1,7 @@
 package semaphore
 
 import (
+	"cmp"
 	"fmt"
 	"reflect"
 	"strings"
@@ -20,7 +21,8 @@ type Settings struct {
 	Idle       OptionalDuration // how long an unused semaphore is kept
 	GroupLimit OptionalInt      // permits that one group can hold, unless SetGroup overrides it
 	MaxWaiters OptionalInt      // waiters that one group can have
-	Rate       OptionalRate
+	Rate       OptionalRate     // a grant takes one token, whatever its permits
+	Budget     OptionalRate     // a grant takes as many tokens as its cost
 }
 
 // With returns a copy of s in which each field that is set in changes is replaced. A field that changes switches off
@@ -76,7 +78,7 @@ type setting interface {
 	isSet() bool
 	isOff() bool
 	inRange() bool
-	arguments() []int64 // as in a command
+	arguments() string // as in a command
 }
 
 // fields returns the fields of s in the order of their declaration.
@@ -97,11 +99,7 @@ func formatOption(name string, field setting) string {
 	if field.isOff() {
 		return "no " + name
 	}
-	text := name
-	for _, argument := range field.arguments() {
-		text += fmt.Sprint(" ", argument)
-	}
-	return text
+	return name + " " + field.arguments()
 }
 
 // OptionalDuration is a duration that may be unset.
@@ -113,10 +111,10 @@ type OptionalDuration struct {
 // Some returns an OptionalDuration that is set to d.
 func Some(d time.Duration) OptionalDuration { return OptionalDuration{Set: true, Value: d} }
 
-func (d OptionalDuration) isSet() bool        { return d.Set }
-func (d OptionalDuration) isOff() bool        { return d.Value == 0 }
-func (d OptionalDuration) inRange() bool      { return 0 <= d.Value && d.Value <= MaxDuration }
-func (d OptionalDuration) arguments() []int64 { return []int64{d.Value.Milliseconds()} }
+func (d OptionalDuration) isSet() bool       { return d.Set }
+func (d OptionalDuration) isOff() bool       { return d.Value == 0 }
+func (d OptionalDuration) inRange() bool     { return 0 <= d.Value && d.Value <= MaxDuration }
+func (d OptionalDuration) arguments() string { return fmt.Sprint(d.Value.Milliseconds()) }
 
 // OptionalInt is a number that may be unset.
 type OptionalInt struct {
@@ -127,23 +125,54 @@ type OptionalInt struct {
 // SomeInt returns an OptionalInt that is set to n.
 func SomeInt(n int64) OptionalInt { return OptionalInt{Set: true, Value: n} }
 
-func (n OptionalInt) isSet() bool        { return n.Set }
-func (n OptionalInt) isOff() bool        { return n.Value == 0 }
-func (n OptionalInt) inRange() bool      { return 0 <= n.Value && n.Value <= MaxCapacity }
-func (n OptionalInt) arguments() []int64 { return []int64{n.Value} }
+func (n OptionalInt) isSet() bool       { return n.Set }
+func (n OptionalInt) isOff() bool       { return n.Value == 0 }
+func (n OptionalInt) inRange() bool     { return 0 <= n.Value && n.Value <= MaxCapacity }
+func (n OptionalInt) arguments() string { return fmt.Sprint(n.Value) }
 
-// OptionalRate is a rate limit that may be unset: at most Permits are granted in any Period. If either is 0, there is
-// no limit.
+// OptionalRate is a token bucket that may be unset. The bucket starts full, holds at most Burst tokens, and gains
+// Amount tokens evenly over each Period. An Amount of 0 switches it off.
+//
+// A backend needs an explicit Burst. NewRate and NewBudget supply the default.
 type OptionalRate struct {
-	Set     bool
-	Permits int64 // up to MaxRate
-	Period  time.Duration
+	Set    bool
+	Amount int64         // up to MaxAmount
+	Period time.Duration // 1 ms … MaxPeriod
+	Burst  int64         // 1 … MaxAmount
 }
 
-func (r OptionalRate) isSet() bool        { return r.Set }
-func (r OptionalRate) isOff() bool        { return r.Permits == 0 || r.Period == 0 }
-func (r OptionalRate) arguments() []int64 { return []int64{r.Permits, r.Period.Milliseconds()} }
+// NewRate returns the setting for a RATE. A burst of 0 selects the default of 1, which spaces the grants evenly, because
+// providers often check a limit per minute each second.
+func NewRate(amount int64, period time.Duration, burst int64) OptionalRate {
+	return newBucket(amount, period, cmp.Or(burst, 1))
+}
+
+// NewBudget returns the setting for a BUDGET. A burst of 0 selects the default, a twentieth of the amount. Without that
+// room, most refunds would find the bucket full and be lost.
+func NewBudget(amount int64, period time.Duration, burst int64) OptionalRate {
+	return newBucket(amount, period, cmp.Or(burst, max(1, amount/20)))
+}
+
+func newBucket(amount int64, period time.Duration, burst int64) OptionalRate {
+	if amount == 0 {
+		return OptionalRate{Set: true}
+	}
+	return OptionalRate{Set: true, Amount: amount, Period: period, Burst: burst}
+}
+
+func (r OptionalRate) isSet() bool { return r.Set }
+func (r OptionalRate) isOff() bool { return r.Amount == 0 }
+
+func (r OptionalRate) arguments() string {
+	return fmt.Sprintf("%d %d BURST %d", r.Amount, r.Period.Milliseconds(), r.Burst)
+}
 
 func (r OptionalRate) inRange() bool {
-	return 0 <= r.Permits && r.Permits <= MaxRate && Some(r.Period).inRange()
+	if r.isOff() {
+		return true
+	}
+	validAmount := 1 <= r.Amount && r.Amount <= MaxAmount
+	validPeriod := time.Millisecond <= r.Period && r.Period <= MaxPeriod
+	validBurst := 1 <= r.Burst && r.Burst <= MaxAmount
+	return validAmount && validPeriod && validBurst
 }

@@ -201,15 +201,15 @@ func parseSetting(p *parser, s *semaphore.Settings) {
 }
 
 func parseRate(p *parser) semaphore.OptionalRate {
-	permits := p.integer("RATE", 0, semaphore.MaxRate)
-	period := p.duration("the period of RATE", 0, semaphore.MaxDuration, "")
+	permits := p.integer("RATE", 0, semaphore.MaxAmount)
+	period := p.duration("the period of RATE", 0, semaphore.MaxPeriod, "")
 	if permits == 0 {
 		return semaphore.OptionalRate{Set: true}
 	}
 	if period == 0 {
 		p.failf("the period of RATE must not be 0; RATE 0 0 switches the rate off")
 	}
-	return semaphore.OptionalRate{Set: true, Permits: permits, Period: period}
+	return semaphore.NewRate(permits, period, 0)
 }
 
 func parseGroup(p *parser) semaphore.Request {

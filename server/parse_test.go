@@ -59,7 +59,7 @@ func TestParse(t *testing.T) {
 		"SEM.ACQUIRE k HOLDER h LABEL l GROUP g PRIORITY 86400000 MAXWAITERS 3": semaphore.Acquire{
 			Key: "k", Holder: "h", Permits: 1, Label: "l", Group: "g", Priority: 24 * time.Hour, MaxWaiters: 3},
 		"SEM.CREATE k 0 GROUPLIMIT 1 RATE 2 3 MAXWAITERS 0": semaphore.Create{Key: "k", Settings: semaphore.Settings{
-			GroupLimit: semaphore.SomeInt(1), MaxWaiters: semaphore.SomeInt(0), Rate: semaphore.OptionalRate{Set: true, Permits: 2, Period: 3 * ms}}},
+			GroupLimit: semaphore.SomeInt(1), MaxWaiters: semaphore.SomeInt(0), Rate: semaphore.NewRate(2, 3*ms, 0)}},
 		"SEM.RESIZE k 0 RATE 0 0":        semaphore.Resize{Key: "k", Settings: semaphore.Settings{Rate: semaphore.OptionalRate{Set: true}}},
 		"SEM.GROUP k g LIMIT 0 WEIGHT 2": semaphore.SetGroup{Key: "k", Group: "g", Limit: semaphore.SomeInt(0), Weight: semaphore.SomeInt(2)},
 		"SEM.GROUP k g RESET":            semaphore.SetGroup{Key: "k", Group: "g", Reset: true},

@@ -91,7 +91,7 @@ func TestScrapeShowsTheState(t *testing.T) {
 
 func TestScrapeShowsGroupsAndPauses(t *testing.T) {
 	run(t, DefaultConfig(), func(f *fixture) {
-		f.do(semaphore.Create{Key: "s", Capacity: 3, Settings: semaphore.Settings{Rate: semaphore.OptionalRate{Set: true, Permits: 2, Period: time.Minute}}},
+		f.do(semaphore.Create{Key: "s", Capacity: 3, Settings: semaphore.Settings{Rate: semaphore.NewRate(2, time.Minute, 0)}},
 			semaphore.Acquire{Key: "s", Holder: "a", Group: "a", Permits: 1},
 			semaphore.Acquire{Key: "s", Holder: "b", Group: "b", Permits: 1},
 			semaphore.Pause{Key: "s", Duration: 20 * time.Second})

@@ -60,7 +60,9 @@ type Group struct {
 }
 
 // NewGroup converts a backend's row.
-func NewGroup(row semaphore.GroupRow) Group { return Group(row) }
+func NewGroup(row semaphore.GroupRow) Group {
+	return Group{Group: row.Group, InUse: row.InUse, Waiters: row.Waiters, Limit: row.Limit, Weight: row.Weight}
+}
 
 // Node is an element of SEM.NODE LIST. server.Member explains the fields.
 type Node struct {

@@ -106,7 +106,7 @@ func newSettings(s semaphore.Settings) Settings {
 		IdleMS:       durationSetting(s.Idle.Value),
 		GroupLimit:   setting(s.GroupLimit.Value),
 		MaxWaiters:   setting(s.MaxWaiters.Value),
-		Rate:         setting(s.Rate.Permits),
+		Rate:         setting(s.Rate.Amount),
 		RatePeriodMS: durationSetting(s.Rate.Period),
 	}
 }
