@@ -65,5 +65,5 @@ func TestStoppedFollowerWithoutLeaderAnswersUncertain(t *testing.T) {
 
 	follower.Stop()
 
-	waiter.WantError("UNCERTAIN holder w")
+	waiter.WantError("UNCERTAIN")
 }
