@@ -84,13 +84,14 @@ func (w *worker) takeOps() {
 	w.pending = slices.Delete(w.pending, 0, n)
 }
 
-// endCall moves the ops that Redis has not executed back to the front of pending.
-func (w *worker) endCall(executed int) {
+// endCall moves the ops that Redis has not executed back to the front of pending. They go behind the ops that the reply
+// has requeued, because a Leave must not pass its own Acquire.
+func (w *worker) endCall(executed, requeued int) {
 	deferred := w.inFlight[executed:]
 	for _, o := range deferred {
 		o.sent = false
 	}
-	w.pending = slices.Insert(w.pending, 0, deferred...)
+	w.pending = slices.Insert(w.pending, requeued, deferred...)
 	w.inFlight = w.inFlight[:0]
 }
 
@@ -162,7 +163,7 @@ func (w *worker) handleFailure(err error) {
 	if mayHaveRun || w.lastCall == unresolved {
 		outcome = unresolved
 	} else {
-		w.endCall(0)
+		w.endCall(0, 0)
 	}
 
 	// Redis is out of memory. Retry at once with the function that may run in that state, and can still release and
@@ -211,6 +212,7 @@ func (w *worker) handleReply(reply *script.Reply) {
 	w.tokensRaised = reply.TokensRaised
 
 	executed := 0
+	pendingBefore := len(w.pending)
 	for _, result := range reply.Results {
 		if result.Event {
 			w.handleEvent(result, reply.Age)
@@ -225,7 +227,7 @@ func (w *worker) handleReply(reply *script.Reply) {
 		w.inFlight[executed].reclaimed += semaphore.Number(reply.Reclaimed)
 		w.stalled = !reply.Resync
 	}
-	w.endCall(executed)
+	w.endCall(executed, len(w.pending)-pendingBefore)
 
 	if reply.Config != nil {
 		w.config = reply.Config

@@ -123,6 +123,19 @@ func TestLeaveDoesNotOvertakeItsRequeuedAcquire(t *testing.T) {
 	}
 }
 
+// Otherwise the client would get null, and the Acquire would then be granted.
+func TestDeferredLeaveDoesNotOvertakeItsRequeuedAcquire(t *testing.T) {
+	w := timedOutWorker(1)
+	w.Args(0)
+	ticket := w.inFlight[0].Request.(script.Leave).Ticket
+	requeue := script.Result{Reply: semaphore.Reply{Value: script.Requeue{}}, Event: true, Ticket: ticket}
+	w.handleReply(&script.Reply{Results: []script.Result{requeue}})
+	w.Args(0)
+	if got, want := requestsOf(w, "0"), "semaphore.Acquire script.Leave"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestDeleteEndsWaitsWithoutHoldingUpTheConnection(t *testing.T) {
 	w := timedOutWorker(2)
 	waiters := slices.Collect(maps.Values(w.waiters))
