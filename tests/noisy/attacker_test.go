@@ -4,8 +4,10 @@ package noisy
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strconv"
 	"strings"
@@ -24,6 +26,7 @@ type attack struct {
 	flags       []string // for the server
 	clusterOnly bool
 	redisOnly   bool
+	peerPort    bool // it needs a cluster of several nodes that have a secret
 
 	// setup runs once, to its end, before the clock starts. It may be nil.
 	setup func(a *attacker)
@@ -113,6 +116,8 @@ type attacker struct {
 	lastID   int
 	conn     *resptest.Conn // to the Redis port; nil until it is needed, and after a failure
 	outcomes *tally
+
+	clientHello []byte // see replayClientHello
 }
 
 // newID returns a name that no attacker has used before.
@@ -163,6 +168,35 @@ func (a *attacker) sendWithoutReading(addr string, requests []byte) {
 	a.outcomes.add(unread)
 	conn.Write(requests)
 	<-a.ctx.Done()
+}
+
+// replayClientHello starts a TLS handshake on the peer port, and hangs up as soon as the server has done its part.
+func (a *attacker) replayClientHello() {
+	if a.clientHello == nil {
+		client, recorder := net.Pipe()
+		go tls.Client(client, &tls.Config{InsecureSkipVerify: true}).Handshake()
+		buffer := make([]byte, 1<<16)
+		n, _ := recorder.Read(buffer)
+		recorder.Close()
+		a.clientHello = buffer[:n]
+	}
+
+	// The nodes use other loopback addresses than this one.
+	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)}}
+	conn, err := dialer.DialContext(a.ctx, "tcp", a.node.Peer)
+	if err != nil {
+		a.countFailure()
+		return
+	}
+	defer conn.Close()
+
+	conn.SetDeadline(time.Now().Add(resptest.Timeout))
+	conn.Write(a.clientHello)
+	if _, err := conn.Read(make([]byte, 1)); err != nil {
+		a.countFailure()
+		return
+	}
+	a.outcomes.add(succeeded)
 }
 
 // http sends a request to the HTTP port and reads the response.

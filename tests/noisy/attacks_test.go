@@ -229,6 +229,16 @@ var attacks = []attack{
 		want: succeeded,
 	},
 
+	// Strangers on the peer port.
+	{
+		name:        "TLS_handshakes_with_a_node",
+		clusterOnly: true,
+		peerPort:    true,
+		clients:     50,
+		round:       (*attacker).replayClientHello,
+		want:        succeeded,
+	},
+
 	// The user's Redis.
 	{
 		name: "large_capacities",

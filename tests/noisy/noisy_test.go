@@ -6,6 +6,7 @@ import (
 	"cmp"
 	"context"
 	"os"
+	"path/filepath"
 	"sync"
 	"testing"
 	"time"
@@ -29,6 +30,11 @@ func TestClusterMode(t *testing.T) {
 			continue
 		}
 		t.Run(a.name, func(t *testing.T) {
+			size := size
+			if a.peerPort {
+				size = max(size, 3)
+				a.flags = append(a.flags, "--cluster-secret-file", secretFile(t))
+			}
 			cluster := testserver.Config{Flags: a.flags, NoRace: true}.StartCluster(t, size)
 			node := cluster.Leader()
 			if size > 1 {
@@ -42,6 +48,14 @@ func TestClusterMode(t *testing.T) {
 			}
 		})
 	}
+}
+
+func secretFile(t *testing.T) string {
+	path := filepath.Join(t.TempDir(), "secret")
+	if err := os.WriteFile(path, []byte("0123456789abcdef0123456789abcdef"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return path
 }
 
 func TestRedisMode(t *testing.T) {
