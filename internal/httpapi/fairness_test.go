@@ -139,11 +139,12 @@ func TestFloodOfReadsDoesNotStarveOthers(t *testing.T) {
 	}
 }
 
-// fillListing gives s holders, each of which takes about 1 KiB in a listing.
+// fillListing gives s holders, each of which takes about 3 KiB in a listing.
 func (f *fixture) fillListing(holders int) {
 	f.Do([]semaphore.Request{semaphore.Resize{Key: "s", Capacity: int64(holders)}})
 	for i := range holders {
-		f.Do([]semaphore.Request{semaphore.Acquire{Key: "s", Holder: fmt.Sprintf("%01000d", i), Permits: 1, Lease: time.Hour}})
+		text := fmt.Sprintf("%01000d", i)
+		f.Do([]semaphore.Request{semaphore.Acquire{Key: "s", Holder: text, Label: text, Group: text, Permits: 1, Lease: time.Hour}})
 	}
 }
 
@@ -201,15 +202,15 @@ func TestCacheIsBounded(t *testing.T) {
 			f.send("GET "+path, admin).want(200)
 			return f.backendCalls.Load() == before
 		}
-		f.fillListing(600)
+		f.fillListing(200)
 
-		if isCached(sem + "/holders?cached=true&count=600") {
+		if isCached(sem + "/holders?cached=true&count=200") {
 			t.Error("a large response was cached")
 		}
 
 		// Each URI is new, and its response takes more than 400 KiB.
 		page := func(zeros int) string {
-			return sem + "/holders?cached=true&count=" + strings.Repeat("0", zeros) + "400"
+			return sem + "/holders?cached=true&count=" + strings.Repeat("0", zeros) + "135"
 		}
 		for i := range maxCacheBytes / (400 << 10) {
 			f.send("GET "+page(i), admin).want(200)
@@ -222,6 +223,20 @@ func TestCacheIsBounded(t *testing.T) {
 		if !isCached(page(100)) {
 			t.Error("the cache stays full after its entries have expired")
 		}
+	})
+}
+
+func TestPageOfHoldersIsLimited(t *testing.T) {
+	withFakeTime(t, func(f *fixture) {
+		f.fillListing(maxRows + 1)
+
+		for _, path := range []string{"/holders", "/overview"} {
+			_, text := f.send("GET "+sem+path+"?count=1000", admin).read()
+			if got := strings.Count(text, `"holder":`); got != maxRows {
+				t.Errorf("%s: got %d rows, want %d", path, got, maxRows)
+			}
+		}
+		f.send("GET "+sem+"/holders?count=1000", admin).want(200, "next_cursor")
 	})
 }
 

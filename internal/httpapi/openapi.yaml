@@ -433,7 +433,7 @@ components:
     semaphore: {name: semaphore, in: query, schema: {type: string}, description: Limits the permissions to those on this semaphore.}
     match: {name: match, in: query, schema: {type: string}, description: A Redis glob pattern.}
     cursor: {name: cursor, in: query, schema: {type: string}, description: The next_cursor of the previous page.}
-    count: {name: count, in: query, schema: {type: integer, minimum: 1}, description: "Page size: 100 by default, capped at 1000."}
+    count: {name: count, in: query, schema: {type: integer, minimum: 1}, description: "Page size: 100 by default, capped at 1000 semaphores, or 200 holders, waiters or groups."}
     force: {name: force, in: query, schema: {type: boolean}, description: Deletes even if permits are held.}
     cached:
       name: cached

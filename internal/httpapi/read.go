@@ -15,6 +15,20 @@ import (
 // infoBatch is how many semaphores a listing reads at once. Acquires can run between two batches.
 const infoBatch = 100
 
+// maxRows limits a page of holders, waiters or groups. JSON escapes some bytes with six characters, so a row can take
+// 18 KiB. Encoding semaphore.MaxCount of those would need 100 MiB per read.
+const maxRows = 200
+
+// pageOptions returns the options for a page of holders, waiters or groups. A count above maxRows is lowered, as the
+// commands do above their own limit.
+func (r *request) pageOptions() []string {
+	count, err := strconv.Atoi(r.query.Get("count"))
+	if err == nil && count > maxRows {
+		return append(r.options("cursor"), "count", strconv.Itoa(maxRows))
+	}
+	return r.options("cursor", "count") // the command rejects an invalid count
+}
+
 // link is the URL path of a semaphore. Clients need it because a key can contain bytes that are not UTF-8. The JSON
 // string "name" loses such bytes, but the escaped path preserves them.
 type link struct {
@@ -107,7 +121,7 @@ type holderList struct {
 }
 
 func listHolders(r *request) response {
-	reply := r.do("SEM.HOLDERS", r.options("cursor", "count")...)
+	reply := r.do("SEM.HOLDERS", r.pageOptions()...)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)
 	}
@@ -121,7 +135,7 @@ type waiterList struct {
 }
 
 func listWaiters(r *request) response {
-	reply := r.do("SEM.WAITERS", r.options("cursor", "count")...)
+	reply := r.do("SEM.WAITERS", r.pageOptions()...)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)
 	}
@@ -135,7 +149,7 @@ type groupList struct {
 }
 
 func listGroups(r *request) response {
-	reply := r.do("SEM.GROUPS", r.options("cursor", "count")...)
+	reply := r.do("SEM.GROUPS", r.pageOptions()...)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)
 	}
@@ -168,7 +182,7 @@ func getOverview(r *request) response {
 	var commands [][]string
 	for _, listing := range listings {
 		if slices.Contains(result.Permissions, listing) {
-			commands = append(commands, append([]string{listing, r.key()}, r.options("count")...))
+			commands = append(commands, append([]string{listing, r.key()}, r.pageOptions()...))
 		}
 	}
 
