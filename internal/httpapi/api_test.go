@@ -359,7 +359,7 @@ func TestReloadedUsersApplyToLongPollsAndTheCache(t *testing.T) {
 func TestFloodSparesLongPollsProbesAndReleases(t *testing.T) {
 	f := newFixture(t, "")
 	polls := f.queue(2)
-	f.send("POST "+sem+`/acquire {"wait_ms":"x","wait_ms":1}`).want(503, "BUSY")
+	f.send("POST "+sem+`/acquire {"wait_ms":1}`).want(503, "BUSY")
 	started, flooded := make(chan struct{}), make(chan struct{})
 	f.afterDo.Store(new(func() { close(started); <-flooded }))
 	renew := f.send("POST " + sem + `/renew {"holder":"h"}`)

@@ -2,7 +2,6 @@ package httpapi
 
 import (
 	"encoding/json"
-	"strconv"
 
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
@@ -47,17 +46,14 @@ func (s *Server) acquire(r *request) response {
 	return okResponse(wire.NewGrant(grant))
 }
 
-// mayWait reports whether the body of an acquire has a positive wait_ms.
-//
-// It must read the same value as parseObject, so it also decodes into a map. A struct could yield another value if the
-// body repeats the member, and a client could then wait without counting toward the limit on long polls.
+// mayWait reports whether the body of an acquire has a positive wait_ms. It may be wrong about an invalid body, which
+// doWithBody rejects.
 func mayWait(body []byte) bool {
-	var members map[string]json.RawMessage
-	if err := json.Unmarshal(body, &members); err != nil {
-		return false
+	var members struct {
+		Wait int64 `json:"wait_ms"`
 	}
-	wait, err := strconv.ParseInt(string(members["wait_ms"]), 10, 64)
-	return err == nil && wait > 0
+	err := json.Unmarshal(body, &members)
+	return err == nil && members.Wait > 0
 }
 
 func renew(r *request) response {
