@@ -100,12 +100,13 @@ func TestStalledLeaderStaysIfTheOthersLackAQuorum(t *testing.T) {
 	t.Parallel()
 	c := openStallCluster(t, 3)
 	term := c.leader.Term()
-	resumeLeader := c.hang(c.leader)
 	c.hang(c.followers[0])
-	doAsync(c.leader, forHolder("a", 0))
-
-	c.awaitReadiness(c.leader, "disk write stalled")
+	acquire(t, c.leader, forHolder("first", 0))
 	c.awaitReadiness(c.followers[0], "disk write stalled")
+
+	resumeLeader := c.hang(c.leader)
+	doAsync(c.leader, forHolder("a", 0))
+	c.awaitReadiness(c.leader, "disk write stalled")
 	c.awaitReadiness(c.followers[1], "cannot commit requests")
 
 	resumeLeader()

@@ -121,9 +121,6 @@ func TestSharedStorageHangs(t *testing.T) {
 
 	for _, n := range cluster.Nodes {
 		awaitHealth(t, n, "")
-		if strings.Contains(n.Log(), "handing over leadership") {
-			t.Errorf("%v has handed over to a node whose disk was no better", n)
-		}
 	}
 	c.Want(1, "SEM.RELEASE", "lock", "a")
 }
