@@ -23,7 +23,7 @@ local Budget = {
 Budget.LIST_ELEMENT = 0.1 -- to push one to Keys.permits
 Budget.GLANCE = 2         -- to read or remove a member, or one field of its record
 Budget.RECORD = 8         -- to read a grant or a waiter, and to list, check or expire it
-Budget.WAITER = 12        -- to end a wait
+Budget.WAITER = 22        -- to end a wait
 Budget.BYTE = 0.01        -- in addition, for names and labels
 
 -- for_permits returns the cost of writing or removing the permits of a grant. Each repeats the holder's name.
@@ -43,7 +43,7 @@ Budget.FOR_OPERATIONS = 5000
 
 -- The budget of each phase of a call without a turn.
 local BASE = 150
-local PER_OPERATION = 25
+local PER_OPERATION = 30
 
 function Budget.begin()
   Budget.unfinished = false

@@ -12,9 +12,8 @@
 
 local Repair = {}
 
--- One step of a sweep reads this many records at most. One step of a rebuild classifies this many slots as free or taken.
-local RECORDS_PER_STEP = 100
-local SLOTS_PER_STEP = 100
+local RECORDS_PER_STEP = 100 -- that a sweep reads at most
+local SLOTS_PER_STEP = 100   -- that a rebuild classifies as free or taken
 
 local function start_sweep()
   if Sem.sweep_from == 0 and Sem.rebuilding == 0 then
