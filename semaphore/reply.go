@@ -201,6 +201,8 @@ type GroupRow struct {
 type HolderPage struct {
 	Next uint64
 	Rows []HolderRow
+	// Unordered means that the listing is not sorted by token. Redis mode sets it for large semaphores.
+	Unordered bool `msg:"-"`
 }
 
 // WaiterPage is a page of waiters. Next is as in HolderPage.

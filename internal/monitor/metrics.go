@@ -34,6 +34,7 @@ type series struct {
 	info       *semaphore.Info // nil until the first observe
 	observedAt time.Time       // when info was read
 	activeAt   time.Time       // the last observedAt at which the semaphore was busy; zero if it never was
+	search     oldestSearch
 }
 
 func newSeries(key string) *series {

@@ -136,34 +136,6 @@ func inspect(backend semaphore.Backend, keys []string) []semaphore.Reply {
 	return doInBatches(backend, requests)
 }
 
-// readOldestGrants sets oldestGrant in the samples. After an error, it is 0 in some of them.
-func readOldestGrants(backend semaphore.Backend, samples []sample) error {
-	var held []*sample
-	var requests []semaphore.Request
-	for i := range samples {
-		s := &samples[i]
-		if s.info.Holders > 0 {
-			// Holders are listed by token, so the first is the oldest.
-			held = append(held, s)
-			requests = append(requests, semaphore.Holders{Key: s.series.key, Count: 1})
-		}
-	}
-
-	for i, reply := range doInBatches(backend, requests) {
-		if errors.Is(reply.Err, semaphore.ErrNoSemaphore) {
-			continue // deleted since the Inspect
-		}
-		if reply.Err != nil {
-			return reply.Err
-		}
-		// Only one row was requested, but Redis mode can return more, in any order.
-		for _, row := range reply.Value.(*semaphore.HolderPage).Rows {
-			held[i].oldestGrant = max(held[i].oldestGrant, row.Held)
-		}
-	}
-	return nil
-}
-
 func doInBatches(backend semaphore.Backend, requests []semaphore.Request) []semaphore.Reply {
 	var replies []semaphore.Reply
 	for batch := range slices.Chunk(requests, readBatch) {

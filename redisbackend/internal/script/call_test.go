@@ -247,6 +247,7 @@ func TestHoldersAreListedOnceAtAnySize(t *testing.T) {
 		seen, rows := map[string]bool{}, 0
 		for cursor := uint64(0); rows == 0 || cursor != 0; {
 			page := a.do(semaphore.Holders{Cursor: cursor, Count: size / 7})[0].Value.(*semaphore.HolderPage)
+			a.equal(page.Unordered, size > 500)
 			for _, row := range page.Rows {
 				seen[row.Holder] = true
 			}

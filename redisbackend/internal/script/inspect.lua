@@ -207,7 +207,7 @@ function Inspect.holders(request)
       label = grant.label,
     }
   end
-  return 'holders', {rows = rows, next_cursor = next_cursor}
+  return 'holders', {rows = rows, next_cursor = next_cursor, unordered = not can_sort(request.cursor)}
 end
 
 -- waiters takes cursor and count. The cursor is an arrival number.

@@ -156,7 +156,11 @@ func (d *decoder) result(kind []byte, op *Op) semaphore.Reply {
 		r.Value = d.info(request.Key)
 	case "holders":
 		page := new(semaphore.HolderPage)
-		d.readMap(fields{{"next_cursor", &page.Next}, {"rows", func() { page.Rows = readList(d, d.holder) }}})
+		d.readMap(fields{
+			{"next_cursor", &page.Next},
+			{"unordered", &page.Unordered},
+			{"rows", func() { page.Rows = readList(d, d.holder) }},
+		})
 		r.Value = page
 	case "waiters":
 		page := new(semaphore.WaiterPage)
