@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"errors"
+	"math"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -84,7 +85,7 @@ func (a *app) open() error {
 	a.cancel = cancel
 
 	registry := httpapi.NewRegistry(version.Name())
-	a.buffers = budget.New(a.cfg.maxBufferBytes, a.cfg.log, registry)
+	a.buffers = budget.New(int(min(*a.cfg.maxBufferBytes, math.MaxInt)), a.cfg.log, registry)
 	a.monitor = monitor.New(a.cfg.monitor, registry, a.ready, a.cfg.log)
 	a.wg.Go(func() { a.monitor.WriteEvents(ctx) })
 	if cert := a.cfg.cert; cert != nil {

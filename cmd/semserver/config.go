@@ -43,7 +43,7 @@ type config struct {
 	unix            string
 	http            string
 	https           string
-	maxBufferBytes  int
+	maxBufferBytes  *int64 // never nil
 	allowedHosts    []string
 	passwordFile    string
 	aclFile         string
@@ -76,7 +76,7 @@ func defaultConfig() *config {
 		logLevel:        "info",
 		listen:          "127.0.0.1:7360",
 		http:            "127.0.0.1:7362",
-		maxBufferBytes:  budget.DefaultLimit,
+		maxBufferBytes:  new(int64(budget.DefaultLimit)),
 		shutdownTimeout: 10 * time.Second,
 		exit:            os.Exit,
 	}
@@ -208,8 +208,8 @@ func (c *config) completeRedis() error {
 }
 
 func (c *config) checkBufferLimit() error {
-	if c.maxBufferBytes < minBufferBytes {
-		return fmt.Errorf("--max-buffer-bytes must be at least %d, not %d", minBufferBytes, c.maxBufferBytes)
+	if *c.maxBufferBytes < minBufferBytes {
+		return fmt.Errorf("--max-buffer-bytes must be at least 1MiB, not %d bytes", *c.maxBufferBytes)
 	}
 	return nil
 }

@@ -77,6 +77,12 @@ func TestFlagGivenTwiceIsRejected(t *testing.T) {
 	wantError(t, "--redis is given twice", "--redis redis://:hunter2@a --redis redis://:hunter2@b")
 }
 
+func TestBufferLimitIsASize(t *testing.T) {
+	c, _ := mustLoad(t, "--max-buffer-bytes=2MiB")
+	equal(t, "limit", *c.maxBufferBytes, 2<<20)
+	wantError(t, "--max-buffer-bytes must be at least 1MiB", "--max-buffer-bytes=0")
+}
+
 func TestEnvironment(t *testing.T) {
 	c, _ := mustLoad(t, "", "PATH=/bin", "SEMSERVER_EXPORT=1", "SEMSERVER_HELP=1", "SEMSERVER_HTTP=",
 		"SEMSERVER_PORT=tcp://10.0.0.1:7360", "SEMSERVER_PORT_7360_TCP_ADDR=10.0.0.1", "SEMSERVER_METRICS_SERVICE_HOST=10.0.0.2")

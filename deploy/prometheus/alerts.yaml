@@ -109,6 +109,13 @@ groups:
         annotations:
           summary: "No server of {{ $labels.job }} can read all semaphores for its metrics."
 
+      - alert: SemserverClientsEvicted
+        expr: increase(semserver_buffer_evictions_total[10m]) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has disconnected stalled clients, because their buffers exceeded --max-buffer-bytes."
+
       - alert: SemserverEventsDropped
         expr: increase(semserver_events_dropped_total[10m]) > 0
         for: 1m

@@ -188,6 +188,17 @@ tests:
 
   - interval: 1m
     input_series:
+      - {series: 'semserver_buffer_evictions_total{job="s",instance="a"}', values: 9x30 9+1x30}
+    alert_rule_test:
+      - {alertname: SemserverClientsEvicted, eval_time: 30m, exp_alerts: []}
+      - alertname: SemserverClientsEvicted
+        eval_time: 55m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: s, instance: a}
+            exp_annotations: {summary: "a has disconnected stalled clients, because their buffers exceeded --max-buffer-bytes."}
+
+  - interval: 1m
+    input_series:
       - {series: 'semserver_events_dropped_total{job="s",instance="a"}', values: 9x30 9+1x30}
     alert_rule_test:
       - {alertname: SemserverEventsDropped, eval_time: 30m, exp_alerts: []}
