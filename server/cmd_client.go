@@ -149,17 +149,16 @@ func (c *conn) clientType() string {
 }
 
 func handleClientList(c *conn, args []string) (any, error) {
+	// The reply has a row for each connection and no COUNT, so it takes the turn of all other listings.
+	if err := c.reserveRows(maxRowsInProgress); err != nil {
+		return nil, err
+	}
+	defer c.releaseRows(maxRowsInProgress)
+
 	conns, err := c.server.filterConns(args)
 	if err != nil {
 		return nil, err
 	}
-
-	// Each connection is a row, and the reply can have megabytes.
-	rows := min(len(conns), maxRowsInProgress)
-	if err := c.reserveRows(rows); err != nil {
-		return nil, err
-	}
-	defer c.releaseRows(rows)
 
 	var text strings.Builder
 	for _, other := range conns {
