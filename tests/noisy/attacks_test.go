@@ -5,6 +5,7 @@ package noisy
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 	"time"
 )
@@ -168,6 +169,39 @@ var attacks = []attack{
 		want:    unread,
 	},
 	{
+		name:    "unread_listings_in_transactions",
+		setup:   fillListing,
+		clients: 200,
+		round: func(a *attacker) {
+			transaction := "MULTI\n" + strings.Repeat("SEM.HOLDERS k COUNT 1000\n", 4) + "EXEC\n"
+			a.sendWithoutReading(a.node.Addr, []byte(strings.Repeat(transaction, 50)))
+		},
+		want: unread,
+	},
+	{
+		name:    "unfinished_commands",
+		clients: 600,
+		round:   sendAndStall("*2\r\n$4\r\nECHO\r\n$1000000\r\n" + strings.Repeat("x", 999_999)),
+		want:    unread,
+	},
+	{
+		name:    "unfinished_transactions",
+		clients: 600,
+		round:   sendAndStall("MULTI\n" + strings.Repeat("ECHO "+long(0)+long(0)+long(0)+"\n", 250)),
+		want:    unread,
+	},
+	{
+		name:    "unfetched_results",
+		clients: 4,
+		round: func(a *attacker) {
+			// Each request supersedes the previous one, so the queue never has more than one waiter.
+			a.pipeline(1000, func(i int) command {
+				return command{"SEM.ACQUIRE", a.name, "CAPACITY", 0, "HOLDER", "h", "WAIT", 1000, "ASYNC", long(i), "LABEL", long(i)}
+			})
+		},
+		want: succeeded,
+	},
+	{
 		name:    "unread_listings_over_HTTP",
 		setup:   fillListing,
 		clients: 200,
@@ -239,6 +273,28 @@ var attacks = []attack{
 		want:        succeeded,
 	},
 
+	// Commands that the server executes itself.
+	{
+		name:    "command_documentation",
+		clients: 8,
+		round: func(a *attacker) {
+			a.do(slices.Concat(command{"COMMAND", "DOCS"}, slices.Repeat(command{"client"}, 126))...)
+		},
+		want: succeeded,
+	},
+	{
+		name:    "client_lists",
+		clients: 500,
+		round:   func(a *attacker) { a.do("CLIENT", "LIST") },
+		want:    succeeded,
+	},
+	{
+		name:    "password_guesses",
+		clients: 500,
+		round:   func(a *attacker) { a.pipeline(10, func(i int) command { return command{"AUTH", "operator", i} }) },
+		want:    "WRONGPASS",
+	},
+
 	// The user's Redis.
 	{
 		name: "large_capacities",
@@ -308,6 +364,13 @@ var (
 	unfinishedBody = []byte("POST /v1/semaphores/k/acquire HTTP/1.1\r\nHost: localhost\r\nContent-Length: 32000\r\n" +
 		"Padding: " + strings.Repeat("x", 16_000) + "\r\n\r\n" + strings.Repeat(" ", 31_999))
 )
+
+// sendAndStall returns a round that sends text to the Redis port and then does nothing. The attackers share one copy of
+// it, because they would otherwise delay the neighbor, which runs in the same process.
+func sendAndStall(text string) func(*attacker) {
+	requests := []byte(text)
+	return func(a *attacker) { a.sendWithoutReading(a.node.Addr, requests) }
+}
 
 // long returns a text of the greatest length that the server accepts.
 func long(i int) string { return fmt.Sprintf("%01024d", i) }
