@@ -13,7 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/semserver/semserver/server"
+	semserver "github.com/semserver/semserver/server"
 	"github.com/semserver/semserver/tests/internal/testserver"
 )
 
@@ -67,7 +67,7 @@ func TestExampleUsers(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := server.OpenUsers(examples + "users.acl"); err == nil {
+	if _, err := semserver.OpenUsers(examples + "users.acl"); err == nil {
 		t.Error("the example works unchanged, so someone will deploy its passwords")
 	}
 
