@@ -71,6 +71,16 @@ func (p *parser) nextOption() bool {
 	return false
 }
 
+// accept reads the next argument if it is the keyword, and reports whether it was. It is for a keyword that belongs to
+// the current option, and so may occur again after another option.
+func (p *parser) accept(keyword string) bool {
+	if len(p.args) == 0 || !isKeyword(p.args[0], keyword) {
+		return false
+	}
+	p.args = p.args[1:]
+	return true
+}
+
 // isKeyword compares word to a keyword of upper-case letters, ignoring case.
 func isKeyword(word []byte, keyword string) bool {
 	if len(word) != len(keyword) {

@@ -21,15 +21,15 @@ func permitCommands() []*command {
 	return []*command{
 		{name: "sem.acquire", flags: flagWrite | flagBlocking, parse: parseAcquire,
 			usage: "key [HOLDER id] [PERMITS n] [LEASE ms | PERSIST] [WAIT ms] [ASYNC tag] [CAPACITY n] [LABEL text] [FRESH] [SLOTS]" +
-				" [GROUP group] [PRIORITY ms] [MAXWAITERS n] [OWNER id] [RETRYAFTER]",
+				" [GROUP group] [PRIORITY ms] [MAXWAITERS n] [COST n] [OWNER id] [RETRYAFTER]",
 			privileged: &privilegedOption{"CAPACITY", "sem.create"},
 			summary:    "Acquires permits, and waits up to WAIT for them.",
 			reply:      "`[holder, token, slot, lease, replayed]`, or null if no permit was free in time."},
 		{name: "sem.poll", usage: "ms", flags: flagBlocking | flagNoACL | flagNoMulti, parse: parsePoll,
 			summary: "Fetches the results of this connection's ASYNC waits, and waits up to ms for the first.",
 			reply:   "`[left, [[tag, result], ...]]`; see [Many waits on one connection](#many-waits-on-one-connection)."},
-		{name: "sem.release", usage: "key holder [TOKEN token] [OWNER id] [FORCE]", flags: flagWrite | flagFast, parse: parseRelease,
-			summary: "Releases a holder's permits. FORCE tells the event log that the sender is not the holder.",
+		{name: "sem.release", usage: "key holder [TOKEN token] [OWNER id] [COST n] [FORCE]", flags: flagWrite | flagFast, parse: parseRelease,
+			summary: "Releases a holder's permits. COST replaces the estimate. FORCE tells the event log that the sender is not the holder.",
 			reply:   "1, or 0 if it held none."},
 		{name: "sem.renew", usage: "key holder [LEASE ms | PERSIST] [TOKEN token]", flags: flagWrite | flagFast, parse: parseRenew,
 			summary: "Restarts a holder's lease.",
@@ -46,8 +46,11 @@ func permitCommands() []*command {
 	}
 }
 
+// bucketUsage is the syntax of the token buckets, which both a semaphore and a group can have.
+const bucketUsage = " [RATE n ms [BURST n]] [BUDGET n ms [BURST n]]"
+
 func managementCommands() []*command {
-	const settings = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms] [GROUPLIMIT n] [MAXWAITERS n] [RATE n ms]"
+	const settings = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms] [GROUPLIMIT n] [MAXWAITERS n]" + bucketUsage
 	return []*command{
 		{name: "sem.create", usage: "key capacity" + settings + " [MINTOKEN token] [IFABSENT]", flags: flagWrite, parse: parseCreate,
 			privileged: &privilegedOption{"MINTOKEN", "sem.create|mintoken"}, // it raises other semaphores' tokens too
@@ -56,8 +59,8 @@ func managementCommands() []*command {
 		{name: "sem.resize", usage: "key capacity" + settings, flags: flagWrite, parse: parseResize,
 			summary: "Changes the capacity and settings of a semaphore.",
 			reply:   "`[capacity, in_use, available]`"},
-		{name: "sem.pause", usage: "key ms", flags: flagWrite | flagFast, parse: parsePause,
-			summary: "Stops all grants for a time, and keeps the queue. The latest end counts; 0 resumes.",
+		{name: "sem.pause", usage: "key ms [GROUP group]", flags: flagWrite | flagFast, parse: parsePause,
+			summary: "Stops all grants, or those of one group, for a time, and keeps the queue. The latest end counts; 0 resumes.",
 			reply:   "The time until the pause ends."},
 		{name: "sem.delete", usage: "key [FORCE]", flags: flagWrite, parse: parseDelete,
 			privileged: &privilegedOption{"FORCE", "sem.delete|force"},
@@ -72,10 +75,10 @@ func managementCommands() []*command {
 			reply:   "A [map of fields](#seminfo-fields)."},
 		{name: "sem.holders", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseHolders,
 			summary: "Lists the holders.",
-			reply:   "`[cursor, [[holder, token, slot, permits, remaining_ms, held_ms, label, group], ...]]`"},
+			reply:   "`[cursor, [[holder, token, slot, permits, remaining_ms, held_ms, label, group, cost], ...]]`"},
 		{name: "sem.waiters", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseWaiters,
 			summary: "Lists the waiters. Those of one group are in queue order.",
-			reply:   "`[cursor, [[holder, permits, waited_ms, remaining_ms, label, group], ...]]`"},
+			reply:   "`[cursor, [[holder, permits, waited_ms, remaining_ms, label, group, priority_ms, cost], ...]]`"},
 		{name: "sem.scan", usage: "cursor [MATCH pattern] [COUNT n]", flags: flagReadonly, parse: parseScan,
 			summary: "Lists the semaphores.",
 			reply:   "`[cursor, [key, ...]]`"},
@@ -84,12 +87,12 @@ func managementCommands() []*command {
 
 func groupCommands() []*command {
 	return []*command{
-		{name: "sem.group", usage: "key group [LIMIT n] [WEIGHT n] [RESET]", flags: flagWrite | flagAdmin, parse: parseGroup,
-			summary: "Overrides the limit or the weight of a group. LIMIT 0 pauses it. RESET removes the previous override.",
+		{name: "sem.group", usage: "key group [LIMIT n] [WEIGHT n]" + bucketUsage + " [RESET]", flags: flagWrite | flagAdmin, parse: parseGroup,
+			summary: "Sets the limit, weight, rate or budget of a group. LIMIT 0 stops its grants. RESET removes the previous override.",
 			reply:   "`OK`"},
 		{name: "sem.groups", usage: "key [CURSOR cursor] [COUNT n]", flags: flagReadonly, parse: parseGroups,
-			summary: "Lists the groups that hold permits, wait, or have an override.",
-			reply:   "`[cursor, [[group, in_use, waiters, limit or -1, weight], ...]]`"},
+			summary: "Lists the groups that hold permits, wait, are paused or have an override.",
+			reply:   "`[cursor, [row, ...]]`; see [SEM.GROUPS columns](#semgroups-columns)."},
 	}
 }
 

@@ -140,6 +140,12 @@ func authorizeGroup(user *acl.User, request semaphore.Request) error {
 		group = r.Group
 	case semaphore.SetGroup:
 		group = r.Group
+	case semaphore.Pause:
+		// Without GROUP, a pause stops all groups, including those that the user may not name.
+		if !r.HasGroup && user.HasGroupRules() {
+			return errGroupRequired
+		}
+		group = r.Group
 	default:
 		return nil
 	}

@@ -120,7 +120,9 @@ func TestGroupPermissions(t *testing.T) {
 	app.send("SEM.ACQUIRE k HOLDER a").want("-NOPERM this user must name a GROUP\r\n")
 	app.send("SEM.ACQUIRE k HOLDER a GROUP other").want(noGroup("other"))
 	app.send("SEM.ACQUIRE k HOLDER a GROUP acme").want(grantOf("a", 1))
-	app.send("SEM.PAUSE k 0").want(":0\r\n")
+	app.send("SEM.PAUSE k 0").want("-NOPERM this user must name a GROUP\r\n")
+	app.send("SEM.PAUSE k 0 GROUP other").want(noGroup("other"))
+	app.send("SEM.PAUSE k 0 GROUP acme").want(":0\r\n")
 	app.send("SEM.GROUP k acme WEIGHT 100").want(noCommand("sem.group"))
 	operator.send("SEM.GROUP k other LIMIT 0").want(noGroup("other"))
 

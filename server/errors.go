@@ -14,6 +14,7 @@ var (
 		"HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol version at the same time")
 	errWrongPass       = semaphore.Errorf("WRONGPASS", "invalid username-password pair or user is disabled.")
 	errNoKeyPermission = semaphore.Errorf("NOPERM", "this user has no permissions to access one of the keys used as arguments")
+	errGroupRequired   = semaphore.Errorf("NOPERM", "this user must name a GROUP")
 	errNoProto         = semaphore.Errorf("NOPROTO", "unsupported protocol version")
 	errExecAborted     = semaphore.Errorf("EXECABORT", "Transaction discarded because of previous errors.")
 	errNoPassword      = errorf("AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?")
@@ -50,7 +51,7 @@ func errNoCommandPermission(command string) error {
 
 func errNoGroupPermission(group string) error {
 	if group == "" {
-		return semaphore.Errorf("NOPERM", "this user must name a GROUP")
+		return errGroupRequired
 	}
 	return semaphore.Errorf("NOPERM", "this user has no permissions to use the group '%s'", escape(group))
 }

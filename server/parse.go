@@ -2,6 +2,7 @@ package server
 
 import (
 	"crypto/rand"
+	"math"
 	"time"
 
 	"github.com/semserver/semserver/internal/glob"
@@ -43,6 +44,8 @@ func parseAcquire(p *parser) semaphore.Request {
 			r.Priority = p.duration("PRIORITY", 0, semaphore.MaxPriority, "")
 		case "MAXWAITERS":
 			r.MaxWaiters = p.capacity("MAXWAITERS")
+		case "COST":
+			r.Cost = p.integer("COST", 1, semaphore.MaxCapacity)
 		}
 	}
 
@@ -115,6 +118,11 @@ func parseRelease(p *parser) semaphore.Request {
 			r.Owner = p.name("OWNER")
 		case "FORCE":
 			r.Force = true
+		case "COST":
+			// A release must not fail because the work was expensive. A cost above a budget's amount counts as that
+			// amount, so lowering it here changes nothing.
+			cost := p.integer("COST", 0, math.MaxInt64)
+			r.Cost = semaphore.SomeInt(min(cost, semaphore.MaxAmount))
 		}
 	}
 	return r
@@ -193,23 +201,36 @@ func parseSetting(p *parser, s *semaphore.Settings) {
 	case "MAXWAITERS":
 		s.MaxWaiters = semaphore.SomeInt(p.capacity("MAXWAITERS"))
 	case "RATE":
-		s.Rate = parseRate(p)
+		s.Rate = semaphore.NewRate(parseBucket(p))
+	case "BUDGET":
+		s.Budget = semaphore.NewBudget(parseBucket(p))
+	case "BURST":
+		p.failf(misplacedBurst)
 	}
 	if s.Lease.Set && s.MaxLease.Set && s.Lease.Value > s.MaxLease.Value {
 		p.failf("LEASE exceeds MAXLEASE")
 	}
 }
 
-func parseRate(p *parser) semaphore.OptionalRate {
-	permits := p.integer("RATE", 0, semaphore.MaxAmount)
-	period := p.duration("the period of RATE", 0, semaphore.MaxPeriod, "")
-	if permits == 0 {
-		return semaphore.OptionalRate{Set: true}
+// misplacedBurst is the error for a BURST that parseBucket has not read as part of its option.
+const misplacedBurst = "BURST must directly follow RATE n ms or BUDGET n ms"
+
+// parseBucket reads "n ms [BURST n]", the arguments of the current option, which is RATE or BUDGET. burst is 0 if it
+// is not given.
+func parseBucket(p *parser) (amount int64, period time.Duration, burst int64) {
+	amount = p.integer(p.option, 0, semaphore.MaxAmount)
+	period = p.duration("the period of "+p.option, 0, semaphore.MaxPeriod, "")
+	if p.accept("BURST") {
+		burst = p.integer("BURST", 1, semaphore.MaxAmount)
 	}
-	if period == 0 {
-		p.failf("the period of RATE must not be 0; RATE 0 0 switches the rate off")
+
+	// "RATE 0 1000" could be meant to allow nothing, so it must not switch the limit off.
+	switchesOff := amount == 0 && period == 0 && burst == 0
+	isLimit := amount > 0 && period > 0
+	if !switchesOff && !isLimit {
+		p.failf("%[1]s needs an amount and a period above 0; %[1]s 0 0 switches it off", p.option)
 	}
-	return semaphore.NewRate(permits, period, 0)
+	return amount, period, burst
 }
 
 func parseGroup(p *parser) semaphore.Request {
@@ -220,18 +241,29 @@ func parseGroup(p *parser) semaphore.Request {
 			r.Limit = semaphore.SomeInt(p.capacity("LIMIT"))
 		case "WEIGHT":
 			r.Weight = semaphore.SomeInt(p.integer("WEIGHT", 1, semaphore.MaxWeight))
+		case "RATE":
+			r.Rate = semaphore.NewRate(parseBucket(p))
+		case "BUDGET":
+			r.Budget = semaphore.NewBudget(parseBucket(p))
+		case "BURST":
+			p.failf(misplacedBurst)
 		case "RESET":
 			r.Reset = true
 		}
 	}
 	if p.seen == 0 {
-		p.failf("SEM.GROUP needs LIMIT, WEIGHT or RESET")
+		p.failf("SEM.GROUP needs LIMIT, WEIGHT, RATE, BUDGET or RESET")
 	}
 	return r
 }
 
 func parsePause(p *parser) semaphore.Request {
-	return semaphore.Pause{Key: p.key(), Duration: p.duration("the pause", 0, semaphore.MaxDuration, "")}
+	r := semaphore.Pause{Key: p.key(), Duration: p.duration("the pause", 0, semaphore.MaxDuration, "")}
+	for p.nextOption() {
+		r.Group = p.text("GROUP")
+		r.HasGroup = true
+	}
+	return r
 }
 
 func parseDelete(p *parser) semaphore.Request {

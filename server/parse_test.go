@@ -65,6 +65,17 @@ func TestParse(t *testing.T) {
 		"SEM.GROUP k g RESET":            semaphore.SetGroup{Key: "k", Group: "g", Reset: true},
 		"SEM.GROUPS k CURSOR 4 COUNT 2":  semaphore.Groups{Key: "k", Cursor: 4, Count: 2},
 		"SEM.PAUSE k 7":                  semaphore.Pause{Key: "k", Duration: 7 * ms},
+
+		"SEM.PAUSE k 7 GROUP g":                     semaphore.Pause{Key: "k", Duration: 7 * ms, Group: "g", HasGroup: true},
+		"SEM.ACQUIRE k HOLDER h LABEL l COST 12000": semaphore.Acquire{Key: "k", Holder: "h", Permits: 1, Label: "l", Cost: 12000},
+		"SEM.RELEASE k h COST 0":                    semaphore.Release{Key: "k", Holder: "h", Cost: semaphore.SomeInt(0)},
+		"SEM.RELEASE k h COST 9223372036854775807":  semaphore.Release{Key: "k", Holder: "h", Cost: semaphore.SomeInt(semaphore.MaxAmount)},
+		"SEM.CREATE k 0 RATE 2 3 BURST 4 BUDGET 5 6 burst 7": semaphore.Create{Key: "k", Settings: semaphore.Settings{
+			Rate: semaphore.NewRate(2, 3*ms, 4), Budget: semaphore.NewBudget(5, 6*ms, 7)}},
+		"SEM.RESIZE k 0 BUDGET 1000000000000 2678400000 RATE 2 3 BURST 4": semaphore.Resize{Key: "k", Settings: semaphore.Settings{
+			Rate: semaphore.NewRate(2, 3*ms, 4), Budget: semaphore.NewBudget(semaphore.MaxAmount, semaphore.MaxPeriod, semaphore.MaxAmount/20)}},
+		"SEM.GROUP k g RATE 0 0 BUDGET 5 6 BURST 7": semaphore.SetGroup{
+			Key: "k", Group: "g", Rate: semaphore.OptionalRate{Set: true}, Budget: semaphore.NewBudget(5, 6*ms, 7)},
 	} {
 		got, err := parse(strings.Fields(line)...)
 		if err != nil || !reflect.DeepEqual(got.request, want) {
@@ -107,10 +118,22 @@ func TestParseErrors(t *testing.T) {
 		"SEM.RENEW k h PERSIST LEASE 1":              "LEASE and PERSIST are mutually exclusive",
 		"SEM.ACQUIRE k PRIORITY 86400001":            "PRIORITY must be a whole number of milliseconds from 0 to 86400000",
 		"SEM.ACQUIRE k GROUP " + long:                "GROUP is longer than 1024 bytes",
-		"SEM.CREATE k 1 RATE 10001 1":                "RATE must be a whole number from 0 to 10000",
+		"SEM.CREATE k 1 RATE 1000000000001 1":        "RATE must be a whole number from 0 to 1000000000000",
+		"SEM.CREATE k 1 BUDGET 1 2678400001":         "the period of BUDGET must be a whole number of milliseconds from 0 to 2678400000",
+		"SEM.CREATE k 1 BUDGET 0 5":                  "BUDGET needs an amount and a period above 0; BUDGET 0 0 switches it off",
+		"SEM.CREATE k 1 RATE 0 0 BURST 1":            "RATE needs an amount and a period above 0; RATE 0 0 switches it off",
+		"SEM.CREATE k 1 RATE 1 1 BURST 0":            "BURST must be a whole number from 1 to 1000000000000",
+		"SEM.CREATE k 1 RATE 1 1 BURST":              "BURST needs a value",
+		"SEM.CREATE k 1 RATE 1 1 BURST 1 BURST 2":    misplacedBurst,
+		"SEM.RESIZE k 1 RATE 1 1 IDLE 1 BURST 2":     misplacedBurst,
+		"SEM.GROUP k g BURST 2":                      misplacedBurst,
+		"SEM.GROUP k g BUDGET 1 1 BUDGET 1 1":        "BUDGET is given twice",
+		"SEM.ACQUIRE k COST 0":                       "COST must be a whole number from 1 to 9007199254740991",
+		"SEM.RELEASE k h COST -1":                    "COST must be a whole number from 0 to 9223372036854775807",
+		"SEM.PAUSE k 1 GROUP":                        "GROUP needs a value",
 		"SEM.CREATE k 1 RATE 5":                      "the period of RATE needs a value",
-		"SEM.CREATE k 1 RATE 5 0":                    "the period of RATE must not be 0; RATE 0 0 switches the rate off",
-		"SEM.GROUP k g":                              "SEM.GROUP needs LIMIT, WEIGHT or RESET",
+		"SEM.CREATE k 1 RATE 5 0":                    "RATE needs an amount and a period above 0; RATE 0 0 switches it off",
+		"SEM.GROUP k g":                              "SEM.GROUP needs LIMIT, WEIGHT, RATE, BUDGET or RESET",
 		"SEM.GROUP k g WEIGHT 0":                     "WEIGHT must be a whole number from 1 to 100",
 		"SEM.PAUSE k -1":                             "the pause must be a whole number of milliseconds from 0 to 3153600000000",
 		"SEM.SCAN x":                                 "cursor must be 0 or a cursor from an earlier reply",
@@ -151,6 +174,7 @@ func TestKeyCache(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add("SEM.ACQUIRE k HOLDER h WAIT 5 LEASE 7 CAPACITY 3 SLOTS")
 	f.Add("SEM.CREATE k 5 LEASE 1 MAXLEASE 2 MAXHOLD 3 QUARANTINE 0 IDLE 5 MINTOKEN 7 IFABSENT")
+	f.Add("SEM.GROUP k g RATE 1 2 BURST 3 BUDGET 4 5")
 	f.Add("SEM.RENEW k h PERSIST TOKEN 9")
 	f.Add("SEM.SCAN 0 MATCH [a COUNT 99")
 	c := newTestConn()

@@ -80,7 +80,7 @@ func TestServeOnUnixSocket(t *testing.T) {
 	a.send("SEM.ACQUIRE k HOLDER a").want(grantOf("a", 1))
 	b.send("SEM.ACQUIRE k HOLDER b WAIT 60000")
 	r.waitFor(t, "k", 1, 1)
-	a.send("SEM.WAITERS k").want("*2\r\n$1\r\n0\r\n*1\r\n*6\r\n$1\r\nb\r\n:1\r\n:0\r\n:0\r\n$4\r\nunix\r\n$0\r\n\r\n")
+	a.send("SEM.WAITERS k").want("*2\r\n$1\r\n0\r\n*1\r\n*8\r\n$1\r\nb\r\n:1\r\n:0\r\n:0\r\n$4\r\nunix\r\n$0\r\n\r\n:0\r\n:0\r\n")
 	b.Close()
 	r.waitFor(t, "k", 1, 0)
 	if _, err := os.Stat(path); err != nil {

@@ -94,7 +94,9 @@ func waiterObject(w client.WaiterInfo) object {
 	})
 }
 
-func groupObject(g client.GroupInfo) object { return objectOf(wire.Group(g)) }
+func groupObject(g client.GroupInfo) object {
+	return objectOf(wire.Group{Group: g.Group, InUse: g.InUse, Waiters: g.Waiters, Limit: g.Limit, Weight: g.Weight})
+}
 
 func wireNode(node client.Fields) wire.Node {
 	return wire.Node{

@@ -67,10 +67,13 @@ func (u *User) CanAccessKey(key []byte, access Access) bool {
 	return u.allKeys
 }
 
-// CanNameGroup reports whether the user may acquire permits for a group, or override its settings. A user without
-// group rules may name any group.
+// HasGroupRules reports whether the user is restricted to certain groups.
+func (u *User) HasGroupRules() bool { return len(u.groups) > 0 }
+
+// CanNameGroup reports whether the user may acquire permits for a group, pause it, or override its settings. A user
+// without group rules may name any group.
 func (u *User) CanNameGroup(group string) bool {
-	return len(u.groups) == 0 || slices.ContainsFunc(u.groups, func(g *glob.Glob) bool { return g.Match(group) })
+	return !u.HasGroupRules() || slices.ContainsFunc(u.groups, func(g *glob.Glob) bool { return g.Match(group) })
 }
 
 // accepts checks a password. Its running time depends only on the number of passwords.

@@ -12,6 +12,7 @@ type Holder struct {
 	HeldMS      int64  `json:"held_ms"`
 	Label       string `json:"label"`
 	Group       string `json:"group"`
+	Cost        int64  `json:"cost"` // the estimate
 }
 
 // NewHolder converts a backend's row.
@@ -25,6 +26,7 @@ func NewHolder(row semaphore.HolderRow) Holder {
 		HeldMS:      row.Held.Milliseconds(),
 		Label:       row.Label,
 		Group:       row.Group,
+		Cost:        row.Cost,
 	}
 }
 
@@ -36,6 +38,8 @@ type Waiter struct {
 	RemainingMS int64  `json:"remaining_ms"` // until the wait times out
 	Label       string `json:"label"`
 	Group       string `json:"group"`
+	PriorityMS  int64  `json:"priority_ms"`
+	Cost        int64  `json:"cost"` // the estimate
 }
 
 // NewWaiter converts a backend's row.
@@ -47,21 +51,39 @@ func NewWaiter(row semaphore.WaiterRow) Waiter {
 		RemainingMS: row.Remaining.Milliseconds(),
 		Label:       row.Label,
 		Group:       row.Group,
+		PriorityMS:  row.Priority.Milliseconds(),
+		Cost:        row.Cost,
 	}
 }
 
-// Group is a row of SEM.GROUPS.
+// Group is a row of SEM.GROUPS. [semaphore.GroupRow] explains the fields.
 type Group struct {
-	Group   string `json:"group"`
-	InUse   int64  `json:"in_use"`
-	Waiters int64  `json:"waiters"`
-	Limit   int64  `json:"limit"` // or None
-	Weight  int64  `json:"weight"`
+	Group       string `json:"group"`
+	InUse       int64  `json:"in_use"`
+	Waiters     int64  `json:"waiters"`
+	Limit       int64  `json:"limit"` // or None
+	Weight      int64  `json:"weight"`
+	WaitReason  string `json:"wait_reason"`
+	PausedMS    int64  `json:"paused_ms"`
+	NextStartMS int64  `json:"next_start_ms"`
+	Buckets
+	BudgetAvailable int64 `json:"budget_available"`
 }
 
 // NewGroup converts a backend's row.
 func NewGroup(row semaphore.GroupRow) Group {
-	return Group{Group: row.Group, InUse: row.InUse, Waiters: row.Waiters, Limit: row.Limit, Weight: row.Weight}
+	return Group{
+		Group:           row.Group,
+		InUse:           row.InUse,
+		Waiters:         row.Waiters,
+		Limit:           row.Limit,
+		Weight:          row.Weight,
+		WaitReason:      row.WaitReason.String(),
+		PausedMS:        DelayMillis(row.Paused),
+		NextStartMS:     DelayMillis(row.NextStart),
+		Buckets:         NewBuckets(row.Rate, row.Budget),
+		BudgetAvailable: row.BudgetAvailable,
+	}
 }
 
 // Node is an element of SEM.NODE LIST. server.Member explains the fields.

@@ -17,11 +17,12 @@ type Usage struct {
 type Summary struct {
 	Name string `json:"name"`
 	Usage
-	Holders      int64 `json:"holders"`
-	Waiters      int64 `json:"waiters"`
-	OldestWaitMS int64 `json:"oldest_wait_ms"`
-	PausedMS     int64 `json:"paused_ms"`
-	NextStartMS  int64 `json:"next_start_ms"`
+	Holders      int64  `json:"holders"`
+	Waiters      int64  `json:"waiters"`
+	OldestWaitMS int64  `json:"oldest_wait_ms"`
+	PausedMS     int64  `json:"paused_ms"`
+	NextStartMS  int64  `json:"next_start_ms"`
+	WaitReason   string `json:"wait_reason"`
 }
 
 // Semaphore is the reply to SEM.INFO. [semaphore.Info] explains the fields.
@@ -36,6 +37,7 @@ type Semaphore struct {
 	NextExpiryMS    int64 `json:"next_expiry_ms"` // or None
 	LastToken       int64 `json:"last_token"`
 	FencingRows     int64 `json:"fencing_rows"`
+	BudgetAvailable int64 `json:"budget_available"`
 	Settings
 	Counters
 }
@@ -49,8 +51,17 @@ type Settings struct {
 	IdleMS       int64 `json:"idle_ms"`
 	GroupLimit   int64 `json:"group_limit"`
 	MaxWaiters   int64 `json:"max_waiters"`
-	Rate         int64 `json:"rate"`
-	RatePeriodMS int64 `json:"rate_period_ms"`
+	Buckets
+}
+
+// Buckets are the RATE and BUDGET options of a semaphore or a group. The fields of one that is off are None.
+type Buckets struct {
+	Rate           int64 `json:"rate"`
+	RatePeriodMS   int64 `json:"rate_period_ms"`
+	RateBurst      int64 `json:"rate_burst"`
+	Budget         int64 `json:"budget"`
+	BudgetPeriodMS int64 `json:"budget_period_ms"`
+	BudgetBurst    int64 `json:"budget_burst"`
 }
 
 // Counters count what has happened to a semaphore since it was created.
@@ -65,6 +76,7 @@ type Counters struct {
 	Reconciled      int64 `json:"reconciled"`
 	WaitMSTotal     int64 `json:"wait_ms_total"`
 	HeldMSTotal     int64 `json:"held_ms_total"`
+	CostTotal       int64 `json:"cost_total"`
 }
 
 // NewSemaphore converts a backend's reply.
@@ -82,6 +94,7 @@ func NewSemaphore(info *semaphore.Info) Semaphore {
 			OldestWaitMS: info.OldestWait.Milliseconds(),
 			PausedMS:     DelayMillis(info.Paused),
 			NextStartMS:  DelayMillis(info.NextStart),
+			WaitReason:   info.WaitReason.String(),
 		},
 		Excess:          info.Excess,
 		Quarantined:     info.Quarantined,
@@ -92,6 +105,7 @@ func NewSemaphore(info *semaphore.Info) Semaphore {
 		NextExpiryMS:    nextExpiry,
 		LastToken:       info.LastToken,
 		FencingRows:     info.FencingRows,
+		BudgetAvailable: info.BudgetAvailable,
 		Settings:        newSettings(info.Settings),
 		Counters:        newCounters(info.Counters),
 	}
@@ -106,8 +120,19 @@ func newSettings(s semaphore.Settings) Settings {
 		IdleMS:       durationSetting(s.Idle.Value),
 		GroupLimit:   setting(s.GroupLimit.Value),
 		MaxWaiters:   setting(s.MaxWaiters.Value),
-		Rate:         setting(s.Rate.Amount),
-		RatePeriodMS: durationSetting(s.Rate.Period),
+		Buckets:      NewBuckets(s.Rate, s.Budget),
+	}
+}
+
+// NewBuckets converts a backend's settings.
+func NewBuckets(rate, budget semaphore.OptionalRate) Buckets {
+	return Buckets{
+		Rate:           setting(rate.Amount),
+		RatePeriodMS:   durationSetting(rate.Period),
+		RateBurst:      setting(rate.Burst),
+		Budget:         setting(budget.Amount),
+		BudgetPeriodMS: durationSetting(budget.Period),
+		BudgetBurst:    setting(budget.Burst),
 	}
 }
 
@@ -133,5 +158,6 @@ func newCounters(c semaphore.Counters) Counters {
 		Reconciled:      c.Reconciled,
 		WaitMSTotal:     c.WaitTotal.Milliseconds(),
 		HeldMSTotal:     c.HeldTotal.Milliseconds(),
+		CostTotal:       c.CostTotal,
 	}
 }

@@ -76,8 +76,8 @@ func TestSetGroup(t *testing.T) {
 		f.setCapacity("s", 5)
 		c := f.client()
 		for _, step := range []struct{ options, want string }{
-			{"limit=3 weight=2", "[[acme 0 0 3 2]]"},
-			{"limit=0", "[[acme 0 0 0 2]]"},
+			{"limit=3 weight=2", "[[acme 0 0 3 2 none 0 0 -1 -1 -1 -1 -1 -1 0]]"},
+			{"limit=0", "[[acme 0 0 0 2 none 0 0 -1 -1 -1 -1 -1 -1 0]]"},
 			{"reset=1", "[]"},
 		} {
 			c.call("setgroup", "s", strings.Fields("group=acme "+step.options)...)

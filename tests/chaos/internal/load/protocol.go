@@ -119,7 +119,7 @@ func parseQueue(reply any) (history.Result, error) {
 	}
 	for _, elem := range rows {
 		row, _ := elem.([]any)
-		if len(row) != 6 {
+		if len(row) < 6 {
 			return r, fmt.Errorf("not a waiter: %v", elem)
 		}
 		r.Queue = append(r.Queue, fmt.Sprint(row[0]))

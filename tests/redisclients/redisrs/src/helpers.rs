@@ -84,8 +84,8 @@ pub async fn until_async(what: &str, mut condition: impl FnMut() -> Outcome<bool
     Ok(())
 }
 
-/// A row of SEM.WAITERS: holder, permits, milliseconds waited, remaining wait, client, group.
-pub type Waiter = (String, i64, i64, i64, String, String);
+/// A row of SEM.WAITERS: holder, permits, milliseconds waited, remaining wait, client, group, priority, cost.
+pub type Waiter = (String, i64, i64, i64, String, String, i64, i64);
 
 /// Returns how long the holder has been queued.
 pub fn waited(con: &mut redis::Connection, key: &str, holder: &str) -> Outcome<Option<i64>> {

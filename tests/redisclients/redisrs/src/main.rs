@@ -176,7 +176,7 @@ impl Scenario {
         let grant: (Vec<u8>, i64, i64, i64, i64) =
             redis::cmd("SEM.ACQUIRE").arg(&key).arg("HOLDER").arg(&holder).query(&mut self.con)?;
         check("holder in the grant", &grant.0, &holder)?;
-        let (_, rows): (String, Vec<(Vec<u8>, i64, i64, i64, i64, i64, String, String)>) =
+        let (_, rows): (String, Vec<(Vec<u8>, i64, i64, i64, i64, i64, String, String, i64)>) =
             redis::cmd("SEM.HOLDERS").arg(&key).query(&mut self.con)?;
         check("holder is listed", rows.iter().any(|row| row.0 == holder), true)?;
         let released: i64 = redis::cmd("SEM.RELEASE").arg(&key).arg(&holder).query(&mut self.con)?;
