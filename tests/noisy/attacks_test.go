@@ -162,6 +162,41 @@ var attacks = []attack{
 		want: succeeded,
 	},
 	{
+		name:        "waiters_with_long_texts",
+		flags:       []string{"--max-memory", "32MiB"},
+		clusterOnly: true,
+		clients:     8,
+		round: func(a *attacker) {
+			key := a.newID()
+			a.pipeline(1000, func(i int) command {
+				return command{"SEM.ACQUIRE", key, "CAPACITY", 0, "HOLDER", long(i), "LABEL", long(i), "WAIT", 600_000, "ASYNC", a.newID()}
+			})
+		},
+		want: "OOM",
+	},
+	{
+		name:        "holders_that_grow",
+		flags:       []string{"--max-memory", "2MiB"},
+		clusterOnly: true,
+		setup:       func(a *attacker) { takeAll(a, "k", 5000) },
+		clients:     8,
+		round: func(a *attacker) {
+			a.pipeline(5000, func(i int) command { return command{"SEM.ACQUIRE", "k", "HOLDER", i, "FRESH", "OWNER", long(i)} })
+		},
+		want: "OOM",
+	},
+	{
+		name:        "group_settings",
+		flags:       []string{"--max-memory", "2MiB"},
+		clusterOnly: true,
+		setup:       func(a *attacker) { a.do("SEM.CREATE", "k", 1) },
+		clients:     8,
+		round: func(a *attacker) {
+			a.pipeline(1000, func(int) command { return command{"SEM.GROUP", "k", a.newID(), "LIMIT", 1} })
+		},
+		want: "OOM",
+	},
+	{
 		name:    "unread_listings",
 		setup:   fillListing,
 		clients: 200,

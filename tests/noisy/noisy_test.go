@@ -7,6 +7,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -24,6 +25,10 @@ const (
 )
 
 func TestClusterMode(t *testing.T) {
+	// The servers inherit the defaults that they would choose in a container with a limit of maxResident.
+	t.Setenv("SEMSERVER_MAX_MEMORY", strconv.Itoa(maxResident/4))
+	t.Setenv("GOMEMLIMIT", strconv.Itoa(maxResident/5*4))
+
 	size := int(testutil.EnvUint(t, "SEMSERVER_NOISY_NODES", 1))
 	for _, a := range attacks {
 		if a.redisOnly {
