@@ -65,11 +65,12 @@ func adjustGCPercent() {
 }
 
 // gcPercent returns the GOGC for a heap with that many live bytes. It is Go's default of 100, which lets the heap grow
-// to twice that size. But a small heap may grow by 16 MiB, or a busy server would collect a hundred times a second.
+// to twice that size. But a small heap may grow by up to 32 MiB, or a busy server would collect all the time.
 func gcPercent(live uint64) int {
 	const (
-		minGrowth = 16 << 20
-		minHeap   = 4 << 20 // the runtime treats a smaller heap as if it had this size
+		minGrowth  = 32 << 20
+		maxPercent = 400 // keeps a nearly empty server small
 	)
-	return int(max(100, 100*minGrowth/max(live, minHeap)))
+	percent := 100 * minGrowth / max(live, 1)
+	return int(min(max(percent, 100), maxPercent))
 }

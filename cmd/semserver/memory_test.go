@@ -18,7 +18,7 @@ func TestDefaultMaxMemory(t *testing.T) {
 }
 
 func TestOnlyASmallHeapMayMoreThanDouble(t *testing.T) {
-	for live, want := range map[uint64]int{0: 400, 4 << 20: 400, 8 << 20: 200, 16 << 20: 100, 1 << 30: 100} {
+	for live, want := range map[uint64]int{0: 400, 4 << 20: 400, 16 << 20: 200, 32 << 20: 100, 1 << 30: 100} {
 		equal(t, fmt.Sprint(live, " bytes"), gcPercent(live), want)
 	}
 }
