@@ -39,14 +39,14 @@ func TestStrangersDoNotReachTheBackend(t *testing.T) {
 	})
 }
 
-func TestScrapeLoopReadsTheBackendOncePerSecond(t *testing.T) {
+func TestScrapeLoopReadsTheBackendTwicePerSecond(t *testing.T) {
 	withFakeTime(t, func(f *fixture) {
 		f.backendCalls.Store(0)
 		f.send("GET /metrics", admin).want(200)
 		callsPerRead := f.backendCalls.Swap(0)
 		start := time.Now()
 
-		for range 3 {
+		for range 4 {
 			var scrapes []exchange
 			for range 5 {
 				scrapes = append(scrapes, f.send("GET /metrics", admin))
@@ -57,8 +57,8 @@ func TestScrapeLoopReadsTheBackendOncePerSecond(t *testing.T) {
 		}
 
 		reads := f.backendCalls.Load() / callsPerRead
-		if took := time.Since(start); reads != 3 || took != 3*time.Second {
-			t.Errorf("got %d reads in %v, want 3 in 3s", reads, took)
+		if took := time.Since(start); reads != 4 || took != 2*time.Second {
+			t.Errorf("got %d reads in %v, want 4 in 2s", reads, took)
 		}
 
 		// No scrape gets a state from before its request.

@@ -10,8 +10,9 @@ import (
 )
 
 const (
-	// readPause is the time between two reads of the backend. It bounds the work that scrapers can cause.
-	readPause = time.Second
+	// readPause is the time between two reads of the backend. It bounds the work that scrapers can cause. It must stay
+	// well below a second, because a Prometheus that scrapes every second also gives up after a second.
+	readPause = 500 * time.Millisecond
 	// scrapeTimeout is how long a scrape waits for a read. After that, it returns only the server's own metrics. Alerts
 	// depend on those during an outage, so the scrape must not hang.
 	scrapeTimeout = readPause + 2*time.Second
