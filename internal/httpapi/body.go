@@ -30,6 +30,9 @@ const (
 	// secondInteger is the second argument of the previous field's option, such as ms in "RATE n ms". A body must have
 	// both fields or neither.
 	secondInteger
+	// suboption is an integer whose keyword belongs to the previous field's option, such as BURST after "RATE n ms".
+	// A body can have it only together with that option. Otherwise it would attach itself to an earlier one.
+	suboption
 )
 
 // arguments translates a JSON object to the arguments of a command, in the order of fields. An empty body counts as an
@@ -47,6 +50,12 @@ func arguments(body []byte, fields []field) ([]string, error) {
 			first := fields[i-1].name
 			if _, firstGiven := members[first]; given != firstGiven {
 				return nil, invalidf("fields %q and %q must be given together", first, f.name)
+			}
+		}
+		if f.kind == suboption && given {
+			parent := fields[i-1].name
+			if _, parentGiven := members[parent]; !parentGiven {
+				return nil, invalidf("field %q needs %q", f.name, parent)
 			}
 		}
 		if !given && f.keyword == positional {
@@ -130,7 +139,7 @@ func (f field) translate(value json.RawMessage) ([]string, error) {
 		if err := json.Unmarshal(value, &argument); err != nil {
 			return nil, invalidf("field %q must be a string", f.name)
 		}
-	case integer, secondInteger:
+	case integer, secondInteger, suboption:
 		if _, err := strconv.ParseInt(argument, 10, 64); err != nil {
 			return nil, invalidf("field %q must be an integer", f.name)
 		}

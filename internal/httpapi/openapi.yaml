@@ -103,8 +103,12 @@ paths:
                 idle_ms: {type: integer, format: int64}
                 group_limit: {type: integer, format: int64}
                 max_waiters: {type: integer, format: int64}
-                rate: {type: integer, format: int64, description: "Permits per period. Requires rate_period_ms."}
+                rate: {type: integer, format: int64, description: "Grants per period. Requires rate_period_ms. If both are 0, the rate is off."}
                 rate_period_ms: {type: integer, format: int64}
+                rate_burst: {type: integer, format: int64, description: "Requires rate. Default: 1."}
+                budget: {type: integer, format: int64, description: "Cost per period. Requires budget_period_ms. If both are 0, the budget is off."}
+                budget_period_ms: {type: integer, format: int64}
+                budget_burst: {type: integer, format: int64, description: "Requires budget. Default: a twentieth of it."}
                 min_token: {type: integer, format: int64}
                 if_absent: {type: boolean}
       responses:
@@ -155,6 +159,7 @@ paths:
                 group: {type: string}
                 priority_ms: {type: integer, format: int64}
                 max_waiters: {type: integer, format: int64}
+                cost: {type: integer, format: int64, description: "The estimate that the grant takes from the budget. Default: 1."}
       responses:
         "200":
           description: Success.
@@ -211,6 +216,7 @@ paths:
                 holder: {type: string}
                 token: {type: integer, format: int64}
                 owner: {type: string, description: "Releases only a grant with this owner."}
+                cost: {type: integer, format: int64, description: "The real cost, which replaces the estimate."}
                 force: {type: boolean, description: "Tells the event log that the sender is not the holder. token and owner still have to match."}
       responses:
         "200":
@@ -274,8 +280,12 @@ paths:
                 idle_ms: {type: integer, format: int64}
                 group_limit: {type: integer, format: int64}
                 max_waiters: {type: integer, format: int64}
-                rate: {type: integer, format: int64, description: "Permits per period. Requires rate_period_ms."}
+                rate: {type: integer, format: int64, description: "Grants per period. Requires rate_period_ms. If both are 0, the rate is off."}
                 rate_period_ms: {type: integer, format: int64}
+                rate_burst: {type: integer, format: int64, description: "Requires rate. Default: 1."}
+                budget: {type: integer, format: int64, description: "Cost per period. Requires budget_period_ms. If both are 0, the budget is off."}
+                budget_period_ms: {type: integer, format: int64}
+                budget_burst: {type: integer, format: int64, description: "Requires budget. Default: a twentieth of it."}
       responses:
         "200":
           description: Success.
@@ -292,7 +302,7 @@ paths:
   /v1/semaphores/{name}/pause:
     post:
       operationId: pause
-      summary: Stops all grants for a while (SEM.PAUSE).
+      summary: Stops all grants, or those of one group, for a while (SEM.PAUSE).
       parameters:
         - $ref: "#/components/parameters/name"
       requestBody:
@@ -305,6 +315,7 @@ paths:
               required: [duration_ms]
               properties:
                 duration_ms: {type: integer, format: int64, description: "0 ends the pause."}
+                group: {type: string, description: "Pauses only this group."}
       responses:
         "200":
           description: Success.
@@ -381,7 +392,7 @@ paths:
         default: {$ref: "#/components/responses/Error"}
     post:
       operationId: setGroup
-      summary: Overrides the limit or weight of a group (SEM.GROUP).
+      summary: Sets the limit, weight, rate or budget of a group (SEM.GROUP).
       parameters:
         - $ref: "#/components/parameters/name"
       requestBody:
@@ -396,6 +407,12 @@ paths:
                 group: {type: string}
                 limit: {type: integer, format: int64}
                 weight: {type: integer, format: int64}
+                rate: {type: integer, format: int64, description: "Grants per period. Requires rate_period_ms. If both are 0, the rate is off."}
+                rate_period_ms: {type: integer, format: int64}
+                rate_burst: {type: integer, format: int64, description: "Requires rate. Default: 1."}
+                budget: {type: integer, format: int64, description: "Cost per period. Requires budget_period_ms. If both are 0, the budget is off."}
+                budget_period_ms: {type: integer, format: int64}
+                budget_burst: {type: integer, format: int64, description: "Requires budget. Default: a twentieth of it."}
                 reset: {type: boolean, description: "Removes the override."}
       responses:
         "204": {description: Done.}
@@ -455,7 +472,7 @@ components:
       properties:
         code: {type: string, description: "As on the Redis port, such as NOSEM or OOM."}
         message: {type: string}
-        retry_after_ms: {type: integer, format: int64, description: "With NOPERMIT, if a pause or the rate allows no such grant for this long."}
+        retry_after_ms: {type: integer, format: int64, description: "With NOPERMIT, if a pause, rate or budget of the semaphore or the group allows no grant for this long."}
     Grant:
       type: object
       required: [holder, token, slot, lease_ms, replayed, slots]
@@ -474,7 +491,7 @@ components:
         last: {type: integer, format: int64}
     Summary:
       type: object
-      required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms]
+      required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms, wait_reason]
       properties:
         name: {type: string}
         path: {type: string, description: "The URL path. Unlike name, it preserves bytes that are not UTF-8."}
@@ -485,14 +502,16 @@ components:
         waiters: {type: integer, format: int64}
         oldest_wait_ms: {type: integer, format: int64}
         paused_ms: {type: integer, format: int64, description: "Until the pause ends."}
-        next_start_ms: {type: integer, format: int64, description: "Until the rate and the pause allow a grant."}
+        next_start_ms: {type: integer, format: int64, description: "Until the pause, the rate and the budget allow a grant."}
+        wait_reason: {$ref: "#/components/schemas/WaitReason"}
     Semaphore:
       type: object
-      required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms,
-        excess, quarantined, missing, surplus, groups, lost_node_waiters, next_expiry_ms, last_token, fencing_rows,
+      required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms, wait_reason,
+        excess, quarantined, missing, surplus, groups, lost_node_waiters, next_expiry_ms, last_token, fencing_rows, budget_available,
         lease_ms, max_lease_ms, max_hold_ms, quarantine_ms, idle_ms, group_limit, max_waiters, rate, rate_period_ms,
+        rate_burst, budget, budget_period_ms, budget_burst,
         grants_immediate, grants_waited, refused, wait_timeouts, releases, renewals, expirations, reconciled,
-        wait_ms_total, held_ms_total]
+        wait_ms_total, held_ms_total, cost_total]
       properties:
         name: {type: string}
         path: {type: string, description: "The URL path. Unlike name, it preserves bytes that are not UTF-8."}
@@ -503,7 +522,8 @@ components:
         waiters: {type: integer, format: int64}
         oldest_wait_ms: {type: integer, format: int64}
         paused_ms: {type: integer, format: int64, description: "Until the pause ends."}
-        next_start_ms: {type: integer, format: int64, description: "Until the rate and the pause allow a grant."}
+        next_start_ms: {type: integer, format: int64, description: "Until the pause, the rate and the budget allow a grant."}
+        wait_reason: {$ref: "#/components/schemas/WaitReason"}
         excess: {type: integer, format: int64, description: "Permits held beyond the capacity after shrinking."}
         quarantined: {type: integer, format: int64}
         missing: {type: integer, format: int64, description: "Permits that were lost in Redis."}
@@ -513,6 +533,7 @@ components:
         next_expiry_ms: {type: integer, format: int64, description: "Until the next lease expires, or -1."}
         last_token: {type: integer, format: int64}
         fencing_rows: {type: integer, format: int64, description: "Rows that a fencing table needs."}
+        budget_available: {type: integer, format: int64, description: "Negative in debt, and 0 without a budget."}
         lease_ms: {type: integer, format: int64, description: "Default lease. This and the next settings are -1 if they are off."}
         max_lease_ms: {type: integer, format: int64}
         max_hold_ms: {type: integer, format: int64}
@@ -522,6 +543,10 @@ components:
         max_waiters: {type: integer, format: int64}
         rate: {type: integer, format: int64}
         rate_period_ms: {type: integer, format: int64}
+        rate_burst: {type: integer, format: int64}
+        budget: {type: integer, format: int64}
+        budget_period_ms: {type: integer, format: int64}
+        budget_burst: {type: integer, format: int64}
         grants_immediate: {type: integer, format: int64, description: "This and the next counters start when the semaphore is created."}
         grants_waited: {type: integer, format: int64}
         refused: {type: integer, format: int64}
@@ -532,9 +557,10 @@ components:
         reconciled: {type: integer, format: int64}
         wait_ms_total: {type: integer, format: int64}
         held_ms_total: {type: integer, format: int64}
+        cost_total: {type: integer, format: int64, description: "Costs that were charged to the budget. A refund lowers it."}
     Holder:
       type: object
-      required: [holder, token, slot, permits, remaining_ms, held_ms, label, group]
+      required: [holder, token, slot, permits, remaining_ms, held_ms, label, group, cost]
       properties:
         holder: {type: string}
         token: {type: integer, format: int64}
@@ -544,9 +570,10 @@ components:
         held_ms: {type: integer, format: int64}
         label: {type: string}
         group: {type: string}
+        cost: {type: integer, format: int64, description: "The estimate."}
     Waiter:
       type: object
-      required: [holder, permits, waited_ms, remaining_ms, label, group]
+      required: [holder, permits, waited_ms, remaining_ms, label, group, priority_ms, cost]
       properties:
         holder: {type: string}
         permits: {type: integer, format: int64}
@@ -554,15 +581,31 @@ components:
         remaining_ms: {type: integer, format: int64, description: "Until the wait times out."}
         label: {type: string}
         group: {type: string}
+        priority_ms: {type: integer, format: int64}
+        cost: {type: integer, format: int64, description: "The estimate."}
     Group:
       type: object
-      required: [group, in_use, waiters, limit, weight]
+      required: [group, in_use, waiters, limit, weight, wait_reason, paused_ms, next_start_ms,
+        rate, rate_period_ms, rate_burst, budget, budget_period_ms, budget_burst, budget_available]
       properties:
         group: {type: string}
         in_use: {type: integer, format: int64}
         waiters: {type: integer, format: int64}
         limit: {type: integer, format: int64, description: "-1 for none."}
         weight: {type: integer, format: int64}
+        wait_reason: {$ref: "#/components/schemas/WaitReason"}
+        paused_ms: {type: integer, format: int64, description: "This and the next fields are as in Semaphore, but for the group's own pause, rate and budget."}
+        next_start_ms: {type: integer, format: int64}
+        rate: {type: integer, format: int64}
+        rate_period_ms: {type: integer, format: int64}
+        rate_burst: {type: integer, format: int64}
+        budget: {type: integer, format: int64}
+        budget_period_ms: {type: integer, format: int64}
+        budget_burst: {type: integer, format: int64}
+        budget_available: {type: integer, format: int64}
+    WaitReason:
+      type: string
+      description: "Why the waiters wait: capacity, group_limit, rate, budget or pause. Without waiters, none."
     Node:
       type: object
       required: [id, label, address, role, voter, self, client_address, applied_index]

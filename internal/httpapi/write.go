@@ -35,6 +35,7 @@ func (s *Server) acquire(r *request) response {
 		field{"group", "GROUP", text},
 		field{"priority_ms", "PRIORITY", integer},
 		field{"max_waiters", "MAXWAITERS", integer},
+		field{"cost", "COST", integer},
 	)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)
@@ -78,6 +79,7 @@ func release(r *request) response {
 		field{"holder", positional, text},
 		field{"token", "TOKEN", integer},
 		field{"owner", "OWNER", text},
+		field{"cost", "COST", integer},
 		field{"force", "FORCE", boolean},
 	)
 	if reply.Err != nil {
@@ -99,7 +101,7 @@ func cancelWait(r *request) response {
 
 // settingFields returns the fields that create and resize share.
 func settingFields() []field {
-	return []field{
+	fields := []field{
 		{"capacity", positional, integer},
 		{"lease_ms", "LEASE", integer},
 		{"max_lease_ms", "MAXLEASE", integer},
@@ -108,8 +110,19 @@ func settingFields() []field {
 		{"idle_ms", "IDLE", integer},
 		{"group_limit", "GROUPLIMIT", integer},
 		{"max_waiters", "MAXWAITERS", integer},
+	}
+	return append(fields, bucketFields()...)
+}
+
+// bucketFields returns the fields for the rate and the budget of a semaphore or a group.
+func bucketFields() []field {
+	return []field{
 		{"rate", "RATE", integer},
 		{"rate_period_ms", "RATE", secondInteger},
+		{"rate_burst", "BURST", suboption},
+		{"budget", "BUDGET", integer},
+		{"budget_period_ms", "BUDGET", secondInteger},
+		{"budget_burst", "BURST", suboption},
 	}
 }
 
@@ -134,7 +147,10 @@ func resize(r *request) response {
 }
 
 func pause(r *request) response {
-	reply := r.doWithBody("SEM.PAUSE", field{"duration_ms", positional, integer})
+	reply := r.doWithBody("SEM.PAUSE",
+		field{"duration_ms", positional, integer},
+		field{"group", "GROUP", text},
+	)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)
 	}
@@ -143,12 +159,13 @@ func pause(r *request) response {
 }
 
 func setGroup(r *request) response {
-	reply := r.doWithBody("SEM.GROUP",
-		field{"group", positional, text},
-		field{"reset", "RESET", boolean},
-		field{"limit", "LIMIT", integer},
-		field{"weight", "WEIGHT", integer},
-	)
+	fields := []field{
+		{"group", positional, text},
+		{"reset", "RESET", boolean},
+		{"limit", "LIMIT", integer},
+		{"weight", "WEIGHT", integer},
+	}
+	reply := r.doWithBody("SEM.GROUP", append(fields, bucketFields()...)...)
 	if reply.Err != nil {
 		return errorResponse(reply.Err)
 	}
