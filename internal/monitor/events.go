@@ -42,7 +42,7 @@ func (m *Monitor) Replied(client semaphore.Client, request semaphore.Request, re
 
 	case semaphore.Pause:
 		if remaining, ok := reply.Value.(semaphore.Number); ok {
-			m.emitFor(client, slog.LevelInfo, "paused", "semaphore", r.Key, "paused_ms", int64(remaining))
+			m.logPause(client, r, remaining)
 		}
 	}
 }
@@ -80,18 +80,15 @@ func (m *Monitor) logGrant(client semaphore.Client, r semaphore.Acquire, grant *
 		"group", r.Group,
 		"waited_ms", waited.Milliseconds(),
 		"replayed", grant.Replayed,
+		"cost", max(1, r.Cost),
 	)
 }
 
 // logRelease logs a successful release. grant is nil if the request has a token and is not forced.
 func (m *Monitor) logRelease(client semaphore.Client, r semaphore.Release, grant *semaphore.Released) {
 	if r.Force {
-		m.emitFor(client, slog.LevelInfo, "released by force",
-			"semaphore", r.Key,
-			"holder", r.Holder,
-			"token", grant.Token,
-			"label", grant.Label,
-		)
+		args := []any{"semaphore", r.Key, "holder", r.Holder, "token", grant.Token, "label", grant.Label}
+		m.emitFor(client, slog.LevelInfo, "released by force", appendCost(args, r)...)
 		return
 	}
 
@@ -102,7 +99,24 @@ func (m *Monitor) logRelease(client semaphore.Client, r semaphore.Release, grant
 	if grant != nil {
 		token = grant.Token
 	}
-	m.emitFor(client, LevelGrant, "released", "semaphore", r.Key, "holder", r.Holder, "token", token)
+	args := []any{"semaphore", r.Key, "holder", r.Holder, "token", token}
+	m.emitFor(client, LevelGrant, "released", appendCost(args, r)...)
+}
+
+// appendCost adds the real cost to the fields of an event, if the release states it.
+func appendCost(args []any, r semaphore.Release) []any {
+	if !r.Cost.Set {
+		return args
+	}
+	return append(args, "cost", r.Cost.Value)
+}
+
+func (m *Monitor) logPause(client semaphore.Client, r semaphore.Pause, remainingMS semaphore.Number) {
+	args := []any{"semaphore", r.Key, "paused_ms", int64(remainingMS)}
+	if r.HasGroup {
+		args = append(args, "group", r.Group)
+	}
+	m.emitFor(client, slog.LevelInfo, "paused", args...)
 }
 
 // Revoked records that a grant did not reach its client. It does not block.

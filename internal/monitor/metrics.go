@@ -16,8 +16,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// maxLabel is the length in bytes beyond which the label "semaphore" is shortened. A scrape repeats the label in 22
-// series, so long keys could otherwise inflate it to 100 MB.
+// maxLabel is the length in bytes beyond which the label "semaphore" is shortened. A scrape repeats the label in up
+// to 27 series, so long keys could otherwise inflate it to 100 MB.
 const maxLabel = 200
 
 // prefix starts the name of every metric in this file.
@@ -84,8 +84,7 @@ func (m *Monitor) Families(snap Snapshot, visible func(key string) bool) []*dto.
 		return nil
 	}
 
-	// Other scrapes share the samples, so filter a copy.
-	snap.samples = slices.DeleteFunc(slices.Clone(snap.samples), func(s sample) bool { return !visible(s.series.key) })
+	snap = snap.where(func(s sample) bool { return visible(s.series.key) })
 
 	success := 0.0
 	if snap.complete {
@@ -95,24 +94,23 @@ func (m *Monitor) Families(snap Snapshot, visible func(key string) bool) []*dto.
 		singleGauge("scrape_success", "1 if this scrape could read all selected semaphores.", success),
 		singleGauge("scrape_omitted", "Matching semaphores that have no metrics because of --metrics-limit.", float64(snap.omitted)),
 	}
-	if len(snap.samples) == 0 {
-		return families // the encoder rejects a family without series
-	}
 
-	return append(families,
+	withRate := snap.where(func(s sample) bool { return s.info.Settings.Rate.Amount > 0 })
+	withBudget := snap.where(func(s sample) bool { return s.info.Settings.Budget.Amount > 0 })
+	families = append(families,
 		snap.gauges("capacity", "Permits that can be held at once.",
 			func(s sample) float64 { return float64(s.info.Capacity) }),
 		snap.gauges("permits_in_use", "Permits in live grants.",
 			func(s sample) float64 { return float64(s.info.InUse) }),
 		snap.gauges("waiters", "Requests in the queue.",
 			func(s sample) float64 { return float64(s.info.Waiters) }),
-		snap.gauges("groups", "Groups that hold permits, wait, or have an override.",
+		snap.gauges("groups", "Groups that hold permits, wait, are paused or have an override.",
 			func(s sample) float64 { return float64(s.info.Groups) }),
 		snap.gauges("oldest_wait_seconds", "Age of the oldest waiter.",
 			func(s sample) float64 { return s.info.OldestWait.Seconds() }),
 		snap.gauges("oldest_grant_seconds", "Age of the oldest live grant.",
 			func(s sample) float64 { return s.oldestGrant.Seconds() }),
-		snap.gauges("next_start_seconds", "Time until the rate and the pause allow a grant.",
+		snap.gauges("next_start_seconds", "Time until the pause, the rate and the budget allow a grant.",
 			func(s sample) float64 { return s.info.NextStart.Seconds() }),
 		snap.gauges("paused_seconds", "Time until the pause ends.",
 			func(s sample) float64 { return s.info.Paused.Seconds() }),
@@ -123,7 +121,28 @@ func (m *Monitor) Families(snap Snapshot, visible func(key string) bool) []*dto.
 		snap.counters("queue_full_total", "Requests that got QUEUEFULL from this server.",
 			func(s sample) int64 { return s.series.queueFull.Load() }),
 		snap.waitHistograms(),
+		snap.waitReasons(),
+		withRate.gauges("rate_per_second", "Grants per second that the rate allows.",
+			func(s sample) float64 { return perSecond(s.info.Settings.Rate) }),
+		withBudget.gauges("budget_per_second", "Cost per second that the budget allows.",
+			func(s sample) float64 { return perSecond(s.info.Settings.Budget) }),
+		withBudget.gauges("budget_available", "Tokens in the budget. Negative in debt.",
+			func(s sample) float64 { return float64(s.info.BudgetAvailable) }),
+		// This is no counter, because Prometheus would take each refund for a reset, and count the whole sum again.
+		withBudget.gauges("cost", "Sum of the costs that were charged to the budget. A refund lowers it.",
+			func(s sample) float64 { return float64(s.info.Counters.CostTotal) }),
 	)
+
+	// The encoder rejects a family without series.
+	return slices.DeleteFunc(families, func(f *dto.MetricFamily) bool { return len(f.Metric) == 0 })
+}
+
+func perSecond(r semaphore.OptionalRate) float64 { return float64(r.Amount) / r.Period.Seconds() }
+
+// where returns a snapshot with only the samples that match. It copies them, because other scrapes share them.
+func (snap Snapshot) where(matches func(sample) bool) Snapshot {
+	snap.samples = slices.DeleteFunc(slices.Clone(snap.samples), func(s sample) bool { return !matches(s) })
+	return snap
 }
 
 // gauges returns a family with one gauge per semaphore.
@@ -142,6 +161,20 @@ func (snap Snapshot) counters(name, help string, value func(sample) int64) *dto.
 	for _, s := range snap.samples {
 		counter := &dto.Counter{Value: new(float64(value(s)))}
 		family.Metric = append(family.Metric, &dto.Metric{Label: s.series.labels, Counter: counter})
+	}
+	return family
+}
+
+// waitReasons returns a family with one gauge for each semaphore that has waiters. The reason is a label.
+func (snap Snapshot) waitReasons() *dto.MetricFamily {
+	family := newFamily("wait_reason", "1 for the reason why the waiters wait. Absent without waiters.", dto.MetricType_GAUGE)
+	for _, s := range snap.samples {
+		if s.info.WaitReason == semaphore.WaitNone {
+			continue
+		}
+		reason := &dto.LabelPair{Name: new("reason"), Value: new(s.info.WaitReason.String())}
+		labels := append([]*dto.LabelPair{reason}, s.series.labels...)
+		family.Metric = append(family.Metric, &dto.Metric{Label: labels, Gauge: &dto.Gauge{Value: new(1.0)}})
 	}
 	return family
 }

@@ -99,6 +99,32 @@ func TestScrapeShowsGroupsAndPauses(t *testing.T) {
 	})
 }
 
+func TestOnlySemaphoresWithARateOrBudgetHaveTheirMetrics(t *testing.T) {
+	run(t, DefaultConfig(), func(f *fixture) {
+		limited := &semaphore.Info{WaitReason: semaphore.WaitBudget, BudgetAvailable: -7}
+		limited.Settings.Rate = semaphore.NewRate(30, time.Minute, 0)
+		limited.Settings.Budget = semaphore.NewBudget(6000, time.Minute, 0)
+		limited.Counters.CostTotal = 42
+		snap := Snapshot{samples: []sample{
+			{series: newSeries("plain"), info: &semaphore.Info{}},
+			{series: newSeries("limited"), info: limited},
+		}}
+
+		want := map[string]float64{"rate_per_second": 0.5, "budget_per_second": 100, "budget_available": -7, "cost": 42, "wait_reason": 1}
+		for _, family := range f.Families(snap, func(string) bool { return true }) {
+			name := strings.TrimPrefix(family.GetName(), prefix)
+			value, ok := want[name]
+			if ok && (len(family.Metric) != 1 || family.Metric[0].Gauge.GetValue() != value) {
+				f.t.Errorf("got %v, want one series with the value %v", family, value)
+			}
+			delete(want, name)
+		}
+		if len(want) > 0 {
+			f.t.Errorf("missing metrics: %v", want)
+		}
+	})
+}
+
 func TestWaitsAndFullQueuesAreCounted(t *testing.T) {
 	run(t, DefaultConfig(), func(f *fixture) {
 		f.create("s")
@@ -279,6 +305,21 @@ func TestOnlyAForcedReleaseIsLoggedAtInfo(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestEventsHaveTheRealCostAndThePausedGroup(t *testing.T) {
+	run(t, Config{}, func(f *fixture) {
+		reply := semaphore.Reply{Value: semaphore.Number(1), Released: &semaphore.Released{}}
+		f.Replied(semaphore.Client{}, semaphore.Release{Force: true, Cost: semaphore.SomeInt(0)}, reply, 0)
+		f.Replied(semaphore.Client{}, semaphore.Pause{Group: "acme", HasGroup: true}, reply, 0)
+		f.Replied(semaphore.Client{}, semaphore.Pause{}, reply, 0)
+		f.writeEvents()
+		for _, want := range []string{`label="" cost=0 user`, "paused_ms=1 group=acme user", "paused_ms=1 user"} {
+			if got := f.output.Count(want); got != 1 {
+				f.t.Errorf("got %d lines with %q, want 1", got, want)
+			}
+		}
+	})
 }
 
 func TestSlowLogDropsEventsAndShutdownWritesTheRest(t *testing.T) {
