@@ -22,6 +22,9 @@ async function populate(server) {
   const job = (i) => ({ group: ["acme", "globex", "initech"][i % 3], label: `gateway-${i % 4}`, permits: 3 });
   for (let i = 0; i < 4; i++) await server.acquire("llm-gateway", `request-${i}`, job(i));
   for (let i = 4; i < 16; i++) await server.enqueue("llm-gateway", `request-${i}`, job(i));
+  const limits = { rate: 950, rate_period_ms: 60_000, budget: 1_800_000, budget_period_ms: 60_000 };
+  await server.post("llm-gateway", "groups", { group: "acme", ...limits });
+  await server.post("llm-gateway", "pause", { group: "globex", duration_ms: 900_000 });
   await server.acquire(LONG_NAME, LONG_NAME, { capacity: 100_000, permits: 42_000, label: LONG_NAME });
   await server.create("backups", 2);
   await server.create("deploy/production", 1);

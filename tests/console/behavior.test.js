@@ -14,9 +14,9 @@ async function startWithHolder(t, options) {
   return server;
 }
 
-for (const { mode, start, links, actions } of [
-  { mode: "cluster", start: startServer, links: ["Semaphores", "Nodes"], actions: ["Resize", "Pause", "Delete"] },
-  { mode: "Redis", start: startRedisMode, links: ["Semaphores"], actions: ["Resize", "Delete"] },
+for (const { mode, start, links } of [
+  { mode: "cluster", start: startServer, links: ["Semaphores", "Nodes"] },
+  { mode: "Redis", start: startRedisMode, links: ["Semaphores"] },
 ]) {
   browserTest(`a permit appears, and its release moves the queue in ${mode} mode`, async (t, open) => {
     const server = await start(t);
@@ -35,7 +35,7 @@ for (const { mode, start, links, actions } of [
     await shows(holders(page), ["second"]);
     await shows(queue(page), ["last"]);
     await shows(page.locator("nav a"), links);
-    await shows(page.locator(".heading button"), actions);
+    await shows(page.locator(".heading button"), ["Resize", "Pause", "Delete"]);
   });
 }
 
@@ -120,6 +120,18 @@ browserTest("a pause holds the queue until it is resumed", async (t, open) => {
   await confirm(page, "Resume");
   await shows(holders(page), ["first"]);
   await shows(column(section(page, "Groups"), "Group"), ["acme"]);
+});
+
+browserTest("a waiter shows its cost and priority, and its group why it waits", async (t, open) => {
+  const server = await startServer(t);
+  await server.create("llm", 5, { budget: 1000, budget_period_ms: 86_400_000 });
+  await server.acquire("llm", "first", { group: "acme", cost: 900 });
+  await server.enqueue("llm", "second", { group: "acme", cost: 70, priority_ms: 5000 });
+  const page = await open(server, "/semaphores/llm");
+  await page.getByText("Budget spent").waitFor();
+  await shows(column(section(page, "Queue"), "Cost"), ["70"]);
+  await shows(column(section(page, "Queue"), "Priority"), ["5s"]);
+  await shows(column(section(page, "Groups"), "Wait reason"), ["Budget"]);
 });
 
 browserTest("deleting held permits needs explicit consent", async (t, open) => {

@@ -25,3 +25,6 @@ export function formatDuration(ms) {
 
 /** Like formatDuration, but keeps fractions of a second. */
 export const formatSetting = (ms) => (ms % 1000 ? formatNumber(ms) + t.units.millisecond : formatDuration(ms));
+
+/** Formats a rate or a budget, as in "950 / 1m 00s". */
+export const formatRate = (amount, periodMs) => `${formatNumber(amount)} / ${formatSetting(periodMs)}`;

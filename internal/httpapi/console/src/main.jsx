@@ -47,8 +47,7 @@ function Connect({ onSession }) {
 
 function View({ route, session }) {
   if (route === "#/nodes") return <Nodes />;
-  if (/^#\/semaphores\/[^/\\?#]+$/.test(route))
-    return <Semaphore path={route.replace("#", "/v1")} mode={session.mode} />;
+  if (/^#\/semaphores\/[^/\\?#]+$/.test(route)) return <Semaphore path={route.replace("#", "/v1")} />;
   return <Semaphores />;
 }
 

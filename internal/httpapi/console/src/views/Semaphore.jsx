@@ -6,7 +6,7 @@ import { Confirm } from "../components/Confirm.jsx";
 import { Status } from "../components/Status.jsx";
 import { record, samplesOf } from "../history.js";
 import { usePoll } from "../hooks.js";
-import { formatNumber, formatSetting, t } from "../i18n.js";
+import { formatNumber, formatRate, formatSetting, t } from "../i18n.js";
 import * as actions from "./actions.jsx";
 import { Groups, Holders, Queue } from "./listings.jsx";
 
@@ -16,7 +16,7 @@ async function load(path) {
   return data;
 }
 
-export function Semaphore({ path, mode }) {
+export function Semaphore({ path }) {
   const poll = usePoll(() => load(path));
   if (poll.error?.code === "NOSEM") {
     return (
@@ -32,15 +32,17 @@ export function Semaphore({ path, mode }) {
   return (
     <>
       <PollStatus poll={poll} />
-      {poll.data && <Overview {...poll.data} mode={mode} refresh={poll.refresh} />}
+      {poll.data && <Overview {...poll.data} refresh={poll.refresh} />}
     </>
   );
 }
 
-function Overview({ semaphore, holders, waiters, groups, permissions, time, mode, refresh }) {
+function Overview({ semaphore, holders, waiters, groups, permissions, time, refresh }) {
   const [action, setAction] = useState();
   const may = (command) => permissions.includes(command);
   const grouped = [holders, waiters, groups].some((rows) => rows?.some((row) => row.group));
+  const budgeted = semaphore.budget > 0 || groups?.some((group) => group.budget > 0);
+  const shared = { time, grouped, budgeted };
   const button = (action) => (
     <button class={action.tone} onClick={() => setAction(action)}>
       {action.verb}
@@ -65,7 +67,7 @@ function Overview({ semaphore, holders, waiters, groups, permissions, time, mode
         )}
         <div class="row end">
           {may("sem.resize") && button(actions.resize(semaphore))}
-          {may("sem.pause") && mode !== "redis" && button(togglePause(semaphore))}
+          {may("sem.pause") && button(togglePause(semaphore))}
           {may("sem.delete") && button(actions.remove(semaphore, may("sem.delete|force")))}
         </div>
       </Heading>
@@ -74,11 +76,9 @@ function Overview({ semaphore, holders, waiters, groups, permissions, time, mode
         <Chart samples={samplesOf(semaphore.path)} />
         <Details semaphore={semaphore} />
       </div>
-      {groups && grouped && <Groups rows={groups} total={semaphore.groups} capacity={semaphore.capacity} />}
-      {holders && (
-        <Holders rows={holders} total={semaphore.holders} time={time} grouped={grouped} onRelease={onRelease} />
-      )}
-      {waiters && <Queue rows={waiters} total={semaphore.waiters} time={time} grouped={grouped} />}
+      {groups && grouped && <Groups rows={groups} total={semaphore.groups} capacity={semaphore.capacity} time={time} />}
+      {holders && <Holders rows={holders} total={semaphore.holders} {...shared} onRelease={onRelease} />}
+      {waiters && <Queue rows={waiters} total={semaphore.waiters} {...shared} />}
       {action && <Confirm {...action} onClose={closeDialog} />}
     </>
   );
@@ -98,22 +98,26 @@ function Stats({ in_use, capacity, available, waiters, oldest_wait_ms, time }) {
 }
 
 function Details({ semaphore }) {
-  const formatRate = (rate) => `${formatNumber(rate)} / ${formatSetting(semaphore.rate_period_ms)}`;
+  const entry = (label, text) => (
+    <>
+      <dt>{label}</dt>
+      <dd>{text}</dd>
+    </>
+  );
   // A setting that is off is -1.
-  const fact = (label, value, format = formatNumber) =>
-    value >= 0 && (
-      <>
-        <dt>{label}</dt>
-        <dd>{format(value)}</dd>
-      </>
-    );
+  const fact = (label, value, format = formatNumber) => value >= 0 && entry(label, format(value));
   return (
     <Card title={t.details}>
       <dl class="facts">
+        {semaphore.wait_reason !== "none" && entry(t.waitReason, t.waitReasons[semaphore.wait_reason])}
         {fact(t.lease, semaphore.lease_ms, formatSetting)}
         {fact(t.maxLease, semaphore.max_lease_ms, formatSetting)}
         {fact(t.maxHold, semaphore.max_hold_ms, formatSetting)}
-        {fact(t.rate, semaphore.rate, formatRate)}
+        {fact(t.rate, semaphore.rate, (rate) => formatRate(rate, semaphore.rate_period_ms))}
+        {fact(t.rateBurst, semaphore.rate_burst)}
+        {fact(t.budget, semaphore.budget, (budget) => formatRate(budget, semaphore.budget_period_ms))}
+        {fact(t.budgetBurst, semaphore.budget_burst)}
+        {semaphore.budget > 0 && entry(t.budgetAvailable, formatNumber(semaphore.budget_available))}
         {fact(t.groupLimit, semaphore.group_limit)}
         {fact(t.maxWaiters, semaphore.max_waiters)}
         {fact(t.grants, semaphore.grants_immediate + semaphore.grants_waited)}
