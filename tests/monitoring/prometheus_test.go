@@ -75,6 +75,9 @@ func TestQueriesReturnData(t *testing.T) {
 		for _, quoted := range extract(t, "grafana/dashboard.json", `"expr": (".*")`) {
 			var query string
 			check(t, json.Unmarshal([]byte(quoted), &query))
+			if job == "redis" && strings.Contains(query, "semserver_memory_") {
+				continue // only cluster mode has a memory quota
+			}
 			testutil.Await(t, func() error {
 				do(t, c, "SEM.ACQUIRE", "api", "WAIT", 50) // quantiles need traffic
 				return hasData(prometheus, variables.Replace(query))
