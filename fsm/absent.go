@@ -132,6 +132,7 @@ func (s *State) removeAbsentee(a *absentee) {
 	if sem := s.semaphoreOf(a); sem != nil {
 		s.absent.unindex(a)
 		s.updateGroup(sem, a.group, func(g *group) { g.absent-- })
+		s.schedule(sem) // the group may have become idle
 	}
 }
 

@@ -35,6 +35,9 @@ func checkAcquire(req *semaphore.Acquire) *semaphore.Error {
 	if req.Priority < 0 || req.Priority > semaphore.MaxPriority {
 		return semaphore.OutOfRange("PRIORITY")
 	}
+	if req.Cost < 0 {
+		return semaphore.OutOfRange("COST")
+	}
 	if max(len(req.Holder), len(req.Group), len(req.Owner)) > maxText {
 		return semaphore.OutOfRange("the length of a name")
 	}
@@ -88,7 +91,7 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
 	}
-	if err := sem.checkPermits(req.Group, req.Permits); err != nil {
+	if err := sem.checkSize(req.Group, req.Permits, costOf(req)); err != nil {
 		return reject(err)
 	}
 
@@ -106,7 +109,7 @@ func (s *State) grantOrWait(sem *semState, req *semaphore.Acquire) semaphore.Rep
 
 	s.mutable(sem).counters.refused++
 	s.stats.Refused++
-	return s.noPermit(sem, req.Permits)
+	return s.noPermit(sem, req.Group)
 }
 
 // grantNow grants without queueing. absent may be nil.
@@ -115,10 +118,10 @@ func (s *State) grantNow(sem *semState, req *semaphore.Acquire, absent *absentee
 	if err := s.checkHolderMemory(req, absent, growth); err != nil {
 		return reject(err)
 	}
-	s.charge(sem, req.Group, req.Permits)
+	s.charge(sem, req.Group, req.Permits, costOf(req), 0)
 	s.removeAbsentee(absent)
 
-	g := newGrant(req.Holder, req.Group, req.Owner, req.Label)
+	g := newGrant(req.Holder, req.Group, req.Owner, req.Label, costOf(req))
 	g.ticket = s.ticket
 	g.origin = originImmediate
 	s.issue(sem, g, req.Permits, s.leaseFor(sem, req))
@@ -174,7 +177,7 @@ func (s *State) reacquire(sem *semState, g *grant, req *semaphore.Acquire) semap
 	return semaphore.Reply{Value: replayed}
 }
 
-// reissue replaces a grant by one with the same slots, a new token and a new lease. It counts as a renewal.
+// reissue replaces a grant by one with the same slots and cost, a new token and a new lease. It counts as a renewal.
 func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semaphore.Reply {
 	if err := sem.rec.checkLease(req.Lease); err != nil {
 		return reject(err)
@@ -185,7 +188,7 @@ func (s *State) reissue(sem *semState, old *grant, req *semaphore.Acquire) semap
 	}
 	s.removeGrant(sem, old)
 
-	g := newGrant(req.Holder, req.Group, req.Owner, req.Label)
+	g := newGrant(req.Holder, req.Group, req.Owner, req.Label, old.cost())
 	g.setSlots(old.slots())
 	g.ticket = s.ticket
 	g.origin = originReissue
@@ -270,6 +273,7 @@ func lowerLimit(a, b int64) int64 {
 func (s *State) setRequest(w *waiter, req *semaphore.Acquire) {
 	w.setText(req.Holder, req.Group, req.Owner, req.Label)
 	w.priority = req.Priority
+	w.cost = costOf(req)
 	w.lease = leaseMicros(req.Lease)
 	w.defaultLease = micros(s.limits.DefaultLease)
 	w.end = s.now.add(micros(req.Wait))
@@ -280,7 +284,7 @@ func (s *State) setRequest(w *waiter, req *semaphore.Acquire) {
 }
 
 // supersede gives a waiter's position to a newer request of the same holder, and rejects the older request. The waiter
-// keeps its arrival, but takes the priority of the newer request.
+// keeps its arrival, but takes the priority and the cost of the newer request.
 func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) semaphore.Reply {
 	if err := checkRepeat(req, w.owner(), w.group()); err != nil {
 		return reject(err)
@@ -290,9 +294,12 @@ func (s *State) supersede(sem *semState, w *waiter, req *semaphore.Acquire) sema
 			"this holder is waiting for %d permits, not %d", w.permits, req.Permits))
 	}
 	if req.Wait <= 0 {
-		return s.noPermit(sem, req.Permits) // the earlier request keeps waiting
+		return s.noPermit(sem, req.Group) // the earlier request keeps waiting
 	}
 	if err := sem.rec.checkLease(req.Lease); err != nil {
+		return reject(err)
+	}
+	if err := sem.checkSize(req.Group, req.Permits, costOf(req)); err != nil {
 		return reject(err)
 	}
 	growth := func() int64 { return sizeOfWait(textLength(req)) - w.size() }

@@ -154,7 +154,7 @@ func (s *State) execute(request semaphore.Request) semaphore.Reply {
 	case semaphore.Waiters:
 		return s.read(req.Key, func(sem *semState) any { return s.listWaiters(sem, req) })
 	case semaphore.Groups:
-		return s.read(req.Key, func(sem *semState) any { return sem.listGroups(req) })
+		return s.read(req.Key, func(sem *semState) any { return s.listGroups(sem, req) })
 	case semaphore.Scan:
 		return s.scan(req)
 	case CancelWait:

@@ -110,6 +110,9 @@ func (s *State) checkSemaphore(sem *semState) error {
 	if err := s.checkQueue(sem); err != nil {
 		return err
 	}
+	if err := s.checkScheduler(sem); err != nil {
+		return err
+	}
 	if want := s.sumOfSizes(sem); sem.memory != want {
 		return fmt.Errorf("%d bytes counted, want %d", sem.memory, want)
 	}
@@ -121,6 +124,31 @@ func (s *State) checkSemaphore(sem *semState) error {
 	}
 	if sem.next != never && (sem.index < 0 || int(sem.index) >= len(s.due) || s.due[sem.index] != sem) {
 		return fmt.Errorf("not at its index among what is due")
+	}
+	return nil
+}
+
+func (s *State) checkScheduler(sem *semState) error {
+	sc := sem.rec.scheduler
+	if sc == nil {
+		return nil
+	}
+	places := map[place]int{}
+	var weight int64
+	for _, stored := range sc.groups.Values() {
+		g := sc.byName.get(stored.name)
+		if g.storedGroup != stored || !sem.inItsPlace(g) || !g.throttle.valid(s.now) {
+			return fmt.Errorf("group %+v is not the one stored, or is invalid", g.storedGroup)
+		}
+		places[g.place]++
+		if g.ranked() {
+			weight += g.effectiveWeight()
+		}
+	}
+	got := [...]int{len(sc.ranking.byTime), len(sc.ranking.byShare), len(sc.asleep), len(sc.idle)}
+	want := [...]int{places[placeByTime], places[placeByShare], places[placeAsleep], places[placeIdle]}
+	if got != want || sc.ranking.weight != weight || !sc.throttle.valid(s.now) {
+		return fmt.Errorf("heaps of %v with weight %d and throttle %+v, want %v and %d", got, sc.ranking.weight, sc.throttle, want, weight)
 	}
 	return nil
 }
@@ -138,7 +166,7 @@ func (s *State) sumOfSizes(sem *semState) int64 {
 		sum += q.size()
 	}
 	if sc := sem.rec.scheduler; sc != nil {
-		sum += schedulerBytes + startBytes*int64(sc.starts.Len())
+		sum += schedulerBytes
 		for _, g := range sc.groups.Values() {
 			sum += sizeOfGroup(g.name)
 		}
@@ -241,14 +269,14 @@ func (s *State) checkQueue(sem *semState) error {
 			return fmt.Errorf("arrival %d does not exist yet", w.arrival)
 		case sem.grants.find(w.holder()) != nil:
 			return fmt.Errorf("%q both waits and holds", w.holder())
-		case reviewed && sem.checkPermits(w.group(), w.permits) != nil:
+		case reviewed && sem.checkSize(w.group(), w.permits, w.cost) != nil:
 			return fmt.Errorf("%q waits for more than the capacity", w.holder())
 		}
 	}
 	if disconnected != sem.waiters.disconnected {
 		return fmt.Errorf("%d disconnected waiters, want %d", sem.waiters.disconnected, disconnected)
 	}
-	if !sem.rec.unserved && (sem.rec.reviewing || sem.nextToGrant() != nil) {
+	if !sem.rec.unserved && (sem.rec.reviewing || sem.nextToGrant() != nil || sem.toPassOver() != nil) {
 		return fmt.Errorf("the head of the queue waits though it fits")
 	}
 	return nil

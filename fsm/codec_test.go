@@ -16,10 +16,10 @@ func withField(key string, value []byte) []byte {
 
 func TestUnknownFieldIsAnError(t *testing.T) {
 	one := msgp.AppendInt(nil, 1)
-	if err := unmarshal(withField("1", one), new(start)); err != nil {
+	if err := unmarshal(withField("1", one), new(loss)); err != nil {
 		t.Errorf("got %v for a known field", err)
 	}
-	if err := unmarshal(withField("99", one), new(start)); err == nil {
+	if err := unmarshal(withField("99", one), new(loss)); err == nil {
 		t.Error("an unknown field was accepted")
 	}
 }

@@ -105,9 +105,9 @@ func (s *State) resize(req *semaphore.Resize) semaphore.Reply {
 	if rec.implicit {
 		s.confirm(sem, req.Settings.Idle)
 	}
-	if req.Settings.Idle.Set || req.Settings.Rate.Set {
+	if req.Settings.Idle.Set || req.Settings.Rate.Set || req.Settings.Budget.Set {
 		// Restart the idle time. Otherwise the semaphore could be removed immediately: by a new IDLE that has already
-		// passed, or because a shorter rate period no longer delays the removal (see nextDeadline).
+		// passed, or because a faster bucket no longer delays the removal (see nextDeadline).
 		rec.unusedSince = s.now
 	}
 

@@ -10,7 +10,8 @@
 //   - A process is lost when the leader declares it so ([Entry.Disconnect]), or its node restarts or is removed.
 //   - The sweep is the step of Apply that processes the deadlines that have passed, and the rest of the backlog.
 //   - The backlog is the work that did not fit into the budget of its entry (backlog.go).
-//   - A plain semaphore has never had a named group, a group setting, a rate or a pause. It is a single queue.
+//   - A throttle is the rate, the budget and the pause of a semaphore or of a group (throttle.go, bucket.go).
+//   - A plain semaphore has never had a named group, a group setting or a throttle. It is a single queue.
 //
 // [State.Apply] executes an entry in four steps:
 //
@@ -22,7 +23,7 @@
 //
 // An Acquire that cannot be granted joins the queue of its group and is answered [Queued]. Whatever frees
 // permits also grants them to waiters, in the same entry if its budget allows (waitqueue.go). scheduler.go decides
-// which group is next, waiter.go orders the waiters of a group, and rate.go decides when they may be granted.
+// when a grant is possible, ranking.go decides which group is next, and waiter.go orders the waiters of a group.
 // An [Event] reports the end of a wait.
 //
 // A wait can be interrupted in two ways. If its client hangs up, the holder is absent: it leaves the queue, but

@@ -14,7 +14,7 @@ type deadlineKind int
 const (
 	dueNothing    deadlineKind = iota
 	dueUnserved                // grantWaiters has to continue
-	dueScheduler               // a pause ends, or a grant no longer counts toward the rate
+	dueScheduler               // a throttle opens, or idle groups can be forgotten
 	dueQuarantine              // quarantined permits become free
 	dueGrant                   // a lease expires, or an undelivered grant is revoked
 	dueWait                    // a WAIT or a grace period is over
@@ -48,14 +48,23 @@ func (sem *semState) nextDeadline() (kind deadlineKind, when Time) {
 		consider(dueWait, sem.waiters.first().deadline())
 	}
 
-	// An idle semaphore is not removed while it has a pause, a quarantine or grants that count toward the rate. A
-	// client could otherwise create it again, and get permits that these restrictions should hold back.
+	// An idle semaphore is not removed while it has a pause, a quarantine or a bucket that is not full. A client
+	// could otherwise create it again, and get permits that these restrictions should hold back.
 	if sem.unused() && sem.quarantined == 0 && kind != dueScheduler {
 		if idle := sem.rec.settings.Value().Idle; idle.Value > 0 {
-			consider(dueRemoval, sem.rec.unusedSince.add(micros(idle.Value)))
+			consider(dueRemoval, max(sem.rec.unusedSince.add(micros(idle.Value)), sem.bucketsFullAt()))
 		}
 	}
 	return kind, when
+}
+
+// bucketsFullAt returns a time from which the buckets of sem and of its groups are full.
+func (sem *semState) bucketsFullAt() Time {
+	sc := sem.rec.scheduler
+	if sc == nil {
+		return 0
+	}
+	return max(sc.throttle.fullAt(), sc.groupsFullAt)
 }
 
 // dueAt returns when the sweep has to look at sem, or never.
@@ -188,7 +197,7 @@ func (s *State) endWait(sem *semState, w *waiter) {
 	}
 	s.mutable(sem).counters.waitTimeouts++
 	s.stats.TimedOut++
-	s.notify(w, s.noPermit(sem, w.permits))
+	s.notify(w, s.noPermit(sem, w.group()))
 }
 
 func (q quarantined) before(other quarantined) bool {

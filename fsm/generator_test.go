@@ -174,10 +174,31 @@ func (g *generator) settings() (s semaphore.Settings) {
 
 func (g *generator) policy(s semaphore.Settings) semaphore.Settings {
 	s.GroupLimit, s.MaxWaiters = g.optionalInt(0, 1, 2, 4), g.optionalInt(0, 1, 6)
-	if g.chance(50) {
-		s.Rate = semaphore.NewRate(int64(g.n(0, 5)), pick(g, ms(15), ms(50)), 0)
-	}
+	s.Rate, s.Budget = g.buckets(40)
 	return s
+}
+
+// buckets draws a rate and a budget. Each is set with the given chance, and may then be off.
+func (g *generator) buckets(percent int) (rate, budget semaphore.OptionalRate) {
+	if g.chance(percent) {
+		rate = semaphore.NewRate(int64(g.n(0, 5)), pick(g, ms(15), ms(50)), pick[int64](g, 0, 0, 3))
+	}
+	if g.chance(percent) {
+		budget = semaphore.NewBudget(pick[int64](g, 0, 6, 20, 40), pick(g, ms(15), ms(50)), pick[int64](g, 0, 5, 50))
+	}
+	return rate, budget
+}
+
+func (g *generator) cost() int64 { return pick[int64](g, 0, 0, 1, 3, 6, 20) }
+
+func (g *generator) realCost() semaphore.OptionalInt { return g.optionalInt(0, 2, 10, 1000) }
+
+func (g *generator) pause(key string) semaphore.Pause {
+	q := semaphore.Pause{Key: key, Duration: pick(g, 0, ms(10), ms(40)), HasGroup: g.chance(50)}
+	if q.HasGroup {
+		q.Group = pick(g, groupNames...)
+	}
+	return q
 }
 
 func (g *generator) optionalInt(values ...int64) (n semaphore.OptionalInt) {
@@ -194,8 +215,10 @@ func (g *generator) priority() time.Duration {
 }
 
 func (g *generator) setGroup(key string) semaphore.SetGroup {
+	rate, budget := g.buckets(20)
 	return semaphore.SetGroup{
 		Key: key, Group: pick(g, groupNames...), Reset: g.chance(30), Limit: g.optionalInt(0, 1, 2, 6), Weight: g.optionalInt(1, 2, 3),
+		Rate: rate, Budget: budget,
 	}
 }
 
@@ -203,7 +226,7 @@ func (g *generator) acquire() semaphore.Acquire {
 	q := semaphore.Acquire{
 		Key: g.key(), Holder: g.holder(), Permits: int64(g.n(1, 3)), Lease: g.lease(),
 		Label:           fmt.Sprintf("client %d", g.n(1, 19)),
-		GeneratedHolder: g.chance(20), NewToken: g.chance(15), Owner: g.owner(),
+		GeneratedHolder: g.chance(20), NewToken: g.chance(15), Owner: g.owner(), Cost: g.cost(),
 	}
 	if g.chance(70) {
 		q.Wait = ms(int64(g.n(1, 150)))
@@ -228,8 +251,7 @@ func (g *generator) request() semaphore.Request {
 		return g.positionRequest(earlier)
 	}
 	if g.chance(8) {
-		return pick[semaphore.Request](g, g.setGroup(g.key()), semaphore.Groups{Key: g.key(), Count: 100},
-			semaphore.Pause{Key: g.key(), Duration: pick(g, 0, ms(10), ms(40))})
+		return pick[semaphore.Request](g, g.setGroup(g.key()), semaphore.Groups{Key: g.key(), Count: 100}, g.pause(g.key()))
 	}
 	switch d := g.n(1, 110); {
 	case d <= 36:
@@ -238,7 +260,7 @@ func (g *generator) request() semaphore.Request {
 		earlier.Wait = pick(g, earlier.Wait, 0)
 		return earlier
 	case d <= 56:
-		return semaphore.Release{Key: g.key(), Holder: g.holder(), Token: token, Owner: g.owner()}
+		return semaphore.Release{Key: g.key(), Holder: g.holder(), Token: token, Owner: g.owner(), Cost: g.realCost()}
 	case d <= 66:
 		return semaphore.Renew{Key: g.key(), Holder: g.holder(), Lease: g.lease(), Token: token}
 	case d <= 70:

@@ -12,18 +12,26 @@ type grant struct {
 	storedGrant
 
 	// The grant's slots are in oneRange if they are contiguous, which is the usual case and needs no allocation.
-	// Otherwise they are in scattered. They never change.
+	// Otherwise they are in extra. They never change.
 	// Invariant: a slot belongs to at most one grant or quarantine.
-	oneRange  [1]semaphore.Range
-	scattered *[]semaphore.Range // a pointer, because it is smaller than a slice and usually nil
+	oneRange [1]semaphore.Range
+	extra    *grantExtra // usually nil
 
 	index int32  // its heap index in semState.grants
 	epoch uint32 // see State.epoch
 }
 
+// grantExtra holds what few grants need. One more word in grant itself would cost every holder 16 bytes, because of the
+// allocator's size classes. It does not change once the grant is issued.
+type grantExtra struct {
+	scattered []semaphore.Range // nil if the slots are contiguous
+	cost      int64
+}
+
 // newGrant returns a grant without permits. It copies the texts.
-func newGrant(holder, group, owner, label string) *grant {
+func newGrant(holder, group, owner, label string, cost int64) *grant {
 	g := new(grant)
+	g.setCost(cost)
 	g.text = concat(holder, group, owner, label)
 	g.holderSize = uint16(len(holder))
 	g.groupSize = uint16(len(group))
@@ -75,8 +83,8 @@ func (g *grant) permits() int64 { return width(g.slots()) }
 
 // slots returns the grant's slots. Replies share them, so they must not be modified.
 func (g *grant) slots() []semaphore.Range {
-	if g.scattered != nil {
-		return *g.scattered
+	if g.extra != nil && g.extra.scattered != nil {
+		return g.extra.scattered
 	}
 	return g.oneRange[:]
 }
@@ -86,7 +94,22 @@ func (g *grant) setSlots(slots []semaphore.Range) {
 		g.oneRange[0] = slots[0]
 		return
 	}
-	g.scattered = new(slots)
+	g.extra = &grantExtra{scattered: slots, cost: g.cost()}
+}
+
+// cost returns the estimate that the grant took from the budgets.
+func (g *grant) cost() int64 {
+	if g.extra == nil {
+		return 1
+	}
+	return g.extra.cost
+}
+
+// setCost must be called before setSlots.
+func (g *grant) setCost(cost int64) {
+	if cost != 1 {
+		g.extra = &grantExtra{cost: cost}
+	}
 }
 
 // answers reports whether the grant was made for the request with ticket t, and has not been replayed or renewed since.

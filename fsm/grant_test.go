@@ -10,7 +10,7 @@ import (
 
 func TestGrantSplitsItsText(t *testing.T) {
 	for _, want := range [][4]string{{"holder", "group", "owner", "label"}, {"h", "", "", ""}, {"", "", "o", "l"}} {
-		g := newGrant(want[0], want[1], want[2], want[3])
+		g := newGrant(want[0], want[1], want[2], want[3], 1)
 		if got := [4]string{g.holder(), g.group(), g.owner(), g.label()}; got != want {
 			t.Errorf("got %q, want %q", got, want)
 		}
@@ -22,8 +22,8 @@ func TestGrantAndWaiterStaySmall(t *testing.T) {
 	if got := unsafe.Sizeof(grant{}); got > 112 {
 		t.Errorf("got a grant of %d bytes, want at most 112", got)
 	}
-	if got := unsafe.Sizeof(waiter{}); got > 128 {
-		t.Errorf("got a waiter of %d bytes, want at most 128", got)
+	if got := unsafe.Sizeof(waiter{}); got > 144 {
+		t.Errorf("got a waiter of %d bytes, want at most 144", got)
 	}
 }
 
@@ -35,5 +35,5 @@ func TestGrantBeyondTheCapacityPanics(t *testing.T) {
 			t.Errorf("got the panic %q, want one about the capacity", message)
 		}
 	}()
-	n.s.issue(n.s.byName.get("k"), newGrant("b", "", "", ""), 2, persist)
+	n.s.issue(n.s.byName.get("k"), newGrant("b", "", "", "", 1), 2, persist)
 }

@@ -10,7 +10,7 @@ import (
 
 // group is one tenant of a semaphore. Modify it only through State.updateGroup.
 //
-// Invariant: a group exists only while listed or inRound is true.
+// Invariant: a group exists only while it is in use, or its place is placeIdle.
 type group struct {
 	// Invariant: scheduler.groups has an equal copy, for snapshots.
 	storedGroup
@@ -20,7 +20,7 @@ type group struct {
 	queue btree.Map[uint64, *waiter]
 	// absent is the number of its absentees.
 	absent int
-	// index is its place in scheduler.eligible.
+	// index is its index in the heap of its place.
 	index int32
 }
 
@@ -37,14 +37,16 @@ func (g *group) heapIndex() *int32 { return &g.index }
 func (g *group) inRound() bool { return g.queue.Len() > 0 || g.absent > 0 }
 
 // listed reports whether the group appears in SEM.GROUPS.
-func (g *group) listed() bool { return g.held > 0 || g.queue.Len() > 0 || g.override != override{} }
-
-func (g *group) before(other *group) bool {
-	if g.share() != other.share() {
-		return g.share() < other.share()
+func (g *group) listed() bool {
+	if g.held > 0 || g.queue.Len() > 0 {
+		return true
 	}
-	return g.turn < other.turn
+	return g.override != override{} || g.throttle.hasBucket() || g.throttle.closed
 }
+
+func (g *group) unused() bool { return !g.listed() && !g.inRound() }
+
+func (g *group) ranked() bool { return g.place == placeByTime || g.place == placeByShare }
 
 // head returns the first waiter, or nil.
 func (g *group) head() *waiter {
@@ -52,8 +54,8 @@ func (g *group) head() *waiter {
 	return w
 }
 
-// updateGroup applies change to a group, and then moves the group to its place in the round robin. It creates the group
-// if needed, and deletes it if change leaves it unused.
+// updateGroup applies change to a group, and then moves the group to its place. It creates the group if needed, and
+// deletes it if change leaves it unused and it can be forgotten.
 //
 // A plain semaphore does not store its only group, "". For that group, updateGroup does not call change.
 func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
@@ -75,27 +77,36 @@ func (s *State) updateGroup(sem *semState, name string, change func(g *group)) {
 	sc.untrack(g)
 	change(g)
 
-	if !g.listed() && !g.inRound() {
+	if g.unused() && sc.canForget(g, s.now) {
 		sc.byName.delete(name)
 		sc.groups.Delete(g.id)
 		s.countMemory(sem, -sizeOfGroup(name))
 		return
 	}
 
-	// Send the group to the end of the round if it has just joined, or has used up its turn (rule 3 of scheduler).
+	// Send the group to the end of the round if it has just joined, or has used up its turn (rule 2 of ranking).
 	turnIsOver := g.share() != shareBefore || g.taken >= g.effectiveWeight()
 	if !wasInRound || turnIsOver {
 		g.turn = sc.nextSerial()
 		g.taken = 0
 	}
+	sc.choosePlace(g)
 	sc.groups.Set(g.id, g.storedGroup)
+	sc.groupsFullAt = max(sc.groupsFullAt, g.throttle.fullAt())
 	sc.track(g)
 }
+
+// refreshGroup moves or deletes a group after something outside it has changed.
+func (s *State) refreshGroup(sem *semState, name string) { s.updateGroup(sem, name, func(*group) {}) }
 
 // setGroup changes the override of a group. Holders keep their permits.
 func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 	given := override{limit: req.Limit, weight: req.Weight}
 	if err := given.check(); err != nil {
+		return reject(err)
+	}
+	buckets := semaphore.Settings{Rate: req.Rate, Budget: req.Budget}
+	if err := buckets.CheckRanges(); err != nil {
 		return reject(err)
 	}
 	sem := s.expireAndGet(req.Key)
@@ -104,7 +115,8 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 	}
 
 	growth := growthForScheduler(sem)
-	if given != (override{}) { // a request that only resets stores no group
+	storesGroup := given != override{} || req.Rate.Amount > 0 || req.Budget.Amount > 0
+	if storesGroup {
 		growth = max(growth, growthForGroup(sem, req.Group))
 	}
 	if err := s.checkMemory(growth); err != nil {
@@ -119,6 +131,7 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 	s.updateGroup(sem, req.Group, func(g *group) {
 		if req.Reset {
 			g.override = override{}
+			g.throttle.configure(s.now, semaphore.OptionalRate{}, semaphore.OptionalRate{})
 		}
 		if req.Limit.Set {
 			g.limit = req.Limit
@@ -126,9 +139,11 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 		if req.Weight.Set {
 			g.weight = req.Weight
 		}
+		merged := semaphore.Settings{Rate: g.throttle.rate.limit, Budget: g.throttle.budget.limit}.With(buckets)
+		g.throttle.configure(s.now, merged.Rate, merged.Budget)
 	})
 
-	limitChanges := req.Limit.Set || req.Reset
+	limitChanges := req.Limit.Set || req.Budget.Set || req.Reset
 	if g := sc.byName.get(req.Group); limitChanges && g != nil && g.queue.Len() > 0 {
 		s.startReview(sem)
 	}

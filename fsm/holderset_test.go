@@ -67,7 +67,7 @@ func TestHoldersWithTheSameHashAreToldApart(t *testing.T) {
 	for i := 0; first == nil; i++ {
 		holder := fmt.Sprint(i)
 		if other, found := seen[index.hash(holder)]; found {
-			first, second = newGrant(other, "", "", ""), newGrant(holder, "", "", "")
+			first, second = newGrant(other, "", "", "", 1), newGrant(holder, "", "", "", 1)
 		}
 		seen[index.hash(holder)] = holder
 	}

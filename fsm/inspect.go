@@ -61,6 +61,7 @@ func (s *State) info(sem *semState) *semaphore.Info {
 		info.Waiters = int64(sem.waiters.len())
 		info.LostNodeWaiters = int64(sem.waiters.disconnected)
 		info.OldestWait = s.oldestWait(sem)
+		info.WaitReason = s.waitReason(sem, sem.frontWaiter())
 	}
 
 	sc := rec.scheduler
@@ -69,15 +70,19 @@ func (s *State) info(sem *semState) *semaphore.Info {
 		return info
 	}
 	info.Groups = sc.listedGroups
-	info.Paused = s.until(sc.pausedUntil)
-
-	// The rate delays a large request for longer than a small one. Report the delay of the next waiter, if any.
-	nextPermits := int64(1)
-	if w := sem.nextWaiter(); w != nil {
-		nextPermits = w.permits
-	}
-	info.NextStart = s.until(sc.nextStart(nextPermits, semaphore.MaxAmount))
+	info.Paused = s.until(sc.throttle.pausedUntil)
+	info.NextStart = s.until(sc.throttle.readyAt())
+	info.BudgetAvailable = sc.throttle.budget.level(s.now)
 	return info
+}
+
+// frontWaiter returns the next waiter, or the first in the queue if no group is eligible. The queue must not be empty.
+func (sem *semState) frontWaiter() *waiter {
+	if w := sem.nextWaiter(); w != nil {
+		return w
+	}
+	_, first, _ := sem.rec.queue.Min()
+	return first
 }
 
 // oldestWait returns the longest time that a waiter of sem has waited. The queue must not be empty. To bound its work,
@@ -109,6 +114,7 @@ func (c counters) public() semaphore.Counters {
 		Renewals:        c.renewals,
 		Expirations:     c.expirations,
 		HeldTotal:       duration(c.heldTotal),
+		CostTotal:       c.costTotal,
 	}
 }
 
@@ -150,6 +156,7 @@ func (s *State) listHolders(sem *semState, req semaphore.Holders) *semaphore.Hol
 			Held:      duration(s.now.sub(g.granted)),
 			Label:     g.label(),
 			Group:     g.group(),
+			Cost:      g.cost(),
 		})
 	})
 	return page
@@ -169,13 +176,15 @@ func (s *State) listWaiters(sem *semState, req semaphore.Waiters) *semaphore.Wai
 			Remaining: s.until(w.deadline()),
 			Label:     w.label(),
 			Group:     w.group(),
+			Priority:  w.priority,
+			Cost:      w.cost,
 		})
 	})
 	return page
 }
 
 // listGroups lists groups in the order of creation.
-func (sem *semState) listGroups(req semaphore.Groups) *semaphore.GroupPage {
+func (s *State) listGroups(sem *semState, req semaphore.Groups) *semaphore.GroupPage {
 	page := &semaphore.GroupPage{}
 	sc := sem.rec.scheduler
 	if sc == nil {
@@ -190,13 +199,22 @@ func (sem *semState) listGroups(req semaphore.Groups) *semaphore.GroupPage {
 		if !g.listed() {
 			return
 		}
-		page.Rows = append(page.Rows, semaphore.GroupRow{
-			Group:   g.name,
-			InUse:   g.held,
-			Waiters: int64(g.queue.Len()),
-			Limit:   sc.limit(g),
-			Weight:  g.effectiveWeight(),
-		})
+		row := semaphore.GroupRow{
+			Group:           g.name,
+			InUse:           g.held,
+			Waiters:         int64(g.queue.Len()),
+			Limit:           sc.limit(g),
+			Weight:          g.effectiveWeight(),
+			Paused:          s.until(g.throttle.pausedUntil),
+			NextStart:       s.until(g.throttle.readyAt()),
+			Rate:            g.throttle.rate.limit,
+			Budget:          g.throttle.budget.limit,
+			BudgetAvailable: g.throttle.budget.level(s.now),
+		}
+		if w := g.head(); w != nil {
+			row.WaitReason = s.waitReason(sem, w)
+		}
+		page.Rows = append(page.Rows, row)
 	})
 	return page
 }
@@ -207,7 +225,11 @@ func (sem *semState) plainGroup() []semaphore.GroupRow {
 	if sem.unused() && sem.quarantined == 0 {
 		return nil
 	}
-	return []semaphore.GroupRow{{InUse: sem.taken(), Waiters: int64(sem.waiterCount()), Limit: semaphore.NoLimit, Weight: 1}}
+	row := semaphore.GroupRow{InUse: sem.taken(), Waiters: int64(sem.waiterCount()), Limit: semaphore.NoLimit, Weight: 1}
+	if row.Waiters > 0 {
+		row.WaitReason = semaphore.WaitCapacity
+	}
+	return []semaphore.GroupRow{row}
 }
 
 // scan lists semaphores in the order of creation. It expires nothing, so it can list an idle semaphore that

@@ -6,12 +6,35 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// charge adds permits to what a group holds. Call it before the request's waiter or absentee is removed. Otherwise the
-// group could be empty for a moment, and would be deleted and lose its turn.
-func (s *State) charge(sem *semState, groupName string, permits int64) {
+// charge accounts for a grant to a group: it adds the permits to what the group holds, and pays the buckets. sortKey
+// identifies the waiter that is granted, and is 0 if the request was not queued.
+//
+// Call it before the request's waiter or absentee is removed. Otherwise the group could be empty for a moment, and
+// would be deleted and lose its turn.
+func (s *State) charge(sem *semState, groupName string, permits, cost int64, sortKey uint64) {
+	if sem.rec.scheduler == nil && groupName == "" {
+		return
+	}
+	sc := s.mutableScheduler(sem)
+	if sc.ranking.paced {
+		sc.throttle.take(s.now, cost)
+		s.countCost(sem, 0, cost)
+		if g := sc.ranking.toReadmit(sem.available()); g != nil {
+			s.updateGroup(sem, g.name, sc.ranking.admit)
+		}
+	}
+
 	s.updateGroup(sem, groupName, func(g *group) {
 		g.held += permits
 		g.taken += permits
+		g.queue.Delete(sortKey) // in the same update, so that the next waiter decides whether the group stays eligible
+
+		if g.throttle.hasBucket() {
+			g.throttle.take(s.now, cost)
+		}
+		if sc.ranking.paced {
+			sc.ranking.charge(g, sc.throttle.price(cost), g.queue.Len() == 0)
+		}
 	})
 }
 
@@ -41,9 +64,6 @@ func (s *State) issue(sem *semState, g *grant, permits, lease int64) {
 
 	s.startLease(sem, g, lease)
 	s.addGrant(sem, g)
-	if sem.rec.policy().rate > 0 {
-		s.addStart(sem, start{token: g.token, at: s.now, permits: permits})
-	}
 	s.stats.Granted++
 }
 
@@ -106,13 +126,12 @@ func (s *State) removeGrant(sem *semState, g *grant) {
 }
 
 // undoGrant removes a grant that never reached its client, and frees its slots. The grant no longer counts toward the
-// rate or the semaphore's counters.
+// budgets or the semaphore's counters. Its token of the rate stays spent, because a refund could let one grant too many
+// into a period.
 func (s *State) undoGrant(sem *semState, g *grant) {
+	s.settle(sem, g, 0)
 	s.removeGrant(sem, g)
 	s.free(sem, g.group(), g.slots())
-	if sem.rec.policy().rate > 0 {
-		s.removeStart(sem, g.token)
-	}
 	s.stats.Revoked++
 
 	counters := &s.mutable(sem).counters

@@ -12,11 +12,11 @@ import "github.com/semserver/semserver/semaphore"
 // The constants include an item's share of the indexes. TestCountedMemoryIsCloseToTheHeap compares them with the heap.
 const (
 	semaphoreBytes   = 768
-	schedulerBytes   = 1024 // includes the group ""
-	groupBytes       = 512
+	schedulerBytes   = 1536 // includes the group ""
+	groupBytes       = 768
 	grantBytes       = 208
 	quarantinedBytes = 128 // less than grantBytes, because an expired grant turns into this
-	startBytes       = 96
+	costBytes        = 32  // for a grant whose cost is not 1
 
 	// rangeBytes is the size of a range of slots, whether it is taken or a gap. A grant splits at most one gap, so it
 	// adds at most one range to that total, however scattered its slots are. Freeing slots never adds one.
@@ -24,8 +24,8 @@ const (
 
 	// waiterBytes reserves everything that the waiter's grant will add. It also includes what the client's node keeps
 	// outside the state, because a single node can have all waiters.
-	waiterBytes        = grantBytes + rangeBytes + startBytes + waitingClientBytes
-	waitingClientBytes = 688
+	waiterBytes        = grantBytes + rangeBytes + costBytes + waitingClientBytes
+	waitingClientBytes = 752
 )
 
 func sizeOfSemaphore(name string) int64 { return semaphoreBytes + int64(len(name)) }
@@ -37,7 +37,16 @@ func sizeOfGroup(name string) int64 {
 	return groupBytes + int64(len(name))
 }
 
-func (g *grant) size() int64 { return grantBytes + int64(len(g.text)+rangeBytes*len(g.slots())) }
+func sizeOfCost(cost int64) int64 {
+	if cost == 1 {
+		return 0
+	}
+	return costBytes
+}
+
+func (g *grant) size() int64 {
+	return grantBytes + sizeOfCost(g.cost()) + int64(len(g.text)+rangeBytes*len(g.slots()))
+}
 
 func (q quarantined) size() int64 {
 	return quarantinedBytes + int64(len(q.group)+rangeBytes*len(q.slots))
@@ -105,7 +114,7 @@ func growthForGroup(sem *semState, name string) int64 {
 
 // growthForGrant returns the most that granting req adds. sem is nil if it does not exist yet.
 func growthForGrant(sem *semState, req *semaphore.Acquire) int64 {
-	growth := grantBytes + int64(textLength(req)) + growthForGroup(sem, req.Group)
+	growth := grantBytes + sizeOfCost(costOf(req)) + int64(textLength(req)) + growthForGroup(sem, req.Group)
 	if sem == nil {
 		return growth + rangeBytes
 	}
@@ -113,9 +122,6 @@ func growthForGrant(sem *semState, req *semaphore.Acquire) int64 {
 	// Be exact if the grant takes the place of one that was released. In a full state, nothing else is free.
 	if !sem.slots.fillsLowestGap(req.Permits) {
 		growth += rangeBytes
-	}
-	if sem.rec.policy().rate > 0 {
-		growth += startBytes
 	}
 	return growth
 }

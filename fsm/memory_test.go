@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
@@ -120,8 +121,7 @@ func memoryWorkloads() map[string][]semaphore.Request {
 		"waiters in groups": with(0, plain, acquires(ownGroup)),
 		"quarantine": with(n, semaphore.Settings{Quarantine: semaphore.Some(time.Hour)},
 			acquires(func(_ int, q *semaphore.Acquire) { q.Lease = time.Millisecond })),
-		"rate": with(1, semaphore.Settings{Rate: semaphore.NewRate(n, time.Hour, 0)},
-			func(i int) requests { return requests{holder("k", i), release(name(i))} }),
+		"holders with costs": with(n, plain, acquires(func(_ int, q *semaphore.Acquire) { q.Cost = 2 })),
 		"gaps": slices.Concat(with(n, plain, acquires(unchanged)),
 			times(n/2, func(i int) requests { return requests{release(name(2 * i))} })),
 		"group settings": with(1, plain, func(i int) requests {
@@ -137,7 +137,7 @@ func memoryWorkloads() map[string][]semaphore.Request {
 		"locks with a waiter": times(n, func(i int) requests {
 			return requests{semaphore.Create{Key: name(i), Capacity: 1}, holder(name(i), 0), holder(name(i), 1)}
 		}),
-		"different settings": times(n, func(i int) requests {
+		"with different settings": times(n, func(i int) requests {
 			return requests{semaphore.Create{Key: name(i), Settings: semaphore.Settings{Lease: semaphore.Some(ms(int64(i + 1)))}}}
 		}),
 		"schedulers": times(n, func(i int) requests {
@@ -163,8 +163,9 @@ func measure(t *testing.T, requests []semaphore.Request) (heap, counted int64) {
 
 func TestCountedMemoryIsCloseToTheHeap(t *testing.T) {
 	workloads := memoryWorkloads()
-	for name, requests := range workloads {
-		heap, counted := measure(t, requests)
+	// The runtime frees interned settings some time later, which would distort the next workload. So they sort last.
+	for _, name := range slices.Sorted(maps.Keys(workloads)) {
+		heap, counted := measure(t, workloads[name])
 		ratio := float64(heap) / float64(counted)
 		t.Logf("%s: the heap is %.2f times the count of %d", name, ratio, counted)
 		if ratio < 0.4 || ratio > 1.2 {

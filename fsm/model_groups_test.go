@@ -1,7 +1,7 @@
 package fsm
 
 import (
-	"math"
+	"cmp"
 	"slices"
 	"time"
 
@@ -13,9 +13,16 @@ type modelGroup struct {
 	limit, weight semaphore.OptionalInt
 	taken         int64
 	share         int64 // as of the last call of updateRound
+	throttle      modelThrottle
+	virtual       virtualTime
+	ranked        bool // it was eligible at the last call of rank
+	passedOver    bool
+	idle          bool
 }
 
-type modelStart struct{ token, at, permits int64 }
+func (g *modelGroup) configured() bool {
+	return g.limit.Set || g.weight.Set || g.throttle.paced() || g.throttle.closed
+}
 
 // group returns a group, and creates it if needed.
 func (s *modelSem) group(name string) *modelGroup {
@@ -55,7 +62,7 @@ func (s *modelSem) row(name string) semaphore.GroupRow {
 
 func (s *modelSem) rows() (rows []semaphore.GroupRow) {
 	for _, g := range s.groups {
-		if row := s.row(g.name); row.InUse+row.Waiters > 0 || g.limit.Set || g.weight.Set {
+		if row := s.row(g.name); row.InUse+row.Waiters > 0 || g.configured() {
 			rows = append(rows, row)
 		}
 	}
@@ -74,7 +81,10 @@ func (m *model) updateRound(s *modelSem) {
 			s.round, g.taken = append(s.round, g.name), 0
 		}
 		g.share = row.InUse / row.Weight
-		if !waits && row.InUse == 0 && !g.limit.Set && !g.weight.Set {
+		s.rank(g)
+		wasIdle := g.idle
+		g.idle = !waits && row.InUse == 0 && !g.configured()
+		if g.idle && !wasIdle && !m.remembers(s, g) {
 			s.groups = without(s.groups, g)
 		} else if g.name != "" {
 			s.multiTenant = true
@@ -83,15 +93,12 @@ func (m *model) updateRound(s *modelSem) {
 }
 
 // next returns the waiter that is served next, if the groups take turns in the given order.
-func (s *modelSem) next(round []string) (next *modelWaiter) {
-	smallest := int64(math.MaxInt64)
-	for _, name := range round {
-		row, queue := s.row(name), s.queueOf(name)
-		if len(queue) > 0 && (row.Limit < 0 || row.InUse+queue[0].permits <= row.Limit) && row.InUse/row.Weight < smallest {
-			next, smallest = queue[0], row.InUse/row.Weight
-		}
+func (s *modelSem) next(round []string) *modelWaiter {
+	g := cmp.Or(s.firstByTime(round), s.firstByShare(round))
+	if g == nil {
+		return nil
 	}
-	return next
+	return s.queueOf(g.name)[0]
 }
 
 // place inserts w into the queue, or moves it.
@@ -112,14 +119,20 @@ func (s *modelSem) occupied(sortKey uint64) bool {
 
 func (s *modelSem) wouldBeNext(w *modelWaiter) bool {
 	s.place(w)
+	g := s.group(w.group)
+	before := *g
+	s.rank(g)
+	g.passedOver = g.passedOver || s.crowds(g)
 	next := s.next(append(slices.Clone(s.round), w.group))
+	*g = before
 	s.queue = without(s.queue, w)
 	return next == w
 }
 
-func (s *modelSem) tooMany(group string, permits int64) bool {
-	limits := []int64{s.capacity, s.row(group).Limit, s.set.Rate.Amount}
-	return slices.ContainsFunc(limits, func(limit int64) bool { return 0 < limit && limit < permits })
+func (s *modelSem) tooMany(group string, permits, cost int64) bool {
+	exceeds := func(n, limit int64) bool { return 0 < limit && limit < n }
+	return exceeds(permits, s.capacity) || exceeds(permits, s.row(group).Limit) ||
+		exceeds(cost, s.set.Budget.Amount) || exceeds(cost, s.group(group).throttle.budget.limit.Amount)
 }
 
 func (m *model) queueFull(s *modelSem, q semaphore.Acquire) bool {
@@ -128,45 +141,38 @@ func (m *model) queueFull(s *modelSem, q semaphore.Acquire) bool {
 		q.MaxWaiters > 0 && own >= q.MaxWaiters || s.set.MaxWaiters.Set && own >= s.set.MaxWaiters.Value
 }
 
-// nextStart returns when the pause and the rate allow a grant, or 0.
-func (s *modelSem) nextStart(permits int64) int64 {
-	for _, st := range slices.Backward(s.starts) {
-		if permits += st.permits; permits > s.set.Rate.Amount {
-			return max(s.pausedUntil, st.at+us(s.set.Rate.Period))
-		}
-	}
-	return s.pausedUntil
-}
-
-func (s *modelSem) slideWindow(now int64) {
-	s.starts = slices.DeleteFunc(s.starts, func(st modelStart) bool { return st.at+us(s.set.Rate.Period) <= now })
-	if s.pausedUntil <= now {
-		s.pausedUntil = 0
-	}
-}
-
 func (m *model) until(t int64) time.Duration { return m.remaining(max(t, m.now)) }
 
-func (m *model) noPermit(s *modelSem, permits int64) semaphore.Reply {
-	return semaphore.Reply{RetryAfter: m.until(s.nextStart(permits))}
+func (m *model) noPermit(s *modelSem, group string) semaphore.Reply {
+	return semaphore.Reply{RetryAfter: m.until(max(s.throttle.ready(), s.group(group).throttle.ready()))}
 }
 
 func (m *model) pause(s *modelSem, q semaphore.Pause) semaphore.Reply {
-	if m.full(m.growthFor(s, "", true)) {
+	stored := ""
+	if q.HasGroup && q.Duration > 0 {
+		stored = q.Group
+	}
+	if m.full(m.growthFor(s, stored, true)) {
 		return code(semaphore.CodeOOM)
 	}
-	s.scheduled = true
-	s.pausedUntil, s.unusedSince = max(s.pausedUntil, m.now+us(q.Duration)), m.now
-	if q.Duration == 0 {
-		s.pausedUntil = 0
+	s.scheduled, s.unusedSince = true, m.now
+	t := &s.throttle
+	if q.HasGroup {
+		t = &s.group(q.Group).throttle
+		s.multiTenant = s.multiTenant || q.Group != ""
 	}
+	t.pausedUntil = max(t.pausedUntil, m.now+us(q.Duration))
+	if q.Duration == 0 {
+		t.pausedUntil = 0
+	}
+	t.update(m.now)
 	m.serve(s)
-	return number(m.until(s.pausedUntil).Milliseconds())
+	return number(m.until(t.pausedUntil).Milliseconds())
 }
 
 func (m *model) setGroup(s *modelSem, q semaphore.SetGroup) semaphore.Reply {
 	stored := ""
-	if q.Limit.Set || q.Weight.Set {
+	if q.Limit.Set || q.Weight.Set || q.Rate.Amount > 0 || q.Budget.Amount > 0 {
 		stored = q.Group
 	}
 	if m.full(m.growthFor(s, stored, true)) {
@@ -183,6 +189,12 @@ func (m *model) setGroup(s *modelSem, q semaphore.SetGroup) semaphore.Reply {
 	if q.Reset || q.Weight.Set {
 		g.weight = q.Weight
 	}
+	if q.Reset {
+		g.throttle.rate, g.throttle.budget = bucket{}, bucket{}
+	}
+	g.throttle.configure(m.now, q.Rate, q.Budget)
+	s.groupsFull = max(s.groupsFull, g.throttle.full())
+	s.rank(g)
 	s.multiTenant = s.multiTenant || q.Group != ""
 	m.rejectTooLarge(s)
 	return semaphore.Reply{}
@@ -190,10 +202,11 @@ func (m *model) setGroup(s *modelSem, q semaphore.SetGroup) semaphore.Reply {
 
 func (m *model) rejectTooLarge(s *modelSem) {
 	for _, w := range s.queue {
-		if s.tooMany(w.group, w.permits) {
+		if s.tooMany(w.group, w.permits, w.cost) {
 			m.dropWaiter(s, w, m.now, m.now)
 			m.notify(w, code(semaphore.CodeTooMany))
 		}
+		s.rank(s.group(w.group))
 	}
 	m.serve(s)
 }
@@ -217,6 +230,12 @@ func mergePolicy(have, given semaphore.Settings) semaphore.Settings {
 	}
 	if have.Rate.Amount == 0 {
 		have.Rate = semaphore.OptionalRate{}
+	}
+	if given.Budget.Set {
+		have.Budget = given.Budget
+	}
+	if have.Budget.Amount == 0 {
+		have.Budget = semaphore.OptionalRate{}
 	}
 	return have
 }

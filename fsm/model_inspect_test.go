@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/semserver/semserver/semaphore"
@@ -33,14 +34,14 @@ func (m *model) list(s *modelSem, q semaphore.Request) semaphore.Reply {
 				page.Next = uint64(page.Rows[q.Count-1].Token)
 			default:
 				page.Rows = append(page.Rows, semaphore.HolderRow{
-					Holder: g.holder, Token: g.token, Slot: g.slots[0], Permits: int64(len(g.slots)), Label: g.label, Group: g.group,
+					Holder: g.holder, Token: g.token, Slot: g.slots[0], Permits: int64(len(g.slots)), Label: g.label, Group: g.group, Cost: g.cost,
 					Remaining: m.remaining(g.end), Held: time.Duration(m.now-g.granted) * time.Microsecond,
 				})
 			}
 		}
 		return semaphore.Reply{Value: page}
 	case semaphore.Groups:
-		return semaphore.Reply{Value: &semaphore.GroupPage{Rows: s.rows()}}
+		return semaphore.Reply{Value: m.groupPage(s)}
 	case semaphore.Waiters:
 		return semaphore.Reply{Value: m.listWaiters(s, q)}
 	}
@@ -63,7 +64,7 @@ func (m *model) listWaiters(s *modelSem, q semaphore.Waiters) *semaphore.WaiterP
 			last = w.sortKey
 			page.Rows = append(page.Rows, semaphore.WaiterRow{
 				Holder: w.holder, Permits: w.permits, Label: w.label, Group: w.group, Remaining: m.remaining(end),
-				Waited: time.Duration(m.now-w.enqueued) * time.Microsecond,
+				Priority: w.priority, Cost: w.cost, Waited: time.Duration(m.now-w.enqueued) * time.Microsecond,
 			})
 		}
 	}
@@ -93,9 +94,10 @@ func (m *model) info(s *modelSem) *semaphore.Info {
 	if next >= 0 {
 		info.NextExpiry = semaphore.Some(m.remaining(next))
 	}
-	info.Groups, info.Paused, info.NextStart = int64(len(s.rows())), m.until(s.pausedUntil), m.until(s.nextStart(1))
-	if w := s.next(s.round); w != nil {
-		info.NextStart = m.until(s.nextStart(w.permits))
+	info.Groups, info.Paused, info.NextStart = int64(len(s.rows())), m.until(s.throttle.pausedUntil), m.until(s.throttle.ready())
+	info.BudgetAvailable = s.throttle.budget.level(Time(m.now))
+	if len(s.queue) > 0 {
+		info.WaitReason = m.waitReason(s, cmp.Or(s.next(s.round), s.queue[0]))
 	}
 	for _, w := range s.queue {
 		info.OldestWait = max(info.OldestWait, time.Duration(m.now-w.enqueued)*time.Microsecond)

@@ -18,7 +18,7 @@ func (m *model) memory() (bytes int64) {
 }
 
 func (m *model) memoryOf(s *modelSem) int64 {
-	bytes := semaphoreBytes + len(s.name) + startBytes*len(s.starts)
+	bytes := semaphoreBytes + len(s.name)
 	if s.hasScheduler() {
 		bytes += schedulerBytes
 	}
@@ -28,6 +28,9 @@ func (m *model) memoryOf(s *modelSem) int64 {
 
 	for _, g := range s.grants {
 		bytes += grantBytes + len(g.holder+g.group+g.owner+g.label) + rangeBytes*len(asRanges(g.slots))
+		if g.cost > 1 {
+			bytes += costBytes
+		}
 	}
 	for _, q := range s.quarantine {
 		bytes += quarantinedBytes + len(q.group) + rangeBytes*len(asRanges(q.slots))
@@ -51,9 +54,11 @@ func (m *model) memoryOf(s *modelSem) int64 {
 
 func (s *modelSem) hasScheduler() bool { return s.scheduled || s.multiTenant }
 
-func needsScheduler(set semaphore.Settings) bool { return set.GroupLimit.Set || set.Rate.Set }
+func needsScheduler(set semaphore.Settings) bool {
+	return set.GroupLimit.Set || set.Rate.Set || set.Budget.Set
+}
 
-// namedGroups returns the groups that have a holder, a waiter, an absentee, a quarantine or a setting.
+// namedGroups returns the groups that have a holder, a waiter, an absentee, a quarantine or a setting, or are idle.
 func (m *model) namedGroups(s *modelSem) map[string]bool {
 	names := map[string]bool{}
 	for _, row := range s.rows() {
@@ -62,6 +67,11 @@ func (m *model) namedGroups(s *modelSem) map[string]bool {
 	for _, a := range m.absent {
 		if a.sem == s {
 			names[a.group] = true
+		}
+	}
+	for _, g := range s.groups {
+		if g.idle {
+			names[g.name] = true
 		}
 	}
 	delete(names, "")
@@ -94,8 +104,8 @@ func (m *model) holderBytes(s *modelSem, q semaphore.Acquire, granted bool) int 
 	if s.lowestGap() != q.Permits {
 		bytes += rangeBytes
 	}
-	if s.set.Rate.Set {
-		bytes += startBytes
+	if q.Cost > 1 {
+		bytes += costBytes
 	}
 	return bytes + grantBytes + text
 }

@@ -47,6 +47,9 @@ func (m *model) change(s *modelSem, q semaphore.Request) semaphore.Reply {
 		if g == nil || q.Token != 0 && g.token != q.Token || otherOwner(q.Owner, g.owner) {
 			return number(0)
 		}
+		if q.Cost.Set {
+			m.settle(s, g, q.Cost.Value)
+		}
 		m.dropGrant(s, g, m.now)
 		s.counters.Releases++
 		s.counters.HeldTotal += time.Duration(m.now-g.granted) * time.Microsecond
@@ -120,7 +123,7 @@ func (m *model) cancel(s *modelSem, w *modelWaiter) semaphore.Reply {
 		return number(0)
 	}
 	m.dropWaiter(s, w, m.now, m.now)
-	m.notify(w, m.noPermit(s, w.permits))
+	m.notify(w, m.noPermit(s, w.group))
 	m.serve(s)
 	return number(1)
 }
@@ -148,7 +151,7 @@ func (m *model) resume(s *modelSem, q Resume) semaphore.Reply {
 		w.graceEnd = 0
 		return semaphore.Reply{Value: Queued{}}
 	case q.Wait == 0:
-		return m.noPermit(s, q.Permits)
+		return m.noPermit(s, q.Group)
 	case q.GeneratedHolder:
 		return m.acquire(q.Ticket, s, q.Acquire)
 	}
@@ -188,13 +191,13 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 		return code(semaphore.CodeConflict)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
-	case s.tooMany(q.Group, q.Permits):
+	case s.tooMany(q.Group, q.Permits, w.cost):
 		return code(semaphore.CodeTooMany)
 	case s.wouldBeNext(w) && s.fits(q.Permits):
 		if !m.admit(s, &q, absent, true) {
 			return code(semaphore.CodeOOM)
 		}
-		g := &modelGrant{holder: q.Holder, group: q.Group, label: q.Label, owner: q.Owner, ticket: t}
+		g := &modelGrant{holder: q.Holder, group: q.Group, label: q.Label, owner: q.Owner, ticket: t, cost: w.cost}
 		m.issue(s, g, q.Permits, s.leaseOf(askedLease(q.Lease), us(m.limits.DefaultLease)))
 		s.counters.GrantsImmediate++
 		granted := m.describe(g, t, false)
@@ -202,7 +205,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 		return semaphore.Reply{Value: granted}
 	case q.Wait == 0:
 		s.counters.Refused++
-		return m.noPermit(s, q.Permits)
+		return m.noPermit(s, q.Group)
 	case m.queueFull(s, q):
 		return code(semaphore.CodeQueueFull)
 	case !m.admit(s, &q, absent, false):
@@ -218,7 +221,7 @@ func (m *model) acquire(t semaphore.Ticket, s *modelSem, q semaphore.Acquire) se
 
 func (m *model) setRequest(w *modelWaiter, t semaphore.Ticket, q semaphore.Acquire) {
 	w.label, w.lease, w.defaultLease = q.Label, askedLease(q.Lease), us(m.limits.DefaultLease)
-	w.owner = q.Owner
+	w.owner, w.cost = q.Owner, max(1, q.Cost)
 	w.end, w.graceEnd, w.ticket, w.generated = m.now+us(q.Wait), 0, t, q.GeneratedHolder
 }
 
@@ -262,9 +265,11 @@ func (m *model) supersede(t semaphore.Ticket, s *modelSem, w *modelWaiter, q sem
 	case w.permits != q.Permits || w.group != q.Group:
 		return code(semaphore.CodeConflict)
 	case q.Wait == 0:
-		return m.noPermit(s, q.Permits)
+		return m.noPermit(s, q.Group)
 	case s.forbidden(q.Lease):
 		return code(semaphore.CodeInvalid)
+	case s.tooMany(q.Group, q.Permits, q.Cost):
+		return code(semaphore.CodeTooMany)
 	case !m.admitRetry(&q, w.label, func() int { return 2 * (len(q.Owner+q.Label) - len(w.owner+w.label)) }):
 		return code(semaphore.CodeOOM)
 	}
@@ -309,6 +314,7 @@ func (m *model) add(key string, capacity int64, set semaphore.Settings) *modelSe
 	m.lastID++
 	s := &modelSem{id: m.lastID, name: key, capacity: capacity, set: merge(semaphore.Settings{}, set), unusedSince: m.now}
 	s.scheduled = needsScheduler(s.set)
+	m.configureThrottle(s)
 	m.sems = append(m.sems, s)
 	return s
 }
@@ -376,10 +382,10 @@ func (m *model) resize(s *modelSem, q semaphore.Resize) semaphore.Reply {
 	if s.implicit {
 		s.implicit, s.provisional, s.set.Idle = false, false, q.Settings.Idle
 	}
-	if q.Settings.Idle.Set || q.Settings.Rate.Set {
+	if q.Settings.Idle.Set || q.Settings.Rate.Set || q.Settings.Budget.Set {
 		s.unusedSince = m.now
 	}
-	s.slideWindow(m.now)
+	m.configureThrottle(s)
 	m.rejectTooLarge(s)
 	return semaphore.Reply{Value: s.usage()}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// model is the reference implementation of State. It uses linear searches, has no sweep limit, and shares no
-// code with State. Times are in microseconds.
+// model is the reference implementation of State. It uses linear searches, has no sweep limit, and shares only
+// the arithmetic of buckets and virtual times with State. Times are in microseconds.
 type model struct {
 	sessions             map[string]*Session // by node
 	member               map[string]bool     // false for a removed node
@@ -18,8 +18,9 @@ type model struct {
 	sems                 []*modelSem // in the order of creation
 	limits               semaphore.Limits
 	events               []Event
-	absent               []modelAbsentee                                     // oldest first
-	beforeGrant          func(s *modelSem, group string, permits, now int64) // may be nil
+	absent               []modelAbsentee                                      // oldest first
+	beforeGrant          func(s *modelSem, g *modelGrant, permits, now int64) // may be nil
+	beforeSettle         func(s *modelSem, g *modelGrant, cost, now int64)    // may be nil
 }
 
 type modelAbsentee struct {
@@ -48,14 +49,15 @@ type modelSem struct {
 	round       []string      // the groups that wait, in the order of their turns
 	multiTenant bool
 	scheduled   bool // it has had a pause, a group setting or a rate
-	starts      []modelStart
-	pausedUntil int64
+	throttle    modelThrottle
+	virtual     virtualTime
+	groupsFull  int64
 }
 
 type modelGrant struct {
 	holder, group, label string
 	owner                string
-	token                int64
+	token, cost          int64
 	slots                []int64
 	granted, end         int64 // end -1: does not end
 	length               int64 // -1: PERSIST
@@ -68,7 +70,7 @@ type modelWaiter struct {
 	holder, group, label    string
 	owner                   string
 	priority                time.Duration
-	permits                 int64
+	permits, cost           int64
 	lease, defaultLease     int64
 	enqueued, end, graceEnd int64
 	arrival, sortKey        uint64
@@ -118,7 +120,7 @@ func (s *modelSem) inUse() (n int64) {
 }
 
 func (s *modelSem) fits(n int64) bool {
-	return int64(len(s.taken()))+n <= s.capacity && s.nextStart(n) == 0
+	return int64(len(s.taken()))+n <= s.capacity && !s.throttle.closed
 }
 
 func (s *modelSem) grant(holder string) *modelGrant {
@@ -185,13 +187,7 @@ func (m *model) due(s *modelSem) (when int64, what func()) {
 			when, what = t, f
 		}
 	}
-	slide := func() { s.slideWindow(when); m.serve(s) }
-	if s.pausedUntil != 0 {
-		take(s.pausedUntil, slide)
-	}
-	for _, st := range s.starts {
-		take(st.at+us(s.set.Rate.Period), slide)
-	}
+	throttled := m.throttleDeadlines(s, take)
 	slices.SortStableFunc(s.quarantine, func(a, b modelQuarantined) int { return int(cmp.Or(a.until-b.until, a.token-b.token)) })
 	if len(s.quarantine) > 0 {
 		take(s.quarantine[0].until, func() { s.quarantine = s.quarantine[1:]; m.serve(s) })
@@ -213,19 +209,19 @@ func (m *model) due(s *modelSem) (when int64, what func()) {
 			if !w.generated || w.graceEnd == 0 {
 				s.counters.WaitTimeouts++
 			}
-			m.notify(w, m.noPermit(s, w.permits))
+			m.notify(w, m.noPermit(s, w.group))
 			m.serve(s)
 		})
 	}
-	if s.set.Idle.Set && len(s.grants)+len(s.queue)+len(s.quarantine)+len(s.starts) == 0 && s.pausedUntil == 0 {
-		take(s.unusedSince+us(s.set.Idle.Value), func() { m.sems = without(m.sems, s) })
+	if s.set.Idle.Set && len(s.grants)+len(s.queue)+len(s.quarantine) == 0 && !throttled {
+		take(max(s.unusedSince+us(s.set.Idle.Value), s.throttle.full(), s.groupsFull), func() { m.sems = without(m.sems, s) })
 	}
 	return when, what
 }
 
 func (m *model) undo(s *modelSem, g *modelGrant, at int64) {
+	m.settle(s, g, 0)
 	m.dropGrant(s, g, at)
-	s.starts = slices.DeleteFunc(s.starts, func(st modelStart) bool { return st.token == g.token })
 	switch {
 	case g.waited:
 		s.counters.GrantsWaited--
@@ -246,12 +242,14 @@ func (m *model) expire(s *modelSem, g *modelGrant) {
 func (m *model) serve(s *modelSem) {
 	for {
 		m.updateRound(s)
+		s.passOver(s.round)
 		w := s.next(s.round)
 		if w == nil || !s.fits(w.permits) {
+			m.forgetIdleGroups(s)
 			return
 		}
 		m.dropWaiter(s, w, m.now, m.now)
-		g := &modelGrant{holder: w.holder, group: w.group, label: w.label, owner: w.owner, ticket: w.ticket, revokeAt: w.graceEnd, waited: true}
+		g := &modelGrant{holder: w.holder, group: w.group, label: w.label, owner: w.owner, ticket: w.ticket, revokeAt: w.graceEnd, waited: true, cost: w.cost}
 		m.issue(s, g, w.permits, s.leaseOf(w.lease, w.defaultLease))
 		s.counters.GrantsWaited++
 		granted := m.describe(g, w.ticket, false)
@@ -262,8 +260,9 @@ func (m *model) serve(s *modelSem) {
 
 func (m *model) issue(s *modelSem, g *modelGrant, permits, length int64) {
 	if m.beforeGrant != nil {
-		m.beforeGrant(s, g.group, permits, m.now)
+		m.beforeGrant(s, g, permits, m.now)
 	}
+	m.charge(s, s.group(g.group), g.cost)
 	taken := s.taken()
 	for slot := int64(0); int64(len(g.slots)) < permits; slot++ {
 		if !slices.Contains(taken, slot) {
@@ -273,9 +272,6 @@ func (m *model) issue(s *modelSem, g *modelGrant, permits, length int64) {
 	m.startLease(s, g, length)
 	s.grants = append(s.grants, g)
 	s.group(g.group).taken += permits
-	if s.set.Rate.Set {
-		s.starts = append(s.starts, modelStart{g.token, m.now, permits})
-	}
 }
 
 func (m *model) startLease(s *modelSem, g *modelGrant, length int64) {

@@ -4,9 +4,15 @@ import "github.com/semserver/semserver/semaphore"
 
 // release ends a grant, and passes its permits on to the waiters.
 func (s *State) release(req *semaphore.Release) semaphore.Reply {
+	if req.Cost.Value < 0 {
+		return reject(semaphore.OutOfRange("COST"))
+	}
 	sem, g := s.findGrant(req.Key, req.Holder, req.Token)
 	if g == nil || !matchesOwner(req.Owner, g.owner()) {
 		return no()
+	}
+	if req.Cost.Set {
+		s.settle(sem, g, req.Cost.Value)
 	}
 	s.removeGrant(sem, g)
 	s.free(sem, g.group(), g.slots())
@@ -97,6 +103,6 @@ func (s *State) cancelWait(req *CancelWait) semaphore.Reply {
 // cancelWaiter removes a waiter and answers it with nil.
 func (s *State) cancelWaiter(sem *semState, w *waiter) {
 	s.dequeue(sem, w, s.now)
-	s.notify(w, s.noPermit(sem, w.permits))
+	s.notify(w, s.noPermit(sem, w.group()))
 	s.grantWaiters(sem) // w may have blocked smaller requests behind it
 }

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"math"
 	"unique"
 
 	"github.com/semserver/semserver/semaphore"
@@ -178,9 +179,11 @@ func (in *restorer) restoreSemaphore() error {
 	sem := in.state.insert(newRecord(h.storedSemaphore, in.state.epoch))
 	sem.rec.settings = unique.Make(h.settings)
 	if h.scheduler != nil {
-		sem.rec.scheduler = newScheduler()
-		sem.rec.scheduler.storedScheduler = *h.scheduler
-		sem.rec.scheduler.policy = policyOf(h.settings)
+		sc := newScheduler()
+		sc.storedScheduler = h.scheduler.storedScheduler
+		sc.groupLimit = h.settings.GroupLimit.Value
+		sc.ranking = ranking{now: h.scheduler.virtual, paced: sc.throttle.hasBucket()}
+		sem.rec.scheduler = sc
 		in.state.countMemory(sem, schedulerBytes)
 	}
 	if err := in.restoreItems(sem, h); err != nil {
@@ -199,7 +202,7 @@ func (in *restorer) checkHeader(h *semaphoreHeader) error {
 	}
 
 	previousID, _, _ := s.records.Max()
-	needsScheduler := policyOf(h.settings) != policy{} || h.starts != 0 || h.groups != 0
+	needsScheduler := policyOf(h.settings) != policy{} || h.groups != 0
 	switch {
 	case h.id <= previousID || h.id > s.lastID:
 		return errors.New("ID out of order")
@@ -217,8 +220,13 @@ func (in *restorer) checkHeader(h *semaphoreHeader) error {
 		return errors.New("provisional but confirmed")
 	case needsScheduler && h.scheduler == nil:
 		return errors.New("missing scheduler")
-	case h.scheduler != nil && h.scheduler.pausedUntil < 0:
-		return errors.New("negative time")
+	case h.scheduler == nil:
+		return nil
+	}
+
+	t := &h.scheduler.throttle
+	if !t.valid(s.now) || t.rate.limit != h.settings.Rate || t.budget.limit != h.settings.Budget {
+		return errors.New("invalid throttle")
 	}
 	return nil
 }
@@ -231,9 +239,6 @@ func (in *restorer) restoreItems(sem *semState, h *semaphoreHeader) error {
 		return err
 	}
 	if err := repeat(h.waiters, func() error { return in.restoreWaiter(sem) }); err != nil {
-		return err
-	}
-	if err := repeat(h.starts, func() error { return in.restoreStart(sem) }); err != nil {
 		return err
 	}
 	return repeat(h.groups, func() error { return in.restoreGroup(sem) })
@@ -278,11 +283,14 @@ func (in *restorer) restoreGrant(sem *semState) error {
 		return errors.New("grant from the future")
 	case g.origin > originReissue:
 		return errors.New("grant of unknown origin")
+	case item.extraCost < 0 || item.extraCost == math.MaxInt64:
+		return errors.New("cost out of range")
 	case !validSlots(item.slots):
 		return errors.New("grant with invalid slots")
 	case sem.grants.find(g.holder()) != nil:
 		return errors.New("duplicate holder")
 	}
+	g.setCost(item.extraCost + 1)
 	g.setSlots(item.slots)
 	in.state.addGrant(sem, g)
 	return nil
@@ -320,31 +328,14 @@ func (in *restorer) restoreWaiter(sem *semState) error {
 		return errors.New("waiter from the future")
 	case w.permits < 1 || w.permits > semaphore.MaxCapacity:
 		return errors.New("permits out of range")
+	case w.cost < 1:
+		return errors.New("cost out of range")
 	case w.priority < 0 || w.priority > semaphore.MaxPriority:
 		return errors.New("priority out of range")
 	case sem.holdsOrWaits(w.holder()):
 		return errors.New("duplicate holder")
 	}
 	in.state.addWaiter(sem, w)
-	return nil
-}
-
-func (in *restorer) restoreStart(sem *semState) error {
-	var st start
-	if err := in.readMessage(&st); err != nil {
-		return err
-	}
-	sc := sem.rec.scheduler
-	_, previous, _ := sc.starts.Max()
-	switch {
-	case st.token <= previous.token || st.token > sem.rec.lastToken:
-		return errors.New("starts out of order")
-	case st.at < previous.at || st.at > in.state.now:
-		return errors.New("time of a start out of range")
-	case st.permits < 1 || sc.rate == 0:
-		return errors.New("start without permits or rate")
-	}
-	in.state.addStart(sem, st)
 	return nil
 }
 
@@ -363,6 +354,10 @@ func (in *restorer) restoreGroup(sem *semState) error {
 		return errors.New("groups out of order")
 	case g.turn > sc.serial || g.taken < 0:
 		return errors.New("turn out of range")
+	case !g.throttle.valid(in.state.now):
+		return errors.New("group with an invalid throttle")
+	case g.virtual.era > sc.ranking.now.era:
+		return errors.New("virtual time out of range")
 	case sc.byName.get(g.name) != nil:
 		return errors.New("duplicate group")
 	}
@@ -422,11 +417,11 @@ func (in *restorer) completeSemaphore(sem *semState) error {
 		if sem.rec.reviewing && w.sortKey > sem.rec.reviewed {
 			break
 		}
-		if err := sem.checkPermits(w.group(), w.permits); err != nil {
+		if err := sem.checkSize(w.group(), w.permits, w.cost); err != nil {
 			return err
 		}
 	}
-	if !sem.rec.unserved && sem.nextToGrant() != nil {
+	if !sem.rec.unserved && (sem.nextToGrant() != nil || sem.toPassOver() != nil) {
 		return errors.New("the next waiter could have been granted")
 	}
 	in.state.schedule(sem)
@@ -473,11 +468,22 @@ func (in *restorer) completeGroups(sem *semState) error {
 		if turns[g.turn] {
 			return errors.New("two groups have the same turn")
 		}
-		if !g.listed() && !g.inRound() {
-			return errors.New("unused group")
+		if !sem.inItsPlace(g) {
+			return errors.New("group in the wrong place")
 		}
 		turns[g.turn] = true
 		sc.track(g)
 	}
 	return nil
+}
+
+// inItsPlace reports whether the place of g matches its state.
+func (sem *semState) inItsPlace(g *group) bool {
+	// A review may not have compared the group with a new GROUPLIMIT yet.
+	if sem.rec.reviewing && g.queue.Len() > 0 && !g.throttle.closed {
+		return g.ranked() || g.place == placeNone
+	}
+	placed := *g
+	sem.rec.scheduler.choosePlace(&placed)
+	return placed.place == g.place
 }

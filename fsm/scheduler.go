@@ -8,39 +8,47 @@ import (
 	"github.com/semserver/semserver/semaphore"
 )
 
-// scheduler decides which group of a semaphore gets the next grant. It also enforces the rate and the pause (rate.go).
-// The order is weighted max-min fairness, with round robin among equals:
+// scheduler decides when a semaphore makes its next grant, and to which group:
 //
-//  1. A group is eligible if its first waiter fits within the group's limit.
-//  2. The eligible group with the smallest share is next. The share is permits held / weight, rounded down.
-//  3. Equal shares take turns. A group goes to the end of the round when it starts to wait, when its share
-//     changes, and when it has taken as many permits as its weight.
+//  1. Nothing is granted while the semaphore's throttle, which is its rate, budget and pause, is closed (throttle.go).
+//  2. A group is eligible if its own throttle is open, and its first waiter fits within the group's limit.
+//  3. The ranking chooses among the eligible groups (ranking.go).
 //
-// With one group, these rules amount to a single queue. So a semaphore gets a scheduler only when it first needs one,
-// and is called plain until then. testdata/groups.txt has examples.
+// With one group and no throttle, these rules amount to a single queue. So a semaphore gets a scheduler only when it
+// first needs one, and is called plain until then. testdata/groups.txt and testdata/shares.txt have examples.
 type scheduler struct {
-	// Written to snapshots.
+	// Written to snapshots, as is ranking.now.
 
 	storedScheduler
-	// starts has the grants that count toward the rate: those of the last period. They are keyed by token,
-	// which is also the order of their times.
-	// Invariant: it is empty if there is no rate.
-	starts btree.Map[int64, start]
 	groups btree.Map[uint64, storedGroup] // by ID
 
 	// Derived. clone does not copy what these fields point to, which is safe because snapshots never read them.
 
-	// Invariant: policy == policyOf(the semaphore's settings).
-	policy
-	// Invariant: permitsInWindow is the sum of the permits in starts.
-	permitsInWindow int64
+	// groupLimit is the semaphore's GROUPLIMIT, or 0.
+	groupLimit int64
 	// Invariant: byName has one group for each item of groups.
 	byName shrinkingMap[string, *group]
-	// Invariant: eligible has exactly the groups of rule 1, ordered by rules 2 and 3. See track. During a review it
-	// may be out of date, and must not affect anything, because a node that restores a snapshot computes it anew.
-	eligible heap[*group]
+	// Invariant: ranking has exactly the eligible groups, except that a review may not have reached some yet.
+	ranking ranking
+	// asleep has the groups whose own throttle is closed.
+	asleep heap[wakeOrder]
+	// idle has the unused groups that are ahead of the ranking's virtual time. If they were forgotten at once, a client
+	// with one request at a time would always be a new group, and be served first.
+	idle heap[timeOrder]
 	// listedGroups is the number of groups that clients see.
 	listedGroups int64
+}
+
+// wakeOrder orders groups by the time at which their throttles open.
+type wakeOrder struct{ *group }
+
+func (g wakeOrder) before(other wakeOrder) bool {
+	mine := g.throttle.readyAt()
+	theirs := other.throttle.readyAt()
+	if mine != theirs {
+		return mine < theirs
+	}
+	return g.id < other.id
 }
 
 // smallDegree gives a B-tree nodes of at most 15 items. It is for large items: a node keeps its capacity when items
@@ -48,10 +56,7 @@ type scheduler struct {
 const smallDegree = 8
 
 func newScheduler() *scheduler {
-	return &scheduler{
-		starts: *btree.NewMap[int64, start](smallDegree),
-		groups: *btree.NewMap[uint64, storedGroup](smallDegree),
-	}
+	return &scheduler{groups: *btree.NewMap[uint64, storedGroup](smallDegree)}
 }
 
 // mutableScheduler returns the scheduler of sem for modification, and creates it if needed.
@@ -77,7 +82,6 @@ func (s *State) mutableScheduler(sem *semState) *scheduler {
 // clone returns a copy that can be modified while a snapshot reads sc. The derived fields stay shared.
 func (sc *scheduler) clone() *scheduler {
 	c := *sc
-	c.starts = *c.starts.Copy()
 	c.groups = *c.groups.Copy()
 	return &c
 }
@@ -94,11 +98,38 @@ func (sc *scheduler) addGroup(stored storedGroup) *group {
 	return g
 }
 
-// track adds g to sc.eligible if it is eligible, and counts it in sc.listedGroups if it is listed. Both depend on the
-// state of g, so call untrack before changing g, and track afterwards.
+// eligible reports whether g competes for the next grant.
+func (sc *scheduler) eligible(g *group) bool {
+	w := g.head()
+	return w != nil && !g.throttle.closed && sc.withinLimit(g, w.permits)
+}
+
+// choosePlace updates the place of a group that has changed, and is not tracked.
+func (sc *scheduler) choosePlace(g *group) {
+	switch {
+	case sc.eligible(g):
+		if !g.ranked() {
+			sc.ranking.admit(g)
+		}
+	case g.throttle.closed:
+		g.place = placeAsleep
+	case g.unused():
+		g.place = placeIdle
+	default:
+		g.place = placeNone
+	}
+}
+
+// track adds g to the heap of its place, and counts it in sc.listedGroups if it is listed. Both depend on the state of
+// g, so call untrack before changing g, and track afterwards.
 func (sc *scheduler) track(g *group) {
-	if w := g.head(); w != nil && sc.withinLimit(g, w.permits) {
-		sc.eligible.push(g)
+	switch g.place {
+	case placeByTime, placeByShare:
+		sc.ranking.add(g)
+	case placeAsleep:
+		sc.asleep.push(wakeOrder{g})
+	case placeIdle:
+		sc.idle.push(timeOrder{g})
 	}
 	if g.listed() {
 		sc.listedGroups++
@@ -107,12 +138,74 @@ func (sc *scheduler) track(g *group) {
 
 // untrack undoes track.
 func (sc *scheduler) untrack(g *group) {
-	if g.index != notInHeap {
-		sc.eligible.remove(g)
+	switch g.place {
+	case placeByTime, placeByShare:
+		sc.ranking.remove(g)
+	case placeAsleep:
+		sc.asleep.remove(wakeOrder{g})
+	case placeIdle:
+		sc.idle.remove(timeOrder{g})
 	}
 	if g.listed() {
 		sc.listedGroups--
 	}
+}
+
+// canForget reports whether an unused group no longer matters: it is not ahead of the others, or the buckets are full,
+// which means that nobody competes for them.
+func (sc *scheduler) canForget(g *group, now Time) bool {
+	ahead := sc.ranking.now.before(g.virtual)
+	return !ahead || (!sc.throttle.closed && sc.throttle.fullAt() <= now)
+}
+
+// deadline returns when a throttle opens or the idle groups can be forgotten, or never.
+func (sc *scheduler) deadline() Time {
+	when := never
+	if sc.throttle.closed {
+		when = sc.throttle.readyAt()
+	} else if len(sc.idle) > 0 {
+		when = sc.throttle.fullAt()
+	}
+	if len(sc.asleep) > 0 {
+		when = min(when, sc.asleep[0].throttle.readyAt())
+	}
+	return when
+}
+
+// expireScheduler processes the scheduler's deadline, which is at the given time. Groups wake first, so that they
+// compete for a grant that becomes possible at the same time.
+func (s *State) expireScheduler(sem *semState, when Time) {
+	sc := s.mutableScheduler(sem)
+	switch {
+	case len(sc.asleep) > 0 && sc.asleep[0].throttle.readyAt() == when:
+		s.updateGroup(sem, sc.asleep[0].name, func(g *group) { g.throttle.refresh(s.now) })
+	case sc.throttle.closed:
+		sc.throttle.refresh(s.now)
+	default:
+		s.refreshGroup(sem, sc.idle[0].name)
+	}
+}
+
+// forgetIdleGroups deletes the idle groups that no longer matter, as far as its steps allow.
+func (s *State) forgetIdleGroups(sem *semState) {
+	for s.steps > 0 {
+		sc := sem.rec.scheduler // refreshGroup may replace it
+		if sc == nil || len(sc.idle) == 0 || !sc.canForget(sc.idle[0].group, s.now) {
+			return
+		}
+		s.steps--
+		s.refreshGroup(sem, sc.idle[0].name)
+	}
+}
+
+// toPassOver returns a group that must change its place before the next waiter is known, or nil. Groups are passed over
+// only when a grant is possible, because the number of free permits at other times says nothing.
+func (sem *semState) toPassOver() *group {
+	sc := sem.rec.scheduler
+	if sc == nil || sc.throttle.closed || sem.rec.reviewing || sem.available() == 0 {
+		return nil
+	}
+	return sc.ranking.toPassOver(sem.available())
 }
 
 // limit returns the number of permits that g may hold, or semaphore.NoLimit. g is nil for a new group.
@@ -148,10 +241,11 @@ func (sem *semState) nextWaiter() *waiter {
 		_, first, _ := sem.rec.queue.Min()
 		return first
 	}
-	if len(sc.eligible) == 0 {
+	g := sc.ranking.first()
+	if g == nil {
 		return nil
 	}
-	return sc.eligible[0].head()
+	return g.head()
 }
 
 // wouldBeNext reports whether a request would be the next waiter if it were queued with the given sort key.
@@ -182,10 +276,10 @@ func (sem *semState) wouldBeNext(req *semaphore.Acquire, sortKey uint64) bool {
 	if !g.inRound() {
 		g.turn = math.MaxUint64 // it would join at the end of the round
 	}
-	if !sc.withinLimit(&g, req.Permits) {
+	if g.throttle.closed || !sc.withinLimit(&g, req.Permits) {
 		return false
 	}
-	return len(sc.eligible) == 0 || !sc.eligible[0].before(&g)
+	return sc.ranking.wouldBeFirst(&g, sem.available())
 }
 
 // queueOf returns the waiters of a group by sort key. It may return nil if there are none.

@@ -16,30 +16,69 @@ func inGroup(group, holder string) semaphore.Acquire {
 	return semaphore.Acquire{Key: "k", Holder: holder, Group: group, Permits: 1, Lease: time.Hour, Wait: time.Hour}
 }
 
-// auditor checks the promises of fair sharing at each grant of the model. It knows nothing about turns.
+// auditor checks the promises of limits and of fair sharing at each grant of the model. It knows nothing about turns.
 type auditor struct {
 	t       fataler
 	unit    bool             // every request is for one permit, and weights do not change
 	passed  map[string]int64 // grants to others while a group without permits could have gone
 	weights map[string]int64
-	starts  []modelStart // since the rate was last set
+	// spent has what each bucket has handed out since it was last set.
+	spent map[bucketName][]spending
 }
 
-func (a *auditor) beforeGrant(s *modelSem, group string, permits, now int64) {
-	served := s.row(group)
-	if served.Limit >= 0 && served.InUse+permits > served.Limit || int64(len(s.taken()))+permits > s.capacity || now < s.pausedUntil {
-		a.t.Fatalf("%d permits for %+v break a limit or a pause", permits, served)
+type bucketName struct {
+	budget, ofGroup bool
+	group           string
+}
+
+// spending is a grant, or a refund if tokens is negative.
+type spending struct{ at, tokens int64 }
+
+// spend records a grant and checks the guarantee of a bucket: any period has at most amount + burst - 1 tokens, plus
+// what the last grant takes beyond one token.
+func (a *auditor) spend(name bucketName, limit semaphore.OptionalRate, tokens, now int64) {
+	if !limit.Set {
+		return
 	}
-	a.starts = append(a.starts, modelStart{at: now, permits: permits})
-	var started, weights int64
-	for _, st := range a.starts {
-		if st.at > now-us(s.set.Rate.Period) {
-			started += st.permits
+	a.spent[name] = append(a.spent[name], spending{now, tokens})
+	var sum int64
+	for _, earlier := range slices.Backward(a.spent[name]) {
+		if earlier.at <= now-us(limit.Period) {
+			return
+		}
+		if sum += earlier.tokens; sum > limit.Amount+limit.Burst-1+tokens-1 {
+			a.t.Fatalf("%+v of %+v has handed out %d tokens within a period: %v", name, limit, sum, a.spent[name])
 		}
 	}
-	if started > s.set.Rate.Amount {
-		a.t.Fatalf("%d permits started within %+v", started, s.set.Rate)
+}
+
+func (a *auditor) beforeSettle(s *modelSem, g *modelGrant, cost, now int64) {
+	refund := func(name bucketName, limit semaphore.OptionalRate) {
+		if tokens := min(cost, limit.Amount) - min(g.cost, limit.Amount); tokens < 0 {
+			a.spent[name] = append(a.spent[name], spending{now, tokens})
+		}
 	}
+	refund(bucketName{budget: true}, s.set.Budget)
+	refund(bucketName{true, true, g.group}, s.group(g.group).throttle.budget.limit)
+}
+
+func (a *auditor) beforeGrant(s *modelSem, g *modelGrant, permits, now int64) {
+	group := g.group
+	served, own := s.row(group), s.group(group).throttle
+	paused := now < max(s.throttle.pausedUntil, own.pausedUntil)
+	if served.Limit >= 0 && served.InUse+permits > served.Limit || int64(len(s.taken()))+permits > s.capacity || paused {
+		a.t.Fatalf("%d permits for %+v break a limit or a pause", permits, served)
+	}
+	a.spend(bucketName{}, s.set.Rate, 1, now)
+	a.spend(bucketName{budget: true}, s.set.Budget, g.cost, now)
+	a.spend(bucketName{false, true, group}, own.rate.limit, 1, now)
+	a.spend(bucketName{true, true, group}, own.budget.limit, g.cost, now)
+	if s.throttle.paced() {
+		clear(a.passed)
+		return // shares of a rate are an aim, which the simulations check
+	}
+
+	var weights int64
 	for _, weight := range a.weights {
 		weights += weight
 	}
@@ -57,8 +96,18 @@ func (a *auditor) beforeGrant(s *modelSem, group string, permits, now int64) {
 }
 
 func (a *auditor) beforeRequest(s *modelSem, q semaphore.Request) {
-	if r, ok := q.(semaphore.Resize); ok && r.Settings.Rate.Set {
-		a.starts = nil
+	forget := func(name bucketName, changed bool) {
+		if changed {
+			delete(a.spent, name)
+		}
+	}
+	switch q := q.(type) {
+	case semaphore.Resize:
+		forget(bucketName{}, q.Settings.Rate.Set && q.Settings.Rate != s.set.Rate)
+		forget(bucketName{budget: true}, q.Settings.Budget.Set && q.Settings.Budget != s.set.Budget)
+	case semaphore.SetGroup:
+		forget(bucketName{false, true, q.Group}, q.Reset || q.Rate.Set)
+		forget(bucketName{true, true, q.Group}, q.Reset || q.Budget.Set)
 	}
 	for name := range a.passed {
 		if len(s.queueOf(name)) == 0 {
@@ -69,7 +118,7 @@ func (a *auditor) beforeRequest(s *modelSem, q semaphore.Request) {
 
 func couldGo(s *modelSem) []semaphore.GroupRow {
 	return slices.DeleteFunc(s.rows(), func(r semaphore.GroupRow) bool {
-		return r.Waiters == 0 || r.Limit >= 0 && r.InUse+s.queueOf(r.Group)[0].permits > r.Limit
+		return !s.eligible(s.group(r.Group))
 	})
 }
 
@@ -79,12 +128,16 @@ func (g *generator) busyRequest(s *modelSem, unit bool) semaphore.Request {
 	a := inGroup(groupNames[n%len(groupNames)], fmt.Sprint(n))
 	switch d := g.intN(100); {
 	case d < 30 && len(s.grants) > 0:
-		return release(pick(g, s.grants...).holder)
+		return semaphore.Release{Key: "k", Holder: pick(g, s.grants...).holder, Cost: g.realCost()}
+	case d < 32 && len(s.grants) > 0:
+		granted := pick(g, s.grants...)
+		return Revoke{Key: "k", Holder: granted.holder, Ticket: granted.ticket}
 	case d < 38 && len(s.queue) > 0:
 		w := pick(g, s.queue...)
 		return CancelWait{Key: "k", Holder: w.holder, Ticket: w.ticket, KeepPosition: g.chance(70)}
 	case d < 90:
 		a.Lease, a.Wait, a.Priority, a.NewToken = ms(60), pick(g, time.Hour, ms(80), 0), g.priority(), g.chance(20)
+		a.Cost = g.cost()
 		if !unit {
 			a.Permits = pick[int64](g, 1, 1, 2, 3)
 		}
@@ -93,7 +146,7 @@ func (g *generator) busyRequest(s *modelSem, unit bool) semaphore.Request {
 		settings := g.policy(semaphore.Settings{Quarantine: semaphore.Some(ms(10))})
 		return semaphore.Resize{Key: "k", Capacity: int64(g.n(0, 12)), Settings: settings}
 	case d < 95:
-		return semaphore.Pause{Key: "k", Duration: pick(g, 0, ms(20))}
+		return g.pause("k")
 	}
 	q := g.setGroup("k")
 	if unit {
@@ -107,8 +160,8 @@ func TestSharesAreFair(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		g, n := newGenerator(NewestVersion, rapidIntN(rt)), newNode(t)
 		n.limits.MaxWaiters = 24
-		a := &auditor{t: rt, unit: g.chance(50), passed: map[string]int64{}, weights: map[string]int64{}}
-		m := &model{limits: n.limits, beforeGrant: a.beforeGrant}
+		a := &auditor{t: rt, unit: g.chance(50), passed: map[string]int64{}, weights: map[string]int64{}, spent: map[bucketName][]spending{}}
+		m := &model{limits: n.limits, beforeGrant: a.beforeGrant, beforeSettle: a.beforeSettle}
 		var now int64
 		do := func(q semaphore.Request) {
 			got := n.at(now, q)[0]
@@ -130,6 +183,12 @@ func TestSharesAreFair(t *testing.T) {
 			do(g.busyRequest(m.sem("k"), a.unit))
 			do(pick[semaphore.Request](g, semaphore.Inspect{Key: "k"}, semaphore.Groups{Key: "k", Count: 100},
 				semaphore.Position{Key: "k", Holder: fmt.Sprint(g.n(0, 39))}))
+			if g.chance(2) {
+				n.disconnect(now, n.process, testGrace)
+				m.events = nil
+				m.disconnect(n.process, testGrace)
+				m.advance(now * 1000)
+			}
 			if g.chance(3) {
 				n.s = restored(rt, snapshotOf(rt, n.s))
 			}
@@ -232,23 +291,5 @@ func TestUnusedGroupsAreForgotten(t *testing.T) {
 	n.at(semaphore.HangUpGrace.Milliseconds())
 	if sc := n.s.byName.get("k").rec.scheduler; sc.byName.len() != 1 || sc.groups.Len() != 1 || sc.byName.get("override") == nil {
 		t.Errorf("got groups %v, want only the one with an override", sc.byName)
-	}
-}
-
-// The model's rates are too low to reach maxRetryExcess.
-func TestRetryTimeOfALargeRequestIsALowerBound(t *testing.T) {
-	const rate = 3 * maxRetryExcess
-	n := newNode(t)
-	settings := semaphore.Settings{Rate: semaphore.NewRate(rate, ms(1000), 0)}
-	n.at(0, semaphore.Create{Key: "k", Capacity: 2 * rate, Settings: settings})
-	for i := range int64(rate) {
-		n.grant(n.at(i+1, acquire(fmt.Sprint(i), 1, 0, 0)))
-	}
-
-	for permits, lastToLeave := range map[int64]int64{1: 1, maxRetryExcess: maxRetryExcess, rate: maxRetryExcess} {
-		got := n.at(1000, acquire("late", permits, 0, 0))[0].RetryAfter
-		if want := ms(lastToLeave); got != want {
-			t.Errorf("%d permits: got %v, want %v", permits, got, want)
-		}
 	}
 }

@@ -14,7 +14,7 @@ import (
 
 //go:generate go -C ../tools run ./msgpgen ../semaphore ../fsm/schema.go
 //msgp:replace Time with:int64
-//msgp:ignore BatchHeader Session override storedState storedSemaphore storedGrant
+//msgp:ignore BatchHeader Session override storedScheduler storedState storedSemaphore storedGrant
 
 // Log entries (entry.go, batch.go).
 
@@ -217,17 +217,16 @@ type session struct {
 	grace   time.Duration `msg:"4"` // the grace period that its waiters get if the node is removed
 }
 
-// semaphoreHeader starts a semaphore in a snapshot. Its last five fields count the items that follow it. The items come
+// semaphoreHeader starts a semaphore in a snapshot. Its last four fields count the items that follow it. The items come
 // in the order of those fields, and each kind is sorted as noted.
 type semaphoreHeader struct {
 	storedSemaphore `msg:",flatten"`
 	settings        semaphore.Settings `msg:"s"`
-	scheduler       *storedScheduler   `msg:"c"` // nil for a plain semaphore
+	scheduler       *schedulerMessage  `msg:"c"` // nil for a plain semaphore
 
 	quarantined int `msg:"q"` // by deadline
 	grants      int `msg:"g"` // by token
 	waiters     int `msg:"w"` // by sort key
-	starts      int `msg:"t"` // by token
 	groups      int `msg:"r"` // by ID
 }
 
@@ -279,6 +278,7 @@ type counters struct {
 	renewals        int64 `msg:"7"`
 	expirations     int64 `msg:"8"`
 	heldTotal       int64 `msg:"9"`
+	costTotal       int64 `msg:"10"`
 }
 
 // quarantined holds the slots of an expired grant until QUARANTINE is over.
@@ -293,9 +293,10 @@ type quarantined struct {
 type grantMessage struct {
 	storedGrant `msg:",flatten"`
 	slots       []semaphore.Range `msg:"s"`
+	extraCost   int64             `msg:"c"` // the cost minus 1, so that the usual cost takes no space
 }
 
-// storedGrant is a grant without its slots.
+// storedGrant is a grant without its slots and its cost.
 type storedGrant struct {
 	// text is the holder, the group, the owner and the label in one string; see concat.
 	text string `msg:"t"`
@@ -341,9 +342,10 @@ type storedWaiter struct {
 	sortKey  uint64        `msg:"1"`
 	arrival  uint64        `msg:"2"`
 	priority time.Duration `msg:"3"`
-	// Invariant: semState.checkPermits accepts the permits, unless the waiter is still to be reviewed. A waiter that
-	// can never be granted is rejected.
+	// Invariant: semState.checkSize accepts the permits and the cost, unless the waiter is still to be reviewed. A
+	// waiter that can never be granted is rejected.
 	permits int64 `msg:"4"`
+	cost    int64 `msg:"13"`
 	// lease is the requested lease in microseconds, 0 if the request named none, or the constant persist.
 	lease int64 `msg:"5"`
 	// defaultLease applies if neither the request nor the semaphore has a lease.
@@ -366,19 +368,44 @@ type storedWaiter struct {
 	ownerSize  uint16 `msg:"o"`
 }
 
-// storedScheduler holds the scalar fields of a scheduler.
-type storedScheduler struct {
-	pausedUntil Time   `msg:"1"` // 0: not paused
-	serial      uint64 `msg:"2"` // a counter that supplies both group IDs and turns; the last value assigned
-	multiTenant bool   `msg:"3"` // a named group has existed
+// schedulerMessage is a scheduler in a snapshot, without its groups.
+type schedulerMessage struct {
+	storedScheduler `msg:",flatten"`
+	virtual         virtualTime `msg:"v"` // ranking.now
 }
 
-// start records a grant in the sliding window log that enforces RATE. The time at which it leaves the window is a
-// deadline of the semaphore. So the sweep serves the waiters that the rate held back, even if no request arrives.
-type start struct {
-	token   int64 `msg:"1"`
-	at      Time  `msg:"2"`
-	permits int64 `msg:"3"`
+// storedScheduler holds the scalar fields of a scheduler.
+type storedScheduler struct {
+	// Invariant: the buckets have the semaphore's RATE and BUDGET.
+	throttle    throttle `msg:"1"`
+	serial      uint64   `msg:"2"` // a counter that supplies both group IDs and turns; the last value assigned
+	multiTenant bool     `msg:"3"` // a named group has existed
+	// groupsFullAt delays IDLE. It never decreases, because finding the new maximum would mean visiting all groups.
+	// Invariant: the buckets of all groups are full by then.
+	groupsFullAt Time `msg:"4"`
+}
+
+// throttle decides when a semaphore or a group may have its next grant. See throttle.go.
+type throttle struct {
+	rate        bucket `msg:"1"`
+	budget      bucket `msg:"2"`
+	pausedUntil Time   `msg:"3"` // 0: not paused
+	// closed stops all grants. The throttle opens at a deadline, and not just because time has passed. So the sweep
+	// serves the waiters even if no request arrives, and a wait that has ended before that deadline gets no grant.
+	// Invariant: if it is not set, pausedUntil is 0 and readyAt is not in the future.
+	closed bool `msg:"4"`
+}
+
+// bucket is a token bucket. See bucket.go.
+type bucket struct {
+	limit semaphore.OptionalRate `msg:"1"` // unset if the bucket is off
+	full  int64                  `msg:"2"` // when the bucket is full, in nanoseconds on the cluster clock
+}
+
+// virtualTime is a point in the order of fair queuing. Any time of a later era is later. See ranking.startEra.
+type virtualTime struct {
+	era   uint64 `msg:"1"`
+	nanos int64  `msg:"2"`
 }
 
 // storedGroup is the part of a group that cannot be derived from the grants and waiters.
@@ -393,9 +420,26 @@ type storedGroup struct {
 	turn uint64 `msg:"3"`
 	// taken is the number of permits that the group was granted since it got its current turn.
 	taken int64 `msg:"4"`
+	// throttle is the group's own rate, budget and pause.
+	throttle throttle `msg:"7"`
+	// virtual measures how much of the semaphore's rate and budget the group has had. See ranking.
+	// Invariant: its era is not after that of the ranking.
+	virtual virtualTime `msg:"8"`
+	place   place       `msg:"9"`
 }
 
-// override is what a SetGroup has set.
+// place says which heap of the scheduler has a group. It depends on the group's history, so it is stored.
+type place byte
+
+const (
+	placeNone    place = iota // no heap: the group has no waiter that fits within its limit
+	placeByTime               // eligible, and ranked by its virtual time
+	placeByShare              // eligible, and ranked by its share
+	placeAsleep               // its own throttle is closed
+	placeIdle                 // unused, and kept only for its virtual time
+)
+
+// override is what a SetGroup has set, apart from the buckets.
 type override struct {
 	limit  semaphore.OptionalInt `msg:"5"`
 	weight semaphore.OptionalInt `msg:"6"`

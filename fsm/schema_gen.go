@@ -1291,11 +1291,179 @@ func (z *batchMessage) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *bucket) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.limit == (semaphore.OptionalRate{}) {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.full == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "1"
+			o = append(o, 0xa1, 0x31)
+			// check for omitted fields
+			zb0002Len := uint32(4)
+			var zb0002Mask uint8 /* 4 bits */
+			_ = zb0002Mask
+			if z.limit.Set == false {
+				zb0002Len--
+				zb0002Mask |= 0x1
+			}
+			if z.limit.Amount == 0 {
+				zb0002Len--
+				zb0002Mask |= 0x2
+			}
+			if z.limit.Period == 0 {
+				zb0002Len--
+				zb0002Mask |= 0x4
+			}
+			if z.limit.Burst == 0 {
+				zb0002Len--
+				zb0002Mask |= 0x8
+			}
+			// variable map header, size zb0002Len
+			o = append(o, 0x80|uint8(zb0002Len))
+
+			// skip if no fields are to be emitted
+			if zb0002Len != 0 {
+				if (zb0002Mask & 0x1) == 0 { // if not omitted
+					// string "Set"
+					o = append(o, 0xa3, 0x53, 0x65, 0x74)
+					o = msgp.AppendBool(o, z.limit.Set)
+				}
+				if (zb0002Mask & 0x2) == 0 { // if not omitted
+					// string "Amount"
+					o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+					o = msgp.AppendInt64(o, z.limit.Amount)
+				}
+				if (zb0002Mask & 0x4) == 0 { // if not omitted
+					// string "Period"
+					o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+					o = msgp.AppendDuration(o, z.limit.Period)
+				}
+				if (zb0002Mask & 0x8) == 0 { // if not omitted
+					// string "Burst"
+					o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+					o = msgp.AppendInt64(o, z.limit.Burst)
+				}
+			}
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "2"
+			o = append(o, 0xa1, 0x32)
+			o = msgp.AppendInt64(o, z.full)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *bucket) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "1":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "limit")
+				return
+			}
+			for zb0002 > 0 {
+				zb0002--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "limit")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "Set":
+					z.limit.Set, bts, err = msgp.ReadBoolBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "limit", "Set")
+						return
+					}
+				case "Amount":
+					z.limit.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "limit", "Amount")
+						return
+					}
+				case "Period":
+					z.limit.Period, bts, err = msgp.ReadDurationBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "limit", "Period")
+						return
+					}
+				case "Burst":
+					z.limit.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "limit", "Burst")
+						return
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "limit")
+						return
+					}
+				}
+			}
+		case "2":
+			z.full, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "full")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *bucket) Msgsize() (s int) {
+	s = 1 + 2 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *counters) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(9)
-	var zb0001Mask uint16 /* 9 bits */
+	zb0001Len := uint32(10)
+	var zb0001Mask uint16 /* 10 bits */
 	_ = zb0001Mask
 	if z.grantsImmediate == 0 {
 		zb0001Len--
@@ -1332,6 +1500,10 @@ func (z *counters) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.heldTotal == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
+	}
+	if z.costTotal == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x200
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1382,6 +1554,11 @@ func (z *counters) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "9"
 			o = append(o, 0xa1, 0x39)
 			o = msgp.AppendInt64(o, z.heldTotal)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "10"
+			o = append(o, 0xa2, 0x31, 0x30)
+			o = msgp.AppendInt64(o, z.costTotal)
 		}
 	}
 	return
@@ -1459,6 +1636,12 @@ func (z *counters) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "heldTotal")
 				return
 			}
+		case "10":
+			z.costTotal, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "costTotal")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -1473,7 +1656,7 @@ func (z *counters) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *counters) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
+	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + msgp.Int64Size
 	return
 }
 
@@ -1721,8 +1904,8 @@ func (z *entryHeader) Msgsize() (s int) {
 func (z *grantMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(12)
-	var zb0001Mask uint16 /* 12 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.text == "" {
 		zb0001Len--
@@ -1767,6 +1950,10 @@ func (z *grantMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.ownerSize == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
+	}
+	if z.extraCost == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -1839,6 +2026,11 @@ func (z *grantMessage) MarshalMsg(b []byte) (o []byte, err error) {
 			o = append(o, 0x92)
 			o = msgp.AppendInt64(o, z.slots[za0001].First)
 			o = msgp.AppendInt64(o, z.slots[za0001].Last)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "c"
+			o = append(o, 0xa1, 0x63)
+			o = msgp.AppendInt64(o, z.extraCost)
 		}
 	}
 	return
@@ -1993,6 +2185,12 @@ func (z *grantMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					return
 				}
 			}
+		case "c":
+			z.extraCost, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "extraCost")
+				return
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -2007,7 +2205,7 @@ func (z *grantMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *grantMessage) Msgsize() (s int) {
-	s = 1 + 2 + msgp.StringPrefixSize + len(z.text) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + 1 + msgp.Uint64Size + msgp.Uint64Size + 2 + msgp.ByteSize + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size + 2 + msgp.ArrayHeaderSize + (len(z.slots) * (12 + msgp.Int64Size + msgp.Int64Size))
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.text) + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + 1 + msgp.Uint64Size + msgp.Uint64Size + 2 + msgp.ByteSize + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size + 2 + msgp.ArrayHeaderSize + (len(z.slots) * (12 + msgp.Int64Size + msgp.Int64Size)) + 2 + msgp.Int64Size
 	return
 }
 
@@ -2185,6 +2383,34 @@ func (z *origin) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z origin) Msgsize() (s int) {
+	s = msgp.ByteSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z place) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	o = msgp.AppendByte(o, byte(z))
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *place) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	{
+		var zb0001 byte
+		zb0001, bts, err = msgp.ReadByteBytes(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		(*z) = place(zb0001)
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z place) Msgsize() (s int) {
 	s = msgp.ByteSize
 	return
 }
@@ -8926,11 +9152,196 @@ func (z *requestMessage) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z *schedulerMessage) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(5)
+	var zb0001Mask uint8 /* 5 bits */
+	_ = zb0001Mask
+	if z.serial == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.multiTenant == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.groupsFullAt == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	if z.virtual == (virtualTime{}) {
+		zb0001Len--
+		zb0001Mask |= 0x10
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		// string "1"
+		o = append(o, 0xa1, 0x31)
+		o, err = z.throttle.MarshalMsg(o)
+		if err != nil {
+			err = msgp.WrapError(err, "throttle")
+			return
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "2"
+			o = append(o, 0xa1, 0x32)
+			o = msgp.AppendUint64(o, z.serial)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "3"
+			o = append(o, 0xa1, 0x33)
+			o = msgp.AppendBool(o, z.multiTenant)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "4"
+			o = append(o, 0xa1, 0x34)
+			o = msgp.AppendInt64(o, int64(z.groupsFullAt))
+		}
+		if (zb0001Mask & 0x10) == 0 { // if not omitted
+			// string "v"
+			o = append(o, 0xa1, 0x76)
+			// check for omitted fields
+			zb0002Len := uint32(2)
+			var zb0002Mask uint8 /* 2 bits */
+			_ = zb0002Mask
+			if z.virtual.era == 0 {
+				zb0002Len--
+				zb0002Mask |= 0x1
+			}
+			if z.virtual.nanos == 0 {
+				zb0002Len--
+				zb0002Mask |= 0x2
+			}
+			// variable map header, size zb0002Len
+			o = append(o, 0x80|uint8(zb0002Len))
+
+			// skip if no fields are to be emitted
+			if zb0002Len != 0 {
+				if (zb0002Mask & 0x1) == 0 { // if not omitted
+					// string "1"
+					o = append(o, 0xa1, 0x31)
+					o = msgp.AppendUint64(o, z.virtual.era)
+				}
+				if (zb0002Mask & 0x2) == 0 { // if not omitted
+					// string "2"
+					o = append(o, 0xa1, 0x32)
+					o = msgp.AppendInt64(o, z.virtual.nanos)
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *schedulerMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "1":
+			bts, err = z.throttle.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "throttle")
+				return
+			}
+		case "2":
+			z.serial, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "serial")
+				return
+			}
+		case "3":
+			z.multiTenant, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "multiTenant")
+				return
+			}
+		case "4":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "groupsFullAt")
+					return
+				}
+				z.groupsFullAt = Time(zb0002)
+			}
+		case "v":
+			var zb0003 uint32
+			zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "virtual")
+				return
+			}
+			for zb0003 > 0 {
+				zb0003--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "virtual")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "1":
+					z.virtual.era, bts, err = msgp.ReadUint64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "virtual", "era")
+						return
+					}
+				case "2":
+					z.virtual.nanos, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "virtual", "nanos")
+						return
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "virtual")
+						return
+					}
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *schedulerMessage) Msgsize() (s int) {
+	s = 1 + 2 + z.throttle.Msgsize() + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.Int64Size + 2 + 1 + 2 + msgp.Uint64Size + 2 + msgp.Int64Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(20)
-	var zb0001Mask uint32 /* 20 bits */
+	zb0001Len := uint32(19)
+	var zb0001Mask uint32 /* 19 bits */
 	_ = zb0001Mask
 	if z.id == 0 {
 		zb0001Len--
@@ -9000,13 +9411,9 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.starts == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x40000
-	}
 	if z.groups == 0 {
 		zb0001Len--
-		zb0001Mask |= 0x80000
+		zb0001Mask |= 0x40000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -9483,11 +9890,6 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt(o, z.waiters)
 		}
 		if (zb0001Mask & 0x40000) == 0 { // if not omitted
-			// string "t"
-			o = append(o, 0xa1, 0x74)
-			o = msgp.AppendInt(o, z.starts)
-		}
-		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendInt(o, z.groups)
@@ -9971,7 +10373,7 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				z.scheduler = nil
 			} else {
 				if z.scheduler == nil {
-					z.scheduler = new(storedScheduler)
+					z.scheduler = new(schedulerMessage)
 				}
 				bts, err = z.scheduler.UnmarshalMsg(bts)
 				if err != nil {
@@ -9995,12 +10397,6 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.waiters, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "waiters")
-				return
-			}
-		case "t":
-			z.starts, bts, err = msgp.ReadIntBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "starts")
 				return
 			}
 		case "r":
@@ -10029,7 +10425,7 @@ func (z *semaphoreHeader) Msgsize() (s int) {
 	} else {
 		s += z.scheduler.Msgsize()
 	}
-	s += 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize
+	s += 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize + 2 + msgp.IntSize
 	return
 }
 
@@ -10496,107 +10892,6 @@ func (z *snapshotHeader) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
-func (z start) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
-	_ = zb0001Mask
-	if z.token == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x1
-	}
-	if z.at == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if z.permits == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "1"
-			o = append(o, 0xa1, 0x31)
-			o = msgp.AppendInt64(o, z.token)
-		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "2"
-			o = append(o, 0xa1, 0x32)
-			o = msgp.AppendInt64(o, int64(z.at))
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "3"
-			o = append(o, 0xa1, 0x33)
-			o = msgp.AppendInt64(o, z.permits)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *start) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "1":
-			z.token, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "token")
-				return
-			}
-		case "2":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "at")
-					return
-				}
-				z.at = Time(zb0002)
-			}
-		case "3":
-			z.permits, bts, err = msgp.ReadInt64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "permits")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z start) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
 func (z *storedAbsentee) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
@@ -10761,8 +11056,8 @@ func (z *storedAbsentee) Msgsize() (s int) {
 func (z *storedGroup) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(6)
-	var zb0001Mask uint8 /* 6 bits */
+	zb0001Len := uint32(9)
+	var zb0001Mask uint16 /* 9 bits */
 	_ = zb0001Mask
 	if z.id == 0 {
 		zb0001Len--
@@ -10787,6 +11082,14 @@ func (z *storedGroup) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.taken == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
+	}
+	if z.virtual == (virtualTime{}) {
+		zb0001Len--
+		zb0001Mask |= 0x80
+	}
+	if z.place == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x100
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -10876,6 +11179,50 @@ func (z *storedGroup) MarshalMsg(b []byte) (o []byte, err error) {
 			// string "4"
 			o = append(o, 0xa1, 0x34)
 			o = msgp.AppendInt64(o, z.taken)
+		}
+		// string "7"
+		o = append(o, 0xa1, 0x37)
+		o, err = z.throttle.MarshalMsg(o)
+		if err != nil {
+			err = msgp.WrapError(err, "throttle")
+			return
+		}
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
+			// string "8"
+			o = append(o, 0xa1, 0x38)
+			// check for omitted fields
+			zb0004Len := uint32(2)
+			var zb0004Mask uint8 /* 2 bits */
+			_ = zb0004Mask
+			if z.virtual.era == 0 {
+				zb0004Len--
+				zb0004Mask |= 0x1
+			}
+			if z.virtual.nanos == 0 {
+				zb0004Len--
+				zb0004Mask |= 0x2
+			}
+			// variable map header, size zb0004Len
+			o = append(o, 0x80|uint8(zb0004Len))
+
+			// skip if no fields are to be emitted
+			if zb0004Len != 0 {
+				if (zb0004Mask & 0x1) == 0 { // if not omitted
+					// string "1"
+					o = append(o, 0xa1, 0x31)
+					o = msgp.AppendUint64(o, z.virtual.era)
+				}
+				if (zb0004Mask & 0x2) == 0 { // if not omitted
+					// string "2"
+					o = append(o, 0xa1, 0x32)
+					o = msgp.AppendInt64(o, z.virtual.nanos)
+				}
+			}
+		}
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "9"
+			o = append(o, 0xa1, 0x39)
+			o = msgp.AppendByte(o, byte(z.place))
 		}
 	}
 	return
@@ -10993,6 +11340,57 @@ func (z *storedGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "taken")
 				return
 			}
+		case "7":
+			bts, err = z.throttle.UnmarshalMsg(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "throttle")
+				return
+			}
+		case "8":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "virtual")
+				return
+			}
+			for zb0004 > 0 {
+				zb0004--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "virtual")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "1":
+					z.virtual.era, bts, err = msgp.ReadUint64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "virtual", "era")
+						return
+					}
+				case "2":
+					z.virtual.nanos, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "virtual", "nanos")
+						return
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "virtual")
+						return
+					}
+				}
+			}
+		case "9":
+			{
+				var zb0005 byte
+				zb0005, bts, err = msgp.ReadByteBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "place")
+					return
+				}
+				z.place = place(zb0005)
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -11007,108 +11405,7 @@ func (z *storedGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *storedGroup) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 2 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.Int64Size
-	return
-}
-
-// MarshalMsg implements msgp.Marshaler
-func (z storedScheduler) MarshalMsg(b []byte) (o []byte, err error) {
-	o = msgp.Require(b, z.Msgsize())
-	// check for omitted fields
-	zb0001Len := uint32(3)
-	var zb0001Mask uint8 /* 3 bits */
-	_ = zb0001Mask
-	if z.pausedUntil == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x1
-	}
-	if z.serial == 0 {
-		zb0001Len--
-		zb0001Mask |= 0x2
-	}
-	if z.multiTenant == false {
-		zb0001Len--
-		zb0001Mask |= 0x4
-	}
-	// variable map header, size zb0001Len
-	o = append(o, 0x80|uint8(zb0001Len))
-
-	// skip if no fields are to be emitted
-	if zb0001Len != 0 {
-		if (zb0001Mask & 0x1) == 0 { // if not omitted
-			// string "1"
-			o = append(o, 0xa1, 0x31)
-			o = msgp.AppendInt64(o, int64(z.pausedUntil))
-		}
-		if (zb0001Mask & 0x2) == 0 { // if not omitted
-			// string "2"
-			o = append(o, 0xa1, 0x32)
-			o = msgp.AppendUint64(o, z.serial)
-		}
-		if (zb0001Mask & 0x4) == 0 { // if not omitted
-			// string "3"
-			o = append(o, 0xa1, 0x33)
-			o = msgp.AppendBool(o, z.multiTenant)
-		}
-	}
-	return
-}
-
-// UnmarshalMsg implements msgp.Unmarshaler
-func (z *storedScheduler) UnmarshalMsg(bts []byte) (o []byte, err error) {
-	var field []byte
-	_ = field
-	var zb0001 uint32
-	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
-	if err != nil {
-		err = msgp.WrapError(err)
-		return
-	}
-	for zb0001 > 0 {
-		zb0001--
-		field, bts, err = msgp.ReadMapKeyZC(bts)
-		if err != nil {
-			err = msgp.WrapError(err)
-			return
-		}
-		switch msgp.UnsafeString(field) {
-		case "1":
-			{
-				var zb0002 int64
-				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
-				if err != nil {
-					err = msgp.WrapError(err, "pausedUntil")
-					return
-				}
-				z.pausedUntil = Time(zb0002)
-			}
-		case "2":
-			z.serial, bts, err = msgp.ReadUint64Bytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "serial")
-				return
-			}
-		case "3":
-			z.multiTenant, bts, err = msgp.ReadBoolBytes(bts)
-			if err != nil {
-				err = msgp.WrapError(err, "multiTenant")
-				return
-			}
-		default:
-			bts, err = msgp.Skip(bts)
-			if err != nil {
-				err = msgp.WrapError(err)
-				return
-			}
-		}
-	}
-	o = bts
-	return
-}
-
-// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
-func (z storedScheduler) Msgsize() (s int) {
-	s = 1 + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.BoolSize
+	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 2 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + z.throttle.Msgsize() + 2 + 1 + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.ByteSize
 	return
 }
 
@@ -11116,8 +11413,8 @@ func (z storedScheduler) Msgsize() (s int) {
 func (z *storedWaiter) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(16)
-	var zb0001Mask uint16 /* 16 bits */
+	zb0001Len := uint32(17)
+	var zb0001Mask uint32 /* 17 bits */
 	_ = zb0001Mask
 	if z.text == "" {
 		zb0001Len--
@@ -11139,49 +11436,53 @@ func (z *storedWaiter) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x10
 	}
-	if z.lease == 0 {
+	if z.cost == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20
 	}
-	if z.defaultLease == 0 {
+	if z.lease == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40
 	}
-	if z.enqueued == 0 {
+	if z.defaultLease == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.end == 0 {
+	if z.enqueued == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.graceEnd == 0 {
+	if z.end == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x200
 	}
-	if z.ticket == (semaphore.Ticket{}) {
+	if z.graceEnd == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x400
 	}
-	if z.lastLoss == 0 {
+	if z.ticket == (semaphore.Ticket{}) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.generated == false {
+	if z.lastLoss == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.holderSize == 0 {
+	if z.generated == false {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.groupSize == 0 {
+	if z.holderSize == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.ownerSize == 0 {
+	if z.groupSize == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x8000
+	}
+	if z.ownerSize == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x10000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -11214,31 +11515,36 @@ func (z *storedWaiter) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendInt64(o, z.permits)
 		}
 		if (zb0001Mask & 0x20) == 0 { // if not omitted
+			// string "13"
+			o = append(o, 0xa2, 0x31, 0x33)
+			o = msgp.AppendInt64(o, z.cost)
+		}
+		if (zb0001Mask & 0x40) == 0 { // if not omitted
 			// string "5"
 			o = append(o, 0xa1, 0x35)
 			o = msgp.AppendInt64(o, z.lease)
 		}
-		if (zb0001Mask & 0x40) == 0 { // if not omitted
+		if (zb0001Mask & 0x80) == 0 { // if not omitted
 			// string "6"
 			o = append(o, 0xa1, 0x36)
 			o = msgp.AppendInt64(o, z.defaultLease)
 		}
-		if (zb0001Mask & 0x80) == 0 { // if not omitted
+		if (zb0001Mask & 0x100) == 0 { // if not omitted
 			// string "7"
 			o = append(o, 0xa1, 0x37)
 			o = msgp.AppendInt64(o, int64(z.enqueued))
 		}
-		if (zb0001Mask & 0x100) == 0 { // if not omitted
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
 			// string "8"
 			o = append(o, 0xa1, 0x38)
 			o = msgp.AppendInt64(o, int64(z.end))
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "9"
 			o = append(o, 0xa1, 0x39)
 			o = msgp.AppendInt64(o, int64(z.graceEnd))
 		}
-		if (zb0001Mask & 0x400) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "10"
 			o = append(o, 0xa2, 0x31, 0x30)
 			// array header, size 2
@@ -11246,27 +11552,27 @@ func (z *storedWaiter) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint64(o, z.ticket.Process)
 			o = msgp.AppendUint64(o, z.ticket.Number)
 		}
-		if (zb0001Mask & 0x800) == 0 { // if not omitted
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
 			// string "12"
 			o = append(o, 0xa2, 0x31, 0x32)
 			o = msgp.AppendUint64(o, z.lastLoss)
 		}
-		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "11"
 			o = append(o, 0xa2, 0x31, 0x31)
 			o = msgp.AppendBool(o, z.generated)
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "h"
 			o = append(o, 0xa1, 0x68)
 			o = msgp.AppendUint16(o, z.holderSize)
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendUint16(o, z.groupSize)
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "o"
 			o = append(o, 0xa1, 0x6f)
 			o = msgp.AppendUint16(o, z.ownerSize)
@@ -11321,6 +11627,12 @@ func (z *storedWaiter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.permits, bts, err = msgp.ReadInt64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "permits")
+				return
+			}
+		case "13":
+			z.cost, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "cost")
 				return
 			}
 		case "5":
@@ -11430,6 +11742,488 @@ func (z *storedWaiter) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *storedWaiter) Msgsize() (s int) {
-	s = 3 + 2 + msgp.StringPrefixSize + len(z.text) + 2 + msgp.Uint64Size + 2 + msgp.Uint64Size + 2 + msgp.DurationSize + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + 1 + msgp.Uint64Size + msgp.Uint64Size + 3 + msgp.Uint64Size + 3 + msgp.BoolSize + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size
+	s = 3 + 2 + msgp.StringPrefixSize + len(z.text) + 2 + msgp.Uint64Size + 2 + msgp.Uint64Size + 2 + msgp.DurationSize + 2 + msgp.Int64Size + 3 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 3 + 1 + msgp.Uint64Size + msgp.Uint64Size + 3 + msgp.Uint64Size + 3 + msgp.BoolSize + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size + 2 + msgp.Uint16Size
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *throttle) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.rate == (bucket{}) {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.budget == (bucket{}) {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.pausedUntil == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.closed == false {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "1"
+			o = append(o, 0xa1, 0x31)
+			// check for omitted fields
+			zb0002Len := uint32(2)
+			var zb0002Mask uint8 /* 2 bits */
+			_ = zb0002Mask
+			if z.rate.limit == (semaphore.OptionalRate{}) {
+				zb0002Len--
+				zb0002Mask |= 0x1
+			}
+			if z.rate.full == 0 {
+				zb0002Len--
+				zb0002Mask |= 0x2
+			}
+			// variable map header, size zb0002Len
+			o = append(o, 0x80|uint8(zb0002Len))
+
+			// skip if no fields are to be emitted
+			if zb0002Len != 0 {
+				if (zb0002Mask & 0x1) == 0 { // if not omitted
+					// string "1"
+					o = append(o, 0xa1, 0x31)
+					// check for omitted fields
+					zb0003Len := uint32(4)
+					var zb0003Mask uint8 /* 4 bits */
+					_ = zb0003Mask
+					if z.rate.limit.Set == false {
+						zb0003Len--
+						zb0003Mask |= 0x1
+					}
+					if z.rate.limit.Amount == 0 {
+						zb0003Len--
+						zb0003Mask |= 0x2
+					}
+					if z.rate.limit.Period == 0 {
+						zb0003Len--
+						zb0003Mask |= 0x4
+					}
+					if z.rate.limit.Burst == 0 {
+						zb0003Len--
+						zb0003Mask |= 0x8
+					}
+					// variable map header, size zb0003Len
+					o = append(o, 0x80|uint8(zb0003Len))
+
+					// skip if no fields are to be emitted
+					if zb0003Len != 0 {
+						if (zb0003Mask & 0x1) == 0 { // if not omitted
+							// string "Set"
+							o = append(o, 0xa3, 0x53, 0x65, 0x74)
+							o = msgp.AppendBool(o, z.rate.limit.Set)
+						}
+						if (zb0003Mask & 0x2) == 0 { // if not omitted
+							// string "Amount"
+							o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+							o = msgp.AppendInt64(o, z.rate.limit.Amount)
+						}
+						if (zb0003Mask & 0x4) == 0 { // if not omitted
+							// string "Period"
+							o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+							o = msgp.AppendDuration(o, z.rate.limit.Period)
+						}
+						if (zb0003Mask & 0x8) == 0 { // if not omitted
+							// string "Burst"
+							o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+							o = msgp.AppendInt64(o, z.rate.limit.Burst)
+						}
+					}
+				}
+				if (zb0002Mask & 0x2) == 0 { // if not omitted
+					// string "2"
+					o = append(o, 0xa1, 0x32)
+					o = msgp.AppendInt64(o, z.rate.full)
+				}
+			}
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "2"
+			o = append(o, 0xa1, 0x32)
+			// check for omitted fields
+			zb0004Len := uint32(2)
+			var zb0004Mask uint8 /* 2 bits */
+			_ = zb0004Mask
+			if z.budget.limit == (semaphore.OptionalRate{}) {
+				zb0004Len--
+				zb0004Mask |= 0x1
+			}
+			if z.budget.full == 0 {
+				zb0004Len--
+				zb0004Mask |= 0x2
+			}
+			// variable map header, size zb0004Len
+			o = append(o, 0x80|uint8(zb0004Len))
+
+			// skip if no fields are to be emitted
+			if zb0004Len != 0 {
+				if (zb0004Mask & 0x1) == 0 { // if not omitted
+					// string "1"
+					o = append(o, 0xa1, 0x31)
+					// check for omitted fields
+					zb0005Len := uint32(4)
+					var zb0005Mask uint8 /* 4 bits */
+					_ = zb0005Mask
+					if z.budget.limit.Set == false {
+						zb0005Len--
+						zb0005Mask |= 0x1
+					}
+					if z.budget.limit.Amount == 0 {
+						zb0005Len--
+						zb0005Mask |= 0x2
+					}
+					if z.budget.limit.Period == 0 {
+						zb0005Len--
+						zb0005Mask |= 0x4
+					}
+					if z.budget.limit.Burst == 0 {
+						zb0005Len--
+						zb0005Mask |= 0x8
+					}
+					// variable map header, size zb0005Len
+					o = append(o, 0x80|uint8(zb0005Len))
+
+					// skip if no fields are to be emitted
+					if zb0005Len != 0 {
+						if (zb0005Mask & 0x1) == 0 { // if not omitted
+							// string "Set"
+							o = append(o, 0xa3, 0x53, 0x65, 0x74)
+							o = msgp.AppendBool(o, z.budget.limit.Set)
+						}
+						if (zb0005Mask & 0x2) == 0 { // if not omitted
+							// string "Amount"
+							o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+							o = msgp.AppendInt64(o, z.budget.limit.Amount)
+						}
+						if (zb0005Mask & 0x4) == 0 { // if not omitted
+							// string "Period"
+							o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+							o = msgp.AppendDuration(o, z.budget.limit.Period)
+						}
+						if (zb0005Mask & 0x8) == 0 { // if not omitted
+							// string "Burst"
+							o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+							o = msgp.AppendInt64(o, z.budget.limit.Burst)
+						}
+					}
+				}
+				if (zb0004Mask & 0x2) == 0 { // if not omitted
+					// string "2"
+					o = append(o, 0xa1, 0x32)
+					o = msgp.AppendInt64(o, z.budget.full)
+				}
+			}
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "3"
+			o = append(o, 0xa1, 0x33)
+			o = msgp.AppendInt64(o, int64(z.pausedUntil))
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "4"
+			o = append(o, 0xa1, 0x34)
+			o = msgp.AppendBool(o, z.closed)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *throttle) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "1":
+			var zb0002 uint32
+			zb0002, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "rate")
+				return
+			}
+			for zb0002 > 0 {
+				zb0002--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "rate")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "1":
+					var zb0003 uint32
+					zb0003, bts, err = msgp.ReadMapHeaderBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "rate", "limit")
+						return
+					}
+					for zb0003 > 0 {
+						zb0003--
+						field, bts, err = msgp.ReadMapKeyZC(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "rate", "limit")
+							return
+						}
+						switch msgp.UnsafeString(field) {
+						case "Set":
+							z.rate.limit.Set, bts, err = msgp.ReadBoolBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "rate", "limit", "Set")
+								return
+							}
+						case "Amount":
+							z.rate.limit.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "rate", "limit", "Amount")
+								return
+							}
+						case "Period":
+							z.rate.limit.Period, bts, err = msgp.ReadDurationBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "rate", "limit", "Period")
+								return
+							}
+						case "Burst":
+							z.rate.limit.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "rate", "limit", "Burst")
+								return
+							}
+						default:
+							bts, err = msgp.Skip(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "rate", "limit")
+								return
+							}
+						}
+					}
+				case "2":
+					z.rate.full, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "rate", "full")
+						return
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "rate")
+						return
+					}
+				}
+			}
+		case "2":
+			var zb0004 uint32
+			zb0004, bts, err = msgp.ReadMapHeaderBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "budget")
+				return
+			}
+			for zb0004 > 0 {
+				zb0004--
+				field, bts, err = msgp.ReadMapKeyZC(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "budget")
+					return
+				}
+				switch msgp.UnsafeString(field) {
+				case "1":
+					var zb0005 uint32
+					zb0005, bts, err = msgp.ReadMapHeaderBytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "budget", "limit")
+						return
+					}
+					for zb0005 > 0 {
+						zb0005--
+						field, bts, err = msgp.ReadMapKeyZC(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "budget", "limit")
+							return
+						}
+						switch msgp.UnsafeString(field) {
+						case "Set":
+							z.budget.limit.Set, bts, err = msgp.ReadBoolBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "budget", "limit", "Set")
+								return
+							}
+						case "Amount":
+							z.budget.limit.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "budget", "limit", "Amount")
+								return
+							}
+						case "Period":
+							z.budget.limit.Period, bts, err = msgp.ReadDurationBytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "budget", "limit", "Period")
+								return
+							}
+						case "Burst":
+							z.budget.limit.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "budget", "limit", "Burst")
+								return
+							}
+						default:
+							bts, err = msgp.Skip(bts)
+							if err != nil {
+								err = msgp.WrapError(err, "budget", "limit")
+								return
+							}
+						}
+					}
+				case "2":
+					z.budget.full, bts, err = msgp.ReadInt64Bytes(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "budget", "full")
+						return
+					}
+				default:
+					bts, err = msgp.Skip(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "budget")
+						return
+					}
+				}
+			}
+		case "3":
+			{
+				var zb0006 int64
+				zb0006, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "pausedUntil")
+					return
+				}
+				z.pausedUntil = Time(zb0006)
+			}
+		case "4":
+			z.closed, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "closed")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *throttle) Msgsize() (s int) {
+	s = 1 + 2 + 1 + 2 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + 1 + 2 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.BoolSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z virtualTime) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(2)
+	var zb0001Mask uint8 /* 2 bits */
+	_ = zb0001Mask
+	if z.era == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.nanos == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "1"
+			o = append(o, 0xa1, 0x31)
+			o = msgp.AppendUint64(o, z.era)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "2"
+			o = append(o, 0xa1, 0x32)
+			o = msgp.AppendInt64(o, z.nanos)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *virtualTime) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "1":
+			z.era, bts, err = msgp.ReadUint64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "era")
+				return
+			}
+		case "2":
+			z.nanos, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "nanos")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z virtualTime) Msgsize() (s int) {
+	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.Int64Size
 	return
 }

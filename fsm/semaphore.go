@@ -20,7 +20,7 @@ type record struct {
 	queue *btree.Map[uint64, *waiter]
 	// quarantine is ordered by deadline. It is nil while it is empty.
 	quarantine *btree.BTreeG[quarantined]
-	// scheduler is nil for a plain semaphore, which has never had a named group, a group setting, a rate or a pause.
+	// scheduler is nil for a plain semaphore, which has never had a named group, a group setting or a throttle.
 	scheduler *scheduler
 	// epoch is State.epoch at the time when the record was created or copied.
 	epoch uint32
@@ -122,20 +122,19 @@ func (sem *semState) usage() semaphore.Usage {
 	return semaphore.Usage{Capacity: sem.rec.capacity, InUse: sem.inUse, Available: sem.available()}
 }
 
-// canGrant reports whether that many permits are free and not too scattered, and the rate and the pause allow a grant
-// now.
+// canGrant reports whether that many permits are free and not too scattered, and the semaphore's throttle is open.
 func (sem *semState) canGrant(permits int64) bool {
-	if sem.rec.reviewing {
+	if sem.rec.reviewing || sem.toPassOver() != nil {
 		return false // it is not known yet who is next
 	}
 	if permits > sem.available() || !sem.slots.canTake(permits, sem.rec.capacity) {
 		return false
 	}
-	return sem.rec.scheduler == nil || sem.rec.scheduler.mayStart(permits)
+	return sem.rec.scheduler == nil || !sem.rec.scheduler.throttle.closed
 }
 
-// checkPermits rejects a request that can never be granted.
-func (sem *semState) checkPermits(group string, permits int64) *semaphore.Error {
+// checkSize rejects a request that can never be granted.
+func (sem *semState) checkSize(groupName string, permits, cost int64) *semaphore.Error {
 	if err := checkAtMost(permits, sem.rec.capacity, "capacity"); err != nil {
 		return err
 	}
@@ -143,14 +142,21 @@ func (sem *semState) checkPermits(group string, permits int64) *semaphore.Error 
 	if sc == nil {
 		return nil
 	}
-	if err := checkAtMost(permits, sc.limit(sc.byName.get(group)), "group's limit"); err != nil {
+	g := sc.byName.get(groupName) // may be nil
+	if err := checkAtMost(permits, sc.limit(g), "group's limit"); err != nil {
 		return err
 	}
-	return checkAtMost(permits, sc.rate, "rate")
+	if err := sc.throttle.checkCost(cost, "budget"); err != nil {
+		return err
+	}
+	if g == nil {
+		return nil
+	}
+	return g.throttle.checkCost(cost, "group's budget")
 }
 
-// checkAtMost rejects a request for more permits than limit. A limit of 0 rejects nothing. A rate of 0 is off, and a
-// capacity or group limit of 0 is a pause, during which requests may wait.
+// checkAtMost rejects a request for more permits than limit. A limit of 0 rejects nothing, because it is a pause,
+// during which requests may wait.
 func checkAtMost(permits, limit int64, name string) *semaphore.Error {
 	if limit > 0 && permits > limit {
 		return semaphore.Errorf(semaphore.CodeTooMany, "%d permits requested, but the %s is %d", permits, name, limit)

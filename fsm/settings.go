@@ -36,28 +36,42 @@ func (s *State) setSettings(sem *semState, settings semaphore.Settings) {
 		return
 	}
 	sc := s.mutableScheduler(sem)
-	sc.policy = p
-	s.expireScheduler(sem, s.now) // with a shorter period, some grants no longer count toward the rate
+	before := sc.throttle
+	sc.groupLimit = p.groupLimit
+	sc.throttle.configure(s.now, p.rate, p.budget)
+	sc.ranking.paced = sc.throttle.hasBucket()
+
+	// Virtual time is measured in refill time. After a change from one grant a day to 1,000 a second, a group that is
+	// one grant ahead would wait for a day. Small changes keep the order, because a controller may make them often.
+	if muchFaster(before.rate, sc.throttle.rate) || muchFaster(before.budget, sc.throttle.budget) {
+		sc.ranking.startEra()
+	}
 }
 
-// policy is a scheduler's copy of the settings that it enforces. 0 means off.
+// muchFaster reports whether a bucket has been switched off, or now refills more than twice as fast.
+func muchFaster(before, after bucket) bool {
+	if !before.on() {
+		return false
+	}
+	return !after.on() || after.refillTime(before.limit.Amount) < before.refillPeriod()/2
+}
+
+// policy is the part of the settings that needs a scheduler. Zero values mean off.
 type policy struct {
 	groupLimit int64
-	rate       int64 // permits in any period
-	period     int64 // microseconds
+	rate       semaphore.OptionalRate
+	budget     semaphore.OptionalRate
 }
 
 func policyOf(settings semaphore.Settings) policy {
-	return policy{
-		groupLimit: settings.GroupLimit.Value,
-		rate:       settings.Rate.Amount,
-		period:     micros(settings.Rate.Period),
-	}
+	return policy{groupLimit: settings.GroupLimit.Value, rate: settings.Rate, budget: settings.Budget}
 }
 
+// policy returns the settings that the scheduler enforces.
 func (r *record) policy() policy {
-	if r.scheduler == nil {
+	sc := r.scheduler
+	if sc == nil {
 		return policy{}
 	}
-	return r.scheduler.policy
+	return policy{groupLimit: sc.groupLimit, rate: sc.throttle.rate.limit, budget: sc.throttle.budget.limit}
 }

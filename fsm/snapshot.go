@@ -107,7 +107,7 @@ func (out *snapshotWriter) writeSemaphore(rec *record) {
 
 	var item grantMessage // outside the loop, to be allocated once
 	rec.grants.Scan(func(g *grant) bool {
-		item = grantMessage{storedGrant: g.storedGrant, slots: g.slots()}
+		item = grantMessage{storedGrant: g.storedGrant, slots: g.slots(), extraCost: g.cost() - 1}
 		return out.write(&item)
 	})
 
@@ -116,7 +116,6 @@ func (out *snapshotWriter) writeSemaphore(rec *record) {
 	}
 
 	if sc := rec.scheduler; sc != nil {
-		sc.starts.Scan(func(_ int64, st start) bool { return out.write(&st) })
 		sc.groups.Scan(func(_ uint64, g storedGroup) bool { return out.write(&g) })
 	}
 }
@@ -130,8 +129,7 @@ func headerOf(rec *record) *semaphoreHeader {
 		h.waiters = rec.queue.Len()
 	}
 	if sc := rec.scheduler; sc != nil {
-		h.scheduler = &sc.storedScheduler
-		h.starts = sc.starts.Len()
+		h.scheduler = &schedulerMessage{storedScheduler: sc.storedScheduler, virtual: sc.ranking.now}
 		h.groups = sc.groups.Len()
 	}
 	return h

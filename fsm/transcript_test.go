@@ -151,7 +151,10 @@ func (o options) settings() (s semaphore.Settings) {
 	s.GroupLimit = o.optionalInt("grouplimit")
 	s.MaxWaiters = o.optionalInt("maxwaiters")
 	if o.has("rate") {
-		s.Rate = semaphore.NewRate(o.number("rate"), ms(o.number("per")), 0)
+		s.Rate = semaphore.NewRate(o.number("rate"), ms(o.number("per")), o.number("burst"))
+	}
+	if o.has("budget") {
+		s.Budget = semaphore.NewBudget(o.number("budget"), ms(o.number("per")), o.number("burst"))
 	}
 	return s
 }
@@ -174,9 +177,13 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 		return semaphore.Delete{Key: key, Force: parseOptions(t, f[2:]).has("force")}
 	case "group":
 		o := parseOptions(t, f[3:])
-		return semaphore.SetGroup{Key: key, Group: f[2], Reset: o.has("reset"), Limit: o.optionalInt("limit"), Weight: o.optionalInt("weight")}
+		return semaphore.SetGroup{
+			Key: key, Group: f[2], Reset: o.has("reset"), Limit: o.optionalInt("limit"), Weight: o.optionalInt("weight"),
+			Rate: o.settings().Rate, Budget: o.settings().Budget,
+		}
 	case "pause":
-		return semaphore.Pause{Key: key, Duration: ms(parseOptions(t, f[2:]).number("for"))}
+		o := parseOptions(t, f[2:])
+		return semaphore.Pause{Key: key, Duration: ms(o.number("for")), Group: o["group"], HasGroup: o.has("group")}
 	}
 	holder, o := f[2], parseOptions(t, f[3:])
 	ticket := semaphore.Ticket{Process: uint64(o.number("node")), Number: uint64(o.number("ticket"))}
@@ -185,10 +192,10 @@ func parseRequest(t *testing.T, f []string) semaphore.Request {
 		return semaphore.Acquire{
 			Key: key, Holder: holder, Permits: max(1, o.number("permits")), Lease: o.lease(), Wait: ms(o.number("wait")),
 			Create: o.has("capacity"), Capacity: o.number("capacity"), NewToken: o.has("fresh"), GeneratedHolder: o.has("generated"),
-			Group: o["group"], Priority: ms(o.number("priority")),
+			Group: o["group"], Priority: ms(o.number("priority")), Cost: o.number("cost"),
 		}
 	case "release":
-		return semaphore.Release{Key: key, Holder: holder, Token: o.number("token")}
+		return semaphore.Release{Key: key, Holder: holder, Token: o.number("token"), Cost: o.optionalInt("cost")}
 	case "renew":
 		return semaphore.Renew{Key: key, Holder: holder, Token: o.number("token"), Lease: o.lease()}
 	case "cancel":
@@ -223,7 +230,11 @@ func describe(out *strings.Builder, s *State, o Result) {
 		if m.quarantined > 0 {
 			fmt.Fprintf(out, ", %d in quarantine", m.quarantined)
 		}
-		fmt.Fprintf(out, "%s\n", formatSettings(rec.settings.Value()))
+		fmt.Fprint(out, formatSettings(rec.settings.Value()))
+		if info := s.info(m); info.Settings.Budget.Set {
+			fmt.Fprintf(out, ", %d tokens left", info.BudgetAvailable)
+		}
+		fmt.Fprintln(out)
 		rec.grants.Scan(func(g *grant) bool {
 			fmt.Fprintf(out, "state<   %s holds slots %s with token %d until %s\n", g.holder(), formatSlots(g.slots()), g.token, formatTime(g.deadline()))
 			return true
@@ -240,7 +251,7 @@ func describe(out *strings.Builder, s *State, o Result) {
 			}
 		}
 		if m.usesGroups() {
-			for _, row := range m.listGroups(semaphore.Groups{Count: semaphore.MaxCount}).Rows {
+			for _, row := range s.listGroups(m, semaphore.Groups{Count: semaphore.MaxCount}).Rows {
 				fmt.Fprintf(out, "state<   %s\n", formatGroup(row))
 			}
 		}

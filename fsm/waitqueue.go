@@ -92,13 +92,9 @@ func (s *State) grantWaiters(sem *semState) {
 		s.reviewNext(sem)
 	}
 
-	w := sem.nextToGrant()
-	for w != nil && s.steps > 0 {
-		s.grantWaiter(sem, w)
-		w = sem.nextToGrant()
-	}
+	unserved := s.serve(sem) || sem.rec.reviewing
+	s.forgetIdleGroups(sem)
 
-	unserved := w != nil || sem.rec.reviewing
 	if unserved != sem.rec.unserved {
 		s.mutable(sem).unserved = unserved
 	}
@@ -107,6 +103,26 @@ func (s *State) grantWaiters(sem *semState) {
 		return
 	}
 	s.schedule(sem)
+}
+
+// serve makes grants while it can. It reports whether it has stopped only because it ran out of steps.
+func (s *State) serve(sem *semState) (unfinished bool) {
+	for sem.waiters != nil {
+		crowding := sem.toPassOver()
+		w := sem.nextToGrant()
+		switch {
+		case crowding == nil && w == nil:
+			return false
+		case s.steps <= 0:
+			return true
+		case crowding != nil:
+			s.steps--
+			s.updateGroup(sem, crowding.name, func(g *group) { g.place = placeByShare })
+		default:
+			s.grantWaiter(sem, w)
+		}
+	}
+	return false
 }
 
 // nextToGrant returns the next waiter if it can be granted now, and otherwise nil. Letting smaller requests pass a
@@ -121,10 +137,10 @@ func (sem *semState) nextToGrant() *waiter {
 
 func (s *State) grantWaiter(sem *semState, w *waiter) {
 	s.steps--
-	s.charge(sem, w.group(), w.permits)
+	s.charge(sem, w.group(), w.permits, w.cost, w.sortKey)
 	s.dequeue(sem, w, s.now)
 
-	g := newGrant(w.holder(), w.group(), w.owner(), w.label())
+	g := newGrant(w.holder(), w.group(), w.owner(), w.label(), w.cost)
 	g.ticket = w.ticket
 	g.origin = originQueue
 	g.revokeAt = graceEndOf(w, s.losses) // a disconnected waiter must return in time to keep the grant
@@ -139,7 +155,7 @@ func (s *State) grantWaiter(sem *semState, w *waiter) {
 }
 
 // startReview makes grantWaiters compare every waiter with the limits, before it grants anything. Call it after a
-// change of the capacity, the rate or a group's limit.
+// change of the capacity, a budget or a group's limit.
 func (s *State) startReview(sem *semState) {
 	if sem.waiters == nil {
 		return
@@ -168,9 +184,9 @@ func (s *State) reviewNext(sem *semState) {
 	}
 }
 
-// review rejects a waiter that asks for more permits than the capacity, its group's limit or the rate.
+// review rejects a waiter that asks for more than the capacity, its group's limit or a budget.
 func (s *State) review(sem *semState, w *waiter) {
-	if err := sem.checkPermits(w.group(), w.permits); err != nil {
+	if err := sem.checkSize(w.group(), w.permits, w.cost); err != nil {
 		s.steps--
 		s.dequeue(sem, w, s.now)
 		s.notify(w, reject(err))
@@ -182,9 +198,8 @@ func (s *State) review(sem *semState, w *waiter) {
 	if sc == nil {
 		return
 	}
-	if g := sc.byName.get(w.group()); g.head() == w {
-		sc.untrack(g)
-		sc.track(g)
+	if g := sc.byName.get(w.group()); g.head() == w && g.ranked() != sc.eligible(g) {
+		s.refreshGroup(sem, g.name)
 	}
 }
 

@@ -1,0 +1,217 @@
+package fsm
+
+import (
+	"slices"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// modelThrottle uses the real bucket, whose arithmetic bucket_test.go checks.
+type modelThrottle struct {
+	rate, budget bucket
+	pausedUntil  int64
+	closed       bool
+}
+
+func (t *modelThrottle) ready() int64 {
+	return max(t.pausedUntil, int64(t.rate.readyAt()), int64(t.budget.readyAt()))
+}
+
+func (t *modelThrottle) full() int64 { return int64(max(t.rate.fullAt(), t.budget.fullAt())) }
+
+func (t *modelThrottle) paced() bool { return t.rate.on() || t.budget.on() }
+
+func (t *modelThrottle) price(cost int64) int64 { return max(t.rate.price(1), t.budget.price(cost)) }
+
+func (t *modelThrottle) update(now int64) { t.closed = t.ready() > now }
+
+func (t *modelThrottle) configure(now int64, rate, budget semaphore.OptionalRate) {
+	if rate.Set {
+		t.rate.configure(Time(now), rate)
+	}
+	if budget.Set {
+		t.budget.configure(Time(now), budget)
+	}
+	t.update(now)
+}
+
+// configureThrottle gives the buckets of s its settings.
+func (m *model) configureThrottle(s *modelSem) {
+	before := s.throttle
+	rate, budget := s.set.Rate, s.set.Budget
+	rate.Set, budget.Set = true, true
+	if s.set.Rate == before.rate.limit && s.set.Budget == before.budget.limit {
+		return
+	}
+	s.throttle.configure(m.now, rate, budget)
+	if muchFaster(before.rate, s.throttle.rate) || muchFaster(before.budget, s.throttle.budget) {
+		s.virtual = virtualTime{era: s.virtual.era + 1}
+	}
+}
+
+func (s *modelSem) eligible(g *modelGroup) bool {
+	row, queue := s.row(g.name), s.queueOf(g.name)
+	return len(queue) > 0 && !g.throttle.closed && (row.Limit < 0 || row.InUse+queue[0].permits <= row.Limit)
+}
+
+// rank notes whether a group is eligible, and raises it if it has just become so.
+func (s *modelSem) rank(g *modelGroup) {
+	eligible := s.eligible(g)
+	if eligible && !g.ranked {
+		g.passedOver = !s.throttle.paced()
+		if !g.passedOver {
+			g.virtual = later(g.virtual, s.virtual)
+		}
+	}
+	g.ranked = eligible
+}
+
+func (s *modelSem) free() int64 { return s.usage().Available }
+
+func (s *modelSem) crowds(g *modelGroup) bool {
+	row := s.row(g.name)
+	return !s.throttle.paced() || row.InUse/row.Weight >= s.free()
+}
+
+// firstByTime returns the eligible group with the lowest virtual time that is not passed over, or nil.
+func (s *modelSem) firstByTime(round []string) (first *modelGroup) {
+	for _, name := range round {
+		g := s.group(name)
+		if g.ranked && !g.passedOver && (first == nil || g.virtual.before(first.virtual)) {
+			first = g
+		}
+	}
+	return first
+}
+
+// firstByShare returns the passed-over group with the smallest share, or nil.
+func (s *modelSem) firstByShare(round []string) (first *modelGroup) {
+	share := func(g *modelGroup) int64 { return s.row(g.name).InUse / s.row(g.name).Weight }
+	for _, name := range round {
+		g := s.group(name)
+		if g.ranked && g.passedOver && (first == nil || share(g) < share(first)) {
+			first = g
+		}
+	}
+	return first
+}
+
+func (s *modelSem) passOver(round []string) {
+	if s.throttle.closed || s.free() == 0 {
+		return
+	}
+	for g := s.firstByTime(round); g != nil && s.crowds(g); g = s.firstByTime(round) {
+		g.passedOver = true
+	}
+}
+
+// charge pays for a grant that is about to be made. Its waiter has left the queue.
+func (m *model) charge(s *modelSem, g *modelGroup, cost int64) {
+	for _, t := range []*modelThrottle{&s.throttle, &g.throttle} {
+		t.rate.take(Time(m.now), 1)
+		t.budget.take(Time(m.now), cost)
+		t.update(m.now)
+	}
+	s.groupsFull = max(s.groupsFull, g.throttle.full())
+	s.counters.CostTotal += min(cost, s.set.Budget.Amount)
+	if !s.throttle.paced() {
+		return
+	}
+
+	if back := s.firstByShare(s.round); back != nil && !s.crowds(back) {
+		back.passedOver, back.virtual = false, later(back.virtual, s.virtual)
+	}
+	if !g.ranked || g.passedOver || g.virtual.era != s.virtual.era {
+		g.virtual = later(g.virtual, s.virtual)
+	}
+	price := s.throttle.price(cost)
+	if len(s.queueOf(g.name)) == 0 {
+		var weights int64
+		for _, other := range s.groups {
+			if other.ranked || other == g {
+				weights += max(1, other.weight.Value)
+			}
+		}
+		s.virtual.nanos += price / (4 * weights)
+	}
+	s.virtual = later(s.virtual, g.virtual)
+	g.virtual.nanos += price / max(1, g.weight.Value)
+}
+
+func (m *model) settle(s *modelSem, granted *modelGrant, cost int64) {
+	g := s.group(granted.group)
+	if m.beforeSettle != nil {
+		m.beforeSettle(s, granted, cost, m.now)
+	}
+	for _, t := range []*modelThrottle{&s.throttle, &g.throttle} {
+		t.budget.settle(Time(m.now), granted.cost, cost)
+		t.update(m.now)
+	}
+	s.groupsFull = max(s.groupsFull, g.throttle.full())
+	amount := s.set.Budget.Amount
+	s.counters.CostTotal = max(0, s.counters.CostTotal+min(cost, amount)-min(granted.cost, amount))
+
+	difference := s.throttle.price(cost) - s.throttle.price(granted.cost)
+	if difference > 0 && (!g.ranked || g.passedOver) {
+		g.virtual = later(g.virtual, s.virtual)
+	}
+	g.virtual.nanos += difference / max(1, g.weight.Value)
+}
+
+func (m *model) remembers(s *modelSem, g *modelGroup) bool {
+	return s.virtual.before(g.virtual) && (s.throttle.closed || s.throttle.full() > m.now)
+}
+
+func (m *model) forgetIdleGroups(s *modelSem) {
+	s.groups = slices.DeleteFunc(s.groups, func(g *modelGroup) bool { return g.idle && !m.remembers(s, g) })
+}
+
+// throttleDeadlines offers the deadlines of the throttles of s to take, and reports whether there are any.
+func (m *model) throttleDeadlines(s *modelSem, take func(when int64, what func())) (found bool) {
+	open := func(t *modelThrottle) {
+		if t.closed {
+			found = true
+			take(t.ready(), func() { t.closed = false; m.serve(s) })
+		}
+	}
+	for _, g := range s.groups {
+		open(&g.throttle)
+	}
+	open(&s.throttle)
+	if !s.throttle.closed && slices.ContainsFunc(s.groups, func(g *modelGroup) bool { return g.idle }) {
+		found = true
+		take(s.throttle.full(), func() { m.serve(s) })
+	}
+	return found
+}
+
+func (m *model) waitReason(s *modelSem, w *modelWaiter) semaphore.WaitReason {
+	own, row := &s.group(w.group).throttle, s.row(w.group)
+	rate := int64(max(s.throttle.rate.readyAt(), own.rate.readyAt()))
+	budget := int64(max(s.throttle.budget.readyAt(), own.budget.readyAt()))
+	switch {
+	case s.throttle.pausedUntil > m.now || own.pausedUntil > m.now:
+		return semaphore.WaitPause
+	case row.Limit >= 0 && row.InUse+w.permits > row.Limit:
+		return semaphore.WaitGroupLimit
+	case w.permits > s.free() || max(rate, budget) <= m.now:
+		return semaphore.WaitCapacity
+	case budget > rate:
+		return semaphore.WaitBudget
+	}
+	return semaphore.WaitRate
+}
+
+// groupPage adds what depends on the time to the rows of s.
+func (m *model) groupPage(s *modelSem) *semaphore.GroupPage {
+	rows := s.rows()
+	for i := range rows {
+		row, t := &rows[i], &s.group(rows[i].Group).throttle
+		row.Paused, row.NextStart = m.until(t.pausedUntil), m.until(t.ready())
+		row.Rate, row.Budget, row.BudgetAvailable = t.rate.limit, t.budget.limit, t.budget.level(Time(m.now))
+		if row.Waiters > 0 {
+			row.WaitReason = m.waitReason(s, s.queueOf(row.Group)[0])
+		}
+	}
+	return &semaphore.GroupPage{Rows: rows}
+}

@@ -1,0 +1,179 @@
+package fsm
+
+import "github.com/semserver/semserver/semaphore"
+
+// readyAt returns the time from which the pause and both buckets allow a grant.
+func (t *throttle) readyAt() Time { return max(t.pausedUntil, t.rate.readyAt(), t.budget.readyAt()) }
+
+// fullAt returns the time from which both buckets are full.
+func (t *throttle) fullAt() Time { return max(t.rate.fullAt(), t.budget.fullAt()) }
+
+func (t *throttle) hasBucket() bool { return t.rate.on() || t.budget.on() }
+
+// price returns the time that the slower bucket needs to refill a grant, in nanoseconds.
+func (t *throttle) price(cost int64) int64 { return max(t.rate.price(1), t.budget.price(cost)) }
+
+// refresh closes or opens the throttle. Call it after any change, and at the deadline of a closed throttle.
+func (t *throttle) refresh(now Time) {
+	if t.pausedUntil <= now {
+		t.pausedUntil = 0
+	}
+	t.closed = t.readyAt() > now
+}
+
+// take pays for a grant.
+func (t *throttle) take(now Time, cost int64) {
+	t.rate.take(now, 1)
+	t.budget.take(now, cost)
+	t.refresh(now)
+}
+
+// settle replaces the estimate of a grant by its real cost.
+func (t *throttle) settle(now Time, estimate, cost int64) {
+	t.budget.settle(now, estimate, cost)
+	t.refresh(now)
+}
+
+// configure replaces the settings of both buckets.
+func (t *throttle) configure(now Time, rate, budget semaphore.OptionalRate) {
+	t.rate.configure(now, rate)
+	t.budget.configure(now, budget)
+	t.refresh(now)
+}
+
+// pause starts or extends a pause of that many microseconds. 0 ends it.
+func (t *throttle) pause(now Time, length int64) {
+	if length == 0 {
+		t.pausedUntil = 0
+	} else {
+		t.pausedUntil = max(t.pausedUntil, now.add(length))
+	}
+	t.refresh(now)
+}
+
+// checkCost rejects an estimate above the amount of the budget. name is the budget's name in the error.
+func (t *throttle) checkCost(cost int64, name string) *semaphore.Error {
+	if t.budget.on() && cost > t.budget.limit.Amount {
+		return semaphore.Errorf(semaphore.CodeTooMany, "COST is %d, but the %s is %d", cost, name, t.budget.limit.Amount)
+	}
+	return nil
+}
+
+// valid reports whether a throttle from a snapshot keeps its invariants.
+func (t *throttle) valid(now Time) bool {
+	for _, b := range []bucket{t.rate, t.budget} {
+		if b.full < 0 || b.on() != (b.limit.Amount != 0) || b.untilFull(now) > 2*maxRefill {
+			return false
+		}
+	}
+	settings := semaphore.Settings{Rate: t.rate.limit, Budget: t.budget.limit}
+	if settings.CheckRanges() != nil || t.pausedUntil < 0 {
+		return false
+	}
+	return t.closed || (t.pausedUntil == 0 && t.readyAt() <= now)
+}
+
+// costOf returns the estimate of a request.
+func costOf(req *semaphore.Acquire) int64 { return max(1, req.Cost) }
+
+// noPermit returns the reply to a request of a group that ends without a grant.
+func (s *State) noPermit(sem *semState, groupName string) semaphore.Reply {
+	sc := sem.rec.scheduler
+	if sc == nil {
+		return semaphore.Reply{}
+	}
+	ready := sc.throttle.readyAt()
+	if g := sc.byName.get(groupName); g != nil {
+		ready = max(ready, g.throttle.readyAt())
+	}
+	return semaphore.Reply{RetryAfter: s.until(ready)}
+}
+
+// settle replaces the estimate of a grant by its real cost, in both budgets and in the group's virtual time. Call it
+// before the grant's permits are freed, which may delete the group.
+func (s *State) settle(sem *semState, granted *grant, cost int64) {
+	if sem.rec.scheduler == nil {
+		return
+	}
+	estimate := granted.cost()
+	sc := s.mutableScheduler(sem)
+	sc.throttle.settle(s.now, estimate, cost)
+	s.countCost(sem, estimate, cost)
+
+	s.updateGroup(sem, granted.group(), func(g *group) {
+		g.throttle.settle(s.now, estimate, cost)
+		sc.ranking.settle(g, sc.throttle.price(cost)-sc.throttle.price(estimate))
+	})
+}
+
+// countCost replaces a cost by another in the total that the semaphore's budget was charged.
+func (s *State) countCost(sem *semState, before, after int64) {
+	amount := sem.rec.scheduler.throttle.budget.limit.Amount // 0 without a budget, so nothing counts
+	counters := &s.mutable(sem).counters
+	total := addSaturating(counters.costTotal, min(after, amount)-min(before, amount))
+	counters.costTotal = max(0, total) // a grant that is older than the budget was never counted
+}
+
+// pause starts, extends or ends a pause, and answers the milliseconds that remain.
+func (s *State) pause(req *semaphore.Pause) semaphore.Reply {
+	if req.Duration < 0 || req.Duration > semaphore.MaxDuration {
+		return reject(semaphore.OutOfRange("the pause"))
+	}
+	sem := s.expireAndGet(req.Key)
+	if sem == nil {
+		return reject(semaphore.ErrNoSemaphore)
+	}
+
+	growth := growthForScheduler(sem)
+	if req.HasGroup && req.Duration > 0 { // ending a pause stores no group
+		growth = max(growth, growthForGroup(sem, req.Group))
+	}
+	if err := s.checkMemory(growth); err != nil {
+		return reject(err)
+	}
+	s.mutable(sem).unusedSince = s.now // restart IDLE, or ending a pause early could remove the semaphore at once
+
+	sc := s.mutableScheduler(sem)
+	var end Time
+	if req.HasGroup {
+		s.updateGroup(sem, req.Group, func(g *group) {
+			g.throttle.pause(s.now, micros(req.Duration))
+			end = g.throttle.pausedUntil
+		})
+	} else {
+		sc.throttle.pause(s.now, micros(req.Duration))
+		end = sc.throttle.pausedUntil
+	}
+	s.grantWaiters(sem) // even a new pause can let waiters through, if the paused group's waiter was blocking them
+
+	if end == 0 {
+		return semaphore.Reply{Value: semaphore.Number(0)}
+	}
+	return semaphore.Reply{Value: remainingMillis(end, s.now)}
+}
+
+// waitReason returns why w is not granted. w must be the first waiter of its group.
+func (s *State) waitReason(sem *semState, w *waiter) semaphore.WaitReason {
+	sc := sem.rec.scheduler
+	if sc == nil {
+		return semaphore.WaitCapacity
+	}
+	g := sc.byName.get(w.group())
+	rateReady := max(sc.throttle.rate.readyAt(), g.throttle.rate.readyAt())
+	budgetReady := max(sc.throttle.budget.readyAt(), g.throttle.budget.readyAt())
+
+	switch {
+	case max(sc.throttle.pausedUntil, g.throttle.pausedUntil) > s.now:
+		return semaphore.WaitPause
+	case !sc.withinLimit(g, w.permits):
+		return semaphore.WaitGroupLimit
+	case w.permits > sem.available():
+		return semaphore.WaitCapacity
+	case budgetReady > max(s.now, rateReady):
+		return semaphore.WaitBudget
+	case rateReady > s.now:
+		return semaphore.WaitRate
+	default:
+		return semaphore.WaitCapacity // it is behind a waiter that needs more permits than are free
+	}
+}
