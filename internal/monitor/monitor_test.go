@@ -91,9 +91,9 @@ func TestScrapeShowsTheState(t *testing.T) {
 
 func TestScrapeShowsGroupsAndPauses(t *testing.T) {
 	run(t, DefaultConfig(), func(f *fixture) {
-		f.do(semaphore.Create{Key: "s", Capacity: 3, Settings: semaphore.Settings{Rate: semaphore.NewRate(2, time.Minute, 0)}},
+		f.do(semaphore.Create{Key: "s", Capacity: 3, Settings: semaphore.Settings{Rate: semaphore.NewRate(1, time.Minute, 0)}},
+			semaphore.SetGroup{Key: "s", Group: "b", Weight: semaphore.SomeInt(2)},
 			semaphore.Acquire{Key: "s", Holder: "a", Group: "a", Permits: 1},
-			semaphore.Acquire{Key: "s", Holder: "b", Group: "b", Permits: 1},
 			semaphore.Pause{Key: "s", Duration: 20 * time.Second})
 		f.wantScrape(1, `groups{semaphore="s"} 2`, `paused_seconds{semaphore="s"} 20`, `next_start_seconds{semaphore="s"} 60`)
 	})
