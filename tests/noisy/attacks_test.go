@@ -30,7 +30,8 @@ var attacks = []attack{
 		want: succeeded,
 	},
 	{
-		name: "fragmented_slots",
+		name:        "fragmented_slots",
+		clusterOnly: true, // Redis mode accepts at most 1,000 permits in one request
 		setup: func(a *attacker) {
 			takeAll(a, "k", many)
 			a.pipeline(many/2, func(i int) command { return command{"SEM.RELEASE", "k", 2 * i} })
@@ -387,7 +388,7 @@ var attacks = []attack{
 	},
 }
 
-// These requests are built once, because thousands of attackers would delay the neighbor, which shares their process.
+// These requests are built once, so that thousands of attackers share them.
 var (
 	unfinishedHeader = func() []byte {
 		request := []byte("GET /livez HTTP/1.1\r\n")
@@ -400,8 +401,7 @@ var (
 		"Padding: " + strings.Repeat("x", 16_000) + "\r\n\r\n" + strings.Repeat(" ", 31_999))
 )
 
-// sendAndStall returns a round that sends text to the Redis port and then does nothing. The attackers share one copy of
-// it, because they would otherwise delay the neighbor, which runs in the same process.
+// sendAndStall returns a round that sends text to the Redis port and then does nothing.
 func sendAndStall(text string) func(*attacker) {
 	requests := []byte(text)
 	return func(a *attacker) { a.sendWithoutReading(a.node.Addr, requests) }

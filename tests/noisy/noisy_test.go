@@ -4,11 +4,9 @@ package noisy
 
 import (
 	"cmp"
-	"context"
 	"os"
 	"path/filepath"
 	"strconv"
-	"sync"
 	"testing"
 	"time"
 
@@ -18,7 +16,6 @@ import (
 )
 
 const (
-	renewEvery   = 100 * time.Millisecond
 	maxRenewal   = 500 * time.Millisecond
 	maxRedisCall = 50 * time.Millisecond
 	maxResident  = 512 << 20
@@ -86,13 +83,13 @@ func runBesideNeighbor(t *testing.T, a attack, victim target) {
 	if err != nil {
 		t.Fatalf("SEMSERVER_NOISY_TIME: %v", err)
 	}
-	neighbor := startNeighbor(t, victim.node)
+	stopNeighbor := startNeighbor(t, victim.node)
 
 	outcomes := a.run(victim, duration)
 	// The server still has work to do after the attackers have disconnected.
 	time.Sleep(duration / 5)
 
-	checkTime(t, "slowest renewal", neighbor.stop(), maxRenewal)
+	checkTime(t, "slowest renewal", stopNeighbor(), maxRenewal)
 	t.Logf("the attacker got: %v", outcomes)
 	if outcomes[a.want] == 0 {
 		t.Errorf("the attack never got the outcome %q, so it may have missed its target", a.want)
@@ -100,42 +97,6 @@ func runBesideNeighbor(t *testing.T, a attack, victim target) {
 	if outcomes["ERR"] > 0 && a.want != "ERR" {
 		t.Error("the attack sent an invalid command")
 	}
-}
-
-// neighbor is a well-behaved client.
-type neighbor struct {
-	cancel  context.CancelFunc
-	running sync.WaitGroup
-	slowest time.Duration // of all renewals; valid after running is done
-}
-
-// startNeighbor acquires a permit and keeps renewing it. A renewal that fails also fails the test.
-func startNeighbor(t *testing.T, node *testserver.Node) *neighbor {
-	c := node.Dial()
-	c.Acquire("neighbor", "CAPACITY", 1, "HOLDER", "h", "LEASE", 10_000)
-
-	ctx, cancel := context.WithCancel(t.Context())
-	n := &neighbor{cancel: cancel}
-	n.running.Go(func() {
-		for ctx.Err() == nil {
-			start := time.Now()
-			reply, err := c.Do("SEM.RENEW", "neighbor", "h")
-			n.slowest = max(n.slowest, time.Since(start))
-			if err != nil || reply != int64(10_000) {
-				t.Errorf("the neighbor's renewal got %v, %v", reply, err)
-				return
-			}
-			time.Sleep(renewEvery)
-		}
-	})
-	return n
-}
-
-// stop ends the renewals and returns the duration of the slowest one.
-func (n *neighbor) stop() time.Duration {
-	n.cancel()
-	n.running.Wait()
-	return n.slowest
 }
 
 // checkTime reports a duration. It enforces the limit only on an idle machine.
