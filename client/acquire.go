@@ -24,11 +24,16 @@ const (
 //
 // Do returns the error of Acquire or of work. If a loss of the permit canceled the work, the
 // error includes a *LostError. A failed release is not reported, because the lease will expire.
-func (c *Client) Do(ctx context.Context, name string, work func(context.Context, *Permit) error, options ...Option) (err error) {
+func (c *Client) Do(ctx context.Context, name string, work func(context.Context, *Permit) error, options ...Option) error {
 	p, err := c.acquire(ctx, ctx, name, options)
 	if err != nil {
 		return err
 	}
+	return p.run(work)
+}
+
+// run calls work unless the permit has already ended, and then releases the permit.
+func (p *Permit) run(work func(context.Context, *Permit) error) (err error) {
 	defer func() {
 		releaseErr := p.Release()
 		if lost, ok := errors.AsType[*LostError](releaseErr); ok && !errors.Is(err, lost) {
@@ -38,6 +43,9 @@ func (c *Client) Do(ctx context.Context, name string, work func(context.Context,
 
 	// If this process was paused or the reply was slow, the lease may have run out already.
 	if err := p.Err(); err != nil {
+		if p.state.request.isOnlyUser() {
+			p.Settle(0)
+		}
 		return err
 	}
 	return work(p.Context(), p)
@@ -338,6 +346,9 @@ func (a *acquisition) cleanUp(mayBeQueued bool) {
 	}
 
 	release := []any{"SEM.RELEASE", a.name, a.holder}
+	if a.isOnlyUser() {
+		release = append(release, "COST", 0) // no work has run, so refund the estimate
+	}
 	switch {
 	case a.unresolved > 0 && !a.mayShareHolder():
 		// An attempt whose result we never saw may have been granted. Its token is unknown, so release by holder

@@ -14,16 +14,21 @@ type Settings struct {
 	Quarantine *time.Duration // how long an expired permit stays unavailable
 	Idle       *time.Duration // how long an unused semaphore is kept
 
-	// For each of these three limits, a pointer to zero disables it. GroupLimit and Rate require cluster mode.
+	// For each of these limits, a pointer to zero disables it. GroupLimit requires cluster mode.
 	GroupLimit *int64 // permits that one group can hold
 	MaxWaiters *int64 // waiters per group
-	Rate       *Rate
+	Rate       *Rate  // each grant takes one token
+	Budget     *Rate  // each grant takes as many tokens as its [Cost]
 }
 
-// Rate limits how many permits are granted in any period of the given length.
+// Rate is a token bucket that gains Amount tokens evenly over Period. It serves as a rate or as a budget.
 type Rate struct {
-	Permits int64
-	Period  time.Duration
+	Amount int64
+	Period time.Duration
+
+	// Burst is the most tokens that the bucket holds. 0 selects the default, which is 1 for a rate and a twentieth of
+	// Amount for a budget.
+	Burst int64
 }
 
 func (s Settings) appendTo(args ...any) []any {
@@ -39,8 +44,17 @@ func (s Settings) appendTo(args ...any) []any {
 	add("IDLE", s.Idle)
 	args = appendInt(args, "GROUPLIMIT", s.GroupLimit)
 	args = appendInt(args, "MAXWAITERS", s.MaxWaiters)
-	if s.Rate != nil {
-		args = append(args, "RATE", s.Rate.Permits, millis(s.Rate.Period))
+	args = appendRate(args, "RATE", s.Rate)
+	return appendRate(args, "BUDGET", s.Budget)
+}
+
+func appendRate(args []any, option string, rate *Rate) []any {
+	if rate == nil {
+		return args
+	}
+	args = append(args, option, rate.Amount, millis(rate.Period))
+	if rate.Burst != 0 {
+		args = append(args, "BURST", rate.Burst)
 	}
 	return args
 }
@@ -89,12 +103,18 @@ type GroupOverride struct {
 	Reset  bool   // first remove the previous override
 	Limit  *int64 // replaces Settings.GroupLimit; 0 pauses the group
 	Weight *int64 // 1 to 100; a group of weight 3 gets the share of three groups
+
+	// These apply in addition to those of the semaphore. A pointer to zero disables one.
+	Rate   *Rate
+	Budget *Rate
 }
 
-// SetGroup overrides the limit or the weight of a group. It requires cluster mode.
+// SetGroup gives a group its own limit, weight, rate or budget. It requires cluster mode.
 func (c *Client) SetGroup(ctx context.Context, name, group string, override GroupOverride) error {
 	args := appendInt([]any{"SEM.GROUP", name, group}, "LIMIT", override.Limit)
 	args = appendInt(args, "WEIGHT", override.Weight)
+	args = appendRate(args, "RATE", override.Rate)
+	args = appendRate(args, "BUDGET", override.Budget)
 	if override.Reset {
 		args = append(args, "RESET")
 	}
@@ -103,9 +123,14 @@ func (c *Client) SetGroup(ctx context.Context, name, group string, override Grou
 }
 
 // Pause stops all grants for d, and keeps the queue. It returns the time until the pause ends. It
-// never shortens a pause, except that 0 ends it. It requires cluster mode.
+// never shortens a pause, except that 0 ends it.
 func (c *Client) Pause(ctx context.Context, name string, d time.Duration) (time.Duration, error) {
 	return query[time.Duration](ctx, c, idempotent, "SEM.PAUSE", name, millis(d))
+}
+
+// PauseGroup is like Pause, but stops only the grants of one group. It requires cluster mode.
+func (c *Client) PauseGroup(ctx context.Context, name, group string, d time.Duration) (time.Duration, error) {
+	return query[time.Duration](ctx, c, idempotent, "SEM.PAUSE", name, millis(d), "GROUP", group)
 }
 
 // Reconcile restores permits that are missing from Redis, and returns their number. Permits can go missing only
@@ -148,16 +173,41 @@ const (
 	MaybeRemoved                // not found, but an attempt whose reply was lost may have removed it
 )
 
+// ReleaseOption configures one call to Release or ForceRelease.
+type ReleaseOption func(*releaseRequest)
+
+type releaseRequest struct {
+	cost *int64 // nil lets the estimate stand
+}
+
+// RealCost replaces the estimate of the grant, as [Permit.Settle] does. Only the release that removes the grant
+// settles, so a repeated one does not charge or refund twice.
+func RealCost(n int64) ReleaseOption { return func(r *releaseRequest) { r.cost = &n } }
+
 // Release releases a grant on behalf of its holder, for example after [Permit.Detach]. If you have the Permit, use
 // [Permit.Release].
-func (c *Client) Release(ctx context.Context, name, holder string, token int64) (Removal, error) {
-	return c.remove(ctx, appendToken([]any{"SEM.RELEASE", name, holder}, token))
+func (c *Client) Release(ctx context.Context, name, holder string, token int64, options ...ReleaseOption) (Removal, error) {
+	return c.release(ctx, []any{"SEM.RELEASE", name, holder}, token, options)
 }
 
 // ForceRelease is like Release, but takes the grant away from its holder. The server's event log records that as
 // "released by force". The token still has to match.
-func (c *Client) ForceRelease(ctx context.Context, name, holder string, token int64) (Removal, error) {
-	return c.remove(ctx, appendToken([]any{"SEM.RELEASE", name, holder, "FORCE"}, token))
+func (c *Client) ForceRelease(ctx context.Context, name, holder string, token int64, options ...ReleaseOption) (Removal, error) {
+	return c.release(ctx, []any{"SEM.RELEASE", name, holder, "FORCE"}, token, options)
+}
+
+// release completes a SEM.RELEASE command and runs it.
+func (c *Client) release(ctx context.Context, args []any, token int64, options []ReleaseOption) (Removal, error) {
+	var r releaseRequest
+	for _, option := range options {
+		if option != nil {
+			option(&r)
+		}
+	}
+
+	args = appendToken(args, token)
+	args = appendInt(args, "COST", r.cost)
+	return c.remove(ctx, args)
 }
 
 // Cancel removes a waiter from the queue. Its Acquire returns ErrNoPermit.

@@ -47,7 +47,7 @@ func TestNodeCommandsWorkWithoutLeader(t *testing.T) {
 func TestGroupsAndPause(t *testing.T) {
 	f := setup(t)
 	c, ctx := f.direct, t.Context()
-	_, err := c.Resize(ctx, "s", 5, Settings{GroupLimit: new(int64(1)), MaxWaiters: new(int64(9)), Rate: &Rate{50, time.Minute}})
+	_, err := c.Resize(ctx, "s", 5, Settings{GroupLimit: new(int64(1)), MaxWaiters: new(int64(9)), Rate: &Rate{50, time.Minute, 10}})
 	wantErr(t, err, nil)
 	wantEqual(t, "settings", fmt.Sprint(f.info("group_limit"), f.info("max_waiters"), f.info("rate"), f.info("rate_period_ms")), "1 9 50 60000")
 	wantErr(t, c.SetGroup(ctx, "s", "g", GroupOverride{Limit: new(int64(3)), Weight: new(int64(4))}), nil)
@@ -60,7 +60,7 @@ func TestGroupsAndPause(t *testing.T) {
 	wantEqual(t, "first waiter", f.head().Holder+" in "+f.head().Group, "urgent in g")
 	start(ctx, t, c, Group("g"), Wait(Forever), MaxWaiters(2))(ErrQueueFull)
 	groups := maps.Collect(c.Groups(ctx, "s"))
-	wantEqual(t, "Groups", fmt.Sprint(groups), "map[{g 0 2 3 4}:<nil>]")
+	wantEqual(t, "Groups", fmt.Sprint(groups), "map[{g 0 2 3 4 pause 0s 0s <nil> <nil> 0}:<nil>]")
 
 	wantEqual(t, "Pause", fmt.Sprint(c.Pause(ctx, "s", 0)), "0s <nil>")
 	urgent(nil)

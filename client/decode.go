@@ -126,15 +126,27 @@ func (u *Usage) assign(array []any) bool {
 }
 
 func (h *HolderInfo) assign(array []any) bool {
-	return assign(array, tuple{&h.Holder, &h.Token, &h.Slot, &h.Permits, &h.Remaining, &h.Held, &h.Label, &h.Group})
+	return assign(array, tuple{&h.Holder, &h.Token, &h.Slot, &h.Permits, &h.Remaining, &h.Held, &h.Label, &h.Group, &h.Cost})
 }
 
 func (w *WaiterInfo) assign(array []any) bool {
-	return assign(array, tuple{&w.Holder, &w.Permits, &w.Waited, &w.Remaining, &w.Label, &w.Group})
+	return assign(array, tuple{&w.Holder, &w.Permits, &w.Waited, &w.Remaining, &w.Label, &w.Group, &w.Priority, &w.Cost})
 }
 
 func (g *GroupInfo) assign(array []any) bool {
-	return assign(array, tuple{&g.Group, &g.InUse, &g.Waiters, &g.Limit, &g.Weight})
+	var reason string
+	var rate, budget Rate
+	ok := assign(array, tuple{
+		&g.Group, &g.InUse, &g.Waiters, &g.Limit, &g.Weight,
+		&reason, &g.Paused, &g.NextStart,
+		&rate.Amount, &rate.Period, &rate.Burst,
+		&budget.Amount, &budget.Period, &budget.Burst, &g.BudgetAvailable,
+	})
+
+	g.WaitReason = WaitReason(reason)
+	g.Rate = rateIfSet(rate)
+	g.Budget = rateIfSet(budget)
+	return ok
 }
 
 // arrayOf is the destination for an array whose elements all have the same type.

@@ -65,7 +65,7 @@ var (
 	// ErrConflict means that the request contradicts the semaphore's settings, or what the holder already has.
 	ErrConflict = &Error{Code: "CONFLICT", Message: "the request conflicts with the semaphore's state"}
 	// ErrTooMany means that the request is too large to ever be granted.
-	ErrTooMany = &Error{Code: "TOOMANY", Message: "more permits than the capacity, the group limit or the rate"}
+	ErrTooMany = &Error{Code: "TOOMANY", Message: "the request exceeds the capacity, the group limit or the budget"}
 	// ErrInUse means that Delete has found permits that are held.
 	ErrInUse = &Error{Code: "INUSE", Message: "permits of this semaphore are held"}
 	// ErrOutOfMemory means that the server has no memory for a new holder, waiter or semaphore. It never fails open.
@@ -113,7 +113,7 @@ func mayBeApplied(err error) bool {
 // NoPermitError reports that a request ended without a permit. It matches ErrNoPermit.
 type NoPermitError struct {
 	Name string // the semaphore's name
-	// RetryAfter is how long the semaphore grants nothing, because it is paused or has reached its rate limit.
+	// RetryAfter is how long a pause, a rate or a budget still prevents a grant. Others may be served first after that.
 	// It is 0 if the server does not know when a retry can succeed.
 	RetryAfter time.Duration
 	Reason     error // is or wraps ErrNoPermit or ErrQueueFull

@@ -19,9 +19,12 @@ type Info struct {
 	FencingRows int64 // rows that a fencing table needs, one per slot; see docs/fencing.md
 	LastToken   int64 // the latest fencing token
 
+	WaitReason      WaitReason // why the waiters wait
+	BudgetAvailable int64      // tokens in the budget; negative in debt, and 0 without a budget
+
 	OldestWait time.Duration // how long the oldest waiter has waited; 0 if there is none
 	NextExpiry time.Duration // until the next lease expires, or Forever
-	NextStart  time.Duration // until the rate limit and any pause allow the next grant
+	NextStart  time.Duration // until the pause, the rate and the budget allow the next grant
 	Paused     time.Duration // until the pause ends
 
 	Settings Settings // nil fields are unset
@@ -30,6 +33,19 @@ type Info struct {
 	// Fields is the reply as it was sent, including fields that this package does not know.
 	Fields Fields
 }
+
+// WaitReason says which limit keeps requests in the queue. A newer server may report others than those below.
+type WaitReason string
+
+// The reasons for waiting.
+const (
+	WaitNone       WaitReason = "none" // there are no waiters
+	WaitCapacity   WaitReason = "capacity"
+	WaitGroupLimit WaitReason = "group_limit"
+	WaitRate       WaitReason = "rate"
+	WaitBudget     WaitReason = "budget"
+	WaitPause      WaitReason = "pause"
+)
 
 // Counters count what has happened to a semaphore since it was created.
 type Counters struct {
@@ -41,6 +57,7 @@ type Counters struct {
 	Renewals        int64
 	Expirations     int64 // leases that ended while held
 	Reconciled      int64 // permits restored by Reconcile
+	CostTotal       int64 // costs charged to the budget, after settlement
 
 	WaitTotal time.Duration // time spent in the queue, with or without a grant
 	HeldTotal time.Duration // time for which permits were held
@@ -60,6 +77,8 @@ func newInfo(f Fields) Info {
 		Groups:          f.Int("groups"),
 		FencingRows:     f.Int("fencing_rows"),
 		LastToken:       f.Int("last_token"),
+		WaitReason:      WaitReason(f.Text("wait_reason")),
+		BudgetAvailable: f.Int("budget_available"),
 		OldestWait:      f.duration("oldest_wait_ms"),
 		NextExpiry:      f.duration("next_expiry_ms"),
 		NextStart:       f.duration("next_start_ms"),
@@ -74,6 +93,7 @@ func newInfo(f Fields) Info {
 			Renewals:        f.Int("renewals"),
 			Expirations:     f.Int("expirations"),
 			Reconciled:      f.Int("reconciled"),
+			CostTotal:       f.Int("cost_total"),
 			WaitTotal:       f.duration("wait_ms_total"),
 			HeldTotal:       f.duration("held_ms_total"),
 		},
@@ -82,7 +102,7 @@ func newInfo(f Fields) Info {
 }
 
 func newSettings(f Fields) Settings {
-	s := Settings{
+	return Settings{
 		Lease:      setting(f, "lease_ms", time.Millisecond),
 		MaxLease:   setting(f, "max_lease_ms", time.Millisecond),
 		MaxHold:    setting(f, "max_hold_ms", time.Millisecond),
@@ -90,11 +110,17 @@ func newSettings(f Fields) Settings {
 		Idle:       setting(f, "idle_ms", time.Millisecond),
 		GroupLimit: setting(f, "group_limit", int64(1)),
 		MaxWaiters: setting(f, "max_waiters", int64(1)),
+		Rate:       rateIfSet(Rate{Amount: f.Int("rate"), Period: f.duration("rate_period_ms"), Burst: f.Int("rate_burst")}),
+		Budget:     rateIfSet(Rate{Amount: f.Int("budget"), Period: f.duration("budget_period_ms"), Burst: f.Int("budget_burst")}),
 	}
-	if permits := f.Int("rate"); permits > 0 {
-		s.Rate = &Rate{Permits: permits, Period: f.duration("rate_period_ms")}
+}
+
+// rateIfSet returns nil for a rate or budget that the server reports as unset.
+func rateIfSet(rate Rate) *Rate {
+	if rate.Amount <= 0 {
+		return nil
 	}
-	return s
+	return &rate
 }
 
 // setting returns an integer field multiplied by unit. It returns nil if the field is missing or -1, which means

@@ -52,6 +52,7 @@ type HolderInfo struct {
 	Held      time.Duration // since the grant
 	Label     string        // by default the name and address of the connection
 	Group     string
+	Cost      int64 // the estimate
 }
 
 // WaiterInfo describes a queued request.
@@ -62,6 +63,8 @@ type WaiterInfo struct {
 	Remaining time.Duration // until the request times out
 	Label     string        // by default the name and address of the connection
 	Group     string
+	Priority  time.Duration
+	Cost      int64 // the estimate
 }
 
 // NoLimit is the Limit of a group that only the capacity restricts.
@@ -74,6 +77,14 @@ type GroupInfo struct {
 	Waiters int64
 	Limit   int64 // or NoLimit
 	Weight  int64
+
+	WaitReason WaitReason    // why the group's waiters wait
+	Paused     time.Duration // until the group's own pause ends
+	NextStart  time.Duration // until the group's own pause, rate and budget allow its next grant
+
+	Rate            *Rate // the group's own, or nil
+	Budget          *Rate // the group's own, or nil
+	BudgetAvailable int64 // tokens in that budget; negative in debt
 }
 
 // Info returns the state, the settings and the counters of a semaphore.
@@ -106,7 +117,7 @@ func (c *Client) Waiters(ctx context.Context, name string) iter.Seq2[WaiterInfo,
 	})
 }
 
-// Groups iterates over the groups that hold permits, wait, or have an override. It requires cluster mode.
+// Groups iterates over the groups that hold permits, wait, are paused or have an override. It requires cluster mode.
 func (c *Client) Groups(ctx context.Context, name string) iter.Seq2[GroupInfo, error] {
 	return paginate(func(cursor string) (string, []GroupInfo, error) {
 		return fetchPage[GroupInfo](ctx, c, "SEM.GROUPS", name, "CURSOR", cursor)

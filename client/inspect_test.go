@@ -15,7 +15,7 @@ func TestHoldersPaginates(t *testing.T) {
 	want := map[string]HolderInfo{}
 	for range pageSize + 1 {
 		p := acquire(t, f.direct, Persist(), Label("x"))
-		want[p.Holder()] = HolderInfo{Holder: p.Holder(), Token: p.Token(), Slot: p.Slot(), Permits: 1, Remaining: Forever, Label: "x"}
+		want[p.Holder()] = HolderInfo{Holder: p.Holder(), Token: p.Token(), Slot: p.Slot(), Permits: 1, Remaining: Forever, Label: "x", Cost: 1}
 	}
 	for h, err := range f.direct.Holders(t.Context(), "s") {
 		wantErr(t, err, nil)
@@ -38,7 +38,7 @@ func TestSemaphoresSkipsDeleted(t *testing.T) {
 
 func TestInfo(t *testing.T) {
 	f := setup(t)
-	f.direct.Resize(t.Context(), "s", 3, Settings{MaxLease: new(time.Hour), Rate: &Rate{Permits: 5, Period: time.Minute}})
+	f.direct.Resize(t.Context(), "s", 3, Settings{MaxLease: new(time.Hour), Rate: &Rate{Amount: 5, Period: time.Minute}})
 	acquire(t, f.direct).Release()
 
 	info, err := f.direct.Info(t.Context(), "s")
@@ -48,7 +48,7 @@ func TestInfo(t *testing.T) {
 	wantEqual(t, "NextExpiry", info.NextExpiry, Forever)
 	wantEqual(t, "Releases", info.Counters.Releases, 1)
 	wantEqual(t, "MaxLease", *info.Settings.MaxLease, time.Hour)
-	wantEqual(t, "Rate", *info.Settings.Rate, Rate{Permits: 5, Period: time.Minute})
+	wantEqual(t, "Rate", *info.Settings.Rate, Rate{Amount: 5, Period: time.Minute, Burst: 1})
 	wantEqual(t, "Lease", info.Settings.Lease, nil)
 }
 

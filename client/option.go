@@ -22,6 +22,12 @@ func Capacity(n int64) Option { return func(r *request) { r.capacity = &n } }
 // Permits acquires n permits at once, all or nothing. The default is 1.
 func Permits(n int64) Option { return func(r *request) { r.permits = n } }
 
+// Cost estimates what the work takes from the budgets of the semaphore and the group, such as the tokens of a call to
+// a language model. State the real cost with [Permit.Settle]. The default and the minimum are 1.
+//
+// Without a budget, the cost has no effect. If it exceeds the Amount of a budget, Acquire returns ErrTooMany.
+func Cost(n int64) Option { return func(r *request) { r.cost = &n } }
+
 // Wait limits the time in the queue. After d, Acquire returns ErrNoPermit. Wait(0) tries once.
 // By default, Acquire waits until its context ends.
 //
@@ -34,7 +40,6 @@ func Wait(d time.Duration) Option { return func(r *request) { r.timeout = d } }
 func Group(name string) Option { return func(r *request) { r.group = name } }
 
 // Priority queues the request within its group as if it had arrived d earlier. The maximum is 24 hours.
-// It requires cluster mode.
 func Priority(d time.Duration) Option { return func(r *request) { r.priority = d } }
 
 // MaxWaiters makes Acquire return ErrQueueFull if its group already has n waiters. It cannot raise the
@@ -111,6 +116,7 @@ func FailOpenDelay(d time.Duration) Option { return func(r *request) { r.failOpe
 type request struct {
 	name       string // the semaphore's name
 	permits    int64
+	cost       *int64        // nil for the default
 	capacity   *int64        // nil if the semaphore must exist
 	timeout    time.Duration // the longest time in the queue, or Forever
 	lease      time.Duration // 0 for the default
@@ -165,6 +171,10 @@ func newRequest(name string, options []Option) (*request, error) {
 // apart. A grant or a queue entry under that ID is then not necessarily ours.
 func (r *request) mayShareHolder() bool { return r.customHolder && r.owner == "" }
 
+// isOnlyUser reports whether no other process can have worked under the grant of this request. If our own work does
+// not start, such a grant has cost nothing.
+func (r *request) isOnlyUser() bool { return !r.mayShareHolder() && !r.takeover }
+
 func (r *request) validate() error {
 	switch {
 	case r.name == "" || len(r.name) > semaphore.MaxName:
@@ -175,6 +185,8 @@ func (r *request) validate() error {
 		return fmt.Errorf("label must be at most %d bytes, not %d", semaphore.MaxName, len(r.label))
 	case r.permits < 1 || r.permits > semaphore.MaxCapacity:
 		return fmt.Errorf("permits must be 1 to %d, not %d", int64(semaphore.MaxCapacity), r.permits)
+	case r.cost != nil && *r.cost < 1:
+		return fmt.Errorf("cost must be at least 1, not %d", *r.cost)
 	case r.capacity != nil && (*r.capacity < 0 || *r.capacity > semaphore.MaxCapacity):
 		return fmt.Errorf("capacity must be 0 to %d, not %d", int64(semaphore.MaxCapacity), *r.capacity)
 	case len(r.group) > semaphore.MaxName:
@@ -215,6 +227,7 @@ func (r *request) args(wait time.Duration, tag string) []any {
 		args = append(args, "WAIT", millis(wait), "ASYNC", tag)
 	}
 	args = appendInt(args, "CAPACITY", r.capacity)
+	args = appendInt(args, "COST", r.cost)
 	if r.label != "" {
 		args = append(args, "LABEL", r.label)
 	}

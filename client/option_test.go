@@ -13,6 +13,7 @@ func TestRequestSendsOnlyGivenOptions(t *testing.T) {
 		"":                                    {nil},
 		" LEASE 1000 WAIT 1 ASYNC tag":        {Lease(time.Second), Wait(time.Microsecond)},
 		" OWNER me PERSIST FRESH":             {Persist(), Takeover(), Exclusive()},
+		" COST 12":                            {Cost(12)},
 		" PERMITS 2 SLOTS CAPACITY 0 LABEL x": {Permits(2), Capacity(0), Label("x")},
 	} {
 		r, err := newRequest("s", append([]Option{Holder("h"), Wait(0)}, options...))
@@ -26,7 +27,7 @@ func TestRequestSendsOnlyGivenOptions(t *testing.T) {
 
 func TestInvalidOptions(t *testing.T) {
 	long := strings.Repeat("x", 1<<16)
-	for i, option := range []Option{Holder(""), HolderPrefix(long), Label(long), Permits(0), Capacity(-1), Wait(-1), Lease(0), Takeover(), FailOpenLimit(1), FailOpenDelay(1)} {
+	for i, option := range []Option{Holder(""), HolderPrefix(long), Label(long), Permits(0), Cost(0), Capacity(-1), Wait(-1), Lease(0), Takeover(), FailOpenLimit(1), FailOpenDelay(1)} {
 		if _, err := newRequest("s", []Option{option}); !errors.Is(err, ErrInvalid) {
 			t.Errorf("option %d: error = %v, want ErrInvalid", i, err)
 		}

@@ -114,6 +114,13 @@ func (p *Permit) Lease() time.Duration { return p.state.renewer.current().lease.
 // The client keeps retrying, and the permit stays valid, until Remaining reaches 0.
 func (p *Permit) RenewErr() error { return p.state.renewer.current().err }
 
+// Settle states the real cost of the work, which replaces the estimate of [Cost]. It sends nothing: Release passes on
+// the last value, and the server then charges or refunds the difference. Without a call, the estimate stands. It also
+// stands if the permit expires, as it does after Detach, or after ReleaseAt with a time in the future.
+//
+// A negative cost is logged and ignored, because it would make the release fail.
+func (p *Permit) Settle(cost int64) { p.state.settle(cost) }
+
 // Release releases the permit. It takes no context, because it must also run after cancellation,
 // and gives up after 10 seconds. It returns a *LostError if the permit was lost earlier, unless
 // FailOpen let the work continue. After any other error, the server releases the permit when its

@@ -31,6 +31,10 @@ type permitState struct {
 	lost  error // nil or a *LostError
 	ended bool  // end was called
 
+	// realCost is the latest argument of Settle, or nil.
+	// Invariant: it does not change after ended is set, so release can read it without mu.
+	realCost *int64
+
 	// unguarded means that the work runs without a valid permit, and counts toward FailOpenLimit.
 	// Invariant: it does not change after ended is set, so end can read it without mu and call failOpen.leave
 	// once.
@@ -141,6 +145,20 @@ func (s *permitState) lostErr() error {
 	return s.lost
 }
 
+// settle implements Permit.Settle.
+func (s *permitState) settle(cost int64) {
+	if cost < 0 {
+		s.client.logger.Warn("semserver: ignoring a negative cost", "semaphore", s.request.name, "cost", cost)
+		return
+	}
+
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if !s.ended {
+		s.realCost = &cost
+	}
+}
+
 // markLost records that the permit is lost, and cancels the work unless FailOpen lets it continue. Only the
 // first call has an effect.
 func (s *permitState) markLost(reason error) {
@@ -215,12 +233,17 @@ func (s *permitState) release() error {
 		return lost
 	}
 
+	var options []ReleaseOption
+	if s.realCost != nil {
+		options = append(options, RealCost(*s.realCost))
+	}
+
 	// Send the release even if the lease has run out here. A renewal whose reply was lost may have extended it
 	// on the server.
 	timeout := min(max(s.remaining(), cleanupTimeout), releaseTimeout)
 	ctx, cancel := context.WithTimeoutCause(context.Background(), timeout, ErrUnavailable)
 	defer cancel()
-	result, err := s.client.Release(ctx, s.request.name, s.request.holder, s.grant.token)
+	result, err := s.client.Release(ctx, s.request.name, s.request.holder, s.grant.token, options...)
 
 	switch {
 	case s.unguarded:

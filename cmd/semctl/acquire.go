@@ -107,6 +107,7 @@ func printNoPermit(out *printer, err *client.NoPermitError) error {
 func (r *requestFlags) detachOrRelease(p *client.Permit, printErr error) error {
 	otherMayUseIt := p.Replayed() || r.fresh
 	if printErr != nil && !otherMayUseIt {
+		p.Settle(0)
 		_ = p.Release() // if this fails too, the lease expires
 		return printErr
 	}
@@ -118,6 +119,7 @@ func (r *requestFlags) detachOrRelease(p *client.Permit, printErr error) error {
 type requestFlags struct {
 	capacity   int64
 	permits    int64
+	cost       int64
 	wait       time.Duration
 	lease      time.Duration
 	persist    bool
@@ -132,6 +134,7 @@ type requestFlags struct {
 func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
 	define(flags, &r.capacity, "capacity", "", intAtLeast(1), "create the semaphore with `n` permits if it does not exist")
 	define(flags, &r.permits, "permits", "1", intAtLeast(1), "acquire `n` permits at once")
+	define(flags, &r.cost, "cost", "", parseAmount, "take an estimated `n` tokens from the budget (default 1)")
 	define(flags, &r.wait, "wait", defaultWait, durationAtLeast(0), "maximum `time` in the queue")
 	define(flags, &r.lease, "lease", "", durationAtLeast(client.MinLease),
 		"`time` until the permit expires unless renewed (default: set by the semaphore or server)")
@@ -170,6 +173,9 @@ func (r *requestFlags) options() []client.Option {
 	}
 	if r.capacity != 0 {
 		options = append(options, client.Capacity(r.capacity))
+	}
+	if r.cost != 0 {
+		options = append(options, client.Cost(r.cost))
 	}
 	if r.lease != 0 {
 		options = append(options, client.Lease(r.lease))

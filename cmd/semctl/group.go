@@ -13,18 +13,27 @@ type groupOptions struct {
 	name     string
 	group    string
 	override client.GroupOverride
+	buckets  bucketFlags
 }
 
 func newGroupCommand(a *app) *cobra.Command {
 	var opts groupOptions
 	cmd := &cobra.Command{
-		Use:               "group NAME GROUP",
-		Short:             "Override the limit or the weight of a group",
-		Example:           "  semctl group llm acme --limit 40 --weight 2",
+		Use:   "group NAME GROUP",
+		Short: "Set the limit, weight, rate or budget of a group",
+		Long: `Set the limit, weight, rate or budget of a group. Its limit replaces the
+semaphore's --group-limit. Its rate and budget apply in addition to those of
+the semaphore.`,
+		Example:           "  semctl group llm acme --limit 40 --weight 2 --budget 200000/1m",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
+			var err error
+			opts.override.Rate, opts.override.Budget, err = opts.buckets.values()
+			if err != nil {
+				return err
+			}
 			if opts.override == (client.GroupOverride{}) {
-				return errors.New("--limit, --weight or --reset is required")
+				return errors.New("--limit, --weight, --rate, --budget or --reset is required")
 			}
 			opts.name = args[0]
 			opts.group = args[1]
@@ -34,6 +43,7 @@ func newGroupCommand(a *app) *cobra.Command {
 	flags := cmd.Flags()
 	define(flags, &opts.override.Limit, "limit", "", optional(intAtLeast(0)), "at most `n` permits for this group; 0 pauses it")
 	define(flags, &opts.override.Weight, "weight", "", optional(intAtLeast(1)), "give it the share of `n` groups, up to 100")
+	opts.buckets.define(flags)
 	flags.BoolVar(&opts.override.Reset, "reset", false, "remove the previous override")
 	return cmd
 }

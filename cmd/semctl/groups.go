@@ -27,7 +27,7 @@ func newGroupsCommand(a *app) *cobra.Command {
 
 func (opts *groupsOptions) run(ctx context.Context, c *client.Client, out *printer) error {
 	list := listing[client.GroupInfo]{
-		header: row{"GROUP", "IN USE", "WAITERS", "LIMIT", "WEIGHT"},
+		header: row{"GROUP", "IN USE", "WAITERS", "LIMIT", "WEIGHT", "WAIT REASON", "PAUSED", "NEXT START", "RATE", "BUDGET", "BUDGET AVAILABLE"},
 		empty:  "no groups",
 		sorted: true,
 		row:    groupRow,
@@ -41,5 +41,13 @@ func groupRow(g client.GroupInfo) row {
 	if g.Limit == client.NoLimit {
 		limit = "none"
 	}
-	return row{g.Group, g.InUse, g.Waiters, limit, g.Weight}
+	var available any = g.BudgetAvailable
+	if g.Budget == nil {
+		available = "-"
+	}
+	return row{
+		g.Group, g.InUse, g.Waiters, limit, g.Weight,
+		string(g.WaitReason), unlessZero(g.Paused), unlessZero(g.NextStart),
+		g.Rate, g.Budget, available,
+	}
 }

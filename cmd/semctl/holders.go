@@ -27,7 +27,7 @@ func newHoldersCommand(a *app) *cobra.Command {
 
 func (opts *holdersOptions) run(ctx context.Context, c *client.Client, out *printer) error {
 	list := listing[client.HolderInfo]{
-		header: row{"HOLDER", "TOKEN", "SLOT", "PERMITS", "EXPIRES", "HELD", "LABEL", "GROUP"},
+		header: row{"HOLDER", "TOKEN", "SLOT", "PERMITS", "EXPIRES", "HELD", "LABEL", "GROUP", "COST"},
 		empty:  "no holders",
 		row:    holderRow,
 		object: holderObject,
@@ -36,5 +36,5 @@ func (opts *holdersOptions) run(ctx context.Context, c *client.Client, out *prin
 }
 
 func holderRow(h client.HolderInfo) row {
-	return row{h.Holder, h.Token, h.Slot, h.Permits, h.Remaining, h.Held, h.Label, h.Group}
+	return row{h.Holder, h.Token, h.Slot, h.Permits, h.Remaining, h.Held, h.Label, h.Group, h.Cost}
 }

@@ -2,13 +2,11 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/semserver/semserver/client"
-	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
 type infoOptions struct {
@@ -48,6 +46,9 @@ func formatInfo(info client.Info) string {
 	rows = appendNonZero(rows, "missing permits", info.Missing)
 	rows = appendNonZero(rows, "surplus permits", info.Surplus)
 	rows = append(rows, row{"holders", info.Holders}, row{"waiters", info.Waiters})
+	if info.Waiters > 0 {
+		rows = append(rows, row{"wait reason", string(info.WaitReason)})
+	}
 	rows = appendNonZero(rows, "waiters of lost nodes", info.LostNodeWaiters)
 
 	var nextExpiry any = info.NextExpiry
@@ -70,7 +71,7 @@ func formatInfo(info client.Info) string {
 	return formatTable(rows...)
 }
 
-// schedulingRows describes groups, the rate and a pause, if the semaphore uses them.
+// schedulingRows describes groups, the rate, the budget and a pause, if the semaphore uses them.
 func schedulingRows(info client.Info) []row {
 	rows := appendNonZero(nil, "groups", info.Groups)
 	if limit := info.Settings.GroupLimit; limit != nil {
@@ -80,7 +81,10 @@ func schedulingRows(info client.Info) []row {
 		rows = append(rows, row{"max waiters", *limit})
 	}
 	if rate := info.Settings.Rate; rate != nil {
-		rows = append(rows, row{"rate", fmt.Sprintf("%d/%s", rate.Permits, termtext.FormatDuration(rate.Period))})
+		rows = append(rows, row{"rate", rate}, row{"rate burst", rate.Burst})
+	}
+	if budget := info.Settings.Budget; budget != nil {
+		rows = append(rows, row{"budget", budget}, row{"budget burst", budget.Burst}, row{"budget available", info.BudgetAvailable})
 	}
 	rows = appendNonZero(rows, "paused for", info.Paused)
 	return appendNonZero(rows, "next start", info.NextStart)
@@ -97,6 +101,7 @@ func counterRows(c client.Counters) []row {
 		{"expirations", c.Expirations},
 	}
 	rows = appendNonZero(rows, "reconciled", c.Reconciled)
+	rows = appendNonZero(rows, "total cost", c.CostTotal)
 	return append(rows, row{"total wait time", c.WaitTotal}, row{"total hold time", c.HeldTotal})
 }
 

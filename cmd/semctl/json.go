@@ -10,6 +10,7 @@ import (
 	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 	"github.com/semserver/semserver/internal/wire"
+	"github.com/semserver/semserver/semaphore"
 )
 
 // object is a JSON object whose members keep their order. Its string values may hold arbitrary bytes, which
@@ -80,6 +81,7 @@ func holderObject(h client.HolderInfo) object {
 		HeldMS:      millis(h.Held),
 		Label:       h.Label,
 		Group:       h.Group,
+		Cost:        h.Cost,
 	})
 }
 
@@ -91,11 +93,31 @@ func waiterObject(w client.WaiterInfo) object {
 		RemainingMS: millis(w.Remaining),
 		Label:       w.Label,
 		Group:       w.Group,
+		PriorityMS:  millis(w.Priority),
+		Cost:        w.Cost,
 	})
 }
 
 func groupObject(g client.GroupInfo) object {
-	return objectOf(wire.Group{Group: g.Group, InUse: g.InUse, Waiters: g.Waiters, Limit: g.Limit, Weight: g.Weight})
+	return objectOf(wire.Group{
+		Group:           g.Group,
+		InUse:           g.InUse,
+		Waiters:         g.Waiters,
+		Limit:           g.Limit,
+		Weight:          g.Weight,
+		WaitReason:      string(g.WaitReason),
+		PausedMS:        millis(g.Paused),
+		NextStartMS:     millis(g.NextStart),
+		Buckets:         wire.NewBuckets(optionalRate(g.Rate), optionalRate(g.Budget)),
+		BudgetAvailable: g.BudgetAvailable,
+	})
+}
+
+func optionalRate(rate *client.Rate) semaphore.OptionalRate {
+	if rate == nil {
+		return semaphore.OptionalRate{}
+	}
+	return semaphore.OptionalRate{Set: true, Amount: rate.Amount, Period: rate.Period, Burst: rate.Burst}
 }
 
 func wireNode(node client.Fields) wire.Node {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/charmbracelet/x/term"
 
+	"github.com/semserver/semserver/client"
 	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
 )
 
@@ -55,8 +56,21 @@ func formatCell(value any) string {
 		return "no"
 	case time.Duration:
 		return termtext.FormatDuration(v)
+	case *client.Rate:
+		if v == nil {
+			return "none"
+		}
+		return termtext.FormatRate(v.Amount, v.Period)
 	}
 	return fmt.Sprint(value)
+}
+
+// unlessZero returns the cell for a duration that is 0 when it does not apply.
+func unlessZero(d time.Duration) any {
+	if d == 0 {
+		return "-"
+	}
+	return d
 }
 
 // print writes a result to stdout, as the object o with --json, and as text otherwise.

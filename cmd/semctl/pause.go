@@ -14,16 +14,17 @@ import (
 type pauseOptions struct {
 	name     string
 	duration time.Duration // 0 resumes
+	group    *string       // nil for the whole semaphore; "" is the default group
 }
 
 func newPauseCommand(a *app) *cobra.Command {
 	var opts pauseOptions
-	return &cobra.Command{
+	cmd := &cobra.Command{
 		Use:   "pause NAME TIME",
 		Short: "Stop granting permits for a time",
 		Long: `Stop granting permits for a time. Holders keep their permits, and waiters keep
 their positions. If pauses overlap, the latest end counts. A time of 0 resumes.`,
-		Example:           "  semctl pause llm 20s",
+		Example:           "  semctl pause llm 20s\n  semctl pause llm 1m --group acme",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			duration, err := parseArg("time", args[1], durationAtLeast(0))
@@ -35,15 +36,26 @@ their positions. If pauses overlap, the latest end counts. A time of 0 resumes.`
 			return a.withSemaphore(cmd, opts.name, opts.run)
 		},
 	}
+	anyText := func(s string) (string, error) { return s, nil }
+	define(cmd.Flags(), &opts.group, "group", "", optional(anyText), "pause only the group with this `name`")
+	return cmd
 }
 
 func (opts *pauseOptions) run(ctx context.Context, c *client.Client, out *printer) error {
-	remaining, err := c.Pause(ctx, opts.name, opts.duration)
+	o := object{{"semaphore", opts.name}}
+	var remaining time.Duration
+	var err error
+	if opts.group == nil {
+		remaining, err = c.Pause(ctx, opts.name, opts.duration)
+	} else {
+		o = append(o, member{"group", *opts.group})
+		remaining, err = c.PauseGroup(ctx, opts.name, *opts.group, opts.duration)
+	}
 	if err != nil {
 		return err
 	}
 
-	o := object{{"semaphore", opts.name}}.with(wire.Pause{PausedMS: millis(remaining)})
+	o = o.with(wire.Pause{PausedMS: millis(remaining)})
 	if remaining == 0 {
 		return out.print(o, "resumed")
 	}

@@ -14,7 +14,8 @@ import (
 type releaseOptions struct {
 	name   string
 	holder string
-	token  int64 // or client.AnyToken
+	token  int64  // or client.AnyToken
+	cost   *int64 // nil lets the estimate stand
 	own    bool
 }
 
@@ -36,6 +37,7 @@ who took the permit. A script that releases its own permit passes --own.`,
 		},
 	}
 	define(cmd.Flags(), &opts.token, "token", "", intAtLeast(1), "release only if the fencing token is `n`")
+	define(cmd.Flags(), &opts.cost, "cost", "", optional(intAtLeast(0)), "replace the estimated cost by the real cost `n`")
 	cmd.Flags().BoolVar(&opts.own, "own", false, "the permit is your own; do not log the release as forced")
 	return cmd
 }
@@ -45,7 +47,11 @@ func (opts *releaseOptions) run(ctx context.Context, c *client.Client, out *prin
 	if opts.own {
 		release = c.Release
 	}
-	result, err := release(ctx, opts.name, opts.holder, opts.token)
+	var options []client.ReleaseOption
+	if opts.cost != nil {
+		options = append(options, client.RealCost(*opts.cost))
+	}
+	result, err := release(ctx, opts.name, opts.holder, opts.token, options...)
 	if err != nil {
 		return err
 	}

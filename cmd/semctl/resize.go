@@ -14,6 +14,7 @@ type resizeOptions struct {
 	name     string
 	capacity int64
 	settings client.Settings
+	buckets  bucketFlags
 }
 
 func newResizeCommand(a *app) *cobra.Command {
@@ -32,12 +33,17 @@ Capacity 0 pauses the semaphore and keeps its queue.`,
 			if err != nil {
 				return err
 			}
+			opts.settings.Rate, opts.settings.Budget, err = opts.buckets.values()
+			if err != nil {
+				return err
+			}
 			opts.name = args[0]
 			opts.capacity = capacity
 			return a.withSemaphore(cmd, opts.name, opts.run)
 		},
 	}
 	defineSettings(cmd.Flags(), &opts.settings)
+	opts.buckets.define(cmd.Flags())
 	return cmd
 }
 

@@ -22,7 +22,8 @@ const runHelp = `Wait for a permit, run a command, and release the permit when t
 
 semctl renews the lease while the command runs. If it cannot, it stops the
 command's process group before the lease expires. The command finds its permit
-in SEM_NAME, SEM_HOLDER, SEM_TOKEN, SEM_SLOT and SEM_SLOTS.
+in SEM_NAME, SEM_HOLDER, SEM_TOKEN, SEM_SLOT and SEM_SLOTS. With --cost, it can
+write its real cost to the file that SEM_COST_FILE names.
 
 The exit status is that of the command, or:
     1  request rejected        76  permit lost, command stopped
@@ -139,6 +140,9 @@ func (opts *runOptions) runnerConfig() run.Config {
 	cfg := opts.runner
 	cfg.Wait = request.wait
 	cfg.Capacity = request.capacity
+	cfg.Group = request.group
+	cfg.HasCost = request.cost != 0
+	cfg.Takeover = request.fresh
 	cfg.Options = request.options()
 	if !opts.keep {
 		// Two jobs with the same --holder would otherwise share one permit.

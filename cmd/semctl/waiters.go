@@ -30,11 +30,11 @@ func (opts *waitersOptions) run(ctx context.Context, c *client.Client, out *prin
 	positions := map[string]int{}
 	waiterRow := func(w client.WaiterInfo) row {
 		positions[w.Group]++
-		return row{positions[w.Group], w.Holder, w.Permits, w.Waited, w.Remaining, w.Label, w.Group}
+		return row{positions[w.Group], w.Holder, w.Permits, w.Waited, w.Remaining, w.Label, w.Group, unlessZero(w.Priority), w.Cost}
 	}
 
 	list := listing[client.WaiterInfo]{
-		header: row{"POSITION", "HOLDER", "PERMITS", "WAITED", "TIMEOUT", "LABEL", "GROUP"},
+		header: row{"POSITION", "HOLDER", "PERMITS", "WAITED", "TIMEOUT", "LABEL", "GROUP", "PRIORITY", "COST"},
 		empty:  "no waiters",
 		row:    waiterRow,
 		object: waiterObject,

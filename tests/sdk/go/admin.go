@@ -27,18 +27,28 @@ func administer(c *client.Client, verb string, args arguments) (string, error) {
 		return "", c.SetGroup(ctx, name, args["group"], client.GroupOverride{
 			Limit:  optional(args, "limit", int64(1)),
 			Weight: optional(args, "weight", int64(1)),
+			Rate:   args.rate("rate"),
+			Budget: args.rate("budget"),
 			Reset:  args.has("reset"),
 		})
 	case "pause":
+		if args.has("group") {
+			_, err := c.PauseGroup(ctx, name, args["group"], args.duration("for"))
+			return "", err
+		}
 		_, err := c.Pause(ctx, name, args.duration("for"))
 		return "", err
 	case "info":
 		info, err := c.Info(ctx, name)
 		return formatInfo(info), err
 	case "holders":
-		return summarize(c.Holders(ctx, name), func(h client.HolderInfo) string { return h.Holder })
+		return summarize(c.Holders(ctx, name), func(h client.HolderInfo) string {
+			return fmt.Sprintf("%s cost=%d", h.Holder, h.Cost)
+		})
 	case "waiters":
-		return summarize(c.Waiters(ctx, name), func(w client.WaiterInfo) string { return w.Holder })
+		return summarize(c.Waiters(ctx, name), func(w client.WaiterInfo) string {
+			return fmt.Sprintf("%s priority=%d cost=%d", w.Holder, w.Priority.Milliseconds(), w.Cost)
+		})
 	}
 	return "", fmt.Errorf("unknown command %q", verb)
 }
@@ -49,10 +59,6 @@ func formatUsage(u client.Usage) string {
 
 func formatInfo(info client.Info) string {
 	s := info.Settings
-	rate := "rate=-1 rateperiod=-1"
-	if s.Rate != nil {
-		rate = fmt.Sprintf("rate=%d rateperiod=%d", s.Rate.Permits, s.Rate.Period.Milliseconds())
-	}
 	return strings.Join([]string{
 		formatUsage(info.Usage),
 		fmt.Sprintf("holders=%d waiters=%d paused=%d", info.Holders, info.Waiters, info.Paused.Milliseconds()),
@@ -63,8 +69,17 @@ func formatInfo(info client.Info) string {
 		formatSetting("idle", s.Idle, time.Millisecond),
 		formatSetting("grouplimit", s.GroupLimit, 1),
 		formatSetting("maxwaiters", s.MaxWaiters, 1),
-		rate,
+		formatRate("rate", s.Rate),
+		formatRate("budget", s.Budget),
+		fmt.Sprintf("wait_reason=%s budget_available=%d", info.WaitReason, info.BudgetAvailable),
 	}, " ")
+}
+
+func formatRate(key string, rate *client.Rate) string {
+	if rate == nil {
+		return fmt.Sprintf("%[1]s=-1 %[1]speriod=-1 %[1]sburst=-1", key)
+	}
+	return fmt.Sprintf("%[1]s=%[2]d %[1]speriod=%[3]d %[1]sburst=%[4]d", key, rate.Amount, rate.Period.Milliseconds(), rate.Burst)
 }
 
 func formatSetting[T ~int64](key string, value *T, unit T) string {
@@ -74,7 +89,7 @@ func formatSetting[T ~int64](key string, value *T, unit T) string {
 	return fmt.Sprintf("%s=%d", key, *value/unit)
 }
 
-func summarize[T any](rows iter.Seq2[T, error], holderOf func(T) string) (string, error) {
+func summarize[T any](rows iter.Seq2[T, error], describe func(T) string) (string, error) {
 	count := 0
 	first := "-"
 	for row, err := range rows {
@@ -82,7 +97,7 @@ func summarize[T any](rows iter.Seq2[T, error], holderOf func(T) string) (string
 			return "", err
 		}
 		if count == 0 {
-			first = holderOf(row)
+			first = describe(row)
 		}
 		count++
 	}

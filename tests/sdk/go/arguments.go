@@ -61,6 +61,7 @@ func (a arguments) options() []client.Option {
 	add("wait", client.Wait(a.duration("wait")))
 	add("lease", client.Lease(a.duration("lease")))
 	add("permits", client.Permits(a.int("permits")))
+	add("cost", client.Cost(a.int("cost")))
 	add("group", client.Group(a["group"]))
 	add("priority", client.Priority(a.duration("priority")))
 	add("maxwaiters", client.MaxWaiters(a.int("maxwaiters")))
@@ -72,7 +73,7 @@ func (a arguments) options() []client.Option {
 }
 
 func (a arguments) settings() client.Settings {
-	s := client.Settings{
+	return client.Settings{
 		Lease:      optional(a, "lease", time.Millisecond),
 		MaxLease:   optional(a, "maxlease", time.Millisecond),
 		MaxHold:    optional(a, "maxhold", time.Millisecond),
@@ -80,9 +81,15 @@ func (a arguments) settings() client.Settings {
 		Idle:       optional(a, "idle", time.Millisecond),
 		GroupLimit: optional(a, "grouplimit", int64(1)),
 		MaxWaiters: optional(a, "maxwaiters", int64(1)),
+		Rate:       a.rate("rate"),
+		Budget:     a.rate("budget"),
 	}
-	if a.has("rate") {
-		s.Rate = &client.Rate{Permits: a.int("rate"), Period: a.duration("rateperiod")}
+}
+
+// rate returns the rate or the budget, or nil if the key is missing.
+func (a arguments) rate(key string) *client.Rate {
+	if !a.has(key) {
+		return nil
 	}
-	return s
+	return &client.Rate{Amount: a.int(key), Period: a.duration(key + "period"), Burst: a.int(key + "burst")}
 }

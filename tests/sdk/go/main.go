@@ -53,6 +53,8 @@ func (d *driver) handle(verb, id string, args arguments) {
 		t := newTask(id)
 		d.tasks[id] = t
 		go t.run(c, args)
+	case "settle":
+		d.tasks[id].permit.Load().Settle(args.int("cost"))
 	case "finish":
 		d.tasks[id].finish()
 	case "cancel":

@@ -17,8 +17,10 @@ import (
 const (
 	// shownHolders is how many holders a progress report names.
 	shownHolders = 2
+	// maxSearchedGroups is how many groups a progress report reads to find its own. They fit into one reply.
+	maxSearchedGroups = 500
 	// Without a terminal, the time between progress reports grows from the first of these intervals to the
-	// second. Each report costs three requests, and thousands of processes may be waiting.
+	// second. Each report costs up to four requests, and thousands of processes may be waiting.
 	minProgressInterval = 5 * time.Second
 	maxProgressInterval = time.Minute
 )
@@ -39,6 +41,7 @@ func (r *Runner) Acquire() (p *client.Permit, status int, err error) {
 
 	if sig != 0 {
 		if err == nil {
+			r.refund(p)
 			r.release(p, time.Now()) // the grant arrived together with the signal
 		}
 		return nil, signalStatus(sig), nil
@@ -74,10 +77,11 @@ func (r *Runner) reportOutage(err error) {
 // progress reports the queue position during Acquire.
 type progress struct {
 	*Runner
-	start    time.Time // when the wait began
-	next     time.Time // when the next report is due; a status line on a terminal ignores this
-	position int64     // the queue position in the latest line of text
-	disabled bool      // set by --quiet, or if the user lacks permission to inspect the queue
+	start    time.Time         // when the wait began
+	next     time.Time         // when the next report is due; a status line on a terminal ignores this
+	position int64             // the queue position in the latest line of text
+	reason   client.WaitReason // the reason in that line
+	disabled bool              // set by --quiet, or if the user lacks permission to inspect the queue
 }
 
 // poll is the client's OnWait function.
@@ -107,7 +111,8 @@ func (p *progress) poll(ctx context.Context, holder string) {
 		p.report.emit(queue.event(waited))
 	case hasStatusLine:
 		p.report.status(queue.text(waited, p.cfg.Wait), width)
-	case queue.position != p.position:
+	case queue.position != p.position || queue.reason != p.reason:
+		p.reason = queue.reason
 		p.position = queue.position
 		p.report.printf(queue.event(waited), "%s", queue.text(waited, p.cfg.Wait))
 	}
@@ -117,6 +122,8 @@ func (p *progress) poll(ctx context.Context, holder string) {
 type queueState struct {
 	position    int64 // 0 if the request is not queued
 	info        client.Info
+	reason      client.WaitReason   // that of the request's group if it is known, and otherwise that of the semaphore
+	nextStart   time.Duration       // until the semaphore and the group allow a grant
 	holders     []client.HolderInfo // at most shownHolders
 	moreHolders bool
 }
@@ -131,7 +138,12 @@ func (p *progress) inspect(ctx context.Context, holder string) (queueState, erro
 		return queueState{}, err
 	}
 
-	queue := queueState{position: position, info: info}
+	queue := queueState{position: position, info: info, reason: info.WaitReason, nextStart: info.NextStart}
+	if group, found := p.findGroup(ctx, info); found {
+		queue.reason = group.WaitReason
+		queue.nextStart = max(info.NextStart, group.NextStart)
+	}
+
 	for h, err := range p.client.Holders(ctx, p.cfg.Semaphore) {
 		if err != nil {
 			return queueState{}, err
@@ -145,12 +157,43 @@ func (p *progress) inspect(ctx context.Context, holder string) (queueState, erro
 	return queue, nil
 }
 
+// findGroup looks for the request's group, which can wait for another reason than the other groups. The report can
+// do without it, so findGroup gives up if there are very many groups, or if the user may not list them.
+func (p *progress) findGroup(ctx context.Context, info client.Info) (group client.GroupInfo, found bool) {
+	usesGroups := p.cfg.Group != "" || info.Groups > 1
+	if !usesGroups {
+		return client.GroupInfo{}, false
+	}
+
+	searched := 0
+	for g, err := range p.client.Groups(ctx, p.cfg.Semaphore) {
+		if err != nil {
+			break
+		}
+		if g.Group == p.cfg.Group {
+			return g, true
+		}
+		searched++
+		if searched == maxSearchedGroups {
+			break
+		}
+	}
+	return client.GroupInfo{}, false
+}
+
 // waiters returns the length of the queue. It is at least the position, so that a report never says "position 5
 // of 4" if the queue shrank between the two requests.
 func (q queueState) waiters() int64 { return max(q.position, q.info.Waiters) }
 
 func (q queueState) event(waited time.Duration) event {
-	e := event{Event: "waiting", Position: q.position, Waiters: q.waiters(), WaitedMS: waited.Milliseconds()}
+	e := event{
+		Event:       "waiting",
+		Position:    q.position,
+		Waiters:     q.waiters(),
+		WaitedMS:    waited.Milliseconds(),
+		WaitReason:  string(q.reason),
+		NextStartMS: q.nextStart.Milliseconds(),
+	}
 	if q.info.Capacity == 0 {
 		e.Capacity = new(int64(0))
 	}
@@ -170,11 +213,14 @@ func (q queueState) text(waited, limit time.Duration) string {
 		text = fmt.Sprintf("position %d in its group, %d waiting in total", q.position, q.waiters())
 	}
 	text += fmt.Sprintf(", waited %s of %s", termtext.FormatDuration(waited), termtext.FormatDuration(limit))
+	if q.reason != client.WaitNone { // the request may have been granted since its position was read
+		text += "; reason: " + string(q.reason)
+	}
 	if q.info.Capacity == 0 {
 		text += "; paused (capacity 0)"
 	}
-	if q.info.NextStart > 0 {
-		text += "; next start in " + termtext.FormatDuration(q.info.NextStart)
+	if q.nextStart > 0 {
+		text += "; next start in " + termtext.FormatDuration(q.nextStart)
 	}
 
 	var holders []string

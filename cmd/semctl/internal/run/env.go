@@ -25,11 +25,11 @@ func PermitEnv(p *client.Permit) []string {
 	)
 }
 
-// jobEnv returns the job's environment: that of semctl, plus PermitEnv. It omits semctl's passwords. It also
-// omits inherited SEM_ variables, which describe another permit if this semctl is itself the job of a "semctl
-// run".
-func jobEnv(p *client.Permit) []string {
-	omit := []string{"SEMSERVER_PASSWORD", "SEM_NAME", "SEM_HOLDER", "SEM_TOKEN", "SEM_SLOT", "SEM_SLOTS"}
+// jobEnv returns the job's environment: that of semctl, plus PermitEnv and any SEM_COST_FILE. It omits
+// semctl's passwords. It also omits inherited SEM_ variables, which describe another permit if this semctl is
+// itself the job of a "semctl run".
+func jobEnv(p *client.Permit, costFile *os.File) []string {
+	omit := []string{"SEMSERVER_PASSWORD", "SEM_NAME", "SEM_HOLDER", "SEM_TOKEN", "SEM_SLOT", "SEM_SLOTS", "SEM_COST_FILE"}
 	env := slices.DeleteFunc(os.Environ(), func(pair string) bool {
 		name, _, _ := strings.Cut(pair, "=")
 		return slices.Contains(omit, name)
@@ -38,6 +38,9 @@ func jobEnv(p *client.Permit) []string {
 		if list, ok := strings.CutPrefix(pair, "SEMSERVER_ADDR="); ok {
 			env[i] = "SEMSERVER_ADDR=" + withoutLogins(list)
 		}
+	}
+	if costFile != nil {
+		env = append(env, "SEM_COST_FILE="+costFile.Name())
 	}
 	return append(env, PermitEnv(p)...)
 }

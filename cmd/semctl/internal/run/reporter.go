@@ -32,6 +32,8 @@ type event struct {
 	Position    int64            `json:"position,omitempty"`
 	Waiters     int64            `json:"waiters,omitempty"`
 	WaitedMS    int64            `json:"waited_ms,omitempty"`
+	WaitReason  string           `json:"wait_reason,omitempty"`
+	NextStartMS int64            `json:"next_start_ms,omitempty"`
 	Holders     []eventHolder    `json:"holders,omitempty"`
 	Granted     *bool            `json:"granted,omitempty"`
 	Status      *int             `json:"status,omitempty"`

@@ -41,6 +41,9 @@ type Config struct {
 	Options   []client.Option // for Acquire
 	Wait      time.Duration   // repeats the Wait in Options, for progress reports
 	Capacity  int64           // repeats the Capacity in Options, for the capacity warning; 0 if there is none
+	Group     string          // repeats the Group in Options, for progress reports
+	HasCost   bool            // Options has a Cost, so the job gets a file for its real cost
+	Takeover  bool            // Options has Takeover, so another process may have worked under the same grant
 	AtLeast   time.Duration   // minimum time to hold the permit, counted from the grant
 
 	OnLost OnLost
@@ -105,8 +108,11 @@ func (r *Runner) Run(args []string) (status int, err error) {
 	}
 
 	releaseAt := time.Now().Add(r.cfg.AtLeast)
-	status, err = r.supervise(p, path, args)
+	costFile := r.createCostFile()
+	status, err = r.supervise(p, path, args, jobEnv(p, costFile))
+	r.settle(p, costFile)
 	if err != nil {
+		r.refund(p)
 		releaseAt = time.Now() // the command did not run, so ignore AtLeast and let another machine try
 	}
 	r.release(p, releaseAt)

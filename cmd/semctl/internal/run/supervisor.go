@@ -44,7 +44,7 @@ type supervisor struct {
 
 // supervise runs the job until all of its processes have exited, and returns the exit status. An error
 // means that the job did not start.
-func (r *Runner) supervise(p *client.Permit, path string, args []string) (status int, err error) {
+func (r *Runner) supervise(p *client.Permit, path string, args, env []string) (status int, err error) {
 	runtime.LockOSThread() // see startJob
 	defer runtime.UnlockOSThread()
 
@@ -64,7 +64,7 @@ func (r *Runner) supervise(p *client.Permit, path string, args []string) (status
 		return StatusLost, err
 	}
 
-	s.job, err = startJob(path, args, jobEnv(p))
+	s.job, err = startJob(path, args, env)
 	if err != nil {
 		return StatusCannotRun, fmt.Errorf("start %s: %w", path, err)
 	}

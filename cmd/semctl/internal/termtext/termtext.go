@@ -45,7 +45,15 @@ func FormatDuration(d time.Duration) string {
 	case d < time.Hour:
 		unit = time.Second
 	}
+	return formatExactly(d.Round(unit))
+}
 
-	// Drop the zeros at the end, as in 1h0m0s and 5m0s.
-	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.Round(unit).String())
+// FormatRate formats a rate or a budget as the flags take it, such as 950/1m. It does not round.
+func FormatRate(amount int64, period time.Duration) string {
+	return strconv.FormatInt(amount, 10) + "/" + formatExactly(period)
+}
+
+// formatExactly drops the zeros at the end, as in 1h0m0s and 5m0s.
+func formatExactly(d time.Duration) string {
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
 }

@@ -137,6 +137,26 @@ func TestGroups(t *testing.T) {
 	s.want("\ncall +acme")
 }
 
+func TestBudget(t *testing.T) {
+	s := newSession(t)
+	budget := &client.Rate{Amount: 900, Period: 720 * time.Hour, Burst: 500}
+	if err := s.client.Create(t.Context(), "jobs", 4, client.CreateOptions{Settings: client.Settings{Budget: budget}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.client.SetGroup(t.Context(), "jobs", "acme", client.GroupOverride{Budget: budget}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := s.client.Acquire(t.Context(), "jobs", client.Holder("call"), client.Group("acme"), client.Cost(300)); err != nil {
+		t.Fatal(err)
+	}
+	s.reload()
+	s.press("\r")
+	s.want(`budget: 900/720h, 200 left`)
+	s.want(`COST\s+call +acme .* 300\s`)
+	s.press("\t")
+	s.want(`BUDGET\s+acme .* 900/720h, 200 left`)
+}
+
 func TestSupersededSnapshotIsIgnored(t *testing.T) {
 	s := newSession(t)
 	s.acquire("jobs", "w", 1)

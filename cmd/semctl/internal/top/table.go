@@ -67,9 +67,11 @@ func (m *model) fillTable() {
 	// The first column gets the width that the others leave.
 	spare := m.width
 	for _, c := range columns {
-		spare -= c.Width + 1
+		if c.Width > 0 {
+			spare -= c.Width + 1
+		}
 	}
-	columns[0].Width = max(minNameWidth, spare)
+	columns[0].Width = max(minNameWidth, spare-1)
 
 	cursor := m.table.Cursor() // stays where it is if the selected row has gone
 	cells := make([]table.Row, len(m.rows))
@@ -136,8 +138,11 @@ func (m *model) semaphoresTable() ([]table.Column, []row) {
 func (m *model) holdersTable() ([]table.Column, []row) {
 	var rows []row
 	hasGroups := false
+	hasCosts := false
+	hasPriorities := false
 	for _, h := range m.snapshot.holders {
 		hasGroups = hasGroups || h.Group != ""
+		hasCosts = hasCosts || h.Cost > 1
 		rows = append(rows, holderRow(h))
 	}
 
@@ -145,14 +150,16 @@ func (m *model) holdersTable() ([]table.Column, []row) {
 	positions := map[string]int{}
 	for _, w := range m.snapshot.waiters {
 		hasGroups = hasGroups || w.Group != ""
+		hasCosts = hasCosts || w.Cost > 1
+		hasPriorities = hasPriorities || w.Priority > 0
 		positions[w.Group]++
 		rows = append(rows, waiterRow(w, positions[w.Group]))
 	}
 
-	groupWidth := 0 // hides the column
-	if hasGroups {
-		groupWidth = m.width / 7
-	}
+	groupWidth := widthIf(hasGroups, m.width/7)
+	priorityWidth := widthIf(hasPriorities, 8)
+	costWidth := widthIf(hasCosts, 8)
+	labelWidth := max(0, m.width/4-groupWidth/2-priorityWidth-costWidth)
 	columns := []table.Column{
 		{Title: "HOLDER"},
 		{Title: "GROUP", Width: groupWidth},
@@ -160,9 +167,19 @@ func (m *model) holdersTable() ([]table.Column, []row) {
 		{Title: "PERMITS", Width: 8},
 		{Title: "AGE", Width: 7},
 		{Title: "EXPIRES", Width: 8},
-		{Title: "LABEL", Width: m.width/4 - groupWidth/2},
+		{Title: "LABEL", Width: labelWidth},
+		{Title: "PRIORITY", Width: priorityWidth},
+		{Title: "COST", Width: costWidth},
 	}
 	return columns, rows
+}
+
+// widthIf returns the width of a column that is hidden unless it has something to show.
+func widthIf(shown bool, width int) int {
+	if !shown {
+		return 0
+	}
+	return width
 }
 
 func holderRow(h client.HolderInfo) row {
@@ -174,6 +191,8 @@ func holderRow(h client.HolderInfo) row {
 		termtext.FormatDuration(h.Held),
 		termtext.FormatDuration(h.Remaining),
 		termtext.Quote(h.Label),
+		"-",
+		fmt.Sprint(h.Cost),
 	}}
 }
 
@@ -186,6 +205,8 @@ func waiterRow(w client.WaiterInfo, position int) row {
 		termtext.FormatDuration(w.Waited),
 		termtext.FormatDuration(w.Remaining),
 		termtext.Quote(w.Label),
+		formatWait(w.Priority),
+		fmt.Sprint(w.Cost),
 	}}
 }
 
@@ -196,13 +217,22 @@ func (m *model) groupsTable() ([]table.Column, []row) {
 	})
 
 	var rows []row
+	hasWaiters := false
+	hasRates := false
+	hasBudgets := false
 	for _, g := range sorted {
+		hasWaiters = hasWaiters || g.Waiters > 0
+		hasRates = hasRates || g.Rate != nil
+		hasBudgets = hasBudgets || g.Budget != nil
 		rows = append(rows, row{id: g.Group, cells: table.Row{
 			formatGroup(g.Group),
 			fmt.Sprint(g.InUse),
 			fmt.Sprint(g.Waiters),
 			formatLimit(g),
 			fmt.Sprint(g.Weight),
+			termtext.Quote(string(g.WaitReason)),
+			formatRate(g.Rate),
+			formatBudget(g.Budget, g.BudgetAvailable),
 		}})
 	}
 	columns := []table.Column{
@@ -211,6 +241,9 @@ func (m *model) groupsTable() ([]table.Column, []row) {
 		{Title: "WAITERS", Width: 8},
 		{Title: "LIMIT", Width: 8},
 		{Title: "WEIGHT", Width: 8},
+		{Title: "WAIT REASON", Width: widthIf(hasWaiters, 11)},
+		{Title: "RATE", Width: widthIf(hasRates, 10)},
+		{Title: "BUDGET", Width: widthIf(hasBudgets, 24)},
 	}
 	return columns, rows
 }
@@ -225,6 +258,21 @@ func formatLimit(g client.GroupInfo) string {
 	default:
 		return fmt.Sprint(g.Limit)
 	}
+}
+
+func formatRate(rate *client.Rate) string {
+	if rate == nil {
+		return "none"
+	}
+	return termtext.FormatRate(rate.Amount, rate.Period)
+}
+
+// formatBudget shows a budget and the tokens that are available in it.
+func formatBudget(budget *client.Rate, available int64) string {
+	if budget == nil {
+		return "none"
+	}
+	return fmt.Sprintf("%s, %d left", formatRate(budget), available)
 }
 
 func formatGroup(name string) string { return termtext.Quote(cmp.Or(name, "-")) }

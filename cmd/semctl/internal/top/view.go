@@ -34,11 +34,7 @@ func (m *model) summary() string {
 
 	i := slices.IndexFunc(m.snapshot.semaphores, func(s semaphore) bool { return s.Name == m.location.semaphore })
 	if i >= 0 {
-		s := m.snapshot.semaphores[i]
-		if s.NextStart > 0 {
-			title += paint(ansi.Yellow, "   next start in "+termtext.FormatDuration(s.NextStart))
-		}
-		return fmt.Sprintf("%s   %s   waiting: %d   expired: %d", title, formatUsage(s), s.Waiters, s.Counters.Expirations)
+		return title + describe(m.snapshot.semaphores[i])
 	}
 
 	var held, waiting int64
@@ -48,6 +44,21 @@ func (m *model) summary() string {
 	}
 	return fmt.Sprintf("%s   semaphores: %d   held: %d   waiting: %d   sort: %s",
 		title, len(m.snapshot.semaphores), held, waiting, sortOrders()[m.order].title)
+}
+
+// describe returns what follows the name of the open semaphore.
+func describe(s semaphore) string {
+	text := fmt.Sprintf("   %s   waiting: %d", formatUsage(s), s.Waiters)
+	if s.Waiters > 0 {
+		text += " (" + termtext.Quote(string(s.WaitReason)) + ")"
+	}
+	if s.NextStart > 0 {
+		text += paint(ansi.Yellow, "   next start in "+termtext.FormatDuration(s.NextStart))
+	}
+	if s.Settings.Budget != nil {
+		text += "   budget: " + formatBudget(s.Settings.Budget, s.BudgetAvailable)
+	}
+	return text + fmt.Sprint("   expired: ", s.Counters.Expirations)
 }
 
 // servers lists the nodes of the cluster and the configured addresses.
