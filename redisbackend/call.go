@@ -64,7 +64,7 @@ func (w *worker) startCall() {
 // If not all ops fit, cleanup ops are still guaranteed cleanupShare of the call.
 func (w *worker) takeOps() {
 	if w.stalled || len(w.pending) > script.MaxOps {
-		renewalsFirst(w.pending)
+		urgentFirst(w.pending)
 	}
 
 	roomForCleanup := max(cleanupShare, script.MaxOps-len(w.pending))
@@ -105,8 +105,9 @@ func (w *worker) Done(text string, err error) {
 		w.wakeTimer = nil
 	}
 
-	// A turn that has arrived during the call is kept for the next one, unless that one has to back off.
-	usedTurn := w.call.HasTurn
+	// The next call gets a turn that this one has not used: one that has arrived meanwhile, or one that Redis was too
+	// full to accept. A worker whose calls fail keeps no turn.
+	usedTurn := w.call.HasTurn && !w.needsOutOfMemoryRetry(err)
 	w.call.HasTurn = false
 	if usedTurn {
 		w.turn = noTurn
@@ -166,9 +167,8 @@ func (w *worker) handleFailure(err error) {
 		w.endCall(0, 0)
 	}
 
-	// Redis is out of memory. Retry at once with the function that may run in that state, and can still release and
-	// renew. The call counts as failed only if that fails too.
-	if isOutOfMemory(err) && !w.call.OutOfMemory {
+	// The call counts as failed only if that retry fails too.
+	if w.needsOutOfMemoryRetry(err) {
 		w.call.OutOfMemory = true
 		w.callWanted = true
 		return
@@ -184,6 +184,12 @@ func (w *worker) handleFailure(err error) {
 	if rejected != nil {
 		w.rejectPending(rejected)
 	}
+}
+
+// needsOutOfMemoryRetry reports whether a full Redis has refused the call. The worker then retries at once with the
+// function that may run in that state, and can still release and renew.
+func (w *worker) needsOutOfMemoryRetry(err error) bool {
+	return err != nil && isOutOfMemory(err) && !w.call.OutOfMemory
 }
 
 // rejectPending fails the pending requests of clients. Waiters that Redis has queued before keep trying.

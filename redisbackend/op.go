@@ -23,7 +23,7 @@ type op struct {
 	wait  *wait            // set for an Acquire with a WAIT
 
 	leadingRelease bool             // it and all earlier requests of the same Do are Releases; see releasesFirst
-	leadingRenewal bool             // the same for Renews; see renewalsFirst
+	leadingUrgent  bool             // the same for urgent requests; see urgentFirst
 	sent           bool             // Redis may have executed it
 	finished       bool             // it has its final reply, and is not sent again
 	reclaimed      semaphore.Number // for a Reconcile: permits that expiry freed while the op was deferred
@@ -78,22 +78,32 @@ func withoutFinished(ops []*op) []*op {
 	return slices.DeleteFunc(ops, func(o *op) bool { return o.finished })
 }
 
-// renewalsFirst moves renewals ahead of a backlog of other clients' requests, so that leases do not expire behind it.
-// That is safe, because the requests that they pass have not been answered. It moves at most half a call's worth, so
-// that renewals cannot starve the others.
-func renewalsFirst(ops []*op) {
-	var renewals []*op
+// isUrgent reports whether a lease can expire while the request waits. That includes a holder's other requests, because
+// the libraries send them on the same connection as their renewals.
+func isUrgent(request any) bool {
+	switch request.(type) {
+	case semaphore.Renew, semaphore.Release, semaphore.Check:
+		return true
+	default:
+		return false
+	}
+}
+
+// urgentFirst moves urgent requests ahead of a backlog of other clients' requests. That is safe, because the requests
+// that they pass have not been answered. It moves at most half a call's worth, so that they cannot starve the others.
+func urgentFirst(ops []*op) {
+	var urgent []*op
 	last := -1 // the index of the last of them
 	for i, o := range ops {
-		if o.leadingRenewal && len(renewals) < script.MaxOps/2 {
-			renewals = append(renewals, o)
+		if o.leadingUrgent && len(urgent) < script.MaxOps/2 {
+			urgent = append(urgent, o)
 			last = i
 		}
 	}
 
-	others := slices.DeleteFunc(ops[:last+1], func(o *op) bool { return o.leadingRenewal })
-	copy(ops[len(renewals):], others)
-	copy(ops, renewals)
+	others := slices.DeleteFunc(ops[:last+1], func(o *op) bool { return o.leadingUrgent })
+	copy(ops[len(urgent):], others)
+	copy(ops, urgent)
 }
 
 // releasesFirst moves releases ahead of the concurrent requests of other clients. Acquires then find more free

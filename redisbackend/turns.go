@@ -1,6 +1,9 @@
 package redisbackend
 
-import "sync"
+import (
+	"slices"
+	"sync"
+)
 
 // maxTurns is how many calls with a turn may be in flight. Such a call blocks Redis for up to about 15 ms, so this
 // bounds the delay that large requests add to a round trip.
@@ -10,11 +13,21 @@ const maxTurns = 2
 //
 // Redis executes a whole pipeline before it answers, so a limit per call is not enough: 250 requests that each create
 // a large semaphore would delay all others for seconds. A call without a turn does only a little work and defers the
-// rest. Its worker then waits in line here. It is safe for concurrent use, and the zero value is ready.
+// rest. Its worker then waits in line here.
+//
+// The renewal of a grant with many permits needs a turn too, and its lease would expire in a long line. So urgent
+// requests have a line of their own. The lines alternate, so that neither starves the other.
+//
+// It is safe for concurrent use, and the zero value is ready.
 type turns struct {
 	mu    sync.Mutex
 	taken int
-	line  []*worker // oldest first; Invariant: it is empty unless all turns are taken
+
+	// Both lines have the oldest worker first. Invariant: they are empty unless all turns are taken.
+	line       []*worker
+	urgentLine []*worker
+	// urgentWasLast says which line has got the last turn.
+	urgentWasLast bool
 }
 
 // A turnState says whether a worker has one of the turns.
@@ -22,7 +35,7 @@ type turnState int
 
 const (
 	noTurn       turnState = iota
-	awaitingTurn           // it is in turns.line, or about to be given a turn
+	awaitingTurn           // it is in a line, or about to be given a turn
 	holdingTurn            // the call in flight or the next one uses the turn, and then releases it
 )
 
@@ -49,6 +62,16 @@ func (t *turns) request(w *worker) turnState {
 	return holdingTurn
 }
 
+// promote moves a worker to the urgent line, if it is in the other one.
+func (t *turns) promote(w *worker) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if i := slices.Index(t.line, w); i >= 0 {
+		t.line = slices.Delete(t.line, i, i+1)
+		t.urgentLine = append(t.urgentLine, w)
+	}
+}
+
 // release passes a turn to the next worker that can use it. It locks workers, so the caller must not have locked one.
 func (t *turns) release() {
 	for {
@@ -59,18 +82,29 @@ func (t *turns) release() {
 	}
 }
 
-// nextOrFree removes and returns the first worker in line. If there is none, it frees a turn.
+// nextOrFree removes and returns the worker that gets the next turn. If there is none, it frees a turn.
 func (t *turns) nextOrFree() *worker {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if len(t.line) == 0 {
+	if len(t.line) == 0 && len(t.urgentLine) == 0 {
 		t.taken--
 		return nil
 	}
-	next := t.line[0]
-	t.line[0] = nil
-	t.line = t.line[1:]
-	return next
+
+	urgentIsDue := len(t.urgentLine) > 0 && !t.urgentWasLast
+	if urgentIsDue || len(t.line) == 0 {
+		t.urgentWasLast = true
+		return popFirst(&t.urgentLine)
+	}
+	t.urgentWasLast = false
+	return popFirst(&t.line)
+}
+
+func popFirst(line *[]*worker) *worker {
+	first := (*line)[0]
+	(*line)[0] = nil
+	*line = (*line)[1:]
+	return first
 }
 
 // acceptTurn locks the worker and gives it a turn. A worker that cannot reach Redis declines, because it would keep
@@ -90,5 +124,10 @@ func (w *worker) acceptTurn() bool {
 func (w *worker) requestTurn() {
 	if w.turn == noTurn {
 		w.turn = w.env.turns.request(w)
+	}
+
+	// A deferred op is the first pending one.
+	if w.stalled && len(w.pending) > 0 && isUrgent(w.pending[0].Request) {
+		w.env.turns.promote(w)
 	}
 }

@@ -102,7 +102,7 @@ func TestRenewalPassesADeferredRequest(t *testing.T) {
 		t.Fatal("the worker calls again without a turn")
 	}
 
-	renew := &op{Op: script.Op{Request: semaphore.Renew{Holder: "h"}}, leadingRenewal: true}
+	renew := &op{Op: script.Op{Request: semaphore.Renew{Holder: "h"}}, leadingUrgent: true}
 	w.add(renew, time.Now())
 	if !w.claimCall() {
 		t.Fatal("the renewal waits for the turn")
@@ -110,5 +110,50 @@ func TestRenewalPassesADeferredRequest(t *testing.T) {
 	w.Args(0)
 	if !slices.Equal(w.inFlight, []*op{renew, large}) {
 		t.Error("the renewal is not the first op of the call")
+	}
+}
+
+// deferAll lets Redis answer the worker's next call without executing an op.
+func deferAll(w *worker) {
+	w.Args(0)
+	w.handleReply(&script.Reply{Unfinished: true, NextCall: -1})
+}
+
+func TestLargeRenewalsAndOtherLargeRequestsAlternate(t *testing.T) {
+	env := timedOutWorker(0).env
+	env.turns.taken = maxTurns
+	var inLine []*worker
+	for i := range 5 {
+		w := newWorker(env, fmt.Sprint(i))
+		w.add(&op{Op: script.Op{Request: semaphore.Acquire{Permits: script.MaxPermits}}}, time.Now())
+		deferAll(w)
+		inLine = append(inLine, w)
+	}
+	for _, w := range inLine[3:] {
+		w.add(&op{Op: script.Op{Request: semaphore.Renew{Holder: "h"}}, leadingUrgent: true}, time.Now())
+		deferAll(w)
+	}
+
+	var got []string
+	for next := env.turns.nextOrFree(); next != nil; next = env.turns.nextOrFree() {
+		got = append(got, next.name)
+	}
+	if want := []string{"3", "0", "4", "1", "2"}; !slices.Equal(got, want) {
+		t.Errorf("the turns went to %v, want %v", got, want)
+	}
+}
+
+func TestTurnSurvivesTheRetryForAFullRedis(t *testing.T) {
+	w := timedOutWorker(0)
+	w.env.submit = func(...conn.Call) {}
+	w.add(&op{Op: script.Op{Request: semaphore.Release{Holder: "large"}}}, time.Now())
+	w.Args(0)
+	w.env.turns.taken = maxTurns
+	newWorker(w.env, "other").requestTurn()
+
+	w.Done("", &conn.RejectedError{Reply: "OOM command not allowed"})
+	w.Args(0)
+	if !w.call.OutOfMemory || !w.call.HasTurn {
+		t.Errorf("the retry has OutOfMemory=%v and HasTurn=%v, want both", w.call.OutOfMemory, w.call.HasTurn)
 	}
 }

@@ -166,8 +166,8 @@ func (w *worker) add(o *op, began time.Time) {
 	}
 	w.pending = append(w.pending, o)
 
-	// A renewal passes a deferred op, so it does not wait for that op's turn.
-	if o.leadingRenewal {
+	// An urgent request passes a deferred op, so it does not wait for that op's turn.
+	if o.leadingUrgent {
 		w.callWanted = true
 	}
 }

@@ -52,18 +52,17 @@ func (ws *workers) do(requests []semaphore.Request, replies []semaphore.Reply, b
 
 	ops := make([]op, len(requests))
 	onlyReleases := true
-	onlyRenewals := true
+	onlyUrgent := true
 	for i, request := range requests {
 		_, isRelease := request.(semaphore.Release)
 		onlyReleases = onlyReleases && isRelease
-		_, isRenewal := request.(semaphore.Renew)
-		onlyRenewals = onlyRenewals && isRenewal
+		onlyUrgent = onlyUrgent && isUrgent(request)
 		ops[i] = op{
 			Op:             script.Op{Request: request},
 			reply:          &replies[i],
 			batch:          &batch,
 			leadingRelease: onlyReleases,
-			leadingRenewal: onlyRenewals,
+			leadingUrgent:  onlyUrgent,
 		}
 	}
 
