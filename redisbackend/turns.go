@@ -9,7 +9,7 @@ import (
 // bounds the delay that large requests add to a round trip.
 const maxTurns = 2
 
-// turns rations the calls that may do a lot of work in Redis; see budget.lua.
+// turns rations the calls that may do a lot of work in Redis; see work.lua.
 //
 // Redis executes a whole pipeline before it answers, so a limit per call is not enough: 250 requests that each create
 // a large semaphore would delay all others for seconds. A call without a turn does only a little work and defers the

@@ -232,7 +232,7 @@ end
 -- wait queues a request, in the position of its holder's earlier waiter if there is one.
 local function wait(request, earlier)
   local message = queue_error(request, earlier)
-  if message and Budget.behind then
+  if message and Work.behind then
     return 'deferred' -- the queue is about to shrink
   end
   if message then
@@ -272,7 +272,7 @@ end
 
 -- work returns the cost of a request if it is granted.
 local function work(request)
-  local cost = Budget.for_permits(math.min(request.permits, Limits.MAX_PERMITS), request.member)
+  local cost = Work.for_permits(math.min(request.permits, Limits.MAX_PERMITS), request.member)
   if not Sem.exists and request.capacity then
     cost = cost + Lifecycle.fill_work(request.capacity)
   end
@@ -282,7 +282,7 @@ end
 -- acquire grants permits, queues the request, or answers null.
 function Acquire.acquire(request)
   local may_be_large = request.permits > 1 or not Sem.exists
-  if may_be_large and not Budget.allows(work(request)) then
+  if may_be_large and not Work.allows(work(request)) then
     return 'deferred'
   end
   local message = ensure_semaphore(request)
@@ -329,7 +329,7 @@ function Acquire.acquire(request)
   if request.wait_ms then
     return wait(request, earlier)
   end
-  if Budget.behind then
+  if Work.behind then
     return 'deferred' -- permits are about to become free
   end
   Sem.refused = Sem.refused + 1

@@ -6,9 +6,9 @@ local Admin = {}
 -- MAX_REPORTED is how many holders of a deleted semaphore are reported to the event log.
 local MAX_REPORTED = 500
 
--- may_create reports whether the budget allows creating the semaphore, or it exists already.
+-- may_create reports whether the work budget allows creating the semaphore, or it exists already.
 local function may_create(request)
-  return Sem.exists or Budget.allows(Lifecycle.fill_work(request.capacity))
+  return Sem.exists or Work.allows(Lifecycle.fill_work(request.capacity))
 end
 
 -- matches reports whether the semaphore has the capacity and the settings of a request.
@@ -84,7 +84,7 @@ function Admin.resize(request)
   end
 
   local fill_work = Lifecycle.fill_work(request.capacity - Sem.capacity)
-  if Budget.behind or not Budget.allows(fill_work + 2 * Budget.WAITER * Sem.queued) then
+  if Work.behind or not Work.allows(fill_work + 2 * Work.WAITER * Sem.queued) then
     return 'deferred'
   end
 
@@ -104,7 +104,7 @@ function Admin.resize(request)
   Queue.serve()
   Sem.prune_from = 1
   Queue.prune()
-  Budget.spend(fill_work)
+  Work.spend(fill_work)
   return 'usage', Permits.usage()
 end
 
@@ -112,7 +112,7 @@ end
 local function report_deleted_grants()
   Holders.store()
   local members = redis.call('ZRANGE', Keys.holders, 0, MAX_REPORTED - 1)
-  Budget.spend(Budget.RECORD * #members)
+  Work.spend(Work.RECORD * #members)
   Holders.prefetch(members)
   for _, member in ipairs(members) do
     local grant = not Grants.parent_of(member) and Holders.get(member)
@@ -127,7 +127,7 @@ function Admin.delete(request)
   if not Sem.exists then
     return 'number', 0
   end
-  if Budget.behind or not Budget.allows(Budget.RECORD * math.min(Permits.held, MAX_REPORTED)) then
+  if Work.behind or not Work.allows(Work.RECORD * math.min(Permits.held, MAX_REPORTED)) then
     return 'deferred'
   end
   if not request.force and Permits.held > Sem.quarantined_permits then
@@ -145,7 +145,7 @@ function Admin.maintain()
     Lifecycle.clean_up_lost()
     return 'null'
   end
-  if Budget.behind then
+  if Work.behind then
     return 'deferred'
   end
   Permits.free = Permits.available()
@@ -172,7 +172,7 @@ function Admin.reconcile(request)
   end
 
   -- Ask before the sweep, which may spend all that is left.
-  local may_fill = Permits.missing() == 0 or Budget.allows(Lifecycle.fill_work(Permits.missing()))
+  local may_fill = Permits.missing() == 0 or Work.allows(Lifecycle.fill_work(Permits.missing()))
 
   local has_stale_records = Sem.granted_permits > Permits.held
   if has_stale_records or Sem.holders_lost == 1 then
@@ -180,12 +180,12 @@ function Admin.reconcile(request)
   end
 
   -- Lost holders come first, or their permits would count as missing and be granted a second time.
-  local holders_are_known = Sem.holders_lost == 0 and not Budget.behind
+  local holders_are_known = Sem.holders_lost == 0 and not Work.behind
   if not holders_are_known or not may_fill then
     Housekeeping.reclaimed = math.max(0, Permits.free - free_before) -- the server adds these to the result
     return 'deferred'
   end
-  Budget.spend(Lifecycle.fill_work(Permits.missing()))
+  Work.spend(Lifecycle.fill_work(Permits.missing()))
   Permits.free = Permits.unheld()
 
   local restored = math.max(0, Permits.free - free_before)

@@ -15,7 +15,7 @@
 //	event       the end of a wait, reported to the waiter's server
 //	raw client  a program that uses the List of permits and the ZSET of holders directly; see docs/redis.md
 //	audit       the consistency checks that a call runs if the last ones are a second old
-//	turn        a server's permission for one call to do a lot of work; see budget.lua
+//	turn        a server's permission for one call to do a lot of work; see work.lua
 //	defer       to leave an operation, and all after it, for a later call
 //
 // # Reading the Lua
@@ -24,7 +24,7 @@
 // keys that it owns and their invariants. keys.lua says which module owns which key. A module uses only those that
 // come before it in this list:
 //
-//	basics      util, keys, call, budget, reply, errors
+//	basics      util, keys, call, work, reply, errors
 //	storage     sem, permits, slots, record, holders
 //	grants      grants, leases, issuer, repair
 //	the queue   waiters, servers, queue
@@ -39,7 +39,7 @@
 // Redis has no rollback, so check and read before the first write, and write with Keys.write. Format numbers with
 // Util.decimal: tostring and the operator .. keep 14 digits, and a token has 16.
 //
-// No loop may grow with the number of holders, waiters or permits unless budget.lua bounds it. Add a case to
+// No loop may grow with the number of holders, waiters or permits unless work.lua bounds it. Add a case to
 // TestWorkPerCallIsBounded for each new one.
 //
 // A new setting is a line in Sem.SETTINGS (sem.lua) and a line in settingFields (msgpack.go). Any other number that

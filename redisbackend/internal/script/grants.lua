@@ -58,7 +58,7 @@ function Grants.recount(grant)
     return
   end
 
-  Budget.spend(Budget.GLANCE * grant.permits)
+  Work.spend(Work.GLANCE * grant.permits)
   local is_new = Slots.mark_taken(Record.slots(grant))
   if is_new then
     Grants.add_to_totals(grant, 1)
@@ -81,7 +81,7 @@ function Grants.write_optional_parts(member, terms)
     arguments[2 * number - 1] = score
     arguments[2 * number] = extra_member(member, number)
   end
-  Budget.spend(Budget.for_permits(terms.permits, member))
+  Work.spend(Work.for_permits(terms.permits, member))
   return Keys.write_list('ZADD', Keys.holders, arguments)
 end
 
@@ -102,7 +102,7 @@ local function erase(grant)
   for number = 1, grant.permits - 1 do
     extras[number] = extra_member(grant.member, number)
   end
-  Budget.spend(Budget.for_permits(grant.permits, grant.member))
+  Work.spend(Work.for_permits(grant.permits, grant.member))
   return erased + Keys.write_list('ZREM', Keys.holders, extras)
 end
 
@@ -236,7 +236,7 @@ end
 -- work returns the cost of changing the grant of a member that is in the cache.
 function Grants.work(member)
   local grant = Holders.get(member)
-  return Budget.for_permits(grant and grant.permits or 1, member)
+  return Work.for_permits(grant and grant.permits or 1, member)
 end
 
 -- load_and_find is find for a member that may not be in the cache. It accepts any token.
@@ -264,12 +264,12 @@ function Grants.describe(grant)
   }
 end
 
--- expire_due expires the members of Keys.holders or Keys.leases whose score has passed, until the budget is spent.
+-- expire_due expires the members of Keys.holders or Keys.leases whose score has passed, until the work budget is spent.
 function Grants.expire_due(key)
-  local limit = Budget.page_size(Budget.RECORD)
+  local limit = Work.page_size(Work.RECORD)
   local due = redis.call('ZRANGEBYSCORE', key, '-inf', Util.decimal(Call.now - 1), 'LIMIT', '0', Util.decimal(limit))
   if #due == limit then
-    Budget.fall_behind()
+    Work.fall_behind()
   end
   Holders.prefetch(due)
 
@@ -277,11 +277,11 @@ function Grants.expire_due(key)
     local parent = Grants.parent_of(member)
     local first_member = parent or member
     Holders.load(first_member)
-    if not Budget.allows(Grants.work(first_member)) then
-      Budget.fall_behind()
+    if not Work.allows(Grants.work(first_member)) then
+      Work.fall_behind()
       return
     end
-    Budget.spend(Budget.RECORD)
+    Work.spend(Work.RECORD)
     Grants.find(first_member, 0) -- finding a grant that is due expires it
 
     -- That has normally removed this entry too. If the grant's record was lost, the entry would stay forever.

@@ -36,7 +36,7 @@ local function audit_queue()
 
   local servers_left = 0
   for _, server in ipairs(Servers.all()) do
-    if Budget.left > 0 then -- otherwise the next audit does it
+    if Work.left > 0 then -- otherwise the next audit does it
       Servers.evict_if_silent(server)
     end
     if server.evicted and is_obsolete(server) then

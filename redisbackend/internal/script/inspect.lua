@@ -40,10 +40,10 @@ end
 
 -- begin charges the work of a request and stores the pending writes, or returns false if the request has to wait.
 local function begin(work)
-  if Budget.behind or not Budget.allows(work) then
+  if Work.behind or not Work.allows(work) then
     return false
   end
-  Budget.spend(work)
+  Work.spend(work)
   Holders.store()
   return true
 end
@@ -53,7 +53,7 @@ function Inspect.info()
     return 'error', Errors.NO_SEMAPHORE
   end
   local skipped = math.min(Sem.quarantined_permits, MAX_SKIPPED)
-  if not begin(INFO_WORK + Budget.GLANCE * skipped) then
+  if not begin(INFO_WORK + Work.GLANCE * skipped) then
     return 'deferred'
   end
 
@@ -86,14 +86,14 @@ local function read_page(read_chunk, cursor, count)
     chunk, cursor = read_chunk(cursor, math.min(CHUNK, count - first + 1))
     for _, entry in ipairs(chunk) do
       page[#page + 1] = entry
-      text_work = text_work + Budget.for_texts(entry)
+      text_work = text_work + Work.for_texts(entry)
     end
     if cursor == 0 or text_work >= MAX_TEXT_WORK then
       break
     end
   end
 
-  Budget.spend(2 * text_work) -- read, and written to the reply
+  Work.spend(2 * text_work) -- read, and written to the reply
   return page, cursor
 end
 
@@ -139,7 +139,7 @@ local function sorted_reader(cursor)
     bytes = bytes + #member + #(records[i] or '')
   end
   table.sort(keys)
-  Budget.spend(Budget.BYTE * bytes)
+  Work.spend(Work.BYTE * bytes)
 
   local done = 0
   return function(_, count)
@@ -186,9 +186,9 @@ function Inspect.holders(request)
   if not Sem.exists then
     return 'error', Errors.NO_SEMAPHORE
   end
-  local work = Budget.RECORD * math.min(request.count, Permits.held)
+  local work = Work.RECORD * math.min(request.count, Permits.held)
   if can_sort(request.cursor) then
-    work = work + Budget.GLANCE * Permits.held
+    work = work + Work.GLANCE * Permits.held
   end
   if not begin(work) then
     return 'deferred'
@@ -215,7 +215,7 @@ function Inspect.waiters(request)
   if not Sem.exists then
     return 'error', Errors.NO_SEMAPHORE
   end
-  if not begin(Budget.RECORD * math.min(request.count, Sem.queued)) then
+  if not begin(Work.RECORD * math.min(request.count, Sem.queued)) then
     return 'deferred'
   end
 

@@ -20,7 +20,7 @@ var sources embed.FS
 
 // modules lists the Lua files that return a table. Each can use those before it.
 const modules = `
-	util keys call budget reply errors
+	util keys call work reply errors
 	sem permits slots record holders
 	grants leases issuer repair
 	waiters servers queue

@@ -11,7 +11,7 @@ local DELETE_WORK = 20
 
 -- fill_work returns the cost of adding that many free permits. It bounds the capacity, which may not be valid.
 function Lifecycle.fill_work(permits)
-  return Budget.LIST_ELEMENT * math.max(0, math.min(permits, Limits.MAX_CAPACITY))
+  return Work.LIST_ELEMENT * math.max(0, math.min(permits, Limits.MAX_CAPACITY))
 end
 
 local function is_registered()
@@ -99,13 +99,13 @@ function Lifecycle.create(config)
     Grants.expire_due(Keys.holders)
   end
 
-  Budget.spend(CREATE_WORK + Lifecycle.fill_work(config.capacity))
+  Work.spend(CREATE_WORK + Lifecycle.fill_work(config.capacity))
   return nil
 end
 
 -- delete removes the semaphore and ends all waits. A tombstone stays.
 function Lifecycle.delete()
-  Budget.spend(DELETE_WORK)
+  Work.spend(DELETE_WORK)
   Keys.write('ZREM', Keys.registry, Call.header.semaphore)
   Keys.write('UNLINK', Keys.permits, Keys.reserved, Keys.holders, Keys.grants, Keys.leases, Keys.slots)
   Waiters.clear()

@@ -48,7 +48,7 @@ local CONGESTED_RETRY_MS = 5
 
 local function load()
   Reply.begin()
-  Budget.begin()
+  Work.begin()
   Permits.load()
   Slots.reset()
   Holders.reset()
@@ -80,11 +80,11 @@ end
 -- are in Call.members, Call.tokens and Call.requesters.
 local function run_operations(runs)
   if Sem.queued > 0 then
-    Budget.start_phase(Budget.FOR_UPKEEP)
+    Work.start_phase(Work.FOR_UPKEEP)
     Queue.serve()
   end
 
-  Budget.start_phase(Budget.FOR_OPERATIONS)
+  Work.start_phase(Work.FOR_OPERATIONS)
   local index = 1
   for i = 1, #runs, 2 do
     local request = runs[i + 1]
@@ -98,18 +98,18 @@ local function run_operations(runs)
       request.token = Call.tokens[index]
 
       -- Any operation on a holder may change its grant. Operations with other large costs check those themselves.
-      local may_start = Budget.left > 0
+      local may_start = Work.left > 0
       if Sem.extra_permits > 0 or Sem.rebuilding == 1 then
-        may_start = Budget.allows(Grants.work(request.member))
+        may_start = Work.allows(Grants.work(request.member))
       end
       if not may_start then
-        Budget.unfinished = true
+        Work.unfinished = true
         return
       end
 
       local kind, value, second_value = operation(request)
       if kind == 'deferred' then
-        Budget.unfinished = true
+        Work.unfinished = true
         return
       end
 
@@ -120,8 +120,8 @@ local function run_operations(runs)
         index = index + 1
       end
 
-      -- A backlog of waiters is left to the next call, or it would use up the budget of the operations.
-      if Sem.queued > 0 and not Budget.behind then
+      -- A backlog of waiters is left to the next call, or it would use up the work budget of the operations.
+      if Sem.queued > 0 and not Work.behind then
         Queue.serve()
       end
     end
@@ -152,7 +152,7 @@ local function report_schedule()
     Reply.fields.next_call_ms = CONGESTED_RETRY_MS
     return
   end
-  if Budget.unfinished or Sem.prune_from > 0 then
+  if Work.unfinished or Sem.prune_from > 0 then
     Reply.fields.unfinished = true
   end
   if Sem.queued == 0 then
@@ -193,7 +193,7 @@ local function execute(runs, last_number)
     Servers.extend_heartbeats()
   end
   if Sem.exists then
-    Budget.start_phase(Budget.FOR_UPKEEP)
+    Work.start_phase(Work.FOR_UPKEEP)
     Housekeeping.run()
   end
   Servers.deliver_outbox()

@@ -1,7 +1,7 @@
 -- queue.lua serves the waiters in the order of their arrival.
 --
 -- Invariant: after each operation, the first waiter does not fit into the free permits. There are two exceptions,
--- and both make the server call again: the call is behind (budget.lua), or a permit is left to raw clients.
+-- and both make the server call again: the call is behind (work.lua), or a permit is left to raw clients.
 
 local Queue = {
   -- left_to_raw_clients is how many free permits this call does not grant to waiters: 0 or 1.
@@ -41,13 +41,13 @@ end
 -- prune continues a walk over the queue that removes all waiters that cannot be served. An eviction or a resize
 -- starts the walk by setting Sem.prune_from to 1.
 function Queue.prune()
-  local page, next_arrival = Waiters.page(Sem.prune_from, Budget.page_size(Budget.WAITER))
+  local page, next_arrival = Waiters.page(Sem.prune_from, Work.page_size(Work.WAITER))
   for _, waiter in ipairs(page) do
     Sem.prune_from = waiter.arrival
-    if Budget.left <= 0 or not Servers.can_notify(waiter) then
+    if Work.left <= 0 or not Servers.can_notify(waiter) then
       return
     end
-    Budget.spend(Budget.WAITER + Budget.for_texts(waiter))
+    Work.spend(Work.WAITER + Work.for_texts(waiter))
     remove_if_unservable(waiter)
 
     if Sem.prune_from ~= waiter.arrival then
@@ -91,29 +91,29 @@ local function serve_first()
   if not waiter then
     return false -- a key was deleted, which the next audit repairs
   end
-  if Budget.left <= 0 or not Servers.can_notify(waiter) then
-    Budget.fall_behind()
+  if Work.left <= 0 or not Servers.can_notify(waiter) then
+    Work.fall_behind()
     return false
   end
 
   local removed = remove_if_unservable(waiter)
   if removed then
-    Budget.spend(Budget.WAITER + Budget.for_texts(waiter))
+    Work.spend(Work.WAITER + Work.for_texts(waiter))
     return true
   end
 
   if not queue_may_take(waiter.permits) then
     return false
   end
-  if not Budget.allows(Budget.for_permits(waiter.permits, waiter.member)) then
-    Budget.fall_behind()
+  if not Work.allows(Work.for_permits(waiter.permits, waiter.member)) then
+    Work.fall_behind()
     return false
   end
   if not Repair.ensure_slots(waiter.permits) then
     return false
   end
 
-  Budget.spend(Budget.WAITER + 2 * Budget.for_texts(waiter)) -- read, and written again
+  Work.spend(Work.WAITER + 2 * Work.for_texts(waiter)) -- read, and written again
   grant(waiter)
   return true
 end

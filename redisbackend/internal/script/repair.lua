@@ -52,7 +52,7 @@ function Repair.rebuild_if_damaged()
   end
 end
 
--- scan reads about count records from where the sweep stands, and charges that to the budget. It returns the members
+-- scan reads about count records from where the sweep stands, and charges that to the work budget. It returns the members
 -- that need a closer look, the cost of that look, and the next cursor.
 local function scan(count)
   local cursor, fields = unpack(redis.call('HSCAN', Keys.grants, Util.decimal(Sem.sweep_from - 1), 'COUNT', count))
@@ -71,12 +71,12 @@ local function scan(count)
     local is_stale = not scores[i] or tonumber(scores[i]) ~= score
     if is_stale or permits > 1 or Sem.rebuilding == 1 then
       suspects[#suspects + 1] = member
-      work = work + Budget.RECORD + Budget.for_permits(permits, member)
+      work = work + Work.RECORD + Work.for_permits(permits, member)
     end
     bytes = bytes + #member + #record
   end
 
-  Budget.spend(Budget.RECORD + Budget.GLANCE * #members + Budget.BYTE * bytes)
+  Work.spend(Work.RECORD + Work.GLANCE * #members + Work.BYTE * bytes)
   return suspects, work, tonumber(cursor)
 end
 
@@ -99,15 +99,15 @@ local function check_record(member)
   end
 end
 
--- sweep_page takes one step of the sweep, and reports whether the budget has allowed that.
+-- sweep_page takes one step of the sweep, and reports whether the work budget has allowed that.
 local function sweep_page()
-  local budget = Budget.left
+  local budget = Work.left
   if budget <= 0 then
     return false
   end
 
   -- The cursor cannot point into a page, so a page of large grants is read again with fewer of them.
-  local count = math.min(RECORDS_PER_STEP, Budget.page_size(2 * Budget.RECORD))
+  local count = math.min(RECORDS_PER_STEP, Work.page_size(2 * Work.RECORD))
   local suspects, work, next_cursor = scan(count)
   while work > budget and count > 1 do
     count = math.ceil(count / 4)
@@ -117,7 +117,7 @@ local function sweep_page()
     return false
   end
 
-  Budget.spend(Budget.RECORD * #suspects)
+  Work.spend(Work.RECORD * #suspects)
   Holders.prefetch(suspects)
   for _, member in ipairs(suspects) do
     check_record(member)
@@ -132,7 +132,7 @@ local function sweep_page()
   return true
 end
 
--- continue works on the sweep or rebuild that is in progress, as far as the budget allows.
+-- continue works on the sweep or rebuild that is in progress, as far as the work budget allows.
 function Repair.continue()
   while Sem.sweep_from > 0 do
     if not sweep_page() then
@@ -140,8 +140,8 @@ function Repair.continue()
     end
   end
 
-  while Sem.rebuilding == 1 and Sem.sweep_from == 0 and Budget.left > 0 do
-    Budget.spend(Budget.GLANCE * SLOTS_PER_STEP)
+  while Sem.rebuilding == 1 and Sem.sweep_from == 0 and Work.left > 0 do
+    Work.spend(Work.GLANCE * SLOTS_PER_STEP)
     local done = Slots.derive_gaps(SLOTS_PER_STEP)
     if done then
       Sem.rebuilding = 0
@@ -149,9 +149,9 @@ function Repair.continue()
   end
 
   if Sem.rebuilding == 1 then
-    Budget.fall_behind()
+    Work.fall_behind()
   elseif Sem.sweep_from > 0 then
-    Budget.unfinished = true
+    Work.unfinished = true
   end
 end
 
@@ -179,7 +179,7 @@ function Repair.ensure_slots(count)
   if Sem.rebuilding == 0 and Sem.granted_permits + count <= Sem.capacity and Permits.fit(count) then
     return true
   end
-  Budget.fall_behind()
+  Work.fall_behind()
   return false
 end
 

@@ -9,7 +9,7 @@
 --   heartbeat_at  its last call with waiters
 --   evicted       it was silent for too long, so its waiters become absent
 --   outbox        its packed events, as a list of chunks for table.concat
---   outbox_work   what it costs to deliver these events, in the units of budget.lua
+--   outbox_work   what it costs to deliver these events, in the units of work.lua
 --   changed       this call must store it
 --   notified      this call has added an event
 --
@@ -137,7 +137,7 @@ local function evict(server)
   server.evicted = true
   server.changed = true
   Sem.prune_from = 1
-  Budget.spend(server.outbox_work)
+  Work.spend(server.outbox_work)
 
   for _, event in ipairs(events(server)) do
     local grant = event.kind == 'grant' and Grants.undelivered(event.member, event.ticket)
@@ -226,12 +226,12 @@ function Servers.notify(waiter, kind, message)
   local detail = message or ''
   local work = 1
   if kind == 'grant' then
-    work = Budget.RECORD + Budget.for_permits(waiter.permits, waiter.member)
+    work = Work.RECORD + Work.for_permits(waiter.permits, waiter.member)
     detail = Waiters.encode(waiter) -- if evict revokes the grant, it restores the waiter from this
   end
   local event = struct.pack(EVENT, #waiter.member, waiter.member, waiter.ticket, #kind, kind, #detail, detail)
   table.insert(server.outbox, event)
-  server.outbox_work = server.outbox_work + work + Budget.BYTE * #event
+  server.outbox_work = server.outbox_work + work + Work.BYTE * #event
   server.changed = true
   server.notified = true
 end
@@ -245,7 +245,7 @@ function Servers.notify_deleted()
     if not knows then
       Servers.notify({server = server.id, member = '', ticket = 0}, 'deleted')
     end
-    Budget.spend(#pending)
+    Work.spend(#pending)
   end
 end
 

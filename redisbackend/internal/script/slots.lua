@@ -54,7 +54,7 @@ end
 function Slots.take(count)
   load_gaps(count)
   if not freed_is_sorted then
-    Budget.spend(freed_count)
+    Work.spend(freed_count)
     table.sort(freed)
     freed_is_sorted = true
   end

@@ -159,13 +159,13 @@ end
 
 -- drop_overdue_absent drops absent waiters whose holders have not returned in time.
 function Waiters.drop_overdue_absent()
-  -- When a server dies, its whole queue is due at once. That is not urgent, so it gets only a part of the budget.
-  local limit = Budget.page_size(Budget.RECORD)
+  -- When a server dies, its whole queue is due at once. That is not urgent, so it gets only a part of the work budget.
+  local limit = Work.page_size(Work.RECORD)
   local overdue = redis.call('ZRANGEBYSCORE', Keys.absent, '-inf', Call.now, 'LIMIT', 0, limit)
   drop_absent(overdue)
-  Budget.spend(Budget.GLANCE * #overdue)
+  Work.spend(Work.GLANCE * #overdue)
   if #overdue == limit then
-    Budget.unfinished = true
+    Work.unfinished = true
   end
 end
 

@@ -1,13 +1,13 @@
--- budget.lua limits the work of a call, because Redis serves nobody else meanwhile.
+-- work.lua limits the work of a call, because Redis serves nobody else meanwhile.
 --
 -- Work is counted in units of about 2 microseconds. Whatever a client can make large is divided into steps, and a
--- step starts only if Budget.allows it. What is left stays recorded in Redis or pending in the server, and the reply
+-- step starts only if Work.allows it. What is left stays recorded in Redis or pending in the server, and the reply
 -- asks for another call. Every step leaves the semaphore consistent, so any server can take the next one.
 --
 -- A server sends hundreds of calls in one round trip, so it gives only a few of them a turn at a time; see turns.go.
 -- A call without a turn gets a budget in proportion to its operations, which is enough for ordinary requests.
 
-local Budget = {
+local Work = {
   -- left is how much work the current phase of the call may still do.
   left = 0,
 
@@ -20,63 +20,63 @@ local Budget = {
 }
 
 -- The costs of the steps.
-Budget.LIST_ELEMENT = 0.1 -- to push one to Keys.permits
-Budget.GLANCE = 2         -- to read or remove a member, or one field of its record
-Budget.RECORD = 8         -- to read a grant or a waiter, and to list, check or expire it
-Budget.WAITER = 22        -- to end a wait
-Budget.BYTE = 0.01        -- in addition, for names and labels
+Work.LIST_ELEMENT = 0.1 -- to push one to Keys.permits
+Work.GLANCE = 2         -- to read or remove a member, or one field of its record
+Work.RECORD = 8         -- to read a grant or a waiter, and to list, check or expire it
+Work.WAITER = 22        -- to end a wait
+Work.BYTE = 0.01        -- in addition, for names and labels
 
 -- for_permits returns the cost of writing or removing the permits of a grant. Each repeats the holder's name.
-function Budget.for_permits(permits, member)
-  return permits * (Budget.GLANCE + Budget.BYTE * #member / 2)
+function Work.for_permits(permits, member)
+  return permits * (Work.GLANCE + Work.BYTE * #member / 2)
 end
 
 -- for_texts returns the cost of the texts of a grant or a waiter.
-function Budget.for_texts(entry)
-  return Budget.BYTE * (#entry.member + #entry.label + #entry.owner)
+function Work.for_texts(entry)
+  return Work.BYTE * (#entry.member + #entry.label + #entry.owner)
 end
 
 -- The budgets of the phases of a call that has a turn. Each phase has its own, so that a backlog of expired leases or
 -- of waiters does not keep holders from renewing.
-Budget.FOR_UPKEEP = 2000
-Budget.FOR_OPERATIONS = 5000
+Work.FOR_UPKEEP = 2000
+Work.FOR_OPERATIONS = 5000
 
 -- The budget of each phase of a call without a turn.
 local BASE = 150
 local PER_OPERATION = 30
 
-function Budget.begin()
-  Budget.unfinished = false
-  Budget.behind = false
+function Work.begin()
+  Work.unfinished = false
+  Work.behind = false
 end
 
 -- start_phase replaces what is left with a new budget.
-function Budget.start_phase(budget)
+function Work.start_phase(budget)
   if not Call.header.has_turn then
     budget = math.min(budget, BASE + PER_OPERATION * #Call.members)
   end
-  Budget.left = budget
+  Work.left = budget
 end
 
 -- allows reports whether a step may start. With a turn, the last step may exceed the budget, so that no step is too
 -- large ever to run. The largest one fills a List of 100,000 permits, in about 15 ms.
-function Budget.allows(work)
-  return Budget.left > 0 and (work <= Budget.left or Call.header.has_turn)
+function Work.allows(work)
+  return Work.left > 0 and (work <= Work.left or Call.header.has_turn)
 end
 
-function Budget.spend(work)
-  Budget.left = Budget.left - work
+function Work.spend(work)
+  Work.left = Work.left - work
 end
 
 -- page_size returns how many steps of this cost are left, but at least 1.
-function Budget.page_size(cost)
-  return math.max(1, math.floor(Budget.left / cost))
+function Work.page_size(cost)
+  return math.max(1, math.floor(Work.left / cost))
 end
 
 -- fall_behind leaves work that changes the free permits for a later call.
-function Budget.fall_behind()
-  Budget.unfinished = true
-  Budget.behind = true
+function Work.fall_behind()
+  Work.unfinished = true
+  Work.behind = true
 end
 
-return Budget
+return Work
