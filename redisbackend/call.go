@@ -250,9 +250,9 @@ func (w *worker) handleReply(reply *script.Reply) {
 	}
 }
 
-// scheduleNextCall schedules the call that Redis has asked for, for example because a lease is about to expire. It
-// does so even if all waiters belong to other servers. A negative delay means that no call is needed. A long delay
-// needs no timer, because the servers with waiters send a heartbeat before then.
+// scheduleNextCall schedules the call that Redis has asked for, for example because a lease is about to expire or
+// the rate allows the next grant. A negative delay means that no call is needed. A long delay needs no timer,
+// because the servers with waiters send a heartbeat before then.
 func (w *worker) scheduleNextCall(delay time.Duration) {
 	if delay == 0 {
 		w.callWanted = true
@@ -269,7 +269,7 @@ func (w *worker) handleResult(o *op, r semaphore.Reply, age time.Duration) {
 		return
 	case script.Leave:
 		if leaving := w.leavingWaiter(o); leaving != nil {
-			w.finish(leaving, semaphore.Reply{Err: leaving.wait.leaveErr})
+			w.finish(leaving, semaphore.Reply{Err: leaving.wait.leaveErr, RetryAfter: r.RetryAfter})
 		}
 	case semaphore.Renew:
 		leaseMillis, _ := r.Value.(semaphore.Number)

@@ -28,6 +28,9 @@
 // its waiters out of the queue. After an eviction, or if Redis has lost writes, the worker queues its waiters again
 // (wait.go).
 //
+// Redis has no timers. If a pause, a rate or a budget holds the queue back, the reply to a call tells the servers with
+// waiters when to call again. Queue.set_timer in queue.lua chooses these times.
+//
 // The ops that remove waiters and revoke grants have a queue of their own (cleanup.go).
 //
 // # Raw clients

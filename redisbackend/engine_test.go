@@ -71,6 +71,39 @@ func TestMinTokenDoesNotRaiseTheTokensOfOtherSemaphores(t *testing.T) {
 	}
 }
 
+// Heartbeats alone would serve four waiters a second at most, and so need over half a minute.
+func TestPacedQueueKeepsMovingWhenAServerDies(t *testing.T) {
+	t.Parallel()
+	const waiters = 150
+	url := redisd.Run(t).URL()
+	dying := open(t, url)
+	survivors := []*Engine{open(t, url), open(t, url)}
+
+	rate := semaphore.NewRate(200, time.Second, 0)
+	one(dying, semaphore.Create{Key: "k", Capacity: 2 * waiters, Settings: semaphore.Settings{Rate: rate}})
+	one(dying, semaphore.Pause{Key: "k", Duration: time.Hour})
+	wait := func(e *Engine, holder string) semaphore.Reply {
+		return one(e, semaphore.Acquire{Key: "k", Holder: holder, Permits: 1, Wait: 20 * time.Second})
+	}
+	for i := range 3 {
+		wait(dying, fmt.Sprint("lost ", i))
+	}
+	var replies []semaphore.Reply
+	for i := range waiters {
+		replies = append(replies, wait(survivors[i%2], fmt.Sprint(i)))
+	}
+
+	// This server has the first waiters, so it is the one to call when the shortened pause ends.
+	dying.Do([]semaphore.Request{semaphore.Pause{Key: "k"}, semaphore.Pause{Key: "k", Duration: 200 * time.Millisecond}})
+	dying.Halt()
+
+	for i, reply := range replies {
+		if got := outcome(reply); got.Value == nil {
+			t.Fatalf("waiter %d got no permit: %+v", i, got)
+		}
+	}
+}
+
 func TestReconcilerVisitsEveryPageAndCountsItsWork(t *testing.T) {
 	t.Parallel()
 	r, m := redisd.Run(t), NewMetrics(nil)

@@ -37,7 +37,7 @@ type wait struct {
 	timer   *timers.Timer      // fires when the WAIT has passed; set together with waiting
 
 	queued  bool   // it is in Redis's queue, rather than pending or in flight
-	arrival uint64 // orders it in that queue
+	arrival uint64 // lets the holder return to its position in that queue
 	token   int64  // the fencing token that the client received
 
 	leftAt   time.Time // when a Leave was added for it

@@ -2,15 +2,12 @@ package redisbackend
 
 import "github.com/semserver/semserver/semaphore"
 
-// checkSupported rejects requests that only cluster mode implements. Options that are switched off pass.
+// checkSupported rejects requests that use groups, which only cluster mode implements. Options that are switched off pass.
 func checkSupported(request semaphore.Request) error {
 	switch r := request.(type) {
 	case semaphore.Acquire:
 		if r.Group != "" {
 			return errNeedsClusterMode("GROUP")
-		}
-		if r.Priority != 0 {
-			return errNeedsClusterMode("PRIORITY")
 		}
 	case semaphore.Create:
 		return checkSettings(r.Settings)
@@ -21,17 +18,16 @@ func checkSupported(request semaphore.Request) error {
 	case semaphore.Groups:
 		return errNeedsClusterMode("SEM.GROUPS")
 	case semaphore.Pause:
-		return errNeedsClusterMode("SEM.PAUSE")
+		if r.HasGroup {
+			return errNeedsClusterMode("GROUP")
+		}
 	}
 	return nil
 }
 
 func checkSettings(s semaphore.Settings) error {
-	switch {
-	case s.GroupLimit.Value != 0:
+	if s.GroupLimit.Value != 0 {
 		return errNeedsClusterMode("GROUPLIMIT")
-	case s.Rate.Amount != 0:
-		return errNeedsClusterMode("RATE")
 	}
 	return nil
 }

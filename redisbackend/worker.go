@@ -73,7 +73,7 @@ type worker struct {
 	tokensRaised bool // of the reply that is being handled; see script.Reply
 
 	config    *script.Config // as last seen while there were waiters
-	wakeTimer *time.Timer    // set while a lease is about to expire and free a permit for the queue
+	wakeTimer *time.Timer    // set if Redis has asked for a call soon; see scheduleNextCall
 	reserving bool           // a BLMOVE is queued or in progress; see rawclients.go
 }
 

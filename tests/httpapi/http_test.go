@@ -140,7 +140,7 @@ func TestOpenAPIDescribesRedisMode(t *testing.T) {
 		c.want(`GET /nodes`, 400, "cluster mode")
 		c.want(`POST /semaphores/s/groups {"group":"g","limit":4}`, 400, "cluster mode")
 		c.want(`GET /semaphores/s/groups`, 400, "cluster mode")
-		c.want(`POST /semaphores/s/pause {"duration_ms":1}`, 400, "cluster mode")
+		c.want(`POST /semaphores/s/pause {"duration_ms":1,"group":"g"}`, 400, "cluster mode")
 	})
 }
 

@@ -78,8 +78,7 @@ var attacks = []attack{
 		want: succeeded,
 	},
 	{
-		name:        "long_queue_with_priorities_that_is_inspected",
-		clusterOnly: true,
+		name: "long_queue_with_priorities_that_is_inspected",
 		round: func(a *attacker) {
 			key := a.newID()
 			a.do("SEM.CREATE", key, 0)

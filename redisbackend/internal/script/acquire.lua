@@ -3,6 +3,7 @@
 --   member, permits, lease_ms
 --   index, last_index      its own index in the batch, and the last one of its run
 --   ticket, label, owner   unpacked from Call.requesters
+--   cost, priority_ms      optional: 1 and 0 if missing
 --   wait_ms, waited_ms     optional: the WAIT, and how much of it has passed
 --   capacity               optional: create the semaphore with this capacity if it does not exist
 --   default_capacity       optional: that capacity comes from the server's flag, not from the client
@@ -149,10 +150,16 @@ local function is_next(request, earlier)
   if Sem.queued == 0 then
     return true
   end
+  if earlier and not earlier.absent then
+    return false -- if a new priority makes it the first, the queue serves it
+  end
 
   -- A holder that waits again gets its earlier position back, and that may be the head of the queue.
-  local returns_to_position = earlier and request.wait_ms
-  return returns_to_position and Waiters.would_be_first(earlier)
+  local priority_ms = request.priority_ms or 0
+  if earlier and request.wait_ms then
+    return Waiters.would_be_first(earlier.arrival, priority_ms)
+  end
+  return priority_ms > 0 and Waiters.would_be_first(Waiters.next_arrival(), priority_ms)
 end
 
 -- count_grantable returns how many acquires can be granted in one step, starting with this one. This is the fast path
@@ -163,6 +170,9 @@ end
 local function count_grantable(request)
   if request.permits > 1 or Waiters.count() > 0 or request.index == request.last_index then
     return 1
+  end
+  if Sem.throttled == 1 then
+    return 1 -- any grant may close the throttle
   end
   local room = math.min(Permits.available(), Sem.capacity - Sem.granted_permits) -- see Repair.ensure_slots
   local last = math.min(request.last_index, request.index + room - 1)
@@ -184,6 +194,7 @@ local function grant_now(request, earlier)
     first = request.index,
     count = count,
     permits = request.permits,
+    cost = request.cost or 1,
     lease_ms = request.lease_ms,
     origin = Record.IMMEDIATE,
   })
@@ -251,18 +262,23 @@ local function wait(request, earlier)
     ticket = request.ticket,
     label = request.label,
     owner = request.owner,
+    priority_ms = request.priority_ms or 0,
+    cost = request.cost or 1,
+    arrival = earlier and earlier.arrival or Waiters.next_arrival(),
   }
+  local keeps_sort_key = earlier and not earlier.absent and earlier.priority_ms == waiter.priority_ms
+  if keeps_sort_key then
+    waiter.sort_key = earlier.sort_key
+  else
+    waiter.sort_key = Waiters.vacant_sort_key(waiter.arrival, waiter.priority_ms)
+  end
+
   if earlier then
     replace(earlier, request)
-    waiter.arrival = earlier.arrival
     waiter.enqueued_at = earlier.enqueued_at
-  else
+  elseif Waiters.count() >= Call.header.max_waiters then
     -- queue_error has counted only the queued waiters. Absent ones use memory too, so one makes room at the limit.
-    if Waiters.count() >= Call.header.max_waiters then
-      Waiters.drop_oldest_absent()
-    end
-    Sem.last_arrival = Sem.last_arrival + 1
-    waiter.arrival = Sem.last_arrival
+    Waiters.drop_oldest_absent()
   end
 
   Servers.heartbeat()
@@ -279,7 +295,7 @@ local function work(request)
   return cost
 end
 
--- acquire grants permits, queues the request, or answers null.
+-- acquire grants permits, queues the request, or answers no_permit with the delay of the throttle.
 function Acquire.acquire(request)
   local may_be_large = request.permits > 1 or not Sem.exists
   if may_be_large and not Work.allows(work(request)) then
@@ -306,7 +322,7 @@ function Acquire.acquire(request)
       return 'error', message
     end
     if not earlier.absent and not request.wait_ms then
-      return 'null' -- the holder is only asking whether its turn has come
+      return 'no_permit', Throttle.delay_ms() -- the holder is only asking whether its turn has come
     end
     if not Servers.can_notify(earlier) then
       return 'deferred'
@@ -316,11 +332,14 @@ function Acquire.acquire(request)
   end
 
   message = Leases.request_error(request.lease_ms) or Permits.size_error(request.permits, Sem.capacity)
+  if request.cost and not message then
+    message = Throttle.cost_error(request.cost)
+  end
   if message then
     return 'error', message
   end
 
-  if Permits.fit(request.permits) and is_next(request, earlier) then
+  if Permits.fit(request.permits) and Throttle.is_open() and is_next(request, earlier) then
     if not Repair.ensure_slots(request.permits) then
       return 'deferred'
     end
@@ -333,7 +352,7 @@ function Acquire.acquire(request)
     return 'deferred' -- permits are about to become free
   end
   Sem.refused = Sem.refused + 1
-  return 'null'
+  return 'no_permit', Throttle.delay_ms()
 end
 
 return Acquire

@@ -95,8 +95,8 @@ function Admin.resize(request)
 
   Lifecycle.apply_settings(request.settings)
   make_explicit(request.settings)
-  if request.settings.idle_ms then
-    Sem.last_used_at = Call.now -- or the new IDLE could delete the semaphore at once
+  if request.settings.idle_ms or request.settings.rate or request.settings.budget then
+    Sem.last_used_at = Call.now -- or a new IDLE or a faster bucket could delete the semaphore at once
   end
 
   -- The result shows the usage after the waiters have been served.
@@ -106,6 +106,16 @@ function Admin.resize(request)
   Queue.prune()
   Work.spend(fill_work)
   return 'usage', Permits.usage()
+end
+
+-- pause takes duration_ms. It answers how long the pause lasts from now.
+function Admin.pause(request)
+  if not Sem.exists then
+    return 'error', Errors.NO_SEMAPHORE
+  end
+  Throttle.pause(request.duration_ms)
+  Sem.last_used_at = Call.now -- or ending a pause early could delete the semaphore at once
+  return 'number', Throttle.paused_ms()
 end
 
 -- report_deleted_grants reports the first holders of a semaphore that is being deleted.

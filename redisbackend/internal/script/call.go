@@ -201,7 +201,7 @@ func appendRequest(b []byte, op *Op) []byte {
 	case semaphore.Acquire:
 		return appendAcquire(b, op, &r)
 	case semaphore.Release:
-		return appendMap(b, fields{{"op", "release"}, {"owner", r.Owner}, {"force", r.Force}})
+		return appendMap(b, fields{{"op", "release"}, {"owner", r.Owner}, {"force", r.Force}, {"cost", &r.Cost}})
 	case semaphore.Renew:
 		return appendMap(b, fields{{"op", "renew"}, {"lease_ms", r.Lease}})
 	case semaphore.Check:
@@ -237,6 +237,8 @@ func appendRequest(b []byte, op *Op) []byte {
 		})
 	case semaphore.Resize:
 		return appendMap(b, fields{{"op", "resize"}, {"capacity", r.Capacity}, {"settings", r.Settings}})
+	case semaphore.Pause:
+		return appendMap(b, fields{{"op", "pause"}, {"duration_ms", r.Duration}})
 	case semaphore.Delete:
 		return appendMap(b, fields{{"op", "delete"}, {"force", r.Force}})
 	case Maintain:
@@ -266,6 +268,8 @@ func appendAcquire(b []byte, op *Op, r *semaphore.Acquire) []byte {
 		{"op", "acquire"},
 		{"permits", r.Permits},
 		{"lease_ms", r.Lease},
+		{"cost", &semaphore.OptionalInt{Set: r.Cost > 1, Value: r.Cost}},
+		{"priority_ms", &semaphore.OptionalDuration{Set: r.Priority > 0, Value: r.Priority}},
 		{"wait_ms", &semaphore.OptionalDuration{Set: waits, Value: r.Wait}},
 		{"waited_ms", &semaphore.OptionalInt{Set: waits, Value: op.Waited.Milliseconds()}},
 		{"capacity", &semaphore.OptionalInt{Set: r.Create && firstAttempt, Value: r.Capacity}},

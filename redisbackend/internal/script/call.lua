@@ -1,7 +1,7 @@
 -- call.lua holds the current call: a batch of operations on one semaphore from one server. call.go encodes it.
 --
 -- In the whole library, a name that ends in _at is a Unix time in milliseconds on Redis's clock, and a name that
--- ends in _ms is a duration.
+-- ends in _ms is a duration. A name that ends in _us is either of them in microseconds.
 
 local Call = {
   -- header describes the call and its server. Session.encodeHeader in call.go lists the fields.
@@ -14,6 +14,7 @@ local Call = {
 
   -- now is the time of the call. It does not advance while the call runs.
   now = 0,
+  now_us = 0,
 
   -- token_floor is the clock in microseconds, or the highest token that the caller has seen if that is higher. New
   -- tokens exceed it, so they keep increasing even if Redis has lost Sem.last_token.
@@ -30,6 +31,7 @@ function Call.begin(header, out_of_memory)
 
   Call.header = cmsgpack.unpack(header)
   Call.now = math.floor(microseconds / 1000)
+  Call.now_us = microseconds
   Call.token_floor = math.max(Call.header.token_floor, microseconds)
   Call.out_of_memory = out_of_memory
 end

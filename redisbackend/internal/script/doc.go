@@ -11,6 +11,9 @@
 //	member      a holder's ID as it is stored in the ZSETs
 //	record      the packed form of a grant, a waiter or a server, stored as the value of a Hash field
 //	ticket      the unique number of one acquire request; a client's retry gets a new one
+//	arrival     when a waiter came, as a number that is unique within the semaphore
+//	sort key    a waiter's arrival minus its priority, which orders the queue
+//	throttle    the pause, the rate and the budget of a semaphore
 //	revoke      to undo a grant that no client has seen
 //	event       the end of a wait, reported to the waiter's server
 //	raw client  a program that uses the List of permits and the ZSET of holders directly; see docs/redis.md
@@ -24,8 +27,8 @@
 // keys that it owns and their invariants. keys.lua says which module owns which key. A module uses only those that
 // come before it in this list:
 //
-//	basics      util, keys, call, work, reply, errors
-//	storage     sem, permits, slots, record, holders
+//	basics      util, keys, call, work, reply, errors, bucket
+//	storage     sem, throttle, permits, slots, record, holders
 //	grants      grants, leases, issuer, repair
 //	the queue   waiters, servers, queue
 //	upkeep      lifecycle, housekeeping
@@ -42,7 +45,7 @@
 // No loop may grow with the number of holders, waiters or permits unless work.lua bounds it. Add a case to
 // TestWorkPerCallIsBounded for each new one.
 //
-// A new setting is a line in Sem.SETTINGS (sem.lua) and a line in settingFields (msgpack.go). Any other number that
+// A new setting is a line in PLAIN_SETTINGS (sem.lua) and a line in settingFields (msgpack.go). Any other number that
 // must outlive a call is a line in FIELDS (sem.lua).
 //
 // A new operation is a function in OPERATIONS (main.lua) and a case in appendRequest (call.go). A new kind of result

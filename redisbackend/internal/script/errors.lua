@@ -16,6 +16,7 @@ local Errors = {
   LEASE_TOO_LONG = "ERR LEASE %d exceeds this semaphore's MAXLEASE of %d ms",
   PERSIST_FORBIDDEN = 'ERR PERSIST is not allowed on this semaphore: its %s is %d ms',
   TOO_MANY_PERMITS = 'TOOMANY %d permits requested, but the capacity is %d',
+  COST_TOO_HIGH = 'TOOMANY COST is %d, but the budget is %d',
   HOLDS_OTHER_PERMITS = 'CONFLICT this holder has %d permits under token %d, not %d',
   AWAITS_OTHER_PERMITS = 'CONFLICT this holder is waiting for %d permits, not %d',
   MAXWAITERS_REACHED = 'QUEUEFULL the queue has reached MAXWAITERS (%d)',

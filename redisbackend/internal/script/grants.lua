@@ -133,10 +133,12 @@ function Grants.remove(grant)
   end
 end
 
--- revoke removes a grant that never reached its client, as if it had not been issued.
+-- revoke removes a grant that never reached its client, as if it had not been issued. Only its token of the rate
+-- stays spent, because a refund could let one grant too many into a period.
 function Grants.revoke(grant)
   local counter = COUNTER_OF_ORIGIN[grant.origin]
   Sem[counter] = Sem[counter] - 1
+  Throttle.settle(grant.cost, 0)
   Grants.remove(grant)
 end
 
@@ -264,7 +266,7 @@ function Grants.describe(grant)
   }
 end
 
--- expire_due expires the members of Keys.holders or Keys.leases whose score has passed, until the work budget is spent.
+-- expire_due expires the members of Keys.holders or Keys.leases whose score has passed, while the work budget lasts.
 function Grants.expire_due(key)
   local limit = Work.page_size(Work.RECORD)
   local due = redis.call('ZRANGEBYSCORE', key, '-inf', Util.decimal(Call.now - 1), 'LIMIT', '0', Util.decimal(limit))

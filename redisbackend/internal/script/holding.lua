@@ -2,7 +2,7 @@
 
 local Holding = {}
 
--- release takes member, token, owner and force.
+-- release takes member, token, owner, force, and optionally cost.
 function Holding.release(request)
   local grant = Grants.find(request.member, request.token)
   if not grant or not Record.owner_matches(request, grant) then
@@ -10,6 +10,9 @@ function Holding.release(request)
   end
 
   Grants.remove(grant)
+  if request.cost then
+    Throttle.settle(grant.cost, request.cost)
+  end
   Sem.releases = Sem.releases + 1
   Sem.held_ms_total = Sem.held_ms_total + Call.now - grant.granted_at
   Sem.last_used_at = Call.now

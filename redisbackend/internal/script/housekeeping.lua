@@ -104,7 +104,10 @@ function Housekeeping.run()
   if Permits.held > 0 or Sem.queued > 0 then
     Sem.last_used_at = Call.now
   end
-  if Sem.idle_ms > 0 and Call.now > Sem.last_used_at + Sem.idle_ms then
+
+  -- If a semaphore were deleted during a pause or with a used bucket, a client could create it again to escape those.
+  local is_idle = Sem.idle_ms > 0 and Call.now > Sem.last_used_at + Sem.idle_ms
+  if is_idle and Throttle.is_at_rest() then
     Lifecycle.delete()
   end
 end

@@ -15,6 +15,9 @@ local CHUNK = 100
 -- MAX_SKIPPED is how many quarantined permits SEM.INFO reads in search of the lease that ends first.
 local MAX_SKIPPED = 500
 
+-- MAX_OVERTAKERS is how many waiters with a priority SEM.INFO reads in search of the one that has waited longest.
+local MAX_OVERTAKERS = 100
+
 -- INFO_WORK is the cost of the commands that every SEM.INFO runs.
 local INFO_WORK = 40
 
@@ -48,17 +51,37 @@ local function begin(work)
   return true
 end
 
+-- oldest_wait_ms returns the longest wait, given the first waiter.
+local function oldest_wait_ms(first)
+  -- A waiter without a priority has overtaken nobody, so all waiters behind it have arrived later.
+  if first.priority_ms == 0 then
+    return Call.since(first.enqueued_at)
+  end
+
+  local earliest_at = first.enqueued_at
+  local page = Waiters.page(0, MAX_OVERTAKERS)
+  for _, waiter in ipairs(page) do
+    earliest_at = math.min(earliest_at, waiter.enqueued_at)
+    Work.spend(Work.for_texts(waiter))
+  end
+  return Call.since(earliest_at)
+end
+
 function Inspect.info()
   if not Sem.exists then
     return 'error', Errors.NO_SEMAPHORE
   end
   local skipped = math.min(Sem.quarantined_permits, MAX_SKIPPED)
-  if not begin(INFO_WORK + Work.GLANCE * skipped) then
+  local work = INFO_WORK + Work.GLANCE * skipped
+  local first_waiter = Waiters.first()
+  if first_waiter and first_waiter.priority_ms > 0 then
+    work = work + Work.RECORD * math.min(Sem.queued, MAX_OVERTAKERS)
+  end
+  if not begin(work) then
     return 'deferred'
   end
 
   local next_expiry_at = math.min(first_expiry(Keys.holders, skipped), first_expiry(Keys.leases, skipped))
-  local first_waiter = Waiters.first()
 
   return 'info', {
     usage = Permits.usage(),
@@ -68,7 +91,11 @@ function Inspect.info()
     fencing_rows = math.max(Sem.capacity, Slots.fencing_rows()),
     holders = math.max(0, Permits.held - Sem.extra_permits - Sem.quarantined_permits),
     waiters = Sem.queued,
-    oldest_wait_ms = first_waiter and Call.since(first_waiter.enqueued_at) or 0,
+    oldest_wait_ms = first_waiter and oldest_wait_ms(first_waiter) or 0,
+    wait_reason = first_waiter and Throttle.wait_reason(Permits.fit(first_waiter.permits)) or 'none',
+    next_start_ms = Throttle.delay_ms(),
+    paused_ms = Throttle.paused_ms(),
+    budget_available = Throttle.budget_available(),
     next_expiry_ms = Call.remaining(next_expiry_at),
     last_token = Sem.last_token,
     settings = Sem.copy(Sem.SETTINGS, {}),
@@ -205,12 +232,13 @@ function Inspect.holders(request)
       remaining_ms = Call.remaining(grant.expires_at),
       held_ms = Call.since(grant.granted_at),
       label = grant.label,
+      cost = grant.cost,
     }
   end
   return 'holders', {rows = rows, next_cursor = next_cursor, unordered = not can_sort(request.cursor)}
 end
 
--- waiters takes cursor and count. The cursor is an arrival number.
+-- waiters takes cursor and count. The cursor is a sort key.
 function Inspect.waiters(request)
   if not Sem.exists then
     return 'error', Errors.NO_SEMAPHORE
@@ -228,6 +256,8 @@ function Inspect.waiters(request)
       waited_ms = Call.since(waiter.enqueued_at),
       remaining_ms = math.max(0, waiter.deadline_at - Call.now),
       label = waiter.label,
+      priority_ms = waiter.priority_ms,
+      cost = waiter.cost,
     }
   end
   return 'waiters', {rows = rows, next_cursor = next_cursor}

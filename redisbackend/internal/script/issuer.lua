@@ -31,11 +31,12 @@ function Issuer.take_tokens(count)
 end
 
 -- issue grants free permits to one or more new holders, on the same terms. The caller must have checked
--- Repair.ensure_slots. params has these fields:
+-- Repair.ensure_slots and Throttle.is_open. params has these fields:
 --
 --   members, requesters  parallel lists: the holders, and what Record.encode_requester packs for each
 --   first, count         the part of these lists to use, so that the lists of a batch need no copy
 --   permits              for each holder; it must be 1 if there are several
+--   cost                 for each holder
 --   lease_ms             as requested
 --   origin
 --
@@ -45,11 +46,15 @@ function Issuer.issue(params)
   local total = params.count * params.permits
   assert(params.count == 1 or params.permits == 1, 'grants that are issued together must have one permit each')
   assert(Permits.fit(total), 'a grant would exceed the capacity')
+  if Sem.throttled == 1 then
+    assert(params.count == 1, 'a throttle admits one grant at a time')
+    Throttle.take(params.cost)
+  end
   Permits.take(total)
   local first_token = Issuer.take_tokens(params.count)
   local slots = Slots.take(total)
 
-  local terms = {granted_at = Call.now, permits = params.permits, origin = params.origin}
+  local terms = {granted_at = Call.now, permits = params.permits, cost = params.cost, origin = params.origin}
   Leases.start(terms, params.lease_ms)
   Grants.add_to_totals(terms, params.count)
 
@@ -61,13 +66,14 @@ function Issuer.issue(params)
   if terms.permits > 1 then
     more_slots = cmsgpack.pack(unpack(slots, 2))
   end
+  local tail = Record.encode_tail(terms.cost, more_slots)
   local members = params.members
   local requesters = params.requesters
   local offset = params.first - 1
   for i = 1, params.count do
     local member = members[offset + i]
     local fence = Record.encode_fence(first_token + i - 1, slots[i])
-    Holders.put(member, score, packed_terms .. fence .. requesters[offset + i] .. more_slots)
+    Holders.put(member, score, packed_terms .. fence .. requesters[offset + i] .. tail)
     if has_optional_parts then
       Grants.write_optional_parts(member, terms)
     end

@@ -45,6 +45,7 @@ function Lifecycle.apply_settings(settings)
   for _, name in ipairs(Sem.SETTINGS) do
     Sem[name] = settings[name] or Sem[name]
   end
+  Throttle.configure()
 end
 
 -- room_error explains why Redis cannot take another semaphore, if it cannot.
@@ -116,6 +117,7 @@ function Lifecycle.delete()
   Holders.reset()
   Slots.reset()
   Permits.load()
+  Throttle.load()
 end
 
 -- clean_up_lost removes what is left of a registered semaphore whose Keys.meta was deleted. The public keys stay.

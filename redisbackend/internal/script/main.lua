@@ -27,6 +27,7 @@ local OPERATIONS = {
   create = Admin.create,
   recreate = Admin.recreate,
   resize = Admin.resize,
+  pause = Admin.pause,
   delete = Admin.delete,
   maintain = Admin.maintain,
   reconcile = Admin.reconcile,
@@ -49,6 +50,7 @@ local CONGESTED_RETRY_MS = 5
 local function load()
   Reply.begin()
   Work.begin()
+  Throttle.load()
   Permits.load()
   Slots.reset()
   Holders.reset()
@@ -64,12 +66,13 @@ local function store()
   Slots.store()
   Holders.store()
 
-  -- Free permits that a server has reserved for the queue stay out of the reach of raw clients, unless nobody waits
-  -- or it is the raw clients' turn.
-  local queue_wants_permits = Sem.queued > 0 and Queue.left_to_raw_clients == 0
+  -- Free permits that a server has reserved for the queue stay out of the reach of raw clients, unless nobody waits,
+  -- it is the raw clients' turn, or the throttle keeps the queue from using them.
+  local queue_wants_permits = Sem.queued > 0 and Queue.left_to_raw_clients == 0 and Throttle.is_open()
   Permits.store(queue_wants_permits)
 
   Servers.store()
+  Throttle.store()
   Sem.store() -- last, because the others change its fields
 end
 
@@ -146,8 +149,8 @@ local function has_raw_holders(first_member)
 end
 
 -- report_schedule tells the caller when the semaphore needs another call, and whether raw clients compete with
--- the queue.
-local function report_schedule()
+-- the queue. timer_ms is the result of Queue.set_timer.
+local function report_schedule(timer_ms)
   if Servers.congested then
     Reply.fields.next_call_ms = CONGESTED_RETRY_MS
     return
@@ -156,6 +159,10 @@ local function report_schedule()
     Reply.fields.unfinished = true
   end
   if Sem.queued == 0 then
+    return
+  end
+  if not Throttle.is_open() then
+    Reply.fields.next_call_ms = timer_ms -- a permit that becomes free before then would serve nobody
     return
   end
 
@@ -208,6 +215,7 @@ local function execute(runs, last_number)
   else
     run_operations(runs)
   end
+  local timer_ms = Sem.queued > 0 and Queue.set_timer() or nil
   store()
 
   if Sem.exists and Servers.caller() then
@@ -219,7 +227,7 @@ local function execute(runs, last_number)
   if Sem.tokens_raised == 1 then
     Reply.fields.tokens_raised = true
   end
-  report_schedule()
+  report_schedule(timer_ms)
   return Reply.encode()
 end
 

@@ -14,11 +14,11 @@ import (
 )
 
 // TestAgreesWithClusterMode sends random batches to the library and to the state machine of cluster mode, and
-// compares all results and events.
+// compares all results and events. Every other seed also uses priorities, pauses, rates and budgets.
 func TestAgreesWithClusterMode(t *testing.T) {
 	f := newFixture(t)
 	f.limits.MaxWaiters = 3
-	for seed := range uint64(100) {
+	for seed := range uint64(120) {
 		f.raw("FLUSHALL")
 		f.tickets = 0
 		random, state, a := rand.New(rand.NewPCG(seed, 0)), fsm.New(), f.server("a")
@@ -28,6 +28,9 @@ func TestAgreesWithClusterMode(t *testing.T) {
 			batch := make([]any, 1+random.IntN(6))
 			for i := range batch {
 				batch[i] = randomRequest(random)
+				if seed%2 == 1 {
+					batch[i] = withThrottle(random, batch[i].(semaphore.Request))
+				}
 				history = append(history, fmt.Sprintf("\n%s %T%+[2]v", f.now.Format("05.0"), batch[i]))
 			}
 			want := describe(f.applyTo(state, batch))
@@ -75,6 +78,46 @@ func randomRequest(random *rand.Rand) semaphore.Request {
 	}
 }
 
+// withThrottle adds a priority, a cost, a rate or a budget to a request, or replaces it by a pause or a listing.
+//
+// Each bucket gains a token in a whole number of nanoseconds. The state machine would round other times up, and could
+// then report a delay that is a millisecond longer.
+func withThrottle(random *rand.Rand, request semaphore.Request) semaphore.Request {
+	const ms = time.Millisecond
+	var unset semaphore.OptionalRate
+	off := semaphore.OptionalRate{Set: true}
+	rate := pick(random, unset, unset, off, semaphore.NewRate(8, 1013*ms, 0), semaphore.NewRate(4, 709*ms, 3))
+	budget := pick(random, unset, off, semaphore.NewBudget(40, 1117*ms, 0), semaphore.NewBudget(20, 311*ms, 30))
+
+	switch r := request.(type) {
+	case semaphore.Create:
+		r.Settings.Rate = rate
+		r.Settings.Budget = budget
+		return r
+	case semaphore.Resize:
+		r.Settings.Rate = rate
+		r.Settings.Budget = budget
+		return r
+	case semaphore.Acquire:
+		r.Priority = pick(random, 0, 0, 100*ms, 200*ms, semaphore.MaxPriority)
+		r.Cost = pick[int64](random, 0, 1, 5, 15, 30)
+		return r
+	case semaphore.Release:
+		if random.IntN(3) > 0 {
+			r.Cost = semaphore.SomeInt(pick[int64](random, 0, 3, 25, 1000))
+		}
+		return r
+	case semaphore.Renew:
+		return pick[semaphore.Request](random, r,
+			semaphore.Pause{Key: "k", Duration: pick(random, 0, 50*ms, 200*ms)},
+			semaphore.Resize{Key: "k", Capacity: 1 + random.Int64N(5), Settings: semaphore.Settings{Rate: rate, Budget: budget}},
+			semaphore.Inspect{Key: "k"},
+			semaphore.Holders{Key: "k", Count: 100},
+			semaphore.Waiters{Key: "k", Count: 100})
+	}
+	return request
+}
+
 // applyTo executes a batch in cluster mode, with the tickets that the next call will have.
 func (f *fixture) applyTo(state *fsm.State, batch []any) (results []Result) {
 	var data []byte
@@ -110,8 +153,14 @@ func describe(results []Result) []string {
 			r.Value = []any{value.Holder, value.Lease, value.Replayed, value.Reissued}
 		case *semaphore.Info:
 			value.LastToken, value.FencingRows, value.Groups = 0, 0, 0
+			value.NextStart = roundUp(value.NextStart)
+		case *semaphore.HolderPage:
+			for i := range value.Rows {
+				value.Rows[i].Token = 0
+				value.Rows[i].Slot = 0
+			}
 		}
-		text := tokens.ReplaceAllString(fmt.Sprintf("%d %+v %v", r.Ticket, r.Value, r.Err), "")
+		text := tokens.ReplaceAllString(fmt.Sprintf("%d %+v %v %v", r.Ticket, r.Value, r.Err, roundUp(r.RetryAfter)), "")
 		if r.Event {
 			events = append(events, text)
 		} else {
@@ -120,6 +169,11 @@ func describe(results []Result) []string {
 	}
 	slices.Sort(events)
 	return append(replies, events...)
+}
+
+// roundUp rounds a delay to the milliseconds that clients see.
+func roundUp(d time.Duration) time.Duration {
+	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
 }
 
 var tokens = regexp.MustCompile(`token \d+`)

@@ -27,11 +27,30 @@ func settingFields(s *semaphore.Settings) fields {
 		{"quarantine_ms", &s.Quarantine},
 		{"idle_ms", &s.Idle},
 		{"max_waiters", &s.MaxWaiters},
+		{"rate", partOf(&s.Rate, &s.Rate.Amount)},
+		{"rate_period_ms", partOf(&s.Rate, &s.Rate.Period)},
+		{"rate_burst", partOf(&s.Rate, &s.Rate.Burst)},
+		{"budget", partOf(&s.Budget, &s.Budget.Amount)},
+		{"budget_period_ms", partOf(&s.Budget, &s.Budget.Period)},
+		{"budget_burst", partOf(&s.Budget, &s.Budget.Burst)},
 	}
 }
 
-// map16 starts a MessagePack map whose size follows in two bytes.
-const map16 = 0xde
+// ratePart is one of the three numbers of a rate or budget. The library keeps each in a field of its own.
+type ratePart struct {
+	rate   *semaphore.OptionalRate
+	number any // points into rate
+}
+
+func partOf(rate *semaphore.OptionalRate, number any) ratePart {
+	return ratePart{rate: rate, number: number}
+}
+
+// Bytes that start a MessagePack value.
+const (
+	map16      = 0xde // a map whose size follows in two bytes
+	emptyArray = 0x90
+)
 
 // appendMap appends a map. It leaves out false and unset values, which Lua then sees as nil.
 func appendMap(b []byte, entries fields) []byte {
@@ -59,6 +78,8 @@ func isOmitted(value any) bool {
 		return !v.Set
 	case *semaphore.OptionalInt:
 		return !v.Set
+	case ratePart:
+		return !v.rate.Set
 	default:
 		return false
 	}
@@ -82,6 +103,12 @@ func appendValue(b []byte, value any) []byte {
 		return appendDuration(b, v.Value)
 	case *semaphore.OptionalInt:
 		return msgp.AppendInt64(b, v.Value)
+	case ratePart:
+		return appendValue(b, v.number)
+	case *int64:
+		return msgp.AppendInt64(b, *v)
+	case *time.Duration:
+		return appendDuration(b, *v)
 	case semaphore.Settings:
 		return appendMap(b, settingFields(&v))
 	default:
@@ -161,6 +188,12 @@ func (d *decoder) duration() time.Duration {
 // readMap reads a map whose keys are among the given ones, in any order. Each value of targets is a pointer, or a
 // function that reads the value.
 func (d *decoder) readMap(targets fields) {
+	// Lua cannot tell an empty map from an empty list, and sends the latter.
+	if d.err == nil && len(d.rest) > 0 && d.rest[0] == emptyArray {
+		d.skip()
+		return
+	}
+
 	size := read(d, msgp.ReadMapHeaderBytes)
 	for ; size > 0 && d.err == nil; size-- {
 		d.readField(d.name(), targets)
@@ -177,8 +210,7 @@ func (d *decoder) readField(name []byte, targets fields) {
 	d.fail(fmt.Errorf("unknown field %q", name))
 }
 
-// readValue reads one value into target. An optional target stays unset unless the value is positive, because the
-// library sends 0 for a setting that is not set.
+// readValue reads one value into target. An optional target stays unset unless the value is positive.
 func (d *decoder) readValue(target any) {
 	switch t := target.(type) {
 	case *bool:
@@ -199,6 +231,9 @@ func (d *decoder) readValue(target any) {
 		if value := d.int(); value > 0 {
 			*t = semaphore.SomeInt(value)
 		}
+	case ratePart:
+		d.readValue(t.number)
+		t.rate.Set = t.rate.Amount > 0
 	case func():
 		t()
 	default:

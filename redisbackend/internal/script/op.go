@@ -18,7 +18,8 @@ type Op struct {
 	ServerFull bool          // the server has reached Limits.MaxWaitersAll
 }
 
-// Leave removes a waiter from the queue. If the wait has ended already, its event precedes the result, which is nil.
+// Leave removes a waiter from the queue. If the wait has ended already, its event precedes the result. That has no
+// value, but may have a RetryAfter.
 type Leave struct {
 	Holder string
 	Ticket uint64

@@ -1,7 +1,8 @@
--- queue.lua serves the waiters in the order of their arrival.
+-- queue.lua serves the waiters in the order of their sort keys.
 --
--- Invariant: after each operation, the first waiter does not fit into the free permits. There are two exceptions,
--- and both make the server call again: the call is behind (work.lua), or a permit is left to raw clients.
+-- Invariant: after each operation, the throttle is closed or the first waiter does not fit into the free permits. There
+-- are two exceptions, and both make the server call again: the call is behind (work.lua), or a permit is left to raw
+-- clients.
 
 local Queue = {
   -- left_to_raw_clients is how many free permits this call does not grant to waiters: 0 or 1.
@@ -13,6 +14,12 @@ local Queue = {
 -- as a call ends with a permit in that List.
 local MAX_STREAK = 16
 
+-- MIN_TIMER_MS limits the calls that a fast rate causes. The slack of the buckets makes up for the delay.
+local MIN_TIMER_MS = 5
+
+-- BACKUP_DELAY_MS is how much later than the server of the first waiter the other servers call. See Queue.set_timer.
+local BACKUP_DELAY_MS = 50
+
 function Queue.begin()
   Queue.left_to_raw_clients = Sem.queue_streak >= MAX_STREAK and 1 or 0
 end
@@ -20,7 +27,7 @@ end
 -- remove_if_unservable takes a waiter out of the queue if it has become too large, or if its server is gone. It
 -- reports whether it did.
 local function remove_if_unservable(waiter)
-  local too_large = Permits.size_error(waiter.permits, Sem.capacity)
+  local too_large = Permits.size_error(waiter.permits, Sem.capacity) or Throttle.cost_error(waiter.cost)
   if too_large then
     Waiters.finish(waiter)
     Servers.notify(waiter, 'error', too_large)
@@ -41,20 +48,20 @@ end
 -- prune continues a walk over the queue that removes all waiters that cannot be served. An eviction or a resize
 -- starts the walk by setting Sem.prune_from to 1.
 function Queue.prune()
-  local page, next_arrival = Waiters.page(Sem.prune_from, Work.page_size(Work.WAITER))
+  local page, next_sort_key = Waiters.page(Sem.prune_from, Work.page_size(Work.WAITER))
   for _, waiter in ipairs(page) do
-    Sem.prune_from = waiter.arrival
+    Sem.prune_from = waiter.sort_key
     if Work.left <= 0 or not Servers.can_notify(waiter) then
       return
     end
     Work.spend(Work.WAITER + Work.for_texts(waiter))
     remove_if_unservable(waiter)
 
-    if Sem.prune_from ~= waiter.arrival then
+    if Sem.prune_from ~= waiter.sort_key then
       return -- an eviction has restarted the walk
     end
   end
-  Sem.prune_from = next_arrival
+  Sem.prune_from = next_sort_key
 end
 
 local function grant(waiter)
@@ -72,6 +79,7 @@ local function grant(waiter)
     first = 1,
     count = 1,
     permits = waiter.permits,
+    cost = waiter.cost,
     lease_ms = lease_ms,
     origin = Record.WAITED,
   })
@@ -121,11 +129,46 @@ end
 -- serve grants permits from the head of the queue. It stops at the first waiter that does not fit, because letting
 -- smaller requests pass would starve large ones.
 function Queue.serve()
-  while Sem.queued > 0 and queue_may_take(1) do
+  while Sem.queued > 0 and queue_may_take(1) and Throttle.is_open() do
     if not serve_first() then
       return
     end
   end
+end
+
+-- set_timer arranges for a call at the time when the throttle opens, because Redis has no timers. It returns in how many
+-- milliseconds the caller is to call, or nil.
+--
+-- The server of the first waiter keeps the exact time. So the queue never depends on a server that has no stake in it,
+-- and a grant costs few calls however many servers there are. The other servers with waiters call a little later, in
+-- case that server has died or has missed a message.
+function Queue.set_timer()
+  local delay_ms = Throttle.delay_ms()
+  local first = delay_ms > 0 and Waiters.first()
+  if not first then
+    return nil
+  end
+
+  local opens_at = Call.now + delay_ms
+  local has_moved = math.abs(opens_at - Sem.announced_at) > 1 -- rounding alone can move it by 1
+  local is_news = has_moved or first.sort_key ~= Sem.announced_sort_key
+  local caller_is_first = first.server == Call.header.server
+  if is_news or caller_is_first then
+    Sem.announced_at = opens_at
+    Sem.announced_sort_key = first.sort_key
+  end
+  if caller_is_first then
+    return math.max(delay_ms, MIN_TIMER_MS)
+  end
+  if is_news then
+    Servers.wake(first.server) -- the reply to its call will set its timer
+  end
+
+  local caller = Servers.caller()
+  if caller and not caller.evicted then
+    return delay_ms + BACKUP_DELAY_MS
+  end
+  return nil
 end
 
 return Queue

@@ -6,6 +6,7 @@
 --   lease_ms    the length of the lease, which a renewal repeats
 --   granted_at
 --   permits
+--   cost        the estimate that the budget has paid; 0 for a raw holder
 --   origin      one of the constants below
 --   token       the fencing token
 --   slot        its lowest slot
@@ -26,18 +27,34 @@ Record.REISSUED = 3    -- given a new token by FRESH
 Record.QUARANTINED = 4 -- expired; its permits are not free yet
 Record.RAW = 5         -- added to Keys.holders by a raw client; has no record, token or slot
 
--- A record is the following three parts, and then more_slots. "Hc0" is a string that is preceded by its length.
+-- A record is the following three parts, then the cost unless it is 1, and then more_slots. "Hc0" is a string that is
+-- preceded by its length.
 local TERMS = '<ddddHB'      -- score, expires_at, lease_ms, granted_at, permits, origin
 local FENCE = '<di'          -- token, slot
 local REQUESTER = '<dHc0Hc0' -- ticket, label, owner; appendRequester in call.go packs this too
+local COST = '<d'
+
+-- HAS_COST is added to the origin in a record that has a cost.
+local HAS_COST = 128
 
 local TERMS_AND_FENCE = TERMS .. FENCE
 local ALL_PARTS = TERMS_AND_FENCE .. REQUESTER
 
 -- encode_terms packs the part that is equal for grants that are issued together.
 function Record.encode_terms(grant)
-  return struct.pack(TERMS,
-    grant.score, grant.expires_at, grant.lease_ms, grant.granted_at, grant.permits, grant.origin)
+  local origin = grant.origin
+  if grant.cost ~= 1 then
+    origin = origin + HAS_COST
+  end
+  return struct.pack(TERMS, grant.score, grant.expires_at, grant.lease_ms, grant.granted_at, grant.permits, origin)
+end
+
+-- encode_tail packs what follows the requester. It is empty for most grants.
+function Record.encode_tail(cost, more_slots)
+  if cost == 1 then
+    return more_slots
+  end
+  return struct.pack(COST, cost) .. more_slots
 end
 
 -- encode_requester packs the ticket, label and owner of a grant or a waiter.
@@ -59,12 +76,18 @@ function Record.encode(grant)
   return Record.encode_terms(grant)
     .. Record.encode_fence(grant.token, grant.slot)
     .. Record.encode_requester(grant)
-    .. grant.more_slots
+    .. Record.encode_tail(grant.cost, grant.more_slots)
 end
 
 function Record.decode(member, record)
-  local score, expires_at, lease_ms, granted_at, permits, origin, token, slot, ticket, label, owner, more_slots_offset =
+  local score, expires_at, lease_ms, granted_at, permits, origin, token, slot, ticket, label, owner, offset =
     struct.unpack(ALL_PARTS, record)
+  local cost = 1
+  if origin > HAS_COST then
+    origin = origin - HAS_COST
+    cost, offset = struct.unpack(COST, record, offset)
+  end
+
   return {
     member = member,
     score = score,
@@ -72,10 +95,11 @@ function Record.decode(member, record)
     lease_ms = lease_ms,
     granted_at = granted_at,
     permits = permits,
+    cost = cost,
     origin = origin,
     token = token,
     slot = slot,
-    more_slots = permits > 1 and string.sub(record, more_slots_offset) or '',
+    more_slots = permits > 1 and string.sub(record, offset) or '',
     ticket = ticket,
     label = label,
     owner = owner,
@@ -101,6 +125,7 @@ function Record.raw(member, score)
     lease_ms = 0,
     granted_at = Call.now,
     permits = 1,
+    cost = 0,
     origin = Record.RAW,
     token = 0,
     slot = -1,

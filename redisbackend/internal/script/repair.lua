@@ -52,8 +52,8 @@ function Repair.rebuild_if_damaged()
   end
 end
 
--- scan reads about count records from where the sweep stands, and charges that to the work budget. It returns the members
--- that need a closer look, the cost of that look, and the next cursor.
+-- scan reads about count records from where the sweep stands, and charges that to the work budget. It returns the
+-- members that need a closer look, the cost of that look, and the next cursor.
 local function scan(count)
   local cursor, fields = unpack(redis.call('HSCAN', Keys.grants, Util.decimal(Sem.sweep_from - 1), 'COUNT', count))
   local members = {}

@@ -46,7 +46,7 @@ type Result struct {
 }
 
 type (
-	// Queued means that an Acquire is in the queue, which is ordered by Arrival. An event will end its wait.
+	// Queued means that an Acquire is in the queue. An event will end its wait.
 	Queued struct{ Arrival uint64 }
 	// Requeue means that a waiter's grant ended before it was delivered. The waiter must be requeued.
 	Requeue struct{}
@@ -134,6 +134,8 @@ func (d *decoder) result(kind []byte, op *Op) semaphore.Reply {
 	switch string(kind) {
 	case "null":
 		d.skip()
+	case "no_permit":
+		r.RetryAfter = d.duration()
 	case "number":
 		r.Value = semaphore.Number(d.int())
 	case "released":
@@ -272,12 +274,27 @@ func (d *decoder) info(name string) *semaphore.Info {
 		{"waiters", &info.Waiters},
 		{"oldest_wait_ms", &info.OldestWait},
 		{"next_expiry_ms", &info.NextExpiry},
+		{"next_start_ms", &info.NextStart},
+		{"paused_ms", &info.Paused},
+		{"wait_reason", func() { info.WaitReason = d.waitReason() }},
+		{"budget_available", &info.BudgetAvailable},
 		{"last_token", &info.LastToken},
 		{"settings", func() { d.readMap(settingFields(&info.Settings)) }},
 		{"counters", func() { info.Counters = d.counters() }},
 	})
 	info.Excess = max(0, info.InUse-info.Capacity)
 	return info
+}
+
+func (d *decoder) waitReason() semaphore.WaitReason {
+	name := d.string()
+	for reason := semaphore.WaitNone; reason <= semaphore.WaitPause; reason++ {
+		if reason.String() == name {
+			return reason
+		}
+	}
+	d.fail(fmt.Errorf("unknown wait reason %q", name))
+	return semaphore.WaitNone
 }
 
 // counters reads Sem.COUNTERS of sem.lua.
@@ -294,6 +311,7 @@ func (d *decoder) counters() semaphore.Counters {
 		{"expirations", &c.Expirations},
 		{"reconciled", &c.Reconciled},
 		{"held_ms_total", &c.HeldTotal},
+		{"cost_total", &c.CostTotal},
 	})
 	return c
 }
@@ -308,6 +326,7 @@ func (d *decoder) holder() semaphore.HolderRow {
 		{"remaining_ms", &row.Remaining},
 		{"held_ms", &row.Held},
 		{"label", &row.Label},
+		{"cost", &row.Cost},
 	})
 	return row
 }
@@ -320,6 +339,8 @@ func (d *decoder) waiter() semaphore.WaiterRow {
 		{"waited_ms", &row.Waited},
 		{"remaining_ms", &row.Remaining},
 		{"label", &row.Label},
+		{"priority_ms", &row.Priority},
+		{"cost", &row.Cost},
 	})
 	return row
 }

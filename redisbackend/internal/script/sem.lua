@@ -15,8 +15,15 @@ local FORMAT = 1
 
 Sem.TOMBSTONE_TTL_MS = 7 * 24 * 3600 * 1000
 
--- SETTINGS are the options of SEM.CREATE, or 0 if not set. docs/redis.md lists these fields for operators.
-Sem.SETTINGS = {
+-- append adds the elements of one list to another.
+local function append(list, more)
+  for i = 1, #more do
+    list[#list + 1] = more[i]
+  end
+end
+
+-- The settings are the options of SEM.CREATE, or 0 if not set. docs/redis.md lists these fields for operators.
+local PLAIN_SETTINGS = {
   'lease_ms',
   'max_lease_ms',
   'max_hold_ms',
@@ -24,6 +31,17 @@ Sem.SETTINGS = {
   'idle_ms',
   'max_waiters',
 }
+local THROTTLE_SETTINGS = {
+  'rate',
+  'rate_period_ms',
+  'rate_burst',
+  'budget',
+  'budget_period_ms',
+  'budget_burst',
+}
+Sem.SETTINGS = {}
+append(Sem.SETTINGS, PLAIN_SETTINGS)
+append(Sem.SETTINGS, THROTTLE_SETTINGS)
 
 -- COUNTERS are the statistics of SEM.INFO. Nothing depends on them.
 Sem.COUNTERS = {
@@ -37,15 +55,33 @@ Sem.COUNTERS = {
   'expirations',
   'reconciled',
   'held_ms_total',
+  'cost_total',
 }
 
--- FIELDS lists all fields. The module that maintains a field states its invariant.
+-- THROTTLE_FIELDS lists the fields that are 0 unless the field throttled is 1. Only then does a call spend time on them.
+local THROTTLE_FIELDS = {
+  -- throttle.lua
+  'rate_level',
+  'budget_level',
+  'refilled_us',
+  'paused_until_us',
+
+  -- queue.lua
+  'announced_at',       -- when the throttle opens, as the server of the first waiter was last told
+  'announced_sort_key', -- of that waiter
+}
+append(THROTTLE_FIELDS, THROTTLE_SETTINGS)
+
+-- FIELDS lists all other fields. The module that maintains a field states its invariant.
 local FIELDS = {
   -- lifecycle.lua
   'capacity',
   'implicit',            -- 1 if an acquire has created the semaphore, until a create or a resize confirms it
   'provisional',         -- 1 if it is implicit, and its capacity came from the client instead of the server's flag
   'last_used_at',        -- where idle_ms counts from
+
+  -- throttle.lua
+  'throttled',           -- 1 if there is a rate, a budget or a pause
 
   -- grants.lua, issuer.lua and repair.lua
   'last_token',
@@ -65,28 +101,32 @@ local FIELDS = {
   -- waiters.lua and queue.lua
   'queued',              -- members of Keys.queue
   'absent',              -- members of Keys.absent
-  'last_arrival',        -- the arrival number of the newest waiter
-  'prune_from',          -- the arrival number at which Queue.prune continues; 0: nothing to do
+  'last_arrival',        -- no waiter has had a higher arrival or sort key
+  'prune_from',          -- the sort key at which Queue.prune continues; 0: nothing to do
   'queue_streak',        -- grants to waiters since raw clients last had a chance to take a permit
 
   -- housekeeping.lua
   'last_audit_at',
   'queue_due_at',        -- when the queue needs an audit if no server calls again; 0: no waiters and no servers
 }
-for i = 1, #Sem.SETTINGS do
-  FIELDS[#FIELDS + 1] = Sem.SETTINGS[i]
-end
-for i = 1, #Sem.COUNTERS do
-  FIELDS[#FIELDS + 1] = Sem.COUNTERS[i]
-end
+append(FIELDS, PLAIN_SETTINGS)
+append(FIELDS, Sem.COUNTERS)
 
 local stored -- the Hash as it is in Redis
 
-local function assign(values)
-  for i = 1, #FIELDS do
-    local name = FIELDS[i]
+local function assign_fields(names, values)
+  for i = 1, #names do
+    local name = names[i]
     Sem[name] = values[name] or 0
   end
+end
+
+local function assign(values)
+  -- Sem still has the fields of the previous call. If that had no throttle either, they are 0 already.
+  if values.throttled == 1 or Sem.throttled ~= 0 then
+    assign_fields(THROTTLE_FIELDS, values)
+  end
+  assign_fields(FIELDS, values)
   Sem.exists = values.capacity ~= nil
 end
 
@@ -112,10 +152,18 @@ function Sem.make_tombstone()
   assign({last_token = math.max(Sem.last_token, 1), tokens_raised = Sem.tokens_raised})
 end
 
--- copy adds the named fields to a table, and returns the table.
+-- clear_throttle is for a semaphore that no longer has a rate, a budget or a pause.
+function Sem.clear_throttle()
+  assign_fields(THROTTLE_FIELDS, {})
+  Sem.throttled = 0
+end
+
+-- copy adds the named fields to a table, except for those that are 0. It returns the table.
 function Sem.copy(names, into)
   for _, name in ipairs(names) do
-    into[name] = Sem[name]
+    if Sem[name] ~= 0 then
+      into[name] = Sem[name]
+    end
   end
   return into
 end
@@ -138,6 +186,16 @@ local function changed_fields()
     if Sem[name] ~= (stored[name] or 0) then
       changes[#changes + 1] = name
       changes[#changes + 1] = Util.decimal(Sem[name])
+    end
+  end
+  if Sem.throttled == 0 and stored.throttled ~= 1 then
+    return changes
+  end
+
+  for _, name in ipairs(THROTTLE_FIELDS) do
+    if Sem[name] ~= (stored[name] or 0) then
+      changes[#changes + 1] = name
+      changes[#changes + 1] = string.format('%.17g', Sem[name]) -- a level has a fraction
     end
   end
   return changes

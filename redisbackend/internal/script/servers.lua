@@ -11,7 +11,7 @@
 --   outbox        its packed events, as a list of chunks for table.concat
 --   outbox_work   what it costs to deliver these events, in the units of work.lua
 --   changed       this call must store it
---   notified      this call has added an event
+--   notified      this call must wake it, usually because it has added an event
 --
 -- Invariant: if the library has dropped a server's waiters, then the server is evicted or has no record. The reply to
 -- its next call then says resync, and the server queues its waiters again.
@@ -175,6 +175,10 @@ end
 
 -- deliver adds an event to the reply.
 local function deliver(member, ticket, kind, detail)
+  if kind == 'no_permit' then
+    Reply.add_event(member, ticket, kind, Throttle.delay_ms())
+    return
+  end
   if kind ~= 'grant' then
     Reply.add_event(member, ticket, kind, detail)
     return
@@ -206,8 +210,8 @@ function Servers.deliver_outbox()
   caller.changed = true
 end
 
--- notify tells a waiter's server that the wait has ended. kind is 'grant', 'null', 'deleted', or 'error' with a
--- message. Except for 'deleted', the caller must have checked Servers.can_notify.
+-- notify tells a waiter's server that the wait has ended. kind is 'grant', 'no_permit', 'deleted', or 'error' with
+-- a message. Except for 'deleted', the caller must have checked Servers.can_notify.
 function Servers.notify(waiter, kind, message)
   if waiter.server == Call.header.server then
     deliver(waiter.member, waiter.ticket, kind, message)
@@ -236,6 +240,14 @@ function Servers.notify(waiter, kind, message)
   server.notified = true
 end
 
+-- wake makes another server call soon.
+function Servers.wake(id)
+  local server = Servers.get(id)
+  if server then
+    server.notified = true
+  end
+end
+
 -- notify_deleted ends all waits, with one event per server.
 function Servers.notify_deleted()
   for _, server in ipairs(Servers.all()) do
@@ -249,7 +261,7 @@ function Servers.notify_deleted()
   end
 end
 
--- store writes the changed records, and wakes the servers that have new events.
+-- store writes the changed records, and wakes the servers that were notified.
 function Servers.store()
   for id, server in pairs(cache) do
     if server and server.changed then

@@ -1,17 +1,18 @@
 -- waiters.lua stores the waiters of all servers. queue.lua decides whose turn it is.
 --
--- Keys.queue is a ZSET of the waiting holders, scored by their arrival number.
+-- Keys.queue is a ZSET of the waiting holders, scored by their sort keys.
 -- Keys.absent is a ZSET of the waiters whose client or server is gone, scored by the time at which they are dropped.
 -- Until then, an absent waiter gets no grant, but its holder can return to its position.
 -- Keys.waiters is a Hash from the members of both to their records.
 --
 -- Invariant: each record belongs to exactly one of the two ZSETs, as its field absent says.
 -- Invariant: Sem.queued and Sem.absent are the sizes of the two ZSETs.
+-- Invariant: the scores in Keys.queue are distinct, so they can serve as cursors.
 --
 -- A waiter is a table with these fields:
 --
 --   member            the holder, under its name in Keys.holders
---   arrival           orders the queue
+--   arrival           see Waiters.next_arrival
 --   enqueued_at
 --   deadline_at       only for SEM.WAITERS; timing the wait out is the job of the waiter's server
 --   lease_ms          as requested
@@ -20,14 +21,20 @@
 --   absent
 --   server            the ID of the server that its client is connected to
 --   ticket, label, owner   as in a grant
+--   sort_key          see Waiters.vacant_sort_key
+--   priority_ms
+--   cost
 
 local Waiters = {}
 
--- RECORD has the fields above in that order, without the member.
+-- A record has the fields above in that order, without the member. It omits the last three if they have their defaults.
 local RECORD = '<dddddHBHc0dHc0Hc0'
+local OPTIONS = '<ddd'
+
+local ARRIVALS_PER_MS = 1000
 
 function Waiters.encode(waiter)
-  return struct.pack(RECORD,
+  local record = struct.pack(RECORD,
     waiter.arrival,
     waiter.enqueued_at,
     waiter.deadline_at,
@@ -39,12 +46,18 @@ function Waiters.encode(waiter)
     waiter.ticket,
     #waiter.label, waiter.label,
     #waiter.owner, waiter.owner)
+
+  local has_defaults = waiter.sort_key == waiter.arrival and waiter.priority_ms == 0 and waiter.cost == 1
+  if has_defaults then
+    return record
+  end
+  return record .. struct.pack(OPTIONS, waiter.sort_key, waiter.priority_ms, waiter.cost)
 end
 
 function Waiters.decode(member, record)
-  local arrival, enqueued_at, deadline_at, lease_ms, default_lease_ms, permits, absent, server, ticket, label, owner =
-    struct.unpack(RECORD, record)
-  return {
+  local arrival, enqueued_at, deadline_at, lease_ms, default_lease_ms, permits, absent, server, ticket, label, owner,
+    options_offset = struct.unpack(RECORD, record)
+  local waiter = {
     member = member,
     arrival = arrival,
     enqueued_at = enqueued_at,
@@ -57,7 +70,14 @@ function Waiters.decode(member, record)
     ticket = ticket,
     label = label,
     owner = owner,
+    sort_key = arrival,
+    priority_ms = 0,
+    cost = 1,
   }
+  if options_offset <= #record then
+    waiter.sort_key, waiter.priority_ms, waiter.cost = struct.unpack(OPTIONS, record, options_offset)
+  end
+  return waiter
 end
 
 -- count returns the number of queued and absent waiters.
@@ -83,9 +103,47 @@ function Waiters.first()
   return member and Waiters.get(member)
 end
 
--- would_be_first reports whether an absent waiter has arrived before all queued ones.
-function Waiters.would_be_first(waiter)
-  return redis.call('ZCOUNT', Keys.queue, '-inf', waiter.arrival) == 0
+-- next_arrival returns the arrival of a new request. It follows the clock, so that a priority can be subtracted from it.
+-- The requests of one millisecond get consecutive numbers.
+function Waiters.next_arrival()
+  return math.max(ARRIVALS_PER_MS * Call.now, Sem.last_arrival + 1)
+end
+
+-- A priority is a head start: a request is queued as if it had arrived that much earlier.
+local function sort_key_of(arrival, priority_ms)
+  return arrival - ARRIVALS_PER_MS * priority_ms
+end
+
+-- would_be_first reports whether a request would be ahead of all queued waiters.
+function Waiters.would_be_first(arrival, priority_ms)
+  return redis.call('ZCOUNT', Keys.queue, '-inf', sort_key_of(arrival, priority_ms)) == 0
+end
+
+-- are_taken reports whether waiters have all of count sort keys, from first on.
+local function are_taken(first, count)
+  Work.spend(Work.GLANCE)
+  return redis.call('ZCOUNT', Keys.queue, first, first + count - 1) == count
+end
+
+-- vacant_sort_key returns the sort key for a request. If a waiter has that key, it returns the next higher free one.
+function Waiters.vacant_sort_key(arrival, priority_ms)
+  local sort_key = sort_key_of(arrival, priority_ms)
+  if sort_key > Sem.last_arrival or not are_taken(sort_key, 1) then
+    return sort_key
+  end
+
+  -- Each tie makes a run of consecutive keys longer, so find the end of that run with a binary search.
+  local shortest = 1
+  local longest = Sem.queued
+  while shortest < longest do
+    local length = math.ceil((shortest + longest) / 2)
+    if are_taken(sort_key, length) then
+      shortest = length
+    else
+      longest = length - 1
+    end
+  end
+  return sort_key + shortest
 end
 
 -- position returns the rank of a member in the queue, counted from 1, or 0 if it is not queued.
@@ -94,7 +152,7 @@ function Waiters.position(member)
   return rank and rank + 1 or 0
 end
 
--- page returns up to count queued waiters, starting at the arrival number from. Its second result is where the next
+-- page returns up to count queued waiters, starting at the sort key from. Its second result is where the next
 -- page starts, or 0 after the last page.
 function Waiters.page(from, count)
   local members = redis.call('ZRANGEBYSCORE', Keys.queue, from, 'inf', 'LIMIT', 0, count + 1)
@@ -109,15 +167,16 @@ function Waiters.page(from, count)
     end
   end
 
-  local next_arrival = 0
+  local next_sort_key = 0
   if #page > count then
-    next_arrival = table.remove(page).arrival
+    next_sort_key = table.remove(page).sort_key
   end
-  return page, next_arrival
+  return page, next_sort_key
 end
 
 function Waiters.enqueue(waiter)
-  Sem.queued = Sem.queued + Keys.write('ZADD', Keys.queue, Util.decimal(waiter.arrival), waiter.member)
+  Sem.last_arrival = math.max(Sem.last_arrival, waiter.arrival, waiter.sort_key)
+  Sem.queued = Sem.queued + Keys.write('ZADD', Keys.queue, Util.decimal(waiter.sort_key), waiter.member)
   Keys.write('HSET', Keys.waiters, waiter.member, Waiters.encode(waiter))
 end
 
@@ -159,7 +218,7 @@ end
 
 -- drop_overdue_absent drops absent waiters whose holders have not returned in time.
 function Waiters.drop_overdue_absent()
-  -- When a server dies, its whole queue is due at once. That is not urgent, so it gets only a part of the work budget.
+  -- When a server dies, its whole queue is due at once. That is not urgent, so it gets only some of the work budget.
   local limit = Work.page_size(Work.RECORD)
   local overdue = redis.call('ZRANGEBYSCORE', Keys.absent, '-inf', Call.now, 'LIMIT', 0, limit)
   drop_absent(overdue)

@@ -15,7 +15,7 @@ function Waiting.cancel(request)
     return 'deferred'
   end
   Waiters.finish(waiter)
-  Servers.notify(waiter, 'null')
+  Servers.notify(waiter, 'no_permit')
   return 'number', waiter.absent and 0 or 1
 end
 
@@ -41,7 +41,7 @@ function Waiting.leave(request)
     Waiters.finish(waiter)
     Sem.wait_timeouts = Sem.wait_timeouts + 1
   end
-  return 'null'
+  return 'no_permit', Throttle.delay_ms()
 end
 
 -- restore_position makes the holder of a revoked grant an absent waiter. The fields that its next acquire will
@@ -59,6 +59,9 @@ local function restore_position(grant, arrival)
     ticket = grant.ticket,
     label = '',
     owner = grant.owner,
+    sort_key = arrival,
+    priority_ms = 0,
+    cost = 1,
   })
 end
 

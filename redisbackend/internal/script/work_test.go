@@ -143,6 +143,19 @@ func TestWorkPerCallIsBounded(t *testing.T) {
 			}
 			a.equal(granted, many)
 		}},
+		{"priorities tie with a long queue", queueAtB, func(a, _ *server) {
+			a.advance(time.Second)
+			a.complete(numbered(2*MaxOps, func(holder string) any { return waitWithPriority("urgent "+holder, time.Second) })...)
+			a.complete(numbered(2*MaxOps, func(holder string) any { return waitWithPriority("first "+holder, time.Hour) })...)
+			a.complete(repeated(semaphore.Inspect{})...)
+		}},
+		{"pause of a long queue ends", func(a, _ *server) {
+			a.complete(semaphore.Pause{Duration: time.Hour})
+			a.complete(numbered(many/2, wait)...)
+		}, func(a, _ *server) {
+			a.complete(semaphore.Pause{})
+			a.equal(a.info().Holders, int64(many/2))
+		}},
 		{"server dies with undelivered grants", queueAtB, func(a, _ *server) {
 			a.complete(semaphore.Resize{Capacity: many})
 			for range 2 {

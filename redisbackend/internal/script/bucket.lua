@@ -1,0 +1,60 @@
+-- bucket.lua is a token bucket. It gains amount tokens evenly over each period, and holds at most burst.
+--
+-- It follows the rules of fsm/bucket.go. That one stores the time at which it is full, which takes 128-bit products.
+-- Lua has only doubles, so this one stores its level: a number of tokens with a fraction, negative in debt.
+--
+-- Timers are late, and a bucket with a burst of 1 would lose that delay at every grant. So a grant may start early by a
+-- small slack. To pay for that, the amount refills over the period plus the slack.
+
+local Bucket = {}
+
+local MAX_SLACK_US = 10000
+
+-- Rounding errors up to these sizes are ignored. Otherwise a level that should be exactly 1 could count as less.
+local TOLERANCE_US = 0.001
+local TOLERANCE_TOKENS = 1e-9
+
+-- new returns a bucket, or nil if the amount is 0. A level above the burst is cut off.
+function Bucket.new(amount, period_ms, burst, level)
+  if amount == 0 then
+    return nil
+  end
+  local period_us = 1000 * period_ms
+  local slack_us = math.min(MAX_SLACK_US, period_us / 100)
+  return {
+    amount = amount,
+    burst = burst,
+    level = math.min(level, burst),
+    slack_us = slack_us,
+    token_us = (period_us + slack_us) / amount, -- the time in which it gains one token
+  }
+end
+
+-- add adds tokens, up to the burst. A negative number takes tokens, and may leave a debt.
+function Bucket.add(bucket, tokens)
+  bucket.level = math.min(bucket.level + tokens, bucket.burst)
+end
+
+function Bucket.refill(bucket, elapsed_us)
+  Bucket.add(bucket, elapsed_us / bucket.token_us)
+end
+
+-- delay_us returns the time until the bucket has the one token that a grant needs. The bucket may be nil.
+function Bucket.delay_us(bucket)
+  if not bucket then
+    return 0
+  end
+  return math.max(0, (1 - bucket.level) * bucket.token_us - bucket.slack_us - TOLERANCE_US)
+end
+
+-- whole_tokens returns the level, rounded down.
+function Bucket.whole_tokens(bucket)
+  return math.floor(bucket.level + TOLERANCE_TOKENS)
+end
+
+-- is_full also accepts nil.
+function Bucket.is_full(bucket)
+  return not bucket or bucket.level == bucket.burst
+end
+
+return Bucket
