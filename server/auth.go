@@ -100,13 +100,15 @@ func (c *conn) violatesProtectedMode(users *userSet) bool {
 	return c.server.cfg.Protected && c.remoteIP != "" && !c.hasClientCert && users.Default.AllowsAnonymous()
 }
 
-// delayFailedLogin sleeps, unless the connection is about to end. A pipeline of guesses could otherwise keep a closed
-// connection alive for a minute.
+// delayFailedLogin sleeps, or closes the connection if its client has gone. A pipeline of guesses could otherwise keep
+// that connection alive for a minute.
 func (c *conn) delayFailedLogin() {
-	if c.aborted.Load() || c.socket.peerClosed() {
+	// A session always sleeps. It does not own the connection, and net/http answers a whole pipeline after a half-close.
+	if !c.isSession && (c.aborted.Load() || c.socket.peerClosed()) {
 		c.closing = true
 		return
 	}
+
 	select {
 	case <-time.After(failedLoginDelay):
 	case <-c.server.shutdown:

@@ -2,6 +2,7 @@ package server
 
 import (
 	"log/slog"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -89,6 +90,18 @@ func TestOnlyWrongPasswordsAreDelayed(t *testing.T) {
 			t.Errorf("10 wrong passwords and a right one took %v, want %v", got, want)
 		}
 	}, withPassword)
+}
+
+func TestAHalfCloseDoesNotSpeedUpTheGuessesOfASession(t *testing.T) {
+	r := start(t, withPassword)
+	socket := r.dial(t).Conn.(*net.TCPConn)
+	socket.CloseRead() // looks like a half-close by the other end
+
+	began := time.Now()
+	r.Login(socket, &Credentials{User: "default", Password: "guess"})
+	if took := time.Since(began); took < failedLoginDelay {
+		t.Errorf("a wrong password took %v, want at least %v", took, failedLoginDelay)
+	}
 }
 
 func TestStrangersDoNotReachTheBackend(t *testing.T) {
