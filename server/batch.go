@@ -111,8 +111,21 @@ func (c *conn) callBackend(calls []call) []semaphore.Reply {
 	defer clear(c.requests) // keep the array, but not the requests' strings
 
 	replies := c.server.backend.Do(c.requests)
-	for i, reply := range replies {
-		c.observe(c.requests[i], reply, 0)
+
+	next := 0 // index in replies
+	for i := range calls {
+		call := &calls[i]
+		if call.request == nil {
+			continue
+		}
+		reply := &replies[next]
+		next++
+
+		noPermit := reply.Value == nil && reply.Err == nil
+		if noPermit && call.waitDenied != nil {
+			reply.Err = call.waitDenied
+		}
+		c.observe(call.request, *reply, 0)
 	}
 	return replies
 }

@@ -119,9 +119,7 @@ func handleExec(c *conn, _ []string) (any, error) {
 
 		// Like Redis's blocking commands, SEM.ACQUIRE does not block inside a transaction.
 		if call.mayWait {
-			acquire := call.request.(semaphore.Acquire)
-			acquire.Wait = 0
-			call.request = acquire
+			call.disableWait(nil)
 		}
 	}
 

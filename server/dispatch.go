@@ -19,6 +19,7 @@ type call struct {
 	// A command that the backend executes has a request.
 	request        semaphore.Request
 	mayWait        bool       // the request is an Acquire with WAIT > 0
+	waitDenied     error      // why an Acquire may not wait, or nil; see disableWait
 	tag            string     // the value of SEM.ACQUIRE's ASYNC option, or empty
 	rows           int        // page size of a listing, such as SEM.HOLDERS; 0 for other requests
 	withSlots      bool       // SEM.ACQUIRE has SLOTS
@@ -32,6 +33,16 @@ type call struct {
 
 // async reports whether the call is a SEM.ACQUIRE with ASYNC.
 func (c *call) async() bool { return c.tag != "" }
+
+// disableWait sets the WAIT of an Acquire to 0. If the request then gets no permit, its reply is reason, or null if
+// reason is nil.
+func (c *call) disableWait(reason error) {
+	acquire := c.request.(semaphore.Acquire)
+	acquire.Wait = 0
+	c.request = acquire
+	c.mayWait = false
+	c.waitDenied = reason
+}
 
 // dispatch executes a command, or adds it to the current batch or transaction.
 func (c *conn) dispatch(args [][]byte) {
@@ -51,7 +62,7 @@ func (c *conn) dispatch(args [][]byte) {
 	}
 
 	if err == nil {
-		err = c.checkShares(&call)
+		err = c.applyShares(&call)
 	}
 
 	switch {

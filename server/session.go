@@ -173,13 +173,11 @@ func (s *Session) prepareRequest(call *call, words []string) error {
 	}
 
 	if s.waitingDisabled {
-		acquire := call.request.(semaphore.Acquire)
-		acquire.Wait = 0
-		call.request = acquire
-		call.mayWait = false
+		call.disableWait(nil)
 		return nil
 	}
-	return s.c.checkRoomToWait()
+	s.c.limitWait(call)
+	return nil
 }
 
 // prepare looks up, authorizes, parses and counts a command.

@@ -68,8 +68,8 @@ func (c *conn) leaveUsage() {
 	}
 }
 
-// checkShares returns an error if a call would give its user more than its share.
-func (c *conn) checkShares(call *call) error {
+// applyShares keeps a call within the shares of its user. It returns an error if the user has too many connections.
+func (c *conn) applyShares(call *call) error {
 	// A client of the default user need not send AUTH, so its first other command establishes the connection.
 	if c.usage == nil && !call.cmd.has(flagNoAuth) {
 		if err := c.establish(c.user.Name); err != nil {
@@ -78,9 +78,17 @@ func (c *conn) checkShares(call *call) error {
 	}
 
 	if call.mayWait && c.tx == nil { // a transaction ignores WAIT
-		return c.checkRoomToWait()
+		c.limitWait(call)
 	}
 	return nil
+}
+
+// limitWait disables the wait of an Acquire if the client may not start another one. The request still goes to the
+// backend, because it needs no wait if a permit is free, or if it is the retry of a holder.
+func (c *conn) limitWait(call *call) {
+	if err := c.checkRoomToWait(); err != nil {
+		call.disableWait(err)
+	}
 }
 
 // checkRoomToWait returns an error if the client may not start another wait. Requests that are on their way to the

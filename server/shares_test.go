@@ -49,7 +49,9 @@ func TestOneUserCannotTakeAllWaiters(t *testing.T) {
 		app.send(wait).want("+WAITING 1000\r\n")
 		app.send(wait).want("+WAITING 1000\r\n")
 		app.send(wait).want("-" + full + "\r\n")
-		app.send("SEM.ACQUIRE free CAPACITY 1 HOLDER a").want(grantOf("a", 1))
+
+		// A request that finds a free permit needs no place in the queue.
+		app.send("SEM.ACQUIRE free CAPACITY 1 HOLDER a WAIT 1000").want(grantOf("a", 1))
 
 		session, _ := r.Login(&replayConn{}, &Credentials{User: "app", Password: "sesame"})
 		reply := session.Do(t.Context(), strings.Fields("SEM.ACQUIRE k WAIT 1"))[0]
