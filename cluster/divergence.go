@@ -8,7 +8,7 @@ import (
 
 	"github.com/semserver/semserver/cluster/internal/membership"
 	"github.com/semserver/semserver/cluster/internal/storage"
-	"github.com/semserver/semserver/cluster/internal/transport"
+	"github.com/semserver/semserver/internal/loglimit"
 )
 
 const (
@@ -32,7 +32,7 @@ var errSplit = errors.New("the states of the nodes have diverged and none has a 
 func (n *Node) watchDivergence(ctx context.Context) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	log := transport.NewLogLimiter(n.cfg.Logger, minChecksumInterval)
+	log := loglimit.New(n.cfg.Logger, minChecksumInterval)
 
 	var splitFor time.Duration // how long the checksums have differed without a majority
 	every(ctx, divergencePoll, func() {
@@ -45,7 +45,7 @@ func (n *Node) watchDivergence(ctx context.Context) {
 			splitFor = 0
 			n.divergenceErr.Store(nil)
 			if err := n.confirmCopy(own); err != nil {
-				log.Log(slog.LevelWarn, "cannot record that the state was confirmed; retrying", "", "error", err)
+				log.Warn("cannot record that the state was confirmed; retrying", "error", err)
 			}
 		case winner != "":
 			n.cfg.Logger.Error("state checksum differs from the majority's", "index", own.Index, "checksums", voters)

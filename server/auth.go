@@ -120,5 +120,5 @@ func (c *conn) logFailedLogin(name string) {
 		name = "(unknown)" // the client may have sent its password as the name
 	}
 
-	c.server.warn("authentication failed", "client", c.remoteAddr, "user", name)
+	c.server.warnings.Warn("authentication failed", "client", c.remoteAddr, "user", name)
 }

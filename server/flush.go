@@ -67,7 +67,7 @@ func (c *conn) failWrites(err error) {
 	c.abort()
 
 	if errors.Is(err, os.ErrDeadlineExceeded) {
-		c.server.warn("client is not reading its replies; connection closed", "client", c.remoteAddr, "id", c.id)
+		c.server.warnings.Warn("client is not reading its replies; connection closed", "client", c.remoteAddr, "id", c.id)
 	}
 }
 

@@ -103,7 +103,7 @@ func leaseAfter(lease, elapsed time.Duration) time.Duration {
 
 // closeOverdue closes a connection that does not fetch its results. Any goroutine may call it.
 func (c *conn) closeOverdue() {
-	c.server.warn("client is not fetching the results of its waits with SEM.POLL; connection closed",
+	c.server.warnings.Warn("client is not fetching the results of its waits with SEM.POLL; connection closed",
 		"client", c.remoteAddr, "id", c.id, "timeout", fetchTimeout)
 	c.abort()
 }

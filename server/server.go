@@ -46,7 +46,7 @@ type Server struct {
 	buffers        *budget.Budget
 	rowsInProgress *weighted.Weighted // see maxRowsInProgress
 	usages         sync.Map           // from a user's name to its *usage
-	warnings       loglimit.Limiter
+	warnings       *loglimit.Limiter
 	tlsRejections  chan struct{} // limits the goroutines of rejectTLS; each holds one element
 	handshakeSlots chan struct{} // limits the TLS handshakes that use a CPU; each holds one element
 
@@ -77,6 +77,7 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 		pollInterval:   disconnectPollInterval,
 		buffers:        cfg.Buffers,
 		rowsInProgress: weighted.NewWeighted(maxRowsInProgress),
+		warnings:       loglimit.New(cfg.Logger, loglimit.Interval),
 		handshakeSlots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		tlsRejections:  make(chan struct{}, maxTLSRejections),
 		shutdown:       make(chan struct{}),
@@ -152,7 +153,7 @@ func (s *Server) acceptWithRetry(l net.Listener) (net.Conn, error) {
 			return nil, err
 		}
 
-		s.warn("accept failed", "address", l.Addr().String(), "error", err, "retry_in", backoff)
+		s.warnings.Warn("accept failed", "address", l.Addr().String(), "error", err, "retry_in", backoff)
 		select {
 		case <-time.After(backoff):
 		case <-s.shutdown:
@@ -227,9 +228,6 @@ func (s *Server) Shutdown(ctx context.Context) error {
 	<-done
 	return context.Cause(ctx)
 }
-
-// warn logs a warning that clients can cause, at a limited rate.
-func (s *Server) warn(message string, args ...any) { s.warnings.Warn(s.cfg.Logger, message, args...) }
 
 func (s *Server) shuttingDown() bool {
 	select {

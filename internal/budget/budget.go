@@ -21,8 +21,7 @@ const (
 // Budget limits the sum of its accounts. It is safe for concurrent use.
 type Budget struct {
 	limit     int
-	log       *slog.Logger
-	warnings  loglimit.Limiter
+	warnings  *loglimit.Limiter
 	evictions prometheus.Counter
 
 	// Invariant: used is the sum of the charges of the accounts in charged. It exceeds limit only while a single
@@ -34,7 +33,7 @@ type Budget struct {
 
 // New returns a budget of limit bytes, and registers its metrics with reg, which may be nil.
 func New(limit int, log *slog.Logger, reg prometheus.Registerer) *Budget {
-	b := &Budget{limit: limit, log: log}
+	b := &Budget{limit: limit, warnings: loglimit.New(log, loglimit.Interval)}
 
 	factory := promauto.With(reg)
 	b.evictions = factory.NewCounter(prometheus.CounterOpts{
@@ -85,7 +84,7 @@ func (a *Account) Set(bytes int) {
 	b := a.budget
 	for _, victim := range b.charge(a, bytes) {
 		b.evictions.Inc()
-		b.warnings.Warn(b.log, "client buffers exceed --max-buffer-bytes; closed the connection that was stalled longest",
+		b.warnings.Warn("client buffers exceed --max-buffer-bytes; closed the connection that was stalled longest",
 			"client", victim.client, "limit", b.limit)
 		victim.disconnect()
 	}

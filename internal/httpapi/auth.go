@@ -110,7 +110,7 @@ func (s *Server) checkHost(r *http.Request) error {
 	}
 
 	// Prometheus does not show the body of an error, so the log must have the fix too.
-	s.warnings.Warn(s.cfg.Logger, "rejected a host name, because no password is set; if the name is yours, add it to --allow-host",
+	s.warnings.Warn("rejected a host name, because no password is set; if the name is yours, add it to --allow-host",
 		"host", fmt.Sprintf("%.255s", host), "client", r.RemoteAddr)
 	return errForeignHost
 }

@@ -66,7 +66,7 @@ func (s *Server) metricsResponse(r *http.Request, user *acl.User, snapshot monit
 	families, err := s.cfg.Metrics.Gather()
 	if err != nil {
 		// Gather has still returned the other metrics.
-		s.warnings.Warn(s.cfg.Logger, "cannot gather some metrics", "error", err)
+		s.warnings.Warn("cannot gather some metrics", "error", err)
 	}
 	mayRead := func(key string) bool { return user.CanAccessKey([]byte(key), acl.Read) }
 	families = append(families, s.cfg.Monitor.Families(snapshot, mayRead)...)

@@ -72,15 +72,16 @@ type Server struct {
 	conns    *connLimit
 	cache    cache
 	scrapes  *limiter // lets one scrape at a time encode its response
-	warnings loglimit.Limiter
+	warnings *loglimit.Limiter
 }
 
 // New returns a server. Probes and metrics work at once, and the API after Attach.
 func New(cfg Config) *Server {
 	s := &Server{
-		cfg:     cfg,
-		conns:   newConnLimit(cfg.MaxConns),
-		scrapes: newLimiter(1),
+		cfg:      cfg,
+		conns:    newConnLimit(cfg.MaxConns),
+		scrapes:  newLimiter(1),
+		warnings: loglimit.New(cfg.Logger, loglimit.Interval),
 	}
 	s.http = http.Server{
 		Handler:           withTLSState(s.routes()),

@@ -1,3 +1,3 @@
-// Package loglimit limits how often a warning is logged. Use it for every warning that a client can cause, because a
-// client could otherwise fill the operator's disk and bury the lines that matter.
+// Package loglimit limits how often a message is logged. Use it in retry loops, and for every warning that a client or a
+// stranger can cause. They could otherwise fill the operator's disk and bury the lines that matter.
 package loglimit

@@ -10,7 +10,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"github.com/semserver/semserver/cluster/internal/storage"
-	"github.com/semserver/semserver/cluster/internal/transport"
+	"github.com/semserver/semserver/internal/loglimit"
 )
 
 // localNode is this node's identity and its view of Raft. It is safe for concurrent use.
@@ -19,7 +19,7 @@ type localNode struct {
 	id      string // Raft server ID
 	address string // advertised peer address; empty for a standalone node
 	process string // random for each start; see nodeInfo.Process
-	limiter *transport.LogLimiter
+	limiter *loglimit.Limiter
 
 	raft    *raft.Raft // valid once started is set
 	started atomic.Bool
@@ -37,7 +37,7 @@ func newLocalNode(cfg Config) *localNode {
 		Config:  cfg,
 		id:      cfg.Identity.Get().ID,
 		process: storage.NewID(),
-		limiter: transport.NewLogLimiter(cfg.Logger, logInterval),
+		limiter: loglimit.New(cfg.Logger, logInterval),
 	}
 	if !n.standalone() {
 		n.address = cfg.Network.Address()

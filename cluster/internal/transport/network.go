@@ -10,6 +10,8 @@ import (
 	"net/netip"
 	"sync"
 	"time"
+
+	"github.com/semserver/semserver/internal/loglimit"
 )
 
 const (
@@ -22,8 +24,6 @@ const (
 	strangerInterval = 10 * time.Millisecond
 	// handshakeTimeout limits a handshake. Dial applies it twice: to the TCP connect, and then to the handshake.
 	handshakeTimeout = 5 * time.Second
-	// warnInterval is how often a warning about one address is repeated.
-	warnInterval = 10 * time.Second
 )
 
 // Config configures a Network.
@@ -41,7 +41,7 @@ type Network struct {
 	listener net.Listener
 	source   netip.Addr  // local address for Dial; if it is zero, the system chooses
 	creds    credentials // nil without TLS
-	log      *LogLimiter
+	log      *loglimit.Limiter
 	timeout  time.Duration // handshakeTimeout, unless a test changes it
 	handler  Handler
 	conns    *connTable
@@ -105,7 +105,7 @@ func newNetwork(cfg Config, creds credentials, l net.Listener) *Network {
 		listener: l,
 		source:   ipOf(l.Addr()),
 		creds:    creds,
-		log:      NewLogLimiter(cfg.Logger, warnInterval),
+		log:      loglimit.New(cfg.Logger, loglimit.Interval),
 		timeout:  handshakeTimeout,
 		conns:    newConnTable(cmp.Or(cfg.MaxConns, DefaultMaxConns), maxHandshakes),
 
