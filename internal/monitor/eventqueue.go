@@ -41,6 +41,9 @@ func newEvent(level slog.Level, message string, args []any) *event {
 }
 
 // eventQueue holds the events that wait for WriteEvents. It is safe for concurrent use.
+//
+// The queue is needed even if the log's writer never blocks. It keeps the formatting of lines out of the state machine,
+// which can report thousands of expiries for one entry.
 type eventQueue struct {
 	events chan *event // the receiver must call done for each
 
