@@ -95,9 +95,10 @@ export class Acquisition {
   }
 
   #command(): Command {
-    const { capacity, permits = 1, leaseMs, group, priorityMs, maxWaiters, label } = this.#options;
+    const { capacity, permits = 1, cost, leaseMs, group, priorityMs, maxWaiters, label } = this.#options;
     const options = keywordArguments({
       CAPACITY: capacity,
+      COST: cost,
       LEASE: leaseMs,
       GROUP: group,
       PRIORITY: priorityMs,
@@ -198,14 +199,14 @@ export class Acquisition {
     return new Permit(this.#name, this.#holder, { leaveGate: () => failOpen.leave(ticket) });
   }
 
-  /** Leaves the queue, and then releases a grant that may have come first. */
+  /** Leaves the queue, and then releases a grant that may have come first. No work has run, so it costs nothing. */
   async #cleanUp(): Promise<void> {
     const { failover } = this.#context;
     // During an outage, the retries would only delay the exit of a script that has already failed.
     const withinMs = failover.retryWindowMs(failover.outage ? 0 : Infinity);
     try {
       await failover.send(["SEM.CANCEL", this.#name, this.#holder], { withinMs });
-      await failover.send(["SEM.RELEASE", this.#name, this.#holder], { withinMs });
+      await failover.send(["SEM.RELEASE", this.#name, this.#holder, "COST", 0], { withinMs });
     } catch {
       // The wait and the lease expire on the server.
     }

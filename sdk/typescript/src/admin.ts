@@ -6,16 +6,22 @@ import {
   checkDuration,
   checkObject,
   checkOptions,
+  checkString,
   integerFrom,
   keywordArguments,
 } from "./options.js";
 import type { Command, Reply } from "./resp.js";
 
-/** At most `permits` grants in any period of `periodMs`. */
+/** A token bucket that gains `amount` tokens evenly over `periodMs`. 0 tokens in 0 ms switches it off. */
 export interface Rate {
-  permits: number;
+  amount: number;
   periodMs: number;
+  /** The most tokens that it holds. Default: 1 for a rate, and a twentieth of `amount` for a budget. */
+  burst?: number | undefined;
 }
+
+/** Which limit keeps requests in the queue. It is "none" without waiters. */
+export type WaitReason = "none" | "capacity" | "group_limit" | "rate" | "budget" | "pause";
 
 /** The settings of a semaphore. */
 export interface Settings {
@@ -33,8 +39,10 @@ export interface Settings {
   groupLimit?: number | undefined;
   /** How many requests of one group can wait. 0 switches it off. */
   maxWaiters?: number | undefined;
-  /** Limits the grants per period. 0 permits in 0 ms switches it off. */
+  /** Limits the grants: each takes one token. */
   rate?: Rate | undefined;
+  /** Limits the costs: each grant takes as many tokens as its `cost`. */
+  budget?: Rate | undefined;
 }
 
 /** The options of `Client.create`. */
@@ -51,8 +59,18 @@ export interface GroupOptions {
   limit?: number | undefined;
   /** The group's share of the permits, from 1 to 100. */
   weight?: number | undefined;
+  /** Applies in addition to the semaphore's rate. */
+  rate?: Rate | undefined;
+  /** Applies in addition to the semaphore's budget. */
+  budget?: Rate | undefined;
   /** Removes the previous override first. */
   reset?: boolean | undefined;
+}
+
+/** The options of `Client.pause`. */
+export interface PauseOptions {
+  /** Pauses only this group. Requires cluster mode. */
+  group?: string | undefined;
 }
 
 /** The permits of a semaphore. */
@@ -80,10 +98,14 @@ export interface Info extends Usage, Settings {
   oldestWaitMs: number | undefined;
   /** The time until the next lease expires. */
   nextExpiryMs: number | undefined;
-  /** The time until the rate and the pause allow the next grant, or 0. */
+  /** The time until the pause, the rate and the budget allow the next grant, or 0. */
   nextStartMs: number;
   /** The time until the pause ends, or 0. */
   pausedMs: number;
+  /** Why the waiters wait. */
+  waitReason: WaitReason;
+  /** The tokens in the budget. It is negative in debt, and 0 without a budget. */
+  budgetAvailable: number;
 }
 
 /** A row of `Client.holders`. */
@@ -98,6 +120,8 @@ export interface Holder {
   heldMs: number;
   label: string;
   group: string;
+  /** The estimate. */
+  cost: number;
 }
 
 /** A row of `Client.waiters`. */
@@ -109,6 +133,17 @@ export interface Waiter {
   remainingMs: number | undefined;
   label: string;
   group: string;
+  priorityMs: number;
+  /** The estimate. */
+  cost: number;
+}
+
+function checkRate(name: string, value: unknown): void {
+  checkObject(name, value);
+  const { amount, periodMs, burst } = value as Rate;
+  checkCount(`${name}.amount`, amount);
+  checkDuration(`${name}.periodMs`, periodMs);
+  if (burst !== undefined) integerFrom(1)(`${name}.burst`, burst);
 }
 
 const SETTINGS_CHECKS: Checks<Settings> = {
@@ -119,16 +154,19 @@ const SETTINGS_CHECKS: Checks<Settings> = {
   idleMs: checkDuration,
   groupLimit: checkCount,
   maxWaiters: checkCount,
-  rate(name, value) {
-    checkObject(name, value);
-    checkCount(`${name}.permits`, (value as Rate).permits);
-    checkDuration(`${name}.periodMs`, (value as Rate).periodMs);
-  },
+  rate: checkRate,
+  budget: checkRate,
 };
 
 const CREATE_CHECKS: Checks<CreateOptions> = { ...SETTINGS_CHECKS, minToken: checkCount, ifAbsent: checkBoolean };
 
-const GROUP_CHECKS: Checks<GroupOptions> = { limit: checkCount, weight: integerFrom(1), reset: checkBoolean };
+const GROUP_CHECKS: Checks<GroupOptions> = {
+  limit: checkCount,
+  weight: integerFrom(1),
+  rate: checkRate,
+  budget: checkRate,
+  reset: checkBoolean,
+};
 
 /** Checks the options, and returns them as arguments of SEM.CREATE. */
 export function createArguments(options: CreateOptions): Command {
@@ -147,7 +185,14 @@ export function resizeArguments(settings: Settings): Command {
 export function groupArguments(options: GroupOptions): Command {
   checkOptions(options, GROUP_CHECKS);
   const args = keywordArguments({ LIMIT: options.limit, WEIGHT: options.weight });
+  args.push(...rateArguments("RATE", options.rate), ...rateArguments("BUDGET", options.budget));
   return options.reset ? [...args, "RESET"] : args;
+}
+
+/** Checks the options, and returns them as arguments of SEM.PAUSE. */
+export function pauseArguments(options: PauseOptions): Command {
+  checkOptions(options, { group: checkString });
+  return keywordArguments({ GROUP: options.group });
 }
 
 function settingsArguments(settings: Settings): Command {
@@ -160,8 +205,12 @@ function settingsArguments(settings: Settings): Command {
     GROUPLIMIT: settings.groupLimit,
     MAXWAITERS: settings.maxWaiters,
   });
-  if (settings.rate) args.push("RATE", settings.rate.permits, Math.ceil(settings.rate.periodMs));
-  return args;
+  return [...args, ...rateArguments("RATE", settings.rate), ...rateArguments("BUDGET", settings.budget)];
+}
+
+function rateArguments(keyword: string, rate: Rate | undefined): Command {
+  if (!rate) return [];
+  return [keyword, rate.amount, Math.ceil(rate.periodMs), ...keywordArguments({ BURST: rate.burst })];
 }
 
 /** The server reports a missing value as -1. */
@@ -181,6 +230,10 @@ export function parseInfo(reply: Reply): Info {
   const fields = new Map<unknown, unknown>();
   for (let i = 0; i < list.length; i += 2) fields.set(list[i], list[i + 1]);
   const number = (name: string) => Number(fields.get(name) ?? -1);
+  const rate = (name: string): Rate | undefined => {
+    if (number(name) < 0) return undefined;
+    return { amount: number(name), periodMs: number(`${name}_period_ms`), burst: number(`${name}_burst`) };
+  };
 
   return {
     name: String(fields.get("name")),
@@ -196,6 +249,8 @@ export function parseInfo(reply: Reply): Info {
     nextExpiryMs: optional(number("next_expiry_ms")),
     nextStartMs: number("next_start_ms"),
     pausedMs: number("paused_ms"),
+    waitReason: fields.get("wait_reason") as WaitReason,
+    budgetAvailable: number("budget_available"),
     leaseMs: optional(number("lease_ms")),
     maxLeaseMs: optional(number("max_lease_ms")),
     maxHoldMs: optional(number("max_hold_ms")),
@@ -203,20 +258,21 @@ export function parseInfo(reply: Reply): Info {
     idleMs: optional(number("idle_ms")),
     groupLimit: optional(number("group_limit")),
     maxWaiters: optional(number("max_waiters")),
-    rate: number("rate") < 0 ? undefined : { permits: number("rate"), periodMs: number("rate_period_ms") },
+    rate: rate("rate"),
+    budget: rate("budget"),
   };
 }
 
 /** Parses a row of SEM.HOLDERS. */
 export function parseHolder(row: Reply): Holder {
-  type Row = [string, number, number, number, number, number, string, string];
-  const [holder, token, slot, permits, remainingMs, heldMs, label, group] = row as Row;
-  return { holder, token, slot, permits, remainingMs: optional(remainingMs), heldMs, label, group };
+  type Row = [string, number, number, number, number, number, string, string, number];
+  const [holder, token, slot, permits, remainingMs, heldMs, label, group, cost] = row as Row;
+  return { holder, token, slot, permits, remainingMs: optional(remainingMs), heldMs, label, group, cost };
 }
 
 /** Parses a row of SEM.WAITERS. */
 export function parseWaiter(row: Reply): Waiter {
-  type Row = [string, number, number, number, string, string];
-  const [holder, permits, waitedMs, remainingMs, label, group] = row as Row;
-  return { holder, permits, waitedMs, remainingMs: optional(remainingMs), label, group };
+  type Row = [string, number, number, number, string, string, number, number];
+  const [holder, permits, waitedMs, remainingMs, label, group, priorityMs, cost] = row as Row;
+  return { holder, permits, waitedMs, remainingMs: optional(remainingMs), label, group, priorityMs, cost };
 }

@@ -7,10 +7,12 @@ import {
   groupArguments,
   type Holder,
   type Info,
+  type PauseOptions,
   parseHolder,
   parseInfo,
   parseUsage,
   parseWaiter,
+  pauseArguments,
   resizeArguments,
   type Settings,
   type Usage,
@@ -71,6 +73,7 @@ export class Client {
 
     // The work must not start if the lease ran out on its way here.
     if (permit.lost) {
+      permit.settle(0);
       await permit.release();
       permit.check();
     }
@@ -104,16 +107,16 @@ export class Client {
     return parseUsage(await this.#call("SEM.RESIZE", name, [capacity, ...resizeArguments(settings)]));
   }
 
-  /** Overrides the limit or the weight of one group. Requires cluster mode. */
+  /** Gives a group its own limit, weight, rate or budget. Requires cluster mode. */
   async setGroup(name: string, group: string, options: GroupOptions): Promise<void> {
     checkString("group", group);
     await this.#call("SEM.GROUP", name, [group, ...groupArguments(options)]);
   }
 
-  /** Stops all grants of a semaphore for a time, as after HTTP 429. 0 resumes. Requires cluster mode. */
-  async pause(name: string, durationMs: number): Promise<void> {
+  /** Stops the grants of a semaphore, or of one of its groups, for a time, as after HTTP 429. 0 resumes. */
+  async pause(name: string, durationMs: number, options: PauseOptions = {}): Promise<void> {
     checkDuration("durationMs", durationMs);
-    await this.#call("SEM.PAUSE", name, [Math.ceil(durationMs)]);
+    await this.#call("SEM.PAUSE", name, [Math.ceil(durationMs), ...pauseArguments(options)]);
   }
 
   /** Returns the state and the settings of a semaphore. */

@@ -23,7 +23,7 @@ export class SemserverError extends Error {
 /** The wait ran out, or an operator canceled it. */
 export class NoPermitError extends SemserverError {
   override name = "NoPermitError";
-  /** How long a pause or the rate allows no further grant, or undefined if the server does not know. */
+  /** How long a pause, a rate or a budget allows no grant, or undefined if the server does not know. */
   readonly retryAfterMs: number | undefined;
 
   constructor(message?: string, options?: ErrorOptions & { retryAfterMs?: number | undefined }) {

@@ -1,4 +1,15 @@
-export type { CreateOptions, GroupOptions, Holder, Info, Rate, Settings, Usage, Waiter } from "./admin.js";
+export type {
+  CreateOptions,
+  GroupOptions,
+  Holder,
+  Info,
+  PauseOptions,
+  Rate,
+  Settings,
+  Usage,
+  Waiter,
+  WaitReason,
+} from "./admin.js";
 export { Client } from "./client.js";
 export {
   NoPermitError,

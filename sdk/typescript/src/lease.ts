@@ -2,6 +2,8 @@ import { MAX_TIMER_MS, startTimer, Watchdog } from "./async.js";
 import type { Result, SendOptions } from "./commands.js";
 import type { Context } from "./context.js";
 import { isUnreachable, PermitLostError, warn } from "./errors.js";
+import { keywordArguments } from "./options.js";
+import type { Command } from "./resp.js";
 
 const REJECTED_RENEWAL_DELAY_MS = 1000;
 /** A renewal that stays unanswered for this long, or for a quarter of the remaining lease, has stalled. */
@@ -100,7 +102,7 @@ export class Lease {
   }
 
   /** Releases the grant. Call it once. It never rejects: if no server answers, the lease expires. */
-  async release(): Promise<void> {
+  async release(realCost: number | undefined): Promise<void> {
     const { failover, lifetime } = this.#context;
     const withinMs = failover.retryWindowMs(this.remainingMs());
     this.#released = true;
@@ -108,7 +110,8 @@ export class Lease {
     this.#leaveGate?.();
 
     try {
-      const { value, sentAt, retried } = await lifetime.track(this.#send("SEM.RELEASE", { withinMs }));
+      const reply = this.#send("SEM.RELEASE", { withinMs }, keywordArguments({ COST: realCost }));
+      const { value, sentAt, retried } = await lifetime.track(reply);
 
       // 0 proves nothing if an earlier attempt may have succeeded, or if the lease ended while no server answered.
       const conclusive = !retried && sentAt < this.#deadline;
@@ -165,9 +168,9 @@ export class Lease {
     }
   }
 
-  #send(verb: string, options: SendOptions): Promise<Result<number>> {
+  #send(verb: string, options: SendOptions, args: Command = []): Promise<Result<number>> {
     const { name, holder, token } = this.#grant;
-    return this.#context.failover.send<number>([verb, name, holder, "TOKEN", token], options);
+    return this.#context.failover.send<number>([verb, name, holder, "TOKEN", token, ...args], options);
   }
 
   /** Handles the deadline. With `failOpen`, the work goes on if the only reason is that no server could be reached. */

@@ -29,6 +29,8 @@ export interface AcquireOptions {
   leaseMs?: number | undefined;
   /** Acquires this many permits, all or none. Default: 1. */
   permits?: number | undefined;
+  /** What the work is estimated to take from the budget. `Permit.settle` states the real cost. Default: 1. */
+  cost?: number | undefined;
   /** The tenant. Groups share the capacity fairly. */
   group?: string | undefined;
   /** Queues the request as if it had arrived this much earlier. */
@@ -123,6 +125,7 @@ const ACQUIRE_CHECKS: Checks<AcquireOptions> = {
   waitMs: checkDuration,
   leaseMs: atLeast(200),
   permits: integerFrom(1),
+  cost: integerFrom(1),
   group: checkString,
   priorityMs: checkDuration,
   maxWaiters: checkCount,

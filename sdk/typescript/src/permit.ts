@@ -1,5 +1,9 @@
 import { PermitLostError, warn } from "./errors.js";
 import type { Lease } from "./lease.js";
+import { checkCount } from "./options.js";
+
+/** The largest budget. The server counts no cost as more, and a number that it cannot parse would fail the release. */
+const MAX_COST = 1e12;
 
 /** Consecutive slots, including both ends. */
 export type SlotRange = readonly [first: number, last: number];
@@ -30,6 +34,7 @@ export class Permit {
   /** Created on first use, because it costs more than the rest of the permit. */
   #signal: AbortSignal | undefined;
   #releasing: Promise<void> | undefined;
+  #realCost: number | undefined;
 
   /** Permits come from `Client.acquire`. */
   constructor(name: string, holder: string, source: Source) {
@@ -86,13 +91,23 @@ export class Permit {
     this.#lease?.onLoss(({ error }) => queueMicrotask(() => listener(error)));
   }
 
+  /**
+   * States the real cost of the work, which replaces the estimate in `cost`. It sends nothing: the release passes on
+   * the last value, and the server then charges or refunds the difference.
+   * @throws `TypeError` or `RangeError` unless the cost is an integer of at least 0.
+   */
+  settle(cost: number): void {
+    checkCount("cost", cost);
+    this.#realCost = Math.min(cost, MAX_COST);
+  }
+
   /** Releases the permit. It is idempotent and never rejects: if no server answers, the lease expires. */
   release(): Promise<void> {
     if (this.#releasing) return this.#releasing;
 
     unreleased.unregister(this);
     this.#leaveGate?.();
-    this.#releasing = this.#lease?.release() ?? Promise.resolve();
+    this.#releasing = this.#lease?.release(this.#realCost) ?? Promise.resolve();
     return this.#releasing;
   }
 

@@ -306,7 +306,17 @@ test("invalid options are rejected", async ({ name }) => {
   assert.throws(() => new Client("sem1" as never), /options must be an object/);
   assert.throws(() => new Client({ addresses: [] }), /must not be empty/);
   await assert.rejects(sem.create(name, 1, { lease: 5 } as never), /unknown option "lease"/);
-  await assert.rejects(sem.resize(name, 1, { rate: { permits: 5 } } as never), /rate.periodMs must be a number/);
+  await assert.rejects(sem.resize(name, 1, { rate: { amount: 5 } } as never), /rate.periodMs must be a number/);
+});
+
+test("no real cost makes the release fail", async ({ name }) => {
+  await sem.create(name, 1, { budget: { amount: 1000, periodMs: 60_000 } });
+  await sem.withPermit(name, { cost: 300 }, (permit) => {
+    permit.settle(1e30);
+    for (const cost of [-1, 1.5, Number.NaN, undefined]) assert.throws(() => permit.settle(cost as never), /cost must/);
+  });
+  assert.equal(await info(name, "in_use"), 0);
+  assert.equal(await info(name, "cost_total"), 1000);
 });
 
 test("errors do not contain passwords", async ({ name }) => {

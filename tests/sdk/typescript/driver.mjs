@@ -44,8 +44,20 @@ function settingsOf(args) {
     idleMs: number(args.idle),
     groupLimit: number(args.grouplimit),
     maxWaiters: number(args.maxwaiters),
-    rate: args.rate && { permits: number(args.rate), periodMs: number(args.rateperiod) },
+    ...bucketsOf(args),
   };
+}
+
+function bucketsOf(args) {
+  const bucket = (key) => {
+    if (!args[key]) return undefined;
+    return { amount: number(args[key]), periodMs: number(args[`${key}period`]), burst: number(args[`${key}burst`]) };
+  };
+  return { rate: bucket("rate"), budget: bucket("budget") };
+}
+
+function bucketFields(key, rate) {
+  return { [key]: rate?.amount, [`${key}period`]: rate?.periodMs, [`${key}burst`]: rate?.burst };
 }
 
 function usageFields({ capacity, inUse, available }) {
@@ -53,7 +65,9 @@ function usageFields({ capacity, inUse, available }) {
 }
 
 function listingFields(rows) {
-  return { count: rows.length, first: rows[0]?.holder ?? "-" };
+  const [first] = rows;
+  if (!first) return { count: 0, first: "-" };
+  return { count: rows.length, first: first.holder, priority: first.priorityMs, cost: first.cost };
 }
 
 function reportEntered(id, permit) {
@@ -94,6 +108,7 @@ const commands = {
       waitMs: number(args.wait),
       leaseMs: number(args.lease),
       permits: number(args.permits),
+      cost: number(args.cost),
       group: args.group,
       priorityMs: number(args.priority),
       maxWaiters: number(args.maxwaiters),
@@ -130,9 +145,10 @@ const commands = {
     report("state", id, permit.lost, Math.floor(permit.remainingMs), token);
   },
 
+  settle: (id, args) => tasks.get(id).permit.settle(number(args.cost)),
   finish: (id) => tasks.get(id)?.finish(),
   cancel: (id) => tasks.get(id)?.controller.abort(),
-  pause: clientTask((client, args) => client.pause(args.name, number(args.for))),
+  pause: clientTask((client, args) => client.pause(args.name, number(args.for), { group: args.group })),
   close: clientTask((client) => client.close()),
   holders: clientTask(async (client, args) => listingFields(await client.holders(args.name))),
   waiters: clientTask(async (client, args) => listingFields(await client.waiters(args.name))),
@@ -147,7 +163,7 @@ const commands = {
 
   setgroup: clientTask((client, args) => {
     const options = { limit: number(args.limit), weight: number(args.weight), reset: flag(args.reset) };
-    return client.setGroup(args.name, args.group, options);
+    return client.setGroup(args.name, args.group, { ...options, ...bucketsOf(args) });
   }),
 
   info: clientTask(async (client, args) => {
@@ -164,8 +180,10 @@ const commands = {
       idle: info.idleMs,
       grouplimit: info.groupLimit,
       maxwaiters: info.maxWaiters,
-      rate: info.rate?.permits,
-      rateperiod: info.rate?.periodMs,
+      ...bucketFields("rate", info.rate),
+      ...bucketFields("budget", info.budget),
+      wait_reason: info.waitReason,
+      budget_available: info.budgetAvailable,
     };
   }),
 };
