@@ -22,7 +22,13 @@ final class Admin {
         String name = command.text("name");
         switch (command.verb()) {
             case "close" -> client.close();
-            case "pause" -> client.pause(name, command.duration("for"));
+            case "pause" -> {
+                if (command.has("group")) {
+                    client.pause(name, command.duration("for"), command.text("group"));
+                } else {
+                    client.pause(name, command.duration("for"));
+                }
+            }
             case "create" ->
                 client.createSemaphore(name, command.number("capacity"), settings(command), createOptions(command));
             case "setgroup" -> client.setGroup(name, command.text("group"), groupOptions(command));
@@ -33,10 +39,10 @@ final class Admin {
                 return format(client.info(name));
             }
             case "holders" -> {
-                return format(client.holders(name), HolderInfo::holder);
+                return format(client.holders(name), Admin::describe);
             }
             case "waiters" -> {
-                return format(client.waiters(name), WaiterInfo::holder);
+                return format(client.waiters(name), Admin::describe);
             }
             default -> throw new UnsupportedOperationException("unknown command " + command.verb());
         }
@@ -54,11 +60,17 @@ final class Admin {
                 case "idle" -> builder.idle(command.duration(key));
                 case "grouplimit" -> builder.groupLimit(command.number(key));
                 case "maxwaiters" -> builder.maxWaiters(command.number(key));
-                case "rate" -> builder.rate(new Rate(command.number(key), command.duration("rateperiod")));
+                case "rate" -> builder.rate(rate(command, key));
+                case "budget" -> builder.budget(rate(command, key));
                 default -> {}
             }
         }
         return builder.build();
+    }
+
+    private static Rate rate(Command command, String key) {
+        long burst = command.has(key + "burst") ? command.amount(key + "burst") : 0;
+        return new Rate(command.amount(key), command.duration(key + "period"), burst);
     }
 
     private static CreateOption[] createOptions(Command command) {
@@ -71,6 +83,8 @@ final class Admin {
             switch (key) {
                 case "limit" -> options.add(GroupOption.limit(command.number(key)));
                 case "weight" -> options.add(GroupOption.weight(command.number(key)));
+                case "rate" -> options.add(GroupOption.rate(rate(command, key)));
+                case "budget" -> options.add(GroupOption.budget(rate(command, key)));
                 case "reset" -> options.add(GroupOption.reset());
                 default -> {}
             }
@@ -97,12 +111,30 @@ final class Admin {
                 "idle=" + millis(settings.idle()),
                 "grouplimit=" + settings.groupLimit().orElse(-1),
                 "maxwaiters=" + settings.maxWaiters().orElse(-1),
-                "rate=" + settings.rate().map(Rate::permits).orElse(-1L),
-                "rateperiod=" + millis(settings.rate().map(Rate::period)));
+                format("rate", settings.rate()),
+                format("budget", settings.budget()),
+                "wait_reason=" + info.waitReason(),
+                "budget_available=" + info.budgetAvailable());
     }
 
-    private static <T> String format(List<T> rows, Function<T, String> holder) {
-        return "count=" + rows.size() + " first=" + (rows.isEmpty() ? "-" : holder.apply(rows.get(0)));
+    private static String format(String key, Optional<Rate> rate) {
+        return String.join(
+                " ",
+                key + "=" + rate.map(Rate::amount).orElse(-1L),
+                key + "period=" + millis(rate.map(Rate::period)),
+                key + "burst=" + rate.map(Rate::burst).orElse(-1L));
+    }
+
+    private static String describe(HolderInfo holder) {
+        return holder.holder() + " cost=" + holder.cost();
+    }
+
+    private static String describe(WaiterInfo waiter) {
+        return waiter.holder() + " priority=" + waiter.priority().toMillis() + " cost=" + waiter.cost();
+    }
+
+    private static <T> String format(List<T> rows, Function<T, String> describe) {
+        return "count=" + rows.size() + " first=" + (rows.isEmpty() ? "-" : describe.apply(rows.get(0)));
     }
 
     private static long millis(Optional<Duration> duration) {

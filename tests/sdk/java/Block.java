@@ -34,6 +34,10 @@ final class Block {
         thread.start();
     }
 
+    void settle(long cost) {
+        held.settle(cost);
+    }
+
     void finish() {
         finished.complete(null);
     }
@@ -112,6 +116,7 @@ final class Block {
                 case "capacity" -> semaphore.capacity(command.number(key));
                 case "lease" -> semaphore.lease(command.duration(key));
                 case "permits" -> semaphore.permits(command.number(key));
+                case "cost" -> semaphore.cost(command.amount(key));
                 case "group" -> semaphore.group(command.text(key));
                 case "priority" -> semaphore.priority(command.duration(key));
                 case "maxwaiters" -> semaphore.maxWaiters(command.number(key));

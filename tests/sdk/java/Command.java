@@ -31,6 +31,10 @@ record Command(String verb, String id, Map<String, String> options) {
         return Integer.parseInt(text(key));
     }
 
+    long amount(String key) {
+        return Long.parseLong(text(key));
+    }
+
     Duration duration(String key) {
         return Duration.ofMillis(Long.parseLong(text(key)));
     }

@@ -25,6 +25,7 @@ public final class Driver {
                 blocks.put(command.id(), block);
                 block.start();
             }
+            case "settle" -> blocks.get(command.id()).settle(command.amount("cost"));
             case "finish" -> blocks.get(command.id()).finish();
             case "cancel" -> blocks.get(command.id()).cancel();
             case "inspect" -> blocks.get(command.id()).inspect();

@@ -179,7 +179,10 @@ final class Acquisition {
         if (result.isCompletedExceptionally()) {
             return CompletableFuture.completedFuture(null);
         }
-        return result.join().release();
+
+        Lease unused = result.join();
+        unused.settle(0);
+        return unused.release();
     }
 
     private boolean mayFailOpen(Failure reason) {
@@ -244,13 +247,15 @@ final class Acquisition {
             return CompletableFuture.completedFuture(null);
         }
 
+        List<Object> cancel = List.of("SEM.CANCEL", request.name(), holder);
+        List<Object> release = List.of("SEM.RELEASE", request.name(), holder, "COST", 0); // no work ran under the grant
+
         // The release follows the reply to the cancellation, or else a retry could reverse their order.
-        return sendCleanup("SEM.CANCEL").thenCompose(reply -> sendCleanup("SEM.RELEASE"));
+        return sendCleanup(cancel).thenCompose(reply -> sendCleanup(release));
     }
 
-    private CompletableFuture<?> sendCleanup(String command) {
-        List<String> arguments = List.of(command, request.name(), holder);
-        return session.commands().submit(Commands.Kind.CLEANUP, session.commandTimeout(), arguments);
+    private CompletableFuture<?> sendCleanup(List<Object> command) {
+        return session.commands().submit(Commands.Kind.CLEANUP, session.commandTimeout(), command);
     }
 
     private NoPermitException timedOut(Duration retryAfter) {

@@ -42,6 +42,14 @@ public final class DistributedSemaphore {
         return with("PERMITS", permits);
     }
 
+    /** Estimates what the work takes from the budget; by default 1. {@link Permit#settle} states the real cost. */
+    public DistributedSemaphore cost(long cost) {
+        if (cost < 1) {
+            throw new IllegalArgumentException("cost must be at least 1, not " + cost);
+        }
+        return with("COST", cost);
+    }
+
     /** Names the tenant. Groups share the capacity fairly. */
     public DistributedSemaphore group(String group) {
         return with("GROUP", group);

@@ -20,7 +20,17 @@ public final class GroupOption {
         return new GroupOption("WEIGHT", weight);
     }
 
-    /** Removes the group's previous limit and weight. */
+    /** Sets a rate for the group, which applies in addition to the semaphore's. */
+    public static GroupOption rate(Rate rate) {
+        return new GroupOption(rate.arguments("RATE").toArray());
+    }
+
+    /** Sets a budget for the group, which applies in addition to the semaphore's. */
+    public static GroupOption budget(Rate budget) {
+        return new GroupOption(budget.arguments("BUDGET").toArray());
+    }
+
+    /** Removes the group's previous limit, weight, rate and budget. */
     public static GroupOption reset() {
         return new GroupOption("RESET");
     }

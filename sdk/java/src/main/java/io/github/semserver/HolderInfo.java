@@ -15,6 +15,7 @@ import java.util.Optional;
  * @param held the time since the grant
  * @param label the request's label, or else the client's address
  * @param group the tenant, or an empty string
+ * @param cost the estimated cost
  */
 public record HolderInfo(
         String holder,
@@ -24,7 +25,8 @@ public record HolderInfo(
         Optional<Duration> remaining,
         Duration held,
         String label,
-        String group) {
+        String group,
+        long cost) {
     static HolderInfo parse(List<?> row) {
         return new HolderInfo(
                 (String) row.get(0),
@@ -34,6 +36,7 @@ public record HolderInfo(
                 Millis.toOptional((Long) row.get(4)),
                 Duration.ofMillis((Long) row.get(5)),
                 (String) row.get(6),
-                (String) row.get(7));
+                (String) row.get(7),
+                (Long) row.get(8));
     }
 }

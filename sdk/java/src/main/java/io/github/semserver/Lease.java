@@ -1,6 +1,8 @@
 package io.github.semserver;
 
 import io.github.semserver.EventLoop.Timer;
+import java.util.ArrayList;
+import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 
@@ -40,6 +42,9 @@ final class Lease {
 
     /** Whether the work may run without a permit. Until its release, it then counts in {@link FailOpen}. */
     private volatile boolean failingOpen;
+
+    /** The cost that the release sends, or null if the estimate stands. */
+    private volatile Long realCost;
 
     // Only the event loop uses the following fields.
 
@@ -132,6 +137,13 @@ final class Lease {
         return reason == null ? lost(EXPIRED, null) : new PermitLostException(reason.getMessage(), reason.getCause());
     }
 
+    /** Records the real cost. It has no effect once the release has started. */
+    void settle(long cost) {
+        if (!released) {
+            realCost = cost;
+        }
+    }
+
     /** Starts the release. The returned future completes on the event loop, and never fails. */
     CompletableFuture<Void> requestRelease() {
         markReleased();
@@ -185,9 +197,14 @@ final class Lease {
             return CompletableFuture.completedFuture(null);
         }
 
+        var release = new ArrayList<>(command("SEM.RELEASE"));
+        if (realCost != null) {
+            Collections.addAll(release, "COST", realCost);
+        }
+
         long timeout = session.commandTimeout(Millis.until(deadline));
         return session.commands()
-                .submit(Commands.Kind.CLEANUP, timeout, command("SEM.RELEASE"))
+                .submit(Commands.Kind.CLEANUP, timeout, release)
                 .thenAccept(this::onReleased);
     }
 

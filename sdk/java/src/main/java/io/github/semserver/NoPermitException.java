@@ -28,7 +28,7 @@ public class NoPermitException extends SemserverException {
         this.retryAfter = retryAfter;
     }
 
-    /** Returns how long a pause or the rate still prevents any grant, if the server knows that. */
+    /** Returns how long a pause, a rate or a budget still prevents any grant, if the server knows that. */
     public Optional<Duration> retryAfter() {
         return Optional.ofNullable(retryAfter);
     }

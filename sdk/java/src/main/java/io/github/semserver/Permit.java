@@ -95,6 +95,19 @@ public final class Permit implements AutoCloseable {
         return lease.loss().thenApplyAsync(Function.identity(), session.lossExecutor());
     }
 
+    /**
+     * States the real cost of the work, which replaces the {@linkplain DistributedSemaphore#cost estimate}. It sends
+     * nothing: the release passes on the last value, and the server then charges or refunds the difference.
+     *
+     * @throws IllegalArgumentException if the cost is negative
+     */
+    public void settle(long cost) {
+        if (cost < 0) {
+            throw new IllegalArgumentException("cost must be at least 0, not " + cost);
+        }
+        lease.settle(cost);
+    }
+
     /** Releases the permit, even on an interrupted thread. It is idempotent and never throws. */
     public void release() {
         startRelease().join();

@@ -20,8 +20,10 @@ import java.util.OptionalLong;
  * @param lastToken the latest fencing token
  * @param oldestWait how long the first waiter has waited, or zero
  * @param nextExpiry the time until the next lease expires, if there is one
- * @param nextStart the time until the rate and the pause allow the next grant, or zero
+ * @param nextStart the time until the pause, the rate and the budget allow the next grant, or zero
  * @param paused the time until the pause ends, or zero
+ * @param waitReason why the waiters wait: capacity, group_limit, rate, budget or pause; "none" without waiters
+ * @param budgetAvailable the tokens in the budget; negative in debt, and 0 without a budget
  * @param settings its settings
  * @param counters what has happened since it was created
  */
@@ -38,6 +40,8 @@ public record SemaphoreInfo(
         Optional<Duration> nextExpiry,
         Duration nextStart,
         Duration paused,
+        String waitReason,
+        long budgetAvailable,
         Settings settings,
         Counters counters) {
 
@@ -51,6 +55,7 @@ public record SemaphoreInfo(
      * @param releases grants that were released
      * @param renewals leases that were renewed
      * @param expirations leases that expired
+     * @param costTotal costs charged to the budget, after settlement
      */
     public record Counters(
             long grantsImmediate,
@@ -59,7 +64,8 @@ public record SemaphoreInfo(
             long waitTimeouts,
             long releases,
             long renewals,
-            long expirations) {}
+            long expirations,
+            long costTotal) {}
 
     /** Parses the reply to SEM.INFO, in which names and values alternate. */
     static SemaphoreInfo parse(List<?> reply) {
@@ -82,6 +88,8 @@ public record SemaphoreInfo(
                 fields.duration("next_expiry_ms"),
                 fields.duration("next_start_ms").orElse(Duration.ZERO),
                 fields.duration("paused_ms").orElse(Duration.ZERO),
+                (String) values.get("wait_reason"),
+                fields.number("budget_available"),
                 fields.settings(),
                 fields.counters());
     }
@@ -100,6 +108,10 @@ public record SemaphoreInfo(
             return Millis.toOptional(number(name));
         }
 
+        Optional<Rate> rate(String name) {
+            return duration(name + "_period_ms").map(period -> new Rate(number(name), period, number(name + "_burst")));
+        }
+
         Settings settings() {
             return new Settings(
                     duration("lease_ms"),
@@ -109,7 +121,8 @@ public record SemaphoreInfo(
                     duration("idle_ms"),
                     limit("group_limit"),
                     limit("max_waiters"),
-                    duration("rate_period_ms").map(period -> new Rate(number("rate"), period)));
+                    rate("rate"),
+                    rate("budget"));
         }
 
         Counters counters() {
@@ -120,7 +133,8 @@ public record SemaphoreInfo(
                     number("wait_timeouts"),
                     number("releases"),
                     number("renewals"),
-                    number("expirations"));
+                    number("expirations"),
+                    number("cost_total"));
         }
     }
 }

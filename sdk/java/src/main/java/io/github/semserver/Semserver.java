@@ -75,7 +75,7 @@ public final class Semserver implements AutoCloseable {
         return Usage.parse((List<?>) session.call(command));
     }
 
-    /** Overrides the limit or the weight of one group of a semaphore. */
+    /** Gives one group of a semaphore its own limit, weight, rate or budget. */
     public void setGroup(String name, String group, GroupOption... options) throws InterruptedException {
         List<Object> command = command("SEM.GROUP", name, group);
         for (GroupOption option : options) {
@@ -88,6 +88,12 @@ public final class Semserver implements AutoCloseable {
     public Duration pause(String name, Duration duration) throws InterruptedException {
         long millis = Millis.requireAtLeast(0, duration, "duration");
         return Duration.ofMillis((Long) session.call(command("SEM.PAUSE", name, millis)));
+    }
+
+    /** Like {@link #pause(String, Duration)}, but stops only the grants of one group. */
+    public Duration pause(String name, Duration duration, String group) throws InterruptedException {
+        long millis = Millis.requireAtLeast(0, duration, "duration");
+        return Duration.ofMillis((Long) session.call(command("SEM.PAUSE", name, millis, "GROUP", group)));
     }
 
     /** Returns the state and the settings of a semaphore. */

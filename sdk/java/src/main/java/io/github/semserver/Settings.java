@@ -17,7 +17,8 @@ import java.util.OptionalLong;
  * @param idle how long the semaphore is kept without holders or waiters
  * @param groupLimit how many permits one group can hold
  * @param maxWaiters how many requests of one group can wait
- * @param rate how fast permits are granted
+ * @param rate how many grants are made per period
+ * @param budget how much those grants may cost per period
  */
 public record Settings(
         Optional<Duration> lease,
@@ -27,7 +28,8 @@ public record Settings(
         Optional<Duration> idle,
         OptionalLong groupLimit,
         OptionalLong maxWaiters,
-        Optional<Rate> rate) {
+        Optional<Rate> rate,
+        Optional<Rate> budget) {
     /** Sets nothing. */
     public static final Settings NONE = builder().build();
 
@@ -46,7 +48,8 @@ public record Settings(
         idle.ifPresent(value -> Collections.addAll(arguments, "IDLE", millis(value, "idle")));
         groupLimit.ifPresent(value -> Collections.addAll(arguments, "GROUPLIMIT", value));
         maxWaiters.ifPresent(value -> Collections.addAll(arguments, "MAXWAITERS", value));
-        rate.ifPresent(value -> Collections.addAll(arguments, "RATE", value.permits(), millis(value.period(), "rate")));
+        rate.ifPresent(value -> arguments.addAll(value.arguments("RATE")));
+        budget.ifPresent(value -> arguments.addAll(value.arguments("BUDGET")));
         return arguments;
     }
 
@@ -65,6 +68,7 @@ public record Settings(
         private OptionalLong groupLimit = OptionalLong.empty();
         private OptionalLong maxWaiters = OptionalLong.empty();
         private Optional<Rate> rate = Optional.empty();
+        private Optional<Rate> budget = Optional.empty();
 
         private Builder() {}
 
@@ -110,15 +114,21 @@ public record Settings(
             return this;
         }
 
-        /** Sets how fast permits are granted. */
+        /** Sets how many grants are made per period. */
         public Builder rate(Rate rate) {
             this.rate = Optional.of(rate);
             return this;
         }
 
+        /** Sets how much the grants may cost per period. */
+        public Builder budget(Rate budget) {
+            this.budget = Optional.of(budget);
+            return this;
+        }
+
         /** Creates the settings. */
         public Settings build() {
-            return new Settings(lease, maxLease, maxHold, quarantine, idle, groupLimit, maxWaiters, rate);
+            return new Settings(lease, maxLease, maxHold, quarantine, idle, groupLimit, maxWaiters, rate, budget);
         }
     }
 }

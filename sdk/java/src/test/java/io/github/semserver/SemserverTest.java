@@ -196,16 +196,19 @@ class SemserverTest extends TestWithServer {
         Settings settings = Settings.builder()
                 .maxHold(Duration.ofMinutes(5))
                 .groupLimit(2)
-                .rate(new Rate(10, Duration.ofSeconds(1)))
+                .rate(new Rate(10, Duration.ofSeconds(1), 2))
+                .budget(new Rate(1000, Duration.ofMinutes(1), 500))
                 .build();
         client.createSemaphore("configured", 3, settings, CreateOption.minToken(5000));
         try (Permit permit = client.semaphore("configured").acquire()) {
             assertTrue(permit.token() > 5000);
+            assertThrows(IllegalArgumentException.class, () -> permit.settle(-1));
             SemaphoreInfo info = client.info("configured");
             assertEquals(settings, info.settings());
             assertEquals("configured", info.name());
             assertEquals(permit.token(), info.lastToken());
             assertEquals(1, info.counters().grantsImmediate());
+            assertEquals(1, info.counters().costTotal());
         }
 
         client.resize(
