@@ -10,9 +10,9 @@ from semserver import Rate, ServerError, Usage
 
 def test_settings_come_back_in_seconds(client, sem):
     name = sem.name + "-new"
-    client.create(name, 3, lease=1.5, max_hold=60, group_limit=2, rate=Rate(10, 0.5), min_token=10**6)
+    client.create(name, 3, lease=1.5, max_hold=60, group_limit=2, rate=Rate(10, 0.5, 2), min_token=10**6)
     info = client.info(name)
-    assert (info.name, info.lease, info.max_hold, info.group_limit, info.rate) == (name, 1.5, 60, 2, Rate(10, 0.5))
+    assert (info.name, info.lease, info.max_hold, info.group_limit, info.rate) == (name, 1.5, 60, 2, Rate(10, 0.5, 2))
     assert (info.max_lease, info.max_waiters, info.next_expiry, info.paused) == (None, None, None, 0)
 
     with client.permit(name, permits=2) as permit:
@@ -28,7 +28,9 @@ def test_create_reports_a_conflict(client, sem):
     client.create(sem.name, 2, if_absent=True)
 
 
-@pytest.mark.parametrize("settings", [{"lease": -1}, {"rate": 5}, {"maxhold": 1}, {"group_limit": 1.5}])
+@pytest.mark.parametrize(
+    "settings", [{"lease": -1}, {"rate": 5}, {"budget": (1, 1, 0.5)}, {"maxhold": 1}, {"group_limit": 1.5}]
+)
 def test_bad_setting_is_named(client, sem, settings):
     with pytest.raises((TypeError, ValueError), match=next(iter(settings))):
         client.resize(sem.name, 1, **settings)

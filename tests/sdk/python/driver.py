@@ -25,8 +25,9 @@ KEYWORDS = {
     "user": "username",
 }
 TIMES = {"failopendelay", "for", "idle", "lease", "maxhold", "maxlease", "priority", "quarantine"}
-TIMES |= {"rateperiod", "retry", "wait"}
-COUNTS = {"capacity", "failopenlimit", "grouplimit", "limit", "maxwaiters", "permits", "rate", "weight"}
+TIMES |= {"budgetperiod", "rateperiod", "retry", "wait"}
+COUNTS = {"capacity", "cost", "failopenlimit", "grouplimit", "limit", "maxwaiters", "permits", "weight"}
+COUNTS |= {"budget", "budgetburst", "rate", "rateburst"}
 FLAGS = {"async", "failopen", "ifabsent", "reset", "work"}
 
 clients = {}
@@ -47,8 +48,11 @@ def parse_options(pairs):
         options[KEYWORDS.get(key, key)] = value
 
     options.pop("async", None)
-    if "rate" in options:
-        options["rate"] = semserver.Rate(options["rate"], options.pop("rateperiod", 0))
+    for key in ("rate", "budget"):
+        if key in options:
+            period = options.pop(key + "period", 0)
+            burst = options.pop(key + "burst", None)
+            options[key] = semserver.Rate(options[key], period, burst)
     return options
 
 
@@ -82,6 +86,12 @@ def describe_error(error):
             return type(error).__name__.removesuffix("Error")
 
 
+def describe_rate(key, rate):
+    if rate is None:
+        return {key: -1, key + "period": -1, key + "burst": -1}
+    return {key: rate.amount, key + "period": ms(rate.period), key + "burst": rate.burst}
+
+
 def describe_result(result):
     match result:
         case semserver.Usage():
@@ -101,11 +111,17 @@ def describe_result(result):
                 "idle": ms(result.idle),
                 "grouplimit": -1 if result.group_limit is None else result.group_limit,
                 "maxwaiters": -1 if result.max_waiters is None else result.max_waiters,
-                "rate": result.rate.permits if result.rate else -1,
-                "rateperiod": ms(result.rate.period) if result.rate else -1,
+                **describe_rate("rate", result.rate),
+                **describe_rate("budget", result.budget),
+                "wait_reason": result.wait_reason,
+                "budget_available": result.budget_available,
             }
-        case list():
-            return {"count": len(result), "first": result[0].holder if result else "-"}
+        case [semserver.HolderInfo() as first, *_]:
+            return {"count": len(result), "first": first.holder, "cost": first.cost}
+        case [semserver.WaiterInfo() as first, *_]:
+            return {"count": len(result), "first": first.holder, "priority": ms(first.priority), "cost": first.cost}
+        case []:
+            return {"count": 0, "first": "-"}
         case _:
             return {}
 
@@ -154,6 +170,9 @@ class Task:
         except semserver.PermitLostError:
             token = "-"
         report("state", self.id, str(self.permit.lost).lower(), int(min(self.permit.remaining, 1e9) * 1000), token)
+
+    def settle(self, cost):
+        self.permit.settle(cost)
 
     def finish(self):
         self.finished.set()
@@ -220,8 +239,8 @@ def dispatch(line, task_class):
         addresses = [options.pop("addrs")] if "addrs" in options else []
         with reporting_end(task_id):
             clients[task_id] = semserver.Client(*addresses, **options)
-    elif verb in ("cancel", "finish", "inspect"):
-        getattr(tasks[task_id], verb)()
+    elif verb in ("cancel", "finish", "inspect", "settle"):
+        getattr(tasks[task_id], verb)(**options)
     else:
         tasks[task_id] = task_class(task_id, verb, options)
         tasks[task_id].spawn()

@@ -1,6 +1,6 @@
 """Distributed semaphores for threads and asyncio. All times are in seconds."""
 
-from ._admin import CreateOptions, HolderInfo, Rate, SemaphoreInfo, Settings, Usage, WaiterInfo
+from ._admin import CreateOptions, GroupSettings, HolderInfo, Rate, SemaphoreInfo, Settings, Usage, WaiterInfo
 from ._client import Client, permit
 from ._context import PermitContext
 from ._errors import (
@@ -19,6 +19,7 @@ __all__ = [
     "AcquireOptions",
     "Client",
     "CreateOptions",
+    "GroupSettings",
     "HolderInfo",
     "NoPermitError",
     "OutOfMemoryError",

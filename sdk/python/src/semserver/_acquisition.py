@@ -132,9 +132,11 @@ class Acquisition:
 
     async def _cancel_and_release(self) -> None:
         failover = self._engine.failover
-        for verb in ("SEM.CANCEL", "SEM.RELEASE"):
+        cancel = ("SEM.CANCEL", self._plan.name, self._holder_id)
+        release = ("SEM.RELEASE", self._plan.name, self._holder_id, "COST", 0)  # no work ran under this grant
+        for command in (cancel, release):
             try:
                 with suppress(ServerError):  # a user who may not cancel may still release
-                    await failover.call((verb, self._plan.name, self._holder_id), within=failover.retry_window())
+                    await failover.call(command, within=failover.retry_window())
             except SemserverError:
                 return  # waits and leases expire anyway

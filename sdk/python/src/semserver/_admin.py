@@ -10,10 +10,18 @@ PAGE_SIZE = 1000  # the most that the server lists at once
 
 
 class Rate(NamedTuple):
-    """At most `permits` are granted in any `period` of seconds. `Rate(0, 0)` switches the limit off."""
+    """A token bucket that gains `amount` tokens evenly over `period` seconds. `Rate(0, 0)` switches it off.
 
-    permits: int
+    As a `rate` it counts grants, and as a `budget` it counts their costs. The bucket holds at most `burst` tokens: by
+    default 1 for a rate, and a twentieth of `amount` for a budget.
+    """
+
+    amount: int
     period: float
+    burst: int | None = None
+
+
+RateLike = Rate | tuple[int, float] | tuple[int, float, int]
 
 
 class Settings(TypedDict, total=False):
@@ -26,7 +34,17 @@ class Settings(TypedDict, total=False):
     idle: float | None  # deletes the semaphore after this long without holders or waiters
     group_limit: int | None  # the permits that one group can hold
     max_waiters: int | None  # the waiters that one group can have
-    rate: Rate | tuple[int, float] | None
+    rate: RateLike | None  # each grant takes one token
+    budget: RateLike | None  # each grant takes as many tokens as its cost
+
+
+class GroupSettings(TypedDict, total=False):
+    """The settings of `set_group`. None leaves a setting as it is."""
+
+    limit: int | None  # replaces the semaphore's `group_limit`
+    weight: int | None  # the group's share, relative to the default of 1
+    rate: RateLike | None  # applies in addition to the semaphore's
+    budget: RateLike | None  # applies in addition to the semaphore's
 
 
 class CreateOptions(Settings, total=False):
@@ -59,8 +77,10 @@ class SemaphoreInfo:
     last_token: int
     oldest_wait: float  # how long the first waiter has waited
     next_expiry: float | None  # until the next lease expires
-    next_start: float  # until the rate and the pause allow the next grant
+    next_start: float  # until the pause, the rate and the budget allow the next grant
     paused: float  # until the pause ends
+    wait_reason: str  # capacity, group_limit, rate, budget or pause; "none" without waiters
+    budget_available: int  # negative in debt, and 0 without a budget
 
     lease: float | None
     max_lease: float | None
@@ -70,6 +90,7 @@ class SemaphoreInfo:
     group_limit: int | None
     max_waiters: int | None
     rate: Rate | None
+    budget: Rate | None
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -84,6 +105,7 @@ class HolderInfo:
     held: float
     label: str
     group: str
+    cost: int  # the estimate
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -96,6 +118,8 @@ class WaiterInfo:
     remaining: float | None  # of the wait on the server
     label: str
     group: str
+    priority: float
+    cost: int  # the estimate
 
 
 async def create(engine: Engine, name: str, capacity: int, options: CreateOptions) -> None:
@@ -118,29 +142,24 @@ async def resize(engine: Engine, name: str, capacity: int, settings: Settings) -
     return Usage(capacity=capacity, in_use=in_use, available=available)
 
 
-async def set_group(engine: Engine, name: str, group: str, limit: int | None, weight: int | None, reset: bool) -> None:
-    command: list[str | int] = ["SEM.GROUP", text("name", name), text("group", group)]
-    if limit is not None:
-        command += ["LIMIT", integer("limit", limit)]
-    if weight is not None:
-        command += ["WEIGHT", integer("weight", weight)]
+async def set_group(engine: Engine, name: str, group: str, reset: bool, settings: GroupSettings) -> None:
+    given = without_none(settings, GroupSettings.__annotations__)
+    command = ["SEM.GROUP", text("name", name), text("group", group), *_encode_settings(given)]
     if reset:
         command.append("RESET")
     await engine.call(tuple(command))
 
 
-async def pause(engine: Engine, name: str, seconds: float) -> None:
-    await engine.call(("SEM.PAUSE", text("name", name), milliseconds("seconds", seconds)))
+async def pause(engine: Engine, name: str, seconds: float, group: str | None) -> None:
+    command: list[str | int] = ["SEM.PAUSE", text("name", name), milliseconds("seconds", seconds)]
+    if group is not None:
+        command += ["GROUP", text("group", group)]
+    await engine.call(tuple(command))
 
 
 async def info(engine: Engine, name: str) -> SemaphoreInfo:
     reply = await engine.call(("SEM.INFO", text("name", name)))
     fields = dict(zip(reply[::2], reply[1::2], strict=True))
-
-    rate = None
-    if fields["rate"] > 0:
-        rate = Rate(fields["rate"], fields["rate_period_ms"] / 1000)
-
     return SemaphoreInfo(
         name=fields["name"],
         capacity=fields["capacity"],
@@ -154,6 +173,8 @@ async def info(engine: Engine, name: str) -> SemaphoreInfo:
         next_expiry=_optional_seconds(fields["next_expiry_ms"]),
         next_start=fields["next_start_ms"] / 1000,
         paused=fields["paused_ms"] / 1000,
+        wait_reason=fields["wait_reason"],
+        budget_available=fields["budget_available"],
         lease=_optional_seconds(fields["lease_ms"]),
         max_lease=_optional_seconds(fields["max_lease_ms"]),
         max_hold=_optional_seconds(fields["max_hold_ms"]),
@@ -161,7 +182,8 @@ async def info(engine: Engine, name: str) -> SemaphoreInfo:
         idle=_optional_seconds(fields["idle_ms"]),
         group_limit=_optional_count(fields["group_limit"]),
         max_waiters=_optional_count(fields["max_waiters"]),
-        rate=rate,
+        rate=_optional_rate(fields["rate"], fields["rate_period_ms"], fields["rate_burst"]),
+        budget=_optional_rate(fields["budget"], fields["budget_period_ms"], fields["budget_burst"]),
     )
 
 
@@ -170,7 +192,7 @@ async def holders(engine: Engine, name: str) -> list[HolderInfo]:
 
 
 def _parse_holder(row: list[Any]) -> HolderInfo:
-    holder, token, slot, permits, remaining_ms, held_ms, label, group, *_ = row
+    holder, token, slot, permits, remaining_ms, held_ms, label, group, cost, *_ = row
     return HolderInfo(
         holder=holder,
         token=token,
@@ -180,6 +202,7 @@ def _parse_holder(row: list[Any]) -> HolderInfo:
         held=held_ms / 1000,
         label=label,
         group=group,
+        cost=cost,
     )
 
 
@@ -188,10 +211,16 @@ async def waiters(engine: Engine, name: str) -> list[WaiterInfo]:
 
 
 def _parse_waiter(row: list[Any]) -> WaiterInfo:
-    holder, permits, waited_ms, remaining_ms, label, group, *_ = row
-    remaining = _optional_seconds(remaining_ms)
+    holder, permits, waited_ms, remaining_ms, label, group, priority_ms, cost, *_ = row
     return WaiterInfo(
-        holder=holder, permits=permits, waited=waited_ms / 1000, remaining=remaining, label=label, group=group
+        holder=holder,
+        permits=permits,
+        waited=waited_ms / 1000,
+        remaining=_optional_seconds(remaining_ms),
+        label=label,
+        group=group,
+        priority=priority_ms / 1000,
+        cost=cost,
     )
 
 
@@ -213,7 +242,8 @@ _TIME_SETTINGS = {
     "quarantine": "QUARANTINE",
     "idle": "IDLE",
 }
-_COUNT_SETTINGS = {"group_limit": "GROUPLIMIT", "max_waiters": "MAXWAITERS"}
+_COUNT_SETTINGS = {"group_limit": "GROUPLIMIT", "max_waiters": "MAXWAITERS", "limit": "LIMIT", "weight": "WEIGHT"}
+_RATE_SETTINGS = {"rate": "RATE", "budget": "BUDGET"}
 
 
 def _encode_settings(settings: dict[str, Any]) -> list[str | int]:
@@ -223,16 +253,24 @@ def _encode_settings(settings: dict[str, Any]) -> list[str | int]:
             arguments += [_TIME_SETTINGS[name], milliseconds(name, value)]
         elif name in _COUNT_SETTINGS:
             arguments += [_COUNT_SETTINGS[name], integer(name, value)]
-        elif name == "rate":
-            arguments += _encode_rate(value)
+        elif name in _RATE_SETTINGS:
+            arguments += [_RATE_SETTINGS[name], *_encode_rate(name, value)]
     return arguments
 
 
-def _encode_rate(rate: object) -> list[str | int]:
-    if not isinstance(rate, tuple) or len(rate) != 2:
-        raise TypeError(f"rate must be a Rate(permits, period), not {rate!r}")
-    permits, period = rate
-    return ["RATE", integer("rate.permits", permits), milliseconds("rate.period", period)]
+def _encode_rate(name: str, value: object) -> list[str | int]:
+    if not isinstance(value, tuple) or len(value) not in (2, 3):
+        raise TypeError(f"{name} must be a Rate(amount, period), not {value!r}")
+    rate = Rate(*value)
+
+    arguments: list[str | int] = [integer(f"{name}.amount", rate.amount), milliseconds(f"{name}.period", rate.period)]
+    if rate.burst is not None:
+        arguments += ["BURST", integer(f"{name}.burst", rate.burst)]
+    return arguments
+
+
+def _optional_rate(amount: int, period_ms: int, burst: int) -> Rate | None:
+    return None if amount < 0 else Rate(amount, period_ms / 1000, burst)
 
 
 def _optional_seconds(ms: int) -> float | None:

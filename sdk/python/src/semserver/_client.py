@@ -7,7 +7,7 @@ from typing import Any, Self, TypeVar, Unpack
 
 from . import _admin, _context
 from ._address import Address, StrPath, find_login, parse_addresses
-from ._admin import CreateOptions, HolderInfo, SemaphoreInfo, Settings, Usage, WaiterInfo
+from ._admin import CreateOptions, GroupSettings, HolderInfo, SemaphoreInfo, Settings, Usage, WaiterInfo
 from ._context import PermitContext
 from ._engine import Engine
 from ._loop import PerProcess
@@ -102,25 +102,23 @@ class Client:
         """Like `resize`."""
         return await self._arun(_admin.resize, name, capacity, settings)
 
-    def set_group(
-        self, name: str, group: str, *, limit: int | None = None, weight: int | None = None, reset: bool = False
-    ) -> None:
-        """Override the limit or the weight of a group. `reset` first removes its previous override."""
-        self._run(_admin.set_group, name, group, limit, weight, reset)
+    def set_group(self, name: str, group: str, *, reset: bool = False, **settings: Unpack[GroupSettings]) -> None:
+        """Give a group its own limit, weight, rate or budget. `reset` first removes those that it had."""
+        self._run(_admin.set_group, name, group, reset, settings)
 
     async def aset_group(
-        self, name: str, group: str, *, limit: int | None = None, weight: int | None = None, reset: bool = False
+        self, name: str, group: str, *, reset: bool = False, **settings: Unpack[GroupSettings]
     ) -> None:
         """Like `set_group`."""
-        await self._arun(_admin.set_group, name, group, limit, weight, reset)
+        await self._arun(_admin.set_group, name, group, reset, settings)
 
-    def pause(self, name: str, seconds: float) -> None:
-        """Stop all grants of a semaphore for a time. 0 resumes them."""
-        self._run(_admin.pause, name, seconds)
+    def pause(self, name: str, seconds: float, *, group: str | None = None) -> None:
+        """Stop all grants of a semaphore, or those of one group, for a time. 0 resumes them."""
+        self._run(_admin.pause, name, seconds, group)
 
-    async def apause(self, name: str, seconds: float) -> None:
+    async def apause(self, name: str, seconds: float, *, group: str | None = None) -> None:
         """Like `pause`."""
-        await self._arun(_admin.pause, name, seconds)
+        await self._arun(_admin.pause, name, seconds, group)
 
     def info(self, name: str) -> SemaphoreInfo:
         """Return the state and the settings of a semaphore."""

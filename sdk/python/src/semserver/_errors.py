@@ -9,7 +9,7 @@ class NoPermitError(SemserverError):
     """The wait timed out, or an operator canceled it.
 
     Attributes:
-        retry_after: The seconds for which a pause or the rate allows no grant, or None if the server knows of none.
+        retry_after: The seconds for which a pause, a rate or a budget allows no grant, or None if there is none.
     """
 
     def __init__(self, *args: object, retry_after: float | None = None) -> None:

@@ -14,6 +14,7 @@ from ._lease import Lease, now
 from ._loop import CLEANUP_TIMEOUT
 from ._options import Plan
 from ._promise import Promise
+from ._resp import Command
 from ._threads import logger, warn
 
 MAX_SLEEP = 1  # timers stop while the machine is suspended, so renewals poll the clock
@@ -47,6 +48,7 @@ class Holder:
         self.grant = NO_GRANT  # each renewal replaces it
         self.loss: Promise[Loss] = Promise()
         self.released = False  # by the caller; the server may not know yet
+        self.real_cost: int | None = None  # the release sends it; None lets the estimate stand
 
         self._engine = engine
         self._plan = plan
@@ -261,7 +263,11 @@ class Holder:
         return self._engine.failover.retry_window(self.grant.lease.remaining)
 
     async def _send_release(self) -> None:
-        command = ("SEM.RELEASE", self.name, self.id, "TOKEN", self.grant.token)
+        command: Command = ("SEM.RELEASE", self.name, self.id, "TOKEN", self.grant.token)
+        cost = self.real_cost if self._delivered else 0  # work that never started has used nothing
+        if cost is not None:
+            command += ("COST", cost)
+
         try:
             with suppress(SemserverError):  # the lease will expire
                 reply = await self._engine.failover.call(command, within=self._release_window())

@@ -9,6 +9,7 @@ from ._resp import Command
 
 MAX_SECONDS = 100 * 365 * 24 * 3600  # the longest time that the server accepts
 MAX_PRIORITY = 24 * 3600
+MAX_COST = 10**12  # the largest budget
 MAX_TEXT_LENGTH = 64 * 1024  # far more than the server allows for a name, and far less than for a command
 MIN_LEASE = 0.2  # a shorter one would be mostly margin
 
@@ -20,6 +21,7 @@ class AcquireOptions(TypedDict, total=False):
     wait: float | None  # no limit by default; 0 tries once
     lease: float | None  # how long the permit outlives a crashed process
     permits: int | None  # acquires this many, all or none
+    cost: int | None  # the estimate that the grant takes from the budget; see Permit.settle
     group: str | None  # the tenant
     priority: float | None  # queues the request as if it had arrived this much earlier
     max_waiters: int | None  # raises QueueFullError if this many are already waiting
@@ -91,6 +93,7 @@ _SERVER_OPTIONS: dict[str, tuple[str, Callable[[str, object], str | int]]] = {
     "capacity": ("CAPACITY", integer),
     "lease": ("LEASE", lambda name, value: milliseconds(name, value, minimum=MIN_LEASE)),
     "permits": ("PERMITS", integer),
+    "cost": ("COST", lambda name, value: integer(name, value, minimum=1)),
     "group": ("GROUP", text),
     "priority": ("PRIORITY", lambda name, value: milliseconds(name, value, maximum=MAX_PRIORITY)),
     "max_waiters": ("MAXWAITERS", integer),

@@ -8,6 +8,7 @@ from typing import Self
 
 from ._errors import PermitLostError
 from ._holder import Holder
+from ._options import MAX_COST, integer
 from ._promise import call_in_loop
 from ._threads import callback_runner, logger
 
@@ -78,6 +79,16 @@ class Permit:
                 logger.exception("a callback of on_lost failed")
 
         loss.subscribe(lambda: run(notify))
+
+    def settle(self, cost: int) -> None:
+        """State the real cost of the work. The release sends it, and the budget is charged or refunded the difference.
+
+        Sends no request. The last call before the release counts. Without any, the estimate stands.
+        """
+        checked = integer("cost", cost, minimum=0)
+        if not self._holder.released:
+            # The server counts a cost as at most the budget, but a number that it cannot parse would fail the release.
+            self._holder.real_cost = min(checked, MAX_COST)
 
     def release(self) -> None:
         """Release the permit. Idempotent, and never raises. If no server answers, the lease expires.
