@@ -13,6 +13,8 @@
 // choices, but not the timing of processes, so reproducing a failure may take several runs. Pass -artifacts
 // to keep the history of a failed round. Scenarios that random faults rarely produce have dedicated tests.
 //
+// Each round also checks that a RATE holds across the faults (rate_test.go).
+//
 // By default, rounds are short and use a fixed seed. These environment variables change that:
 //
 //	SEMSERVER_CHAOS_TIME   duration of TestSoak, such as 10m; also makes its default seed random

@@ -82,6 +82,7 @@ func runRound(t *testing.T, cfg round) {
 	r.drain()
 	stopWatchers()
 	watchers.Wait()
+	r.verifyRate()
 	r.verify()
 }
 
@@ -92,6 +93,7 @@ type runner struct {
 	cluster *testserver.Cluster
 	history *history.Recorder
 	random  *rand.Rand
+	rate    rateWitness
 	callers int
 	pending []fault // rest of the current shuffle
 }
@@ -111,12 +113,16 @@ func (r *runner) create() {
 	for _, s := range semaphores() {
 		c.Want("OK", "SEM.CREATE", s.Key, s.Capacity)
 	}
+	c.Want("OK", "SEM.CREATE", rateKey, 10, "RATE", 1, ratePeriod.Milliseconds())
 }
 
 func (r *runner) startClients(ctx context.Context, group *sync.WaitGroup) {
 	for range clients {
 		c := &load.Client{Caller: r.newCaller(), Semaphores: semaphores()}
 		group.Go(func() { c.Run(ctx) })
+	}
+	for _, addr := range r.cluster.Addrs() {
+		group.Go(func() { r.rate.run(ctx, addr) })
 	}
 }
 
