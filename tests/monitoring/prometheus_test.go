@@ -71,6 +71,8 @@ func TestQueriesReturnData(t *testing.T) {
 	for job, nodes := range jobs {
 		c := nodes[0].Dial()
 		do(t, c, "SEM.ACQUIRE", "api", "CAPACITY", 1, "HOLDER", "first", "PERSIST")
+		do(t, c, "SEM.CREATE", "llm", 0, "BUDGET", 1000, 1000)
+		nodes[0].Dial().MustSend("SEM.ACQUIRE", "llm", "WAIT", 600_000)
 		variables := strings.NewReplacer("$job", job, "$semaphore", ".*", "$__rate_interval", "1m")
 		for _, quoted := range extract(t, "grafana/dashboard.json", `"expr": (".*")`) {
 			var query string
