@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strings"
 	"sync/atomic"
+	"syscall"
 
 	"github.com/semserver/semserver/internal/resp"
 )
@@ -101,7 +102,7 @@ func (s *server) dial(ctx context.Context, probe string) (*resp.Conn, string, er
 		}
 		s.lastFailed.Store(&target)
 
-		// Return the last error, unless an earlier target was alive and turned us away. That error must reach the
+		// Return the last error, unless an earlier target may be alive. That error must reach the
 		// caller, or FailOpen would mistake the failure for an outage.
 		if !forbidsFailOpen(failure) {
 			failure = classifyDialError(err)
@@ -126,7 +127,7 @@ func (s *server) resolve(ctx context.Context) ([]string, error) {
 	defer cancel()
 	ips, err := s.lookup(ctx, "ip", host)
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(checkFileDescriptors(), err)
 	}
 
 	targets := make([]string, len(ips))
@@ -142,6 +143,26 @@ func (s *server) resolve(ctx context.Context) ([]string, error) {
 	return slices.Concat(targets[first:], targets[:first]), nil
 }
 
+// checkFileDescriptors fails if this process cannot open another file. The resolver's errors hide that cause.
+func checkFileDescriptors() error {
+	file, err := os.Open(os.DevNull)
+	if isOutOfFileDescriptors(err) {
+		return err
+	}
+	if err == nil {
+		_ = file.Close()
+	}
+	return nil
+}
+
+func isOutOfFileDescriptors(err error) bool {
+	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE)
+}
+
+// isOverload reports whether the server is at --max-clients, or this process is out of file descriptors. A retry can
+// succeed, but neither is an outage: the load is high, which is when the semaphore is needed most.
+func isOverload(err error) bool { return errors.Is(err, errMaxClients) || isOutOfFileDescriptors(err) }
+
 // rejection is an error of dial that a retry would only repeat, such as a wrong password.
 type rejection struct{ error }
 
@@ -149,8 +170,8 @@ func (r rejection) Unwrap() error { return r.error }
 
 func isRejection(err error) bool { return errors.As(err, new(rejection)) }
 
-// forbidsFailOpen reports whether an error of dial shows that a server is alive, and has turned the client away.
-func forbidsFailOpen(err error) bool { return isRejection(err) || errors.Is(err, errMaxClients) }
+// forbidsFailOpen reports whether an error of dial leaves open that a server is working.
+func forbidsFailOpen(err error) bool { return isRejection(err) || isOverload(err) }
 
 // classifyDialError wraps an error of resp.Dialer in a rejection, unless it is known to be temporary. Rejection is
 // the default, so that an unforeseen error never lets FailOpen start work without a permit.
@@ -161,7 +182,7 @@ func classifyDialError(err error) error {
 	switch {
 	case isForbiddenSocket(err):
 		return rejection{err}
-	case isNetworkError(err), isTemporary(err), errors.Is(err, errMaxClients):
+	case isNetworkError(err), isTemporary(err), isOverload(err):
 		return err
 	case errors.Is(err, errBadArgument), errors.Is(err, resp.ErrProtocol):
 		return rejection{fmt.Errorf("the port does not speak semserver's protocol, or needs other settings: %w", err)}

@@ -9,6 +9,8 @@ import (
 	"net"
 	"net/http/httptest"
 	"net/netip"
+	"os"
+	"syscall"
 	"testing"
 	"time"
 
@@ -49,6 +51,12 @@ func TestResolveStartsAfterFailedAddress(t *testing.T) {
 		wantErr(t, err, nil)
 		wantEqual(t, "after "+failed, fmt.Sprint(targets), want)
 	}
+}
+
+func TestRunningOutOfFileDescriptorsIsRetriedButIsNoOutage(t *testing.T) {
+	err := classifyDialError(&net.OpError{Op: "dial", Net: "tcp", Err: os.NewSyscallError("socket", syscall.EMFILE)})
+	wantEqual(t, "rejection", isRejection(err), false)
+	wantEqual(t, "fails open", mayFailOpen(wrapAll(ErrUnavailable, []error{io.EOF, err})), false)
 }
 
 func TestResolveKeepsZoneOfLinkLocalAddress(t *testing.T) {

@@ -349,10 +349,9 @@ func wrapAll(kind error, causes []error) error {
 	return err
 }
 
-// mayFailOpen reports whether err is an outage that lets FailOpen start work without a permit. A server at
-// --max-clients does not count. It is alive and under heavy load, which is when the semaphore is needed most.
+// mayFailOpen reports whether err is an outage that lets FailOpen start work without a permit.
 func mayFailOpen(err error) bool {
-	return errors.Is(err, ErrUnavailable) && !errors.Is(err, errMaxClients)
+	return errors.Is(err, ErrUnavailable) && !isOverload(err)
 }
 
 // sleep waits for d. It returns an error if ctx ends first.

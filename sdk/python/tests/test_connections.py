@@ -1,12 +1,16 @@
 import asyncio
 import queue
+import resource
 import socket
 from contextlib import suppress
 
 import pytest
 
 from semserver import Client, NoPermitError, SemserverError, ServerError, UnavailableError
+from semserver._address import Address
+from semserver._errors import may_fail_open
 from semserver._resp import ErrorReply, IncompleteReplyError, parse
+from semserver._server import Server
 
 pytestmark = pytest.mark.anyio
 
@@ -224,3 +228,20 @@ async def test_restart_of_a_rejecting_server_does_not_fail_open(proxy, sem):
         await until(lambda: proxy.refused > 0)
         with pytest.raises(ServerError, match="WRONGPASS"):
             await client.aacquire(sem.name, fail_open=True)
+
+
+@pytest.mark.parametrize("host", ["127.0.0.1", "localhost"])
+async def test_running_out_of_file_descriptors_is_no_outage(host):
+    server = Server(Address(host, 1), None, None)
+    with pytest.raises(UnavailableError) as refused:
+        await server.connect()
+    assert may_fail_open(refused.value)
+
+    limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
+    try:
+        with pytest.raises(UnavailableError) as exhausted:
+            await server.connect()
+    finally:
+        resource.setrlimit(resource.RLIMIT_NOFILE, limits)
+    assert not may_fail_open(exhausted.value)

@@ -2,7 +2,7 @@ import net from "node:net";
 import tls from "node:tls";
 import type { Address, Endpoint } from "./address.js";
 import { deferred, Watchdog } from "./async.js";
-import { MaxClientsError, SemserverError, ServerError, UnavailableError } from "./errors.js";
+import { isOutOfFileDescriptors, OverloadedError, SemserverError, ServerError, UnavailableError } from "./errors.js";
 import { type Command, Decoder, ErrorReply, encode, type Reply } from "./resp.js";
 
 /** A connection has failed if a reply is due and nothing arrives for this long. It also limits the handshake. */
@@ -152,7 +152,7 @@ export class Connection {
     if (!(reply instanceof ErrorReply) || reply.code === "ERR") return this.#protocolError();
 
     const message = this.describe(reply.text);
-    if (reply.code === "MAXCLIENTS") return new MaxClientsError(message);
+    if (reply.code === "MAXCLIENTS") return new OverloadedError(message);
     return reply.transient ? new UnavailableError(message) : new ServerError(message);
   }
 
@@ -165,6 +165,7 @@ export class Connection {
 
   #socketError({ code = "", message }: NodeJS.ErrnoException): SemserverError {
     if (code === "ERR_SSL_WRONG_VERSION_NUMBER") return this.#protocolError();
+    if (isOutOfFileDescriptors(code)) return new OverloadedError(this.describe(message));
 
     // On TCP, some container networks return these codes for a service that has no servers.
     const forbidden = this.#isUnixSocket && (code === "EACCES" || code === "EPERM");

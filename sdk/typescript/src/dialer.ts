@@ -1,9 +1,11 @@
 import dns from "node:dns";
+import { closeSync, openSync } from "node:fs";
 import { isIP } from "node:net";
+import { devNull } from "node:os";
 import type { Address } from "./address.js";
 import { sleep, Watchdog } from "./async.js";
 import { Connection, SILENCE_TIMEOUT_MS } from "./connection.js";
-import { MaxClientsError, type SemserverError, UnavailableError } from "./errors.js";
+import { isOutOfFileDescriptors, OverloadedError, type SemserverError, UnavailableError } from "./errors.js";
 
 /**
  * The shortest pause after a failed attempt to connect. A pending attempt keeps the process alive, even on an
@@ -53,10 +55,21 @@ export class Dialer {
       const watchdog = new Watchdog(SILENCE_TIMEOUT_MS, () => fail("the name was not resolved in time"));
       dns.lookup(host, { all: true }, (error, results) => {
         watchdog.stop();
-        if (error) fail(error.message);
-        else resolve([...new Set(results.map(({ address }) => address))]);
+        if (!error) resolve([...new Set(results.map(({ address }) => address))]);
+        else if (canOpenFile()) fail(error.message);
+        else reject(new OverloadedError(`too many open files (${this.#address.label})`));
       });
     });
+  }
+}
+
+/** Reports whether this process has a file descriptor left. The resolver's errors can hide that it has none. */
+function canOpenFile(): boolean {
+  try {
+    closeSync(openSync(devNull, "r"));
+    return true;
+  } catch (error) {
+    return !isOutOfFileDescriptors((error as NodeJS.ErrnoException).code);
   }
 }
 
@@ -65,8 +78,8 @@ export function summarize(errors: SemserverError[]): SemserverError {
   const rejection = errors.find((error) => !(error instanceof UnavailableError));
   if (rejection) return rejection;
 
-  const full = errors.find((error) => error instanceof MaxClientsError);
-  if (full) return full;
+  const overload = errors.find((error) => error instanceof OverloadedError);
+  if (overload) return overload;
 
   return new UnavailableError(errors.map(({ message }) => message).join("; "));
 }

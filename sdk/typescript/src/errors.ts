@@ -72,12 +72,17 @@ export function rejection(message: string): ServerError {
   return message.startsWith("OOM ") ? new OutOfMemoryError(message) : new ServerError(message);
 }
 
-/** The server is at --max-clients. Applications see an `UnavailableError`. */
-export class MaxClientsError extends UnavailableError {}
+/** The server is at --max-clients, or this process is out of file descriptors. Applications see `UnavailableError`. */
+export class OverloadedError extends UnavailableError {}
 
-/** Reports whether an error means that no server could be reached. A server that is full or rejects us is alive. */
+/** Reports whether an error means that no server could be reached. A rejection or an overload does not. */
 export function isUnreachable(error: unknown): error is UnavailableError {
-  return error instanceof UnavailableError && !(error instanceof MaxClientsError);
+  return error instanceof UnavailableError && !(error instanceof OverloadedError);
+}
+
+/** Reports whether a system call has failed for lack of a file descriptor. */
+export function isOutOfFileDescriptors(code: string | undefined): boolean {
+  return code === "EMFILE" || code === "ENFILE";
 }
 
 /** Emits a warning, which Node.js prints and passes to `process.on("warning")`. */

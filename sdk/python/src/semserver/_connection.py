@@ -1,13 +1,14 @@
 """One socket to one server."""
 
 import asyncio
+import errno
 import ssl
 from collections import deque
 from collections.abc import Callable
 from functools import partial
 from typing import Any, cast
 
-from ._errors import SemserverError, UnavailableError
+from ._errors import OverloadedError, SemserverError, UnavailableError
 from ._resp import Command, ErrorReply, IncompleteReplyError, encode, parse
 
 SILENCE_TIMEOUT = 2  # the connection has failed if a reply is due and nothing arrives for this long
@@ -156,9 +157,11 @@ class Connection(asyncio.Protocol):
 
 
 def io_failure(server: str, error: Exception) -> SemserverError:
-    """Translate an error of a socket. A failure of TLS is a matter of configuration, and must not fail open."""
+    """Translate an error of a socket. Neither a failure of TLS nor a lack of file descriptors may fail open."""
     if type(error) in (ssl.SSLError, ssl.SSLCertVerificationError):  # the other subclasses are disconnects
         return SemserverError(f"TLS handshake with {server} failed: {error}")
+    if isinstance(error, OSError) and error.errno in (errno.EMFILE, errno.ENFILE):
+        return OverloadedError(f"{server}: {error}")
     return UnavailableError(f"{server}: {str(error) or type(error).__name__}")
 
 

@@ -25,8 +25,8 @@ class UnavailableError(SemserverError):
     """No server was able to answer within the retry timeout."""
 
 
-class ServerFullError(UnavailableError):
-    """A server is at --max-clients. It is alive and the limit matters most then, so this never fails open."""
+class OverloadedError(UnavailableError):
+    """A server is at --max-clients, or this process is out of file descriptors. That is no reason to fail open."""
 
 
 class PermitLostError(SemserverError):
@@ -56,5 +56,5 @@ class OutOfMemoryError(ServerError):
 
 
 def may_fail_open(error: BaseException | None) -> bool:
-    """Return whether `error` means that no server could be reached, as opposed to one that turned us away."""
-    return isinstance(error, UnavailableError) and not isinstance(error, ServerFullError)
+    """Return whether `error` means that no server could be reached, as opposed to a rejection or an overload."""
+    return isinstance(error, UnavailableError) and not isinstance(error, OverloadedError)

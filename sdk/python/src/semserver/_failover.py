@@ -192,7 +192,7 @@ class Failover:
         failure = most_telling(errors)
         if isinstance(failure, UnavailableError):
             reasons = "; ".join(str(error) for error in errors)
-            failure = type(failure)(f"no server is available: {reasons}")  # a ServerFullError must remain one
+            failure = type(failure)(f"no server is available: {reasons}")  # an OverloadedError must remain one
 
         all_tried = len(errors) == len(self._servers)
         retry_can_help = any(isinstance(error, UnavailableError) for error in errors)

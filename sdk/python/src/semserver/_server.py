@@ -12,7 +12,7 @@ from weakref import WeakSet
 
 from ._address import Address, Login
 from ._connection import Connection, io_failure, wrong_protocol
-from ._errors import SemserverError, ServerFullError, UnavailableError
+from ._errors import OverloadedError, SemserverError, UnavailableError
 from ._lease import now
 from ._promise import Promise
 from ._resp import Command, ErrorReply
@@ -94,7 +94,7 @@ class Server:
         try:
             rows = unpatched(socket, "getaddrinfo")(self._address.host, self._address.port, type=socket.SOCK_STREAM)
         except Exception as error:
-            promise.set(io_failure(str(self._address), error))
+            promise.set(io_failure(str(self._address), _socket_error() or error))
         else:
             promise.set(Lookup([Endpoint(family, address) for family, *_, address in rows], tls))
 
@@ -149,12 +149,12 @@ class Server:
 
 
 def most_telling(errors: Iterable[SemserverError]) -> SemserverError:
-    """Prefer a rejection, such as a wrong password, to a full server, and that to a server that is down."""
+    """Prefer a rejection, such as a wrong password, to an overload, and that to a server that is down."""
 
     def rank(error: SemserverError) -> int:
         if not isinstance(error, UnavailableError):
             return 2
-        return 1 if isinstance(error, ServerFullError) else 0
+        return 1 if isinstance(error, OverloadedError) else 0
 
     return max(errors, key=rank)
 
@@ -171,13 +171,22 @@ async def _expect(connection: Connection, future: asyncio.Future[Any], expected:
     if not isinstance(reply, ErrorReply):
         raise wrong_protocol(connection.server)
     if reply.code == "MAXCLIENTS":
-        raise ServerFullError(f"{reply.text} (server {connection.server})")
+        raise OverloadedError(f"{reply.text} (server {connection.server})")
     if reply.code in ("CLUSTERDOWN", "DENIED", "NOAUTH", "NOPERM", "WRONGPASS"):
         raise reply.to_exception(connection.server)
 
     # A server that does not know AUTH may quote its arguments, so only the error of SEM.PING is safe to show.
     detail = reply.text if expected == "PONG" else "it does not accept AUTH"
     raise wrong_protocol(connection.server, detail)
+
+
+def _socket_error() -> OSError | None:
+    """Return why this process cannot open a socket, if it cannot. The resolver's errors can hide that cause."""
+    try:
+        socket.socket().close()
+    except OSError as error:
+        return error
+    return None
 
 
 async def _open_socket(endpoint: Endpoint) -> socket.socket:

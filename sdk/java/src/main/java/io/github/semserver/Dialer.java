@@ -3,10 +3,12 @@ package io.github.semserver;
 import static java.util.concurrent.TimeUnit.MILLISECONDS;
 
 import io.github.semserver.Failure.Kind;
+import java.io.IOException;
 import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.SocketAddress;
 import java.net.UnixDomainSocketAddress;
+import java.nio.channels.SocketChannel;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
@@ -82,12 +84,22 @@ final class Dialer {
         try {
             return lookup.get(RESOLVE_TIMEOUT_MS, MILLISECONDS);
         } catch (ExecutionException e) {
+            checkFileDescriptors();
             throw new Failure(Kind.DOWN, "cannot resolve the name", e.getCause());
         } catch (TimeoutException e) {
             throw Failure.down("cannot resolve the name within " + RESOLVE_TIMEOUT_MS + " ms");
         } catch (InterruptedException e) {
             Thread.currentThread().interrupt();
             throw Failure.down(e);
+        }
+    }
+
+    /** Fails if this JVM cannot open a socket. The resolver's errors hide that cause. */
+    private static void checkFileDescriptors() throws Failure {
+        try {
+            SocketChannel.open().close();
+        } catch (IOException e) {
+            throw Failure.outOfFileDescriptors(e);
         }
     }
 }

@@ -1,5 +1,6 @@
 package io.github.semserver;
 
+import java.io.IOException;
 import java.util.Objects;
 
 /** Why a server cannot be used. One failure can end many requests, and each gets an exception of its own. */
@@ -10,7 +11,7 @@ final class Failure extends Exception {
     enum Kind {
         /** The server cannot be reached, or is not ready. */
         DOWN,
-        /** The server has reached --max-clients, or this JVM cannot start a thread. The server may be working well. */
+        /** The server has reached --max-clients, or this JVM lacks a thread or a file descriptor. */
         OVERLOADED,
         /** TLS failed, the password file or the Unix socket is not accessible, or the port has another protocol. */
         MISCONFIGURED,
@@ -37,6 +38,11 @@ final class Failure extends Exception {
 
     /** The JVM throws this error also if it cannot start a thread. */
     static Failure outOfMemory(OutOfMemoryError cause) {
+        return new Failure(Kind.OVERLOADED, "cannot connect: " + cause, cause);
+    }
+
+    /** For an error of opening a socket or a selector, which says nothing about the server. */
+    static Failure outOfFileDescriptors(IOException cause) {
         return new Failure(Kind.OVERLOADED, "cannot connect: " + cause, cause);
     }
 

@@ -45,10 +45,8 @@ final class Handshake {
 
     /** Connects to one of the targets that the address resolves to. The login and the context may be null. */
     static Connection perform(Address address, SocketAddress target, Login login, SSLContext context) throws Failure {
-        try (Selector selector = Selector.open()) {
-            SocketChannel socket = target instanceof InetSocketAddress
-                    ? SocketChannel.open()
-                    : SocketChannel.open(StandardProtocolFamily.UNIX);
+        try (Selector selector = openSelector()) {
+            SocketChannel socket = openSocket(target);
             try {
                 return new Handshake(address, socket, selector).run(target, login, context);
             } catch (Exception e) {
@@ -66,6 +64,24 @@ final class Handshake {
                 throw new Failure(Kind.MISCONFIGURED, address + ": permission denied for the Unix socket", e);
             }
             throw Failure.down(e);
+        }
+    }
+
+    private static Selector openSelector() throws Failure {
+        try {
+            return Selector.open();
+        } catch (IOException e) {
+            throw Failure.outOfFileDescriptors(e);
+        }
+    }
+
+    private static SocketChannel openSocket(SocketAddress target) throws Failure {
+        try {
+            return target instanceof InetSocketAddress
+                    ? SocketChannel.open()
+                    : SocketChannel.open(StandardProtocolFamily.UNIX);
+        } catch (IOException e) {
+            throw Failure.outOfFileDescriptors(e);
         }
     }
 
