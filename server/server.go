@@ -9,7 +9,6 @@ import (
 	"io"
 	"maps"
 	"net"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -20,6 +19,7 @@ import (
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/glob"
 	"github.com/semserver/semserver/internal/loglimit"
+	"github.com/semserver/semserver/internal/tlslimit"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -48,7 +48,7 @@ type Server struct {
 	usages         sync.Map           // from a user's name to its *usage
 	warnings       *loglimit.Limiter
 	tlsRejections  chan struct{} // limits the goroutines of rejectTLS; each holds one element
-	handshakeSlots chan struct{} // limits the TLS handshakes that use a CPU; each holds one element
+	handshakes     *tlslimit.Limiter
 
 	// Invariant: nothing is added to wg once shutdown is closed. mu is held both to add to wg and to close shutdown.
 	shutdown chan struct{}  // closed by Shutdown
@@ -78,7 +78,7 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 		buffers:        cfg.Buffers,
 		rowsInProgress: weighted.NewWeighted(maxRowsInProgress),
 		warnings:       loglimit.New(cfg.Logger, loglimit.Interval),
-		handshakeSlots: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
+		handshakes:     tlslimit.New(),
 		tlsRejections:  make(chan struct{}, maxTLSRejections),
 		shutdown:       make(chan struct{}),
 		listeners:      map[net.Listener]struct{}{},

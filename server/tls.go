@@ -5,8 +5,9 @@ import (
 	"crypto/tls"
 	"errors"
 	"io"
-	"net"
 	"time"
+
+	"github.com/semserver/semserver/internal/tlslimit"
 )
 
 const (
@@ -30,7 +31,7 @@ var (
 // peekConn sits between TLS and the socket. During the handshake, it limits the input and detects clients that do
 // not use TLS. After the handshake, it lets peekTLS read without blocking.
 type peekConn struct {
-	net.Conn
+	*tlslimit.Conn
 	socket      *socket
 	onRead      func() // called when data arrives after the handshake
 	nonblocking bool   // set while peekTLS runs
@@ -38,14 +39,7 @@ type peekConn struct {
 	handshakeDone  bool
 	handshakeBytes int
 	plaintext      []byte // the first bytes from a client that does not use TLS
-
-	// A handshake computes only while it holds one of the slots, so that a flood of handshakes leaves CPUs for the
-	// established connections.
-	//
-	// Invariant: it holds no slot while it reads or writes, so a slow client cannot keep one.
-	slots    chan struct{}
-	hasSlot  bool
-	answered bool // the server has written something
+	answered       bool   // the server has written something
 }
 
 func (p *peekConn) Read(b []byte) (n int, err error) {
@@ -69,22 +63,15 @@ func (p *peekConn) readHandshake(b []byte) (int, error) {
 	}
 
 	room := min(len(b), maxHandshakeBytes-p.handshakeBytes)
-	p.releaseSlot()
 	n, err := p.Conn.Read(b[:room])
 	if p.handshakeBytes == 0 && n > 0 && b[0] != tlsHandshakeByte {
 		p.plaintext = bytes.Clone(b[:n])
 		return 0, errPlaintext
 	}
 	p.handshakeBytes += n
-	if n == 0 {
-		return 0, err
-	}
 
-	p.slots <- struct{}{}
-	p.hasSlot = true
-
-	// The client may have given up or been evicted while it waited for the slot. Do not sign anything for it then.
-	if !p.answered && p.socket.peerClosed() {
+	// The client may have given up or been evicted while it waited for its turn. Do not sign anything for it then.
+	if n > 0 && !p.answered && p.socket.peerClosed() {
 		return 0, io.EOF
 	}
 	return n, err
@@ -92,16 +79,7 @@ func (p *peekConn) readHandshake(b []byte) (int, error) {
 
 func (p *peekConn) Write(b []byte) (int, error) {
 	p.answered = true
-	p.releaseSlot()
 	return p.Conn.Write(b)
-}
-
-// releaseSlot lets another handshake compute. It must be called when the handshake has ended.
-func (p *peekConn) releaseSlot() {
-	if p.hasSlot {
-		p.hasSlot = false
-		<-p.slots
-	}
 }
 
 // usesTLS reports whether stream is a TLS connection.
@@ -111,7 +89,7 @@ func (c *conn) usesTLS() bool { return c.peek != nil }
 func (c *conn) wrapInTLS(cfg *tls.Config) {
 	// crypto/tls may write during a read, to answer a key update. That write would fail if the deadline of an
 	// earlier write had expired, so extend the write deadline whenever data arrives.
-	c.peek = &peekConn{Conn: c.raw, socket: c.socket, onRead: c.extendWriteDeadline, slots: c.server.handshakeSlots}
+	c.peek = &peekConn{Conn: c.server.handshakes.Wrap(c.raw), socket: c.socket, onRead: c.extendWriteDeadline}
 	c.stream = tls.Server(c.peek, cfg)
 	c.hasClientCert = cfg.ClientAuth == tls.RequireAndVerifyClientCert
 }
@@ -136,7 +114,7 @@ func (c *conn) handshake() bool {
 	done := make(chan error)
 	go func() { done <- c.stream.(*tls.Conn).Handshake() }()
 	err := <-done
-	c.peek.releaseSlot()
+	c.peek.EndHandshake()
 	c.stream.SetWriteDeadline(time.Time{})
 	if err != nil {
 		c.handshakeFailed(err)
@@ -187,7 +165,7 @@ func (s *Server) rejectTLS(c *conn, reason error) {
 		defer s.wg.Done()
 		defer func() { <-s.tlsRejections }()
 		defer c.abort()
-		defer c.peek.releaseSlot()
+		defer c.peek.EndHandshake()
 
 		c.stream.SetDeadline(time.Now().Add(rejectionTimeout))
 		if _, err := io.WriteString(c.stream, "-"+reason.Error()+"\r\n"); err == nil { // the write starts with the handshake

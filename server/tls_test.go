@@ -63,7 +63,7 @@ func TestHandshakesLeaveCPUsFree(t *testing.T) {
 	serverConfig, clientConfig := tlsConfigs(t)
 	clientConfig.InsecureSkipVerify = true // the certificate is not valid yet in virtual time
 	inBubble(t, func(t *testing.T, r *testServer) {
-		slots := cap(r.handshakeSlots)
+		slots := r.handshakes.Limit()
 
 		// Clients that stop in the middle of their handshake must not keep a slot.
 		for range slots {

@@ -10,6 +10,7 @@ import (
 	"net/http"
 
 	"github.com/semserver/semserver/internal/budget"
+	"github.com/semserver/semserver/internal/tlslimit"
 )
 
 // maxHeaderLines limits the lines of a request's header. net/http limits only its bytes, and turns 16 KiB of short lines
@@ -29,12 +30,19 @@ type client struct {
 type listener struct {
 	net.Listener
 	cfg *Config
+
+	// These are nil without TLS.
+	tls        *tls.Config
+	handshakes *tlslimit.Limiter
 }
 
 func (l listener) Accept() (net.Conn, error) {
 	accepted, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
+	}
+	if l.tls != nil {
+		accepted = tls.Server(l.handshakes.Wrap(accepted), l.tls)
 	}
 	return newConn(accepted, l.cfg), nil
 }
@@ -97,6 +105,7 @@ func (c *conn) handshake() error {
 	}
 
 	err := secure.Handshake()
+	secure.NetConn().(*tlslimit.Conn).EndHandshake()
 	if err == nil {
 		c.tlsState = new(secure.ConnectionState())
 		return nil

@@ -18,6 +18,7 @@ import (
 	"github.com/semserver/semserver/internal/httpapi/console"
 	"github.com/semserver/semserver/internal/loglimit"
 	"github.com/semserver/semserver/internal/monitor"
+	"github.com/semserver/semserver/internal/tlslimit"
 	"github.com/semserver/semserver/server"
 )
 
@@ -103,14 +104,19 @@ func (s *Server) Attach(commands *server.Server) { s.commands.Store(commands) }
 // ServeTLS is like Serve, but uses TLS. It calls config for each connection. The configuration must not offer
 // HTTP/2, because the limits assume one request at a time per connection.
 func (s *Server) ServeTLS(l net.Listener, config func() *tls.Config) error {
-	return s.Serve(tls.NewListener(l, &tls.Config{
-		GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return config(), nil },
-	}))
+	return s.serve(listener{
+		Listener:   l,
+		cfg:        &s.cfg,
+		tls:        &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return config(), nil }},
+		handshakes: tlslimit.New(),
+	})
 }
 
 // Serve accepts connections on l and closes l when it returns. It returns nil after Shutdown.
-func (s *Server) Serve(l net.Listener) error {
-	err := s.http.Serve(listener{Listener: l, cfg: &s.cfg})
+func (s *Server) Serve(l net.Listener) error { return s.serve(listener{Listener: l, cfg: &s.cfg}) }
+
+func (s *Server) serve(l listener) error {
+	err := s.http.Serve(l)
 	if errors.Is(err, http.ErrServerClosed) {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/goleak"
@@ -19,6 +20,7 @@ import (
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/monitor"
 	"github.com/semserver/semserver/internal/testutil"
+	"github.com/semserver/semserver/internal/tlslimit"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -242,4 +244,37 @@ func TestTLSPortSpeaksOnlyHTTP1OverTLS(t *testing.T) {
 		return tls.Client(dial(t, l.Addr().String()), &tls.Config{InsecureSkipVerify: true, NextProtos: []string{"h2", "http/1.1"}})
 	}
 	f.send("GET "+sem, "Host: any.example").want(200)
+}
+
+func TestHandshakesLeaveCPUsFree(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	limit := tlslimit.New().Limit()
+	started := make(chan struct{}, limit+1)
+	resume := make(chan struct{})
+	f := newUnconnectedFixture(t, "", func(*Config) {})
+	go f.api.ServeTLS(l, func() *tls.Config {
+		started <- struct{}{}
+		<-resume
+		return &tls.Config{}
+	})
+	defer f.commands.Shutdown(context.Background())
+	defer f.api.Shutdown(context.Background())
+
+	for range limit + 1 {
+		go tls.Client(dial(t, l.Addr().String()), &tls.Config{InsecureSkipVerify: true}).Handshake()
+	}
+	for range limit {
+		<-started
+	}
+	time.Sleep(100 * time.Millisecond)
+	if len(started) > 0 {
+		t.Errorf("more than %d handshakes compute at once", limit)
+	}
+
+	// The others fail for lack of a certificate, which must also end their turns.
+	close(resume)
+	<-started
 }

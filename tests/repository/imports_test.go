@@ -35,11 +35,11 @@ var allowedImports = map[string][]string{
 	"redisbackend":                 {"/internal/timers", "/redisbackend/internal/conn", "/redisbackend/internal/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/redis/go-redis"},
 	"redisbackend/internal/script": {"/semaphore", "github.com/tinylib/msgp"},
 	"redisbackend/internal/conn":   {"github.com/redis/go-redis"},
-	"server":                       {"/internal/budget", "/internal/loglimit", "/internal/glob", "/internal/filewatch", "/internal/wire", "/semaphore", "/internal/acl", "github.com/tidwall/redcon", "golang.org/x/sync", "github.com/prometheus", "golang.org/x/sys"},
+	"server":                       {"/internal/tlslimit", "/internal/budget", "/internal/loglimit", "/internal/glob", "/internal/filewatch", "/internal/wire", "/semaphore", "/internal/acl", "github.com/tidwall/redcon", "golang.org/x/sync", "github.com/prometheus", "golang.org/x/sys"},
 	"internal/budget":              {"/internal/loglimit", "github.com/prometheus"},
 	"internal/flagonce":            {"github.com/spf13/pflag"},
 	"internal/acl":                 {"/internal/glob"},
-	"internal/httpapi":             {"/internal/budget", "/internal/httpapi/console", "/internal/loglimit", "/internal/monitor", "/internal/wire", "/semaphore", "/server", "/internal/acl", "github.com/prometheus"},
+	"internal/httpapi":             {"/internal/tlslimit", "/internal/budget", "/internal/httpapi/console", "/internal/loglimit", "/internal/monitor", "/internal/wire", "/semaphore", "/server", "/internal/acl", "github.com/prometheus"},
 	"internal/httpapi/console":     {},
 	"client":                       {"/internal/resp", "/semaphore", "golang.org/x/sys"},
 	"cmd/semserver": {
