@@ -139,7 +139,7 @@ func TestPermitHasAllSlots(t *testing.T) {
 }
 
 func TestNoPermitSaysWhenToRetry(t *testing.T) {
-	run(t, commonModes, func(f *fixture) {
+	run(t, allModes, func(f *fixture) {
 		c := f.client()
 		f.setCapacity("closed", 0)
 		f.setCapacity("paused", 1)
@@ -147,8 +147,15 @@ func TestNoPermitSaysWhenToRetry(t *testing.T) {
 		f.do("SEM.CREATE", "rated", 5, "RATE", 1, 1_200_000)
 		c.hold("rated").finish()
 
-		// Nobody knows when a closed semaphore opens.
-		for name, want := range map[string]time.Duration{"closed": 0, "paused": 10 * time.Minute, "rated": 20 * time.Minute} {
+		f.do("SEM.CREATE", "in-debt", 5, "BUDGET", 100, 3_600_000, "BURST", 1)
+		c.hold("in-debt", "cost=50").finish()
+
+		for name, want := range map[string]time.Duration{
+			"closed":  0, // nobody knows when it opens
+			"paused":  10 * time.Minute,
+			"rated":   20 * time.Minute,
+			"in-debt": 30 * time.Minute,
+		} {
 			for _, wait := range []string{"wait=0", "wait=200"} {
 				t := c.start(name, wait)
 				t.want("NoPermit")

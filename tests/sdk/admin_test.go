@@ -32,11 +32,12 @@ func TestCreateAndResize(t *testing.T) {
 		c.do("create", "name=s", "capacity=4").want("ServerError:CONFLICT")
 		c.call("create", "s", "capacity=4", "ifabsent=1")
 		f.wantFields(c.call("info", "s"), `capacity=3 in_use=0 available=3 holders=0 waiters=0
-			lease=-1 maxlease=-1 maxhold=-1 quarantine=-1 idle=-1 grouplimit=-1 maxwaiters=-1 rate=-1 rateperiod=-1`)
+			lease=-1 maxlease=-1 maxhold=-1 quarantine=-1 idle=-1 grouplimit=-1 maxwaiters=-1 rate=-1 rateperiod=-1
+			rateburst=-1 budget=-1 budgetperiod=-1 budgetburst=-1 budget_available=0 wait_reason=none`)
 
 		holder := c.hold("s", "permits=2")
 		waiter := f.enqueue(c, "s", "permits=3")
-		f.wantFields(c.call("info", "s"), "capacity=3 in_use=2 available=1 holders=1 waiters=1")
+		f.wantFields(c.call("info", "s"), "capacity=3 in_use=2 available=1 holders=1 waiters=1 wait_reason=capacity")
 		holder.finish()
 		waiter.wantPermit()
 		f.wantFields(c.call("resize", "s", "capacity=7"), "capacity=7 in_use=3 available=4")
@@ -46,9 +47,11 @@ func TestCreateAndResize(t *testing.T) {
 }
 
 func TestSettings(t *testing.T) {
-	const settings = "lease=11000 maxlease=12000 maxhold=13000 quarantine=1500 idle=900000 grouplimit=2 maxwaiters=7 rate=9 rateperiod=60000"
+	const settings = "lease=11000 maxlease=12000 maxhold=13000 quarantine=1500 idle=900000 grouplimit=2 maxwaiters=7 " +
+		"rate=9 rateperiod=60000 rateburst=3 budget=5000000000 budgetperiod=86400000 budgetburst=4000000000"
 	const infoFields = "lease_ms=11000 max_lease_ms=12000 max_hold_ms=13000 quarantine_ms=1500 idle_ms=900000 " +
-		"group_limit=2 max_waiters=7 rate=9 rate_period_ms=60000"
+		"group_limit=2 max_waiters=7 rate=9 rate_period_ms=60000 rate_burst=3 " +
+		"budget=5000000000 budget_period_ms=86400000 budget_burst=4000000000"
 	run(t, commonModes, func(f *fixture) {
 		c := f.client()
 		options := append(strings.Fields(settings), "capacity=5")
@@ -68,6 +71,10 @@ func TestSettings(t *testing.T) {
 
 		c.call("resize", "created", "capacity=6", "maxwaiters=8")
 		f.wantFields(c.call("info", "created"), settings+" capacity=6 maxwaiters=8")
+
+		// Without a burst, the server's default applies.
+		c.call("resize", "created", "capacity=6", "rate=0", "rateperiod=0", "budget=2000", "budgetperiod=1000")
+		f.wantFields(c.call("info", "created"), "rate=-1 rateburst=-1 budget=2000 budgetperiod=1000 budgetburst=100")
 	})
 }
 
@@ -78,6 +85,7 @@ func TestSetGroup(t *testing.T) {
 		for _, step := range []struct{ options, want string }{
 			{"limit=3 weight=2", "[[acme 0 0 3 2 none 0 0 -1 -1 -1 -1 -1 -1 0]]"},
 			{"limit=0", "[[acme 0 0 0 2 none 0 0 -1 -1 -1 -1 -1 -1 0]]"},
+			{"rate=9 rateperiod=60000 rateburst=3 budget=2000 budgetperiod=1000", "[[acme 0 0 0 2 none 0 0 9 60000 3 2000 1000 100 100]]"},
 			{"reset=1", "[]"},
 		} {
 			c.call("setgroup", "s", strings.Fields("group=acme "+step.options)...)
@@ -89,7 +97,7 @@ func TestSetGroup(t *testing.T) {
 }
 
 func TestPause(t *testing.T) {
-	run(t, commonModes, func(f *fixture) {
+	run(t, allModes, func(f *fixture) {
 		f.setCapacity("s", 1)
 		c := f.client()
 		c.call("pause", "s", "for=600000")
@@ -103,6 +111,19 @@ func TestPause(t *testing.T) {
 
 		waiter := f.enqueue(c, "s")
 		c.call("pause", "s", "for=0")
+		waiter.wantPermit().finish()
+	})
+}
+
+func TestPauseGroup(t *testing.T) {
+	run(t, setup{modes: "one"}, func(f *fixture) {
+		f.setCapacity("s", 1)
+		c := f.client()
+		c.call("pause", "s", "for=600000", "group=acme")
+		waiter := f.enqueue(c, "s", "group=acme")
+		c.hold("s", "group=other").finish()
+
+		c.call("pause", "s", "for=0", "group=acme")
 		waiter.wantPermit().finish()
 	})
 }

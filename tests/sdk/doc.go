@@ -35,12 +35,15 @@
 //		Creates a client, and reports "ended" with OK or Invalid. The PEM file holds the CA to trust for
 //		rediss:// addresses.
 //	start ID client=ID name=NAME [capacity=N] [wait=MS] [lease=MS] [permits=N] [group=G] [priority=MS]
-//	      [maxwaiters=N] [label=TEXT] [failopen=1] [failopenlimit=N] [failopendelay=MS] [work=1] [async=1]
+//	      [cost=N] [maxwaiters=N] [label=TEXT] [failopen=1] [failopenlimit=N] [failopendelay=MS] [work=1] [async=1]
 //		Starts a task that runs the library's block form. The body subscribes to the loss, reports "entered",
 //		and waits for "finish". With work=1 it instead repeats these steps until check throws: read the time,
 //		call check, report "worked", and sleep for 5 ms without yielding to the event loop.
 //		Requests reach the library in the order of these lines, unless each task has its own thread or
 //		goroutine. With async=1, Java uses acquireAsync instead of a thread. The other drivers ignore it.
+//	settle ID cost=N
+//		States the real cost on the task's permit, before the driver reads the next command. It reports nothing,
+//		and is sent only while the body waits.
 //	finish ID
 //		Lets the body return. It is sent only after "entered".
 //	cancel ID
@@ -53,15 +56,19 @@
 //
 // Each of the following commands starts a task that makes one administrative call. The fields after the arrow are the
 // MESSAGE of its "ended" event, as "key=value ...". A setting that is not set has the value -1. SETTINGS are lease,
-// maxlease, maxhold, quarantine, idle, grouplimit, maxwaiters, and rate with rateperiod.
+// maxlease, maxhold, quarantine, idle, grouplimit, maxwaiters, and BUCKETS. BUCKETS are rate with rateperiod and
+// rateburst, and budget with budgetperiod and budgetburst. In a command, a burst is optional.
 //
 //	create ID client=ID name=NAME capacity=N [SETTINGS] [ifabsent=1]
 //	resize ID client=ID name=NAME capacity=N [SETTINGS]       -> capacity in_use available
-//	setgroup ID client=ID name=NAME group=G [limit=N] [weight=N] [reset=1]
-//	pause ID client=ID name=NAME for=MS
+//	setgroup ID client=ID name=NAME group=G [limit=N] [weight=N] [BUCKETS] [reset=1]
+//	pause ID client=ID name=NAME for=MS [group=G]
 //	info ID client=ID name=NAME                               -> capacity in_use available holders waiters paused SETTINGS
-//	holders ID client=ID name=NAME                            -> count first (a holder ID, or "-")
-//	waiters ID client=ID name=NAME                            -> count first
+//	                                                             wait_reason budget_available
+//	holders ID client=ID name=NAME                            -> count first (a holder ID, or "-") cost
+//	waiters ID client=ID name=NAME                            -> count first priority cost
+//
+// In a listing, priority and cost are those of the first row, and are missing if there is none.
 //
 // At the end of its input, the driver returns from main without closing its clients or forcing an exit.
 //

@@ -276,6 +276,12 @@ func (t *task) wantRejected() *task {
 	return t
 }
 
+// settle states the real cost of the work.
+func (t *task) settle(cost int64) *task {
+	t.driver.send("settle", t.id, fmt.Sprint("cost=", cost))
+	return t
+}
+
 // finish leaves the block, which must succeed.
 func (t *task) finish() {
 	t.Helper()
