@@ -67,7 +67,7 @@ test("instanceof works on errors from the other form", () => {
     assert.ok(!(new esm.NoPermitError() instanceof Busy));
     for (const value of [null, undefined, "text", new Error()]) assert.ok(!(value instanceof esm.SemserverError));
     console.log(names.length);`;
-  assert.equal(runFile("both.mjs", code), "6");
+  assert.equal(runFile("both.mjs", code), "7");
 });
 
 const TYPED = `import { Client, type Info, NoPermitError } from "@semserver/client";
