@@ -102,6 +102,41 @@ func TestNewRequestDoesNotPassTheBacklog(t *testing.T) {
 	wantNil(t, replies[1:])
 }
 
+func TestChangingLimitsDoesNotStallALongQueue(t *testing.T) {
+	n := withCrowd(t, 2, acquire("", 1, time.Second, time.Hour))
+	wantQueued(t, n.at(0, acquire("large", 2, 0, time.Hour)))
+	n.s.budgets = budgets{sweep: 32, requests: 32, eachRequest: 8} // a review takes several entries
+
+	// Each entry changes the limits again, and comes after the leases have expired.
+	for second := range int64(20) {
+		before := n.s.Stats()
+		n.at(1000*(second+1), semaphore.Resize{Key: "k", Capacity: 2}, semaphore.Resize{Key: "k", Capacity: 1})
+		if after := n.s.Stats(); after.Expired == before.Expired || after.Granted == before.Granted {
+			t.Fatalf("second %d: got %+v after %+v, want an expiry and a grant", second, after, before)
+		}
+	}
+	if n.s.byName.get("k").waiter("large") != nil {
+		t.Error("the review has not reached the end of the queue")
+	}
+}
+
+func TestLowerLimitsApplyBeforeTheReviewEnds(t *testing.T) {
+	n := withCrowd(t, 0, acquire("", 1, time.Hour, time.Hour))
+	for _, holder := range []string{"a", "b", "c"} {
+		request := acquire(holder, 1, time.Hour, time.Hour)
+		request.Group = "late"
+		wantQueued(t, n.at(0, request))
+	}
+	n.s.budgets = budgets{sweep: 32, requests: 32, eachRequest: 8}
+
+	limit := semaphore.Settings{GroupLimit: semaphore.OptionalInt{Set: true, Value: 2}}
+	n.at(0, semaphore.Resize{Key: "k", Capacity: 100, Settings: limit})
+	n.at(0)
+	if holders := n.s.Stats().Holders; holders != 4 || !n.hasBacklog() {
+		t.Errorf("got %d holders, want two for each group while the review goes on", holders)
+	}
+}
+
 func TestBacklogDoesNotDelayOtherSemaphores(t *testing.T) {
 	quiet := func(holder string) semaphore.Acquire {
 		return semaphore.Acquire{Key: "quiet", Holder: holder, Permits: 1, Lease: ms(1500), Wait: time.Hour, Create: true, Capacity: 1}

@@ -258,7 +258,7 @@ func (s *State) checkQueue(sem *semState) error {
 	}
 	for _, w := range sem.waiters.heap {
 		stored, _ := sem.rec.queue.Get(w.sortKey)
-		reviewed := !sem.rec.reviewing || w.sortKey <= sem.rec.reviewed
+		reviewed := sem.rec.hasReviewed(w)
 		if w.disconnected() {
 			disconnected++
 		}
@@ -276,7 +276,7 @@ func (s *State) checkQueue(sem *semState) error {
 	if disconnected != sem.waiters.disconnected {
 		return fmt.Errorf("%d disconnected waiters, want %d", sem.waiters.disconnected, disconnected)
 	}
-	if !sem.rec.unserved && (sem.rec.reviewing || sem.nextToGrant() != nil || sem.toPassOver() != nil) {
+	if !sem.rec.unserved && !sem.rec.reviewing && (sem.nextToGrant() != nil || sem.toPassOver() != nil) {
 		return fmt.Errorf("the head of the queue waits though it fits")
 	}
 	return nil

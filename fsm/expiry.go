@@ -69,6 +69,9 @@ func (sem *semState) bucketsFullAt() Time {
 
 // dueAt returns when the sweep has to look at sem, or never.
 func (sem *semState) dueAt() Time {
+	if sem.rec.reviewing {
+		return sem.rec.postponed // never in the future
+	}
 	_, when := sem.nextDeadline()
 	return max(when, sem.rec.postponed)
 }
@@ -138,6 +141,13 @@ func (s *State) findWaiter(key, holder string) (*semState, *waiter) {
 // not get that permit.
 func (s *State) expireNext(sem *semState) (removed bool) {
 	kind, when := sem.nextDeadline()
+	if when > s.now {
+		// No deadline has passed, so sem is due only because of a review.
+		s.reviewNext(sem)
+		s.grantWaiters(sem)
+		return false
+	}
+
 	if kind != dueUnserved { // grantWaiters counts its own steps
 		s.steps--
 	}

@@ -214,8 +214,10 @@ func (in *restorer) checkHeader(h *semaphoreHeader) error {
 		return errors.New("negative time")
 	case h.postponed < 0 || h.postponed > s.now:
 		return errors.New("time of postponement out of range")
-	case h.reviewing && (!h.unserved || h.waiters == 0):
-		return errors.New("review that would never end")
+	case h.reviewing && h.waiters == 0:
+		return errors.New("review without waiters")
+	case !h.reviewing && (h.reviewAgain || h.reviewed != 0):
+		return errors.New("progress without a review")
 	case h.provisional && !h.implicit:
 		return errors.New("provisional but confirmed")
 	case needsScheduler && h.scheduler == nil:
@@ -414,14 +416,15 @@ func (in *restorer) completeSemaphore(sem *semState) error {
 
 	// Apply leaves no waiter in the queue that can never be granted, or that can be granted now, except in the backlog.
 	for _, w := range sem.queued() {
-		if sem.rec.reviewing && w.sortKey > sem.rec.reviewed {
+		if !sem.rec.hasReviewed(w) {
 			break
 		}
 		if err := sem.checkSize(w.group(), w.permits, w.cost); err != nil {
 			return err
 		}
 	}
-	if !sem.rec.unserved && (sem.nextToGrant() != nil || sem.toPassOver() != nil) {
+	hasBacklog := sem.rec.unserved || sem.rec.reviewing
+	if !hasBacklog && (sem.nextToGrant() != nil || sem.toPassOver() != nil) {
 		return errors.New("the next waiter could have been granted")
 	}
 	in.state.schedule(sem)

@@ -202,7 +202,7 @@ func (s *State) forgetIdleGroups(sem *semState) {
 // only when a grant is possible, because the number of free permits at other times says nothing.
 func (sem *semState) toPassOver() *group {
 	sc := sem.rec.scheduler
-	if sc == nil || sc.throttle.closed || sem.rec.reviewing || sem.available() == 0 {
+	if sc == nil || sc.throttle.closed || sem.available() == 0 {
 		return nil
 	}
 	return sc.ranking.toPassOver(sem.available())
@@ -231,9 +231,10 @@ func (sem *semState) usesGroups() bool {
 	return sc != nil && (sc.multiTenant || sc.groupLimit > 0)
 }
 
-// nextWaiter returns the waiter that gets the next grant, or nil if none is eligible or a review is under way.
+// nextWaiter returns the waiter that gets the next grant, or nil if none is eligible. The answer is final only if
+// toReview and toPassOver return nil.
 func (sem *semState) nextWaiter() *waiter {
-	if sem.waiters == nil || sem.rec.reviewing {
+	if sem.waiters == nil {
 		return nil
 	}
 	sc := sem.rec.scheduler

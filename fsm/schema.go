@@ -258,10 +258,13 @@ type storedSemaphore struct {
 	// unserved means that State.grantWaiters has run out of steps, and that the sweep has to call it again.
 	unserved bool `msg:"10"`
 	// reviewing means that the limits have changed, and that the waiters with a sort key above reviewed have not been
-	// compared with them yet. Nothing is granted meanwhile.
-	// Invariant: between requests, a semaphore that is reviewing is unserved and has waiters.
+	// compared with them yet. See State.startReview.
+	// Invariant: a semaphore that is reviewing has waiters.
 	reviewing bool   `msg:"11"`
 	reviewed  uint64 `msg:"12"`
+	// reviewAgain means that the limits have changed again during the review, so another one must follow.
+	// Invariant: it is set only while reviewing.
+	reviewAgain bool `msg:"14"`
 	// postponed is when the semaphore last used up a budget, or 0. See State.postpone.
 	// Invariant: it is not in the future.
 	postponed Time `msg:"13"`

@@ -9340,8 +9340,8 @@ func (z *schedulerMessage) Msgsize() (s int) {
 func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(19)
-	var zb0001Mask uint32 /* 19 bits */
+	zb0001Len := uint32(20)
+	var zb0001Mask uint32 /* 20 bits */
 	_ = zb0001Mask
 	if z.id == 0 {
 		zb0001Len--
@@ -9387,33 +9387,37 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x800
 	}
-	if z.postponed == 0 {
+	if z.reviewAgain == false {
 		zb0001Len--
 		zb0001Mask |= 0x1000
 	}
-	if z.settings == (semaphore.Settings{}) {
+	if z.postponed == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x2000
 	}
-	if z.scheduler == nil {
+	if z.settings == (semaphore.Settings{}) {
 		zb0001Len--
 		zb0001Mask |= 0x4000
 	}
-	if z.quarantined == 0 {
+	if z.scheduler == nil {
 		zb0001Len--
 		zb0001Mask |= 0x8000
 	}
-	if z.grants == 0 {
+	if z.quarantined == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x10000
 	}
-	if z.waiters == 0 {
+	if z.grants == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x20000
 	}
-	if z.groups == 0 {
+	if z.waiters == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x40000
+	}
+	if z.groups == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x80000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -9483,11 +9487,16 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint64(o, z.reviewed)
 		}
 		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "14"
+			o = append(o, 0xa2, 0x31, 0x34)
+			o = msgp.AppendBool(o, z.reviewAgain)
+		}
+		if (zb0001Mask & 0x2000) == 0 { // if not omitted
 			// string "13"
 			o = append(o, 0xa2, 0x31, 0x33)
 			o = msgp.AppendInt64(o, int64(z.postponed))
 		}
-		if (zb0001Mask & 0x2000) == 0 { // if not omitted
+		if (zb0001Mask & 0x4000) == 0 { // if not omitted
 			// string "s"
 			o = append(o, 0xa1, 0x73)
 			// check for omitted fields
@@ -9861,7 +9870,7 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x4000) == 0 { // if not omitted
+		if (zb0001Mask & 0x8000) == 0 { // if not omitted
 			// string "c"
 			o = append(o, 0xa1, 0x63)
 			if z.scheduler == nil {
@@ -9874,22 +9883,22 @@ func (z *semaphoreHeader) MarshalMsg(b []byte) (o []byte, err error) {
 				}
 			}
 		}
-		if (zb0001Mask & 0x8000) == 0 { // if not omitted
+		if (zb0001Mask & 0x10000) == 0 { // if not omitted
 			// string "q"
 			o = append(o, 0xa1, 0x71)
 			o = msgp.AppendInt(o, z.quarantined)
 		}
-		if (zb0001Mask & 0x10000) == 0 { // if not omitted
+		if (zb0001Mask & 0x20000) == 0 { // if not omitted
 			// string "g"
 			o = append(o, 0xa1, 0x67)
 			o = msgp.AppendInt(o, z.grants)
 		}
-		if (zb0001Mask & 0x20000) == 0 { // if not omitted
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
 			// string "w"
 			o = append(o, 0xa1, 0x77)
 			o = msgp.AppendInt(o, z.waiters)
 		}
-		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+		if (zb0001Mask & 0x80000) == 0 { // if not omitted
 			// string "r"
 			o = append(o, 0xa1, 0x72)
 			o = msgp.AppendInt(o, z.groups)
@@ -9990,6 +9999,12 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			z.reviewed, bts, err = msgp.ReadUint64Bytes(bts)
 			if err != nil {
 				err = msgp.WrapError(err, "reviewed")
+				return
+			}
+		case "14":
+			z.reviewAgain, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "reviewAgain")
 				return
 			}
 		case "13":
@@ -10419,7 +10434,7 @@ func (z *semaphoreHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *semaphoreHeader) Msgsize() (s int) {
-	s = 3 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + msgp.Int64Size + 2 + z.counters.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3 + msgp.Int64Size + 2 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 2
+	s = 3 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + msgp.Int64Size + 2 + z.counters.Msgsize() + 2 + msgp.Int64Size + 2 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.BoolSize + 2 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.BoolSize + 3 + msgp.Uint64Size + 3 + msgp.BoolSize + 3 + msgp.Int64Size + 2 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 2
 	if z.scheduler == nil {
 		s += msgp.NilSize
 	} else {

@@ -75,8 +75,8 @@ func (r *record) quarantinedItems() []quarantined {
 // semState is a semaphore: its record, plus indexes and totals derived from it.
 //
 // Invariant: a holder has at most one of a grant, a waiter and an absentee.
-// Invariant: between requests, every waiter whose turn it is and that fits has been granted, unless rec.unserved is
-// set. See State.grantWaiters.
+// Invariant: between requests, every waiter whose turn it is and that fits has been granted, unless rec.unserved or
+// rec.reviewing is set. See State.grantWaiters.
 type semState struct {
 	rec *record
 	// Invariant: grants has the same members as rec.grants.
@@ -124,7 +124,7 @@ func (sem *semState) usage() semaphore.Usage {
 
 // canGrant reports whether that many permits are free and not too scattered, and the semaphore's throttle is open.
 func (sem *semState) canGrant(permits int64) bool {
-	if sem.rec.reviewing || sem.toPassOver() != nil {
+	if sem.toReview() != nil || sem.toPassOver() != nil {
 		return false // it is not known yet who is next
 	}
 	if permits > sem.available() || !sem.slots.canTake(permits, sem.rec.capacity) {

@@ -88,11 +88,7 @@ func (s *State) updateWaiter(sem *semState, w *waiter, change func(w *waiter)) {
 // Call it after any change that frees permits or changes which waiter is next. If it runs out of steps, the sweep
 // continues in the next entry.
 func (s *State) grantWaiters(sem *semState) {
-	for sem.rec.reviewing && s.steps > 0 {
-		s.reviewNext(sem)
-	}
-
-	unserved := s.serve(sem) || sem.rec.reviewing
+	unserved := s.serve(sem)
 	s.forgetIdleGroups(sem)
 
 	if unserved != sem.rec.unserved {
@@ -108,13 +104,16 @@ func (s *State) grantWaiters(sem *semState) {
 // serve makes grants while it can. It reports whether it has stopped only because it ran out of steps.
 func (s *State) serve(sem *semState) (unfinished bool) {
 	for sem.waiters != nil {
+		unreviewed := sem.toReview()
 		crowding := sem.toPassOver()
 		w := sem.nextToGrant()
 		switch {
-		case crowding == nil && w == nil:
+		case unreviewed == nil && crowding == nil && w == nil:
 			return false
 		case s.steps <= 0:
 			return true
+		case unreviewed != nil:
+			s.review(sem, unreviewed)
 		case crowding != nil:
 			s.steps--
 			s.updateGroup(sem, crowding.name, func(g *group) { g.place = placeByShare })
@@ -154,20 +153,64 @@ func (s *State) grantWaiter(sem *semState, w *waiter) {
 	}
 }
 
-// startReview makes grantWaiters compare every waiter with the limits, before it grants anything. Call it after a
-// change of the capacity, a budget or a group's limit.
+// startReview compares every waiter with the limits, as far as its steps allow. Call it after a change of the
+// capacity, a budget or a group's limit, and then call grantWaiters.
+//
+// The sweep does the rest, but only when no grant or deadline of the semaphore is due. Otherwise frequent changes
+// would stop a long queue altogether. A waiter whose turn comes sooner is reviewed then; see toReview.
 func (s *State) startReview(sem *semState) {
 	if sem.waiters == nil {
 		return
 	}
 	rec := s.mutable(sem)
 	rec.reviewing = true
-	rec.reviewed = 0
+
+	// A review that is under way goes on. If each change restarted it, it might never reach the end of the queue.
+	rec.reviewAgain = rec.reviewed > 0
+
+	for rec.reviewing && s.steps > 0 {
+		s.reviewNext(sem)
+	}
 }
 
 func (r *record) endReview() {
 	r.reviewing = false
 	r.reviewed = 0
+	r.reviewAgain = false
+}
+
+// hasReviewed reports whether w has been compared with the current limits.
+func (r *record) hasReviewed(w *waiter) bool {
+	if !r.reviewing {
+		return true
+	}
+	return !r.reviewAgain && w.sortKey <= r.reviewed
+}
+
+// toReview returns the next waiter if the current limits reject it or hold back its group, and otherwise nil.
+func (sem *semState) toReview() *waiter {
+	if !sem.rec.reviewing {
+		return nil
+	}
+	w := sem.nextWaiter()
+	if w == nil {
+		return nil
+	}
+	if sem.checkSize(w.group(), w.permits, w.cost) != nil || sem.misranked(w) {
+		return w
+	}
+	return nil
+}
+
+// misranked reports whether w is the first waiter of a group that has gained or lost its eligibility through a new
+// GROUPLIMIT, and has not been moved yet.
+func (sem *semState) misranked(w *waiter) bool {
+	sc := sem.rec.scheduler
+	if sc == nil {
+		return false
+	}
+	g := sc.byName.get(w.group())
+	return g.head() == w && g.ranked() != sc.eligible(g)
 }
 
 // reviewNext continues the review with a few waiters.
@@ -177,14 +220,16 @@ func (s *State) reviewNext(sem *semState) {
 	page, next := pageOf(rec.queue, rec.reviewed, itemsPerStep)
 	rec.reviewed = next
 	if next == 0 {
-		rec.endReview()
+		rec.reviewing = rec.reviewAgain
+		rec.reviewAgain = false
 	}
 	for _, w := range page {
 		s.review(sem, w)
 	}
 }
 
-// review rejects a waiter that asks for more than the capacity, its group's limit or a budget.
+// review rejects a waiter that asks for more than the capacity, its group's limit or a budget. Otherwise it corrects
+// the place of the waiter's group.
 func (s *State) review(sem *semState, w *waiter) {
 	if err := sem.checkSize(w.group(), w.permits, w.cost); err != nil {
 		s.steps--
@@ -192,14 +237,9 @@ func (s *State) review(sem *semState, w *waiter) {
 		s.notify(w, reject(err))
 		return
 	}
-
-	// GROUPLIMIT may have changed, so determine again whether the group is eligible. Its first waiter decides that.
-	sc := sem.rec.scheduler
-	if sc == nil {
-		return
-	}
-	if g := sc.byName.get(w.group()); g.head() == w && g.ranked() != sc.eligible(g) {
-		s.refreshGroup(sem, g.name)
+	if sem.misranked(w) {
+		s.steps--
+		s.refreshGroup(sem, w.group())
 	}
 }
 
