@@ -165,6 +165,7 @@ func (n *Node) startRaft(trans raft.Transport) (err error) {
 	}
 	n.transport = trans
 	n.proposer.raft = n.raft
+	n.store.LimitApplyQueue(n.raft)
 
 	// Parallel writes let a leader replicate an entry while it flushes it. A standalone node would gain nothing.
 	if n.network != nil {

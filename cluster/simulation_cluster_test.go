@@ -98,6 +98,7 @@ func (b *simCluster) start(bn *simNode) {
 	if err != nil {
 		b.t.Fatal(err)
 	}
+	store.LimitApplyQueue(n.raft)
 	store.StartParallelWrites(n.raft)
 	n.proposer.raft = n.raft
 	ctx, cancel := context.WithCancel(context.Background())

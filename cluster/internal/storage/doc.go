@@ -12,7 +12,7 @@
 // The log uses raft-wal, which flushes once per write, where raft-boltdb flushes twice. Raft reaches it through these
 // layers, from top to bottom:
 //
-//	logStore       rejects writes on a full disk, keeps the lower bound valid
+//	logStore       rejects writes on a full disk, keeps the lower bound valid, limits the apply queue
 //	boundaryLog    supplies the term of the snapshot's last entry, which the log may lack
 //	logCache       serves recent entries from memory
 //	parallelLog    lets a leader replicate entries while it flushes them

@@ -16,6 +16,7 @@ type logStore struct {
 	boundaryLog
 	reserve func() error // allocates space for the next write
 	bound   *lowerBound
+	queue   *applyQueue
 	fatal   func(error) // see Options.Fatal; may be nil
 
 	truncated atomic.Bool // the end of the log was deleted, and nothing was appended since
@@ -58,10 +59,15 @@ func (l *logStore) StoreLogs(entries []*raft.Log) error {
 }
 
 func (l *logStore) append(entries []*raft.Log) error {
+	l.queue.waitForRoom()
 	if err := l.reserve(); err != nil {
 		return fmt.Errorf("%w: %w", ErrNoSpace, err)
 	}
-	return l.boundaryLog.StoreLogs(entries)
+	if err := l.boundaryLog.StoreLogs(entries); err != nil {
+		return err
+	}
+	l.queue.add(entries)
+	return nil
 }
 
 // DeleteRange implements raft.LogStore.
@@ -74,6 +80,7 @@ func (l *logStore) DeleteRange(from, to uint64) error {
 		return l.boundaryLog.DeleteRange(from, to)
 	}
 	l.truncated.Store(true)
+	l.queue.removeFrom(from)
 	return l.fatalOnError(l.truncate(from, to))
 }
 

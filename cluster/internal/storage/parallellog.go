@@ -46,9 +46,10 @@ import (
 
 const flushRetryInterval = 100 * time.Millisecond
 
-// Raft is the part of *raft.Raft that the parallel log write uses.
+// Raft is the part of *raft.Raft that this package uses.
 type Raft interface {
 	State() raft.RaftState
+	AppliedIndex() uint64 // the last entry that was queued for the state machine
 	Barrier(timeout time.Duration) raft.Future
 }
 

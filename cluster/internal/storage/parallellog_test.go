@@ -46,6 +46,7 @@ func (d *fakeDisk) StoreLogs(entries []*raft.Log) error {
 type fakeRaft raft.RaftState
 
 func (r fakeRaft) State() raft.RaftState           { return raft.RaftState(r) }
+func (fakeRaft) AppliedIndex() uint64              { return 0 }
 func (fakeRaft) Barrier(time.Duration) raft.Future { return nil }
 
 func newLeader(t *testing.T, opts Options) (*Store, *fakeDisk) {

@@ -49,6 +49,7 @@ type Store struct {
 	parallel *parallelLog
 	reserve  func() error // allocates disk space for the next write to the log
 	bound    lowerBound
+	queue    applyQueue
 	health   diskHealth
 	files    []io.Closer        // in the order of opening
 	cancel   context.CancelFunc // stops the background work
@@ -77,6 +78,7 @@ func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) 
 		boundaryLog: boundaryLog{LogStore: cache, snapshots: s.Snapshots},
 		reserve:     func() error { return s.health.track(opReserve, s.reserve) },
 		bound:       &s.bound,
+		queue:       &s.queue,
 		fatal:       opts.Fatal,
 	}
 
@@ -99,6 +101,10 @@ func (s *Store) start(log raft.LogStore, stable raft.StableStore, opts Options) 
 // only if the state machine calls BeforeApply and the transport calls LimitCommit.
 func (s *Store) StartParallelWrites(r Raft) { s.parallel.setRaft(r) }
 
+// LimitApplyQueue makes Log delay new entries while r is a follower whose state machine is far behind. The state
+// machine must call BeforeApply.
+func (s *Store) LimitApplyQueue(r Raft) { s.queue.raft.Store(&r) }
+
 // StopParallelWrites waits for background flushes and discards entries whose flush fails. That unblocks
 // Raft's shutdown on a failed disk. Disconnect all peers first.
 func (s *Store) StopParallelWrites() { s.parallel.stop() }
@@ -107,6 +113,7 @@ func (s *Store) StopParallelWrites() { s.parallel.stop() }
 // it. If it returns false, StopParallelWrites has discarded the entry, and the state machine must not
 // apply it or take another snapshot.
 func (s *Store) BeforeApply(index uint64) bool {
+	s.queue.removeUpTo(index)
 	if !s.parallel.waitFlushed(index) {
 		return false
 	}
