@@ -18,8 +18,8 @@ const (
 	bytesPerWeight  = 512 // of encoded requests
 	rowsPerWeight   = 8   // of a listing
 	rangesPerWeight = 250 // of slots in a grant
-	// scanWeight is for a request that may go through the window of a rate, or through a page of waiters.
-	scanWeight = 4
+	// inspectWeight is for an Inspect, which may go through a page of waiters to find the oldest.
+	inspectWeight = 4
 )
 
 // weightOf estimates the most that a call can cost. size is the length of its encoding.
@@ -40,8 +40,8 @@ func weightOf(requests []semaphore.Request, size int) int {
 			weight += r.Count / rowsPerWeight
 		case semaphore.Scan:
 			weight += r.Count / rowsPerWeight
-		case semaphore.Inspect, semaphore.Resize:
-			weight += scanWeight
+		case semaphore.Inspect:
+			weight += inspectWeight
 		}
 	}
 	return max(weight, size/bytesPerWeight)

@@ -46,7 +46,7 @@ func (q *callQueue) count(c *call, sign int) {
 func (q *callQueue) connections() int { return len(q.clients) }
 
 // cut removes calls with a weight of about limit, and returns them as a batch without sequence numbers. The queue must
-// not be empty, and limit must be at least fullBatch, half of which is more than any internal call weighs.
+// not be empty. limit must be at least fullBatch, so that any internal call fits into half of it.
 func (q *callQueue) cut(limit int, now time.Duration) *batch {
 	bt := &batch{created: now}
 

@@ -86,7 +86,8 @@ type Config struct {
 
 	wrapLog func(raft.LogStore) raft.LogStore // injects disk faults in tests
 
-	// Only tests set these; withDefaults explains them.
+	// A leader hands over when a write has stalled for handOverAfter, and exits when it has stalled for exitAfter. Only
+	// tests set these.
 	handOverAfter time.Duration
 	exitAfter     time.Duration
 }
@@ -124,12 +125,12 @@ func (c Config) withDefaults() Config {
 		c.Clock = SystemClock()
 	}
 
-	// A leader hands over when a write has stalled for this long. With the default election timeout, that is before
-	// the clients of the followers give up their connections, which they do after two seconds of silence.
+	// The libraries close a connection after two seconds of silence. With the default election timeout, the handover
+	// comes sooner, so the clients of the followers stay connected.
 	if c.handOverAfter == 0 {
 		c.handOverAfter = max(time.Second, 2*c.ElectionTimeout)
 	}
-	// It exits when that write has stalled for this long. Most stalls end sooner, and then need no restart.
+	// Most stalls end sooner than this, and then need no restart.
 	if c.exitAfter == 0 {
 		c.exitAfter = 30 * time.Second
 	}

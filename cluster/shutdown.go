@@ -24,9 +24,9 @@ func (n *Node) handOverTo(id string) {
 	}
 }
 
-// Halt fails all pending and future requests with SHUTDOWN, or with UNCERTAIN if they may be applied. A
-// request that waits in a queue may be. Close calls Halt. Call it earlier to unblock clients when a shutdown runs out
-// of time.
+// Halt fails all pending and future requests with SHUTDOWN, or with UNCERTAIN if they may be applied. Waiters get
+// UNCERTAIN too, because the leader can still grant their requests. Close calls Halt. Call it earlier to unblock
+// clients when a shutdown runs out of time.
 func (n *Node) Halt() {
 	n.batcher.close()
 	n.waiters.close()

@@ -1,7 +1,7 @@
 package cluster
 
-// Raft replaces a leader that is silent. A leader whose disk hangs is not: it keeps sending heartbeats while it applies
-// nothing. This file notices that, and the other ways in which a disk can stop a cluster whose nodes are all running.
+// Raft replaces only a leader that is silent. A leader whose disk hangs keeps sending heartbeats while it applies
+// nothing. This file handles that case, and the other ways in which a disk can stop a cluster whose nodes are running.
 
 import (
 	"context"
@@ -19,7 +19,7 @@ const (
 	// maxCommitStall is how long entries or batches may be in flight without a result before a node is not ready.
 	maxCommitStall = 2 * time.Second
 	// failingDiskTimeoutFactor multiplies the election timeout of a node whose disk fails. Raft waits for a random
-	// time of up to twice the timeout, so with a factor above two, a healthy node starts its election first.
+	// time of up to twice the timeout. So a factor above two lets a healthy node start its election first.
 	failingDiskTimeoutFactor = 3
 	// maxElectionDoublings is how often the election timeout doubles after elections that have failed.
 	maxElectionDoublings = 3
@@ -34,8 +34,8 @@ func (n *Node) writeStatus() membership.WriteStatus {
 	}
 }
 
-// watchCommits maintains commitsStalled until ctx is canceled. It needs to know nothing about the cause, which may be
-// this node's disk, or followers that answer heartbeats but cannot store entries.
+// watchCommits sets commitsStalled while this node leads and its entries are not applied, until ctx is canceled. The
+// cause may be this node's disk, or followers that answer heartbeats but cannot store entries.
 //
 // It counts polls instead of measuring time, so that a pause of the process does not look like a stall.
 func (n *Node) watchCommits(ctx context.Context) {

@@ -170,8 +170,8 @@ func (ws *waiters) uncertain(w *waiter) semaphore.Reply {
 	return semaphore.Reply{Err: semaphore.Uncertain(w.acquire.Holder)}
 }
 
-// backlogSeen records that there was more work than one entry could do. The cluster works, and an overdue
-// wait is probably just in that backlog. So no client gets UNCERTAIN until the backlog is gone.
+// backlogSeen records that an entry has left work for the next one. The cluster is making progress, and an overdue wait
+// is probably part of that backlog. So no waiter gets UNCERTAIN until the backlog is gone.
 func (ws *waiters) backlogSeen() {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
