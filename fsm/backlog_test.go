@@ -120,6 +120,21 @@ func TestChangingLimitsDoesNotStallALongQueue(t *testing.T) {
 	}
 }
 
+func TestSecondChangeOfLimitsReachesTheReviewedWaiters(t *testing.T) {
+	n := withCrowd(t, 0, acquire("", 2, 0, time.Hour))
+	n.s.budgets = budgets{requests: 4}
+	n.at(0, semaphore.Pause{Key: "k", Duration: time.Hour}, semaphore.Resize{Key: "k", Capacity: 2})
+	n.at(0, semaphore.SetGroup{Key: "k", Limit: semaphore.OptionalInt{Set: true, Value: 1}})
+
+	for n.hasBacklog() {
+		n.s = restored(t, snapshotOf(t, n.s))
+		n.at(0)
+	}
+	if waiters := n.s.Stats().Waiters; waiters != 0 {
+		t.Errorf("got %d waiters above the group's limit, want none", waiters)
+	}
+}
+
 func TestLowerLimitsApplyBeforeTheReviewEnds(t *testing.T) {
 	n := withCrowd(t, 0, acquire("", 1, time.Hour, time.Hour))
 	for _, holder := range []string{"a", "b", "c"} {
