@@ -13,7 +13,7 @@ var ErrSentinel = conn.ErrSentinel
 
 var (
 	errUnavailable = semaphore.Errorf(semaphore.CodeDown, "Redis is unavailable; the request was not applied")
-	errBusy        = semaphore.Errorf(semaphore.CodeDown, "Redis is busy with large requests; the request was not applied")
+	errBusy        = semaphore.Errorf(semaphore.CodeBusy, "other large requests occupy Redis; retry later")
 )
 
 // rejection returns the client's error for a command that Redis refused to run, and nil for other failures.

@@ -6,6 +6,7 @@ import (
 	"io"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -156,4 +157,19 @@ func TestTurnSurvivesTheRetryForAFullRedis(t *testing.T) {
 	if !w.call.OutOfMemory || !w.call.HasTurn {
 		t.Errorf("the retry has OutOfMemory=%v and HasTurn=%v, want both", w.call.OutOfMemory, w.call.HasTurn)
 	}
+}
+
+// The libraries fail open on CLUSTERDOWN, so a greedy client must not be able to cause it.
+func TestRequestThatGetsNoTurnIsNotAnOutage(t *testing.T) {
+	w := timedOutWorker(0)
+	w.env.submit = func(...conn.Call) {}
+	var reply semaphore.Reply
+	o := &op{Op: script.Op{Request: semaphore.Create{Capacity: script.MaxCapacity}}, reply: &reply, batch: new(sync.WaitGroup)}
+	o.batch.Add(1)
+	w.add(o, time.Now())
+	w.stalled = true
+
+	w.enforceDeadlines(o, o.deadline.Add(time.Second))
+
+	wantCode(t, reply, semaphore.CodeBusy)
 }

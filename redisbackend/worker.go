@@ -258,7 +258,7 @@ func (w *worker) tick(now time.Time, heartbeat bool) {
 func (w *worker) enforceDeadlines(o *op, now time.Time) {
 	if now.After(o.deadline) {
 		reason := errUnavailable
-		if w.stalled {
+		if w.stalled && !w.failing() {
 			reason = errBusy
 		}
 		w.abandon(o, reason)

@@ -19,6 +19,7 @@ const (
 	CodeInUse     Code = "INUSE"     // the semaphore cannot be deleted while held, or the holder has another owner
 	CodeQueueFull Code = "QUEUEFULL" // the wait queue is full
 	CodeOOM       Code = "OOM"       // the state has reached --max-memory, or Redis its maxmemory
+	CodeBusy      Code = "BUSY"      // other large requests came first; unlike CodeDown, this is no outage
 	CodeWrongType Code = "WRONGTYPE" // a Redis key has an unexpected type (Redis mode)
 	CodeBackend   Code = "BACKEND"   // Redis rejected the request
 

@@ -32,7 +32,7 @@ var (
 	errNoMembers   = errorf("SEM.NODE is only available in cluster mode")
 
 	errMaxUserClients  = semaphore.Errorf(semaphore.CodeMaxClients, "this user has reached its share of --max-clients")
-	errTooManyListings = semaphore.Errorf("BUSY", "too many listings are in progress; retry later")
+	errTooManyListings = semaphore.Errorf(semaphore.CodeBusy, "too many listings are in progress; retry later")
 	errTooManyResults  = semaphore.Errorf(semaphore.CodeQueueFull, "this connection has too many unfetched results; send SEM.POLL")
 )
 

@@ -11,8 +11,8 @@ var (
 	errNoPermit     = semaphore.Errorf("NOPERMIT", "no permit was free in time")
 	errNotHeld      = semaphore.Errorf("NOTHELD", "the permit is no longer held")
 	errNoRoute      = semaphore.Errorf("NOROUTE", "no such method and path; see /v1/openapi.yaml")
-	errTooManyPolls = semaphore.Errorf("BUSY", "no permit is free, and this client has too many waiting HTTP requests")
-	errTooManyReads = semaphore.Errorf("BUSY", "too many concurrent reads")
+	errTooManyPolls = semaphore.Errorf(semaphore.CodeBusy, "no permit is free, and this client has too many waiting HTTP requests")
+	errTooManyReads = semaphore.Errorf(semaphore.CodeBusy, "too many concurrent reads")
 	errStarting     = semaphore.Errorf(semaphore.CodeDown, "the server is starting")
 	errAuthScheme   = semaphore.Errorf("NOAUTH", "invalid Authorization header; use Basic or Bearer")
 	errTLSRequired  = semaphore.Errorf("DENIED", "this server requires TLS; set --https and connect to that address")
@@ -42,7 +42,7 @@ func statusOf(code semaphore.Code) int {
 		return http.StatusGone
 	case "NOPERMIT", semaphore.CodeQueueFull:
 		return http.StatusTooManyRequests
-	case semaphore.CodeDown, semaphore.CodeShutdown, "BUSY":
+	case semaphore.CodeDown, semaphore.CodeShutdown, semaphore.CodeBusy:
 		return http.StatusServiceUnavailable
 	case semaphore.CodeUncertain:
 		return http.StatusGatewayTimeout
