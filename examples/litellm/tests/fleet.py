@@ -79,8 +79,12 @@ def make_config(provider_port):
         }
 
     single = {"name": "single:{key}", "capacity": 1, "wait": 0.2}
+    claude = {"model": "anthropic/claude-sonnet-4-5", "api_base": f"http://127.0.0.1:{provider_port}"}
     config["model_list"] += [
-        variant("claude", {"model": "anthropic/claude-sonnet-4-5", "api_base": f"http://127.0.0.1:{provider_port}"}),
+        variant("claude", claude),
+        variant("metered", name="metered", tpm=1_000_000, wait=0.2),
+        variant("metered-claude", claude, name="metered", tpm=1_000_000),
+        variant("tiny", rpm=60, tpm=100),
         variant("single", {"model": "openai/a"}, **single),
         variant("single", {"model": "openai/b"}, **single),  # Cooldowns need two deployments.
         variant("any/*", {"model": "openai/*"}, **single),

@@ -1,4 +1,4 @@
-"""Tests the plug-in in four LiteLLM processes. Run `make test-litellm`."""
+"""Tests the limit on parallel calls in four LiteLLM processes. Run `make test-litellm`."""
 
 import http.client
 import random
@@ -7,29 +7,11 @@ from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from fleet import Fleet, make_config, wait_for
+from fleet import make_config, wait_for
 
 LIMIT = 5
 APIS = ["chat/completions", "messages", "responses"]
 STALLS = ["stall-at-start", "stall-after-headers", "stall-after-chunk"]
-
-
-@pytest.fixture(scope="session")
-def processes(tmp_path_factory):
-    with Fleet(tmp_path_factory.mktemp("fleet")) as fleet:
-        print("logs:", fleet.directory)
-        fleet.start()
-        yield fleet
-
-
-@pytest.fixture
-def fleet(processes):
-    """After every test, check that the limit held and that no call, permit or waiter is left."""
-    processes.stats("DELETE")
-    yield processes
-    processes.disconnect()
-    processes.expect()
-    assert processes.stats()["rejected"] == 0
 
 
 def run_load(fleet, ports):
@@ -117,15 +99,16 @@ def test_timeout_in_a_stream_releases_the_permit(fleet):
     fleet.expect()
 
 
-def test_retry_keeps_its_permit(fleet):
+def test_retry_exchanges_its_permit_for_a_new_one(fleet):
     grants = fleet.total("grants_immediate")
-    assert fleet.call("fail", num_retries=1)[0] == 500
-    assert (fleet.stats()["calls"], fleet.total("grants_immediate")) == (2, grants + 1)
+    assert fleet.call("fail", model="shared", num_retries=1)[0] == 500  # Its capacity is 1.
+    assert (fleet.stats()["calls"], fleet.total("grants_immediate")) == (2, grants + 2)
 
 
-def test_fallback_acquires_its_own_permit(fleet):
+def test_fallback_exchanges_its_permit_for_a_new_one(fleet):
     fleet.send("stall-at-start", model="broken", fallbacks=["chat"], num_retries=0)
-    fleet.expect(calls=1, permits=2)
+    fleet.expect(calls=1, permits=1)
+    assert fleet.sem("INFO", *fleet.names("broken:*"))["in_use"] == 0
 
 
 @pytest.mark.parametrize(
@@ -144,7 +127,7 @@ def test_wait_ends_with_429_for_this_key_and_model_only(fleet):
     fleet.expect(calls=1, permits=1)
     for api in APIS:
         status, text = fleet.call("quick", api=api, model="single", port=port)
-        assert status == 429 and "too many parallel requests" in text
+        assert status == 429 and "too many requests" in text
         assert fleet.call("quick", model="broken", fallbacks=["single"], num_retries=0, port=port)[0] != 200
     assert fleet.call("quick", model="single", key="secret-b", port=port)[0] == 200
     assert fleet.call("quick", model="chat", port=port)[0] == 200
