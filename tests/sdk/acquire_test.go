@@ -139,7 +139,7 @@ func TestPermitHasAllSlots(t *testing.T) {
 }
 
 func TestNoPermitSaysWhenToRetry(t *testing.T) {
-	run(t, allModes, func(f *fixture) {
+	run(t, bothBackends, func(f *fixture) {
 		c := f.client()
 		f.setCapacity("closed", 0)
 		f.setCapacity("paused", 1)

@@ -97,7 +97,7 @@ func TestSetGroup(t *testing.T) {
 }
 
 func TestPause(t *testing.T) {
-	run(t, allModes, func(f *fixture) {
+	run(t, bothBackends, func(f *fixture) {
 		f.setCapacity("s", 1)
 		c := f.client()
 		c.call("pause", "s", "for=600000")

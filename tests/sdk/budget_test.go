@@ -11,7 +11,7 @@ func (f *fixture) createWithBudget(capacity int) {
 }
 
 func TestReleaseSettlesCost(t *testing.T) {
-	run(t, allModes, func(f *fixture) {
+	run(t, bothBackends, func(f *fixture) {
 		f.createWithBudget(1)
 		c := f.client()
 		var total int64
@@ -50,7 +50,7 @@ func TestReleaseSettlesCost(t *testing.T) {
 }
 
 func TestWaitForBudget(t *testing.T) {
-	run(t, allModes, func(f *fixture) {
+	run(t, bothBackends, func(f *fixture) {
 		f.do("SEM.CREATE", "s", 5, "BUDGET", 1000, 30*86_400_000, "BURST", 100) // gains no token during the test
 		c := f.client()
 		holder := c.hold("s", "cost=300")
@@ -67,7 +67,7 @@ func TestWaitForBudget(t *testing.T) {
 }
 
 func TestResentCommandsAreChargedOnce(t *testing.T) {
-	run(t, setup{modes: "one redis"}, func(f *fixture) {
+	run(t, bothBackends, func(f *fixture) {
 		f.createWithBudget(2)
 		network := f.proxy()
 		c := f.client("addrs=" + network.Addr)
@@ -92,7 +92,8 @@ func TestResentCommandsAreChargedOnce(t *testing.T) {
 }
 
 func TestUnusedGrantCostsNothing(t *testing.T) {
-	s := setup{modes: "one redis", only: func(l library) bool { return l.cancelsWait }}
+	s := bothBackends
+	s.only = func(l library) bool { return l.cancelsWait }
 	run(t, s, func(f *fixture) {
 		f.createWithBudget(1)
 		network := f.proxy()

@@ -38,8 +38,9 @@ type setup struct {
 const balanced = "balancer frozen cutoff killed"
 
 var (
-	allModes    = setup{modes: "one three redis " + balanced}
-	commonModes = setup{modes: "one " + balanced} // for behavior that does not depend on the backend
+	allModes     = setup{modes: "one three redis " + balanced}
+	commonModes  = setup{modes: "one " + balanced} // for behavior that does not depend on the backend
+	bothBackends = setup{modes: "one redis"}       // for behavior that does not depend on the number of nodes
 
 	// A test cannot start with a broken node if it breaks nodes itself, counts connections or has short timeouts.
 	allHealthyModes    = setup{modes: "one three redis balancer"}
