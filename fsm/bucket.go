@@ -20,7 +20,8 @@ import (
 
 const (
 	maxSlack = int64(10 * time.Millisecond)
-	// maxRefill keeps times within 64 bits. It limits a burst or a debt to the tokens of 100 years.
+	// maxRefill keeps times within 64 bits. A bucket holds at most the tokens of this time, whatever its BURST. With a
+	// debt, it lacks at most twice as many.
 	maxRefill     = int64(semaphore.MaxDuration)
 	nanosPerMicro = int64(time.Microsecond)
 )
@@ -31,6 +32,11 @@ func (b *bucket) slack() int64 { return min(maxSlack, int64(b.limit.Period)/100)
 
 // refillPeriod is the time in which the bucket gains its amount.
 func (b *bucket) refillPeriod() int64 { return int64(b.limit.Period) + b.slack() }
+
+// burst returns the number of tokens in the full bucket.
+func (b *bucket) burst() int64 {
+	return min(b.limit.Burst, mulDivUp(maxRefill, b.limit.Amount, b.refillPeriod()))
+}
 
 // refillTime returns the time in which the bucket gains that many tokens, rounded up.
 func (b *bucket) refillTime(tokens int64) int64 {
@@ -50,7 +56,7 @@ func (b *bucket) readyAt() Time {
 	if !b.on() {
 		return 0
 	}
-	return timeOfNanos(b.full - b.refillTime(b.limit.Burst-1) - b.slack())
+	return timeOfNanos(b.full - b.refillTime(b.burst()-1) - b.slack())
 }
 
 // fullAt returns the time from which the bucket is full.
@@ -71,7 +77,6 @@ func (b *bucket) untilFull(now Time) int64 { return max(0, b.full-nanosOf(now)) 
 
 // setRefill makes the bucket full after the given time.
 func (b *bucket) setRefill(now Time, refill int64) {
-	// Twice maxRefill leaves room for a debt on top of the largest burst.
 	b.full = addSaturating(nanosOf(now), min(max(0, refill), 2*maxRefill))
 }
 
@@ -82,7 +87,7 @@ func (b *bucket) level(now Time) int64 {
 	}
 	// Each price was rounded up. Ignore what the clock cannot resolve, or the level would be one too low after a take.
 	refill := max(0, b.untilFull(now)-(nanosPerMicro-1))
-	return b.limit.Burst - mulDivUp(refill, b.limit.Amount, b.refillPeriod())
+	return b.burst() - mulDivUp(refill, b.limit.Amount, b.refillPeriod())
 }
 
 // configure applies a setting of a request. A new bucket starts full. An existing one keeps its level, up to the new
@@ -101,14 +106,17 @@ func (b *bucket) configure(now Time, limit semaphore.OptionalRate) {
 	}
 
 	// Fractions of a token count too. Otherwise frequent changes would stop a slow bucket from ever refilling.
-	missing := big.NewRat(b.untilFull(now), b.refillPeriod())
-	missing.Mul(missing, big.NewRat(b.limit.Amount, 1))
-	missing.Add(missing, big.NewRat(limit.Burst-b.limit.Burst, 1))
+	missing := new(big.Rat).Quo(big.NewRat(b.untilFull(now), 1), b.exactTokenTime())
+	oldBurst := b.burst()
 
 	b.limit = limit
-	refill := missing.Mul(missing, big.NewRat(b.refillPeriod(), limit.Amount))
+	missing.Add(missing, big.NewRat(b.burst()-oldBurst, 1))
+	refill := new(big.Rat).Mul(missing, b.exactTokenTime())
 	b.setRefill(now, clampToInt64(refill))
 }
+
+// exactTokenTime is refillTime(1) without rounding.
+func (b *bucket) exactTokenTime() *big.Rat { return big.NewRat(b.refillPeriod(), b.limit.Amount) }
 
 // clampToInt64 drops the fraction of x, and saturates.
 func clampToInt64(x *big.Rat) int64 {

@@ -117,3 +117,17 @@ func TestBucketWithExtremeSettingsDoesNotOverflow(t *testing.T) {
 		t.Errorf("a huge debt is paid after %v", got)
 	}
 }
+
+func TestBucketKeepsItsLevelWhenItsBurstBecomesHuge(t *testing.T) {
+	const day = 24 * time.Hour
+	b := newTestBucket(1000, day, 50)
+	b.configure(0, semaphore.NewRate(1000, day, semaphore.MaxAmount))
+	wantLevel(t, b, 0, 50)
+	if got := b.readyAt(); got != 0 {
+		t.Errorf("with 50 tokens, the next grant is in %v", duration(int64(got)))
+	}
+
+	b.configure(0, semaphore.NewRate(1000, day, 100))
+	wantLevel(t, b, 0, 50)
+	wantLevel(t, newTestBucket(1, day, semaphore.MaxAmount), 0, 100*365)
+}

@@ -10,6 +10,10 @@ local Bucket = {}
 
 local MAX_SLACK_US = 10000
 
+-- A bucket holds at most the tokens of 100 years, whatever its BURST. With a debt, it lacks at most twice as many. That
+-- keeps a delay within the range of Go's time.Duration, and a level exact enough to gain the tokens of a microsecond.
+local MAX_REFILL_US = 100 * 365 * 24 * 3600 * 1e6
+
 -- Rounding errors up to these sizes are ignored. Otherwise a level that should be exactly 1 could count as less.
 local TOLERANCE_US = 0.001
 local TOLERANCE_TOKENS = 1e-9
@@ -21,18 +25,22 @@ function Bucket.new(amount, period_ms, burst, level)
   end
   local period_us = 1000 * period_ms
   local slack_us = math.min(MAX_SLACK_US, period_us / 100)
-  return {
+  local token_us = (period_us + slack_us) / amount
+  local bucket = {
     amount = amount,
-    burst = burst,
-    level = math.min(level, burst),
+    burst = math.min(burst, math.ceil(MAX_REFILL_US / token_us)),
+    level = 0,
     slack_us = slack_us,
-    token_us = (period_us + slack_us) / amount, -- the time in which it gains one token
+    token_us = token_us, -- the time in which it gains one token
   }
+  Bucket.add(bucket, level)
+  return bucket
 end
 
 -- add adds tokens, up to the burst. A negative number takes tokens, and may leave a debt.
 function Bucket.add(bucket, tokens)
-  bucket.level = math.min(bucket.level + tokens, bucket.burst)
+  local lowest = bucket.burst - 2 * MAX_REFILL_US / bucket.token_us
+  bucket.level = math.max(lowest, math.min(bucket.level + tokens, bucket.burst))
 end
 
 function Bucket.refill(bucket, elapsed_us)

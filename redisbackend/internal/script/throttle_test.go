@@ -186,6 +186,19 @@ func TestBucketsAtTheEndsOfTheirRanges(t *testing.T) {
 	a.equal((semaphore.MaxPeriod - a.info().NextStart).Round(5*time.Millisecond), 10*time.Millisecond)
 }
 
+func TestBurstAndDebtAreLimitedAsInClusterMode(t *testing.T) {
+	const (
+		most = semaphore.MaxAmount
+		day  = 24 * time.Hour
+	)
+	a, _ := setup(t, 9)
+	a.do(withBudget(9, semaphore.NewBudget(1, day, most)))
+	a.equal(a.info().BudgetAvailable, int64(100*365))
+
+	a.do(withBudget(9, semaphore.NewBudget(most, day, 1)), waitWithCost("x", most), withBudget(9, semaphore.NewBudget(1, day, 1)))
+	a.equal(a.info().NextStart.Round(day), 2*semaphore.MaxDuration)
+}
+
 func TestIdleWaitsForThePauseAndTheBuckets(t *testing.T) {
 	for _, restriction := range []any{
 		semaphore.Pause{Duration: time.Minute},
