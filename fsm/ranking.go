@@ -143,10 +143,10 @@ func (r *ranking) charge(g *group, price int64, last bool) {
 	// every grant: refunds do not take it back, so it would run away from the groups that keep waiting.
 	if last {
 		const damping = 4
-		r.now = r.now.add(price / (damping * (r.weight + g.effectiveWeight())))
+		r.now = r.now.advance(price, damping*(r.weight+g.effectiveWeight()))
 	}
 	r.now = later(r.now, g.virtual)
-	g.virtual = g.virtual.add(price / g.effectiveWeight())
+	g.virtual = g.virtual.advance(price, g.effectiveWeight())
 
 	if r.now.nanos > maxVirtualNanos {
 		r.startEra()
@@ -178,6 +178,10 @@ func (t virtualTime) before(other virtualTime) bool {
 func (t virtualTime) add(nanos int64) virtualTime {
 	return virtualTime{era: t.era, nanos: addSaturating(t.nanos, nanos)}
 }
+
+// advance adds price / weight, but at least 1 ns. A token of a large budget can cost less than that, and a group whose
+// time stood still would starve the others.
+func (t virtualTime) advance(price, weight int64) virtualTime { return t.add(max(1, price/weight)) }
 
 func later(a, b virtualTime) virtualTime {
 	if a.before(b) {

@@ -48,6 +48,23 @@ func TestRankingSharesByPriceAndWeight(t *testing.T) {
 	wantOrder(t, serveInOrder(r, 12, map[string]int64{"a": 60, "b": 20, "c": 60}), "abcbcbabcbcb")
 }
 
+// A token of a budget of 10^9 a minute has a price of 60 ns, which is less than the largest weight.
+func TestRankingChargesForATinyPrice(t *testing.T) {
+	r := &ranking{paced: true}
+	join(r, "a", semaphore.MaxWeight, 0)
+	join(r, "b", 1, 0)
+	order := serveInOrder(r, 200, map[string]int64{"a": 60, "b": 60})
+	if got := strings.Count(order, "b"); got < 2 {
+		t.Errorf("the light group got %d of 200 grants", got)
+	}
+
+	before := r.now
+	r.charge(&group{}, 60, true)
+	if r.now == before {
+		t.Error("a one-time group has not advanced the ranking's virtual time")
+	}
+}
+
 func TestRankingGivesALateGroupNoCredit(t *testing.T) {
 	r := &ranking{paced: true}
 	prices := map[string]int64{"a": 10, "b": 10}

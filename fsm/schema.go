@@ -417,7 +417,7 @@ type storedGroup struct {
 	id       uint64 `msg:"1"`
 	name     string `msg:"2"`
 	override `msg:",flatten"`
-	// turn is the group's place in the round robin (see scheduler). Among groups with equal shares, the one with the
+	// turn is the group's place in the round robin (see ranking). Among groups with equal shares, the one with the
 	// lowest turn is next.
 	// Invariant: no two groups of a semaphore have the same turn.
 	turn uint64 `msg:"3"`
