@@ -180,7 +180,7 @@ func TestBadRequestsChangeNothing(t *testing.T) {
 	} {
 		f.send("POST "+sem+request).want(400, `"ERR"`, message)
 	}
-	f.send("POST "+sem+`/resize {"capacity":2,"rate":1,"rate_period_ms":1,"budget_burst":2}`).want(400, "budget_burst")
+	f.send("POST "+sem+`/resize {"capacity":2,"rate":1,"rate_period_ms":1,"budget_burst":2}`).want(400, `needs \"budget\" and`)
 	f.send("DELETE "+sem+"?force=true&force=false").want(400, "given twice")
 	f.send("DELETE "+sem+"?force=yes").want(400, "true or false")
 	f.send("DELETE "+sem+` {"force":true}`).want(400, "no body")

@@ -30,8 +30,8 @@ const (
 	// secondInteger is the second argument of the previous field's option, such as ms in "RATE n ms". A body must have
 	// both fields or neither.
 	secondInteger
-	// suboption is an integer whose keyword belongs to the previous field's option, such as BURST after "RATE n ms".
-	// A body can have it only together with that option. Otherwise it would attach itself to an earlier one.
+	// suboption is an integer whose keyword belongs to the option of the two previous fields, such as BURST after
+	// "RATE n ms". A body can have it only together with that option. Otherwise it would attach itself to an earlier one.
 	suboption
 )
 
@@ -53,9 +53,9 @@ func arguments(body []byte, fields []field) ([]string, error) {
 			}
 		}
 		if f.kind == suboption && given {
-			parent := fields[i-1].name
-			if _, parentGiven := members[parent]; !parentGiven {
-				return nil, invalidf("field %q needs %q", f.name, parent)
+			first, second := fields[i-2].name, fields[i-1].name
+			if _, optionGiven := members[first]; !optionGiven {
+				return nil, invalidf("field %q needs %q and %q", f.name, first, second)
 			}
 		}
 		if !given && f.keyword == positional {
