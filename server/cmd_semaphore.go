@@ -47,7 +47,7 @@ func permitCommands() []*command {
 }
 
 // bucketUsage is the syntax of the token buckets, which both a semaphore and a group can have.
-const bucketUsage = " [RATE n ms [BURST n]] [BUDGET n ms [BURST n]]"
+const bucketUsage = " [RATE n ms [BURST b]] [BUDGET n ms [BURST b]]"
 
 func managementCommands() []*command {
 	const settings = " [LEASE ms] [MAXLEASE ms] [MAXHOLD ms] [QUARANTINE ms] [IDLE ms] [GROUPLIMIT n] [MAXWAITERS n]" + bucketUsage
@@ -60,7 +60,7 @@ func managementCommands() []*command {
 			summary: "Changes the capacity and settings of a semaphore.",
 			reply:   "`[capacity, in_use, available]`"},
 		{name: "sem.pause", usage: "key ms [GROUP group]", flags: flagWrite | flagFast, parse: parsePause,
-			summary: "Stops all grants, or those of one group, for a time, and keeps the queue. The latest end counts; 0 resumes.",
+			summary: "Stops all grants, or those of one group, for a time, and keeps the queue. A shorter pause does not end a longer one, but 0 resumes.",
 			reply:   "The time until the pause ends."},
 		{name: "sem.delete", usage: "key [FORCE]", flags: flagWrite, parse: parseDelete,
 			privileged: &privilegedOption{"FORCE", "sem.delete|force"},

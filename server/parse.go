@@ -215,7 +215,7 @@ func parseSetting(p *parser, s *semaphore.Settings) {
 // misplacedBurst is the error for a BURST that parseBucket has not read as part of its option.
 const misplacedBurst = "BURST must directly follow RATE n ms or BUDGET n ms"
 
-// parseBucket reads "n ms [BURST n]", the arguments of the current option, which is RATE or BUDGET. burst is 0 if it
+// parseBucket reads "n ms [BURST b]", the arguments of the current option, which is RATE or BUDGET. burst is 0 if it
 // is not given.
 func parseBucket(p *parser) (amount int64, period time.Duration, burst int64) {
 	amount = p.integer(p.option, 0, semaphore.MaxAmount)

@@ -41,7 +41,7 @@ the semaphore.`,
 		},
 	}
 	flags := cmd.Flags()
-	define(flags, &opts.override.Limit, "limit", "", optional(intAtLeast(0)), "at most `n` permits for this group; 0 pauses it")
+	define(flags, &opts.override.Limit, "limit", "", optional(intAtLeast(0)), "at most `n` permits for this group; 0 stops it")
 	define(flags, &opts.override.Weight, "weight", "", optional(intAtLeast(1)), "give it the share of `n` groups, up to 100")
 	opts.buckets.define(flags)
 	flags.BoolVar(&opts.override.Reset, "reset", false, "remove the previous override")

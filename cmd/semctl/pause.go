@@ -23,7 +23,7 @@ func newPauseCommand(a *app) *cobra.Command {
 		Use:   "pause NAME TIME",
 		Short: "Stop granting permits for a time",
 		Long: `Stop granting permits for a time. Holders keep their permits, and waiters keep
-their positions. If pauses overlap, the latest end counts. A time of 0 resumes.`,
+their positions. A shorter pause does not end a longer one, but 0 resumes.`,
 		Example:           "  semctl pause llm 20s\n  semctl pause llm 1m --group acme",
 		ValidArgsFunction: a.complete(semaphoreNames),
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -55,7 +55,7 @@ export interface CreateOptions extends Settings {
 
 /** The options of `Client.setGroup`. */
 export interface GroupOptions {
-  /** How many permits the group can hold. 0 pauses it. */
+  /** How many permits the group can hold. 0 stops its grants. */
   limit?: number | undefined;
   /** The group's share of the permits, from 1 to 100. */
   weight?: number | undefined;
