@@ -41,7 +41,7 @@ func TestConflictNamesWhatDiffers(t *testing.T) {
 	n := newNode(t)
 	n.at(0, semaphore.Create{Key: "k", Capacity: 1, Settings: semaphore.Settings{Lease: semaphore.Some(ms(1500))}})
 	replies := n.at(0, semaphore.Create{Key: "k", Capacity: 99})
-	want := "CONFLICT this semaphore exists with CAPACITY 1, not CAPACITY 99"
+	want := "CONFLICT this semaphore exists with CAPACITY 1, but the request has CAPACITY 99"
 	if !errors.Is(replies[0].Err, &semaphore.Error{Code: semaphore.CodeConflict}) || replies[0].Err.Error() != want {
 		t.Errorf("got %v, want %s", replies[0].Err, want)
 	}

@@ -70,7 +70,8 @@ func (r Create) Conflict(capacity int64, stored Settings) *Error {
 			requested = append(requested, want)
 		}
 	}
-	return Errorf(CodeConflict, "this semaphore exists with %s, not %s", strings.Join(exists, ", "), strings.Join(requested, ", "))
+	return Errorf(CodeConflict, "this semaphore exists with %s, but the request has %s",
+		strings.Join(exists, ", "), strings.Join(requested, ", "))
 }
 
 // setting is a field of Settings.

@@ -53,7 +53,8 @@ func TestConflictListsTheValuesThatDiffer(t *testing.T) {
 
 	got := Create{Capacity: 2, Settings: given}.Conflict(1, stored).Message
 
-	if want := "this semaphore exists with CAPACITY 1, LEASE 1000, no RATE, not CAPACITY 2, no LEASE, RATE 5 1000 BURST 1"; got != want {
+	want := "this semaphore exists with CAPACITY 1, LEASE 1000, no RATE, but the request has CAPACITY 2, no LEASE, RATE 5 1000 BURST 1"
+	if got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}
 }

@@ -60,13 +60,13 @@ func conflictNamesWhatDiffers(s *sem) {
 		s.wantCode(semaphore.CodeConflict, reply)
 		equal(s, "error", reply.Err.Error(), "CONFLICT this semaphore exists with "+want)
 	}
-	differs(semaphore.Create{Capacity: 3}, "CAPACITY 2, not CAPACITY 3")
+	differs(semaphore.Create{Capacity: 3}, "CAPACITY 2, but the request has CAPACITY 3")
 	differs(semaphore.Create{Capacity: 2, Settings: semaphore.Settings{Lease: semaphore.Some(10 * time.Second), Idle: semaphore.Some(time.Hour)}},
-		"LEASE 4000, not LEASE 10000")
+		"LEASE 4000, but the request has LEASE 10000")
 	differs(semaphore.Create{Capacity: 0, Settings: semaphore.Settings{MaxHold: semaphore.Some(time.Minute), Quarantine: semaphore.Some(0)}},
-		"CAPACITY 2, no MAXHOLD, not CAPACITY 0, MAXHOLD 60000")
+		"CAPACITY 2, no MAXHOLD, but the request has CAPACITY 0, MAXHOLD 60000")
 	differs(semaphore.Create{Capacity: 2, Settings: semaphore.Settings{MaxLease: semaphore.Some(time.Second)}},
-		"no MAXLEASE, not MAXLEASE 1000") // which the stored LEASE would not allow either
+		"no MAXLEASE, but the request has MAXLEASE 1000") // which the stored LEASE would not allow either
 }
 
 func concurrentCreatesAgree(s *sem) {
@@ -94,7 +94,7 @@ func acquiredSemaphoreIsTemporaryUntilCreated(s *sem) {
 	equal(s, "idle", s.info().Settings.Idle, semaphore.Some(Limits().DefaultIdle))
 	reply := s.do(semaphore.Create{Key: s.key, Capacity: 3, Settings: semaphore.Settings{Idle: semaphore.Some(time.Hour)}})
 	s.wantCode(semaphore.CodeConflict, reply) // its default IDLE is not a conflict
-	equal(s, "error", reply.Err.Error(), "CONFLICT this semaphore exists with CAPACITY 2, not CAPACITY 3")
+	equal(s, "error", reply.Err.Error(), "CONFLICT this semaphore exists with CAPACITY 2, but the request has CAPACITY 3")
 	s.create(2)
 	equal(s, "idle", s.info().Settings.Idle, semaphore.OptionalDuration{})
 	s.wantUsage(1, 1, 0)
