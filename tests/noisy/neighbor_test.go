@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 		os.Exit(m.Run())
 	}
 	if err := runNeighbor(addr); err != nil {
-		fmt.Println(err)
+		fmt.Fprintln(os.Stdout, err)
 	}
 }
 
@@ -43,7 +43,7 @@ func runNeighbor(addr string) error {
 	if err != nil {
 		return err
 	}
-	fmt.Println("connected")
+	fmt.Fprintln(os.Stdout, "connected")
 
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
@@ -61,7 +61,7 @@ func runNeighbor(addr string) error {
 		slowest = max(slowest, time.Since(start))
 		time.Sleep(renewEvery)
 	}
-	fmt.Println(slowest)
+	fmt.Fprintln(os.Stdout, slowest)
 	return nil
 }
 
