@@ -30,7 +30,8 @@ func RunWithin(t *testing.T, bounds Bounds, open func(t *testing.T) semaphore.Ba
 	for _, c := range slices.Concat(serialCases(), detachCases()) {
 		t.Run(c.name, func(t *testing.T) { c.run(newSem(t)) })
 	}
-	for _, c := range parallelCases() {
+	// The naive backend, which tests the other cases, has no rates.
+	for _, c := range slices.Concat(parallelCases(), rateCases()) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			c.run(newSem(t))
