@@ -90,10 +90,28 @@ func (n *naive) Do(requests []semaphore.Request) []semaphore.Reply {
 	for i, r := range requests {
 		now := time.Now()
 		n.expire(now)
+		target := n.describeReleaseTarget(r)
 		value, err := n.execute(r, now)
 		replies[i] = semaphore.Reply{Value: value, Err: err}
+		if value == semaphore.Number(1) {
+			replies[i].Released = target
+		}
 	}
 	return replies
+}
+
+// describeReleaseTarget returns Reply.Released for a request that is about to be executed, in case it succeeds.
+func (n *naive) describeReleaseTarget(request semaphore.Request) *semaphore.Released {
+	r, isRelease := request.(semaphore.Release)
+	s := n.find(r.Key)
+	if !isRelease || s == nil || (r.Token != 0 && !r.Force) {
+		return nil
+	}
+	i := s.holding(r.Holder, r.Token)
+	if i < 0 {
+		return nil
+	}
+	return &semaphore.Released{Token: s.grants[i].Token, Label: s.grants[i].label}
 }
 
 func (n *naive) Revoke(key string, g *semaphore.Grant, keepPosition bool) {
