@@ -25,12 +25,12 @@ const (
 var allowedImports = map[string][]string{
 	"semaphore":                  {},
 	"fsm":                        {"/semaphore", "github.com/tidwall/btree", "github.com/tinylib/msgp"},
-	"cluster":                    {"/cluster/internal/forward", "/cluster/internal/membership", "/cluster/internal/storage", "/cluster/internal/transport", "/fsm", "/internal/timers", "/semaphore", "github.com/hashicorp", "github.com/prometheus/client_golang"},
+	"cluster":                    {"/cluster/internal/forward", "/cluster/internal/membership", "/cluster/internal/storage", "/cluster/internal/transport", "/fsm", "/internal/loglimit", "/internal/timers", "/semaphore", "github.com/hashicorp", "github.com/prometheus/client_golang"},
 	"cluster/internal/storage":   {"github.com/hashicorp", "go.etcd.io/bbolt", "golang.org/x/sys"},
 	"cluster/internal/forward":   {"/fsm"},
-	"cluster/internal/transport": {"/internal/certreload", "github.com/hashicorp", "golang.org/x/sys"},
+	"cluster/internal/transport": {"/internal/certreload", "/internal/loglimit", "github.com/hashicorp", "golang.org/x/sys"},
 	"cluster/internal/membership": {
-		"/cluster/internal/storage", "/cluster/internal/transport", "/semaphore", "github.com/hashicorp/raft",
+		"/cluster/internal/storage", "/cluster/internal/transport", "/internal/loglimit", "/semaphore", "github.com/hashicorp/raft",
 	},
 	"redisbackend":                 {"/internal/timers", "/redisbackend/internal/conn", "/redisbackend/internal/script", "/semaphore", "github.com/prometheus/client_golang", "github.com/redis/go-redis"},
 	"redisbackend/internal/script": {"/semaphore", "github.com/tinylib/msgp"},
