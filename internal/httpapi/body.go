@@ -53,7 +53,8 @@ func arguments(body []byte, fields []field) ([]string, error) {
 			}
 		}
 		if f.kind == suboption && given {
-			first, second := fields[i-2].name, fields[i-1].name
+			first := fields[i-2].name
+			second := fields[i-1].name
 			if _, optionGiven := members[first]; !optionGiven {
 				return nil, invalidf("field %q needs %q and %q", f.name, first, second)
 			}
