@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"os"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -222,7 +223,13 @@ func (c *conn) readOrWake(deadline time.Time) error {
 		return semaphore.ErrShutdown
 	}
 
+	// A read returns at once while the client keeps sending, so hundreds of large requests would each run to their end
+	// before a small one gets a CPU. Let them take turns instead.
 	c.chargeBuffers()
+	if c.account.Charged() {
+		runtime.Gosched()
+	}
+
 	c.waker.beginRead()
 	n, err := c.in.fill(c.stream)
 	woken := c.waker.endRead()

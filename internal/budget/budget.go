@@ -60,7 +60,7 @@ type Account struct {
 	client     string
 	disconnect func()
 
-	// These fields are guarded by Budget.mu. Only Set changes bytes, so Set may read it without the lock.
+	// These fields are guarded by Budget.mu. Only Set changes bytes, so the owner of the account may read it without the lock.
 	bytes   int           // 0, or more than Allowance
 	element *list.Element // in Budget.charged; nil if bytes is 0 or the client was evicted
 	evicted bool
@@ -89,6 +89,9 @@ func (a *Account) Set(bytes int) {
 		victim.disconnect()
 	}
 }
+
+// Charged reports whether the client occupies more than Allowance.
+func (a *Account) Charged() bool { return a.bytes > 0 }
 
 // charge replaces the charge of an account, and returns the accounts that it has evicted to make room.
 func (b *Budget) charge(a *Account, bytes int) (victims []*Account) {

@@ -19,12 +19,15 @@ const (
 	maxRenewal   = 500 * time.Millisecond
 	maxRedisCall = 50 * time.Millisecond
 	maxResident  = 512 << 20
+
+	// The servers get the defaults that they would choose in a container with a limit of maxResident.
+	maxMemory       = maxResident / 4
+	softMemoryLimit = maxResident / 5 * 4
 )
 
 func TestClusterMode(t *testing.T) {
-	// The servers inherit the defaults that they would choose in a container with a limit of maxResident.
-	t.Setenv("SEMSERVER_MAX_MEMORY", strconv.Itoa(maxResident/4))
-	t.Setenv("GOMEMLIMIT", strconv.Itoa(maxResident/5*4))
+	t.Setenv("SEMSERVER_MAX_MEMORY", strconv.Itoa(maxMemory))
+	t.Setenv("GOMEMLIMIT", strconv.Itoa(softMemoryLimit))
 
 	size := int(testutil.EnvUint(t, "SEMSERVER_NOISY_NODES", 1))
 	for _, a := range attacks {
@@ -61,6 +64,8 @@ func secretFile(t *testing.T) string {
 }
 
 func TestRedisMode(t *testing.T) {
+	t.Setenv("GOMEMLIMIT", strconv.Itoa(softMemoryLimit))
+
 	for _, a := range attacks {
 		if a.clusterOnly {
 			continue
