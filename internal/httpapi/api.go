@@ -1,6 +1,7 @@
 package httpapi
 
 import (
+	"bytes"
 	_ "embed"
 	"errors"
 	"io"
@@ -134,23 +135,25 @@ func (s *Server) readBody(w http.ResponseWriter, r *http.Request) ([]byte, error
 	// A client can hold back the end of a body, so a large one counts toward the budget. That needs a login, or strangers
 	// could push users out of the budget.
 	mayBeLarge := r.ContentLength < 0 || r.ContentLength > budget.Allowance
+	var body bytes.Buffer
 	if mayBeLarge {
 		if _, err := s.admit(r); err != nil {
 			return nil, err
 		}
 		account := connOf(r).account
-		account.Set(maxBodyBytes)
+		account.Set(maxRequestMemory)
 		defer account.Set(0)
+		body.Grow(maxBodyBytes + bytes.MinRead) // growing in steps would leave as much garbage again
 	}
 
-	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBodyBytes))
+	_, err := body.ReadFrom(http.MaxBytesReader(w, r.Body, maxBodyBytes))
 	if _, tooLong := errors.AsType[*http.MaxBytesError](err); tooLong {
 		return nil, invalidf("the body is longer than %d bytes", maxBodyBytes)
 	}
 	if err != nil {
 		return nil, invalidf("cannot read the body: %v", err)
 	}
-	return body, nil
+	return body.Bytes(), nil
 }
 
 // key returns the name of the semaphore in the path.

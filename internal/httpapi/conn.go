@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"runtime"
 
 	"github.com/semserver/semserver/internal/budget"
 	"github.com/semserver/semserver/internal/tlslimit"
@@ -37,6 +38,9 @@ type listener struct {
 }
 
 func (l listener) Accept() (net.Conn, error) {
+	// Let the connections that have work run first. Otherwise a flood would put thousands of new ones ahead of them.
+	runtime.Gosched()
+
 	accepted, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err

@@ -188,8 +188,8 @@ func TestLargeUnfinishedBodyNeedsALoginAndCountsTowardTheBudget(t *testing.T) {
 		announce("X-No-Login: 1").want(401)
 
 		announce(admin).want(100)
-		if used := f.api.cfg.Buffers.Used(); used != maxBodyBytes {
-			t.Errorf("%d bytes are charged, want %d", used, maxBodyBytes)
+		if used := f.api.cfg.Buffers.Used(); used != maxRequestMemory {
+			t.Errorf("%d bytes are charged, want %d", used, maxRequestMemory)
 		}
 	})
 }

@@ -29,6 +29,9 @@ const (
 	readTimeout       = 10 * time.Second
 	writeTimeout      = 30 * time.Second
 	idleTimeout       = 2 * time.Minute
+
+	// maxRequestMemory is what an unfinished request can occupy, including the buffers and the stack of its connection.
+	maxRequestMemory = maxHeaderBytes + maxBodyBytes + 32<<10
 )
 
 // DefaultMaxConns is the value for Config.MaxConns if file descriptors are plentiful.
