@@ -136,14 +136,18 @@ func TestListings(t *testing.T) {
 		f.wantFields(c.call("holders", "s"), "count=0 first=-")
 		f.wantFields(c.call("waiters", "s"), "count=0 first=-")
 
+		// Redis mode lists many holders in no fixed order, so check the first one while it is alone.
+		f.do("SEM.ACQUIRE", "s", "HOLDER", "h")
+		f.wantFields(c.call("holders", "s"), "count=1 first=h")
+
 		// One pipeline, because a round trip for each would take seconds.
 		pipeline := resptest.NewClient(f, f.lastNodeAddr())
-		for range holders {
+		for range holders - 1 {
 			pipeline.MustSend("SEM.ACQUIRE", "s")
 		}
 		f.await("s", "holders", holders)
 		waiters := []*task{f.enqueue(c, "s"), f.enqueue(c, "s")}
-		f.wantFields(c.call("holders", "s"), fmt.Sprintf("count=%d first=%s", holders, f.rows("SEM.HOLDERS", "s")[0][0]))
+		f.wantFields(c.call("holders", "s"), fmt.Sprint("count=", holders))
 		f.wantFields(c.call("waiters", "s"), "count=2 first="+f.queue("s")[0])
 
 		f.setCapacity("s", holders+len(waiters))
