@@ -181,6 +181,8 @@ class Task:
 class ThreadTask(Task):
     def spawn(self):
         self.finished = threading.Event()
+        self.awake = threading.Event()  # clear while the body waits for `finished`
+        self.awake.set()
         threading.Thread(target=self.run, daemon=True).start()
 
     def run(self):
@@ -193,9 +195,16 @@ class ThreadTask(Task):
     def hold(self):
         with self.client.permit(**self.options) as permit:
             self.enter(permit)
+            self.awake.clear()
             self.finished.wait()
+            self.awake.set()
             if self.canceled:
                 raise asyncio.CancelledError
+
+    def finish(self):
+        """Wake one thread at a time. Thousands that compete for the GIL can stop any other thread for seconds."""
+        super().finish()
+        self.awake.wait()
 
     def cancel(self):
         """Python cannot interrupt a thread, so only the body reacts."""
