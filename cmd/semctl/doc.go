@@ -7,6 +7,7 @@
 //	main.go        the command tree
 //	connection.go  connection flags and environment variables
 //	flags.go       parsing of flags and arguments
+//	limits.go      the repeatable --sem, with its --capacity and --permits
 //	output.go      tables and messages
 //	json.go        the objects of --json
 //	errors.go      error messages and exit statuses

@@ -45,6 +45,16 @@ func defineChoice[T ~string](cmd *cobra.Command, p *T, name, usage string, choic
 	cobra.CheckErr(cmd.RegisterFlagCompletionFunc(name, complete))
 }
 
+// repeatable is the value of a flag that can be given several times. The function is called for each.
+type repeatable func(string) error
+
+func (r repeatable) Set(s string) error { return r(s) }
+func (repeatable) String() string       { return "" }
+func (repeatable) Type() string         { return "value" }
+
+// GetSlice makes it a [cobra.SliceValue], by which shell completion and rejectRepeatedFlags recognize such a flag.
+func (repeatable) GetSlice() []string { return nil }
+
 func durationAtLeast(minimum time.Duration) parser[time.Duration] {
 	return func(s string) (time.Duration, error) {
 		d, err := time.ParseDuration(s)
@@ -112,7 +122,7 @@ func rejectRepeatedFlags(root *cobra.Command, commandLine []string) error {
 	}
 
 	isList := func(f *pflag.Flag) bool {
-		_, ok := f.Value.(pflag.SliceValue)
+		_, ok := f.Value.(cobra.SliceValue)
 		return ok
 	}
 	return flagonce.Check(cmd.Flags(), args, isList)
