@@ -64,6 +64,7 @@ var allowedImports = map[string][]string{
 	"internal/testutil/process":    {"/internal/testutil"},
 	"internal/testutil/redisd":     {"/internal/testutil/process", "/internal/testutil/resptest"},
 	"internal/testutil/resptest":   {"/internal/resp", "/internal/testutil"},
+	"internal/semfile":             {"/internal/glob", "/semaphore", "go.yaml.in/yaml"},
 	"internal/timers":              {},
 	"internal/transcript":          {"/internal/resp", "/internal/testutil"},
 	"internal/version":             {},

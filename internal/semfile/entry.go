@@ -1,0 +1,55 @@
+package semfile
+
+import (
+	"fmt"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// Entry is one item of the list "semaphores". A key that is absent leaves its field unset. A setting with the value 0
+// is set to 0, which means off. All values are within the limits of package semaphore, durations are whole
+// milliseconds, and a rate or budget has an explicit burst.
+type Entry struct {
+	Position
+	Name     string                // in a template, the glob
+	Capacity semaphore.OptionalInt // optional only in a template
+	Settings semaphore.Settings
+	MinToken int64   // all later tokens must be greater; 0: no minimum
+	Groups   []Group // in the order of the file; the names differ
+}
+
+// Group is the override of one group. Its fields are those of semaphore.SetGroup. If none is set, the group has no
+// override.
+type Group struct {
+	Position
+	Name   string // may be ""
+	Limit  semaphore.OptionalInt
+	Weight semaphore.OptionalInt
+	Rate   semaphore.OptionalRate
+	Budget semaphore.OptionalRate
+}
+
+// Request returns the request that gives the group exactly this override in the semaphore with the given key.
+func (g Group) Request(key string) semaphore.SetGroup {
+	return semaphore.SetGroup{Key: key, Group: g.Name, Reset: true, Limit: g.Limit, Weight: g.Weight, Rate: g.Rate, Budget: g.Budget}
+}
+
+// Position says where an entry or a group stands in its file.
+type Position struct {
+	Line     int            // its first line, counted from 1
+	keyLines map[string]int // the line of each of its keys
+}
+
+// Errorf returns an error that names the line of the key, or the first line if there is no such key. It lets a caller
+// report what only the caller can check, such as a lease above the server's limit.
+func (p Position) Errorf(key, format string, args ...any) error {
+	line, found := p.keyLines[key]
+	if !found {
+		line = p.Line
+	}
+	return errorAt(line, format, args...)
+}
+
+func errorAt(line int, format string, args ...any) error {
+	return fmt.Errorf("line %d: %w", line, fmt.Errorf(format, args...))
+}

@@ -1,0 +1,131 @@
+package semfile
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/semserver/semserver/semaphore"
+)
+
+// keys returns the keys of an entry that have a single value, in the order in which they are written.
+func (e *Entry) keys() []key {
+	s := &e.Settings
+	return slices.Concat(
+		intKey("capacity", &e.Capacity, ParseCount),
+		durationKey("lease", &s.Lease),
+		durationKey("max-lease", &s.MaxLease),
+		durationKey("max-hold", &s.MaxHold),
+		durationKey("quarantine", &s.Quarantine),
+		durationKey("idle", &s.Idle),
+		intKey("group-limit", &s.GroupLimit, ParseCount),
+		intKey("max-waiters", &s.MaxWaiters, ParseCount),
+		bucketKeys("rate", &s.Rate, semaphore.NewRate),
+		bucketKeys("budget", &s.Budget, semaphore.NewBudget),
+		tokenKey("min-token", &e.MinToken),
+	)
+}
+
+// keys is like Entry.keys.
+func (g *Group) keys() []key {
+	return slices.Concat(
+		intKey("limit", &g.Limit, ParseCount),
+		intKey("weight", &g.Weight, ParseWeight),
+		bucketKeys("rate", &g.Rate, semaphore.NewRate),
+		bucketKeys("budget", &g.Budget, semaphore.NewBudget),
+	)
+}
+
+// key connects a key in the file with a field of one Entry or Group. Keys are parsed in the order of their table,
+// whatever their order in the file.
+type key struct {
+	name   string
+	parse  func(text string) error
+	format func() string // "" if the key is left out
+}
+
+func intKey(name string, field *semaphore.OptionalInt, parse func(string) (int64, error)) []key {
+	return []key{{
+		name: name,
+		parse: func(text string) error {
+			n, err := parse(text)
+			*field = semaphore.SomeInt(n)
+			return err
+		},
+		format: func() string {
+			if !field.Set {
+				return ""
+			}
+			return strconv.FormatInt(field.Value, 10)
+		},
+	}}
+}
+
+func durationKey(name string, field *semaphore.OptionalDuration) []key {
+	return []key{{
+		name: name,
+		parse: func(text string) error {
+			d, err := ParseDuration(text)
+			*field = semaphore.Some(d)
+			return err
+		},
+		format: func() string {
+			if !field.Set {
+				return ""
+			}
+			return formatDuration(field.Value)
+		},
+	}}
+}
+
+func tokenKey(name string, field *int64) []key {
+	return []key{{
+		name: name,
+		parse: func(text string) (err error) {
+			*field, err = ParseMinToken(text)
+			return err
+		},
+		format: func() string {
+			if *field == 0 {
+				return ""
+			}
+			return strconv.FormatInt(*field, 10)
+		},
+	}}
+}
+
+// bucketKeys returns the key of a rate or budget, and that of its burst. newBucket supplies the default burst.
+func bucketKeys(name string, field *semaphore.OptionalRate, newBucket func(int64, time.Duration, int64) semaphore.OptionalRate) []key {
+	bucket := key{
+		name: name,
+		parse: func(text string) error {
+			amount, period, err := ParseRate(text)
+			*field = newBucket(amount, period, 0)
+			return err
+		},
+		format: func() string {
+			if !field.Set {
+				return ""
+			}
+			return formatRate(field.Amount, field.Period)
+		},
+	}
+	burst := key{
+		name: name + "-burst",
+		parse: func(text string) (err error) {
+			if field.Amount == 0 {
+				return fmt.Errorf("requires a %s above 0", name)
+			}
+			field.Burst, err = ParseAmount(text)
+			return err
+		},
+		format: func() string {
+			if field.Burst == newBucket(field.Amount, field.Period, 0).Burst {
+				return ""
+			}
+			return strconv.FormatInt(field.Burst, 10)
+		},
+	}
+	return []key{bucket, burst}
+}

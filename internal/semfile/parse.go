@@ -1,0 +1,261 @@
+package semfile
+
+import (
+	"encoding/base64"
+	"errors"
+	"io"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/semserver/semserver/internal/glob"
+	"github.com/semserver/semserver/semaphore"
+)
+
+// Section is the top-level key under which the entries stand.
+const Section = "semaphores"
+
+// Parse reads a file whose entries have a name and a capacity. It returns them in the order of the file. The names differ.
+func Parse(r io.Reader) ([]Entry, error) {
+	var document yaml.Node
+	decoder := yaml.NewDecoder(r)
+	err := decoder.Decode(&document)
+	if errors.Is(err, io.EOF) {
+		// This is what a failed export leaves behind, so it must not pass for an empty list.
+		return nil, errors.New("the file is empty")
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	var second yaml.Node
+	err = decoder.Decode(&second)
+	if err == nil {
+		return nil, errorAt(second.Line, "expected a single YAML document")
+	}
+	if !errors.Is(err, io.EOF) {
+		return nil, err
+	}
+
+	top, err := readMapping(document.Content[0], []string{Section})
+	if err != nil {
+		return nil, err
+	}
+	if top.values[Section] == nil {
+		return nil, errorAt(top.Line, "%s is missing", Section)
+	}
+	return parseList(top.values[Section], Section, parseSemaphore)
+}
+
+// ParseTemplates reads the value of Section in the server's configuration. Its entries have a well-formed glob in
+// "match", which becomes Entry.Name, and need no capacity. It returns them in the order of the file. The globs differ.
+func ParseTemplates(list *yaml.Node) ([]Entry, error) {
+	return parseList(list, Section, parseTemplate)
+}
+
+func parseSemaphore(node *yaml.Node) (Entry, error) {
+	e, err := parseEntry(node, "name")
+	if err != nil {
+		return Entry{}, err
+	}
+	if !e.Capacity.Set {
+		return Entry{}, errorAt(e.Line, "capacity is missing")
+	}
+	return e, nil
+}
+
+func parseTemplate(node *yaml.Node) (Entry, error) {
+	e, err := parseEntry(node, "match")
+	if err != nil {
+		return Entry{}, err
+	}
+	if !glob.Valid(e.Name) {
+		return Entry{}, e.Errorf("match", `match: %q has a [ without a ], or ends with a \`, e.Name)
+	}
+	return e, nil
+}
+
+// parseEntry parses an entry that has its name under nameKey.
+func parseEntry(node *yaml.Node, nameKey string) (Entry, error) {
+	var e Entry
+	keys := e.keys()
+	m, err := readMapping(node, slices.Concat([]string{nameKey}, keyNames(keys), []string{"groups"}))
+	if err != nil {
+		return Entry{}, err
+	}
+	e.Position = m.Position
+
+	e.Name, err = m.name(nameKey)
+	if err != nil {
+		return Entry{}, err
+	}
+	if e.Name == "" {
+		return Entry{}, e.Errorf(nameKey, "%s is empty", nameKey)
+	}
+
+	if err := m.parse(keys); err != nil {
+		return Entry{}, err
+	}
+	lease := e.Settings.Lease.Value
+	maxLease := e.Settings.MaxLease.Value
+	if maxLease > 0 && lease > maxLease {
+		return Entry{}, e.Errorf("lease", "lease %s exceeds max-lease %s", formatDuration(lease), formatDuration(maxLease))
+	}
+
+	if groups := m.values["groups"]; groups != nil {
+		e.Groups, err = parseList(groups, "groups", parseGroup)
+	}
+	return e, err
+}
+
+func parseGroup(node *yaml.Node) (Group, error) {
+	var g Group
+	keys := g.keys()
+	m, err := readMapping(node, append([]string{"name"}, keyNames(keys)...))
+	if err != nil {
+		return Group{}, err
+	}
+	g.Position = m.Position
+
+	g.Name, err = m.name("name")
+	if err != nil {
+		return Group{}, err
+	}
+	err = m.parse(keys)
+	return g, err
+}
+
+func keyNames(keys []key) []string {
+	names := make([]string, len(keys))
+	for i, k := range keys {
+		names[i] = k.name
+	}
+	return names
+}
+
+// item is an Entry or a Group.
+type item interface{ itemName() string }
+
+func (e Entry) itemName() string { return e.Name }
+func (g Group) itemName() string { return g.Name }
+
+// parseList parses the items under listKey, whose names must differ. A key without a value is an empty list.
+func parseList[T item](list *yaml.Node, listKey string, parseItem func(*yaml.Node) (T, error)) ([]T, error) {
+	list = resolve(list)
+	if isNull(list) {
+		return nil, nil
+	}
+	if list.Kind != yaml.SequenceNode {
+		return nil, errorAt(list.Line, "%s: expected a list", listKey)
+	}
+
+	var items []T
+	firstLines := map[string]int{} // by name
+	for _, node := range list.Content {
+		parsed, err := parseItem(node)
+		if err != nil {
+			return nil, err
+		}
+
+		name := parsed.itemName()
+		if first, seen := firstLines[name]; seen {
+			return nil, errorAt(node.Line, "%q is listed twice, first on line %d", name, first)
+		}
+		firstLines[name] = node.Line
+		items = append(items, parsed)
+	}
+	return items, nil
+}
+
+// mapping is a YAML mapping whose keys are known and differ.
+type mapping struct {
+	Position
+	values map[string]*yaml.Node // no aliases
+}
+
+func readMapping(node *yaml.Node, known []string) (mapping, error) {
+	m := mapping{Position: Position{Line: node.Line, keyLines: map[string]int{}}, values: map[string]*yaml.Node{}}
+	node = resolve(node)
+	if node.Kind != yaml.MappingNode {
+		return mapping{}, errorAt(m.Line, "expected keys and values, starting with \"%s:\"", known[0])
+	}
+
+	for pair := range slices.Chunk(node.Content, 2) {
+		name := resolve(pair[0]).Value
+		line := pair[0].Line
+		if !slices.Contains(known, name) {
+			return mapping{}, errorAt(line, "unknown key %q; expected one of: %s", name, strings.Join(known, ", "))
+		}
+		if first, seen := m.keyLines[name]; seen {
+			return mapping{}, errorAt(line, "%s is given twice, first on line %d", name, first)
+		}
+		m.keyLines[name] = line
+		m.values[name] = resolve(pair[1])
+	}
+	return m, nil
+}
+
+// parse passes the values to their keys.
+func (m mapping) parse(keys []key) error {
+	for _, k := range keys {
+		if m.values[k.name] == nil {
+			continue
+		}
+		text, err := m.text(k.name)
+		if err != nil {
+			return err
+		}
+		if err := k.parse(text); err != nil {
+			return m.Errorf(k.name, "invalid %s %q: %w", k.name, text, err)
+		}
+	}
+	return nil
+}
+
+// name returns the value of a required key that names a semaphore or a group.
+func (m mapping) name(key string) (string, error) {
+	if m.values[key] == nil {
+		return "", errorAt(m.Line, "%s is missing", key)
+	}
+	name, err := m.text(key)
+	if err != nil {
+		return "", err
+	}
+	if len(name) > semaphore.MaxName {
+		return "", m.Errorf(key, "%s is longer than %d bytes", key, semaphore.MaxName)
+	}
+	return name, nil
+}
+
+// text returns the value of a key as it is written, so that the name 007 does not become the number 7.
+func (m mapping) text(key string) (string, error) {
+	node := m.values[key]
+	if node.Kind != yaml.ScalarNode || isNull(node) {
+		return "", m.Errorf(key, "%s: expected a single value", key)
+	}
+
+	switch node.Tag {
+	case "!!str", "!!int", "!!float", "!!bool", "!!timestamp", "!!merge":
+		return node.Value, nil
+	case binaryTag:
+		decoded, err := base64.StdEncoding.DecodeString(node.Value)
+		if err != nil {
+			return "", m.Errorf(key, "%s: %w", key, err)
+		}
+		return string(decoded), nil
+	default:
+		// Another tool may give "!env NAME" a meaning. Taking NAME literally would hide the mistake.
+		return "", m.Errorf(key, "%s: unknown tag %q", key, node.Tag)
+	}
+}
+
+// resolve returns the node that an alias stands for, and any other node unchanged.
+func resolve(node *yaml.Node) *yaml.Node {
+	if node.Kind == yaml.AliasNode {
+		return node.Alias
+	}
+	return node
+}
+
+func isNull(node *yaml.Node) bool { return node.Tag == "!!null" }

@@ -1,0 +1,85 @@
+package semfile
+
+import (
+	"bufio"
+	"encoding/base64"
+	"fmt"
+	"io"
+	"regexp"
+	"strconv"
+	"unicode/utf8"
+)
+
+// Write writes a file from which Parse reads the same entries, in the same order.
+//
+// It does not use the encoder of the YAML library, which holds the whole document in memory several times over.
+func Write(w io.Writer, entries []Entry) error {
+	out := bufio.NewWriter(w) // keeps the first error for Flush
+	printf := func(format string, args ...any) { _, _ = fmt.Fprintf(out, format, args...) }
+
+	if len(entries) == 0 {
+		printf("%s: []\n", Section)
+	} else {
+		printf("%s:\n", Section)
+	}
+	for _, e := range entries {
+		printf("  - name: %s\n", formatName(e.Name))
+		for _, v := range e.Values() {
+			printf("    %s: %s\n", v.Key, v.Text)
+		}
+
+		if len(e.Groups) > 0 {
+			printf("    groups:\n")
+		}
+		for _, g := range e.Groups {
+			printf("      - name: %s\n", formatName(g.Name))
+			for _, v := range g.Values() {
+				printf("        %s: %s\n", v.Key, v.Text)
+			}
+		}
+	}
+	return out.Flush()
+}
+
+// Value is a key with its value as Write writes it. Equal values have the same Text.
+type Value struct {
+	Key  string
+	Text string
+}
+
+// Values returns what Write writes for the entry, apart from its name and its groups. A default burst is left out.
+func (e Entry) Values() []Value { return values(e.keys()) }
+
+// Values returns what Write writes for the group, apart from its name.
+func (g Group) Values() []Value { return values(g.keys()) }
+
+func values(keys []key) []Value {
+	var result []Value
+	for _, k := range keys {
+		if text := k.format(); text != "" {
+			result = append(result, Value{Key: k.name, Text: text})
+		}
+	}
+	return result
+}
+
+// binaryTag marks a string in base64. It is YAML's only way to write bytes that are not UTF-8.
+const binaryTag = "!!binary"
+
+var (
+	// plainName matches names that YAML's syntax allows without quotes, and that cannot be numbers or dates.
+	plainName = regexp.MustCompile(`^[A-Za-z]([\w./:@-]*\w)?$`)
+	// reservedWord matches the words that are not strings in YAML 1.1, which Helm and many other tools read.
+	reservedWord = regexp.MustCompile(`(?i)^(y|n|yes|no|on|off|true|false|null)$`)
+)
+
+func formatName(name string) string {
+	switch {
+	case !utf8.ValidString(name):
+		return binaryTag + " " + base64.StdEncoding.EncodeToString([]byte(name))
+	case plainName.MatchString(name) && !reservedWord.MatchString(name):
+		return name
+	default:
+		return strconv.Quote(name) // for UTF-8, each of Go's escapes means the same in YAML
+	}
+}
