@@ -26,12 +26,33 @@ paths:
                   mode: {type: string, description: "cluster or redis."}
                   anonymous: {type: boolean, description: "The request had no credentials."}
                   permissions: {type: array, items: {type: string}, description: "Allowed SEM commands, such as sem.release, sem.delete|force and sem.node|list."}
+                  grafana_url: {type: string, description: "The server's --grafana-url, if it has one. Add the query parameter var-semaphore to select a semaphore."}
+        default: {$ref: "#/components/responses/Error"}
+  /v1/health:
+    get:
+      operationId: getHealth
+      summary: Says whether this server is ready, and how many nodes it can reach.
+      description: Needs a login, but no permission. Responds at once and with 200, even without a quorum or without Redis.
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [ready]
+                properties:
+                  ready: {type: boolean, description: "As /readyz. In Redis mode, false if Redis is not usable."}
+                  reason: {type: string, description: "Why it is not ready, for people. Absent if it is."}
+                  quorum: {type: boolean, description: "As in /v1/nodes. This and the next fields are absent in Redis mode."}
+                  voters: {type: integer}
+                  reachable_voters: {type: integer}
         default: {$ref: "#/components/responses/Error"}
   /v1/nodes:
     get:
       operationId: listNodes
       summary: Lists the nodes (SEM.NODE LIST).
-      description: Returns 400 in Redis mode.
+      description: Responds at once, even without a quorum. Facts about other nodes are a second or two old. Returns 400 in Redis mode.
       parameters:
         - $ref: "#/components/parameters/cached"
       responses:
@@ -41,8 +62,9 @@ paths:
             application/json:
               schema:
                 type: object
-                required: [nodes]
+                required: [quorum, nodes]
                 properties:
+                  quorum: {type: boolean, description: "This node knows a leader, and can reach it. Also false during an election."}
                   nodes: {type: array, items: {$ref: "#/components/schemas/Node"}}
         default: {$ref: "#/components/responses/Error"}
   /v1/semaphores:
@@ -330,9 +352,10 @@ paths:
   /v1/semaphores/{name}/holders:
     get:
       operationId: listHolders
-      summary: Lists the holders (SEM.HOLDERS).
+      summary: Lists the holders (SEM.HOLDERS with SLOTS).
       parameters:
         - $ref: "#/components/parameters/name"
+        - $ref: "#/components/parameters/rowMatch"
         - $ref: "#/components/parameters/cursor"
         - $ref: "#/components/parameters/count"
         - $ref: "#/components/parameters/cached"
@@ -354,6 +377,7 @@ paths:
       summary: Lists the waiters in queue order (SEM.WAITERS).
       parameters:
         - $ref: "#/components/parameters/name"
+        - $ref: "#/components/parameters/rowMatch"
         - $ref: "#/components/parameters/cursor"
         - $ref: "#/components/parameters/count"
         - $ref: "#/components/parameters/cached"
@@ -441,6 +465,23 @@ paths:
                   groups: {type: array, items: {$ref: "#/components/schemas/Group"}}
                   permissions: {type: array, items: {type: string}, description: "As in whoami."}
         default: {$ref: "#/components/responses/Error"}
+  /v1/semaphores/{name}/history:
+    get:
+      operationId: getHistory
+      summary: Returns what this server remembers of a semaphore's recent past.
+      description: >-
+        Needs the permission for SEM.INFO. The history is in the server's memory and is lost at a restart. It is
+        available without a quorum, and for some time after the semaphore was deleted. An unknown semaphore is no error.
+      parameters:
+        - $ref: "#/components/parameters/name"
+        - $ref: "#/components/parameters/cached"
+      responses:
+        "200":
+          description: Success.
+          content:
+            application/json:
+              schema: {$ref: "#/components/schemas/History"}
+        default: {$ref: "#/components/responses/Error"}
 components:
   securitySchemes:
     basic: {type: http, scheme: basic}
@@ -449,6 +490,14 @@ components:
     name: {name: name, in: path, required: true, schema: {type: string}, description: "Percent-encoded, with %2F for a slash."}
     semaphore: {name: semaphore, in: query, schema: {type: string}, description: Limits the permissions to those on this semaphore.}
     match: {name: match, in: query, schema: {type: string}, description: A Redis glob pattern.}
+    rowMatch:
+      name: match
+      in: query
+      schema: {type: string}
+      description: >-
+        A Redis glob pattern that the holder ID, the label or the group must match. It is case-sensitive: search for
+        "db" in any case with *[dD][bB]*. One request searches about 10,000 rows, so a page can be empty although
+        more pages follow.
     cursor: {name: cursor, in: query, schema: {type: string}, description: The next_cursor of the previous page.}
     count: {name: count, in: query, schema: {type: integer, minimum: 1}, description: "Page size: 100 by default, capped at 1000 semaphores, or 200 holders, waiters or groups."}
     force: {name: force, in: query, schema: {type: boolean}, description: Deletes even if permits are held.}
@@ -560,11 +609,12 @@ components:
         cost_total: {type: integer, format: int64, description: "Costs that were charged to the budget. A refund lowers it."}
     Holder:
       type: object
-      required: [holder, token, slot, permits, remaining_ms, held_ms, label, group, cost]
+      required: [holder, token, slot, permits, remaining_ms, held_ms, label, group, cost, slots]
       properties:
         holder: {type: string}
         token: {type: integer, format: int64}
-        slot: {type: integer, format: int64}
+        slot: {type: integer, format: int64, description: "The lowest slot, or -1."}
+        slots: {type: array, items: {$ref: "#/components/schemas/SlotRange"}}
         permits: {type: integer, format: int64}
         remaining_ms: {type: integer, format: int64, description: "Until the lease expires, or -1 if it never does."}
         held_ms: {type: integer, format: int64}
@@ -608,7 +658,7 @@ components:
       description: "Why the waiters wait: capacity, group_limit, rate, budget or pause. Without waiters, none."
     Node:
       type: object
-      required: [id, label, address, role, voter, self, client_address, applied_index]
+      required: [id, label, address, role, voter, self, client_address, applied_index, reachable, version, uptime_ms, lag]
       properties:
         id: {type: string}
         label: {type: string}
@@ -618,3 +668,63 @@ components:
         self: {type: boolean}
         client_address: {type: string}
         applied_index: {type: integer, format: int64, description: "-1 if unknown."}
+        reachable: {type: boolean, description: "It has answered in the last three seconds."}
+        version: {type: string, description: "Empty if unknown."}
+        uptime_ms: {type: integer, format: int64, nullable: true, description: "Null unless it is reachable."}
+        lag: {type: integer, format: int64, nullable: true, description: "Log entries that it is behind the leader. Null if unknown."}
+    History:
+      type: object
+      required: [recording, interval_ms, since_ms, now_ms, samples, events, all_events]
+      properties:
+        recording:
+          type: string
+          description: >-
+            "on" if this server samples the semaphore. Otherwise the reason: "off" (--history-interval or --metrics-limit
+            is 0), "no_match" (--metrics-match excludes it), "limit" (--metrics-limit is reached; a busy semaphore soon
+            replaces an idle one), or "not_found" (it is deleted, or so new that the next sample will find it).
+        interval_ms: {type: integer, format: int64, description: "Between two samples. A longer distance is a gap, in which the server could not read the semaphore."}
+        since_ms: {type: integer, format: int64, description: "When this server began to record, as Unix time."}
+        now_ms: {type: integer, format: int64, description: "The server's clock, as Unix time."}
+        samples: {type: array, items: {$ref: "#/components/schemas/Sample"}, description: "The last 360, oldest first."}
+        events: {type: array, items: {$ref: "#/components/schemas/Event"}, description: "The last 10 of each type, oldest first."}
+        all_events:
+          type: boolean
+          description: >-
+            False in Redis mode. A server then infers changes of settings, pauses and deletions from its samples, without
+            a user. It knows only its own forced releases, and only counts the expirations that other servers have found.
+    Sample:
+      type: object
+      required: [time_ms, capacity, in_use, waiters, grants_per_second, wait_ms]
+      properties:
+        time_ms: {type: integer, format: int64, description: "Unix time, a multiple of interval_ms."}
+        capacity: {type: integer, format: int64}
+        in_use: {type: integer, format: int64}
+        waiters: {type: integer, format: int64}
+        grants_per_second: {type: number, nullable: true, description: "Since the previous sample. Null in the first sample, and after a gap."}
+        wait_ms: {type: number, nullable: true, description: "Mean wait of the requests that were granted or stopped waiting since then. An immediate grant counts as 0. Null like grants_per_second."}
+    Event:
+      type: object
+      required: [time_ms, type]
+      description: Fields that do not apply are absent. Texts are cut after 128 bytes.
+      properties:
+        time_ms: {type: integer, format: int64, description: "Unix time."}
+        type: {type: string, description: "expired, released (by force), created, resized, group_changed, paused (also for a resume) or deleted."}
+        user: {type: string, description: "Who sent the command."}
+        group: {type: string, description: "The holder's group, or the group that was changed or paused, which can be the empty one."}
+        holder: {type: string, description: "This and the next fields describe the grant that has ended. They need the permission for SEM.HOLDERS."}
+        label: {type: string}
+        token: {type: integer, format: int64}
+        permits: {type: integer, format: int64}
+        held_ms: {type: integer, format: int64}
+        count: {type: integer, format: int64, description: "In Redis mode, the expirations that other servers have found since the previous sample."}
+        paused_ms: {type: integer, format: int64, description: "The length of the pause. 0 means that it was ended."}
+        changes:
+          type: array
+          description: With created, resized and group_changed.
+          items:
+            type: object
+            required: [setting, from, to]
+            properties:
+              setting: {type: string, description: "A field of Semaphore or Group, such as capacity, lease_ms or limit."}
+              from: {type: integer, format: int64, description: "-1 if it was off, or the semaphore is new."}
+              to: {type: integer, format: int64, description: "-1 if it is off."}
