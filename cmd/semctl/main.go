@@ -46,7 +46,7 @@ SEMSERVER_USER and SEMSERVER_PASSWORD_FILE as for the libraries, and the others
 like SEMCTL_TLS_CA for --tls-ca. Durations need a unit: 300ms, 5s, 1h30m.`,
 		Example: `  semctl run --sem backup --capacity 3 -- ./backup.sh
   semctl holders backup`,
-		Version:       version.Name(),
+		Version:       version.Describe(),
 		SilenceErrors: true,
 		SilenceUsage:  true,
 	}

@@ -4,5 +4,6 @@
 //
 //	go build -ldflags "-X github.com/semserver/semserver/internal/version.release=v1.2.3" ./cmd/semctl
 //
-// Other builds, such as those of go install, report the module version or the commit.
+// Other builds report what the go command has recorded: a tag, or a commit. It records neither for a source archive, in
+// a linked Git worktree or with -buildvcs=false. Such a build still names the release that its source leads to.
 package version
