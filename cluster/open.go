@@ -149,6 +149,13 @@ func (n *Node) servePeers() closableTransport {
 	return trans
 }
 
+// ReloadCertificate loads the certificate for peers now, and logs the result. It does nothing without mutual TLS.
+func (n *Node) ReloadCertificate() {
+	if n.network != nil {
+		n.network.ReloadCertificate()
+	}
+}
+
 // startRaft prepares the data directory, starts Raft, and connects it with the parts that depend on it.
 func (n *Node) startRaft(trans raft.Transport) (err error) {
 	cfg := n.cfg.raftConfig(n.id)

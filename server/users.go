@@ -87,8 +87,17 @@ func (s *Server) WatchUsers() {
 	}
 }
 
-func (s *Server) pollUsers() {
-	changed, err := s.users.file.Poll()
+// ReloadUsers reloads [Config.Users] now, and logs the result. It does nothing if there is no file.
+func (s *Server) ReloadUsers() {
+	if s.users.file != nil {
+		err := s.users.file.Reload()
+		s.finishReload(err == nil, err)
+	}
+}
+
+func (s *Server) pollUsers() { s.finishReload(s.users.file.Poll()) }
+
+func (s *Server) finishReload(changed bool, err error) {
 	if err != nil {
 		s.cfg.Logger.Error("users not reloaded; keeping the previous ones", "error", err)
 	}

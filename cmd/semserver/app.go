@@ -3,8 +3,10 @@ package main
 import (
 	"context"
 	"errors"
+	"maps"
 	"math"
 	"net"
+	"os"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,7 +30,10 @@ var errStarting = errors.New("the server is starting")
 
 // app is a running server.
 type app struct {
-	cfg *config
+	cfg *config // as at the start
+
+	// inEffect is cfg.fromFile, plus the changes that reloads have applied. Only run's goroutine uses it.
+	inEffect map[string]string
 
 	// A listener without an address is disabled.
 	tcp   *listener
@@ -56,13 +61,14 @@ type app struct {
 
 func newApp(cfg *config) *app {
 	return &app{
-		cfg:    cfg,
-		failed: make(chan error, 1),
-		tcp:    &listener{flag: "--listen", network: "tcp", addr: cfg.listen},
-		tls:    &listener{flag: "--tls-listen", network: "tcp", addr: cfg.tlsListen},
-		unix:   &listener{flag: "--unix", network: "unix", addr: cfg.unix},
-		http:   &listener{flag: "--http", network: "tcp", addr: cfg.http},
-		https:  &listener{flag: "--https", network: "tcp", addr: cfg.https},
+		cfg:      cfg,
+		inEffect: maps.Clone(cfg.fromFile),
+		failed:   make(chan error, 1),
+		tcp:      &listener{flag: "--listen", network: "tcp", addr: cfg.listen},
+		tls:      &listener{flag: "--tls-listen", network: "tcp", addr: cfg.tlsListen},
+		unix:     &listener{flag: "--unix", network: "unix", addr: cfg.unix},
+		http:     &listener{flag: "--http", network: "tcp", addr: cfg.http},
+		https:    &listener{flag: "--https", network: "tcp", addr: cfg.https},
 	}
 }
 
@@ -214,8 +220,8 @@ func (a *app) fail(err error) {
 	}
 }
 
-// run waits until ctx ends or a component fails, and then shuts down.
-func (a *app) run(ctx context.Context) error {
+// run waits until ctx ends or a component fails, and then shuts down. It reloads for each signal on hangups.
+func (a *app) run(ctx context.Context, hangups <-chan os.Signal) error {
 	poll := time.NewTicker(readyPollInterval)
 	defer poll.Stop()
 	for {
@@ -225,6 +231,8 @@ func (a *app) run(ctx context.Context) error {
 			return a.shutdown()
 		case err := <-a.failed:
 			return errors.Join(err, a.shutdown())
+		case <-hangups:
+			a.reload()
 		case <-poll.C:
 			if a.ready() == nil {
 				poll.Stop()

@@ -104,7 +104,7 @@ func TestStartsWithoutRedisButIsNotReady(t *testing.T) {
 func TestBrokenListenerStopsTheServer(t *testing.T) {
 	a := mustStart(t, "--data-dir="+t.TempDir())
 	a.http.Close()
-	if err := a.run(t.Context()); !errors.Is(err, net.ErrClosed) {
+	if err := a.run(t.Context(), nil); !errors.Is(err, net.ErrClosed) {
 		t.Errorf("got %v, want net.ErrClosed", err)
 	}
 }

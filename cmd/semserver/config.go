@@ -53,8 +53,14 @@ type config struct {
 	shutdownTimeout time.Duration
 	maxMemory       *int64 // nil for the default
 
+	// The sources of the settings, for a reload.
+	args     []string
+	env      []string
+	fromFile map[string]string // the file's keys that no other source overrides, with flattened values; never nil
+
 	// Derived by loadConfig.
 	log           *slog.Logger
+	level         *slog.LevelVar      // of log
 	cert          *certreload.Watcher // nil without TLS
 	unknownEnv    []string            // SEMSERVER_ variables that name no setting
 	passwordInEnv bool                // SEMSERVER_PASSWORD is set, which only clients read
@@ -78,6 +84,8 @@ func defaultConfig() *config {
 		http:            "127.0.0.1:7362",
 		maxBufferBytes:  new(int64(budget.DefaultLimit)),
 		shutdownTimeout: 10 * time.Second,
+		fromFile:        map[string]string{},
+		level:           new(slog.LevelVar),
 		exit:            os.Exit,
 	}
 	c.cluster.DataDir = "semserver-data"
@@ -90,6 +98,18 @@ func (c *config) redisMode() bool { return c.redisURL != "" }
 // complete derives the remaining fields, reads the credential files, and returns the first validation error.
 func (c *config) complete(logOutput io.Writer) error {
 	c.log = c.newLogger(logOutput)
+
+	if err := c.validate(); err != nil {
+		return err
+	}
+	if err := c.loadUsers(); err != nil {
+		return err
+	}
+	return c.loadCertificate()
+}
+
+// validate completes and checks the settings of the server and the backend. A reload calls it too.
+func (c *config) validate() error {
 	c.server.Logger = c.log
 	c.server.Version = version.Name()
 
@@ -99,8 +119,6 @@ func (c *config) complete(logOutput io.Writer) error {
 		c.monitor.Validate,
 		c.checkBufferLimit,
 		c.checkAddresses,
-		c.loadUsers,
-		c.loadCertificate,
 	}
 	for _, step := range steps {
 		if err := step(); err != nil {
@@ -110,15 +128,18 @@ func (c *config) complete(logOutput io.Writer) error {
 	return nil
 }
 
+// logLevels has the values of --log-level.
+var logLevels = map[string]slog.Level{
+	"debug": slog.LevelDebug,
+	"grant": monitor.LevelGrant,
+	"info":  slog.LevelInfo,
+	"warn":  slog.LevelWarn,
+	"error": slog.LevelError,
+}
+
 func (c *config) newLogger(w io.Writer) *slog.Logger {
-	levels := map[string]slog.Level{
-		"debug": slog.LevelDebug,
-		"grant": monitor.LevelGrant,
-		"info":  slog.LevelInfo,
-		"warn":  slog.LevelWarn,
-		"error": slog.LevelError,
-	}
-	options := &slog.HandlerOptions{Level: levels[c.logLevel], ReplaceAttr: nameGrantLevel}
+	c.level.Set(logLevels[c.logLevel])
+	options := &slog.HandlerOptions{Level: c.level, ReplaceAttr: nameGrantLevel}
 
 	if c.logFormat == "json" {
 		return slog.New(slog.NewJSONHandler(w, options))

@@ -46,7 +46,7 @@ func (c *config) generalFlags() *pflag.FlagSet {
 	f := newSection("General")
 	f.BoolVarP(&c.help, "help", "h", false, "Print this help and exit")
 	f.BoolVar(&c.version, "version", false, "Print the version and exit")
-	f.Var(text(&c.file, "FILE"), "config", "YAML or JSON file with settings")
+	f.Var(text(&c.file, "FILE"), "config", "YAML or JSON file with settings, read again on SIGHUP")
 	f.Var(choice(&c.logFormat, "text", "json"), "log-format", "Format of the log on stderr")
 	f.Var(choice(&c.logLevel, "debug", "grant", "info", "warn", "error"), "log-level", "Lowest level to log; grant adds every grant and release")
 	f.Var(list(&c.monitor.Patterns, "PATTERN", oneItem), "metrics-match", "Glob that selects the semaphores with their own metrics; repeatable (default: all)")

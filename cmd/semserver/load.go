@@ -21,10 +21,25 @@ const envPrefix = "SEMSERVER_"
 // kubernetesVariable matches the variables that Kubernetes sets for a Service named semserver or semserver-*.
 var kubernetesVariable = regexp.MustCompile(`_(SERVICE_HOST|SERVICE_PORT(_.+)?|PORT(_\d+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
 
-// loadConfig reads the command line, the environment (as from os.Environ) and the configuration file, and
-// validates the result. The first source that has a setting wins. It returns early for --help and --version.
+// loadConfig returns the complete and valid configuration. It returns early for --help and --version.
 func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
+	c, err := readSettings(args, env)
+	if err != nil {
+		return nil, err
+	}
+	if c.help || c.version {
+		return c, nil
+	}
+	return c, c.complete(logOutput)
+}
+
+// readSettings reads the command line, the environment (as from os.Environ) and the configuration file. The first
+// source that has a setting wins.
+func readSettings(args, env []string) (*config, error) {
 	c := defaultConfig()
+	c.args = args
+	c.env = env
+
 	sections := c.flags()
 	flags := pflag.NewFlagSet("semserver", pflag.ContinueOnError)
 	for _, section := range sections {
@@ -43,7 +58,7 @@ func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
 		return nil, err
 	}
 	if c.file != "" {
-		if err := loadFile(flags, c.file); err != nil {
+		if err := c.loadFile(flags); err != nil {
 			return nil, fmt.Errorf("--config %s: %w", c.file, err)
 		}
 	}
@@ -65,7 +80,7 @@ func loadConfig(args, env []string, logOutput io.Writer) (*config, error) {
 	if err := c.checkMode(sections); err != nil {
 		return nil, err
 	}
-	return c, c.complete(logOutput)
+	return c, nil
 }
 
 func parseArgs(flags *pflag.FlagSet, args []string) error {
@@ -162,8 +177,8 @@ func (c *config) loadEnv(flags *pflag.FlagSet, env []string) (map[string]bool, e
 }
 
 // loadFile applies a YAML or JSON file whose keys are flag names.
-func loadFile(flags *pflag.FlagSet, path string) error {
-	file, err := os.Open(path)
+func (c *config) loadFile(flags *pflag.FlagSet) error {
+	file, err := os.Open(c.file)
 	if err != nil {
 		return err
 	}
@@ -185,11 +200,23 @@ func loadFile(flags *pflag.FlagSet, path string) error {
 		if f == nil || name == "config" {
 			return fmt.Errorf("line %d: unknown setting %q", node.Line, name)
 		}
+		if !f.Changed {
+			c.fromFile[name] = flatten(&node)
+		}
 		if err := setFromYAML(f, &node); err != nil {
 			return fmt.Errorf("line %d: %s: %w", node.Line, name, err)
 		}
 	}
 	return nil
+}
+
+// flatten returns a text that is the same for two values if they differ only in comments and layout. It is never empty.
+func flatten(node *yaml.Node) string {
+	var children []string
+	for _, child := range node.Content {
+		children = append(children, flatten(child))
+	}
+	return fmt.Sprintf("%q%v", node.Value, children)
 }
 
 // setFromYAML passes scalars to the flag as written, so that "no" and "5s" need no quotes.

@@ -27,11 +27,9 @@ func main() {
 	configureGC()
 
 	signals := []os.Signal{syscall.SIGTERM}
-	for _, s := range []os.Signal{os.Interrupt, syscall.SIGHUP} {
-		// nohup ignores SIGHUP, and a shell ignores SIGINT for a background job. Keep ignoring them.
-		if !signal.Ignored(s) {
-			signals = append(signals, s)
-		}
+	// A shell ignores SIGINT for a background job. Keep ignoring it.
+	if !signal.Ignored(os.Interrupt) {
+		signals = append(signals, os.Interrupt)
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), signals...)
 	context.AfterFunc(ctx, stop) // a second signal kills the process
@@ -41,6 +39,11 @@ func main() {
 
 // run runs the server until ctx ends, and returns the exit status.
 func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int {
+	// A SIGHUP during startup must not end the process. It waits here until the server runs.
+	hangups := make(chan os.Signal, 1)
+	signal.Notify(hangups, syscall.SIGHUP)
+	defer signal.Stop(hangups)
+
 	logOutput := newLogWriter(stderr)
 	defer logOutput.close()
 
@@ -53,7 +56,7 @@ func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int 
 		_, _ = io.WriteString(stdout, usage())
 		return exitOK
 	case cfg.version:
-		_, _ = fmt.Fprintln(stdout, "semserver", version.Name())
+		_, _ = fmt.Fprintln(stdout, "semserver", version.Describe())
 		return exitOK
 	}
 
@@ -67,7 +70,7 @@ func run(ctx context.Context, args, env []string, stdout, stderr io.Writer) int 
 	if err != nil {
 		return logExit(cfg.log, err)
 	}
-	return logExit(cfg.log, a.run(ctx))
+	return logExit(cfg.log, a.run(ctx, hangups))
 }
 
 // logExit writes the last log line and returns the exit status.

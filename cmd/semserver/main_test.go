@@ -40,7 +40,7 @@ func TestEarlyExit(t *testing.T) {
 		want   string
 	}{
 		{"-h", exitOK, "Usage: semserver"},
-		{"--version", exitOK, "semserver " + version.Name() + "\n"},
+		{"--version", exitOK, "semserver " + version.Describe() + "\n"},
 		{"--hold=5", exitUsage, "semserver: invalid argument"},
 		{"--config=" + file, exitUsage, "cannot unmarshal"},
 		{"--listen=" + taken, exitFailure, "--listen"},

@@ -60,8 +60,15 @@ func (w *Watcher) Current() *Bundle { return w.current.Load() }
 func (w *Watcher) Watch(ctx context.Context) { filewatch.Run(ctx.Done(), w.Poll) }
 
 // Poll reloads the files if they have changed, and logs the result. See filewatch.Watcher.Poll.
-func (w *Watcher) Poll() {
-	changed, err := w.source.Poll()
+func (w *Watcher) Poll() { w.logResult(w.source.Poll()) }
+
+// Reload loads the files now, and logs the result.
+func (w *Watcher) Reload() {
+	err := w.source.Reload()
+	w.logResult(err == nil, err)
+}
+
+func (w *Watcher) logResult(changed bool, err error) {
 	if err != nil {
 		w.opts.Logger.Error("certificate for "+w.opts.Purpose+" not reloaded; keeping the previous one", "error", err)
 	}

@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"os"
-	"path/filepath"
 	"syscall"
 	"testing"
 	"time"
@@ -114,7 +112,7 @@ func TestLeaseContinuesAfterACrash(t *testing.T) {
 }
 
 func TestShutdownSignals(t *testing.T) {
-	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGHUP} {
+	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGINT} {
 		t.Run(signal.String(), func(t *testing.T) {
 			t.Parallel()
 			n := testserver.Start(t)
@@ -129,26 +127,4 @@ func TestShutdownSignals(t *testing.T) {
 			n.AwaitExit()
 		})
 	}
-}
-
-// signalDelay is how long a node normally takes to exit on a signal. A slow machine can only hide a failure.
-const signalDelay = 200 * time.Millisecond
-
-// This test is not parallel. A process that another test forks could keep the script open for writing, and then it
-// cannot be executed.
-func TestSIGHUPIsIgnoredUnderNohup(t *testing.T) {
-	nohup := filepath.Join(t.TempDir(), "nohup")
-	script := fmt.Sprintf("#!/bin/sh\ntrap '' HUP\nexec %s \"$@\"\n", testserver.Build(t, "cmd/semserver"))
-	if err := os.WriteFile(nohup, []byte(script), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	n := testserver.Config{Binary: nohup}.Start(t)
-
-	n.Signal(syscall.SIGHUP)
-
-	time.Sleep(signalDelay)
-	if !n.Running() {
-		t.Fatal("the node exited on SIGHUP")
-	}
-	n.Dial().Want("PONG", "PING")
 }

@@ -29,6 +29,13 @@ func (n *Network) Serve(h Handler) {
 	}
 }
 
+// ReloadCertificate loads the files for mutual TLS now, and logs the result. It does nothing without them.
+func (n *Network) ReloadCertificate() {
+	if m, ok := n.creds.(*mutualTLS); ok {
+		m.Reload()
+	}
+}
+
 func (n *Network) acceptLoop() {
 	pause := minAcceptPause
 	for n.ctx.Err() == nil {
