@@ -265,9 +265,3 @@ func (c *Client) TransferLeadership(ctx context.Context, node string) error {
 	_, err := querySlow[string](ctx, c, atMostOnce, probeAlive, args...)
 	return err
 }
-
-// Snapshot makes the current server write a snapshot, and returns the path of the file on that
-// server. It is not repeated after a lost reply.
-func (c *Client) Snapshot(ctx context.Context) (string, error) {
-	return querySlow[string](ctx, c, atMostOnce, probeAlive, "SEM.NODE", "SNAPSHOT")
-}

@@ -32,16 +32,14 @@ func TestHugeNameIsNotSent(t *testing.T) {
 }
 
 func TestNodeCommandsWorkWithoutLeader(t *testing.T) {
-	s := scripted(t, "*1\r\n*2\r\n+id\r\n+a\r\n", "+b\r\n", one, "+OK\r\n", "+/file\r\n")
+	s := scripted(t, "*1\r\n*2\r\n+id\r\n+a\r\n", "+b\r\n", one, "+OK\r\n")
 	s.SetHealth(down)
 	c, ctx := connect(t, s.Addr()), t.Context()
 	wantEqual(t, "Nodes", fmt.Sprint(c.Nodes(ctx)), "[[{id a}]] <nil>")
 	c.AddNode(ctx, "h:1")
 	c.RemoveNode(ctx, "b")
 	c.TransferLeadership(ctx, "")
-	path, _ := c.Snapshot(ctx)
-	wantEqual(t, "Snapshot", path, "/file")
-	wantEqual(t, "commands", strings.ReplaceAll(fmt.Sprint(s.Commands()), "SEM.NODE ", ""), "[LIST ADD h:1 REMOVE b TRANSFER SNAPSHOT]")
+	wantEqual(t, "commands", strings.ReplaceAll(fmt.Sprint(s.Commands()), "SEM.NODE ", ""), "[LIST ADD h:1 REMOVE b TRANSFER]")
 }
 
 func TestGroupsAndPause(t *testing.T) {

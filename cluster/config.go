@@ -57,8 +57,6 @@ type Config struct {
 	// ElectionTimeout is how long the leader may be silent before a follower starts an election.
 	ElectionTimeout time.Duration
 
-	// Restore is a file from SnapshotFile with which the node starts a new cluster. DataDir must be empty.
-	Restore string
 	// RecoverSingle makes this node the only member after a permanent loss of quorum. Entries that only the
 	// other nodes had are lost.
 	RecoverSingle bool

@@ -8,17 +8,10 @@ import (
 	"github.com/semserver/semserver/cluster/internal/storage"
 )
 
-// openStorage opens the data directory. It checks the backup first, so that a bad file leaves the
-// directory untouched.
+// openStorage opens the data directory.
 func openStorage(cfg Config) (*storage.Store, error) {
-	if cfg.Restore != "" {
-		if err := checkBackup(cfg.Restore, cfg.Logger); err != nil {
-			return nil, err
-		}
-	}
 	return storage.Open(storage.Options{
 		Dir:           cfg.DataDir,
-		Restore:       cfg.Restore != "",
 		Recover:       cfg.RecoverSingle,
 		Fatal:         cfg.Fatal,
 		Logger:        cfg.Logger,
@@ -27,7 +20,7 @@ func openStorage(cfg Config) (*storage.Store, error) {
 	})
 }
 
-// prepareStorage restores, recovers or bootstraps the directory as configured, before Raft starts.
+// prepareStorage recovers or bootstraps the directory as configured, before Raft starts.
 func (n *Node) prepareStorage(cfg *raft.Config, trans raft.Transport) error {
 	hasState, err := n.store.HasState()
 	if err != nil {
@@ -35,8 +28,6 @@ func (n *Node) prepareStorage(cfg *raft.Config, trans raft.Transport) error {
 	}
 
 	switch {
-	case n.cfg.Restore != "":
-		err = n.restore(trans)
 	case n.cfg.RecoverSingle:
 		err = n.recoverSingle(cfg, trans)
 	case !hasState && n.cfg.hasPeers():

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"strconv"
 	"time"
 
@@ -48,25 +47,10 @@ func (c Config) validateStart() error {
 		return fmt.Errorf("--bootstrap-expect must be between 0 and %d", maxBootstrapExpect)
 	case !c.hasPeers() && (len(c.Join) > 0 || c.BootstrapExpect > 0):
 		return errors.New("--join and --bootstrap-expect require --peer-listen")
-	case c.Restore != "" && c.RecoverSingle:
-		return errors.New("--restore and --recover-single cannot be combined")
-	case c.Restore != "" && (len(c.Join) > 0 || c.BootstrapExpect > 1):
-		return errors.New("--restore starts a one-node cluster; omit --join and --bootstrap-expect, and let the other nodes join it")
 	case c.RecoverSingle && (len(c.Join) > 0 || c.BootstrapExpect > 0):
 		return errors.New("--recover-single starts a one-node cluster; omit --join and --bootstrap-expect")
 	case c.BootstrapExpect > 1 && len(c.Join) == 0:
 		return fmt.Errorf("--bootstrap-expect %d requires --join with the addresses of the other nodes", c.BootstrapExpect)
-	}
-
-	if c.Restore == "" {
-		return nil
-	}
-	info, err := os.Stat(c.Restore)
-	if err != nil {
-		return fmt.Errorf("--restore: %w", err)
-	}
-	if !info.Mode().IsRegular() {
-		return fmt.Errorf("--restore: %s is not a regular file", c.Restore)
 	}
 	return nil
 }

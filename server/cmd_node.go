@@ -24,8 +24,8 @@ func nodeCommand() *command {
 			summary: "Transfers leadership to the given node, or to the best candidate.",
 			reply:   "`OK`"},
 		{name: "snapshot", flags: flagAdmin, handle: withClusterAdmin((*Server).snapshot),
-			summary: "Writes a snapshot on this node. A follower may lack the latest changes.",
-			reply:   "The path of the file, for `--restore`."},
+			summary: "Compacts this node's log now, which shortens its next start. This is not a backup.",
+			reply:   "`OK`"},
 	}}
 }
 
@@ -91,7 +91,7 @@ func (s *Server) transferLeadership(ctx context.Context, args []string) (any, er
 }
 
 func (s *Server) snapshot(ctx context.Context, _ []string) (any, error) {
-	return s.cfg.ClusterAdmin.Snapshot(ctx)
+	return statusOK, s.cfg.ClusterAdmin.Snapshot(ctx)
 }
 
 // resolveNode turns an ID or a unique label into an ID. It treats an unknown name as an ID, because the leader

@@ -117,6 +117,6 @@ func (t *fakeCluster) Transfer(ctx context.Context, id string) error {
 	return nil
 }
 
-func (t *fakeCluster) Snapshot(ctx context.Context) (string, error) {
-	return "/data/snapshots/1/state.bin", t.block(ctx)
+func (t *fakeCluster) Snapshot(ctx context.Context) error {
+	return t.block(ctx)
 }

@@ -22,8 +22,8 @@ type ClusterAdmin interface {
 	Remove(ctx context.Context, id string) (bool, error)
 	// Transfer transfers leadership to a node, or to the best candidate if id is empty.
 	Transfer(ctx context.Context, id string) error
-	// Snapshot writes a snapshot on this node, and returns the path of its file.
-	Snapshot(ctx context.Context) (path string, err error)
+	// Snapshot writes a snapshot to this node's data directory, and truncates its log.
+	Snapshot(ctx context.Context) error
 }
 
 // Roles of a Member.

@@ -16,7 +16,6 @@ func newNodeCommand(a *app) *cobra.Command {
 		newNodeAddCommand(a),
 		newNodeRemoveCommand(a),
 		newNodeTransferCommand(a),
-		newNodeSnapshotCommand(a),
 	)
 	return cmd
 }
@@ -140,24 +139,4 @@ func (opts *nodeTransferOptions) run(ctx context.Context, c *client.Client, out 
 		return err
 	}
 	return out.print(object{{"transferred", true}}, "transferred")
-}
-
-func newNodeSnapshotCommand(a *app) *cobra.Command {
-	return &cobra.Command{
-		Use:   "snapshot",
-		Short: "Write a snapshot",
-		Long: `Write a snapshot on the node at --addr, and print the path of the file there.
-A follower may lag behind. Use the leader to include every acknowledged change.`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.withClient(cmd, runNodeSnapshot)
-		},
-	}
-}
-
-func runNodeSnapshot(ctx context.Context, c *client.Client, out *printer) error {
-	path, err := c.Snapshot(ctx)
-	if err != nil {
-		return err
-	}
-	return out.print(object{{"written", true}, {"path", path}}, termtext.Quote(path))
 }

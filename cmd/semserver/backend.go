@@ -1,7 +1,6 @@
 package main
 
 import (
-	"context"
 	"errors"
 	"fmt"
 
@@ -103,5 +102,3 @@ func (c clusterAdapter) Topology() server.Topology {
 	}
 	return t
 }
-
-func (c clusterAdapter) Snapshot(ctx context.Context) (string, error) { return c.SnapshotFile(ctx) }

@@ -63,7 +63,7 @@ func TestSingleNodeRefusesDamagedLog(t *testing.T) {
 			damageLog(t, n.DataDir, damage)
 			for range 2 {
 				n.Launch()
-				n.AwaitFailure("is damaged", "--restore")
+				n.AwaitFailure("is damaged", "semctl restore")
 			}
 		})
 	}

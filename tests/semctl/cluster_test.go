@@ -61,7 +61,6 @@ func TestNodeCommands(t *testing.T) {
 	t.Parallel()
 	s := start(t, "--node-id", "alpha")
 	command(t, s.Addr, "semctl node list").start().wantExit(0).awaitOutput(`LABEL +ROLE +VOTER .*\nalpha +leader +yes `)
-	command(t, s.Addr, "semctl node snapshot").start().wantExit(0).awaitOutput(s.DataDir)
 	command(t, s.Addr, "semctl node remove beta --yes").start().wantExit(1)
 }
 

@@ -49,9 +49,6 @@ type Identity struct {
 	// Recovering is set while Store.Recover runs. If it is interrupted, the directory can only be
 	// opened to repeat it.
 	Recovering bool `json:"recovering,omitempty"`
-	// Restoring is set until Store.Restore has completed. If it is interrupted before it has written any state, the
-	// directory can only be opened to repeat it.
-	Restoring bool `json:"restoring,omitempty"`
 	// Recovered is set if the last start was with --recover-single.
 	Recovered bool `json:"recovered,omitempty"`
 }
@@ -171,7 +168,7 @@ func loadIdentity(opts Options) (*IdentityStore, error) {
 		if err := syncDir(opts.Dir); err != nil {
 			return nil, fmt.Errorf("flush data directory: %w", err)
 		}
-		id = Identity{Format: formatVersion, ID: NewID(), LogSalt: NewID(), Restoring: opts.Restore}
+		id = Identity{Format: formatVersion, ID: NewID(), LogSalt: NewID()}
 		if err := WriteIdentity(opts.Dir, id); err != nil {
 			return nil, err
 		}

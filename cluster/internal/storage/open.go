@@ -56,7 +56,7 @@ func Open(opts Options) (_ *Store, err error) {
 	if err := s.openLog(stable, opts); err != nil {
 		return nil, err
 	}
-	if err := s.checkRestoreOptions(opts); err != nil {
+	if err := s.checkRecoverOption(opts); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -73,8 +73,8 @@ func withRepairAdvice(dir string, err error) error {
 		return err
 	}
 	return fmt.Errorf("data directory %s is %w: %w; acknowledged grants may be lost. Move the directory aside. "+
-		"If the cluster has other nodes, start on an empty directory to rejoin; otherwise start with --restore and a backup, "+
-		"or on an empty directory once all leases have expired", dir, ErrDamaged, err)
+		"If the cluster has other nodes, start on an empty directory to rejoin; otherwise wait until all leases have expired, "+
+		"start on an empty directory, and load a backup with semctl restore", dir, ErrDamaged, err)
 }
 
 // prepareDir runs the checks that must precede the creation of any file, and creates the directory.
@@ -254,8 +254,8 @@ func (s *Store) cleanUp(scan logScan, snapshot raft.SnapshotMeta) error {
 	return removePartialSnapshots(s.dir, "")
 }
 
-// undoInterruptedBootstrap resets the term of a directory that has neither entries nor a snapshot. Bootstrap and
-// Restore write term 1 before anything else. After a crash at that point, the term alone would make the directory
+// undoInterruptedBootstrap resets the term of a directory that has neither entries nor a snapshot. Bootstrap
+// writes term 1 before anything else. After a crash at that point, the term alone would make the directory
 // look as if it had state. Resetting term 1 cannot lose a vote, because the first election has term 2.
 func (s *Store) undoInterruptedBootstrap() error {
 	term, err := getUint64(s.Stable, termKey)

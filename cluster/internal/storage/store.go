@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"path/filepath"
 	"slices"
 	"sync"
 	"time"
@@ -20,8 +19,6 @@ import (
 type Options struct {
 	// Dir is the data directory. Open creates it if necessary.
 	Dir string
-	// Restore announces a call of Store.Restore. Open then refuses a directory that has state.
-	Restore bool
 	// Recover announces a call of Store.Recover. Open then refuses a directory that has no state.
 	Recover bool
 	// Fatal is called after a disk error from which Raft cannot recover. It should end the process.
@@ -163,18 +160,6 @@ func (s *Store) Configuration() (raft.Configuration, error) {
 		}
 	}
 	return snapshot.Configuration, nil
-}
-
-// SnapshotFile returns the absolute path of the state in the newest snapshot.
-func (s *Store) SnapshotFile() (string, error) {
-	snapshot, err := latestSnapshot(s.Snapshots)
-	if err != nil {
-		return "", err
-	}
-	if snapshot.Index == 0 {
-		return "", errors.New("there is no state to snapshot yet")
-	}
-	return filepath.Abs(filepath.Join(s.dir, snapshotsDir, snapshot.ID, stateFile))
 }
 
 // Close saves the lower bound and unlocks the directory. Raft must have shut down.

@@ -1,11 +1,8 @@
 package storage
 
 import (
-	"errors"
-	"strings"
 	"syscall"
 	"testing"
-	"testing/iotest"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
@@ -15,26 +12,6 @@ func raftConfig(s *Store) *raft.Config {
 	cfg := raft.DefaultConfig()
 	cfg.LocalID, cfg.Logger = raft.ServerID(s.Identity.Get().ID), hclog.NewNullLogger()
 	return cfg
-}
-
-func TestInterruptedRestoreMustBeRepeated(t *testing.T) {
-	t.Parallel()
-	_, trans := raft.NewInmemTransport("")
-	s := open(t, t.TempDir())
-	if err := s.Restore(iotest.ErrReader(syscall.EIO), trans); !errors.Is(err, syscall.EIO) {
-		t.Fatalf("got %v, want EIO", err)
-	}
-	must(t, s.Close())
-	wantRefusal(t, Options{Dir: s.dir}, "start with --restore again")
-
-	s = openWith(t, Options{Dir: s.dir, Restore: true})
-	must(t, s.Restore(strings.NewReader("backup"), trans), s.Close())
-	wantRefusal(t, Options{Dir: s.dir, Restore: true}, "needs an empty data directory")
-	path, err := open(t, s.dir).SnapshotFile()
-	must(t, err)
-	if got := string(readFile(t, path)); got != "backup" {
-		t.Errorf("snapshot contains %q, want the backup", got)
-	}
 }
 
 type undeletableLog struct{ raft.LogStore }

@@ -1,64 +1,12 @@
 package cluster
 
 import (
-	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"os"
 	"slices"
 
 	"github.com/hashicorp/raft"
-
-	"github.com/semserver/semserver/fsm"
 )
-
-// SnapshotFile takes a snapshot and returns the path of a file that Config.Restore accepts. The node
-// keeps only its last two snapshots, so copy the file to keep it. If a membership or leader change
-// prevents the snapshot, the error is a *semaphore.Error with CodeDown.
-func (n *Node) SnapshotFile(ctx context.Context) (string, error) {
-	if err := n.Snapshot(ctx); err != nil {
-		return "", err
-	}
-	return n.store.SnapshotFile()
-}
-
-// checkBackup verifies that a file holds a valid snapshot.
-func checkBackup(path string, log *slog.Logger) error {
-	file, err := os.Open(path)
-	if err != nil {
-		return fmt.Errorf("restore: %w", err)
-	}
-	defer file.Close() //nolint:errcheck // read-only
-
-	// The restore reads the file a second time, which a pipe does not allow.
-	info, err := file.Stat()
-	if err != nil || !info.Mode().IsRegular() {
-		return fmt.Errorf("restore %s: not a regular file", path)
-	}
-
-	state, err := fsm.Restore(file)
-	if err != nil {
-		return fmt.Errorf("restore %s: %w", path, err)
-	}
-	log.Info("backup verified", "file", path, "semaphores", state.Stats().Semaphores, "holders", state.Stats().Holders)
-	return nil
-}
-
-// restore implements Config.Restore.
-func (n *Node) restore(trans raft.Transport) error {
-	file, err := os.Open(n.cfg.Restore)
-	if err != nil {
-		return fmt.Errorf("restore: %w", err)
-	}
-	defer file.Close() //nolint:errcheck // read-only
-
-	if err := n.store.Restore(file, trans); err != nil {
-		return fmt.Errorf("restore: %w", err)
-	}
-	n.cfg.Logger.Info("state restored", "file", n.cfg.Restore)
-	return nil
-}
 
 // recoverSingle implements Config.RecoverSingle.
 func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {

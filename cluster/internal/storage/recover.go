@@ -1,9 +1,7 @@
 package storage
 
 import (
-	"errors"
 	"fmt"
-	"io"
 
 	"github.com/hashicorp/raft"
 )
@@ -12,8 +10,8 @@ func errNothingToRecover(dir string) error {
 	return fmt.Errorf("--recover-single: there is nothing to recover in %s", dir)
 }
 
-// checkRestoreOptions verifies that opts.Restore and opts.Recover suit the directory.
-func (s *Store) checkRestoreOptions(opts Options) error {
+// checkRecoverOption verifies that opts.Recover suits the directory.
+func (s *Store) checkRecoverOption(opts Options) error {
 	id := s.Identity.Get()
 	hasState, err := s.HasState()
 	if err != nil {
@@ -21,12 +19,8 @@ func (s *Store) checkRestoreOptions(opts Options) error {
 	}
 
 	switch {
-	case hasState && opts.Restore:
-		return fmt.Errorf("--restore needs an empty data directory, but %s has state; to keep that state, start without --restore", s.dir)
 	case !hasState && opts.Recover:
 		return errNothingToRecover(s.dir)
-	case !hasState && id.Restoring && !opts.Restore:
-		return fmt.Errorf("the restore into %s was interrupted; start with --restore again, or on an empty directory", s.dir)
 	case id.Recovering && !opts.Recover:
 		return fmt.Errorf("the recovery of %s was interrupted; start with --recover-single again", s.dir)
 	}
@@ -44,40 +38,6 @@ func (s *Store) Bootstrap(cfg *raft.Config, trans raft.Transport) error {
 		return err
 	}
 	return raft.BootstrapCluster(cfg, s.Log, s.Stable, s.Snapshots, trans, s.singleNode(trans))
-}
-
-// Restore is like Bootstrap, but the cluster starts from a backup, which becomes its first snapshot. The
-// snapshot appears atomically and last, so an interrupted Restore can be repeated.
-func (s *Store) Restore(backup io.Reader, trans raft.Transport) error {
-	const (
-		term               = 1
-		configurationIndex = 1
-		snapshotIndex      = 2 // not 1, which boundaryLog.GetLog excludes
-	)
-	err := s.Identity.set(func(id *Identity) {
-		id.Cluster = ""
-		id.Founder = nil
-		id.Restoring = true
-	})
-	if err != nil {
-		return err
-	}
-	if err := s.Stable.SetUint64([]byte(termKey), term); err != nil {
-		return err
-	}
-
-	sink, err := s.Snapshots.Create(raft.SnapshotVersionMax, snapshotIndex, term, s.singleNode(trans), configurationIndex, trans)
-	if err != nil {
-		return err
-	}
-	if _, err := io.Copy(sink, backup); err != nil {
-		return errors.Join(err, sink.Cancel())
-	}
-	if err := sink.Close(); err != nil {
-		return err
-	}
-
-	return s.Identity.set(func(id *Identity) { id.Restoring = false })
 }
 
 // Recover makes this node the only member after a permanent loss of quorum, like etcd's

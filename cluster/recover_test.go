@@ -1,0 +1,135 @@
+package cluster
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/internal/testutil"
+)
+
+// recovered stops a cluster of three and restarts node a with RecoverSingle.
+func recovered(t *testing.T) (f *testCluster, token int64) {
+	t.Helper()
+	f = formed(t, "a", "b", "c")
+	token = f.acquire("h")
+	f.wantApplied("a")
+	f.stop("a", "b", "c")
+	f.edit("a", func(c *Config) { c.RecoverSingle, c.Join, c.BootstrapExpect = true, nil, 0 })
+	f.start("a")
+	f.wantMembersOf("a", "a")
+	return f, token
+}
+
+func TestRecoverSingleKeepsGrants(t *testing.T) {
+	t.Parallel()
+	f, token := recovered(t)
+	if got := f.acquire("h"); got != token {
+		t.Errorf("token %d, want that of the old grant, %d", got, token)
+	}
+	f.wantLogged("a", "recovered as a one-node cluster")
+	cluster := f.nodes["a"].store.Identity.Get().Cluster
+	f.stop("a")
+	f.start("a") // with --recover-single still given
+	if got := f.acquire("h"); got != token {
+		t.Errorf("token %d, want %d", got, token)
+	}
+	if got := f.nodes["a"].store.Identity.Get().Cluster; got != cluster {
+		t.Errorf("cluster %s after a second recovery, want %s", got, cluster)
+	}
+}
+
+func TestRecoveredClusterRejectsFormerMembers(t *testing.T) {
+	t.Parallel()
+	f, _ := recovered(t)
+	last := f.acquire("x")
+	for _, name := range []string{"b", "c"} {
+		f.edit(name, func(c *Config) { c.Join = []string{f.cfg["a"].PeerListen} })
+	}
+	f.start("b", "c")
+	f.wantLogged("b", "a join address belongs to another cluster")
+	f.wantLogged("c", "a join address belongs to another cluster")
+	f.wantMembersOf("a", "a")
+	if got := f.acquire("y"); got <= last {
+		t.Errorf("token %d after %d", got, last)
+	}
+	f.stop("b", "c")
+	f.wipe("b")
+	f.wipe("c")
+	f.start("b", "c")
+	f.wantMembers("abc")
+}
+
+func TestForgottenRecoverFlagDoesNotSplitTheCluster(t *testing.T) {
+	t.Parallel()
+	f, _ := recovered(t)
+	f.wipe("b")
+	f.start("b")
+	f.wantMembers("ab")
+	f.stop("a", "b")
+	wantRefusal(t, f.cfg["a"], "start without --recover-single")
+	for _, recoverSingle := range []bool{false, true} {
+		f.edit("a", func(c *Config) { c.RecoverSingle = recoverSingle })
+		f.start("a")
+		f.stop("a")
+	}
+}
+
+func TestConflictingOptionsAreRejected(t *testing.T) {
+	t.Parallel()
+	for want, by := range map[string]func(*Config){
+		"omit --join":           func(c *Config) { c.RecoverSingle, c.PeerListen, c.Join = true, "127.0.0.1:0", []string{"a:1"} },
+		"require --peer-listen": func(c *Config) { c.Join = []string{"a:1"} },
+		"must be between 0":     func(c *Config) { c.BootstrapExpect = -1 },
+	} {
+		cfg := testConfig(filepath.Join(t.TempDir(), "none"))
+		by(&cfg)
+		wantRefusal(t, cfg, want)
+		if _, err := os.Stat(cfg.DataDir); err == nil {
+			t.Errorf("%s: the directory was created", want)
+		}
+	}
+}
+
+func TestRecoveryReplaysConfigurationChanges(t *testing.T) {
+	t.Parallel()
+	f := formed(t, "a", "b")
+	f.acquire("h")
+	testutil.Until(t, "grant applied", func() bool { return f.nodes["a"].stateMachine.view.Load().stats.Holders == 1 })
+	f.stop("a", "b")
+	f.edit("a", func(c *Config) { c.Join, c.BootstrapExpect, c.RecoverSingle = nil, 0, true })
+	f.start("a")
+	if got := f.nodes["a"].stateMachine.view.Load().nodes.Present; len(got) != 2 {
+		t.Errorf("the replayed state has the nodes %v, want both", got)
+	}
+}
+
+// In any other order, the state would list a current member as removed, and that node could never rejoin.
+func TestRecoveryReplaysConfigurationsOldestFirst(t *testing.T) {
+	configuration := func(index uint64, id raft.ServerID) *raft.Log {
+		data := raft.EncodeConfiguration(raft.Configuration{Servers: []raft.Server{{ID: id}}})
+		return &raft.Log{Index: index, Type: raft.LogConfiguration, Data: data}
+	}
+	log := raft.NewInmemStore()
+	err := log.StoreLogs([]*raft.Log{
+		configuration(1, "applied"),
+		{Index: 2, Type: raft.LogCommand},
+		configuration(3, "older"),
+		{Index: 4, Type: raft.LogNoop},
+		configuration(5, "newer"),
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+
+	var got []raft.ServerID
+	for _, c := range (recoveryFSM{log: log}).configurationsBefore(6) {
+		got = append(got, c.Servers[0].ID)
+	}
+	if want := []raft.ServerID{"older", "newer"}; !slices.Equal(got, want) {
+		t.Errorf("got the configurations %v, want %v", got, want)
+	}
+}
