@@ -42,6 +42,9 @@ type Config struct {
 	// DiskFaults routes the flushes of each server through Node.Disk.
 	DiskFaults bool
 
+	// Routine says that the test does only what operators do every day. It then fails if a server logs an error.
+	Routine bool
+
 	// NoRace builds the server without the race detector even if the test has it. It is for tests whose timing a
 	// server cannot meet at a tenth of its speed.
 	NoRace bool
@@ -70,12 +73,13 @@ func (cfg Config) StartCluster(t testing.TB, size int) *Cluster {
 func (cfg Config) New(t testing.TB) *Node {
 	t.Helper()
 	n := &Node{
-		Addr:   FreeAddr(t),
-		HTTP:   FreeAddr(t),
-		Flags:  slices.Clone(cfg.Flags),
-		t:      t,
-		binary: cfg.binary(t),
-		redis:  cfg.Redis,
+		Addr:    FreeAddr(t),
+		HTTP:    FreeAddr(t),
+		Flags:   slices.Clone(cfg.Flags),
+		t:       t,
+		binary:  cfg.binary(t),
+		redis:   cfg.Redis,
+		routine: cfg.Routine,
 	}
 	if cfg.Redis == "" {
 		n.DataDir = t.TempDir()

@@ -12,6 +12,9 @@ const shownLines = 80
 // crashReport matches what the race detector, the runtime and net/http print when a program has a bug.
 var crashReport = regexp.MustCompile(`DATA RACE|panic:|panic serving|fatal error:|goroutine \d+ .*\[`)
 
+// errorLine matches a line at level error, in the text format and in JSON.
+var errorLine = regexp.MustCompile(`(?m)^(time=\S+ level=ERROR |\{"time":"[^"]+","level":"ERROR",).*`)
+
 // Log returns what the latest process has logged so far, one JSON object per line.
 func (n *Node) Log() string { return n.current().Log() }
 
@@ -38,6 +41,15 @@ func CheckLog(t testing.TB, name, log string) {
 	before := log[:match[0]]
 	report := log[match[0]:]
 	t.Errorf("%s logged a panic or a data race:\n%s%s", name, lastLines(before, linesBefore), firstLines(report, shownLines))
+}
+
+// CheckNoErrors fails the test if a log has a line at level error. A routine event must not log one, because operators
+// are told to act on each. Config.Routine applies this check to a Node.
+func CheckNoErrors(t testing.TB, name, log string) {
+	t.Helper()
+	if lines := errorLine.FindAllString(log, shownLines); lines != nil {
+		t.Errorf("%s logged errors:\n%s", name, strings.Join(lines, "\n"))
+	}
 }
 
 func firstLines(text string, n int) string {

@@ -42,6 +42,7 @@ type Node struct {
 	t          testing.TB
 	binary     string
 	redis      string // the URL of the Redis in Redis mode
+	routine    bool   // see Config.Routine
 	peerListen string // differs from Peer if Cluster.Network stands in between
 
 	state state
@@ -294,6 +295,9 @@ func (n *Node) finish() {
 
 	log := n.fullLog()
 	CheckLog(n.t, "node "+n.String(), log)
+	if n.routine {
+		CheckNoErrors(n.t, "node "+n.String(), log)
+	}
 	if n.t.Failed() && log != "" {
 		n.t.Logf("end of the log of node %v:\n%s", n, lastLines(log, shownLines))
 	}

@@ -49,6 +49,17 @@ func TestCrashReportFailsTheTest(t *testing.T) {
 }
 
 // On SIGQUIT, the runtime prints the stacks, as it does after a panic.
+func TestErrorFailsARoutineTest(t *testing.T) {
+	for _, line := range []string{
+		`time=2026-01-02T03:04:05Z level=ERROR msg="join rejected"`,
+		`{"time":"2026-01-02T03:04:05Z","level":"ERROR","msg":"join rejected"}`,
+	} {
+		cfg := fakeServer(t, "echo '"+line+"' >&2")
+		cfg.Routine = true
+		wantFailure(t, "join rejected", func(t testing.TB) { cfg.Start(t) })
+	}
+}
+
 func TestCrashBeforeARestartFailsTheTest(t *testing.T) {
 	wantFailure(t, "logged a panic or a data race", func(t testing.TB) {
 		n := Start(t)
