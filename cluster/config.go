@@ -58,8 +58,9 @@ type Config struct {
 	ElectionTimeout time.Duration
 
 	// RecoverSingle makes this node the only member after a permanent loss of quorum. Entries that only the
-	// other nodes had are lost.
-	RecoverSingle bool
+	// other nodes had are lost. The value is the one that the node logs while it has no quorum. It has no effect on any
+	// other node, or once the node has had a quorum again.
+	RecoverSingle string
 
 	Limits semaphore.Limits
 	// Hold is how long a request waits to be applied, for example during an election.

@@ -26,9 +26,13 @@ func (n *Node) prepareStorage(cfg *raft.Config, trans raft.Transport) error {
 	if err != nil {
 		return err
 	}
+	recovering, err := n.shouldRecover()
+	if err != nil {
+		return err
+	}
 
 	switch {
-	case n.cfg.RecoverSingle:
+	case recovering:
 		err = n.recoverSingle(cfg, trans)
 	case !hasState && n.cfg.hasPeers():
 		return nil // the node will bootstrap with its peers or join them
@@ -43,8 +47,6 @@ func (n *Node) prepareStorage(cfg *raft.Config, trans raft.Transport) error {
 
 	// The node now has state, so it is a member.
 	return n.store.Identity.Update(func(id *storage.Identity) error {
-		id.Recovered = n.cfg.RecoverSingle
-		id.Diverged = false // only a recovery can open a diverged directory
 		if !n.cfg.hasPeers() {
 			return nil
 		}
@@ -63,8 +65,12 @@ func (n *Node) checkOnlyMember(self raft.ServerID) error {
 		return err
 	}
 	if len(members.Servers) > 1 {
-		return fmt.Errorf("%s belongs to a cluster of %d nodes; start it with --peer-listen, or with --recover-single if the others are permanently lost",
-			n.cfg.DataDir, len(members.Servers))
+		point, err := n.store.RecoveryPoint()
+		if err != nil {
+			return err
+		}
+		return fmt.Errorf("%s belongs to a cluster of %d nodes; start it with --peer-listen, or with --recover-single=%s if the others are permanently lost",
+			n.cfg.DataDir, len(members.Servers), point)
 	}
 	if !onlyMember(members, self) {
 		return fmt.Errorf("the log in %s belongs to a cluster without this node (%s)", n.cfg.DataDir, self)

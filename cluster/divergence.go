@@ -18,7 +18,7 @@ const (
 	splitDelay = 5 * time.Second
 )
 
-var errSplit = errors.New("the states of the nodes have diverged and none has a majority; start any missing nodes, or choose one state with --recover-single")
+var errSplit = errors.New("the states of the nodes have diverged and none has a majority; start any missing nodes, or stop all nodes but one and recover from it with --recover-single")
 
 // watchDivergence detects nodes that compute different states from the same log, until ctx is canceled. The
 // cause can be a bug, bad memory, or a rule in package fsm that changed without a new version.

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"strings"
 	"testing"
 	"time"
 
@@ -131,8 +132,9 @@ func TestDivergedMinorityStops(t *testing.T) {
 				t.Error("the diverged node has not handed over")
 			}
 			f.stop("a")
-			if err := f.open("a"); !errors.Is(err, storage.ErrDiverged) {
-				t.Errorf("Open = %v, want %v", err, storage.ErrDiverged)
+			refusal := f.open("a")
+			if !errors.Is(refusal, storage.ErrDiverged) {
+				t.Fatalf("Open = %v, want %v", refusal, storage.ErrDiverged)
 			}
 			f.acquire("next")
 			for name, n := range f.nodes {
@@ -141,8 +143,16 @@ func TestDivergedMinorityStops(t *testing.T) {
 					t.Errorf("%s stopped: %v", name, <-f.fatal[name])
 				}
 			}
-			f.edit("a", func(c *Config) { c.Join, c.BootstrapExpect, c.RecoverSingle = nil, 0, true })
-			f.start("a") // the operator can overrule the majority
+
+			// The operator can overrule the majority, but only after stopping it.
+			_, point, _ := strings.Cut(refusal.Error(), "--recover-single=")
+			f.edit("a", func(c *Config) { c.RecoverSingle = point })
+			if err := f.open("a"); !errors.Is(err, storage.ErrDiverged) {
+				t.Fatalf("Open beside the majority = %v, want %v", err, storage.ErrDiverged)
+			}
+			f.stop("b", "c")
+			f.start("a")
+			f.wantMembers("a")
 		})
 	}
 }

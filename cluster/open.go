@@ -61,7 +61,7 @@ func (n *Node) openMembership() error {
 		return err
 	}
 	cfg.HasState = hasState
-	if hasState && len(cfg.Join) > 0 {
+	if hasState && (len(cfg.Join) > 0 || n.cfg.RecoverSingle != "") {
 		stored, err := n.store.Configuration()
 		if err != nil {
 			return err

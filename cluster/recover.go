@@ -1,31 +1,53 @@
 package cluster
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/internal/storage"
 )
 
-// recoverSingle implements Config.RecoverSingle.
+// shouldRecover reports whether this start must recover the cluster. All nodes may share their settings, and nobody
+// may remember to remove Config.RecoverSingle, so a value that does not apply is no error.
+func (n *Node) shouldRecover() (bool, error) {
+	id := n.store.Identity.Get()
+	if id.Recovering {
+		return true, nil // the node has already left its old cluster, so it must finish
+	}
+	if n.cfg.RecoverSingle == "" {
+		return false, nil
+	}
+
+	point, err := n.store.RecoveryPoint()
+	if err != nil {
+		return false, err
+	}
+	if point != n.cfg.RecoverSingle {
+		n.cfg.Logger.Warn("ignoring --recover-single, which is for another node or an earlier outage; remove it once the cluster is up",
+			"value", n.cfg.RecoverSingle)
+		return false, nil
+	}
+
+	// The others may have returned since the operator looked, and a recovery would then split the cluster. Start as a
+	// member instead. If they have a quorum, this node's log grows, which makes the value obsolete.
+	address, found := n.membership.FindOtherMember()
+	if found && id.Diverged {
+		return false, fmt.Errorf("--recover-single: the member at %s is running: %w", address, storage.ErrDiverged)
+	}
+	if found {
+		n.cfg.Logger.Error("ignoring --recover-single, because another member is running; to recover, empty its data directory and restart this node",
+			"address", address)
+	}
+	return !found, nil
+}
+
+// recoverSingle makes this node the only member of a new cluster.
 func (n *Node) recoverSingle(cfg *raft.Config, trans raft.Transport) error {
 	members, err := n.store.Configuration()
 	if err != nil {
 		return err
-	}
-
-	// --recover-single may be left over from an earlier start, so check that a recovery is needed. Skip the checks if
-	// the last recovery was interrupted, because it must be finished.
-	id := n.store.Identity.Get()
-	if !id.Recovering {
-		if onlyMember(members, cfg.LocalID) {
-			n.cfg.Logger.Info("nothing to recover: this node is already the only member")
-			return nil
-		}
-		if id.Recovered {
-			return errors.New("other nodes have joined since the last recovery, and another one would split the cluster; start without --recover-single")
-		}
 	}
 
 	// raft.RecoverCluster replays the log into a state machine, which must not be used afterwards. Build a throwaway

@@ -3,22 +3,37 @@ package cluster
 import (
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"testing"
 
 	"github.com/hashicorp/raft"
 
+	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/internal/testutil"
 )
 
-// recovered stops a cluster of three and restarts node a with RecoverSingle.
-func recovered(t *testing.T) (f *testCluster, token int64) {
+// loseQuorum stops a cluster of three, and gives all nodes the RecoverSingle that node a has logged.
+func loseQuorum(t *testing.T) (f *testCluster, token int64) {
 	t.Helper()
 	f = formed(t, "a", "b", "c")
 	token = f.acquire("h")
 	f.wantApplied("a")
-	f.stop("a", "b", "c")
-	f.edit("a", func(c *Config) { c.RecoverSingle, c.Join, c.BootstrapExpect = true, nil, 0 })
+	f.stop("b", "c")
+	f.wantLogged("a", "no quorum")
+	f.stop("a")
+
+	points := regexp.MustCompile(`recover_single=(\S+)`).FindAllStringSubmatch(f.logs["a"].String(), -1)
+	for name := range f.cfg {
+		f.edit(name, func(c *Config) { c.RecoverSingle = points[len(points)-1][1] })
+	}
+	return f, token
+}
+
+// recovered is like loseQuorum, but also starts node a.
+func recovered(t *testing.T) (f *testCluster, token int64) {
+	t.Helper()
+	f, token = loseQuorum(t)
 	f.start("a")
 	f.wantMembersOf("a", "a")
 	return f, token
@@ -70,18 +85,62 @@ func TestForgottenRecoverFlagDoesNotSplitTheCluster(t *testing.T) {
 	f.start("b")
 	f.wantMembers("ab")
 	f.stop("a", "b")
-	wantRefusal(t, f.cfg["a"], "start without --recover-single")
-	for _, recoverSingle := range []bool{false, true} {
-		f.edit("a", func(c *Config) { c.RecoverSingle = recoverSingle })
-		f.start("a")
-		f.stop("a")
+	f.start("a") // nobody answers, as in the outage that the value was for
+	f.wantLogged("a", "ignoring --recover-single")
+	f.wantMembersOf("?a", "a")
+}
+
+func TestRecoveryIsSkippedIfTheOthersHaveReturned(t *testing.T) {
+	t.Parallel()
+	f, _ := loseQuorum(t)
+	f.start("b", "c")
+	f.acquire("x")
+	f.start("a")
+	f.wantLogged("a", "another member is running")
+	f.wantMembers("abc")
+	f.wantApplied("a")
+
+	// The value is obsolete now, so it does not act when the node is alone.
+	f.stop("a", "b", "c")
+	f.start("a")
+	f.start("b", "c")
+	f.wantMembers("abc")
+}
+
+func TestEmptyNodesWaitForTheSurvivor(t *testing.T) {
+	t.Parallel()
+	f, token := loseQuorum(t)
+	f.wipe("b")
+	f.wipe("c")
+	f.start("b", "c")
+	f.wantUnready("b", "found 2 of 3 expected nodes")
+	f.wantUnready("c", "found 2 of 3 expected nodes")
+
+	f.start("a")
+	f.wantMembers("abc")
+	if got := f.acquire("h"); got != token {
+		t.Errorf("token %d, want that of the old grant, %d", got, token)
 	}
+}
+
+func TestInterruptedRecoveryIsFinishedAtTheNextStart(t *testing.T) {
+	t.Parallel()
+	f := formed(t, "a", "b")
+	f.acquire("h")
+	id := f.nodes["a"].store.Identity.Get()
+	f.stop("a", "b")
+	id.Recovering = true
+	if err := storage.WriteIdentity(f.cfg["a"].DataDir, id); err != nil {
+		t.Fatal(err)
+	}
+	f.start("a")
+	f.wantMembers("a")
 }
 
 func TestConflictingOptionsAreRejected(t *testing.T) {
 	t.Parallel()
 	for want, by := range map[string]func(*Config){
-		"omit --join":           func(c *Config) { c.RecoverSingle, c.PeerListen, c.Join = true, "127.0.0.1:0", []string{"a:1"} },
+		"must be NODE@INDEX":    func(c *Config) { c.RecoverSingle = "node-a" },
 		"require --peer-listen": func(c *Config) { c.Join = []string{"a:1"} },
 		"must be between 0":     func(c *Config) { c.BootstrapExpect = -1 },
 	} {
@@ -99,8 +158,9 @@ func TestRecoveryReplaysConfigurationChanges(t *testing.T) {
 	f := formed(t, "a", "b")
 	f.acquire("h")
 	testutil.Until(t, "grant applied", func() bool { return f.nodes["a"].stateMachine.view.Load().stats.Holders == 1 })
+	a := f.nodes["a"]
 	f.stop("a", "b")
-	f.edit("a", func(c *Config) { c.Join, c.BootstrapExpect, c.RecoverSingle = nil, 0, true })
+	f.edit("a", func(c *Config) { c.RecoverSingle = storage.RecoveryPoint(a.id, a.raft.LastIndex()) })
 	f.start("a")
 	if got := f.nodes["a"].stateMachine.view.Load().nodes.Present; len(got) != 2 {
 		t.Errorf("the replayed state has the nodes %v, want both", got)

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -47,8 +48,8 @@ func (c Config) validateStart() error {
 		return fmt.Errorf("--bootstrap-expect must be between 0 and %d", maxBootstrapExpect)
 	case !c.hasPeers() && (len(c.Join) > 0 || c.BootstrapExpect > 0):
 		return errors.New("--join and --bootstrap-expect require --peer-listen")
-	case c.RecoverSingle && (len(c.Join) > 0 || c.BootstrapExpect > 0):
-		return errors.New("--recover-single starts a one-node cluster; omit --join and --bootstrap-expect")
+	case c.RecoverSingle != "" && !storage.IsRecoveryPoint(c.RecoverSingle):
+		return fmt.Errorf(`--recover-single must be NODE@INDEX, as in the survivor's log line "no quorum", not %q`, c.RecoverSingle)
 	case c.BootstrapExpect > 1 && len(c.Join) == 0:
 		return fmt.Errorf("--bootstrap-expect %d requires --join with the addresses of the other nodes", c.BootstrapExpect)
 	}

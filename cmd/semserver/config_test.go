@@ -60,7 +60,7 @@ func TestInvalidValueNamesItsFlag(t *testing.T) {
 		"--data-dir=", "--node-id=" + long, "--hold=0s", "--waiter-grace=0s", "--snapshot-bytes=0", "--election-timeout=99ms",
 		"--join=node", "--join=a:1,,b:1", "--join=0.0.0.0:1", "--peer-advertise=node:0", "--client-advertise=:7360",
 		"--bootstrap-expect=-1", "--bootstrap-expect=3", "--join=a:1 --bootstrap-expect=16",
-		"--join=a:1 --recover-single", "--join=a:1 --peer-cert=c", "--join=a:1 --peer-cert=c --plain-peers",
+		"--recover-single=yes", "--join=a:1 --peer-cert=c", "--join=a:1 --peer-cert=c --plain-peers",
 		"--cluster-secret-file=/nowhere", "--max-memory=lots", "--max-memory=-1", "--max-memory=512", "--max-memory=9EiB",
 
 		"--redis=localhost:6379", "--redis=redis://u:hunter2@h:x", "--redis=redis-cluster://h --redis-hash-tag=never",

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"regexp"
 	"testing"
 
 	"github.com/semserver/semserver/internal/testutil"
@@ -19,9 +20,11 @@ func TestRecoverSingleAfterQuorumLoss(t *testing.T) {
 	before := survivor.MustRaft().ClusterID
 	lost := cluster.Without(survivor)
 	lost.Kill()
+	logged := regexp.MustCompile(`"recover_single":"(.+?)"`)
+	testutil.Until(t, "the survivor logs the lost quorum", func() bool { return logged.MatchString(survivor.Log()) })
 	survivor.Stop()
 
-	survivor.Flags = []string{"--node-id", "survivor", "--recover-single"}
+	survivor.Flags = append(survivor.Flags, "--recover-single", logged.FindStringSubmatch(survivor.Log())[1])
 	survivor.Start()
 	c = survivor.Dial()
 	again := c.Acquire("pool", "HOLDER", "held")

@@ -42,7 +42,7 @@ type Config struct {
 	Logger   *slog.Logger
 
 	// HasState reports whether Dir holds Raft state, and StoredServers is the configuration in it. Both apply
-	// only until Raft starts. StoredServers is needed only if Join is set.
+	// only until Raft starts. StoredServers is needed only if Join is set, and for Manager.FindOtherMember.
 	HasState      bool
 	StoredServers []raft.Server
 

@@ -70,6 +70,20 @@ func (m *Manager) Preflight() error {
 	return m.self.stopError() // set if probeAll has found a copy
 }
 
+// FindOtherMember returns the address of another running member of this node's cluster, if one answers within a
+// second. It can be called before Start.
+func (m *Manager) FindOtherMember() (address string, found bool) {
+	if m.self.standalone() {
+		return "", false
+	}
+	for _, node := range m.client.discover(m.ctx) {
+		if node.HasState && node.Cluster == m.self.cluster() {
+			return node.Address, true
+		}
+	}
+	return "", false
+}
+
 // Start starts the background work. It must be called at most once.
 func (m *Manager) Start(r *raft.Raft) {
 	m.self.raft = r

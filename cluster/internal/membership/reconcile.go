@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"github.com/semserver/semserver/cluster/internal/storage"
 )
 
 // rejoinTimeout limits a member's join request. It gives the leader time to probe the member's new and old address,
@@ -132,6 +134,8 @@ func (r *reconciler) rejoin(ctx context.Context) {
 
 	leader := r.list.findLeader(ctx)
 	if leader == "" {
+		r.reportMissingQuorum()
+
 		// This node has stored a term, which ties it to its cluster, but has no log, so it cannot become the leader.
 		// If the founder is gone for good, the node is stuck, and only the operator can free it.
 		if r.self.raft.LastIndex() == 0 && time.Since(r.started) > discoveryTimeout {
@@ -146,6 +150,18 @@ func (r *reconciler) rejoin(ctx context.Context) {
 	if !temporary(err) {
 		r.self.logIfError(slog.LevelWarn, "join rejected", err)
 	}
+}
+
+// reportMissingQuorum logs the value of --recover-single that applies to this node, if there is no quorum. A new
+// value is logged at once, so that the latest line is always valid.
+func (r *reconciler) reportMissingQuorum() {
+	err := r.list.missingQuorum()
+	if err == nil {
+		return
+	}
+	point := storage.RecoveryPoint(r.self.id, r.self.raft.LastIndex())
+	r.self.limiter.Log(slog.LevelWarn, "no quorum; start the missing nodes, or recover if they are permanently lost", point,
+		"error", err, "recover_single", point)
 }
 
 // checkJoinAddresses logs an error if a join address leads to another cluster. If discovery finds only

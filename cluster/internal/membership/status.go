@@ -115,16 +115,24 @@ func (m *Manager) Ready(hasLeader bool) error {
 	}
 
 	// There is no leader. Tell the operator if that is for lack of a quorum.
-	voters := m.self.voters()
+	if err := m.list.missingQuorum(); err != nil {
+		return fmt.Errorf("%w: %w", errNoLeader, err)
+	}
+	return errNoLeader
+}
+
+// missingQuorum returns an error if too many voters are unreachable to elect a leader.
+func (l *memberList) missingQuorum() error {
+	voters := l.self.voters()
 	found := 0
 	for _, id := range voters {
-		if m.list.get(id).role() != RoleUnreachable {
+		if l.get(id).role() != RoleUnreachable {
 			found++
 		}
 	}
 	quorum := len(voters)/2 + 1
 	if len(voters) > 0 && found < quorum {
-		return fmt.Errorf("%w: %d of %d voting nodes found, %d needed", errNoLeader, found, len(voters), quorum)
+		return fmt.Errorf("%d of %d voting nodes found, %d needed", found, len(voters), quorum)
 	}
-	return errNoLeader
+	return nil
 }

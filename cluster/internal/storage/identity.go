@@ -46,11 +46,8 @@ type Identity struct {
 	// CopiedAt is the index of a snapshot that the node has received instead of computing the state itself. It is reset
 	// to 0 once the other nodes have confirmed a later checksum. Until then the state is only as good as its source's.
 	CopiedAt uint64 `json:"copied_at,omitempty"`
-	// Recovering is set while Store.Recover runs. If it is interrupted, the directory can only be
-	// opened to repeat it.
+	// Recovering is set while Store.Recover runs. If it is interrupted, the next start must repeat it.
 	Recovering bool `json:"recovering,omitempty"`
-	// Recovered is set if the last start was with --recover-single.
-	Recovered bool `json:"recovered,omitempty"`
 }
 
 // NodeAddr is a node's ID and peer address.
@@ -155,9 +152,6 @@ func loadIdentity(opts Options) (*IdentityStore, error) {
 	id, err := ReadIdentity(opts.Dir)
 	if err != nil {
 		return nil, err
-	}
-	if id.Diverged && !opts.Recover {
-		return nil, fmt.Errorf("%s: %w", opts.Dir, ErrDiverged)
 	}
 	if id.Removed {
 		return nil, fmt.Errorf("%s: %w", opts.Dir, ErrRemoved)

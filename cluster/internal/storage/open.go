@@ -56,7 +56,7 @@ func Open(opts Options) (_ *Store, err error) {
 	if err := s.openLog(stable, opts); err != nil {
 		return nil, err
 	}
-	if err := s.checkRecoverOption(opts); err != nil {
+	if err := s.checkNotDiverged(opts); err != nil {
 		return nil, err
 	}
 	return s, nil
@@ -91,9 +91,6 @@ func prepareDir(opts Options) error {
 		return nil
 	}
 
-	if opts.Recover {
-		return errNothingToRecover(opts.Dir)
-	}
 	if err := mkdirAll(opts.Dir); err != nil {
 		return fmt.Errorf("create data directory (--data-dir): %w", err)
 	}

@@ -24,7 +24,6 @@ func TestOpenRefusesUnsuitableDirectory(t *testing.T) {
 		wantRefusal(t, Options{Dir: dir}, want)
 	}
 	dir := t.TempDir()
-	wantRefusal(t, Options{Dir: dir, Recover: true}, "nothing to recover")
 	must(t, os.WriteFile(filepath.Join(dir, "notes.txt"), nil, 0o600))
 	wantRefusal(t, Options{Dir: dir}, `contains "notes.txt"`)
 }

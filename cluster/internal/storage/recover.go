@@ -2,27 +2,48 @@ package storage
 
 import (
 	"fmt"
+	"regexp"
 
 	"github.com/hashicorp/raft"
 )
 
-func errNothingToRecover(dir string) error {
-	return fmt.Errorf("--recover-single: there is nothing to recover in %s", dir)
+var recoveryPointSyntax = regexp.MustCompile(`^[0-9a-f]{16}@[0-9]+$`)
+
+// RecoveryPoint names one node and the end of its log. It is the value of --recover-single.
+//
+// Every new leader appends an entry. So a point becomes obsolete as soon as the node is part of a quorum again, whether
+// through a recovery or because the other nodes have returned. A setting that is left in place cannot act twice.
+func RecoveryPoint(node string, lastIndex uint64) string {
+	return fmt.Sprintf("%s@%d", node, lastIndex)
 }
 
-// checkRecoverOption verifies that opts.Recover suits the directory.
-func (s *Store) checkRecoverOption(opts Options) error {
-	id := s.Identity.Get()
-	hasState, err := s.HasState()
+// IsRecoveryPoint reports whether text has the form of a result of [RecoveryPoint].
+func IsRecoveryPoint(text string) bool { return recoveryPointSyntax.MatchString(text) }
+
+// RecoveryPoint returns the recovery point of the data on disk. Call it before Raft starts.
+func (s *Store) RecoveryPoint() (string, error) {
+	snapshot, err := latestSnapshot(s.Snapshots)
+	if err != nil {
+		return "", err
+	}
+	last, err := s.Log.LastIndex()
+	if err != nil {
+		return "", fmt.Errorf("read the end of the log: %w", err)
+	}
+	return RecoveryPoint(s.Identity.Get().ID, max(last, snapshot.Index)), nil
+}
+
+// checkNotDiverged returns ErrDiverged for a diverged directory, unless the operator has chosen to recover from it.
+func (s *Store) checkNotDiverged(opts Options) error {
+	if !s.Identity.Get().Diverged {
+		return nil
+	}
+	point, err := s.RecoveryPoint()
 	if err != nil {
 		return err
 	}
-
-	switch {
-	case !hasState && opts.Recover:
-		return errNothingToRecover(s.dir)
-	case id.Recovering && !opts.Recover:
-		return fmt.Errorf("the recovery of %s was interrupted; start with --recover-single again", s.dir)
+	if point != opts.Recover {
+		return fmt.Errorf("%s: %w; only if all other nodes are permanently lost, use --recover-single=%s", s.dir, ErrDiverged, point)
 	}
 	return nil
 }
@@ -47,6 +68,7 @@ func (s *Store) Recover(cfg *raft.Config, scratch raft.FSM, trans raft.Transport
 	err := s.Identity.set(func(id *Identity) {
 		id.Cluster = NewID()
 		id.Founder = nil
+		id.Diverged = false // this node's state now defines the cluster's
 		id.Recovering = true
 	})
 	if err != nil {

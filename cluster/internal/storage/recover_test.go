@@ -28,9 +28,11 @@ func TestInterruptedRecoveryMustBeRepeated(t *testing.T) {
 		t.Fatal("Recover succeeded without deleting the log")
 	}
 	must(t, s.Close())
-	wantRefusal(t, Options{Dir: s.dir}, "start with --recover-single again")
 
-	s = openWith(t, Options{Dir: s.dir, Recover: true})
+	s = open(t, s.dir)
+	if !s.Identity.Get().Recovering {
+		t.Error("the identity does not record the interrupted recovery")
+	}
 	var state raft.MockFSM
 	must(t, s.Recover(raftConfig(s), &state, trans), s.Close())
 	members, err := open(t, s.dir).Configuration()

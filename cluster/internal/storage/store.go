@@ -19,8 +19,8 @@ import (
 type Options struct {
 	// Dir is the data directory. Open creates it if necessary.
 	Dir string
-	// Recover announces a call of Store.Recover. Open then refuses a directory that has no state.
-	Recover bool
+	// Recover is the RecoveryPoint at which the caller may call Store.Recover. Only that opens a diverged directory.
+	Recover string
 	// Fatal is called after a disk error from which Raft cannot recover. It should end the process.
 	Fatal func(error)
 	// Logger receives reports of disk outages.
