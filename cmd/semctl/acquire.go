@@ -20,6 +20,8 @@ import (
 
 type acquireOptions struct {
 	name      string
+	capacity  int64 // 0 if the semaphore must exist
+	permits   int64
 	request   requestFlags
 	showSlots bool
 }
@@ -44,8 +46,12 @@ restarts its lease. Exits with status 75 if no permit is available.`,
 			return a.withSemaphore(cmd, opts.name, opts.run)
 		},
 	}
-	opts.request.define(cmd.Flags(), "0s")
-	cmd.Flags().BoolVar(&opts.showSlots, "slots", false, "print all slots, not only the first")
+
+	flags := cmd.Flags()
+	define(flags, &opts.capacity, "capacity", "", intAtLeast(1), "create the semaphore with `n` permits if it does not exist")
+	define(flags, &opts.permits, "permits", "1", intAtLeast(1), "acquire `n` permits at once")
+	opts.request.define(flags, "0s")
+	flags.BoolVar(&opts.showSlots, "slots", false, "print all slots, not only the first")
 	return cmd
 }
 
@@ -53,7 +59,12 @@ func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *prin
 	// If stdout is closed, SIGPIPE would kill semctl before it can release the permit that it failed to print.
 	signal.Ignore(syscall.SIGPIPE)
 
-	p, err := c.Acquire(ctx, opts.name, opts.request.options()...)
+	options := append(opts.request.options(), client.Permits(opts.permits), client.Wait(opts.request.wait))
+	if opts.capacity != 0 {
+		options = append(options, client.Capacity(opts.capacity))
+	}
+
+	p, err := c.Acquire(ctx, opts.name, options...)
 	noPermit, refused := errors.AsType[*client.NoPermitError](err)
 	switch {
 	case err == nil:
@@ -66,7 +77,7 @@ func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *prin
 	}
 
 	// Check the capacity after a refusal too, because a lower one than the user expects may be the reason.
-	actual, warning := run.CapacityWarning(ctx, c, opts.name, opts.request.capacity)
+	actual, warning := run.CapacityWarning(ctx, c, opts.name, opts.capacity)
 	if warning != "" {
 		o := object{{"event", "capacity"}, {"semaphore", opts.name}, {"capacity", actual}}
 		out.log(o, termtext.Quote(opts.name)+": "+warning)
@@ -75,7 +86,7 @@ func (opts *acquireOptions) run(ctx context.Context, c *client.Client, out *prin
 }
 
 func (opts *acquireOptions) printGrant(out *printer, p *client.Permit) error {
-	permits := opts.request.permits
+	permits := opts.permits
 	o := object{{"semaphore", p.Name()}, {"granted", true}, {"permits", permits}}.with(wireGrant(p))
 
 	rows := []row{
@@ -117,8 +128,6 @@ func (r *requestFlags) detachOrRelease(p *client.Permit, printErr error) error {
 
 // requestFlags are the flags that acquire and run share. Zero values are left to the server.
 type requestFlags struct {
-	capacity   int64
-	permits    int64
 	cost       int64
 	wait       time.Duration
 	lease      time.Duration
@@ -132,8 +141,6 @@ type requestFlags struct {
 }
 
 func (r *requestFlags) define(flags *pflag.FlagSet, defaultWait string) {
-	define(flags, &r.capacity, "capacity", "", intAtLeast(1), "create the semaphore with `n` permits if it does not exist")
-	define(flags, &r.permits, "permits", "1", intAtLeast(1), "acquire `n` permits at once")
 	define(flags, &r.cost, "cost", "", parseAmount, "take an estimated `n` tokens from the budget (default 1)")
 	define(flags, &r.wait, "wait", defaultWait, durationAtLeast(0), "maximum `time` in the queue")
 	define(flags, &r.lease, "lease", "", durationAtLeast(client.MinLease),
@@ -157,10 +164,9 @@ func (r *requestFlags) validate(cmd *cobra.Command) error {
 	return conflicts(cmd, "lease", "persist")
 }
 
+// options converts all flags but --wait, which run shares between its semaphores.
 func (r *requestFlags) options() []client.Option {
 	options := []client.Option{
-		client.Permits(r.permits),
-		client.Wait(r.wait),
 		client.Label(r.label),
 		client.Group(r.group),
 		client.Priority(r.priority),
@@ -170,9 +176,6 @@ func (r *requestFlags) options() []client.Option {
 		options = append(options, client.Holder(r.holder))
 	} else {
 		options = append(options, client.HolderPrefix(holderPrefix()))
-	}
-	if r.capacity != 0 {
-		options = append(options, client.Capacity(r.capacity))
 	}
 	if r.cost != 0 {
 		options = append(options, client.Cost(r.cost))

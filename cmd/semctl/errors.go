@@ -118,14 +118,13 @@ func reportError(out *printer, cmd *cobra.Command, err error) int {
 
 // hint suggests a fix for common mistakes, or returns "".
 func hint(cmd *cobra.Command, err error) string {
-	acquires := cmd.Name() == "acquire" || cmd.Name() == "run"
 	serverReplied := hasType[*client.Error](err)
 
 	// The client normally tests a new connection with SEM.PING. Redis does not know that command, and replies ERR.
 	handshakeFailed := errors.Is(err, client.ErrRejected) && errors.Is(err, &client.Error{Code: "ERR"})
 
 	switch {
-	case errors.Is(err, client.ErrNoSemaphore) && acquires && !cmd.Flags().Changed("capacity"):
+	case errors.Is(err, client.ErrNoSemaphore) && cmd.Name() == "acquire" && !cmd.Flags().Changed("capacity"):
 		return "add --capacity N to create it"
 	case errors.Is(err, client.ErrHolderInUse):
 		return "use another --holder, or take over with --fresh"

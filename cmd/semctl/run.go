@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"strings"
 	"syscall"
-	"time"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
@@ -25,6 +24,12 @@ command's process group before the lease expires. The command finds its permit
 in SEM_NAME, SEM_HOLDER, SEM_TOKEN, SEM_SLOT and SEM_SLOTS. With --cost, it can
 write its real cost to the file that SEM_COST_FILE names.
 
+With several --sem, semctl acquires them in that order, within one --wait, and
+the command runs only while it has all of them. Each --capacity and --permits
+belongs to the --sem before it, and the other flags apply to all. The variables
+for the first semaphore end in _1, as in SEM_SLOT_1, those for the second in _2,
+and so on. Those without a number describe the first.
+
 The exit status is that of the command, or:
     1  request rejected        76  permit lost, command stopped
    64  usage error            126  command cannot be run
@@ -32,13 +37,13 @@ The exit status is that of the command, or:
    75  no permit available`
 
 type runOptions struct {
-	command          []string // the command and its arguments; empty with --keep
-	request          requestFlags
-	runner           run.Config // the fields that flags set directly; runnerConfig adds the others
-	try              bool
-	keep             bool
-	onUnavailable    string // "fail" or "run"
-	unavailableDelay time.Duration
+	command       []string // the command and its arguments; empty with --keep
+	limits        limitFlags
+	request       requestFlags
+	runner        run.Config // the fields that flags set directly; runnerConfig adds the others
+	try           bool
+	keep          bool
+	onUnavailable string // "fail" or "run"
 }
 
 func newRunCommand(a *app) *cobra.Command {
@@ -51,10 +56,17 @@ func newRunCommand(a *app) *cobra.Command {
   semctl run --sem backup --capacity 3 -- ./backup.sh
 
   # From cron: one machine runs the job, and the others skip it
-  semctl run --sem report --capacity 1 --try --at-least 1m -- ./report.sh`,
+  semctl run --sem report --capacity 1 --try --at-least 1m -- ./report.sh
+
+  # One of 4 GPUs, and then one of 10 licence seats
+  semctl run --sem gpu --capacity 4 --sem licence --capacity 10 -- ./solve.sh`,
 		Args: cobra.ArbitraryArgs,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			opts.command = args
+			limits, err := opts.limits.limits()
+			if err != nil {
+				return err
+			}
 			if err := opts.validate(cmd); err != nil {
 				return err
 			}
@@ -62,13 +74,13 @@ func newRunCommand(a *app) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return opts.run(servers, &a.out)
+			return opts.run(limits, servers, &a.out)
 		},
 	}
 
 	flags := cmd.Flags()
 	flags.SetInterspersed(false) // flags after the command's name belong to that command
-	flags.StringVar(&opts.runner.Semaphore, "sem", "", "semaphore `name` (required)")
+	opts.limits.define(a, cmd)
 	opts.request.define(flags, "5m")
 	flags.Lookup("persist").Usage += " and --keep" // the shared help text ends in "requires --holder"
 	flags.BoolVar(&opts.keep, "keep", false, "instead of running a command, print the permit as shell variables and leave it held")
@@ -82,10 +94,9 @@ func newRunCommand(a *app) *cobra.Command {
 		"`time` between --signal and SIGKILL (default: a sixth of the lease, at most 10s)")
 	defineChoice(cmd, &opts.onUnavailable, "on-unavailable",
 		"`action` if no server is available: fail, or run without a permit", "fail", "run")
-	define(flags, &opts.unavailableDelay, "unavailable-delay", "", durationAtLeast(0),
+	define(flags, &opts.runner.FailOpenDelay, "unavailable-delay", "", durationAtLeast(0),
 		"maximum random `time` to sleep before running without a permit")
 	flags.BoolVarP(&opts.runner.Quiet, "quiet", "q", false, `omit the queue position and "no permit available"`)
-	cobra.CheckErr(cmd.RegisterFlagCompletionFunc("sem", a.complete(semaphoreNames)))
 	return cmd
 }
 
@@ -100,15 +111,13 @@ func newWatchdogCommand() *cobra.Command {
 func (opts *runOptions) validate(cmd *cobra.Command) error {
 	lease := opts.request.lease
 	switch {
-	case opts.runner.Semaphore == "":
-		return errors.New("--sem is required")
 	case !opts.keep && len(opts.command) == 0:
 		return errors.New("missing the command to run")
 	case opts.keep && len(opts.command) > 0:
 		return errors.New("--keep does not take a command")
 	case opts.keep && opts.failsOpen():
 		return errors.New("--on-unavailable run requires a command, so it does not work with --keep")
-	case opts.unavailableDelay > 0 && !opts.failsOpen():
+	case opts.runner.FailOpenDelay > 0 && !opts.failsOpen():
 		return errors.New("--unavailable-delay requires --on-unavailable run")
 	case opts.request.persist && !opts.keep:
 		return errors.New("--persist requires --keep, because a crashed job would never release its permit")
@@ -128,7 +137,7 @@ func (opts *runOptions) validate(cmd *cobra.Command) error {
 func (opts *runOptions) failsOpen() bool { return opts.onUnavailable == "run" }
 
 // runnerConfig completes the runner's configuration with the request.
-func (opts *runOptions) runnerConfig() run.Config {
+func (opts *runOptions) runnerConfig(limits []limit) run.Config {
 	request := opts.request
 	if opts.try {
 		request.wait = 0
@@ -138,8 +147,11 @@ func (opts *runOptions) runnerConfig() run.Config {
 	}
 
 	cfg := opts.runner
+	for _, l := range limits {
+		cfg.Limits = append(cfg.Limits, run.Limit{Name: l.name, Capacity: l.capacity, Permits: l.permits})
+	}
 	cfg.Wait = request.wait
-	cfg.Capacity = request.capacity
+	cfg.FailOpen = opts.failsOpen()
 	cfg.Group = request.group
 	cfg.HasCost = request.cost != 0
 	cfg.Takeover = request.fresh
@@ -148,14 +160,11 @@ func (opts *runOptions) runnerConfig() run.Config {
 		// Two jobs with the same --holder would otherwise share one permit.
 		cfg.Options = append(cfg.Options, client.Exclusive())
 	}
-	if opts.failsOpen() {
-		cfg.Options = append(cfg.Options, client.FailOpen(), client.FailOpenDelay(opts.unavailableDelay))
-	}
 	return cfg
 }
 
-func (opts *runOptions) run(servers client.Config, out *printer) error {
-	cfg := opts.runnerConfig()
+func (opts *runOptions) run(limits []limit, servers client.Config, out *printer) error {
+	cfg := opts.runnerConfig(limits)
 	cfg.Client = servers
 	cfg.JSON = out.json
 	runner, err := run.New(cfg)
@@ -166,7 +175,7 @@ func (opts *runOptions) run(servers client.Config, out *printer) error {
 
 	var status int
 	if opts.keep {
-		status, err = opts.acquireAndKeep(runner, out)
+		status, err = runner.Keep(func(permits []*client.Permit) error { return printKept(out, permits) })
 	} else {
 		status, err = runner.Run(opts.command)
 	}
@@ -189,34 +198,44 @@ func (opts *runOptions) exitErrorFor(status int, err error) error {
 		return &exitError{status, err}
 	}
 
-	// An error without a status comes from the client's Acquire.
+	failed, ok := errors.AsType[*run.AcquireError](err)
+	if !ok {
+		return withStatus(err)
+	}
 	timedOut := errors.Is(err, client.ErrNoPermit) && !errors.Is(err, client.ErrQueueFull)
 	if timedOut && opts.runner.Quiet {
 		return &exitError{exitNoPermit, errSilent}
 	}
-	return withStatus(nameError(opts.runner.Semaphore, err))
+
+	err = nameError(failed.Limit.Name, failed.Err)
+	if errors.Is(err, client.ErrNoSemaphore) && failed.Limit.Capacity == 0 {
+		err = fmt.Errorf("%w (add --capacity N after its --sem to create it)", err)
+	}
+	return withStatus(err)
 }
 
-// acquireAndKeep implements --keep. Its results are like those of [run.Runner.Run].
-func (opts *runOptions) acquireAndKeep(runner *run.Runner, out *printer) (status int, err error) {
-	p, status, err := runner.Acquire()
-	if p == nil {
-		return status, err // if a signal has ended the wait, err is nil and status is set
+// printKept prints the permits of --keep.
+func printKept(out *printer, permits []*client.Permit) error {
+	if out.json {
+		for _, p := range permits {
+			if err := out.printJSON(object{{"semaphore", p.Name()}}.with(wireGrant(p))); err != nil {
+				return err
+			}
+		}
+		return nil
 	}
 
-	// The output is meant for the shell's eval. Quote the name and the holder ID, which can contain any
+	// The output is meant for the shell's eval. Quote the names and the holder IDs, which can contain any
 	// character.
-	lines := run.PermitEnv(p)
+	lines := run.PermitEnv(permits)
 	for i, pair := range lines {
 		name, value, _ := strings.Cut(pair, "=")
-		if name == "SEM_NAME" || name == "SEM_HOLDER" {
+		if strings.HasPrefix(name, "SEM_NAME") || strings.HasPrefix(name, "SEM_HOLDER") {
 			lines[i] = name + "=" + shellQuote(value)
 		}
 	}
-
-	o := object{{"semaphore", p.Name()}}.with(wireGrant(p))
-	printErr := out.print(o, strings.Join(lines, "\n"))
-	return 0, opts.request.detachOrRelease(p, printErr)
+	_, err := fmt.Fprintln(out.stdout, strings.Join(lines, "\n"))
+	return err
 }
 
 // parseSignal accepts TERM, SIGTERM or 15.

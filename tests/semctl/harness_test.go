@@ -1,6 +1,7 @@
 package semctl
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -42,11 +43,17 @@ func environment(t *testing.T, addr string) []string {
 	return append(env, "SEMSERVER_ADDR="+addr, "PATH="+filepath.Dir(semctlPath(t))+":"+os.Getenv("PATH"))
 }
 
-// server is a semserver process. Its helpers refer to the semaphore "jobs".
+// server is a semserver process. Its helpers refer to the semaphore "jobs", unless it is a result of on.
 type server struct {
 	*testserver.Node
-	t *testing.T
+	t    *testing.T
+	name string // the semaphore; empty for "jobs"
 }
+
+// on returns the same server, with helpers that refer to another semaphore.
+func (s *server) on(name string) *server { return &server{Node: s.Node, t: s.t, name: name} }
+
+func (s *server) semaphore() string { return cmp.Or(s.name, "jobs") }
 
 // serverConfig leaves out the race detector, because the tests renew short leases while many processes run.
 func serverConfig(flags ...string) testserver.Config {
@@ -73,14 +80,14 @@ func (s *server) do(args ...any) any {
 
 // occupy takes the permit, and returns a function that releases it.
 func (s *server) occupy() (release func()) {
-	s.do("SEM.ACQUIRE", "jobs", "HOLDER", "other", "PERSIST")
-	return func() { s.do("SEM.RELEASE", "jobs", "other") }
+	s.do("SEM.ACQUIRE", s.semaphore(), "HOLDER", "other", "PERSIST")
+	return func() { s.do("SEM.RELEASE", s.semaphore(), "other") }
 }
 
 func (s *server) info() map[string]int64 {
 	c := s.Dial()
 	defer c.Close()
-	return c.Info("jobs")
+	return c.Info(s.semaphore())
 }
 
 // await waits until a field of SEM.INFO is at least n.
@@ -93,7 +100,7 @@ func (s *server) await(field string, n int64) {
 func (s *server) wantIdle() {
 	s.t.Helper()
 	if info := s.info(); info["in_use"]+info["waiters"]+info["expirations"] != 0 {
-		s.t.Errorf("got %v, want no holders, waiters or expirations", info)
+		s.t.Errorf("%s: got %v, want no holders, waiters or expirations", s.semaphore(), info)
 	}
 }
 

@@ -25,59 +25,136 @@ const (
 	maxProgressInterval = time.Minute
 )
 
-// Acquire waits for the permit and reports progress on stderr. It returns one of three results: the
-// permit, the exit status for a signal that ended the wait, or the client's error.
-func (r *Runner) Acquire() (p *client.Permit, status int, err error) {
+// AcquireError reports that the job cannot start, because it lacks the permit of one limit.
+type AcquireError struct {
+	Limit Limit
+	Err   error // as from [client.Client.Acquire]
+}
+
+// Error names the semaphore and the problem.
+func (e *AcquireError) Error() string {
+	return fmt.Sprintf("%s: %v", termtext.Quote(e.Limit.Name), e.Err)
+}
+
+// Unwrap returns Err.
+func (e *AcquireError) Unwrap() error { return e.Err }
+
+// acquire waits for all permits, and reports progress on stderr. It returns one of three results: the claims, the exit
+// status for a signal that ended the wait, or an *AcquireError. In the last two cases, it has given up all permits.
+func (r *Runner) acquire() (held claims, status int, err error) {
 	ctx, cancel := context.WithCancel(context.Background())
-	progress := &progress{Runner: r, start: time.Now(), disabled: r.cfg.Quiet}
-	options := append(slices.Clone(r.cfg.Options), client.OnWait(progress.poll))
+	start := time.Now()
 	sig := interruptible(r.signals, cancel, func() {
-		p, err = r.client.Acquire(ctx, r.cfg.Semaphore, options...)
+		held, err = r.acquireInOrder(ctx, start)
+
+		// An outage that lets other jobs start must not fail this one, just because it had one of its permits
+		// already. So start again, like a job that has none.
+		for ctx.Err() == nil && lostToOutage(held) {
+			held.end(ctx, r.abandon)
+			held, err = r.acquireInOrder(ctx, start)
+		}
 	})
-	r.acquired.Store(true)
 	if statusWidth() > 0 {
-		r.report.flush() // erase the status line before the job writes to the terminal
+		r.output.flush() // erase the status line before the job writes to the terminal
 	}
 
+	if sig == 0 && err == nil {
+		return held, 0, nil
+	}
+
+	r.endAll(held, r.abandon)
 	if sig != 0 {
-		if err == nil {
-			r.refund(p)
-			r.release(p, time.Now()) // the grant arrived together with the signal
-		}
 		return nil, signalStatus(sig), nil
 	}
+	return nil, 0, err
+}
 
-	granted := err == nil && p.Held()
-	if granted || errors.Is(err, client.ErrNoPermit) {
-		r.capacityCheck.Go(func() { r.checkCapacity(ctx) }) // the job need not wait for this
+// lostToOutage reports whether a permit is lost in a way that FailOpen tolerates.
+func lostToOutage(held claims) bool {
+	lost := held.firstLost()
+	return lost != nil && lost.permit.Context().Err() == nil
+}
+
+// acquireInOrder acquires one permit after the other, while the client renews the earlier ones. The wait began at
+// start. The caller must end the permits that it returns, also after an error.
+func (r *Runner) acquireInOrder(ctx context.Context, start time.Time) (held claims, err error) {
+	for _, limit := range r.cfg.Limits {
+		c := &claim{Limit: limit, report: r.output.reporter(limit.Name)}
+		c.permit, err = r.await(ctx, c, held, start)
+		if err == nil {
+			held = append(held, c)
+		}
+
+		granted := err == nil && c.permit.Held()
+		if granted || errors.Is(err, client.ErrNoPermit) {
+			r.capacityChecks.Go(func() { r.checkCapacity(ctx, c) }) // the job need not wait for this
+		}
+
+		// Look for a loss first. If it has ended the wait, err says only that the wait was canceled.
+		if lost := held.check(); lost != nil {
+			return held, lost
+		}
+		if err != nil {
+			return held, &AcquireError{limit, err}
+		}
 	}
-	return p, 0, err
+	return held, nil
+}
+
+// await waits for the permit of c. It gives up as soon as one of the earlier permits is lost.
+func (r *Runner) await(ctx context.Context, c *claim, earlier claims, start time.Time) (*client.Permit, error) {
+	progress := &progress{Runner: r, claim: c, start: start, disabled: r.cfg.Quiet}
+	options := append(slices.Clone(r.cfg.Options),
+		client.Permits(max(1, c.Permits)),
+		client.Wait(max(0, r.cfg.Wait-time.Since(start))), // when the time is up, a free permit is still taken
+		client.OnWait(progress.poll),
+	)
+	if c.Capacity != 0 {
+		options = append(options, client.Capacity(c.Capacity))
+	}
+	if r.cfg.FailOpen {
+		options = append(options, client.FailOpen())
+	}
+	if !earlier.failedOpen() { // otherwise the job has slept already
+		options = append(options, client.FailOpenDelay(r.cfg.FailOpenDelay))
+	}
+
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	stopWatching := earlier.onLoss(cancel)
+	defer stopWatching()
+
+	r.awaited.Store(c)
+	defer r.awaited.Store(nil)
+	return r.client.Acquire(ctx, c.Name, options...)
 }
 
 // checkCapacity warns if the semaphore does not have the requested capacity. It checks again only if
-// the previous check was canceled. Calls must not overlap.
-func (r *Runner) checkCapacity(ctx context.Context) {
-	if r.capacityChecked {
+// the previous check was canceled. Calls for one claim must not overlap.
+func (r *Runner) checkCapacity(ctx context.Context, c *claim) {
+	if c.capacityChecked {
 		return
 	}
-	actual, warning := CapacityWarning(ctx, r.client, r.cfg.Semaphore, r.cfg.Capacity)
+	actual, warning := CapacityWarning(ctx, r.client, c.Name, c.Capacity)
 	if warning != "" {
-		r.report.printf(event{Event: "capacity", Capacity: &actual}, "%s", warning)
+		c.report.printf(event{Event: "capacity", Capacity: &actual}, "%s", warning)
 	}
-	r.capacityChecked = warning != "" || ctx.Err() == nil
+	c.capacityChecked = warning != "" || ctx.Err() == nil
 }
 
-// reportOutage reports an outage during Acquire. Later outages show up as failed renewals.
+// reportOutage reports an outage during a wait. Later outages show up as failed renewals.
 func (r *Runner) reportOutage(err error) {
-	if !r.acquired.Load() {
-		r.report.printf(event{Event: "outage", Error: err.Error()}, "%s", OutageWarning(err, r.cfg.Client.RetryTimeout))
+	c := r.awaited.Load()
+	if c != nil {
+		c.report.printf(event{Event: "outage", Error: err.Error()}, "%s", OutageWarning(err, r.cfg.Client.RetryTimeout))
 	}
 }
 
-// progress reports the queue position during Acquire.
+// progress reports the position in the queue of one semaphore.
 type progress struct {
 	*Runner
-	start    time.Time         // when the wait began
+	claim    *claim
+	start    time.Time         // when the wait for the first semaphore began
 	next     time.Time         // when the next report is due; a status line on a terminal ignores this
 	position int64             // the queue position in the latest line of text
 	reason   client.WaitReason // the reason in that line
@@ -86,7 +163,7 @@ type progress struct {
 
 // poll is the client's OnWait function.
 func (p *progress) poll(ctx context.Context, holder string) {
-	p.checkCapacity(ctx)
+	p.checkCapacity(ctx, p.claim)
 	if p.disabled {
 		return
 	}
@@ -108,13 +185,13 @@ func (p *progress) poll(ctx context.Context, holder string) {
 	p.next = time.Now().Add(min(max(waited, minProgressInterval), maxProgressInterval))
 	switch {
 	case p.cfg.JSON:
-		p.report.emit(queue.event(waited))
+		p.claim.report.emit(queue.event(waited))
 	case hasStatusLine:
-		p.report.status(queue.text(waited, p.cfg.Wait), width)
+		p.claim.report.status(queue.text(waited, p.cfg.Wait), width)
 	case queue.position != p.position || queue.reason != p.reason:
 		p.reason = queue.reason
 		p.position = queue.position
-		p.report.printf(queue.event(waited), "%s", queue.text(waited, p.cfg.Wait))
+		p.claim.report.printf(queue.event(waited), "%s", queue.text(waited, p.cfg.Wait))
 	}
 }
 
@@ -129,11 +206,11 @@ type queueState struct {
 }
 
 func (p *progress) inspect(ctx context.Context, holder string) (queueState, error) {
-	position, err := p.client.Position(ctx, p.cfg.Semaphore, holder)
+	position, err := p.client.Position(ctx, p.claim.Name, holder)
 	if err != nil {
 		return queueState{}, err
 	}
-	info, err := p.client.Info(ctx, p.cfg.Semaphore)
+	info, err := p.client.Info(ctx, p.claim.Name)
 	if err != nil {
 		return queueState{}, err
 	}
@@ -144,7 +221,7 @@ func (p *progress) inspect(ctx context.Context, holder string) (queueState, erro
 		queue.nextStart = max(info.NextStart, group.NextStart)
 	}
 
-	for h, err := range p.client.Holders(ctx, p.cfg.Semaphore) {
+	for h, err := range p.client.Holders(ctx, p.claim.Name) {
 		if err != nil {
 			return queueState{}, err
 		}
@@ -166,7 +243,7 @@ func (p *progress) findGroup(ctx context.Context, info client.Info) (group clien
 	}
 
 	searched := 0
-	for g, err := range p.client.Groups(ctx, p.cfg.Semaphore) {
+	for g, err := range p.client.Groups(ctx, p.claim.Name) {
 		if err != nil {
 			break
 		}

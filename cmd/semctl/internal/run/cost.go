@@ -8,8 +8,6 @@ import (
 	"os"
 	"strconv"
 	"strings"
-
-	"github.com/semserver/semserver/client"
 )
 
 // maxCostFileBytes limits how much of a cost file semctl reads. It is far more than a number needs.
@@ -32,8 +30,8 @@ func (r *Runner) createCostFile() *os.File {
 	return file
 }
 
-// settle passes the cost that the job has written, if any, to the permit. It removes the file.
-func (r *Runner) settle(p *client.Permit, file *os.File) {
+// settle passes the cost that the job has written, if any, to all permits. It removes the file.
+func (r *Runner) settle(held claims, file *os.File) {
 	if file == nil {
 		return
 	}
@@ -54,16 +52,11 @@ func (r *Runner) settle(p *client.Permit, file *os.File) {
 		r.reportUnsettled(fmt.Errorf("SEM_COST_FILE must contain one integer of at least 0, not %.40q", text))
 		return
 	}
-	p.Settle(cost)
+	for _, c := range held {
+		c.permit.Settle(cost)
+	}
 }
 
 func (r *Runner) reportUnsettled(err error) {
 	r.report.printf(event{Event: "unsettled", Error: err.Error()}, "%v; the estimated cost stands", err)
-}
-
-// refund settles a permit whose job has not started at the cost 0, unless another process may have used the grant.
-func (r *Runner) refund(p *client.Permit) {
-	if !p.Replayed() && !r.cfg.Takeover {
-		p.Settle(0)
-	}
 }

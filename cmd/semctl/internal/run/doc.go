@@ -1,4 +1,4 @@
-// Package run implements "semctl run": it acquires a permit, runs a job, and releases the permit.
+// Package run implements "semctl run": it acquires a permit of each semaphore, runs a job, and releases the permits.
 // A job is a command and every process in its process group.
 //
 // The package guarantees that the job ends before its lease does. If renewals keep failing:
@@ -8,6 +8,8 @@
 //
 // The job has the grace period to exit by itself. The lead is the time reserved for SIGKILL to take effect. The
 // margin ([client.Margin]) covers clock drift between this machine and the server.
+//
+// Each permit has its own timeline, because the leases can differ. The job follows the one that is furthest along.
 //
 // The supervisor (supervisor.go) sends both signals, at the times that deadline.go computes. It never blocks on
 // the network or on stderr.

@@ -3,6 +3,7 @@ package run
 import (
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -10,30 +11,36 @@ import (
 	"github.com/semserver/semserver/internal/resp"
 )
 
-// PermitEnv describes a permit as NAME=value pairs. For a job that runs without a permit, it returns only
-// SEM_NAME.
-func PermitEnv(p *client.Permit) []string {
-	env := []string{"SEM_NAME=" + p.Name()}
+// PermitEnv describes permits as NAME=value pairs. The names end in _1 for the first permit, _2 for the second, and so
+// on. The first permit also has the names without a number. A placeholder has only SEM_NAME.
+func PermitEnv(permits []*client.Permit) []string {
+	env := describe(permits[0], "")
+	for i, p := range permits {
+		env = append(env, describe(p, fmt.Sprint("_", i+1))...)
+	}
+	return env
+}
+
+func describe(p *client.Permit, suffix string) []string {
+	pair := func(name string, value any) string { return fmt.Sprintf("%s%s=%v", name, suffix, value) }
+	env := []string{pair("SEM_NAME", p.Name())}
 	if !p.Held() {
 		return env
 	}
 	return append(env,
-		"SEM_HOLDER="+p.Holder(),
-		fmt.Sprint("SEM_TOKEN=", p.Token()),
-		fmt.Sprint("SEM_SLOT=", p.Slot()),
-		"SEM_SLOTS="+FormatSlots(p),
+		pair("SEM_HOLDER", p.Holder()),
+		pair("SEM_TOKEN", p.Token()),
+		pair("SEM_SLOT", p.Slot()),
+		pair("SEM_SLOTS", FormatSlots(p)),
 	)
 }
 
 // jobEnv returns the job's environment: that of semctl, plus PermitEnv and any SEM_COST_FILE. It omits
-// semctl's passwords. It also omits inherited SEM_ variables, which describe another permit if this semctl is
+// semctl's passwords. It also omits inherited SEM_ variables, which describe other permits if this semctl is
 // itself the job of a "semctl run".
-func jobEnv(p *client.Permit, costFile *os.File) []string {
-	omit := []string{"SEMSERVER_PASSWORD", "SEM_NAME", "SEM_HOLDER", "SEM_TOKEN", "SEM_SLOT", "SEM_SLOTS", "SEM_COST_FILE"}
-	env := slices.DeleteFunc(os.Environ(), func(pair string) bool {
-		name, _, _ := strings.Cut(pair, "=")
-		return slices.Contains(omit, name)
-	})
+func jobEnv(permits []*client.Permit, costFile *os.File) []string {
+	omit := regexp.MustCompile(`^(SEMSERVER_PASSWORD|SEM_COST_FILE|SEM_(NAME|HOLDER|TOKEN|SLOTS?)(_\d+)?)=`)
+	env := slices.DeleteFunc(os.Environ(), omit.MatchString)
 	for i, pair := range env {
 		if list, ok := strings.CutPrefix(pair, "SEMSERVER_ADDR="); ok {
 			env[i] = "SEMSERVER_ADDR=" + withoutLogins(list)
@@ -42,7 +49,7 @@ func jobEnv(p *client.Permit, costFile *os.File) []string {
 	if costFile != nil {
 		env = append(env, "SEM_COST_FILE="+costFile.Name())
 	}
-	return append(env, PermitEnv(p)...)
+	return append(env, PermitEnv(permits)...)
 }
 
 // withoutLogins removes the users and passwords from a list of addresses. An invalid list becomes

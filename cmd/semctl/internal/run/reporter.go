@@ -47,54 +47,63 @@ type eventHolder struct {
 	HeldMS int64          `json:"held_ms"`
 }
 
-// reporter writes events to stderr from its own goroutine, so that a full pipe cannot delay killing
+// output writes events to stderr from its own goroutine, so that a full pipe cannot delay killing
 // the job. It drops events if too many are pending. It is safe for concurrent use.
-type reporter struct {
-	semaphore string
-	json      bool
-	pending   chan func() // each writes one event
-	lostOnce  sync.Once
+type output struct {
+	json    bool
+	pending chan func() // each writes one event
 
 	statusShown bool // the cursor is on a status line; owned by the writing goroutine
 }
 
-func newReporter(semaphore string, asJSON bool) *reporter {
-	r := &reporter{semaphore: semaphore, json: asJSON, pending: make(chan func(), 64)}
-	go r.writePending()
-	return r
+func newOutput(asJSON bool) *output {
+	o := &output{json: asJSON, pending: make(chan func(), 64)}
+	go o.writePending()
+	return o
 }
 
 // writePending runs until close. Nobody waits for it, because stderr may block forever.
-func (r *reporter) writePending() {
-	for write := range r.pending {
-		if r.statusShown && statusWidth() > 0 {
+func (o *output) writePending() {
+	for write := range o.pending {
+		if o.statusShown && statusWidth() > 0 {
 			fmt.Fprint(os.Stderr, "\r"+ansi.EraseLineRight)
 		}
-		r.statusShown = false
+		o.statusShown = false
 		write()
 	}
 }
 
-func (r *reporter) enqueue(write func()) {
+func (o *output) enqueue(write func()) {
 	select {
-	case r.pending <- write:
+	case o.pending <- write:
 	default:
 	}
 }
 
 // flush erases the status line and waits until pending events are written, for at most flushTimeout.
-func (r *reporter) flush() {
+func (o *output) flush() {
 	done := make(chan struct{})
-	r.enqueue(func() { close(done) })
+	o.enqueue(func() { close(done) })
 	select {
 	case <-done:
 	case <-time.After(flushTimeout):
 	}
 }
 
-func (r *reporter) close() {
-	r.flush()
-	close(r.pending)
+func (o *output) close() {
+	o.flush()
+	close(o.pending)
+}
+
+// reporter writes the events of one semaphore. It is safe for concurrent use.
+type reporter struct {
+	*output
+	semaphore string
+	lostOnce  sync.Once
+}
+
+func (o *output) reporter(semaphore string) *reporter {
+	return &reporter{output: o, semaphore: semaphore}
 }
 
 // emit reports an event in JSON mode only.

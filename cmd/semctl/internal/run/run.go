@@ -34,17 +34,26 @@ const (
 	Keep   OnLost = "keep"   // let the job run
 )
 
+// Limit is one of the semaphores that a job needs.
+type Limit struct {
+	Name     string
+	Capacity int64 // creates the semaphore if it does not exist; 0 if it must exist
+	Permits  int64 // 0 for one
+}
+
 // Config configures a Runner.
 type Config struct {
-	Client    client.Config
-	Semaphore string
-	Options   []client.Option // for Acquire
-	Wait      time.Duration   // repeats the Wait in Options, for progress reports
-	Capacity  int64           // repeats the Capacity in Options, for the capacity warning; 0 if there is none
-	Group     string          // repeats the Group in Options, for progress reports
-	HasCost   bool            // Options has a Cost, so the job gets a file for its real cost
-	Takeover  bool            // Options has Takeover, so another process may have worked under the same grant
-	AtLeast   time.Duration   // minimum time to hold the permit, counted from the grant
+	Client   client.Config
+	Limits   []Limit         // at least one, in the order in which to acquire them
+	Options  []client.Option // for each Acquire; the Runner adds those that follow from the other fields
+	Wait     time.Duration   // maximum time in all queues together
+	Group    string          // repeats the Group in Options, for progress reports
+	HasCost  bool            // Options has a Cost, so the job gets a file for its real cost
+	Takeover bool            // Options has Takeover, so another process may have worked under the same grant
+	AtLeast  time.Duration   // minimum time to hold the permits, counted from the last grant
+
+	FailOpen      bool          // start the job without a permit if no server is available
+	FailOpenDelay time.Duration // maximum random sleep before such a start
 
 	OnLost OnLost
 	Signal syscall.Signal // the stop signal
@@ -54,17 +63,17 @@ type Config struct {
 	Quiet bool // do not report the queue position
 }
 
-// Runner acquires one permit and runs one job. Until it is closed, it handles the signals of the
+// Runner acquires the permits for one job, and runs it. Until it is closed, it handles the signals of the
 // whole process. It is not safe for concurrent use.
 type Runner struct {
 	cfg     Config
 	client  *client.Client
-	report  *reporter
+	output  *output
+	report  *reporter // for problems of the job as a whole; it names the first semaphore
 	signals chan os.Signal
 
-	acquired        atomic.Bool    // Acquire has returned; read by the client's goroutines
-	capacityChecked bool           // checkCapacity has finished, and need not ask again
-	capacityCheck   sync.WaitGroup // the call of checkCapacity that runs alongside the job
+	awaited        atomic.Pointer[claim] // the claim that is being acquired, or nil; read by the client's goroutines
+	capacityChecks sync.WaitGroup        // the calls of checkCapacity that run in the background
 }
 
 // New returns a Runner, or an error if cfg.Client is invalid. The caller must close it.
@@ -77,22 +86,22 @@ func New(cfg Config) (*Runner, error) {
 	}
 
 	r.client = c
-	r.report = newReporter(cfg.Semaphore, cfg.JSON)
+	r.output = newOutput(cfg.JSON)
+	r.report = r.output.reporter(cfg.Limits[0].Name)
 	r.signals = notifySignals()
 	return r, nil
 }
 
-// Close disconnects and writes pending events. It does not release a permit returned by Acquire.
+// Close disconnects and writes pending events.
 func (r *Runner) Close() {
-	r.capacityCheck.Wait()
+	r.capacityChecks.Wait()
 	_ = r.client.Close()
-	r.report.close()
+	r.output.close()
 	signal.Stop(r.signals)
 }
 
-// Run runs a command under a permit, and returns the exit status for semctl. An error means that the command did
-// not start. If that error comes from [client.Client.Acquire], the status is 0, and the caller derives one from
-// the error.
+// Run runs a command under the permits, and returns the exit status for semctl. An error means that the command did
+// not start. With an [*AcquireError], the status is 0, and the caller derives one from the error.
 func (r *Runner) Run(args []string) (status int, err error) {
 	path, err := exec.LookPath(args[0])
 	switch {
@@ -102,73 +111,43 @@ func (r *Runner) Run(args []string) (status int, err error) {
 		return StatusNotFound, err
 	}
 
-	p, status, err := r.Acquire()
-	if p == nil {
+	held, status, err := r.acquire()
+	if held == nil {
 		return status, err
 	}
 
 	releaseAt := time.Now().Add(r.cfg.AtLeast)
 	costFile := r.createCostFile()
-	status, err = r.supervise(p, path, args, jobEnv(p, costFile))
-	r.settle(p, costFile)
+	status, err = r.supervise(held, path, args, jobEnv(held.permits(), costFile))
+	r.settle(held, costFile)
 	if err != nil {
-		r.refund(p)
-		releaseAt = time.Now() // the command did not run, so ignore AtLeast and let another machine try
+		r.endAll(held, r.abandon) // the command did not run, so ignore AtLeast and let another machine try
+		return status, err
 	}
-	r.release(p, releaseAt)
-	return status, err
+
+	r.endAll(held, func(ctx context.Context, c *claim) { c.release(ctx, releaseAt) })
+	return status, nil
 }
 
-// release releases the permit now, or lets it expire at a later time, and reports the result.
-func (r *Runner) release(p *client.Permit, at time.Time) {
-	if !p.Held() {
-		return
+// Keep acquires the permits, passes them to announce, and leaves them held. If announce fails, Keep gives them up,
+// because the user may not know their holder IDs. The results are like those of Run.
+func (r *Runner) Keep(announce func([]*client.Permit) error) (status int, err error) {
+	held, status, err := r.acquire()
+	if held == nil {
+		return status, err
 	}
 
-	warned := make(chan struct{})
-	warning := time.AfterFunc(max(0, time.Until(at))+warnAfter, func() {
-		defer close(warned)
-		r.report.printf(event{Event: "releasing"}, "still trying to release the permit")
-	})
-	err := r.releaseUnlessInterrupted(p, at)
-	if !warning.Stop() {
-		<-warned // the warning has begun, and must finish before Close shuts down the reporter
+	err = announce(held.permits())
+	if err == nil {
+		err = held.check() // announce can block for a long time
+	}
+	if err != nil {
+		r.endAll(held, r.abandon)
+		return 0, err
 	}
 
-	// With FailOpen, ReleaseAt returns nil for a lease that ran out during an outage. Report that loss anyway.
-	if err == nil && isLoss(p.Err()) {
-		err = p.Err()
+	for _, c := range held {
+		err = errors.Join(err, c.permit.Detach())
 	}
-	switch {
-	case err == nil:
-		r.report.emit(event{Event: "released", RemainingMS: max(0, time.Until(at)).Milliseconds()})
-	case isLoss(err):
-		r.report.lost(err)
-	default:
-		r.report.printf(event{Event: "unreleased", Error: err.Error()}, "%v; the permit stays held until its lease expires", err)
-	}
-}
-
-// releaseUnlessInterrupted calls ReleaseAt. If one of terminationSignals arrives meanwhile, it closes the client, which
-// makes ReleaseAt give up.
-func (r *Runner) releaseUnlessInterrupted(p *client.Permit, at time.Time) error {
-	// Discard the signals that are already pending. They were meant for the job, and must not interrupt the
-	// release.
-	for len(r.signals) > 0 {
-		<-r.signals
-	}
-
-	var err error
-	release := func() { err = p.ReleaseAt(context.Background(), at) }
-	abort := func() { _ = r.client.Close() }
-	sig := interruptible(r.signals, abort, release)
-	if sig != 0 && err != nil {
-		return errors.New("interrupted")
-	}
-	return err
-}
-
-func isLoss(err error) bool {
-	_, ok := errors.AsType[*client.LostError](err)
-	return ok
+	return 0, err
 }

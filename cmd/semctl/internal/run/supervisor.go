@@ -26,42 +26,44 @@ const (
 	warnAfter = 2 * time.Second
 )
 
-// supervisor runs one job and stops it before its permit ends.
+// supervisor runs one job and stops it before any of its permits ends.
 type supervisor struct {
 	*Runner
-	permit   *client.Permit
+	guards   []*guard // one for each permit
 	job      *job
 	watchdog *watchdog
-	deadline deadline
 
-	phase        phase          // goes back to phaseRun if a late renewal succeeds
-	signaledAt   time.Time      // when the job was last signaled because of the permit
-	armedFor     time.Time      // the deadline that checkLease last sent to the watchdog
-	failingSince time.Time      // zero while renewals succeed
-	warned       bool           // the user was told that the lease is in danger, and not yet that it was renewed
-	leftoverSig  syscall.Signal // the last signal sent to processes that outlived the command
+	phase       phase          // the latest phase of any guard; goes back to phaseRun if a late renewal succeeds
+	graceEnd    time.Time      // the end of the grace period after the job was last signaled because of a permit
+	armedFor    time.Time      // the deadline that checkLeases last sent to the watchdog
+	leftoverSig syscall.Signal // the last signal sent to processes that outlived the command
 }
 
 // supervise runs the job until all of its processes have exited, and returns the exit status. An error
 // means that the job did not start.
-func (r *Runner) supervise(p *client.Permit, path string, args, env []string) (status int, err error) {
+func (r *Runner) supervise(held claims, path string, args, env []string) (status int, err error) {
 	runtime.LockOSThread() // see startJob
 	defer runtime.UnlockOSThread()
 
-	s := &supervisor{Runner: r, permit: p, deadline: newDeadline(p.Lease(), r.cfg.Grace)}
+	s := &supervisor{Runner: r}
 	s.watchdog, err = startWatchdog()
 	if err != nil {
 		return StatusCannotRun, fmt.Errorf("start watchdog: %w", err)
 	}
 	defer s.watchdog.stop()
 
+	for _, c := range held {
+		g := &guard{claim: c, deadline: newDeadline(c.permit.Lease(), r.cfg.Grace), failedOpen: held.failedOpen()}
+		g.deadline.update(time.Now(), g.remaining(), nil)
+		s.guards = append(s.guards, g)
+	}
+
 	// semctl could be stopped (SIGSTOP) after it has started the job, but before it has told the watchdog the
 	// job's PID. So first arm the watchdog with semctl's own PID. If it kills semctl, Linux kills the command
 	// too; see bindToParent.
-	s.deadline.update(time.Now(), p.Remaining(), nil)
 	s.watchdog.arm(os.Getpid(), s.watchdogDeadline())
-	if err := p.Err(); err != nil {
-		return StatusLost, err
+	if err := held.check(); err != nil {
+		return 0, err
 	}
 
 	s.job, err = startJob(path, args, env)
@@ -71,19 +73,24 @@ func (r *Runner) supervise(p *client.Permit, path string, args, env []string) (s
 	s.watchdog.arm(-s.job.pid, s.watchdogDeadline()) // as for kill(2), a negative PID names the group
 	defer passTerminal(s.job.pid, syscall.Getpgrp())
 
-	r.report.started(p, s.job.pid)
-	s.loop()
+	losses := make(chan struct{}, len(held)) // has room for all, so that a send never blocks
+	stopWatching := held.onLoss(func() { losses <- struct{}{} })
+	defer stopWatching()
+
+	for _, c := range held {
+		c.report.started(c.permit, s.job.pid)
+	}
+	s.loop(losses)
 	status = s.exitStatus()
-	r.report.emit(event{Event: "ended", Status: &status})
+	for _, c := range held {
+		c.report.emit(event{Event: "ended", Status: &status})
+	}
 	return status, nil
 }
 
 // loop supervises the job until it has ended. When a child exits, SIGCHLD arrives on s.signals and wakes the
 // loop.
-func (s *supervisor) loop() {
-	// Watch Lost and not the permit's context. With FailOpen, a loss during an outage does not cancel the
-	// context.
-	lost := s.permit.Lost()
+func (s *supervisor) loop(losses <-chan struct{}) {
 	for {
 		s.job.reap()
 		if s.job.done() {
@@ -96,14 +103,13 @@ func (s *supervisor) loop() {
 			}
 		}
 
-		untilNextPhase := s.checkLease()
+		untilNextPhase := s.checkLeases()
 		s.job.relayStop()
 
 		select {
 		case sig := <-s.signals:
 			s.handleSignal(sig)
-		case <-lost:
-			lost = nil // a closed channel is always ready, and would make the loop spin
+		case <-losses:
 		case <-time.After(min(untilNextPhase, pollInterval)):
 		}
 	}
@@ -120,87 +126,81 @@ func (s *supervisor) handleSignal(sig os.Signal) {
 	}
 }
 
-// checkLease acts on the state of the permit, and returns the time until the next phase.
-func (s *supervisor) checkLease() time.Duration {
-	now := time.Now()
-
-	// Read Err after Remaining. In the other order, a permit that is revoked between the two calls would yield no
-	// error and no remaining time, and the job would be killed without its grace period.
-	remaining := s.permit.Remaining()
-	lost := s.permit.Err()
-	next, untilNextPhase := s.deadline.update(now, remaining, lost)
+// checkLeases acts on the state of the permits, and returns the time until one of them enters its next phase.
+func (s *supervisor) checkLeases() time.Duration {
+	untilNextPhase := client.Forever
+	urgent := s.guards[0]
+	for _, g := range s.guards {
+		untilNextPhase = min(untilNextPhase, g.update())
+		if g.phase > urgent.phase {
+			urgent = g
+		}
+	}
 
 	// The deadline comes from two clocks, so it differs slightly on every call. Tell the watchdog only if it has
 	// really moved, as after a renewal.
 	killAt := s.watchdogDeadline()
-	if killAt.Sub(s.armedFor).Abs() > s.deadline.lead/4 {
+	if killAt.Sub(s.armedFor).Abs() > s.tightest().lead/4 {
 		s.armedFor = killAt
 		s.watchdog.arm(-s.job.pid, killAt)
 	}
 
-	if lost != nil {
-		s.report.lost(lost)
-	} else {
-		s.warnRenewal()
+	if urgent.phase > s.phase {
+		s.enforce(urgent)
 	}
-
-	if next > s.phase {
-		s.enforce(next)
-	}
-	s.phase = next
+	s.phase = urgent.phase
 	return untilNextPhase
 }
 
+// tightest returns the shortest grace and the shortest lead of all permits.
+func (s *supervisor) tightest() deadline {
+	tightest := deadline{grace: client.Forever, lead: client.Forever}
+	for _, g := range s.guards {
+		tightest.grace = min(tightest.grace, g.deadline.grace)
+		tightest.lead = min(tightest.lead, g.deadline.lead)
+	}
+	return tightest
+}
+
 // watchdogDeadline returns when the watchdog must kill the job: after the supervisor would have, and
-// before the permit ends. Zero means never.
-func (s *supervisor) watchdogDeadline() time.Time {
-	if s.cfg.OnLost != Kill || s.permit.Lease() == client.Forever {
+// before the first permit ends. Zero means never.
+func (s *supervisor) watchdogDeadline() (earliest time.Time) {
+	if s.cfg.OnLost != Kill {
 		return time.Time{}
 	}
-	return s.deadline.end.Add(-s.deadline.lead / 2)
-}
-
-// enforce applies the OnLost policy when the permit enters a later phase.
-func (s *supervisor) enforce(next phase) {
-	s.signaledAt = time.Now()
-	switch {
-	case s.cfg.OnLost == Kill && next == phaseKill:
-		s.send(syscall.SIGKILL)
-		s.report.printf(event{Event: "killed"}, "killed the command, which must not outlive its permit")
-	case s.cfg.OnLost != Keep && s.phase == phaseRun:
-		s.send(s.cfg.Signal, syscall.SIGCONT) // a stopped process cannot handle the signal
-		if left := s.permit.Remaining(); left > 0 {
-			s.warned = true
-			s.report.printf(event{Event: "ending", RemainingMS: left.Milliseconds()},
-				"lease expires in %s; asking the command to stop", termtext.FormatDuration(left))
+	for _, g := range s.guards {
+		if g.remaining() == client.Forever {
+			continue
+		}
+		at := g.deadline.end.Add(-g.deadline.lead / 2)
+		if earliest.IsZero() || at.Before(earliest) {
+			earliest = at
 		}
 	}
+	return earliest
 }
 
-// warnRenewal reports when renewals have been failing for a while, and when they recover.
-func (s *supervisor) warnRenewal() {
-	err := s.permit.RenewErr()
+// enforce applies the OnLost policy when the permit of g has entered a later phase than the job is in.
+func (s *supervisor) enforce(g *guard) {
+	s.graceEnd = time.Now().Add(g.deadline.grace)
 	switch {
-	case err == nil:
-		s.failingSince = time.Time{}
-		if s.warned && s.phase == phaseRun {
-			s.warned = false
-			s.report.printf(event{Event: "renewed"}, "lease renewed")
+	case s.cfg.OnLost == Kill && g.phase == phaseKill:
+		s.send(syscall.SIGKILL)
+		g.report.printf(event{Event: "killed"}, "killed the command, which must not outlive its permit")
+	case s.cfg.OnLost != Keep && s.phase == phaseRun:
+		s.send(s.cfg.Signal, syscall.SIGCONT) // a stopped process cannot handle the signal
+		if left := g.permit.Remaining(); left > 0 {
+			g.warned = true
+			g.report.printf(event{Event: "ending", RemainingMS: left.Milliseconds()},
+				"lease expires in %s; asking the command to stop", termtext.FormatDuration(left))
 		}
-	case s.failingSince.IsZero():
-		s.failingSince = time.Now()
-	case !s.warned && time.Since(s.failingSince) >= warnAfter:
-		s.warned = true
-		left := s.permit.Remaining()
-		s.report.printf(event{Event: "unrenewed", RemainingMS: left.Milliseconds(), Error: err.Error()},
-			"cannot renew the lease, which expires in %s: %v", termtext.FormatDuration(left), err)
 	}
 }
 
 // stopLeftovers stops processes that outlived the command, first with the stop signal and then with
 // SIGKILL. It reports whether they are still worth waiting for.
 func (s *supervisor) stopLeftovers() bool {
-	overdue := time.Since(s.job.exitedAt) - s.deadline.grace // negative during the grace period
+	overdue := time.Since(s.job.exitedAt) - s.tightest().grace // negative during the grace period
 	sig := s.cfg.Signal
 	if overdue >= 0 {
 		sig = syscall.SIGKILL
@@ -225,9 +225,11 @@ func (s *supervisor) send(signals ...syscall.Signal) {
 // the watchdog has ended the job. A job that exits within the grace period after the stop signal counts as
 // stopped, even if a late renewal has saved the permit.
 func (s *supervisor) exitStatus() int {
-	bySupervisor := s.phase != phaseRun || time.Since(s.signaledAt) <= s.deadline.grace
-	// The watchdog does not report what it does, so infer it from a SIGKILL that came at the end of the permit.
-	byWatchdog := s.job.status == signalStatus(syscall.SIGKILL) && s.permit.Remaining() <= s.deadline.lead
+	bySupervisor := s.phase != phaseRun || !time.Now().After(s.graceEnd)
+
+	// The watchdog does not report what it does, so infer it from a SIGKILL that came at the end of a permit.
+	atEnd := slices.ContainsFunc(s.guards, func(g *guard) bool { return g.remaining() <= g.deadline.lead })
+	byWatchdog := s.job.status == signalStatus(syscall.SIGKILL) && atEnd
 	if s.cfg.OnLost == Kill && (bySupervisor || byWatchdog) {
 		return StatusLost
 	}

@@ -18,11 +18,12 @@ func TestSupervisorKillsJobAtDeadline(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	report := newReporter("s", false)
-	defer report.close()
+	output := newOutput(false)
+	defer output.close()
+	report := output.reporter("s")
 	s := &supervisor{Runner: &Runner{cfg: Config{OnLost: Kill}, report: report}, job: j, phase: phaseStop}
 
-	s.enforce(phaseKill)
+	s.enforce(&guard{claim: &claim{report: report}, phase: phaseKill})
 
 	j.signal(syscall.SIGTERM) // ends a job that has survived
 	testutil.Until(t, "the job exits", func() bool {
