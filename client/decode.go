@@ -141,6 +141,7 @@ func (g *GroupInfo) assign(array []any) bool {
 		&reason, &g.Paused, &g.NextStart,
 		&rate.Amount, &rate.Period, &rate.Burst,
 		&budget.Amount, &budget.Period, &budget.Burst, &g.BudgetAvailable,
+		&g.OwnLimit,
 	})
 
 	g.WaitReason = WaitReason(reason)

@@ -18,6 +18,7 @@ type Info struct {
 
 	FencingRows int64 // rows that a fencing table needs, one per slot; see docs/fencing.md
 	LastToken   int64 // the latest fencing token
+	MinToken    int64 // all later tokens are greater
 
 	WaitReason      WaitReason // why the waiters wait
 	BudgetAvailable int64      // tokens in the budget; negative in debt, and 0 without a budget
@@ -77,6 +78,7 @@ func newInfo(f Fields) Info {
 		Groups:          f.Int("groups"),
 		FencingRows:     f.Int("fencing_rows"),
 		LastToken:       f.Int("last_token"),
+		MinToken:        f.Int("min_token"),
 		WaitReason:      WaitReason(f.Text("wait_reason")),
 		BudgetAvailable: f.Int("budget_available"),
 		OldestWait:      f.duration("oldest_wait_ms"),

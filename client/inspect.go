@@ -78,6 +78,8 @@ type GroupInfo struct {
 	Limit   int64 // or NoLimit
 	Weight  int64
 
+	OwnLimit int64 // the limit in the group's override, or NoLimit if Limit comes from the semaphore
+
 	WaitReason WaitReason    // why the group's waiters wait
 	Paused     time.Duration // until the group's own pause ends
 	NextStart  time.Duration // until the group's own pause, rate and budget allow its next grant

@@ -49,6 +49,7 @@ func (s *State) info(sem *semState) *semaphore.Info {
 		FencingRows: max(rec.capacity, sem.slots.top),
 		Holders:     int64(sem.grants.len()),
 		LastToken:   rec.lastToken,
+		MinToken:    s.lastToken,
 		Settings:    rec.settings.Value(),
 		Counters:    rec.counters.public(),
 	}
@@ -205,6 +206,7 @@ func (s *State) listGroups(sem *semState, req semaphore.Groups) *semaphore.Group
 			Waiters:         int64(g.queue.Len()),
 			Limit:           sc.limit(g),
 			Weight:          g.effectiveWeight(),
+			OwnLimit:        g.limit,
 			Paused:          s.until(g.throttle.pausedUntil),
 			NextStart:       s.until(g.throttle.readyAt()),
 			Rate:            g.throttle.rate.limit,

@@ -41,7 +41,7 @@ func (s *modelSem) queueOf(group string) []*modelWaiter {
 
 func (s *modelSem) row(name string) semaphore.GroupRow {
 	g := s.group(name)
-	row := semaphore.GroupRow{Group: name, Waiters: int64(len(s.queueOf(name))), Limit: -1, Weight: max(1, g.weight.Value)}
+	row := semaphore.GroupRow{Group: name, Waiters: int64(len(s.queueOf(name))), Limit: -1, Weight: max(1, g.weight.Value), OwnLimit: g.limit}
 	for _, grant := range s.grants {
 		if grant.group == name {
 			row.InUse += int64(len(grant.slots))

@@ -2687,8 +2687,8 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0004Len := uint32(20)
-				var zb0004Mask uint32 /* 20 bits */
+				zb0004Len := uint32(21)
+				var zb0004Mask uint32 /* 21 bits */
 				_ = zb0004Mask
 				if z.info.Name == "" {
 					zb0004Len--
@@ -2762,13 +2762,17 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					zb0004Len--
 					zb0004Mask |= 0x20000
 				}
-				if z.info.Settings == (semaphore.Settings{}) {
+				if z.info.MinToken == 0 {
 					zb0004Len--
 					zb0004Mask |= 0x40000
 				}
-				if z.info.Counters == (semaphore.Counters{}) {
+				if z.info.Settings == (semaphore.Settings{}) {
 					zb0004Len--
 					zb0004Mask |= 0x80000
+				}
+				if z.info.Counters == (semaphore.Counters{}) {
+					zb0004Len--
+					zb0004Mask |= 0x100000
 				}
 				// variable map header, size zb0004Len
 				o = msgp.AppendMapHeader(o, zb0004Len)
@@ -2929,6 +2933,11 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						o = msgp.AppendInt64(o, z.info.LastToken)
 					}
 					if (zb0004Mask & 0x40000) == 0 { // if not omitted
+						// string "MinToken"
+						o = append(o, 0xa8, 0x4d, 0x69, 0x6e, 0x54, 0x6f, 0x6b, 0x65, 0x6e)
+						o = msgp.AppendInt64(o, z.info.MinToken)
+					}
+					if (zb0004Mask & 0x80000) == 0 { // if not omitted
 						// string "Settings"
 						o = append(o, 0xa8, 0x53, 0x65, 0x74, 0x74, 0x69, 0x6e, 0x67, 0x73)
 						// check for omitted fields
@@ -3302,7 +3311,7 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 							}
 						}
 					}
-					if (zb0004Mask & 0x80000) == 0 { // if not omitted
+					if (zb0004Mask & 0x100000) == 0 { // if not omitted
 						// string "Counters"
 						o = append(o, 0xa8, 0x43, 0x6f, 0x75, 0x6e, 0x74, 0x65, 0x72, 0x73)
 						// check for omitted fields
@@ -3684,8 +3693,8 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					o = msgp.AppendArrayHeader(o, uint32(len(z.groups.Rows)))
 					for za0003 := range z.groups.Rows {
 						// check for omitted fields
-						zb0023Len := uint32(11)
-						var zb0023Mask uint16 /* 11 bits */
+						zb0023Len := uint32(12)
+						var zb0023Mask uint16 /* 12 bits */
 						_ = zb0023Mask
 						if z.groups.Rows[za0003].Group == "" {
 							zb0023Len--
@@ -3707,29 +3716,33 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 							zb0023Len--
 							zb0023Mask |= 0x10
 						}
-						if z.groups.Rows[za0003].WaitReason == 0 {
+						if z.groups.Rows[za0003].OwnLimit == (semaphore.OptionalInt{}) {
 							zb0023Len--
 							zb0023Mask |= 0x20
 						}
-						if z.groups.Rows[za0003].Paused == 0 {
+						if z.groups.Rows[za0003].WaitReason == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x40
 						}
-						if z.groups.Rows[za0003].NextStart == 0 {
+						if z.groups.Rows[za0003].Paused == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x80
 						}
-						if z.groups.Rows[za0003].Rate == (semaphore.OptionalRate{}) {
+						if z.groups.Rows[za0003].NextStart == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x100
 						}
-						if z.groups.Rows[za0003].Budget == (semaphore.OptionalRate{}) {
+						if z.groups.Rows[za0003].Rate == (semaphore.OptionalRate{}) {
 							zb0023Len--
 							zb0023Mask |= 0x200
 						}
-						if z.groups.Rows[za0003].BudgetAvailable == 0 {
+						if z.groups.Rows[za0003].Budget == (semaphore.OptionalRate{}) {
 							zb0023Len--
 							zb0023Mask |= 0x400
+						}
+						if z.groups.Rows[za0003].BudgetAvailable == 0 {
+							zb0023Len--
+							zb0023Mask |= 0x800
 						}
 						// variable map header, size zb0023Len
 						o = append(o, 0x80|uint8(zb0023Len))
@@ -3762,42 +3775,19 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 								o = msgp.AppendInt64(o, z.groups.Rows[za0003].Weight)
 							}
 							if (zb0023Mask & 0x20) == 0 { // if not omitted
-								// string "WaitReason"
-								o = append(o, 0xaa, 0x57, 0x61, 0x69, 0x74, 0x52, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-								o = msgp.AppendUint8(o, uint8(z.groups.Rows[za0003].WaitReason))
-							}
-							if (zb0023Mask & 0x40) == 0 { // if not omitted
-								// string "Paused"
-								o = append(o, 0xa6, 0x50, 0x61, 0x75, 0x73, 0x65, 0x64)
-								o = msgp.AppendDuration(o, z.groups.Rows[za0003].Paused)
-							}
-							if (zb0023Mask & 0x80) == 0 { // if not omitted
-								// string "NextStart"
-								o = append(o, 0xa9, 0x4e, 0x65, 0x78, 0x74, 0x53, 0x74, 0x61, 0x72, 0x74)
-								o = msgp.AppendDuration(o, z.groups.Rows[za0003].NextStart)
-							}
-							if (zb0023Mask & 0x100) == 0 { // if not omitted
-								// string "Rate"
-								o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
+								// string "OwnLimit"
+								o = append(o, 0xa8, 0x4f, 0x77, 0x6e, 0x4c, 0x69, 0x6d, 0x69, 0x74)
 								// check for omitted fields
-								zb0024Len := uint32(4)
-								var zb0024Mask uint8 /* 4 bits */
+								zb0024Len := uint32(2)
+								var zb0024Mask uint8 /* 2 bits */
 								_ = zb0024Mask
-								if z.groups.Rows[za0003].Rate.Set == false {
+								if z.groups.Rows[za0003].OwnLimit.Set == false {
 									zb0024Len--
 									zb0024Mask |= 0x1
 								}
-								if z.groups.Rows[za0003].Rate.Amount == 0 {
+								if z.groups.Rows[za0003].OwnLimit.Value == 0 {
 									zb0024Len--
 									zb0024Mask |= 0x2
-								}
-								if z.groups.Rows[za0003].Rate.Period == 0 {
-									zb0024Len--
-									zb0024Mask |= 0x4
-								}
-								if z.groups.Rows[za0003].Rate.Burst == 0 {
-									zb0024Len--
-									zb0024Mask |= 0x8
 								}
 								// variable map header, size zb0024Len
 								o = append(o, 0x80|uint8(zb0024Len))
@@ -3807,45 +3797,50 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0024Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.groups.Rows[za0003].Rate.Set)
+										o = msgp.AppendBool(o, z.groups.Rows[za0003].OwnLimit.Set)
 									}
 									if (zb0024Mask & 0x2) == 0 { // if not omitted
-										// string "Amount"
-										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
-										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Rate.Amount)
-									}
-									if (zb0024Mask & 0x4) == 0 { // if not omitted
-										// string "Period"
-										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
-										o = msgp.AppendDuration(o, z.groups.Rows[za0003].Rate.Period)
-									}
-									if (zb0024Mask & 0x8) == 0 { // if not omitted
-										// string "Burst"
-										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
-										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Rate.Burst)
+										// string "Value"
+										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0003].OwnLimit.Value)
 									}
 								}
 							}
+							if (zb0023Mask & 0x40) == 0 { // if not omitted
+								// string "WaitReason"
+								o = append(o, 0xaa, 0x57, 0x61, 0x69, 0x74, 0x52, 0x65, 0x61, 0x73, 0x6f, 0x6e)
+								o = msgp.AppendUint8(o, uint8(z.groups.Rows[za0003].WaitReason))
+							}
+							if (zb0023Mask & 0x80) == 0 { // if not omitted
+								// string "Paused"
+								o = append(o, 0xa6, 0x50, 0x61, 0x75, 0x73, 0x65, 0x64)
+								o = msgp.AppendDuration(o, z.groups.Rows[za0003].Paused)
+							}
+							if (zb0023Mask & 0x100) == 0 { // if not omitted
+								// string "NextStart"
+								o = append(o, 0xa9, 0x4e, 0x65, 0x78, 0x74, 0x53, 0x74, 0x61, 0x72, 0x74)
+								o = msgp.AppendDuration(o, z.groups.Rows[za0003].NextStart)
+							}
 							if (zb0023Mask & 0x200) == 0 { // if not omitted
-								// string "Budget"
-								o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+								// string "Rate"
+								o = append(o, 0xa4, 0x52, 0x61, 0x74, 0x65)
 								// check for omitted fields
 								zb0025Len := uint32(4)
 								var zb0025Mask uint8 /* 4 bits */
 								_ = zb0025Mask
-								if z.groups.Rows[za0003].Budget.Set == false {
+								if z.groups.Rows[za0003].Rate.Set == false {
 									zb0025Len--
 									zb0025Mask |= 0x1
 								}
-								if z.groups.Rows[za0003].Budget.Amount == 0 {
+								if z.groups.Rows[za0003].Rate.Amount == 0 {
 									zb0025Len--
 									zb0025Mask |= 0x2
 								}
-								if z.groups.Rows[za0003].Budget.Period == 0 {
+								if z.groups.Rows[za0003].Rate.Period == 0 {
 									zb0025Len--
 									zb0025Mask |= 0x4
 								}
-								if z.groups.Rows[za0003].Budget.Burst == 0 {
+								if z.groups.Rows[za0003].Rate.Burst == 0 {
 									zb0025Len--
 									zb0025Mask |= 0x8
 								}
@@ -3857,26 +3852,76 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0025Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.groups.Rows[za0003].Budget.Set)
+										o = msgp.AppendBool(o, z.groups.Rows[za0003].Rate.Set)
 									}
 									if (zb0025Mask & 0x2) == 0 { // if not omitted
 										// string "Amount"
 										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
-										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Budget.Amount)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Rate.Amount)
 									}
 									if (zb0025Mask & 0x4) == 0 { // if not omitted
 										// string "Period"
 										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
-										o = msgp.AppendDuration(o, z.groups.Rows[za0003].Budget.Period)
+										o = msgp.AppendDuration(o, z.groups.Rows[za0003].Rate.Period)
 									}
 									if (zb0025Mask & 0x8) == 0 { // if not omitted
+										// string "Burst"
+										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Rate.Burst)
+									}
+								}
+							}
+							if (zb0023Mask & 0x400) == 0 { // if not omitted
+								// string "Budget"
+								o = append(o, 0xa6, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74)
+								// check for omitted fields
+								zb0026Len := uint32(4)
+								var zb0026Mask uint8 /* 4 bits */
+								_ = zb0026Mask
+								if z.groups.Rows[za0003].Budget.Set == false {
+									zb0026Len--
+									zb0026Mask |= 0x1
+								}
+								if z.groups.Rows[za0003].Budget.Amount == 0 {
+									zb0026Len--
+									zb0026Mask |= 0x2
+								}
+								if z.groups.Rows[za0003].Budget.Period == 0 {
+									zb0026Len--
+									zb0026Mask |= 0x4
+								}
+								if z.groups.Rows[za0003].Budget.Burst == 0 {
+									zb0026Len--
+									zb0026Mask |= 0x8
+								}
+								// variable map header, size zb0026Len
+								o = append(o, 0x80|uint8(zb0026Len))
+
+								// skip if no fields are to be emitted
+								if zb0026Len != 0 {
+									if (zb0026Mask & 0x1) == 0 { // if not omitted
+										// string "Set"
+										o = append(o, 0xa3, 0x53, 0x65, 0x74)
+										o = msgp.AppendBool(o, z.groups.Rows[za0003].Budget.Set)
+									}
+									if (zb0026Mask & 0x2) == 0 { // if not omitted
+										// string "Amount"
+										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Budget.Amount)
+									}
+									if (zb0026Mask & 0x4) == 0 { // if not omitted
+										// string "Period"
+										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
+										o = msgp.AppendDuration(o, z.groups.Rows[za0003].Budget.Period)
+									}
+									if (zb0026Mask & 0x8) == 0 { // if not omitted
 										// string "Burst"
 										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
 										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Budget.Burst)
 									}
 								}
 							}
-							if (zb0023Mask & 0x400) == 0 { // if not omitted
+							if (zb0023Mask & 0x800) == 0 { // if not omitted
 								// string "BudgetAvailable"
 								o = append(o, 0xaf, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74, 0x41, 0x76, 0x61, 0x69, 0x6c, 0x61, 0x62, 0x6c, 0x65)
 								o = msgp.AppendInt64(o, z.groups.Rows[za0003].BudgetAvailable)
@@ -3893,19 +3938,19 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0026Len := uint32(2)
-				var zb0026Mask uint8 /* 2 bits */
-				_ = zb0026Mask
+				zb0027Len := uint32(2)
+				var zb0027Mask uint8 /* 2 bits */
+				_ = zb0027Mask
 				if z.keys.Next == 0 {
-					zb0026Len--
-					zb0026Mask |= 0x1
+					zb0027Len--
+					zb0027Mask |= 0x1
 				}
-				// variable map header, size zb0026Len
-				o = append(o, 0x80|uint8(zb0026Len))
+				// variable map header, size zb0027Len
+				o = append(o, 0x80|uint8(zb0027Len))
 
 				// skip if no fields are to be emitted
-				if zb0026Len != 0 {
-					if (zb0026Mask & 0x1) == 0 { // if not omitted
+				if zb0027Len != 0 {
+					if (zb0027Mask & 0x1) == 0 { // if not omitted
 						// string "Next"
 						o = append(o, 0xa4, 0x4e, 0x65, 0x78, 0x74)
 						o = msgp.AppendUint64(o, z.keys.Next)
@@ -4242,6 +4287,12 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 						z.info.LastToken, bts, err = msgp.ReadInt64Bytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "info", "LastToken")
+							return
+						}
+					case "MinToken":
+						z.info.MinToken, bts, err = msgp.ReadInt64Bytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "info", "MinToken")
 							return
 						}
 					case "Settings":
@@ -5046,15 +5097,50 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 										err = msgp.WrapError(err, "groups", "Rows", za0003, "Weight")
 										return
 									}
+								case "OwnLimit":
+									var zb0029 uint32
+									zb0029, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "groups", "Rows", za0003, "OwnLimit")
+										return
+									}
+									for zb0029 > 0 {
+										zb0029--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "groups", "Rows", za0003, "OwnLimit")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.groups.Rows[za0003].OwnLimit.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "OwnLimit", "Set")
+												return
+											}
+										case "Value":
+											z.groups.Rows[za0003].OwnLimit.Value, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "OwnLimit", "Value")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0003, "OwnLimit")
+												return
+											}
+										}
+									}
 								case "WaitReason":
 									{
-										var zb0029 uint8
-										zb0029, bts, err = msgp.ReadUint8Bytes(bts)
+										var zb0030 uint8
+										zb0030, bts, err = msgp.ReadUint8Bytes(bts)
 										if err != nil {
 											err = msgp.WrapError(err, "groups", "Rows", za0003, "WaitReason")
 											return
 										}
-										z.groups.Rows[za0003].WaitReason = semaphore.WaitReason(zb0029)
+										z.groups.Rows[za0003].WaitReason = semaphore.WaitReason(zb0030)
 									}
 								case "Paused":
 									z.groups.Rows[za0003].Paused, bts, err = msgp.ReadDurationBytes(bts)
@@ -5069,14 +5155,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 										return
 									}
 								case "Rate":
-									var zb0030 uint32
-									zb0030, bts, err = msgp.ReadMapHeaderBytes(bts)
+									var zb0031 uint32
+									zb0031, bts, err = msgp.ReadMapHeaderBytes(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate")
 										return
 									}
-									for zb0030 > 0 {
-										zb0030--
+									for zb0031 > 0 {
+										zb0031--
 										field, bts, err = msgp.ReadMapKeyZC(bts)
 										if err != nil {
 											err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate")
@@ -5116,14 +5202,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 										}
 									}
 								case "Budget":
-									var zb0031 uint32
-									zb0031, bts, err = msgp.ReadMapHeaderBytes(bts)
+									var zb0032 uint32
+									zb0032, bts, err = msgp.ReadMapHeaderBytes(bts)
 									if err != nil {
 										err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget")
 										return
 									}
-									for zb0031 > 0 {
-										zb0031--
+									for zb0032 > 0 {
+										zb0032--
 										field, bts, err = msgp.ReadMapKeyZC(bts)
 										if err != nil {
 											err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget")
@@ -5197,14 +5283,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.keys == nil {
 					z.keys = new(semaphore.KeyPage)
 				}
-				var zb0032 uint32
-				zb0032, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0033 uint32
+				zb0033, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "keys")
 					return
 				}
-				for zb0032 > 0 {
-					zb0032--
+				for zb0033 > 0 {
+					zb0033--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "keys")
@@ -5218,16 +5304,16 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Keys":
-						var zb0033 uint32
-						zb0033, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0034 uint32
+						zb0034, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "keys", "Keys")
 							return
 						}
-						if cap(z.keys.Keys) >= int(zb0033) {
-							z.keys.Keys = (z.keys.Keys)[:zb0033]
+						if cap(z.keys.Keys) >= int(zb0034) {
+							z.keys.Keys = (z.keys.Keys)[:zb0034]
 						} else {
-							z.keys.Keys = make([]string, zb0033)
+							z.keys.Keys = make([]string, zb0034)
 						}
 						for za0004 := range z.keys.Keys {
 							z.keys.Keys[za0004], bts, err = msgp.ReadStringBytes(bts)
@@ -5275,7 +5361,7 @@ func (z *replyMessage) Msgsize() (s int) {
 	if z.info == nil {
 		s += msgp.NilSize
 	} else {
-		s += 3 + 5 + msgp.StringPrefixSize + len(z.info.Name) + 6 + 1 + 9 + msgp.Int64Size + 6 + msgp.Int64Size + 10 + msgp.Int64Size + 7 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 16 + msgp.Int64Size + 11 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 10 + msgp.DurationSize + 7 + msgp.DurationSize + 11 + msgp.Uint8Size + 16 + msgp.Int64Size + 7 + msgp.Int64Size + 10 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 9 + 1 + 16 + msgp.Int64Size + 13 + msgp.Int64Size + 8 + msgp.Int64Size + 13 + msgp.Int64Size + 10 + msgp.DurationSize + 9 + msgp.Int64Size + 9 + msgp.Int64Size + 12 + msgp.Int64Size + 11 + msgp.Int64Size + 10 + msgp.DurationSize + 10 + msgp.Int64Size
+		s += 3 + 5 + msgp.StringPrefixSize + len(z.info.Name) + 6 + 1 + 9 + msgp.Int64Size + 6 + msgp.Int64Size + 10 + msgp.Int64Size + 7 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 12 + msgp.Int64Size + 8 + msgp.Int64Size + 8 + msgp.Int64Size + 16 + msgp.Int64Size + 11 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 10 + msgp.DurationSize + 7 + msgp.DurationSize + 11 + msgp.Uint8Size + 16 + msgp.Int64Size + 7 + msgp.Int64Size + 10 + msgp.Int64Size + 9 + msgp.Int64Size + 9 + 1 + 6 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 8 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 6 + msgp.DurationSize + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 9 + 1 + 16 + msgp.Int64Size + 13 + msgp.Int64Size + 8 + msgp.Int64Size + 13 + msgp.Int64Size + 10 + msgp.DurationSize + 9 + msgp.Int64Size + 9 + msgp.Int64Size + 12 + msgp.Int64Size + 11 + msgp.Int64Size + 10 + msgp.DurationSize + 10 + msgp.Int64Size
 	}
 	s += 2
 	if z.holders == nil {
@@ -5301,7 +5387,7 @@ func (z *replyMessage) Msgsize() (s int) {
 	} else {
 		s += 1 + 5 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize
 		for za0003 := range z.groups.Rows {
-			s += 1 + 6 + msgp.StringPrefixSize + len(z.groups.Rows[za0003].Group) + 6 + msgp.Int64Size + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 7 + msgp.Int64Size + 11 + msgp.Uint8Size + 7 + msgp.DurationSize + 10 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 16 + msgp.Int64Size
+			s += 1 + 6 + msgp.StringPrefixSize + len(z.groups.Rows[za0003].Group) + 6 + msgp.Int64Size + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 7 + msgp.Int64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + msgp.Uint8Size + 7 + msgp.DurationSize + 10 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 16 + msgp.Int64Size
 		}
 	}
 	s += 2

@@ -99,7 +99,8 @@ type Info struct {
 	WaitReason      WaitReason       // why the waiters wait; WaitNone if there are none
 	BudgetAvailable int64            // tokens in the budget: negative in debt, 0 without a budget
 	Groups          int64            // number of groups that a Groups request would list; 0 in Redis mode
-	LastToken       int64
+	LastToken       int64            // of the latest grant
+	MinToken        int64            // all later tokens are greater; at least LastToken, and at least every Create.MinToken
 	Settings        Settings
 	Counters        Counters
 }
@@ -186,6 +187,9 @@ type GroupRow struct {
 	Waiters int64
 	Limit   int64 // or NoLimit
 	Weight  int64
+
+	// OwnLimit is the limit in the group's override. If it is unset, Limit comes from Settings.GroupLimit.
+	OwnLimit OptionalInt
 
 	WaitReason WaitReason // why the group's waiters wait, which may be a limit of the semaphore
 

@@ -110,6 +110,7 @@ func groupObject(g client.GroupInfo) object {
 		NextStartMS:     millis(g.NextStart),
 		Buckets:         wire.NewBuckets(optionalRate(g.Rate), optionalRate(g.Budget)),
 		BudgetAvailable: g.BudgetAvailable,
+		OwnLimit:        g.OwnLimit,
 	})
 }
 

@@ -556,7 +556,7 @@ components:
     Semaphore:
       type: object
       required: [name, path, capacity, in_use, available, holders, waiters, oldest_wait_ms, paused_ms, next_start_ms, wait_reason,
-        excess, quarantined, missing, surplus, groups, lost_node_waiters, next_expiry_ms, last_token, fencing_rows, budget_available,
+        excess, quarantined, missing, surplus, groups, lost_node_waiters, next_expiry_ms, last_token, min_token, fencing_rows, budget_available,
         lease_ms, max_lease_ms, max_hold_ms, quarantine_ms, idle_ms, group_limit, max_waiters, rate, rate_period_ms,
         rate_burst, budget, budget_period_ms, budget_burst,
         grants_immediate, grants_waited, refused, wait_timeouts, releases, renewals, expirations, reconciled,
@@ -581,6 +581,7 @@ components:
         lost_node_waiters: {type: integer, format: int64, description: "Waiters whose node has stopped or failed."}
         next_expiry_ms: {type: integer, format: int64, description: "Until the next lease expires, or -1."}
         last_token: {type: integer, format: int64}
+        min_token: {type: integer, format: int64, description: "All later tokens are greater."}
         fencing_rows: {type: integer, format: int64, description: "Rows that a fencing table needs."}
         budget_available: {type: integer, format: int64, description: "Negative in debt, and 0 without a budget."}
         lease_ms: {type: integer, format: int64, description: "Default lease. This and the next settings are -1 if they are off."}
@@ -636,7 +637,7 @@ components:
     Group:
       type: object
       required: [group, in_use, waiters, limit, weight, wait_reason, paused_ms, next_start_ms,
-        rate, rate_period_ms, rate_burst, budget, budget_period_ms, budget_burst, budget_available]
+        rate, rate_period_ms, rate_burst, budget, budget_period_ms, budget_burst, budget_available, own_limit]
       properties:
         group: {type: string}
         in_use: {type: integer, format: int64}
@@ -653,6 +654,7 @@ components:
         budget_period_ms: {type: integer, format: int64}
         budget_burst: {type: integer, format: int64}
         budget_available: {type: integer, format: int64}
+        own_limit: {type: integer, format: int64, description: "The limit in the group's override, or -1."}
     WaitReason:
       type: string
       description: "Why the waiters wait: capacity, group_limit, rate, budget or pause. Without waiters, none."

@@ -123,9 +123,14 @@ func unknownSemaphoreIsReported(s *sem) {
 func minTokenIsAFloor(s *sem) {
 	floor := time.Now().Add(10 * time.Minute).UnixMicro()
 	s.mustCreate(semaphore.Create{Key: s.key, Capacity: 2, MinToken: floor})
+	reported := s.info().MinToken
+	if reported < floor {
+		s.Fatalf("min token: got %d, want at least %d", reported, floor)
+	}
+
 	first := s.grant(semaphore.Acquire{Holder: "a"})
-	if first.Token <= floor {
-		s.Fatalf("token: got %d, want more than %d", first.Token, floor)
+	if first.Token <= reported {
+		s.Fatalf("token: got %d, want more than %d", first.Token, reported)
 	}
 	s.wantLargerToken(first, s.grant(semaphore.Acquire{Holder: "b"}))
 }

@@ -42,7 +42,9 @@ func (n *naive) execute(r semaphore.Request, now time.Time) (any, error) {
 	case semaphore.Resize:
 		return n.resize(s, r, now)
 	case semaphore.Inspect:
-		return s.info(now), nil
+		info := s.info(now)
+		info.MinToken = n.token
+		return info, nil
 	case semaphore.Holders:
 		return s.holders(r, now), nil
 	case semaphore.Waiters:

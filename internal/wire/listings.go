@@ -68,10 +68,15 @@ type Group struct {
 	NextStartMS int64  `json:"next_start_ms"`
 	Buckets
 	BudgetAvailable int64 `json:"budget_available"`
+	OwnLimit        int64 `json:"own_limit"` // or None
 }
 
 // NewGroup converts a backend's row.
 func NewGroup(row semaphore.GroupRow) Group {
+	ownLimit := int64(None)
+	if row.OwnLimit.Set {
+		ownLimit = row.OwnLimit.Value
+	}
 	return Group{
 		Group:           row.Group,
 		InUse:           row.InUse,
@@ -83,6 +88,7 @@ func NewGroup(row semaphore.GroupRow) Group {
 		NextStartMS:     DelayMillis(row.NextStart),
 		Buckets:         NewBuckets(row.Rate, row.Budget),
 		BudgetAvailable: row.BudgetAvailable,
+		OwnLimit:        ownLimit,
 	}
 }
 

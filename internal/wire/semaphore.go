@@ -36,6 +36,7 @@ type Semaphore struct {
 	LostNodeWaiters int64 `json:"lost_node_waiters"`
 	NextExpiryMS    int64 `json:"next_expiry_ms"` // or None
 	LastToken       int64 `json:"last_token"`
+	MinToken        int64 `json:"min_token"`
 	FencingRows     int64 `json:"fencing_rows"`
 	BudgetAvailable int64 `json:"budget_available"`
 	Settings
@@ -104,6 +105,7 @@ func NewSemaphore(info *semaphore.Info) Semaphore {
 		LostNodeWaiters: info.LostNodeWaiters,
 		NextExpiryMS:    nextExpiry,
 		LastToken:       info.LastToken,
+		MinToken:        info.MinToken,
 		FencingRows:     info.FencingRows,
 		BudgetAvailable: info.BudgetAvailable,
 		Settings:        newSettings(info.Settings),

@@ -98,6 +98,7 @@ function Inspect.info()
     budget_available = Throttle.budget_available(),
     next_expiry_ms = Call.remaining(next_expiry_at),
     last_token = Sem.last_token,
+    min_token = math.max(Sem.last_token, Call.token_floor),
     settings = Sem.copy(Sem.SETTINGS, {}),
     counters = Sem.copy(Sem.COUNTERS, {}),
   }

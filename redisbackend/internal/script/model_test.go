@@ -153,6 +153,7 @@ func describe(results []Result) []string {
 			r.Value = []any{value.Holder, value.Lease, value.Replayed, value.Reissued}
 		case *semaphore.Info:
 			value.LastToken, value.FencingRows, value.Groups = 0, 0, 0
+			value.MinToken = 0
 			value.NextStart = roundUp(value.NextStart)
 		case *semaphore.HolderPage:
 			for i := range value.Rows {

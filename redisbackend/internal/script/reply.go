@@ -279,6 +279,7 @@ func (d *decoder) info(name string) *semaphore.Info {
 		{"wait_reason", func() { info.WaitReason = d.waitReason() }},
 		{"budget_available", &info.BudgetAvailable},
 		{"last_token", &info.LastToken},
+		{"min_token", &info.MinToken},
 		{"settings", func() { d.readMap(settingFields(&info.Settings)) }},
 		{"counters", func() { info.Counters = d.counters() }},
 	})
