@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Settings are the optional settings of a semaphore. Nil fields are not sent.
-// Durations are rounded up to whole milliseconds.
+// Settings are the optional settings of a semaphore. Nil fields are not sent, and a pointer to zero switches a
+// setting off. Durations are rounded up to whole milliseconds.
 type Settings struct {
 	Lease      *time.Duration // default lease
 	MaxLease   *time.Duration // longest lease that a client may request
@@ -14,8 +14,7 @@ type Settings struct {
 	Quarantine *time.Duration // how long an expired permit stays unavailable
 	Idle       *time.Duration // how long an unused semaphore is kept
 
-	// For each of these limits, a pointer to zero disables it. GroupLimit requires cluster mode.
-	GroupLimit *int64 // permits that one group can hold
+	GroupLimit *int64 // permits that one group can hold; requires cluster mode
 	MaxWaiters *int64 // waiters per group
 	Rate       *Rate  // each grant takes one token
 	Budget     *Rate  // each grant takes as many tokens as its [Cost]

@@ -180,22 +180,22 @@ func parseResize(p *parser) semaphore.Request {
 	return r
 }
 
-// parseSetting reads the value of the current option into s.
+// parseSetting reads the value of the current option into s. The value 0 switches a setting off.
 func parseSetting(p *parser, s *semaphore.Settings) {
-	atLeast := func(low time.Duration) semaphore.OptionalDuration {
-		return semaphore.Some(p.duration(p.option, low, semaphore.MaxDuration, ""))
+	duration := func() semaphore.OptionalDuration {
+		return semaphore.Some(p.duration(p.option, 0, semaphore.MaxDuration, ""))
 	}
 	switch p.option {
 	case "LEASE":
-		s.Lease = semaphore.Some(p.lease(0))
+		s.Lease = semaphore.Some(p.duration("LEASE", 0, p.server.cfg.MaxLease, ", the server's --max-lease"))
 	case "MAXLEASE":
-		s.MaxLease = atLeast(time.Millisecond)
+		s.MaxLease = duration()
 	case "MAXHOLD":
-		s.MaxHold = atLeast(time.Millisecond)
+		s.MaxHold = duration()
 	case "QUARANTINE":
-		s.Quarantine = atLeast(0)
+		s.Quarantine = duration()
 	case "IDLE":
-		s.Idle = atLeast(time.Millisecond)
+		s.Idle = duration()
 	case "GROUPLIMIT":
 		s.GroupLimit = semaphore.SomeInt(p.capacity("GROUPLIMIT"))
 	case "MAXWAITERS":
@@ -207,7 +207,7 @@ func parseSetting(p *parser, s *semaphore.Settings) {
 	case "BURST":
 		p.failf(misplacedBurst)
 	}
-	if s.Lease.Set && s.MaxLease.Set && s.Lease.Value > s.MaxLease.Value {
+	if s.MaxLease.Value > 0 && s.Lease.Value > s.MaxLease.Value {
 		p.failf("LEASE exceeds MAXLEASE")
 	}
 }

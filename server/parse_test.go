@@ -110,7 +110,7 @@ func TestParseErrors(t *testing.T) {
 		"SEM.CREATE k 1 LEASE 9 MAXLEASE 8":          "LEASE exceeds MAXLEASE",
 		"SEM.CREATE k 1 MINTOKEN 4503599627370497":   "MINTOKEN must be a whole number from 0 to 4503599627370496",
 		"SEM.CREATE k 1 IFABSENT IFABSENT":           "IFABSENT is given twice",
-		"SEM.RESIZE k 1 MAXHOLD 0":                   "MAXHOLD must be a whole number of milliseconds from 1 to 3153600000000",
+		"SEM.RESIZE k 1 MAXHOLD -1":                  "MAXHOLD must be a whole number of milliseconds from 0 to 3153600000000",
 		"SEM.RESIZE k 1 MINTOKEN 1":                  "unknown option 'MINTOKEN'",
 		"SEM.RELEASE k h TOKEN 0":                    "TOKEN must be a whole number from 1 to 9007199254740991",
 		"SEM.CHECK k h 0":                            "token must be a whole number from 1 to 9007199254740991",
