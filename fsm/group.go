@@ -129,9 +129,10 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 
 	sc := s.mutableScheduler(sem) // without a scheduler, updateGroup would ignore the group ""
 	s.updateGroup(sem, req.Group, func(g *group) {
+		kept := semaphore.Settings{Rate: g.throttle.rate.limit, Budget: g.throttle.budget.limit}
 		if req.Reset {
 			g.override = override{}
-			g.throttle.configure(s.now, semaphore.OptionalRate{}, semaphore.OptionalRate{})
+			kept = semaphore.Settings{}
 		}
 		if req.Limit.Set {
 			g.limit = req.Limit
@@ -139,7 +140,9 @@ func (s *State) setGroup(req *semaphore.SetGroup) semaphore.Reply {
 		if req.Weight.Set {
 			g.weight = req.Weight
 		}
-		merged := semaphore.Settings{Rate: g.throttle.rate.limit, Budget: g.throttle.budget.limit}.With(buckets)
+
+		// Configure the buckets only once, so that a bucket which a reset states again keeps its level.
+		merged := kept.With(buckets)
 		g.throttle.configure(s.now, merged.Rate, merged.Budget)
 	})
 

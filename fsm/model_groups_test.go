@@ -189,8 +189,11 @@ func (m *model) setGroup(s *modelSem, q semaphore.SetGroup) semaphore.Reply {
 	if q.Reset || q.Weight.Set {
 		g.weight = q.Weight
 	}
-	if q.Reset {
-		g.throttle.rate, g.throttle.budget = bucket{}, bucket{}
+	if q.Reset && !q.Rate.Set {
+		g.throttle.rate = bucket{}
+	}
+	if q.Reset && !q.Budget.Set {
+		g.throttle.budget = bucket{}
 	}
 	g.throttle.configure(m.now, q.Rate, q.Budget)
 	s.groupsFull = max(s.groupsFull, g.throttle.full())
