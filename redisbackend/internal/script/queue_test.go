@@ -123,6 +123,15 @@ func TestServerRecordExpiresWithAnUnchangedTombstone(t *testing.T) {
 	}
 }
 
+func TestTombstoneLastsUntilTheClockPassesItsToken(t *testing.T) {
+	const ahead = 50 * 365 * 24 * time.Hour
+	a, _ := setup(t, 0)
+	a.want("nil 1", semaphore.Create{MinToken: a.now.Add(ahead).UnixMicro()}, semaphore.Delete{})
+	if ttl := a.raw("PTTL", "k:meta").(int64); ttl < ahead.Milliseconds() {
+		t.Errorf("the tombstone expires in %d ms, want more than %d", ttl, ahead.Milliseconds())
+	}
+}
+
 func TestAuditFindsAServerRecordFromBeforeTheCreate(t *testing.T) {
 	a, b := setup(t, 0)
 	a.want("Queued !Deleted 1 nil", wait("x"), semaphore.Delete{}, semaphore.Create{})

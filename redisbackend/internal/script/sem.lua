@@ -219,7 +219,10 @@ function Sem.store()
   -- If the semaphore does not exist, that HSET has written a tombstone. The Hash may be new, so add the format.
   if #changes > 0 and not Sem.exists then
     Keys.write('HSET', Keys.meta, 'format', FORMAT)
-    Keys.write('PEXPIRE', Keys.meta, Sem.TOMBSTONE_TTL_MS)
+
+    -- Once the tombstone is gone, tokens start from the clock. So it must last until the clock has passed last_token.
+    local ahead_ms = math.max(0, math.floor(Sem.last_token / 1000) - Call.now)
+    Keys.write('PEXPIRE', Keys.meta, Sem.TOMBSTONE_TTL_MS + ahead_ms)
   end
 end
 
