@@ -1,6 +1,9 @@
 package redisbackend
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"github.com/semserver/semserver/redisbackend/internal/script"
+	"github.com/semserver/semserver/semaphore"
+)
 
 // checkSupported rejects requests that use groups, which only cluster mode implements. Options that are switched off pass.
 func checkSupported(request semaphore.Request) error {
@@ -34,4 +37,19 @@ func checkSettings(s semaphore.Settings) error {
 
 func errNeedsClusterMode(feature string) error {
 	return semaphore.Errorf(semaphore.CodeInvalid, "%s is only available in cluster mode; this server runs with --redis", feature)
+}
+
+// CheckRequest returns an error for a request that Redis mode rejects whatever the state of its semaphore.
+func CheckRequest(request semaphore.Request) error {
+	var capacity int64
+	switch r := request.(type) {
+	case semaphore.Create:
+		capacity = r.Capacity
+	case semaphore.Resize:
+		capacity = r.Capacity
+	}
+	if capacity > script.MaxCapacity {
+		return semaphore.Errorf(semaphore.CodeInvalid, "the capacity must be 0 to %d in Redis mode, not %d", script.MaxCapacity, capacity)
+	}
+	return checkSupported(request)
 }

@@ -55,6 +55,9 @@ type Config struct {
 	Version string
 	// Report, if set, adds sections to INFO. It is called concurrently.
 	Report func() []Section
+	// CheckRequest, if set, returns an error for a request that the backend rejects whatever its state. A transaction
+	// then fails while it is queued, and changes nothing. It is called concurrently and must not block.
+	CheckRequest func(semaphore.Request) error
 	// UsedMemory, if set, returns the bytes that count toward Limits.MaxMemory, for INFO. It is called concurrently.
 	UsedMemory func() int64
 	// Ready, if set, returns an error while the backend cannot execute requests. SEM.PING reports it, so that

@@ -127,7 +127,13 @@ func (c *conn) prepare(call *call, args [][]byte) error {
 	if privileged != nil && !c.user.CanRun(privileged.permission) && c.parser.has(privileged.option) {
 		return errNoCommandPermission(privileged.permission)
 	}
-	return authorizeGroup(c.user, call.request)
+	if err := authorizeGroup(c.user, call.request); err != nil {
+		return err
+	}
+	if c.tx != nil && c.server.cfg.CheckRequest != nil {
+		return c.server.cfg.CheckRequest(call.request)
+	}
+	return nil
 }
 
 // authorize checks that user may run cmd, and may access its key. The args follow the command's name.

@@ -39,3 +39,18 @@ func TestTransactionRunsInOrder(t *testing.T) {
 		t.Errorf("more permits for the same holder: got %v, want an error", got[9])
 	}
 }
+
+func TestTransactionWithAnUnsupportedRequestChangesNothing(t *testing.T) {
+	t.Parallel()
+	c := startServer(t, redisd.Run(t).URL()).dial()
+	for _, unsupported := range [][]any{{"SEM.GROUP", "x", "acme", "LIMIT", 1}, {"SEM.RESIZE", "x", 100_001}} {
+		c.Want("OK", "MULTI")
+		c.Want("QUEUED", "SEM.CREATE", "x", 1)
+		c.MustSend(unsupported...)
+		c.WantError("ERR")
+		c.MustSend("EXEC")
+		c.WantError("EXECABORT")
+		c.MustSend("SEM.INFO", "x")
+		c.WantError("NOSEM")
+	}
+}
