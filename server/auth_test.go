@@ -15,7 +15,7 @@ import (
 // withPassword requires the password "sesame".
 func withPassword(c *Config) {
 	c.Users = &Users{}
-	c.Users.store(acl.DefaultOnly("sesame"))
+	c.Users.store(acl.FromPasswords(acl.Passwords{Default: "sesame"}), false)
 }
 
 // login connects as a user whose password is "sesame".

@@ -93,7 +93,7 @@ func New(backend semaphore.Backend, cfg Config) *Server {
 	}
 	if s.users == nil {
 		s.users = &Users{}
-		s.users.store(acl.DefaultOnly(""))
+		s.users.store(acl.FromPasswords(acl.Passwords{}), false)
 	}
 
 	// A subcommand shares the counter of its parent command, which keeps the number of metrics small.

@@ -3,6 +3,7 @@ package server
 import (
 	"errors"
 	"os"
+	"slices"
 	"sync/atomic"
 
 	"github.com/semserver/semserver/internal/acl"
@@ -19,7 +20,7 @@ type Users struct {
 // userSet is one version of the users.
 type userSet struct {
 	*acl.Users
-	shared   bool          // more than one user can log in, so each gets only a share of the limits
+	shared   bool          // the ACL file enables more than one user, so each gets only a share of the limits
 	replaced chan struct{} // closed when there is a newer version
 }
 
@@ -32,7 +33,7 @@ func OpenUsers(path string) (*Users, error) {
 		if err != nil {
 			return err
 		}
-		u.store(users)
+		u.store(users, users.Enabled() > 1)
 		return nil
 	}
 
@@ -41,32 +42,51 @@ func OpenUsers(path string) (*Users, error) {
 	return u, err
 }
 
-// OpenPassword calls read to load a password file. The result has only the default user, with all permissions.
-// A regular file is reloaded like an ACL file. A pipe is read once.
-func OpenPassword(path string, read func(path string) (string, error)) (*Users, error) {
-	u := &Users{path: path}
+// PasswordFiles are the paths of the files with the [acl.Passwords]. Only Default is required.
+type PasswordFiles struct{ Default, Old, Metrics string }
+
+// OpenPasswords calls read to load each password file. The files are reloaded like an ACL file, unless one of them
+// is a pipe, which can be read only once.
+func OpenPasswords(files PasswordFiles, read func(path string) (string, error)) (*Users, error) {
+	u := &Users{path: files.Default}
 	load := func([][]byte) error {
-		password, err := read(path)
+		passwords, err := files.read(read)
 		if err != nil {
 			return err
 		}
-		u.store(acl.DefaultOnly(password))
+		u.store(acl.FromPasswords(passwords), false) // a scraper is no reason to limit the clients
 		return nil
 	}
 
-	info, err := os.Stat(path)
-	if err == nil && !info.Mode().IsRegular() {
-		return u, load(nil)
+	paths := slices.DeleteFunc([]string{files.Default, files.Old, files.Metrics}, func(path string) bool { return path == "" })
+	for _, path := range paths {
+		info, err := os.Stat(path)
+		if err == nil && !info.Mode().IsRegular() {
+			return u, load(nil)
+		}
 	}
-	u.file, err = filewatch.Open([]string{path}, load)
+
+	var err error
+	u.file, err = filewatch.Open(paths, load)
 	return u, err
+}
+
+func (f PasswordFiles) read(read func(path string) (string, error)) (p acl.Passwords, err error) {
+	p.Default, err = read(f.Default)
+	if err == nil && f.Old != "" {
+		p.Old, err = read(f.Old)
+	}
+	if err == nil && f.Metrics != "" {
+		p.Metrics, err = read(f.Metrics)
+	}
+	return p, err
 }
 
 // AllowsAnonymous reports whether clients can connect without a password.
 func (u *Users) AllowsAnonymous() bool { return u.current.Load().Default.AllowsAnonymous() }
 
-func (u *Users) store(users *acl.Users) {
-	old := u.current.Swap(&userSet{Users: users, shared: users.Enabled() > 1, replaced: make(chan struct{})})
+func (u *Users) store(users *acl.Users, shared bool) {
+	old := u.current.Swap(&userSet{Users: users, shared: shared, replaced: make(chan struct{})})
 	if old != nil {
 		close(old.replaced)
 	}

@@ -39,7 +39,12 @@ func writeFile(t testing.TB, path, text string) {
 
 func withPasswordFile(t *testing.T, path string) func(*Config) {
 	t.Helper()
-	users, err := OpenPassword(path, func(path string) (string, error) {
+	return withPasswordFiles(t, PasswordFiles{Default: path})
+}
+
+func withPasswordFiles(t *testing.T, files PasswordFiles) func(*Config) {
+	t.Helper()
+	users, err := OpenPasswords(files, func(path string) (string, error) {
 		text, err := os.ReadFile(path)
 		if err == nil && len(text) == 0 {
 			err = errors.New("empty")
@@ -186,6 +191,41 @@ func TestPasswordFileIsReloaded(t *testing.T) {
 	writeFile(t, path, "open\n\n") // the password is the same
 	anonymous.send("ACL LOAD").want("+OK\r\n")
 	anonymous.send("PING").want("+PONG\r\n")
+}
+
+func TestOldPasswordIsAcceptedUntilItsFileChanges(t *testing.T) {
+	dir := t.TempDir()
+	files := PasswordFiles{Default: filepath.Join(dir, "password"), Old: filepath.Join(dir, "old")}
+	writeFile(t, files.Default, "new")
+	writeFile(t, files.Old, "old")
+	r := start(t, withPasswordFiles(t, files))
+	old := r.dial(t).send("AUTH old").want("+OK\r\n")
+	moved := r.dial(t).send("AUTH new").want("+OK\r\n")
+
+	writeFile(t, files.Old, "new")
+	for range 2 {
+		r.pollUsers()
+	}
+	old.readToEOF()
+	moved.send("PING").want("+PONG\r\n")
+}
+
+func TestMetricsUserCanOnlyRunInfo(t *testing.T) {
+	dir := t.TempDir()
+	files := PasswordFiles{Default: filepath.Join(dir, "password"), Metrics: filepath.Join(dir, "metrics")}
+	writeFile(t, files.Default, "full access")
+	writeFile(t, files.Metrics, "sesame")
+	r := start(t, withPasswordFiles(t, files))
+	r.dial(t).send("AUTH sesame").want(wrongPass)
+
+	for _, cmd := range runnable(r.commands.list) {
+		words := append(strings.Split(cmd.fullName, "|"), "k", "1", "1")[:cmd.minArgs]
+		got := r.login(t, "metrics").do(words...)
+		allowed := cmd.has(flagNoAuth) || cmd.has(flagNoACL) || cmd.fullName == "sem.info"
+		if strings.Contains(got, "NOPERM") == allowed {
+			t.Errorf("%s: got %q", cmd.fullName, got)
+		}
+	}
 }
 
 // A shell passes <(command) as a pipe, on which a second read would block.

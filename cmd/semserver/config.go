@@ -45,7 +45,7 @@ type config struct {
 	https           string
 	maxBufferBytes  *int64 // never nil
 	allowedHosts    []string
-	passwordFile    string
+	passwordFiles   server.PasswordFiles
 	aclFile         string
 	secretFile      string // --cluster-secret-file
 	tls             certreload.Files
@@ -263,11 +263,15 @@ func (c *config) checkAddresses() error {
 
 func (c *config) loadUsers() (err error) {
 	switch {
-	case c.passwordFile != "" && c.aclFile != "":
+	case c.passwordFiles.Default != "" && c.aclFile != "":
 		return errors.New(`--password-file and --acl-file cannot be combined; set the password of user "default" in the ACL file`)
-	case c.passwordFile != "":
-		c.server.Users, err = server.OpenPassword(c.passwordFile, readSecret)
+	case c.passwordFiles.Default != "":
+		c.server.Users, err = server.OpenPasswords(c.passwordFiles, readSecret)
 		return wrap("--password-file", err)
+	case c.passwordFiles.Old != "":
+		return errors.New("--old-password-file requires --password-file; in an ACL file, give the user both passwords")
+	case c.passwordFiles.Metrics != "":
+		return errors.New("--metrics-password-file requires --password-file; in an ACL file, add a user who may run SEM.INFO")
 	case c.aclFile != "":
 		c.server.Users, err = server.OpenUsers(c.aclFile)
 		return wrap("--acl-file", err)

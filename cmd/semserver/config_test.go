@@ -55,6 +55,7 @@ func TestInvalidValueNamesItsFlag(t *testing.T) {
 		"--default-capacity=4", "--default-capacity=a=", "--default-capacity=a=-1",
 		"--default-lease=0s", "--default-idle=0s", "--max-lease=1s", "--max-waiters=-1", "--max-waiters-all=1", "--max-semaphores=0",
 		"--password-file=/nowhere", "--password-file=" + writeFile(t, "\nsecond"), "--password-file=" + writeFile(t, long),
+		"--old-password-file=" + file, "--metrics-password-file=" + file,
 		"--acl-file=" + file, "--acl-file=a --password-file=b", "--tls-cert=c", "--tls-key=k",
 
 		"--data-dir=", "--node-id=" + long, "--hold=0s", "--waiter-grace=0s", "--snapshot-bytes=0", "--election-timeout=99ms",

@@ -75,7 +75,9 @@ func (c *config) connectionFlags() *pflag.FlagSet {
 
 func (c *config) securityFlags() *pflag.FlagSet {
 	f := newSection("Security")
-	f.Var(text(&c.passwordFile, "FILE"), "password-file", "File with the client password on its first line, reloaded on change")
+	f.Var(text(&c.passwordFiles.Default, "FILE"), "password-file", "File with the client password on its first line, reloaded on change")
+	f.Var(text(&c.passwordFiles.Old, "FILE"), "old-password-file", "File with a second client password, accepted while the clients move to a new one")
+	f.Var(text(&c.passwordFiles.Metrics, "FILE"), "metrics-password-file", `File with the password of the user "metrics", who can only read metrics and run SEM.INFO`)
 	f.Var(text(&c.aclFile, "FILE"), "acl-file", "File with users and permissions in Redis ACL syntax, reloaded on change")
 	f.Var(yesNo(&c.server.Protected), "protected-mode", "Reject remote clients unless authentication is configured")
 	f.Var(list(&c.allowedHosts, "NAME,...", parseHostNames), "allow-host", "Host names that HTTP clients without a password may use, besides localhost and IP addresses; repeatable")

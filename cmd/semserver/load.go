@@ -71,7 +71,7 @@ func readSettings(args, env []string) (*config, error) {
 	// Clients such as semctl read SEMSERVER_PASSWORD_FILE too. If the server has an ACL file, the variable must be
 	// meant for them, so ignore it instead of reporting a conflict.
 	if setByEnv["password-file"] && c.aclFile != "" {
-		c.passwordFile = ""
+		c.passwordFiles.Default = ""
 	}
 
 	// PERSIST would bypass the operator's limit. The default limit only catches mistakes, so it allows PERSIST.

@@ -124,7 +124,7 @@ func TestClientVariablesDoNotDisturbServer(t *testing.T) {
 	c, _ := mustLoad(t, "--acl-file="+aclFile, "SEMSERVER_ADDR=redis://app:secret@sem", "SEMSERVER_USER=app",
 		"SEMSERVER_PASSWORD=secret", "SEMSERVER_PASSWORD_FILE=/of/a/client")
 	equal(t, "unknown variables", len(c.unknownEnv), 0)
-	equal(t, "password file", c.passwordFile, "")
+	equal(t, "password file", c.passwordFiles.Default, "")
 
 	wantError(t, "cannot be combined", "--password-file=/of/the/server --acl-file="+aclFile)
 }

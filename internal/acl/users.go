@@ -9,6 +9,7 @@ import (
 
 const (
 	defaultName = "default"
+	metricsName = "metrics"
 	// maxRules limits the rules of a user, because every request is checked against each key pattern.
 	maxRules = 1000
 )
@@ -20,17 +21,38 @@ type Users struct {
 	byName  map[string]*User
 }
 
-// DefaultOnly returns only the default user, with all permissions. If password is empty, none is required.
-func DefaultOnly(password string) *Users {
+// Passwords are the logins of a server without an ACL file. An empty one is not set.
+type Passwords struct {
+	Default string // of the default user, who has all permissions; if it is empty, none is required
+	Old     string // also accepted for the default user
+	Metrics string // of the user "metrics", who can only run SEM.INFO
+}
+
+// FromPasswords returns the users that p describes.
+func FromPasswords(p Passwords) *Users {
 	u := &User{
 		Name:        defaultName,
 		enabled:     true,
-		noPass:      password == "",
-		passwords:   []PasswordHash{Hash(password)},
+		noPass:      p.Default == "",
+		passwords:   []PasswordHash{Hash(p.Default)},
 		allCommands: true,
 		allKeys:     true,
 	}
-	return &Users{Default: u, byName: map[string]*User{defaultName: u}}
+	if p.Old != "" {
+		u.passwords = append(u.passwords, Hash(p.Old))
+	}
+
+	byName := map[string]*User{defaultName: u}
+	if p.Metrics != "" {
+		byName[metricsName] = &User{
+			Name:      metricsName,
+			enabled:   true,
+			passwords: []PasswordHash{Hash(p.Metrics)},
+			commands:  map[string]bool{"sem.info": true},
+			allKeys:   true,
+		}
+	}
+	return &Users{Default: u, byName: byName}
 }
 
 // Parse parses lines of the form "user NAME RULE...". It skips blank lines and lines that start with #. Errors
