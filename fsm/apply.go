@@ -58,6 +58,8 @@ func (s *State) Apply(data []byte, term uint64, wanted func(process uint64) bool
 }
 
 func (s *State) advanceClocks(clock Time, wall int64) {
+	clock = Time(addSaturating(int64(clock), -s.clockOffset))
+
 	// A lease that does not expire has the deadline never, so the clock must not reach that value.
 	s.now = max(s.now, min(clock, never-1))
 
@@ -163,6 +165,8 @@ func (s *State) execute(request semaphore.Request) semaphore.Reply {
 		return s.revoke(&req)
 	case Resume:
 		return s.resume(&req)
+	case LoadChunk:
+		return s.loadChunk(&req)
 	case Noop:
 		return semaphore.Reply{}
 	default:

@@ -39,6 +39,8 @@ func defaultBudgets() budgets {
 
 // sweep works on the backlog. Each part has its own budget, so that none can starve another.
 func (s *State) sweep() {
+	s.expireLoad()
+
 	s.steps = s.budgets.sweep
 	s.markLostWaiters()
 

@@ -147,7 +147,9 @@ func (s *State) rejectAll(sem *semState) {
 		return
 	}
 	if sem.waiters.len() > s.steps {
-		s.dropped = append(s.dropped, &DroppedQueue{queue: sem.rec.queue, losses: slices.Clone(s.losses)})
+		queue := &DroppedQueue{losses: slices.Clone(s.losses), reason: semaphore.ErrNoSemaphore}
+		queue.semaphores.Set(sem.rec.id, sem)
+		s.dropped = append(s.dropped, queue)
 		return
 	}
 	for _, w := range sem.queued() {

@@ -35,6 +35,9 @@
 // schema.go lists everything that is replicated. Snapshots are copy-on-write, so [State.Snapshot] takes constant
 // time. Their bytes depend only on the log, which lets nodes compare checksums.
 //
+// A backup is a snapshot without what belongs to a running cluster (backup.go). Restoring one is a series of ordinary
+// requests, which this package calls a load (load.go). [Restore] is something else: it reads a snapshot.
+//
 // Any change of behavior needs a new version, or nodes diverge during a rolling upgrade. See [NewestVersion].
 //
 // The scenarios in testdata show the rules by example. Start with testdata/queue.txt.

@@ -19,12 +19,13 @@ import (
 // The checksum is at the end, so Restore builds the state from data that it cannot trust yet. It therefore checks
 // the invariants of each item before it adds the item.
 func Restore(r io.Reader) (*State, error) {
-	in := &restorer{src: bufio.NewReaderSize(r, flushSize), state: New()}
+	in := &restorer{src: bufio.NewReaderSize(r, flushSize)}
 	in.buf.Grow(flushSize) // unmarshal uses the spare capacity
-	if err := in.restore(); err != nil {
+	state, err := in.restore()
+	if err != nil {
 		return nil, fmt.Errorf("fsm: restore: %w", err)
 	}
-	return in.state, nil
+	return state, nil
 }
 
 // restorer builds a State from a snapshot.
@@ -32,7 +33,7 @@ type restorer struct {
 	src   *bufio.Reader
 	buf   bytes.Buffer // the result of the last read
 	sum   uint32       // checksum of all bytes read
-	state *State
+	state *State       // the one that is being read
 }
 
 // read returns the next bytes, which are valid until the next call.
@@ -83,29 +84,55 @@ func repeat(count int, restoreItem func() error) error {
 	return nil
 }
 
-func (in *restorer) restore() error {
-	header, err := in.restoreHeader()
+func (in *restorer) restore() (*State, error) {
+	version, err := in.readVersion()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := repeat(header.semaphores, in.restoreSemaphore); err != nil {
-		return err
+	header, err := in.restoreState(version)
+	if err != nil {
+		return nil, err
 	}
-	if err := repeat(header.absentees, in.restoreAbsentee); err != nil {
-		return err
+	state := in.state
+
+	if header.load != nil {
+		if _, err := in.restoreState(version); err != nil {
+			return nil, fmt.Errorf("load: %w", err)
+		}
+		if in.state.stats.Waiters > 0 || in.state.absent.all.Len() > 0 {
+			return nil, errors.New("load with waiters")
+		}
+		state.load = &load{storedLoad: *header.load, state: in.state}
 	}
 	if err := in.readEnd(); err != nil {
-		return err
+		return nil, err
+	}
+	return state, nil
+}
+
+// restoreState sets in.state to the next state in the snapshot, without its load.
+func (in *restorer) restoreState(version int) (*snapshotHeader, error) {
+	in.state = New()
+	in.state.version = version
+	header, err := in.restoreHeader()
+	if err != nil {
+		return nil, err
+	}
+	if err := repeat(header.semaphores, in.restoreSemaphore); err != nil {
+		return nil, err
+	}
+	if err := repeat(header.absentees, in.restoreAbsentee); err != nil {
+		return nil, err
 	}
 
 	// The absentees come last in a snapshot, and each group counts its own. So the semaphores can be completed only
 	// now.
 	for _, rec := range in.state.records.Values() {
 		if err := in.completeSemaphore(in.state.byName.get(rec.name)); err != nil {
-			return fmt.Errorf("semaphore %q: %w", rec.name, err)
+			return nil, fmt.Errorf("semaphore %q: %w", rec.name, err)
 		}
 	}
-	return nil
+	return header, nil
 }
 
 // readEnd verifies the checksum, and that nothing follows it.
@@ -129,24 +156,24 @@ func (in *restorer) readEnd() error {
 	return nil
 }
 
-func (in *restorer) restoreHeader() (*snapshotHeader, error) {
+func (in *restorer) readVersion() (int, error) {
 	prefix, err := in.read(int64(len(snapshotMagic) + 1))
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
 	if !bytes.HasPrefix(prefix, []byte(snapshotMagic)) {
-		return nil, errors.New("not a semserver snapshot")
+		return 0, errors.New("not a semserver snapshot")
 	}
 	version := int(prefix[len(snapshotMagic)])
-	if err := checkVersion(version); err != nil {
-		return nil, err
-	}
+	return version, checkVersion(version)
+}
 
+func (in *restorer) restoreHeader() (*snapshotHeader, error) {
 	h := new(snapshotHeader)
 	if err := in.readMessage(h); err != nil {
 		return nil, err
 	}
-	if h.now < 0 || h.now == never || h.lastToken < 0 {
+	if h.now < 0 || h.now == never || h.clockOffset < -int64(h.now) || h.lastToken < 0 {
 		return nil, errors.New("clock or token out of range")
 	}
 	if err := h.nodes.check(); err != nil {
@@ -163,7 +190,6 @@ func (in *restorer) restoreHeader() (*snapshotHeader, error) {
 		}
 	}
 
-	in.state.version = version
 	in.state.storedState = h.storedState
 	return h, nil
 }
@@ -173,7 +199,7 @@ func (in *restorer) restoreSemaphore() error {
 	if err := in.readMessage(h); err != nil {
 		return err
 	}
-	if err := in.checkHeader(h); err != nil {
+	if err := in.state.checkHeader(h); err != nil {
 		return fmt.Errorf("semaphore %q: %w", h.name, err)
 	}
 	sem := in.state.insert(newRecord(h.storedSemaphore, in.state.epoch))
@@ -192,8 +218,8 @@ func (in *restorer) restoreSemaphore() error {
 	return nil
 }
 
-func (in *restorer) checkHeader(h *semaphoreHeader) error {
-	s := in.state
+// checkHeader returns an error unless h can be the next semaphore of s.
+func (s *State) checkHeader(h *semaphoreHeader) error {
 	if err := checkCapacity(h.capacity); err != nil {
 		return err
 	}
@@ -251,6 +277,11 @@ func (in *restorer) restoreQuarantined(sem *semState) error {
 	if err := in.readMessage(&q); err != nil {
 		return err
 	}
+	return in.state.addStoredQuarantined(sem, q)
+}
+
+// addStoredQuarantined checks and adds an item of a snapshot or a backup. It does not take its slots.
+func (s *State) addStoredQuarantined(sem *semState, q quarantined) error {
 	if q.until < 0 || q.token < 0 || !validSlots(q.slots) {
 		return errors.New("invalid quarantine")
 	}
@@ -260,7 +291,7 @@ func (in *restorer) restoreQuarantined(sem *semState) error {
 			return errors.New("quarantine out of order")
 		}
 	}
-	in.state.addQuarantined(sem, q)
+	s.addQuarantined(sem, q)
 	return nil
 }
 
@@ -269,6 +300,12 @@ func (in *restorer) restoreGrant(sem *semState) error {
 	if err := in.readMessage(&item); err != nil {
 		return err
 	}
+	_, err := in.state.addStoredGrant(sem, &item)
+	return err
+}
+
+// addStoredGrant checks and adds a grant of a snapshot or a backup. It does not take its slots.
+func (s *State) addStoredGrant(sem *semState, item *grantMessage) (*grant, error) {
 	g := &grant{storedGrant: item.storedGrant}
 	var previousToken int64
 	if previous, found := sem.rec.grants.Max(); found {
@@ -276,26 +313,26 @@ func (in *restorer) restoreGrant(sem *semState) error {
 	}
 	switch {
 	case int(g.holderSize)+int(g.groupSize)+int(g.ownerSize) > len(g.text):
-		return errors.New("grant with a truncated text")
+		return nil, errors.New("grant with a truncated text")
 	case g.token <= previousToken || g.token > sem.rec.lastToken:
-		return errors.New("grants out of order")
+		return nil, errors.New("grants out of order")
 	case min(g.granted, g.end, g.revokeAt) < 0 || g.length < 0:
-		return errors.New("grant with a negative time")
-	case g.granted > in.state.now:
-		return errors.New("grant from the future")
+		return nil, errors.New("grant with a negative time")
+	case g.granted > s.now:
+		return nil, errors.New("grant from the future")
 	case g.origin > originReissue:
-		return errors.New("grant of unknown origin")
+		return nil, errors.New("grant of unknown origin")
 	case item.extraCost < 0 || item.extraCost == math.MaxInt64:
-		return errors.New("cost out of range")
+		return nil, errors.New("cost out of range")
 	case !validSlots(item.slots):
-		return errors.New("grant with invalid slots")
+		return nil, errors.New("grant with invalid slots")
 	case sem.grants.find(g.holder()) != nil:
-		return errors.New("duplicate holder")
+		return nil, errors.New("duplicate holder")
 	}
 	g.setCost(item.extraCost + 1)
 	g.setSlots(item.slots)
-	in.state.addGrant(sem, g)
-	return nil
+	s.addGrant(sem, g)
+	return g, nil
 }
 
 // validSlots reports whether there are 1 to semaphore.MaxRanges ranges, in ascending order and with gaps between them.

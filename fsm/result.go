@@ -26,26 +26,43 @@ type BatchResult struct {
 	Replies []semaphore.Reply
 }
 
-// DroppedQueue is the queue of a deleted semaphore that was too long to report in Result.Events. It is no longer part
-// of the state, so the caller can go through it at its own pace, and in another goroutine than Apply's.
+// DroppedQueue has waiters that were too many to report in Result.Events: those of a deleted semaphore, or all that a
+// restore has removed. They are no longer part of the state, so the caller can go through them at its own pace, and in
+// another goroutine than Apply's.
 type DroppedQueue struct {
-	queue  *btree.Map[uint64, *waiter]
-	losses []loss // when the semaphore was deleted
-	cursor uint64
+	semaphores btree.Map[uint64, *semState] // by ID; each has waiters
+	losses     []loss                       // when the waiters were dropped
+	reason     *semaphore.Error
+
+	// Next continues in the first semaphore from this ID on, after this sort key.
+	semaphoreID uint64
+	sortKey     uint64
 }
 
 // Next goes through a page of waiters, and returns the events for those of one process. It must not be called again
 // after it has returned more == false.
 func (q *DroppedQueue) Next(process uint64) (events []Event, more bool) {
-	page, next := pageOf(q.queue, q.cursor, semaphore.MaxCount)
-	q.cursor = next
-	for _, w := range page {
-		connected := graceEndOf(w, q.losses) == 0
-		if connected && w.ticket.Process == process {
-			events = append(events, Event{w.ticket, reject(semaphore.ErrNoSemaphore)})
+	room := semaphore.MaxCount
+	q.semaphores.Ascend(q.semaphoreID, func(id uint64, sem *semState) bool {
+		page, next := pageOf(sem.rec.queue, q.sortKey, min(room, sem.rec.queue.Len()))
+		for _, w := range page {
+			connected := graceEndOf(w, q.losses) == 0
+			if connected && w.ticket.Process == process {
+				events = append(events, Event{w.ticket, reject(q.reason)})
+			}
 		}
-	}
-	return events, next != 0
+
+		q.semaphoreID = id
+		q.sortKey = next
+		if next == 0 {
+			q.semaphoreID++
+		}
+		room -= len(page)
+		return room > 0
+	})
+
+	lastID, _, _ := q.semaphores.Max()
+	return events, q.semaphoreID <= lastID
 }
 
 // wants reports whether the caller of Apply wants the replies and events of a process.

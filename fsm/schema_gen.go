@@ -138,6 +138,103 @@ func (z *CancelWait) Msgsize() (s int) {
 }
 
 // MarshalMsg implements msgp.Marshaler
+func (z LoadChunk) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(3)
+	var zb0001Mask uint8 /* 3 bits */
+	_ = zb0001Mask
+	if z.ID == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.Chunk == "" {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.Force == false {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "1"
+			o = append(o, 0xa1, 0x31)
+			o = msgp.AppendString(o, z.ID)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "2"
+			o = append(o, 0xa1, 0x32)
+			o = msgp.AppendString(o, z.Chunk)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "3"
+			o = append(o, 0xa1, 0x33)
+			o = msgp.AppendBool(o, z.Force)
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *LoadChunk) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "1":
+			z.ID, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "ID")
+				return
+			}
+		case "2":
+			z.Chunk, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Chunk")
+				return
+			}
+		case "3":
+			z.Force, bts, err = msgp.ReadBoolBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "Force")
+				return
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z LoadChunk) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.ID) + 2 + msgp.StringPrefixSize + len(z.Chunk) + 2 + msgp.BoolSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
 func (z *Nodes) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// map header, size 2
@@ -1059,6 +1156,217 @@ func (z *TermStart) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z TermStart) Msgsize() (s int) {
 	s = 1 + 2 + msgp.StringPrefixSize + len(z.Node) + 2 + msgp.Uint64Size + 2 + msgp.DurationSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *backupItem) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.semaphore == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.group == nil {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.quarantined == nil {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.grant == nil {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "s"
+			o = append(o, 0xa1, 0x73)
+			if z.semaphore == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.semaphore.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "semaphore")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "r"
+			o = append(o, 0xa1, 0x72)
+			if z.group == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.group.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "group")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "q"
+			o = append(o, 0xa1, 0x71)
+			if z.quarantined == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.quarantined.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "quarantined")
+					return
+				}
+			}
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "g"
+			o = append(o, 0xa1, 0x67)
+			if z.grant == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.grant.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "grant")
+					return
+				}
+			}
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *backupItem) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "s":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.semaphore = nil
+			} else {
+				if z.semaphore == nil {
+					z.semaphore = new(semaphoreHeader)
+				}
+				bts, err = z.semaphore.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "semaphore")
+					return
+				}
+			}
+		case "r":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.group = nil
+			} else {
+				if z.group == nil {
+					z.group = new(storedGroup)
+				}
+				bts, err = z.group.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "group")
+					return
+				}
+			}
+		case "q":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.quarantined = nil
+			} else {
+				if z.quarantined == nil {
+					z.quarantined = new(quarantined)
+				}
+				bts, err = z.quarantined.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "quarantined")
+					return
+				}
+			}
+		case "g":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.grant = nil
+			} else {
+				if z.grant == nil {
+					z.grant = new(grantMessage)
+				}
+				bts, err = z.grant.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "grant")
+					return
+				}
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *backupItem) Msgsize() (s int) {
+	s = 1 + 2
+	if z.semaphore == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.semaphore.Msgsize()
+	}
+	s += 2
+	if z.group == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.group.Msgsize()
+	}
+	s += 2
+	if z.quarantined == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.quarantined.Msgsize()
+	}
+	s += 2
+	if z.grant == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.grant.Msgsize()
+	}
 	return
 }
 
@@ -5406,8 +5714,8 @@ func (z *replyMessage) Msgsize() (s int) {
 func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(18)
-	var zb0001Mask uint32 /* 18 bits */
+	zb0001Len := uint32(19)
+	var zb0001Mask uint32 /* 19 bits */
 	_ = zb0001Mask
 	if z.Create == nil {
 		zb0001Len--
@@ -5480,6 +5788,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 	if z.Noop == nil {
 		zb0001Len--
 		zb0001Mask |= 0x20000
+	}
+	if z.LoadChunk == nil {
+		zb0001Len--
+		zb0001Mask |= 0x40000
 	}
 	// variable map header, size zb0001Len
 	o = msgp.AppendMapHeader(o, zb0001Len)
@@ -7248,6 +7560,51 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				// map header, size 0
 				_ = z.Noop
 				o = append(o, 0x80)
+			}
+		}
+		if (zb0001Mask & 0x40000) == 0 { // if not omitted
+			// string "20"
+			o = append(o, 0xa2, 0x32, 0x30)
+			if z.LoadChunk == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				// check for omitted fields
+				zb0043Len := uint32(3)
+				var zb0043Mask uint8 /* 3 bits */
+				_ = zb0043Mask
+				if z.LoadChunk.ID == "" {
+					zb0043Len--
+					zb0043Mask |= 0x1
+				}
+				if z.LoadChunk.Chunk == "" {
+					zb0043Len--
+					zb0043Mask |= 0x2
+				}
+				if z.LoadChunk.Force == false {
+					zb0043Len--
+					zb0043Mask |= 0x4
+				}
+				// variable map header, size zb0043Len
+				o = append(o, 0x80|uint8(zb0043Len))
+
+				// skip if no fields are to be emitted
+				if zb0043Len != 0 {
+					if (zb0043Mask & 0x1) == 0 { // if not omitted
+						// string "1"
+						o = append(o, 0xa1, 0x31)
+						o = msgp.AppendString(o, z.LoadChunk.ID)
+					}
+					if (zb0043Mask & 0x2) == 0 { // if not omitted
+						// string "2"
+						o = append(o, 0xa1, 0x32)
+						o = msgp.AppendString(o, z.LoadChunk.Chunk)
+					}
+					if (zb0043Mask & 0x4) == 0 { // if not omitted
+						// string "3"
+						o = append(o, 0xa1, 0x33)
+						o = msgp.AppendBool(o, z.LoadChunk.Force)
+					}
+				}
 			}
 		}
 	}
@@ -9112,6 +9469,58 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 					}
 				}
 			}
+		case "20":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.LoadChunk = nil
+			} else {
+				if z.LoadChunk == nil {
+					z.LoadChunk = new(LoadChunk)
+				}
+				var zb0044 uint32
+				zb0044, bts, err = msgp.ReadMapHeaderBytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "LoadChunk")
+					return
+				}
+				for zb0044 > 0 {
+					zb0044--
+					field, bts, err = msgp.ReadMapKeyZC(bts)
+					if err != nil {
+						err = msgp.WrapError(err, "LoadChunk")
+						return
+					}
+					switch msgp.UnsafeString(field) {
+					case "1":
+						z.LoadChunk.ID, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "LoadChunk", "ID")
+							return
+						}
+					case "2":
+						z.LoadChunk.Chunk, bts, err = msgp.ReadStringBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "LoadChunk", "Chunk")
+							return
+						}
+					case "3":
+						z.LoadChunk.Force, bts, err = msgp.ReadBoolBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "LoadChunk", "Force")
+							return
+						}
+					default:
+						bts, err = msgp.Skip(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "LoadChunk")
+							return
+						}
+					}
+				}
+			}
 		default:
 			bts, err = msgp.Skip(bts)
 			if err != nil {
@@ -9233,6 +9642,12 @@ func (z *requestMessage) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += 1
+	}
+	s += 3
+	if z.LoadChunk == nil {
+		s += msgp.NilSize
+	} else {
+		s += 1 + 2 + msgp.StringPrefixSize + len(z.LoadChunk.ID) + 2 + msgp.StringPrefixSize + len(z.LoadChunk.Chunk) + 2 + msgp.BoolSize
 	}
 	return
 }
@@ -10758,8 +11173,8 @@ func (z *sessionChange) Msgsize() (s int) {
 func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 	o = msgp.Require(b, z.Msgsize())
 	// check for omitted fields
-	zb0001Len := uint32(10)
-	var zb0001Mask uint16 /* 10 bits */
+	zb0001Len := uint32(13)
+	var zb0001Mask uint16 /* 13 bits */
 	_ = zb0001Mask
 	if z.now == 0 {
 		zb0001Len--
@@ -10777,13 +11192,25 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 		zb0001Len--
 		zb0001Mask |= 0x80
 	}
-	if z.semaphores == 0 {
+	if z.clockOffset == 0 {
 		zb0001Len--
 		zb0001Mask |= 0x100
 	}
-	if z.absentees == 0 {
+	if z.lastLoad == "" {
 		zb0001Len--
 		zb0001Mask |= 0x200
+	}
+	if z.semaphores == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x400
+	}
+	if z.absentees == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x800
+	}
+	if z.load == nil {
+		zb0001Len--
+		zb0001Mask |= 0x1000
 	}
 	// variable map header, size zb0001Len
 	o = append(o, 0x80|uint8(zb0001Len))
@@ -10845,14 +11272,37 @@ func (z *snapshotHeader) MarshalMsg(b []byte) (o []byte, err error) {
 			o = msgp.AppendUint64(o, z.lastLoss)
 		}
 		if (zb0001Mask & 0x100) == 0 { // if not omitted
+			// string "9"
+			o = append(o, 0xa1, 0x39)
+			o = msgp.AppendInt64(o, z.clockOffset)
+		}
+		if (zb0001Mask & 0x200) == 0 { // if not omitted
+			// string "10"
+			o = append(o, 0xa2, 0x31, 0x30)
+			o = msgp.AppendString(o, z.lastLoad)
+		}
+		if (zb0001Mask & 0x400) == 0 { // if not omitted
 			// string "semaphores"
 			o = append(o, 0xaa, 0x73, 0x65, 0x6d, 0x61, 0x70, 0x68, 0x6f, 0x72, 0x65, 0x73)
 			o = msgp.AppendInt(o, z.semaphores)
 		}
-		if (zb0001Mask & 0x200) == 0 { // if not omitted
+		if (zb0001Mask & 0x800) == 0 { // if not omitted
 			// string "absentees"
 			o = append(o, 0xa9, 0x61, 0x62, 0x73, 0x65, 0x6e, 0x74, 0x65, 0x65, 0x73)
 			o = msgp.AppendInt(o, z.absentees)
+		}
+		if (zb0001Mask & 0x1000) == 0 { // if not omitted
+			// string "load"
+			o = append(o, 0xa4, 0x6c, 0x6f, 0x61, 0x64)
+			if z.load == nil {
+				o = msgp.AppendNil(o)
+			} else {
+				o, err = z.load.MarshalMsg(o)
+				if err != nil {
+					err = msgp.WrapError(err, "load")
+					return
+				}
+			}
 		}
 	}
 	return
@@ -10954,6 +11404,18 @@ func (z *snapshotHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				err = msgp.WrapError(err, "lastLoss")
 				return
 			}
+		case "9":
+			z.clockOffset, bts, err = msgp.ReadInt64Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "clockOffset")
+				return
+			}
+		case "10":
+			z.lastLoad, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "lastLoad")
+				return
+			}
 		case "semaphores":
 			z.semaphores, bts, err = msgp.ReadIntBytes(bts)
 			if err != nil {
@@ -10965,6 +11427,23 @@ func (z *snapshotHeader) UnmarshalMsg(bts []byte) (o []byte, err error) {
 			if err != nil {
 				err = msgp.WrapError(err, "absentees")
 				return
+			}
+		case "load":
+			if msgp.IsNil(bts) {
+				bts, err = msgp.ReadNilBytes(bts)
+				if err != nil {
+					return
+				}
+				z.load = nil
+			} else {
+				if z.load == nil {
+					z.load = new(storedLoad)
+				}
+				bts, err = z.load.UnmarshalMsg(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "load")
+					return
+				}
 			}
 		default:
 			bts, err = msgp.Skip(bts)
@@ -10988,7 +11467,12 @@ func (z *snapshotHeader) Msgsize() (s int) {
 	for za0002 := range z.losses {
 		s += z.losses[za0002].Msgsize()
 	}
-	s += 2 + msgp.Uint64Size + 11 + msgp.IntSize + 10 + msgp.IntSize
+	s += 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 3 + msgp.StringPrefixSize + len(z.lastLoad) + 11 + msgp.IntSize + 10 + msgp.IntSize + 5
+	if z.load == nil {
+		s += msgp.NilSize
+	} else {
+		s += z.load.Msgsize()
+	}
 	return
 }
 
@@ -11507,6 +11991,122 @@ func (z *storedGroup) UnmarshalMsg(bts []byte) (o []byte, err error) {
 // Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
 func (z *storedGroup) Msgsize() (s int) {
 	s = 1 + 2 + msgp.Uint64Size + 2 + msgp.StringPrefixSize + len(z.name) + 2 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 2 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + z.throttle.Msgsize() + 2 + 1 + 2 + msgp.Uint64Size + 2 + msgp.Int64Size + 2 + msgp.ByteSize
+	return
+}
+
+// MarshalMsg implements msgp.Marshaler
+func (z *storedLoad) MarshalMsg(b []byte) (o []byte, err error) {
+	o = msgp.Require(b, z.Msgsize())
+	// check for omitted fields
+	zb0001Len := uint32(4)
+	var zb0001Mask uint8 /* 4 bits */
+	_ = zb0001Mask
+	if z.id == "" {
+		zb0001Len--
+		zb0001Mask |= 0x1
+	}
+	if z.index == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x2
+	}
+	if z.checksum == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x4
+	}
+	if z.deadline == 0 {
+		zb0001Len--
+		zb0001Mask |= 0x8
+	}
+	// variable map header, size zb0001Len
+	o = append(o, 0x80|uint8(zb0001Len))
+
+	// skip if no fields are to be emitted
+	if zb0001Len != 0 {
+		if (zb0001Mask & 0x1) == 0 { // if not omitted
+			// string "1"
+			o = append(o, 0xa1, 0x31)
+			o = msgp.AppendString(o, z.id)
+		}
+		if (zb0001Mask & 0x2) == 0 { // if not omitted
+			// string "2"
+			o = append(o, 0xa1, 0x32)
+			o = msgp.AppendUint32(o, z.index)
+		}
+		if (zb0001Mask & 0x4) == 0 { // if not omitted
+			// string "3"
+			o = append(o, 0xa1, 0x33)
+			o = msgp.AppendUint32(o, z.checksum)
+		}
+		if (zb0001Mask & 0x8) == 0 { // if not omitted
+			// string "4"
+			o = append(o, 0xa1, 0x34)
+			o = msgp.AppendInt64(o, int64(z.deadline))
+		}
+	}
+	return
+}
+
+// UnmarshalMsg implements msgp.Unmarshaler
+func (z *storedLoad) UnmarshalMsg(bts []byte) (o []byte, err error) {
+	var field []byte
+	_ = field
+	var zb0001 uint32
+	zb0001, bts, err = msgp.ReadMapHeaderBytes(bts)
+	if err != nil {
+		err = msgp.WrapError(err)
+		return
+	}
+	for zb0001 > 0 {
+		zb0001--
+		field, bts, err = msgp.ReadMapKeyZC(bts)
+		if err != nil {
+			err = msgp.WrapError(err)
+			return
+		}
+		switch msgp.UnsafeString(field) {
+		case "1":
+			z.id, bts, err = msgp.ReadStringBytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "id")
+				return
+			}
+		case "2":
+			z.index, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "index")
+				return
+			}
+		case "3":
+			z.checksum, bts, err = msgp.ReadUint32Bytes(bts)
+			if err != nil {
+				err = msgp.WrapError(err, "checksum")
+				return
+			}
+		case "4":
+			{
+				var zb0002 int64
+				zb0002, bts, err = msgp.ReadInt64Bytes(bts)
+				if err != nil {
+					err = msgp.WrapError(err, "deadline")
+					return
+				}
+				z.deadline = Time(zb0002)
+			}
+		default:
+			bts, err = msgp.Skip(bts)
+			if err != nil {
+				err = msgp.WrapError(err)
+				return
+			}
+		}
+	}
+	o = bts
+	return
+}
+
+// Msgsize returns an upper bound estimate of the number of bytes occupied by the serialized message
+func (z *storedLoad) Msgsize() (s int) {
+	s = 1 + 2 + msgp.StringPrefixSize + len(z.id) + 2 + msgp.Uint32Size + 2 + msgp.Uint32Size + 2 + msgp.Int64Size
 	return
 }
 

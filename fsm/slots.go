@@ -72,6 +72,30 @@ func (s *slots) take(n int64, dst []semaphore.Range) []semaphore.Range {
 	return dst
 }
 
+// claim allocates the given slots. It returns false and changes nothing unless all are free.
+func (s *slots) claim(r semaphore.Range) bool {
+	if r.First >= s.top {
+		if r.First > s.top {
+			s.addGap(s.top, r.First-1)
+		}
+		s.top = r.Last + 1
+		return true
+	}
+
+	gap, found := s.gapBelow(r.First)
+	if !found || gap.Last < r.Last {
+		return false
+	}
+	s.removeGap(gap.First)
+	if gap.First < r.First {
+		s.addGap(gap.First, r.First-1)
+	}
+	if r.Last < gap.Last {
+		s.addGap(r.Last+1, gap.Last)
+	}
+	return true
+}
+
 // put frees slots.
 func (s *slots) put(ranges []semaphore.Range) {
 	for _, r := range ranges {
@@ -100,7 +124,7 @@ func (s *slots) putRange(r semaphore.Range) {
 	s.addGap(r.First, r.Last)
 }
 
-// gapBelow returns the nearest gap below a slot that is in use.
+// gapBelow returns the nearest gap that starts at or below a slot.
 func (s *slots) gapBelow(slot int64) (gap semaphore.Range, found bool) {
 	if s.gaps == nil {
 		return gap, false
@@ -131,13 +155,9 @@ func (s *slots) removeGap(first int64) {
 func (s *slots) occupy(taken []semaphore.Range) bool {
 	slices.SortFunc(taken, func(a, b semaphore.Range) int { return cmp.Compare(a.First, b.First) })
 	for _, r := range taken {
-		if r.First < s.top {
+		if !s.claim(r) {
 			return false
 		}
-		if r.First > s.top {
-			s.addGap(s.top, r.First-1)
-		}
-		s.top = r.Last + 1
 	}
 	return true
 }

@@ -12,7 +12,8 @@ import (
 
 // The format of a snapshot, in the notation of codec.go:
 //
-//	snapshotMagic | version u8 | snapshotHeader message | semaphores by ID | absentees, oldest first | CRC-32C u32
+//	snapshotMagic | version u8 | state | CRC-32C u32
+//	state: snapshotHeader message | semaphores by ID | absentees, oldest first | the state of a load, if there is one
 //
 // A semaphore is a semaphoreHeader message, followed by one message for each of its items. So neither the writer nor
 // the reader needs more than one item in memory. Indexes and other derived data are omitted.
@@ -28,6 +29,10 @@ type Snapshot struct {
 	state   storedState
 	records *btree.Map[uint64, *record] // nil after Release
 	absent  *btree.Map[uint64, *absentee]
+
+	// These are nil unless a restore is in progress.
+	load   *storedLoad
+	loaded *Snapshot
 }
 
 // Snapshot returns the current state in constant time. It starts a new epoch: records, grants and waiters of
@@ -37,13 +42,19 @@ func (s *State) Snapshot() *Snapshot {
 	state := s.storedState
 	state.sessions = slices.Clone(s.sessions) // Apply modifies them in place
 	state.losses = slices.Clone(s.losses)
-	return &Snapshot{version: s.version, state: state, records: s.records.Copy(), absent: s.absent.all.Copy()}
+	sn := &Snapshot{version: s.version, state: state, records: s.records.Copy(), absent: s.absent.all.Copy()}
+	if s.load != nil {
+		sn.load = new(s.load.storedLoad)
+		sn.loaded = s.load.state.Snapshot()
+	}
+	return sn
 }
 
 // Release drops the snapshot's references to the state. It must not run concurrently with WriteTo.
 func (sn *Snapshot) Release() {
 	sn.records = nil
 	sn.absent = nil
+	sn.loaded = nil
 }
 
 // WriteTo writes the snapshot. The bytes depend only on the applied log. It can be called more than once.
@@ -53,13 +64,7 @@ func (sn *Snapshot) WriteTo(w io.Writer) (int64, error) {
 	}
 	out := &snapshotWriter{w: w}
 	out.buf = append([]byte(snapshotMagic), byte(sn.version))
-	out.write(&snapshotHeader{storedState: sn.state, semaphores: sn.records.Len(), absentees: sn.absent.Len()})
-
-	sn.records.Scan(func(_ uint64, rec *record) bool {
-		out.writeSemaphore(rec)
-		return out.err == nil
-	})
-	sn.absent.Scan(func(_ uint64, a *absentee) bool { return out.write(&a.storedAbsentee) })
+	out.writeState(sn)
 
 	out.flush() // adds the remaining bytes to out.sum
 	out.buf = binary.LittleEndian.AppendUint32(out.buf, out.sum)
@@ -98,6 +103,20 @@ func (out *snapshotWriter) flush() {
 	out.buf = out.buf[:0]
 }
 
+func (out *snapshotWriter) writeState(sn *Snapshot) {
+	out.write(&snapshotHeader{storedState: sn.state, semaphores: sn.records.Len(), absentees: sn.absent.Len(), load: sn.load})
+
+	sn.records.Scan(func(_ uint64, rec *record) bool {
+		out.writeSemaphore(rec)
+		return out.err == nil
+	})
+	sn.absent.Scan(func(_ uint64, a *absentee) bool { return out.write(&a.storedAbsentee) })
+
+	if sn.loaded != nil {
+		out.writeState(sn.loaded)
+	}
+}
+
 func (out *snapshotWriter) writeSemaphore(rec *record) {
 	out.write(headerOf(rec))
 
@@ -107,7 +126,7 @@ func (out *snapshotWriter) writeSemaphore(rec *record) {
 
 	var item grantMessage // outside the loop, to be allocated once
 	rec.grants.Scan(func(g *grant) bool {
-		item = grantMessage{storedGrant: g.storedGrant, slots: g.slots(), extraCost: g.cost() - 1}
+		item = g.message()
 		return out.write(&item)
 	})
 
@@ -118,6 +137,10 @@ func (out *snapshotWriter) writeSemaphore(rec *record) {
 	if sc := rec.scheduler; sc != nil {
 		sc.groups.Scan(func(_ uint64, g storedGroup) bool { return out.write(&g) })
 	}
+}
+
+func (g *grant) message() grantMessage {
+	return grantMessage{storedGrant: g.storedGrant, slots: g.slots(), extraCost: g.cost() - 1}
 }
 
 func headerOf(rec *record) *semaphoreHeader {

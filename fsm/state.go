@@ -18,6 +18,7 @@ type State struct {
 	version int
 	records btree.Map[uint64, *record] // by ID
 	absent  absentees
+	load    *load // nil unless a restore is in progress
 
 	// Derived from the records.
 
@@ -35,6 +36,7 @@ type State struct {
 	// epoch is the number of snapshots taken, and implements copy-on-write. Each record, grant and waiter notes the
 	// epoch in which it was created. One from an earlier epoch may be part of a snapshot.
 	// Invariant: only objects of the current epoch are modified. The others are copied first.
+	// Invariant: the state of a load has the same epoch, because its objects move here when the load is complete.
 	epoch uint32
 	// budgets is defaultBudgets, unless a test lowers them.
 	budgets budgets
@@ -64,18 +66,29 @@ func New() *State {
 func (s *State) Version() int { return s.version }
 
 // Now returns the cluster's clock as of the last entry.
-func (s *State) Now() Time { return s.now }
+func (s *State) Now() Time { return s.onClusterClock(s.now) }
+
+// onClusterClock converts a time of the state. See storedState.clockOffset.
+func (s *State) onClusterClock(t Time) Time { return Time(addSaturating(int64(t), s.clockOffset)) }
 
 // NextDeadline returns the earliest deadline, if there is one. The leader should propose an entry at that time, because
 // only an entry advances the clock. A deadline at or before Now means that there is a backlog.
 func (s *State) NextDeadline() (Time, bool) {
 	if len(s.losses) > 0 {
-		return s.now, true
+		return s.Now(), true
 	}
-	if len(s.due) == 0 {
+
+	next := never
+	if len(s.due) > 0 {
+		next = s.due[0].next
+	}
+	if s.load != nil {
+		next = min(next, s.load.deadline)
+	}
+	if next == never {
 		return 0, false
 	}
-	return s.due[0].next, true
+	return s.onClusterClock(next), true
 }
 
 // Stats returns the totals in constant time.
