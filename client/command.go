@@ -109,9 +109,12 @@ func firstTemporary(conn *connection, replies []any) error {
 	return nil
 }
 
+// exchange sends a command on a socket, and returns its reply as resp.Conn.Do does.
+type exchange func(socket *resp.Conn) (any, error)
+
 // execSlow sends a command that can take seconds, on a new connection to the first server that passes probe. On the
 // shared connection, the command would delay renewals and make the health check fail.
-func (f *failover) execSlow(ctx context.Context, effect effect, probe string, args []any) (any, error) {
+func (f *failover) execSlow(ctx context.Context, effect effect, probe string, command exchange) (any, error) {
 	// Client.Close interrupts the command too.
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -127,7 +130,7 @@ func (f *failover) execSlow(ctx context.Context, effect effect, probe string, ar
 		sent := err == nil
 		var reply any
 		if sent {
-			reply, err = callOnce(ctx, socket, timeout, args)
+			reply, err = callOnce(ctx, socket, timeout, command)
 		}
 		if err == nil {
 			return reply, nil
@@ -153,13 +156,13 @@ func (f *failover) execSlow(ctx context.Context, effect effect, probe string, ar
 
 // callOnce sends one command and closes the socket. It returns an error only if a retry may help. Any other error
 // from the server is returned as the reply, of type *Error.
-func callOnce(ctx context.Context, socket *resp.Conn, timeout time.Duration, args []any) (any, error) {
+func callOnce(ctx context.Context, socket *resp.Conn, timeout time.Duration, command exchange) (any, error) {
 	defer socket.Abort()
 	stop := context.AfterFunc(ctx, socket.Abort)
 	defer stop()
 
 	socket.SetDeadline(time.Now().Add(timeout))
-	reply, err := socket.Do(args...)
+	reply, err := command(socket)
 	if err != nil {
 		return nil, err
 	}
@@ -199,7 +202,8 @@ func query[T any](ctx context.Context, c *Client, effect effect, args ...any) (T
 // querySlow is like query, for a command that can take seconds. See execSlow.
 func querySlow[T any](ctx context.Context, c *Client, effect effect, probe string, args ...any) (T, error) {
 	var value T
-	reply, err := c.failover.execSlow(ctx, effect, probe, args)
+	command := func(socket *resp.Conn) (any, error) { return socket.Do(args...) }
+	reply, err := c.failover.execSlow(ctx, effect, probe, command)
 	if err != nil {
 		return value, err
 	}

@@ -321,6 +321,13 @@ func (b *batcher) abandon(notApplied error, selected func(c *call, maybeApplied 
 	}
 }
 
+// nextNumber returns the sequence number of the first request of the next batch.
+func (b *batcher) nextNumber() uint64 {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.session.next
+}
+
 // idle reports whether all calls are complete, or have been failed by close.
 func (b *batcher) idle() bool {
 	b.mu.Lock()

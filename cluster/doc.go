@@ -18,6 +18,8 @@
 // the grant, unless the client retries within Config.WaiterGrace. One kind of call can outlast Hold: a single Acquire
 // that may already be in a wait queue is abandoned only after its WAIT.
 //
+// backup.go takes backups from the local state, and passes the chunks of a restore to the log.
+//
 // stall.go keeps a disk that hangs or fails from stopping the other nodes.
 //
 // open.go connects the node with its other parts: package storage owns the data directory, package membership

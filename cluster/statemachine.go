@@ -21,7 +21,7 @@ var errSessionReplaced = errors.New("another process has connected to the leader
 // stateMachine adapts fsm.State to raft.FSM and passes the results on. Replies come from here and not from
 // Raft's futures, because an entry can be applied after its future has failed.
 //
-// Raft calls its methods from one goroutine. Other goroutines use only the atomic fields.
+// Raft calls its methods from one goroutine. Other goroutines use only backups and the atomic fields.
 type stateMachine struct {
 	nodeID      string
 	process     uint64
@@ -40,6 +40,7 @@ type stateMachine struct {
 	lastClock  clockReading // the state's clock, and when this node applied the entry that set it
 	incomplete bool         // entries were skipped because the node closed before they were flushed
 
+	backups    pendingBackups
 	view       atomic.Pointer[stateView] // never nil
 	logBytes   atomic.Int64              // applied since the last snapshot
 	logEntries atomic.Int64              // applied since the last snapshot
@@ -85,6 +86,7 @@ func (m *stateMachine) publish() {
 		stats:        m.state.Stats(),
 		nodes:        m.state.Nodes(),
 	})
+	m.backups.serve(m.state, m.process)
 }
 
 // hasBacklog reports whether the last entry has left work for the next one.

@@ -62,7 +62,7 @@ type waiters struct {
 	closed    bool
 	// abandonNotBefore is the earliest time at which an overdue wait is abandoned; see backlogSeen.
 	abandonNotBefore time.Duration
-	// dropped are the long queues of deleted semaphores whose waiters have not all been notified, oldest first.
+	// dropped are the queues, removed by a delete or a restore, whose waiters have not all been notified, oldest first.
 	// Invariant: a call of notifyDropped is scheduled while there are any.
 	dropped []droppedQueue
 }
@@ -216,7 +216,7 @@ func (ws *waiters) notifyLocked(e fsm.Event) {
 	}
 }
 
-// addDropped delivers the events of a deleted semaphore's queue in the background, so that the next entry does not
+// addDropped delivers the events of a dropped queue in the background, so that the next entry does not
 // have to wait for them.
 func (ws *waiters) addDropped(queue droppedQueue) {
 	ws.mu.Lock()
@@ -275,7 +275,7 @@ func (ws *waiters) resume(expectsEvent waiterFilter) {
 	ws.mu.Lock()
 	defer ws.mu.Unlock()
 
-	// End the waits of deleted semaphores first. A Resume could queue one again, and its event would then be false.
+	// End the waits of dropped queues first. A Resume could queue one again, and its event would then be false.
 	for len(ws.dropped) > 0 {
 		ws.notifyDroppedPage()
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 func semaphoreCommands() []*command {
-	return slices.Concat(permitCommands(), managementCommands(), groupCommands(), []*command{
+	return slices.Concat(permitCommands(), managementCommands(), groupCommands(), backupCommands(), []*command{
 		nodeCommand(),
 		{name: "sem.ping", flags: flagFast | flagNoACL, handle: handleSemPing,
 			summary: "Checks whether this server is ready, without waiting for a leader or for Redis.",

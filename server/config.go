@@ -47,6 +47,8 @@ type Config struct {
 	Members Members
 	// ClusterAdmin executes the other SEM.NODE subcommands. It requires Members.
 	ClusterAdmin ClusterAdmin
+	// Backups executes SEM.BACKUP and SEM.RESTORE. It is nil if the backend has no backups.
+	Backups Backups
 	// ClusterCommands presents Members as a Redis Cluster with one shard. It is off by default, because some
 	// clients switch to cluster mode as soon as CLUSTER SLOTS succeeds.
 	ClusterCommands bool

@@ -40,15 +40,17 @@ type Server struct {
 	started       time.Time
 	runID         string
 	pollInterval  time.Duration // disconnectPollInterval, except in tests
+	backupTime    time.Duration // maxBackupTime, except in tests
 
-	lastConnID     atomic.Uint64
-	pool           bufferPool
-	buffers        *budget.Budget
-	rowsInProgress *weighted.Weighted // see maxRowsInProgress
-	usages         sync.Map           // from a user's name to its *usage
-	warnings       *loglimit.Limiter
-	tlsRejections  chan struct{} // limits the goroutines of rejectTLS; each holds one element
-	handshakes     *tlslimit.Limiter
+	lastConnID        atomic.Uint64
+	pool              bufferPool
+	buffers           *budget.Budget
+	rowsInProgress    *weighted.Weighted // see maxRowsInProgress
+	backupsInProgress *weighted.Weighted // see maxBackups
+	usages            sync.Map           // from a user's name to its *usage
+	warnings          *loglimit.Limiter
+	tlsRejections     chan struct{} // limits the goroutines of rejectTLS; each holds one element
+	handshakes        *tlslimit.Limiter
 
 	// Invariant: nothing is added to wg once shutdown is closed. mu is held both to add to wg and to close shutdown.
 	shutdown chan struct{}  // closed by Shutdown
@@ -67,23 +69,25 @@ type Server struct {
 // New returns a server for backend. The configuration must pass [Config.Validate].
 func New(backend semaphore.Backend, cfg Config) *Server {
 	s := &Server{
-		backend:        backend,
-		cfg:            cfg,
-		metrics:        cfg.Metrics,
-		commands:       newCommandTable(),
-		users:          cfg.Users,
-		started:        time.Now(),
-		runID:          rand.Text(),
-		pollInterval:   disconnectPollInterval,
-		buffers:        cfg.Buffers,
-		rowsInProgress: weighted.NewWeighted(maxRowsInProgress),
-		warnings:       loglimit.New(cfg.Logger, loglimit.Interval),
-		handshakes:     tlslimit.New(),
-		tlsRejections:  make(chan struct{}, maxTLSRejections),
-		shutdown:       make(chan struct{}),
-		listeners:      map[net.Listener]struct{}{},
-		conns:          map[uint64]*conn{},
-		connsPerIP:     map[string]int{},
+		backend:           backend,
+		cfg:               cfg,
+		metrics:           cfg.Metrics,
+		commands:          newCommandTable(),
+		users:             cfg.Users,
+		started:           time.Now(),
+		runID:             rand.Text(),
+		pollInterval:      disconnectPollInterval,
+		backupTime:        maxBackupTime,
+		buffers:           cfg.Buffers,
+		rowsInProgress:    weighted.NewWeighted(maxRowsInProgress),
+		backupsInProgress: weighted.NewWeighted(maxBackups),
+		warnings:          loglimit.New(cfg.Logger, loglimit.Interval),
+		handshakes:        tlslimit.New(),
+		tlsRejections:     make(chan struct{}, maxTLSRejections),
+		shutdown:          make(chan struct{}),
+		listeners:         map[net.Listener]struct{}{},
+		conns:             map[uint64]*conn{},
+		connsPerIP:        map[string]int{},
 	}
 	if s.metrics == nil {
 		s.metrics = NewMetrics(nil)

@@ -78,6 +78,8 @@ like SEMCTL_TLS_CA for --tls-ca. Durations need a unit: 300ms, 5s, 1h30m.`,
 		newPauseCommand(a),
 		newReconcileCommand(a),
 		newDeleteCommand(a),
+		newBackupCommand(a),
+		newRestoreCommand(a),
 		newNodeCommand(a),
 	)
 	root.AddCommand(newBenchCommand(a), newWatchdogCommand())

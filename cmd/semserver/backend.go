@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
 
@@ -50,6 +51,7 @@ func (a *app) openCluster(registry prometheus.Registerer, serverConfig *server.C
 	serverConfig.UsedMemory = node.UsedMemory
 	serverConfig.Members = clusterAdapter{node}
 	serverConfig.ClusterAdmin = clusterAdapter{node}
+	serverConfig.Backups = clusterAdapter{node}
 	return nil
 }
 
@@ -91,7 +93,7 @@ func infoSection[F ~struct{ Name, Value string }](name string, report func() []F
 	}
 }
 
-// clusterAdapter implements server.Members and server.ClusterAdmin.
+// clusterAdapter implements server.Members, server.ClusterAdmin and server.Backups.
 type clusterAdapter struct{ *cluster.Node }
 
 func (c clusterAdapter) List() ([]server.Member, error) { return c.Topology().Nodes, nil }
@@ -103,3 +105,5 @@ func (c clusterAdapter) Topology() server.Topology {
 	}
 	return t
 }
+
+func (c clusterAdapter) Backup(ctx context.Context) (server.Backup, error) { return c.Node.Backup(ctx) }

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/semserver/semserver/internal/backupfile"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -122,6 +123,21 @@ func (m *Monitor) logPause(client semaphore.Client, r semaphore.Pause, remaining
 // Revoked records that a grant did not reach its client. It does not block.
 func (m *Monitor) Revoked(client semaphore.Client, key string, grant *semaphore.Grant) {
 	m.emitFor(client, LevelGrant, "revoked", "semaphore", key, "holder", grant.Holder, "token", grant.Token)
+}
+
+// BackedUp records that a backup was sent to a client. It does not block.
+func (m *Monitor) BackedUp(client semaphore.Client, backup backupfile.Summary) {
+	m.emitFor(client, slog.LevelInfo, "backup taken", "semaphores", backup.Semaphores, "holders", backup.Holders)
+}
+
+// Restored records that a backup has replaced the semaphores. It does not block.
+func (m *Monitor) Restored(client semaphore.Client, backup backupfile.Summary, force bool) {
+	m.emitFor(client, slog.LevelInfo, "backup restored",
+		"semaphores", backup.Semaphores,
+		"holders", backup.Holders,
+		"created", time.UnixMilli(backup.Created).UTC().Format(time.RFC3339),
+		"force", force,
+	)
 }
 
 // Expired records that a lease has expired. It does not block.

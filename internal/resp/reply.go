@@ -51,6 +51,29 @@ func (c *Conn) Receive() (any, error) { return c.read(0, false) }
 // ReceiveShallow is like Receive, but returns every array as empty, which avoids allocations.
 func (c *Conn) ReceiveShallow() (any, error) { return c.read(0, true) }
 
+// DoStream sends one command whose reply is a string of any length, and returns a reader of that string. An error reply
+// is returned as an [Error]. The connection cannot be used for other commands afterwards.
+func (c *Conn) DoStream(args ...any) (*io.LimitedReader, error) {
+	c.Queue(args...)
+	if err := c.Flush(); err != nil {
+		return nil, err
+	}
+	line, err := c.readLine()
+	if err != nil {
+		return nil, err
+	}
+
+	text := strings.TrimSuffix(string(line[1:]), crlf)
+	if line[0] == '-' {
+		return nil, Error(text)
+	}
+	length, err := strconv.ParseInt(text, 10, 64)
+	if line[0] != '$' || err != nil || length < 0 {
+		return nil, fmt.Errorf("%w: %.80q", ErrProtocol, line)
+	}
+	return &io.LimitedReader{R: c.in, N: length}, nil
+}
+
 // read reads one value. depth is the number of arrays that enclose it. If shallow is set, read skips the
 // elements of an array.
 func (c *Conn) read(depth int, shallow bool) (any, error) {

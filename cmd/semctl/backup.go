@@ -1,0 +1,213 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/semserver/semserver/client"
+	"github.com/semserver/semserver/cmd/semctl/internal/termtext"
+)
+
+// backupName is the time layout of the name that a backup gets in a directory. Such names sort by time.
+const backupName = "semserver-20060102T150405Z.backup"
+
+type backupOptions struct {
+	path string // a file, a directory, or "-"
+	keep int64  // 0 keeps all
+}
+
+func newBackupCommand(a *app) *cobra.Command {
+	var opts backupOptions
+	cmd := &cobra.Command{
+		Use:   "backup FILE",
+		Short: "Save all semaphores and their holders",
+		Long: `Save all semaphores and their holders, through any node of a cluster. FILE is
+replaced only when the new backup is complete and verified. If FILE is a
+directory, the backup gets a name with the time in UTC. "-" is standard output.`,
+		Example: `  semctl backup semserver.backup
+  semctl backup /var/backups/semserver --keep 24`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			opts.path = args[0]
+			if cmd.Flags().Changed("keep") && opts.keep < 1 {
+				return errors.New("--keep must be at least 1")
+			}
+			return a.withClient(cmd, opts.run)
+		},
+	}
+	cmd.Flags().Int64Var(&opts.keep, "keep", 0, "delete all but the newest `N` backups in the directory afterwards")
+	return cmd
+}
+
+func (opts *backupOptions) run(ctx context.Context, c *client.Client, out *printer) error {
+	path, err := opts.target(time.Now())
+	if err != nil {
+		return &exitError{exitUsage, err}
+	}
+
+	var info client.BackupInfo
+	download := func(w io.Writer) (err error) {
+		info, err = c.Backup(ctx, w)
+		return err
+	}
+	if path == "-" {
+		err = download(out.stdout)
+		out = &printer{stdout: out.stderr, stderr: out.stderr, json: out.json} // the backup has taken stdout
+	} else {
+		err = writeAtomically(path, download)
+	}
+	if err != nil {
+		return err
+	}
+
+	text := fmt.Sprintf("saved %s to %s", describeBackup(info), describeFile(path, "standard output"))
+	if err := out.print(backupObject(path, info), text); err != nil {
+		return err
+	}
+	if opts.keep == 0 {
+		return nil
+	}
+	return deleteOldBackups(path, opts.keep)
+}
+
+// target returns the path of the file to write, or "-".
+func (opts *backupOptions) target(now time.Time) (string, error) {
+	stat, err := os.Stat(opts.path)
+	isDirectory := opts.path != "-" && err == nil && stat.IsDir()
+	switch {
+	case isDirectory:
+		return filepath.Join(opts.path, now.UTC().Format(backupName)), nil
+	case opts.path == "" || strings.HasSuffix(opts.path, string(filepath.Separator)):
+		return "", fmt.Errorf("%q is not a directory", opts.path)
+	case opts.keep > 0:
+		return "", fmt.Errorf("--keep needs a directory, and %s is none", opts.path)
+	case opts.path == "-" && isTerminal(os.Stdout):
+		return "", errors.New("a backup is binary; redirect standard output, or name a file")
+	case opts.path == "-":
+		return opts.path, nil
+	}
+
+	// The final rename would replace a device or a link, instead of writing to it.
+	stat, err = os.Lstat(opts.path)
+	if err == nil && !stat.Mode().IsRegular() {
+		return "", fmt.Errorf(`%s is not a regular file; name one, or "-" for standard output`, opts.path)
+	}
+	return opts.path, nil
+}
+
+// writeAtomically replaces a file by what write produces, durably and with mode 0600. If write fails, or the machine
+// crashes, the file is left as it was.
+func writeAtomically(path string, write func(io.Writer) error) error {
+	dir := filepath.Dir(path)
+	temp, err := os.CreateTemp(dir, ".semserver-*.tmp")
+	if failure, ok := errors.AsType[*fs.PathError](err); ok {
+		err = failure.Err // the temporary name would only confuse
+	}
+	if err != nil {
+		return fmt.Errorf("create a file in %s: %w", dir, err)
+	}
+	defer func() {
+		// Both fail after a success, and neither can be helped after a failure.
+		_ = temp.Close()
+		_ = os.Remove(temp.Name())
+	}()
+
+	if err := write(temp); err != nil {
+		return err
+	}
+	if err := temp.Sync(); err != nil {
+		return err
+	}
+	if err := temp.Close(); err != nil {
+		return err
+	}
+	if err := os.Rename(temp.Name(), path); err != nil {
+		return err
+	}
+	return syncDirectory(dir)
+}
+
+// syncDirectory makes a rename durable. Windows and some network file systems cannot do that.
+func syncDirectory(path string) error {
+	dir, err := os.Open(path)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = dir.Close() }() // read-only
+
+	err = dir.Sync()
+	if runtime.GOOS == "windows" || errors.Is(err, errors.ErrUnsupported) || errors.Is(err, syscall.EINVAL) {
+		return nil
+	}
+	return err
+}
+
+// deleteOldBackups keeps the backup at path, and the newest keep-1 others in its directory. It ignores files whose
+// names semctl has not chosen.
+func deleteOldBackups(path string, keep int64) error {
+	dir := filepath.Dir(path)
+	entries, err := os.ReadDir(dir) // sorted by name, and so by time
+	if err != nil {
+		return fmt.Errorf("delete old backups: %w", err)
+	}
+
+	kept := int64(1) // the new backup stays even if a wrong clock has given it the oldest name
+	for _, entry := range slices.Backward(entries) {
+		_, err := time.Parse(backupName, entry.Name())
+		if err != nil || !entry.Type().IsRegular() || entry.Name() == filepath.Base(path) {
+			continue
+		}
+		if kept < keep {
+			kept++
+			continue
+		}
+		if err := os.Remove(filepath.Join(dir, entry.Name())); err != nil {
+			return fmt.Errorf("delete old backups: %w", err)
+		}
+	}
+	return nil
+}
+
+// describeBackup returns a phrase such as "3 semaphores with 1 holder".
+func describeBackup(info client.BackupInfo) string {
+	return fmt.Sprintf("%s with %s", countOf(info.Semaphores, "semaphore"), countOf(info.Holders, "holder"))
+}
+
+func countOf(n int64, noun string) string {
+	if n == 1 {
+		return "1 " + noun
+	}
+	return fmt.Sprintf("%d %ss", n, noun)
+}
+
+// describeFile returns a path for a message, or the name of the stream that "-" stands for.
+func describeFile(path, stream string) string {
+	if path == "-" {
+		return stream
+	}
+	return termtext.Quote(path)
+}
+
+func backupObject(path string, info client.BackupInfo) object {
+	return object{
+		{"file", path},
+		{"created", formatCreated(info)},
+		{"semaphores", info.Semaphores},
+		{"holders", info.Holders},
+		{"in_use", info.InUse},
+		{"last_token", info.LastToken},
+	}
+}
+
+func formatCreated(info client.BackupInfo) string { return info.Created.UTC().Format(time.RFC3339) }
