@@ -13,6 +13,7 @@ import (
 	"github.com/semserver/semserver/cluster/internal/storage"
 	"github.com/semserver/semserver/cluster/internal/transport"
 	"github.com/semserver/semserver/fsm"
+	"github.com/semserver/semserver/internal/version"
 )
 
 // Open starts a node on its data directory. The node accepts requests at once, and holds them until the cluster
@@ -91,6 +92,7 @@ func (n *Node) membershipConfig() membership.Config {
 		Label:           n.cfg.Label,
 		UniqueLabel:     n.cfg.UniqueLabel,
 		ClientAddress:   n.cfg.ClientAdvertise,
+		Version:         version.Name(),
 		Join:            n.cfg.Join,
 		BootstrapExpect: n.cfg.BootstrapExpect,
 		ElectionTimeout: n.cfg.ElectionTimeout,

@@ -143,11 +143,24 @@ func list[K int64 | uint64, V any](ascend ascender[K, V], cursor K, count int, a
 	return next
 }
 
+// maxRangesPerPage bounds the reply to a Holders with WithSlots. It has room for any one grant.
+const maxRangesPerPage = 5 * semaphore.MaxRanges
+
 // listHolders lists grants by token, which is the order in which they were made.
 func (s *State) listHolders(sem *semState, req semaphore.Holders) *semaphore.HolderPage {
 	page := &semaphore.HolderPage{}
 	lastToken := int64(min(req.Cursor, math.MaxInt64))
+	ranges := 0
 	page.Next = list(sem.rec.ascendGrants, lastToken, req.Count, func(g *grant) {
+		var slots []semaphore.Range
+		if req.WithSlots {
+			slots = g.slots()
+		}
+		ranges += len(slots)
+		if ranges > maxRangesPerPage {
+			return
+		}
+
 		page.Rows = append(page.Rows, semaphore.HolderRow{
 			Holder:    g.holder(),
 			Token:     g.token,
@@ -158,8 +171,13 @@ func (s *State) listHolders(sem *semState, req semaphore.Holders) *semaphore.Hol
 			Label:     g.label(),
 			Group:     g.group(),
 			Cost:      g.cost(),
+			Slots:     slots,
 		})
 	})
+
+	if ranges > maxRangesPerPage {
+		page.Next = uint64(page.Rows[len(page.Rows)-1].Token)
+	}
 	return page
 }
 

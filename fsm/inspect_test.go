@@ -126,3 +126,32 @@ func TestOldestWaitLooksAtOnePage(t *testing.T) {
 		t.Errorf("got %v, want 20ms for the first page", got)
 	}
 }
+
+func TestPageOfHoldersEndsEarlyIfItHasManyRanges(t *testing.T) {
+	// Leave every other slot free, so that each of the large grants has the most ranges that a grant can have.
+	const large = 7
+	const slots = 2 * large * semaphore.MaxRanges
+	n := newNode(t)
+	n.at(0, semaphore.Create{Key: "k", Capacity: slots})
+	for i := range slots {
+		applyAll(t, n.s, 0, acquire(fmt.Sprint(i), 1, time.Hour, 0))
+	}
+	for i := 0; i < slots; i += 2 {
+		applyAll(t, n.s, 0, release(fmt.Sprint(i)))
+	}
+	cursor := uint64(n.info(0, "k").LastToken)
+	for i := range large {
+		n.grant(n.at(0, acquire(fmt.Sprint("large", i), semaphore.MaxRanges, time.Hour, 0)))
+	}
+
+	var rows []int
+	for cursor != 0 {
+		request := semaphore.Holders{Key: "k", Cursor: cursor, Count: 100, WithSlots: true}
+		page := n.one(n.at(0, request)).(*semaphore.HolderPage)
+		rows = append(rows, len(page.Rows))
+		cursor = page.Next
+	}
+	if fmt.Sprint(rows) != "[5 2]" {
+		t.Errorf("got pages with %v rows, want 5 and 2", rows)
+	}
+}

@@ -3764,8 +3764,8 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					o = msgp.AppendArrayHeader(o, uint32(len(z.holders.Rows)))
 					for za0001 := range z.holders.Rows {
 						// check for omitted fields
-						zb0019Len := uint32(9)
-						var zb0019Mask uint16 /* 9 bits */
+						zb0019Len := uint32(10)
+						var zb0019Mask uint16 /* 10 bits */
 						_ = zb0019Mask
 						if z.holders.Rows[za0001].Holder == "" {
 							zb0019Len--
@@ -3853,6 +3853,15 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 								o = append(o, 0xa4, 0x43, 0x6f, 0x73, 0x74)
 								o = msgp.AppendInt64(o, z.holders.Rows[za0001].Cost)
 							}
+							// string "Slots"
+							o = append(o, 0xa5, 0x53, 0x6c, 0x6f, 0x74, 0x73)
+							o = msgp.AppendArrayHeader(o, uint32(len(z.holders.Rows[za0001].Slots)))
+							for za0002 := range z.holders.Rows[za0001].Slots {
+								// array header, size 2
+								o = append(o, 0x92)
+								o = msgp.AppendInt64(o, z.holders.Rows[za0001].Slots[za0002].First)
+								o = msgp.AppendInt64(o, z.holders.Rows[za0001].Slots[za0002].Last)
+							}
 						}
 					}
 				}
@@ -3885,40 +3894,40 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					// string "Rows"
 					o = append(o, 0xa4, 0x52, 0x6f, 0x77, 0x73)
 					o = msgp.AppendArrayHeader(o, uint32(len(z.waiters.Rows)))
-					for za0002 := range z.waiters.Rows {
+					for za0003 := range z.waiters.Rows {
 						// check for omitted fields
 						zb0021Len := uint32(8)
 						var zb0021Mask uint8 /* 8 bits */
 						_ = zb0021Mask
-						if z.waiters.Rows[za0002].Holder == "" {
+						if z.waiters.Rows[za0003].Holder == "" {
 							zb0021Len--
 							zb0021Mask |= 0x1
 						}
-						if z.waiters.Rows[za0002].Permits == 0 {
+						if z.waiters.Rows[za0003].Permits == 0 {
 							zb0021Len--
 							zb0021Mask |= 0x2
 						}
-						if z.waiters.Rows[za0002].Waited == 0 {
+						if z.waiters.Rows[za0003].Waited == 0 {
 							zb0021Len--
 							zb0021Mask |= 0x4
 						}
-						if z.waiters.Rows[za0002].Remaining == 0 {
+						if z.waiters.Rows[za0003].Remaining == 0 {
 							zb0021Len--
 							zb0021Mask |= 0x8
 						}
-						if z.waiters.Rows[za0002].Label == "" {
+						if z.waiters.Rows[za0003].Label == "" {
 							zb0021Len--
 							zb0021Mask |= 0x10
 						}
-						if z.waiters.Rows[za0002].Group == "" {
+						if z.waiters.Rows[za0003].Group == "" {
 							zb0021Len--
 							zb0021Mask |= 0x20
 						}
-						if z.waiters.Rows[za0002].Priority == 0 {
+						if z.waiters.Rows[za0003].Priority == 0 {
 							zb0021Len--
 							zb0021Mask |= 0x40
 						}
-						if z.waiters.Rows[za0002].Cost == 0 {
+						if z.waiters.Rows[za0003].Cost == 0 {
 							zb0021Len--
 							zb0021Mask |= 0x80
 						}
@@ -3930,42 +3939,42 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 							if (zb0021Mask & 0x1) == 0 { // if not omitted
 								// string "Holder"
 								o = append(o, 0xa6, 0x48, 0x6f, 0x6c, 0x64, 0x65, 0x72)
-								o = msgp.AppendString(o, z.waiters.Rows[za0002].Holder)
+								o = msgp.AppendString(o, z.waiters.Rows[za0003].Holder)
 							}
 							if (zb0021Mask & 0x2) == 0 { // if not omitted
 								// string "Permits"
 								o = append(o, 0xa7, 0x50, 0x65, 0x72, 0x6d, 0x69, 0x74, 0x73)
-								o = msgp.AppendInt64(o, z.waiters.Rows[za0002].Permits)
+								o = msgp.AppendInt64(o, z.waiters.Rows[za0003].Permits)
 							}
 							if (zb0021Mask & 0x4) == 0 { // if not omitted
 								// string "Waited"
 								o = append(o, 0xa6, 0x57, 0x61, 0x69, 0x74, 0x65, 0x64)
-								o = msgp.AppendDuration(o, z.waiters.Rows[za0002].Waited)
+								o = msgp.AppendDuration(o, z.waiters.Rows[za0003].Waited)
 							}
 							if (zb0021Mask & 0x8) == 0 { // if not omitted
 								// string "Remaining"
 								o = append(o, 0xa9, 0x52, 0x65, 0x6d, 0x61, 0x69, 0x6e, 0x69, 0x6e, 0x67)
-								o = msgp.AppendDuration(o, z.waiters.Rows[za0002].Remaining)
+								o = msgp.AppendDuration(o, z.waiters.Rows[za0003].Remaining)
 							}
 							if (zb0021Mask & 0x10) == 0 { // if not omitted
 								// string "Label"
 								o = append(o, 0xa5, 0x4c, 0x61, 0x62, 0x65, 0x6c)
-								o = msgp.AppendString(o, z.waiters.Rows[za0002].Label)
+								o = msgp.AppendString(o, z.waiters.Rows[za0003].Label)
 							}
 							if (zb0021Mask & 0x20) == 0 { // if not omitted
 								// string "Group"
 								o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
-								o = msgp.AppendString(o, z.waiters.Rows[za0002].Group)
+								o = msgp.AppendString(o, z.waiters.Rows[za0003].Group)
 							}
 							if (zb0021Mask & 0x40) == 0 { // if not omitted
 								// string "Priority"
 								o = append(o, 0xa8, 0x50, 0x72, 0x69, 0x6f, 0x72, 0x69, 0x74, 0x79)
-								o = msgp.AppendDuration(o, z.waiters.Rows[za0002].Priority)
+								o = msgp.AppendDuration(o, z.waiters.Rows[za0003].Priority)
 							}
 							if (zb0021Mask & 0x80) == 0 { // if not omitted
 								// string "Cost"
 								o = append(o, 0xa4, 0x43, 0x6f, 0x73, 0x74)
-								o = msgp.AppendInt64(o, z.waiters.Rows[za0002].Cost)
+								o = msgp.AppendInt64(o, z.waiters.Rows[za0003].Cost)
 							}
 						}
 					}
@@ -3999,56 +4008,56 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					// string "Rows"
 					o = append(o, 0xa4, 0x52, 0x6f, 0x77, 0x73)
 					o = msgp.AppendArrayHeader(o, uint32(len(z.groups.Rows)))
-					for za0003 := range z.groups.Rows {
+					for za0004 := range z.groups.Rows {
 						// check for omitted fields
 						zb0023Len := uint32(12)
 						var zb0023Mask uint16 /* 12 bits */
 						_ = zb0023Mask
-						if z.groups.Rows[za0003].Group == "" {
+						if z.groups.Rows[za0004].Group == "" {
 							zb0023Len--
 							zb0023Mask |= 0x1
 						}
-						if z.groups.Rows[za0003].InUse == 0 {
+						if z.groups.Rows[za0004].InUse == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x2
 						}
-						if z.groups.Rows[za0003].Waiters == 0 {
+						if z.groups.Rows[za0004].Waiters == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x4
 						}
-						if z.groups.Rows[za0003].Limit == 0 {
+						if z.groups.Rows[za0004].Limit == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x8
 						}
-						if z.groups.Rows[za0003].Weight == 0 {
+						if z.groups.Rows[za0004].Weight == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x10
 						}
-						if z.groups.Rows[za0003].OwnLimit == (semaphore.OptionalInt{}) {
+						if z.groups.Rows[za0004].OwnLimit == (semaphore.OptionalInt{}) {
 							zb0023Len--
 							zb0023Mask |= 0x20
 						}
-						if z.groups.Rows[za0003].WaitReason == 0 {
+						if z.groups.Rows[za0004].WaitReason == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x40
 						}
-						if z.groups.Rows[za0003].Paused == 0 {
+						if z.groups.Rows[za0004].Paused == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x80
 						}
-						if z.groups.Rows[za0003].NextStart == 0 {
+						if z.groups.Rows[za0004].NextStart == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x100
 						}
-						if z.groups.Rows[za0003].Rate == (semaphore.OptionalRate{}) {
+						if z.groups.Rows[za0004].Rate == (semaphore.OptionalRate{}) {
 							zb0023Len--
 							zb0023Mask |= 0x200
 						}
-						if z.groups.Rows[za0003].Budget == (semaphore.OptionalRate{}) {
+						if z.groups.Rows[za0004].Budget == (semaphore.OptionalRate{}) {
 							zb0023Len--
 							zb0023Mask |= 0x400
 						}
-						if z.groups.Rows[za0003].BudgetAvailable == 0 {
+						if z.groups.Rows[za0004].BudgetAvailable == 0 {
 							zb0023Len--
 							zb0023Mask |= 0x800
 						}
@@ -4060,27 +4069,27 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 							if (zb0023Mask & 0x1) == 0 { // if not omitted
 								// string "Group"
 								o = append(o, 0xa5, 0x47, 0x72, 0x6f, 0x75, 0x70)
-								o = msgp.AppendString(o, z.groups.Rows[za0003].Group)
+								o = msgp.AppendString(o, z.groups.Rows[za0004].Group)
 							}
 							if (zb0023Mask & 0x2) == 0 { // if not omitted
 								// string "InUse"
 								o = append(o, 0xa5, 0x49, 0x6e, 0x55, 0x73, 0x65)
-								o = msgp.AppendInt64(o, z.groups.Rows[za0003].InUse)
+								o = msgp.AppendInt64(o, z.groups.Rows[za0004].InUse)
 							}
 							if (zb0023Mask & 0x4) == 0 { // if not omitted
 								// string "Waiters"
 								o = append(o, 0xa7, 0x57, 0x61, 0x69, 0x74, 0x65, 0x72, 0x73)
-								o = msgp.AppendInt64(o, z.groups.Rows[za0003].Waiters)
+								o = msgp.AppendInt64(o, z.groups.Rows[za0004].Waiters)
 							}
 							if (zb0023Mask & 0x8) == 0 { // if not omitted
 								// string "Limit"
 								o = append(o, 0xa5, 0x4c, 0x69, 0x6d, 0x69, 0x74)
-								o = msgp.AppendInt64(o, z.groups.Rows[za0003].Limit)
+								o = msgp.AppendInt64(o, z.groups.Rows[za0004].Limit)
 							}
 							if (zb0023Mask & 0x10) == 0 { // if not omitted
 								// string "Weight"
 								o = append(o, 0xa6, 0x57, 0x65, 0x69, 0x67, 0x68, 0x74)
-								o = msgp.AppendInt64(o, z.groups.Rows[za0003].Weight)
+								o = msgp.AppendInt64(o, z.groups.Rows[za0004].Weight)
 							}
 							if (zb0023Mask & 0x20) == 0 { // if not omitted
 								// string "OwnLimit"
@@ -4089,11 +4098,11 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 								zb0024Len := uint32(2)
 								var zb0024Mask uint8 /* 2 bits */
 								_ = zb0024Mask
-								if z.groups.Rows[za0003].OwnLimit.Set == false {
+								if z.groups.Rows[za0004].OwnLimit.Set == false {
 									zb0024Len--
 									zb0024Mask |= 0x1
 								}
-								if z.groups.Rows[za0003].OwnLimit.Value == 0 {
+								if z.groups.Rows[za0004].OwnLimit.Value == 0 {
 									zb0024Len--
 									zb0024Mask |= 0x2
 								}
@@ -4105,29 +4114,29 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0024Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.groups.Rows[za0003].OwnLimit.Set)
+										o = msgp.AppendBool(o, z.groups.Rows[za0004].OwnLimit.Set)
 									}
 									if (zb0024Mask & 0x2) == 0 { // if not omitted
 										// string "Value"
 										o = append(o, 0xa5, 0x56, 0x61, 0x6c, 0x75, 0x65)
-										o = msgp.AppendInt64(o, z.groups.Rows[za0003].OwnLimit.Value)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0004].OwnLimit.Value)
 									}
 								}
 							}
 							if (zb0023Mask & 0x40) == 0 { // if not omitted
 								// string "WaitReason"
 								o = append(o, 0xaa, 0x57, 0x61, 0x69, 0x74, 0x52, 0x65, 0x61, 0x73, 0x6f, 0x6e)
-								o = msgp.AppendUint8(o, uint8(z.groups.Rows[za0003].WaitReason))
+								o = msgp.AppendUint8(o, uint8(z.groups.Rows[za0004].WaitReason))
 							}
 							if (zb0023Mask & 0x80) == 0 { // if not omitted
 								// string "Paused"
 								o = append(o, 0xa6, 0x50, 0x61, 0x75, 0x73, 0x65, 0x64)
-								o = msgp.AppendDuration(o, z.groups.Rows[za0003].Paused)
+								o = msgp.AppendDuration(o, z.groups.Rows[za0004].Paused)
 							}
 							if (zb0023Mask & 0x100) == 0 { // if not omitted
 								// string "NextStart"
 								o = append(o, 0xa9, 0x4e, 0x65, 0x78, 0x74, 0x53, 0x74, 0x61, 0x72, 0x74)
-								o = msgp.AppendDuration(o, z.groups.Rows[za0003].NextStart)
+								o = msgp.AppendDuration(o, z.groups.Rows[za0004].NextStart)
 							}
 							if (zb0023Mask & 0x200) == 0 { // if not omitted
 								// string "Rate"
@@ -4136,19 +4145,19 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 								zb0025Len := uint32(4)
 								var zb0025Mask uint8 /* 4 bits */
 								_ = zb0025Mask
-								if z.groups.Rows[za0003].Rate.Set == false {
+								if z.groups.Rows[za0004].Rate.Set == false {
 									zb0025Len--
 									zb0025Mask |= 0x1
 								}
-								if z.groups.Rows[za0003].Rate.Amount == 0 {
+								if z.groups.Rows[za0004].Rate.Amount == 0 {
 									zb0025Len--
 									zb0025Mask |= 0x2
 								}
-								if z.groups.Rows[za0003].Rate.Period == 0 {
+								if z.groups.Rows[za0004].Rate.Period == 0 {
 									zb0025Len--
 									zb0025Mask |= 0x4
 								}
-								if z.groups.Rows[za0003].Rate.Burst == 0 {
+								if z.groups.Rows[za0004].Rate.Burst == 0 {
 									zb0025Len--
 									zb0025Mask |= 0x8
 								}
@@ -4160,22 +4169,22 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0025Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.groups.Rows[za0003].Rate.Set)
+										o = msgp.AppendBool(o, z.groups.Rows[za0004].Rate.Set)
 									}
 									if (zb0025Mask & 0x2) == 0 { // if not omitted
 										// string "Amount"
 										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
-										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Rate.Amount)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0004].Rate.Amount)
 									}
 									if (zb0025Mask & 0x4) == 0 { // if not omitted
 										// string "Period"
 										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
-										o = msgp.AppendDuration(o, z.groups.Rows[za0003].Rate.Period)
+										o = msgp.AppendDuration(o, z.groups.Rows[za0004].Rate.Period)
 									}
 									if (zb0025Mask & 0x8) == 0 { // if not omitted
 										// string "Burst"
 										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
-										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Rate.Burst)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0004].Rate.Burst)
 									}
 								}
 							}
@@ -4186,19 +4195,19 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 								zb0026Len := uint32(4)
 								var zb0026Mask uint8 /* 4 bits */
 								_ = zb0026Mask
-								if z.groups.Rows[za0003].Budget.Set == false {
+								if z.groups.Rows[za0004].Budget.Set == false {
 									zb0026Len--
 									zb0026Mask |= 0x1
 								}
-								if z.groups.Rows[za0003].Budget.Amount == 0 {
+								if z.groups.Rows[za0004].Budget.Amount == 0 {
 									zb0026Len--
 									zb0026Mask |= 0x2
 								}
-								if z.groups.Rows[za0003].Budget.Period == 0 {
+								if z.groups.Rows[za0004].Budget.Period == 0 {
 									zb0026Len--
 									zb0026Mask |= 0x4
 								}
-								if z.groups.Rows[za0003].Budget.Burst == 0 {
+								if z.groups.Rows[za0004].Budget.Burst == 0 {
 									zb0026Len--
 									zb0026Mask |= 0x8
 								}
@@ -4210,29 +4219,29 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 									if (zb0026Mask & 0x1) == 0 { // if not omitted
 										// string "Set"
 										o = append(o, 0xa3, 0x53, 0x65, 0x74)
-										o = msgp.AppendBool(o, z.groups.Rows[za0003].Budget.Set)
+										o = msgp.AppendBool(o, z.groups.Rows[za0004].Budget.Set)
 									}
 									if (zb0026Mask & 0x2) == 0 { // if not omitted
 										// string "Amount"
 										o = append(o, 0xa6, 0x41, 0x6d, 0x6f, 0x75, 0x6e, 0x74)
-										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Budget.Amount)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0004].Budget.Amount)
 									}
 									if (zb0026Mask & 0x4) == 0 { // if not omitted
 										// string "Period"
 										o = append(o, 0xa6, 0x50, 0x65, 0x72, 0x69, 0x6f, 0x64)
-										o = msgp.AppendDuration(o, z.groups.Rows[za0003].Budget.Period)
+										o = msgp.AppendDuration(o, z.groups.Rows[za0004].Budget.Period)
 									}
 									if (zb0026Mask & 0x8) == 0 { // if not omitted
 										// string "Burst"
 										o = append(o, 0xa5, 0x42, 0x75, 0x72, 0x73, 0x74)
-										o = msgp.AppendInt64(o, z.groups.Rows[za0003].Budget.Burst)
+										o = msgp.AppendInt64(o, z.groups.Rows[za0004].Budget.Burst)
 									}
 								}
 							}
 							if (zb0023Mask & 0x800) == 0 { // if not omitted
 								// string "BudgetAvailable"
 								o = append(o, 0xaf, 0x42, 0x75, 0x64, 0x67, 0x65, 0x74, 0x41, 0x76, 0x61, 0x69, 0x6c, 0x61, 0x62, 0x6c, 0x65)
-								o = msgp.AppendInt64(o, z.groups.Rows[za0003].BudgetAvailable)
+								o = msgp.AppendInt64(o, z.groups.Rows[za0004].BudgetAvailable)
 							}
 						}
 					}
@@ -4266,8 +4275,8 @@ func (z *replyMessage) MarshalMsg(b []byte) (o []byte, err error) {
 					// string "Keys"
 					o = append(o, 0xa4, 0x4b, 0x65, 0x79, 0x73)
 					o = msgp.AppendArrayHeader(o, uint32(len(z.keys.Keys)))
-					for za0004 := range z.keys.Keys {
-						o = msgp.AppendString(o, z.keys.Keys[za0004])
+					for za0005 := range z.keys.Keys {
+						o = msgp.AppendString(o, z.keys.Keys[za0005])
 					}
 				}
 			}
@@ -5175,6 +5184,40 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 										err = msgp.WrapError(err, "holders", "Rows", za0001, "Cost")
 										return
 									}
+								case "Slots":
+									var zb0023 uint32
+									zb0023, bts, err = msgp.ReadArrayHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "holders", "Rows", za0001, "Slots")
+										return
+									}
+									if cap(z.holders.Rows[za0001].Slots) >= int(zb0023) {
+										z.holders.Rows[za0001].Slots = (z.holders.Rows[za0001].Slots)[:zb0023]
+									} else {
+										z.holders.Rows[za0001].Slots = make([]semaphore.Range, zb0023)
+									}
+									for za0002 := range z.holders.Rows[za0001].Slots {
+										var zb0024 uint32
+										zb0024, bts, err = msgp.ReadArrayHeaderBytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "holders", "Rows", za0001, "Slots", za0002)
+											return
+										}
+										if zb0024 != 2 {
+											err = msgp.ArrayError{Wanted: 2, Got: zb0024}
+											return
+										}
+										z.holders.Rows[za0001].Slots[za0002].First, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "holders", "Rows", za0001, "Slots", za0002, "First")
+											return
+										}
+										z.holders.Rows[za0001].Slots[za0002].Last, bts, err = msgp.ReadInt64Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "holders", "Rows", za0001, "Slots", za0002, "Last")
+											return
+										}
+									}
 								default:
 									bts, err = msgp.Skip(bts)
 									if err != nil {
@@ -5204,14 +5247,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.waiters == nil {
 					z.waiters = new(semaphore.WaiterPage)
 				}
-				var zb0023 uint32
-				zb0023, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0025 uint32
+				zb0025, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "waiters")
 					return
 				}
-				for zb0023 > 0 {
-					zb0023--
+				for zb0025 > 0 {
+					zb0025--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "waiters")
@@ -5225,84 +5268,84 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Rows":
-						var zb0024 uint32
-						zb0024, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0026 uint32
+						zb0026, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "waiters", "Rows")
 							return
 						}
-						if cap(z.waiters.Rows) >= int(zb0024) {
-							z.waiters.Rows = (z.waiters.Rows)[:zb0024]
+						if cap(z.waiters.Rows) >= int(zb0026) {
+							z.waiters.Rows = (z.waiters.Rows)[:zb0026]
 						} else {
-							z.waiters.Rows = make([]semaphore.WaiterRow, zb0024)
+							z.waiters.Rows = make([]semaphore.WaiterRow, zb0026)
 						}
-						for za0002 := range z.waiters.Rows {
-							var zb0025 uint32
-							zb0025, bts, err = msgp.ReadMapHeaderBytes(bts)
+						for za0003 := range z.waiters.Rows {
+							var zb0027 uint32
+							zb0027, bts, err = msgp.ReadMapHeaderBytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "waiters", "Rows", za0002)
+								err = msgp.WrapError(err, "waiters", "Rows", za0003)
 								return
 							}
-							for zb0025 > 0 {
-								zb0025--
+							for zb0027 > 0 {
+								zb0027--
 								field, bts, err = msgp.ReadMapKeyZC(bts)
 								if err != nil {
-									err = msgp.WrapError(err, "waiters", "Rows", za0002)
+									err = msgp.WrapError(err, "waiters", "Rows", za0003)
 									return
 								}
 								switch msgp.UnsafeString(field) {
 								case "Holder":
-									z.waiters.Rows[za0002].Holder, bts, err = msgp.ReadStringBytes(bts)
+									z.waiters.Rows[za0003].Holder, bts, err = msgp.ReadStringBytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Holder")
+										err = msgp.WrapError(err, "waiters", "Rows", za0003, "Holder")
 										return
 									}
 								case "Permits":
-									z.waiters.Rows[za0002].Permits, bts, err = msgp.ReadInt64Bytes(bts)
+									z.waiters.Rows[za0003].Permits, bts, err = msgp.ReadInt64Bytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Permits")
+										err = msgp.WrapError(err, "waiters", "Rows", za0003, "Permits")
 										return
 									}
 								case "Waited":
-									z.waiters.Rows[za0002].Waited, bts, err = msgp.ReadDurationBytes(bts)
+									z.waiters.Rows[za0003].Waited, bts, err = msgp.ReadDurationBytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Waited")
+										err = msgp.WrapError(err, "waiters", "Rows", za0003, "Waited")
 										return
 									}
 								case "Remaining":
-									z.waiters.Rows[za0002].Remaining, bts, err = msgp.ReadDurationBytes(bts)
+									z.waiters.Rows[za0003].Remaining, bts, err = msgp.ReadDurationBytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Remaining")
+										err = msgp.WrapError(err, "waiters", "Rows", za0003, "Remaining")
 										return
 									}
 								case "Label":
-									z.waiters.Rows[za0002].Label, bts, err = msgp.ReadStringBytes(bts)
+									z.waiters.Rows[za0003].Label, bts, err = msgp.ReadStringBytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Label")
+										err = msgp.WrapError(err, "waiters", "Rows", za0003, "Label")
 										return
 									}
 								case "Group":
-									z.waiters.Rows[za0002].Group, bts, err = msgp.ReadStringBytes(bts)
+									z.waiters.Rows[za0003].Group, bts, err = msgp.ReadStringBytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Group")
+										err = msgp.WrapError(err, "waiters", "Rows", za0003, "Group")
 										return
 									}
 								case "Priority":
-									z.waiters.Rows[za0002].Priority, bts, err = msgp.ReadDurationBytes(bts)
+									z.waiters.Rows[za0003].Priority, bts, err = msgp.ReadDurationBytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Priority")
+										err = msgp.WrapError(err, "waiters", "Rows", za0003, "Priority")
 										return
 									}
 								case "Cost":
-									z.waiters.Rows[za0002].Cost, bts, err = msgp.ReadInt64Bytes(bts)
+									z.waiters.Rows[za0003].Cost, bts, err = msgp.ReadInt64Bytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "waiters", "Rows", za0002, "Cost")
+										err = msgp.WrapError(err, "waiters", "Rows", za0003, "Cost")
 										return
 									}
 								default:
 									bts, err = msgp.Skip(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "waiters", "Rows", za0002)
+										err = msgp.WrapError(err, "waiters", "Rows", za0003)
 										return
 									}
 								}
@@ -5328,14 +5371,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.groups == nil {
 					z.groups = new(semaphore.GroupPage)
 				}
-				var zb0026 uint32
-				zb0026, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0028 uint32
+				zb0028, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "groups")
 					return
 				}
-				for zb0026 > 0 {
-					zb0026--
+				for zb0028 > 0 {
+					zb0028--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "groups")
@@ -5349,223 +5392,223 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Rows":
-						var zb0027 uint32
-						zb0027, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0029 uint32
+						zb0029, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "groups", "Rows")
 							return
 						}
-						if cap(z.groups.Rows) >= int(zb0027) {
-							z.groups.Rows = (z.groups.Rows)[:zb0027]
+						if cap(z.groups.Rows) >= int(zb0029) {
+							z.groups.Rows = (z.groups.Rows)[:zb0029]
 						} else {
-							z.groups.Rows = make([]semaphore.GroupRow, zb0027)
+							z.groups.Rows = make([]semaphore.GroupRow, zb0029)
 						}
-						for za0003 := range z.groups.Rows {
-							var zb0028 uint32
-							zb0028, bts, err = msgp.ReadMapHeaderBytes(bts)
+						for za0004 := range z.groups.Rows {
+							var zb0030 uint32
+							zb0030, bts, err = msgp.ReadMapHeaderBytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "groups", "Rows", za0003)
+								err = msgp.WrapError(err, "groups", "Rows", za0004)
 								return
 							}
-							for zb0028 > 0 {
-								zb0028--
+							for zb0030 > 0 {
+								zb0030--
 								field, bts, err = msgp.ReadMapKeyZC(bts)
 								if err != nil {
-									err = msgp.WrapError(err, "groups", "Rows", za0003)
+									err = msgp.WrapError(err, "groups", "Rows", za0004)
 									return
 								}
 								switch msgp.UnsafeString(field) {
 								case "Group":
-									z.groups.Rows[za0003].Group, bts, err = msgp.ReadStringBytes(bts)
+									z.groups.Rows[za0004].Group, bts, err = msgp.ReadStringBytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "Group")
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "Group")
 										return
 									}
 								case "InUse":
-									z.groups.Rows[za0003].InUse, bts, err = msgp.ReadInt64Bytes(bts)
+									z.groups.Rows[za0004].InUse, bts, err = msgp.ReadInt64Bytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "InUse")
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "InUse")
 										return
 									}
 								case "Waiters":
-									z.groups.Rows[za0003].Waiters, bts, err = msgp.ReadInt64Bytes(bts)
+									z.groups.Rows[za0004].Waiters, bts, err = msgp.ReadInt64Bytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "Waiters")
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "Waiters")
 										return
 									}
 								case "Limit":
-									z.groups.Rows[za0003].Limit, bts, err = msgp.ReadInt64Bytes(bts)
+									z.groups.Rows[za0004].Limit, bts, err = msgp.ReadInt64Bytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "Limit")
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "Limit")
 										return
 									}
 								case "Weight":
-									z.groups.Rows[za0003].Weight, bts, err = msgp.ReadInt64Bytes(bts)
+									z.groups.Rows[za0004].Weight, bts, err = msgp.ReadInt64Bytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "Weight")
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "Weight")
 										return
 									}
 								case "OwnLimit":
-									var zb0029 uint32
-									zb0029, bts, err = msgp.ReadMapHeaderBytes(bts)
-									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "OwnLimit")
-										return
-									}
-									for zb0029 > 0 {
-										zb0029--
-										field, bts, err = msgp.ReadMapKeyZC(bts)
-										if err != nil {
-											err = msgp.WrapError(err, "groups", "Rows", za0003, "OwnLimit")
-											return
-										}
-										switch msgp.UnsafeString(field) {
-										case "Set":
-											z.groups.Rows[za0003].OwnLimit.Set, bts, err = msgp.ReadBoolBytes(bts)
-											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "OwnLimit", "Set")
-												return
-											}
-										case "Value":
-											z.groups.Rows[za0003].OwnLimit.Value, bts, err = msgp.ReadInt64Bytes(bts)
-											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "OwnLimit", "Value")
-												return
-											}
-										default:
-											bts, err = msgp.Skip(bts)
-											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "OwnLimit")
-												return
-											}
-										}
-									}
-								case "WaitReason":
-									{
-										var zb0030 uint8
-										zb0030, bts, err = msgp.ReadUint8Bytes(bts)
-										if err != nil {
-											err = msgp.WrapError(err, "groups", "Rows", za0003, "WaitReason")
-											return
-										}
-										z.groups.Rows[za0003].WaitReason = semaphore.WaitReason(zb0030)
-									}
-								case "Paused":
-									z.groups.Rows[za0003].Paused, bts, err = msgp.ReadDurationBytes(bts)
-									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "Paused")
-										return
-									}
-								case "NextStart":
-									z.groups.Rows[za0003].NextStart, bts, err = msgp.ReadDurationBytes(bts)
-									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "NextStart")
-										return
-									}
-								case "Rate":
 									var zb0031 uint32
 									zb0031, bts, err = msgp.ReadMapHeaderBytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate")
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "OwnLimit")
 										return
 									}
 									for zb0031 > 0 {
 										zb0031--
 										field, bts, err = msgp.ReadMapKeyZC(bts)
 										if err != nil {
-											err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate")
+											err = msgp.WrapError(err, "groups", "Rows", za0004, "OwnLimit")
 											return
 										}
 										switch msgp.UnsafeString(field) {
 										case "Set":
-											z.groups.Rows[za0003].Rate.Set, bts, err = msgp.ReadBoolBytes(bts)
+											z.groups.Rows[za0004].OwnLimit.Set, bts, err = msgp.ReadBoolBytes(bts)
 											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate", "Set")
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "OwnLimit", "Set")
 												return
 											}
-										case "Amount":
-											z.groups.Rows[za0003].Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+										case "Value":
+											z.groups.Rows[za0004].OwnLimit.Value, bts, err = msgp.ReadInt64Bytes(bts)
 											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate", "Amount")
-												return
-											}
-										case "Period":
-											z.groups.Rows[za0003].Rate.Period, bts, err = msgp.ReadDurationBytes(bts)
-											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate", "Period")
-												return
-											}
-										case "Burst":
-											z.groups.Rows[za0003].Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
-											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate", "Burst")
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "OwnLimit", "Value")
 												return
 											}
 										default:
 											bts, err = msgp.Skip(bts)
 											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "Rate")
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "OwnLimit")
+												return
+											}
+										}
+									}
+								case "WaitReason":
+									{
+										var zb0032 uint8
+										zb0032, bts, err = msgp.ReadUint8Bytes(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "groups", "Rows", za0004, "WaitReason")
+											return
+										}
+										z.groups.Rows[za0004].WaitReason = semaphore.WaitReason(zb0032)
+									}
+								case "Paused":
+									z.groups.Rows[za0004].Paused, bts, err = msgp.ReadDurationBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "Paused")
+										return
+									}
+								case "NextStart":
+									z.groups.Rows[za0004].NextStart, bts, err = msgp.ReadDurationBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "NextStart")
+										return
+									}
+								case "Rate":
+									var zb0033 uint32
+									zb0033, bts, err = msgp.ReadMapHeaderBytes(bts)
+									if err != nil {
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "Rate")
+										return
+									}
+									for zb0033 > 0 {
+										zb0033--
+										field, bts, err = msgp.ReadMapKeyZC(bts)
+										if err != nil {
+											err = msgp.WrapError(err, "groups", "Rows", za0004, "Rate")
+											return
+										}
+										switch msgp.UnsafeString(field) {
+										case "Set":
+											z.groups.Rows[za0004].Rate.Set, bts, err = msgp.ReadBoolBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "Rate", "Set")
+												return
+											}
+										case "Amount":
+											z.groups.Rows[za0004].Rate.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "Rate", "Amount")
+												return
+											}
+										case "Period":
+											z.groups.Rows[za0004].Rate.Period, bts, err = msgp.ReadDurationBytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "Rate", "Period")
+												return
+											}
+										case "Burst":
+											z.groups.Rows[za0004].Rate.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "Rate", "Burst")
+												return
+											}
+										default:
+											bts, err = msgp.Skip(bts)
+											if err != nil {
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "Rate")
 												return
 											}
 										}
 									}
 								case "Budget":
-									var zb0032 uint32
-									zb0032, bts, err = msgp.ReadMapHeaderBytes(bts)
+									var zb0034 uint32
+									zb0034, bts, err = msgp.ReadMapHeaderBytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget")
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "Budget")
 										return
 									}
-									for zb0032 > 0 {
-										zb0032--
+									for zb0034 > 0 {
+										zb0034--
 										field, bts, err = msgp.ReadMapKeyZC(bts)
 										if err != nil {
-											err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget")
+											err = msgp.WrapError(err, "groups", "Rows", za0004, "Budget")
 											return
 										}
 										switch msgp.UnsafeString(field) {
 										case "Set":
-											z.groups.Rows[za0003].Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
+											z.groups.Rows[za0004].Budget.Set, bts, err = msgp.ReadBoolBytes(bts)
 											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget", "Set")
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "Budget", "Set")
 												return
 											}
 										case "Amount":
-											z.groups.Rows[za0003].Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
+											z.groups.Rows[za0004].Budget.Amount, bts, err = msgp.ReadInt64Bytes(bts)
 											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget", "Amount")
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "Budget", "Amount")
 												return
 											}
 										case "Period":
-											z.groups.Rows[za0003].Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
+											z.groups.Rows[za0004].Budget.Period, bts, err = msgp.ReadDurationBytes(bts)
 											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget", "Period")
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "Budget", "Period")
 												return
 											}
 										case "Burst":
-											z.groups.Rows[za0003].Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
+											z.groups.Rows[za0004].Budget.Burst, bts, err = msgp.ReadInt64Bytes(bts)
 											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget", "Burst")
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "Budget", "Burst")
 												return
 											}
 										default:
 											bts, err = msgp.Skip(bts)
 											if err != nil {
-												err = msgp.WrapError(err, "groups", "Rows", za0003, "Budget")
+												err = msgp.WrapError(err, "groups", "Rows", za0004, "Budget")
 												return
 											}
 										}
 									}
 								case "BudgetAvailable":
-									z.groups.Rows[za0003].BudgetAvailable, bts, err = msgp.ReadInt64Bytes(bts)
+									z.groups.Rows[za0004].BudgetAvailable, bts, err = msgp.ReadInt64Bytes(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003, "BudgetAvailable")
+										err = msgp.WrapError(err, "groups", "Rows", za0004, "BudgetAvailable")
 										return
 									}
 								default:
 									bts, err = msgp.Skip(bts)
 									if err != nil {
-										err = msgp.WrapError(err, "groups", "Rows", za0003)
+										err = msgp.WrapError(err, "groups", "Rows", za0004)
 										return
 									}
 								}
@@ -5591,14 +5634,14 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 				if z.keys == nil {
 					z.keys = new(semaphore.KeyPage)
 				}
-				var zb0033 uint32
-				zb0033, bts, err = msgp.ReadMapHeaderBytes(bts)
+				var zb0035 uint32
+				zb0035, bts, err = msgp.ReadMapHeaderBytes(bts)
 				if err != nil {
 					err = msgp.WrapError(err, "keys")
 					return
 				}
-				for zb0033 > 0 {
-					zb0033--
+				for zb0035 > 0 {
+					zb0035--
 					field, bts, err = msgp.ReadMapKeyZC(bts)
 					if err != nil {
 						err = msgp.WrapError(err, "keys")
@@ -5612,21 +5655,21 @@ func (z *replyMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							return
 						}
 					case "Keys":
-						var zb0034 uint32
-						zb0034, bts, err = msgp.ReadArrayHeaderBytes(bts)
+						var zb0036 uint32
+						zb0036, bts, err = msgp.ReadArrayHeaderBytes(bts)
 						if err != nil {
 							err = msgp.WrapError(err, "keys", "Keys")
 							return
 						}
-						if cap(z.keys.Keys) >= int(zb0034) {
-							z.keys.Keys = (z.keys.Keys)[:zb0034]
+						if cap(z.keys.Keys) >= int(zb0036) {
+							z.keys.Keys = (z.keys.Keys)[:zb0036]
 						} else {
-							z.keys.Keys = make([]string, zb0034)
+							z.keys.Keys = make([]string, zb0036)
 						}
-						for za0004 := range z.keys.Keys {
-							z.keys.Keys[za0004], bts, err = msgp.ReadStringBytes(bts)
+						for za0005 := range z.keys.Keys {
+							z.keys.Keys[za0005], bts, err = msgp.ReadStringBytes(bts)
 							if err != nil {
-								err = msgp.WrapError(err, "keys", "Keys", za0004)
+								err = msgp.WrapError(err, "keys", "Keys", za0005)
 								return
 							}
 						}
@@ -5677,7 +5720,7 @@ func (z *replyMessage) Msgsize() (s int) {
 	} else {
 		s += 1 + 5 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize
 		for za0001 := range z.holders.Rows {
-			s += 1 + 7 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Holder) + 6 + msgp.Int64Size + 5 + msgp.Int64Size + 8 + msgp.Int64Size + 10 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Label) + 6 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Group) + 5 + msgp.Int64Size
+			s += 1 + 7 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Holder) + 6 + msgp.Int64Size + 5 + msgp.Int64Size + 8 + msgp.Int64Size + 10 + msgp.DurationSize + 5 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Label) + 6 + msgp.StringPrefixSize + len(z.holders.Rows[za0001].Group) + 5 + msgp.Int64Size + 6 + msgp.ArrayHeaderSize + (len(z.holders.Rows[za0001].Slots) * (12 + msgp.Int64Size + msgp.Int64Size))
 		}
 	}
 	s += 2
@@ -5685,8 +5728,8 @@ func (z *replyMessage) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 5 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize
-		for za0002 := range z.waiters.Rows {
-			s += 1 + 7 + msgp.StringPrefixSize + len(z.waiters.Rows[za0002].Holder) + 8 + msgp.Int64Size + 7 + msgp.DurationSize + 10 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.waiters.Rows[za0002].Label) + 6 + msgp.StringPrefixSize + len(z.waiters.Rows[za0002].Group) + 9 + msgp.DurationSize + 5 + msgp.Int64Size
+		for za0003 := range z.waiters.Rows {
+			s += 1 + 7 + msgp.StringPrefixSize + len(z.waiters.Rows[za0003].Holder) + 8 + msgp.Int64Size + 7 + msgp.DurationSize + 10 + msgp.DurationSize + 6 + msgp.StringPrefixSize + len(z.waiters.Rows[za0003].Label) + 6 + msgp.StringPrefixSize + len(z.waiters.Rows[za0003].Group) + 9 + msgp.DurationSize + 5 + msgp.Int64Size
 		}
 	}
 	s += 2
@@ -5694,8 +5737,8 @@ func (z *replyMessage) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 5 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize
-		for za0003 := range z.groups.Rows {
-			s += 1 + 6 + msgp.StringPrefixSize + len(z.groups.Rows[za0003].Group) + 6 + msgp.Int64Size + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 7 + msgp.Int64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + msgp.Uint8Size + 7 + msgp.DurationSize + 10 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 16 + msgp.Int64Size
+		for za0004 := range z.groups.Rows {
+			s += 1 + 6 + msgp.StringPrefixSize + len(z.groups.Rows[za0004].Group) + 6 + msgp.Int64Size + 8 + msgp.Int64Size + 6 + msgp.Int64Size + 7 + msgp.Int64Size + 9 + 1 + 4 + msgp.BoolSize + 6 + msgp.Int64Size + 11 + msgp.Uint8Size + 7 + msgp.DurationSize + 10 + msgp.DurationSize + 5 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 7 + 1 + 4 + msgp.BoolSize + 7 + msgp.Int64Size + 7 + msgp.DurationSize + 6 + msgp.Int64Size + 16 + msgp.Int64Size
 		}
 	}
 	s += 2
@@ -5703,8 +5746,8 @@ func (z *replyMessage) Msgsize() (s int) {
 		s += msgp.NilSize
 	} else {
 		s += 1 + 5 + msgp.Uint64Size + 5 + msgp.ArrayHeaderSize
-		for za0004 := range z.keys.Keys {
-			s += msgp.StringPrefixSize + len(z.keys.Keys[za0004])
+		for za0005 := range z.keys.Keys {
+			s += msgp.StringPrefixSize + len(z.keys.Keys[za0005])
 		}
 	}
 	return
@@ -7160,8 +7203,8 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				o = msgp.AppendNil(o)
 			} else {
 				// check for omitted fields
-				zb0036Len := uint32(3)
-				var zb0036Mask uint8 /* 3 bits */
+				zb0036Len := uint32(4)
+				var zb0036Mask uint8 /* 4 bits */
 				_ = zb0036Mask
 				if z.Holders.Key == "" {
 					zb0036Len--
@@ -7174,6 +7217,10 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 				if z.Holders.Count == 0 {
 					zb0036Len--
 					zb0036Mask |= 0x4
+				}
+				if z.Holders.WithSlots == false {
+					zb0036Len--
+					zb0036Mask |= 0x8
 				}
 				// variable map header, size zb0036Len
 				o = append(o, 0x80|uint8(zb0036Len))
@@ -7194,6 +7241,11 @@ func (z *requestMessage) MarshalMsg(b []byte) (o []byte, err error) {
 						// string "Count"
 						o = append(o, 0xa5, 0x43, 0x6f, 0x75, 0x6e, 0x74)
 						o = msgp.AppendInt(o, z.Holders.Count)
+					}
+					if (zb0036Mask & 0x8) == 0 { // if not omitted
+						// string "WithSlots"
+						o = append(o, 0xa9, 0x57, 0x69, 0x74, 0x68, 0x53, 0x6c, 0x6f, 0x74, 0x73)
+						o = msgp.AppendBool(o, z.Holders.WithSlots)
 					}
 				}
 			}
@@ -9062,6 +9114,12 @@ func (z *requestMessage) UnmarshalMsg(bts []byte) (o []byte, err error) {
 							err = msgp.WrapError(err, "Holders", "Count")
 							return
 						}
+					case "WithSlots":
+						z.Holders.WithSlots, bts, err = msgp.ReadBoolBytes(bts)
+						if err != nil {
+							err = msgp.WrapError(err, "Holders", "WithSlots")
+							return
+						}
 					default:
 						bts, err = msgp.Skip(bts)
 						if err != nil {
@@ -9599,7 +9657,7 @@ func (z *requestMessage) Msgsize() (s int) {
 	if z.Holders == nil {
 		s += msgp.NilSize
 	} else {
-		s += 1 + 4 + msgp.StringPrefixSize + len(z.Holders.Key) + 7 + msgp.Uint64Size + 6 + msgp.IntSize
+		s += 1 + 4 + msgp.StringPrefixSize + len(z.Holders.Key) + 7 + msgp.Uint64Size + 6 + msgp.IntSize + 10 + msgp.BoolSize
 	}
 	s += 3
 	if z.Waiters == nil {

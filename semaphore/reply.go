@@ -162,7 +162,8 @@ type HolderRow struct {
 	Held      time.Duration // since the grant
 	Label     string
 	Group     string
-	Cost      int64 // the estimate
+	Cost      int64   // the estimate
+	Slots     []Range // as in Grant; nil without Holders.WithSlots
 }
 
 // WaiterRow is one waiter in a listing.

@@ -150,6 +150,8 @@ type Holders struct {
 	Key    string
 	Cursor uint64 // 0 for the first page
 	Count  int    // 1 … MaxCount
+	// WithSlots asks for HolderRow.Slots. A page of grants with many slots may then have fewer than Count rows.
+	WithSlots bool
 }
 
 // Waiters lists the waiters of all groups by arrival time minus priority, which is the order within each group.

@@ -13,7 +13,7 @@ func nodeCommand() *command {
 	return &command{name: "sem.node", summary: "Manages the nodes in cluster mode.", subcommands: []*command{
 		{name: "list", flags: flagAdmin, handle: handleNodeList,
 			summary: "Lists the nodes of the cluster.",
-			reply:   "One map per node: id, label, address, role, voter, self, client_address, applied_index (-1 if unknown)."},
+			reply:   "One map per node: id, label, address, role, voter, self, client_address, applied_index (-1 if unknown), reachable, version, uptime_ms, and lag in log entries behind the leader. The last two are null if unknown."},
 		{name: "add", usage: "address", flags: flagAdmin, handle: withClusterAdmin((*Server).addNode),
 			summary: "Adds the empty node at this peer address.",
 			reply:   "The node's ID."},
@@ -29,18 +29,36 @@ func nodeCommand() *command {
 	}}
 }
 
-func (s *Server) listNodes() ([]Member, error) {
+func (s *Server) listNodes() ([]wire.Node, error) {
 	if s.cfg.Members == nil {
 		return nil, errNoMembers
 	}
-	return s.cfg.Members.List()
+	members, err := s.cfg.Members.List()
+	return wireNodes(members), err
+}
+
+// wireNodes never returns nil, which JSON would show as null.
+func wireNodes(members []Member) []wire.Node {
+	nodes := make([]wire.Node, len(members))
+	for i, m := range members {
+		nodes[i] = m.wireNode()
+	}
+	return nodes
+}
+
+// Nodes returns this node's view of the cluster, and false in Redis mode. It checks no permission, and does not block.
+func (s *Server) Nodes() ([]wire.Node, bool) {
+	if s.cfg.Members == nil {
+		return nil, false
+	}
+	return wireNodes(s.cfg.Members.Topology().Nodes), true
 }
 
 func handleNodeList(c *conn, _ []string) (any, error) {
-	members, err := c.server.listNodes()
+	nodes, err := c.server.listNodes()
 	var reply array
-	for _, m := range members {
-		reply = append(reply, asMap(wire.Node(m)))
+	for _, node := range nodes {
+		reply = append(reply, asMap(node))
 	}
 	return reply, err
 }

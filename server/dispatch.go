@@ -22,9 +22,9 @@ type call struct {
 	waitDenied     error      // why an Acquire may not wait, or nil; see disableWait
 	tag            string     // the value of SEM.ACQUIRE's ASYNC option, or empty
 	rows           int        // page size of a listing, such as SEM.HOLDERS; 0 for other requests
-	withSlots      bool       // SEM.ACQUIRE has SLOTS
+	withSlots      bool       // SEM.ACQUIRE or SEM.HOLDERS has SLOTS
 	withRetryAfter bool       // SEM.ACQUIRE has RETRYAFTER
-	match          *glob.Glob // MATCH of SEM.SCAN, or nil
+	match          *glob.Glob // MATCH of a listing, or nil
 
 	// SEM.POLL has neither args nor a request.
 	isPoll      bool

@@ -1,6 +1,11 @@
 package server
 
-import "context"
+import (
+	"context"
+	"time"
+
+	"github.com/semserver/semserver/internal/wire"
+)
 
 // Members lists the nodes of the cluster. It must be safe for concurrent use.
 type Members interface {
@@ -45,6 +50,34 @@ type Member struct {
 	Self          bool   // this is the local node
 	ClientAddress string // host:port for clients; empty if unknown
 	Applied       int64  // index of the last applied log entry; -1 if unknown
+
+	Reachable bool          // it runs, and has answered recently
+	Version   string        // of its binary; empty if unknown
+	Uptime    time.Duration // valid if it is reachable
+	Lag       int64         // log entries that it is behind the leader; -1 if unknown
+}
+
+// wireNode returns the member as clients see it.
+func (m Member) wireNode() wire.Node {
+	node := wire.Node{
+		ID:            m.ID,
+		Label:         m.Label,
+		Address:       m.Address,
+		Role:          m.Role,
+		Voter:         m.Voter,
+		Self:          m.Self,
+		ClientAddress: m.ClientAddress,
+		Applied:       m.Applied,
+		Reachable:     m.Reachable,
+		Version:       m.Version,
+	}
+	if m.Reachable {
+		node.UptimeMS = new(m.Uptime.Milliseconds())
+	}
+	if m.Lag >= 0 {
+		node.Lag = new(m.Lag)
+	}
+	return node
 }
 
 // Topology is one node's view of the cluster.

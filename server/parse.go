@@ -288,6 +288,7 @@ func parseInfo(p *parser) semaphore.Request { return semaphore.Inspect{Key: p.ke
 func parseHolders(p *parser) semaphore.Request {
 	r := semaphore.Holders{Key: p.key()}
 	r.Cursor, r.Count = parsePage(p)
+	r.WithSlots = p.call.withSlots
 	return r
 }
 
@@ -322,6 +323,8 @@ func parsePage(p *parser) (cursor uint64, count int) {
 			count = int(min(requested, semaphore.MaxCount))
 		case "MATCH":
 			p.call.match = glob.Compile(p.text("MATCH"))
+		case "SLOTS":
+			p.call.withSlots = true
 		}
 	}
 	p.call.rows = count

@@ -42,13 +42,11 @@ func (c *conn) encodeReply(call *call, reply semaphore.Reply) {
 	case *semaphore.Info:
 		c.out.value(asMap(wire.NewSemaphore(v)))
 	case *semaphore.HolderPage:
-		c.writePageHeader(v.Next, len(v.Rows))
-		for _, r := range v.Rows {
-			c.out.value(asArray(wire.NewHolder(r)))
-		}
+		c.writeHolders(call, matchingHolders(v, call.match))
 	case *semaphore.WaiterPage:
-		c.writePageHeader(v.Next, len(v.Rows))
-		for _, r := range v.Rows {
+		page := matchingWaiters(v, call.match)
+		c.writePageHeader(page.Next, len(page.Rows))
+		for _, r := range page.Rows {
 			c.out.value(asArray(wire.NewWaiter(r)))
 		}
 	case *semaphore.GroupPage:
@@ -89,10 +87,7 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 	w.integer(wire.LeaseMillis(lease))
 	w.integer(oneIf(g.Replayed))
 	if call.withSlots {
-		w.arrayHeader(len(g.Slots))
-		for _, s := range g.Slots {
-			w.value(array{s.First, s.Last})
-		}
+		w.value(slotArray(g.Slots))
 	}
 
 	if g.Revocable() {
@@ -102,6 +97,14 @@ func (c *conn) writeGrant(call *call, g *semaphore.Grant, lease time.Duration) {
 		unsent.resp3 = w.resp3
 		c.unsent = append(c.unsent, unsent)
 	}
+}
+
+func slotArray(slots []semaphore.Range) array {
+	ranges := make(array, len(slots))
+	for i, s := range slots {
+		ranges[i] = array{s.First, s.Last}
+	}
+	return ranges
 }
 
 // writeError encodes and counts an error.
@@ -132,6 +135,46 @@ func asArray(reply any) array {
 		encoded = append(encoded, f.Value)
 	}
 	return encoded
+}
+
+func (c *conn) writeHolders(call *call, page *semaphore.HolderPage) {
+	c.writePageHeader(page.Next, len(page.Rows))
+	for _, r := range page.Rows {
+		row := asArray(wire.NewHolder(r))
+		if call.withSlots {
+			row = append(row, slotArray(r.Slots))
+		}
+		c.out.value(row)
+	}
+}
+
+// matchingHolders applies MATCH to a page. As in Redis's SCAN, that happens after the page was read, so a search costs
+// the backend no more than a listing. match may be nil.
+func matchingHolders(page *semaphore.HolderPage, match *glob.Glob) *semaphore.HolderPage {
+	if match == nil {
+		return page
+	}
+	matching := &semaphore.HolderPage{Next: page.Next}
+	for _, r := range page.Rows {
+		if match.Match(r.Holder) || match.Match(r.Label) || match.Match(r.Group) {
+			matching.Rows = append(matching.Rows, r)
+		}
+	}
+	return matching
+}
+
+// matchingWaiters is like matchingHolders.
+func matchingWaiters(page *semaphore.WaiterPage, match *glob.Glob) *semaphore.WaiterPage {
+	if match == nil {
+		return page
+	}
+	matching := &semaphore.WaiterPage{Next: page.Next}
+	for _, r := range page.Rows {
+		if match.Match(r.Holder) || match.Match(r.Label) || match.Match(r.Group) {
+			matching.Rows = append(matching.Rows, r)
+		}
+	}
+	return matching
 }
 
 // visibleKeys returns the keys that match and that the user may read.

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/semserver/semserver/internal/acl"
+	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -96,7 +97,7 @@ func (s *Session) mayRun(cmd *command, key string) bool {
 }
 
 // Nodes runs SEM.NODE LIST.
-func (s *Session) Nodes() ([]Member, error) {
+func (s *Session) Nodes() ([]wire.Node, error) {
 	server := s.c.server
 
 	// Prepare the command only to authorize and count it. Its handler would encode the result for a Redis client.
@@ -104,11 +105,11 @@ func (s *Session) Nodes() ([]Member, error) {
 		return nil, server.metrics.countError(err)
 	}
 
-	members, err := server.listNodes()
+	nodes, err := server.listNodes()
 	if err != nil {
 		return nil, server.metrics.countError(err)
 	}
-	return members, nil
+	return nodes, nil
 }
 
 // Do passes commands to the backend as one batch, and returns their replies. The rules of semaphore.Backend.Do
@@ -234,6 +235,12 @@ func (s *Session) finish(ctx context.Context, call *call, reply semaphore.Reply)
 	switch value := reply.Value.(type) {
 	case *semaphore.KeyPage:
 		reply.Value = &semaphore.KeyPage{Next: value.Next, Keys: c.visibleKeys(value, call.match)}
+
+	case *semaphore.HolderPage:
+		reply.Value = matchingHolders(value, call.match)
+
+	case *semaphore.WaiterPage:
+		reply.Value = matchingWaiters(value, call.match)
 
 	case *semaphore.Grant:
 		if !value.Revocable() {

@@ -38,6 +38,12 @@ func (w *writer) value(v any) {
 		w.integer(int64(v))
 	case int64:
 		w.integer(v)
+	case *int64:
+		if v == nil {
+			w.null()
+		} else {
+			w.integer(*v)
+		}
 	case bool:
 		w.integer(oneIf(v))
 	case string:

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -24,7 +25,8 @@ func newNodeListCommand(a *app) *cobra.Command {
 	return &cobra.Command{
 		Use:   "list",
 		Short: "List the nodes",
-		Long:  "List the nodes of the cluster. SELF marks the node that replied.",
+		Long: "List the nodes of the cluster. SELF marks the node that replied, and LAG is how many log entries a node is\n" +
+			"behind the leader. If no node has the role leader, the cluster has no quorum or is holding an election.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.withClient(cmd, runNodeList)
 		},
@@ -38,7 +40,7 @@ func runNodeList(ctx context.Context, c *client.Client, out *printer) error {
 	}
 
 	list := listing[client.Fields]{
-		header: row{"LABEL", "ROLE", "VOTER", "SELF", "ADDRESS", "ID", "CLIENT ADDRESS", "APPLIED INDEX"},
+		header: row{"LABEL", "ROLE", "VOTER", "SELF", "ADDRESS", "ID", "CLIENT ADDRESS", "VERSION", "UPTIME", "LAG"},
 		empty:  "this node has not joined a cluster yet",
 		row:    nodeRow,
 		object: func(node client.Fields) object { return objectOf(wireNode(node)) },
@@ -48,11 +50,15 @@ func runNodeList(ctx context.Context, c *client.Client, out *printer) error {
 
 func nodeRow(fields client.Fields) row {
 	node := wireNode(fields)
-	var applied any = node.Applied
-	if node.Applied < 0 {
-		applied = "-"
+	var uptime any = "-"
+	if node.UptimeMS != nil {
+		uptime = (time.Duration(*node.UptimeMS) * time.Millisecond).Truncate(time.Second)
 	}
-	return row{node.Label, node.Role, node.Voter, node.Self, node.Address, node.ID, node.ClientAddress, applied}
+	var lag any = "-"
+	if node.Lag != nil {
+		lag = *node.Lag
+	}
+	return row{node.Label, node.Role, node.Voter, node.Self, node.Address, node.ID, node.ClientAddress, node.Version, uptime, lag}
 }
 
 type nodeAddOptions struct {

@@ -144,6 +144,7 @@ func (a *app) serveHTTP(registry prometheus.Gatherer) {
 		Buffers:         a.buffers,
 		Logger:          a.cfg.log,
 		RedisMode:       a.cfg.redisMode(),
+		GrafanaURL:      a.cfg.grafanaURL,
 		MaxConns:        a.cfg.maxHTTPConns,
 		AllowedHosts:    a.cfg.allowedHosts,
 		RequireTLS:      a.cfg.cert != nil,

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net/url"
 	"os"
 	"time"
 
@@ -46,6 +47,7 @@ type config struct {
 	maxBufferBytes  *int64 // never nil
 	allowedHosts    []string
 	passwordFiles   server.PasswordFiles
+	grafanaURL      string
 	aclFile         string
 	secretFile      string // --cluster-secret-file
 	tls             certreload.Files
@@ -117,6 +119,7 @@ func (c *config) validate() error {
 		c.completeBackend,
 		c.server.Validate,
 		c.monitor.Validate,
+		c.checkGrafanaURL,
 		c.checkBufferLimit,
 		c.checkAddresses,
 	}
@@ -124,6 +127,22 @@ func (c *config) validate() error {
 		if err := step(); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// checkGrafanaURL accepts only a URL that the console can show to every user as a link.
+func (c *config) checkGrafanaURL() error {
+	if c.grafanaURL == "" {
+		return nil
+	}
+	link, err := url.Parse(c.grafanaURL)
+	isWeb := err == nil && link.Host != "" && (link.Scheme == "http" || link.Scheme == "https")
+	if !isWeb {
+		return errors.New("--grafana-url must be an http or https URL, such as https://grafana.example.com/d/semserver")
+	}
+	if link.User != nil {
+		return errors.New("--grafana-url must not contain a user or a password, because every user of the console sees it")
 	}
 	return nil
 }

@@ -38,6 +38,7 @@ func (s *Server) apiRoutes() http.Handler {
 	route("POST /v1/semaphores/{name}/pause", pause)
 	route("POST /v1/semaphores/{name}/groups", setGroup)
 	route("GET /v1/whoami", s.whoAmI, "semaphore")
+	route("GET /v1/health", s.getHealth)
 
 	// The cache wraps the limiter, so that a request that is answered from the cache does not wait for the limiter.
 	read := func(path string, l *limiter, op operation, parameters ...string) {
@@ -46,8 +47,8 @@ func (s *Server) apiRoutes() http.Handler {
 	reads := newLimiter(maxConcurrentReads)
 	read("/v1/semaphores", reads, listSemaphores, "match", "cursor", "count")
 	read("/v1/semaphores/{name}", reads, getSemaphore)
-	read("/v1/semaphores/{name}/holders", reads, listHolders, "cursor", "count")
-	read("/v1/semaphores/{name}/waiters", reads, listWaiters, "cursor", "count")
+	read("/v1/semaphores/{name}/holders", reads, listHolders, "match", "cursor", "count")
+	read("/v1/semaphores/{name}/waiters", reads, listWaiters, "match", "cursor", "count")
 	read("/v1/semaphores/{name}/groups", reads, listGroups, "cursor", "count")
 	read("/v1/semaphores/{name}/overview", reads, getOverview, "count")
 

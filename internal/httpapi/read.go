@@ -9,7 +9,6 @@ import (
 
 	"github.com/semserver/semserver/internal/wire"
 	"github.com/semserver/semserver/semaphore"
-	"github.com/semserver/semserver/server"
 )
 
 // infoBatch is how many semaphores a listing reads at once. Acquires can run between two batches.
@@ -115,18 +114,34 @@ func listSemaphores(r *request) response {
 	return okResponse(semaphoreList{summaries, newPage(found.Next)})
 }
 
+// holder is a row of SEM.HOLDERS with SLOTS.
+type holder struct {
+	wire.Holder
+	Slots []wire.SlotRange `json:"slots"`
+}
+
+func newHolder(row semaphore.HolderRow) holder {
+	return holder{wire.NewHolder(row), wire.NewSlots(row.Slots)}
+}
+
 type holderList struct {
-	Holders []wire.Holder `json:"holders"`
+	Holders []holder `json:"holders"`
 	page
 }
 
 func listHolders(r *request) response {
-	reply := r.do("SEM.HOLDERS", r.pageOptions()...)
-	if reply.Err != nil {
-		return errorResponse(reply.Err)
+	rows, next, err := search(r, func(options []string) ([]semaphore.HolderRow, uint64, error) {
+		reply := r.do("SEM.HOLDERS", append(options, "SLOTS")...)
+		if reply.Err != nil {
+			return nil, 0, reply.Err
+		}
+		found := reply.Value.(*semaphore.HolderPage)
+		return found.Rows, found.Next, nil
+	})
+	if err != nil {
+		return errorResponse(err)
 	}
-	found := reply.Value.(*semaphore.HolderPage)
-	return okResponse(holderList{convertAll(found.Rows, wire.NewHolder), newPage(found.Next)})
+	return okResponse(holderList{convertAll(rows, newHolder), newPage(next)})
 }
 
 type waiterList struct {
@@ -135,12 +150,55 @@ type waiterList struct {
 }
 
 func listWaiters(r *request) response {
-	reply := r.do("SEM.WAITERS", r.pageOptions()...)
-	if reply.Err != nil {
-		return errorResponse(reply.Err)
+	rows, next, err := search(r, func(options []string) ([]semaphore.WaiterRow, uint64, error) {
+		reply := r.do("SEM.WAITERS", options...)
+		if reply.Err != nil {
+			return nil, 0, reply.Err
+		}
+		found := reply.Value.(*semaphore.WaiterPage)
+		return found.Rows, found.Next, nil
+	})
+	if err != nil {
+		return errorResponse(err)
 	}
-	found := reply.Value.(*semaphore.WaiterPage)
-	return okResponse(waiterList{convertAll(found.Rows, wire.NewWaiter), newPage(found.Next)})
+	return okResponse(waiterList{convertAll(rows, wire.NewWaiter), newPage(next)})
+}
+
+// searchPages is how many pages of the largest size one request searches after its first page.
+const searchPages = 10
+
+// search returns a page of a listing and the next cursor. read runs the listing's command with the given options.
+//
+// With the parameter "match", most of the command's pages may be empty. search then reads on, so that a browser needs
+// ten requests for 100,000 rows, and not a thousand.
+func search[Row any](r *request, read func(options []string) ([]Row, uint64, error)) ([]Row, uint64, error) {
+	rows, next, err := read(append(r.pageOptions(), r.options("match")...))
+	if err != nil || !r.query.Has("match") {
+		return rows, next, err
+	}
+
+	count := semaphore.DefaultCount
+	if requested, err := strconv.Atoi(r.query.Get("count")); err == nil {
+		count = min(requested, maxRows)
+	}
+	for range searchPages {
+		if next == 0 || len(rows) >= count {
+			break
+		}
+		options := []string{"cursor", strconv.FormatUint(next, 10), "count", strconv.Itoa(semaphore.MaxCount)}
+		more, after, err := read(append(options, r.options("match")...))
+		if err != nil {
+			return nil, 0, err
+		}
+
+		// A cursor cannot point into a page, so a page that does not fit is left to the next request.
+		if len(rows)+len(more) > count {
+			break
+		}
+		rows = append(rows, more...)
+		next = after
+	}
+	return rows, next, nil
 }
 
 type groupList struct {
@@ -160,7 +218,7 @@ func listGroups(r *request) response {
 // overview is all that the console shows about one semaphore. A listing is nil if the user may not read it.
 type overview struct {
 	Semaphore   linkedSemaphore `json:"semaphore"`
-	Holders     []wire.Holder   `json:"holders,omitzero"`
+	Holders     []holder        `json:"holders,omitzero"`
 	Waiters     []wire.Waiter   `json:"waiters,omitzero"`
 	Groups      []wire.Group    `json:"groups,omitzero"` // also nil if there are none
 	Permissions []string        `json:"permissions"`
@@ -181,9 +239,14 @@ func getOverview(r *request) response {
 	}
 	var commands [][]string
 	for _, listing := range listings {
-		if slices.Contains(result.Permissions, listing) {
-			commands = append(commands, append([]string{listing, r.key()}, r.pageOptions()...))
+		if !slices.Contains(result.Permissions, listing) {
+			continue
 		}
+		command := append([]string{listing, r.key()}, r.pageOptions()...)
+		if listing == "sem.holders" {
+			command = append(command, "SLOTS")
+		}
+		commands = append(commands, command)
 	}
 
 	for _, reply := range r.session.Do(r.Context(), commands...) {
@@ -192,7 +255,7 @@ func getOverview(r *request) response {
 		}
 		switch found := reply.Value.(type) {
 		case *semaphore.HolderPage:
-			result.Holders = convertAll(found.Rows, wire.NewHolder)
+			result.Holders = convertAll(found.Rows, newHolder)
 		case *semaphore.WaiterPage:
 			result.Waiters = convertAll(found.Rows, wire.NewWaiter)
 		case *semaphore.GroupPage:
@@ -203,16 +266,52 @@ func getOverview(r *request) response {
 }
 
 type nodeList struct {
-	Nodes []wire.Node `json:"nodes"`
+	Quorum bool        `json:"quorum"`
+	Nodes  []wire.Node `json:"nodes"`
 }
 
 func listNodes(r *request) response {
-	members, err := r.session.Nodes()
+	nodes, err := r.session.Nodes()
 	if err != nil {
 		return errorResponse(err)
 	}
-	nodes := convertAll(members, func(m server.Member) wire.Node { return wire.Node(m) })
-	return okResponse(nodeList{nodes})
+	return okResponse(nodeList{Quorum: wire.HasQuorum(nodes), Nodes: nodes})
+}
+
+// health is what every user may know about the cluster. It has no names or addresses.
+type health struct {
+	Ready          bool   `json:"ready"`
+	Reason         string `json:"reason,omitempty"`
+	*clusterHealth        // nil in Redis mode
+}
+
+type clusterHealth struct {
+	Quorum          bool `json:"quorum"`
+	Voters          int  `json:"voters"`
+	ReachableVoters int  `json:"reachable_voters"`
+}
+
+func (s *Server) getHealth(*request) response {
+	result := health{Ready: true}
+	if err := s.checkReady(); err != nil {
+		result = health{Reason: err.Error()}
+	}
+
+	nodes, isCluster := s.commands.Load().Nodes()
+	if !isCluster {
+		return okResponse(result)
+	}
+	result.clusterHealth = &clusterHealth{Quorum: wire.HasQuorum(nodes)}
+	for _, node := range nodes {
+		if !node.Voter {
+			continue
+		}
+		result.Voters++
+		if node.Reachable {
+			result.ReachableVoters++
+		}
+	}
+	return okResponse(result)
 }
 
 type identity struct {
@@ -220,6 +319,7 @@ type identity struct {
 	Mode        string   `json:"mode"`
 	Anonymous   bool     `json:"anonymous"` // the request had no credentials
 	Permissions []string `json:"permissions"`
+	GrafanaURL  string   `json:"grafana_url,omitempty"`
 }
 
 func (s *Server) whoAmI(r *request) response {
@@ -232,6 +332,7 @@ func (s *Server) whoAmI(r *request) response {
 		Mode:        mode,
 		Anonymous:   !hasCredentials(r.Request),
 		Permissions: r.permissions(r.query.Get("semaphore")),
+		GrafanaURL:  s.cfg.GrafanaURL,
 	})
 }
 

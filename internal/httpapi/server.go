@@ -62,6 +62,8 @@ type Config struct {
 	RequireTLS bool
 	// RedisMode is reported to clients, so that the console can hide what needs cluster mode.
 	RedisMode bool
+	// GrafanaURL is the address of the dashboard to which the console links. It may be empty.
+	GrafanaURL string
 }
 
 // Server serves the API, the console, probes and metrics. It is safe for concurrent use.

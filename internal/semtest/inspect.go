@@ -15,6 +15,7 @@ func inspectCases() []testCase {
 		{"CountersAreExact", countersAreExact},
 		{"InfoReportsTheState", infoReportsTheState},
 		{"HoldersAreListedInPages", holdersAreListedInPages},
+		{"HoldersAreListedWithTheirSlots", holdersAreListedWithTheirSlots},
 		{"WaitersAreListedInQueueOrder", waitersAreListedInQueueOrder},
 		{"ScanSeesEachOnce", scanSeesEachOnce},
 		{"RejectionsChangeNothing", rejectionsChangeNothing},
@@ -107,6 +108,19 @@ func holdersAreListedInPages(s *sem) {
 		}
 	}
 	equal(s, "holders not seen", len(tokens), 1) // the one that was released
+}
+
+func holdersAreListedWithTheirSlots(s *sem) {
+	s.create(400)
+	s.grant(semaphore.Acquire{Holder: "gone", Permits: 2, Lease: long})
+	s.grant(semaphore.Acquire{Holder: "single", Lease: long})
+	s.release("gone")
+	s.grant(semaphore.Acquire{Holder: "scattered", Permits: 300, Lease: long})
+
+	page := value[*semaphore.HolderPage](s, semaphore.Holders{Key: s.key, Count: 2, WithSlots: true})
+	equal(s, "rows", len(page.Rows), 2)
+	equal(s, "slots of single", fmt.Sprint(page.Rows[0].Slots), "[{2 2}]")
+	equal(s, "slots of scattered", fmt.Sprint(page.Rows[1].Slots), "[{0 1} {3 300}]")
 }
 
 func waitersAreListedInQueueOrder(s *sem) {

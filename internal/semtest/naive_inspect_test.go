@@ -41,6 +41,9 @@ func (s *naiveSem) holders(r semaphore.Holders, now time.Time) *semaphore.Holder
 			Holder: g.Holder, Token: g.Token, Slot: g.Slot(), Permits: slotCount(g.Slots),
 			Remaining: g.remaining(now), Held: now.Sub(g.at), Label: g.label,
 		})
+		if r.WithSlots {
+			page.Rows[len(page.Rows)-1].Slots = g.Slots
+		}
 	}
 	return page
 }

@@ -1,6 +1,10 @@
 package wire
 
-import "github.com/semserver/semserver/semaphore"
+import (
+	"slices"
+
+	"github.com/semserver/semserver/semaphore"
+)
 
 // Holder is a row of SEM.HOLDERS.
 type Holder struct {
@@ -102,4 +106,13 @@ type Node struct {
 	Self          bool   `json:"self"`
 	ClientAddress string `json:"client_address"`
 	Applied       int64  `json:"applied_index"`
+	Reachable     bool   `json:"reachable"`
+	Version       string `json:"version"`
+	UptimeMS      *int64 `json:"uptime_ms"` // nil unless it is reachable
+	Lag           *int64 `json:"lag"`       // nil if unknown
+}
+
+// HasQuorum reports whether one of the nodes leads. A leader steps down when it loses its quorum.
+func HasQuorum(nodes []Node) bool {
+	return slices.ContainsFunc(nodes, func(n Node) bool { return n.Role == "leader" && n.Reachable })
 }

@@ -20,19 +20,24 @@ type SlotRange struct {
 	Last  int64 `json:"last"`
 }
 
-// NewGrant converts a backend's reply.
-func NewGrant(grant *semaphore.Grant) Grant {
-	slots := make([]SlotRange, len(grant.Slots))
-	for i, r := range grant.Slots {
+// NewSlots converts the slots of a grant. It never returns nil, which JSON would show as null.
+func NewSlots(ranges []semaphore.Range) []SlotRange {
+	slots := make([]SlotRange, len(ranges))
+	for i, r := range ranges {
 		slots[i] = SlotRange(r)
 	}
+	return slots
+}
+
+// NewGrant converts a backend's reply.
+func NewGrant(grant *semaphore.Grant) Grant {
 	return Grant{
 		Holder:   grant.Holder,
 		Token:    grant.Token,
 		Slot:     grant.Slot(),
 		LeaseMS:  LeaseMillis(grant.Lease),
 		Replayed: grant.Replayed,
-		Slots:    slots,
+		Slots:    NewSlots(grant.Slots),
 	}
 }
 

@@ -91,7 +91,8 @@ func (c *apiClient) want(request string, status int, pattern string) []string {
 
 func TestOpenAPIDescribesClusterMode(t *testing.T) {
 	checkOpenAPI(t, testserver.Start(t), func(c *apiClient) {
-		c.want(`GET /nodes`, 200, `"role":"leader"`)
+		c.want(`GET /nodes`, 200, `"quorum":true.*"role":"leader".*"lag":0`)
+		c.want(`GET /health`, 200, `{"ready":true,"quorum":true,"voters":1,"reachable_voters":1}`)
 		c.want(`POST /semaphores/s/resize {"capacity":9,"group_limit":3,"rate":50,"rate_period_ms":1000}`, 200, "")
 		c.want(`POST /semaphores/s/groups {"group":"g","limit":4,"weight":2,"reset":true}`, 204, "")
 		c.want(`POST /semaphores/s/acquire {"group":"g","priority_ms":5}`, 200, "")
@@ -137,6 +138,7 @@ func TestOpenAPIDescribesRedisMode(t *testing.T) {
 	n := testserver.StartRedisMode(t, redisd.Run(t).URL())
 	checkOpenAPI(t, n, func(c *apiClient) {
 		c.want(`GET /whoami`, 200, `"mode":"redis"`)
+		c.want(`GET /health`, 200, `{"ready":true}`)
 		c.want(`GET /nodes`, 400, "cluster mode")
 		c.want(`POST /semaphores/s/groups {"group":"g","limit":4}`, 400, "cluster mode")
 		c.want(`GET /semaphores/s/groups`, 400, "cluster mode")
@@ -171,6 +173,8 @@ func checkOpenAPI(t *testing.T, n *testserver.Node, inMode func(*apiClient)) {
 	cursor := c.want(`GET /semaphores/s/waiters?count=1`, 200, `"w1".*"next_cursor":"(\d+)"`)[1]
 	c.want(`GET /semaphores/s/waiters?count=1&cursor=`+cursor, 200, `"w2"`)
 	c.want(`GET /semaphores/s/holders`, 200, `"holder":"h",[^{]*"label":"job"`)
+	c.want(`GET /semaphores/s/holders?match=j*`, 200, `\[\{"holder":"h",[^{]*"slots":\[\{"first":1,"last":2\}\]\}\]`)
+	c.want(`GET /semaphores/s/waiters?match=w2&count=1`, 200, `\[\{"holder":"w2"`)
 	c.want(`GET /semaphores/s/overview?cached=true`, 200, `"job".*"w1".*"w2".*"sem.release"`)
 	c.want(`GET /semaphores?match=s*`, 200, `\[\{"name":"s"[^{]*"in_use":3[^{]*"waiters":2[^{]*\}\]`)
 

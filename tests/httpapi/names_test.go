@@ -107,8 +107,8 @@ func TestEveryInterfaceHasTheSameFields(t *testing.T) {
 		{"Group", firstRow(t, c.MustDo("SEM.GROUPS", "s"), wire.Group{}), "/semaphores/s/groups", "groups s"},
 		{"Node", resptest.Fields(c.MustDo("SEM.NODE", "LIST").([]any)[0]), "/nodes", "node list"},
 	} {
-		// The innermost object is the thing itself, or the first row of a listing.
-		object := api.want("GET "+thing.path, 200, `\{[^{}]*\}`)[0]
+		// The first object without other objects than slots is the thing itself, or the first row of a listing.
+		object := api.want("GET "+thing.path, 200, `\{[^{}]*("slots":\[[^\]]*\])?\}`)[0]
 		overHTTP := parseRecord(t, []byte(object))
 
 		documented := slices.Sorted(maps.Keys(spec.Components.Schemas[thing.schema].Value.Properties))
@@ -116,7 +116,8 @@ func TestEveryInterfaceHasTheSameFields(t *testing.T) {
 			t.Errorf("%s: HTTP has %v, but openapi.yaml has %v", thing.schema, got, documented)
 		}
 
-		delete(overHTTP, "path") // a URL means nothing elsewhere
+		delete(overHTTP, "path")  // a URL means nothing elsewhere
+		delete(overHTTP, "slots") // elsewhere only on request
 		if !overHTTP.matches(thing.resp) {
 			t.Errorf("%s: HTTP has %v, but RESP has %v", thing.schema, overHTTP, thing.resp)
 		}

@@ -51,6 +51,7 @@ type Config struct {
 	// new node replaces an unreachable member that has it.
 	UniqueLabel   bool
 	ClientAddress string
+	Version       string       // of this binary, for operators
 	Versions      VersionRange // the entry versions that this binary supports
 
 	Join            []string // peer addresses for discovery; may include this node's

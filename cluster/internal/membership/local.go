@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/hashicorp/raft"
 
@@ -19,6 +20,7 @@ type localNode struct {
 	id      string // Raft server ID
 	address string // advertised peer address; empty for a standalone node
 	process string // random for each start; see nodeInfo.Process
+	created time.Time
 	limiter *loglimit.Limiter
 
 	raft    *raft.Raft // valid once started is set
@@ -37,6 +39,7 @@ func newLocalNode(cfg Config) *localNode {
 		Config:  cfg,
 		id:      cfg.Identity.Get().ID,
 		process: storage.NewID(),
+		created: time.Now(),
 		limiter: loglimit.New(cfg.Logger, logInterval),
 	}
 	if !n.standalone() {
@@ -58,6 +61,7 @@ func (n *localNode) info() nodeInfo {
 			UniqueLabel:   n.UniqueLabel,
 			Address:       n.address,
 			ClientAddress: n.ClientAddress,
+			Version:       n.Version,
 			Versions:      n.Versions,
 		},
 		Process:  n.process,
@@ -67,6 +71,7 @@ func (n *localNode) info() nodeInfo {
 		Role:     roleStarting,
 		Draining: n.draining.Load(),
 		Pinned:   n.pinned.Load(),
+		Uptime:   time.Since(n.created),
 	}
 	if !n.started.Load() {
 		return info

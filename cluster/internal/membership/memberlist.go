@@ -46,6 +46,9 @@ func (r record) role() string {
 	return r.Role
 }
 
+// reachable reports whether the member runs, and has answered recently.
+func (r record) reachable() bool { return r.running() && time.Since(r.updated) < unreachableAfter }
+
 // get returns the record of a member. This node's own record is always current.
 func (l *memberList) get(id string) record {
 	if id == l.self.id {
@@ -54,6 +57,18 @@ func (l *memberList) get(id string) record {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.records[id]
+}
+
+// lag returns how far a member was behind in the leader's last poll, or nil. Unlike get, it uses the leader's word for
+// this node too.
+func (l *memberList) lag(id string) *int64 {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	r := l.records[id]
+	if !r.reachable() {
+		return nil
+	}
+	return r.Lag
 }
 
 // update stores info that was current at the given time, unless the list has newer info. Info that does not come from
@@ -153,8 +168,13 @@ func (l *memberList) poll(ctx context.Context) (map[string]nodeInfo, error) {
 		addresses = append(addresses, configured, l.address(id, configured))
 	}
 
-	live := map[string]nodeInfo{l.self.id: l.self.info()}
+	own := l.self.info()
+	live := map[string]nodeInfo{l.self.id: own}
 	for _, node := range l.client.probeAll(ctx, addresses) {
+		// This node's index is from before the probe, so entries that were written in the meantime do not count as lag.
+		if own.Role == RoleLeader {
+			node.Lag = new(max(0, int64(own.Applied)-int64(node.Applied)))
+		}
 		member := l.recordProbe(node)
 		if member {
 			live[node.ID] = node.nodeInfo

@@ -37,6 +37,7 @@ type metadata struct {
 	UniqueLabel   bool         `json:"unique_label"`
 	Address       string       `json:"address"` // advertised peer address
 	ClientAddress string       `json:"client_address"`
+	Version       string       `json:"version"`
 	Versions      VersionRange `json:"versions"`
 }
 
@@ -61,6 +62,10 @@ type nodeInfo struct {
 	Applied  uint64           `json:"applied"`            // index of the last applied entry
 	Checksum Checksum         `json:"checksum,omitzero"`
 	Writes   WriteStatus      `json:"writes,omitzero"`
+	Uptime   time.Duration    `json:"uptime"`
+
+	// Lag is how many entries the node has yet to apply. The leader adds it when it polls; nil otherwise.
+	Lag *int64 `json:"lag,omitempty"`
 }
 
 // running reports whether the node runs Raft. It is false for the zero nodeInfo.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/hashicorp/raft"
 )
@@ -19,6 +20,11 @@ type Member struct {
 	Self          bool   // it is the node that was asked
 	ClientAddress string // empty if unknown
 	Applied       int64  // last applied log index; -1 if unknown
+
+	Reachable bool          // it runs, and has answered in the last three seconds
+	Version   string        // of its binary; empty if unknown
+	Uptime    time.Duration // 0 unless it is reachable
+	Lag       int64         // log entries that it is behind the leader; -1 if unknown
 }
 
 // Members returns the members sorted by ID. Details of other members are a second or two old.
@@ -36,6 +42,12 @@ func (m *Manager) Members() []Member {
 			Voter:         s.Suffrage == raft.Voter,
 			Self:          id == m.self.id,
 			Applied:       -1,
+			Reachable:     r.reachable(),
+			Version:       r.Version,
+			Lag:           -1,
+		}
+		if member.Reachable {
+			member.Uptime = r.Uptime + time.Since(r.updated)
 		}
 		if !m.self.standalone() {
 			member.Address = string(s.Address)
@@ -49,6 +61,13 @@ func (m *Manager) Members() []Member {
 			member.Role = RoleLeader
 		} else if leader != "" && member.Role == RoleLeader {
 			member.Role = "follower"
+		}
+
+		lag := m.list.lag(id)
+		if id == leader && member.Reachable {
+			member.Lag = 0
+		} else if leader != "" && lag != nil {
+			member.Lag = *lag
 		}
 		members = append(members, member)
 	}

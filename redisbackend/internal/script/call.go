@@ -248,7 +248,7 @@ func appendRequest(b []byte, op *Op) []byte {
 	case semaphore.Inspect:
 		return appendMap(b, fields{{"op", "info"}})
 	case semaphore.Holders:
-		return appendMap(b, fields{{"op", "holders"}, {"cursor", r.Cursor}, {"count", r.Count}})
+		return appendMap(b, fields{{"op", "holders"}, {"cursor", r.Cursor}, {"count", r.Count}, {"with_slots", r.WithSlots}})
 	case semaphore.Waiters:
 		return appendMap(b, fields{{"op", "waiters"}, {"cursor", r.Cursor}, {"count", r.Count}})
 	case nil:

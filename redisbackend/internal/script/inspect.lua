@@ -114,7 +114,7 @@ local function read_page(read_chunk, cursor, count)
     chunk, cursor = read_chunk(cursor, math.min(CHUNK, count - first + 1))
     for _, entry in ipairs(chunk) do
       page[#page + 1] = entry
-      text_work = text_work + Work.for_texts(entry)
+      text_work = text_work + Work.for_texts(entry) + Work.BYTE * #(entry.more_slots or '')
     end
     if cursor == 0 or text_work >= MAX_TEXT_WORK then
       break
@@ -209,7 +209,7 @@ local function holder_page(cursor, count)
   return read_page(scan_chunk, cursor, count)
 end
 
--- holders takes cursor and count.
+-- holders takes cursor, count and with_slots.
 function Inspect.holders(request)
   if not Sem.exists then
     return 'error', Errors.NO_SEMAPHORE
@@ -235,6 +235,10 @@ function Inspect.holders(request)
       label = grant.label,
       cost = grant.cost,
     }
+    if request.with_slots and grant.slot >= 0 then
+      -- The slots stay encoded, because decoding those of a whole page would block Redis.
+      rows[i].packed_slots = cmsgpack.pack(grant.slot) .. grant.more_slots
+    end
   end
   return 'holders', {rows = rows, next_cursor = next_cursor, unordered = not can_sort(request.cursor)}
 end

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tinylib/msgp/msgp"
+
 	"github.com/semserver/semserver/semaphore"
 )
 
@@ -203,15 +205,35 @@ func (d *decoder) grant(op *Op) *semaphore.Grant {
 func (d *decoder) slotRanges() []semaphore.Range {
 	var ranges []semaphore.Range
 	for range d.arrayHeader() {
-		slot := d.int()
-		last := len(ranges) - 1
-		if last >= 0 && ranges[last].Last == slot-1 {
-			ranges[last].Last = slot
-		} else {
-			ranges = append(ranges, semaphore.Range{First: slot, Last: slot})
-		}
+		ranges = appendSlot(ranges, d.int())
 	}
 	return ranges
+}
+
+// packedSlotRanges reads a string that has ascending slots as a sequence of MessagePack numbers.
+func (d *decoder) packedSlotRanges() []semaphore.Range {
+	var ranges []semaphore.Range
+	packed := d.name()
+	for len(packed) > 0 {
+		slot, rest, err := msgp.ReadInt64Bytes(packed)
+		if err != nil {
+			d.fail(err)
+			return nil
+		}
+		ranges = appendSlot(ranges, slot)
+		packed = rest
+	}
+	return ranges
+}
+
+// appendSlot adds a slot that is above all slots in ranges.
+func appendSlot(ranges []semaphore.Range, slot int64) []semaphore.Range {
+	last := len(ranges) - 1
+	if last >= 0 && ranges[last].Last == slot-1 {
+		ranges[last].Last = slot
+		return ranges
+	}
+	return append(ranges, semaphore.Range{First: slot, Last: slot})
 }
 
 // grants reads the results of the first acquires of ops, which got one slot each and consecutive tokens.
@@ -323,6 +345,7 @@ func (d *decoder) holder() semaphore.HolderRow {
 		{"member", func() { row.Holder = holderOf(d.string()) }},
 		{"token", &row.Token},
 		{"slot", &row.Slot},
+		{"packed_slots", func() { row.Slots = d.packedSlotRanges() }},
 		{"permits", &row.Permits},
 		{"remaining_ms", &row.Remaining},
 		{"held_ms", &row.Held},
